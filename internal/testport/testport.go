@@ -1,0 +1,49 @@
+package testport
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"testing"
+)
+
+const lowest, span = 10_000, 9_000
+
+// Address reserves a host:port until the test ends.
+func Address(t testing.TB) string {
+	t.Helper()
+	return address(Range(t, 1))
+}
+
+// Range reserves n consecutive ports of 127.0.0.1 until the test ends and returns the first.
+func Range(t testing.TB, n int) int {
+	t.Helper()
+	var err error
+	for range 100 {
+		first := lowest + rand.IntN(span)
+		err = nil
+		for i := 0; i < n && err == nil; i++ {
+			err = reserve(t, first+i)
+		}
+		if err == nil {
+			return first
+		}
+	}
+	t.Fatalf("found no %d free ports: %v", n, err)
+	return 0
+}
+
+func reserve(t testing.TB, port int) error {
+	lock, err := net.ListenPacket("udp", address(port))
+	if err != nil {
+		return err
+	}
+	t.Cleanup(func() { _ = lock.Close() })
+	probe, err := net.Listen("tcp", address(port))
+	if err != nil {
+		return err
+	}
+	return probe.Close()
+}
+
+func address(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
