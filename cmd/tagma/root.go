@@ -10,12 +10,12 @@ import (
 	"os"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/health"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -151,17 +151,8 @@ func (a *app) complain(cmd *cobra.Command, err error) int {
 	return code
 }
 
-// oneLine makes text of any origin fit for a terminal: one line, and '?' for
-// what does not print, such as the escapes with which a replica that lies could
-// draw over what stands there.
-func oneLine(s string) string {
-	return strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) {
-			return '?'
-		}
-		return r
-	}, strings.Join(strings.Fields(s), " "))
-}
+// oneLine makes untrusted text safe to print on one line of a terminal.
+func oneLine(s string) string { return health.OneLine(s) }
 
 // explain sorts an error: exit code, outcome in words, cause and next step.
 func explain(err error) (code int, outcome, cause, next string) {

@@ -16,7 +16,7 @@ var layers = [][]string{
 	{"auth", "merkle"},
 	{"pbft", "kv", "placement", "storage", "transport"},
 	{"host", "client"},
-	{"node", "gateway", "sim"},
+	{"node", "gateway", "sim", "internal/health"},
 	{"cmd", "examples"},
 }
 

@@ -1,4 +1,4 @@
-package main
+package health
 
 import (
 	"bytes"
@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -64,7 +63,7 @@ func charge(culprit int, a, b *wire.Frame) *pbft.Evidence {
 	return &pbft.Evidence{Charge: pbft.ChargeEquivocation, Culprit: culprit, Frames: []*wire.Frame{a, b}}
 }
 
-func (g *group) judge() groupStatus { return judge(g.cfg, g.answers, g.probes, g.items, g.lied) }
+func (g *group) judge() Group { return judge(g.cfg, g.answers, g.probes, g.items, g.lied) }
 
 func (g *group) lose(id int) {
 	for i := range g.answers {
@@ -86,7 +85,7 @@ func TestJudge(t *testing.T) {
 			g.lose(0)
 			g.probes[0].Connected, g.probes[0].Failure = false, "refused"
 		}, [4]string{"down", "ok", "ok", "ok"}, "refused", 0},
-		{"mute", func(g *group) { g.lose(2) }, [4]string{"ok", "ok", "silent", "ok"}, "answers nothing", 0},
+		{"mute", func(g *group) { g.lose(2) }, [4]string{"ok", "ok", "silent", "ok"}, "not responding", 0},
 		{"a full disk", func(g *group) { g.answers[0][1].Reply.Status = pbft.NoSpace }, [4]string{"ok", "slow", "ok", "ok"}, "disk is full", 0},
 		{"another result", func(g *group) { g.answers[1][3].Reply.Digest[0] = 1 }, [4]string{"ok", "ok", "ok", "lying"}, "differ from those of f+1", 0},
 		{"another slot", func(g *group) { g.answers[0][0].Reply.Seq = 9 }, [4]string{"lying", "ok", "ok", "ok"}, "differ", 0},
@@ -100,7 +99,7 @@ func TestJudge(t *testing.T) {
 		{"a word from f+1", func(g *group) {
 			g.accuse(1, pbft.Junk(2, g.prepare(2, 1)))
 			g.accuse(3, pbft.Junk(2, g.prepare(2, 2)))
-		}, [4]string{"ok", "ok", "lying", "ok"}, "junk on its links, say replicas [1 3] (2 items)", 0},
+		}, [4]string{"ok", "ok", "lying", "ok"}, "invalid messages, reported by replicas [1 3] (2 items)", 0},
 		{"a word on itself is none", func(g *group) {
 			g.accuse(2, pbft.Junk(2, g.prepare(2, 1)))
 			g.accuse(3, pbft.Junk(2, g.prepare(2, 1)))
@@ -116,7 +115,7 @@ func TestJudge(t *testing.T) {
 			}
 		}, [4]string{"ok", "slow", "ok", "ok"}, "993 slots behind", 0},
 		{"one answer of two", func(g *group) { g.answers[1][1] = client.Answer{} }, [4]string{"ok", "slow", "ok", "ok"}, "1 of 2", 0},
-		{"no report", func(g *group) { g.probes[1].Report = nil }, [4]string{"ok", "slow", "ok", "ok"}, "no question", 0},
+		{"no report", func(g *group) { g.probes[1].Report = nil }, [4]string{"ok", "slow", "ok", "ok"}, "not the status probe", 0},
 		{"the group stands still", func(g *group) {
 			for id := range 4 {
 				for i := range g.answers {
@@ -135,7 +134,7 @@ func TestJudge(t *testing.T) {
 			if r.Verdict != c.verdict[id] {
 				t.Errorf("%s: replica %d is %s (%s), want %s", c.name, id, r.Verdict, r.Reason, c.verdict[id])
 			}
-			if first == "" && r.Verdict != verdictOK {
+			if first == "" && r.Verdict != OK {
 				first = r.Reason
 			}
 		}
@@ -150,21 +149,19 @@ func TestJudge(t *testing.T) {
 func TestStatusIsPrintable(t *testing.T) {
 	g := newGroup()
 	g.probes[3].Report.State = "\r\x1b[2K3  127.0.0.1:4  backup  ok\x1b[8m\u009b1m"
+	g.probes[1].Report.State = downPrefix + "\x1b[2K"
 	g.lose(2)
 	g.probes[2].Connected, g.probes[2].Failure = false, "refused: \x1b]0;title\a"
-	s := statusReport{Groups: []groupStatus{g.judge()}}
-	genesis := &client.Genesis{Nodes: make([]client.GenesisNode, 4)}
-	for _, format := range []string{"simple", "json"} {
-		var out bytes.Buffer
-		a := &app{out: &out, format: format}
-		if err := a.printStatus(genesis, &placement.Configuration{Nodes: make([]placement.Node, 4)}, s); err != nil {
-			t.Fatal(err)
-		}
-		if strings.ContainsFunc(out.String(), func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) || strings.Contains(out.String(), `\u00`) {
-			t.Errorf("%q", out.String())
+	s := Report{Groups: []Group{g.judge()}}
+	for _, r := range s.Groups[0].Replicas {
+		if strings.ContainsFunc(r.Reason, func(r rune) bool { return !unicode.IsPrint(r) }) {
+			t.Errorf("replica %d: %q", r.ID, r.Reason)
 		}
 	}
-	if r := s.Groups[0].Replicas[3]; r.Verdict != verdictRepairing || !strings.HasPrefix(r.Reason, "?[2K3 127.0.0.1:4") {
+	if text, err := json.Marshal(s); err != nil || bytes.Contains(text, []byte(`\u00`)) {
+		t.Errorf("%q, %v", text, err)
+	}
+	if r := s.Groups[0].Replicas[3]; r.Verdict != Repairing || !strings.HasPrefix(r.Reason, "?[2K3 127.0.0.1:4") {
 		t.Errorf("%+v", r)
 	}
 }
@@ -174,7 +171,7 @@ func TestJudgeRemembers(t *testing.T) {
 	g.answers[1][3].Reply.Digest[0] = 1
 	g.judge()
 	g.answers[1][3].Reply.Digest[0], g.answers[0][1].Reply.Digest[0] = 0, 1
-	if s := g.judge(); s.Replicas[1].Verdict != verdictLying || s.Replicas[3].Verdict != verdictLying {
+	if s := g.judge(); s.Replicas[1].Verdict != Lying || s.Replicas[3].Verdict != Lying {
 		t.Errorf("%+v", s.Replicas)
 	}
 }
@@ -183,7 +180,7 @@ func TestJudgeRemembers(t *testing.T) {
 func TestStatusJSON(t *testing.T) {
 	g := newGroup()
 	g.answers[1][3].Reply.Digest[0] = 1
-	text, err := json.Marshal(statusReport{Format: 1, Cluster: "c", Groups: []groupStatus{g.judge()}})
+	text, err := json.Marshal(Report{Format: 1, Cluster: "c", Groups: []Group{g.judge()}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,6 +192,25 @@ func TestStatusJSON(t *testing.T) {
 	} {
 		if !strings.Contains(string(text), part) {
 			t.Errorf("%s is not in\n%s", part, text)
+		}
+	}
+}
+
+func TestAdvice(t *testing.T) {
+	g := newGroup()
+	if advice := g.judge().Advice; advice != "" {
+		t.Errorf("a healthy group: %s", advice)
+	}
+	g.lose(2)
+	if advice := g.judge().Advice; !strings.Contains(advice, "still correct") || strings.Contains(advice, "recover") {
+		t.Errorf("one replica lost: %s", advice)
+	}
+	g.lose(3)
+	for _, report := range []*pbft.Report{nil, {State: "down: corrupt WAL"}} {
+		g.probes[3].Report = report
+		advice := g.judge().Advice
+		if !strings.Contains(advice, "2 of 4 replicas are available and 3 are needed") || !strings.Contains(advice, "tagma recover quorum") {
+			t.Errorf("two replicas lost: %s", advice)
 		}
 	}
 }

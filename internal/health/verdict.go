@@ -1,4 +1,4 @@
-package main
+package health
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/pbft"
@@ -14,39 +15,46 @@ import (
 
 // Verdicts on a replica.
 const (
-	verdictOK        = "ok"
-	verdictSlow      = "slow"
-	verdictSilent    = "silent"    // connected, and answers nothing
-	verdictDown      = "down"      // no connection
-	verdictLying     = "lying"     // evidence, or an answer of its own, shows it
-	verdictRepairing = "repairing" // says itself that it cannot take part yet
-	verdictUnknown   = "unknown"   // the group as a whole does not answer
+	OK        = "ok"
+	Slow      = "slow"
+	Silent    = "silent"    // connected, and answers nothing
+	Down      = "down"      // no connection, or reports that it cannot start
+	Lying     = "lying"     // evidence, or an answer of its own, shows it
+	Repairing = "repairing" // says itself that it cannot take part yet
+	Unknown   = "unknown"   // the group as a whole does not answer
 )
+
+// downPrefix begins the state reported by a node that runs but cannot start its replica.
+const downPrefix = "down: "
 
 const slowAfter = 500 * time.Millisecond // behind f+1 others, a replica is slow
 
-// statusReport is what status prints with -w json.
-type statusReport struct {
-	Format  int           `json:"format"`
-	Cluster string        `json:"cluster"`
-	Epoch   uint64        `json:"epoch"`
-	Groups  []groupStatus `json:"groups"`
+// Report is what status prints with -w json.
+type Report struct {
+	Format  int     `json:"format"`
+	Cluster string  `json:"cluster"`
+	Epoch   uint64  `json:"epoch"`
+	Groups  []Group `json:"groups"`
 }
 
-type groupStatus struct {
-	Group    uint64          `json:"group"`
-	N        int             `json:"n"`
-	F        int             `json:"f"`
-	View     uint64          `json:"view"`
-	Primary  int             `json:"primary"`
-	Stable   uint64          `json:"stable"`
-	Executed uint64          `json:"executed"`
-	Healthy  bool            `json:"healthy"`
-	CanLose  int             `json:"can_lose"` // further replicas, beside those that are not ok
-	Replicas []replicaStatus `json:"replicas"` // by id
+// Group is the health of one replica group.
+type Group struct {
+	Group    uint64    `json:"group"`
+	N        int       `json:"n"`
+	F        int       `json:"f"`
+	View     uint64    `json:"view"`
+	Primary  int       `json:"primary"`
+	Stable   uint64    `json:"stable"`
+	Executed uint64    `json:"executed"`
+	Healthy  bool      `json:"healthy"`
+	CanLose  int       `json:"can_lose"` // further replicas, beside those that are not ok
+	Replicas []Replica `json:"replicas"` // by id
+	Quorum   int       `json:"quorum"`   // replicas needed to make progress
+	Advice   string    `json:"advice"`   // the next step; empty if the group is healthy
 }
 
-type replicaStatus struct {
+// Replica is the verdict on one member of a group.
+type Replica struct {
 	ID       int      `json:"id"`
 	Role     string   `json:"role"` // primary or backup
 	Verdict  string   `json:"verdict"`
@@ -61,9 +69,9 @@ type replicaStatus struct {
 // else is known here: not what a demo told its nodes, and no replica's word
 // alone convicts another. lied says whose answers were wrong, by replica, here
 // or before; judge adds to it.
-func judge(cfg *pbft.Config, answers [][]client.Answer, probes []client.Probe, exhibits []client.Exhibit, lied []bool) groupStatus {
+func judge(cfg *pbft.Config, answers [][]client.Answer, probes []client.Probe, exhibits []client.Exhibit, lied []bool) Group {
 	n := cfg.Size()
-	g := groupStatus{Group: cfg.Group, N: int(n), F: n.F()}
+	g := Group{Group: cfg.Group, N: int(n), F: n.F(), Quorum: n.Quorum()}
 	alive := false // the group answers
 	for _, round := range answers {
 		agreed, liars := client.Agreed(round, n.Weak())
@@ -90,25 +98,26 @@ func judge(cfg *pbft.Config, answers [][]client.Answer, probes []client.Probe, e
 	g.Primary = cfg.Primary(pbft.View(g.View))
 	bad := 0
 	for id, p := range probes {
-		r := replicaStatus{ID: id, Role: "backup", Evidence: append([]string{}, evidence[id]...)}
+		r := Replica{ID: id, Role: "backup", Evidence: append([]string{}, evidence[id]...)}
 		if id == g.Primary {
 			r.Role = "primary"
 		}
 		if p.Report != nil && uint64(p.Report.Executed) < g.Executed {
 			r.Lag = g.Executed - uint64(p.Report.Executed)
 		}
-		r.Verdict, r.Reason = one(cfg, id, p, answers, alive, &r)
-		if r.Verdict != verdictOK {
+		r.Verdict, r.Reason = verdictOn(cfg, id, p, answers, alive, &r)
+		if r.Verdict != OK {
 			bad++
 		}
 		g.Replicas = append(g.Replicas, r)
 	}
 	g.Healthy, g.CanLose = bad == 0, max(0, n.F()-bad)
+	g.Advice = advise(g)
 	return g
 }
 
-// one is the verdict on one replica, and why.
-func one(cfg *pbft.Config, id int, p client.Probe, answers [][]client.Answer, alive bool, r *replicaStatus) (verdict, reason string) {
+// verdictOn is the verdict on one replica, and why.
+func verdictOn(cfg *pbft.Config, id int, p client.Probe, answers [][]client.Answer, alive bool, r *Replica) (verdict, reason string) {
 	replied, late, full := 0, false, false
 	for _, round := range answers {
 		if a := round[id]; a.Reply != nil {
@@ -119,30 +128,32 @@ func one(cfg *pbft.Config, id int, p client.Probe, answers [][]client.Answer, al
 	}
 	switch {
 	case len(r.Evidence) > 0:
-		return verdictLying, strings.Join(r.Evidence, "; ")
+		return Lying, strings.Join(r.Evidence, "; ")
 	case !p.Connected && p.Report == nil && replied == 0:
 		if p.Failure == "" {
-			return verdictDown, "no connection"
+			return Down, "no connection"
 		}
-		return verdictDown, oneLine(p.Failure)
+		return Down, OneLine(p.Failure)
 	case p.Report == nil && replied == 0:
-		return verdictSilent, "connected, but it answers nothing"
+		return Silent, "connected, but not responding"
+	case p.Report != nil && strings.HasPrefix(p.Report.State, downPrefix):
+		return Down, OneLine(strings.TrimPrefix(p.Report.State, downPrefix))
 	case p.Report != nil && p.Report.State != "":
-		return verdictRepairing, oneLine(p.Report.State)
+		return Repairing, OneLine(p.Report.State)
 	case full:
-		return verdictSlow, "its disk is full: it takes in nothing that writes"
+		return Slow, "its disk is full; it rejects writes"
 	case !alive:
-		return verdictUnknown, "the group does not answer operations"
+		return Unknown, "the group does not answer operations"
 	case replied < len(answers):
-		return verdictSlow, fmt.Sprintf("answered %d of %d operations in time", replied, len(answers))
+		return Slow, fmt.Sprintf("answered %d of %d operations in time", replied, len(answers))
 	case p.Report == nil:
-		return verdictSlow, "answered operations, but no question about itself"
+		return Slow, "answered operations, but not the status probe"
 	case late:
-		return verdictSlow, fmt.Sprintf("answered more than %v after f+1 others", slowAfter)
+		return Slow, fmt.Sprintf("answered more than %v after f+1 others", slowAfter)
 	case r.Lag > uint64(cfg.Params.Window):
-		return verdictSlow, fmt.Sprintf("%d slots behind", r.Lag)
+		return Slow, fmt.Sprintf("%d slots behind", r.Lag)
 	}
-	return verdictOK, ""
+	return OK, ""
 }
 
 // decidedAfter is when weak replicas had answered.
@@ -202,7 +213,7 @@ func collect(cfg *pbft.Config, exhibits []client.Exhibit) [][]string {
 			out[id] = append(out[id], fmt.Sprintf("%s, proven by what it signed (%s)", charge, items(counts[charge])))
 		}
 		if accusers.Len() >= cfg.Size().Weak() {
-			out[id] = append(out[id], fmt.Sprintf("junk on its links, say replicas %v (%s)", members(accusers), items(witnessed)))
+			out[id] = append(out[id], fmt.Sprintf("invalid messages, reported by replicas %v (%s)", members(accusers), items(witnessed)))
 		}
 	}
 	return out
@@ -223,4 +234,38 @@ func members(s quorum.Set) (ids []int) {
 		}
 	}
 	return ids
+}
+
+// advise returns the operator's next step for a group that is not healthy.
+func advise(g Group) string {
+	count := map[string]int{}
+	for _, r := range g.Replicas {
+		count[r.Verdict]++
+	}
+	lost, lying := count[Down]+count[Silent], count[Lying]
+	switch {
+	case g.Healthy:
+		return ""
+	case g.N-lost < g.Quorum:
+		return fmt.Sprintf("no quorum: %d of %d replicas are available and %d are needed; start the nodes that are down and read their logs; "+
+			"if their data is lost or corrupt, stop all nodes and run `tagma recover quorum`", g.N-lost, g.N, g.Quorum)
+	case lost+lying > g.F:
+		return fmt.Sprintf("more than f = %d replicas are unavailable or lying, and %d correct ones are needed; first start any node that is down", g.F, g.Quorum)
+	case lying > 0:
+		return "results are still correct; stop the lying node and investigate it; it counts as one of the f tolerated faults"
+	case lost > 0:
+		return "results are still correct; start the unavailable node, or read its log (standard error, or log.txt in a demo node's directory)"
+	}
+	return "run `tagma status` again in a moment"
+}
+
+// OneLine makes untrusted text safe for a terminal. It joins the lines and replaces
+// unprintable characters with '?', so that escape sequences cannot redraw the screen.
+func OneLine(s string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return '?'
+		}
+		return r
+	}, strings.Join(strings.Fields(s), " "))
 }
