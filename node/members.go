@@ -72,7 +72,7 @@ func (n *Node) enter(cfg *pbft.Config, conf *placement.Configuration) {
 	n.admit(conf.Keys())
 	n.mu.Unlock()
 	n.members.Store(m)
-	n.verifier.know(n.knownKeys())
+	n.verifier.SetKeys(n.knownKeys())
 	n.front.next = n
 	if n.o.Behave != nil {
 		if id, ok := m.index[transport.Key(self)]; ok {

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/edverify"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -72,7 +73,7 @@ type Node struct {
 	cfg      *pbft.Config            // of the first epoch
 	members  atomic.Pointer[members] // of the present one
 	identity *transport.Identity
-	verifier *tables
+	verifier *edverify.Verifier
 	front    front
 	lock     io.Closer
 	room     *storage.Room
@@ -279,7 +280,7 @@ func (n *Node) recover() (err error) {
 	if err != nil {
 		return err
 	}
-	n.verifier = newTables()
+	n.verifier = edverify.New()
 	record, known := n.openEvidence(host.Newest(n.cfg, n.rows, records))
 	err = n.guarded(func() (err error) { // the log repeats what the rows lack
 		n.host, err = host.Open(host.Options{

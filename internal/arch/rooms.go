@@ -14,7 +14,7 @@ var layers = [][]string{
 	{"wire", "quorum", "web", "internal/golden"},
 	{"machine"},
 	{"auth", "merkle"},
-	{"pbft", "kv", "placement", "storage", "transport"},
+	{"pbft", "kv", "placement", "storage", "transport", "internal/edverify"},
 	{"host", "client"},
 	{"node", "gateway", "sim", "internal/health"},
 	{"cmd", "examples"},

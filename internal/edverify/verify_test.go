@@ -1,4 +1,4 @@
-package node
+package edverify
 
 import (
 	"bytes"
@@ -95,8 +95,8 @@ func BenchmarkVerify(b *testing.B) {
 	}
 }
 
-func tablesOf(keys []auth.PublicKey) *tables {
-	t := newTables()
-	t.know(keys)
+func tablesOf(keys []auth.PublicKey) *Verifier {
+	t := New()
+	t.SetKeys(keys)
 	return t
 }

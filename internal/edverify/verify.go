@@ -1,4 +1,4 @@
-package node
+package edverify
 
 import (
 	"bytes"
@@ -9,7 +9,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 )
 
-// tables verifies signatures by keys that are known beforehand with tables of
+// Verifier verifies signatures by keys that are known beforehand with tables of
 // their multiples: the standard library's predicate, three times as fast.
 //
 // Like crypto/ed25519 it takes exactly the signatures R ‖ S with S < L for
@@ -17,7 +17,7 @@ import (
 // k = SHA-512(R ‖ A ‖ message) mod L [RFC 8032 section 5.1.7, without
 // cofactor]: same field arithmetic, another order of additions.
 // TestTables holds it against the standard library.
-type tables struct {
+type Verifier struct {
 	base *table
 	keys map[auth.PublicKey]*table // of −A
 }
@@ -152,11 +152,13 @@ func (t *table) add(s *sum, k []byte) {
 	}
 }
 
-func newTables() *tables { return &tables{base: newTable(edwards25519.NewGeneratorPoint())} }
+// New returns a Verifier that knows no keys yet.
+func New() *Verifier { return &Verifier{base: newTable(edwards25519.NewGeneratorPoint())} }
 
-// know makes tables for the first maxTables of keys, and forgets others. Keys
+// SetKeys makes tables for the first maxTables of keys, and forgets others. Keys
 // without one, and those that are no points, are left to the standard library.
-func (t *tables) know(keys []auth.PublicKey) {
+// It must not run concurrently with Verify.
+func (t *Verifier) SetKeys(keys []auth.PublicKey) {
 	old := t.keys
 	t.keys = map[auth.PublicKey]*table{}
 	for _, key := range keys[:min(len(keys), maxTables)] {
@@ -169,7 +171,7 @@ func (t *tables) know(keys []auth.PublicKey) {
 }
 
 // Verify implements auth.Verifier.
-func (t *tables) Verify(key auth.PublicKey, statement, signature []byte) bool {
+func (t *Verifier) Verify(key auth.PublicKey, statement, signature []byte) bool {
 	a := t.keys[key]
 	if a == nil {
 		return auth.Ed25519{}.Verify(key, statement, signature)
