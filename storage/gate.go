@@ -19,7 +19,6 @@ type gate struct {
 type gateFile struct {
 	vfs.File
 	g gate
-	p *pauses
 }
 
 // gateDir is a folder. Pebble panics where the sync of one fails, so it is not
@@ -52,7 +51,7 @@ func (g gate) file(open func() (vfs.File, error)) (f vfs.File, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return gateFile{f, g, new(pauses)}, nil
+	return gateFile{f, g}, nil
 }
 
 // Create implements vfs.FS.
@@ -110,7 +109,6 @@ func (g gate) Unwrap() vfs.FS { return g.FS }
 
 // Write implements vfs.File.
 func (f gateFile) Write(p []byte) (n int, err error) {
-	f.p.pause()
 	err = f.g.do(func() error {
 		n, err = f.File.Write(p)
 		return err

@@ -54,8 +54,7 @@ func (l *Log) scrubSegment(s segment, limit uint64) error {
 	if err != nil {
 		return err
 	}
-	var p pauses
-	next, end, err := walk(buf, l.salt, s, limit, func(header, []byte) error { p.pause(); return nil })
+	next, end, err := walk(buf, l.salt, s, limit, func(header, []byte) error { return nil })
 	if err == nil && next < limit {
 		err = &CorruptError{next, l.path(segmentName, s.number), int64(end), "a bad record that was durable"}
 	}
