@@ -17,7 +17,8 @@ const (
 )
 
 // ReadKey reads a private key: PEM of PKCS#8, Ed25519. It refuses a file that
-// the group or others may read, because then it is not private.
+// the group or others may access. The exception is mode 0440, with which Kubernetes
+// and systemd mount secrets for a process that does not own them.
 func ReadKey(path string) (ed25519.PrivateKey, error) {
 	if err := checkPrivate(path); err != nil {
 		return nil, err
@@ -49,8 +50,8 @@ func checkPrivate(path string) error {
 	if err != nil {
 		return err
 	}
-	if open := info.Mode().Perm() & 0o077; open != 0 && runtime.GOOS != "windows" {
-		return Refuse("type `chmod 600 "+path+"`, and if someone may have copied it, replace the identity",
+	if mode := info.Mode().Perm(); mode&0o077 != 0 && mode != 0o440 && runtime.GOOS != "windows" {
+		return Refuse("run `chmod 600 "+path+"` or mount it with mode 0440, and if someone may have copied it, replace the identity",
 			"%s: others may read this private key (mode %04o)", path, info.Mode().Perm())
 	}
 	return nil

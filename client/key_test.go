@@ -37,7 +37,7 @@ func TestKeyPermissions(t *testing.T) {
 	if err := WriteKey(path, testKey(1)); err != nil {
 		t.Fatal(err)
 	}
-	for _, mode := range []os.FileMode{0o640, 0o604, 0o620, 0o660, 0o601, 0o644} {
+	for _, mode := range []os.FileMode{0o640, 0o604, 0o620, 0o660, 0o601, 0o644, 0o444, 0o460} {
 		if err := os.Chmod(path, mode); err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +45,7 @@ func TestKeyPermissions(t *testing.T) {
 			t.Errorf("mode %o: %v", mode, err)
 		}
 	}
-	for _, mode := range []os.FileMode{0o600, 0o400} {
+	for _, mode := range []os.FileMode{0o600, 0o400, 0o440} {
 		os.Chmod(path, mode)
 		if _, err := ReadKey(path); err != nil {
 			t.Errorf("mode %o: %v", mode, err)
