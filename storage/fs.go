@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -31,14 +32,27 @@ func LockDir(fsys FS, dir string) (io.Closer, error) {
 		return nil, err
 	}
 	lock, err := fsys.Lock(fsys.PathJoin(dir, lockName))
-	for began := time.Now(); err != nil && time.Since(began) < lockPatience; {
+	for began := time.Now(); lockHeld(err) && time.Since(began) < lockPatience; {
 		time.Sleep(lockPatience / 40)
 		lock, err = fsys.Lock(fsys.PathJoin(dir, lockName))
 	}
+	if lockHeld(err) {
+		return nil, fmt.Errorf("storage: data directory %s is in use by another process: %w", dir, err)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("storage: data folder %s is in use by another process: %w", dir, err)
+		return nil, fmt.Errorf("storage: cannot lock data directory %s: %w", dir, err)
 	}
 	return lock, nil
+}
+
+// lockHeld tells a lock that has an owner from one that cannot be created at all.
+func lockHeld(err error) bool {
+	var errno syscall.Errno
+	if !errors.As(err, &errno) {
+		return err != nil // this process holds it
+	}
+	var opening *fs.PathError
+	return errno == syscall.EAGAIN || errno == syscall.EACCES && !errors.As(err, &opening)
 }
 
 // Free returns the bytes that this process may still write to the file

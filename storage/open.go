@@ -181,6 +181,9 @@ func (l *Log) readManifest() (manifest, error) {
 	if err != nil {
 		return manifest{}, fmt.Errorf("storage: node log: %w", err)
 	}
+	if newerManifest(buf) {
+		return manifest{}, fmt.Errorf("%w: a newer release wrote %s", ErrFormat, name)
+	}
 	m, err := decodeManifest(buf)
 	if err != nil {
 		return m, &CorruptError{File: name, Reason: err.Error()}

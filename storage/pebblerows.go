@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -27,7 +28,7 @@ var ErrDamaged = errors.New("storage: damaged rows")
 
 // damaged makes an error of Pebble that means corruption an ErrDamaged.
 func damaged(err error) error {
-	if errors.Is(err, pebble.ErrCorruption) {
+	if errors.Is(err, pebble.ErrCorruption) && !errors.Is(err, ErrDamaged) {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	return err
@@ -62,6 +63,8 @@ var (
 // is that. Pebble writes its memory tables to disk in order and whole batches
 // only, so what a crash leaves is a prefix of the steps.
 type PebbleRows struct {
+	fsys    FS
+	dir     string
 	db      *pebble.DB
 	cache   *pebble.Cache
 	batch   *pebble.Batch // the step being built; indexed
@@ -89,6 +92,9 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	if o.CacheBytes == 0 {
 		o.CacheBytes = DefaultCacheBytes
 	}
+	if err := CheckPebbleFormat(fsys, dir); err != nil {
+		return nil, err
+	}
 	if err := makeDir(fsys, dir); err != nil {
 		return nil, err
 	}
@@ -101,7 +107,7 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	if err := checkManifest(fsys, dir); err != nil {
 		return nil, err
 	}
-	r := &PebbleRows{failed: make(chan struct{}), cache: pebble.NewCache(o.CacheBytes)}
+	r := &PebbleRows{fsys: fsys, dir: dir, failed: make(chan struct{}), cache: pebble.NewCache(o.CacheBytes)}
 	r.recent.most, r.firsts.most, r.late = recentBytes, firstsBytes, map[string][]byte{}
 	r.gaps.least = gapSteps
 	err := r.create(fsys, dir, o)
@@ -110,7 +116,7 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	}
 	if err != nil {
 		r.cache.Unref()
-		return nil, fmt.Errorf("storage: rows: %w", r.unopened(fsys, dir, err))
+		return nil, fmt.Errorf("storage: rows: %w", cmp.Or(r.Err(), unreadable(err)))
 	}
 	r.batch = r.db.NewIndexedBatch()
 	if err := r.checkFormat(); err != nil {
@@ -133,18 +139,11 @@ func (r *PebbleRows) create(fsys FS, dir string, o PebbleOptions) error {
 	return errors.Join(db.Close(), dropNeedless(fsys, dir))
 }
 
-// unopened says what it means that Pebble does not open: unless the disk or the
-// system refused, or a newer release wrote the rows, they are damaged. Pebble's
-// own errors tell that only of some files.
-func (r *PebbleRows) unopened(fsys FS, dir string, err error) error {
-	if failed := r.Err(); failed != nil {
-		return failed
-	}
+// unreadable classifies a failure to read Pebble's files: unless the operating system
+// refused, they are corrupt. Pebble's own errors say so for only some files.
+func unreadable(err error) error {
 	var errno syscall.Errno
 	if errors.As(err, &errno) && errno != syscall.ENOENT {
-		return err
-	}
-	if have, unknown := pebble.Peek(dir, fsys); unknown == nil && have.FormatMajorVersion > rowsFormat {
 		return err
 	}
 	return fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -176,16 +175,13 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 
 // checkFormat refuses stores of other formats and marks a new one.
 func (r *PebbleRows) checkFormat() error {
-	if v := r.db.FormatMajorVersion(); v != rowsFormat {
-		return fmt.Errorf("storage: rows have Pebble format %d, not %d", v, rowsFormat)
-	}
 	mark, ok := r.get(r.db, layoutKey, &r.values)
 	if !ok && r.Err() == nil {
 		r.check(r.db.Set(layoutKey, []byte{layout}, pebble.NoSync))
 		return r.Err()
 	}
 	if ok && (len(mark) != 1 || mark[0] != layout) {
-		return fmt.Errorf("storage: rows have layout %x, not %d", mark, layout)
+		return fmt.Errorf("%w: %s has layout %x, and this build uses %d", ErrFormat, r.dir, mark, layout)
 	}
 	if at, ok := r.get(r.db, appliedKey, &r.values); ok && len(at) == 8 {
 		r.applied.Store(binary.BigEndian.Uint64(at))

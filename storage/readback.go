@@ -87,6 +87,9 @@ func checkManifest(fsys FS, dir string) error {
 		return nil
 	}
 	defer file.Close()
+	if fd := file.Fd(); fd != vfs.InvalidFd {
+		_ = dropCache(fd) // at worst the cached copy is checked
+	}
 	records := record.NewReader(file, 0)
 	for range 2 {
 		one, err := records.Next()

@@ -1,8 +1,10 @@
 package storage
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -32,8 +34,11 @@ type Room struct {
 // NewRoom watches the file system of a folder; the reserve stands in it.
 func NewRoom(fsys FS, dir string) (*Room, error) {
 	r := &Room{fsys: fsys, name: fsys.PathJoin(dir, "reserve")}
-	_, err := fsys.Stat(r.name)
-	if r.held = err == nil; err != nil && !errors.Is(err, fs.ErrNotExist) {
+	info, err := fsys.Stat(r.name)
+	if r.held = err == nil && allocated(info) >= reserveBytes; err == nil && !r.held {
+		err = fsys.Remove(r.name) // a copy of the file does not have its space
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("storage: reserve: %w", err)
 	}
 	return r, nil
@@ -45,6 +50,9 @@ func (r *Room) Look() (full bool, err error) {
 	usage, err := r.fsys.GetDiskUsage(r.fsys.PathDir(r.name))
 	if err != nil {
 		return r.full, fmt.Errorf("storage: free space: %w", err)
+	}
+	if usage.TotalBytes == 0 { // some FUSE and network file systems report no size
+		return false, nil
 	}
 	free, low := usage.AvailBytes, max(usage.TotalBytes/fullShare, leastBytes)
 	if r.full = free < low || r.full && free < low+low/4; r.held && free < reserveBytes {
@@ -66,11 +74,25 @@ func (r *Room) Look() (full bool, err error) {
 func (r *Room) hold() error {
 	f, err := r.fsys.Create(r.name, vfs.WriteCategoryUnspecified)
 	if err == nil {
-		err = errors.Join(f.Preallocate(0, reserveBytes), f.Close())
+		err = errors.Join(allocate(f, reserveBytes), f.Close())
 	}
 	if err != nil {
 		return fmt.Errorf("storage: reserve: %w", err)
 	}
 	r.held = true
 	return nil
+}
+
+// allocate makes an empty file occupy size bytes of the disk. Where preallocation fails
+// or does nothing it writes them, as random bytes that no file system can compress.
+func allocate(f vfs.File, size int64) error {
+	if f.Preallocate(0, size) == nil {
+		if info, err := f.Stat(); err != nil || allocated(info) >= size {
+			return err
+		}
+	}
+	if _, err := io.CopyN(f, rand.Reader, size); err != nil {
+		return err
+	}
+	return f.Sync()
 }

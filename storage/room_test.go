@@ -21,10 +21,8 @@ func (d *smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 func TestRoom(t *testing.T) {
 	const mib = 1 << 20
 	for _, total := range []uint64{1000 * mib, 100_000 * mib} {
-		d := &smallDisk{FS: vfs.NewMem(), total: total}
-		if err := d.MkdirAll("node", 0o700); err != nil {
-			t.Fatal(err)
-		}
+		d := &smallDisk{FS: Disk(), total: total}
+		dir := t.TempDir()
 		low := max(total/20, 128*mib)
 		for i, step := range []struct {
 			free       uint64
@@ -42,7 +40,7 @@ func TestRoom(t *testing.T) {
 			{low + low/4, false, false, nil},
 			{low + low/4 + 64*mib, false, true, nil},
 		} {
-			r, err := NewRoom(d, "node") // a start finds the reserve
+			r, err := NewRoom(d, dir) // a start finds the reserve
 			if err != nil {
 				t.Fatal(err)
 			}

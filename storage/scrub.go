@@ -2,12 +2,21 @@ package storage
 
 import (
 	"bytes"
+	"context"
+	"errors"
+	"fmt"
 	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
 // Scrub reads rows from a key on, about as many bytes as said but one row at least,
 // so that damage shows as the store's error before somebody needs them. It returns
 // the key to go on from, nil after the last, and may run beside everything else.
+//
+// Rows may come from a cache, so Scrub also verifies on disk every table file that
+// begins among them and, after the last row, the start of Pebble's manifest.
 func (r *PebbleRows) Scrub(from []byte, size int) (next []byte) {
 	r.scan(r.db, nil, from, nil, false, func(key, value []byte) bool {
 		if size <= 0 {
@@ -17,7 +26,67 @@ func (r *PebbleRows) Scrub(from []byte, size int) (next []byte) {
 		size -= len(key) + len(value)
 		return true
 	})
+	for _, t := range r.tables() {
+		first := t.Smallest.UserKey
+		if len(from) > 0 && bytes.Compare(first, append([]byte{rowPrefix}, from...)) < 0 ||
+			next != nil && bytes.Compare(first, append([]byte{rowPrefix}, next...)) >= 0 {
+			continue
+		}
+		path := r.fsys.PathJoin(r.dir, t.BackingSSTNum.String()+".sst")
+		same := func(x pebble.SSTableInfo) bool { return x.BackingSSTNum == t.BackingSSTNum }
+		// A compaction may have removed the table in the meantime.
+		if err := r.verifyTable(path); err != nil && slices.ContainsFunc(r.tables(), same) {
+			r.fail(fmt.Errorf("%s: %w", path, unreadable(err)))
+		}
+	}
+	if next == nil {
+		r.check(checkManifest(r.fsys, r.dir))
+	}
 	return next
+}
+
+// tables lists the table files in use.
+func (r *PebbleRows) tables() []pebble.SSTableInfo {
+	levels, err := r.db.SSTables()
+	r.check(err)
+	return slices.Concat(levels...)
+}
+
+// verifyTable verifies the checksums of a table file, bypassing both Pebble's block
+// cache and the page cache.
+func (r *PebbleRows) verifyTable(path string) error {
+	if err := readBackFile(r.fsys, path); err != nil {
+		return err
+	}
+	file, err := r.fsys.Open(path)
+	if err != nil {
+		return err
+	}
+	readable, err := sstable.NewSimpleReadable(file)
+	if err != nil {
+		return errors.Join(err, file.Close())
+	}
+	table, err := sstable.NewReader(context.Background(), readable, r.options(r.fsys, PebbleOptions{}).MakeReaderOptions())
+	if err != nil {
+		return errors.Join(err, readable.Close())
+	}
+	if err = table.ValidateBlockChecksums(); err == nil && table.Attributes.Has(sstable.AttributeValueBlocks) {
+		err = readValues(table)
+	}
+	return errors.Join(err, table.Close())
+}
+
+// readValues reads every value of a table. Those that only snapshots can see are in
+// blocks of their own, which ValidateBlockChecksums skips.
+func readValues(table *sstable.Reader) error {
+	it, err := table.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	if err != nil {
+		return err
+	}
+	for row := it.First(); row != nil && err == nil; row = it.Next() {
+		_, _, err = row.Value(nil)
+	}
+	return errors.Join(err, it.Close())
 }
 
 // Scrub reads the log as the disk has it and reports the first record that was
@@ -36,7 +105,11 @@ func (l *Log) Scrub() error {
 			return err
 		}
 	}
-	return nil
+	if err := readBackFile(l.o.FS, l.o.FS.PathJoin(l.o.Dir, manifestName)); err != nil {
+		return err
+	}
+	_, err := l.readManifest()
+	return err
 }
 
 // needs reports whether a segment is still one of the log's.
