@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -194,15 +195,35 @@ func (n *Node) look() error {
 	return nil
 }
 
-// diskFailed says how to go on after an error of the disk: this process does not.
+// diskFailed adds the cause and the operator's next step to an error of the disk.
 func (n *Node) diskFailed(err error) error {
-	if errors.Is(err, storage.ErrFull) || errors.Is(err, syscall.ENOSPC) {
-		return fmt.Errorf("%s: no room is left, and this replica stopped before it could do harm; make room, then start it again: %w", n.o.Dir, err)
+	cause, next := "the disk failed, so this process must not vote any more", "replace the disk, or restart the node if the disk is healthy"
+	switch {
+	case errors.Is(err, storage.ErrFull), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		cause, next = "out of disk space", "make room on the disk, then restart the node"
+	case errors.Is(err, storage.ErrFormat):
+		cause, next = "cannot read this data directory", "use the release that wrote it"
+	case errors.Is(err, storage.ErrDamaged):
+		cause, next = "data corruption detected", "restart the node to resync from its peers, or restore a backup if it has none"
+	case errors.Is(err, syscall.EROFS):
+		cause, next = "the file system is read-only", "mount it read-write, and check the kernel log for disk errors"
+	case errors.Is(err, fs.ErrPermission):
+		cause, next = "no permission to use the data directory", "run the node as the user who owns the directory and its files"
+	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
+		cause, next = "out of file descriptors", "raise the limit (ulimit -n), then restart the node"
+	case errors.Is(err, syscall.ENOLCK):
+		cause, next = "the file system does not support locks", "move the data directory to a local disk"
 	}
-	if errors.Is(err, storage.ErrDamaged) {
-		return fmt.Errorf("the disk changed what it held: %w; start this node again, it fetches the state from the others", err)
+	return fmt.Errorf("%s: %s: %w; %s", n.o.Dir, cause, err, next)
+}
+
+// openFailed is diskFailed for opening the directory, where most errors are not the disk's.
+func (n *Node) openFailed(err error) error {
+	var errno syscall.Errno
+	if errors.Is(err, storage.ErrFormat) || errors.As(err, &errno) && errno != syscall.EAGAIN {
+		return n.diskFailed(err)
 	}
-	return fmt.Errorf("the disk failed, this process must not vote any more; replace the disk, or start again if it is sound: %w", err)
+	return err
 }
 
 func (n *Node) now() pbft.Ticks { return pbft.Ticks(time.Since(n.began) / tick) }

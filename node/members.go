@@ -62,11 +62,7 @@ func (n *Node) enter(cfg *pbft.Config, conf *placement.Configuration) {
 			m.self = id
 			continue
 		}
-		m.links[id] = transport.Dial(transport.DialOptions{
-			Address: n.address(id, node.Address), Want: transport.Key(node.Key), Identity: n.identity, Inbox: n.inbox,
-			Up:    func(*transport.Link) { n.linkUp(node.Key) },
-			Event: n.linkEvent,
-		})
+		m.links[id] = n.dial(id, node)
 	}
 	n.mu.Lock()
 	n.admit(conf.Keys())
@@ -87,6 +83,35 @@ func (n *Node) enter(cfg *pbft.Config, conf *placement.Configuration) {
 		n.o.Log.Info("a new epoch", "epoch", cfg.Epoch, "after slot", uint64(cfg.Base.Seq))
 		n.keepEpochs()
 	}
+}
+
+// dial makes the link to a member. It logs each outage, and its end, once.
+func (n *Node) dial(id int, member placement.Node) *transport.Link {
+	address := n.address(id, member.Address)
+	log, connected := n.o.Log.With("peer", id, "address", address), false
+	return transport.Dial(transport.DialOptions{
+		Address: address, Want: transport.Key(member.Key), Identity: n.identity, Inbox: n.inbox,
+		Up: func(*transport.Link) {
+			if !connected {
+				connected = true
+				log.Info("peer connected")
+			}
+			n.linkUp(member.Key)
+		},
+		Down: func(*transport.Link) {
+			connected = false
+			select {
+			case <-n.closing:
+			default:
+				log.Warn("peer connection lost")
+			}
+		},
+		Event: func(e transport.Event) {
+			if n.linkEvent(e); !connected && e.Kind != transport.DroppedFrames {
+				log.Warn("cannot connect to peer", "kind", e.Kind.String(), "error", e.Reason)
+			}
+		},
+	})
 }
 
 // keepEpochs notes who the members are beside log and rows: a node that loses one after

@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
@@ -32,6 +33,9 @@ type Options struct {
 	// Addresses are by node where to reach it, if not where the genesis says: an
 	// address is a hint, the key is the identity. The node's own is where it listens.
 	Addresses map[int]string
+	// Listen is the host:port to bind, such as ":7400" for all interfaces. It does not
+	// change where others reach the node. Empty means the node's own address.
+	Listen string
 	// FS is where log, rows and evidence are; nil is the operating system's.
 	FS storage.FS
 	// Machine is the replicated service; nil is the key-value store.
@@ -202,8 +206,14 @@ func Start(o Options) (*Node, error) {
 
 // open takes the folder, recovers the host and starts the links.
 func (n *Node) open() (err error) {
-	if n.lock, err = storage.LockDir(n.o.FS, n.o.Dir); err != nil {
+	if err := checkSystem(runtime.GOOS, n.o.Log); err != nil {
 		return err
+	}
+	if n.lock, err = storage.LockDir(n.o.FS, n.o.Dir); err != nil {
+		return n.openFailed(err)
+	}
+	if err := storage.CheckPebbleFormat(n.o.FS, filepath.Join(n.o.Dir, dirRows)); err != nil { // before the WAL is written
+		return n.openFailed(err)
 	}
 	if err := storage.SyncDir(n.o.FS, n.o.Dir); err != nil { // the key that Join put there last is the one that votes
 		return err
@@ -225,12 +235,12 @@ func (n *Node) open() (err error) {
 	n.over = true // until there is a host
 	n.monitor = newMonitor(n)
 	// Listening comes first: a port in use must cost nothing.
-	n.server, err = transport.Serve(transport.ServerOptions{
-		Listen: n.address(n.folder.id, n.folder.address), Identity: n.identity, Inbox: n.inbox,
+	n.server, err = listen(n.o, n.folder, transport.ServerOptions{
+		Identity: n.identity, Inbox: n.inbox,
 		Allow: n.allow, Opened: n.opened, Closed: n.closed, Drained: n.drained, Event: n.linkEvent,
 	})
 	if err != nil {
-		return fmt.Errorf("cannot listen for node %d: %w; stop whoever uses the address, or make a cluster with other addresses", n.folder.id, err)
+		return err
 	}
 	if err := n.recover(); err != nil {
 		return err
@@ -260,11 +270,8 @@ func (n *Node) recover() (err error) {
 		records = append(records, append([]byte(nil), record...))
 		return nil
 	})
-	if errors.Is(err, syscall.ENOSPC) {
-		return n.diskFailed(err)
-	}
 	if err != nil {
-		return err
+		return n.openFailed(err)
 	}
 	n.log = log
 	if err := n.openRows(); err != nil {

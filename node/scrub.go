@@ -2,7 +2,6 @@ package node
 
 import (
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -92,7 +91,7 @@ func (n *Node) openRows() (err error) {
 		n.rows, err = storage.OpenPebble(n.o.FS, dir, o)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w; if the disk is sound, replace this node", n.o.Dir, err)
+		return n.diskFailed(err)
 	}
 	return nil
 }

@@ -1,0 +1,224 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/transport"
+)
+
+func noError(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// pollUntil waits for a condition.
+func pollUntil(t testing.TB, what string, holds func() bool) {
+	t.Helper()
+	poll, deadline := time.Tick(10*time.Millisecond), time.After(time.Minute)
+	for !holds() {
+		select {
+		case <-poll:
+		case <-deadline:
+			t.Fatalf("timed out waiting for: %s", what)
+		}
+	}
+}
+
+// capturedLog collects what a node logs.
+type capturedLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *capturedLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+func (l *capturedLog) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
+
+func (l *capturedLog) count(part string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.Count(l.text.String(), part)
+}
+
+func (l *capturedLog) await(t testing.TB, part string, times int) {
+	t.Helper()
+	pollUntil(t, part, func() bool { return l.count(part) >= times })
+}
+
+func TestUnsupportedSystems(t *testing.T) {
+	var log capturedLog
+	if err := checkSystem("windows", log.logger()); err == nil || !strings.Contains(err.Error(), "Linux and macOS") {
+		t.Errorf("windows: %v", err)
+	}
+	for _, goos := range []string{"linux", "darwin", "freebsd"} {
+		noError(t, checkSystem(goos, log.logger()))
+		if warned := log.count("os="+goos) > 0; warned != (goos == "freebsd") {
+			t.Errorf("%s: warned %v", goos, warned)
+		}
+	}
+}
+
+func TestLoopbackListenerWarns(t *testing.T) {
+	f, err := openFolder(newCluster(t, 1).dirs[0])
+	noError(t, err)
+	identity, err := transport.NewIdentity(f.key)
+	noError(t, err)
+	f.address = "127.0.0.1:0" // what the member's name resolves to
+	for _, c := range []struct {
+		member, listen string
+		warnings       int
+	}{{"db-1.example:7400", "", 1}, {"db-1.example:7400", "127.0.0.1:0", 0}, {"localhost:7400", "", 0}, {"[::1]:7400", "", 0}} {
+		var log capturedLog
+		f.genesis.Nodes[0].Address = c.member
+		s, err := listen(Options{Listen: c.listen, Log: log.logger()}, f, transport.ServerOptions{Identity: identity, Inbox: transport.NewInbox(0)})
+		noError(t, err)
+		noError(t, s.Close())
+		if got := log.count("--listen"); got != c.warnings {
+			t.Errorf("%+v: %d warnings", c, got)
+		}
+	}
+}
+
+func TestListenOverridesAddress(t *testing.T) {
+	c := newCluster(t, 1)
+	n, err := Start(Options{Dir: c.dirs[0], Addresses: map[int]string{0: "127.0.0.1:0"}, Listen: c.genesis.Nodes[0].Address})
+	noError(t, err)
+	c.nodes[0] = n
+	defer c.stop(0)
+	if revision := c.open().put("k", "v"); revision != 2 {
+		t.Errorf("revision %d", revision)
+	}
+}
+
+func TestLostPeersAreLogged(t *testing.T) {
+	c := newCluster(t, 4)
+	c.start(1, 2)
+	var log capturedLog
+	n, err := Start(Options{Dir: c.dirs[0], Log: log.logger()})
+	noError(t, err)
+	c.nodes[0] = n
+	log.await(t, `WARN msg="cannot connect to peer" peer=3 address=`+c.genesis.Nodes[3].Address, 1)
+	log.await(t, `"peer connected"`, 2)
+	c.stop(2)
+	log.await(t, `WARN msg="peer connection lost" peer=2`, 1)
+	c.start(2)
+	log.await(t, `"peer connected" peer=2`, 2)
+	c.stop(0)
+	if log.count("connection lost") != 1 || log.count("peer=3") != 1 {
+		t.Errorf("each outage is logged once, and a clean stop is none:\n%s", &log.text)
+	}
+}
+
+// unwritableDisk fails to create the lock file, as the operating system's disk would.
+type unwritableDisk struct {
+	storage.FS
+	errno syscall.Errno
+}
+
+func (d unwritableDisk) Lock(name string) (io.Closer, error) {
+	return nil, &fs.PathError{Op: "open", Path: name, Err: d.errno}
+}
+
+func TestUnwritableDirectory(t *testing.T) {
+	c := newCluster(t, 1)
+	for errno, want := range map[syscall.Errno]string{
+		syscall.EROFS: "the file system is read-only", syscall.EACCES: "no permission", syscall.ENOSPC: "out of disk space",
+		syscall.EDQUOT: "out of disk space", syscall.EMFILE: "ulimit", syscall.ENOLCK: "does not support locks",
+	} {
+		_, err := Start(Options{Dir: c.dirs[0], FS: unwritableDisk{storage.Disk(), errno}})
+		if !errors.Is(err, errno) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "in use") {
+			t.Errorf("%v: %v", errno, err)
+		}
+	}
+}
+
+// fileSums returns a checksum of every file below dir.
+func fileSums(t *testing.T, dir string) map[string]uint32 {
+	sums := map[string]uint32{}
+	noError(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		content, err := os.ReadFile(path)
+		sums[path] = crc32.ChecksumIEEE(content)
+		return err
+	}))
+	return sums
+}
+
+func TestNewerPebbleIsRefusedUntouched(t *testing.T) {
+	c := newCluster(t, 4)
+	c.start(0)
+	c.stop(0)
+	for i, version := range []pebble.FormatMajorVersion{pebble.FormatNewest, 99} {
+		marker := fmt.Sprintf("marker.format-version.%06d.%03d", 100+i, version)
+		noError(t, os.WriteFile(filepath.Join(c.dirs[0], dirRows, marker), nil, 0o600))
+		before := fileSums(t, c.dirs[0])
+		_, err := Start(Options{Dir: c.dirs[0]})
+		if !errors.Is(err, storage.ErrFormat) || !strings.Contains(err.Error(), "use the release that wrote it") {
+			t.Fatalf("format %d: %v", version, err)
+		}
+		if after := fileSums(t, c.dirs[0]); !maps.Equal(before, after) {
+			t.Errorf("format %d: the directory changed from\n%v to\n%v", version, before, after)
+		}
+	}
+}
+
+func TestTablesZeroedUnderRunningNode(t *testing.T) {
+	c := newCluster(t, 4)
+	c.start(0, 1, 2, 3)
+	s, n, value := c.open(), c.nodes[3], strings.Repeat("value", 2000)
+	s.put("k", value)
+	caughtUp := func(r pbft.Report, _ host.TransferStats) bool { return r.State == "" && r.Executed >= 1 }
+	c.until(3, "caught up", caughtUp)
+	_, err := n.rows.Flush()
+	n.scrub(nil, 1<<30) // fills the caches
+	noError(t, errors.Join(err, n.rows.Err()))
+	tables, err := filepath.Glob(filepath.Join(c.dirs[3], dirRows, "*.sst"))
+	noError(t, err)
+	n.after(0, func() { // under the loop lock, so that the node does not close the store meanwhile
+		for _, path := range tables {
+			content, err := os.ReadFile(path)
+			clear(content[:len(content)/2])
+			if err := errors.Join(err, os.WriteFile(path, content, 0o600)); err != nil {
+				t.Error(err)
+			}
+		}
+		if n.scrub(nil, 1<<30); n.rows.Err() == nil {
+			n.Stop()
+		}
+	})
+	if err := n.Wait(); !errors.Is(err, storage.ErrDamaged) || !strings.Contains(err.Error(), ".sst") {
+		t.Fatalf("after one pass: %v", err)
+	}
+	c.start(3)
+	c.until(3, "repaired", caughtUp)
+	c.stop(1) // so that the group needs the repaired node
+	if s.get("k") != value {
+		t.Error("the value changed")
+	}
+}

@@ -1,0 +1,53 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/transport"
+)
+
+// checkSystem refuses to run a node on Windows, where it could not restart: recovery
+// syncs files that it opened read-only. Other Unix systems may work, and get a warning.
+func checkSystem(goos string, log *slog.Logger) error {
+	switch goos {
+	case "linux", "darwin":
+	case "windows":
+		return client.Refuse("run the node in WSL 2 or a Linux container", "nodes run on Linux and macOS, not on Windows")
+	default:
+		log.Warn("unsupported operating system; nodes are supported on Linux and macOS", "os", goos)
+	}
+	return nil
+}
+
+// listen starts the node's server. It warns if that ends up on loopback although the
+// cluster is not local: Debian, for one, resolves the host's own name to 127.0.1.1.
+func listen(o Options, f *folder, server transport.ServerOptions) (*transport.Server, error) {
+	conf, err := lastMembers(f.genesis, f.epochs)
+	if err != nil {
+		return nil, err
+	}
+	server.Listen = cmp.Or(o.Listen, o.Addresses[f.id], f.address)
+	s, err := transport.Serve(server)
+	if err != nil {
+		return nil, fmt.Errorf("cannot listen for node %d: %w; free the address, or choose another with --listen", f.id, err)
+	}
+	remote := func(member placement.Node) bool { return !isLoopback(member.Address) }
+	intended := isLoopback(cmp.Or(o.Listen, o.Addresses[f.id]))
+	if isLoopback(s.Addr().String()) && !intended && slices.ContainsFunc(conf.Nodes, remote) {
+		o.Log.Warn("listening on loopback only, so other hosts cannot reach this node; use --listen or correct /etc/hosts",
+			"address", server.Listen, "resolved", s.Addr().String())
+	}
+	return s, nil
+}
+
+// isLoopback reports whether a host:port names the loopback interface literally.
+func isLoopback(address string) bool {
+	name, _, err := net.SplitHostPort(address)
+	return err == nil && (name == "localhost" || net.ParseIP(name).IsLoopback())
+}

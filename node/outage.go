@@ -1,0 +1,83 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// reportLostWAL tells the operator that a node cannot start because its WAL is lost or
+// corrupt; cause is the error of Start. The node needs a quorum of the others to rejoin,
+// which may never come. So until stop is called it answers the probes of `tagma status`
+// with the cause. It signs nothing and accepts no other replica.
+func reportLostWAL(o Options, cause error) (stop func()) {
+	f, err := openFolder(o.Dir)
+	if err != nil || !errors.Is(cause, ErrAmnesia) || !f.genesis.Renewal {
+		return func() {} // Join does not wait, or not for this reason
+	}
+	problem, path := "missing or outdated", dirLog
+	var corrupt *storage.CorruptError
+	if errors.As(cause, &corrupt) {
+		problem, path = "corrupt", filepath.Join(dirLog, filepath.Base(corrupt.File))
+	}
+	const next = "rejoining needs a quorum of other nodes; without one, run `tagma recover quorum`"
+	o.Log.Error("the WAL is "+problem+"; "+next, "file", filepath.Join(o.Dir, path))
+	if stop, err = serveState(o, f, fmt.Sprintf("down: its WAL is %s (%s); %s", problem, path, next)); err != nil {
+		o.Log.Warn("cannot answer status probes while rejoining", "error", err)
+		return func() {}
+	}
+	return stop
+}
+
+// serveState answers every probe of a client with state, until stop is called.
+func serveState(o Options, f *folder, state string) (stop func(), err error) {
+	cfg, cfgErr := f.genesis.Config()
+	clients, clientsErr := f.genesis.Principals()
+	identity, err := transport.NewIdentity(f.key)
+	if err := errors.Join(cfgErr, clientsErr, err); err != nil {
+		return nil, err
+	}
+	inbox := transport.NewInbox(0)
+	server, err := listen(o, f, transport.ServerOptions{Identity: identity, Inbox: inbox,
+		Allow: func(key transport.Key) bool { _, ok := clients[auth.PublicKey(key)]; return ok }})
+	if err != nil {
+		return nil, err
+	}
+	stopped := make(chan struct{})
+	go func() {
+		for {
+			select {
+			case <-inbox.Ready():
+				for _, r := range inbox.Drain(nil, 16) {
+					answerProbe(r, *cfg, f.id, state)
+				}
+			case <-stopped:
+				return
+			}
+		}
+	}()
+	return func() {
+		_ = server.Close() // if the port stays bound, the next Start says so
+		inbox.Close()
+		close(stopped)
+	}, nil
+}
+
+// answerProbe answers in the epoch of the client, which a node without a WAL may not know.
+func answerProbe(r transport.Received, cfg pbft.Config, id int, state string) {
+	f, err := wire.Decode(r.Frame)
+	if err != nil || pbft.Kind(f.Kind) != pbft.KindProbe {
+		return
+	}
+	cfg.Epoch = f.Epoch
+	if m, err := pbft.Decode(&cfg, f); err == nil {
+		probe, _ := m.Probe()
+		r.From.Send((&pbft.Report{Nonce: probe.Nonce, State: state}).Frame(&cfg, id).Raw())
+	}
+}
