@@ -5,8 +5,10 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -35,6 +37,7 @@ type groupState struct {
 	boundary uint64      // the last slot at which the order asked for a checkpoint
 	since    int64       // agreed time of that, or of the first slot
 	next     wire.Digest // of the configuration that ended the epoch with this slot, else zero
+	protocol int         // version of the next slot; stored from version 2 on
 	partial  bool        // a state is being installed: rows are of no one slot
 }
 
@@ -52,14 +55,26 @@ func (g *groupState) encode() []byte {
 	w.U64(g.boundary)
 	w.I64(g.since)
 	w.Raw(g.next[:])
+	if g.protocol > protocol.Oldest {
+		w.U16(uint16(g.protocol))
+	}
 	w.Bool(g.partial)
 	return w.B
 }
 
 func decodeState(b []byte) (g groupState, err error) {
 	r := wire.NewReader(b)
-	g = groupState{seq: r.U64(), time: r.I64(), history: r.Digest(), bytes: r.U64(), boundary: r.U64(), since: r.I64(), next: r.Digest(), partial: r.Bool()}
-	return g, r.Done()
+	g = groupState{seq: r.U64(), time: r.I64(), history: r.Digest(), bytes: r.U64(), boundary: r.U64(), since: r.I64(), next: r.Digest()}
+	if r.Left() > 1 {
+		if g.protocol = int(r.U16()); g.protocol <= protocol.Oldest || g.protocol > protocol.Newest {
+			r.Fail()
+		}
+	}
+	g.partial = r.Bool()
+	if err := r.Done(); err != nil {
+		return g, fmt.Errorf("%w (%w)", protocol.ErrOtherVersion, err)
+	}
+	return g, nil
 }
 
 func (h *Host) loadState() (err error) {
@@ -96,7 +111,8 @@ func (h *Host) execute(o *pbft.Ordered) {
 	}
 	g.seq, g.history = uint64(o.Seq), o.History
 	g.time, g.next = max(g.time, o.Time), wire.Digest{}
-	t := &tracked{store: h.o.Store, slot: g.seq, present: o.Time, changes: h.changes, mark: j.mark, old: j.old}
+	g.protocol = h.Protocol()
+	t := &tracked{store: h.o.Store, slot: g.seq, protocol: g.protocol, present: o.Time, changes: h.changes, mark: j.mark, old: j.old}
 	changed := h.expire(t, next)
 	g.bytes += t.replaced
 	t.cost, t.replaced = 0, 0 // what falls due takes the room of no request
@@ -160,7 +176,7 @@ func (h *Host) executeRequest(t *tracked, q *pbft.Request) {
 		return
 	}
 	rows := t.scope(q.Keyspace, partMachine)
-	call := machine.Call{Keyspace: q.Keyspace, Principal: q.Client, Seq: h.state.seq, Time: h.state.time}
+	call := machine.Call{Keyspace: q.Keyspace, Principal: q.Client, Seq: h.state.seq, Time: h.state.time, Protocol: t.protocol}
 	var w wire.Writer
 	left, first := pbft.MaxResult-4*q.Count, true
 	cost, replaced := t.cost, t.replaced // what stands before it in the batch cuts no request short
@@ -173,7 +189,7 @@ func (h *Host) executeRequest(t *tracked, q *pbft.Request) {
 		call.Op = op
 		var result []byte
 		if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
-			result = h.configure(rows, op)
+			result = h.executeCluster(rows, op)
 		} else {
 			result = h.o.Machine.Execute(rows, call)
 		}
@@ -224,6 +240,7 @@ const (
 type tracked struct {
 	store    machine.Rows
 	slot     uint64
+	protocol int      // version under which the batch executes
 	present  int64    // time that the batch has, which agreed time may be ahead of
 	cost     int      // of what was read and written, in rows that a scan passes
 	replaced uint64   // bytes of rows that were replaced

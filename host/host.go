@@ -70,6 +70,11 @@ type Options struct {
 	// Record is told every new item of evidence, and which items made room for
 	// it. It must not block; may be nil.
 	Record func(e *pbft.Evidence, dropped []wire.Digest)
+	// Protocol is the protocol version with which the cluster was founded; 0 means 1.
+	Protocol int
+	// Query answers an unordered read of the cluster keyspace, or returns nil if
+	// it does not know the operation. It may be nil.
+	Query func(op []byte) []byte
 }
 
 // Host is one replica of one group. It is not safe for concurrent use.

@@ -39,7 +39,7 @@ func (h *Host) readAll(d *pbft.DueRead, items []pbft.ReadItem) {
 	}
 	t := &tracked{store: h.o.Store}
 	rows := &readOnly{scoped: t.scope(d.Read.Keyspace, partMachine), left: &h.readsLeft}
-	call := machine.Call{Keyspace: d.Read.Keyspace, Principal: d.Client}
+	call := machine.Call{Keyspace: d.Read.Keyspace, Principal: d.Client, Protocol: h.Protocol()}
 	all := d.Read.Full == h.self || d.Read.Full == pbft.FullFromAll
 	room := pbft.MaxResult
 	for i, op := range d.Read.Ops {

@@ -87,7 +87,9 @@ func (h *Host) fromClient(key auth.PublicKey, m *pbft.Message) (goOn, worth bool
 		return false, h.onProbe(key, p)
 	}
 	if q, ok := m.Read(); ok {
-		h.step(pbft.Reading{Client: key, Read: q})
+		if !h.answerQuery(key, q) {
+			h.step(pbft.Reading{Client: key, Read: q})
+		}
 		return false, true
 	}
 	if q, ok := m.Watch(); ok {

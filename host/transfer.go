@@ -353,7 +353,11 @@ func (t *transfer) takeHead(items [][]byte) bool {
 		return false
 	}
 	g, err := decodeState(h.record)
-	if err != nil || g.seq != uint64(t.target.Seq) || g.time != t.target.Time {
+	if err != nil {
+		t.h.fail(err)
+		return true
+	}
+	if g.seq != uint64(t.target.Seq) || g.time != t.target.Time {
 		t.h.fail(fmt.Errorf("the record of the state after slot %d that a quorum signed is of no state: %w", t.target.Seq, wire.ErrMalformed))
 		return true
 	}

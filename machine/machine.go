@@ -10,6 +10,9 @@ type Call struct {
 	Seq       uint64   // sequence number of the batch
 	Time      int64    // agreed time of the batch, milliseconds since 1970
 	Op        []byte   // the operation, as the client encoded it: hostile input
+	// Protocol is the group's protocol version, from 1. It rises at the same slot
+	// on every replica; see docs/operating/upgrade.md.
+	Protocol int
 }
 
 // Machine is a deterministic replicated service.
@@ -26,8 +29,8 @@ type Machine interface {
 type Reader interface {
 	Machine
 	// Read runs such an operation and does not write. Its result follows from
-	// the rows, call.Keyspace, call.Principal and call.Op alone, and so does version, a number
-	// that only grows as the keyspace changes; call.Seq and call.Time are 0.
+	// the rows, call.Keyspace, call.Principal, call.Protocol and call.Op alone, and so does version,
+	// a number that only grows as the keyspace changes; call.Seq and call.Time are 0.
 	// The result must not contain the version: replicas stand at different
 	// ones, and their results must be equal wherever what was asked for is. ok
 	// is false if the operation might write; whether it is follows from call.Op

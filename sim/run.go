@@ -12,8 +12,9 @@ const (
 )
 
 // Run makes one run. It shares nothing with other runs.
-func Run(seed uint64, o Options) Result {
-	w := newWorld(seed, o)
+func Run(seed uint64, o Options) Result { return newWorld(seed, o).run() }
+
+func (w *World) run() Result {
 	w.begin()
 	for w.phase < over {
 		if len(w.queue.heap) == 0 {

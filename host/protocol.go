@@ -1,0 +1,49 @@
+package host
+
+import (
+	"bytes"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+)
+
+// Protocol returns the protocol version under which the next slot executes.
+func (h *Host) Protocol() int { return max(protocol.Oldest, h.o.Protocol, h.state.protocol) }
+
+// Protocol returns the protocol version of the replica's state.
+func (r *Remains) Protocol() int { return r.h.Protocol() }
+
+// executeCluster executes one operation of the cluster keyspace.
+//
+// Only a valid Enable proves that every correct member understands it. Anything
+// else is treated as a membership change and refused in version 1's words, so
+// that no client can make old and new builds disagree. Consents do not cover the
+// next epoch's members, so Enable is also refused once the epoch is ending.
+func (h *Host) executeCluster(rows machine.Rows, op []byte) []byte {
+	group := protocol.Group{Cluster: h.cfg.Cluster, ID: h.cfg.Group, Epoch: h.cfg.Epoch, Members: h.cfg.Members, Operators: h.o.Rules.Operators}
+	upgrade, ok := group.OpenEnable(op, h.o.Verifier)
+	if !ok || !h.state.next.IsZero() {
+		return h.configure(rows, op)
+	}
+	h.state.protocol = max(h.state.protocol, upgrade.Version)
+	return placement.Result(nil)
+}
+
+// answerQuery answers a read that is meant for Options.Query, and reports whether
+// it was one. It bypasses the read barrier: the answer describes this process,
+// and is most needed when the replica lags or the group has no quorum.
+func (h *Host) answerQuery(client auth.PublicKey, q *pbft.Read) bool {
+	if h.o.Query == nil || len(q.Ops) != 1 || !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+		return false
+	}
+	result := h.o.Query(q.Ops[0])
+	if result == nil {
+		return false
+	}
+	answer := pbft.ReadAnswer{Nonce: q.Nonce, Items: []pbft.ReadItem{{Digest: pbft.ResultDigest(result), Full: true, Result: result}}}
+	h.o.Outbox.ToClient(client, answer.Frame(h.cfg, h.self))
+	return true
+}

@@ -1,0 +1,16 @@
+// Package protocol defines protocol versions and the messages that raise a
+// group's version. A version covers everything that decides a replicated result
+// or the state root. The package is pure; host executes its Enable operation,
+// node answers its queries, and client drives an upgrade.
+//
+// An upgrade has three steps:
+//
+//  1. An operator signs an Upgrade and sends this order to every member.
+//  2. Each member durably marks its data directory so that older builds refuse
+//     it, and then signs the same Upgrade as its consent.
+//  3. The order and all consents are submitted as one Enable operation. The new
+//     version applies from the slot after the one that executes it.
+//
+// A valid Enable therefore proves that no correct member can still run an older
+// build. docs/adr/0012-protocol-versions.md gives the reasons for this design.
+package protocol
