@@ -336,7 +336,7 @@ func (n *Node) startFlush() {
 	}
 	n.mustFlush = false
 	n.flushing, n.flushAt = true, time.Now()
-	n.o.Log.Info("flushing rows", "log", n.log.Size())
+	n.o.Log.Info("flushing the store", "log", n.log.Size())
 	go func() {
 		applied, err := n.rows.Flush()
 		n.flushed <- flushResult{applied, err}
@@ -349,7 +349,7 @@ func (n *Node) cut(r flushResult) error {
 		return n.diskFailed(r.err)
 	}
 	n.host.Flushed(r.applied)
-	n.o.Log.Info("rows flushed", "rows", r.applied)
+	n.o.Log.Info("store flushed", "rows", r.applied)
 	if n.log.Size() < n.cutAt && !n.rotten.Load() {
 		return n.round(nil) // it was for a state that was installed
 	}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -87,10 +86,6 @@ func (n *Node) inTurn(work func()) func() {
 			case <-time.After(time.Until(asked.Add(turn * min(n.worker.took, maxTurn)))):
 			case <-n.closing:
 			}
-		}
-		if runtime.GOMAXPROCS(0) == 1 { // else the network would wait for it
-			runtime.GOMAXPROCS(2)
-			defer runtime.GOMAXPROCS(1)
 		}
 		began := time.Now()
 		work()

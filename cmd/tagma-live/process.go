@@ -38,7 +38,7 @@ func (p *process) start(args []string) error {
 	}
 	cmd, gone := exec.Command(args[0], args[1:]...), make(chan struct{})
 	cmd.Stderr = log
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1") // they share this computer
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=2") // they share this computer
 	ownGroup(cmd)
 	if err := cmd.Start(); err != nil {
 		return err
@@ -105,9 +105,9 @@ func (p *process) within() (in phases) {
 			in.Transfer = true
 		case strings.HasPrefix(line, "installed "):
 			in.Transfer = false
-		case strings.HasPrefix(line, `"flushing rows"`):
+		case strings.HasPrefix(line, `"flushing the store"`):
 			in.Flush = true
-		case strings.HasPrefix(line, `"rows flushed"`):
+		case strings.HasPrefix(line, `"store flushed"`):
 			in.Flush = false
 		}
 	}

@@ -297,7 +297,7 @@ func (d *demo) startAll(exits chan<- *child) (*demoFile, error) {
 	}
 	id := d.genesis.ID()
 	file := &demoFile{Format: 1, Cluster: hex.EncodeToString(id[:]), Client: filepath.Join(d.dir, "client")}
-	share := max(1, runtime.NumCPU()/len(d.genesis.Nodes))
+	share := max(2, runtime.NumCPU()/len(d.genesis.Nodes)) // with one, background work would delay votes
 	for i, member := range d.genesis.Nodes {
 		c := &child{id: i, dir: filepath.Join(d.dir, nodeFolder(i))}
 		args := []string{"start", c.dir, "--monitor", monitors[i]}
