@@ -49,10 +49,10 @@ func openFiler(fsys storage.FS, dir string, opener *pbft.Opener, cfg *pbft.Confi
 		if err == nil && e.Charge.Signed() {
 			err = opener.Verify(e)
 		} else if err == nil && !stays(cfg, e) {
-			err = errors.New("whom it accuses was replaced")
+			err = errors.New("the accused member was replaced")
 		}
 		if err != nil || fileName(e.ID()) != name || !book.Wants(e) {
-			log.Warn("removed a file that is no evidence", "file", name, "error", err)
+			log.Warn("removed an invalid evidence file", "file", name, "error", err)
 			f.remove(name)
 			return
 		}

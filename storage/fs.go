@@ -93,7 +93,7 @@ func SyncDir(fsys FS, dir string) error {
 		return fmt.Errorf("storage: %w", err)
 	}
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("storage: sync of folder %s: %w", dir, err)
+		return fmt.Errorf("storage: syncing directory %s: %w", dir, err)
 	}
 	return nil
 }

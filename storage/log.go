@@ -17,14 +17,14 @@ const DefaultSegmentBytes = 64 << 20
 // Errors of the node log.
 var (
 	// ErrNoLog says that there is no log to open: amnesia, unless the node is new.
-	ErrNoLog = errors.New("storage: no node log")
+	ErrNoLog = errors.New("storage: no WAL")
 	// ErrLogExists says that there is a log where one was to be created.
-	ErrLogExists = errors.New("storage: node log exists already")
+	ErrLogExists = errors.New("storage: WAL already exists")
 	// ErrCorrupt says that the log lacks records that were durable: amnesia.
 	// The error is a *CorruptError.
-	ErrCorrupt = errors.New("storage: node log is corrupt")
+	ErrCorrupt = errors.New("storage: WAL is corrupt")
 	// ErrLogClosed says that the log was closed.
-	ErrLogClosed = errors.New("storage: node log is closed")
+	ErrLogClosed = errors.New("storage: WAL is closed")
 )
 
 // CorruptError says where a log lacks a record that was durable. It is
@@ -172,7 +172,7 @@ func (l *Log) write(blocks []byte, last uint64) error {
 		err = l.file.SyncData()
 	}
 	if err != nil {
-		return fmt.Errorf("storage: log segment %016x: %w", s.number, err)
+		return fmt.Errorf("storage: WAL segment %016x: %w", s.number, err)
 	}
 	s.used = end
 	l.size.Add(int64(len(blocks)))

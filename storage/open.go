@@ -71,7 +71,7 @@ func (l *Log) look() (in folder, err error) {
 		return in, nil
 	}
 	if err != nil {
-		return in, fmt.Errorf("storage: node log: %w", err)
+		return in, fmt.Errorf("storage: WAL: %w", err)
 	}
 	for _, name := range names {
 		var number uint64
@@ -132,7 +132,7 @@ func (l *Log) load(in folder, replay func(position uint64, record []byte) error)
 			return last, fmt.Errorf("storage: replay: %w", err)
 		}
 		if next < limit && max(named, witness(buf, end, l.salt)) >= next { // L3
-			return last, &CorruptError{next, l.path(segmentName, s.number), int64(end), "a bad record that was durable"}
+			return last, &CorruptError{next, l.path(segmentName, s.number), int64(end), "a synced record is corrupt or missing"}
 		}
 		s.used = int64(align(end))
 		l.next = next
@@ -176,10 +176,10 @@ func (l *Log) readManifest() (manifest, error) {
 	name := l.o.FS.PathJoin(l.o.Dir, manifestName)
 	buf, err := readAll(l.o.FS, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return manifest{}, &CorruptError{File: name, Reason: "missing, with segments there"}
+		return manifest{}, &CorruptError{File: name, Reason: "the manifest is missing but segments exist"}
 	}
 	if err != nil {
-		return manifest{}, fmt.Errorf("storage: node log: %w", err)
+		return manifest{}, fmt.Errorf("storage: WAL: %w", err)
 	}
 	if newerManifest(buf) {
 		return manifest{}, fmt.Errorf("%w: a newer release wrote %s", ErrFormat, name)
@@ -202,7 +202,7 @@ func (l *Log) readFile(s segment) ([]byte, error) {
 		return nil, &CorruptError{s.first, name, 0, "missing segment"}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("storage: node log: %w", err)
+		return nil, fmt.Errorf("storage: WAL: %w", err)
 	}
 	return buf, nil
 }
@@ -250,7 +250,7 @@ func (l *Log) start(last tailCopy, in folder) error {
 	body = l.frame(body, kindBoot, nil)
 	for _, name := range in.rest {
 		if err := l.o.FS.Remove(l.o.FS.PathJoin(l.o.Dir, name)); err != nil {
-			return fmt.Errorf("storage: node log: %w", err)
+			return fmt.Errorf("storage: WAL: %w", err)
 		}
 	}
 	if err := l.begin(last.first, l.next-1, pad(body), last.keep); err != nil {
@@ -272,7 +272,7 @@ func (l *Log) sweep(in folder) error {
 		}
 		err := l.o.FS.Remove(l.path(segmentName, number))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("storage: node log: %w", err)
+			return fmt.Errorf("storage: WAL: %w", err)
 		}
 	}
 	return nil

@@ -24,7 +24,7 @@ const (
 
 // ErrDamaged says that the disk changed rows that it held. Their log is not
 // touched by that: without the rows, the state can be fetched from others.
-var ErrDamaged = errors.New("storage: damaged rows")
+var ErrDamaged = errors.New("storage: the store is corrupt")
 
 // damaged makes an error of Pebble that means corruption an ErrDamaged.
 func damaged(err error) error {
@@ -116,7 +116,7 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	}
 	if err != nil {
 		r.cache.Unref()
-		return nil, fmt.Errorf("storage: rows: %w", cmp.Or(r.Err(), unreadable(err)))
+		return nil, fmt.Errorf("storage: store: %w", cmp.Or(r.Err(), unreadable(err)))
 	}
 	r.batch = r.db.NewIndexedBatch()
 	if err := r.checkFormat(); err != nil {
@@ -192,7 +192,7 @@ func (r *PebbleRows) checkFormat() error {
 // fail makes err the store's error unless it has one.
 func (r *PebbleRows) fail(err error) {
 	r.once.Do(func() {
-		r.err = fmt.Errorf("storage: rows: %w", damaged(err))
+		r.err = fmt.Errorf("storage: store: %w", damaged(err))
 		close(r.failed)
 	})
 }

@@ -68,7 +68,7 @@ func dropNeedless(fsys FS, dir string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("storage: rows: %w", err)
+		return fmt.Errorf("storage: store: %w", err)
 	}
 	return nil
 }
@@ -100,9 +100,9 @@ func checkManifest(fsys FS, dir string) error {
 		case err == io.EOF: // a store that was made just now
 			return nil
 		case record.IsInvalidRecord(err):
-			return fmt.Errorf("storage: rows: %w: %s: %w", ErrDamaged, have.ManifestFilename, err)
+			return fmt.Errorf("storage: store: %w: %s: %w", ErrDamaged, have.ManifestFilename, err)
 		case err != nil:
-			return fmt.Errorf("storage: rows: %w", err)
+			return fmt.Errorf("storage: store: %w", err)
 		}
 	}
 	return nil

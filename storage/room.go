@@ -39,7 +39,7 @@ func NewRoom(fsys FS, dir string) (*Room, error) {
 		err = fsys.Remove(r.name) // a copy of the file does not have its space
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("storage: reserve: %w", err)
+		return nil, fmt.Errorf("storage: disk reserve: %w", err)
 	}
 	return r, nil
 }
@@ -57,7 +57,7 @@ func (r *Room) Look() (full bool, err error) {
 	free, low := usage.AvailBytes, max(usage.TotalBytes/fullShare, leastBytes)
 	if r.full = free < low || r.full && free < low+low/4; r.held && free < reserveBytes {
 		if err := r.fsys.Remove(r.name); err != nil {
-			return r.full, fmt.Errorf("storage: reserve: %w", err)
+			return r.full, fmt.Errorf("storage: disk reserve: %w", err)
 		}
 		r.held = false
 		free += reserveBytes
@@ -77,7 +77,7 @@ func (r *Room) hold() error {
 		err = errors.Join(allocate(f, reserveBytes), f.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("storage: reserve: %w", err)
+		return fmt.Errorf("storage: disk reserve: %w", err)
 	}
 	r.held = true
 	return nil

@@ -129,7 +129,7 @@ func (l *Log) scrubSegment(s segment, limit uint64) error {
 	}
 	next, end, err := walk(buf, l.salt, s, limit, func(header, []byte) error { return nil })
 	if err == nil && next < limit {
-		err = &CorruptError{next, l.path(segmentName, s.number), int64(end), "a bad record that was durable"}
+		err = &CorruptError{next, l.path(segmentName, s.number), int64(end), "a synced record is corrupt or missing"}
 	}
 	return err
 }

@@ -93,14 +93,14 @@ func (l *Log) begin(first, last uint64, body []byte, keep []segment) error {
 		keep = keep[:len(keep)-1] // empty, or replaced as a whole
 	}
 	if len(keep) >= maxSegments {
-		return errors.New("storage: too many log segments: cut the log")
+		return errors.New("storage: too many WAL segments; truncate the WAL")
 	}
 	next := segment{number: l.number + 1, first: first, boot: l.boot, used: int64(len(body))}
 	size := max(l.o.SegmentBytes, next.used)
 	spare := len(l.spares) > 0 && size == l.o.SegmentBytes
 	f, err := l.newFile(next.number, size)
 	if err != nil {
-		return fmt.Errorf("storage: new log segment: %w", err)
+		return fmt.Errorf("storage: new WAL segment: %w", err)
 	}
 	l.number = next.number
 	if _, err = f.WriteAt(body, 0); err == nil {
@@ -114,7 +114,7 @@ func (l *Log) begin(first, last uint64, body []byte, keep []segment) error {
 		err = l.writeManifest(manifest{salt: l.salt, boot: l.boot, durable: last, segments: segments})
 	}
 	if err != nil {
-		return fmt.Errorf("storage: new log segment: %w", errors.Join(err, f.Close()))
+		return fmt.Errorf("storage: new WAL segment: %w", errors.Join(err, f.Close()))
 	}
 	direct(f.Fd(), true)
 	old, oldFile := l.segments, l.file
@@ -124,7 +124,7 @@ func (l *Log) begin(first, last uint64, body []byte, keep []segment) error {
 	}
 	if oldFile != nil {
 		if err := oldFile.Close(); err != nil {
-			return fmt.Errorf("storage: log segment: %w", err)
+			return fmt.Errorf("storage: WAL segment: %w", err)
 		}
 	}
 	l.size.Store(0)
@@ -193,7 +193,7 @@ func (l *Log) recycle(gone []segment) error {
 			}
 		}
 		if err != nil {
-			return fmt.Errorf("storage: old log segment: %w", err)
+			return fmt.Errorf("storage: old WAL segment: %w", err)
 		}
 	}
 	return nil

@@ -148,7 +148,7 @@ func awaitWelcome(c *conn) (Kind, error) {
 		return kind, err
 	}
 	if got[0] != greeting {
-		return BadHandshake, errors.New("greeting unknown")
+		return BadHandshake, errors.New("unknown greeting")
 	}
 	return 0, c.wire.SetDeadline(time.Time{})
 }

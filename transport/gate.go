@@ -25,7 +25,7 @@ const (
 // queue, where they cost nothing: 2500 of them for no longer than a dialer does.
 const crowdPause = 2 * time.Millisecond
 
-var errCrowd = errors.New("too many want a handshake")
+var errCrowd = errors.New("handshake rate limit exceeded")
 
 // gate spaces handshakes. The zero value is open.
 type gate struct {

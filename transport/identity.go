@@ -21,7 +21,7 @@ const wireVersion = "tagma/1"
 
 var (
 	errKeyType = errors.New("the certificate's key is not of type Ed25519")
-	errKey     = errors.New("not the key wanted")
+	errKey     = errors.New("unexpected peer key")
 	errALPN    = errors.New("no application protocol agreed, need " + wireVersion)
 )
 

@@ -148,7 +148,7 @@ func (s *Server) admit(raw net.Conn) (crowded bool) {
 	if out != nil {
 		addr := out.wire.RemoteAddr().String()
 		out.shut()
-		reason := fmt.Sprintf("%d connections have not proven a key: the oldest from there is closed", maxUnproven)
+		reason := fmt.Sprintf("%d unauthenticated connections; closing the oldest from the busiest address", maxUnproven)
 		s.options.Event(newEvent(TooManyConnections, Key{}, addr, reason))
 	}
 	return out != nil
@@ -261,7 +261,7 @@ func (s *Server) proven(c *conn, key Key, addr string) {
 	s.mu.Unlock()
 	if oldest != nil {
 		oldest.shut()
-		reason := fmt.Sprintf("more than %d of this key: the oldest is closed", maxPerKey)
+		reason := fmt.Sprintf("more than %d connections with this key; closing the oldest", maxPerKey)
 		s.options.Event(newEvent(TooManyConnections, key, addr, reason))
 	}
 }

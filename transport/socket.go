@@ -13,7 +13,7 @@ import (
 // the other end: a chunk, its records' overhead, and TLS's own answers.
 const maxSpill = 4 * chunkBytes
 
-var errSpill = errors.New("the other end takes nothing and asks for more")
+var errSpill = errors.New("write buffer overflow: the peer is not reading")
 
 // socket is the connection under TLS. Once begin has been called its writes
 // never block: what the system does not take at once is kept, in order, for
