@@ -166,6 +166,11 @@ func (e *epoch) after(x *pbft.Closing, v auth.Verifier) (*epoch, error) {
 
 // load reads log and rows. With ErrRowsLost the rest of what it returns is good.
 func load(o Options, rec Recovery) (*Host, []*pbft.Restore, error) {
+	return loadWith(o, rec, (*pbft.Restore).Record)
+}
+
+// loadWith is load that hands the core's records to their epoch through restore.
+func loadWith(o Options, rec Recovery, restore func(*pbft.Restore, []byte) error) (*Host, []*pbft.Restore, error) {
 	if o.Journal == 0 {
 		o.Journal = defaultJournal
 	}
@@ -177,7 +182,7 @@ func load(o Options, rec Recovery) (*Host, []*pbft.Restore, error) {
 	}
 	h := &Host{o: o, synced: rec.Next - 1, last: rec.Next - 1, boot: rec.Boot, epochs: []*epoch{{cfg: o.Config, conf: o.First}}}
 	h.use(h.present())
-	logs, flushed, err := h.readLog(rec)
+	logs, flushed, err := h.readLog(rec, restore)
 	h.compared = flushed > 0
 	if err != nil {
 		return nil, nil, err
@@ -193,7 +198,7 @@ func load(o Options, rec Recovery) (*Host, []*pbft.Restore, error) {
 
 // readLog reads the log: what each epoch's core recorded, oldest first, and the
 // slot up to which the rows are durable.
-func (h *Host) readLog(rec Recovery) (logs []*pbft.Restore, flushed uint64, err error) {
+func (h *Host) readLog(rec Recovery, restore func(*pbft.Restore, []byte) error) (logs []*pbft.Restore, flushed uint64, err error) {
 	logs = []*pbft.Restore{{Config: h.cfg}}
 	err = rec.Records(func(record []byte) error {
 		if p, ok := flushMark(record); ok {
@@ -207,23 +212,28 @@ func (h *Host) readLog(rec Recovery) (logs []*pbft.Restore, flushed uint64, err 
 			}
 			return err
 		}
-		return logs[len(logs)-1].Record(record)
+		return restore(logs[len(logs)-1], record)
 	})
 	return logs, flushed, err
 }
 
-// repeat executes again what epochs that are over executed above the rows, and
-// brings a newcomer to its first.
-func (h *Host) repeat(logs []*pbft.Restore, newcomer []*pbft.Closing) error {
+// replayEnded calls execute for the slots above the rows in epochs that have ended.
+func (h *Host) replayEnded(logs []*pbft.Restore, execute func(*pbft.Ordered)) {
 	for i, log := range logs[:len(logs)-1] {
 		h.use(h.epochs[i])
 		g := &h.state
 		if next := h.epochs[i+1].cfg.Base.Seq; g.partial || g.seq >= uint64(next) {
 			continue
 		}
-		log.Repeat(pbft.Applied{Seq: pbft.Seq(g.seq), History: g.history}, h.execute)
+		log.Repeat(pbft.Applied{Seq: pbft.Seq(g.seq), History: g.history}, execute)
 		h.inputs = nil // for a core that is no more
 	}
+}
+
+// repeat executes again what epochs that are over executed above the rows, and
+// brings a newcomer to its first.
+func (h *Host) repeat(logs []*pbft.Restore, newcomer []*pbft.Closing) error {
+	h.replayEnded(logs, h.execute)
 	for _, e := range h.epochs[1:] { // a crash may have cost the row
 		e.since = h.state.seq
 		h.o.Store.Set(slotKey(spaceEpoch, h.cfg.Group, e.cfg.Epoch-1), encodeClosing(e.closing))

@@ -16,6 +16,10 @@ import (
 type Remains struct {
 	h    *Host
 	logs []*pbft.Restore // by epoch, oldest first
+
+	signed             signedRoots
+	replayed, verified int   // slots; see Replayed
+	mismatch           error // the first root that differed
 }
 
 // ErrNoState says that a replica's rows are of no one slot.
@@ -29,26 +33,26 @@ var errOtherRows = errors.New("the rows are not those that the state's root is o
 
 // OpenRemains brings the rows to the last slot that the log says was executed.
 // Of the options those count that decide what execution does, and Store, which
-// is written to.
+// is written to. Each root that the log has a signature for is compared: see
+// ErrRootMismatch.
 func OpenRemains(o Options, rec Recovery) (*Remains, error) {
-	h, logs, err := load(o, rec)
+	r, err := loadRemains(o, rec)
 	if errors.Is(err, ErrRowsLost) {
-		h.state = groupState{partial: true} // the log may prove what others lack
+		r.h.state = groupState{partial: true} // the log may prove what others lack
 	} else if err != nil {
 		return nil, err
 	}
-	r := &Remains{h, logs}
 	return r, r.executeTo(1<<64 - 1)
 }
 
 // OpenCertified brings the rows to the slot of the newest stable certificate that the log
 // has, and returns it.
 func OpenCertified(o Options, rec Recovery) (*Remains, *pbft.Stable, error) {
-	h, logs, err := load(o, rec)
+	r, err := loadRemains(o, rec)
 	if err != nil {
 		return nil, nil, err
 	}
-	r, log := &Remains{h, logs}, logs[len(logs)-1]
+	h, log := r.h, r.logs[len(r.logs)-1]
 	s := log.Stable()
 	if s == nil {
 		return r, nil, ErrNoCertificate
@@ -67,7 +71,13 @@ func OpenCertified(o Options, rec Recovery) (*Remains, *pbft.Stable, error) {
 func (r *Remains) executeTo(last pbft.Seq) error {
 	h := r.h
 	h.marks = []uint64{h.state.seq}
+	h.stable = r.Executed() // compare advances it, so a rewind ends at the last confirmed slot
 	err := h.loadTrees()
+	if err == nil {
+		r.compare()
+		h.replayEnded(r.logs, r.execute)
+		err = r.err()
+	}
 	if err == nil {
 		err = h.repeat(r.logs, nil)
 	}
@@ -78,12 +88,12 @@ func (r *Remains) executeTo(last pbft.Seq) error {
 	if !h.state.partial {
 		r.logs[len(r.logs)-1].Repeat(r.applied(), func(o *pbft.Ordered) {
 			if o.Seq <= last {
-				h.execute(o)
+				r.execute(o)
 			}
 		})
 	}
 	h.inputs = nil // there is no core
-	return h.Err()
+	return r.err()
 }
 
 func (r *Remains) applied() pbft.Applied {
@@ -135,17 +145,21 @@ func (r *Remains) Complete(others []*Remains) error {
 		for _, log := range other.logs {
 			if other != r && log.Config.Epoch == h.cfg.Epoch {
 				logs = append(logs, log)
+				if s := log.Stable(); s != nil {
+					r.signed.add(s.Checkpoint)
+				}
 			}
 		}
 	}
+	r.compare()
 	if !h.over() && h.state.seq >= uint64(h.cfg.Base.Seq) {
 		pbft.Rest(logs, r.applied(), h.o.Verifier, func(o *pbft.Ordered) bool {
-			h.execute(o)
-			return !h.over()
+			r.execute(o)
+			return !h.over() && r.err() == nil
 		})
 	}
 	h.inputs = nil
-	return h.Err()
+	return r.err()
 }
 
 // Seal makes the rows those with which the first epoch of another cluster

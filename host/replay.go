@@ -1,0 +1,112 @@
+package host
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// ErrRootMismatch reports that replaying the log gave another state root than
+// the one that was signed for the same slot.
+var ErrRootMismatch = errors.New("the replayed state root differs from the signed one")
+
+// signedRoots holds the state roots that a log vouches for, by slot: those of its
+// stable certificates, of the start of each epoch, and of the replica's own later
+// checkpoints.
+type signedRoots struct {
+	roots map[pbft.Seq]wire.Digest // at most one for each log record
+	last  pbft.Seq                 // the highest key of roots
+}
+
+// add records a root. The first one for a slot stays, so certificates go first.
+func (s *signedRoots) add(k pbft.Checkpoint) {
+	if _, known := s.roots[k.Seq]; !known && k.Seq > 0 {
+		s.roots[k.Seq], s.last = k.Root, max(s.last, k.Seq)
+	}
+}
+
+// restore passes a record to log, which keeps only the newest stable certificate.
+func (s *signedRoots) restore(log *pbft.Restore, record []byte) error {
+	err := log.Record(record)
+	if stable := log.Stable(); stable != nil {
+		s.add(stable.Checkpoint)
+	}
+	return err
+}
+
+// loadRemains is load for a replica that is replayed offline.
+func loadRemains(o Options, rec Recovery) (r *Remains, err error) {
+	o.Beside, o.InTurn = nil, nil // each root is needed at once
+	r = &Remains{signed: signedRoots{roots: map[pbft.Seq]wire.Digest{}}}
+	r.h, r.logs, err = loadWith(o, rec, r.signed.restore)
+	for _, log := range r.logs {
+		r.signed.add(log.Config.Base)
+	}
+	for _, log := range r.logs {
+		for _, k := range log.Signed() {
+			r.signed.add(k)
+		}
+	}
+	return r, err
+}
+
+// execute replays one slot and compares its root. It does nothing after a mismatch.
+func (r *Remains) execute(o *pbft.Ordered) {
+	if r.err() == nil {
+		r.h.execute(o)
+		r.replayed++
+		r.compare()
+	}
+}
+
+// compare checks the root of the current state, if one was signed for its slot.
+func (r *Remains) compare() {
+	h, seq := r.h, r.Executed()
+	want, signed := r.signed.roots[seq]
+	if !signed {
+		return
+	}
+	h.checkpoint(false, true)
+	if got := h.points[len(h.points)-1].root; got != want {
+		r.mismatch = fmt.Errorf("%w (slot %d: %s, signed %s)", ErrRootMismatch, seq, got, want)
+		return
+	}
+	r.verified, h.stable = r.replayed, seq
+	h.retire()
+}
+
+// err prefers a disk error, which also causes a wrong root.
+func (r *Remains) err() error { return cmp.Or(r.h.Err(), r.mismatch) }
+
+// Replayed returns how many slots were executed since the rows were opened, and
+// how many of them a signed root has confirmed.
+func (r *Remains) Replayed() (slots, verified int) { return r.replayed, r.verified }
+
+// Replay brings the rows to the last slot for which the log has a signed root,
+// compares every such root on the way, and returns how many slots it executed and
+// confirmed. It signs, sends and logs nothing. A driver calls it before Open, with
+// the same arguments; Open continues from the rows that it leaves.
+//
+// On ErrRootMismatch the unconfirmed slots are undone, and the driver flushes the rows.
+func Replay(o Options, rec Recovery) (verified int, err error) {
+	r, err := loadRemains(o, rec)
+	if errors.Is(err, ErrRowsLost) || err == nil && len(rec.Epochs) > 0 && !r.h.compared {
+		return 0, nil // Open fetches the state from the other replicas
+	}
+	if err != nil {
+		return 0, err
+	}
+	defer r.Close()
+	h := r.h
+	h.stable, _ = r.logs[len(r.logs)-1].Kept()
+	if err := h.rewind(); err != nil {
+		return 0, err
+	}
+	if err = r.executeTo(r.signed.last); errors.Is(err, ErrRootMismatch) {
+		err = errors.Join(err, h.rewind())
+	}
+	return r.verified, err
+}

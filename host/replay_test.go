@@ -1,0 +1,61 @@
+package host
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// differsAt is counter except for one operation.
+type differsAt string
+
+func (d differsAt) Execute(rows machine.Rows, call machine.Call) []byte {
+	if string(call.Op) == string(d) {
+		rows.Set([]byte("other"), call.Op)
+	}
+	return counter{}.Execute(rows, call)
+}
+
+func TestReplayComparesSignedRoots(t *testing.T) {
+	s := newSquad(t)
+	s.put("a")
+	s.run(300)
+	s.put("b")
+	s.replace(1, 11, s.client)
+	s.put("c")
+	s.run(300)
+	rec := Recovery{Boot: 1, Next: 1, Records: func(yield func([]byte) error) (err error) {
+		for _, record := range s.all[0].log.records {
+			err = errors.Join(err, yield(record))
+		}
+		return err
+	}}
+	for _, wrong := range []differsAt{"a", "b", "c"} {
+		o := Options{Config: s.cfg, Verifier: auth.Ed25519{}, Machine: wrong, Store: storage.NewMemRows(), Sessions: DefaultSessions(),
+			Rules: placement.Rules{Operators: []auth.PublicKey{s.client.Public()}}, Allowed: func(auth.PublicKey) bool { return true }}
+		if _, err := OpenRemains(o, rec); !errors.Is(err, ErrRootMismatch) {
+			t.Errorf("recovery with a machine that differs at %s: %v", wrong, err)
+		}
+		o.Store = storage.NewMemRows()
+		if _, _, err := OpenCertified(o, rec); !errors.Is(err, ErrRootMismatch) {
+			t.Errorf("backup with a machine that differs at %s: %v", wrong, err)
+		}
+		o.Store = storage.NewMemRows()
+		if _, err := Replay(o, rec); !errors.Is(err, ErrRootMismatch) {
+			t.Errorf("start with a machine that differs at %s: %v", wrong, err)
+		}
+		o.Machine = counter{}
+		if verified, err := Replay(o, rec); err != nil || verified == 0 || o.Store.Applied() != s.all[0].rows.Applied() {
+			t.Errorf("the right machine after %s: %d slots verified, rows at %d: %v", wrong, verified, o.Store.Applied(), err)
+		}
+		ops, results := "", 0
+		SampleResults(o.Store, func([]byte) { results++ })
+		if err := SampleCalls(o, rec, func(c machine.Call) { ops += string(c.Op) }); err != nil || ops != "abc" || results == 0 {
+			t.Errorf("sampled operations %q and %d results: %v", ops, results, err)
+		}
+	}
+}

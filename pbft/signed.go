@@ -1,0 +1,12 @@
+package pbft
+
+// Signed returns the checkpoints above the stable one that this replica has signed.
+func (s *Restore) Signed() (own []Checkpoint) {
+	stable, _ := s.Kept()
+	for _, m := range s.votes {
+		if k := m.body.(*Checkpoint); k.Seq > stable {
+			own = append(own, *k)
+		}
+	}
+	return own
+}
