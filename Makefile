@@ -4,13 +4,16 @@ GO          ?= go
 FUZZTIME    ?= 30s
 MUTATED     ?= 3000000
 RUNS        ?= 200
+SEED        ?= 1
+MESSAGES    ?= 30000
+LIVE        := $(GO) run ./cmd/tagma-live
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 # bench talks to a running cluster; `make demo` in another terminal starts one.
 CALLERS     ?= 1 16 64 256
 SECONDS     ?= 10
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race vet staticcheck fuzz campaign-sim campaign-fuzz live clients smoke mutants crashes crashpoints divisions show-records show-faults show-sync show-full show-steady demo bench bench-go clean
+.PHONY: help build test race vet staticcheck lint fuzz campaign-sim campaign-fuzz live clients smoke mutants crashes crashpoints divisions show-records show-faults show-sync show-full show-steady demo bench bench-go clean
 
 help: ## this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 18
@@ -30,17 +33,20 @@ vet: ## go vet
 staticcheck: ## staticcheck (downloads it on first use)
 	$(GO) run $(STATICCHECK) ./...
 
-fuzz: ## every fuzz target for FUZZTIME, nothing recorded
-	RECORD=no FUZZTIME=$(FUZZTIME) scripts/campaign.sh fuzz
+lint: ## golangci-lint on files added since the release (DIRS: only there)
+	scripts/lint.sh $(DIRS)
 
-campaign-sim: ## RUNS more simulated runs of 30,000 messages or more, recorded in docs/campaigns/sim.tsv
-	RUNS=$(RUNS) scripts/campaign.sh sim
+fuzz: ## every fuzz target for FUZZTIME (FUZZ=pattern: only those)
+	FUZZ="$(FUZZ)" FUZZTIME=$(FUZZTIME) scripts/fuzz.sh
 
-campaign-fuzz: ## MUTATED vectors and FUZZTIME more for every fuzz target (FUZZ=pattern: those), recorded in docs/campaigns/fuzz.tsv
-	FUZZ="$(FUZZ)" MUTATED=$(MUTATED) FUZZTIME=$(FUZZTIME) scripts/campaign.sh fuzz
+campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages, from SEED on
+	bin/tagma sim --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES)
 
-live: ## kill -9 of real replicas under load: SINGLE cycles of one, ALL of all, recorded in docs/campaigns/live.tsv
-	SINGLE=$(SINGLE) ALL=$(ALL) scripts/campaign.sh live
+campaign-fuzz: ## like fuzz, after MUTATED mutations of each target's seed corpus
+	FUZZ="$(FUZZ)" MUTATED=$(MUTATED) FUZZTIME=$(FUZZTIME) scripts/fuzz.sh
+
+live: build ## kill -9 of real replicas under load: SINGLE cycles of one, ALL cycles of all
+	$(LIVE) kills --single $(or $(SINGLE),40) --all $(or $(ALL),10) --limit $(or $(LIMIT),1h)
 
 ETCD := $(GO) test -C gateway/clients -count=1 -timeout 4h -v -run
 clients: ## etcd's clients at length: random requests, events, leases, histories, a liar, kills
@@ -61,8 +67,8 @@ crashes: ## 500 simulated runs of power losses on the crashable file system
 divisions: ## every run of a small group that is divided three times
 	SIM_PERIODS=3 $(GO) test -count=1 -timeout 2h -run 'Divisions$$' -v ./sim
 
-crashpoints: ## power lost at POINTS more points of simulated runs, recorded in docs/campaigns/points.tsv
-	POINTS=$(or $(POINTS),10000) scripts/campaign.sh points
+crashpoints: ## power loss at POINTS points of simulated runs, from round SEED on
+	SIM_ROUND=$(SEED) SIM_POINTS=$(or $(POINTS),10000) $(GO) test -count=1 -timeout 5h -run 'Outages$$' -v ./sim
 
 RECORDS ?= bin/records.jsonl
 bin/records.jsonl:
