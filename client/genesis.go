@@ -17,6 +17,7 @@ import (
 	"unicode"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
@@ -25,7 +26,7 @@ import (
 // What this build writes and understands of genesis files.
 const (
 	GenesisFormat   = 1
-	ProtocolVersion = 1
+	ProtocolVersion = 1  // the first version; see NewestProtocol
 	TickMillis      = 10 // milliseconds of a tick
 	GenesisFile     = "genesis.json"
 	KeyFile         = "key.pem"
@@ -61,7 +62,7 @@ type Genesis struct {
 	Name      string        `json:"name"`      // for people: 1 to 64 printable characters
 	Created   string        `json:"created"`   // RFC 3339
 	Demo      bool          `json:"demo"`      // nodes may be told to misbehave
-	Protocol  int           `json:"protocol"`  // version of the protocol
+	Protocol  int           `json:"protocol"`  // version with which the cluster was founded
 	Nodes     []GenesisNode `json:"nodes"`     // by id, 1 to 64
 	Clients   []string      `json:"clients"`   // public keys, hex: may use every keyspace
 	Operators []string      `json:"operators"` // public keys, hex: may change the cluster
@@ -198,8 +199,8 @@ func DecodeGenesis(raw []byte) (*Genesis, error) {
 	if version.Format != GenesisFormat {
 		return nil, Refuse("use the build that made it", "genesis format %d is unknown to this build, which reads format %d", version.Format, GenesisFormat)
 	}
-	if version.Protocol != ProtocolVersion {
-		return nil, Refuse("use the build that the cluster runs", "protocol version %d is unknown to this build, which speaks version %d", version.Protocol, ProtocolVersion)
+	if version.Protocol < protocol.Oldest || version.Protocol > protocol.Newest {
+		return nil, Refuse("use the build that the cluster runs", "protocol version %d is unknown to this build, which supports versions up to %d", version.Protocol, protocol.Newest)
 	}
 	g := &Genesis{}
 	d := json.NewDecoder(bytes.NewReader(raw))
@@ -244,8 +245,8 @@ func (g *Genesis) ID() wire.Digest { return sha256.Sum256(g.Encode()) }
 
 // check refuses a genesis with which no cluster can run.
 func (g *Genesis) check() error {
-	if g.Format != GenesisFormat || g.Protocol != ProtocolVersion {
-		return fmt.Errorf("format and protocol version are %d and %d, not %d and %d", g.Format, g.Protocol, GenesisFormat, ProtocolVersion)
+	if g.Format != GenesisFormat || g.Protocol < protocol.Oldest || g.Protocol > protocol.Newest {
+		return fmt.Errorf("format and protocol version are %d and %d, but this build supports format %d and protocol versions 1 to %d", g.Format, g.Protocol, GenesisFormat, protocol.Newest)
 	}
 	if n := len([]rune(g.Name)); n < 1 || n > 64 {
 		return fmt.Errorf("name has %d characters, allowed are 1 to 64", n)

@@ -99,7 +99,7 @@ func TestGenesisNotCanonical(t *testing.T) {
 // damages are changes that make a genesis one to refuse, by words of the error.
 var damages = map[string]func(*Genesis){
 	"genesis format 2 is unknown":          func(g *Genesis) { g.Format = 2 },
-	"protocol version 2 is unknown":        func(g *Genesis) { g.Protocol = 2 },
+	"protocol version 9 is unknown":        func(g *Genesis) { g.Protocol = 9 },
 	"name has 0 characters":                func(g *Genesis) { g.Name = "" },
 	"does not print":                       func(g *Genesis) { g.Name = "a\nb" },
 	"created":                              func(g *Genesis) { g.Created = "yesterday" },

@@ -12,17 +12,16 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
 )
 
-// formatVersion is the version of a node folder's layout.
-const formatVersion = 1
-
 // Names in a node folder.
 const (
-	fileFormat   = "FORMAT"
+	fileFormat   = clusterdir.FormatFile
 	fileKey      = "key.pem"
 	fileGenesis  = "genesis.json"
 	dirLog       = "log"
@@ -43,8 +42,11 @@ func genesisRecord(g *client.Genesis, key ed25519.PrivateKey) []byte {
 func (f *folder) genesisRecord() []byte { return genesisRecord(f.genesis, f.key) }
 
 func formatText(g *client.Genesis, id int) []byte {
-	cluster := g.ID()
-	return fmt.Appendf(nil, "tagma %d\ncluster %x\nnode %d\n", formatVersion, cluster[:], id)
+	f := clusterdir.Format{Layout: clusterdir.FirstLayout, Cluster: g.ID(), Node: id}
+	if g.Protocol > protocol.Oldest && g.Protocol <= protocol.Newest {
+		f.Layout, f.Requires = clusterdir.NewestLayout, thisBuild(g.Protocol)
+	}
+	return f.Encode()
 }
 
 // Create writes a node folder durably: who it is, whom it trusts, and a log with
@@ -84,12 +86,13 @@ func createLog(dir string, g *client.Genesis, key ed25519.PrivateKey) error {
 
 // folder is an opened node folder.
 type folder struct {
-	dir     string
-	id      int
-	genesis *client.Genesis
-	key     ed25519.PrivateKey
-	address string          // where the node listens
-	epochs  []*pbft.Closing // that led to the one in which its key became a member's; none: the genesis did
+	dir      string
+	id       int
+	requires int // protocol version that FORMAT required at the start
+	genesis  *client.Genesis
+	key      ed25519.PrivateKey
+	address  string          // where the node listens
+	epochs   []*pbft.Closing // that led to the one in which its key became a member's; none: the genesis did
 }
 
 // ownFiles is what to do about a folder with files of another.
@@ -97,26 +100,26 @@ const ownFiles = "restore the folder's own files"
 
 // openFolder reads and checks everything that says whose folder this is.
 func openFolder(dir string) (*folder, error) {
-	text, err := os.ReadFile(filepath.Join(dir, fileFormat))
+	format, err := clusterdir.ReadFormat(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, client.Refuse("make one with: tagma init --dir D --nodes N", "%s is not a node folder: it has no %s file", dir, fileFormat)
 	}
-	if err != nil {
+	switch {
+	case errors.Is(err, clusterdir.ErrFormatDamaged):
+		return nil, client.Refuse(ownFiles, "%s/%w", dir, err)
+	case errors.Is(err, ErrOtherVersion):
+		return nil, client.Refuse("use the release that wrote it", "%s: %w", dir, err)
+	case err != nil:
 		return nil, err
 	}
-	f := &folder{dir: dir}
-	var version int
-	var cluster string
-	if _, err := fmt.Sscanf(string(text), "tagma %d\ncluster %s\nnode %d\n", &version, &cluster, &f.id); err != nil {
-		return nil, client.Refuse(ownFiles, "%s/%s is damaged", dir, fileFormat)
+	if err := checkBuild(dir, format.Requires); err != nil {
+		return nil, err
 	}
-	if version != formatVersion {
-		return nil, client.Refuse("use the release that wrote it", "%s has format %d, this build knows format %d", dir, version, formatVersion)
-	}
+	f := &folder{dir: dir, id: format.Node, requires: max(protocol.Oldest, format.Requires.Version)}
 	if f.genesis, err = client.ReadGenesis(filepath.Join(dir, fileGenesis)); err != nil {
 		return nil, err
 	}
-	if !bytes.Equal(text, formatText(f.genesis, f.id)) {
+	if format.Cluster != f.genesis.ID() {
 		return nil, client.Refuse(ownFiles, "%s: %s and %s are of different clusters or nodes: the folder was mixed up", dir, fileFormat, fileGenesis)
 	}
 	if f.id < 0 || f.id >= len(f.genesis.Nodes) {

@@ -19,8 +19,9 @@ func TestFolderRefusals(t *testing.T) {
 	for text, want := range map[string]string{
 		string(formatText(c.genesis, -1)):                "no such node",
 		string(formatText(c.genesis, 1)):                 "no such node",
-		strings.Replace(format, "tagma 1", "tagma 2", 1): "format 2",
-		format + "more":                                  "different clusters or nodes",
+		strings.Replace(format, "tagma 1", "tagma 9", 1): "format 9",
+		format + "more":                                  "is damaged",
+		string(formatText(&client.Genesis{}, 0)):         "different clusters or nodes",
 		"x":                                              "is damaged",
 	} {
 		if err := os.WriteFile(filepath.Join(c.dirs[0], fileFormat), []byte(text), 0o644); err != nil {

@@ -172,7 +172,13 @@ func (n *Node) round(ended *syncResult) error {
 		return err
 	}
 	n.release()
+	if err := n.versions.observe(n.host.Protocol()); err != nil {
+		return n.diskFailed(err)
+	}
 	n.startFlush()
+	if err := n.host.Err(); errors.Is(err, ErrOtherVersion) {
+		return fmt.Errorf("%w; %s", err, useClusterBuild)
+	}
 	if err := n.host.Err(); err != nil {
 		return n.diskFailed(err)
 	}

@@ -74,6 +74,7 @@ const (
 type Node struct {
 	o        Options
 	folder   *folder
+	versions *versions
 	cfg      *pbft.Config            // of the first epoch
 	members  atomic.Pointer[members] // of the present one
 	identity *transport.Identity
@@ -288,10 +289,12 @@ func (n *Node) recover() (err error) {
 		return err
 	}
 	n.verifier = edverify.New()
+	n.versions = &versions{dir: n.o.Dir, signer: auth.NewSigner(n.folder.key), operators: rules.Operators, log: n.o.Log, required: n.folder.requires}
 	record, known := n.openEvidence(host.Newest(n.cfg, n.rows, records))
 	err = n.guarded(func() (err error) { // the log repeats what the rows lack
 		n.host, err = host.Open(host.Options{
 			Config: n.cfg, First: first, Rules: rules, Epoch: n.enter,
+			Protocol: n.folder.genesis.Protocol, Query: n.query,
 			Signer: auth.NewSigner(n.folder.key), Verifier: n.verifier, Machine: n.o.Machine,
 			Store: n.rows, Log: log, Outbox: &n.front, Sessions: host.DefaultSessions(),
 			Allowed: func(key auth.PublicKey) bool { return n.allowed[transport.Key(key)] },

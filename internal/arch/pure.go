@@ -9,7 +9,7 @@ import (
 )
 
 // pure are the deterministic rooms: same inputs, same outputs, on every machine.
-var pure = []string{"wire", "quorum", "machine", "auth", "merkle", "pbft", "kv", "placement", "host", "sim"}
+var pure = []string{"wire", "quorum", "machine", "auth", "merkle", "pbft", "kv", "placement", "internal/protocol", "host", "sim"}
 
 // pureStd are the standard packages that a pure room may import directly: no
 // clock, no lock, no source of chance, no outside world.

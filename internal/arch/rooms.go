@@ -14,8 +14,10 @@ var layers = [][]string{
 	{"wire", "quorum", "web", "internal/golden"},
 	{"machine"},
 	{"auth", "merkle"},
-	{"pbft", "kv", "placement", "storage", "transport", "internal/edverify"},
+	{"pbft", "kv", "placement", "storage", "transport", "internal/protocol", "internal/edverify"},
+	{"internal/clusterdir"},
 	{"host", "client"},
+	{"internal/fingerprint"},
 	{"node", "gateway", "sim", "internal/health"},
 	{"cmd", "examples"},
 }

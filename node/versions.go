@@ -1,0 +1,118 @@
+package node
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"sync"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/fingerprint"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// ErrOtherVersion is wrapped by the error of a node whose data directory, or
+// whose group, needs another build of Tagma.
+var ErrOtherVersion = protocol.ErrOtherVersion
+
+const useClusterBuild = "run the release that the cluster's other nodes run; `tagma upgrade` lists them"
+
+// thisBuild returns a protocol version with this build's fingerprint.
+func thisBuild(version int) protocol.Upgrade {
+	return protocol.Upgrade{Version: version, Fingerprint: fingerprint.Of(version)}
+}
+
+// checkBuild refuses to open a directory if this build computes other state
+// roots than the builds that wrote it, before the node can sign one.
+func checkBuild(dir string, requires protocol.Upgrade) error {
+	version, first := protocol.Oldest, fingerprint.Of(protocol.Oldest)
+	same := hex.EncodeToString(first[:]) == protocol.Fingerprint1
+	if same && requires.Version > version {
+		version, same = requires.Version, thisBuild(requires.Version) == requires
+	}
+	if same {
+		return nil
+	}
+	return client.Refuse(useClusterBuild, "%s: %w: this build computes different state roots for protocol version %d", dir, ErrOtherVersion, version)
+}
+
+// versions is a node's part in an upgrade: it reports what the build supports,
+// consents to an operator's order, and keeps FORMAT from falling behind the state.
+// The loop lock guards it.
+type versions struct {
+	dir       string
+	signer    auth.Signer
+	operators []auth.PublicKey
+	log       *slog.Logger
+	active    int // version that was last logged
+	required  int // version that FORMAT requires
+}
+
+// observe notes the version of the executed state. A new member learns of an
+// earlier upgrade only this way.
+func (v *versions) observe(active int) error {
+	if active != v.active {
+		v.active = active
+		v.log.Info("protocol version in force", "version", active)
+	}
+	return v.require(active)
+}
+
+func (v *versions) require(version int) error {
+	if version <= v.required {
+		return nil
+	}
+	if err := clusterdir.Require(v.dir, thisBuild(version)); err != nil {
+		return fmt.Errorf("cannot record protocol version %d: %w", version, err)
+	}
+	v.required = version
+	v.log.Info("older builds can no longer open the data directory", "protocol", version)
+	return nil
+}
+
+// answer returns the node's status for a query or an order, and nil for anything else.
+func (v *versions) answer(cfg *pbft.Config, active int, op []byte) []byte {
+	status := protocol.Status{Active: active, Fingerprints: fingerprint.All(), Build: buildName()}
+	if string(op) != protocol.Query {
+		var err error
+		if status.Consent, err = v.consent(cfg, op); errors.Is(err, wire.ErrMalformed) {
+			return nil
+		} else if err != nil {
+			status.Refusal = err.Error()
+		}
+	}
+	return status.Encode()
+}
+
+func (v *versions) consent(cfg *pbft.Config, order []byte) ([]byte, error) {
+	group := protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch, Operators: v.operators}
+	upgrade, err := group.OpenOrder(order, auth.Ed25519{})
+	if err != nil {
+		return nil, err
+	}
+	if upgrade != thisBuild(upgrade.Version) {
+		return nil, fmt.Errorf("its build computes different state roots for protocol version %d", upgrade.Version)
+	}
+	if err := v.require(upgrade.Version); err != nil {
+		return nil, err
+	}
+	return group.Consent(upgrade, v.signer), nil
+}
+
+// buildName is the module version of the running program.
+var buildName = sync.OnceValue(func() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		return info.Main.Version
+	}
+	return ""
+})
+
+func (n *Node) query(op []byte) []byte {
+	return n.versions.answer(n.members.Load().cfg, n.host.Protocol(), op)
+}
