@@ -24,7 +24,7 @@ const (
 	exitDone    = 0
 	exitFailed  = 1 // definitely not done
 	exitUsage   = 2
-	exitUnknown = 3 // the outcome is unknown
+	exitUnknown = 3 // the outcome is unknown: it may still take effect
 	exitBad     = 4 // answered, and the answer is bad
 )
 
@@ -132,6 +132,9 @@ func firstLine(s string) string {
 // complain prints an error and returns its exit code.
 func (a *app) complain(cmd *cobra.Command, err error) int {
 	code, outcome, cause, next := explain(err)
+	if code == exitUnknown && !strings.Contains(cause+next, "may still take effect") {
+		cause += "; what was sent may have taken effect or may still take effect"
+	}
 	cause, next = oneLine(cause), oneLine(next)
 	if a.format == "json" {
 		e := json.NewEncoder(a.err)
@@ -194,7 +197,8 @@ func (a *app) root() *cobra.Command {
 broken or hostile, and every answer stays right.
 
 Every flag can also be set by a variable: --keyspace by TAGMA_KEYSPACE, and so on.
-Exit codes: 0 done; 1 failed, definitely not done; 2 usage; 3 outcome unknown;
+Exit codes: 0 done; 1 failed, definitely not done; 2 usage; 3 outcome unknown
+(the operation may still take effect, even after a later read);
 4 answered, and the answer is bad.`,
 		Example: `  tagma demo                     # four replicas on this computer
   tagma put greeting hello       # in another terminal of the same folder
@@ -211,6 +215,10 @@ Exit codes: 0 done; 1 failed, definitely not done; 2 usage; 3 outcome unknown;
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			if err := fromEnvironment(cmd); err != nil {
 				return err
+			}
+			a.timeout = client.DefaultTimeout
+			if timeout, err := cmd.Flags().GetDuration("timeout"); err == nil {
+				a.timeout = timeout
 			}
 			switch a.format {
 			case "simple", "json", "table", "fields":
@@ -303,7 +311,7 @@ func (a *app) clusterFlags(cmd *cobra.Command, timeout time.Duration) {
 	f.StringVar(&a.dir, "dir", defaultDir, "the cluster's `folder`, or its client folder")
 	f.StringVar(&a.keyspace, "keyspace", client.DefaultKeyspace, "`name` of the keyspace")
 	f.StringVar(&a.user, "user", "", "`name` of a user of the keyspace for whom to act; see tagma user login")
-	f.DurationVar(&a.timeout, "timeout", timeout, "how long one operation may take")
+	f.Duration("timeout", timeout, "how long one operation may take") // not bound to a.timeout: defaults differ by command
 }
 
 // open makes the client that the flags describe.
