@@ -98,6 +98,7 @@ type call struct {
 	watch    *uint64 // not nil: wait until the keyspace is beyond this version
 	leave    bool    // only end the call that waits
 	read     bool    // writes nothing: need not be ordered
+	mayWrite bool    // of a read: the client cannot check that it writes nothing
 	exact    bool    // of a read: at one version
 	again    bool    // sent anew after its session had expired
 	left     bool    // cancelled: nobody waits for it
@@ -201,9 +202,22 @@ func (c *Client) Config() *pbft.Config { return c.members.Load().cfg }
 // Do has one operation of the machine executed and returns its result. The
 // error is an *Error. The operation's bytes must not change until Do returns.
 // With a deadline in ctx, or else the client's time-out, Do returns at the
-// latest one tick after it; when ctx is cancelled, at once.
+// latest one tick after it; when ctx is cancelled, at once. After an error that is
+// [Unknown] the operation may still take effect.
 func (c *Client) Do(ctx context.Context, op []byte) ([]byte, error) {
 	out := c.do(ctx, &call{op: op})
+	return out.result, out.err
+}
+
+// Read runs a read-only operation of a machine.Reader without ordering it: it
+// takes one round trip and no disk write. The result is linearizable, because a
+// quorum of replicas must return the same bytes.
+//
+// If they do not, for example under concurrent writes, or if the machine declines
+// the read, the operation is ordered as by [Client.Do]. The machine's Execute
+// must therefore answer it as its Read does. Deadlines and errors are those of Do.
+func (c *Client) Read(ctx context.Context, op []byte) ([]byte, error) {
+	out := c.do(ctx, &call{op: op, read: true, mayWrite: true})
 	return out.result, out.err
 }
 
@@ -320,6 +334,9 @@ func (c *Client) reachable() string {
 		}
 	}
 	text := fmt.Sprintf("%d of %d replicas are connected", up, len(m.links))
+	if quorum := m.cfg.Size().Quorum(); up < quorum {
+		text += fmt.Sprintf(", but %d are needed", quorum)
+	}
 	if len(why) > 0 {
 		text += " (" + strings.Join(why[:min(len(why), 4)], ", ") + ")"
 	}
@@ -339,7 +356,7 @@ func (c *Client) unreached(weak int) string {
 	if others >= weak {
 		return "they have other keys than this folder knows: copy the file " + fileEpochs + " from a folder that was used since, or, if another cluster took the place of this one (tagma recover quorum), ask its operator for the new client folder"
 	}
-	return fmt.Sprintf("%d are needed; start the nodes, or see `tagma status`", weak)
+	return "start the nodes, or see `tagma status`"
 }
 
 func (c *Client) ticksAt(t time.Time) pbft.Ticks {

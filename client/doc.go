@@ -1,24 +1,49 @@
-// Package client is the Go client of a Tagma cluster: sockets and goroutines
-// around the pure pbft.Client, the typed operations of package kv, and the
-// genesis file that names a cluster's members.
+// Package client is the Go client of a Tagma cluster. It talks to every replica
+// and accepts only answers that enough of them agree on, so its results are
+// correct while up to f of the 3f+1 replicas are down or malicious.
 //
-// It is not a protocol: what replies count, when to send again, and what an
-// outcome is are decided by pbft.Client, so that the simulator runs the same
-// decisions. Applications and the command tagma call it.
+// # Connecting
 //
-// The one rule: one goroutine owns the protocol core. Calls hand it their
-// operations and wait; whatever has been handed in by the time it looks goes
-// out in one signed request, so that many callers share one signature.
+// [Open] takes the directory that `tagma init` or `tagma demo` made, which holds
+// the cluster's genesis.json and the client's private key:
 //
-// What always holds:
+//	c, err := client.Open(client.Options{Dir: "tagma-demo"})
+//	if err != nil {
+//		return err
+//	}
+//	defer c.Close()
 //
-//   - nothing is believed that f+1 replicas do not say alike, and of a read that
-//     was not ordered nothing that q do not;
-//   - an operation ends in one of three ways: a result, an Error of outcome
-//     not done, or an Error of outcome unknown; an operation that was never
-//     sent is never called unknown;
-//   - while fewer than f+1 replicas are connected nothing is sent;
-//   - after Close no goroutine of this package is left.
+// A [Client] works in one keyspace and reconnects by itself. Share it between
+// goroutines: concurrent operations are batched into one signed request, with a
+// linger of at most 5 ms. A single caller is never delayed. An operation ends at
+// its context's deadline or, if there is none, after [Options].Timeout.
 //
-// Sources: docs/protocol.md sections 3, 10 and 11.
+// # The key-value store
+//
+// [Client.Put], [Client.Get], [Client.Range], [Client.Delete] and [Client.Txn]
+// are linearizable and follow etcd's data model; package [kv] defines their
+// arguments. [Client.Pages] reads a range of any size at one revision, and
+// [Client.Watch] streams the changes of a key or prefix. [Client.Grant] creates
+// a lease, [Client.Keep] keeps it alive, and [Client.Lock] holds a lock with it.
+// Where access control is enabled, call [Client.Login] and then [Client.As].
+//
+// # Your own state machine
+//
+// [Client.Do] has the replicas order an operation and execute it at most once.
+// [Client.Read] skips the ordering for read-only operations of a machine.Reader.
+//
+// # Errors and retries
+//
+// An operation ends in one of three ways:
+//
+//   - It succeeds: f+1 replicas returned the same result, or a quorum did for an
+//     unordered read.
+//   - It fails with an [Error], has had no effect and never will. Test for a
+//     refusal by the store with errors.Is and a [kv.Code].
+//   - Its outcome is [Unknown]: it was sent, but no result arrived. It may have
+//     taken effect, or may still take effect, even after later reads and writes.
+//
+// A read therefore cannot show that a retry is safe. Make the operation
+// idempotent instead: guard it with a comparison in a transaction, or give it an
+// ID that your state machine remembers.
 package client

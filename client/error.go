@@ -8,9 +8,9 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// Error says how an operation that has no result ended: why, whether it may
-// have taken effect all the same, and what to do next. Refusals of a folder's
-// files are Errors too.
+// Error describes an operation that has no result: the cause, the next step, and
+// whether it may have taken effect or may still take effect (see [Unknown]).
+// Problems with the files of a client directory are Errors too.
 type Error struct {
 	Outcome pbft.Outcome // OutcomeNotDone or OutcomeUnknown
 	Cause   string
@@ -29,10 +29,18 @@ func (e *Error) Error() string {
 // Unwrap is Err.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Unknown reports whether err leaves open if the operation took effect.
+// Unknown reports whether err leaves the outcome of an operation open. Such an
+// operation may have taken effect, or may still take effect, even after a read
+// that did not see it and after newer writes. Retry it only if it is idempotent.
 func Unknown(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && e.Outcome == pbft.OutcomeUnknown
+}
+
+const unknownAdvice = "it may have taken effect or may still take effect, even after a later read, so retry only what is safe to run twice"
+
+func unknown(cause string) *Error {
+	return &Error{Outcome: pbft.OutcomeUnknown, Cause: cause, Next: unknownAdvice}
 }
 
 func notDone(cause, next string) *Error {

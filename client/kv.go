@@ -60,7 +60,7 @@ func decodeAnswer(answer []byte) (kv.Result, error) {
 	result, err := kv.DecodeResult(answer)
 	switch {
 	case err != nil && len(answer) == 0:
-		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Next: "read to see whether it took effect, and ask for less at a time",
+		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Next: unknownAdvice + "; ask for less at a time",
 			Cause: "no result came with the answer: it is too large"}
 	case err != nil:
 		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Cause: "done, but the answer is none of this store", Next: "use the release that the cluster runs"}

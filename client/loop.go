@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"time"
 
@@ -30,14 +29,14 @@ type loop struct {
 	news     []newsFrom   // likewise
 	sends    transport.Batch
 	askedAt  time.Time // when a replica was last asked for later epochs
-	crowd    crowd
-	late     *time.Timer              // ends the wait for a crowd
+	batcher  batcher
+	linger   *time.Timer              // fires when the batcher stops waiting
 	refusals map[int]pbft.ReplyStatus // by replica: the last "busy" or "refused" since a result came
 }
 
 func newLoop(c *Client) *loop {
-	l := &loop{c: c, calls: map[uint64]*call{}, refusals: map[int]pbft.ReplyStatus{}, late: time.NewTimer(time.Hour)}
-	l.late.Stop()
+	l := &loop{c: c, calls: map[uint64]*call{}, refusals: map[int]pbft.ReplyStatus{}, linger: time.NewTimer(time.Hour)}
+	l.linger.Stop()
 	l.core = l.session()
 	return l
 }
@@ -59,7 +58,7 @@ func (l *loop) run() {
 	defer close(l.c.done)
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
-	defer l.late.Stop()
+	defer l.linger.Stop()
 	running := true
 	for {
 		if wake := l.round(); wake != running {
@@ -71,28 +70,13 @@ func (l *loop) run() {
 		}
 		select {
 		case <-l.c.wake:
-			l.c.gather()
 		case <-l.c.inbox.Ready():
 		case <-ticker.C:
-		case <-l.late.C:
+		case <-l.linger.C:
 		case <-l.c.stop:
 			l.fail()
 			return
 		}
-	}
-}
-
-// gather lets callers that are about to hand in something join this round, while more come.
-func (c *Client) gather() {
-	for n, before := 0, 0; n < 8; n++ {
-		runtime.Gosched()
-		c.mu.Lock()
-		now := len(c.queue)
-		c.mu.Unlock()
-		if now == before {
-			return
-		}
-		before = now
 	}
 }
 
@@ -108,7 +92,7 @@ func (l *loop) round() bool {
 	kept := l.over[:0]
 	for _, core := range l.over {
 		l.unsent(core) // what replicas left out, too
-		if l.flush(core.Flush); l.eff.Wake {
+		if l.flush(core); l.eff.Wake {
 			kept = append(kept, core)
 		}
 	}
@@ -116,20 +100,16 @@ func (l *loop) round() bool {
 	if l.c.strange.Swap(false) {
 		l.askAll()
 	}
-	if l.step(l.core, now, replies) {
-		if n := l.ordered(); n > 0 {
-			l.crowd.answered(time.Now(), n, l.core.Queued())
-		}
-		runtime.Gosched() // who was answered and goes on at once joins the next request
-	}
+	l.step(l.core, now, replies)
+	l.batcher.answered(time.Now(), len(l.eff.Done))
 	l.take(now)
-	send := l.core.Flush
-	if at := time.Now(); l.crowd.comes(at, l.core.Queued()) {
-		l.late.Reset(l.crowd.until.Sub(at))
-		send = l.core.FlushReads
+	defer l.sends.Flush()
+	if wait := l.batcher.linger(time.Now(), l.core.Queued()); wait > 0 {
+		l.linger.Reset(wait)
+		return true
 	}
-	l.flush(send)
-	l.sends.Flush()
+	l.linger.Stop()
+	l.flush(l.core)
 	if l.eff.Ended {
 		l.renew()
 	}
@@ -197,6 +177,7 @@ func (l *loop) sort(received []transport.Received) (replies []reply) {
 // connected to answer them; before that their deadlines are kept here.
 func (l *loop) take(now pbft.Ticks) {
 	l.c.mu.Lock()
+	l.batcher.arrived(len(l.c.queue))
 	l.held = append(l.held, l.c.queue...)
 	clear(l.c.queue) // what is done needs no room
 	l.c.queue = l.c.queue[:0]
@@ -252,7 +233,7 @@ func (l *loop) leave(left []*call) {
 	for _, k := range left {
 		err := notDone("cancelled before it was sent", "")
 		if l.calls[k.token] == k {
-			err = &Error{Outcome: pbft.OutcomeUnknown, Cause: "cancelled while it was under way", Next: "read to see whether it took effect"}
+			err = unknown("cancelled after it was sent")
 		}
 		select {
 		case k.done <- outcome{err: err}:
@@ -274,8 +255,8 @@ func (l *loop) watch(k *call) {
 	}
 }
 
-// step gives one core the time and what came, and reports whether it ended calls.
-func (l *loop) step(core *pbft.Client, now pbft.Ticks, replies []reply) bool {
+// step gives one core the time and what came.
+func (l *loop) step(core *pbft.Client, now pbft.Ticks, replies []reply) {
 	l.eff.Reset()
 	core.Clock(now, &l.eff)
 	for _, p := range replies {
@@ -291,23 +272,12 @@ func (l *loop) step(core *pbft.Client, now pbft.Ticks, replies []reply) bool {
 		core.ReceiveNews(a.from, a.News, &l.eff)
 	}
 	l.apply()
-	return len(l.eff.Done) > 0
 }
 
-// ordered is the number of operations that the last step ended, without reads.
-func (l *loop) ordered() (n int) {
-	for _, d := range l.eff.Done {
-		if d.Outcome == pbft.OutcomeDone && !d.Read {
-			n++
-		}
-	}
-	return n
-}
-
-// flush lets one core send what waits in it: send is its Flush or FlushReads.
-func (l *loop) flush(send func(*pbft.ClientEffects)) {
+// flush lets one core send what waits in it.
+func (l *loop) flush(core *pbft.Client) {
 	l.eff.Reset()
-	send(&l.eff)
+	core.Flush(&l.eff)
 	l.apply()
 }
 
@@ -390,17 +360,22 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 		e.Next = "use the client folder that `tagma init` made"
 	case d.Status == pbft.Expired:
 		e.Cause = "the session could not be opened or is over"
-		e.Next = "check this computer's clock, then try again"
+		e.Next = "check this computer's clock"
 	case d.Status == pbft.TooOld || d.Status == pbft.Reused:
 		e.Outcome = pbft.OutcomeUnknown
 		e.Cause = "executed, or refused for ever, and the result is no longer kept"
-		e.Next = "read to see whether it took effect"
 	default:
-		e.Cause = fmt.Sprintf("no answer that %d replicas agree on came in time: %s%s", l.c.Config().Size().Weak(), l.c.reachable(), l.refused())
-		e.Next = "read to see whether it took effect, and see `tagma status`"
+		e.Cause = "timed out waiting for the replicas to agree: " + l.c.reachable() + l.refused()
+		e.Next = "see `tagma status`"
 	}
-	if k.read && e.Outcome == pbft.OutcomeUnknown { // ordered or not, it changes nothing
+	switch {
+	case e.Outcome != pbft.OutcomeUnknown:
+	case k.read && !k.mayWrite: // ordered or not, it changes nothing
 		e.Outcome, e.Next = pbft.OutcomeNotDone, "read again, with a longer time-out if the cluster is busy; see `tagma status`"
+	case e.Next == "":
+		e.Next = unknownAdvice
+	default:
+		e.Next = unknownAdvice + "; " + e.Next
 	}
 	return e
 }
@@ -441,6 +416,6 @@ func (l *loop) fail() {
 		k.done <- outcome{err: errClosed}
 	}
 	for _, k := range l.calls {
-		k.done <- outcome{err: &Error{Outcome: pbft.OutcomeUnknown, Cause: "the client was closed while it was under way", Next: "read to see whether it took effect"}}
+		k.done <- outcome{err: unknown("the client was closed after the operation was sent")}
 	}
 }

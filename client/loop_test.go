@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,7 +30,7 @@ func (l *loop) send(t *testing.T, k *call) *pbft.Request {
 	l.token++
 	l.calls[l.token] = k
 	l.core.Submit(l.token, k.op, k.deadline)
-	l.flush(l.core.Flush)
+	l.flush(l.core)
 	if len(l.eff.Sends) != 1 {
 		t.Fatalf("%d sends", len(l.eff.Sends))
 	}
@@ -48,7 +49,7 @@ func (l *loop) answer(q *pbft.Request, status pbft.ReplyStatus) {
 		replies = append(replies, reply{from, &pbft.Reply{Session: q.Session, Number: q.Number, Status: status}})
 	}
 	l.step(l.core, 0, replies)
-	l.flush(l.core.Flush)
+	l.flush(l.core)
 }
 
 // TestExpiredSession: an operation of an expired session, which is definitely
@@ -103,6 +104,8 @@ func TestOutcomes(t *testing.T) {
 		var e *Error
 		if out := <-k.done; !errors.As(out.err, &e) || e.Outcome != want || e.Cause == "" || e.Next == "" {
 			t.Errorf("status %d: %v", status, out.err)
+		} else if Unknown(e) != strings.Contains(e.Next, "may still take effect") {
+			t.Errorf("status %d: wrong advice: %v", status, e)
 		}
 	}
 }
@@ -116,7 +119,7 @@ func TestReadAcrossSessions(t *testing.T) {
 		l.token++
 		l.calls[l.token] = k
 		l.core.Read(l.token, k.op, k.exact, k.deadline)
-		l.flush(l.core.Flush)
+		l.flush(l.core)
 		m, err := pbft.Decode(l.c.Config(), l.eff.Sends[0].Frame)
 		if err != nil {
 			t.Fatal(err)
@@ -155,7 +158,7 @@ func TestUnansweredRead(t *testing.T) {
 	k := &call{op: []byte("op"), read: true, deadline: 5, done: make(chan outcome, 1)}
 	l.calls[1] = k
 	l.core.Read(1, k.op, true, k.deadline)
-	l.flush(l.core.Flush)
+	l.flush(l.core)
 	l.step(l.core, 5, nil)
 	var e *Error
 	if out := <-k.done; !errors.As(out.err, &e) || e.Outcome != pbft.OutcomeNotDone || e.Cause == "" || e.Next == "" {
@@ -173,8 +176,8 @@ func TestCancelled(t *testing.T) {
 	}{
 		"held":      {&call{}, func(*loop, *call) {}, pbft.OutcomeNotDone},
 		"queued":    {&call{}, func(l *loop, k *call) { l.core.Submit(k.token, k.op, k.deadline) }, pbft.OutcomeNotDone},
-		"read":      {&call{read: true}, func(l *loop, k *call) { l.core.Read(k.token, k.op, false, k.deadline); l.flush(l.core.Flush) }, pbft.OutcomeNotDone},
-		"under way": {&call{}, func(l *loop, k *call) { l.core.Submit(k.token, k.op, k.deadline); l.flush(l.core.Flush) }, pbft.OutcomeUnknown},
+		"read":      {&call{read: true}, func(l *loop, k *call) { l.core.Read(k.token, k.op, false, k.deadline); l.flush(l.core) }, pbft.OutcomeNotDone},
+		"under way": {&call{}, func(l *loop, k *call) { l.core.Submit(k.token, k.op, k.deadline); l.flush(l.core) }, pbft.OutcomeUnknown},
 	} {
 		l := testLoop(t)
 		l.c.timeout = time.Minute
@@ -198,6 +201,8 @@ func TestCancelled(t *testing.T) {
 		var e *Error
 		if out := <-ended; !errors.As(out.err, &e) || e.Outcome != c.want {
 			t.Errorf("%s: %v", name, out.err)
+		} else if Unknown(e) != strings.Contains(e.Next, "may still take effect") {
+			t.Errorf("%s: wrong advice: %v", name, e)
 		}
 		if len(l.held) > 0 || l.core.Queued() > 0 || c.want == pbft.OutcomeNotDone && l.calls[l.token] != nil {
 			t.Errorf("%s: it is still there", name)

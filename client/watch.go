@@ -1,9 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -151,6 +154,50 @@ func (c *Client) Follow(ctx context.Context, from int64, prev bool, yield func(l
 		var err error
 		if reached, err = c.Beyond(ctx, reached); err != nil {
 			return err
+		}
+	}
+}
+
+// WatchOptions are the settings of [Client.Watch].
+type WatchOptions struct {
+	From   int64 // first revision to report; 0 means the first after the call of Watch
+	PrevKV bool  // include each key's previous value in its events
+}
+
+var errStopped = errors.New("the caller stopped the watch")
+
+// Watch returns the changes of one key (kv.Interval{Key: key}), a prefix
+// ([kv.Prefix]) or a range: each revision that touches the keys, once and in
+// order. It waits through outages and needs no closing. The client reads all
+// changes of the keyspace that its user may see, and filters them itself.
+//
+// Unless the caller leaves the loop, the last item is an error: ctx.Err() when
+// ctx ends, or an [Error], which wraps kv.CodeCompacted if the next revision has
+// been compacted.
+func (c *Client) Watch(ctx context.Context, keys kv.Interval, o WatchOptions) iter.Seq2[Revision, error] {
+	var startErr error
+	if len(keys.Key) == 0 && len(keys.End) == 0 {
+		startErr = refusedBy(kv.CodeEmptyKey)
+	} else if o.From <= 0 {
+		var now kv.Result
+		now, startErr = c.Execute(c.Soon(ctx), kv.Access{Do: kv.AccessStatus}) // needs no permission
+		o.From = now.Revision + 1
+	}
+	return func(yield func(Revision, error) bool) {
+		err := startErr
+		if err == nil {
+			err = c.Follow(ctx, o.From, o.PrevKV, func(list []Revision, _ int64) error {
+				for _, r := range list {
+					r.Events = slices.DeleteFunc(r.Events, func(e kv.Event) bool { return !keys.Contains(e.KV.Key) })
+					if len(r.Events) > 0 && !yield(r, nil) {
+						return errStopped
+					}
+				}
+				return nil
+			})
+		}
+		if err != errStopped {
+			yield(Revision{}, cmp.Or(ctx.Err(), err))
 		}
 	}
 }
