@@ -4,11 +4,14 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"log"
 	"math"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,35 +25,58 @@ const (
 	most    = math.MaxInt64 / 2 // money there can be: no sum overflows
 	maxName = 64                // bytes
 	page    = 1000              // accounts in one answer
+
+	paymentPrefix = " " // rows of payment IDs sort before all accounts
+	firstName     = "!" // the lowest name of an account
 )
 
 type ledger struct{}
 
 // Execute implements machine.Machine. It understands
 //
-//	pay FROM TO AMOUNT
-//	balances [FIRST]      in the order of names
+//	pay FROM TO AMOUNT ID   at most once for each ID
+//	balances [FIRST]        in the order of names
 //
 // Operations are hostile input: all else changes nothing.
 func (ledger) Execute(rows machine.Rows, call machine.Call) []byte {
 	words := strings.Fields(string(call.Op))
 	switch {
-	case len(words) == 4 && words[0] == "pay" && len(words[1]) <= maxName && len(words[2]) <= maxName:
-		amount, err := strconv.ParseInt(words[3], 10, 64)
-		if err != nil || amount <= 0 || amount > most {
-			return []byte("refused: no amount of money")
-		}
-		return pay(rows, words[1], words[2], amount)
+	case slices.ContainsFunc(words, func(w string) bool { return len(w) > maxName || w < firstName }):
+	case len(words) == 5 && words[0] == "pay":
+		return payOnce(rows, words[1], words[2], words[3], words[4])
+	case len(words) == 4 && words[0] == "pay": // logs of older versions hold payments without an ID
+		return pay(rows, words[1], words[2], words[3])
 	case len(words) == 1 && words[0] == "balances":
-		return balances(rows, "")
+		return balances(rows, firstName)
 	case len(words) == 2 && words[0] == "balances":
 		return balances(rows, words[1])
 	}
 	return []byte("refused: not understood")
 }
 
+// payOnce remembers the result of each payment ID. A payment whose outcome is
+// unknown may still take effect, even after a read of the balances that missed
+// it, so the only safe retry is one with the same ID. Refusals are remembered
+// too: a late copy must not succeed after its retry was refused.
+func payOnce(rows machine.Rows, from, to, amount, id string) []byte {
+	key, terms := []byte(paymentPrefix+id), fmt.Appendln(nil, from, to, amount)
+	if row, seen := rows.Get(key); seen {
+		if result, same := bytes.CutPrefix(row, terms); same {
+			return bytes.Clone(result)
+		}
+		return []byte("refused: the ID belongs to another payment")
+	}
+	result := pay(rows, from, to, amount)
+	rows.Set(key, append(terms, result...))
+	return result
+}
+
 // pay writes both entries or none: what one account loses the other gets.
-func pay(rows machine.Rows, from, to string, amount int64) []byte {
+func pay(rows machine.Rows, from, to, number string) []byte {
+	amount, err := strconv.ParseInt(number, 10, 64)
+	if err != nil || amount <= 0 || amount > most {
+		return []byte("refused: no amount of money")
+	}
 	left := balance(rows, from) - amount
 	if from == bank && left < -most || from != bank && left < 0 {
 		return []byte("refused: not enough money")
@@ -81,18 +107,33 @@ func balances(rows machine.Rows, first string) []byte {
 	return out
 }
 
+// do runs one operation. A payment without an ID gets a random one.
+func do(o client.Options, words []string) (string, error) {
+	c, err := client.Open(o)
+	if err != nil {
+		return "", err
+	}
+	defer c.Close()
+	op := strings.Join(words, " ")
+	if words = strings.Fields(op); len(words) == 4 && words[0] == "pay" {
+		op += " " + rand.Text()
+	}
+	result, err := c.Do(context.Background(), []byte(op))
+	if client.Unknown(err) {
+		err = fmt.Errorf("%w\nthis retry is safe: ledger do %s %s", err, o.Dir, op)
+	}
+	return strings.TrimSpace(string(result)), err
+}
+
 func main() {
 	switch args := os.Args[1:]; {
 	case len(args) == 2 && args[0] == "node":
 		n := must(node.Start(node.Options{Dir: args[1], Machine: ledger{}}))
 		must(0, n.Wait())
 	case len(args) >= 3 && args[0] == "do":
-		c := must(client.Open(client.Options{Dir: args[1]}))
-		defer c.Close()
-		result := must(c.Do(context.Background(), []byte(strings.Join(args[2:], " "))))
-		fmt.Println(strings.TrimSpace(string(result)))
+		fmt.Println(must(do(client.Options{Dir: args[1]}, args[2:])))
 	default:
-		log.Fatal("usage: ledger node DIR/node-N | ledger do DIR pay FROM TO AMOUNT | ledger do DIR balances [FIRST]")
+		log.Fatal("usage: ledger node DIR/node-N | ledger do DIR pay FROM TO AMOUNT [ID] | ledger do DIR balances [FIRST]")
 	}
 }
 
