@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/records"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -47,7 +48,7 @@ func (a *app) dump(cmd *cobra.Command, c *client.Client, op kv.Range) error {
 	var line []byte
 	err := c.Pages(cmd.Context(), op, func(page kv.RangeReply, _ int64) error {
 		for i := range page.KVs {
-			line = appendLine(line[:0], page.KVs[i].Key, page.KVs[i].Value)
+			line = records.AppendLine(line[:0], page.KVs[i].Key, page.KVs[i].Value)
 			if _, err := out.Write(line); err != nil {
 				return err
 			}

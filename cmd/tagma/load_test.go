@@ -11,16 +11,16 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/records"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 // testLoader puts into a map; fail decides what goes wrong.
-func testLoader(store map[string]string, fail func(key string) error) *loader {
-	l := newLoader(nil, time.Minute)
-	l.name, l.progress = "in.jsonl", newProgress(io.Discard, "line", 0)
+func testLoader(store map[string]string, fail func(key string) error) *loadJob {
+	l := &loadJob{loader: newLoader(nil, time.Minute), arguments: "in.jsonl", progress: newProgress(io.Discard, "line", 0)}
 	var mu sync.Mutex
-	l.put = func(_ context.Context, op kv.Put) error {
+	l.loader.put = func(_ context.Context, op kv.Put) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if fail != nil {
@@ -37,7 +37,7 @@ func testLoader(store map[string]string, fail func(key string) error) *loader {
 func lines(n int) string {
 	var b []byte
 	for i := range n {
-		b = appendLine(b, fmt.Appendf(nil, "k%d", i+1), []byte("v"))
+		b = records.AppendLine(b, fmt.Appendf(nil, "k%d", i+1), []byte("v"))
 	}
 	return string(b)
 }
@@ -57,7 +57,7 @@ func TestLoad(t *testing.T) {
 func TestLoadKeepsTheOrderOfAKey(t *testing.T) {
 	var text []byte
 	for i := range 2000 {
-		text = appendLine(text, []byte("k"), fmt.Appendf(nil, "%d", i))
+		text = records.AppendLine(text, []byte("k"), fmt.Appendf(nil, "%d", i))
 	}
 	store := map[string]string{}
 	if err := testLoader(store, nil).run(t.Context(), bytes.NewReader(text), io.Discard); err != nil || store["k"] != "1999" {
@@ -92,7 +92,7 @@ func TestLoadInvalidLine(t *testing.T) {
 func TestLoadFromLine(t *testing.T) {
 	store := map[string]string{}
 	l := testLoader(store, nil)
-	l.from = 4
+	l.fromLine = 4
 	if err := l.run(t.Context(), strings.NewReader("junk\n"+lines(4)), io.Discard); err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +110,7 @@ func TestLoadUnknown(t *testing.T) {
 		}
 		return nil
 	})
-	l.timeout = 20 * time.Millisecond
+	l.loader.timeout = 20 * time.Millisecond
 	err := l.run(t.Context(), strings.NewReader(lines(100)), io.Discard)
 	code, outcome, cause, next := explain(err)
 	if code != exitUnknown || outcome != "unknown" || !strings.Contains(cause, "all lines before line 41 are acknowledged") || !strings.HasSuffix(next, "`tagma load in.jsonl --from-line 41`") {
@@ -139,7 +139,7 @@ func TestLoadRetries(t *testing.T) {
 }
 
 func TestLoadLongLine(t *testing.T) {
-	text := lines(1) + `{"key":"` + strings.Repeat("x", maxLine) + "\"}\n" + `{"key":"last","value":""}`
+	text := lines(1) + `{"key":"` + strings.Repeat("x", records.MaxRecord) + "\"}\n" + `{"key":"last","value":""}`
 	store := map[string]string{}
 	l := testLoader(store, nil)
 	l.skip = true

@@ -15,7 +15,7 @@ func (a *app) putCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "put KEY [VALUE | -]",
 		Short: "Set a key",
-		Long:  "Put sets a key. Without VALUE, or with -, the value is read from standard input, every byte of it.",
+		Long:  "Put sets a key. Without VALUE, or with -, the value is read from standard input, every byte of it.\nA key may have 8 KiB, and key and value together just under 1.5 MiB.",
 		Example: `  tagma put greeting hello
   tagma put config - < config.json
   tagma put --prev-kv greeting hi
@@ -36,7 +36,7 @@ func (a *app) putCmd() *cobra.Command {
 			} else if len(args) == 2 && args[1] != "-" {
 				op.Value = []byte(args[1])
 			} else {
-				value, err := io.ReadAll(io.LimitReader(a.input(cmd.Context()), kv.MaxOp+1))
+				value, err := io.ReadAll(io.LimitReader(a.input(cmd.Context()), kv.MaxOp+1)) // the client refuses this much
 				if err != nil {
 					return fmt.Errorf("reading the value from standard input: %w", err)
 				}

@@ -1,18 +1,23 @@
 package main
 
 import (
-	"bufio"
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/input"
 	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	maxTxnText  = 8 << 20 // bytes: escapes make the text longer than the transaction
+	maxTxnWords = 64      // of one operation, with its flags
 )
 
 func (a *app) txnCmd() *cobra.Command {
@@ -26,7 +31,10 @@ run otherwise. A part may be empty, and the end of input ends them all.
 
 A compare is value("KEY"), mod("KEY"), create("KEY") or version("KEY"), then
 =, !=, < or >, then "OPERAND". An operation is put, get or del with the
-arguments and flags of the command of that name.`,
+arguments and flags of the command of that name.
+
+The input may have 8 MiB and each part 128 lines; keys and values together must
+stay under 1.5 MiB.`,
 		Example: `  tagma txn <<'.'
   mod("greeting") > "0"
 
@@ -41,7 +49,7 @@ arguments and flags of the command of that name.`,
 				prompt = func(s string) { fmt.Fprintln(a.out, s) }
 			}
 			op, err := parseTxn(a.input(cmd.Context()), prompt)
-			if errors.Is(err, context.Canceled) {
+			if _, ok := errors.AsType[*failure](err); ok {
 				return err
 			}
 			if err != nil {
@@ -57,27 +65,28 @@ arguments and flags of the command of that name.`,
 
 // parseTxn reads etcdctl's text form. prompt, if not nil, is told each part.
 func parseTxn(in io.Reader, prompt func(string)) (op kv.Txn, err error) {
-	r := bufio.NewReader(in)
+	lines := input.NewLines(input.Text(input.Limit(in, maxTxnText), nil), maxTxnText)
 	number := 0
 	part := func(title string, each func(line string) error) error {
 		if prompt != nil {
 			prompt(title)
 		}
-		for {
-			line, err := r.ReadString('\n')
+		for count := 1; ; count++ {
+			line, err := lines.Next()
 			number++
-			if err != nil && err != io.EOF {
+			text := strings.TrimSpace(string(line))
+			switch _, large := errors.AsType[input.LimitError](err); {
+			case large:
+				return &failure{cause: "the input is " + err.Error(), next: "split the transaction"}
+			case err != nil && err != io.EOF:
 				return err
-			}
-			text := strings.TrimSpace(line)
-			if text == "" {
+			case text == "":
 				return nil
+			case count > kv.MaxTxnOps:
+				return &failure{cause: fmt.Sprintf("line %d: %v", number, kv.CodeTooManyOps), next: "split the transaction"}
 			}
 			if bad := each(text); bad != nil {
-				return fmt.Errorf("line %d: %w", number, bad)
-			}
-			if err == io.EOF {
-				return nil
+				return fmt.Errorf("line %d: %.500s", number, bad)
 			}
 		}
 	}
@@ -114,30 +123,30 @@ var relations = map[string]kv.Relation{"=": kv.Equal, "!=": kv.NotEqual, "<": kv
 func parseCompare(line string) (c kv.Compare, err error) {
 	name, rest, ok := strings.Cut(line, "(")
 	if !ok {
-		return c, fmt.Errorf("%q is no compare: it has no (", line)
+		return c, fmt.Errorf("%.80q is no compare: it has no (", line)
 	}
 	if c.Target, ok = compareTargets[strings.TrimSpace(name)]; !ok {
-		return c, fmt.Errorf("%q is no compare: %q is none of value, mod, create and version", line, strings.TrimSpace(name))
+		return c, fmt.Errorf("%.80q is no compare: %.80q is none of value, mod, create and version", line, strings.TrimSpace(name))
 	}
 	key, rest, err := quoted(rest)
 	if err != nil {
-		return c, fmt.Errorf("the key in %q: %w", line, err)
+		return c, fmt.Errorf("the key in %.80q: %w", line, err)
 	}
 	rest, ok = strings.CutPrefix(strings.TrimSpace(rest), ")")
 	if !ok {
-		return c, fmt.Errorf("%q: no ) after the key", line)
+		return c, fmt.Errorf("%.80q: no ) after the key", line)
 	}
 	rest = strings.TrimSpace(rest)
 	relation := rest[:min(len(rest), strings.IndexFunc(rest+" ", func(r rune) bool { return !strings.ContainsRune("=!<>", r) }))]
 	if c.Relation, ok = relations[relation]; !ok {
-		return c, fmt.Errorf("%q: %q is none of =, !=, < and >", line, relation)
+		return c, fmt.Errorf("%.80q: %.80q is none of =, !=, < and >", line, relation)
 	}
 	operand, rest, err := quoted(rest[len(relation):])
 	if err != nil {
-		return c, fmt.Errorf("the operand in %q: %w", line, err)
+		return c, fmt.Errorf("the operand in %.80q: %w", line, err)
 	}
 	if strings.TrimSpace(rest) != "" {
-		return c, fmt.Errorf("%q: %q is left over", line, strings.TrimSpace(rest))
+		return c, fmt.Errorf("%.80q: %.80q is left over", line, strings.TrimSpace(rest))
 	}
 	c.Key = []byte(key)
 	if c.Target == kv.TargetValue {
@@ -145,7 +154,7 @@ func parseCompare(line string) (c kv.Compare, err error) {
 		return c, nil
 	}
 	if c.Number, err = strconv.ParseInt(operand, 10, 64); err != nil {
-		return c, fmt.Errorf("%q: %q is not a number", line, operand)
+		return c, fmt.Errorf("%.80q: %.80q is not a number", line, operand)
 	}
 	return c, nil
 }
@@ -156,6 +165,9 @@ func quoted(s string) (value, rest string, err error) {
 	literal, err := strconv.QuotedPrefix(s)
 	if err != nil || literal[0] == '\'' {
 		return "", "", errors.New(`expected a string in "double quotes"`)
+	}
+	if literal[0] == '"' && !utf8.ValidString(literal) { // Unquote would substitute U+FFFD
+		return "", "", errors.New(`the text is not UTF-8: save it as UTF-8, or write bytes as \xfc`)
 	}
 	value, err = strconv.Unquote(literal)
 	return value, s[len(literal):], err
@@ -180,7 +192,7 @@ func parseOp(line string) (kv.Op, error) {
 	case "del":
 		del.bind(flags)
 	default:
-		return nil, fmt.Errorf("%q is none of put, get and del", words[0])
+		return nil, fmt.Errorf("%.80q is none of put, get and del", words[0])
 	}
 	if err := cmd.ParseFlags(words[1:]); err != nil {
 		return nil, err
@@ -201,17 +213,20 @@ func parseOp(line string) (kv.Op, error) {
 // 'single' ones anything as it is.
 func split(line string) (words []string, err error) {
 	for line = strings.TrimSpace(line); line != ""; line = strings.TrimSpace(line) {
+		if len(words) == maxTxnWords {
+			return nil, fmt.Errorf("more than %d words: quote a value that contains spaces", maxTxnWords)
+		}
 		switch line[0] {
 		case '"':
 			word, rest, err := quoted(line)
 			if err != nil {
-				return nil, fmt.Errorf("%s: %w", line, err)
+				return nil, fmt.Errorf("%.80s: %w", line, err)
 			}
 			words, line = append(words, word), rest
 		case '\'':
 			end := strings.IndexByte(line[1:], '\'')
 			if end < 0 {
-				return nil, fmt.Errorf("%s: the quote is not closed", line)
+				return nil, fmt.Errorf("%.80s: the quote is not closed", line)
 			}
 			words, line = append(words, line[1:1+end]), line[end+2:]
 		default:

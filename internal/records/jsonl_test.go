@@ -1,4 +1,4 @@
-package main
+package records
 
 import (
 	"bytes"
@@ -18,7 +18,7 @@ func TestLines(t *testing.T) {
 		{"k", "\xc3", `{"key":"k","value64":"ww=="}`},
 		{"\ufffd", "😀", `{"key":"` + "\ufffd" + `","value":"😀"}`},
 	} {
-		line := appendLine(nil, []byte(c.key), []byte(c.value))
+		line := AppendLine(nil, []byte(c.key), []byte(c.value))
 		if string(line) != c.want+"\n" {
 			t.Errorf("got %s, want %s", line, c.want)
 		}
@@ -85,7 +85,7 @@ func FuzzLine(f *testing.F) {
 		if len(key) == 0 || len(key) > 8192 || len(value) > 1<<20 {
 			return
 		}
-		line := appendLine(nil, key, value)
+		line := AppendLine(nil, key, value)
 		if !json.Valid(line) || bytes.Count(line, []byte("\n")) != 1 {
 			t.Fatalf("%q is no JSON line", line)
 		}
@@ -107,7 +107,7 @@ func FuzzParseLine(f *testing.F) {
 			if err != nil {
 				return
 			}
-			again, err := parseLine(appendLine(nil, op.Key, op.Value))
+			again, err := parseLine(AppendLine(nil, op.Key, op.Value))
 			if err != nil || !bytes.Equal(again.Key, op.Key) || !bytes.Equal(again.Value, op.Value) {
 				t.Fatalf("%q: %v", text, err)
 			}

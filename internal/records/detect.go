@@ -1,0 +1,109 @@
+package records
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"iter"
+	"regexp"
+)
+
+// maxHead is how many bytes detection looks at.
+const maxHead = 64 << 10
+
+var (
+	// An export starts with one of these fields, also if a tool has sorted them.
+	etcdctlStart = regexp.MustCompile(`^\s*\{\s*("header"\s*:\s*\{[^{}]*"(cluster_id|revision)"|"kvs"\s*:\s*\[|"count"\s*:\s*\d+\s*,\s*"header")`)
+	// Consul writes "flags" before the value, which may be longer than the head.
+	consulStart = regexp.MustCompile(`^\s*\[\s*\{(\s*"(key|value)"\s*:\s*"([^"\\]|\\.)*"\s*,)*\s*"flags"\s*:\s*\d`)
+	arrayStart  = regexp.MustCompile(`^\s*\[\s*(\{|\]\s*$)`)
+	// An object that continues on the next line, or lines that end in CR alone.
+	objectsStart = regexp.MustCompile(`^\s*\{([^\r\n]*[\r\n]\s*[",}]|[^\r\n]*\r[^\n])`)
+	objectLine   = regexp.MustCompile(`^\s*\{\s*"(key|value)(64)?"\s*:.*\}\s*$`)
+)
+
+// detect returns the format of text, or "" if it recognizes none, without
+// consuming anything. JSON Lines and CSV are recognized from a single line, so a
+// slow producer's records are not held back.
+func detect(text *bufio.Reader, o Options) (Format, csvLayout, error) {
+	if o.Format != "" && o.Format != CSV {
+		return o.Format, csvLayout{}, nil
+	}
+	first := true
+	for line := range headLines(text) {
+		trimmed := bytes.TrimSpace(line.text)
+		if len(trimmed) == 0 {
+			continue
+		}
+		if !o.wantsCSV() {
+			if !line.loneCR && objectLine.Match(trimmed) {
+				return JSONLines, csvLayout{}, nil
+			}
+			if first && (trimmed[0] == '{' || trimmed[0] == '[') {
+				if format := detectJSON(text); format != "" {
+					return format, csvLayout{}, nil
+				}
+			}
+		}
+		if layout, found, err := findLayout(line, o); found || err != nil {
+			return CSV, layout, err
+		}
+		first = false
+	}
+	if !o.wantsCSV() || first {
+		return "", csvLayout{}, nil
+	}
+	if _, err := text.Peek(maxHead); err != nil && err != io.EOF {
+		return "", csvLayout{}, err
+	}
+	key, value := o.columnNames()
+	return "", csvLayout{}, fmt.Errorf("no CSV header with the columns %q and %q in the first %d KiB: check --key-column, --value-column, --separator and --encoding, or use --no-header", key, value, maxHead>>10)
+}
+
+// detectJSON tells the JSON formats apart.
+func detectJSON(text *bufio.Reader) Format {
+	head, _ := text.Peek(maxHead) // the next read repeats the error
+	switch {
+	case etcdctlStart.Match(head):
+		return Etcdctl
+	case consulStart.Match(head):
+		return Consul
+	case arrayStart.Match(head), objectsStart.Match(head):
+		return JSON
+	case bytes.TrimSpace(head)[0] == '{':
+		return JSONLines
+	}
+	return ""
+}
+
+// headLine is a line near the start of the input.
+type headLine struct {
+	text   []byte // without its line break
+	offset int
+	number int64
+	loneCR bool // its line break is CR without LF
+}
+
+// headLines yields the lines within maxHead bytes, and waits for no more input
+// than each needs.
+func headLines(text *bufio.Reader) iter.Seq[headLine] {
+	return func(yield func(headLine) bool) {
+		line := headLine{number: 1}
+		for end := 1; ; end++ {
+			head, err := text.Peek(end)
+			if err == nil && head[end-1] == '\r' {
+				head, _ = text.Peek(end + 1)
+				line.loneCR = len(head) > end && head[end] != '\n' && head[end] != '\r'
+			}
+			if err == nil && head[end-1] != '\n' && !line.loneCR {
+				continue
+			}
+			line.text = bytes.Clone(bytes.TrimRight(head[line.offset:min(end, len(head))], "\r\n"))
+			if !yield(line) || err != nil {
+				return
+			}
+			line = headLine{offset: end, number: line.number + 1}
+		}
+	}
+}
