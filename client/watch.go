@@ -188,6 +188,9 @@ func (c *Client) Watch(ctx context.Context, keys kv.Interval, o WatchOptions) it
 		if err == nil {
 			err = c.Follow(ctx, o.From, o.PrevKV, func(list []Revision, _ int64) error {
 				for _, r := range list {
+					if ctx.Err() != nil {
+						return ctx.Err()
+					}
 					r.Events = slices.DeleteFunc(r.Events, func(e kv.Event) bool { return !keys.Contains(e.KV.Key) })
 					if len(r.Events) > 0 && !yield(r, nil) {
 						return errStopped

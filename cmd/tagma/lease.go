@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 	"time"
 
@@ -46,18 +45,18 @@ func (a *app) leaseCmd() *cobra.Command {
 			if err != nil {
 				return usage("give a number of seconds", "%q is no time to live", args[0])
 			}
-			id, reply, revision, err := grant(cmd.Context(), c, ttl)
+			lease, err := c.Grant(cmd.Context(), ttl)
 			if err != nil {
 				return err
 			}
-			return a.tell(&jsonLease{a.header(c, revision), id, reply.TTL}, "lease %016x granted with TTL(%ds)", id, reply.TTL)
+			return a.tell(&jsonLease{a.header(c, lease.Revision), lease.ID, lease.TTL}, "lease %016x granted with TTL(%ds)", lease.ID, lease.TTL)
 		}),
 		a.leaf("revoke ID", "End a lease, and delete its keys", "2be7547fbc6a5afa", func(cmd *cobra.Command, c *client.Client, args []string) error {
 			id, err := parseLease(args[0])
 			if err != nil {
 				return err
 			}
-			_, revision, err := replied[kv.LeaseReply](c.Execute(cmd.Context(), kv.Revoke{ID: id}))
+			revision, err := c.Revoke(cmd.Context(), id)
 			if err != nil {
 				return err
 			}
@@ -150,12 +149,6 @@ func (a *app) keep(ctx context.Context, c *client.Client, id int64, once bool) e
 		case <-time.After(min(ttl/3, time.Until(alive)/2)):
 		}
 	}
-}
-
-func grant(ctx context.Context, c *client.Client, ttl int64) (id int64, reply kv.LeaseReply, revision int64, err error) {
-	id = 1 + rand.Int64N(1<<62)
-	reply, revision, err = replied[kv.LeaseReply](c.Execute(ctx, kv.Grant{ID: id, TTL: ttl}))
-	return id, reply, revision, err
 }
 
 func parseLease(text string) (int64, error) {

@@ -17,23 +17,23 @@ import (
 // hold gets a name and keeps it while do runs.
 func (a *app) hold(ctx context.Context, ttl int64, name string, value []byte, do func(ctx context.Context, c *client.Client, key []byte, revision int64) error) error {
 	return a.with(func(c *client.Client) error {
-		id, _, _, err := grant(ctx, c, ttl)
+		lease, err := c.Grant(ctx, ttl)
 		if err != nil {
 			return err
 		}
 		defer func() { // at once, also after Ctrl-C: others wait
 			end, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.timeout)
 			defer cancel()
-			c.Execute(end, kv.Revoke{ID: id})
+			c.Revoke(end, lease.ID)
 		}()
 		held, lost := context.WithCancelCause(ctx)
 		defer lost(nil)
 		go func() {
-			if err := c.Keep(held, id); err != nil {
+			if err := c.Keep(held, lease.ID); err != nil {
 				lost(&failure{cause: "the lease of " + name + " has ended, and others may hold the name", next: "begin again", err: err})
 			}
 		}()
-		lock, err := c.Lock(held, name, id, value, nil)
+		lock, err := c.Lock(held, name, lease.ID, value, nil)
 		if err == nil {
 			err = do(held, c, lock.Key, lock.Created)
 		}

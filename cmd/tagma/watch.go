@@ -42,29 +42,18 @@ ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE, the last three quote
 			}
 			return a.with(func(c *client.Client) error {
 				ctx := cmd.Context()
-				first := from
-				if first <= 0 {
-					now, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus})
-					if err != nil {
+				for r, err := range c.Watch(ctx, keys, client.WatchOptions{From: from, PrevKV: prev}) {
+					if err == nil {
+						err = a.events(ctx, c, r, run)
+					}
+					if errors.Is(err, kv.CodeCompacted) {
+						return &failure{cause: "the next revision to watch has been compacted", next: "read the keys, and watch from that answer's revision on", err: err}
+					}
+					if err != nil && ctx.Err() == nil {
 						return err
 					}
-					first = now.Revision + 1
 				}
-				err := c.Follow(ctx, first, prev, func(list []client.Revision, _ int64) error {
-					for _, r := range list {
-						if err := a.events(ctx, c, keys, r, run); err != nil {
-							return err
-						}
-					}
-					return nil
-				})
-				if errors.Is(err, kv.CodeCompacted) {
-					return &failure{cause: fmt.Sprintf("what happened since revision %d is forgotten", first), next: "read the keys, and watch from that answer's revision on", err: err}
-				}
-				if ctx.Err() != nil {
-					return nil // Ctrl-C is how it ends
-				}
-				return err
+				return nil // Ctrl-C is how it ends
 			})
 		},
 	}
@@ -83,15 +72,12 @@ type jsonEvent struct {
 	KV   jsonKV                 `json:"kv"`
 }
 
-// events prints what of a revision is about some keys, and runs a command for each, if there is one.
-func (a *app) events(ctx context.Context, c *client.Client, keys kv.Interval, r client.Revision, run []string) error {
+// events prints the events of a revision, and runs a command for each, if there is one.
+func (a *app) events(ctx context.Context, c *client.Client, r client.Revision, run []string) error {
 	var list []jsonEvent
 	var text bytes.Buffer
 	p := printer{out: &text}
 	for _, e := range r.Events {
-		if !keys.Contains(e.KV.Key) {
-			continue
-		}
 		one := jsonEvent{KV: jsonPair(&e.KV)}
 		if e.Deleted {
 			one.Type = mvccpb.Event_DELETE
@@ -104,9 +90,6 @@ func (a *app) events(ctx context.Context, c *client.Client, keys kv.Interval, r 
 		}
 		p.pair(&e.KV)
 		list = append(list, one)
-	}
-	if len(list) == 0 {
-		return nil
 	}
 	err := a.tell(&struct {
 		Header *jsonHeader
