@@ -147,3 +147,45 @@ func TestLoadLongLine(t *testing.T) {
 		t.Errorf("%d stored, %v", len(store), err)
 	}
 }
+
+func TestLoadReports(t *testing.T) {
+	const array = `[{"key":"a","value":"1"},{},{"key":"c","value":"3"}]` + "\n"
+	for _, c := range []struct {
+		text   string
+		set    func(*loadJob)
+		stored int
+		want   string
+	}{
+		{array, nil, 1, "`tagma load in.jsonl --from-record 2`"},
+		{array, func(j *loadJob) { j.fromRecord = 3 }, 1, "loaded 1 pairs"},
+		{array, func(j *loadJob) { j.skip, j.json = true, true }, 2, `{"loaded":2,"skipped":1,"input_format":"json"}`},
+		{array, func(j *loadJob) { j.fromLine = 2 }, 0, "nothing was loaded: all 3 records"},
+		{lines(2), func(j *loadJob) { j.fromLine = 3 }, 0, "loaded 0 pairs"}, // resumes a load that was interrupted at its end
+		{lines(2), func(j *loadJob) { j.fromLine = 4 }, 0, "nothing was loaded"},
+		{"x\ny\n", func(j *loadJob) { j.skip = true }, 0, "nothing was loaded: all 2 lines are invalid"},
+		{"key,value\na,1\nb,2\n", func(j *loadJob) { j.fromLine = 3 }, 1, "loaded 1 pairs"},
+		{"key,value\na,1\nb,\xfc\n", nil, 1, "--encoding windows-1252"},
+		{"sku,price\na,1\n", nil, 0, "--key-column"},
+	} {
+		store := map[string]string{}
+		j := testLoader(store, nil)
+		if c.set != nil {
+			c.set(j)
+		}
+		var out bytes.Buffer
+		err := j.run(t.Context(), strings.NewReader(c.text), &out)
+		if got := fmt.Sprint(&out, err); len(store) != c.stored || !strings.Contains(got, c.want) {
+			t.Errorf("%q: stored %v and said %q, want %q", c.text, store, got, c.want)
+		}
+	}
+}
+
+func TestLoadResumesWithItsFlags(t *testing.T) {
+	cmd := (&app{}).loadCmd()
+	if err := cmd.ParseFlags([]string{"--keyspace", "shop", "--separator", ";", "--from-line", "7"}); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := resumeArguments("it's.csv", cmd.Flags()), `'it'\''s.csv' --keyspace=shop '--separator=;'`; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}
