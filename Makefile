@@ -74,6 +74,11 @@ RECORDS ?= bin/records.jsonl
 bin/records.jsonl:
 	mkdir -p bin && scripts/records.sh >$@
 
+.PHONY: load-formats
+load-formats: $(RECORDS) ## 50,000 real records in four formats into a demo with a liar; prints the client's memory (Linux)
+	mkdir -p bin && head -n 50000 $(RECORDS) >bin/50000.jsonl && test $$(wc -l <bin/50000.jsonl) -eq 50000
+	LOAD_RECORDS=$(abspath bin/50000.jsonl) $(GO) test -count=1 -v -run TestLoadFormatsWithALiar ./cmd/tagma
+
 show-records: build $(RECORDS) ## real records through clusters with a liar, a killed primary, or both
 	for c in a b c; do scripts/show-records.sh bin/tagma $(RECORDS) $$c || exit 1; done
 	head -n 3000 $(RECORDS) >bin/few.jsonl

@@ -17,6 +17,7 @@ import (
 	"unicode"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/input"
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
@@ -55,7 +56,7 @@ func maxLogSlots(n quorum.Size) int {
 
 // Genesis is genesis.json: who the members of a cluster are and what they
 // agree on before the first message. The cluster's identity is the SHA-256 of
-// the file's bytes, so there is one way to write it: these fields in this
+// its canonical form, which Encode writes: these fields in this
 // order, indented by two spaces, one newline at the end.
 type Genesis struct {
 	Format    int           `json:"format"`
@@ -157,8 +158,9 @@ func (p GenesisParams) check(n quorum.Size) error {
 	return nil
 }
 
-// ReadGenesis reads and checks a genesis file. It refuses one whose bytes are
-// not what Encode writes, because the identity would not be that of the content.
+// ReadGenesis reads and checks a genesis file. The file may have 1 MiB, and any
+// Unicode encoding, layout and order of fields. Fields that are unknown, repeated
+// or missing are refused.
 func ReadGenesis(path string) (*Genesis, error) {
 	raw, err := readBounded(path, maxGenesis)
 	if err != nil {
@@ -189,6 +191,10 @@ const copyGenesis = "copy genesis.json again from a node or from the client fold
 
 // DecodeGenesis is ReadGenesis of the file's bytes.
 func DecodeGenesis(raw []byte) (*Genesis, error) {
+	raw, err := input.DecodeText(raw)
+	if err != nil {
+		return nil, Refuse(copyGenesis, "not a genesis file: %w", err)
+	}
 	var version struct {
 		Format   int `json:"format"`
 		Protocol int `json:"protocol"`
@@ -208,8 +214,8 @@ func DecodeGenesis(raw []byte) (*Genesis, error) {
 	if err := d.Decode(g); err != nil {
 		return nil, Refuse(copyGenesis, "not a genesis file: %w", err)
 	}
-	if !bytes.Equal(g.Encode(), raw) {
-		return nil, Refuse(copyGenesis, "not in canonical form: the file was edited or re-formatted, and its bytes are the cluster's identity")
+	if !sameJSON(g.Encode(), raw) {
+		return nil, Refuse(copyGenesis, "not a genesis file: a field is repeated, missing, null, renamed or not in UTF-8")
 	}
 	if err := g.check(); err != nil {
 		return nil, Refuse(copyGenesis, "%w", err)

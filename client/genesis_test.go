@@ -71,20 +71,18 @@ func TestGenesisText(t *testing.T) {
 	}
 }
 
-// TestGenesisNotCanonical changes the bytes and not the meaning: the identity
-// would be another.
+// TestGenesisNotCanonical makes edits that JSON readers may understand differently.
 func TestGenesisNotCanonical(t *testing.T) {
 	text := string(testGenesis(4).Encode())
 	for name, edited := range map[string]string{
-		"a blank at the end":   text + " ",
-		"no newline at end":    strings.TrimSuffix(text, "\n"),
-		"tabs":                 strings.ReplaceAll(text, "  ", "\t"),
-		"an escape":            strings.ReplaceAll(text, "&", `\u0026`),
+		"a missing field":      strings.Replace(text, `"demo": false,`, "", 1),
+		"twice and missing":    strings.Replace(text, `"demo": false,`, `"format": 1,`, 1),
+		"two values":           strings.Replace(text, `"zone":`, `"zone": "x", "zone":`, 1),
+		"not UTF-8":            strings.Replace(text, `"zone": "`, "\"zone\": \"\xfc", 1),
+		"a second document":    text + text,
 		"null for empty":       strings.Replace(text, "\"operators\": []", "\"operators\": null", 1),
 		"a field twice":        strings.Replace(text, "  \"demo\": false,\n", "  \"demo\": false,\n  \"demo\": false,\n", 1),
-		"another order":        strings.Replace(strings.Replace(text, "  \"demo\": false,\n", "", 1), "  \"protocol\": 1,\n", "  \"protocol\": 1,\n  \"demo\": false,\n", 1),
 		"upper-case field":     strings.Replace(text, `"name"`, `"Name"`, 1),
-		"Windows line ends":    strings.ReplaceAll(text, "\n", "\r\n"),
 		"a number as exponent": strings.Replace(text, `"window_slots": 32`, `"window_slots": 3.2e1`, 1),
 	} {
 		if edited == text {
@@ -142,7 +140,7 @@ func TestGenesisRefusals(t *testing.T) {
 	}
 }
 
-// FuzzGenesis: whatever is accepted is canonical and usable.
+// FuzzGenesis: whatever is accepted is usable and has a stable identity.
 func FuzzGenesis(f *testing.F) {
 	f.Add(testGenesis(1).Encode())
 	f.Add(testGenesis(4).Encode())
@@ -157,8 +155,8 @@ func FuzzGenesis(f *testing.F) {
 			if err != nil {
 				return
 			}
-			if !bytes.Equal(g.Encode(), raw) {
-				t.Error("accepted, and not canonical")
+			if again, err := DecodeGenesis(g.Encode()); err != nil || !bytes.Equal(again.Encode(), g.Encode()) {
+				t.Error("accepted, but its canonical form is another genesis:", err)
 			}
 			if _, err := g.Config(); err != nil {
 				t.Error(err)

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+
+	"github.com/tagma-db/tagma/internal/input"
 )
 
 const (
@@ -26,6 +28,9 @@ func ReadKey(path string) (ed25519.PrivateKey, error) {
 	raw, err := readBounded(path, 1<<16)
 	if err != nil {
 		return nil, err
+	}
+	if raw, err = input.DecodeText(raw); err != nil {
+		return nil, Refuse(restoreKey, "%s: %w", path, err)
 	}
 	block, _ := pem.Decode(raw)
 	if block == nil || block.Type != pemType {

@@ -85,7 +85,7 @@ func (c *Client) Change(ctx context.Context, next *placement.Configuration, by, 
 		return notDone("the group refuses the change: "+err.Error(), "look at `tagma node ls`")
 	}
 	if err := c.Await(ctx, func(m *placement.Configuration) bool { return m.Epoch >= next.Epoch }); err != nil {
-		return &Error{Outcome: pbft.OutcomeUnknown, Cause: "the change was decided on, and is not in force yet; " + c.reachable(), Next: "see `tagma node ls`", Err: err}
+		return &Error{Outcome: pbft.OutcomeUnknown, Cause: "the change was decided on, is not in force yet and may still take effect; " + c.reachable(), Next: "see `tagma node ls`", Err: err}
 	}
 	return nil
 }

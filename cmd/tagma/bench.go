@@ -207,12 +207,8 @@ func (b *bench) fill(ctx context.Context, c *client.Client) error {
 			break
 		}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for l.count > 0 {
-		l.changed.Wait()
-	}
-	return l.err
+	_, _, err := l.wait()
+	return err
 }
 
 func (b *bench) key(k int) []byte { return fmt.Appendf(nil, "%s%010d", b.prefix, k) }

@@ -9,12 +9,14 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/input"
 )
 
 // demoPIDs are the processes of the demo in a folder; none if it is no demo.
 // A node that was started again has its new id in its folder.
 func demoPIDs(dir string) (pids []int) {
-	text, err := os.ReadFile(filepath.Join(dir, "demo.json"))
+	text, err := input.ReadText(filepath.Join(dir, "demo.json"), maxSmallFile)
 	if err != nil {
 		return nil
 	}

@@ -23,6 +23,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/input"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -187,7 +188,7 @@ func nodePID(folder string) int {
 
 // readPID is the process id in a node's folder, 0 if there is none.
 func readPID(folder string) int {
-	text, err := os.ReadFile(filepath.Join(folder, "pid"))
+	text, err := input.ReadText(filepath.Join(folder, "pid"), maxSmallFile)
 	if err != nil {
 		return 0
 	}

@@ -8,7 +8,8 @@
 // The one rule: whatever goes wrong ends in one line on standard error that
 // names the cause and the next step (with -w json in one object), and in an
 // exit code that tells a script what is known: 0 done; 1 failed, definitely
-// not done; 2 usage; 3 outcome unknown; 4 answered, and the answer is bad.
+// not done; 2 usage; 3 outcome unknown, and it may still take effect;
+// 4 answered, and the answer is bad.
 package main
 
 import (

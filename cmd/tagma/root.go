@@ -16,6 +16,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/health"
+	"github.com/tagma-db/tagma/internal/input"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -181,6 +182,8 @@ func explain(err error) (code int, outcome, cause, next string) {
 			cause = e.Cause
 		}
 		return code, outcome, cause, e.Next
+	case errors.As(err, new(input.LimitError)):
+		next = "check that this is the right file"
 	case errors.Is(err, fs.ErrNotExist):
 		next = "check the path"
 	case errors.Is(err, fs.ErrPermission):

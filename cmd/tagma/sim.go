@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/input"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/sim"
 )
@@ -148,7 +149,7 @@ func (s *simulation) check() error {
 }
 
 func (s *simulation) readReplay() error {
-	text, err := os.ReadFile(s.replay)
+	text, err := input.ReadText(s.replay, maxReplayFile)
 	if err != nil {
 		return err
 	}

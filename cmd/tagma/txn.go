@@ -15,10 +15,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-const (
-	maxTxnText  = 8 << 20 // bytes: escapes make the text longer than the transaction
-	maxTxnWords = 64      // of one operation, with its flags
-)
+const maxTxnWords = 64 // of one operation, with its flags
 
 func (a *app) txnCmd() *cobra.Command {
 	var interactive bool

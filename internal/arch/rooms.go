@@ -11,19 +11,19 @@ import (
 // layers are the rows of ARCHITECTURE.md's package map, the lowest first. An
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
-	{"wire", "quorum", "web", "internal/golden"},
+	{"wire", "internal/input", "quorum", "web", "internal/golden"},
 	{"machine"},
 	{"auth", "merkle"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/protocol", "internal/edverify"},
 	{"internal/clusterdir"},
-	{"host", "client"},
+	{"host", "client", "internal/records"},
 	{"internal/fingerprint"},
 	{"node", "gateway", "sim", "internal/health"},
 	{"cmd", "examples"},
 }
 
 // free rooms stand outside the rows, and serve tests.
-var free = []string{"internal/arch", "internal/compat", "internal/modules", "internal/mutation", "internal/testport"}
+var free = []string{"internal/arch", "internal/compat", "internal/modules", "internal/mutation", "internal/testcluster", "internal/testport"}
 
 // Room names the room that a directory belongs to: its first element, or the
 // first two under internal.

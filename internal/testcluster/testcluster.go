@@ -1,6 +1,3 @@
-// Package testcluster runs four real nodes in the process of a test or an Example
-// function, on loopback and in a temporary directory. Examples have no testing.T,
-// so every failure is a panic.
 package testcluster
 
 import (
@@ -8,12 +5,12 @@ import (
 	"crypto/ed25519"
 	"encoding/hex"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/testport"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
@@ -27,6 +24,7 @@ type Cluster struct {
 	Options client.Options // for further clients
 
 	dir     string
+	ports   reservations
 	machine machine.Machine
 	nodes   [size]*node.Node // nil while stopped
 }
@@ -40,16 +38,12 @@ func New(m machine.Machine) *Cluster {
 		Protocol: client.ProtocolVersion, Clients: []string{public}, Params: client.NewGenesisParams(pbft.Defaults())}
 	c := &Cluster{Options: client.Options{Genesis: g, Key: key, Timeout: time.Minute}, dir: dir, machine: m}
 	var keys [size]ed25519.PrivateKey
-	var reserved [size]net.Listener
 	for id := range size {
-		reserved[id], err = net.Listen("tcp", "127.0.0.1:0")
-		check(err)
 		keys[id], public = newKey()
-		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Key: public, Address: reserved[id].Addr().String()})
+		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Key: public, Address: testport.Address(&c.ports)})
 	}
 	for id := range size {
 		check(node.Create(c.nodeDir(id), g, id, keys[id]))
-		check(reserved[id].Close())
 		c.Start(id)
 	}
 	c.Client, err = client.Open(c.Options)
@@ -96,10 +90,25 @@ func (c *Cluster) Close() {
 	for id := range size {
 		c.Stop(id)
 	}
+	for _, release := range c.ports {
+		release()
+	}
 	check(os.RemoveAll(c.dir))
 }
 
 func (c *Cluster) nodeDir(id int) string { return filepath.Join(c.dir, fmt.Sprint("node-", id)) }
+
+// reservations holds the functions that release the cluster's ports.
+type reservations []func()
+
+// Helper implements testport.Owner.
+func (*reservations) Helper() {}
+
+// Cleanup implements testport.Owner.
+func (r *reservations) Cleanup(release func()) { *r = append(*r, release) }
+
+// Fatalf implements testport.Owner.
+func (*reservations) Fatalf(format string, args ...any) { check(fmt.Errorf(format, args...)) }
 
 func newKey() (ed25519.PrivateKey, string) {
 	public, key, err := ed25519.GenerateKey(nil)

@@ -4,19 +4,25 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"testing"
 )
 
 const lowest, span = 10_000, 9_000
 
+// Owner is the part of testing.TB that holds a reservation.
+type Owner interface {
+	Helper()
+	Cleanup(func())
+	Fatalf(format string, args ...any)
+}
+
 // Address reserves a host:port until the test ends.
-func Address(t testing.TB) string {
+func Address(t Owner) string {
 	t.Helper()
 	return address(Range(t, 1))
 }
 
 // Range reserves n consecutive ports of 127.0.0.1 until the test ends and returns the first.
-func Range(t testing.TB, n int) int {
+func Range(t Owner, n int) int {
 	t.Helper()
 	var err error
 	for range 100 {
@@ -33,7 +39,7 @@ func Range(t testing.TB, n int) int {
 	return 0
 }
 
-func reserve(t testing.TB, port int) error {
+func reserve(t Owner, port int) error {
 	lock, err := net.ListenPacket("udp", address(port))
 	if err != nil {
 		return err

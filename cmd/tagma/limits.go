@@ -1,0 +1,9 @@
+package main
+
+// Limits on what commands read, in bytes. `tagma config explain` prints them.
+const (
+	maxTxnText    = 8 << 20 // escapes make the text longer than the transaction
+	maxReplayFile = 64 << 20
+	maxSmallFile  = 1 << 20 // certificates, and the small files of a cluster's directory
+	maxPassword   = 4096
+)

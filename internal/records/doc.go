@@ -1,0 +1,7 @@
+// Package records reads the files of `tagma load` and writes those of `tagma dump`.
+//
+// Reading has three independent layers: compression, text encoding and format.
+// Each is detected from the content, never from a file name, and each streams, so
+// memory use depends on the largest record and not on the size of the input.
+// Where detection would be a guess, the error names the flag that settles it.
+package records
