@@ -283,10 +283,11 @@ func (r *Replica) onFetch(from int, f *Fetch) {
 			r.late[q.Client] = true
 		} else if c := r.findChange(d); c != nil {
 			held = true
-			r.resendLong(from, c.frame)
+			r.repairSynced(from, c.frame)
 		}
 	}
 	if !held {
+		r.eff.Verdict = VerdictDuplicate
 		r.event(Event{Kind: EventIgnored, Reason: ReasonUnwanted, Peer: from, Of: KindFetch})
 	}
 }

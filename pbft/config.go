@@ -64,7 +64,6 @@ const (
 	MaxWanted     = 64      // items of evidence that a Probe can ask for
 	maxHeld       = 4096    // items that a Report can name
 	maxShown      = 3 << 20 // bytes of the items in a Report
-	maxAnswers    = 4       // questions of one replica answered in a tick
 )
 
 // MaxResult bounds the result of one request, in bytes; the result of an

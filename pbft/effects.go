@@ -123,6 +123,9 @@ type Effects struct {
 	Events   []Event
 	Wake     bool   // a Clock is wanted at the next tick; false: silence
 	Halt     Reason // the replica has stopped for good: end the process
+	// Verdict is set by a Step of Received: VerdictThrottled if a rate limit cut the
+	// answer short, VerdictDuplicate for a fetch of which nothing is held here.
+	Verdict Verdict
 }
 
 // Reset empties e for reuse.

@@ -37,25 +37,11 @@ func (r *Replica) tryNewView() {
 	r.send(ToAll, m.Frame)
 }
 
-// wantsNewView says whether a NewView is worth its many signatures: one that
-// would be taken up, and at most one of each author a tick.
-func (r *Replica) wantsNewView(from int, m *Message, v *NewView) bool {
-	if v.View < r.view || v.View == r.view && r.active || r.peers[m.Author()].opened == r.now+1 {
-		return false
-	}
-	b := &r.peers[from].views
-	if w := r.wantedNew; w != nil && (w.body.(*NewView).View < v.View || w.Frame.Digest() == m.Frame.Digest()) || !b.open(r.now, changeMost, changeRate) {
-		return false
-	}
-	b.spent += changeCost + len(v.Proposals)/2
-	return true
-}
-
 // onNewView fetches the view-changes that a NewView names, checks it against
 // them, and enters the view, or moves on.
 func (r *Replica) onNewView(m *Message, v *NewView) {
 	p := &r.peers[m.Author()]
-	p.opened = r.now + 1
+	r.admission.newViewVerified(r.now, m.Author())
 	switch {
 	case v.View < r.view || v.View == r.view && r.active:
 		r.ignore(m, ReasonOldView)

@@ -201,9 +201,7 @@ func (r *Replica) lookAround() {
 // urge sends the primary a request that waits for it.
 func (r *Replica) urge(e *entry) {
 	e.urged = r.now
-	if to := r.cfg.Primary(r.view); r.affords(to, e.request.frame) { // else it has had more than its share
-		r.eager(to, e.request.frame)
-	}
+	r.repair(r.cfg.Primary(r.view), e.request.frame)
 }
 
 // seekProposals fetches, once a tick, proposals for which f+1 others have voted, from

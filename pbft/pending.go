@@ -60,32 +60,6 @@ type pending struct {
 
 type share struct{ count, size int }
 
-// Room says what would become of a request from its client.
-type Room uint8
-
-// Rooms.
-const (
-	RoomFree Room = iota // it would be held, or is a body that is wanted
-	RoomHeld             // it is held, or another with its number
-	RoomFull             // it would be answered "busy"
-)
-
-// Room is asked before anything is paid for a request from its client: the
-// client's link has shown who asks. It looks at no row and checks no signature.
-func (r *Replica) Room(q *Request) Room {
-	if len(r.store.wants) > 0 && r.store.wants[q.frame.Digest()] != nil {
-		return RoomFree
-	}
-	if r.pending.byKey[q.key()] != nil {
-		return RoomHeld
-	}
-	if r.pending.full(q) {
-		r.refused(q.Client)
-		return RoomFull
-	}
-	return RoomFree
-}
-
 // refused notes a client that has requests here, and asked for more than there is room for.
 func (r *Replica) refused(client auth.PublicKey) {
 	if r.pending.each[client].count > 0 {

@@ -17,6 +17,8 @@ type Replica struct {
 	judge Judge
 	eff   *Effects // of the Step under way
 
+	admission admission
+
 	now  Ticks
 	wall int64
 
@@ -119,15 +121,8 @@ type peer struct {
 	claims   []wire.Digest // at most MaxClaims
 	answered bool          // and so said where it stands
 	told     Ticks         // when it first did since pace.asked
-	asked    Ticks         // when it last asked
-	opened   Ticks         // when its last NewView was opened, plus 1
-	answers  int           // questions of its that were answered in that tick
 	full     bool          // its disk is
 	exposed  View          // relayed its conflicting vote of a view below this
-	repair   budget        // bytes sent to it again
-	changes  budget        // its view-changes that were checked
-	views    budget        // its new-views that were
-	long     budget        // bytes of both that were decoded
 }
 
 // slot is what is known of one sequence number above the low watermark.
@@ -192,6 +187,7 @@ func newReplica(o Options) *Replica {
 	r.votes = make([][]*Message, r.n)
 	r.pending = newPending(&r.p)
 	r.store = newStore()
+	r.admission = newAdmission(int(r.n))
 	r.reads.each = map[auth.PublicKey]share{}
 	r.left = map[requestKey]*entry{}
 	r.late, r.busy = map[auth.PublicKey]bool{}, map[auth.PublicKey]bool{}
@@ -211,6 +207,7 @@ func (r *Replica) Step(in Input, out *Effects) {
 	case Clock:
 		r.clock(in)
 	case Received:
+		out.Verdict = VerdictAccept
 		r.receive(in.From, in.Message)
 	case Invalid:
 		r.invalid(in)
@@ -295,32 +292,6 @@ func (r *Replica) onVote(m *Message, v *Vote) {
 	default:
 		r.onCommit(m, v)
 	}
-}
-
-// Wants is asked before the signatures of m are paid for. After a false answer
-// the caller forgets m; a true one promises nothing.
-func (r *Replica) Wants(from int, m *Message) bool {
-	switch b := m.body.(type) {
-	case *Vote:
-		if m.Author() == r.self {
-			return true
-		}
-		if b.Seq <= r.low || b.Seq > r.low+r.p.Log || m.Kind() != KindCommit && b.View < r.view {
-			return false
-		}
-		s := r.peek(b.Seq)
-		if s == nil {
-			return true
-		}
-		return s.wants(from, m, b)
-	case *Checkpoint:
-		return m.Author() == r.self || b.Seq >= r.low
-	case *ViewChange:
-		return r.wantsViewChange(from, m, b)
-	case *NewView:
-		return r.wantsNewView(from, m, b)
-	}
-	return true
 }
 
 // wants reports whether a vote would be news. A prepare that agrees with a

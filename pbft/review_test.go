@@ -68,7 +68,7 @@ func TestAskingCostsAtARate(t *testing.T) {
 			}
 		}
 	}
-	if most := repairMost + ticks*(repairRate+10_000) + len(mine.Raw()); sent > most || sent < repairMost/2 {
+	if most := repairBurst + ticks*(repairRate+10_000) + len(mine.Raw()); sent > most || sent < repairBurst/2 {
 		t.Fatalf("%d MiB were sent to one replica in half a second, allowed are %d", sent>>20, most>>20)
 	}
 }

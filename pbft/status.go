@@ -57,15 +57,8 @@ func (r *Replica) onStatus(from int, s *Status) {
 		r.answers.Add(from)
 		r.tryJoined()
 	}
-	if s.Ask {
-		if p.asked != r.now {
-			p.asked, p.answers = r.now, 0
-		}
-		if p.answers++; p.answers <= maxAnswers {
-			r.answer(from, s)
-		} else {
-			r.event(Event{Kind: EventIgnored, Reason: ReasonRate, Peer: from, Of: KindStatus})
-		}
+	if s.Ask && r.allowed(r.admission.status(r.now, from), from, KindStatus) {
+		r.answer(from, s)
 	}
 	before := r.ordered
 	r.execute()
@@ -110,9 +103,9 @@ func (r *Replica) answer(to int, s *Status) {
 	}
 	switch {
 	case r.active && r.newView != nil && (s.View < r.view || s.View == r.view && !s.Active):
-		r.resendLong(to, r.newView.Frame)
+		r.repairSynced(to, r.newView.Frame)
 	case !r.active && r.change != nil && s.View <= r.view:
-		r.resendLong(to, r.change.frame)
+		r.repairSynced(to, r.change.frame)
 	}
 	if r.stable.seq() > s.Stable {
 		for _, f := range r.stable.frames { // one may be this replica's own
@@ -136,13 +129,6 @@ func (r *Replica) answer(to int, s *Status) {
 	}
 	r.resend(to, s)
 	r.eager(to, wire.Encode(r.cfg.header(KindStatus, r.self), a.encode()))
-}
-
-// resendLong is repair with a frame that may leave only once it is durable.
-func (r *Replica) resendLong(to int, f *wire.Frame) {
-	if r.affords(to, f) {
-		r.send(to, f)
-	}
 }
 
 // remind sends a replica the newest frames of its own that are held here.

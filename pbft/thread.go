@@ -1,6 +1,9 @@
 package pbft
 
-import "github.com/tagma-db/tagma/wire"
+import (
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/wire"
+)
 
 // Thread names what a client asked, and every answer to it: the session of a
 // request, the nonce of a read or a probe.
@@ -9,16 +12,26 @@ type Thread [16]byte
 // ThreadOf returns the thread of a frame between a client and a replica, without
 // decoding the rest; that of any other frame means nothing.
 func ThreadOf(f *wire.Frame) (t Thread) {
-	r := wire.NewReader(f.Body)
-	switch Kind(f.Kind) {
-	case KindRequest:
-		r.Bytes(MaxKeyspace)
-		r.Raw(32)
-		copy(t[:], r.Raw(16))
-	case KindReply:
-		copy(t[:], r.Raw(16))
-	default:
-		copy(t[:], r.Raw(8))
+	if kind := Kind(f.Kind); kind == KindRequest || kind == KindReply {
+		t, _, _ = RequestOf(f)
+		return t
 	}
+	r := wire.NewReader(f.Body)
+	copy(t[:], r.Raw(8))
 	return t
+}
+
+// RequestOf returns the thread and the number of the request that a frame carries or
+// replies to, without decoding the rest. ok is false for other kinds and truncated bodies.
+func RequestOf(f *wire.Frame) (t Thread, number uint64, ok bool) {
+	r := wire.NewReader(f.Body)
+	if kind := Kind(f.Kind); kind == KindRequest {
+		r.Bytes(MaxKeyspace)
+		r.Raw(len(auth.PublicKey{}))
+	} else if kind != KindReply {
+		return t, 0, false
+	}
+	copy(t[:], r.Raw(len(t)))
+	number = r.U64()
+	return t, number, r.Err() == nil
 }

@@ -1,6 +1,10 @@
 package pbft
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/wire"
+)
 
 // An answer is in the thread of its question.
 func TestThread(t *testing.T) {
@@ -16,6 +20,20 @@ func TestThread(t *testing.T) {
 	} {
 		if x.ask != x.say || x.ask == (Thread{}) {
 			t.Errorf("%s: %x is answered in %x", x.name, x.ask, x.say)
+		}
+	}
+}
+
+// RequestOf agrees with Decode on requests and replies, and refuses all other kinds
+// and every body that ends before the number.
+func TestRequestOf(t *testing.T) {
+	for _, f := range newWorld(4).messages() {
+		end := map[Kind]int{KindRequest: 4 + len("default") + 32 + 16 + 8, KindReply: 16 + 8}[Kind(f.Kind)]
+		for n := range len(f.Body) + 1 {
+			thread, number, ok := RequestOf(wire.Encode(f.Header, f.Body[:n]))
+			if ok != (end > 0 && n >= end) || ok && (thread != Thread{1} || number != 3) {
+				t.Fatalf("%d bytes of a %v: thread %x, number %d, ok %v", n, Kind(f.Kind), thread, number, ok)
+			}
 		}
 	}
 }

@@ -3,6 +3,7 @@ package pbft
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -27,8 +28,8 @@ func TestFetchesAreRated(t *testing.T) {
 	for range 1000 {
 		sent += fetch(2)
 	}
-	if sent < repairMost || sent > repairMost+len(q.frame.Raw()) {
-		t.Fatalf("%d bytes were sent at once, allowed are %d", sent, repairMost)
+	if sent < repairBurst || sent > repairBurst+len(q.frame.Raw()) {
+		t.Fatalf("%d bytes were sent at once, allowed are %d", sent, repairBurst)
 	}
 	if fetch(3) == 0 {
 		t.Fatal("one replica's fetches cost another its own")
@@ -56,7 +57,7 @@ func TestViewChangesAreRated(t *testing.T) {
 			}
 		}
 	}
-	if most := (changeMost + 100*changeRate) / changeCost; wanted > most+1 || wanted < most-1 {
+	if most := (verifyBurst + 100*verifyRate) / tokensPerMessage; wanted > most+1 || wanted < most-1 {
 		t.Fatalf("%d of 5000 view-changes were checked, not about %d", wanted, most)
 	}
 	if m := w.msg(t, w.signed(KindViewChange, 2, (&ViewChange{View: 1}).encode())); !r.Wants(2, m.Message) {
@@ -93,5 +94,60 @@ func TestNewViewsAreRated(t *testing.T) {
 	}
 	if m := w.msg(t, w.signed(KindNewView, 2, encodeNewView(2, []ChangeRef{{0, [32]byte{1}}, {1, [32]byte{2}}, {2, [32]byte{3}}}, nil))); !r.Wants(2, m.Message) {
 		t.Fatal("another's new-view is not wanted")
+	}
+}
+
+// Each stage of the admission path gives its verdict, and only a frame that passes
+// the cheaper checks costs a signature.
+func TestAdmissionVerdicts(t *testing.T) {
+	w := newWorld(4)
+	w.cfg.Params.ClientCount = 1
+	r, o := w.replica(1, nil), NewOpener(w.cfg, auth.Ed25519{})
+	admit := func(from int, f *wire.Frame) Verdict {
+		m, verdict, _ := r.AdmitFrame(from, f)
+		if verdict != VerdictAccept {
+			return verdict
+		}
+		v, verdict := r.AdmitMessage(from, m, o, func(q *Request) bool { return q.Number == 9 })
+		if verdict != VerdictAccept {
+			return verdict
+		}
+		var e Effects
+		r.Step(Received{from, v}, &e)
+		return e.Verdict
+	}
+	prepare := w.signed(KindPrepare, 2, Vote{Seq: 1, Digest: wire.Digest{1}}.encode())
+	forged := wire.EncodeSigned(prepare.Header, prepare.Body, w.client.Sign)
+	status := w.plain(KindStatus, 2, (&Status{Ask: true}).encode())
+	junk := w.signed(KindViewChange, 3, make([]byte, decodeBurst/2))
+	for _, c := range []struct {
+		name       string
+		from       int
+		frame      *wire.Frame
+		times      int
+		want       Verdict
+		signatures int
+	}{
+		{"forged vote", 2, forged, 1, VerdictInvalid, 1},
+		{"vote from a client", FromClient, prepare, 1, VerdictInvalid, 0},
+		{"vote", 2, prepare, 1, VerdictAccept, 1},
+		{"the same vote", 2, prepare, 1, VerdictDuplicate, 0},
+		{"answered request", FromClient, w.request(9, 1).frame, 1, VerdictDuplicate, 0},
+		{"request", FromClient, w.request(1, 1).frame, 1, VerdictAccept, 1},
+		{"the same request", FromClient, w.request(1, 1).frame, 1, VerdictDuplicate, 0},
+		{"request over the quota", FromClient, w.request(2, 1).frame, 1, VerdictThrottled, 0},
+		{"statuses", 2, status, statusesPerTick, VerdictAccept, 0},
+		{"one more status", 2, status, 1, VerdictThrottled, 0},
+		{"fetch of unknown content", 2, w.plain(KindFetch, 2, (&Fetch{Digests: []wire.Digest{{9}}}).encode()), 1, VerdictDuplicate, 0},
+		{"long junk", 3, junk, 2, VerdictInvalid, 0},
+		{"more long junk", 3, junk, 1, VerdictThrottled, 0},
+		{"long junk on another link", 2, junk, 1, VerdictInvalid, 0},
+	} {
+		for range c.times {
+			before := o.Checked()
+			if got := admit(c.from, c.frame); got != c.want || o.Checked()-before != c.signatures {
+				t.Errorf("%s: verdict %d after %d signatures, want %d after %d", c.name, got, o.Checked()-before, c.want, c.signatures)
+			}
+		}
 	}
 }

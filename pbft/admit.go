@@ -1,0 +1,160 @@
+package pbft
+
+import "github.com/tagma-db/tagma/wire"
+
+// AdmitFrame is the first stage of admission control: it decodes a frame, unless
+// its sender is over its rate limit. from is the replica whose link brought the
+// frame, or FromClient. With VerdictInvalid the error is that of Decode.
+//
+// The host handles its own kinds of messages and passes the rest to AdmitMessage.
+func (r *Replica) AdmitFrame(from int, f *wire.Frame) (*Message, Verdict, error) {
+	if from != FromClient && !r.Hears(from, f) {
+		return nil, VerdictThrottled, nil
+	}
+	m, err := Decode(r.cfg, f)
+	if err != nil {
+		return nil, VerdictInvalid, err
+	}
+	return m, VerdictAccept, nil
+}
+
+// AdmitMessage is the second stage: it verifies the signatures of a message, unless
+// the message is a duplicate or its sender is over a limit. An accepted message goes
+// to Step as Received. VerdictInvalid stands for ErrSignature.
+//
+// Of a client's messages only requests are admitted, and the host must have checked
+// that the request names the key of the link. If there is room for the request,
+// answered is called first; it reports whether the host has replied from its state,
+// which makes the request a duplicate.
+func (r *Replica) AdmitMessage(from int, m *Message, o *Opener, answered func(*Request) bool) (Verified, Verdict) {
+	verdict := VerdictInvalid
+	if from != FromClient {
+		verdict = r.screen(from, m)
+	} else if q, ok := m.Request(); ok {
+		if verdict = r.screenRequest(q); verdict == VerdictAccept && answered(q) {
+			verdict = VerdictDuplicate
+		}
+	}
+	if verdict != VerdictAccept {
+		return Verified{}, verdict
+	}
+	checked := o.Checked()
+	v, err := o.Open(m)
+	r.Paid(from, m, o.Checked()-checked)
+	if err != nil {
+		return Verified{}, VerdictInvalid
+	}
+	return v, VerdictAccept
+}
+
+// screen decides whether a message from a peer is worth verifying.
+func (r *Replica) screen(from int, m *Message) Verdict {
+	own, fresh := m.Author() == r.self, true // own messages are checked for amnesia
+	switch b := m.body.(type) {
+	case *Vote:
+		fresh = own || r.isFreshVote(from, m, b)
+	case *Checkpoint:
+		fresh = own || b.Seq >= r.low
+	case *ViewChange:
+		if own {
+			fresh = b.View > r.view
+		} else if !r.wantsChange(m.Frame.Digest()) {
+			if c := r.changes[m.Author()]; c != nil && (b.View < c.View || b.View == c.View && m.Frame.Digest() == c.frame.Digest()) {
+				return VerdictDuplicate
+			}
+			return r.admission.viewChange(r.now, from)
+		}
+	case *NewView:
+		w := r.wantedNew
+		if b.View < r.view || b.View == r.view && r.active || w != nil && (w.body.(*NewView).View < b.View || w.Frame.Digest() == m.Frame.Digest()) {
+			return VerdictDuplicate
+		}
+		return r.admission.newView(r.now, from, m.Author(), len(b.Proposals))
+	}
+	if !fresh {
+		return VerdictDuplicate
+	}
+	return VerdictAccept
+}
+
+func (r *Replica) isFreshVote(from int, m *Message, v *Vote) bool {
+	if v.Seq <= r.low || v.Seq > r.low+r.p.Log || m.Kind() != KindCommit && v.View < r.view {
+		return false
+	}
+	s := r.peek(v.Seq)
+	return s == nil || s.wants(from, m, v)
+}
+
+// screenRequest decides whether a request from its client is worth verifying.
+func (r *Replica) screenRequest(q *Request) Verdict {
+	switch {
+	case len(r.store.wants) > 0 && r.store.wants[q.frame.Digest()] != nil: // a batch is waiting for it
+	case r.pending.byKey[q.key()] != nil:
+		return VerdictDuplicate
+	case r.pending.full(q):
+		r.refused(q.Client)
+		return VerdictThrottled
+	}
+	return VerdictAccept
+}
+
+// Hears reports whether a frame from a replica may be decoded, and charges the
+// replica for it. AdmitFrame includes this step.
+func (r *Replica) Hears(from int, f *wire.Frame) bool {
+	return r.admission.decode(r.now, from, f) == VerdictAccept
+}
+
+// Wants reports whether a message from a replica is worth verifying, and charges the
+// replica for it. After a false answer the caller drops m; a true one promises
+// nothing. AdmitMessage includes this step.
+func (r *Replica) Wants(from int, m *Message) bool { return r.screen(from, m) == VerdictAccept }
+
+// Paid charges a replica for the signatures that were checked in its message, valid
+// or not. AdmitMessage includes this step.
+func (r *Replica) Paid(from int, m *Message, signatures int) {
+	if m.Kind() != KindViewChange {
+		return
+	}
+	var fetchedFor *Message
+	if r.wantsChange(m.Frame.Digest()) {
+		fetchedFor = r.wantedNew
+	}
+	r.admission.viewChangeChecked(from, signatures, fetchedFor)
+}
+
+// Room says what would become of a request from its client.
+type Room uint8
+
+// Rooms.
+const (
+	RoomFree = Room(VerdictAccept)    // it would be held, or is a body that is wanted
+	RoomHeld = Room(VerdictDuplicate) // it is held, or another with its number
+	RoomFull = Room(VerdictThrottled) // it would be answered "busy"
+)
+
+// Room reports whether a request from its client can be held. It reads no row and
+// checks no signature. AdmitMessage includes this step.
+func (r *Replica) Room(q *Request) Room { return Room(r.screenRequest(q)) }
+
+// allowed reports whether a peer's verdict lets it be served. If not, the host is told.
+func (r *Replica) allowed(v Verdict, peer int, of Kind) bool {
+	if v != VerdictAccept {
+		r.eff.Verdict = v
+		r.event(Event{Kind: EventIgnored, Reason: ReasonRate, Peer: peer, Of: of})
+	}
+	return v == VerdictAccept
+}
+
+// repair retransmits a frame at once, within the peer's rate limit.
+func (r *Replica) repair(to int, f *wire.Frame) {
+	if r.allowed(r.admission.repair(r.now, to, f), to, KindFetch) {
+		r.eager(to, f)
+	}
+}
+
+// repairSynced is repair for a frame that may leave only once the log is durable.
+func (r *Replica) repairSynced(to int, f *wire.Frame) {
+	if r.allowed(r.admission.repair(r.now, to, f), to, KindFetch) {
+		r.send(to, f)
+	}
+}
