@@ -135,7 +135,8 @@ func TestLongHistoryFitsAFrame(t *testing.T) {
 	}
 	later := *m.cfg
 	later.Epoch = tellSize + 1
-	m.host.cfg = &later
+	first := *m.cfg
+	m.cfg, *m.host.cfg = &first, later // the host shares its configuration with the replica
 	old := (&pbft.Probe{}).Frame(m.cfg)
 	m.host.Receive(Source{Replica: pbft.FromClient}, old)
 	if m.told == 0 || m.told > pbft.MaxClosings {

@@ -119,7 +119,6 @@ type Host struct {
 	toldTo   []pbft.Ticks            // by replica: when it was
 	watchers []watcher               // by arrival, at most pbft.MaxWatches
 	bye      *farewell               // nil: this replica is a member
-	refused  bool                    // a question in the frame being received
 	looked   struct {                // by look
 		request *pbft.Request
 		seq     uint64
@@ -394,7 +393,6 @@ func (h *Host) sendAll(sends []pbft.Send) {
 }
 
 func (h *Host) event(e pbft.Event) {
-	h.refused = h.refused || e.Reason == pbft.ReasonRate || e.Reason == pbft.ReasonUnwanted && e.Of == pbft.KindFetch
 	if h.o.Event != nil {
 		h.o.Event(e)
 	}

@@ -102,7 +102,8 @@ func TestOldEpochsAreNoLever(t *testing.T) {
 	}
 	later := *m.cfg
 	later.Epoch = tellSize + 1
-	m.host.cfg = &later
+	first := *m.cfg
+	m.cfg, *m.host.cfg = &first, later // the host shares its configuration with the replica
 	old := (&pbft.Probe{}).Frame(m.cfg)
 	for i := range 100 { // a second
 		m.host.Begin(pbft.Ticks(i+2), 1000)

@@ -21,93 +21,102 @@ func (h *Host) Receive(from Source, f *wire.Frame) (worth bool) {
 	if kind := pbft.Kind(f.Kind); from.Replica != pbft.FromClient && (kind == pbft.KindProbe || kind == pbft.KindRead || kind == pbft.KindWatch) {
 		from = Source{Replica: pbft.FromClient, Client: h.cfg.Members[from.Replica]} // a member may be a client too
 	}
-	h.refused = false
-	if from.Replica != pbft.FromClient && h.bye == nil && !h.replica.Hears(from.Replica, f) {
+	if h.bye != nil {
+		return h.receiveRetired(from, f)
+	}
+	m, verdict, err := h.replica.AdmitFrame(from.Replica, f)
+	switch verdict {
+	case pbft.VerdictThrottled:
 		h.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonRate, Peer: from.Replica, Of: pbft.Kind(f.Kind)})
 		return false
-	}
-	m, err := pbft.Decode(h.cfg, f)
-	if err != nil && h.bye != nil {
-		h.elsewhere(from, f)
-		return false
-	}
-	if err != nil {
+	case pbft.VerdictInvalid:
 		h.junk(from, f, err)
 		return false
 	}
 	if e, ok := m.Epochs(); ok {
 		return h.onEpochs(from, e)
 	}
-	if h.bye != nil {
-		return false
-	}
 	if from.Replica == pbft.FromClient {
-		if goOn, worth := h.fromClient(from.Client, m); !goOn {
-			return worth
-		}
-	} else if h.onState(from.Replica, m) {
-		return !h.refused
-	} else if !h.replica.Wants(from.Replica, m) {
-		return m.Kind() != pbft.KindViewChange && m.Kind() != pbft.KindNewView // late votes are nobody's fault
+		return h.fromClient(from, m)
 	}
-	checked := h.opener.Checked()
-	v, err := h.opener.Open(m)
-	h.replica.Paid(from.Replica, m, h.opener.Checked()-checked)
-	if err != nil {
-		h.junk(from, f, err)
-		return false
-	}
-	if q, ok := m.Request(); ok && from.Replica == pbft.FromClient && (h.full || h.replica.Crowded()) && h.grows(q) {
-		h.reply(q, pbft.Reply{Status: pbft.NoSpace})
-		return
-	}
-	h.step(pbft.Received{From: from.Replica, Message: v})
-	return !h.refused
+	return h.fromReplica(from, m)
 }
 
-// onState handles what belongs to the fetching of a state, and reports whether
-// m does.
-func (h *Host) onState(from int, m *pbft.Message) bool {
-	f, fetch := m.StateFetch()
-	b, blob := m.StateBlob()
-	if fetch && m.Author() == from {
-		h.onStateFetch(from, f)
-	} else if blob && m.Author() == from {
-		h.onStateBlob(from, m.Frame, b)
+// receiveRetired is Receive at a replaced member, which only exchanges epoch closings.
+func (h *Host) receiveRetired(from Source, f *wire.Frame) (worth bool) {
+	m, err := pbft.Decode(h.cfg, f)
+	if err != nil {
+		h.elsewhere(from, f)
+		return false
 	}
-	return fetch || blob
+	e, ok := m.Epochs()
+	return ok && h.onEpochs(from, e)
+}
+
+// fromReplica handles state transfer here and passes everything else to the core.
+func (h *Host) fromReplica(from Source, m *pbft.Message) (worth bool) {
+	if f, ok := m.StateFetch(); ok {
+		return m.Author() != from.Replica || h.onStateFetch(from.Replica, f)
+	}
+	if b, ok := m.StateBlob(); ok {
+		if m.Author() == from.Replica {
+			h.onStateBlob(from.Replica, m.Frame, b)
+		}
+		return true
+	}
+	v, verdict := h.replica.AdmitMessage(from.Replica, m, h.opener, h.answered)
+	switch verdict {
+	case pbft.VerdictAccept:
+		return h.stepReceived(from.Replica, v)
+	case pbft.VerdictInvalid:
+		h.junk(from, m.Frame, pbft.ErrSignature)
+		return false
+	}
+	return m.Kind() != pbft.KindViewChange && m.Kind() != pbft.KindNewView // late votes are nobody's fault
 }
 
 // fromClient handles what a client may send: requests in its own name, reads,
-// and probes. It reports whether the message goes on to the core, else whether
-// it was worth its cost. The client's link shows who asks, so that what is not
+// watches and probes. The client's link shows who asks, so that what is not
 // held, or has been answered, needs no signature.
-func (h *Host) fromClient(key auth.PublicKey, m *pbft.Message) (goOn, worth bool) {
+func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 	if p, ok := m.Probe(); ok {
-		return false, h.onProbe(key, p)
+		return h.onProbe(from.Client, p)
 	}
 	if q, ok := m.Read(); ok {
-		if !h.answerQuery(key, q) {
-			h.step(pbft.Reading{Client: key, Read: q})
+		if !h.answerQuery(from.Client, q) {
+			h.step(pbft.Reading{Client: from.Client, Read: q})
 		}
-		return false, true
+		return true
 	}
 	if q, ok := m.Watch(); ok {
-		return false, h.onWatch(key, q)
+		return h.onWatch(from.Client, q)
 	}
 	q, ok := m.Request()
-	if !ok || q.Client != key {
+	if !ok || q.Client != from.Client {
 		h.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonRelayed, Peer: pbft.FromClient, Of: m.Kind()})
-		return false, false
+		return false
 	}
-	switch h.replica.Room(q) {
-	case pbft.RoomHeld:
-		return false, false
-	case pbft.RoomFull:
+	switch v, verdict := h.replica.AdmitMessage(pbft.FromClient, m, h.opener, h.answered); {
+	case verdict == pbft.VerdictDuplicate:
+	case verdict == pbft.VerdictThrottled:
 		h.reply(q, pbft.Reply{Status: pbft.Busy})
-		return false, false
+	case verdict == pbft.VerdictInvalid:
+		h.junk(from, m.Frame, pbft.ErrSignature)
+	case (h.full || h.replica.Crowded()) && h.grows(q):
+		h.reply(q, pbft.Reply{Status: pbft.NoSpace})
+	default:
+		return h.stepReceived(pbft.FromClient, v)
 	}
-	return !h.answered(q), false
+	return false
+}
+
+// stepReceived steps an admitted message and reports whether the core accepted it too.
+func (h *Host) stepReceived(from int, v pbft.Verified) bool {
+	h.replica.Step(pbft.Received{From: from, Message: v}, &h.eff)
+	verdict := h.eff.Verdict
+	h.apply()
+	h.drain()
+	return verdict == pbft.VerdictAccept
 }
 
 // junk is a frame that did not decode or open.

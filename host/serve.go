@@ -40,8 +40,8 @@ type fetch struct {
 	*pbft.StateFetch
 }
 
-// onStateFetch queues a question for parts of a state.
-func (h *Host) onStateFetch(from int, f *pbft.StateFetch) {
+// onStateFetch queues a question for parts of a state, unless the peer's queue is full.
+func (h *Host) onStateFetch(from int, f *pbft.StateFetch) (queued bool) {
 	waiting := 0
 	for _, q := range h.serving.queue {
 		if q.from == from {
@@ -50,7 +50,7 @@ func (h *Host) onStateFetch(from int, f *pbft.StateFetch) {
 	}
 	if waiting == servePerPeer {
 		h.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonRate, Peer: from, Of: pbft.KindStateFetch})
-		return
+		return false
 	}
 	s := &h.serving
 	if waiting == 0 && len(s.queue) > 0 { // what it had, or did not have, long ago does not count
@@ -59,6 +59,7 @@ func (h *Host) onStateFetch(from int, f *pbft.StateFetch) {
 	}
 	s.queue = append(s.queue, fetch{from, h.cfg, f})
 	h.serve()
+	return true
 }
 
 // next is the first fetch of the replica that was sent least: none can take the whole rate.
