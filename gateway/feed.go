@@ -197,6 +197,12 @@ func (f *feed) until(ctx context.Context, revision int64) {
 
 // follow calls yield with what happens from a revision on, as it comes.
 func (f *feed) follow(ctx context.Context, next int64, yield func([]client.Revision) error) error {
+	return f.followWithHeartbeat(ctx, next, nil, nil, yield)
+}
+
+// followWithHeartbeat is follow that also calls heartbeat at every tick, with the revision up
+// to which everything has been yielded.
+func (f *feed) followWithHeartbeat(ctx context.Context, next int64, ticks <-chan time.Time, heartbeat func(delivered int64) error, yield func([]client.Revision) error) error {
 	for {
 		for known := f.known(); next <= known; {
 			list, upTo, err := f.read(ctx, next, known, false)
@@ -210,6 +216,10 @@ func (f *feed) follow(ctx context.Context, next int64, yield func([]client.Revis
 			next = upTo + 1
 		}
 		select {
+		case <-ticks:
+			if err := heartbeat(next - 1); err != nil {
+				return err
+			}
 		case <-f.wait(next - 1):
 			if err := f.ended(); err != nil {
 				return err

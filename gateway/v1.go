@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"google.golang.org/grpc/metadata"
@@ -227,7 +229,18 @@ func (x *v1) del() error {
 	return x.deleted(x.change(key, kv.DeleteRange{Interval: kv.Interval{Key: key}}))
 }
 
+// unconditional refuses If-Match and If-None-Match on a write that has no single key to check.
+func (x *v1) unconditional() error {
+	if x.r.Header.Get("If-Match") != "" || x.r.Header.Get("If-None-Match") != "" {
+		return bad("If-Match and If-None-Match apply only to /v1/keys; use the conditions of /v1/txn")
+	}
+	return nil
+}
+
 func (x *v1) delRange() error {
+	if err := x.unconditional(); err != nil {
+		return err
+	}
 	keys, err := x.keys()
 	if err != nil {
 		return err
@@ -287,7 +300,11 @@ func (x *v1) watch() error {
 	if err != nil {
 		return err
 	}
-	if last, err := strconv.ParseInt(x.r.Header.Get("Last-Event-ID"), 10, 64); err == nil {
+	if id := x.r.Header.Get("Last-Event-ID"); id != "" {
+		last, err := strconv.ParseInt(id, 10, 64)
+		if err != nil || last < 0 || last == math.MaxInt64 {
+			return bad("Last-Event-ID must be an id sent by this stream, not %q", id)
+		}
 		next = last + 1
 	}
 	ctx := x.r.Context()
@@ -312,17 +329,30 @@ func (x *v1) watch() error {
 	return nil
 }
 
-// follow sends what the feed knows of some keys, from a revision on.
+// heartbeatEvery is how often a /v1 watch repeats its position.
+const heartbeatEvery = 5 * time.Second
+
+// follow sends what the feed knows of some keys, from a revision on. An id without data, at
+// the start and as a heartbeat, gives the client a position to resume from even if none of
+// its keys change, and keeps that position ahead of compaction.
 func (x *v1) follow(f *feed, keys kv.Interval, next, now int64) {
 	ctx := x.r.Context()
 	x.w.Header().Set("Content-Type", "text/event-stream")
 	x.w.Header().Set("Cache-Control", "no-store")
 	flush := http.NewResponseController(x.w).Flush
-	fmt.Fprintf(x.w, ": revision %d\n\n", now)
+	fmt.Fprintf(x.w, ": revision %d\nid: %d\n\n", now, next-1)
 	if err := flush(); err != nil {
 		return // the client is gone
 	}
-	err := f.follow(ctx, next, func(list []client.Revision) error {
+	ticker := time.NewTicker(heartbeatEvery)
+	defer ticker.Stop()
+	heartbeat := func(delivered int64) error {
+		if _, err := fmt.Fprintf(x.w, "id: %d\n\n", delivered); err != nil {
+			return err
+		}
+		return flush()
+	}
+	err := f.followWithHeartbeat(ctx, next, ticker.C, heartbeat, func(list []client.Revision) error {
 		for _, r := range list {
 			if err := x.events(keys, r); err != nil {
 				return err

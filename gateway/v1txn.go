@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 
 	"github.com/tagma-db/tagma/kv"
@@ -89,11 +90,16 @@ func (o *v1Op) op() (kv.Op, error) {
 }
 
 func (x *v1) txn() error {
+	if err := x.unconditional(); err != nil {
+		return err
+	}
 	var in struct{ If, Then, Else v1Ops }
 	d := json.NewDecoder(http.MaxBytesReader(x.w, x.r.Body, 2*kv.MaxOp))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&in); err != nil {
 		return bad("the transaction cannot be read: %v", err)
+	} else if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return bad("unexpected data after the transaction; send one JSON object per request")
 	}
 	var op kv.Txn
 	for i := range in.If {

@@ -32,6 +32,7 @@ func TestPagesShareAFeed(t *testing.T) {
 	f.end(errors.New("the end"))
 	x.follow(f, kv.Interval{Key: []byte("k")}, 3, 4)
 	const want = `: revision 4
+id: 2
 
 id: 3
 data: [{"create":0,"key":"k","mod":3,"value":"","version":0}]

@@ -21,6 +21,7 @@ func TestJSON(t *testing.T) {
 	base := "http://" + startTagma(t)
 	for _, c := range []struct {
 		method, path, body, host, origin string
+		header                           string // set to "x"
 		status                           int
 		want                             string
 	}{
@@ -50,6 +51,10 @@ func TestJSON(t *testing.T) {
 		{method: "DELETE", path: "/v1/range?from=a&to=9%", status: 400, want: "%25"},
 		{method: "DELETE", path: "/v1/range?from=a;to=b", status: 400, want: "%3B"},
 		{method: "DELETE", path: "/v1/range?prefix=z&prefix=a", status: 400, want: "more than once"},
+		{method: "DELETE", path: "/v1/range?prefix=a", header: "If-Match", status: 400, want: "only to /v1/keys"},
+		{path: "/v1/txn", body: `{}`, header: "If-None-Match", status: 400, want: "only to /v1/keys"},
+		{path: "/v1/txn", body: `{"then":[{"key":"a/c","delete":true}]} {}`, status: 400, want: "data after the transaction"},
+		{method: "GET", path: "/v1/watch", header: "Last-Event-ID", status: 400, want: "Last-Event-ID must be"},
 		{method: "PATCH", path: "/v1/keys/a", status: 404, want: `"error":"there is no PATCH /v1/keys/a`},
 		{method: "DELETE", path: "/v1/keys/a/c", status: 200, want: `"deleted":1`},
 		{method: "GET", path: "/metrics", status: 200, want: `tagma_gateway_reads_total{how="agreed"}`},
@@ -61,6 +66,9 @@ func TestJSON(t *testing.T) {
 		r, err := http.NewRequestWithContext(t.Context(), cmp.Or(c.method, http.MethodPost), base+c.path, strings.NewReader(c.body))
 		check(t, err)
 		r.Host = c.host
+		if c.header != "" {
+			r.Header.Set(c.header, "x")
+		}
 		if c.origin != "" {
 			r.Header.Set("Origin", c.origin)
 		}
@@ -161,13 +169,24 @@ func TestServerSentEvents(t *testing.T) {
 	}
 	read := func(from *bufio.Reader, want string) {
 		t.Helper()
-		got := make([]byte, len(want))
-		if _, err := io.ReadFull(from, got); err != nil || string(got) != want {
-			t.Errorf("read %q: %v; want %q", got, err, want)
+		got := ""
+		for len(got) < len(want) {
+			block := ""
+			for !strings.HasSuffix(block, "\n\n") {
+				line, err := from.ReadString('\n')
+				check(t, err)
+				block += line
+			}
+			if heartbeat := strings.HasPrefix(block, "id: ") && !strings.Contains(block, "data: "); !heartbeat {
+				got += block
+			}
+		}
+		if got != want {
+			t.Errorf("read %q; want %q", got, want)
 		}
 	}
 	stream := events("")
-	read(stream, ": revision 1\n\n")
+	read(stream, ": revision 1\nid: 1\n\n")
 	for _, path := range []string{"a/1", "b", "a/2"} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, base+"/v1/keys/"+path, strings.NewReader("x"))
 		check(t, err)
@@ -176,6 +195,8 @@ func TestServerSentEvents(t *testing.T) {
 		answer.Body.Close()
 	}
 	const second = "id: 4\ndata: [{\"create\":4,\"key\":\"a/2\",\"mod\":4,\"value\":\"x\",\"version\":1}]\n\n"
-	read(stream, "id: 2\ndata: [{\"create\":2,\"key\":\"a/1\",\"mod\":2,\"value\":\"x\",\"version\":1}]\n\n"+second)
-	read(events("2"), ": revision 4\n\n"+second)
+	const first = "id: 2\ndata: [{\"create\":2,\"key\":\"a/1\",\"mod\":2,\"value\":\"x\",\"version\":1}]\n\n"
+	read(stream, first+second)
+	read(events("2"), ": revision 4\nid: 2\n\n"+second)
+	read(events("1"), ": revision 4\nid: 1\n\n"+first+second) // disconnected before the first event
 }
