@@ -1,10 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"sync"
 
@@ -36,24 +38,62 @@ func (c *Client) AsLogin(user string, salt [16]byte) *Client {
 // shown a signature by a key that is made of it.
 //
 // The salt that it returns tells this password from the user's earlier and later ones:
-// see AsLogin.
+// see AsLogin. The empty password always fails with kv.CodeLoginFailed.
 func (c *Client) Login(ctx context.Context, user, password string) (salt [16]byte, err error) {
 	reply, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.LoginSalt, User: user})
 	if err != nil {
 		return salt, err
 	}
-	key, err := keyOf(ctx, user, password, reply.Salt)
+	if password == "" {
+		return salt, refusedBy(kv.CodeLoginFailed)
+	}
+	return reply.Salt, c.provePassword(ctx, user, password, reply.Salt)
+}
+
+// provePassword sends the replicas a login signed with the key derived from a password.
+func (c *Client) provePassword(ctx context.Context, user, password string, salt [16]byte) error {
+	key, err := keyOf(ctx, user, password, salt)
 	if err != nil {
-		return salt, err
+		return err
 	}
 	op := kv.Access{Do: kv.Login, User: user}
 	copy(op.Signature[:], ed25519.Sign(key, kv.LoginStatement(c.keyspace, c.signer.Public(), user)))
-	_, _, err = execute[kv.AccessReply](ctx, c, op)
-	return reply.Salt, err
+	_, err = c.Execute(ctx, op)
+	return err
 }
 
-// NewSecret makes what a keyspace is told of a user's new password.
+// HasEmptyPassword reports whether an earlier release stored the key of the empty password
+// for a user. Login refuses that password, but replicas see only keys, so an older client
+// can use the account until its password is changed. Authentication must be enabled.
+//
+// Replicas do not reveal keys, so the check is a trial login, which is then undone.
+func (c *Client) HasEmptyPassword(ctx context.Context, user string) (bool, error) {
+	_, err := c.As(user).Execute(ctx, kv.Access{Do: kv.AccessCheck})
+	loggedIn := err == nil
+	if err != nil && !errors.Is(err, kv.CodeNotLoggedIn) {
+		return false, err
+	}
+	reply, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.LoginSalt, User: user})
+	if err == nil {
+		err = c.provePassword(ctx, user, "", reply.Salt)
+	}
+	if errors.Is(err, kv.CodeLoginFailed) {
+		return false, nil
+	}
+	empty := err == nil
+	if !loggedIn && (empty || Unknown(err)) {
+		_, undo := c.Execute(context.WithoutCancel(ctx), kv.Access{Do: kv.Logout, User: user})
+		err = cmp.Or(err, undo)
+	}
+	return empty, err
+}
+
+// NewSecret makes what a keyspace is told of a user's new password. The empty password
+// locks the account: its secret matches no password, and can be replaced like any other.
 func NewSecret(ctx context.Context, password string) (s kv.Secret, err error) {
+	if password == "" {
+		password = rand.Text()
+	}
 	rand.Read(s.Salt[:])
 	key, err := keyOf(ctx, "", password, s.Salt)
 	if err == nil {

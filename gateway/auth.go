@@ -6,6 +6,8 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
@@ -52,9 +54,15 @@ func (s *authServer) AuthDisable(ctx context.Context, _ *pb.AuthDisableRequest) 
 
 // give has a user made, or given another password: only for who may do that is the
 // password looked at, which takes long.
-func (s *authServer) give(ctx context.Context, op kv.Access, password string) (*pb.ResponseHeader, error) {
+func (s *authServer) give(ctx context.Context, op kv.Access, password, hashed string) (*pb.ResponseHeader, error) {
 	if _, err := s.g.allowed(ctx, kv.Root); err != nil {
 		return nil, err
+	}
+	switch {
+	case password == "" && hashed != "": // as in etcd, a password takes precedence over a hash
+		return nil, status.Error(codes.InvalidArgument, "tagma: hashedPassword is not supported, because a login key cannot be derived from a bcrypt hash; send password")
+	case password == "" && op.User == kv.Root:
+		return nil, status.Error(codes.InvalidArgument, "tagma: an empty password would lock out the user root; send a password")
 	}
 	var err error
 	if op.Secret, err = client.NewSecret(ctx, password); err != nil {
@@ -70,12 +78,12 @@ func (s *authServer) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb
 		_, header, err := s.do(ctx, op)
 		return answer(&pb.AuthUserAddResponse{Header: header}, err)
 	}
-	header, err := s.give(ctx, op, r.Password)
+	header, err := s.give(ctx, op, r.Password, r.HashedPassword)
 	return answer(&pb.AuthUserAddResponse{Header: header}, err)
 }
 
 func (s *authServer) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePasswordRequest) (*pb.AuthUserChangePasswordResponse, error) {
-	header, err := s.give(ctx, kv.Access{Do: kv.UserKey, User: r.Name}, r.Password)
+	header, err := s.give(ctx, kv.Access{Do: kv.UserKey, User: r.Name}, r.Password, r.HashedPassword)
 	return answer(&pb.AuthUserChangePasswordResponse{Header: header}, err)
 }
 
@@ -142,6 +150,9 @@ func (s *authServer) RoleGrantPermission(ctx context.Context, r *pb.AuthRoleGran
 		return nil, rpctypes.ErrGRPCPermissionNotGiven
 	}
 	kind := r.Perm.PermType
+	if err := knownEnums(kind); err != nil {
+		return nil, err
+	}
 	_, header, err := s.do(ctx, kv.Access{Do: kv.RoleGrant, Role: r.Name, Permission: kv.Permission{Interval: interval(r.Perm.Key, r.Perm.RangeEnd),
 		Read: kind != authpb.Permission_WRITE, Write: kind != authpb.Permission_READ}})
 	return answer(&pb.AuthRoleGrantPermissionResponse{Header: header}, err)

@@ -4,6 +4,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tagma-db/tagma/kv"
 )
@@ -12,6 +15,16 @@ import (
 // them. What is checked in kv is not checked here.
 
 func interval(key, end []byte) kv.Interval { return kv.Interval{Key: key, End: end} }
+
+// knownEnums refuses numbers that their enum does not define, which protobuf lets through.
+func knownEnums(values ...protoreflect.Enum) error {
+	for _, v := range values {
+		if v.Descriptor().Values().ByNumber(v.Number()) == nil {
+			return status.Errorf(codes.InvalidArgument, "tagma: %d is not a valid %s", v.Number(), v.Descriptor().FullName())
+		}
+	}
+	return nil
+}
 
 func rangeOp(r *pb.RangeRequest) (kv.Range, error) {
 	op := kv.Range{
@@ -59,6 +72,9 @@ func txnOp(r *pb.TxnRequest, most int) (kv.Txn, error) {
 	for _, c := range r.Compare {
 		if len(c.Key) == 0 {
 			return op, rpctypes.ErrGRPCEmptyKey
+		}
+		if err := knownEnums(c.Target, c.Result); err != nil {
+			return op, err
 		}
 		op.Compares = append(op.Compares, compare(c))
 	}

@@ -73,6 +73,9 @@ func (g *Gateway) alarms(ctx context.Context) ([]*pb.AlarmMember, error) {
 
 // Alarm lists what is wrong now: an alarm ends by itself.
 func (s *maintenanceServer) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
+	if err := knownEnums(r.Action, r.Alarm); err != nil {
+		return nil, err
+	}
 	role := kv.Root
 	if r.Action == pb.AlarmRequest_GET {
 		role = ""

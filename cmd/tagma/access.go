@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,9 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
 )
+
+// passwordLimit is how many bytes of standard input are read for a password.
+const passwordLimit = 4096
 
 // ask has an Access done and prints a line if it succeeds.
 func (a *app) ask(cmd *cobra.Command, c *client.Client, op kv.Access, line string, args ...any) error {
@@ -92,7 +96,7 @@ func (a *app) userCmd() *cobra.Command {
 		a.leaf("delete NAME", "Delete a user", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return a.ask(cmd, c, kv.Access{Do: kv.UserDelete, User: args[0]}, "User %s deleted", args[0])
 		}),
-		a.userGetCmd(),
+		a.userGetCmd(), a.userAuditCmd(),
 		a.leaf("list", "List all users", "", func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			reply, revision, err := replied[kv.AccessReply](c.Execute(cmd.Context(), kv.Access{Do: kv.UserList}))
 			if err != nil {
@@ -140,6 +144,31 @@ func (a *app) userGetCmd() *cobra.Command {
 	return cmd
 }
 
+func (a *app) userAuditCmd() *cobra.Command {
+	cmd := a.leaf("audit", "Find users whose password is empty", "--user root", func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		all, revision, err := replied[kv.AccessReply](c.Execute(cmd.Context(), kv.Access{Do: kv.UserList}))
+		if err != nil {
+			return err
+		}
+		found := &jsonUsers{Header: a.header(c, revision)}
+		for _, name := range all.Names {
+			if empty, err := c.HasEmptyPassword(cmd.Context(), name); err != nil {
+				return err
+			} else if empty {
+				found.Users = append(found.Users, name)
+			}
+		}
+		if len(found.Users) == 0 {
+			return a.tell(found, "No user has an empty password")
+		}
+		return cmp.Or(a.tell(found, "Users with an empty password: %q\nRun `tagma user passwd NAME` for each; it also ends their logins.", found.Users), errBad)
+	})
+	cmd.Long = `Find users for whom an earlier release stored an empty password. This release never
+logs in with it, but older gateways and clients do until the password is changed.
+Authentication must be enabled. The exit code is 4 if a user is found.`
+	return cmd
+}
+
 // noPassword refuses NAME:PASSWORD, which etcdctl takes: others on the computer see
 // arguments, and a user of that name would show the password to all. next says what to do
 // with the name alone.
@@ -153,8 +182,15 @@ func noPassword(user, next string) error {
 // newPassword asks twice, if a person types.
 func (a *app) newPassword(ctx context.Context, user string) (string, error) {
 	password, err := a.password(ctx, fmt.Sprintf("Password of %s: ", user))
-	if err != nil || !a.typed() {
-		return password, err
+	switch {
+	case err != nil:
+		return "", err
+	case password == "":
+		return "", usage("give one on standard input; `tagma user add --no-password` adds a user who cannot log in", "the password is empty")
+	case len(password) >= passwordLimit:
+		return "", usage("choose a shorter one", "the password is longer than %d bytes", passwordLimit-1)
+	case !a.typed():
+		return password, nil
 	}
 	again, err := a.password(ctx, fmt.Sprintf("Type password of %s again for confirmation: ", user))
 	if err == nil && password != again {
@@ -194,7 +230,7 @@ func (a *app) password(ctx context.Context, prompt string) (string, error) {
 			return "", interrupted(ctx)
 		}
 	}
-	line, err := bufio.NewReader(io.LimitReader(a.input(ctx), 4096)).ReadString('\n')
+	line, err := bufio.NewReader(io.LimitReader(a.input(ctx), passwordLimit)).ReadString('\n')
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
@@ -325,8 +361,9 @@ func (a *app) permissionCmd(use, short string, grant bool) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p := kv.Permission{Interval: keys, Read: args[1] != "write", Write: args[1] != "read"}
-			if kind := strings.ToLower(args[1]); grant && kind != "read" && kind != "write" && kind != "readwrite" {
+			kind := strings.ToLower(args[1])
+			p := kv.Permission{Interval: keys, Read: kind != "write", Write: kind != "read"}
+			if grant && kind != "read" && kind != "write" && kind != "readwrite" {
 				return usage("choose read, write or readwrite", "unknown permission %q", args[1])
 			}
 			return a.with(func(c *client.Client) error {
