@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
@@ -98,6 +99,12 @@ func TestAlarm(t *testing.T) {
 		}
 		if _, err := c.Put(ctx, "a", ""); err != nil && (now.refuse == "" || !strings.Contains(err.Error(), now.refuse)) || err == nil && now.refuse != "" {
 			t.Errorf("%d MiB free, a put: %v", now.free, err)
+		}
+		for _, other := range []*pb.AlarmRequest{{Alarm: pb.AlarmType_CORRUPT}, {Action: pb.AlarmRequest_DEACTIVATE}} {
+			r, err := pb.NewMaintenanceClient(c.ActiveConnection()).Alarm(ctx, other)
+			if check(t, err); len(r.Alarms) > 0 {
+				t.Errorf("%v lists %v", other, r.Alarms)
+			}
 		}
 		status, err := c.Status(ctx, address)
 		if check(t, err); len(status.Errors) != now.alarms {
