@@ -1,4 +1,4 @@
-package gateway
+package etcdmigrate
 
 import (
 	"bytes"
@@ -20,7 +20,7 @@ func TestSnapshotInUse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer db.Close()
+	defer func() { check(t, db.Close()) }()
 	if _, err := OpenSnapshot(path); err == nil || !strings.Contains(err.Error(), "import etcd --endpoint") {
 		t.Errorf("%v", err)
 	}
@@ -30,7 +30,7 @@ func TestSnapshotInUse(t *testing.T) {
 // anything of it is restored.
 func TestDamagedSnapshot(t *testing.T) {
 	path := memberFile(t, func(tx *bbolt.Tx) error {
-		return tx.Bucket([]byte(bucketKeys)).Put(fileKey(2, 0), make([]byte, 100_000))
+		return tx.Bucket([]byte(bucketKeys)).Put(revisionKey(2, 0), make([]byte, 100_000))
 	})
 	member, err := os.ReadFile(path)
 	if err != nil {
@@ -46,10 +46,11 @@ func TestDamagedSnapshot(t *testing.T) {
 	}{
 		"member":  {member, ""},
 		"whole":   {whole, ""},
-		"flipped": {flipped, "does not fit its digest"},
-		"cut":     {whole[:len(whole)-1], "does not fit its digest"},
-		"short":   {whole[:3], "does not fit its digest"},
-		"blocks":  {whole[:len(member)/2], "its end is missing"},
+		"flipped": {flipped, "checksum does not match"},
+		"cut":     {whole[:len(whole)-1], "checksum does not match"},
+		"short":   {whole[:3], "checksum does not match"},
+		"blocks":  {whole[:len(member)/2], "truncated"},
+		"empty":   {nil, "it is empty"},
 	} {
 		if err := os.WriteFile(path, c.file, 0o600); err != nil {
 			t.Fatal(err)
@@ -59,7 +60,7 @@ func TestDamagedSnapshot(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if err == nil {
-			s.Close()
+			check(t, s.Close())
 		}
 	}
 }
@@ -69,30 +70,28 @@ func TestDamagedSnapshot(t *testing.T) {
 func TestSnapshotWhileForgetting(t *testing.T) {
 	path := memberFile(t, func(tx *bbolt.Tx) error {
 		meta := tx.Bucket([]byte(bucketMeta))
-		return errors.Join(meta.Put([]byte(metaCompacted), fileKey(3, 0)), meta.Put([]byte(metaForgets), fileKey(7, 0)))
+		return errors.Join(meta.Put([]byte(metaCompacted), revisionKey(3, 0)), meta.Put([]byte(metaCompacting), revisionKey(7, 0)))
 	})
 	s, err := OpenSnapshot(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Close()
+	check(t, s.Close())
 	if s.Compacted != 7 || s.Revision != 7 {
 		t.Errorf("compacted up to %d of %d", s.Compacted, s.Revision)
 	}
 }
 
 // memberFile is the database of an etcd that was stopped.
-func memberFile(t *testing.T, fill func(*bbolt.Tx) error) (path string) {
+func memberFile(t testing.TB, fill func(*bbolt.Tx) error) (path string) {
 	path = filepath.Join(t.TempDir(), "db")
 	db, err := bbolt.Open(path, 0o600, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	err = db.Update(func(tx *bbolt.Tx) error {
-		for _, name := range bucketsOfEtcd {
-			if _, err := tx.CreateBucket([]byte(name)); err != nil {
-				return err
-			}
+		if err := createBuckets(tx); err != nil {
+			return err
 		}
 		return fill(tx)
 	})

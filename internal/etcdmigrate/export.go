@@ -1,0 +1,150 @@
+package etcdmigrate
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+
+	"go.etcd.io/bbolt"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/server/v3/lease/leasepb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// expiredTTL is the TTL, in seconds, given to a lease that keys refer to but that expired
+// before its own TTL could be read. Without a lease those keys would never expire.
+const expiredTTL = 60
+
+var allKeys = kv.Interval{Key: []byte{0}, End: []byte{0}}
+
+// Save is WriteSnapshot through the temporary file path.part, so that path is never incomplete.
+func Save(ctx context.Context, c *client.Client, path string) (revision int64, err error) {
+	part := path + ".part"
+	f, err := os.OpenFile(part, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return 0, client.Refuse("if no other save is running, remove it and try again", "%s exists: it is left over from an interrupted save, or another save is writing it", part)
+	} else if err != nil {
+		return 0, err
+	}
+	if err = f.Close(); err == nil {
+		revision, err = WriteSnapshot(ctx, c, part)
+	}
+	if err == nil {
+		err = os.Rename(part, path)
+	}
+	if err != nil {
+		return 0, errors.Join(err, os.Remove(part))
+	}
+	return revision, nil
+}
+
+// WriteSnapshot writes the keys and leases of a keyspace to a new or empty file, as an etcd
+// database followed by its SHA-256. It returns the revision of the keys.
+func WriteSnapshot(ctx context.Context, c *client.Client, path string) (revision int64, err error) {
+	if info, err := os.Stat(path); err == nil && info.Size() > 0 {
+		return 0, client.Refuse("name another file", "%s exists", path)
+	}
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, NoFreelistSync: true})
+	if err != nil {
+		return 0, err
+	}
+	revision, err = writeDatabase(ctx, c, db)
+	if err = cmp.Or(err, db.Close()); err != nil {
+		return 0, err
+	}
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return 0, err
+	}
+	sum := sha256.New()
+	if _, err = io.Copy(sum, f); err == nil {
+		_, err = f.Write(sum.Sum(nil))
+	}
+	return revision, cmp.Or(err, f.Sync(), f.Close())
+}
+
+func createBuckets(tx *bbolt.Tx) error {
+	for _, name := range []string{bucketKeys, bucketMeta, bucketLeases, "alarm", "cluster", "members", "members_removed", bucketAuth, "authUsers", "authRoles"} {
+		if _, err := tx.CreateBucket([]byte(name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func writeDatabase(ctx context.Context, c *client.Client, db *bbolt.DB) (revision int64, err error) {
+	if err := db.Update(createBuckets); err != nil {
+		return 0, err
+	}
+	count, ttls := int64(0), map[int64]int64{}
+	err = c.Pages(ctx, kv.Range{Interval: allKeys}, func(page kv.RangeReply, at int64) error {
+		revision = at
+		return db.Update(func(tx *bbolt.Tx) error {
+			for _, p := range page.KVs {
+				record := &mvccpb.KeyValue{Key: p.Key, Value: p.Value, CreateRevision: p.Create, ModRevision: p.Mod, Version: p.Version, Lease: p.Lease}
+				if err := putRecord(tx, bucketKeys, revisionKey(p.Mod, count), record); err != nil {
+					return err
+				}
+				count++
+				if p.Lease != 0 {
+					ttls[p.Lease] = expiredTTL
+				}
+			}
+			return nil
+		})
+	})
+	if err == nil {
+		err = readTTLs(ctx, c, ttls)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return revision, db.Update(func(tx *bbolt.Tx) error {
+		for id, ttl := range ttls {
+			// RemainingTTL stays unset: etcd would renew the lease by that time, not by its TTL.
+			if err := putRecord(tx, bucketLeases, binary.BigEndian.AppendUint64(nil, uint64(id)), &leasepb.Lease{ID: id, TTL: ttl}); err != nil {
+				return err
+			}
+		}
+		meta, at, one := tx.Bucket([]byte(bucketMeta)), revisionKey(revision, 0), binary.BigEndian.AppendUint64(nil, 1)
+		return cmp.Or(meta.Put([]byte(metaCompacted), at), meta.Put([]byte(metaCompacting), at),
+			meta.Put([]byte("consistent_index"), one), meta.Put([]byte("term"), one))
+	})
+}
+
+func putRecord(tx *bbolt.Tx, bucket string, key []byte, record proto.Message) error {
+	value, err := proto.Marshal(record)
+	if err != nil {
+		return err
+	}
+	return tx.Bucket([]byte(bucket)).Put(key, value)
+}
+
+// readTTLs stores the granted TTL of every lease of the keyspace in ttls.
+func readTTLs(ctx context.Context, c *client.Client, ttls map[int64]int64) error {
+	for after, more := int64(0), true; more; {
+		result, err := c.Execute(ctx, kv.Leases{After: after})
+		if err != nil {
+			return err
+		}
+		reply := result.Reply.(kv.LeasesReply)
+		for _, id := range reply.IDs {
+			after = id
+			if lease, err := c.Execute(ctx, kv.TimeToLive{ID: id}); err == nil {
+				ttls[id] = lease.Reply.(kv.LeaseReply).TTL
+			} else if !errors.Is(err, kv.CodeLeaseNotFound) {
+				return err
+			}
+		}
+		more = reply.More
+	}
+	return nil
+}

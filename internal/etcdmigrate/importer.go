@@ -1,0 +1,167 @@
+package etcdmigrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// batchBytes is the size at which a kv.Replay of several revisions is sent.
+const batchBytes = 512 << 10
+
+// Importer writes an etcd's revisions into one keyspace: first Restore, then optionally Follow.
+type Importer struct {
+	// Progress, if set, is called after each write.
+	Progress func()
+
+	target  *client.Client
+	planner *planner
+	leases  leaseKeeper
+	ttls    map[int64]int64 // seconds, of the leases that keys are attached to when written
+
+	batch     []kv.Event // whole revisions not yet written, ascending; at most maxReplayBytes
+	batchSize int
+	revision  int64
+	changes   int
+}
+
+// NewImporter returns an importer into the client's keyspace. Close it before the client.
+func NewImporter(target *client.Client) *Importer {
+	return &Importer{target: target, planner: newPlanner(), leases: leaseKeeper{target, map[int64]keptLease{}}}
+}
+
+// Revision is the last revision written.
+func (im *Importer) Revision() int64 { return im.revision }
+
+// Changes is the number of puts and deletes written.
+func (im *Importer) Changes() int { return im.changes }
+
+// Close stops the keep-alives. Imported leases then expire unless their owners renew them.
+func (im *Importer) Close() {
+	for id := range im.leases.kept {
+		im.leases.release(id)
+	}
+}
+
+// Restore writes a snapshot into an empty keyspace, after checking all of it. With
+// skipHistory it writes only the current keys, as if the source had just been compacted.
+func (im *Importer) Restore(ctx context.Context, s *Snapshot, skipHistory bool) error {
+	floor := s.Compacted
+	if skipHistory {
+		floor = s.Revision
+	}
+	h, err := readHistory(ctx, s, floor)
+	if err == nil {
+		err = im.check(ctx, h)
+	}
+	if err != nil {
+		return fmt.Errorf("nothing was imported: %w", err)
+	}
+	err = h.revisions(ctx, func(events []kv.Event) error { return im.add(ctx, events) })
+	if err == nil {
+		err = im.flush(ctx, s.Revision)
+	}
+	if err == nil {
+		err = im.leases.mirror(ctx, s.Leases, im.planner.weight)
+	}
+	if err == nil && floor > 0 {
+		if err = im.target.Compact(ctx, floor); errors.Is(err, kv.CodeCompacted) {
+			err = nil
+		}
+	}
+	return im.incomplete(err)
+}
+
+// incomplete adds to an error that the keyspace is partly filled, if it is.
+func (im *Importer) incomplete(err error) error {
+	if err == nil || im.revision == 0 {
+		return err
+	}
+	return fmt.Errorf("the import stopped after revision %d, and a new one needs an empty --keyspace: %w", im.revision, err)
+}
+
+// check plans the whole history without writing, and sets im.ttls.
+func (im *Importer) check(ctx context.Context, h *history) error {
+	existing, revision, err := im.target.Range(ctx, kv.Range{Interval: allKeys, CountOnly: true})
+	if err != nil {
+		return err
+	}
+	notEmpty := client.Refuse("name an unused one with --keyspace", "the keyspace is not empty: it has %d keys and is at revision %d", existing.Count, revision)
+	if existing.Count > 0 || revision > h.snapshot.Revision {
+		return notEmpty
+	}
+	// An expired lease is not in the file. If its revocation has to be repeated, its keys
+	// must be attached to it, and a second pass checks that they can be.
+	im.ttls = maps.Clone(h.snapshot.Leases)
+	for again := true; again && err == nil; {
+		again = false
+		p := newPlanner()
+		err = h.revisions(ctx, func(events []kv.Event) error {
+			if events[0].KV.Mod <= revision {
+				return notEmpty
+			}
+			s, err := p.next(events, im.ttls)
+			if revoke, ok := s.op.(kv.Revoke); ok && im.ttls[revoke.ID] <= 0 {
+				im.ttls[revoke.ID], again = expiredTTL, true
+			}
+			return err
+		})
+	}
+	return err
+}
+
+// add writes one revision, or adds it to the batch.
+func (im *Importer) add(ctx context.Context, events []kv.Event) error {
+	s, err := im.planner.next(events, im.ttls)
+	if err != nil {
+		return err
+	}
+	revision, size := events[0].KV.Mod, replaySize(events...)
+	full := im.batchSize+size > batchBytes
+	for id, weight := range s.leases {
+		if err := im.leases.keep(ctx, id, im.ttls[id]); err != nil {
+			return err
+		}
+		// A kv.Replay gives a lease no credit for the keys that the batch deletes or overwrites.
+		full = full || weight+im.batchSize/eventOverhead > maxLeaseWeight
+	}
+	if full {
+		if err := im.flush(ctx, revision-1); err != nil {
+			return err
+		}
+	}
+	if s.op == nil {
+		im.batch, im.batchSize = append(im.batch, s.events...), im.batchSize+size
+		return nil
+	}
+	if revoke, ok := s.op.(kv.Revoke); ok {
+		defer im.leases.release(revoke.ID)
+	}
+	return im.write(ctx, s.op, revision, len(events))
+}
+
+// flush writes the batch and advances the keyspace to a revision.
+func (im *Importer) flush(ctx context.Context, revision int64) error {
+	events := im.batch
+	im.batch, im.batchSize = nil, 0
+	return im.write(ctx, kv.Replay{Events: events, Revision: revision}, revision, len(events))
+}
+
+func (im *Importer) write(ctx context.Context, op kv.Op, revision int64, changes int) error {
+	result, err := im.target.Execute(ctx, op)
+	if errors.Is(err, kv.CodeOldRevision) || err == nil && result.Revision != revision {
+		return client.Refuse("let no other client write to it during the import",
+			"the keyspace moved to revision %d by itself: another client wrote to it, or a lease expired during an outage", result.Revision)
+	} else if err != nil {
+		return err
+	}
+	im.revision, im.changes = revision, im.changes+changes
+	if im.Progress != nil {
+		im.Progress()
+	}
+	return nil
+}
