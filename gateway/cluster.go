@@ -52,7 +52,7 @@ func (s *clusterServer) refuse(ctx context.Context) error {
 	return errMembers
 }
 
-var errMembers = status.Error(codes.FailedPrecondition, "tagma: the members of a Tagma cluster are changed by an operator's signature; see: tagma node --help")
+var errMembers = status.Error(codes.FailedPrecondition, "tagma: membership changes need an operator's signature; see: tagma node --help")
 
 func (s *clusterServer) MemberAdd(ctx context.Context, _ *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
 	return nil, s.refuse(ctx)

@@ -13,7 +13,12 @@
 //     error is the one on which etcd's clients do not repeat a write;
 //   - a watcher gets every event once and in order, all of a revision together, and no
 //     progress notification before the events that it speaks of;
-//   - memory is bounded: slow watchers read history instead of filling queues.
+//   - slow watchers read history instead of filling queues.
+//
+// Total memory is limited only if the process has a Go memory limit (GOMEMLIMIT or
+// debug.SetMemoryLimit). The gateway then rejects new calls at 4 times that limit and closes
+// connections at 8 times. `tagma gateway` sets a limit; a program that embeds a Gateway must
+// set its own.
 //
 // Departures from etcd stand in docs/api/etcd.md. Sources: etcd's
 // server/etcdserver/api/v3rpc and api/v3 (v3.7) for texts and order of checks.

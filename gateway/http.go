@@ -54,7 +54,7 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 		runtime.HTTPError(r.Context(), calls, form, w, r, rpctypes.ErrGRPCRequestTooManyRequests)
 	}))
 	mux.Handle("/v1/", g.ports.spares(g.newV1(), func(w http.ResponseWriter, _ *http.Request) {
-		tell(w, http.StatusServiceUnavailable, map[string]string{"error": "clients take too much of the gateway's memory", "outcome": "not done", "next": "try again"})
+		tell(w, http.StatusServiceUnavailable, map[string]string{"error": "the gateway has reached its memory limit", "outcome": "not done", "next": "try again"})
 	}))
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
 		tell(w, http.StatusOK, map[string]string{"etcdserver": version.Version, "etcdcluster": format, "storage": format})
@@ -108,7 +108,7 @@ func ownHost(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name := (&url.URL{Host: r.Host}).Hostname()
 		if ip := net.ParseIP(name); name != "localhost" && (ip == nil || !ip.IsLoopback()) {
-			tell(w, http.StatusForbidden, map[string]string{"error": "tagma: this gateway serves its own computer; call it 127.0.0.1 or localhost"})
+			tell(w, http.StatusForbidden, map[string]string{"error": "tagma: this gateway serves only loopback clients; use 127.0.0.1 or localhost as the host"})
 			return
 		}
 		next.ServeHTTP(w, r)

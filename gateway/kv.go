@@ -110,7 +110,7 @@ func (s *kvServer) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, 
 		return nil, err
 	}
 	if reply.Cut(op) {
-		return nil, status.Error(codes.ResourceExhausted, "tagma: the transaction is done, and its answer is larger than 2 MiB; read what it found by itself")
+		return nil, status.Error(codes.ResourceExhausted, "tagma: the transaction was applied, but its response is larger than 2 MiB; read the keys in a separate request")
 	}
 	before, changed := header.Revision, false
 	if changes(reply) {

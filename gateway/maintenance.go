@@ -144,7 +144,7 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, stream grpc.ServerSt
 	}
 	dir, err := os.MkdirTemp("", "tagma-snapshot-")
 	if err != nil {
-		return status.Error(codes.Unavailable, "tagma: no room for a snapshot: "+err.Error())
+		return status.Error(codes.Unavailable, "tagma: cannot create a temporary directory for the snapshot: "+err.Error())
 	}
 	defer os.RemoveAll(dir)
 	c, told := s.g.caller(ctx)

@@ -12,7 +12,7 @@ import (
 func (g *Gateway) metrics() http.Handler {
 	reads := func(how string, count func() uint64) prometheus.Collector {
 		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "tagma_gateway_reads_total",
-			Help: "Reads: a quorum gave the same answer, or else they were ordered.", ConstLabels: prometheus.Labels{"how": how},
+			Help: "Reads, by whether a quorum agreed at once or the read went through consensus.", ConstLabels: prometheus.Labels{"how": how},
 		}, func() float64 { return float64(count()) })
 	}
 	gauge := func(name, help string, count func() int) prometheus.Collector {
@@ -22,7 +22,7 @@ func (g *Gateway) metrics() http.Handler {
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		reads("agreed", func() uint64 { agreed, _ := g.o.Client.Reads(); return agreed }),
 		reads("ordered", func() uint64 { _, ordered := g.o.Client.Reads(); return ordered }),
-		gauge("tagma_gateway_connections", "Connections of clients.", g.ports.connections),
+		gauge("tagma_gateway_connections", "Open client connections.", g.ports.connections),
 		gauge("tagma_gateway_lying_replicas", "Replicas that contradicted f+1 others.", func() int { return len(g.o.Client.Suspects()) }))
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})
 }

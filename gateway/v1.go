@@ -136,7 +136,7 @@ func (x *v1) keys() (kv.Interval, error) {
 	prefix, from, to := q.Get("prefix"), q.Get("from"), q.Get("to")
 	switch {
 	case prefix != "" && (from != "" || to != ""):
-		return kv.Interval{}, bad("prefix excludes from and to")
+		return kv.Interval{}, bad("prefix cannot be combined with from or to")
 	case prefix != "":
 		return kv.Prefix([]byte(prefix)), nil
 	}
@@ -184,7 +184,7 @@ func (x *v1) condition() (mod int64, given bool, err error) {
 		return 0, false, nil
 	}
 	if mod, err = strconv.ParseInt(strings.Trim(match, `"`), 10, 64); err != nil || mod < 1 {
-		return 0, false, bad("If-Match is the ETag of an answer, not %s", match)
+		return 0, false, bad("If-Match must be the ETag of a response, not %s", match)
 	}
 	return mod, true, nil
 }
@@ -204,7 +204,7 @@ func (x *v1) change(key []byte, op kv.Op) (kv.Reply, int64, error) {
 	if err != nil {
 		return nil, 0, err
 	} else if !reply.Succeeded {
-		return nil, 0, &refusal{http.StatusPreconditionFailed, "the key is not as the condition says"}
+		return nil, 0, &refusal{http.StatusPreconditionFailed, "precondition failed: the key does not satisfy If-Match or If-None-Match"}
 	}
 	return reply.Replies[0], revision, nil
 }
@@ -247,7 +247,7 @@ func (x *v1) delRange() error {
 	}
 	given := slices.Collect(maps.Values(x.r.URL.Query()))
 	if len(given) == 0 || slices.ContainsFunc(given, func(v []string) bool { return v[0] == "" }) {
-		return bad("say which keys: prefix, or from and to; all are from=%%00")
+		return bad("say which keys: prefix, or from and to; from=%%00 selects all")
 	}
 	result, err := x.c.Execute(x.r.Context(), kv.DeleteRange{Interval: keys})
 	return x.deleted(result.Reply, result.Revision, err)
@@ -313,7 +313,7 @@ func (x *v1) watch() error {
 	defer release()
 	defer feed.pages.Add(-1)
 	if feed.pages.Add(1) > maxWatchers {
-		return &refusal{http.StatusTooManyRequests, "more than 10,000 watchers of one user"}
+		return &refusal{http.StatusTooManyRequests, "more than 10,000 watchers for one user"}
 	}
 	now, err := x.c.Execute(ctx, kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
 	if err != nil {

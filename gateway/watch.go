@@ -141,7 +141,7 @@ func (w *watches) create(ctx context.Context, r *pb.WatchCreateRequest) error {
 	case one.id != 0 && w.all[one.id] != nil:
 		refused = "mvcc: duplicate watch ID provided on the WatchStream"
 	case len(w.all) == maxWatchers:
-		refused = "tagma: more than 10,000 watchers of one stream"
+		refused = "tagma: more than 10,000 watchers on one stream"
 	}
 	if refused != "" {
 		return w.refuse(header, refused)
@@ -221,7 +221,7 @@ func (w *watches) events(ctx context.Context, one *watcher, to int64) error {
 	if errors.As(err, &code) && code == kv.CodeCompacted {
 		compacted := w.feed.compacted(ctx, one.next)
 		if compacted == 0 {
-			return status.Error(codes.Unavailable, "tagma: no answer in time") // the client asks again
+			return status.Error(codes.Unavailable, "tagma: request timed out") // the client asks again
 		}
 		delete(w.all, one.id)
 		return w.forgotten(one.id, compacted)

@@ -60,7 +60,7 @@ var texts = [codes]string{
 	CodeFutureRevision: "kv: the revision lies in the future",
 	CodeAnswerTooLarge: "kv: the previous pairs, or keys of a lease, asked for are larger than 2 MiB",
 	CodeTooManyKeys:    "kv: more than 65,536 keys, or fewer long ones, to delete in one operation",
-	CodeTooManyRows:    "kv: a transaction that goes over more than 2,097,152 rows",
+	CodeTooManyRows:    "kv: the transaction scans more than 2,097,152 rows",
 	CodeLeaseNotFound:  "kv: there is no such lease",
 	CodeLeaseExists:    "kv: the lease exists",
 	CodeTTLTooLarge:    "kv: the time to live is longer than 9,000,000,000 seconds",
@@ -71,7 +71,7 @@ var texts = [codes]string{
 	CodeNotLoggedIn:     "kv: this client is not logged in as the user",
 	CodeDenied:          "kv: the user may not do this",
 	CodeLoginFailed:     "kv: wrong user or password",
-	CodeAccessDisabled:  "kv: no access rules are in force",
+	CodeAccessDisabled:  "kv: authentication is not enabled",
 	CodeUserExists:      "kv: the user exists",
 	CodeUserNotFound:    "kv: there is no such user",
 	CodeNoRole:          "kv: no role is named",
@@ -81,9 +81,9 @@ var texts = [codes]string{
 	CodeNotGranted:      "kv: the role does not have the permission",
 	CodeNoRoot:          "kv: there is no user root who can log in",
 	CodeRootWithoutRole: "kv: the user root does not have the role root",
-	CodeNeedsRoot:       "kv: root stays as it is while access rules are in force, and a permission needs keys",
+	CodeNeedsRoot:       "kv: root cannot be removed while authentication is enabled, and a permission needs a non-empty key range",
 	CodeOldRevision:     "kv: the keyspace has reached this revision already",
-	CodeTooManyRules:    "kv: a name of more than 128 bytes, or more rules than can be kept",
+	CodeTooManyRules:    "kv: a name is longer than 128 bytes, or there are too many users, roles or permissions",
 }
 
 // Error is the code's text in English.

@@ -30,15 +30,15 @@ func (a *app) ask(cmd *cobra.Command, c *client.Client, op kv.Access, line strin
 }
 
 func (a *app) authCmd() *cobra.Command {
-	cmd := groupCmd("auth", "Put a keyspace's users and roles in force")
+	cmd := groupCmd("auth", "Enable or disable authentication for a keyspace")
 	cmd.AddCommand(
-		a.leaf("enable", "From now on want a user for everything; needs a user root that has the role root", "", func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		a.leaf("enable", "Enable authentication; needs a user named root with the root role", "", func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return a.ask(cmd, c, kv.Access{Do: kv.AccessEnable}, "Authentication Enabled")
 		}),
-		a.leaf("disable", "From now on let every client of the cluster do everything", "--user root", func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		a.leaf("disable", "Disable authentication, giving every client of the cluster full access", "--user root", func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return a.ask(cmd, c, kv.Access{Do: kv.AccessDisable}, "Authentication Disabled")
 		}),
-		a.leaf("status", "Tell whether users are wanted", "", func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		a.leaf("status", "Show whether authentication is enabled", "", func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			reply, revision, err := replied[kv.AccessReply](c.Execute(cmd.Context(), kv.Access{Do: kv.AccessStatus}))
 			if err != nil {
 				return err
@@ -50,9 +50,9 @@ func (a *app) authCmd() *cobra.Command {
 }
 
 func (a *app) userCmd() *cobra.Command {
-	cmd := groupCmd("user", "Make users of a keyspace, give them roles, and log in")
+	cmd := groupCmd("user", "Manage a keyspace's users, and log in")
 	var without bool
-	add := a.leaf("add NAME", "Make a user; the password is read from standard input", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
+	add := a.leaf("add NAME", "Add a user; the password is read from standard input", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
 		op := kv.Access{Do: kv.UserAdd, User: args[0]}
 		if !without {
 			password, err := a.newPassword(cmd.Context(), args[0])
@@ -65,7 +65,7 @@ func (a *app) userCmd() *cobra.Command {
 		}
 		return a.ask(cmd, c, op, "User %s created", args[0])
 	})
-	add.Flags().BoolVar(&without, "no-password", false, "make a user for whom nobody can log in")
+	add.Flags().BoolVar(&without, "no-password", false, "add a user who cannot log in")
 	passwd := a.leaf("passwd NAME", "Change a user's password, which ends its logins", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
 		password, err := a.newPassword(cmd.Context(), args[0])
 		if err != nil {
@@ -77,7 +77,7 @@ func (a *app) userCmd() *cobra.Command {
 		}
 		return a.ask(cmd, c, kv.Access{Do: kv.UserKey, User: args[0], Secret: secret}, "Password updated")
 	})
-	login := a.leaf("login NAME", "Let this client folder act for a user: name it with --user from then on", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
+	login := a.leaf("login NAME", "Log this client directory in as a user; then pass --user to other commands", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
 		password, err := a.password(cmd.Context(), fmt.Sprintf("Password of %s: ", args[0]))
 		if err != nil {
 			return err
@@ -104,13 +104,13 @@ func (a *app) userCmd() *cobra.Command {
 			}
 			return a.list(&jsonUsers{a.header(c, revision), reply.Names}, reply.Names)
 		}),
-		a.leaf("grant-role NAME ROLE", "Give a user a role", "ann clerk", func(cmd *cobra.Command, c *client.Client, args []string) error {
+		a.leaf("grant-role NAME ROLE", "Grant a role to a user", "ann clerk", func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return a.ask(cmd, c, kv.Access{Do: kv.UserGrant, User: args[0], Role: args[1]}, "Role %s is granted to user %s", args[1], args[0])
 		}),
-		a.leaf("revoke-role NAME ROLE", "Take a role from a user", "ann clerk", func(cmd *cobra.Command, c *client.Client, args []string) error {
+		a.leaf("revoke-role NAME ROLE", "Revoke a role from a user", "ann clerk", func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return a.ask(cmd, c, kv.Access{Do: kv.UserRevoke, User: args[0], Role: args[1]}, "Role %s is revoked from user %s", args[1], args[0])
 		}),
-		a.leaf("logout NAME", "End a login of this client folder", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
+		a.leaf("logout NAME", "Log this client directory out", "ann", func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return a.ask(cmd, c, kv.Access{Do: kv.Logout, User: args[0]}, "Logged out")
 		}))
 	return cmd
@@ -118,9 +118,9 @@ func (a *app) userCmd() *cobra.Command {
 
 func (a *app) userGetCmd() *cobra.Command {
 	var detail bool
-	cmd := a.leaf("get NAME", "Tell a user's roles", "ann --detail", func(cmd *cobra.Command, c *client.Client, args []string) error {
+	cmd := a.leaf("get NAME", "Show a user's roles", "ann --detail", func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if detail && a.format != "simple" {
-			return usage("leave one of them out", "--detail goes with -w simple")
+			return usage("omit one of them", "--detail requires -w simple")
 		}
 		reply, revision, err := replied[kv.AccessReply](c.Execute(cmd.Context(), kv.Access{Do: kv.UserGet, User: args[0]}))
 		if err != nil {
@@ -140,7 +140,7 @@ func (a *app) userGetCmd() *cobra.Command {
 		}
 		return printLine(a.out, "%s", text)
 	})
-	cmd.Flags().BoolVar(&detail, "detail", false, "tell what the roles may do (with -w simple)")
+	cmd.Flags().BoolVar(&detail, "detail", false, "also show each role's permissions (with -w simple)")
 	return cmd
 }
 
@@ -174,7 +174,7 @@ Authentication must be enabled. The exit code is 4 if a user is found.`
 // with the name alone.
 func noPassword(user, next string) error {
 	if name, _, found := strings.Cut(user, ":"); found {
-		return usage(fmt.Sprintf(next, name), "the user's name has a colon: a password does not stand on the command line, where others see it")
+		return usage(fmt.Sprintf(next, name), "the user's name has a colon: passwords are not accepted on the command line, where other users can see them")
 	}
 	return nil
 }
@@ -238,12 +238,12 @@ func (a *app) password(ctx context.Context, prompt string) (string, error) {
 }
 
 func (a *app) roleCmd() *cobra.Command {
-	cmd := groupCmd("role", "Make roles of a keyspace, and say what they may read and write")
+	cmd := groupCmd("role", "Manage a keyspace's roles and their permissions")
 	cmd.AddCommand(
-		a.leaf("add ROLE", "Make a role that may do nothing yet", "clerk", func(cmd *cobra.Command, c *client.Client, args []string) error {
+		a.leaf("add ROLE", "Add a role without permissions", "clerk", func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return a.ask(cmd, c, kv.Access{Do: kv.RoleAdd, Role: args[0]}, "Role %s created", args[0])
 		}),
-		a.leaf("delete ROLE", "Delete a role, and take it from all users", "clerk", func(cmd *cobra.Command, c *client.Client, args []string) error {
+		a.leaf("delete ROLE", "Delete a role, and revoke it from all users", "clerk", func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return a.ask(cmd, c, kv.Access{Do: kv.RoleDelete, Role: args[0]}, "Role %s deleted", args[0])
 		}),
 		a.leaf("list", "List all roles", "", func(cmd *cobra.Command, c *client.Client, _ []string) error {
@@ -253,7 +253,7 @@ func (a *app) roleCmd() *cobra.Command {
 			}
 			return a.list(&jsonRoles{a.header(c, revision), reply.Names}, reply.Names)
 		}),
-		a.leaf("get ROLE", "Tell what a role may do", "clerk", func(cmd *cobra.Command, c *client.Client, args []string) error {
+		a.leaf("get ROLE", "Show a role's permissions", "clerk", func(cmd *cobra.Command, c *client.Client, args []string) error {
 			reply, revision, err := replied[kv.AccessReply](c.Execute(cmd.Context(), kv.Access{Do: kv.RoleGet, Role: args[0]}))
 			if err != nil {
 				return err
@@ -261,8 +261,8 @@ func (a *app) roleCmd() *cobra.Command {
 			list := granted(args[0], reply.Permissions)
 			return a.tell(&jsonRole{a.header(c, revision), jsonPermissions(list)}, "%s", roleText(args[0], list))
 		}),
-		a.permissionCmd("grant-permission ROLE read|write|readwrite KEY [END]", "Let a role read or write keys", true),
-		a.permissionCmd("revoke-permission ROLE KEY [END]", "Take a permission from a role", false))
+		a.permissionCmd("grant-permission ROLE read|write|readwrite KEY [END]", "Grant a role access to a key or range", true),
+		a.permissionCmd("revoke-permission ROLE KEY [END]", "Revoke a permission from a role", false))
 	return cmd
 }
 
@@ -378,7 +378,7 @@ func (a *app) permissionCmd(use, short string, grant bool) *cobra.Command {
 			})
 		}}
 	a.clusterFlags(cmd, client.DefaultTimeout)
-	cmd.Flags().BoolVar(&prefix, "prefix", false, "all keys that begin with the key")
-	cmd.Flags().BoolVar(&fromKey, "from-key", false, "all keys from the key on")
+	cmd.Flags().BoolVar(&prefix, "prefix", false, "all keys with KEY as their prefix")
+	cmd.Flags().BoolVar(&fromKey, "from-key", false, "all keys greater than or equal to KEY")
 	return cmd
 }

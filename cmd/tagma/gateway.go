@@ -26,16 +26,15 @@ func (a *app) gatewayCmd() *cobra.Command {
 	var retention time.Duration
 	cmd := &cobra.Command{
 		Use:   "gateway",
-		Short: "Let etcd's clients use the cluster",
-		Long: `Gateway speaks etcd's v3 API, gRPC and JSON on one port, and passes on only what
-enough replicas vouch for. Those who use it trust it, so it runs on their computer and
-listens there alone. To serve other computers it wants certificates, its own and its
-clients': each of these may do what this gateway may, and it could lie to them.
+		Short: "Serve etcd's v3 API for a keyspace",
+		Long: `Serve etcd's v3 API, gRPC and JSON on one port, returning only answers that enough
+replicas agree on. Applications trust their gateway, so run one on each application host.
+It listens on loopback by default. Any other address requires mutual TLS: every client
+then has the gateway's access, and a compromised gateway could lie to all of them.
 
-History is kept until somebody compacts it, and fills the disks. With
---auto-compaction-retention this gateway forgets, for all who use the keyspace, what was
-overwritten or deleted longer ago. With access rules only a user with the role root may do
-that: name one with --user.`,
+History uses disk space until it is compacted. With --auto-compaction-retention the
+gateway periodically compacts the whole keyspace. If authentication is enabled, that
+needs --user with a user who has the root role.`,
 		Example: `  tagma gateway
   etcdctl --endpoints 127.0.0.1:2379 put greeting hello
   tagma gateway --dir /etc/tagma/client --keyspace registry --listen 127.0.0.1:12379
@@ -44,7 +43,7 @@ that: name one with --user.`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if retention != 0 && retention < time.Second {
-				return usage("give one like 24h, or none to keep all", "--auto-compaction-retention %v is too short", retention)
+				return usage("use a duration such as 24h, or omit the flag to keep all history", "--auto-compaction-retention %v is too short", retention)
 			}
 			collectLess()
 			return a.with(func(c *client.Client) error {
@@ -52,14 +51,14 @@ that: name one with --user.`,
 				if err != nil {
 					return err
 				}
-				fmt.Fprintf(a.err, "etcd's clients find the keyspace %q at %s; Ctrl-C stops\n", a.keyspace, l.Addr())
+				fmt.Fprintf(a.err, "serving etcd's API for keyspace %q at %s; Ctrl-C stops\n", a.keyspace, l.Addr())
 				if !at.here() {
-					fmt.Fprintln(a.err, "other computers can use this gateway: if it is broken into, it lies to all of them; one on each is safer")
+					fmt.Fprintln(a.err, "warning: this gateway serves other hosts and could lie to all of them if compromised; one gateway per host is safer")
 				}
 				defer context.AfterFunc(cmd.Context(), g.Close)()
 				go a.accuse(cmd.Context(), c)
 				if retention > 0 {
-					go gateway.Forget(cmd.Context(), c, retention, func(err error) { fmt.Fprintln(a.err, "old history is not forgotten:", err) })
+					go gateway.Forget(cmd.Context(), c, retention, func(err error) { fmt.Fprintln(a.err, "auto-compaction failed:", err) })
 				}
 				return g.Serve(l)
 			})
@@ -67,12 +66,12 @@ that: name one with --user.`,
 	}
 	a.clusterFlags(cmd, gateway.Timeout)
 	f := cmd.Flags()
-	f.StringVar(&at.listen, "listen", defaultListen, "`address` on this computer; port 0: any")
-	f.DurationVar(&retention, "auto-compaction-retention", 0, "how long history is kept, as 24h (default: until somebody compacts it)")
-	f.StringArrayVar(&at.advertise, "advertise", nil, "`URL` at which clients find this gateway (default: as it listens); repeat for others of the keyspace, which clients may use too")
-	f.StringVar(&at.cert, "cert", "", "`file` with the gateway's certificate; read again for each connection")
-	f.StringVar(&at.key, "cert-key", "", "`file` with the certificate's key")
-	f.StringVar(&at.cacert, "cacert", "", "`file` with the authority of the clients' certificates")
+	f.StringVar(&at.listen, "listen", defaultListen, "`address` to listen on; port 0 picks a free port")
+	f.DurationVar(&retention, "auto-compaction-retention", 0, "compact history older than this, e.g. 24h (0 disables)")
+	f.StringArrayVar(&at.advertise, "advertise", nil, "client `URL` of this gateway (default: the listen address); repeat to list the keyspace's other gateways")
+	f.StringVar(&at.cert, "cert", "", "TLS certificate `file`; reloaded for each connection")
+	f.StringVar(&at.key, "cert-key", "", "private key `file` of --cert")
+	f.StringVar(&at.cacert, "cacert", "", "CA `file` for verifying client certificates")
 	return cmd
 }
 
@@ -111,7 +110,7 @@ func (at *address) here() bool {
 // secure reads the certificates, and returns the name by which clients call the gateway.
 func (at *address) secure() (conf *tls.Config, name string, err error) {
 	if at.cert == "" || at.key == "" || at.cacert == "" {
-		return nil, "", usage("give --cert, --cert-key and --cacert, or none and listen on 127.0.0.1: one gateway on each computer",
+		return nil, "", usage("give --cert, --cert-key and --cacert, or none and listen on 127.0.0.1: one gateway per host",
 			"--listen %s: others could use this gateway's key, and it could lie to them", at.listen)
 	}
 	pair, err := tls.LoadX509KeyPair(at.cert, at.key)
@@ -132,7 +131,7 @@ func (at *address) secure() (conf *tls.Config, name string, err error) {
 	case len(leaf.IPAddresses) > 0:
 		name = leaf.IPAddresses[0].String()
 	default:
-		return nil, "", usage("name a certificate with the gateway's name or address", "%s does not say how clients call the gateway", at.cert)
+		return nil, "", usage("name a certificate with the gateway's name or address", "%s has no usable DNS name or IP address (subject alternative name)", at.cert)
 	}
 	return conf, name, nil
 }
@@ -144,7 +143,7 @@ func newGateway(c *client.Client, at address) (*gateway.Gateway, net.Listener, e
 	}
 	for _, at := range at.advertise {
 		if u, err := url.Parse(at); err != nil || u.Host == "" || u.Scheme+"://"+u.Host != at || u.Scheme != "http" && u.Scheme != "https" {
-			return nil, nil, usage("write https://HOST:PORT, or http", "--advertise %s: clients would not find it", at)
+			return nil, nil, usage("write https://HOST:PORT, or http", "--advertise %s is not a client URL", at)
 		}
 	}
 	o, name := gateway.Options{Client: c}, ""
@@ -156,7 +155,7 @@ func newGateway(c *client.Client, at address) (*gateway.Gateway, net.Listener, e
 	}
 	l, err := net.Listen("tcp", at.listen)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, nil, &failure{cause: at.listen + " is taken, perhaps by an etcd or another gateway", next: "name another port with --listen", err: err}
+		return nil, nil, &failure{cause: at.listen + " is in use, perhaps by an etcd or another gateway", next: "name another port with --listen", err: err}
 	} else if err != nil {
 		return nil, nil, err
 	}

@@ -60,7 +60,7 @@ func TestJSON(t *testing.T) {
 		{method: "GET", path: "/metrics", status: 200, want: `tagma_gateway_reads_total{how="agreed"}`},
 		{method: "GET", path: "/v1/evidence", status: 200, want: `{"evidence":[]}`},
 		{method: "GET", path: "/v1/openapi.json", status: 200, want: `"openapi":"3.1.0"`},
-		{path: "/v3/kv/put", body: `{"key":"Zm9v"}`, host: "evil.example", status: 403, want: "own computer"},
+		{path: "/v3/kv/put", body: `{"key":"Zm9v"}`, host: "evil.example", status: 403, want: "only loopback"},
 		{path: "/v3/kv/put", body: `{"key":"Zm9v"}`, origin: "http://evil.example", status: 403},
 	} {
 		r, err := http.NewRequestWithContext(t.Context(), cmp.Or(c.method, http.MethodPost), base+c.path, strings.NewReader(c.body))
