@@ -123,11 +123,10 @@ func TestAuthority(t *testing.T) {
 }
 
 func TestAuthorityOnFullDisks(t *testing.T) {
-	disk := &smallDisk{FS: storage.Disk()}
-	disk.free.Store(900)
+	disk := &smallDisk{FS: storage.Disk(), free: 900}
 	conn := dial(t, startOn(t, disk))
 	tokens := prepare(t, conn)
-	disk.free.Store(100)
+	disk.setFree(100)
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "token", tokens["root"])
 	for err := error(nil); err == nil; { // they look now and then
 		if _, err = pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: k, Lease: held}); err != nil && !strings.Contains(err.Error(), noSpace) {

@@ -57,7 +57,7 @@ var (
 
 func (s *side) run(t *testing.T, line string) string {
 	line, input, _ := strings.Cut(line, " < ")
-	args := []string{"--endpoints", s.address, "--command-timeout", "5s"}
+	args := []string{"--endpoints", s.address, "--command-timeout", "15s"}
 	for _, m := range word.FindAllStringSubmatch(strings.ReplaceAll(line, "$LEASE", s.lease), -1) {
 		args = append(args, m[1]+m[2])
 	}

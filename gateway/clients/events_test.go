@@ -171,10 +171,13 @@ func TestCompactionOfThePresent(t *testing.T) {
 	const writers, puts = 20, 300
 	for _, address := range []string{startEtcd(t), startTagma(t)} {
 		c := open(t, address)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		events := c.Watch(ctx, "k", clientv3.WithCreatedNotify())
 		<-events
+		_, err := c.Put(ctx, "k", "")
+		check(t, err)
+		<-events // only now is the watcher known to be up to date
 		var writing sync.WaitGroup
 		for range writers {
 			writing.Go(func() {

@@ -9,7 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,6 +18,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/testport"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -25,31 +26,46 @@ import (
 // smallDisk is the real one, said to have 1000 MiB, and so many free.
 type smallDisk struct {
 	storage.FS
-	free atomic.Uint64 // MiB
+	mu      sync.Mutex
+	free    uint64         // MiB
+	polls   map[string]int // by directory, since free changed
+	settled chan struct{}
 }
 
-func (d *smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
-	return vfs.DiskUsage{AvailBytes: d.free.Load() << 20, TotalBytes: 1000 << 20}, nil
+func (d *smallDisk) GetDiskUsage(dir string) (vfs.DiskUsage, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.polls != nil && strings.HasPrefix(filepath.Base(dir), "node-") {
+		if d.polls[dir]++; d.polls[dir] == 2 { // the node has acted on its first poll
+			d.settled <- struct{}{}
+		}
+	}
+	return vfs.DiskUsage{AvailBytes: d.free << 20, TotalBytes: 1000 << 20}, nil
+}
+
+// setFree changes the free space and waits until all four nodes know. While only some do,
+// one write may be refused and the next accepted.
+func (d *smallDisk) setFree(free uint64) {
+	settled := make(chan struct{}, 4)
+	d.mu.Lock()
+	d.free, d.polls, d.settled = free, map[string]int{}, settled
+	d.mu.Unlock()
+	for range 4 {
+		<-settled
+	}
 }
 
 // startOn runs a cluster and its gateway within this process, all on one disk.
 func startOn(t *testing.T, disk storage.FS) (address string) {
 	dir := filepath.Join(t.TempDir(), "cluster")
 	args := []string{"init", "--dir", dir}
-	var held []net.Listener // until all are known
 	for range 4 {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		check(t, err)
-		held = append(held, l)
-		args = append(args, "--node", l.Addr().String())
-	}
-	for _, l := range held {
-		l.Close()
+		args = append(args, "--node", testport.Address(t))
 	}
 	if out, err := exec.Command(binary, args...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for i := range held {
+	for i := range 4 {
 		n, err := node.Start(node.Options{Dir: filepath.Join(dir, "node-"+string(rune('0'+i))), FS: disk})
 		check(t, err)
 		t.Cleanup(func() {
@@ -71,8 +87,7 @@ func startOn(t *testing.T, disk storage.FS) (address string) {
 
 // TestAlarm: etcd's tools see that the disks are full, for as long as they are.
 func TestAlarm(t *testing.T) {
-	disk := &smallDisk{FS: storage.Disk()}
-	disk.free.Store(900)
+	disk := &smallDisk{FS: storage.Disk(), free: 900}
 	address := startOn(t, disk)
 	c := open(t, address)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -91,7 +106,7 @@ func TestAlarm(t *testing.T) {
 		alarms         int
 		health, refuse string
 	}{{900, 0, good, ""}, {100, 1, bad, noSpace}, {900, 0, good, ""}} {
-		disk.free.Store(now.free)
+		disk.setFree(now.free)
 		for listed := -1; listed != now.alarms; { // replicas look now and then
 			r, err := c.AlarmList(ctx)
 			check(t, err)

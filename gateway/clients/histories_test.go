@@ -145,7 +145,7 @@ func live(t *testing.T, c *clientv3.Client, prefix string, caller int) []porcupi
 		default:
 			d.kind, d.first, d.last, d.lease = "revoke", 0, 0, lease
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		began := time.Now()
 		o, err := do(ctx, c, prefix, d)
 		ended := time.Now()

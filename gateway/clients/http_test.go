@@ -6,13 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"os/exec"
 	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/testport"
 )
 
 // TestJSON calls the gateway as a program without gRPC does, and as a page in a browser
@@ -99,10 +100,7 @@ func TestListensHere(t *testing.T) {
 // TestJSONAsEtcd compares what an etcd and a gateway answer to programs without gRPC, streams
 // included: of those the first answers.
 func TestJSONAsEtcd(t *testing.T) {
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	free.Close()
-	sides := []string{"http://" + startEtcdAt(t, t.TempDir(), free.Addr().String()), "http://" + startTagma(t)}
+	sides := []string{"http://" + startEtcdAt(t, t.TempDir(), testport.Address(t)), "http://" + startTagma(t)}
 	for _, c := range []struct {
 		path, body string
 		answers    int

@@ -60,9 +60,16 @@ func lockTwice(ctx context.Context, t *testing.T, conn *grpc.ClientConn, n *note
 	n.add("lock", first, err)
 	again, err := locks.Lock(ctx, &lockpb.LockRequest{Name: []byte("lock"), Lease: 7})
 	n.add("lock again", again, err)
-	impatient, cancel := context.WithTimeout(ctx, time.Second)
+	impatient, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if _, err := locks.Lock(impatient, &lockpb.LockRequest{Name: []byte("lock"), Lease: 8}); err == nil {
+	gaveUp := make(chan error, 1)
+	go func() {
+		_, err := locks.Lock(impatient, &lockpb.LockRequest{Name: []byte("lock"), Lease: 8})
+		gaveUp <- err
+	}()
+	waiting(ctx, t, conn, 2) // a caller that gave up before its key was written would shift all revisions
+	time.AfterFunc(time.Second, cancel)
+	if <-gaveUp == nil {
 		t.Error("two hold a lock")
 	}
 	waiting(ctx, t, conn, 1) // nobody any more

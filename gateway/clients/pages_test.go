@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 )
 
@@ -27,7 +28,7 @@ func TestPages(t *testing.T) {
 	lines := bufio.NewScanner(watch(2).Body)
 	put()
 	for next := 2; next <= 4; next++ {
-		for want := fmt.Sprintf("id: %d", next); lines.Text() != want; {
+		for want := fmt.Sprintf(`"mod":%d,`, next); !strings.Contains(lines.Text(), want); {
 			if !lines.Scan() {
 				t.Fatalf("the stream ends before %q: %v", want, lines.Err())
 			}

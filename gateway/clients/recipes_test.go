@@ -53,8 +53,12 @@ func TestLiarIsNamed(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "demo")
 	startTagmaIn(t, dir, liar...)
 	address, _, said := hearGateway(t, dir)
-	_, err := open(t, address).Put(t.Context(), "a", "1")
-	check(t, err)
+	c := open(t, address)
+	go func() { // a slow liar may never answer one particular write
+		for t.Context().Err() == nil {
+			c.Put(t.Context(), "a", "1")
+		}
+	}()
 	if line, err := said.ReadString('\n'); err != nil || !strings.Contains(line, "replica 2 contradicted") {
 		t.Errorf("the gateway says %q: %v", line, err)
 	}

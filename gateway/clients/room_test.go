@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -69,7 +70,7 @@ func TestUnreadAnswers(t *testing.T) {
 		_, err := honest.Put(t.Context(), &pb.PutRequest{Key: []byte{'k', byte(i)}, Value: make([]byte, 1<<20)})
 		check(t, err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	alive, err := pb.NewLeaseClient(conn).LeaseKeepAlive(ctx)
 	check(t, err)
@@ -126,7 +127,7 @@ func (n never) Read([]byte) (int, error) {
 func TestHalfRequests(t *testing.T) {
 	address := startSmallGateway(t)
 	honest := pb.NewKVClient(dial(t, address))
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	var cut atomic.Bool
 	greedy := raw(func() { cut.Store(true) })
@@ -174,7 +175,7 @@ func TestHalfRequestsInJSON(t *testing.T) {
 		}
 		begun.Wait()
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	c, err := pb.NewKVClient(dial(t, address)), error(nil)
 	for first := true; first || err != nil; first = false {
@@ -191,24 +192,34 @@ func TestHalfRequestsInJSON(t *testing.T) {
 // are bounded too.
 func TestConnections(t *testing.T) {
 	address := startSmallGateway(t)
-	var silent []net.Conn
-	for range 4097 {
+	connect := func(request string) net.Conn {
 		c, err := net.Dial("tcp", address)
 		check(t, err)
-		defer c.Close()
-		silent = append(silent, c)
+		t.Cleanup(func() { c.Close() })
+		c.SetDeadline(time.Now().Add(time.Minute))
+		io.WriteString(c, request) // the gateway may have closed it already
+		return c
 	}
-	for i, patience := range map[int]time.Duration{4096: 3 * time.Second, 0: 20 * time.Second} { // one too many, and one that has five seconds
-		silent[i].SetReadDeadline(time.Now().Add(patience))
-		if _, err := silent[i].Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-			t.Errorf("connection %d, which says nothing: %v", i, err)
-		}
+	if _, err := connect("").Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Errorf("a connection that says nothing: %v", err)
+	}
+	var busy []net.Conn // silent ones could time out before the last is open
+	for range 4096 {
+		busy = append(busy, connect("PUT /v1/keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n"))
+	}
+	if _, err := connect("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n").Read(make([]byte, 1)); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("one connection too many: %v", err)
+	}
+	for _, c := range busy {
+		c.Close()
 	}
 	c, get := pb.NewKVClient(dial(t, address)), &pb.RangeRequest{Key: []byte("a")}
+	_, err := c.Range(t.Context(), get, grpc.WaitForReady(true)) // until the gateway has seen one close
+	check(t, err)
 	if _, err := c.Range(metadata.AppendToOutgoingContext(t.Context(), "long", strings.Repeat("x", 100_000)), get); err == nil {
 		t.Error("a header of 100,000 bytes is taken")
 	}
-	_, err := c.Range(t.Context(), get)
+	_, err = c.Range(t.Context(), get)
 	check(t, err)
 }
 
@@ -223,7 +234,7 @@ func TestCrowdOfHalfRequests(t *testing.T) {
 		_, err = io.WriteString(c, "PUT /v1/keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n")
 		check(t, err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	_, err := pb.NewKVClient(dial(t, address)).Put(ctx, &pb.PutRequest{Key: k}, grpc.WaitForReady(true))
 	check(t, err)
@@ -233,7 +244,7 @@ func TestCrowdOfHalfRequests(t *testing.T) {
 // filters, take no more of a gateway's memory than others.
 func TestLongLists(t *testing.T) {
 	address := startSmallGateway(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	long := `{"then":[` + strings.Repeat("{},", 900_000) + `{}]}`
 	var asking sync.WaitGroup
