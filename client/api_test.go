@@ -135,3 +135,17 @@ func TestErrorsNameTheQuorum(t *testing.T) {
 		cluster.Stop(up - 1)
 	}
 }
+
+// An edited value makes the genesis that of another cluster, which replicas ignore.
+func TestErrorPointsAtEditedGenesis(t *testing.T) {
+	cluster := testcluster.New(nil)
+	defer cluster.Close()
+	edited := *cluster.Options.Genesis
+	edited.Name = "renamed"
+	cluster.Client.Close()
+	cluster.Client = open(t, &edited, cluster.Options.Key, 300*time.Millisecond)
+	cluster.AwaitLinks(4)
+	if _, _, err := cluster.Client.Get(t.Context(), []byte("k")); err == nil || !strings.Contains(err.Error(), client.GenesisFile) {
+		t.Error(err)
+	}
+}

@@ -29,6 +29,7 @@ type loop struct {
 	news     []newsFrom   // likewise
 	sends    transport.Batch
 	askedAt  time.Time // when a replica was last asked for later epochs
+	heard    bool      // a replica has sent a message for this cluster
 	batcher  batcher
 	linger   *time.Timer              // fires when the batcher stops waiting
 	refusals map[int]pbft.ReplyStatus // by replica: the last "busy" or "refused" since a result came
@@ -152,6 +153,7 @@ func (l *loop) sort(received []transport.Received) (replies []reply) {
 		if err != nil {
 			continue
 		}
+		l.heard = true
 		if e, ok := x.Epochs(); ok && l.follow(e) { // what members said before is not counted with what others say now
 			replies, l.answers, l.news = nil, l.answers[:0], l.news[:0]
 		}
@@ -376,6 +378,9 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 		e.Next = unknownAdvice
 	default:
 		e.Next = unknownAdvice + "; " + e.Next
+	}
+	if up, _ := l.c.connected(); !l.heard && up >= l.c.Config().Size().Quorum() {
+		e.Next += "; no replica has answered this client yet: check that its " + GenesisFile + " has the same content as the nodes'"
 	}
 	return e
 }

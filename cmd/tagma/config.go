@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/records"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -132,6 +133,12 @@ func settings(p client.GenesisParams) []setting {
 		{"client_flight", fmt.Sprintf("%d, %s", c.InFlight, size(c.InFlightSize)), false, "requests that a client has under way, and their bytes"},
 		{"client_retry", clientTicks(c.Retry) + " to " + clientTicks(c.RetryMax), false, "pause until a client sends again, doubling"},
 		{"client_timeout", client.DefaultTimeout.String(), false, "default of --timeout"},
+		{"load_record", size(records.MaxRecord), false, "text of one record that load reads"},
+		{"txn_input", size(maxTxnText), false, "text that txn reads"},
+		{"password", size(maxPassword), false, "longest password"},
+		{"certificate_file", size(maxSmallFile), false, "largest TLS certificate, key or CA file"},
+		{"evidence_file", size(pbft.MaxEvidence), false, "largest evidence file"},
+		{"replay_file", size(maxReplayFile), false, "largest file for sim --replay"},
 		{"log_segment", size(storage.DefaultSegmentBytes), false, "size of a log file, preallocated and recycled"},
 	}
 }

@@ -180,6 +180,9 @@ func (j *loadJob) feed(ctx context.Context, r *records.Reader) error {
 		switch {
 		case err == io.EOF && !started && (early || !byLine && j.fromLine > 1):
 			return &failure{cause: fmt.Sprintf("nothing was loaded: all %d records are before the starting position", record.Number-1), next: "check --from-line and --from-record"}
+		case err == io.EOF && record.Number == 1:
+			j.options.Warn("the input holds no records")
+			return nil
 		case err == io.EOF, ctx.Err() != nil:
 			return nil
 		case err != nil && (!skippable || !early && !j.skip):

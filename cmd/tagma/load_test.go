@@ -165,6 +165,7 @@ func TestLoadReports(t *testing.T) {
 		{"x\ny\n", func(j *loadJob) { j.skip = true }, 0, "nothing was loaded: all 2 lines are invalid"},
 		{"key,value\na,1\nb,2\n", func(j *loadJob) { j.fromLine = 3 }, 1, "loaded 1 pairs"},
 		{"key,value\na,1\nb,\xfc\n", nil, 1, "--encoding windows-1252"},
+		{"", nil, 0, "warning: the input holds no records"},
 		{"sku,price\na,1\n", nil, 0, "--key-column"},
 	} {
 		store := map[string]string{}
@@ -173,6 +174,7 @@ func TestLoadReports(t *testing.T) {
 			c.set(j)
 		}
 		var out bytes.Buffer
+		j.progress.out = &out
 		err := j.run(t.Context(), strings.NewReader(c.text), &out)
 		if got := fmt.Sprint(&out, err); len(store) != c.stored || !strings.Contains(got, c.want) {
 			t.Errorf("%q: stored %v and said %q, want %q", c.text, store, got, c.want)

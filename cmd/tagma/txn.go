@@ -25,6 +25,7 @@ func (a *app) txnCmd() *cobra.Command {
 		Long: `Txn reads a transaction from standard input, in etcdctl's form: compares, one a
 line; a blank line; the operations to run if all hold; a blank line; those to
 run otherwise. A part may be empty, and the end of input ends them all.
+Nothing is read after the third blank line.
 
 A compare is value("KEY"), mod("KEY"), create("KEY") or version("KEY"), then
 =, !=, < or >, then "OPERAND". An operation is put, get or del with the
@@ -83,6 +84,9 @@ func parseTxn(in io.Reader, prompt func(string)) (op kv.Txn, err error) {
 				return &failure{cause: fmt.Sprintf("line %d: %v", number, kv.CodeTooManyOps), next: "split the transaction"}
 			}
 			if bad := each(text); bad != nil {
+				if strings.Contains(text, "\r") {
+					return fmt.Errorf("line %d contains a carriage return: end lines with LF or CRLF", number)
+				}
 				return fmt.Errorf("line %d: %.500s", number, bad)
 			}
 		}

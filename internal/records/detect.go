@@ -13,8 +13,8 @@ import (
 const maxHead = 64 << 10
 
 var (
-	// An export starts with one of these fields, also if a tool has sorted them.
-	etcdctlStart = regexp.MustCompile(`^\s*\{\s*("header"\s*:\s*\{[^{}]*"(cluster_id|revision)"|"kvs"\s*:\s*\[|"count"\s*:\s*\d+\s*,\s*"header")`)
+	// An export is recognized in any order of its fields.
+	etcdctlStart = regexp.MustCompile(`^\s*\{\s*("(count|more)"\s*:\s*"?\w+"?\s*,\s*)*("header"\s*:\s*\{(\}\s*,|[^{}]*"(cluster_id|revision)")|"kvs"\s*:\s*\[)`)
 	// Consul writes "flags" before the value, which may be longer than the head.
 	consulStart = regexp.MustCompile(`^\s*\[\s*\{(\s*"(key|value)"\s*:\s*"([^"\\]|\\.)*"\s*,)*\s*"flags"\s*:\s*\d`)
 	arrayStart  = regexp.MustCompile(`^\s*\[\s*(\{|\]\s*$)`)

@@ -104,8 +104,12 @@ var dropped = map[string]string{
 func parseObject(text []byte, format Format, warn func(string)) (kv.Put, error) {
 	var key, value []byte
 	err := eachField(text, func(name string, content json.Token) (err error) {
-		if number, ok := content.(json.Number); ok && slices.Contains(metadata[format], name) {
-			if number != "0" && dropped[name] != "" {
+		if slices.Contains(metadata[format], name) {
+			number, err := strconv.ParseFloat(fmt.Sprint(content), 64) // etcd's HTTP API quotes its numbers
+			if err != nil {
+				return fmt.Errorf("%q is not a number", name)
+			}
+			if number != 0 && dropped[name] != "" {
 				warn(dropped[name])
 			}
 			return nil

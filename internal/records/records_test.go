@@ -39,6 +39,7 @@ var samples = map[string]string{
 	"wrapped":         "{\"key\": \"a\",\n \"value\": \"Köln\"}\n" + second,
 	"etcdctl":         export + "\n",
 	"etcdctl, sorted": "{\n\"count\": 1,\n\"header\": {},\n" + `"kvs": [{"key":"YQ==","value":"S8O2bG4="}]} {"header":{}} {"kvs":[{"key":"Yg=="}]}`,
+	"etcd over HTTP":  `{"count":"2","kvs":[{"value":"S8O2bG4=","version":"1","key":"YQ=="},{"key":"Yg=="}],"header":{"revision":"3"}}`,
 	"Consul":          "[\n" + `{"key":"a","flags":0,"value":"S8O2bG4="},{"key":"b","flags":0,"value":""}]`,
 	"CSV":             "key,value\na,Köln\nb,",
 	"spreadsheet":     "[draft] Cities, \"2026;;\n;;\nKey;VALUE;\na;Köln;\n;;\n\nb;;\n",
