@@ -12,6 +12,6 @@ apt-cache dumpavail | LC_ALL=C awk -v RS= '
 		else if (line[i] ~ /^Version: /) v = substr(line[i], 10)
 	}
 	s = $0
-	gsub(/\\/, "\\\\", s); gsub(/"/, "\\\"", s); gsub(/\t/, "\\t", s); gsub(/\n/, "\\n", s)
+	gsub(/\\/, "&&", s); gsub(/"/, "\\\"", s); gsub(/\t/, "\\t", s); gsub(/\n/, "\\n", s)
 	print "{\"key\":\"" k "/" v "\",\"value\":\"" s "\"}"
 }' | LC_ALL=C sort -t '"' -u -k 4,4

@@ -27,7 +27,7 @@ import (
 // characters that the formats escape.
 func generatedRecords(n int) (lines []byte) {
 	for i := range n {
-		value := strings.Repeat(fmt.Sprintf("Größe: %6d, \"quoted\"; a\\b\tc <&> and some more ordinary text\n", i), i%32)
+		value := strings.Repeat(fmt.Sprintf("Größe: %6d, \"quoted\"; a\\b\tc <&>\r\nand some more ordinary text\n", i), i%32)
 		lines = records.AppendLine(lines, fmt.Appendf(nil, "pkg/%06d", i), []byte(value))
 	}
 	return lines

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"golang.org/x/text/transform"
+
 	"github.com/tagma-db/tagma/internal/input"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -119,7 +121,8 @@ func newCSVParser(text *bufio.Reader, layout csvLayout, warn func(string)) (*csv
 	if _, err := text.Discard(layout.first.offset); err != nil {
 		return nil, err
 	}
-	limiter := input.Limit(&rowFilter{r: text, separator: string(layout.separator)[0], loneCR: layout.first.loneCR}, MaxRecord)
+	filter := &rowFilter{separator: string(layout.separator)[0], loneCR: layout.first.loneCR}
+	limiter := input.Limit(transform.NewReader(text, filter), MaxRecord)
 	p := &csvParser{layout: layout, limiter: limiter, rows: layout.reader(limiter), line: layout.first.number}
 	if layout.header == nil {
 		return p, nil
@@ -193,34 +196,39 @@ func (c csvColumn) read(cells []string, name string) ([]byte, error) {
 	return fieldBytes(name, cells[c.index], c.base64)
 }
 
-// rowFilter prepares input for encoding/csv, which knows no lines that end in CR
-// alone and allocates some 40 bytes for each cell, however many a row has.
+// rowFilter prepares input for encoding/csv, which drops a CR before every LF even
+// inside a cell, knows no rows that end in CR alone, and allocates some 40 bytes
+// for each cell however many a row has.
 type rowFilter struct {
-	r         io.Reader
+	transform.NopResetter
 	separator byte // its first byte
 	loneCR    bool
 	quoted    bool
+	previous  byte
 	cells     int
 }
 
-// Read implements io.Reader.
-func (f *rowFilter) Read(p []byte) (int, error) {
-	n, err := f.r.Read(p)
-	for i, b := range p[:n] {
-		if b == '\r' && f.loneCR {
-			b, p[i] = '\n', '\n'
-		}
+// Transform implements transform.Transformer.
+func (f *rowFilter) Transform(dst, src []byte, _ bool) (nDst, nSrc int, err error) {
+	out := dst[:0]
+	for i, b := range src {
 		switch {
+		case len(out)+2 > len(dst):
+			return len(out), i, transform.ErrShortDst
 		case b == '"':
 			f.quoted = !f.quoted
 		case f.quoted:
-		case b == '\n':
-			f.cells = 0
+			if b == '\n' && f.previous == '\r' {
+				out = append(out, '\r') // for encoding/csv to drop
+			}
+		case b == '\n', b == '\r' && f.loneCR:
+			b, f.cells = '\n', 0
 		case b == f.separator:
 			if f.cells++; f.cells >= maxColumns {
-				return i, fmt.Errorf("the row has more than %d cells", maxColumns)
+				return len(out), i, fmt.Errorf("the row has more than %d cells", maxColumns)
 			}
 		}
+		out, f.previous = append(out, b), b
 	}
-	return n, err
+	return len(out), len(src), nil
 }

@@ -244,3 +244,18 @@ func FuzzReader(f *testing.F) {
 		})
 	})
 }
+
+// FuzzCSVCell checks that any text survives as a quoted cell.
+func FuzzCSVCell(f *testing.F) {
+	f.Add(" a\r\nb\r\r\n\n\r\",\x00\r")
+	f.Add(strings.Repeat("\r\n", 5000))
+	f.Fuzz(func(t *testing.T, value string) {
+		value = strings.ToValidUTF8(value, "?")
+		for _, newline := range []string{"\n", "\r\n", "\r"} {
+			file := "key,value" + newline + `a,"` + strings.ReplaceAll(value, `"`, `""`) + `"` + newline
+			if got, err := readAll(strings.NewReader(file), Options{}); err != nil || !slices.Equal(got, []string{"a=" + value}) {
+				t.Errorf("%.80q: %.80q, %v", file, got, err)
+			}
+		}
+	})
+}
