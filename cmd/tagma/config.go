@@ -135,7 +135,7 @@ func settings(p client.GenesisParams) []setting {
 		{"client_timeout", client.DefaultTimeout.String(), false, "default of --timeout"},
 		{"load_record", size(records.MaxRecord), false, "text of one record that load reads"},
 		{"txn_input", size(maxTxnText), false, "text that txn reads"},
-		{"password", size(maxPassword), false, "longest password"},
+		{"password", size(passwordLimit - 1), false, "longest password"},
 		{"certificate_file", size(maxSmallFile), false, "largest TLS certificate, key or CA file"},
 		{"evidence_file", size(pbft.MaxEvidence), false, "largest evidence file"},
 		{"replay_file", size(maxReplayFile), false, "largest file for sim --replay"},

@@ -253,6 +253,9 @@ func verifyFile(cfg *pbft.Config, name string) (t itemText, err error) {
 	if err != nil {
 		return t, err
 	}
+	if len(raw) > pbft.MaxEvidence {
+		return itemText{File: name, Problem: "it is larger than the limit of " + size(pbft.MaxEvidence) + " for an evidence file"}, nil
+	}
 	e, err := pbft.DecodeEvidence(raw)
 	if err != nil {
 		return itemText{File: name, Problem: "it is not a file that `tagma evidence show --out` wrote, or it is damaged"}, nil

@@ -113,13 +113,13 @@ func (at *address) secure() (conf *tls.Config, name string, err error) {
 		return nil, "", usage("give --cert, --cert-key and --cacert, or none and listen on 127.0.0.1: one gateway per host",
 			"--listen %s: others could use this gateway's key, and it could lie to them", at.listen)
 	}
-	pair, err := tls.LoadX509KeyPair(at.cert, at.key)
+	pair, err := loadKeyPair(at.cert, at.key)
 	if err != nil {
 		return nil, "", err
 	}
 	conf = &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			pair, err := tls.LoadX509KeyPair(at.cert, at.key)
+			pair, err := loadKeyPair(at.cert, at.key)
 			return &pair, err
 		}}
 	if conf.ClientCAs, err = authority(at.cacert); err != nil {

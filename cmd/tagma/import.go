@@ -13,6 +13,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/etcdmigrate"
+	"github.com/tagma-db/tagma/internal/input"
 )
 
 func (a *app) importCmd() *cobra.Command {
@@ -70,7 +71,7 @@ gateway. Users and roles are not imported, because etcd stores passwords differe
 
 // authority reads whose certificates are believed.
 func authority(path string) (*x509.CertPool, error) {
-	pem, err := os.ReadFile(path)
+	pem, err := input.ReadText(path, maxSmallFile)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +116,7 @@ func (s *source) resolve(ctx context.Context, a *app) (*etcdmigrate.Source, erro
 		}
 	}
 	if s.cert != "" {
-		pair, err := tls.LoadX509KeyPair(s.cert, s.key)
+		pair, err := loadKeyPair(s.cert, s.key)
 		if err != nil {
 			return nil, &failure{cause: "cannot load the client certificate: " + err.Error(), next: "check --cert and --cert-key", err: err}
 		}
