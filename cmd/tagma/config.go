@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/records"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -250,11 +251,9 @@ func checkIdentity(dir string) (f finding, raw []byte) {
 			f.What = fmt.Sprintf("node %d", id)
 		}
 	}
-	text, err := os.ReadFile(filepath.Join(dir, "FORMAT"))
-	id := g.ID()
-	cluster := fmt.Sprintf("tagma 1\ncluster %x\n", id[:])
+	format, err := clusterdir.ReadFormat(dir)
 	switch {
-	case f.What == "" && strings.HasPrefix(string(text), cluster+"node "): // its key came later than the genesis
+	case f.What == "" && err == nil && format.Cluster == g.ID(): // its key came later than the genesis
 		f.What = "a node, new or replaced: start it, or see `tagma node ls`"
 	case f.What == "":
 		f.Problem = "the genesis does not know the key in " + client.KeyFile + ": the two files are of different clusters or owners"
@@ -263,8 +262,8 @@ func checkIdentity(dir string) (f finding, raw []byte) {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		f.Problem = err.Error()
-	case string(text) != cluster+f.What+"\n":
-		f.Problem = "FORMAT names another format, cluster or node than genesis and key: restore the folder's own files"
+	case format.Cluster != g.ID() || f.What != fmt.Sprintf("node %d", format.Node):
+		f.Problem = "FORMAT names another cluster or node than genesis and key: restore the folder's own files"
 	}
 	return f, raw
 }
