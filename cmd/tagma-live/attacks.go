@@ -116,17 +116,22 @@ func (c *cluster) hinder(ways []*way, f fault) func() {
 // third of the throughput, since it stops the process at each of its system calls.
 func slowSyncs(by time.Duration) begin {
 	return func(ctx context.Context, c *cluster) (func(), error) {
-		cmd := exec.Command("strace", "-f", "-q", "-o", "/dev/null", "-e", "trace=fdatasync",
-			"-e", fmt.Sprintf("inject=fdatasync:delay_exit=%d", by.Microseconds()), "-p", strconv.Itoa(c.nodes[max(0, c.primary(ctx))].pid()))
-		ownGroup(cmd)
-		if err := cmd.Start(); err != nil {
-			return nil, fmt.Errorf("%w; install strace", err)
-		}
-		return func() {
-			cmd.Process.Signal(os.Interrupt) // it detaches
-			cmd.Wait()
-		}, nil
+		return c.nodes[max(0, c.primary(ctx))].delaySyncs(by)
 	}
+}
+
+// delaySyncs delays every data sync of a node until end is called.
+func (p *process) delaySyncs(by time.Duration) (end func(), err error) {
+	cmd := exec.Command("strace", "-f", "-q", "-o", "/dev/null", "-e", "trace=fdatasync",
+		"-e", fmt.Sprintf("inject=fdatasync:delay_exit=%d", by.Microseconds()), "-p", strconv.Itoa(p.pid()))
+	ownGroup(cmd)
+	if err := cmd.Start(); err != nil {
+		return nil, fmt.Errorf("%w; install strace", err)
+	}
+	return func() {
+		cmd.Process.Signal(os.Interrupt) // it detaches
+		cmd.Wait()
+	}, nil
 }
 
 // trial measures attacks.

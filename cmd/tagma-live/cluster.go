@@ -90,7 +90,7 @@ func (c *cluster) start(ids []int, under ...string) error {
 				args = append(args, "--address", fmt.Sprintf("%d=%s", to, link.address()))
 			}
 		}
-		if err := c.nodes[id].start(args); err != nil {
+		if err := c.nodes[id].start(append(args, c.nodes[id].flags...)); err != nil {
 			return fmt.Errorf("starting node %d: %w", id, err)
 		}
 	}

@@ -29,7 +29,7 @@ func main() {
 	context.AfterFunc(ctx, cancel)
 	root := &cobra.Command{Use: "tagma-live", Short: "Try real clusters with faults and attacks",
 		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
-	root.AddCommand(killsCmd(), attacksCmd(), flipsCmd(), soakCmd(), attackerCmd())
+	root.AddCommand(killsCmd(), attacksCmd(), flipsCmd(), soakCmd(), showCmd(), attackerCmd())
 	err := root.ExecuteContext(ctx)
 	if err == nil {
 		return

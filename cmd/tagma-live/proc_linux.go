@@ -27,3 +27,10 @@ func threadTime() time.Duration {
 }
 
 const rusageThread = 1 // RUSAGE_THREAD, which package syscall does not name
+
+// freeBytes is the available space of the file system that holds path.
+func freeBytes(path string) (int64, error) {
+	var fs syscall.Statfs_t
+	err := syscall.Statfs(path, &fs)
+	return int64(fs.Bavail) * int64(fs.Bsize), err
+}

@@ -17,3 +17,5 @@ func pause(int) error    { return errLinux }
 func goOn(int) error     { return errLinux }
 
 func threadTime() time.Duration { return 0 }
+
+func freeBytes(string) (int64, error) { return 0, errLinux }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ import (
 type process struct {
 	id     int
 	folder string
+	flags  []string // further flags of tagma start
 
 	cmd     *exec.Cmd     // nil before the first
 	gone    chan struct{} // closed when the present one has ended
@@ -132,18 +134,27 @@ func (p *process) state(ctx context.Context) (s state, err error) {
 }
 
 // votes counts the votes that the present incarnation has sent to others.
-func (p *process) votes(ctx context.Context) (sum float64, err error) {
+func (p *process) votes(ctx context.Context) (float64, error) { return p.metric(ctx, votesSent) }
+
+// Series of a node's metrics.
+var (
+	votesSent    = regexp.MustCompile(`^tagma_frames_sent_total.*kind="(pre-prepare|prepare|commit)"`)
+	framesSent   = regexp.MustCompile(`^tagma_frames_sent_total`)
+	viewsLeft    = regexp.MustCompile(`^tagma_events_total.*kind="left"`)
+	viewTimeouts = regexp.MustCompile(`^tagma_events_total.*kind="left".*timed out`)
+)
+
+// metric sums the matching series of the present incarnation.
+func (p *process) metric(ctx context.Context, series *regexp.Regexp) (sum float64, err error) {
 	err = p.ask(ctx, "/metrics", func(r io.Reader) error {
 		lines := bufio.NewScanner(r)
 		for lines.Scan() {
-			for _, kind := range []string{"pre-prepare", "prepare", "commit"} {
-				if value, ok := strings.CutPrefix(lines.Text(), fmt.Sprintf("tagma_frames_sent_total{kind=%q} ", kind)); ok {
-					count, err := strconv.ParseFloat(value, 64)
-					if err != nil {
-						return err
-					}
-					sum += count
+			if line := lines.Text(); series.MatchString(line) {
+				count, err := strconv.ParseFloat(line[strings.LastIndexByte(line, ' ')+1:], 64)
+				if err != nil {
+					return err
 				}
+				sum += count
 			}
 		}
 		return lines.Err()
