@@ -13,7 +13,7 @@ CALLERS     ?= 1 16 64 256
 SECONDS     ?= 10
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race vet staticcheck lint fuzz campaign-sim campaign-fuzz live clients smoke mutants crashes crashpoints divisions show-records show-faults show-sync show-full show-steady demo bench bench-go clean
+.PHONY: help build test race vet staticcheck lint compat compat-mutants golden fuzz campaign-sim campaign-fuzz live clients smoke mutants crashes crashpoints divisions show-records show-faults show-sync show-full show-steady demo bench bench-go clean
 
 help: ## this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 18
@@ -35,6 +35,16 @@ staticcheck: ## staticcheck (downloads it on first use)
 
 lint: ## golangci-lint on files added since the release (DIRS: only there)
 	scripts/lint.sh $(DIRS)
+
+compat: ## check data, protocol 1, Go API, commands, routes and JSON against the release
+	$(GO) test ./internal/compat/...
+	$(GO) test -run '^TestReleased' ./cmd/...
+
+compat-mutants: ## every planted incompatibility must fail those checks
+	scripts/compat-mutants.sh
+
+golden: ## record the golden files of those checks from the released source
+	scripts/golden.sh
 
 fuzz: ## every fuzz target for FUZZTIME (FUZZ=pattern: only those)
 	FUZZ="$(FUZZ)" FUZZTIME=$(FUZZTIME) scripts/fuzz.sh
@@ -79,24 +89,27 @@ load-formats: $(RECORDS) ## 50,000 real records in four formats into a demo with
 	mkdir -p bin && head -n 50000 $(RECORDS) >bin/50000.jsonl && test $$(wc -l <bin/50000.jsonl) -eq 50000
 	LOAD_RECORDS=$(abspath bin/50000.jsonl) $(GO) test -count=1 -v -run TestLoadFormatsWithALiar ./cmd/tagma
 
+ROUNDS ?= 20
 show-records: build $(RECORDS) ## real records through clusters with a liar, a killed primary, or both
-	for c in a b c; do scripts/show-records.sh bin/tagma $(RECORDS) $$c || exit 1; done
+	$(LIVE) show records --file $(RECORDS) --nodes 7 --byzantine 2=lie --kill
+	$(LIVE) show records --file $(RECORDS) --byzantine 2=lie
+	$(LIVE) show records --file $(RECORDS) --kill
 	head -n 3000 $(RECORDS) >bin/few.jsonl
-	for c in 0=mute 2=mute 0=lie 2=lie 0=equivocate 2=equivocate 0=corrupt 2=delay 2=flood; do scripts/show-records.sh bin/tagma bin/few.jsonl $$c || exit 1; done
+	for c in 0=mute 2=mute 0=lie 2=lie 0=equivocate 2=equivocate 0=corrupt 2=delay 2=flood; do $(LIVE) show records --file bin/few.jsonl --byzantine $$c || exit 1; done
 
-show-faults: build $(RECORDS) ## kill -9 of all, 20 times; a killed primary, 20 times; an idle minute
-	scripts/show-crash.sh bin/tagma 20
-	scripts/show-primary.sh bin/tagma 20
-	scripts/show-idle.sh bin/tagma $(RECORDS) 60
+show-faults: build $(RECORDS) ## ROUNDS times kill -9 of all and of the primary; an idle minute
+	$(LIVE) show crash --rounds $(ROUNDS)
+	$(LIVE) show primary --rounds $(ROUNDS)
+	$(LIVE) show idle --file $(RECORDS)
 
 show-sync: build ## no acknowledgement before the sync (needs strace)
-	scripts/show-sync.sh bin/tagma
+	$(LIVE) show sync
 
-show-full: build ## a small disk fills up, and gets room again (needs root, for a tmpfs)
-	scripts/show-full.sh bin/tagma
+show-full: build ## a small disk fills up and is freed again (needs root, for a tmpfs)
+	$(LIVE) show full
 
 show-steady: build ## ten minutes of saturating load without a view change
-	scripts/show-steady.sh bin/tagma 600
+	$(LIVE) show steady --time 10m
 
 demo: build ## a cluster of four replicas on this machine
 	bin/tagma demo

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -39,7 +40,15 @@ func build(t testing.TB, source, binary string) {
 // CurrentSource returns the root of the working tree.
 func CurrentSource(t testing.TB) string {
 	t.Helper()
-	return string(bytes.TrimSpace(output(t, "", "go", "list", "-m", "-f", "{{.Dir}}", "github.com/tagma-db/tagma")))
+	root := string(bytes.TrimSpace(output(t, "", "go", "list", "-m", "-f", "{{.Dir}}", "github.com/tagma-db/tagma")))
+	// go test reuses a cached result unless the test itself has looked at what changed.
+	check(t, filepath.WalkDir(root, func(_ string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && d.Name() == ".git" {
+			return fs.SkipDir
+		}
+		return nil // other tests may create and delete files meanwhile
+	}))
+	return root
 }
 
 // ReleasedSource returns a directory with the released source, which must not be

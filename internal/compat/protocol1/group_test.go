@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/ed25519"
 	"encoding/binary"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -19,8 +18,6 @@ import (
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
-
-var record = flag.String("record", "", "write the golden files to this `directory`; only for the released source")
 
 func signer(seed byte) auth.Signer {
 	return auth.NewSigner(ed25519.NewKeyFromSeed(bytes.Repeat([]byte{seed}, ed25519.SeedSize)))
@@ -238,8 +235,8 @@ func (g *group) compare() {
 		return
 	}
 	name, got := strings.TrimPrefix(g.t.Name(), "TestGolden")+".txt", append(g.transcript, "")
-	if *record != "" {
-		if err := os.WriteFile(filepath.Join(*record, name), []byte(strings.Join(got, "\n")), 0o644); err != nil {
+	if os.Getenv("RECORD_RELEASE") != "" {
+		if err := os.WriteFile(filepath.Join("testdata", name), []byte(strings.Join(got, "\n")), 0o644); err != nil {
 			g.t.Error(err)
 		}
 		return
