@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -18,6 +17,8 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/compat"
+	"github.com/tagma-db/tagma/internal/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
@@ -41,14 +42,9 @@ func newGenesis(t *testing.T, n int) (*client.Genesis, []ed25519.PrivateKey) {
 		Protocol: client.ProtocolVersion, Params: client.NewGenesisParams(pbft.Defaults())}
 	keys := make([]ed25519.PrivateKey, n+1)
 	for i := range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close() // after all have got another port
 		key, public := newKey(t)
 		keys[i] = key
-		g.Nodes = append(g.Nodes, client.GenesisNode{ID: i, Key: public, Address: l.Addr().String()})
+		g.Nodes = append(g.Nodes, client.GenesisNode{ID: i, Key: public, Address: testport.Address(t)})
 	}
 	key, public := newKey(t)
 	keys[n], g.Clients = key, []string{public}
@@ -196,6 +192,16 @@ func TestUnknownWhenLost(t *testing.T) {
 	g, keys := newGenesis(t, 4)
 	startNodes(t, g, keys, map[int]string{0: "mute", 1: "mute", 2: "mute", 3: "mute"})
 	c := open(t, g, keys[4], 500*time.Millisecond)
+	compat.Eventually(t, func() error { // nothing is sent until the handshakes are over
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		for _, p := range c.Probe(ctx) {
+			if !p.Connected {
+				return fmt.Errorf("replica %d is not connected: %s", p.ID, p.Failure)
+			}
+		}
+		return nil
+	})
 	if _, _, err := c.Put(context.Background(), kv.Put{Key: []byte("k")}); !client.Unknown(err) {
 		t.Errorf("%v", err)
 	}
@@ -214,11 +220,14 @@ func TestCloseLeavesNoGoroutine(t *testing.T) {
 		n.Stop()
 		n.Wait()
 	}
-	stacks := make([]byte, 1<<20)
-	stacks = stacks[:runtime.Stack(stacks, true)]
-	for _, name := range []string{"client.(*loop)", "transport.(*dialer)"} {
-		if bytes.Contains(stacks, []byte(name)) {
-			t.Errorf("a goroutine in %s is left (%d before)\n%s", name, before, stacks)
+	compat.Eventually(t, func() error { // a goroutine signals its end just before it returns
+		stacks := make([]byte, 1<<20)
+		stacks = stacks[:runtime.Stack(stacks, true)]
+		for _, name := range []string{"client.(*loop)", "transport.(*dialer)"} {
+			if bytes.Contains(stacks, []byte(name)) {
+				return fmt.Errorf("a goroutine in %s is left (%d before)\n%s", name, before, stacks)
+			}
 		}
-	}
+		return nil
+	})
 }

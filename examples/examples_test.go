@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/testport"
 )
 
 // binaries is the folder with tagma and the examples.
@@ -37,25 +37,6 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// freePorts finds a run of n free ports on loopback and returns the first.
-func freePorts(t *testing.T, n int) int {
-	t.Helper()
-	for base := 21000 + os.Getpid()%10000; base < 60000; base += n {
-		free := true
-		for port := base; port < base+n && free; port++ {
-			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-			if free = err == nil; free {
-				l.Close()
-			}
-		}
-		if free {
-			return base
-		}
-	}
-	t.Fatal("no free ports")
-	return 0
-}
-
 // cluster is four processes of an example.
 type cluster struct {
 	t      *testing.T
@@ -67,7 +48,7 @@ type cluster struct {
 func newCluster(t *testing.T, example string) *cluster {
 	t.Helper()
 	c := &cluster{t: t, binary: filepath.Join(binaries, example), dir: filepath.Join(t.TempDir(), "cluster")}
-	tagma, base := filepath.Join(binaries, "tagma"), fmt.Sprint(freePorts(t, 4))
+	tagma, base := filepath.Join(binaries, "tagma"), fmt.Sprint(testport.Range(t, 4))
 	if out, err := exec.Command(tagma, "init", "--dir", c.dir, "--nodes", "4", "--base-port", base).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -1,21 +1,18 @@
 package node
 
 import (
-	"net"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/testport"
 )
 
 // TestAddresses: a node listens, and is reached, where its operator says and not
 // where the genesis does.
 func TestAddresses(t *testing.T) {
 	c := newCluster(t, 4)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.Close()
-	moved := map[int]string{1: l.Addr().String()}
+	var err error
+	moved := map[int]string{1: testport.Address(t)}
 	for id := range 3 { // of four: without node 1 nothing is ordered
 		if c.nodes[id], err = Start(Options{Dir: c.dirs[id], Addresses: moved}); err != nil {
 			t.Fatal(err)

@@ -6,7 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -43,6 +45,7 @@ func TestBackup(t *testing.T) {
 	if _, err := Backup(c.dirs[2], to); err == nil || !strings.Contains(err.Error(), "stop this node") {
 		t.Fatalf("a backup of a node that runs: %v", err)
 	}
+	c.until(2, "past a checkpoint", func(r pbft.Report, _ host.TransferStats) bool { return r.Stable >= 256 })
 	c.stop(2)
 	if _, err := Backup(c.dirs[2], to); err != nil {
 		t.Fatal(err)

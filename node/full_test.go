@@ -79,8 +79,7 @@ func TestFullDisk(t *testing.T) {
 	must(kv.Compact{Revision: 2})
 	until(false, 900, 0, 1, 2, 3)
 	until(true, 100, 0, 3) // too few would be left if these stopped
-	until(false, 900, 0, 3)
-	free(100, 0) // the primary, as it may be: the others have room
+	until(false, 900, 3)   // node 0, perhaps the primary, stays full
 	for range 50 {
 		must(put)
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -15,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -146,12 +146,7 @@ func TestReplaceNode(t *testing.T) {
 	a := c.app("default")
 	c.write(a, "k", "before")
 	c.stop(1)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address, key := l.Addr().String(), newKey(t)
-	l.Close()
+	address, key := testport.Address(t), newKey(t)
 	old, fresh := c.dirs[1], filepath.Join(t.TempDir(), "node-1")
 	if err := Create(fresh, c.genesis, 1, key); err != nil {
 		t.Fatal(err)

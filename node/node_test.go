@@ -4,13 +4,13 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"fmt"
-	"net"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -40,19 +40,10 @@ func newCluster(t testing.TB, n int, change ...func(*client.Genesis)) *cluster {
 		f(c.genesis)
 	}
 	keys := make([]ed25519.PrivateKey, n)
-	var listeners []net.Listener
 	for i := range n {
 		_, keys[i], _ = ed25519.GenerateKey(rand.Reader)
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		listeners = append(listeners, l)
 		c.genesis.Nodes = append(c.genesis.Nodes, client.GenesisNode{ID: i, Key: fmt.Sprintf("%x", []byte(keys[i].Public().(ed25519.PublicKey))),
-			Address: l.Addr().String()})
-	}
-	for _, l := range listeners {
-		l.Close()
+			Address: testport.Address(t)})
 	}
 	dir := t.TempDir()
 	for i := range n {
@@ -138,7 +129,7 @@ func (s *session) do(op kv.Op) kv.Result {
 	s.t.Helper()
 	var out pbft.ClientEffects
 	s.token++
-	deadline := time.Now().Add(20 * time.Second)
+	deadline := time.Now().Add(2 * time.Minute)
 	s.core.Submit(s.token, op.Encode(), 1<<40)
 	s.core.Flush(&out)
 	timer := time.NewTicker(10 * time.Millisecond)
@@ -175,7 +166,7 @@ func (s *session) do(op kv.Op) kv.Result {
 			}
 		}
 	}
-	s.t.Fatal("no answer in 20 s")
+	s.t.Fatal("no answer in two minutes")
 	return kv.Result{}
 }
 

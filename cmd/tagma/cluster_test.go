@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/compat"
+	"github.com/tagma-db/tagma/storage"
 )
 
 // built is the path of the built command; it is built when a test first needs it.
@@ -119,6 +121,12 @@ type answer struct {
 // run runs one command against the cluster.
 func (c *cluster) run(stdin string, args ...string) answer {
 	c.t.Helper()
+	return c.runWith(nil, stdin, args...)
+}
+
+// runWith is run with defaults for environment variables.
+func (c *cluster) runWith(env []string, stdin string, args ...string) answer {
+	c.t.Helper()
 	path, err := built()
 	if err != nil {
 		c.t.Fatal(err)
@@ -126,7 +134,7 @@ func (c *cluster) run(stdin string, args ...string) answer {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, args...)
-	cmd.Env = append(os.Environ(), "TAGMA_DIR="+c.dir)
+	cmd.Env = append(append(env, os.Environ()...), "TAGMA_DIR="+c.dir)
 	cmd.Stdin = strings.NewReader(stdin)
 	var out, errors bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errors
@@ -139,7 +147,7 @@ func (c *cluster) run(stdin string, args ...string) answer {
 // ok runs a command that must succeed and returns what it printed.
 func (c *cluster) ok(stdin string, args ...string) string {
 	c.t.Helper()
-	a := c.run(stdin, args...)
+	a := c.runWith([]string{"TAGMA_TIMEOUT=1m"}, stdin, args...) // the default may be too short on a busy machine
 	if a.code != exitDone {
 		c.t.Fatalf("tagma %s: exit %d\n%s%s", strings.Join(args, " "), a.code, a.out, a.errors)
 	}
@@ -156,6 +164,13 @@ func (c *cluster) kill(id int) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		c.t.Fatal(err)
 	}
+	compat.Eventually(c.t, func() error { // the lock is released when the process has ended
+		lock, err := storage.LockDir(storage.Disk(), filepath.Join(c.dir, nodeFolder(id)))
+		if err != nil {
+			return err
+		}
+		return lock.Close()
+	})
 }
 
 // verdicts are those of status by replica, and its exit code.

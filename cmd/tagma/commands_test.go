@@ -108,10 +108,10 @@ func TestWaiting(t *testing.T) {
 			t.Fatalf("the watch with a command prints %q, not %q", got, want)
 		}
 	}
-	lease := strings.Fields(c.ok("", "lease", "grant", "2"))[1]
+	lease := strings.Fields(c.ok("", "lease", "grant", "9"))[1]
 	_, kept := c.begin("lease", "keep-alive", lease)
 	for range 3 {
-		if got := <-kept; got != "lease "+lease+" keepalived with TTL(2)" {
+		if got := <-kept; got != "lease "+lease+" keepalived with TTL(9)" {
 			t.Fatalf("keep-alive prints %q", got)
 		}
 	}

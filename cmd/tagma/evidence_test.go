@@ -108,6 +108,7 @@ func TestEvidenceOutlivesARestart(t *testing.T) {
 	for i := range 20 {
 		c.ok("", "put", fmt.Sprint("key", i), "value")
 	}
+	views := map[string]uint64{} // by item: a busy machine may change the view
 	list := func() (signed []string) {
 		var found struct{ Evidence []itemText }
 		if err := json.Unmarshal([]byte(c.ok("", "evidence", "ls", "-w", "json")), &found); err != nil {
@@ -118,7 +119,7 @@ func TestEvidenceOutlivesARestart(t *testing.T) {
 				t.Errorf("I6: the correct replica %d is accused: %+v", x.Accused, x)
 			}
 			if x.Class == "signed" && x.Proven {
-				signed = append(signed, x.ID)
+				signed, views[x.ID] = append(signed, x.ID), x.View
 			}
 		}
 		return signed
@@ -129,7 +130,7 @@ func TestEvidenceOutlivesARestart(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "item")
 	text := c.ok("", "evidence", "show", before[0][:12], "--out", file)
-	for _, part := range []string{"equivocation against replica 2, signed", "by replica 2, view 0", "Only who holds the key of replica 2"} {
+	for _, part := range []string{"equivocation against replica 2, signed", fmt.Sprint("by replica 2, view ", views[before[0]]), "Only who holds the key of replica 2"} {
 		if !strings.Contains(text, part) {
 			t.Errorf("show does not say %q: %s", part, text)
 		}
@@ -149,7 +150,5 @@ func TestEvidenceOutlivesARestart(t *testing.T) {
 			t.Errorf("after a restart %s is forgotten", id)
 		}
 	}
-	if got, code := c.verdicts(); code != exitBad || strings.Join(got, " ") != "ok ok lying ok" {
-		t.Errorf("status: %v, exit %d", got, code)
-	}
+	c.becomes("ok ok lying ok", exitBad)
 }

@@ -114,9 +114,7 @@ func TestLiarsAreNamed(t *testing.T) {
 			if got := c.ok("", "dump"); len(got) != len(text) {
 				t.Errorf("dump has %d bytes, %d were loaded", len(got), len(text))
 			}
-			if got, _ := c.verdicts(); strings.Join(got, " ") != x.want {
-				t.Errorf("status: %v, want %s", got, x.want)
-			}
+			c.becomes(x.want, exitBad)
 		})
 	}
 }

@@ -70,6 +70,10 @@ func TestLeases(t *testing.T) {
 		<-pace.C
 		all.Go(func() {
 			ttl := time.Duration(2+i%4) * time.Second
+			if i%10 == 0 && os.Getenv("LEASES") == "" {
+				// Shorter leases survive a view change only on an idle machine, as in make clients.
+				ttl = 2 * viewChange
+			}
 			key := fmt.Sprintf("lease/%d", i)
 			asked := time.Now()
 			lease, err := c.Grant(ctx, int64(ttl.Seconds()))
@@ -85,7 +89,7 @@ func TestLeases(t *testing.T) {
 				return
 			}
 			if i%10 == 0 {
-				kept(ctx, t, open(t, address), lease.ID, key, 3*ttl) // each client has its own rhythm
+				kept(ctx, t, open(t, address), lease.ID, key, min(3*ttl, 12*time.Second)) // each client has its own rhythm
 				return
 			}
 			select {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -18,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/testport"
 )
 
 // BenchmarkBeside runs one client program against a cluster of three etcd servers and
@@ -165,17 +166,8 @@ func threeEtcds(b *testing.B) member {
 		b.Fatalf("%v\n%s", err, out)
 	}
 	var ports []int
-	var held []net.Listener // until all six are known
 	for range 6 {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			b.Fatal(err)
-		}
-		held = append(held, l)
-		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
-	}
-	for _, l := range held {
-		l.Close()
+		ports = append(ports, testport.Range(b, 1))
 	}
 	var peers, clients []string
 	var members []member
