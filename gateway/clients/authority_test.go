@@ -126,7 +126,7 @@ func TestAuthorityOnFullDisks(t *testing.T) {
 	disk := &smallDisk{FS: storage.Disk(), free: 900}
 	conn := dial(t, startOn(t, disk))
 	tokens := prepare(t, conn)
-	disk.setFree(100)
+	disk.setFree(t, conn, 100)
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "token", tokens["root"])
 	for err := error(nil); err == nil; { // they look now and then
 		if _, err = pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: k, Lease: held}); err != nil && !strings.Contains(err.Error(), noSpace) {

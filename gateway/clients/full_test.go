@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
@@ -44,14 +45,17 @@ func (d *smallDisk) GetDiskUsage(dir string) (vfs.DiskUsage, error) {
 }
 
 // setFree changes the free space and waits until all four nodes know. While only some do,
-// one write may be refused and the next accepted.
-func (d *smallDisk) setFree(free uint64) {
+// one write may be refused and the next accepted. Idle nodes do not poll, so it keeps them busy.
+func (d *smallDisk) setFree(t *testing.T, conn *grpc.ClientConn, free uint64) {
 	settled := make(chan struct{}, 4)
 	d.mu.Lock()
 	d.free, d.polls, d.settled = free, map[string]int{}, settled
 	d.mu.Unlock()
-	for range 4 {
-		<-settled
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for poll := time.Tick(50 * time.Millisecond); len(settled) < cap(settled); <-poll {
+		pb.NewKVClient(conn).DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("none")}) // ordered even if it is refused
+		check(t, ctx.Err())
 	}
 }
 
@@ -106,7 +110,7 @@ func TestAlarm(t *testing.T) {
 		alarms         int
 		health, refuse string
 	}{{900, 0, good, ""}, {100, 1, bad, noSpace}, {900, 0, good, ""}} {
-		disk.setFree(now.free)
+		disk.setFree(t, c.ActiveConnection(), now.free)
 		for listed := -1; listed != now.alarms; { // replicas look now and then
 			r, err := c.AlarmList(ctx)
 			check(t, err)
