@@ -253,7 +253,7 @@ func TestSmallRowsBringABoundary(t *testing.T) {
 	most := 0
 	for number := range uint64(100) {
 		l.batch(l.ordered(1, number+1, string(binary.BigEndian.AppendUint64(nil, number))))
-		most = max(most, len(l.host.changes))
+		most = max(most, len(l.host.trees.changes))
 	}
 	if most > 10_000 {
 		t.Fatalf("%d changes wait, after requests of %d bytes in all", most, l.host.state.bytes)
@@ -316,7 +316,7 @@ func TestOneClaimIsFalse(t *testing.T) {
 	s.run(1000)
 	tell := func() {
 		for id, m := range s.all {
-			t.Logf("replica %d: executed %d, stable %d, view %d, transfers %d", id, m.host.state.seq, m.host.stable, m.host.replica.View(), m.host.Transfers().Installed)
+			t.Logf("replica %d: executed %d, stable %d, view %d, transfers %d", id, m.host.state.seq, m.host.checkpoints.stable, m.host.replica.View(), m.host.Transfers().Installed)
 		}
 	}
 	tell()
@@ -324,7 +324,7 @@ func TestOneClaimIsFalse(t *testing.T) {
 	for i := range 600 {
 		if s.ask([]byte("space"), []byte{'c'}, s.client) < 2 {
 			for id, m := range s.all {
-				t.Logf("replica %d: executed %d, stable %d, view %d, transfers %d", id, m.host.state.seq, m.host.stable, m.host.replica.View(), m.host.Transfers().Installed)
+				t.Logf("replica %d: executed %d, stable %d, view %d, transfers %d", id, m.host.state.seq, m.host.checkpoints.stable, m.host.replica.View(), m.host.Transfers().Installed)
 			}
 			before := s.all[0].host.state.seq
 			s.run(60_000)

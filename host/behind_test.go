@@ -58,7 +58,7 @@ func TestLogIsCutWhileBehind(t *testing.T) {
 		}
 		cut, size := late.shorten(t)
 		ok, _ := s.all[0].shorten(t)
-		if late.host.transfer == nil || !ok {
+		if late.host.stateSync.transfer == nil || !ok {
 			t.Fatalf("round %d: it fetches nothing, or replica 0 cannot cut its log", i)
 		}
 		if i == 3 && !cut {
@@ -95,8 +95,8 @@ func TestStateIsKeptDuringASearch(t *testing.T) {
 	l.turn = func() {
 		late := l.all[3]
 		begun = late.host.Transfers().Started
-		late.host.o.Beside = func(run func()) { beside = append(beside, run) }
-		if x := late.host.transfer; x != nil && x.search != nil && len(beside) > 0 && waits < 2*askedFor {
+		late.host.jobs.start = func(run func()) { beside = append(beside, run) }
+		if x := late.host.stateSync.transfer; x != nil && x.search != nil && len(beside) > 0 && waits < 2*askedFor {
 			waits++
 			return
 		}

@@ -42,12 +42,12 @@ func BenchmarkExecute(b *testing.B) {
 				spent += time.Since(began)
 				for ; len(queue) > 0; queue = queue[1:] {
 					queue[0]()
-					l.host.ran()
+					l.host.jobs.finish()
 				}
 				l.host.inputs = nil // the core knows nothing of all this
 				if o.Interval {
-					l.host.stable = seq
-					l.host.retire()
+					l.host.checkpoints.stable = seq
+					l.host.checkpoints.retire(l.host.now)
 				}
 			}
 			for range 300 {

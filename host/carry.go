@@ -28,29 +28,20 @@ func flushMark(record []byte) (uint64, bool) {
 // again, later. The driver hands the records to the log as they are and calls
 // Carried with the position of the last.
 func (h *Host) Carry(flushed uint64) [][]byte {
-	if at := h.state.seq; at <= uint64(h.settled) && h.marks[len(h.marks)-1] < at {
-		h.marks = append(h.marks, at) // no start goes back from here, and later ones only to it
+	if at := h.state.seq; at <= uint64(h.checkpoints.settled) {
+		h.trees.mark(at) // no start goes back from here, and later ones only to it
 	}
-	flushed = min(flushed, h.floor())
+	flushed = min(flushed, h.trees.floor(h.checkpoints.settled))
 	var e pbft.Effects
-	if h.enterAt != 0 || h.replica == nil || !h.replica.Carry(pbft.Seq(flushed), &e) {
+	if h.epochs.enterAt != 0 || h.replica == nil || !h.replica.Carry(pbft.Seq(flushed), &e) {
 		return nil
 	}
-	var records [][]byte
-	for i, x := range h.epochs {
-		if x.closing != nil && (x.since >= flushed || i == len(h.epochs)-1) { // else its row is durable
-			records = append(records, x.record())
-		}
-	}
-	h.carried = len(e.Records)
-	return append(append(records, e.Records...), flushedMark(flushed))
+	h.barrier.carried = len(e.Records)
+	return append(append(h.epochs.retained(flushed), e.Records...), flushedMark(flushed))
 }
 
 // Carried says that the records of Carry are durable, the last at position.
 func (h *Host) Carried(position uint64) {
-	for range h.carried {
-		h.positions = append(h.positions, position)
-	}
-	h.last = position
+	h.barrier.truncated(position)
 	h.Synced(position)
 }

@@ -2,8 +2,8 @@ package host
 
 import (
 	"encoding/binary"
-	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/merkle"
@@ -68,7 +68,7 @@ type checkpoint struct {
 	changes  *merkle.Tree
 	reader   machine.Snapshot
 	boundary bool
-	journal  int        // Host.journal at it
+	journal  int        // treeStore.journal at it
 	silent   bool       // only to serve
 	asked    pbft.Ticks // when it was last asked for
 	by       quorum.Set // replicas that asked for no other since
@@ -91,68 +91,48 @@ func (k *keeper) make(c *checkpoint, record []byte, sorted []merkle.Change, boun
 	return h.root(), nil
 }
 
-// beside runs something on the driver's other goroutine and then done here.
-func (h *Host) beside(run, done func()) {
-	h.running = append(h.running, done)
-	if h.o.Beside != nil {
-		h.o.Beside(run)
-		return
-	}
-	run()
-	h.ran()
-}
-
 // Ran says that what was first given to Options.Beside has run.
 func (h *Host) Ran() {
-	h.ran()
+	h.jobs.finish()
 	h.drain()
-}
-
-func (h *Host) ran() {
-	done := h.running[0]
-	h.running = h.running[1:]
-	done()
 }
 
 // checkpoint computes the root of the state after the last executed slot. The
 // core is told of it, unless silent. At a boundary the changes go into the trees.
 func (h *Host) checkpoint(boundary, silent bool) {
 	g := &h.state
-	if last := len(h.points) - 1; last >= 0 && h.points[last].seq == g.seq {
-		c := h.points[last]
+	if c := h.checkpoints.at(g.seq); c != nil {
 		if c.silent = c.silent && silent; c.root != (wire.Digest{}) && !silent {
 			h.rooted(c)
 		}
 		return // known, or on its way
 	}
-	c := &checkpoint{seq: g.seq, time: g.time, next: g.next, reader: h.o.Store.Snapshot(), boundary: boundary, journal: h.journal, silent: silent}
-	h.points = append(h.points, c)
-	if h.marks[len(h.marks)-1] < g.seq {
-		h.marks = append(h.marks, g.seq)
-	}
-	record, list := g.encode(), h.changes
+	c := &checkpoint{seq: g.seq, time: g.time, next: g.next, reader: h.o.Store.Snapshot(), boundary: boundary, journal: h.trees.journal, silent: silent}
+	h.checkpoints.points = append(h.checkpoints.points, c)
+	h.trees.mark(g.seq)
+	record, list := g.encode(), h.trees.changes
 	if boundary {
-		h.changes = make(changes, len(list)/2)
+		h.trees.changes = make(changes, len(list)/2)
 	} else {
 		list = maps.Clone(list)
 	}
 	var err error
 	var root wire.Digest
-	make := func() { root, err = h.keeper.make(c, record, list.sorted(), boundary) }
+	make := func() { root, err = h.trees.keeper.make(c, record, list.sorted(), boundary) }
 	if h.o.InTurn != nil {
 		make = h.o.InTurn(make)
 	}
-	h.beside(make, func() {
+	h.jobs.run(make, func() {
 		if c.root = root; err != nil { // the loop reads it: it is set here, not beside
-			h.fail(err)
+			h.jobs.fail(err)
 		} else if !c.silent {
 			h.rooted(c)
 		}
 		if err == nil {
 			h.trySave(c) // the others were quicker: its certificate is durable already
 		}
-		if c.seq < uint64(h.stable) {
-			h.retire()
+		if c.seq < uint64(h.checkpoints.stable) {
+			h.checkpoints.retire(h.now)
 		}
 	})
 }
@@ -164,13 +144,6 @@ func (h *Host) rooted(c *checkpoint) {
 		k.Mark = c.next
 	}
 	h.inputs = append(h.inputs, pbft.Rooted{Checkpoint: k})
-}
-
-// fail makes err the host's error: the driver ends the process.
-func (h *Host) fail(err error) {
-	if h.err == nil {
-		h.err = fmt.Errorf("the trees of the state: %w", err)
-	}
 }
 
 // saving is what makes the saved trees those of the last boundary.
@@ -194,26 +167,27 @@ func (k *keeper) save(base forest, s *saving) error {
 
 // save makes the saved trees those of a boundary that no start goes back behind.
 func (h *Host) save(c *checkpoint) {
-	h.saving = true
+	h.trees.saving = true
 	var err error
 	var s saving
-	h.beside(func() { err = h.keeper.save(c.base, &s) }, func() {
+	h.jobs.run(func() { err = h.trees.keeper.save(c.base, &s) }, func() {
 		if err != nil {
-			h.fail(err)
+			h.jobs.fail(err)
 			return
 		}
-		h.forgotten = c.journal
-		h.commitSaved(c, &s)
+		h.trees.forgotten = c.journal
+		h.trees.commitSaved(c, &s)
+		h.tidy(1)
 	})
 }
 
 // setSaved records which trees the rows hold.
-func (h *Host) setSaved(boundary uint64, roots []plotRoot) {
+func (t *treeStore) setSaved(boundary uint64, roots []plotRoot) {
 	var w wire.Writer
 	w.U64(boundary)
 	encodeRoots(&w, roots)
-	h.o.Store.Set(spaceKey(spaceSaved, h.cfg.Group), w.B)
-	h.savedAt = boundary
+	t.store.Set(spaceKey(spaceSaved, t.group), w.B)
+	t.savedAt = boundary
 }
 
 // A checkpoint below the stable one is kept while a replica fetches it, one for each.
@@ -222,52 +196,24 @@ const (
 	keptAtAll = 30_000 // ticks since a newer one was stable
 )
 
-// retire lets go of checkpoints, and of nodes that only those had.
-func (h *Host) retire() {
-	kept := h.points[:0]
-	for _, c := range h.points {
-		old := c.root != (wire.Digest{}) && c.seq < uint64(h.stable)
-		if old && c.retired == 0 {
-			c.retired = h.now
-		}
-		if !old || c.by != 0 && h.now-c.asked < askedFor && h.now-c.retired < keptAtAll {
-			kept = append(kept, c)
-			continue
-		}
-		h.leaving = append(h.leaving, c)
-		h.beside(func() {}, func() { // whoever reads it is done by now
-			h.close(h.leaving[0])
-			h.leaving = h.leaving[1:]
-		})
-	}
-	clear(h.points[len(kept):])
-	h.points = kept
-}
-
-func (h *Host) close(c *checkpoint) {
-	if err := c.reader.Close(); err != nil {
-		h.fail(err)
-	}
-}
-
 // loadTrees brings the trees to the state that the rows have: the saved ones,
 // and the journal since.
-func (h *Host) loadTrees() error {
-	store, group := h.o.Store, h.cfg.Group
-	h.changes, h.keeper = changes{}, keeper{nodes: nodeStore{store, group}}
-	_, h.strays = store.Get(spaceKey(spaceFetch, group))
+func (t *treeStore) loadTrees(partial bool) error {
+	store, group := t.store, t.group
+	t.changes, t.keeper = changes{}, keeper{nodes: nodeStore{store, group}}
+	_, t.strays = store.Get(spaceKey(spaceFetch, group))
 	if value, ok := store.Get(spaceKey(spaceSaved, group)); ok {
 		r := wire.NewReader(value)
-		h.savedAt = r.U64()
+		t.savedAt = r.U64()
 		roots := decodeRoots(&r)
 		if err := r.Done(); err != nil {
 			return err
 		}
-		base, err := openForest(roots, h.keeper.nodes)
+		base, err := openForest(roots, t.keeper.nodes)
 		if err != nil {
 			return err
 		}
-		h.keeper.base, h.keeper.saved = base, base
+		t.keeper.base, t.keeper.saved = base, base
 	}
 	var err error
 	store.Scan(slotKey(spaceStale, group, 0), slotKey(spaceStale, group, 1<<64-1), func(key, value []byte) bool {
@@ -275,10 +221,10 @@ func (h *Host) loadTrees() error {
 		for r := wire.NewReader(value); r.Left() > 0 && r.Err() == nil; {
 			s.nodes = append(s.nodes, r.Digest())
 		}
-		h.stale = append(h.stale, s)
+		t.stale = append(t.stale, s)
 		return true
 	})
-	if h.state.partial {
+	if partial {
 		return nil
 	}
 	store.Scan(slotKey(spaceJournal, group, 0), slotKey(spaceJournal, group, 1<<64-1), func(key, value []byte) bool {
@@ -287,16 +233,83 @@ func (h *Host) loadTrees() error {
 			return false
 		}
 		for _, c := range j.changes {
-			h.changes[string(c.Key)] = written{value: c.Value, length: c.Length, deleted: c.Delete}
+			t.changes[string(c.Key)] = written{value: c.Value, length: c.Length, deleted: c.Delete}
 		}
-		h.journal += j.weight(value)
+		t.journal += j.weight(value)
 		if j.boundary {
-			if h.keeper.base, err = h.keeper.base.apply(h.changes.sorted(), h.keeper.nodes); err != nil {
+			if t.keeper.base, err = t.keeper.base.apply(t.changes.sorted(), t.keeper.nodes); err != nil {
 				return false
 			}
-			h.changes = changes{}
+			t.changes = changes{}
 		}
 		return true
 	})
 	return err
+}
+
+// checkpointer keeps the states that this replica must be able to sign or serve, and
+// tracks which checkpoint is stable. A state is released once a newer one is stable and
+// no replica is fetching it (D4).
+type checkpointer struct {
+	jobs     *background
+	stable   pbft.Seq
+	stableAt uint64        // log position of its certificate
+	settled  pbft.Seq      // the newest whose certificate is durable
+	signed   []pbft.Seq    // later slots of checkpoints signed before the start
+	points   []*checkpoint // ascending: the stable one, later ones, and older ones that are asked for
+	repeated int           // of them those that the log repeated at the start
+	leaving  []*checkpoint // to be closed once nobody reads them
+}
+
+// at returns the checkpoint after a slot, or nil.
+func (k *checkpointer) at(seq uint64) *checkpoint {
+	if i := slices.IndexFunc(k.points, func(c *checkpoint) bool { return c.seq == seq }); i >= 0 {
+		return k.points[i]
+	}
+	return nil
+}
+
+// settle reports whether the stable certificate has just become durable.
+func (k *checkpointer) settle(synced uint64) bool {
+	if k.settled == k.stable || k.stableAt > synced {
+		return false
+	}
+	k.settled = k.stable
+	return true
+}
+
+// pin keeps c for a replica that fetches it, in place of the one that it fetched before.
+func (k *checkpointer) pin(c *checkpoint, replica int, now pbft.Ticks) {
+	for _, other := range k.points {
+		other.by.Remove(replica)
+	}
+	c.by.Add(replica)
+	c.asked = now
+}
+
+// retire releases the checkpoints that are no longer needed.
+func (k *checkpointer) retire(now pbft.Ticks) {
+	k.points = slices.DeleteFunc(k.points, func(c *checkpoint) bool {
+		old := !c.root.IsZero() && c.seq < uint64(k.stable)
+		if old && c.retired == 0 {
+			c.retired = now
+		}
+		if !old || c.by != 0 && now-c.asked < askedFor && now-c.retired < keptAtAll {
+			return false
+		}
+		k.leaving = append(k.leaving, c)
+		k.jobs.run(func() {}, func() { // whoever reads it is done by now
+			k.jobs.fail(c.reader.Close())
+			k.leaving = k.leaving[1:]
+		})
+		return true
+	})
+}
+
+// releaseAll releases every checkpoint. No job may be running.
+func (k *checkpointer) releaseAll() {
+	for _, c := range append(k.leaving, k.points...) {
+		k.jobs.fail(c.reader.Close())
+	}
+	k.leaving, k.points = nil, nil
 }

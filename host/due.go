@@ -44,7 +44,7 @@ func (h *Host) nextDue() int64 {
 
 // Wakes reports whether a Begin is wanted at the next tick.
 func (h *Host) Wakes() bool {
-	return h.eff.Wake || h.bye != nil || h.transfer != nil || len(h.serving.queue) > 0 || h.writing != nil || h.droppable()
+	return h.eff.Wake || h.bye != nil || h.stateSync.transfer != nil || len(h.serving.queue) > 0 || h.trees.writing != nil || h.droppable()
 }
 
 // dueRows yields keyspaces in which something falls due, the first first.

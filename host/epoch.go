@@ -17,7 +17,7 @@ import (
 
 // ErrNotMember says that this replica's key is no member's in the epoch that
 // its log names: it was replaced, or is a newcomer that has to wait.
-var ErrNotMember = errors.New("this node's key is not that of a member")
+var ErrNotMember = errors.New("this node's key does not belong to a current member")
 
 // Rows of the cluster's own keyspace, under the root:
 //
@@ -180,8 +180,11 @@ func loadWith(o Options, rec Recovery, restore func(*pbft.Restore, []byte) error
 			o.First.Nodes = append(o.First.Nodes, placement.Node{Key: key})
 		}
 	}
-	h := &Host{o: o, synced: rec.Next - 1, last: rec.Next - 1, boot: rec.Boot, epochs: []*epoch{{cfg: o.Config, conf: o.First}}}
-	h.use(h.present())
+	h := &Host{o: o, boot: rec.Boot, jobs: background{start: o.Beside}, barrier: syncBarrier{log: o.Log, synced: rec.Next - 1, last: rec.Next - 1}}
+	h.epochs.add(&epoch{cfg: o.Config, conf: o.First}, 0)
+	h.trees = treeStore{store: o.Store, group: o.Config.Group, limit: o.Journal}
+	h.checkpoints.jobs = &h.jobs
+	h.use(h.epochs.present())
 	logs, flushed, err := h.readLog(rec, restore)
 	h.compared = flushed > 0
 	if err != nil {
@@ -207,7 +210,7 @@ func (h *Host) readLog(rec Recovery, restore func(*pbft.Restore, []byte) error) 
 		}
 		if e, ok, err := readEpoch(h.o.Config, record); ok || err != nil {
 			if err == nil {
-				h.epochs = append(h.epochs, e)
+				h.epochs.add(e, 0)
 				logs = append(logs, &pbft.Restore{Config: e.cfg})
 			}
 			return err
@@ -220,9 +223,9 @@ func (h *Host) readLog(rec Recovery, restore func(*pbft.Restore, []byte) error) 
 // replayEnded calls execute for the slots above the rows in epochs that have ended.
 func (h *Host) replayEnded(logs []*pbft.Restore, execute func(*pbft.Ordered)) {
 	for i, log := range logs[:len(logs)-1] {
-		h.use(h.epochs[i])
+		h.use(h.epochs.known[i])
 		g := &h.state
-		if next := h.epochs[i+1].cfg.Base.Seq; g.partial || g.seq >= uint64(next) {
+		if next := h.epochs.known[i+1].cfg.Base.Seq; g.partial || g.seq >= uint64(next) {
 			continue
 		}
 		log.Repeat(pbft.Applied{Seq: pbft.Seq(g.seq), History: g.history}, execute)
@@ -234,11 +237,11 @@ func (h *Host) replayEnded(logs []*pbft.Restore, execute func(*pbft.Ordered)) {
 // brings a newcomer to its first.
 func (h *Host) repeat(logs []*pbft.Restore, newcomer []*pbft.Closing) error {
 	h.replayEnded(logs, h.execute)
-	for _, e := range h.epochs[1:] { // a crash may have cost the row
+	for _, e := range h.epochs.known[1:] { // a crash may have cost the row
 		e.since = h.state.seq
 		h.o.Store.Set(slotKey(spaceEpoch, h.cfg.Group, e.cfg.Epoch-1), encodeClosing(e.closing))
 	}
-	if e := h.present(); len(h.epochs) > 1 {
+	if e := h.epochs.present(); len(h.epochs.known) > 1 {
 		for c := Newest(h.o.Config, h.o.Store, nil); c != nil; c = c.Before { // the rows may know of later ones
 			if c.Epoch == e.cfg.Epoch {
 				e.cfg.Before = c.Before
@@ -246,7 +249,7 @@ func (h *Host) repeat(logs []*pbft.Restore, newcomer []*pbft.Closing) error {
 		}
 	}
 	var next []*epoch
-	for e := h.present(); len(newcomer) > 0; newcomer = newcomer[1:] {
+	for e := h.epochs.present(); len(newcomer) > 0; newcomer = newcomer[1:] {
 		if conf, err := placement.Decode(newcomer[0].Next); err == nil && conf.Epoch <= e.cfg.Epoch {
 			continue // an earlier start has logged it
 		}
@@ -260,16 +263,13 @@ func (h *Host) repeat(logs []*pbft.Restore, newcomer []*pbft.Closing) error {
 		// One record, for a crash must not leave it among members of the past. It enters at
 		// once: its key has never voted, and nothing can be forgotten.
 		h.learn(next[len(next)-1:])
-		h.enterAt = 0
-		logs[len(logs)-1].Config = h.present().cfg
-	} else if len(h.epochs) > 1 {
+		h.epochs.enterAt = 0
+		logs[len(logs)-1].Config = h.epochs.present().cfg
+	} else if len(h.epochs.known) > 1 {
 		h.o.Store.Commit(h.state.seq)
 	}
 	return nil
 }
-
-// present is the newest epoch that is known here, entered or not.
-func (h *Host) present() *epoch { return h.epochs[len(h.epochs)-1] }
 
 // learn takes epochs that come after the present one, and enters the last of
 // them once all are durable.
@@ -277,11 +277,9 @@ func (h *Host) learn(next []*epoch) {
 	for _, e := range next {
 		e.since = h.state.seq
 		h.o.Store.Set(slotKey(spaceEpoch, h.cfg.Group, e.cfg.Epoch-1), encodeClosing(e.closing))
-		h.last = h.o.Log.Append(e.record())
-		h.epochs = append(h.epochs, e)
+		h.epochs.add(e, h.barrier.appendOwn(e.record()))
 	}
 	h.o.Store.Commit(h.state.seq)
-	h.enterAt, h.needSync = h.last, true
 }
 
 func encodeClosing(x *pbft.Closing) []byte {
@@ -293,16 +291,16 @@ func encodeClosing(x *pbft.Closing) []byte {
 // closed is told of a stable checkpoint that ends the epoch. Without the state
 // at it the next configuration is not known here; the others will tell.
 func (h *Host) closed(s *pbft.Stable) {
-	if s == nil || s.Mark.IsZero() || h.enterAt != 0 || len(s.Frames()) < h.cfg.Size().Quorum() {
+	if s == nil || s.Mark.IsZero() || h.epochs.enterAt != 0 || len(s.Frames()) < h.cfg.Size().Quorum() {
 		return
 	}
-	h.closing = s
+	h.epochs.closing = s
 	rows := (&tracked{store: h.o.Store}).scope(pbft.ClusterKeyspace, partMachine)
 	raw, ok := rows.Get([]byte{rowConfiguration})
 	if !ok || sha256.Sum256(raw) != s.Mark {
 		return
 	}
-	e, err := h.present().after(pbft.NewClosing(bytes.Clone(raw), s), nil)
+	e, err := h.epochs.present().after(pbft.NewClosing(bytes.Clone(raw), s), nil)
 	if err != nil {
 		panic("host: a quorum ended the epoch with a configuration that cannot follow: " + err.Error())
 	}
@@ -316,11 +314,11 @@ func (h *Host) onEpochs(from Source, m *pbft.Epochs) bool {
 		h.known(from.Replica, m.First)
 		return true
 	}
-	if h.enterAt != 0 {
+	if h.epochs.enterAt != 0 {
 		return false
 	}
 	var next []*epoch
-	e := h.present()
+	e := h.epochs.present()
 	for i, x := range m.Closings {
 		if m.First+uint64(i) != e.cfg.Epoch {
 			continue
@@ -334,7 +332,7 @@ func (h *Host) onEpochs(from Source, m *pbft.Epochs) bool {
 	}
 	if len(next) > 0 {
 		h.learn(next)
-	} else if m.First < h.cfg.Epoch && h.mayTell(from) {
+	} else if m.First < h.cfg.Epoch && h.notices.allow(from, h.now) {
 		h.tell(from, (&pbft.Epochs{First: h.cfg.Epoch}).Frame(h.cfg))
 	}
 	return len(next) > 0
@@ -344,17 +342,13 @@ func (h *Host) onEpochs(from Source, m *pbft.Epochs) bool {
 // whether it did. The old one says nothing more. A state that was installed and
 // is not durable yet comes first, and so does what runs beside for one.
 func (h *Host) enter() bool {
-	if h.enterAt == 0 || h.synced < h.enterAt || h.transfer != nil && (h.transfer.done || h.transfer.reader != nil) {
+	if !h.epochs.ready(h.barrier.synced) || h.stateSync.busy() {
 		return false
 	}
-	h.enterAt, h.closing = 0, nil
-	h.positions, h.durable, h.gates, h.inputs = nil, 0, nil, nil
-	h.wanted, h.installedAt = nil, 0
-	if h.transfer != nil {
-		h.transfer.step()
-		h.fetched, h.transfer = h.transfer.stats, nil
-	}
-	restore := &pbft.Restore{Config: h.present().cfg}
+	h.epochs.enterAt, h.epochs.closing, h.inputs = 0, nil, nil
+	h.barrier.reset()
+	h.stateSync.end()
+	restore := &pbft.Restore{Config: h.epochs.present().cfg}
 	if !h.begins(restore, true) {
 		h.leave()
 		return true
@@ -372,7 +366,7 @@ func (h *Host) enter() bool {
 // is a member.
 func (h *Host) begins(restore *pbft.Restore, clean bool) bool {
 	last := h.cfg
-	h.use(h.present())
+	h.use(h.epochs.present())
 	if h.o.Epoch != nil {
 		h.o.Epoch(h.cfg, h.conf)
 	}
@@ -384,15 +378,15 @@ func (h *Host) begins(restore *pbft.Restore, clean bool) bool {
 		book.Keep(h.book, func(id int) bool { return h.cfg.Stays(last, id) })
 	}
 	h.opener, h.book = pbft.NewOpener(h.cfg, h.o.Verifier), book
-	if base := h.cfg.Base.Seq; base > h.stable {
-		h.stable, h.stableAt = base, h.synced
+	if base := h.cfg.Base.Seq; base > h.checkpoints.stable {
+		h.checkpoints.stable, h.checkpoints.stableAt = base, h.barrier.synced
 	}
 	g := &h.state
 	applied := pbft.Applied{Seq: pbft.Seq(g.seq), Time: g.time, History: g.history, Partial: g.partial, Over: h.over()}
 	core := pbft.Options{Config: h.cfg, Self: h.self, Signer: h.o.Signer, Judge: h, Counter: h.boot, Archive: h.o.Archive}
 	h.replica = restore.Replica(core, applied, clean, &h.eff)
 	h.apply()
-	h.repeated = len(h.points)
+	h.checkpoints.repeated = len(h.checkpoints.points)
 	h.drain()
 	return true
 }
@@ -421,7 +415,7 @@ func (h *Host) elsewhere(from Source, f *wire.Frame) {
 		return
 	}
 	later := f.Epoch > h.cfg.Epoch
-	if later && from.Replica == pbft.FromClient || !h.mayTell(from) {
+	if later && from.Replica == pbft.FromClient || !h.notices.allow(from, h.now) {
 		return
 	}
 	if later {
@@ -481,27 +475,6 @@ func KeepClosings(first *pbft.Config, store Store, chain []*pbft.Closing) {
 // Closings are what ended the epochs before the present one, for a newcomer.
 func (h *Host) Closings() []*pbft.Closing {
 	return h.closings(h.o.Config.Epoch, everything, everything)
-}
-
-// mayTell bounds what those of other epochs can make this replica send: one answer to
-// each client in a tick.
-func (h *Host) mayTell(from Source) bool {
-	if from.Replica == pbft.FromClient {
-		if h.toldAt != h.now || h.told == nil {
-			h.toldAt, h.told = h.now, map[auth.PublicKey]bool{}
-		}
-		told := h.told[from.Client]
-		h.told[from.Client] = true
-		return !told
-	}
-	if len(h.toldTo) != len(h.cfg.Members) {
-		h.toldTo = make([]pbft.Ticks, len(h.cfg.Members))
-	}
-	if at := h.toldTo[from.Replica]; at != 0 && h.now < at+tellEvery {
-		return false
-	}
-	h.toldTo[from.Replica] = h.now
-	return true
 }
 
 // Epoch is the epoch in which this replica takes part, and its members.

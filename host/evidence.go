@@ -73,7 +73,7 @@ func (h *Host) onProbe(key auth.PublicKey, p *pbft.Probe) bool {
 // asked.
 func (h *Host) report(p *pbft.Probe) *pbft.Report {
 	if h.replica == nil {
-		return &pbft.Report{Nonce: p.Nonce, Executed: pbft.Seq(h.state.seq), Stable: h.stable, State: "replaced: another node has its place"}
+		return &pbft.Report{Nonce: p.Nonce, Executed: pbft.Seq(h.state.seq), Stable: h.checkpoints.stable, State: "replaced: another node has its place"}
 	}
 	r := h.replica.Report(p.Nonce)
 	h.book.Answer(p, r)

@@ -81,7 +81,7 @@ func (h *Host) loadState() (err error) {
 	value, ok := h.o.Store.Get(spaceKey(spaceGroup, h.cfg.Group))
 	if !ok {
 		if h.o.Store.Applied() != 0 {
-			return errors.New("the row store holds rows but not this group's record: it belongs to another group")
+			return errors.New("the store has data but no record of this group: it belongs to another group")
 		}
 		return nil
 	}
@@ -105,14 +105,14 @@ func (h *Host) execute(o *pbft.Ordered) {
 		panic("host: slots out of order")
 	}
 	next := h.nextDue()
-	j := &journal{mark: h.marks[len(h.marks)-1], old: map[string][]byte{}}
+	j := &journal{mark: h.trees.marks[len(h.trees.marks)-1], old: map[string][]byte{}}
 	if g.seq == j.mark {
 		j.before = g.encode()
 	}
 	g.seq, g.history = uint64(o.Seq), o.History
 	g.time, g.next = max(g.time, o.Time), wire.Digest{}
 	g.protocol = h.Protocol()
-	t := &tracked{store: h.o.Store, slot: g.seq, protocol: g.protocol, present: o.Time, changes: h.changes, mark: j.mark, old: j.old}
+	t := &tracked{store: h.o.Store, slot: g.seq, protocol: g.protocol, present: o.Time, changes: h.trees.changes, mark: j.mark, old: j.old}
 	changed := h.expire(t, next)
 	g.bytes += t.replaced
 	t.cost, t.replaced = 0, 0 // what falls due takes the room of no request
@@ -128,7 +128,7 @@ func (h *Host) execute(o *pbft.Ordered) {
 		h.inputs = append(h.inputs, pbft.Ended{Seq: o.Seq, Over: !g.next.IsZero()})
 	}
 	slices.Sort(t.wrote)
-	j.changes = h.changes.of(t.wrote)
+	j.changes = h.trees.changes.of(t.wrote)
 	g.bytes += t.replaced
 	for i := range j.changes {
 		c := &j.changes[i]
@@ -144,11 +144,11 @@ func (h *Host) execute(o *pbft.Ordered) {
 	}
 	raw := j.encode()
 	h.o.Store.Set(slotKey(spaceJournal, group, g.seq), raw)
-	h.journal += j.weight(raw)
+	h.trees.journal += j.weight(raw)
 	h.o.Store.Set(spaceKey(spaceGroup, group), g.encode())
 	h.o.Store.Commit(g.seq)
 	h.tellWatchers(changed)
-	if j.boundary || slices.Contains(h.signed, o.Seq) {
+	if j.boundary || slices.Contains(h.checkpoints.signed, o.Seq) {
 		h.checkpoint(j.boundary, false)
 	}
 }

@@ -8,12 +8,12 @@ func (h *Host) Held(tell func(what string, have, most int)) {
 	if h.replica != nil { // else this replica was replaced
 		h.replica.Held(tell)
 	}
-	tell("steps whose messages wait for a sync", len(h.gates), mostGates)
+	tell("steps whose messages wait for a sync", len(h.barrier.gates), mostGates)
 	// L slots above the last root; after a start all that the log repeated.
-	tell("checkpoints", len(h.points), int(h.cfg.Params.Log)+len(h.cfg.Members)+2+h.repeated)
+	tell("checkpoints", len(h.checkpoints.points), int(h.cfg.Params.Log)+len(h.cfg.Members)+2+h.checkpoints.repeated)
 	tell("watchers", len(h.watchers), pbft.MaxWatches)
 	tell("questions for a state", len(h.serving.queue), servePerPeer*len(h.cfg.Members))
 }
 
 // Waiting is the number of frames that wait for a sync.
-func (h *Host) Waiting() int { return len(h.gates) }
+func (h *Host) Waiting() int { return len(h.barrier.gates) }

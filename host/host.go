@@ -79,90 +79,45 @@ type Options struct {
 
 // Host is one replica of one group. It is not safe for concurrent use.
 type Host struct {
-	o       Options
-	cfg     *pbft.Config             // of the present epoch
-	conf    *placement.Configuration // likewise
-	self    int                      // in it
-	replica *pbft.Replica
-	opener  *pbft.Opener
-	book    *pbft.Book
-	shown   map[auth.PublicKey]int // bytes of reports since shownAt, by client
-	shownAt pbft.Ticks
-	eff     pbft.Effects
-	inputs  []pbft.Input // made while effects are applied, at most a few
-	state   groupState
+	o        Options
+	cfg      *pbft.Config             // of the present epoch
+	conf     *placement.Configuration // likewise
+	self     int                      // in it
+	replica  *pbft.Replica
+	opener   *pbft.Opener
+	book     *pbft.Book
+	eff      pbft.Effects
+	inputs   []pbft.Input // made while effects are applied, at most a few
+	state    groupState
+	halt     pbft.Reason
+	full     bool // the disk is
+	now      pbft.Ticks
+	wall     int64
+	boot     uint64
+	compared bool // the log names a state of this key's own that was durable
 
-	positions []uint64 // log positions of the core's records not yet durable
-	durable   uint64   // the core's records that are
-	synced    uint64   // log position
-	last      uint64   // log position of the last record
-	carried   int      // records of the core that the last Carry returned
-	gates     []gate   // ascending by position
-	needSync  bool
-	halt      pbft.Reason
-	full      bool // the disk is
-	err       error
-	stable    pbft.Seq
-	stableAt  uint64     // log position of its certificate
-	settled   pbft.Seq   // the newest whose certificate is durable
-	signed    []pbft.Seq // later slots of checkpoints signed before the start
-	marks     []uint64   // slots to which a start can go back, ascending; at most those since the stable one
-	now       pbft.Ticks
-	wall      int64
+	barrier     syncBarrier
+	epochs      epochChain
+	notices     noticeLimiter
+	bye         *farewell // nil: this replica is a member
+	jobs        background
+	trees       treeStore
+	checkpoints checkpointer
+	serving     serving
+	stateSync   stateSync
 
-	// Epochs.
-	epochs   []*epoch                // known since the start, the present one last; some hundred bytes each
-	enterAt  uint64                  // log position that makes the newest epoch durable, 0: this replica is in it
-	closing  *pbft.Stable            // the end of this epoch, if it is stable
-	toldAt   pbft.Ticks              // when clients of other epochs were last answered,
-	told     map[auth.PublicKey]bool // and who then
-	toldTo   []pbft.Ticks            // by replica: when it was
-	watchers []watcher               // by arrival, at most pbft.MaxWatches
-	bye      *farewell               // nil: this replica is a member
-	looked   struct {                // by look
+	shown     map[auth.PublicKey]int // bytes of reports since shownAt, by client
+	shownAt   pbft.Ticks
+	watchers  []watcher // by arrival, at most pbft.MaxWatches
+	readsLeft int       // what reads may still cost in this round
+	due       int64     // see Due, as of the slot before dueAfter
+	dueAfter  uint64
+	looked    struct { // by look
 		request *pbft.Request
 		seq     uint64
 		session *session
 	}
-
-	// Trees and checkpoints.
-	keeper    keeper
-	running   []func() // what is done after each thing that runs beside
-	due       int64    // see Due, as of the slot before dueAfter
-	dueAfter  uint64
-	changes   changes       // since the last boundary
-	points    []*checkpoint // ascending: the stable one, later ones, and older ones that are asked for
-	repeated  int           // of them those that the log repeated at the start
-	leaving   []*checkpoint // to be closed once nobody reads them
-	journal   int           // bytes of journals written
-	forgotten int           // of them those that the saved trees make needless
-	savedAt   uint64        // boundary of the saved trees
-	saving    bool          // they are being saved
-	writing   *writing      // likewise, into the rows; nil: not yet
-	stale     []staleNodes  // ascending
-	strays    bool          // saved nodes may be here that neither the saved trees nor stale name
-	serving   serving
-
-	// The state of another slot, while this replica is behind.
-	boot        uint64
-	wanted      *pbft.Stable // newest; nil: none
-	transfer    *transfer
-	fetched     TransferStats // by transfers that are over
-	needFlush   bool
-	installedAt uint64 // log position that makes an installed state durable, 0: none
-	compared    bool   // the log names a state of this key's own that was durable
-	readsLeft   int    // what reads may still cost in this round
 }
-
-// gate is sends that wait for a log position.
-type gate struct {
-	position uint64
-	sends    []pbft.Send
-}
-
-// mostGates is how many steps' sends wait at most. What finds no room is lost as
-// on a link, and repeated.
-const mostGates = 4096
 
 // Recovery is what the driver read before it opens a Host.
 type Recovery struct {
@@ -174,13 +129,13 @@ type Recovery struct {
 }
 
 // Errors of Open.
-var ErrRowsLost = errors.New("the row store is older than the log says, and there is no other replica to fetch the state from")
+var ErrRowsLost = errors.New("the store is older than the WAL requires, and there is no other replica to fetch the state from")
 
 // Open restores a host from its log and rows. It may append to the log and
 // send; the first sync that the driver makes covers it.
 func Open(o Options, rec Recovery) (*Host, error) {
 	h, logs, err := load(o, rec)
-	if errors.Is(err, ErrRowsLost) && len(h.present().cfg.Members) > 1 {
+	if errors.Is(err, ErrRowsLost) && len(h.epochs.present().cfg.Members) > 1 {
 		h.lost()
 	} else if err != nil {
 		return nil, err
@@ -189,12 +144,12 @@ func Open(o Options, rec Recovery) (*Host, error) {
 		h.state = groupState{}
 		h.lost()
 	}
-	h.stable, h.signed = logs[len(logs)-1].Kept()
-	if err := h.rewind(); err != nil {
+	h.checkpoints.stable, h.checkpoints.signed = logs[len(logs)-1].Kept()
+	if err := h.trees.rewind(&h.state, h.checkpoints.stable); err != nil {
 		return nil, err
 	}
-	h.settled, h.marks = h.stable, []uint64{h.state.seq}
-	if err := h.loadTrees(); err != nil {
+	h.checkpoints.settled, h.trees.marks = h.checkpoints.stable, []uint64{h.state.seq}
+	if err := h.trees.loadTrees(h.state.partial); err != nil {
 		return nil, err
 	}
 	if h.state.seq > 0 && !h.state.partial {
@@ -204,18 +159,18 @@ func Open(o Options, rec Recovery) (*Host, error) {
 		return nil, err
 	}
 	if !h.begins(logs[len(logs)-1], rec.Clean) {
-		if len(h.epochs) == 1 {
+		if len(h.epochs.known) == 1 {
 			h.Close()
 			return nil, ErrNotMember
 		}
-		h.repeated = len(h.points)
+		h.checkpoints.repeated = len(h.checkpoints.points)
 		h.leave()
 		return h, h.Err()
 	}
 	for _, e := range o.Evidence {
 		h.book.Add(e)
 	}
-	h.signed = nil
+	h.checkpoints.signed = nil
 	return h, h.Err()
 }
 
@@ -248,32 +203,23 @@ func (h *Host) Stop() { h.step(pbft.Stop{}) }
 // NeedsSync reports whether something waits for the log, and forgets it: the
 // driver starts a sync that covers all appended so far.
 func (h *Host) NeedsSync() bool {
-	need := h.needSync
-	h.needSync = false
+	need := h.barrier.needSync
+	h.barrier.needSync = false
 	return need
 }
 
 // Synced says that the log is durable up to a position.
 func (h *Host) Synced(position uint64) {
-	if position <= h.synced {
+	if position <= h.barrier.synced {
 		return
 	}
-	h.synced = position
+	h.barrier.synced = position
 	if h.enter() {
 		return
 	}
-	n := 0
-	for n < len(h.positions) && h.positions[n] <= position {
-		n++
-	}
-	h.positions = append(h.positions[:0], h.positions[n:]...)
-	h.durable += uint64(n)
-	for len(h.gates) > 0 && h.gates[0].position <= position {
-		h.sendAll(h.gates[0].sends)
-		h.gates = h.gates[1:]
-	}
+	h.barrier.release(h.sendAll)
 	h.settle()
-	h.step(pbft.Synced{Records: h.durable})
+	h.step(pbft.Synced{Records: h.barrier.durable})
 	h.installed(position)
 	h.enter()
 }
@@ -285,23 +231,18 @@ func (h *Host) Halted() pbft.Reason { return h.halt }
 func (h *Host) Report() *pbft.Report { return h.report(&pbft.Probe{}) }
 
 // Err is the first error of the state; the driver ends the process.
-func (h *Host) Err() error { return errors.Join(h.err, h.o.Store.Err()) }
+func (h *Host) Err() error { return errors.Join(h.jobs.err, h.o.Store.Err()) }
 
 // Close lets go of the store. Nothing runs beside any more.
 func (h *Host) Close() {
-	if t := h.transfer; t != nil && t.reader != nil {
-		if err := t.reader.Close(); err != nil {
-			h.fail(err)
-		}
+	if t := h.stateSync.transfer; t != nil && t.reader != nil {
+		h.jobs.fail(t.reader.Close())
 	}
-	for _, c := range append(h.leaving, h.points...) {
-		h.close(c)
-	}
-	h.leaving, h.points = nil, nil
+	h.checkpoints.releaseAll()
 }
 
 // Stable is the newest stable checkpoint's slot.
-func (h *Host) Stable() pbft.Seq { return h.stable }
+func (h *Host) Stable() pbft.Seq { return h.checkpoints.stable }
 
 // step runs the core on one input and on all that follow from it here.
 func (h *Host) step(in pbft.Input) {
@@ -330,19 +271,7 @@ func (h *Host) drain() {
 func (h *Host) apply() {
 	e := &h.eff
 	h.sendAll(e.Eager)
-	for _, record := range e.Records {
-		h.last = h.o.Log.Append(record)
-		h.positions = append(h.positions, h.last)
-	}
-	h.needSync = h.needSync || e.Sync
-	if len(e.Sends) > 0 {
-		if h.last <= h.synced {
-			h.sendAll(e.Sends)
-		} else if len(h.gates) < mostGates {
-			h.gates = append(h.gates, gate{h.last, append([]pbft.Send(nil), e.Sends...)})
-			h.needSync = true // what is repeated asks for none, but may wait for one
-		}
-	}
+	h.sendAll(h.barrier.persist(e))
 	for i := range e.Execute {
 		h.execute(&e.Execute[i])
 	}
@@ -359,13 +288,13 @@ func (h *Host) apply() {
 		h.accuse(x)
 	}
 	if e.Stable != nil {
-		h.stable, h.stableAt = e.Stable.Seq, h.last
-		h.retire()
+		h.checkpoints.stable, h.checkpoints.stableAt = e.Stable.Seq, h.barrier.last
+		h.checkpoints.retire(h.now)
 		h.closed(e.Stable)
 		h.settle()
 	}
 	if e.Transfer != nil {
-		h.wanted = e.Transfer
+		h.stateSync.wanted = e.Transfer
 	}
 	for _, ev := range e.Events {
 		h.event(ev)

@@ -124,7 +124,7 @@ func (l *lone) round(frames ...*wire.Frame) {
 // root is the state root after the last executed slot.
 func (l *lone) root() wire.Digest {
 	l.host.checkpoint(false, true)
-	return l.host.points[len(l.host.points)-1].root
+	return l.host.checkpoints.points[len(l.host.checkpoints.points)-1].root
 }
 
 func (l *lone) request(session byte, number, acked uint64, ops ...string) *wire.Frame {

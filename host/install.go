@@ -63,10 +63,10 @@ func (t *transfer) run(work func() error, done func()) {
 	t.step()
 	t.reader = t.h.o.Store.Snapshot()
 	var err error
-	t.h.beside(func() { err = work() }, func() {
+	t.h.jobs.run(func() { err = work() }, func() {
 		err = errors.Join(err, t.reader.Close())
 		if t.reader = nil; err != nil {
-			t.h.fail(err)
+			t.h.jobs.fail(err)
 			return
 		}
 		if t.h.enter() { // this transfer is over
@@ -117,7 +117,7 @@ func (t *transfer) settle() {
 
 // savedNodes yields the nodes that are saved here, some perhaps that were deleted.
 func (t *transfer) savedNodes(yield func(wire.Digest)) error {
-	nodes := t.h.keeper.nodes
+	nodes := t.h.trees.keeper.nodes
 	if t.strays {
 		t.reader.Scan(nodes.key(wire.Digest{}), nodes.key(wire.Digest(bytes.Repeat([]byte{0xff}, 32))), func(key, _ []byte) bool {
 			yield(wire.Digest(key[9:]))
@@ -125,12 +125,12 @@ func (t *transfer) savedNodes(yield func(wire.Digest)) error {
 		})
 		return nil
 	}
-	for _, s := range t.h.stale {
+	for _, s := range t.h.trees.stale {
 		for _, d := range s.nodes {
 			yield(d)
 		}
 	}
-	for _, p := range t.h.keeper.saved {
+	for _, p := range t.h.trees.keeper.saved {
 		if err := p.tree.Nodes(yield); err != nil {
 			return err
 		}
@@ -143,7 +143,7 @@ func (t *transfer) savedNodes(yield func(wire.Digest)) error {
 func (t *transfer) install(dead []wire.Digest) {
 	h, group := t.h, t.h.cfg.Group
 	store := h.o.Store
-	h.changes = t.search.now
+	h.trees.changes = t.search.now
 	for _, space := range []byte{spaceJournal, spaceStale} {
 		var keys [][]byte
 		store.Scan(slotKey(space, group, 0), slotKey(space, group, 1<<64-1), func(key, _ []byte) bool {
@@ -154,19 +154,19 @@ func (t *transfer) install(dead []wire.Digest) {
 			store.Delete(key)
 		}
 	}
-	j := journal{mark: t.record.seq, changes: h.changes.sorted()}
+	j := journal{mark: t.record.seq, changes: h.trees.changes.sorted()}
 	raw := j.encode()
 	store.Set(slotKey(spaceJournal, group, j.mark), raw)
-	h.stale, h.marks, h.journal, h.forgotten = nil, []uint64{j.mark}, len(raw), 0
-	h.discard(t.record.boundary, dead)
-	h.setSaved(t.record.boundary, t.head.roots)
+	h.trees.stale, h.trees.marks, h.trees.journal, h.trees.forgotten = nil, []uint64{j.mark}, len(raw), 0
+	h.trees.discard(t.record.boundary, dead)
+	h.trees.setSaved(t.record.boundary, t.head.roots)
 	h.state = t.record
 	store.Set(spaceKey(spaceGroup, group), h.state.encode())
 	store.Delete(spaceKey(spaceFetch, group))
-	h.strays = false
+	h.trees.strays = false
 	store.Commit(h.state.seq)
-	h.keeper.base, h.keeper.saved = t.search.base, t.search.base
-	t.done, h.needFlush = true, true
+	h.trees.keeper.base, h.trees.keeper.saved = t.search.base, t.search.base
+	t.done, h.stateSync.needFlush = true, true
 }
 
 // dead is the saved nodes that the new trees do not need.
@@ -188,33 +188,29 @@ func (s *search) dead(saved func(yield func(wire.Digest)) error) (dead []wire.Di
 // NeedsFlush reports whether the rows must become durable soon, and forgets
 // it: the driver flushes them and calls Flushed.
 func (h *Host) NeedsFlush() bool {
-	need := h.needFlush
-	h.needFlush = false
+	need := h.stateSync.needFlush
+	h.stateSync.needFlush = false
 	return need
 }
 
 // Flushed says that the rows are durable up to the step of a slot. A state that
 // was installed counts once the log says so too (D4).
 func (h *Host) Flushed(seq uint64) {
-	if h.transfer == nil || !h.transfer.done || seq != h.state.seq {
+	if h.stateSync.transfer == nil || !h.stateSync.transfer.done || seq != h.state.seq {
 		return
 	}
-	h.last = h.o.Log.Append(flushedMark(seq))
-	h.installedAt, h.needSync = h.last, true
+	h.stateSync.installedAt = h.barrier.appendOwn(flushedMark(seq))
 }
 
 // installed ends the transfer: its state is durable up to a log position.
 func (h *Host) installed(position uint64) {
-	if h.installedAt == 0 || position < h.installedAt {
+	if h.stateSync.installedAt == 0 || position < h.stateSync.installedAt {
 		return
 	}
-	h.installedAt = 0
-	h.fetched = h.transfer.stats
-	h.fetched.Installed++
-	h.transfer = nil
-	h.wanted = nil
+	h.stateSync.end()
+	h.stateSync.fetched.Installed++
 	h.step(pbft.Installed{Seq: pbft.Seq(h.state.seq), Time: h.state.time, History: h.state.history, Over: h.over()})
-	h.closed(h.closing)
+	h.closed(h.epochs.closing)
 	for _, w := range slices.Clone(h.watchers) {
 		h.tellWatchers([][]byte{w.Keyspace})
 	}

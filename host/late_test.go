@@ -120,7 +120,7 @@ func TestNodesOfOthers(t *testing.T) {
 		s.give(held[0][0])
 		s.give(held[2][0])
 		for _, victim := range []int{0, 2} {
-			if late.host.transfer != nil && late.host.transfer.sources[victim].lied {
+			if late.host.stateSync.transfer != nil && late.host.stateSync.transfer.sources[victim].lied {
 				t.Errorf("I6: replica %d is taken for a liar", victim)
 			}
 		}
@@ -309,7 +309,7 @@ func TestTransferEnds(t *testing.T) {
 	l := &loaded{every: 16, heavy: true}
 	var last pbft.Seq
 	l.turn = func() {
-		if now := l.all[0].host.stable; now > last {
+		if now := l.all[0].host.checkpoints.stable; now > last {
 			last = now
 			l.question(0, 1, pbft.StateFetch{Seq: now, Part: pbft.StateHead})
 			l.question(2, 1, pbft.StateFetch{Seq: now, Part: pbft.StateHead})
@@ -328,7 +328,7 @@ func TestLiarTakesNotTheWholeRate(t *testing.T) {
 	l.turn = func() {
 		for _, to := range []int{0, 2} {
 			h := l.all[to].host
-			for _, c := range h.points {
+			for _, c := range h.checkpoints.points {
 				if key := (&tracked{}).scope([]byte("space"), partMachine).key([]byte("large")); c.root != (wire.Digest{}) && len(h.serving.queue) < 2*servePerPeer {
 					for range servePerPeer {
 						l.question(to, 1, pbft.StateFetch{Seq: pbft.Seq(c.seq), Part: pbft.StateRows, Items: []pbft.StateItem{{Key: key}}})
@@ -359,11 +359,11 @@ func TestEmptyAnswersAreNotFirst(t *testing.T) {
 	h := m.host
 	h.o.Outbox = out
 	var work []func()
-	h.o.Beside = func(run func()) { work = append(work, run) }
+	h.jobs.start = func(run func()) { work = append(work, run) }
 	rows := storage.NewMemRows()
 	rows.Set([]byte{spacePartition, 'r'}, make([]byte, 200_000))
 	rows.Commit(1)
-	h.points = []*checkpoint{{seq: 8, root: wire.Digest{1}, reader: rows.Snapshot()}}
+	h.checkpoints.points = []*checkpoint{{seq: 8, root: wire.Digest{1}, reader: rows.Snapshot()}}
 	id := uint64(0)
 	for i := range 5000 {
 		h.Begin(2+pbft.Ticks(i/10), 1000) // an answer takes a millisecond

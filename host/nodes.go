@@ -7,6 +7,31 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
+// treeStore keeps the Merkle trees of the rows, and the journal from which a start
+// rebuilds them and undoes slots.
+type treeStore struct {
+	store     Store
+	group     uint64
+	limit     int // Options.Journal
+	keeper    keeper
+	changes   changes      // since the last boundary
+	marks     []uint64     // slots to which a start can go back, ascending; at most those since the stable one
+	journal   int          // bytes of journals written
+	forgotten int          // of them those that the saved trees make needless
+	savedAt   uint64       // boundary of the saved trees
+	saving    bool         // they are being saved
+	writing   *writing     // likewise, into the rows; nil: not yet
+	stale     []staleNodes // ascending
+	strays    bool         // saved nodes may be here that neither the saved trees nor stale name
+}
+
+// mark makes a slot one to which a start can go back.
+func (t *treeStore) mark(seq uint64) {
+	if t.marks[len(t.marks)-1] < seq {
+		t.marks = append(t.marks, seq)
+	}
+}
+
 // writing puts saved trees into the rows, in steps of the store that are small,
 // because the order goes on beside them. Until the last one the trees saved
 // before are those that count: so all nodes are first listed as stale.
@@ -27,73 +52,65 @@ const (
 )
 
 // commitSaved begins to write the nodes of c's trees.
-func (h *Host) commitSaved(c *checkpoint, s *saving) {
-	h.writing = &writing{saving: s, c: c, back: make(map[wire.Digest]bool, len(s.fresh))}
+func (t *treeStore) commitSaved(c *checkpoint, s *saving) {
+	t.writing = &writing{saving: s, c: c, back: make(map[wire.Digest]bool, len(s.fresh))}
 	fresh := make([]wire.Digest, len(s.fresh))
 	for i, n := range s.fresh {
-		fresh[i], h.writing.back[n.digest] = n.digest, true
-		h.writing.step += len(n.raw)
+		fresh[i], t.writing.back[n.digest] = n.digest, true
+		t.writing.step += len(n.raw)
 	}
-	h.writing.step = max(h.writing.step, h.o.Journal) / saveTicks
-	h.wantAgain()
-	h.discard(0, fresh)
-	h.write(1)
+	t.writing.step = max(t.writing.step, t.limit) / saveTicks
+	t.wantAgain()
+	t.discard(0, fresh)
 }
 
 // wantAgain takes the nodes that are being written off the lists of stale ones.
-func (h *Host) wantAgain() {
-	kept := h.stale[:0]
-	for _, s := range h.stale {
+func (t *treeStore) wantAgain() {
+	kept := t.stale[:0]
+	for _, s := range t.stale {
 		n := 0
 		for _, d := range s.nodes {
-			if !h.writing.back[d] {
+			if !t.writing.back[d] {
 				s.nodes[n] = d
 				n++
 			}
 		}
 		if s.nodes = s.nodes[:n]; n > 0 {
 			kept = append(kept, s)
-			h.o.Store.Set(slotKey(spaceStale, h.cfg.Group, s.slot), s.encode())
+			t.store.Set(slotKey(spaceStale, t.group, s.slot), s.encode())
 		} else {
-			h.o.Store.Delete(slotKey(spaceStale, h.cfg.Group, s.slot))
+			t.store.Delete(slotKey(spaceStale, t.group, s.slot))
 		}
 	}
-	h.stale = kept
+	t.stale = kept
 }
 
 // write writes the next nodes, as many as are due in so many ticks; with the last ones
 // the new trees count, and the journal up to them is forgotten.
-func (h *Host) write(ticks pbft.Ticks) {
-	w, store := h.writing, h.o.Store
+func (t *treeStore) write(ticks pbft.Ticks, urgent bool) {
+	w, store := t.writing, t.store
 	most := w.step * int(min(ticks, saveMost))
-	if h.wanted != nil {
+	if urgent {
 		most = w.step * saveMost // another state waits for it
 	}
 	for size := 0; w.next < len(w.fresh) && size <= most; w.next++ {
 		n := &w.fresh[w.next]
-		store.Set(h.keeper.nodes.key(n.digest), n.raw)
+		store.Set(t.keeper.nodes.key(n.digest), n.raw)
 		size += len(n.raw)
 		n.raw = nil
 	}
 	if w.next < len(w.fresh) {
-		store.Commit(h.state.seq)
+		store.Commit(t.store.Applied())
 		return
 	}
-	h.wantAgain()
-	h.discard(w.c.seq, w.stale)
-	for slot := h.savedAt + 1; slot <= w.c.seq; slot++ {
-		store.Delete(slotKey(spaceJournal, h.cfg.Group, slot))
+	t.wantAgain()
+	t.discard(w.c.seq, w.stale)
+	for slot := t.savedAt + 1; slot <= w.c.seq; slot++ {
+		store.Delete(slotKey(spaceJournal, t.group, slot))
 	}
-	h.setSaved(w.c.seq, w.c.base.roots())
-	store.Commit(h.state.seq)
-	h.saving, h.writing = false, nil
-	trees := w.c.base
-	h.beside(func() {
-		for _, p := range trees {
-			p.tree.Shed()
-		}
-	}, h.retire)
-	h.saveStable() // a boundary may have passed meanwhile
+	t.setSaved(w.c.seq, w.c.base.roots())
+	store.Commit(t.store.Applied())
+	t.saving, t.writing = false, nil
 }
 
 // staleNodes are nodes that the trees saved at slot do not hold, and older
@@ -112,20 +129,20 @@ func (s *staleNodes) encode() []byte {
 }
 
 // discard lists nodes as stale from a slot on: 0, or one above all others.
-func (h *Host) discard(slot uint64, nodes []wire.Digest) {
+func (t *treeStore) discard(slot uint64, nodes []wire.Digest) {
 	if len(nodes) == 0 {
 		return
 	}
-	at := len(h.stale)
+	at := len(t.stale)
 	if slot == 0 {
 		at = 0
 	}
-	if at == len(h.stale) || h.stale[at].slot != slot {
-		h.stale = slices.Insert(h.stale, at, staleNodes{slot: slot})
+	if at == len(t.stale) || t.stale[at].slot != slot {
+		t.stale = slices.Insert(t.stale, at, staleNodes{slot: slot})
 	}
-	s := &h.stale[at]
+	s := &t.stale[at]
 	s.nodes = append(s.nodes, nodes...)
-	h.o.Store.Set(slotKey(spaceStale, h.cfg.Group, slot), s.encode())
+	t.store.Set(slotKey(spaceStale, t.group, slot), s.encode())
 }
 
 // dropEach is how many stale nodes are deleted in a tick.
@@ -134,28 +151,36 @@ const dropEach = 512
 // droppable reports whether there are nodes that no checkpoint kept here can
 // need: all were made after the trees that lack them had been saved.
 func (h *Host) droppable() bool {
-	return len(h.stale) > 0 && !h.saving && h.transfer == nil && (len(h.points) == 0 || h.points[0].seq >= h.stale[0].slot)
+	return len(h.trees.stale) > 0 && !h.trees.saving && h.stateSync.transfer == nil && (len(h.checkpoints.points) == 0 || h.checkpoints.points[0].seq >= h.trees.stale[0].slot)
 }
 
 // dropStale deletes some of these. What a crash brings back is deleted again.
-func (h *Host) dropStale() {
-	s := &h.stale[0]
+func (t *treeStore) dropStale() {
+	s := &t.stale[0]
 	n := min(len(s.nodes), dropEach)
 	for _, d := range s.nodes[:n] {
-		h.o.Store.Delete(h.keeper.nodes.key(d))
+		t.store.Delete(t.keeper.nodes.key(d))
 	}
 	if s.nodes = s.nodes[n:]; len(s.nodes) == 0 {
-		h.o.Store.Delete(slotKey(spaceStale, h.cfg.Group, s.slot))
-		h.stale = h.stale[1:]
+		t.store.Delete(slotKey(spaceStale, t.group, s.slot))
+		t.stale = t.stale[1:]
 	}
-	h.o.Store.Commit(h.state.seq)
+	t.store.Commit(t.store.Applied())
 }
 
 // tidy does what saved trees need in so many ticks.
 func (h *Host) tidy(ticks pbft.Ticks) {
-	if h.writing != nil {
-		h.write(ticks)
+	if w := h.trees.writing; w != nil {
+		if h.trees.write(ticks, h.stateSync.wanted != nil); h.trees.writing != nil {
+			return
+		}
+		h.jobs.run(func() {
+			for _, p := range w.c.base {
+				p.tree.Shed()
+			}
+		}, func() { h.checkpoints.retire(h.now) })
+		h.saveStable() // a boundary may have passed meanwhile
 	} else if h.droppable() {
-		h.dropStale()
+		h.trees.dropStale()
 	}
 }

@@ -23,13 +23,13 @@ type Remains struct {
 }
 
 // ErrNoState says that a replica's rows are of no one slot.
-var ErrNoState = errors.New("this replica was fetching the state from others when it stopped: it has none of its own")
+var ErrNoState = errors.New("this replica stopped during a state transfer and has no complete state")
 
 // ErrNoCertificate says that a replica's log has none for a state of its epoch.
-var ErrNoCertificate = errors.New("no checkpoint is stable yet since the members were last changed: let the cluster go on for a moment")
+var ErrNoCertificate = errors.New("no checkpoint has become stable since the last membership change; let the cluster run for a few seconds")
 
 // errOtherRows says that rows are not those of the trees.
-var errOtherRows = errors.New("the rows are not those that the state's root is of")
+var errOtherRows = errors.New("the stored rows do not match the state root")
 
 // OpenRemains brings the rows to the last slot that the log says was executed.
 // Of the options those count that decide what execution does, and Store, which
@@ -57,8 +57,8 @@ func OpenCertified(o Options, rec Recovery) (*Remains, *pbft.Stable, error) {
 	if s == nil {
 		return r, nil, ErrNoCertificate
 	}
-	h.stable, _ = log.Kept()
-	if err = h.rewind(); err == nil {
+	h.checkpoints.stable, _ = log.Kept()
+	if err = h.trees.rewind(&h.state, h.checkpoints.stable); err == nil {
 		err = r.executeTo(s.Seq)
 	}
 	if err == nil && r.Executed() != s.Seq {
@@ -70,9 +70,9 @@ func OpenCertified(o Options, rec Recovery) (*Remains, *pbft.Stable, error) {
 // executeTo repeats what the log says was executed, up to a slot.
 func (r *Remains) executeTo(last pbft.Seq) error {
 	h := r.h
-	h.marks = []uint64{h.state.seq}
-	h.stable = r.Executed() // compare advances it, so a rewind ends at the last confirmed slot
-	err := h.loadTrees()
+	h.trees.marks = []uint64{h.state.seq}
+	h.checkpoints.stable = r.Executed() // compare advances it, so a rewind ends at the last confirmed slot
+	err := h.trees.loadTrees(h.state.partial)
 	if err == nil {
 		r.compare()
 		h.replayEnded(r.logs, r.execute)
@@ -84,7 +84,7 @@ func (r *Remains) executeTo(last pbft.Seq) error {
 	if err != nil {
 		return err
 	}
-	h.use(h.present())
+	h.use(h.epochs.present())
 	if !h.state.partial {
 		r.logs[len(r.logs)-1].Repeat(r.applied(), func(o *pbft.Ordered) {
 			if o.Seq <= last {
@@ -179,14 +179,14 @@ func (r *Remains) Seal() (pbft.Checkpoint, error) {
 	}
 	h.o.Store.Commit(h.state.seq)
 	h.checkpoint(false, true)
-	c := h.points[len(h.points)-1]
+	c := h.checkpoints.points[len(h.checkpoints.points)-1]
 	return pbft.Checkpoint{Seq: pbft.Seq(c.seq), Time: c.time, Root: c.root}, h.Err()
 }
 
 // Check compares each row with the trees of the state that Seal returned the root of.
 func (r *Remains) Check() error {
 	h := r.h
-	trees, err := h.points[len(h.points)-1].base.apply(h.changes.sorted(), h.keeper.nodes)
+	trees, err := h.checkpoints.points[len(h.checkpoints.points)-1].base.apply(h.trees.changes.sorted(), h.trees.keeper.nodes)
 	if err != nil {
 		return err
 	}

@@ -70,12 +70,12 @@ func (r *Remains) compare() {
 		return
 	}
 	h.checkpoint(false, true)
-	if got := h.points[len(h.points)-1].root; got != want {
+	if got := h.checkpoints.points[len(h.checkpoints.points)-1].root; got != want {
 		r.mismatch = fmt.Errorf("%w (slot %d: %s, signed %s)", ErrRootMismatch, seq, got, want)
 		return
 	}
-	r.verified, h.stable = r.replayed, seq
-	h.retire()
+	r.verified, h.checkpoints.stable = r.replayed, seq
+	h.checkpoints.retire(h.now)
 }
 
 // err prefers a disk error, which also causes a wrong root.
@@ -101,12 +101,12 @@ func Replay(o Options, rec Recovery) (verified int, err error) {
 	}
 	defer r.Close()
 	h := r.h
-	h.stable, _ = r.logs[len(r.logs)-1].Kept()
-	if err := h.rewind(); err != nil {
+	h.checkpoints.stable, _ = r.logs[len(r.logs)-1].Kept()
+	if err := h.trees.rewind(&h.state, h.checkpoints.stable); err != nil {
 		return 0, err
 	}
 	if err = r.executeTo(r.signed.last); errors.Is(err, ErrRootMismatch) {
-		err = errors.Join(err, h.rewind())
+		err = errors.Join(err, h.trees.rewind(&h.state, h.checkpoints.stable))
 	}
 	return r.verified, err
 }

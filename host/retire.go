@@ -31,7 +31,7 @@ func (h *Host) Unanimous() bool {
 // leave makes this replica one that was replaced: it votes no more.
 func (h *Host) leave() {
 	h.replica, h.bye = nil, &farewell{}
-	h.positions, h.inputs, h.serving = nil, nil, serving{}
+	h.barrier.positions, h.inputs, h.serving = nil, nil, serving{}
 	h.event(pbft.Event{Kind: pbft.EventLeft, Reason: pbft.ReasonReplaced, Peer: -1})
 	h.tellAll()
 }
@@ -42,7 +42,7 @@ func (h *Host) tellAll() {
 		return
 	}
 	h.bye.toldAt = max(h.now, 1)
-	m := &pbft.Epochs{First: h.cfg.Epoch - 1, Closings: []*pbft.Closing{h.present().closing}}
+	m := &pbft.Epochs{First: h.cfg.Epoch - 1, Closings: []*pbft.Closing{h.epochs.present().closing}}
 	f := m.Frame(h.cfg)
 	for id := range h.cfg.Members {
 		h.o.Outbox.ToReplica(id, f)

@@ -115,9 +115,9 @@ func TestSearch(t *testing.T) {
 // would be installed in it, and nodes deleted that it needs [I1].
 func TestEpochWaitsForWhatRunsBeside(t *testing.T) {
 	h := newMember(t).host
-	h.enterAt, h.synced = 1, max(h.synced, 1)
-	h.transfer = &transfer{h: h, reader: h.o.Store.Snapshot()}
-	if h.enter() || h.transfer == nil {
+	h.epochs.enterAt, h.barrier.synced = 1, max(h.barrier.synced, 1)
+	h.stateSync.transfer = &transfer{h: h, reader: h.o.Store.Snapshot()}
+	if h.enter() || h.stateSync.transfer == nil {
 		t.Error("I1: the next epoch has begun")
 	}
 	h.Close()

@@ -7,7 +7,6 @@ import (
 	"github.com/tagma-db/tagma/merkle"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Bounds of what serving a state may cost.
@@ -109,29 +108,15 @@ func (h *Host) serve() {
 		s.busy = false
 		h.serve()
 	}
-	c := h.point(uint64(q.Seq))
+	c := h.checkpoints.at(uint64(q.Seq))
 	s.busy = true
-	if c == nil {
+	if c == nil || c.root.IsZero() || h.stateSync.wanted != nil { // a replica that is behind serves nothing
 		send()
 		return
 	}
-	for _, other := range h.points {
-		other.by.Remove(q.from)
-	}
-	c.by.Add(q.from)
-	blob.Held, c.asked = true, h.now
-	h.beside(func() { blob.Items, skipped = c.items(q.StateFetch) }, send)
-}
-
-// point is the checkpoint after a slot if it can be served. While a state is
-// wanted here none can.
-func (h *Host) point(seq uint64) *checkpoint {
-	for _, c := range h.points {
-		if c.seq == seq && c.root != (wire.Digest{}) && h.wanted == nil && h.transfer == nil {
-			return c
-		}
-	}
-	return nil
+	h.checkpoints.pin(c, q.from, h.now)
+	blob.Held = true
+	h.jobs.run(func() { blob.Items, skipped = c.items(q.StateFetch) }, send)
 }
 
 // items is the first of what f asks for, as much as goes into one answer, and the bytes of

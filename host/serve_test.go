@@ -69,15 +69,15 @@ func TestStateIsServedAsFastAsItGrows(t *testing.T) {
 func TestStateThatIsFetchedIsKept(t *testing.T) {
 	l := newLone(t)
 	h := l.host
-	h.now, h.stable, h.points = 1000, 20, nil
+	h.now, h.checkpoints.stable, h.checkpoints.points = 1000, 20, nil
 	for _, seq := range []uint64{4, 8, 12, 16, 20} {
-		h.points = append(h.points, &checkpoint{seq: seq, root: wire.Digest{1}, reader: h.o.Store.Snapshot()})
+		h.checkpoints.points = append(h.checkpoints.points, &checkpoint{seq: seq, root: wire.Digest{1}, reader: h.o.Store.Snapshot()})
 	}
-	h.points[0].asked = h.now - 1
-	h.points[0].by.Add(2)
-	h.retire()
-	if len(h.points) != 2 || h.points[0].seq != 4 || h.points[1].seq != 20 {
-		t.Fatalf("%d states are kept, the first is that of slot %d", len(h.points), h.points[0].seq)
+	h.checkpoints.points[0].asked = h.now - 1
+	h.checkpoints.points[0].by.Add(2)
+	h.checkpoints.retire(h.now)
+	if len(h.checkpoints.points) != 2 || h.checkpoints.points[0].seq != 4 || h.checkpoints.points[1].seq != 20 {
+		t.Fatalf("%d states are kept, the first is that of slot %d", len(h.checkpoints.points), h.checkpoints.points[0].seq)
 	}
 }
 

@@ -23,6 +23,35 @@ const (
 	commitEach = 1 << 20   // bytes written in one step of the store
 )
 
+// stateSync follows a replica that is behind, from the core's request for a newer state
+// through one or more transfers until the installed state is durable.
+type stateSync struct {
+	wanted      *pbft.Stable // newest; nil: none
+	transfer    *transfer
+	fetched     TransferStats // by transfers that are over
+	needFlush   bool
+	installedAt uint64 // log position that makes an installed state durable, 0: none
+}
+
+// busy reports whether the transfer is in a step that cannot be abandoned.
+func (s *stateSync) busy() bool {
+	return s.transfer != nil && (s.transfer.done || s.transfer.reader != nil)
+}
+
+// stop abandons the transfer, if there is one, and keeps what it has written.
+func (s *stateSync) stop() {
+	if s.transfer != nil {
+		s.transfer.step()
+		s.fetched, s.transfer = s.transfer.stats, nil
+	}
+}
+
+// end forgets that a state was wanted.
+func (s *stateSync) end() {
+	s.stop()
+	s.wanted, s.installedAt = nil, 0
+}
+
 // transfer fetches the state of a stable checkpoint and puts it in the place
 // of the one that is here: first what the root is made of, then the trees, then
 // the rows that differ. Every piece is checked by its digest, so a source can
@@ -106,17 +135,17 @@ func (s freshNodes) Load(d wire.Digest) ([]byte, bool) {
 
 // advanceTransfer takes the transfer as far as it goes without an answer.
 func (h *Host) advanceTransfer() {
-	if h.wanted != nil && h.transfer == nil && len(h.running) == 0 && !h.saving {
+	if h.stateSync.wanted != nil && h.stateSync.transfer == nil && len(h.jobs.pending) == 0 && !h.trees.saving {
 		h.begin()
 	}
-	t := h.transfer
+	t := h.stateSync.transfer
 	if t == nil || t.done {
 		return
 	}
 	t.expire()
-	if t.lacking.Len() > h.cfg.Size().F() && h.wanted.Seq > t.target.Seq && t.reader == nil {
+	if t.lacking.Len() > h.cfg.Size().F() && h.stateSync.wanted.Seq > t.target.Seq && t.reader == nil {
 		h.begin() // nobody correct need have the old one: what is equal stays
-		t = h.transfer
+		t = h.stateSync.transfer
 	}
 	if t.head == nil && len(t.asks) == 0 || t.h.now-t.asked >= holdTime {
 		for range len(t.sources) - 1 { // all: whoever is asked keeps the state
@@ -130,8 +159,8 @@ func (h *Host) advanceTransfer() {
 		return
 	}
 	if t.search == nil {
-		t.search = &search{nodes: h.keeper.nodes, roots: t.head.roots, changes: t.changes,
-			whole: !h.state.partial, trees: h.keeper.base, since: h.changes}
+		t.search = &search{nodes: h.trees.keeper.nodes, roots: t.head.roots, changes: t.changes,
+			whole: !h.state.partial, trees: h.trees.keeper.base, since: h.trees.changes}
 	}
 	if t.fetchRows() && !t.done {
 		t.settle()
@@ -140,25 +169,19 @@ func (h *Host) advanceTransfer() {
 }
 
 func (h *Host) begin() {
-	stats := h.fetched
-	if h.transfer != nil {
-		stats = h.transfer.stats
-		h.transfer.step()
-	}
+	h.stateSync.stop()
+	stats := h.stateSync.fetched
 	stats.Started++
-	for _, c := range h.points { // nothing is served from here on: rows and trees change
-		h.close(c)
-	}
-	h.points = nil
-	h.transfer = &transfer{h: h, target: h.wanted, sources: make([]source, len(h.cfg.Members)), which: -1,
-		scratch: scratch{}, strays: h.strays || h.state.partial, stats: stats, lastID: h.boot<<40 + stats.Started<<20}
-	if !h.strays {
-		h.strays = true
+	h.checkpoints.releaseAll() // nothing is served from here on: rows and trees change
+	h.stateSync.transfer = &transfer{h: h, target: h.stateSync.wanted, sources: make([]source, len(h.cfg.Members)), which: -1,
+		scratch: scratch{}, strays: h.trees.strays || h.state.partial, stats: stats, lastID: h.boot<<40 + stats.Started<<20}
+	if !h.trees.strays {
+		h.trees.strays = true
 		h.o.Store.Set(spaceKey(spaceFetch, h.cfg.Group), nil)
 		h.o.Store.Commit(h.state.seq)
 	}
-	for _, f := range h.wanted.Frames() {
-		h.transfer.sources[f.Author].signed = true
+	for _, f := range h.stateSync.wanted.Frames() {
+		h.stateSync.transfer.sources[f.Author].signed = true
 	}
 }
 
@@ -240,7 +263,7 @@ func (t *transfer) fetchTrees() bool {
 		if t.which < 0 {
 			tree, err := t.fetch.Tree()
 			if err != nil {
-				t.h.fail(err)
+				t.h.jobs.fail(err)
 				return false
 			}
 			t.changes = tree
@@ -258,13 +281,13 @@ func (t *transfer) beginTree() {
 		return
 	}
 	p := t.head.roots[t.which]
-	local := t.h.keeper.saved.at(p.partition)
+	local := t.h.trees.keeper.saved.at(p.partition)
 	if local == nil || t.h.state.partial { // else every node is looked at
 		local = merkle.New()
 	}
 	here := merkle.Store(scratch(nil)) // what the local tree does not have is not here
 	if t.strays {
-		here = freshNodes{t.h.keeper.nodes}
+		here = freshNodes{t.h.trees.keeper.nodes}
 	}
 	t.fetch = merkle.NewTransfer(p.root, local, here, nodeWindow)
 }
@@ -301,7 +324,7 @@ func (t *transfer) askNodes(wanted []wire.Digest) {
 
 // onStateBlob takes an answer.
 func (h *Host) onStateBlob(from int, f *wire.Frame, b *pbft.StateBlob) {
-	t := h.transfer
+	t := h.stateSync.transfer
 	if t == nil || t.done {
 		return
 	}
@@ -354,11 +377,11 @@ func (t *transfer) takeHead(items [][]byte) bool {
 	}
 	g, err := decodeState(h.record)
 	if err != nil {
-		t.h.fail(err)
+		t.h.jobs.fail(err)
 		return true
 	}
 	if g.seq != uint64(t.target.Seq) || g.time != t.target.Time {
-		t.h.fail(fmt.Errorf("the record of the state after slot %d that a quorum signed is of no state: %w", t.target.Seq, wire.ErrMalformed))
+		t.h.jobs.fail(fmt.Errorf("the certified state after slot %d has a record of another slot or time: %w", t.target.Seq, wire.ErrMalformed))
 		return true
 	}
 	t.head, t.record = h, g
@@ -377,7 +400,7 @@ func (t *transfer) takeNodes(a *ask, items [][]byte) bool {
 		if t.which < 0 {
 			t.scratch[digest] = raw
 		} else {
-			t.h.o.Store.Set(t.h.keeper.nodes.key(digest), raw)
+			t.h.o.Store.Set(t.h.trees.keeper.nodes.key(digest), raw)
 			t.written += len(raw)
 		}
 		t.stats.Nodes++
@@ -387,8 +410,8 @@ func (t *transfer) takeNodes(a *ask, items [][]byte) bool {
 
 // Transfers is what fetching states has cost since the start.
 func (h *Host) Transfers() TransferStats {
-	if h.transfer != nil {
-		return h.transfer.stats
+	if h.stateSync.transfer != nil {
+		return h.stateSync.transfer.stats
 	}
-	return h.fetched
+	return h.stateSync.fetched
 }

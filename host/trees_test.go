@@ -29,8 +29,8 @@ func TestOneOrderOneRoot(t *testing.T) {
 				l.open(false)
 			}
 		}
-		if saved := l.host.savedAt > 0; saved != (journal == 1) {
-			t.Fatalf("saved at %d with a journal of %d", l.host.savedAt, journal)
+		if saved := l.host.trees.savedAt > 0; saved != (journal == 1) {
+			t.Fatalf("saved at %d with a journal of %d", l.host.trees.savedAt, journal)
 		}
 		return roots
 	}
@@ -52,7 +52,7 @@ func TestRowKeysFit(t *testing.T) {
 
 // unsaved is the bytes of nodes that the rows do not hold: they are in memory.
 func (h *Host) unsaved(t *testing.T) (size int) {
-	if err := h.keeper.base.delta(h.keeper.saved, func(_ wire.Digest, raw []byte) { size += len(raw) }, func(wire.Digest) {}); err != nil {
+	if err := h.trees.keeper.base.delta(h.trees.keeper.saved, func(_ wire.Digest, raw []byte) { size += len(raw) }, func(wire.Digest) {}); err != nil {
 		t.Fatal(err)
 	}
 	return size

@@ -113,10 +113,10 @@ func (t *tracked) replace(key []byte) {
 
 // floor is the mark to which a start would go back now: the newest that is not
 // above the stable checkpoint. After a state was installed there may be none.
-func (h *Host) floor() uint64 {
-	floor := h.marks[0]
-	for _, m := range h.marks {
-		if m <= uint64(h.settled) {
+func (t *treeStore) floor(settled pbft.Seq) uint64 {
+	floor := t.marks[0]
+	for _, m := range t.marks {
+		if m <= uint64(settled) {
 			floor = m
 		}
 	}
@@ -126,56 +126,50 @@ func (h *Host) floor() uint64 {
 // settle is called when the stable certificate may have become durable: older
 // states are not needed any more.
 func (h *Host) settle() {
-	if h.settled == h.stable || h.stableAt > h.synced {
+	if !h.checkpoints.settle(h.barrier.synced) {
 		return
 	}
-	h.settled = h.stable
-	floor := h.floor()
-	h.marks = slices.DeleteFunc(h.marks, func(m uint64) bool { return m < floor })
+	floor := h.trees.floor(h.checkpoints.settled)
+	h.trees.marks = slices.DeleteFunc(h.trees.marks, func(m uint64) bool { return m < floor })
 	h.saveStable()
 }
 
 // saveStable saves the trees of the state to which a start would go back, if it is time to.
 func (h *Host) saveStable() {
-	floor := h.floor()
-	for _, c := range h.points {
-		if c.seq == floor {
-			h.trySave(c)
-		}
+	if c := h.checkpoints.at(h.trees.floor(h.checkpoints.settled)); c != nil {
+		h.trySave(c)
 	}
 }
 
 // trySave saves the trees of a boundary that no start goes back behind, if it is time to.
 func (h *Host) trySave(c *checkpoint) {
-	if c.boundary && c.root != (wire.Digest{}) && c.seq <= uint64(h.settled) &&
-		c.journal-h.forgotten >= h.o.Journal && !h.saving && h.transfer == nil {
+	if c.boundary && c.root != (wire.Digest{}) && c.seq <= uint64(h.checkpoints.settled) &&
+		c.journal-h.trees.forgotten >= h.trees.limit && !h.trees.saving && h.stateSync.transfer == nil {
 		h.save(c)
 	}
 }
 
 // Holds reports whether the state after a slot is here, to be served.
-func (h *Host) Holds(seq pbft.Seq) bool {
-	return slices.ContainsFunc(h.points, func(c *checkpoint) bool { return c.seq == uint64(seq) })
-}
+func (h *Host) Holds(seq pbft.Seq) bool { return h.checkpoints.at(uint64(seq)) != nil }
 
 // errJournal says that the rows do not tell how they came about.
 var errJournal = errors.New("the journal of the rows is damaged: replace this replica's disk as a newcomer")
 
 // rewind takes the rows back to the newest mark that is not above the stable
 // checkpoint, in one step.
-func (h *Host) rewind() error {
-	g, store, group := &h.state, h.o.Store, h.cfg.Group
-	if g.partial || g.seq <= uint64(h.stable) {
+func (t *treeStore) rewind(g *groupState, stable pbft.Seq) error {
+	store, group := t.store, t.group
+	if g.partial || g.seq <= uint64(stable) {
 		return nil
 	}
 	var next []byte
-	store.Scan(slotKey(spaceJournal, group, uint64(h.stable)+1), slotKey(spaceJournal, group, g.seq+1), func(_, value []byte) bool {
+	store.Scan(slotKey(spaceJournal, group, uint64(stable)+1), slotKey(spaceJournal, group, g.seq+1), func(_, value []byte) bool {
 		next = bytes.Clone(value)
 		return false
 	})
 	j, err := decodeJournal(next)
 	if err != nil {
-		return fmt.Errorf("%w (slot after %d)", errJournal, h.stable)
+		return fmt.Errorf("%w (slot after %d)", errJournal, stable)
 	}
 	mark, last := j.mark, g.seq
 	for slot := last; slot > mark; slot-- {

@@ -46,7 +46,7 @@ func TestStatesAreKept(t *testing.T) {
 			if r.IntN(3) == 0 {
 				l.root()
 			}
-			for _, c := range l.host.points {
+			for _, c := range l.host.checkpoints.points {
 				roots[c.seq] = c.root
 			}
 			if r.IntN(6) > 0 {
@@ -67,7 +67,7 @@ func TestStatesAreKept(t *testing.T) {
 			l.open(false)
 			stable, signed := restore.Kept()
 			for _, seq := range signed {
-				c := l.host.point(uint64(seq))
+				c := l.host.checkpoints.at(uint64(seq))
 				if seq > 0 && (c == nil || c.root != roots[uint64(seq)]) {
 					t.Fatalf("seed %d: the state after slot %d is lost: rows at %d, stable %d", seed, seq, l.host.state.seq, stable)
 				}
@@ -118,7 +118,7 @@ func TestLaggardSavesItsTrees(t *testing.T) {
 	for i := range 4 {
 		m := s.add(byte(i + 1))
 		m.start(true, nil)
-		m.host.o.Machine, m.host.o.Journal = eraser{}, 20_000
+		m.host.o.Machine, m.host.trees.limit = eraser{}, 20_000
 	}
 	s.run(20)
 	primary, late := s.all[0].signer.Public(), s.all[3]
@@ -135,8 +135,8 @@ func TestLaggardSavesItsTrees(t *testing.T) {
 		s.run(1)
 	}
 	for id, m := range s.all {
-		if kept := m.host.journal - m.host.forgotten; kept > 2*m.host.o.Journal {
-			t.Errorf("replica %d: executed %d, stable %d, trees saved at %d, %d bytes of journal", id, m.host.state.seq, m.host.stable, m.host.savedAt, kept)
+		if kept := m.host.trees.journal - m.host.trees.forgotten; kept > 2*m.host.trees.limit {
+			t.Errorf("replica %d: executed %d, stable %d, trees saved at %d, %d bytes of journal", id, m.host.state.seq, m.host.checkpoints.stable, m.host.trees.savedAt, kept)
 		}
 	}
 }

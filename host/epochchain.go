@@ -1,0 +1,60 @@
+package host
+
+import (
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// epochChain is the epochs that this replica has known since it started. A replica
+// learns of an epoch first and enters it only when the log record is durable, so a
+// crash cannot take it back among members that it has already left.
+type epochChain struct {
+	known   []*epoch     // oldest first; a few hundred bytes each
+	enterAt uint64       // log position of the newest epoch's record; 0 once it is entered
+	closing *pbft.Stable // the end of the current epoch, if it is stable
+}
+
+// present returns the newest known epoch, entered or not.
+func (c *epochChain) present() *epoch { return c.known[len(c.known)-1] }
+
+// add appends an epoch that may be entered once the log is durable up to enterAt.
+func (c *epochChain) add(e *epoch, enterAt uint64) { c.known, c.enterAt = append(c.known, e), enterAt }
+
+// ready reports whether an epoch is durable and has not been entered yet.
+func (c *epochChain) ready(synced uint64) bool { return c.enterAt != 0 && synced >= c.enterAt }
+
+// retained returns the records that survive a truncation of the log: the newest
+// epoch's, and those whose rows may not be durable yet.
+func (c *epochChain) retained(flushed uint64) (records [][]byte) {
+	for _, e := range c.known {
+		if e.closing != nil && (e.since >= flushed || e == c.present()) {
+			records = append(records, e.record())
+		}
+	}
+	return records
+}
+
+// noticeLimiter rate-limits the answers to senders that are in another epoch: one per
+// tick to each client, and one per tellEvery ticks to each replica.
+type noticeLimiter struct {
+	tick     pbft.Ticks
+	clients  map[auth.PublicKey]bool // answered during tick
+	replicas [quorum.MaxN]pbft.Ticks // when each was last answered
+}
+
+func (l *noticeLimiter) allow(from Source, now pbft.Ticks) bool {
+	if from.Replica == pbft.FromClient {
+		if l.tick != now || l.clients == nil {
+			l.tick, l.clients = now, map[auth.PublicKey]bool{}
+		}
+		answered := l.clients[from.Client]
+		l.clients[from.Client] = true
+		return !answered
+	}
+	if at := l.replicas[from.Replica]; at != 0 && now < at+tellEvery {
+		return false
+	}
+	l.replicas[from.Replica] = now
+	return true
+}
