@@ -65,7 +65,7 @@ func (g *groupState) encode() []byte {
 func decodeState(b []byte) (g groupState, err error) {
 	r := wire.NewReader(b)
 	g = groupState{seq: r.U64(), time: r.I64(), history: r.Digest(), bytes: r.U64(), boundary: r.U64(), since: r.I64(), next: r.Digest()}
-	if r.Left() > 1 {
+	if g.protocol = protocol.Oldest; r.Left() > 1 {
 		if g.protocol = int(r.U16()); g.protocol <= protocol.Oldest || g.protocol > protocol.Newest {
 			r.Fail()
 		}
