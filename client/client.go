@@ -43,6 +43,8 @@ type Options struct {
 	// Epochs is what ended the epochs since Genesis, as far as it is known; with Dir
 	// the folder has it.
 	Epochs []*pbft.Closing
+	// Addresses overrides, by node ID, the registered address at which a node is reached.
+	Addresses map[int]string
 
 	Keyspace string                // DefaultKeyspace if empty
 	Timeout  time.Duration         // DefaultTimeout if 0
@@ -59,7 +61,8 @@ type Client struct {
 // shared is what clients that differ in their user have in common.
 type shared struct {
 	genesis  *Genesis
-	folder   string // where epochs are remembered; empty: nowhere
+	folder   string         // where epochs are remembered; empty: nowhere
+	override map[int]string // Options.Addresses
 	identity *transport.Identity
 	event    func(transport.Event) // may be nil
 	members  atomic.Pointer[members]
@@ -151,7 +154,7 @@ func Open(o Options) (*Client, error) {
 	n := len(cfg.Members)
 	c := &Client{shared: &shared{
 		genesis: o.Genesis, folder: folder, identity: identity, event: o.Event, signer: auth.NewSigner(o.Key), keyspace: []byte(o.Keyspace), timeout: o.Timeout,
-		began: time.Now(), inbox: transport.NewInbox(0),
+		override: o.Addresses, began: time.Now(), inbox: transport.NewInbox(0),
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
 		failed: make([]string, n), suspects: make([]bool, n),
 		surveys: map[pbft.SessionID]*question{}, probes: map[uint64]*probing{},

@@ -63,7 +63,7 @@ func decodeAnswer(answer []byte) (kv.Result, error) {
 		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Next: unknownAdvice + "; ask for less at a time",
 			Cause: "no result came with the answer: it is too large"}
 	case err != nil:
-		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Cause: "done, but the answer is none of this store", Next: "use the release that the cluster runs"}
+		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Cause: "the answer is not a key-value result: the cluster runs a custom state machine or another release", Next: "use the client program and release that belong to the cluster"}
 	case result.Code != kv.CodeOK:
 		return result, refusedBy(result.Code)
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,7 +49,7 @@ func (c *Client) join(m, old *members) {
 
 func (c *Client) dial(id int, n placement.Node) *transport.Link {
 	return transport.Dial(transport.DialOptions{
-		Address: n.Address, Want: transport.Key(n.Key), Identity: c.identity, Inbox: c.inbox,
+		Address: cmp.Or(c.override[id], n.Address), Want: transport.Key(n.Key), Identity: c.identity, Inbox: c.inbox,
 		Up:   func(*transport.Link) { c.linked(id, "") },
 		Down: func(*transport.Link) { c.linked(id, "connection lost") },
 		Event: func(e transport.Event) {

@@ -17,38 +17,46 @@ const fileStable = "stable"
 // Backup writes one into the folder to, which is there and empty, from the folder of a node
 // that is stopped. It changes nothing there. One node is enough: what a quorum did not
 // certify is left out, so that a faulty one cannot lie in it.
+// It can replay only the key-value machine's log; WriteBackup takes any machine.
 func Backup(dir, to string) (*Salvaged, error) {
 	s := &Salvaged{certified: true}
+	return s.unless(s.backup(dir, to))
+}
+
+func (s *Salvaged) backup(dir, to string) error {
 	defer s.close()
 	x, err := s.open(dir, to)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	s.Survivors, s.State = append(s.Survivors, x), x.stable.Checkpoint
-	o, err := remainsOptions(s.Genesis, x.rows)
+	o, err := x.remainsOptions(s.Genesis)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	chain := host.ReadClosings(o.Config, x.rows)
 	if err := x.seal(); err != nil {
-		return nil, err
+		return err
 	}
 	if err := os.RemoveAll(filepath.Join(to, dirLog)); err != nil {
-		return nil, err
+		return err
 	}
 	if err := client.WriteFile(filepath.Join(to, fileGenesis), s.Genesis.Encode(), 0o644); err != nil {
-		return nil, err
+		return err
 	}
 	if err := client.WriteEpochs(to, chain); err != nil {
-		return nil, err
+		return err
+	}
+	if err := x.check.owner.Write(to); err != nil {
+		return err
 	}
 	proof := x.stable.Encode()
 	if cfg, err := client.ReadConfig(to); err != nil {
-		return nil, err
+		return err
 	} else if _, err := cfg.Certified(proof, auth.Ed25519{}); err != nil {
-		return nil, client.Refuse(takeAnother, "%s does not tell who the members were: %w", dir, err)
+		return client.Refuse(takeAnother, "%s lacks the membership history: %w", dir, err)
 	}
-	return s, client.WriteFile(filepath.Join(to, fileStable), proof, 0o644)
+	return client.WriteFile(filepath.Join(to, fileStable), proof, 0o644)
 }
 
 // seal makes the rows those of another cluster's beginning, if they are what was certified.
@@ -70,46 +78,60 @@ func (x *Survivor) seal() error {
 // OpenBackup verifies a backup, all of it, and changes nothing there: it works on a copy in
 // the folder work, which must outlive the result.
 func OpenBackup(dir, work string) (*Salvaged, error) {
+	s := &Salvaged{}
+	return s.unless(s.openBackup(dir, work))
+}
+
+func (s *Salvaged) openBackup(dir, work string) error {
 	g, err := client.ReadGenesis(filepath.Join(dir, fileGenesis))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	chain, err := client.ReadEpochs(dir, g)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	cfg, err := client.ReadConfig(dir)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	raw, err := os.ReadFile(filepath.Join(dir, fileStable))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	x := &Survivor{Dir: dir, copied: work}
-	s := &Salvaged{Genesis: g, Survivors: []*Survivor{x}, Newest: x}
+	s.Genesis, s.Survivors, s.Newest = g, []*Survivor{x}, x
 	defer s.close()
 	if x.stable, err = cfg.Certified(raw, auth.Ed25519{}); err != nil {
-		return nil, client.Refuse("take another backup", "%s: %w", dir, err)
+		return client.Refuse("take another backup", "%s: %w", dir, err)
 	}
 	if s.Members, err = lastMembers(g, chain); err != nil {
-		return nil, err
+		return err
 	}
 	rows := filepath.Join(work, dirRows)
 	if err := copyFolder(rows, filepath.Join(dir, dirRows)); err != nil {
-		return nil, err
+		return err
 	}
 	if x.rows, err = openWhole(rows); err != nil {
-		return nil, client.Refuse("take another backup", "%s: %w", dir, err)
+		return client.Refuse("take another backup", "%s: %w", dir, err)
 	}
-	o, err := remainsOptions(g, x.rows)
+	if x.check, err = newMachineCheck(dir, s.machine); err != nil {
+		return err
+	}
+	o, err := x.remainsOptions(g)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	nothing := func(func([]byte) error) error { return nil }
-	if x.remains, err = host.OpenRemains(o, host.Recovery{Next: 1, Boot: 1, Records: nothing}); err != nil {
-		return nil, err
+	noLog := host.Recovery{Next: 1, Boot: 1, Records: func(func([]byte) error) error { return nil }}
+	if x.remains, err = host.OpenRemains(o, noLog); err != nil {
+		return err
 	}
-	s.State = x.stable.Checkpoint
-	return s, x.seal()
+	s.State, s.protocol = x.stable.Checkpoint, x.remains.Protocol()
+	if err := x.seal(); err != nil {
+		return err
+	}
+	if err := x.check.inspect(o, noLog); err != nil || s.machine == nil {
+		return err
+	}
+	return x.check.refusal()
 }

@@ -157,7 +157,7 @@ func lastMembers(g *client.Genesis, chain []*pbft.Closing) (*placement.Configura
 // Why a node does not start.
 var (
 	// ErrAmnesia says that this key has voted and its log no longer tells how.
-	ErrAmnesia = client.Refuse("leave it off, the others go on without it, and put a new node in its place with: tagma node replace",
+	ErrAmnesia = client.Refuse("if the cluster allows key rotation, `tagma start` and node.Run rejoin under a new key; otherwise leave it off and run: tagma node replace",
 		"this replica has lost its memory and must not vote again under its key")
 	// ErrReplaced says that the key is no member's any more.
 	ErrReplaced = client.Refuse("keep its folder until `tagma status` calls all others ok, then delete it", "this node is no member any more")
@@ -166,7 +166,7 @@ var (
 	// errForeignLog says that the log was written under another key, or that the key is damaged.
 	errForeignLog = client.Refuse("restore this node's own "+fileKey+" and log", "the log is of another cluster or key")
 	// ErrNewcomer says that the key is no member's yet. Join waits until it is.
-	ErrNewcomer = client.Refuse("make it one with: tagma node replace", "this node's key is no member's yet")
+	ErrNewcomer = client.Refuse("start it with `tagma start` or node.Run, which join the group first", "this node has not joined the group yet")
 )
 
 // openLog opens the log and hands every record of a host to replay.

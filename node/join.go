@@ -31,7 +31,7 @@ import (
 //     key, has the group put it in the place of the old one, and gives the node
 //     a fresh log: it comes back as a newcomer (docs/protocol.md section 9).
 //
-// Join may be interrupted at any point and called again.
+// Join may be interrupted at any point and called again. Run calls it as needed.
 func Join(ctx context.Context, o Options) error {
 	lock, err := storage.LockDir(storage.Disk(), o.Dir)
 	if err != nil {
@@ -61,11 +61,14 @@ func Join(ctx context.Context, o Options) error {
 			return err
 		}
 		o.Log.Info("waiting until this node is a member", "node", f.id)
-		return f.await(ctx, f.key)
+		return f.await(ctx, f.key, o)
 	case err != nil:
 		return err
 	case !f.genesis.Renewal:
 		return fmt.Errorf("%s: %w", o.Dir, ErrAmnesia)
+	}
+	if err := f.refuseDuplicate(ctx); err != nil {
+		return err
 	}
 	next, err := f.nextKey()
 	if err != nil {
@@ -74,32 +77,37 @@ func Join(ctx context.Context, o Options) error {
 	o.Log.Info("this node comes back under a new key", "node", f.id)
 	if begun == nil { // the group may have done it, and may not know the old key any more
 		asking, cancel := context.WithTimeout(ctx, 2*time.Second)
-		err = f.await(asking, next)
+		err = f.await(asking, next, o)
 		cancel()
 	}
 	if begun != nil || err != nil {
-		err = f.renew(ctx, next, o.Log)
+		err = f.renew(ctx, next, o)
 	}
 	if err != nil {
 		return err
 	}
+	return f.adoptKey(next)
+}
+
+// adoptKey gives the directory the key that the group has accepted, and a fresh log.
+func (f *folder) adoptKey(next ed25519.PrivateKey) error {
 	// From here on the old key is no member's: a fresh log can do no harm. The
 	// log names the new key, so that a crash before the last step begins anew.
 	// The rows are compared with what the group certifies.
 	for _, dir := range []string{dirLog, dirForgetful} {
-		if err := os.RemoveAll(filepath.Join(o.Dir, dir)); err != nil {
+		if err := os.RemoveAll(filepath.Join(f.dir, dir)); err != nil {
 			return err
 		}
 	}
-	if err := createLog(o.Dir, f.genesis, next); err != nil {
+	if err := createLog(f.dir, f.genesis, next); err != nil {
 		return err
 	}
-	if err := os.Rename(filepath.Join(o.Dir, fileNextKey), filepath.Join(o.Dir, fileKey)); err != nil {
+	if err := os.Rename(filepath.Join(f.dir, fileNextKey), filepath.Join(f.dir, fileKey)); err != nil {
 		return err
 	}
 	// Before it votes: else a power loss brings the last step back, which would
 	// begin anew and forget the votes.
-	return storage.SyncDir(storage.Disk(), o.Dir)
+	return storage.SyncDir(storage.Disk(), f.dir)
 }
 
 // learn adds the epochs that the rows know of, if they can be read: the others may all
@@ -143,13 +151,13 @@ func (f *folder) nextKey() (ed25519.PrivateKey, error) {
 }
 
 // open is a client of the cluster's own keyspace with a node's key.
-func (f *folder) open(key ed25519.PrivateKey) (*client.Client, error) {
-	return client.Open(client.Options{Genesis: f.genesis, Epochs: f.epochs, Key: key, Keyspace: string(pbft.ClusterKeyspace)})
+func (f *folder) open(key ed25519.PrivateKey, o Options) (*client.Client, error) {
+	return client.Open(client.Options{Genesis: f.genesis, Epochs: f.epochs, Addresses: o.Addresses, Key: key, Keyspace: string(pbft.ClusterKeyspace)})
 }
 
 // renew has the group put the key next in the place of this node's.
-func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, log *slog.Logger) error {
-	c, err := f.open(f.key)
+func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options) error {
+	c, err := f.open(f.key, o)
 	if err != nil {
 		return err
 	}
@@ -175,10 +183,10 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, log *slog.L
 		}
 		if text := err.Error(); text != told {
 			told = text
-			log.Warn("the group does not take this node back yet; it asks again", "error", err)
+			o.Log.Warn("the group has not accepted the new key yet; retrying", "error", err)
 		}
 		asking, cancel := context.WithTimeout(ctx, 2*time.Second) // it may have, and not know the old key any more
-		err = f.await(asking, next)
+		err = f.await(asking, next, o)
 		cancel()
 		if err == nil {
 			return nil
@@ -188,12 +196,15 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, log *slog.L
 		case <-ctx.Done():
 			return err
 		}
+		if err := f.refuseDuplicate(ctx); err != nil { // the original may be back by now
+			return err
+		}
 	}
 }
 
 // await waits until the group has taken a key in.
-func (f *folder) await(ctx context.Context, key ed25519.PrivateKey) error {
-	c, err := f.open(key)
+func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) error {
+	c, err := f.open(key, o)
 	if err != nil {
 		return err
 	}

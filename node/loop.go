@@ -148,6 +148,9 @@ func (n *Node) round(ended *syncResult) error {
 	if ended != nil && ended.err != nil {
 		return n.diskFailed(ended.err) // nothing is said any more
 	}
+	if err := n.machine.err(); err != nil {
+		return err
+	}
 	n.host.Begin(n.now(), time.Now().UnixMilli())
 	if err := n.look(); err != nil {
 		return err
@@ -353,6 +356,9 @@ func (n *Node) startFlush() {
 func (n *Node) cut(r flushResult) error {
 	if r.err != nil {
 		return n.diskFailed(r.err)
+	}
+	if err := n.machine.fetched(n.rows); err != nil {
+		return err
 	}
 	n.host.Flushed(r.applied)
 	n.o.Log.Info("store flushed", "rows", r.applied)

@@ -49,6 +49,8 @@ type Options struct {
 	// Renew is after how long a node puts a new key in the place of its own, in
 	// groups that can do without one node; 0 is never. See ErrRenewed.
 	Renew time.Duration
+	// Renewed, if set, is called by Run after each key rotation, while the node is stopped.
+	Renewed func()
 	// Monitor is the loopback address for /metrics, /livez, /readyz and
 	// /debug/state; empty for none.
 	Monitor string
@@ -75,6 +77,7 @@ type Node struct {
 	o        Options
 	folder   *folder
 	versions *versions
+	machine  *machineGuard
 	cfg      *pbft.Config            // of the first epoch
 	members  atomic.Pointer[members] // of the present one
 	identity *transport.Identity
@@ -149,6 +152,7 @@ type flushResult struct {
 }
 
 // Start opens the folder, recovers and listens. Errors name cause and next step.
+// Most programs call Run, which also joins, repairs and rotates keys.
 func Start(o Options) (*Node, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -199,6 +203,7 @@ func Start(o Options) (*Node, error) {
 	if o.Renew > 0 {
 		go n.renewer()
 	}
+	go n.machine.awaitPeers(n.closing, n.wake)
 	go n.syncer()
 	go n.scrubber()
 	go n.run()
@@ -226,6 +231,9 @@ func (n *Node) open() (err error) {
 		return n.diskFailed(err)
 	}
 	if n.identity, err = transport.NewIdentity(n.folder.key); err != nil {
+		return err
+	}
+	if n.machine, err = preflight(n.o, n.folder, n.identity); err != nil {
 		return err
 	}
 	n.inbox = transport.NewInbox(0)
@@ -292,7 +300,7 @@ func (n *Node) recover() (err error) {
 	n.versions = &versions{dir: n.o.Dir, signer: auth.NewSigner(n.folder.key), operators: rules.Operators, log: n.o.Log, required: n.folder.requires}
 	record, known := n.openEvidence(host.Newest(n.cfg, n.rows, records))
 	err = n.guarded(func() (err error) { // the log repeats what the rows lack
-		n.host, err = host.Open(host.Options{
+		n.host, err = n.openHost(host.Options{
 			Config: n.cfg, First: first, Rules: rules, Epoch: n.enter,
 			Protocol: n.folder.genesis.Protocol, Query: n.query,
 			Signer: auth.NewSigner(n.folder.key), Verifier: n.verifier, Machine: n.o.Machine,
@@ -314,6 +322,9 @@ func (n *Node) recover() (err error) {
 		})
 		return err
 	})
+	if errors.Is(err, ErrWrongMachine) {
+		return err
+	}
 	if errors.Is(err, host.ErrNotMember) {
 		return fmt.Errorf("%s: %w", n.o.Dir, n.replaced())
 	}

@@ -1,10 +1,12 @@
 package node
 
 import (
+	"context"
 	"crypto/ed25519"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 	"time"
@@ -40,11 +42,11 @@ func renewal(since time.Time, period time.Duration, id, n int) time.Time {
 func (n *Node) renewer() {
 	cfg, err := client.ReadConfig(n.o.Dir)
 	if err != nil {
-		n.o.Log.Error("the key is not renewed", "error", err)
+		n.o.Log.Error("key rotation disabled", "error", err)
 		return
 	}
 	due := renewal(n.folder.genesis.KeySince(cfg, n.folder.id), n.o.Renew, n.folder.id, len(cfg.Members))
-	n.o.Log.Info("the key will be renewed", "at", due.Format(time.RFC3339))
+	n.o.Log.Info("key rotation scheduled", "at", due.Format(time.RFC3339))
 	for wait := time.Until(due); ; wait = renewRetry {
 		select {
 		case <-time.After(wait):
@@ -53,9 +55,13 @@ func (n *Node) renewer() {
 		case <-n.done:
 			return
 		}
+		if err := othersReady(n.o); err != nil {
+			n.o.Log.Warn("key rotation postponed", "reason", err)
+			continue
+		}
 		key, err := n.folder.nextKey()
 		if err != nil {
-			n.o.Log.Error("there is no new key", "error", err)
+			n.o.Log.Error("cannot create the next key", "error", err)
 			continue
 		}
 		select {
@@ -64,6 +70,32 @@ func (n *Node) renewer() {
 			return
 		}
 	}
+}
+
+// othersReady asks every other member whether it can vote now. An open connection
+// does not tell: an idle group sends nothing, so a frozen host stays connected.
+func othersReady(o Options) error {
+	f, err := openFolder(o.Dir) // the running node's copy changes with each epoch
+	if err != nil {
+		return err
+	}
+	c, err := f.open(f.key, o)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	defer cancel()
+	for id, p := range c.Probe(ctx) {
+		switch {
+		case id == f.id:
+		case p.Report == nil:
+			return fmt.Errorf("node %d does not answer", id)
+		case p.Report.State != "":
+			return fmt.Errorf("node %d is not ready: %q", id, p.Report.State)
+		}
+	}
+	return nil
 }
 
 // renew orders the change of this node's key, unless another node is missing: two
@@ -75,10 +107,10 @@ func (n *Node) renew(key ed25519.PrivateKey) {
 		well = well && (l == nil || l.Connected())
 	}
 	if !well {
-		n.o.Log.Warn("the key is renewed later: another node is missing or behind")
+		n.o.Log.Warn("key rotation postponed", "reason", "another node is disconnected or behind")
 		return
 	}
-	n.o.Log.Info("asking the group for a new key")
+	n.o.Log.Info("requesting key rotation")
 	member := m.conf.Nodes[n.folder.id]
 	renewed := auth.NewSigner(key)
 	member.Key = renewed.Public()

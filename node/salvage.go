@@ -12,7 +12,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -28,6 +28,7 @@ type Survivor struct {
 	Replaced bool     // another node has its place in Salvaged.Members
 	Damaged  bool     // its log is, and may have told of more
 
+	check   *machineCheck
 	remains *host.Remains
 	stable  *pbft.Stable // certificate of the state, if one was wanted
 	rows    *storage.PebbleRows
@@ -44,8 +45,11 @@ type Salvaged struct {
 	Newest    *Survivor                // from whose state it goes on
 	State     pbft.Checkpoint          // with the slots that the others prove above it
 	Over      bool                     // members that none of the folders knows came after Members
+	Created   *client.Genesis          // of the cluster that Recover or Restore created, if any
 
-	certified bool // only states with a certificate count
+	machine   machine.Machine // nil: the key-value machine, or any as long as nothing is executed
+	protocol  int             // version of the state
+	certified bool            // only states with a certificate count
 }
 
 // Known is the highest slot that any survivor speaks of. If the state is of an
@@ -59,19 +63,29 @@ func (s *Salvaged) Known() (known pbft.Seq) {
 
 // What to do about a folder that tells nothing.
 const (
-	leaveOut    = "leave it out, and give those of the others"
-	takeAnother = "take another node's" // for a backup
+	leaveOut    = "leave it out and give the other directories"
+	takeAnother = "take another node's directory" // for a backup
 )
+
+var errNoSurvivors = client.Refuse("give the directories of other nodes", "none of the given nodes has a state")
 
 // Salvage reads the folders of nodes that do not run, and changes nothing in
 // them: it works on copies in the folder work, which must outlive the result.
+// It can replay only the key-value machine's log; Recover takes any machine.
 func Salvage(work string, dirs []string) (*Salvaged, error) {
+	if len(dirs) == 0 {
+		return nil, errNoSurvivors
+	}
 	s := &Salvaged{}
+	return s.unless(s.salvage(work, dirs))
+}
+
+func (s *Salvaged) salvage(work string, dirs []string) error {
 	defer s.close()
 	for i, dir := range dirs {
 		x, err := s.open(dir, filepath.Join(work, strconv.Itoa(i)))
 		if err != nil {
-			return nil, err
+			return err
 		}
 		s.Survivors = append(s.Survivors, x)
 		if s.Newest == nil || x.Executed > s.Newest.Executed {
@@ -81,27 +95,58 @@ func Salvage(work string, dirs []string) (*Salvaged, error) {
 	var all []*host.Remains
 	for _, x := range s.Survivors {
 		if slot := x.remains.Contradicts(s.Newest.remains); slot != 0 {
-			return nil, client.Refuse("find out which one, and leave it out", "%s and %s executed different things in slot %d: one of these nodes was faulty", x.Dir, s.Newest.Dir, slot)
+			return client.Refuse("find out which one, and leave it out", "%s and %s executed different things in slot %d: one of these nodes was faulty", x.Dir, s.Newest.Dir, slot)
 		}
 		all = append(all, x.remains)
 	}
 	from := s.Newest.remains
-	err := from.Complete(all)
+	err := s.replay(s.Newest, func() error { return from.Complete(all) })
 	if err == nil {
 		s.State, err = from.Seal()
 	}
 	if errors.Is(err, host.ErrNoState) || err == nil && s.State.Seq == 0 { // also the logs prove nothing
-		err = client.Refuse("give the folders of others", "none of these nodes has a state")
+		err = errNoSurvivors
 	}
 	if err == nil {
 		_, err = s.Newest.rows.Flush()
 	}
+	s.protocol = from.Protocol()
 	_, s.Members = from.Epoch()
 	s.Over = from.Over()
 	for _, x := range s.Survivors {
 		x.Replaced = s.Members.Nodes[x.Node].Key != x.key
 	}
-	return s, err
+	return err
+}
+
+// replay calls run, which executes a survivor's log, under its machine check.
+func (s *Salvaged) replay(x *Survivor, run func() error) error {
+	if refusal := x.check.refusal(); refusal != nil && s.machine == nil && x.check.certain {
+		return x.withoutMachine(run, refusal)
+	}
+	return x.check.replay(func() (int, error) {
+		if err := run(); err != nil {
+			return 0, err
+		}
+		_, verified := x.remains.Replayed()
+		return verified, nil
+	})
+}
+
+// withoutMachine accepts run only if it executes nothing: the rows of a cleanly
+// stopped node are usable without their machine.
+func (x *Survivor) withoutMachine(run func() error, refusal error) (err error) {
+	defer func() {
+		if recover() != nil { // the key-value machine may panic on another's rows
+			err = refusal
+		}
+	}()
+	if err = run(); x.remains != nil {
+		if slots, _ := x.remains.Replayed(); slots > 0 {
+			return refusal
+		}
+	}
+	return err
 }
 
 // open copies and reads one folder.
@@ -114,7 +159,7 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 		s.Genesis = f.genesis
 	}
 	if !bytes.Equal(s.Genesis.Encode(), f.genesis.Encode()) {
-		return nil, client.Refuse(leaveOut, "%s is of another cluster", dir)
+		return nil, client.Refuse(leaveOut, "%s belongs to another cluster", dir)
 	}
 	for _, x := range s.Survivors {
 		if x.Node == f.id {
@@ -125,9 +170,9 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 	if err != nil {
 		next := "stop all nodes first"
 		if s.certified {
-			next = fmt.Sprintf("stop this node, with `kill $(cat %s)`; the others go on", filepath.Join(dir, "pid"))
+			next = fmt.Sprintf("stop this node, with `kill $(cat %s)`; the others keep serving", filepath.Join(dir, filePID))
 		}
-		return nil, client.Refuse(next, "a node runs: %w", err)
+		return nil, client.Refuse(next, "the node is running: %w", err)
 	}
 	for _, part := range []string{dirLog, dirRows} {
 		if err = copyFolder(filepath.Join(work, part), filepath.Join(dir, part)); err != nil {
@@ -139,12 +184,17 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 	}
 	f.dir = work
 	x := &Survivor{Dir: dir, Node: f.id, copied: work, key: auth.NewSigner(f.key).Public()}
-	if err := x.read(f, s.certified); err != nil {
+	if x.check, err = newMachineCheck(dir, s.machine); err != nil {
+		return nil, err
+	}
+	if err := s.read(x, f); errors.Is(err, ErrWrongMachine) {
+		return nil, errors.Join(err, x.close())
+	} else if err != nil {
 		next := leaveOut
 		if s.certified {
 			next = takeAnother
 		}
-		return nil, errors.Join(client.Refuse(next, "%s tells nothing: %w", dir, err), x.close())
+		return nil, errors.Join(client.Refuse(next, "%s is unusable: %w", dir, err), x.close())
 	}
 	return x, nil
 }
@@ -158,9 +208,9 @@ func copyFolder(to, from string) error {
 	return err
 }
 
-// remainsOptions are those of a replica of the store that takes part in nothing.
-func remainsOptions(g *client.Genesis, rows *storage.PebbleRows) (o host.Options, err error) {
-	o = host.Options{Verifier: auth.Ed25519{}, Machine: kv.Machine{}, Store: rows, Sessions: host.DefaultSessions()}
+// remainsOptions are those of a replica that takes part in nothing.
+func (x *Survivor) remainsOptions(g *client.Genesis) (o host.Options, err error) {
+	o = host.Options{Verifier: auth.Ed25519{}, Machine: x.check.machine, Protocol: g.Protocol, Store: x.rows, Sessions: host.DefaultSessions()}
 	if o.Config, err = g.Config(); err != nil {
 		return o, err
 	}
@@ -176,7 +226,7 @@ func remainsOptions(g *client.Genesis, rows *storage.PebbleRows) (o host.Options
 }
 
 // read opens the copies as a start would, but makes no replica.
-func (x *Survivor) read(f *folder, certified bool) error {
+func (s *Salvaged) read(x *Survivor, f *folder) error {
 	var records [][]byte
 	log, _, err := f.openLog(storage.Disk(), func(record []byte) error {
 		records = append(records, bytes.Clone(record))
@@ -197,7 +247,7 @@ func (x *Survivor) read(f *folder, certified bool) error {
 	if err != nil {
 		return err
 	}
-	o, err := remainsOptions(f.genesis, x.rows)
+	o, err := x.remainsOptions(f.genesis)
 	if err != nil {
 		return err
 	}
@@ -210,11 +260,17 @@ func (x *Survivor) read(f *folder, certified bool) error {
 		}
 		return nil
 	}}
-	if certified {
-		x.remains, x.stable, err = host.OpenCertified(o, recovery)
-	} else {
-		x.remains, err = host.OpenRemains(o, recovery)
+	if err := x.check.inspect(o, recovery); err != nil {
+		return err
 	}
+	err = s.replay(x, func() (err error) {
+		if s.certified {
+			x.remains, x.stable, err = host.OpenCertified(o, recovery)
+		} else {
+			x.remains, err = host.OpenRemains(o, recovery)
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -268,5 +324,5 @@ func (s *Salvaged) Give(dir string) error {
 	if err != nil {
 		return fmt.Errorf("the copy of the state in %s: %w", dir, err)
 	}
-	return store.Close()
+	return errors.Join(store.Close(), s.Newest.check.owner.Write(dir))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/fingerprint"
+	"github.com/tagma-db/tagma/internal/machineid"
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -114,5 +115,8 @@ var buildName = sync.OnceValue(func() string {
 })
 
 func (n *Node) query(op []byte) []byte {
+	if string(op) == machineid.Query {
+		return n.machine.answer
+	}
 	return n.versions.answer(n.members.Load().cfg, n.host.Protocol(), op)
 }

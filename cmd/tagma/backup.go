@@ -14,31 +14,25 @@ import (
 
 func (a *app) backupCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:   "backup NODE-FOLDER FOLDER",
-		Short: "Write the whole state, with its proof, from a node that is stopped for it",
-		Long: `Backup copies all keyspaces, with history, leases and users, as they were after the
-newest stable checkpoint, and the certificate by which a quorum signed that: a node
-that lies cannot lie in it. The node must be stopped meanwhile; the others go on, and
-it catches up when it is started again. The keys of the cluster are not in it.`,
+		Use:   "backup NODE-DIR BACKUP-DIR",
+		Short: "Write a verifiable backup of the whole state from a stopped node",
+		Long: `Backup copies all keyspaces, with history, leases and users, as of the newest stable
+checkpoint. It includes the quorum's certificate for that state, so a faulty node
+cannot forge a backup. It includes no private keys.
+
+Stop the node first. The others keep serving, and it catches up after a restart.
+For a cluster with a custom state machine, call node.WriteBackup from its program.`,
 		Example: `  tagma backup shop/node-2 backup-monday
   tagma verify backup-monday
   tagma restore backup-monday --dir shop2 --operator shop/operator   # a new cluster with that state`,
-		Args: args(2, 2, "the folder of a node, and one to make"),
+		Args: args(2, 2, "a node directory and a directory to create"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			to := filepath.Clean(args[1])
 			if _, err := os.Lstat(to); err == nil {
 				return usage("name a new one", "%s exists", to)
 			}
-			part, err := os.MkdirTemp(filepath.Dir(to), ".tagma-backup-")
+			s, err := node.WriteBackup(nil, args[0], to)
 			if err != nil {
-				return err
-			}
-			defer os.RemoveAll(part)
-			s, err := node.Backup(args[0], part)
-			if err != nil {
-				return err
-			}
-			if err := moveDurably(part, to, nil); err != nil {
 				return err
 			}
 			return a.tellBackup(to, s)
@@ -48,45 +42,34 @@ it catches up when it is started again. The keys of the cluster are not in it.`,
 
 // restoreBackup makes a new cluster that goes on from a backup.
 func (a *app) restoreBackup(r *recovery) error {
-	s, work, err := openBackup(r.from[0])
-	defer os.RemoveAll(work)
+	to, err := r.target()
 	if err != nil {
 		return err
 	}
-	made, err := r.make(s)
+	s, err := node.Restore(nil, r.from[0], to)
 	if err != nil {
-		return err
+		return genesisUsage(err)
 	}
-	return a.tellCluster(r.dir, made)
+	return a.tellCluster(r.dir, s.Created)
 }
 
 func (a *app) verifyCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:   "verify FOLDER",
+		Use:   "verify BACKUP-DIR",
 		Short: "Check every row of a backup against what a quorum signed",
 		Long: `Verify trusts nothing in a backup but the cluster's identity, which it prints: compare
-it with that of tagma status. Exit code 4 means that the backup is damaged or false.`,
+it with that of tagma status. Exit code 4 means that the backup is corrupt or forged.`,
 		Example: "  tagma verify backup-monday",
-		Args:    args(1, 1, "the folder of a backup"),
+		Args:    args(1, 1, "a backup directory"),
 		RunE:    func(_ *cobra.Command, args []string) error { return a.verifyBackup(args[0]) },
 	}
-}
-
-// openBackup verifies a backup on a copy beside it. The folder work is for the caller to
-// remove.
-func openBackup(dir string) (s *node.Salvaged, work string, err error) {
-	if work, err = os.MkdirTemp(filepath.Dir(filepath.Clean(dir)), ".tagma-verify-"); err == nil {
-		s, err = node.OpenBackup(dir, work)
-	}
-	return s, work, err
 }
 
 func (a *app) verifyBackup(dir string) error {
 	if _, err := os.Stat(dir); err != nil {
 		return err
 	}
-	s, work, err := openBackup(dir)
-	defer os.RemoveAll(work)
+	s, err := node.Restore(nil, dir, node.NewCluster{DryRun: true})
 	if err != nil {
 		if a.format == "json" {
 			err = writeJSON(a.out, map[string]any{"format": 1, "proven": false, "why": err.Error()})

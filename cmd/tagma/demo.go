@@ -145,7 +145,7 @@ func (d *demo) create(count int) error {
 		return err
 	}
 	d.genesis.Renewal = true
-	return makeCluster(d.dir, d.genesis, nil)
+	return makeCluster(d.dir, d.genesis)
 }
 
 // ofCluster are the names of what init, demo and node replace make in a folder.

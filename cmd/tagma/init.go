@@ -1,13 +1,10 @@
 package main
 
 import (
-	"crypto/ed25519"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -15,12 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/machineid"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/storage"
 )
 
 const (
@@ -61,7 +57,7 @@ Whoever has a key.pem is that node, client or operator.`,
 			if g.Clients = make([]string, max(1, min(clients, maxClients))); len(g.Clients) != clients {
 				return usage(fmt.Sprintf("give 1 to %d", maxClients), "--clients is %d", clients)
 			}
-			if err := makeCluster(dir, g, nil); err != nil {
+			if err := makeCluster(dir, g); err != nil {
 				return err
 			}
 			return a.tellCluster(dir, g)
@@ -108,115 +104,20 @@ func plan(name string, demo bool, members []string) (*client.Genesis, error) {
 }
 
 // makeCluster makes all keys and writes the whole folder, or nothing of it.
-func makeCluster(dir string, g *client.Genesis, old *heritage) error {
-	if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 {
-		return &failure{cause: dir + " exists and is not empty", next: "name another folder, or delete this one if nothing in it is needed"}
-	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	} else if err == nil && here(dir) {
-		return &failure{cause: "init makes a new folder, and you are in this one", next: "name a new one, such as --dir " + filepath.Join(dir, "shop")}
-	}
-	var public []*string
-	for i := range g.Nodes {
-		public = append(public, &g.Nodes[i].Key)
-	}
-	roles := []string{}
-	for i := range g.Clients {
-		public, roles = append(public, &g.Clients[i]), append(roles, clientFolder(i))
-	}
-	public, roles = append(public, &g.Operators[0]), append(roles, "operator")
-	keys := make([]ed25519.PrivateKey, len(public))
-	if old != nil { // the first operator stays
-		keys[len(keys)-1] = old.operator
-	}
-	for i := range keys {
-		if keys[i] != nil {
-			continue
-		}
-		pub, key, err := ed25519.GenerateKey(nil)
-		if err != nil {
-			return err
-		}
-		keys[i], *public[i] = key, hex.EncodeToString(pub)
-	}
-	if old != nil {
-		g.Sign(auth.NewSigner(old.operator))
-	}
-	if _, err := g.Config(); err != nil {
-		return usage("see `tagma init --help`", "%v", err)
-	}
-	parent := filepath.Dir(filepath.Clean(dir))
-	if err := os.MkdirAll(parent, 0o755); err != nil {
-		return err
-	}
-	work, err := os.MkdirTemp(parent, ".tagma-init-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(work)
-	for i := range g.Nodes {
-		folder := filepath.Join(work, nodeFolder(i))
-		err := node.Create(folder, g, i, keys[i])
-		if err == nil && old != nil {
-			err = old.state.Give(folder)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	for i, role := range roles {
-		if err := writeIdentity(filepath.Join(work, role), g, keys[len(g.Nodes)+i]); err != nil {
-			return err
-		}
-	}
-	if err := os.Chmod(work, 0o755); err != nil {
-		return err
-	}
-	return moveDurably(work, dir, roles)
+func makeCluster(dir string, g *client.Genesis) error {
+	return genesisUsage(node.CreateCluster(dir, g))
 }
 
-// moveDurably gives a new folder its name, in the place of an empty one.
-func moveDurably(work, dir string, inner []string) error {
-	for _, made := range append(inner, ".") {
-		if err := storage.SyncDir(storage.Disk(), filepath.Join(work, made)); err != nil {
-			return err
-		}
+// genesisUsage makes an invalid cluster configuration a usage error.
+func genesisUsage(err error) error {
+	var e *client.Error
+	if errors.Is(err, node.ErrInvalidGenesis) && errors.As(err, &e) {
+		return usage(e.Next, "%s", e.Cause)
 	}
-	if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return &failure{cause: fmt.Sprintf("the empty folder %s cannot be replaced: %v", dir, err), next: "name a folder that does not exist yet"}
-	}
-	if err := os.Rename(work, dir); err != nil {
-		return err
-	}
-	return storage.SyncDir(storage.Disk(), filepath.Dir(filepath.Clean(dir)))
-}
-
-// here reports whether dir is the working folder.
-func here(dir string) bool {
-	a, err := os.Stat(dir)
-	b, errHere := os.Stat(".")
-	return err == nil && errHere == nil && os.SameFile(a, b)
-}
-
-// clientFolder is client, client-1, client-2, ...
-func clientFolder(i int) string {
-	if i == 0 {
-		return "client"
-	}
-	return "client-" + strconv.Itoa(i)
+	return err
 }
 
 func nodeFolder(id int) string { return "node-" + strconv.Itoa(id) }
-
-func writeIdentity(dir string, g *client.Genesis, key ed25519.PrivateKey) error {
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return err
-	}
-	if err := client.WriteFile(filepath.Join(dir, client.GenesisFile), g.Encode(), 0o644); err != nil {
-		return err
-	}
-	return client.WriteKey(filepath.Join(dir, client.KeyFile), key)
-}
 
 func (a *app) tellCluster(dir string, g *client.Genesis) error {
 	n := quorum.Size(len(g.Nodes))
@@ -227,11 +128,15 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 	fmt.Fprintf(a.out, "made cluster %q (%s) in %s: %d nodes, of which %d may lie\n", g.Name, g.ID(), dir, n, n.F())
 	for _, member := range g.Nodes {
 		folder := filepath.Join(dir, nodeFolder(member.ID))
+		machine, err := machineid.Read(folder)
+		if err != nil {
+			return err
+		}
 		if host, _, _ := net.SplitHostPort(member.Address); net.ParseIP(host).IsLoopback() {
-			fmt.Fprintf(a.out, "  node %d at %s: run `tagma start %s`\n", member.ID, member.Address, folder)
+			fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, startAdvice(machine, folder))
 			continue
 		}
-		fmt.Fprintf(a.out, "  node %d at %s: copy %s to its host and run `tagma start %s`\n", member.ID, member.Address, folder, nodeFolder(member.ID))
+		fmt.Fprintf(a.out, "  node %d at %s: copy %s to its host and %s\n", member.ID, member.Address, folder, startAdvice(machine, nodeFolder(member.ID)))
 	}
 	fmt.Fprintf(a.out, "applications use %s; keep %s offline\n", filepath.Join(dir, "client"), filepath.Join(dir, "operator"))
 	a.warnSmall(n)

@@ -1,14 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -16,6 +19,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/health"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -57,7 +61,7 @@ certified by a quorum of the members before; the first stands in the genesis.`,
 				defer cancel()
 				answers := c.Probe(ctx) // whoever is in a later epoch says so
 				if !slices.ContainsFunc(answers, func(p client.Probe) bool { return p.Report != nil }) {
-					fmt.Fprintln(a.err, "no node answers: these are the members that this folder remembers")
+					fmt.Fprintln(a.err, "no node answers: these are the members last recorded in this client directory")
 				}
 				m := c.Members()
 				list := make([]nodeEntry, len(m.Nodes))
@@ -83,16 +87,20 @@ certified by a quorum of the members before; the first stands in the genesis.`,
 
 func (a *app) nodeReplaceCmd() *cobra.Command {
 	var out, operator, address, zone string
+	var force bool
 	cmd := &cobra.Command{
 		Use:   "replace ID",
-		Short: "Put a new node in the place of one that is lost or not trusted any more",
-		Long: `Replace makes a folder with a new key, and has the group take that key in as
-node ID. The old node, should it still run, stops for good. The new one fetches
-the state from the others; until it has, it counts as one of the f that may fail.
+		Short: "Replace a lost or untrusted node with a new one",
+		Long: `Replace creates a node directory with a new key and makes that key member ID of the
+group. The old node stops permanently if it still runs. The new node fetches the
+state from the others; until then it counts as one of the f nodes that may fail.
 
-It needs the operator's folder that tagma init made. A node that only lost its
-disk needs none of this where the cluster allows it (tagma init --renewal):
-start it again, and it comes back by itself.`,
+Replace refuses to proceed unless the other nodes form a healthy quorum. With
+--force it proceeds, and the cluster may be unavailable until the new node runs.
+
+It needs the operator directory from tagma init. A node that has lost its data but
+still has its key needs no replacement if the cluster allows key rotation
+(tagma init --renewal): start it, and it rejoins by itself.`,
 		Example: `  tagma node replace 2                                  # same address: the same host with a new disk
   tagma node replace 2 --address new.example.org:7400 --out node-2-new`,
 		Args: args(1, 1, "the number of a node"),
@@ -106,23 +114,24 @@ start it again, and it comes back by itself.`,
 			}
 			key, err := client.ReadKey(filepath.Join(operator, client.KeyFile))
 			if errors.Is(err, fs.ErrNotExist) {
-				return &failure{cause: "there is no operator's key in " + operator, next: "name the operator's folder with --operator"}
+				return &failure{cause: "there is no operator key in " + operator, next: "name the operator directory with --operator"}
 			}
 			if err != nil {
 				return err
 			}
 			a.keyspace = string(pbft.ClusterKeyspace)
 			return a.with(func(c *client.Client) error {
-				return a.replaceNode(cmd.Context(), c, id, auth.NewSigner(key), placement.Node{Address: address, Zone: zone}, out)
+				return a.replaceNode(cmd.Context(), c, id, auth.NewSigner(key), placement.Node{Address: address, Zone: zone}, out, force)
 			})
 		},
 	}
 	a.clusterFlags(cmd, 30*time.Second)
 	f := cmd.Flags()
-	f.StringVar(&operator, "operator", "", "`folder` with the operator's key (default: operator in --dir)")
-	f.StringVar(&out, "out", "", "new `folder` for the node (default: node-ID-EPOCH in --dir)")
+	f.StringVar(&operator, "operator", "", "`directory` with the operator key (default: operator in --dir)")
+	f.StringVar(&out, "out", "", "new `directory` for the node (default: node-ID-EPOCH in --dir)")
 	f.StringVar(&address, "address", "", "`HOST:PORT` of the new node (default: that of the old one)")
-	f.StringVar(&zone, "zone", "", "where the new node stands (default: as the old one)")
+	f.StringVar(&zone, "zone", "", "`zone` of the new node (default: that of the old one)")
+	f.BoolVar(&force, "force", false, "skip the quorum and address checks")
 	return cmd
 }
 
@@ -149,26 +158,93 @@ func successor(old *placement.Configuration, id int, n placement.Node) (placemen
 	return n, nil
 }
 
+// checkReachable refuses a new address that means "this host" to whoever dials it,
+// if the other nodes are elsewhere or one of them has that port.
+func checkReachable(old *placement.Configuration, id int, address string) error {
+	if !isLocal(address) || address == old.Nodes[id].Address {
+		return nil
+	}
+	const next = "give the address at which the other nodes reach the new one, or use --force"
+	for other, n := range old.Nodes {
+		switch {
+		case other == id:
+		case !isLocal(n.Address):
+			return usage(next, "node %d at %s cannot reach the local address %s", other, n.Address, address)
+		case sameLocalHost(address, n.Address):
+			return usage(next, "%s is the address of node %d (%s)", address, other, n.Address)
+		}
+	}
+	return nil
+}
+
+// isLocal reports whether an address is a loopback or wildcard one.
+func isLocal(address string) bool {
+	host, _, err := net.SplitHostPort(address)
+	ip := net.ParseIP(host)
+	return err == nil && (host == "localhost" || ip.IsLoopback() || ip.IsUnspecified())
+}
+
+// sameLocalHost reports whether two local addresses are spellings of one.
+func sameLocalHost(a, b string) bool {
+	canonical := strings.NewReplacer("localhost:", "127.0.0.1:", "0.0.0.0:", "127.0.0.1:", "[::]:", "127.0.0.1:")
+	return canonical.Replace(a) == canonical.Replace(b)
+}
+
+// checkQuorumWithout refuses to take node id out unless the others are a quorum.
+// A slow replica counts while it lags by at most maxLag slots.
+func checkQuorumWithout(g health.Group, id int, maxLag uint64) error {
+	healthy, details := 0, ""
+	for _, r := range g.Replicas {
+		switch {
+		case r.ID == id:
+		case r.Verdict == health.OK, r.Verdict == health.Slow && r.Lag <= maxLag:
+			healthy++
+		default:
+			details += fmt.Sprintf(", node %d is %s", r.ID, r.Verdict)
+		}
+	}
+	if healthy >= g.Quorum {
+		return nil
+	}
+	return &failure{cause: fmt.Sprintf("replacing node %d would lose the quorum: %d other nodes are healthy and %d are needed%s", id, healthy, g.Quorum, details),
+		next: "start or replace the unhealthy nodes first (see `tagma status`), or use --force and accept an outage until the new node runs"}
+}
+
 // notReplaced says what a failed change means for the folder that was made: as long
 // as the group may still take its key in, nobody else has it.
 func notReplaced(id int, out string, err error) error {
 	if client.Unknown(err) {
 		return &failure{cause: fmt.Sprintf("whether node %d was replaced is not known: %v", id, err),
-			next: "keep " + out + " and look at `tagma node ls`: if it shows the new key, start that folder; if not, try again with another --out", err: err}
+			next: "keep " + out + " and look at `tagma node ls`: if it shows the new key, start that directory; if not, try again with another --out", err: err}
 	}
 	return &failure{cause: fmt.Sprintf("node %d was not replaced: %v", id, err), next: "delete " + out + " and try again", err: err}
 }
 
 // replaceNode makes the folder and changes the members. n holds what differs
 // from the old node.
-func (a *app) replaceNode(ctx context.Context, c *client.Client, id int, by auth.Signer, n placement.Node, out string) error {
-	ctx, cancel := context.WithTimeout(ctx, a.timeout)
-	defer cancel()
-	c.Probe(ctx)
-	old := c.Members()
-	n, err := successor(old, id, n)
+func (a *app) replaceNode(ctx context.Context, c *client.Client, id int, by auth.Signer, n placement.Node, out string, force bool) error {
+	if !slices.Contains(c.Genesis().Operators, by.Public().String()) {
+		return &failure{cause: "the given key is not an operator key of this cluster", next: "name the operator directory with --operator"}
+	}
+	machine, err := a.clusterMachine(ctx, c)
 	if err != nil {
 		return err
+	}
+	old := c.Members() // before the survey: if the members change meanwhile, the group refuses
+	var group health.Group
+	if !force {
+		group = health.Survey(ctx, c, min(a.timeout, client.DefaultTimeout)).Groups[0]
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
+	defer cancel()
+	n, err = successor(old, id, n)
+	if err != nil {
+		return err
+	}
+	if !force {
+		if err := cmp.Or(checkReachable(old, id, n.Address), checkQuorumWithout(group, id, uint64(c.Config().Params.Window))); err != nil {
+			return err
+		}
 	}
 	if out == "" {
 		out = filepath.Join(a.dir, fmt.Sprintf("%s-%d", nodeFolder(id), old.Epoch+1))
@@ -184,12 +260,15 @@ func (a *app) replaceNode(ctx context.Context, c *client.Client, id int, by auth
 	if err := client.WriteEpochs(out, c.Closings()); err != nil { // the others may all have new keys since the genesis
 		return err
 	}
+	if err := machine.Write(out); err != nil {
+		return err
+	}
 	if err := c.Change(ctx, old.Replace(id, n), by, nil); err != nil {
 		return notReplaced(id, out, err)
 	}
 	if a.format == "json" {
 		return writeJSON(a.out, map[string]any{"format": 1, "epoch": old.Epoch + 1, "node": id, "dir": out, "address": n.Address})
 	}
-	fmt.Fprintf(a.out, "epoch %d: node %d at %s is a new one; copy %s to its host and run `tagma start %s`\n", old.Epoch+1, id, n.Address, out, out)
+	fmt.Fprintf(a.out, "epoch %d: node %d at %s is replaced; copy %s to its host and %s\n", old.Epoch+1, id, n.Address, out, startAdvice(machine, out))
 	return nil
 }

@@ -1,12 +1,13 @@
 package main
 
 import (
+	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"net"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"runtime/debug"
@@ -20,26 +21,29 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/quorum"
-	"github.com/tagma-db/tagma/storage"
 )
 
 func (a *app) startCmd() *cobra.Command {
-	var byzantine, monitor, level string
+	var byzantine, listen, monitor, level string
 	var addresses []string
 	var renew time.Duration
 	cmd := &cobra.Command{
-		Use:   "start FOLDER",
+		Use:   "start NODE-DIR",
 		Short: "Run a node in the foreground",
-		Long: `Start runs the node whose folder is given and logs to standard error. SIGTERM and
-Ctrl-C stop it cleanly: a primary first hands over. Its process id stands in
-the file pid of the folder while it runs.`,
+		Long: `Start runs a node of the key-value store and logs to standard error. It joins the
+cluster if the directory is new, and repairs a lost WAL or corrupt data from the
+other nodes. SIGTERM and Ctrl-C stop it cleanly; a primary hands over first. While
+the node runs, the file "pid" in its directory holds its process ID.
+
+It refuses a copy of a running node, and a node of a cluster with a custom state
+machine: start that one with its own program.`,
 		Example: `  tagma start shop/node-0
   tagma start shop/node-0 --monitor 127.0.0.1:9100     # /metrics /livez /readyz /debug/state /debug/pprof/
   tagma start shop/node-0 --address 0=10.0.0.5:7400 --address 2=gate.example.org:7402   # behind a port forward
   tagma start test/node-2 --byzantine lie              # demo clusters only`,
-		Args: args(1, 1, "the folder of a node"),
+		Args: args(1, 1, "a node directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o := node.Options{Dir: filepath.Clean(args[0]), Monitor: monitor, Renew: renew}
+			o := node.Options{Dir: filepath.Clean(args[0]), Listen: listen, Monitor: monitor, Renew: renew}
 			var err error
 			if o.Addresses, err = parseAddresses(addresses); err != nil {
 				return err
@@ -52,41 +56,45 @@ the file pid of the folder while it runs.`,
 			log := newSpool(a.err)
 			o.Log = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: severity}))
 			if byzantine != "" {
-				if err := checkBehaviour(byzantine); err != nil {
+				if err := checkByzantine(byzantine, o.Dir); err != nil {
 					return err
-				}
-				g, err := client.ReadGenesis(filepath.Join(o.Dir, client.GenesisFile))
-				if errors.Is(err, fs.ErrNotExist) {
-					return &failure{cause: err.Error(), next: "give the folder of a node, such as tagma-demo/node-0", err: err}
-				}
-				if err != nil {
-					return err
-				}
-				if !g.Demo {
-					return usage("leave it out; only clusters made with `tagma init --demo` or `tagma demo` have such nodes",
-						"--byzantine is refused: %s belongs to a real cluster", o.Dir)
 				}
 				o.Behave = behave(byzantine)
 			}
 			collectLess()
-			err = a.runNode(cmd, o)
-			log.flush()
-			if !errors.Is(err, node.ErrRenewed) {
-				return err
+			defer log.flush()
+			program := installedPath()
+			o.Renewed = func() {
+				log.flush()
+				err := syscall.Exec(program, os.Args, os.Environ())
+				o.Log.Error("cannot run the installed binary; continuing with the running one", "path", program, "error", err)
 			}
-			self, err := os.Executable()
-			if err != nil {
-				return err
-			}
-			return syscall.Exec(self, os.Args, os.Environ())
+			return runNode(cmd.Context(), o)
 		},
 	}
 	cmd.Flags().StringVar(&byzantine, "byzantine", "", "misbehave: "+behaviourList())
-	cmd.Flags().StringArrayVar(&addresses, "address", nil, "`ID=HOST:PORT`: reach that node there, not where the genesis says; of this node itself, listen there; may be repeated")
+	cmd.Flags().StringArrayVar(&addresses, "address", nil, "override a node's registered address with `ID=HOST:PORT`; for this node, listen there; may be repeated")
+	cmd.Flags().StringVar(&listen, "listen", "", "`HOST:PORT` to bind, such as :7400 for all interfaces (default: the node's address)")
 	cmd.Flags().StringVar(&monitor, "monitor", "", "loopback `address` for metrics and health; empty for none")
-	cmd.Flags().DurationVar(&renew, "renew", 0, "`TIME` after which this node puts a new key in the place of its own and starts from a clean binary, such as 168h; 0 for never")
+	cmd.Flags().DurationVar(&renew, "renew", 0, "rotate the node's key and restart from the installed binary at this `interval`, e.g. 168h (0 disables)")
 	cmd.Flags().StringVar(&level, "log-level", "info", "least `severity` logged: debug, info, warn or error")
 	return cmd
+}
+
+// checkByzantine refuses an unknown behaviour, and any behaviour outside a demo cluster.
+func checkByzantine(behaviour, dir string) error {
+	if err := checkBehaviour(behaviour); err != nil {
+		return err
+	}
+	g, err := client.ReadGenesis(filepath.Join(dir, client.GenesisFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return &failure{cause: err.Error(), next: "give the directory of a node, such as tagma-demo/node-0", err: err}
+	}
+	if err != nil || g.Demo {
+		return err
+	}
+	return usage("leave it out; only clusters made with `tagma init --demo` or `tagma demo` have such nodes",
+		"--byzantine is refused: %s belongs to a real cluster", dir)
 }
 
 // parseAddresses reads what --address says, by node.
@@ -104,64 +112,32 @@ func parseAddresses(given []string) (map[int]string, error) {
 	return addresses, nil
 }
 
-// runNode runs a node until it stops or is told to. One whose rows are damaged
-// starts again, once, to fetch them from the others; so does one that learns from
-// them that its log is not the newest, to come back under a new key. One that
-// renewed its key ends with node.ErrRenewed, to go on as a new process from what the
-// binary is by now.
-func (a *app) runNode(cmd *cobra.Command, o node.Options) error {
-	ran, err := a.runOnce(cmd, o)
-	if errors.Is(err, storage.ErrDamaged) || ran && errors.Is(err, node.ErrAmnesia) {
-		o.Log.Warn("starting again", "error", err)
-		_, err = a.runOnce(cmd, o)
+// installedPath is the path by which this program was started. Unlike os.Executable
+// it keeps symbolic links, which an upgrade may point to a new binary.
+func installedPath() string {
+	running, err := os.Executable()
+	if err != nil {
+		return os.Args[0]
 	}
-	if errors.Is(err, node.ErrRenewed) {
-		if joined := node.Join(cmd.Context(), o); joined != nil {
-			return withNext(joined)
-		}
-		o.Log.Info("this node has a new key")
+	path, errPath := exec.LookPath(os.Args[0])
+	named, errNamed := os.Stat(path)
+	actual, errActual := os.Stat(running)
+	if errors.Join(errPath, errNamed, errActual) != nil || !os.SameFile(named, actual) { // the parent chooses argument 0 freely
+		return running
 	}
-	return err
+	return path
 }
 
-func (a *app) runOnce(cmd *cobra.Command, o node.Options) (ran bool, err error) {
-	n, err := node.Start(o)
-	for range 2 { // a folder without log and members comes to know these first
-		if !errors.Is(err, node.ErrAmnesia) && !errors.Is(err, node.ErrNewcomer) {
-			break
-		}
-		if err = node.Join(cmd.Context(), o); err != nil {
-			break
-		}
-		n, err = node.Start(o)
+// runNode is node.Run with errors that name a next step.
+func runNode(ctx context.Context, o node.Options) error {
+	switch err := node.Run(ctx, o); {
+	case err == nil:
+		return nil
+	case errors.Is(err, syscall.EWOULDBLOCK):
+		return &failure{cause: err.Error(), next: "stop that process first; its ID is in " + filepath.Join(o.Dir, "pid"), err: err}
+	default:
+		return withNext(err)
 	}
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return false, &failure{cause: err.Error(), next: fmt.Sprintf("stop that process first; its id stands in %s", filepath.Join(o.Dir, "pid")), err: err}
-	}
-	if err != nil {
-		return false, withNext(err)
-	}
-	pid := filepath.Join(o.Dir, "pid")
-	if err := replaceFile(pid, []byte(strconv.Itoa(os.Getpid())+"\n")); err != nil {
-		o.Log.Warn("the process id was not written", "file", pid, "error", err)
-	}
-	o.Log.Info("running", "node", n.ID(), "folder", o.Dir)
-	stopped := make(chan error, 1)
-	go func() { stopped <- n.Wait() }()
-	select {
-	case err = <-stopped:
-	case <-cmd.Context().Done():
-		n.Stop()
-		err = <-stopped
-	}
-	if rmErr := os.Remove(pid); rmErr != nil {
-		o.Log.Warn("the process id was not removed", "file", pid, "error", rmErr)
-	}
-	if err != nil {
-		return true, withNext(fmt.Errorf("the node stopped: %w", err))
-	}
-	o.Log.Info("stopped cleanly", "node", n.ID())
-	return true, nil
 }
 
 // withNext sets the next step apart that the text of a node's error ends in,

@@ -31,7 +31,10 @@ other replicas); unknown (the group as a whole does not answer).`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.with(func(c *client.Client) error {
-				s := health.Survey(cmd.Context(), c, a.timeout)
+				s, err := a.surveyCluster(cmd.Context(), c)
+				if err != nil {
+					return err
+				}
 				if err := a.printStatus(c.Genesis(), c.Members(), s); err != nil {
 					return err
 				}

@@ -11,9 +11,11 @@ import (
 	"log"
 	"math"
 	"os"
+	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/machine"
@@ -128,8 +130,9 @@ func do(o client.Options, words []string) (string, error) {
 func main() {
 	switch args := os.Args[1:]; {
 	case len(args) == 2 && args[0] == "node":
-		n := must(node.Start(node.Options{Dir: args[1], Machine: ledger{}}))
-		must(0, n.Wait())
+		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		must(0, node.Run(ctx, node.Options{Dir: args[1], Machine: ledger{}}))
 	case len(args) >= 3 && args[0] == "do":
 		fmt.Println(must(do(client.Options{Dir: args[1]}, args[2:])))
 	default:

@@ -17,7 +17,7 @@ var layers = [][]string{
 	{"pbft", "kv", "placement", "storage", "transport", "internal/protocol", "internal/edverify"},
 	{"internal/clusterdir"},
 	{"host", "client", "internal/records"},
-	{"internal/fingerprint", "internal/etcdmigrate"},
+	{"internal/fingerprint", "internal/machineid", "internal/etcdmigrate"},
 	{"node", "gateway", "sim", "internal/health"},
 	{"cmd", "examples"},
 }

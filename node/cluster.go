@@ -1,0 +1,131 @@
+package node
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// ErrInvalidGenesis is wrapped by the error for a new cluster whose name,
+// addresses or parameters are not valid.
+var ErrInvalidGenesis = errors.New("invalid cluster configuration")
+
+// CreateCluster does what `tagma init` does. It generates a key for each of
+// g.Nodes and g.Clients and for the first of g.Operators, stores the public keys
+// in g, and creates dir with the directories node-0, node-1, …, client, client-1, …
+// and operator. It creates all of dir or nothing; dir must be absent or empty.
+func CreateCluster(dir string, g *client.Genesis) error { return createCluster(dir, g, nil, nil) }
+
+// createCluster is CreateCluster. Given a state, the nodes start from it, and the
+// first operator keeps its key and signs the genesis.
+func createCluster(dir string, g *client.Genesis, state *Salvaged, operator ed25519.PrivateKey) (err error) {
+	var names []string
+	var public []*string
+	for i := range g.Nodes {
+		names, public = append(names, "node-"+strconv.Itoa(i)), append(public, &g.Nodes[i].Key)
+	}
+	for i := range g.Clients {
+		name := "client"
+		if i > 0 {
+			name += "-" + strconv.Itoa(i)
+		}
+		names, public = append(names, name), append(public, &g.Clients[i])
+	}
+	if len(g.Operators) > 0 {
+		names, public = append(names, "operator"), append(public, &g.Operators[0])
+	}
+	keys := make([]ed25519.PrivateKey, len(names))
+	for i, name := range names {
+		if state != nil && name == "operator" {
+			keys[i] = operator
+		} else if _, keys[i], err = ed25519.GenerateKey(nil); err != nil {
+			return err
+		}
+		*public[i] = auth.NewSigner(keys[i]).Public().String()
+	}
+	if state != nil {
+		g.Sign(auth.NewSigner(operator))
+	}
+	if _, err := g.Config(); err != nil {
+		return client.Refuse("see `tagma init --help`", "%w: %v", ErrInvalidGenesis, err)
+	}
+	return createDir(dir, func(work string) (err error) {
+		for i, name := range names {
+			path := filepath.Join(work, name)
+			if i >= len(g.Nodes) {
+				err = writeIdentity(path, g, keys[i])
+			} else if err = Create(path, g, i, keys[i]); err == nil && state != nil {
+				err = state.Give(path)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return os.Chmod(work, 0o755)
+	})
+}
+
+// writeIdentity creates the directory of a client or an operator.
+func writeIdentity(dir string, g *client.Genesis, key ed25519.PrivateKey) error {
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	return errors.Join(client.WriteFile(filepath.Join(dir, client.GenesisFile), g.Encode(), 0o644),
+		client.WriteKey(filepath.Join(dir, client.KeyFile), key), storage.SyncDir(storage.Disk(), dir))
+}
+
+// createDir creates dir atomically and durably with what fill writes.
+func createDir(dir string, fill func(work string) error) error {
+	switch entries, err := os.ReadDir(dir); {
+	case dir == "":
+		return client.Refuse("name one", "no directory to create was given")
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return err
+	case len(entries) > 0:
+		return client.Refuse("name another directory, or delete this one if nothing in it is needed", "%s exists and is not empty", dir)
+	case isWorkingDir(dir):
+		return client.Refuse("name a new one, such as "+filepath.Join(dir, "shop"), "a new directory is needed, and you are in this one")
+	}
+	return withScratch(dir, func(work string) error {
+		if err := fill(work); err != nil {
+			return err
+		}
+		if err := storage.SyncDir(storage.Disk(), work); err != nil {
+			return err
+		}
+		if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return client.Refuse("name a directory that does not exist yet", "the empty directory %s cannot be replaced: %w", dir, err)
+		}
+		if err := os.Rename(work, dir); err != nil {
+			return err
+		}
+		return storage.SyncDir(storage.Disk(), filepath.Dir(work))
+	})
+}
+
+// withScratch calls use with a temporary directory next to path, on its file system.
+func withScratch(path string, use func(work string) error) error {
+	parent := filepath.Dir(filepath.Clean(path))
+	if err := os.MkdirAll(parent, 0o755); err != nil {
+		return err
+	}
+	work, err := os.MkdirTemp(parent, ".tagma-work-")
+	if err != nil {
+		return err
+	}
+	return errors.Join(use(work), os.RemoveAll(work))
+}
+
+func isWorkingDir(dir string) bool {
+	a, errDir := os.Stat(dir)
+	b, errHere := os.Stat(".")
+	return errDir == nil && errHere == nil && os.SameFile(a, b)
+}

@@ -1,0 +1,137 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/machineid"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/transport"
+)
+
+// askTimeout bounds the delay of a start by peers that neither answer nor refuse.
+const askTimeout = 2 * time.Second
+
+// machineGuard keeps a node from taking part with the wrong machine. A used
+// directory decides by its contents. An empty one follows its peers, or, if they
+// are too old to answer, the first state that it fetches from them.
+type machineGuard struct {
+	check     *machineCheck
+	group     machineid.Group
+	answer    []byte                       // to machineid.Query
+	peers     machineid.ID                 // what f+1 of them ran before the start
+	undecided bool                         // neither they nor a state have told the machine
+	fetching  bool                         // the first fetched state is still to be checked
+	late      atomic.Pointer[machineid.ID] // their answer after the start, until err has seen it
+}
+
+// preflight runs the checks that ask other processes. It comes before the node
+// listens, so that nodes that start together do not wait for each other.
+func preflight(o Options, f *folder, identity *transport.Identity) (*machineGuard, error) {
+	if o.Listen != "" || o.Addresses[f.id] != "" { // otherwise a copy cannot bind the original's address
+		if err := f.refuseDuplicate(context.Background()); err != nil {
+			return nil, err
+		}
+	}
+	check, err := newMachineCheck(o.Dir, o.Machine)
+	if err != nil {
+		return nil, err
+	}
+	g := &machineGuard{check: check, answer: []byte(check.own.String())}
+	g.group = machineid.Group{Addresses: o.Addresses, Identity: identity}
+	if g.group.Config, err = client.ReadConfig(o.Dir); err != nil {
+		return nil, err
+	}
+	if g.group.Members, err = lastMembers(f.genesis, f.epochs); err != nil {
+		return nil, err
+	}
+	if check.recorded != check.own {
+		ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
+		defer cancel()
+		g.peers = g.group.Ask(ctx)
+	}
+	return g, nil
+}
+
+// admit replays the log against the signed roots, unless the machine is refused first.
+func (g *machineGuard) admit(o host.Options, rec host.Recovery) error {
+	c, newcomer := g.check, len(rec.Epochs) > 0
+	if err := c.inspect(o, rec); err != nil {
+		return err
+	}
+	if c.empty && (g.peers.Kind != "" || !newcomer) { // a founding member is bound only once it is used
+		c.owner, c.certain = g.peers, true
+	}
+	g.fetching = c.empty && c.owner.Kind == "" && (newcomer || c.own.Kind == machineid.KeyValue)
+	err := c.replay(func() (int, error) { return host.Replay(o, rec) })
+	g.undecided = g.peers.Kind == "" && o.Store.Applied() == 0
+	return err
+}
+
+// fetched checks rows that a state transfer has filled, before anything executes on them.
+func (g *machineGuard) fetched(rows machine.Rows) error {
+	if !g.fetching {
+		return nil
+	}
+	g.fetching = false
+	var history machineid.History
+	host.SampleResults(rows, history.AddResult)
+	writer, _ := history.Writer()
+	return g.follow(writer)
+}
+
+// follow fails if a running node's machine is not its cluster's, and then removes the record.
+func (g *machineGuard) follow(cluster machineid.ID) error {
+	c := *g.check
+	c.owner, c.certain = cluster, true
+	if err := c.refusal(); err != nil {
+		return errors.Join(err, machineid.ID{}.Write(c.dir))
+	}
+	return nil
+}
+
+// awaitPeers keeps asking peers that were not up at the start, and calls wake with their answer.
+func (g *machineGuard) awaitPeers(closing <-chan struct{}, wake func()) {
+	if !g.undecided {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() { <-closing; cancel() }()
+	id := g.group.Await(ctx)
+	g.late.Store(&id)
+	wake()
+}
+
+// err reports a late answer of the peers that contradicts this node.
+func (g *machineGuard) err() error {
+	if g.late.Load() == nil {
+		return nil
+	}
+	return g.follow(*g.late.Swap(nil))
+}
+
+// openHost is host.Open for a machine that the guard admits. After a refusal the
+// right machine starts as if nothing had happened.
+func (n *Node) openHost(o host.Options, rec host.Recovery) (*host.Host, error) {
+	err := n.machine.admit(o, rec)
+	if errors.Is(err, ErrWrongMachine) {
+		if errors.Is(err, host.ErrRootMismatch) { // part of what was undone may be on disk
+			_, flushErr := n.rows.Flush()
+			err = errors.Join(err, flushErr)
+		}
+		err, n.log = errors.Join(err, n.log.Close(rec.Clean)), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if c := n.machine.check; c.recorded != c.own {
+		if err := c.own.Write(c.dir); err != nil {
+			n.o.Log.Warn("cannot record the state machine", "error", err)
+		}
+	}
+	return host.Open(o, rec)
+}

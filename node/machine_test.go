@@ -1,0 +1,187 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/machineid"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// appender appends each operation and its suffix to one row, and returns the row.
+type appender struct{ suffix string }
+
+func (a appender) Execute(rows machine.Rows, call machine.Call) []byte {
+	old, _ := rows.Get([]byte("row"))
+	row := fmt.Appendf(nil, "%s%s%s", old, call.Op, a.suffix)
+	rows.Set([]byte("row"), row)
+	return row
+}
+
+func (c *cluster) check(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) startMachine(m machine.Machine, ids ...int) {
+	c.t.Helper()
+	for _, id := range ids {
+		n, err := Start(Options{Dir: c.dirs[id], Machine: m})
+		c.check(err)
+		c.nodes[id] = n
+		c.t.Cleanup(func() { n.Stop(); <-n.done })
+	}
+}
+
+// crashCopy returns a copy of a node's directory as a crash before the first flush leaves it.
+func (c *cluster) crashCopy(id int) string {
+	c.t.Helper()
+	c.stop(id)
+	dir := filepath.Join(c.t.TempDir(), "copy")
+	c.check(copyFolder(filepath.Join(dir, dirLog), filepath.Join(c.dirs[id], dirLog)))
+	for _, name := range []string{fileFormat, fileKey, fileGenesis, machineid.File} {
+		content, err := os.ReadFile(filepath.Join(c.dirs[id], name))
+		c.check(errors.Join(err, os.WriteFile(filepath.Join(dir, name), content, 0o600)))
+	}
+	return dir
+}
+
+func (c *cluster) wantResult(op, want string) {
+	c.t.Helper()
+	if got, err := c.app("default").Do(c.t.Context(), []byte(op)); err != nil || string(got) != want {
+		c.t.Fatalf("%q gave %q, want %q: %v", op, got, want, err)
+	}
+}
+
+func (c *cluster) checkpointed(id int) {
+	c.t.Helper()
+	c.until(id, "checkpointed", func(r pbft.Report, _ host.TransferStats) bool { return r.Stable > 0 && r.Stable == r.Executed })
+}
+
+// wantRefusal runs a node that must end with an error.
+func (c *cluster) wantRefusal(o Options, want error) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	defer cancel()
+	if err := Run(ctx, o); !errors.Is(err, want) {
+		c.t.Fatalf("running %T: got %v, want %v", o.Machine, err, want)
+	}
+}
+
+// refusesMachine checks every call that could execute a directory's log.
+func (c *cluster) refusesMachine(m machine.Machine, dir string) {
+	c.t.Helper()
+	_, start := Start(Options{Dir: dir, Machine: m})
+	_, backup := WriteBackup(m, dir, c.t.TempDir())
+	_, recovery := Recover(m, []string{dir}, NewCluster{DryRun: true})
+	for call, err := range map[string]error{"Start": start, "WriteBackup": backup, "Recover": recovery} {
+		if !errors.Is(err, ErrWrongMachine) {
+			c.t.Fatalf("%s of %s with %#v: %v", call, dir, m, err)
+		}
+	}
+}
+
+func TestWrongMachineIsRefused(t *testing.T) {
+	for _, x := range []struct {
+		right, wrong machine.Machine
+		op           []byte
+	}{{appender{}, nil, []byte("text")}, {nil, appender{}, kv.Put{Key: []byte("k")}.Encode()}} {
+		for _, signed := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%T,checkpoint=%v", x.right, signed), func(t *testing.T) {
+				c := newCluster(t, 1, func(g *client.Genesis) {
+					if !signed {
+						g.Params.QuietTicks = 6000
+					}
+				})
+				c.startMachine(x.wrong, 0) // by mistake, which binds no unused directory
+				c.stop(0)
+				c.startMachine(x.right, 0)
+				_, err := c.app("default").Do(t.Context(), x.op)
+				if c.check(err); signed {
+					c.checkpointed(0)
+				}
+				for _, dir := range []string{c.crashCopy(0), c.dirs[0]} {
+					c.refusesMachine(x.wrong, dir)
+					c.check(os.Remove(filepath.Join(dir, machineid.File))) // as the first release wrote it
+					c.refusesMachine(x.wrong, dir)
+					c.dirs[0] = dir
+					c.startMachine(x.right, 0)
+					c.stop(0)
+				}
+			})
+		}
+	}
+}
+
+func TestChangedMachineIsRefusedAndRenamedOneIsNot(t *testing.T) {
+	c := newCluster(t, 1)
+	c.startMachine(appender{}, 0)
+	c.wantResult("a", "a")
+	c.checkpointed(0)
+	crashed := c.crashCopy(0)
+	c.refusesMachine(appender{"!"}, crashed)
+
+	// The calls that take no machine work as long as there is nothing to replay.
+	backup := t.TempDir()
+	_, err := Backup(c.dirs[0], backup)
+	c.check(err)
+	if _, err := Salvage(t.TempDir(), []string{crashed}); !errors.Is(err, ErrWrongMachine) {
+		t.Errorf("Salvage: %v", err)
+	}
+	if _, err := Restore(kv.Machine{}, backup, NewCluster{DryRun: true}); !errors.Is(err, ErrWrongMachine) {
+		t.Errorf("Restore: %v", err)
+	}
+
+	type renamed struct{ appender }
+	c.dirs[0] = crashed
+	c.startMachine(renamed{}, 0)
+	c.wantResult("b", "ab")
+}
+
+func TestEmptyDirectoryOfACustomCluster(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 4, func(g *client.Genesis) { g.Renewal = true })
+	c.startMachine(nil, 3) // first, so there is nobody to ask yet
+	c.startMachine(appender{}, 0, 1, 2)
+	if err := c.nodes[3].Wait(); !errors.Is(err, ErrWrongMachine) {
+		t.Fatalf("started before the others: %v", err)
+	}
+	c.wantResult("a", "a")
+	if _, err := Start(Options{Dir: c.dirs[3]}); !errors.Is(err, ErrWrongMachine) {
+		t.Fatalf("started after the others: %v", err)
+	}
+	c.startMachine(appender{}, 3)
+	c.stop(3)
+	for _, name := range []string{dirLog, dirRows, machineid.File} {
+		c.check(os.RemoveAll(filepath.Join(c.dirs[3], name)))
+		c.wantRefusal(Options{Dir: c.dirs[3]}, ErrWrongMachine)
+	}
+
+	// Peers of the first release do not name their machine. The fetched state does.
+	for _, n := range c.nodes[:3] {
+		n.turn.Lock()
+		n.machine.answer = nil
+		n.turn.Unlock()
+	}
+	c.wantRefusal(Options{Dir: c.dirs[3]}, ErrWrongMachine)
+	c.wantRefusal(Options{Dir: c.dirs[3]}, ErrWrongMachine)
+
+	c.startMachine(appender{}, 3)
+	c.settled(3, 0)
+	c.stop(2)
+	c.wantResult("b", "ab")
+	if r, _ := c.standing(0); len(r.Held) > 0 {
+		t.Errorf("a node was accused: %+v", r.Held)
+	}
+}

@@ -1,0 +1,143 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// NewCluster describes the cluster that Recover or Restore creates. It has a new
+// identity and new node and client keys, so it refuses the old cluster's nodes
+// and clients.
+type NewCluster struct {
+	// Dir is the directory to create, laid out as by CreateCluster. Working
+	// copies are kept next to it, or next to the source in a dry run without Dir.
+	Dir string
+	// DryRun only checks and reports the state.
+	DryRun bool
+	// Operator is the directory with an operator key of the old cluster.
+	Operator string
+	// Nodes gives the address and zone of each new node. Nil keeps the old ones.
+	Nodes []client.GenesisNode
+}
+
+// Recover builds a new cluster from the directories of the surviving nodes after
+// permanent loss of quorum, as `tagma recover quorum` does. The nodes must be
+// stopped; their directories are not changed. It replays their logs with m, where
+// nil is the key-value machine, and fails with ErrWrongMachine if m did not write
+// them. Check Complete on the result: acknowledged writes may be lost.
+func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, error) {
+	if len(survivors) == 0 {
+		return nil, errNoSurvivors
+	}
+	s := &Salvaged{machine: orKeyValue(m)}
+	return s.unless(withScratch(cmp.Or(to.Dir, survivors[0]), func(work string) error {
+		if err := s.salvage(work, survivors); err != nil {
+			return err
+		}
+		if n := quorum.Size(len(s.Members.Nodes)); s.Intact() >= n.Quorum() && !s.Over {
+			return client.Refuse("start them, and replace the others with `tagma node replace`",
+				"%d of %d nodes survive, which is a quorum: the cluster needs no recovery", s.Intact(), n)
+		}
+		return s.create(to)
+	}))
+}
+
+// WriteBackup creates the directory to with a backup of the stopped node in dir,
+// as `tagma backup` does. It replays the log up to the newest stable checkpoint
+// with m, where nil is the key-value machine, and fails with ErrWrongMachine if m
+// did not write it. The node's directory is not changed.
+func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
+	s := &Salvaged{machine: orKeyValue(m), certified: true}
+	return s.unless(createDir(to, func(work string) error { return s.backup(dir, work) }))
+}
+
+// Restore verifies every row of a backup and builds a new cluster from it, as
+// `tagma restore` does. It fails with ErrWrongMachine if the backup is not one of
+// m. Restoring executes nothing, so a nil m accepts a backup of any machine; the
+// new nodes still refuse to start with the wrong one.
+func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
+	s := &Salvaged{machine: m}
+	return s.unless(withScratch(cmp.Or(to.Dir, backup), func(work string) error {
+		if err := s.openBackup(backup, work); err != nil {
+			return err
+		}
+		return s.create(to)
+	}))
+}
+
+func orKeyValue(m machine.Machine) machine.Machine {
+	if m == nil {
+		return kv.Machine{}
+	}
+	return m
+}
+
+// unless returns s, or nil with err.
+func (s *Salvaged) unless(err error) (*Salvaged, error) {
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// Intact counts the survivors that are still members and have an undamaged log.
+// Only they can know the last acknowledged writes.
+func (s *Salvaged) Intact() (count int) {
+	for _, x := range s.Survivors {
+		if !x.Replaced && !x.Damaged {
+			count++
+		}
+	}
+	return count
+}
+
+// Complete reports whether a state from Recover or Salvage holds every
+// acknowledged write, provided that no survivor was faulty.
+func (s *Salvaged) Complete() bool {
+	n := quorum.Size(len(s.Members.Nodes))
+	return s.Intact() > int(n)-n.Quorum() && s.Known() <= s.State.Seq && !s.Over
+}
+
+// create writes the new cluster, if one is wanted.
+func (s *Salvaged) create(to NewCluster) error {
+	if to.DryRun {
+		return nil
+	}
+	const next = "name the old cluster's operator directory (--operator)"
+	key, err := client.ReadKey(filepath.Join(to.Operator, client.KeyFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return client.Refuse(next, "there is no operator key in %s", to.Operator)
+	}
+	if err != nil {
+		return err
+	}
+	old, operator := s.Genesis, auth.NewSigner(key).Public().String()
+	at := slices.Index(old.Operators, operator)
+	if at < 0 {
+		return client.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
+	}
+	g := &client.Genesis{Format: client.GenesisFormat, Name: old.Name, Created: time.Now().UTC().Format(time.RFC3339), Demo: old.Demo,
+		Protocol: s.protocol, Renewal: old.Renewal, Params: old.Params, Nodes: slices.Clone(to.Nodes), Clients: make([]string, len(old.Clients)),
+		Operators: slices.Concat([]string{operator}, old.Operators[:at], old.Operators[at+1:])}
+	if len(g.Nodes) == 0 {
+		for _, n := range s.Members.Nodes {
+			g.Nodes = append(g.Nodes, client.GenesisNode{Address: n.Address, Zone: n.Zone})
+		}
+	}
+	for id := range g.Nodes {
+		g.Nodes[id].ID = id
+	}
+	g.Recover(old.ID(), s.State)
+	s.Created = g
+	return createCluster(to.Dir, g, s, key)
+}

@@ -1,0 +1,111 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/storage"
+)
+
+const (
+	filePID = "pid"
+	// repairInterval is the least time between two automatic repairs. A disk that
+	// fails more often needs an operator.
+	repairInterval = time.Hour
+)
+
+// Run runs a node until ctx ends, then stops it cleanly and returns nil. It is
+// what `tagma start` runs. In addition to Start, it
+//
+//   - joins the group from a directory made by `tagma node replace`;
+//   - rejoins under a new key if the log is lost, where the genesis allows that;
+//   - fetches the state again if the rows are corrupt;
+//   - restarts the node after each key rotation (see Options.Renew);
+//   - keeps the process ID in the file "pid" of the directory.
+//
+// It returns an error if the node cannot continue, or if ctx ends before the node
+// has joined.
+func Run(ctx context.Context, o Options) error {
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	var repaired time.Time
+	for ctx.Err() == nil {
+		n, err := startOrJoin(ctx, o)
+		if err == nil {
+			err = runUntil(ctx, n, o)
+		}
+		repairable := errors.Is(err, storage.ErrDamaged) || n != nil && errors.Is(err, ErrAmnesia)
+		switch {
+		case errors.Is(err, ErrRenewed):
+			if err := Join(ctx, o); err != nil {
+				return err
+			}
+			o.Log.Info("key rotated")
+			if o.Renewed != nil && ctx.Err() == nil {
+				o.Renewed()
+			}
+		case repairable && time.Since(repaired) > repairInterval:
+			repaired = time.Now()
+			o.Log.Warn("restarting to repair the node", "error", err)
+		default:
+			return err
+		}
+	}
+	return nil
+}
+
+// startOrJoin starts a node, after Join if its directory needs that.
+func startOrJoin(ctx context.Context, o Options) (*Node, error) {
+	n, err := Start(o)
+	for range 2 { // a directory that has lost its log and its member list joins once for each
+		if !errors.Is(err, ErrAmnesia) && !errors.Is(err, ErrNewcomer) {
+			break
+		}
+		if err := joinAfter(ctx, o, err); err != nil {
+			return nil, err
+		}
+		n, err = Start(o)
+	}
+	return n, err
+}
+
+// joinAfter is Join after Start has failed. The wrong program is refused first, so
+// that it does not change the membership.
+func joinAfter(ctx context.Context, o Options, failure error) error {
+	check, err := newMachineCheck(o.Dir, o.Machine)
+	if err != nil {
+		return err
+	}
+	if err := check.refusal(); err != nil {
+		return err
+	}
+	defer reportLostWAL(o, failure)()
+	return Join(ctx, o)
+}
+
+// runUntil waits until a node has stopped, and stops it when ctx ends.
+func runUntil(ctx context.Context, n *Node, o Options) error {
+	pid := filepath.Join(o.Dir, filePID)
+	if err := errors.Join(os.RemoveAll(pid), client.WriteFile(pid, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644)); err != nil {
+		o.Log.Warn("cannot write the pid file", "file", pid, "error", err)
+	}
+	o.Log.Info("running", "node", n.ID(), "dir", o.Dir)
+	defer context.AfterFunc(ctx, n.Stop)()
+	err := n.Wait()
+	if err := os.Remove(pid); err != nil {
+		o.Log.Warn("cannot remove the pid file", "file", pid, "error", err)
+	}
+	if err != nil {
+		return fmt.Errorf("the node stopped: %w", err)
+	}
+	o.Log.Info("stopped cleanly", "node", n.ID())
+	return nil
+}
