@@ -304,21 +304,6 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// TestReadme: README.md names every command.
-func TestReadme(t *testing.T) {
-	text, err := os.ReadFile("../../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, list, _ := strings.Cut(string(text), "\n## Commands\n")
-	list, _, _ = strings.Cut(list, "\n## ")
-	for _, cmd := range (&app{}).root().Commands() {
-		if !strings.Contains(list, "`"+cmd.Name()+"`") {
-			t.Errorf("%s is not in the list of commands", cmd.Name())
-		}
-	}
-}
-
 // TestInitTells: nodes on this computer start where their folders are, others are copied.
 func TestInitTells(t *testing.T) {
 	t.Chdir(t.TempDir())

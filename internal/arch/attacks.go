@@ -14,7 +14,7 @@ var testName = regexp.MustCompile("`([a-z][a-z0-9/-]*)\\.((?:Test|Fuzz)[A-Z][A-Z
 var testFunc = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)[A-Z]\w*)\(`)
 
 // attacks is the page whose rows each name a test or a reason.
-const attacks = "docs/attacks.md"
+const attacks = "docs/internals/threat-model.md"
 
 // CheckShown reports tests that documents name as `package.Test` and that do not
 // exist, and rows of the table of attacks that show nothing and give no reason.
@@ -46,15 +46,12 @@ func CheckShown(t *Tree) []string {
 				}
 			}
 			cells := strings.Split(line, "|")
-			if p != attacks || len(cells) != 5 || strings.Trim(cells[1], " -") == "" || len(found) > 0 {
+			if p != attacks || len(cells) != 5 || len(found) > 0 {
 				return
 			}
-			for _, reason := range []string{"not yet", "no test", "as "} {
-				if strings.HasPrefix(strings.TrimSpace(cells[3]), reason) {
-					return
-				}
+			if tests := strings.TrimSpace(cells[3]); tests != "Tests" && tests != "---" && !strings.HasPrefix(tests, "no test: ") {
+				bad = append(bad, fmt.Sprintf("%s:%d: names no test; name one, or write \"no test: \" and the reason", p, number))
 			}
-			bad = append(bad, fmt.Sprintf("%s:%d: names no test; begin with \"not yet\", or with \"no test\" and the reason", p, number))
 		})
 	}
 	return bad

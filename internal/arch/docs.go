@@ -16,10 +16,11 @@ var (
 	link     = regexp.MustCompile(`\]\(<?([^)>\s]+)>?(?:\s+"[^"]*")?\)`)
 	linkDef  = regexp.MustCompile(`^\s{0,3}\[[^\]]+\]:\s+<?([^>\s]+)>?`)
 	codeSpan = regexp.MustCompile("`[^`]*`")
+	symbols  = regexp.MustCompile(`[^\pL\pN _-]`)
 	verb     = regexp.MustCompile(`\btagma ([a-z][a-z-]*)`)
 )
 
-// CheckLinks reports relative links of Markdown files that point at no file.
+// CheckLinks reports relative links of Markdown files that point at no file or heading.
 func CheckLinks(t *Tree) []string {
 	var bad []string
 	for _, p := range t.Markdown {
@@ -46,15 +47,32 @@ func (t *Tree) resolves(from, target string) bool {
 	if err != nil {
 		return false
 	}
-	if u.Scheme != "" || u.Host != "" || u.Path == "" {
-		return true // the outside world, or a heading of the same page
+	if u.Scheme != "" || u.Host != "" {
+		return true // the outside world
 	}
 	to := path.Join(path.Dir(from), u.Path)
-	if strings.HasPrefix(u.Path, "/") {
+	switch {
+	case u.Path == "":
+		to = from
+	case strings.HasPrefix(u.Path, "/"):
 		to = path.Clean(u.Path[1:])
+	}
+	if text, ok := t.texts[to]; ok && u.Fragment != "" {
+		return hasAnchor(text, u.Fragment)
 	}
 	_, err = fs.Stat(t.FS, to)
 	return err == nil
+}
+
+// hasAnchor reports whether a page has a heading with that anchor, as GitHub derives it.
+func hasAnchor(text, anchor string) (found bool) {
+	eachLine(text, func(_ int, line string, fenced bool) {
+		if !fenced && strings.HasPrefix(line, "#") {
+			title := strings.ToLower(strings.Trim(line, "# \r\n"))
+			found = found || anchor == strings.ReplaceAll(symbols.ReplaceAllString(title, ""), " ", "-")
+		}
+	})
+	return found
 }
 
 // command is the directory of the program that README.md teaches.

@@ -113,8 +113,8 @@ func CheckComments(t *Tree) []string {
 	return bad
 }
 
-// protocol is the page that defines invariants and rules.
-const protocol = "docs/protocol.md"
+// protocol is the directory whose pages define invariants and rules.
+const protocol = "docs/internals/protocol"
 
 // CheckCitations reports a protocol page that does not define I1 to I12 and D1 to
 // D6 once each, and citations of the form [I4] or [D3] in Go comments that name
@@ -123,7 +123,7 @@ func CheckCitations(t *Tree) []string {
 	var bad []string
 	defined := map[string]int{}
 	for _, re := range []*regexp.Regexp{invRow, ruleAt} {
-		for _, m := range re.FindAllStringSubmatch(t.texts[protocol], -1) {
+		for _, m := range re.FindAllStringSubmatch(t.texts[protocol+"/README.md"]+t.texts[protocol+"/durability.md"], -1) {
 			defined[m[1]]++
 		}
 	}

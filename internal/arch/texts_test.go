@@ -49,21 +49,29 @@ func TestCitations(t *testing.T) {
 		page += "| I" + i + " Name | text |\n"
 	}
 	code := "package kv\n\n// Keeps [I4] and [D6], not\n// [I13] nor [D7]; m[I99] is code.\n"
-	tr := tree(t, "docs/protocol.md", page+"| I12 Name | text |\n", "kv/kv.go", code)
+	tr := tree(t, protocol+"/README.md", page+"| I12 Name | text |\n", "kv/kv.go", code)
 	want(t, CheckCitations(tr), "cites [D7]", "cites [I13]", "cites [I99]")
-	tr = tree(t, "docs/protocol.md", page+"| I11 Again | text |\n")
-	want(t, CheckCitations(tr), "docs/protocol.md:1: defines I11 2 times, not once", "docs/protocol.md:1: defines I12 0 times, not once")
+	tr = tree(t, protocol+"/README.md", page+"| I11 Again | text |\n")
+	want(t, CheckCitations(tr), protocol+":1: defines I11 2 times, not once", protocol+":1: defines I12 0 times, not once")
 }
 
 func TestLinks(t *testing.T) {
 	tr := tree(t,
-		"README.md", "[a](docs/a.md#part) [b](docs/b.md) ![c](c.png \"title\") [d](https://example.org/x) [e](#here) `[f](f.md)`\n```\n[g](g.md)\n```\n[h]: h.md\n[i](docs) [j](/docs/a.md)\n",
-		"docs/a.md", "[up](../README.md) [gone](README.md)\n",
+		"README.md", "[a](docs/a.md#part) [b](docs/b.md) ![c](c.png \"title\") [d](https://example.org/x) [e](#here) `[f](f.md)`\n```\n[g](g.md)\n```\n[h]: h.md\n[i](docs) [j](/docs/a.md)\n# Here\n",
+		"docs/a.md", "[up](../README.md) [gone](README.md)\n## Part\n",
 	)
 	want(t, CheckLinks(tr),
 		"README.md:1: links to docs/b.md", "README.md:1: links to c.png", "README.md:5: links to h.md",
 		"docs/a.md:1: links to README.md",
 	)
+}
+
+func TestAnchors(t *testing.T) {
+	tr := tree(t,
+		"a.md", "# One\n[a](#one) [b](#two) [c](b.md#2-run-tagma-live-then-wait) [d](b.md#one) [e](b.md#comment)\n",
+		"b.md", "## 2. Run `tagma-live`, then wait\n```\n# comment\n```\n",
+	)
+	want(t, CheckLinks(tr), "a.md:2: links to #two", "a.md:2: links to b.md#one", "a.md:2: links to b.md#comment")
 }
 
 func TestVerbs(t *testing.T) {
@@ -79,10 +87,10 @@ func TestVerbs(t *testing.T) {
 
 func TestShown(t *testing.T) {
 	tr := tree(t,
-		"docs/attacks.md", "| | Attack | Shown by |\n|---|---|---|\n| P01 | a | `kv.TestA` |\n| P02 | b | `kv.TestB`, `kv.FuzzA` |\n"+
+		attacks, "| Threat | Defence | Tests |\n|---|---|---|\n| P01 | a | `kv.TestA` |\n| P02 | b | `kv.TestB`, `kv.FuzzA` |\n"+
 			"| P03 | c | not yet: d |\n| P04 | e | |\n| P05 | f | no test: g |\n",
 		"kv/a.go", "package kv\nfunc TestB() {}\n",
 		"kv/a_test.go", "package kv\nfunc TestA() {}\nfunc FuzzA() {}\n",
 	)
-	want(t, CheckShown(tr), "docs/attacks.md:4: names the test kv.TestB", "docs/attacks.md:6: names no test")
+	want(t, CheckShown(tr), attacks+":4: names the test kv.TestB", attacks+":5: names no test", attacks+":6: names no test")
 }

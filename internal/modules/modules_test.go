@@ -11,7 +11,7 @@ import (
 func TestClients(t *testing.T) {
 	// Go repeats an old result unless the test has looked at what changed since.
 	filepath.WalkDir("../..", func(_ string, d fs.DirEntry, err error) error {
-		if err == nil && (d.Name() == ".git" || d.Name() == "docs") {
+		if err == nil && d.Name() == ".git" {
 			return fs.SkipDir
 		}
 		return nil // others may write and delete there meanwhile
