@@ -2,45 +2,172 @@ package clients
 
 import (
 	"context"
+	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/testport"
 )
 
-// TestGuides runs the commands that docs/guides shows, in the order of each page that has some
-// of etcdctl, while a replica lies. Those of the other pages start what does not end.
-func TestGuides(t *testing.T) {
-	ctl := buildEtcdctl(t)
-	pages, err := filepath.Glob("../../docs/guides/*.md")
+// scenarios lists the pages that run one after another in the same shell and so share a
+// cluster. CONTRIBUTING.md explains how code blocks are marked.
+var scenarios = map[string][]string{
+	"demo": {
+		"README.md", "docs/start.md", // which leaves a demo with a liar running
+		"docs/operating/evidence.md", "docs/guides/etcdctl.md", "docs/guides/coredns.md",
+		"docs/guides/traefik.md", "docs/guides/migrating.md", "docs/guides/go-client.md",
+	},
+	"operating": {
+		"docs/operating/deploy.md", "docs/operating/monitor.md", "docs/operating/troubleshoot.md",
+		"docs/operating/gateway.md", "docs/operating/access.md",
+		"docs/operating/replace-and-rotate.md", "docs/operating/backup.md",
+	},
+	"recovery": {"docs/operating/disaster-recovery.md"},
+	"library":  {"docs/guides/own-state-machine.md"},
+}
+
+// prelude stops the script at the first failure and its servers at the end, offers every
+// command a password on standard input, and gives etcdctl the scenario's default endpoint.
+const prelude = `set -e
+trap 'code=$?; kill $(jobs -p) 2>/dev/null || true; wait; exit $code' EXIT
+trap 'exec <<<secret' DEBUG
+etcdctl() {
+	[[ $1 == --endpoints ]] || set -- --endpoints 127.0.0.1:2379 "$@"
+	command etcdctl --command-timeout 1m --dial-timeout 1m "$@"
+}
+`
+
+// TestManual runs the code blocks of the README and the manual as a reader would.
+func TestManual(t *testing.T) {
+	build := exec.Command("go", "build", "-o", filepath.Dir(binary), "go.etcd.io/etcd/etcdctl/v3", "go.etcd.io/etcd/etcdutl/v3")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	etcd := startEtcd(t)
+	_, err := open(t, etcd).Put(t.Context(), "key", "value")
 	check(t, err)
-	count := 0
-	for _, page := range pages {
-		text, err := os.ReadFile(page)
-		check(t, err)
-		if !strings.Contains(string(text), "\netcdctl ") {
-			continue
-		}
-		dir := filepath.Join(t.TempDir(), "demo")
-		address := startTagmaIn(t, dir, liar...)
-		for line := range strings.Lines(string(text)) {
-			if !strings.HasPrefix(line, "etcdctl ") && !strings.HasPrefix(line, "tagma ") {
-				continue
+	for name, pages := range scenarios {
+		t.Run(name, func(t *testing.T) {
+			script := prelude
+			for _, page := range pages {
+				script += "cd \"$WORK\"\n"
+				for _, b := range codeBlocks(t, page) {
+					script += b.shell(t)
+				}
 			}
-			count++
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			cmd := exec.CommandContext(ctx, "sh", "-c", line)
-			cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(ctl)+":"+os.Getenv("PATH"), "ETCDCTL_ENDPOINTS="+address, "TAGMA_DIR="+dir)
-			cmd.Stdin = strings.NewReader("secret\n") // the password, where one is asked for
-			if out, err := cmd.CombinedOutput(); err != nil {
-				t.Errorf("%s: %s%v\n%s", filepath.Base(page), line, err, out)
-			}
-			cancel()
+			runScript(t, onLoopback(t, script, etcd))
+		})
+	}
+}
+
+// TestManualIsCovered fails for a page with commands that no scenario runs.
+func TestManualIsCovered(t *testing.T) {
+	covered := []string{"docs/operating/upgrade.md"} // needs the binary of an earlier release
+	for _, pages := range scenarios {
+		covered = append(covered, pages...)
+	}
+	check(t, fs.WalkDir(os.DirFS("../.."), "docs", func(page string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(page) != ".md" || slices.Contains(covered, page) {
+			return err
 		}
+		for _, b := range codeBlocks(t, page) {
+			if b.shell(t) != "" {
+				t.Errorf("%s: add the page to a scenario, or mark the block norun", b.where)
+			}
+		}
+		return nil
+	}))
+}
+
+// codeBlock is a fenced block. Its fence is the text after the opening backticks.
+type codeBlock struct{ where, fence, text string }
+
+var fencedBlock = regexp.MustCompile("(?ms)^```([^\n]*)\n(.*?)^```$")
+
+func codeBlocks(t *testing.T, page string) (blocks []codeBlock) {
+	raw, err := os.ReadFile(filepath.Join("../..", page))
+	check(t, err)
+	text := string(raw)
+	for _, m := range fencedBlock.FindAllStringSubmatchIndex(text, -1) {
+		where := fmt.Sprintf("%s:%d", page, 1+strings.Count(text[:m[0]], "\n"))
+		blocks = append(blocks, codeBlock{where, text[m[2]:m[3]], text[m[4]:m[5]]})
 	}
-	if count < 20 {
-		t.Errorf("only %d commands", count)
+	return blocks
+}
+
+// shell translates a block into bash, or into nothing if it is only to be read. $OUT holds
+// the standard output of the last block.
+func (b codeBlock) shell(t *testing.T) string {
+	kind, value, _ := strings.Cut(b.fence, "=")
+	quoted := "'" + strings.ReplaceAll(b.text, "'", `'\''`) + "'"
+	var code string
+	switch kind {
+	case "sh":
+		code = "rm -f \"$OUT\"; {\n" + b.text + `} >"$OUT"; cat "$OUT"`
+	case "sh exit":
+		code = "code=0; {\n" + b.text + `} || code=$?; echo "exit code $code"; test $code = ` + value
+	case "sh checkout":
+		code = "(cd \"$CHECKOUT\"\n" + b.text + ")"
+	case "sh terminal":
+		code = `if [[ $terminal ]]; then kill $terminal; wait $terminal; fi
+			: >"$OUT.terminal"
+			` + strings.TrimSpace(b.text) + ` >"$OUT.terminal" &
+			terminal=$!
+			until grep -q ^ready "$OUT.terminal"; do kill -0 $terminal; sleep 0.1; done`
+	case "text output":
+		code = fmt.Sprintf(`tail -n %d "$OUT" | diff <(printf %%s %s) -`, strings.Count(b.text, "\n"), quoted)
+	case "go file":
+		code = "printf %s " + quoted + " >" + value
+	default:
+		if strings.Contains(kind, " ") && kind != "sh norun" {
+			t.Fatalf("%s: unknown fence %q", b.where, b.fence)
+		}
+		return ""
 	}
+	return "echo '== " + b.where + "'\n" + code + "\n"
+}
+
+// onLoopback replaces the manual's hosts and ports with free loopback ports.
+func onLoopback(t *testing.T, script, etcd string) string {
+	addresses := []string{"a.example.org:7400", "b.example.org:7400", "c.example.org:7400", "d.example.org:7400",
+		"e.example.org:7400", "127.0.0.1:9100", "127.0.0.1:2379"}
+	base := testport.Range(t, len(addresses))
+	pairs := []string{"etcd.example.org:2379", etcd, "--base-port 7400", "--base-port " + strconv.Itoa(base)}
+	for i, address := range addresses {
+		pairs = append(pairs, address, "127.0.0.1:"+strconv.Itoa(base+i))
+	}
+	script = strings.ReplaceAll(script, "tagma demo", "tagma demo --listen 127.0.0.1:2379")
+	return strings.NewReplacer(pairs...).Replace(script)
+}
+
+// runScript runs bash in an empty directory, with timeouts that suit a loaded machine. Go
+// modules come from the local cache, which building tagma has filled.
+func runScript(t *testing.T, script string) {
+	checkout, err := filepath.Abs("../..")
+	check(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	work, scratch := t.TempDir(), t.TempDir()
+	cmd := exec.CommandContext(ctx, "bash", "-c", script)
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
+		return strings.HasPrefix(v, "TAGMA_") || strings.HasPrefix(v, "ETCDCTL_") // they could name a real cluster
+	})
+	cmd.Env = append(cmd.Env, "CHECKOUT="+checkout, "WORK="+work, "OUT="+filepath.Join(scratch, "out"),
+		"GOBIN="+filepath.Dir(binary), "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"),
+		"GOPROXY=off", "GONOSUMDB=*", "TAGMA_TIMEOUT=30s")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
+	cmd.WaitDelay = time.Minute
+	out, err := cmd.CombinedOutput()
+	t.Logf("%s", out)
+	check(t, err)
 }
