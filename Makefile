@@ -33,6 +33,10 @@ vet: ## go vet
 staticcheck: ## staticcheck (downloads it on first use)
 	$(GO) run $(STATICCHECK) ./...
 
+.PHONY: docs
+docs: ## regenerate docs/reference/cli.md from the commands' help
+	$(GO) test -count=1 ./cmd/tagma -run '^TestReference$$' -update-reference
+
 lint: ## golangci-lint on files added since the release (DIRS: only there)
 	scripts/lint.sh $(DIRS)
 

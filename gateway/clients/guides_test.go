@@ -24,7 +24,7 @@ var scenarios = map[string][]string{
 	"demo": {
 		"README.md", "docs/start.md", // which leaves a demo with a liar running
 		"docs/operating/evidence.md", "docs/guides/etcdctl.md", "docs/guides/coredns.md",
-		"docs/guides/traefik.md", "docs/guides/migrating.md", "docs/guides/go-client.md",
+		"docs/guides/traefik.md", "docs/guides/migrating.md", "docs/guides/load-and-dump.md", "docs/guides/go-client.md",
 	},
 	"operating": {
 		"docs/operating/deploy.md", "docs/operating/monitor.md", "docs/operating/troubleshoot.md",
