@@ -71,12 +71,12 @@ func (l *capturedLog) await(t testing.TB, part string, times int) {
 
 func TestUnsupportedSystems(t *testing.T) {
 	var log capturedLog
-	if err := checkSystem("windows", log.logger()); err == nil || !strings.Contains(err.Error(), "Linux and macOS") {
+	if err := checkSystem("windows", log.logger()); err == nil || !strings.Contains(err.Error(), "supported on Linux") {
 		t.Errorf("windows: %v", err)
 	}
 	for _, goos := range []string{"linux", "darwin", "freebsd"} {
 		noError(t, checkSystem(goos, log.logger()))
-		if warned := log.count("os="+goos) > 0; warned != (goos == "freebsd") {
+		if warned := log.count("os="+goos) > 0; warned != (goos != "linux") {
 			t.Errorf("%s: warned %v", goos, warned)
 		}
 	}

@@ -13,14 +13,14 @@ import (
 )
 
 // checkSystem refuses to run a node on Windows, where it could not restart: recovery
-// syncs files that it opened read-only. Other Unix systems may work, and get a warning.
+// syncs files that it opened read-only. macOS and other Unix systems get a warning.
 func checkSystem(goos string, log *slog.Logger) error {
 	switch goos {
-	case "linux", "darwin":
+	case "linux":
 	case "windows":
-		return client.Refuse("run the node in WSL 2 or a Linux container", "nodes run on Linux and macOS, not on Windows")
+		return client.Refuse("run the node in WSL 2 or a Linux container", "nodes are supported on Linux, and cannot run on Windows")
 	default:
-		log.Warn("unsupported operating system; nodes are supported on Linux and macOS", "os", goos)
+		log.Warn("untested operating system; nodes are supported on Linux", "os", goos)
 	}
 	return nil
 }

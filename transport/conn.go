@@ -122,7 +122,7 @@ func (c *conn) write(link *Link) {
 		c.writing.Unlock()
 		if err != nil {
 			if errors.Is(err, os.ErrDeadlineExceeded) {
-				link.report(Stalled, "took nothing for "+stallTimeout.String())
+				link.report(Stalled, "the peer read nothing for "+stallTimeout.String())
 			}
 			return
 		}

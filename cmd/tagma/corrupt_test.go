@@ -1,0 +1,90 @@
+//go:build unix
+
+package main
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// flipWALBit corrupts the first record of a stopped node's WAL and returns the file's
+// path within the node's directory.
+func flipWALBit(t *testing.T, dir string) string {
+	t.Helper()
+	segments, err := filepath.Glob(filepath.Join(dir, "log", "*.segment"))
+	if err != nil || len(segments) == 0 {
+		t.Fatalf("no WAL segment: %v", err)
+	}
+	content, err := os.ReadFile(segments[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	content[100] ^= 1
+	if err := os.WriteFile(segments[0], content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join("log", filepath.Base(segments[0]))
+}
+
+// startLogged runs `tagma start`. The function that it returns stops the node and returns its log.
+func startLogged(t *testing.T, dir string) (stop func() string) {
+	t.Helper()
+	var log strings.Builder
+	binary, err := built()
+	cmd := exec.CommandContext(t.Context(), binary, "start", dir)
+	cmd.Stderr = &log
+	if err := errors.Join(err, cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	return func() string {
+		_ = errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()) // a node that could not rejoin exits with 1
+		return log.String()
+	}
+}
+
+// With the WALs of two of four nodes corrupt, neither can rejoin. Their logs and status
+// name the files and the command that helps, and that command keeps the data.
+func TestTwoCorruptWALs(t *testing.T) {
+	c := startDemo(t)
+	c.ok("", "put", "k", "v", "--timeout", "1m")
+	if err := c.stop(); err != nil {
+		t.Fatal(err)
+	}
+	next := filepath.Join(t.TempDir(), "next")
+	recovery := []string{"recover", "quorum", "--dir", next, "--yes"}
+	var stops [4]func() string
+	files := map[int]string{}
+	for id := range stops {
+		dir := filepath.Join(c.dir, nodeFolder(id))
+		if id >= 2 {
+			files[id] = flipWALBit(t, dir)
+		}
+		stops[id], recovery = startLogged(t, dir), append(recovery, "--from", dir)
+	}
+	const advice = "2 of 4 replicas are available and 3 are needed"
+	var status answer
+	for end := time.Now().Add(2 * time.Minute); strings.Count(status.out, "WAL is corrupt") != 2 || !strings.Contains(status.out, advice); {
+		if status = c.run("", "status", "--timeout", "1s"); status.code != exitBad || time.Now().After(end) {
+			t.Fatalf("status: %+v", status)
+		}
+	}
+	for id, stop := range stops {
+		for _, text := range []string{status.out, stop()} {
+			if file, corrupt := files[id]; corrupt && (!strings.Contains(text, file) || !strings.Contains(text, "tagma recover quorum")) {
+				t.Errorf("node %d: %s or the next step is missing from:\n%s", id, file, text)
+			}
+		}
+	}
+	c.ok("", recovery...)
+	c.dir = next
+	c.start()
+	if got := c.ok("", "get", "k", "--timeout", "1m"); got != "k\nv\n" {
+		t.Errorf("after recovery: %q", got)
+	}
+}
