@@ -79,7 +79,8 @@ type shared struct {
 	done chan struct{} // closed when run has returned
 	once sync.Once
 
-	news news
+	news    news
+	queries memberQueries
 
 	agreed  atomic.Uint64 // reads that a quorum answered alike
 	ordered atomic.Uint64 // reads for which it took the order

@@ -165,7 +165,9 @@ func (l *loop) sort(received []transport.Received) (replies []reply) {
 				replies = append(replies, reply{from, p})
 			}
 		} else if a, ok := x.ReadAnswer(); ok {
-			l.answers = append(l.answers, readAnswer{from, a})
+			if !l.c.queries.deliver(readAnswer{from, a}) {
+				l.answers = append(l.answers, readAnswer{from, a})
+			}
 		} else if a, ok := x.News(); ok {
 			l.news = append(l.news, newsFrom{from, a})
 		} else if p, ok := x.Report(); ok {

@@ -127,7 +127,7 @@ func (s *Salvaged) create(to NewCluster) error {
 		return client.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
 	}
 	g := &client.Genesis{Format: client.GenesisFormat, Name: old.Name, Created: time.Now().UTC().Format(time.RFC3339), Demo: old.Demo,
-		Protocol: s.protocol, Renewal: old.Renewal, Params: old.Params, Nodes: slices.Clone(to.Nodes), Clients: make([]string, len(old.Clients)),
+		Protocol: old.Protocol, Renewal: old.Renewal, Params: old.Params, Nodes: slices.Clone(to.Nodes), Clients: make([]string, len(old.Clients)),
 		Operators: slices.Concat([]string{operator}, old.Operators[:at], old.Operators[at+1:])}
 	if len(g.Nodes) == 0 {
 		for _, n := range s.Members.Nodes {

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -324,5 +325,5 @@ func (s *Salvaged) Give(dir string) error {
 	if err != nil {
 		return fmt.Errorf("the copy of the state in %s: %w", dir, err)
 	}
-	return errors.Join(store.Close(), s.Newest.check.owner.Write(dir))
+	return errors.Join(store.Close(), s.Newest.check.owner.Write(dir), clusterdir.Require(dir, thisBuild(s.protocol)))
 }

@@ -26,7 +26,7 @@ const (
 
 func (a *app) initCmd() *cobra.Command {
 	var dir, name string
-	var count, basePort, clients int
+	var count, basePort, clients, version int
 	var members []string
 	var demo, renewal bool
 	cmd := &cobra.Command{
@@ -53,7 +53,7 @@ Whoever has a key.pem is that node, client or operator.`,
 			if err != nil {
 				return err
 			}
-			g.Renewal = renewal
+			g.Renewal, g.Protocol = renewal, version
 			if g.Clients = make([]string, max(1, min(clients, maxClients))); len(g.Clients) != clients {
 				return usage(fmt.Sprintf("give 1 to %d", maxClients), "--clients is %d", clients)
 			}
@@ -71,6 +71,7 @@ Whoever has a key.pem is that node, client or operator.`,
 	f.StringArrayVar(&members, "node", nil, "`HOST[:PORT][@ZONE]` of a node; repeat for each")
 	f.BoolVar(&renewal, "renewal", true, "a node that lost its disk may come back by itself, under a new key")
 	f.IntVar(&clients, "clients", 1, "`number` of client folders, each with a key of its own")
+	f.IntVar(&version, "protocol", client.NewestProtocol(), "protocol `version` to start with; clients and nodes of the first release need 1")
 	f.BoolVar(&demo, "demo", false, "allow nodes to be started with --byzantine")
 	cmd.PreRun = func(*cobra.Command, []string) {
 		if name == "" && dir != "" {
@@ -88,7 +89,7 @@ func plan(name string, demo bool, members []string) (*client.Genesis, error) {
 		return nil, usage("give 4 nodes to survive one that lies, 7 to survive two", "a cluster has 1 to %d nodes, not %d", quorum.MaxN, len(members))
 	}
 	g := &client.Genesis{Format: client.GenesisFormat, Name: name, Created: time.Now().UTC().Format(time.RFC3339),
-		Demo: demo, Clients: make([]string, 1), Operators: make([]string, 1), Protocol: client.ProtocolVersion, Params: client.NewGenesisParams(pbft.Defaults())}
+		Demo: demo, Clients: make([]string, 1), Operators: make([]string, 1), Protocol: client.NewestProtocol(), Params: client.NewGenesisParams(pbft.Defaults())}
 	for id, member := range members {
 		address, zone, _ := strings.Cut(member, "@")
 		host, port, err := net.SplitHostPort(address)

@@ -6,7 +6,6 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"path/filepath"
 	"slices"
@@ -109,19 +108,13 @@ still has its key needs no replacement if the cluster allows key rotation
 			if err != nil || id < 0 {
 				return usage("give the number that `tagma status` shows", "%q is no node", given[0])
 			}
-			if operator == "" {
-				operator = filepath.Join(a.dir, "operator")
-			}
-			key, err := client.ReadKey(filepath.Join(operator, client.KeyFile))
-			if errors.Is(err, fs.ErrNotExist) {
-				return &failure{cause: "there is no operator key in " + operator, next: "name the operator directory with --operator"}
-			}
-			if err != nil {
-				return err
-			}
 			a.keyspace = string(pbft.ClusterKeyspace)
 			return a.with(func(c *client.Client) error {
-				return a.replaceNode(cmd.Context(), c, id, auth.NewSigner(key), placement.Node{Address: address, Zone: zone}, out, force)
+				by, err := a.operatorSigner(c, operator)
+				if err != nil {
+					return err
+				}
+				return a.replaceNode(cmd.Context(), c, id, by, placement.Node{Address: address, Zone: zone}, out, force)
 			})
 		},
 	}
@@ -223,9 +216,6 @@ func notReplaced(id int, out string, err error) error {
 // replaceNode makes the folder and changes the members. n holds what differs
 // from the old node.
 func (a *app) replaceNode(ctx context.Context, c *client.Client, id int, by auth.Signer, n placement.Node, out string, force bool) error {
-	if !slices.Contains(c.Genesis().Operators, by.Public().String()) {
-		return &failure{cause: "the given key is not an operator key of this cluster", next: "name the operator directory with --operator"}
-	}
 	machine, err := a.clusterMachine(ctx, c)
 	if err != nil {
 		return err
@@ -260,7 +250,7 @@ func (a *app) replaceNode(ctx context.Context, c *client.Client, id int, by auth
 	if err := client.WriteEpochs(out, c.Closings()); err != nil { // the others may all have new keys since the genesis
 		return err
 	}
-	if err := machine.Write(out); err != nil {
+	if err := errors.Join(machine.Write(out), requireActiveVersion(ctx, c, out)); err != nil {
 		return err
 	}
 	if err := c.Change(ctx, old.Replace(id, n), by, nil); err != nil {

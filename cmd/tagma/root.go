@@ -238,7 +238,7 @@ Exit codes: 0 done; 1 failed, definitely not done; 2 usage; 3 outcome unknown
 	}
 	root.PersistentFlags().StringVarP(&a.format, "write-out", "w", "simple", "output `format`: simple, json, table or fields")
 	root.AddCommand(a.initCmd(), a.startCmd(), a.demoCmd(), a.gatewayCmd(), a.putCmd(), a.getCmd(), a.delCmd(), a.txnCmd(),
-		a.watchCmd(), a.compactionCmd(), a.leaseCmd(), a.lockCmd(), a.electCmd(), a.authCmd(), a.userCmd(), a.roleCmd(), a.loadCmd(), a.dumpCmd(), a.snapshotCmd(), a.restoreCmd(), a.importCmd(), a.statusCmd(), a.nodeCmd(), a.recoverCmd(), a.backupCmd(), a.verifyCmd(), a.evidenceCmd(), a.benchCmd(), a.checkCmd(), a.simCmd(), a.configCmd(), a.versionCmd())
+		a.watchCmd(), a.compactionCmd(), a.leaseCmd(), a.lockCmd(), a.electCmd(), a.authCmd(), a.userCmd(), a.roleCmd(), a.loadCmd(), a.dumpCmd(), a.snapshotCmd(), a.restoreCmd(), a.importCmd(), a.statusCmd(), a.nodeCmd(), a.upgradeCmd(), a.recoverCmd(), a.backupCmd(), a.verifyCmd(), a.evidenceCmd(), a.benchCmd(), a.checkCmd(), a.simCmd(), a.configCmd(), a.versionCmd())
 	for _, cmd := range root.Commands() {
 		for _, sub := range cmd.Commands() {
 			sub.Example = strings.ReplaceAll(sub.Example, "tagma …", cmd.CommandPath()) // a leaf does not know its group
@@ -260,7 +260,7 @@ func prints(cmd *cobra.Command, format string) bool {
 		return true
 	case "watch", "compaction", "lease", "lock", "elect", "auth", "user", "role", "snapshot", "restore", "import":
 		return format == "fields"
-	case "status", "node", "evidence", "config", "recover":
+	case "status", "node", "upgrade", "evidence", "config", "recover":
 		return format == "table" // and no other without json
 	}
 	return false

@@ -25,7 +25,9 @@ replica is not ok.
 
 Verdicts: ok; slow; silent (connected, not responding); down (no connection, or
 its WAL is corrupt); lying (with evidence); repairing (fetching the state from
-other replicas); unknown (the group as a whole does not answer).`,
+other replicas); unknown (the group as a whole does not answer).
+
+SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`,
 		Example: `  tagma status
   tagma status -w json | jq '.groups[0].replicas[] | select(.verdict != "ok")'`,
 		Args: args(0, 0, "no arguments"),
@@ -61,12 +63,12 @@ func (a *app) printStatus(genesis *client.Genesis, m *placement.Configuration, s
 		if !g.Healthy {
 			state = "NOT HEALTHY"
 		}
-		fmt.Fprintf(a.out, "group %d: %s; n %d, f %d, view %d, primary %d, stable %d, executed %d; can lose %d more\n",
-			g.Group, state, g.N, g.F, g.View, g.Primary, g.Stable, g.Executed, g.CanLose)
+		fmt.Fprintf(a.out, "group %d: %s; n %d, f %d, view %d, primary %d, stable %d, executed %d; can lose %d more; protocol %s\n",
+			g.Group, state, g.N, g.F, g.View, g.Primary, g.Stable, g.Executed, g.CanLose, versionText(g.Protocol))
 		w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
-		fmt.Fprintln(w, "REPLICA\tADDRESS\tROLE\tVERDICT\tLAG\tKEY SINCE\tREASON")
+		fmt.Fprintln(w, "REPLICA\tADDRESS\tROLE\tVERDICT\tLAG\tKEY SINCE\tSUPPORTS\tREASON")
 		for _, r := range g.Replicas {
-			fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%d\t%.10s\t%s\n", r.ID, m.Nodes[r.ID].Address, r.Role, r.Verdict, r.Lag, r.KeySince, r.Reason)
+			fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%d\t%.10s\t%s\t%s\n", r.ID, m.Nodes[r.ID].Address, r.Role, r.Verdict, r.Lag, r.KeySince, versionText(r.Supported), r.Reason)
 		}
 		if err := w.Flush(); err != nil {
 			return err

@@ -40,7 +40,7 @@ func (a *app) versionCmd() *cobra.Command {
 }
 
 func readVersions() versions {
-	v := versions{Version: "unknown", Commit: "unknown", Wire: wireVersion, Protocol: client.ProtocolVersion,
+	v := versions{Version: "unknown", Commit: "unknown", Wire: wireVersion, Protocol: client.NewestProtocol(),
 		Genesis: client.GenesisFormat, Go: runtime.Version() + " " + runtime.GOOS + "/" + runtime.GOARCH}
 	build, ok := debug.ReadBuildInfo()
 	if !ok {

@@ -16,7 +16,7 @@ const surveys = 3
 // Survey queries all replicas and judges their answers. The timeout applies to each query.
 func Survey(ctx context.Context, c *client.Client, timeout time.Duration) Report {
 	asking, cancel := context.WithTimeout(ctx, min(timeout, time.Second))
-	c.Probe(asking) // whoever is in a later epoch says so
+	versions := c.Versions(asking) // also follows the group into later epochs
 	cancel()
 	cfg := c.Config()
 	read := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, Limit: 1}.Encode()
@@ -44,7 +44,9 @@ func Survey(ctx context.Context, c *client.Client, timeout time.Duration) Report
 			break
 		}
 	}
+	g.Protocol = versions.Active()
 	for id := range g.Replicas {
+		g.Replicas[id].Supported, g.Replicas[id].Build = versions[id].Supported, versions[id].Build
 		g.Replicas[id].KeySince = c.Genesis().KeySince(cfg, id).Format(time.RFC3339)
 	}
 	return Report{Format: 1, Cluster: hex.EncodeToString(cfg.Cluster[:]), Epoch: cfg.Epoch, Groups: []Group{g}}

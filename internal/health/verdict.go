@@ -51,17 +51,20 @@ type Group struct {
 	Replicas []Replica `json:"replicas"` // by id
 	Quorum   int       `json:"quorum"`   // replicas needed to make progress
 	Advice   string    `json:"advice"`   // the next step; empty if the group is healthy
+	Protocol int       `json:"protocol"` // version in force; 0 if unknown
 }
 
 // Replica is the verdict on one member of a group.
 type Replica struct {
-	ID       int      `json:"id"`
-	Role     string   `json:"role"` // primary or backup
-	Verdict  string   `json:"verdict"`
-	Reason   string   `json:"reason"`
-	Lag      uint64   `json:"lag"`       // slots that it has executed less than the group
-	KeySince string   `json:"key_since"` // RFC 3339: who broke in before and was not noticed may still be there
-	Evidence []string `json:"evidence"`  // what shows that it lies
+	ID        int      `json:"id"`
+	Role      string   `json:"role"` // primary or backup
+	Verdict   string   `json:"verdict"`
+	Reason    string   `json:"reason"`
+	Lag       uint64   `json:"lag"`       // slots that it has executed less than the group
+	KeySince  string   `json:"key_since"` // RFC 3339: who broke in before and was not noticed may still be there
+	Evidence  []string `json:"evidence"`  // what shows that it lies
+	Supported int      `json:"supported"` // newest protocol version of its build; 0 if unknown
+	Build     string   `json:"build"`     // module version of its binary; may be empty
 }
 
 // judge makes verdicts from what was asked of all replicas: two operations

@@ -1,0 +1,169 @@
+package client
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// NewestProtocol returns the newest protocol version that this build supports.
+// Put it into Genesis.Protocol to found a cluster of that version.
+func NewestProtocol() int { return protocol.Newest }
+
+// MemberVersion is what one member claims about its build. It is the zero value
+// for a member that did not answer.
+type MemberVersion struct {
+	Supported int    // newest protocol version of its build
+	Active    int    // version of the state that it has executed
+	Build     string // module version of its binary; may be empty
+	// Fingerprints identify the results that the build computes at each version,
+	// from 1. Builds that support only version 1 report none.
+	Fingerprints []wire.Digest
+
+	consent []byte
+	refusal string
+}
+
+// Versions holds the claims of a group's members, by replica.
+type Versions []MemberVersion
+
+// Active returns the highest version that f+1 members have reached, so at least
+// one correct one. It is 0 if fewer answered.
+func (v Versions) Active() int {
+	active := make([]int, len(v))
+	for id, m := range v {
+		active[id] = m.Active
+	}
+	slices.Sort(active)
+	return active[len(v)-quorum.Size(len(v)).Weak()]
+}
+
+// Supported returns the newest version that every member and this client
+// support. It is 0 if a member did not answer.
+func (v Versions) Supported() int {
+	supported := protocol.Newest
+	for _, m := range v {
+		supported = min(supported, m.Supported)
+	}
+	return supported
+}
+
+// Fingerprint returns the fingerprint of a version on which f+1 members agree.
+func (v Versions) Fingerprint(version int) (fingerprint wire.Digest, ok bool) {
+	votes := map[wire.Digest]int{}
+	for _, m := range v {
+		if version >= protocol.Oldest && version <= len(m.Fingerprints) {
+			fingerprint = m.Fingerprints[version-protocol.Oldest]
+			if votes[fingerprint]++; votes[fingerprint] == quorum.Size(len(v)).Weak() {
+				return fingerprint, true
+			}
+		}
+	}
+	return wire.Digest{}, false
+}
+
+// Versions asks every member which protocol versions it supports. It needs no
+// quorum, and waits until all connected members have answered, ctx ends, or the
+// client's timeout has passed.
+func (c *Client) Versions(ctx context.Context) Versions {
+	c.settle(ctx)
+	return c.queryMembers(ctx, []byte(protocol.Query))
+}
+
+// queryMembers sends op to every member as a read of the cluster keyspace.
+func (c *Client) queryMembers(ctx context.Context, op []byte) Versions {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	m := c.members.Load()
+	read := pbft.Read{Nonce: rand.Uint64(), Full: pbft.FullFromAll, Keyspace: pbft.ClusterKeyspace, Ops: [][]byte{op}}
+	answers := c.queries.open(read.Nonce, len(m.links))
+	defer c.queries.close(read.Nonce)
+	versions, answered := make(Versions, len(m.links)), quorum.Set(0)
+	retry := time.NewTicker(surveyRetry)
+	defer retry.Stop()
+	for send := true; c.members.Load() == m; {
+		waiting := false
+		for id, link := range m.links {
+			if !answered.Has(id) && link.Connected() {
+				if waiting = true; send {
+					link.Send(read.Frame(m.cfg).Raw())
+				}
+			}
+		}
+		if !waiting {
+			return versions
+		}
+		select {
+		case a := <-answers:
+			versions[a.from], send = memberVersion(a.ReadAnswer), false
+			answered.Add(a.from)
+		case <-retry.C:
+			send = true
+		case <-ctx.Done():
+			return versions
+		case <-c.stop:
+			return versions
+		}
+	}
+	return c.queryMembers(ctx, op) // the group is in a later epoch
+}
+
+func memberVersion(a *pbft.ReadAnswer) MemberVersion {
+	if len(a.Items) == 0 || a.Items[0].Kind != pbft.ReadRows { // its build predates the query
+		return MemberVersion{Supported: protocol.Oldest, Active: protocol.Oldest}
+	}
+	s, err := protocol.DecodeStatus(a.Items[0].Result)
+	if err != nil || a.Items[0].Digest != pbft.ResultDigest(a.Items[0].Result) {
+		return MemberVersion{}
+	}
+	return MemberVersion{Supported: len(s.Fingerprints), Active: s.Active, Build: s.Build,
+		Fingerprints: s.Fingerprints, consent: s.Consent, refusal: s.Refusal}
+}
+
+// memberQueries routes answers to the queries in flight. Only a member's first
+// answer counts, so no member can displace another's.
+type memberQueries struct {
+	mu      sync.Mutex
+	byNonce map[uint64]*memberQuery // one per waiting caller
+}
+
+type memberQuery struct {
+	answered quorum.Set
+	answers  chan readAnswer // has capacity for every member
+}
+
+func (qs *memberQueries) open(nonce uint64, members int) <-chan readAnswer {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	if qs.byNonce == nil {
+		qs.byNonce = map[uint64]*memberQuery{}
+	}
+	q := &memberQuery{answers: make(chan readAnswer, members)}
+	qs.byNonce[nonce] = q
+	return q.answers
+}
+
+func (qs *memberQueries) close(nonce uint64) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	delete(qs.byNonce, nonce)
+}
+
+// deliver reports whether the answer belongs to a query.
+func (qs *memberQueries) deliver(a readAnswer) bool {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	q := qs.byNonce[a.Nonce]
+	if q != nil && a.from < cap(q.answers) && !q.answered.Has(a.from) {
+		q.answered.Add(a.from)
+		q.answers <- a
+	}
+	return q != nil
+}
