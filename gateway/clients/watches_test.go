@@ -28,7 +28,7 @@ func BenchmarkWatches(b *testing.B) {
 	dir := filepath.Join(b.TempDir(), "demo")
 	startTagmaIn(b, dir)
 	gateway, pid := startGateway(b, dir)
-	sides := map[string]string{"etcd": threeEtcds(b).address, "tagma": gateway}
+	sides := map[string]string{"etcd": threeEtcds(b), "tagma": gateway}
 	for _, w := range []struct{ watchers, prefixes, rate int }{{1000, 1000, 2000}, {200, 1, 200}, {200, 1, 400}, {200, 1, 800}, {200, 1, 1600}} {
 		for _, name := range []string{"etcd", "tagma"} {
 			b.Run(fmt.Sprintf("%d-of-%d/%d/%s", w.watchers, w.prefixes, w.rate, name), func(b *testing.B) {

@@ -1,0 +1,10 @@
+// Command bench compares Tagma with etcd and hashicorp/raft on one Linux machine.
+//
+// It builds and starts real servers with their default settings, loads them in
+// turns so that the machine's noise affects all alike, and writes Markdown tables
+// and SVG plots for docs/performance.md. Values are random and do not compress.
+//
+//	go run -C bench .
+//	go run -C bench . -workloads growth -max-keys 10000000
+//	go run -C bench . -workloads hot -baseline /usr/local/bin/tagma
+package main

@@ -1,0 +1,150 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const hotKeys, maxCallers = 10_000, 256
+
+// mix is one kind of load on the hot keys.
+type mix struct {
+	name       string
+	putPercent int
+	callers    int
+}
+
+// hot measures single puts and linearizable gets on clusters that tolerate one fault.
+func hot(ctx context.Context, o options, l *lab) (*report, error) {
+	systems, err := l.startClusters(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range systems {
+		if err := parallel(maxCallers, func(caller int) (err error) {
+			for i := caller; i < hotKeys && err == nil; i += maxCallers {
+				err = s.store.put(ctx, caller, pairOf(i, 0))
+			}
+			return err
+		}); err != nil {
+			return nil, fmt.Errorf("%s: %w", s.name, err)
+		}
+	}
+	r := &report{xLabel: "callers", yLabel: "puts per second"}
+	r.table("Workload", "Callers", "System", "Ops/s", "× etcd", "p50 ms", "p99 ms", "Server CPU µs/op", "Memory MiB")
+	for _, m := range []mix{{name: "put", putPercent: 100}, {name: "get"}, {name: "mixed", putPercent: 50}} {
+		for _, m.callers = range []int{1, 64, maxCallers} {
+			if err := m.compare(ctx, o, systems, r); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return r, nil
+}
+
+// startClusters returns etcd first.
+func (l *lab) startClusters(ctx context.Context, o options) ([]*system, error) {
+	etcd, err := l.startEtcd(ctx, 3)
+	if err != nil {
+		return nil, err
+	}
+	raft, err := l.startRaft(ctx)
+	if err != nil {
+		return nil, err
+	}
+	tagmas, err := l.startTagmas(ctx, o, 4)
+	if err != nil {
+		return nil, err
+	}
+	gateway, err := l.startGateway(tagmas[0])
+	return append([]*system{etcd, raft, tagmas[0], gateway}, tagmas[1:]...), err
+}
+
+// sample accumulates the turns of one system.
+type sample struct {
+	latencies                        []time.Duration
+	seconds, cpuSeconds, residentMiB float64
+}
+
+func (s *sample) rate() float64 { return float64(len(s.latencies)) / s.seconds }
+
+func (s *sample) percentileMillis(p int) float64 {
+	slices.Sort(s.latencies)
+	return s.latencies[len(s.latencies)*p/100].Seconds() * 1000
+}
+
+func (m mix) compare(ctx context.Context, o options, systems []*system, r *report) error {
+	samples := make([]sample, len(systems))
+	for range o.turns {
+		for i, s := range systems {
+			if !o.only.MatchString(fmt.Sprintf("%s/%d/%s", m.name, m.callers, s.name)) {
+				continue
+			}
+			if err := m.turn(ctx, s, o.turn, &samples[i]); err != nil {
+				return fmt.Errorf("%s: %w", s.name, err)
+			}
+		}
+	}
+	for i, x := range samples {
+		if len(x.latencies) == 0 {
+			continue
+		}
+		r.row([]string{m.name, fmt.Sprint(m.callers), systems[i].name}, x.rate(), x.rate()/samples[0].rate(),
+			x.percentileMillis(50), x.percentileMillis(99), 1e6*x.cpuSeconds/float64(len(x.latencies)), x.residentMiB)
+		if m.putPercent == 100 {
+			r.point(systems[i].name, float64(m.callers), x.rate())
+		}
+	}
+	return nil
+}
+
+func (m mix) turn(ctx context.Context, s *system, duration time.Duration, into *sample) error {
+	before, err := s.usage()
+	if err != nil {
+		return err
+	}
+	latencies, start := make([][]time.Duration, m.callers), time.Now()
+	if err := parallel(m.callers, func(caller int) error {
+		for {
+			began := time.Now()
+			err := m.operation(ctx, s.store, caller)
+			latencies[caller] = append(latencies[caller], time.Since(began))
+			if err != nil || time.Since(start) >= duration {
+				return err
+			}
+		}
+	}); err != nil {
+		return err
+	}
+	into.seconds += time.Since(start).Seconds()
+	after, err := s.usage()
+	into.latencies = append(into.latencies, slices.Concat(latencies...)...)
+	into.cpuSeconds += after.cpuSeconds - before.cpuSeconds
+	into.residentMiB = max(into.residentMiB, after.residentMiB)
+	return err
+}
+
+func (m mix) operation(ctx context.Context, s store, caller int) error {
+	i := rand.IntN(hotKeys)
+	if rand.IntN(100) < m.putPercent {
+		return s.put(ctx, caller, pairOf(i, rand.Uint64()))
+	}
+	value, err := s.get(ctx, caller, keyOf(i))
+	if err == nil && len(value) != valueSize {
+		err = fmt.Errorf("key %s has a value of %d bytes", keyOf(i), len(value))
+	}
+	return err
+}
+
+func parallel(callers int, work func(caller int) error) error {
+	var group errgroup.Group
+	for caller := range callers {
+		group.Go(func() error { return work(caller) })
+	}
+	return group.Wait()
+}

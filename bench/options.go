@@ -1,0 +1,65 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+)
+
+const minTurn = 5 * time.Second // shorter turns miss checkpoints and flushes
+
+type options struct {
+	workloads []string
+	only      *regexp.Regexp // selects rows of the hot workload
+	turn      time.Duration
+	turns     int // of each system in each row of the hot workload
+	step      int // keys written between two samples
+	keys      int // loaded into every system by the growth workload
+	maxKeys   int // loaded into Tagma
+	rounds    int // of the overwrite workload
+	tagma     string
+	baselines []string
+	out       string
+}
+
+func parseOptions(args []string) (o options, err error) {
+	f := flag.NewFlagSet("bench", flag.ExitOnError)
+	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads")
+	only := f.String("only", "", "hot: run only the rows that match this `pattern`, such as put/256/Tagma")
+	f.DurationVar(&o.turn, "turn", minTurn, "hot: duration of one turn")
+	f.IntVar(&o.turns, "turns", 3, "hot: turns per row")
+	f.IntVar(&o.step, "step", 200_000, "growth, overwrite: writes between two samples")
+	f.IntVar(&o.keys, "keys", 1_600_000, "growth: keys to load into every system")
+	f.IntVar(&o.maxKeys, "max-keys", 0, "growth: keep loading Tagma alone up to this many keys")
+	f.IntVar(&o.rounds, "rounds", 15, "overwrite: number of compactions")
+	f.StringVar(&o.tagma, "tagma", "", "tagma `binary` to measure (default: build this checkout as make does)")
+	f.Func("baseline", "another tagma `binary` to measure in the same run; may be repeated", func(path string) error {
+		o.baselines = append(o.baselines, path)
+		return nil
+	})
+	f.StringVar(&o.out, "out", "../bin/bench", "`directory` for tables and plots")
+	if err := f.Parse(args); err != nil {
+		return o, err
+	}
+	o.workloads = strings.Split(*names, ",")
+	for _, name := range o.workloads {
+		if workloads[name] == nil {
+			return o, fmt.Errorf("unknown workload %q; choose hot, growth or overwrite", name)
+		}
+	}
+	switch {
+	case f.NArg() > 0:
+		return o, fmt.Errorf("unexpected argument %q; see -help", f.Arg(0))
+	case o.turn < minTurn:
+		return o, fmt.Errorf("-turn must be at least %v", minTurn)
+	case min(o.turns, o.step, o.keys, o.rounds) < 1:
+		return o, errors.New("-turns, -step, -keys and -rounds must be positive")
+	case o.keys%o.step != 0 || o.maxKeys%o.step != 0:
+		return o, errors.New("-keys and -max-keys must be multiples of -step")
+	}
+	o.only, err = regexp.Compile(*only)
+	return o, err
+}

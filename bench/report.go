@@ -1,0 +1,85 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"gonum.org/v1/plot"
+	"gonum.org/v1/plot/plotter"
+	"gonum.org/v1/plot/plotutil"
+	"gonum.org/v1/plot/vg"
+)
+
+// report collects a workload's Markdown tables and its plot. It prints each line
+// at once, as progress.
+type report struct {
+	markdown       strings.Builder
+	xLabel, yLabel string
+	series         map[string]plotter.XYs
+}
+
+func (r *report) line(text string) {
+	fmt.Println(text)
+	r.markdown.WriteString(text + "\n")
+}
+
+func (r *report) table(columns ...string) {
+	r.line("")
+	r.row(columns)
+	r.line(strings.Repeat("|---", len(columns)) + "|")
+}
+
+func (r *report) row(cells []string, numbers ...float64) {
+	for _, n := range numbers {
+		switch {
+		case math.IsNaN(n):
+			cells = append(cells, "")
+		case n < 10:
+			cells = append(cells, fmt.Sprintf("%.2f", n))
+		default:
+			cells = append(cells, fmt.Sprintf("%.0f", n))
+		}
+	}
+	r.line("| " + strings.Join(cells, " | ") + " |")
+}
+
+// timed adds a row with the seconds that do takes.
+func (r *report) timed(name string, do func() error) error {
+	start := time.Now()
+	if err := do(); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	r.row([]string{name}, time.Since(start).Seconds())
+	return nil
+}
+
+func (r *report) point(series string, x, y float64) {
+	if r.series == nil {
+		r.series = map[string]plotter.XYs{}
+	}
+	r.series[series] = append(r.series[series], plotter.XY{X: x, Y: y})
+}
+
+// write saves the report as path.md and path.svg.
+func (r *report) write(path string) error {
+	p := plot.New()
+	p.X.Label.Text, p.Y.Label.Text = r.xLabel, r.yLabel
+	p.Legend.Top, p.Legend.Left = true, true
+	for i, name := range slices.Sorted(maps.Keys(r.series)) {
+		line, err := plotter.NewLine(r.series[name])
+		if err != nil {
+			return err
+		}
+		line.Color, line.Dashes, line.Width = plotutil.Color(i), plotutil.Dashes(i), vg.Points(2)
+		p.Add(line)
+		p.Legend.Add(name, line)
+	}
+	p.X.Min, p.Y.Min, p.Y.Max = 0, 0, 1.3*p.Y.Max // leaves room for the legend
+	return errors.Join(os.WriteFile(path+".md", []byte(r.markdown.String()), 0o644), p.Save(18*vg.Centimeter, 10*vg.Centimeter, path+".svg"))
+}

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+)
+
+var workloads = map[string]func(context.Context, options, *lab) (*report, error){
+	"hot": hot, "growth": growth, "overwrite": overwrite,
+}
+
+// run builds the servers and runs each workload on fresh data directories.
+func run(ctx context.Context, o options) (err error) {
+	dir, err := os.MkdirTemp("", "tagma-bench-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	log.Print("building the servers")
+	etcd, raft := filepath.Join(dir, "etcd"), filepath.Join(dir, "raftkv")
+	err = errors.Join(os.MkdirAll(o.out, 0o755),
+		command(ctx, "go", "build", "-o", etcd, "go.etcd.io/etcd/server/v3"),
+		command(ctx, "go", "build", "-o", raft, "./raftkv"))
+	if err == nil && o.tagma == "" {
+		o.tagma = "../bin/tagma"
+		err = command(ctx, "make", "-C", "..", "build")
+	}
+	if err != nil {
+		return err
+	}
+	for _, name := range o.workloads {
+		l := &lab{dir: filepath.Join(dir, name), etcdBinary: etcd, raftBinary: raft}
+		r, err := workloads[name](ctx, o, l)
+		if err != nil {
+			l.printLogs()
+		}
+		if err = errors.Join(err, l.close()); err == nil {
+			err = r.write(filepath.Join(o.out, name))
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	log.Printf("tables and plots are in %s", o.out)
+	return nil
+}
+
+func command(ctx context.Context, program string, args ...string) error {
+	cmd := exec.CommandContext(ctx, program, args...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
+	}
+	return nil
+}

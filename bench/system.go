@@ -1,0 +1,66 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+
+	"github.com/prometheus/procfs"
+)
+
+type pair struct{ key, value []byte }
+
+// store is the client of a system. A caller has one operation in flight.
+type store interface {
+	put(ctx context.Context, caller int, p pair) error
+	get(ctx context.Context, caller int, key []byte) ([]byte, error)
+}
+
+// bulkStore is the client of a system with transactions and history.
+type bulkStore interface {
+	putAll(ctx context.Context, pairs []pair) error
+	count(ctx context.Context) (int, error)
+	compact(ctx context.Context) error
+}
+
+// system is a running cluster and a way to reach it.
+type system struct {
+	name    string
+	dir     string
+	servers []*exec.Cmd
+	store   store
+	bulk    bulkStore // nil for hashicorp/raft
+}
+
+// usage is the sum over a system's servers.
+type usage struct{ cpuSeconds, residentMiB, diskMiB float64 }
+
+func (s *system) usage() (u usage, err error) {
+	for _, server := range s.servers {
+		process, err := procfs.NewProc(server.Process.Pid)
+		if err != nil {
+			return u, err
+		}
+		stat, err := process.Stat()
+		if err != nil {
+			return u, err
+		}
+		u.cpuSeconds += stat.CPUTime()
+		u.residentMiB += float64(stat.ResidentMemory()) / (1 << 20)
+	}
+	err = filepath.WalkDir(s.dir, func(path string, _ fs.DirEntry, err error) error {
+		var stat syscall.Stat_t
+		if err == nil {
+			err = syscall.Stat(path, &stat)
+		}
+		u.diskMiB += float64(stat.Blocks) * 512 / (1 << 20)
+		if errors.Is(err, fs.ErrNotExist) { // the server has just deleted it
+			return nil
+		}
+		return err
+	})
+	return u, err
+}
