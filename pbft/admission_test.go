@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -15,10 +16,10 @@ func TestFetchesAreRated(t *testing.T) {
 	var e Effects
 	q := w.request(1, MaxOperation)
 	r.Step(Clock{1, 1}, &e)
-	r.Step(Received{FromClient, w.msg(t, q.frame)}, &e)
+	r.Step(Received{FromClient, w.msg(t, q.Frame())}, &e)
 	fetch := func(from int) (size int) {
 		e.Reset()
-		r.Step(Received{from, w.msg(t, w.plain(KindFetch, from, (&Fetch{[]wire.Digest{q.frame.Digest()}}).encode()))}, &e)
+		r.Step(Received{from, w.msg(t, w.plain(KindFetch, from, message.Encode(&Fetch{Digests: []wire.Digest{q.Frame().Digest()}})))}, &e)
 		for _, s := range e.Eager {
 			size += len(s.Frame.Raw())
 		}
@@ -28,7 +29,7 @@ func TestFetchesAreRated(t *testing.T) {
 	for range 1000 {
 		sent += fetch(2)
 	}
-	if sent < repairBurst || sent > repairBurst+len(q.frame.Raw()) {
+	if sent < repairBurst || sent > repairBurst+len(q.Frame().Raw()) {
 		t.Fatalf("%d bytes were sent at once, allowed are %d", sent, repairBurst)
 	}
 	if fetch(3) == 0 {
@@ -50,7 +51,7 @@ func TestViewChangesAreRated(t *testing.T) {
 	for now := range Ticks(100) {
 		r.Step(Clock{now + 1, 1}, &e)
 		for i := range 50 {
-			m := w.msg(t, w.signed(KindViewChange, 3, (&ViewChange{View: View(50*now) + View(i) + 1}).encode()))
+			m := w.msg(t, w.signed(KindViewChange, 3, message.Encode(&ViewChange{View: View(50*now) + View(i) + 1})))
 			if r.Wants(3, m.Message) {
 				wanted++
 				r.Step(Received{3, m}, &e)
@@ -60,7 +61,7 @@ func TestViewChangesAreRated(t *testing.T) {
 	if most := (verifyBurst + 100*verifyRate) / tokensPerMessage; wanted > most+1 || wanted < most-1 {
 		t.Fatalf("%d of 5000 view-changes were checked, not about %d", wanted, most)
 	}
-	if m := w.msg(t, w.signed(KindViewChange, 2, (&ViewChange{View: 1}).encode())); !r.Wants(2, m.Message) {
+	if m := w.msg(t, w.signed(KindViewChange, 2, message.Encode(&ViewChange{View: 1}))); !r.Wants(2, m.Message) {
 		t.Fatal("another's view-change is not wanted")
 	}
 }
@@ -74,13 +75,13 @@ func TestNewViewsAreRated(t *testing.T) {
 	checked := 0
 	for now := range Ticks(100) { // a second
 		r.Step(Clock{now + 1, 1}, &e)
-		v := &NewView{View: 4000 - 4*View(now), Changes: []ChangeRef{{0, [32]byte{1}}, {1, [32]byte{2}}, {2, [32]byte{3}}}}
+		v := &NewView{View: 4000 - 4*View(now), Changes: []ChangeRef{{Author: 0, Digest: [32]byte{1}}, {Author: 1, Digest: [32]byte{2}}, {Author: 2, Digest: [32]byte{3}}}}
 		var list []*wire.Frame
 		for seq := range Seq(256) {
-			list = append(list, w.signed(KindPrePrepare, 0, Vote{View: v.View, Seq: seq + 1}.encode()))
+			list = append(list, w.signed(KindPrePrepare, 0, message.Encode(Vote{View: v.View, Seq: seq + 1})))
 		}
 		for range 10 {
-			m, err := Decode(w.cfg, w.signed(KindNewView, 0, encodeNewView(v.View, v.Changes, list)))
+			m, err := Decode(w.cfg, w.signed(KindNewView, 0, message.EncodeNewView(v.View, v.Changes, list)))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -92,7 +93,7 @@ func TestNewViewsAreRated(t *testing.T) {
 	if checked == 0 || checked > 512 {
 		t.Fatalf("%d signatures were checked in a second", checked)
 	}
-	if m := w.msg(t, w.signed(KindNewView, 2, encodeNewView(2, []ChangeRef{{0, [32]byte{1}}, {1, [32]byte{2}}, {2, [32]byte{3}}}, nil))); !r.Wants(2, m.Message) {
+	if m := w.msg(t, w.signed(KindNewView, 2, message.EncodeNewView(2, []ChangeRef{{Author: 0, Digest: [32]byte{1}}, {Author: 1, Digest: [32]byte{2}}, {Author: 2, Digest: [32]byte{3}}}, nil))); !r.Wants(2, m.Message) {
 		t.Fatal("another's new-view is not wanted")
 	}
 }
@@ -116,9 +117,9 @@ func TestAdmissionVerdicts(t *testing.T) {
 		r.Step(Received{from, v}, &e)
 		return e.Verdict
 	}
-	prepare := w.signed(KindPrepare, 2, Vote{Seq: 1, Digest: wire.Digest{1}}.encode())
+	prepare := w.signed(KindPrepare, 2, message.Encode(Vote{Seq: 1, Digest: wire.Digest{1}}))
 	forged := wire.EncodeSigned(prepare.Header, prepare.Body, w.client.Sign)
-	status := w.plain(KindStatus, 2, (&Status{Ask: true}).encode())
+	status := w.plain(KindStatus, 2, message.Encode(&Status{Ask: true}))
 	junk := w.signed(KindViewChange, 3, make([]byte, decodeBurst/2))
 	for _, c := range []struct {
 		name       string
@@ -132,13 +133,13 @@ func TestAdmissionVerdicts(t *testing.T) {
 		{"vote from a client", FromClient, prepare, 1, VerdictInvalid, 0},
 		{"vote", 2, prepare, 1, VerdictAccept, 1},
 		{"the same vote", 2, prepare, 1, VerdictDuplicate, 0},
-		{"answered request", FromClient, w.request(9, 1).frame, 1, VerdictDuplicate, 0},
-		{"request", FromClient, w.request(1, 1).frame, 1, VerdictAccept, 1},
-		{"the same request", FromClient, w.request(1, 1).frame, 1, VerdictDuplicate, 0},
-		{"request over the quota", FromClient, w.request(2, 1).frame, 1, VerdictThrottled, 0},
+		{"answered request", FromClient, w.request(9, 1).Frame(), 1, VerdictDuplicate, 0},
+		{"request", FromClient, w.request(1, 1).Frame(), 1, VerdictAccept, 1},
+		{"the same request", FromClient, w.request(1, 1).Frame(), 1, VerdictDuplicate, 0},
+		{"request over the quota", FromClient, w.request(2, 1).Frame(), 1, VerdictThrottled, 0},
 		{"statuses", 2, status, statusesPerTick, VerdictAccept, 0},
 		{"one more status", 2, status, 1, VerdictThrottled, 0},
-		{"fetch of unknown content", 2, w.plain(KindFetch, 2, (&Fetch{Digests: []wire.Digest{{9}}}).encode()), 1, VerdictDuplicate, 0},
+		{"fetch of unknown content", 2, w.plain(KindFetch, 2, message.Encode(&Fetch{Digests: []wire.Digest{{9}}})), 1, VerdictDuplicate, 0},
 		{"long junk", 3, junk, 2, VerdictInvalid, 0},
 		{"more long junk", 3, junk, 1, VerdictThrottled, 0},
 		{"long junk on another link", 2, junk, 1, VerdictInvalid, 0},
@@ -149,5 +150,38 @@ func TestAdmissionVerdicts(t *testing.T) {
 				t.Errorf("%s: verdict %d after %d signatures, want %d after %d", c.name, got, o.Checked()-before, c.want, c.signatures)
 			}
 		}
+	}
+}
+
+// Who asks where a view change stands, and again, is sent its long messages at
+// the rate of all repair [I7].
+func TestAskingCostsAtARate(t *testing.T) {
+	w := newWorld(4)
+	r := w.replica(1, nil)
+	var e Effects
+	r.Step(Clock{1, 1}, &e)
+	for seq := Seq(1); seq <= r.p.Log; seq++ {
+		cert := w.prepared(Vote{Seq: seq})
+		r.slot(seq).cert = &cert
+	}
+	r.eff = &e
+	r.leave(2, ReasonJoin)
+	mine := r.change.frame
+	theirs := w.msg(t, w.signed(KindViewChange, 3, message.Encode(&ViewChange{View: 2, Prepared: r.change.Prepared})))
+	r.Step(Received{3, theirs}, &e)
+	sent := 0
+	const ticks = 50
+	for now := range Ticks(ticks) {
+		r.Step(Clock{now + 2, 1}, &e)
+		for range 100 {
+			e.Reset()
+			r.Step(Received{3, w.msg(t, w.plain(KindStatus, 3, message.Encode(&Status{Ask: true, Counter: 1})))}, &e)
+			for _, s := range append(e.Eager, e.Sends...) {
+				sent += len(s.Frame.Raw())
+			}
+		}
+	}
+	if most := repairBurst + ticks*(repairRate+10_000) + len(mine.Raw()); sent > most || sent < repairBurst/2 {
+		t.Fatalf("%d MiB were sent to one replica in half a second, allowed are %d", sent>>20, most>>20)
 	}
 }

@@ -1,6 +1,9 @@
 package pbft
 
-import "github.com/tagma-db/tagma/wire"
+import (
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
 
 // AdmitFrame is the first stage of admission control: it decodes a frame, unless
 // its sender is over its rate limit. from is the replica whose link brought the
@@ -50,7 +53,7 @@ func (r *Replica) AdmitMessage(from int, m *Message, o *Opener, answered func(*R
 // screen decides whether a message from a peer is worth verifying.
 func (r *Replica) screen(from int, m *Message) Verdict {
 	own, fresh := m.Author() == r.self, true // own messages are checked for amnesia
-	switch b := m.body.(type) {
+	switch b := message.Body(m).(type) {
 	case *Vote:
 		fresh = own || r.isFreshVote(from, m, b)
 	case *Checkpoint:
@@ -66,7 +69,7 @@ func (r *Replica) screen(from int, m *Message) Verdict {
 		}
 	case *NewView:
 		w := r.wantedNew
-		if b.View < r.view || b.View == r.view && r.active || w != nil && (w.body.(*NewView).View < b.View || w.Frame.Digest() == m.Frame.Digest()) {
+		if b.View < r.view || b.View == r.view && r.active || w != nil && (message.NewViewOf(w).View < b.View || w.Frame.Digest() == m.Frame.Digest()) {
 			return VerdictDuplicate
 		}
 		return r.admission.newView(r.now, from, m.Author(), len(b.Proposals))
@@ -88,8 +91,8 @@ func (r *Replica) isFreshVote(from int, m *Message, v *Vote) bool {
 // screenRequest decides whether a request from its client is worth verifying.
 func (r *Replica) screenRequest(q *Request) Verdict {
 	switch {
-	case len(r.store.wants) > 0 && r.store.wants[q.frame.Digest()] != nil: // a batch is waiting for it
-	case r.pending.byKey[q.key()] != nil:
+	case len(r.store.wants) > 0 && r.store.wants[q.Frame().Digest()] != nil: // a batch is waiting for it
+	case r.pending.byKey[keyOf(q)] != nil:
 		return VerdictDuplicate
 	case r.pending.full(q):
 		r.refused(q.Client)

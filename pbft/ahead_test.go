@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -15,7 +16,7 @@ type once struct{ r *Replica }
 func (once) Due() int64 { return 0 }
 func (once) Full() bool { return false }
 func (o once) Judge(q *Request, _ int64) Admission {
-	if o.r.store.archive.requests[q.frame.Digest()] != nil {
+	if o.r.store.archive.requests[q.Frame().Digest()] != nil {
 		return Executed
 	}
 	return Admissible
@@ -31,8 +32,8 @@ type forward struct {
 func (l *forward) offer(seq Seq, size int) {
 	stranger := auth.NewSigner(ed25519.NewKeyFromSeed(bytes.Repeat([]byte{77}, 32)))
 	q := NewRequest(l.w.cfg, stranger, Request{Keyspace: []byte("x"), Session: SessionID{1}, Number: uint64(seq)}, [][]byte{make([]byte, size), make([]byte, max(size/3-16, 1))})
-	b := l.w.plain(KindBatch, 65535, (&Batch{Time: l.wall, Requests: []wire.Digest{q.frame.Digest()}}).encode())
-	l.offers[seq] = [3]*wire.Frame{l.w.signed(KindPrePrepare, 0, Vote{Seq: seq, Digest: b.Digest()}.encode()), b, q.frame}
+	b := l.w.plain(KindBatch, 65535, message.Encode(&Batch{Time: l.wall, Requests: []wire.Digest{q.Frame().Digest()}}))
+	l.offers[seq] = [3]*wire.Frame{l.w.signed(KindPrePrepare, 0, message.Encode(Vote{Seq: seq, Digest: b.Digest()})), b, q.Frame()}
 }
 
 func (l *forward) say(seq Seq, part int, to ...int) {
@@ -100,7 +101,7 @@ func TestBodiesSentFarAhead(t *testing.T) {
 	for id := 1; id < 4; id++ {
 		r, held := g.all[id], 0
 		for _, q := range r.store.requests {
-			held += len(q.frame.Raw())
+			held += len(q.Frame().Raw())
 		}
 		if held > 200<<20 {
 			t.Errorf("I7: replica %d holds %d MiB of bodies of one stranger", id, held>>20)
@@ -116,7 +117,7 @@ func TestBodiesSentFarAhead(t *testing.T) {
 // have executed it.
 func (g *group) answers(q *Request) Ticks {
 	for id := 1; id < 4; id++ {
-		g.step(id, Received{FromClient, g.w.msg(g.t, q.frame)})
+		g.step(id, Received{FromClient, g.w.msg(g.t, q.Frame())})
 		g.step(id, Flush{})
 	}
 	began := g.now
@@ -124,7 +125,7 @@ func (g *group) answers(q *Request) Ticks {
 		g.run(1)
 		done := 0
 		for id := 1; id < 4; id++ {
-			if g.all[id].store.archive.requests[q.frame.Digest()] != nil {
+			if g.all[id].store.archive.requests[q.Frame().Digest()] != nil {
 				done++
 			}
 		}
@@ -146,7 +147,7 @@ func TestLaggardVotes(t *testing.T) {
 	const slots = 6000
 	for n := range uint64(slots) {
 		for id := range 3 {
-			g.step(id, Received{FromClient, g.w.msg(t, g.w.request(n+1, 10).frame)})
+			g.step(id, Received{FromClient, g.w.msg(t, g.w.request(n+1, 10).Frame())})
 			g.step(id, Flush{})
 		}
 		g.run(1)
@@ -162,11 +163,11 @@ func TestLaggardVotes(t *testing.T) {
 	}
 	q := g.w.request(slots+1, 10)
 	for _, id := range []int{1, 2, 3} {
-		g.step(id, Received{FromClient, g.w.msg(t, q.frame)})
+		g.step(id, Received{FromClient, g.w.msg(t, q.Frame())})
 		g.step(id, Flush{})
 	}
 	began := g.now
-	for g.now-began < 20_000 && (g.all[2].store.archive.requests[q.frame.Digest()] == nil || g.all[1].store.archive.requests[q.frame.Digest()] == nil) {
+	for g.now-began < 20_000 && (g.all[2].store.archive.requests[q.Frame().Digest()] == nil || g.all[1].store.archive.requests[q.Frame().Digest()] == nil) {
 		g.run(1)
 	}
 	if took := g.now - began; took > 1000 {

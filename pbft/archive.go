@@ -33,7 +33,7 @@ func (a *archive) add(d done) {
 	if d.batch.frame != nil {
 		a.batches[d.digest], a.last[d.digest] = d.batch, d.seq
 		for _, q := range d.batch.requests {
-			a.requests[q.frame.Digest()], a.last[q.frame.Digest()] = q, d.seq
+			a.requests[q.Frame().Digest()], a.last[q.Frame().Digest()] = q, d.seq
 		}
 	}
 }
@@ -63,7 +63,7 @@ func (a *archive) drop() {
 		delete(a.batches, old.digest)
 	}
 	for _, q := range old.batch.requests {
-		if d := q.frame.Digest(); gone(d) {
+		if d := q.Frame().Digest(); gone(d) {
 			delete(a.requests, d)
 		}
 	}
@@ -81,7 +81,7 @@ func (a *archive) at(seq Seq) *done {
 func (b *batch) size() int {
 	n := 64
 	for _, q := range b.requests {
-		n += len(q.frame.Raw())
+		n += len(q.Frame().Raw())
 	}
 	return n
 }

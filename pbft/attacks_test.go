@@ -3,7 +3,7 @@ package pbft
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -17,7 +17,7 @@ func TestVotesBeyondTheWatermarks(t *testing.T) {
 	r.Step(Clock{1, 1}, &e)
 	for _, seq := range []Seq{0, r.p.Log + 1, 1 << 63, 1<<64 - 1} {
 		v := Vote{Seq: seq, Digest: wire.Digest{1}}
-		for _, f := range []*wire.Frame{w.signed(KindPrePrepare, 0, v.encode()), w.signed(KindPrepare, 2, v.encode()), w.plain(KindCommit, 2, v.encode())} {
+		for _, f := range []*wire.Frame{w.signed(KindPrePrepare, 0, message.Encode(v)), w.signed(KindPrepare, 2, message.Encode(v)), w.plain(KindCommit, 2, message.Encode(v))} {
 			m, err := Decode(w.cfg, f)
 			if err != nil {
 				continue // no message at all
@@ -26,7 +26,7 @@ func TestVotesBeyondTheWatermarks(t *testing.T) {
 				t.Errorf("I7: a %v for slot %d is wanted", m.Kind(), seq)
 			}
 			e.Reset()
-			r.Step(Received{int(f.Author), Verified{m}}, &e)
+			r.Step(Received{int(f.Author), Verified{Message: m}}, &e)
 			if len(e.Eager)+len(e.Sends)+len(e.Records) > 0 || r.peek(seq) != nil || len(r.store.wants) > 0 {
 				t.Errorf("I7: a %v for slot %d leaves something", m.Kind(), seq)
 			}
@@ -40,63 +40,24 @@ func TestOneMemberOneVote(t *testing.T) {
 	r := w.replica(1, nil)
 	var e Effects
 	r.Step(Clock{1, 1}, &e)
-	bf := w.plain(KindBatch, wire.NoAuthor, (&Batch{Time: 1}).encode())
+	bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(&Batch{Time: 1}))
 	v := Vote{Seq: 1, Digest: bf.Digest()}
-	r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, v.encode()))}, &e)
+	r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(v)))}, &e)
 	r.Step(Received{0, w.msg(t, bf)}, &e)
 	for i := range 20 {
 		from := 2 + i%5
-		r.Step(Received{from, w.msg(t, w.signed(KindPrepare, 2, v.encode()))}, &e)
-		r.Step(Received{from, w.msg(t, w.plain(KindCommit, 2, v.encode()))}, &e)
+		r.Step(Received{from, w.msg(t, w.signed(KindPrepare, 2, message.Encode(v)))}, &e)
+		r.Step(Received{from, w.msg(t, w.plain(KindCommit, 2, message.Encode(v)))}, &e)
 		r.Step(Synced{r.appended}, &e)
 	}
 	if s := r.peek(1); s.cert != nil || s.committed || r.ordered > 0 {
 		t.Fatalf("I1: one member made a quorum: certificate %v, committed %v", s.cert, s.committed)
 	}
 	for _, id := range []int{3, 4} { // with the own vote and the proposal q
-		r.Step(Received{id, w.msg(t, w.signed(KindPrepare, id, v.encode()))}, &e)
+		r.Step(Received{id, w.msg(t, w.signed(KindPrepare, id, message.Encode(v)))}, &e)
 	}
 	if s := r.peek(1); s.cert == nil || s.committed {
 		t.Fatalf("certificate %v, committed %v after q votes", s.cert, s.committed)
-	}
-}
-
-// Certificates of repeated, too few, false, other or foreign votes are refused
-// wherever they come.
-func TestForgedCertificates(t *testing.T) {
-	w := newWorld(4)
-	cert, vote := w.stable(4).frames, Vote{View: 0, Seq: 5, Digest: wire.Digest{1}}
-	p := w.prepared(vote)
-	prepare := func(id int, v Vote) *wire.Frame { return w.signed(KindPrepare, id, v.encode()) }
-	other := vote
-	other.Digest[0]++
-	change := func(stable []*wire.Frame, prepares ...*wire.Frame) *wire.Frame {
-		c := &ViewChange{View: 1, Stable: &Stable{Checkpoint: w.stable(4).Checkpoint, frames: stable}}
-		if len(prepares) > 0 {
-			c.Prepared = []Prepared{{Vote: vote, proposal: p.proposal, prepares: prepares}}
-		}
-		return w.signed(KindViewChange, 2, c.encode())
-	}
-	for name, f := range map[string]*wire.Frame{
-		"":                          change(cert, p.prepares...),
-		"a checkpoint twice":        change([]*wire.Frame{cert[0], cert[1], cert[1]}),
-		"too few checkpoints":       change(cert[:2]),
-		"another epoch's":           change([]*wire.Frame{cert[0], cert[1], w.moved(cert[2])}),
-		"a forged checkpoint":       change([]*wire.Frame{cert[0], cert[1], resigned(cert[2])}),
-		"a prepare twice":           change(cert, p.prepares[0], p.prepares[0]),
-		"too few prepares":          change(cert, p.prepares[0]),
-		"a prepare for another":     change(cert, p.prepares[0], prepare(3, other)),
-		"a prepare of the primary":  change(cert, prepare(0, vote), p.prepares[0]),
-		"a forged prepare":          change(cert, p.prepares[0], resigned(p.prepares[1])),
-		"a prepare of another view": change(cert, p.prepares[0], prepare(3, Vote{View: 4, Seq: 5, Digest: vote.Digest})),
-	} {
-		m, err := Decode(w.cfg, f)
-		if err == nil {
-			_, err = NewOpener(w.cfg, auth.Ed25519{}).Open(m)
-		}
-		if (err != nil) != (name != "") {
-			t.Errorf("I1: %s: %v", name, err)
-		}
 	}
 }
 
@@ -106,10 +67,10 @@ func TestCommitsAreNotRelayed(t *testing.T) {
 	r := w.replica(1, nil)
 	var e Effects
 	r.Step(Clock{1, 1}, &e)
-	bf := w.plain(KindBatch, wire.NoAuthor, (&Batch{Time: 1}).encode())
+	bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(&Batch{Time: 1}))
 	r.Step(Received{3, w.msg(t, bf)}, &e)
 	for _, id := range []int{0, 1, 2, 3} {
-		r.Step(Received{3, w.msg(t, w.plain(KindCommit, id, Vote{Seq: 1, Digest: bf.Digest()}.encode()))}, &e)
+		r.Step(Received{3, w.msg(t, w.plain(KindCommit, id, message.Encode(Vote{Seq: 1, Digest: bf.Digest()})))}, &e)
 	}
 	if r.ordered > 0 || r.halted {
 		t.Fatalf("I1: one replica spoke for all: executed %d, halted %v", r.ordered, r.halted)
@@ -120,10 +81,10 @@ func TestCommitsAreNotRelayed(t *testing.T) {
 func TestForgottenVotesAreAmnesia(t *testing.T) {
 	w := newWorld(4)
 	for name, f := range map[string]*wire.Frame{
-		"a prepare beyond D + W": w.signed(KindPrepare, 1, Vote{Seq: w.cfg.Params.Window + 1, Digest: wire.Digest{1}}.encode()),
-		"a vote in a later view": w.signed(KindPrepare, 1, Vote{View: 2, Seq: 1}.encode()),
-		"a later view-change":    w.signed(KindViewChange, 1, (&ViewChange{View: 2}).encode()),
-		"a later checkpoint":     w.signed(KindCheckpoint, 1, w.stable(8).Checkpoint.encode()),
+		"a prepare beyond D + W": w.signed(KindPrepare, 1, message.Encode(Vote{Seq: w.cfg.Params.Window + 1, Digest: wire.Digest{1}})),
+		"a vote in a later view": w.signed(KindPrepare, 1, message.Encode(Vote{View: 2, Seq: 1})),
+		"a later view-change":    w.signed(KindViewChange, 1, message.Encode(&ViewChange{View: 2})),
+		"a later checkpoint":     w.signed(KindCheckpoint, 1, message.Encode(w.stable(8).Checkpoint)),
 	} {
 		r := w.replica(1, nil)
 		var e Effects
@@ -159,17 +120,17 @@ func TestEmptyBatchesAreNoProgress(t *testing.T) {
 	now := Ticks(1)
 	r.Step(Clock{now, 1}, &e)
 	q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Number: 1, Session: SessionID{1}}, [][]byte{[]byte("x")})
-	r.Step(Received{FromClient, w.msg(t, q.frame)}, &e)
+	r.Step(Received{FromClient, w.msg(t, q.Frame())}, &e)
 	for seq := Seq(1); r.view == 0; seq++ {
 		if now > 2*r.timeout {
 			t.Fatalf("I9: a request waits for %d ticks behind %d empty batches", now, seq)
 		}
-		bf := w.plain(KindBatch, wire.NoAuthor, (&Batch{Time: int64(seq)}).encode())
+		bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(&Batch{Time: int64(seq)}))
 		v := Vote{Seq: seq, Digest: bf.Digest()}
-		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, v.encode()))}, &e)
+		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(v)))}, &e)
 		r.Step(Received{0, w.msg(t, bf)}, &e)
 		for _, id := range []int{0, 2, 3} {
-			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, v.encode()))}, &e)
+			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(v)))}, &e)
 		}
 		r.Step(Synced{r.appended}, &e)
 		now += 2
@@ -213,7 +174,7 @@ func TestTimeoutsGrowAndShrink(t *testing.T) {
 func TestRequestToOneBackup(t *testing.T) {
 	g := newGroup(t, nil, 1000)
 	q := NewRequest(g.w.cfg, g.w.client, Request{Keyspace: []byte("k"), Session: SessionID{1}, Number: 1}, [][]byte{[]byte("x")})
-	g.step(2, Received{FromClient, Verified{&Message{Frame: q.frame, body: q}}})
+	g.step(2, Received{FromClient, Verified{Message: message.New(q.Frame(), q)}})
 	g.run(2 * int(g.w.cfg.Params.ViewTimeout))
 	for id, r := range g.all {
 		if g.done[id] != 1 || r.view != 0 {
@@ -231,8 +192,8 @@ func TestNewViewTakesTheHighestCheckpoint(t *testing.T) {
 		{ViewChange: &ViewChange{View: 1, Stable: w.stable(8)}, author: 1},
 		{ViewChange: &ViewChange{View: 1, Stable: w.stable(4)}, author: 2},
 	}
-	if stable, picks := choose(changes, 1); stable.seq() != 8 || len(picks) != 0 {
-		t.Fatalf("I1: the view begins above slot %d with %v", stable.seq(), picks)
+	if stable, picks := choose(changes, 1); message.SeqOf(stable) != 8 || len(picks) != 0 {
+		t.Fatalf("I1: the view begins above slot %d with %v", message.SeqOf(stable), picks)
 	}
 }
 
@@ -283,7 +244,7 @@ func TestLoneReplicaVotesAgain(t *testing.T) {
 		// Replica 2 lies from now on: it is far ahead.
 		if last != 0 {
 			for id := range g.all {
-				g.give(2, id, g.w.plain(KindStatus, 2, (&Status{View: 100, Ask: true}).encode()))
+				g.give(2, id, g.w.plain(KindStatus, 2, message.Encode(&Status{View: 100, Ask: true})))
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -118,7 +119,7 @@ func (t *store) complete(b *batch) (missing []wire.Digest) {
 
 // addRequest keeps a request that is wanted and reports whether it was.
 func (t *store) addRequest(q *Request) bool {
-	d := q.frame.Digest()
+	d := q.Frame().Digest()
 	if t.wants[d] == nil {
 		return false
 	}
@@ -127,7 +128,7 @@ func (t *store) addRequest(q *Request) bool {
 	return true
 }
 
-func (t *store) keepRequest(q *Request) { t.requests[q.frame.Digest()] = q }
+func (t *store) keepRequest(q *Request) { t.requests[q.Frame().Digest()] = q }
 
 // want notes that content is missing.
 func (t *store) want(d wire.Digest, source int, now Ticks) {
@@ -169,7 +170,7 @@ func (r *Replica) contentOf(d wire.Digest, source int, after Ticks) *batch {
 	size := 0
 	for _, d := range b.Requests {
 		if q := r.store.request(d); q != nil {
-			size += len(q.frame.Raw())
+			size += len(q.Frame().Raw())
 		}
 	}
 	if b.bad = size > r.p.BatchSize && len(b.Requests) > 1; b.bad && !b.whole {
@@ -213,7 +214,7 @@ func (r *Replica) invalid(in Invalid) {
 	digest := in.Frame.Digest()
 	r.event(Event{Kind: EventIgnored, Reason: ReasonSignature, Peer: in.From, Digest: digest, Of: Kind(in.Frame.Kind)})
 	if r.wantsChange(digest) { // a correct primary names none: it would be wanted, and looked at, for ever
-		view := r.wantedNew.body.(*NewView).View
+		view := message.NewViewOf(r.wantedNew).View
 		r.dropWanted()
 		if view == r.view && !r.active {
 			r.leave(view+1, ReasonBadNewView)
@@ -228,7 +229,7 @@ func (r *Replica) invalid(in Invalid) {
 		if s == nil || s.proposal == nil {
 			continue
 		}
-		named := s.proposal.body.(*Vote).Digest
+		named := message.VoteOf(s.proposal).Digest
 		if named == digest {
 			r.badBatch(s, in.Frame)
 			return
@@ -249,7 +250,7 @@ func (r *Replica) invalid(in Invalid) {
 // badBatch leaves a primary whose proposal is provably invalid, as its batch
 // and some of its requests show.
 func (r *Replica) badBatch(s *slot, shown ...*wire.Frame) {
-	r.accuse(&Evidence{ChargeBatch, s.proposal.Author(), append([]*wire.Frame{s.proposal.Frame}, shown...)})
+	r.accuse(&Evidence{Charge: ChargeBatch, Culprit: s.proposal.Author(), Frames: append([]*wire.Frame{s.proposal.Frame}, shown...)})
 	r.leave(r.view+1, ReasonBadBatch)
 }
 
@@ -259,8 +260,8 @@ func (r *Replica) oversized(d wire.Digest) []*wire.Frame {
 	frames := []*wire.Frame{b.frame}
 	for _, d := range b.Requests {
 		if q := r.store.request(d); q != nil && size <= r.p.BatchSize {
-			size += len(q.frame.Raw())
-			frames = append(frames, q.frame)
+			size += len(q.Frame().Raw())
+			frames = append(frames, q.Frame())
 		}
 	}
 	return frames
@@ -279,7 +280,7 @@ func (r *Replica) onFetch(from int, f *Fetch) {
 			r.repair(from, b.frame)
 		} else if q := r.store.request(d); q != nil {
 			held = true
-			r.repair(from, q.frame)
+			r.repair(from, q.Frame())
 			r.late[q.Client] = true
 		} else if c := r.findChange(d); c != nil {
 			held = true
@@ -296,7 +297,7 @@ func (r *Replica) onFetch(from int, f *Fetch) {
 // that is missing there.
 func (r *Replica) showProposal(to int, d wire.Digest) {
 	for seq := max(r.low, r.ordered-min(r.ordered, r.p.Window)) + 1; seq <= r.top && r.canVote(); seq++ {
-		if s := r.peek(seq); s != nil && s.proposal != nil && s.proposal.body.(*Vote).Digest == d {
+		if s := r.peek(seq); s != nil && s.proposal != nil && message.VoteOf(s.proposal).Digest == d {
 			r.repair(to, s.proposal.Frame) // more than one may name it
 		}
 	}
@@ -332,7 +333,7 @@ func (r *Replica) fetchDue() {
 	r.store.asked = kept
 	for to, digests := range asks {
 		if len(digests) > 0 {
-			r.eager(to, wire.Encode(r.cfg.header(KindFetch, r.self), (&Fetch{digests}).encode()))
+			r.eager(to, wire.Encode(message.Header(r.cfg, KindFetch, r.self), message.Encode(&Fetch{Digests: digests})))
 		}
 	}
 }
@@ -341,8 +342,8 @@ func (r *Replica) fetchDue() {
 // there. Its body goes with the next sweep, which comes early if such bodies
 // are many.
 func (r *Replica) discard(e *entry) {
-	r.pending.remove(e.request.key())
-	r.discarded += len(e.request.frame.Raw())
+	r.pending.remove(keyOf(e.request))
+	r.discarded += len(e.request.Frame().Raw())
 }
 
 // catchUp does once for many inputs what each of them would ask for: to look
@@ -391,7 +392,7 @@ func (r *Replica) sweep() {
 		}
 		for _, m := range []*Message{s.proposal, s.future} {
 			if m != nil {
-				keep(m.body.(*Vote).Digest)
+				keep(message.VoteOf(m).Digest)
 			}
 		}
 		if s.cert != nil {
@@ -439,7 +440,7 @@ func (r *Replica) wantAgain() {
 	if r.wantedNew == nil {
 		return
 	}
-	for _, ref := range r.wantedNew.body.(*NewView).Changes {
+	for _, ref := range message.NewViewOf(r.wantedNew).Changes {
 		if r.findChange(ref.Digest) == nil {
 			r.store.wantChange(ref.Digest, r.wantedNew.Author(), r.now)
 		}

@@ -1,6 +1,11 @@
 package pbft
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
 
 // TestLaggardOvertakes: a replica that missed many slots fetches them faster than
 // the group orders new ones.
@@ -45,5 +50,106 @@ func TestFarBehind(t *testing.T) {
 	r.low, r.top = 1<<60, 1<<60+5
 	if s := r.openSlot(); s != nil {
 		t.Error("a slot is open that it knows nothing of:", s.seq)
+	}
+}
+
+// a batch that is only in the archive is forgotten while a certificate names it.
+func TestArchiveKeepsWhatACertificateNames(t *testing.T) {
+	w := newWorld(4)
+	p := w.cfg.Params
+	r := w.replica(1, &p)
+	var e Effects
+	r.eff = &e
+	old := &Batch{Time: 1}
+	of := w.plain(KindBatch, wire.NoAuthor, message.Encode(old))
+	r.store.addBatch(of, old)
+	r.deliver(1, of.Digest(), r.store.batch(of.Digest()))
+	last := 16 * p.Log // 8192: the archive is full
+	for seq := Seq(2); seq <= last; seq++ {
+		if seq%p.Interval == 1 {
+			r.adopt(w.stable(seq - 1))
+		}
+		r.deliver(seq, wire.Digest{}, r.store.null)
+	}
+	r.eff = nil
+	r.mark = last
+	if r.store.find(of.Digest()) == nil {
+		t.Fatal("setup: dropped already")
+	}
+	// The faulty primary orders the batch of slot 1 once more, in slot last+2; it is prepared here.
+	v := Vote{View: 0, Seq: last + 2, Digest: of.Digest()}
+	r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(v)))}, &e)
+	r.Step(Received{2, w.msg(t, w.signed(KindPrepare, 2, message.Encode(v)))}, &e)
+	if s := r.peek(last + 2); s == nil || !s.certain {
+		t.Fatal("setup: not prepared")
+	}
+	// The slot after it executes, and the checkpoint at last becomes stable.
+	r.eff = &e
+	r.deliver(last+1, wire.Digest{}, r.store.null)
+	for id := range 3 {
+		id = []int{0, 2, 3}[id]
+		k := w.signed(KindCheckpoint, id, message.Encode(w.stable(last).Checkpoint))
+		r.Step(Received{id, w.msg(t, k)}, &e)
+	}
+	if r.low != last {
+		t.Fatal("setup: low", r.low)
+	}
+	r.eff = &e
+	if r.content(of.Digest(), 0) == nil {
+		t.Fatal("I9: the batch of a prepared certificate above the low watermark is forgotten (everywhere): slot 8194 never executes, no view-change with its certificate is complete")
+	}
+}
+
+// one who catches up executes all that others kept, and keeps no more of it than they.
+func TestCatchUpForgets(t *testing.T) {
+	w := newWorld(4)
+	r := w.replica(1, nil)
+	var e Effects
+	r.eff = &e
+	r.adopt(w.stable(40 * r.p.Log)) // the others' checkpoint
+	for seq := Seq(1); seq <= 41*r.p.Log; seq++ {
+		r.deliver(seq, wire.Digest{}, r.store.null)
+	}
+	r.Held(func(what string, have, most int) {
+		if have > most {
+			t.Errorf("%d %s, where %d are allowed", have, what, most)
+		}
+	})
+}
+
+// own root differs from the stable one that was adopted before.
+func TestDivergedLaggardHalts(t *testing.T) {
+	w := newWorld(4)
+	r := w.replica(3, nil)
+	var e Effects
+	r.eff = &e
+	r.deliver(1, wire.Digest{}, r.store.null)
+	r.adopt(w.stable(1))
+	r.eff = nil
+	r.Step(Rooted{Checkpoint{Seq: 1, Time: 9, Root: wire.Digest{0xbb}}}, &e)
+	if !r.halted {
+		t.Fatalf("I4: own root of slot 1 differs from the stable certificate of slot 1, and the replica goes on")
+	}
+}
+
+// what a replica one slot behind the stable checkpoint needs is dropped.
+func TestOneSlotLateIsNotLost(t *testing.T) {
+	w := newWorld(4)
+	r := w.replica(1, nil)
+	var e Effects
+	r.eff = &e
+	for seq := Seq(1); seq <= 84; seq++ {
+		q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Number: uint64(seq), Session: SessionID{1}}, [][]byte{make([]byte, 1<<20)})
+		b := &Batch{Time: int64(seq), Requests: []wire.Digest{q.Frame().Digest()}}
+		bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(b))
+		r.store.keepRequest(q)
+		r.store.addBatch(bf, b)
+		x := r.content(bf.Digest(), 0)
+		r.deliver(seq, bf.Digest(), x)
+		r.eff.Execute = nil
+	}
+	r.adopt(w.stable(64)) // IntervalSize = 64 MiB: a checkpoint every 64 such slots
+	if r.store.archive.at(64) == nil {
+		t.Fatalf("slot 64 is forgotten in the moment in which checkpoint 64 becomes stable, with 20 slots of 1 MiB executed above it: a replica that still lacks one body of slot 64 can never catch up")
 	}
 }

@@ -1,6 +1,7 @@
 package pbft
 
 import (
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -11,21 +12,21 @@ func (r *Replica) onRooted(k Checkpoint) {
 		panic("pbft: root of a slot that was not executed")
 	}
 	for _, m := range r.votes[r.self] {
-		if own := m.body.(*Checkpoint); own.Seq == k.Seq {
+		if own := message.CheckpointOf(m); own.Seq == k.Seq {
 			if *own != k {
 				r.halt(ReasonDiverged, r.self, k.Seq) // execution is not deterministic
 			}
 			return
 		}
 	}
-	if k.Seq == r.stable.seq() && k != r.stable.Checkpoint {
+	if k.Seq == message.SeqOf(r.stable) && k != r.stable.Checkpoint {
 		r.halt(ReasonDiverged, r.self, k.Seq)
 		return
 	}
-	if k.Seq < r.stable.seq() || k.Seq == r.stable.seq() && !r.stable.bare() {
+	if k.Seq < message.SeqOf(r.stable) || k.Seq == message.SeqOf(r.stable) && !message.IsBare(r.stable) {
 		return
 	}
-	m := &Message{Frame: r.signed(KindCheckpoint, k.encode()), body: &k}
+	m := message.New(r.signed(KindCheckpoint, message.Encode(k)), &k)
 	r.logCheckpoint(m)
 	r.eff.Sync = true
 	r.send(ToAll, m.Frame)
@@ -36,15 +37,15 @@ func (r *Replica) onRooted(k Checkpoint) {
 // keepVote files a checkpoint under its author, newest first, and reports
 // whether it is new.
 func (r *Replica) keepVote(author int, m *Message) bool {
-	k := m.body.(*Checkpoint)
+	k := message.CheckpointOf(m)
 	list := r.votes[author]
 	at := 0
-	for at < len(list) && list[at].body.(*Checkpoint).Seq > k.Seq {
+	for at < len(list) && message.CheckpointOf(list[at]).Seq > k.Seq {
 		at++
 	}
-	if at < len(list) && list[at].body.(*Checkpoint).Seq == k.Seq {
-		if *list[at].body.(*Checkpoint) != *k {
-			r.accuse(equivocation(author, list[at].Frame, m.Frame))
+	if at < len(list) && message.CheckpointOf(list[at]).Seq == k.Seq {
+		if *message.CheckpointOf(list[at]) != *k {
+			r.accuse(message.Equivocation(author, list[at].Frame, m.Frame))
 		}
 		return false
 	}
@@ -76,7 +77,7 @@ func (r *Replica) onCheckpoint(m *Message, k *Checkpoint) {
 // tally looks for q equal checkpoints of one slot, and for f+1 that
 // contradict one's own.
 func (r *Replica) tally(seq Seq) {
-	if seq == r.stable.seq() && !r.stable.bare() {
+	if seq == message.SeqOf(r.stable) && !message.IsBare(r.stable) {
 		r.compare()
 		return
 	}
@@ -84,7 +85,7 @@ func (r *Replica) tally(seq Seq) {
 	var found []*Message
 	for author := range r.votes {
 		for _, m := range r.votes[author] {
-			if k := m.body.(*Checkpoint); k.Seq == seq {
+			if k := message.CheckpointOf(m); k.Seq == seq {
 				found = append(found, m)
 				if author == r.self {
 					own = k
@@ -93,10 +94,10 @@ func (r *Replica) tally(seq Seq) {
 		}
 	}
 	for _, m := range found {
-		k := m.body.(*Checkpoint)
+		k := message.CheckpointOf(m)
 		var frames []*wire.Frame
 		for _, other := range found {
-			if *other.body.(*Checkpoint) == *k {
+			if *message.CheckpointOf(other) == *k {
 				frames = append(frames, other.Frame)
 			}
 		}
@@ -105,7 +106,7 @@ func (r *Replica) tally(seq Seq) {
 			return
 		}
 		if len(frames) >= r.n.Quorum() {
-			r.adopt(&Stable{Checkpoint: *k, frames: frames[:r.n.Quorum()]})
+			r.adopt(message.NewStable(*k, frames[:r.n.Quorum()]))
 			r.compare()
 			return
 		}
@@ -116,7 +117,7 @@ func (r *Replica) tally(seq Seq) {
 // it has executed the newest stable slot.
 func (r *Replica) Unanimous() bool {
 	for id, list := range r.votes {
-		if id != r.self && r.peers[id].executed < r.stable.seq() && (len(list) == 0 || list[0].body.(*Checkpoint).Seq < r.stable.seq()) {
+		if id != r.self && r.peers[id].executed < message.SeqOf(r.stable) && (len(list) == 0 || message.CheckpointOf(list[0]).Seq < message.SeqOf(r.stable)) {
 			return false
 		}
 	}
@@ -127,8 +128,8 @@ func (r *Replica) Unanimous() bool {
 func (r *Replica) compare() {
 	for author, list := range r.votes {
 		for _, m := range list {
-			if k := m.body.(*Checkpoint); k.Seq == r.stable.Seq && *k != r.stable.Checkpoint {
-				r.accuse(&Evidence{ChargeDiverged, author, append([]*wire.Frame{m.Frame}, r.stable.frames...)})
+			if k := message.CheckpointOf(m); k.Seq == r.stable.Seq && *k != r.stable.Checkpoint {
+				r.accuse(&Evidence{Charge: ChargeDiverged, Culprit: author, Frames: append([]*wire.Frame{m.Frame}, r.stable.Frames()...)})
 			}
 		}
 	}
@@ -136,7 +137,7 @@ func (r *Replica) compare() {
 
 // adopt makes a stable certificate one's own: the low watermark rises.
 func (r *Replica) adopt(s *Stable) {
-	if !s.newer(r.stable) {
+	if !message.IsNewer(s, r.stable) {
 		return
 	}
 	r.stable, r.low = s, max(r.low, s.Seq)

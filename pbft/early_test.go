@@ -3,6 +3,7 @@ package pbft
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -18,11 +19,11 @@ func TestBatchesAheadOfPrePrepares(t *testing.T) {
 	for i := range int(w.cfg.Params.Interval) - 1 {
 		out.Reset()
 		b := &Batch{Time: 10}
-		batchFrame := w.plain(KindBatch, wire.NoAuthor, (&Batch{Time: 10, Requests: []wire.Digest{{byte(i), byte(i >> 8), 1}}}).encode())
+		batchFrame := w.plain(KindBatch, wire.NoAuthor, message.Encode(&Batch{Time: 10, Requests: []wire.Digest{{byte(i), byte(i >> 8), 1}}}))
 		b.Requests = []wire.Digest{{byte(i), byte(i >> 8), 1}}
 		v := Vote{Seq: Seq(i + 1), Digest: batchFrame.Digest()}
-		r.Step(Received{0, Verified{&Message{batchFrame, b}}}, &out)
-		r.Step(Received{0, Verified{&Message{w.signed(KindPrePrepare, 0, v.encode()), &v}}}, &out)
+		r.Step(Received{0, Verified{Message: message.New(batchFrame, b)}}, &out)
+		r.Step(Received{0, Verified{Message: message.New(w.signed(KindPrePrepare, 0, message.Encode(v)), &v)}}, &out)
 		for _, e := range out.Events {
 			if e.Kind == EventIgnored {
 				t.Fatalf("slot %d: %v", i+1, e.Reason)
@@ -34,8 +35,8 @@ func TestBatchesAheadOfPrePrepares(t *testing.T) {
 	for i := range 3 * int(w.cfg.Params.Window) {
 		out.Reset()
 		b := &Batch{Time: int64(i)}
-		f := w.plain(KindBatch, wire.NoAuthor, b.encode())
-		r.Step(Received{0, Verified{&Message{f, b}}}, &out)
+		f := w.plain(KindBatch, wire.NoAuthor, message.Encode(b))
+		r.Step(Received{0, Verified{Message: message.New(f, b)}}, &out)
 		ignored += len(out.Events)
 	}
 	if ignored != int(w.cfg.Params.Window) {

@@ -78,15 +78,6 @@ func (DiskStall) input() {}
 func (Flush) input()     {}
 func (Stop) input()      {}
 
-// ToAll addresses a Send to every other replica of the group.
-const ToAll = -1
-
-// Send is a frame for one replica or all others.
-type Send struct {
-	To    int // replica, or ToAll
-	Frame *wire.Frame
-}
-
 // Ordered is a committed batch to execute. Slots come without gap.
 type Ordered struct {
 	Seq      Seq

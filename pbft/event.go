@@ -1,6 +1,9 @@
 package pbft
 
-import "github.com/tagma-db/tagma/wire"
+import (
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
 
 // EventKind says what happened.
 type EventKind uint8
@@ -32,60 +35,42 @@ var eventNames = [eventEnd]string{"ignored", "left", "entered", "prepared", "com
 func (k EventKind) String() string { return eventNames[k] }
 
 // Reason says why a message was ignored, a view left, or a replica accused.
-type Reason uint8
+type Reason = message.Reason
 
 // Reasons.
 const (
-	ReasonNone         Reason = iota
-	ReasonOldView             // of a view that was left
-	ReasonWindow              // outside the watermarks
-	ReasonDuplicate           // nothing new
-	ReasonRelayed             // of a kind that only its author may send
-	ReasonUnwanted            // nobody asked for it
-	ReasonNull                // the null batch outside a NewView
-	ReasonFarView             // more than 2³² views ahead
-	ReasonJoining             // this replica has not heard q statuses since its start
-	ReasonRate                // more questions than are answered
-	ReasonTimeout             // a request was not executed in time
-	ReasonNewView             // the new view did not come in time
-	ReasonJoin                // f+1 replicas are in higher views
-	ReasonAbdication          // the primary left its own view
-	ReasonRestart             // the primary restarted and does not know all its votes
-	ReasonStop                // clean stop of the primary
-	ReasonDisk                // the primary's disk stalls
-	ReasonEquivocation        // two different votes for one slot and view
-	ReasonBadBatch            // the primary proposed a batch that is provably invalid
-	ReasonBadNewView          // a NewView that does not follow from its view-changes
-	ReasonDiverged            // a checkpoint that differs from a stable certificate
-	ReasonReply               // a reply that differs from f+1 others
-	ReasonSignature           // a frame whose signature does not verify
-	ReasonAmnesia             // own votes exist that the log here does not know
-	ReasonFaults              // more than f replicas are faulty
-	ReasonTime                // a batch's time is too far from this replica's clock
-	ReasonUnreadable          // this replica's state is not to be read: it joins, stops or repairs
-	ReasonUnproven            // an accusation that does not hold
-	ReasonReplaced            // another member has this replica's place
-	ReasonSlow                // the primary kept requests waiting for half of the time
-	ReasonAlone               // a replica is in a higher view alone, and votes again only in a new one
-	reasonEnd
+	ReasonNone         = message.ReasonNone
+	ReasonOldView      = message.ReasonOldView      // of a view that was left
+	ReasonWindow       = message.ReasonWindow       // outside the watermarks
+	ReasonDuplicate    = message.ReasonDuplicate    // nothing new
+	ReasonRelayed      = message.ReasonRelayed      // of a kind that only its author may send
+	ReasonUnwanted     = message.ReasonUnwanted     // nobody asked for it
+	ReasonNull         = message.ReasonNull         // the null batch outside a NewView
+	ReasonFarView      = message.ReasonFarView      // more than 2³² views ahead
+	ReasonJoining      = message.ReasonJoining      // this replica has not heard q statuses since its start
+	ReasonRate         = message.ReasonRate         // more questions than are answered
+	ReasonTimeout      = message.ReasonTimeout      // a request was not executed in time
+	ReasonNewView      = message.ReasonNewView      // the new view did not come in time
+	ReasonJoin         = message.ReasonJoin         // f+1 replicas are in higher views
+	ReasonAbdication   = message.ReasonAbdication   // the primary left its own view
+	ReasonRestart      = message.ReasonRestart      // the primary restarted and does not know all its votes
+	ReasonStop         = message.ReasonStop         // clean stop of the primary
+	ReasonDisk         = message.ReasonDisk         // the primary's disk stalls
+	ReasonEquivocation = message.ReasonEquivocation // two different votes for one slot and view
+	ReasonBadBatch     = message.ReasonBadBatch     // the primary proposed a batch that is provably invalid
+	ReasonBadNewView   = message.ReasonBadNewView   // a NewView that does not follow from its view-changes
+	ReasonDiverged     = message.ReasonDiverged     // a checkpoint that differs from a stable certificate
+	ReasonReply        = message.ReasonReply        // a reply that differs from f+1 others
+	ReasonSignature    = message.ReasonSignature    // a frame whose signature does not verify
+	ReasonAmnesia      = message.ReasonAmnesia      // own votes exist that the log here does not know
+	ReasonFaults       = message.ReasonFaults       // more than f replicas are faulty
+	ReasonTime         = message.ReasonTime         // a batch's time is too far from this replica's clock
+	ReasonUnreadable   = message.ReasonUnreadable   // this replica's state is not to be read: it joins, stops or repairs
+	ReasonUnproven     = message.ReasonUnproven     // an accusation that does not hold
+	ReasonReplaced     = message.ReasonReplaced     // another member has this replica's place
+	ReasonSlow         = message.ReasonSlow         // the primary kept requests waiting for half of the time
+	ReasonAlone        = message.ReasonAlone        // a replica is in a higher view alone, and votes again only in a new one
 )
-
-var reasonNames = [reasonEnd]string{"", "old view", "outside the window", "duplicate", "relayed",
-	"unwanted", "null batch", "view too far ahead", "joining", "too many questions",
-	"request timed out", "new view timed out", "f+1 replicas are in higher views", "primary abdicated",
-	"primary restarted", "clean stop", "disk stalls", "equivocation", "invalid batch",
-	"invalid new-view", "checkpoint differs from the stable one",
-	"reply differs from f+1 others", "invalid signature", "amnesia", "more than f faults", "time too far from this clock",
-	"state not readable", "accusation not proven", "replaced by another member", "primary is slow",
-	"a replica is alone in a higher view"}
-
-// String is the reason in words.
-func (r Reason) String() string {
-	if r >= reasonEnd {
-		return "unknown"
-	}
-	return reasonNames[r]
-}
 
 // Event is one thing that happened. Fields that do not apply are zero; Peer
 // is −1 where no replica is meant.

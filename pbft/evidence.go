@@ -1,5 +1,7 @@
 package pbft
 
+import "github.com/tagma-db/tagma/pbft/internal/message"
+
 // accuse hands on what shows that another replica is faulty. Whoever keeps it
 // verifies it first: a spare prepare was never checked. Where the proof is too
 // large to be kept, this replica's word remains.
@@ -7,7 +9,7 @@ func (r *Replica) accuse(e *Evidence) {
 	if e.Culprit == r.self {
 		return // own frames from an earlier life: onOwn judges them
 	}
-	if e.size() > min(MaxEvidence, r.cfg.share()) {
+	if message.EvidenceSize(e) > min(MaxEvidence, message.BookShare(r.cfg)) {
 		e = Junk(e.Culprit, e.Frames[0])
 	}
 	r.eff.Accused = append(r.eff.Accused, e)
@@ -17,31 +19,31 @@ func (r *Replica) accuse(e *Evidence) {
 // votes of an earlier life; one that the log here must know and does not is
 // amnesia (D5).
 func (r *Replica) onOwn(m Verified) {
-	if !m.Kind().signed() {
+	if !message.IsSigned(m.Kind()) {
 		r.ignore(m.Message, ReasonDuplicate)
 		return
 	}
 	forgotten := false
-	switch b := m.body.(type) {
+	switch b := message.Body(m.Message).(type) {
 	case *Vote:
 		switch {
 		case b.View > r.view:
 			forgotten = true
 		case b.View == r.view && b.Seq > r.mark+r.p.Window && b.Seq > r.fixed:
 			s := r.peek(b.Seq) // NewView's own pre-prepares may lie beyond D + W
-			forgotten = s == nil || s.own == nil || *s.own.body.(*Vote) != *b
+			forgotten = s == nil || s.own == nil || *message.VoteOf(s.own) != *b
 		case b.View == r.view:
 			s := r.peek(b.Seq)
-			forgotten = s != nil && s.own != nil && *s.own.body.(*Vote) != *b
+			forgotten = s != nil && s.own != nil && *message.VoteOf(s.own) != *b
 		}
 	case *ViewChange:
 		forgotten = b.View > r.view
 	case *NewView:
 		forgotten = b.View > r.view
 	case *Checkpoint:
-		known := max(r.ordered, r.stable.seq()) // the rows may be lost, and the log not
+		known := max(r.ordered, message.SeqOf(r.stable)) // the rows may be lost, and the log not
 		if votes := r.votes[r.self]; len(votes) > 0 {
-			known = max(known, votes[0].body.(*Checkpoint).Seq)
+			known = max(known, message.CheckpointOf(votes[0]).Seq)
 		}
 		forgotten = b.Seq > known
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"testing"
 
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -84,7 +85,7 @@ func (g *group) give(from, to int, f *wire.Frame) {
 		g.t.Fatal(err)
 	}
 	if g.all[to] != nil && g.all[to].Wants(from, m) {
-		g.step(to, Received{from, Verified{m}})
+		g.step(to, Received{from, Verified{Message: m}})
 		g.step(to, Flush{})
 	}
 }
@@ -110,7 +111,7 @@ func (g *group) ask(number uint64) {
 	binary.BigEndian.PutUint64(s[:], 1)
 	q := NewRequest(g.w.cfg, g.w.client, Request{Keyspace: []byte("k"), Session: s, Number: number}, [][]byte{[]byte("x")})
 	for id := range g.all {
-		g.step(id, Received{FromClient, Verified{&Message{Frame: q.frame, body: q}}})
+		g.step(id, Received{FromClient, Verified{Message: message.New(q.Frame(), q)}})
 		g.step(id, Flush{})
 	}
 }
@@ -118,8 +119,8 @@ func (g *group) ask(number uint64) {
 // fable is a NewView of a view of replica by that names what does not exist
 // and one digest that is wanted.
 func (w *world) fable(view View, by int, d wire.Digest) *wire.Frame {
-	refs := []ChangeRef{{0, d}, {1, wire.Digest{1}}, {2, wire.Digest{2}}}
-	return w.signed(KindNewView, by, encodeNewView(view, refs, nil))
+	refs := []ChangeRef{{Author: 0, Digest: d}, {Author: 1, Digest: wire.Digest{1}}, {Author: 2, Digest: wire.Digest{2}}}
+	return w.signed(KindNewView, by, message.EncodeNewView(view, refs, nil))
 }
 
 // A NewView that names a wanted batch as a view-change neither makes the
@@ -130,12 +131,12 @@ func TestFetchIsNotStarved(t *testing.T) {
 	var e Effects
 	now := Ticks(1)
 	r.Step(Clock{now, 1}, &e)
-	bf := w.plain(KindBatch, wire.NoAuthor, (&Batch{Time: 1}).encode())
+	bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(&Batch{Time: 1}))
 	v := Vote{Seq: 1, Digest: bf.Digest()}
 	// Primary 0 told 1 only the batch's digest; the others executed it.
-	r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, v.encode()))}, &e)
+	r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(v)))}, &e)
 	for _, id := range []int{0, 2, 3} {
-		r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, v.encode()))}, &e)
+		r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(v)))}, &e)
 	}
 	view := View(4 << 20)
 	for r.ordered == 0 {
@@ -203,9 +204,9 @@ func TestFetchedChangesAreForgotten(t *testing.T) {
 		e.Reset()
 		r.Step(Clock{Ticks(i + 2), 1}, &e)
 		view := View(4*5000 + 3 - 4*i)
-		vc := w.signed(KindViewChange, 3, (&ViewChange{View: view}).encode())
-		refs := []ChangeRef{{0, wire.Digest{1}}, {2, wire.Digest{2}}, {3, vc.Digest()}}
-		for _, f := range []*wire.Frame{w.signed(KindNewView, 3, encodeNewView(view, refs, nil)), vc} {
+		vc := w.signed(KindViewChange, 3, message.Encode(&ViewChange{View: view}))
+		refs := []ChangeRef{{Author: 0, Digest: wire.Digest{1}}, {Author: 2, Digest: wire.Digest{2}}, {Author: 3, Digest: vc.Digest()}}
+		for _, f := range []*wire.Frame{w.signed(KindNewView, 3, message.EncodeNewView(view, refs, nil)), vc} {
 			if m := w.msg(t, f); r.Wants(3, m.Message) {
 				r.Step(Received{3, m}, &e)
 			}
@@ -227,13 +228,13 @@ func TestOversizedBatchIsRefusedEarly(t *testing.T) {
 	for i := range 64 {
 		q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Session: SessionID{1}, Number: uint64(i + 1)}, [][]byte{make([]byte, 1<<20)})
 		bodies = append(bodies, q)
-		b.Requests = append(b.Requests, q.frame.Digest())
+		b.Requests = append(b.Requests, q.Frame().Digest())
 	}
-	bf := w.plain(KindBatch, wire.NoAuthor, b.encode())
+	bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(b))
 	r.Step(Received{0, w.msg(t, bf)}, &e)
-	r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, Vote{Seq: 1, Digest: bf.Digest()}.encode()))}, &e)
+	r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(Vote{Seq: 1, Digest: bf.Digest()})))}, &e)
 	for i, q := range bodies {
-		r.Step(Received{0, Verified{&Message{Frame: q.frame, body: q}}}, &e)
+		r.Step(Received{0, Verified{Message: message.New(q.Frame(), q)}}, &e)
 		r.Step(Flush{}, &e)
 		if r.view == 1 {
 			if i > 2 || len(e.Accused) != 1 || e.Accused[0].Charge != ChargeBatch {
@@ -272,7 +273,7 @@ func TestBodiesLeaveWithTheirRequests(t *testing.T) {
 		for range 7 {
 			number++
 			q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Session: SessionID{1}, Number: number}, [][]byte{make([]byte, 1<<20)})
-			r.Step(Received{FromClient, Verified{&Message{Frame: q.frame, body: q}}}, &e)
+			r.Step(Received{FromClient, Verified{Message: message.New(q.Frame(), q)}}, &e)
 		}
 		over = upTo(number) // a request that acknowledges them all executed
 		r.Step(Clock{Ticks(i + 2), 1}, &e)
@@ -281,7 +282,7 @@ func TestBodiesLeaveWithTheirRequests(t *testing.T) {
 	}
 	held := 0
 	for _, q := range r.store.requests {
-		held += len(q.frame.Raw())
+		held += len(q.Frame().Raw())
 	}
 	if held > 3*w.cfg.Params.ClientSize {
 		t.Fatalf("%d MiB of bodies of one client are held, and nothing is pending", held>>20)
@@ -296,7 +297,7 @@ func TestSlowRoundsDeposeASilentPrimary(t *testing.T) {
 	now := Ticks(1)
 	r.Step(Clock{now, 1}, &e)
 	q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Number: 1, Session: SessionID{1}}, [][]byte{[]byte("x")})
-	r.Step(Received{FromClient, w.msg(t, q.frame)}, &e)
+	r.Step(Received{FromClient, w.msg(t, q.Frame())}, &e)
 	for i := range 10 {
 		now += r.timeout/2 + 1
 		r.Step(Clock{now, 1}, &e)
@@ -334,12 +335,12 @@ func TestWrongClockIsTold(t *testing.T) {
 	wall := int64(8_000) // all others stand at 10,000
 	r.Step(Clock{1, wall}, &e)
 	offer := func(seq Seq) {
-		bf := w.plain(KindBatch, wire.NoAuthor, (&Batch{Time: 10_000 + int64(seq)}).encode())
+		bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(&Batch{Time: 10_000 + int64(seq)}))
 		v := Vote{Seq: seq, Digest: bf.Digest()}
 		r.Step(Received{0, w.msg(t, bf)}, &e)
-		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, v.encode()))}, &e)
+		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(v)))}, &e)
 		for _, id := range []int{0, 2, 3} {
-			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, v.encode()))}, &e)
+			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(v)))}, &e)
 		}
 	}
 	offer(1)
@@ -371,28 +372,28 @@ func TestEchoIsNoAmnesia(t *testing.T) {
 	var e Effects
 	r.Step(Clock{1, 1}, &e)
 	b := &Batch{Time: 1}
-	bf := w.plain(KindBatch, wire.NoAuthor, b.encode())
+	bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(b))
 	r.store.addBatch(bf, b)
 	var certs []Prepared
 	for seq := Seq(1); seq <= 40; seq++ {
 		certs = append(certs, w.prepared(Vote{View: 0, Seq: seq, Digest: bf.Digest()}))
 	}
 	for _, id := range []int{2, 3} {
-		r.Step(Received{id, w.msg(t, w.signed(KindViewChange, id, (&ViewChange{View: 1, Prepared: certs}).encode()))}, &e)
+		r.Step(Received{id, w.msg(t, w.signed(KindViewChange, id, message.Encode(&ViewChange{View: 1, Prepared: certs})))}, &e)
 	}
 	r.Step(Synced{r.appended}, &e)
 	r.Step(Synced{r.appended}, &e)
 	if !r.active || r.view != 1 || r.synced < r.votable {
 		t.Fatal("setup", r.active, r.view)
 	}
-	echo := r.newView.body.(*NewView).Proposals[39].Frame
+	echo := message.NewViewOf(r.newView).Proposals[39].Frame
 	for seq := Seq(1); seq <= 40; seq++ {
 		for _, id := range []int{0, 2, 3} {
-			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, Vote{View: 1, Seq: seq, Digest: bf.Digest()}.encode()))}, &e)
+			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(Vote{View: 1, Seq: seq, Digest: bf.Digest()})))}, &e)
 		}
 	}
 	for _, id := range []int{0, 2, 3} {
-		r.Step(Received{id, w.msg(t, w.signed(KindCheckpoint, id, w.stable(40).Checkpoint.encode()))}, &e)
+		r.Step(Received{id, w.msg(t, w.signed(KindCheckpoint, id, message.Encode(w.stable(40).Checkpoint)))}, &e)
 	}
 	if r.ordered != 40 || r.low != 40 {
 		t.Fatal("setup", r.ordered, r.low)
@@ -410,10 +411,10 @@ func TestSweepKeepsWantsOfAViewChange(t *testing.T) {
 	r := w.replica(1, nil) // primary of view 1
 	var e Effects
 	r.Step(Clock{1, 1}, &e)
-	bf := w.plain(KindBatch, wire.NoAuthor, (&Batch{Time: 1}).encode())
+	bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(&Batch{Time: 1}))
 	cert := w.prepared(Vote{View: 0, Seq: 1, Digest: bf.Digest()})
 	for _, id := range []int{2, 3} {
-		r.Step(Received{id, w.msg(t, w.signed(KindViewChange, id, (&ViewChange{View: 1, Prepared: []Prepared{cert}}).encode()))}, &e)
+		r.Step(Received{id, w.msg(t, w.signed(KindViewChange, id, message.Encode(&ViewChange{View: 1, Prepared: []Prepared{cert}})))}, &e)
 	}
 	r.Step(Synced{r.appended}, &e)
 	r.eff = &e

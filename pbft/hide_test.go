@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -22,7 +23,7 @@ func newLying(t *testing.T) *lying {
 	l.next = l.all[0].next
 	l.liar = func(in Input) {
 		if m, ok := in.(Received); ok && m.From == FromClient {
-			l.asked = append(l.asked, m.Message.body.(*Request).frame.Digest())
+			l.asked = append(l.asked, m.Message.Frame.Digest())
 		}
 	}
 	return l
@@ -53,10 +54,10 @@ func (l *lying) clockNow() int64 { return 10_000 + int64(l.now/10) }
 
 // propose sends a proposal to some of the others.
 func (l *lying) propose(seq Seq, time int64, to []int, requests ...wire.Digest) {
-	f := wire.Encode(l.cfg.header(KindBatch, wire.NoAuthor), (&Batch{Time: time, Requests: requests}).encode())
+	f := wire.Encode(message.Header(l.cfg, KindBatch, wire.NoAuthor), message.Encode(&Batch{Time: time, Requests: requests}))
 	for _, id := range to {
-		l.post(0, Send{id, f})
-		l.post(0, Send{id, l.signed(KindPrePrepare, 0, Vote{Seq: seq, Digest: f.Digest()}.encode())})
+		l.post(0, Send{To: id, Frame: f})
+		l.post(0, Send{To: id, Frame: l.signed(KindPrePrepare, 0, message.Encode(Vote{Seq: seq, Digest: f.Digest()}))})
 	}
 }
 
@@ -68,14 +69,14 @@ var (
 // hiding are ways of a primary to be slow behind what else it orders.
 var hiding = map[string]func(l *lying){
 	"fills its slots with old requests": func(l *lying) {
-		old, take := slices.Repeat([]wire.Digest{l.request(1, 1).frame.Digest()}, 60), l.take(600)
+		old, take := slices.Repeat([]wire.Digest{l.request(1, 1).Frame().Digest()}, 60), l.take(600)
 		l.every(100, func() {
 			l.propose(l.next, l.clockNow(), others, append(take(), old...)...)
 			l.next++
 		})
 	},
 	"leaves out a slot before a full one": func(l *lying) {
-		old, take := slices.Repeat([]wire.Digest{l.request(1, 1).frame.Digest()}, 60), l.take(0)
+		old, take := slices.Repeat([]wire.Digest{l.request(1, 1).Frame().Digest()}, 60), l.take(0)
 		l.every(2000, func() {
 			l.propose(l.next+1, l.clockNow(), others, old...)
 			l.after(1900, func() {
@@ -127,9 +128,9 @@ var hiding = map[string]func(l *lying){
 				l.made++
 				l.seen[l.made] = 100 // its client asks for no more
 				q := NewRequest(l.cfg, l.other.client, Request{Keyspace: []byte("k"), Number: l.made}, [][]byte{{1}})
-				quick = append(quick, q.frame.Digest())
+				quick = append(quick, q.Frame().Digest())
 				for _, id := range others {
-					l.after(1, func() { l.step(id, Received{FromClient, Verified{&Message{Frame: q.frame, body: q}}}) })
+					l.after(1, func() { l.step(id, Received{FromClient, Verified{Message: message.New(q.Frame(), q)}}) })
 				}
 			}
 			l.after(3, func() {
@@ -173,7 +174,7 @@ func TestSlowPrimaryHidesBehindItsQueue(t *testing.T) {
 				for id := range l.all {
 					l.after(2, func() {
 						if id == 0 || l.all[id].Room(q) == RoomFree {
-							l.step(id, Received{FromClient, Verified{&Message{Frame: q.frame, body: q}}})
+							l.step(id, Received{FromClient, Verified{Message: message.New(q.Frame(), q)}})
 						}
 					})
 				}
@@ -229,7 +230,7 @@ func TestCrowdedClientDeposesNobody(t *testing.T) {
 					if split && (number%2 == 0) != (id == g.cfg.Primary(g.all[1].view)) || r.Room(q) != RoomFree {
 						continue
 					}
-					g.step(id, Received{FromClient, Verified{&Message{Frame: q.frame, body: q}}})
+					g.step(id, Received{FromClient, Verified{Message: message.New(q.Frame(), q)}})
 				}
 			}
 			views[g.all[1].view] = true

@@ -1,413 +1,229 @@
 package pbft
 
 import (
-	"crypto/sha256"
-	"slices"
-
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// Kind is the kind of a message; it stands in the frame's tag.
-type Kind uint8
-
-// The messages of docs/protocol.md section 2. Probe and Report are how an
-// operator's tool asks one replica what it sees; nobody believes a Report alone.
-const (
-	KindRequest Kind = iota + 1
-	KindBatch
-	KindPrePrepare
-	KindPrepare
-	KindCommit
-	KindReply
-	KindCheckpoint
-	KindViewChange
-	KindNewView
-	KindStatus
-	KindFetch
-	KindProbe
-	KindReport
-	KindStateFetch
-	KindStateBlob
-	KindRead
-	KindReadAnswer
-	KindEpochs
-	KindWatch
-	KindNews
-	kindEnd
+// Configuration and units. The fields and methods of these and the following aliases
+// are documented in [github.com/tagma-db/tagma/pbft/internal/message].
+type (
+	Config = message.Config // a group's members and parameters in one epoch; it never changes
+	Params = message.Params // window, checkpoint interval, timeouts and quotas, equal at all replicas
+	Seq    = message.Seq    // a position in a group's order; the first batch has 1
+	View   = message.View   // the period of one primary
+	Ticks  = message.Ticks  // logical time; one tick is 10 ms in a real process
 )
 
-var kindNames = [kindEnd]string{"", "request", "batch", "pre-prepare", "prepare", "commit", "reply",
-	"checkpoint", "view-change", "new-view", "status", "fetch", "probe", "report", "state fetch", "state blob",
-	"read", "read answer", "epochs", "watch", "news"}
+// A frame becomes a Message through Decode, and a Verified through Opener.Open.
+type (
+	Kind     = message.Kind     // the kind of a message, as its frame names it
+	Message  = message.Message  // a decoded frame whose signatures are not checked yet
+	Verified = message.Verified // a message whose signatures its maker has checked
+	Opener   = message.Opener   // verifies messages and evidence; not safe for concurrent use
+	Send     = message.Send     // a frame for one replica, or for ToAll
+)
 
-// String is the kind's name as docs/protocol.md spells it.
-func (k Kind) String() string {
-	if k >= kindEnd || k == 0 {
-		return "unknown"
-	}
-	return kindNames[k]
-}
+// Messages between clients and replicas.
+type (
+	Request     = message.Request     // signed operations on one keyspace, executed at most once
+	SessionID   = message.SessionID   // the opening time in milliseconds, then eight random bytes
+	Reply       = message.Reply       // one replica's answer to a Request; f+1 must match
+	ReplyStatus = message.ReplyStatus // whether the request executed, or why not
+	Read        = message.Read        // read-only operations, answered without being ordered
+	ReadAnswer  = message.ReadAnswer  // one replica's answer to a Read; q must match
+	ReadItem    = message.ReadItem    // the answer to one operation of a Read
+	ReadKind    = message.ReadKind    // whether a ReadItem has a result
+	Watch       = message.Watch       // asks for one notification when a keyspace passes a version
+	News        = message.News        // that notification
+	Probe       = message.Probe       // asks one replica for a Report
+	Report      = message.Report      // a replica's own account of its state and of its evidence
+	Thread      = message.Thread      // the correlation ID of a question and its answers
+)
 
-// Message is a decoded frame whose signatures nobody has checked yet.
-type Message struct {
-	Frame *wire.Frame
-	body  any // *Request, *Batch, *Vote, *Reply, *Checkpoint, *ViewChange, *NewView, *Status, *Fetch, *Probe, *Report, *StateFetch, *StateBlob, *Read, *ReadAnswer, *Epochs, *Watch or *News
-}
+// Messages between replicas, and their certificates.
+type (
+	Batch      = message.Batch      // the digests of the requests ordered under one Seq
+	Vote       = message.Vote       // the body of a pre-prepare, prepare or commit
+	Prepared   = message.Prepared   // a certificate: a pre-prepare and q−1 matching prepares
+	Checkpoint = message.Checkpoint // a vote for the state after a slot
+	Stable     = message.Stable     // a certificate: q matching checkpoints; nil is the genesis state
+	ViewChange = message.ViewChange // asks for a view and carries its author's certificates
+	NewView    = message.NewView    // starts a view from q view-changes
+	ChangeRef  = message.ChangeRef  // names one of them by author and digest
+	Status     = message.Status     // where a replica stands; it drives retransmission and catch-up
+	Fetch      = message.Fetch      // asks for batches, requests or view-changes by digest
+	StateFetch = message.StateFetch // asks for parts of the state at a checkpoint
+	StatePart  = message.StatePart  // which part
+	StateItem  = message.StateItem  // a row's key, or the position of a tree node
+	StateBlob  = message.StateBlob  // answers a StateFetch
+	Closing    = message.Closing    // the next configuration, certified by the epoch that it ends
+	Epochs     = message.Epochs     // closings for a peer that is in an older epoch
+)
 
-// Kind is the message's kind.
-func (m *Message) Kind() Kind { return Kind(m.Frame.Kind) }
+// Evidence of misbehaviour, which Opener.Verify checks from the public keys alone.
+type (
+	Evidence    = message.Evidence    // who is accused of what, and the frames that show it
+	EvidenceRef = message.EvidenceRef // names an item without its frames
+	Charge      = message.Charge      // the type of misbehaviour
+	Book        = message.Book        // a replica's bounded pool of evidence
+)
 
-// Author is the replica that the frame names as its author; meaningless for
-// requests and batches.
-func (m *Message) Author() int { return int(m.Frame.Author) }
+// ToAll addresses a Send to every other replica of the group.
+const ToAll = message.ToAll
 
-// SessionID names a session of one client in one keyspace. Its first eight
-// bytes are the client's time at opening, milliseconds, big-endian.
-type SessionID [16]byte
+// FullFromAll in Read.Full asks every replica for the results.
+const FullFromAll = message.FullFromAll
 
-// Opened is the client's time at the session's opening, in milliseconds.
-func (s SessionID) Opened() int64 {
-	r := wire.NewReader(s[:8])
-	return r.I64()
-}
+// Kinds of messages.
+const (
+	KindRequest    = message.KindRequest
+	KindBatch      = message.KindBatch
+	KindPrePrepare = message.KindPrePrepare
+	KindPrepare    = message.KindPrepare
+	KindCommit     = message.KindCommit
+	KindReply      = message.KindReply
+	KindCheckpoint = message.KindCheckpoint
+	KindViewChange = message.KindViewChange
+	KindNewView    = message.KindNewView
+	KindStatus     = message.KindStatus
+	KindFetch      = message.KindFetch
+	KindProbe      = message.KindProbe
+	KindReport     = message.KindReport
+	KindStateFetch = message.KindStateFetch
+	KindStateBlob  = message.KindStateBlob
+	KindRead       = message.KindRead
+	KindReadAnswer = message.KindReadAnswer
+	KindEpochs     = message.KindEpochs
+	KindWatch      = message.KindWatch
+	KindNews       = message.KindNews
+)
 
-// Request is what a client asks: operations on one keyspace.
-type Request struct {
-	Keyspace []byte
-	Client   auth.PublicKey
-	Session  SessionID
-	Number   uint64 // from 1, each at most once
-	Acked    uint64 // the client has the results of all numbers up to this
-	Count    int    // operations, at most MaxOperations; 0: the number is given up (Client.withdraw)
-	ops      []byte
-	frame    *wire.Frame
-}
+// Statuses of a Reply. Busy, Refused and NoSpace are not outcomes: the request may still execute.
+const (
+	Done    = message.Done    // executed; the result follows or is known by its digest
+	Busy    = message.Busy    // not held here: queue full
+	Refused = message.Refused // not admissible now: retry
+	Expired = message.Expired // definite for a number never sent before: the session has expired or cannot be opened
+	TooOld  = message.TooOld  // definite: done earlier, the result is no longer kept
+	Reused  = message.Reused  // definite: the number was used for another request
+	Denied  = message.Denied  // definite: this key may not use this keyspace
+	NoSpace = message.NoSpace // not held here: the disk is full, and it would write
+)
 
-// Frame is the request's frame.
-func (q *Request) Frame() *wire.Frame { return q.frame }
+// Kinds of a ReadItem.
+const (
+	ReadRows    = message.ReadRows    // the result follows or is known by its digest
+	ReadRetry   = message.ReadRetry   // not now
+	ReadRefused = message.ReadRefused // never without the order: it would write, or costs too much
+)
 
-// Each calls yield for every operation in order; op aliases the frame.
-func (q *Request) Each(yield func(op []byte)) {
-	r := wire.NewReader(q.ops)
-	for range q.Count {
-		yield(r.Bytes(MaxOperation))
-	}
-}
+// Parts of a state, in the order in which they are fetched.
+const (
+	StateHead  = message.StateHead  // what the root is made of
+	StateNodes = message.StateNodes // nodes of one tree, by where they stand
+	StateRows  = message.StateRows  // values of rows, by key
+)
 
-func (q *Request) encode() []byte {
-	var w wire.Writer
-	w.Bytes(q.Keyspace)
-	w.Raw(q.Client[:])
-	w.Raw(q.Session[:])
-	w.U64(q.Number)
-	w.U64(q.Acked)
-	w.U16(uint16(q.Count))
-	w.Raw(q.ops)
-	return w.B
-}
+// Charges. All but ChargeJunk rest on signatures and convince third parties.
+const (
+	ChargeEquivocation = message.ChargeEquivocation // two messages of which a correct replica signs one
+	ChargeDiverged     = message.ChargeDiverged     // a checkpoint against the stable certificate of its slot
+	ChargeInvalid      = message.ChargeInvalid      // a signed message with an invalid body, or certificate in it
+	ChargeNewView      = message.ChargeNewView      // a new-view that does not follow from its view-changes
+	ChargeBatch        = message.ChargeBatch        // a pre-prepare of an invalid batch
+	ChargeJunk         = message.ChargeJunk         // a frame that no correct replica sends
+)
 
-func decodeRequest(r *wire.Reader, frame *wire.Frame) *Request {
-	q := &Request{frame: frame}
-	q.Keyspace = r.Bytes(MaxKeyspace)
-	copy(q.Client[:], r.Raw(len(q.Client)))
-	copy(q.Session[:], r.Raw(len(q.Session)))
-	q.Number = r.U64()
-	q.Acked = r.U64()
-	q.Count = r.Count(MaxOperations, 4)
-	if len(q.Keyspace) == 0 || q.Number == 0 || q.Acked >= q.Number || r.Left() > MaxRequest {
-		r.Fail()
-		return q
-	}
-	q.ops = r.Raw(r.Left())
-	ops := wire.NewReader(q.ops)
-	for range q.Count {
-		ops.Bytes(MaxOperation)
-	}
-	if ops.Done() != nil {
-		r.Fail()
-	}
-	return q
-}
+// Limits that do not depend on Params.
+const (
+	MaxKeyspace      = message.MaxKeyspace      // bytes of a keyspace's name, at least 1
+	MaxOperation     = message.MaxOperation     // 1.5 MiB, one operation
+	MaxRequest       = message.MaxRequest       // a request's operations in all
+	MaxOperations    = message.MaxOperations    // operations of a request
+	MaxBatch         = message.MaxBatch         // digests that a batch can name, whatever Params.BatchCount says
+	MaxClaims        = message.MaxClaims        // batch digests in a Status
+	MaxFetch         = message.MaxFetch         // digests in a Fetch
+	MaxStateItems    = message.MaxStateItems    // rows or nodes in a StateFetch
+	MaxSlots         = message.MaxSlots         // slots of a view-change
+	MaxWanted        = message.MaxWanted        // items of evidence that a Probe can ask for
+	MaxResult        = message.MaxResult        // bytes of the result of one request
+	ShortResult      = message.ShortResult      // bytes up to which a result is never replaced by its digest
+	MaxReads         = message.MaxReads         // operations of a Read
+	MaxWatches       = message.MaxWatches       // watches that a replica keeps
+	MaxClientWatches = message.MaxClientWatches // those of one client
+	MaxRowKey        = message.MaxRowKey        // bytes of a key in a StateFetch
+	MaxConfiguration = message.MaxConfiguration // bytes of an encoded configuration
+	MaxClosings      = message.MaxClosings      // closings in an Epochs message
+	MaxEvidence      = message.MaxEvidence      // bytes of one item of evidence
+	MaxBook          = message.MaxBook          // bytes of all items in a Book
+)
+
+// Errors, with the functions that return them.
+var (
+	ErrKind        = message.ErrKind        // Decode: unknown kind of message
+	ErrScope       = message.ErrScope       // Decode: another cluster, group or epoch
+	ErrAuthor      = message.ErrAuthor      // Decode: the author may not send this message
+	ErrUnsigned    = message.ErrUnsigned    // Decode: a signature is missing, or must not be there
+	ErrSignature   = message.ErrSignature   // Opener.Open: a signature does not verify
+	ErrWitnessed   = message.ErrWitnessed   // Opener.Verify: the item convinces only its witness
+	ErrClosing     = message.ErrClosing     // Config.Close: no quorum signed this end of the epoch
+	ErrUncertified = message.ErrUncertified // Config.Certified: no quorum signed this state
+)
+
+// Defaults are the parameters of a cluster whose genesis names no others.
+func Defaults() Params { return message.Defaults() }
+
+// Decode parses a frame's body: everything that can be checked without a
+// signature. Work and memory are bounded by the frame's size.
+func Decode(c *Config, f *wire.Frame) (*Message, error) { return message.Decode(c, f) }
+
+// NewOpener makes an Opener for one group and epoch.
+func NewOpener(c *Config, v auth.Verifier) *Opener { return message.NewOpener(c, v) }
 
 // NewRequest signs a request with the given operations.
 func NewRequest(c *Config, s auth.Signer, q Request, ops [][]byte) *Request {
-	var w wire.Writer
-	for _, op := range ops {
-		w.Bytes(op)
-	}
-	q.Client, q.Count, q.ops = s.Public(), len(ops), w.B
-	q.frame = wire.EncodeSigned(c.header(KindRequest, wire.NoAuthor), q.encode(), s.Sign)
-	return &q
-}
-
-// Batch is the requests ordered under one sequence number. It is addressed
-// by the digest of its frame.
-type Batch struct {
-	Time     int64 // proposed time, milliseconds
-	Requests []wire.Digest
-}
-
-func (b *Batch) encode() []byte {
-	var w wire.Writer
-	w.I64(b.Time)
-	w.U16(uint16(len(b.Requests)))
-	for _, d := range b.Requests {
-		w.Raw(d[:])
-	}
-	return w.B
-}
-
-func decodeBatch(c *Config, r *wire.Reader) *Batch {
-	b := &Batch{Time: r.I64()}
-	if b.Time < 0 {
-		r.Fail()
-	}
-	b.Requests = decodeDigests(r, min(c.Params.BatchCount, MaxBatch))
-	return b
-}
-
-func decodeDigests(r *wire.Reader, max int) []wire.Digest {
-	n := r.Count(max, 32)
-	if n == 0 {
-		return nil
-	}
-	out := make([]wire.Digest, n)
-	for i := range out {
-		out[i] = r.Digest()
-	}
-	return out
-}
-
-// Vote is the body of a pre-prepare, a prepare and a commit.
-type Vote struct {
-	View   View
-	Seq    Seq
-	Digest wire.Digest // of the batch; zero is the null batch
-}
-
-func (v Vote) encode() []byte {
-	w := wire.Writer{B: make([]byte, 0, 48)}
-	w.U64(uint64(v.View))
-	w.U64(uint64(v.Seq))
-	w.Raw(v.Digest[:])
-	return w.B
-}
-
-func decodeVote(r *wire.Reader) *Vote {
-	v := &Vote{View: View(r.U64()), Seq: Seq(r.U64()), Digest: r.Digest()}
-	if v.Seq == 0 || v.Seq > maxSeq || v.View > maxView {
-		r.Fail()
-	}
-	return v
-}
-
-// Status of a Reply.
-type ReplyStatus uint8
-
-// What a reply says of a request. Only Done and the definite errors are
-// outcomes: Busy, Refused and NoSpace say that nothing is held here.
-const (
-	Done    ReplyStatus = iota // executed; the result follows or is known by its digest
-	Busy                       // not held here: queue full
-	Refused                    // not admissible now: retry
-	Expired                    // definite for a number never sent before: the session has expired or cannot be opened
-	TooOld                     // definite: done earlier, the result is no longer kept
-	Reused                     // definite: the number was used for another request
-	Denied                     // definite: this key may not use this keyspace
-	NoSpace                    // not held here: the disk is full, and it would write
-	replyEnd
-)
-
-// Definite reports whether the status is an outcome that f+1 replicas can vouch for.
-func (s ReplyStatus) Definite() bool { return s != Busy && s != Refused && s != NoSpace }
-
-// Reply answers one request.
-type Reply struct {
-	Session SessionID
-	Number  uint64
-	Seq     Seq  // slot that executed it; 0 if Busy or Refused
-	View    View // a hint
-	Status  ReplyStatus
-	Digest  wire.Digest // SHA-256 of the result
-	Full    bool        // the result follows
-	Result  []byte
+	return message.NewRequest(c, s, q, ops)
 }
 
 // ResultDigest is the digest of a result in a reply.
-func ResultDigest(result []byte) wire.Digest { return sha256.Sum256(result) }
-
-// Frame encodes the reply as replica author.
-func (p *Reply) Frame(c *Config, author int) *wire.Frame {
-	var w wire.Writer
-	w.Raw(p.Session[:])
-	w.U64(p.Number)
-	w.U64(uint64(p.Seq))
-	w.U64(uint64(p.View))
-	w.U8(uint8(p.Status))
-	w.Raw(p.Digest[:])
-	w.Bool(p.Full)
-	w.Bytes(p.Result)
-	return wire.Encode(c.header(KindReply, author), w.B)
-}
-
-func decodeReply(r *wire.Reader) *Reply {
-	p := &Reply{}
-	copy(p.Session[:], r.Raw(len(p.Session)))
-	p.Number = r.U64()
-	p.Seq = Seq(r.U64())
-	p.View = View(r.U64())
-	p.Status = ReplyStatus(r.U8())
-	p.Digest = r.Digest()
-	p.Full = r.Bool()
-	p.Result = r.Bytes(MaxResult)
-	if p.Status >= replyEnd || !p.Full && len(p.Result) != 0 {
-		r.Fail()
-	}
-	return p
-}
+func ResultDigest(result []byte) wire.Digest { return message.ResultDigest(result) }
 
 // EncodeResults joins the results of a request's operations into its result.
-func EncodeResults(w *wire.Writer, result []byte) { w.Bytes(result) }
-
-// leftOut stands for the length of a result that is not there.
-const leftOut = 1<<32 - 1
+func EncodeResults(w *wire.Writer, result []byte) { message.EncodeResults(w, result) }
 
 // EncodeLeftOut appends that an operation was not executed, since those before it in its
 // request had cost, or answered, enough. The client sends it again.
-func EncodeLeftOut(w *wire.Writer) { w.U32(leftOut) }
+func EncodeLeftOut(w *wire.Writer) { message.EncodeLeftOut(w) }
 
 // DecodeResults splits a request's result into those of its operations; nil for one that was
 // left out.
 func DecodeResults(result []byte, count int) ([][]byte, error) {
-	if count < 0 || count > MaxOperations {
-		return nil, wire.ErrMalformed
-	}
-	r := wire.NewReader(result)
-	out := make([][]byte, count)
-	for i := range out {
-		if n := r.U32(); n > MaxResult && n != leftOut {
-			r.Fail()
-		} else if n != leftOut {
-			out[i] = append([]byte{}, r.Raw(int(n))...)
-		}
-	}
-	return out, r.Done()
+	return message.DecodeResults(result, count)
 }
 
-// Checkpoint is a vote for the state after a slot.
-type Checkpoint struct {
-	Seq  Seq
-	Time int64 // agreed time at Seq
-	Root wire.Digest
-	Mark wire.Digest // set by the machine, else zero
-}
+// ThreadOf returns the thread of a frame between a client and a replica, without
+// decoding the rest; that of any other frame means nothing.
+func ThreadOf(f *wire.Frame) (t Thread) { return message.ThreadOf(f) }
 
-func (k Checkpoint) encode() []byte {
-	w := wire.Writer{B: make([]byte, 0, 80)}
-	w.U64(uint64(k.Seq))
-	w.I64(k.Time)
-	w.Raw(k.Root[:])
-	w.Raw(k.Mark[:])
-	return w.B
-}
+// RequestOf returns the thread and the number of the request that a frame carries or
+// replies to, without decoding the rest. ok is false for other kinds and truncated bodies.
+func RequestOf(f *wire.Frame) (t Thread, number uint64, ok bool) { return message.RequestOf(f) }
 
-func decodeCheckpoint(r *wire.Reader) *Checkpoint {
-	k := &Checkpoint{Seq: Seq(r.U64()), Time: r.I64(), Root: r.Digest(), Mark: r.Digest()}
-	if k.Seq == 0 || k.Seq > maxSeq {
-		r.Fail()
-	}
-	return k
-}
+// NewClosing joins a configuration and the certificate that bears its mark.
+func NewClosing(next []byte, s *Stable) *Closing { return message.NewClosing(next, s) }
 
-// Stable is a stable certificate: q matching checkpoints of distinct
-// replicas, sorted by author. Nil stands for the genesis state, slot 0, and one
-// without frames for the state with which the epoch began (Config.Base).
-type Stable struct {
-	Checkpoint
-	frames []*wire.Frame
-}
+// DecodeClosing reads what Encode wrote. The result is not verified.
+func DecodeClosing(r *wire.Reader) *Closing { return message.DecodeClosing(r) }
 
-// seq is the slot, 0 for nil.
-func (s *Stable) seq() Seq {
-	if s == nil {
-		return 0
-	}
-	return s.Seq
-}
+// NewBook makes an empty book for a group.
+func NewBook(c *Config) *Book { return message.NewBook(c) }
 
-// Frames are the q signed checkpoints; none of the epoch's base.
-func (s *Stable) Frames() []*wire.Frame { return s.frames }
+// DecodeEvidence reads an item, which keeps b. It checks the form alone:
+// Verify says whether the item proves anything. The error is wire.ErrMalformed.
+func DecodeEvidence(b []byte) (*Evidence, error) { return message.DecodeEvidence(b) }
 
-func encodeFrames(w *wire.Writer, frames []*wire.Frame) {
-	size := 2
-	for _, f := range frames {
-		size += 4 + len(f.Raw())
-	}
-	w.B = slices.Grow(w.B, size) // the bodies of a batch are long, and copied once
-	w.U16(uint16(len(frames)))
-	for _, f := range frames {
-		w.Bytes(f.Raw())
-	}
-}
-
-// Prepared is a prepared certificate: the pre-prepare and q−1 prepares of
-// distinct backups for one (view, seq, digest), sorted by author.
-type Prepared struct {
-	Vote
-	proposal *wire.Frame
-	prepares []*wire.Frame
-}
-
-func (p *Prepared) encode(w *wire.Writer) {
-	w.Bytes(p.proposal.Raw())
-	encodeFrames(w, p.prepares)
-}
-
-// Request returns the message's body if it is a request.
-func (m *Message) Request() (*Request, bool) {
-	q, ok := m.body.(*Request)
-	return q, ok
-}
-
-// Probe returns the message's body if it is a probe.
-func (m *Message) Probe() (*Probe, bool) {
-	p, ok := m.body.(*Probe)
-	return p, ok
-}
-
-// Reply returns the message's body if it is a reply.
-func (m *Message) Reply() (*Reply, bool) {
-	p, ok := m.body.(*Reply)
-	return p, ok
-}
-
-// Report returns the message's body if it is a report.
-func (m *Message) Report() (*Report, bool) {
-	p, ok := m.body.(*Report)
-	return p, ok
-}
-
-// Vote returns the message's body if it is a pre-prepare, prepare or commit.
-func (m *Message) Vote() (Vote, bool) {
-	v, ok := m.body.(*Vote)
-	if !ok {
-		return Vote{}, false
-	}
-	return *v, true
-}
-
-// Checkpoint returns the message's body if it is a checkpoint.
-func (m *Message) Checkpoint() (Checkpoint, bool) {
-	k, ok := m.body.(*Checkpoint)
-	if !ok {
-		return Checkpoint{}, false
-	}
-	return *k, true
-}
-
-// Batch returns the message's body if it is a batch.
-func (m *Message) Batch() (*Batch, bool) {
-	b, ok := m.body.(*Batch)
-	return b, ok
-}
+// Junk is evidence of a frame that came over a replica's own link, and that no
+// correct replica sends.
+func Junk(from int, f *wire.Frame) *Evidence { return message.Junk(from, f) }

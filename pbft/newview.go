@@ -1,6 +1,9 @@
 package pbft
 
-import "github.com/tagma-db/tagma/wire"
+import (
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
 
 // tryNewView starts the view as its primary, from exactly q complete
 // view-changes, its own among them: once per view, ever (D2).
@@ -25,14 +28,14 @@ func (r *Replica) tryNewView() {
 	v := &NewView{View: r.view}
 	frames := make([]*wire.Frame, 0, len(picks))
 	for i := range picks {
-		f := r.signed(KindPrePrepare, picks[i].encode())
+		f := r.signed(KindPrePrepare, message.Encode(picks[i]))
 		frames = append(frames, f)
-		v.Proposals = append(v.Proposals, &Message{Frame: f, body: &picks[i]})
+		v.Proposals = append(v.Proposals, message.New(f, &picks[i]))
 	}
 	for _, c := range used {
-		v.Changes = append(v.Changes, ChangeRef{c.author, c.frame.Digest()})
+		v.Changes = append(v.Changes, ChangeRef{Author: c.author, Digest: c.frame.Digest()})
 	}
-	m := &Message{Frame: r.signed(KindNewView, encodeNewView(r.view, v.Changes, frames)), body: v}
+	m := message.New(r.signed(KindNewView, message.EncodeNewView(r.view, v.Changes, frames)), v)
 	r.enter(m, v, used, stable)
 	r.send(ToAll, m.Frame)
 }
@@ -49,9 +52,9 @@ func (r *Replica) onNewView(m *Message, v *NewView) {
 	case v.View-r.view > maxViewJump:
 		r.ignore(m, ReasonFarView)
 		return
-	case r.wantedNew != nil && r.wantedNew.body.(*NewView).View <= v.View: // a higher one may be a fable
-		if have := r.wantedNew; have.body.(*NewView).View == v.View && have.Frame.Digest() != m.Frame.Digest() {
-			r.accuse(equivocation(m.Author(), have.Frame, m.Frame))
+	case r.wantedNew != nil && message.NewViewOf(r.wantedNew).View <= v.View: // a higher one may be a fable
+		if have := r.wantedNew; message.NewViewOf(have).View == v.View && have.Frame.Digest() != m.Frame.Digest() {
+			r.accuse(message.Equivocation(m.Author(), have.Frame, m.Frame))
 		}
 		return
 	}
@@ -66,7 +69,7 @@ func (r *Replica) tryAccept() {
 	if r.wantedNew == nil || r.stopped || r.joining {
 		return
 	}
-	m, v := r.wantedNew, r.wantedNew.body.(*NewView)
+	m, v := r.wantedNew, message.NewViewOf(r.wantedNew)
 	used := make([]*change, 0, len(v.Changes))
 	for _, ref := range v.Changes {
 		c := r.findChange(ref.Digest)
@@ -84,11 +87,11 @@ func (r *Replica) tryAccept() {
 		return
 	}
 	stable, picks := choose(used, v.View)
-	if !v.names(m.Author()) {
+	if !message.Names(v, m.Author()) {
 		r.refuse(m, v, nil)
 		return
 	}
-	if !v.follows(picks) {
+	if !message.Follows(v, picks) {
 		r.refuse(m, v, used)
 		return
 	}
@@ -112,36 +115,13 @@ func (r *Replica) forgetVotes() {
 // dropWanted forgets the wanted NewView and what was fetched for it alone.
 func (r *Replica) dropWanted() {
 	if r.wantedNew != nil {
-		for _, ref := range r.wantedNew.body.(*NewView).Changes {
+		for _, ref := range message.NewViewOf(r.wantedNew).Changes {
 			if w := r.store.wants[ref.Digest]; w != nil && w.change {
 				delete(r.store.wants, ref.Digest)
 			}
 		}
 	}
 	r.wantedNew, r.fetched = nil, nil
-}
-
-// names reports whether the NewView rests on a view-change of this author.
-func (v *NewView) names(author int) bool {
-	for _, ref := range v.Changes {
-		if ref.Author == author {
-			return true
-		}
-	}
-	return false
-}
-
-// follows reports whether the NewView proposes exactly what was chosen.
-func (v *NewView) follows(picks []Vote) bool {
-	if len(picks) != len(v.Proposals) {
-		return false
-	}
-	for i, p := range v.Proposals {
-		if *p.body.(*Vote) != picks[i] {
-			return false
-		}
-	}
-	return true
 }
 
 // refuse moves on from a primary whose NewView does not follow from the
@@ -151,7 +131,7 @@ func (r *Replica) refuse(m *Message, v *NewView, shown []*change) {
 	for _, c := range shown {
 		frames = append(frames, c.frame)
 	}
-	r.accuse(&Evidence{ChargeNewView, m.Author(), frames})
+	r.accuse(&Evidence{Charge: ChargeNewView, Culprit: m.Author(), Frames: frames})
 	r.dropWanted()
 	if v.View == r.view && !r.active { // else nobody here waits for it
 		r.leave(v.View+1, ReasonBadNewView)
@@ -171,11 +151,11 @@ func (r *Replica) enter(m *Message, v *NewView, used []*change, stable *Stable) 
 	r.pending.unpropose()
 	r.pace = pace{doubt: r.pace.doubt}
 	r.adopt(stable)
-	r.fixed = stable.seq() + Seq(len(v.Proposals))
+	r.fixed = message.SeqOf(stable) + Seq(len(v.Proposals))
 	r.next = max(r.fixed, r.low, r.ordered) + 1
 	r.event(Event{Kind: EventEntered, Peer: m.Author(), View: v.View, Seq: r.fixed})
 	for _, p := range v.Proposals {
-		vote := p.body.(*Vote)
+		vote := message.VoteOf(p)
 		if vote.Seq <= r.low || vote.Seq > r.low+r.p.Log {
 			continue
 		}
@@ -189,7 +169,7 @@ func (r *Replica) enter(m *Message, v *NewView, used []*change, stable *Stable) 
 			s.voted, s.own = true, p
 		}
 		for _, q := range r.proposed(vote.Digest) {
-			if e := r.pending.byKey[q.key()]; e != nil && vote.Seq > r.ordered { // else it was put off there
+			if e := r.pending.byKey[keyOf(q)]; e != nil && vote.Seq > r.ordered { // else it was put off there
 				e.propose(vote.Seq)
 			}
 		}
@@ -220,7 +200,7 @@ func (r *Replica) takeFuture() {
 			continue
 		}
 		m := s.future
-		v := m.body.(*Vote)
+		v := message.VoteOf(m)
 		if v.View > r.view {
 			continue
 		}

@@ -1,6 +1,7 @@
 package pbft
 
 import (
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -9,7 +10,7 @@ import (
 func (r *Replica) onRequest(from int, q *Request) {
 	wanted := r.store.addRequest(q)
 	r.arrived = r.arrived || wanted
-	k := q.key()
+	k := keyOf(q)
 	if e := r.pending.byKey[k]; e != nil {
 		if from >= 0 {
 			e.by.Add(from)
@@ -84,18 +85,18 @@ func (r *Replica) propose() {
 		}
 		b := &Batch{Time: r.wall} // agreed time stands still where clocks were set back
 		for _, e := range picked {
-			b.Requests = append(b.Requests, e.request.frame.Digest())
+			b.Requests = append(b.Requests, e.request.Frame().Digest())
 		}
 		r.proposeBatch(b)
 	}
 }
 
 func (r *Replica) proposeBatch(b *Batch) {
-	f := wire.Encode(r.cfg.header(KindBatch, wire.NoAuthor), b.encode())
+	f := wire.Encode(message.Header(r.cfg, KindBatch, wire.NoAuthor), message.Encode(b))
 	r.store.addBatch(f, b)
 	r.offClock = 0 // whose clock it was is for the others to say
 	v := Vote{View: r.view, Seq: r.next, Digest: f.Digest()}
-	m := &Message{Frame: r.signed(KindPrePrepare, v.encode()), body: &v}
+	m := message.New(r.signed(KindPrePrepare, message.Encode(v)), &v)
 	r.next++
 	s := r.slot(v.Seq)
 	s.proposal, s.arrived, s.ripe = m, r.now, r.now
@@ -105,7 +106,7 @@ func (r *Replica) proposeBatch(b *Batch) {
 	content := r.store.batch(v.Digest)
 	for _, q := range content.requests {
 		if r.late[q.Client] { // else every slot waits until its bodies are fetched
-			r.eager(ToAll, q.frame)
+			r.eager(ToAll, q.Frame())
 		}
 	}
 	r.logBatch(content)
@@ -121,7 +122,7 @@ func (r *Replica) onPrePrepare(m *Message, v *Vote) {
 		return
 	case v.View > r.view || !r.active:
 		s := r.slot(v.Seq)
-		if s.future == nil || s.future.body.(*Vote).View < v.View {
+		if s.future == nil || message.VoteOf(s.future).View < v.View {
 			s.future = m
 		}
 		return
@@ -131,10 +132,10 @@ func (r *Replica) onPrePrepare(m *Message, v *Vote) {
 	}
 	s := r.slot(v.Seq)
 	if s.proposal != nil {
-		if have := s.proposal.body.(*Vote); *have == *v {
+		if have := message.VoteOf(s.proposal); *have == *v {
 			r.ignore(m, ReasonDuplicate)
 		} else {
-			r.accuse(equivocation(m.Author(), s.proposal.Frame, m.Frame))
+			r.accuse(message.Equivocation(m.Author(), s.proposal.Frame, m.Frame))
 			r.leave(r.view+1, ReasonEquivocation)
 		}
 		return
@@ -152,10 +153,10 @@ func (r *Replica) onPrePrepare(m *Message, v *Vote) {
 func (r *Replica) onPrepare(m *Message, v *Vote) {
 	s := r.slot(v.Seq)
 	if have := s.prepareBy(m.Author()); have != nil {
-		old := have.body.(*Vote)
+		old := message.VoteOf(have)
 		switch {
 		case old.View == v.View && old.Digest != v.Digest:
-			r.accuse(equivocation(m.Author(), have.Frame, m.Frame))
+			r.accuse(message.Equivocation(m.Author(), have.Frame, m.Frame))
 			return
 		case old.View >= v.View:
 			r.ignore(m, ReasonDuplicate)
@@ -182,8 +183,8 @@ func (s *slot) prepareBy(author int) *Message {
 // crossCheck exposes a prepare that contradicts the accepted pre-prepare: its
 // author lies, or the primary does.
 func (r *Replica) crossCheck(s *slot, m *Message) {
-	v := m.body.(*Vote)
-	if r.active && v.View == r.view && s.proposal != nil && s.proposal.body.(*Vote).Digest != v.Digest {
+	v := message.VoteOf(m)
+	if r.active && v.View == r.view && s.proposal != nil && message.VoteOf(s.proposal).Digest != v.Digest {
 		r.expose(m, s.proposal)
 	}
 }
@@ -232,7 +233,7 @@ func (r *Replica) tryVote(s *slot) {
 	if !r.behind && s.seq > max(r.fixed, r.ordered+2*r.p.Window) && s.seq > r.witnessed()+2*r.p.Window {
 		return // no correct primary is so far ahead: deliver and onStatus have it looked at again
 	}
-	v := *s.proposal.body.(*Vote)
+	v := *message.VoteOf(s.proposal)
 	b := r.contentOf(v.Digest, s.proposal.Author(), r.now+1) // most bodies are on their way from the client
 	if r.store.bad(v.Digest) {
 		r.badBatch(s, r.oversized(v.Digest)...)
@@ -250,11 +251,11 @@ func (r *Replica) tryVote(s *slot) {
 	}
 	r.offClock = 0
 	for _, q := range b.requests {
-		if e := r.pending.byKey[q.key()]; e != nil && s.seq > r.ordered { // else it was put off there
+		if e := r.pending.byKey[keyOf(q)]; e != nil && s.seq > r.ordered { // else it was put off there
 			e.propose(s.seq)
 		}
 	}
-	m := &Message{Frame: r.signed(KindPrepare, v.encode()), body: &v}
+	m := message.New(r.signed(KindPrepare, message.Encode(v)), &v)
 	s.voted, s.own, s.ripe = true, m, r.now
 	s.prepares[r.self] = m
 	r.logBatch(b)
@@ -269,11 +270,11 @@ func (r *Replica) tryPrepare(s *slot) {
 	if s.proposal == nil || s.certain || !r.active || r.stopped || r.joining || s.seq > r.mark+r.p.Window {
 		return // the last: as for votes, the log waits for the disk
 	}
-	v := *s.proposal.body.(*Vote)
+	v := *message.VoteOf(s.proposal)
 	need := r.n.Quorum() - 1
 	var frames []*wire.Frame
 	for _, p := range s.prepares {
-		if p != nil && len(frames) < need && *p.body.(*Vote) == v {
+		if p != nil && len(frames) < need && *message.VoteOf(p) == v {
 			frames = append(frames, p.Frame)
 		}
 	}
@@ -284,13 +285,13 @@ func (r *Replica) tryPrepare(s *slot) {
 	if b == nil {
 		return
 	}
-	s.cert = &Prepared{Vote: v, proposal: s.proposal.Frame, prepares: frames}
+	s.cert = message.NewPrepared(v, s.proposal.Frame, frames)
 	s.certain = true
 	r.prepared = max(r.prepared, v.Seq)
 	r.logBatch(b)
 	r.logPrepared(s.cert)
 	r.event(Event{Kind: EventPrepared, Peer: -1, View: v.View, Seq: v.Seq, Digest: v.Digest})
-	f := wire.Encode(r.cfg.header(KindCommit, r.self), v.encode())
+	f := wire.Encode(message.Header(r.cfg, KindCommit, r.self), message.Encode(v))
 	r.send(ToAll, f)
 	r.awaits = append(r.awaits, await{record: r.appended, seq: s.seq, commit: &v})
 	r.eff.Sync = true
@@ -383,7 +384,7 @@ func (r *Replica) lookAhead(seq Seq) {
 // deliver makes seq the last executed slot.
 func (r *Replica) deliver(seq Seq, d wire.Digest, b *batch) {
 	r.ordered, r.progress = seq, r.now
-	if seq >= r.stable.seq() {
+	if seq >= message.SeqOf(r.stable) {
 		r.lacks = 0 // what is missing later is another matter
 	}
 	r.history = chain(r.history, d)
@@ -395,7 +396,7 @@ func (r *Replica) deliver(seq Seq, d wire.Digest, b *batch) {
 	if r.next <= seq {
 		r.next = seq + 1
 	}
-	o := r.p.ordered(seq, d, r.history, b)
+	o := newOrdered(&r.p, seq, d, r.history, b)
 	if o.MayEnd {
 		r.undecided = seq
 	}
@@ -407,15 +408,15 @@ func (r *Replica) deliver(seq Seq, d wire.Digest, b *batch) {
 	led := r.pending.led
 	var first *entry
 	if len(b.requests) > 0 {
-		first = r.pending.byKey[b.requests[0].key()]
+		first = r.pending.byKey[keyOf(b.requests[0])]
 	}
 	for _, q := range b.requests {
-		if e := r.pending.byKey[q.key()]; e != nil {
+		if e := r.pending.byKey[keyOf(q)]; e != nil {
 			r.pace.executed(e)
 			e.fair = r.inTurn(b.requests[0], first, e)
-			r.left[q.key()] = e
+			r.left[keyOf(q)] = e
 		}
-		r.pending.remove(q.key())
+		r.pending.remove(keyOf(q))
 	}
 	if len(b.requests) > 0 {
 		led[b.requests[0].Client] = seq
@@ -429,7 +430,7 @@ func (r *Replica) deliver(seq Seq, d wire.Digest, b *batch) {
 	}
 }
 
-func (p *Params) ordered(seq Seq, d, history wire.Digest, b *batch) Ordered {
+func newOrdered(p *Params, seq Seq, d, history wire.Digest, b *batch) Ordered {
 	return Ordered{Seq: seq, Time: b.Time, Digest: d, History: history, Requests: b.requests,
 		Interval: seq%p.Interval == 0, MayEnd: b.mayEnd()}
 }

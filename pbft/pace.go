@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft/internal/message"
 )
 
 // pace is how a backup finds that the primary keeps the group or one client waiting,
@@ -201,7 +202,7 @@ func (r *Replica) lookAround() {
 // urge sends the primary a request that waits for it.
 func (r *Replica) urge(e *entry) {
 	e.urged = r.now
-	r.repair(r.cfg.Primary(r.view), e.request.frame)
+	r.repair(r.cfg.Primary(r.view), e.request.Frame())
 }
 
 // seekProposals fetches, once a tick, proposals for which f+1 others have voted, from
@@ -214,7 +215,7 @@ func (r *Replica) seekProposals() {
 	for seq := r.ordered + 1; seq <= min(r.ordered+r.p.Window, r.low+r.p.Log); seq++ {
 		if s := r.peek(seq); s != nil && s.proposal == nil {
 			if m := r.named(s); m != nil {
-				r.store.want(m.body.(*Vote).Digest, m.Author(), r.now-1)
+				r.store.want(message.VoteOf(m).Digest, m.Author(), r.now-1)
 			}
 		}
 	}
@@ -224,7 +225,7 @@ func (r *Replica) seekProposals() {
 func (r *Replica) named(s *slot) *Message {
 	for id := range r.peers {
 		id = (id + int(r.now)) % int(r.n) // who lies is asked no more often than others
-		if m := s.prepares[id]; m != nil && m.body.(*Vote).View == r.view && s.backed(*m.body.(*Vote)) >= r.n.Weak() {
+		if m := s.prepares[id]; m != nil && message.VoteOf(m).View == r.view && s.backed(*message.VoteOf(m)) >= r.n.Weak() {
 			return m
 		}
 	}
@@ -234,7 +235,7 @@ func (r *Replica) named(s *slot) *Message {
 // backed counts the prepares for a vote.
 func (s *slot) backed(v Vote) (votes int) {
 	for _, m := range s.prepares {
-		if m != nil && *m.body.(*Vote) == v {
+		if m != nil && *message.VoteOf(m) == v {
 			votes++
 		}
 	}

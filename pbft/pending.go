@@ -15,7 +15,7 @@ type requestKey struct {
 	keyspace string
 }
 
-func (q *Request) key() requestKey {
+func keyOf(q *Request) requestKey {
 	return requestKey{q.Client, q.Session, q.Number, string(q.Keyspace)}
 }
 
@@ -74,7 +74,7 @@ func newPending(p *Params) pending {
 // crowded tells whether there is no room in all for one more of a client that has a
 // share already, given how many are held and their bytes with it. The last
 // sixteenth is for clients that have none: else a few could keep all others out.
-func (p *Params) crowded(count, size int, of share) bool {
+func crowded(p *Params, count, size int, of share) bool {
 	if of.count > 0 {
 		count, size = count+p.PendingCount/16, size+p.PendingSize/16
 	}
@@ -83,14 +83,14 @@ func (p *Params) crowded(count, size int, of share) bool {
 
 // full tells whether there is no room for a request.
 func (p *pending) full(q *Request) bool {
-	size, of := len(q.frame.Raw()), p.each[q.Client]
-	return p.p.crowded(len(p.byKey), p.size+size, of) || of.count >= p.p.ClientCount || of.size+size > p.p.ClientSize
+	size, of := len(q.Frame().Raw()), p.each[q.Client]
+	return crowded(p.p, len(p.byKey), p.size+size, of) || of.count >= p.p.ClientCount || of.size+size > p.p.ClientSize
 }
 
 // add takes a request in that came from a client or from replica from. It returns nil if
 // there is no room: beyond it, each replica has a place for one that is in no batch yet.
 func (p *pending) add(q *Request, now Ticks, from int) *entry {
-	size, of := len(q.frame.Raw()), p.each[q.Client]
+	size, of := len(q.Frame().Raw()), p.each[q.Client]
 	e := &entry{request: q, arrived: now}
 	if p.full(q) {
 		if from < 0 || p.hasGuest(from) {
@@ -98,7 +98,7 @@ func (p *pending) add(q *Request, now Ticks, from int) *entry {
 		}
 		e.guest = from + 1
 	}
-	p.byKey[q.key()] = e
+	p.byKey[keyOf(q)] = e
 	p.order = append(p.order, e)
 	p.size += size
 	p.each[q.Client] = share{of.count + 1, of.size + size}
@@ -109,8 +109,8 @@ func (p *pending) add(q *Request, now Ticks, from int) *entry {
 // old as before, and the next to be proposed: a primary that does this to the oldest again and
 // again is left.
 func (r *Replica) postponed(q *Request) {
-	old := r.left[q.key()]
-	if old == nil || r.pending.byKey[q.key()] != nil {
+	old := r.left[keyOf(q)]
+	if old == nil || r.pending.byKey[keyOf(q)] != nil {
 		return
 	}
 	e := *old
@@ -143,7 +143,7 @@ func (r *Replica) inTurn(q *Request, first, e *entry) bool {
 
 // back puts an entry where its age belongs.
 func (p *pending) back(e *entry) {
-	k, size := e.request.key(), len(e.request.frame.Raw())
+	k, size := keyOf(e.request), len(e.request.Frame().Raw())
 	of := p.each[k.client]
 	p.byKey[k], p.each[k.client] = e, share{of.count + 1, of.size + size}
 	p.size += size
@@ -163,7 +163,7 @@ func (p *pending) remove(k requestKey) {
 	delete(p.byKey, k)
 	e.gone = true
 	p.gone++
-	size, of := len(e.request.frame.Raw()), p.each[k.client]
+	size, of := len(e.request.Frame().Raw()), p.each[k.client]
 	p.size -= size
 	if of.count == 1 {
 		delete(p.each, k.client)
@@ -203,7 +203,7 @@ func (p *pending) hasGuest(id int) bool {
 func (p *pending) pick(count, size int, admissible func(*entry) bool) []*entry {
 	var out []*entry
 	take := func(e *entry) bool {
-		length := len(e.request.frame.Raw())
+		length := len(e.request.Frame().Raw())
 		if len(out) == count || len(out) > 0 && length > size {
 			return false
 		}

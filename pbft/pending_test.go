@@ -1,8 +1,12 @@
 package pbft
 
 import (
+	"bytes"
+	"crypto/ed25519"
 	"testing"
 
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -25,7 +29,7 @@ func TestRoom(t *testing.T) {
 		if got := r.Room(q); got != RoomFree {
 			t.Fatalf("request %d: %v", number+1, got)
 		}
-		r.Step(Received{FromClient, w.msg(t, q.frame)}, &e)
+		r.Step(Received{FromClient, w.msg(t, q.Frame())}, &e)
 		if got := r.Room(q); got != RoomHeld {
 			t.Fatalf("request %d, again: %v", number+1, got)
 		}
@@ -34,9 +38,9 @@ func TestRoom(t *testing.T) {
 	if got := r.Room(body); got != RoomFull {
 		t.Fatalf("one too many: %v", got)
 	}
-	bf := w.plain(KindBatch, wire.NoAuthor, (&Batch{Time: 1, Requests: []wire.Digest{body.frame.Digest()}}).encode())
+	bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(&Batch{Time: 1, Requests: []wire.Digest{body.Frame().Digest()}}))
 	r.Step(Received{0, w.msg(t, bf)}, &e)
-	r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, Vote{Seq: 1, Digest: bf.Digest()}.encode()))}, &e)
+	r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(Vote{Seq: 1, Digest: bf.Digest()})))}, &e)
 	if got := r.Room(body); got != RoomFree {
 		t.Fatalf("a body that is waited for: %v", got)
 	}
@@ -53,12 +57,12 @@ func TestReplicaHasAPlace(t *testing.T) {
 	r.Step(Clock{1, 1}, &e)
 	for _, from := range []int{FromClient, 2} {
 		for number := range uint64(2) {
-			r.Step(Received{from, w.msg(t, w.request(number+1, 1).frame)}, &e)
+			r.Step(Received{from, w.msg(t, w.request(number+1, 1).Frame())}, &e)
 		}
 	}
 	guest, other := w.request(3, 1), w.request(4, 1)
-	r.Step(Received{2, w.msg(t, guest.frame)}, &e)
-	r.Step(Received{2, w.msg(t, other.frame)}, &e)
+	r.Step(Received{2, w.msg(t, guest.Frame())}, &e)
+	r.Step(Received{2, w.msg(t, other.Frame())}, &e)
 	if one, two := r.Room(guest), r.Room(other); one != RoomHeld || two != RoomFull {
 		t.Errorf("I9: beyond the room one is %v and one more %v", one, two)
 	}
@@ -82,7 +86,7 @@ func TestBodiesComeAlong(t *testing.T) {
 	for number := range uint64(20) {
 		before := fetches
 		q := g.w.request(number+1, 1)
-		g.step(0, Received{FromClient, g.w.msg(t, q.frame)})
+		g.step(0, Received{FromClient, g.w.msg(t, q.Frame())})
 		g.step(0, Flush{})
 		g.run(5)
 		if g.done[1] != int(number)+1 {
@@ -106,15 +110,15 @@ func TestLoadDeposesNobody(t *testing.T) {
 		seq++
 		b := &Batch{Time: int64(seq)}
 		for _, q := range requests {
-			b.Requests = append(b.Requests, q.frame.Digest())
+			b.Requests = append(b.Requests, q.Frame().Digest())
 		}
-		bf := w.plain(KindBatch, wire.NoAuthor, b.encode())
+		bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(b))
 		v := Vote{Seq: seq, Digest: bf.Digest()}
 		r.Step(Received{0, w.msg(t, bf)}, &e)
-		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, v.encode()))}, &e)
+		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(v)))}, &e)
 		r.Step(Synced{r.appended}, &e)
 		for _, id := range []int{0, 2, 3} {
-			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, v.encode()))}, &e)
+			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(v)))}, &e)
 		}
 		if r.ordered != seq {
 			t.Fatal("setup", r.ordered, seq)
@@ -126,8 +130,8 @@ func TestLoadDeposesNobody(t *testing.T) {
 	for number := range uint64(many) {
 		q := w.request(number+1, 1)
 		waiting = append(waiting, q)
-		r.Step(Received{FromClient, w.msg(t, q.frame)}, &e)
-		if number < uint64(w.cfg.Params.ClientCount) != (r.pending.byKey[q.key()] != nil) {
+		r.Step(Received{FromClient, w.msg(t, q.Frame())}, &e)
+		if number < uint64(w.cfg.Params.ClientCount) != (r.pending.byKey[keyOf(q)] != nil) {
 			t.Fatal("setup", number)
 		}
 	}
@@ -141,7 +145,7 @@ func TestLoadDeposesNobody(t *testing.T) {
 		}
 		slot(q)
 	}
-	r.Step(Received{FromClient, w.msg(t, w.request(many+1, 1).frame)}, &e)
+	r.Step(Received{FromClient, w.msg(t, w.request(many+1, 1).Frame())}, &e)
 	for range 3 * r.timeout {
 		if tick(); r.view != 0 {
 			return
@@ -157,7 +161,7 @@ func TestRelayIsRepeated(t *testing.T) {
 	g := newGroup(t, nil, 1000)
 	g.run(1)
 	g.drop = func(from, _ int, kind Kind) bool { return from == 2 && kind == KindRequest }
-	g.step(2, Received{FromClient, g.w.msg(t, g.w.request(1, 1).frame)})
+	g.step(2, Received{FromClient, g.w.msg(t, g.w.request(1, 1).Frame())})
 	for n := 0; g.all[2].view == 0; n++ {
 		if n > 200 {
 			t.Fatal("setup")
@@ -168,103 +172,6 @@ func TestRelayIsRepeated(t *testing.T) {
 	g.run(300)
 	if g.done[0] != 1 || g.done[2] != 1 || g.all[2].armed() {
 		t.Fatalf("I9: after 3 s the request is executed %v, and replica 2 waits: %v", g.done, g.all[2].armed())
-	}
-}
-
-// Many operations at once are several requests, and who is slow to answer is not
-// asked again so soon.
-func TestClientSpreads(t *testing.T) {
-	w := newWorld(4)
-	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), SessionID{1})
-	var out ClientEffects
-	const all = 4000
-	for token := range uint64(all) {
-		c.Submit(token+1, []byte("op"), 10_000)
-	}
-	c.Flush(&out)
-	if len(out.Sends) != c.p.InFlight || len(c.queue) != 0 {
-		t.Fatalf("%d requests for %d operations, and %d wait", len(out.Sends), all, len(c.queue))
-	}
-	const late = 50
-	answer := func(number uint64) {
-		for from := range 2 {
-			c.Receive(from, &Reply{Session: c.session, Number: number, Status: TooOld}, &out)
-		}
-	}
-	for c.now < late {
-		c.Clock(c.now+1, &out)
-	}
-	answer(1)
-	out.Reset()
-	c.Submit(all+1, []byte("op"), 10_000)
-	c.Flush(&out)
-	if f := c.flight[len(c.flight)-1]; len(out.Sends) != 1 || f.retryAt < late+2*late {
-		t.Fatalf("sent %d, and again at tick %d", len(out.Sends), f.retryAt)
-	}
-}
-
-// Callers that are answered together, and go on at once, share the next request with those
-// that waited.
-func TestCallersStayTogether(t *testing.T) {
-	c := NewClient(newWorld(4).cfg, ClientDefaults(), newWorld(4).client, []byte("k"), SessionID{1})
-	var out ClientEffects
-	call := func() { c.Submit(1, []byte("op"), 10_000) }
-	call()
-	c.Flush(&out)
-	call()
-	out.Reset()
-	for from := range 2 {
-		c.Receive(from, &Reply{Session: c.session, Number: 1, Status: TooOld}, &out)
-	}
-	if len(out.Done) != 1 || len(out.Sends) != 0 {
-		t.Fatalf("%d answered, and %d requests sent before they can go on", len(out.Done), len(out.Sends))
-	}
-	call()
-	if c.Flush(&out); len(out.Sends) != 1 || len(c.flight[0].ops) != 2 {
-		t.Fatalf("%d requests", len(out.Sends))
-	}
-}
-
-// A client waits once for the result of a replica that is gone, and then asks others
-// for a while.
-func TestClientPassesOverTheGone(t *testing.T) {
-	w := newWorld(4)
-	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), SessionID{1})
-	const gone = 2
-	var results wire.Writer
-	EncodeResults(&results, []byte("result"))
-	waited := 0
-	for token := range uint64(200) {
-		var out ClientEffects
-		c.Submit(token+1, []byte("op"), 10_000)
-		c.Flush(&out)
-		for again := false; len(out.Done) == 0; again = true {
-			if c.now > 5000 {
-				t.Fatalf("operation %d has no end", token)
-			}
-			number := c.flight[0].request.Number
-			for from := range 4 {
-				p := &Reply{Session: c.session, Number: number, Status: Done, Seq: Seq(number), Digest: ResultDigest(results.B)}
-				if p.Full = again || from == Designated(c.session, number, 4); p.Full {
-					p.Result = results.B
-				}
-				if from != gone {
-					c.Receive(from, p, &out)
-				}
-			}
-			if out.Sends = nil; len(out.Done) == 0 {
-				waited++
-			}
-			for len(out.Done)+len(out.Sends) == 0 {
-				c.Clock(c.now+1, &out)
-			}
-		}
-		if len(c.over) != 0 || out.Done[0].Outcome != OutcomeDone {
-			t.Fatalf("operation %d: %+v, %d numbers are not acknowledged", token, out.Done, len(c.over))
-		}
-	}
-	if waited != 1 {
-		t.Fatalf("%d of 200 operations waited for a replica that is gone", waited)
 	}
 }
 
@@ -290,12 +197,43 @@ func TestFastClockBlamesNobody(t *testing.T) {
 		r.joining = false
 		var e Effects
 		r.Step(Clock{1, 5000 + late}, &e)
-		r.Step(Received{FromClient, w.msg(t, w.request(1, 1).frame)}, &e)
+		r.Step(Received{FromClient, w.msg(t, w.request(1, 1).Frame())}, &e)
 		for now := range r.timeout + 100 {
 			r.Step(Clock{now + 2, 5000 + late + int64(now)}, &e)
 		}
 		if r.view != want {
 			t.Errorf("I9: %d ms after a request may execute by the clock that is ahead, the replica is in view %d, not %d", late, r.view, want)
 		}
+	}
+}
+
+// Eight clients that keep all the room for requests full, to the last byte, leave
+// some for another's first.
+func TestCrowdLeavesRoom(t *testing.T) {
+	w := newWorld(4)
+	p := w.cfg.Params
+	p.PendingSize, p.ClientSize = 64<<12, 8<<12
+	r := w.replica(1, &p)
+	var e Effects
+	r.Step(Clock{1, 1}, &e)
+	give := func(client auth.Signer, number uint64, size int) bool {
+		q := NewRequest(w.cfg, client, Request{Keyspace: []byte("k"), Session: SessionID{1}, Number: number}, [][]byte{make([]byte, size)})
+		r.Step(Received{FromClient, Verified{Message: message.New(q.Frame(), q)}}, &e)
+		return r.pending.byKey[keyOf(q)] != nil
+	}
+	eighth := 1<<12 - len(w.request(1, 0).Frame().Raw())
+	for id := range byte(8) {
+		hostile := auth.NewSigner(ed25519.NewKeyFromSeed(bytes.Repeat([]byte{100 + id}, 32)))
+		for number := uint64(1); give(hostile, number, eighth); number++ {
+		}
+	}
+	if r.pending.size < r.p.PendingSize*7/8 {
+		t.Fatalf("setup: %d bytes are pending", r.pending.size)
+	}
+	if !give(w.client, 1, 100) {
+		t.Fatal("I9: an honest client is told for ever that all are busy")
+	}
+	if r.pending.size > r.p.PendingSize {
+		t.Fatalf("I7: %d bytes are pending", r.pending.size)
 	}
 }

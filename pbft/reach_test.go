@@ -3,6 +3,7 @@ package pbft
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -112,13 +113,13 @@ func TestTwoLateReplicasFetchTheState(t *testing.T) {
 	r := w.replica(3, nil)
 	var e Effects
 	r.Step(Clock{1, 1000}, &e)
-	for from, f := range w.stable(256).frames {
+	for from, f := range w.stable(256).Frames() {
 		r.Step(Received{from, w.msg(t, f)}, &e)
 	}
 	for now := range Ticks(30) {
 		r.Step(Clock{2 + now, 1000}, &e)
-		r.Step(Received{0, w.msg(t, w.plain(KindStatus, 0, (&Status{Stable: 256, Executed: 256, Base: 256}).encode()))}, &e)
-		r.Step(Received{2, w.msg(t, w.plain(KindStatus, 2, (&Status{Stable: 256}).encode()))}, &e)
+		r.Step(Received{0, w.msg(t, w.plain(KindStatus, 0, message.Encode(&Status{Stable: 256, Executed: 256, Base: 256})))}, &e)
+		r.Step(Received{2, w.msg(t, w.plain(KindStatus, 2, message.Encode(&Status{Stable: 256})))}, &e)
 	}
 	if !r.behind || e.Transfer == nil {
 		t.Fatalf("I9: behind %v: no state is fetched", r.behind)
@@ -135,7 +136,7 @@ func catchUp(t *testing.T, ticks Ticks, tell func(now Ticks, r *Replica, say fun
 	r := w.replica(3, nil)
 	var e Effects
 	r.Step(Clock{1, 1000}, &e)
-	for from, f := range w.stable(farBehind).frames {
+	for from, f := range w.stable(farBehind).Frames() {
 		r.Step(Received{from, w.msg(t, f)}, &e)
 	}
 	for now := Ticks(2); now < ticks && !r.behind && r.ordered < farBehind; now++ {
@@ -143,7 +144,7 @@ func catchUp(t *testing.T, ticks Ticks, tell func(now Ticks, r *Replica, say fun
 		r.Step(Clock{now, 1000}, &e)
 		tell(now, r, func(from int, base Seq, claims int) {
 			s := &Status{Stable: farBehind, Executed: farBehind, Base: base, Claims: make([]wire.Digest, claims)}
-			r.Step(Received{from, w.msg(t, w.plain(KindStatus, from, s.encode()))}, &e)
+			r.Step(Received{from, w.msg(t, w.plain(KindStatus, from, message.Encode(s)))}, &e)
 		})
 		for _, o := range e.Execute {
 			if o.Interval {
@@ -204,10 +205,10 @@ func TestOldDoubtEndsNoReplay(t *testing.T) {
 	}
 	say := func(from int, at, base Seq) {
 		s := &Status{Stable: at, Executed: at, Base: base, Claims: make([]wire.Digest, at-base)}
-		take(from, w.plain(KindStatus, from, s.encode()))
+		take(from, w.plain(KindStatus, from, message.Encode(s)))
 	}
 	for _, seq := range []Seq{20, 25} {
-		for from, f := range w.stable(seq).frames {
+		for from, f := range w.stable(seq).Frames() {
 			take(from, f)
 		}
 		say(0, seq, seq)
@@ -234,7 +235,7 @@ func TestCheckpointsShowWhatIsMissing(t *testing.T) {
 	var e Effects
 	r.Step(Clock{1, 1000}, &e)
 	for from := 1; from < 3; from++ {
-		r.Step(Received{from, w.msg(t, w.signed(KindCheckpoint, from, w.stable(2).Checkpoint.encode()))}, &e)
+		r.Step(Received{from, w.msg(t, w.signed(KindCheckpoint, from, message.Encode(w.stable(2).Checkpoint)))}, &e)
 	}
 	e.Reset()
 	for now := Ticks(2); now < 1000; now++ {

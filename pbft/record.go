@@ -1,6 +1,9 @@
 package pbft
 
-import "github.com/tagma-db/tagma/wire"
+import (
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
 
 // Kinds of log records. Each record begins with its kind, group and epoch.
 const (
@@ -49,15 +52,15 @@ func (r *Replica) logBatch(b *batch) {
 	w.Bytes(b.frame.Raw())
 	frames := make([]*wire.Frame, len(b.requests))
 	for i, q := range b.requests {
-		frames[i] = q.frame
+		frames[i] = q.Frame()
 	}
-	encodeFrames(w, frames)
+	message.EncodeFrames(w, frames)
 	r.emit(w)
 }
 
 func (r *Replica) logPrepared(p *Prepared) {
-	w := r.record(recPrepared, 4+len(p.proposal.Raw()))
-	p.encode(w)
+	w := r.record(recPrepared, 4+len(message.ProposalOf(p).Raw()))
+	message.EncodePrepared(w, p)
 	r.emit(w)
 }
 
@@ -88,12 +91,12 @@ func (r *Replica) logCheckpoint(m *Message) {
 	w := r.record(recCheckpoint, 4+len(m.Frame.Raw()))
 	w.Bytes(m.Frame.Raw())
 	r.emit(w)
-	r.awaits = append(r.awaits, await{record: r.appended, seq: m.body.(*Checkpoint).Seq})
+	r.awaits = append(r.awaits, await{record: r.appended, seq: message.CheckpointOf(m).Seq})
 }
 
 func (r *Replica) logStable(s *Stable) {
 	w := r.record(recStable, 0)
-	encodeStable(w, s)
+	message.EncodeStable(w, s)
 	r.emit(w)
 	if last := len(r.awaits) - 1; last >= 0 && r.awaits[last].stable {
 		r.awaits = r.awaits[:last] // the others go on while a sync here takes long
@@ -124,7 +127,7 @@ func (r *Replica) logMark() {
 // slot up to which the rows are durable. It reports false, and nothing may be
 // dropped, if such a slot's bodies stand nowhere but in the log.
 func (r *Replica) Carry(flushed Seq, out *Effects) bool {
-	from := min(r.stable.seq(), flushed, r.low) + 1
+	from := min(message.SeqOf(r.stable), flushed, r.low) + 1
 	if r.ordered > flushed && r.store.archive.at(flushed+1) == nil || r.ordered > r.low && r.store.archive.at(r.low+1) == nil {
 		return false
 	}
@@ -150,7 +153,7 @@ func (r *Replica) Carry(flushed Seq, out *Effects) bool {
 		r.logStable(r.stable)
 	}
 	for i := len(r.votes[r.self]) - 1; i >= 0; i-- {
-		if m := r.votes[r.self][i]; m.body.(*Checkpoint).Seq > r.stable.seq() {
+		if m := r.votes[r.self][i]; message.CheckpointOf(m).Seq > message.SeqOf(r.stable) {
 			r.logCheckpoint(m)
 		}
 	}
@@ -165,7 +168,7 @@ func (r *Replica) Carry(flushed Seq, out *Effects) bool {
 	for seq := from; seq <= r.low+r.p.Log; seq++ {
 		if s := r.peek(seq); s != nil && seq > r.low {
 			if s.own != nil {
-				carry(s.own.body.(*Vote).Digest)
+				carry(message.VoteOf(s.own).Digest)
 				r.logVote(s.own, seq)
 			}
 			if s.cert != nil {

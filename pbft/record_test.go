@@ -1,6 +1,10 @@
 package pbft
 
 import (
+	"bytes"
+	"encoding/hex"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/mutation"
@@ -12,7 +16,7 @@ func (w *world) records() [][]byte {
 	r := newReplica(Options{Config: w.cfg, Self: 1, Signer: w.signers[1], Counter: 1})
 	var out Effects
 	r.eff = &out
-	frames := w.messages()
+	frames := goldenFrames()
 	message := func(k Kind) *Message {
 		m, err := Decode(w.cfg, frames[k-1])
 		if err != nil {
@@ -92,3 +96,40 @@ func (anyone) Due() int64 { return 0 }
 func (anyone) Full() bool { return false }
 
 func (anyone) Judge(*Request, int64) Admission { return Admissible }
+
+// goldenFrames is one frame of every kind, in order of kinds, by the members of newWorld(4).
+func goldenFrames() (frames []*wire.Frame) {
+	text, err := os.ReadFile("internal/message/testdata/messages.txt")
+	if err != nil {
+		panic(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		words := strings.Fields(line)
+		raw, err := hex.DecodeString(words[len(words)-1])
+		if err != nil {
+			panic(err)
+		}
+		f, err := wire.Decode(raw)
+		if err != nil {
+			panic(err)
+		}
+		frames = append(frames, f)
+	}
+	return frames
+}
+
+// damaged calls add with b cut and changed in many places: seeds that reach the
+// refusals of a decoder.
+func damaged(b []byte, add func([]byte)) {
+	for _, n := range []int{0, 1, len(b) / 3, len(b) / 2, max(len(b)-1, 0)} {
+		add(bytes.Clone(b[:min(n, len(b))]))
+	}
+	add(append(bytes.Clone(b), 0))
+	for i := 0; i < len(b); i += 1 + len(b)/192 {
+		for _, flip := range []byte{0x01, 0x80} {
+			c := bytes.Clone(b)
+			c[i] ^= flip
+			add(c)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package pbft
 
 import (
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -192,7 +193,7 @@ func newReplica(o Options) *Replica {
 	r.left = map[requestKey]*entry{}
 	r.late, r.busy = map[auth.PublicKey]bool{}, map[auth.PublicKey]bool{}
 	r.answers.Add(r.self)
-	r.stable, r.low, r.mark = o.Config.base(), o.Config.Base.Seq, o.Config.Base.Seq
+	r.stable, r.low, r.mark = message.Base(o.Config), o.Config.Base.Seq, o.Config.Base.Seq
 	return r
 }
 
@@ -245,15 +246,15 @@ func (r *Replica) Step(in Input, out *Effects) {
 // receive dispatches one verified message.
 func (r *Replica) receive(from int, m Verified) {
 	author := m.Author()
-	if !m.Kind().authorless() && author == r.self {
+	if !message.IsAuthorless(m.Kind()) && author == r.self {
 		r.onOwn(m)
 		return
 	}
-	if !m.Kind().signed() && !m.Kind().authorless() && author != from {
+	if !message.IsSigned(m.Kind()) && !message.IsAuthorless(m.Kind()) && author != from {
 		r.ignore(m.Message, ReasonRelayed)
 		return
 	}
-	switch b := m.body.(type) {
+	switch b := message.Body(m.Message).(type) {
 	case *Request:
 		r.onRequest(from, b)
 	case *Batch:
@@ -301,13 +302,13 @@ func (s *slot) wants(from int, m *Message, v *Vote) bool {
 	switch m.Kind() {
 	case KindPrePrepare:
 		for _, have := range []*Message{s.proposal, s.future} {
-			if have != nil && *have.body.(*Vote) == *v {
+			if have != nil && *message.VoteOf(have) == *v {
 				return false
 			}
 		}
 	case KindPrepare:
 		have := s.prepares[m.Author()]
-		if have != nil && *have.body.(*Vote) == *v {
+		if have != nil && *message.VoteOf(have) == *v {
 			return false
 		}
 		if have == nil && s.certain && s.cert.Vote == *v && from == m.Author() {
@@ -351,10 +352,12 @@ func (r *Replica) ignore(m *Message, why Reason) {
 }
 
 func (r *Replica) eager(to int, f *wire.Frame) {
-	r.eff.Eager = append(r.eff.Eager, Send{to, f})
+	r.eff.Eager = append(r.eff.Eager, Send{To: to, Frame: f})
 }
 
-func (r *Replica) send(to int, f *wire.Frame) { r.eff.Sends = append(r.eff.Sends, Send{to, f}) }
+func (r *Replica) send(to int, f *wire.Frame) {
+	r.eff.Sends = append(r.eff.Sends, Send{To: to, Frame: f})
+}
 
 func (r *Replica) halt(why Reason, peer int, seq Seq) {
 	r.halted, r.stopped, r.eff.Halt = true, true, why
@@ -363,12 +366,12 @@ func (r *Replica) halt(why Reason, peer int, seq Seq) {
 
 // signed makes a frame by this replica.
 func (r *Replica) signed(kind Kind, body []byte) *wire.Frame {
-	return wire.EncodeSigned(r.cfg.header(kind, r.self), body, r.sign.Sign)
+	return wire.EncodeSigned(message.Header(r.cfg, kind, r.self), body, r.sign.Sign)
 }
 
 // Report says where the replica stands. nonce is the probe's.
 func (r *Replica) Report(nonce uint64) *Report {
-	p := &Report{Nonce: nonce, View: r.view, Active: r.active, Stable: r.stable.seq(), Executed: r.ordered}
+	p := &Report{Nonce: nonce, View: r.view, Active: r.active, Stable: message.SeqOf(r.stable), Executed: r.ordered}
 	switch {
 	case r.behind:
 		p.State = "repairing: fetches the state from others"

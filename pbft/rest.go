@@ -4,13 +4,14 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
 // Known is the highest slot of which the log knows anything that a quorum may
 // have committed.
 func (s *Restore) Known() Seq {
-	return max(s.last, s.prepared, s.stable.seq(), s.Config.Base.Seq)
+	return max(s.last, s.prepared, message.SeqOf(s.stable), s.Config.Base.Seq)
 }
 
 // Contradicts is the last slot of which two logs say that different batches were
@@ -43,7 +44,7 @@ func Rest(logs []*Restore, applied Applied, v auth.Verifier, yield func(*Ordered
 	for seq, history := applied.Seq+1, applied.History; ; seq++ {
 		var best *Prepared
 		for _, s := range logs {
-			if p := s.certs[seq]; p != nil && (best == nil || p.View > best.View) && o.checkAll(append(p.prepares[:len(p.prepares):len(p.prepares)], p.proposal)) {
+			if p := s.certs[seq]; p != nil && (best == nil || p.View > best.View) && message.CheckPrepared(o, p) {
 				best = p
 			}
 		}
@@ -57,7 +58,7 @@ func Rest(logs []*Restore, applied Applied, v auth.Verifier, yield func(*Ordered
 			}
 		}
 		history = chain(history, best.Digest)
-		next := c.Params.ordered(seq, best.Digest, history, b)
+		next := newOrdered(&c.Params, seq, best.Digest, history, b)
 		if !yield(&next) {
 			return
 		}
@@ -68,7 +69,7 @@ func Rest(logs []*Restore, applied Applied, v auth.Verifier, yield func(*Ordered
 func bodies(logs []*Restore, d wire.Digest) *batch {
 	for _, s := range logs {
 		b := s.batches[d]
-		if b != nil && slices.EqualFunc(b.requests, b.Requests, func(q *Request, d wire.Digest) bool { return q.frame.Digest() == d }) {
+		if b != nil && slices.EqualFunc(b.requests, b.Requests, func(q *Request, d wire.Digest) bool { return q.Frame().Digest() == d }) {
 			return b
 		}
 	}

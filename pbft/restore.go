@@ -3,6 +3,7 @@ package pbft
 import (
 	"errors"
 
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -55,14 +56,13 @@ func (s *Restore) Record(record []byte) error {
 }
 
 func (s *Restore) take(kind uint8, r *wire.Reader) {
-	d := decoder{s.Config}
 	switch kind {
 	case recVote:
 		s.takeVote(s.message(r))
 	case recBatch:
 		s.takeBatch(r)
 	case recPrepared:
-		p := d.prepared(r)
+		p := message.DecodePrepared(s.Config, r)
 		s.mark, s.prepared = max(s.mark, p.Seq), max(s.prepared, p.Seq)
 		if have := s.certs[p.Seq]; have == nil || have.View <= p.View {
 			s.certs[p.Seq] = &p
@@ -71,7 +71,7 @@ func (s *Restore) take(kind uint8, r *wire.Reader) {
 		s.takeView(r)
 	case recChange:
 		if m := s.message(r); m != nil {
-			if c, ok := m.body.(*ViewChange); ok {
+			if c, ok := message.Body(m).(*ViewChange); ok {
 				s.changes = append(s.changes, &change{ViewChange: c, frame: m.Frame, author: m.Author()})
 				return
 			}
@@ -85,16 +85,16 @@ func (s *Restore) take(kind uint8, r *wire.Reader) {
 	case recCheckpoint:
 		if m := s.message(r); m != nil && m.Kind() == KindCheckpoint {
 			s.votes = append(s.votes, m)
-			s.mark = max(s.mark, m.body.(*Checkpoint).Seq)
+			s.mark = max(s.mark, message.CheckpointOf(m).Seq)
 		}
 	case recStable:
-		if c := d.stable(r); c.seq() > s.stable.seq() {
+		if c := message.DecodeStable(s.Config, r); message.SeqOf(c) > message.SeqOf(s.stable) {
 			s.stable = c
 			s.mark = max(s.mark, c.Seq)
 		}
 	case recExecuted:
 		seq := Seq(r.U64())
-		if seq == 0 || seq > maxSeq {
+		if seq == 0 || seq > message.MaxSeq {
 			r.Fail()
 			return
 		}
@@ -103,7 +103,7 @@ func (s *Restore) take(kind uint8, r *wire.Reader) {
 	case recMark:
 		s.mark = max(s.mark, Seq(r.U64()))
 		s.abstainIn, s.abstain = View(r.U64()), Seq(r.U64())
-		if max(s.mark, s.abstain) > maxSeq {
+		if max(s.mark, s.abstain) > message.MaxSeq {
 			r.Fail()
 		}
 	}
@@ -128,7 +128,7 @@ func (s *Restore) takeVote(m *Message) {
 	if m == nil {
 		return
 	}
-	if v, ok := m.body.(*Vote); ok {
+	if v, ok := m.Vote(); ok {
 		s.own = append(s.own, m)
 		s.mark = max(s.mark, v.Seq)
 	}
@@ -139,7 +139,7 @@ func (s *Restore) takeBatch(r *wire.Reader) {
 	if m == nil {
 		return
 	}
-	content, ok := m.body.(*Batch)
+	content, ok := m.Batch()
 	if !ok {
 		r.Fail()
 		return
@@ -150,7 +150,7 @@ func (s *Restore) takeBatch(r *wire.Reader) {
 		if m == nil {
 			return
 		}
-		q, ok := m.body.(*Request)
+		q, ok := m.Request()
 		if !ok {
 			r.Fail()
 			return
@@ -162,7 +162,7 @@ func (s *Restore) takeBatch(r *wire.Reader) {
 
 func (s *Restore) takeView(r *wire.Reader) {
 	v := View(r.U64())
-	if v > maxView {
+	if v > message.MaxView {
 		r.Fail()
 		return
 	}
@@ -181,15 +181,15 @@ func (s *Restore) takeView(r *wire.Reader) {
 		r.Fail()
 		return
 	}
-	s.change = &change{ViewChange: m.body.(*ViewChange), frame: f, author: m.Author()}
+	s.change = &change{ViewChange: message.ViewChangeOf(m), frame: f, author: m.Author()}
 }
 
 // Kept are the slots whose states must not be lost (D4): that of the newest
 // stable checkpoint, 0 if there is none, and of later ones signed here.
 func (s *Restore) Kept() (stable Seq, signed []Seq) {
-	stable = max(s.stable.seq(), s.Config.Base.Seq)
+	stable = max(message.SeqOf(s.stable), s.Config.Base.Seq)
 	for _, m := range s.votes {
-		if k := m.body.(*Checkpoint); k.Seq > stable {
+		if k := message.CheckpointOf(m); k.Seq > stable {
 			signed = append(signed, k.Seq)
 		}
 	}
@@ -198,7 +198,7 @@ func (s *Restore) Kept() (stable Seq, signed []Seq) {
 
 // Stable is the newest stable certificate, nil if there is none of this epoch.
 func (s *Restore) Stable() *Stable {
-	if s.stable.bare() {
+	if message.IsBare(s.stable) {
 		return nil
 	}
 	return s.stable
@@ -238,7 +238,7 @@ func (s *Restore) Replica(o Options, applied Applied, clean bool, out *Effects) 
 	}
 	for _, m := range s.votes {
 		r.keepVote(r.self, m)
-		r.rootedAt = max(r.rootedAt, m.body.(*Checkpoint).Seq)
+		r.rootedAt = max(r.rootedAt, message.CheckpointOf(m).Seq)
 	}
 	s.slots(r)
 	r.abstainIn, r.abstain = s.abstainIn, s.abstain
@@ -270,9 +270,9 @@ func (s *Restore) Replica(o Options, applied Applied, clean bool, out *Effects) 
 // slots puts certificates and own votes of the present view back.
 func (s *Restore) slots(r *Replica) {
 	if r.active && r.newView != nil {
-		v := r.newView.body.(*NewView)
+		v := message.NewViewOf(r.newView)
 		for _, p := range v.Proposals {
-			vote := p.body.(*Vote)
+			vote := message.VoteOf(p)
 			r.fixed = max(r.fixed, vote.Seq)
 			if vote.Seq > r.low && vote.Seq <= r.low+r.p.Log {
 				x := r.slot(vote.Seq)
@@ -292,15 +292,15 @@ func (s *Restore) slots(r *Replica) {
 		x := r.slot(seq)
 		x.cert = c
 		if c.View == r.view && r.active {
-			f := c.proposal
+			f := message.ProposalOf(c)
 			vote := c.Vote
-			x.proposal, x.certain = &Message{Frame: f, body: &vote}, true
+			x.proposal, x.certain = message.New(f, &vote), true
 			x.commits[r.self] = commit{c.Vote, true} // durable: it may be said again
-			r.eager(ToAll, wire.Encode(r.cfg.header(KindCommit, r.self), c.Vote.encode()))
+			r.eager(ToAll, wire.Encode(message.Header(r.cfg, KindCommit, r.self), message.Encode(c.Vote)))
 		}
 	}
 	for _, m := range s.own {
-		v := m.body.(*Vote)
+		v := message.VoteOf(m)
 		if v.View != r.view || v.Seq <= r.low || v.Seq > r.low+r.p.Log {
 			continue
 		}
@@ -367,7 +367,7 @@ func (s *Restore) Repeat(applied Applied, yield func(*Ordered)) {
 			return
 		}
 		history = chain(history, d)
-		o := s.Config.Params.ordered(seq, d, history, b)
+		o := newOrdered(&s.Config.Params, seq, d, history, b)
 		yield(&o)
 	}
 }

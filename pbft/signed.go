@@ -1,10 +1,12 @@
 package pbft
 
+import "github.com/tagma-db/tagma/pbft/internal/message"
+
 // Signed returns the checkpoints above the stable one that this replica has signed.
 func (s *Restore) Signed() (own []Checkpoint) {
 	stable, _ := s.Kept()
 	for _, m := range s.votes {
-		if k := m.body.(*Checkpoint); k.Seq > stable {
+		if k := message.CheckpointOf(m); k.Seq > stable {
 			own = append(own, *k)
 		}
 	}

@@ -3,6 +3,7 @@ package pbft
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -13,12 +14,12 @@ func (r *Replica) ask(to int) {
 	if r.joining {
 		s.Counter = r.counter // and remind me of what I signed
 	}
-	r.eager(to, wire.Encode(r.cfg.header(KindStatus, r.self), s.encode()))
+	r.eager(to, wire.Encode(message.Header(r.cfg, KindStatus, r.self), message.Encode(s)))
 }
 
 func (r *Replica) standing() *Status {
-	s := &Status{View: r.view, Active: r.active, Stable: r.stable.seq(), Executed: r.ordered, History: r.history, Full: r.judge.Full()}
-	if r.stable.bare() {
+	s := &Status{View: r.view, Active: r.active, Stable: message.SeqOf(r.stable), Executed: r.ordered, History: r.history, Full: r.judge.Full()}
+	if message.IsBare(r.stable) {
 		s.Stable-- // its certificate is wanted
 	}
 	return s
@@ -107,12 +108,12 @@ func (r *Replica) answer(to int, s *Status) {
 	case !r.active && r.change != nil && s.View <= r.view:
 		r.repairSynced(to, r.change.frame)
 	}
-	if r.stable.seq() > s.Stable {
-		for _, f := range r.stable.frames { // one may be this replica's own
+	if message.SeqOf(r.stable) > s.Stable {
+		for _, f := range r.stable.Frames() { // one may be this replica's own
 			r.send(to, f)
 		}
 	}
-	if votes := r.votes[r.self]; len(votes) > 0 && votes[0].body.(*Checkpoint).Seq > s.Stable {
+	if votes := r.votes[r.self]; len(votes) > 0 && message.CheckpointOf(votes[0]).Seq > s.Stable {
 		r.send(to, votes[0].Frame)
 	}
 	a := r.standing()
@@ -128,7 +129,7 @@ func (r *Replica) answer(to int, s *Status) {
 		a.Base = r.ordered // no longer kept here
 	}
 	r.resend(to, s)
-	r.eager(to, wire.Encode(r.cfg.header(KindStatus, r.self), a.encode()))
+	r.eager(to, wire.Encode(message.Header(r.cfg, KindStatus, r.self), message.Encode(a)))
 }
 
 // remind sends a replica the newest frames of its own that are held here.
@@ -165,12 +166,12 @@ func (r *Replica) resend(to int, s *Status) {
 			continue
 		}
 		if r.active && r.synced >= r.votable && s.View == r.view && x.proposal != nil && seq > r.low {
-			if b := r.store.find(x.proposal.body.(*Vote).Digest); b != nil && r.isPrimary() {
+			if b := r.store.find(message.VoteOf(x.proposal).Digest); b != nil && r.isPrimary() {
 				r.repair(to, b.frame)
 			}
 			r.repair(to, x.proposal.Frame)
 			if x.certain {
-				for _, f := range x.cert.prepares {
+				for _, f := range message.PreparesOf(x.cert) {
 					if int(f.Author) != to {
 						r.repair(to, f)
 					}
@@ -180,7 +181,7 @@ func (r *Replica) resend(to int, s *Status) {
 			}
 		}
 		if c := x.commits[r.self]; c.ok {
-			r.repair(to, wire.Encode(r.cfg.header(KindCommit, r.self), c.vote.encode()))
+			r.repair(to, wire.Encode(message.Header(r.cfg, KindCommit, r.self), message.Encode(c.vote)))
 		}
 	}
 }
@@ -216,7 +217,7 @@ func (p *peer) claim(seq Seq) (wire.Digest, bool) {
 // provablyBehind reports whether a stable certificate, or f+1 statuses of
 // executed slots, lie above what is executed here; nothing else proves it.
 func (r *Replica) provablyBehind() bool {
-	return r.stable.seq() > r.ordered || r.witnessed() > r.ordered
+	return message.SeqOf(r.stable) > r.ordered || r.witnessed() > r.ordered
 }
 
 // witnessed is the highest slot that f+1 others say they executed.
@@ -237,7 +238,7 @@ func (r *Replica) witnessed() Seq {
 // checkBehind finds out that f+1 equal claims of the next slot do not come,
 // though all but f others have answered: only a state transfer helps.
 func (r *Replica) checkBehind() {
-	if r.behind || r.stable.seq() <= r.ordered {
+	if r.behind || message.SeqOf(r.stable) <= r.ordered {
 		r.lacks = 0
 		return
 	}
@@ -263,7 +264,7 @@ func (r *Replica) checkBehind() {
 	}
 	if able+gone == int(r.n)-1 || r.now >= r.lacksAt+4*r.p.StatusMin { // else who has not answered yet may agree with one that has
 		r.behind = true
-		r.event(Event{Kind: EventBehind, Peer: -1, Seq: r.stable.seq()})
+		r.event(Event{Kind: EventBehind, Peer: -1, Seq: message.SeqOf(r.stable)})
 		r.transfer()
 	}
 }

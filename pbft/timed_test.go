@@ -3,6 +3,7 @@ package pbft
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -78,7 +79,7 @@ func (g *timed) ask() {
 	q := g.request(g.number, 1)
 	for id := range g.all {
 		if late := g.asks(id, g.number); late >= 0 {
-			g.after(late, func() { g.step(id, Received{FromClient, Verified{&Message{Frame: q.frame, body: q}}}) })
+			g.after(late, func() { g.step(id, Received{FromClient, Verified{Message: message.New(q.Frame(), q)}}) })
 		}
 	}
 }

@@ -1,5 +1,7 @@
 package pbft
 
+import "github.com/tagma-db/tagma/pbft/internal/message"
+
 // clock moves time and fires what is due. Wall time only proposes and judges
 // batch times.
 func (r *Replica) clock(c Clock) {
@@ -11,7 +13,7 @@ func (r *Replica) clock(c Clock) {
 	wasBehind := r.catchesUp()
 	pause, age := c.Now-r.now, r.age()
 	r.now = c.Now
-	if wasBehind && r.stable.seq() <= r.ordered {
+	if wasBehind && message.SeqOf(r.stable) <= r.ordered {
 		r.indulged += min(pause, r.p.ViewTimeout) * indulgence
 	} else {
 		r.indulged -= min(pause, r.indulged)
@@ -55,7 +57,7 @@ func (r *Replica) catchesUp() bool {
 	case r.excused == 0 || r.progress > r.excused:
 		r.excused = max(r.now, 1)
 	}
-	return r.stable.seq() > r.ordered || r.now-min(r.excused, r.now) < 4*r.timeout && r.indulged < 32*r.timeout*indulgence
+	return message.SeqOf(r.stable) > r.ordered || r.now-min(r.excused, r.now) < 4*r.timeout && r.indulged < 32*r.timeout*indulgence
 }
 
 // indulgence is how much longer than the time in which statuses alone excuse this
@@ -81,7 +83,7 @@ func (r *Replica) working() bool {
 
 // unsettled reports whether the state executed here is not stable yet.
 func (r *Replica) unsettled() bool {
-	return r.ordered > r.stable.seq() || r.stable.bare() && r.ordered == r.stable.Seq
+	return r.ordered > message.SeqOf(r.stable) || message.IsBare(r.stable) && r.ordered == r.stable.Seq
 }
 
 // requestTimer leaves a view whose primary lets the oldest pending request
@@ -106,7 +108,7 @@ func (r *Replica) requestTimer() {
 // relay sends a pending request to all.
 func (r *Replica) relay(e *entry) {
 	e.relayed = r.now
-	r.eager(ToAll, e.request.frame)
+	r.eager(ToAll, e.request.Frame())
 	r.ask(ToAll)
 	r.event(Event{Kind: EventRelayed, Peer: -1, View: r.view})
 }

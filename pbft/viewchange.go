@@ -3,8 +3,12 @@ package pbft
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
+
+// maxViewJump is how far above this replica's view that of a peer may be.
+const maxViewJump = 1 << 32
 
 // change is a view-change with its frame.
 type change struct {
@@ -32,7 +36,7 @@ func (r *Replica) leave(to View, why Reason) {
 	r.view, r.active, r.fixed, r.top, r.skipped, r.closed = to, false, 0, 0, 0, 0
 	r.newView, r.newChanges, r.wantedNew, r.fetched, r.newViewAt = nil, nil, nil, nil, 0
 	c := &ViewChange{View: to, Stable: r.stable}
-	for seq := r.stable.seq() + 1; seq <= r.stable.seq()+r.p.Log; seq++ {
+	for seq := message.SeqOf(r.stable) + 1; seq <= message.SeqOf(r.stable)+r.p.Log; seq++ {
 		s := r.peek(seq)
 		if s == nil {
 			continue
@@ -42,7 +46,7 @@ func (r *Replica) leave(to View, why Reason) {
 			c.Prepared = append(c.Prepared, *s.cert)
 		}
 	}
-	f := r.signed(KindViewChange, c.encode())
+	f := r.signed(KindViewChange, message.Encode(c))
 	r.change = &change{ViewChange: c, frame: f, author: r.self}
 	r.changes[r.self] = r.change
 	r.logView(to, f)
@@ -69,7 +73,7 @@ func (r *Replica) onViewChange(m *Message, c *ViewChange) {
 	}
 	if have := r.changes[author]; have != nil {
 		if have.View == c.View && have.frame.Digest() != m.Frame.Digest() {
-			r.accuse(equivocation(author, have.frame, m.Frame))
+			r.accuse(message.Equivocation(author, have.frame, m.Frame))
 			return
 		}
 		if have.View >= c.View {
@@ -80,7 +84,7 @@ func (r *Replica) onViewChange(m *Message, c *ViewChange) {
 	r.changes[author] = x
 	p := &r.peers[author]
 	p.view = max(p.view, c.View)
-	if c.Stable.seq() > r.stable.seq() {
+	if message.SeqOf(c.Stable) > message.SeqOf(r.stable) {
 		r.adopt(c.Stable)
 	}
 	r.join()
@@ -141,49 +145,11 @@ func (r *Replica) isComplete(c *change) bool {
 	}
 	c.complete = true
 	for i := range c.Prepared {
-		if c.Prepared[i].Seq > r.stable.seq() && r.content(c.Prepared[i].Digest, c.author) == nil {
+		if c.Prepared[i].Seq > message.SeqOf(r.stable) && r.content(c.Prepared[i].Digest, c.author) == nil {
 			c.complete = false
 		}
 	}
 	return c.complete
-}
-
-// choose derives the new view's slots from exactly q view-changes, the same
-// at primary and backups [PBFT99 §4.4]: the highest stable checkpoint, and for
-// each slot above it up to the highest prepared one the digest prepared in
-// the highest view, or the null batch.
-func choose(changes []*change, view View) (*Stable, []Vote) {
-	var stable *Stable
-	for _, c := range changes {
-		if c.Stable.seq() > stable.seq() {
-			stable = c.Stable
-		}
-	}
-	low := stable.seq()
-	top := low
-	for _, c := range changes {
-		if n := len(c.Prepared); n > 0 {
-			top = max(top, c.Prepared[n-1].Seq)
-		}
-	}
-	picks := make([]Vote, top-low)
-	from := make([]View, top-low)
-	for i := range picks {
-		picks[i] = Vote{View: view, Seq: low + 1 + Seq(i)}
-	}
-	for _, c := range changes {
-		for i := range c.Prepared {
-			p := &c.Prepared[i]
-			if p.Seq <= low {
-				continue
-			}
-			at := p.Seq - low - 1
-			if p.View+1 > from[at] { // from is the view + 1, 0: no certificate yet
-				picks[at].Digest, from[at] = p.Digest, p.View+1
-			}
-		}
-	}
-	return stable, picks
 }
 
 // findChange returns a view-change that is held, by digest.
@@ -201,4 +167,13 @@ func (r *Replica) findChange(d wire.Digest) *change {
 // wantsChange reports whether a NewView waits for this view-change.
 func (r *Replica) wantsChange(d wire.Digest) bool {
 	return r.wantedNew != nil && r.store.wants[d] != nil && r.store.wants[d].change
+}
+
+// choose derives the new view's stable checkpoint and slots from exactly q view-changes.
+func choose(changes []*change, view View) (*Stable, []Vote) {
+	bodies := make([]*ViewChange, len(changes))
+	for i, c := range changes {
+		bodies[i] = c.ViewChange
+	}
+	return message.Choose(bodies, view)
 }

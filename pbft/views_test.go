@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -112,7 +113,7 @@ func (a *assembly) tick() {
 			a.t.Fatal(err)
 		}
 		if a.all[p.to].Wants(p.from, m) {
-			a.step(p.to, Received{p.from, Verified{m}})
+			a.step(p.to, Received{p.from, Verified{Message: m}})
 		}
 	}
 	delete(a.onWay, a.now)
@@ -128,8 +129,8 @@ func (a *assembly) tick() {
 func (a *assembly) spam(id int) {
 	for to, s := range a.all {
 		v := s.view + 1 + View(a.random.IntN(30))
-		a.post(id, to, a.w.signed(KindViewChange, id, (&ViewChange{View: v}).encode()))
-		a.post(id, to, a.w.plain(KindStatus, id, (&Status{View: v, Active: true, Ask: true}).encode()))
+		a.post(id, to, a.w.signed(KindViewChange, id, message.Encode(&ViewChange{View: v})))
+		a.post(id, to, a.w.plain(KindStatus, id, message.Encode(&Status{View: v, Active: true, Ask: true})))
 	}
 }
 
@@ -143,7 +144,7 @@ func (a *assembly) ask(limit int) int {
 		for id, s := range a.all {
 			missing = missing || !s.ran[a.asked]
 			if n%50 == 0 && s.asleep <= a.now && !s.ran[a.asked] {
-				a.step(id, Received{FromClient, a.w.msg(a.t, q.frame)})
+				a.step(id, Received{FromClient, a.w.msg(a.t, q.Frame())})
 			}
 		}
 		if !missing {

@@ -1,4 +1,4 @@
-package pbft
+package message
 
 import (
 	"crypto/sha256"
@@ -53,7 +53,7 @@ func TestEvidenceOutlivesItsEpoch(t *testing.T) {
 	vote := func(d byte) *wire.Frame {
 		return w.signed(KindPrepare, 2, Vote{View: 4, Seq: 6, Digest: wire.Digest{d}}.encode())
 	}
-	item := equivocation(2, vote(1), vote(2))
+	item := Equivocation(2, vote(1), vote(2))
 	for replaced := range 4 {
 		members := append([]auth.PublicKey(nil), w.cfg.Members...)
 		members[replaced] = w.client.Public()
@@ -68,41 +68,5 @@ func TestEvidenceOutlivesItsEpoch(t *testing.T) {
 		if NewOpener(after, auth.Ed25519{}).Verify(item) == nil {
 			t.Error("I6: convicted in an epoch that is not known")
 		}
-	}
-}
-
-// The log of a newcomer names no slot before its first sync, and so the newcomer
-// votes on none [D3].
-func TestNewcomerVotesOnceItsLogNamesTheEpoch(t *testing.T) {
-	w := newWorld(4)
-	after, err := w.cfg.Close(w.ending([]byte("next")), w.cfg.Members, auth.Ed25519{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.cfg = after
-	primary := after.Primary(0)
-	self := (primary + 1) % 4
-	var e Effects
-	r := (&Restore{Config: after}).Replica(Options{Config: after, Self: self, Signer: w.signers[self], Judge: anyone{}, Counter: 1}, Applied{}, true, &e)
-	r.joining = false
-	prepares := func(in Input) (n int) {
-		e.Reset()
-		r.Step(in, &e)
-		for _, s := range append(e.Eager, e.Sends...) {
-			if Kind(s.Frame.Kind) == KindPrepare {
-				n++
-			}
-		}
-		return n
-	}
-	batch := w.plain(KindBatch, wire.NoAuthor, (&Batch{Time: 10}).encode())
-	vote := Vote{Seq: after.Base.Seq + 1, Digest: batch.Digest()}
-	early := prepares(Clock{1, 10}) + prepares(Received{primary, w.msg(t, batch)}) +
-		prepares(Received{primary, w.msg(t, w.signed(KindPrePrepare, primary, vote.encode()))})
-	if early > 0 {
-		t.Error("D3: a newcomer voted before its log named the epoch")
-	}
-	if prepares(Synced{r.appended}) != 1 {
-		t.Error("no vote after the sync")
 	}
 }

@@ -1,4 +1,4 @@
-package pbft
+package message
 
 import (
 	"github.com/tagma-db/tagma/auth"

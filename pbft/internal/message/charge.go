@@ -1,4 +1,4 @@
-package pbft
+package message
 
 import (
 	"crypto/sha256"
@@ -78,8 +78,8 @@ const (
 // evidenceMagic begins the encoding of an item.
 var evidenceMagic = [4]byte{'T', 'G', 'E', 1}
 
-// equivocation is evidence of two frames of one author, in either order.
-func equivocation(culprit int, a, b *wire.Frame) *Evidence {
+// Equivocation is evidence of two frames of one author, in either order.
+func Equivocation(culprit int, a, b *wire.Frame) *Evidence {
 	x, y := a.Digest(), b.Digest()
 	if string(x[:]) > string(y[:]) {
 		a, b = b, a
@@ -131,16 +131,16 @@ func (e *Evidence) Place() (view View, seq Seq) {
 //
 //	magic 4 | charge 1 | accused 2 | frames 2 + (4 + n) each
 func (e *Evidence) Encode() []byte {
-	w := wire.Writer{B: make([]byte, 0, e.size())}
+	w := wire.Writer{B: make([]byte, 0, EvidenceSize(e))}
 	w.Raw(evidenceMagic[:])
 	w.U8(uint8(e.Charge))
 	w.U16(uint16(e.Culprit))
-	encodeFrames(&w, e.Frames)
+	EncodeFrames(&w, e.Frames)
 	return w.B
 }
 
-// size is the length of the encoding, in bytes.
-func (e *Evidence) size() int {
+// EvidenceSize is the length of the encoding, in bytes.
+func EvidenceSize(e *Evidence) int {
 	n := len(evidenceMagic) + 1 + 2 + 2
 	for _, f := range e.Frames {
 		n += 4 + len(f.Raw())

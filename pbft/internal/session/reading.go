@@ -1,9 +1,10 @@
-package pbft
+package session
 
 import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -20,9 +21,15 @@ type reading struct {
 	again   bool // asked for the second time
 	nonce   uint64
 	index   int         // among the operations of its question
-	answers []*ReadItem // by replica, to this question
-	retryAt Ticks
+	answers []*readVote // by replica, to this question
+	retryAt message.Ticks
 	urged   bool // the digest is decided, the result is asked for
+}
+
+// readVote is one replica's answer to one read.
+type readVote struct {
+	message.ReadItem
+	seq message.Seq // up to which that replica had executed
 }
 
 // Read queues an operation that writes nothing; Flush sends it. It is asked of
@@ -31,7 +38,7 @@ type reading struct {
 // must have read equal versions of the keyspace, not only equal rows. token
 // comes back in its Completion; op is at most MaxOperation bytes and must not
 // change.
-func (c *Client) Read(token uint64, op []byte, exact bool, deadline Ticks) {
+func (c *Client) Read(token uint64, op []byte, exact bool, deadline message.Ticks) {
 	c.unread = append(c.unread, &reading{operation: operation{token: token, op: op, deadline: deadline}, exact: exact})
 }
 
@@ -45,16 +52,16 @@ func (c *Client) startReads(out *ClientEffects) {
 	}
 	for len(c.unread) > 0 && len(c.reads) < maxUnderWay && !c.ended {
 		c.asked, c.readAt = c.asked+1, c.now
-		q := Read{Nonce: c.nonces() + c.asked, Full: c.teller(), Keyspace: c.keyspace}
+		q := message.Read{Nonce: c.nonces() + c.asked, Full: c.teller(), Keyspace: c.keyspace}
 		size := 0
 		for _, d := range c.unread {
-			if len(q.Ops) == MaxReads || len(q.Ops) > 0 && size+len(d.op) > MaxRequest {
+			if len(q.Ops) == message.MaxReads || len(q.Ops) > 0 && size+len(d.op) > message.MaxRequest {
 				break
 			}
 			if d.again {
-				q.Full = FullFromAll
+				q.Full = message.FullFromAll
 			}
-			d.nonce, d.index, d.answers = q.Nonce, len(q.Ops), make([]*ReadItem, len(c.cfg.Members))
+			d.nonce, d.index, d.answers = q.Nonce, len(q.Ops), make([]*readVote, len(c.cfg.Members))
 			d.retryAt, d.urged = c.now+c.p.Retry, false
 			if d.again {
 				d.retryAt += 2 * c.p.Retry // the order would not be quicker
@@ -64,7 +71,7 @@ func (c *Client) startReads(out *ClientEffects) {
 		}
 		c.reads = append(c.reads, c.unread[:len(q.Ops)]...)
 		c.unread = slices.Delete(c.unread, 0, len(q.Ops))
-		out.Sends = append(out.Sends, Send{ToAll, q.Frame(c.cfg)})
+		out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: q.Frame(c.cfg)})
 	}
 }
 
@@ -89,11 +96,11 @@ func (c *Client) isQuiet(id int) bool { return c.asked > c.heard[id]+quiet }
 // for those that are quiet or have lied.
 func (c *Client) teller() int {
 	for i := range c.cfg.Members {
-		if id := (int(c.asked%MaxReads) + i) % len(c.cfg.Members); !c.isQuiet(id) && !c.suspect[id] {
+		if id := (int(c.asked%message.MaxReads) + i) % len(c.cfg.Members); !c.isQuiet(id) && !c.suspect[id] {
 			return id
 		}
 	}
-	return FullFromAll
+	return message.FullFromAll
 }
 
 // askAgain asks once more, now all for the whole result, and after that has the
@@ -131,7 +138,7 @@ func (c *Client) clockReads(out *ClientEffects) {
 		if d.deadline > c.now {
 			return false
 		}
-		out.Done = append(out.Done, Completion{Token: d.token, Outcome: OutcomeNotDone, Status: Refused})
+		out.Done = append(out.Done, Completion{Token: d.token, Outcome: OutcomeNotDone, Status: message.Refused})
 		return true
 	}
 	c.unread = slices.DeleteFunc(c.unread, over)
@@ -146,7 +153,7 @@ func (c *Client) clockReads(out *ClientEffects) {
 }
 
 // ReceiveRead takes an answer to reads that came over the link of replica from.
-func (c *Client) ReceiveRead(from int, a *ReadAnswer, out *ClientEffects) {
+func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects) {
 	if from < 0 || from >= len(c.cfg.Members) {
 		return
 	}
@@ -157,12 +164,11 @@ func (c *Client) ReceiveRead(from int, a *ReadAnswer, out *ClientEffects) {
 		if d.nonce != a.Nonce || d.answers[from] != nil {
 			continue
 		}
-		x := &ReadItem{Kind: ReadRetry}
+		x := &readVote{ReadItem: message.ReadItem{Kind: message.ReadRetry}}
 		if d.index < len(a.Items) {
-			x = &a.Items[d.index]
-			x.seq = a.Seq
+			x.ReadItem, x.seq = a.Items[d.index], a.Seq
 		}
-		if x.Full && ResultDigest(x.Result) != x.Digest {
+		if x.Full && message.ResultDigest(x.Result) != x.Digest {
 			c.accuse(from, out)
 			break
 		}
@@ -183,10 +189,10 @@ func (c *Client) decideRead(d *reading, out *ClientEffects) {
 				open++
 			}
 			continue
-		case a.Kind == ReadRefused:
+		case a.Kind == message.ReadRefused:
 			refused++
 		}
-		if a.Kind != ReadRows {
+		if a.Kind != message.ReadRows {
 			continue
 		}
 		votes, rows := c.countRead(d, a)
@@ -208,9 +214,9 @@ func (c *Client) decideRead(d *reading, out *ClientEffects) {
 }
 
 // countRead counts the answers that agree with a, and those with its rows.
-func (c *Client) countRead(d *reading, a *ReadItem) (votes, rows int) {
+func (c *Client) countRead(d *reading, a *readVote) (votes, rows int) {
 	for _, b := range d.answers {
-		if b == nil || b.Kind != ReadRows || b.Digest != a.Digest {
+		if b == nil || b.Kind != message.ReadRows || b.Digest != a.Digest {
 			continue
 		}
 		rows++
@@ -223,8 +229,8 @@ func (c *Client) countRead(d *reading, a *ReadItem) (votes, rows int) {
 
 // acceptRead ends a read that q replicas answered as a does, once one of them
 // has sent the result.
-func (c *Client) acceptRead(d *reading, a *ReadItem, out *ClientEffects) {
-	var result *ReadItem
+func (c *Client) acceptRead(d *reading, a *readVote, out *ClientEffects) {
+	var result *readVote
 	for _, b := range d.answers {
 		if b != nil && b.Full && b.Digest == a.Digest {
 			result = b
@@ -239,7 +245,7 @@ func (c *Client) acceptRead(d *reading, a *ReadItem, out *ClientEffects) {
 	}
 	c.endRead(d)
 	c.judgeRead(d, a.Digest, out)
-	out.Done = append(out.Done, Completion{Token: d.token, Outcome: OutcomeDone, Status: Done, Result: result.Result,
+	out.Done = append(out.Done, Completion{Token: d.token, Outcome: OutcomeDone, Status: message.Done, Result: result.Result,
 		Read: true, Version: c.reached(d, a)})
 }
 
@@ -250,18 +256,18 @@ func (c *Client) acceptRead(d *reading, a *ReadItem, out *ClientEffects) {
 // that f+1 of them reach is no invention, since a correct one is among these,
 // but it may be older than such a write, and the rows may be those of another
 // version if a row came and went between two of them.
-func (c *Client) reached(d *reading, a *ReadItem) uint64 {
+func (c *Client) reached(d *reading, a *readVote) uint64 {
 	if d.exact {
 		return a.Version
 	}
 	best := uint64(0)
 	for _, b := range d.answers {
-		if b == nil || b.Kind != ReadRows || b.Digest != a.Digest {
+		if b == nil || b.Kind != message.ReadRows || b.Digest != a.Digest {
 			continue
 		}
 		above := 0
 		for _, o := range d.answers {
-			if o != nil && o.Kind == ReadRows && o.Digest == a.Digest && o.Version >= b.Version {
+			if o != nil && o.Kind == message.ReadRows && o.Digest == a.Digest && o.Version >= b.Version {
 				above++
 			}
 		}
@@ -277,13 +283,13 @@ func (c *Client) reached(d *reading, a *ReadItem) uint64 {
 // may differ rightly; one is behind, one ahead.
 func (c *Client) judgeRead(d *reading, accepted wire.Digest, out *ClientEffects) {
 	for id, b := range d.answers {
-		if b == nil || b.Kind != ReadRows {
+		if b == nil || b.Kind != message.ReadRows {
 			continue
 		}
 		against := 0
 		var version uint64
 		for _, o := range d.answers {
-			if o != nil && o.Kind == ReadRows && o.Digest == accepted && o.seq == b.seq {
+			if o != nil && o.Kind == message.ReadRows && o.Digest == accepted && o.seq == b.seq {
 				if against == 0 || o.Version == version {
 					against, version = against+1, o.Version
 				}
@@ -296,10 +302,10 @@ func (c *Client) judgeRead(d *reading, accepted wire.Digest, out *ClientEffects)
 }
 
 // DecodeReadAnswer is DecodeReply for answers to reads.
-func (c *Client) DecodeReadAnswer(from int, f *wire.Frame) *ReadAnswer {
-	m, err := Decode(c.cfg, f)
-	if err != nil || m.Kind() != KindReadAnswer || m.Author() != from {
+func (c *Client) DecodeReadAnswer(from int, f *wire.Frame) *message.ReadAnswer {
+	m, err := message.Decode(c.cfg, f)
+	if err != nil || m.Kind() != message.KindReadAnswer || m.Author() != from {
 		return nil
 	}
-	return m.body.(*ReadAnswer)
+	return message.Body(m).(*message.ReadAnswer)
 }

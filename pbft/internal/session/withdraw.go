@@ -1,4 +1,6 @@
-package pbft
+package session
+
+import "github.com/tagma-db/tagma/pbft/internal/message"
 
 // withdraw gives a request up that f+1 replicas have no room for. Others may
 // hold it and order it, so the client has an empty request of the same number
@@ -6,7 +8,7 @@ package pbft
 func (c *Client) withdraw(f *flight, out *ClientEffects) {
 	refusals := 0
 	for _, p := range f.replies {
-		if p != nil && p.Status == NoSpace {
+		if p != nil && p.Status == message.NoSpace {
 			refusals++
 		}
 	}
@@ -14,7 +16,7 @@ func (c *Client) withdraw(f *flight, out *ClientEffects) {
 		return
 	}
 	q := f.request
-	f.without = NewRequest(c.cfg, c.sign, Request{Keyspace: q.Keyspace, Session: q.Session, Number: q.Number, Acked: q.Acked}, nil)
+	f.without = message.NewRequest(c.cfg, c.sign, message.Request{Keyspace: q.Keyspace, Session: q.Session, Number: q.Number, Acked: q.Acked}, nil)
 	f.odd, f.gap = (f.sent+1)%2, c.p.Retry
 	c.transmit(f, out)
 }
@@ -29,14 +31,14 @@ func (c *Client) withdrawn(f *flight, out *ClientEffects) {
 			o.alone = true
 			c.queue = append(c.queue, o)
 		default:
-			out.Done = append(out.Done, Completion{Token: o.token, Outcome: OutcomeNotDone, Status: NoSpace})
+			out.Done = append(out.Done, Completion{Token: o.token, Outcome: OutcomeNotDone, Status: message.NoSpace})
 		}
 	}
 }
 
 // forgotten notes that a replica executed a request and keeps its result no more. Once f+1
 // say so nobody correct need have it.
-func (c *Client) forgotten(f *flight, from int, p *Reply, out *ClientEffects) {
+func (c *Client) forgotten(f *flight, from int, p *message.Reply, out *ClientEffects) {
 	if f.forgot.Add(from); f.forgot.Len() >= c.cfg.Size().Weak() {
 		c.complete(f, p, nil, out)
 	}

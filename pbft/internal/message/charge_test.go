@@ -1,4 +1,4 @@
-package pbft
+package message
 
 import (
 	"bytes"
@@ -19,7 +19,7 @@ func (w *world) exhibits() []*Evidence {
 	none := w.plain(KindBatch, wire.NoAuthor, []byte("no batch"))
 	p := w.signed(KindPrePrepare, 0, Vote{View: 0, Seq: 1, Digest: none.Digest()}.encode())
 	return []*Evidence{
-		equivocation(2, w.signed(KindPrepare, 2, Vote{0, 5, wire.Digest{1}}.encode()), w.signed(KindPrepare, 2, Vote{0, 5, wire.Digest{2}}.encode())),
+		Equivocation(2, w.signed(KindPrepare, 2, Vote{0, 5, wire.Digest{1}}.encode()), w.signed(KindPrepare, 2, Vote{0, 5, wire.Digest{2}}.encode())),
 		{ChargeDiverged, 3, append([]*wire.Frame{w.signed(KindCheckpoint, 3, Checkpoint{Seq: 4}.encode())}, w.stable(4).frames...)},
 		{ChargeInvalid, 2, []*wire.Frame{w.signed(KindViewChange, 2, nil)}},
 		{ChargeNewView, 1, []*wire.Frame{w.newViewOf(wire.Digest{2}, c0, c1, c2), c0, c1, c2}},
@@ -62,7 +62,7 @@ func TestEvidenceIsTheSameForAll(t *testing.T) {
 	w := newWorld(7)
 	a := w.signed(KindPrepare, 2, Vote{0, 5, wire.Digest{1}}.encode())
 	b := w.signed(KindPrepare, 2, Vote{0, 5, wire.Digest{2}}.encode())
-	if x, y := equivocation(2, a, b), equivocation(2, b, a); !bytes.Equal(x.Encode(), y.Encode()) || x.ID() != y.ID() {
+	if x, y := Equivocation(2, a, b), Equivocation(2, b, a); !bytes.Equal(x.Encode(), y.Encode()) || x.ID() != y.ID() {
 		t.Error("two observers record one equivocation as two")
 	}
 	k := w.signed(KindCheckpoint, 6, Checkpoint{Seq: 4}.encode())

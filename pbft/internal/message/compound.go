@@ -1,4 +1,4 @@
-package pbft
+package message
 
 import (
 	"github.com/tagma-db/tagma/quorum"
@@ -15,10 +15,10 @@ type ViewChange struct {
 func (c *ViewChange) encode() []byte {
 	var w wire.Writer
 	w.U64(uint64(c.View))
-	encodeStable(&w, c.Stable)
+	EncodeStable(&w, c.Stable)
 	w.U16(uint16(len(c.Prepared)))
 	for i := range c.Prepared {
-		c.Prepared[i].encode(&w)
+		EncodePrepared(&w, &c.Prepared[i])
 	}
 	return w.B
 }
@@ -37,7 +37,8 @@ type ChangeRef struct {
 	Digest wire.Digest
 }
 
-func encodeNewView(view View, changes []ChangeRef, proposals []*wire.Frame) []byte {
+// EncodeNewView returns the body of a new-view.
+func EncodeNewView(view View, changes []ChangeRef, proposals []*wire.Frame) []byte {
 	var w wire.Writer
 	w.U64(uint64(view))
 	w.U16(uint16(len(changes)))
@@ -45,23 +46,21 @@ func encodeNewView(view View, changes []ChangeRef, proposals []*wire.Frame) []by
 		w.U16(uint16(c.Author))
 		w.Raw(c.Digest[:])
 	}
-	encodeFrames(&w, proposals)
+	EncodeFrames(&w, proposals)
 	return w.B
 }
 
-func encodeStable(w *wire.Writer, s *Stable) {
-	if s == nil || s.bare() {
+// EncodeStable appends a stable certificate; that of an epoch's base is empty.
+func EncodeStable(w *wire.Writer, s *Stable) {
+	if s == nil || IsBare(s) {
 		w.U16(0)
 		return
 	}
-	encodeFrames(w, s.frames)
+	EncodeFrames(w, s.frames)
 }
 
-// decoder decodes the messages that contain frames.
-type decoder struct{ cfg *Config }
-
-// frame decodes one contained frame, which must be of the given kind.
-func (d decoder) frame(r *wire.Reader, kind Kind) *Message {
+// decodeFrame decodes one contained frame, which must be of the given kind.
+func decodeFrame(cfg *Config, r *wire.Reader, kind Kind) *Message {
 	raw := r.Bytes(wire.MaxFrame)
 	if r.Err() != nil {
 		return nil
@@ -71,7 +70,7 @@ func (d decoder) frame(r *wire.Reader, kind Kind) *Message {
 		r.Fail()
 		return nil
 	}
-	m, err := Decode(d.cfg, f)
+	m, err := Decode(cfg, f)
 	if err != nil {
 		r.Fail()
 		return nil
@@ -82,20 +81,20 @@ func (d decoder) frame(r *wire.Reader, kind Kind) *Message {
 // minFrame is the least size of a contained, signed vote with its length.
 const minFrame = 4 + wire.SignedOverhead
 
-// stable decodes a stable certificate; an empty one is the epoch's base.
-func (d decoder) stable(r *wire.Reader) *Stable {
+// DecodeStable decodes a stable certificate; an empty one is the epoch's base.
+func DecodeStable(cfg *Config, r *wire.Reader) *Stable {
 	n := r.Count(quorum.MaxN, minFrame)
 	if n == 0 {
-		return d.cfg.base()
+		return Base(cfg)
 	}
-	if n != d.cfg.Size().Quorum() {
+	if n != cfg.Size().Quorum() {
 		r.Fail()
 		return nil
 	}
 	s := &Stable{frames: make([]*wire.Frame, 0, n)}
 	last := -1
 	for range n {
-		m := d.frame(r, KindCheckpoint)
+		m := decodeFrame(cfg, r, KindCheckpoint)
 		if m == nil {
 			return nil
 		}
@@ -110,22 +109,22 @@ func (d decoder) stable(r *wire.Reader) *Stable {
 	return s
 }
 
-// prepared decodes a prepared certificate.
-func (d decoder) prepared(r *wire.Reader) (p Prepared) {
-	m := d.frame(r, KindPrePrepare)
+// DecodePrepared decodes a prepared certificate.
+func DecodePrepared(cfg *Config, r *wire.Reader) (p Prepared) {
+	m := decodeFrame(cfg, r, KindPrePrepare)
 	if m == nil {
 		return p
 	}
 	p.Vote, p.proposal = *m.body.(*Vote), m.Frame
 	n := r.Count(quorum.MaxN, minFrame)
-	if n != d.cfg.Size().Quorum()-1 {
+	if n != cfg.Size().Quorum()-1 {
 		r.Fail()
 		return p
 	}
 	p.prepares = make([]*wire.Frame, 0, n)
 	last := -1
 	for range n {
-		m := d.frame(r, KindPrepare)
+		m := decodeFrame(cfg, r, KindPrepare)
 		if m == nil {
 			return p
 		}
@@ -139,49 +138,49 @@ func (d decoder) prepared(r *wire.Reader) (p Prepared) {
 	return p
 }
 
-func (d decoder) viewChange(r *wire.Reader) *ViewChange {
+func decodeViewChange(cfg *Config, r *wire.Reader) *ViewChange {
 	c := &ViewChange{View: View(r.U64())}
-	c.Stable = d.stable(r)
-	n := r.Count(int(d.cfg.Params.Log), minFrame)
-	low, last := c.Stable.seq(), c.Stable.seq()
+	c.Stable = DecodeStable(cfg, r)
+	n := r.Count(int(cfg.Params.Log), minFrame)
+	low, last := SeqOf(c.Stable), SeqOf(c.Stable)
 	for range n {
-		p := d.prepared(r)
+		p := DecodePrepared(cfg, r)
 		if r.Err() != nil {
 			return c
 		}
-		if p.Seq <= last || p.Seq > low+d.cfg.Params.Log || p.View >= c.View {
+		if p.Seq <= last || p.Seq > low+cfg.Params.Log || p.View >= c.View {
 			r.Fail()
 			return c
 		}
 		last = p.Seq
 		c.Prepared = append(c.Prepared, p)
 	}
-	if c.View == 0 || c.View > maxView {
+	if c.View == 0 || c.View > MaxView {
 		r.Fail()
 	}
 	return c
 }
 
-func (d decoder) newView(r *wire.Reader) *NewView {
+func decodeNewView(cfg *Config, r *wire.Reader) *NewView {
 	v := &NewView{View: View(r.U64())}
 	n := r.Count(quorum.MaxN, 34)
-	if n != d.cfg.Size().Quorum() || v.View == 0 || v.View > maxView {
+	if n != cfg.Size().Quorum() || v.View == 0 || v.View > MaxView {
 		r.Fail()
 		return v
 	}
 	last := -1
 	for range n {
 		ref := ChangeRef{Author: int(r.U16()), Digest: r.Digest()}
-		if ref.Author <= last || ref.Author >= len(d.cfg.Members) {
+		if ref.Author <= last || ref.Author >= len(cfg.Members) {
 			r.Fail()
 			return v
 		}
 		last = ref.Author
 		v.Changes = append(v.Changes, ref)
 	}
-	n = r.Count(int(d.cfg.Params.Log), minFrame)
+	n = r.Count(int(cfg.Params.Log), minFrame)
 	for i := range n {
-		m := d.frame(r, KindPrePrepare)
+		m := decodeFrame(cfg, r, KindPrePrepare)
 		if m == nil {
 			return v
 		}
@@ -239,7 +238,7 @@ func decodeStatus(r *wire.Reader) *Status {
 	flags := r.U8()
 	s.Ask, s.Full, s.Base = flags&1 != 0, flags&2 != 0, Seq(r.U64())
 	s.Claims = decodeDigests(r, MaxClaims)
-	if flags > 3 || s.View > maxView || max(s.Stable, s.Executed, s.Base) > maxSeq || len(s.Claims) > 0 && s.Base+Seq(len(s.Claims)) > s.Executed {
+	if flags > 3 || s.View > MaxView || max(s.Stable, s.Executed, s.Base) > MaxSeq || len(s.Claims) > 0 && s.Base+Seq(len(s.Claims)) > s.Executed {
 		r.Fail()
 	}
 	return s
@@ -284,7 +283,7 @@ func (p *Probe) Frame(c *Config) *wire.Frame {
 	for _, d := range p.Wanted {
 		w.Raw(d[:])
 	}
-	return wire.Encode(c.header(KindProbe, wire.NoAuthor), w.B)
+	return wire.Encode(Header(c, KindProbe, wire.NoAuthor), w.B)
 }
 
 // Frame encodes the report as replica author.
@@ -306,7 +305,7 @@ func (p *Report) Frame(c *Config, author int) *wire.Frame {
 	for _, e := range p.Shown {
 		w.Bytes(e.Encode())
 	}
-	return wire.Encode(c.header(KindReport, author), w.B)
+	return wire.Encode(Header(c, KindReport, author), w.B)
 }
 
 func decodeReport(c *Config, r *wire.Reader) *Report {

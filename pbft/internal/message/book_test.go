@@ -1,4 +1,4 @@
-package pbft
+package message
 
 import (
 	"slices"
@@ -24,7 +24,7 @@ func (w *world) proofOf(culprit, salt, size int) *Evidence {
 func (b *Book) held() (n int, bytes int) {
 	for _, list := range b.items {
 		for _, e := range list {
-			n, bytes = n+1, bytes+e.size()
+			n, bytes = n+1, bytes+EvidenceSize(e)
 		}
 	}
 	return n, bytes
@@ -62,7 +62,7 @@ func TestBookIsBounded(t *testing.T) {
 	}
 	for _, e := range []*Evidence{w.junkOf(3, 0, maxJunk), w.proofOf(3, 0, MaxEvidence), {ChargeInvalid, 4, b.items[2][0].Frames}, {ChargeInvalid, -1, nil}} {
 		if b.Wants(e) {
-			t.Errorf("an item of %d bytes against %d is wanted", e.size(), e.Culprit)
+			t.Errorf("an item of %d bytes against %d is wanted", EvidenceSize(e), e.Culprit)
 		}
 	}
 }

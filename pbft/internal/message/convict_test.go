@@ -1,4 +1,4 @@
-package pbft
+package message
 
 import (
 	"errors"
@@ -22,7 +22,7 @@ func (w *world) newViewOf(digest wire.Digest, changes ...*wire.Frame) *wire.Fram
 		refs = append(refs, ChangeRef{i, f.Digest()})
 	}
 	p := w.signed(KindPrePrepare, 1, Vote{View: 1, Seq: 1, Digest: digest}.encode())
-	return w.signed(KindNewView, 1, encodeNewView(1, refs, []*wire.Frame{p}))
+	return w.signed(KindNewView, 1, EncodeNewView(1, refs, []*wire.Frame{p}))
 }
 
 // resigned is a frame with another signature.
@@ -112,7 +112,7 @@ func (yes) Verify(auth.PublicKey, []byte, []byte) bool { return true }
 func TestSigningTwiceIsNoLie(t *testing.T) {
 	w := newWorld(4)
 	a := w.signed(KindPrepare, 2, Vote{0, 5, wire.Digest{1}}.encode())
-	e := equivocation(2, a, resigned(a))
+	e := Equivocation(2, a, resigned(a))
 	if err := NewOpener(w.cfg, yes{}).Verify(e); err != errSame {
 		t.Fatalf("I6: %v", err)
 	}
@@ -181,7 +181,7 @@ func TestBadNewViewConvicts(t *testing.T) {
 	for _, id := range []int{0, 2, 3} {
 		refs = append(refs, ChangeRef{id, w.changeOf(id, 1, 1).Digest()})
 	}
-	without := w.signed(KindNewView, 1, encodeNewView(1, refs, nil))
+	without := w.signed(KindNewView, 1, EncodeNewView(1, refs, nil))
 	item := func(name string, want error, frames ...*wire.Frame) trial {
 		return trial{name, ChargeNewView, 1, frames, want}
 	}
@@ -241,58 +241,41 @@ func TestBadBatchConvicts(t *testing.T) {
 	})
 }
 
-// TestReplicaShowsABadBatch: what a replica says of an invalid batch is proven,
-// and it leaves the view at once.
-func TestReplicaShowsABadBatch(t *testing.T) {
+// Certificates of repeated, too few, false, other or foreign votes are refused
+// wherever they come.
+func TestForgedCertificates(t *testing.T) {
 	w := newWorld(4)
-	false1 := resigned(NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Number: 1}, [][]byte{[]byte("x")}).frame)
-	named := w.plain(KindBatch, wire.NoAuthor, (&Batch{Time: 1, Requests: []wire.Digest{false1.Digest()}}).encode())
-	none := w.plain(KindBatch, wire.NoAuthor, []byte("no batch"))
-	for _, b := range []*wire.Frame{named, none} {
-		r := w.replica(1, nil)
-		var e Effects
-		r.Step(Clock{1, 1}, &e)
-		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, Vote{Seq: 1, Digest: b.Digest()}.encode()))}, &e)
-		if b == named {
-			r.Step(Received{0, w.msg(t, b)}, &e)
-			r.Step(Flush{}, &e)
-			r.Step(Invalid{0, false1}, &e)
-		} else {
-			r.Step(Invalid{0, b}, &e)
+	cert, vote := w.stable(4).frames, Vote{View: 0, Seq: 5, Digest: wire.Digest{1}}
+	p := w.prepared(vote)
+	prepare := func(id int, v Vote) *wire.Frame { return w.signed(KindPrepare, id, v.encode()) }
+	other := vote
+	other.Digest[0]++
+	change := func(stable []*wire.Frame, prepares ...*wire.Frame) *wire.Frame {
+		c := &ViewChange{View: 1, Stable: &Stable{Checkpoint: w.stable(4).Checkpoint, frames: stable}}
+		if len(prepares) > 0 {
+			c.Prepared = []Prepared{{Vote: vote, proposal: p.proposal, prepares: prepares}}
 		}
-		if r.view != 1 || len(e.Accused) != 1 || NewOpener(w.cfg, auth.Ed25519{}).Verify(e.Accused[0]) != nil {
-			t.Errorf("I6: view %d, accused %v", r.view, e.Accused)
-		}
+		return w.signed(KindViewChange, 2, c.encode())
 	}
-}
-
-// TestReplicaShowsABadNewView: so is what it says of each kind of NewView that
-// does not follow.
-func TestReplicaShowsABadNewView(t *testing.T) {
-	w := newWorld(4)
-	c0, c1, c2 := w.changeOf(0, 1, 1), w.changeOf(1, 1, 1), w.changeOf(2, 1, 1)
-	later := w.changeOf(2, 2, 1)
-	var refs []ChangeRef
-	for _, f := range []*wire.Frame{c0, c2, w.changeOf(3, 1, 1)} {
-		refs = append(refs, ChangeRef{int(f.Author), f.Digest()})
-	}
-	for name, frames := range map[string][]*wire.Frame{
-		"another digest":      {c0, c1, c2, w.newViewOf(wire.Digest{2}, c0, c1, c2)},
-		"one of a later view": {c0, c1, later, w.newViewOf(wire.Digest{1}, c0, c1, later)},
-		"not its own":         {c0, c2, w.changeOf(3, 1, 1), w.signed(KindNewView, 1, encodeNewView(1, refs, nil))},
+	for name, f := range map[string]*wire.Frame{
+		"":                          change(cert, p.prepares...),
+		"a checkpoint twice":        change([]*wire.Frame{cert[0], cert[1], cert[1]}),
+		"too few checkpoints":       change(cert[:2]),
+		"another epoch's":           change([]*wire.Frame{cert[0], cert[1], w.moved(cert[2])}),
+		"a forged checkpoint":       change([]*wire.Frame{cert[0], cert[1], resigned(cert[2])}),
+		"a prepare twice":           change(cert, p.prepares[0], p.prepares[0]),
+		"too few prepares":          change(cert, p.prepares[0]),
+		"a prepare for another":     change(cert, p.prepares[0], prepare(3, other)),
+		"a prepare of the primary":  change(cert, prepare(0, vote), p.prepares[0]),
+		"a forged prepare":          change(cert, p.prepares[0], resigned(p.prepares[1])),
+		"a prepare of another view": change(cert, p.prepares[0], prepare(3, Vote{View: 4, Seq: 5, Digest: vote.Digest})),
 	} {
-		r := w.replica(3, nil)
-		var e Effects
-		r.Step(Clock{1, 1}, &e)
-		for _, f := range frames {
-			if int(f.Author) != r.self {
-				r.Step(Received{int(f.Author), w.msg(t, f)}, &e)
-			} else {
-				r.changes[r.self] = &change{ViewChange: w.msg(t, f).body.(*ViewChange), frame: f, author: r.self}
-			}
+		m, err := Decode(w.cfg, f)
+		if err == nil {
+			_, err = NewOpener(w.cfg, auth.Ed25519{}).Open(m)
 		}
-		if len(e.Accused) != 1 || e.Accused[0].Charge != ChargeNewView || NewOpener(w.cfg, auth.Ed25519{}).Verify(e.Accused[0]) != nil {
-			t.Errorf("I6: %s: accused %v", name, e.Accused)
+		if (err != nil) != (name != "") {
+			t.Errorf("I1: %s: %v", name, err)
 		}
 	}
 }

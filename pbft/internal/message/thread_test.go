@@ -1,4 +1,4 @@
-package pbft
+package message
 
 import (
 	"testing"
@@ -9,7 +9,7 @@ import (
 // An answer is in the thread of its question.
 func TestThread(t *testing.T) {
 	w := newWorld(4)
-	q := w.request(7, 1)
+	q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Session: SessionID{1}, Number: 7}, [][]byte{{0}})
 	for _, x := range []struct {
 		name     string
 		ask, say Thread

@@ -1,4 +1,4 @@
-package pbft
+package message
 
 import (
 	"bytes"
@@ -95,9 +95,9 @@ func (o *Opener) verifyOld(e *Evidence, epoch uint64) error {
 func (o *Opener) signedBy(author int, f *wire.Frame) error {
 	kind := Kind(f.Kind)
 	switch {
-	case kind == 0 || kind >= kindEnd || !kind.signed() || kind.authorless():
+	case kind == 0 || kind >= kindEnd || !IsSigned(kind) || IsAuthorless(kind):
 		return errNotSigned
-	case f.Header != o.cfg.header(kind, author):
+	case f.Header != Header(o.cfg, kind, author):
 		return errNotOwn
 	case f.Signature == nil || !o.check(o.cfg.Members[author], f):
 		return errForged
@@ -156,9 +156,9 @@ func (o *Opener) diverged(frames []*wire.Frame) error {
 		return errFrames
 	}
 	var w wire.Writer
-	encodeFrames(&w, frames[1:])
+	EncodeFrames(&w, frames[1:])
 	r := wire.NewReader(w.B)
-	s := decoder{o.cfg}.stable(&r)
+	s := DecodeStable(o.cfg, &r)
 	if r.Done() != nil || s == nil || !o.checkAll(s.frames) {
 		return errNoCert
 	}
@@ -190,32 +190,32 @@ func (o *Opener) badNewView(frames []*wire.Frame) error {
 		return errFrames
 	}
 	v := m.body.(*NewView)
-	if !v.names(m.Author()) && len(frames) == 1 {
+	if !Names(v, m.Author()) && len(frames) == 1 {
 		return nil
 	}
-	quoted := map[wire.Digest]*change{}
+	quoted := map[wire.Digest]*Message{}
 	for _, f := range frames[1:] {
 		x, ok := o.exhibit(f, KindViewChange)
 		if !ok {
 			return errOtherFrom
 		}
-		quoted[f.Digest()] = &change{ViewChange: x.body.(*ViewChange), frame: f, author: x.Author()}
+		quoted[f.Digest()] = x
 	}
-	var used []*change
+	var used []*ViewChange
 	for _, ref := range v.Changes {
 		c := quoted[ref.Digest]
 		if c == nil {
 			continue
 		}
-		if c.author != ref.Author || c.View != v.View {
+		if c.Author() != ref.Author || ViewChangeOf(c).View != v.View {
 			return nil
 		}
-		used = append(used, c)
+		used = append(used, ViewChangeOf(c))
 	}
 	if len(used) < len(v.Changes) || len(frames)-1 > len(used) {
 		return errOtherFrom
 	}
-	if _, picks := choose(used, v.View); v.follows(picks) {
+	if _, picks := Choose(used, v.View); Follows(v, picks) {
 		return errFollows
 	}
 	return nil

@@ -1,4 +1,4 @@
-package pbft
+package message
 
 import (
 	"slices"
@@ -12,8 +12,8 @@ const (
 	maxOfCharge = 8       // items of one charge against one accused: more would tell nothing new
 )
 
-// share is how many bytes of evidence against one replica are kept.
-func (c *Config) share() int { return MaxBook / len(c.Members) }
+// BookShare is how many bytes of evidence against one replica are kept.
+func BookShare(c *Config) int { return MaxBook / len(c.Members) }
 
 // Book is the evidence that one replica holds. Every accused has a share of its
 // own, so that none crowds out another; within it witnessed items, the oldest
@@ -25,7 +25,7 @@ type Book struct {
 
 // NewBook makes an empty book for a group.
 func NewBook(c *Config) *Book {
-	return &Book{share: c.share(), items: make([][]*Evidence, len(c.Members))}
+	return &Book{share: BookShare(c), items: make([][]*Evidence, len(c.Members))}
 }
 
 // Wants reports whether Add would take the item. It costs no signature.
@@ -34,7 +34,7 @@ func (b *Book) Wants(e *Evidence) bool {
 		return false
 	}
 	var alike []*Evidence
-	size := e.size()
+	size := EvidenceSize(e)
 	if size > MaxEvidence || size > maxJunk && !e.Charge.Signed() {
 		return false
 	}
@@ -43,7 +43,7 @@ func (b *Book) Wants(e *Evidence) bool {
 			alike = append(alike, have)
 		}
 		if have.Charge.Signed() || !e.Charge.Signed() {
-			size += have.size()
+			size += EvidenceSize(have)
 		}
 	}
 	if len(alike) == maxOfCharge || size > b.share {
@@ -59,14 +59,14 @@ func (b *Book) Add(e *Evidence) (dropped []wire.Digest) {
 	if !b.Wants(e) {
 		return nil
 	}
-	size := e.size()
+	size := EvidenceSize(e)
 	for _, have := range b.items[e.Culprit] {
-		size += have.size()
+		size += EvidenceSize(have)
 	}
 	var kept []*Evidence
 	for _, have := range b.items[e.Culprit] {
 		if size > b.share && !have.Charge.Signed() {
-			size -= have.size()
+			size -= EvidenceSize(have)
 			dropped = append(dropped, have.ID())
 		} else {
 			kept = append(kept, have)
@@ -100,7 +100,7 @@ func (b *Book) Answer(p *Probe, to *Report) {
 		for _, e := range list {
 			ref := e.Ref()
 			to.Held = append(to.Held, ref)
-			if n := e.size(); wanted[ref.ID] && size+n <= maxShown {
+			if n := EvidenceSize(e); wanted[ref.ID] && size+n <= maxShown {
 				size += n
 				to.Shown = append(to.Shown, e)
 			}

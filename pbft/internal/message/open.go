@@ -1,4 +1,4 @@
-package pbft
+package message
 
 import (
 	"errors"
@@ -16,8 +16,8 @@ var (
 	ErrSignature = errors.New("signature does not verify")
 )
 
-// signed lists the kinds that carry their author's signature.
-func (k Kind) signed() bool {
+// IsSigned lists the kinds that carry their author's signature.
+func IsSigned(k Kind) bool {
 	switch k {
 	case KindRequest, KindPrePrepare, KindPrepare, KindCheckpoint, KindViewChange, KindNewView:
 		return true
@@ -25,8 +25,8 @@ func (k Kind) signed() bool {
 	return false
 }
 
-// authorless lists the kinds that no replica signs or sends in its own name.
-func (k Kind) authorless() bool {
+// IsAuthorless lists the kinds that no replica signs or sends in its own name.
+func IsAuthorless(k Kind) bool {
 	return k == KindRequest || k == KindBatch || k == KindProbe || k == KindRead || k == KindEpochs || k == KindWatch
 }
 
@@ -37,13 +37,13 @@ func Decode(c *Config, f *wire.Frame) (*Message, error) {
 	if kind == 0 || kind >= kindEnd {
 		return nil, ErrKind
 	}
-	if f.Header != c.header(kind, int(f.Author)) {
+	if f.Header != Header(c, kind, int(f.Author)) {
 		return nil, ErrScope
 	}
-	if kind.authorless() != (f.Author == wire.NoAuthor) || !kind.authorless() && int(f.Author) >= len(c.Members) {
+	if IsAuthorless(kind) != (f.Author == wire.NoAuthor) || !IsAuthorless(kind) && int(f.Author) >= len(c.Members) {
 		return nil, ErrAuthor
 	}
-	if kind.signed() != (f.Signature != nil) {
+	if IsSigned(kind) != (f.Signature != nil) {
 		return nil, ErrUnsigned
 	}
 	m := &Message{Frame: f}
@@ -68,9 +68,9 @@ func decodeBody(c *Config, r *wire.Reader, f *wire.Frame) any {
 	case KindCheckpoint:
 		return decodeCheckpoint(r)
 	case KindViewChange:
-		return decoder{c}.viewChange(r)
+		return decodeViewChange(c, r)
 	case KindNewView:
-		return decoder{c}.newView(r)
+		return decodeNewView(c, r)
 	case KindStatus:
 		return decodeStatus(r)
 	case KindFetch:
@@ -112,8 +112,9 @@ func checkRole(c *Config, m *Message) error {
 	return nil
 }
 
-// Verified is a message whose every signature has been checked. Only Open
-// makes one.
+// Verified is a message whose every signature has been checked. Open makes one.
+// The field is exported, so the compiler does not enforce this: whoever builds a
+// Verified in another way vouches for the signatures.
 type Verified struct{ *Message }
 
 // Opener checks signatures, each frame once: what verified is remembered by
@@ -146,7 +147,7 @@ func (o *Opener) Open(m *Message) (Verified, error) {
 }
 
 func (o *Opener) open(m *Message) error {
-	if m.Kind().signed() {
+	if IsSigned(m.Kind()) {
 		key := auth.PublicKey{}
 		if q, ok := m.body.(*Request); ok {
 			key = q.Client
@@ -173,13 +174,17 @@ func (o *Opener) open(m *Message) error {
 func (o *Opener) openViewChange(c *ViewChange) error {
 	ok := c.Stable == nil || o.checkAll(c.Stable.frames)
 	for i := range c.Prepared {
-		p := &c.Prepared[i]
-		ok = ok && o.check(o.cfg.Members[p.proposal.Author], p.proposal) && o.checkAll(p.prepares)
+		ok = ok && CheckPrepared(o, &c.Prepared[i])
 	}
 	if !ok {
 		return ErrSignature
 	}
 	return nil
+}
+
+// CheckPrepared reports whether every signature in a prepared certificate verifies.
+func CheckPrepared(o *Opener, p *Prepared) bool {
+	return o.check(o.cfg.Members[p.proposal.Author], p.proposal) && o.checkAll(p.prepares)
 }
 
 func (o *Opener) checkAll(frames []*wire.Frame) bool {

@@ -1,4 +1,4 @@
-package pbft
+package message
 
 import (
 	"github.com/tagma-db/tagma/auth"
@@ -58,9 +58,8 @@ const (
 	MaxFetch      = 64      // digests in a Fetch
 	MaxStateItems = 1024    // rows or nodes in a StateFetch
 	MaxSlots      = 4096    // slots of a view-change
-	maxSeq        = 1 << 62 // sums of what is decoded do not overflow
-	maxView       = 1 << 62
-	maxViewJump   = 1 << 32 // a peer's view further above ours is refused
+	MaxSeq        = 1 << 62 // sums of what is decoded do not overflow
+	MaxView       = 1 << 62
 	MaxWanted     = 64      // items of evidence that a Probe can ask for
 	maxHeld       = 4096    // items that a Report can name
 	maxShown      = 3 << 20 // bytes of the items in a Report
@@ -91,8 +90,8 @@ func (c *Config) Primary(v View) int {
 	return int((uint64(v)%uint64(len(c.Members)) + c.Offset%uint64(len(c.Members))) % uint64(len(c.Members)))
 }
 
-// header is the tag of a frame by the given author.
-func (c *Config) header(kind Kind, author int) wire.Header {
+// Header is the tag of a frame by the given author.
+func Header(c *Config, kind Kind, author int) wire.Header {
 	h := wire.Header{Kind: uint8(kind), Cluster: c.Cluster, Group: c.Group, Epoch: c.Epoch, Author: uint16(author)}
 	switch kind {
 	case KindRequest:

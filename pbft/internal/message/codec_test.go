@@ -1,4 +1,4 @@
-package pbft
+package message
 
 import (
 	"bytes"
@@ -39,11 +39,11 @@ func newWorld(n int) *world {
 }
 
 func (w *world) signed(kind Kind, author int, body []byte) *wire.Frame {
-	return wire.EncodeSigned(w.cfg.header(kind, author), body, w.signers[author].Sign)
+	return wire.EncodeSigned(Header(w.cfg, kind, author), body, w.signers[author].Sign)
 }
 
 func (w *world) plain(kind Kind, author int, body []byte) *wire.Frame {
-	return wire.Encode(w.cfg.header(kind, author), body)
+	return wire.Encode(Header(w.cfg, kind, author), body)
 }
 
 func (w *world) stable(seq Seq) *Stable {
@@ -81,7 +81,7 @@ func (w *world) messages() []*wire.Frame {
 	reply := &Reply{Session: SessionID{1}, Number: 3, Seq: 6, View: 5, Digest: ResultDigest([]byte("r")), Full: true, Result: []byte("r")}
 	status := &Status{View: 5, Active: true, Stable: 4, Executed: 8, History: wire.Digest{2}, Counter: 9, Ask: true, Base: 6,
 		Claims: []wire.Digest{{3}, {4}}}
-	item := equivocation(2, w.signed(KindPrepare, 2, vote.encode()), w.signed(KindPrepare, 2, Vote{View: 4, Seq: 6}.encode()))
+	item := Equivocation(2, w.signed(KindPrepare, 2, vote.encode()), w.signed(KindPrepare, 2, Vote{View: 4, Seq: 6}.encode()))
 	report := &Report{Nonce: 1, View: 5, Active: true, Stable: 4, Executed: 8, State: "well", Held: []EvidenceRef{item.Ref()},
 		Shown: []*Evidence{item}}
 	return []*wire.Frame{
@@ -93,7 +93,7 @@ func (w *world) messages() []*wire.Frame {
 		reply.Frame(w.cfg, 2),
 		w.signed(KindCheckpoint, 2, Checkpoint{Seq: 4, Time: 9, Root: wire.Digest{8}}.encode()),
 		changeFrame,
-		w.signed(KindNewView, w.cfg.Primary(5), encodeNewView(5, refs, proposals)),
+		w.signed(KindNewView, w.cfg.Primary(5), EncodeNewView(5, refs, proposals)),
 		w.plain(KindStatus, 3, status.encode()),
 		w.plain(KindFetch, 3, (&Fetch{[]wire.Digest{{5}}}).encode()),
 		(&Probe{7, []wire.Digest{item.ID()}}).Frame(w.cfg),
@@ -129,7 +129,7 @@ func encodeBody(w *world, m *Message) []byte {
 		for _, p := range b.Proposals {
 			frames = append(frames, p.Frame)
 		}
-		return encodeNewView(b.View, b.Changes, frames)
+		return EncodeNewView(b.View, b.Changes, frames)
 	case *Status:
 		return b.encode()
 	case *Fetch:
@@ -222,7 +222,7 @@ func TestScope(t *testing.T) {
 		}
 	}
 	votes := w.messages()[2:4]
-	moved := wire.EncodeSigned(w.cfg.header(KindPrepare, 3), votes[1].Body, func([]byte) []byte { return votes[1].Signature })
+	moved := wire.EncodeSigned(Header(w.cfg, KindPrepare, 3), votes[1].Body, func([]byte) []byte { return votes[1].Signature })
 	m, err := Decode(w.cfg, moved)
 	if err != nil {
 		t.Fatal(err)
@@ -284,7 +284,7 @@ func FuzzOpen(f *testing.F) {
 			if runs++; runs%64 == 1 { // measuring stops the world
 				var before, after runtime.MemStats
 				runtime.ReadMemStats(&before)
-				Decode(w.cfg, g)
+				_, _ = Decode(w.cfg, g)
 				runtime.ReadMemStats(&after)
 				if used := after.TotalAlloc - before.TotalAlloc; used > 16*uint64(len(raw))+64<<10 {
 					t.Fatalf("decoding %d bytes allocated %d", len(raw), used)
@@ -314,9 +314,9 @@ func FuzzBody(f *testing.F) {
 			if len(body) > 1<<20 {
 				return
 			}
-			h := w.cfg.header(Kind(kind), int(author))
+			h := Header(w.cfg, Kind(kind), int(author))
 			var g *wire.Frame
-			if Kind(kind).signed() {
+			if IsSigned(Kind(kind)) {
 				g = wire.EncodeSigned(h, body, func([]byte) []byte { return make([]byte, 64) })
 			} else {
 				g = wire.Encode(h, body)
@@ -333,7 +333,7 @@ func FuzzBody(f *testing.F) {
 func FuzzSigned(f *testing.F) {
 	w := newWorld(4)
 	for _, g := range w.messages() {
-		if Kind(g.Kind).signed() {
+		if IsSigned(Kind(g.Kind)) {
 			f.Add(g.Kind, g.Author, g.Body)
 		}
 	}
@@ -343,10 +343,10 @@ func FuzzSigned(f *testing.F) {
 			signer = w.signers[author]
 		}
 		mutation.Around(t, body, func(body []byte) {
-			if len(body) > 1<<20 || !Kind(kind).signed() {
+			if len(body) > 1<<20 || !IsSigned(Kind(kind)) {
 				return
 			}
-			m, err := Decode(w.cfg, wire.EncodeSigned(w.cfg.header(Kind(kind), int(author)), body, signer.Sign))
+			m, err := Decode(w.cfg, wire.EncodeSigned(Header(w.cfg, Kind(kind), int(author)), body, signer.Sign))
 			if err != nil {
 				return
 			}

@@ -1,0 +1,484 @@
+package session
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Outcome of an operation. There are three: a client that lost contact does
+// not know, and says so.
+type Outcome uint8
+
+// Outcomes.
+const (
+	OutcomeDone    Outcome = iota // executed; the result is vouched for by f+1 replicas
+	OutcomeNotDone                // definitely not executed, and never will be
+	OutcomeUnknown                // it may have executed, or may still
+)
+
+// ClientParams bound one session.
+type ClientParams struct {
+	InFlight     int           // requests sent and not answered
+	InFlightSize int           // and their bytes
+	Retry        message.Ticks // first pause before a request is sent again
+	RetryMax     message.Ticks // longest
+}
+
+// ClientDefaults are those of docs/protocol.md section 13.
+func ClientDefaults() ClientParams {
+	return ClientParams{InFlight: 8, InFlightSize: 8 << 20, Retry: 10, RetryMax: 200}
+}
+
+// Client is one session of one client in one keyspace: everything that it
+// decides. Like Replica it is pure; package client drives it.
+type Client struct {
+	cfg      *message.Config
+	p        ClientParams
+	sign     auth.Signer
+	keyspace []byte
+	session  message.SessionID
+
+	now    message.Ticks
+	number uint64 // last used
+	acked  uint64
+	over   map[uint64]bool // completed numbers above acked, at most a window
+	queue  []operation     // not sent yet; bounded by its callers
+	flight []*flight       // ascending by number, at most InFlight
+	size   int
+	recent []decided       // the last answers, to judge late replies; at most 64
+	usual  message.Ticks   // that an answer has taken of late
+	tardy  []message.Ticks // by replica: until then others are to send results
+	ended  bool
+
+	// Unordered reads (reading.go).
+	suspect []bool        // by replica: it contradicted f+1 others
+	unread  []*reading    // not sent yet; bounded by its callers
+	reads   []*reading    // under way, at most maxUnderWay and MaxReads
+	asked   uint64        // questions, each of up to MaxReads reads
+	readAt  message.Ticks // of the last
+	watch   watching
+	heard   []uint64 // by replica: the last question that it answered
+}
+
+type operation struct {
+	token    uint64
+	op       []byte
+	deadline message.Ticks
+	alone    bool // in a request of its own
+}
+
+// flight is a request under way.
+type flight struct {
+	request *message.Request
+	without *message.Request // of the same number, and empty: nil unless it is withdrawn
+	ops     []operation
+	replies []*message.Reply // by replica
+	results [][]byte         // by replica: full results whose digest matches, else nil
+	forgot  quorum.Set       // replicas that said Done, and keep the result no more
+	began   message.Ticks
+	retryAt message.Ticks
+	gap     message.Ticks
+	sent    int
+	odd     int  // sent modulo 2 when without is sent, in turn with request
+	urged   bool // the digest is decided, the result is asked for
+}
+
+type decided struct {
+	number uint64
+	seq    message.Seq
+	digest wire.Digest
+}
+
+// Completion ends one submitted operation.
+type Completion struct {
+	Token   uint64
+	Outcome Outcome
+	Status  message.ReplyStatus // Done, or the reason
+	Seq     message.Seq
+	Result  []byte // of OutcomeDone
+	Read    bool   // the operation was read and not ordered: Seq is 0, and Result is as machine.Reader has it
+	Version uint64 // if Read: of the keyspace, exact if that was asked for, else one that it has had
+}
+
+// Accusation says that a replica contradicted f+1 others.
+type Accusation struct {
+	Replica int
+	Reason  message.Reason
+}
+
+// ClientEffects is what must follow a call. The caller owns and reuses it.
+type ClientEffects struct {
+	Sends   []message.Send
+	Done    []Completion
+	Accused []Accusation
+	Wake    bool // Clock is wanted at the next tick
+	Ended   bool // the session is over: open another
+}
+
+// Reset empties e for reuse.
+func (e *ClientEffects) Reset() {
+	*e = ClientEffects{Sends: e.Sends[:0], Done: e.Done[:0], Accused: e.Accused[:0]}
+}
+
+// NewClient opens a session. The id must never have been used before: the
+// time in milliseconds and eight random bytes.
+func NewClient(c *message.Config, p ClientParams, s auth.Signer, keyspace []byte, session message.SessionID) *Client {
+	return &Client{cfg: c, p: p, sign: s, keyspace: keyspace, session: session,
+		over: map[uint64]bool{}, suspect: make([]bool, len(c.Members)), heard: make([]uint64, len(c.Members)), tardy: make([]message.Ticks, len(c.Members))}
+}
+
+// Submit queues an operation; Flush sends it, and whatever follows from what came in
+// before: it is called once a round, so that much goes into one request. token comes back in its
+// Completion. op is at most MaxOperation bytes and must not change.
+func (c *Client) Submit(token uint64, op []byte, deadline message.Ticks) {
+	c.queue = append(c.queue, operation{token: token, op: op, deadline: deadline})
+}
+
+// Queued is the number of operations to be ordered that are in no request yet.
+func (c *Client) Queued() int { return len(c.queue) }
+
+// spreadOver is how many operations a request has at least before others are left
+// for the next: one huge request at a time would keep replicas idle, and others waiting.
+const spreadOver = 128
+
+// fill is how many operations the next request may have.
+func (c *Client) fill() int {
+	all := len(c.queue)
+	for _, f := range c.flight {
+		all += len(f.ops)
+	}
+	return min(max(spreadOver, all/c.p.InFlight), message.MaxOperations)
+}
+
+// mayFly reports whether another request may be sent. Soon after the last one it would
+// only make replicas order more and smaller batches, so it waits for an answer, unless
+// that takes long, or what waits fills a request of its own.
+func (c *Client) mayFly() bool {
+	n := len(c.flight)
+	return n == 0 || n < c.p.InFlight && (len(c.queue) >= spreadOver || c.now > c.flight[n-1].began+1+min(c.usual/4, c.p.Retry))
+}
+
+// FlushReads sends the reads that are queued, and leaves the other operations for Flush.
+func (c *Client) FlushReads(out *ClientEffects) {
+	c.startReads(out)
+	c.askNews(out)
+	out.Wake = len(c.queue) > 0 || len(c.flight) > 0 || len(c.unread) > 0 || len(c.reads) > 0 || c.watch.token != 0
+	out.Ended = c.ended
+}
+
+// Flush sends the reads that are queued, and packs the other operations into as
+// few signed requests as the limits allow.
+func (c *Client) Flush(out *ClientEffects) {
+	c.FlushReads(out)
+	for len(c.queue) > 0 && c.mayFly() && !c.ended && c.number < c.acked+64 {
+		if c.size > 0 && c.size >= c.p.InFlightSize {
+			break
+		}
+		var ops [][]byte
+		size, most := 0, c.fill()
+		for _, o := range c.queue {
+			if len(ops) == most || len(ops) > 0 && (o.alone || c.queue[0].alone || size+4+len(o.op) > message.MaxRequest) {
+				break
+			}
+			size += 4 + len(o.op)
+			ops = append(ops, o.op)
+		}
+		c.next()
+		q := message.NewRequest(c.cfg, c.sign, message.Request{Keyspace: c.keyspace, Session: c.session, Number: c.number, Acked: c.acked}, ops)
+		f := &flight{request: q, ops: append([]operation(nil), c.queue[:len(ops)]...),
+			replies: make([]*message.Reply, len(c.cfg.Members)), results: make([][]byte, len(c.cfg.Members)),
+			began: c.now, gap: min(max(c.p.Retry, 2*c.usual), c.p.RetryMax)} // who is slow gets no more to do
+		c.queue = slices.Delete(c.queue, 0, len(ops))
+		c.flight = append(c.flight, f)
+		c.size += len(q.Frame().Raw())
+		c.transmit(f, out)
+	}
+}
+
+// tardyTicks is for how long a replica that did not send a result in time sends none.
+const tardyTicks = 100
+
+// next takes the next number. Numbers whose results a tardy replica would send are
+// passed over, as if they were done.
+func (c *Client) next() {
+	c.number++
+	for range c.cfg.Members[1:] {
+		if c.tardy[Designated(c.session, c.number, len(c.cfg.Members))] <= c.now || c.number+1 >= c.acked+64 {
+			return
+		}
+		c.end(c.number)
+		c.number++
+	}
+}
+
+// Designated is the replica of n that sends a request's result if it is longer than
+// ShortResult; the others send its digest.
+func Designated(s message.SessionID, number uint64, n int) int {
+	return int((binary.BigEndian.Uint64(s[8:]) + number) % uint64(n))
+}
+
+func (c *Client) transmit(f *flight, out *ClientEffects) {
+	f.sent++
+	jitter := message.Ticks(f.request.Number*7919%5) * f.gap / 16
+	f.retryAt = c.now + f.gap + jitter
+	f.gap = min(2*f.gap, c.p.RetryMax)
+	q := f.request
+	if f.without != nil && f.sent%2 == f.odd {
+		q = f.without
+	}
+	out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: q.Frame()})
+}
+
+// Clock moves time: unanswered requests are sent again, deadlines pass.
+func (c *Client) Clock(now message.Ticks, out *ClientEffects) {
+	if now <= c.now {
+		return
+	}
+	c.now = now
+	c.clockReads(out)
+	c.queue = slices.DeleteFunc(c.queue, func(o operation) bool {
+		if o.deadline <= now {
+			out.Done = append(out.Done, Completion{Token: o.token, Outcome: OutcomeNotDone, Status: message.Busy})
+		}
+		return o.deadline <= now
+	})
+	for _, f := range append([]*flight(nil), c.flight...) {
+		alive := 0
+		for i := range f.ops {
+			o := &f.ops[i]
+			if o.token != 0 && o.deadline <= now {
+				out.Done = append(out.Done, Completion{Token: o.token, Outcome: OutcomeUnknown})
+				o.token = 0
+			}
+			if o.token != 0 {
+				alive++
+			}
+		}
+		if alive == 0 {
+			c.finish(f)
+		} else if now >= f.retryAt {
+			if f.urged {
+				c.tardy[Designated(c.session, f.request.Number, len(c.cfg.Members))] = now + tardyTicks
+			}
+			c.transmit(f, out)
+		}
+	}
+}
+
+// finish ends a request; its number is acknowledged, so that it can never
+// execute later if it has not executed by then.
+func (c *Client) finish(f *flight) {
+	for i, other := range c.flight {
+		if other == f {
+			c.flight = append(c.flight[:i], c.flight[i+1:]...)
+			break
+		}
+	}
+	c.size -= len(f.request.Frame().Raw())
+	c.end(f.request.Number)
+}
+
+// end acknowledges a number.
+func (c *Client) end(number uint64) {
+	c.over[number] = true
+	for c.over[c.acked+1] {
+		c.acked++
+		delete(c.over, c.acked)
+	}
+}
+
+// Receive takes a reply that came over the link of replica from.
+func (c *Client) Receive(from int, p *message.Reply, out *ClientEffects) {
+	if p.Session != c.session || from < 0 || from >= len(c.cfg.Members) {
+		return
+	}
+	if p.Status == message.Done && p.Full && message.ResultDigest(p.Result) != p.Digest {
+		c.accuse(from, out)
+		return
+	}
+	var f *flight
+	for _, other := range c.flight {
+		if other.request.Number == p.Number {
+			f = other
+		}
+	}
+	if f == nil {
+		c.judgeLate(from, p, out)
+		return
+	}
+	if have := f.replies[from]; have != nil && (!p.Status.Definite() || have.Status == message.Done && p.Status != message.Done) {
+		if p.Status == message.TooOld {
+			c.forgotten(f, from, p, out)
+		}
+		return
+	}
+	f.replies[from] = p
+	if p.Full {
+		f.results[from] = p.Result
+	}
+	if p.Status == message.NoSpace {
+		c.withdraw(f, out)
+	}
+	c.decide(f, out)
+}
+
+func (c *Client) accuse(replica int, out *ClientEffects) {
+	c.suspect[replica] = true
+	out.Accused = append(out.Accused, Accusation{replica, message.ReasonReply})
+}
+
+func (c *Client) judgeLate(from int, p *message.Reply, out *ClientEffects) {
+	for _, d := range c.recent {
+		if d.number == p.Number && p.Status == message.Done && (p.Seq != d.seq || p.Digest != d.digest) {
+			c.accuse(from, out)
+		}
+	}
+}
+
+// decide counts replies that match in (session, number, seq, status, result
+// digest): f+1 of them hold a correct one.
+func (c *Client) decide(f *flight, out *ClientEffects) {
+	weak := c.cfg.Size().Weak()
+	for _, p := range f.replies {
+		if p == nil || !p.Status.Definite() || p.Status == message.Reused && f.without != nil {
+			continue
+		}
+		votes := 0
+		var result []byte
+		full := false
+		for id, other := range f.replies {
+			if other == nil || !matches(p, other) {
+				continue
+			}
+			votes++
+			if other.Full {
+				result, full = f.results[id], true
+			}
+		}
+		if votes < weak {
+			continue
+		}
+		if p.Status == message.Done && !full {
+			if !f.urged { // a resend makes every replica send the full result
+				f.urged = true
+				f.retryAt = min(f.retryAt, c.now+c.p.Retry/3)
+			}
+			return
+		}
+		c.complete(f, p, result, out)
+		return
+	}
+}
+
+func matches(a, b *message.Reply) bool {
+	return a.Status == b.Status && (a.Status != message.Done || a.Seq == b.Seq && a.Digest == b.Digest)
+}
+
+// complete ends a decided request and names who contradicted the decision.
+func (c *Client) complete(f *flight, p *message.Reply, result []byte, out *ClientEffects) {
+	c.finish(f)
+	c.usual = max(c.now-f.began, c.usual-c.usual/4)
+	if p.Status != message.Done {
+		outcome := OutcomeNotDone
+		if f.sent > 1 || p.Status == message.TooOld {
+			outcome = OutcomeUnknown
+		}
+		c.ended = c.ended || p.Status == message.Expired
+		for _, o := range f.ops {
+			if o.token != 0 {
+				out.Done = append(out.Done, Completion{Token: o.token, Outcome: outcome, Status: p.Status})
+			}
+		}
+		return
+	}
+	for id, other := range f.replies {
+		if other != nil && other.Status == message.Done && !matches(p, other) {
+			c.accuse(id, out)
+		}
+	}
+	c.recent = append(c.recent, decided{p.Number, p.Seq, p.Digest})
+	if len(c.recent) > 64 {
+		c.recent = c.recent[1:]
+	}
+	if f.without != nil && p.Digest == message.ResultDigest(nil) {
+		c.withdrawn(f, out)
+		return
+	}
+	results, err := message.DecodeResults(result, len(f.ops))
+	var again []operation
+	for i, o := range f.ops {
+		if o.token == 0 {
+			continue
+		}
+		if err == nil && results[i] == nil {
+			again = append(again, o) // the first of the next request is executed
+			continue
+		}
+		done := Completion{Token: o.token, Outcome: OutcomeDone, Status: message.Done, Seq: p.Seq}
+		if err == nil {
+			done.Result = results[i]
+		}
+		out.Done = append(out.Done, done)
+	}
+	c.queue = append(again, c.queue...)
+}
+
+// Cancel takes out the operations that nobody waits for, as left says, but for those in
+// requests under way: they are definitely not done, and have no Completion.
+func (c *Client) Cancel(left func(token uint64) bool) {
+	reading := func(d *reading) bool { return left(d.token) }
+	c.queue = slices.DeleteFunc(c.queue, func(o operation) bool { return left(o.token) })
+	c.unread, c.reads = slices.DeleteFunc(c.unread, reading), slices.DeleteFunc(c.reads, reading)
+}
+
+// Unsent takes the operations that were never sent, all reads that were not
+// ordered, and the Watch, out of an ended session, and calls yield for each.
+func (c *Client) Unsent(yield func(token uint64, op []byte, deadline message.Ticks)) {
+	for _, o := range c.queue {
+		yield(o.token, o.op, o.deadline)
+	}
+	for _, d := range append(c.reads, c.unread...) {
+		yield(d.token, d.op, d.deadline)
+	}
+	if c.watch.token != 0 {
+		yield(c.watch.token, nil, 0)
+	}
+	c.queue, c.reads, c.unread, c.watch = nil, nil, nil, watching{}
+}
+
+// Config is the group's configuration as this client knows it.
+func (c *Client) Config() *message.Config { return c.cfg }
+
+// DecodeReply opens a frame that came over the link of a replica: the link
+// authenticates it. It returns nil for anything but a reply of that replica.
+func (c *Client) DecodeReply(from int, f *wire.Frame) *message.Reply {
+	m, err := message.Decode(c.cfg, f)
+	if err != nil || m.Kind() != message.KindReply || m.Author() != from {
+		return nil
+	}
+	return message.Body(m).(*message.Reply)
+}
+
+// Follow goes on in a later epoch: what is under way is asked anew of its
+// members, whose answers alone count.
+func (c *Client) Follow(next *message.Config) {
+	c.cfg = next
+	n := len(next.Members)
+	c.suspect, c.heard, c.tardy = make([]bool, n), make([]uint64, n), make([]message.Ticks, n)
+	for id := range c.heard {
+		c.heard[id] = c.asked
+	}
+	for _, f := range c.flight {
+		f.replies, f.results, f.forgot, f.urged = make([]*message.Reply, n), make([][]byte, n), 0, false
+		f.retryAt, f.gap = c.now, c.p.Retry
+	}
+	for _, d := range c.reads {
+		d.answers, d.retryAt = make([]*readVote, n), c.now
+	}
+	c.watch.said, c.watch.askAt = make([]uint64, n), c.now
+}

@@ -1,0 +1,133 @@
+package pbft
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// a primary makes itself ever more time.
+func TestPrimaryCannotStretchTheTimeout(t *testing.T) {
+	w := newWorld(4)
+	r := w.replica(1, nil)
+	var e Effects
+	now := Ticks(1)
+	r.Step(Clock{now, 1}, &e)
+	var seen []Ticks
+	for seq := Seq(1); seq <= 5; seq++ {
+		b := &Batch{Time: 1}
+		if seq > 0 {
+			b.Requests = nil
+			b.Time = int64(seq)
+		}
+		bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(b))
+		v := Vote{View: 0, Seq: seq, Digest: bf.Digest()}
+		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(v)))}, &e)
+		for range r.timeout - 2 { // the primary withholds the batch
+			now++
+			r.Step(Clock{now, 1}, &e)
+		}
+		r.Step(Received{0, w.msg(t, bf)}, &e)
+		for _, id := range []int{0, 2, 3} {
+			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(v)))}, &e)
+		}
+		if r.ordered != seq || r.view != 0 {
+			t.Fatal("setup", r.ordered, r.view)
+		}
+		for _, id := range []int{0, 2, 3} {
+			r.Step(Received{id, w.msg(t, w.signed(KindCheckpoint, id, message.Encode(w.stable(seq).Checkpoint)))}, &e)
+		}
+		seen = append(seen, r.timeout)
+	}
+	if r.timeout > 2*w.cfg.Params.ViewTimeout {
+		t.Fatalf("I9: view 0 was never left; its time-out grew from %d ticks to %v", w.cfg.Params.ViewTimeout, seen)
+	}
+}
+
+// pre-prepares sent ahead are never counted against a primary that starves.
+func TestSlotsSentAheadCountAgainstThePrimary(t *testing.T) {
+	w := newWorld(4)
+	r := w.replica(1, nil)
+	var e Effects
+	now := Ticks(1)
+	r.Step(Clock{now, 1}, &e)
+	type slotOf struct {
+		v  Vote
+		bf *wire.Frame
+	}
+	var all []slotOf
+	for seq := Seq(1); seq <= 480; seq++ {
+		b := &Batch{Time: int64(seq % 900)}
+		b.Requests = nil
+		bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(&Batch{Time: int64(seq)}))
+		v := Vote{View: 0, Seq: seq, Digest: bf.Digest()}
+		all = append(all, slotOf{v, bf})
+		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(v)))}, &e)
+	}
+	q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Number: 1, Session: SessionID{1}}, [][]byte{[]byte("x")})
+	r.Step(Received{FromClient, w.msg(t, q.Frame())}, &e)
+	for _, s := range all {
+		for range 48 {
+			now++
+			r.Step(Clock{now, 1}, &e)
+			if r.view != 0 {
+				t.Logf("left after %d ticks", now)
+				return
+			}
+		}
+		r.Step(Received{0, w.msg(t, s.bf)}, &e)
+		r.Step(Synced{r.appended}, &e)
+		for _, id := range []int{0, 2, 3} {
+			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(s.v)))}, &e)
+		}
+		if r.ordered != s.v.Seq {
+			t.Fatal("setup", r.ordered, s.v.Seq)
+		}
+	}
+	t.Fatalf("a client was starved for %d ticks (T = %d); the view was not left", now, r.timeout)
+}
+
+// ahead plays a primary that has a slot prepared far ahead of those that it orders,
+// so that reads wait for it, and orders what is asked for quickly, or nothing. It
+// returns the view after so many ticks.
+func ahead(t *testing.T, every Ticks) View {
+	w := newWorld(4)
+	r := w.replica(1, nil)
+	var e Effects
+	r.Step(Clock{1, 1}, &e)
+	order := func(seq Seq, now Ticks) {
+		bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(&Batch{Time: int64(seq)}))
+		v := Vote{Seq: seq, Digest: bf.Digest()}
+		r.Step(Received{0, w.msg(t, bf)}, &e)
+		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(v)))}, &e)
+		for _, id := range []int{2, 3} {
+			r.Step(Received{id, w.msg(t, w.signed(KindPrepare, id, message.Encode(v)))}, &e)
+		}
+		for _, id := range []int{0, 2, 3} {
+			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(v)))}, &e)
+		}
+		r.Step(Synced{r.appended}, &e)
+	}
+	order(r.p.Window, 1)
+	next := Seq(1)
+	for now := Ticks(2); now < 10*r.p.ViewTimeout && r.view == 0; now++ {
+		r.Step(Clock{now, int64(now)}, &e)
+		if every > 0 && now%every == 0 && next < r.p.Window {
+			order(next, now)
+			next++
+		}
+		e.Reset()
+	}
+	return r.view
+}
+
+// A slot that is prepared above a gap is something that the primary owes: reads
+// wait for it.
+func TestGapsAreOwed(t *testing.T) {
+	for _, every := range []Ticks{0, 40} {
+		if ahead(t, every) == 0 {
+			t.Errorf("I9: one slot is ahead, one comes every %d ticks, and the primary stays", every)
+		}
+	}
+}
