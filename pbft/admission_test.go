@@ -162,12 +162,12 @@ func TestAskingCostsAtARate(t *testing.T) {
 	r.Step(Clock{1, 1}, &e)
 	for seq := Seq(1); seq <= r.p.Log; seq++ {
 		cert := w.prepared(Vote{Seq: seq})
-		r.slot(seq).cert = &cert
+		r.log.slot(seq).cert = &cert
 	}
 	r.eff = &e
 	r.leave(2, ReasonJoin)
-	mine := r.change.frame
-	theirs := w.msg(t, w.signed(KindViewChange, 3, message.Encode(&ViewChange{View: 2, Prepared: r.change.Prepared})))
+	mine := r.views.own.frame
+	theirs := w.msg(t, w.signed(KindViewChange, 3, message.Encode(&ViewChange{View: 2, Prepared: r.views.own.Prepared})))
 	r.Step(Received{3, theirs}, &e)
 	sent := 0
 	const ticks = 50

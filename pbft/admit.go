@@ -57,18 +57,18 @@ func (r *Replica) screen(from int, m *Message) Verdict {
 	case *Vote:
 		fresh = own || r.isFreshVote(from, m, b)
 	case *Checkpoint:
-		fresh = own || b.Seq >= r.low
+		fresh = own || b.Seq >= r.log.low
 	case *ViewChange:
 		if own {
 			fresh = b.View > r.view
 		} else if !r.wantsChange(m.Frame.Digest()) {
-			if c := r.changes[m.Author()]; c != nil && (b.View < c.View || b.View == c.View && m.Frame.Digest() == c.frame.Digest()) {
+			if c := r.views.latest[m.Author()]; c != nil && (b.View < c.View || b.View == c.View && m.Frame.Digest() == c.frame.Digest()) {
 				return VerdictDuplicate
 			}
 			return r.admission.viewChange(r.now, from)
 		}
 	case *NewView:
-		w := r.wantedNew
+		w := r.views.wanted
 		if b.View < r.view || b.View == r.view && r.active || w != nil && (message.NewViewOf(w).View < b.View || w.Frame.Digest() == m.Frame.Digest()) {
 			return VerdictDuplicate
 		}
@@ -81,21 +81,21 @@ func (r *Replica) screen(from int, m *Message) Verdict {
 }
 
 func (r *Replica) isFreshVote(from int, m *Message, v *Vote) bool {
-	if v.Seq <= r.low || v.Seq > r.low+r.p.Log || m.Kind() != KindCommit && v.View < r.view {
+	if !r.log.inWindow(v.Seq) || m.Kind() != KindCommit && v.View < r.view {
 		return false
 	}
-	s := r.peek(v.Seq)
+	s := r.log.peek(v.Seq)
 	return s == nil || s.wants(from, m, v)
 }
 
 // screenRequest decides whether a request from its client is worth verifying.
 func (r *Replica) screenRequest(q *Request) Verdict {
 	switch {
-	case len(r.store.wants) > 0 && r.store.wants[q.Frame().Digest()] != nil: // a batch is waiting for it
-	case r.pending.byKey[keyOf(q)] != nil:
+	case r.store.Usage().Wants > 0 && r.store.Wants(q.Frame().Digest()): // a batch is waiting for it
+	case r.pool.find(q) != nil:
 		return VerdictDuplicate
-	case r.pending.full(q):
-		r.refused(q.Client)
+	case r.pool.full(q):
+		r.pool.refused(q.Client)
 		return VerdictThrottled
 	}
 	return VerdictAccept
@@ -120,7 +120,7 @@ func (r *Replica) Paid(from int, m *Message, signatures int) {
 	}
 	var fetchedFor *Message
 	if r.wantsChange(m.Frame.Digest()) {
-		fetchedFor = r.wantedNew
+		fetchedFor = r.views.wanted
 	}
 	r.admission.viewChangeChecked(from, signatures, fetchedFor)
 }

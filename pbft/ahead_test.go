@@ -3,6 +3,7 @@ package pbft
 import (
 	"bytes"
 	"crypto/ed25519"
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
@@ -16,7 +17,7 @@ type once struct{ r *Replica }
 func (once) Due() int64 { return 0 }
 func (once) Full() bool { return false }
 func (o once) Judge(q *Request, _ int64) Admission {
-	if o.r.store.archive.requests[q.Frame().Digest()] != nil {
+	if archived(o.r, q) {
 		return Executed
 	}
 	return Admissible
@@ -79,13 +80,13 @@ func TestBodiesSentFarAhead(t *testing.T) {
 		l.say(seq, 1, 1, 2, 3)
 		l.say(seq, 2, 1, 2, 3)
 		for range 8 {
-			if big <= g.all[1].low+w.cfg.Params.Log {
+			if big <= g.all[1].log.low+w.cfg.Params.Log {
 				if _, offered := l.offers[big]; !offered {
 					l.offer(big, size)
 					l.say(big, 0, 1, 2)
 					l.say(big, 1, 1, 2)
 				}
-				if g.all[1].store.wants[l.offers[big][2].Digest()] == nil {
+				if !g.all[1].store.Wants(l.offers[big][2].Digest()) {
 					break // not asked for: it would only be pending
 				}
 				l.say(big, 2, 1, 2)
@@ -99,10 +100,7 @@ func TestBodiesSentFarAhead(t *testing.T) {
 		}
 	}
 	for id := 1; id < 4; id++ {
-		r, held := g.all[id], 0
-		for _, q := range r.store.requests {
-			held += len(q.Frame().Raw())
-		}
+		held := g.all[id].store.Usage().RequestBytes
 		if held > 200<<20 {
 			t.Errorf("I7: replica %d holds %d MiB of bodies of one stranger", id, held>>20)
 		}
@@ -125,7 +123,7 @@ func (g *group) answers(q *Request) Ticks {
 		g.run(1)
 		done := 0
 		for id := 1; id < 4; id++ {
-			if g.all[id].store.archive.requests[q.Frame().Digest()] != nil {
+			if archived(g.all[id], q) {
 				done++
 			}
 		}
@@ -167,10 +165,20 @@ func TestLaggardVotes(t *testing.T) {
 		g.step(id, Flush{})
 	}
 	began := g.now
-	for g.now-began < 20_000 && (g.all[2].store.archive.requests[q.Frame().Digest()] == nil || g.all[1].store.archive.requests[q.Frame().Digest()] == nil) {
+	for g.now-began < 20_000 && (!archived(g.all[2], q) || !archived(g.all[1], q)) {
 		g.run(1)
 	}
 	if took := g.now - began; took > 1000 {
 		t.Errorf("I9: a request of a correct client took %d.%d s", took/100, took%100/10)
 	}
+}
+
+// archived reports whether a request is in one of the executed slots that r keeps.
+func archived(r *Replica, q *Request) bool {
+	for seq := r.exec.ordered; r.store.Executed(seq) != nil; seq-- {
+		if slices.Contains(r.store.Executed(seq).Batch.Requests, q.Frame().Digest()) {
+			return true
+		}
+	}
+	return false
 }

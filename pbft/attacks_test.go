@@ -27,7 +27,7 @@ func TestVotesBeyondTheWatermarks(t *testing.T) {
 			}
 			e.Reset()
 			r.Step(Received{int(f.Author), Verified{Message: m}}, &e)
-			if len(e.Eager)+len(e.Sends)+len(e.Records) > 0 || r.peek(seq) != nil || len(r.store.wants) > 0 {
+			if len(e.Eager)+len(e.Sends)+len(e.Records) > 0 || r.log.peek(seq) != nil || r.store.Usage().Wants > 0 {
 				t.Errorf("I7: a %v for slot %d leaves something", m.Kind(), seq)
 			}
 		}
@@ -48,15 +48,15 @@ func TestOneMemberOneVote(t *testing.T) {
 		from := 2 + i%5
 		r.Step(Received{from, w.msg(t, w.signed(KindPrepare, 2, message.Encode(v)))}, &e)
 		r.Step(Received{from, w.msg(t, w.plain(KindCommit, 2, message.Encode(v)))}, &e)
-		r.Step(Synced{r.appended}, &e)
+		r.Step(Synced{r.wal.appended}, &e)
 	}
-	if s := r.peek(1); s.cert != nil || s.committed || r.ordered > 0 {
+	if s := r.log.peek(1); s.cert != nil || s.committed || r.exec.ordered > 0 {
 		t.Fatalf("I1: one member made a quorum: certificate %v, committed %v", s.cert, s.committed)
 	}
 	for _, id := range []int{3, 4} { // with the own vote and the proposal q
 		r.Step(Received{id, w.msg(t, w.signed(KindPrepare, id, message.Encode(v)))}, &e)
 	}
-	if s := r.peek(1); s.cert == nil || s.committed {
+	if s := r.log.peek(1); s.cert == nil || s.committed {
 		t.Fatalf("certificate %v, committed %v after q votes", s.cert, s.committed)
 	}
 }
@@ -72,8 +72,8 @@ func TestCommitsAreNotRelayed(t *testing.T) {
 	for _, id := range []int{0, 1, 2, 3} {
 		r.Step(Received{3, w.msg(t, w.plain(KindCommit, id, message.Encode(Vote{Seq: 1, Digest: bf.Digest()})))}, &e)
 	}
-	if r.ordered > 0 || r.halted {
-		t.Fatalf("I1: one replica spoke for all: executed %d, halted %v", r.ordered, r.halted)
+	if r.exec.ordered > 0 || r.halted {
+		t.Fatalf("I1: one replica spoke for all: executed %d, halted %v", r.exec.ordered, r.halted)
 	}
 }
 
@@ -122,7 +122,7 @@ func TestEmptyBatchesAreNoProgress(t *testing.T) {
 	q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Number: 1, Session: SessionID{1}}, [][]byte{[]byte("x")})
 	r.Step(Received{FromClient, w.msg(t, q.Frame())}, &e)
 	for seq := Seq(1); r.view == 0; seq++ {
-		if now > 2*r.timeout {
+		if now > 2*r.monitor.timeout {
 			t.Fatalf("I9: a request waits for %d ticks behind %d empty batches", now, seq)
 		}
 		bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(&Batch{Time: int64(seq)}))
@@ -132,7 +132,7 @@ func TestEmptyBatchesAreNoProgress(t *testing.T) {
 		for _, id := range []int{0, 2, 3} {
 			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(v)))}, &e)
 		}
-		r.Step(Synced{r.appended}, &e)
+		r.Step(Synced{r.wal.appended}, &e)
 		now += 2
 		r.Step(Clock{now, 1}, &e)
 	}
@@ -149,9 +149,9 @@ func TestTimeoutsGrowAndShrink(t *testing.T) {
 	g.run(60 * int(p.ViewTimeout))
 	longest := Ticks(0)
 	for _, r := range g.all {
-		longest = max(longest, r.timeout)
-		if r.timeout > p.ViewMax {
-			t.Fatalf("I9: a time-out of %d ticks, allowed are %d", r.timeout, p.ViewMax)
+		longest = max(longest, r.monitor.timeout)
+		if r.monitor.timeout > p.ViewMax {
+			t.Fatalf("I9: a time-out of %d ticks, allowed are %d", r.monitor.timeout, p.ViewMax)
 		}
 	}
 	if longest < 2*p.ViewTimeout {
@@ -164,8 +164,8 @@ func TestTimeoutsGrowAndShrink(t *testing.T) {
 		g.run(3)
 	}
 	for id, r := range g.all {
-		if g.done[id] != 41 || r.timeout != p.ViewTimeout {
-			t.Fatalf("I9: replica %d executed %d requests and has a time-out of %d ticks, the base is %d", id, g.done[id], r.timeout, p.ViewTimeout)
+		if g.done[id] != 41 || r.monitor.timeout != p.ViewTimeout {
+			t.Fatalf("I9: replica %d executed %d requests and has a time-out of %d ticks, the base is %d", id, g.done[id], r.monitor.timeout, p.ViewTimeout)
 		}
 	}
 }
@@ -207,13 +207,13 @@ func TestStalledDiskAbdicates(t *testing.T) {
 	if r.view != 1 || r.active {
 		t.Fatalf("I9: the primary stays in view %d", r.view)
 	}
-	r.view, r.active, r.votable = 4, true, 0 // primary again, and nothing became stable since
+	r.view, r.active, r.wal.votable = 4, true, 0 // primary again, and nothing became stable since
 	r.Step(DiskStall{}, &e)
 	if r.view != 4 {
 		t.Fatal("I9: it gives up every view that it gets")
 	}
 	for seq, slowest := range []Ticks{r.p.ViewTimeout, 1} { // all disks are slow, then no more
-		r.slowest = slowest
+		r.monitor.slowest = slowest
 		r.eff = &e
 		r.adopt(w.stable(Seq(seq + 1)))
 		r.Step(DiskStall{}, &e)

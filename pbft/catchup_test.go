@@ -23,7 +23,7 @@ func TestLaggardOvertakes(t *testing.T) {
 	order(150)
 	g.drop = func(int, int, Kind) bool { return false }
 	order(60) // each a tick
-	if first, last := g.all[0].ordered, g.all[3].ordered; first < 150 || last < first-1 {
+	if first, last := g.all[0].exec.ordered, g.all[3].exec.ordered; first < 150 || last < first-1 {
 		t.Errorf("I9: of %d slots the laggard has executed %d, 60 ticks after its links came back", first, last)
 	}
 }
@@ -34,11 +34,11 @@ func TestPrimaryForgetsTheClock(t *testing.T) {
 	g := newGroup(t, nil, 1<<40)
 	g.run(1) // clocks are set
 	r := g.all[0]
-	r.offClock = 1
+	r.log.offClock = 1
 	g.ask(1)
 	g.run(5)
-	if got := r.Report(0).State; r.ordered != 1 || got != "" {
-		t.Errorf("after slot %d the primary says of itself that it %s", r.ordered, got)
+	if got := r.Report(0).State; r.exec.ordered != 1 || got != "" {
+		t.Errorf("after slot %d the primary says of itself that it %s", r.exec.ordered, got)
 	}
 }
 
@@ -47,7 +47,7 @@ func TestPrimaryForgetsTheClock(t *testing.T) {
 func TestFarBehind(t *testing.T) {
 	g := newGroup(t, nil, 1<<40)
 	r := g.all[3]
-	r.low, r.top = 1<<60, 1<<60+5
+	r.log.low, r.log.top = 1<<60, 1<<60+5
 	if s := r.openSlot(); s != nil {
 		t.Error("a slot is open that it knows nothing of:", s.seq)
 	}
@@ -62,37 +62,37 @@ func TestArchiveKeepsWhatACertificateNames(t *testing.T) {
 	r.eff = &e
 	old := &Batch{Time: 1}
 	of := w.plain(KindBatch, wire.NoAuthor, message.Encode(old))
-	r.store.addBatch(of, old)
-	r.deliver(1, of.Digest(), r.store.batch(of.Digest()))
+	r.store.AddBatch(of, old)
+	r.deliver(1, of.Digest(), r.store.Batch(of.Digest()))
 	last := 16 * p.Log // 8192: the archive is full
 	for seq := Seq(2); seq <= last; seq++ {
 		if seq%p.Interval == 1 {
 			r.adopt(w.stable(seq - 1))
 		}
-		r.deliver(seq, wire.Digest{}, r.store.null)
+		r.deliver(seq, wire.Digest{}, r.store.Batch(wire.Digest{}))
 	}
 	r.eff = nil
-	r.mark = last
-	if r.store.find(of.Digest()) == nil {
+	r.wal.mark = last
+	if r.store.Find(of.Digest()) == nil {
 		t.Fatal("setup: dropped already")
 	}
 	// The faulty primary orders the batch of slot 1 once more, in slot last+2; it is prepared here.
 	v := Vote{View: 0, Seq: last + 2, Digest: of.Digest()}
 	r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(v)))}, &e)
 	r.Step(Received{2, w.msg(t, w.signed(KindPrepare, 2, message.Encode(v)))}, &e)
-	if s := r.peek(last + 2); s == nil || !s.certain {
+	if s := r.log.peek(last + 2); s == nil || !s.certain {
 		t.Fatal("setup: not prepared")
 	}
 	// The slot after it executes, and the checkpoint at last becomes stable.
 	r.eff = &e
-	r.deliver(last+1, wire.Digest{}, r.store.null)
+	r.deliver(last+1, wire.Digest{}, r.store.Batch(wire.Digest{}))
 	for id := range 3 {
 		id = []int{0, 2, 3}[id]
 		k := w.signed(KindCheckpoint, id, message.Encode(w.stable(last).Checkpoint))
 		r.Step(Received{id, w.msg(t, k)}, &e)
 	}
-	if r.low != last {
-		t.Fatal("setup: low", r.low)
+	if r.log.low != last {
+		t.Fatal("setup: low", r.log.low)
 	}
 	r.eff = &e
 	if r.content(of.Digest(), 0) == nil {
@@ -108,7 +108,7 @@ func TestCatchUpForgets(t *testing.T) {
 	r.eff = &e
 	r.adopt(w.stable(40 * r.p.Log)) // the others' checkpoint
 	for seq := Seq(1); seq <= 41*r.p.Log; seq++ {
-		r.deliver(seq, wire.Digest{}, r.store.null)
+		r.deliver(seq, wire.Digest{}, r.store.Batch(wire.Digest{}))
 	}
 	r.Held(func(what string, have, most int) {
 		if have > most {
@@ -123,7 +123,7 @@ func TestDivergedLaggardHalts(t *testing.T) {
 	r := w.replica(3, nil)
 	var e Effects
 	r.eff = &e
-	r.deliver(1, wire.Digest{}, r.store.null)
+	r.deliver(1, wire.Digest{}, r.store.Batch(wire.Digest{}))
 	r.adopt(w.stable(1))
 	r.eff = nil
 	r.Step(Rooted{Checkpoint{Seq: 1, Time: 9, Root: wire.Digest{0xbb}}}, &e)
@@ -142,14 +142,14 @@ func TestOneSlotLateIsNotLost(t *testing.T) {
 		q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Number: uint64(seq), Session: SessionID{1}}, [][]byte{make([]byte, 1<<20)})
 		b := &Batch{Time: int64(seq), Requests: []wire.Digest{q.Frame().Digest()}}
 		bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(b))
-		r.store.keepRequest(q)
-		r.store.addBatch(bf, b)
+		r.store.KeepRequest(q)
+		r.store.AddBatch(bf, b)
 		x := r.content(bf.Digest(), 0)
 		r.deliver(seq, bf.Digest(), x)
 		r.eff.Execute = nil
 	}
 	r.adopt(w.stable(64)) // IntervalSize = 64 MiB: a checkpoint every 64 such slots
-	if r.store.archive.at(64) == nil {
+	if r.store.Executed(64) == nil {
 		t.Fatalf("slot 64 is forgotten in the moment in which checkpoint 64 becomes stable, with 20 slots of 1 MiB executed above it: a replica that still lacks one body of slot 64 can never catch up")
 	}
 }

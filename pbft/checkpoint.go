@@ -1,75 +1,151 @@
 package pbft
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// onRooted signs a checkpoint of a slot executed here, once.
-func (r *Replica) onRooted(k Checkpoint) {
-	r.rootedAt, r.rooted = max(r.rootedAt, k.Seq), max(r.rooted, k.Seq)
-	if k.Seq > r.ordered {
-		panic("pbft: root of a slot that was not executed")
+// checkpoints collects the signed checkpoints of all replicas and holds the newest
+// stable certificate [PBFT99 §4.3]. Each author has its own bounded list, so a faulty
+// one can displace only its own votes.
+type checkpoints struct {
+	stable    *Stable      // nil: the genesis state
+	votes     [][]*Message // by author, newest first, at most perAuthor
+	perAuthor int          // L/K + 2
+	rooted    Seq          // highest slot whose state root is known here
+	requested Seq          // highest slot whose state root is known or was asked for
+}
+
+func newCheckpoints(c *Config) checkpoints {
+	return checkpoints{stable: message.Base(c), votes: make([][]*Message, c.Size()), perAuthor: int(c.Params.Log/c.Params.Interval) + 2}
+}
+
+func (c *checkpoints) stableSeq() Seq { return message.SeqOf(c.stable) }
+
+// add files a checkpoint. If its author has one for that slot, add returns that instead.
+func (c *checkpoints) add(author int, m *Message) (earlier *Message) {
+	at, found := c.search(author, message.CheckpointOf(m).Seq)
+	if found != nil {
+		return found
 	}
-	for _, m := range r.votes[r.self] {
-		if own := message.CheckpointOf(m); own.Seq == k.Seq {
-			if *own != k {
-				r.halt(ReasonDiverged, r.self, k.Seq) // execution is not deterministic
-			}
-			return
+	list := slices.Insert(c.votes[author], at, m)
+	c.votes[author] = list[:min(len(list), c.perAuthor)]
+	return nil
+}
+
+// search returns the place of a slot in an author's list, and its checkpoint or nil.
+func (c *checkpoints) search(author int, seq Seq) (int, *Message) {
+	at, ok := slices.BinarySearchFunc(c.votes[author], seq, func(m *Message, seq Seq) int { return cmp.Compare(seq, message.CheckpointOf(m).Seq) })
+	if !ok {
+		return at, nil
+	}
+	return at, c.votes[author][at]
+}
+
+// newest returns an author's highest checkpoint, or 0 and nil.
+func (c *checkpoints) newest(author int) (Seq, *wire.Frame) {
+	if len(c.votes[author]) == 0 {
+		return 0, nil
+	}
+	m := c.votes[author][0]
+	return message.CheckpointOf(m).Seq, m.Frame
+}
+
+// of returns the checkpoints of one slot, ascending by author.
+func (c *checkpoints) of(seq Seq) (found []*Message) {
+	for author := range c.votes {
+		if _, m := c.search(author, seq); m != nil {
+			found = append(found, m)
 		}
 	}
-	if k.Seq == message.SeqOf(r.stable) && k != r.stable.Checkpoint {
+	return found
+}
+
+// matching returns the checkpoints that equal k, ascending by author.
+func (c *checkpoints) matching(k *Checkpoint) (frames []*wire.Frame) {
+	for _, other := range c.of(k.Seq) {
+		if *message.CheckpointOf(other) == *k {
+			frames = append(frames, other.Frame)
+		}
+	}
+	return frames
+}
+
+// newestVouched returns the newest state that weak replicas signed, at least the stable one.
+func (c *checkpoints) newestVouched(weak int) *Stable {
+	best := c.stable
+	for _, list := range c.votes {
+		for _, m := range list {
+			if k := message.CheckpointOf(m); k.Seq > best.Seq {
+				if frames := c.matching(k); len(frames) >= weak {
+					best = message.NewStable(*k, frames)
+				}
+			}
+		}
+	}
+	return best
+}
+
+// covers reports whether a quorum of this epoch has certified seq or a later slot.
+func (c *checkpoints) covers(seq Seq) bool {
+	return seq < c.stableSeq() || seq == c.stableSeq() && !message.IsBare(c.stable)
+}
+
+// requestRoot reports whether the host has yet to be asked for the state root at seq.
+func (c *checkpoints) requestRoot(seq Seq) bool {
+	first := seq > c.requested
+	c.requested = max(c.requested, seq)
+	return first
+}
+
+// setRooted records that the state root at seq is known.
+func (c *checkpoints) setRooted(seq Seq) {
+	c.requested, c.rooted = max(c.requested, seq), max(c.rooted, seq)
+}
+
+// onRooted signs a checkpoint of a slot executed here, once.
+func (r *Replica) onRooted(k Checkpoint) {
+	r.checkpoints.setRooted(k.Seq)
+	if k.Seq > r.exec.ordered {
+		panic("pbft: root of a slot that was not executed")
+	}
+	if _, own := r.checkpoints.search(r.self, k.Seq); own != nil {
+		if *message.CheckpointOf(own) != k {
+			r.halt(ReasonDiverged, r.self, k.Seq) // execution is not deterministic
+		}
+		return
+	}
+	if k.Seq == r.checkpoints.stableSeq() && k != r.checkpoints.stable.Checkpoint {
 		r.halt(ReasonDiverged, r.self, k.Seq)
 		return
 	}
-	if k.Seq < message.SeqOf(r.stable) || k.Seq == message.SeqOf(r.stable) && !message.IsBare(r.stable) {
+	if r.checkpoints.covers(k.Seq) {
 		return
 	}
 	m := message.New(r.signed(KindCheckpoint, message.Encode(k)), &k)
-	r.logCheckpoint(m)
+	r.wal.logCheckpoint(r.eff, m)
 	r.eff.Sync = true
 	r.send(ToAll, m.Frame)
-	r.keepVote(r.self, m)
+	r.checkpoints.add(r.self, m)
 	r.tally(k.Seq)
 }
 
-// keepVote files a checkpoint under its author, newest first, and reports
-// whether it is new.
-func (r *Replica) keepVote(author int, m *Message) bool {
-	k := message.CheckpointOf(m)
-	list := r.votes[author]
-	at := 0
-	for at < len(list) && message.CheckpointOf(list[at]).Seq > k.Seq {
-		at++
-	}
-	if at < len(list) && message.CheckpointOf(list[at]).Seq == k.Seq {
-		if *message.CheckpointOf(list[at]) != *k {
-			r.accuse(message.Equivocation(author, list[at].Frame, m.Frame))
-		}
-		return false
-	}
-	list = append(list, nil)
-	copy(list[at+1:], list[at:])
-	list[at] = m
-	if most := int(r.p.Log/r.p.Interval) + 2; len(list) > most {
-		list = list[:most]
-	}
-	r.votes[author] = list
-	return true
-}
-
 func (r *Replica) onCheckpoint(m *Message, k *Checkpoint) {
-	if k.Seq < r.low {
+	if k.Seq < r.log.low {
 		r.ignore(m, ReasonWindow)
 		return
 	}
-	if !r.keepVote(m.Author(), m) {
+	if earlier := r.checkpoints.add(m.Author(), m); earlier != nil {
+		if *message.CheckpointOf(earlier) != *k {
+			r.accuse(message.Equivocation(m.Author(), earlier.Frame, m.Frame))
+		}
 		r.ignore(m, ReasonDuplicate)
 		return
 	}
-	p := &r.peers[m.Author()]
-	p.executed = max(p.executed, k.Seq)
+	r.catchUp.reached(m.Author(), k.Seq)
 	r.tally(k.Seq)
 	r.transfer()
 }
@@ -77,31 +153,15 @@ func (r *Replica) onCheckpoint(m *Message, k *Checkpoint) {
 // tally looks for q equal checkpoints of one slot, and for f+1 that
 // contradict one's own.
 func (r *Replica) tally(seq Seq) {
-	if seq == message.SeqOf(r.stable) && !message.IsBare(r.stable) {
+	if seq == r.checkpoints.stableSeq() && r.checkpoints.covers(seq) {
 		r.compare()
 		return
 	}
-	var own *Checkpoint
-	var found []*Message
-	for author := range r.votes {
-		for _, m := range r.votes[author] {
-			if k := message.CheckpointOf(m); k.Seq == seq {
-				found = append(found, m)
-				if author == r.self {
-					own = k
-				}
-			}
-		}
-	}
-	for _, m := range found {
+	_, own := r.checkpoints.search(r.self, seq)
+	for _, m := range r.checkpoints.of(seq) {
 		k := message.CheckpointOf(m)
-		var frames []*wire.Frame
-		for _, other := range found {
-			if *message.CheckpointOf(other) == *k {
-				frames = append(frames, other.Frame)
-			}
-		}
-		if own != nil && *own != *k && len(frames) >= r.n.Weak() {
+		frames := r.checkpoints.matching(k)
+		if own != nil && *message.CheckpointOf(own) != *k && len(frames) >= r.n.Weak() {
 			r.halt(ReasonDiverged, m.Author(), seq)
 			return
 		}
@@ -113,45 +173,40 @@ func (r *Replica) tally(seq Seq) {
 	}
 }
 
+// compare accuses whoever signed another state than the stable one.
+func (r *Replica) compare() {
+	stable := r.checkpoints.stable
+	for _, m := range r.checkpoints.of(stable.Seq) {
+		if *message.CheckpointOf(m) != stable.Checkpoint {
+			r.accuse(&Evidence{Charge: ChargeDiverged, Culprit: m.Author(), Frames: append([]*wire.Frame{m.Frame}, stable.Frames()...)})
+		}
+	}
+}
+
 // Unanimous reports whether every replica says, by a checkpoint or a status, that
 // it has executed the newest stable slot.
 func (r *Replica) Unanimous() bool {
-	for id, list := range r.votes {
-		if id != r.self && r.peers[id].executed < message.SeqOf(r.stable) && (len(list) == 0 || message.CheckpointOf(list[0]).Seq < message.SeqOf(r.stable)) {
+	for id := range r.cfg.Members {
+		if signed, _ := r.checkpoints.newest(id); id != r.self && max(signed, r.catchUp.peers[id].executed) < r.checkpoints.stableSeq() {
 			return false
 		}
 	}
 	return true
 }
 
-// compare accuses whoever signed another state than the stable one.
-func (r *Replica) compare() {
-	for author, list := range r.votes {
-		for _, m := range list {
-			if k := message.CheckpointOf(m); k.Seq == r.stable.Seq && *k != r.stable.Checkpoint {
-				r.accuse(&Evidence{Charge: ChargeDiverged, Culprit: author, Frames: append([]*wire.Frame{m.Frame}, r.stable.Frames()...)})
-			}
-		}
-	}
-}
-
 // adopt makes a stable certificate one's own: the low watermark rises.
 func (r *Replica) adopt(s *Stable) {
-	if !message.IsNewer(s, r.stable) {
+	if !message.IsNewer(s, r.checkpoints.stable) {
 		return
 	}
-	r.stable, r.low = s, max(r.low, s.Seq)
-	r.logStable(s)
+	r.checkpoints.stable = s
+	r.log.raise(s.Seq)
+	r.wal.logStable(r.eff, s)
 	r.eff.Stable = s
 	r.event(Event{Kind: EventStable, Peer: -1, Seq: s.Seq, Digest: s.Root})
-	r.timeout = max(r.timeout/2, r.p.ViewTimeout, min(4*r.slowest, r.timeout))
-	r.stalled = r.stalled && r.slowest >= r.p.ViewTimeout/2 // then other disks are no quicker
-	r.slowest = 0
-	r.statusGap, r.statusAt = r.p.StatusMin, 0
-	if r.next <= r.low {
-		r.next = r.low + 1
-	}
+	r.monitor.checkpointStable()
+	r.catchUp.resetBackoff()
 	r.sweep()
 	r.transfer()
-	r.arrived = true // more may be executed now
+	r.recheck = true // more may be executed now
 }

@@ -29,11 +29,11 @@ func (r *Replica) onOwn(m Verified) {
 		switch {
 		case b.View > r.view:
 			forgotten = true
-		case b.View == r.view && b.Seq > r.mark+r.p.Window && b.Seq > r.fixed:
-			s := r.peek(b.Seq) // NewView's own pre-prepares may lie beyond D + W
+		case b.View == r.view && b.Seq > r.wal.voteLimit() && b.Seq > r.log.fixed:
+			s := r.log.peek(b.Seq) // NewView's own pre-prepares may lie beyond D + W
 			forgotten = s == nil || s.own == nil || *message.VoteOf(s.own) != *b
 		case b.View == r.view:
-			s := r.peek(b.Seq)
+			s := r.log.peek(b.Seq)
 			forgotten = s != nil && s.own != nil && *message.VoteOf(s.own) != *b
 		}
 	case *ViewChange:
@@ -41,11 +41,8 @@ func (r *Replica) onOwn(m Verified) {
 	case *NewView:
 		forgotten = b.View > r.view
 	case *Checkpoint:
-		known := max(r.ordered, message.SeqOf(r.stable)) // the rows may be lost, and the log not
-		if votes := r.votes[r.self]; len(votes) > 0 {
-			known = max(known, message.CheckpointOf(votes[0]).Seq)
-		}
-		forgotten = b.Seq > known
+		signed, _ := r.checkpoints.newest(r.self) // the rows may be lost, and the log not
+		forgotten = b.Seq > max(r.exec.ordered, r.checkpoints.stableSeq(), signed)
 	}
 	if forgotten {
 		r.halt(ReasonAmnesia, r.self, 0)

@@ -55,7 +55,7 @@ func TestReplicaShowsABadNewView(t *testing.T) {
 			if int(f.Author) != r.self {
 				r.Step(Received{int(f.Author), w.msg(t, f)}, &e)
 			} else {
-				r.changes[r.self] = &change{ViewChange: message.ViewChangeOf(w.msg(t, f).Message), frame: f, author: r.self}
+				r.views.latest[r.self] = &change{ViewChange: message.ViewChangeOf(w.msg(t, f).Message), frame: f, author: r.self}
 			}
 		}
 		if len(e.Accused) != 1 || e.Accused[0].Charge != ChargeNewView || NewOpener(w.cfg, auth.Ed25519{}).Verify(e.Accused[0]) != nil {
@@ -98,7 +98,7 @@ func TestReportFitsAFrame(t *testing.T) {
 		give(p, build(p, v, 2, wire.Digest{}))
 		vc := w.signed(KindViewChange, p, message.Encode(&ViewChange{View: v + 3}))
 		give(p, vc)
-		r.wantedNew = nil
+		r.views.wanted = nil
 		give(p, build(p, v, 3, vc.Digest()))
 	}
 	size, book, probe := 0, NewBook(w.cfg), &Probe{Nonce: 1}

@@ -64,8 +64,8 @@ func (g *group) step(id int, in Input) {
 	for _, seq := range e.Roots {
 		g.work(id, Rooted{Checkpoint{Seq: seq, Root: wire.Digest{5}}})
 	}
-	if r.appended > r.synced {
-		g.work(id, Synced{r.appended})
+	if r.wal.appended > r.wal.synced {
+		g.work(id, Synced{r.wal.appended})
 	}
 }
 
@@ -139,7 +139,7 @@ func TestFetchIsNotStarved(t *testing.T) {
 		r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(v)))}, &e)
 	}
 	view := View(4 << 20)
-	for r.ordered == 0 {
+	for r.exec.ordered == 0 {
 		if now++; now > 1000 {
 			t.Fatalf("I9: 10 s of false NewViews, and nobody but their author was asked for the batch; accused %v", e.Accused)
 		}
@@ -167,9 +167,9 @@ func TestOneCannotStopAll(t *testing.T) {
 	g.drop = func(from, to int, kind Kind) bool { return from == 0 && to == 1 && kind == KindBatch }
 	view := View(4 << 20)
 	lie := func() {
-		if x := g.all[2].store.archive.at(g.all[1].ordered + 1); x != nil {
+		if x := g.all[2].store.Executed(g.all[1].exec.ordered + 1); x != nil {
 			view -= 4
-			g.give(0, 1, g.w.fable(view, 0, x.digest))
+			g.give(0, 1, g.w.fable(view, 0, x.Digest))
 		}
 	}
 	const first, all = 200, 240
@@ -212,8 +212,8 @@ func TestFetchedChangesAreForgotten(t *testing.T) {
 			}
 		}
 	}
-	if n := len(r.newChanges) + len(r.fetched); n > 2*int(r.n) || len(r.store.asked) > 8 {
-		t.Fatalf("%d view-changes and %d wants are left of 1000 NewViews", n, len(r.store.asked))
+	if n := len(r.views.basis) + len(r.views.fetched); n > 2*int(r.n) || r.store.Usage().Asked > 8 {
+		t.Fatalf("%d view-changes and %d wants are left of 1000 NewViews", n, r.store.Usage().Asked)
 	}
 }
 
@@ -265,7 +265,7 @@ func TestBodiesLeaveWithTheirRequests(t *testing.T) {
 	w := newWorld(4)
 	var over upTo
 	r := newReplica(Options{Config: w.cfg, Self: 2, Signer: w.signers[2], Judge: &over, Counter: 1})
-	r.joining = false
+	r.catchUp.joining = false
 	var e Effects
 	r.Step(Clock{1, 1}, &e)
 	number := uint64(0)
@@ -280,10 +280,7 @@ func TestBodiesLeaveWithTheirRequests(t *testing.T) {
 		r.Step(Flush{}, &e)
 		e.Reset()
 	}
-	held := 0
-	for _, q := range r.store.requests {
-		held += len(q.Frame().Raw())
-	}
+	held := r.store.Usage().RequestBytes
 	if held > 3*w.cfg.Params.ClientSize {
 		t.Fatalf("%d MiB of bodies of one client are held, and nothing is pending", held>>20)
 	}
@@ -299,7 +296,7 @@ func TestSlowRoundsDeposeASilentPrimary(t *testing.T) {
 	q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Number: 1, Session: SessionID{1}}, [][]byte{[]byte("x")})
 	r.Step(Received{FromClient, w.msg(t, q.Frame())}, &e)
 	for i := range 10 {
-		now += r.timeout/2 + 1
+		now += r.monitor.timeout/2 + 1
 		r.Step(Clock{now, 1}, &e)
 		if r.view != 0 {
 			if i < 2 {
@@ -317,13 +314,13 @@ func TestClocksSetBack(t *testing.T) {
 	g.run(1)
 	g.ask(1)
 	g.run(50)
-	agreed := g.all[2].agreed
+	agreed := g.all[2].exec.agreed
 	g.wall -= 3_600_000
 	g.run(1)
 	g.ask(2)
 	g.run(50)
-	if g.done[2] != 2 || g.all[2].agreed != agreed || g.all[2].view != 0 {
-		t.Fatalf("I9: executed %v, agreed time %d, was %d, view %d", g.done, g.all[2].agreed, agreed, g.all[2].view)
+	if g.done[2] != 2 || g.all[2].exec.agreed != agreed || g.all[2].view != 0 {
+		t.Fatalf("I9: executed %v, agreed time %d, was %d, view %d", g.done, g.all[2].exec.agreed, agreed, g.all[2].view)
 	}
 }
 
@@ -350,8 +347,8 @@ func TestWrongClockIsTold(t *testing.T) {
 			told++
 		}
 	}
-	if r.ordered != 1 || told != 1 || r.Report(1).State == "" {
-		t.Fatalf("executed %d, told %d times, report %+v", r.ordered, told, r.Report(1))
+	if r.exec.ordered != 1 || told != 1 || r.Report(1).State == "" {
+		t.Fatalf("executed %d, told %d times, report %+v", r.exec.ordered, told, r.Report(1))
 	}
 	r.Step(Clock{2 + w.cfg.Params.Quiet, wall}, &e) // nothing more comes: it may have been late for that slot only
 	if state := r.Report(1).State; state != "" {
@@ -373,7 +370,7 @@ func TestEchoIsNoAmnesia(t *testing.T) {
 	r.Step(Clock{1, 1}, &e)
 	b := &Batch{Time: 1}
 	bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(b))
-	r.store.addBatch(bf, b)
+	r.store.AddBatch(bf, b)
 	var certs []Prepared
 	for seq := Seq(1); seq <= 40; seq++ {
 		certs = append(certs, w.prepared(Vote{View: 0, Seq: seq, Digest: bf.Digest()}))
@@ -381,12 +378,12 @@ func TestEchoIsNoAmnesia(t *testing.T) {
 	for _, id := range []int{2, 3} {
 		r.Step(Received{id, w.msg(t, w.signed(KindViewChange, id, message.Encode(&ViewChange{View: 1, Prepared: certs})))}, &e)
 	}
-	r.Step(Synced{r.appended}, &e)
-	r.Step(Synced{r.appended}, &e)
-	if !r.active || r.view != 1 || r.synced < r.votable {
+	r.Step(Synced{r.wal.appended}, &e)
+	r.Step(Synced{r.wal.appended}, &e)
+	if !r.active || r.view != 1 || !r.wal.viewDurable() {
 		t.Fatal("setup", r.active, r.view)
 	}
-	echo := message.NewViewOf(r.newView).Proposals[39].Frame
+	echo := message.NewViewOf(r.views.newView).Proposals[39].Frame
 	for seq := Seq(1); seq <= 40; seq++ {
 		for _, id := range []int{0, 2, 3} {
 			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(Vote{View: 1, Seq: seq, Digest: bf.Digest()})))}, &e)
@@ -395,8 +392,8 @@ func TestEchoIsNoAmnesia(t *testing.T) {
 	for _, id := range []int{0, 2, 3} {
 		r.Step(Received{id, w.msg(t, w.signed(KindCheckpoint, id, message.Encode(w.stable(40).Checkpoint)))}, &e)
 	}
-	if r.ordered != 40 || r.low != 40 {
-		t.Fatal("setup", r.ordered, r.low)
+	if r.exec.ordered != 40 || r.log.low != 40 {
+		t.Fatal("setup", r.exec.ordered, r.log.low)
 	}
 	r.Step(Received{3, w.msg(t, echo)}, &e)
 	if r.halted {
@@ -416,21 +413,21 @@ func TestSweepKeepsWantsOfAViewChange(t *testing.T) {
 	for _, id := range []int{2, 3} {
 		r.Step(Received{id, w.msg(t, w.signed(KindViewChange, id, message.Encode(&ViewChange{View: 1, Prepared: []Prepared{cert}})))}, &e)
 	}
-	r.Step(Synced{r.appended}, &e)
+	r.Step(Synced{r.wal.appended}, &e)
 	r.eff = &e
 	r.sweep() // as when a checkpoint becomes stable meanwhile
 	e.Reset()
-	for now := Ticks(2); now < 20 && r.newView == nil; now++ {
+	for now := Ticks(2); now < 20 && r.views.newView == nil; now++ {
 		r.Step(Clock{now, 1}, &e)
 		for _, s := range e.Eager {
 			if Kind(s.Frame.Kind) == KindFetch && s.To != r.self {
 				r.Step(Received{s.To, w.msg(t, bf)}, &e)
 				r.Step(Flush{}, &e)
-				r.Step(Synced{r.appended}, &e)
+				r.Step(Synced{r.wal.appended}, &e)
 			}
 		}
 	}
-	if r.newView == nil {
-		t.Fatalf("I9: the batch that both view-changes name is not asked for any more; wants %d", len(r.store.wants))
+	if r.views.newView == nil {
+		t.Fatalf("I9: the batch that both view-changes name is not asked for any more; wants %d", r.store.Usage().Wants)
 	}
 }

@@ -1,24 +1,24 @@
 package pbft
 
-// Held tells of what messages make grow here how much there is, and how much
-// there may be at most [I7].
+// Held reports the size and the limit of each buffer that remote input can grow [I7].
 func (r *Replica) Held(tell func(what string, have, most int)) {
-	n, log, late := int(r.n), int(r.p.Log), int(max(r.kept, 2*r.p.Window))
-	tell("pending requests", len(r.pending.byKey), r.p.PendingCount+n)
-	tell("pending requests by arrival", len(r.pending.order), 2*(r.p.PendingCount+n)+2)
-	tell("bytes of pending requests", r.pending.size, r.p.PendingSize+n*MaxRequest)
+	store := r.store.Usage()
+	n, log, late := int(r.n), int(r.p.Log), store.ArchiveLimit
+	tell("pending requests", len(r.pool.byKey), r.p.PendingCount+n)
+	tell("pending requests by arrival", len(r.pool.order), 2*(r.p.PendingCount+n)+2)
+	tell("bytes of pending requests", r.pool.quota.total.size, r.p.PendingSize+n*MaxRequest)
 	tell("reads that wait", len(r.reads.waiting), r.p.PendingCount)
-	tell("early batches", r.store.early, 2*int(r.p.Window))
+	tell("early batches", store.Early, 2*int(r.p.Window))
 	// Of each slot what two views propose, what was prepared and what committed;
 	// what the view-changes and statuses of all others name, and what one who
 	// catches up has executed since the last stable checkpoint.
-	tell("batches", len(r.store.batches), (4+n)*log+n*MaxClaims+2*int(r.p.Window)+late)
-	tell("executed slots", len(r.store.archive.slots), late+2*log)
+	tell("batches", store.Batches, (4+n)*log+n*MaxClaims+2*int(r.p.Window)+late)
+	tell("executed slots", store.Archived, late+2*log)
 	// While one sync lasts: a vote and a certificate of each slot that a new view fixed
 	// and of those that the window takes in behind them, L executions, and of each
 	// interval a checkpoint and its certificate.
-	tell("records whose sync matters", len(r.awaits), 3*log+2*int(r.p.Window)+2*(log/int(r.p.Interval)+2))
-	for _, list := range r.votes {
+	tell("records whose sync matters", len(r.wal.awaits), 3*log+2*int(r.p.Window)+2*(log/int(r.p.Interval)+2))
+	for _, list := range r.checkpoints.votes {
 		tell("checkpoints of one replica", len(list), log/int(r.p.Interval)+2)
 	}
 }

@@ -20,7 +20,7 @@ type lying struct {
 func newLying(t *testing.T) *lying {
 	l := &lying{timed: newTimed(t), other: newWorld(5), made: 1 << 40}
 	l.run(1, 1)
-	l.next = l.all[0].next
+	l.next = l.all[0].log.next
 	l.liar = func(in Input) {
 		if m, ok := in.(Received); ok && m.From == FromClient {
 			l.asked = append(l.asked, m.Message.Frame.Digest())
@@ -95,7 +95,7 @@ var hiding = map[string]func(l *lying){
 	"fills the window with empty slots": func(l *lying) {
 		take := l.take(4300)
 		l.every(10, func() {
-			for r := l.all[1]; l.next <= min(r.ordered+r.p.Window+6, r.low+r.p.Log); l.next++ {
+			for r := l.all[1]; l.next <= min(r.exec.ordered+r.p.Window+6, r.log.high()); l.next++ {
 				to := others
 				if l.next%32 == 0 {
 					to = two[0]
@@ -107,15 +107,15 @@ var hiding = map[string]func(l *lying){
 	"has the slots before a full one fetched": func(l *lying) {
 		take, last, turn := l.take(0), l.next-1, 0
 		l.every(1, func() {
-			done := max(l.all[1].ordered, l.all[2].ordered, l.next-1)
+			done := max(l.all[1].exec.ordered, l.all[2].exec.ordered, l.next-1)
 			if last <= done && len(l.asked) > 0 {
 				last = done + 31
 				l.propose(last, l.clockNow(), others, take()...)
 			}
-			if l.next < last && l.next == max(l.all[1].ordered, l.all[2].ordered)+1 {
+			if l.next < last && l.next == max(l.all[1].exec.ordered, l.all[2].exec.ordered)+1 {
 				l.propose(l.next, l.clockNow(), two[turn%3])
 				l.next, turn = l.next+1, turn+1
-			} else if l.next == last && l.all[1].ordered >= last {
+			} else if l.next == last && l.all[1].exec.ordered >= last {
 				l.next++
 			}
 		})

@@ -17,7 +17,7 @@ func TestLostNewViewUnderLoad(t *testing.T) {
 	g.drop = func(from, to int, kind Kind) bool { return from == 3 || to == 3 || from == 0 && kind == KindPrePrepare }
 	order(100) // without 3 the others go to view 1
 	r := g.w.replica(3, nil)
-	r.view, r.active, r.joining = 1, false, false // as its log told
+	r.view, r.active, r.catchUp.joining = 1, false, false // as its log told
 	g.all[3] = r
 	g.drop = func(_, to int, kind Kind) bool { return to == 3 && kind == KindNewView }
 	order(20)
@@ -26,6 +26,6 @@ func TestLostNewViewUnderLoad(t *testing.T) {
 	}
 	g.drop = func(int, int, Kind) bool { return false }
 	if order(40); !r.active {
-		t.Errorf("I9: 400 ms after its links are well the replica is not in view 1; it has executed %d of %d", r.ordered, g.all[1].ordered)
+		t.Errorf("I9: 400 ms after its links are well the replica is not in view 1; it has executed %d of %d", r.exec.ordered, g.all[1].exec.ordered)
 	}
 }

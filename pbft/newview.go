@@ -8,21 +8,12 @@ import (
 // tryNewView starts the view as its primary, from exactly q complete
 // view-changes, its own among them: once per view, ever (D2).
 func (r *Replica) tryNewView() {
-	if r.active || !r.isPrimary() || r.stopped || r.joining || r.change == nil || r.change.View != r.view {
+	if r.active || !r.isPrimary() || r.stopped || r.catchUp.joining {
 		return
 	}
-	var used []*change
-	for _, c := range r.changes {
-		if c != nil && c.View == r.view && c != r.change && len(used) < r.n.Quorum()-1 && r.isComplete(c) {
-			used = append(used, c)
-		}
-	}
-	if len(used) < r.n.Quorum()-1 || !r.isComplete(r.change) {
+	used := r.views.quorumFor(r.view, r.isComplete)
+	if used == nil {
 		return
-	}
-	used = append(used, r.change)
-	for i := len(used) - 1; i > 0 && used[i-1].author > used[i].author; i-- {
-		used[i-1], used[i] = used[i], used[i-1]
 	}
 	stable, picks := choose(used, r.view)
 	v := &NewView{View: r.view}
@@ -43,7 +34,6 @@ func (r *Replica) tryNewView() {
 // onNewView fetches the view-changes that a NewView names, checks it against
 // them, and enters the view, or moves on.
 func (r *Replica) onNewView(m *Message, v *NewView) {
-	p := &r.peers[m.Author()]
 	r.admission.newViewVerified(r.now, m.Author())
 	switch {
 	case v.View < r.view || v.View == r.view && r.active:
@@ -52,29 +42,29 @@ func (r *Replica) onNewView(m *Message, v *NewView) {
 	case v.View-r.view > maxViewJump:
 		r.ignore(m, ReasonFarView)
 		return
-	case r.wantedNew != nil && message.NewViewOf(r.wantedNew).View <= v.View: // a higher one may be a fable
-		if have := r.wantedNew; message.NewViewOf(have).View == v.View && have.Frame.Digest() != m.Frame.Digest() {
+	case r.views.wanted != nil && message.NewViewOf(r.views.wanted).View <= v.View: // a higher one may be a fable
+		if have := r.views.wanted; message.NewViewOf(have).View == v.View && have.Frame.Digest() != m.Frame.Digest() {
 			r.accuse(message.Equivocation(m.Author(), have.Frame, m.Frame))
 		}
 		return
 	}
-	p.view = max(p.view, v.View)
+	r.views.observe(m.Author(), v.View)
 	r.dropWanted()
-	r.wantedNew = m
+	r.views.wanted = m
 	r.tryAccept()
 }
 
 // tryAccept goes on with the wanted NewView once its view-changes are held.
 func (r *Replica) tryAccept() {
-	if r.wantedNew == nil || r.stopped || r.joining {
+	if r.views.wanted == nil || r.stopped || r.catchUp.joining {
 		return
 	}
-	m, v := r.wantedNew, message.NewViewOf(r.wantedNew)
+	m, v := r.views.wanted, message.NewViewOf(r.views.wanted)
 	used := make([]*change, 0, len(v.Changes))
 	for _, ref := range v.Changes {
-		c := r.findChange(ref.Digest)
+		c := r.views.find(ref.Digest)
 		if c == nil {
-			r.store.wantChange(ref.Digest, m.Author(), r.now)
+			r.store.WantChange(ref.Digest, m.Author(), r.now)
 			continue
 		}
 		if c.author != ref.Author || c.View != v.View {
@@ -96,32 +86,20 @@ func (r *Replica) tryAccept() {
 		return
 	}
 	if v.View > r.view { // a jump: the view is synced before anything of it
-		r.view, r.change = v.View, nil
-		r.logView(v.View, nil)
-		r.forgetVotes()
+		r.view, r.views.own = v.View, nil
+		r.wal.logView(r.eff, v.View, nil)
+		r.log.forgetView()
+		r.monitor.viewLeft(ReasonNone)
 	}
 	r.enter(m, v, used, stable)
 }
 
-// forgetVotes clears what slots hold of a view that was left.
-func (r *Replica) forgetVotes() {
-	r.top, r.skipped, r.closed = 0, 0, 0
-	for i := range r.slots {
-		s := &r.slots[i]
-		s.proposal, s.voted, s.own, s.certain = nil, false, nil, false
-	}
-}
-
 // dropWanted forgets the wanted NewView and what was fetched for it alone.
 func (r *Replica) dropWanted() {
-	if r.wantedNew != nil {
-		for _, ref := range message.NewViewOf(r.wantedNew).Changes {
-			if w := r.store.wants[ref.Digest]; w != nil && w.change {
-				delete(r.store.wants, ref.Digest)
-			}
-		}
+	for _, ref := range r.views.wantedRefs() {
+		r.store.DropChange(ref.Digest)
 	}
-	r.wantedNew, r.fetched = nil, nil
+	r.views.wanted, r.views.fetched = nil, nil
 }
 
 // refuse moves on from a primary whose NewView does not follow from the
@@ -140,38 +118,32 @@ func (r *Replica) refuse(m *Message, v *NewView, shown []*change) {
 
 // enter makes a NewView the start of this replica's view.
 func (r *Replica) enter(m *Message, v *NewView, used []*change, stable *Stable) {
-	for _, c := range used {
-		r.logChange(c.frame)
-	}
-	r.logNewView(m.Frame)
+	r.wal.logNewView(r.eff, m, used)
 	r.eff.Sync = true
-	r.votable = r.appended
-	r.active, r.newView, r.newChanges, r.wantedNew, r.fetched = true, m, used, nil, nil
-	r.start, r.entered, r.resendAt, r.newViewAt = r.now, r.now, 0, 0
-	r.pending.unpropose()
-	r.pace = pace{doubt: r.pace.doubt}
+	r.wal.holdVotes()
+	r.active = true
+	r.views.finish(m, used, r.now)
+	r.monitor.viewEntered(r.now)
+	r.pool.unpropose()
 	r.adopt(stable)
-	r.fixed = message.SeqOf(stable) + Seq(len(v.Proposals))
-	r.next = max(r.fixed, r.low, r.ordered) + 1
-	r.event(Event{Kind: EventEntered, Peer: m.Author(), View: v.View, Seq: r.fixed})
+	r.log.fixed = message.SeqOf(stable) + Seq(len(v.Proposals))
+	r.log.next = max(r.log.fixed, r.log.low, r.exec.ordered) + 1
+	r.event(Event{Kind: EventEntered, Peer: m.Author(), View: v.View, Seq: r.log.fixed})
 	for _, p := range v.Proposals {
 		vote := message.VoteOf(p)
-		if vote.Seq <= r.low || vote.Seq > r.low+r.p.Log {
+		if !r.log.inWindow(vote.Seq) {
 			continue
 		}
-		if d := r.store.archive.at(vote.Seq); d != nil && d.digest != vote.Digest {
+		if d := r.store.Executed(vote.Seq); d != nil && d.Digest != vote.Digest {
 			r.halt(ReasonFaults, m.Author(), vote.Seq)
 			return
 		}
-		s := r.slot(vote.Seq)
-		s.proposal, s.arrived, s.ripe, r.top = p, r.now, r.now, max(r.top, vote.Seq)
+		s := r.log.accept(p, r.now)
 		if r.isPrimary() {
 			s.voted, s.own = true, p
 		}
-		for _, q := range r.proposed(vote.Digest) {
-			if e := r.pending.byKey[keyOf(q)]; e != nil && vote.Seq > r.ordered { // else it was put off there
-				e.propose(vote.Seq)
-			}
+		if vote.Seq > r.exec.ordered { // else they were postponed there
+			r.pool.markProposed(r.store.Held(vote.Digest), vote.Seq)
 		}
 	}
 	r.takeFuture()
@@ -179,23 +151,10 @@ func (r *Replica) enter(m *Message, v *NewView, used []*change, stable *Stable) 
 	r.advanceAll()
 }
 
-// proposed returns the requests of a batch as far as they are held.
-func (r *Replica) proposed(d wire.Digest) []*Request {
-	var out []*Request
-	if b := r.store.find(d); b != nil {
-		for _, q := range b.Requests {
-			if have := r.store.request(q); have != nil {
-				out = append(out, have)
-			}
-		}
-	}
-	return out
-}
-
 // takeFuture accepts the pre-prepares that came before their NewView.
 func (r *Replica) takeFuture() {
-	for seq := r.low + 1; seq <= r.low+r.p.Log; seq++ {
-		s := r.peek(seq)
+	for seq := r.log.low + 1; seq <= r.log.high(); seq++ {
+		s := r.log.peek(seq)
 		if s == nil || s.future == nil {
 			continue
 		}

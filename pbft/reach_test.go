@@ -24,8 +24,8 @@ func TestSlowReplicaWaits(t *testing.T) {
 			g.run(3)
 		}
 		r := g.all[3]
-		if g.done[0] < all || r.ordered > 2*p.Log {
-			t.Fatalf("I7: slow %s: of %d requests the others executed %d; the slow one is at slot %d", slow, all, g.done[0], r.ordered)
+		if g.done[0] < all || r.exec.ordered > 2*p.Log {
+			t.Fatalf("I7: slow %s: of %d requests the others executed %d; the slow one is at slot %d", slow, all, g.done[0], r.exec.ordered)
 		}
 		r.Held(func(what string, have, limit int) {
 			if have > limit {
@@ -76,7 +76,7 @@ func TestSlowDiskInANewView(t *testing.T) {
 	slow := g.all[3]
 	g.slow = func(id int, in Input) bool {
 		_, sync := in.(Synced)
-		return id == 3 && sync && slow.view > 0 && slow.active && slow.synced >= slow.votable
+		return id == 3 && sync && slow.view > 0 && slow.active && slow.wal.synced >= slow.wal.votable
 	}
 	g.drop = func(_, _ int, kind Kind) bool { return kind == KindCheckpoint }
 	number := uint64(0)
@@ -101,8 +101,8 @@ func TestSlowDiskInANewView(t *testing.T) {
 		ask()
 		slow.Held(watch)
 	}
-	if slow.view != 1 || slow.ordered != 2*p.Log {
-		t.Errorf("the slow replica is at slot %d of view %d", slow.ordered, slow.view)
+	if slow.view != 1 || slow.exec.ordered != 2*p.Log {
+		t.Errorf("the slow replica is at slot %d of view %d", slow.exec.ordered, slow.view)
 	}
 }
 
@@ -121,17 +121,17 @@ func TestTwoLateReplicasFetchTheState(t *testing.T) {
 		r.Step(Received{0, w.msg(t, w.plain(KindStatus, 0, message.Encode(&Status{Stable: 256, Executed: 256, Base: 256})))}, &e)
 		r.Step(Received{2, w.msg(t, w.plain(KindStatus, 2, message.Encode(&Status{Stable: 256})))}, &e)
 	}
-	if !r.behind || e.Transfer == nil {
-		t.Fatalf("I9: behind %v: no state is fetched", r.behind)
+	if !r.catchUp.behind || e.Transfer == nil {
+		t.Fatalf("I9: behind %v: no state is fetched", r.catchUp.behind)
 	}
 }
 
 // farBehind is the slots that the replica of catchUp lacks.
 const farBehind = 4096
 
-// catchUp has replica 3 begin where the others are farBehind slots on, and told each tick what
+// laggard has replica 3 begin where the others are farBehind slots on, and told each tick what
 // they say, until it has executed all, fetches the state, or the ticks are over.
-func catchUp(t *testing.T, ticks Ticks, tell func(now Ticks, r *Replica, say func(from int, base Seq, claims int))) *Replica {
+func laggard(t *testing.T, ticks Ticks, tell func(now Ticks, r *Replica, say func(from int, base Seq, claims int))) *Replica {
 	w := newWorld(4)
 	r := w.replica(3, nil)
 	var e Effects
@@ -139,7 +139,7 @@ func catchUp(t *testing.T, ticks Ticks, tell func(now Ticks, r *Replica, say fun
 	for from, f := range w.stable(farBehind).Frames() {
 		r.Step(Received{from, w.msg(t, f)}, &e)
 	}
-	for now := Ticks(2); now < ticks && !r.behind && r.ordered < farBehind; now++ {
+	for now := Ticks(2); now < ticks && !r.catchUp.behind && r.exec.ordered < farBehind; now++ {
 		e.Reset()
 		r.Step(Clock{now, 1000}, &e)
 		tell(now, r, func(from int, base Seq, claims int) {
@@ -151,7 +151,7 @@ func catchUp(t *testing.T, ticks Ticks, tell func(now Ticks, r *Replica, say fun
 				r.Step(Rooted{Checkpoint{Seq: o.Seq, Root: wire.Digest{5}}}, &e)
 			}
 		}
-		r.Step(Synced{r.appended}, &e)
+		r.Step(Synced{r.wal.appended}, &e)
 	}
 	return r
 }
@@ -161,8 +161,8 @@ func catchUp(t *testing.T, ticks Ticks, tell func(now Ticks, r *Replica, say fun
 // replays quickly nor fetches the state, and its checkpoints are missing meanwhile [I9].
 func TestLiarDolesOutClaims(t *testing.T) {
 	lied := Ticks(0)
-	r := catchUp(t, 6000, func(now Ticks, r *Replica, say func(int, Seq, int)) {
-		at := r.ordered
+	r := laggard(t, 6000, func(now Ticks, r *Replica, say func(int, Seq, int)) {
+		at := r.exec.ordered
 		say(1, at, 64)
 		say(2, farBehind, 0)
 		if now >= lied+4*r.p.StatusMin-1 {
@@ -170,23 +170,23 @@ func TestLiarDolesOutClaims(t *testing.T) {
 			say(0, at, 1)
 		}
 	})
-	if !r.behind && r.ordered < farBehind {
-		t.Errorf("I9: after a minute the replica has executed %d of %d slots, and fetches no state", r.ordered, farBehind)
+	if !r.catchUp.behind && r.exec.ordered < farBehind {
+		t.Errorf("I9: after a minute the replica has executed %d of %d slots, and fetches no state", r.exec.ordered, farBehind)
 	}
 }
 
 // 1 and 2 keep all slots that 3 lacks, and are a quarter of a second away. That the liar keeps
 // them no more is no reason to fetch the state instead [I9].
 func TestLiarDoesNotEndAReplay(t *testing.T) {
-	r := catchUp(t, 3000, func(now Ticks, r *Replica, say func(int, Seq, int)) {
+	r := laggard(t, 3000, func(now Ticks, r *Replica, say func(int, Seq, int)) {
 		say(0, farBehind, 0)
-		if at := r.ordered; now%25 == 0 {
+		if at := r.exec.ordered; now%25 == 0 {
 			say(1, at, 64)
 			say(2, at, 64)
 		}
 	})
-	if r.behind || r.ordered < farBehind {
-		t.Errorf("I9: %d of %d slots replayed, state fetched: %v", r.ordered, farBehind, r.behind)
+	if r.catchUp.behind || r.exec.ordered < farBehind {
+		t.Errorf("I9: %d of %d slots replayed, state fetched: %v", r.exec.ordered, farBehind, r.catchUp.behind)
 	}
 }
 
@@ -201,7 +201,7 @@ func TestOldDoubtEndsNoReplay(t *testing.T) {
 	r.Step(Clock{now, 1000}, &e)
 	take := func(from int, f *wire.Frame) {
 		r.Step(Received{from, w.msg(t, f)}, &e)
-		r.Step(Synced{r.appended}, &e)
+		r.Step(Synced{r.wal.appended}, &e)
 	}
 	say := func(from int, at, base Seq) {
 		s := &Status{Stable: at, Executed: at, Base: base, Claims: make([]wire.Digest, at-base)}
@@ -213,8 +213,8 @@ func TestOldDoubtEndsNoReplay(t *testing.T) {
 		}
 		say(0, seq, seq)
 		say(1, seq, 0)
-		if r.behind {
-			t.Errorf("I9: a state is fetched for the slots from %d to %d, before replica 2 could answer", r.ordered+1, seq)
+		if r.catchUp.behind {
+			t.Errorf("I9: a state is fetched for the slots from %d to %d, before replica 2 could answer", r.exec.ordered+1, seq)
 		}
 		say(2, seq, 0)
 		for range 6000 {
@@ -222,8 +222,8 @@ func TestOldDoubtEndsNoReplay(t *testing.T) {
 			r.Step(Clock{now, 1000}, &e)
 		}
 	}
-	if r.ordered != 25 {
-		t.Errorf("I9: %d of 25 slots replayed", r.ordered)
+	if r.exec.ordered != 25 {
+		t.Errorf("I9: %d of 25 slots replayed", r.exec.ordered)
 	}
 }
 
@@ -242,6 +242,6 @@ func TestCheckpointsShowWhatIsMissing(t *testing.T) {
 		r.Step(Clock{now, 1000}, &e)
 	}
 	if len(e.Eager) == 0 {
-		t.Errorf("I9: f+1 have signed the state after slot 2, this replica stands at %d and asks nobody; wake %v", r.ordered, e.Wake)
+		t.Errorf("I9: f+1 have signed the state after slot 2, this replica stands at %d and asks nobody; wake %v", r.exec.ordered, e.Wake)
 	}
 }

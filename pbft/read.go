@@ -17,13 +17,10 @@ type DueRead struct {
 	Late bool
 }
 
-// reads are those that wait for execution to reach their barrier, by arrival,
-// so that barriers ascend: at most Params.PendingCount and PendingSize in all,
-// ClientCount and ClientSize of one client.
-type reads struct {
-	waiting []waitingRead
-	size    int
-	each    map[auth.PublicKey]share
+// readQueue holds the unordered reads that wait for execution to reach their barrier.
+type readQueue struct {
+	quota   quota
+	waiting []waitingRead // by arrival, so barriers ascend; bounded by the quota
 }
 
 type waitingRead struct {
@@ -41,18 +38,41 @@ func readCost(q *Read) int {
 	return n
 }
 
-// barrier is the slot up to which a read that arrives now must see the state:
-// the highest for which this replica ever held a prepared certificate, in any
-// view and any life, and the low watermark, below which certificates are
-// dropped. A write that a client knows to be done was prepared, in memory and
-// on disk, at q−f correct replicas at least; one of them is among any q that
-// answer, and answers with that write or not at all.
-func (r *Replica) barrier() Seq { return max(r.low, r.prepared) }
+// add queues a read, and reports whether there was room for it.
+func (q *readQueue) add(in Reading, barrier Seq, now Ticks) bool {
+	size := readCost(in.Read)
+	if q.quota.full(in.Client, size) {
+		return false
+	}
+	q.quota.add(in.Client, 1, size)
+	q.waiting = append(q.waiting, waitingRead{in, barrier, now})
+	return true
+}
+
+// release hands the host the reads whose barrier is reached, and as late those that
+// have waited for a base timeout. If the state is not readable, all are dropped.
+func (q *readQueue) release(now Ticks, executed Seq, readable bool, out *Effects) {
+	if len(q.waiting) > 0 && !readable {
+		*q = readQueue{quota: newQuota(q.quota.p)}
+	}
+	for ; len(q.waiting) > 0; q.waiting = q.waiting[1:] {
+		x := &q.waiting[0]
+		late := executed < x.barrier
+		if late && now-x.arrived < q.quota.p.ViewTimeout {
+			return
+		}
+		out.Reads = append(out.Reads, DueRead{x.Reading, late})
+		q.quota.add(x.Client, -1, -readCost(x.Read))
+		*x = waitingRead{}
+	}
+}
 
 // readable reports whether the state here may be shown: not before the status
 // round after a start is over (D6), nor while a state transfer is awaited, nor
 // once the epoch is over: the next may have written since.
-func (r *Replica) readable() bool { return !r.joining && !r.stopped && !r.behind && !r.over }
+func (r *Replica) readable() bool {
+	return !r.catchUp.joining && !r.stopped && !r.catchUp.behind && !r.exec.over
+}
 
 // onRead answers a read at once, lets it wait, or refuses it. Nothing is
 // logged, asked for or sent to other replicas for its sake.
@@ -61,45 +81,10 @@ func (r *Replica) onRead(in Reading) {
 		r.event(Event{Kind: EventIgnored, Reason: ReasonUnreadable, Peer: FromClient, Of: KindRead})
 		return
 	}
-	barrier := r.barrier()
-	if r.ordered >= barrier {
+	barrier := r.log.barrier()
+	if r.exec.ordered >= barrier {
 		r.eff.Reads = append(r.eff.Reads, DueRead{in, false})
-		return
-	}
-	q, size, of := &r.reads, readCost(in.Read), r.reads.each[in.Client]
-	if crowded(&r.p, len(q.waiting), q.size+size, of) ||
-		of.count >= r.p.ClientCount || of.size+size > r.p.ClientSize {
+	} else if !r.reads.add(in, barrier, r.now) {
 		r.eff.Reads = append(r.eff.Reads, DueRead{in, true})
-		return
 	}
-	q.size += size
-	q.each[in.Client] = share{of.count + 1, of.size + size}
-	q.waiting = append(q.waiting, waitingRead{in, barrier, r.now})
-}
-
-// serveReads ends the waiting of reads whose barrier is reached, or that have
-// waited for a base time-out.
-func (r *Replica) serveReads() {
-	q := &r.reads
-	if len(q.waiting) > 0 && !r.readable() {
-		*q = reads{each: map[auth.PublicKey]share{}}
-	}
-	n := 0
-	for ; n < len(q.waiting); n++ {
-		x := &q.waiting[n]
-		late := r.ordered < x.barrier
-		if late && r.now-x.arrived < r.p.ViewTimeout {
-			break
-		}
-		r.eff.Reads = append(r.eff.Reads, DueRead{x.Reading, late})
-		size, of := readCost(x.Read), q.each[x.Client]
-		q.size -= size
-		if of.count == 1 {
-			delete(q.each, x.Client)
-		} else {
-			q.each[x.Client] = share{of.count - 1, of.size - size}
-		}
-		*x = waitingRead{}
-	}
-	q.waiting = q.waiting[n:]
 }

@@ -31,8 +31,8 @@ func TestReadWaitsForCollectedSlots(t *testing.T) {
 	for _, id := range []int{0, 2, 3} {
 		r.Step(Received{id, w.msg(t, w.signed(KindCheckpoint, id, message.Encode(w.stable(8).Checkpoint)))}, &e)
 	}
-	if r.low != 8 || r.ordered != 0 {
-		t.Fatal("setup", r.low, r.ordered)
+	if r.log.low != 8 || r.exec.ordered != 0 {
+		t.Fatal("setup", r.log.low, r.exec.ordered)
 	}
 	if got := readOf(r, 1, "x"); len(got) != 0 {
 		t.Fatalf("I8: slot 8 is stable, slot 0 executed, and a read is answered: %v", got)
@@ -46,7 +46,7 @@ func TestWaitingReadsAreBounded(t *testing.T) {
 	p := w.cfg.Params
 	p.ClientCount, p.PendingCount, p.ClientSize, p.PendingSize = 4, 6, 2000, 2500
 	r := w.replica(1, &p)
-	r.prepared = 1 // and not executed
+	r.log.prepared = 1 // and not executed
 	var e Effects
 	r.Step(Clock{1, 1}, &e)
 	late := func(client byte, ops ...string) (out []bool) {
@@ -76,7 +76,7 @@ func TestWaitingReadsAreBounded(t *testing.T) {
 	if len(e.Reads) != 6 || !e.Reads[0].Late || e.Wake {
 		t.Fatalf("%d reads end, wake %v", len(e.Reads), e.Wake)
 	}
-	if len(r.reads.waiting)+len(r.reads.each)+r.reads.size != 0 {
+	if len(r.reads.waiting)+len(r.reads.quota.each)+r.reads.quota.total.size != 0 {
 		t.Fatalf("left over: %+v", r.reads)
 	}
 }
@@ -86,12 +86,12 @@ func TestWaitingReadsAreBounded(t *testing.T) {
 func TestUnreadableStateIsNotRead(t *testing.T) {
 	w := newWorld(4)
 	for name, spoil := range map[string]func(r *Replica){
-		"joining":   func(r *Replica) { r.joining = true },
-		"repairing": func(r *Replica) { r.behind = true },
+		"joining":   func(r *Replica) { r.catchUp.joining = true },
+		"repairing": func(r *Replica) { r.catchUp.behind = true },
 		"stopped":   func(r *Replica) { r.stopped = true },
 	} {
 		r := w.replica(1, nil)
-		r.prepared = 1
+		r.log.prepared = 1
 		readOf(r, 1, "waits")
 		spoil(r)
 		var e Effects

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft/internal/content"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -41,7 +42,8 @@ func Rest(logs []*Restore, applied Applied, v auth.Verifier, yield func(*Ordered
 	}
 	c := logs[0].Config
 	o := NewOpener(c, v)
-	for seq, history := applied.Seq+1, applied.History; ; seq++ {
+	x := execution{history: applied.History}
+	for seq := applied.Seq + 1; ; seq++ {
 		var best *Prepared
 		for _, s := range logs {
 			if p := s.certs[seq]; p != nil && (best == nil || p.View > best.View) && message.CheckPrepared(o, p) {
@@ -51,14 +53,13 @@ func Rest(logs []*Restore, applied Applied, v auth.Verifier, yield func(*Ordered
 		if best == nil {
 			return
 		}
-		b := &batch{}
+		b := &content.Batch{}
 		if !best.Digest.IsZero() {
 			if b = bodies(logs, best.Digest); b == nil {
 				return
 			}
 		}
-		history = chain(history, best.Digest)
-		next := newOrdered(&c.Params, seq, best.Digest, history, b)
+		next := x.advance(&c.Params, seq, best.Digest, b, 0)
 		if !yield(&next) {
 			return
 		}
@@ -66,10 +67,10 @@ func Rest(logs []*Restore, applied Applied, v auth.Verifier, yield func(*Ordered
 }
 
 // bodies finds a batch with all its requests in one of the logs.
-func bodies(logs []*Restore, d wire.Digest) *batch {
+func bodies(logs []*Restore, d wire.Digest) *content.Batch {
 	for _, s := range logs {
 		b := s.batches[d]
-		if b != nil && slices.EqualFunc(b.requests, b.Requests, func(q *Request, d wire.Digest) bool { return q.Frame().Digest() == d }) {
+		if b != nil && slices.EqualFunc(b.Bodies, b.Requests, func(q *Request, d wire.Digest) bool { return q.Frame().Digest() == d }) {
 			return b
 		}
 	}

@@ -3,6 +3,7 @@ package pbft
 import (
 	"errors"
 
+	"github.com/tagma-db/tagma/pbft/internal/content"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -30,7 +31,7 @@ type Restore struct {
 	prepared  Seq // highest of certs
 	executed  map[Seq]wire.Digest
 	last      Seq // highest executed
-	batches   map[wire.Digest]*batch
+	batches   map[wire.Digest]*content.Batch
 }
 
 // Record takes the next record. Records of other groups and epochs are not
@@ -38,7 +39,7 @@ type Restore struct {
 // the record was written, and the log's checksums protect it.
 func (s *Restore) Record(record []byte) error {
 	if s.batches == nil {
-		s.batches, s.certs, s.executed = map[wire.Digest]*batch{}, map[Seq]*Prepared{}, map[Seq]wire.Digest{}
+		s.batches, s.certs, s.executed = map[wire.Digest]*content.Batch{}, map[Seq]*Prepared{}, map[Seq]wire.Digest{}
 	}
 	r := wire.NewReader(record)
 	kind := r.U8()
@@ -139,12 +140,12 @@ func (s *Restore) takeBatch(r *wire.Reader) {
 	if m == nil {
 		return
 	}
-	content, ok := m.Batch()
+	body, ok := m.Batch()
 	if !ok {
 		r.Fail()
 		return
 	}
-	b := &batch{Batch: *content, frame: m.Frame, whole: true, logged: true}
+	b := &content.Batch{Batch: *body, Frame: m.Frame, Whole: true, Logged: true}
 	for range r.Count(MaxBatch, wire.SignedOverhead) {
 		m := s.message(r)
 		if m == nil {
@@ -155,7 +156,7 @@ func (s *Restore) takeBatch(r *wire.Reader) {
 			r.Fail()
 			return
 		}
-		b.requests = append(b.requests, q)
+		b.Bodies = append(b.Bodies, q)
 	}
 	s.batches[m.Frame.Digest()] = b
 }
@@ -221,45 +222,40 @@ func (s *Restore) Replica(o Options, applied Applied, clean bool, out *Effects) 
 	r := newReplica(o)
 	r.eff = out
 	r.view, r.active = s.view, s.view == 0 || s.newView != nil
-	r.mark, r.prepared = max(r.mark, s.mark, applied.Seq), s.prepared
-	r.ordered, r.agreed, r.history = applied.Seq, applied.Time, applied.History
-	if s.stable != nil && s.stable.Seq >= r.low {
-		r.stable, r.low, r.eff.Stable = s.stable, s.stable.Seq, s.stable
+	r.wal.mark, r.log.prepared = max(r.wal.mark, s.mark, applied.Seq), s.prepared
+	r.exec.jump(Installed{Seq: applied.Seq, Time: applied.Time, History: applied.History, Over: applied.Over}, r.now)
+	if s.stable != nil && s.stable.Seq >= r.log.low {
+		r.checkpoints.stable, r.log.low, r.eff.Stable = s.stable, s.stable.Seq, s.stable
 	}
-	r.change, r.newView, r.newChanges = s.change, s.newView, s.changes
+	r.views.own, r.views.newView, r.views.basis = s.change, s.newView, s.changes
 	if s.change != nil {
-		r.changes[r.self] = s.change
+		r.views.latest[r.self] = s.change
 	}
-	for d, b := range s.batches { //order-free: fills a map
-		r.store.batches[d] = b
-		for _, q := range b.requests {
-			r.store.keepRequest(q)
-		}
+	for _, b := range s.batches { //order-free: fills a map
+		r.store.Restore(b)
 	}
 	for _, m := range s.votes {
-		r.keepVote(r.self, m)
-		r.rootedAt = max(r.rootedAt, message.CheckpointOf(m).Seq)
+		r.checkpoints.add(r.self, m)
+		r.checkpoints.requestRoot(message.CheckpointOf(m).Seq)
 	}
 	s.slots(r)
-	r.abstainIn, r.abstain = s.abstainIn, s.abstain
+	r.wal.abstainIn, r.wal.abstain = s.abstainIn, s.abstain
 	if !clean && r.active {
-		r.abstainIn, r.abstain = r.view, max(r.abstain, r.mark+r.p.Window)
+		r.wal.crashed(r.view)
 	}
-	r.logMark()
+	r.wal.logMark(r.eff)
 	r.eff.Sync = true
-	if r.low > 0 && s.mark == 0 {
-		r.votable = r.appended // the first vote of an epoch waits until the log names it
+	if r.log.low > 0 && s.mark == 0 {
+		r.wal.holdVotes() // the first vote of an epoch waits until the log names it
 	}
-	r.over = applied.Over
-	if r.behind = applied.Partial || applied.Seq < o.Config.Base.Seq; !r.behind {
+	if r.catchUp.behind = applied.Partial || applied.Seq < o.Config.Base.Seq; !r.catchUp.behind {
 		s.replay(r)
 	}
-	r.lasting, r.rooted = r.ordered, r.ordered
+	r.wal.lasting, r.checkpoints.rooted = r.exec.ordered, r.exec.ordered
 	r.sweep() // the log holds more than is needed
 	r.transfer()
-	r.next = max(r.next, r.ordered+1, r.low+1)
-	r.resendWait = 4 * r.p.StatusMin
-	r.statusAt = r.now + r.p.StatusMin
+	r.log.proposeAbove(max(r.exec.ordered, r.log.low))
+	r.catchUp.askAfter(r.now)
 	r.ask(ToAll)
 	r.tryJoined() // a group of one
 	out.Wake = r.armed()
@@ -269,27 +265,27 @@ func (s *Restore) Replica(o Options, applied Applied, clean bool, out *Effects) 
 
 // slots puts certificates and own votes of the present view back.
 func (s *Restore) slots(r *Replica) {
-	if r.active && r.newView != nil {
-		v := message.NewViewOf(r.newView)
+	if r.active && r.views.newView != nil {
+		v := message.NewViewOf(r.views.newView)
 		for _, p := range v.Proposals {
 			vote := message.VoteOf(p)
-			r.fixed = max(r.fixed, vote.Seq)
-			if vote.Seq > r.low && vote.Seq <= r.low+r.p.Log {
-				x := r.slot(vote.Seq)
+			r.log.fixed = max(r.log.fixed, vote.Seq)
+			if r.log.inWindow(vote.Seq) {
+				x := r.log.slot(vote.Seq)
 				x.proposal = p
 				if r.isPrimary() {
 					x.own, x.voted = p, true
 				}
 			}
 		}
-		r.next = r.fixed + 1
+		r.log.next = r.log.fixed + 1
 	}
-	for seq := r.low + 1; seq <= r.low+r.p.Log; seq++ {
+	for seq := r.log.low + 1; seq <= r.log.high(); seq++ {
 		c := s.certs[seq]
 		if c == nil || c.Digest != (wire.Digest{}) && s.batches[c.Digest] == nil {
 			continue
 		}
-		x := r.slot(seq)
+		x := r.log.slot(seq)
 		x.cert = c
 		if c.View == r.view && r.active {
 			f := message.ProposalOf(c)
@@ -301,22 +297,22 @@ func (s *Restore) slots(r *Replica) {
 	}
 	for _, m := range s.own {
 		v := message.VoteOf(m)
-		if v.View != r.view || v.Seq <= r.low || v.Seq > r.low+r.p.Log {
+		if v.View != r.view || !r.log.inWindow(v.Seq) {
 			continue
 		}
-		x := r.slot(v.Seq)
+		x := r.log.slot(v.Seq)
 		x.own, x.voted = m, true
 		if m.Kind() == KindPrepare {
 			x.prepares[r.self] = m
 		} else {
 			x.proposal = m
-			r.next = max(r.next, v.Seq+1)
+			r.log.proposeAbove(v.Seq)
 		}
 		r.eager(ToAll, m.Frame)
 	}
-	for seq := r.low + 1; seq <= r.low+r.p.Log; seq++ {
-		if x := r.peek(seq); x != nil && x.proposal != nil {
-			r.top = seq
+	for seq := r.log.low + 1; seq <= r.log.high(); seq++ {
+		if x := r.log.peek(seq); x != nil && x.proposal != nil {
+			r.log.top = seq
 		}
 	}
 }
@@ -324,30 +320,30 @@ func (s *Restore) slots(r *Replica) {
 // replay files what the log says was executed up to the rows, for replicas
 // that lag, and executes again what lies above.
 func (s *Restore) replay(r *Replica) {
-	first := r.ordered + 1
+	first := r.exec.ordered + 1
 	for first > 1 && s.batch(r, first-1) != nil {
 		first--
 	}
-	for seq := first; seq <= r.ordered; seq++ {
-		r.store.archive.add(done{seq: seq, digest: s.executed[seq], batch: s.batch(r, seq)})
+	for seq := first; seq <= r.exec.ordered; seq++ {
+		r.store.Archive(seq, s.executed[seq], s.batch(r, seq))
 	}
-	for seq := r.ordered + 1; seq <= s.last; seq++ {
+	for seq := r.exec.ordered + 1; seq <= s.last; seq++ {
 		b := s.batch(r, seq)
 		if b == nil {
 			return // cut off with the tail: others know
 		}
 		r.deliver(seq, s.executed[seq], b)
 	}
-	r.store.archive.trim(r.low, r.kept, &r.p)
+	r.store.Trim(r.log.low)
 }
 
 // batch returns the whole batch that the log says was executed at seq, or nil.
-func (s *Restore) batch(r *Replica, seq Seq) *batch {
+func (s *Restore) batch(r *Replica, seq Seq) *content.Batch {
 	d, ok := s.executed[seq]
 	if !ok {
 		return nil
 	}
-	if b := r.store.batch(d); b != nil && b.whole {
+	if b := r.store.Batch(d); b != nil && b.Whole {
 		return b
 	}
 	return nil
@@ -356,8 +352,9 @@ func (s *Restore) batch(r *Replica, seq Seq) *batch {
 // Repeat calls yield for the slots above applied that the log says were
 // executed, in order. It is for an epoch that is over: nobody votes in it.
 func (s *Restore) Repeat(applied Applied, yield func(*Ordered)) {
-	null := &batch{}
-	for seq, history := applied.Seq+1, applied.History; ; seq++ {
+	null := &content.Batch{}
+	x := execution{history: applied.History}
+	for seq := applied.Seq + 1; ; seq++ {
 		d, ok := s.executed[seq]
 		b := s.batches[d]
 		if d.IsZero() {
@@ -366,8 +363,7 @@ func (s *Restore) Repeat(applied Applied, yield func(*Ordered)) {
 		if !ok || b == nil {
 			return
 		}
-		history = chain(history, d)
-		o := newOrdered(&s.Config.Params, seq, d, history, b)
+		o := x.advance(&s.Config.Params, seq, d, b, 0)
 		yield(&o)
 	}
 }

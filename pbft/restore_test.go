@@ -24,7 +24,7 @@ func TestNewcomerVotesOnceItsLogNamesTheEpoch(t *testing.T) {
 	self := (primary + 1) % 4
 	var e Effects
 	r := (&Restore{Config: after}).Replica(Options{Config: after, Self: self, Signer: w.signers[self], Judge: anyone{}, Counter: 1}, Applied{}, true, &e)
-	r.joining = false
+	r.catchUp.joining = false
 	prepares := func(in Input) (n int) {
 		e.Reset()
 		r.Step(in, &e)
@@ -42,7 +42,7 @@ func TestNewcomerVotesOnceItsLogNamesTheEpoch(t *testing.T) {
 	if early > 0 {
 		t.Error("D3: a newcomer voted before its log named the epoch")
 	}
-	if prepares(Synced{r.appended}) != 1 {
+	if prepares(Synced{r.wal.appended}) != 1 {
 		t.Error("no vote after the sync")
 	}
 }
@@ -57,7 +57,7 @@ func TestCutKeepsD(t *testing.T) {
 	bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(b))
 	r.Step(Received{0, w.msg(t, bf)}, &e)
 	r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(Vote{View: 0, Seq: 32, Digest: bf.Digest()})))}, &e)
-	if s := r.peek(32); s == nil || !s.voted {
+	if s := r.log.peek(32); s == nil || !s.voted {
 		t.Fatal("setup: no vote")
 	}
 	// two others leave view 0: joined before any sync
@@ -68,15 +68,15 @@ func TestCutKeepsD(t *testing.T) {
 	}
 	var carry Effects
 	r.Carry(0, &carry) // the flush is over: the log is cut
-	r.Step(Synced{r.appended}, &e)
+	r.Step(Synced{r.wal.appended}, &e)
 	s := Restore{Config: w.cfg}
 	for _, rec := range carry.Records {
 		if err := s.Record(rec); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if s.mark < r.mark {
-		t.Fatalf("I6: D in memory is %d (votes up to %d are allowed), D of the log %d (abstains up to %d)", r.mark, r.mark+r.p.Window, s.mark, s.mark+r.p.Window)
+	if s.mark < r.wal.mark {
+		t.Fatalf("I6: D in memory is %d (votes up to %d are allowed), D of the log %d (abstains up to %d)", r.wal.mark, r.wal.voteLimit(), s.mark, s.mark+r.p.Window)
 	}
 }
 
@@ -88,7 +88,7 @@ func TestOwnPrePrepareIsNoAmnesia(t *testing.T) {
 	r.Step(Clock{Now: 1, Wall: 1}, &e)
 	b := &Batch{Time: 1}
 	bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(b))
-	r.store.addBatch(bf, b)
+	r.store.AddBatch(bf, b)
 	var certs []Prepared
 	for seq := Seq(1); seq <= 40; seq++ {
 		certs = append(certs, w.prepared(Vote{View: 0, Seq: seq, Digest: bf.Digest()}))
@@ -96,16 +96,16 @@ func TestOwnPrePrepareIsNoAmnesia(t *testing.T) {
 	for _, id := range []int{2, 3} {
 		r.Step(Received{id, w.msg(t, w.signed(KindViewChange, id, message.Encode(&ViewChange{View: 1, Prepared: certs})))}, &e)
 	}
-	r.Step(Synced{r.appended}, &e)
-	r.Step(Synced{r.appended}, &e)
-	if !r.active || r.view != 1 || r.synced < r.votable {
+	r.Step(Synced{r.wal.appended}, &e)
+	r.Step(Synced{r.wal.appended}, &e)
+	if !r.active || r.view != 1 || !r.wal.viewDurable() {
 		t.Fatal("setup", r.active, r.view)
 	}
-	nv := message.NewViewOf(r.newView)
+	nv := message.NewViewOf(r.views.newView)
 	echo := nv.Proposals[39].Frame
 	r.Step(Received{3, w.msg(t, echo)}, &e)
 	if r.halted {
-		t.Fatalf("I6: a Byzantine replica sent replica 1 its own pre-prepare of slot 40 back: halted for %v (D %d, W %d)", e.Halt, r.mark, r.p.Window)
+		t.Fatalf("I6: a Byzantine replica sent replica 1 its own pre-prepare of slot 40 back: halted for %v (D %d, W %d)", e.Halt, r.wal.mark, r.p.Window)
 	}
 }
 
@@ -131,7 +131,7 @@ func (w *world) restarted(t *testing.T, applied Applied, write func(r *Replica))
 func TestOwnCheckpointIsRemembered(t *testing.T) {
 	w := newWorld(4)
 	own := w.msg(t, w.signed(KindCheckpoint, 1, message.Encode(w.stable(8).Checkpoint)))
-	r, e := w.restarted(t, Applied{Partial: true}, func(r *Replica) { r.logCheckpoint(own.Message) })
+	r, e := w.restarted(t, Applied{Partial: true}, func(r *Replica) { r.wal.logCheckpoint(r.eff, own.Message) })
 	r.Step(Received{2, own}, e)
 	if r.halted {
 		t.Fatalf("I6: halted for a vote that its log holds: %v", e.Halt)

@@ -1,8 +1,6 @@
 package pbft
 
 import (
-	"slices"
-
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -10,16 +8,16 @@ import (
 // ask sends a Status that wants an answer.
 func (r *Replica) ask(to int) {
 	s := r.standing()
-	s.Ask, s.Base = true, r.ordered
-	if r.joining {
-		s.Counter = r.counter // and remind me of what I signed
+	s.Ask, s.Base = true, r.exec.ordered
+	if r.catchUp.joining {
+		s.Counter = r.catchUp.counter // and remind me of what I signed
 	}
 	r.eager(to, wire.Encode(message.Header(r.cfg, KindStatus, r.self), message.Encode(s)))
 }
 
 func (r *Replica) standing() *Status {
-	s := &Status{View: r.view, Active: r.active, Stable: message.SeqOf(r.stable), Executed: r.ordered, History: r.history, Full: r.judge.Full()}
-	if message.IsBare(r.stable) {
+	s := &Status{View: r.view, Active: r.active, Stable: r.checkpoints.stableSeq(), Executed: r.exec.ordered, History: r.exec.history, Full: r.judge.Full()}
+	if message.IsBare(r.checkpoints.stable) {
 		s.Stable-- // its certificate is wanted
 	}
 	return s
@@ -29,8 +27,8 @@ func (r *Replica) standing() *Status {
 // correct; the others may soon be too few for a quorum.
 func (r *Replica) Crowded() bool {
 	full := 0
-	for i := range r.peers {
-		if r.peers[i].full || i == r.self && r.judge.Full() {
+	for i := range r.catchUp.peers {
+		if r.catchUp.peers[i].full || i == r.self && r.judge.Full() {
 			full++
 		}
 	}
@@ -39,36 +37,30 @@ func (r *Replica) Crowded() bool {
 
 // onStatus learns where another replica stands, and answers it.
 func (r *Replica) onStatus(from int, s *Status) {
-	p := &r.peers[from]
 	if s.View > r.view && s.View-r.view > maxViewJump {
 		r.event(Event{Kind: EventIgnored, Reason: ReasonFarView, Peer: from, Of: KindStatus})
 		return
 	}
-	if s.Executed > p.executed && s.Executed > r.ordered {
-		r.arrived = true // what is so far ahead may be voted for now
+	if r.catchUp.observe(from, s) && s.Executed > r.exec.ordered {
+		r.recheck = true // what is so far ahead may be voted for now
 	}
-	p.view, p.executed, p.full = max(p.view, s.View), max(p.executed, s.Executed), s.Full
+	r.views.observe(from, s.View)
 	if !s.Ask {
-		p.base, p.claims, p.answered = s.Base, s.Claims, true
-		if p.told == 0 {
-			p.told = r.now
-		}
-	}
-	if r.joining && !s.Ask && s.Counter == r.counter {
-		r.answers.Add(from)
+		r.monitor.statusAnswered(r.now, from)
 		r.tryJoined()
 	}
 	if s.Ask && r.allowed(r.admission.status(r.now, from), from, KindStatus) {
 		r.answer(from, s)
 	}
-	before := r.ordered
+	before := r.exec.ordered
 	r.execute()
-	if r.ordered > before {
-		if r.provablyBehind() {
+	if r.exec.ordered > before {
+		if r.lag() != lagNone {
 			r.ask(ToAll)
 		}
-	} else {
-		r.checkBehind()
+	} else if stable := r.checkpoints.stableSeq(); r.catchUp.giveUpReplay(r.now, r.exec.ordered, stable) {
+		r.event(Event{Kind: EventBehind, Peer: -1, Seq: stable})
+		r.transfer()
 	}
 	r.join()
 	r.readmit(s)
@@ -77,17 +69,17 @@ func (r *Replica) onStatus(from int, s *Status) {
 // tryJoined ends the status round after a start: q answers are in, one's own
 // counted, so that a correct one speaks for every vote that counted (D6).
 func (r *Replica) tryJoined() {
-	if !r.joining || r.answers.Len() < r.n.Quorum() {
+	if !r.catchUp.finishJoining() {
 		return
 	}
-	r.joining = false
-	r.start, r.entered = r.now, r.now
-	r.event(Event{Kind: EventJoined, Peer: -1, View: r.view, Seq: r.ordered})
-	if r.change != nil && !r.active {
-		r.send(ToAll, r.change.frame)
+	r.monitor.restart(r.now)
+	r.views.entered = r.now
+	r.event(Event{Kind: EventJoined, Peer: -1, View: r.view, Seq: r.exec.ordered})
+	if r.views.own != nil && !r.active {
+		r.send(ToAll, r.views.own.frame)
 	}
 	r.join()
-	if r.isPrimary() && r.active && r.abstainIn == r.view && r.abstain > r.ordered {
+	if r.isPrimary() && r.active && r.wal.mayHaveVoted(r.view, r.exec.ordered+1) {
 		r.abdicate(ReasonRestart)
 	}
 	r.tryAccept()
@@ -103,30 +95,30 @@ func (r *Replica) answer(to int, s *Status) {
 		r.remind(to)
 	}
 	switch {
-	case r.active && r.newView != nil && (s.View < r.view || s.View == r.view && !s.Active):
-		r.repairSynced(to, r.newView.Frame)
-	case !r.active && r.change != nil && s.View <= r.view:
-		r.repairSynced(to, r.change.frame)
+	case r.active && r.views.newView != nil && (s.View < r.view || s.View == r.view && !s.Active):
+		r.repairSynced(to, r.views.newView.Frame)
+	case !r.active && r.views.own != nil && s.View <= r.view:
+		r.repairSynced(to, r.views.own.frame)
 	}
-	if message.SeqOf(r.stable) > s.Stable {
-		for _, f := range r.stable.Frames() { // one may be this replica's own
+	if r.checkpoints.stableSeq() > s.Stable {
+		for _, f := range r.checkpoints.stable.Frames() { // one may be this replica's own
 			r.send(to, f)
 		}
 	}
-	if votes := r.votes[r.self]; len(votes) > 0 && message.CheckpointOf(votes[0]).Seq > s.Stable {
-		r.send(to, votes[0].Frame)
+	if seq, own := r.checkpoints.newest(r.self); seq > s.Stable {
+		r.send(to, own)
 	}
 	a := r.standing()
 	a.Counter, a.Base = s.Counter, s.Executed
-	for seq := s.Executed + 1; seq <= r.ordered && len(a.Claims) < MaxClaims; seq++ {
-		d := r.store.archive.at(seq)
+	for seq := s.Executed + 1; seq <= r.exec.ordered && len(a.Claims) < MaxClaims; seq++ {
+		d := r.store.Executed(seq)
 		if d == nil {
 			break
 		}
-		a.Claims = append(a.Claims, d.digest)
+		a.Claims = append(a.Claims, d.Digest)
 	}
-	if len(a.Claims) == 0 && r.ordered > s.Executed {
-		a.Base = r.ordered // no longer kept here
+	if len(a.Claims) == 0 && r.exec.ordered > s.Executed {
+		a.Base = r.exec.ordered // no longer kept here
 	}
 	r.resend(to, s)
 	r.eager(to, wire.Encode(message.Header(r.cfg, KindStatus, r.self), message.Encode(a)))
@@ -134,25 +126,14 @@ func (r *Replica) answer(to int, s *Status) {
 
 // remind sends a replica the newest frames of its own that are held here.
 func (r *Replica) remind(to int) {
-	if c := r.changes[to]; c != nil {
+	if c := r.views.latest[to]; c != nil {
 		r.repair(to, c.frame)
 	}
-	if votes := r.votes[to]; len(votes) > 0 {
-		r.eager(to, votes[0].Frame)
+	if _, f := r.checkpoints.newest(to); f != nil {
+		r.eager(to, f)
 	}
-	for seq := r.low + r.p.Log; seq > r.low; seq-- {
-		s := r.peek(seq)
-		if s == nil {
-			continue
-		}
-		if m := s.prepareBy(to); m != nil {
-			r.eager(to, m.Frame)
-			return
-		}
-		if s.proposal != nil && s.proposal.Author() == to {
-			r.eager(to, s.proposal.Frame)
-			return
-		}
+	if m := r.log.newestVoteBy(to); m != nil {
+		r.eager(to, m.Frame)
 	}
 }
 
@@ -161,13 +142,13 @@ func (r *Replica) remind(to int) {
 // vote, and one's own durable commit.
 func (r *Replica) resend(to int, s *Status) {
 	for seq := s.Executed + 1; seq <= s.Executed+r.p.Window; seq++ {
-		x := r.peek(seq)
-		if x == nil || seq > r.low+r.p.Log {
+		x := r.log.peek(seq)
+		if x == nil || seq > r.log.high() {
 			continue
 		}
-		if r.active && r.synced >= r.votable && s.View == r.view && x.proposal != nil && seq > r.low {
-			if b := r.store.find(message.VoteOf(x.proposal).Digest); b != nil && r.isPrimary() {
-				r.repair(to, b.frame)
+		if r.active && r.wal.viewDurable() && s.View == r.view && x.proposal != nil && seq > r.log.low {
+			if b := r.store.Find(message.VoteOf(x.proposal).Digest); b != nil && r.isPrimary() {
+				r.repair(to, b.Frame)
 			}
 			r.repair(to, x.proposal.Frame)
 			if x.certain {
@@ -186,85 +167,4 @@ func (r *Replica) resend(to int, s *Status) {
 	}
 }
 
-// claimed returns the batch that f+1 other replicas say was executed at seq:
-// one of them is correct.
-func (r *Replica) claimed(seq Seq) (wire.Digest, int, bool) {
-	for i := range r.peers {
-		d, ok := r.peers[i].claim(seq)
-		if !ok {
-			continue
-		}
-		votes := 0
-		for j := range r.peers {
-			if other, ok := r.peers[j].claim(seq); ok && other == d {
-				votes++
-			}
-		}
-		if votes >= r.n.Weak() {
-			return d, i, true
-		}
-	}
-	return wire.Digest{}, 0, false
-}
-
-func (p *peer) claim(seq Seq) (wire.Digest, bool) {
-	if seq <= p.base || seq > p.base+Seq(len(p.claims)) {
-		return wire.Digest{}, false
-	}
-	return p.claims[seq-p.base-1], true
-}
-
-// provablyBehind reports whether a stable certificate, or f+1 statuses of
-// executed slots, lie above what is executed here; nothing else proves it.
-func (r *Replica) provablyBehind() bool {
-	return message.SeqOf(r.stable) > r.ordered || r.witnessed() > r.ordered
-}
-
-// witnessed is the highest slot that f+1 others say they executed.
-func (r *Replica) witnessed() Seq {
-	executed := make([]Seq, 0, r.n)
-	for id := range r.peers {
-		if id != r.self {
-			executed = append(executed, r.peers[id].executed)
-		}
-	}
-	slices.Sort(executed)
-	if at := len(executed) - r.n.Weak(); at >= 0 {
-		return executed[at]
-	}
-	return 0
-}
-
-// checkBehind finds out that f+1 equal claims of the next slot do not come,
-// though all but f others have answered: only a state transfer helps.
-func (r *Replica) checkBehind() {
-	if r.behind || message.SeqOf(r.stable) <= r.ordered {
-		r.lacks = 0
-		return
-	}
-	if _, _, ok := r.claimed(r.ordered + 1); ok {
-		return
-	}
-	gone, able, late := 0, 0, 0
-	for id := range r.peers {
-		p := &r.peers[id]
-		if _, ok := p.claim(r.ordered + 1); ok {
-			able++ // though perhaps it lies
-		} else if id != r.self && p.base > r.ordered {
-			gone++
-		} else if id != r.self && p.answered && p.base == r.ordered {
-			late++ // as late as this replica
-		}
-	}
-	if gone == 0 || able+gone+late < int(r.n)-1-r.n.F() {
-		return
-	}
-	if r.lacks == 0 || r.ordered+1 >= r.lacks+r.p.Window { // slot by slot a liar could make it last for ever
-		r.lacks, r.lacksAt = r.ordered+1, r.now
-	}
-	if able+gone == int(r.n)-1 || r.now >= r.lacksAt+4*r.p.StatusMin { // else who has not answered yet may agree with one that has
-		r.behind = true
-		r.event(Event{Kind: EventBehind, Peer: -1, Seq: message.SeqOf(r.stable)})
-		r.transfer()
-	}
-}
+func (r *Replica) lag() lag { return r.catchUp.lag(r.exec.ordered, r.checkpoints.stableSeq()) }

@@ -98,7 +98,7 @@ func (g *timed) step(id int, in Input) {
 		g.post(id, s)
 	}
 	for _, s := range e.Sends {
-		g.held[id] = append(g.held[id], held{r.appended, s})
+		g.held[id] = append(g.held[id], held{r.wal.appended, s})
 	}
 	g.release(id)
 	for _, o := range e.Execute {
@@ -122,7 +122,7 @@ func (g *timed) sync(id int) {
 		return
 	}
 	g.wanted[id], g.syncing[id] = false, true
-	records := g.all[id].appended
+	records := g.all[id].wal.appended
 	g.after(g.disk(id), func() {
 		g.syncing[id] = false
 		g.step(id, Synced{records})
@@ -131,7 +131,7 @@ func (g *timed) sync(id int) {
 
 // release lets go what is durable.
 func (g *timed) release(id int) {
-	for len(g.held[id]) > 0 && g.held[id][0].record <= g.all[id].synced {
+	for len(g.held[id]) > 0 && g.held[id][0].record <= g.all[id].wal.synced {
 		g.post(id, g.held[id][0].send)
 		g.held[id] = g.held[id][1:]
 	}

@@ -24,7 +24,7 @@ func TestPrimaryCannotStretchTheTimeout(t *testing.T) {
 		bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(b))
 		v := Vote{View: 0, Seq: seq, Digest: bf.Digest()}
 		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(v)))}, &e)
-		for range r.timeout - 2 { // the primary withholds the batch
+		for range r.monitor.timeout - 2 { // the primary withholds the batch
 			now++
 			r.Step(Clock{now, 1}, &e)
 		}
@@ -32,15 +32,15 @@ func TestPrimaryCannotStretchTheTimeout(t *testing.T) {
 		for _, id := range []int{0, 2, 3} {
 			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(v)))}, &e)
 		}
-		if r.ordered != seq || r.view != 0 {
-			t.Fatal("setup", r.ordered, r.view)
+		if r.exec.ordered != seq || r.view != 0 {
+			t.Fatal("setup", r.exec.ordered, r.view)
 		}
 		for _, id := range []int{0, 2, 3} {
 			r.Step(Received{id, w.msg(t, w.signed(KindCheckpoint, id, message.Encode(w.stable(seq).Checkpoint)))}, &e)
 		}
-		seen = append(seen, r.timeout)
+		seen = append(seen, r.monitor.timeout)
 	}
-	if r.timeout > 2*w.cfg.Params.ViewTimeout {
+	if r.monitor.timeout > 2*w.cfg.Params.ViewTimeout {
 		t.Fatalf("I9: view 0 was never left; its time-out grew from %d ticks to %v", w.cfg.Params.ViewTimeout, seen)
 	}
 }
@@ -77,15 +77,15 @@ func TestSlotsSentAheadCountAgainstThePrimary(t *testing.T) {
 			}
 		}
 		r.Step(Received{0, w.msg(t, s.bf)}, &e)
-		r.Step(Synced{r.appended}, &e)
+		r.Step(Synced{r.wal.appended}, &e)
 		for _, id := range []int{0, 2, 3} {
 			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(s.v)))}, &e)
 		}
-		if r.ordered != s.v.Seq {
-			t.Fatal("setup", r.ordered, s.v.Seq)
+		if r.exec.ordered != s.v.Seq {
+			t.Fatal("setup", r.exec.ordered, s.v.Seq)
 		}
 	}
-	t.Fatalf("a client was starved for %d ticks (T = %d); the view was not left", now, r.timeout)
+	t.Fatalf("a client was starved for %d ticks (T = %d); the view was not left", now, r.monitor.timeout)
 }
 
 // ahead plays a primary that has a slot prepared far ahead of those that it orders,
@@ -107,7 +107,7 @@ func ahead(t *testing.T, every Ticks) View {
 		for _, id := range []int{0, 2, 3} {
 			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(v)))}, &e)
 		}
-		r.Step(Synced{r.appended}, &e)
+		r.Step(Synced{r.wal.appended}, &e)
 	}
 	order(r.p.Window, 1)
 	next := Seq(1)

@@ -79,7 +79,7 @@ func TestUnsyncedNewViewDoesNotLeak(t *testing.T) {
 	// view-changes of 2 and 3; 2's has slot 2 prepared as null? use slot 1,2 with null cert of view 0 impossible for a correct one: use real digest
 	b := &Batch{Time: 1}
 	bf := w.plain(KindBatch, wire.NoAuthor, message.Encode(b))
-	r.store.addBatch(bf, b)
+	r.store.AddBatch(bf, b)
 	cert := w.prepared(Vote{View: 0, Seq: 1, Digest: bf.Digest()})
 	r.Step(Received{2, w.msg(t, w.signed(KindViewChange, 2, message.Encode(&ViewChange{View: 1, Prepared: []Prepared{cert}})))}, &e)
 	r.Step(Received{3, w.msg(t, w.signed(KindViewChange, 3, message.Encode(&ViewChange{View: 1})))}, &e)
@@ -88,8 +88,8 @@ func TestUnsyncedNewViewDoesNotLeak(t *testing.T) {
 		t.Fatal("setup: not joined")
 	}
 	r.tryNewViewForTest(&e)
-	if !r.active || r.synced >= r.votable {
-		t.Fatalf("setup: active %v synced %d votable %d", r.active, r.synced, r.votable)
+	if !r.active || r.wal.viewDurable() {
+		t.Fatalf("setup: active %v synced %d votable %d", r.active, r.wal.synced, r.wal.votable)
 	}
 	for _, s := range e.Eager {
 		if Kind(s.Frame.Kind) == KindPrePrepare {
@@ -101,7 +101,7 @@ func TestUnsyncedNewViewDoesNotLeak(t *testing.T) {
 	r.Step(Received{3, w.msg(t, bad)}, &e)
 	for _, s := range e.Eager {
 		if Kind(s.Frame.Kind) == KindPrePrepare && int(s.Frame.Author) == 1 {
-			t.Fatalf("I6: own pre-prepare of view 1 left although NewView(1) is not durable (synced %d < votable %d)", r.synced, r.votable)
+			t.Fatalf("I6: own pre-prepare of view 1 left although NewView(1) is not durable (synced %d < votable %d)", r.wal.synced, r.wal.votable)
 		}
 	}
 }
@@ -122,7 +122,9 @@ func TestViewChangeOf64FitsAFrame(t *testing.T) {
 			p.Seq = Seq(seq)
 			c.Prepared = append(c.Prepared, p)
 		}
-		t.Logf("n %d: q %d, view-change body %d bytes of %d", n, w.cfg.Size().Quorum(), len(message.Encode(c)), wire.MaxFrame)
+		if size := len(message.Encode(c)) + wire.SignedOverhead; size > wire.MaxFrame {
+			t.Errorf("%d replicas: a view-change has %d bytes, a frame at most %d", n, size, wire.MaxFrame)
+		}
 	}
 }
 
@@ -144,8 +146,8 @@ func TestForgedNewViewsLeaveNothing(t *testing.T) {
 		}
 		r.Step(Clock{Ticks(1002 - i), 1}, &e)
 	}
-	if len(r.store.wants) > 100 {
-		t.Fatalf("1000 frames of one Byzantine replica left %d wants, each fetched for ever, the timer armed: %v", len(r.store.wants), r.armed())
+	if r.store.Usage().Wants > 100 {
+		t.Fatalf("1000 frames of one Byzantine replica left %d wants, each fetched for ever, the timer armed: %v", r.store.Usage().Wants, r.armed())
 	}
 }
 
@@ -158,10 +160,10 @@ func TestForgedNewViewForgetsNoChanges(t *testing.T) {
 	for _, id := range []int{2, 3} {
 		r.Step(Received{id, w.msg(t, w.signed(KindViewChange, id, message.Encode(&ViewChange{View: 1})))}, &e)
 	}
-	r.Step(Synced{r.appended}, &e)
-	r.Step(Synced{r.appended}, &e)
-	if !r.active || len(r.newChanges) != 3 {
-		t.Fatal("setup", r.active, len(r.newChanges))
+	r.Step(Synced{r.wal.appended}, &e)
+	r.Step(Synced{r.wal.appended}, &e)
+	if !r.active || len(r.views.basis) != 3 {
+		t.Fatal("setup", r.active, len(r.views.basis))
 	}
 	refs := []ChangeRef{{Author: 1, Digest: wire.Digest{1}}, {Author: 2, Digest: wire.Digest{2}}, {Author: 3, Digest: wire.Digest{3}}}
 	r.Step(Received{3, w.msg(t, w.signed(KindNewView, 3, message.EncodeNewView(7, refs, nil)))}, &e)
@@ -173,8 +175,8 @@ func TestForgedNewViewForgetsNoChanges(t *testing.T) {
 			n++
 		}
 	}
-	if n != 3 || len(r.newChanges) != 3 {
-		t.Fatalf("of the accepted NewView's 3 view-changes %d are kept, and %d go into the next log", len(r.newChanges), n)
+	if n != 3 || len(r.views.basis) != 3 {
+		t.Fatalf("of the accepted NewView's 3 view-changes %d are kept, and %d go into the next log", len(r.views.basis), n)
 	}
 }
 
@@ -196,10 +198,10 @@ func TestNobodyIsDrivenFarAhead(t *testing.T) {
 		a.Step(Received{3, w.msg(t, w.signed(KindNewView, 3, message.EncodeNewView(v, refs, nil)))}, &e)
 	}
 	e.Reset()
-	if a.change == nil {
+	if a.views.own == nil {
 		return
 	}
-	c.Step(Received{1, w.msg(t, a.change.frame)}, &e)
+	c.Step(Received{1, w.msg(t, a.views.own.frame)}, &e)
 	for _, ev := range e.Events {
 		if ev.Reason == ReasonFarView {
 			t.Fatalf("two frames moved replica 1 to view %d; replica 2 in view %d refuses its view-change: %v", a.view, c.view, ev.Reason)
@@ -217,10 +219,10 @@ func TestExecutedNullIsNotContradicted(t *testing.T) {
 	null4 := w.prepared(Vote{View: 4, Seq: 1})
 	old3 := w.prepared(Vote{View: 3, Seq: 1, Digest: wire.Digest{0xee}})
 	r.eff = &e
-	s := r.slot(1)
+	s := r.log.slot(1)
 	s.cert = &null4
-	r.deliver(1, wire.Digest{}, r.store.null) // committed and executed in view 4
-	r.logExecuted(1, wire.Digest{})
+	r.deliver(1, wire.Digest{}, r.store.Batch(wire.Digest{})) // committed and executed in view 4
+	r.wal.logExecuted(r.eff, 1, wire.Digest{})
 	r.leave(5, ReasonTimeout)
 	r.eff = nil
 	c1 := w.signed(KindViewChange, 1, message.Encode(&ViewChange{View: 5, Prepared: []Prepared{null4}}))
@@ -228,7 +230,7 @@ func TestExecutedNullIsNotContradicted(t *testing.T) {
 	r.Step(Received{1, w.msg(t, c1)}, &e)
 	r.Step(Received{3, w.msg(t, c3)}, &e)
 	// what the correct primary 1 of view 5 builds
-	used := []*change{r.change, r.changes[1], r.changes[3]}
+	used := []*change{r.views.own, r.views.latest[1], r.views.latest[3]}
 	_, picks := choose(used, 5)
 	var refs []ChangeRef
 	for _, c := range used {

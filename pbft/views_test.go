@@ -52,7 +52,7 @@ func newAssembly(t *testing.T, n int, seed uint64) *assembly {
 	for id := range n - a.w.cfg.Size().F() {
 		s := &seat{ran: map[uint64]bool{}, rate: 950 + a.random.IntN(100)}
 		s.Replica = newReplica(Options{Config: a.w.cfg, Self: id, Signer: a.w.signers[id], Judge: s, Counter: 1})
-		s.joining = false
+		s.catchUp.joining = false
 		a.all = append(a.all, s)
 	}
 	return a
@@ -79,8 +79,8 @@ func (a *assembly) step(id int, in Input) {
 			a.left++
 		}
 	}
-	if s.appended > s.synced {
-		a.step(id, Synced{s.appended})
+	if s.wal.appended > s.wal.synced {
+		a.step(id, Synced{s.wal.appended})
 	}
 }
 
@@ -187,7 +187,7 @@ func TestViewsConverge(t *testing.T) {
 				a.chaos()
 				f, longest := a.w.cfg.Size().F(), Ticks(0)
 				for _, s := range a.all {
-					longest = max(longest, s.timeout)
+					longest = max(longest, s.monitor.timeout)
 				}
 				bound := 0
 				for i := range f + 1 {

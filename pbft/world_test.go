@@ -66,7 +66,7 @@ func (w *world) replica(id int, p *Params) *Replica {
 		w.cfg.Params = *p
 	}
 	r := newReplica(Options{Config: w.cfg, Self: id, Signer: w.signers[id], Judge: anyone{}, Counter: 1})
-	r.joining = false
+	r.catchUp.joining = false
 	return r
 }
 

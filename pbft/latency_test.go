@@ -63,7 +63,7 @@ func TestWithheldProposalsAreFetched(t *testing.T) {
 func TestSuddenlySlowPrimaryIsLeft(t *testing.T) {
 	for at := range 5 {
 		g := newTimed(t)
-		g.all[1].pace.looks, g.all[2].pace.looks = 90, 40
+		g.all[1].monitor.period.samples, g.all[2].monitor.period.samples = 90, 40
 		g.run(3, 1)
 		slow := g.now + 2000*at
 		g.link = func(from, _ int, _ Kind) int {

@@ -66,7 +66,7 @@ func TestReplicaHasAPlace(t *testing.T) {
 	if one, two := r.Room(guest), r.Room(other); one != RoomHeld || two != RoomFull {
 		t.Errorf("I9: beyond the room one is %v and one more %v", one, two)
 	}
-	if next := r.pending.pick(1, 1<<20, func(*entry) bool { return true }); next[0].request.Number != 3 {
+	if next := r.pool.pick(1, 1<<20, func(*entry) bool { return true }); next[0].request.Number != 3 {
 		t.Errorf("I9: request %d is the next", next[0].request.Number)
 	}
 }
@@ -116,12 +116,12 @@ func TestLoadDeposesNobody(t *testing.T) {
 		v := Vote{Seq: seq, Digest: bf.Digest()}
 		r.Step(Received{0, w.msg(t, bf)}, &e)
 		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(v)))}, &e)
-		r.Step(Synced{r.appended}, &e)
+		r.Step(Synced{r.wal.appended}, &e)
 		for _, id := range []int{0, 2, 3} {
 			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(v)))}, &e)
 		}
-		if r.ordered != seq {
-			t.Fatal("setup", r.ordered, seq)
+		if r.exec.ordered != seq {
+			t.Fatal("setup", r.exec.ordered, seq)
 		}
 	}
 	tick := func() { now++; r.Step(Clock{now, 1}, &e) }
@@ -131,7 +131,7 @@ func TestLoadDeposesNobody(t *testing.T) {
 		q := w.request(number+1, 1)
 		waiting = append(waiting, q)
 		r.Step(Received{FromClient, w.msg(t, q.Frame())}, &e)
-		if number < uint64(w.cfg.Params.ClientCount) != (r.pending.byKey[keyOf(q)] != nil) {
+		if number < uint64(w.cfg.Params.ClientCount) != (r.pool.find(q) != nil) {
 			t.Fatal("setup", number)
 		}
 	}
@@ -146,13 +146,13 @@ func TestLoadDeposesNobody(t *testing.T) {
 		slot(q)
 	}
 	r.Step(Received{FromClient, w.msg(t, w.request(many+1, 1).Frame())}, &e)
-	for range 3 * r.timeout {
+	for range 3 * r.monitor.timeout {
 		if tick(); r.view != 0 {
 			return
 		}
 		slot()
 	}
-	t.Fatalf("I9: a client was starved for %d ticks, and the view was not left", 3*r.timeout)
+	t.Fatalf("I9: a client was starved for %d ticks, and the view was not left", 3*r.monitor.timeout)
 }
 
 // A request that only one replica has, and that was lost when it was first sent
@@ -194,11 +194,11 @@ func TestFastClockBlamesNobody(t *testing.T) {
 	for late, want := range map[int64]View{0: 0, 1000: 1} {
 		w := newWorld(4)
 		r := newReplica(Options{Config: w.cfg, Self: 3, Signer: w.signers[3], Judge: from(5000), Counter: 1})
-		r.joining = false
+		r.catchUp.joining = false
 		var e Effects
 		r.Step(Clock{1, 5000 + late}, &e)
 		r.Step(Received{FromClient, w.msg(t, w.request(1, 1).Frame())}, &e)
-		for now := range r.timeout + 100 {
+		for now := range r.monitor.timeout + 100 {
 			r.Step(Clock{now + 2, 5000 + late + int64(now)}, &e)
 		}
 		if r.view != want {
@@ -219,7 +219,7 @@ func TestCrowdLeavesRoom(t *testing.T) {
 	give := func(client auth.Signer, number uint64, size int) bool {
 		q := NewRequest(w.cfg, client, Request{Keyspace: []byte("k"), Session: SessionID{1}, Number: number}, [][]byte{make([]byte, size)})
 		r.Step(Received{FromClient, Verified{Message: message.New(q.Frame(), q)}}, &e)
-		return r.pending.byKey[keyOf(q)] != nil
+		return r.pool.find(q) != nil
 	}
 	eighth := 1<<12 - len(w.request(1, 0).Frame().Raw())
 	for id := range byte(8) {
@@ -227,13 +227,13 @@ func TestCrowdLeavesRoom(t *testing.T) {
 		for number := uint64(1); give(hostile, number, eighth); number++ {
 		}
 	}
-	if r.pending.size < r.p.PendingSize*7/8 {
-		t.Fatalf("setup: %d bytes are pending", r.pending.size)
+	if r.pool.quota.total.size < r.p.PendingSize*7/8 {
+		t.Fatalf("setup: %d bytes are pending", r.pool.quota.total.size)
 	}
 	if !give(w.client, 1, 100) {
 		t.Fatal("I9: an honest client is told for ever that all are busy")
 	}
-	if r.pending.size > r.p.PendingSize {
-		t.Fatalf("I7: %d bytes are pending", r.pending.size)
+	if r.pool.quota.total.size > r.p.PendingSize {
+		t.Fatalf("I7: %d bytes are pending", r.pool.quota.total.size)
 	}
 }

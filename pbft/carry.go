@@ -1,0 +1,64 @@
+package pbft
+
+import (
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Carry appends to out the records that must stand in a log from which all
+// older ones are dropped (D4): D, the view with its view-change and NewView,
+// the stable certificate, own checkpoints above it, own votes of this view,
+// certificates and bodies above it, and every slot executed above flushed, the
+// slot up to which the rows are durable. It reports false, and nothing may be
+// dropped, if such a slot's bodies stand nowhere but in the log.
+func (r *Replica) Carry(flushed Seq, out *Effects) bool {
+	from := min(r.checkpoints.stableSeq(), flushed, r.log.low) + 1
+	if r.exec.ordered > flushed && r.store.Executed(flushed+1) == nil || r.exec.ordered > r.log.low && r.store.Executed(r.log.low+1) == nil {
+		return false
+	}
+	r.wal.carryMark(out)
+	if r.view > 0 {
+		var f *wire.Frame
+		if r.views.own != nil {
+			f = r.views.own.frame
+		}
+		r.wal.logView(out, r.view, f)
+	}
+	if r.views.newView != nil {
+		r.wal.logNewView(out, r.views.newView, r.views.basis)
+	}
+	if r.checkpoints.stable != nil {
+		r.wal.logStable(out, r.checkpoints.stable)
+	}
+	for i := len(r.checkpoints.votes[r.self]) - 1; i >= 0; i-- {
+		if m := r.checkpoints.votes[r.self][i]; message.CheckpointOf(m).Seq > r.checkpoints.stableSeq() {
+			r.wal.logCheckpoint(out, m)
+		}
+	}
+	again := map[wire.Digest]bool{}
+	carry := func(d wire.Digest) {
+		if b := r.store.Batch(d); b != nil && b.Whole && !again[d] && !d.IsZero() {
+			again[d] = true
+			b.Logged = false
+			r.wal.logBatch(out, b)
+		}
+	}
+	for seq := from; seq <= r.log.high(); seq++ {
+		if s := r.log.peek(seq); s != nil && seq > r.log.low {
+			if s.own != nil {
+				carry(message.VoteOf(s.own).Digest)
+				r.wal.logVote(out, s.own, seq)
+			}
+			if s.cert != nil {
+				carry(s.cert.Digest)
+				r.wal.logPrepared(out, s.cert)
+			}
+		}
+		if d := r.store.Executed(seq); d != nil {
+			carry(d.Digest)
+			r.wal.logExecuted(out, seq, d.Digest)
+		}
+	}
+	r.store.SetLogged(again)
+	return true
+}

@@ -1,0 +1,75 @@
+package content
+
+import (
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// want is content that is being fetched.
+type want struct {
+	source int // who must have it
+	due    message.Ticks
+	tries  int
+	change bool          // wanted for a NewView alone
+	listed message.Ticks // in asked, seen at this tick
+}
+
+// Want notes that content is missing.
+func (t *Store) Want(d wire.Digest, source int, now message.Ticks) {
+	if w := t.wants[d]; w == nil {
+		t.wants[d] = &want{source: source, due: now + 1}
+		t.asked = append(t.asked, d)
+	} else if w.change {
+		w.change, w.source, w.tries = false, source, 0
+	}
+}
+
+// WantChange notes that a view-change is missing, unless something else wants it.
+func (t *Store) WantChange(d wire.Digest, source int, now message.Ticks) {
+	if t.wants[d] == nil {
+		t.Want(d, source, now)
+		t.wants[d].change = true
+	}
+}
+
+// Wants reports whether content is being fetched.
+func (t *Store) Wants(d wire.Digest) bool { return t.wants[d] != nil }
+
+// WantsChange reports whether d is being fetched as a view-change and as nothing else.
+func (t *Store) WantsChange(d wire.Digest) bool { return t.wants[d] != nil && t.wants[d].change }
+
+// DropChange undoes WantChange. A forged NewView may name the digest of a batch, and
+// must not disturb the fetching of that.
+func (t *Store) DropChange(d wire.Digest) {
+	if t.WantsChange(d) {
+		delete(t.wants, d)
+	}
+}
+
+// Due returns, by replica, the digests to ask for now: first from the source, then from
+// the others in turn, with back-off after each round. It is called once a tick.
+func (t *Store) Due(now message.Ticks, self, members int) (asks [quorum.MaxN][]wire.Digest) {
+	kept := t.asked[:0]
+	for _, d := range t.asked {
+		w := t.wants[d]
+		if w == nil || w.listed == now {
+			continue
+		}
+		w.listed = now
+		kept = append(kept, d)
+		to := (w.source + w.tries) % members
+		if to == self {
+			w.tries++
+			to = (to + 1) % members
+		}
+		if w.due > now || len(asks[to]) == message.MaxFetch || to == self {
+			continue
+		}
+		asks[to] = append(asks[to], d)
+		w.tries++
+		w.due = now + min(t.p.StatusMin<<min(w.tries/members, 5), t.p.StatusMax)
+	}
+	t.asked = kept
+	return asks
+}

@@ -1,0 +1,165 @@
+package pbft
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+)
+
+const (
+	// A request may wait for the primary waitFactor times as long as its slot then takes.
+	waitFactor = 3
+	// A request is an outlier after outlierTicks plus outlierFactor times the mean latency.
+	outlierTicks  = 4
+	outlierFactor = 5
+	// maxBackoff limits how often the period doubles when one primary after another is slow.
+	maxBackoff = 3
+)
+
+// period is one measurement of the primaryMonitor's latency check.
+//
+// Once a tick a backup samples how many requests wait for the primary, and how many
+// are in slots that it has voted for. By Little's law the two sums have the ratio of
+// the times that a request spends in each stage, even if these are shorter than a tick.
+// The second stage depends on links, disks and load, and hardly on the primary, so it
+// is the baseline for the first.
+//
+// One slow period proves nothing: a client may have withheld its requests from the
+// primary. It starts a probation period, in which the backup forwards what waits and
+// allows for the round trip. If that period is slow too, the primary is suspected.
+type period struct {
+	samples  Ticks
+	outliers Ticks // samples with an outlier; at the primary, those in which its disk held the group up
+	all      tally
+	each     map[auth.PublicKey]*tally // by sampled client: serving one quickly does not excuse delaying another
+
+	probation bool
+	probedAt  Ticks
+	// baseline is tally.open per 100 requests of the period before. Once one backup has left
+	// the view the others need the primary's votes, and it could inflate a new baseline.
+	baseline int
+}
+
+type tally struct {
+	waits int // summed over the samples: requests that wait for the primary
+	open  int // likewise: requests in slots that this replica voted for
+	done  int // requests executed
+}
+
+func (p *period) of(client auth.PublicKey) *tally {
+	if p.each == nil {
+		p.each = map[auth.PublicKey]*tally{}
+	}
+	if p.each[client] == nil {
+		p.each[client] = &tally{}
+	}
+	return p.each[client]
+}
+
+// slow reports whether requests waited longer than allowed. Each is granted half a tick
+// more, for the sampling error, and a mean queue of up to half a request is ignored.
+func (p *period) slow(t *tally, roundTrip int) bool {
+	open := t.open
+	if p.probation {
+		open = min(open, p.baseline*t.done/100)
+	}
+	allowed := t.done/2 + t.done*roundTrip + waitFactor*open
+	return t.waits > max(allowed, int(p.samples/2))
+}
+
+// requestExecuted counts a request that was pending here. What else the primary
+// orders says nothing about its latency.
+func (m *primaryMonitor) requestExecuted(client auth.PublicKey) {
+	m.period.all.done++
+	if t := m.period.each[client]; t != nil {
+		t.done++
+	}
+}
+
+// sample observes the pending requests at a backup that has voted for all slots below
+// unvoted. It returns the requests to forward to the primary.
+func (m *primaryMonitor) sample(now Ticks, pending []*entry, busy map[auth.PublicKey]bool, unvoted Seq) (forward []*Request) {
+	p := &m.period
+	limit := outlierTicks + outlierFactor*Ticks((p.all.waits+p.all.open)/max(p.all.done, 1))
+	outlier, seenBusy := false, false
+	for _, e := range pending {
+		switch client := e.request.Client; {
+		case e.gone:
+		case e.proposed && e.at < unvoted:
+			p.all.open++
+			p.of(client).open++
+		case e.postponed && now <= e.turn+outlierTicks:
+		case busy[client]: // the primary may have refused these, but has a place for the oldest
+			if seenBusy {
+				continue
+			}
+			if seenBusy = true; e.forwarded == 0 {
+				e.forwarded, forward = now, append(forward, e.request)
+			}
+			outlier = outlier || m.since(now, max(e.forwarded, e.turn)) > limit
+		case p.probation && e.forwarded == 0:
+			e.forwarded, forward = now, append(forward, e.request)
+		default:
+			p.all.waits++
+			p.of(client).waits++
+			outlier = outlier || m.since(now, max(e.arrived, e.forwarded, e.turn)) > limit
+		}
+	}
+	if outlier {
+		p.outliers++
+	}
+	return forward
+}
+
+// sampleDisk observes that the group waits for the disk of this replica, its primary.
+func (m *primaryMonitor) sampleDisk() { m.period.outliers++ }
+
+// checkLatency ends a tick's sample. A period lasts between one and two base timeouts,
+// doubled for each step of back-off, and ends as soon as it is slow.
+func (m *primaryMonitor) checkLatency(now Ticks, primary bool) action {
+	p, least := &m.period, m.p.ViewTimeout<<m.backoff
+	if p.samples++; p.samples < least && p.outliers <= least {
+		return 0
+	}
+	roundTrip, known, probation := 0, true, p.probation
+	if probation && !primary {
+		roundTrip, known = m.roundTrip()
+	}
+	slow := p.outliers > least || p.slow(&p.all, roundTrip)
+	for _, t := range p.each { //order-free: whether there is one
+		slow = slow || p.slow(t, roundTrip)
+	}
+	if slow = slow && known; !slow && p.samples < 2*least {
+		return 0
+	}
+	*p = period{probation: slow, probedAt: now, baseline: 100 * p.all.open / max(p.all.done, 1)}
+	switch {
+	case !slow:
+		m.backoff = max(m.backoff-1, 0)
+		return 0
+	case primary:
+		return m.diskStalled()
+	case probation:
+		m.backoff = min(m.backoff+1, maxBackoff)
+		return actSuspect
+	}
+	clear(m.answered)
+	return actProbe
+}
+
+// statusAnswered observes a peer's answer to a status request.
+func (m *primaryMonitor) statusAnswered(now Ticks, from int) {
+	m.answered[from] = cmp.Or(m.answered[from], now)
+}
+
+// roundTrip is the time within which f+1 peers, so at least one correct one, answered
+// the probe. ok is false until they have.
+func (m *primaryMonitor) roundTrip() (ticks int, ok bool) {
+	times := slices.DeleteFunc(slices.Clone(m.answered), func(at Ticks) bool { return at < m.period.probedAt })
+	if len(times) < m.weak {
+		return 0, false
+	}
+	slices.Sort(times)
+	return int(times[m.weak-1] - m.period.probedAt), true
+}

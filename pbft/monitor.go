@@ -1,0 +1,213 @@
+package pbft
+
+import (
+	"cmp"
+
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// action is a set of things that the primaryMonitor asks its replica to do.
+type action uint8
+
+const (
+	actRelay    action = 1 << iota // send the oldest request to all, in case the primary lacks it
+	actProbe                       // ask all for their status, to measure the round-trip time
+	actSuspect                     // leave the view: its primary is at fault
+	actAbdicate                    // leave the view as its primary: this disk is at fault
+)
+
+const (
+	// maxOvertakes is how many slots may be ordered ahead of overdue work. A correct
+	// primary may have had a few under way when that work reached it.
+	maxOvertakes = 2
+	// timeoutMargin keeps the timeout from shrinking below this multiple of the slowest slot.
+	timeoutMargin = 4
+
+	// The timer is suspended while f+1 statuses show this replica to be behind. But the
+	// others may have executed on a liar's commit, which nobody can retransmit, and then
+	// only a view change helps. So this grace period is limited.
+	graceIdle   = 4  // timeouts without executing a slot
+	graceTotal  = 32 // timeouts in all
+	graceRefill = 8  // ticks that it takes to earn back one tick of grace
+)
+
+// primaryMonitor decides when the primary must go [I9]. It takes observations and
+// returns actions; it sends nothing itself. Safety never depends on it.
+//
+// The timeout, in this file, catches a primary that is silent or censors a request.
+// The latency check (latency.go) catches one that stays just inside the timeout, and
+// tells a primary when its own disk holds the group up.
+type primaryMonitor struct {
+	p    *Params
+	weak int // f+1
+
+	timeout Ticks // T, between Params.ViewTimeout and ViewMax
+	start   Ticks // waiting counts from here: the start of the view, or the end of a catch-up
+	overdue Ticks // since when the primary owes a batch that advances agreed time; 0: it does not
+	skipped int   // slots that were proposed when an open one above them was T old
+	slowest Ticks // slowest slot since the last stable checkpoint
+	stalled bool  // this replica abdicated for its disk, and slots have not been quick since
+
+	graceFrom Ticks // since when this replica is behind and has executed nothing; 0: it is not
+	graceUsed Ticks // times graceRefill
+
+	period   period
+	backoff  int     // each step doubles the period; at most maxBackoff
+	answered []Ticks // by replica: its first status answer since the last probe; 0: none
+}
+
+func newPrimaryMonitor(p *Params, n quorum.Size) primaryMonitor {
+	return primaryMonitor{p: p, weak: n.Weak(), timeout: p.ViewTimeout, answered: make([]Ticks, n)}
+}
+
+// backlog is an observation of the work that waits for the primary.
+type backlog struct {
+	oldest   *entry // pending request; nil: none
+	open     *slot  // first unexecuted slot with a proposal; nil: none
+	progress Ticks  // when a slot last executed
+}
+
+// since is how long the present primary is answerable for something that began at t.
+func (m *primaryMonitor) since(now, t Ticks) Ticks { return now - min(max(t, m.start), now) }
+
+// age is how long the oldest work has waited.
+func (m *primaryMonitor) age(now Ticks, b backlog) Ticks {
+	arrived := cmp.Or(m.overdue, now)
+	if b.oldest != nil {
+		arrived = min(arrived, b.oldest.arrived)
+	}
+	if b.open != nil {
+		arrived = min(arrived, b.open.arrived)
+	}
+	return m.since(now, arrived)
+}
+
+// checkTimeout relays the oldest request at T/2. From T on it suspects a primary that
+// orders nothing, or keeps ordering other work. A long queue alone is not a fault.
+func (m *primaryMonitor) checkTimeout(now Ticks, b backlog, inGrace bool) (do action) {
+	e, age, idle := b.oldest, m.age(now, b), m.since(now, b.progress)
+	if age >= m.timeout/2 && e != nil && e.relayed == 0 {
+		do |= actRelay
+	}
+	if inGrace || age < m.timeout {
+		return do
+	}
+	if idle >= m.timeout || e != nil && e.passed > maxOvertakes || m.skipped > maxOvertakes {
+		do |= actSuspect
+	}
+	return do
+}
+
+// inGrace observes the replica's lag and reports whether that suspends the timer.
+func (m *primaryMonitor) inGrace(now, progress Ticks, l lag) bool {
+	switch {
+	case l == lagNone:
+		m.graceFrom = 0
+		return false
+	case m.graceFrom == 0 || progress > m.graceFrom:
+		m.graceFrom = max(now, 1)
+	}
+	return l == lagCertified || now-min(m.graceFrom, now) < graceIdle*m.timeout && m.graceUsed < graceTotal*m.timeout*graceRefill
+}
+
+// accountGrace spends grace for the elapsed ticks, or earns some back.
+func (m *primaryMonitor) accountGrace(elapsed Ticks, spent bool) {
+	if spent {
+		m.graceUsed += min(elapsed, m.p.ViewTimeout) * graceRefill
+	} else {
+		m.graceUsed -= min(elapsed, m.graceUsed)
+	}
+}
+
+// discount takes time that is not the primary's fault off the backlog, which had the
+// given age before the elapsed ticks.
+func (m *primaryMonitor) discount(now, elapsed, age Ticks, inGrace bool) {
+	switch old := age + m.timeout/4; {
+	case inGrace:
+		// The age stands still. If it were reset, a primary that lets one replica
+		// execute each slot first could withhold a request for ever.
+		m.start = max(m.start, now-min(age, now))
+	case elapsed > m.timeout/2 && old < now:
+		// This process was paused. The pause counts as T/4, so that a replica whose
+		// rounds are all long still times out.
+		m.start = max(m.start, now-old)
+	}
+}
+
+// checkDue observes the time at which the state machine wants a batch, 0 for none. The
+// primary's clock may be behind by the bound. The probe reveals slots missed here.
+func (m *primaryMonitor) checkDue(now Ticks, wall, due int64) action {
+	if due == 0 || wall < due+m.p.TimeBound {
+		m.overdue = 0
+	} else if m.overdue == 0 {
+		m.overdue = now
+		return actProbe
+	}
+	return 0
+}
+
+// slotExecuted observes the latency of a slot, which is nil if it was only replayed.
+func (m *primaryMonitor) slotExecuted(now Ticks, s *slot) {
+	if s != nil && s.proposal != nil {
+		m.slowest = max(m.slowest, now-s.arrived)
+	}
+}
+
+// overtaken counts the executed slot s against the primary if the open slot or the
+// oldest request was already overdue when s came. Each of them may be nil.
+func (m *primaryMonitor) overtaken(s, open *slot, oldest *entry) {
+	proposed := s != nil && s.proposal != nil
+	if open == nil {
+		m.skipped = 0
+	} else if proposed && s.arrived > max(open.arrived, m.start)+m.timeout {
+		m.skipped++
+	}
+	if proposed && oldest != nil && m.isOverdue(oldest, s.ripe) {
+		oldest.passed++
+	}
+}
+
+// requestPostponed counts it against the primary if the oldest request was overdue
+// and yet was placed, out of turn, behind requests that used up its batch.
+func (m *primaryMonitor) requestPostponed(now Ticks, e, oldest *entry) {
+	if !e.fair && (oldest == nil || oldest.arrived >= e.arrived) && m.isOverdue(e, now) {
+		e.passed++
+	}
+}
+
+// isOverdue reports whether a request was T old, and relayed for T/2, at the given time.
+// Under load a request can be old before it becomes the oldest and is relayed.
+func (m *primaryMonitor) isOverdue(e *entry, at Ticks) bool {
+	return e.relayed != 0 && at > max(max(e.arrived, m.start)+m.timeout, e.relayed+m.timeout/2)
+}
+
+// diskStalled abdicates once, and not again until slots have been quick: if they stay
+// slow under another primary, the other disks are no better.
+func (m *primaryMonitor) diskStalled() action {
+	if m.stalled {
+		return 0
+	}
+	m.stalled = true
+	return actAbdicate
+}
+
+// restart makes all waiting count from now.
+func (m *primaryMonitor) restart(now Ticks) { m.start = now }
+
+// viewLeft doubles the timeout if it may have been too short [PBFT99 §4.5.2].
+func (m *primaryMonitor) viewLeft(why Reason) {
+	if why == ReasonTimeout || why == ReasonNewView || why == ReasonJoin {
+		m.timeout = min(2*m.timeout, m.p.ViewMax)
+	}
+	m.skipped = 0
+}
+
+func (m *primaryMonitor) viewEntered(now Ticks) { m.start, m.period = now, period{} }
+
+// checkpointStable halves the timeout. Slow slots delay that but never raise the
+// timeout, or a primary could buy itself more and more time.
+func (m *primaryMonitor) checkpointStable() {
+	m.timeout = max(m.timeout/2, m.p.ViewTimeout, min(timeoutMargin*m.slowest, m.timeout))
+	m.stalled = m.stalled && m.slowest >= m.p.ViewTimeout/2
+	m.slowest = 0
+}

@@ -1,0 +1,127 @@
+package pbft
+
+import "testing"
+
+// testMonitor watches the primary of four replicas, with a timeout of 50 ticks.
+func testMonitor() *primaryMonitor {
+	p := Defaults()
+	m := newPrimaryMonitor(&p, 4)
+	return &m
+}
+
+func TestMonitorTimeout(t *testing.T) {
+	const now = 100
+	for _, c := range []struct {
+		name    string
+		backlog backlog
+		start   Ticks
+		inGrace bool
+		want    action
+	}{
+		{name: "nothing waits"},
+		{name: "just under T/2", backlog: backlog{oldest: &entry{arrived: 76}}},
+		{name: "T/2", backlog: backlog{oldest: &entry{arrived: 75}}, want: actRelay},
+		{name: "relayed, just under T", backlog: backlog{oldest: &entry{arrived: 51, relayed: 76}}},
+		{name: "T", backlog: backlog{oldest: &entry{arrived: 50, relayed: 75}}, want: actSuspect},
+		{name: "T, never relayed", backlog: backlog{oldest: &entry{arrived: 50}}, want: actRelay | actSuspect},
+		{name: "catching up", backlog: backlog{oldest: &entry{arrived: 1}}, inGrace: true, want: actRelay},
+		{name: "inherited by a new primary", backlog: backlog{oldest: &entry{arrived: 1}}, start: 90},
+		{name: "long queue", backlog: backlog{oldest: &entry{arrived: 1, relayed: 26, passed: 2}, progress: 99}},
+		{name: "censored", backlog: backlog{oldest: &entry{arrived: 1, relayed: 26, passed: 3}, progress: 99}, want: actSuspect},
+		{name: "unfinished slot", backlog: backlog{open: &slot{arrived: 50}}, want: actSuspect},
+	} {
+		m := testMonitor()
+		m.restart(c.start)
+		if got := m.checkTimeout(now, c.backlog, c.inGrace); got != c.want {
+			t.Errorf("%s: actions %04b, want %04b", c.name, got, c.want)
+		}
+	}
+}
+
+func TestMonitorGrace(t *testing.T) {
+	const forEver = 10_000
+	for _, c := range []struct {
+		name      string
+		lag       lag
+		executing bool
+		want      Ticks
+	}{
+		{"up to date", lagNone, true, 0},
+		{"behind by statuses and stuck", lagReported, false, 200},
+		{"behind by statuses and executing", lagReported, true, 1600},
+		{"below a stable checkpoint", lagCertified, false, forEver},
+	} {
+		m := testMonitor()
+		var ticks, progress Ticks
+		for ticks < forEver && m.inGrace(ticks+1, progress, c.lag) {
+			m.accountGrace(1, c.lag == lagReported)
+			if ticks++; c.executing {
+				progress = ticks
+			}
+		}
+		if ticks != c.want {
+			t.Errorf("%s: the timer was suspended for %d ticks, want %d", c.name, ticks, c.want)
+		}
+	}
+}
+
+// One client sends one request after the other. Each waits for the primary for some
+// ticks and then spends some in its slot.
+func TestMonitorLatency(t *testing.T) {
+	for _, c := range []struct {
+		name         string
+		wait, inSlot Ticks
+		peers        int // that answer a probe
+		roundTrip    Ticks
+		want         action
+	}{
+		{"quick primary", 1, 1, 3, 1, 0},
+		{"everything is slow", 6, 6, 3, 1, 0},
+		{"slow primary", 10, 1, 3, 1, actProbe | actSuspect},
+		{"distant primary", 10, 1, 3, 10, actProbe},
+		{"only f peers answer", 10, 1, 1, 1, actProbe},
+	} {
+		m, q := testMonitor(), &Request{}
+		e := &entry{request: q, arrived: 1}
+		var got action
+		var answerAt Ticks
+		for now := Ticks(1); now <= 500; now++ {
+			if now == e.arrived+c.wait+c.inSlot {
+				m.requestExecuted(q.Client)
+				e = &entry{request: q, arrived: now}
+			}
+			for id := 0; now == answerAt && id < c.peers; id++ {
+				m.statusAnswered(now, id)
+			}
+			e.proposed = now >= e.arrived+c.wait
+			m.sample(now, []*entry{e}, nil, 1)
+			do := m.checkLatency(now, false)
+			if got |= do; do == actProbe {
+				answerAt = now + c.roundTrip
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: actions %04b, want %04b", c.name, got, c.want)
+		}
+	}
+}
+
+// A primary abdicates for its disk, and again only if slots were quick in between.
+func TestMonitorDisk(t *testing.T) {
+	for slotTicks, again := range map[Ticks]action{24: actAbdicate, 25: 0} {
+		m := testMonitor()
+		stall := func() (do action) {
+			for now := range Ticks(51) {
+				m.sampleDisk()
+				do |= m.checkLatency(now, true)
+			}
+			return do
+		}
+		first := stall()
+		m.slotExecuted(slotTicks, &slot{proposal: &Message{}})
+		m.checkpointStable()
+		if second := stall(); first != actAbdicate || second != again {
+			t.Errorf("slots of %d ticks: actions %04b and %04b, want %04b and %04b", slotTicks, first, second, actAbdicate, again)
+		}
+	}
+}

@@ -1,0 +1,40 @@
+package pbft
+
+import "github.com/tagma-db/tagma/auth"
+
+// quota limits the items that a queue holds for clients, and their bytes: at most
+// Params.PendingCount and PendingSize in all, ClientCount and ClientSize of one client.
+type quota struct {
+	p     *Params
+	total usage
+	each  map[auth.PublicKey]usage // of the clients that have an item
+}
+
+type usage struct{ count, size int }
+
+// One part in quotaReserve is kept for clients that have no item yet. Otherwise a
+// few clients could keep all others out.
+const quotaReserve = 16
+
+func newQuota(p *Params) quota { return quota{p: p, each: map[auth.PublicKey]usage{}} }
+
+func (q *quota) holds(client auth.PublicKey) bool { return q.each[client].count > 0 }
+
+// full reports whether an item of size bytes would exceed a limit.
+func (q *quota) full(client auth.PublicKey, size int) bool {
+	all, own := q.total, q.each[client]
+	if own.count > 0 {
+		all = usage{all.count + q.p.PendingCount/quotaReserve, all.size + q.p.PendingSize/quotaReserve}
+	}
+	return all.count >= q.p.PendingCount || all.size+size > q.p.PendingSize || own.count >= q.p.ClientCount || own.size+size > q.p.ClientSize
+}
+
+// add accounts for items that enter the queue or, with negative values, leave it.
+func (q *quota) add(client auth.PublicKey, count, size int) {
+	q.total = usage{q.total.count + count, q.total.size + size}
+	if own := q.each[client]; own.count+count > 0 {
+		q.each[client] = usage{own.count + count, own.size + size}
+	} else {
+		delete(q.each, client)
+	}
+}

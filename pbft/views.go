@@ -1,0 +1,146 @@
+package pbft
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// viewChange holds the messages and timers that lead from one view to the next
+// [PBFT99 §4.4]. It keeps one view-change for each replica and at most one unchecked
+// NewView, so a faulty replica cannot make it grow [I7].
+type viewChange struct {
+	p    *Params
+	n    quorum.Size
+	self int
+
+	own    *change   // for the present view; nil in view 0, or if a NewView skipped it
+	latest []*change // by author, the newest
+	seen   []View    // by replica, the highest view that it has announced
+
+	wanted  *Message  // NewView whose view-changes are being fetched
+	fetched []*change // those that have arrived, at most q
+	newView *Message  // accepted NewView of the present view
+	basis   []*change // the q view-changes that it names
+
+	entered    Ticks // when this replica began to take part in the view
+	newViewAt  Ticks // since when a quorum waits for the NewView; 0: none does
+	resendAt   Ticks // next retransmission of own
+	resendWait Ticks
+}
+
+// firstResend is the first pause before a view-change is retransmitted, in units of Params.StatusMin.
+const firstResend = 4
+
+// change is a view-change with its frame.
+type change struct {
+	*ViewChange
+	frame    *wire.Frame
+	author   int
+	complete bool // the batches and bodies of all its certificates are held
+}
+
+func newViewChange(p *Params, n quorum.Size, self int) viewChange {
+	return viewChange{p: p, n: n, self: self, latest: make([]*change, n), seen: make([]View, n), resendWait: firstResend * p.StatusMin}
+}
+
+// begin starts a view change with this replica's own message.
+func (v *viewChange) begin(own *change, now Ticks) {
+	v.own, v.latest[v.self] = own, own
+	v.newView, v.basis, v.wanted, v.fetched, v.newViewAt = nil, nil, nil, nil, 0
+	v.resendWait = firstResend * v.p.StatusMin
+	v.resendAt = now + v.resendWait
+}
+
+// finish ends the view change with an accepted NewView.
+func (v *viewChange) finish(newView *Message, basis []*change, now Ticks) {
+	v.newView, v.basis, v.wanted, v.fetched = newView, basis, nil, nil
+	v.entered, v.resendAt, v.newViewAt = now, 0, 0
+}
+
+// observe notes that a peer has announced a view.
+func (v *viewChange) observe(peer int, view View) { v.seen[peer] = max(v.seen[peer], view) }
+
+// peersView is the highest view that f+1 peers, so at least one correct one, have reached.
+func (v *viewChange) peersView() View {
+	return vouched(v.n, v.self, func(id int) View { return v.seen[id] })
+}
+
+// startTimer starts waiting for the NewView once q complete view-changes for the view
+// are in; if it started earlier, replicas would drift apart. A replica that has gone on
+// to a higher view counts, because its view-change for this one may be lost for ever.
+func (v *viewChange) startTimer(view View, now Ticks, isComplete func(*change) bool) {
+	complete := 0
+	for _, c := range v.latest {
+		if c != nil && (c.View > view || c.View == view && isComplete(c)) {
+			complete++
+		}
+	}
+	if complete >= v.n.Quorum() && v.newViewAt == 0 {
+		v.newViewAt = now
+	}
+}
+
+func (v *viewChange) timedOut(now, timeout Ticks) bool {
+	return v.newViewAt != 0 && now-v.newViewAt >= timeout
+}
+
+// resendDue reports whether own is to be retransmitted now, and backs off if so.
+func (v *viewChange) resendDue(now Ticks) bool {
+	if v.own == nil || now < v.resendAt {
+		return false
+	}
+	v.resendWait = min(2*v.resendWait, v.p.StatusMax)
+	v.resendAt = now + v.resendWait
+	return true
+}
+
+// quorumFor returns exactly q complete view-changes for a view, own among them and
+// ascending by author, or nil.
+func (v *viewChange) quorumFor(view View, isComplete func(*change) bool) []*change {
+	if v.own == nil || v.own.View != view {
+		return nil
+	}
+	used := []*change{v.own}
+	for _, c := range v.latest {
+		if c != nil && c.View == view && c != v.own && len(used) < v.n.Quorum() && isComplete(c) {
+			used = append(used, c)
+		}
+	}
+	if len(used) < v.n.Quorum() || !isComplete(v.own) {
+		return nil
+	}
+	slices.SortFunc(used, func(a, b *change) int { return a.author - b.author })
+	return used
+}
+
+// wantedRefs returns the view-changes that the wanted NewView names, if there is one.
+func (v *viewChange) wantedRefs() []ChangeRef {
+	if v.wanted == nil {
+		return nil
+	}
+	return message.NewViewOf(v.wanted).Changes
+}
+
+// find returns a view-change that is held, by digest.
+func (v *viewChange) find(d wire.Digest) *change {
+	for _, list := range [][]*change{v.latest, v.basis, v.fetched} {
+		for _, c := range list {
+			if c != nil && c.frame.Digest() == d {
+				return c
+			}
+		}
+	}
+	return nil
+}
+
+// batches calls keep for every batch that a certificate in a held view-change names.
+func (v *viewChange) batches(keep func(wire.Digest)) {
+	for _, c := range slices.Concat([]*change{v.own}, v.latest, v.basis, v.fetched) {
+		for i := 0; c != nil && i < len(c.Prepared); i++ {
+			keep(c.Prepared[i].Digest)
+		}
+	}
+}
