@@ -23,7 +23,7 @@ const (
 	OutcomeUnknown = session.OutcomeUnknown // it may have executed, or may still
 )
 
-// ClientDefaults are those of docs/protocol.md section 13.
+// ClientDefaults returns the limits and retry intervals that package client uses.
 func ClientDefaults() ClientParams { return session.ClientDefaults() }
 
 // NewClient opens a session. The id must never have been used before: the

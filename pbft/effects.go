@@ -98,7 +98,7 @@ type Refusal struct {
 // Effects is what the host must do after a Step, in the order persist, send,
 // execute. The caller owns and reuses it.
 type Effects struct {
-	Eager   []Send    // may leave at once (docs/protocol.md D3)
+	Eager   []Send    // may leave at once (D3)
 	Records [][]byte  // append to the log
 	Sync    bool      // sync the log: something waits for it
 	Sends   []Send    // leave only once all Records so far are durable

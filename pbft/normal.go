@@ -210,7 +210,7 @@ func (r *Replica) advance(s *slot) {
 }
 
 // tryVote sends this backup's prepare once it holds every body and the time
-// is acceptable; nothing else decides (docs/protocol.md section 2).
+// is acceptable; nothing else decides (docs/internals/protocol/normal-case.md).
 func (r *Replica) tryVote(s *slot) {
 	if s.proposal == nil || s.voted || r.isPrimary() || !r.canVote() {
 		return

@@ -12,8 +12,8 @@ const maxViewJump = 1 << 32
 // and no time-out doubles.
 func (r *Replica) abdicate(why Reason) { r.leave(r.view+1, why) }
 
-// leave stops voting in the present view and asks for view to (docs/protocol.md
-// section 6). Executing what others commit goes on.
+// leave stops voting in the present view and asks for view to (docs/internals/protocol/view-change.md).
+// Executing what others commit goes on.
 func (r *Replica) leave(to View, why Reason) {
 	if to <= r.view || r.stopped || r.catchUp.joining {
 		return

@@ -16,7 +16,7 @@ type View uint64
 type Ticks uint64
 
 // Params are the protocol's parameters, the same at every replica of a group.
-// docs/protocol.md section 13 has the defaults.
+// Defaults returns the usual ones.
 type Params struct {
 	Window       Seq   // W: slots in flight, and how far votes run ahead of the synced log
 	Interval     Seq   // K: slots between checkpoints, at most

@@ -45,7 +45,7 @@ const (
 // What a correct replica may do, and so proves nothing: send a frame again
 // unchanged, also after a restart; propose and prepare in each view anew what
 // a new-view fixes; sign one checkpoint a slot, one view-change and one
-// new-view a view, in each epoch and group (docs/protocol.md D2, D3, section 5).
+// new-view a view, in each epoch and group (D2, D3).
 func (o *Opener) Verify(e *Evidence) error {
 	if e.Culprit < 0 || e.Culprit >= len(o.cfg.Members) {
 		return errNoMember

@@ -9,7 +9,7 @@ import (
 )
 
 // An epoch of a group ends with the slot whose execution decided on the next
-// configuration (docs/protocol.md section 11). What the configuration says is
+// configuration (docs/internals/protocol/membership.md). What the configuration says is
 // not this package's business: here it is bytes, and the members' keys.
 
 // MaxConfiguration bounds an encoded configuration, in bytes.

@@ -11,7 +11,7 @@ import (
 // Kind is the kind of a message; it stands in the frame's tag.
 type Kind uint8
 
-// The messages of docs/protocol.md section 2. Probe and Report are how an
+// The messages of docs/internals/protocol/messages.md. Probe and Report are how an
 // operator's tool asks one replica what it sees; nobody believes a Report alone.
 const (
 	KindRequest Kind = iota + 1
@@ -41,7 +41,7 @@ var kindNames = [kindEnd]string{"", "request", "batch", "pre-prepare", "prepare"
 	"checkpoint", "view-change", "new-view", "status", "fetch", "probe", "report", "state fetch", "state blob",
 	"read", "read answer", "epochs", "watch", "news"}
 
-// String is the kind's name as docs/protocol.md spells it.
+// String is the kind's name as the manual spells it.
 func (k Kind) String() string {
 	if k >= kindEnd || k == 0 {
 		return "unknown"

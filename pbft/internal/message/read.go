@@ -3,7 +3,7 @@ package message
 import "github.com/tagma-db/tagma/wire"
 
 // Read asks one replica what operations that write nothing see in the state
-// executed there (docs/protocol.md section 10). A client sends it to each
+// executed there (docs/internals/protocol/reads.md). A client sends it to each
 // replica over that replica's own link; nobody relays it.
 type Read struct {
 	Nonce    uint64   // the answer carries it

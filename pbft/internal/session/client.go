@@ -29,7 +29,7 @@ type ClientParams struct {
 	RetryMax     message.Ticks // longest
 }
 
-// ClientDefaults are those of docs/protocol.md section 13.
+// ClientDefaults returns the limits and retry intervals that package client uses.
 func ClientDefaults() ClientParams {
 	return ClientParams{InFlight: 8, InFlightSize: 8 << 20, Retry: 10, RetryMax: 200}
 }
