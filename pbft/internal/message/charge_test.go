@@ -118,7 +118,7 @@ func FuzzEvidence(f *testing.F) {
 			if runs++; runs%64 == 1 { // measuring stops the world
 				var before, after runtime.MemStats
 				runtime.ReadMemStats(&before)
-				DecodeEvidence(raw)
+				_, _ = DecodeEvidence(raw)
 				runtime.ReadMemStats(&after)
 				if used := after.TotalAlloc - before.TotalAlloc; used > 16*uint64(len(raw))+64<<10 {
 					t.Fatalf("decoding %d bytes allocated %d", len(raw), used)

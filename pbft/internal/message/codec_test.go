@@ -49,7 +49,7 @@ func (w *world) plain(kind Kind, author int, body []byte) *wire.Frame {
 func (w *world) stable(seq Seq) *Stable {
 	s := &Stable{Checkpoint: Checkpoint{Seq: seq, Time: 9, Root: wire.Digest{8}}}
 	for i := range w.cfg.Size().Quorum() {
-		s.frames = append(s.frames, w.signed(KindCheckpoint, i, s.Checkpoint.encode()))
+		s.frames = append(s.frames, w.signed(KindCheckpoint, i, s.encode()))
 	}
 	return s
 }

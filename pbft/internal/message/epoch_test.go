@@ -12,7 +12,7 @@ import (
 func (w *world) ending(next []byte) *Closing {
 	s := &Stable{Checkpoint: Checkpoint{Seq: 9, Time: 9, Root: wire.Digest{8}, Mark: sha256.Sum256(next)}}
 	for i := range w.cfg.Size().Quorum() {
-		s.frames = append(s.frames, w.signed(KindCheckpoint, i, s.Checkpoint.encode()))
+		s.frames = append(s.frames, w.signed(KindCheckpoint, i, s.encode()))
 	}
 	return NewClosing(next, s)
 }

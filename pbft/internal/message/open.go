@@ -148,7 +148,7 @@ func (o *Opener) Open(m *Message) (Verified, error) {
 
 func (o *Opener) open(m *Message) error {
 	if IsSigned(m.Kind()) {
-		key := auth.PublicKey{}
+		var key auth.PublicKey
 		if q, ok := m.body.(*Request); ok {
 			key = q.Client
 		} else {
