@@ -7,12 +7,16 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 // A backup is a folder with the state after a stable checkpoint, and what proves it to who
 // knows the cluster's identity: its genesis, what ended each epoch, the certificate.
 const fileStable = "stable"
+
+// maxStable limits that file, in bytes.
+const maxStable = 1 << 20
 
 // Backup writes one into the folder to, which is there and empty, from the folder of a node
 // that is stopped. It changes nothing there. One node is enough: what a quorum did not
@@ -95,7 +99,7 @@ func (s *Salvaged) openBackup(dir, work string) error {
 	if err != nil {
 		return err
 	}
-	raw, err := os.ReadFile(filepath.Join(dir, fileStable))
+	raw, err := clusterdir.ReadBounded(filepath.Join(dir, fileStable), maxStable)
 	if err != nil {
 		return err
 	}
