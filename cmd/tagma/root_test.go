@@ -94,7 +94,7 @@ func TestUsageErrors(t *testing.T) {
 		{"init --dir " + empty + " --node a:b:c", "neither a name nor an IP address"},
 		{"init --dir " + empty + " --node [a:b:c]:7400", "neither a name nor an IP address"},
 		{"demo --nodes 0", "1 to 64 nodes"},
-		{"start", "takes the folder of a node"},
+		{"start", "takes a node directory"},
 		{"start node-0 --address 2", "names no node and address"},
 		{"start node-0 --address 2=host", "names no node and address"},
 		{"start node-0 --address x=host:1", "names no node and address"},
