@@ -5,16 +5,13 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
@@ -124,7 +121,7 @@ func Open(o Options) (*Client, error) {
 	var folder string
 	if o.Genesis == nil || o.Key == nil {
 		var err error
-		if folder, o.Genesis, o.Key, err = readFolder(o.Dir); err != nil {
+		if folder, o.Genesis, o.Key, err = clusterdir.ReadClient(o.Dir); err != nil {
 			return nil, err
 		}
 		if o.Epochs, err = ReadEpochs(folder, o.Genesis); err != nil {
@@ -163,38 +160,6 @@ func Open(o Options) (*Client, error) {
 	c.join(members{cfg: cfg, conf: first}.after(0, o.Epochs), nil)
 	go newLoop(c).run()
 	return c, nil
-}
-
-// FindFolder returns the client folder for dir: dir/client, or dir itself.
-func FindFolder(dir string) (string, error) {
-	for _, d := range []string{filepath.Join(dir, "client"), dir} {
-		_, err := os.Stat(filepath.Join(d, GenesisFile))
-		if err == nil {
-			return d, nil
-		}
-		if !errors.Is(err, fs.ErrNotExist) {
-			return "", err
-		}
-	}
-	return "", Refuse("name the folder that `tagma init` or `tagma demo` made", "no cluster in %s: it holds neither %s nor client/%s: %w",
-		dir, GenesisFile, GenesisFile, fs.ErrNotExist)
-}
-
-func readFolder(dir string) (folder string, g *Genesis, key ed25519.PrivateKey, err error) {
-	if folder, err = FindFolder(dir); err != nil {
-		return "", nil, nil, err
-	}
-	if g, err = ReadGenesis(filepath.Join(folder, GenesisFile)); err != nil {
-		return "", nil, nil, err
-	}
-	if key, err = ReadKey(filepath.Join(folder, KeyFile)); err != nil {
-		return "", nil, nil, err
-	}
-	public := auth.NewSigner(key).Public().String()
-	if !slices.Contains(g.Clients, public) {
-		return "", nil, nil, Refuse("restore both files from the client folder that `tagma init` made", "%s: the key in %s is no client of this cluster", folder, KeyFile)
-	}
-	return folder, g, key, nil
 }
 
 // Genesis is the cluster's genesis.
@@ -358,7 +323,7 @@ func (c *Client) unreached(weak int) string {
 		}
 	}
 	if others >= weak {
-		return "they have other keys than this folder knows: copy the file " + fileEpochs + " from a folder that was used since, or, if another cluster took the place of this one (tagma recover quorum), ask its operator for the new client folder"
+		return "they have other keys than this folder knows: copy the file " + clusterdir.EpochsFile + " from a folder that was used since, or, if another cluster took the place of this one (tagma recover quorum), ask its operator for the new client folder"
 	}
 	return "start the nodes, or see `tagma status`"
 }

@@ -2,32 +2,21 @@ package client
 
 import (
 	"errors"
-	"fmt"
 
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 // Error describes an operation that has no result: the cause, the next step, and
 // whether it may have taken effect or may still take effect (see [Unknown]).
-// Problems with the files of a client directory are Errors too.
-type Error struct {
-	Outcome pbft.Outcome // OutcomeNotDone or OutcomeUnknown
-	Cause   string
-	Next    string
-	Err     error // what the machine answered, a kv.Code, or what was wrong with a file; may be nil
-}
-
-// Error is cause and next step in one line.
-func (e *Error) Error() string {
-	if e.Next == "" {
-		return e.Cause
-	}
-	return e.Cause + "; " + e.Next
-}
-
-// Unwrap is Err.
-func (e *Error) Unwrap() error { return e.Err }
+// Problems with the files of a client directory are Errors too. Its fields are:
+//
+//	Outcome pbft.Outcome // pbft.OutcomeNotDone or pbft.OutcomeUnknown
+//	Cause   string       // what went wrong
+//	Next    string       // what to do about it
+//	Err     error        // the wrapped error, such as a kv.Code; may be nil
+type Error = advice.Error
 
 // Unknown reports whether err leaves the outcome of an operation open. Such an
 // operation may have taken effect, or may still take effect, even after a read
@@ -49,10 +38,7 @@ func notDone(cause, next string) *Error {
 
 // Refuse is an Error of outcome not done, about a file or a setting. cause is a
 // format that may wrap an error with %w.
-func Refuse(next, cause string, args ...any) error {
-	err := fmt.Errorf(cause, args...)
-	return &Error{Outcome: pbft.OutcomeNotDone, Cause: err.Error(), Next: next, Err: errors.Unwrap(err)}
-}
+func Refuse(next, cause string, args ...any) error { return advice.Refuse(next, cause, args...) }
 
 // ErrNoSpace is within the Error of an operation for which too many replicas have no
 // room.

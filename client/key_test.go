@@ -65,8 +65,8 @@ func TestKeyRefusals(t *testing.T) {
 	}
 	for want, content := range map[string][]byte{
 		"no PEM block":      []byte("nothing"),
-		"not a private key": pem.EncodeToMemory(&pem.Block{Type: pemType, Bytes: []byte("junk")}),
-		"need Ed25519":      pem.EncodeToMemory(&pem.Block{Type: pemType, Bytes: der}),
+		"not a private key": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte("junk")}),
+		"need Ed25519":      pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}),
 	} {
 		path := filepath.Join(dir, strings.ReplaceAll(want, " ", "-"))
 		if err := os.WriteFile(path, content, 0o600); err != nil {

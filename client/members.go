@@ -3,13 +3,10 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"io/fs"
-	"path/filepath"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/transport"
@@ -143,20 +140,8 @@ func (l *loop) askAll() {
 // after is m in the last epoch to which the closings lead, each certified by the
 // members of the one before; first is the epoch that closings[0] ended.
 func (m members) after(first uint64, closings []*pbft.Closing) *members {
-	for i, x := range closings {
-		if first+uint64(i) != m.cfg.Epoch {
-			continue
-		}
-		conf, err := placement.Decode(x.Next)
-		if err != nil || conf.Follows(m.conf) != nil {
-			break
-		}
-		cfg, err := m.cfg.Close(x, conf.Keys(), auth.Ed25519{})
-		if err != nil {
-			break
-		}
-		m.cfg, m.conf, m.chain = cfg, conf, append(m.chain[:len(m.chain):len(m.chain)], x)
-	}
+	e := clusterdir.Epoch{Config: m.cfg, Members: m.conf, Chain: m.chain}.After(first, closings)
+	m.cfg, m.conf, m.chain = e.Config, e.Members, e.Chain
 	return &m
 }
 
@@ -186,112 +171,4 @@ func (l *loop) follow(e *pbft.Epochs) bool {
 	}
 	l.c.mu.Unlock()
 	return true
-}
-
-// fileEpochs is the name of a file of closings in a client's or a node's folder.
-const (
-	fileEpochs = "epochs"
-	maxEpochs  = 256 << 20 // bytes
-)
-
-// WriteEpochs keeps what ended the epochs since the genesis, in place of what
-// was kept before.
-func WriteEpochs(dir string, chain []*pbft.Closing) error {
-	var w wire.Writer
-	end := 0
-	for _, x := range chain {
-		if x.Encode(&w); len(w.B) > maxEpochs {
-			break // the cluster tells the rest
-		}
-		end = len(w.B)
-	}
-	return replaceFile(filepath.Join(dir, fileEpochs), w.B[:end], 0o600)
-}
-
-// ReadEpochs reads what WriteEpochs wrote, as far as it is whole and certified
-// from the genesis on: the cluster tells the rest again.
-func ReadEpochs(dir string, g *Genesis) (chain []*pbft.Closing, err error) {
-	m, err := g.readMembers(dir)
-	if err != nil {
-		return nil, err
-	}
-	return m.chain, nil
-}
-
-// ReadConfig is the newest configuration that a client's folder knows of.
-func ReadConfig(folder string) (*pbft.Config, error) {
-	g, err := ReadGenesis(filepath.Join(folder, GenesisFile))
-	if err != nil {
-		return nil, err
-	}
-	m, err := g.readMembers(folder)
-	if err != nil {
-		return nil, err
-	}
-	return m.cfg, nil
-}
-
-// readMembers goes on from the genesis to the last epoch that a folder tells.
-func (g *Genesis) readMembers(dir string) (*members, error) {
-	cfg, err := g.Config()
-	if err != nil {
-		return nil, err
-	}
-	first, err := g.First()
-	if err != nil {
-		return nil, err
-	}
-	raw, err := readBounded(filepath.Join(dir, fileEpochs), maxEpochs)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	return members{cfg: cfg, conf: first}.after(0, decodeEpochs(raw)), nil
-}
-
-func decodeEpochs(raw []byte) (chain []*pbft.Closing) {
-	r := wire.NewReader(raw)
-	for r.Left() > 0 {
-		x := pbft.DecodeClosing(&r)
-		if r.Err() != nil {
-			break
-		}
-		chain = append(chain, x)
-	}
-	return chain
-}
-
-// First is the genesis' members as the configuration of the first epoch.
-func (g *Genesis) First() (*placement.Configuration, error) {
-	c := &placement.Configuration{}
-	for i, n := range g.Nodes {
-		key, err := ParseKey(n.Key)
-		if err != nil {
-			return nil, fmt.Errorf("node %d: %w", i, err)
-		}
-		c.Nodes = append(c.Nodes, placement.Node{Key: key, Address: n.Address, Zone: n.Zone})
-	}
-	return c, nil
-}
-
-// KeySince is when a member got the key that it has in the epoch of c, which
-// knows the epochs before it.
-func (g *Genesis) KeySince(c *pbft.Config, id int) time.Time {
-	if ms := c.Since(id); ms != 0 {
-		return time.UnixMilli(ms).UTC()
-	}
-	created, _ := time.Parse(time.RFC3339, g.Created) // checked with the genesis
-	return created
-}
-
-// Rules say who may change the members.
-func (g *Genesis) Rules() (placement.Rules, error) {
-	r := placement.Rules{Renewal: g.Renewal}
-	for _, text := range g.Operators {
-		key, err := ParseKey(text)
-		if err != nil {
-			return r, err
-		}
-		r.Operators = append(r.Operators, key)
-	}
-	return r, nil
 }

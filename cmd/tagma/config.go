@@ -1,21 +1,16 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/clusterdir"
@@ -164,7 +159,7 @@ Exit code 4 means that something is wrong.`,
 		Example: "  tagma config check shop\n  tagma config check shop/node-0",
 		Args:    args(1, 1, "a folder"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			found, err := checkFolder(args[0])
+			found, err := clusterdir.Check(args[0])
 			if err != nil {
 				return err
 			}
@@ -189,101 +184,4 @@ Exit code 4 means that something is wrong.`,
 			return err
 		},
 	}
-}
-
-// finding is what check says of one folder.
-type finding struct {
-	Folder  string `json:"folder"`
-	What    string `json:"what"`
-	Problem string `json:"problem"`
-}
-
-// checkFolder checks a folder that holds a genesis, or all such folders in it.
-func checkFolder(dir string) ([]finding, error) {
-	if _, err := os.Stat(filepath.Join(dir, client.GenesisFile)); err == nil {
-		f, _ := checkIdentity(dir)
-		return []finding{f}, nil
-	}
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, err
-	}
-	var found []finding
-	var first []byte
-	for _, e := range entries {
-		sub := filepath.Join(dir, e.Name())
-		if _, err := os.Stat(filepath.Join(sub, client.GenesisFile)); err != nil {
-			continue
-		}
-		f, raw := checkIdentity(sub)
-		if first == nil {
-			first = raw
-		} else if f.Problem == "" && !bytes.Equal(first, raw) {
-			f.Problem = fmt.Sprintf("%s differs from that of %s: these folders belong to different clusters", client.GenesisFile, found[0].Folder)
-		}
-		found = append(found, f)
-	}
-	if len(found) == 0 {
-		return nil, &failure{cause: dir + " holds no cluster, node or client", next: "name a folder that `tagma init` made"}
-	}
-	return found, nil
-}
-
-// checkIdentity checks a folder with a genesis and a key, and its FORMAT if it
-// is a node's. It returns the genesis' bytes.
-func checkIdentity(dir string) (f finding, raw []byte) {
-	f.Folder = dir
-	g, err := client.ReadGenesis(filepath.Join(dir, client.GenesisFile))
-	if err != nil {
-		f.Problem = err.Error()
-		return f, nil
-	}
-	raw = g.Encode()
-	key, err := client.ReadKey(filepath.Join(dir, client.KeyFile))
-	if err != nil {
-		f.Problem = err.Error()
-		return f, raw
-	}
-	self := auth.NewSigner(key).Public()
-	f.What = role(g, self.String())
-	if cfg, err := client.ReadConfig(dir); f.What == "" && err == nil { // a key of a later epoch?
-		if id := slices.Index(cfg.Members, self); id >= 0 {
-			f.What = fmt.Sprintf("node %d", id)
-		}
-	}
-	format, err := clusterdir.ReadFormat(dir)
-	switch {
-	case f.What == "" && err == nil && format.Cluster == g.ID(): // its key came later than the genesis
-		f.What = "a node, new or replaced: start it, or see `tagma node ls`"
-	case f.What == "":
-		f.Problem = "the genesis does not know the key in " + client.KeyFile + ": the two files are of different clusters or owners"
-	case errors.Is(err, fs.ErrNotExist) && strings.HasPrefix(f.What, "node"):
-		f.Problem = "the file FORMAT is missing: restore it, or replace this node"
-	case errors.Is(err, fs.ErrNotExist):
-	case err != nil:
-		f.Problem = err.Error()
-	case format.Cluster != g.ID() || f.What != fmt.Sprintf("node %d", format.Node):
-		f.Problem = "FORMAT names another cluster or node than genesis and key: restore the folder's own files"
-	}
-	return f, raw
-}
-
-// role is what the owner of a key is in a cluster, "" if nothing.
-func role(g *client.Genesis, key string) string {
-	for _, n := range g.Nodes {
-		if n.Key == key {
-			return fmt.Sprintf("node %d", n.ID)
-		}
-	}
-	for _, k := range g.Clients {
-		if k == key {
-			return "client"
-		}
-	}
-	for _, k := range g.Operators {
-		if k == key {
-			return "operator"
-		}
-	}
-	return ""
 }

@@ -15,6 +15,7 @@ var layers = [][]string{
 	{"machine"},
 	{"auth", "merkle"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/protocol", "internal/edverify"},
+	{"internal/advice"},
 	{"internal/clusterdir"},
 	{"host", "client", "internal/records"},
 	{"internal/fingerprint", "internal/machineid", "internal/etcdmigrate"},

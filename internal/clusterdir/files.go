@@ -2,12 +2,13 @@ package clusterdir
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
+
+	"github.com/tagma-db/tagma/internal/advice"
 )
 
 // ReadBounded reads a file, and refuses one of more than limit bytes.
@@ -18,7 +19,7 @@ func ReadBounded(path string, limit int64) ([]byte, error) {
 	}
 	raw, err := io.ReadAll(io.LimitReader(f, limit+1))
 	if err = errors.Join(err, f.Close()); err == nil && int64(len(raw)) > limit {
-		err = fmt.Errorf("%s: larger than %d bytes", path, limit)
+		err = advice.Refuse("restore the original file", "%s: larger than %d bytes", path, limit)
 	}
 	return raw, err
 }
@@ -50,4 +51,13 @@ func ReplaceFile(path string, content []byte, mode fs.FileMode) error {
 		return err
 	}
 	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// WriteFile makes a new file with the given content, durably, whole or not at all. It
+// refuses to replace one.
+func WriteFile(path string, content []byte, mode fs.FileMode) error {
+	if _, err := os.Lstat(path); err == nil {
+		return &fs.PathError{Op: "create", Path: path, Err: fs.ErrExist}
+	}
+	return ReplaceFile(path, content, mode)
 }

@@ -1,4 +1,4 @@
-package client
+package clusterdir
 
 import (
 	"crypto/ed25519"
@@ -7,9 +7,9 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"runtime"
 
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/input"
 )
 
@@ -25,24 +25,24 @@ func ReadKey(path string) (ed25519.PrivateKey, error) {
 	if err := checkPrivate(path); err != nil {
 		return nil, err
 	}
-	raw, err := readBounded(path, 1<<16)
+	raw, err := ReadBounded(path, 1<<16)
 	if err != nil {
 		return nil, err
 	}
 	if raw, err = input.DecodeText(raw); err != nil {
-		return nil, Refuse(restoreKey, "%s: %w", path, err)
+		return nil, advice.Refuse(restoreKey, "%s: %w", path, err)
 	}
 	block, _ := pem.Decode(raw)
 	if block == nil || block.Type != pemType {
-		return nil, Refuse(restoreKey, "%s: no PEM block of type %q", path, pemType)
+		return nil, advice.Refuse(restoreKey, "%s: no PEM block of type %q", path, pemType)
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {
-		return nil, Refuse(restoreKey, "%s: not a private key: %w", path, err)
+		return nil, advice.Refuse(restoreKey, "%s: not a private key: %w", path, err)
 	}
 	key, ok := parsed.(ed25519.PrivateKey)
 	if !ok {
-		return nil, Refuse(restoreKey, "%s: a key of type %T, need Ed25519", path, parsed)
+		return nil, advice.Refuse(restoreKey, "%s: a key of type %T, need Ed25519", path, parsed)
 	}
 	return key, nil
 }
@@ -50,13 +50,13 @@ func ReadKey(path string) (ed25519.PrivateKey, error) {
 func checkPrivate(path string) error {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Refuse(restoreKey, "the private key is missing: %w", err)
+		return advice.Refuse(restoreKey, "the private key is missing: %w", err)
 	}
 	if err != nil {
 		return err
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 && mode != 0o440 && runtime.GOOS != "windows" {
-		return Refuse("run `chmod 600 "+path+"` or mount it with mode 0440, and if someone may have copied it, replace the identity",
+		return advice.Refuse("run `chmod 600 "+path+"` or mount it with mode 0440, and if someone may have copied it, replace the identity",
 			"%s: others may read this private key (mode %04o)", path, info.Mode().Perm())
 	}
 	return nil
@@ -70,41 +70,4 @@ func WriteKey(path string, key ed25519.PrivateKey) error {
 		return err
 	}
 	return WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: pemType, Bytes: der}), 0o600)
-}
-
-// WriteFile makes a new file with the given content, durably, whole or not at all. It
-// refuses to replace one.
-func WriteFile(path string, content []byte, mode fs.FileMode) error {
-	if _, err := os.Lstat(path); err == nil {
-		return &fs.PathError{Op: "create", Path: path, Err: fs.ErrExist}
-	}
-	return replaceFile(path, content, mode)
-}
-
-func replaceFile(path string, content []byte, mode fs.FileMode) error {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err == nil {
-		err = f.Chmod(mode)
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	if runtime.GOOS == "windows" {
-		return nil // a folder has no sync there
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }

@@ -1,4 +1,4 @@
-package client
+package clusterdir
 
 import (
 	"bytes"
@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/mutation"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -127,7 +128,7 @@ func TestGenesisRefusals(t *testing.T) {
 		g := testGenesis(4)
 		change(g)
 		_, err := DecodeGenesis(g.Encode())
-		var e *Error
+		var e *advice.Error
 		if !errors.As(err, &e) || !strings.Contains(e.Cause, want) || e.Next == "" {
 			t.Errorf("%v, want %q and a next step", err, want)
 		}
@@ -250,7 +251,7 @@ func TestBatchFitsALogRecord(t *testing.T) {
 	}
 }
 
-// FuzzEpochs reads a folder's closings: whole ones, until the first that is not.
+// FuzzEpochs reads a directory's closings: whole ones, until the first that is not.
 func FuzzEpochs(f *testing.F) {
 	var w wire.Writer
 	for _, next := range []string{"", "a configuration", "another"} {

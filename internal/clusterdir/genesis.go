@@ -1,4 +1,4 @@
-package client
+package clusterdir
 
 import (
 	"bytes"
@@ -7,19 +7,19 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
-	"os"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/input"
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -27,7 +27,7 @@ import (
 // What this build writes and understands of genesis files.
 const (
 	GenesisFormat   = 1
-	ProtocolVersion = 1  // the first version; see NewestProtocol
+	ProtocolVersion = 1  // the first version
 	TickMillis      = 10 // milliseconds of a tick
 	GenesisFile     = "genesis.json"
 	KeyFile         = "key.pem"
@@ -162,7 +162,7 @@ func (p GenesisParams) check(n quorum.Size) error {
 // Unicode encoding, layout and order of fields. Fields that are unknown, repeated
 // or missing are refused.
 func ReadGenesis(path string) (*Genesis, error) {
-	raw, err := readBounded(path, maxGenesis)
+	raw, err := ReadBounded(path, maxGenesis)
 	if err != nil {
 		return nil, err
 	}
@@ -173,52 +173,39 @@ func ReadGenesis(path string) (*Genesis, error) {
 	return g, nil
 }
 
-func readBounded(path string, limit int64) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, limit+1))
-	if err == nil && int64(len(raw)) > limit {
-		err = Refuse("restore the file from where it was made", "%s: larger than %d bytes", path, limit)
-	}
-	return raw, err
-}
-
 // copyGenesis is what to do about a genesis that was changed.
-const copyGenesis = "copy genesis.json again from a node or from the client folder"
+const copyGenesis = "copy genesis.json again from a node or from the client directory"
 
 // DecodeGenesis is ReadGenesis of the file's bytes.
 func DecodeGenesis(raw []byte) (*Genesis, error) {
 	raw, err := input.DecodeText(raw)
 	if err != nil {
-		return nil, Refuse(copyGenesis, "not a genesis file: %w", err)
+		return nil, advice.Refuse(copyGenesis, "not a genesis file: %w", err)
 	}
 	var version struct {
 		Format   int `json:"format"`
 		Protocol int `json:"protocol"`
 	}
 	if err := json.Unmarshal(raw, &version); err != nil {
-		return nil, Refuse(copyGenesis, "not a genesis file: %w", err)
+		return nil, advice.Refuse(copyGenesis, "not a genesis file: %w", err)
 	}
 	if version.Format != GenesisFormat {
-		return nil, Refuse("use the build that made it", "genesis format %d is unknown to this build, which reads format %d", version.Format, GenesisFormat)
+		return nil, advice.Refuse("use the build that made it", "genesis format %d is unknown to this build, which reads format %d", version.Format, GenesisFormat)
 	}
 	if version.Protocol < protocol.Oldest || version.Protocol > protocol.Newest {
-		return nil, Refuse("use the build that the cluster runs", "protocol version %d is unknown to this build, which supports versions up to %d", version.Protocol, protocol.Newest)
+		return nil, advice.Refuse("use the build that the cluster runs", "protocol version %d is unknown to this build, which supports versions up to %d", version.Protocol, protocol.Newest)
 	}
 	g := &Genesis{}
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.DisallowUnknownFields()
 	if err := d.Decode(g); err != nil {
-		return nil, Refuse(copyGenesis, "not a genesis file: %w", err)
+		return nil, advice.Refuse(copyGenesis, "not a genesis file: %w", err)
 	}
 	if !sameJSON(g.Encode(), raw) {
-		return nil, Refuse(copyGenesis, "not a genesis file: a field is repeated, missing, null, renamed or not in UTF-8")
+		return nil, advice.Refuse(copyGenesis, "not a genesis file: a field is repeated, missing, null, renamed or not in UTF-8")
 	}
 	if err := g.check(); err != nil {
-		return nil, Refuse(copyGenesis, "%w", err)
+		return nil, advice.Refuse(copyGenesis, "%w", err)
 	}
 	return g, nil
 }
@@ -234,7 +221,7 @@ func (g *Genesis) Encode() []byte {
 	e.SetEscapeHTML(false)
 	e.SetIndent("", "  ")
 	if err := e.Encode(&c); err != nil {
-		panic("client: a genesis does not encode: " + err.Error())
+		panic("clusterdir: a genesis does not encode: " + err.Error())
 	}
 	return out.Bytes()
 }
@@ -401,4 +388,40 @@ func (g *Genesis) Principals() (map[auth.PublicKey]bool, error) {
 		out[key] = true
 	}
 	return out, nil
+}
+
+// First is the genesis' members as the configuration of the first epoch.
+func (g *Genesis) First() (*placement.Configuration, error) {
+	c := &placement.Configuration{}
+	for i, n := range g.Nodes {
+		key, err := ParseKey(n.Key)
+		if err != nil {
+			return nil, fmt.Errorf("node %d: %w", i, err)
+		}
+		c.Nodes = append(c.Nodes, placement.Node{Key: key, Address: n.Address, Zone: n.Zone})
+	}
+	return c, nil
+}
+
+// KeySince is when a member got the key that it has in the epoch of c, which
+// knows the epochs before it.
+func (g *Genesis) KeySince(c *pbft.Config, id int) time.Time {
+	if ms := c.Since(id); ms != 0 {
+		return time.UnixMilli(ms).UTC()
+	}
+	created, _ := time.Parse(time.RFC3339, g.Created) // checked with the genesis
+	return created
+}
+
+// Rules say who may change the members.
+func (g *Genesis) Rules() (placement.Rules, error) {
+	r := placement.Rules{Renewal: g.Renewal}
+	for _, text := range g.Operators {
+		key, err := ParseKey(text)
+		if err != nil {
+			return r, err
+		}
+		r.Operators = append(r.Operators, key)
+	}
+	return r, nil
 }

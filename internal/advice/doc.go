@@ -1,0 +1,3 @@
+// Package advice defines the error that tells a user the cause of a failure and
+// the next step. Users know it as client.Error.
+package advice

@@ -1,0 +1,111 @@
+package clusterdir
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Epoch is a configuration of the group with the proof that it follows from the genesis.
+type Epoch struct {
+	Config  *pbft.Config
+	Members *placement.Configuration
+	Chain   []*pbft.Closing // of all earlier epochs, oldest first
+}
+
+// After returns the last epoch that the closings lead to, each certified by the
+// members of the epoch that it closed. closings[0] closed the epoch first.
+func (e Epoch) After(first uint64, closings []*pbft.Closing) *Epoch {
+	for i, x := range closings {
+		if first+uint64(i) != e.Config.Epoch {
+			continue
+		}
+		conf, err := placement.Decode(x.Next)
+		if err != nil || conf.Follows(e.Members) != nil {
+			break
+		}
+		cfg, err := e.Config.Close(x, conf.Keys(), auth.Ed25519{})
+		if err != nil {
+			break
+		}
+		e.Config, e.Members, e.Chain = cfg, conf, append(e.Chain[:len(e.Chain):len(e.Chain)], x)
+	}
+	return &e
+}
+
+// EpochsFile is the name of a file of closings in a client's or a node's directory.
+const (
+	EpochsFile = "epochs"
+	maxEpochs  = 256 << 20 // bytes
+)
+
+// WriteEpochs keeps what ended the epochs since the genesis, in place of what
+// was kept before.
+func WriteEpochs(dir string, chain []*pbft.Closing) error {
+	var w wire.Writer
+	end := 0
+	for _, x := range chain {
+		if x.Encode(&w); len(w.B) > maxEpochs {
+			break // the cluster tells the rest
+		}
+		end = len(w.B)
+	}
+	return ReplaceFile(filepath.Join(dir, EpochsFile), w.B[:end], 0o600)
+}
+
+// ReadEpochs reads what WriteEpochs wrote, as far as it is whole and certified
+// from the genesis on: the cluster tells the rest again.
+func ReadEpochs(dir string, g *Genesis) (chain []*pbft.Closing, err error) {
+	m, err := g.readMembers(dir)
+	if err != nil {
+		return nil, err
+	}
+	return m.Chain, nil
+}
+
+// ReadConfig is the newest configuration that a client's directory knows of.
+func ReadConfig(directory string) (*pbft.Config, error) {
+	g, err := ReadGenesis(filepath.Join(directory, GenesisFile))
+	if err != nil {
+		return nil, err
+	}
+	m, err := g.readMembers(directory)
+	if err != nil {
+		return nil, err
+	}
+	return m.Config, nil
+}
+
+// readMembers goes on from the genesis to the last epoch that a directory tells.
+func (g *Genesis) readMembers(dir string) (*Epoch, error) {
+	cfg, err := g.Config()
+	if err != nil {
+		return nil, err
+	}
+	first, err := g.First()
+	if err != nil {
+		return nil, err
+	}
+	raw, err := ReadBounded(filepath.Join(dir, EpochsFile), maxEpochs)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return Epoch{Config: cfg, Members: first}.After(0, decodeEpochs(raw)), nil
+}
+
+func decodeEpochs(raw []byte) (chain []*pbft.Closing) {
+	r := wire.NewReader(raw)
+	for r.Left() > 0 {
+		x := pbft.DecodeClosing(&r)
+		if r.Err() != nil {
+			break
+		}
+		chain = append(chain, x)
+	}
+	return chain
+}
