@@ -29,6 +29,7 @@ while read -r package target; do
   fi
   if [[ $time != 0 ]]; then
     run -run '^$' -fuzz "^$target\$" -fuzztime "$time" "$package"
-    echo "$package $target: $(sed -n 's/.*execs: \([0-9]*\).*/\1/p' "$out" | tail -n 1) fuzzed inputs passed"
+    execs=$(sed -n 's/.*execs: \([0-9]*\).*/\1/p' "$out" | tail -n 1)
+    echo "$package $target: ${execs:-0} fuzzed inputs passed"
   fi
 done <<<"$targets"
