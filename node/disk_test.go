@@ -76,7 +76,7 @@ func TestOldCopyOfAFolder(t *testing.T) {
 	}
 	c.start(3)
 	for id := range 3 { // it votes from the first of them on
-		c.until(id, "linked", func(pbft.Report, host.TransferStats) bool { return c.nodes[id].members.Load().links[3].Connected() })
+		c.until(id, "linked", func(pbft.Report, host.TransferStats) bool { return !c.nodes[id].replica.outbox.members[3].down() })
 	}
 	c.settled(3, 0)
 	for i := range 60 { // more than what a start abstains from
@@ -98,10 +98,10 @@ func TestOldCopyOfAFolder(t *testing.T) {
 // TestBrokenNodeEnds: damage is found on the goroutine of a link while the end of a sync has
 // been taken note of, and waits for its turn. The node does not wait for that end again.
 func TestBrokenNodeEnds(t *testing.T) {
-	n := &Node{over: true, syncing: true, flushing: true}
-	n.act(nil, &n.syncing)
-	n.act(nil, &n.flushing)
-	if n.syncing || n.flushing {
+	n := &Node{over: true, disk: &disk{syncing: true, flushing: true}}
+	n.act(nil, &n.disk.syncing)
+	n.act(nil, &n.disk.flushing)
+	if n.disk.syncing || n.disk.flushing {
 		t.Error("it waits for ever for a sync that has ended")
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -195,9 +196,9 @@ func TestTablesZeroedUnderRunningNode(t *testing.T) {
 	s.put("k", value)
 	caughtUp := func(r pbft.Report, _ host.TransferStats) bool { return r.State == "" && r.Executed >= 1 }
 	c.until(3, "caught up", caughtUp)
-	_, err := n.rows.Flush()
-	n.scrub(nil, 1<<30) // fills the caches
-	noError(t, errors.Join(err, n.rows.Err()))
+	_, err := n.disk.rows.Flush()
+	n.disk.scrub(nil, 1<<30) // fills the caches
+	noError(t, errors.Join(err, n.disk.rows.Err()))
 	tables, err := filepath.Glob(filepath.Join(c.dirs[3], dirRows, "*.sst"))
 	noError(t, err)
 	n.after(0, func() { // under the loop lock, so that the node does not close the store meanwhile
@@ -208,9 +209,10 @@ func TestTablesZeroedUnderRunningNode(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if n.scrub(nil, 1<<30); n.rows.Err() == nil {
+		if n.disk.scrub(nil, 1<<30); n.disk.rows.Err() == nil {
 			n.Stop()
 		}
+		n.wake()
 	})
 	if err := n.Wait(); !errors.Is(err, storage.ErrDamaged) || !strings.Contains(err.Error(), ".sst") {
 		t.Fatalf("after one pass: %v", err)
@@ -221,4 +223,16 @@ func TestTablesZeroedUnderRunningNode(t *testing.T) {
 	if s.get("k") != value {
 		t.Error("the value changed")
 	}
+}
+
+func TestIdleIsReported(t *testing.T) {
+	c := newCluster(t, 1)
+	var calls atomic.Int64
+	n, err := Start(Options{Dir: c.dirs[0], Idle: func() { calls.Add(1) }})
+	noError(t, err)
+	c.nodes[0] = n
+	defer c.stop(0)
+	pollUntil(t, "idle after the start", func() bool { return calls.Swap(0) > 0 })
+	c.open().put("k", "v")
+	pollUntil(t, "idle after a write", func() bool { return calls.Load() > 0 })
 }

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"path/filepath"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
@@ -66,18 +65,6 @@ func openFiler(fsys storage.FS, dir string, opener *pbft.Opener, cfg *pbft.Confi
 	}
 	go f.run()
 	return f, known, nil
-}
-
-// openEvidence is what was recorded before, and where new items go. A folder
-// that does not open costs the items that are in it, and nothing else.
-func (n *Node) openEvidence(cfg *pbft.Config) (record func(*pbft.Evidence, []wire.Digest), known []*pbft.Evidence) {
-	f, known, err := openFiler(n.o.FS, n.o.Dir, pbft.NewOpener(cfg, auth.Ed25519{}), cfg, n.o.Log)
-	if err != nil {
-		n.o.Log.Warn("evidence is kept in memory only", "error", err)
-		return nil, nil
-	}
-	n.filer = f
-	return f.record, known
 }
 
 // stays reports whether whom an item accuses is the member that it was when this node saw it.

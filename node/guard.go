@@ -116,21 +116,21 @@ func (g *machineGuard) err() error {
 
 // openHost is host.Open for a machine that the guard admits. After a refusal the
 // right machine starts as if nothing had happened.
-func (n *Node) openHost(o host.Options, rec host.Recovery) (*host.Host, error) {
-	err := n.machine.admit(o, rec)
+func (g *machineGuard) openHost(d *disk, o host.Options, rec host.Recovery) (*host.Host, error) {
+	err := g.admit(o, rec)
 	if errors.Is(err, ErrWrongMachine) {
 		if errors.Is(err, host.ErrRootMismatch) { // part of what was undone may be on disk
-			_, flushErr := n.rows.Flush()
+			_, flushErr := d.rows.Flush()
 			err = errors.Join(err, flushErr)
 		}
-		err, n.log = errors.Join(err, n.log.Close(rec.Clean)), nil
+		err = errors.Join(err, d.closeWAL(rec.Clean))
 	}
 	if err != nil {
 		return nil, err
 	}
-	if c := n.machine.check; c.recorded != c.own {
+	if c := g.check; c.recorded != c.own {
 		if err := c.own.Write(c.dir); err != nil {
-			n.o.Log.Warn("cannot record the state machine", "error", err)
+			d.log.Warn("cannot record the state machine", "error", err)
 		}
 	}
 	return host.Open(o, rec)

@@ -77,7 +77,7 @@ func TestLiarOfAFarEpoch(t *testing.T) {
 // Who was a member is let in and told what has changed, but with few of its keys: each has
 // connections and queues of its own [I7].
 func TestFewFormerKeys(t *testing.T) {
-	n := &Node{known: make([][]transport.Key, 4), clients: map[transport.Key][]*transport.Link{}}
+	n := &peers{known: map[int][]transport.Key{}}
 	members := make([]auth.PublicKey, 4)
 	for i := range members {
 		members[i][0] = byte(i)

@@ -14,15 +14,15 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"
 )
 
 // monitor is what an operator sees: metrics and health on a loopback address.
 // Label values are names of this package's and pbft's enums only.
 type monitor struct {
-	n        *Node
+	state    func(context.Context) (state, bool)
 	registry *prometheus.Registry
 	events   *prometheus.CounterVec
 	frames   *prometheus.CounterVec
@@ -34,8 +34,8 @@ type monitor struct {
 	server   *http.Server
 }
 
-func newMonitor(n *Node) *monitor {
-	m := &monitor{n: n, registry: prometheus.NewRegistry(), counters: map[[2]uint8]prometheus.Counter{},
+func newMonitor(state func(context.Context) (state, bool)) *monitor {
+	m := &monitor{state: state, registry: prometheus.NewRegistry(), counters: map[[2]uint8]prometheus.Counter{},
 		events: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "tagma_events_total",
 			Help: "Events of the protocol core, by kind and reason."}, []string{"kind", "reason"}),
 		frames: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "tagma_frames_sent_total",
@@ -75,31 +75,6 @@ func (m *monitor) junk() { m.junked.Inc() }
 
 func (m *monitor) synced(took time.Duration) { m.sync.Observe(took.Seconds()) }
 
-// event is told everything the core has to say.
-func (n *Node) event(e pbft.Event) {
-	n.monitor.happened(e)
-	level := slog.LevelDebug
-	switch e.Kind {
-	case pbft.EventLeft, pbft.EventEntered, pbft.EventJoined:
-		level = slog.LevelInfo
-	case pbft.EventEvidence, pbft.EventBehind, pbft.EventHalted:
-		level = slog.LevelWarn
-	case pbft.EventInstalled:
-		level = slog.LevelInfo
-		s := n.host.Transfers()
-		n.o.Log.Info("state fetched, in all since the start", "bytes", s.Bytes, "nodes", s.Nodes, "rows", s.Rows, "compared", s.Looked)
-	}
-	ctx := context.Background()
-	if n.o.Log.Enabled(ctx, level) {
-		n.o.Log.Log(ctx, level, e.Kind.String(), "view", uint64(e.View), "seq", uint64(e.Seq), "reason", e.Reason.String(), "replica", e.Peer)
-	}
-}
-
-func (n *Node) linkEvent(e transport.Event) {
-	n.monitor.links.WithLabelValues(e.Kind.String()).Inc()
-	n.o.Log.Debug("link", "kind", e.Kind.String(), "address", e.Addr, "reason", e.Reason, "count", e.Count)
-}
-
 // state is /debug/state.
 type state struct {
 	Cluster  string `json:"cluster"`
@@ -120,10 +95,10 @@ type state struct {
 // state asks the loop; false if the node has stopped or does not answer.
 func (n *Node) state(ctx context.Context) (s state, ok bool) {
 	call := func() {
-		r, cfg := n.host.Report(), n.members.Load().cfg
+		r, cfg := n.replica.host.Report(), n.replica.cfg
 		s = state{Cluster: fmt.Sprintf("%x", cfg.Cluster[:]), Node: n.folder.id, Epoch: cfg.Epoch, View: uint64(r.View),
 			Active: r.Active, Primary: cfg.Primary(r.View), Stable: uint64(r.Stable), Executed: uint64(r.Executed),
-			State: r.State, LogBytes: n.log.Size(), Waiting: n.host.Waiting(), Fetched: n.host.Transfers().Bytes, Accused: []int{}}
+			State: r.State, LogBytes: n.disk.wal.Size(), Waiting: n.replica.host.Waiting(), Fetched: n.replica.host.Transfers().Bytes, Accused: []int{}}
 		for _, ref := range r.Held {
 			s.Accused = append(s.Accused, ref.Culprit)
 		}
@@ -146,13 +121,13 @@ func (n *Node) state(ctx context.Context) (s state, ok bool) {
 }
 
 // serve listens on a loopback address.
-func (m *monitor) serve(address string) error {
+func (m *monitor) serve(address string, log *slog.Logger) error {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return fmt.Errorf("cannot listen for monitoring: %w", err)
 	}
 	if tcp, ok := listener.Addr().(*net.TCPAddr); !ok || !tcp.IP.IsLoopback() {
-		return errors.Join(fmt.Errorf("monitoring listens on loopback only, not on %s: nothing authenticates it", address), listener.Close())
+		return errors.Join(fmt.Errorf("monitoring listens on loopback only, not on %s: it has no authentication", address), listener.Close())
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{}))
@@ -163,9 +138,9 @@ func (m *monitor) serve(address string) error {
 	mux.HandleFunc("/debug/state", func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 		defer cancel()
-		s, ok := m.n.state(ctx)
+		s, ok := m.state(ctx)
 		if !ok {
-			http.Error(w, "the loop does not answer", http.StatusServiceUnavailable)
+			http.Error(w, "the node is not responding", http.StatusServiceUnavailable)
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
@@ -175,17 +150,17 @@ func (m *monitor) serve(address string) error {
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	m.server = &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, MaxHeaderBytes: 16 << 10}
 	go m.server.Serve(listener)
-	m.n.o.Log.Info("monitoring", "address", listener.Addr().String())
+	log.Info("monitoring", "address", listener.Addr().String())
 	return nil
 }
 
 func (m *monitor) health(w http.ResponseWriter, r *http.Request, good func(state) bool) {
 	ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 	defer cancel()
-	s, ok := m.n.state(ctx)
+	s, ok := m.state(ctx)
 	switch {
 	case !ok:
-		http.Error(w, "the loop does not answer", http.StatusServiceUnavailable)
+		http.Error(w, "the node is not responding", http.StatusServiceUnavailable)
 	case !good(s):
 		http.Error(w, fmt.Sprintf("not ready: view %d, active %v, %s", s.View, s.Active, s.State), http.StatusServiceUnavailable)
 	default:

@@ -3,14 +3,10 @@ package node
 import (
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"path/filepath"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
@@ -51,104 +47,47 @@ type Options struct {
 	Renew time.Duration
 	// Renewed, if set, is called by Run after each key rotation, while the node is stopped.
 	Renewed func()
+	// Idle, if set, is called on its own goroutine once the node has had no work for
+	// a second. `tagma start` passes debug.FreeOSMemory.
+	Idle func()
 	// Monitor is the loopback address for /metrics, /livez, /readyz and
 	// /debug/state; empty for none.
 	Monitor string
 }
 
-const (
-	tick       = 10 * time.Millisecond
-	cutSize    = 64 << 20 // bytes of log after which it is cut, or up to a quarter less
-	stallTime  = 400 * time.Millisecond
-	quickSync  = time.Millisecond       // a sync that may hold the loop up
-	graceTime  = 100 * time.Millisecond // for the last frames of a clean stop to leave
-	flushEvery = time.Second
-	lookEvery  = 250 * time.Millisecond // at the free space, while there is work
-	restTime   = time.Second            // idle for so long, a node gives back the memory that the load took
-
-	perLook     = 16                    // frames of replicas handled between two looks at the clock
-	replicaTime = 10 * time.Millisecond // that replicas have of a round, and a look
-	clientTime  = time.Millisecond      // that clients have
-	wasteShare  = 100                   // who wastes it has one part of so many of the time
-)
-
-// Node runs one replica.
+// Node is a running node. Start returns one; Run manages one.
 type Node struct {
-	o        Options
-	folder   *folder
-	versions *versions
-	machine  *machineGuard
-	cfg      *pbft.Config            // of the first epoch
-	members  atomic.Pointer[members] // of the present one
-	identity *transport.Identity
-	verifier *edverify.Verifier
-	front    front
-	lock     io.Closer
-	room     *storage.Room
-	log      *storage.Log
-	rows     *storage.PebbleRows
-	host     *host.Host
-	worker   *worker
-	inbox    *transport.Inbox
-	server   *transport.Server
-	allowed  map[transport.Key]bool // clients
-	monitor  *monitor
-	filer    *filer // nil: evidence is kept in memory only
-	began    time.Time
+	o      Options
+	folder *folder
+	began  time.Time
 
-	mu      sync.Mutex
-	clients map[transport.Key][]*transport.Link
-	known   [][]transport.Key // by replica: its keys of late, the newest last, at most formerKeys
+	// One of each in the process, however many groups it hosts.
+	disk      *disk
+	peers     *peers
+	scheduler *scheduler
+	verifier  *edverify.Verifier
+	versions  *versions
+	monitor   *monitor
 
-	poke    chan struct{}
-	calls   chan func()
-	syncAsk chan struct{}
-	syncEnd chan syncResult
-	flushed chan flushResult
-	stop    chan struct{}
+	replica *replica // one for each group
+
+	poke    chan struct{} // asks the loop for a round
+	calls   chan func()   // for the loop to run
+	stop    chan struct{} // closed by Stop
 	once    sync.Once
-	done    chan struct{}
+	closing chan struct{} // closed when the loop takes no more work
+	done    chan struct{} // closed when err is set and everything is released
 	err     error
 
-	rotten   atomic.Bool   // the log is damaged, and must be written anew
-	closing  chan struct{} // closed once the loop does nothing more: for who waits for it
-	scrubbed chan struct{} // it has ended
-
-	// turn is held by whoever uses host, log and rows: the loop, or a link that
-	// brings a frame while nobody else does. It guards what follows.
+	// turn is the loop lock. It guards the parts above and the fields below.
 	turn     sync.Mutex
-	over     bool  // nobody may use them any more
-	broken   error // why, if not for Stop
+	over     bool  // the parts are not open yet, or must not be used any more
+	broken   error // why, if not because of Stop
 	timer    *time.Timer
-	alarm    time.Time // when the timer fires; zero: it does not run
-	busy     bool      // the host wanted ticks when it was last asked
-	rest     *time.Timer
-	sends    transport.Batch
-	received []transport.Received
-	handled  int // frames, in this round
-	askers   askers
-	shares   shares
-	lent     time.Duration // that may be spent on connections that waste it
-	lentAt   time.Time
-
-	cutAt     int64    // bytes of log after which it is cut
-	cutStable pbft.Seq // stable checkpoint at the last cut
-
-	wantSync, syncing, flushing, mustFlush bool
-	flushAt                                time.Time
-	lastSync                               time.Duration
-	lookedAt                               time.Time
-}
-
-type syncResult struct {
-	durable uint64
-	err     error
-	took    time.Duration
-}
-
-type flushResult struct {
-	applied uint64
-	err     error
+	alarm    time.Time   // when the timer fires; zero if it is not running
+	busy     bool        // the host wanted ticks when it was last asked
+	idle     *time.Timer // calls Options.Idle
+	lastSync time.Duration
 }
 
 // Start opens the folder, recovers and listens. Errors name cause and next step.
@@ -162,6 +101,12 @@ func Start(o Options) (*Node, error) {
 	}
 	if o.Machine == nil {
 		o.Machine = kv.Machine{}
+	}
+	if o.Idle == nil {
+		o.Idle = func() {}
+	}
+	if err := checkSystem(runtime.GOOS, o.Log); err != nil {
+		return nil, err
 	}
 	f, err := openFolder(o.Dir)
 	if err != nil {
@@ -178,178 +123,131 @@ func Start(o Options) (*Node, error) {
 			return nil, client.Refuse("name one of its nodes", "an address is given for node %d, and this cluster has %d nodes", id, len(f.genesis.Nodes))
 		}
 	}
-	n := &Node{o: o, folder: f, began: time.Now(), clients: map[transport.Key][]*transport.Link{},
-		cutAt: someSize(cutSize),
-		known: make([][]transport.Key, len(f.genesis.Nodes)), shares: newShares(), allowed: map[transport.Key]bool{}, poke: make(chan struct{}, 1),
-		calls: make(chan func()), syncAsk: make(chan struct{}, 1), syncEnd: make(chan syncResult, 1),
-		flushed: make(chan flushResult, 1), stop: make(chan struct{}), done: make(chan struct{}),
-		closing: make(chan struct{}), scrubbed: make(chan struct{})}
-	if n.cfg, err = f.genesis.Config(); err != nil {
-		return nil, err
-	}
-	n.admit(n.cfg.Members)
-	principals, err := f.genesis.Principals()
+	n, err := newNode(o, f)
 	if err != nil {
 		return nil, err
 	}
-	for key := range principals {
-		n.allowed[transport.Key(key)] = true
-	}
 	if err := n.open(); err != nil {
 		n.close()
-		n.setAside(err)
+		n.disk.discardStore(err)
 		return nil, err
 	}
 	if o.Renew > 0 {
 		go n.renewer()
 	}
-	go n.machine.awaitPeers(n.closing, n.wake)
-	go n.syncer()
-	go n.scrubber()
+	go n.replica.machine.awaitPeers(n.closing, n.wake)
+	n.disk.start(n.closing, n.wake)
 	go n.run()
 	return n, nil
 }
 
-// open takes the folder, recovers the host and starts the links.
+// newNode connects the parts of a node. It opens no file and no socket.
+func newNode(o Options, f *folder) (*Node, error) {
+	first, err := f.genesis.Config()
+	if err != nil {
+		return nil, err
+	}
+	n := &Node{o: o, folder: f, began: time.Now(), over: true, disk: newDisk(o, len(first.Members) > 1), verifier: edverify.New(),
+		poke: make(chan struct{}, 1), calls: make(chan func()), stop: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
+	n.monitor = newMonitor(n.state)
+	if n.peers, err = newPeers(o, f, n.monitor, n.wake); err != nil {
+		return nil, err
+	}
+	n.peers.admit(first.Members)
+	n.peers.inbox.OnArrival(n.arrived)
+	n.scheduler = newScheduler(n.peers.inbox)
+	n.replica = &replica{first: first, worker: newWorker(n.wake), log: o.Log, monitor: n.monitor,
+		outbox: outbox{peers: n.peers, scheduler: n.scheduler}}
+	return n, nil
+}
+
+// open locks the directory, listens and recovers the replica.
 func (n *Node) open() (err error) {
-	if err := checkSystem(runtime.GOOS, n.o.Log); err != nil {
+	if err := n.disk.acquire(); err != nil {
+		return n.disk.openFailed(err)
+	}
+	if n.replica.machine, err = preflight(n.o, n.folder, n.peers.identity); err != nil {
 		return err
 	}
-	if n.lock, err = storage.LockDir(n.o.FS, n.o.Dir); err != nil {
-		return n.openFailed(err)
-	}
-	if err := storage.CheckPebbleFormat(n.o.FS, filepath.Join(n.o.Dir, dirRows)); err != nil { // before the WAL is written
-		return n.openFailed(err)
-	}
-	if err := storage.SyncDir(n.o.FS, n.o.Dir); err != nil { // the key that Join put there last is the one that votes
-		return err
-	}
-	if n.room, err = storage.NewRoom(n.o.FS, n.o.Dir); err != nil {
-		return err
-	}
-	if _, err := n.room.Look(); err != nil { // makes room for a new log segment, if need be
-		return n.diskFailed(err)
-	}
-	if n.identity, err = transport.NewIdentity(n.folder.key); err != nil {
-		return err
-	}
-	if n.machine, err = preflight(n.o, n.folder, n.identity); err != nil {
-		return err
-	}
-	n.inbox = transport.NewInbox(0)
-	n.inbox.OnArrival(n.arrived)
-	n.inbox.Prefer(n.isMember)
 	n.turn.Lock()
 	defer n.turn.Unlock()
-	n.over = true // until there is a host
-	n.monitor = newMonitor(n)
-	// Listening comes first: a port in use must cost nothing.
-	n.server, err = listen(n.o, n.folder, transport.ServerOptions{
-		Identity: n.identity, Inbox: n.inbox,
-		Allow: n.allow, Opened: n.opened, Closed: n.closed, Drained: n.drained, Event: n.linkEvent,
-	})
-	if err != nil {
+	if err := n.peers.serve(n.o, n.folder); err != nil { // first, so that a port in use leaves the WAL as it was
 		return err
 	}
 	if err := n.recover(); err != nil {
 		return err
 	}
 	if n.o.Monitor != "" {
-		if err := n.monitor.serve(n.o.Monitor); err != nil {
+		if err := n.monitor.serve(n.o.Monitor, n.o.Log); err != nil {
 			return err
 		}
 	}
 	n.timer, n.alarm, n.over = time.NewTimer(tick), time.Now().Add(tick), false
-	n.rest = time.AfterFunc(restTime, debug.FreeOSMemory)
+	n.idle = time.AfterFunc(idleTime, n.o.Idle)
 	return nil
 }
 
-// address is where a node is reached that the configuration says is at named.
-func (n *Node) address(id int, named string) string {
-	if given := n.o.Addresses[id]; given != "" {
-		return given
-	}
-	return named
-}
-
-// recover opens log and rows and makes the host.
-func (n *Node) recover() (err error) {
-	var records [][]byte
-	log, fresh, err := n.folder.openLog(n.o.FS, func(record []byte) error {
-		records = append(records, append([]byte(nil), record...))
-		return nil
-	})
-	if err != nil {
-		return n.openFailed(err)
-	}
-	n.log = log
-	if err := n.openRows(); err != nil {
-		return err
-	}
-	host.KeepClosings(n.cfg, n.rows, n.folder.epochs)
-	n.worker = newWorker(n.wake)
-	first, err := n.folder.genesis.First()
-	if err != nil {
-		return err
-	}
+// recover opens the WAL and the store, and the replica on them.
+func (n *Node) recover() error {
 	rules, err := n.folder.genesis.Rules()
 	if err != nil {
 		return err
 	}
-	n.verifier = edverify.New()
-	n.versions = &versions{dir: n.o.Dir, signer: auth.NewSigner(n.folder.key), operators: rules.Operators, log: n.o.Log, required: n.folder.requires}
-	record, known := n.openEvidence(host.Newest(n.cfg, n.rows, records))
-	err = n.guarded(func() (err error) { // the log repeats what the rows lack
-		n.host, err = n.openHost(host.Options{
-			Config: n.cfg, First: first, Rules: rules, Epoch: n.enter,
-			Protocol: n.folder.genesis.Protocol, Query: n.query,
-			Signer: auth.NewSigner(n.folder.key), Verifier: n.verifier, Machine: n.o.Machine,
-			Store: n.rows, Log: log, Outbox: &n.front, Sessions: host.DefaultSessions(),
-			Allowed: func(key auth.PublicKey) bool { return n.allowed[transport.Key(key)] },
-			Event:   n.event, Evidence: known, Record: record,
-			Beside: n.worker.do, InTurn: n.inTurn,
-		}, host.Recovery{
-			Records: func(yield func([]byte) error) error {
-				for _, record := range records {
-					if err := yield(record); err != nil {
-						return err
-					}
-				}
-				return nil
-			},
-			Clean: clean(log, fresh), Boot: log.Boot(), Next: log.Next(),
-			Epochs: n.folder.chain(fresh),
-		})
-		return err
-	})
-	if errors.Is(err, ErrWrongMachine) {
-		return err
-	}
-	if errors.Is(err, host.ErrNotMember) {
-		return fmt.Errorf("%s: %w", n.o.Dir, n.replaced())
-	}
+	records, fresh, err := n.disk.open(n.folder)
 	if err != nil {
-		return fmt.Errorf("%s: %w", n.o.Dir, errors.Join(err, n.rows.Err()))
+		return err
+	}
+	o := host.Options{Rules: rules, Signer: auth.NewSigner(n.folder.key), Verifier: n.verifier, Machine: n.o.Machine,
+		Epoch: n.enter, Query: n.query, Allowed: func(key auth.PublicKey) bool { return n.peers.clients[transport.Key(key)] }}
+	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: rules.Operators, log: n.o.Log, required: n.folder.requires}
+	err = n.disk.guard(func() error { return n.replica.open(o, n.folder, n.disk, records, fresh) })
+	switch {
+	case errors.Is(err, ErrWrongMachine):
+		return err
+	case errors.Is(err, host.ErrNotMember):
+		return fmt.Errorf("%s: %w", n.o.Dir, n.folder.replaced(n.replica.conf))
+	case err != nil:
+		return fmt.Errorf("%s: %w", n.o.Dir, errors.Join(err, n.disk.rows.Err()))
 	}
 	n.keepEpochs()
-	n.mu.Lock() // the server listens already
-	defer n.mu.Unlock()
-	for _, x := range n.host.Closings() {
+	for _, x := range n.replica.host.Closings() {
 		if conf, err := placement.Decode(x.Next); err == nil {
-			n.admit(conf.Keys())
+			n.peers.admit(conf.Keys())
 		}
 	}
-	n.wantSync = n.host.NeedsSync()
 	return nil
 }
 
-// knownKeys are the members and then the clients.
-func (n *Node) knownKeys() []auth.PublicKey {
-	keys := n.members.Load().conf.Keys()
-	for key := range n.allowed {
+// enter follows the host into an epoch. The caller holds the loop lock.
+func (n *Node) enter(cfg *pbft.Config, conf *placement.Configuration) {
+	r, signer, keys := n.replica, auth.NewSigner(n.folder.key), conf.Keys()
+	starting := r.cfg == nil
+	r.enter(cfg, conf, n.peers.connect(conf))
+	if id := slices.Index(keys, signer.Public()); id >= 0 && n.o.Behave != nil {
+		var err error
+		if r.front.Outbox, err = n.o.Behave(cfg, id, signer, &r.outbox, n.after); err != nil {
+			panic("node: Options.Behave failed: " + err.Error())
+		}
+	}
+	for key := range n.peers.clients {
 		keys = append(keys, auth.PublicKey(key))
 	}
-	return keys
+	n.verifier.SetKeys(keys)
+	if !starting {
+		n.o.Log.Info("membership changed", "epoch", cfg.Epoch, "after_seq", uint64(cfg.Base.Seq))
+		n.keepEpochs()
+	}
+}
+
+// keepEpochs records the membership outside the WAL and the store, so that a node that
+// loses both still knows whom to ask. A replaced node leaves that to its WAL.
+func (n *Node) keepEpochs() {
+	if !n.folder.extend(n.replica.first, n.disk.rows, n.replica.cfg.Epoch) || n.peers.current()[n.peers.identity.Key()] == nil {
+		return
+	}
+	if err := client.WriteEpochs(n.o.Dir, n.folder.epochs); err != nil {
+		n.o.Log.Warn("cannot record the new membership", "error", err)
+	}
 }
 
 // ID is the replica's index in its group.
@@ -364,134 +262,16 @@ func (n *Node) Wait() error {
 	return n.err
 }
 
-func (n *Node) wake() {
-	select {
-	case n.poke <- struct{}{}:
-	default:
-	}
-}
-
-// after has the loop call do so many ticks later, if it still runs then.
-func (n *Node) after(ticks pbft.Ticks, do func()) {
-	time.AfterFunc(time.Duration(ticks)*tick, func() {
-		select {
-		case n.calls <- do:
-		case <-n.done:
-		}
-	})
-}
-
 // close releases whatever open got.
 func (n *Node) close() error {
-	var errs []error
-	if n.monitor != nil {
-		n.monitor.close()
-	}
-	if m := n.members.Load(); m != nil {
-		for _, l := range m.links {
-			if l != nil {
-				l.Close()
-			}
-		}
-	}
-	if n.server != nil {
-		errs = append(errs, n.server.Close())
-	}
-	if n.inbox != nil {
-		n.inbox.Close()
-	}
-	if n.worker != nil {
-		n.worker.close()
-	}
-	if n.host != nil {
-		n.host.Close()
-	}
-	if n.filer != nil {
-		n.filer.close()
-	}
-	if n.rows != nil {
-		errs = append(errs, n.rows.Close())
-	}
-	if n.log != nil {
-		errs = append(errs, n.log.Close(false))
-	}
-	if n.lock != nil {
-		errs = append(errs, n.lock.Close())
-	}
-	return errors.Join(errs...)
+	n.monitor.close()
+	err := n.peers.close()
+	n.replica.close()
+	return errors.Join(err, n.disk.close())
 }
 
-// formerKeys is how many keys of a member are let in, the present one among them: who
-// had one is told what has changed. Each has connections and queues of its own.
-const formerKeys = 4
+// ToReplica implements host.Outbox. Applications do not call it.
+func (n *Node) ToReplica(id int, f *wire.Frame) { n.replica.outbox.ToReplica(id, f) }
 
-// admit lets the members of a newer epoch in. The caller holds mu.
-func (n *Node) admit(members []auth.PublicKey) {
-	for id, key := range members {
-		had := slices.DeleteFunc(n.known[id], func(k transport.Key) bool { return k == transport.Key(key) })
-		for ; len(had) >= formerKeys; had = had[1:] {
-			for _, l := range n.clients[had[0]] {
-				go l.Close() // which waits for goroutines that may wait for mu
-			}
-		}
-		n.known[id] = append(had, transport.Key(key))
-	}
-}
-
-// allow lets clients and members in, and those who were members of late.
-func (n *Node) allow(key transport.Key) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.allowed[key] || slices.ContainsFunc(n.known, func(keys []transport.Key) bool { return slices.Contains(keys, key) })
-}
-
-func (n *Node) opened(l *transport.Link) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.clients[l.Key()] = append(n.clients[l.Key()], l)
-}
-
-func (n *Node) drained(l *transport.Link) { n.linkUp(auth.PublicKey(l.Key())) }
-
-func (n *Node) closed(l *transport.Link) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	list := n.clients[l.Key()]
-	for i, have := range list {
-		if have == l {
-			list = append(list[:i:i], list[i+1:]...)
-			break
-		}
-	}
-	if len(list) == 0 {
-		delete(n.clients, l.Key())
-	} else {
-		n.clients[l.Key()] = list
-	}
-}
-
-// ToReplica implements host.Outbox.
-func (n *Node) ToReplica(id int, f *wire.Frame) {
-	if l := n.members.Load().to(id); l != nil {
-		n.sends.Send(l, f.Raw())
-		n.monitor.sent(f)
-	}
-}
-
-// ToClient implements host.Outbox: the connection that asked gets it, or, if
-// that is gone, every one of the client; its sessions tell them apart.
-func (n *Node) ToClient(key auth.PublicKey, f *wire.Frame) {
-	if what, ok := requested(f); ok {
-		n.shares.end(transport.Key(key), what, true, time.Now())
-	}
-	if l := n.askers.find(asker{transport.Key(key), pbft.ThreadOf(f)}); l != nil {
-		n.sends.Send(l, f.Raw())
-		return
-	}
-	n.mu.Lock()
-	list := n.clients[transport.Key(key)]
-	n.mu.Unlock()
-	for _, l := range list {
-		n.sends.Send(l, f.Raw())
-	}
-}
+// ToClient implements host.Outbox. Applications do not call it.
+func (n *Node) ToClient(key auth.PublicKey, f *wire.Frame) { n.replica.outbox.ToClient(key, f) }

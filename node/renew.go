@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
@@ -101,32 +102,28 @@ func othersReady(o Options) error {
 // renew orders the change of this node's key, unless another node is missing: two
 // would be more than the group can stand. The caller has the turn.
 func (n *Node) renew(key ed25519.PrivateKey) {
-	m, own := n.members.Load(), auth.NewSigner(n.folder.key)
-	well := n.host.Unanimous()
-	for _, l := range m.links {
-		well = well && (l == nil || l.Connected())
-	}
-	if !well {
+	r, own := n.replica, auth.NewSigner(n.folder.key)
+	if !r.host.Unanimous() || slices.ContainsFunc(r.outbox.members, (*peer).down) {
 		n.o.Log.Warn("key rotation postponed", "reason", "another node is disconnected or behind")
 		return
 	}
 	n.o.Log.Info("requesting key rotation")
-	member := m.conf.Nodes[n.folder.id]
+	member := r.conf.Nodes[n.folder.id]
 	renewed := auth.NewSigner(key)
 	member.Key = renewed.Public()
 	q := pbft.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(time.Now().UnixMilli()))
 	rand.Read(q.Session[8:])
-	op := placement.Sign(m.cfg.Cluster, m.conf.Replace(n.folder.id, member), own, renewed)
-	n.host.Receive(host.Source{Replica: pbft.FromClient, Client: own.Public()}, pbft.NewRequest(m.cfg, own, q, [][]byte{op}).Frame())
+	op := placement.Sign(r.cfg.Cluster, r.conf.Replace(n.folder.id, member), own, renewed)
+	r.host.Receive(host.Source{Replica: pbft.FromClient, Client: own.Public()}, pbft.NewRequest(r.cfg, own, q, [][]byte{op}).Frame())
 	n.wake()
 }
 
 // replaced says why this node's key is no member's any more: it was renewed, or
 // somebody else's came in its place.
-func (n *Node) replaced() error {
-	key, err := client.ReadKey(filepath.Join(n.o.Dir, fileNextKey))
-	if err == nil && auth.NewSigner(key).Public() == n.members.Load().conf.Nodes[n.folder.id].Key {
+func (f *folder) replaced(conf *placement.Configuration) error {
+	key, err := client.ReadKey(filepath.Join(f.dir, fileNextKey))
+	if err == nil && auth.NewSigner(key).Public() == conf.Nodes[f.id].Key {
 		return ErrRenewed
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -64,19 +64,20 @@ func TestDamageIsMended(t *testing.T) {
 	n := c.nodes[3]
 	rot(t, filepath.Join(c.dirs[3], dirLog, "*.segment"))
 	var bad *storage.CorruptError
-	if err := n.log.Scrub(); !errors.As(err, &bad) {
+	if err := n.disk.wal.Scrub(); !errors.As(err, &bad) {
 		t.Fatalf("a damaged log: %v", err)
 	}
-	n.scrub(nil, 1<<30)
-	c.until(3, "mended", func(pbft.Report, host.TransferStats) bool { return !n.rotten.Load() })
-	if err := n.log.Scrub(); err != nil {
+	n.disk.scrub(nil, 1<<30)
+	n.wake()
+	c.until(3, "mended", func(pbft.Report, host.TransferStats) bool { return !n.disk.walCorrupt.Load() })
+	if err := n.disk.wal.Scrub(); err != nil {
 		t.Fatal(err)
 	}
 	c.stop(3)
 	rot(t, filepath.Join(c.dirs[3], dirRows, "*.sst"))
 	damaged, err := Start(Options{Dir: c.dirs[3]})
 	if err == nil {
-		damaged.after(0, func() { damaged.scrub(nil, 1<<30) }) // in turn: a node that ends waits for its own scrub, not for a test's
+		damaged.after(0, func() { damaged.disk.scrub(nil, 1<<30); damaged.wake() }) // in turn: a node that ends waits for its own scrub, not for a test's
 		err = damaged.Wait()
 	}
 	if !errors.Is(err, storage.ErrDamaged) {

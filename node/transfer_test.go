@@ -15,7 +15,7 @@ func (c *cluster) standing(id int) (r pbft.Report, s host.TransferStats) {
 	c.t.Helper()
 	n, done := c.nodes[id], make(chan struct{})
 	call := func() {
-		r, s = *n.host.Report(), n.host.Transfers()
+		r, s = *n.replica.host.Report(), n.replica.host.Transfers()
 		close(done)
 	}
 	select {

@@ -116,7 +116,7 @@ var buildName = sync.OnceValue(func() string {
 
 func (n *Node) query(op []byte) []byte {
 	if string(op) == machineid.Query {
-		return n.machine.answer
+		return n.replica.machine.answer
 	}
-	return n.versions.answer(n.members.Load().cfg, n.host.Protocol(), op)
+	return n.versions.answer(n.replica.cfg, n.replica.host.Protocol(), op)
 }

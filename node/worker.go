@@ -11,18 +11,19 @@ import (
 // worker runs what the host wants done beside it, one thing after the other.
 // How much may wait is bounded by the host.
 type worker struct {
-	mu    sync.Mutex
-	queue []func()
-	some  sync.Cond
-	over  bool
-	ended chan struct{}
-	ran   atomic.Int64 // things done that the host has not heard of
-	wake  func()
-	took  time.Duration // what was done in turn last
+	mu      sync.Mutex
+	queue   []func()
+	some    sync.Cond
+	over    bool
+	closing chan struct{} // ends the wait for a turn
+	ended   chan struct{}
+	ran     atomic.Int64 // things done that the host has not heard of
+	wake    func()
+	took    time.Duration // what was done in turn last
 }
 
 func newWorker(wake func()) *worker {
-	w := &worker{ended: make(chan struct{}), wake: wake}
+	w := &worker{closing: make(chan struct{}), ended: make(chan struct{}), wake: wake}
 	w.some.L = &w.mu
 	go w.run()
 	return w
@@ -62,6 +63,7 @@ func (w *worker) close() {
 	w.over = true
 	w.mu.Unlock()
 	w.some.Signal()
+	close(w.closing)
 	<-w.ended
 }
 
@@ -75,20 +77,19 @@ func (w *worker) idle() bool {
 // maxTurn is the longest time that each turn has before the next begins.
 const maxTurn = 40 * time.Millisecond
 
-// inTurn has the members do on their workers' goroutines what they would all do now,
-// only so many at a time that the others are a quorum, which answers at once.
-func (n *Node) inTurn(work func()) func() {
-	asked, size := time.Now(), quorum.Size(len(n.folder.genesis.Nodes))
+// inTurn staggers work that all replicas of a group would start at the same moment. Only
+// so many do it at a time that the others are a quorum and keep answering.
+func (w *worker) inTurn(work func(), id int, size quorum.Size) func() {
+	asked := time.Now()
 	return func() {
-		if spare := int(size) - size.Quorum(); spare > 0 && n.worker.idle() {
-			turn := time.Duration(n.folder.id / spare)
+		if spare := int(size) - size.Quorum(); spare > 0 && w.idle() {
 			select {
-			case <-time.After(time.Until(asked.Add(turn * min(n.worker.took, maxTurn)))):
-			case <-n.closing:
+			case <-time.After(time.Until(asked.Add(time.Duration(id/spare) * min(w.took, maxTurn)))):
+			case <-w.closing:
 			}
 		}
 		began := time.Now()
 		work()
-		n.worker.took = max(time.Since(began), n.worker.took/2)
+		w.took = max(time.Since(began), w.took/2)
 	}
 }

@@ -43,7 +43,7 @@ machine: start that one with its own program.`,
   tagma start test/node-2 --byzantine lie              # demo clusters only`,
 		Args: args(1, 1, "a node directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o := node.Options{Dir: filepath.Clean(args[0]), Listen: listen, Monitor: monitor, Renew: renew}
+			o := node.Options{Dir: filepath.Clean(args[0]), Listen: listen, Monitor: monitor, Renew: renew, Idle: debug.FreeOSMemory}
 			var err error
 			if o.Addresses, err = parseAddresses(addresses); err != nil {
 				return err

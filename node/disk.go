@@ -1,0 +1,279 @@
+package node
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/tagma-db/tagma/storage"
+)
+
+const (
+	truncateSize = 64 << 20               // bytes of WAL after which it is truncated, less jitter
+	flushEvery   = time.Second            // least time between two flushes for truncation
+	spaceEvery   = 250 * time.Millisecond // least time between two checks of free space
+)
+
+// dirDamaged is where a corrupt store is kept for inspection.
+const dirDamaged = "rows-damaged"
+
+// rowsMemory bounds the memory of a node's store.
+var rowsMemory = storage.PebbleOptions{MemTableBytes: 32 << 20, CacheBytes: 128 << 20}
+
+// disk is the durable storage of the process: the locked data directory with its WAL,
+// store and disk reserve. It syncs, flushes and scrubs in the background, and knows
+// nothing of replicas: the loop receives from synced and flushed and tells them.
+// The loop lock guards it, except for what the background goroutines share.
+type disk struct {
+	fsys       storage.FS
+	dir        string
+	log        *slog.Logger
+	replicated bool // other nodes have the state, so a corrupt store can be discarded
+
+	lock io.Closer
+	wal  *storage.Log
+	rows *storage.PebbleRows
+
+	reserve   *storage.Room
+	full      bool
+	checkedAt time.Time // when full was determined
+
+	syncing, flushing bool // until the loop has received the result
+	syncRequests      chan struct{}
+	synced            chan syncResult
+	flushed           chan flushResult
+	flushedAt         time.Time
+	truncateAt        int64 // bytes of WAL
+
+	walCorrupt atomic.Bool // set by the scrubber; the next truncation rewrites the WAL
+	scrubbing  sync.WaitGroup
+}
+
+type syncResult struct {
+	durable uint64 // position in the WAL
+	err     error
+	took    time.Duration
+}
+
+type flushResult struct {
+	applied uint64 // the store's last durable step
+	err     error
+}
+
+func newDisk(o Options, replicated bool) *disk {
+	return &disk{fsys: o.FS, dir: o.Dir, log: o.Log, replicated: replicated, truncateAt: jitter(truncateSize),
+		syncRequests: make(chan struct{}, 1), synced: make(chan syncResult, 1), flushed: make(chan flushResult, 1)}
+}
+
+// jitter returns between three quarters and all of a size. Replicas write the same data,
+// so with equal thresholds they would all flush at once and stall the group.
+func jitter(size int64) int64 { return size - rand.Int64N(size/4) }
+
+// acquire locks the directory and checks its format and free space before the WAL is written.
+func (d *disk) acquire() (err error) {
+	if d.lock, err = storage.LockDir(d.fsys, d.dir); err != nil {
+		return err
+	}
+	if err := storage.CheckPebbleFormat(d.fsys, filepath.Join(d.dir, dirRows)); err != nil {
+		return err
+	}
+	if err := storage.SyncDir(d.fsys, d.dir); err != nil { // a key that Join installed must be durable before it votes
+		return err
+	}
+	if d.reserve, err = storage.NewRoom(d.fsys, d.dir); err != nil {
+		return err
+	}
+	return d.checkSpace() // may release the reserve for a new WAL segment
+}
+
+// open opens the WAL and the store and returns the WAL's records; fresh means that there are none.
+func (d *disk) open(f *folder) (records [][]byte, fresh bool, err error) {
+	d.wal, fresh, err = f.openLog(d.fsys, func(record []byte) error {
+		records = append(records, bytes.Clone(record))
+		return nil
+	})
+	if err != nil {
+		return nil, false, d.openFailed(err)
+	}
+	dir, o := filepath.Join(d.dir, dirRows), rowsMemory
+	o.MemTableBytes = uint64(jitter(int64(o.MemTableBytes)))
+	if d.rows, err = storage.OpenPebble(d.fsys, dir, o); d.discardStore(err) {
+		d.log.Warn("the store is corrupt; resyncing from peers", "error", err)
+		d.rows, err = storage.OpenPebble(d.fsys, dir, o)
+	}
+	if err != nil {
+		return nil, false, d.failed(err)
+	}
+	return records, fresh, nil
+}
+
+// start starts the background goroutines. The scrubber calls wake when it finds corruption.
+func (d *disk) start(closing <-chan struct{}, wake func()) {
+	d.scrubbing.Go(func() { d.scrubber(closing, wake) })
+	go func() {
+		for range d.syncRequests {
+			d.synced <- d.sync()
+		}
+	}()
+}
+
+// checkSpace updates full, unless it did so recently.
+func (d *disk) checkSpace() (err error) {
+	if time.Since(d.checkedAt) < spaceEvery {
+		return nil
+	}
+	was := d.full
+	d.checkedAt = time.Now()
+	if d.full, err = d.reserve.Look(); err != nil || d.full == was {
+		return err
+	}
+	if d.full {
+		d.log.Warn("disk almost full; rejecting writes", "dir", d.dir)
+	} else {
+		d.log.Info("disk space recovered", "dir", d.dir)
+	}
+	return nil
+}
+
+func (d *disk) sync() syncResult {
+	began := time.Now()
+	durable, err := d.wal.Sync()
+	return syncResult{durable, err, time.Since(began)}
+}
+
+// startSync syncs the WAL in the background. No other sync may be in progress.
+func (d *disk) startSync() {
+	d.syncing = true
+	d.syncRequests <- struct{}{}
+}
+
+// flushDue reports whether to flush the store so that the WAL can be truncated.
+// shrinks says that truncating would now drop records.
+func (d *disk) flushDue(shrinks bool) bool {
+	return d.truncateDue(shrinks) && time.Since(d.flushedAt) >= flushEvery
+}
+
+func (d *disk) truncateDue(shrinks bool) bool {
+	return shrinks && d.wal.Size() >= d.truncateAt || d.walCorrupt.Load()
+}
+
+// startFlush flushes the store in the background. No other flush may be in progress.
+func (d *disk) startFlush() {
+	d.flushing, d.flushedAt = true, time.Now()
+	d.log.Info("flushing the store", "wal_bytes", d.wal.Size())
+	go func() {
+		applied, err := d.rows.Flush()
+		d.flushed <- flushResult{applied, err}
+	}()
+}
+
+// truncate replaces the WAL by the retained records.
+func (d *disk) truncate(retained [][]byte) error {
+	before := d.wal.Size()
+	if err := d.wal.Cut(retained); err != nil {
+		return d.failed(err)
+	}
+	d.walCorrupt.Store(false)
+	d.truncateAt = max(jitter(truncateSize), 2*d.wal.Size())
+	d.log.Info("WAL truncated", "bytes_before", before, "bytes_after", d.wal.Size())
+	return nil
+}
+
+// guard calls do and turns a panic that follows a failed read into the disk's error:
+// a machine may panic when a row that it wrote is missing.
+func (d *disk) guard(do func() error) (err error) {
+	defer func() {
+		if failed := d.rows.Err(); failed != nil && recover() != nil {
+			err = d.failed(failed)
+		}
+	}()
+	return do()
+}
+
+// drain waits for the background work. The channel given to start must be closed.
+func (d *disk) drain() {
+	d.scrubbing.Wait()
+	close(d.syncRequests)
+	if d.syncing {
+		<-d.synced
+	}
+	if d.flushing {
+		<-d.flushed
+	}
+}
+
+// closeWAL closes the WAL if it is open; clean records that it holds all that the key signed.
+func (d *disk) closeWAL(clean bool) (err error) {
+	if d.wal != nil {
+		err, d.wal = d.wal.Close(clean), nil
+	}
+	return err
+}
+
+// close releases whatever acquire and open got.
+func (d *disk) close() (err error) {
+	if d.rows != nil {
+		err = d.rows.Close()
+	}
+	if err = errors.Join(err, d.closeWAL(false)); d.lock != nil {
+		err = errors.Join(err, d.lock.Close())
+	}
+	return err
+}
+
+// discardStore sets the closed store aside if err says that it is corrupt and peers can
+// replace it. The WAL stays, so the key may go on voting.
+func (d *disk) discardStore(err error) (done bool) {
+	return errors.Is(err, storage.ErrDamaged) && d.replicated && d.setAside(dirRows, dirDamaged)
+}
+
+// setAside durably renames a subdirectory that the next start must not use.
+func (d *disk) setAside(name, aside string) (done bool) {
+	name, aside = filepath.Join(d.dir, name), filepath.Join(d.dir, aside)
+	err := errors.Join(os.RemoveAll(aside), os.Rename(name, aside), storage.SyncDir(storage.Disk(), d.dir))
+	if err != nil {
+		d.log.Error("cannot move corrupt or outdated data aside; remove it before restarting", "dir", name, "error", err)
+	}
+	return err == nil
+}
+
+// failed adds the cause and the operator's next step to an error of the disk.
+func (d *disk) failed(err error) error {
+	cause, next := "the disk failed, so this process must not vote any more", "replace the disk, or restart the node if the disk is healthy"
+	switch {
+	case errors.Is(err, storage.ErrFull), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		cause, next = "out of disk space", "make room on the disk, then restart the node"
+	case errors.Is(err, storage.ErrFormat):
+		cause, next = "cannot read this data directory", "use the release that wrote it"
+	case errors.Is(err, storage.ErrDamaged):
+		cause, next = "data corruption detected", "restart the node to resync from its peers, or restore a backup if it has none"
+	case errors.Is(err, syscall.EROFS):
+		cause, next = "the file system is read-only", "mount it read-write, and check the kernel log for disk errors"
+	case errors.Is(err, fs.ErrPermission):
+		cause, next = "no permission to use the data directory", "run the node as the user who owns the directory and its files"
+	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
+		cause, next = "out of file descriptors", "raise the limit (ulimit -n), then restart the node"
+	case errors.Is(err, syscall.ENOLCK):
+		cause, next = "the file system does not support locks", "move the data directory to a local disk"
+	}
+	return fmt.Errorf("%s: %s: %w; %s", d.dir, cause, err, next)
+}
+
+// openFailed is like failed, for opening the directory, where most errors are not the disk's.
+func (d *disk) openFailed(err error) error {
+	var errno syscall.Errno
+	if errors.Is(err, storage.ErrFormat) || errors.Is(err, storage.ErrFull) || errors.As(err, &errno) && errno != syscall.EAGAIN {
+		return d.failed(err)
+	}
+	return err
+}
