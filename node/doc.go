@@ -1,15 +1,37 @@
-// Package node is the process: goroutines, sockets, one clock, one log device
-// around hosts that know none of these. Whoever has the turn uses the host, the
-// rows and the log: the loop, or the link that brings a frame while nobody else
-// does. One goroutine waits for slow syncs, one flushes rows, one files evidence.
+// Package node runs a Tagma node inside a Go program. Use it to embed the key-value
+// store or to replicate a [machine.Machine] of your own; `tagma start` is built on it.
+// Applications talk to the nodes through package client.
 //
-// It decides nothing about the protocol. The one rule: after the first error
-// of the disk, or a halt of the core, the process votes no more and ends
-// (docs/protocol.md D6).
+// # Running a cluster
 //
-// A node's folder holds FORMAT, key.pem, genesis.json, the log, the rows and the
-// evidence.
-// Create makes one, Start runs it.
+// A cluster of 3f+1 nodes tolerates f that crash or lie, so four is the usual size.
+// [CreateCluster], like `tagma init`, writes a directory for each node and client. Move
+// each node's directory to its host and call [Run] there, with the same machine everywhere:
 //
-// Sources: docs/protocol.md section 4; DESIGN: ARCHITECTURE.md.
+//	err := node.Run(ctx, node.Options{Dir: "shop/node-0", Machine: ledger{}, Log: slog.Default()})
+//
+// Run joins the cluster, repairs lost or corrupt data from the other nodes, rotates the
+// key if asked to, and stops cleanly when ctx ends. [Start] and [Join] are its single
+// steps. A node changes no setting of the Go runtime. Give the process at least two
+// processors (GOMAXPROCS), or checkpoints and compactions will delay its votes.
+//
+// # The data directory
+//
+// It holds the node's private key, the genesis, the write-ahead log (WAL, in log/), the
+// store (rows/) and evidence against other nodes. The WAL records what the key has voted
+// for, so never run a copy of a directory or roll one back. Use [WriteBackup] for backups,
+// and [Recover] after a permanent loss of quorum.
+//
+// # Failures
+//
+// After the first disk error a node stops voting and returns an error with the cause and
+// the next step. It never retries a failed sync [D6]. Test for [ErrAmnesia], [ErrReplaced],
+// [ErrWrongMachine], [ErrOtherVersion] and [ErrDuplicate] with errors.Is.
+//
+// # Design
+//
+// This package adds goroutines, sockets, a clock and a disk to package host, and decides
+// nothing about the protocol. A Node has one disk, one set of peers and one scheduler;
+// what belongs to a group is in a replica. They work in rounds under one loop lock, while
+// slow syncs, flushes, checkpoints and scrubbing run in the background.
 package node
