@@ -57,7 +57,7 @@ func Create(dir string, g *client.Genesis, id int, key ed25519.PrivateKey) error
 		return err
 	}
 	if _, err := os.Stat(filepath.Join(dir, fileFormat)); err == nil {
-		return client.Refuse("choose another folder", "%s holds a node already", dir)
+		return client.Refuse("choose another directory", "%s already holds a node", dir)
 	}
 	if err := client.WriteKey(filepath.Join(dir, fileKey), key); err != nil {
 		return err
@@ -96,13 +96,13 @@ type folder struct {
 }
 
 // ownFiles is what to do about a folder with files of another.
-const ownFiles = "restore the folder's own files"
+const ownFiles = "restore the directory's own files"
 
 // openFolder reads and checks everything that says whose folder this is.
 func openFolder(dir string) (*folder, error) {
 	format, err := clusterdir.ReadFormat(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, client.Refuse("make one with: tagma init --dir D --nodes N", "%s is not a node folder: it has no %s file", dir, fileFormat)
+		return nil, client.Refuse("make one with: tagma init --dir D --nodes N", "%s is not a node directory: it has no %s file", dir, fileFormat)
 	}
 	switch {
 	case errors.Is(err, clusterdir.ErrFormatDamaged):
@@ -120,7 +120,7 @@ func openFolder(dir string) (*folder, error) {
 		return nil, err
 	}
 	if format.Cluster != f.genesis.ID() {
-		return nil, client.Refuse(ownFiles, "%s: %s and %s are of different clusters or nodes: the folder was mixed up", dir, fileFormat, fileGenesis)
+		return nil, client.Refuse(ownFiles, "%s: %s and %s belong to different clusters or nodes", dir, fileFormat, fileGenesis)
 	}
 	if f.id < 0 || f.id >= len(f.genesis.Nodes) {
 		return nil, client.Refuse(ownFiles, "%s: %s names node %d, and the genesis has no such node", dir, fileFormat, f.id)
@@ -158,13 +158,13 @@ func lastMembers(g *client.Genesis, chain []*pbft.Closing) (*placement.Configura
 var (
 	// ErrAmnesia says that this key has voted and its log no longer tells how.
 	ErrAmnesia = client.Refuse("if the cluster allows key rotation, `tagma start` and node.Run rejoin under a new key; otherwise leave it off and run: tagma node replace",
-		"this replica has lost its memory and must not vote again under its key")
+		"this replica has lost its voting history and must not vote again with this key")
 	// ErrReplaced says that the key is no member's any more.
-	ErrReplaced = client.Refuse("keep its folder until `tagma status` calls all others ok, then delete it", "this node is no member any more")
+	ErrReplaced = client.Refuse("keep its directory until `tagma status` shows all other nodes as ok, then delete it", "this node is no longer a member")
 	// ErrRenewed says that this node has a new key. Join begins anew with it.
-	ErrRenewed = client.Refuse("start it again", "this node's key was renewed")
+	ErrRenewed = client.Refuse("start it again", "this node's key was rotated")
 	// errForeignLog says that the log was written under another key, or that the key is damaged.
-	errForeignLog = client.Refuse("restore this node's own "+fileKey+" and log", "the log is of another cluster or key")
+	errForeignLog = client.Refuse("restore this node's own "+fileKey+" and log", "the WAL belongs to another cluster or key")
 	// ErrNewcomer says that the key is no member's yet. Join waits until it is.
 	ErrNewcomer = client.Refuse("start it with `tagma start` or node.Run, which join the group first", "this node has not joined the group yet")
 )
@@ -189,7 +189,7 @@ func (f *folder) openLog(fsys storage.FS, replay func(record []byte) error) (log
 		return nil, false, err
 	}
 	if records == 0 {
-		return nil, false, errors.Join(fmt.Errorf("%s: the log has no genesis record: %w", f.dir, ErrAmnesia), log.Close(false))
+		return nil, false, errors.Join(fmt.Errorf("%s: the WAL has no genesis record: %w", f.dir, ErrAmnesia), log.Close(false))
 	}
 	return log, records == 1, nil
 }

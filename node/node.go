@@ -24,10 +24,10 @@ import (
 
 // Options of a node.
 type Options struct {
-	// Dir is the node's folder, made by Create.
+	// Dir is the node's data directory, made by `tagma init`, CreateCluster or Create.
 	Dir string
-	// Addresses are by node where to reach it, if not where the genesis says: an
-	// address is a hint, the key is the identity. The node's own is where it listens.
+	// Addresses override registered addresses, by node ID; nodes are still identified
+	// by their keys. The node listens on its own entry unless Listen is set.
 	Addresses map[int]string
 	// Listen is the host:port to bind, such as ":7400" for all interfaces. It does not
 	// change where others reach the node. Empty means the node's own address.
@@ -40,10 +40,10 @@ type Options struct {
 	// correct. It is refused outside a demo cluster. after calls a function so
 	// many ticks later, in the node's turn.
 	Behave func(cfg *pbft.Config, self int, signer auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error)
-	// Log gets what an operator wants to know; nil discards it.
+	// Log receives the node's log; nil discards it.
 	Log *slog.Logger
-	// Renew is after how long a node puts a new key in the place of its own, in
-	// groups that can do without one node; 0 is never. See ErrRenewed.
+	// Renew is the interval of key rotation, which needs at least four nodes;
+	// 0 disables it. See ErrRenewed.
 	Renew time.Duration
 	// Renewed, if set, is called by Run after each key rotation, while the node is stopped.
 	Renewed func()
@@ -113,10 +113,10 @@ func Start(o Options) (*Node, error) {
 		return nil, err
 	}
 	if o.Behave != nil && !f.genesis.Demo {
-		return nil, errors.New("this is no demo cluster: replicas of a real one cannot be told to misbehave")
+		return nil, errors.New("only the replicas of a demo cluster can be told to misbehave")
 	}
 	if o.Renew > 0 && (!f.genesis.Renewal || len(f.genesis.Nodes) < 4) {
-		return nil, client.Refuse("leave it out", "this node may not renew its key by itself: the cluster was made with --renewal=false, or cannot do without one node")
+		return nil, client.Refuse("omit --renew", "key rotation is not available: the cluster was created with --renewal=false or has fewer than four nodes")
 	}
 	for id := range o.Addresses {
 		if id < 0 || id >= len(f.genesis.Nodes) {

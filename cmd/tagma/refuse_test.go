@@ -35,7 +35,7 @@ func TestStartRefuses(t *testing.T) {
 		content    []byte // nil: it is removed
 		mode       os.FileMode
 	}{
-		{"no node folder", "is not a node folder", in("FORMAT"), nil, 0},
+		{"no node folder", "is not a node directory", in("FORMAT"), nil, 0},
 		{"unknown format", "use the release that wrote it", in("FORMAT"), []byte(strings.Replace(string(read(in("FORMAT"))), "tagma 1", "tagma 2", 1)), 0o644},
 		{"damaged format", "is damaged", in("FORMAT"), []byte("x"), 0o644},
 		{"another cluster's genesis", "different clusters", in("genesis.json"), read(filepath.Join(other, nodeFolder(0), "genesis.json")), 0o644},
@@ -43,9 +43,9 @@ func TestStartRefuses(t *testing.T) {
 		{"an edited genesis", "copy genesis.json again", in("genesis.json"), append(read(in("genesis.json")), ' '), 0o644},
 		{"another node's key", "not the key that the genesis names", in("key.pem"), read(filepath.Join(c.dir, nodeFolder(1), "key.pem")), 0o600},
 		{"a key that others can read", "chmod 600", in("key.pem"), read(in("key.pem")), 0o644},
-		{"no log", "lost its memory", in("log/manifest"), nil, 0},
-		{"another cluster's log", "lost its memory", segment, read(filepath.Join(other, nodeFolder(0), "log/0000000000000001.segment")), 0o644},
-		{"a truncated log", "lost its memory", segment, read(segment)[:4096], 0o644},
+		{"no log", "lost its voting history", in("log/manifest"), nil, 0},
+		{"another cluster's log", "lost its voting history", segment, read(filepath.Join(other, nodeFolder(0), "log/0000000000000001.segment")), 0o644},
+		{"a truncated log", "lost its voting history", segment, read(segment)[:4096], 0o644},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			before := read(x.change)
