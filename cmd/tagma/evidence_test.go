@@ -62,7 +62,7 @@ func TestVerifyNeedsNoCluster(t *testing.T) {
 		{"a damaged one", []string{write("cut", cut)}, exitBad, "NOT PROVEN: it is not a file that"},
 		{"one of two", []string{good, write("other", twice.Encode())}, exitBad, "other: NOT PROVEN: a frame is not by the accused"},
 		{"a witnessed one", []string{write("junk", pbft.Junk(2, prepare(1)).Encode())}, exitBad, "NOT PROVEN: witnessed, not signed"},
-		{"a huge one", []string{write("huge", make([]byte, pbft.MaxEvidence+100))}, exitBad, "NOT PROVEN: it is not a file that"},
+		{"a huge one", []string{write("huge", make([]byte, pbft.MaxEvidence+100))}, exitBad, "NOT PROVEN: it is larger than the limit"},
 	} {
 		args := append([]string{"evidence", "verify", "--dir", dir}, c.files...)
 		if code, out, stderr := tagma(t, "", args...); code != c.code || !strings.Contains(out, c.out) || stderr != "" {
@@ -85,7 +85,7 @@ func TestVerifyNeedsNoCluster(t *testing.T) {
 	if code, _, stderr := tagma(t, "", "evidence", "verify", "--dir", dir, filepath.Join(dir, "nothing")); code != exitFailed || !strings.Contains(stderr, "check the path") {
 		t.Errorf("no file: exit %d, %q", code, stderr)
 	}
-	if code, _, stderr := tagma(t, "", "evidence", "verify", "--dir", t.TempDir(), good); code != exitFailed || !strings.Contains(stderr, "name the folder") {
+	if code, _, stderr := tagma(t, "", "evidence", "verify", "--dir", t.TempDir(), good); code != exitFailed || !strings.Contains(stderr, "name the directory") {
 		t.Errorf("no cluster: exit %d, %q", code, stderr)
 	}
 }

@@ -7,8 +7,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/testport"
 )
 
 // TestStartRefuses: each of these gets one clear line with cause and next
@@ -17,7 +20,7 @@ func TestStartRefuses(t *testing.T) {
 	c := &cluster{t: t, dir: filepath.Join(t.TempDir(), "c")}
 	other := filepath.Join(t.TempDir(), "other")
 	for _, dir := range []string{c.dir, other} {
-		c.ok("", "init", "--dir", dir, "--nodes", "4", "--demo", "--renewal=false")
+		c.ok("", "init", "--dir", dir, "--nodes", "4", "--demo", "--renewal=false", "--base-port", strconv.Itoa(testport.Range(t, 4)))
 	}
 	node := filepath.Join(c.dir, nodeFolder(0))
 	in := func(name string) string { return filepath.Join(node, name) }
@@ -36,11 +39,11 @@ func TestStartRefuses(t *testing.T) {
 		mode       os.FileMode
 	}{
 		{"no node folder", "is not a node directory", in("FORMAT"), nil, 0},
-		{"unknown format", "use the release that wrote it", in("FORMAT"), []byte(strings.Replace(string(read(in("FORMAT"))), "tagma 1", "tagma 2", 1)), 0o644},
+		{"unknown format", "use the release that wrote it", in("FORMAT"), []byte(strings.Replace(string(read(in("FORMAT"))), "tagma ", "tagma 9", 1)), 0o644},
 		{"damaged format", "is damaged", in("FORMAT"), []byte("x"), 0o644},
 		{"another cluster's genesis", "different clusters", in("genesis.json"), read(filepath.Join(other, nodeFolder(0), "genesis.json")), 0o644},
 		{"a genesis of another format", "use the build that made it", in("genesis.json"), []byte(strings.Replace(string(read(in("genesis.json"))), `"format": 1`, `"format": 2`, 1)), 0o644},
-		{"an edited genesis", "copy genesis.json again", in("genesis.json"), append(read(in("genesis.json")), ' '), 0o644},
+		{"an edited genesis", "copy genesis.json again", in("genesis.json"), []byte(strings.Replace(string(read(in("genesis.json"))), `"demo": true,`, "", 1)), 0o644},
 		{"another node's key", "not the key that the genesis names", in("key.pem"), read(filepath.Join(c.dir, nodeFolder(1), "key.pem")), 0o600},
 		{"a key that others can read", "chmod 600", in("key.pem"), read(in("key.pem")), 0o644},
 		{"no log", "lost its voting history", in("log/manifest"), nil, 0},
