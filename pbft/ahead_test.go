@@ -3,7 +3,6 @@ package pbft
 import (
 	"bytes"
 	"crypto/ed25519"
-	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
@@ -17,7 +16,7 @@ type once struct{ r *Replica }
 func (once) Due() int64 { return 0 }
 func (once) Full() bool { return false }
 func (o once) Judge(q *Request, _ int64) Admission {
-	if archived(o.r, q) {
+	if o.r.store.Archived(q) {
 		return Executed
 	}
 	return Admissible
@@ -123,7 +122,7 @@ func (g *group) answers(q *Request) Ticks {
 		g.run(1)
 		done := 0
 		for id := 1; id < 4; id++ {
-			if archived(g.all[id], q) {
+			if g.all[id].store.Archived(q) {
 				done++
 			}
 		}
@@ -165,20 +164,10 @@ func TestLaggardVotes(t *testing.T) {
 		g.step(id, Flush{})
 	}
 	began := g.now
-	for g.now-began < 20_000 && (!archived(g.all[2], q) || !archived(g.all[1], q)) {
+	for g.now-began < 20_000 && (!g.all[2].store.Archived(q) || !g.all[1].store.Archived(q)) {
 		g.run(1)
 	}
 	if took := g.now - began; took > 1000 {
 		t.Errorf("I9: a request of a correct client took %d.%d s", took/100, took%100/10)
 	}
-}
-
-// archived reports whether a request is in one of the executed slots that r keeps.
-func archived(r *Replica, q *Request) bool {
-	for seq := r.exec.ordered; r.store.Executed(seq) != nil; seq-- {
-		if slices.Contains(r.store.Executed(seq).Batch.Requests, q.Frame().Digest()) {
-			return true
-		}
-	}
-	return false
 }

@@ -86,6 +86,11 @@ func (t *Store) Executed(seq message.Seq) *Slot {
 	return &a.slots[seq-a.slots[0].seq]
 }
 
+// Archived reports whether a request is in one of the executed slots that are kept.
+func (t *Store) Archived(q *message.Request) bool {
+	return t.archive.requests[q.Frame().Digest()] != nil
+}
+
 // size is the bytes of a batch and its bodies.
 func (b *Batch) size() int {
 	n := 64
