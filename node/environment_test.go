@@ -236,3 +236,24 @@ func TestIdleIsReported(t *testing.T) {
 	c.open().put("k", "v")
 	pollUntil(t, "idle after a write", func() bool { return calls.Load() > 0 })
 }
+
+func TestUnlockableSurvivorIsNotCalledRunning(t *testing.T) {
+	c := newCluster(t, 1)
+	noError(t, os.Mkdir(filepath.Join(c.dirs[0], "LOCK"), 0o700)) // cannot be opened for writing, even by root
+	_, err := Salvage(t.TempDir(), c.dirs)
+	if err == nil || !strings.Contains(err.Error(), "writable disk") || strings.Contains(err.Error(), "is running") {
+		t.Error(err)
+	}
+}
+
+func TestReadmeNamesSupportedSystems(t *testing.T) {
+	readme, err := os.ReadFile("../README.md")
+	noError(t, err)
+	_, rest, _ := strings.Cut(string(readme), "\nSupported systems:")
+	line, _, _ := strings.Cut(rest, "\n")
+	for _, want := range []string{"Linux", "macOS", "not run on Windows"} {
+		if !strings.Contains(line, want) {
+			t.Errorf("the line on supported systems lacks %q: %q", want, line)
+		}
+	}
+}

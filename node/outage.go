@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/transport"
@@ -38,23 +37,19 @@ func reportLostWAL(o Options, cause error) (stop func()) {
 // serveState answers every probe of a client with state, until stop is called.
 func serveState(o Options, f *folder, state string) (stop func(), err error) {
 	cfg, cfgErr := f.genesis.Config()
-	clients, clientsErr := f.genesis.Principals()
-	identity, err := transport.NewIdentity(f.key)
-	if err := errors.Join(cfgErr, clientsErr, err); err != nil {
+	p, err := newPeers(o, f, newMonitor(nil), func() {}) // no member is admitted
+	if err := errors.Join(cfgErr, err); err != nil {
 		return nil, err
 	}
-	inbox := transport.NewInbox(0)
-	server, err := listen(o, f, transport.ServerOptions{Identity: identity, Inbox: inbox,
-		Allow: func(key transport.Key) bool { _, ok := clients[auth.PublicKey(key)]; return ok }})
-	if err != nil {
+	if err := p.serve(o, f); err != nil {
 		return nil, err
 	}
 	stopped := make(chan struct{})
 	go func() {
 		for {
 			select {
-			case <-inbox.Ready():
-				for _, r := range inbox.Drain(nil, 16) {
+			case <-p.inbox.Ready():
+				for _, r := range p.inbox.Drain(nil, 16) {
 					answerProbe(r, *cfg, f.id, state)
 				}
 			case <-stopped:
@@ -63,8 +58,7 @@ func serveState(o Options, f *folder, state string) (stop func(), err error) {
 		}
 	}()
 	return func() {
-		_ = server.Close() // if the port stays bound, the next Start says so
-		inbox.Close()
+		_ = p.close() // if the port stays bound, the next Start says so
 		close(stopped)
 	}, nil
 }

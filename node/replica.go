@@ -51,17 +51,20 @@ func (r *replica) open(o host.Options, f *folder, d *disk, records [][]byte, fre
 		o.Record = r.filer.record
 	}
 	r.host, err = r.machine.openHost(d, o, host.Recovery{
-		Records: func(yield func([]byte) error) error {
-			for _, record := range records {
-				if err := yield(record); err != nil {
-					return err
-				}
-			}
-			return nil
-		},
-		Clean: clean(d.wal, fresh), Boot: d.wal.Boot(), Next: d.wal.Next(), Epochs: f.chain(fresh),
+		Records: replayOf(records),
+		Clean:   clean(d.wal, fresh), Boot: d.wal.Boot(), Next: d.wal.Next(), Epochs: f.chain(fresh),
 	})
 	return err
+}
+
+// replayOf returns a host.Recovery's Records for records that are in memory.
+func replayOf(records [][]byte) func(yield func([]byte) error) error {
+	return func(yield func([]byte) error) (err error) {
+		for i := 0; i < len(records) && err == nil; i++ {
+			err = yield(records[i])
+		}
+		return err
+	}
 }
 
 // enter follows the host into an epoch, whose replicas run on members.

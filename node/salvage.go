@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"syscall"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
@@ -168,6 +169,9 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 		}
 	}
 	lock, err := storage.LockDir(storage.Disk(), dir)
+	if errno := syscall.Errno(0); errors.As(err, &errno) && errno != syscall.EAGAIN {
+		return nil, client.Refuse("with the node stopped, copy its directory to a writable disk and use the copy", "%w", err)
+	}
 	if err != nil {
 		next := "stop all nodes first"
 		if s.certified {
@@ -253,14 +257,7 @@ func (s *Salvaged) read(x *Survivor, f *folder) error {
 		return err
 	}
 	newest := host.Newest(o.Config, x.rows, nil).Epoch
-	recovery := host.Recovery{Next: 1, Boot: 1, Records: func(yield func([]byte) error) error {
-		for _, record := range records {
-			if err := yield(record); err != nil {
-				return err
-			}
-		}
-		return nil
-	}}
+	recovery := host.Recovery{Next: 1, Boot: 1, Records: replayOf(records)}
 	if err := x.check.inspect(o, recovery); err != nil {
 		return err
 	}
@@ -276,7 +273,7 @@ func (s *Salvaged) read(x *Survivor, f *folder) error {
 		return err
 	}
 	if x.Epoch, _ = x.remains.Epoch(); x.Epoch < newest {
-		return errors.New("its log is damaged, and does not tell of the members that its rows are of")
+		return errors.New("its WAL is corrupt and lacks the membership that its store belongs to")
 	}
 	x.Executed, x.Known = x.remains.Executed(), x.remains.Known()
 	return nil
