@@ -140,7 +140,7 @@ func Open(o Options) (*Client, error) {
 		o.Keyspace = DefaultKeyspace
 	}
 	if len(o.Keyspace) > pbft.MaxKeyspace {
-		return nil, Refuse("give a shorter one", "the keyspace's name has %d bytes, allowed are 1 to %d", len(o.Keyspace), pbft.MaxKeyspace)
+		return nil, Refuse("give a shorter one", "the keyspace name has %d bytes; it must have 1 to %d", len(o.Keyspace), pbft.MaxKeyspace)
 	}
 	if o.Timeout <= 0 {
 		o.Timeout = DefaultTimeout
@@ -193,7 +193,7 @@ func (c *Client) Read(ctx context.Context, op []byte) ([]byte, error) {
 // do hands a call to the loop and waits for its end.
 func (c *Client) do(ctx context.Context, k *call) outcome {
 	if len(k.op) > pbft.MaxOperation {
-		return outcome{err: notDone(fmt.Sprintf("an operation of %d bytes, allowed are %d", len(k.op), pbft.MaxOperation), "split it")}
+		return outcome{err: notDone(fmt.Sprintf("the operation has %d bytes; the limit is %d", len(k.op), pbft.MaxOperation), "split it")}
 	}
 	end := time.Now().Add(c.timeout)
 	if given, ok := ctx.Deadline(); ok {
@@ -323,7 +323,7 @@ func (c *Client) unreached(weak int) string {
 		}
 	}
 	if others >= weak {
-		return "they have other keys than this folder knows: copy the file " + clusterdir.EpochsFile + " from a folder that was used since, or, if another cluster took the place of this one (tagma recover quorum), ask its operator for the new client folder"
+		return "their keys do not match this client directory: copy the file " + clusterdir.EpochsFile + " from an up-to-date client directory or, if the cluster was rebuilt (tagma recover quorum), ask its operator for the new client directory"
 	}
 	return "start the nodes, or see `tagma status`"
 }

@@ -59,14 +59,14 @@ var codeNext = map[kv.Code]string{
 	kv.CodeTooManyKeys:     "delete in smaller ranges",
 	kv.CodeTooManyRows:     "use smaller ranges, or fewer in one transaction",
 	kv.CodeLeaseNotFound:   "see `tagma lease list`",
-	kv.CodeNoUser:          "say for whom with --user",
-	kv.CodeNotLoggedIn:     "type `tagma user login NAME`",
-	kv.CodeDenied:          "ask who has the role root for a permission; see `tagma user get NAME`",
+	kv.CodeNoUser:          "name a user with --user",
+	kv.CodeNotLoggedIn:     "run `tagma user login NAME`",
+	kv.CodeDenied:          "ask a user with the root role to grant the permission; see `tagma user get NAME`",
 	kv.CodeAccessDisabled:  "no login is needed until `tagma auth enable`",
 	kv.CodeUserNotFound:    "see `tagma user list`",
 	kv.CodeRoleNotFound:    "see `tagma role list`",
-	kv.CodeNoRoot:          "type `tagma user add root`",
-	kv.CodeRootWithoutRole: "type `tagma user grant-role root root`",
+	kv.CodeNoRoot:          "run `tagma user add root`",
+	kv.CodeRootWithoutRole: "run `tagma user grant-role root root`",
 }
 
 func refusedBy(code kv.Code) *Error {

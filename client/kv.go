@@ -60,8 +60,8 @@ func decodeAnswer(answer []byte) (kv.Result, error) {
 	result, err := kv.DecodeResult(answer)
 	switch {
 	case err != nil && len(answer) == 0:
-		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Next: unknownAdvice + "; ask for less at a time",
-			Cause: "no result came with the answer: it is too large"}
+		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Next: unknownAdvice + "; request a smaller range",
+			Cause: "the result was omitted because it is too large"}
 	case err != nil:
 		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Cause: "the answer is not a key-value result: the cluster runs a custom state machine or another release", Next: "use the client program and release that belong to the cluster"}
 	case result.Code != kv.CodeOK:
@@ -82,7 +82,7 @@ func replyOf[R kv.Reply](result kv.Result, err error) (reply R, revision int64, 
 	}
 	reply, ok := result.Reply.(R)
 	if !ok {
-		return reply, result.Revision, &Error{Outcome: pbft.OutcomeUnknown, Cause: "done, but the answer is of another kind than the question", Next: "use the release that the cluster runs"}
+		return reply, result.Revision, &Error{Outcome: pbft.OutcomeUnknown, Cause: "the operation was executed, but its result has an unexpected type", Next: "use the release that the cluster runs"}
 	}
 	return reply, result.Revision, nil
 }

@@ -94,7 +94,7 @@ func (c *Client) turn(ctx context.Context, all kv.Interval, mine int64, follow F
 		case err != nil:
 			return 0, err
 		case len(last.KVs) == 0 || last.KVs[0].Create != mine:
-			return 0, notDone("the key was deleted while it waited for its turn", "begin again")
+			return 0, notDone("the lock key was deleted while waiting for the lock", "begin again")
 		case len(last.KVs) == 1:
 			return now, nil
 		}

@@ -254,7 +254,7 @@ func (l *loop) watch(k *call) {
 		token = 0
 	}
 	if old := l.core.Watch(token, *k.watch); old != 0 {
-		l.calls[old].done <- outcome{err: notDone("another call waits for news of the keyspace", "have one of them tell the other")}
+		l.calls[old].done <- outcome{err: notDone("another call is already waiting for changes to the keyspace", "share one call's result between the callers")}
 		delete(l.calls, old)
 	}
 }
@@ -350,24 +350,24 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 	e := &Error{Outcome: d.Outcome}
 	switch {
 	case d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Busy:
-		e.Cause = "not sent in time: the operations before it were not answered (" + l.c.reachable() + ")"
-		e.Next = "try again, with a longer time-out if the cluster is busy; see `tagma status`"
+		e.Cause = "not sent in time: earlier operations are still pending (" + l.c.reachable() + ")"
+		e.Next = "try again, with a longer timeout if the cluster is busy; see `tagma status`"
 	case d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Refused:
-		e.Cause = fmt.Sprintf("no answer that %d replicas agree on came in time: %s", l.c.Config().Size().Quorum(), l.c.reachable())
-		e.Next = "read again, with a longer time-out if the cluster is busy; see `tagma status`"
+		e.Cause = fmt.Sprintf("timed out waiting for %d matching replies: %s", l.c.Config().Size().Quorum(), l.c.reachable())
+		e.Next = "read again, with a longer timeout if the cluster is busy; see `tagma status`"
 	case d.Status == pbft.NoSpace:
 		e.Err = ErrNoSpace
 		e.Cause = "no space: the disks of too many replicas are full"
-		e.Next = "make room there, or delete keys and compact; see `tagma status`"
+		e.Next = "free disk space, or delete keys and compact; see `tagma status`"
 	case d.Status == pbft.Denied:
 		e.Cause = "this key may not use the cluster"
-		e.Next = "use the client folder that `tagma init` made"
+		e.Next = "use the client directory that `tagma init` made"
 	case d.Status == pbft.Expired:
-		e.Cause = "the session could not be opened or is over"
+		e.Cause = "the session could not be opened or has expired"
 		e.Next = "check this computer's clock"
 	case d.Status == pbft.TooOld || d.Status == pbft.Reused:
 		e.Outcome = pbft.OutcomeUnknown
-		e.Cause = "executed, or refused for ever, and the result is no longer kept"
+		e.Cause = "the request was executed or permanently rejected, and its result is no longer cached"
 	default:
 		e.Cause = "timed out waiting for the replicas to agree: " + l.c.reachable() + l.refused()
 		e.Next = "see `tagma status`"
@@ -375,7 +375,7 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 	switch {
 	case e.Outcome != pbft.OutcomeUnknown:
 	case k.read && !k.mayWrite: // ordered or not, it changes nothing
-		e.Outcome, e.Next = pbft.OutcomeNotDone, "read again, with a longer time-out if the cluster is busy; see `tagma status`"
+		e.Outcome, e.Next = pbft.OutcomeNotDone, "read again, with a longer timeout if the cluster is busy; see `tagma status`"
 	case e.Next == "":
 		e.Next = unknownAdvice
 	default:

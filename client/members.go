@@ -83,7 +83,7 @@ func (c *Client) Change(ctx context.Context, next *placement.Configuration, by, 
 		return notDone("the group refuses the change: "+err.Error(), "look at `tagma node ls`")
 	}
 	if err := c.Await(ctx, func(m *placement.Configuration) bool { return m.Epoch >= next.Epoch }); err != nil {
-		return &Error{Outcome: pbft.OutcomeUnknown, Cause: "the change was decided on, is not in force yet and may still take effect; " + c.reachable(), Next: "see `tagma node ls`", Err: err}
+		return &Error{Outcome: pbft.OutcomeUnknown, Cause: "the change is committed but not active yet, and may still take effect; " + c.reachable(), Next: "see `tagma node ls`", Err: err}
 	}
 	return nil
 }
@@ -104,7 +104,7 @@ func (c *Client) Await(ctx context.Context, wanted func(*placement.Configuration
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			return notDone("the members did not change as awaited; "+c.reachable(), "see `tagma status`")
+			return notDone("the expected membership change did not happen; "+c.reachable(), "see `tagma status`")
 		case <-c.stop:
 			return errClosed
 		}

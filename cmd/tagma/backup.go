@@ -56,7 +56,7 @@ func (a *app) restoreBackup(r *recovery) error {
 func (a *app) verifyCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify BACKUP-DIR",
-		Short: "Check every row of a backup against what a quorum signed",
+		Short: "Verify a backup against its quorum certificate",
 		Long: `Verify trusts nothing in a backup but the cluster's identity, which it prints: compare
 it with that of tagma status. Exit code 4 means that the backup is corrupt or forged.`,
 		Example: "  tagma verify backup-monday",

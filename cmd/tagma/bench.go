@@ -19,13 +19,12 @@ func (a *app) benchCmd() *cobra.Command {
 	b := &bench{prefix: "bench/"}
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure operations a second and how long one takes",
-		Long: `Bench runs callers as goroutines of this one client process; they share its
-signed requests, as the goroutines of an application do. Without --rate each
-caller begins its next operation when the last has ended; with it operations
-begin at a steady rate, and each is measured from when it was due to begin.
+		Short: "Measure throughput and latency",
+		Long: `Bench runs concurrent callers that share one client, as an application's goroutines
+do. Without --rate, each caller starts an operation when its previous one returns.
+With --rate, operations start on a schedule and latency includes queueing time.
 
-The CPU time of the servers is measured for a demo on this computer.`,
+Server CPU time is reported only for a local demo cluster.`,
 		Example: `  tagma bench --callers 1
   tagma bench --callers 256 --seconds 10 --value 128 -w json
   tagma bench --workload mixed --callers 64 --rate 2000`,
@@ -47,11 +46,11 @@ The CPU time of the servers is measured for a demo on this computer.`,
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	f := cmd.Flags()
 	f.StringVar(&b.workload, "workload", "put", "put, get or mixed (half and half)")
-	f.IntVar(&b.callers, "callers", 16, "`number` of callers at once")
+	f.IntVar(&b.callers, "callers", 16, "`number` of concurrent callers")
 	f.Float64Var(&b.seconds, "seconds", 10, "`time` to measure")
-	f.IntVar(&b.value, "value", 128, "`bytes` of a value")
+	f.IntVar(&b.value, "value", 128, "value size in `bytes`")
 	f.IntVar(&b.keys, "keys", 10000, "`number` of keys")
-	f.Float64Var(&b.rate, "rate", 0, "operations a second in all (0: as fast as answers come)")
+	f.Float64Var(&b.rate, "rate", 0, "total operations per second (0: unlimited)")
 	return cmd
 }
 

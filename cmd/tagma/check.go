@@ -27,7 +27,7 @@ const (
 )
 
 func (a *app) checkCmd() *cobra.Command {
-	cmd := groupCmd("check", "Judge whether the cluster is fast enough")
+	cmd := groupCmd("check", "Check the cluster's performance")
 	cmd.AddCommand(a.checkPerfCmd())
 	return cmd
 }
@@ -37,12 +37,16 @@ func (a *app) checkPerfCmd() *cobra.Command {
 	b := &bench{workload: "put", value: 1024, keys: 10_000, prefix: perfKeys}
 	cmd := &cobra.Command{
 		Use:   "perf",
-		Short: "Put values at a steady rate, and judge how long that takes",
-		Long: `Perf puts values of 1 KiB for a minute: s: 150 a second by 50 callers; m: 1,000 by
-200; l: 8,000 by 500; xl: 15,000 by 1,000. It passes if nine tenths of the rate are
-reached, every put is acknowledged within 500 ms, and the standard deviation of what
-they take is at most 100 ms. Exit code 4 means that it failed. Its keys are deleted
-when it ends.`,
+		Short: "Check write throughput and latency at a fixed load",
+		Long: `Perf writes 1 KiB values for one minute, then deletes its keys. The loads are:
+
+  s      150 puts/s from 50 callers
+  m    1,000 puts/s from 200 callers
+  l    8,000 puts/s from 500 callers
+  xl  15,000 puts/s from 1,000 callers
+
+The check passes if throughput reaches 90% of the target, no put takes over 500 ms,
+and the standard deviation of latency is at most 100 ms. Otherwise it exits with 4.`,
 		Example: `  tagma check perf
   tagma check perf --load m --seconds 10`,
 		Args: args(0, 0, "no arguments"),
@@ -88,10 +92,10 @@ func (a *app) checkPerf(ctx context.Context, c *client.Client, b *bench) error {
 		report.Checks = append(report.Checks, perfCheck{pass, fmt.Sprintf(format, args...)})
 		report.Pass = report.Pass && pass
 	}
-	judge(r.Rate >= perfShare*b.rate, "%.0f of %.0f puts a second", r.Rate, b.rate)
-	judge(r.Max <= perfSlowest, "the slowest put took %.0f ms, of at most %.0f", r.Max, perfSlowest)
-	judge(r.Spread <= perfSpread, "the standard deviation is %.0f ms, of at most %.0f", r.Spread, perfSpread)
-	judge(r.Errors+r.Unknown == 0, "%d puts failed, of %d the outcome is unknown", r.Errors, r.Unknown)
+	judge(r.Rate >= perfShare*b.rate, "throughput is %.0f puts/s (target %.0f)", r.Rate, b.rate)
+	judge(r.Max <= perfSlowest, "the slowest put took %.0f ms (limit %.0f ms)", r.Max, perfSlowest)
+	judge(r.Spread <= perfSpread, "the standard deviation is %.0f ms (limit %.0f ms)", r.Spread, perfSpread)
+	judge(r.Errors+r.Unknown == 0, "%d puts failed, %d have an unknown outcome", r.Errors, r.Unknown)
 	if a.format == "json" {
 		err = writeJSON(a.out, report)
 	} else {

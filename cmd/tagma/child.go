@@ -117,7 +117,7 @@ func (d *demo) stopAll(exits <-chan *child) (stopped, forced int) {
 			c.reported = true
 			left--
 			if c.status != "exit status 0" {
-				fmt.Fprintf(d.err, "node %d ended: %s; its log ends: %s\n", c.id, c.status, c.lastLine())
+				fmt.Fprintf(d.err, "node %d exited: %s; last log line: %s\n", c.id, c.status, c.lastLine())
 			}
 		case <-grace.C:
 			for _, c := range d.nodes {

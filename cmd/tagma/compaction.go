@@ -12,7 +12,7 @@ func (a *app) compactionCmd() *cobra.Command {
 	var physical bool
 	cmd := &cobra.Command{
 		Use:     "compaction REVISION",
-		Short:   "Forget the history before a revision",
+		Short:   "Compact the history before a revision",
 		Example: `  tagma compaction 1042`,
 		Args: func(cmd *cobra.Command, given []string) (err error) {
 			if err = args(1, 1, "a revision")(cmd, given); err == nil {
@@ -31,6 +31,6 @@ func (a *app) compactionCmd() *cobra.Command {
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
-	cmd.Flags().BoolVar(&physical, "physical", false, "no effect: nobody can read what is forgotten, and the writes that follow free its space")
+	cmd.Flags().BoolVar(&physical, "physical", false, "ignored, for etcdctl compatibility; later writes reclaim the space")
 	return cmd
 }

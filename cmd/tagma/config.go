@@ -24,10 +24,10 @@ import (
 func (a *app) configCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Explain the parameters of a cluster, or check its folders",
+		Short: "Explain the parameters of a cluster, or check its directories",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return usage("type `tagma config explain` or `tagma config check FOLDER`", "unknown command %q", "config "+args[0])
+				return usage("run `tagma config explain` or `tagma config check DIR`", "unknown command %q", "config "+args[0])
 			}
 			return nil
 		},
@@ -41,8 +41,8 @@ func (a *app) explainCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain",
 		Short: "Print every limit and parameter, with what it does",
-		Long: `Explain prints the parameters of the cluster in --dir, as its genesis states them,
-or those of a new cluster if there is none, and the limits that are built in.`,
+		Long: `Explain prints the built-in limits and the parameters in the genesis file of --dir.
+If there is no cluster in --dir, it prints the defaults.`,
 		Example: "  tagma config explain --dir shop",
 		Args:    args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -61,7 +61,7 @@ or those of a new cluster if there is none, and the limits that are built in.`,
 			return a.printSettings(settings(params), source)
 		},
 	}
-	cmd.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `folder`")
+	cmd.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`")
 	return cmd
 }
 
@@ -100,42 +100,42 @@ func settings(p client.GenesisParams) []setting {
 	clientTicks := func(n pbft.Ticks) string { return (time.Duration(n) * client.TickMillis * time.Millisecond).String() }
 	return []setting{
 		{"tick_ms", number(p.TickMillis), true, "length of a tick"},
-		{"view_timeout_ticks", ticks(p.ViewTimeoutTicks), true, "a request older than this, and no progress: the view is left"},
-		{"view_timeout_max_ticks", ticks(p.ViewMaxTicks), true, "the time-out doubles up to this"},
-		{"window_slots", number(p.WindowSlots), true, "W: slots in flight"},
-		{"checkpoint_interval_slots", number(p.IntervalSlots), true, "K: slots between checkpoints, at most; two seconds, too"},
-		{"checkpoint_interval_bytes", size(p.IntervalBytes), true, "bytes of bodies after which one is due"},
+		{"view_timeout_ticks", ticks(p.ViewTimeoutTicks), true, "time without progress on a request before a view change"},
+		{"view_timeout_max_ticks", ticks(p.ViewMaxTicks), true, "upper limit of the view-change timeout's back-off"},
+		{"window_slots", number(p.WindowSlots), true, "W: maximum slots (batches) in flight"},
+		{"checkpoint_interval_slots", number(p.IntervalSlots), true, "K: maximum slots between checkpoints; one is also due after 2 s"},
+		{"checkpoint_interval_bytes", size(p.IntervalBytes), true, "request bytes that trigger a checkpoint"},
 		{"log_slots", number(p.LogSlots), true, "L: slots kept above the stable checkpoint"},
-		{"batch_bytes", size(p.BatchBytes), true, "request bodies in a batch, unless one alone is larger"},
-		{"batch_requests", number(p.BatchRequests), true, "requests in a batch"},
-		{"quiet_ticks", ticks(p.QuietTicks), true, "without a new slot, until the last one is checkpointed"},
-		{"status_min_ticks", ticks(p.StatusMinTicks), true, "first pause between statuses"},
-		{"status_max_ticks", ticks(p.StatusMaxTicks), true, "longest pause between statuses"},
-		{"time_bound_ms", millis(p.TimeBoundMillis), true, "a batch's time may differ this much from a replica's clock"},
-		{"pending_requests", number(p.PendingRequests), true, "P: requests pending at a replica"},
+		{"batch_bytes", size(p.BatchBytes), true, "maximum batch size; a larger request gets its own batch"},
+		{"batch_requests", number(p.BatchRequests), true, "maximum requests per batch"},
+		{"quiet_ticks", ticks(p.QuietTicks), true, "idle time before the last slot is checkpointed"},
+		{"status_min_ticks", ticks(p.StatusMinTicks), true, "initial interval between status messages"},
+		{"status_max_ticks", ticks(p.StatusMaxTicks), true, "maximum interval between status messages"},
+		{"time_bound_ms", millis(p.TimeBoundMillis), true, "maximum clock skew between a batch's timestamp and a replica"},
+		{"pending_requests", number(p.PendingRequests), true, "P: maximum pending requests per replica"},
 		{"pending_bytes", size(p.PendingBytes), true, "and their bytes"},
-		{"client_pending_requests", number(p.ClientRequests), true, "of them, of one client"},
+		{"client_pending_requests", number(p.ClientRequests), true, "maximum pending requests per client"},
 		{"client_pending_bytes", size(p.ClientBytes), true, "and their bytes"},
 		{"key", size(kv.MaxKey), false, "longest key"},
 		{"operation", size(pbft.MaxOperation), false, "largest operation, value included"},
 		{"transaction", number(kv.MaxTxnOps), false, "operations in a branch of a transaction"},
-		{"answer", size(kv.MaxPayload), false, "pairs in one answer; more are read page by page"},
-		{"request", fmt.Sprintf("%s, %d", size(pbft.MaxRequest), pbft.MaxOperations), false, "bytes and operations signed at once"},
+		{"answer", size(kv.MaxPayload), false, "maximum key-value data per response; larger ranges are paginated"},
+		{"request", fmt.Sprintf("%s, %d", size(pbft.MaxRequest), pbft.MaxOperations), false, "maximum bytes and operations per signed request"},
 		{"frame", size(transport.MaxFrame), false, "largest message"},
-		{"session_expiry", millis(s.Expiry), false, "without use, until a session is over"},
-		{"session_window", number(int(s.Window)), false, "requests of a session beyond those acknowledged"},
-		{"session_records", number(s.Records), false, "sessions of one client in one keyspace"},
-		{"session_results", size(int(s.Cached)), false, "results kept of one session"},
-		{"client_flight", fmt.Sprintf("%d, %s", c.InFlight, size(c.InFlightSize)), false, "requests that a client has under way, and their bytes"},
-		{"client_retry", clientTicks(c.Retry) + " to " + clientTicks(c.RetryMax), false, "pause until a client sends again, doubling"},
+		{"session_expiry", millis(s.Expiry), false, "idle time before a session expires"},
+		{"session_window", number(int(s.Window)), false, "maximum unacknowledged requests per session"},
+		{"session_records", number(s.Records), false, "maximum sessions per client and keyspace"},
+		{"session_results", size(int(s.Cached)), false, "cached results per session"},
+		{"client_flight", fmt.Sprintf("%d, %s", c.InFlight, size(c.InFlightSize)), false, "maximum requests and bytes in flight per client"},
+		{"client_retry", clientTicks(c.Retry) + " to " + clientTicks(c.RetryMax), false, "client retransmission interval, with exponential back-off"},
 		{"client_timeout", client.DefaultTimeout.String(), false, "default of --timeout"},
-		{"load_record", size(records.MaxRecord), false, "text of one record that load reads"},
-		{"txn_input", size(maxTxnText), false, "text that txn reads"},
+		{"load_record", size(records.MaxRecord), false, "largest input record for load"},
+		{"txn_input", size(maxTxnText), false, "largest input for txn"},
 		{"password", size(passwordLimit - 1), false, "longest password"},
 		{"certificate_file", size(maxSmallFile), false, "largest TLS certificate, key or CA file"},
 		{"evidence_file", size(pbft.MaxEvidence), false, "largest evidence file"},
 		{"replay_file", size(maxReplayFile), false, "largest file for sim --replay"},
-		{"log_segment", size(storage.DefaultSegmentBytes), false, "size of a log file, preallocated and recycled"},
+		{"log_segment", size(storage.DefaultSegmentBytes), false, "size of a WAL segment, preallocated and recycled"},
 	}
 }
 
@@ -151,13 +151,13 @@ func size(n int) string {
 
 func (a *app) configCheckCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:   "check FOLDER",
-		Short: "Check a cluster's, node's or client's folder without changing it",
-		Long: `Check reads keys, their permissions, the genesis and the format of a folder, and of
-the node and client folders in it, and says whether they belong together.
-Exit code 4 means that something is wrong.`,
+		Use:   "check DIR",
+		Short: "Check a cluster's, node's or client's directory without changing it",
+		Long: `Check validates the keys, file permissions, genesis and FORMAT file of a directory
+and of the node and client directories in it, and checks that all belong to one
+cluster. It exits with code 4 if it finds a problem.`,
 		Example: "  tagma config check shop\n  tagma config check shop/node-0",
-		Args:    args(1, 1, "a folder"),
+		Args:    args(1, 1, "a directory"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			found, err := clusterdir.Check(args[0])
 			if err != nil {

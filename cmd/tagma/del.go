@@ -12,11 +12,11 @@ func (a *app) delCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "del KEY [END]",
 		Short: "Delete a key or a range of keys",
-		Long:  "Del deletes a key, the keys from KEY to before END, or those with a prefix, as one revision. It prints how many there were.",
+		Long:  "Del atomically deletes a key, the range [KEY, END) or all keys with a prefix,\nand prints the number of deleted keys.",
 		Example: `  tagma del greeting
   tagma del --prefix users/
   tagma del a m --prev-kv`,
-		Args: args(1, 2, "a key, and the end of a range if one is meant"),
+		Args: args(1, 2, "a key and an optional range end"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op, err := flags.op(args)
 			if err != nil {
@@ -27,6 +27,6 @@ func (a *app) delCmd() *cobra.Command {
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	flags.bind(cmd.Flags())
-	cmd.Flags().BoolVar(&whole, "range", false, "no effect: etcdctl's promise that a range is meant")
+	cmd.Flags().BoolVar(&whole, "range", false, "ignored, for etcdctl compatibility")
 	return cmd
 }

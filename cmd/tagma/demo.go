@@ -56,10 +56,10 @@ func (a *app) demoCmd() *cobra.Command {
 	var fresh bool
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Run a cluster on this computer until Ctrl-C",
-		Long: `Demo makes a cluster in a folder, or takes the one that is there, starts each of
-its nodes as a process of its own, and prints "ready" once it answers. Kill a
-node with kill -9, or let one lie, and see that every answer stays right.`,
+		Short: "Run a local demo cluster until Ctrl-C",
+		Long: `Demo creates a cluster in --dir, or reuses the one there, starts one process per
+node, and prints "ready" once the cluster serves requests. To see it tolerate a
+fault, stop a node with kill -9 or make one misbehave with --byzantine.`,
 		Example: `  tagma demo
   tagma demo --byzantine 2=lie
   tagma demo --nodes 7 --dir ./seven --fresh`,
@@ -91,11 +91,11 @@ node with kill -9, or let one lie, and see that every answer stays right.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&dir, "dir", defaultDir, "`folder` of the cluster")
-	f.StringVar(&listen, "listen", defaultListen, "`address` for etcd's clients; if the default is taken, another port")
+	f.StringVar(&dir, "dir", defaultDir, "`directory` of the cluster")
+	f.StringVar(&listen, "listen", defaultListen, "listen `address` of the etcd gateway; a free port is used if the default is busy")
 	f.IntVar(&count, "nodes", 4, "`number` of nodes of a new cluster")
 	f.StringArrayVar(&byzantine, "byzantine", nil, "`ID=BEHAVIOUR` of a node that misbehaves: "+behaviourList()+"; may be repeated")
-	f.BoolVar(&fresh, "fresh", false, "delete the folder's cluster first and make a new one")
+	f.BoolVar(&fresh, "fresh", false, "delete the existing demo cluster and create a new one")
 	return cmd
 }
 
@@ -120,11 +120,11 @@ func (d *demo) find() error {
 	case err != nil:
 		return err
 	case !g.Demo:
-		return &failure{cause: d.dir + " holds a real cluster, made without --demo", next: "name another folder with --dir"}
+		return &failure{cause: d.dir + " holds a real cluster, made without --demo", next: "name another directory with --dir"}
 	}
 	if pids := d.running(); pids != "" {
 		return &failure{cause: fmt.Sprintf("nodes of %s are running, as process %s", d.dir, pids),
-			next: fmt.Sprintf("press Ctrl-C in the demo there or, if none runs, type `kill %s`; or name another folder with --dir", pids)}
+			next: fmt.Sprintf("press Ctrl-C in the demo there or, if none runs, run `kill %s`; or name another directory with --dir", pids)}
 	}
 	d.genesis = g
 	return nil
@@ -159,8 +159,8 @@ func removeCluster(dir string) error {
 	}
 	for _, e := range entries {
 		if !ofCluster.MatchString(e.Name()) {
-			return &failure{cause: fmt.Sprintf("%s is no part of the cluster, and --fresh would delete it; nothing was deleted", filepath.Join(dir, e.Name())),
-				next: "move it away, or name another folder with --dir"}
+			return &failure{cause: fmt.Sprintf("%s is not part of the cluster, and --fresh would delete it; nothing was deleted", filepath.Join(dir, e.Name())),
+				next: "move it away, or name another directory with --dir"}
 		}
 	}
 	return os.RemoveAll(dir)
@@ -245,8 +245,8 @@ func (d *demo) parseByzantine(given []string, n quorum.Size) error {
 		d.bad[id] = name
 	}
 	if len(d.bad) > n.F() {
-		return usage("let fewer misbehave, or make a larger cluster: N nodes stand (N-1)/3",
-			"%d nodes cannot stand %d that misbehave, only %d", n, len(d.bad), n.F())
+		return usage("use fewer Byzantine nodes or a larger cluster: N nodes tolerate (N-1)/3",
+			"%d nodes cannot tolerate %d Byzantine nodes, only %d", n, len(d.bad), n.F())
 	}
 	return nil
 }
@@ -278,7 +278,7 @@ func (d *demo) run(ctx context.Context) error {
 		fmt.Fprintln(d.err)
 	}
 	if pids := d.running(); pids != "" {
-		fmt.Fprintf(d.err, "nodes that were started by hand go on; `kill %s` stops them\n", pids)
+		fmt.Fprintf(d.err, "manually started nodes are still running; `kill %s` stops them\n", pids)
 	}
 	return err
 }
@@ -331,7 +331,7 @@ func (d *demo) openGateway(file *demoFile) (end func(), err error) {
 	at := address{listen: d.listen}
 	if !at.here() {
 		c.Close()
-		return nil, usage("listen on 127.0.0.1", "--listen %s: a demo serves its own computer", d.listen)
+		return nil, usage("listen on 127.0.0.1", "--listen %s: a demo listens only on loopback", d.listen)
 	}
 	g, l, err := newGateway(c, at)
 	if errors.Is(err, syscall.EADDRINUSE) && d.anyPort {
@@ -377,7 +377,7 @@ func (d *demo) await(ctx context.Context, exits <-chan *child) error {
 			d.report(dead)
 			if lost++; lost > quorum.Size(len(d.nodes)).F() {
 				return &failure{cause: fmt.Sprintf("%d of %d nodes did not start; node %d: %s", lost, len(d.nodes), dead.id, dead.lastLine()),
-					next: fmt.Sprintf("mend what %s says", filepath.Join(dead.dir, logName))}
+					next: fmt.Sprintf("fix the error in %s", filepath.Join(dead.dir, logName))}
 			}
 		}
 	}
@@ -404,11 +404,11 @@ func settle(ctx context.Context, c *client.Client) {
 // tell prints what to type next.
 func (d *demo) tell(file *demoFile) {
 	n := quorum.Size(len(d.genesis.Nodes))
-	fmt.Fprintf(d.out, "%d nodes in %s, of which %d may lie:\n", n, d.dir, n.F())
+	fmt.Fprintf(d.out, "%d nodes in %s, tolerating %d faulty:\n", n, d.dir, n.F())
 	for _, node := range file.Nodes {
 		fmt.Fprintf(d.out, "  node %d  %s  process %d", node.ID, node.Address, node.PID)
 		if name := d.bad[node.ID]; name != "" {
-			fmt.Fprintf(d.out, "  told to %s", name)
+			fmt.Fprintf(d.out, "  byzantine: %s", name)
 		}
 		fmt.Fprintln(d.out)
 	}
@@ -419,7 +419,7 @@ func (d *demo) tell(file *demoFile) {
 	fmt.Fprintf(d.out, "in another terminal:\n  tagma put greeting hello%s\n  tagma get greeting%s\n  tagma status%s\n", suffix, suffix, suffix)
 	fmt.Fprintf(d.out, "or with etcd's clients:\n  etcdctl --endpoints %s get greeting\n", file.Gateway)
 	if d.anyPort && file.Gateway != d.listen {
-		fmt.Fprintf(d.out, "%s is taken: without --endpoints %s, etcdctl asks whoever has it\n", d.listen, file.Gateway)
+		fmt.Fprintf(d.out, "%s is in use: without --endpoints %s, etcdctl connects to another server\n", d.listen, file.Gateway)
 	}
 	fmt.Fprintf(d.out, "try: kill -9 $(cat %s), then get and status again; Ctrl-C here stops all\n", filepath.Join(d.dir, nodeFolder(0), "pid"))
 	fmt.Fprintln(d.out, "ready")
@@ -434,7 +434,7 @@ func (d *demo) watch(ctx context.Context, exits <-chan *child) error {
 		case dead := <-exits:
 			d.report(dead)
 			if d.left() == 0 {
-				return &failure{cause: "all nodes have ended", next: fmt.Sprintf("see %s/node-*/log.txt, then start the demo again", d.dir)}
+				return &failure{cause: "all nodes have exited", next: fmt.Sprintf("see %s/node-*/log.txt, then start the demo again", d.dir)}
 			}
 		}
 	}
@@ -442,9 +442,9 @@ func (d *demo) watch(ctx context.Context, exits <-chan *child) error {
 
 func (d *demo) report(dead *child) {
 	dead.reported = true
-	text := fmt.Sprintf("node %d ended: %s", dead.id, dead.status)
+	text := fmt.Sprintf("node %d exited: %s", dead.id, dead.status)
 	if last := dead.lastLine(); last != "" {
-		text += "; its log ends: " + last
+		text += "; last log line: " + last
 	}
 	fmt.Fprintf(d.err, "%s; start it again with `tagma start %s`\n", text, dead.dir)
 }

@@ -16,10 +16,10 @@ func (a *app) dumpCmd() *cobra.Command {
 	var revision int64
 	cmd := &cobra.Command{
 		Use:   "dump",
-		Short: "Write all pairs as JSON lines, at one revision, in the order of keys",
-		Long: `Dump writes what load reads: one JSON object a line, in the order of keys,
-{"key":...,"value":...}, or "key64" and "value64" in base64 for what is not
-UTF-8. All of it is read at one revision, whatever is written meanwhile.`,
+		Short: "Export all key-value pairs as JSON lines",
+		Long: `Dump writes one {"key":...,"value":...} object per line, sorted by key, for tagma
+load. Data that is not UTF-8 is written in base64 as "key64" and "value64".
+All keys are read at one revision, so concurrent writes do not affect the output.`,
 		Example: `  tagma dump > backup.jsonl
   tagma dump --prefix users/ | wc -l
   tagma dump | tagma load - --dir ./other`,
@@ -30,7 +30,7 @@ UTF-8. All of it is read at one revision, whatever is written meanwhile.`,
 				return err
 			}
 			if revision < 0 {
-				return usage("give 0 or a positive number", "--rev is not negative")
+				return usage("give 0 or a positive number", "--rev must not be negative")
 			}
 			return a.with(func(c *client.Client) error {
 				return a.dump(cmd, c, kv.Range{Interval: i, Revision: revision})
@@ -38,8 +38,8 @@ UTF-8. All of it is read at one revision, whatever is written meanwhile.`,
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
-	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys that begin with this `text`")
-	cmd.Flags().Int64Var(&revision, "rev", 0, "read as of this `revision` (0: the present)")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys with this `prefix`")
+	cmd.Flags().Int64Var(&revision, "rev", 0, "read at this `revision` (0: latest)")
 	return cmd
 }
 

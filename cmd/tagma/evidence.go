@@ -20,13 +20,13 @@ import (
 func (a *app) evidenceCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "evidence",
-		Short: "List, explain and verify what shows that a replica lied",
-		Long: `Evidence is what replicas record of a faulty one. A signed item convinces anyone
-who knows the members' keys: it can be exported and verified without the
-cluster. A witnessed item convinces only the replicas that saw it.`,
+		Short: "List, explain and verify evidence of replica misbehaviour",
+		Long: `Replicas record evidence when another replica violates the protocol. Signed evidence
+can be exported and verified offline with the members' public keys. Witnessed
+evidence is a replica's own observation, which others cannot verify.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return usage("type `tagma evidence ls`, `tagma evidence show ID` or `tagma evidence verify FILE`", "unknown command %q", "evidence "+args[0])
+				return usage("run `tagma evidence ls`, `tagma evidence show ID` or `tagma evidence verify FILE`", "unknown command %q", "evidence "+args[0])
 			}
 			return nil
 		},
@@ -40,9 +40,8 @@ func (a *app) evidenceLsCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ls",
 		Short: "List the evidence that the replicas hold",
-		Long: `Ls asks every replica for its evidence and lists each item once. Signed items are
-verified here: no replica can make one up. An item that a replica names and
-nobody shows is left out.`,
+		Long: `Ls collects evidence from all replicas and removes duplicates. It verifies signed
+items locally, so a replica cannot forge one, and omits items that it cannot fetch.`,
 		Example: `  tagma evidence ls
   tagma evidence ls -w json | jq -r '.evidence[] | select(.class == "signed") | .id'`,
 		Args: args(0, 0, "no arguments"),
@@ -65,9 +64,9 @@ func (a *app) evidenceShowCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show ID",
 		Short: "Explain one item, or write it to a file",
-		Long: `Show says what an item's messages say and why no correct replica sends them. ID
-is as ls prints it; its first digits are enough. With --out the item goes to a
-file, for whoever has the cluster's genesis and doubts.`,
+		Long: `Show decodes an item's messages and explains how they violate the protocol. ID is
+an ID from tagma evidence ls, or a unique prefix. With --out, the item is exported
+for tagma evidence verify.`,
 		Example: `  tagma evidence show 3f2a
   tagma evidence show 3f2a --out replica-2.evidence`,
 		Args: args(1, 1, "an id"),
@@ -98,10 +97,10 @@ file, for whoever has the cluster's genesis and doubts.`,
 func (a *app) evidenceVerifyCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify FILE…",
-		Short: "Say whether exported evidence proves what it says, without the cluster",
-		Long: `Verify recomputes everything from the file and the keys in the genesis of --dir: no
-replica is asked. Exit code 0: every file proves that the replica it names is
-faulty. Exit code 4: one of them does not.`,
+		Short: "Verify exported evidence offline",
+		Long: `Verify checks each file against the members' public keys in --dir without contacting
+the cluster. It exits with code 0 if every file proves that the accused replica is
+faulty, and with code 4 otherwise.`,
 		Example: `  tagma evidence verify replica-2.evidence --dir shop/client
   tagma evidence verify *.evidence -w json`,
 		Args: args(1, 1<<10, "one or more files"),
@@ -125,7 +124,7 @@ faulty. Exit code 4: one of them does not.`,
 			return a.printVerified(all)
 		},
 	}
-	cmd.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `folder`, or its client folder")
+	cmd.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`, or its client directory")
 	return cmd
 }
 
@@ -158,7 +157,7 @@ func (a *app) gather(ctx context.Context, c *client.Client) ([]client.Exhibit, e
 		}
 	}
 	if hidden > 0 && a.format != "json" {
-		fmt.Fprintf(a.err, "warning: replicas name %d items that none of them shows; they count for nothing\n", hidden)
+		fmt.Fprintf(a.err, "warning: ignoring %d listed items that no replica could supply\n", hidden)
 	}
 	return shown, nil
 }
@@ -176,7 +175,7 @@ func pick(found []client.Exhibit, digits string) (*client.Exhibit, error) {
 		hit = &found[i]
 	}
 	if hit == nil || digits == "" {
-		return nil, &failure{cause: fmt.Sprintf("no replica shows an item %q", digits), next: "see `tagma evidence ls`"}
+		return nil, &failure{cause: fmt.Sprintf("evidence item %q was not found on any replica", digits), next: "see `tagma evidence ls`"}
 	}
 	return hit, nil
 }

@@ -86,7 +86,7 @@ func summary(x *client.Exhibit) itemText {
 func reasons(cfg *pbft.Config, e *pbft.Evidence) []string {
 	f := e.Frames[0]
 	kind, q := pbft.Kind(f.Kind), cfg.Size().Quorum()
-	onlyKey := fmt.Sprintf("Only who holds the key of replica %d can have signed this.", e.Culprit)
+	onlyKey := fmt.Sprintf("Only the holder of replica %d's private key can have signed this.", e.Culprit)
 	switch e.Charge {
 	case pbft.ChargeEquivocation:
 		once := "for a view and slot"
@@ -100,19 +100,19 @@ func reasons(cfg *pbft.Config, e *pbft.Evidence) []string {
 			"A correct replica signs one, and after a restart sends that one again unchanged.", onlyKey}
 	case pbft.ChargeDiverged:
 		return []string{fmt.Sprintf("Replica %d signed a state that %d others, a quorum, contradict for the same slot.", e.Culprit, q),
-			"Of a quorum more are correct than faulty, and correct replicas have one state after a slot.", onlyKey}
+			"Most replicas in a quorum are correct, and correct replicas have the same state after each slot.", onlyKey}
 	case pbft.ChargeInvalid:
 		return []string{fmt.Sprintf("Replica %d signed a %s whose body, or a certificate in it, is invalid.", e.Culprit, kind),
-			"A correct replica checks every signature before it quotes it, and sends no message out of its role.", onlyKey}
+			"A correct replica verifies every signature that it includes, and sends only messages that its role allows.", onlyKey}
 	case pbft.ChargeNewView:
 		return []string{fmt.Sprintf("Replica %d signed a new-view that does not follow from the view-changes that it names.", e.Culprit),
-			fmt.Sprintf("A correct primary names its own and %d others of that view, and proposes what they determine.", q-1), onlyKey}
+			fmt.Sprintf("A correct primary cites its own view-change and %d others for that view, and derives its proposals from them.", q-1), onlyKey}
 	case pbft.ChargeBatch:
 		return []string{fmt.Sprintf("Replica %d proposed a batch that no correct replica prepares:", e.Culprit),
-			"a message in it is invalid, or its requests are larger than a batch may be.", onlyKey}
+			"it contains an invalid message or exceeds the batch size limit.", onlyKey}
 	}
-	return []string{fmt.Sprintf("The replicas that hold this got it over the link of replica %d, and no correct replica sends it.", e.Culprit),
-		"Nothing in it shows that to others: believe it once f+1 replicas hold such items, of which one is correct."}
+	return []string{fmt.Sprintf("The reporting replicas received this message from replica %d, and no correct replica sends it.", e.Culprit),
+		"Others cannot verify its origin. Trust it once f+1 replicas report such items, since at least one of them is correct."}
 }
 
 // maxFrameTexts is how many messages of an item are described.

@@ -28,9 +28,9 @@ var everything = kv.Interval{Key: []byte{0}, End: []byte{0}}
 func interval(args []string, prefix, fromKey bool) (kv.Interval, error) {
 	switch {
 	case prefix && fromKey:
-		return kv.Interval{}, usage("choose one", "--prefix and --from-key exclude each other")
+		return kv.Interval{}, usage("choose one", "--prefix and --from-key are mutually exclusive")
 	case len(args) == 2 && (prefix || fromKey):
-		return kv.Interval{}, usage("leave the end of the range out", "--prefix and --from-key take one key")
+		return kv.Interval{}, usage("omit the range end", "--prefix and --from-key take one key")
 	case len(args) == 2:
 		if args[0] == "" {
 			return kv.Interval{}, usage("give a key", "the key is empty")
@@ -64,16 +64,16 @@ func (p *putFlags) op(key string, value []byte) (op kv.Put, err error) {
 		op.Lease, err = parseLease(p.lease)
 	}
 	if op.Lease != 0 && p.ignoreLease {
-		err = usage("choose one", "--lease and --ignore-lease exclude each other")
+		err = usage("choose one", "--lease and --ignore-lease are mutually exclusive")
 	}
 	return op, err
 }
 
 func (p *putFlags) bind(f *pflag.FlagSet) {
-	f.BoolVar(&p.prevKV, "prev-kv", false, "answer with the pair as it was before")
-	f.StringVar(&p.lease, "lease", "", "`ID` of a lease with which the key ends")
-	f.BoolVar(&p.ignoreValue, "ignore-value", false, "keep the value that there is, and give none")
-	f.BoolVar(&p.ignoreLease, "ignore-lease", false, "keep the lease that there is")
+	f.BoolVar(&p.prevKV, "prev-kv", false, "return the previous key-value pair")
+	f.StringVar(&p.lease, "lease", "", "`ID` of the lease to attach to the key, in hexadecimal")
+	f.BoolVar(&p.ignoreValue, "ignore-value", false, "keep the key's current value")
+	f.BoolVar(&p.ignoreLease, "ignore-lease", false, "keep the key's current lease")
 }
 
 // getFlags are those of get, also within txn.
@@ -85,17 +85,17 @@ type getFlags struct {
 }
 
 func (g *getFlags) bind(f *pflag.FlagSet) {
-	f.BoolVar(&g.prefix, "prefix", false, "all keys that begin with the key")
-	f.BoolVar(&g.fromKey, "from-key", false, "all keys from the key on")
-	f.Int64Var(&g.revision, "rev", 0, "read as of this `revision` (0: the present)")
-	f.Int64Var(&g.limit, "limit", 0, "at most so many pairs (0: no limit)")
-	f.Int64Var(&g.minMod, "min-mod-rev", 0, "leave out what was changed before this `revision`")
-	f.Int64Var(&g.maxMod, "max-mod-rev", 0, "leave out what was changed after this `revision`")
-	f.Int64Var(&g.minCreate, "min-create-rev", 0, "leave out what was made before this `revision`")
-	f.Int64Var(&g.maxCreate, "max-create-rev", 0, "leave out what was made after this `revision`")
+	f.BoolVar(&g.prefix, "prefix", false, "all keys with KEY as their prefix")
+	f.BoolVar(&g.fromKey, "from-key", false, "all keys greater than or equal to KEY")
+	f.Int64Var(&g.revision, "rev", 0, "read at this `revision` (0: latest)")
+	f.Int64Var(&g.limit, "limit", 0, "maximum number of results (0: no limit)")
+	f.Int64Var(&g.minMod, "min-mod-rev", 0, "omit keys last modified before this `revision`")
+	f.Int64Var(&g.maxMod, "max-mod-rev", 0, "omit keys last modified after this `revision`")
+	f.Int64Var(&g.minCreate, "min-create-rev", 0, "omit keys created before this `revision`")
+	f.Int64Var(&g.maxCreate, "max-create-rev", 0, "omit keys created after this `revision`")
 	f.StringVar(&g.order, "order", "", "`direction`: ASCEND or DESCEND")
 	f.StringVar(&g.sortBy, "sort-by", "", "`target`: CREATE, KEY, MODIFY, VALUE or VERSION")
-	f.BoolVar(&g.keysOnly, "keys-only", false, "leave the values out")
+	f.BoolVar(&g.keysOnly, "keys-only", false, "return only the keys")
 	f.BoolVar(&g.countOnly, "count-only", false, "only count the keys")
 	f.BoolVar(&g.valueOnly, "print-value-only", false, "print only values (with -w simple)")
 }
@@ -109,10 +109,10 @@ func (g *getFlags) op(args []string) (kv.Range, error) {
 		return kv.Range{}, err
 	}
 	if g.keysOnly && g.countOnly {
-		return kv.Range{}, usage("choose one", "--keys-only and --count-only exclude each other")
+		return kv.Range{}, usage("choose one", "--keys-only and --count-only are mutually exclusive")
 	}
 	if min(g.revision, g.limit, g.minMod, g.maxMod, g.minCreate, g.maxCreate) < 0 {
-		return kv.Range{}, usage("give 0 or a positive number", "revisions and --limit are not negative")
+		return kv.Range{}, usage("give 0 or a positive number", "revisions and --limit must not be negative")
 	}
 	target, ok := sortTargets[strings.ToUpper(g.sortBy)]
 	if !ok {
@@ -134,9 +134,9 @@ func (g *getFlags) op(args []string) (kv.Range, error) {
 type delFlags struct{ prefix, fromKey, prevKV bool }
 
 func (d *delFlags) bind(f *pflag.FlagSet) {
-	f.BoolVar(&d.prefix, "prefix", false, "all keys that begin with the key")
-	f.BoolVar(&d.fromKey, "from-key", false, "all keys from the key on")
-	f.BoolVar(&d.prevKV, "prev-kv", false, "answer with the pairs as they were before")
+	f.BoolVar(&d.prefix, "prefix", false, "all keys with KEY as their prefix")
+	f.BoolVar(&d.fromKey, "from-key", false, "all keys greater than or equal to KEY")
+	f.BoolVar(&d.prevKV, "prev-kv", false, "return the deleted key-value pairs")
 }
 
 func (d *delFlags) op(args []string) (kv.DeleteRange, error) {

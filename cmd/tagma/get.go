@@ -13,22 +13,21 @@ func (a *app) getCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get KEY [END]",
 		Short: "Read a key or a range of keys",
-		Long: `Get reads a key, the keys from KEY to before END, or those with a prefix. It
-prints a line for each key and a line for its value; of a key that does not
-exist it prints nothing. An answer that would be
-larger than 2 MiB is read in parts, all at one revision.`,
+		Long: `Get reads a key, the range [KEY, END) or all keys with a prefix. It prints each key
+and value on separate lines, and nothing for a missing key. Results larger than
+2 MiB are paginated automatically, at one revision.`,
 		Example: `  tagma get greeting
   tagma get --prefix users/ --limit 10 --keys-only
   tagma get a m --order DESCEND --sort-by MODIFY
   tagma get --rev 42 greeting -w json`,
-		Args: args(1, 2, "a key, and the end of a range if one is meant"),
+		Args: args(1, 2, "a key and an optional range end"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op, err := flags.op(args)
 			if err != nil {
 				return err
 			}
 			if (flags.valueOnly || hex) && a.format != "simple" {
-				return usage("leave one of them out", "--print-value-only and --hex go with -w simple")
+				return usage("omit one of them", "--print-value-only and --hex require -w simple")
 			}
 			return a.with(func(c *client.Client) error {
 				var reply kv.RangeReply
@@ -50,6 +49,6 @@ larger than 2 MiB is read in parts, all at one revision.`,
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	flags.bind(cmd.Flags())
-	cmd.Flags().BoolVar(&hex, "hex", false, "print every byte as \\x and two digits (with -w simple)")
+	cmd.Flags().BoolVar(&hex, "hex", false, "print keys and values as hexadecimal escapes (with -w simple)")
 	return cmd
 }

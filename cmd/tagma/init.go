@@ -31,20 +31,24 @@ func (a *app) initCmd() *cobra.Command {
 	var demo, renewal bool
 	cmd := &cobra.Command{
 		Use:   "init --dir D (--nodes N | --node HOST[:PORT][@ZONE] ...)",
-		Short: "Make keys, genesis and folders for a new cluster",
-		Long: `Init makes a new folder D: node-0, node-1, ... one for each node, client for
-applications and commands, with more --clients also client-1, client-2, ...; operator for who will change the cluster. Copy each
-node's folder to its host and delete it here, then run tagma start there.
-Whoever has a key.pem is that node, client or operator.`,
+		Short: "Create the keys, genesis and directories of a new cluster",
+		Long: `Init creates --dir with these directories in it:
+
+  node-0, node-1, ...  one per node
+  client               for applications and commands; --clients adds client-1, ...
+  operator             for membership changes, upgrades and recovery
+
+Move each node directory to its host, leaving no copy, and run tagma start there.
+Keep every key.pem secret: it is the credential of that node, client or operator.`,
 		Example: `  tagma init --dir shop --node a.example.org --node b.example.org@east --node c.example.org:7401 --node d.example.org
   tagma init --dir test --nodes 4 --base-port 9000 --demo`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {
-				return usage("name the folder to make with --dir", "--dir is missing")
+				return usage("name the directory to create with --dir", "--dir is missing")
 			}
 			if (count > 0) == (len(members) > 0) {
-				return usage("give one of them", "either --nodes or --node says who is in the cluster")
+				return usage("give one of them", "exactly one of --nodes and --node is required")
 			}
 			for i := range count {
 				members = append(members, fmt.Sprintf("127.0.0.1:%d", basePort+i))
@@ -64,13 +68,13 @@ Whoever has a key.pem is that node, client or operator.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&dir, "dir", "", "the `folder` to make")
-	f.StringVar(&name, "name", "", "`name` of the cluster, for people (default: the folder's)")
+	f.StringVar(&dir, "dir", "", "`directory` to create")
+	f.StringVar(&name, "name", "", "display `name` of the cluster (default: the directory's name)")
 	f.IntVar(&count, "nodes", 0, "`number` of nodes, all on this computer")
-	f.IntVar(&basePort, "base-port", defaultPort, "`port` of node 0 with --nodes; node i has this plus i")
+	f.IntVar(&basePort, "base-port", defaultPort, "with --nodes, node i listens on this `port` plus i")
 	f.StringArrayVar(&members, "node", nil, "`HOST[:PORT][@ZONE]` of a node; repeat for each")
-	f.BoolVar(&renewal, "renewal", true, "a node that lost its disk may come back by itself, under a new key")
-	f.IntVar(&clients, "clients", 1, "`number` of client folders, each with a key of its own")
+	f.BoolVar(&renewal, "renewal", true, "allow nodes to rotate their own keys, and so to rejoin after data loss")
+	f.IntVar(&clients, "clients", 1, "`number` of client directories, each with a key of its own")
 	f.IntVar(&version, "protocol", client.NewestProtocol(), "protocol `version` to start with; clients and nodes of the first release need 1")
 	f.BoolVar(&demo, "demo", false, "allow nodes to be started with --byzantine")
 	cmd.PreRun = func(*cobra.Command, []string) {
@@ -86,7 +90,7 @@ Whoever has a key.pem is that node, client or operator.`,
 // plan makes a genesis without keys for the given members and one client.
 func plan(name string, demo bool, members []string) (*client.Genesis, error) {
 	if n := quorum.Size(len(members)); !n.Valid() {
-		return nil, usage("give 4 nodes to survive one that lies, 7 to survive two", "a cluster has 1 to %d nodes, not %d", quorum.MaxN, len(members))
+		return nil, usage("use 4 nodes to tolerate one faulty node, or 7 to tolerate two", "a cluster has 1 to %d nodes, not %d", quorum.MaxN, len(members))
 	}
 	g := &client.Genesis{Format: client.GenesisFormat, Name: name, Created: time.Now().UTC().Format(time.RFC3339),
 		Demo: demo, Clients: make([]string, 1), Operators: make([]string, 1), Protocol: client.NewestProtocol(), Params: client.NewGenesisParams(pbft.Defaults())}
@@ -97,7 +101,7 @@ func plan(name string, demo bool, members []string) (*client.Genesis, error) {
 			host, port = strings.Trim(address, "[]"), strconv.Itoa(defaultPort)
 		}
 		if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 || host == "" || strings.ContainsAny(host, " /") {
-			return nil, usage("write HOST, HOST:PORT or HOST:PORT@ZONE, ports from 1 to 65535", "%q names no node", member)
+			return nil, usage("write HOST, HOST:PORT or HOST:PORT@ZONE, ports from 1 to 65535", "%q is not a valid node address", member)
 		}
 		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Address: net.JoinHostPort(host, port), Zone: zone})
 	}
@@ -126,7 +130,7 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 		id := g.ID()
 		return writeJSON(a.out, map[string]any{"format": 1, "dir": dir, "cluster": hex.EncodeToString(id[:]), "n": int(n), "f": n.F()})
 	}
-	fmt.Fprintf(a.out, "made cluster %q (%s) in %s: %d nodes, of which %d may lie\n", g.Name, g.ID(), dir, n, n.F())
+	fmt.Fprintf(a.out, "created cluster %q (%s) in %s: %d nodes, tolerating %d faulty\n", g.Name, g.ID(), dir, n, n.F())
 	for _, member := range g.Nodes {
 		folder := filepath.Join(dir, nodeFolder(member.ID))
 		machine, err := machineid.Read(folder)
@@ -147,6 +151,6 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 // warnSmall says loudly what a small cluster does not survive.
 func (a *app) warnSmall(n quorum.Size) {
 	if n.F() == 0 {
-		fmt.Fprintf(a.err, "WARNING: with %d nodes no node may lie or be lost (f = 0). Use 4 or more to survive one that does.\n", n)
+		fmt.Fprintf(a.err, "WARNING: a cluster of %d nodes tolerates no faults (f = 0). Use 4 or more to tolerate one.\n", n)
 	}
 }

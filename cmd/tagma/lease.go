@@ -38,12 +38,12 @@ type jsonLeaseID struct {
 }
 
 func (a *app) leaseCmd() *cobra.Command {
-	cmd := groupCmd("lease", "Let keys end by themselves: those that are put with a lease are deleted when it ends")
+	cmd := groupCmd("lease", "Manage leases, which expire keys after a TTL")
 	cmd.AddCommand(a.leaseShowCmd(), a.leaseKeepCmd(),
-		a.leaf("grant SECONDS", "Make a lease that ends after some time, unless it is kept alive", "60", func(cmd *cobra.Command, c *client.Client, args []string) error {
+		a.leaf("grant SECONDS", "Create a lease with a TTL in seconds", "60", func(cmd *cobra.Command, c *client.Client, args []string) error {
 			ttl, err := strconv.ParseInt(args[0], 10, 64)
 			if err != nil {
-				return usage("give a number of seconds", "%q is no time to live", args[0])
+				return usage("give a number of seconds", "%q is not a valid TTL", args[0])
 			}
 			lease, err := c.Grant(cmd.Context(), ttl)
 			if err != nil {
@@ -51,7 +51,7 @@ func (a *app) leaseCmd() *cobra.Command {
 			}
 			return a.tell(&jsonLease{a.header(c, lease.Revision), lease.ID, lease.TTL}, "lease %016x granted with TTL(%ds)", lease.ID, lease.TTL)
 		}),
-		a.leaf("revoke ID", "End a lease, and delete its keys", "2be7547fbc6a5afa", func(cmd *cobra.Command, c *client.Client, args []string) error {
+		a.leaf("revoke ID", "Revoke a lease and delete its keys", "2be7547fbc6a5afa", func(cmd *cobra.Command, c *client.Client, args []string) error {
 			id, err := parseLease(args[0])
 			if err != nil {
 				return err
@@ -81,7 +81,7 @@ func (a *app) leaseCmd() *cobra.Command {
 
 func (a *app) leaseShowCmd() *cobra.Command {
 	var keys bool
-	show := a.leaf("timetolive ID", "Tell how long a lease has to live", "--keys 2be7547fbc6a5afa", func(cmd *cobra.Command, c *client.Client, args []string) error {
+	show := a.leaf("timetolive ID", "Show a lease's remaining TTL", "--keys 2be7547fbc6a5afa", func(cmd *cobra.Command, c *client.Client, args []string) error {
 		id, err := parseLease(args[0])
 		if err != nil {
 			return err
@@ -108,14 +108,14 @@ func (a *app) leaseShowCmd() *cobra.Command {
 
 func (a *app) leaseKeepCmd() *cobra.Command {
 	var once bool
-	keep := a.leaf("keep-alive ID", "Keep a lease alive until Ctrl-C, and tell each time", "2be7547fbc6a5afa", func(cmd *cobra.Command, c *client.Client, args []string) error {
+	keep := a.leaf("keep-alive ID", "Renew a lease until Ctrl-C", "2be7547fbc6a5afa", func(cmd *cobra.Command, c *client.Client, args []string) error {
 		id, err := parseLease(args[0])
 		if err != nil {
 			return err
 		}
 		return a.keep(cmd.Context(), c, id, once)
 	})
-	keep.Flags().BoolVar(&once, "once", false, "do it once, and end")
+	keep.Flags().BoolVar(&once, "once", false, "renew once and exit")
 	return keep
 }
 
@@ -154,7 +154,7 @@ func (a *app) keep(ctx context.Context, c *client.Client, id int64, once bool) e
 func parseLease(text string) (int64, error) {
 	id, err := strconv.ParseInt(text, 16, 64)
 	if err != nil {
-		return 0, usage("give it as `tagma lease list` prints it", "%q is no lease", text)
+		return 0, usage("give it as `tagma lease list` prints it", "%q is not a valid lease ID", text)
 	}
 	return id, nil
 }

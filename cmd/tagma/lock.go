@@ -30,7 +30,7 @@ func (a *app) hold(ctx context.Context, ttl int64, name string, value []byte, do
 		defer lost(nil)
 		go func() {
 			if err := c.Keep(held, lease.ID); err != nil {
-				lost(&failure{cause: "the lease of " + name + " has ended, and others may hold the name", next: "begin again", err: err})
+				lost(&failure{cause: "the lease of " + name + " has expired or was revoked, and another client may hold it now", next: "begin again", err: err})
 			}
 		}()
 		lock, err := c.Lock(held, name, lease.ID, value, nil)
@@ -77,12 +77,12 @@ func (a *app) lockCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lock NAME [COMMAND [ARGUMENT…]]",
 		Short: "Hold a lock until Ctrl-C, or while a command runs",
-		Long: `Lock waits until nobody else holds the lock and prints the key that stands for it;
-its create revision grows from holder to holder. The lock ends with this process,
-or its time to live later. It excludes the locks of etcd's clients too.`,
+		Long: `Lock acquires a named lock and prints its key, whose create revision can serve as a
+fencing token. The lock is released on exit, or after its TTL if the process
+crashes. It is compatible with the locks of etcd's clients.`,
 		Example: `  tagma lock nightly
   tagma lock --ttl 30 nightly -- ./backup.sh --full`,
-		Args: args(1, 1<<10, "a name, and a command"),
+		Args: args(1, 1<<10, "a name and an optional command"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 && args[1] == "--" {
 				args = slices.Delete(args, 1, 2)
@@ -96,7 +96,7 @@ or its time to live later. It excludes the locks of etcd's clients too.`,
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
-	cmd.Flags().Int64Var(&ttl, "ttl", 10, "`seconds` after which the lock ends if this process cannot be heard")
+	cmd.Flags().Int64Var(&ttl, "ttl", 10, "TTL of the lock's lease in `seconds`")
 	cmd.Flags().SetInterspersed(false) // what follows the name is the command's
 	return cmd
 }
@@ -106,15 +106,15 @@ func (a *app) electCmd() *cobra.Command {
 	var listen bool
 	cmd := &cobra.Command{
 		Use:   "elect NAME [PROPOSAL]",
-		Short: "Take part in an election, or follow one",
-		Long: `Elect waits until it is elected, prints its key and proposal, and stays so until
-Ctrl-C. With --listen it prints who is elected, and whoever follows.`,
+		Short: "Campaign in a leader election, or observe one",
+		Long: `Elect waits to become the leader, prints its key and proposal, and leads until
+Ctrl-C. With --listen it prints the current leader and each change of leader.`,
 		Example: `  tagma elect scheduler host-a:9000
   tagma elect --listen scheduler`,
-		Args: args(1, 2, "a name, and a proposal"),
+		Args: args(1, 2, "a name and an optional proposal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if listen != (len(args) == 1) {
-				return usage("give a proposal, or --listen without one", "whether to take part is not clear")
+				return usage("give a proposal, or --listen without one", "exactly one of a proposal and --listen is required")
 			}
 			if !listen {
 				return a.hold(cmd.Context(), ttl, args[0], []byte(args[1]), func(ctx context.Context, c *client.Client, key []byte, revision int64) error {
@@ -142,7 +142,7 @@ Ctrl-C. With --listen it prints who is elected, and whoever follows.`,
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
-	cmd.Flags().Int64Var(&ttl, "ttl", 10, "`seconds` after which another is elected if this process cannot be heard")
-	cmd.Flags().BoolVarP(&listen, "listen", "l", false, "only say who is elected")
+	cmd.Flags().Int64Var(&ttl, "ttl", 10, "TTL of the leader's lease in `seconds`")
+	cmd.Flags().BoolVarP(&listen, "listen", "l", false, "observe the election without campaigning")
 	return cmd
 }

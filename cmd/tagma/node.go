@@ -48,9 +48,9 @@ func (a *app) nodeLsCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
-		Short:   "List the members of the present epoch",
-		Long: `Ls asks the nodes for the newest epoch and lists its members. Each epoch was
-certified by a quorum of the members before; the first stands in the genesis.`,
+		Short:   "List the current members",
+		Long: `Ls lists the members of the latest epoch (membership version). The genesis defines
+the first epoch, and a quorum of each epoch certifies the next.`,
 		Example: `  tagma node ls
   tagma node ls -w json`,
 		Args: args(0, 0, "no arguments"),
@@ -102,11 +102,11 @@ still has its key needs no replacement if the cluster allows key rotation
 (tagma init --renewal): start it, and it rejoins by itself.`,
 		Example: `  tagma node replace 2                                  # same address: the same host with a new disk
   tagma node replace 2 --address new.example.org:7400 --out node-2-new`,
-		Args: args(1, 1, "the number of a node"),
+		Args: args(1, 1, "a node ID"),
 		RunE: func(cmd *cobra.Command, given []string) error {
 			id, err := strconv.Atoi(given[0])
 			if err != nil || id < 0 {
-				return usage("give the number that `tagma status` shows", "%q is no node", given[0])
+				return usage("give the number that `tagma status` shows", "%q is not a node ID", given[0])
 			}
 			a.keyspace = string(pbft.ClusterKeyspace)
 			return a.with(func(c *client.Client) error {

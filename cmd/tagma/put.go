@@ -15,7 +15,7 @@ func (a *app) putCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "put KEY [VALUE | -]",
 		Short: "Set a key",
-		Long:  "Put sets a key. Without VALUE, or with -, the value is read from standard input, every byte of it.\nA key may have 8 KiB, and key and value together just under 1.5 MiB.",
+		Long:  "Put sets a key. If VALUE is omitted or is -, it is read verbatim from standard input.\nA key is limited to 8 KiB, and key and value together to just under 1.5 MiB.",
 		Example: `  tagma put greeting hello
   tagma put config - < config.json
   tagma put --prev-kv greeting hi
@@ -31,7 +31,7 @@ func (a *app) putCmd() *cobra.Command {
 			}
 			if flags.ignoreValue {
 				if len(args) == 2 {
-					return usage("leave the value out", "--ignore-value keeps the value that there is")
+					return usage("omit the value", "--ignore-value does not take a value")
 				}
 			} else if len(args) == 2 && args[1] != "-" {
 				op.Value = []byte(args[1])
@@ -66,7 +66,7 @@ func (a *app) execute(cmd *cobra.Command, op kv.Op, adjust func(*printer)) error
 			return err
 		}
 		if reply, ok := result.Reply.(kv.TxnReply); ok && reply.Cut(op.(kv.Txn)) {
-			fmt.Fprintln(a.err, "warning: the transaction is done, and found more than fits into its answer; read the rest with `tagma get`")
+			fmt.Fprintln(a.err, "warning: the transaction committed, but its response was truncated; read the rest with `tagma get`")
 		}
 		return nil
 	})

@@ -133,11 +133,11 @@ func (a *app) tellRecovery(r *recovery, s *node.Salvaged, made *client.Genesis) 
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.out, "the newest state is that after slot %d, of %s: from %s and what the others prove\n",
+	fmt.Fprintf(a.out, "the latest recoverable state is at slot %d (%s), from %s and the other nodes' certificates\n",
 		s.State.Seq, time.UnixMilli(s.State.Time).UTC().Format(time.RFC3339), s.Newest.Dir)
 	a.tellLoss(s, s.Intact(), enough)
 	if made == nil {
-		fmt.Fprintln(a.out, "nothing was made; to create a cluster from this state, give --dir NEW --yes")
+		fmt.Fprintln(a.out, "dry run; to create a cluster from this state, add --dir NEW --yes")
 		return nil
 	}
 	fmt.Fprintln(a.out, "never start the old nodes again; clients need the new client directories")
@@ -147,7 +147,7 @@ func (a *app) tellRecovery(r *recovery, s *node.Salvaged, made *client.Genesis) 
 // tellLoss says loudly which acknowledged writes may be lost.
 func (a *app) tellLoss(s *node.Salvaged, given, enough int) {
 	if known := s.Known(); known > s.State.Seq {
-		fmt.Fprintf(a.err, "WARNING: these nodes knew of slots up to %d and cannot tell what was in those above %d: writes acknowledged there are LOST\n", known, s.State.Seq)
+		fmt.Fprintf(a.err, "WARNING: these nodes saw slots up to %d but cannot recover those above %d: writes acknowledged there are LOST\n", known, s.State.Seq)
 	}
 	if s.Over {
 		fmt.Fprintf(a.err, "WARNING: the members changed after slot %d, and none of these nodes knows the new ones: writes that they acknowledged are LOST; give their directories\n", s.State.Seq)

@@ -195,23 +195,27 @@ func explain(err error) (code int, outcome, cause, next string) {
 func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "tagma",
-		Short: "A key-value store that stays right when some of its servers lie",
-		Long: `Tagma is a replicated key-value store: of 3f+1 replicas any f may be hacked,
-broken or hostile, and every answer stays right.
+		Short: "A Byzantine-fault-tolerant key-value store",
+		Long: `Tagma is a Byzantine-fault-tolerant key-value store. A cluster of 3f+1 replicas
+returns correct results even if f of them crash, corrupt data or are compromised.
 
-Every flag can also be set by a variable: --keyspace by TAGMA_KEYSPACE, and so on.
-Exit codes: 0 done; 1 failed, definitely not done; 2 usage; 3 outcome unknown
-(the operation may still take effect, even after a later read);
-4 answered, and the answer is bad.`,
+Every flag has an environment variable, such as TAGMA_KEYSPACE for --keyspace.
+
+Exit codes:
+  0  success
+  1  the operation failed and did not take effect
+  2  usage error
+  3  outcome unknown: the operation may still take effect, even after a later read
+  4  a check ran and found a problem`,
 		Example: `  tagma demo                     # four replicas on this computer
-  tagma put greeting hello       # in another terminal of the same folder
+  tagma put greeting hello       # in another terminal, in the same directory
   tagma get greeting
   tagma status`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return usage("see `tagma --help` for what there is", "unknown command %q", args[0])
+				return usage("see `tagma --help` for the list of commands", "unknown command %q", args[0])
 			}
 			return nil
 		},
@@ -276,7 +280,7 @@ func unknownIsUsage(root *cobra.Command) {
 		case "help":
 			cmd.Args = func(_ *cobra.Command, args []string) error {
 				if _, rest, err := root.Find(args); err != nil || len(rest) > 0 {
-					return usage("see `tagma --help` for what there is", "unknown command %q", strings.Join(args, " "))
+					return usage("see `tagma --help` for the list of commands", "unknown command %q", strings.Join(args, " "))
 				}
 				return nil
 			}
@@ -302,7 +306,7 @@ func fromEnvironment(cmd *cobra.Command) error {
 			continue
 		}
 		if err := cmd.Flags().Set(name, value); err != nil {
-			return usage("unset it or mend its value", "variable %s: %v", variable, err)
+			return usage("unset it or correct its value", "variable %s: %v", variable, err)
 		}
 	}
 	return nil
@@ -311,25 +315,25 @@ func fromEnvironment(cmd *cobra.Command) error {
 // clusterFlags adds the flags of commands that talk to a cluster.
 func (a *app) clusterFlags(cmd *cobra.Command, timeout time.Duration) {
 	f := cmd.Flags()
-	f.StringVar(&a.dir, "dir", defaultDir, "the cluster's `folder`, or its client folder")
+	f.StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`, or its client directory")
 	f.StringVar(&a.keyspace, "keyspace", client.DefaultKeyspace, "`name` of the keyspace")
-	f.StringVar(&a.user, "user", "", "`name` of a user of the keyspace for whom to act; see tagma user login")
-	f.Duration("timeout", timeout, "how long one operation may take") // not bound to a.timeout: defaults differ by command
+	f.StringVar(&a.user, "user", "", "`name` of the user to act as; see tagma user login")
+	f.Duration("timeout", timeout, "timeout for each operation") // not bound to a.timeout: defaults differ by command
 }
 
 // open makes the client that the flags describe.
 func (a *app) open() (*client.Client, error) {
 	if a.timeout <= 0 {
-		return nil, usage("give one like 5s", "--timeout %v is not positive", a.timeout)
+		return nil, usage("use a duration such as 5s", "--timeout %v is not positive", a.timeout)
 	}
 	if n := len(a.keyspace); n < 1 || n > pbft.MaxKeyspace {
 		return nil, usage("give another --keyspace", "a keyspace's name has 1 to %d bytes, not %d", pbft.MaxKeyspace, n)
 	}
-	if err := noPassword(a.user, "type `tagma user login %[1]s` once, then --user %[1]s"); err != nil {
+	if err := noPassword(a.user, "run `tagma user login %[1]s` once, then --user %[1]s"); err != nil {
 		return nil, err
 	}
 	if _, err := client.FindFolder(a.dir); errors.Is(err, fs.ErrNotExist) {
-		return nil, &failure{cause: fmt.Sprintf("there is no cluster in %s", a.dir), next: "run `tagma demo`, or name the folder with --dir or TAGMA_DIR"}
+		return nil, &failure{cause: fmt.Sprintf("there is no cluster in %s", a.dir), next: "run `tagma demo`, or name the directory with --dir or TAGMA_DIR"}
 	}
 	c, err := client.Open(client.Options{Dir: a.dir, Keyspace: a.keyspace, Timeout: a.timeout})
 	if err != nil {
@@ -347,7 +351,7 @@ func (a *app) with(f func(c *client.Client) error) error {
 	defer c.Close()
 	err = f(c)
 	if liars := c.Suspects(); len(liars) > 0 && a.format != "json" {
-		fmt.Fprintf(a.err, "warning: replicas %v contradicted f+1 others; the answer is right; see `tagma status`\n", liars)
+		fmt.Fprintf(a.err, "warning: replicas %v contradicted f+1 others and were outvoted; see `tagma status`\n", liars)
 	}
 	return err
 }

@@ -35,13 +35,12 @@ func (a *app) simCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sim",
 		Short: "Simulate clusters under faults and check the invariants",
-		Long: `Sim makes runs in a simulated world: real replicas on modelled networks, disks and
-clocks, with crashes, partitions and Byzantine replicas, and checks the
-protocol's invariants on every event. A run is its seed: the same seed gives
-the same run, and one in fifty is made twice to see that. Exit code 4 means that
-an invariant was broken; then the choices of the first such run are written to a
-file for --replay. With --shrink it is first made as small as it goes, which
-takes some minutes.`,
+		Long: `Sim runs real replicas on simulated networks, disks and clocks. It injects crashes,
+partitions and Byzantine faults, and checks the protocol's invariants after every
+event. The same seed gives the same run; one run in fifty is repeated to verify that.
+
+If an invariant is violated, sim saves the first failing run to a file for --replay
+and exits with code 4. --shrink minimizes that run first, which can take minutes.`,
 		Example: `  tagma sim --runs 2000 --seed 1
   tagma sim --runs 500 --crash
   tagma sim --runs 200 --messages 30000
@@ -63,15 +62,15 @@ takes some minutes.`,
 	}
 	f := cmd.Flags()
 	f.IntVar(&s.runs, "runs", 200, "`number` of runs")
-	f.Uint64Var(&s.seed, "seed", 1, "`seed` of the first run; the next have the next")
-	f.StringVar(&s.options.Tier, "tier", "", "`depth` of the model: model (ideal signatures, rows in memory, fast) or codec (Ed25519, Pebble; default: mostly model)")
-	f.StringVar(&s.replay, "replay", "", "make the one run whose choices stand in this `file`")
-	f.BoolVar(&s.shrink, "shrink", false, "make the first run that fails smaller, for as long as it breaks the same invariant")
-	f.StringVar(&s.story, "story", "", "write what happens in the run to this `file` (with --runs 1 or --replay)")
-	f.IntVar(&s.options.Messages, "messages", 0, "`number` delivered before a run heals its faults (0: 6,000 to 16,000, or fewer in a slow cluster)")
-	f.IntVar(&s.options.N, "nodes", 0, "replicas (0: 4 to 7, as the seed says)")
-	f.StringVar(&s.options.Byzantine, "byzantine", "", "`behaviour` of Byzantine replicas: "+kinds+" (default: as the seed says)")
-	f.BoolVar(&s.options.Crash, "crash", false, "power losses of one and of all, nobody Byzantine")
+	f.Uint64Var(&s.seed, "seed", 1, "`seed` of the first run, incremented for each further run")
+	f.StringVar(&s.options.Tier, "tier", "", "simulation `tier`: model (simulated signatures and storage) or codec (Ed25519, Pebble) (default: mostly model)")
+	f.StringVar(&s.replay, "replay", "", "replay the run saved in this `file`")
+	f.BoolVar(&s.shrink, "shrink", false, "minimize the first failing run")
+	f.StringVar(&s.story, "story", "", "write the event log to this `file` (with --runs 1 or --replay)")
+	f.IntVar(&s.options.Messages, "messages", 0, "`number` of messages delivered before faults stop (0: 6,000 to 16,000, or fewer in a slow cluster)")
+	f.IntVar(&s.options.N, "nodes", 0, "number of replicas (0: 4 to 7, chosen by the seed)")
+	f.StringVar(&s.options.Byzantine, "byzantine", "", "`behaviour` of Byzantine replicas: "+kinds+" (default: chosen by the seed)")
+	f.BoolVar(&s.options.Crash, "crash", false, "inject power failures of one or all nodes, without Byzantine faults")
 	return cmd
 }
 
@@ -143,7 +142,7 @@ func (s *simulation) check() error {
 	case f == 0:
 		return usage("give at least 4", "with --nodes %d no replica may be Byzantine (f = 0)", o.N)
 	case o.Crash:
-		return usage("leave one of them out", "with --crash nobody is Byzantine, and --byzantine is %q", o.Byzantine)
+		return usage("omit one of them", "--crash cannot be combined with --byzantine %q", o.Byzantine)
 	}
 	return nil
 }
@@ -155,7 +154,7 @@ func (s *simulation) readReplay() error {
 	}
 	var script sim.Script
 	if err := json.Unmarshal(text, &script); err != nil || script.Format != sim.ScriptFormat || script.Choices == nil {
-		return &failure{cause: s.replay + " is no replay file of this build", next: "give one that `tagma sim` wrote"}
+		return &failure{cause: s.replay + " is not a replay file for this build", next: "give one that `tagma sim` wrote"}
 	}
 	s.runs, s.seed, s.options = 1, script.Seed, script.Options
 	return nil
@@ -165,7 +164,7 @@ func (s *simulation) readReplay() error {
 func (s *simulation) run(ctx context.Context, a *app) (err error) {
 	if s.story != "" {
 		if s.runs != 1 {
-			return usage("add --runs 1", "--story tells one run, not %d", s.runs)
+			return usage("add --runs 1", "--story requires a single run, not %d", s.runs)
 		}
 		f, err := os.Create(s.story)
 		if err != nil {
@@ -212,7 +211,7 @@ func (s *simulation) work(ctx context.Context) {
 		r := sim.Run(seed, s.options)
 		again := seed%simTwice == 0 && r.Violation == "" && s.story == ""
 		if again && sim.Run(seed, s.options).Trace != r.Trace {
-			r.Violation = "determinism: made again, it is another run"
+			r.Violation = "determinism: the same seed produced a different run"
 		}
 		s.mu.Lock()
 		if again {
@@ -344,13 +343,13 @@ func (a *app) printSim(r *simReport) error {
 	}
 	var text strings.Builder
 	fmt.Fprintf(&text, "%d runs, %d violations, trace %s\n", r.Runs, r.Violations, r.Trace)
-	fmt.Fprintf(&text, "%d messages a run, %d at least, %.0f a second of CPU time; %.0f %% of runs with a view change or a crash, %.0f %% with Byzantine replicas, %d of the codec tier",
+	fmt.Fprintf(&text, "%d messages per run (minimum %d), %.0f per CPU second; %.0f %% of runs with a view change or a crash, %.0f %% with Byzantine replicas, %d in the codec tier",
 		r.PerRun, r.Fewest, r.Rate, 100*r.Shaken, 100*r.Byzantine, r.Codec)
 	if len(r.Missed) > 0 && r.Runs >= manyRuns {
 		fmt.Fprintf(&text, "\nnever reached: %s", strings.Join(r.Missed, "; "))
 	}
 	if f := r.FirstFailure; f != nil {
-		fmt.Fprintf(&text, "\nseed %d broke %s\nagain: %s", f.Seed, f.Violation, f.Replay)
+		fmt.Fprintf(&text, "\nseed %d violated %s\nreplay: %s", f.Seed, f.Violation, f.Replay)
 	}
 	return printLine(a.out, "%s", text.String())
 }

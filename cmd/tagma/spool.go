@@ -23,7 +23,7 @@ func newSpool(to io.Writer) *spool {
 	go func() {
 		for line := range s.lines {
 			if n := s.dropped.Swap(0); n > 0 {
-				fmt.Fprintf(to, "%d lines of this log were dropped, since nobody read it\n", n)
+				fmt.Fprintf(to, "%d log lines were dropped because the output was blocked\n", n)
 			}
 			if line != nil {
 				to.Write(line)

@@ -22,17 +22,17 @@ func (a *app) txnCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "txn",
 		Short: "Run a transaction read from standard input",
-		Long: `Txn reads a transaction from standard input, in etcdctl's form: compares, one a
-line; a blank line; the operations to run if all hold; a blank line; those to
-run otherwise. A part may be empty, and the end of input ends them all.
-Nothing is read after the third blank line.
+		Long: `Txn reads a transaction from standard input in etcdctl's format: comparisons, success
+operations and failure operations, one per line. A blank line ends each section,
+and any section may be empty. A pipe or terminal is read only up to the third blank
+line; in a file, text after that line is an error.
 
-A compare is value("KEY"), mod("KEY"), create("KEY") or version("KEY"), then
-=, !=, < or >, then "OPERAND". An operation is put, get or del with the
-arguments and flags of the command of that name.
+A comparison is value("KEY"), mod("KEY"), create("KEY") or version("KEY"), then
+=, !=, < or >, then "OPERAND". An operation is put, get or del with that command's
+arguments and flags.
 
-The input may have 8 MiB and each part 128 lines; keys and values together must
-stay under 1.5 MiB.`,
+The input is limited to 8 MiB, each section to 128 lines, and keys and values
+together to just under 1.5 MiB.`,
 		Example: `  tagma txn <<'.'
   mod("greeting") > "0"
 
@@ -51,13 +51,13 @@ stay under 1.5 MiB.`,
 				return err
 			}
 			if err != nil {
-				return usage("see `tagma txn --help` for the form", "%v", err)
+				return usage("see `tagma txn --help` for the syntax", "%v", err)
 			}
 			return a.execute(cmd, op, nil)
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
-	cmd.Flags().BoolVarP(&interactive, "interactive", "i", false, "say what is asked for next")
+	cmd.Flags().BoolVarP(&interactive, "interactive", "i", false, "prompt for each section")
 	return cmd
 }
 
@@ -124,10 +124,10 @@ var relations = map[string]kv.Relation{"=": kv.Equal, "!=": kv.NotEqual, "<": kv
 func parseCompare(line string) (c kv.Compare, err error) {
 	name, rest, ok := strings.Cut(line, "(")
 	if !ok {
-		return c, fmt.Errorf("%.80q is no compare: it has no (", line)
+		return c, fmt.Errorf("invalid comparison %.80q: missing (", line)
 	}
 	if c.Target, ok = compareTargets[strings.TrimSpace(name)]; !ok {
-		return c, fmt.Errorf("%.80q is no compare: %.80q is none of value, mod, create and version", line, strings.TrimSpace(name))
+		return c, fmt.Errorf("invalid comparison %.80q: %.80q is not value, mod, create or version", line, strings.TrimSpace(name))
 	}
 	key, rest, err := quoted(rest)
 	if err != nil {
@@ -140,14 +140,14 @@ func parseCompare(line string) (c kv.Compare, err error) {
 	rest = strings.TrimSpace(rest)
 	relation := rest[:min(len(rest), strings.IndexFunc(rest+" ", func(r rune) bool { return !strings.ContainsRune("=!<>", r) }))]
 	if c.Relation, ok = relations[relation]; !ok {
-		return c, fmt.Errorf("%.80q: %.80q is none of =, !=, < and >", line, relation)
+		return c, fmt.Errorf("%.80q: %.80q is not =, !=, < or >", line, relation)
 	}
 	operand, rest, err := quoted(rest[len(relation):])
 	if err != nil {
 		return c, fmt.Errorf("the operand in %.80q: %w", line, err)
 	}
 	if strings.TrimSpace(rest) != "" {
-		return c, fmt.Errorf("%.80q: %.80q is left over", line, strings.TrimSpace(rest))
+		return c, fmt.Errorf("%.80q: unexpected trailing text %.80q", line, strings.TrimSpace(rest))
 	}
 	c.Key = []byte(key)
 	if c.Target == kv.TargetValue {
@@ -193,7 +193,7 @@ func parseOp(line string) (kv.Op, error) {
 	case "del":
 		del.bind(flags)
 	default:
-		return nil, fmt.Errorf("%.80q is none of put, get and del", words[0])
+		return nil, fmt.Errorf("%.80q is not put, get or del", words[0])
 	}
 	if err := cmd.ParseFlags(words[1:]); err != nil {
 		return nil, err

@@ -25,7 +25,7 @@ type versions struct {
 func (a *app) versionCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
-		Short:   "Print the version of this binary and of what it speaks",
+		Short:   "Print the binary, protocol and file format versions",
 		Example: "  tagma version -w json",
 		Args:    args(0, 0, "no arguments"),
 		RunE: func(*cobra.Command, []string) error {

@@ -19,11 +19,11 @@ func (a *app) watchCmd() *cobra.Command {
 	var run []string // for each change
 	cmd := &cobra.Command{
 		Use:   "watch KEY [END] [-- COMMAND [ARGUMENT…]]",
-		Short: "Print what happens to a key or a range of keys, until Ctrl-C",
-		Long: `Watch prints every change from now on, or from a revision on: PUT or DELETE, the
-key and its value, each on a line. Nothing is left out and nothing comes twice.
-A command runs once for each change, which it finds in ETCD_WATCH_REVISION,
-ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE, the last three quoted.`,
+		Short: "Watch a key or a range of keys for changes",
+		Long: `Watch prints each event exactly once, starting now or at --rev: PUT or DELETE, the
+key and the value, on separate lines. If a command is given, it runs for each event
+with the environment variables ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE,
+ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are quoted.`,
 		Example: `  tagma watch greeting
   tagma watch --prefix users/ --rev 42 --prev-kv
   tagma watch --prefix '' -w json
@@ -32,7 +32,7 @@ ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE, the last three quote
 			if n := cmd.ArgsLenAtDash(); n >= 0 {
 				given, run = given[:n], given[n:]
 			}
-			return args(1, 2, "a key, and the end of a range if one is meant")(cmd, given)
+			return args(1, 2, "a key and an optional range end")(cmd, given)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			args = args[:len(args)-len(run)]
@@ -59,10 +59,10 @@ ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE, the last three quote
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	f := cmd.Flags()
-	f.BoolVar(&prefix, "prefix", false, "all keys that begin with the key")
-	f.BoolVar(&fromKey, "from-key", false, "all keys from the key on")
-	f.BoolVar(&prev, "prev-kv", false, "print the pairs as they were before, too")
-	f.Int64Var(&from, "rev", 0, "begin with this `revision` (0: with the next one)")
+	f.BoolVar(&prefix, "prefix", false, "all keys with KEY as their prefix")
+	f.BoolVar(&fromKey, "from-key", false, "all keys greater than or equal to KEY")
+	f.BoolVar(&prev, "prev-kv", false, "also print the previous key-value pair")
+	f.Int64Var(&from, "rev", 0, "start at this `revision` (0: the next one)")
 	return cmd
 }
 

@@ -40,7 +40,7 @@ func ReadClient(dir string) (directory string, g *Genesis, key ed25519.PrivateKe
 	}
 	public := auth.NewSigner(key).Public().String()
 	if !slices.Contains(g.Clients, public) {
-		return "", nil, nil, advice.Refuse("restore both files from the client directory that `tagma init` made", "%s: the key in %s is no client of this cluster", directory, KeyFile)
+		return "", nil, nil, advice.Refuse("restore both files from the client directory that `tagma init` made", "%s: the key in %s is not a client key of this cluster", directory, KeyFile)
 	}
 	return directory, g, key, nil
 }

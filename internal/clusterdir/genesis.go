@@ -152,7 +152,7 @@ func (p GenesisParams) check(n quorum.Size) error {
 		{"client_pending_bytes", int64(p.ClientBytes), pbft.MaxRequest, large},
 	} {
 		if b.got < b.min || b.got > b.max {
-			return fmt.Errorf("params: %s is %d, allowed are %d to %d", b.name, b.got, b.min, b.max)
+			return fmt.Errorf("params: %s is %d, but must be %d to %d", b.name, b.got, b.min, b.max)
 		}
 	}
 	return nil
@@ -242,11 +242,11 @@ func (g *Genesis) check() error {
 		return fmt.Errorf("format and protocol version are %d and %d, but this build supports format %d and protocol versions 1 to %d", g.Format, g.Protocol, GenesisFormat, protocol.Newest)
 	}
 	if n := len([]rune(g.Name)); n < 1 || n > 64 {
-		return fmt.Errorf("name has %d characters, allowed are 1 to 64", n)
+		return fmt.Errorf("name has %d characters, but must have 1 to 64", n)
 	}
 	for _, r := range g.Name {
 		if !unicode.IsPrint(r) || r == unicode.ReplacementChar {
-			return fmt.Errorf("name %q has a character that does not print", g.Name)
+			return fmt.Errorf("name %q has a non-printable character", g.Name)
 		}
 	}
 	if _, err := time.Parse(time.RFC3339, g.Created); err != nil {
@@ -284,7 +284,7 @@ func (g *Genesis) checkKeys() error {
 	}
 	for i, n := range g.Nodes {
 		if n.ID != i {
-			return fmt.Errorf("node %d stands at place %d: nodes are listed by id, from 0", n.ID, i)
+			return fmt.Errorf("node %d is at index %d: nodes must be listed by id, from 0", n.ID, i)
 		}
 		if err := add(fmt.Sprintf("node %d", i), n.Key); err != nil {
 			return err
@@ -293,7 +293,7 @@ func (g *Genesis) checkKeys() error {
 			return fmt.Errorf("node %d: %w", i, err)
 		}
 		if other, twice := addresses[n.Address]; twice {
-			return fmt.Errorf("nodes %d and %d have one address, %s", other, i, n.Address)
+			return fmt.Errorf("nodes %d and %d have the same address, %s", other, i, n.Address)
 		}
 		addresses[n.Address] = i
 	}
@@ -316,10 +316,10 @@ const maxText = 255
 // CheckZone refuses a zone with which no configuration could name its node.
 func CheckZone(zone string) error {
 	if len(zone) > maxText {
-		return fmt.Errorf("a zone of %d bytes, allowed are %d", len(zone), maxText)
+		return fmt.Errorf("a zone of %d bytes exceeds the limit of %d", len(zone), maxText)
 	}
 	if strings.ContainsFunc(zone, func(r rune) bool { return !strconv.IsPrint(r) }) {
-		return fmt.Errorf("zone has a character that does not print: %q", zone)
+		return fmt.Errorf("zone has a non-printable character: %q", zone)
 	}
 	return nil
 }
@@ -327,7 +327,7 @@ func CheckZone(zone string) error {
 // CheckAddress refuses what is not host:port, or too long for a configuration.
 func CheckAddress(address string) error {
 	if len(address) > maxText {
-		return fmt.Errorf("an address of %d bytes, allowed are %d", len(address), maxText)
+		return fmt.Errorf("an address of %d bytes exceeds the limit of %d", len(address), maxText)
 	}
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 
 const (
 	pemType    = "PRIVATE KEY"
-	restoreKey = "restore the file from where it was made; without its key nobody can act in its owner's name"
+	restoreKey = "restore the key file from a backup; it cannot be regenerated"
 )
 
 // ReadKey reads a private key: PEM of PKCS#8, Ed25519. It refuses a file that

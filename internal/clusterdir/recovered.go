@@ -60,7 +60,7 @@ func (r *Recovered) check(g *Genesis) error {
 		return err
 	}
 	if r.Slot == 0 || r.Slot > 1<<62 {
-		return fmt.Errorf("recovered: slot %d is none", r.Slot)
+		return fmt.Errorf("recovered: slot %d is out of range", r.Slot)
 	}
 	if len(g.Operators) == 0 {
 		return errors.New("recovered: there is no operator who could have signed it")
