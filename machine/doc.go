@@ -1,8 +1,30 @@
-// Package machine says what a replicated service is: a Machine that executes
-// operations over Rows. Interfaces and plain values only; it is what a user
-// of the library imports to replicate a service of their own.
+// Package machine defines the interface of a replicated state machine. Implement
+// [Machine] to replicate your own service with Tagma.
 //
-// The one rule: Execute is deterministic. Its result and its writes follow
-// from the rows and the call alone: no clock, no randomness, no map order,
-// no floats, no memory kept between calls.
+// Every replica calls Execute with the same operations in the same order. A [Call]
+// carries the operation, the client's authenticated public key and an agreed
+// timestamp. The machine keeps its state in [Rows], an ordered key-value map that
+// Tagma persists, checkpoints and transfers to replicas that fall behind.
+//
+// # Requirements
+//
+//   - Be deterministic. The result and the writes must depend only on the rows and
+//     the call. Use Call.Time instead of the clock, and avoid randomness, I/O, map
+//     iteration order and floating-point arithmetic.
+//   - Keep all state in the rows. Other state is lost on restart and state transfer.
+//   - Validate Call.Op, because a client can send any bytes. Report an invalid
+//     operation in the result; a panic would stop every replica.
+//   - Validate before writing. Writes are not rolled back.
+//
+// # Optional interfaces
+//
+// A [Reader] serves read-only operations without ordering them. A [Timed] machine
+// expires state at an agreed time. A [Saver] identifies operations that remain
+// allowed when the disk is full.
+//
+// # Testing and running
+//
+// Test a machine under faults with [github.com/tagma-db/tagma/sim.Check], and run it
+// with [github.com/tagma-db/tagma/node]. See docs/guides/own-state-machine.md for a
+// guide, and examples/counter and examples/ledger for complete programs.
 package machine

@@ -1,26 +1,33 @@
-// Package sim is the deterministic world: groups of real hosts on modelled
-// networks, disks, clocks and signatures, with adversaries among them and
-// checkers of the invariants beside them.
+// Package sim tests replicated state machines by deterministic simulation. It runs
+// a whole cluster in one goroutine, in virtual time, while injecting crashes, power
+// failures, network partitions and Byzantine faults.
 //
-// It is no test of its own: Run makes one run out of one seed and says what
-// it broke, and package tests, the command line and users of the library call
-// it. What is simulated is only what surrounds a replica. The host, the
-// protocol core, the node log, the machine and the client are the real ones. In
-// the codec tier signatures and rows are too, and every receiver reads a message
-// from its bytes; the model tier spares itself that.
+// Call [Check] from a test to verify that the replicas of your own state machine
+// never diverge. Call [Run] to simulate the key-value store from a seed, as the
+// command tagma sim does; [Options] restricts the cluster size and the faults.
 //
-// The one rule: a run is its choices. Everything that could be otherwise is a
-// small integer drawn from a Chooser, so the same seed gives the same run,
-// event by event, on every machine; no goroutine, clock or map order has a say.
-// Each link, disk, client, fault and Byzantine deed has a Chooser of its own, so
-// that one of them can be left out and the others stay as they were; 0 is always
-// the tamest choice.
+// # Reproducing a failure
 //
-// Checked on every event: I1 to I8 of docs/protocol.md section 12 as far as
-// they concern one group, and D1 and D3 at the moment a vote leaves; at the
-// end of a run, once everything is healed, I9 and I10 (check.go).
+// The same seed and options produce the same events on every computer. Each random
+// decision is a small integer drawn from a [Chooser], where 0 is the most benign
+// choice. Each link, disk, client and fault has its own Chooser, so removing one
+// leaves the choices of the others unchanged. Set Options.Record to keep the
+// choices, replay them with a [Script], and minimize a failing one with [Shrink].
 //
-// Sources: tigerbeetle's vopr (every option from the seed; chaos, then heal and
-// demand progress); Bano et al., "Twins", 2020 (Byzantine behaviour without
-// attack code); Winter et al., "ByzzFuzz", OOPSLA'23 (small-scope mutations).
+// # What is simulated
+//
+// The network, disks and clocks are simulated. The protocol core, host, WAL, state
+// machine and client protocol are production code. The "codec" tier also uses real
+// signatures and storage and decodes every message; the faster "model" tier does
+// not. TLS, the gateway and goroutine scheduling are outside the simulation.
+//
+// # What is checked
+//
+// The invariants are numbered in docs/protocol.md, section 12. I1 to I8 are checked
+// after every event, as far as they concern one group, and D1 and D3 whenever a
+// vote is sent. Each run ends by healing all faults and checking I9 and I10.
+//
+// Sources: TigerBeetle's VOPR (options drawn from the seed; faults, then a liveness
+// check); Bano et al., "Twins", 2020 (Byzantine behaviour without attack code);
+// Winter et al., "ByzzFuzz", OOPSLA'23 (small-scope mutations).
 package sim
