@@ -91,7 +91,7 @@ func checkIdentity(dir string) (f Finding, raw []byte) {
 	return f, raw
 }
 
-// role is what the owner of a key is in a cluster, "" if nothing.
+// role describes the role of a key in the cluster, or returns "" for an unknown key.
 func role(g *Genesis, key string) string {
 	for _, n := range g.Nodes {
 		if n.Key == key {

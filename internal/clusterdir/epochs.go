@@ -18,8 +18,9 @@ type Epoch struct {
 	Chain   []*pbft.Closing // of all earlier epochs, oldest first
 }
 
-// After returns the last epoch that the closings lead to, each certified by the
-// members of the epoch that it closed. closings[0] closed the epoch first.
+// After applies closing certificates and returns the last epoch that verifies. Each
+// must be signed by the members of the epoch that it closes; closings[0] closes epoch
+// number first.
 func (e Epoch) After(first uint64, closings []*pbft.Closing) *Epoch {
 	for i, x := range closings {
 		if first+uint64(i) != e.Config.Epoch {
@@ -38,28 +39,27 @@ func (e Epoch) After(first uint64, closings []*pbft.Closing) *Epoch {
 	return &e
 }
 
-// EpochsFile is the name of a file of closings in a client's or a node's directory.
+// EpochsFile holds the closing certificates in a client or node directory.
 const (
 	EpochsFile = "epochs"
 	maxEpochs  = 256 << 20 // bytes
 )
 
-// WriteEpochs keeps what ended the epochs since the genesis, in place of what
-// was kept before.
+// WriteEpochs replaces the stored chain of closing certificates.
 func WriteEpochs(dir string, chain []*pbft.Closing) error {
 	var w wire.Writer
 	end := 0
 	for _, x := range chain {
 		if x.Encode(&w); len(w.B) > maxEpochs {
-			break // the cluster tells the rest
+			break // the rest can be fetched from the cluster
 		}
 		end = len(w.B)
 	}
 	return ReplaceFile(filepath.Join(dir, EpochsFile), w.B[:end], 0o600)
 }
 
-// ReadEpochs reads what WriteEpochs wrote, as far as it is whole and certified
-// from the genesis on: the cluster tells the rest again.
+// ReadEpochs returns the longest intact prefix of the stored chain that verifies
+// against the genesis. The rest can be fetched from the cluster.
 func ReadEpochs(dir string, g *Genesis) (chain []*pbft.Closing, err error) {
 	m, err := g.readMembers(dir)
 	if err != nil {
@@ -68,7 +68,7 @@ func ReadEpochs(dir string, g *Genesis) (chain []*pbft.Closing, err error) {
 	return m.Chain, nil
 }
 
-// ReadConfig is the newest configuration that a client's directory knows of.
+// ReadConfig returns the latest configuration recorded in a client directory.
 func ReadConfig(directory string) (*pbft.Config, error) {
 	g, err := ReadGenesis(filepath.Join(directory, GenesisFile))
 	if err != nil {
@@ -81,7 +81,7 @@ func ReadConfig(directory string) (*pbft.Config, error) {
 	return m.Config, nil
 }
 
-// readMembers goes on from the genesis to the last epoch that a directory tells.
+// readMembers follows the chain from the genesis to the last recorded epoch.
 func (g *Genesis) readMembers(dir string) (*Epoch, error) {
 	cfg, err := g.Config()
 	if err != nil {

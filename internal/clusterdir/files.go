@@ -53,8 +53,7 @@ func ReplaceFile(path string, content []byte, mode fs.FileMode) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// WriteFile makes a new file with the given content, durably, whole or not at all. It
-// refuses to replace one.
+// WriteFile creates a file atomically and durably. It fails if the file exists.
 func WriteFile(path string, content []byte, mode fs.FileMode) error {
 	if _, err := os.Lstat(path); err == nil {
 		return &fs.PathError{Op: "create", Path: path, Err: fs.ErrExist}

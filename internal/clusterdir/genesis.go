@@ -24,7 +24,7 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// What this build writes and understands of genesis files.
+// Constants of the genesis format.
 const (
 	GenesisFormat   = 1
 	ProtocolVersion = 1  // the first version
@@ -41,33 +41,32 @@ const (
 	maxLogRecord = 16 << 20                     // storage.MaxRecord, which this package does not import
 	vote         = 4 + wire.SignedOverhead + 48 // in a certificate: its length, and a frame with view, slot and digest
 	checkpoint   = 4 + wire.SignedOverhead + 80 // likewise: slot, time, root and mark
-	// batchFrame is what the record of a batch holds beside the requests: the
-	// record's tag, the batch with all its digests, and the requests' lengths.
+	// batchFrame is the overhead of a batch's WAL record: the tag, the batch with all its
+	// digests, and the request lengths.
 	batchFrame = 17 + 4 + wire.Overhead + 8 + 2 + 32*pbft.MaxBatch + 2 + 4*pbft.MaxBatch
 )
 
-// maxLogSlots is the most slots of which one view-change can carry prepared
-// certificates, each a pre-prepare and q−1 prepares, beside a stable one.
+// maxLogSlots returns how many prepared certificates (a pre-prepare and q−1 prepares
+// each) fit in one view-change, along with a checkpoint certificate.
 func maxLogSlots(n quorum.Size) int {
 	q := n.Quorum()
 	fixed := wire.SignedOverhead + 8 + 2 + q*checkpoint + 2
 	return min((wire.MaxFrame-fixed)/(q*vote+2), pbft.MaxSlots)
 }
 
-// Genesis is genesis.json: who the members of a cluster are and what they
-// agree on before the first message. The cluster's identity is the SHA-256 of
-// its canonical form, which Encode writes: these fields in this
-// order, indented by two spaces, one newline at the end.
+// Genesis is the content of genesis.json: a cluster's initial members and parameters.
+// The cluster ID is the SHA-256 of the canonical form that Encode writes: these fields
+// in this order, indented by two spaces, with a final newline.
 type Genesis struct {
 	Format    int           `json:"format"`
-	Name      string        `json:"name"`      // for people: 1 to 64 printable characters
+	Name      string        `json:"name"`      // display name: 1 to 64 printable characters
 	Created   string        `json:"created"`   // RFC 3339
 	Demo      bool          `json:"demo"`      // nodes may be told to misbehave
 	Protocol  int           `json:"protocol"`  // version with which the cluster was founded
 	Nodes     []GenesisNode `json:"nodes"`     // by id, 1 to 64
 	Clients   []string      `json:"clients"`   // public keys, hex: may use every keyspace
 	Operators []string      `json:"operators"` // public keys, hex: may change the cluster
-	Renewal   bool          `json:"renewal"`   // a node that lost its disk may put a new key in the place of its own
+	Renewal   bool          `json:"renewal"`   // nodes may rotate their own keys
 	Params    GenesisParams `json:"params"`
 	Recovered *Recovered    `json:"recovered,omitempty"` // nil: the cluster began empty
 }
@@ -77,11 +76,11 @@ type GenesisNode struct {
 	ID      int    `json:"id"`      // its index in Nodes
 	Key     string `json:"key"`     // public key, hex
 	Address string `json:"address"` // host:port
-	Zone    string `json:"zone"`    // where it stands; may be empty
+	Zone    string `json:"zone"`    // failure domain; may be empty
 }
 
-// GenesisParams are pbft.Params with their units, all explicit: a later build
-// with other defaults runs an old cluster as it was made.
+// GenesisParams are pbft.Params with units. All are explicit, so that new defaults in
+// a later release do not affect an existing cluster.
 type GenesisParams struct {
 	TickMillis       int   `json:"tick_ms"`
 	WindowSlots      int   `json:"window_slots"`
@@ -102,7 +101,7 @@ type GenesisParams struct {
 	ClientBytes      int   `json:"client_pending_bytes"`
 }
 
-// NewGenesisParams writes protocol parameters with their units.
+// NewGenesisParams converts protocol parameters to their genesis form.
 func NewGenesisParams(p pbft.Params) GenesisParams {
 	return GenesisParams{
 		TickMillis: TickMillis, WindowSlots: int(p.Window), IntervalSlots: int(p.Interval), LogSlots: int(p.Log),
@@ -173,10 +172,10 @@ func ReadGenesis(path string) (*Genesis, error) {
 	return g, nil
 }
 
-// copyGenesis is what to do about a genesis that was changed.
+// copyGenesis is the advice for a modified genesis file.
 const copyGenesis = "copy genesis.json again from a node or from the client directory"
 
-// DecodeGenesis is ReadGenesis of the file's bytes.
+// DecodeGenesis is like ReadGenesis, but takes the content of the file.
 func DecodeGenesis(raw []byte) (*Genesis, error) {
 	raw, err := input.DecodeText(raw)
 	if err != nil {
@@ -210,7 +209,7 @@ func DecodeGenesis(raw []byte) (*Genesis, error) {
 	return g, nil
 }
 
-// Encode is the file's content.
+// Encode returns the canonical form of the genesis.
 func (g *Genesis) Encode() []byte {
 	c := *g
 	c.Nodes = orEmpty(c.Nodes)
@@ -310,10 +309,10 @@ func (g *Genesis) checkKeys() error {
 	return nil
 }
 
-// maxText is how many bytes of an address and a zone a configuration can hold.
+// maxText is the maximum length of an address or zone, in bytes.
 const maxText = 255
 
-// CheckZone refuses a zone with which no configuration could name its node.
+// CheckZone rejects a zone that is too long or not printable.
 func CheckZone(zone string) error {
 	if len(zone) > maxText {
 		return fmt.Errorf("a zone of %d bytes exceeds the limit of %d", len(zone), maxText)
@@ -324,7 +323,7 @@ func CheckZone(zone string) error {
 	return nil
 }
 
-// CheckAddress refuses what is not host:port, or too long for a configuration.
+// CheckAddress rejects an address that is too long or not host:port.
 func CheckAddress(address string) error {
 	if len(address) > maxText {
 		return fmt.Errorf("an address of %d bytes exceeds the limit of %d", len(address), maxText)
@@ -353,8 +352,7 @@ func ParseKey(text string) (key auth.PublicKey, err error) {
 	return key, auth.CheckKey(key)
 }
 
-// Config is the configuration of the cluster's one group, and the check of the
-// whole genesis.
+// Config validates the genesis and returns the configuration of the cluster's group.
 func (g *Genesis) Config() (*pbft.Config, error) {
 	if err := g.check(); err != nil {
 		return nil, err
@@ -390,7 +388,7 @@ func (g *Genesis) Principals() (map[auth.PublicKey]bool, error) {
 	return out, nil
 }
 
-// First is the genesis' members as the configuration of the first epoch.
+// First returns the configuration of the first epoch.
 func (g *Genesis) First() (*placement.Configuration, error) {
 	c := &placement.Configuration{}
 	for i, n := range g.Nodes {
@@ -403,8 +401,8 @@ func (g *Genesis) First() (*placement.Configuration, error) {
 	return c, nil
 }
 
-// KeySince is when a member got the key that it has in the epoch of c, which
-// knows the epochs before it.
+// KeySince returns when a member started using its key in c. The configuration must
+// include the earlier epochs.
 func (g *Genesis) KeySince(c *pbft.Config, id int) time.Time {
 	if ms := c.Since(id); ms != 0 {
 		return time.UnixMilli(ms).UTC()
@@ -413,7 +411,7 @@ func (g *Genesis) KeySince(c *pbft.Config, id int) time.Time {
 	return created
 }
 
-// Rules say who may change the members.
+// Rules returns the authorization rules for membership changes.
 func (g *Genesis) Rules() (placement.Rules, error) {
 	r := placement.Rules{Renewal: g.Renewal}
 	for _, text := range g.Operators {

@@ -95,32 +95,32 @@ func TestGenesisNotCanonical(t *testing.T) {
 	}
 }
 
-// damages are changes that make a genesis one to refuse, by words of the error.
+// damages maps an expected error text to an edit that makes a genesis invalid.
 var damages = map[string]func(*Genesis){
-	"genesis format 2 is unknown":          func(g *Genesis) { g.Format = 2 },
-	"protocol version 9 is unknown":        func(g *Genesis) { g.Protocol = 9 },
-	"name has 0 characters":                func(g *Genesis) { g.Name = "" },
-	"does not print":                       func(g *Genesis) { g.Name = "a\nb" },
-	"created":                              func(g *Genesis) { g.Created = "yesterday" },
-	"1 to 64 nodes, not 0":                 func(g *Genesis) { g.Nodes = nil },
-	"stands at place 1":                    func(g *Genesis) { g.Nodes[1].ID = 2 },
-	"has the key of node 0":                func(g *Genesis) { g.Nodes[1].Key = g.Nodes[0].Key },
-	"client 0 has the key of node 0":       func(g *Genesis) { g.Clients[0] = g.Nodes[0].Key },
-	"have one address":                     func(g *Genesis) { g.Nodes[1].Address = g.Nodes[0].Address },
-	"is not host:port":                     func(g *Genesis) { g.Nodes[1].Address = "localhost" },
-	"with a port from 1 to 65535":          func(g *Genesis) { g.Nodes[1].Address = "localhost:0" },
-	"neither a name nor an IP address":     func(g *Genesis) { g.Nodes[1].Address = "[a:b:c]:7400" },
-	"address \"a\\x1b":                     func(g *Genesis) { g.Nodes[1].Address = "a\x1b[2K:7400" },
-	"a zone of 256 bytes":                  func(g *Genesis) { g.Nodes[1].Zone = strings.Repeat("z", 256) },
-	"does not print: \"a\\u00a0b\"":        func(g *Genesis) { g.Nodes[1].Zone = "a\u00a0b" }, // as copied from a page
-	"an address of 263 bytes":              func(g *Genesis) { g.Nodes[1].Address = strings.Repeat("a.", 129) + ":7400" },
-	"small order":                          func(g *Genesis) { g.Nodes[1].Key = strings.Repeat("00", 32) },
-	"not in canonical form":                func(g *Genesis) { g.Nodes[1].Key = "ed" + strings.Repeat("ff", 30) + "7f" },
-	"in lower-case hexadecimal":            func(g *Genesis) { g.Nodes[1].Key = strings.ToUpper(g.Nodes[1].Key) },
-	"operator 0: key":                      func(g *Genesis) { g.Operators = []string{"x"} },
-	"tick_ms is 5":                         func(g *Genesis) { g.Params.TickMillis = 5 },
-	"log_slots is 511, allowed are 512 to": func(g *Genesis) { g.Params.LogSlots = 511 },
-	"window_slots is 0":                    func(g *Genesis) { g.Params.WindowSlots = 0 },
+	"genesis format 2 is unknown":            func(g *Genesis) { g.Format = 2 },
+	"protocol version 9 is unknown":          func(g *Genesis) { g.Protocol = 9 },
+	"name has 0 characters":                  func(g *Genesis) { g.Name = "" },
+	"non-printable character":                func(g *Genesis) { g.Name = "a\nb" },
+	"created":                                func(g *Genesis) { g.Created = "yesterday" },
+	"1 to 64 nodes, not 0":                   func(g *Genesis) { g.Nodes = nil },
+	"is at index 1":                          func(g *Genesis) { g.Nodes[1].ID = 2 },
+	"has the key of node 0":                  func(g *Genesis) { g.Nodes[1].Key = g.Nodes[0].Key },
+	"client 0 has the key of node 0":         func(g *Genesis) { g.Clients[0] = g.Nodes[0].Key },
+	"have the same address":                  func(g *Genesis) { g.Nodes[1].Address = g.Nodes[0].Address },
+	"is not host:port":                       func(g *Genesis) { g.Nodes[1].Address = "localhost" },
+	"with a port from 1 to 65535":            func(g *Genesis) { g.Nodes[1].Address = "localhost:0" },
+	"neither a name nor an IP address":       func(g *Genesis) { g.Nodes[1].Address = "[a:b:c]:7400" },
+	"address \"a\\x1b":                       func(g *Genesis) { g.Nodes[1].Address = "a\x1b[2K:7400" },
+	"a zone of 256 bytes":                    func(g *Genesis) { g.Nodes[1].Zone = strings.Repeat("z", 256) },
+	"non-printable character: \"a\\u00a0b\"": func(g *Genesis) { g.Nodes[1].Zone = "a\u00a0b" }, // as copied from a page
+	"an address of 263 bytes":                func(g *Genesis) { g.Nodes[1].Address = strings.Repeat("a.", 129) + ":7400" },
+	"small order":                            func(g *Genesis) { g.Nodes[1].Key = strings.Repeat("00", 32) },
+	"not in canonical form":                  func(g *Genesis) { g.Nodes[1].Key = "ed" + strings.Repeat("ff", 30) + "7f" },
+	"in lower-case hexadecimal":              func(g *Genesis) { g.Nodes[1].Key = strings.ToUpper(g.Nodes[1].Key) },
+	"operator 0: key":                        func(g *Genesis) { g.Operators = []string{"x"} },
+	"tick_ms is 5":                           func(g *Genesis) { g.Params.TickMillis = 5 },
+	"log_slots is 511, but must be 512 to":   func(g *Genesis) { g.Params.LogSlots = 511 },
+	"window_slots is 0":                      func(g *Genesis) { g.Params.WindowSlots = 0 },
 }
 
 func TestGenesisRefusals(t *testing.T) {
@@ -179,9 +179,8 @@ func signedFrame(cfg *pbft.Config, kind pbft.Kind, author int, body []byte) *wir
 		func([]byte) []byte { return make([]byte, wire.SignatureSize) })
 }
 
-// TestViewChangeFitsAFrame: with the most slots that a genesis may name, the
-// largest view-change is a frame, and with one more it would be none, unless
-// the protocol's own bound is lower.
+// TestViewChangeFitsAFrame checks that the largest view-change fits in a frame at the
+// maximum log_slots, and that the limit is tight unless the protocol's is lower.
 func TestViewChangeFitsAFrame(t *testing.T) {
 	for _, n := range []int{1, 4, 7, 10, 31, 64} {
 		g := testGenesis(n)
@@ -223,8 +222,8 @@ func TestViewChangeFitsAFrame(t *testing.T) {
 	}
 }
 
-// TestBatchFitsALogRecord: the largest batch that a genesis may name, with as
-// many digests as a batch can have, is a record of the node's log.
+// TestBatchFitsALogRecord checks that the largest permitted batch fits in a WAL
+// record.
 func TestBatchFitsALogRecord(t *testing.T) {
 	if maxLogRecord != storage.MaxRecord {
 		t.Fatalf("a log record has %d bytes, not %d", storage.MaxRecord, maxLogRecord)
@@ -251,7 +250,7 @@ func TestBatchFitsALogRecord(t *testing.T) {
 	}
 }
 
-// FuzzEpochs reads a directory's closings: whole ones, until the first that is not.
+// FuzzEpochs fuzzes the decoder of stored closing certificates.
 func FuzzEpochs(f *testing.F) {
 	var w wire.Writer
 	for _, next := range []string{"", "a configuration", "another"} {
@@ -271,8 +270,8 @@ func FuzzEpochs(f *testing.F) {
 	})
 }
 
-// Whoever is in a genesis can be named in a later configuration: else no node could
-// ever be replaced.
+// Every valid genesis member must also be valid in a later configuration, or no node
+// could be replaced.
 func TestGenesisCanBeFollowed(t *testing.T) {
 	g := testGenesis(4)
 	g.Nodes[2].Zone, g.Nodes[3].Address = strings.Repeat("\u00fc", 127), strings.Repeat("a", 250)+":7400"

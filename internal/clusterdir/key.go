@@ -62,8 +62,8 @@ func checkPrivate(path string) error {
 	return nil
 }
 
-// WriteKey writes a private key for its owner alone, durably. It refuses to
-// replace a file.
+// WriteKey durably writes a private key that only its owner can read. It fails if the
+// file exists.
 func WriteKey(path string, key ed25519.PrivateKey) error {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {

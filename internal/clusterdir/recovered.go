@@ -11,32 +11,33 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// Recovered is in the genesis of a cluster that goes on from the state of one
-// that lost more than f nodes for good. Every node checks its state against it.
+// Recovered describes the initial state of a cluster that was rebuilt after loss of
+// quorum. Every node verifies its state against it.
 type Recovered struct {
-	Cluster    string `json:"cluster"`   // the lost one's identity, hex
-	Slot       uint64 `json:"slot"`      // the last that is part of the state
-	TimeMillis int64  `json:"time_ms"`   // agreed on then
-	Root       string `json:"root"`      // of the state, hex
-	Signature  string `json:"signature"` // of all else here by the first operator, who is one of the lost cluster too; hex
+	Cluster    string `json:"cluster"`   // ID of the old cluster, hex
+	Slot       uint64 `json:"slot"`      // last executed slot
+	TimeMillis int64  `json:"time_ms"`   // agreed time of that slot
+	Root       string `json:"root"`      // state root, hex
+	Signature  string `json:"signature"` // by the first operator, who also operated the old cluster; hex
 }
 
-// kindRecovery is the kind in the tag of what an operator signs: above those of
-// messages and of package placement, so that no signature is valid in two places.
+// kindRecovery separates the domain of recovery signatures from those of protocol
+// messages and package placement.
 const kindRecovery = 0x81
 
-// Recover makes g the genesis of a cluster that goes on from a state of another.
+// Recover records in g that the cluster starts from another cluster's state.
 func (g *Genesis) Recover(lost wire.Digest, from pbft.Checkpoint) {
 	g.Recovered = &Recovered{Cluster: hex.EncodeToString(lost[:]), Slot: uint64(from.Seq), TimeMillis: from.Time, Root: hex.EncodeToString(from.Root[:])}
 }
 
-// Sign is the first operator's signature under a genesis that Recover made.
+// Sign signs a recovered genesis with the first operator's key.
 func (g *Genesis) Sign(s auth.Signer) {
 	f := wire.EncodeSigned(g.Recovered.statement(g), nil, s.Sign)
 	g.Recovered.Signature = hex.EncodeToString(f.Signature)
 }
 
-// statement names, in place of a cluster, the genesis without its signature.
+// statement returns what the operator signs. The digest of the unsigned genesis takes
+// the place of the cluster ID.
 func (r *Recovered) statement(g *Genesis) wire.Header {
 	unsigned, without := *g, *r
 	without.Signature = ""
@@ -44,7 +45,7 @@ func (r *Recovered) statement(g *Genesis) wire.Header {
 	return wire.Header{Kind: kindRecovery, Cluster: sha256.Sum256(unsigned.Encode()), Author: wire.NoAuthor}
 }
 
-// base is the checkpoint with which the cluster begins.
+// base returns the cluster's initial checkpoint.
 func (r *Recovered) base() (c pbft.Checkpoint, err error) {
 	root, err := hex.DecodeString(r.Root)
 	if err != nil || len(root) != len(c.Root) {

@@ -8,7 +8,7 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// Only an operator decides that a cluster goes on from the state of another.
+// Recovery requires the signature of an operator.
 func TestRecoveredIsSigned(t *testing.T) {
 	g := testGenesis(4)
 	g.Operators = []string{publicHex(101), publicHex(102)}
