@@ -47,7 +47,7 @@ Server CPU time is reported only for a local demo cluster.`,
 	f := cmd.Flags()
 	f.StringVar(&b.workload, "workload", "put", "put, get or mixed (half and half)")
 	f.IntVar(&b.callers, "callers", 16, "`number` of concurrent callers")
-	f.Float64Var(&b.seconds, "seconds", 10, "`time` to measure")
+	f.Float64Var(&b.seconds, "seconds", 10, "duration in `seconds`")
 	f.IntVar(&b.value, "value", 128, "value size in `bytes`")
 	f.IntVar(&b.keys, "keys", 10000, "`number` of keys")
 	f.Float64Var(&b.rate, "rate", 0, "total operations per second (0: unlimited)")

@@ -64,7 +64,7 @@ and the standard deviation of latency is at most 100 ms. Otherwise it exits with
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	cmd.Flags().StringVar(&load, "load", "s", "`size`: s, m, l or xl")
-	cmd.Flags().Float64Var(&b.seconds, "seconds", 60, "`time` to measure")
+	cmd.Flags().Float64Var(&b.seconds, "seconds", 60, "duration in `seconds`")
 	return cmd
 }
 

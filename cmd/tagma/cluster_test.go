@@ -219,7 +219,7 @@ func TestDemo(t *testing.T) {
 	if err := c.stop(); err != nil {
 		t.Errorf("the demo ended with %v", err)
 	}
-	if told := c.stderr.String(); !strings.Contains(told, "node 0 ended: signal: killed") || !strings.Contains(told, "stopped 3 nodes") {
+	if told := c.stderr.String(); !strings.Contains(told, "node 0 exited: signal: killed") || !strings.Contains(told, "stopped 3 nodes") {
 		t.Errorf("the demo told: %s", told)
 	}
 	if log, err := os.ReadFile(filepath.Join(c.dir, nodeFolder(1), logName)); err != nil || !strings.Contains(string(log), "msg=running node=1") ||
@@ -241,7 +241,7 @@ func TestDemoElsewhere(t *testing.T) {
 		var out bytes.Buffer
 		d := &demo{app: &app{out: &out}, genesis: &client.Genesis{}, listen: defaultListen, anyPort: true}
 		d.tell(&demoFile{Gateway: gateway})
-		if strings.Contains(out.String(), defaultListen+" is taken: without --endpoints "+gateway) != told {
+		if strings.Contains(out.String(), defaultListen+" is in use: without --endpoints "+gateway) != told {
 			t.Errorf("%s: %s", gateway, out.String())
 		}
 	}

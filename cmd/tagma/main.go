@@ -1,6 +1,6 @@
 // Command tagma is the one binary: it makes clusters, runs their nodes, and
-// is their command-line client. docs and DESIGN's section 9 state the
-// contract that scripts rely on: flags, exit codes and JSON.
+// is their command-line client. docs/reference/cli.md lists the commands,
+// flags and exit codes that scripts rely on.
 //
 // It is not a library: every subcommand is a file that reads flags, calls
 // client, node or sim, and prints. root.go has what they share.

@@ -32,7 +32,7 @@ func TestRecoverQuorum(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if a := c.run("", "recover", "quorum", "--from", folder(1)); a.code != exitDone || !strings.Contains(a.errors, "LOST") || !strings.Contains(a.out, "nothing was made") {
+	if a := c.run("", "recover", "quorum", "--from", folder(1)); a.code != exitDone || !strings.Contains(a.errors, "LOST") || !strings.Contains(a.out, "dry run") {
 		t.Errorf("of one node: %+v", a)
 	}
 	old, next := c.dir, filepath.Join(t.TempDir(), "next")
@@ -51,7 +51,7 @@ func TestRecoverQuorum(t *testing.T) {
 	}
 	c.becomes("ok ok ok ok", exitDone)
 	c.dir = old
-	if a := c.run("", "get", "last"); a.code != exitFailed || !strings.Contains(a.errors, "ask its operator for the new client folder") {
+	if a := c.run("", "get", "last"); a.code != exitFailed || !strings.Contains(a.errors, "ask its operator for the new client directory") {
 		t.Errorf("a client of the lost cluster: %+v", a)
 	}
 	c.dir = next

@@ -241,14 +241,27 @@ Exit codes:
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.PersistentFlags().StringVarP(&a.format, "write-out", "w", "simple", "output `format`: simple, json, table or fields")
-	root.AddCommand(a.initCmd(), a.startCmd(), a.demoCmd(), a.gatewayCmd(), a.putCmd(), a.getCmd(), a.delCmd(), a.txnCmd(),
-		a.watchCmd(), a.compactionCmd(), a.leaseCmd(), a.lockCmd(), a.electCmd(), a.authCmd(), a.userCmd(), a.roleCmd(), a.loadCmd(), a.dumpCmd(), a.snapshotCmd(), a.restoreCmd(), a.importCmd(), a.statusCmd(), a.nodeCmd(), a.upgradeCmd(), a.recoverCmd(), a.backupCmd(), a.verifyCmd(), a.evidenceCmd(), a.benchCmd(), a.checkCmd(), a.simCmd(), a.configCmd(), a.versionCmd())
+	addSection(root, "Key-value", a.putCmd(), a.getCmd(), a.delCmd(), a.txnCmd(), a.watchCmd(), a.compactionCmd(), a.leaseCmd(), a.lockCmd(), a.electCmd())
+	addSection(root, "Cluster", a.demoCmd(), a.initCmd(), a.startCmd(), a.gatewayCmd(), a.statusCmd(), a.nodeCmd(), a.upgradeCmd(), a.configCmd(), a.evidenceCmd())
+	addSection(root, "Authentication", a.authCmd(), a.userCmd(), a.roleCmd())
+	addSection(root, "Backup and migration", a.loadCmd(), a.dumpCmd(), a.importCmd(), a.snapshotCmd(), a.backupCmd(), a.verifyCmd(), a.restoreCmd(), a.recoverCmd())
+	addSection(root, "Testing", a.benchCmd(), a.checkCmd(), a.simCmd())
+	root.AddCommand(a.versionCmd())
 	for _, cmd := range root.Commands() {
 		for _, sub := range cmd.Commands() {
 			sub.Example = strings.ReplaceAll(sub.Example, "tagma …", cmd.CommandPath()) // a leaf does not know its group
 		}
 	}
 	return root
+}
+
+// addSection adds commands to root under one heading of its help.
+func addSection(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + " commands:"})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+		root.AddCommand(cmd)
+	}
 }
 
 // prints reports whether a command has an output format. All have simple and json.

@@ -70,14 +70,14 @@ func TestUsageErrors(t *testing.T) {
 		{"get", "takes a key"},
 		{"get a b c", "takes a key"},
 		{"get --limit x a", "invalid argument"},
-		{"get --limit -1 a", "are not negative"},
+		{"get --limit -1 a", "must not be negative"},
 		{"get --order SIDEWAYS a", "unknown order"},
-		{"get --keys-only --count-only a", "exclude each other"},
+		{"get --keys-only --count-only a", "mutually exclusive"},
 		{"get --prefix a b", "take one key"},
 		{"get -w yaml a", "unknown output format"},
-		{"get -w table --print-value-only a", "go with -w simple"},
+		{"get -w table --print-value-only a", "require -w simple"},
 		{"put", "takes a key and a value"},
-		{"del --prefix --from-key a", "exclude each other"},
+		{"del --prefix --from-key a", "mutually exclusive"},
 		{"evidence forge", `unknown command "evidence forge"`},
 		{"evidence show", "takes an id"},
 		{"evidence verify", "takes one or more files"},
@@ -86,11 +86,11 @@ func TestUsageErrors(t *testing.T) {
 		{"load - --from-line 0", "--from-line is 0"},
 		{"dump x", "takes no arguments"},
 		{"init", "--dir is missing"},
-		{"init --dir " + empty, "either --nodes or --node"},
-		{"init --dir " + empty + " --nodes 4 --node a", "either --nodes or --node"},
+		{"init --dir " + empty, "exactly one of --nodes and --node"},
+		{"init --dir " + empty + " --nodes 4 --node a", "exactly one of --nodes and --node"},
 		{"init --dir " + empty + " --nodes 65", "1 to 64 nodes"},
-		{"init --dir " + empty + " --node a:x", "names no node"},
-		{"init --dir " + empty + " --node a --node a", "have one address"},
+		{"init --dir " + empty + " --node a:x", "not a valid node address"},
+		{"init --dir " + empty + " --node a --node a", "have the same address"},
 		{"init --dir " + empty + " --node a:b:c", "neither a name nor an IP address"},
 		{"init --dir " + empty + " --node [a:b:c]:7400", "neither a name nor an IP address"},
 		{"demo --nodes 0", "1 to 64 nodes"},
@@ -107,7 +107,7 @@ func TestUsageErrors(t *testing.T) {
 		{"sim --nodes 65", "--nodes is 65; give 1 to 64"},
 		{"sim --nodes -1", "--nodes is -1"},
 		{"sim --nodes 3 --byzantine lie", "no replica may be Byzantine"},
-		{"sim --crash --byzantine lie", "nobody is Byzantine"},
+		{"sim --crash --byzantine lie", "cannot be combined with --byzantine"},
 		{"sim --replay " + wrongReplay, "--nodes is -1"},
 		{"help nosuch", "unknown command"},
 		{"help config nosuch", "unknown command"},
@@ -116,7 +116,7 @@ func TestUsageErrors(t *testing.T) {
 		{"sim --tier paper", "unknown tier"},
 		{"sim --story s --runs 2", "one run, not 2"},
 		{"config frobnicate", "unknown command"},
-		{"config check", "takes a folder"},
+		{"config check", "takes a directory"},
 		{"version x", "takes no arguments"},
 	} {
 		code, stdout, stderr := tagma(t, "", strings.Fields(c.line)...)
@@ -254,7 +254,7 @@ func TestLostKey(t *testing.T) {
 	copyFile(t, filepath.Join(dir, "operator", client.KeyFile), filepath.Join(dir, "client", client.KeyFile))
 	os.Chmod(filepath.Join(dir, "client", client.KeyFile), 0o600)
 	_, _, stderr := tagma(t, "", "get", "a", "--dir", dir, "-w", "json")
-	if !strings.Contains(stderr, "is no client of this cluster\",") || !strings.Contains(stderr, `"next":"restore both files`) {
+	if !strings.Contains(stderr, "is not a client key of this cluster\",") || !strings.Contains(stderr, `"next":"restore both files`) {
 		t.Errorf("another's key: %s", stderr)
 	}
 }
@@ -384,7 +384,7 @@ func TestDemoRefusals(t *testing.T) {
 		"--byzantine 4=lie":                   "names no node",
 		"--byzantine lie":                     "names no node",
 		"--byzantine 1=rude":                  "unknown behaviour",
-		"--byzantine 1=lie --byzantine 2=lie": "cannot stand 2 that misbehave",
+		"--byzantine 1=lie --byzantine 2=lie": "cannot tolerate 2 Byzantine nodes",
 		"--nodes 7":                           "holds a cluster of 4 nodes, not 7",
 	} {
 		if line == "--nodes 7" {

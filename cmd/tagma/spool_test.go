@@ -21,7 +21,7 @@ func TestLogThatNobodyReads(t *testing.T) {
 	log.flush()
 	w.Close()
 	text := <-read
-	if !strings.Contains(text, "line 0\n") || !strings.Contains(text, "lines of this log were dropped") {
+	if !strings.Contains(text, "line 0\n") || !strings.Contains(text, "log lines were dropped") {
 		t.Errorf("the log begins %.60q and ends %q", text, text[max(0, len(text)-100):])
 	}
 }

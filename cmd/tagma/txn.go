@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -46,7 +47,7 @@ together to just under 1.5 MiB.`,
 			if interactive {
 				prompt = func(s string) { fmt.Fprintln(a.out, s) }
 			}
-			op, err := parseTxn(a.input(cmd.Context()), prompt)
+			op, err := parseTxn(a.input(cmd.Context()), prompt, isRegularFile(a.in))
 			if _, ok := errors.AsType[*failure](err); ok {
 				return err
 			}
@@ -62,16 +63,18 @@ together to just under 1.5 MiB.`,
 }
 
 // parseTxn reads etcdctl's text form. prompt, if not nil, is told each part.
-func parseTxn(in io.Reader, prompt func(string)) (op kv.Txn, err error) {
+// With toEOF it reads past the third blank line and rejects any text there.
+func parseTxn(in io.Reader, prompt func(string), toEOF bool) (op kv.Txn, err error) {
 	lines := input.NewLines(input.Text(input.Limit(in, maxTxnText), nil), maxTxnText)
-	number := 0
+	number, eof := 0, false
 	part := func(title string, each func(line string) error) error {
-		if prompt != nil {
+		if prompt != nil && title != "" {
 			prompt(title)
 		}
 		for count := 1; ; count++ {
 			line, err := lines.Next()
 			number++
+			eof = err == io.EOF
 			text := strings.TrimSpace(string(line))
 			switch _, large := errors.AsType[input.LimitError](err); {
 			case large:
@@ -110,7 +113,22 @@ func parseTxn(in io.Reader, prompt func(string)) (op kv.Txn, err error) {
 			return err
 		})
 	}
+	for toEOF && !eof && err == nil {
+		err = part("", func(line string) error {
+			return fmt.Errorf("unexpected text %.80q after the third blank line, which ends the transaction", line)
+		})
+	}
 	return op, err
+}
+
+// isRegularFile reports whether r can be read to its end without waiting for a writer.
+func isRegularFile(r io.Reader) bool {
+	f, ok := r.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode().IsRegular()
 }
 
 var compareTargets = map[string]kv.Target{

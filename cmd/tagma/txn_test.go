@@ -24,7 +24,7 @@ get --prefix users/ --limit 3
 del a m
 
 put key1 created
-`), nil)
+`), nil, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func TestParseTxnParts(t *testing.T) {
 		"mod(\"a\") = \"1\"":                  {1, 0, 0},
 		"  mod(\"a\") = \"1\"  \n \n get a\n": {1, 1, 0},
 	} {
-		op, err := parseTxn(strings.NewReader(text), nil)
+		op, err := parseTxn(strings.NewReader(text), nil, false)
 		if got := [3]int{len(op.Compares), len(op.Then), len(op.Else)}; err != nil || got != want {
 			t.Errorf("%q: %v, %v, want %v", text, got, err, want)
 		}
@@ -67,24 +67,24 @@ func TestParseTxnParts(t *testing.T) {
 func TestParseTxnErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"mod\n":                         "line 1: \"mod\" is no compare",
-		"lease(\"a\") = \"1\"\n":        "is none of value, mod, create and version",
+		"lease(\"a\") = \"1\"\n":        "is not value, mod, create or version",
 		"mod(a) = \"1\"\n":              "the key in",
 		"mod(\"a\" = \"1\"\n":           "no ) after the key",
-		"mod(\"a\") ~ \"1\"\n":          "is none of =, !=, < and >",
+		"mod(\"a\") ~ \"1\"\n":          "is not =, !=, < or >",
 		"mod(\"a\") == \"1\"\n":         "\"==\" is none of",
 		"mod(\"a\") = 1\n":              "the operand in",
 		"mod(\"a\") = \"x\"\n":          "is not a number",
-		"mod(\"a\") = \"1\" x\n":        "is left over",
-		"\nfetch a\n":                   "line 2: \"fetch\" is none of put, get and del",
+		"mod(\"a\") = \"1\" x\n":        "unexpected trailing text",
+		"\nfetch a\n":                   "line 2: \"fetch\" is not put, get or del",
 		"\nput a\n":                     "put does not take 1 arguments",
 		"\nput \"a\n":                   "double quotes",
 		"\nput 'a\n":                    "the quote is not closed",
 		"\nget --frobnicate a\n":        "unknown flag",
 		"\nget --sort-by NOISE a\n":     "unknown sort target",
 		"\nget \"\"\n":                  "the key is empty",
-		"\ndel --prefix --from-key a\n": "exclude each other",
+		"\ndel --prefix --from-key a\n": "mutually exclusive",
 	} {
-		if _, err := parseTxn(strings.NewReader(text), nil); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := parseTxn(strings.NewReader(text), nil, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}
@@ -96,7 +96,7 @@ func FuzzParseTxn(f *testing.F) {
 	f.Add([]byte("value(\"a\\x00\") = 'b'\ncreate(\"c\") != \"9\"\n\nget --order DESCEND --sort-by MODIFY 'a b' \"z\"\n\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		mutation.Around(t, text, func(text []byte) {
-			parseTxn(bytes.NewReader(text), nil)
+			parseTxn(bytes.NewReader(text), nil, false)
 		})
 	})
 }
