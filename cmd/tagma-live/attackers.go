@@ -71,7 +71,7 @@ func attackerCmd() *cobra.Command {
 			}
 			return do(a)
 		}}
-	cmd.Flags().Float64Var(&a.share, "share", 0, "of all processors")
+	cmd.Flags().Float64Var(&a.share, "share", 0, "fraction of total CPU capacity to consume")
 	return cmd
 }
 

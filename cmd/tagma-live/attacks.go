@@ -152,14 +152,15 @@ func attacksCmd() *cobra.Command {
 	t := &trial{}
 	cmd := &cobra.Command{
 		Use:   "attacks",
-		Short: "Measure the throughput that is left under attack",
-		Long: `Attacks measures the puts of an honest client without an attack, under it, and while
-a loop burns as much CPU as the attacker did, in turns. An attacker is a process of
-this computer, so its own CPU time costs throughput too: "kept" is the share of the
-throughput without an attack, "at first" that before things have settled, "of burn"
-the share of the throughput beside the loop.
-"Cost of a put" is the CPU time of the nodes and the honest client for one, against
-the same without an attack: it holds on a busy computer too.`,
+		Short: "Measure throughput under attack",
+		Long: `Attacks measures an honest client's put throughput in three alternating conditions:
+with no attack (the baseline), under attack, and with a busy loop that uses as much
+CPU as the attacker did. The attacker runs locally and competes for CPU.
+
+  kept           throughput under attack, relative to the baseline
+  at first       the same, during the warm-up
+  of burn        throughput under attack, relative to the busy-loop run
+  cost of a put  node and client CPU time per put, relative to the baseline`,
 		Example: "  tagma-live attacks --only junk --only fetches --during 4s --pairs 3",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -172,12 +173,12 @@ the same without an attack: it holds on a busy computer too.`,
 		names = append(names, a.name)
 	}
 	f := cmd.Flags()
-	f.StringVar(&t.binary, "tagma", "bin/tagma", "the `binary` to try")
+	f.StringVar(&t.binary, "tagma", "bin/tagma", "the `binary` to test")
 	f.StringSliceVar(&t.only, "only", nil, "`NAME` of an attack; may be repeated: "+strings.Join(names, ", "))
-	f.DurationVar(&t.during, "during", 4*time.Second, "`time` of each measurement, after a second to settle, or what a slow primary has until it is left")
+	f.DurationVar(&t.during, "during", 4*time.Second, "`duration` of each measurement, after a warm-up of 1s (longer for a slow primary)")
 	f.IntVar(&t.pairs, "pairs", 2, "`number` of measurements of each kind")
-	f.IntVar(&t.callers, "callers", 64, "`number` of honest callers at once")
-	f.StringVar(&t.folder, "profiles", "", "`folder` for CPU profiles and metrics of the nodes under each attack")
+	f.IntVar(&t.callers, "callers", 64, "`number` of concurrent honest callers")
+	f.StringVar(&t.folder, "profiles", "", "`directory` for CPU profiles and metrics of the nodes under each attack")
 	return cmd
 }
 

@@ -35,11 +35,11 @@ func flipsCmd() *cobra.Command {
 	f := &flips{}
 	cmd := &cobra.Command{
 		Use:   "flips",
-		Short: "Turn a bit in a stopped replica's files, and start it again",
-		Long: `Flips turns one bit in a random place of the log, of the rows and of the small files
-of a stopped replica, each in turn, and starts it. It may refuse to start, stop later,
-repair itself, or not be harmed: but it may not contradict the others when it is asked
-for all rows. A replica that refuses gets its bit back, and must then vote again.`,
+		Short: "Flip a bit in a stopped replica's files and restart it",
+		Long: `Flips corrupts one random bit in a stopped replica's WAL, state database or metadata
+files, then restarts it. The replica may refuse to start, stop later, repair itself
+or be unaffected, but it must never return data that contradicts the others. If it
+refuses to start, the bit is restored and the replica must rejoin consensus.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			dir, remove, err := scratch()
@@ -51,8 +51,8 @@ for all rows. A replica that refuses gets its bit back, and must then vote again
 			return f.run(cmd.Context(), dir)
 		},
 	}
-	cmd.Flags().StringVar(&f.binary, "tagma", "bin/tagma", "the `binary` to try")
-	cmd.Flags().IntVar(&f.count, "count", 30, "`number` of bits")
+	cmd.Flags().StringVar(&f.binary, "tagma", "bin/tagma", "the `binary` to test")
+	cmd.Flags().IntVar(&f.count, "count", 30, "`number` of bit flips")
 	return cmd
 }
 

@@ -52,11 +52,11 @@ func killsCmd() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "kills",
-		Short: "kill -9 of one replica or all, again and again, under load",
-		Long: `Kills runs a cluster under load and ends one replica, or all, as kill -9 does. A
-cycle is over when each killed replica votes again. Some kills wait until the
-victim is in the middle of a view change, of a state transfer or of a flush.
-Every acknowledged write is looked for, and every history checked.`,
+		Short: "Repeatedly kill -9 one or all replicas under load",
+		Long: `Kills runs a cluster under load and sends SIGKILL to one or all replicas. A cycle
+ends when every killed replica votes again. Some kills are timed to interrupt a view
+change, a state transfer or a flush. It verifies that no acknowledged write is lost
+and checks every client history.`,
 		Example: "  tagma-live kills --single 200 --all 50",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -74,14 +74,14 @@ Every acknowledged write is looked for, and every history checked.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&k.binary, "tagma", "bin/tagma", "the `binary` to try")
-	f.StringVar(&k.dir, "dir", "", "new `folder` for the cluster, kept (default: a temporary one, kept after a violation)")
+	f.StringVar(&k.binary, "tagma", "bin/tagma", "the `binary` to test")
+	f.StringVar(&k.dir, "dir", "", "new `directory` for the cluster, kept (default: a temporary one, kept after a violation)")
 	f.IntVar(&k.nodes, "nodes", 4, "`number` of nodes")
 	f.IntVar(&k.single, "single", 40, "`cycles` that kill one replica")
-	f.IntVar(&k.all, "all", 10, "`cycles` that kill all")
+	f.IntVar(&k.all, "all", 10, "`cycles` that kill all replicas")
 	f.DurationVar(&k.limit, "limit", time.Hour, "`time` after which no further cycle begins")
-	f.DurationVar(&k.period, "period", 0, "`time` between the beginnings of two operations of each of the 14 callers (0: no pause)")
-	f.BoolVar(&asJSON, "json", false, "print one object")
+	f.DurationVar(&k.period, "period", 0, "`interval` between operations for each of the 14 callers (0: no pause)")
+	f.BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 

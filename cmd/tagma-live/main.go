@@ -27,7 +27,7 @@ import (
 func main() {
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, cancel)
-	root := &cobra.Command{Use: "tagma-live", Short: "Try real clusters with faults and attacks",
+	root := &cobra.Command{Use: "tagma-live", Short: "Test real clusters under faults and attacks",
 		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
 	root.AddCommand(killsCmd(), attacksCmd(), flipsCmd(), soakCmd(), showCmd(), attackerCmd())
 	err := root.ExecuteContext(ctx)

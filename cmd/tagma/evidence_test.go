@@ -130,7 +130,7 @@ func TestEvidenceOutlivesARestart(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "item")
 	text := c.ok("", "evidence", "show", before[0][:12], "--out", file)
-	for _, part := range []string{"equivocation against replica 2, signed", fmt.Sprint("by replica 2, view ", views[before[0]]), "Only who holds the key of replica 2"} {
+	for _, part := range []string{"equivocation against replica 2, signed", fmt.Sprint("by replica 2, view ", views[before[0]]), "Only the holder of replica 2's private key"} {
 		if !strings.Contains(text, part) {
 			t.Errorf("show does not say %q: %s", part, text)
 		}

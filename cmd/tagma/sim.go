@@ -2,10 +2,12 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -152,12 +154,26 @@ func (s *simulation) readReplay() error {
 	if err != nil {
 		return err
 	}
-	var script sim.Script
-	if err := json.Unmarshal(text, &script); err != nil || script.Format != sim.ScriptFormat || script.Choices == nil {
-		return &failure{cause: s.replay + " is not a replay file for this build", next: "give one that `tagma sim` wrote"}
+	script, err := decodeReplay(text)
+	if err != nil {
+		return &failure{cause: fmt.Sprintf("%s is not a valid replay file: %.300s", s.replay, err), next: "use a file that `tagma sim` wrote"}
 	}
 	s.runs, s.seed, s.options = 1, script.Seed, script.Options
 	return nil
+}
+
+func decodeReplay(text []byte) (script sim.Script, err error) {
+	err = json.Unmarshal(text, &script)
+	switch syntax, malformed := errors.AsType[*json.SyntaxError](err); {
+	case malformed:
+		err = fmt.Errorf("line %d: %w", 1+bytes.Count(text[:max(syntax.Offset-1, 0)], []byte("\n")), err)
+	case err != nil:
+	case script.Format != sim.ScriptFormat:
+		err = fmt.Errorf(`"format" is %d, and this build reads format %d`, script.Format, sim.ScriptFormat)
+	case script.Choices == nil:
+		err = errors.New(`"choices" is missing`)
+	}
+	return script, err
 }
 
 // run makes all runs on two workers and reports.
