@@ -89,7 +89,7 @@ func (a *app) userCmd() *cobra.Command {
 	})
 	for _, cmd := range []*cobra.Command{add, passwd, login} {
 		cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
-			return noPassword(args[0], "run `"+cmd.CommandPath()+" %s`, and the password when it is asked for, or on standard input")
+			return noPassword(args[0], "run `"+cmd.CommandPath()+" %s` and enter the password at the prompt or on standard input")
 		}
 	}
 	cmd.AddCommand(add, passwd, login,

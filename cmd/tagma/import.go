@@ -45,7 +45,7 @@ gateway. Users and roles are not imported, because etcd stores passwords differe
 			if follow && from.snapshot != "" {
 				return usage("use --endpoint, or omit --follow", "--follow needs a running etcd, not a snapshot")
 			}
-			if err := noPassword(from.login, "type --etcd-user %s, and the password when it is asked for, or on standard input"); err != nil {
+			if err := noPassword(from.login, "use --etcd-user %s and enter the password at the prompt or on standard input"); err != nil {
 				return err
 			}
 			return a.with(func(c *client.Client) error {

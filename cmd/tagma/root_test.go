@@ -114,7 +114,7 @@ func TestUsageErrors(t *testing.T) {
 		{"completion nosuch", "no completion for"},
 		{"sim --runs 0", "--runs is 0"},
 		{"sim --tier paper", "unknown tier"},
-		{"sim --story s --runs 2", "one run, not 2"},
+		{"sim --story s --runs 2", "a single run, not 2"},
 		{"config frobnicate", "unknown command"},
 		{"config check", "takes a directory"},
 		{"version x", "takes no arguments"},
@@ -133,11 +133,11 @@ func TestUsageErrors(t *testing.T) {
 // says what to type, and does not repeat the password.
 func TestNoPasswordInArguments(t *testing.T) {
 	for line, next := range map[string]string{
-		"user add ann:pw":                             "type `tagma user add ann`",
-		"user passwd ann:pw":                          "type `tagma user passwd ann`",
-		"user login ann:pw":                           "type `tagma user login ann`",
-		"get a --user ann:pw":                         "type `tagma user login ann` once, then --user ann",
-		"import etcd --endpoint a --etcd-user ann:pw": "type --etcd-user ann",
+		"user add ann:pw":                             "run `tagma user add ann`",
+		"user passwd ann:pw":                          "run `tagma user passwd ann`",
+		"user login ann:pw":                           "run `tagma user login ann`",
+		"get a --user ann:pw":                         "run `tagma user login ann` once, then --user ann",
+		"import etcd --endpoint a --etcd-user ann:pw": "use --etcd-user ann",
 	} {
 		code, _, stderr := tagma(t, "", strings.Fields(line)...)
 		if code != exitUsage || !strings.Contains(stderr, next) || strings.Contains(stderr, "pw") {

@@ -66,12 +66,12 @@ func TestParseTxnParts(t *testing.T) {
 
 func TestParseTxnErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"mod\n":                         "line 1: \"mod\" is no compare",
+		"mod\n":                         "line 1: invalid comparison \"mod\"",
 		"lease(\"a\") = \"1\"\n":        "is not value, mod, create or version",
 		"mod(a) = \"1\"\n":              "the key in",
 		"mod(\"a\" = \"1\"\n":           "no ) after the key",
 		"mod(\"a\") ~ \"1\"\n":          "is not =, !=, < or >",
-		"mod(\"a\") == \"1\"\n":         "\"==\" is none of",
+		"mod(\"a\") == \"1\"\n":         "\"==\" is not =, !=, < or >",
 		"mod(\"a\") = 1\n":              "the operand in",
 		"mod(\"a\") = \"x\"\n":          "is not a number",
 		"mod(\"a\") = \"1\" x\n":        "unexpected trailing text",

@@ -15,7 +15,7 @@ import (
 
 const (
 	pemType    = "PRIVATE KEY"
-	restoreKey = "restore the key file from a backup; it cannot be regenerated"
+	restoreKey = "restore the file from a copy; a key cannot be regenerated"
 )
 
 // ReadKey reads a private key: PEM of PKCS#8, Ed25519. It refuses a file that
