@@ -1,6 +1,8 @@
 package machineid
 
 import (
+	"errors"
+
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -15,12 +17,13 @@ type History struct {
 	storeResult, foreignResult bool // a successful key-value result; one that does not decode
 	storeWrite, foreignCall    bool // a key-value write; an operation that does not decode
 	rejected                   bool // the key-value machine has refused such an operation
+	invalidCall, anyResult     bool // a key-value operation that breaks a rule, such as an empty key; a result of any kind
 	wraps                      bool // Machine gave a key-value result for a logged operation
 }
 
 // AddResult takes a result that the directory's machine once returned.
 func (h *History) AddResult(result []byte) {
-	h.Used = true
+	h.Used, h.anyResult = true, true
 	switch r, err := kv.DecodeResult(result); {
 	case err != nil:
 		h.foreignResult = true
@@ -39,7 +42,9 @@ func (h *History) AddCall(call machine.Call) {
 		return
 	}
 	h.Used = true
-	h.foreignCall = h.foreignCall || err != nil
+	malformed := errors.Is(err, kv.CodeMalformed)
+	h.foreignCall = h.foreignCall || malformed
+	h.invalidCall = h.invalidCall || err != nil && !malformed
 	h.storeWrite = h.storeWrite || err == nil
 	h.wraps = h.wraps || answersAsStore(h.Machine, call)
 }
@@ -48,10 +53,12 @@ func (h *History) AddCall(call machine.Call) {
 // the samples do not tell, or if Machine gives key-value results as the writer did.
 // An inference from operations alone is not certain: clients can send anything.
 func (h *History) Writer() (id ID, certain bool) {
+	// Ordinary clients send invalid calls too, so those count only if no result tells more.
+	foreignCall := h.foreignCall || h.invalidCall && !h.anyResult
 	switch {
-	case h.foreignResult, h.foreignCall && !h.storeWrite && !h.rejected:
+	case h.foreignResult, foreignCall && !h.storeWrite && !h.rejected:
 		return ID{Kind: Custom}, h.foreignResult
-	case !h.wraps && (h.storeResult || h.storeWrite && !h.foreignCall):
+	case !h.wraps && (h.storeResult || h.storeWrite && !foreignCall):
 		return ID{Kind: KeyValue}, h.storeResult
 	}
 	return ID{}, false

@@ -76,6 +76,7 @@ func TestHistoryAcceptsItsWriter(t *testing.T) {
 	}{
 		{kv.Machine{}, silent{}, [][]byte{put}},
 		{kv.Machine{}, silent{}, [][]byte{{0xee}, kv.Range{Interval: kv.Prefix([]byte("k"))}.Encode()}},
+		{kv.Machine{}, silent{}, [][]byte{kv.Put{}.Encode(), kv.Range{Interval: kv.Prefix([]byte("k"))}.Encode()}},
 		{wrapper{}, silent{}, [][]byte{put}},
 		{envelope{}, kv.Machine{}, [][]byte{append([]byte{0xee}, put...)}},
 		{silent{}, kv.Machine{}, [][]byte{put}},
