@@ -20,6 +20,6 @@
 // connections at 8 times. `tagma gateway` sets a limit; a program that embeds a Gateway must
 // set its own.
 //
-// Departures from etcd stand in docs/api/etcd.md. Sources: etcd's
+// Departures from etcd stand in docs/reference/etcd-compatibility.md. Sources: etcd's
 // server/etcdserver/api/v3rpc and api/v3 (v3.7) for texts and order of checks.
 package gateway

@@ -7,7 +7,7 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// The rows of docs/attacks.md that no other test is about.
+// The rows of docs/internals/threat-model.md that no other test is about.
 
 // Votes for slots that no window holds are not even paid for, and leave nothing.
 func TestVotesBeyondTheWatermarks(t *testing.T) {
