@@ -43,11 +43,20 @@ func (a *app) surveyCluster(ctx context.Context, c *client.Client) (health.Repor
 	if err != nil {
 		return health.Report{}, err
 	}
-	if id.Kind == machineid.Custom {
-		if c, err = client.Open(client.Options{Dir: a.dir, Keyspace: string(pbft.ClusterKeyspace)}); err != nil {
+	if id.Kind == machineid.Custom || id.Kind == "" {
+		cluster, err := client.Open(client.Options{Dir: a.dir, Keyspace: string(pbft.ClusterKeyspace)})
+		if err != nil {
 			return health.Report{}, err
 		}
-		defer c.Close()
+		defer cluster.Close()
+		report := health.Survey(ctx, cluster, a.timeout)
+		if unreachable := report.Groups[0].Protocol == 0; unreachable || id.Kind == machineid.Custom {
+			return report, nil
+		}
+		// The nodes have just started, or are too old to name their machine.
+		if id, err = a.clusterMachine(ctx, cluster); err != nil || id.Kind == machineid.Custom {
+			return report, err
+		}
 	}
 	return health.Survey(ctx, c, a.timeout), nil
 }

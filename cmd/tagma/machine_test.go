@@ -4,6 +4,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"net"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -24,9 +26,35 @@ func (tallyMarks) Execute(rows machine.Rows, _ machine.Call) []byte {
 	return marks
 }
 
+// statusBeforeStart starts `tagma status` and returns once it has failed several times to
+// connect to the address.
+func statusBeforeStart(c *cluster, address string) <-chan answer {
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	done := make(chan answer, 1)
+	go func() {
+		defer func() { _ = listener.Close() }() // ends Accept if status fails early
+		done <- c.run("", "status", "--timeout", "1m")
+	}()
+	for i := 0; i < 6 && err == nil; i++ {
+		var conn net.Conn
+		if conn, err = listener.Accept(); err == nil {
+			err = conn.Close()
+		}
+	}
+	if err := errors.Join(err, listener.Close()); err != nil {
+		c.t.Fatal(err)
+	}
+	return done
+}
+
 func TestStatusDoesNotCallACustomMachine(t *testing.T) {
 	c := &cluster{t: t, dir: filepath.Join(t.TempDir(), "cluster")}
-	c.ok("", "init", "--node", testport.Address(t))
+	address := testport.Address(t)
+	c.ok("", "init", "--node", address)
+	early := statusBeforeStart(c, address)
 	n, err := node.Start(node.Options{Dir: filepath.Join(c.dir, nodeFolder(0)), Machine: tallyMarks{}})
 	if err != nil {
 		t.Fatal(err)
@@ -37,6 +65,9 @@ func TestStatusDoesNotCallACustomMachine(t *testing.T) {
 			t.Error(err)
 		}
 	})
+	if a := <-early; strings.Contains(a.out, "unknown") || !strings.Contains(a.out, "protocol") {
+		t.Errorf("status that began before the node: %+v", a)
+	}
 	c.becomes("ok", exitDone)
 	app, err := client.Open(client.Options{Dir: c.dir})
 	if err != nil {

@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"encoding/hex"
+	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
@@ -15,9 +16,12 @@ const surveys = 3
 
 // Survey queries all replicas and judges their answers. The timeout applies to each query.
 func Survey(ctx context.Context, c *client.Client, timeout time.Duration) Report {
-	asking, cancel := context.WithTimeout(ctx, min(timeout, time.Second))
-	versions := c.Versions(asking) // also follows the group into later epochs
-	cancel()
+	askVersions := func(limit time.Duration) client.Versions {
+		asking, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return c.Versions(asking)
+	}
+	versions := askVersions(min(timeout, time.Second)) // also follows the group into later epochs
 	cfg := c.Config()
 	read := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, Limit: 1}.Encode()
 	var g Group
@@ -43,6 +47,9 @@ func Survey(ctx context.Context, c *client.Client, timeout time.Duration) Report
 		if !again || ctx.Err() != nil {
 			break
 		}
+	}
+	if slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Verdict == OK && versions[r.ID].Supported == 0 }) {
+		versions = askVersions(min(timeout, client.DefaultTimeout)) // a node has started during the survey
 	}
 	g.Protocol = versions.Active()
 	for id := range g.Replicas {
