@@ -96,7 +96,7 @@ func TestWrongMachineIsRefused(t *testing.T) {
 	for _, x := range []struct {
 		right, wrong machine.Machine
 		op           []byte
-	}{{appender{}, nil, []byte("text")}, {nil, appender{}, kv.Put{Key: []byte("k")}.Encode()}} {
+	}{{appender{}, kv.Machine{}, []byte("text")}, {nil, appender{}, kv.Put{Key: []byte("k")}.Encode()}} {
 		for _, signed := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%T,checkpoint=%v", x.right, signed), func(t *testing.T) {
 				c := newCluster(t, 1, func(g *client.Genesis) {
@@ -147,6 +147,50 @@ func TestChangedMachineIsRefusedAndRenamedOneIsNot(t *testing.T) {
 	c.dirs[0] = crashed
 	c.startMachine(renamed{}, 0)
 	c.wantResult("b", "ab")
+}
+
+// wrapper is the key-value machine, as a program might wrap it to add metrics.
+type wrapper struct{ kv.Machine }
+
+// `tagma backup` and `tagma recover quorum` pass no machine. They work wherever the
+// key-value machine provably reaches the right state, as they did in the first release.
+func TestOfflineToolsWithoutTheMachine(t *testing.T) {
+	for _, x := range []struct {
+		m          machine.Machine
+		signed     bool
+		afterCrash error
+	}{{wrapper{}, true, nil}, {wrapper{}, false, ErrWrongMachine}, {appender{}, true, ErrWrongMachine}} {
+		t.Run(fmt.Sprintf("%T,checkpoint=%v", x.m, x.signed), func(t *testing.T) {
+			c := newCluster(t, 1, func(g *client.Genesis) {
+				if !x.signed {
+					g.Params.QuietTicks = 6000
+				}
+			})
+			c.startMachine(x.m, 0)
+			_, err := c.app("default").Do(t.Context(), kv.Put{Key: []byte("k")}.Encode())
+			if c.check(err); x.signed {
+				c.checkpointed(0)
+			}
+			for dir, want := range map[string]error{c.crashCopy(0): x.afterCrash, c.dirs[0]: nil} {
+				if _, err := Salvage(t.TempDir(), []string{dir}); !errors.Is(err, want) {
+					t.Errorf("Salvage: got %v, want %v", err, want)
+				}
+				if !x.signed {
+					continue
+				}
+				backup := t.TempDir()
+				if _, err := WriteBackup(nil, dir, backup); !errors.Is(err, want) {
+					t.Errorf("WriteBackup: got %v, want %v", err, want)
+				} else if err == nil {
+					_, own := Restore(x.m, backup, NewCluster{DryRun: true})
+					_, other := Restore(kv.Machine{}, backup, NewCluster{DryRun: true})
+					if own != nil || !errors.Is(other, ErrWrongMachine) {
+						t.Errorf("Restore with its machine: %v; with another: %v", own, other)
+					}
+				}
+			}
+		})
+	}
 }
 
 func TestEmptyDirectoryOfACustomCluster(t *testing.T) {

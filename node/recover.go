@@ -32,14 +32,14 @@ type NewCluster struct {
 
 // Recover builds a new cluster from the directories of the surviving nodes after
 // permanent loss of quorum, as `tagma recover quorum` does. The nodes must be
-// stopped; their directories are not changed. It replays their logs with m, where
-// nil is the key-value machine, and fails with ErrWrongMachine if m did not write
-// them. Check Complete on the result: acknowledged writes may be lost.
+// stopped; their directories are not changed. It replays their logs with m, and
+// fails with ErrWrongMachine if m did not write them; see WriteBackup for a nil m.
+// Check Complete on the result: acknowledged writes may be lost.
 func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, error) {
 	if len(survivors) == 0 {
 		return nil, errNoSurvivors
 	}
-	s := &Salvaged{machine: orKeyValue(m)}
+	s := &Salvaged{machine: m}
 	return s.unless(withScratch(cmp.Or(to.Dir, survivors[0]), func(work string) error {
 		if err := s.salvage(work, survivors); err != nil {
 			return err
@@ -54,10 +54,14 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, e
 
 // WriteBackup creates the directory to with a backup of the stopped node in dir,
 // as `tagma backup` does. It replays the log up to the newest stable checkpoint
-// with m, where nil is the key-value machine, and fails with ErrWrongMachine if m
-// did not write it. The node's directory is not changed.
+// with m, and fails with ErrWrongMachine if m did not write it. The node's
+// directory is not changed.
+//
+// A nil m is the key-value machine. It also accepts the directory of any machine
+// without a name if there is nothing to replay, or if signed state roots confirm
+// every replayed slot.
 func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
-	s := &Salvaged{machine: orKeyValue(m), certified: true}
+	s := &Salvaged{machine: m, certified: true}
 	return s.unless(createDir(to, func(work string) error { return s.backup(dir, work) }))
 }
 

@@ -123,7 +123,7 @@ func (s *Salvaged) salvage(work string, dirs []string) error {
 
 // replay calls run, which executes a survivor's log, under its machine check.
 func (s *Salvaged) replay(x *Survivor, run func() error) error {
-	if refusal := x.check.refusal(); refusal != nil && s.machine == nil && x.check.certain {
+	if refusal := x.check.refusal(); refusal != nil && s.machine == nil && x.check.owner.Name == "" && x.check.certain {
 		return x.withoutMachine(run, refusal)
 	}
 	return x.check.replay(func() (int, error) {
@@ -135,8 +135,9 @@ func (s *Salvaged) replay(x *Survivor, run func() error) error {
 	})
 }
 
-// withoutMachine accepts run only if it executes nothing: the rows of a cleanly
-// stopped node are usable without their machine.
+// withoutMachine accepts run only if signed roots confirm every slot that it executes.
+// A cleanly stopped node has none to execute, and a wrapper of the key-value machine
+// may compute the same roots.
 func (x *Survivor) withoutMachine(run func() error, refusal error) (err error) {
 	defer func() {
 		if recover() != nil { // the key-value machine may panic on another's rows
@@ -144,7 +145,7 @@ func (x *Survivor) withoutMachine(run func() error, refusal error) (err error) {
 		}
 	}()
 	if err = run(); x.remains != nil {
-		if slots, _ := x.remains.Replayed(); slots > 0 {
+		if slots, verified := x.remains.Replayed(); slots > verified {
 			return refusal
 		}
 	}
