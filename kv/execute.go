@@ -352,7 +352,7 @@ func (s *store) holds(c Compare) bool {
 	found, holds := false, true
 	s.visit(c.Interval, s.revision, func(r row) bool {
 		found = true
-		create, version, lease, _ := meta(r.kind, r.stored)
+		create, version, lease, _ := meta(r.kind, r.record())
 		switch c.Target {
 		case TargetValue:
 			holds = c.Relation.of(bytes.Compare(s.value(r), c.Value))

@@ -76,7 +76,7 @@ func (p *picker) offer(r row) {
 	if p.ascending() && p.bound != nil {
 		return // so that a long interval costs no copies
 	}
-	create, _, _, _ := meta(r.kind, r.stored)
+	create, _, _, _ := meta(r.kind, r.record())
 	if outside(r.mod, p.op.MinMod, p.op.MaxMod) || outside(create, p.op.MinCreate, p.op.MaxCreate) {
 		return
 	}

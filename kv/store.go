@@ -60,18 +60,44 @@ type row struct {
 	mod    int64
 	sub    uint32
 	kind   byte
-	stored []byte // meta
+	stored []byte        // meta
+	load   func() []byte // if not nil, reads it instead
+}
+
+func (r *row) record() []byte {
+	if r.load != nil {
+		r.stored, r.load = r.load(), nil
+	}
+	return r.stored
+}
+
+// lazyRows can scan keys without reading values, which makes counting much faster.
+type lazyRows interface {
+	ScanLazy(lo, hi []byte, yield func(key []byte, value func() []byte) bool)
+}
+
+func (s *store) scan(lo, hi []byte, yield func(key []byte, value func() []byte) bool) {
+	if rows, ok := s.rows.(lazyRows); ok {
+		rows.ScanLazy(lo, hi, yield)
+		return
+	}
+	var current []byte
+	load := func() []byte { return current }
+	s.rows.Scan(lo, hi, func(key, value []byte) bool {
+		current = value
+		return yield(key, load)
+	})
 }
 
 func (r row) lease() int64 {
-	_, _, lease, _ := meta(r.kind, r.stored)
+	_, _, lease, _ := meta(r.kind, r.record())
 	return lease
 }
 
 // value is the value of a row that is no tombstone, wherever it stands.
 func (s *store) value(r row) []byte {
 	if !isFar(r.kind) {
-		_, _, _, near := meta(r.kind, r.stored)
+		_, _, _, near := meta(r.kind, r.record())
 		return near
 	}
 	return s.far(changeKey(r.mod, r.sub))
@@ -90,7 +116,7 @@ func (s *store) far(change []byte) []byte {
 
 // pair is a copy of the row's pair, without its value if so wanted.
 func (s *store) pair(r row, keyOnly bool) KV {
-	create, version, lease, _ := meta(r.kind, r.stored)
+	create, version, lease, _ := meta(r.kind, r.record())
 	kv := KV{Key: keyOf(r.stem), Create: create, Mod: r.mod, Version: version, Lease: lease}
 	if !keyOnly {
 		kv.Value = bytes.Clone(s.value(r))
@@ -115,7 +141,7 @@ func (s *store) visit(i Interval, revision int64, yield func(row) bool) {
 		from, idle := lo, 0
 		lo = nil
 		s.left -= patience
-		s.rows.Scan(from, hi, func(key, value []byte) bool {
+		s.scan(from, hi, func(key []byte, value func() []byte) bool {
 			stem, mod, sub, kind := splitVersion(key)
 			old := bytes.Equal(stem, decided)
 			if s.left -= 1 + len(key)/64; s.left < 0 {
@@ -137,7 +163,7 @@ func (s *store) visit(i Interval, revision int64, yield func(row) bool) {
 			}
 			idle = 0
 			decided = append(decided[:0], stem...)
-			return (kind == kindTombstone || yield(row{stem, mod, sub, kind, value})) && !i.single()
+			return (kind == kindTombstone || yield(row{stem, mod, sub, kind, nil, value})) && !i.single()
 		})
 	}
 }
@@ -149,7 +175,7 @@ func (s *store) newest(key []byte, yield func(row) bool) {
 	}
 	if name, value, ok := s.rows.First(stem(key), suffixSize); ok {
 		if stem, mod, sub, kind := splitVersion(name); kind != kindTombstone {
-			yield(row{stem, mod, sub, kind, value})
+			yield(row{stem, mod, sub, kind, value, nil})
 		}
 	}
 }
@@ -189,7 +215,7 @@ func (s *store) put(op Put) PutReply {
 	create, version, was := s.revision+1, int64(1), before{}
 	s.visit(Interval{Key: op.Key}, s.present(), func(r row) bool {
 		was = r.before()
-		create, version, _, _ = meta(r.kind, r.stored)
+		create, version, _, _ = meta(r.kind, r.record())
 		version++
 		if op.PrevKV {
 			kv := s.pair(r, false)
