@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -107,7 +107,7 @@ func TestLargeRowsCountInABatch(t *testing.T) {
 	l.machine = g
 	l.open(false)
 	prefix := (&tracked{}).scope([]byte("space"), partMachine).prefix
-	l.rows.Set(append(prefix, "large"...), make([]byte, 1<<20))
+	l.host.rows.Write(engine.Set, append(prefix, "large"...), make([]byte, 1<<20))
 	var gets, writes []*pbft.Request
 	for session := range byte(4) {
 		q := pbft.Request{Keyspace: []byte("space"), Number: 1}
@@ -131,7 +131,7 @@ func TestLongHistoryFitsAFrame(t *testing.T) {
 	m := newMember(t)
 	closing := &pbft.Closing{Next: make([]byte, 24<<10)} // 64 members, 21 of them hostile
 	for epoch := range uint64(tellSize) {
-		m.host.o.Store.Set(slotKey(spaceEpoch, m.cfg.Group, epoch+1), encodeClosing(closing))
+		m.host.o.Store.Set(closingKey(m.cfg.Group, epoch+1), encodeClosing(closing))
 	}
 	later := *m.cfg
 	later.Epoch = tellSize + 1
@@ -253,7 +253,8 @@ func TestSmallRowsBringABoundary(t *testing.T) {
 	most := 0
 	for number := range uint64(100) {
 		l.batch(l.ordered(1, number+1, string(binary.BigEndian.AppendUint64(nil, number))))
-		most = max(most, len(l.host.trees.changes))
+		rows, _ := l.host.rows.Buffered()
+		most = max(most, rows)
 	}
 	if most > 10_000 {
 		t.Fatalf("%d changes wait, after requests of %d bytes in all", most, l.host.state.bytes)
@@ -337,7 +338,7 @@ func TestOneClaimIsFalse(t *testing.T) {
 // keys as they may have; a slot costs no more than a batch may.
 func TestLeasesWithManyKeysEndAtOnce(t *testing.T) {
 	const leases, keys = 64, 1500 // of 60,000 that a lease may have
-	x := &tracked{store: storage.NewMemRows(), slot: 1, changes: changes{}, old: map[string][]byte{}}
+	x := &tracked{store: newEngine(t)}
 	rows, long := x.scope([]byte("space"), partMachine), strings.Repeat("x", 240)
 	do := func(op interface{ Encode() []byte }) {
 		r, err := kv.DecodeResult(kv.Machine{}.Execute(rows, machine.Call{Keyspace: []byte("space"), Time: 1000, Op: op.Encode()}))
@@ -351,9 +352,9 @@ func TestLeasesWithManyKeysEndAtOnce(t *testing.T) {
 			do(kv.Put{Key: fmt.Appendf(nil, "%s%d/%d", long, id, k), Lease: id + 1})
 		}
 	}
-	x.cost, x.changes = 0, changes{}
+	x.cost = 0
 	kv.Machine{}.Expire(rows, 1000+3600_000)
-	t.Logf("one slot: %d keys, %d rows, cost %d of %d", leases*keys, len(x.changes), x.cost, maxCost)
+	t.Logf("one slot: %d keys, cost %d of %d", leases*keys, x.cost, maxCost)
 	if x.cost > maxCost {
 		t.Errorf("a slot costs %.1f times what a batch may; with full leases %.0f times", float64(x.cost)/maxCost, float64(x.cost)/maxCost*60000/keys)
 	}

@@ -96,7 +96,7 @@ func TestStateIsKeptDuringASearch(t *testing.T) {
 		late := l.all[3]
 		begun = late.host.Transfers().Started
 		late.host.jobs.start = func(run func()) { beside = append(beside, run) }
-		if x := late.host.stateSync.transfer; x != nil && x.search != nil && len(beside) > 0 && waits < 2*askedFor {
+		if x := late.host.stateSync.transfer; x != nil && x.searching && len(beside) > 0 && waits < 2*askedFor {
 			waits++
 			return
 		}

@@ -48,6 +48,7 @@ func BenchmarkExecute(b *testing.B) {
 				if o.Interval {
 					l.host.checkpoints.stable = seq
 					l.host.checkpoints.retire(l.host.now)
+					l.host.rows.SaveUpTo(uint64(seq))
 				}
 			}
 			for range 300 {

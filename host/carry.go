@@ -28,12 +28,15 @@ func flushMark(record []byte) (uint64, bool) {
 // again, later. The driver hands the records to the log as they are and calls
 // Carried with the position of the last.
 func (h *Host) Carry(flushed uint64) [][]byte {
-	if at := h.state.seq; at <= uint64(h.checkpoints.settled) {
-		h.trees.mark(at) // no start goes back from here, and later ones only to it
+	if h.state.seq <= uint64(h.checkpoints.settled) {
+		h.saveExecuted() // a replica that is behind may not reach another checkpoint for long
 	}
-	flushed = min(flushed, h.trees.floor(h.checkpoints.settled))
+	if h.epochs.enterAt != 0 || h.replica == nil {
+		return nil
+	}
 	var e pbft.Effects
-	if h.epochs.enterAt != 0 || h.replica == nil || !h.replica.Carry(pbft.Seq(flushed), &e) {
+	if !h.replica.Carry(pbft.Seq(flushed), &e) {
+		h.flushFrom = h.o.Store.Applied() + 1 // a flush right after a save has the most time
 		return nil
 	}
 	h.barrier.carried = len(e.Records)

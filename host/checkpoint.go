@@ -1,94 +1,25 @@
 package host
 
 import (
-	"encoding/binary"
-	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/merkle"
+	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// Rows that are not under the root: they differ from replica to replica.
-//
-//	2 | group 8 | digest 32  a node of a partition's tree
-//	3 | group 8 | slot 8     journal: what the slot changed, until it is in the saved trees
-//	4 | group 8              the saved trees: their boundary, their roots
-//	5 | group 8 | slot 8     nodes that the trees saved at that boundary do not need any more
-//	6 | group 8 | epoch 8    what ended the epoch (epoch.go)
-//	7 | group 8              here while a state is fetched: its nodes may be saved, and no list names them
-const (
-	spaceNode    = 2
-	spaceJournal = 3
-	spaceSaved   = 4
-	spaceStale   = 5
-	spaceEpoch   = 6
-	spaceFetch   = 7
-)
-
-// defaultJournal is how many bytes of journal make a boundary save the trees.
-const defaultJournal = 16 << 20
-
-func slotKey(space byte, group, slot uint64) []byte {
-	return binary.BigEndian.AppendUint64(spaceKey(space, group), slot)
-}
-
-// nodeStore is the saved nodes of a group; it may be used beside the host.
-type nodeStore struct {
-	store Store
-	group uint64
-}
-
-func (s nodeStore) key(d wire.Digest) []byte {
-	return append(spaceKey(spaceNode, s.group), d[:]...)
-}
-
-// Load implements merkle.Store.
-func (s nodeStore) Load(d wire.Digest) ([]byte, bool) { return s.store.Peek(s.key(d)) }
-
-// keeper owns the trees. Everything that touches one runs beside the host, one
-// thing after the other; the host does so itself only while nothing runs.
-type keeper struct {
-	nodes nodeStore
-	base  forest // at the last boundary
-	saved forest // as the rows hold it
-}
-
 // checkpoint is the state after one slot, to sign and to serve.
 type checkpoint struct {
-	seq      uint64
-	time     int64
-	next     wire.Digest // the configuration that ended an epoch with it
-	root     wire.Digest // zero until it is computed
-	head     []byte
-	base     forest
-	changes  *merkle.Tree
-	reader   machine.Snapshot
-	boundary bool
-	journal  int        // treeStore.journal at it
-	silent   bool       // only to serve
-	asked    pbft.Ticks // when it was last asked for
-	by       quorum.Set // replicas that asked for no other since
-	retired  pbft.Ticks // when a newer one was stable, 0: none is
-}
-
-// make computes c, but for its root, which it returns, from the changes since the
-// last boundary.
-func (k *keeper) make(c *checkpoint, record []byte, sorted []merkle.Change, boundary bool) (root wire.Digest, err error) {
-	if boundary {
-		base, err := k.base.apply(sorted, k.nodes)
-		if err != nil {
-			return root, err
-		}
-		k.base, sorted = base, nil
-	}
-	c.base, c.changes = k.base, changeTree(sorted)
-	h := &head{record: record, changes: c.changes.Root(), roots: c.base.roots()}
-	c.head = h.encode()
-	return h.root(), nil
+	seq     uint64
+	time    int64
+	next    wire.Digest // the configuration that ended an epoch with it
+	root    wire.Digest // zero until it is computed
+	version *engine.Version
+	silent  bool       // only to serve
+	asked   pbft.Ticks // when it was last asked for
+	by      quorum.Set // replicas that asked for no other since
+	retired pbft.Ticks // when a newer one was stable, 0: none is
 }
 
 // Ran says that what was first given to Options.Beside has run.
@@ -107,35 +38,44 @@ func (h *Host) checkpoint(boundary, silent bool) {
 		}
 		return // known, or on its way
 	}
-	c := &checkpoint{seq: g.seq, time: g.time, next: g.next, reader: h.o.Store.Snapshot(), boundary: boundary, journal: h.trees.journal, silent: silent}
+	c := &checkpoint{seq: g.seq, time: g.time, next: g.next, version: h.rows.Freeze(g.seq, g.encode()), silent: silent}
 	h.checkpoints.points = append(h.checkpoints.points, c)
-	h.trees.mark(g.seq)
-	record, list := g.encode(), h.trees.changes
-	if boundary {
-		h.trees.changes = make(changes, len(list)/2)
-	} else {
-		list = maps.Clone(list)
+	stagger := h.o.InTurn
+	if h.jobs.start == nil {
+		stagger = nil
 	}
-	var err error
-	var root wire.Digest
-	make := func() { root, err = h.trees.keeper.make(c, record, list.sorted(), boundary) }
-	if h.o.InTurn != nil {
-		make = h.o.InTurn(make)
-	}
-	h.jobs.run(make, func() {
-		if c.root = root; err != nil { // the loop reads it: it is set here, not beside
-			h.jobs.fail(err)
-		} else if !c.silent {
+	h.rows.Hash(c.version, boundary, stagger, func(root wire.Digest) {
+		if c.root = root; !c.silent {
 			h.rooted(c)
-		}
-		if err == nil {
-			h.trySave(c) // the others were quicker: its certificate is durable already
 		}
 		if c.seq < uint64(h.checkpoints.stable) {
 			h.checkpoints.retire(h.now)
 		}
 	})
 }
+
+// settle lets the engine save the stable state once its certificate is durable.
+func (h *Host) settle() {
+	if !h.checkpoints.settle(h.barrier.synced) {
+		return
+	}
+	if settled := uint64(h.checkpoints.settled); settled == h.state.seq {
+		h.saveExecuted() // the others may have certified an idle state before this replica took it
+	} else {
+		h.rows.SaveUpTo(settled)
+	}
+}
+
+// saveExecuted saves the current state, at a slot that need not have a checkpoint.
+func (h *Host) saveExecuted() {
+	if !h.state.partial && h.o.Store.Applied() != h.state.seq {
+		h.checkpoint(false, true)
+	}
+	h.rows.SaveUpTo(h.state.seq)
+}
+
+// Holds reports whether the state after a slot is here, to be served.
+func (h *Host) Holds(seq pbft.Seq) bool { return h.checkpoints.at(uint64(seq)) != nil }
 
 // rooted tells the core.
 func (h *Host) rooted(c *checkpoint) {
@@ -146,112 +86,18 @@ func (h *Host) rooted(c *checkpoint) {
 	h.inputs = append(h.inputs, pbft.Rooted{Checkpoint: k})
 }
 
-// saving is what makes the saved trees those of the last boundary.
-type saving struct {
-	fresh []node
-	stale []wire.Digest
-}
-
-type node struct {
-	digest wire.Digest
-	raw    []byte
-}
-
-func (k *keeper) save(base forest, s *saving) error {
-	err := base.delta(k.saved, func(d wire.Digest, raw []byte) {
-		s.fresh = append(s.fresh, node{d, append([]byte(nil), raw...)})
-	}, func(d wire.Digest) { s.stale = append(s.stale, d) })
-	k.saved = base
-	return err
-}
-
-// save makes the saved trees those of a boundary that no start goes back behind.
-func (h *Host) save(c *checkpoint) {
-	h.trees.saving = true
-	var err error
-	var s saving
-	h.jobs.run(func() { err = h.trees.keeper.save(c.base, &s) }, func() {
-		if err != nil {
-			h.jobs.fail(err)
-			return
-		}
-		h.trees.forgotten = c.journal
-		h.trees.commitSaved(c, &s)
-		h.tidy(1)
-	})
-}
-
-// setSaved records which trees the rows hold.
-func (t *treeStore) setSaved(boundary uint64, roots []plotRoot) {
-	var w wire.Writer
-	w.U64(boundary)
-	encodeRoots(&w, roots)
-	t.store.Set(spaceKey(spaceSaved, t.group), w.B)
-	t.savedAt = boundary
-}
-
 // A checkpoint below the stable one is kept while a replica fetches it, one for each.
 const (
 	askedFor  = 500    // ticks since the last question
 	keptAtAll = 30_000 // ticks since a newer one was stable
 )
 
-// loadTrees brings the trees to the state that the rows have: the saved ones,
-// and the journal since.
-func (t *treeStore) loadTrees(partial bool) error {
-	store, group := t.store, t.group
-	t.changes, t.keeper = changes{}, keeper{nodes: nodeStore{store, group}}
-	_, t.strays = store.Get(spaceKey(spaceFetch, group))
-	if value, ok := store.Get(spaceKey(spaceSaved, group)); ok {
-		r := wire.NewReader(value)
-		t.savedAt = r.U64()
-		roots := decodeRoots(&r)
-		if err := r.Done(); err != nil {
-			return err
-		}
-		base, err := openForest(roots, t.keeper.nodes)
-		if err != nil {
-			return err
-		}
-		t.keeper.base, t.keeper.saved = base, base
-	}
-	var err error
-	store.Scan(slotKey(spaceStale, group, 0), slotKey(spaceStale, group, 1<<64-1), func(key, value []byte) bool {
-		s := staleNodes{slot: binary.BigEndian.Uint64(key[9:])}
-		for r := wire.NewReader(value); r.Left() > 0 && r.Err() == nil; {
-			s.nodes = append(s.nodes, r.Digest())
-		}
-		t.stale = append(t.stale, s)
-		return true
-	})
-	if partial {
-		return nil
-	}
-	store.Scan(slotKey(spaceJournal, group, 0), slotKey(spaceJournal, group, 1<<64-1), func(key, value []byte) bool {
-		var j *journal
-		if j, err = decodeJournal(value); err != nil {
-			return false
-		}
-		for _, c := range j.changes {
-			t.changes[string(c.Key)] = written{value: c.Value, length: c.Length, deleted: c.Delete}
-		}
-		t.journal += j.weight(value)
-		if j.boundary {
-			if t.keeper.base, err = t.keeper.base.apply(t.changes.sorted(), t.keeper.nodes); err != nil {
-				return false
-			}
-			t.changes = changes{}
-		}
-		return true
-	})
-	return err
-}
-
 // checkpointer keeps the states that this replica must be able to sign or serve, and
 // tracks which checkpoint is stable. A state is released once a newer one is stable and
 // no replica is fetching it (D4).
 type checkpointer struct {
 	jobs     *background
+	rows     *engine.Engine
 	stable   pbft.Seq
 	stableAt uint64        // log position of its certificate
 	settled  pbft.Seq      // the newest whose certificate is durable
@@ -299,7 +145,7 @@ func (k *checkpointer) retire(now pbft.Ticks) {
 		}
 		k.leaving = append(k.leaving, c)
 		k.jobs.run(func() {}, func() { // whoever reads it is done by now
-			k.jobs.fail(c.reader.Close())
+			k.rows.Release(c.version)
 			k.leaving = k.leaving[1:]
 		})
 		return true
@@ -309,7 +155,7 @@ func (k *checkpointer) retire(now pbft.Ticks) {
 // releaseAll releases every checkpoint. No job may be running.
 func (k *checkpointer) releaseAll() {
 	for _, c := range append(k.leaving, k.points...) {
-		k.jobs.fail(c.reader.Close())
+		k.rows.Release(c.version)
 	}
 	k.leaving, k.points = nil, nil
 }

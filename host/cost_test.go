@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // priced is a keyspace of a kv.Machine, and what its operations cost.
@@ -21,7 +20,7 @@ type priced struct {
 }
 
 func newPriced(t *testing.T) *priced {
-	x := &tracked{store: storage.NewMemRows(), slot: 1, changes: changes{}, old: map[string][]byte{}}
+	x := &tracked{store: newEngine(t)}
 	return &priced{t, x, x.scope([]byte("space"), partMachine)}
 }
 
@@ -123,7 +122,8 @@ func TestOldSessionsGoInParts(t *testing.T) {
 	}
 	now += limits.Expiry + 1000
 	for n := range 300 {
-		p.tracked = &tracked{store: p.store, slot: 1, changes: changes{}, old: map[string][]byte{}}
+		p.store.EndSlot(0, nil)
+		p.tracked = &tracked{store: p.store}
 		if save(n, now+int64(n), 0); p.replaced > maxReplaced {
 			t.Fatalf("one small request replaces %d bytes", p.replaced)
 		}

@@ -34,7 +34,7 @@ func (h *Host) Due() int64 {
 func (h *Host) nextDue() int64 {
 	if h.dueAfter != h.state.seq+1 {
 		h.dueAfter, h.due = h.state.seq+1, 0
-		for at := range dueRows((&tracked{store: h.o.Store}).scope(nil, partMachine), 1<<62) {
+		for at := range dueRows((&tracked{store: h.rows}).scope(nil, partMachine), 1<<62) {
 			h.due = at
 			break
 		}
@@ -44,7 +44,7 @@ func (h *Host) nextDue() int64 {
 
 // Wakes reports whether a Begin is wanted at the next tick.
 func (h *Host) Wakes() bool {
-	return h.eff.Wake || h.bye != nil || h.stateSync.transfer != nil || len(h.serving.queue) > 0 || h.trees.writing != nil || h.droppable()
+	return h.eff.Wake || h.bye != nil || h.stateSync.wanted != nil || len(h.serving.queue) > 0
 }
 
 // dueRows yields keyspaces in which something falls due, the first first.

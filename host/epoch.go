@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -171,18 +172,14 @@ func load(o Options, rec Recovery) (*Host, []*pbft.Restore, error) {
 
 // loadWith is load that hands the core's records to their epoch through restore.
 func loadWith(o Options, rec Recovery, restore func(*pbft.Restore, []byte) error) (*Host, []*pbft.Restore, error) {
-	if o.Journal == 0 {
-		o.Journal = defaultJournal
-	}
 	if o.First == nil {
 		o.First = &placement.Configuration{Epoch: o.Config.Epoch}
 		for _, key := range o.Config.Members {
 			o.First.Nodes = append(o.First.Nodes, placement.Node{Key: key})
 		}
 	}
-	h := &Host{o: o, boot: rec.Boot, jobs: background{start: o.Beside}, barrier: syncBarrier{log: o.Log, synced: rec.Next - 1, last: rec.Next - 1}}
+	h := &Host{o: o, boot: rec.Boot, barrier: syncBarrier{log: o.Log, synced: rec.Next - 1, last: rec.Next - 1}}
 	h.epochs.add(&epoch{cfg: o.Config, conf: o.First}, 0)
-	h.trees = treeStore{store: o.Store, group: o.Config.Group, limit: o.Journal}
 	h.checkpoints.jobs = &h.jobs
 	h.use(h.epochs.present())
 	logs, flushed, err := h.readLog(rec, restore)
@@ -238,8 +235,7 @@ func (h *Host) replayEnded(logs []*pbft.Restore, execute func(*pbft.Ordered)) {
 func (h *Host) repeat(logs []*pbft.Restore, newcomer []*pbft.Closing) error {
 	h.replayEnded(logs, h.execute)
 	for _, e := range h.epochs.known[1:] { // a crash may have cost the row
-		e.since = h.state.seq
-		h.o.Store.Set(slotKey(spaceEpoch, h.cfg.Group, e.cfg.Epoch-1), encodeClosing(e.closing))
+		h.keepClosing(e)
 	}
 	if e := h.epochs.present(); len(h.epochs.known) > 1 {
 		for c := Newest(h.o.Config, h.o.Store, nil); c != nil; c = c.Before { // the rows may know of later ones
@@ -265,8 +261,6 @@ func (h *Host) repeat(logs []*pbft.Restore, newcomer []*pbft.Closing) error {
 		h.learn(next[len(next)-1:])
 		h.epochs.enterAt = 0
 		logs[len(logs)-1].Config = h.epochs.present().cfg
-	} else if len(h.epochs.known) > 1 {
-		h.o.Store.Commit(h.state.seq)
 	}
 	return nil
 }
@@ -275,12 +269,21 @@ func (h *Host) repeat(logs []*pbft.Restore, newcomer []*pbft.Closing) error {
 // them once all are durable.
 func (h *Host) learn(next []*epoch) {
 	for _, e := range next {
-		e.since = h.state.seq
-		h.o.Store.Set(slotKey(spaceEpoch, h.cfg.Group, e.cfg.Epoch-1), encodeClosing(e.closing))
+		h.keepClosing(e)
 		h.epochs.add(e, h.barrier.appendOwn(e.record()))
 	}
-	h.o.Store.Commit(h.state.seq)
 }
+
+// keepClosing stores the closing that led to an epoch.
+func (h *Host) keepClosing(e *epoch) {
+	e.since = h.state.seq
+	batch := h.rows.Local()
+	batch.Set(closingKey(h.cfg.Group, e.cfg.Epoch-1), encodeClosing(e.closing))
+	batch.Commit()
+}
+
+// closingKey is the key of the row that says what ended an epoch.
+func closingKey(group, epoch uint64) []byte { return engine.SlotKey(engine.SpaceEpochs, group, epoch) }
 
 func encodeClosing(x *pbft.Closing) []byte {
 	var w wire.Writer
@@ -295,7 +298,7 @@ func (h *Host) closed(s *pbft.Stable) {
 		return
 	}
 	h.epochs.closing = s
-	rows := (&tracked{store: h.o.Store}).scope(pbft.ClusterKeyspace, partMachine)
+	rows := (&tracked{store: h.rows}).scope(pbft.ClusterKeyspace, partMachine)
 	raw, ok := rows.Get([]byte{rowConfiguration})
 	if !ok || sha256.Sum256(raw) != s.Mark {
 		return
@@ -440,7 +443,7 @@ func (h *Host) closings(first uint64, most, size int) (list []*pbft.Closing) {
 }
 
 func readClosings(store Store, group, first, end uint64, most, size int) (list []*pbft.Closing) {
-	store.Scan(slotKey(spaceEpoch, group, first), slotKey(spaceEpoch, group, end), func(key, value []byte) bool {
+	store.Scan(closingKey(group, first), closingKey(group, end), func(key, value []byte) bool {
 		if binary.BigEndian.Uint64(key[9:]) != first+uint64(len(list)) || len(list) == most || size <= 0 {
 			return false
 		}
@@ -465,7 +468,7 @@ func ReadClosings(first *pbft.Config, store Store) []*pbft.Closing {
 // the last.
 func KeepClosings(first *pbft.Config, store Store, chain []*pbft.Closing) {
 	for i, x := range chain {
-		key := slotKey(spaceEpoch, first.Group, first.Epoch+uint64(i))
+		key := closingKey(first.Group, first.Epoch+uint64(i))
 		if _, ok := store.Get(key); !ok {
 			store.Set(key, encodeClosing(x))
 		}

@@ -234,7 +234,7 @@ func (s *squad) replace(id int, key byte, by auth.Signer) *seat {
 
 // chain is what ended the epochs before the present, as a member tells it.
 func (s *squad) chain(m *seat) (list []*pbft.Closing) {
-	m.rows.Scan(slotKey(spaceEpoch, 1, 0), slotKey(spaceEpoch, 1, 1<<40), func(_, value []byte) bool {
+	m.rows.Scan(closingKey(1, 0), closingKey(1, 1<<40), func(_, value []byte) bool {
 		r := wire.NewReader(bytes.Clone(value))
 		list = append(list, pbft.DecodeClosing(&r))
 		return true

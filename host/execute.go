@@ -3,11 +3,11 @@ package host
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -20,10 +20,9 @@ import (
 //	0 | group 8                              the group's own record
 //	1 | SHA-256(keyspace) 32 | 0 | …         sessions and results (session.go)
 //	1 | SHA-256(keyspace) 32 | 1 | …         the machine's rows
-//	2 to 7                                   not under the root (checkpoint.go)
+//	2 to 10                                  not under the root (package engine)
 const (
-	spaceGroup     = 0
-	spacePartition = 1
+	spacePartition = engine.SpaceRows
 	partSessions   = 0
 	partMachine    = 1
 )
@@ -39,11 +38,6 @@ type groupState struct {
 	next     wire.Digest // of the configuration that ended the epoch with this slot, else zero
 	protocol int         // version of the next slot; stored from version 2 on
 	partial  bool        // a state is being installed: rows are of no one slot
-}
-
-// spaceKey is the key of a group's one row in a space, and the prefix of others.
-func spaceKey(space byte, group uint64) []byte {
-	return binary.BigEndian.AppendUint64([]byte{space}, group)
 }
 
 func (g *groupState) encode() []byte {
@@ -78,7 +72,7 @@ func decodeState(b []byte) (g groupState, err error) {
 }
 
 func (h *Host) loadState() (err error) {
-	value, ok := h.o.Store.Get(spaceKey(spaceGroup, h.cfg.Group))
+	value, ok := h.o.Store.Get(engine.RecordKey(h.cfg.Group))
 	if !ok {
 		if h.o.Store.Applied() != 0 {
 			return errors.New("the store has data but no record of this group: it belongs to another group")
@@ -87,6 +81,26 @@ func (h *Host) loadState() (err error) {
 	}
 	h.state, err = decodeState(value)
 	return err
+}
+
+// lost gives up rows that are older than the log goes back. The log still knows
+// every vote, so this replica votes on; the state is fetched from the others as
+// if one had been being installed. It precedes openRows.
+func (h *Host) lost() {
+	h.state.partial = true
+	h.o.Store.Set(engine.RecordKey(h.cfg.Group), h.state.encode())
+	h.o.Store.Commit(h.state.seq)
+}
+
+// openRows opens the engine. A migration undoes the slots above stable.
+func (h *Host) openRows(stable pbft.Seq) error {
+	rows, err := engine.Open(engine.Options{Store: h.o.Store, Group: h.cfg.Group, BufferBytes: h.o.Journal, Run: h.jobs.run,
+		Partial: h.state.partial, Stable: uint64(stable), Migrate: h.o.Migrate})
+	if err != nil {
+		return err
+	}
+	h.rows, h.checkpoints.rows = rows, rows
+	return h.loadState()
 }
 
 // intervalTime is the agreed time, in milliseconds, after which the next slot is a boundary:
@@ -98,21 +112,17 @@ const intervalTime = 2000
 // boundary, until which it is held in memory.
 const changeBytes = 128
 
-// execute runs one committed batch as one atomic step of the store.
+// execute runs one committed batch.
 func (h *Host) execute(o *pbft.Ordered) {
-	g, group := &h.state, h.cfg.Group
+	g := &h.state
 	if uint64(o.Seq) != g.seq+1 || g.partial {
 		panic("host: slots out of order")
 	}
 	next := h.nextDue()
-	j := &journal{mark: h.trees.marks[len(h.trees.marks)-1], old: map[string][]byte{}}
-	if g.seq == j.mark {
-		j.before = g.encode()
-	}
 	g.seq, g.history = uint64(o.Seq), o.History
 	g.time, g.next = max(g.time, o.Time), wire.Digest{}
 	g.protocol = h.Protocol()
-	t := &tracked{store: h.o.Store, slot: g.seq, protocol: g.protocol, present: o.Time, changes: h.trees.changes, mark: j.mark, old: j.old}
+	t := &tracked{store: h.rows, protocol: g.protocol, present: o.Time}
 	changed := h.expire(t, next)
 	g.bytes += t.replaced
 	t.cost, t.replaced = 0, 0 // what falls due takes the room of no request
@@ -127,29 +137,19 @@ func (h *Host) execute(o *pbft.Ordered) {
 	if o.MayEnd {
 		h.inputs = append(h.inputs, pbft.Ended{Seq: o.Seq, Over: !g.next.IsZero()})
 	}
-	slices.Sort(t.wrote)
-	j.changes = h.trees.changes.of(t.wrote)
-	g.bytes += t.replaced
-	for i := range j.changes {
-		c := &j.changes[i]
-		g.bytes += changeBytes + uint64(len(c.Key))
-		h.serving.made += changeBytes + len(c.Key) + int(c.Length)
-	}
+	g.bytes += t.replaced + t.changed
+	h.serving.made += int(t.changed) + t.values
 	if g.since == 0 {
 		g.since = g.time
 	}
-	j.boundary = o.Interval || g.bytes >= uint64(h.cfg.Params.IntervalSize) || g.time-g.since >= intervalTime || !g.next.IsZero()
-	if j.boundary {
+	boundary := o.Interval || g.bytes >= uint64(h.cfg.Params.IntervalSize) || g.time-g.since >= intervalTime || !g.next.IsZero()
+	if boundary {
 		g.bytes, g.boundary, g.since = 0, g.seq, g.time
 	}
-	raw := j.encode()
-	h.o.Store.Set(slotKey(spaceJournal, group, g.seq), raw)
-	h.trees.journal += j.weight(raw)
-	h.o.Store.Set(spaceKey(spaceGroup, group), g.encode())
-	h.o.Store.Commit(g.seq)
+	h.rows.EndSlot(g.seq, g.encode())
 	h.tellWatchers(changed)
-	if j.boundary || slices.Contains(h.checkpoints.signed, o.Seq) {
-		h.checkpoint(j.boundary, false)
+	if boundary || slices.Contains(h.checkpoints.signed, o.Seq) {
+		h.checkpoint(boundary, false)
 	}
 }
 
@@ -216,7 +216,7 @@ func (h *Host) designated(q *pbft.Request) int {
 
 // reply answers the client of q.
 func (h *Host) reply(q *pbft.Request, p pbft.Reply) {
-	if h.o.Store.Err() != nil || h.replica == nil { // made from rows that could not be read (D6), or long ago
+	if h.rows.Err() != nil || h.replica == nil { // made from rows that could not be read (D6), or long ago
 		return
 	}
 	p.Session, p.Number, p.View = q.Session, q.Number, h.replica.View()
@@ -235,19 +235,20 @@ const (
 	maxAnswers = 1 << 19 // so that the largest answer finds room after them
 )
 
-// tracked is the store as a batch sees it: every write is noted for the trees,
-// and what it replaces to go back.
+// maxReplaced is how many bytes of old rows one batch may replace before what
+// comes after in it is refused, as for maxCost. They also bring the next boundary nearer.
+const maxReplaced = 16 << 20
+
+// tracked is the state as a batch sees it. It counts what the batch costs, which is part
+// of the protocol and must not depend on where a row happens to be stored.
 type tracked struct {
-	store    machine.Rows
-	slot     uint64
-	protocol int      // version under which the batch executes
-	present  int64    // time that the batch has, which agreed time may be ahead of
-	cost     int      // of what was read and written, in rows that a scan passes
-	replaced uint64   // bytes of rows that were replaced
-	changes  changes  // since the last boundary
-	wrote    []string // keys of this batch, each once
-	mark     uint64
-	old      map[string][]byte
+	store    *engine.Engine
+	protocol int    // version under which the batch executes
+	present  int64  // time that the batch has, which agreed time may be ahead of
+	cost     int    // of what was read and written, in rows that a scan passes
+	replaced uint64 // bytes of rows that were replaced
+	changed  uint64 // changeBytes and the key's length, for each row written
+	values   int    // bytes first written to those rows
 }
 
 // spent reports whether the batch has cost enough.
@@ -265,9 +266,10 @@ func (t *tracked) scope(keyspace []byte, part byte) *scoped {
 // scoped is the rows under one prefix.
 type scoped struct {
 	t      *tracked
-	store  machine.Rows
+	store  *engine.Engine
 	prefix []byte
 	buffer []byte
+	budget *int // if not nil, scans also draw on it and end when it is used up
 }
 
 func (s *scoped) key(key []byte) []byte {
@@ -281,56 +283,31 @@ func (s *scoped) Get(key []byte) ([]byte, bool) {
 	return value, ok
 }
 
-// length is the size of a row that was written since the last boundary. It costs what
-// reading the row does: some replicas may have to.
+// length is the size of a row. It costs what reading the row does.
 func (s *scoped) length(key []byte) (length int, known bool) {
-	c, known := s.t.changes[string(s.key(key))]
-	if !known || c.deleted {
-		return 0, false
+	if length, known = s.store.Length(s.key(key)); known {
+		s.t.cost += 1 + length/64
 	}
-	s.t.cost += 1 + int(c.length)/64
-	return int(c.length), true
+	return length, known
 }
 
-func (s *scoped) Set(key, value []byte) {
-	full := s.key(key)
-	s.t.replace(full)
-	s.t.write(full, value)
-	s.store.Set(full, value)
-}
+func (s *scoped) Set(key, value []byte) { s.t.write(engine.Set, s.key(key), value) }
 
-func (s *scoped) Add(key, value []byte) {
-	full := s.key(key)
-	s.t.write(full, value)
-	s.store.Add(full, value)
-}
+func (s *scoped) Add(key, value []byte) { s.t.write(engine.Add, s.key(key), value) }
 
-// spend pays for a row of so many bytes that is written.
-func (t *tracked) spend(size int) { t.cost += writeCost + size/64 }
+func (s *scoped) Delete(key []byte) { s.t.write(engine.Delete, s.key(key), nil) }
 
-func (t *tracked) write(key, value []byte) {
-	t.spend(len(key) + len(value))
-	t.note(key, written{value: sha256.Sum256(value), length: uint64(len(value)), slot: t.slot})
-}
-
-func (t *tracked) note(key []byte, w written) {
-	k := string(key)
-	if c, known := t.changes[k]; !known || c.slot != t.slot {
-		t.wrote = append(t.wrote, k)
+func (t *tracked) write(op engine.Op, key, value []byte) {
+	t.cost += writeCost + (len(key)+len(value))/64
+	if first, replaced := t.store.Write(op, key, value); first {
+		t.replaced += replaced
+		t.changed += changeBytes + uint64(len(key))
+		t.values += len(value)
 	}
-	t.changes[k] = w
-}
-
-func (s *scoped) Delete(key []byte) {
-	full := s.key(key)
-	s.t.replace(full)
-	s.t.spend(len(full))
-	s.t.note(full, written{deleted: true, slot: s.t.slot})
-	s.store.Delete(full)
 }
 
 // passCost is what a scan costs for a row.
-func passCost(key, value []byte) int { return 1 + len(key)/64 + len(value)/64 }
+func passCost(key []byte, length int) int { return 1 + len(key)/64 + length/64 }
 
 // Pay implements machine.Payer.
 func (s *scoped) Pay(rows int) { s.t.cost += rows }
@@ -354,21 +331,40 @@ func (s *scoped) First(prefix []byte, rest int) (key, value []byte, ok bool) {
 }
 
 func (s *scoped) Scan(lo, hi []byte, yield func(key, value []byte) bool) {
-	from, to := s.bounds(lo, hi)
-	s.t.cost += seekCost
-	s.store.Scan(from, to, func(key, value []byte) bool {
-		key = key[len(s.prefix):]
-		s.t.cost += passCost(key, value)
-		return yield(key, value)
-	})
+	s.scan(lo, hi, false, s.eager(yield))
 }
 
 func (s *scoped) ScanBack(lo, hi []byte, yield func(key, value []byte) bool) {
+	s.scan(lo, hi, true, s.eager(yield))
+}
+
+// ScanLazy is Scan that reads a value only if yield asks for it. It costs the same.
+func (s *scoped) ScanLazy(lo, hi []byte, yield func(key []byte, value func() []byte) bool) {
+	s.scan(lo, hi, false, yield)
+}
+
+// eager reads every value, and ends the scan at one that cannot be read.
+func (s *scoped) eager(yield func(key, value []byte) bool) func([]byte, func() []byte) bool {
+	return func(key []byte, read func() []byte) bool {
+		value := read()
+		return (value != nil || s.store.Err() == nil) && yield(key, value)
+	}
+}
+
+func (s *scoped) scan(lo, hi []byte, back bool, yield func(key []byte, value func() []byte) bool) {
 	from, to := s.bounds(lo, hi)
-	s.t.cost += seekCost
-	s.store.ScanBack(from, to, func(key, value []byte) bool {
+	s.charge(seekCost)
+	s.store.Scan(from, to, back, func(key []byte, length int, value func() []byte) bool {
 		key = key[len(s.prefix):]
-		s.t.cost += passCost(key, value)
-		return yield(key, value)
+		return s.charge(passCost(key, length)) && yield(key, value)
 	})
+}
+
+// charge pays for a step of a scan and reports whether the scan may continue.
+func (s *scoped) charge(cost int) bool {
+	if s.t.cost += cost; s.budget == nil {
+		return true
+	}
+	*s.budget -= cost
+	return *s.budget >= 0
 }

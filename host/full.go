@@ -41,7 +41,7 @@ func (h *Host) grows(q *pbft.Request) (grows bool) {
 		return true
 	}
 	grows = true
-	(&tracked{store: h.o.Store}).scope(q.Keyspace, partMachine).Scan(nil, nil, func(_, _ []byte) bool {
+	(&tracked{store: h.rows}).scope(q.Keyspace, partMachine).Scan(nil, nil, func(_, _ []byte) bool {
 		grows = false
 		return false
 	})

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/mutation"
-	"github.com/tagma-db/tagma/merkle"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
@@ -20,17 +19,6 @@ var records = []struct {
 	{(&groupState{seq: 9, time: 8, history: wire.Digest{7}, bytes: 6, boundary: 5, partial: true}).encode(), func(b []byte) ([]byte, error) {
 		g, err := decodeState(b)
 		return g.encode(), err
-	}},
-	{(&head{record: []byte("state"), changes: wire.Digest{1}, roots: []plotRoot{{1, wire.Digest{2}}, {4, wire.Digest{3}}}}).encode(), func(b []byte) ([]byte, error) {
-		h, err := decodeHead(b)
-		return h.encode(), err
-	}},
-	{sampleJournal().encode(), func(b []byte) ([]byte, error) {
-		j, err := decodeJournal(b)
-		if err != nil || len(j.old) > len(j.changes) {
-			return nil, err
-		}
-		return b, nil // a key may share less with the one before than it could
 	}},
 	{flushedMark(7), func(b []byte) ([]byte, error) {
 		seq, ok := flushMark(b)
@@ -51,14 +39,6 @@ var records = []struct {
 func sampleEpoch() *epoch {
 	conf := &placement.Configuration{Epoch: 2, Nodes: []placement.Node{{Key: seeded(1).Public(), Address: "a:1"}}}
 	return &epoch{cfg: &pbft.Config{Group: 1, Epoch: 2}, conf: conf, closing: pbft.NewClosing(conf.Encode(), &pbft.Stable{})}
-}
-
-func sampleJournal() *journal {
-	row := func(key string) merkle.Row {
-		return merkle.Row{Key: []byte(key), Value: wire.Digest{5}, Length: 3}
-	}
-	return &journal{mark: 3, before: []byte("before"), boundary: true, changes: []merkle.Change{{Row: row("key 1")}, {Row: row("key 2")}, {Row: merkle.Row{Key: []byte("kez")}, Delete: true}},
-		old: map[string][]byte{"key 2": []byte("old"), "kez": nil}}
 }
 
 // FuzzRecords: what decodes encodes to the same bytes.

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -23,7 +24,9 @@ type Outbox interface {
 	ToClient(key auth.PublicKey, f *wire.Frame)
 }
 
-// Store is the durable rows of a node.
+// Store is the durable rows of a node. Writes reach it when a checkpoint becomes stable.
+// A *storage.PebbleRows keeps the Merkle trees in files and is written in the background;
+// any other Store keeps them in rows and is written only during calls of the Host.
 type Store interface {
 	machine.Rows
 	// Commit makes the writes since the last Commit one atomic step and
@@ -62,8 +65,13 @@ type Options struct {
 	// InTurn puts off, for a moment, work beside that all replicas would do at once.
 	// Nil: they do.
 	InTurn func(run func()) func()
-	// Journal is how many bytes of changes wait before the trees are saved; 0: 16 MiB.
+	// Journal is how many bytes of changes wait in memory for a stable checkpoint; further
+	// values wait in the Store. The row caches take up to 3/8 as much again. 0: 128 MiB.
 	Journal int
+	// Migrate is called before a Store gets the current layout, which the previous release
+	// cannot read, with the bytes of disk space that converting it needs: 0 if it is empty. An
+	// error stops the conversion. Both Migrate and progress may be nil.
+	Migrate func(need uint64) (progress func(done, total uint64), err error)
 	// Archive is how many executed slots are kept for replicas that lag; 0: 16 L.
 	Archive  pbft.Seq
 	Evidence []*pbft.Evidence // recorded before, oldest first, and verified; what finds no room is forgotten
@@ -101,7 +109,10 @@ type Host struct {
 	notices     noticeLimiter
 	bye         *farewell // nil: this replica is a member
 	jobs        background
-	trees       treeStore
+	rows        *engine.Engine
+	flushFrom   uint64 // the log waits for a flush of this slot or a later one; 0: it does not
+	stopping    bool
+	parked      uint64 // the last slot that a clean stop has copied to the Store
 	checkpoints checkpointer
 	serving     serving
 	stateSync   stateSync
@@ -145,13 +156,12 @@ func Open(o Options, rec Recovery) (*Host, error) {
 		h.lost()
 	}
 	h.checkpoints.stable, h.checkpoints.signed = logs[len(logs)-1].Kept()
-	if err := h.trees.rewind(&h.state, h.checkpoints.stable); err != nil {
+	if err := h.openRows(h.checkpoints.stable); err != nil {
 		return nil, err
 	}
-	h.checkpoints.settled, h.trees.marks = h.checkpoints.stable, []uint64{h.state.seq}
-	if err := h.trees.loadTrees(h.state.partial); err != nil {
-		return nil, err
-	}
+	defer h.rows.EndReads()
+	defer func() { h.jobs.start = o.Beside }() // the replay waits for its jobs, which bounds its memory
+	h.settle()
 	if h.state.seq > 0 && !h.state.partial {
 		h.checkpoint(false, true)
 	}
@@ -171,14 +181,12 @@ func Open(o Options, rec Recovery) (*Host, error) {
 		h.book.Add(e)
 	}
 	h.checkpoints.signed = nil
+	h.rows.DropParked()
 	return h, h.Err()
 }
 
 // Begin opens a round.
 func (h *Host) Begin(now pbft.Ticks, wall int64) {
-	if now > h.now {
-		h.tidy(now - h.now)
-	}
 	h.now, h.wall = now, wall
 	h.readsLeft = maxReadCost
 	h.step(pbft.Clock{Now: now, Wall: wall})
@@ -189,7 +197,10 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 }
 
 // End closes a round: what came in it is proposed.
-func (h *Host) End() { h.step(pbft.Flush{}) }
+func (h *Host) End() {
+	h.step(pbft.Flush{})
+	h.rows.EndReads()
+}
 
 // LinkUp says that a link to another replica was made or has drained.
 func (h *Host) LinkUp(peer int) { h.step(pbft.LinkUp{Peer: peer}) }
@@ -198,7 +209,19 @@ func (h *Host) LinkUp(peer int) { h.step(pbft.LinkUp{Peer: peer}) }
 func (h *Host) DiskStall() { h.step(pbft.DiskStall{}) }
 
 // Stop asks for a clean stop; afterwards a sync and a last round of sends are due.
-func (h *Host) Stop() { h.step(pbft.Stop{}) }
+func (h *Host) Stop() {
+	h.step(pbft.Stop{})
+	h.stopping = true
+	h.park()
+}
+
+// park gives the Store a copy of the slots that only the log holds, during a clean stop.
+func (h *Host) park() {
+	if h.stopping && h.parked != h.state.seq {
+		h.parked = h.state.seq
+		h.rows.Park(h.state.seq, h.state.encode())
+	}
+}
 
 // NeedsSync reports whether something waits for the log, and forgets it: the
 // driver starts a sync that covers all appended so far.
@@ -220,6 +243,7 @@ func (h *Host) Synced(position uint64) {
 	h.barrier.release(h.sendAll)
 	h.settle()
 	h.step(pbft.Synced{Records: h.barrier.durable})
+	h.park()
 	h.installed(position)
 	h.enter()
 }
@@ -231,12 +255,15 @@ func (h *Host) Halted() pbft.Reason { return h.halt }
 func (h *Host) Report() *pbft.Report { return h.report(&pbft.Probe{}) }
 
 // Err is the first error of the state; the driver ends the process.
-func (h *Host) Err() error { return errors.Join(h.jobs.err, h.o.Store.Err()) }
+func (h *Host) Err() error { return errors.Join(h.jobs.err, h.rows.Err()) }
 
 // Close lets go of the store. Nothing runs beside any more.
 func (h *Host) Close() {
-	if t := h.stateSync.transfer; t != nil && t.reader != nil {
-		h.jobs.fail(t.reader.Close())
+	if t := h.stateSync.transfer; t != nil && t.into != nil {
+		t.into.Close()
+	}
+	if h.rows != nil { // else it was never opened
+		h.rows.EndReads()
 	}
 	h.checkpoints.releaseAll()
 }
@@ -289,6 +316,9 @@ func (h *Host) apply() {
 	}
 	if e.Stable != nil {
 		h.checkpoints.stable, h.checkpoints.stableAt = e.Stable.Seq, h.barrier.last
+		if uint64(e.Stable.Seq) >= h.state.seq { // idle or behind: no other sync may come to settle it
+			h.barrier.needSync = true
+		}
 		h.checkpoints.retire(h.now)
 		h.closed(e.Stable)
 		h.settle()

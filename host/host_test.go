@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -265,7 +266,7 @@ func TestSessionRecordsAreBounded(t *testing.T) {
 		t.Fatalf("a session after the others expired: %v", p.Status)
 	}
 	rows := 0
-	l.rows.Scan(nil, nil, func(key, _ []byte) bool {
+	l.host.rows.Scan([]byte{spacePartition}, []byte{spacePartition + 1}, false, func(key []byte, _ int, _ func() []byte) bool {
 		if len(key) > 34 && key[33] == partSessions {
 			rows++
 		}
@@ -293,7 +294,7 @@ func TestManySessionsCostLittle(t *testing.T) {
 	l := newLone(t)
 	l.limits.Records = 64
 	l.open(false)
-	space := &scanned{Rows: (&tracked{store: l.rows, changes: changes{}, old: map[string][]byte{}}).scope([]byte("space"), partSessions)}
+	space := &scanned{Rows: (&tracked{store: newEngine(t)}).scope([]byte("space"), partSessions)}
 	ask := func(i int) *pbft.Request {
 		q := pbft.Request{Keyspace: []byte("space"), Number: 1}
 		binary.BigEndian.PutUint64(q.Session[:], uint64(l.wall+int64(i)))
@@ -384,4 +385,12 @@ func TestRowsLost(t *testing.T) {
 	if err == nil {
 		t.Fatal("lost rows were not noticed")
 	}
+}
+
+func newEngine(t *testing.T) *engine.Engine {
+	e, err := engine.Open(engine.Options{Store: storage.NewMemRows()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return e
 }

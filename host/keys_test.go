@@ -98,7 +98,7 @@ func TestOldEpochsAreNoLever(t *testing.T) {
 	m.host.o.Outbox = out
 	closing := &pbft.Closing{Next: make([]byte, 2<<10)} // four members, one of them hostile
 	for epoch := range uint64(tellSize) {
-		m.host.o.Store.Set(slotKey(spaceEpoch, m.cfg.Group, epoch+1), encodeClosing(closing))
+		m.host.o.Store.Set(closingKey(m.cfg.Group, epoch+1), encodeClosing(closing))
 	}
 	later := *m.cfg
 	later.Epoch = tellSize + 1

@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -360,10 +360,8 @@ func TestEmptyAnswersAreNotFirst(t *testing.T) {
 	h.o.Outbox = out
 	var work []func()
 	h.jobs.start = func(run func()) { work = append(work, run) }
-	rows := storage.NewMemRows()
-	rows.Set([]byte{spacePartition, 'r'}, make([]byte, 200_000))
-	rows.Commit(1)
-	h.checkpoints.points = []*checkpoint{{seq: 8, root: wire.Digest{1}, reader: rows.Snapshot()}}
+	h.rows.Write(engine.Set, []byte{spacePartition, 'r'}, make([]byte, 200_000))
+	h.checkpoints.points = []*checkpoint{{seq: 8, root: wire.Digest{1}, version: h.rows.Freeze(8, nil)}}
 	id := uint64(0)
 	for i := range 5000 {
 		h.Begin(2+pbft.Ticks(i/10), 1000) // an answer takes a millisecond

@@ -21,7 +21,7 @@ func (h *Host) answerRead(d *pbft.DueRead) {
 		a.Seq, a.Items = pbft.Seq(h.state.seq), make([]pbft.ReadItem, len(d.Read.Ops))
 		h.readAll(d, a.Items)
 	}
-	if h.o.Store.Err() != nil {
+	if h.rows.Err() != nil {
 		return // made from rows that could not be read (D6)
 	}
 	h.o.Outbox.ToClient(d.Client, a.Frame(h.cfg, h.self))
@@ -37,8 +37,9 @@ func (h *Host) readAll(d *pbft.DueRead, items []pbft.ReadItem) {
 		}
 		return
 	}
-	t := &tracked{store: h.o.Store}
-	rows := &readOnly{scoped: t.scope(d.Read.Keyspace, partMachine), left: &h.readsLeft}
+	t := &tracked{store: h.rows}
+	rows := &readOnly{scoped: t.scope(d.Read.Keyspace, partMachine)}
+	rows.budget = &h.readsLeft
 	call := machine.Call{Keyspace: d.Read.Keyspace, Principal: d.Client, Protocol: h.Protocol()}
 	all := d.Read.Full == h.self || d.Read.Full == pbft.FullFromAll
 	room := pbft.MaxResult
@@ -73,17 +74,16 @@ func (h *Host) readOne(reader machine.Reader, rows *readOnly, call machine.Call)
 }
 
 // readOnly is rows that nobody can write, and of which no more can be seen
-// than left allows: what is made of them once left is negative is void.
+// than budget allows: what is made of them once budget is negative is void.
 type readOnly struct {
 	*scoped
-	left  *int
 	wrote bool
 }
 
-func (r *readOnly) pay(value []byte) { *r.left -= 1 + len(value)/64 }
+func (r *readOnly) pay(value []byte) { *r.budget -= 1 + len(value)/64 }
 
 // Pay implements machine.Payer.
-func (r *readOnly) Pay(rows int) { *r.left -= rows }
+func (r *readOnly) Pay(rows int) { *r.budget -= rows }
 
 // Get implements machine.Rows.
 func (r *readOnly) Get(key []byte) ([]byte, bool) {
@@ -106,22 +106,4 @@ func (r *readOnly) First(prefix []byte, rest int) (key, value []byte, ok bool) {
 	key, value, ok = r.scoped.First(prefix, rest)
 	r.pay(value)
 	return key, value, ok
-}
-
-// Scan implements machine.Rows.
-func (r *readOnly) Scan(lo, hi []byte, yield func(key, value []byte) bool) {
-	r.scoped.Scan(lo, hi, r.paid(yield))
-}
-
-// ScanBack implements machine.Rows.
-func (r *readOnly) ScanBack(lo, hi []byte, yield func(key, value []byte) bool) {
-	r.scoped.ScanBack(lo, hi, r.paid(yield))
-}
-
-func (r *readOnly) paid(yield func(key, value []byte) bool) func(key, value []byte) bool {
-	*r.left -= seekCost
-	return func(key, value []byte) bool {
-		*r.left -= passCost(key, value)
-		return *r.left >= 0 && yield(key, value)
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -125,7 +126,7 @@ func TestReadsOfARoundAreBounded(t *testing.T) {
 	l.open(false)
 	prefix := (&tracked{}).scope([]byte("space"), partMachine).prefix
 	for i := range maxReadCost/2 + 1 {
-		l.rows.Set(fmt.Appendf(bytes.Clone(prefix), "%08d", i), nil)
+		l.host.rows.Write(engine.Set, fmt.Appendf(bytes.Clone(prefix), "%08d", i), nil)
 	}
 	for _, op := range []string{"scan", "back"} {
 		a := l.peek(op, op, "get")
@@ -136,7 +137,7 @@ func TestReadsOfARoundAreBounded(t *testing.T) {
 			t.Fatalf("the next round: %+v", a)
 		}
 	}
-	l.rows.Set(append(bytes.Clone(prefix), "large"...), make([]byte, 64*maxReadCost/2))
+	l.host.rows.Write(engine.Set, append(bytes.Clone(prefix), "large"...), make([]byte, 64*maxReadCost/2))
 	if a := l.peek("scan", "get"); a[0].Kind != pbft.ReadRefused || a[1].Kind != pbft.ReadRetry {
 		t.Fatalf("I7: %v %v", a[0].Kind, a[1].Kind)
 	}
@@ -146,8 +147,10 @@ func TestReadsOfARoundAreBounded(t *testing.T) {
 func TestNoReadFromRowsThatFailed(t *testing.T) {
 	l := newLone(t)
 	l.machine = peeker{}
+	rows := &failing{MemRows: l.rows}
+	l.store = rows
 	l.open(false)
-	l.host.o.Store = &failing{MemRows: l.rows, bad: true}
+	rows.bad = true
 	l.host.Receive(Source{Replica: pbft.FromClient, Client: l.client.Public()}, (&pbft.Read{Keyspace: []byte("space"), Ops: [][]byte{[]byte("get")}}).Frame(l.cfg))
 	if len(l.reads) != 0 {
 		t.Fatalf("I5: answered %+v", l.reads[0])

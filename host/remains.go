@@ -1,11 +1,10 @@
 package host
 
 import (
-	"bytes"
-	"crypto/sha256"
+	"cmp"
 	"errors"
 
-	"github.com/tagma-db/tagma/merkle"
+	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -14,6 +13,7 @@ import (
 // are left: its rows and its log, read without taking part in anything. Another
 // cluster can go on from its state (docs/operations.md, "More than f are lost").
 type Remains struct {
+	keep pbft.Seq // no later state is saved
 	h    *Host
 	logs []*pbft.Restore // by epoch, oldest first
 
@@ -28,9 +28,6 @@ var ErrNoState = errors.New("this replica stopped during a state transfer and ha
 // ErrNoCertificate says that a replica's log has none for a state of its epoch.
 var ErrNoCertificate = errors.New("no checkpoint has become stable since the last membership change; let the cluster run for a few seconds")
 
-// errOtherRows says that rows are not those of the trees.
-var errOtherRows = errors.New("the stored rows do not match the state root")
-
 // OpenRemains brings the rows to the last slot that the log says was executed.
 // Of the options those count that decide what execution does, and Store, which
 // is written to. Each root that the log has a signature for is compared: see
@@ -38,11 +35,12 @@ var errOtherRows = errors.New("the stored rows do not match the state root")
 func OpenRemains(o Options, rec Recovery) (*Remains, error) {
 	r, err := loadRemains(o, rec)
 	if errors.Is(err, ErrRowsLost) {
-		r.h.state = groupState{partial: true} // the log may prove what others lack
+		r.h.state = groupState{}
+		r.h.lost() // the log may prove what others lack
 	} else if err != nil {
 		return nil, err
 	}
-	return r, r.executeTo(1<<64 - 1)
+	return r, r.bringTo(everySlot)
 }
 
 // OpenCertified brings the rows to the slot of the newest stable certificate that the log
@@ -52,29 +50,62 @@ func OpenCertified(o Options, rec Recovery) (*Remains, *pbft.Stable, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	h, log := r.h, r.logs[len(r.logs)-1]
+	log := r.logs[len(r.logs)-1]
 	s := log.Stable()
 	if s == nil {
 		return r, nil, ErrNoCertificate
 	}
-	h.checkpoints.stable, _ = log.Kept()
-	if err = h.trees.rewind(&h.state, h.checkpoints.stable); err == nil {
-		err = r.executeTo(s.Seq)
-	}
+	err = r.bringTo(s.Seq)
 	if err == nil && r.Executed() != s.Seq {
 		err = ErrNoState
 	}
 	return r, s, err
 }
 
+const everySlot = 1<<64 - 1
+
+// unpark advances to the slot at which the replica stopped cleanly, without the log.
+func (r *Remains) unpark() {
+	for h := r.h; !h.state.partial && r.err() == nil; r.compare() {
+		record, boundary := h.rows.Unpark(h.state.seq)
+		if record == nil {
+			return
+		}
+		g, err := decodeState(record)
+		if err != nil || g.seq <= h.state.seq || g.partial {
+			h.jobs.fail(cmp.Or(err, engine.ErrMismatch))
+			return
+		}
+		h.state = g
+		h.checkpoint(boundary, true)
+	}
+}
+
+// bringTo makes the rows those of a slot, or of the last one executed before it.
+func (r *Remains) bringTo(last pbft.Seq) error {
+	r.keep = last
+	if err := r.executeTo(last); err != nil {
+		return err
+	}
+	return r.save()
+}
+
+func (r *Remains) save() error {
+	if r.err() == nil {
+		r.h.saveExecuted()
+	}
+	return r.err()
+}
+
 // executeTo repeats what the log says was executed, up to a slot.
 func (r *Remains) executeTo(last pbft.Seq) error {
 	h := r.h
-	h.trees.marks = []uint64{h.state.seq}
-	h.checkpoints.stable = r.Executed() // compare advances it, so a rewind ends at the last confirmed slot
-	err := h.trees.loadTrees(h.state.partial)
+	err := h.openRows(r.keep)
 	if err == nil {
 		r.compare()
+		if last == everySlot {
+			r.unpark()
+		}
 		h.replayEnded(r.logs, r.execute)
 		err = r.err()
 	}
@@ -159,7 +190,7 @@ func (r *Remains) Complete(others []*Remains) error {
 		})
 	}
 	h.inputs = nil
-	return r.err()
+	return r.save()
 }
 
 // Seal makes the rows those with which the first epoch of another cluster
@@ -169,40 +200,17 @@ func (r *Remains) Seal() (pbft.Checkpoint, error) {
 	if h.state.partial {
 		return pbft.Checkpoint{}, ErrNoState
 	}
-	var ended [][]byte // epochs that are not the new cluster's
-	h.o.Store.Scan(slotKey(spaceEpoch, h.cfg.Group, 0), slotKey(spaceEpoch, h.cfg.Group, 1<<64-1), func(key, _ []byte) bool {
-		ended = append(ended, bytes.Clone(key))
-		return true
-	})
-	for _, key := range ended {
-		h.o.Store.Delete(key)
-	}
-	h.o.Store.Commit(h.state.seq)
+	h.rows.DropParked()
+	batch := h.rows.Local()
+	batch.DeleteRange(closingKey(h.cfg.Group, 0), closingKey(h.cfg.Group, 1<<64-1)) // not the new cluster's epochs
+	batch.Commit()
 	h.checkpoint(false, true)
 	c := h.checkpoints.points[len(h.checkpoints.points)-1]
 	return pbft.Checkpoint{Seq: pbft.Seq(c.seq), Time: c.time, Root: c.root}, h.Err()
 }
 
 // Check compares each row with the trees of the state that Seal returned the root of.
-func (r *Remains) Check() error {
-	h := r.h
-	trees, err := h.checkpoints.points[len(h.checkpoints.points)-1].base.apply(h.trees.changes.sorted(), h.trees.keeper.nodes)
-	if err != nil {
-		return err
-	}
-	same, left := true, 0
-	err = trees.ascend(rowStart, func(row merkle.Row) bool {
-		value, ok := h.o.Store.Get(row.Key)
-		same = ok && uint64(len(value)) == row.Length && sha256.Sum256(value) == row.Value
-		left++
-		return same
-	})
-	h.o.Store.Scan(rowStart, rowEnd, func(_, _ []byte) bool { left--; return true })
-	if err == nil && (!same || left != 0) {
-		err = errOtherRows
-	}
-	return errors.Join(err, h.Err())
-}
+func (r *Remains) Check() error { return r.h.rows.Verify() }
 
 // Close lets go of the store.
 func (r *Remains) Close() { r.h.Close() }

@@ -75,7 +75,7 @@ func TestRemains(t *testing.T) {
 	next.all[0].cut = true
 	next.put("d")
 	next.same(next.all[1:]...)
-	rows := (&tracked{store: next.all[2].rows}).scope([]byte("space"), partMachine)
+	rows := (&tracked{store: next.all[2].host.rows}).scope([]byte("space"), partMachine)
 	if value, _ := rows.Get([]byte("row")); string(value) != "abcd" {
 		t.Errorf("the row is %q", value)
 	}

@@ -39,7 +39,6 @@ func (s *signedRoots) restore(log *pbft.Restore, record []byte) error {
 
 // loadRemains is load for a replica that is replayed offline.
 func loadRemains(o Options, rec Recovery) (r *Remains, err error) {
-	o.Beside, o.InTurn = nil, nil // each root is needed at once
 	r = &Remains{signed: signedRoots{roots: map[pbft.Seq]wire.Digest{}}}
 	r.h, r.logs, err = loadWith(o, rec, r.signed.restore)
 	for _, log := range r.logs {
@@ -76,6 +75,7 @@ func (r *Remains) compare() {
 	}
 	r.verified, h.checkpoints.stable = r.replayed, seq
 	h.checkpoints.retire(h.now)
+	h.rows.SaveUpTo(uint64(min(seq, r.keep)))
 }
 
 // err prefers a disk error, which also causes a wrong root.
@@ -85,12 +85,12 @@ func (r *Remains) err() error { return cmp.Or(r.h.Err(), r.mismatch) }
 // how many of them a signed root has confirmed.
 func (r *Remains) Replayed() (slots, verified int) { return r.replayed, r.verified }
 
-// Replay brings the rows to the last slot for which the log has a signed root,
+// Replay executes up to the last slot for which the log has a signed root,
 // compares every such root on the way, and returns how many slots it executed and
 // confirmed. It signs, sends and logs nothing. A driver calls it before Open, with
 // the same arguments; Open continues from the rows that it leaves.
 //
-// On ErrRootMismatch the unconfirmed slots are undone, and the driver flushes the rows.
+// Only slots that are confirmed and stable reach the Store.
 func Replay(o Options, rec Recovery) (verified int, err error) {
 	r, err := loadRemains(o, rec)
 	if errors.Is(err, ErrRowsLost) || err == nil && len(rec.Epochs) > 0 && !r.h.compared {
@@ -100,13 +100,7 @@ func Replay(o Options, rec Recovery) (verified int, err error) {
 		return 0, err
 	}
 	defer r.Close()
-	h := r.h
-	h.checkpoints.stable, _ = r.logs[len(r.logs)-1].Kept()
-	if err := h.trees.rewind(&h.state, h.checkpoints.stable); err != nil {
-		return 0, err
-	}
-	if err = r.executeTo(r.signed.last); errors.Is(err, ErrRootMismatch) {
-		err = errors.Join(err, h.trees.rewind(&h.state, h.checkpoints.stable))
-	}
+	r.keep, _ = r.logs[len(r.logs)-1].Kept()
+	err = r.executeTo(r.signed.last)
 	return r.verified, err
 }

@@ -51,9 +51,9 @@ func SampleCalls(o Options, rec Recovery, yield func(machine.Call)) error {
 // valid only during the call.
 func SampleResults(rows machine.Rows, yield func(result []byte)) {
 	cluster := sha256.Sum256(pbft.ClusterKeyspace)
-	for from, left := rowStart, sampleResults; left > 0; left-- {
+	for from, left := []byte{spacePartition}, sampleResults; left > 0; left-- {
 		var keyspace []byte // the prefix of its rows
-		rows.Scan(from, rowEnd, func(key, _ []byte) bool {
+		rows.Scan(from, []byte{spacePartition + 1}, func(key, _ []byte) bool {
 			keyspace = slices.Clip(bytes.Clone(key[:1+sha256.Size]))
 			return false
 		})

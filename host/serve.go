@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/tagma-db/tagma/merkle"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -18,7 +17,6 @@ const (
 	serveAfter   = 50        // and for so many ticks after the last slot
 	serveBurst   = 1 << 20
 	serveLeast   = 4 << 10 // what an answer counts for at least: it takes time too
-	serveSkip    = 1 << 20 // bytes of rows that an answer passes over
 )
 
 // serving is the fetches of a state that wait here.
@@ -132,56 +130,19 @@ func (c *checkpoint) items(f *pbft.StateFetch) (items [][]byte, skipped int) {
 	}
 	switch f.Part {
 	case pbft.StateHead:
-		add(c.head, true)
+		add(c.version.Head().Encode(), true)
 	case pbft.StateNodes:
-		tree := c.changes
-		if f.Tree != changesTree {
-			tree = c.base.at(f.Tree)
-		}
 		for _, item := range f.Items {
-			if tree == nil {
-				break
-			}
-			raw, err := tree.Encoding(merkle.Stand{Level: item.Level, Lo: item.Key})
-			if !add(raw, raw != nil && err == nil) {
+			if raw := c.version.Node(f.Tree, item.Level, item.Key); !add(raw, raw != nil) {
 				break
 			}
 		}
 	case pbft.StateRows:
-		skipped = c.rows(f.Items, func(value []byte) bool { return add(bytes.Clone(value), true) })
+		keys := make([][]byte, len(f.Items))
+		for i, item := range f.Items {
+			keys[i] = item.Key
+		}
+		skipped = c.version.Values(keys, func(value []byte) bool { return add(bytes.Clone(value), true) })
 	}
 	return items, skipped
 }
-
-// maxSkip is how many rows between two that are wanted are passed over, rather
-// than looking for the second anew.
-const maxSkip = 16
-
-// rows gives the values that are wanted until one is missing, or is no state's, or too much
-// was passed over, and returns how much.
-func (c *checkpoint) rows(wanted []pbft.StateItem, yield func(value []byte) bool) (over int) {
-	for goOn := true; goOn && len(wanted) > 0 && over <= serveSkip; {
-		first, skipped := wanted[0].Key, 0
-		if len(first) == 0 || first[0] != spacePartition {
-			return over
-		}
-		goOn = false
-		c.reader.Scan(first, rowEnd, func(key, value []byte) bool {
-			if !bytes.Equal(key, wanted[0].Key) {
-				skipped++
-				over += len(value)
-				return goOn && skipped < maxSkip && over <= serveSkip && bytes.Compare(key, wanted[0].Key) < 0
-			}
-			goOn, skipped, wanted = yield(value), 0, wanted[1:]
-			if len(wanted) > 0 && bytes.Compare(wanted[0].Key, key) <= 0 {
-				wanted = nil // each pass goes on from the last: a question costs one look at what is there
-			}
-			return goOn && len(wanted) > 0
-		})
-	}
-	return over
-}
-
-// changesTree names the tree of changes in a fetch; the others have the number
-// of their partition.
-const changesTree = 1<<16 - 1

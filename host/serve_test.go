@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -71,7 +71,7 @@ func TestStateThatIsFetchedIsKept(t *testing.T) {
 	h := l.host
 	h.now, h.checkpoints.stable, h.checkpoints.points = 1000, 20, nil
 	for _, seq := range []uint64{4, 8, 12, 16, 20} {
-		h.checkpoints.points = append(h.checkpoints.points, &checkpoint{seq: seq, root: wire.Digest{1}, reader: h.o.Store.Snapshot()})
+		h.checkpoints.points = append(h.checkpoints.points, &checkpoint{seq: seq, root: wire.Digest{1}, version: h.rows.Freeze(seq, nil)})
 	}
 	h.checkpoints.points[0].asked = h.now - 1
 	h.checkpoints.points[0].by.Add(2)
@@ -86,15 +86,21 @@ func TestStateThatIsFetchedIsKept(t *testing.T) {
 // through what is there, and through what was deleted there, or one row asked for a
 // thousand times would hold up the roots for seconds [I9].
 func TestRowsAreServedInOrder(t *testing.T) {
-	rows, random := storage.NewMemRows(), rand.New(rand.NewPCG(1, 2))
+	h, random := newLone(t).host, rand.New(rand.NewPCG(1, 2))
 	key := func(i int) []byte { return []byte{spacePartition, byte(i >> 8), byte(i)} }
 	for i := range 600 {
 		if i%3 > 0 {
-			rows.Set(key(i), key(i))
+			h.rows.Write(engine.Set, key(i), key(i))
 		}
 	}
-	rows.Commit(1)
-	c := &checkpoint{reader: rows.Snapshot()}
+	h.rows.Write(engine.Set, key(300), nil)
+	h.state.seq++
+	h.saveExecuted()
+	h.rows.Write(engine.Delete, key(300), nil)
+	for i := 1; i < 600; i += 12 { // these come from the write buffer
+		h.rows.Write(engine.Set, key(i), key(i))
+	}
+	c := &checkpoint{version: h.rows.Freeze(2, nil)}
 	for range 2000 {
 		var wanted []pbft.StateItem
 		var want, got int
@@ -110,13 +116,13 @@ func TestRowsAreServedInOrder(t *testing.T) {
 			}
 			at = min(at, 599)
 		}
-		c.rows(wanted, func(value []byte) bool {
+		values, _ := c.items(&pbft.StateFetch{Part: pbft.StateRows, Items: wanted})
+		for _, value := range values {
 			if !slices.Equal(value, wanted[got].Key) {
 				t.Fatalf("row %x instead of %x", value, wanted[got].Key)
 			}
 			got++
-			return true
-		})
+		}
 		if got != want {
 			t.Fatalf("%d of %d rows", got, want)
 		}

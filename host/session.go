@@ -347,7 +347,7 @@ func sessionOf(key []byte) (id pbft.SessionID) {
 
 // read gives the session rows of a request's keyspace, read only.
 func (h *Host) read(q *pbft.Request) *scoped {
-	t := &tracked{store: h.o.Store}
+	t := &tracked{store: h.rows}
 	return t.scope(q.Keyspace, partSessions)
 }
 

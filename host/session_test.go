@@ -3,13 +3,14 @@ package host
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 )
 
 // counting is rows that give up on whoever reads without end.
 type counting struct {
-	*storage.MemRows
+	machine.Rows
 	gets int
 }
 
@@ -17,14 +18,15 @@ func (c *counting) Get(key []byte) ([]byte, bool) {
 	if c.gets++; c.gets > 1000 {
 		panic("I9: one request with acked 2^60 holds every replica for ever, and again at every replay")
 	}
-	return c.MemRows.Get(key)
+	return c.Rows.Get(key)
 }
 
 // TestAckedIsNoLoop: acked may lie far above what was ever used.
 func TestAckedIsNoLoop(t *testing.T) {
 	l := newLone(t)
 	l.done(l.request(1, 1, 0, "a"), "a")
-	l.host.o.Store = &counting{MemRows: l.rows}
+	rows, q := &counting{Rows: storage.NewMemRows()}, &pbft.Request{Keyspace: []byte("space"), Number: 1<<60 + 1, Acked: 1 << 60}
+	(&session{limits: &l.limits, top: 1}).save(rows, pbft.NewRequest(l.cfg, l.client, *q, nil), &pbft.Reply{}, l.wall, l.wall)
 	l.done(l.request(1, 1<<60+1, 1<<60, "b"), "ab")
 }
 

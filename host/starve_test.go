@@ -432,7 +432,7 @@ func TestLeftOutIsTold(t *testing.T) {
 	if err != nil || string(results[0]) != "ok" || results[1] != nil || results[2] != nil {
 		t.Fatalf("%v: %q, %v", p.Status, results, err)
 	}
-	if _, ok := l.rows.Get((&tracked{}).scope([]byte("space"), partMachine).key([]byte("one"))); ok {
+	if _, ok := l.host.rows.Get((&tracked{}).scope([]byte("space"), partMachine).key([]byte("one"))); ok {
 		t.Error("what was left out was executed")
 	}
 }

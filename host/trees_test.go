@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/merkle"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// TestOneOrderOneRoot: neither when the trees are saved, nor restarts, nor
+// TestOneOrderOneRoot: neither the size of the write buffer, nor restarts, nor
 // checkpoints of other slots change a root [I4].
 func TestOneOrderOneRoot(t *testing.T) {
 	const slots = 150 // and as many results, so that nodes are cut
@@ -29,8 +30,8 @@ func TestOneOrderOneRoot(t *testing.T) {
 				l.open(false)
 			}
 		}
-		if saved := l.host.trees.savedAt > 0; saved != (journal == 1) {
-			t.Fatalf("saved at %d with a journal of %d", l.host.trees.savedAt, journal)
+		if saved := l.rows.Applied(); saved < slots-8 {
+			t.Fatalf("saved at %d with a buffer of %d", saved, journal)
 		}
 		return roots
 	}
@@ -50,20 +51,12 @@ func TestRowKeysFit(t *testing.T) {
 	}
 }
 
-// unsaved is the bytes of nodes that the rows do not hold: they are in memory.
-func (h *Host) unsaved(t *testing.T) (size int) {
-	if err := h.trees.keeper.base.delta(h.trees.keeper.saved, func(_ wire.Digest, raw []byte) { size += len(raw) }, func(wire.Digest) {}); err != nil {
-		t.Fatal(err)
-	}
-	return size
-}
-
-// TestLongKeysSaveTheTrees: long keys that begin alike take a few bytes each in a journal, and
-// some 20 to 130 kB in trees, which have to be saved in time [I7]. All bounds are a sixteenth
+// TestLongKeysSaveTheTrees: long keys that begin alike take much room in the write buffer,
+// which has to be saved in time [I7]. All bounds are a sixteenth
 // of the real ones.
 func TestLongKeysSaveTheTrees(t *testing.T) {
 	l := newLone(t)
-	l.machine, l.journal = kv.Machine{}, defaultJournal/16
+	l.machine, l.journal = kv.Machine{}, engine.DefaultBufferBytes/16
 	l.cfg.Params.IntervalSize /= 16
 	l.open(true)
 	number := uint64(0)
@@ -77,11 +70,11 @@ func TestLongKeysSaveTheTrees(t *testing.T) {
 			number++
 			l.ask(l.request(1, number, number-1, ops...))
 		}
-		for range 2 * saveTicks {
+		for range 300 {
 			l.round()
 		}
 	}
-	if size := l.host.unsaved(t); size > 8*l.cfg.Params.IntervalSize {
-		t.Errorf("%d kB of trees stay in memory", size>>10)
+	if _, size := l.host.rows.Buffered(); size > l.cfg.Params.IntervalSize {
+		t.Errorf("%d kB stay in memory", size>>10)
 	}
 }

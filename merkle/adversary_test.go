@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/shape"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -77,7 +78,7 @@ var adversaries = []adversary{
 		var out []Change
 		for _, rows := range leavesOf(tree.root.node) {
 			n := &node{rows: rows[:len(rows)-1]}
-			if len(rows) > 1 && !thin(n.entries(), n.weight()) {
+			if len(rows) > 1 && !shape.Thin(n.entries(), n.weight()) {
 				out = append(out, deleting(rows[len(rows)-1:])...)
 			}
 		}
@@ -197,7 +198,7 @@ func TestTransferOfLittle(t *testing.T) {
 	if err := Delta(local, small, func(wire.Digest, []byte) { fresh++ }, func(wire.Digest) {}); err != nil {
 		t.Fatal(err)
 	}
-	if taken != fresh || store.loads > maxHeld/thinEntries+12 {
+	if taken != fresh || store.loads > maxHeld/shape.ThinEntries+12 {
 		t.Fatalf("%d nodes taken, %d are new, %d loads", taken, fresh, store.loads)
 	}
 }

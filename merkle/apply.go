@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"sort"
+
+	"github.com/tagma-db/tagma/internal/shape"
 )
 
 // Change sets the row of a key, or deletes it: then only the key counts.
@@ -161,7 +163,7 @@ func (t *Tree) fatten(b *brood, level uint8) error {
 		if err != nil {
 			return err
 		}
-		if !thin(n.entries(), n.weight()) {
+		if !shape.Thin(n.entries(), n.weight()) {
 			i++
 			continue
 		}
@@ -245,18 +247,14 @@ func leaves(sep []byte, rows []Row) []ref {
 		return nil
 	}
 	n := &node{rows: rows}
-	if !full(n.entries(), n.weight()) {
+	if !shape.Full(n.entries(), n.weight()) {
 		return []ref{{sep: sep, rows: n.total(), node: n}}
 	}
-	w := weights{sums: make([]int, 1, len(rows)+1)}
-	for i := range rows {
-		w.add(entrySize + len(rows[i].Key))
-	}
-	ends := w.cut()
+	ends := shape.Split(len(rows), false, func(i int) int { return len(rows[i].Key) })
 	out, from := make([]ref, len(ends)), 0
 	for i, end := range ends {
 		if from > 0 {
-			sep = separator(rows[from-1].Key, rows[from].Key)
+			sep = shape.Separator(rows[from-1].Key, rows[from].Key)
 		}
 		n := &node{rows: slices.Clone(rows[from:end])}
 		out[i] = ref{sep: sep, rows: n.total(), node: n}
@@ -270,11 +268,7 @@ func inners(level uint8, kids []ref) []ref {
 	if len(kids) == 0 {
 		return nil
 	}
-	w := weights{sums: make([]int, 1, len(kids)+1), inner: true}
-	for i := range kids {
-		w.add(entrySize + len(kids[i].sep))
-	}
-	ends := w.cut()
+	ends := shape.Split(len(kids), true, func(i int) int { return len(kids[i].sep) })
 	out, from := make([]ref, len(ends)), 0
 	for i, end := range ends {
 		n := &node{level: level, kids: kids}

@@ -4,13 +4,13 @@
 // difference, and hands a tree over node by node.
 //
 // It is not a store: it holds keys, digests and lengths, never values, and
-// reads and writes nothing but through a Store that its caller gives it. The
-// host applies the rows changed since the last checkpoint and signs the root;
-// clients call Verify; a replica that fell behind uses Transfer.
+// reads and writes nothing but through a Store that its caller gives it. A
+// replica keeps the same trees in a packed form on disk, which is tested
+// against this package.
 //
 // The one rule: the shape, and so the root, follows from the old tree and the
 // list of changes alone. What is in memory, what was dropped, when a digest
-// was computed: none of it matters. The constants of shape.go are therefore
+// was computed: none of it matters. The rules of internal/shape are therefore
 // part of the protocol version.
 //
 // # Shape

@@ -2,9 +2,9 @@ package merkle
 
 import (
 	"crypto/sha256"
-	"encoding/binary"
 	"math/bits"
 
+	"github.com/tagma-db/tagma/internal/shape"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -32,30 +32,23 @@ type hasher struct {
 func newHasher() *hasher { return &hasher{room: wire.Writer{B: make([]byte, 0, 256)}} }
 
 func (h *hasher) row(row *Row) wire.Digest {
-	return h.keyed(kindRow, row.Key, &row.Value, row.Length)
+	return h.keyed(shape.KindRow, row.Key, &row.Value, row.Length)
 }
 
 func (h *hasher) child(sep []byte, digest *wire.Digest, rows uint64) wire.Digest {
-	return h.keyed(kindChild, sep, digest, rows)
+	return h.keyed(shape.KindChild, sep, digest, rows)
 }
 
 func (h *hasher) keyed(kind uint8, key []byte, digest *wire.Digest, number uint64) wire.Digest {
-	b := append(h.room.B[:0], magic[0], magic[1], magic[2], magic[3], kind, 0, 0, 0)
-	b = binary.BigEndian.AppendUint32(b, uint32(len(key)))
-	b = append(b, key...)
-	b = append(b, digest[:]...)
-	h.room.B = binary.BigEndian.AppendUint64(b, number)
+	h.room.B = shape.Entry(h.room.B[:0], kind, key, digest, number)
 	h.bytes += len(h.room.B)
 	return sha256.Sum256(h.room.B)
 }
 
 // node is the digest of a node whose entries have the given one.
 func (h *hasher) node(level uint8, count int, entries wire.Digest) wire.Digest {
-	h.room.B = h.room.B[:0]
-	header(&h.room, kindOf(level), level, count)
-	h.room.Raw(entries[:])
-	h.bytes += len(h.room.B)
-	return sha256.Sum256(h.room.B)
+	h.bytes += headerSize + len(entries)
+	return shape.Node(level, count, entries)
 }
 
 // whole is the digest of n, whose children's digests are set (M5). A row is
@@ -82,37 +75,13 @@ func (h *hasher) entry(n *node, i int) wire.Digest {
 	return h.child(k.sep, &digest, k.rows)
 }
 
-// fold is the root of the binary tree over list, which is not empty. It writes
-// to list. To join neighbours level by level, an odd one being left as it is,
-// makes the tree of RFC 6962.
+// fold is shape.Fold.
 func (h *hasher) fold(list []wire.Digest) wire.Digest {
-	for n := len(list); n > 1; n = (n + 1) / 2 {
-		for i := range n / 2 {
-			list[i] = pair(&list[2*i], &list[2*i+1])
-		}
-		if n%2 == 1 {
-			list[n/2] = list[n-1]
-		}
-		h.bytes += n / 2 * pairSize
-	}
-	return list[0]
+	h.bytes += (len(list) - 1) * pairSize
+	return shape.Fold(list)
 }
 
 const pairSize = headerSize + 2*len(wire.Digest{})
-
-var pairHeader = func() (b [pairSize]byte) {
-	var w wire.Writer
-	header(&w, kindPair, 0, 0)
-	copy(b[:], w.B)
-	return b
-}()
-
-func pair(left, right *wire.Digest) wire.Digest {
-	b := pairHeader
-	copy(b[headerSize:], left[:])
-	copy(b[headerSize+len(left):], right[:])
-	return sha256.Sum256(b[:])
-}
 
 // leftOf is the largest power of two below n, which is at least 2.
 func leftOf(n int) int { return 1 << (bits.Len(uint(n-1)) - 1) }

@@ -3,6 +3,7 @@ package merkle
 import (
 	"crypto/sha256"
 
+	"github.com/tagma-db/tagma/internal/shape"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -70,11 +71,11 @@ func climb(r *wire.Reader, digest wire.Digest, at, n int) wire.Digest {
 	if at < k {
 		digest = climb(r, digest, at, k)
 		right := r.Digest()
-		return pair(&digest, &right)
+		return shape.Pair(&digest, &right)
 	}
 	digest = climb(r, digest, at-k, n-k)
 	left := r.Digest()
-	return pair(&left, &digest)
+	return shape.Pair(&left, &digest)
 }
 
 func (l List) check() {
@@ -103,12 +104,12 @@ func (l List) hash(path *wire.Writer, i int) wire.Digest {
 	} else if i >= k && i < len(l) {
 		path.Raw(left[:])
 	}
-	return pair(&left, &right)
+	return shape.Pair(&left, &right)
 }
 
 func (item Item) hash() wire.Digest {
 	var w wire.Writer
-	header(&w, kindItem, 0, 0)
+	header(&w, shape.KindItem, 0, 0)
 	w.Bytes(item.Name)
 	w.Raw(item.Digest[:])
 	return sha256.Sum256(w.B)
@@ -116,7 +117,7 @@ func (item Item) hash() wire.Digest {
 
 func listRoot(n int, digest wire.Digest) wire.Digest {
 	var w wire.Writer
-	header(&w, kindList, 0, 0)
+	header(&w, shape.KindList, 0, 0)
 	w.U32(uint32(n))
 	w.Raw(digest[:])
 	return sha256.Sum256(w.B)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"sort"
 
+	"github.com/tagma-db/tagma/internal/shape"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -19,20 +20,9 @@ type Row struct {
 
 // The first bytes of whatever this package hashes or encodes: they keep apart
 // its kinds, and its digests from those of frames.
-var magic = [4]byte{'T', 'G', 'T', 1}
+var magic = [4]byte([]byte(shape.Magic))
 
-const (
-	kindEmpty = iota // the tree without rows
-	kindLeaf
-	kindInner
-	kindItem // List
-	kindPair
-	kindList // List
-	kindRow
-	kindChild
-
-	headerSize = len(magic) + 1 + 1 + 2
-)
+const headerSize = shape.HeaderSize
 
 // node is immutable but for its digest, which is computed when asked for, and
 // but for leaves that Shed drops from kids.
@@ -107,7 +97,7 @@ func (n *node) encode(w *wire.Writer) {
 	var last []byte
 	for i := range n.rows {
 		row := &n.rows[i]
-		same := shared(last, row.Key)
+		same := shape.Shared(last, row.Key)
 		w.U16(uint16(same))
 		w.Bytes(row.Key[same:])
 		last = row.Key
@@ -126,16 +116,13 @@ func (n *node) encode(w *wire.Writer) {
 
 func kindOf(level uint8) uint8 {
 	if level == 0 {
-		return kindLeaf
+		return shape.KindLeaf
 	}
-	return kindInner
+	return shape.KindInner
 }
 
 func header(w *wire.Writer, kind, level uint8, count int) {
-	w.Raw(magic[:])
-	w.U8(kind)
-	w.U8(level)
-	w.U16(uint16(count))
+	w.B = shape.Header(w.B, kind, level, count)
 }
 
 // decode reads the encoding of one node, which an inner node aliases. It checks all
@@ -151,14 +138,14 @@ func decode(raw []byte) (*node, error) {
 	kind := r.U8()
 	n.level = r.U8()
 	switch {
-	case ours && kind == kindLeaf && n.level == 0:
+	case ours && kind == shape.KindLeaf && n.level == 0:
 		n.rows = decodeRows(&r)
-	case ours && kind == kindInner && n.level >= 1 && n.level <= maxLevel:
+	case ours && kind == shape.KindInner && n.level >= 1 && n.level <= maxLevel:
 		n.kids = decodeKids(&r)
 	default:
 		r.Fail()
 	}
-	if full(n.entries(), n.weight()) {
+	if shape.Full(n.entries(), n.weight()) {
 		r.Fail()
 	}
 	if err := r.Done(); err != nil {
@@ -189,7 +176,7 @@ func decodeRows(r *wire.Reader) []Row {
 		from := len(keys)
 		keys = append(append(keys, last[:same]...), rest...)
 		key := keys[from:len(keys):len(keys)]
-		if same != shared(last, key) || i > 0 && bytes.Compare(last, key) >= 0 {
+		if same != shape.Shared(last, key) || i > 0 && bytes.Compare(last, key) >= 0 {
 			r.Fail()
 		}
 		rows[i], last = Row{Key: key, Value: r.Digest(), Length: r.U64()}, key

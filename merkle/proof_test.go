@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/shape"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -381,7 +382,7 @@ func TestHashedApart(t *testing.T) {
 	for name, digest := range map[string]wire.Digest{
 		"row":          h.row(&Row{Key: []byte{1}, Value: d, Length: 2}),
 		"child":        h.child([]byte{1}, &d, 2),
-		"pair":         pair(&d, &d),
+		"pair":         shape.Pair(&d, &d),
 		"leaf of 2":    h.node(0, 2, d),
 		"leaf of 3":    h.node(0, 3, d),
 		"inner of 2":   h.node(1, 2, d),
@@ -409,7 +410,7 @@ func TestFold(t *testing.T) {
 		}
 		k := leftOf(len(list))
 		left, right := tree(list[:k]), tree(list[k:])
-		return pair(&left, &right)
+		return shape.Pair(&left, &right)
 	}
 	var outside func(a, b, from, to int) int
 	outside = func(a, b, from, to int) int {

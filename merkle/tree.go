@@ -1,8 +1,7 @@
 package merkle
 
 import (
-	"crypto/sha256"
-
+	"github.com/tagma-db/tagma/internal/shape"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -33,11 +32,7 @@ type Tree struct {
 type Stats struct{ Nodes, Bytes int }
 
 // emptyRoot is the digest of the tree without rows.
-var emptyRoot = func() wire.Digest {
-	var w wire.Writer
-	header(&w, kindEmpty, 0, 0)
-	return sha256.Sum256(w.B)
-}()
+var emptyRoot = shape.EmptyRoot
 
 // New is the empty tree without a store.
 func New() *Tree { return &Tree{} }

@@ -3,6 +3,7 @@ package merkle
 import (
 	"bytes"
 
+	"github.com/tagma-db/tagma/internal/shape"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -84,7 +85,7 @@ func (v *verifier) span(s *taken, a, b int) wire.Digest {
 		k := a + leftOf(b-a)
 		left := v.span(s, a, k)
 		right := v.span(s, k, b)
-		return pair(&left, &right)
+		return shape.Pair(&left, &right)
 	case s.level == 0:
 		return v.row()
 	}

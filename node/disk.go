@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/memory"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -27,8 +28,11 @@ const (
 // dirDamaged is where a corrupt store is kept for inspection.
 const dirDamaged = "rows-damaged"
 
-// rowsMemory bounds the memory of a node's store.
+// rowsMemory bounds the memory of a store that is opened for a backup or a recovery.
 var rowsMemory = storage.PebbleOptions{MemTableBytes: 32 << 20, CacheBytes: 128 << 20}
+
+// hostedGroups is how many groups share the memory budget.
+const hostedGroups = 1
 
 // disk is the durable storage of the process: the locked data directory with its WAL,
 // store and disk reserve. It syncs, flushes and scrubs in the background, and knows
@@ -39,6 +43,9 @@ type disk struct {
 	dir        string
 	log        *slog.Logger
 	replicated bool // other nodes have the state, so a corrupt store can be discarded
+
+	memory memory.Budget
+	cache  *storage.Cache // for all stores
 
 	lock io.Closer
 	wal  *storage.Log
@@ -71,7 +78,7 @@ type flushResult struct {
 }
 
 func newDisk(o Options, replicated bool) *disk {
-	return &disk{fsys: o.FS, dir: o.Dir, log: o.Log, replicated: replicated, truncateAt: jitter(truncateSize),
+	return &disk{fsys: o.FS, dir: o.Dir, log: o.Log, replicated: replicated, memory: memory.Budget(o.Memory), truncateAt: jitter(truncateSize),
 		syncRequests: make(chan struct{}, 1), synced: make(chan syncResult, 1), flushed: make(chan flushResult, 1)}
 }
 
@@ -105,8 +112,8 @@ func (d *disk) open(f *folder) (records [][]byte, fresh bool, err error) {
 	if err != nil {
 		return nil, false, d.openFailed(err)
 	}
-	dir, o := filepath.Join(d.dir, dirRows), rowsMemory
-	o.MemTableBytes = uint64(jitter(int64(o.MemTableBytes)))
+	d.cache = storage.NewCache(d.memory.BlockCache(), d.memory.NodeCache())
+	dir, o := filepath.Join(d.dir, dirRows), storage.PebbleOptions{Cache: d.cache, MemTableBytes: uint64(jitter(d.memory.MemTable(hostedGroups)))}
 	if d.rows, err = storage.OpenPebble(d.fsys, dir, o); d.discardStore(err) {
 		d.log.Warn("the store is corrupt; resyncing from peers", "error", err)
 		d.rows, err = storage.OpenPebble(d.fsys, dir, o)
@@ -224,6 +231,9 @@ func (d *disk) closeWAL(clean bool) (err error) {
 func (d *disk) close() (err error) {
 	if d.rows != nil {
 		err = d.rows.Close()
+	}
+	if d.cache != nil {
+		d.cache.Close()
 	}
 	if err = errors.Join(err, d.closeWAL(false)); d.lock != nil {
 		err = errors.Join(err, d.lock.Close())

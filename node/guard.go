@@ -119,10 +119,6 @@ func (g *machineGuard) err() error {
 func (g *machineGuard) openHost(d *disk, o host.Options, rec host.Recovery) (*host.Host, error) {
 	err := g.admit(o, rec)
 	if errors.Is(err, ErrWrongMachine) {
-		if errors.Is(err, host.ErrRootMismatch) { // part of what was undone may be on disk
-			_, flushErr := d.rows.Flush()
-			err = errors.Join(err, flushErr)
-		}
 		err = errors.Join(err, d.closeWAL(rec.Clean))
 	}
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/edverify"
+	"github.com/tagma-db/tagma/internal/memory"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -50,6 +51,10 @@ type Options struct {
 	// Idle, if set, is called on its own goroutine once the node has had no work for
 	// a second. `tagma start` passes debug.FreeOSMemory.
 	Idle func()
+	// Memory is the budget in bytes from which caches and write buffers are sized: at
+	// least 128 MiB, and 1 GiB if 0. It is lowered to three quarters of a cgroup limit.
+	// The Go runtime's own limit is left to the program; see debug.SetMemoryLimit.
+	Memory int64
 	// Monitor is the loopback address for /metrics, /livez, /readyz and
 	// /debug/state; empty for none.
 	Monitor string
@@ -147,6 +152,14 @@ func newNode(o Options, f *folder) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	budget, err := memory.Resolve(o.Memory)
+	if err != nil {
+		return nil, err
+	}
+	if int64(budget) < o.Memory {
+		o.Log.Warn("lowering the memory budget to fit the cgroup limit", "budget", budget)
+	}
+	o.Memory = int64(budget)
 	n := &Node{o: o, folder: f, began: time.Now(), over: true, disk: newDisk(o, len(first.Members) > 1), verifier: edverify.New(),
 		poke: make(chan struct{}, 1), calls: make(chan func()), stop: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
 	n.monitor = newMonitor(n.state)
@@ -198,6 +211,7 @@ func (n *Node) recover() error {
 		return err
 	}
 	o := host.Options{Rules: rules, Signer: auth.NewSigner(n.folder.key), Verifier: n.verifier, Machine: n.o.Machine,
+		Journal: n.disk.memory.WriteBuffers(hostedGroups), Migrate: n.o.migrate,
 		Epoch: n.enter, Query: n.query, Allowed: func(key auth.PublicKey) bool { return n.peers.clients[transport.Key(key)] }}
 	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: rules.Operators, log: n.o.Log, required: n.folder.requires}
 	err = n.disk.guard(func() error { return n.replica.open(o, n.folder, n.disk, records, fresh) })

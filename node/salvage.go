@@ -216,7 +216,7 @@ func copyFolder(to, from string) error {
 
 // remainsOptions are those of a replica that takes part in nothing.
 func (x *Survivor) remainsOptions(g *client.Genesis) (o host.Options, err error) {
-	o = host.Options{Verifier: auth.Ed25519{}, Machine: x.check.machine, Protocol: g.Protocol, Store: x.rows, Sessions: host.DefaultSessions()}
+	o = host.Options{Verifier: auth.Ed25519{}, Machine: x.check.machine, Protocol: g.Protocol, Store: x.rows, Migrate: x.migrate, Sessions: host.DefaultSessions()}
 	if o.Config, err = g.Config(); err != nil {
 		return o, err
 	}
@@ -315,6 +315,9 @@ func (s *Salvaged) close() {
 // Give puts the state into the folder of a node of the new cluster, made by
 // Create.
 func (s *Salvaged) Give(dir string) error {
+	if err := clusterdir.RaiseLayout(dir); err != nil {
+		return err
+	}
 	rows := filepath.Join(dir, dirRows)
 	if err := copyFolder(rows, filepath.Join(s.Newest.copied, dirRows)); err != nil {
 		return err

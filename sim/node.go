@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"encoding/binary"
 	"errors"
 	"slices"
 	"strconv"
@@ -56,13 +55,11 @@ type node struct {
 	offset    int64
 	rate      int64 // of its clock, millionths
 	at        uint64
-	nth       int // operation within the slot being executed
-	state     []byte
+	nth       int      // operation within the slot being executed
 	digest    digester // of the writes since the last commit
 	sum       [32]byte // scratch for it
 	partial   bool     // a state is being installed
 	installed pbft.Seq // slot of the last that was
-	saved     bool     // the saved trees are replaced in the present step: with the record it is an installed state
 	queue     []func() // what its host wants done beside it
 }
 
@@ -112,7 +109,7 @@ func (n *node) start(create bool) {
 	n.boot++
 	n.up, n.working, n.ticking, n.alarm, n.syncing, n.want, n.inbox = true, false, false, 0, -1, false, nil
 	n.at, n.nth = 0, 0
-	n.state, n.machine = nil, w.machine()
+	n.partial, n.machine = false, w.machine()
 	n.digest.Reset()
 	if w.plan.pebble && n.rows == nil {
 		n.reach(rowSteps)
@@ -122,8 +119,6 @@ func (n *node) start(create bool) {
 			return
 		}
 	}
-	record, ok := n.rows.Get(binary.BigEndian.AppendUint64([]byte{0}, w.cfg.Group))
-	n.partial = ok && record[len(record)-1] == 1
 	o := host.Options{Config: w.cfg, Rules: placement.Rules{Operators: []auth.PublicKey{w.operator.Public()}}, Epoch: n.entered, Signer: w.signers[n.id], Verifier: w.verifier, Machine: n, Log: n.disk,
 		Store: store{n.rows, n}, Outbox: n.outbox(), Allowed: w.allowed, Event: n.event, Sessions: w.plan.sessions,
 		Beside: n.beside, Journal: w.plan.journal, Archive: w.plan.archive,

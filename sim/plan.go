@@ -38,7 +38,7 @@ type plan struct {
 	pebble   bool
 	segment  int64
 	room     int // bytes appended to a log until it is cut
-	journal  int // bytes after which the trees are saved
+	journal  int // bytes of write buffers above which values spill; it also sizes tree segments
 	archive  pbft.Seq
 
 	clients int

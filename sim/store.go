@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/internal/rowstore"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -14,56 +16,39 @@ type store struct {
 	n *node
 }
 
-// Set implements machine.Rows.
-func (s store) Set(key, value []byte) {
-	if len(key) == 9 && key[0] == 0 { // the group's own record
-		s.n.state = append(s.n.state[:0], value...)
+// Backend implements rowstore.Provider, so that real rows come with real tree files.
+func (s store) Backend(_ rowstore.Store, minSegment int) rowstore.Backend {
+	if p, ok := s.Store.(rowstore.Provider); ok {
+		return p.Backend(s.Store, minSegment)
 	}
-	switch key[0] {
-	case 1:
-		s.n.digest.Write(key)
-		s.n.digest.Write(isSet)
-		s.n.digest.Write(value)
-	case 4:
-		s.n.saved = true
-	}
-	s.Store.Set(key, value)
+	return nil
 }
 
-// Add implements machine.Rows.
-func (s store) Add(key, value []byte) {
-	if _, there := s.Store.Get(key); there {
+// Wrote implements engine.Observer.
+func (s store) Wrote(op engine.Op, key, value []byte, existed bool) {
+	if op == engine.Add && existed {
 		s.n.w.violate(s.n, "D4", "a row that was said to be new exists")
 	}
-	s.Set(key, value)
-}
-
-// Delete implements machine.Rows.
-func (s store) Delete(key []byte) {
-	if key[0] == 1 {
-		s.n.digest.Write(key)
+	s.n.digest.Write(key)
+	if op == engine.Delete {
 		s.n.digest.Write(isGone)
+		return
 	}
-	s.Store.Delete(key)
+	s.n.digest.Write(isSet)
+	s.n.digest.Write(value)
 }
 
-// Commit implements host.Store.
-func (s store) Commit(applied uint64) {
+// Reached implements engine.Observer.
+func (s store) Reached(seq uint64, record []byte, how engine.Transition) {
 	n := s.n
-	back := applied < s.Store.Applied() // a start went back to an earlier state
-	if back {
+	if n.partial = how == engine.Invalidated; n.correct() && !n.partial {
+		n.w.check.step(n, seq, record, n.digest.Sum(n.sum[:0]), how == engine.Installed)
+	}
+	if how == engine.Installed {
+		n.installed = pbft.Seq(seq)
+	}
+	if how == engine.Executed && n.host == nil { // the start repeats a slot
 		n.w.mark("went back")
 	}
-	s.Store.Commit(applied)
-	if last := len(n.state) - 1; last >= 0 { // which ends with the mark of a state being installed
-		if n.correct() && n.state[last] == 0 {
-			n.w.check.step(n, applied, n.state, n.digest.Sum(n.sum[:0]), n.partial || n.saved || back)
-		}
-		if n.partial && n.state[last] == 0 {
-			n.installed = pbft.Seq(applied)
-		}
-		n.partial = n.state[last] == 1
-	}
-	n.state, n.saved = n.state[:0], false
 	n.digest.Reset()
 }

@@ -42,6 +42,7 @@
 // # Rows
 //
 // Store says what rows promise; PebbleRows and MemRows keep it alike.
+// PebbleRows also holds the segment files of the Merkle trees; see treeFiles.
 //
 // Sources: docs/protocol.md section 4, rules D1 to D6; docs/adr/0004-node-log.md;
 // Rebello et al., "Can applications recover from fsync failures?", ATC'20;

@@ -3,7 +3,9 @@ package storage
 import (
 	"os"
 	"strings"
+	"sync/atomic"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -61,7 +63,29 @@ func (g gate) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 			return nil, err
 		}
 	}
-	return g.file(func() (vfs.File, error) { return g.FS.Create(name, c) })
+	if strings.HasSuffix(name, ".sst") { // it may make tree roots durable
+		g.r.check(g.r.trees.sync())
+	}
+	f, err := g.file(func() (vfs.File, error) { return g.FS.Create(name, c) })
+	if err == nil && c == "pebble-compaction" {
+		f = compactionFile{f, &g.r.closing}
+	}
+	return f, err
+}
+
+// compactionFile cancels its compaction when the store closes. Pebble would wait for it,
+// which takes many seconds in a large store.
+type compactionFile struct {
+	vfs.File
+	closing *atomic.Bool
+}
+
+// Write implements vfs.File.
+func (f compactionFile) Write(p []byte) (int, error) {
+	if f.closing.Load() {
+		return 0, pebble.ErrCancelledCompaction
+	}
+	return f.File.Write(p)
 }
 
 // OpenReadWrite implements vfs.FS.

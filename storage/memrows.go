@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"sort"
+	"sync"
 
 	"github.com/tagma-db/tagma/machine"
 )
@@ -11,6 +12,7 @@ import (
 // that simulations run on. Crash is what a power loss leaves of it.
 type MemRows struct {
 	image
+	mu        sync.Mutex // guards flushed and committed, for Peek and Flush
 	flushed   image
 	committed []image // the last steps since the flush, at most maxImages
 	own       uint64  // generation of the chunks that may be written in place
@@ -185,6 +187,8 @@ func (m *MemRows) ownChunk(c int) *chunk {
 
 // Commit implements Store.
 func (m *MemRows) Commit(applied uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	m.applied = applied
 	m.own++
 	if len(m.committed) == maxImages {
@@ -206,6 +210,8 @@ func (m *MemRows) last() image {
 
 // Flush implements Store.
 func (m *MemRows) Flush() (applied uint64, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	m.flushed, m.committed = m.last(), m.committed[:0]
 	return m.flushed.applied, nil
 }
@@ -215,12 +221,16 @@ func (m *MemRows) Err() error { return nil }
 
 // Snapshot implements Store.
 func (m *MemRows) Snapshot() machine.Snapshot {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	at := m.last()
 	return &at
 }
 
 // Peek implements Store.
 func (m *MemRows) Peek(key []byte) (value []byte, ok bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	at := m.last()
 	return at.Get(key)
 }

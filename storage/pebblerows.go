@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -13,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 
+	"github.com/tagma-db/tagma/internal/rowstore"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -28,7 +28,7 @@ var ErrDamaged = errors.New("storage: the store is corrupt")
 
 // damaged makes an error of Pebble that means corruption an ErrDamaged.
 func damaged(err error) error {
-	if errors.Is(err, pebble.ErrCorruption) && !errors.Is(err, ErrDamaged) {
+	if (errors.Is(err, pebble.ErrCorruption) || errors.Is(err, rowstore.ErrCorrupt)) && !errors.Is(err, ErrDamaged) {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	return err
@@ -38,6 +38,7 @@ func damaged(err error) error {
 type PebbleOptions struct {
 	MemTableBytes uint64 // written rows held until a flush; 0: DefaultMemTableBytes
 	CacheBytes    int64  // blocks read from disk; 0: DefaultCacheBytes
+	Cache         *Cache // shared with other stores; if set, CacheBytes is ignored
 }
 
 // rowsFormat is Pebble's on-disk version, pinned: a newer Pebble must not
@@ -45,6 +46,7 @@ type PebbleOptions struct {
 const (
 	rowsFormat = pebble.FormatTableFormatV6
 	layout     = 4
+	treeLayout = 5 // layout 4 with tree files
 )
 
 // Keys of Pebble begin with a byte that says whose they are.
@@ -57,28 +59,28 @@ const (
 var (
 	appliedKey = []byte{ownPrefix, 'a'} // position of the last step, 8 bytes
 	layoutKey  = []byte{ownPrefix, 'l'} // layout, 1 byte
+	treesKey   = []byte{ownPrefix, 't'} // table of the tree files
 )
 
 // PebbleRows is a Store on Pebble without its write-ahead log: the node log
 // is that. Pebble writes its memory tables to disk in order and whole batches
 // only, so what a crash leaves is a prefix of the steps.
 type PebbleRows struct {
-	fsys    FS
-	dir     string
-	db      *pebble.DB
-	cache   *pebble.Cache
-	batch   *pebble.Batch // the step being built; indexed
-	applied atomic.Uint64
-	key     []byte // scratch
-	values  arena  // of reads since the last write
-	recent  recent
-	firsts  firsts
-	gaps    gaps
-	late    map[string][]byte // rows of the step that were read before: they are written many times, and to the batch once
+	fsys     FS
+	dir      string
+	db       *pebble.DB
+	cache    *pebble.Cache
+	batch    *pebble.Batch // the step being built; indexed
+	applied  atomic.Uint64
+	key      []byte // scratch
+	values   arena  // of reads since the last write
+	trees    treeFiles
+	scrubbed treeScrub
 
-	failed chan struct{} // closed with the first error
-	once   sync.Once
-	err    error // set before failed is closed
+	closing atomic.Bool
+	failed  chan struct{} // closed with the first error
+	once    sync.Once
+	err     error // set before failed is closed
 }
 
 // OpenPebble opens the rows in dir, or makes an empty store there. On the way
@@ -107,19 +109,27 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	if err := checkManifest(fsys, dir); err != nil {
 		return nil, err
 	}
-	r := &PebbleRows{fsys: fsys, dir: dir, failed: make(chan struct{}), cache: pebble.NewCache(o.CacheBytes)}
-	r.recent.most, r.firsts.most, r.late = recentBytes, firstsBytes, map[string][]byte{}
-	r.gaps.least = gapSteps
+	if o.Cache == nil {
+		o.Cache = NewCache(o.CacheBytes, o.CacheBytes/2)
+		defer o.Cache.Close() // Pebble holds its own reference
+	}
+	r := &PebbleRows{fsys: fsys, dir: dir, failed: make(chan struct{}), cache: o.Cache.blocks}
+	r.trees = treeFiles{fsys: gate{fsys, r}, dir: dir, cache: o.Cache}
 	err := r.create(fsys, dir, o)
 	if err == nil {
 		r.db, err = pebble.Open(dir, r.options(fsys, o))
 	}
 	if err != nil {
-		r.cache.Unref()
 		return nil, fmt.Errorf("storage: store: %w", cmp.Or(r.Err(), unreadable(err)))
 	}
 	r.batch = r.db.NewIndexedBatch()
-	if err := r.checkFormat(); err != nil {
+	if err = r.checkFormat(); err == nil {
+		table, _ := r.get(r.db, treesKey, nil)
+		if err = r.Err(); err == nil {
+			err = r.trees.open(table)
+		}
+	}
+	if err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
 	return r, nil
@@ -159,7 +169,8 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 		// Whoever commits must not wait for seconds until the disk has caught up: votes do.
 		L0StopWritesThreshold:       200,
 		MemTableStopWritesThreshold: 4,
-		L0CompactionThreshold:       8, // a flush spans all keys, and so does what it is merged into
+		L0CompactionThreshold:       16,        // a flush spans all keys, and so does what it is merged into
+		LBaseMaxBytes:               512 << 20, // fewer levels: each rewrites random keys several times
 		Logger:                      rowsLogger{r},
 		EventListener: &pebble.EventListener{
 			// Pebble would try again: after a failed sync nobody may.
@@ -167,8 +178,9 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 			DataCorruption:  func(info pebble.DataCorruptionInfo) { r.fail(errors.Join(ErrDamaged, info.Details)) },
 		},
 	}
-	options.Levels[0].FilterPolicy = bloom.FilterPolicy(10)                    // and of those below: a digest may be in any table
+	options.Levels[0].FilterPolicy = bloom.FilterPolicy(10)                    // and of those below
 	options.Levels[len(options.Levels)-1].FilterPolicy = pebble.NoFilterPolicy // no read would ask it
+	options.TargetFileSizes[0] = 8 << 20
 	options.EnsureDefaults()
 	return options
 }
@@ -180,8 +192,8 @@ func (r *PebbleRows) checkFormat() error {
 		r.check(r.db.Set(layoutKey, []byte{layout}, pebble.NoSync))
 		return r.Err()
 	}
-	if ok && (len(mark) != 1 || mark[0] != layout) {
-		return fmt.Errorf("%w: %s has layout %x, and this build uses %d", ErrFormat, r.dir, mark, layout)
+	if ok && (len(mark) != 1 || mark[0] != layout && mark[0] != treeLayout) {
+		return fmt.Errorf("%w: %s has layout %x, and this build uses %d", ErrFormat, r.dir, mark, treeLayout)
 	}
 	if at, ok := r.get(r.db, appliedKey, &r.values); ok && len(at) == 8 {
 		r.applied.Store(binary.BigEndian.Uint64(at))
@@ -222,22 +234,7 @@ func (r *PebbleRows) rowKey(key []byte) []byte {
 // Set implements machine.Rows.
 func (r *PebbleRows) Set(key, value []byte) {
 	r.values.reset()
-	r.firsts.set(key, value)
-	r.gaps.set(key)
-	if kept := r.recent.set(key, value); kept != nil {
-		r.late[string(key)] = kept
-		return
-	}
-	delete(r.late, string(key))
 	r.check(r.batch.Set(r.rowKey(key), value, nil))
-}
-
-// settle writes to the batch what waits for the end of the step.
-func (r *PebbleRows) settle() {
-	for key, value := range r.late { //order-free: each has a key of its own
-		r.check(r.batch.Set(r.rowKey([]byte(key)), value, nil))
-	}
-	clear(r.late)
 }
 
 // Add implements machine.Rows.
@@ -246,43 +243,16 @@ func (r *PebbleRows) Add(key, value []byte) { r.Set(key, value) }
 // Delete implements machine.Rows.
 func (r *PebbleRows) Delete(key []byte) {
 	r.values.reset()
-	r.recent.remove(key)
-	r.firsts.remove(key)
-	delete(r.late, string(key))
 	r.check(r.batch.Delete(r.rowKey(key), nil))
 }
 
 // Get implements machine.Rows.
 func (r *PebbleRows) Get(key []byte) (value []byte, ok bool) {
-	if r.Err() != nil {
-		return nil, false
-	}
-	if value, ok = r.recent.get(key); ok {
-		return value, value != nil
-	}
-	if value, ok = r.late[string(key)]; ok {
-		return value, true
-	}
-	value, ok = r.lookup(key)
-	if ok {
-		r.recent.add(key, append([]byte{}, value...), len(value))
-	} else if r.Err() == nil {
-		r.recent.add(key, nil, 0)
-	}
-	return value, ok
-}
-
-func (r *PebbleRows) lookup(key []byte) (value []byte, ok bool) {
-	from := pebble.Reader(r.batch)
-	if r.batch.Empty() {
-		from = r.db
-	}
-	return r.get(from, r.rowKey(key), &r.values)
+	return r.get(r.latest(), r.rowKey(key), &r.values)
 }
 
 // latest shows all writes. Without the batch's index it is several times faster.
 func (r *PebbleRows) latest() pebble.Reader {
-	r.settle()
 	if r.batch.Empty() {
 		return r.db
 	}
@@ -307,37 +277,21 @@ func (r *PebbleRows) get(from pebble.Reader, key []byte, to *arena) (value []byt
 
 // First implements machine.Rows.
 func (r *PebbleRows) First(prefix []byte, rest int) (key, value []byte, ok bool) {
-	if r.Err() != nil {
-		return nil, nil, false
-	}
-	remembers := r.firsts.remembers(rest)
-	if remembers {
-		if row, kept := r.firsts.get(r.firsts.of(prefix, rest), first.size); kept {
-			return row.key, row.value, row.key != nil
-		}
-	}
-	var row first
-	if key, value, ok = machine.FirstOf(r, prefix, rest); ok {
-		row = first{key, value}
-	}
-	if remembers && r.Err() == nil {
-		r.firsts.add(r.firsts.of(prefix, rest), row, row.size())
-	}
-	return key, value, ok
+	return machine.FirstOf(r, prefix, rest)
 }
 
 // Scan implements machine.Rows.
 func (r *PebbleRows) Scan(lo, hi []byte, yield func(key, value []byte) bool) {
-	r.scan(r.latest(), &r.gaps, lo, hi, false, yield)
+	r.scan(r.latest(), lo, hi, false, yield)
 }
 
 // ScanBack implements machine.Rows.
 func (r *PebbleRows) ScanBack(lo, hi []byte, yield func(key, value []byte) bool) {
-	r.scan(r.latest(), &r.gaps, lo, hi, true, yield)
+	r.scan(r.latest(), lo, hi, true, yield)
 }
 
-func (r *PebbleRows) scan(from pebble.Reader, known *gaps, lo, hi []byte, back bool, yield func(key, value []byte) bool) {
-	if r.Err() != nil || known != nil && known.covers(lo, hi) {
+func (r *PebbleRows) scan(from pebble.Reader, lo, hi []byte, back bool, yield func(key, value []byte) bool) {
+	if r.Err() != nil {
 		return
 	}
 	bounds := &pebble.IterOptions{
@@ -352,12 +306,12 @@ func (r *PebbleRows) scan(from pebble.Reader, known *gaps, lo, hi []byte, back b
 		r.fail(err)
 		return
 	}
-	w := stepper{it: it, gaps: known, back: back, edge: bytes.Clone(lo), end: hi}
+	first, next := it.First, it.Next
 	if back {
-		w.edge, w.end = bytes.Clone(hi), lo
+		first, next = it.Last, it.Prev
 	}
-	defer func() { r.check(w.close()) }() // also if yield panics: an open one keeps the store from closing
-	for w.next() {
+	defer func() { r.check(it.Close()) }() // also if yield panics: an open one keeps the store from closing
+	for ok := first(); ok; ok = next() {
 		value, err := it.ValueAndErr()
 		if err != nil {
 			r.fail(err)
@@ -375,7 +329,6 @@ func (r *PebbleRows) Commit(applied uint64) {
 	if r.Err() != nil {
 		return
 	}
-	r.settle()
 	r.check(r.batch.Set(appliedKey, binary.BigEndian.AppendUint64(r.key[:0], applied), nil))
 	r.check(r.batch.Commit(pebble.NoSync))
 	r.check(r.batch.Close())
@@ -402,6 +355,9 @@ func (r *PebbleRows) Flush() (applied uint64, err error) {
 	case <-done:
 	case <-r.failed: // Pebble tries for ever
 	}
+	r.trees.syncing.Lock()
+	defer r.trees.syncing.Unlock()
+	r.reclaim()
 	return applied, r.Err()
 }
 
@@ -410,9 +366,9 @@ func (r *PebbleRows) Snapshot() machine.Snapshot { return &pebbleReader{r: r, at
 
 // Close implements Store.
 func (r *PebbleRows) Close() error {
+	r.closing.Store(true)
 	failed := r.Err()
-	err := errors.Join(r.batch.Close(), r.db.Close())
-	r.cache.Unref()
+	err := errors.Join(r.batch.Close(), r.db.Close(), r.trees.close())
 	if failed != nil {
 		return failed
 	}
@@ -438,12 +394,12 @@ func (s *pebbleReader) Get(key []byte) (value []byte, ok bool) {
 
 // Scan implements machine.Snapshot.
 func (s *pebbleReader) Scan(lo, hi []byte, yield func(key, value []byte) bool) {
-	s.r.scan(s.at, nil, lo, hi, false, yield)
+	s.r.scan(s.at, lo, hi, false, yield)
 }
 
 // ScanBack implements machine.Snapshot.
 func (s *pebbleReader) ScanBack(lo, hi []byte, yield func(key, value []byte) bool) {
-	s.r.scan(s.at, nil, lo, hi, true, yield)
+	s.r.scan(s.at, lo, hi, true, yield)
 }
 
 // Close implements machine.Snapshot.

@@ -28,6 +28,8 @@ func readBack(fsys FS, dir string) error {
 		}
 		if info.IsDir() {
 			err = readBack(fsys, path)
+		} else if strings.HasSuffix(name, treeSuffix) {
+			err = syncFile(fsys, path)
 		} else {
 			err = readBackFile(fsys, path)
 		}
@@ -36,6 +38,16 @@ func readBack(fsys FS, dir string) error {
 		}
 	}
 	return SyncDir(fsys, dir)
+}
+
+// syncFile syncs a tree file, which may be a fresh copy. It can stay in the page cache:
+// only bytes whose sync has succeeded are ever referred to.
+func syncFile(fsys FS, path string) error {
+	f, err := fsys.Open(path)
+	if err != nil {
+		return fmt.Errorf("storage: read back: %w", err)
+	}
+	return errors.Join(f.Sync(), f.Close())
 }
 
 func readBackFile(fsys FS, path string) error {

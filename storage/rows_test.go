@@ -124,7 +124,6 @@ func TestRowsAlike(t *testing.T) {
 	for seed := range uint64(20) {
 		random := rand.New(rand.NewPCG(seed, 2))
 		p, m := mustOpenRows(t, NewCrashFS(random.IntN)), NewMemRows()
-		p.gaps.least = 0 // every row that was deleted makes one
 		model := map[string]string{}
 		committed := map[string]string{}
 		for i := range uint64(150) {
@@ -390,7 +389,7 @@ func TestReadBack(t *testing.T) {
 func TestRowsRefuseOtherFormats(t *testing.T) {
 	fsys := NewCrashFS(seeded(1))
 	r := mustOpenRows(t, fsys)
-	if err := r.db.Set(layoutKey, []byte{layout + 1}, pebble.NoSync); err != nil {
+	if err := r.db.Set(layoutKey, []byte{treeLayout + 1}, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	r.Flush()
@@ -406,55 +405,6 @@ func TestRowsRefuseOtherFormats(t *testing.T) {
 	db.Close()
 	if _, err := OpenPebble(fsys, rowsDir, small); err == nil || errors.Is(err, ErrDamaged) {
 		t.Fatal("a newer format:", err)
-	}
-}
-
-// TestGaps: many rows are deleted, and whoever looks for what is left steps over them once,
-// from either end, also after some were written in their midst.
-func TestGaps(t *testing.T) {
-	const rows = 20_000
-	r := mustOpenRows(t, NewCrashFS(rand.New(rand.NewPCG(1, 1)).IntN))
-	key := func(i int) []byte { return fmt.Appendf(nil, "%08d", i) }
-	for i := range rows {
-		r.Set(key(i), nil)
-	}
-	r.Commit(1)
-	for i := 1; i < rows-1; i++ {
-		r.Delete(key(i))
-	}
-	r.Commit(2)
-	known := func() string { return fmt.Sprintf("%v", r.gaps.list) }
-	look := func(want int) {
-		t.Helper()
-		for _, scan := range []func(lo, hi []byte, yield func(key, value []byte) bool){r.Scan, r.ScanBack} {
-			found := 0
-			scan(nil, nil, func(_, _ []byte) bool { found++; return true })
-			if found != want {
-				t.Fatalf("%d rows, not %d", found, want)
-			}
-		}
-	}
-	look(2)
-	once := known()
-	if look(2); known() != once || len(r.gaps.list) != 1 {
-		t.Errorf("%d gaps", len(r.gaps.list))
-	}
-	for i := 1; i < 30; i++ {
-		r.Set(key(i*rows/30), nil)
-	}
-	r.Commit(3)
-	once = known()
-	if look(31); known() != once || len(r.gaps.list) != 30 {
-		t.Errorf("%d gaps after some were filled", len(r.gaps.list))
-	}
-	for i := range 2 * maxGaps {
-		r.Set(key(rows-2-i), nil)
-	}
-	if r.Commit(4); len(r.gaps.list) > maxGaps || len(r.gaps.list) < maxGaps/2 {
-		t.Errorf("%d gaps after many were filled", len(r.gaps.list))
-	}
-	if err := r.Close(); err != nil {
-		t.Fatal(err)
 	}
 }
 

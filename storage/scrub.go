@@ -16,9 +16,11 @@ import (
 // the key to go on from, nil after the last, and may run beside everything else.
 //
 // Rows may come from a cache, so Scrub also verifies on disk every table file that
-// begins among them and, after the last row, the start of Pebble's manifest.
+// begins among them and, after the last row, the start of Pebble's manifest. It
+// verifies the tree files at the same pace.
 func (r *PebbleRows) Scrub(from []byte, size int) (next []byte) {
-	r.scan(r.db, nil, from, nil, false, func(key, value []byte) bool {
+	budget := size
+	r.scan(r.db, from, nil, false, func(key, value []byte) bool {
 		if size <= 0 {
 			next = bytes.Clone(key)
 			return false
@@ -39,7 +41,7 @@ func (r *PebbleRows) Scrub(from []byte, size int) (next []byte) {
 			r.fail(fmt.Errorf("%s: %w", path, unreadable(err)))
 		}
 	}
-	if next == nil {
+	if r.scrubTrees(budget, next == nil); next == nil {
 		r.check(checkManifest(r.fsys, r.dir))
 	}
 	return next

@@ -198,7 +198,7 @@ func (p *process) sample(ctx context.Context) (x sample, err error) {
 		return x, err
 	}
 	for _, f := range files { // tables of the rows grow with the data, and count as disk
-		if at, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", p.pid(), f.Name())); err == nil && !strings.HasSuffix(at, ".sst") {
+		if at, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", p.pid(), f.Name())); err == nil && !strings.HasSuffix(at, ".sst") && !strings.HasSuffix(at, ".tree") {
 			x.files++
 		}
 	}

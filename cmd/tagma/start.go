@@ -24,7 +24,7 @@ import (
 )
 
 func (a *app) startCmd() *cobra.Command {
-	var byzantine, listen, monitor, level string
+	var byzantine, listen, monitor, level, budget string
 	var addresses []string
 	var renew time.Duration
 	cmd := &cobra.Command{
@@ -61,7 +61,9 @@ machine: start that one with its own program.`,
 				}
 				o.Behave = behave(byzantine)
 			}
-			collectLess()
+			if o.Memory, err = limitMemory(budget); err != nil {
+				return err
+			}
 			defer log.flush()
 			program := installedPath()
 			o.Renewed = func() {
@@ -75,6 +77,7 @@ machine: start that one with its own program.`,
 	cmd.Flags().StringVar(&byzantine, "byzantine", "", "misbehave: "+behaviourList())
 	cmd.Flags().StringArrayVar(&addresses, "address", nil, "override a node's registered address with `ID=HOST:PORT`; for this node, listen there; may be repeated")
 	cmd.Flags().StringVar(&listen, "listen", "", "`HOST:PORT` to bind, such as :7400 for all interfaces (default: the node's address)")
+	cmd.Flags().StringVar(&budget, "memory", "", "memory budget, a `size` such as 512MiB or 4GiB; at most 3/4 of a cgroup limit is used (default 1GiB)")
 	cmd.Flags().StringVar(&monitor, "monitor", "", "loopback `address` for metrics and health; empty for none")
 	cmd.Flags().DurationVar(&renew, "renew", 0, "rotate the node's key and restart from the installed binary at this `interval`, e.g. 168h (0 disables)")
 	cmd.Flags().StringVar(&level, "log-level", "info", "least `severity` logged: debug, info, warn or error")
@@ -166,9 +169,9 @@ func replaceFile(path string, content []byte) error {
 	return os.Rename(path+".new", path)
 }
 
-// collectLess trades memory for time: a node's live heap is small, so the
+// collectLess trades memory for time: a gateway's live heap is small, so the
 // collector may wait for more garbage, but not beyond a limit that keeps a
-// loaded node small too. GOGC and GOMEMLIMIT overrule it.
+// loaded one small too. GOGC and GOMEMLIMIT overrule it.
 func collectLess() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(400)

@@ -9,7 +9,8 @@ import (
 )
 
 // pure are the deterministic rooms: same inputs, same outputs, on every machine.
-var pure = []string{"wire", "quorum", "machine", "auth", "merkle", "pbft", "kv", "placement", "internal/protocol", "host", "sim"}
+var pure = []string{"wire", "quorum", "machine", "auth", "merkle", "pbft", "kv", "placement", "internal/protocol", "host", "sim",
+	"internal/shape", "internal/rowstore", "internal/packed", "internal/engine"}
 
 // pureStd are the standard packages that a pure room may import directly: no
 // clock, no lock, no source of chance, no outside world.
@@ -19,7 +20,9 @@ var pureStd = strings.Fields(`bytes cmp container/heap crypto/ed25519 crypto/sha
 // pureMore are further imports of single rooms. The simulator needs seeded chance,
 // the crashable disk, and the checker of linearizability.
 var pureMore = map[string][]string{
-	"sim": {"math/rand/v2", Module + "/storage", "github.com/anishathalye/porcupine"},
+	// Its lock guards the nodes that a background job hands to the loop; no result depends on it.
+	"internal/rowstore": {"hash/crc32", "sync"},
+	"sim":               {"math/rand/v2", Module + "/storage", "github.com/anishathalye/porcupine"},
 }
 
 // CheckPure reports what would make a pure room's behaviour depend on anything but

@@ -12,10 +12,10 @@ import (
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
 	{"wire", "internal/input", "quorum", "web", "internal/golden"},
-	{"machine"},
-	{"auth", "merkle"},
-	{"pbft", "kv", "placement", "storage", "transport", "internal/protocol", "internal/edverify"},
-	{"internal/advice"},
+	{"machine", "internal/shape", "internal/memory"},
+	{"auth", "merkle", "internal/rowstore"},
+	{"pbft", "kv", "placement", "storage", "transport", "internal/protocol", "internal/edverify", "internal/packed"},
+	{"internal/advice", "internal/engine"},
 	{"internal/clusterdir"},
 	{"host", "client", "internal/records"},
 	{"internal/fingerprint", "internal/machineid", "internal/etcdmigrate"},

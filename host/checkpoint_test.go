@@ -107,7 +107,7 @@ func TestLostRowsAreFetched(t *testing.T) {
 }
 
 // TestLaggardSavesItsTrees: a replica that is always a little late has its trees saved all
-// the same, or its journal would grow for ever [I7].
+// the same, or its write buffers would grow for ever [I7].
 func TestLaggardSavesItsTrees(t *testing.T) {
 	s := &squad{t: t, client: seeded(100), wall: 1_000_000_000}
 	s.cfg = &pbft.Config{Cluster: wire.Digest{1}, Group: 1, Params: pbft.Defaults()}
@@ -118,7 +118,7 @@ func TestLaggardSavesItsTrees(t *testing.T) {
 	for i := range 4 {
 		m := s.add(byte(i + 1))
 		m.start(true, nil)
-		m.host.o.Machine, m.host.trees.limit = eraser{}, 20_000
+		m.host.o.Machine = eraser{}
 	}
 	s.run(20)
 	primary, late := s.all[0].signer.Public(), s.all[3]
@@ -135,8 +135,20 @@ func TestLaggardSavesItsTrees(t *testing.T) {
 		s.run(1)
 	}
 	for id, m := range s.all {
-		if kept := m.host.trees.journal - m.host.trees.forgotten; kept > 2*m.host.trees.limit {
-			t.Errorf("replica %d: executed %d, stable %d, trees saved at %d, %d bytes of journal", id, m.host.state.seq, m.host.checkpoints.stable, m.host.trees.savedAt, kept)
+		if saved := m.rows.Applied(); saved == 0 || m.host.state.seq > saved+2*uint64(s.cfg.Params.Log) {
+			t.Errorf("replica %d: executed %d, stable %d, saved %d", id, m.host.state.seq, m.host.Stable(), saved)
 		}
 	}
+}
+
+// An epoch becomes durable while a transfer compares rows in the background. It begins
+// only afterwards, or the result would be applied to another epoch's state [I1].
+func TestEpochWaitsForWhatRunsBeside(t *testing.T) {
+	h := newMember(t).host
+	h.epochs.enterAt, h.barrier.synced = 1, max(h.barrier.synced, 1)
+	h.stateSync.transfer = &transfer{searching: true}
+	if h.enter() || h.stateSync.transfer == nil {
+		t.Error("I1: the next epoch has begun")
+	}
+	h.Close()
 }

@@ -1,0 +1,27 @@
+package main
+
+import (
+	"cmp"
+	"os"
+	"runtime/debug"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/memory"
+)
+
+// limitMemory parses --memory and makes the budget the Go runtime's soft limit, unless
+// GOMEMLIMIT sets one. It returns the requested size, or 0 for the default.
+func limitMemory(flag string) (requested int64, err error) {
+	if flag != "" {
+		requested, err = memory.Parse(flag)
+	}
+	budget, tooSmall := memory.Resolve(requested)
+	if err = cmp.Or(err, tooSmall); err != nil {
+		cause, next, _ := strings.Cut(err.Error(), "; ")
+		return 0, usage(next, "--memory: %s", cause)
+	}
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(budget.Heap())
+	}
+	return requested, nil
+}

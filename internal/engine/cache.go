@@ -1,0 +1,71 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+)
+
+// rowCache remembers the answers of First for one length of the key's rest; Get is First
+// with no rest. It has two generations: when the young one is full it replaces the old
+// one, from which entries are promoted as they are used.
+type rowCache struct {
+	rest       int
+	young, old map[string]*cachedRow // by prefix
+	size       int                   // bytes of young
+	limit      int
+}
+
+// cachedRow is a key followed by its value, or nil if there is no row. Readers may still
+// hold the bytes, so a write replaces them.
+type cachedRow struct{ row []byte }
+
+const (
+	maxCaches     = 3  // each costs every write a lookup
+	entryOverhead = 72 // bytes
+)
+
+func (c *rowCache) get(prefix []byte) *cachedRow {
+	entry := c.young[string(prefix)]
+	if entry == nil {
+		if entry = c.old[string(prefix)]; entry != nil {
+			c.add(prefix, entry)
+		}
+	}
+	return entry
+}
+
+// admits reports whether a row is small enough to be cached.
+func (c *rowCache) admits(size int) bool { return size <= c.limit/16 }
+
+func (c *rowCache) add(prefix []byte, entry *cachedRow) {
+	if c.young == nil {
+		c.young = map[string]*cachedRow{}
+	}
+	c.young[string(prefix)] = entry
+	c.grow(len(prefix) + len(entry.row) + entryOverhead)
+}
+
+func (c *rowCache) grow(size int) {
+	if c.size += size; c.size > c.limit {
+		clear(c.old)
+		c.young, c.old, c.size = c.old, c.young, 0
+	}
+}
+
+// wrote updates the answer that a write affects.
+func (c *rowCache) wrote(key, value []byte, op Op) {
+	if len(key) < c.rest {
+		return
+	}
+	prefix := key[:len(key)-c.rest]
+	switch entry := c.get(prefix); {
+	case entry == nil, entry.row != nil && bytes.Compare(key, entry.row[:len(key)]) > 0:
+	case op == Delete || !c.admits(len(key)+len(value)):
+		delete(c.young, string(prefix))
+		delete(c.old, string(prefix))
+	default:
+		before := len(entry.row)
+		entry.row = slices.Concat(key, value)
+		c.grow(len(entry.row) - before)
+	}
+}

@@ -1,0 +1,184 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Freeze returns the current state, which is that after slot seq, as a Version. The
+// caller passes it to Hash at once and to Release eventually.
+func (e *Engine) Freeze(seq uint64, record []byte) *Version {
+	v := &Version{seq: seq, record: record, number: e.garbage.pin(), backend: e.backend, rows: e.backend.Snapshot(), buffers: []*buffer{e.active}}
+	for _, older := range slices.Backward(e.unsaved) {
+		v.buffers = append(v.buffers, older.buffers[0])
+	}
+	e.unsaved, e.frozenSize = append(e.unsaved, v), e.frozenSize+e.active.size
+	e.fetched = nil // cleaning would not see these
+	e.startBuffer(seq)
+	return v
+}
+
+// Hash computes v's trees in the background and calls done with the state root, unless
+// the engine fails. stagger, if not nil, wraps the work.
+func (e *Engine) Hash(v *Version, boundary bool, stagger func(func()) func(), done func(root wire.Digest)) {
+	b := &e.builder
+	v.boundary = boundary
+	var root wire.Digest
+	work := func() {
+		b.apply(v.buffers[0].changes(), boundary)
+		check(e.backend, b.editor.Err)
+		v.trees, v.replaced, b.editor.Replaced = b.trees, b.editor.Replaced, nil
+		root = v.Head().Root()
+	}
+	if stagger != nil {
+		work = stagger(work)
+	}
+	e.o.Run(work, func() {
+		if v.hashed = e.Err() == nil; v.hashed {
+			done(root)
+			e.SaveUpTo(0)
+			e.clean()
+		}
+	})
+}
+
+// clean queues a cleaning. Versions frozen so far are hashed before it and keep their addresses.
+func (e *Engine) clean() {
+	b, after := &e.builder, e.garbage.newest
+	var unused []uint32
+	e.o.Run(func() {
+		unused = b.clean()
+		check(e.backend, b.editor.Err)
+	}, func() { e.garbage.unusedAfter(after, unused) })
+}
+
+// Release ends the use of v. No job may still be reading it.
+func (e *Engine) Release(v *Version) {
+	check(e.backend, v.rows.Close())
+	e.garbage.unpin(v.number)
+}
+
+// SaveUpTo promises that no restart needs a state before slot seq. Versions up to it are
+// saved as soon as they are hashed.
+func (e *Engine) SaveUpTo(seq uint64) {
+	e.saveUpTo = max(e.saveUpTo, seq)
+	for _, v := range slices.Clone(e.unsaved) {
+		if v.hashed && !v.saving && v.seq <= e.saveUpTo {
+			e.save(v)
+		}
+	}
+}
+
+// save writes v's buffer to the backend. Reads may see the batch at any moment, because
+// the buffer hides the rows that it changes until the job has finished.
+func (e *Engine) save(v *Version) {
+	v.saving = true
+	drop := e.garbage.collect()
+	e.o.Run(func() {
+		if e.native {
+			e.store(v, drop)
+		}
+	}, func() {
+		if !e.native {
+			e.store(v, drop)
+		}
+		e.unsaved, e.frozenSize = slices.Delete(e.unsaved, 0, 1), e.frozenSize-v.buffers[0].size
+		e.saved, e.garbage.saved, e.gaps.list = v.trees, v.number, nil
+		e.backend.Evict(v.replaced)
+		e.tiersChanged()
+	})
+}
+
+func (e *Engine) store(v *Version, drop []uint32) {
+	b := v.buffers[0]
+	batch := e.backend.NewBatch(b.size)
+	for key, c := range b.cells {
+		switch c.kind {
+		case inline:
+			batch.Set(key, b.bytes(c.value))
+		case deleted:
+			batch.Delete(key)
+		}
+	}
+	e.commit(batch, v.seq, v.record, v.trees, drop)
+	for key, c := range b.cells {
+		if c.kind != spilled {
+			continue
+		}
+		from := slices.Concat(b.spill, key)
+		value, ok := e.backend.Peek(from)
+		if !ok {
+			e.backend.Fail(ErrMismatch)
+		}
+		e.unspill(from, key, value)
+	}
+}
+
+// unspill moves a spilled value of a saved buffer to its row. Together these values may
+// not fit in one batch, so they follow it, and a restart finishes the move.
+func (e *Engine) unspill(from, key, value []byte) {
+	batch := e.backend.NewBatch(len(value))
+	batch.Set(key, value)
+	batch.Delete(from)
+	batch.Commit()
+}
+
+// recoverSpilled moves the spilled values of the saved version and discards later ones.
+func (e *Engine) recoverSpilled() {
+	rows, unsaved := e.backend.Snapshot(), SlotKey(spaceSpill, e.o.Group, e.o.Store.Applied()+1)
+	lo, hi := spaceBounds(spaceSpill, e.o.Group)
+	rows.Scan(lo, hi, func(key, value []byte) bool {
+		if len(key) > len(unsaved) && bytes.Compare(key, unsaved) < 0 {
+			e.unspill(key, key[len(unsaved):], value)
+			return true
+		}
+		batch := e.backend.NewBatch(0)
+		batch.DeleteRange(key, hi)
+		batch.Commit()
+		return false
+	})
+	check(e.backend, rows.Close())
+}
+
+// reclaimer decides when unused segments may be dropped: when the saved version and all
+// versions still in use are newer than the last one that needed them.
+type reclaimer struct {
+	newest, saved uint64   // version numbers
+	pinned        []uint64 // ascending
+	unused        []unusedSegment
+}
+
+type unusedSegment struct {
+	number uint32
+	after  uint64 // the last version that may use it; ascending
+}
+
+// pin numbers a new version.
+func (r *reclaimer) pin() uint64 {
+	r.newest++
+	r.pinned = append(r.pinned, r.newest)
+	return r.newest
+}
+
+func (r *reclaimer) unpin(version uint64) {
+	r.pinned = slices.DeleteFunc(r.pinned, func(v uint64) bool { return v == version })
+}
+
+func (r *reclaimer) unusedAfter(version uint64, segments []uint32) {
+	for _, number := range segments {
+		r.unused = append(r.unused, unusedSegment{number, version})
+	}
+}
+
+func (r *reclaimer) collect() (drop []uint32) {
+	oldest := r.saved
+	if len(r.pinned) > 0 {
+		oldest = min(oldest, r.pinned[0])
+	}
+	for ; len(r.unused) > 0 && r.unused[0].after < oldest; r.unused = r.unused[1:] {
+		drop = append(drop, r.unused[0].number)
+	}
+	return drop
+}

@@ -1,0 +1,119 @@
+package rowstore
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/tagma-db/tagma/machine"
+)
+
+// ErrCorrupt reports stored data that fails its checksum or contradicts other data.
+var ErrCorrupt = errors.New("corrupt state")
+
+// Address locates a node. It includes the checksum, so that a stale or misplaced block
+// is detected as well as a flipped bit.
+type Address struct{ Segment, Offset, Size, CRC uint32 }
+
+// AddressSize is the length of an encoded Address.
+const AddressSize = 16
+
+// Append appends the encoding of a to b.
+func (a Address) Append(b []byte) []byte {
+	b = binary.BigEndian.AppendUint64(b, uint64(a.Segment)<<32|uint64(a.Offset))
+	return binary.BigEndian.AppendUint64(b, uint64(a.Size)<<32|uint64(a.CRC))
+}
+
+// ReadAddress decodes the first AddressSize bytes of b.
+func ReadAddress(b []byte) Address {
+	order := binary.BigEndian
+	return Address{order.Uint32(b), order.Uint32(b[4:]), order.Uint32(b[8:]), order.Uint32(b[12:])}
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Checksum returns the CRC of a node.
+func Checksum(raw []byte) uint32 { return crc32.Checksum(raw, castagnoli) }
+
+// Verify returns ErrCorrupt unless raw is the node at a.
+func (a Address) Verify(raw []byte) error {
+	if len(raw) != int(a.Size) || Checksum(raw) != a.CRC {
+		return fmt.Errorf("%w: the tree node in segment %d at offset %d is missing or fails its checksum", ErrCorrupt, a.Segment, a.Offset)
+	}
+	return nil
+}
+
+// Segment is a run of nodes that is deleted as a whole.
+type Segment struct{ Number, Size uint32 }
+
+// SegmentLimit returns the size at which a segment is closed, given the size of all
+// segments. It grows with the store, which keeps both garbage and file count in proportion.
+func SegmentLimit(total int64, least int) uint32 {
+	return uint32(min(max(total/32, int64(least)), 256<<20))
+}
+
+// Nodes stores the nodes of trees. One goroutine at a time appends; any may read.
+type Nodes interface {
+	// Append stores a copy of raw, and keeps it in the cache if asked to.
+	Append(raw []byte, cache bool) (Address, error)
+	// Read returns a verified node, which must not be modified. It may use and grow
+	// scratch; if scratch is nil, it goes through the cache.
+	Read(a Address, scratch *[]byte) ([]byte, error)
+	// Evict removes nodes from the cache.
+	Evict(nodes []Address)
+}
+
+// Backend is the durable part of one replica's state. Peek, Fail, Segments and the
+// methods of Nodes may run on any goroutine.
+type Backend interface {
+	Nodes
+	// Segments lists the segments in ascending order. The last one may still grow.
+	Segments() []Segment
+	// Peek returns a committed row. The value stays valid.
+	Peek(key []byte) (value []byte, ok bool)
+	// NewReader returns a reader of the rows committed so far, and perhaps of later ones.
+	NewReader() Reader
+	Snapshot() machine.Snapshot
+	// NewBatch starts a batch of roughly size bytes.
+	NewBatch(size int) Batch
+	// Fail stops the backend: it commits nothing afterwards.
+	Fail(err error)
+	// Err returns the first failure.
+	Err() error
+}
+
+// Reader looks up rows, fastest in ascending order. A value is valid until the next call.
+type Reader interface {
+	Get(key []byte) (value []byte, ok bool)
+	Close()
+}
+
+// Batch is an atomic change. It copies its arguments.
+type Batch interface {
+	Set(key, value []byte)
+	Delete(key []byte)
+	DeleteRange(lo, hi []byte)
+	// SetApplied records the slot of the stored state, and deletes segments that neither
+	// this state nor any reader needs.
+	SetApplied(seq uint64, drop []uint32)
+	// Commit applies the batch without waiting for the disk.
+	Commit()
+}
+
+// Store is the part of host.Store that a Backend can be built on.
+type Store interface {
+	machine.Rows
+	Commit(applied uint64)
+	Applied() uint64
+	Err() error
+	Snapshot() machine.Snapshot
+	Peek(key []byte) (value []byte, ok bool)
+}
+
+// Provider is a Store with a Backend of its own, whose batches may be used on any goroutine.
+type Provider interface {
+	// Backend returns nil unless outer is the provider itself. A type that embeds a
+	// provider inherits this method, and its own methods must not be bypassed.
+	Backend(outer Store, minSegment int) Backend
+}

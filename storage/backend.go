@@ -1,0 +1,182 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/tagma-db/tagma/internal/rowstore"
+)
+
+// Backend is how package host reaches the store's tree files and writes to it in the
+// background. It is of no use to other callers.
+func (r *PebbleRows) Backend(outer rowstore.Store, minSegment int) rowstore.Backend {
+	if same, _ := outer.(*PebbleRows); same != r {
+		return nil
+	}
+	r.trees.minSegment = minSegment
+	return backend{r, &r.trees}
+}
+
+type backend struct {
+	*PebbleRows
+	*treeFiles
+}
+
+// Fail implements rowstore.Backend.
+func (b backend) Fail(err error) { b.fail(err) }
+
+// NewReader implements rowstore.Backend.
+func (b backend) NewReader() rowstore.Reader {
+	it, err := b.db.NewIter(nil)
+	b.check(err)
+	return &seeker{r: b.PebbleRows, it: it}
+}
+
+// seeker reads rows that are known to exist. Seeking each one, which Pebble makes cheap
+// for ascending keys, never steps over a run of tombstones.
+type seeker struct {
+	r   *PebbleRows
+	it  *pebble.Iterator
+	key []byte
+}
+
+// Get implements rowstore.Reader.
+func (s *seeker) Get(key []byte) ([]byte, bool) {
+	if s.r.Err() != nil {
+		return nil, false
+	}
+	s.key = append(append(s.key[:0], rowPrefix), key...)
+	if !s.it.SeekGE(s.key) || !bytes.Equal(s.it.Key(), s.key) {
+		s.r.check(s.it.Error())
+		return nil, false
+	}
+	value, err := s.it.ValueAndErr()
+	s.r.check(err)
+	return value, err == nil
+}
+
+// Close implements rowstore.Reader.
+func (s *seeker) Close() {
+	if s.it != nil {
+		s.r.check(s.it.Close())
+	}
+}
+
+// NewBatch implements rowstore.Backend.
+func (b backend) NewBatch(size int) rowstore.Batch {
+	return &rowBatch{r: b.PebbleRows, batch: b.db.NewBatchWithSize(size)}
+}
+
+type rowBatch struct {
+	r       *PebbleRows
+	batch   *pebble.Batch
+	key     []byte
+	applied *uint64
+}
+
+func (b *rowBatch) rowKey(key []byte) []byte {
+	b.key = append(append(b.key[:0], rowPrefix), key...)
+	return b.key
+}
+
+// Set implements rowstore.Batch.
+func (b *rowBatch) Set(key, value []byte) { b.r.check(b.batch.Set(b.rowKey(key), value, nil)) }
+
+// Delete implements rowstore.Batch.
+func (b *rowBatch) Delete(key []byte) { b.r.check(b.batch.Delete(b.rowKey(key), nil)) }
+
+// DeleteRange implements rowstore.Batch.
+func (b *rowBatch) DeleteRange(lo, hi []byte) {
+	b.r.check(b.batch.DeleteRange(bytes.Clone(b.rowKey(lo)), b.rowKey(hi), nil))
+}
+
+// SetApplied implements rowstore.Batch.
+func (b *rowBatch) SetApplied(seq uint64, drop []uint32) {
+	table, err := b.r.trees.nextTable(drop)
+	b.applied = &seq
+	b.r.check(errors.Join(err, b.batch.Set(treesKey, table, nil), b.batch.Set(layoutKey, []byte{treeLayout}, nil),
+		b.batch.Set(appliedKey, binary.BigEndian.AppendUint64(nil, seq), nil)))
+}
+
+// minDroppedBytes is how much garbage may wait for Pebble's next flush in a small store.
+const minDroppedBytes = 128 << 20
+
+// Commit implements rowstore.Batch.
+func (b *rowBatch) Commit() {
+	r := b.r
+	if r.Err() == nil {
+		r.check(b.batch.Commit(pebble.NoSync))
+	}
+	if r.check(b.batch.Close()); b.applied == nil || r.Err() != nil {
+		return
+	}
+	r.applied.Store(*b.applied)
+	if !r.trees.syncing.TryLock() { // a later commit reclaims
+		return
+	}
+	r.reclaim()
+	r.trees.syncing.Unlock()
+	if live, dropped := r.trees.sizes(); dropped > max(live, minDroppedBytes) {
+		_, err := r.db.AsyncFlush()
+		r.check(err)
+	}
+}
+
+// reclaim unlinks the tree files that no crash can bring back into use. The caller holds
+// r.trees.syncing.
+func (r *PebbleRows) reclaim() {
+	if _, dropped := r.trees.sizes(); dropped == 0 {
+		return
+	}
+	it, err := r.db.NewIter(&pebble.IterOptions{OnlyReadGuaranteedDurable: true, LowerBound: treesKey, UpperBound: []byte{rowPrefix}})
+	if err != nil {
+		r.fail(err)
+		return
+	}
+	var durable uint64
+	if it.First() {
+		durable, _, err = decodeTreeTable(it.Value())
+	}
+	if r.check(errors.Join(err, it.Close())); r.Err() == nil {
+		r.check(r.trees.unlink(durable))
+	}
+}
+
+// scrubTrees verifies tree files in turn, size bytes per call on average. With finish it
+// verifies all that the current pass has not reached.
+func (r *PebbleRows) scrubTrees(size int, finish bool) {
+	s := &r.scrubbed
+	s.Lock()
+	defer s.Unlock()
+	table, _ := r.get(r.db, treesKey, nil)
+	_, files, err := decodeTreeTable(table)
+	r.check(err)
+	s.credit += int64(size)
+	for _, f := range files {
+		if f.number <= s.last {
+			continue
+		}
+		if !finish && s.credit < int64(f.size) {
+			return
+		}
+		s.last, s.credit = f.number, s.credit-int64(f.size)
+		// Cleaning may have dropped the file in the meantime.
+		if err := r.trees.verify(r.fsys, f); err != nil && r.trees.file(f.number) != nil {
+			r.fail(err)
+		}
+	}
+	if s.credit = 0; finish {
+		s.last = 0
+	}
+}
+
+// treeScrub is the position of the scrub among the tree files.
+type treeScrub struct {
+	sync.Mutex
+	last   uint32 // number of the file verified last
+	credit int64  // bytes
+}

@@ -1,0 +1,67 @@
+package storage
+
+import (
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/tagma-db/tagma/internal/rowstore"
+)
+
+// Cache is the read cache of any number of PebbleRows, so that the stores of one process
+// can share one budget. It holds Pebble's blocks and the inner nodes of Merkle trees.
+type Cache struct {
+	blocks *pebble.Cache
+
+	mu          sync.Mutex
+	nodes       map[nodeKey][]byte
+	size, limit int64 // bytes of nodes
+}
+
+type nodeKey struct {
+	owner   *treeFiles
+	address rowstore.Address
+}
+
+// NewCache returns a cache with the given limits. Pebble counts the memtables of all
+// stores against blockBytes.
+func NewCache(blockBytes, nodeBytes int64) *Cache {
+	return &Cache{blocks: pebble.NewCache(blockBytes), nodes: map[nodeKey][]byte{}, limit: nodeBytes}
+}
+
+// Close releases the cache once the stores that use it are closed too.
+func (c *Cache) Close() { c.blocks.Unref() }
+
+func (c *Cache) node(key nodeKey) []byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.nodes[key]
+}
+
+// addNode evicts at random, which suits checkpoints: each sweeps the tree in key order.
+func (c *Cache) addNode(key nodeKey, raw []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.size += int64(cap(raw) - cap(c.nodes[key]))
+	if c.nodes[key] = raw; c.size <= c.limit {
+		return
+	}
+	for victim := range c.nodes {
+		if c.remove(victim); c.size <= c.limit {
+			return
+		}
+	}
+}
+
+func (c *Cache) evictNodes(owner *treeFiles, addresses []rowstore.Address) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, a := range addresses {
+		c.remove(nodeKey{owner, a})
+	}
+}
+
+func (c *Cache) remove(key nodeKey) {
+	c.size -= int64(cap(c.nodes[key]))
+	delete(c.nodes, key)
+}
