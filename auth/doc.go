@@ -6,5 +6,5 @@
 // when they are registered. A faster routine must accept exactly the same
 // set; hence no batch verification.
 //
-// Source: docs/protocol.md section 1 (signatures for MACs).
+// Source: docs/internals/protocol/messages.md (signatures for MACs).
 package auth

@@ -68,7 +68,7 @@ func TestForgedEpochs(t *testing.T) {
 
 // TestAnswersOfAnEpochThatIsOver: a member lies, and is replaced; its lie comes in one round
 // with what ended its epoch. It must not be counted with what another member says in the
-// next: f liars of each epoch would be believed together (docs/protocol.md section 3).
+// next: f liars of each epoch would be believed together (docs/internals/protocol/normal-case.md).
 func TestAnswersOfAnEpochThatIsOver(t *testing.T) {
 	g := testGenesis(4)
 	linked := make(chan *transport.Link, 1)

@@ -12,5 +12,5 @@
 // Sessions and cached results are rows like any other, under the state root:
 // a request executes at most once at every replica, also after restarts [I3].
 //
-// Sources: docs/protocol.md sections 4, 5 and 11.
+// Sources: docs/internals/protocol.
 package host

@@ -9,6 +9,6 @@
 // The one rule: whether a change is allowed follows from the configuration
 // before and the change alone, so that all replicas decide alike [I11].
 //
-// Sources: docs/protocol.md section 11; Rodrigues, Liskov et al., Automatic
+// Sources: docs/internals/protocol/membership.md; Rodrigues, Liskov et al., Automatic
 // Reconfiguration for Large-Scale Reliable Storage Systems, IEEE TDSC 2012.
 package placement

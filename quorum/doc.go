@@ -6,5 +6,5 @@
 // share a correct replica (2q−n ≥ f+1) and the correct replicas alone form
 // one (q ≤ n−f). 2f+1 is not enough at n = 5 or 6.
 //
-// Source: docs/protocol.md section 1.
+// Source: docs/internals/protocol/README.md.
 package quorum

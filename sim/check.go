@@ -204,7 +204,7 @@ func (k *checker) sent(n *node, f *wire.Frame) {
 	}
 }
 
-// durable checks that what docs/protocol.md section 2 wants durable before it
+// durable checks that what docs/internals/protocol/durability.md wants durable before it
 // is sent is on this replica's disk (D2).
 func (k *checker) durable(n *node, f *wire.Frame) {
 	switch kind := pbft.Kind(f.Kind); kind {

@@ -23,7 +23,7 @@
 //
 // # What is checked
 //
-// The invariants are numbered in docs/protocol.md, section 12. I1 to I8 are checked
+// The invariants are numbered in docs/internals/protocol. I1 to I8 are checked
 // after every event, as far as they concern one group, and D1 and D3 whenever a
 // vote is sent. Each run ends by healing all faults and checking I9 and I10.
 //

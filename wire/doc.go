@@ -8,5 +8,5 @@
 // Decoded byte slices alias the input; received bytes are kept and never
 // re-encoded. Nothing is allocated because a length prefix says so.
 //
-// Sources: docs/protocol.md sections 1 and 2; docs/adr/0003-frame.md.
+// Sources: docs/internals/protocol/messages.md; docs/adr/0003-frame.md.
 package wire

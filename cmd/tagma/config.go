@@ -89,7 +89,7 @@ func (a *app) printSettings(all []setting, source string) error {
 	return w.Flush()
 }
 
-// settings is the table of docs/protocol.md section 13.
+// settings is the table of docs/reference/configuration-and-limits.md.
 func settings(p client.GenesisParams) []setting {
 	number := func(n int) string { return strconv.Itoa(n) }
 	ticks := func(n int) string {

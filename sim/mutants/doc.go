@@ -6,5 +6,5 @@
 // The unchanged code passes the same seeds. The one rule: a mutant that the
 // hunt does not catch is a hole in sim, to be closed there.
 //
-// Source: the list at the end of docs/testing.md; STYLE.md, "Mutants".
+// Source: docs/internals/testing.md#mutants.
 package mutants
