@@ -45,10 +45,11 @@ func soakCmd() *cobra.Command {
 	s := &soak{}
 	cmd := &cobra.Command{
 		Use:   "soak",
-		Short: "Watch memory, goroutines, files and disk under load, with a fault a minute",
-		Long: `Soak finds out what the cluster can do, asks for 70 % of it, and every minute kills or
-stops a replica or hinders a link, and forgets older values. It samples what each node uses, and writes a table
-of slopes (least squares, after a warm-up) and a plot. Answers are checked as in kills.`,
+		Short: "Track resource usage under sustained load, with one fault per minute",
+		Long: `Soak measures peak throughput, then runs at 70% of it. Every minute it kills or pauses
+a replica or degrades a link, and compacts the history. It samples each node's resource
+usage and writes a plot and a table of growth rates (least squares, after a warm-up).
+Responses are checked as in kills.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := os.MkdirAll(s.to, 0o755); err != nil {
@@ -64,10 +65,10 @@ of slopes (least squares, after a warm-up) and a plot. Answers are checked as in
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&s.binary, "tagma", "bin/tagma", "the `binary` to try")
-	f.StringVar(&s.to, "to", "docs", "`folder` for soak.md and soak.svg")
-	f.Float64Var(&s.minutes, "minutes", 30, "`time` of the load")
-	f.Float64Var(&s.warmup, "warmup", 5, "`minutes` that slopes leave out")
+	f.StringVar(&s.binary, "tagma", "bin/tagma", "the `binary` to test")
+	f.StringVar(&s.to, "to", "docs", "`directory` for soak.md and soak.svg")
+	f.Float64Var(&s.minutes, "minutes", 30, "duration of the load in `minutes`")
+	f.Float64Var(&s.warmup, "warmup", 5, "`minutes` to exclude from the growth rates")
 	return cmd
 }
 
