@@ -6,7 +6,7 @@ import (
 )
 
 // flushedMark is the log record that names the slot up to which the rows are
-// durable (docs/protocol.md D4). It is written after the flush returned.
+// durable (docs/internals/protocol/durability.md D4). It is written after the flush returned.
 func flushedMark(seq uint64) []byte {
 	w := wire.Writer{}
 	w.U8(0)

@@ -39,7 +39,7 @@ const (
 )
 
 // configure executes a change of members: the epoch ends with this slot, or
-// the result says why not (docs/protocol.md section 11).
+// the result says why not (docs/internals/protocol/membership.md).
 func (h *Host) configure(rows machine.Rows, op []byte) []byte {
 	c, err := placement.Open(h.cfg.Cluster, op, h.o.Verifier)
 	if err == nil && !h.state.next.IsZero() {

@@ -13,8 +13,7 @@ import (
 // (maxCost); one that comes after others have used it up is to come again.
 const maxReadCost = 1 << 18
 
-// answerRead answers a read from the state executed here (docs/protocol.md
-// section 10). It leaves no trace: no row, record or session.
+// answerRead answers a read from the state executed here (docs/internals/protocol/reads.md). It leaves no trace: no row, record or session.
 func (h *Host) answerRead(d *pbft.DueRead) {
 	a := pbft.ReadAnswer{Nonce: d.Read.Nonce}
 	if !d.Late {

@@ -11,7 +11,7 @@ import (
 
 // Remains is one replica of a group that has stopped for good because too few
 // are left: its rows and its log, read without taking part in anything. Another
-// cluster can go on from its state (docs/operations.md, "More than f are lost").
+// cluster can go on from its state (docs/operating/disaster-recovery.md).
 type Remains struct {
 	keep pbft.Seq // no later state is saved
 	h    *Host

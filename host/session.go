@@ -20,7 +20,7 @@ type SessionLimits struct {
 	Cached  uint64 // bytes of results kept of one session
 }
 
-// DefaultSessions are the limits of docs/protocol.md section 13.
+// DefaultSessions are the limits of docs/reference/configuration-and-limits.md.
 func DefaultSessions() SessionLimits {
 	return SessionLimits{Expiry: 3_600_000, Window: 64, Records: 256, Cached: 4 << 20}
 }
@@ -31,7 +31,7 @@ func DefaultSessions() SessionLimits {
 //	2 | client 32 | session 16 | number 8  seq, status, request digest, result
 //	3 | client 32                          floor, number of its sessions
 //
-// Departure (docs/protocol.md section 11): a client that opens more sessions
+// Departure (docs/internals/protocol/sessions.md): a client that opens more sessions
 // than are recorded, as a command line does, is not refused. A quarter of the
 // records goes, those unused for longest, and the floor rises to the time at which
 // the last of these sessions was opened; a session opened at or before the floor

@@ -44,7 +44,7 @@
 // Store says what rows promise; PebbleRows and MemRows keep it alike.
 // PebbleRows also holds the segment files of the Merkle trees; see treeFiles.
 //
-// Sources: docs/protocol.md section 4, rules D1 to D6; docs/adr/0004-node-log.md;
+// Sources: docs/internals/protocol/durability.md, rules D1 to D6; docs/adr/0004-node-log.md;
 // Rebello et al., "Can applications recover from fsync failures?", ATC'20;
 // Alagappan et al., "Protocol-aware recovery for consensus-based storage",
 // FAST'18 (telling a torn tail from a corrupt log).

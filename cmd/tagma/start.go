@@ -158,7 +158,7 @@ func withNext(err error) error {
 	if at := strings.LastIndex(text, "; "); at >= 0 {
 		return &failure{cause: text[:at], next: text[at+2:], err: err}
 	}
-	return &failure{cause: text, next: `see "A node that stops" in docs/operations.md`, err: err}
+	return &failure{cause: text, next: `see docs/operating/troubleshoot.md`, err: err}
 }
 
 // replaceFile writes a file so that readers see the old or the new content.

@@ -31,6 +31,7 @@ func TestTree(t *testing.T) {
 		{"comments", CheckComments(tree)},
 		{"citations", CheckCitations(tree)},
 		{"links", CheckLinks(tree)},
+		{"doc paths", CheckDocPaths(tree)},
 		{"verbs", CheckVerbs(tree)},
 		{"shown", CheckShown(tree)},
 	} {

@@ -17,6 +17,7 @@ var (
 	linkDef  = regexp.MustCompile(`^\s{0,3}\[[^\]]+\]:\s+<?([^>\s]+)>?`)
 	codeSpan = regexp.MustCompile("`[^`]*`")
 	symbols  = regexp.MustCompile(`[^\pL\pN _-]`)
+	docPath  = regexp.MustCompile(`\bdocs/[\w/-]+(?:\.md(?:#[\w-]+)?)?`)
 	verb     = regexp.MustCompile(`\btagma ([a-z][a-z-]*)`)
 )
 
@@ -36,6 +37,31 @@ func CheckLinks(t *Tree) []string {
 					bad = append(bad, fmt.Sprintf("%s:%d: links to %s, which does not exist", p, number, m[1]))
 				}
 			}
+		})
+	}
+	return bad
+}
+
+// CheckDocPaths reports paths into the manual that do not resolve, in Go comments
+// and, outside tests, in strings. A decision record may be named by its number alone.
+func CheckDocPaths(t *Tree) []string {
+	var bad []string
+	check := func(at token.Pos, text string) {
+		for _, target := range docPath.FindAllString(text, -1) {
+			records, _ := fs.Glob(t.FS, target+"-*.md") // target has no pattern characters
+			byNumber := path.Dir(target) == "docs/adr" && len(records) > 0
+			if !byNumber && !t.resolves(".", target) {
+				bad = append(bad, t.complain(at, "refers to %s, which does not exist", target))
+			}
+		}
+	}
+	eachCommentLine(t, func(c *ast.Comment, line string) { check(c.Pos(), line) })
+	for _, f := range t.Files {
+		ast.Inspect(f.Syntax, func(n ast.Node) bool {
+			if literal, ok := n.(*ast.BasicLit); ok {
+				check(literal.Pos(), literal.Value)
+			}
+			return !f.Test
 		})
 	}
 	return bad

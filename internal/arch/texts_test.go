@@ -74,6 +74,14 @@ func TestAnchors(t *testing.T) {
 	want(t, CheckLinks(tr), "a.md:2: links to #two", "a.md:2: links to b.md#one", "a.md:2: links to b.md#comment")
 }
 
+func TestDocPaths(t *testing.T) {
+	tr := tree(t, "docs/a.md", "# A\n", "docs/adr/0001-first.md", "",
+		"kv/kv.go", "package kv\n// docs/a.md#a, docs/adr/0001, docs/adr.\n// docs/a.md#b, docs/adr/0002\nvar s = `see docs/b.md`\n",
+		"kv/kv_test.go", "package kv\nvar fixture = `docs/c.md`\n",
+	)
+	want(t, CheckDocPaths(tr), "kv/kv.go:3: refers to docs/a.md#b", "kv/kv.go:3: refers to docs/adr/0002", "kv/kv.go:4: refers to docs/b.md")
+}
+
 func TestVerbs(t *testing.T) {
 	readme := "Run `tagma nothing`.\n```\ngo run ./cmd/tagma demo --fresh\ncd tagma && tagma get k\ntagma put a b; tagma load f\n```\n"
 	want(t, CheckVerbs(tree(t, "README.md", readme)))
