@@ -22,10 +22,12 @@ func TestReference(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, cmd := range (&app{}).root().Commands() {
-		if !strings.Contains(want, "\n## "+cmd.CommandPath()+"\n") {
-			t.Errorf("the reference omits %s", cmd.CommandPath())
-		}
+	got, err := os.ReadFile(referencePage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if string(got) != want {
+		t.Error("docs/reference/cli.md differs from the commands' help; run `make docs`")
 	}
 }
 
