@@ -27,7 +27,7 @@ var scenarios = map[string][]string{
 		"docs/guides/traefik.md", "docs/guides/migrating.md", "docs/guides/load-and-dump.md", "docs/guides/go-client.md",
 	},
 	"operating": {
-		"docs/operating/deploy.md", "docs/operating/monitor.md", "docs/operating/troubleshoot.md",
+		"docs/operating/deploy.md", "docs/operating/troubleshoot.md",
 		"docs/operating/gateway.md", "docs/operating/access.md",
 		"docs/operating/replace-and-rotate.md", "docs/operating/backup.md",
 	},
