@@ -213,7 +213,7 @@ func (e *Engine) cache(rest int) *rowCache {
 
 // Scan yields the replicated rows in [lo, hi) until yield returns false. Keys and lengths
 // come from the trees; the backend's rows are read only if yield calls value. yield may
-// read, but not write.
+// read. It must not write, but if it does, the scan continues alike on every replica.
 func (e *Engine) Scan(lo, hi []byte, back bool, yield func(key []byte, length int, value func() []byte) bool) {
 	it, from := e.iterator(), lo
 	if back {
@@ -221,7 +221,14 @@ func (e *Engine) Scan(lo, hi []byte, back bool, yield func(key []byte, length in
 	}
 	e.scans++
 	defer func() { e.scans-- }()
+	buffered := e.active.rows
 	for it.seek(from, back); e.gaps.skip(&it.merger, lo, hi) && yield(slices.Clip(it.key), int(it.length()), it.scanned); {
-		it.step()
+		if buffered == e.active.rows {
+			it.step()
+		} else if buffered = e.active.rows; back { // an insert has shifted the cells under the cursor
+			it.seek(bytes.Clone(it.key), true)
+		} else {
+			it.seek(successor(it.key), false)
+		}
 	}
 }

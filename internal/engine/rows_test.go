@@ -1,0 +1,32 @@
+package engine
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/tagma-db/tagma/storage"
+)
+
+// machine.Rows forbids writes during a scan, but deleting the current row works in the first
+// release. The outcome must not depend on when a replica took its last checkpoint.
+func TestDeletingDuringAScan(t *testing.T) {
+	slots := history(1, 10, 900)
+	for _, back := range []bool{false, true} {
+		for seq := 4; seq <= 8; seq++ {
+			r := must(start(t, slots, Options{Store: storage.NewMemRows()}))
+			r.advance(seq)
+			rows, seen := slots[seq].rows, 0
+			r.Scan(rowStart, rowEnd, back, func(key []byte, _ int, value func() []byte) bool {
+				if want, ok := rows[string(key)]; !ok || !bytes.Equal(value(), want) {
+					t.Fatalf("slot %d, back %v: wrong row %x", seq, back, key)
+				}
+				r.Write(Delete, key, nil)
+				seen++
+				return true
+			})
+			if seen != len(rows) {
+				t.Errorf("slot %d, back %v: saw %d of %d rows", seq, back, seen, len(rows))
+			}
+		}
+	}
+}
