@@ -164,10 +164,10 @@ func (d *disk) startSync() {
 	d.syncRequests <- struct{}{}
 }
 
-// flushDue reports whether to flush the store so that the WAL can be truncated.
-// shrinks says that truncating would now drop records.
+// flushDue reports whether to flush the store so that the WAL can be truncated, or a
+// full disk gets space back. shrinks says that truncating would now drop records.
 func (d *disk) flushDue(shrinks bool) bool {
-	return d.truncateDue(shrinks) && time.Since(d.flushedAt) >= flushEvery
+	return (d.truncateDue(shrinks) || d.full && d.rows.Reclaimable() > 0) && time.Since(d.flushedAt) >= flushEvery
 }
 
 func (d *disk) truncateDue(shrinks bool) bool {

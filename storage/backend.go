@@ -2,8 +2,10 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
+	"math"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -126,10 +128,16 @@ func (b *rowBatch) Commit() {
 	}
 }
 
+// Reclaimable returns the bytes of unused tree files that the next Flush deletes.
+func (r *PebbleRows) Reclaimable() int64 {
+	_, dropped := r.trees.sizes()
+	return dropped
+}
+
 // reclaim unlinks the tree files that no crash can bring back into use. The caller holds
 // r.trees.syncing.
 func (r *PebbleRows) reclaim() {
-	if _, dropped := r.trees.sizes(); dropped == 0 {
+	if r.Reclaimable() == 0 {
 		return
 	}
 	it, err := r.db.NewIter(&pebble.IterOptions{OnlyReadGuaranteedDurable: true, LowerBound: treesKey, UpperBound: []byte{rowPrefix}})
@@ -146,22 +154,28 @@ func (r *PebbleRows) reclaim() {
 	}
 }
 
-// scrubTrees verifies tree files in turn, size bytes per call on average. With finish it
-// verifies all that the current pass has not reached.
-func (r *PebbleRows) scrubTrees(size int, finish bool) {
+// finishBytes is the least that a call of Scrub advances in the tree files after the last row.
+const finishBytes = 8 << 20
+
+// scrubTrees verifies tree files in turn, size bytes per call on average, and reports whether
+// the pass is over. It ends with the file that was the newest when finish was first set.
+func (r *PebbleRows) scrubTrees(size int, finish bool) (over bool) {
 	s := &r.scrubbed
 	s.Lock()
 	defer s.Unlock()
 	table, _ := r.get(r.db, treesKey, nil)
 	_, files, err := decodeTreeTable(table)
 	r.check(err)
-	s.credit += int64(size)
+	if finish && len(files) > 0 {
+		size, s.end = max(size, finishBytes), cmp.Or(s.end, files[len(files)-1].number)
+	}
+	s.credit += min(int64(size), math.MaxInt64-s.credit)
 	for _, f := range files {
-		if f.number <= s.last {
+		if f.number <= s.last || finish && f.number > s.end {
 			continue
 		}
-		if !finish && s.credit < int64(f.size) {
-			return
+		if s.credit < int64(f.size) {
+			return false
 		}
 		s.last, s.credit = f.number, s.credit-int64(f.size)
 		// Cleaning may have dropped the file in the meantime.
@@ -170,13 +184,15 @@ func (r *PebbleRows) scrubTrees(size int, finish bool) {
 		}
 	}
 	if s.credit = 0; finish {
-		s.last = 0
+		s.last, s.end = 0, 0
 	}
+	return finish
 }
 
 // treeScrub is the position of the scrub among the tree files.
 type treeScrub struct {
 	sync.Mutex
 	last   uint32 // number of the file verified last
+	end    uint32 // number of the last file of this pass; 0 while rows remain
 	credit int64  // bytes
 }

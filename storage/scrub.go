@@ -17,15 +17,17 @@ import (
 //
 // Rows may come from a cache, so Scrub also verifies on disk every table file that
 // begins among them and, after the last row, the start of Pebble's manifest. It
-// verifies the tree files at the same pace.
+// verifies the tree files at the same pace; while some remain after the last row, it
+// returns a key beyond that row.
 func (r *PebbleRows) Scrub(from []byte, size int) (next []byte) {
-	budget := size
+	budget, beyond := size, append([]byte{}, from...)
 	r.scan(r.db, from, nil, false, func(key, value []byte) bool {
 		if size <= 0 {
 			next = bytes.Clone(key)
 			return false
 		}
 		size -= len(key) + len(value)
+		beyond = append(append(beyond[:0], key...), 0)
 		return true
 	})
 	for _, t := range r.tables() {
@@ -41,8 +43,10 @@ func (r *PebbleRows) Scrub(from []byte, size int) (next []byte) {
 			r.fail(fmt.Errorf("%s: %w", path, unreadable(err)))
 		}
 	}
-	if r.scrubTrees(budget, next == nil); next == nil {
+	if r.scrubTrees(budget, next == nil) {
 		r.check(checkManifest(r.fsys, r.dir))
+	} else if next == nil {
+		return beyond
 	}
 	return next
 }

@@ -1,0 +1,39 @@
+package node
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// Unused tree files are deleted by a flush, and a node that rejects writes has no other
+// reason to flush.
+func TestFullDiskReclaimsTreeFiles(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1, func(g *client.Genesis) { g.Params.QuietTicks = 1 })
+	disk := &smallDisk{FS: storage.Disk()}
+	disk.free.Store(900)
+	n, err := Start(Options{Dir: c.dirs[0], FS: disk, Memory: 128 << 20})
+	c.check(err)
+	c.nodes[0] = n
+	defer c.stop(0)
+	app := c.app("default")
+	for i := 0; n.disk.rows.Reclaimable() == 0; i++ {
+		if i == 1000 {
+			t.Fatal("no tree file became unused")
+		}
+		_, err := app.Do(t.Context(), kv.Put{Key: fmt.Appendf(nil, "%-4000d", i)}.Encode())
+		c.check(err)
+		c.checkpointed(0)
+	}
+	disk.free.Store(100)
+	c.until(0, "reclaimed its tree files", func(pbft.Report, host.TransferStats) bool {
+		n.wake() // as a rejected request does
+		return n.disk.rows.Reclaimable() == 0
+	})
+}
