@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/machineid"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/transport"
 )
 
@@ -67,8 +68,13 @@ func (g *machineGuard) admit(o host.Options, rec host.Recovery) error {
 		c.owner, c.certain = g.peers, true
 	}
 	g.fetching = c.empty && c.owner.Kind == "" && (newcomer || c.own.Kind == machineid.KeyValue)
+	if c.recorded != c.own && o.Store.Applied() == 0 {
+		// Opening the real store would change its layout, and so lock out a right program
+		// that is still built on the previous release.
+		o.Store, o.Migrate = storage.NewMemRows(), nil
+	}
 	err := c.replay(func() (int, error) { return host.Replay(o, rec) })
-	g.undecided = g.peers.Kind == "" && o.Store.Applied() == 0
+	g.undecided = !c.override && g.peers.Kind == "" && o.Store.Applied() == 0
 	return err
 }
 

@@ -13,6 +13,10 @@ import (
 
 // ErrWrongMachine is wrapped by the error of a call that was given another state
 // machine than the one that a directory or its cluster belongs to.
+//
+// If two machines compute the same results, as kv.Machine and a wrapper that only adds
+// metrics do, write "override" and the name from the error to the file MACHINE in the
+// node's directory, for example "override key-value". Signed roots are still compared.
 var ErrWrongMachine = errors.New("wrong state machine")
 
 const useOwnProgram = "use the program that runs this cluster's machine (in Go: node.Run, node.WriteBackup, node.Recover)"
@@ -24,6 +28,7 @@ type machineCheck struct {
 	machine  machine.Machine
 	own      machineid.ID
 	recorded machineid.ID
+	override bool         // the operator vouches for own, whatever the peers run
 	owner    machineid.ID // whose directory it is, as far as inspect can tell
 	certain  bool         // owner is more than an inference from operations
 	empty    bool         // inspect found no trace of any machine
@@ -36,8 +41,8 @@ func newMachineCheck(dir string, m machine.Machine) (c *machineCheck, err error)
 	if c.own, err = machineid.Of(m); err != nil {
 		return nil, err
 	}
-	c.recorded, err = machineid.Read(dir)
-	c.owner = c.recorded
+	c.recorded, c.override, err = machineid.ReadOverride(dir)
+	c.owner, c.override = c.recorded, c.override && c.recorded == c.own
 	return c, err
 }
 
@@ -68,8 +73,8 @@ func (c *machineCheck) refusal() error {
 	if c.own.Kind != machineid.KeyValue && c.owner.Kind == machineid.KeyValue {
 		next = "use the tagma command"
 	}
-	if c.own.Kind != machineid.KeyValue || !c.certain {
-		next += fmt.Sprintf(", or write %q to %s if both are the same machine", c.own, filepath.Join(c.dir, machineid.File))
+	if c.own.Kind != machineid.KeyValue || !c.certain || c.owner.Kind == machineid.Extended {
+		next += fmt.Sprintf(", or write %q to %s if both compute the same results", machineid.Override+c.own.String(), filepath.Join(c.dir, machineid.File))
 	}
 	return client.Refuse(next, "%w: %s belongs to %s, and this program runs %s", ErrWrongMachine, c.dir, c.owner.Describe(), c.own.Describe())
 }

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/machineid"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -191,6 +193,47 @@ func TestOfflineToolsWithoutTheMachine(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Only a replay can tell whose log it is after a crash before the first flush.
+func TestRefusalAfterAReplayKeepsTheFormat(t *testing.T) {
+	c := newCluster(t, 1)
+	c.startMachine(appender{}, 0)
+	c.wantResult("a", "a")
+	c.checkpointed(0)
+	dir := c.crashCopy(0)
+	released, err := clusterdir.ReadFormat(dir)
+	released.Layout = clusterdir.FirstLayout
+	c.check(errors.Join(err, os.Remove(filepath.Join(dir, machineid.File)), os.WriteFile(filepath.Join(dir, fileFormat), released.Encode(), 0o600)))
+	c.refusesMachine(kv.Machine{}, dir)
+	if got, err := clusterdir.ReadFormat(dir); err != nil || got.Layout != released.Layout {
+		t.Errorf("the previous release cannot open the directory any more: %+v, %v", got, err)
+	}
+}
+
+func TestOverrideAdmitsAnEquivalentMachine(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 4)
+	c.startMachine(wrapper{}, 0, 1, 2)
+	o, file := Options{Dir: c.dirs[3]}, filepath.Join(c.dirs[3], machineid.File)
+	for _, record := range []string{"", "key-value", "override custom"} {
+		c.check(os.WriteFile(file, []byte(record), 0o600))
+		n, err := Start(o)
+		if err == nil {
+			err = n.Wait()
+		}
+		if !errors.Is(err, ErrWrongMachine) || !strings.Contains(err.Error(), `write "override key-value" to `+file) {
+			t.Fatalf("with the record %q: %v", record, err)
+		}
+	}
+	c.check(os.WriteFile(file, []byte("override key-value\n"), 0o600))
+	c.startMachine(nil, 3)
+	c.stop(3) // while it is still empty
+	c.startMachine(nil, 3)
+	c.stop(2)
+	_, err := c.app("default").Do(t.Context(), kv.Put{Key: []byte("k")}.Encode())
+	c.check(err)
+	c.checkpointed(3)
 }
 
 func TestEmptyDirectoryOfACustomCluster(t *testing.T) {

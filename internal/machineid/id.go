@@ -100,15 +100,25 @@ func (id ID) Accepts(next ID) bool {
 
 // Read returns the ID recorded in dir, or the zero ID if the file is missing or corrupt.
 func Read(dir string) (ID, error) {
+	id, _, err := ReadOverride(dir)
+	return id, err
+}
+
+// Override precedes the ID in a file that an operator wrote to overrule the other replicas.
+const Override = "override "
+
+// ReadOverride is Read that also reports whether the record begins with Override.
+func ReadOverride(dir string) (id ID, override bool, err error) {
 	f, err := os.Open(filepath.Join(dir, File))
 	if errors.Is(err, fs.ErrNotExist) {
-		return ID{}, nil
+		return ID{}, false, nil
 	}
 	if err != nil {
-		return ID{}, err
+		return ID{}, false, err
 	}
 	text, err := io.ReadAll(io.LimitReader(f, 256))
-	return Parse(string(text)), errors.Join(err, f.Close())
+	record, override := strings.CutPrefix(strings.TrimSpace(string(text)), Override)
+	return Parse(record), override, errors.Join(err, f.Close())
 }
 
 // Write records the ID in dir. The zero ID removes the record, as a crash may.
