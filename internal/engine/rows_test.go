@@ -7,9 +7,9 @@ import (
 	"github.com/tagma-db/tagma/storage"
 )
 
-// machine.Rows forbids writes during a scan, but deleting the current row works in the first
+// machine.Rows forbids writes during a scan, but changing the current row works in the first
 // release. The outcome must not depend on when a replica took its last checkpoint.
-func TestDeletingDuringAScan(t *testing.T) {
+func TestWritingDuringAScan(t *testing.T) {
 	slots := history(1, 10, 900)
 	for _, back := range []bool{false, true} {
 		for seq := 4; seq <= 8; seq++ {
@@ -20,7 +20,7 @@ func TestDeletingDuringAScan(t *testing.T) {
 				if want, ok := rows[string(key)]; !ok || !bytes.Equal(value(), want) {
 					t.Fatalf("slot %d, back %v: wrong row %x", seq, back, key)
 				}
-				r.Write(Delete, key, nil)
+				r.Write([]Op{Set, Delete}[seen%2], key, nil)
 				seen++
 				return true
 			})
