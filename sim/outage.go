@@ -21,7 +21,7 @@ type outage struct {
 // rowSteps are the points of a flush or a start of the rows: more than the
 // changes of the disk that most of them make. Pebble makes them beside the run,
 // so they are not counted one by one.
-const rowSteps = 12
+const rowSteps = 20
 
 // watch counts what the node writes to its log from here on, if it is alive.
 func (n *node) watch(alive bool) {
