@@ -170,6 +170,13 @@ func (d *disk) flushDue(shrinks bool) bool {
 	return (d.truncateDue(shrinks) || d.full && d.rows.Reclaimable() > 0) && time.Since(d.flushedAt) >= flushEvery
 }
 
+// awaitsSave reports whether a truncation should wait until the store has the stable slot.
+// Before that it would copy a whole checkpoint interval, on the loop. The wait is bounded,
+// because a replica that lags may never have the newest stable slot.
+func (d *disk) awaitsSave(stable uint64) bool {
+	return d.rows.Applied() < stable && d.wal.Size() < d.truncateAt+truncateSize
+}
+
 func (d *disk) truncateDue(shrinks bool) bool {
 	return shrinks && d.wal.Size() >= d.truncateAt || d.walCorrupt.Load()
 }

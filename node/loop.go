@@ -166,7 +166,7 @@ func (n *Node) round(ended *syncResult) error {
 	if err := n.versions.observe(r.host.Protocol()); err != nil {
 		return d.failed(err)
 	}
-	if !d.flushing && (r.host.NeedsFlush() || d.flushDue(r.host.Stable() != r.truncated)) {
+	if !d.flushing && (r.host.NeedsFlush() || d.flushDue(r.host.Stable() != r.truncated && !d.awaitsSave(uint64(r.host.Stable())))) {
 		d.startFlush()
 	}
 	if err := r.host.Err(); errors.Is(err, ErrOtherVersion) {

@@ -37,3 +37,25 @@ func TestFullDiskReclaimsTreeFiles(t *testing.T) {
 		return n.disk.rows.Reclaimable() == 0
 	})
 }
+
+// A truncation that is due when a checkpoint becomes stable drops that checkpoint's slots.
+func TestTruncationWaitsForTheSave(t *testing.T) {
+	t.Parallel()
+	const size = 500_000
+	c := newCluster(t, 1)
+	c.start(0)
+	n := c.nodes[0]
+	n.turn.Lock()
+	n.disk.truncateAt = size
+	n.turn.Unlock()
+	_, err := c.app("default").Do(t.Context(), kv.Put{Key: []byte("k"), Value: make([]byte, size)}.Encode())
+	c.check(err)
+	c.until(0, "truncated", func(pbft.Report, host.TransferStats) bool {
+		n.turn.Lock()
+		defer n.turn.Unlock()
+		return n.replica.truncated > 0
+	})
+	if left := n.disk.wal.Size(); left >= size {
+		t.Errorf("%d bytes of WAL are left", left)
+	}
+}
