@@ -61,8 +61,15 @@ func (l *lab) startClusters(ctx context.Context, o options) ([]*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	gateway, err := l.startGateway(tagmas[0])
-	return append([]*system{etcd, raft, tagmas[0], gateway}, tagmas[1:]...), err
+	systems := []*system{etcd, raft}
+	for _, tagma := range tagmas {
+		gateway, err := l.startGateway(tagma)
+		if err != nil {
+			return nil, err
+		}
+		systems = append(systems, tagma, gateway)
+	}
+	return systems, nil
 }
 
 // sample accumulates the turns of one system.
