@@ -265,6 +265,9 @@ func (c *Client) signal() { tell(c.wake) }
 func (c *Client) linked(id int, failure string) {
 	c.mu.Lock()
 	c.failed[id] = failure
+	for _, p := range c.probes {
+		tell(p.news)
+	}
 	c.mu.Unlock()
 	c.signal()
 }

@@ -60,7 +60,7 @@ func (c *Client) probe(ctx context.Context, wanted [][]wire.Digest) []Probe {
 	}
 	for {
 		c.mu.Lock()
-		waiting := slices.ContainsFunc(p.out, func(x Probe) bool { return x.Connected && x.Report == nil })
+		waiting := slices.ContainsFunc(p.out, func(x Probe) bool { return x.Connected && x.Report == nil && m.links[x.ID].Connected() })
 		c.mu.Unlock()
 		if !waiting {
 			return p.out
