@@ -27,7 +27,7 @@ var scenarios = map[string][]string{
 		"docs/guides/traefik.md", "docs/guides/migrating.md", "docs/guides/load-and-dump.md", "docs/guides/go-client.md",
 	},
 	"operating": {
-		"docs/operating/deploy.md", "docs/operating/troubleshoot.md",
+		"docs/operating/deploy.md", "docs/operating/troubleshoot.md", "docs/operating/upgrade.md",
 		"docs/operating/gateway.md", "docs/operating/access.md",
 		"docs/operating/replace-and-rotate.md", "docs/operating/backup.md",
 	},
@@ -71,7 +71,7 @@ func TestManual(t *testing.T) {
 
 // TestManualIsCovered fails for a page with commands that no scenario runs.
 func TestManualIsCovered(t *testing.T) {
-	covered := []string{"docs/operating/upgrade.md"} // needs the binary of an earlier release
+	var covered []string
 	for _, pages := range scenarios {
 		covered = append(covered, pages...)
 	}
