@@ -66,7 +66,7 @@ Responses are checked as in kills.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&s.binary, "tagma", "bin/tagma", "the `binary` to test")
-	f.StringVar(&s.to, "to", "docs", "`directory` for soak.md and soak.svg")
+	f.StringVar(&s.to, "to", ".", "`directory` for soak.md and soak.svg")
 	f.Float64Var(&s.minutes, "minutes", 30, "duration of the load in `minutes`")
 	f.Float64Var(&s.warmup, "warmup", 5, "`minutes` to exclude from the growth rates")
 	return cmd
