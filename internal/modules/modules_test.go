@@ -4,6 +4,8 @@ import (
 	"io/fs"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
 )
 
@@ -16,9 +18,31 @@ func TestClients(t *testing.T) {
 		}
 		return nil // others may write and delete there meanwhile
 	})
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-timeout=15m", "./...")
-	cmd.Dir = "../../gateway/clients"
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	binary := filepath.Join(t.TempDir(), "clients.test")
+	run := func(program string, args ...string) string {
+		cmd := exec.CommandContext(t.Context(), program, args...)
+		cmd.Dir = "../../gateway/clients"
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Errorf("%v\n%s", err, out)
+		}
+		return string(out)
 	}
+	run("go", "test", "-c", "-o", binary, ".")
+	names := strings.Fields(run(binary, "-test.list", "^(Test|Fuzz|Example)"))
+	if t.Failed() || len(names) == 0 {
+		t.Fatal("found no tests")
+	}
+	// The tests mostly wait for leases and timeouts, so several processes share them.
+	var shards [3][]string
+	for i, name := range names {
+		shards[i%len(shards)] = append(shards[i%len(shards)], name)
+	}
+	var running sync.WaitGroup
+	for _, shard := range shards {
+		running.Go(func() {
+			t.Log(run(binary, "-test.v", "-test.timeout=15m", "-test.run", "^("+strings.Join(shard, "|")+")$"))
+		})
+	}
+	running.Wait()
 }
