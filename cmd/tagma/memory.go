@@ -20,6 +20,9 @@ func limitMemory(flag string) (requested int64, err error) {
 		cause, next, _ := strings.Cut(err.Error(), "; ")
 		return 0, usage(next, "--memory: %s", cause)
 	}
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(50) // the heap is mostly pointer-free, so collecting often is cheap
+	}
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(budget.Heap())
 	}
