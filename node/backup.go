@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -45,22 +45,22 @@ func (s *Salvaged) backup(dir, to string) error {
 	if err := os.RemoveAll(filepath.Join(to, dirLog)); err != nil {
 		return err
 	}
-	if err := client.WriteFile(filepath.Join(to, fileGenesis), s.Genesis.Encode(), 0o644); err != nil {
+	if err := clusterdir.WriteFile(filepath.Join(to, fileGenesis), s.Genesis.Encode(), 0o644); err != nil {
 		return err
 	}
-	if err := client.WriteEpochs(to, chain); err != nil {
+	if err := clusterdir.WriteEpochs(to, chain); err != nil {
 		return err
 	}
 	if err := x.check.owner.Write(to); err != nil {
 		return err
 	}
 	proof := x.stable.Encode()
-	if cfg, err := client.ReadConfig(to); err != nil {
+	if cfg, err := clusterdir.ReadConfig(to); err != nil {
 		return err
 	} else if _, err := cfg.Certified(proof, auth.Ed25519{}); err != nil {
-		return client.Refuse(takeAnother, "%s lacks the membership history: %w", dir, err)
+		return advice.Refuse(takeAnother, "%s lacks the membership history: %w", dir, err)
 	}
-	return client.WriteFile(filepath.Join(to, fileStable), proof, 0o644)
+	return clusterdir.WriteFile(filepath.Join(to, fileStable), proof, 0o644)
 }
 
 // seal makes the rows those of another cluster's beginning, if they are what was certified.
@@ -73,7 +73,7 @@ func (x *Survivor) seal() error {
 		err = x.remains.Check()
 	}
 	if err != nil {
-		return client.Refuse(takeAnother, "the rows of %s are damaged: %w", x.Dir, err)
+		return advice.Refuse(takeAnother, "the rows of %s are damaged: %w", x.Dir, err)
 	}
 	_, err = x.rows.Flush()
 	return err
@@ -87,15 +87,15 @@ func OpenBackup(dir, work string) (*Salvaged, error) {
 }
 
 func (s *Salvaged) openBackup(dir, work string) error {
-	g, err := client.ReadGenesis(filepath.Join(dir, fileGenesis))
+	g, err := clusterdir.ReadGenesis(filepath.Join(dir, fileGenesis))
 	if err != nil {
 		return err
 	}
-	chain, err := client.ReadEpochs(dir, g)
+	chain, err := clusterdir.ReadEpochs(dir, g)
 	if err != nil {
 		return err
 	}
-	cfg, err := client.ReadConfig(dir)
+	cfg, err := clusterdir.ReadConfig(dir)
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (s *Salvaged) openBackup(dir, work string) error {
 	s.Genesis, s.Survivors, s.Newest = g, []*Survivor{x}, x
 	defer s.close()
 	if x.stable, err = cfg.Certified(raw, auth.Ed25519{}); err != nil {
-		return client.Refuse("take another backup", "%s: %w", dir, err)
+		return advice.Refuse("take another backup", "%s: %w", dir, err)
 	}
 	if s.Members, err = lastMembers(g, chain); err != nil {
 		return err
@@ -117,7 +117,7 @@ func (s *Salvaged) openBackup(dir, work string) error {
 		return err
 	}
 	if x.rows, err = openWhole(rows); err != nil {
-		return client.Refuse("take another backup", "%s: %w", dir, err)
+		return advice.Refuse("take another backup", "%s: %w", dir, err)
 	}
 	if x.check, err = newMachineCheck(dir, s.machine); err != nil {
 		return err

@@ -10,6 +10,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -54,7 +56,7 @@ func createCluster(dir string, g *client.Genesis, state *Salvaged, operator ed25
 		g.Sign(auth.NewSigner(operator))
 	}
 	if _, err := g.Config(); err != nil {
-		return client.Refuse("see `tagma init --help`", "%w: %v", ErrInvalidGenesis, err)
+		return advice.Refuse("see `tagma init --help`", "%w: %v", ErrInvalidGenesis, err)
 	}
 	return createDir(dir, func(work string) (err error) {
 		for i, name := range names {
@@ -77,22 +79,22 @@ func writeIdentity(dir string, g *client.Genesis, key ed25519.PrivateKey) error 
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(client.WriteFile(filepath.Join(dir, client.GenesisFile), g.Encode(), 0o644),
-		client.WriteKey(filepath.Join(dir, client.KeyFile), key), storage.SyncDir(storage.Disk(), dir))
+	return errors.Join(clusterdir.WriteFile(filepath.Join(dir, clusterdir.GenesisFile), g.Encode(), 0o644),
+		clusterdir.WriteKey(filepath.Join(dir, clusterdir.KeyFile), key), storage.SyncDir(storage.Disk(), dir))
 }
 
 // createDir creates dir atomically and durably with what fill writes.
 func createDir(dir string, fill func(work string) error) error {
 	switch entries, err := os.ReadDir(dir); {
 	case dir == "":
-		return client.Refuse("name one", "no directory to create was given")
+		return advice.Refuse("name one", "no directory to create was given")
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return err
 	case len(entries) > 0:
-		return client.Refuse("name another directory, or delete this one if nothing in it is needed", "%s exists and is not empty", dir)
+		return advice.Refuse("name another directory, or delete this one if nothing in it is needed", "%s exists and is not empty", dir)
 	case isWorkingDir(dir):
-		return client.Refuse("name a new one, such as "+filepath.Join(dir, "shop"), "a new directory is needed, and you are in this one")
+		return advice.Refuse("name a new one, such as "+filepath.Join(dir, "shop"), "a new directory is needed, and you are in this one")
 	}
 	return withScratch(dir, func(work string) error {
 		if err := fill(work); err != nil {
@@ -102,7 +104,7 @@ func createDir(dir string, fill func(work string) error) error {
 			return err
 		}
 		if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return client.Refuse("name a directory that does not exist yet", "the empty directory %s cannot be replaced: %w", dir, err)
+			return advice.Refuse("name a directory that does not exist yet", "the empty directory %s cannot be replaced: %w", dir, err)
 		}
 		if err := os.Rename(work, dir); err != nil {
 			return err

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/transport"
 )
 
@@ -37,6 +37,6 @@ func (f *folder) refuseDuplicate(ctx context.Context) error {
 	if <-ctx.Done(); !errors.Is(context.Cause(ctx), ErrDuplicate) {
 		return nil
 	}
-	return client.Refuse("do not start copies of a node; to move one, use `tagma node replace --address`",
+	return advice.Refuse("do not start copies of a node; to move one, use `tagma node replace --address`",
 		"%s: %w: node %d answers at %s", f.dir, ErrDuplicate, f.id, f.address)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
@@ -57,18 +58,18 @@ func Create(dir string, g *client.Genesis, id int, key ed25519.PrivateKey) error
 		return err
 	}
 	if _, err := os.Stat(filepath.Join(dir, fileFormat)); err == nil {
-		return client.Refuse("choose another directory", "%s already holds a node", dir)
+		return advice.Refuse("choose another directory", "%s already holds a node", dir)
 	}
-	if err := client.WriteKey(filepath.Join(dir, fileKey), key); err != nil {
+	if err := clusterdir.WriteKey(filepath.Join(dir, fileKey), key); err != nil {
 		return err
 	}
-	if err := client.WriteFile(filepath.Join(dir, fileGenesis), g.Encode(), 0o644); err != nil {
+	if err := clusterdir.WriteFile(filepath.Join(dir, fileGenesis), g.Encode(), 0o644); err != nil {
 		return err
 	}
 	if err := createLog(dir, g, key); err != nil {
 		return err
 	}
-	if err := client.WriteFile(filepath.Join(dir, fileFormat), formatText(g, id), 0o644); err != nil {
+	if err := clusterdir.WriteFile(filepath.Join(dir, fileFormat), formatText(g, id), 0o644); err != nil {
 		return err
 	}
 	return errors.Join(storage.SyncDir(storage.Disk(), dir), storage.SyncDir(storage.Disk(), filepath.Dir(filepath.Clean(dir))))
@@ -102,13 +103,13 @@ const ownFiles = "restore the directory's own files"
 func openFolder(dir string) (*folder, error) {
 	format, err := clusterdir.ReadFormat(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, client.Refuse("make one with: tagma init --dir D --nodes N", "%s is not a node directory: it has no %s file", dir, fileFormat)
+		return nil, advice.Refuse("make one with: tagma init --dir D --nodes N", "%s is not a node directory: it has no %s file", dir, fileFormat)
 	}
 	switch {
 	case errors.Is(err, clusterdir.ErrFormatDamaged):
-		return nil, client.Refuse(ownFiles, "%s/%w", dir, err)
+		return nil, advice.Refuse(ownFiles, "%s/%w", dir, err)
 	case errors.Is(err, ErrOtherVersion):
-		return nil, client.Refuse("use the release that wrote it", "%s: %w", dir, err)
+		return nil, advice.Refuse("use the release that wrote it", "%s: %w", dir, err)
 	case err != nil:
 		return nil, err
 	}
@@ -116,19 +117,19 @@ func openFolder(dir string) (*folder, error) {
 		return nil, err
 	}
 	f := &folder{dir: dir, id: format.Node, requires: max(protocol.Oldest, format.Requires.Version)}
-	if f.genesis, err = client.ReadGenesis(filepath.Join(dir, fileGenesis)); err != nil {
+	if f.genesis, err = clusterdir.ReadGenesis(filepath.Join(dir, fileGenesis)); err != nil {
 		return nil, err
 	}
 	if format.Cluster != f.genesis.ID() {
-		return nil, client.Refuse(ownFiles, "%s: %s and %s belong to different clusters or nodes", dir, fileFormat, fileGenesis)
+		return nil, advice.Refuse(ownFiles, "%s: %s and %s belong to different clusters or nodes", dir, fileFormat, fileGenesis)
 	}
 	if f.id < 0 || f.id >= len(f.genesis.Nodes) {
-		return nil, client.Refuse(ownFiles, "%s: %s names node %d, and the genesis has no such node", dir, fileFormat, f.id)
+		return nil, advice.Refuse(ownFiles, "%s: %s names node %d, and the genesis has no such node", dir, fileFormat, f.id)
 	}
-	if f.key, err = client.ReadKey(filepath.Join(dir, fileKey)); err != nil {
+	if f.key, err = clusterdir.ReadKey(filepath.Join(dir, fileKey)); err != nil {
 		return nil, err
 	}
-	if f.epochs, err = client.ReadEpochs(dir, f.genesis); err != nil {
+	if f.epochs, err = clusterdir.ReadEpochs(dir, f.genesis); err != nil {
 		return nil, err
 	}
 	conf, err := lastMembers(f.genesis, f.epochs)
@@ -138,7 +139,7 @@ func openFolder(dir string) (*folder, error) {
 	f.address = conf.Nodes[f.id].Address
 	public := auth.NewSigner(f.key).Public()
 	if at := slices.Index(conf.Keys(), public); at >= 0 && at != f.id {
-		return nil, client.Refuse("restore the right key", "%s/%s is not the key that the genesis names for node %d, but that of node %d", dir, fileKey, f.id, at)
+		return nil, advice.Refuse("restore the right key", "%s/%s is not the key that the genesis names for node %d, but that of node %d", dir, fileKey, f.id, at)
 	}
 	if public != conf.Nodes[f.id].Key {
 		return f, fmt.Errorf("%s: %w", dir, ErrNewcomer)
@@ -157,16 +158,16 @@ func lastMembers(g *client.Genesis, chain []*pbft.Closing) (*placement.Configura
 // Why a node does not start.
 var (
 	// ErrAmnesia says that this key has voted and its log no longer tells how.
-	ErrAmnesia = client.Refuse("if the cluster allows key rotation, `tagma start` and node.Run rejoin under a new key; otherwise leave it off and run: tagma node replace",
+	ErrAmnesia = advice.Refuse("if the cluster allows key rotation, `tagma start` and node.Run rejoin under a new key; otherwise leave it off and run: tagma node replace",
 		"this replica has lost its voting history and must not vote again with this key")
 	// ErrReplaced says that the key is no member's any more.
-	ErrReplaced = client.Refuse("keep its directory until `tagma status` shows all other nodes as ok, then delete it", "this node is no longer a member")
+	ErrReplaced = advice.Refuse("keep its directory until `tagma status` shows all other nodes as ok, then delete it", "this node is no longer a member")
 	// ErrRenewed says that this node has a new key. Join begins anew with it.
-	ErrRenewed = client.Refuse("start it again", "this node's key was rotated")
+	ErrRenewed = advice.Refuse("start it again", "this node's key was rotated")
 	// errForeignLog says that the log was written under another key, or that the key is damaged.
-	errForeignLog = client.Refuse("restore this node's own "+fileKey+" and log", "the WAL belongs to another cluster or key")
+	errForeignLog = advice.Refuse("restore this node's own "+fileKey+" and log", "the WAL belongs to another cluster or key")
 	// ErrNewcomer says that the key is no member's yet. Join waits until it is.
-	ErrNewcomer = client.Refuse("start it with `tagma start` or node.Run, which join the group first", "this node has not joined the group yet")
+	ErrNewcomer = advice.Refuse("start it with `tagma start` or node.Run, which join the group first", "this node has not joined the group yet")
 )
 
 // openLog opens the log and hands every record of a host to replay.

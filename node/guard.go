@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/machineid"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
@@ -44,7 +44,7 @@ func preflight(o Options, f *folder, identity *transport.Identity) (*machineGuar
 	}
 	g := &machineGuard{check: check, answer: []byte(check.own.String())}
 	g.group = machineid.Group{Addresses: o.Addresses, Identity: identity}
-	if g.group.Config, err = client.ReadConfig(o.Dir); err != nil {
+	if g.group.Config, err = clusterdir.ReadConfig(o.Dir); err != nil {
 		return nil, err
 	}
 	if g.group.Members, err = lastMembers(f.genesis, f.epochs); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -140,14 +141,14 @@ func (f *folder) extend(first *pbft.Config, rows host.Store, last uint64) bool {
 // nextKey is the key that this node wants; it is made once.
 func (f *folder) nextKey() (ed25519.PrivateKey, error) {
 	path := filepath.Join(f.dir, fileNextKey)
-	key, err := client.ReadKey(path)
+	key, err := clusterdir.ReadKey(path)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return key, err
 	}
 	if _, key, err = ed25519.GenerateKey(nil); err != nil {
 		return nil, err
 	}
-	return key, client.WriteKey(path, key)
+	return key, clusterdir.WriteKey(path, key)
 }
 
 // open is a client of the cluster's own keyspace with a node's key.
@@ -168,7 +169,7 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options) 
 	for pause := time.Second; ; {
 		m := c.Members()
 		if in(m) {
-			return client.WriteEpochs(f.dir, c.Closings())
+			return clusterdir.WriteEpochs(f.dir, c.Closings())
 		}
 		if m.Nodes[f.id].Key != old.Public() {
 			return fmt.Errorf("%s: %w", f.dir, ErrReplaced)
@@ -223,7 +224,7 @@ func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) e
 	if !in(chain[len(chain)-1]) { // no key comes back
 		return fmt.Errorf("%s: %w", f.dir, ErrReplaced)
 	}
-	return client.WriteEpochs(f.dir, chain)
+	return clusterdir.WriteEpochs(f.dir, chain)
 }
 
 // chain is what the host of a newcomer needs to know of the epochs before its first. One

@@ -7,7 +7,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/transport"
 )
@@ -18,7 +18,7 @@ func checkSystem(goos string, log *slog.Logger) error {
 	switch goos {
 	case "linux":
 	case "windows":
-		return client.Refuse("run the node in WSL 2 or a Linux container", "nodes are supported on Linux, and cannot run on Windows")
+		return advice.Refuse("run the node in WSL 2 or a Linux container", "nodes are supported on Linux, and cannot run on Windows")
 	default:
 		log.Warn("untested operating system; nodes are supported on Linux", "os", goos)
 	}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/machineid"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -76,7 +76,7 @@ func (c *machineCheck) refusal() error {
 	if c.own.Kind != machineid.KeyValue || !c.certain || c.owner.Kind == machineid.Extended {
 		next += fmt.Sprintf(", or write %q to %s if both compute the same results", machineid.Override+c.own.String(), filepath.Join(c.dir, machineid.File))
 	}
-	return client.Refuse(next, "%w: %s belongs to %s, and this program runs %s", ErrWrongMachine, c.dir, c.owner.Describe(), c.own.Describe())
+	return advice.Refuse(next, "%w: %s belongs to %s, and this program runs %s", ErrWrongMachine, c.dir, c.owner.Describe(), c.own.Describe())
 }
 
 // replay calls run, which executes the log and returns how many slots the signed
@@ -107,6 +107,6 @@ func (c *machineCheck) explain(err error) error {
 	if !errors.Is(err, host.ErrRootMismatch) {
 		return err
 	}
-	return client.Refuse(useOwnProgram+" in the version that wrote the log; if this is that program, the machine is not deterministic or this node's state has diverged",
+	return advice.Refuse(useOwnProgram+" in the version that wrote the log; if this is that program, the machine is not deterministic or this node's state has diverged",
 		"%w", fmt.Errorf("%w for %s: with %s, %w", ErrWrongMachine, c.dir, c.own.Describe(), err))
 }

@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -20,7 +20,7 @@ func checkMigrationSpace(fsys storage.FS, dir string, need uint64) error {
 	if need += migrationHeadroom; err != nil || usage.AvailBytes >= need {
 		return err
 	}
-	return client.Refuse("free disk space and try again; the data is unchanged, and the previous release can still open it",
+	return advice.Refuse("free disk space and try again; the data is unchanged, and the previous release can still open it",
 		"migrating to the new storage layout needs %d MiB in %s, and %d MiB are free", need>>20+1, dir, usage.AvailBytes>>20)
 }
 

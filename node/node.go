@@ -10,8 +10,9 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/edverify"
 	"github.com/tagma-db/tagma/internal/memory"
 	"github.com/tagma-db/tagma/kv"
@@ -121,11 +122,11 @@ func Start(o Options) (*Node, error) {
 		return nil, errors.New("only the replicas of a demo cluster can be told to misbehave")
 	}
 	if o.Renew > 0 && (!f.genesis.Renewal || len(f.genesis.Nodes) < 4) {
-		return nil, client.Refuse("omit --renew", "key rotation is not available: the cluster was created with --renewal=false or has fewer than four nodes")
+		return nil, advice.Refuse("omit --renew", "key rotation is not available: the cluster was created with --renewal=false or has fewer than four nodes")
 	}
 	for id := range o.Addresses {
 		if id < 0 || id >= len(f.genesis.Nodes) {
-			return nil, client.Refuse("name one of its nodes", "an address is given for node %d, and this cluster has %d nodes", id, len(f.genesis.Nodes))
+			return nil, advice.Refuse("name one of its nodes", "an address is given for node %d, and this cluster has %d nodes", id, len(f.genesis.Nodes))
 		}
 	}
 	n, err := newNode(o, f)
@@ -259,7 +260,7 @@ func (n *Node) keepEpochs() {
 	if !n.folder.extend(n.replica.first, n.disk.rows, n.replica.cfg.Epoch) || n.peers.current()[n.peers.identity.Key()] == nil {
 		return
 	}
-	if err := client.WriteEpochs(n.o.Dir, n.folder.epochs); err != nil {
+	if err := clusterdir.WriteEpochs(n.o.Dir, n.folder.epochs); err != nil {
 		n.o.Log.Warn("cannot record the new membership", "error", err)
 	}
 }

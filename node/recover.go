@@ -10,6 +10,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/quorum"
@@ -45,7 +47,7 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, e
 			return err
 		}
 		if n := quorum.Size(len(s.Members.Nodes)); s.Intact() >= n.Quorum() && !s.Over {
-			return client.Refuse("start them, and replace the others with `tagma node replace`",
+			return advice.Refuse("start them, and replace the others with `tagma node replace`",
 				"%d of %d nodes survive, which is a quorum: the cluster needs no recovery", s.Intact(), n)
 		}
 		return s.create(to)
@@ -118,9 +120,9 @@ func (s *Salvaged) create(to NewCluster) error {
 		return nil
 	}
 	const next = "name the old cluster's operator directory (--operator)"
-	key, err := client.ReadKey(filepath.Join(to.Operator, client.KeyFile))
+	key, err := clusterdir.ReadKey(filepath.Join(to.Operator, clusterdir.KeyFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return client.Refuse(next, "there is no operator key in %s", to.Operator)
+		return advice.Refuse(next, "there is no operator key in %s", to.Operator)
 	}
 	if err != nil {
 		return err
@@ -128,7 +130,7 @@ func (s *Salvaged) create(to NewCluster) error {
 	old, operator := s.Genesis, auth.NewSigner(key).Public().String()
 	at := slices.Index(old.Operators, operator)
 	if at < 0 {
-		return client.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
+		return advice.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
 	}
 	g := &client.Genesis{Format: client.GenesisFormat, Name: old.Name, Created: time.Now().UTC().Format(time.RFC3339), Demo: old.Demo,
 		Protocol: old.Protocol, Renewal: old.Renewal, Params: old.Params, Nodes: slices.Clone(to.Nodes), Clients: make([]string, len(old.Clients)),

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -41,7 +41,7 @@ func renewal(since time.Time, period time.Duration, id, n int) time.Time {
 // renewer asks for a new key when the time has come, and again until the group
 // has taken it in: then this node stops with ErrRenewed.
 func (n *Node) renewer() {
-	cfg, err := client.ReadConfig(n.o.Dir)
+	cfg, err := clusterdir.ReadConfig(n.o.Dir)
 	if err != nil {
 		n.o.Log.Error("key rotation disabled", "error", err)
 		return
@@ -122,7 +122,7 @@ func (n *Node) renew(key ed25519.PrivateKey) {
 // replaced says why this node's key is no member's any more: it was renewed, or
 // somebody else's came in its place.
 func (f *folder) replaced(conf *placement.Configuration) error {
-	key, err := client.ReadKey(filepath.Join(f.dir, fileNextKey))
+	key, err := clusterdir.ReadKey(filepath.Join(f.dir, fileNextKey))
 	if err == nil && auth.NewSigner(key).Public() == conf.Nodes[f.id].Key {
 		return ErrRenewed
 	}

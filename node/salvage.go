@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -69,7 +70,7 @@ const (
 	takeAnother = "take another node's directory" // for a backup
 )
 
-var errNoSurvivors = client.Refuse("give the directories of other nodes", "none of the given nodes has a state")
+var errNoSurvivors = advice.Refuse("give the directories of other nodes", "none of the given nodes has a state")
 
 // Salvage reads the folders of nodes that do not run, and changes nothing in
 // them: it works on copies in the folder work, which must outlive the result.
@@ -97,7 +98,7 @@ func (s *Salvaged) salvage(work string, dirs []string) error {
 	var all []*host.Remains
 	for _, x := range s.Survivors {
 		if slot := x.remains.Contradicts(s.Newest.remains); slot != 0 {
-			return client.Refuse("find out which one, and leave it out", "%s and %s executed different things in slot %d: one of these nodes was faulty", x.Dir, s.Newest.Dir, slot)
+			return advice.Refuse("find out which one, and leave it out", "%s and %s executed different things in slot %d: one of these nodes was faulty", x.Dir, s.Newest.Dir, slot)
 		}
 		all = append(all, x.remains)
 	}
@@ -162,23 +163,23 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 		s.Genesis = f.genesis
 	}
 	if !bytes.Equal(s.Genesis.Encode(), f.genesis.Encode()) {
-		return nil, client.Refuse(leaveOut, "%s belongs to another cluster", dir)
+		return nil, advice.Refuse(leaveOut, "%s belongs to another cluster", dir)
 	}
 	for _, x := range s.Survivors {
 		if x.Node == f.id {
-			return nil, client.Refuse("give the newer one", "%s and %s are both of node %d", x.Dir, dir, f.id)
+			return nil, advice.Refuse("give the newer one", "%s and %s are both of node %d", x.Dir, dir, f.id)
 		}
 	}
 	lock, err := storage.LockDir(storage.Disk(), dir)
 	if errno := syscall.Errno(0); errors.As(err, &errno) && errno != syscall.EAGAIN {
-		return nil, client.Refuse("with the node stopped, copy its directory to a writable disk and use the copy", "%w", err)
+		return nil, advice.Refuse("with the node stopped, copy its directory to a writable disk and use the copy", "%w", err)
 	}
 	if err != nil {
 		next := "stop all nodes first"
 		if s.certified {
 			next = fmt.Sprintf("stop this node, with `kill $(cat %s)`; the others keep serving", filepath.Join(dir, filePID))
 		}
-		return nil, client.Refuse(next, "the node is running: %w", err)
+		return nil, advice.Refuse(next, "the node is running: %w", err)
 	}
 	for _, part := range []string{dirLog, dirRows} {
 		if err = copyFolder(filepath.Join(work, part), filepath.Join(dir, part)); err != nil {
@@ -200,7 +201,7 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 		if s.certified {
 			next = takeAnother
 		}
-		return nil, errors.Join(client.Refuse(next, "%s is unusable: %w", dir, err), x.close())
+		return nil, errors.Join(advice.Refuse(next, "%s is unusable: %w", dir, err), x.close())
 	}
 	return x, nil
 }

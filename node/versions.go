@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/fingerprint"
 	"github.com/tagma-db/tagma/internal/machineid"
@@ -40,7 +40,7 @@ func checkBuild(dir string, requires protocol.Upgrade) error {
 	if same {
 		return nil
 	}
-	return client.Refuse(useClusterBuild, "%s: %w: this build computes different state roots for protocol version %d", dir, ErrOtherVersion, version)
+	return advice.Refuse(useClusterBuild, "%s: %w: this build computes different state roots for protocol version %d", dir, ErrOtherVersion, version)
 }
 
 // versions is a node's part in an upgrade: it reports what the build supports,

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -30,7 +31,7 @@ func Save(ctx context.Context, c *client.Client, path string) (revision int64, e
 	part := path + ".part"
 	f, err := os.OpenFile(part, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return 0, client.Refuse("if no other save is running, remove it and try again", "%s exists: it is left over from an interrupted save, or another save is writing it", part)
+		return 0, advice.Refuse("if no other save is running, remove it and try again", "%s exists: it is left over from an interrupted save, or another save is writing it", part)
 	} else if err != nil {
 		return 0, err
 	}
@@ -50,7 +51,7 @@ func Save(ctx context.Context, c *client.Client, path string) (revision int64, e
 // database followed by its SHA-256. It returns the revision of the keys.
 func WriteSnapshot(ctx context.Context, c *client.Client, path string) (revision int64, err error) {
 	if info, err := os.Stat(path); err == nil && info.Size() > 0 {
-		return 0, client.Refuse("name another file", "%s exists", path)
+		return 0, advice.Refuse("name another file", "%s exists", path)
 	}
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, NoFreelistSync: true})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -63,7 +63,7 @@ func watch(ctx context.Context, conn *grpc.ClientConn, start int64, to chan<- []
 		case err != nil:
 			return err
 		case r.CompactRevision > 0:
-			return client.Refuse("pause etcd's compaction during the import", "etcd compacted its history up to revision %d before it was copied", r.CompactRevision)
+			return advice.Refuse("pause etcd's compaction during the import", "etcd compacted its history up to revision %d before it was copied", r.CompactRevision)
 		case r.Canceled:
 			return status.Error(codes.Aborted, "watch canceled: "+r.CancelReason)
 		case len(r.Events) > 0:

@@ -7,6 +7,7 @@ import (
 	"maps"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -90,7 +91,7 @@ func (im *Importer) check(ctx context.Context, h *history) error {
 	if err != nil {
 		return err
 	}
-	notEmpty := client.Refuse("name an unused one with --keyspace", "the keyspace is not empty: it has %d keys and is at revision %d", existing.Count, revision)
+	notEmpty := advice.Refuse("name an unused one with --keyspace", "the keyspace is not empty: it has %d keys and is at revision %d", existing.Count, revision)
 	if existing.Count > 0 || revision > h.snapshot.Revision {
 		return notEmpty
 	}
@@ -154,7 +155,7 @@ func (im *Importer) flush(ctx context.Context, revision int64) error {
 func (im *Importer) write(ctx context.Context, op kv.Op, revision int64, changes int) error {
 	result, err := im.target.Execute(ctx, op)
 	if errors.Is(err, kv.CodeOldRevision) || err == nil && result.Revision != revision {
-		return client.Refuse("let no other client write to it during the import",
+		return advice.Refuse("let no other client write to it during the import",
 			"the keyspace moved to revision %d by itself: another client wrote to it, or a lease expired during an outage", result.Revision)
 	} else if err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -35,9 +35,9 @@ func checkSizes(events []kv.Event) error {
 	for _, e := range events {
 		switch p := e.KV; {
 		case len(p.Key) > kv.MaxKey:
-			return client.Refuse(next, "the key starting with %.100q at revision %d is %d bytes long, and the limit is %d", p.Key, p.Mod, len(p.Key), kv.MaxKey)
+			return advice.Refuse(next, "the key starting with %.100q at revision %d is %d bytes long, and the limit is %d", p.Key, p.Mod, len(p.Key), kv.MaxKey)
 		case replaySize(e) > maxReplayBytes:
-			return client.Refuse(next, "the value of key %.256q at revision %d is %d bytes long, and the limit is %d", p.Key, p.Mod, len(p.Value), maxReplayBytes-eventOverhead-len(p.Key))
+			return advice.Refuse(next, "the value of key %.256q at revision %d is %d bytes long, and the limit is %d", p.Key, p.Mod, len(p.Value), maxReplayBytes-eventOverhead-len(p.Key))
 		}
 	}
 	return nil
@@ -73,7 +73,7 @@ func (p *planner) next(events []kv.Event, ttls map[int64]int64) (step, error) {
 		}
 		s.leases[e.Lease] = max(s.leases[e.Lease], p.weight[e.Lease]) + leaseWeight(e.Key)
 		if s.leases[e.Lease] > maxLeaseWeight {
-			return step{}, client.Refuse("spread the keys over several leases in the source, then import with --skip-history",
+			return step{}, advice.Refuse("spread the keys over several leases in the source, then import with --skip-history",
 				"key %.256q at revision %d takes lease %x over the limit of 60,000 keys (fewer if they are long)", e.Key, e.Mod, e.Lease)
 		}
 	}
@@ -99,7 +99,7 @@ func tooLarge(events []kv.Event) error {
 	if replaySize(puts...) > maxReplayBytes {
 		next = "write these keys again in smaller transactions in the source, then import with --skip-history"
 	}
-	return client.Refuse(next, "revision %d changes %d keys, starting with %.256q, and one operation can write at most 1.5 MiB or delete 65,536 keys in 128 ranges", first.Mod, len(events), first.Key)
+	return advice.Refuse(next, "revision %d changes %d keys, starting with %.256q, and one operation can write at most 1.5 MiB or delete 65,536 keys in 128 ranges", first.Mod, len(events), first.Key)
 }
 
 func (p *planner) apply(e kv.Event) {

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/etcd/server/v3/lease/leasepb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -77,7 +77,7 @@ func OpenSnapshot(path string) (*Snapshot, error) {
 	case err == nil:
 		return s, nil
 	case errors.Is(err, bbolterrors.ErrTimeout):
-		return nil, client.Refuse("stop the etcd that uses it, or import from that etcd with `tagma import etcd --endpoint HOST:PORT`", "%s is in use", path)
+		return nil, advice.Refuse("stop the etcd that uses it, or import from that etcd with `tagma import etcd --endpoint HOST:PORT`", "%s is in use", path)
 	case s.db != nil:
 		err = errors.Join(err, s.Close())
 	}
@@ -85,7 +85,7 @@ func OpenSnapshot(path string) (*Snapshot, error) {
 }
 
 func damaged(path string, cause error) error {
-	return client.Refuse("copy or save the snapshot again", "%s is damaged or is not an etcd snapshot: %w", path, cause)
+	return advice.Refuse("copy or save the snapshot again", "%s is damaged or is not an etcd snapshot: %w", path, cause)
 }
 
 func (s *Snapshot) readMetadata(tx *bbolt.Tx) error {

@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
 )
 
 const retryDelay = time.Second
@@ -94,13 +94,13 @@ func (s *Source) explain(err error) error {
 	case err == nil || !fromEtcd:
 		return err
 	case mentions(err, rpctypes.ErrAuthFailed):
-		return client.Refuse("check --etcd-user and the password", "authentication failed: etcd at %s rejected the user %q or its password", s.Address, s.User)
+		return advice.Refuse("check --etcd-user and the password", "authentication failed: etcd at %s rejected the user %q or its password", s.Address, s.User)
 	case mentions(err, rpctypes.ErrUserEmpty, rpctypes.ErrPermissionDenied):
-		return client.Refuse("name a user with the root role with --etcd-user", "etcd at %s denied access: %s", s.Address, reply.Message())
+		return advice.Refuse("name a user with the root role with --etcd-user", "etcd at %s denied access: %s", s.Address, reply.Message())
 	case reply.Code() == codes.Unavailable:
-		return client.Refuse("check the address and the TLS flags, or use --snapshot", "cannot reach etcd at %s: %s", s.Address, reply.Message())
+		return advice.Refuse("check the address and the TLS flags, or use --snapshot", "cannot reach etcd at %s: %s", s.Address, reply.Message())
 	default:
-		return client.Refuse("", "etcd at %s: %w", s.Address, err)
+		return advice.Refuse("", "etcd at %s: %w", s.Address, err)
 	}
 }
 
@@ -124,7 +124,7 @@ func receiveSnapshot(to io.Writer, stream pb.Maintenance_SnapshotClient) error {
 		part, err := stream.Recv()
 		switch {
 		case errors.Is(err, io.EOF) && size%blockSize != sha256.Size:
-			return client.Refuse("try again", "etcd's snapshot ended without a checksum")
+			return advice.Refuse("try again", "etcd's snapshot ended without a checksum")
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:

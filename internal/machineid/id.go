@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
@@ -50,7 +52,7 @@ func Of(m machine.Machine) (ID, error) {
 	}
 	if named, ok := m.(machine.Named); ok {
 		if id.Name = named.MachineName(); Parse(id.String()) != id {
-			return ID{}, client.Refuse("use 1 to 64 printable ASCII characters without spaces", "invalid state machine name %q", id.Name)
+			return ID{}, advice.Refuse("use 1 to 64 printable ASCII characters without spaces", "invalid state machine name %q", id.Name)
 		}
 	}
 	return id, nil
@@ -130,5 +132,5 @@ func (id ID) Write(dir string) error {
 	if id.Kind == "" {
 		return nil
 	}
-	return client.WriteFile(path, []byte(id.String()+"\n"), 0o644)
+	return clusterdir.WriteFile(path, []byte(id.String()+"\n"), 0o644)
 }
