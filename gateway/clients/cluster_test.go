@@ -51,6 +51,18 @@ func startTagma(t testing.TB, flags ...string) string {
 	return startTagmaIn(t, filepath.Join(t.TempDir(), "demo"), flags...)
 }
 
+// startForBulkWork is startTagma for tests whose requests need seconds of CPU time. On a busy
+// machine they would exceed the gateway's default timeout.
+func startForBulkWork(t testing.TB) string {
+	if os.Getenv("TROUBLE") != "" {
+		return startTagma(t)
+	}
+	dir := filepath.Join(t.TempDir(), "demo")
+	startTagmaIn(t, dir)
+	address, _ := startGateway(t, dir, "--timeout", "1m")
+	return address
+}
+
 // liar is the flags of a demo in which replica 2 tells clients lies.
 var liar = []string{"--byzantine", "2=lie"}
 

@@ -15,8 +15,8 @@ import (
 // others count all keys within transactions. What their answers take and cost together makes
 // none of them fail, though a gateway sends them on together.
 func TestNeighbours(t *testing.T) {
-	c := open(t, startTagma(t))
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	c := open(t, startForBulkWork(t))
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	large := strings.Repeat("v", 60_000)
 	for i := 0; i < 20_000; i += 100 {

@@ -9,7 +9,7 @@ import (
 
 // TestLongRanges reads more keys than one answer of the cluster tells of, in each way.
 func TestLongRanges(t *testing.T) {
-	c := open(t, startTagma(t))
+	c := open(t, startForBulkWork(t))
 	ctx := t.Context()
 	const count, batch = 40_000, 100
 	for i := 0; i < count; i += batch {

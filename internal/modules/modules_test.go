@@ -41,7 +41,7 @@ func TestClients(t *testing.T) {
 	var running sync.WaitGroup
 	for _, shard := range shards {
 		running.Go(func() {
-			t.Log(run(binary, "-test.v", "-test.timeout=15m", "-test.run", "^("+strings.Join(shard, "|")+")$"))
+			run(binary, "-test.timeout=15m", "-test.run", "^("+strings.Join(shard, "|")+")$")
 		})
 	}
 	running.Wait()
