@@ -168,7 +168,8 @@ type benchmark struct {
 }
 
 func (c *cluster) bench(ctx context.Context, callers int, d time.Duration) (b benchmark, err error) {
-	out, err := c.tagma(ctx, nil, "bench", "--callers", fmt.Sprint(callers), "--seconds", fmt.Sprint(int(d.Seconds())), "-w", "json")
+	// With slow disks the first put waits until view changes have raised the view timeout.
+	out, err := c.tagma(ctx, nil, "bench", "--timeout", "1m", "--callers", fmt.Sprint(callers), "--seconds", fmt.Sprint(int(d.Seconds())), "-w", "json")
 	if err == nil {
 		err = json.Unmarshal(out, &b)
 	}
