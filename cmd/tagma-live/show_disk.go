@@ -19,7 +19,7 @@ import (
 // showSync delays the syncs of no node (twice, to warm up), of one backup, and of all.
 func showSync(ctx context.Context, c *cluster) (string, error) {
 	var runs []benchmark
-	for _, ids := range [][]int{nil, nil, {2}, {0, 1, 3}} {
+	for _, ids := range [][]int{nil, nil, {2}, {0, 1, 3}, nil} { // the last run starts after the view changes
 		for _, id := range ids {
 			end, err := c.nodes[id].delaySyncs(500 * time.Millisecond)
 			if err != nil {
@@ -34,7 +34,7 @@ func showSync(ctx context.Context, c *cluster) (string, error) {
 		}
 		runs = append(runs, b)
 	}
-	plain, one, all := runs[1].P50, runs[2].P50, runs[3].Min
+	plain, one, all := runs[1].P50, runs[2].P50, min(runs[3].Min, runs[4].Min)
 	return fmt.Sprintf("sync plain_p50_ms=%.2f one_delayed_p50_ms=%.2f all_delayed_min_ms=%.0f\n", plain, one, all), cmp.Or(
 		c.require(all >= 500, "a write was acknowledged before its sync"),
 		c.require(one <= 1.5*plain, "one slow disk raised the median latency by more than half"))
