@@ -309,6 +309,9 @@ func (t *tracked) write(op engine.Op, key, value []byte) {
 // passCost is what a scan costs for a row.
 func passCost(key []byte, length int) int { return 1 + len(key)/64 + length/64 }
 
+// Protocol serves machine.ProtocolOf.
+func (s *scoped) Protocol() int { return max(protocol.Oldest, s.t.protocol) }
+
 // Pay implements machine.Payer.
 func (s *scoped) Pay(rows int) { s.t.cost += rows }
 

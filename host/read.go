@@ -36,7 +36,7 @@ func (h *Host) readAll(d *pbft.DueRead, items []pbft.ReadItem) {
 		}
 		return
 	}
-	t := &tracked{store: h.rows}
+	t := &tracked{store: h.rows, protocol: h.Protocol()}
 	rows := &readOnly{scoped: t.scope(d.Read.Keyspace, partMachine)}
 	rows.budget = &h.readsLeft
 	call := machine.Call{Keyspace: d.Read.Keyspace, Principal: d.Client, Protocol: h.Protocol()}

@@ -13,6 +13,12 @@ type Call struct {
 	// Protocol is the group's protocol version, from 1. It rises at the same slot
 	// on every replica; see docs/operating/upgrade.md.
 	Protocol int
+	// Limits are the cluster's size limits. Read may depend on them too.
+	Limits Limits
+	// Delegate says that the operators trust Principal to name the user for whom it acts.
+	Delegate bool
+	// LeaseLag is how many milliseconds the lease clock of a Leased machine is behind Time.
+	LeaseLag int64
 }
 
 // Machine is a deterministic replicated service.

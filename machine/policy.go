@@ -1,0 +1,26 @@
+package machine
+
+// Limits are the size limits that the operators have set with `tagma config set`.
+// They change at the same slot on every replica. Zero means the default.
+type Limits struct {
+	TxnOps         int   // operations in one transaction
+	OperationBytes int   // bytes of one operation
+	QuotaBytes     int64 // bytes that one keyspace may store; the default is no quota
+}
+
+// Leased is a Timed machine whose deadlines must not pass while its keyspace is
+// moving to another group. They are on the lease clock, which is Call.Time minus
+// Call.LeaseLag and never goes back. Due and Expire use that clock too.
+type Leased interface {
+	Timed
+	// UsesLeaseClock is a marker; it is never called.
+	UsesLeaseClock()
+}
+
+// ProtocolOf returns what Call.Protocol would be, for methods that get only rows.
+func ProtocolOf(rows Rows) int {
+	if r, ok := rows.(interface{ Protocol() int }); ok {
+		return r.Protocol()
+	}
+	return 1
+}
