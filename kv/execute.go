@@ -14,7 +14,8 @@ type Machine struct{}
 var _ machine.Machine = Machine{}
 
 func newStore(rows machine.Rows, h head, call machine.Call) store {
-	return store{rows: rows, head: h, now: call.Time, keyspace: call.Keyspace, client: call.Principal, room: MaxPayload, left: boundless}
+	return store{rows: rows, head: h, now: call.Time - call.LeaseLag, keyspace: call.Keyspace, client: call.Principal, room: MaxPayload, left: boundless,
+		protocol: call.Protocol, limits: call.Limits, delegate: call.Delegate}
 }
 
 // Execute runs the operation that call.Op encodes and returns an encoded

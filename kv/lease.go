@@ -272,7 +272,10 @@ func (s *store) endDue(held bool, n int) (ended int) {
 	return len(due)
 }
 
-var _ machine.Timed = Machine{}
+var _ machine.Leased = Machine{}
+
+// UsesLeaseClock implements machine.Leased.
+func (Machine) UsesLeaseClock() {}
 
 // Due implements machine.Timed: it is the end of the lease that ends next, of those
 // that have keys.
@@ -289,7 +292,7 @@ func (Machine) Expire(rows machine.Rows, time int64) {
 	keys := 0
 	for range expireSweep {
 		before := readHead(rows)
-		s := newStore(rows, before, machine.Call{Time: time})
+		s := newStore(rows, before, machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)})
 		if s.endDue(true, 1) == 0 {
 			return
 		}

@@ -35,7 +35,7 @@ const deleteChunk = 256
 type store struct {
 	head
 	rows    machine.Rows
-	now     int64  // agreed time, milliseconds; 0 if only reading
+	now     int64  // the lease clock, milliseconds; meaningless if only reading
 	changes uint32 // made by the operation so far
 	room    int    // bytes of pairs that the answer may still take
 	left    int    // rows that the operation may still pass; negative: what was seen is void
@@ -44,6 +44,10 @@ type store struct {
 	keyspace []byte
 	client   auth.PublicKey // who asks
 	rights   *rights        // of the user for whom it asks; nil: all
+
+	protocol int
+	limits   machine.Limits
+	delegate bool // the client may act for any user
 }
 
 // present is the newest revision that a read inside the operation sees.
