@@ -69,6 +69,10 @@ clients: ## etcd's clients at length: random requests, events, leases, histories
 	TROUBLE=liar $(ETCD) .
 	TROUBLE=kills $(ETCD) .
 
+.PHONY: heavy-etcd
+heavy-etcd: ## large workloads against etcd, Tagma, and Tagma with a liar, timed (HEAVY: size in percent; ONLY: name after TestHeavy)
+	HEAVY=$(or $(HEAVY),100) $(ETCD) '^TestHeavy$(ONLY)'
+
 smoke: ## programs that use etcd against a demo cluster (installs them): CLIENTS
 	gateway/clients/smoke/run.sh $(CLIENTS)
 
