@@ -62,6 +62,12 @@ func startDemo(t *testing.T, flags ...string) *cluster {
 	c := &cluster{t: t, dir: filepath.Join(t.TempDir(), "demo")}
 	c.start(flags...)
 	t.Cleanup(func() { c.stop() })
+	folders, _ := filepath.Glob(filepath.Join(c.dir, "node-*"))
+	for _, folder := range folders {
+		if nodePID(folder) == 0 {
+			t.Fatalf("the demo is ready, but %s is not running", folder)
+		}
+	}
 	return c
 }
 
@@ -72,7 +78,7 @@ func (c *cluster) start(flags ...string) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.demo = exec.Command(path, append([]string{"demo", "--dir", c.dir}, flags...)...)
+	c.demo = exec.Command(path, append([]string{"demo", "--dir", c.dir, "--listen", "127.0.0.1:0"}, flags...)...)
 	c.stderr.Reset()
 	c.demo.Stderr = &c.stderr
 	stdout, err := c.demo.StdoutPipe()

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -70,6 +68,7 @@ fault, stop a node with kill -9 or make one misbehave with --byzantine.`,
 				return usage("give 4 or 7", "a cluster has 1 to %d nodes, not %d", quorum.MaxN, count)
 			}
 			d := &demo{app: a, dir: dir, listen: listen, anyPort: !cmd.Flags().Changed("listen")}
+			defer d.ports.release()
 			if err := d.find(); err != nil {
 				return err
 			}
@@ -108,6 +107,7 @@ type demo struct {
 	nodes   []*child       // by id
 	listen  string         // address of the gateway
 	anyPort bool           // or another
+	ports   portReservations
 }
 
 // find reads the folder's cluster, if there is one; it must be a demo's, and
@@ -137,7 +137,7 @@ func (d *demo) create(count int) error {
 			return err
 		}
 	}
-	addresses, err := freeAddresses(count)
+	addresses, err := d.ports.freeAddresses(count)
 	if err != nil {
 		return err
 	}
@@ -206,31 +206,6 @@ func runsNode(pid int, folder string) bool {
 	return strings.Contains(string(line), "start\x00") && strings.Contains(string(line), filepath.Base(folder))
 }
 
-// freeAddresses finds consecutive free ports below those that the system gives
-// to outgoing connections, none of them among those that are taken soon.
-func freeAddresses(count int, taken ...string) ([]string, error) {
-	for range 100 {
-		base := 20000 + rand.IntN(12000-count)
-		var addresses []string
-		for i := range count {
-			address := net.JoinHostPort("127.0.0.1", strconv.Itoa(base+i))
-			l, err := net.Listen("tcp", address)
-			if err != nil {
-				break
-			}
-			l.Close()
-			if slices.Contains(taken, address) {
-				break
-			}
-			addresses = append(addresses, address)
-		}
-		if len(addresses) == count {
-			return addresses, nil
-		}
-	}
-	return nil, &failure{cause: fmt.Sprintf("found no %d free ports in a row on 127.0.0.1", count), next: "stop what uses them, or make a cluster with `tagma init --demo --base-port`"}
-}
-
 func (d *demo) parseByzantine(given []string, n quorum.Size) error {
 	d.bad = map[int]string{}
 	for _, text := range given {
@@ -292,7 +267,7 @@ func (d *demo) startAll(exits chan<- *child) (*demoFile, error) {
 	for _, member := range d.genesis.Nodes {
 		members = append(members, member.Address)
 	}
-	monitors, err := freeAddresses(len(members), members...)
+	monitors, err := d.ports.freeAddresses(len(members), members...)
 	if err != nil {
 		return nil, err
 	}
@@ -351,7 +326,8 @@ func (d *demo) openGateway(file *demoFile) (end func(), err error) {
 	}, d.write(file)
 }
 
-// await waits until the cluster has committed a write.
+// await waits until the cluster has committed a write and every node has started
+// or exited.
 func (d *demo) await(ctx context.Context, exits <-chan *child) error {
 	c, err := client.Open(client.Options{Dir: d.dir, Keyspace: demoKeyspace})
 	if err != nil {
@@ -363,16 +339,18 @@ func (d *demo) await(ctx context.Context, exits <-chan *child) error {
 	answered := make(chan error, 1)
 	go func() {
 		_, _, err := c.Put(ctx, kv.Put{Key: []byte("started"), Value: []byte(time.Now().UTC().Format(time.RFC3339))})
-		settle(ctx, c)
 		answered <- err
 	}()
-	for lost := 0; ; {
+	poll := time.NewTicker(20 * time.Millisecond)
+	defer poll.Stop()
+	for lost, serving := 0, false; !serving || len(d.starting()) > 0 && ctx.Err() == nil; {
 		select {
+		case <-poll.C:
 		case err := <-answered:
 			if err != nil && ctx.Err() != context.Canceled {
 				return &failure{cause: fmt.Sprintf("the cluster did not answer: %v", err), next: fmt.Sprintf("see %s/node-*/log.txt", d.dir), err: err}
 			}
-			return nil
+			serving = true
 		case dead := <-exits:
 			d.report(dead)
 			if lost++; lost > quorum.Size(len(d.nodes)).F() {
@@ -381,6 +359,20 @@ func (d *demo) await(ctx context.Context, exits <-chan *child) error {
 			}
 		}
 	}
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		for _, slow := range d.starting() {
+			fmt.Fprintf(d.err, "node %d is still starting after %v; see %s\n", slow.id, demoReady, filepath.Join(slow.dir, logName))
+		}
+	}
+	settle(ctx, c)
+	return nil
+}
+
+// starting returns the nodes that have neither exited nor written their pid file.
+func (d *demo) starting() []*child {
+	return slices.DeleteFunc(slices.Clone(d.nodes), func(c *child) bool {
+		return c.reported || readPID(c.dir) == c.cmd.Process.Pid
+	})
 }
 
 // settle waits until no node says any more that it is joining, for a few
