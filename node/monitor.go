@@ -13,13 +13,16 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/tagma-db/tagma/internal/monitorhttp"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// monitor is what an operator sees: metrics and health on a loopback address.
+// monitor is what an operator sees: metrics and health.
 // Label values are names of this package's and pbft's enums only.
 type monitor struct {
 	state    func(context.Context) (state, bool)
@@ -31,7 +34,8 @@ type monitor struct {
 	links    *prometheus.CounterVec
 	junked   prometheus.Counter
 	sync     prometheus.Histogram
-	server   *http.Server
+	requests prometheus.Histogram
+	stops    []func() // one for each listener
 }
 
 func newMonitor(state func(context.Context) (state, bool)) *monitor {
@@ -46,9 +50,32 @@ func newMonitor(state func(context.Context) (state, bool)) *monitor {
 			Help: "Frames that did not decode."}),
 		sync: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "tagma_log_sync_seconds",
 			Help: "Time of a log sync.", Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16)}),
+		requests: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "tagma_request_duration_seconds",
+			Help: "Time from receiving an ordered request to replying to it.", Buckets: prometheus.ExponentialBuckets(0.00025, 2, 17)}),
 	}
-	m.registry.MustRegister(m.events, m.frames, m.links, m.junked, m.sync)
+	m.registry.MustRegister(m.events, m.frames, m.links, m.junked, m.sync, m.requests,
+		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.zeroCounters()
 	return m
+}
+
+// zeroCounters creates every labelled series, so that rate() sees its first increment.
+func (m *monitor) zeroCounters() {
+	const unknown = "unknown" // the name of a value beyond an enum's last
+	for kind := range pbft.EventOver + 1 {
+		m.events.WithLabelValues(kind.String(), pbft.ReasonNone.String())
+	}
+	for _, kind := range []pbft.EventKind{pbft.EventIgnored, pbft.EventLeft, pbft.EventEvidence, pbft.EventHalted} {
+		for reason := pbft.ReasonNone; reason.String() != unknown; reason++ {
+			m.events.WithLabelValues(kind.String(), reason.String())
+		}
+	}
+	for kind := pbft.Kind(1); kind.String() != unknown; kind++ {
+		m.frames.WithLabelValues(kind.String())
+	}
+	for kind := transport.RefusedKey; kind <= transport.AcceptFailed; kind++ {
+		m.links.WithLabelValues(kind.String())
+	}
 }
 
 // sent counts a frame to another replica.
@@ -75,6 +102,8 @@ func (m *monitor) junk() { m.junked.Inc() }
 
 func (m *monitor) synced(took time.Duration) { m.sync.Observe(took.Seconds()) }
 
+func (m *monitor) answered(took time.Duration) { m.requests.Observe(took.Seconds()) }
+
 // state is /debug/state.
 type state struct {
 	Cluster  string `json:"cluster"`
@@ -93,7 +122,8 @@ type state struct {
 }
 
 // state asks the loop; false if the node has stopped or does not answer.
-func (n *Node) state(ctx context.Context) (s state, ok bool) {
+func (n *Node) state(ctx context.Context) (state, bool) {
+	var s state
 	call := func() {
 		r, cfg := n.replica.host.Report(), n.replica.cfg
 		s = state{Cluster: fmt.Sprintf("%x", cfg.Cluster[:]), Node: n.folder.id, Epoch: cfg.Epoch, View: uint64(r.View),
@@ -104,20 +134,54 @@ func (n *Node) state(ctx context.Context) (s state, ok bool) {
 		}
 		s.Accused = slices.Compact(s.Accused) // they come by accused
 	}
+	if !n.inLoop(ctx, call) {
+		return state{}, false
+	}
+	return s, true
+}
+
+// inLoop runs call under the loop lock. It returns false if the node has stopped or ctx
+// has ended; call may then still be running, so its results must not be read.
+func (n *Node) inLoop(ctx context.Context, call func()) bool {
 	finished := make(chan struct{})
 	select {
 	case n.calls <- func() { call(); close(finished) }:
 	case <-n.closing:
-		return s, false
 	case <-ctx.Done():
-		return s, false
 	}
 	select {
 	case <-finished:
-		return s, true
-	case <-n.closing: // it broke before the call had its turn
-		return state{}, false
+		return true
+	case <-n.closing:
+	case <-ctx.Done():
 	}
+	return false
+}
+
+// listen starts the listeners that the options ask for.
+func (m *monitor) listen(o Options) error {
+	if o.Metrics != "" {
+		listener, err := net.Listen("tcp", o.Metrics)
+		if err != nil {
+			return fmt.Errorf("cannot listen for metrics: %w; choose another HOST:PORT with --metrics", err)
+		}
+		m.stops = append(m.stops, monitorhttp.Serve(listener, m.publicRoutes(), o.Log))
+	}
+	if o.Monitor != "" {
+		return m.serve(o.Monitor, o.Log)
+	}
+	return nil
+}
+
+// publicRoutes are those that other hosts may see.
+func (m *monitor) publicRoutes() *http.ServeMux {
+	mux := http.NewServeMux()
+	mux.Handle("/metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 8}))
+	mux.HandleFunc("/livez", func(w http.ResponseWriter, r *http.Request) { m.health(w, r, func(state) bool { return true }) })
+	mux.HandleFunc("/readyz", func(w http.ResponseWriter, r *http.Request) {
+		m.health(w, r, func(s state) bool { return s.Active && s.State == "" })
+	})
+	return mux
 }
 
 // serve listens on a loopback address.
@@ -127,14 +191,9 @@ func (m *monitor) serve(address string, log *slog.Logger) error {
 		return fmt.Errorf("cannot listen for monitoring: %w", err)
 	}
 	if tcp, ok := listener.Addr().(*net.TCPAddr); !ok || !tcp.IP.IsLoopback() {
-		return errors.Join(fmt.Errorf("monitoring listens on loopback only, not on %s: it has no authentication", address), listener.Close())
+		return errors.Join(fmt.Errorf("monitoring listens on loopback only, not on %s: it has no authentication; use --metrics for remote scraping", address), listener.Close())
 	}
-	mux := http.NewServeMux()
-	mux.Handle("/metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{}))
-	mux.HandleFunc("/livez", func(w http.ResponseWriter, r *http.Request) { m.health(w, r, func(state) bool { return true }) })
-	mux.HandleFunc("/readyz", func(w http.ResponseWriter, r *http.Request) {
-		m.health(w, r, func(s state) bool { return s.Active && s.State == "" })
-	})
+	mux := m.publicRoutes()
 	mux.HandleFunc("/debug/state", func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 		defer cancel()
@@ -148,9 +207,7 @@ func (m *monitor) serve(address string, log *slog.Logger) error {
 	})
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
-	m.server = &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, MaxHeaderBytes: 16 << 10}
-	go m.server.Serve(listener)
-	log.Info("monitoring", "address", listener.Addr().String())
+	m.stops = append(m.stops, monitorhttp.Serve(listener, mux, log))
 	return nil
 }
 
@@ -169,7 +226,7 @@ func (m *monitor) health(w http.ResponseWriter, r *http.Request, good func(state
 }
 
 func (m *monitor) close() {
-	if m.server != nil {
-		m.server.Close()
+	for _, stop := range m.stops {
+		stop()
 	}
 }

@@ -59,6 +59,9 @@ type Options struct {
 	// Monitor is the loopback address for /metrics, /livez, /readyz and
 	// /debug/state; empty for none.
 	Monitor string
+	// Metrics is an address for only /metrics, /livez and /readyz, without
+	// authentication. It may be reachable from other hosts; empty for none.
+	Metrics string
 }
 
 // Node is a running node. Start returns one; Run manages one.
@@ -164,12 +167,14 @@ func newNode(o Options, f *folder) (*Node, error) {
 	n := &Node{o: o, folder: f, began: time.Now(), over: true, disk: newDisk(o, len(first.Members) > 1), verifier: edverify.New(),
 		poke: make(chan struct{}, 1), calls: make(chan func()), stop: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
 	n.monitor = newMonitor(n.state)
+	n.monitor.registry.MustRegister(gauges{n})
 	if n.peers, err = newPeers(o, f, n.monitor, n.wake); err != nil {
 		return nil, err
 	}
 	n.peers.admit(first.Members)
 	n.peers.inbox.OnArrival(n.arrived)
 	n.scheduler = newScheduler(n.peers.inbox)
+	n.scheduler.answered = n.monitor.answered
 	n.replica = &replica{first: first, worker: newWorker(n.wake), log: o.Log, monitor: n.monitor,
 		outbox: outbox{peers: n.peers, scheduler: n.scheduler}}
 	return n, nil
@@ -191,10 +196,8 @@ func (n *Node) open() (err error) {
 	if err := n.recover(); err != nil {
 		return err
 	}
-	if n.o.Monitor != "" {
-		if err := n.monitor.serve(n.o.Monitor, n.o.Log); err != nil {
-			return err
-		}
+	if err := n.monitor.listen(n.o); err != nil {
+		return err
 	}
 	n.timer, n.alarm, n.over = time.NewTimer(tick), time.Now().Add(tick), false
 	n.idle = time.AfterFunc(idleTime, n.o.Idle)

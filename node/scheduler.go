@@ -52,6 +52,7 @@ type scheduler struct {
 	recent   [2]visit                    // the last two clients that sent requests, newest first
 	latency  time.Duration               // the best of recent requests
 	current  requestID                   // being delivered
+	answered func(time.Duration)         // receives the latency of each request
 }
 
 // inFlight is the unanswered requests of one client.
@@ -80,7 +81,7 @@ type visit struct {
 type deliverFunc func(transport.Received) (useful bool)
 
 func newScheduler(inbox *transport.Inbox) *scheduler {
-	return &scheduler{inbox: inbox, inFlight: map[transport.Key]*inFlight{}, paused: map[transport.Key]bool{}}
+	return &scheduler{inbox: inbox, answered: func(time.Duration) {}, inFlight: map[transport.Key]*inFlight{}, paused: map[transport.Key]bool{}}
 }
 
 // ready reports whether a round would handle a frame at once. It needs no lock.
@@ -197,6 +198,7 @@ func (s *scheduler) end(client transport.Key, id requestID, answered bool, now t
 	delete(x.requests, id)
 	if answered && id != s.current { // an immediate reply was cached, and says nothing of latency
 		s.latency = min(now.Sub(r.began), s.latency+s.latency/64+time.Microsecond) // the minimum drifts up
+		s.answered(now.Sub(r.began))
 	}
 }
 

@@ -1,0 +1,136 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// nodeSnapshot is what one scrape copies from the loop.
+type nodeSnapshot struct {
+	walBytes  int64
+	diskFull  bool
+	connected map[int]bool // by ID of the other nodes
+	replicas  []replicaSnapshot
+}
+
+// replicaSnapshot is the state of this node's replica in one group.
+type replicaSnapshot struct {
+	group                     uint64
+	report                    *pbft.Report
+	epoch, lag, rows, fetched uint64
+	protocol                  int
+	size, quorum, reachable   int
+	primary                   bool
+	accused                   map[int]bool // by node ID of the members
+}
+
+// snapshot needs the loop lock.
+func (n *Node) snapshot() nodeSnapshot {
+	s := nodeSnapshot{walBytes: n.disk.wal.Size(), diskFull: n.disk.full, connected: map[int]bool{},
+		replicas: []replicaSnapshot{n.replica.snapshot()}}
+	for _, x := range n.peers.current() {
+		if x.dialed != nil {
+			s.connected[x.id] = !x.down()
+		}
+	}
+	return s
+}
+
+func (r *replica) snapshot() replicaSnapshot {
+	h := r.host
+	s := replicaSnapshot{group: uint64(r.cfg.Group), report: h.Report(), epoch: r.cfg.Epoch, lag: uint64(h.Lag()), rows: h.EstimateRows(),
+		fetched: h.Transfers().Bytes, protocol: h.Protocol(), size: len(r.cfg.Members), quorum: r.cfg.Size().Quorum(), accused: map[int]bool{}}
+	for seat, x := range r.outbox.members {
+		s.accused[x.id] = slices.ContainsFunc(s.report.Held, func(e pbft.EvidenceRef) bool { return e.Culprit == seat })
+		if !x.down() {
+			s.reachable++
+		}
+		if x.dialed == nil {
+			s.primary = seat == r.cfg.Primary(s.report.View)
+		}
+	}
+	return s
+}
+
+// gauges is the Prometheus collector of the values that are read at each scrape.
+type gauges struct{ node *Node }
+
+// Describe sends nothing, because the series depend on the node's current groups.
+func (gauges) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (g gauges) Collect(out chan<- prometheus.Metric) {
+	n, all := g.node, series{out: out}
+	n.wake() // an idle node would not notice that its disk has filled up
+	if usage, err := n.o.FS.GetDiskUsage(n.o.Dir); err == nil && usage.TotalBytes > 0 {
+		all.gauge("tagma_disk_available_bytes", "Free space on the file system of the data directory.", float64(usage.AvailBytes))
+		all.gauge("tagma_disk_capacity_bytes", "Size of the file system of the data directory.", float64(usage.TotalBytes))
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+	defer cancel()
+	var s nodeSnapshot
+	responsive := n.inLoop(ctx, func() { s = n.snapshot() })
+	all.flag("tagma_responsive", "Whether the main loop answered this scrape within 3 seconds.", responsive)
+	if !responsive {
+		return
+	}
+	all.gauge("tagma_wal_bytes", "Size of the write-ahead log.", float64(s.walBytes))
+	all.flag("tagma_disk_full", "Whether the node rejects writes for lack of disk space.", s.diskFull)
+	for id, connected := range s.connected {
+		all.with("peer", strconv.Itoa(id)).flag("tagma_peer_connected", "Whether this node is connected to another node.", connected)
+	}
+	for _, r := range s.replicas {
+		r.collect(all.with("group", strconv.FormatUint(r.group, 10)))
+	}
+}
+
+func (r replicaSnapshot) collect(s series) {
+	s.gauge("tagma_view", "Current view number.", float64(r.report.View))
+	s.gauge("tagma_epoch", "Version of the group's membership.", float64(r.epoch))
+	s.gauge("tagma_protocol_version", "Protocol version in force.", float64(r.protocol))
+	s.flag("tagma_primary", "Whether this replica is the primary of its view.", r.primary)
+	s.flag("tagma_ready", "Whether this replica takes part in its view.", r.report.Active && r.report.State == "")
+	s.gauge("tagma_executed_slot", "Last executed sequence number.", float64(r.report.Executed))
+	s.gauge("tagma_stable_slot", "Sequence number of the last stable checkpoint.", float64(r.report.Stable))
+	s.gauge("tagma_lag_slots", "Slots that f+1 peers have executed and this replica has not.", float64(r.lag))
+	s.gauge("tagma_group_replicas", "Members of the group.", float64(r.size))
+	s.gauge("tagma_group_quorum", "Replicas that the group needs to make progress.", float64(r.quorum))
+	s.gauge("tagma_group_reachable_replicas", "Members that this node is connected to, including itself.", float64(r.reachable))
+	s.gauge("tagma_storage_keys", "Estimated keys in the storage engine, including history, leases and sessions.", float64(r.rows))
+	s.emit("tagma_state_transfer_bytes_total", "Bytes of state fetched from peers.", prometheus.CounterValue, float64(r.fetched))
+	for id, accused := range r.accused {
+		s.with("peer", strconv.Itoa(id)).flag("tagma_peer_accused", "Whether this replica holds evidence against a member.", accused)
+	}
+}
+
+// series emits samples that share labels.
+type series struct {
+	out            chan<- prometheus.Metric
+	labels, values []string
+}
+
+func (s series) with(label, value string) series {
+	return series{s.out, append(slices.Clip(s.labels), label), append(slices.Clip(s.values), value)}
+}
+
+func (s series) emit(name, help string, kind prometheus.ValueType, value float64) {
+	s.out <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, s.labels, nil), kind, value, s.values...)
+}
+
+func (s series) gauge(name, help string, value float64) {
+	s.emit(name, help, prometheus.GaugeValue, value)
+}
+
+func (s series) flag(name, help string, set bool) {
+	value := 0.0
+	if set {
+		value = 1
+	}
+	s.gauge(name, help, value)
+}
