@@ -359,6 +359,12 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 		e.Err = ErrNoSpace
 		e.Cause = "no space: the disks of too many replicas are full"
 		e.Next = "free disk space, or delete keys and compact; see `tagma status`"
+	case d.Status == pbft.OverQuota:
+		e.Err, e.Cause = ErrQuota, "no space: the operation would exceed the keyspace's quota"
+		e.Next = "delete keys and compact, or raise the quota with `tagma config set keyspace-quota`"
+	case d.Status == pbft.TooLarge:
+		e.Err, e.Cause = ErrTooLarge, fmt.Sprintf("the operation has %d bytes, which is above the cluster's limit", len(k.op))
+		e.Next = "split it, or raise the limit with `tagma config set max-request-bytes`"
 	case d.Status == pbft.Denied:
 		e.Cause = "this key may not use the cluster"
 		e.Next = "use the client directory that `tagma init` made"

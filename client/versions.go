@@ -77,42 +77,60 @@ func (c *Client) Versions(ctx context.Context) Versions {
 	return c.queryMembers(ctx, []byte(protocol.Query))
 }
 
-// queryMembers sends op to every member as a read of the cluster keyspace.
+// queryMembers asks every member a question that it answers with its versions.
 func (c *Client) queryMembers(ctx context.Context, op []byte) Versions {
+	answers := c.askMembers(ctx, op, c.timeout)
+	versions := make(Versions, len(answers))
+	for id, a := range answers {
+		if a != nil {
+			versions[id] = memberVersion(a)
+		}
+	}
+	return versions
+}
+
+// askMembers sends op to every member as a read of the cluster keyspace, and returns the
+// answers by replica. Once a quorum has answered, it waits at most grace for the others.
+func (c *Client) askMembers(ctx context.Context, op []byte, grace time.Duration) []*pbft.ReadAnswer {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	m := c.members.Load()
 	read := pbft.Read{Nonce: rand.Uint64(), Full: pbft.FullFromAll, Keyspace: pbft.ClusterKeyspace, Ops: [][]byte{op}}
 	answers := c.queries.open(read.Nonce, len(m.links))
 	defer c.queries.close(read.Nonce)
-	versions, answered := make(Versions, len(m.links)), quorum.Set(0)
+	got, count := make([]*pbft.ReadAnswer, len(m.links)), 0
+	var late <-chan time.Time
 	retry := time.NewTicker(surveyRetry)
 	defer retry.Stop()
 	for send := true; c.members.Load() == m; {
 		waiting := false
 		for id, link := range m.links {
-			if !answered.Has(id) && link.Connected() {
+			if got[id] == nil && link.Connected() {
 				if waiting = true; send {
 					link.Send(read.Frame(m.cfg).Raw())
 				}
 			}
 		}
 		if !waiting {
-			return versions
+			return got
 		}
 		select {
 		case a := <-answers:
-			versions[a.from], send = memberVersion(a.ReadAnswer), false
-			answered.Add(a.from)
+			got[a.from], send = a.ReadAnswer, false
+			if count++; count == m.cfg.Size().Quorum() {
+				late = time.After(grace)
+			}
+		case <-late:
+			return got
 		case <-retry.C:
 			send = true
 		case <-ctx.Done():
-			return versions
+			return got
 		case <-c.stop:
-			return versions
+			return got
 		}
 	}
-	return c.queryMembers(ctx, op) // the group is in a later epoch
+	return c.askMembers(ctx, op, grace) // the group is in a later epoch
 }
 
 func memberVersion(a *pbft.ReadAnswer) MemberVersion {

@@ -105,6 +105,8 @@ type checkpointer struct {
 	points   []*checkpoint // ascending: the stable one, later ones, and older ones that are asked for
 	repeated int           // of them those that the log repeated at the start
 	leaving  []*checkpoint // to be closed once nobody reads them
+
+	retaken *engine.Version // replaces a checkpoint's version once it is hashed
 }
 
 // at returns the checkpoint after a slot, or nil.
@@ -143,12 +145,16 @@ func (k *checkpointer) retire(now pbft.Ticks) {
 		if !old || c.by != 0 && now-c.asked < askedFor && now-c.retired < keptAtAll {
 			return false
 		}
-		k.leaving = append(k.leaving, c)
-		k.jobs.run(func() {}, func() { // whoever reads it is done by now
-			k.rows.Release(c.version)
-			k.leaving = k.leaving[1:]
-		})
+		k.release(c)
 		return true
+	})
+}
+
+func (k *checkpointer) release(c *checkpoint) {
+	k.leaving = append(k.leaving, c)
+	k.jobs.run(func() {}, func() { // whoever reads it is done by now
+		k.rows.Release(c.version)
+		k.leaving = k.leaving[1:]
 	})
 }
 
@@ -157,5 +163,8 @@ func (k *checkpointer) releaseAll() {
 	for _, c := range append(k.leaving, k.points...) {
 		k.rows.Release(c.version)
 	}
-	k.leaving, k.points = nil, nil
+	if k.retaken != nil {
+		k.rows.Release(k.retaken)
+	}
+	k.leaving, k.points, k.retaken = nil, nil, nil
 }

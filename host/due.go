@@ -44,7 +44,7 @@ func (h *Host) nextDue() int64 {
 
 // Wakes reports whether a Begin is wanted at the next tick.
 func (h *Host) Wakes() bool {
-	return h.eff.Wake || h.bye != nil || h.stateSync.wanted != nil || len(h.serving.queue) > 0
+	return h.eff.Wake || h.bye != nil || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.defrag.busy()
 }
 
 // dueRows yields keyspaces in which something falls due, the first first.
@@ -69,8 +69,8 @@ func (h *Host) expire(t *tracked, next int64) (due [][]byte) {
 		}
 	}
 	for _, keyspace := range due {
-		if !t.spent() {
-			m.Expire(t.scope(keyspace, partMachine), h.state.time)
+		if !t.spent() && !t.deleting(keyspace) {
+			m.Expire(t.metered(keyspace), h.state.time)
 		}
 	}
 	return due
@@ -93,7 +93,10 @@ func (h *Host) noteDue(t *tracked, changed [][]byte) {
 
 // noteDue reports whether that has changed.
 func noteDue(t *tracked, m machine.Timed, keyspace []byte) bool {
-	at := m.Due(t.scope(keyspace, partMachine))
+	var at int64
+	if !t.deleting(keyspace) {
+		at = m.Due(t.scope(keyspace, partMachine))
+	}
 	rows, of := t.scope(nil, partMachine), append([]byte{rowDueOf}, keyspace...)
 	old := int64(0)
 	if value, ok := rows.Get(of); ok {

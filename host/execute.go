@@ -133,6 +133,7 @@ func (h *Host) execute(o *pbft.Ordered) {
 			changed = append(changed, q.Keyspace)
 		}
 	}
+	h.saveUsage(t)
 	h.noteDue(t, changed)
 	if o.MayEnd {
 		h.inputs = append(h.inputs, pbft.Ended{Seq: o.Seq, Over: !g.next.IsZero()})
@@ -175,7 +176,7 @@ func (h *Host) executeRequest(t *tracked, q *pbft.Request) {
 		h.reply(q, pbft.Reply{Status: s.status, Seq: pbft.Seq(h.state.seq)})
 		return
 	}
-	rows := t.scope(q.Keyspace, partMachine)
+	rows := t.metered(q.Keyspace)
 	call := machine.Call{Keyspace: q.Keyspace, Principal: q.Client, Seq: h.state.seq, Time: h.state.time, Protocol: t.protocol}
 	var w wire.Writer
 	left, first := pbft.MaxResult-4*q.Count, true
@@ -188,10 +189,12 @@ func (h *Host) executeRequest(t *tracked, q *pbft.Request) {
 		first = false
 		call.Op = op
 		var result []byte
+		var status pbft.ReplyStatus
 		if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
 			result = h.executeCluster(rows, op)
-		} else {
-			result = h.o.Machine.Execute(rows, call)
+		} else if result, status = executeLimited(h.o.Machine, rows, call); status != pbft.Done {
+			pbft.EncodeRejected(&w, status)
+			return
 		}
 		if len(result) > left {
 			result = nil // too large: an empty result says so
@@ -249,6 +252,8 @@ type tracked struct {
 	replaced uint64 // bytes of rows that were replaced
 	changed  uint64 // changeBytes and the key's length, for each row written
 	values   int    // bytes first written to those rows
+
+	usages []*usage // of the keyspaces that the slot has used, ascending by hash
 }
 
 // spent reports whether the batch has cost enough.
@@ -270,6 +275,8 @@ type scoped struct {
 	prefix []byte
 	buffer []byte
 	budget *int // if not nil, scans also draw on it and end when it is used up
+
+	usage *usage // if not nil, it accounts for the writes
 }
 
 func (s *scoped) key(key []byte) []byte {
@@ -291,19 +298,22 @@ func (s *scoped) length(key []byte) (length int, known bool) {
 	return length, known
 }
 
-func (s *scoped) Set(key, value []byte) { s.t.write(engine.Set, s.key(key), value) }
+func (s *scoped) Set(key, value []byte) { s.write(engine.Set, key, value) }
 
-func (s *scoped) Add(key, value []byte) { s.t.write(engine.Add, s.key(key), value) }
+func (s *scoped) Add(key, value []byte) { s.write(engine.Add, key, value) }
 
-func (s *scoped) Delete(key []byte) { s.t.write(engine.Delete, s.key(key), nil) }
+func (s *scoped) Delete(key []byte) { s.write(engine.Delete, key, nil) }
 
-func (t *tracked) write(op engine.Op, key, value []byte) {
+// write returns the length of the value that it replaced, or engine.Absent.
+func (t *tracked) write(op engine.Op, key, value []byte) int {
 	t.cost += writeCost + (len(key)+len(value))/64
-	if first, replaced := t.store.Write(op, key, value); first {
-		t.replaced += replaced
+	first, old := t.store.Write(op, key, value)
+	if first {
+		t.replaced += uint64(max(old, 0))
 		t.changed += changeBytes + uint64(len(key))
 		t.values += len(value)
 	}
+	return old
 }
 
 // passCost is what a scan costs for a row.

@@ -116,6 +116,7 @@ type Host struct {
 	checkpoints checkpointer
 	serving     serving
 	stateSync   stateSync
+	defrag      defragmenter
 
 	shown     map[auth.PublicKey]int // bytes of reports since shownAt, by client
 	shownAt   pbft.Ticks
@@ -193,6 +194,7 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 	h.tellAll()
 	h.serve()
 	h.advanceTransfer()
+	h.advanceDefrag()
 	h.drain()
 }
 

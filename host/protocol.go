@@ -39,7 +39,10 @@ func (h *Host) answerQuery(client auth.PublicKey, q *pbft.Read) bool {
 	if h.o.Query == nil || len(q.Ops) != 1 || !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
 		return false
 	}
-	result := h.o.Query(q.Ops[0])
+	result := h.spaceReport(client, q.Ops[0])
+	if result == nil {
+		result = h.o.Query(q.Ops[0])
+	}
 	if result == nil {
 		return false
 	}

@@ -29,14 +29,14 @@ func (h *Host) answerRead(d *pbft.DueRead) {
 // readAll runs the operations and fills in what they saw. A result that finds
 // no room beside others is told by its digest.
 func (h *Host) readAll(d *pbft.DueRead, items []pbft.ReadItem) {
+	t := &tracked{store: h.rows, protocol: h.Protocol()}
 	reader, ok := h.o.Machine.(machine.Reader)
-	if ok = ok && h.o.Allowed(d.Client) && !bytes.Equal(d.Read.Keyspace, pbft.ClusterKeyspace); !ok { // the order says why
+	if ok = ok && h.o.Allowed(d.Client) && !bytes.Equal(d.Read.Keyspace, pbft.ClusterKeyspace) && !t.deleting(d.Read.Keyspace); !ok { // the order says why
 		for i := range items {
 			items[i].Kind = pbft.ReadRefused
 		}
 		return
 	}
-	t := &tracked{store: h.rows, protocol: h.Protocol()}
 	rows := &readOnly{scoped: t.scope(d.Read.Keyspace, partMachine)}
 	rows.budget = &h.readsLeft
 	call := machine.Call{Keyspace: d.Read.Keyspace, Principal: d.Client, Protocol: h.Protocol()}

@@ -58,7 +58,10 @@ func (h *Host) tellOf(reader machine.Reader, keyspace []byte) {
 	if h.state.partial || !slices.ContainsFunc(h.watchers, func(w watcher) bool { return bytes.Equal(w.Keyspace, keyspace) }) {
 		return
 	}
-	version := reader.Version((&tracked{store: h.rows, protocol: h.Protocol()}).scope(keyspace, partMachine))
+	var version uint64
+	if t := (&tracked{store: h.rows, protocol: h.Protocol()}); !t.deleting(keyspace) {
+		version = reader.Version(t.scope(keyspace, partMachine))
+	}
 	h.watchers = slices.DeleteFunc(h.watchers, func(w watcher) bool {
 		if !bytes.Equal(w.Keyspace, keyspace) || version <= w.After {
 			return false

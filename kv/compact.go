@@ -11,13 +11,17 @@ const sweepBytes = 4 << 20
 // compact moves the compacted revision and begins to sweep. What is left is
 // swept by the writes that follow, two changes for each that they make, so
 // that the backlog shrinks faster than history grows; an operation's work
-// stays bounded, and no client has to come back for it.
+// stays bounded, and no client has to come back for it. From protocol version 2
+// on, Expire also continues the sweep.
 func (s *store) compact(op Compact) (Reply, Code) {
 	switch {
 	case op.Revision <= s.compacted:
 		return nil, CodeCompacted
 	case op.Revision > s.revision:
 		return nil, CodeFutureRevision
+	}
+	if s.swept.revision == s.compacted {
+		s.swept.sub = 0 // that revision's own rows were kept
 	}
 	s.compacted = op.Revision
 	s.sweep(sweepStep)
@@ -26,9 +30,9 @@ func (s *store) compact(op Compact) (Reply, Code) {
 
 // sweep goes over at most n changes below the compacted revision, the oldest
 // first. Of the compacted revision itself everything is kept, for those who
-// watch from there on; what it replaced goes with the next compaction.
+// watch from there on; sweepEnd says when what it replaced goes.
 func (s *store) sweep(n int) {
-	if s.swept.revision >= s.compacted {
+	if s.sweepDone() {
 		return
 	}
 	changes, all := s.unswept(n)
@@ -39,10 +43,11 @@ func (s *store) sweep(n int) {
 			break
 		}
 	}
-	if s.swept = (position{revision: s.compacted}); !all {
+	if s.swept = s.sweepEnd(); !all {
 		_, revision, sub, _ := splitVersion(changes[len(changes)-1].version)
 		s.swept = position{revision, sub + 1}
 	}
+	s.scheduleSweep()
 }
 
 // retired are the keys of the version row that a change made and of the one that
@@ -51,7 +56,7 @@ type retired struct{ version, replaced []byte }
 
 // unswept are the next changes to sweep, at most n, and whether there are no more.
 func (s *store) unswept(n int) (changes []retired, all bool) {
-	lo, hi := changeKey(s.swept.revision, s.swept.sub), changeKey(s.compacted, 0)
+	lo, hi := changeKey(s.swept.revision, s.swept.sub), changeKey(s.compacted, s.sweepEnd().sub)
 	passed := 0
 	all = true
 	s.rows.Scan(lo, hi, func(row, value []byte) bool {
@@ -74,14 +79,20 @@ func (s *store) unswept(n int) (changes []retired, all bool) {
 // with the version. It returns the bytes of far values removed.
 func (s *store) sweepOne(c retired) (removed int) {
 	if c.replaced != nil {
-		s.rows.Delete(c.replaced)
-		if _, revision, sub, kind := splitVersion(c.replaced); isFar(kind) {
+		_, revision, sub, kind := splitVersion(c.replaced)
+		if revision == s.compacted {
+			return 0
+		}
+		if s.rows.Delete(c.replaced); isFar(kind) {
 			far, _ := s.rows.Get(changeKey(revision, sub))
 			removed = len(far)
 			s.rows.Delete(changeKey(revision, sub))
 		}
 	}
 	_, revision, sub, kind := splitVersion(c.version)
+	if revision == s.compacted {
+		return removed
+	}
 	if kind == kindTombstone {
 		s.rows.Delete(c.version)
 	}

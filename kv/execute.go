@@ -140,6 +140,9 @@ func ReadOnly(op Op) bool {
 
 // run does what the rules allow.
 func (s *store) run(op Op) (Reply, Code) {
+	if s.protocol < 2 && contains(op, isSweep) {
+		return nil, CodeMalformed
+	}
 	op, code := s.judge(op)
 	if code != CodeOK {
 		return nil, code
@@ -149,6 +152,8 @@ func (s *store) run(op Op) (Reply, Code) {
 		return s.access(op)
 	case Compact:
 		return s.compact(op)
+	case Sweep:
+		return s.runSweep(op)
 	case Grant:
 		return s.grant(op)
 	case Revoke:

@@ -283,12 +283,13 @@ func (Machine) Due(rows machine.Rows) (time int64) {
 	if row, _, ok := rows.First([]byte{tagDue, 1}, 8+8); ok {
 		time = int64(binary.BigEndian.Uint64(row[2:]))
 	}
-	return time
+	return orSweepDue(rows, time)
 }
 
 // Expire implements machine.Timed: it ends leases whose time has come, each in a
 // revision of its own.
 func (Machine) Expire(rows machine.Rows, time int64) {
+	continueSweep(rows, time)
 	keys := 0
 	for range expireSweep {
 		before := readHead(rows)

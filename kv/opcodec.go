@@ -215,6 +215,8 @@ func (d *decoder) opOf(code uint8) Op {
 		return d.txn()
 	case opCompact:
 		return Compact{Revision: d.I64()}
+	case opSweep:
+		return Sweep{Defragment: d.Bool()}
 	case opGrant:
 		return Grant{ID: d.I64(), TTL: d.I64()}
 	case opRevoke:

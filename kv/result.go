@@ -197,6 +197,8 @@ func (d *decoder) reply() Reply {
 		return d.txnReply()
 	case opCompact:
 		return CompactReply{}
+	case opSweep:
+		return SweepReply{Done: d.Bool()}
 	case opGrant:
 		return d.leaseReply()
 	case opLeases:

@@ -60,7 +60,9 @@ type disk struct {
 	synced            chan syncResult
 	flushed           chan flushResult
 	flushedAt         time.Time
-	truncateAt        int64 // bytes of WAL
+	truncateAt        int64  // bytes of WAL
+	defragmented      uint64 // the store's Defragmentations at the last truncation
+	defragFlushed     uint64 // and at the last flush
 
 	walCorrupt atomic.Bool // set by the scrubber; the next truncation rewrites the WAL
 	scrubbing  sync.WaitGroup
@@ -167,7 +169,8 @@ func (d *disk) startSync() {
 // flushDue reports whether to flush the store so that the WAL can be truncated, or a
 // full disk gets space back. shrinks says that truncating would now drop records.
 func (d *disk) flushDue(shrinks bool) bool {
-	return (d.truncateDue(shrinks) || d.full && d.rows.Reclaimable() > 0) && time.Since(d.flushedAt) >= flushEvery
+	return d.defragFlushed != d.rows.Defragmentations() ||
+		(d.truncateDue(shrinks) || d.full && d.rows.Reclaimable() > 0) && time.Since(d.flushedAt) >= flushEvery
 }
 
 // awaitsSave reports whether a truncation should wait until the store has the stable slot.
@@ -178,12 +181,12 @@ func (d *disk) awaitsSave(stable uint64) bool {
 }
 
 func (d *disk) truncateDue(shrinks bool) bool {
-	return shrinks && d.wal.Size() >= d.truncateAt || d.walCorrupt.Load()
+	return shrinks && d.wal.Size() >= d.truncateAt || d.walCorrupt.Load() || d.defragmented != d.rows.Defragmentations()
 }
 
 // startFlush flushes the store in the background. No other flush may be in progress.
 func (d *disk) startFlush() {
-	d.flushing, d.flushedAt = true, time.Now()
+	d.flushing, d.flushedAt, d.defragFlushed = true, time.Now(), d.rows.Defragmentations()
 	d.log.Info("flushing the store", "wal_bytes", d.wal.Size())
 	go func() {
 		applied, err := d.rows.Flush()
@@ -194,6 +197,10 @@ func (d *disk) startFlush() {
 // truncate replaces the WAL by the retained records.
 func (d *disk) truncate(retained [][]byte) error {
 	before := d.wal.Size()
+	if n := d.rows.Defragmentations(); n != d.defragmented {
+		d.defragmented = n
+		d.wal.Shrink()
+	}
 	if err := d.wal.Cut(retained); err != nil {
 		return d.failed(err)
 	}

@@ -197,8 +197,18 @@ func EncodeResults(w *wire.Writer, result []byte) { message.EncodeResults(w, res
 // request had cost, or answered, enough. The client sends it again.
 func EncodeLeftOut(w *wire.Writer) { message.EncodeLeftOut(w) }
 
+// Statuses of a Completion whose operation the cluster's limits have rejected. Both are definite.
+const (
+	OverQuota = message.OverQuota // the keyspace has reached its quota
+	TooLarge  = message.TooLarge  // the operation exceeds the size limit
+)
+
+// EncodeRejected appends that an operation was not executed. With OverQuota or TooLarge
+// that is its outcome; with any other status the client sends it again.
+func EncodeRejected(w *wire.Writer, why ReplyStatus) { message.EncodeRejected(w, why) }
+
 // DecodeResults splits a request's result into those of its operations; nil for one that was
-// left out.
+// left out or rejected.
 func DecodeResults(result []byte, count int) ([][]byte, error) {
 	return message.DecodeResults(result, count)
 }

@@ -64,6 +64,7 @@ type Log struct {
 	closed  bool // the last record before this start
 	durable atomic.Uint64
 	size    atomic.Int64
+	shrink  atomic.Bool // see Shrink
 
 	mu      sync.Mutex // guards the four below; never held during disk work
 	pending []byte     // framed records not yet written; bounded by the caller's syncs

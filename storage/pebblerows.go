@@ -77,6 +77,8 @@ type PebbleRows struct {
 	trees    treeFiles
 	scrubbed treeScrub
 
+	compaction compaction
+
 	closing atomic.Bool
 	failed  chan struct{} // closed with the first error
 	once    sync.Once
@@ -366,6 +368,7 @@ func (r *PebbleRows) Snapshot() machine.Snapshot { return &pebbleReader{r: r, at
 
 // Close implements Store.
 func (r *PebbleRows) Close() error {
+	r.compaction.stop()
 	r.closing.Store(true)
 	failed := r.Err()
 	err := errors.Join(r.batch.Close(), r.db.Close(), r.trees.close())

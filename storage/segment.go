@@ -89,6 +89,7 @@ func decodeManifest(b []byte) (m manifest, err error) {
 // When it returns, everything up to last is durable and all other segments
 // are recycled or removed. A crash before leaves the log as it was (L2).
 func (l *Log) begin(first, last uint64, body []byte, keep []segment) error {
+	shrink := keep == nil && l.shrink.Swap(false)
 	for len(keep) > 0 && keep[len(keep)-1].first >= first {
 		keep = keep[:len(keep)-1] // empty, or replaced as a whole
 	}
@@ -97,6 +98,9 @@ func (l *Log) begin(first, last uint64, body []byte, keep []segment) error {
 	}
 	next := segment{number: l.number + 1, first: first, boot: l.boot, used: int64(len(body))}
 	size := max(l.o.SegmentBytes, next.used)
+	if shrink {
+		size = next.used + l.o.SegmentBytes/shrunkShare/BlockSize*BlockSize
+	}
 	spare := len(l.spares) > 0 && size == l.o.SegmentBytes
 	f, err := l.newFile(next.number, size)
 	if err != nil {
@@ -132,7 +136,10 @@ func (l *Log) begin(first, last uint64, body []byte, keep []segment) error {
 		l.size.Add(s.used)
 	}
 	l.durable.Store(last)
-	return l.recycle(old[min(len(keep), len(old)):])
+	if err := l.recycle(old[min(len(keep), len(old)):]); err != nil || !shrink {
+		return err
+	}
+	return l.removeSpares()
 }
 
 // newFile opens the file of a new segment: a spare one, whose blocks are

@@ -9,7 +9,7 @@ import (
 )
 
 // pure are the deterministic rooms: same inputs, same outputs, on every machine.
-var pure = []string{"wire", "quorum", "machine", "auth", "merkle", "pbft", "kv", "placement", "internal/protocol", "host", "sim",
+var pure = []string{"wire", "quorum", "machine", "auth", "merkle", "pbft", "kv", "placement", "internal/protocol", "internal/space", "host", "sim",
 	"internal/shape", "internal/rowstore", "internal/packed", "internal/engine"}
 
 // pureStd are the standard packages that a pure room may import directly: no

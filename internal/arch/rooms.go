@@ -14,7 +14,7 @@ var layers = [][]string{
 	{"wire", "internal/input", "quorum", "web", "internal/golden", "internal/monitorhttp"},
 	{"machine", "internal/shape", "internal/memory"},
 	{"auth", "merkle", "internal/rowstore"},
-	{"pbft", "kv", "placement", "storage", "transport", "internal/protocol", "internal/edverify", "internal/packed"},
+	{"pbft", "kv", "placement", "storage", "transport", "internal/protocol", "internal/space", "internal/edverify", "internal/packed"},
 	{"internal/advice", "internal/engine"},
 	{"internal/clusterdir"},
 	{"host", "client", "internal/records"},

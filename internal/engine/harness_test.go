@@ -126,7 +126,7 @@ func (r *replica) execute() {
 	s := &r.slots[r.seq]
 	for _, w := range s.writes {
 		first, replaced := r.Write(w.op, w.key, w.value)
-		if r.Err() == nil && (first == written[string(w.key)] || first && replaced != uint64(len(before[string(w.key)]))) {
+		if r.Err() == nil && (first == written[string(w.key)] || first && max(replaced, 0) != len(before[string(w.key)])) {
 			r.t.Fatalf("slot %d, key %x: first %v, replaced %d", r.seq, w.key, first, replaced)
 		}
 		written[string(w.key)] = true

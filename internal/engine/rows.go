@@ -22,24 +22,27 @@ const (
 // maxUnspilled is the longest value that stays in the buffer whatever the limit.
 const maxUnspilled = 64
 
+// Absent is the length of a row that does not exist.
+const Absent = -1
+
 // Write changes a replicated row. It reports whether this is the slot's first write to the
-// row, and in that case the length of the value that a Set or Delete replaced. Both
+// row, and the length of the value that a Set or Delete replaced, or Absent. Both
 // follow from the order alone: the protocol counts them.
-func (e *Engine) Write(op Op, key, value []byte) (first bool, replaced uint64) {
+func (e *Engine) Write(op Op, key, value []byte) (first bool, replaced int) {
 	if e.observer != nil {
 		_, exists := e.Length(key)
 		e.observer.Wrote(op, key, value, exists)
 	}
 	b := e.active
 	c, existed := b.upsert(key)
-	switch first = !existed || c.slot != e.slot; {
-	case !first || op == Add:
+	switch first, replaced = !existed || c.slot != e.slot, Absent; {
+	case op == Add:
 	case !existed:
 		if it := e.iterator(); it.find(key, 1) {
-			replaced = it.length()
+			replaced = int(it.length())
 		}
 	case c.kind != deleted:
-		replaced = b.length(c)
+		replaced = int(b.length(c))
 	}
 	kind := inline
 	if op == Delete {

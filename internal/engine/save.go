@@ -172,12 +172,16 @@ func (r *reclaimer) unusedAfter(version uint64, segments []uint32) {
 	}
 }
 
-func (r *reclaimer) collect() (drop []uint32) {
-	oldest := r.saved
+// oldest returns the number of the oldest version in use.
+func (r *reclaimer) oldest() uint64 {
 	if len(r.pinned) > 0 {
-		oldest = min(oldest, r.pinned[0])
+		return min(r.saved, r.pinned[0])
 	}
-	for ; len(r.unused) > 0 && r.unused[0].after < oldest; r.unused = r.unused[1:] {
+	return r.saved
+}
+
+func (r *reclaimer) collect() (drop []uint32) {
+	for oldest := r.oldest(); len(r.unused) > 0 && r.unused[0].after < oldest; r.unused = r.unused[1:] {
 		drop = append(drop, r.unused[0].number)
 	}
 	return drop

@@ -68,6 +68,7 @@ type Nodes interface {
 // methods of Nodes may run on any goroutine.
 type Backend interface {
 	Nodes
+	Compactor
 	// Segments lists the segments in ascending order. The last one may still grow.
 	Segments() []Segment
 	// Peek returns a committed row. The value stays valid.

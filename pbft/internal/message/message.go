@@ -278,21 +278,10 @@ const leftOut = 1<<32 - 1
 func EncodeLeftOut(w *wire.Writer) { w.U32(leftOut) }
 
 // DecodeResults splits a request's result into those of its operations; nil for one that was
-// left out.
+// left out or rejected.
 func DecodeResults(result []byte, count int) ([][]byte, error) {
-	if count < 0 || count > MaxOperations {
-		return nil, wire.ErrMalformed
-	}
-	r := wire.NewReader(result)
-	out := make([][]byte, count)
-	for i := range out {
-		if n := r.U32(); n > MaxResult && n != leftOut {
-			r.Fail()
-		} else if n != leftOut {
-			out[i] = append([]byte{}, r.Raw(int(n))...)
-		}
-	}
-	return out, r.Done()
+	results, _, err := DecodeOutcomes(result, count)
+	return results, err
 }
 
 // Checkpoint is a vote for the state after a slot.

@@ -409,10 +409,14 @@ func (c *Client) complete(f *flight, p *message.Reply, result []byte, out *Clien
 		c.withdrawn(f, out)
 		return
 	}
-	results, err := message.DecodeResults(result, len(f.ops))
+	results, rejections, err := message.DecodeOutcomes(result, len(f.ops))
 	var again []operation
 	for i, o := range f.ops {
 		if o.token == 0 {
+			continue
+		}
+		if why, rejected := rejections[i]; err == nil && rejected {
+			out.Done = append(out.Done, Completion{Token: o.token, Outcome: OutcomeNotDone, Status: why, Seq: p.Seq})
 			continue
 		}
 		if err == nil && results[i] == nil {

@@ -1,0 +1,123 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/space"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// ErrQuota is within the Error of an operation that the keyspace's quota has rejected.
+// It is also an ErrNoSpace.
+var ErrQuota = fmt.Errorf("%w: keyspace quota reached", ErrNoSpace)
+
+// ErrTooLarge is within the Error of a custom machine's operation that exceeds the
+// cluster's max-request-bytes.
+var ErrTooLarge = errors.New("operation too large")
+
+const (
+	reportGrace = 100 * time.Millisecond // for the other members, once a quorum has reported
+	defragPoll  = 20 * time.Millisecond
+	defragGrace = time.Second // for the other members, once a quorum has defragmented
+)
+
+// Usage is the size of a keyspace and the progress of its group. Each figure is the
+// (f+1)-th highest that the members report, so faulty members cannot inflate it, nor
+// lower it while 2f+1 answer. It may trail the newest writes.
+type Usage struct {
+	// Bytes is what counts against the quota: keys, values, history and indexes. It is a
+	// lower bound while a large keyspace from protocol version 1 is not yet counted.
+	Bytes      int64
+	DiskBytes  int64 // of one replica, compressed, with deleted rows and without unflushed ones
+	QuotaBytes int64 // 0: no quota
+	Executed   int64 // batches that the group has executed
+	View       int64 // the group's view in this epoch
+}
+
+// Usage asks the members for the keyspace's size. It needs f+1 of them, and no quorum.
+func (c *Client) Usage(ctx context.Context) (Usage, error) {
+	u, _, err := c.spaceReports(ctx)
+	return u, err
+}
+
+func (c *Client) spaceReports(ctx context.Context) (u Usage, reports []space.Report, err error) {
+	c.settle(ctx)
+	for _, a := range c.askMembers(ctx, append([]byte(space.Query), c.keyspace...), reportGrace) {
+		if a != nil && len(a.Items) == 1 {
+			if r, err := space.DecodeReport(a.Items[0].Result); err == nil {
+				reports = append(reports, r)
+			}
+		}
+	}
+	weak := c.Config().Size().Weak()
+	if len(reports) < weak {
+		return u, nil, notDone("too few replicas reported the keyspace's size: "+c.reachable(), "see `tagma status`, and `tagma upgrade` for nodes that run an older release")
+	}
+	vouched := func(figure func(space.Report) int64) int64 {
+		values := make([]int64, len(reports))
+		for i, r := range reports {
+			values[i] = max(figure(r), 0)
+		}
+		slices.Sort(values)
+		return values[len(values)-weak]
+	}
+	return Usage{
+		Bytes:      vouched(func(r space.Report) int64 { return r.Bytes }),
+		DiskBytes:  vouched(func(r space.Report) int64 { return r.DiskBytes }),
+		QuotaBytes: vouched(func(r space.Report) int64 { return r.QuotaBytes }),
+		Executed:   vouched(func(r space.Report) int64 { return r.Executed }),
+		View:       vouched(func(r space.Report) int64 { return r.View }),
+	}, reports, nil
+}
+
+// AwaitCompaction returns once all compacted history is deleted and no longer counts
+// against the quota. At protocol version 1 the error wraps errors.ErrUnsupported.
+func (c *Client) AwaitCompaction(ctx context.Context) error { return c.sweep(ctx, kv.Sweep{}) }
+
+func (c *Client) sweep(ctx context.Context, op kv.Sweep) error {
+	for {
+		reply, _, err := execute[kv.SweepReply](ctx, c, op)
+		if errors.Is(err, kv.CodeMalformed) {
+			return Refuse("run `tagma upgrade`", "%w: freeing space on request needs protocol version 2", errors.ErrUnsupported)
+		}
+		if err != nil || reply.Done {
+			return err
+		}
+	}
+}
+
+// Defragment is AwaitCompaction that also has every replica return the freed space to
+// its file system, and waits for all but f of those that answer. The keyspace keeps serving.
+func (c *Client) Defragment(ctx context.Context) error {
+	if err := c.sweep(ctx, kv.Sweep{Defragment: true}); err != nil {
+		return err
+	}
+	var slot int64 // at or after the one that started the work
+	var enough <-chan time.Time
+	for {
+		u, reports, err := c.spaceReports(ctx)
+		if err != nil {
+			return &Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "stopped waiting for the defragmentation, which continues in the background", Next: "use a longer timeout to wait for it"}
+		}
+		if slot == 0 {
+			slot = u.Executed
+		}
+		busy := len(slices.DeleteFunc(reports, func(r space.Report) bool { return r.Executed >= slot && !r.Defragmenting }))
+		if busy == 0 {
+			return nil
+		}
+		if enough == nil && busy < c.Config().Size().Weak() {
+			enough = time.After(defragGrace)
+		}
+		select {
+		case <-enough:
+			return nil
+		case <-time.After(defragPoll):
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package host
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// executeLimited runs one operation of the machine on metered rows, within call.Limits.
+// Unless the status is Done, the operation had no effect; see pbft.EncodeRejected.
+//
+// The write that reaches the quota is accepted, and none after it. A keyspace thus
+// refuses either all growth or none, which is what etcd's NOSPACE alarm reports.
+func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte, pbft.ReplyStatus) {
+	u, limits := rows.usage, call.Limits
+	if u == nil {
+		return m.Execute(rows, call), pbft.Done
+	}
+	if u.deleting && !rows.t.deleteKeyspace(u.hash) {
+		return nil, pbft.Refused
+	}
+	if limits.OperationBytes > 0 && len(call.Op) > limits.OperationBytes {
+		if _, own := m.(machine.SizeLimiter); !own {
+			return nil, pbft.TooLarge
+		}
+	}
+	if limits.QuotaBytes == 0 || u.bytes < limits.QuotaBytes && int64(len(call.Op)) <= limits.QuotaBytes {
+		return m.Execute(rows, call), pbft.Done
+	}
+	saver, ok := m.(machine.Saver)
+	if !ok {
+		return executeUnlessGrows(m, rows, call)
+	}
+	if saver.Grows(call.Op) {
+		return nil, pbft.OverQuota
+	}
+	return m.Execute(rows, call), pbft.Done
+}
+
+// executeUnlessGrows exempts the deletions of a machine that cannot point them out:
+// it runs the operation and rolls it back if the rows grew.
+func executeUnlessGrows(m machine.Machine, rows *scoped, call machine.Call) ([]byte, pbft.ReplyStatus) {
+	var undo undoLog
+	rows.usage.undo = &undo
+	result := m.Execute(rows, call)
+	if rows.usage.undo = nil; undo.growth <= 0 {
+		return result, pbft.Done
+	}
+	for _, w := range slices.Backward(undo.writes) {
+		rows.write(w.op, w.key, w.value)
+	}
+	return nil, pbft.OverQuota
+}
+
+// undoLog can revert one operation.
+type undoLog struct {
+	writes []undoWrite // one for each write of the operation, in order
+	growth int64       // bytes
+}
+
+type undoWrite struct {
+	op         engine.Op
+	key, value []byte
+}
+
+// record precedes a write.
+func (l *undoLog) record(rows *scoped, op engine.Op, key, value []byte) {
+	w, old := undoWrite{op: engine.Delete, key: bytes.Clone(key)}, engine.Absent
+	if before, ok := rows.Get(key); ok {
+		w.op, w.value, old = engine.Set, bytes.Clone(before), len(before)
+	}
+	l.writes, l.growth = append(l.writes, w), l.growth+growth(op, key, value, old)
+}

@@ -1,0 +1,148 @@
+package host
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// usageKey is the key of a keyspace's usage row. It lies in the session part, so it
+// moves with the keyspace.
+var usageKey = []byte{0}
+
+const (
+	countRows = 8192     // rows of a keyspace that one slot counts
+	maxRowKey = 64 << 10 // above the longest key that a machine may write
+)
+
+// usage accounts for the machine rows of one keyspace, from protocol version 2 on.
+// A slot loads it once and writes it once. Rows that are older than the usage row are
+// counted in key order, one step in each slot that uses the keyspace.
+type usage struct {
+	name     []byte // empty if no request has named the keyspace since the upgrade
+	bytes    int64  // keys and values of the counted rows
+	counted  bool   // all rows are counted
+	cursor   []byte // until then, the rows below this key are
+	deleting bool   // some rows are deleted; the machine must not see the others
+
+	hash       wire.Digest
+	stored     []byte   // the row as it was loaded
+	undo       *undoLog // set while an operation runs that may be rolled back
+	defragment bool     // this slot asked for a defragmentation
+}
+
+func (u *usage) encode() []byte {
+	w := wire.Writer{B: make([]byte, 0, 18+len(u.name)+len(u.cursor))}
+	w.Bytes(u.name)
+	w.I64(u.bytes)
+	w.Bool(u.counted)
+	w.Bytes(u.cursor)
+	w.Bool(u.deleting)
+	return w.B
+}
+
+// scopeOf is scope for a keyspace of which only the hash is known. Its writes are not accounted for.
+func (t *tracked) scopeOf(hash wire.Digest, part byte) *scoped {
+	return &scoped{t: t, store: t.store, prefix: slices.Concat([]byte{spacePartition}, hash[:], []byte{part})}
+}
+
+// readUsage returns a copy of a keyspace's usage row.
+func (t *tracked) readUsage(hash wire.Digest) *usage {
+	u := &usage{hash: hash}
+	if value, ok := t.scopeOf(hash, partSessions).Get(usageKey); ok {
+		u.stored = bytes.Clone(value)
+		r := wire.NewReader(u.stored)
+		u.name, u.bytes, u.counted, u.cursor, u.deleting = r.Bytes(pbft.MaxKeyspace), r.I64(), r.Bool(), r.Bytes(maxRowKey), r.Bool()
+		if r.Done() != nil {
+			panic("host: usage row does not decode")
+		}
+	}
+	return u
+}
+
+// usageOf returns the slot's account of a keyspace, which saveUsage writes back.
+func (t *tracked) usageOf(hash wire.Digest) *usage {
+	i, loaded := slices.BinarySearchFunc(t.usages, hash, func(u *usage, hash wire.Digest) int { return bytes.Compare(u.hash[:], hash[:]) })
+	if !loaded {
+		t.usages = slices.Insert(t.usages, i, t.readUsage(hash))
+		t.usages[i].count(t)
+	}
+	return t.usages[i]
+}
+
+// metered returns the rows on which the machine may write to a keyspace.
+func (t *tracked) metered(keyspace []byte) *scoped {
+	rows := t.scope(keyspace, partMachine)
+	if t.protocol > protocol.Oldest && !bytes.Equal(keyspace, pbft.ClusterKeyspace) {
+		rows.usage = t.usageOf(wire.Digest(rows.prefix[1:]))
+		rows.usage.name = keyspace
+	}
+	return rows
+}
+
+// count takes one step over the rows that are not counted yet. It reads no values.
+func (u *usage) count(t *tracked) {
+	if u.counted {
+		return
+	}
+	rows, left := t.scopeOf(u.hash, partMachine), countRows
+	from, to := rows.bounds(u.cursor, nil)
+	u.counted, u.cursor = true, nil
+	t.store.Scan(from, to, false, func(key []byte, length int, _ func() []byte) bool {
+		if key = key[len(rows.prefix):]; left <= 0 {
+			u.counted, u.cursor = false, bytes.Clone(key)
+			return false
+		}
+		u.bytes, left = u.bytes+int64(len(key)+length), left-passCost(key, 0)
+		return true
+	})
+	t.cost += seekCost + countRows - left
+}
+
+// write changes one row and accounts for it.
+func (s *scoped) write(op engine.Op, key, value []byte) {
+	u := s.usage
+	if u != nil && u.undo != nil {
+		u.undo.record(s, op, key, value)
+	}
+	old := s.t.write(op, s.key(key), value)
+	if u != nil && (u.counted || bytes.Compare(key, u.cursor) < 0) {
+		u.bytes += growth(op, key, value, old)
+	}
+}
+
+// growth is the bytes that a write adds; old is the length of the value before, or engine.Absent.
+func growth(op engine.Op, key, value []byte, old int) (n int64) {
+	if op != engine.Delete {
+		n = int64(len(key) + len(value))
+	}
+	if old != engine.Absent {
+		n -= int64(len(key) + old)
+	}
+	return n
+}
+
+// saveUsage writes the usage rows that the slot has changed.
+func (h *Host) saveUsage(t *tracked) {
+	for _, u := range t.usages {
+		if row := u.encode(); !bytes.Equal(row, u.stored) {
+			t.scopeOf(u.hash, partSessions).Set(usageKey, row)
+		}
+		if u.defragment {
+			h.state.bytes += uint64(h.cfg.Params.IntervalSize) // deletions reach the trees only at a boundary
+			h.defrag.request(u.hash)
+		}
+	}
+	t.usages = nil
+}
+
+// deleting reports whether a keyspace is partly deleted. It does not see this slot's
+// deletions before saveUsage.
+func (t *tracked) deleting(keyspace []byte) bool {
+	return t.protocol > protocol.Oldest && t.readUsage(sha256.Sum256(keyspace)).deleting
+}

@@ -1,0 +1,179 @@
+package host
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/space"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+var tenant, tenantHash = []byte("tenant"), sha256.Sum256([]byte("tenant"))
+
+// inSlot runs do as one slot of a protocol version.
+func (h *Host) inSlot(version int, do func(*tracked)) {
+	x := &tracked{store: h.rows, protocol: version}
+	do(x)
+	h.saveUsage(x)
+	h.rows.EndSlot(0, nil)
+}
+
+// tenantBytes returns the tenant's usage row and the true size of its rows.
+func (h *Host) tenantBytes() (u *usage, size int64) {
+	x := &tracked{store: h.rows}
+	x.scope(tenant, partMachine).Scan(nil, nil, func(key, value []byte) bool {
+		size += int64(len(key) + len(value))
+		return true
+	})
+	return x.readUsage(tenantHash), size
+}
+
+func hostWithOldRows(t *testing.T, count int) *Host {
+	h := &Host{rows: newEngine(t)}
+	h.inSlot(1, func(x *tracked) {
+		rows := x.metered(tenant)
+		for i := range count {
+			rows.Add(fmt.Append(nil, i), make([]byte, i%7))
+		}
+	})
+	if u, _ := h.tenantBytes(); u.stored != nil {
+		t.Fatal("protocol version 1 wrote a usage row")
+	}
+	return h
+}
+
+func TestUsageCountsOldRowsUnderWrites(t *testing.T) {
+	h, random := hostWithOldRows(t, 3*countRows), rand.New(rand.NewPCG(1, 2))
+	for slot := range 6 {
+		h.inSlot(2, func(x *tracked) {
+			rows := x.metered(tenant)
+			rows.Set(bytes.Clone(rows.usage.cursor), []byte("at the cursor"))
+			for range 2000 {
+				if key := fmt.Append(nil, random.IntN(4*countRows)); random.IntN(3) == 0 {
+					rows.Delete(key)
+				} else {
+					rows.Set(key, make([]byte, random.IntN(9)))
+				}
+			}
+		})
+		u, size := h.tenantBytes()
+		if slot < 2 && u.counted || slot > 3 && !u.counted || u.counted && u.bytes != size || u.bytes > size {
+			t.Fatalf("slot %d: %d of %d bytes, counted: %v", slot, u.bytes, size, u.counted)
+		}
+	}
+}
+
+func TestKeyspaceIsDeletedInSteps(t *testing.T) {
+	h := hostWithOldRows(t, 2*deleteRows+1)
+	h.inSlot(2, func(x *tracked) { x.deleteKeyspace(tenantHash) })
+	for _, want := range []pbft.ReplyStatus{pbft.Refused, pbft.Done} {
+		h.inSlot(2, func(x *tracked) {
+			if !x.deleting(tenant) {
+				t.Fatal("a partly deleted keyspace is not marked")
+			}
+			if _, status := executeLimited(setter{}, x.metered(tenant), machine.Call{Op: []byte("a1")}); status != want {
+				t.Fatalf("status %d, want %d", status, want)
+			}
+		})
+	}
+	if u, size := h.tenantBytes(); size != 2 || u.bytes != 2 || u.deleting || !u.counted {
+		t.Errorf("%d bytes remain, and the account is %+v", size, u)
+	}
+}
+
+func TestListKeyspaces(t *testing.T) {
+	h := hostWithOldRows(t, 2)
+	want := []space.Keyspace{{Hash: tenantHash, Bytes: 3, Counted: true}}
+	h.inSlot(2, func(x *tracked) {
+		x.metered([]byte("empty"))
+		x.metered(pbft.ClusterKeyspace).Set([]byte("k"), nil)
+		for i := range space.MaxPage + 5 {
+			name := fmt.Append(nil, i)
+			x.metered(name).Set([]byte("k"), name)
+			want = append(want, space.Keyspace{Hash: sha256.Sum256(name), Name: string(name), Bytes: int64(1 + len(name)), Counted: true})
+		}
+	})
+	slices.SortFunc(want, func(a, b space.Keyspace) int { return bytes.Compare(a.Hash[:], b.Hash[:]) })
+	var got []space.Keyspace
+	for page := (space.Page{More: true}); page.More; got = append(got, page.Keyspaces...) {
+		var err error
+		if page, err = space.DecodePage((&tracked{store: h.rows}).listKeyspaces(page.Next).Encode()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the %d listed keyspaces differ from the %d written", len(got), len(want))
+	}
+}
+
+// setter stores the rest of an operation under its first byte, or deletes that row.
+type setter struct{}
+
+func (setter) Execute(rows machine.Rows, call machine.Call) []byte {
+	if rows.Delete(call.Op[:1]); len(call.Op) > 1 {
+		rows.Add(call.Op[:1], call.Op[1:])
+	}
+	return nil
+}
+
+func TestLimitsOfAnyMachine(t *testing.T) {
+	h := &Host{rows: newEngine(t)}
+	for _, step := range []struct {
+		op     string
+		status pbft.ReplyStatus
+		bytes  int64
+	}{
+		{"a123456", pbft.TooLarge, 0}, {"a12345", pbft.Done, 6}, {"b1234", pbft.Done, 11}, {"c1", pbft.OverQuota, 11},
+		{"b12345", pbft.OverQuota, 11}, {"b4321", pbft.Done, 11}, {"a", pbft.Done, 5}, {"c1", pbft.Done, 7},
+	} {
+		var status pbft.ReplyStatus
+		h.inSlot(2, func(x *tracked) {
+			_, status = executeLimited(setter{}, x.metered(tenant), machine.Call{Op: []byte(step.op), Limits: machine.Limits{OperationBytes: 6, QuotaBytes: 10}})
+		})
+		if u, size := h.tenantBytes(); status != step.status || size != step.bytes || u.bytes != size {
+			t.Errorf("%+v: status %d, %d bytes stored, %d accounted", step, status, size, u.bytes)
+		}
+	}
+}
+
+// Deleting everything and compacting at that revision frees the quota without another request.
+func TestCompactionFreesTheQuota(t *testing.T) {
+	h, m := &Host{rows: newEngine(t)}, kv.Machine{}
+	run := func(op kv.Op) (status pbft.ReplyStatus) {
+		h.inSlot(2, func(x *tracked) {
+			_, status = executeLimited(m, x.metered(tenant), machine.Call{Protocol: 2, Time: 1, Op: op.Encode(), Limits: machine.Limits{QuotaBytes: 3 << 20}})
+		})
+		return status
+	}
+	revision := int64(1)
+	for revision < 3000 && run(kv.Put{Key: fmt.Append(nil, "k", revision), Value: make([]byte, 2000)}) == pbft.Done {
+		revision++
+	}
+	if revision < 1400 || revision > 1600 {
+		t.Fatalf("the quota admitted %d puts", revision-1)
+	}
+	for _, step := range []struct {
+		op   kv.Op
+		left int64
+	}{{kv.DeleteRange{Interval: kv.Prefix([]byte("k"))}, 100_000}, {kv.Put{Key: []byte("k")}, 200}} {
+		if revision++; run(step.op) != pbft.Done || run(kv.Compact{Revision: revision}) != pbft.Done {
+			t.Fatalf("%T or its compaction was rejected", step.op)
+		}
+		for range 10 {
+			h.inSlot(2, func(x *tracked) {
+				if rows := x.metered(tenant); m.Due(rows) != 0 {
+					m.Expire(rows, 1)
+				}
+			})
+		}
+		if u, size := h.tenantBytes(); size > step.left || u.bytes != size {
+			t.Errorf("after %T: %d bytes stored, %d accounted", step.op, size, u.bytes)
+		}
+	}
+}
