@@ -119,6 +119,15 @@ func (c *Configuration) Follows(old *Configuration) error {
 	return nil
 }
 
+// Succeeds is like Follows, but also accepts one member more or fewer.
+func (c *Configuration) Succeeds(old *Configuration) error {
+	same := *c
+	if grown := len(c.Nodes) - len(old.Nodes); grown == 1 || grown == -1 {
+		same.Nodes = old.Nodes
+	}
+	return same.Follows(old)
+}
+
 // replaced lists the replicas whose keys differ between c and next, which has
 // as many members.
 func (c *Configuration) replaced(next *Configuration) (ids []int) {

@@ -12,13 +12,14 @@ import (
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
 	{"wire", "internal/input", "quorum", "web", "internal/golden", "internal/monitorhttp"},
-	{"machine", "internal/shape", "internal/memory"},
+	{"machine", "internal/codec", "internal/shape", "internal/memory"},
 	{"auth", "merkle", "internal/rowstore"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/protocol", "internal/space", "internal/edverify", "internal/packed"},
-	{"internal/advice", "internal/engine"},
-	{"internal/clusterdir"},
+	{"internal/advice", "internal/directory", "internal/engine"},
+	{"internal/clusterdir", "internal/control"},
+	{"internal/group"},
 	{"host", "client", "internal/records"},
-	{"internal/fingerprint", "internal/machineid", "internal/etcdmigrate"},
+	{"internal/multihost", "internal/fingerprint", "internal/machineid", "internal/etcdmigrate"},
 	{"node", "gateway", "sim", "internal/health"},
 	{"cmd", "examples"},
 }

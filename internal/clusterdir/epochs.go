@@ -5,39 +5,14 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/directory"
+
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
 )
 
 // Epoch is a configuration of the group with the proof that it follows from the genesis.
-type Epoch struct {
-	Config  *pbft.Config
-	Members *placement.Configuration
-	Chain   []*pbft.Closing // of all earlier epochs, oldest first
-}
-
-// After applies closing certificates and returns the last epoch that verifies. Each
-// must be signed by the members of the epoch that it closes; closings[0] closes epoch
-// number first.
-func (e Epoch) After(first uint64, closings []*pbft.Closing) *Epoch {
-	for i, x := range closings {
-		if first+uint64(i) != e.Config.Epoch {
-			continue
-		}
-		conf, err := placement.Decode(x.Next)
-		if err != nil || conf.Follows(e.Members) != nil {
-			break
-		}
-		cfg, err := e.Config.Close(x, conf.Keys(), auth.Ed25519{})
-		if err != nil {
-			break
-		}
-		e.Config, e.Members, e.Chain = cfg, conf, append(e.Chain[:len(e.Chain):len(e.Chain)], x)
-	}
-	return &e
-}
+type Epoch = directory.Epoch
 
 // EpochsFile holds the closing certificates in a client or node directory.
 const (

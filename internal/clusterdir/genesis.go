@@ -63,12 +63,18 @@ type Genesis struct {
 	Created   string        `json:"created"`   // RFC 3339
 	Demo      bool          `json:"demo"`      // nodes may be told to misbehave
 	Protocol  int           `json:"protocol"`  // version with which the cluster was founded
-	Nodes     []GenesisNode `json:"nodes"`     // by id, 1 to 64
+	Nodes     []GenesisNode `json:"nodes"`     // by id; group 0 has the first 1 to 64
 	Clients   []string      `json:"clients"`   // public keys, hex: may use every keyspace
 	Operators []string      `json:"operators"` // public keys, hex: may change the cluster
 	Renewal   bool          `json:"renewal"`   // nodes may rotate their own keys
 	Params    GenesisParams `json:"params"`
 	Recovered *Recovered    `json:"recovered,omitempty"` // nil: the cluster began empty
+
+	// The remaining fields need protocol version 2.
+	Threshold  int                        `json:"threshold,omitempty"`  // operators that must sign a command; 0 means 1
+	Groups     []GenesisGroup             `json:"groups,omitempty"`     // empty: one group of all nodes
+	Settings   map[string]string          `json:"settings,omitempty"`   // as for `tagma config set`
+	Identities map[string]GenesisIdentity `json:"identities,omitempty"` // by key in Clients or Operators
 }
 
 // GenesisNode is one member.
@@ -77,6 +83,8 @@ type GenesisNode struct {
 	Key     string `json:"key"`     // public key, hex
 	Address string `json:"address"` // host:port
 	Zone    string `json:"zone"`    // failure domain; may be empty
+
+	Organisation string `json:"organisation,omitempty"` // that runs it
 }
 
 // GenesisParams are pbft.Params with units. All are explicit, so that new defaults in
@@ -251,8 +259,8 @@ func (g *Genesis) check() error {
 	if _, err := time.Parse(time.RFC3339, g.Created); err != nil {
 		return fmt.Errorf("created: %w", err)
 	}
-	if !quorum.Size(len(g.Nodes)).Valid() {
-		return fmt.Errorf("a group has 1 to %d nodes, not %d", quorum.MaxN, len(g.Nodes))
+	if !quorum.Size(len(g.firstGroup())).Valid() {
+		return fmt.Errorf("a group has 1 to %d nodes, not %d", quorum.MaxN, len(g.firstGroup()))
 	}
 	if len(g.Clients) > maxPrincipals || len(g.Operators) > maxPrincipals {
 		return fmt.Errorf("more than %d clients or operators", maxPrincipals)
@@ -265,7 +273,10 @@ func (g *Genesis) check() error {
 			return err
 		}
 	}
-	return g.Params.check(quorum.Size(len(g.Nodes)))
+	if _, err := Founding(g); err != nil {
+		return err
+	}
+	return g.Params.check(quorum.Size(len(g.firstGroup())))
 }
 
 func (g *Genesis) checkKeys() error {
@@ -358,7 +369,7 @@ func (g *Genesis) Config() (*pbft.Config, error) {
 		return nil, err
 	}
 	c := &pbft.Config{Cluster: g.ID(), Params: g.Params.Params()}
-	for _, n := range g.Nodes {
+	for _, n := range g.firstGroup() {
 		key, err := ParseKey(n.Key)
 		if err != nil {
 			return nil, err
@@ -391,7 +402,7 @@ func (g *Genesis) Principals() (map[auth.PublicKey]bool, error) {
 // First returns the configuration of the first epoch.
 func (g *Genesis) First() (*placement.Configuration, error) {
 	c := &placement.Configuration{}
-	for i, n := range g.Nodes {
+	for i, n := range g.firstGroup() {
 		key, err := ParseKey(n.Key)
 		if err != nil {
 			return nil, fmt.Errorf("node %d: %w", i, err)

@@ -82,13 +82,18 @@ func (c *Config) Close(x *Closing, members []auth.PublicKey, v auth.Verifier) (*
 	next := *c
 	next.Epoch, next.Members, next.Base = c.Epoch+1, members, s.Checkpoint
 	next.Base.Mark, next.Before = wire.Digest{}, c
+	next.Offset = c.NextOffset(members)
+	return &next, nil
+}
+
+// NextOffset returns the Offset of the next epoch, which has the given members.
+func (c *Config) NextOffset(members []auth.PublicKey) uint64 {
 	for i := range members { // a newcomer has no state yet and would be a poor first primary
 		if id := (int(c.Offset%uint64(len(c.Members))) + i) % len(members); id < len(c.Members) && members[id] == c.Members[id] {
-			next.Offset = uint64(id)
-			break
+			return uint64(id)
 		}
 	}
-	return &next, nil
+	return c.Offset
 }
 
 // EncodeEpoch writes what Close found out, for this replica's own log.

@@ -1,0 +1,164 @@
+package codec
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Value is a type that lists its fields.
+type Value interface{ Code(*Coder) }
+
+// Coder writes or reads the fields that it is shown. Writing never changes them.
+type Coder struct {
+	reading bool
+	w       wire.Writer
+	r       wire.Reader
+}
+
+// Encode returns the encoding of v.
+func Encode(v Value) []byte {
+	var c Coder
+	v.Code(&c)
+	return c.w.B
+}
+
+// Decode fills v, which must be zero. The error is wire.ErrMalformed.
+func Decode(raw []byte, v Value) error {
+	c := Coder{reading: true, r: wire.NewReader(raw)}
+	v.Code(&c)
+	return c.r.Done()
+}
+
+// MustDecode is Decode for bytes that this program wrote or a quorum certified.
+func MustDecode(raw []byte, v Value) {
+	if err := Decode(raw, v); err != nil {
+		panic(fmt.Sprintf("codec: a trusted %T does not decode", v))
+	}
+}
+
+// Reading reports whether the Coder decodes.
+func (c *Coder) Reading() bool { return c.reading }
+
+// Require fails the decoding unless ok.
+func (c *Coder) Require(ok bool) {
+	if c.reading && !ok {
+		c.r.Fail()
+	}
+}
+
+// Numbers codes integers as eight bytes each.
+func Numbers[T ~int | ~int64 | ~uint64](c *Coder, fields ...*T) {
+	for _, v := range fields {
+		if c.reading {
+			*v = T(c.r.U64())
+		} else {
+			c.w.U64(uint64(*v))
+		}
+	}
+}
+
+// Number codes one integer, as an element of a List.
+func Number[T ~int | ~int64 | ~uint64](v *T, c *Coder) { Numbers(c, v) }
+
+// Enum codes a byte that is below end.
+func Enum[T ~uint8](c *Coder, v *T, end T) {
+	if !c.reading {
+		c.w.U8(uint8(*v))
+	} else if *v = T(c.r.U8()); *v >= end {
+		*v = 0
+		c.r.Fail()
+	}
+}
+
+// Bools codes one byte each.
+func (c *Coder) Bools(fields ...*bool) {
+	for _, v := range fields {
+		if c.reading {
+			*v = c.r.Bool()
+		} else {
+			c.w.Bool(*v)
+		}
+	}
+}
+
+// Hash codes a digest or a public key.
+func Hash[T ~[32]byte](v *T, c *Coder) {
+	if c.reading {
+		*v = T(c.r.Digest())
+	} else {
+		c.w.Raw((*v)[:])
+	}
+}
+
+// Bytes codes at most limit bytes. Empty decodes as nil.
+func (c *Coder) Bytes(v *[]byte, limit int) {
+	if c.reading {
+		*v = append([]byte(nil), c.r.Bytes(limit)...)
+	} else {
+		c.w.Bytes(*v)
+	}
+}
+
+// String codes at most limit arbitrary bytes.
+func (c *Coder) String(v *string, limit int) {
+	if c.reading {
+		*v = string(c.r.Bytes(limit))
+	} else {
+		c.w.Bytes([]byte(*v))
+	}
+}
+
+// MaxText bounds a text field, in bytes.
+const MaxText = 255
+
+// Text codes single lines that are safe to print.
+func (c *Coder) Text(fields ...*string) {
+	for _, v := range fields {
+		c.String(v, MaxText)
+		c.Require(utf8.ValidString(*v) && !strings.ContainsFunc(*v, func(r rune) bool { return !strconv.IsPrint(r) }))
+	}
+}
+
+// List codes at most limit elements. Memory grows with the bytes read, not with the count claimed.
+func List[S ~[]T, T any](c *Coder, list *S, limit int, code func(*T, *Coder)) {
+	if !c.reading {
+		c.w.U32(uint32(len(*list)))
+		for i := range *list {
+			code(&(*list)[i], c)
+		}
+		return
+	}
+	count := c.r.U32()
+	for c.Require(uint64(count) <= uint64(limit)); count > 0 && c.r.Err() == nil; count-- {
+		*list = append(*list, *new(T))
+		code(&(*list)[len(*list)-1], c)
+	}
+}
+
+// Tagged is one of several types that a number tells apart.
+type Tagged interface {
+	Value
+	Tag() uint8
+}
+
+// Union codes one of the types that zero returns, by its tag.
+func Union[T Tagged](c *Coder, v *T, zero func() []T) {
+	if !c.reading {
+		c.w.U8((*v).Tag())
+		(*v).Code(c)
+		return
+	}
+	tag := c.r.U8()
+	for _, candidate := range zero() {
+		if candidate.Tag() == tag {
+			*v = candidate
+			candidate.Code(c)
+			return
+		}
+	}
+	c.r.Fail()
+}

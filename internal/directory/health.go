@@ -1,0 +1,45 @@
+package directory
+
+// Health is an opinion on a node. It takes effect once a quorum of group 0 shares it.
+type Health uint8
+
+// Opinions.
+const (
+	Up Health = iota
+	Down
+	Evict
+)
+
+// Accepts reports whether an opinion would change a node at an agreed time. An
+// eviction waits while it could not be repaired, while too many others are under
+// way, and while so many nodes are down that the network is the likelier cause.
+func (h *Head) Accepts(n *Node, opinion Health, s *Settings, now int64) bool {
+	c, down := h.Census, n.DownSince != 0
+	switch {
+	case n.State == Removed:
+		return false
+	case opinion == Evict:
+		return down && n.State == Active && now-n.DownSince >= s.EvictAfter &&
+			c.Active > h.GroupSize && c.Evicting < max(1, c.Active/100) && 3*c.Down <= c.Active
+	}
+	return opinion == Up && down || opinion == Down && !down
+}
+
+// SetHealth applies an opinion that a quorum shares.
+func (d *Directory) SetHealth(id int, opinion Health) {
+	n := d.Node(id)
+	if n == nil || !d.Head().Accepts(n, opinion, &d.Policy().Settings, d.now) {
+		return
+	}
+	switch n.Verdicts++; opinion {
+	case Down:
+		n.DownSince = d.now
+	case Evict:
+		n.State = Evicted
+	case Up:
+		if n.DownSince = 0; n.State == Evicted {
+			n.State = Active
+		}
+	}
+	d.updateNode(n)
+}

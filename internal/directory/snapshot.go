@@ -1,0 +1,95 @@
+package directory
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
+
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// Snapshot is one version of the directory, decoded. It is immutable and safe to share.
+type Snapshot struct {
+	Version uint64 // 0: derived from the genesis, and not certified
+	Head    *Head
+	Policy  *Policy
+	Nodes   []*Node  // by ID
+	Groups  []*Group // by ID; nil for a retired group
+}
+
+// With returns the snapshot after trusted rows have changed.
+func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
+	s.Version, s.Nodes, s.Groups = version, slices.Clone(s.Nodes), slices.Clone(s.Groups)
+	for _, r := range rows {
+		switch r.Key[0] {
+		case HeadRow[0]:
+			s.Head = decodeRow[Head](r.Value)
+		case PolicyRow[0]:
+			s.Policy = decodeRow[Policy](r.Value)
+		case 'n':
+			s.Nodes = setByID(s.Nodes, r.Key, decodeRow[Node](r.Value))
+		case 'g':
+			s.Groups = setByID(s.Groups, r.Key, decodeRow[Group](r.Value))
+		}
+	}
+	return &s
+}
+
+func setByID[T Node | Group](list []*T, key string, v *T) []*T {
+	id := int(binary.BigEndian.Uint64([]byte(key[1:])))
+	list = append(list, make([]*T, max(0, id+1-len(list)))...)
+	list[id] = v
+	return list
+}
+
+// Node returns a node, or nil.
+func (s *Snapshot) Node(id int) *Node {
+	if id < 0 || id >= len(s.Nodes) {
+		return nil
+	}
+	return s.Nodes[id]
+}
+
+// Group returns a group, or nil.
+func (s *Snapshot) Group(id uint64) *Group {
+	if id >= uint64(len(s.Groups)) {
+		return nil
+	}
+	return s.Groups[id]
+}
+
+// LiveGroups returns the groups that are not retired, by ascending ID.
+func (s *Snapshot) LiveGroups() []*Group {
+	return slices.DeleteFunc(slices.Clone(s.Groups), func(g *Group) bool { return g == nil })
+}
+
+// Owner returns the group that owns a keyspace. It scans all groups.
+func (s *Snapshot) Owner(keyspace []byte) *Group {
+	if bytes.Equal(keyspace, pbft.ClusterKeyspace) {
+		return s.Groups[0]
+	}
+	position := Position(keyspace)
+	return s.Groups[slices.IndexFunc(s.Groups, func(g *Group) bool { return g != nil && g.Ranges.Has(position) })]
+}
+
+// spreadFanout is how many nodes outside its groups a node tells of a new version.
+const spreadFanout = 8
+
+// Audience returns the nodes that one node tells of this version, ascending: its group
+// peers, and some chosen by hash, so that no set of liars can keep cutting a node off.
+func (s *Snapshot) Audience(self int) (ids []int) {
+	for _, group := range s.Nodes[self].Groups {
+		ids = append(ids, s.Groups[group].Involved()...)
+	}
+	seed := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(NodeRow(self)), s.Version))
+	for i := range spreadFanout {
+		id := int(binary.BigEndian.Uint32(seed[4*i:]) % uint32(len(s.Nodes)))
+		for tries := 0; tries < 64 && (s.Nodes[id].State == Removed || slices.Contains(ids, id)); tries++ {
+			id = (id + 1) % len(s.Nodes)
+		}
+		ids = append(ids, id)
+	}
+	slices.Sort(ids)
+	return slices.DeleteFunc(slices.Compact(ids), func(id int) bool { return id == self || s.Nodes[id].State == Removed })
+}

@@ -1,0 +1,113 @@
+package directory
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+)
+
+// Report records a newer status of a group, and asks for what follows from it.
+func (d *Directory) Report(id uint64, s Status) {
+	g := d.Group(id)
+	if g == nil || s.Number <= g.Status.Number {
+		return
+	}
+	g.Status = s
+	if step := g.Orders.Step; step.Pending() && s.Step >= step.Number {
+		if s.Epoch == step.Next.Members.Epoch {
+			g.Offset = g.Config(&pbft.Config{}).NextOffset(step.Next.Members.Keys())
+			g.Seats = step.Next
+		}
+		g.Orders.Step = Step{Number: step.Number}
+	}
+	d.steer(g)
+	if g.Orders.Move.Number != 0 {
+		d.advanceMove(g.Orders.Move)
+	}
+}
+
+// steer stores a group with the next step towards its wanted members. A pending step
+// that no longer leads there is not replaced: the group may already have taken it.
+func (d *Directory) steer(g *Group) {
+	next, step := d.nextStep(g), &g.Orders.Step
+	switch {
+	case step.Pending():
+		if next.Pending() && next.Next.Members.Digest() == step.Next.Members.Digest() {
+			step.Urgent = step.Urgent || next.Urgent
+		} else {
+			step.Drop = true
+		}
+	case next.Pending():
+		next.Number = step.Number + 1
+		*step = next
+	default:
+		g.Want = nil
+	}
+	d.putGroup(g)
+}
+
+// nextStep returns the one change of a seat that should come next, if any.
+func (d *Directory) nextStep(g *Group) Step {
+	old := g.Seats.Members
+	members := &placement.Configuration{Epoch: old.Epoch + 1, Previous: old.Digest(), Nodes: slices.Clone(old.Nodes)}
+	ids := slices.Clone(g.Seats.Nodes)
+	leaver, failed := -1, false
+	for seat, id := range ids {
+		n := d.Node(id)
+		if n.Node != old.Nodes[seat] {
+			members.Nodes[seat] = n.Node
+			return Step{Next: Seats{members, ids}, Urgent: true}
+		}
+		if g.Want != nil && !slices.Contains(g.Want, id) && !failed {
+			leaver, failed = seat, n.DownSince != 0
+		}
+	}
+	switch joiners, last := without(g.Want, ids), len(ids)-1; {
+	case len(joiners) > 0 && leaver >= 0 && last > 0: // a group of one grows first, so that a member stays
+		members.Nodes[leaver], ids[leaver] = d.Node(joiners[0]).Node, joiners[0]
+		return Step{Next: Seats{members, ids}, Urgent: failed}
+	case len(joiners) > 0:
+		members.Nodes, ids = append(members.Nodes, d.Node(joiners[0]).Node), append(ids, joiners[0])
+	case leaver >= 0:
+		members.Nodes[leaver], ids[leaver] = members.Nodes[last], ids[last]
+		members.Nodes, ids = members.Nodes[:last], ids[:last]
+	default:
+		return Step{}
+	}
+	return Step{Next: Seats{members, ids}}
+}
+
+// updateNode stores a node and lets its groups follow.
+func (d *Directory) updateNode(n *Node) {
+	d.putNode(n)
+	for _, id := range n.Groups {
+		d.steer(d.Group(id))
+	}
+}
+
+// advanceMove records what the two groups of a move have decided.
+func (d *Directory) advanceMove(m Move) {
+	source, target := d.Group(m.Source), d.Group(m.Target)
+	is := func(g *Group, p Phase) bool { return g.Status.Move == m.Number && g.Status.Phase == p }
+	switch {
+	case m.Stage == Cancelled || m.Stage == Moved:
+		if is(source, Clean) && is(target, Clean) {
+			m = Move{}
+		}
+	case is(target, Open):
+		m.Stage = Moved
+		source.Ranges, target.Ranges = source.Ranges.Without(m.Ranges), target.Ranges.Union(m.Ranges)
+	case is(source, Aborted):
+		m.Stage = Cancelled
+	case is(target, Aborted):
+		m.Stage = Cancelling
+	}
+	d.putMove(m, source, target)
+}
+
+func (d *Directory) putMove(m Move, source, target *Group) {
+	source.Orders.Move, target.Orders.Move = m, m
+	d.putGroup(source)
+	d.putGroup(target)
+}
