@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/url"
 	"slices"
@@ -23,6 +24,7 @@ const defaultListen = "127.0.0.1:2379"
 
 func (a *app) gatewayCmd() *cobra.Command {
 	var at address
+	var monitoring gatewayMonitoring
 	var retention time.Duration
 	cmd := &cobra.Command{
 		Use:   "gateway",
@@ -46,25 +48,12 @@ needs --user with a user who has the root role.`,
 				return usage("use a duration such as 24h, or omit the flag to keep all history", "--auto-compaction-retention %v is too short", retention)
 			}
 			collectLess()
-			return a.with(func(c *client.Client) error {
-				g, l, err := newGateway(c, at)
-				if err != nil {
-					return err
-				}
-				fmt.Fprintf(a.err, "serving etcd's API for keyspace %q at %s; Ctrl-C stops\n", a.keyspace, l.Addr())
-				if !at.here() {
-					fmt.Fprintln(a.err, "warning: this gateway serves other hosts and could lie to all of them if compromised; one gateway per host is safer")
-				}
-				defer context.AfterFunc(cmd.Context(), g.Close)()
-				go a.accuse(cmd.Context(), c)
-				if retention > 0 {
-					go gateway.Forget(cmd.Context(), c, retention, func(err error) { fmt.Fprintln(a.err, "auto-compaction failed:", err) })
-				}
-				return g.Serve(l)
-			})
+			return a.serveGateway(cmd.Context(), at, retention, monitoring)
 		},
 	}
 	a.clusterFlags(cmd, gateway.Timeout)
+	addConfigFlag(cmd)
+	monitoring.bind(cmd)
 	f := cmd.Flags()
 	f.StringVar(&at.listen, "listen", defaultListen, "`address` to listen on; port 0 picks a free port")
 	f.DurationVar(&retention, "auto-compaction-retention", 0, "compact history older than this, e.g. 24h (0 disables)")
@@ -76,7 +65,7 @@ needs --user with a user who has the root role.`,
 }
 
 // accuse says of every replica that it lied, once, as soon as that is known.
-func (a *app) accuse(ctx context.Context, c *client.Client) {
+func accuse(ctx context.Context, c *client.Client, log *slog.Logger) {
 	look := time.NewTicker(time.Second)
 	defer look.Stop()
 	for said := []int(nil); ; {
@@ -88,7 +77,7 @@ func (a *app) accuse(ctx context.Context, c *client.Client) {
 		for _, id := range c.Suspects() {
 			if !slices.Contains(said, id) {
 				said = append(said, id)
-				fmt.Fprintf(a.err, "replica %d contradicted f+1 others; clients got the right answer; see `tagma status`\n", id)
+				log.Warn(fmt.Sprintf("replica %d contradicted f+1 others; clients got the right answer; see `tagma status`", id), "replica", id)
 			}
 		}
 	}

@@ -223,6 +223,9 @@ Exit codes:
 			if err := fromEnvironment(cmd); err != nil {
 				return err
 			}
+			if err := fromConfigFile(cmd); err != nil {
+				return err
+			}
 			a.timeout = client.DefaultTimeout
 			if timeout, err := cmd.Flags().GetDuration("timeout"); err == nil {
 				a.timeout = timeout

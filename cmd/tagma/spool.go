@@ -2,8 +2,8 @@ package main
 
 import (
 	"bytes"
-	"fmt"
 	"io"
+	"log/slog"
 	"sync/atomic"
 	"time"
 )
@@ -18,12 +18,13 @@ type spool struct {
 
 const spoolLines = 4096 // that wait
 
-func newSpool(to io.Writer) *spool {
+// newSpool reports dropped lines to direct, which must not write to the spool.
+func newSpool(to io.Writer, direct *slog.Logger) *spool {
 	s := &spool{lines: make(chan []byte, spoolLines), written: make(chan struct{}, 1)}
 	go func() {
 		for line := range s.lines {
 			if n := s.dropped.Swap(0); n > 0 {
-				fmt.Fprintf(to, "%d log lines were dropped because the output was blocked\n", n)
+				direct.Warn("log lines were dropped because the output was blocked", "lines", n)
 			}
 			if line != nil {
 				to.Write(line)

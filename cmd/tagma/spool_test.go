@@ -3,13 +3,14 @@ package main
 import (
 	"fmt"
 	"io"
+	"log/slog"
 	"strings"
 	"testing"
 )
 
 func TestLogThatNobodyReads(t *testing.T) {
 	r, w := io.Pipe()
-	log := newSpool(w)
+	log := newSpool(w, slog.New(slog.NewTextHandler(w, nil)))
 	for i := range 3 * spoolLines { // ends, though nobody reads
 		fmt.Fprintf(log, "line %d\n", i)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"log/slog"
 	"net"
 	"os"
 	"os/exec"
@@ -14,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -23,10 +21,17 @@ import (
 	"github.com/tagma-db/tagma/quorum"
 )
 
+// startFlags are the flags of start.
+type startFlags struct {
+	options           node.Options
+	byzantine, budget string
+	addresses         []string
+	logs              logFlags
+	identity          mountedIdentity
+}
+
 func (a *app) startCmd() *cobra.Command {
-	var byzantine, listen, monitor, level, budget string
-	var addresses []string
-	var renew time.Duration
+	var s startFlags
 	cmd := &cobra.Command{
 		Use:   "start NODE-DIR",
 		Short: "Run a node in the foreground",
@@ -39,49 +44,65 @@ It refuses a copy of a running node, and a node of a cluster with a custom state
 machine: start that one with its own program.`,
 		Example: `  tagma start shop/node-0
   tagma start shop/node-0 --monitor 127.0.0.1:9100     # /metrics /livez /readyz /debug/state /debug/pprof/
+  tagma start shop/node-0 --metrics :7401 --log-format json
+  tagma start --config /etc/tagma/node.yaml
   tagma start shop/node-0 --address 0=10.0.0.5:7400 --address 2=gate.example.org:7402   # behind a port forward
   tagma start test/node-2 --byzantine lie              # demo clusters only`,
-		Args: args(1, 1, "a node directory"),
+		Args: args(0, 1, "a node directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o := node.Options{Dir: filepath.Clean(args[0]), Listen: listen, Monitor: monitor, Renew: renew, Idle: debug.FreeOSMemory}
-			var err error
-			if o.Addresses, err = parseAddresses(addresses); err != nil {
-				return err
+			if len(args) == 1 {
+				s.options.Dir = args[0]
+			} else if s.options.Dir == "" {
+				return usage("give it as an argument or with --data-dir; see `tagma start --help`", "tagma start takes a node directory")
 			}
-			var severity slog.Level
-			if err := severity.UnmarshalText([]byte(level)); err != nil {
-				return usage("choose debug, info, warn or error", "unknown --log-level %q", level)
-			}
-			signal.Ignore(syscall.SIGPIPE) // who read the log may have ended
-			log := newSpool(a.err)
-			o.Log = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: severity}))
-			if byzantine != "" {
-				if err := checkByzantine(byzantine, o.Dir); err != nil {
-					return err
-				}
-				o.Behave = behave(byzantine)
-			}
-			if o.Memory, err = limitMemory(budget); err != nil {
-				return err
-			}
-			defer log.flush()
-			program := installedPath()
-			o.Renewed = func() {
-				log.flush()
-				err := syscall.Exec(program, os.Args, os.Environ())
-				o.Log.Error("cannot run the installed binary; continuing with the running one", "path", program, "error", err)
-			}
-			return runNode(cmd.Context(), o)
+			return a.startNode(cmd.Context(), s)
 		},
 	}
-	cmd.Flags().StringVar(&byzantine, "byzantine", "", "misbehave: "+behaviourList())
-	cmd.Flags().StringArrayVar(&addresses, "address", nil, "override a node's registered address with `ID=HOST:PORT`; for this node, listen there; may be repeated")
-	cmd.Flags().StringVar(&listen, "listen", "", "`HOST:PORT` to bind, such as :7400 for all interfaces (default: the node's address)")
-	cmd.Flags().StringVar(&budget, "memory", "", "memory budget, a `size` such as 512MiB or 4GiB; at most 3/4 of a cgroup limit is used (default 1GiB)")
-	cmd.Flags().StringVar(&monitor, "monitor", "", "loopback `address` for metrics and health; empty for none")
-	cmd.Flags().DurationVar(&renew, "renew", 0, "rotate the node's key and restart from the installed binary at this `interval`, e.g. 168h (0 disables)")
-	cmd.Flags().StringVar(&level, "log-level", "info", "least `severity` logged: debug, info, warn or error")
+	addConfigFlag(cmd)
+	s.logs.bind(cmd.Flags())
+	s.identity.bind(cmd.Flags())
+	cmd.Flags().StringVar(&s.options.Dir, "data-dir", "", "the node's `directory`, if NODE-DIR is omitted")
+	cmd.Flags().StringVar(&s.options.Metrics, "metrics", "", "`HOST:PORT` for metrics and health checks only, without authentication; may be remote")
+	cmd.Flags().StringVar(&s.byzantine, "byzantine", "", "misbehave: "+behaviourList())
+	cmd.Flags().StringArrayVar(&s.addresses, "address", nil, "override a node's registered address with `ID=HOST:PORT`; for this node, listen there; may be repeated")
+	cmd.Flags().StringVar(&s.options.Listen, "listen", "", "`HOST:PORT` to bind, such as :7400 for all interfaces (default: the node's address)")
+	cmd.Flags().StringVar(&s.budget, "memory", "", "memory budget, a `size` such as 512MiB or 4GiB; at most 3/4 of a cgroup limit is used (default 1GiB)")
+	cmd.Flags().StringVar(&s.options.Monitor, "monitor", "", "loopback `address` for metrics, health checks and pprof; empty for none")
+	cmd.Flags().DurationVar(&s.options.Renew, "renew", 0, "rotate the node's key and restart from the installed binary at this `interval`, e.g. 168h (0 disables)")
 	return cmd
+}
+
+func (a *app) startNode(ctx context.Context, s startFlags) error {
+	signal.Ignore(syscall.SIGPIPE) // the log's reader may exit
+	log, flush, err := a.openLog(s.logs)
+	if err != nil {
+		return err
+	}
+	defer flush()
+	o := s.options
+	o.Dir, o.Log, o.Idle = filepath.Clean(o.Dir), log, debug.FreeOSMemory
+	if o.Addresses, err = parseAddresses(s.addresses); err != nil {
+		return err
+	}
+	if err := s.identity.install(o.Dir, log); err != nil {
+		return err
+	}
+	if s.byzantine != "" {
+		if err := checkByzantine(s.byzantine, o.Dir); err != nil {
+			return err
+		}
+		o.Behave = behave(s.byzantine)
+	}
+	if o.Memory, err = limitMemory(s.budget); err != nil {
+		return err
+	}
+	program := installedPath()
+	o.Renewed = func() {
+		flush()
+		err := syscall.Exec(program, os.Args, os.Environ())
+		log.Error("cannot run the installed binary; continuing with the running one", "path", program, "error", err)
+	}
+	return runNode(ctx, o)
 }
 
 // checkByzantine refuses an unknown behaviour, and any behaviour outside a demo cluster.

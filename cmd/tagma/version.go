@@ -1,6 +1,7 @@
 package main
 
 import (
+	"regexp"
 	"runtime"
 	"runtime/debug"
 
@@ -39,6 +40,9 @@ func (a *app) versionCmd() *cobra.Command {
 	}
 }
 
+// pseudoVersion matches the timestamp and commit in the version of an untagged module.
+var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})$`)
+
 func readVersions() versions {
 	v := versions{Version: "unknown", Commit: "unknown", Wire: wireVersion, Protocol: client.NewestProtocol(),
 		Genesis: client.GenesisFormat, Go: runtime.Version() + " " + runtime.GOOS + "/" + runtime.GOARCH}
@@ -47,6 +51,9 @@ func readVersions() versions {
 		return v
 	}
 	v.Version = build.Main.Version
+	if m := pseudoVersion.FindStringSubmatch(v.Version); m != nil { // `go install` records no VCS settings
+		v.Commit = m[1]
+	}
 	modified := false
 	for _, s := range build.Settings {
 		switch s.Key {

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/tagma-db/tagma/internal/input"
+)
+
+const (
+	configFlag    = "config"
+	maxConfigFile = 64 << 10 // bytes
+)
+
+func addConfigFlag(cmd *cobra.Command) {
+	cmd.Flags().String(configFlag, "", "YAML `file` whose keys are flag names; flags and environment variables override it")
+}
+
+// fromConfigFile sets the flags that are still unset from the file named by --config.
+func fromConfigFile(cmd *cobra.Command) error {
+	flag := cmd.Flags().Lookup(configFlag)
+	if flag == nil || flag.Value.String() == "" {
+		return nil
+	}
+	path := flag.Value.String()
+	text, err := input.ReadText(path, maxConfigFile)
+	if err != nil {
+		return usage("check the file given with --config", "cannot read the configuration: %v", err)
+	}
+	if err := applyConfig(cmd, text); err != nil {
+		return usage(fmt.Sprintf("correct the file; see `%s --help`", cmd.CommandPath()), "%s: %v", path, err)
+	}
+	return nil
+}
+
+func applyConfig(cmd *cobra.Command, text []byte) error {
+	entries, err := parseMapping(text)
+	if err != nil {
+		return err
+	}
+	known := slices.DeleteFunc(flagNames(cmd), func(name string) bool { return name == configFlag })
+	seen := map[string]bool{}
+	for entry := range slices.Chunk(entries, 2) {
+		name, line := entry[0].Value, entry[0].Line
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("line %d: unknown key %.64q (known keys: %s)", line, name, strings.Join(known, ", "))
+		}
+		if seen[name] {
+			return fmt.Errorf("line %d: duplicate key %q", line, name)
+		}
+		seen[name] = true
+		if err := setFromYAML(cmd.Flags(), name, entry[1]); err != nil {
+			return fmt.Errorf("line %d: %s: %w", line, name, err)
+		}
+	}
+	return nil
+}
+
+// parseMapping returns the alternating keys and values of the only non-empty YAML document.
+func parseMapping(text []byte) (entries []*yaml.Node, err error) {
+	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
+		var document yaml.Node
+		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
+			return entries, nil
+		} else if err != nil {
+			return nil, err
+		}
+		switch root := document.Content[0]; {
+		case root.Tag == "!!null":
+		case root.Kind != yaml.MappingNode:
+			return nil, fmt.Errorf("line %d: expected `key: value`", root.Line)
+		case entries != nil:
+			return nil, fmt.Errorf("line %d: only one YAML document is allowed", root.Line)
+		default:
+			entries = root.Content
+		}
+	}
+}
+
+// setFromYAML passes scalars to a flag as they are written, so that a keyspace
+// called 007 or no keeps its name.
+func setFromYAML(flags *pflag.FlagSet, name string, value *yaml.Node) error {
+	flag, values := flags.Lookup(name), []*yaml.Node{value}
+	if _, repeatable := flag.Value.(pflag.SliceValue); repeatable && value.Kind == yaml.SequenceNode {
+		values = value.Content
+	}
+	overridden := flag.Changed
+	for _, v := range values {
+		if v.Kind == yaml.AliasNode {
+			v = v.Alias
+		}
+		switch {
+		case v.Kind != yaml.ScalarNode:
+			return errors.New("expected a single value")
+		case v.Tag == "!!null":
+			return errors.New("the value is missing")
+		case !overridden:
+			if err := flags.Set(name, v.Value); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
