@@ -52,6 +52,7 @@ func (a *app) demoCmd() *cobra.Command {
 	var count int
 	var byzantine []string
 	var fresh bool
+	var founding foundingFlags
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Run a local demo cluster until Ctrl-C",
@@ -82,13 +83,14 @@ fault, stop a node with kill -9 or make one misbehave with --byzantine.`,
 				return err
 			}
 			if d.genesis == nil || fresh {
-				if err := d.create(count); err != nil {
+				if err := d.create(count, &founding); err != nil {
 					return err
 				}
 			}
 			return d.run(cmd.Context())
 		},
 	}
+	founding.register(cmd)
 	f := cmd.Flags()
 	f.StringVar(&dir, "dir", defaultDir, "`directory` of the cluster")
 	f.StringVar(&listen, "listen", defaultListen, "listen `address` of the etcd gateway; a free port is used if the default is busy")
@@ -131,20 +133,24 @@ func (d *demo) find() error {
 }
 
 // create makes a new cluster, in place of the demo's that was found.
-func (d *demo) create(count int) error {
+func (d *demo) create(count int, founding *foundingFlags) error {
+	addresses, err := d.ports.freeAddresses(count)
+	if err != nil {
+		return err
+	}
+	g, err := plan("demo", true, addresses)
+	if err != nil {
+		return err
+	}
+	if err := founding.apply(g); err != nil {
+		return err
+	}
 	if d.genesis != nil {
 		if err := removeCluster(d.dir); err != nil {
 			return err
 		}
 	}
-	addresses, err := d.ports.freeAddresses(count)
-	if err != nil {
-		return err
-	}
-	if d.genesis, err = plan("demo", true, addresses); err != nil {
-		return err
-	}
-	d.genesis.Renewal = true
+	d.genesis, g.Renewal = g, true
 	return makeCluster(d.dir, d.genesis)
 }
 

@@ -29,6 +29,7 @@ func (a *app) initCmd() *cobra.Command {
 	var count, basePort, clients, version int
 	var members []string
 	var demo, renewal bool
+	var founding foundingFlags
 	cmd := &cobra.Command{
 		Use:   "init --dir D (--nodes N | --node HOST[:PORT][@ZONE] ...)",
 		Short: "Create the keys, genesis and directories of a new cluster",
@@ -57,6 +58,9 @@ Keep every key.pem secret: it is the credential of that node, client or operator
 			if err != nil {
 				return err
 			}
+			if err := founding.apply(g); err != nil {
+				return err
+			}
 			g.Renewal, g.Protocol = renewal, version
 			if g.Clients = make([]string, max(1, min(clients, maxClients))); len(g.Clients) != clients {
 				return usage(fmt.Sprintf("give 1 to %d", maxClients), "--clients is %d", clients)
@@ -67,6 +71,7 @@ Keep every key.pem secret: it is the credential of that node, client or operator
 			return a.tellCluster(dir, g)
 		},
 	}
+	founding.register(cmd)
 	f := cmd.Flags()
 	f.StringVar(&dir, "dir", "", "`directory` to create")
 	f.StringVar(&name, "name", "", "display `name` of the cluster (default: the directory's name)")
