@@ -20,6 +20,8 @@ type Group struct {
 	Ranges Ranges // that it owns
 	Orders Orders
 	Status Status // the last that it reported; Number 0: none
+
+	Merging bool // it gives its ranges to other groups, and is then retired
 }
 
 // Code implements codec.Value.
@@ -31,6 +33,7 @@ func (g *Group) Code(c *codec.Coder) {
 	g.Ranges.Code(c)
 	g.Orders.Code(c)
 	g.Status.Code(c)
+	c.Bools(&g.Merging)
 }
 
 // Config returns the recorded epoch as a client needs it, given any configuration of the cluster.

@@ -25,7 +25,7 @@ type Action interface {
 }
 
 func actions() []Action {
-	return []Action{&CreateGroup{}, &SetMembers{}, &StartMove{}, &CancelMove{}, &RetireGroup{}}
+	return []Action{&CreateGroup{}, &SetMembers{}, &StartMove{}, &CancelMove{}, &RetireGroup{}, &MergeGroup{}}
 }
 
 // Code implements codec.Value.
@@ -57,7 +57,7 @@ func (d *Directory) checkMembers(g *Group, ids []int) error {
 	for at, id := range ids {
 		n := d.Node(id)
 		if n == nil || slices.Index(ids, id) != at ||
-			!slices.Contains(g.Seats.Nodes, id) && (n.State != Active || len(n.Groups) >= MaxSeats || g.ID == 0 && !n.Eligible) {
+			!slices.Contains(g.Seats.Nodes, id) && (n.State != Active || len(n.Groups) >= MaxSeats && !slices.Contains(n.Groups, g.ID) || g.ID == 0 && !n.Eligible) {
 			return fmt.Errorf("node %d cannot join group %d", id, g.ID)
 		}
 	}
@@ -130,6 +130,8 @@ func (a *StartMove) apply(d *Directory) error {
 		return cmp.Or(errSource, errTarget)
 	case a.Source == a.Target:
 		return fmt.Errorf("group %d already owns it", a.Target)
+	case target.Merging:
+		return fmt.Errorf("group %d is being merged into other groups; choose another from `tagma group ls`", a.Target)
 	case source.Busy() || target.Busy():
 		return fmt.Errorf("group %d or %d is busy with another change; try again when `tagma group ls` shows none", a.Source, a.Target)
 	case d.now < d.Head().HoldUntil:
@@ -180,5 +182,24 @@ func (a *RetireGroup) apply(d *Directory) error {
 	}
 	d.changed[GroupRow(g.ID)] = nil
 	d.involve(g.ID, g.Involved(), nil)
+	return nil
+}
+
+// MergeGroup marks a group as Merging, so that later plans keep to the choice.
+type MergeGroup struct{ Group uint64 }
+
+func (*MergeGroup) Tag() uint8            { return 6 }
+func (a *MergeGroup) Code(c *codec.Coder) { codec.Numbers(c, &a.Group) }
+
+func (a *MergeGroup) apply(d *Directory) error {
+	g, err := d.existingGroup(a.Group)
+	if err != nil {
+		return err
+	}
+	if g.ID == 0 {
+		return errors.New("group 0 keeps the directory and cannot be merged")
+	}
+	g.Merging = true
+	d.putGroup(g)
 	return nil
 }

@@ -1,0 +1,74 @@
+package planner
+
+import (
+	"cmp"
+	"slices"
+)
+
+// repairGroups makes the changes of members that do not depend on rebalancing.
+// Groups with a failed member come first.
+func (c *cluster) repairGroups() {
+	canMerge := c.rebalance && slices.ContainsFunc(c.groups, func(g *group) bool { return c.canReceive(g) && g.row.Status.Number != 0 })
+	var urgent, planned []*group
+	for _, g := range c.groups {
+		switch {
+		case !g.available:
+		case slices.ContainsFunc(g.members, func(n *node) bool { return g.mustLose(n) && (!n.up() || !g.seated(n)) }):
+			urgent = append(urgent, g)
+		case canMerge && !g.counted && !g.first: // merging frees all its members
+		case len(g.members) != c.size || slices.ContainsFunc(g.members, g.mustLose):
+			planned = append(planned, g)
+		}
+	}
+	for _, g := range slices.Concat(urgent, planned) {
+		if !c.fits(1) || !g.row.Resizing() && !c.mayStart(1) {
+			continue
+		}
+		members := c.choose(g, c.size)
+		if len(members) < c.size {
+			members = c.choose(g, len(g.row.Seats.Nodes))
+		}
+		if len(members) != len(g.members) || len(without(members, g.members...)) > 0 {
+			c.setMembers(g, members)
+		}
+	}
+}
+
+// mustLose reports whether a wanted member has to be replaced.
+func (g *group) mustLose(n *node) bool { return !n.active() || !n.up() && !g.seated(n) }
+
+// choose returns up to size members, with as few changes as possible. A member
+// that should leave stays while no node can replace it.
+func (c *cluster) choose(g *group, size int) []*node {
+	members := slices.DeleteFunc(slices.Clone(g.members), g.mustLose)
+	for len(members) > size {
+		members = without(members, slices.MaxFunc(members, func(a, b *node) int {
+			return cmp.Or(trueFirst(a.up(), b.up()), trueFirst(g.seated(a), g.seated(b)),
+				cmp.Compare(c.pool.conflict(a, members), c.pool.conflict(b, members)), cmp.Compare(len(a.seats), len(b.seats)), cmp.Compare(a.ID, b.ID))
+		}))
+	}
+	current := c.lookup(g.row.Seats.Nodes)
+	slices.SortFunc(current, func(a, b *node) int {
+		return cmp.Or(trueFirst(a.up(), b.up()), trueFirst(a.active(), b.active()), cmp.Compare(a.ID, b.ID))
+	})
+	for _, n := range without(current, members...) {
+		if len(members) < size && !n.unfit() {
+			members = append(members, n)
+		}
+	}
+	members = c.fill(g, members, size)
+	members = append(members, without(current, members...)...)
+	return members[:min(size, len(members))]
+}
+
+// fill adds the best nodes until there are size members or no candidates.
+func (c *cluster) fill(g *group, members []*node, size int) []*node {
+	for len(members) < size {
+		n := c.pool.best(g, members)
+		if n == nil {
+			break
+		}
+		members = append(members, n)
+	}
+	return members
+}
