@@ -50,6 +50,7 @@ type Gateway struct {
 	members []*pb.Member      // the gateways, by ID, ascending
 	users   users
 	counts  counts
+	rpcs    rpcMetrics
 	grpc    *grpc.Server
 	http    *http.Server
 	ports   *splitter
@@ -69,6 +70,7 @@ func New(o Options) (*Gateway, error) {
 		grpc.ConnectionTimeout(5*time.Second), grpc.InTapHandle(g.ports.admit), grpc.UnaryInterceptor(g.ports.account),
 		grpc.NumStreamWorkers(workers), grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(64*window),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second}), // clients ask every 10 s
+		grpc.StatsHandler(&g.rpcs),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 2 * time.Hour, Timeout: 20 * time.Second, MaxConnectionIdle: maxIdle}),
 	)
 	pb.RegisterKVServer(g.grpc, &kvServer{g: g})

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -141,6 +142,9 @@ func (s *kvServer) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.Co
 		s.g.users.know(ctx, r.Revision)
 	}
 	_, header, err := execute[kv.CompactReply](ctx, s.g, kv.Compact{Revision: r.Revision})
+	if err == nil && r.Physical {
+		err = s.g.reclaim(ctx, (*client.Client).AwaitCompaction)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -40,21 +40,20 @@ func (s *maintenanceServer) Status(ctx context.Context, _ *pb.StatusRequest) (*p
 	for _, a := range alarms {
 		texts = append(texts, a.String())
 	}
-	return &pb.StatusResponse{Header: header, Version: version.Version, StorageVersion: format, Errors: texts,
-		DbSize: 1, DbSizeInUse: 1, // not known here, and etcdctl divides by it
-		Leader: s.g.members[0].ID, RaftTerm: s.g.header.RaftTerm, RaftIndex: uint64(header.Revision), RaftAppliedIndex: uint64(header.Revision)}, nil
+	return s.g.withSizes(ctx, &pb.StatusResponse{Header: header, Version: version.Version, StorageVersion: format, Errors: texts,
+		Leader: s.g.members[0].ID, RaftTerm: s.g.header.RaftTerm, RaftIndex: uint64(header.Revision), RaftAppliedIndex: uint64(header.Revision)}), nil
 }
 
-// Defragment has nothing to do: replicas keep their files in order themselves.
+// Defragment returns the disk space of compacted history on all replicas, which keep serving.
 func (s *maintenanceServer) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
 	header, err := s.g.allowed(ctx, kv.Root)
 	if err != nil {
 		return nil, err
 	}
-	return &pb.DefragmentResponse{Header: header}, nil
+	return answer(&pb.DefragmentResponse{Header: header}, s.g.reclaim(ctx, (*client.Client).Defragment))
 }
 
-// alarms are those that etcd knows. While replicas have no room for a put, there is NOSPACE:
+// alarms are those that etcd knows. While disks or the quota leave no room for a put, there is NOSPACE:
 // they are given one whose condition never holds, and refuse it by the rule for all. What
 // f+1 of them say counts, so a single one neither raises the alarm nor hides it.
 func (g *Gateway) alarms(ctx context.Context) ([]*pb.AlarmMember, error) {

@@ -191,6 +191,7 @@ func (n *Node) deliver(r transport.Received) bool {
 	}
 	key := r.From.Key()
 	if x := n.peers.current()[key]; x != nil {
+		n.monitor.etcd.received.Add(float64(len(r.Frame)))
 		if int(f.Author) == x.id {
 			n.peers.hear(x, r.From)
 		}

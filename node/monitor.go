@@ -34,7 +34,7 @@ type monitor struct {
 	links    *prometheus.CounterVec
 	junked   prometheus.Counter
 	sync     prometheus.Histogram
-	etcdSync prometheus.Histogram // the same under etcd's name and buckets
+	etcd     etcdMetrics
 	requests prometheus.Histogram
 	stops    []func() // one for each listener
 }
@@ -51,13 +51,12 @@ func newMonitor(state func(context.Context) (state, bool)) *monitor {
 			Help: "Frames that did not decode."}),
 		sync: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "tagma_log_sync_seconds",
 			Help: "Time of a log sync.", Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16)}),
-		etcdSync: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "etcd_disk_wal_fsync_duration_seconds",
-			Help: "Latency of a WAL sync.", Buckets: prometheus.ExponentialBuckets(0.001, 2, 14)}),
 		requests: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "tagma_request_duration_seconds",
 			Help: "Time from receiving an ordered request to replying to it.", Buckets: prometheus.ExponentialBuckets(0.00025, 2, 17)}),
 	}
-	m.registry.MustRegister(m.events, m.frames, m.links, m.junked, m.sync, m.etcdSync, m.requests,
+	m.registry.MustRegister(m.events, m.frames, m.links, m.junked, m.sync, m.requests,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.etcd = newEtcdMetrics(m.registry)
 	m.zeroCounters()
 	return m
 }
@@ -83,6 +82,7 @@ func (m *monitor) zeroCounters() {
 
 // sent counts a frame to another replica.
 func (m *monitor) sent(f *wire.Frame) {
+	m.etcd.sent.Add(float64(len(f.Raw())))
 	c := &m.kinds[f.Kind]
 	if *c == nil {
 		*c = m.frames.WithLabelValues(pbft.Kind(f.Kind).String())
@@ -105,7 +105,7 @@ func (m *monitor) junk() { m.junked.Inc() }
 
 func (m *monitor) synced(took time.Duration) {
 	m.sync.Observe(took.Seconds())
-	m.etcdSync.Observe(took.Seconds())
+	m.etcd.walSync.Observe(took.Seconds())
 }
 
 func (m *monitor) answered(took time.Duration) { m.requests.Observe(took.Seconds()) }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
@@ -23,7 +25,10 @@ func (a *app) compactionCmd() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.with(func(c *client.Client) error {
 				result, err := c.Execute(cmd.Context(), kv.Compact{Revision: revision})
-				if err != nil {
+				if err == nil && physical {
+					err = c.AwaitCompaction(cmd.Context())
+				}
+				if err != nil && !errors.Is(err, errors.ErrUnsupported) { // at protocol version 1, later writes delete it
 					return err
 				}
 				return a.tell(&jsonDone{a.header(c, result.Revision)}, "compacted revision %d", revision)
@@ -31,6 +36,6 @@ func (a *app) compactionCmd() *cobra.Command {
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
-	cmd.Flags().BoolVar(&physical, "physical", false, "ignored, for etcdctl compatibility; later writes reclaim the space")
+	cmd.Flags().BoolVar(&physical, "physical", false, "wait until the history is deleted and no longer counts against the quota")
 	return cmd
 }

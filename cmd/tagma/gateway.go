@@ -25,7 +25,7 @@ const defaultListen = "127.0.0.1:2379"
 func (a *app) gatewayCmd() *cobra.Command {
 	var at address
 	var monitoring gatewayMonitoring
-	var retention time.Duration
+	var compaction autoCompaction
 	cmd := &cobra.Command{
 		Use:   "gateway",
 		Short: "Serve etcd's v3 API for a keyspace",
@@ -41,14 +41,15 @@ needs --user with a user who has the root role.`,
   etcdctl --endpoints 127.0.0.1:2379 put greeting hello
   tagma gateway --dir /etc/tagma/client --keyspace registry --listen 127.0.0.1:12379
   tagma gateway --listen 10.0.0.7:2379 --cert gateway.pem --cert-key gateway.key --cacert clients.pem
-  tagma gateway --auto-compaction-retention 24h`,
+  tagma gateway --auto-compaction-retention 24h
+  tagma gateway --auto-compaction-mode revision --auto-compaction-retention 10000`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if retention != 0 && retention < time.Second {
-				return usage("use a duration such as 24h, or omit the flag to keep all history", "--auto-compaction-retention %v is too short", retention)
+			if err := compaction.resolve(); err != nil {
+				return err
 			}
 			collectLess()
-			return a.serveGateway(cmd.Context(), at, retention, monitoring)
+			return a.serveGateway(cmd.Context(), at, compaction, monitoring)
 		},
 	}
 	a.clusterFlags(cmd, gateway.Timeout)
@@ -56,7 +57,7 @@ needs --user with a user who has the root role.`,
 	monitoring.bind(cmd)
 	f := cmd.Flags()
 	f.StringVar(&at.listen, "listen", defaultListen, "`address` to listen on; port 0 picks a free port")
-	f.DurationVar(&retention, "auto-compaction-retention", 0, "compact history older than this, e.g. 24h (0 disables)")
+	compaction.addFlags(cmd)
 	f.StringArrayVar(&at.advertise, "advertise", nil, "client `URL` of this gateway (default: the listen address); repeat to list the keyspace's other gateways")
 	f.StringVar(&at.cert, "cert", "", "TLS certificate `file`; reloaded for each connection")
 	f.StringVar(&at.key, "cert-key", "", "private key `file` of --cert")

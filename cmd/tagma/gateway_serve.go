@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/gateway"
 	"github.com/tagma-db/tagma/internal/monitorhttp"
 )
 
@@ -26,7 +24,7 @@ func (m *gatewayMonitoring) bind(cmd *cobra.Command) {
 }
 
 // serveGateway runs a gateway and its background work until ctx ends.
-func (a *app) serveGateway(ctx context.Context, at address, retention time.Duration, m gatewayMonitoring) error {
+func (a *app) serveGateway(ctx context.Context, at address, compaction autoCompaction, m gatewayMonitoring) error {
 	log, flush, err := a.openLog(m.logs)
 	if err != nil {
 		return err
@@ -55,9 +53,7 @@ func (a *app) serveGateway(ctx context.Context, at address, retention time.Durat
 		}
 		defer context.AfterFunc(ctx, g.Close)()
 		go accuse(ctx, c, log)
-		if retention > 0 {
-			go gateway.Forget(ctx, c, retention, func(err error) { log.Error("auto-compaction failed: " + err.Error()) })
-		}
+		go compaction.run(ctx, c, func(err error) { log.Error("auto-compaction failed: " + err.Error()) })
 		return g.Serve(l)
 	})
 }

@@ -52,6 +52,7 @@ var honouredFields = map[string]func(*testing.T){
 	"AlarmRequest action alarm":                                   TestAlarm,
 	"LockRequest name lease":                                      TestLocksOfTheServer,
 	"UnlockRequest key":                                           TestLocksOfTheServer,
+	"CompactionRequest physical":                                  TestHeavySpaceComesBack,
 	"CampaignRequest name lease value":                            TestLocksOfTheServer,
 	"ProclaimRequest leader value":                                TestLocksOfTheServer,
 	"ResignRequest leader":                                        TestLocksOfTheServer,
@@ -62,7 +63,6 @@ var honouredFields = map[string]func(*testing.T){
 // ignoredFields have no effect, for the reason given.
 var ignoredFields = map[string]string{
 	"RangeRequest serializable":      "every read is linearizable, which is stronger",
-	"CompactionRequest physical":     "compacted revisions are unreadable at once; later writes reclaim their space in bounded steps",
 	"MemberListRequest linearizable": "the members are the gateway's own configuration, and a quorum is always consulted",
 	"AlarmRequest memberID":          "it selects the alarm to raise or disarm, and alarms start and end by themselves",
 	"LeaderKey name":                 "the key contains the election's name",

@@ -1,0 +1,67 @@
+package gateway
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// scrapeTimeout is how long a scrape waits for the cluster; Prometheus gives up after 10 s.
+const scrapeTimeout = 3 * time.Second
+
+// clusterMetrics asks the cluster at each scrape and exports the answers under etcd's
+// metric names. It omits what the cluster does not tell.
+type clusterMetrics struct{ c *client.Client }
+
+// Describe implements prometheus.Collector, as an unchecked one.
+func (clusterMetrics) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (m clusterMetrics) Collect(out chan<- prometheus.Metric) {
+	export := func(kind prometheus.ValueType, name, help string, value int64) {
+		out <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, nil, nil), kind, float64(value))
+	}
+	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
+	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
+	defer cancel()
+	var read sync.WaitGroup
+	defer read.Wait()
+	read.Go(func() {
+		var quorum int64
+		if now, err := m.c.Execute(ctx, kv.Access{Do: kv.AccessStatus}); err == nil {
+			quorum = 1
+			export(gauge, "etcd_debugging_mvcc_current_revision", "The keyspace's revision.", now.Revision)
+		}
+		export(gauge, "etcd_server_has_leader", "1 if a quorum answered a linearizable read for this scrape.", quorum)
+	})
+	u, err := m.c.Usage(ctx)
+	if err != nil {
+		return
+	}
+	export(gauge, "etcd_mvcc_db_total_size_in_bytes", "Size of the keyspace on one replica, with space that is not reclaimed yet.", totalSize(u))
+	export(gauge, "etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes that count against the keyspace's quota.", u.Bytes)
+	if u.QuotaBytes > 0 {
+		export(gauge, "etcd_server_quota_backend_bytes", "The keyspace's quota.", u.QuotaBytes)
+	}
+	export(counter, "etcd_server_leader_changes_seen_total", "View changes since the group's last membership change.", u.View)
+	export(gauge, "etcd_server_proposals_committed_total", "Batches that the group has committed and executed.", u.Executed)
+	export(gauge, "etcd_server_proposals_applied_total", "Batches that the group has executed.", u.Executed)
+}
+
+// totalSize is etcd's database size, which tools expect to be at least the size in use
+// although the disk holds it compressed.
+func totalSize(u client.Usage) int64 { return max(u.Bytes, u.DiskBytes) }
+
+// withSizes adds the keyspace's sizes to a Status. They are at least 1, since etcdctl
+// divides by them, and stay at that if fewer than f+1 replicas tell.
+func (g *Gateway) withSizes(ctx context.Context, r *pb.StatusResponse) *pb.StatusResponse {
+	u, _ := g.o.Client.Usage(ctx)
+	r.DbSize, r.DbSizeInUse, r.DbSizeQuota = max(totalSize(u), 1), max(u.Bytes, 1), u.QuotaBytes
+	return r
+}
