@@ -9,7 +9,7 @@ import (
 )
 
 // As is an operation on behalf of a user. Who signs its request must have logged in as
-// the user, or hold the user's key.
+// the user, hold the user's key, or have the delegate right.
 type As struct {
 	User string
 	Salt [16]byte // of the password that the user must still have; zero: whichever it is
@@ -101,6 +101,10 @@ func (s *store) judge(op Op) (Op, Code) {
 	if as, ok := op.(As); ok {
 		name, salt, op = as.User, as.Salt, as.Op
 	}
+	delegated := s.protocol >= 2 && (salt == DelegatedSalt() || s.delegate && salt == [16]byte{})
+	if delegated && !s.delegate {
+		name = ""
+	}
 	access, ok := op.(Access)
 	open := ok && access.Do.open()
 	switch {
@@ -111,12 +115,16 @@ func (s *store) judge(op Op) (Op, Code) {
 	}
 	u, ok := readUser(s.rows, name)
 	switch {
-	case !ok || !s.speaksFor(u, salt):
+	case delegated && !ok && !open:
+		return op, CodeDenied
+	case !delegated && (!ok || !s.speaksFor(u, salt)):
 		return op, CodeNotLoggedIn
 	case open || u.has(Root):
 		return op, CodeOK
 	}
-	s.rights, s.left = s.rightsOf(u), maxTxnRows
+	if s.rights, s.left = s.rightsOf(u), maxTxnRows; s.rights == nil {
+		return op, CodeTooManyRules
+	}
 	switch allowed := s.allows(u, op); {
 	case s.left < 0:
 		return op, CodeTooManyRows
@@ -226,8 +234,12 @@ type rights struct {
 	leased      bool  // all its keys are the user's
 }
 
-// maxRights is how many permissions of a user count, in the order of the roles.
+// maxRights is how many permissions of a user count, in the order of the roles,
+// under protocol 1.
 const maxRights = 1 << 12
+
+// maxRightsBytes bounds the encoded permissions of a user from protocol 2.
+const maxRightsBytes = 1 << 20
 
 // What takes as long as a scan over so many rows.
 const (
@@ -235,12 +247,15 @@ const (
 	loginRows = 512 // to check a signature
 )
 
+// rightsOf returns nil if the user has too many permissions.
 func (s *store) rightsOf(u user) *rights {
 	var r rights
+	size := 0
 roles:
 	for _, name := range u.roles {
 		for _, p := range readRole(s.rows, name) {
-			if len(r.read)+len(r.write) >= maxRights {
+			size += 4 + len(p.Key) + 4 + len(p.End) + 2
+			if size > maxRightsBytes || s.protocol < 2 && len(r.read)+len(r.write) >= maxRights {
 				break roles
 			}
 			if p.Read {
@@ -252,6 +267,9 @@ roles:
 		}
 	}
 	machine.Pay(s.rows, rightRows*(len(r.read)+len(r.write)))
+	if size > maxRightsBytes {
+		return nil
+	}
 	r.read, r.write = r.read.merged(), r.write.merged()
 	return &r
 }

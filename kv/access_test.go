@@ -19,6 +19,9 @@ type guarded struct {
 	rows   *memRows
 	client auth.PublicKey
 	now    int64
+
+	protocol int
+	delegate bool
 }
 
 // do has an operation done, for a user unless the name is empty.
@@ -28,7 +31,7 @@ func (g *guarded) do(user string, op kv.Op) kv.Result {
 		op = kv.As{User: user, Op: op}
 	}
 	writes := g.rows.writes
-	raw := kv.Machine{}.Execute(g.rows, machine.Call{Keyspace: []byte("k"), Principal: g.client, Time: g.now, Op: op.Encode()})
+	raw := kv.Machine{}.Execute(g.rows, machine.Call{Keyspace: []byte("k"), Principal: g.client, Time: g.now, Protocol: g.protocol, Delegate: g.delegate, Op: op.Encode()})
 	result, err := kv.DecodeResult(raw)
 	if err != nil {
 		g.Fatalf("the result of %+v does not decode", op)

@@ -41,7 +41,7 @@ const (
 	CodeNoRoot          Code = 29 // to enable access rules, a user root who can log in is needed
 	CodeRootWithoutRole Code = 30
 	CodeNeedsRoot       Code = 31 // would leave the rules without a root, or a permission without keys
-	CodeTooManyRules    Code = 32 // names above MaxName, users or roles above 4,096, a user's above 32, 16 KiB of permissions
+	CodeTooManyRules    Code = 32 // names above MaxName, users or roles above 4,096, too many roles of a user, or permissions
 	CodeOldRevision     Code = 33 // a Replay of what the keyspace has passed
 
 	codes = 34

@@ -74,7 +74,7 @@ var _ machine.Saver = Machine{}
 func (Machine) Grows(b []byte) bool {
 	return anyOf(b, func(o Op) bool {
 		switch o := o.(type) {
-		case Put, Grant, Replay:
+		case Put, Grant, Replay, ShareLogin:
 			return true
 		case Access:
 			return o.Do == UserAdd || o.Do == UserGrant || o.Do == RoleAdd || o.Do == RoleGrant
@@ -142,6 +142,9 @@ func ReadOnly(op Op) bool {
 func (s *store) run(op Op) (Reply, Code) {
 	if s.protocol < 2 && contains(op, isSweep) {
 		return nil, CodeMalformed
+	}
+	if reply, code, ok := s.runTokenOp(op); ok {
+		return reply, code
 	}
 	op, code := s.judge(op)
 	if code != CodeOK {

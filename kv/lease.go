@@ -59,7 +59,7 @@ const (
 
 // Rows of leases. Integers of identities and times are big-endian.
 //
-//	lease  4 id 8              → ttl 8, end 8, weight 4
+//	lease  4 id 8              → ttl 8, end 8, weight 4, then 1 if it was extended (outage.go)
 //	due    5 held 1 end 8 id 8 → nothing; held is 1 if the lease has keys
 //	held   6 id 8 key          → nothing
 //
@@ -84,6 +84,7 @@ func heldKey(id int64, key []byte) []byte {
 type lease struct {
 	id, ttl, end int64 // end: agreed time, milliseconds
 	weight       uint32
+	extended     bool // after an outage, since the last keep-alive
 }
 
 func readLease(rows machine.Rows, id int64) (lease, bool) {
@@ -97,6 +98,7 @@ func readLease(rows machine.Rows, id int64) (lease, bool) {
 func decodeLease(id int64, value []byte) lease {
 	r := wire.NewReader(value)
 	l := lease{id: id, ttl: r.I64(), end: r.I64(), weight: r.U32()}
+	l.extended = r.Left() > 0 && r.Bool()
 	if r.Done() != nil {
 		panic("kv: a lease's row is damaged")
 	}
@@ -106,7 +108,7 @@ func decodeLease(id int64, value []byte) lease {
 // lease finds one that has not ended.
 func (s *store) lease(id int64) (lease, bool) {
 	l, ok := readLease(s.rows, id)
-	return l, ok && l.end > s.now
+	return l, ok && s.leaseChecks().alive(l, s.now)
 }
 
 // write replaces the rows of the lease as it was, if it was.
@@ -115,6 +117,9 @@ func (l lease) write(rows machine.Rows, old *lease) {
 	w.I64(l.ttl)
 	w.I64(l.end)
 	w.U32(l.weight)
+	if l.extended {
+		w.Bool(true)
+	}
 	rows.Set(leaseKey(l.id), w.B)
 	if old == nil || old.end != l.end || (old.weight > 0) != (l.weight > 0) {
 		if old != nil {
@@ -164,6 +169,7 @@ func (s *store) grant(op Grant) (Reply, Code) {
 	case exists:
 		return nil, CodeLeaseExists
 	}
+	s.checkLeases()
 	s.endDue(false, leaseSweep)
 	if l, ok := readLease(s.rows, op.ID); ok { // ended and still there
 		s.end(l)
@@ -179,6 +185,7 @@ func (s *store) revoke(op Revoke) (Reply, Code) {
 	if !ok {
 		return nil, CodeLeaseNotFound
 	}
+	s.checkLeases()
 	s.end(l)
 	return LeaseReply{TTL: l.ttl}, CodeOK
 }
@@ -188,8 +195,9 @@ func (s *store) keepAlive(op KeepAlive) (Reply, Code) {
 	if !ok {
 		return nil, CodeLeaseNotFound
 	}
+	s.checkLeases()
 	old := l
-	l.end = s.now + 1000*l.ttl
+	l.end, l.extended = s.now+1000*l.ttl, false
 	l.write(s.rows, &old)
 	return l.reply(s.now), CodeOK
 }
@@ -199,6 +207,7 @@ func (s *store) timeToLive(op TimeToLive) (Reply, Code) {
 	if !ok {
 		return nil, CodeLeaseNotFound
 	}
+	l.end = max(s.leaseChecks().deadline(l), s.now)
 	reply := l.reply(s.now)
 	if op.Keys {
 		reply.Keys = s.held(l.id)
@@ -223,9 +232,10 @@ func (s *store) held(id int64) (keys [][]byte) {
 
 func (s *store) leases(op Leases) (Reply, Code) {
 	var reply LeasesReply
+	checks := s.leaseChecks()
 	s.rows.Scan(leaseKey(op.After+1), []byte{tagLease + 1}, func(row, value []byte) bool {
 		id := int64(binary.BigEndian.Uint64(row[1:]))
-		if decodeLease(id, value).end <= s.now { // it had no keys, and goes when others are made
+		if !checks.alive(decodeLease(id, value), s.now) { // it had no keys, and goes when others are made
 			return true
 		}
 		if reply.More = len(reply.IDs) == maxLeases; !reply.More {
@@ -265,7 +275,7 @@ func (s *store) endDue(held bool, n int) (ended int) {
 		return len(due) < n
 	})
 	for _, id := range due {
-		if l, ok := readLease(s.rows, id); ok {
+		if l, ok := readLease(s.rows, id); ok && !s.extend(l) {
 			s.end(l)
 		}
 	}
@@ -278,12 +288,9 @@ var _ machine.Leased = Machine{}
 func (Machine) UsesLeaseClock() {}
 
 // Due implements machine.Timed: it is the end of the lease that ends next, of those
-// that have keys.
+// that have keys. From protocol 2 all leases count, and so do checks for outages.
 func (Machine) Due(rows machine.Rows) (time int64) {
-	if row, _, ok := rows.First([]byte{tagDue, 1}, 8+8); ok {
-		time = int64(binary.BigEndian.Uint64(row[2:]))
-	}
-	return orSweepDue(rows, time)
+	return orSweepDue(rows, readLeaseChecks(rows, machine.ProtocolOf(rows)).due(rows))
 }
 
 // Expire implements machine.Timed: it ends leases whose time has come, each in a
@@ -294,7 +301,8 @@ func (Machine) Expire(rows machine.Rows, time int64) {
 	for range expireSweep {
 		before := readHead(rows)
 		s := newStore(rows, before, machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)})
-		if s.endDue(true, 1) == 0 {
+		s.checkLeases()
+		if s.endDue(true, 1) == 0 && (s.protocol < 2 || s.endDue(false, 1) == 0) {
 			return
 		}
 		keys += int(s.changes)

@@ -32,6 +32,9 @@ const (
 	opChanges = 32
 	opReplay  = 33
 
+	opShareLogin = 40
+	opTokenLogin = 41
+
 	opAs     = 48
 	opAccess = 49
 	opAsOf   = 50 // an As with a salt

@@ -231,6 +231,10 @@ func (d *decoder) opOf(code uint8) Op {
 		return Changes{From: d.position(), To: d.I64(), PrevKV: d.Bool()}
 	case opReplay:
 		return d.replay()
+	case opShareLogin:
+		return d.shareLogin()
+	case opTokenLogin:
+		return d.tokenLogin()
 	case opAccess:
 		return d.access()
 	default:

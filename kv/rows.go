@@ -30,6 +30,7 @@ const (
 	tagLease   = 4
 	tagDue     = 5
 	tagHeld    = 6
+	tagChecks  = 7
 	tagRules   = 8
 	tagLogin   = 9
 

@@ -18,6 +18,14 @@ const (
 	maxRules = 1 << 14 // bytes of a role's permissions
 )
 
+// ruleLimits returns maxRoles and maxRules, which protocol 2 raises.
+func (s *store) ruleLimits() (roles, bytes int) {
+	if s.protocol < 2 {
+		return maxRoles, maxRules
+	}
+	return 256, 256 << 10
+}
+
 // Rows of access rules. Names stand after their length, a byte.
 //
 //	user   8 1 name        → key 32, salt 16, count 2, roles
@@ -82,13 +90,13 @@ func readRole(rows machine.Rows, name string) []Permission {
 	return list
 }
 
-func writeRole(rows machine.Rows, name string, list []Permission) bool {
+func (s *store) writeRole(name string, list []Permission) bool {
 	var w wire.Writer
 	encodePermissions(&w, list)
-	if len(w.B) > maxRules {
+	if _, limit := s.ruleLimits(); len(w.B) > limit {
 		return false
 	}
-	rows.Set(rulesKey(rulesRole, name), w.B)
+	s.rows.Set(rulesKey(rulesRole, name), w.B)
 	return true
 }
 
@@ -152,7 +160,7 @@ func (s *store) enable(on bool) Code {
 	if on == s.enabled {
 		return CodeOK
 	}
-	if root, ok := readUser(s.rows, Root); on && (!ok || root.Key == auth.PublicKey{}) {
+	if root, ok := readUser(s.rows, Root); on && (!ok || root.Key == auth.PublicKey{} && !s.delegate) {
 		return CodeNoRoot
 	} else if on && !root.has(Root) {
 		return CodeRootWithoutRole
@@ -234,12 +242,12 @@ func (s *store) alter(u user, op Access) Code {
 		s.logoutAll(u.name)
 	case UserGrant:
 		at, found := slices.BinarySearch(u.roles, op.Role)
-		switch {
+		switch limit, _ := s.ruleLimits(); {
 		case op.Role != Root && !s.exists(rulesRole, op.Role):
 			return CodeRoleNotFound
 		case found:
 			return CodeOK
-		case len(u.roles) == maxRoles:
+		case len(u.roles) == limit:
 			return CodeTooManyRules
 		}
 		u.roles = slices.Insert(u.roles, at, op.Role)
@@ -291,7 +299,7 @@ func (s *store) role(op Access) (Reply, Code) {
 			list = slices.Insert(list, at, op.Permission)
 		}
 	}
-	if !writeRole(s.rows, op.Role, list) {
+	if !s.writeRole(op.Role, list) {
 		return nil, CodeTooManyRules
 	}
 	s.rules++
@@ -311,7 +319,7 @@ func (s *store) addRole(name string) Code {
 		return CodeTooManyRules
 	}
 	s.rules++
-	writeRole(s.rows, name, nil)
+	s.writeRole(name, nil)
 	return CodeOK
 }
 

@@ -1,0 +1,39 @@
+package client
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/sha256"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// ShareLogin lets other clients that learn token log in as this client's user
+// (see [Client.As]) during the next five minutes. The token must be unguessable;
+// it does not leave this process. Protocol 1 refuses with kv.CodeMalformed.
+func (c *Client) ShareLogin(ctx context.Context, token string) error {
+	_, err := c.Execute(ctx, kv.ShareLogin{Key: auth.NewSigner(tokenKey(token)).Public()})
+	return err
+}
+
+// LoginWithToken is [Client.Login] with a token of [Client.ShareLogin] in place
+// of the name and password.
+func (c *Client) LoginWithToken(ctx context.Context, token string) (user string, salt [16]byte, err error) {
+	key := tokenKey(token)
+	op := kv.TokenLogin{Key: auth.NewSigner(key).Public()}
+	copy(op.Signature[:], ed25519.Sign(key, kv.LoginStatement(c.keyspace, c.signer.Public(), "")))
+	reply, _, err := execute[kv.AccessReply](ctx, c, op)
+	if err != nil {
+		return "", salt, err
+	}
+	if len(reply.Names) != 1 {
+		return "", salt, refusedBy(kv.CodeLoginFailed)
+	}
+	return reply.Names[0], reply.Salt, nil
+}
+
+func tokenKey(token string) ed25519.PrivateKey {
+	seed := sha256.Sum256([]byte("tagma token 1\x00" + token))
+	return ed25519.NewKeyFromSeed(seed[:])
+}

@@ -1,0 +1,147 @@
+package kv
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// ShareLogin, within an As, lets whoever holds the private part of Key log in as
+// that user during the next five minutes. Gateways derive the key from a token,
+// which the replicas never see. It needs protocol 2.
+type ShareLogin struct{ Key auth.PublicKey }
+
+// TokenLogin logs the client in with a key of ShareLogin. The AccessReply has the
+// user's name and salt. It needs protocol 2.
+type TokenLogin struct {
+	Key       auth.PublicKey
+	Signature [auth.SignatureSize]byte // of LoginStatement with an empty user name
+}
+
+// DelegatedSalt returns the As.Salt with which a client relies on its delegate
+// right alone. Without that right the operation is anonymous, even if the user
+// has logged in through the client. It needs protocol 2.
+func DelegatedSalt() [16]byte { return [16]byte([]byte("tagma delegation")) }
+
+// Rows of shared logins:
+//
+//	token   8 3 key 32       → end 8, the user's secret 48, name
+//	expiry  8 4 end 8 key 32 → nothing
+const (
+	rulesToken       = 3
+	rulesTokenExpiry = 4
+
+	tokenMillis = 5 * 60 * 1000
+	tokenSweep  = 4 // expired tokens removed for each new one
+)
+
+func tokenKey(key []byte) []byte { return rulesKey(rulesToken, string(key)) }
+
+func tokenExpiryKey(end int64, key []byte) []byte {
+	return append(binary.BigEndian.AppendUint64([]byte{tagRules, rulesTokenExpiry}, uint64(end)), key...)
+}
+
+// runTokenOp runs ShareLogin and TokenLogin, which do their own access checks.
+func (s *store) runTokenOp(op Op) (reply Reply, code Code, ok bool) {
+	as, wrapped := op.(As)
+	if wrapped {
+		op = as.Op
+	}
+	share, isShare := op.(ShareLogin)
+	login, isLogin := op.(TokenLogin)
+	switch {
+	case !isShare && !isLogin:
+		return nil, CodeOK, false
+	case s.protocol < 2:
+		code = CodeMalformed
+	case !s.enabled:
+		code = CodeAccessDisabled
+	case isShare:
+		reply, code = s.shareLogin(as, share.Key)
+	default:
+		reply, code = s.tokenLogin(login)
+	}
+	return reply, code, true
+}
+
+func (s *store) shareLogin(as As, key auth.PublicKey) (Reply, Code) {
+	u, ok := readUser(s.rows, as.User)
+	if !ok || !s.speaksFor(u, as.Salt) {
+		return nil, CodeNotLoggedIn
+	}
+	machine.Pay(s.rows, loginRows)
+	if _, taken := s.rows.Get(tokenKey(key[:])); taken || auth.CheckKey(key) != nil {
+		return nil, CodeLoginFailed
+	}
+	s.sweepTokens()
+	var w wire.Writer
+	w.I64(s.now + tokenMillis)
+	u.encode(&w)
+	w.Bytes([]byte(u.name))
+	s.rows.Set(tokenKey(key[:]), w.B)
+	s.rows.Set(tokenExpiryKey(s.now+tokenMillis, key[:]), nil)
+	return AccessReply{}, CodeOK
+}
+
+func (s *store) sweepTokens() {
+	var expired [][]byte
+	lo := tokenExpiryKey(0, nil)
+	s.rows.Scan(lo, tokenExpiryKey(s.now+1, nil), func(row, _ []byte) bool {
+		expired = append(expired, bytes.Clone(row))
+		return len(expired) < tokenSweep
+	})
+	for _, row := range expired {
+		s.rows.Delete(row)
+		s.rows.Delete(tokenKey(row[len(lo):]))
+	}
+}
+
+func (s *store) tokenLogin(op TokenLogin) (Reply, Code) {
+	value, ok := s.rows.Get(tokenKey(op.Key[:]))
+	if !ok {
+		return nil, CodeLoginFailed
+	}
+	d := decoder{Reader: wire.NewReader(value)}
+	end, secret, name := d.I64(), d.secret(), d.name()
+	if d.Done() != nil {
+		panic("kv: a token's row is corrupt")
+	}
+	machine.Pay(s.rows, loginRows)
+	u, ok := readUser(s.rows, name)
+	if !ok || end <= s.now || u.Secret != secret || !(auth.Ed25519{}).Verify(op.Key, LoginStatement(s.keyspace, s.client, ""), op.Signature[:]) {
+		return nil, CodeLoginFailed
+	}
+	s.rows.Set(loginKey(name, s.client[:]), nil)
+	return AccessReply{Names: []string{name}, Salt: u.Salt}, CodeOK
+}
+
+// Encode implements Op.
+func (op ShareLogin) Encode() []byte { return encoded(op) }
+
+// Encode implements Op.
+func (op TokenLogin) Encode() []byte { return encoded(op) }
+
+func (op ShareLogin) encode(w *wire.Writer) {
+	w.U8(opShareLogin)
+	w.Raw(op.Key[:])
+}
+
+func (op TokenLogin) encode(w *wire.Writer) {
+	w.U8(opTokenLogin)
+	w.Raw(op.Key[:])
+	w.Raw(op.Signature[:])
+}
+
+func (d *decoder) shareLogin() (op ShareLogin) {
+	copy(op.Key[:], d.Raw(len(op.Key)))
+	return op
+}
+
+func (d *decoder) tokenLogin() (op TokenLogin) {
+	copy(op.Key[:], d.Raw(len(op.Key)))
+	copy(op.Signature[:], d.Raw(len(op.Signature)))
+	return op
+}
