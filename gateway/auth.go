@@ -31,7 +31,8 @@ func (s *authServer) Authenticate(ctx context.Context, r *pb.AuthenticateRequest
 	if err != nil {
 		return nil, asStatus(ctx, err)
 	}
-	return &pb.AuthenticateResponse{Header: s.g.at(0), Token: s.g.users.token(login{r.Name, salt})}, nil
+	token, err := s.g.users.issue(ctx, login{r.Name, salt})
+	return answer(&pb.AuthenticateResponse{Header: s.g.at(0), Token: token}, err)
 }
 
 func (s *authServer) AuthStatus(ctx context.Context, _ *pb.AuthStatusRequest) (*pb.AuthStatusResponse, error) {
@@ -44,6 +45,9 @@ func (s *authServer) AuthStatus(ctx context.Context, _ *pb.AuthStatusRequest) (*
 
 func (s *authServer) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*pb.AuthEnableResponse, error) {
 	_, header, err := s.do(ctx, kv.Access{Do: kv.AccessEnable})
+	if err == nil {
+		s.g.quorum.sawAuth(true)
+	}
 	return answer(&pb.AuthEnableResponse{Header: header}, err)
 }
 

@@ -22,11 +22,15 @@ type clusterServer struct {
 }
 
 func (s *clusterServer) MemberList(ctx context.Context, _ *pb.MemberListRequest) (*pb.MemberListResponse, error) {
-	header, err := s.g.allowed(ctx, "")
+	var header *pb.ResponseHeader
+	stale, err := s.g.askOrLastKnown(ctx, func(ctx context.Context) (err error) {
+		header, err = s.g.allowed(ctx, "")
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
-	return &pb.MemberListResponse{Header: header, Members: s.g.members}, nil
+	return &pb.MemberListResponse{Header: cmp.Or(stale, header), Members: s.g.members}, nil
 }
 
 // members are the gateways, alike whichever of them is asked.

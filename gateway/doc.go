@@ -15,10 +15,9 @@
 //     progress notification before the events that it speaks of;
 //   - slow watchers read history instead of filling queues.
 //
-// Total memory is limited only if the process has a Go memory limit (GOMEMLIMIT or
-// debug.SetMemoryLimit). The gateway then rejects new calls at 4 times that limit and closes
-// connections at 8 times. `tagma gateway` sets a limit; a program that embeds a Gateway must
-// set its own.
+// Each connection reserves its requests, watchers and unread responses from a byte budget,
+// Options.MaxMemory. The gateway refuses new calls above half of it, and above all of it closes
+// the connections that hold the most.
 //
 // Departures from etcd stand in docs/reference/etcd-compatibility.md. Sources: etcd's
 // server/etcdserver/api/v3rpc and api/v3 (v3.7) for texts and order of checks.

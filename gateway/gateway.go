@@ -14,6 +14,7 @@ import (
 	election "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	lock "go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
@@ -41,6 +42,18 @@ type Options struct {
 	Advertise string         // where clients find this gateway: a URL
 	Others    []string       // and where others that serve the keyspace; any number
 	TLS       *tls.Config    // who may call from elsewhere; nil: only this computer, in clear
+
+	// ClientCertAuth makes the common name of a verified client certificate the user
+	// of calls without a token. Client's key needs the delegate right.
+	ClientCertAuth bool
+	// MaxMemory limits the bytes held for clients. New calls are refused above half of
+	// it. The default is 8 times the Go memory limit, or 4 GiB without one.
+	MaxMemory int64
+	// MaxConnections limits the open connections, to 4,096 by default. At the limit,
+	// IP addresses with few connections displace those with many.
+	MaxConnections int
+	// MaxClientConnections limits the connections from one IP address, unless it is 0.
+	MaxClientConnections int
 }
 
 // Gateway serves etcd's API.
@@ -54,20 +67,26 @@ type Gateway struct {
 	grpc    *grpc.Server
 	http    *http.Server
 	ports   *splitter
+	quorum  *quorumMonitor
 }
 
 // New makes a gateway. Serve runs it.
 func New(o Options) (*Gateway, error) {
+	if o.MaxMemory < 0 || o.MaxConnections < 0 || o.MaxClientConnections < 0 {
+		return nil, errors.New("gateway: a memory or connection limit is negative; use 0 for the default")
+	}
 	o.Client = o.Client.As("") // who calls says for whom
 	cfg := o.Client.Config()
-	g := &Gateway{o: o, members: members(o), users: newUsers(o.Client.Secret("tokens"))}
+	g := &Gateway{o: o, members: members(o), users: newUsers(o), quorum: newQuorumMonitor()}
 	g.header.ClusterId = binary.BigEndian.Uint64(cfg.Cluster[:])
 	g.header.MemberId = memberID(o.Advertise)
 	g.header.RaftTerm = 1
-	g.ports = newSplitter()
+	g.ports = newSplitter(o)
 	g.grpc = grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxRequest), grpc.MaxSendMsgSize(1<<31-1), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeader),
-		grpc.ConnectionTimeout(5*time.Second), grpc.InTapHandle(g.ports.admit), grpc.UnaryInterceptor(g.ports.account),
+		grpc.ConnectionTimeout(5*time.Second), grpc.InTapHandle(g.ports.budget.admit),
+		grpc.UnaryInterceptor(meterUnary), grpc.StreamInterceptor(meterStream), grpc.ForceServerCodecV2(meteredCodec{encoding.GetCodecV2("proto")}),
+		grpc.ChainUnaryInterceptor(g.quorum.guardUnary), grpc.ChainStreamInterceptor(g.quorum.guardStream),
 		grpc.NumStreamWorkers(workers), grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(64*window),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second}), // clients ask every 10 s
 		grpc.StatsHandler(&g.rpcs),
@@ -78,7 +97,7 @@ func New(o Options) (*Gateway, error) {
 	pb.RegisterWatchServer(g.grpc, &watchServer{g: g})
 	pb.RegisterClusterServer(g.grpc, &clusterServer{g: g})
 	pb.RegisterAuthServer(g.grpc, &authServer{g: g})
-	pb.RegisterMaintenanceServer(g.grpc, &maintenanceServer{g: g})
+	pb.RegisterMaintenanceServer(g.grpc, &statusCache{maintenanceServer: &maintenanceServer{g: g}})
 	lock.RegisterLockServer(g.grpc, &lockServer{g: g})
 	election.RegisterElectionServer(g.grpc, &electionServer{g: g})
 	grpc_health_v1.RegisterHealthServer(g.grpc, health.NewServer())
@@ -94,6 +113,9 @@ func (g *Gateway) Serve(l net.Listener) error {
 	if g.o.TLS != nil {
 		l = tls.NewListener(l, byProtocol(g.o.TLS))
 	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go g.quorum.run(ctx, g.o.Client)
 	ended := make(chan error, 3)
 	go func() { ended <- g.grpc.Serve(g.ports.grpc) }()
 	go func() { ended <- g.http.Serve(g.ports.http) }()
@@ -158,6 +180,9 @@ func (g *Gateway) caller(ctx context.Context) (c *client.Client, told func(error
 		if lost != nil && errors.Is(err, kv.CodeNoUser) {
 			return lost // there is a token, and it is none any more
 		}
+		if who.salt == kv.DelegatedSalt() && (errors.Is(err, kv.CodeNoUser) || errors.Is(err, kv.CodeNotLoggedIn)) {
+			return errNotDelegate
+		}
 		return asStatus(ctx, err)
 	}
 }
@@ -170,5 +195,6 @@ func execute[R kv.Reply](ctx context.Context, g *Gateway, op kv.Op) (reply R, he
 	if err != nil {
 		return reply, g.at(result.Revision), told(err)
 	}
+	g.quorum.answered(result.Revision)
 	return result.Reply.(R), g.at(result.Revision), nil
 }

@@ -49,11 +49,12 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 		}
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/v3/", g.ports.spares(calls, func(w http.ResponseWriter, r *http.Request) {
+	mux.Handle("/v3/", g.ports.budget.meterHTTP(calls, func(w http.ResponseWriter, r *http.Request) {
 		_, form := runtime.MarshalerForRequest(calls, r)
 		runtime.HTTPError(r.Context(), calls, form, w, r, rpctypes.ErrGRPCRequestTooManyRequests)
 	}))
-	mux.Handle("/v1/", g.ports.spares(g.newV1(), func(w http.ResponseWriter, _ *http.Request) {
+	mux.Handle("/v3beta/", fromBeta(mux))
+	mux.Handle("/v1/", g.ports.budget.meterHTTP(g.newV1(), func(w http.ResponseWriter, _ *http.Request) {
 		tell(w, http.StatusServiceUnavailable, map[string]string{"error": "the gateway has reached its memory limit", "outcome": "not done", "next": "try again"})
 	}))
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
@@ -62,10 +63,8 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 	mux.Handle("GET /metrics", g.metrics())
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
-		err := g.reads(r.Context())
-		if err == nil && !slices.Contains(r.URL.Query()["exclude"], pb.AlarmType_NOSPACE.String()) {
-			err = g.alarmed(r.Context())
-		}
+		query := r.URL.Query()
+		err := g.health(r.Context(), query.Get("serializable") == "true", !slices.Contains(query["exclude"], pb.AlarmType_NOSPACE.String()))
 		if err != nil {
 			tell(w, http.StatusServiceUnavailable, map[string]string{"health": "false", "reason": err.Error()})
 			return
@@ -73,7 +72,7 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 		tell(w, http.StatusOK, map[string]string{"health": "true", "reason": ""})
 	})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		if err := g.reads(r.Context()); err != nil {
+		if err := g.health(r.Context(), slices.Contains(r.URL.Query()["exclude"], "linearizable_read"), false); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
@@ -84,7 +83,15 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 		handler = ownHost(handler)
 	}
 	handler = http.NewCrossOriginProtection().Handler(handler)
-	return &http.Server{Handler: handler, ConnState: idle, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader}, nil
+	return &http.Server{Handler: handler, ConnContext: withConnection, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader}, nil
+}
+
+// fromBeta serves /v3beta/, which clients written for etcd 3.3 use, as /v3/.
+func fromBeta(next http.Handler) http.Handler {
+	return http.StripPrefix("/v3beta", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.URL.Path, r.URL.RawPath = "/v3"+r.URL.Path, ""
+		next.ServeHTTP(w, r)
+	}))
 }
 
 // reads is nil if the cluster can be read.

@@ -24,7 +24,7 @@ const prefaceTime = 5 * time.Second
 // splitter sorts the connections of one port: gRPC begins with HTTP/2's preface, the
 // rest is JSON over HTTP/1.
 type splitter struct {
-	room
+	*connectionTable
 	grpc, http *queue
 	over       chan struct{}
 	once       sync.Once
@@ -36,8 +36,8 @@ type queue struct {
 	conns chan net.Conn
 }
 
-func newSplitter() *splitter {
-	s := &splitter{room: room{open: map[*begun]struct{}{}}, over: make(chan struct{})}
+func newSplitter(o Options) *splitter {
+	s := &splitter{connectionTable: newConnectionTable(o), over: make(chan struct{})}
 	s.grpc, s.http = &queue{s, make(chan net.Conn)}, &queue{s, make(chan net.Conn)}
 	return s
 }
@@ -48,11 +48,12 @@ func (s *splitter) serve(l net.Listener) error {
 		<-s.over
 		l.Close()
 	}()
-	go s.keep(s.over)
+	go s.enforce(s.over)
 	for {
 		c, err := l.Accept()
 		if err == nil {
-			if b := s.enter(c); b != nil {
+			host, _, _ := net.SplitHostPort(c.RemoteAddr().String()) // empty for a Unix socket
+			if b := s.enter(c, host); b != nil {
 				go s.sort(b)
 			} else {
 				c.Close()
@@ -92,7 +93,7 @@ func byProtocol(conf *tls.Config) *tls.Config {
 	return rest
 }
 
-func (s *splitter) sort(c *begun) {
+func (s *splitter) sort(c *connection) {
 	first := make([]byte, len(preface))
 	c.SetDeadline(time.Now().Add(prefaceTime)) // TLS greets within
 	n, err := io.ReadFull(c, first[:4])
@@ -105,9 +106,10 @@ func (s *splitter) sort(c *begun) {
 		return
 	}
 	c.SetDeadline(time.Time{})
+	c.certName = certName(c.Conn)
 	q := s.http
 	if string(first[:n]) == preface {
-		q = s.grpc
+		q, c.streams = s.grpc, newStreamMeter(&c.memory)
 	}
 	c.rest = io.MultiReader(strings.NewReader(string(first[:n])), c.Conn)
 	q.give(c)
@@ -125,7 +127,9 @@ func (q *queue) give(c net.Conn) {
 // dial makes a connection within this process that gRPC serves.
 func (s *splitter) dial() (net.Conn, error) {
 	here, there := net.Pipe()
-	go s.grpc.give(there)
+	c := s.enter(there, inProcess)
+	c.streams = newStreamMeter(&c.memory)
+	go s.grpc.give(c)
 	return here, nil
 }
 

@@ -8,12 +8,8 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
-
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/tagma-db/tagma/client"
 )
@@ -21,6 +17,7 @@ import (
 const (
 	tokenIdle = 5 * time.Minute // after which a token that nobody uses ends, as in etcd
 	maxTokens = 1 << 14
+	minToken  = 64      // bytes
 	maxToken  = 512     // bytes: a user's name has 128
 	mostOfOne = 1 << 10 // tokens of a user; the one that was not used for longest makes room
 
@@ -31,6 +28,9 @@ const (
 // same client key: a token only names the login to them. It is sealed, so that each takes a
 // young one that another gave out, as etcd's clients expect who know several.
 type users struct {
+	client   *client.Client
+	certAuth bool // Options.ClientCertAuth
+
 	sealed cipher.AEAD
 	mu     sync.Mutex
 	tokens map[string]*session // maxTokens
@@ -53,30 +53,16 @@ type session struct {
 	used time.Time
 }
 
-// of is who calls, nobody if there is no token. The error says that the token is none, or
-// none any more.
-func (u *users) of(ctx context.Context) (login, error) {
-	tokens := metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameGRPC)
-	if len(tokens) == 0 {
-		tokens = metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameSwagger)
-	}
-	if len(tokens) == 0 {
-		return login{}, nil
-	}
-	token := strings.TrimPrefix(tokens[0], "Bearer ")
-	if who, ok := u.known(token); ok {
-		return who, nil
-	}
-	who, ok := u.open(token)
-	if !ok {
-		return login{}, rpctypes.ErrGRPCInvalidAuthToken
-	}
+// remember caches a valid token, if there is space.
+func (u *users) remember(token string, who login) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	if len(u.tokens) == maxTokens {
+		maps.DeleteFunc(u.tokens, func(_ string, s *session) bool { return time.Since(s.used) > tokenIdle })
+	}
 	if len(u.tokens) < maxTokens {
 		u.tokens[token] = &session{who, time.Now()}
 	}
-	return who, nil
 }
 
 func (u *users) known(token string) (login, bool) {
@@ -90,7 +76,8 @@ func (u *users) known(token string) (login, bool) {
 	return s.login, true
 }
 
-func newUsers(secret [32]byte) users {
+func newUsers(o Options) users {
+	secret := o.Client.Secret("tokens")
 	block, err := aes.NewCipher(secret[:])
 	if err != nil {
 		panic(err) // a key of 32 bytes is one
@@ -99,7 +86,7 @@ func newUsers(secret [32]byte) users {
 	if err != nil {
 		panic(err)
 	}
-	return users{sealed: sealed, tokens: map[string]*session{}, feeds: map[login]*feed{}}
+	return users{client: o.Client, certAuth: o.ClientCertAuth, sealed: sealed, tokens: map[string]*session{}, feeds: map[login]*feed{}}
 }
 
 // token makes one for who has logged in. Those of the user's other passwords make room, and

@@ -17,6 +17,8 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/memory"
+	"github.com/tagma-db/tagma/kv"
 )
 
 // defaultListen is where etcd's clients look first.
@@ -31,8 +33,9 @@ func (a *app) gatewayCmd() *cobra.Command {
 		Short: "Serve etcd's v3 API for a keyspace",
 		Long: `Serve etcd's v3 API, gRPC and JSON on one port, returning only answers that enough
 replicas agree on. Applications trust their gateway, so run one on each application host.
-It listens on loopback by default. Any other address requires mutual TLS: every client
-then has the gateway's access, and a compromised gateway could lie to all of them.
+It listens on loopback by default. Any other address requires TLS, and either client
+certificates (--cacert) or a keyspace with authentication enabled. A compromised gateway
+could lie to all its clients.
 
 History uses disk space until it is compacted. With --auto-compaction-retention the
 gateway periodically compacts the whole keyspace. If authentication is enabled, that
@@ -62,6 +65,10 @@ needs --user with a user who has the root role.`,
 	f.StringVar(&at.cert, "cert", "", "TLS certificate `file`; reloaded for each connection")
 	f.StringVar(&at.key, "cert-key", "", "private key `file` of --cert")
 	f.StringVar(&at.cacert, "cacert", "", "CA `file` for verifying client certificates")
+	f.BoolVar(&at.options.ClientCertAuth, "client-cert-auth", false, "take a client certificate's common name as the user; needs --cacert and a key with the delegate right")
+	f.StringVar(&at.maxMemory, "max-memory", "", "`size` of the memory held for clients, e.g. 1GiB (default 4GiB, or 8 times GOMEMLIMIT)")
+	f.IntVar(&at.options.MaxConnections, "max-connections", 4096, "`number` of open connections")
+	f.IntVar(&at.options.MaxClientConnections, "max-client-connections", 0, "`number` of connections from one IP address (default: a fair share of --max-connections)")
 	return cmd
 }
 
@@ -89,6 +96,39 @@ func accuse(ctx context.Context, c *client.Client, log *slog.Logger) {
 type address struct {
 	listen, cert, key, cacert string
 	advertise                 []string // itself first
+
+	maxMemory string
+	options   gateway.Options // those that flags set directly
+}
+
+// checkAccess refuses to serve other hosts that need neither a certificate nor a password.
+func (at *address) checkAccess(ctx context.Context, c *client.Client) error {
+	if at.options.ClientCertAuth && at.cacert == "" {
+		return usage("add --cacert, --cert and --cert-key", "--client-cert-auth needs a CA to verify client certificates")
+	}
+	if at.here() || at.cacert != "" || at.cert == "" || at.key == "" {
+		return nil
+	}
+	result, err := c.As("").Execute(ctx, kv.Access{Do: kv.AccessStatus})
+	if rules, _ := result.Reply.(kv.AccessReply); err == nil && !rules.Enabled {
+		return usage("run `tagma auth enable` first, or require client certificates with --cacert",
+			"--listen %s: authentication is disabled, so anyone who can connect would have full access", at.listen)
+	}
+	return err
+}
+
+// limits returns the options that the flags set, after checking the limits.
+func (at *address) limits() (o gateway.Options, err error) {
+	o = at.options
+	if o.MaxConnections < 0 || o.MaxClientConnections < 0 {
+		return o, usage("give a positive number", "--max-connections and --max-client-connections cannot be negative")
+	}
+	if at.maxMemory != "" {
+		if o.MaxMemory, err = memory.Parse(at.maxMemory); err != nil || o.MaxMemory < 16<<20 {
+			return o, usage("give a size such as 1GiB", "--max-memory %q is not a size of at least 16MiB", at.maxMemory)
+		}
+	}
+	return o, nil
 }
 
 func (at *address) here() bool {
@@ -99,21 +139,24 @@ func (at *address) here() bool {
 
 // secure reads the certificates, and returns the name by which clients call the gateway.
 func (at *address) secure() (conf *tls.Config, name string, err error) {
-	if at.cert == "" || at.key == "" || at.cacert == "" {
-		return nil, "", usage("give --cert, --cert-key and --cacert, or none and listen on 127.0.0.1: one gateway per host",
+	if at.cert == "" || at.key == "" {
+		return nil, "", usage("give --cert and --cert-key, with --cacert to require client certificates, or none of them and listen on 127.0.0.1: one gateway per host",
 			"--listen %s: others could use this gateway's key, and it could lie to them", at.listen)
 	}
 	pair, err := loadKeyPair(at.cert, at.key)
 	if err != nil {
 		return nil, "", err
 	}
-	conf = &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert,
+	conf = &tls.Config{
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			pair, err := loadKeyPair(at.cert, at.key)
 			return &pair, err
 		}}
-	if conf.ClientCAs, err = authority(at.cacert); err != nil {
-		return nil, "", err
+	if at.cacert != "" {
+		conf.ClientAuth = tls.RequireAndVerifyClientCert
+		if conf.ClientCAs, err = authority(at.cacert); err != nil {
+			return nil, "", err
+		}
 	}
 	switch leaf := pair.Leaf; {
 	case len(leaf.DNSNames) > 0 && !strings.HasPrefix(leaf.DNSNames[0], "*"):
@@ -136,9 +179,13 @@ func newGateway(c *client.Client, at address) (*gateway.Gateway, net.Listener, e
 			return nil, nil, usage("write https://HOST:PORT, or http", "--advertise %s is not a client URL", at)
 		}
 	}
-	o, name := gateway.Options{Client: c}, ""
+	o, err := at.limits()
+	if err != nil {
+		return nil, nil, err
+	}
+	o.Client = c
+	name := ""
 	if !at.here() || at.cert != "" || at.key != "" || at.cacert != "" {
-		var err error
 		if o.TLS, name, err = at.secure(); err != nil {
 			return nil, nil, err
 		}

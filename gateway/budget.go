@@ -1,0 +1,102 @@
+package gateway
+
+import (
+	"context"
+	"math"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync"
+	"sync/atomic"
+)
+
+const defaultMaxMemory = 4 << 30
+
+// budget counts the bytes that the gateway holds for its clients. New calls are
+// refused above half the limit, which leaves the rest for calls in progress.
+type budget struct {
+	limit    int64
+	used     atomic.Int64
+	exceeded chan struct{} // capacity 1; signalled when used passes limit
+}
+
+func newBudget(limit int64) *budget {
+	if limit == 0 {
+		if limit = heapLimit(); limit == math.MaxInt64 {
+			limit = defaultMaxMemory
+		}
+	}
+	return &budget{limit: limit, exceeded: make(chan struct{}, 1)}
+}
+
+// heapLimit is 8 times the Go memory limit, or math.MaxInt64 without one.
+func heapLimit() int64 {
+	if soft := debug.SetMemoryLimit(-1); soft < math.MaxInt64/8 {
+		return 8 * soft
+	}
+	return math.MaxInt64
+}
+
+// liveHeap returns the bytes that survived the latest garbage collection, and its number.
+func liveHeap() (bytes int64, cycle uint64) {
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}}
+	metrics.Read(samples)
+	return int64(samples[0].Value.Uint64()), samples[1].Value.Uint64()
+}
+
+func (b *budget) overloaded() bool { return b.used.Load() > b.limit/2 }
+
+func (b *budget) add(bytes int64) {
+	if b.used.Add(bytes) > b.limit {
+		select {
+		case b.exceeded <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// reservation is the part of the budget that a connection, call or response
+// holds. Releasing it returns everything, and later changes are ignored.
+type reservation struct {
+	parent interface{ add(bytes int64) }
+
+	mu       sync.Mutex
+	bytes    int64
+	released bool
+}
+
+func (r *reservation) add(bytes int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.released {
+		r.bytes += bytes
+		r.parent.add(bytes)
+	}
+}
+
+func (r *reservation) size() int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.bytes
+}
+
+func (r *reservation) release() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.parent.add(-r.bytes)
+	r.bytes, r.released = 0, true
+}
+
+type reservationKey struct{}
+
+// reserveForCall gives a call a reservation on its connection, for holds.
+func reserveForCall(ctx context.Context) (context.Context, *reservation) {
+	r := &reservation{parent: &connectionOf(ctx).memory}
+	return context.WithValue(ctx, reservationKey{}, r), r
+}
+
+// holds changes the bytes reserved for a call. They are released when it ends.
+func holds(ctx context.Context, bytes int) {
+	if r, ok := ctx.Value(reservationKey{}).(*reservation); ok {
+		r.add(int64(bytes))
+	}
+}

@@ -1,0 +1,87 @@
+package gateway
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"sync/atomic"
+
+	"google.golang.org/grpc/peer"
+
+	"github.com/tagma-db/tagma/kv"
+)
+
+// connection is a client's connection, with its part of the budget.
+type connection struct {
+	net.Conn
+	rest     io.Reader // includes the bytes that were read to detect the protocol
+	table    *connectionTable
+	host     string
+	memory   reservation
+	streams  *streamMeter // nil for HTTP/1
+	lastRead atomic.Int64 // in ticks of the table
+	certName string       // common name of the verified client certificate
+}
+
+// Read implements net.Conn.
+func (c *connection) Read(p []byte) (int, error) {
+	n, err := c.rest.Read(p)
+	if c.streams != nil {
+		c.streams.received(p[:n])
+	}
+	c.lastRead.Store(c.table.ticks.Load())
+	return n, err
+}
+
+// Write implements net.Conn.
+func (c *connection) Write(p []byte) (int, error) {
+	if c.streams != nil {
+		c.streams.sent(p)
+	} else {
+		held := 2 * int64(len(p)) // an HTTP response, and the values it was encoded from
+		c.memory.add(held)
+		defer c.memory.add(-held)
+	}
+	return c.Conn.Write(p)
+}
+
+// Close implements net.Conn.
+func (c *connection) Close() error {
+	c.table.mu.Lock()
+	c.table.remove(c)
+	c.table.mu.Unlock()
+	return c.Conn.Close()
+}
+
+// origin is a remote address through which a call finds its connection.
+type origin struct {
+	net.Addr
+	conn *connection
+}
+
+// RemoteAddr implements net.Conn.
+func (c *connection) RemoteAddr() net.Addr { return origin{c.Conn.RemoteAddr(), c} }
+
+// withConnection gives HTTP requests the peer that gRPC gives its calls.
+func withConnection(ctx context.Context, c net.Conn) context.Context {
+	return peer.NewContext(ctx, &peer.Peer{Addr: c.RemoteAddr()})
+}
+
+// connectionOf returns the connection of a call, or nil outside one.
+func connectionOf(ctx context.Context) *connection {
+	if p, ok := peer.FromContext(ctx); ok {
+		return p.Addr.(origin).conn
+	}
+	return nil
+}
+
+// certName returns the common name of a verified client certificate, if a user could have it.
+func certName(c net.Conn) string {
+	if secure, ok := c.(*tls.Conn); ok {
+		if chains := secure.ConnectionState().VerifiedChains; len(chains) > 0 && len(chains[0][0].Subject.CommonName) <= kv.MaxName {
+			return chains[0][0].Subject.CommonName
+		}
+	}
+	return ""
+}

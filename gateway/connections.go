@@ -1,0 +1,150 @@
+package gateway
+
+import (
+	"cmp"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	defaultMaxConnections = 4096
+	connectionBytes       = 32 << 10 // reserved for the buffers and goroutines of each
+
+	connectionTick = 250 * time.Millisecond
+	overloadTicks  = 40 // longer than Timeout, so calls that make progress have ended
+	idleTicks      = 60 // longer than the keepalive interval of etcd's clients
+)
+
+// connectionTable enforces the connection limits and the budget by refusing and
+// closing connections. etcd's clients reconnect.
+type connectionTable struct {
+	budget           *budget
+	limit, hostLimit int
+	ticks            atomic.Int64
+
+	mu     sync.Mutex
+	open   map[*connection]struct{}
+	byHost map[string]int // open connections; no zero entries
+}
+
+// inProcess is the host of the connection that carries JSON calls to the gRPC server.
+const inProcess = "in-process"
+
+func newConnectionTable(o Options) *connectionTable {
+	return &connectionTable{budget: newBudget(o.MaxMemory), limit: cmp.Or(o.MaxConnections, defaultMaxConnections), hostLimit: o.MaxClientConnections,
+		open: map[*connection]struct{}{}, byHost: map[string]int{}}
+}
+
+// enter registers a connection from a host. It returns nil if a limit forbids that.
+func (t *connectionTable) enter(raw net.Conn, host string) *connection {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case host == inProcess:
+	case t.hostLimit > 0 && t.byHost[host] >= t.hostLimit, t.clients() >= t.limit && !t.displace(host):
+		return nil
+	}
+	c := &connection{Conn: raw, rest: raw, table: t, host: host, memory: reservation{parent: t.budget}}
+	c.memory.add(connectionBytes)
+	c.lastRead.Store(t.ticks.Load())
+	t.open[c] = struct{}{}
+	t.byHost[host]++
+	return c
+}
+
+// displace closes one connection for the sake of a host. Candidates are idle
+// connections and those of hosts that have more; the host with the most loses.
+func (t *connectionTable) displace(host string) bool {
+	var victim *connection
+	for c := range t.open { //order-free: finds the maximum
+		idle := t.ticks.Load()-c.lastRead.Load() >= idleTicks
+		if c.host == inProcess || !idle && t.byHost[c.host] <= t.byHost[host]+1 {
+			continue
+		}
+		if victim == nil || cmp.Or(t.byHost[c.host]-t.byHost[victim.host], cmp.Compare(victim.lastRead.Load(), c.lastRead.Load())) > 0 {
+			victim = c
+		}
+	}
+	return t.evict(victim)
+}
+
+// evictLargest closes the connection that holds the most memory, if there is one.
+func (t *connectionTable) evictLargest() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var victim *connection
+	var most int64
+	for c := range t.open { //order-free: finds the maximum
+		if size := c.memory.size(); size > most {
+			victim, most = c, size
+		}
+	}
+	return t.evict(victim)
+}
+
+func (t *connectionTable) evict(c *connection) bool {
+	if c == nil {
+		return false
+	}
+	t.remove(c)
+	go func() { _ = c.Conn.Close() }() // closing a TLS connection can block
+	return true
+}
+
+func (t *connectionTable) remove(c *connection) {
+	if _, ok := t.open[c]; !ok {
+		return
+	}
+	delete(t.open, c)
+	if t.byHost[c.host]--; t.byHost[c.host] == 0 {
+		delete(t.byHost, c.host)
+	}
+	c.memory.release()
+}
+
+func (t *connectionTable) clients() int { return len(t.open) - t.byHost[inProcess] }
+
+func (t *connectionTable) connections() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.clients()
+}
+
+// shed closes connections, largest first, until at most target bytes are reserved.
+func (t *connectionTable) shed(target int64) {
+	for t.budget.used.Load() > target {
+		if !t.evictLargest() {
+			return
+		}
+	}
+}
+
+// enforce keeps the connections within the budget until done is closed.
+func (t *connectionTable) enforce(done <-chan struct{}) {
+	ticker := time.NewTicker(connectionTick)
+	defer ticker.Stop()
+	overloaded, lastCycle := 0, uint64(0)
+	for {
+		select {
+		case <-done:
+			return
+		case <-t.budget.exceeded:
+			t.shed(t.budget.limit)
+			continue
+		case <-ticker.C:
+		}
+		t.ticks.Add(1)
+		if overloaded++; !t.budget.overloaded() {
+			overloaded = 0
+		} else if overloaded > overloadTicks {
+			t.shed(t.budget.limit / 2)
+		}
+		// The backstop for memory that no reservation covers.
+		if live, cycle := liveHeap(); cycle != lastCycle && live/2 > max(t.budget.limit, heapLimit()) {
+			lastCycle = cycle
+			t.shed(t.budget.used.Load() / 4 * 3)
+		}
+	}
+}

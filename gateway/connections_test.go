@@ -1,0 +1,58 @@
+package gateway
+
+import (
+	"maps"
+	"net"
+	"slices"
+	"testing"
+)
+
+func enterPipe(table *connectionTable, host string) *connection {
+	c, _ := net.Pipe()
+	return table.enter(c, host)
+}
+
+func TestShedClosesTheLargestFirst(t *testing.T) {
+	for target, left := range map[int64]int{9 << 20: 5, 8 << 20: 4, 4 << 20: 4, 1 << 20: 3, 0: 0} {
+		table := newConnectionTable(Options{})
+		for _, held := range []int64{100, 5 << 20, 0, 3 << 20, 100} {
+			enterPipe(table, "a").memory.add(held)
+		}
+		table.shed(target)
+		if got, used := table.connections(), table.budget.used.Load(); got != left || used > target {
+			t.Errorf("target %d: %d connections hold %d bytes, want %d connections", target, got, used, left)
+		}
+	}
+}
+
+func TestHostsShareConnections(t *testing.T) {
+	for hostLimit, each := range map[int]int{0: 4, 3: 3} {
+		table := newConnectionTable(Options{MaxConnections: 12, MaxClientConnections: hostLimit})
+		for _, host := range []string{"a", "b", "c", "a"} {
+			for range 20 {
+				enterPipe(table, host)
+			}
+		}
+		if want := map[string]int{"a": each, "b": each, "c": each}; !maps.Equal(table.byHost, want) {
+			t.Errorf("limit %d per host: got %v, want %v", hostLimit, table.byHost, want)
+		}
+	}
+}
+
+// FuzzStreamMeter checks that the reservation does not depend on how reads split the bytes.
+func FuzzStreamMeter(f *testing.F) {
+	f.Add([]byte("\x00\x00\x01\x01\x04\x00\x00\x00\x01h\x00\x00\x02\x00\x00\x00\x00\x00\x01ab"), uint8(3))
+	f.Fuzz(func(t *testing.T, frames []byte, step uint8) {
+		input := append(make([]byte, clientPrefaceSize), frames...)
+		reserved := func(size int) int64 {
+			m := newStreamMeter(&reservation{parent: newBudget(1)})
+			for part := range slices.Chunk(input, size) {
+				m.received(part)
+			}
+			return m.memory.size()
+		}
+		if whole, split := reserved(len(input)), reserved(int(step)+1); whole != split || whole < 0 {
+			t.Errorf("%d bytes reserved at once, %d in parts", whole, split)
+		}
+	})
+}

@@ -1,0 +1,87 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/kv"
+)
+
+var errNotDelegate = status.Error(codes.PermissionDenied,
+	"tagma: this gateway may not name users by certificate; it needs protocol 2 and a client key with the delegate right, or log in with a password")
+
+func tokenOf(ctx context.Context) (token string, ok bool) {
+	for _, field := range []string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {
+		if values := metadata.ValueFromIncomingContext(ctx, field); len(values) > 0 {
+			return strings.TrimPrefix(values[0], "Bearer "), true
+		}
+	}
+	return "", false
+}
+
+// local identifies a caller without asking the cluster: by its token, or else by
+// its certificate. Without either, the caller is anonymous.
+func (u *users) local(ctx context.Context) (login, error) {
+	token, ok := tokenOf(ctx)
+	if !ok {
+		if c := connectionOf(ctx); u.certAuth && c != nil && c.certName != "" {
+			return login{c.certName, kv.DelegatedSalt()}, nil
+		}
+		return login{}, nil
+	}
+	who, ok := u.known(token)
+	if !ok {
+		if who, ok = u.open(token); !ok {
+			return login{}, rpctypes.ErrGRPCInvalidAuthToken
+		}
+		u.remember(token, who)
+	}
+	return who, nil
+}
+
+// of is local, but also accepts a token that a gateway with another key issued.
+func (u *users) of(ctx context.Context) (login, error) {
+	who, invalid := u.local(ctx)
+	if invalid == nil {
+		return who, nil
+	}
+	token, _ := tokenOf(ctx)
+	if len(token) < minToken || len(token) > maxToken {
+		return login{}, invalid
+	}
+	// Clients keep sending a token after authentication is disabled; a read is cheaper than a login.
+	result, err := u.client.Execute(u.client.Soon(ctx), kv.Access{Do: kv.AccessStatus})
+	if rules, _ := result.Reply.(kv.AccessReply); !rules.Enabled {
+		return login{}, cmp.Or(asStatus(ctx, err), invalid)
+	}
+	user, salt, err := u.client.LoginWithToken(u.client.Soon(ctx), token)
+	var refused kv.Code
+	if errors.As(err, &refused) {
+		return login{}, invalid
+	} else if err != nil {
+		return login{}, asStatus(ctx, err)
+	}
+	who = login{user, salt}
+	u.remember(token, who)
+	return who, nil
+}
+
+// issue returns a token for a login. Under protocol 1 or with full disks it cannot
+// be shared, and is valid only at gateways with this client key.
+func (u *users) issue(ctx context.Context, who login) (string, error) {
+	token := u.token(who)
+	err := who.as(u.client).ShareLogin(ctx, token)
+	var refused kv.Code
+	if err == nil || errors.As(err, &refused) || errors.Is(err, client.ErrNoSpace) {
+		return token, nil
+	}
+	return "", asStatus(ctx, err)
+}

@@ -1,0 +1,143 @@
+package gateway
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"path"
+	"runtime"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
+	"google.golang.org/protobuf/proto"
+)
+
+const (
+	smallAnswer   = 4 << 10 // bytes of a response that streamBytes covers
+	messagePrefix = 5       // bytes before each gRPC message
+)
+
+// admit implements tap.ServerInHandle. etcd's clients reopen a stream only after
+// the code Unavailable.
+func (b *budget) admit(ctx context.Context, call *tap.Info) (context.Context, error) {
+	if !b.overloaded() {
+		return ctx, nil
+	}
+	switch path.Base(call.FullMethodName) {
+	case "Watch", "LeaseKeepAlive", "Observe":
+		return ctx, status.Error(codes.Unavailable, rpctypes.ErrTooManyRequests.Error())
+	}
+	return ctx, rpctypes.ErrGRPCRequestTooManyRequests
+}
+
+// meterHTTP admits an HTTP request and reserves its body until it is answered.
+func (b *budget) meterHTTP(next http.Handler, refuse http.HandlerFunc) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if b.overloaded() {
+			refuse(w, r)
+			return
+		}
+		ctx, call := reserveForCall(r.Context())
+		defer call.release()
+		r = r.WithContext(ctx)
+		r.Body = meteredBody{r.Body, call}
+		next.ServeHTTP(w, r)
+	})
+}
+
+type meteredBody struct {
+	io.ReadCloser
+	call *reservation
+}
+
+// Read implements io.Reader.
+func (b meteredBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.call.add(2 * int64(n)) // the text, and its decoded form
+	return n, err
+}
+
+// meterUnary must be the outermost interceptor, because it wraps the response.
+func meterUnary(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	ctx, call := reserveForCall(ctx)
+	defer call.release()
+	response, err := handle(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	return meteredMessage{response, call}, nil
+}
+
+func meterStream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	ctx, call := reserveForCall(stream.Context())
+	defer call.release()
+	return handle(server, meteredStream{contextStream{stream, ctx}, call})
+}
+
+// contextStream is a stream with a derived context.
+type contextStream struct {
+	grpc.ServerStream
+	ctx context.Context
+}
+
+// Context implements grpc.ServerStream.
+func (s contextStream) Context() context.Context { return s.ctx }
+
+type meteredStream struct {
+	grpc.ServerStream
+	call *reservation
+}
+
+// SendMsg implements grpc.ServerStream.
+func (s meteredStream) SendMsg(m any) error { return s.ServerStream.SendMsg(meteredMessage{m, s.call}) }
+
+// RecvMsg implements grpc.ServerStream.
+func (s meteredStream) RecvMsg(m any) error { return s.ServerStream.RecvMsg(meteredMessage{m, s.call}) }
+
+// meteredMessage tells meteredCodec to which call a message belongs.
+type meteredMessage struct {
+	message any
+	call    *reservation
+}
+
+// meteredCodec is the protobuf codec with accounting.
+type meteredCodec struct{ encoding.CodecV2 }
+
+// Unmarshal credits a stream for a consumed message, which streamMeter has charged.
+func (c meteredCodec) Unmarshal(data mem.BufferSlice, v any) error {
+	if m, ok := v.(meteredMessage); ok {
+		m.call.add(-int64(messagePrefix + data.Len()))
+		v = m.message
+	}
+	return c.CodecV2.Unmarshal(data, v)
+}
+
+// Marshal reserves a response until gRPC frees its buffer, which is long after the
+// call has ended if the client does not read.
+func (c meteredCodec) Marshal(v any) (mem.BufferSlice, error) {
+	m, ok := v.(meteredMessage)
+	if !ok {
+		return c.CodecV2.Marshal(v)
+	}
+	encoded, err := proto.Marshal(m.message.(proto.Message))
+	if err != nil || len(encoded) <= smallAnswer {
+		return mem.BufferSlice{mem.SliceBuffer(encoded)}, err
+	}
+	r := &reservation{parent: m.call.parent}
+	r.add(int64(len(encoded)))
+	runtime.AddCleanup(&encoded[0], (*reservation).release, r) // gRPC need not free the buffers of an aborted stream
+	return mem.BufferSlice{mem.NewBuffer(&encoded, releasingPool{response: r})}, nil
+}
+
+type releasingPool struct {
+	mem.NopBufferPool
+	response *reservation
+}
+
+// Put implements mem.BufferPool.
+func (p releasingPool) Put(*[]byte) { p.response.release() }

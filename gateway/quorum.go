@@ -1,0 +1,145 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	quorumInterval = time.Second             // between reads that test for a quorum
+	quorumTimeout  = 4500 * time.Millisecond // without an answer, after which the quorum counts as lost
+)
+
+// quorumMonitor tracks whether the cluster answers, which is what having a leader
+// means to etcd's clients. Only agreed answers count, so one replica cannot sway it.
+type quorumMonitor struct {
+	mu          sync.Mutex
+	period      context.Context // cancelled when the quorum is lost, replaced when it returns
+	endPeriod   context.CancelFunc
+	lastAnswer  time.Time
+	revision    int64 // the highest seen
+	authEnabled bool  // as last seen
+}
+
+func newQuorumMonitor() *quorumMonitor {
+	m := &quorumMonitor{}
+	m.period, m.endPeriod = context.WithCancel(context.Background())
+	return m
+}
+
+// run monitors the cluster until ctx ends.
+func (m *quorumMonitor) run(ctx context.Context, c *client.Client) {
+	m.answered(0)
+	go m.poll(ctx, c)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(m.expire()):
+		}
+	}
+}
+
+func (m *quorumMonitor) poll(ctx context.Context, c *client.Client) {
+	ticker := time.NewTicker(quorumInterval)
+	defer ticker.Stop()
+	for {
+		if result, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus}); err == nil {
+			rules, _ := result.Reply.(kv.AccessReply)
+			m.sawAuth(rules.Enabled)
+			m.answered(result.Revision)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+	}
+}
+
+// expire declares the quorum lost if it is time, and returns when to check again.
+func (m *quorumMonitor) expire() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if left := quorumTimeout - time.Since(m.lastAnswer); left > 0 {
+		return left
+	}
+	m.endPeriod()
+	return quorumTimeout
+}
+
+// answered records an answer that needed a quorum.
+func (m *quorumMonitor) answered(revision int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.lastAnswer, m.revision = time.Now(), max(m.revision, revision)
+	if m.period.Err() != nil {
+		m.period, m.endPeriod = context.WithCancel(context.Background())
+	}
+}
+
+func (m *quorumMonitor) sawAuth(enabled bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.authEnabled = enabled
+}
+
+func (m *quorumMonitor) lastKnown() (revision int64, authEnabled bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.revision, m.authEnabled
+}
+
+func (m *quorumMonitor) current() context.Context {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.period
+}
+
+func (m *quorumMonitor) lost() bool { return m.current().Err() != nil }
+
+// require runs call while there is a quorum. Without one, it cancels the call and
+// returns etcd's "no leader".
+func (m *quorumMonitor) require(ctx context.Context, call func(context.Context) error) error {
+	period := m.current()
+	if period.Err() != nil {
+		return rpctypes.ErrGRPCNoLeader
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(period, func() { cancel(rpctypes.ErrGRPCNoLeader) })()
+	err := call(ctx)
+	if err != nil && errors.Is(context.Cause(ctx), rpctypes.ErrGRPCNoLeader) {
+		return rpctypes.ErrGRPCNoLeader
+	}
+	return err
+}
+
+func requiresLeader(ctx context.Context) bool {
+	return slices.Contains(metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey), rpctypes.MetadataHasLeader)
+}
+
+// guardUnary never interrupts a call: "no leader" would claim that a write was not done.
+func (m *quorumMonitor) guardUnary(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	if m.lost() && requiresLeader(ctx) {
+		return nil, rpctypes.ErrGRPCNoLeader
+	}
+	return handle(ctx, request)
+}
+
+func (m *quorumMonitor) guardStream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	if !requiresLeader(stream.Context()) {
+		return handle(server, stream)
+	}
+	return m.require(stream.Context(), func(ctx context.Context) error { return handle(server, contextStream{stream, ctx}) })
+}
