@@ -20,6 +20,7 @@ import (
 const (
 	smallAnswer   = 4 << 10 // bytes of a response that streamBytes covers
 	messagePrefix = 5       // bytes before each gRPC message
+	watcherBytes  = 256     // of a watcher, beside its keys
 )
 
 // admit implements tap.ServerInHandle. etcd's clients reopen a stream only after
@@ -77,6 +78,15 @@ func meterStream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo,
 	ctx, call := reserveForCall(stream.Context())
 	defer call.release()
 	return handle(server, meteredStream{contextStream{stream, ctx}, call})
+}
+
+// reserve replaces the bytes reserved for a stream's watchers, and returns the new amount.
+func (w *watches) reserve(ctx context.Context, old int) (bytes int) {
+	for _, one := range w.all { //order-free: a sum
+		bytes += watcherBytes + len(one.interval.Key) + len(one.interval.End)
+	}
+	holds(ctx, bytes-old)
+	return bytes
 }
 
 // contextStream is a stream with a derived context.

@@ -64,7 +64,7 @@ func (s *watchServer) Watch(stream grpc.BidiStreamingServer[pb.WatchRequest, pb.
 func (w *watches) run(ctx context.Context, requests <-chan *pb.WatchRequest) error {
 	ticker := time.NewTicker(progressEvery)
 	defer ticker.Stop()
-	for {
+	for reserved := 0; ; reserved = w.reserve(ctx, reserved) {
 		behind, err := w.deliver(ctx)
 		if err != nil {
 			return err
