@@ -31,6 +31,9 @@ func (a *app) serveGateway(ctx context.Context, at address, compaction autoCompa
 	}
 	return a.with(func(c *client.Client) error {
 		defer flush()
+		if err := at.checkAccess(ctx, c); err != nil {
+			return err
+		}
 		g, l, err := newGateway(c, at)
 		if err != nil {
 			return err
