@@ -23,6 +23,7 @@ var ErrInvalidGenesis = errors.New("invalid cluster configuration")
 // g.Nodes and g.Clients and for the first of g.Operators, stores the public keys
 // in g, and creates dir with the directories node-0, node-1, …, client, client-1, …
 // and operator. It creates all of dir or nothing; dir must be absent or empty.
+// Further entries of g.Operators that are empty get keys too, in operator-1, ….
 func CreateCluster(dir string, g *client.Genesis) error { return createCluster(dir, g, nil, nil) }
 
 // createCluster is CreateCluster. Given a state, the nodes start from it, and the
@@ -42,6 +43,11 @@ func createCluster(dir string, g *client.Genesis, state *Salvaged, operator ed25
 	}
 	if len(g.Operators) > 0 {
 		names, public = append(names, "operator"), append(public, &g.Operators[0])
+	}
+	for i, key := range g.Operators {
+		if i > 0 && key == "" {
+			names, public = append(names, "operator-"+strconv.Itoa(i)), append(public, &g.Operators[i])
+		}
 	}
 	keys := make([]ed25519.PrivateKey, len(names))
 	for i, name := range names {

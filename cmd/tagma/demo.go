@@ -61,12 +61,13 @@ node, and prints "ready" once the cluster serves requests. To see it tolerate a
 fault, stop a node with kill -9 or make one misbehave with --byzantine.`,
 		Example: `  tagma demo
   tagma demo --byzantine 2=lie
-  tagma demo --nodes 7 --dir ./seven --fresh`,
+  tagma demo --nodes 7 --dir ./seven --fresh
+  tagma demo --nodes 8 --group-size 4 --dir ./eight`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			n := quorum.Size(count)
-			if !n.Valid() {
-				return usage("give 4 or 7", "a cluster has 1 to %d nodes, not %d", quorum.MaxN, count)
+			n, err := founding.size(count)
+			if err != nil {
+				return err
 			}
 			d := &demo{app: a, dir: dir, listen: listen, anyPort: !cmd.Flags().Changed("listen")}
 			defer d.ports.release()
@@ -74,12 +75,16 @@ fault, stop a node with kill -9 or make one misbehave with --byzantine.`,
 				return err
 			}
 			if have := d.genesis; have != nil && !fresh {
-				if n = quorum.Size(len(have.Nodes)); cmd.Flags().Changed("nodes") && int(n) != count {
+				if cmd.Flags().Changed("nodes") && len(have.Nodes) != count {
 					return usage("leave --nodes out, or add --fresh to delete that cluster and its data",
-						"%s holds a cluster of %d nodes, not %d", dir, n, count)
+						"%s holds a cluster of %d nodes, not %d", dir, len(have.Nodes), count)
 				}
+				if err := founding.checkExisting(cmd, have); err != nil {
+					return err
+				}
+				count, n = len(have.Nodes), foundingSize(have)
 			}
-			if err := d.parseByzantine(byzantine, n); err != nil {
+			if err := d.parseByzantine(byzantine, count, n); err != nil {
 				return err
 			}
 			if d.genesis == nil || fresh {
@@ -155,7 +160,7 @@ func (d *demo) create(count int, founding *foundingFlags) error {
 }
 
 // ofCluster are the names of what init, demo and node replace make in a folder.
-var ofCluster = regexp.MustCompile(`^(node-\d+(-\d+)?|client(-\d+)?|operator|demo\.json(\.new)?)$`)
+var ofCluster = regexp.MustCompile(`^(node-\d+(-\d+)?|client(-\d+)?|operator(-\d+)?|demo\.json(\.new)?)$`)
 
 // removeCluster deletes a cluster's folder, unless it holds anything else.
 func removeCluster(dir string) error {
@@ -212,13 +217,13 @@ func runsNode(pid int, folder string) bool {
 	return strings.Contains(string(line), "start\x00") && strings.Contains(string(line), filepath.Base(folder))
 }
 
-func (d *demo) parseByzantine(given []string, n quorum.Size) error {
+func (d *demo) parseByzantine(given []string, nodes int, n quorum.Size) error {
 	d.bad = map[int]string{}
 	for _, text := range given {
 		left, name, ok := strings.Cut(text, "=")
 		id, err := strconv.Atoi(left)
-		if !ok || err != nil || id < 0 || id >= int(n) {
-			return usage(fmt.Sprintf("write ID=BEHAVIOUR with an ID from 0 to %d", int(n)-1), "--byzantine %q names no node", text)
+		if !ok || err != nil || id < 0 || id >= nodes {
+			return usage(fmt.Sprintf("write ID=BEHAVIOUR with an ID from 0 to %d", nodes-1), "--byzantine %q names no node", text)
 		}
 		if err := checkBehaviour(name); err != nil {
 			return err
@@ -226,7 +231,7 @@ func (d *demo) parseByzantine(given []string, n quorum.Size) error {
 		d.bad[id] = name
 	}
 	if len(d.bad) > n.F() {
-		return usage("use fewer Byzantine nodes or a larger cluster: N nodes tolerate (N-1)/3",
+		return usage("use fewer Byzantine nodes or larger groups: N nodes tolerate (N-1)/3",
 			"%d nodes cannot tolerate %d Byzantine nodes, only %d", n, len(d.bad), n.F())
 	}
 	return nil
@@ -236,7 +241,7 @@ func (d *demo) parseByzantine(given []string, n quorum.Size) error {
 // stop.
 func (d *demo) run(ctx context.Context) error {
 	collectLess() // the gateway runs here
-	d.warnSmall(quorum.Size(len(d.genesis.Nodes)))
+	d.warnSmall(foundingSize(d.genesis))
 	exits := make(chan *child, len(d.genesis.Nodes))
 	file, err := d.startAll(exits)
 	if err == nil {
@@ -359,7 +364,7 @@ func (d *demo) await(ctx context.Context, exits <-chan *child) error {
 			serving = true
 		case dead := <-exits:
 			d.report(dead)
-			if lost++; lost > quorum.Size(len(d.nodes)).F() {
+			if lost++; lost > foundingSize(d.genesis).F() {
 				return &failure{cause: fmt.Sprintf("%d of %d nodes did not start; node %d: %s", lost, len(d.nodes), dead.id, dead.lastLine()),
 					next: fmt.Sprintf("fix the error in %s", filepath.Join(dead.dir, logName))}
 			}
@@ -401,8 +406,7 @@ func settle(ctx context.Context, c *client.Client) {
 
 // tell prints what to type next.
 func (d *demo) tell(file *demoFile) {
-	n := quorum.Size(len(d.genesis.Nodes))
-	fmt.Fprintf(d.out, "%d nodes in %s, tolerating %d faulty:\n", n, d.dir, n.F())
+	fmt.Fprintf(d.out, "%d nodes in %s, %s:\n", len(file.Nodes), d.dir, describeTolerance(d.genesis))
 	for _, node := range file.Nodes {
 		fmt.Fprintf(d.out, "  node %d  %s  process %d", node.ID, node.Address, node.PID)
 		if name := d.bad[node.ID]; name != "" {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
@@ -24,44 +23,64 @@ const (
 	maxClients  = 64 // folders that init makes
 )
 
-func (a *app) initCmd() *cobra.Command {
-	var dir, name string
-	var count, basePort, clients, version int
-	var members []string
-	var demo, renewal bool
-	var founding foundingFlags
-	cmd := &cobra.Command{
-		Use:   "init --dir D (--nodes N | --node HOST[:PORT][@ZONE] ...)",
-		Short: "Create the keys, genesis and directories of a new cluster",
-		Long: `Init creates --dir with these directories in it:
+const initHelp = `Init creates --dir with these directories in it:
 
   node-0, node-1, ...  one per node
   client               for applications and commands; --clients adds client-1, ...
   operator             for membership changes, upgrades and recovery
 
 Move each node directory to its host, leaving no copy, and run tagma start there.
-Keep every key.pem secret: it is the credential of that node, client or operator.`,
+Keep every key.pem secret: it is the credential of that node, client or operator.
+
+With --from, init creates no keys. It assembles genesis.json from public parts that
+their owners made with tagma keygen, so that no party ever holds another's key.`
+
+func (a *app) initCmd() *cobra.Command {
+	var dir, name string
+	var count, basePort, clients, version int
+	var members, parts []string
+	var demo, renewal bool
+	var founding foundingFlags
+	cmd := &cobra.Command{
+		Use:   "init --dir D (--nodes N | --node HOST[:PORT][@ZONE] ... | --from PART ...)",
+		Short: "Create the keys, genesis and directories of a new cluster",
+		Long: initHelp,
 		Example: `  tagma init --dir shop --node a.example.org --node b.example.org@east --node c.example.org:7401 --node d.example.org
-  tagma init --dir test --nodes 4 --base-port 9000 --demo`,
-		Args: args(0, 0, "no arguments"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if dir == "" {
+  tagma init --dir test --nodes 4 --base-port 9000 --demo
+  tagma init --dir large --nodes 8 --group-size 4 --set view-timeout=1s
+  tagma init --dir shared --threshold 3 --from parts/*.txt`,
+		Args: func(cmd *cobra.Command, given []string) error {
+			if len(parts) > 0 {
+				return nil
+			}
+			return args(0, 0, "no arguments")(cmd, given)
+		},
+		RunE: func(cmd *cobra.Command, moreParts []string) error {
+			if dir == "" && len(parts) == 0 {
 				return usage("name the directory to create with --dir", "--dir is missing")
 			}
-			if (count > 0) == (len(members) > 0) {
+			if (count > 0) == (len(members) > 0) && len(parts) == 0 {
 				return usage("give one of them", "exactly one of --nodes and --node is required")
+			}
+			if _, err := founding.size(count); count > 0 && err != nil {
+				return err
 			}
 			for i := range count {
 				members = append(members, fmt.Sprintf("127.0.0.1:%d", basePort+i))
+			}
+			if path, err := filepath.Abs(dir); err == nil && name == "" {
+				name = filepath.Base(path)
 			}
 			g, err := plan(name, demo, members)
 			if err != nil {
 				return err
 			}
+			if g.Renewal, g.Protocol = renewal, version; len(parts) > 0 {
+				return a.initFromParts(cmd, filepath.Clean(dir), g, append(parts, moreParts...), &founding)
+			}
 			if err := founding.apply(g); err != nil {
 				return err
 			}
-			g.Renewal, g.Protocol = renewal, version
 			if g.Clients = make([]string, max(1, min(clients, maxClients))); len(g.Clients) != clients {
 				return usage(fmt.Sprintf("give 1 to %d", maxClients), "--clients is %d", clients)
 			}
@@ -78,25 +97,16 @@ Keep every key.pem secret: it is the credential of that node, client or operator
 	f.IntVar(&count, "nodes", 0, "`number` of nodes, all on this computer")
 	f.IntVar(&basePort, "base-port", defaultPort, "with --nodes, node i listens on this `port` plus i")
 	f.StringArrayVar(&members, "node", nil, "`HOST[:PORT][@ZONE]` of a node; repeat for each")
+	f.StringArrayVar(&parts, "from", nil, "assemble a genesis from this public `part` and those that follow it")
 	f.BoolVar(&renewal, "renewal", true, "allow nodes to rotate their own keys, and so to rejoin after data loss")
 	f.IntVar(&clients, "clients", 1, "`number` of client directories, each with a key of its own")
 	f.IntVar(&version, "protocol", client.NewestProtocol(), "protocol `version` to start with; clients and nodes of the first release need 1")
 	f.BoolVar(&demo, "demo", false, "allow nodes to be started with --byzantine")
-	cmd.PreRun = func(*cobra.Command, []string) {
-		if name == "" && dir != "" {
-			if path, err := filepath.Abs(dir); err == nil {
-				name = filepath.Base(path)
-			}
-		}
-	}
 	return cmd
 }
 
 // plan makes a genesis without keys for the given members and one client.
 func plan(name string, demo bool, members []string) (*client.Genesis, error) {
-	if n := quorum.Size(len(members)); !n.Valid() {
-		return nil, usage("use 4 nodes to tolerate one faulty node, or 7 to tolerate two", "a cluster has 1 to %d nodes, not %d", quorum.MaxN, len(members))
-	}
 	g := &client.Genesis{Format: client.GenesisFormat, Name: name, Created: time.Now().UTC().Format(time.RFC3339),
 		Demo: demo, Clients: make([]string, 1), Operators: make([]string, 1), Protocol: client.NewestProtocol(), Params: client.NewGenesisParams(pbft.Defaults())}
 	for id, member := range members {
@@ -130,12 +140,11 @@ func genesisUsage(err error) error {
 func nodeFolder(id int) string { return "node-" + strconv.Itoa(id) }
 
 func (a *app) tellCluster(dir string, g *client.Genesis) error {
-	n := quorum.Size(len(g.Nodes))
+	n := foundingSize(g)
 	if a.format == "json" {
-		id := g.ID()
-		return writeJSON(a.out, map[string]any{"format": 1, "dir": dir, "cluster": hex.EncodeToString(id[:]), "n": int(n), "f": n.F()})
+		return writeJSON(a.out, reportInit(dir, g))
 	}
-	fmt.Fprintf(a.out, "created cluster %q (%s) in %s: %d nodes, tolerating %d faulty\n", g.Name, g.ID(), dir, n, n.F())
+	fmt.Fprintf(a.out, "created cluster %q (%s) in %s: %d nodes, %s\n", g.Name, g.ID(), dir, len(g.Nodes), describeTolerance(g))
 	for _, member := range g.Nodes {
 		folder := filepath.Join(dir, nodeFolder(member.ID))
 		machine, err := machineid.Read(folder)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/directory"
 )
 
 // Finding is the result of checking one directory.
@@ -69,10 +70,8 @@ func checkIdentity(dir string) (f Finding, raw []byte) {
 	}
 	self := auth.NewSigner(key).Public()
 	f.What = role(g, self.String())
-	if cfg, err := ReadConfig(dir); f.What == "" && err == nil { // a key of a later epoch?
-		if id := slices.Index(cfg.Members, self); id >= 0 {
-			f.What = fmt.Sprintf("node %d", id)
-		}
+	if f.What == "" {
+		f.What = laterRole(dir, g, self)
 	}
 	format, err := ReadFormat(dir)
 	switch {
@@ -85,10 +84,28 @@ func checkIdentity(dir string) (f Finding, raw []byte) {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		f.Problem = err.Error()
-	case format.Cluster != g.ID() || f.What != fmt.Sprintf("node %d", format.Node):
+	case format.Cluster != g.ID() || format.Node >= 0 && f.What != fmt.Sprintf("node %d", format.Node):
 		f.Problem = "FORMAT names another cluster or node than genesis and key: restore the directory's own files"
 	}
 	return f, raw
+}
+
+// laterRole is role for a key that was created after the genesis.
+func laterRole(dir string, g *Genesis, key auth.PublicKey) string {
+	known, err := ReadDirectory(dir, g)
+	if err != nil {
+		return ""
+	}
+	if n := known.NodeOf(key); n != nil {
+		return fmt.Sprintf("node %d", n.ID)
+	}
+	if seat := slices.Index(known.Epoch.Config.Members, key); seat >= 0 && known.Version == 0 {
+		return fmt.Sprintf("node %d", seat)
+	}
+	if p, err := ReadPart(dir); err == nil && p.Key == key && p.Role != directory.NodeKey {
+		return RoleNames[p.Role]
+	}
+	return ""
 }
 
 // role describes the role of a key in the cluster, or returns "" for an unknown key.

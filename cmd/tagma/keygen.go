@@ -1,0 +1,175 @@
+package main
+
+import (
+	"crypto/ed25519"
+	"encoding/hex"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/storage"
+)
+
+func (a *app) keygenCmd() *cobra.Command {
+	cmd := groupCmd("keygen", "Create a private key where it will be used, and a public part to hand over")
+	cmd.AddCommand(a.keygenRoleCmd(directory.NodeKey, "acme/node --address a.example.org:7400 --organisation acme --zone east"),
+		a.keygenRoleCmd(directory.OperatorKey, "acme/operator --name acme"), a.keygenRoleCmd(directory.ClientKey, "billing --name billing"))
+	return cmd
+}
+
+// identityReport is the JSON output of keygen and adopt.
+type identityReport struct {
+	Format  int    `json:"format"`
+	Dir     string `json:"dir"`
+	Role    string `json:"role"`
+	Key     string `json:"key"`
+	Part    string `json:"part"`
+	Cluster string `json:"cluster,omitempty"`
+}
+
+func reportIdentity(dir string, p *clusterdir.Part) identityReport {
+	return identityReport{Format: 1, Dir: dir, Role: clusterdir.RoleNames[p.Role], Key: p.Key.String(), Part: filepath.Join(dir, clusterdir.PartFile)}
+}
+
+func (a *app) keygenRoleCmd(role directory.Role, example string) *cobra.Command {
+	name, part := clusterdir.RoleNames[role], clusterdir.Part{Role: role}
+	cmd := &cobra.Command{
+		Use:   name + " DIR",
+		Short: "Create the key and the public part of a new " + name,
+		Long: `Keygen creates DIR with the private key, key.pem, and the signed public part,
+public.txt. Hand over only the public part, for tagma init --from or tagma ` + name + ` add.
+Then install the cluster's genesis with tagma adopt.`,
+		Example: "  tagma keygen " + name + " " + example,
+		Args:    args(1, 1, "a directory"),
+		RunE: func(_ *cobra.Command, given []string) error {
+			if role == directory.NodeKey && part.Address == "" {
+				return usage("give the HOST:PORT at which others reach the node", "--address is missing")
+			}
+			if err := generateIdentity(given[0], &part); err != nil {
+				return err
+			}
+			r := reportIdentity(given[0], &part)
+			return a.tell(r, "created %s key %s\nhand over %s, and keep the rest of %s private", name, r.Key, r.Part, r.Dir)
+		},
+	}
+	if role == directory.NodeKey {
+		identityFlags(cmd, &part.Identity, "")
+	} else {
+		cmd.Flags().StringVar(&part.Name, "name", "", "`name` under which the cluster lists the "+name)
+	}
+	return cmd
+}
+
+func identityFlags(cmd *cobra.Command, n *directory.Identity, note string) {
+	f := cmd.Flags()
+	f.StringVar(&n.Address, "address", "", "`HOST:PORT` of the new node"+note)
+	f.StringVar(&n.Zone, "zone", "", "`zone` of the new node"+note)
+	f.StringVar(&n.Organisation, "organisation", "", "`name` of the organisation that runs the new node"+note)
+}
+
+// checkUnused refuses a directory that exists and is not empty.
+func checkUnused(dir string) error {
+	if entries, _ := os.ReadDir(dir); len(entries) > 0 {
+		return &failure{cause: dir + " exists and is not empty", next: "choose another directory"}
+	}
+	return nil
+}
+
+// generateIdentity creates dir with a new key, which signs part. The part is written
+// last, so that an incomplete directory cannot be registered.
+func generateIdentity(dir string, part *clusterdir.Part) error {
+	if err := part.Check(); err != nil {
+		return usage("correct the flag", "%v", err)
+	}
+	if err := checkUnused(dir); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	generate := generateKey
+	if part.Role == directory.NodeKey {
+		generate = node.Generate
+	}
+	signer, err := generate(dir)
+	if err != nil {
+		return err
+	}
+	if err := storage.SyncDir(storage.Disk(), filepath.Dir(filepath.Clean(dir))); err != nil {
+		return err
+	}
+	return clusterdir.WriteFile(filepath.Join(dir, clusterdir.PartFile), part.Sign(signer), 0o644)
+}
+
+func generateKey(dir string) (auth.Signer, error) {
+	_, key, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		return nil, err
+	}
+	return auth.NewSigner(key), clusterdir.WriteKey(filepath.Join(dir, clusterdir.KeyFile), key)
+}
+
+func (a *app) adoptCmd() *cobra.Command {
+	var join bool
+	var expected string
+	cmd := &cobra.Command{
+		Use:   "adopt GENESIS DIR",
+		Short: "Check a cluster's genesis and install it in a directory from keygen",
+		Long: `Adopt checks that the genesis lists DIR's public part unchanged, installs it, and
+prints whom it trusts. Compare the cluster ID with the other organisations over a
+channel that you trust, or pass the agreed one with --cluster.
+
+A key that is added to a running cluster is not in the genesis; use --join for it.
+Adopt also verifies and installs the public files "epochs" and "directory" if they
+lie next to the genesis. They lead to the current nodes when the first ones are gone.`,
+		Example: `  tagma adopt genesis.json acme/node
+  tagma adopt genesis.json billing --join`,
+		Args: args(2, 2, "a genesis file and a directory"),
+		RunE: func(_ *cobra.Command, given []string) error { return a.adopt(given[0], given[1], expected, join) },
+	}
+	cmd.Flags().BoolVar(&join, "join", false, "accept a genesis that does not list this key, to join a running cluster")
+	cmd.Flags().StringVar(&expected, "cluster", "", "refuse a genesis that does not have this cluster `ID` (64 hexadecimal digits)")
+	return cmd
+}
+
+func clusterID(g *client.Genesis) string {
+	id := g.ID()
+	return hex.EncodeToString(id[:])
+}
+
+func (a *app) adopt(genesis, dir, expected string, join bool) error {
+	x, err := clusterdir.CheckAdoption(genesis, dir)
+	if err != nil {
+		return err
+	}
+	r := reportIdentity(dir, x.Part)
+	switch r.Cluster = clusterID(x.Genesis); {
+	case expected != "" && !strings.EqualFold(expected, r.Cluster):
+		return &failure{cause: fmt.Sprintf("%s has the cluster ID %s, not %s", genesis, r.Cluster, expected), next: "get the agreed genesis"}
+	case !x.Listed && !join:
+		return &failure{cause: fmt.Sprintf("%s does not list the key of %s", genesis, dir),
+			next: "if you are a founder, do not use this genesis; to join a running cluster, add --join"}
+	}
+	summary, err := describeGenesis(x.Genesis)
+	if err == nil {
+		err = x.Install()
+	}
+	if err == nil && x.Part.Role == directory.NodeKey {
+		err = node.Adopt(dir, x.Genesis)
+	}
+	if err != nil {
+		return err
+	}
+	if summary += "installed in " + dir; !x.Listed {
+		summary += fmt.Sprintf("; the key works once the operators have run `tagma %s add %s`", r.Role, r.Part)
+	}
+	return a.tell(r, "%s", summary)
+}
