@@ -119,6 +119,17 @@ show-full: build ## a small disk fills up and is freed again (needs root, for a 
 show-steady: build ## ten minutes of saturating load without a view change
 	$(LIVE) show steady --time 10m
 
+.PHONY: check-monitoring check-chart check-release
+DEPLOYCHECK := $(GO) test -tags deploy -count=1 -timeout 30m -v ./internal/deploycheck -run
+check-monitoring: ## dashboard and alerts against a live cluster (needs prometheus, promtool)
+	$(DEPLOYCHECK) Monitoring
+
+check-chart: ## Helm chart and Compose file (needs helm, kubectl, kube-apiserver, etcd, openssl, docker-compose)
+	$(DEPLOYCHECK) 'Chart|Compose'
+
+check-release: ## packages and go install of the last commit (needs goreleaser, dpkg, systemd)
+	$(DEPLOYCHECK) Release
+
 demo: build ## a cluster of four replicas on this machine
 	bin/tagma demo
 

@@ -1,0 +1,52 @@
+version: 2
+project_name: tagma
+
+before:
+  hooks: [scripts/completions.sh]
+
+builds:
+  - main: ./cmd/tagma
+    env: [CGO_ENABLED=0]
+    flags: [-trimpath]
+    ldflags: [-s -w] # the Go toolchain records the tag and the commit
+    goos: [linux]
+    goarch: [amd64, arm64]
+    mod_timestamp: "{{ .CommitTimestamp }}"
+
+archives:
+  - formats: [tar.gz]
+    wrap_in_directory: true
+    files:
+      - LICENSE
+      - "*.md"
+      - docs
+      - deploy
+      - {src: bin/completions/*, dst: completions}
+
+nfpms:
+  - formats: [deb]
+    description: Byzantine-fault-tolerant key-value store with an etcd-compatible API
+    homepage: https://github.com/tagma-db/tagma
+    maintainer: The Tagma project
+    section: database
+    license: Apache-2.0
+    scripts:
+      postinstall: deploy/debian/postinst
+      preremove: deploy/debian/prerm
+    contents:
+      - {src: LICENSE, dst: /usr/share/doc/tagma/copyright}
+      - {src: bin/completions/tagma.bash, dst: /usr/share/bash-completion/completions/tagma}
+      - {src: bin/completions/tagma.zsh, dst: /usr/share/zsh/vendor-completions/_tagma}
+      - {src: bin/completions/tagma.fish, dst: /usr/share/fish/vendor_completions.d/tagma.fish}
+      - {src: deploy/systemd/*.service, dst: /usr/lib/systemd/system/}
+      - {src: deploy/systemd/sysusers.conf, dst: /usr/lib/sysusers.d/tagma.conf}
+      - {src: deploy/systemd/*.yaml, dst: /etc/tagma/, type: config}
+      - {src: deploy/prometheus/alerts.yml, dst: /usr/share/tagma/alerts.yml}
+      - {src: deploy/grafana/dashboard.json, dst: /usr/share/tagma/dashboard.json}
+
+checksum:
+  name_template: checksums.txt
+
+release:
+  draft: true
+  github: {owner: tagma-db, name: tagma}

@@ -1,0 +1,5 @@
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "tagma.metadata" . | nindent 2 }}
+data:
+  node.yaml: | {{- toYaml .Values.config | nindent 4 }}

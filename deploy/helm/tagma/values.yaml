@@ -1,0 +1,40 @@
+# Build the image from deploy/Containerfile and push it to your registry.
+image:
+  repository: tagma
+  tag: latest
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The number of nodes. Pod i needs the Secret RELEASE-node-i.
+# Changing this value does not change the cluster's membership.
+replicas: 4
+# The size of the smallest group, which sets the disruption budget. 0 means all nodes.
+groupSize: 0
+
+# Only for a new cluster: an RFC 3339 time by which all pods will have started.
+# After it, a pod with an empty volume rejoins under a new key.
+bootstrapUntil: ""
+
+ports:
+  node: 7400
+  metrics: 7401
+
+# The node's configuration file. The keys are the flags of `tagma start`.
+config:
+  log-format: json
+  memory: 1GiB
+
+storage:
+  size: 20Gi
+  className: ""
+
+resources:
+  requests: {cpu: "1", memory: 2Gi}
+  limits: {memory: 2Gi}
+
+# Set to false to try the chart with fewer hosts than pods.
+onePodPerHost: true
+# DoNotSchedule enforces an even spread, and needs a zone label on every host.
+zoneSpread: ScheduleAnyway
+nodeSelector: {}
+tolerations: []

@@ -1,0 +1,77 @@
+groups:
+  - name: tagma
+    rules:
+      - alert: TagmaReplicaLying
+        expr: max by (job, group, peer) (tagma_peer_accused) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: A replica holds evidence that node {{ $labels.peer }} lied in group {{ $labels.group }}.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmareplicalying
+      - alert: TagmaGatewayContradicted
+        expr: tagma_gateway_lying_replicas > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Gateway {{ $labels.instance }} outvoted a wrong answer.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmagatewaycontradicted
+      - alert: TagmaNodeDown
+        expr: up{job=~".*tagma.*",job!~".*gateway.*"} == 0 or tagma_responsive == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} is down or does not respond.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmanodedown
+      - alert: TagmaPeerUnreachable
+        expr: max by (job, peer) (tagma_peer_connected) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: No scraped node can reach node {{ $labels.peer }}.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmapeerunreachable
+      - alert: TagmaQuorumLost
+        expr: max by (job, group) (tagma_group_reachable_replicas - tagma_group_quorum) < 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No scraped replica of group {{ $labels.group }} can reach a quorum.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaquorumlost
+      - alert: TagmaClusterDown
+        expr: max by (job) (up{job=~".*tagma.*",job!~".*gateway.*"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No node of {{ $labels.job }} can be scraped.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaclusterdown
+      - alert: TagmaReplicaBehind
+        expr: (tagma_ready == 0) or (tagma_lag_slots > 1000)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} is not keeping up with group {{ $labels.group }}.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmareplicabehind
+      - alert: TagmaDiskFull
+        expr: tagma_disk_full == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of node {{ $labels.instance }} is full.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmadiskfull
+      - alert: TagmaDiskLow
+        expr: tagma_disk_available_bytes / tagma_disk_capacity_bytes < 0.15
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} has less than 15% of its disk free.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmadisklow
+      - alert: TagmaSlowDisk
+        expr: histogram_quantile(0.99, rate(tagma_log_sync_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: WAL syncs on node {{ $labels.instance }} take over 250 ms at the 99th percentile.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaslowdisk
+      - alert: TagmaFrequentViewChanges
+        expr: max by (job, group) (changes(tagma_view[15m])) > 4
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Group {{ $labels.group }} keeps changing its primary.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmafrequentviewchanges

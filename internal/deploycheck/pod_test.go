@@ -1,0 +1,147 @@
+//go:build deploy
+
+package deploycheck
+
+import (
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// podSpec is the part of Kubernetes' PodSpec that a localPod implements.
+type podSpec struct {
+	SecurityContext            struct{ RunAsUser, FSGroup uint32 }
+	InitContainers, Containers []container
+	Volumes                    []volume
+}
+
+type container struct {
+	Args []string
+	Env  []struct {
+		Name      string
+		ValueFrom struct{ FieldRef struct{ FieldPath string } }
+	}
+	Ports []struct {
+		Name          string
+		ContainerPort int
+	}
+	VolumeMounts                                []struct{ Name, MountPath, SubPathExpr string }
+	StartupProbe, LivenessProbe, ReadinessProbe *probe
+}
+
+type probe struct{ HTTPGet struct{ Path, Port string } }
+
+type volume struct {
+	Name      string
+	ConfigMap struct{ Name string }
+	Secret    struct {
+		SecretName  string
+		DefaultMode os.FileMode
+	}
+	Projected struct {
+		DefaultMode os.FileMode
+		Sources     []struct {
+			Secret struct {
+				Name  string
+				Items []struct{ Key, Path string }
+			}
+		}
+	}
+}
+
+// localPod runs a pod's first container as a local process, with its volumes under dir.
+// If the test runs as root, the process has the pod's user, so that file modes apply.
+type localPod struct {
+	*process
+	binary, name, ip, dir string
+}
+
+// mount writes the pod's Secrets and ConfigMaps to read-only directories.
+func (p *localPod) mount(t *testing.T, spec podSpec) {
+	secrets := map[string]map[string][]byte{}
+	for _, s := range object[struct{ Items []secret }](t, "secrets").Items {
+		secrets[s.Metadata.Name] = s.Data
+	}
+	for _, v := range spec.Volumes {
+		dir := filepath.Join(p.dir, v.Name)
+		check(t, os.RemoveAll(dir))
+		if v.ConfigMap.Name != "" {
+			for name, text := range object[struct{ Data map[string]string }](t, "configmap/"+v.ConfigMap.Name).Data {
+				write(t, filepath.Join(dir, name), text, 0o444)
+			}
+		}
+		for name, raw := range secrets[v.Secret.SecretName] {
+			write(t, filepath.Join(dir, name), string(raw), v.Secret.DefaultMode)
+		}
+		for _, source := range v.Projected.Sources {
+			for _, item := range source.Secret.Items {
+				if raw, ok := secrets[source.Secret.Name][item.Key]; ok {
+					write(t, filepath.Join(dir, item.Path), string(raw), v.Projected.DefaultMode)
+				}
+			}
+		}
+		run(t, "chmod", "-R", "a-w", dir)
+	}
+}
+
+type secret struct {
+	Metadata struct{ Name string }
+	Data     map[string][]byte
+}
+
+func (p *localPod) unmount(t *testing.T) { run(t, "chmod", "-R", "u+w", p.dir) }
+
+func (s podSpec) first() container { return append(s.InitContainers, s.Containers...)[0] }
+
+func (p *localPod) start(t *testing.T, spec podSpec) {
+	p.unmount(t)
+	p.mount(t, spec)
+	t.Cleanup(func() { p.unmount(t) })
+	c, fields := spec.first(), map[string]string{"metadata.name": p.name, "status.podIP": p.ip}
+	var replace []string
+	for _, e := range c.Env {
+		replace = append(replace, "$("+e.Name+")", fields[e.ValueFrom.FieldRef.FieldPath])
+	}
+	for _, m := range c.VolumeMounts {
+		dir := filepath.Join(p.dir, m.Name)
+		if os.Mkdir(dir, 0o700) == nil { // a new persistent volume
+			check(t, os.Chmod(dir, 0o770|fs.ModeSetgid))
+		}
+		replace = append(replace, m.MountPath, filepath.Join(dir, strings.NewReplacer(replace...).Replace(m.SubPathExpr)))
+	}
+	cmd := exec.Command(p.binary)
+	for _, arg := range c.Args {
+		cmd.Args = append(cmd.Args, strings.NewReplacer(replace...).Replace(arg))
+	}
+	if ids := spec.SecurityContext; os.Geteuid() == 0 {
+		run(t, "chgrp", "-R", fmt.Sprint(ids.FSGroup), p.dir)
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: ids.RunAsUser, Gid: ids.FSGroup}}
+	}
+	cmd.Dir = p.dir
+	p.process = start(t, cmd)
+}
+
+// awaitProbes waits until all probes pass, and checks that the log is JSON.
+func (p *localPod) awaitProbes(t *testing.T, spec podSpec) {
+	c, ports := spec.first(), map[string]int{}
+	for _, port := range c.Ports {
+		ports[port.Name] = port.ContainerPort
+	}
+	for _, probe := range []*probe{c.StartupProbe, c.LivenessProbe, c.ReadinessProbe} {
+		if probe != nil {
+			url := fmt.Sprintf("http://%s:%d%s", p.ip, ports[probe.HTTPGet.Port], probe.HTTPGet.Path)
+			eventually(t, func() error { _, err := get(url); return err })
+		}
+	}
+	for line := range strings.Lines(read(t, p.log)) {
+		if strings.HasSuffix(line, "\n") && !json.Valid([]byte(line)) {
+			t.Errorf("%s logged a line that is not JSON: %s", p.name, line)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+//go:build deploy
+
+package deploycheck
+
+import (
+	"debug/elf"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+const module = "github.com/tagma-db/tagma"
+
+// cloneHead returns a repository without tags whose HEAD is the checkout's last commit.
+func cloneHead(t *testing.T) (dir, commit string) {
+	dir = t.TempDir()
+	run(t, "git", "clone", "--quiet", "--no-tags", "--single-branch", root, dir)
+	run(t, "git", "-C", dir, "checkout", "--quiet", "-B", "main")
+	return dir, run(t, "git", "-C", dir, "rev-parse", "HEAD")
+}
+
+// checkDemo runs the demo of an installed binary in an empty directory.
+func checkDemo(t *testing.T, tagma string) {
+	t.Chdir(t.TempDir())
+	demo := start(t, exec.Command(tagma, "demo", "--listen=127.0.0.1:0"))
+	eventually(t, func() error {
+		if !strings.Contains(read(t, demo.log), "\nready\n") {
+			return errors.New("the demo is not ready")
+		}
+		return nil
+	})
+	run(t, tagma, "put", "greeting", "hello", "--timeout=1m")
+	if got := run(t, tagma, "get", "greeting", "--print-value-only", "--timeout=1m"); got != "hello" {
+		t.Errorf("read %q, want hello", got)
+	}
+}
+
+func checkVersion(t *testing.T, tagma, version, commit string) {
+	var got struct{ Version, Commit string }
+	check(t, json.Unmarshal([]byte(run(t, tagma, "version", "-w", "json")), &got))
+	if got.Version != version || got.Commit != commit {
+		t.Errorf("%s reports %+v, want %s and %s", tagma, got, version, commit)
+	}
+}
+
+func TestReleasePackages(t *testing.T) {
+	const version = "0.99.0"
+	source, commit := cloneHead(t)
+	t.Chdir(source)
+	run(t, "git", "tag", "v"+version)
+	run(t, "goreleaser", "check")
+	native := strings.Replace(read(t, ".goreleaser.yaml"), "[amd64, arm64]", "["+runtime.GOARCH+"]", 1)
+	run(t, "goreleaser", "release", "--skip=publish,announce", "--config", write(t, t.TempDir()+"/goreleaser.yaml", native, 0o600))
+	name, unpacked, system := fmt.Sprintf("tagma_%s_linux_%s", version, runtime.GOARCH), t.TempDir(), t.TempDir()
+
+	run(t, "tar", "-xf", "dist/"+name+".tar.gz", "--strip-components=1", "-C", unpacked)
+	checkVersion(t, unpacked+"/tagma", "v"+version, commit)
+	run(t, "bash", "-n", unpacked+"/completions/tagma.bash")
+	binary, err := elf.Open(unpacked + "/tagma")
+	check(t, err)
+	if binary.Section(".interp") != nil {
+		t.Error("the binary is dynamically linked")
+	}
+	check(t, binary.Close())
+
+	check(t, os.MkdirAll(system+"/var/lib/dpkg/updates", 0o755))
+	dpkg := []string{"--root", system, "--log", system + "/dpkg.log", "--force-not-root,script-chrootless,bad-path"}
+	run(t, "dpkg", append(dpkg, "--install", "dist/"+name+".deb")...)
+	t.Chdir(system)
+	for _, file := range []string{"etc/passwd", "etc/tagma/node.yaml", "etc/tagma/gateway.yaml", "usr/share/bash-completion/completions/tagma",
+		"usr/share/zsh/vendor-completions/_tagma", "usr/share/fish/vendor_completions.d/tagma.fish"} {
+		if !strings.Contains(read(t, file), "tagma") {
+			t.Errorf("%s does not mention tagma", file)
+		}
+	}
+	for _, unit := range []string{"tagma-node.service", "tagma-gateway.service"} {
+		text := strings.Replace(read(t, "usr/lib/systemd/system/"+unit), "ExecStart=", "ExecStart="+system, 1)
+		run(t, "systemd-analyze", "verify", "--recursive-errors=no", write(t, t.TempDir()+"/"+unit, text, 0o644))
+	}
+	checkDemo(t, system+"/usr/bin/tagma")
+	run(t, "dpkg", append(dpkg, "--purge", "tagma")...)
+}
+
+func TestReleaseGoInstall(t *testing.T) {
+	source, commit := cloneHead(t)
+	bin := t.TempDir()
+	t.Chdir(bin)
+	// A private module cache keeps this commit out of the user's, which serves the dependencies.
+	for name, value := range map[string]string{
+		"GOPROXY":    "file://" + run(t, "go", "env", "GOMODCACHE") + "/cache/download," + run(t, "go", "env", "GOPROXY"),
+		"GOMODCACHE": t.TempDir(), "GOPRIVATE": module, "GONOPROXY": module, "GOSUMDB": "off", "GOBIN": bin, "GOFLAGS": "-modcacherw -trimpath", "CGO_ENABLED": "0",
+		"GIT_ALLOW_PROTOCOL": "file", "GIT_CONFIG_COUNT": "1",
+		"GIT_CONFIG_KEY_0": "url.file://" + source + ".insteadOf", "GIT_CONFIG_VALUE_0": "https://" + module,
+	} {
+		t.Setenv(name, value)
+	}
+	run(t, "go", "install", module+"/cmd/tagma@main")
+	checkVersion(t, bin+"/tagma", run(t, "go", "list", "-m", "-f", "{{.Version}}", module+"@main"), commit[:12])
+	checkDemo(t, bin+"/tagma")
+}
