@@ -45,6 +45,7 @@ func (h *Host) checkpoint(boundary, silent bool) {
 		stagger = nil
 	}
 	h.rows.Hash(c.version, boundary, stagger, func(root wire.Digest) {
+		h.control.changes++
 		if c.root = root; !c.silent {
 			h.rooted(c)
 		}
@@ -106,7 +107,8 @@ type checkpointer struct {
 	repeated int           // of them those that the log repeated at the start
 	leaving  []*checkpoint // to be closed once nobody reads them
 
-	retaken *engine.Version // replaces a checkpoint's version once it is hashed
+	certificate *pbft.Stable    // the newest that a quorum has signed
+	retaken     *engine.Version // replaces a checkpoint's version once it is hashed
 }
 
 // at returns the checkpoint after a slot, or nil.

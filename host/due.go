@@ -2,9 +2,11 @@ package host
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/group"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -24,17 +26,24 @@ const (
 // Due implements pbft.Judge: it is the agreed time at which something falls due
 // next, 0 if nothing does. Drivers begin a round then, though nobody asks for one.
 func (h *Host) Due() int64 {
-	if _, timed := h.o.Machine.(machine.Timed); !timed || h.state.partial || h.replica == nil {
+	if h.state.partial || h.replica == nil {
 		return 0
 	}
-	return h.nextDue()
+	var due, own int64
+	if _, timed := h.o.Machine.(machine.Timed); timed {
+		due = h.nextDue()
+	}
+	if s := h.controlled(); s != nil {
+		own = s.Due()
+	}
+	return min(cmp.Or(due, own), cmp.Or(own, due))
 }
 
 // nextDue looks for it in the rows only after a slot that may have changed it.
 func (h *Host) nextDue() int64 {
 	if h.dueAfter != h.state.seq+1 {
 		h.dueAfter, h.due = h.state.seq+1, 0
-		for at := range dueRows((&tracked{store: h.rows}).scope(nil, partMachine), 1<<62) {
+		for at := range h.dueRows((&tracked{store: h.rows}).scope(nil, partMachine), 1<<62) {
 			h.due = at
 			break
 		}
@@ -48,10 +57,11 @@ func (h *Host) Wakes() bool {
 }
 
 // dueRows yields keyspaces in which something falls due, the first first.
-func dueRows(rows *scoped, until int64) func(yield func(at int64, keyspace []byte) bool) {
+func (h *Host) dueRows(rows *scoped, until int64) func(yield func(at int64, keyspace []byte) bool) {
 	return func(yield func(int64, []byte) bool) {
 		rows.Scan([]byte{rowDueAt}, binary.BigEndian.AppendUint64([]byte{rowDueAt}, uint64(until+1)), func(key, _ []byte) bool {
-			return yield(int64(binary.BigEndian.Uint64(key[1:])), key[9:])
+			_, served := h.serves(key[9:])
+			return !served || yield(int64(binary.BigEndian.Uint64(key[1:])), key[9:])
 		})
 	}
 }
@@ -63,14 +73,15 @@ func (h *Host) expire(t *tracked, next int64) (due [][]byte) {
 	if !ok || next == 0 || next > h.state.time {
 		return nil
 	}
-	for _, keyspace := range dueRows(t.scope(nil, partMachine), h.state.time) {
+	for _, keyspace := range h.dueRows(t.scope(nil, partMachine), h.state.time) {
 		if due = append(due, slices.Clone(keyspace)); len(due) == mostDue {
 			break
 		}
 	}
 	for _, keyspace := range due {
 		if !t.spent() && !t.deleting(keyspace) {
-			m.Expire(t.metered(keyspace), h.state.time)
+			clock, _ := h.serves(keyspace)
+			m.Expire(t.metered(keyspace), clock.At(h.state.time))
 		}
 	}
 	return due
@@ -81,8 +92,8 @@ func (h *Host) noteDue(t *tracked, changed [][]byte) {
 	same := true
 	if m, ok := h.o.Machine.(machine.Timed); ok {
 		for _, keyspace := range changed {
-			if !bytes.Equal(keyspace, pbft.ClusterKeyspace) {
-				same = !noteDue(t, m, keyspace) && same
+			if clock, served := h.serves(keyspace); served && !bytes.Equal(keyspace, pbft.ClusterKeyspace) {
+				same = !noteDue(t, m, keyspace, clock) && same
 			}
 		}
 	}
@@ -92,10 +103,10 @@ func (h *Host) noteDue(t *tracked, changed [][]byte) {
 }
 
 // noteDue reports whether that has changed.
-func noteDue(t *tracked, m machine.Timed, keyspace []byte) bool {
+func noteDue(t *tracked, m machine.Timed, keyspace []byte, clock group.Clock) bool {
 	var at int64
 	if !t.deleting(keyspace) {
-		at = m.Due(t.scope(keyspace, partMachine))
+		at = clock.When(m.Due(t.scope(keyspace, partMachine)))
 	}
 	rows, of := t.scope(nil, partMachine), append([]byte{rowDueOf}, keyspace...)
 	old := int64(0)

@@ -90,7 +90,7 @@ func (h *Host) renewed(rows machine.Rows, id int) error {
 // allowed reports whether a request's client may send it. Changes of the
 // cluster prove themselves, and members may bring them too.
 func (h *Host) allowed(q *pbft.Request) bool {
-	return h.o.Allowed(q.Client) || bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) && slices.Contains(h.cfg.Members, q.Client)
+	return h.listed(q.Client) || bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) && slices.Contains(h.cfg.Members, q.Client)
 }
 
 // epoch is one that this replica knows, and what ended the one before.
@@ -156,7 +156,7 @@ func Newest(first *pbft.Config, store Store, records [][]byte) *pbft.Config {
 func (e *epoch) after(x *pbft.Closing, v auth.Verifier) (*epoch, error) {
 	conf, err := placement.Decode(x.Next)
 	if err == nil {
-		err = conf.Follows(e.conf)
+		err = conf.Succeeds(e.conf)
 	}
 	if err != nil {
 		return nil, err
@@ -375,6 +375,9 @@ func (h *Host) begins(restore *pbft.Restore, clean bool) bool {
 	}
 	if h.self = slices.Index(h.cfg.Members, h.o.Signer.Public()); h.self < 0 {
 		return false
+	}
+	if h.bye != nil { // it has a seat again
+		h.bye, h.halt = nil, pbft.ReasonNone
 	}
 	book := pbft.NewBook(h.cfg)
 	if h.book != nil {

@@ -12,7 +12,7 @@ import (
 // replica has seen on a link. It starts no sync: what is lost in a crash is made
 // again, or somebody else has it.
 func (h *Host) accuse(e *pbft.Evidence) {
-	if e == nil || e.Culprit == h.self || !h.book.Wants(e) {
+	if e == nil || h.book == nil || e.Culprit == h.self || !h.book.Wants(e) {
 		return
 	}
 	if err := h.opener.Verify(e); err != nil && !errors.Is(err, pbft.ErrWitnessed) {

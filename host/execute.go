@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/internal/group"
 	"github.com/tagma-db/tagma/internal/protocol"
-	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -32,12 +34,13 @@ type groupState struct {
 	seq      uint64
 	time     int64 // agreed time
 	history  wire.Digest
-	bytes    uint64      // of request bodies, of rows replaced and of changes, since the last boundary
-	boundary uint64      // the last slot at which the order asked for a checkpoint
-	since    int64       // agreed time of that, or of the first slot
-	next     wire.Digest // of the configuration that ended the epoch with this slot, else zero
-	protocol int         // version of the next slot; stored from version 2 on
-	partial  bool        // a state is being installed: rows are of no one slot
+	bytes    uint64            // of request bodies, of rows replaced and of changes, since the last boundary
+	boundary uint64            // the last slot at which the order asked for a checkpoint
+	since    int64             // agreed time of that, or of the first slot
+	next     wire.Digest       // of the configuration that ended the epoch with this slot, else zero
+	protocol int               // version of the next slot; stored from version 2 on
+	summary  directory.Summary // stored once the group has a control state
+	partial  bool              // a state is being installed: rows are of no one slot
 }
 
 func (g *groupState) encode() []byte {
@@ -52,6 +55,9 @@ func (g *groupState) encode() []byte {
 	if g.protocol > protocol.Oldest {
 		w.U16(uint16(g.protocol))
 	}
+	if g.summary != (directory.Summary{}) {
+		w.Raw(codec.Encode(&g.summary))
+	}
 	w.Bool(g.partial)
 	return w.B
 }
@@ -63,6 +69,9 @@ func decodeState(b []byte) (g groupState, err error) {
 		if g.protocol = int(r.U16()); g.protocol <= protocol.Oldest || g.protocol > protocol.Newest {
 			r.Fail()
 		}
+	}
+	if r.Left() > directory.SummarySize {
+		codec.MustDecode(r.Raw(directory.SummarySize), &g.summary)
 	}
 	g.partial = r.Bool()
 	if err := r.Done(); err != nil {
@@ -123,6 +132,7 @@ func (h *Host) execute(o *pbft.Ordered) {
 	g.time, g.next = max(g.time, o.Time), wire.Digest{}
 	g.protocol = h.Protocol()
 	t := &tracked{store: h.rows, protocol: g.protocol, present: o.Time}
+	h.beginControl(t)
 	changed := h.expire(t, next)
 	g.bytes += t.replaced
 	t.cost, t.replaced = 0, 0 // what falls due takes the room of no request
@@ -133,8 +143,10 @@ func (h *Host) execute(o *pbft.Ordered) {
 			changed = append(changed, q.Keyspace)
 		}
 	}
+	changed = append(changed, h.runTask(t)...)
 	h.saveUsage(t)
 	h.noteDue(t, changed)
+	published := h.endControl(t, o.MayEnd)
 	if o.MayEnd {
 		h.inputs = append(h.inputs, pbft.Ended{Seq: o.Seq, Over: !g.next.IsZero()})
 	}
@@ -143,7 +155,7 @@ func (h *Host) execute(o *pbft.Ordered) {
 	if g.since == 0 {
 		g.since = g.time
 	}
-	boundary := o.Interval || g.bytes >= uint64(h.cfg.Params.IntervalSize) || g.time-g.since >= intervalTime || !g.next.IsZero()
+	boundary := published || o.Interval || g.bytes >= uint64(h.cfg.Params.IntervalSize) || g.time-g.since >= intervalTime || !g.next.IsZero()
 	if boundary {
 		g.bytes, g.boundary, g.since = 0, g.seq, g.time
 	}
@@ -177,7 +189,7 @@ func (h *Host) executeRequest(t *tracked, q *pbft.Request) {
 		return
 	}
 	rows := t.metered(q.Keyspace)
-	call := machine.Call{Keyspace: q.Keyspace, Principal: q.Client, Seq: h.state.seq, Time: h.state.time, Protocol: t.protocol}
+	call := h.orderedCall(t, q)
 	var w wire.Writer
 	left, first := pbft.MaxResult-4*q.Count, true
 	cost, replaced := t.cost, t.replaced // what stands before it in the batch cuts no request short
@@ -191,7 +203,7 @@ func (h *Host) executeRequest(t *tracked, q *pbft.Request) {
 		var result []byte
 		var status pbft.ReplyStatus
 		if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
-			result = h.executeCluster(rows, op)
+			result = h.executeCluster(t, q.Client, op)
 		} else if result, status = executeLimited(h.o.Machine, rows, call); status != pbft.Done {
 			pbft.EncodeRejected(&w, status)
 			return
@@ -221,6 +233,12 @@ func (h *Host) designated(q *pbft.Request) int {
 func (h *Host) reply(q *pbft.Request, p pbft.Reply) {
 	if h.rows.Err() != nil || h.replica == nil { // made from rows that could not be read (D6), or long ago
 		return
+	}
+	if h.isWitness(q) {
+		return
+	}
+	if p.Status == pbft.Refused {
+		h.explainRefusal(q)
 	}
 	p.Session, p.Number, p.View = q.Session, q.Number, h.replica.View()
 	h.o.Outbox.ToClient(q.Client, p.Frame(h.cfg, h.self))
@@ -253,7 +271,9 @@ type tracked struct {
 	changed  uint64 // changeBytes and the key's length, for each row written
 	values   int    // bytes first written to those rows
 
-	usages []*usage // of the keyspaces that the slot has used, ascending by hash
+	control *group.State // nil outside a slot, or if the group has none
+	env     *group.Env
+	usages  []*usage // of the keyspaces that the slot has used, ascending by hash
 }
 
 // spent reports whether the batch has cost enough.
@@ -307,6 +327,9 @@ func (s *scoped) Delete(key []byte) { s.write(engine.Delete, key, nil) }
 // write returns the length of the value that it replaced, or engine.Absent.
 func (t *tracked) write(op engine.Op, key, value []byte) int {
 	t.cost += writeCost + (len(key)+len(value))/64
+	if t.control != nil {
+		t.control.Wrote(key[1:], value)
+	}
 	first, old := t.store.Write(op, key, value)
 	if first {
 		t.replaced += uint64(max(old, 0))

@@ -1,6 +1,9 @@
 package host
 
-import "github.com/tagma-db/tagma/pbft"
+import (
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
+)
 
 // Held tells of what messages make grow here, and in the core, how much there
 // is, and how much there may be at most [I7].
@@ -8,11 +11,15 @@ func (h *Host) Held(tell func(what string, have, most int)) {
 	if h.replica != nil { // else this replica was replaced
 		h.replica.Held(tell)
 	}
+	guests := 0
+	if h.o.Founding != nil {
+		guests = quorum.MaxN - backupSeat
+	}
 	tell("steps whose messages wait for a sync", len(h.barrier.gates), mostGates)
 	// L slots above the last root; after a start all that the log repeated.
-	tell("checkpoints", len(h.checkpoints.points), int(h.cfg.Params.Log)+len(h.cfg.Members)+2+h.checkpoints.repeated)
+	tell("checkpoints", len(h.checkpoints.points), int(h.cfg.Params.Log)+len(h.cfg.Members)+guests+2+h.checkpoints.repeated)
 	tell("watchers", len(h.watchers), pbft.MaxWatches)
-	tell("questions for a state", len(h.serving.queue), servePerPeer*len(h.cfg.Members))
+	tell("questions for a state", len(h.serving.queue), servePerPeer*(len(h.cfg.Members)+guests))
 }
 
 // Waiting is the number of frames that wait for a sync.

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -80,6 +81,9 @@ type Options struct {
 	Record func(e *pbft.Evidence, dropped []wire.Digest)
 	// Protocol is the protocol version with which the cluster was founded; 0 means 1.
 	Protocol int
+	// Founding gives the group a policy and a directory once it runs protocol 2. They
+	// then take the place of Allowed and Rules. Package node sets it; it may be nil.
+	Founding *directory.Founding
 	// Query answers an unordered read of the cluster keyspace, or returns nil if
 	// it does not know the operation. It may be nil.
 	Query func(op []byte) []byte
@@ -104,6 +108,7 @@ type Host struct {
 	boot     uint64
 	compared bool // the log names a state of this key's own that was durable
 
+	control     controlState
 	barrier     syncBarrier
 	epochs      epochChain
 	notices     noticeLimiter
@@ -190,6 +195,9 @@ func Open(o Options, rec Recovery) (*Host, error) {
 func (h *Host) Begin(now pbft.Ticks, wall int64) {
 	h.now, h.wall = now, wall
 	h.readsLeft = maxReadCost
+	if s := h.controlled(); s != nil && h.replica != nil {
+		h.replica.SetViewTimeout(pbft.Ticks(s.Policy.Settings.ViewTimeout / 10))
+	}
 	h.step(pbft.Clock{Now: now, Wall: wall})
 	h.tellAll()
 	h.serve()
@@ -322,6 +330,10 @@ func (h *Host) apply() {
 			h.barrier.needSync = true
 		}
 		h.checkpoints.retire(h.now)
+		if len(e.Stable.Frames()) >= h.cfg.Size().Quorum() {
+			h.checkpoints.certificate = e.Stable
+			h.control.changes++
+		}
 		h.closed(e.Stable)
 		h.settle()
 	}

@@ -25,6 +25,7 @@ func (h *Host) fetchRows(t *transfer) {
 	}
 	if t == h.stateSync.transfer && !t.done && t.askRows() {
 		h.state = t.record
+		h.control.reset()
 		t.into.Install(h.state.seq, h.state.encode())
 		t.done, h.stateSync.needFlush = true, true
 	}
@@ -93,6 +94,7 @@ func (h *Host) installed(position uint64) {
 	h.stateSync.fetched.Installed++
 	h.step(pbft.Installed{Seq: pbft.Seq(h.state.seq), Time: h.state.time, History: h.state.history, Over: h.over()})
 	h.closed(h.epochs.closing)
+	h.dropRefusedWatchers()
 	for _, w := range slices.Clone(h.watchers) {
 		h.tellWatchers([][]byte{w.Keyspace})
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/space"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -78,12 +79,12 @@ func (t *tracked) deleteKeyspace(hash wire.Digest) (done bool) {
 // spaceReport answers a space.Query from this replica's state, and anything else with nil.
 func (h *Host) spaceReport(client auth.PublicKey, op []byte) []byte {
 	keyspace, ok := bytes.CutPrefix(op, []byte(space.Query))
-	if !ok || h.replica == nil || h.state.partial || h.readsLeft < 0 || !h.o.Allowed(client) {
+	if !ok || h.replica == nil || h.state.partial || h.readsLeft < 0 || !h.listed(client) || h.fenceRead(client, keyspace) != control.Allowed {
 		return nil
 	}
 	t := &tracked{store: h.rows}
 	k := t.describeKeyspace(sha256.Sum256(keyspace))
 	h.readsLeft -= seekCost + t.cost
 	return space.Report{Bytes: k.Bytes, DiskBytes: h.rows.DiskBytes(k.Hash), Defragmenting: h.defrag.includes(k.Hash),
-		Executed: int64(h.state.seq), View: int64(h.replica.View())}.Encode()
+		QuotaBytes: h.newCall(keyspace, client, h.Protocol()).Limits.QuotaBytes, Executed: int64(h.state.seq), View: int64(h.replica.View())}.Encode()
 }

@@ -4,8 +4,8 @@ import (
 	"bytes"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/protocol"
-	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -22,13 +22,22 @@ func (r *Remains) Protocol() int { return r.h.Protocol() }
 // else is treated as a membership change and refused in version 1's words, so
 // that no client can make old and new builds disagree. Consents do not cover the
 // next epoch's members, so Enable is also refused once the epoch is ending.
-func (h *Host) executeCluster(rows machine.Rows, op []byte) []byte {
+func (h *Host) executeCluster(t *tracked, client auth.PublicKey, op []byte) []byte {
+	if _, tag := control.PeekOp(op); tag != 0 && t.control != nil {
+		return t.control.Execute(t.env, client, op)
+	}
 	group := protocol.Group{Cluster: h.cfg.Cluster, ID: h.cfg.Group, Epoch: h.cfg.Epoch, Members: h.cfg.Members, Operators: h.o.Rules.Operators}
 	upgrade, ok := group.OpenEnable(op, h.o.Verifier)
+	if !ok && t.control != nil {
+		return placement.Result(t.control.Change(t.env, op))
+	}
 	if !ok || !h.state.next.IsZero() {
-		return h.configure(rows, op)
+		return h.configure(t.scope(pbft.ClusterKeyspace, partMachine), op)
 	}
 	h.state.protocol = max(h.state.protocol, upgrade.Version)
+	if t.control == nil {
+		h.beginControl(t)
+	}
 	return placement.Result(nil)
 }
 

@@ -29,9 +29,24 @@ func (h *Host) answerRead(d *pbft.DueRead) {
 // readAll runs the operations and fills in what they saw. A result that finds
 // no room beside others is told by its digest.
 func (h *Host) readAll(d *pbft.DueRead, items []pbft.ReadItem) {
+	if h.refuse(d.Client, d.Read.Nonce, d.Read.Keyspace, h.fenceRead(d.Client, d.Read.Keyspace)) {
+		for i := range items {
+			items[i].Kind = pbft.ReadRetry
+		}
+		return
+	}
+	if s := h.controlled(); s != nil && bytes.Equal(d.Read.Keyspace, pbft.ClusterKeyspace) {
+		for i, op := range d.Read.Ops {
+			items[i].Kind = pbft.ReadRefused
+			if result := s.Read(op); result != nil {
+				items[i] = pbft.ReadItem{Digest: pbft.ResultDigest(result), Full: true, Result: result}
+			}
+		}
+		return
+	}
 	t := &tracked{store: h.rows, protocol: h.Protocol()}
 	reader, ok := h.o.Machine.(machine.Reader)
-	if ok = ok && h.o.Allowed(d.Client) && !bytes.Equal(d.Read.Keyspace, pbft.ClusterKeyspace) && !t.deleting(d.Read.Keyspace); !ok { // the order says why
+	if ok = ok && h.listed(d.Client) && !bytes.Equal(d.Read.Keyspace, pbft.ClusterKeyspace) && !t.deleting(d.Read.Keyspace); !ok { // the order says why
 		for i := range items {
 			items[i].Kind = pbft.ReadRefused
 		}
@@ -39,7 +54,7 @@ func (h *Host) readAll(d *pbft.DueRead, items []pbft.ReadItem) {
 	}
 	rows := &readOnly{scoped: t.scope(d.Read.Keyspace, partMachine)}
 	rows.budget = &h.readsLeft
-	call := machine.Call{Keyspace: d.Read.Keyspace, Principal: d.Client, Protocol: h.Protocol()}
+	call := h.newCall(d.Read.Keyspace, d.Client, h.Protocol())
 	all := d.Read.Full == h.self || d.Read.Full == pbft.FullFromAll
 	room := pbft.MaxResult
 	for i, op := range d.Read.Ops {

@@ -56,7 +56,7 @@ func (h *Host) receiveRetired(from Source, f *wire.Frame) (worth bool) {
 // fromReplica handles state transfer here and passes everything else to the core.
 func (h *Host) fromReplica(from Source, m *pbft.Message) (worth bool) {
 	if f, ok := m.StateFetch(); ok {
-		return m.Author() != from.Replica || h.onStateFetch(from.Replica, f)
+		return m.Author() != from.Replica || h.queueFetch(fetch{from.Replica, h.cfg, f, nil})
 	}
 	if b, ok := m.StateBlob(); ok {
 		if m.Author() == from.Replica {
@@ -87,6 +87,9 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 			h.step(pbft.Reading{Client: from.Client, Read: q})
 		}
 		return true
+	}
+	if f, ok := m.StateFetch(); ok && h.controlled() != nil {
+		return h.onGuestFetch(from.Client, f)
 	}
 	if q, ok := m.Watch(); ok {
 		return h.onWatch(from.Client, q)

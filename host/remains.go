@@ -77,6 +77,7 @@ func (r *Remains) unpark() {
 			return
 		}
 		h.state = g
+		h.control.reset()
 		h.checkpoint(boundary, true)
 	}
 }

@@ -1,6 +1,8 @@
 package host
 
 import (
+	"slices"
+
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
@@ -51,7 +53,7 @@ func (h *Host) tellAll() {
 
 // known hears from a member that it is in an epoch.
 func (h *Host) known(from int, epoch uint64) {
-	if h.bye == nil || from < 0 || epoch < h.cfg.Epoch || !h.cfg.Stays(h.cfg.Before, from) {
+	if h.bye == nil || from < 0 || epoch < h.cfg.Epoch || h.cfg.Before == nil || !slices.Contains(h.cfg.Before.Members, h.cfg.Members[from]) {
 		return // a newcomer's key is unknown to those that have not heard: it cannot tell them
 	}
 	h.bye.heard.Add(from)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -35,11 +36,12 @@ type fetch struct {
 	from int          // replica
 	in   *pbft.Config // of the epoch in which it is that: later another may have its place
 	*pbft.StateFetch
+	guest *auth.PublicKey // of a Learner; nil for a member
 }
 
-// onStateFetch queues a question for parts of a state, unless the peer's queue is full.
-func (h *Host) onStateFetch(from int, f *pbft.StateFetch) (queued bool) {
-	waiting := 0
+// queueFetch queues a question for parts of a state, unless the peer's queue is full.
+func (h *Host) queueFetch(f fetch) (queued bool) {
+	from, waiting := f.from, 0
 	for _, q := range h.serving.queue {
 		if q.from == from {
 			waiting++
@@ -54,7 +56,7 @@ func (h *Host) onStateFetch(from int, f *pbft.StateFetch) (queued bool) {
 		least := s.sent[s.queue[s.next()].from]
 		s.sent[from] = min(max(s.sent[from], least), least+serveBurst)
 	}
-	s.queue = append(s.queue, fetch{from, h.cfg, f})
+	s.queue = append(s.queue, f)
 	h.serve()
 	return true
 }
@@ -101,7 +103,11 @@ func (h *Host) serve() {
 			cost := max(len(f.Raw()), serveLeast) + skipped
 			s.tokens -= cost
 			s.sent[q.from] += cost
-			h.o.Outbox.ToReplica(q.from, f)
+			if q.guest != nil {
+				h.o.Outbox.ToClient(*q.guest, f)
+			} else {
+				h.o.Outbox.ToReplica(q.from, f)
+			}
 		}
 		s.busy = false
 		h.serve()

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -90,6 +91,9 @@ func resultKey(q *pbft.Request, number uint64) []byte {
 // batch itself has: agreed time never goes back, so after all clocks were ahead for
 // a moment no new session would be of its time for as long.
 func (h *Host) openSession(rows machine.Rows, q *pbft.Request, present int64) *session {
+	if h.fence(q) != control.Allowed {
+		return &session{verdict: verdictLater}
+	}
 	limits := &h.o.Sessions
 	s := &session{}
 	value, ok := rows.Get(sessionKey(rowSession, q))
@@ -108,6 +112,9 @@ func (h *Host) openSession(rows machine.Rows, q *pbft.Request, present int64) *s
 	case h.state.time > s.used+limits.Expiry:
 		s.verdict, s.status = verdictError, pbft.Expired
 	case q.Number > max(s.acked, q.Acked)+limits.Window:
+		s.verdict = verdictLater
+	}
+	if s.verdict == verdictRun && h.throttled(q) {
 		s.verdict = verdictLater
 	}
 	return s

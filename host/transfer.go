@@ -127,7 +127,7 @@ func (h *Host) advanceTransfer() {
 		t = s.transfer
 	}
 	if t.into == nil && len(t.asks) == 0 || t.now-t.asked >= holdTime {
-		for range len(t.sources) - 1 { // all: whoever is asked keeps the state
+		for range len(t.sources) - min(1, t.self+1) { // all: whoever is asked keeps the state
 			t.ask(&ask{part: pbft.StateHead}, nil)
 		}
 	}
@@ -209,7 +209,7 @@ func (t *transfer) ask(a *ask, items []pbft.StateItem) bool {
 	f := &pbft.StateFetch{ID: a.id, Seq: t.target.Seq, Part: a.part, Tree: a.tree, Items: items}
 	t.sources[a.to].asked++
 	t.asks = append(t.asks, a)
-	t.outbox.ToReplica(a.to, f.Frame(t.cfg, t.self))
+	t.outbox.ToReplica(a.to, f.Frame(t.cfg, max(t.self, 0))) // the link names a learner
 	return true
 }
 

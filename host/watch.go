@@ -18,8 +18,11 @@ type watcher struct {
 // onWatch answers at once, or when the time has come. It leaves no trace in the state.
 func (h *Host) onWatch(client auth.PublicKey, q *pbft.Watch) (worth bool) {
 	reader, ok := h.o.Machine.(machine.Reader)
-	if !ok || !h.o.Allowed(client) || bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+	if !ok || !h.listed(client) || bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
 		return false
+	}
+	if h.refuse(client, q.Nonce, q.Keyspace, h.fenceRead(client, q.Keyspace)) {
+		return true
 	}
 	excess := 1 - pbft.MaxClientWatches
 	for _, w := range h.watchers {

@@ -24,3 +24,11 @@ func ProtocolOf(rows Rows) int {
 	}
 	return 1
 }
+
+// AccessResetter is a Machine with access rules of its own, which the operators can turn
+// off for a keyspace whose owner is locked out.
+type AccessResetter interface {
+	Machine
+	// ResetAccess must be deterministic and do a bounded amount of work.
+	ResetAccess(rows Rows)
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -38,6 +39,9 @@ type replica struct {
 // belong to the process.
 func (r *replica) open(o host.Options, f *folder, d *disk, records [][]byte, fresh bool) (err error) {
 	if o.First, err = f.genesis.First(); err != nil {
+		return err
+	}
+	if o.Founding, err = clusterdir.Founding(f.genesis); err != nil {
 		return err
 	}
 	o.Config, o.Protocol, o.Sessions = r.first, f.genesis.Protocol, host.DefaultSessions()

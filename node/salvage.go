@@ -227,6 +227,9 @@ func (x *Survivor) remainsOptions(g *client.Genesis) (o host.Options, err error)
 	if o.Rules, err = g.Rules(); err != nil {
 		return o, err
 	}
+	if o.Founding, err = clusterdir.Founding(g); err != nil {
+		return o, err
+	}
 	clients, err := g.Principals()
 	o.Allowed = func(key auth.PublicKey) bool { return clients[key] }
 	return o, err

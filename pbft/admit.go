@@ -91,7 +91,7 @@ func (r *Replica) isFreshVote(from int, m *Message, v *Vote) bool {
 // screenRequest decides whether a request from its client is worth verifying.
 func (r *Replica) screenRequest(q *Request) Verdict {
 	switch {
-	case r.store.Usage().Wants > 0 && r.store.Wants(q.Frame().Digest()): // a batch is waiting for it
+	case r.Awaits(q):
 	case r.pool.find(q) != nil:
 		return VerdictDuplicate
 	case r.pool.full(q):
@@ -160,4 +160,9 @@ func (r *Replica) repairSynced(to int, f *wire.Frame) {
 	if r.allowed(r.admission.repair(r.now, to, f), to, KindFetch) {
 		r.send(to, f)
 	}
+}
+
+// Awaits reports whether a batch is waiting for the body of a request.
+func (r *Replica) Awaits(q *Request) bool {
+	return r.store.Usage().Wants > 0 && r.store.Wants(q.Frame().Digest())
 }

@@ -226,3 +226,10 @@ func (r *Replica) armed() bool {
 	}
 	return r.working() || r.isDue() || r.missing() || r.store.Usage().Wants > 0 || len(r.reads.waiting) > 0 || r.unsettled()
 }
+
+// SetViewTimeout replaces Params.ViewTimeout. Replicas need not do so at the same moment.
+func (r *Replica) SetViewTimeout(timeout Ticks) {
+	if timeout != r.p.ViewTimeout {
+		r.p.ViewTimeout, r.p.ViewMax, r.monitor.timeout = timeout, max(r.cfg.Params.ViewMax, timeout), timeout
+	}
+}

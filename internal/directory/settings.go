@@ -72,7 +72,7 @@ func (s *Settings) numeric() []numericSetting {
 	return []numericSetting{
 		{"view-timeout", "how long a request may wait before the primary is replaced", &s.ViewTimeout, timeUnits, 100, 30_000},
 		{"max-txn-ops", "operations in one transaction", &s.TxnOps, countUnits, 1, 16_384},
-		{"max-request-bytes", "size of one operation", &s.RequestBytes, sizeUnits, 1 << 10, 7 << 19},
+		{"max-request-bytes", "size of one operation", &s.RequestBytes, sizeUnits, 1 << 10, 3200 << 10},
 		{"keyspace-quota", "bytes that one keyspace may store; 0 for no quota", &s.QuotaBytes, sizeUnits, 0, 1 << 50},
 		{"rebalance", "whether keyspaces spread over all nodes automatically", &s.Rebalance, nil, 0, 1},
 		{"balance-tolerance", "load above the mean at which rebalancing starts", &s.Tolerance, percentUnits, 1, 1000},

@@ -121,12 +121,17 @@ type Head struct {
 }
 
 // Root returns the state root.
-func (h *Head) Root() wire.Digest {
+func (h *Head) Root() wire.Digest { return h.list().Root() }
+
+// ProveRecord returns the path from the record to the state root.
+func (h *Head) ProveRecord() []byte { return h.list().Prove(0) }
+
+func (h *Head) list() merkle.List {
 	list := merkle.List{{Name: []byte("group"), Digest: sha256.Sum256(h.Record)}, {Name: []byte("changes"), Digest: h.changes}}
 	for _, p := range h.partitions {
 		list = append(list, merkle.Item{Name: binary.BigEndian.AppendUint16(nil, p.number), Digest: p.tree.Digest})
 	}
-	return list.Root()
+	return list
 }
 
 // Encode returns the wire encoding.

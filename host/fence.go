@@ -1,0 +1,148 @@
+package host
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/group"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// serves reports whether the group serves a keyspace, and returns the clock of its deadlines.
+func (h *Host) serves(keyspace []byte) (group.Clock, bool) {
+	s := h.controlled()
+	if s == nil {
+		return group.Clock{}, true
+	}
+	clock, served := s.Serves(keyspace)
+	if _, leased := h.o.Machine.(machine.Leased); !leased {
+		clock = group.Clock{}
+	}
+	return clock, served
+}
+
+// owns reports whether a request is for this group.
+func (h *Host) owns(q *pbft.Request) bool {
+	if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+		id, _ := control.PeekRequest(q)
+		return id == h.cfg.Group
+	}
+	_, served := h.serves(q.Keyspace)
+	return served
+}
+
+// fenceRead says why a client may not read or watch a keyspace here now.
+func (h *Host) fenceRead(client auth.PublicKey, keyspace []byte) control.Reason {
+	s := h.controlled()
+	switch {
+	case s == nil:
+	case bytes.Equal(keyspace, pbft.ClusterKeyspace):
+		if !s.Admits(h.env(&tracked{store: h.rows}), client) {
+			return control.Denied
+		}
+	case !s.Policy.Client(client).May(keyspace, 0):
+		return control.Denied
+	default:
+		if _, served := s.Serves(keyspace); !served {
+			return control.NotServed
+		}
+	}
+	return control.Allowed
+}
+
+// fence says why a request may not touch its session here now. The answer is never
+// definite: a replica with another policy, or another group, may execute the request.
+func (h *Host) fence(q *pbft.Request) control.Reason {
+	s := h.controlled()
+	if s == nil {
+		return control.Allowed
+	}
+	if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+		if !h.owns(q) {
+			return control.NotServed
+		}
+	} else if h.readOnlyClient(q.Client) && !onlyReads(h.o.Machine, h.newCall(q.Keyspace, q.Client, h.Protocol()), q) {
+		return control.Denied
+	}
+	return h.fenceRead(q.Client, q.Keyspace)
+}
+
+func (h *Host) readOnlyClient(key auth.PublicKey) bool {
+	s := h.controlled()
+	return s != nil && !s.Policy.Client(key).Has(directory.Write)
+}
+
+// listed is the check of clients in a group without a policy.
+func (h *Host) listed(client auth.PublicKey) bool {
+	return h.controlled() != nil || h.o.Allowed(client)
+}
+
+// throttled reports whether a request must wait so that a move can finish.
+func (h *Host) throttled(q *pbft.Request) (grows bool) {
+	if s := h.controlled(); s == nil || !s.Throttles(q.Keyspace) || bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+		return false
+	}
+	m, ok := h.o.Machine.(machine.Saver)
+	q.Each(func(op []byte) { grows = grows || !ok || m.Grows(op) })
+	return grows
+}
+
+// explainRefusal tells the client of a refused request why, if placement or policy is the cause.
+func (h *Host) explainRefusal(q *pbft.Request) {
+	reason := h.fence(q)
+	if reason == control.Allowed && h.throttled(q) {
+		reason = control.Throttled
+	}
+	h.refuse(q.Client, 0, q.Keyspace, reason)
+}
+
+// refuse sends a control.Refusal, unless the reason is Allowed, and reports whether it did.
+func (h *Host) refuse(client auth.PublicKey, nonce uint64, keyspace []byte, reason control.Reason) bool {
+	if reason != control.Allowed && h.replica != nil {
+		h.o.Outbox.ToClient(client, control.Packet{Group: h.cfg.Group, Nonce: nonce, Body: &control.Refusal{Reason: reason, Keyspace: keyspace}}.Frame(h.cfg.Cluster))
+	}
+	return reason != control.Allowed
+}
+
+func (h *Host) dropRefusedWatchers() {
+	h.watchers = slices.DeleteFunc(h.watchers, func(w watcher) bool {
+		return h.refuse(w.client, w.Nonce, w.Keyspace, h.fenceRead(w.client, w.Keyspace))
+	})
+}
+
+// isWitness reports whether a request is a member's statement, which awaits no reply.
+func (h *Host) isWitness(q *pbft.Request) bool {
+	if !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) || h.Protocol() == protocol.Oldest {
+		return false
+	}
+	_, tag := control.PeekRequest(q)
+	return tag == control.TagWitness
+}
+
+// onlyReads reports whether the machine calls every operation of a request a read.
+// That follows from the operation alone, so it is asked about an empty keyspace.
+func onlyReads(m machine.Machine, call machine.Call, q *pbft.Request) bool {
+	reader, reads := m.(machine.Reader)
+	q.Each(func(op []byte) {
+		if call.Op = op; reads {
+			_, _, reads = reader.Read(noRows{}, call)
+		}
+	})
+	return reads
+}
+
+// noRows is an empty keyspace that ignores writes.
+type noRows struct{}
+
+func (noRows) Get([]byte) ([]byte, bool)                      { return nil, false }
+func (noRows) Set(_, _ []byte)                                {}
+func (noRows) Add(_, _ []byte)                                {}
+func (noRows) Delete([]byte)                                  {}
+func (noRows) First([]byte, int) (key, value []byte, ok bool) { return nil, nil, false }
+func (noRows) Scan(_, _ []byte, _ func(_, _ []byte) bool)     {}
+func (noRows) ScanBack(_, _ []byte, _ func(_, _ []byte) bool) {}

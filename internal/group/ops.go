@@ -1,0 +1,103 @@
+package group
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/placement"
+)
+
+// Execute runs a control.Op of a principal that Admits has accepted.
+func (s *State) Execute(e *Env, principal auth.PublicKey, raw []byte) []byte {
+	op, err := control.DecodeOp(s.Group, raw)
+	d := directory.Edit(e.Control, e.Time)
+	if w, ok := op.(*control.Witness); ok {
+		s.witness(e, d, principal, w)
+	} else if err == nil && s.Group != 0 {
+		err = errors.New("only group 0 keeps the directory")
+	} else {
+		switch op := op.(type) {
+		case *control.Submit:
+			err = d.Submit(s.cluster, &op.Proposal, e.Present, e.Verifier)
+		case *control.Renew:
+			err = d.Renew(s.cluster, &op.Renewal, e.Verifier)
+		}
+	}
+	s.syncDirectory(e, d)
+	result := control.Result{Version: s.Summary.Directory.Version}
+	if err != nil {
+		result.Refusal = err.Error()
+	}
+	return codec.Encode(&result)
+}
+
+// Read answers an operation that needs no ordering, and anything else with nil.
+func (s *State) Read(raw []byte) []byte {
+	if s.Group != 0 || !bytes.Equal(raw, control.EncodeOp(0, &control.Version{})) {
+		return nil
+	}
+	return codec.Encode(&control.Result{Version: s.Summary.Directory.Version})
+}
+
+// Change runs a change of members in the form of protocol 1.
+func (s *State) Change(e *Env, raw []byte) error {
+	c, err := placement.Open(s.cluster, raw, e.Verifier)
+	switch {
+	case err != nil:
+		return err
+	case s.Group != 0:
+		return errors.New("only group 0 accepts this form of change")
+	case s.closing != 0:
+		return errors.New("another change was decided on at the same moment")
+	}
+	d := directory.Edit(e.Control, e.Time)
+	if err = d.Change(c); err == nil {
+		s.setOrders(e, d.Group(0).Orders)
+		s.closeEpoch()
+		s.syncDirectory(e, d)
+	}
+	return err
+}
+
+// Admits reports whether a key may use the cluster keyspace. Operations there prove
+// their own authority, so this only keeps strangers from using up sessions.
+func (s *State) Admits(e *Env, key auth.PublicKey) bool {
+	switch {
+	case s.Policy.Client(key) != nil || slices.Contains(e.Epoch.Config.Members, key) || s.Learner(key):
+		return true
+	case s.Group != 0:
+		return false
+	case s.founding != nil:
+		return (&directory.Head{Operators: s.founding.Operators}).IsOperator(key) ||
+			slices.ContainsFunc(s.founding.Nodes, func(n directory.Identity) bool { return n.Key == key })
+	}
+	use := directory.Edit(e.Control, e.Time).Key(key)
+	return use.Role != directory.Unknown && !use.Retired
+}
+
+// syncDirectory commits the directory. Group 0 needs no witnesses to hear from it, so
+// its status, policy and orders are exchanged here until neither side has news.
+func (s *State) syncDirectory(e *Env, d *directory.Directory) {
+	for s.Group == 0 {
+		d.Report(0, s.Status)
+		stamp, rows := d.Commit()
+		if rows == nil {
+			return
+		}
+		s.Summary.Directory = stamp
+		s.publish()
+		for _, r := range rows {
+			if r.Key == directory.PolicyRow {
+				s.setPolicy(e, r.Value)
+			}
+		}
+		if o := d.Group(0).Orders; o.Number > s.Orders.Number {
+			s.setOrders(e, o)
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package group
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+)
+
+const (
+	creditPages   = 32     // that writers may add before a move slows them down
+	overdraft     = 4      // times that, which exempt requests may add before the source seals anyway
+	throttleLimit = 30_000 // ms of throttling without an acknowledgement, after which a move is cancelled
+	chunksPerSlot = 2
+)
+
+type write struct {
+	key  []byte
+	size int64
+}
+
+func (s *State) allowance() int64 { return creditPages * s.Policy.Settings.PageBytes }
+
+// Wrote is told of every write to Env.All and to the keyspaces in it.
+func (s *State) Wrote(key, value []byte) {
+	if s.Status.Phase == directory.Sending && s.moving(key) {
+		s.slot.writes = append(s.slot.writes, write{bytes.Clone(key), rowSize(key, value)})
+	}
+}
+
+// Throttles reports whether requests that grow a keyspace must wait. Each acknowledged
+// page gives writers credit for half its size, so a move outruns any writer.
+func (s *State) Throttles(keyspace []byte) bool {
+	return s.Status.Phase == directory.Sending && s.move.credit <= 0 && s.Orders.Move.Ranges.Has(directory.Position(keyspace))
+}
+
+func pageKey(number uint64) []byte { return binary.BigEndian.AppendUint64([]byte{rowPage}, number) }
+
+// Page returns an unacknowledged page by its control.PageNumber, or nil.
+func Page(e *Env, number uint64) []byte {
+	raw, _ := e.Control.Get(pageKey(number))
+	return raw
+}
+
+// acknowledge drops the pages up to a control.PageNumber.
+func (s *State) acknowledge(e *Env, number uint64) {
+	for t := &s.move; control.PageNumber(s.Status.Move, t.acked) < number; t.pages = t.pages[1:] {
+		t.acked++
+		e.Control.Delete(pageKey(control.PageNumber(s.Status.Move, t.acked)))
+		t.bytes += uint64(t.pages[0].size)
+		t.credit, t.throttledAt, s.slot.acked = min(t.credit+t.pages[0].size/2, s.allowance()), 0, true
+	}
+}
+
+// send ends a slot at the source: it notes what has changed, seals if it can, and cuts pages.
+func (s *State) send(e *Env) {
+	t := &s.move
+	if s.Status.Phase == directory.Sending {
+		s.markDirty(e)
+		if t.credit <= 0 && t.throttledAt == 0 {
+			t.throttledAt, s.slot.Touched = e.Time, true
+		}
+		switch sealable := s.sealable(); {
+		case sealable && timeAhead(e), t.throttledAt != 0 && e.Time >= t.throttledAt+throttleLimit:
+			s.setPhase(directory.Aborted)
+			return
+		case sealable:
+			ranges := s.Orders.Move.Ranges
+			t.seal = seal{time: e.Time, policy: s.Policy.Number, seq: e.Seq + s.SeqOffset, spans: s.spans.cover(ranges)}
+			s.setSpans(e, s.spans.without(ranges))
+			s.setPhase(directory.Sealed)
+		}
+	}
+	for range chunksPerSlot {
+		if len(t.pages) < control.Window && !t.complete && (!t.scanned || t.dirty >= s.Policy.Settings.PageBytes || s.Status.Phase == directory.Sealed) {
+			s.cut(e)
+		}
+	}
+}
+
+// sealable requires an acknowledgement in this very slot: the target was alive just now.
+func (s *State) sealable() bool {
+	t, left := &s.move, s.move.dirty
+	for _, p := range t.pages {
+		left += p.size
+	}
+	return s.slot.acked && t.scanned && (left <= s.Policy.Settings.PageBytes || t.credit < -overdraft*s.allowance())
+}
+
+// markDirty charges the slot's writes and marks those behind the cursor.
+func (s *State) markDirty(e *Env) {
+	t := &s.move
+	for _, w := range s.slot.writes {
+		added := w.size
+		if t.scanned || bytes.Compare(w.key, t.cursor) < 0 {
+			key := append([]byte{rowDirty}, w.key...)
+			if old, ok := e.Control.Get(key); ok {
+				added -= int64(binary.BigEndian.Uint64(old))
+			}
+			e.Control.Set(key, binary.BigEndian.AppendUint64(nil, uint64(w.size)))
+			t.dirty += added
+		}
+		t.credit, s.slot.Touched = min(t.credit-added, s.allowance()), true
+	}
+}
+
+// cut writes the next chunk into the cluster keyspace, from where members serve its pages.
+func (s *State) cut(e *Env) {
+	t, size := &s.move, s.Policy.Settings.PageBytes
+	var k chunk
+	if t.scanned {
+		k.rows = s.takeDirty(e, size)
+	} else {
+		s.scan(e, size, func(key, value []byte) { k.rows = append(k.rows, change{bytes.Clone(key), bytes.Clone(value), true}) })
+	}
+	t.complete, s.slot.Touched = s.Status.Phase == directory.Sealed && t.dirty == 0, true
+	k.last, k.seal = t.complete, t.seal
+	for rest := codec.Encode(&k); len(rest) > 0; {
+		raw := append([]byte{pageFinal}, rest[:min(len(rest), int(size))]...)
+		if rest = rest[len(raw)-1:]; len(rest) > 0 {
+			raw[0] = pageContinued
+		}
+		t.pages = append(t.pages, page{sha256.Sum256(raw), int64(len(raw))})
+		e.Control.Set(pageKey(control.PageNumber(s.Status.Move, t.acked+uint64(len(t.pages)))), raw)
+	}
+}
+
+func (s *State) takeDirty(e *Env, budget int64) (rows []change) {
+	e.Control.Scan([]byte{rowDirty}, []byte{rowDirty + 1}, func(key, value []byte) bool {
+		size := int64(binary.BigEndian.Uint64(value))
+		if budget -= size; budget < 0 && rows != nil {
+			return false
+		}
+		rows, s.move.dirty = append(rows, change{key: bytes.Clone(key[1:])}), s.move.dirty-size
+		return true
+	})
+	for i, x := range rows {
+		value, exists := e.All.Get(x.key)
+		rows[i].value, rows[i].exists = bytes.Clone(value), exists
+		e.Control.Delete(append([]byte{rowDirty}, x.key...))
+	}
+	return rows
+}
