@@ -1,0 +1,96 @@
+package multihost
+
+import (
+	"cmp"
+	"crypto/sha256"
+
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/group"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// pagesAhead is how many pages the target's primary fetches and submits at a time.
+const pagesAhead = 3
+
+// pageCache holds the pages that a member of a move's target is about to submit.
+type pageCache struct {
+	pages map[wire.Digest]*wantedPage // at most pagesAhead
+	seat  int                         // of the source's member to ask; it stays while that answers
+}
+
+type wantedPage struct {
+	bytes []byte
+	retry pbft.Ticks
+	seat  int // that was asked
+}
+
+func (c *pageCache) take(page []byte) bool {
+	w := c.pages[sha256.Sum256(page)]
+	if w != nil {
+		w.bytes = page
+	}
+	return w != nil
+}
+
+// knownPages returns the next pages whose digests f+1 members of the source confirm.
+// A node that is short of disk stops a move here, unless the source has stopped serving.
+func (n *Node) knownPages(s *group.State) (all []control.Statement) {
+	m := s.Orders.Move
+	source := n.dir.Group(m.Source)
+	if s.Status.Phase != directory.Receiving || source == nil || n.full && n.claims.status(source).Phase != directory.Sealed {
+		return nil
+	}
+	for page := s.Progress().Pages + 1; len(all) < control.Window; page++ {
+		number, digest := control.PageNumber(m.Number, page), n.claims.digest(source, m.Number, page)
+		if digest.IsZero() {
+			break
+		}
+		all = append(all, control.Statement{Subject: control.Subject{Topic: control.TopicPage, ID: number % control.Window}, Number: number, Digest: digest})
+	}
+	return all
+}
+
+// deliverablePages returns the pages that this member should submit now, in order. The
+// primary works ahead; the others step in, one after the other, if the next page is late.
+func (n *Node) deliverablePages(r *Replica, s *group.State, e *group.Env, turn int) (ready []control.Statement) {
+	known := n.knownPages(s)
+	if known = known[:min(len(known), pagesAhead)]; len(known) == 0 {
+		r.pages.pages = nil
+		return nil
+	}
+	if turn > 0 {
+		if known = known[:1]; !s.Standing(e, &known[0]).Agreed || !r.speaker.turn(&n.clock, &known[0], turn) {
+			return nil
+		}
+	}
+	old, gap := r.pages.pages, false
+	r.pages.pages = map[wire.Digest]*wantedPage{}
+	for _, st := range known {
+		w := cmp.Or(old[st.Digest], &wantedPage{})
+		if r.pages.pages[st.Digest] = w; w.bytes == nil && n.clock.reached(w.retry) {
+			n.fetchPage(&r.pages, w, n.dir.Group(s.Orders.Move.Source), st.Number)
+		}
+		st.Value = w.bytes
+		if gap = gap || w.bytes == nil || !s.Standing(e, &st).Agreed; !gap && r.speaker.due(&n.clock, &st) {
+			ready = append(ready, st)
+		}
+	}
+	return ready
+}
+
+// fetchPage asks this node's own replica of the source first, if it has one.
+func (n *Node) fetchPage(c *pageCache, w *wantedPage, source *directory.Group, number uint64) {
+	members, ask := source.Seats.Members.Nodes, control.Packet{Group: source.ID, Body: &control.GetPage{Number: number}}
+	if n.send(placement.Node{Key: n.key}, ask); w.bytes != nil {
+		return
+	}
+	if w.retry != 0 && w.seat == c.seat || members[c.seat%len(members)].Key == n.key {
+		c.seat++
+	}
+	w.seat, w.retry = c.seat, n.clock.now+second/4
+	n.clock.reached(w.retry)
+	n.send(members[c.seat%len(members)], ask)
+}

@@ -1,0 +1,73 @@
+package multihost
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+)
+
+// placeReplicas joins and leaves groups as the directory says. A node whose key is
+// retired changes nothing: it finishes its epochs, and its next key can reuse the rows.
+func (n *Node) placeReplicas() {
+	for _, r := range n.replicas {
+		if r.Host == nil && n.synced >= r.joinedAt && n.err == nil {
+			if n.err = n.start(r, true); n.err == nil {
+				r.Host.Begin(n.clock.now, n.clock.wall)
+			}
+		}
+	}
+	for r := range n.Replicas {
+		if g := n.dir.Group(r.Group); g == nil || g.Seats.Members.Epoch <= r.Config.Epoch {
+			r.catchUp = backoff{}
+		} else if r.catchUp.due(&n.clock, second) { // the members that it knows may all be gone
+			n.multicast(g.Seats.Members, r.Group, &control.GetCheckpoint{Epoch: r.Config.Epoch})
+		}
+	}
+	n.joiners = slices.DeleteFunc(n.joiners, func(j *joiner) bool { return !n.advanceJoiner(j) })
+	self := n.dir.NodeOf(n.key)
+	if self == nil || self.Key != n.key || self.State == directory.Removed {
+		return
+	}
+	n.replicas = slices.DeleteFunc(n.replicas, func(r *Replica) bool { return r.Host != nil && n.dismissed(r) && n.leave(r) })
+	for _, id := range slices.Sorted(maps.Keys(n.unused)) {
+		at := n.unused[id]
+		if n.synced >= at && (at != 0 || n.dir.Version > 0 && id < n.dir.Head.NextGroup && !slices.Contains(self.Groups, id)) {
+			n.err = cmp.Or(n.err, n.o.Driver.Remove(id))
+			delete(n.unused, id)
+		}
+	}
+	for _, id := range self.Groups {
+		hosted := slices.ContainsFunc(n.replicas, func(r *Replica) bool { return r.Group == id })
+		if g := n.dir.Groups[id]; !hosted && n.joiner(id) == nil && n.unused[id] == 0 && n.invited(g) {
+			n.joiners = append(n.joiners, &joiner{group: id, epoch: g.Origin.Epoch(n.cluster, id)})
+			delete(n.unused, id)
+			n.clock.soon()
+		}
+	}
+}
+
+// invited reports whether a group has, or is about to have, a seat that this key may take.
+func (n *Node) invited(g *directory.Group) bool {
+	return g != nil && !n.dir.Key(n.key).Retired && slices.ContainsFunc([]directory.Seats{g.Seats, g.Orders.Step.Next},
+		func(s directory.Seats) bool { return s.Of(n.key) >= 0 && s.Members.Epoch >= n.floors[g.ID] })
+}
+
+// dismissed reports whether a group is retired, or has ordered a slot without this replica.
+func (n *Node) dismissed(r *Replica) bool {
+	g := n.dir.Group(r.Group)
+	if g == nil {
+		return r.Group < n.dir.Head.NextGroup
+	}
+	return g.Seats.Members.Epoch >= r.Config.Epoch && (g.Seats.Of(n.key) < 0 || r.Host.Plane().Retired())
+}
+
+// leave stops a replica. Its rows stay until the log durably says that it has left.
+func (n *Node) leave(r *Replica) bool {
+	r.resources.Close(r.Host.Close)
+	n.floors[r.Group] = r.Config.Epoch + 1
+	n.unused[r.Group] = n.appendOwn(leftRecord(r.Group, n.floors[r.Group]))
+	return true
+}

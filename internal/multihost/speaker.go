@@ -1,0 +1,88 @@
+package multihost
+
+import (
+	"cmp"
+	"encoding/binary"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+const (
+	repeatAfter     = second
+	turnLength      = second / 2 // that each member leaves to the one before it to submit a long value
+	sessionLifetime = 10 * second
+	sessionWindow   = 16 // requests that a new one does not supersede
+)
+
+// speaker paces a node's statements in one epoch of a group.
+type speaker struct {
+	said map[control.Subject]*utterance // the last of each subject
+
+	session  pbft.SessionID
+	number   uint64
+	openedAt pbft.Ticks
+}
+
+type utterance struct {
+	number   uint64
+	digest   wire.Digest
+	next     [2]pbft.Ticks // when it may be sent again without and with its value
+	agreedAt pbft.Ticks    // plus 1; 0: not yet
+}
+
+func (s *speaker) utterance(st *control.Statement) *utterance {
+	if s.said == nil {
+		s.said = map[control.Subject]*utterance{}
+	}
+	if u := s.said[st.Subject]; u == nil || u.number != st.Number || u.digest != st.Digest {
+		s.said[st.Subject] = &utterance{number: st.Number, digest: st.Digest}
+	}
+	return s.said[st.Subject]
+}
+
+// due reports whether to submit a statement now, and assumes that it is.
+func (s *speaker) due(c *clock, st *control.Statement) bool {
+	next := &s.utterance(st).next[min(1, len(st.Value))]
+	if !c.reached(*next) {
+		return false
+	}
+	*next = c.now + repeatAfter
+	c.reached(*next)
+	return true
+}
+
+// turn reports whether this member should submit the value of an agreed statement.
+func (s *speaker) turn(c *clock, st *control.Statement, turn int) bool {
+	u := s.utterance(st)
+	u.agreedAt = cmp.Or(u.agreedAt, c.now+1)
+	return c.reached(u.agreedAt - 1 + pbft.Ticks(turn)*turnLength)
+}
+
+// submit sends statements to all members, as their client.
+func (n *Node) submit(s *speaker, to *directory.Epoch, statements ...control.Statement) {
+	n.request(s, to, &control.Witness{Epoch: to.Config.Epoch, Statements: statements})
+}
+
+// request sends an operation and awaits no reply. Sessions are short, so that one that
+// has expired or was opened by a wrong clock is soon replaced.
+func (n *Node) request(s *speaker, to *directory.Epoch, op control.Op) {
+	if s.number == 0 || n.clock.now >= s.openedAt+sessionLifetime {
+		s.number, s.openedAt = 0, n.clock.now
+		binary.BigEndian.PutUint64(s.session[:], uint64(n.clock.wall))
+		binary.BigEndian.PutUint64(s.session[8:], n.boot<<40^uint64(op.Tag())<<32^to.Config.Epoch)
+	}
+	s.number++
+	q := pbft.Request{Keyspace: pbft.ClusterKeyspace, Session: s.session, Number: s.number, Acked: s.number - min(s.number, sessionWindow)}
+	request := pbft.NewRequest(to.Config, n.o.Signer, q, [][]byte{control.EncodeOp(to.Config.Group, op)})
+	n.multicast(to.Members, to.Config.Group, &control.Relay{Request: request.Frame().Raw()})
+}
+
+// Renew asks group 0 once to rotate the node's key, inside a round. If it does, Halted
+// says so as soon as all the node's groups have closed their epochs.
+func (n *Node) Renew(next auth.Signer) {
+	n.request(&speaker{}, n.dir.Epoch, &control.Renew{Renewal: directory.NewRenewal(n.cluster.Cluster, n.o.Signer, next)})
+}
