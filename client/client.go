@@ -1,17 +1,20 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"errors"
 	"fmt"
-	"strings"
-	"sync"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/route"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
@@ -52,44 +55,30 @@ type Options struct {
 // of goroutines at once.
 type Client struct {
 	*shared
-	as kv.As // without an operation; see As
+	as       kv.As // without an operation; see As
+	borrowed bool  // Close does nothing
 }
 
 // shared is what clients that differ in their user have in common.
 type shared struct {
-	genesis  *Genesis
-	folder   string         // where epochs are remembered; empty: nowhere
-	override map[int]string // Options.Addresses
-	identity *transport.Identity
-	event    func(transport.Event) // may be nil
-	members  atomic.Pointer[members]
-	signer   auth.Signer
+	*router
 	keyspace []byte
-	timeout  time.Duration
-	began    time.Time
-	inbox    *transport.Inbox
+	path     *route.Path // guarded by routing
+	loop     *loop       // likewise; nil before the first call
 
-	strange atomic.Bool // somebody has another key than this client knows: a later member?
+	members  atomic.Pointer[members] // see current
+	resolved atomic.Uint64           // the router's generation when members was stored
 
-	wake chan struct{} // capacity 1
-	stop chan struct{}
-	done chan struct{} // closed when run has returned
-	once sync.Once
-
-	news    news
-	queries memberQueries
+	news news
 
 	agreed  atomic.Uint64 // reads that a quorum answered alike
 	ordered atomic.Uint64 // reads for which it took the order
 
-	mu       sync.Mutex
-	closed   bool
-	queue    []*call                      // handed in, not yet taken by run
-	left     []*call                      // cancelled, likewise
-	failed   []string                     // by replica: why its link is down, "" if it is not known to be
-	suspects []bool                       // by replica
-	surveys  map[pbft.SessionID]*question // of surveys under way
-	probes   map[uint64]*probing          // of probes under way, by nonce
+	// Guarded by mu.
+	queue     []*call // handed in, not yet taken by run
+	left      []*call // cancelled, likewise
+	scheduled bool    // it is in ready
+	used      time.Time
 }
 
 // call is one operation on its way.
@@ -97,6 +86,8 @@ type call struct {
 	op       []byte
 	deadline pbft.Ticks
 	watch    *uint64 // not nil: wait until the keyspace is beyond this version
+	locate   bool    // only wait until the route is checked
+	denial   *Error  // why it lost its permission
 	leave    bool    // only end the call that waits
 	read     bool    // writes nothing: need not be ordered
 	mayWrite bool    // of a read: the client cannot check that it writes nothing
@@ -118,55 +109,68 @@ type outcome struct {
 // Open makes a client and begins to connect to all replicas; it does not wait
 // for them. Errors are of the folder's files.
 func Open(o Options) (*Client, error) {
-	var folder string
-	if o.Genesis == nil || o.Key == nil {
-		var err error
-		if folder, o.Genesis, o.Key, err = clusterdir.ReadClient(o.Dir); err != nil {
-			return nil, err
-		}
-		if o.Epochs, err = ReadEpochs(folder, o.Genesis); err != nil {
-			return nil, err
-		}
-	}
-	cfg, err := o.Genesis.Config()
+	c, err := newClient(o)
 	if err != nil {
 		return nil, err
 	}
-	first, err := o.Genesis.First()
-	if err != nil {
+	c.current()
+	go c.run()
+	return c, nil
+}
+
+// newClient returns a client that has no links or goroutines yet.
+func newClient(o Options) (c *Client, err error) {
+	var dir string
+	var known *directory.Copy
+	if o.Genesis != nil && o.Key != nil {
+		known, err = clusterdir.FirstDirectory(o.Genesis, o.Epochs)
+	} else if dir, o.Genesis, o.Key, err = clusterdir.ReadClient(o.Dir); err == nil {
+		known, err = clusterdir.ReadDirectory(dir, o.Genesis)
+		if err == nil && o.Keyspace != string(pbft.ClusterKeyspace) {
+			err = checkClientKey(dir, known, auth.NewSigner(o.Key).Public())
+		}
+	}
+	if err = cmp.Or(err, checkKeyspace([]byte(o.Keyspace))); err != nil {
 		return nil, err
-	}
-	if o.Keyspace == "" {
-		o.Keyspace = DefaultKeyspace
-	}
-	if len(o.Keyspace) > pbft.MaxKeyspace {
-		return nil, Refuse("give a shorter one", "the keyspace name has %d bytes; it must have 1 to %d", len(o.Keyspace), pbft.MaxKeyspace)
-	}
-	if o.Timeout <= 0 {
-		o.Timeout = DefaultTimeout
 	}
 	identity, err := transport.NewIdentity(o.Key)
 	if err != nil {
 		return nil, err
 	}
-	n := len(cfg.Members)
-	c := &Client{shared: &shared{
-		genesis: o.Genesis, folder: folder, identity: identity, event: o.Event, signer: auth.NewSigner(o.Key), keyspace: []byte(o.Keyspace), timeout: o.Timeout,
-		override: o.Addresses, began: time.Now(), inbox: transport.NewInbox(0),
+	r := &router{
+		genesis: o.Genesis, signer: auth.NewSigner(o.Key), timeout: cmp.Or(max(o.Timeout, 0), DefaultTimeout),
+		began: time.Now(), inbox: transport.NewInbox(0), table: route.NewTable(known, auth.Ed25519{}),
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
-		failed: make([]string, n), suspects: make([]bool, n),
+		groups: map[uint64]*members{}, suspects: map[auth.PublicKey]bool{}, keyspaces: map[binding]*shared{},
 		surveys: map[pbft.SessionID]*question{}, probes: map[uint64]*probing{},
-	}}
-	c.join(members{cfg: cfg, conf: first}.after(0, o.Epochs), nil)
-	go newLoop(c).run()
-	return c, nil
+	}
+	r.pool = pool{identity: identity, inbox: r.inbox, override: maps.Clone(o.Addresses), event: o.Event, changed: r.linkChanged}
+	r.cache.load(dir, r.table)
+	r.generation.Store(1)
+	r.first = r.bind(binding{keyspace: cmp.Or(o.Keyspace, DefaultKeyspace)})
+	return &Client{shared: r.first}, nil
+}
+
+func checkKeyspace(name []byte) error {
+	if len(name) > pbft.MaxKeyspace {
+		return Refuse("give a shorter one", "the keyspace name has %d bytes; it must have 1 to %d", len(name), pbft.MaxKeyspace)
+	}
+	return nil
+}
+
+// Keyspace returns a client of another keyspace that shares this client's links, routes
+// and goroutine. It is cheap, and clients of the same name share a session. The result
+// acts for no user, because users belong to a keyspace. It needs no closing, and ends
+// with the client that Open returned. If the name is too long, its operations fail.
+func (c *Client) Keyspace(name string) *Client {
+	return &Client{shared: c.bind(binding{keyspace: cmp.Or(name, DefaultKeyspace)}), borrowed: true}
 }
 
 // Genesis is the cluster's genesis.
 func (c *Client) Genesis() *Genesis { return c.genesis }
 
-// Config is the configuration of the cluster's group.
-func (c *Client) Config() *pbft.Config { return c.members.Load().cfg }
+// Config is the configuration of the group that owns the keyspace, as far as the client knows.
+func (c *Client) Config() *pbft.Config { return c.current().cfg }
 
 // Do has one operation of the machine executed and returns its result. The
 // error is an *Error. The operation's bytes must not change until Do returns.
@@ -213,8 +217,8 @@ func (c *Client) do(ctx context.Context, k *call) outcome {
 	}
 	c.mu.Lock()
 	c.left = append(c.left, k)
+	c.schedule()
 	c.mu.Unlock()
-	c.signal()
 	return <-k.done // the loop knows whether it was sent, and keeps it no longer
 }
 
@@ -222,114 +226,55 @@ func (c *Client) do(ctx context.Context, k *call) outcome {
 func (c *Client) hand(k *call) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.closed {
-		c.queue = append(c.queue, k)
-		c.signal()
+	if c.closed {
+		return false
 	}
-	return !c.closed
+	if err := checkKeyspace(c.keyspace); err != nil {
+		k.done <- outcome{err: err}
+		return true
+	}
+	c.queue = append(c.queue, k)
+	c.schedule()
+	return true
+}
+
+// schedule has the router run this keyspace's loop. The caller holds mu.
+func (s *shared) schedule() {
+	if !s.scheduled {
+		s.scheduled, s.ready = true, append(s.ready, s)
+	}
+	tell(s.wake)
 }
 
 // Reads counts the operations that wrote nothing: those that a quorum answered alike, and
 // those that had to be ordered because it did not.
 func (c *Client) Reads() (agreed, ordered uint64) { return c.agreed.Load(), c.ordered.Load() }
 
-// Suspects lists the replicas that contradicted f+1 others in their replies to
-// this client, ascending.
+// Suspects lists the IDs of the nodes that contradicted f+1 others in their replies to
+// this client, in any keyspace, ascending.
 func (c *Client) Suspects() []int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.routing.Lock()
+	defer c.routing.Unlock()
 	var ids []int
-	for id, bad := range c.suspects {
-		if bad {
-			ids = append(ids, id)
+	for _, m := range c.groups {
+		for seat, key := range m.cfg.Members {
+			if c.suspects[key] && m.ids[seat] >= 0 {
+				ids = append(ids, m.ids[seat])
+			}
 		}
 	}
-	return ids
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // Close ends the client. Calls under way end with an Error.
 func (c *Client) Close() {
-	c.once.Do(func() { close(c.stop) })
-	<-c.done
-	var group sync.WaitGroup
-	for _, l := range c.members.Load().links {
-		group.Go(l.Close)
+	if !c.borrowed {
+		c.close()
 	}
-	group.Wait()
-	c.inbox.Close()
 }
 
-func (c *Client) signal() { tell(c.wake) }
-
-// linked notes what became of a link.
-func (c *Client) linked(id int, failure string) {
-	c.mu.Lock()
-	c.failed[id] = failure
-	for _, p := range c.probes {
-		tell(p.news)
-	}
-	c.mu.Unlock()
-	c.signal()
-}
-
-// connected counts the links that are made, and reports whether no other is
-// likely to follow at once.
-func (c *Client) connected() (count int, settled bool) {
-	settled = true
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for id, l := range c.members.Load().links {
-		if l.Connected() {
-			count++
-		} else if c.failed[id] == "" {
-			settled = false
-		}
-	}
-	return count, settled || time.Since(c.began) > settleTime
-}
-
-// reachable says in words which replicas are connected, and why not the others.
-func (c *Client) reachable() string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	up := 0
-	var why []string
-	m := c.members.Load()
-	for id, l := range m.links {
-		switch {
-		case l.Connected():
-			up++
-		case c.failed[id] != "":
-			why = append(why, fmt.Sprintf("replica %d at %s: %s", id, m.conf.Nodes[id].Address, c.failed[id]))
-		default:
-			why = append(why, fmt.Sprintf("replica %d at %s: still connecting", id, m.conf.Nodes[id].Address))
-		}
-	}
-	text := fmt.Sprintf("%d of %d replicas are connected", up, len(m.links))
-	if quorum := m.cfg.Size().Quorum(); up < quorum {
-		text += fmt.Sprintf(", but %d are needed", quorum)
-	}
-	if len(why) > 0 {
-		text += " (" + strings.Join(why[:min(len(why), 4)], ", ") + ")"
-	}
-	return text
-}
-
-// unreached is what to do if fewer than weak replicas are connected.
-func (c *Client) unreached(weak int) string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	others := 0
-	for _, why := range c.failed {
-		if strings.HasPrefix(why, transport.RefusedKey.String()) {
-			others++
-		}
-	}
-	if others >= weak {
-		return "their keys do not match this client directory: copy the file " + clusterdir.EpochsFile + " from an up-to-date client directory or, if the cluster was rebuilt (tagma recover quorum), ask its operator for the new client directory"
-	}
-	return "start the nodes, or see `tagma status`"
-}
+func (c *Client) reachable() string { return c.current().reachable() }
 
 func (c *Client) ticksAt(t time.Time) pbft.Ticks {
 	if d := t.Sub(c.began); d > 0 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -33,7 +34,7 @@ func (x *Exhibit) Proven() bool { return x.Item != nil && x.Charge.Signed() }
 func (c *Client) Evidence(ctx context.Context, probes []Probe) []Exhibit {
 	all := gather(probes)
 	opener := pbft.NewOpener(c.Config(), auth.Ed25519{})
-	room := make([]int, len(c.Members().Nodes)) // bytes that a replica may still show; 0: it is not asked again
+	room := make([]int, quorum.MaxN) // bytes that a replica may still show; 0: it is not asked again
 	for id := range room {
 		room[id] = pbft.MaxBook
 	}
@@ -54,6 +55,7 @@ func (c *Client) Evidence(ctx context.Context, probes []Probe) []Exhibit {
 		asking, cancel := context.WithTimeout(ctx, showTime)
 		shown := c.probe(asking, wanted)
 		cancel()
+		clear(room[len(shown):]) // the group may have shrunk
 		for id, p := range shown {
 			if len(wanted[id]) > 0 {
 				room[id] -= exhibit(all, opener, p.Report, room[id])

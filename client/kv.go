@@ -19,6 +19,9 @@ func (c *Client) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
 	if kv.ReadOnly(op) {
 		return c.read(ctx, raw, true)
 	}
+	if _, ok := op.(kv.KeepAlive); ok {
+		c = &Client{shared: c.bind(binding{keyspace: string(c.keyspace), keepAlives: true})}
+	}
 	answer, err := c.Do(ctx, raw)
 	if err != nil {
 		return kv.Result{}, err

@@ -30,7 +30,7 @@ func (c *Client) As(user string) *Client { return c.AsLogin(user, [16]byte{}) }
 // AsLogin is As for who logged in with one password, whose salt Login returned: with
 // another password the user is refused, also if somebody else logs in here with that.
 func (c *Client) AsLogin(user string, salt [16]byte) *Client {
-	return &Client{shared: c.shared, as: kv.As{User: user, Salt: salt}}
+	return &Client{shared: c.shared, borrowed: c.borrowed, as: kv.As{User: user, Salt: salt}}
 }
 
 // Login lets this client act for a user: its key, in this keyspace, until Logout or until

@@ -1,50 +1,57 @@
 package client
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
-const perRound = 256 // frames taken from the inbox in one round
-
-// loop is what the one goroutine owns: the protocol core and the calls in it.
+// loop is one keyspace's protocol core and the calls in it. The router runs it.
 type loop struct {
-	c        *Client
-	core     *pbft.Client
-	over     []*pbft.Client // ended sessions with requests still under way
-	eff      pbft.ClientEffects
-	calls    map[uint64]*call // in a core, by token; bounded by the callers
-	held     []*call          // not yet in a core: too few replicas are connected
-	token    uint64           // last used
-	received []transport.Received
-	answers  []readAnswer // to reads, in received
-	news     []newsFrom   // likewise
-	sends    transport.Batch
-	askedAt  time.Time // when a replica was last asked for later epochs
-	heard    bool      // a replica has sent a message for this cluster
-	batcher  batcher
-	linger   *time.Timer              // fires when the batcher stops waiting
-	refusals map[int]pbft.ReplyStatus // by replica: the last "busy" or "refused" since a result came
+	c         *Client
+	m         *members // whose answers the cores count
+	core      *pbft.Client
+	over      []*pbft.Client // ended sessions with requests still under way
+	orderedAt int64          // wall clock, in milliseconds, when core was opened or last had a request executed
+	eff       pbft.ClientEffects
+	calls     map[uint64]*call // in a core, by token; bounded by the callers
+	held      []*call          // not yet in a core: they wait for links, the route or the policy
+	token     uint64           // last used
+	watching  uint64           // token of the last watch
+	replies   []reply          // received in this round
+	answers   []readAnswer     // likewise
+	news      []newsFrom       // likewise
+	batcher   batcher
+	refusals  map[int]pbft.ReplyStatus // by replica: the last "busy" or "refused" since a result came
+	lookup    lookup
+	policy    *directory.Policy // against which calls was last checked
+	joining   bool              // m is new, and its links may not be made yet
+	missed    bool              // frames were sent while they were not
+
+	listed bool          // in router.loops
+	dirty  bool          // it has new input
+	busy   bool          // it wants the clock
+	now    pbft.Ticks    // of its last round
+	linger time.Duration // for which the batcher still waits
 }
 
 func newLoop(c *Client) *loop {
-	l := &loop{c: c, calls: map[uint64]*call{}, refusals: map[int]pbft.ReplyStatus{}, linger: time.NewTimer(time.Hour)}
-	l.linger.Stop()
+	l := &loop{c: c, m: c.resolve(), calls: map[uint64]*call{}, refusals: map[int]pbft.ReplyStatus{}, lookup: newLookup()}
 	l.core = l.session()
 	return l
 }
 
 // session makes a core for a session that was never used before.
 func (l *loop) session() *pbft.Client {
-	return pbft.NewClient(l.c.Config(), pbft.ClientDefaults(), l.c.signer, l.c.keyspace, newSession())
+	id := newSession()
+	l.orderedAt = id.Opened()
+	return pbft.NewClient(l.m.cfg, pbft.ClientDefaults(), l.c.signer, l.c.keyspace, id)
 }
 
 func newSession() (id pbft.SessionID) {
@@ -55,38 +62,13 @@ func newSession() (id pbft.SessionID) {
 	return id
 }
 
-func (l *loop) run() {
-	defer close(l.c.done)
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
-	defer l.linger.Stop()
-	running := true
-	for {
-		if wake := l.round(); wake != running {
-			if running = wake; wake {
-				ticker.Reset(tick)
-			} else {
-				ticker.Stop()
-			}
-		}
-		select {
-		case <-l.c.wake:
-		case <-l.c.inbox.Ready():
-		case <-ticker.C:
-		case <-l.linger.C:
-		case <-l.c.stop:
-			l.fail()
-			return
-		}
-	}
-}
-
 // round takes what came and what was handed in, and reports whether the clock
 // is wanted.
-func (l *loop) round() bool {
-	now := pbft.Ticks(time.Since(l.c.began) / tick)
-	l.received = l.c.inbox.Drain(l.received[:0], perRound)
-	replies := l.sort(l.received)
+func (l *loop) round(now pbft.Ticks) bool {
+	if time.Now().UnixMilli()-l.orderedAt > sessionIdle.Milliseconds() {
+		l.renew() // a request that is resent to an expired session would have an unknown outcome
+	}
+	replies := l.replies
 	for _, core := range l.over {
 		l.step(core, now, replies)
 	}
@@ -98,23 +80,22 @@ func (l *loop) round() bool {
 		}
 	}
 	l.over = kept
-	if l.c.strange.Swap(false) {
-		l.askAll()
-	}
 	l.step(l.core, now, replies)
+	clear(l.replies)
+	clear(l.answers)
+	l.replies, l.answers, l.news = l.replies[:0], l.answers[:0], l.news[:0]
 	l.batcher.answered(time.Now(), len(l.eff.Done))
 	l.take(now)
-	defer l.sends.Flush()
-	if wait := l.batcher.linger(time.Now(), l.core.Queued()); wait > 0 {
-		l.linger.Reset(wait)
+	l.enforce()
+	steering := l.steer(now)
+	if l.linger = l.batcher.linger(time.Now(), l.core.Queued()); l.linger > 0 {
 		return true
 	}
-	l.linger.Stop()
 	l.flush(l.core)
 	if l.eff.Ended {
 		l.renew()
 	}
-	return l.eff.Wake || len(l.over) > 0 || len(l.held) > 0
+	return steering || l.eff.Wake || len(l.over) > 0 || len(l.held) > 0
 }
 
 type reply struct {
@@ -130,51 +111,6 @@ type readAnswer struct {
 type newsFrom struct {
 	from int
 	*pbft.News
-}
-
-// sort takes apart what came from the inbox.
-func (l *loop) sort(received []transport.Received) (replies []reply) {
-	clear(l.answers)
-	l.answers, l.news = l.answers[:0], l.news[:0]
-	for _, r := range received {
-		m := l.c.members.Load()
-		from, ok := m.index[r.From.Key()]
-		if !ok {
-			continue
-		}
-		f, err := wire.Decode(r.Frame)
-		if err != nil {
-			continue
-		}
-		x, err := pbft.Decode(m.cfg, f)
-		if errors.Is(err, pbft.ErrScope) {
-			l.elsewhere(f)
-		}
-		if err != nil {
-			continue
-		}
-		l.heard = true
-		if e, ok := x.Epochs(); ok && l.follow(e) { // what members said before is not counted with what others say now
-			replies, l.answers, l.news = nil, l.answers[:0], l.news[:0]
-		}
-		if x.Author() != from {
-			continue
-		}
-		if p, ok := x.Reply(); ok {
-			if !l.c.surveyed(reply{from, p}) {
-				replies = append(replies, reply{from, p})
-			}
-		} else if a, ok := x.ReadAnswer(); ok {
-			if !l.c.queries.deliver(readAnswer{from, a}) {
-				l.answers = append(l.answers, readAnswer{from, a})
-			}
-		} else if a, ok := x.News(); ok {
-			l.news = append(l.news, newsFrom{from, a})
-		} else if p, ok := x.Report(); ok {
-			l.c.probed(from, p)
-		}
-	}
-	return replies
 }
 
 // take moves calls from the queue into the core, once enough replicas are
@@ -194,31 +130,52 @@ func (l *loop) take(now pbft.Ticks) {
 	if len(l.held) == 0 {
 		return
 	}
-	weak := l.c.Config().Size().Weak()
-	count, settled := l.c.connected()
-	if count >= weak && (settled || count == len(l.c.members.Load().links)) {
-		for _, k := range l.held {
-			l.token++
-			l.calls[l.token], k.token = k, l.token
-			switch {
-			case k.watch != nil:
-				l.watch(k)
-			case k.read:
-				l.core.Read(l.token, k.op, k.exact, k.deadline)
-			default:
-				l.core.Submit(l.token, k.op, k.deadline)
-			}
-		}
-		l.held = nil
-		return
+	count, settled := l.m.connected()
+	ready := count >= l.m.cfg.Size().Weak() && settled && l.c.path.Known()
+	l.held = slices.DeleteFunc(l.held, func(k *call) bool { return k.left || l.admit(k, now, ready) })
+	if !ready && len(l.held) > 0 {
+		l.c.askEpochs(l.m)
 	}
-	l.askAll()
-	l.held = slices.DeleteFunc(l.held, func(k *call) bool {
-		if k.deadline <= now {
-			k.done <- outcome{err: notDone("not sent: "+l.c.reachable(), l.c.unreached(weak))}
+}
+
+// admit starts or ends a held call, and reports whether it did.
+func (l *loop) admit(k *call, now pbft.Ticks, ready bool) bool {
+	var err error
+	switch denial := l.forbidden(k); {
+	case k.locate:
+		if k.deadline > now && !l.located(now) {
+			return false
 		}
-		return k.deadline <= now
-	})
+	case denial != nil && l.confirmed(now):
+		err = denial
+	case denial == nil && ready:
+		l.start(k)
+		return true
+	case k.deadline > now:
+		return false
+	case ready:
+		err = denial
+	case len(l.c.pool.up()) > 0 && !l.c.path.Known():
+		err = notDone("not sent: no node has sent a current route in time", "see `tagma status`")
+	default:
+		err = cmp.Or(l.unwelcome(0), notDone("not sent: "+l.m.reachable(), l.m.unreached()))
+	}
+	k.done <- outcome{err: err}
+	return true
+}
+
+// start puts a call into the core.
+func (l *loop) start(k *call) {
+	l.token++
+	l.calls[l.token], k.token = k, l.token
+	switch {
+	case k.watch != nil:
+		l.watch(k)
+	case k.read:
+		l.core.Read(l.token, k.op, k.exact, k.deadline)
+	default:
+		l.core.Submit(l.token, k.op, k.deadline)
+	}
 }
 
 // leave ends calls that were cancelled. What was not sent yet is forgotten.
@@ -235,16 +192,19 @@ func (l *loop) leave(left []*call) {
 		return gone
 	})
 	for _, k := range left {
-		err := notDone("cancelled before it was sent", "")
-		if l.calls[k.token] == k {
-			err = unknown("cancelled after it was sent")
-		}
-		select {
-		case k.done <- outcome{err: err}:
-		default: // it has ended just now
-		}
+		k.end(k.abandoned(l.calls[k.token] == k))
 	}
 }
+
+// end fails a call, unless it has just ended.
+func (k *call) end(err error) {
+	select {
+	case k.done <- outcome{err: err}:
+	default:
+	}
+}
+
+var errWatchReplaced = notDone("another call is already waiting for changes to the keyspace", "share one call's result between the callers")
 
 // watch lets a call wait in place of the one that does.
 func (l *loop) watch(k *call) {
@@ -253,8 +213,9 @@ func (l *loop) watch(k *call) {
 		delete(l.calls, token)
 		token = 0
 	}
+	l.watching = token
 	if old := l.core.Watch(token, *k.watch); old != 0 {
-		l.calls[old].done <- outcome{err: notDone("another call is already waiting for changes to the keyspace", "share one call's result between the callers")}
+		l.calls[old].done <- outcome{err: errWatchReplaced}
 		delete(l.calls, old)
 	}
 }
@@ -288,16 +249,14 @@ func (l *loop) flush(core *pbft.Client) {
 // apply carries out what a core decided.
 func (l *loop) apply() {
 	for _, s := range l.eff.Sends {
-		for id, link := range l.c.members.Load().links {
+		for id, link := range l.m.links {
 			if s.To == pbft.ToAll || s.To == id {
-				l.sends.Send(link, s.Frame.Raw()) // a lost frame is sent again by the core
+				l.c.sends.Send(link, s.Frame.Raw()) // a lost frame is sent again by the core
 			}
 		}
 	}
 	for _, a := range l.eff.Accused {
-		l.c.mu.Lock()
-		l.c.suspects[a.Replica] = true
-		l.c.mu.Unlock()
+		l.c.suspects[l.m.cfg.Members[a.Replica]] = true
 	}
 	for _, d := range l.eff.Done {
 		l.complete(d)
@@ -310,7 +269,7 @@ func (l *loop) renew() {
 	l.core = l.session()
 	l.unsent(old)
 	l.over = append(l.over, old)
-	l.c.signal()
+	tell(l.c.wake)
 }
 
 // unsent takes back what an ended session does not send any more.
@@ -330,6 +289,9 @@ func (l *loop) complete(d pbft.Completion) {
 	}
 	if d.Outcome == pbft.OutcomeDone {
 		clear(l.refusals)
+		if l.c.path.Answered(); !d.Read {
+			l.orderedAt = time.Now().UnixMilli()
+		}
 		if d.Read {
 			l.c.agreed.Add(1)
 		} else if k.read {
@@ -350,10 +312,10 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 	e := &Error{Outcome: d.Outcome}
 	switch {
 	case d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Busy:
-		e.Cause = "not sent in time: earlier operations are still pending (" + l.c.reachable() + ")"
+		e.Cause = "not sent in time: earlier operations are still pending (" + l.m.reachable() + ")"
 		e.Next = "try again, with a longer timeout if the cluster is busy; see `tagma status`"
 	case d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Refused:
-		e.Cause = fmt.Sprintf("timed out waiting for %d matching replies: %s", l.c.Config().Size().Quorum(), l.c.reachable())
+		e.Cause = fmt.Sprintf("timed out waiting for %d matching replies: %s", l.m.cfg.Size().Quorum(), l.m.reachable())
 		e.Next = "read again, with a longer timeout if the cluster is busy; see `tagma status`"
 	case d.Status == pbft.NoSpace:
 		e.Err = ErrNoSpace
@@ -366,7 +328,7 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 		e.Err, e.Cause = ErrTooLarge, fmt.Sprintf("the operation has %d bytes, which is above the cluster's limit", len(k.op))
 		e.Next = "split it, or raise the limit with `tagma config set max-request-bytes`"
 	case d.Status == pbft.Denied:
-		e.Cause = "this key may not use the cluster"
+		e.Err, e.Cause = ErrDenied, "this key may not use the cluster"
 		e.Next = "use the client directory that `tagma init` made"
 	case d.Status == pbft.Expired:
 		e.Cause = "the session could not be opened or has expired"
@@ -375,7 +337,7 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 		e.Outcome = pbft.OutcomeUnknown
 		e.Cause = "the request was executed or permanently rejected, and its result is no longer cached"
 	default:
-		e.Cause = "timed out waiting for the replicas to agree: " + l.c.reachable() + l.refused()
+		e.Cause = "timed out waiting for the replicas to agree: " + l.m.reachable() + l.refused()
 		e.Next = "see `tagma status`"
 	}
 	switch {
@@ -387,7 +349,7 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 	default:
 		e.Next = unknownAdvice + "; " + e.Next
 	}
-	if up, _ := l.c.connected(); !l.heard && up >= l.c.Config().Size().Quorum() {
+	if up, _ := l.m.connected(); !l.c.heard && up >= l.m.cfg.Size().Quorum() {
 		e.Next += "; no replica has answered this client yet: check that its " + GenesisFile + " has the same content as the nodes'"
 	}
 	return e
@@ -405,7 +367,7 @@ func (l *loop) refused() string {
 	}
 	switch {
 	case refused > 0:
-		return fmt.Sprintf("; %d refuse new sessions of this key for now", refused)
+		return fmt.Sprintf("; %d refuse the request for now (the keyspace is moving, or this key opens too many sessions)", refused)
 	case busy > 0:
 		return fmt.Sprintf("; %d are busy", busy)
 	}
@@ -415,7 +377,6 @@ func (l *loop) refused() string {
 // fail ends all calls: the client closes.
 func (l *loop) fail() {
 	l.c.mu.Lock()
-	l.c.closed = true
 	unsent := append(l.held, l.c.queue...)
 	l.c.queue = nil
 	l.c.mu.Unlock()
@@ -426,9 +387,9 @@ func (l *loop) fail() {
 		})
 	}
 	for _, k := range unsent {
-		k.done <- outcome{err: errClosed}
+		k.end(errClosed)
 	}
 	for _, k := range l.calls {
-		k.done <- outcome{err: unknown("the client was closed after the operation was sent")}
+		k.end(unknown("the client was closed after the operation was sent"))
 	}
 }

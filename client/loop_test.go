@@ -7,20 +7,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 // testLoop is a loop without links: its sends are lost, replies are given.
 func testLoop(t *testing.T) *loop {
 	t.Helper()
-	cfg, err := testGenesis(4).Config()
+	c, err := newClient(Options{Genesis: testGenesis(4), Key: testKey(100), Keyspace: "k"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &Client{shared: &shared{signer: auth.NewSigner(testKey(100)), keyspace: []byte("k"), began: time.Now(),
-		wake: make(chan struct{}, 1), suspects: make([]bool, 4)}}
-	c.members.Store(&members{cfg: cfg})
+	c.pool.closed = true
 	return newLoop(c)
 }
 

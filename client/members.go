@@ -3,14 +3,17 @@ package client
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/route"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // members is the group in one epoch, as this client knows it, and the links to
@@ -18,58 +21,123 @@ import (
 type members struct {
 	cfg   *pbft.Config
 	conf  *placement.Configuration
-	chain []*pbft.Closing       // what ended the epochs since the genesis
-	links []*transport.Link     // by replica
-	index map[transport.Key]int // replica by key
+	chain []*pbft.Closing   // what ended the epochs since the genesis; complete only for group 0
+	ids   []int             // node ID by seat, or -1
+	peers []*peer           // by seat
+	links []*transport.Link // of peers
+
+	// Guarded by router.routing.
+	guessed bool // the directory has not confirmed ids
+	used    time.Time
+	askedAt time.Time // for later epochs
 }
 
-// join makes the links of an epoch, and takes those that stay from the one
-// before, old; nil for the first.
-func (c *Client) join(m, old *members) {
-	m.links, m.index = make([]*transport.Link, len(m.conf.Nodes)), map[transport.Key]int{}
-	for id, n := range m.conf.Nodes {
-		m.index[transport.Key(n.Key)] = id
-		if old != nil && old.conf.Nodes[id].Key == n.Key && old.conf.Nodes[id].Address == n.Address {
-			m.links[id] = old.links[id]
-			continue
+// membersOf returns a group's members, and dials those that have no link yet.
+func (r *router) membersOf(g *route.Group) *members {
+	m := r.groups[g.Config.Group]
+	if m == nil || m.cfg != g.Config || !slices.Equal(m.ids, g.Nodes) {
+		m = &members{cfg: g.Config, conf: g.Members, chain: g.Chain, ids: g.Nodes, used: time.Now()}
+		for seat, n := range g.Members.Nodes {
+			p := r.pool.node(route.Node{ID: g.Nodes[seat], Node: n})
+			m.peers, m.links = append(m.peers, p), append(m.links, p.Link)
 		}
-		if old != nil {
-			old.links[id].Close()
-			c.mu.Lock()
-			c.failed[id], c.suspects[id] = "", false
-			c.mu.Unlock()
-		}
-		m.links[id] = c.dial(id, n)
+		r.groups[g.Config.Group] = m
 	}
-	c.members.Store(m)
+	m.guessed = g.Guessed
+	return m
 }
 
-func (c *Client) dial(id int, n placement.Node) *transport.Link {
-	return transport.Dial(transport.DialOptions{
-		Address: cmp.Or(c.override[id], n.Address), Want: transport.Key(n.Key), Identity: c.identity, Inbox: c.inbox,
-		Up:   func(*transport.Link) { c.linked(id, "") },
-		Down: func(*transport.Link) { c.linked(id, "connection lost") },
-		Event: func(e transport.Event) {
-			if e.Kind == transport.RefusedKey {
-				c.strange.Store(true)
-			}
-			if e.Kind != transport.DroppedFrames {
-				c.linked(id, e.Kind.String()+": "+e.Reason)
-			}
-			if c.event != nil {
-				c.event(e)
-			}
-		},
-	})
+// current returns the members to which the keyspace is routed now.
+func (s *shared) current() *members {
+	if s.resolved.Load() == s.generation.Load() {
+		return s.members.Load()
+	}
+	s.routing.Lock()
+	defer s.routing.Unlock()
+	m := s.resolve()
+	m.used = time.Now()
+	return m
 }
+
+// resolve is current for a caller that holds routing.
+func (s *shared) resolve() *members {
+	m := s.membersOf(s.path.Group())
+	s.members.Store(m)
+	s.resolved.Store(s.generation.Load())
+	return m
+}
+
+// connected counts the links that are made, and reports whether no other is
+// likely to follow at once.
+func (m *members) connected() (count int, settled bool) {
+	settled = !slices.ContainsFunc(m.peers, (*peer).connecting)
+	for _, p := range m.peers {
+		if p.Connected() {
+			count++
+		}
+	}
+	return count, settled
+}
+
+// failing counts the links that have been failing in one way for at least so long.
+func (m *members) failing(kind transport.Kind, atLeast time.Duration) (count int) {
+	for _, p := range m.peers {
+		if f := p.failed(); f.kind == kind && time.Since(f.since) >= atLeast {
+			count++
+		}
+	}
+	return count
+}
+
+// reachable says in words which replicas are connected, and why not the others.
+func (m *members) reachable() string {
+	var why []string
+	for seat, p := range m.peers {
+		name := fmt.Sprint("replica ", m.ids[seat])
+		if m.ids[seat] < 0 {
+			name = "a new replica"
+		}
+		if !p.Connected() {
+			why = append(why, fmt.Sprintf("%s at %s: %s", name, p.address, cmp.Or(p.failed().text, "still connecting")))
+		}
+	}
+	up := len(m.peers) - len(why)
+	text := fmt.Sprintf("%d of %d replicas are connected", up, len(m.peers))
+	if m.cfg.Group != 0 {
+		text += fmt.Sprint(" in group ", m.cfg.Group)
+	}
+	if quorum := m.cfg.Size().Quorum(); up < quorum {
+		text += fmt.Sprintf(", but %d are needed", quorum)
+	}
+	if len(why) > 0 {
+		text += " (" + strings.Join(why[:min(len(why), 4)], ", ") + ")"
+	}
+	return text
+}
+
+// unreached is what to do if fewer than f+1 replicas are connected.
+func (m *members) unreached() string {
+	if m.failing(transport.RefusedKey, 0) >= m.cfg.Size().Weak() {
+		return "their keys do not match this client directory: copy the file " + clusterdir.EpochsFile + " from an up-to-date client directory or, if the cluster was rebuilt (tagma recover quorum), ask its operator for the new client directory"
+	}
+	return "start the nodes, or see `tagma status`"
+}
+
+// NodeIDs returns the node ID of each seat of Members, or -1 for a newcomer whose ID the
+// client has not learned yet. Probes, surveys, versions and evidence are indexed by seat.
+func (c *Client) NodeIDs() []int { return slices.Clone(c.current().ids) }
 
 // Members is the configuration of the newest epoch that this client has heard
 // of. Each was certified by a quorum of the members before.
-func (c *Client) Members() *placement.Configuration { return c.members.Load().conf }
+func (c *Client) Members() *placement.Configuration { return c.current().conf }
 
-// Closings is what ended the epochs since the genesis: whoever has the genesis
-// can follow them to Members.
-func (c *Client) Closings() []*pbft.Closing { return c.members.Load().chain }
+// Closings is what ended the epochs of group 0 since the genesis: whoever has the genesis
+// can follow them to that group's members.
+func (c *Client) Closings() []*pbft.Closing {
+	c.routing.Lock()
+	defer c.routing.Unlock()
+	return c.table.Group(0).Chain
+}
 
 // Change asks for a configuration that follows the present one, and returns
 // once it is in force here. The change proves itself: see placement.Sign. The
@@ -93,10 +161,11 @@ func (c *Client) Await(ctx context.Context, wanted func(*placement.Configuration
 	ticker := time.NewTicker(askEpochs)
 	defer ticker.Stop()
 	for {
-		m := c.members.Load()
+		m := c.current()
 		if wanted(m.conf) {
 			return nil
 		}
+		c.locate(ctx)
 		probe := (&pbft.Probe{}).Frame(m.cfg).Raw() // who is in a later epoch answers with what ended this one
 		for _, l := range m.links {
 			l.Send(probe)
@@ -114,61 +183,15 @@ func (c *Client) Await(ctx context.Context, wanted func(*placement.Configuration
 // askEpochs is the pause between two questions for later epochs.
 const askEpochs = 100 * time.Millisecond
 
-// elsewhere asks what ended this epoch when a replica seems to be in a later one.
-func (l *loop) elsewhere(f *wire.Frame) {
-	m := l.c.members.Load()
-	if f.Cluster != m.cfg.Cluster || f.Group != m.cfg.Group || f.Epoch <= m.cfg.Epoch {
-		return
-	}
-	l.askAll() // not only who says so: it may lie
-}
-
-// askAll asks whoever is connected for later epochs: those that are not may
+// askEpochs asks whoever is connected for later epochs: those that are not may
 // have been replaced.
-func (l *loop) askAll() {
-	if time.Since(l.askedAt) < askEpochs {
+func (r *router) askEpochs(m *members) {
+	if time.Since(m.askedAt) < askEpochs {
 		return
 	}
-	l.askedAt = time.Now()
-	m := l.c.members.Load()
+	m.askedAt = time.Now()
 	probe := (&pbft.Probe{}).Frame(m.cfg).Raw()
 	for _, link := range m.links {
-		l.sends.Send(link, probe)
+		r.sends.Send(link, probe)
 	}
-}
-
-// after is m in the last epoch to which the closings lead, each certified by the
-// members of the one before; first is the epoch that closings[0] ended.
-func (m members) after(first uint64, closings []*pbft.Closing) *members {
-	e := clusterdir.Epoch{Config: m.cfg, Members: m.conf, Chain: m.chain}.After(first, closings)
-	m.cfg, m.conf, m.chain = e.Config, e.Members, e.Chain
-	return &m
-}
-
-// follow goes on to later epochs, if there are any, and remembers them for the next
-// client of this folder: in time none of the genesis' members may be left to ask.
-func (l *loop) follow(e *pbft.Epochs) bool {
-	old := l.c.members.Load()
-	m := old.after(e.First, e.Closings)
-	if m.cfg == old.cfg {
-		return false
-	}
-	l.c.join(m, old)
-	if l.c.folder != "" {
-		WriteEpochs(l.c.folder, m.chain) // a folder that cannot be written costs the next client a question
-	}
-	for _, core := range append(l.over, l.core) {
-		core.Follow(m.cfg)
-	}
-	clear(l.refusals)
-	l.c.mu.Lock()
-	for _, p := range l.c.probes {
-		tell(p.news)
-	}
-	for _, q := range l.c.surveys {
-		clear(q.answers)
-		tell(q.news)
-	}
-	l.c.mu.Unlock()
-	return true
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/transport"
@@ -47,7 +48,7 @@ func TestForgedEpochs(t *testing.T) {
 		whole.Nodes = append(whole.Nodes, placement.Node{Key: auth.NewSigner(testKey(20 + i)).Public()})
 	}
 	later, smaller := *next, *next
-	later.Epoch, smaller.Nodes = 2, next.Nodes[:3]
+	later.Epoch, smaller.Nodes = 2, next.Nodes[:2]
 	for name, x := range map[string]*pbft.Closing{
 		"":                                   ended(cfg, next, next.Digest(), 0, 1, 2),
 		"by two members":                     ended(cfg, next, next.Digest(), 0, 1),
@@ -57,11 +58,11 @@ func TestForgedEpochs(t *testing.T) {
 		"an ordinary checkpoint":             ended(cfg, next, wire.Digest{}, 0, 1, 2),
 		"the end with another configuration": ended(cfg, whole, next.Digest(), 0, 1, 2),
 		"an epoch left out":                  ended(cfg, &later, later.Digest(), 0, 1, 2),
-		"fewer members":                      ended(cfg, &smaller, smaller.Digest(), 0, 1, 2),
+		"two members fewer":                  ended(cfg, &smaller, smaller.Digest(), 0, 1, 2),
 	} {
-		m := members{cfg: cfg, conf: first}.after(0, []*pbft.Closing{x})
-		if followed := m.cfg != cfg; followed != (name == "") {
-			t.Errorf("I11: %q: epoch %d", name, m.conf.Epoch)
+		m := directory.Epoch{Config: cfg, Members: first}.After(0, []*pbft.Closing{x})
+		if followed := m.Config != cfg; followed != (name == "") {
+			t.Errorf("I11: %q: epoch %d", name, m.Members.Epoch)
 		}
 	}
 }
@@ -99,9 +100,11 @@ func TestAnswersOfAnEpochThatIsOver(t *testing.T) {
 	c.once.Do(func() { close(c.stop) }) // the test takes the place of the client's loop
 	<-c.done
 	l, cfg := newLoop(c), c.Config()
+	session := newSession()
+	l.core, c.loops = pbft.NewClient(cfg, pbft.ClientDefaults(), c.signer, c.keyspace, session), []*loop{l}
 	first := c.Members()
 	next := first.Replace(2, placement.Node{Key: auth.NewSigner(testKey(12)).Public(), Address: "127.0.0.1:1"})
-	lie := &pbft.Reply{Number: 1, Seq: 77, Status: pbft.Done, Digest: wire.Digest{1}}
+	lie := &pbft.Reply{Session: session, Number: 1, Seq: 77, Status: pbft.Done, Digest: wire.Digest{1}}
 	liar.Send(lie.Frame(cfg, 2).Raw())
 	liar.Send((&pbft.Epochs{Closings: []*pbft.Closing{ended(cfg, next, next.Digest(), 0, 1, 2)}}).Frame(cfg).Raw())
 	var received []transport.Received
@@ -109,7 +112,11 @@ func TestAnswersOfAnEpochThatIsOver(t *testing.T) {
 		<-c.inbox.Ready()
 		received = c.inbox.Drain(received, perRound)
 	}
-	if replies := l.sort(received); c.Config().Epoch != 1 || len(replies) > 0 {
+	if c.dispatch(received[:1]); len(l.replies) != 1 {
+		t.Fatal("the reply did not reach its session")
+	}
+	c.dispatch(received[1:])
+	if replies := l.replies; c.Config().Epoch != 1 || len(replies) > 0 {
 		t.Errorf("in epoch %d %d answers of members before count", c.Config().Epoch, len(replies))
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // Probe is what one replica says of itself when it is asked.
 type Probe struct {
-	ID        int
+	ID        int           // the seat; see Client.NodeIDs
 	Connected bool          // a link is made
 	Failure   string        // why not, if that is known
 	Report    *pbft.Report  // nil: it did not answer in time
@@ -33,11 +33,11 @@ func (c *Client) probe(ctx context.Context, wanted [][]wire.Digest) []Probe {
 	var random [8]byte
 	rand.Read(random[:])
 	nonce := binary.BigEndian.Uint64(random[:])
-	m := c.members.Load()
-	p := &probing{out: make([]Probe, len(m.links)), news: make(chan struct{}, 1), asked: time.Now()}
+	m := c.current()
+	p := &probing{cfg: m.cfg, out: make([]Probe, len(m.links)), news: make(chan struct{}, 1), asked: time.Now()}
 	c.mu.Lock()
 	for id := range p.out {
-		p.out[id] = Probe{ID: id, Failure: c.failed[id]}
+		p.out[id] = Probe{ID: id, Failure: m.peers[id].failed().text}
 	}
 	c.probes[nonce] = p
 	c.mu.Unlock()
@@ -49,9 +49,10 @@ func (c *Client) probe(ctx context.Context, wanted [][]wire.Digest) []Probe {
 	for id, l := range m.links {
 		q := pbft.Probe{Nonce: nonce}
 		if wanted != nil {
-			if q.Wanted = wanted[id]; len(q.Wanted) == 0 {
+			if id >= len(wanted) || len(wanted[id]) == 0 {
 				continue
 			}
+			q.Wanted = wanted[id]
 		}
 		connected := l.Send(q.Frame(m.cfg).Raw())
 		c.mu.Lock()
@@ -62,11 +63,11 @@ func (c *Client) probe(ctx context.Context, wanted [][]wire.Digest) []Probe {
 		c.mu.Lock()
 		waiting := slices.ContainsFunc(p.out, func(x Probe) bool { return x.Connected && x.Report == nil && m.links[x.ID].Connected() })
 		c.mu.Unlock()
+		if c.current() != m { // they are in a later epoch, and have said so
+			return c.probe(ctx, wanted)
+		}
 		if !waiting {
 			return p.out
-		}
-		if c.members.Load() != m { // they are in a later epoch, and have said so
-			return c.probe(ctx, wanted)
 		}
 		select {
 		case <-p.news:
@@ -81,17 +82,18 @@ func (c *Client) probe(ctx context.Context, wanted [][]wire.Digest) []Probe {
 // probing is a probe under way; the client's mu guards out. Each replica has
 // its own place, so that none can push out another's report.
 type probing struct {
+	cfg   *pbft.Config
 	asked time.Time
 	out   []Probe       // by replica
 	news  chan struct{} // capacity 1
 }
 
 // probed hands a report to the probe that waits for it. The first one counts.
-func (c *Client) probed(from int, r *pbft.Report) {
+func (c *router) probed(cfg *pbft.Config, from int, r *pbft.Report) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.probes[r.Nonce]
-	if p == nil || p.out[from].Report != nil {
+	if p == nil || p.cfg != cfg || p.out[from].Report != nil {
 		return
 	}
 	p.out[from].Report, p.out[from].After = r, time.Since(p.asked)
@@ -144,6 +146,7 @@ func (c *Client) Survey(ctx context.Context, ops ...[]byte) [][]Answer {
 // question is one request of a survey that is under way; the client's mu guards
 // answers. Each replica has its own place, so that none can push out another's.
 type question struct {
+	cfg     *pbft.Config
 	number  uint64
 	asked   time.Time
 	answers []Answer      // by replica
@@ -152,8 +155,8 @@ type question struct {
 
 // ask sends one request to all until they have answered; nil: others are to be asked now.
 func (c *Client) ask(ctx context.Context, r *pbft.Request) []Answer {
-	m := c.members.Load()
-	q := &question{number: r.Number, asked: time.Now(), answers: make([]Answer, len(m.links)), news: make(chan struct{}, 1)}
+	m := c.current()
+	q := &question{cfg: m.cfg, number: r.Number, asked: time.Now(), answers: make([]Answer, len(m.links)), news: make(chan struct{}, 1)}
 	c.mu.Lock()
 	c.surveys[r.Session] = q
 	c.mu.Unlock()
@@ -162,7 +165,7 @@ func (c *Client) ask(ctx context.Context, r *pbft.Request) []Answer {
 	pause := surveyRetry
 	var tail <-chan time.Time
 	for {
-		if c.members.Load() != m {
+		if c.current() != m {
 			return nil
 		}
 		c.mu.Lock()
@@ -240,26 +243,30 @@ func Agreed(answers []Answer, weak int) (agreed *pbft.Reply, liars []int) {
 }
 
 // surveyed takes a reply that belongs to a survey, and says whether it does.
-func (c *Client) surveyed(p reply) bool {
+func (c *router) surveyed(cfg *pbft.Config, p reply) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	q := c.surveys[p.Session]
 	if q == nil {
 		return false
 	}
-	if p.Number == q.number && (p.Status.Definite() || p.Status == pbft.NoSpace) {
+	if q.cfg == cfg && p.Number == q.number && (p.Status.Definite() || p.Status == pbft.NoSpace) {
 		note(&q.answers[p.from], p.Reply, time.Since(q.asked))
 		tell(q.news)
 	}
 	return true
 }
 
-// settle waits until every link is made or refused, or for a moment.
+// settle waits until the route is checked and every link is made or refused, or for a moment.
 func (c *Client) settle(ctx context.Context) {
+	select {
+	case <-c.locate(ctx):
+	case <-ctx.Done():
+	}
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	for {
-		if _, settled := c.connected(); settled {
+		if _, settled := c.current().connected(); settled {
 			return
 		}
 		select {

@@ -54,7 +54,7 @@ func (c *Client) Upgrade(ctx context.Context, version int, operator auth.Signer)
 	group := protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch, Members: cfg.Members}
 	order := group.Order(upgrade, operator)
 	var consents [][]byte
-	for id, m := range c.queryMembers(ctx, order) {
+	for id, m := range c.queryMembers(ctx, order, c.timeout) {
 		if !group.VerifyConsent(upgrade, id, m.consent, auth.Ed25519{}) {
 			return Refuse("remove the cause, or replace the node, and run the upgrade again",
 				"node %d did not consent to protocol version %d: %s", id, version, cmp.Or(m.refusal, "it sent no valid signature"))

@@ -74,12 +74,12 @@ func (v Versions) Fingerprint(version int) (fingerprint wire.Digest, ok bool) {
 // client's timeout has passed.
 func (c *Client) Versions(ctx context.Context) Versions {
 	c.settle(ctx)
-	return c.queryMembers(ctx, []byte(protocol.Query))
+	return c.queryMembers(ctx, []byte(protocol.Query), c.timeout)
 }
 
 // queryMembers asks every member a question that it answers with its versions.
-func (c *Client) queryMembers(ctx context.Context, op []byte) Versions {
-	answers := c.askMembers(ctx, op, c.timeout)
+func (c *Client) queryMembers(ctx context.Context, op []byte, grace time.Duration) Versions {
+	answers := c.askMembers(ctx, op, grace)
 	versions := make(Versions, len(answers))
 	for id, a := range answers {
 		if a != nil {
@@ -94,15 +94,15 @@ func (c *Client) queryMembers(ctx context.Context, op []byte) Versions {
 func (c *Client) askMembers(ctx context.Context, op []byte, grace time.Duration) []*pbft.ReadAnswer {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	m := c.members.Load()
+	m := c.current()
 	read := pbft.Read{Nonce: rand.Uint64(), Full: pbft.FullFromAll, Keyspace: pbft.ClusterKeyspace, Ops: [][]byte{op}}
-	answers := c.queries.open(read.Nonce, len(m.links))
+	answers := c.queries.open(read.Nonce, m.cfg)
 	defer c.queries.close(read.Nonce)
 	got, count := make([]*pbft.ReadAnswer, len(m.links)), 0
 	var late <-chan time.Time
 	retry := time.NewTicker(surveyRetry)
 	defer retry.Stop()
-	for send := true; c.members.Load() == m; {
+	for send := true; c.current() == m; {
 		waiting := false
 		for id, link := range m.links {
 			if got[id] == nil && link.Connected() {
@@ -153,17 +153,18 @@ type memberQueries struct {
 }
 
 type memberQuery struct {
+	cfg      *pbft.Config // whose members are asked
 	answered quorum.Set
 	answers  chan readAnswer // has capacity for every member
 }
 
-func (qs *memberQueries) open(nonce uint64, members int) <-chan readAnswer {
+func (qs *memberQueries) open(nonce uint64, cfg *pbft.Config) <-chan readAnswer {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	if qs.byNonce == nil {
 		qs.byNonce = map[uint64]*memberQuery{}
 	}
-	q := &memberQuery{answers: make(chan readAnswer, members)}
+	q := &memberQuery{cfg: cfg, answers: make(chan readAnswer, len(cfg.Members))}
 	qs.byNonce[nonce] = q
 	return q.answers
 }
@@ -174,14 +175,13 @@ func (qs *memberQueries) close(nonce uint64) {
 	delete(qs.byNonce, nonce)
 }
 
-// deliver reports whether the answer belongs to a query.
-func (qs *memberQueries) deliver(a readAnswer) bool {
+// deliver hands over an answer of a member of cfg.
+func (qs *memberQueries) deliver(cfg *pbft.Config, a readAnswer) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	q := qs.byNonce[a.Nonce]
-	if q != nil && a.from < cap(q.answers) && !q.answered.Has(a.from) {
+	if q != nil && q.cfg == cfg && !q.answered.Has(a.from) {
 		q.answered.Add(a.from)
 		q.answers <- a
 	}
-	return q != nil
 }

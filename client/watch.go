@@ -19,7 +19,8 @@ type news struct {
 	waiting  int
 	stop     context.CancelFunc // of listen, while somebody waits
 	revision int64
-	rose     chan struct{} // closed when revision rises
+	rose     chan struct{} // closed when revision rises or err is set
+	err      error         // why the last question failed, for those who waited for it
 }
 
 // Beyond waits until the keyspace's revision is above after, and returns one that it
@@ -35,6 +36,12 @@ func (c *Client) Beyond(ctx context.Context, after int64) (revision int64, err e
 		}
 		select {
 		case <-rose:
+			c.news.mu.Lock()
+			err := c.news.err
+			c.news.mu.Unlock()
+			if err != nil {
+				return 0, err
+			}
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		case <-c.stop:
@@ -77,12 +84,15 @@ func (c *Client) listen(ctx context.Context) {
 		select {
 		case out := <-k.done:
 			n.mu.Lock()
-			if ctx.Err() == nil && out.err == nil {
-				n.revision = max(n.revision, int64(out.version))
+			if ctx.Err() == nil && out.err != error(errWatchReplaced) {
+				n.revision, n.err = max(n.revision, int64(out.version)), out.err
 				close(n.rose)
 				n.rose = make(chan struct{})
 			}
 			n.mu.Unlock()
+			if out.err != nil && !c.rest(ctx) {
+				return
+			}
 		case <-ctx.Done():
 			c.hand(&call{watch: &after, leave: true, deadline: math.MaxInt64, done: make(chan outcome, 1)})
 			return

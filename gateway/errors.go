@@ -62,6 +62,8 @@ func asStatus(ctx context.Context, err error) error {
 		return rpctypes.ErrGRPCCanceled
 	case !errors.As(err, &e):
 		return err // a status already
+	case errors.Is(err, client.ErrDenied) && !client.Unknown(err):
+		return status.Error(codes.PermissionDenied, e.Error())
 	case errors.Is(err, client.ErrNoSpace):
 		return rpctypes.ErrGRPCNoSpace
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):

@@ -26,6 +26,11 @@ type DialOptions struct {
 	Identity *Identity // who we are
 	Inbox    *Inbox    // where the link's frames go, as those of the key Want
 
+	// AnyKey accepts whatever key the server proves. Want is then ignored and
+	// Link.Key is zero: the peer is not authenticated, so send it nothing secret
+	// and accept only what is certified.
+	AnyKey bool
+
 	// Up is called whenever the connection has been made, and again when a
 	// queue that had refused frames has drained: the moments to say again what
 	// the other end may have missed. Down is called when the connection is
@@ -68,10 +73,14 @@ func Dial(options DialOptions) *Link {
 }
 
 func dial(options DialOptions, connect func(context.Context, string) (net.Conn, error)) *Link {
+	config := options.Identity.clientConfig(options.Want)
+	if options.AnyKey {
+		options.Want, config.VerifyConnection = Key{}, verifyAnyKey
+	}
 	d := &dialer{
 		want:    options.Want,
 		inbox:   options.Inbox,
-		tls:     options.Identity.clientConfig(options.Want),
+		tls:     config,
 		connect: connect,
 		done:    make(chan struct{}),
 	}

@@ -63,11 +63,13 @@ func (id *Identity) Key() Key { return id.key }
 func (id *Identity) serverConfig() *tls.Config {
 	config := id.config()
 	config.ClientAuth = tls.RequireAnyClientCert
-	config.VerifyConnection = func(state tls.ConnectionState) error {
-		_, err := provenKey(state)
-		return err
-	}
+	config.VerifyConnection = verifyAnyKey
 	return config
+}
+
+func verifyAnyKey(state tls.ConnectionState) error {
+	_, err := provenKey(state)
+	return err
 }
 
 func (id *Identity) clientConfig(want Key) *tls.Config {

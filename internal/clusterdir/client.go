@@ -6,10 +6,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // FindClient returns the client directory for dir: dir/client, or dir itself.
@@ -38,9 +39,22 @@ func ReadClient(dir string) (directory string, g *Genesis, key ed25519.PrivateKe
 	if key, err = ReadKey(filepath.Join(directory, KeyFile)); err != nil {
 		return "", nil, nil, err
 	}
-	public := auth.NewSigner(key).Public().String()
-	if !slices.Contains(g.Clients, public) {
-		return "", nil, nil, advice.Refuse("restore both files from the client directory that `tagma init` made", "%s: the key in %s is not a client key of this cluster", directory, KeyFile)
-	}
 	return directory, g, key, nil
+}
+
+// FirstDirectory returns version 0 of the directory, with as many of group 0's closings as verify.
+func FirstDirectory(g *Genesis, closings []*pbft.Closing) (*directory.Copy, error) {
+	cfg, err := g.Config()
+	if err != nil {
+		return nil, err
+	}
+	first, err := g.First()
+	if err != nil {
+		return nil, err
+	}
+	f, err := Founding(g)
+	if err != nil {
+		return nil, err
+	}
+	return directory.NewCopy(f, Epoch{Config: cfg, Members: first}.After(0, closings), auth.Ed25519{}), nil
 }

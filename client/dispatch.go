@@ -1,0 +1,119 @@
+package client
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// dispatch hands each frame to the loop or the caller that waits for it.
+func (r *router) dispatch(received []transport.Received) {
+	for _, x := range received {
+		if f, err := wire.Decode(x.Frame); err == nil {
+			r.receive(x.From, x.From.Key(), f)
+		}
+	}
+}
+
+// receive takes a frame whose sender is authenticated. A scout's key is zero, and has no seat.
+func (r *router) receive(link *transport.Link, from auth.PublicKey, f *wire.Frame) {
+	if f.Cluster != r.table.Group(0).Config.Cluster {
+		return
+	}
+	if f.Kind == control.Kind {
+		if p, err := control.Decode(f.Cluster, f); err == nil && !r.exchanges.deliver(link, p) {
+			r.receiveControl(link, from, p)
+		}
+		return
+	}
+	l := r.loopOf(f)
+	if l != nil && f.Group != l.m.cfg.Group {
+		if pbft.Kind(f.Kind) == pbft.KindReply {
+			l.c.path.Stray(from)
+		}
+		return
+	}
+	g := r.table.Group(f.Group)
+	if g == nil {
+		return
+	}
+	x, err := pbft.Decode(g.Config, f)
+	if err != nil {
+		if m := r.groups[f.Group]; m != nil && f.Epoch > g.Config.Epoch {
+			r.askEpochs(m) // of all members, because the sender may lie
+		}
+		return
+	}
+	r.heard = true
+	if e, ok := x.Epochs(); ok {
+		r.table.Follow(f.Group, directory.Closings{First: e.First, List: e.Closings})
+		r.publish()
+	} else if x.Author() == g.Seat(from) {
+		r.receiveAnswer(l, g.Config, x)
+	}
+}
+
+// loopOf returns and schedules the loop whose session a frame answers, if there is one.
+func (r *router) loopOf(f *wire.Frame) *loop {
+	thread := pbft.ThreadOf(f)
+	nonce := binary.BigEndian.Uint64(thread[:])
+	if pbft.Kind(f.Kind) == pbft.KindReply {
+		nonce = binary.BigEndian.Uint64(thread[8:])
+	}
+	owns := func(core *pbft.Client) bool { return core.Owns(nonce) }
+	for _, l := range r.loops {
+		if owns(l.core) || slices.ContainsFunc(l.over, owns) {
+			l.dirty = true
+			return l
+		}
+	}
+	return nil
+}
+
+// receiveAnswer takes a message of a member of cfg. l is nil unless it belongs to a session.
+func (r *router) receiveAnswer(l *loop, cfg *pbft.Config, x *pbft.Message) {
+	from := x.Author()
+	if p, ok := x.Reply(); ok {
+		if l != nil {
+			l.replies = append(l.replies, reply{from, p})
+		} else {
+			r.surveyed(cfg, reply{from, p})
+		}
+	} else if a, ok := x.ReadAnswer(); ok {
+		if l != nil {
+			l.answers = append(l.answers, readAnswer{from, a})
+		} else {
+			r.queries.deliver(cfg, readAnswer{from, a})
+		}
+	} else if a, ok := x.News(); ok && l != nil {
+		l.news = append(l.news, newsFrom{from, a})
+	} else if p, ok := x.Report(); ok {
+		r.probed(cfg, from, p)
+	}
+}
+
+func (r *router) receiveControl(link *transport.Link, from auth.PublicKey, p control.Packet) {
+	switch m := p.Body.(type) {
+	case *control.Hello:
+		r.table.HasDirectory = r.table.HasDirectory || m.Version > 0
+	case *control.Refusal:
+		for _, l := range r.loops {
+			if len(m.Keyspace) == 0 || slices.Equal(m.Keyspace, l.c.keyspace) {
+				l.c.path.Refused(from, p.Group, m)
+				l.dirty = true
+			}
+		}
+	case *control.Route:
+		for _, l := range r.loops {
+			if l.lookup.nonce == p.Nonce {
+				l.receiveRoute(link, m)
+			}
+		}
+	}
+}

@@ -1,0 +1,172 @@
+package client
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/route"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/transport"
+)
+
+const (
+	confirmTicks = 100 // for which a confirmed route counts as current, and a confirmation may take
+	locateTime   = 2 * time.Second
+)
+
+// lookup is one keyspace's requests for its route.
+type lookup struct {
+	nonce uint64
+	asked map[*transport.Link]pbft.Ticks // unanswered; at most one entry per connected peer
+
+	heard      []*transport.Link // that have answered in the running confirmation; at most f+1
+	giveUpAt   pbft.Ticks        // of the running confirmation; 0: there is none
+	validUntil pbft.Ticks        // of the last one
+}
+
+func newLookup() lookup {
+	return lookup{nonce: rand.Uint64(), asked: map[*transport.Link]pbft.Ticks{}}
+}
+
+// follow moves the sessions to the group and epoch that the path has chosen. Answers
+// that came before must not count together with those of the new members.
+func (l *loop) follow() {
+	old := l.m
+	if l.m = l.c.resolve(); l.m.cfg == old.cfg {
+		return
+	}
+	for _, core := range append(l.over, l.core) {
+		core.Follow(l.m.cfg)
+	}
+	l.replies, l.answers, l.news, l.dirty, l.joining = nil, nil, nil, true, true
+	clear(l.refusals)
+	l.c.notify()
+}
+
+// steer carries out the path's decisions, and reports whether it wants the clock.
+func (l *loop) steer(now pbft.Ticks) bool {
+	calls := len(l.calls) + len(l.held)
+	count, settled := l.m.connected()
+	s := route.Situation{Waiting: calls > 1 || calls == 1 && l.calls[l.watching] == nil}
+	if size := l.m.cfg.Size(); calls > 0 && settled {
+		// Among f+1 members a correct one refuses if the cluster has a directory after all.
+		s.Lost = count < size.Weak() || count < size.Quorum() && l.c.table.HasDirectory
+	}
+	if calls > 0 && l.m.guessed && len(l.c.pool.override) > 0 && l.m.failing(transport.RefusedKey, time.Second) > 0 {
+		l.c.path.Doubt() // the address may be that of another node ID
+	}
+	a := l.c.path.Step(now, s)
+	if a.Explore {
+		l.c.pool.explore(l.c.table.Nodes())
+	}
+	if a.Refresh != nil {
+		if up := l.c.pool.up(); len(up) > 0 {
+			l.askRoute(up[(a.Turn+int(l.lookup.nonce>>48))%len(up)], now)
+		}
+	}
+	if l.follow(); l.joining {
+		// Frames for the new members were lost if their links were still being made.
+		if count, settled := l.m.connected(); !settled || count < l.m.cfg.Size().Quorum() {
+			l.missed = true
+		} else {
+			a.Resend, l.joining, l.missed = a.Resend || l.missed, false, false
+		}
+	}
+	if a.Resend {
+		l.core.Resend()
+	}
+	return a.Wake
+}
+
+func (l *loop) askRoute(p *peer, now pbft.Ticks) {
+	for link := range l.lookup.asked {
+		if !link.Connected() {
+			delete(l.lookup.asked, link)
+		}
+	}
+	l.lookup.asked[p.Link] = now
+	l.c.sends.Send(p.Link, control.Packet{Nonce: l.lookup.nonce, Body: l.c.path.Request()}.Frame(l.m.cfg.Cluster).Raw())
+	if p.scout() { // a node of protocol 1 answers only this with its closings
+		l.c.sends.Send(p.Link, (&pbft.Probe{}).Frame(l.m.cfg).Raw())
+	}
+}
+
+// receiveRoute verifies one answer per request, so that no node can keep the client busy.
+func (l *loop) receiveRoute(link *transport.Link, answer *control.Route) {
+	k, r := &l.lookup, l.c.router
+	if _, ok := k.asked[link]; !ok {
+		return
+	}
+	delete(k.asked, link)
+	epoch := r.table.Group(0).Config.Epoch
+	changed, err := r.table.Learn(answer)
+	if r.publish(); changed {
+		r.cache.saveRoute(answer)
+	}
+	if len(answer.Rows) == 0 && r.table.Group(0).Config.Epoch > epoch {
+		l.c.path.Doubt() // more closings may follow
+	} else if err == nil && k.giveUpAt != 0 && !slices.Contains(k.heard, link) {
+		k.heard = append(k.heard, link)
+	}
+	l.dirty = true
+}
+
+// confirmed reports whether f+1 nodes have just sent the route and the policy, or as many
+// as answer in time. If not, it asks them.
+func (l *loop) confirmed(now pbft.Ticks) bool {
+	k := &l.lookup
+	if now < k.validUntil {
+		return true
+	}
+	if k.giveUpAt == 0 || now > k.giveUpAt+confirmTicks {
+		k.heard, k.giveUpAt = nil, now+confirmTicks
+	}
+	up, size := l.c.pool.up(), l.m.cfg.Size()
+	_, settled := l.m.connected()
+	if n := len(k.heard); n >= size.Weak() || n > 0 && (settled && n >= len(up) || now >= k.giveUpAt) {
+		k.heard, k.giveUpAt, k.validUntil = nil, 0, now+confirmTicks
+		return true
+	}
+	for _, p := range up[:min(len(up), int(size))] {
+		if at, waiting := k.asked[p.Link]; !slices.Contains(k.heard, p.Link) && (!waiting || now > at+confirmTicks/4) {
+			l.askRoute(p, now)
+		}
+	}
+	return false
+}
+
+// located reports whether waiting any longer is unlikely to find better members.
+func (l *loop) located(now pbft.Ticks) bool {
+	count, settled := l.m.connected()
+	lost := count < l.m.cfg.Size().Weak()
+	if !settled {
+		return false
+	}
+	if lost && len(l.c.pool.up()) == 0 {
+		if !slices.ContainsFunc(l.c.pool.peers, (*peer).connecting) {
+			l.c.pool.explore(l.c.table.Nodes())
+		}
+		return !slices.ContainsFunc(l.c.pool.peers, (*peer).connecting)
+	}
+	if !l.c.table.HasDirectory {
+		return count > 0 || l.confirmed(now)
+	}
+	return l.c.path.IsPinned() && !lost && !l.m.guessed || l.confirmed(now)
+}
+
+// locate has the route checked, for questions that members answer whether or not they
+// serve the keyspace. It uses at most half of the context's time.
+func (c *Client) locate(ctx context.Context) <-chan outcome {
+	wait := min(locateTime, c.timeout/2)
+	if end, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(end)/2)
+	}
+	k := &call{locate: true, deadline: c.ticksAt(time.Now().Add(wait)), done: make(chan outcome, 1)}
+	if !c.hand(k) {
+		k.done <- outcome{err: errClosed}
+	}
+	return k.done
+}

@@ -1,0 +1,147 @@
+package client
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/route"
+	"github.com/tagma-db/tagma/transport"
+)
+
+const (
+	peerIdle     = 30 * time.Second // after which a link to a node outside the groups in use is closed
+	exploreBatch = 8                // nodes dialed at a time in search of a route
+	exploreLimit = 32               // connected nodes at which the search dials no more
+)
+
+// endpoint identifies a link. With a zero key it is a scout: it accepts any key, and
+// only carries requests for certified routes.
+type endpoint struct {
+	key     auth.PublicKey
+	address string
+}
+
+func (e endpoint) scout() bool { return e.key == auth.PublicKey{} }
+
+// peer is the link to one node.
+type peer struct {
+	endpoint
+	*transport.Link
+	dialed  time.Time
+	failure atomic.Pointer[linkFailure] // nil while connected or on the first attempt
+
+	id   int       // of the node, or -1; guarded by router.routing
+	used time.Time // last use other than as a member; guarded likewise
+}
+
+type linkFailure struct {
+	kind  transport.Kind
+	text  string
+	since time.Time
+}
+
+func (p *peer) failed() linkFailure {
+	if f := p.failure.Load(); f != nil {
+		return *f
+	}
+	return linkFailure{}
+}
+
+// connecting reports whether the first attempt is likely to succeed or fail soon.
+func (p *peer) connecting() bool {
+	return !p.Connected() && p.failure.Load() == nil && time.Since(p.dialed) <= settleTime
+}
+
+// pool holds the links that all keyspaces share.
+type pool struct {
+	identity *transport.Identity
+	inbox    *transport.Inbox
+	override map[int]string        // Options.Addresses
+	event    func(transport.Event) // may be nil
+	changed  func(transport.Kind)  // called when a link is made or fails
+
+	peers    []*peer // in the order of dialing
+	explored int     // position in the known nodes
+	closed   bool
+	closing  sync.WaitGroup
+}
+
+// node returns the link to a node, and dials it if necessary.
+func (s *pool) node(n route.Node) *peer {
+	return s.get(n.ID, endpoint{n.Key, cmp.Or(s.override[n.ID], n.Address)})
+}
+
+func (s *pool) get(id int, e endpoint) *peer {
+	if at := slices.IndexFunc(s.peers, func(p *peer) bool { return p.endpoint == e }); at >= 0 {
+		if id >= 0 {
+			s.peers[at].id = id
+		}
+		return s.peers[at]
+	}
+	p := &peer{endpoint: e, id: id, dialed: time.Now()}
+	if s.closed {
+		p.Link = new(transport.Link) // never connected
+		return p
+	}
+	fail := func(kind transport.Kind, text string) {
+		p.failure.Store(&linkFailure{kind, text, time.Now()})
+		s.changed(kind)
+	}
+	p.Link = transport.Dial(transport.DialOptions{
+		Address: e.address, Want: e.key, AnyKey: e.scout(), Identity: s.identity, Inbox: s.inbox,
+		Up:   func(*transport.Link) { p.failure.Store(nil); s.changed(0) },
+		Down: func(*transport.Link) { fail(0, "connection lost") },
+		Event: func(x transport.Event) {
+			if x.Kind != transport.DroppedFrames {
+				fail(x.Kind, x.Kind.String()+": "+x.Reason)
+			}
+			if s.event != nil && !e.scout() {
+				s.event(x)
+			}
+		},
+	})
+	s.peers = append(s.peers, p)
+	return p
+}
+
+// explore dials the next of the known nodes, and sends scouts to the addresses whose
+// key is unknown or has changed.
+func (s *pool) explore(known []route.Node) {
+	now := time.Now()
+	for range min(exploreBatch, len(known), exploreLimit-len(s.up())) {
+		s.node(known[s.explored%len(known)]).used = now
+		s.explored++
+	}
+	for _, id := range slices.Sorted(maps.Keys(s.override)) {
+		if !slices.ContainsFunc(known, func(n route.Node) bool { return n.ID == id }) {
+			s.get(-1, endpoint{address: s.override[id]}).used = now
+		}
+	}
+	for _, p := range s.peers {
+		superseded := func(q *peer) bool { return q.address == p.address && !q.scout() && q.Connected() }
+		if p.failed().kind == transport.RefusedKey && !slices.ContainsFunc(s.peers, superseded) {
+			s.get(-1, endpoint{address: p.address}).used = now
+		}
+	}
+}
+
+// up returns the connected peers, scouts included.
+func (s *pool) up() []*peer {
+	return slices.DeleteFunc(slices.Clone(s.peers), func(p *peer) bool { return !p.Connected() })
+}
+
+// drop closes links in the background, because closing waits for their callbacks.
+func (s *pool) drop(unwanted func(*peer) bool) {
+	s.peers = slices.DeleteFunc(s.peers, func(p *peer) bool {
+		if !unwanted(p) {
+			return false
+		}
+		s.closing.Go(p.Close)
+		return true
+	})
+}

@@ -1,0 +1,71 @@
+package client
+
+import (
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/route"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+const (
+	routesFile     = "routes"
+	maxSavedRoutes = 8
+	maxRoutesBytes = 16 << 20
+)
+
+// savedRoutes is the content of the routes file, oldest first.
+type savedRoutes []control.Route
+
+func (s *savedRoutes) Code(c *codec.Coder) { codec.List(c, s, maxSavedRoutes, (*control.Route).Code) }
+
+// routeCache keeps epochs and routes in the client directory, because in time no node of
+// the genesis may be left to ask. Everything in it is verified again when it is read, and
+// a file that cannot be read or written only costs the next client a lookup.
+type routeCache struct {
+	dir    string // empty: nothing is kept
+	epochs int    // closings in the epochs file
+	routes savedRoutes
+
+	unsaved atomic.Pointer[[]byte]
+	file    sync.Mutex // held while the routes file is replaced
+	writing sync.WaitGroup
+}
+
+func (s *routeCache) load(dir string, t *route.Table) {
+	if s.dir, s.epochs = dir, len(t.Group(0).Chain); dir == "" {
+		return
+	}
+	var saved savedRoutes
+	if raw, err := clusterdir.ReadBounded(filepath.Join(dir, routesFile), maxRoutesBytes); err == nil && codec.Decode(raw, &saved) == nil {
+		s.routes = slices.DeleteFunc(saved, func(r control.Route) bool { return t.Load(&r) != nil })
+	}
+}
+
+func (s *routeCache) saveEpochs(chain []*pbft.Closing) {
+	if s.dir != "" && len(chain) > s.epochs && WriteEpochs(s.dir, chain) == nil {
+		s.epochs = len(chain)
+	}
+}
+
+// saveRoute writes in the background, so that a slow disk does not lengthen a move's pause.
+func (s *routeCache) saveRoute(r *control.Route) {
+	if s.dir == "" {
+		return
+	}
+	rows := slices.DeleteFunc(slices.Clone(r.Rows), func(p directory.Proof) bool { return p.Row.Key == directory.PolicyRow })
+	s.routes = append(s.routes[max(0, len(s.routes)+1-maxSavedRoutes):], control.Route{Certificate: r.Certificate, Rows: rows})
+	if raw := codec.Encode(&s.routes); s.unsaved.Swap(&raw) == nil {
+		s.writing.Go(func() {
+			s.file.Lock()
+			defer s.file.Unlock()
+			_ = clusterdir.ReplaceFile(filepath.Join(s.dir, routesFile), *s.unsaved.Swap(nil), 0o600)
+		})
+	}
+}
