@@ -24,6 +24,10 @@ build: ## bin/tagma, static
 test: ## all tests
 	$(GO) test ./...
 
+.PHONY: test-full
+test-full: ## all tests, with every seed of the seeded ones
+	FULL=1 $(GO) test -count=1 -timeout 30m ./...
+
 race: ## all tests under the race detector (slow; needs a C compiler)
 	CGO_ENABLED=1 $(GO) test -race -short ./...
 

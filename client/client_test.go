@@ -86,6 +86,7 @@ func open(t *testing.T, g *client.Genesis, key ed25519.PrivateKey, timeout time.
 }
 
 func TestCluster(t *testing.T) {
+	t.Parallel()
 	g, keys := newGenesis(t, 4)
 	startNodes(t, g, keys, map[int]string{2: "lie"})
 	c := open(t, g, keys[4], 30*time.Second)
@@ -136,6 +137,7 @@ func TestCluster(t *testing.T) {
 
 // TestUnreachable: what was never sent is definitely not done.
 func TestUnreachable(t *testing.T) {
+	t.Parallel()
 	g, keys := newGenesis(t, 4)
 	c := open(t, g, keys[4], 200*time.Millisecond)
 	_, err := c.Do(context.Background(), []byte("op"))

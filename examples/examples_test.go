@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/testenv"
 	"github.com/tagma-db/tagma/internal/testport"
 )
 
@@ -26,12 +27,13 @@ func TestMain(m *testing.M) {
 	if binaries, err = os.MkdirTemp("", "tagma-examples-"); err != nil {
 		log.Fatal(err)
 	}
-	out, err := exec.Command("go", "build", "-o", binaries, "./...", "../cmd/tagma").CombinedOutput()
+	testenv.RaiseParallelism()
+	err = testenv.Build(".", binaries, "./...", "../cmd/tagma")
 	code := 1
 	if err == nil {
 		code = m.Run()
 	} else {
-		log.Printf("go build: %v\n%s", err, out)
+		log.Print(err)
 	}
 	os.RemoveAll(binaries)
 	os.Exit(code)
@@ -92,6 +94,7 @@ func (c *cluster) run(args ...string) string {
 }
 
 func TestCounter(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, "counter")
 	add := func(amount, sum string) {
 		t.Helper()
@@ -127,6 +130,7 @@ func sum(t *testing.T, answer []byte) (all, customers int) {
 // TestLedger: customers pay each other while the primary is killed and comes
 // back. The sum stays what it was, and in the end all four replicas agree.
 func TestLedger(t *testing.T) {
+	t.Parallel()
 	const customers, payments, money = 4, 25, 100
 	c := newCluster(t, "ledger")
 	for i := range customers {

@@ -53,6 +53,7 @@ func (c *cluster) awaitCheckpoint() {
 // TestOperateACounter repairs, replaces, backs up, restores and recovers a cluster
 // with a custom machine, and tries the wrong program at each step.
 func TestOperateACounter(t *testing.T) {
+	t.Parallel()
 	const wrong = `the state machine "counter"`
 	c := newCluster(t, "counter")
 	old, work := c.dir, t.TempDir()

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -30,7 +31,7 @@ func (eraser) Execute(rows machine.Rows, call machine.Call) []byte {
 // TestStatesAreKept: wherever the rows stand after a power loss, a start has the
 // state of the stable checkpoint and of each signed after it, and serves them [D4].
 func TestStatesAreKept(t *testing.T) {
-	for seed := range uint64(60) {
+	for seed := range testenv.Runs(60) {
 		r := rand.New(rand.NewPCG(seed, 4))
 		l := newLone(t)
 		l.machine, l.journal = eraser{}, 1+r.IntN(4000)

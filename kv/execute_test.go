@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -25,7 +26,7 @@ func execute(t testing.TB, rows machine.Rows, op []byte) kv.Result {
 // are equal, operations that fail or change nothing write nothing, and the
 // same history makes the same rows.
 func TestModel(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range testenv.Runs(100) {
 		first, results := history(t, seed)
 		again, same := history(t, seed)
 		if !bytes.Equal(first, again) || !bytes.Equal(results, same) {

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -25,7 +26,7 @@ func TestReplayRefuses(t *testing.T) {
 // TestReplay writes a random history into another store, some revisions at a time: both
 // tell the same of every revision.
 func TestReplay(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range testenv.Runs(20) {
 		from, to := &memRows{}, &memRows{}
 		g := &generator{Rand: rand.New(rand.NewPCG(seed, 7)), revision: 1, compacted: -1}
 		for range 300 {

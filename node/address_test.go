@@ -10,6 +10,7 @@ import (
 // TestAddresses: a node listens, and is reached, where its operator says and not
 // where the genesis does.
 func TestAddresses(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	var err error
 	moved := map[int]string{1: testport.Address(t)}

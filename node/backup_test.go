@@ -35,6 +35,7 @@ func inRow(change func(rows *storage.PebbleRows, key, value []byte)) func(dir st
 
 // TestBackup: one node's backup is proven, and whatever is changed in it is found.
 func TestBackup(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
 	s := c.open()

@@ -46,6 +46,7 @@ func (f dyingFile) SyncData() error {
 
 // TestFailedSyncEndsTheNode: nothing leaves after it, and the others go on [D6].
 func TestFailedSyncEndsTheNode(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	d := &dyingDisk{FS: storage.Disk()}
 	c.startOn(0, d)
@@ -65,6 +66,7 @@ func TestFailedSyncEndsTheNode(t *testing.T) {
 // TestOldCopyOfAFolder: a folder that was set back to an earlier day does not know
 // what its key has signed since; the others do, and it stops [D5].
 func TestOldCopyOfAFolder(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4, func(g *client.Genesis) { g.Params.QuietTicks = 6000 }) // a checkpoint would make what it signed harmless
 	c.start(0, 1, 2, 3)
 	s := c.open()

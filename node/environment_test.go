@@ -84,6 +84,7 @@ func TestUnsupportedSystems(t *testing.T) {
 }
 
 func TestLoopbackListenerWarns(t *testing.T) {
+	t.Parallel()
 	f, err := openFolder(newCluster(t, 1).dirs[0])
 	noError(t, err)
 	identity, err := transport.NewIdentity(f.key)
@@ -105,6 +106,7 @@ func TestLoopbackListenerWarns(t *testing.T) {
 }
 
 func TestListenOverridesAddress(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	n, err := Start(Options{Dir: c.dirs[0], Addresses: map[int]string{0: "127.0.0.1:0"}, Listen: c.genesis.Nodes[0].Address})
 	noError(t, err)
@@ -116,6 +118,7 @@ func TestListenOverridesAddress(t *testing.T) {
 }
 
 func TestLostPeersAreLogged(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(1, 2)
 	var log capturedLog
@@ -145,6 +148,7 @@ func (d unwritableDisk) Lock(name string) (io.Closer, error) {
 }
 
 func TestUnwritableDirectory(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	for errno, want := range map[syscall.Errno]string{
 		syscall.EROFS: "the file system is read-only", syscall.EACCES: "no permission", syscall.ENOSPC: "out of disk space",
@@ -172,6 +176,7 @@ func fileSums(t *testing.T, dir string) map[string]uint32 {
 }
 
 func TestNewerPebbleIsRefusedUntouched(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0)
 	c.stop(0)
@@ -190,6 +195,7 @@ func TestNewerPebbleIsRefusedUntouched(t *testing.T) {
 }
 
 func TestTablesZeroedUnderRunningNode(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
 	s, n, value := c.open(), c.nodes[3], strings.Repeat("value", 2000)
@@ -226,6 +232,7 @@ func TestTablesZeroedUnderRunningNode(t *testing.T) {
 }
 
 func TestIdleIsReported(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	var calls atomic.Int64
 	n, err := Start(Options{Dir: c.dirs[0], Idle: func() { calls.Add(1) }})
@@ -238,6 +245,7 @@ func TestIdleIsReported(t *testing.T) {
 }
 
 func TestUnlockableSurvivorIsNotCalledRunning(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	noError(t, os.Mkdir(filepath.Join(c.dirs[0], "LOCK"), 0o700)) // cannot be opened for writing, even by root
 	_, err := Salvage(t.TempDir(), c.dirs)

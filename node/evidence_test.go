@@ -22,6 +22,7 @@ import (
 // TestEvidenceSurvivesRestart: what a liar signed is known after a restart of
 // all, in which it behaves, and a file that is torn stops nobody.
 func TestEvidenceSurvivesRestart(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 3)
 	n, err := Start(Options{Dir: c.dirs[2], Behave: func(cfg *pbft.Config, self int, signer auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error) {

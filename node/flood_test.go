@@ -58,6 +58,7 @@ func (c *cluster) flood(count int, stop <-chan struct{}) {
 
 // A client that floods with valid requests does not stop the others' [I9].
 func TestFlood(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
 	s := c.open()
@@ -73,6 +74,7 @@ func TestFlood(t *testing.T) {
 
 // A client that asks for much beside another has all of it done in the end [I9].
 func TestHeldClientGoesOn(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
 	much, err := client.Open(client.Options{Genesis: c.genesis, Key: c.other, Keyspace: "much", Timeout: time.Minute})
@@ -99,6 +101,7 @@ func TestHeldClientGoesOn(t *testing.T) {
 
 // Of two connections that share a key each gets its own answers only [I7].
 func TestAnswersGoToWhoAsked(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
 	one, other := c.open(), c.open()

@@ -14,6 +14,7 @@ import (
 // TestFolderRefusals: what FORMAT says is checked before it is used, and every
 // refusal has a next step of its own.
 func TestFolderRefusals(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	format := string(formatText(c.genesis, 0))
 	for text, want := range map[string]string{
@@ -96,6 +97,7 @@ func flipFolder(t *testing.T, dir string) {
 // TestDamagedKey: a member whose key file has changed does not wait for ever to
 // become one.
 func TestDamagedKey(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	path := filepath.Join(c.dirs[0], fileKey)
 	if err := errors.Join(os.Remove(path), client.WriteKey(path, newKey(t))); err != nil {

@@ -28,6 +28,7 @@ func (d *smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 // TestFullDisk: full replicas refuse what would write, definitely, and do all
 // else; they go on when there is room again, and stop before none is left.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	disks := make([]*smallDisk, 4)
 	free := func(mib uint64, ids ...int) {

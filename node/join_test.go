@@ -81,6 +81,7 @@ func (c *cluster) settled(id, as int) {
 // A node that lost its log comes back by itself as a newcomer, with a fresh key,
 // and its vote counts: without it there is no quorum.
 func TestReturnOfAnAmnesiac(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.genesis.Renewal = true
 	c.found()
@@ -138,6 +139,7 @@ func TestReturnOfAnAmnesiac(t *testing.T) {
 // An operator puts a new node, with another address, in the place of one that
 // is gone. The old one, started again, learns that it was replaced.
 func TestReplaceNode(t *testing.T) {
+	t.Parallel()
 	operator := newKey(t)
 	c := newCluster(t, 4)
 	c.genesis.Operators = []string{auth.NewSigner(operator).Public().String()}
@@ -200,6 +202,7 @@ func TestReplaceNode(t *testing.T) {
 
 // One that was replaced before it ever ran learns it, and does not wait.
 func TestReplacedBeforeItRan(t *testing.T) {
+	t.Parallel()
 	operator := newKey(t)
 	c := newCluster(t, 4)
 	c.genesis.Operators = []string{auth.NewSigner(operator).Public().String()}
@@ -227,6 +230,7 @@ func TestReplacedBeforeItRan(t *testing.T) {
 // A node comes back without log and rows, and none of the others has the key that it had
 // in the genesis.
 func TestReturnAmongStrangers(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.genesis.Renewal = true
 	c.found()
@@ -325,6 +329,7 @@ func TestNewcomerKnowsTheNewest(t *testing.T) {
 
 // A node renews its key by itself, and comes back with it and with its rows.
 func TestProactiveRecovery(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.genesis.Renewal, c.genesis.Created = true, time.Now().Add(-time.Hour).Format(time.RFC3339)
 	c.found()

@@ -18,6 +18,7 @@ import (
 // One replica speaks of a far epoch all the time. A client that only writes asks the
 // others too, and hears of the true one [I9].
 func TestLiarOfAFarEpoch(t *testing.T) {
+	t.Parallel()
 	operator := newKey(t)
 	c := newCluster(t, 4, func(g *client.Genesis) {
 		g.Operators = []string{fmt.Sprintf("%x", []byte(operator.Public().(ed25519.PublicKey)))}

@@ -95,6 +95,7 @@ func (c *cluster) refusesMachine(m machine.Machine, dir string) {
 }
 
 func TestWrongMachineIsRefused(t *testing.T) {
+	t.Parallel()
 	for _, x := range []struct {
 		right, wrong machine.Machine
 		op           []byte
@@ -127,6 +128,7 @@ func TestWrongMachineIsRefused(t *testing.T) {
 }
 
 func TestChangedMachineIsRefusedAndRenamedOneIsNot(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	c.startMachine(appender{}, 0)
 	c.wantResult("a", "a")
@@ -157,6 +159,7 @@ type wrapper struct{ kv.Machine }
 // `tagma backup` and `tagma recover quorum` pass no machine. They work wherever the
 // key-value machine provably reaches the right state, as they did in the first release.
 func TestOfflineToolsWithoutTheMachine(t *testing.T) {
+	t.Parallel()
 	for _, x := range []struct {
 		m          machine.Machine
 		signed     bool
@@ -197,6 +200,7 @@ func TestOfflineToolsWithoutTheMachine(t *testing.T) {
 
 // Only a replay can tell whose log it is after a crash before the first flush.
 func TestRefusalAfterAReplayKeepsTheFormat(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	c.startMachine(appender{}, 0)
 	c.wantResult("a", "a")

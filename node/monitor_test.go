@@ -17,6 +17,7 @@ func TestMonitorIsForThisMachine(t *testing.T) {
 
 // A node that broke does not keep whoever asks for its state.
 func TestStateOfABrokenNode(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0)
 	n := c.nodes[0]

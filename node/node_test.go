@@ -186,6 +186,7 @@ func (s *session) get(key string) string {
 }
 
 func TestFourNodes(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
 	s := c.open()

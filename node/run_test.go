@@ -14,6 +14,7 @@ import (
 )
 
 func TestCopyDoesNotEvictTheOriginal(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4, func(g *client.Genesis) { g.Renewal = true })
 	c.start(0, 1, 2, 3)
 	a := c.app("default")

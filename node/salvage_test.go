@@ -35,6 +35,7 @@ func (c *cluster) files(id int, pattern string) []string {
 // TestSalvageOfDamagedRows: the log of a node whose rows are damaged proves a write that
 // another node, whose state is sound, has missed.
 func TestSalvageOfDamagedRows(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
 	a := c.app("default")
@@ -63,6 +64,7 @@ func TestSalvageOfDamagedRows(t *testing.T) {
 // TestSalvageOfAYoungCluster: all lose their power before the first checkpoint, and only the
 // logs tell of a write.
 func TestSalvageOfAYoungCluster(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
 	c.write(c.app("default"), "k", "acknowledged")
@@ -83,6 +85,7 @@ func TestSalvageOfAYoungCluster(t *testing.T) {
 // TestSalvageOfADamagedLog: the rows of the last folder are sound. That its log is not is
 // told, since it may have known of more.
 func TestSalvageOfADamagedLog(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
 	a := c.app("default")
@@ -106,6 +109,7 @@ func TestSalvageOfADamagedLog(t *testing.T) {
 // TestSalvageWithoutEpochs: the folder of a member with a new key lost the small file that
 // says so. Log and rows tell the same.
 func TestSalvageWithoutEpochs(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.genesis.Renewal = true
 	c.found()
@@ -136,6 +140,7 @@ func TestSalvageWithoutEpochs(t *testing.T) {
 // TestStopDoesNotHideAmnesia: a node is told to stop while a link's goroutine finds out that
 // its log is not the newest. The log is set aside all the same.
 func TestStopDoesNotHideAmnesia(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
 	c.write(c.app("default"), "k", "v")

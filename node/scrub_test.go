@@ -45,6 +45,7 @@ func rot(t *testing.T, pattern string) {
 // TestDamageIsMended: a log that rots is written anew by whoever still knows what
 // it held, and rows that rot are fetched from the others.
 func TestDamageIsMended(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
 	s := c.open()

@@ -48,6 +48,7 @@ func (c *cluster) until(id int, what string, ok func(pbft.Report, host.TransferS
 // TestStateTransfer leaves a node behind by more than the others keep of the
 // order: it fetches what differs, votes again, and serves the state itself.
 func TestStateTransfer(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
 	s := c.open()

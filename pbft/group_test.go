@@ -29,7 +29,7 @@ type parcel struct {
 }
 
 func newGroup(t *testing.T, p *Params, wall int64) *group {
-	w := newWorld(4)
+	w := newUnverifiedWorld(4)
 	g := &group{t: t, w: w, all: make([]*Replica, 4), wall: wall, done: map[int]int{},
 		drop: func(int, int, Kind) bool { return false }, slow: func(int, Input) bool { return false }}
 	for id := range g.all {

@@ -18,7 +18,7 @@ type lying struct {
 }
 
 func newLying(t *testing.T) *lying {
-	l := &lying{timed: newTimed(t), other: newWorld(5), made: 1 << 40}
+	l := &lying{timed: newTimed(t), other: newUnverifiedWorld(5), made: 1 << 40}
 	l.run(1, 1)
 	l.next = l.all[0].log.next
 	l.liar = func(in Input) {

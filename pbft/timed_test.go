@@ -36,7 +36,7 @@ type held struct {
 }
 
 func newTimed(t *testing.T) *timed {
-	g := &timed{world: newWorld(4), t: t, due: map[int][]func(){}, seen: map[uint64]int{},
+	g := &timed{world: newUnverifiedWorld(4), t: t, due: map[int][]func(){}, seen: map[uint64]int{},
 		link: func(int, int, Kind) int { return 2 }, disk: func(int) int { return 5 }, asks: func(int, uint64) int { return 2 }}
 	for id := range g.cfg.Members {
 		r := g.replica(id, nil)

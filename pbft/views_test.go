@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/testenv"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -46,7 +47,7 @@ func (s *seat) Judge(q *Request, _ int64) Admission {
 }
 
 func newAssembly(t *testing.T, n int, seed uint64) *assembly {
-	a := &assembly{t: t, w: newWorld(n), random: rand.New(rand.NewPCG(seed, uint64(n))), onWay: map[int][]parcel{}}
+	a := &assembly{t: t, w: newUnverifiedWorld(n), random: rand.New(rand.NewPCG(seed, uint64(n))), onWay: map[int][]parcel{}}
 	a.w.cfg.Params.ViewMax = 400
 	a.w.cfg.Offset = uint64(a.random.IntN(n))
 	for id := range n - a.w.cfg.Size().F() {
@@ -181,7 +182,7 @@ func (a *assembly) chaos() {
 // there, whatever f spammers say [I9].
 func TestViewsConverge(t *testing.T) {
 	for _, n := range []int{4, 7} {
-		for seed := range uint64(8) {
+		for seed := range testenv.Runs(8) {
 			t.Run(fmt.Sprint(n, "/", seed), func(t *testing.T) {
 				a := newAssembly(t, n, seed)
 				a.chaos()

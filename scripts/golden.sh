@@ -11,6 +11,6 @@ work=${XDG_CACHE_HOME:-$HOME/.cache}/tagma-compat/golden # a stable path, for th
 rm -rf "$work"
 mkdir -p "$work"
 git archive 64d84da | tar -x -C "$work"
-tar -c internal/compat internal/testport cmd/*/released_test.go | tar -x -C "$work"
+tar -c internal/compat internal/testenv internal/testport cmd/*/released_test.go | tar -x -C "$work"
 RECORD_RELEASE=1 go test -C "$work" -count=1 -run '^Test(Golden|Released)' "$@"
 (cd "$work" && find internal/compat -name '*.txt' | tar -c -T -) | tar -x

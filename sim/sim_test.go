@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/testenv"
 )
 
 // must fails the test with the command that shows the run again.
@@ -70,10 +72,7 @@ func TestUnknownBehaviour(t *testing.T) {
 
 // Power losses of one and of all: nothing acknowledged is lost [I5] [I6].
 func TestCrashes(t *testing.T) {
-	crashes, runs := 0, 40
-	if testing.Short() {
-		runs = 10
-	}
+	crashes, runs := 0, max(10, int(testenv.Runs(40)))
 	for seed := range runs {
 		r := Crash(uint64(seed) + 1)
 		must(t, r)
@@ -105,7 +104,7 @@ func TestDisks(t *testing.T) {
 
 // The same seed is the same run, also on one processor and from its choices.
 func TestDeterminism(t *testing.T) {
-	for seed := uint64(1); seed <= 6; seed++ {
+	for seed := uint64(1); seed <= testenv.Runs(6); seed++ {
 		first := Run(seed, Options{Messages: 3000, Record: true})
 		must(t, first)
 		before := runtime.GOMAXPROCS(1)
@@ -123,7 +122,7 @@ func TestDeterminism(t *testing.T) {
 // So are runs on Pebble, whose goroutines have no say [a tenth of the seeds].
 func TestDeterminismOfMany(t *testing.T) {
 	o := Options{Messages: 2000}
-	for seed := uint64(201); seed <= 225; seed++ {
+	for seed := uint64(201); seed <= 200+testenv.Runs(25); seed++ {
 		if a, b := Run(seed, o), Run(seed, o); a.Trace != b.Trace {
 			t.Errorf("seed %d: two runs differ", seed)
 		}
@@ -132,10 +131,7 @@ func TestDeterminismOfMany(t *testing.T) {
 
 // TestSeeds makes the runs of fixed seeds, however long they take here.
 func TestSeeds(t *testing.T) {
-	runs := 120
-	if testing.Short() {
-		runs = 20
-	}
+	runs := int(testenv.Runs(200))
 	s := campaign(100_001, runs, min(2, runtime.NumCPU()), Options{})
 	s.report(t)
 	if testing.Short() {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/tagma-db/tagma/internal/testenv"
 )
 
 // TestManifestBitFlips turns a bit in each byte of a manifest that begins with tables nobody
@@ -65,7 +67,7 @@ func TestManifestBitFlips(t *testing.T) {
 	}
 }
 
-// TestRowsBitFlips turns a bit in a thousand random places of the rows' files. A
+// TestRowsBitFlips turns a bit in up to a thousand random places of the rows' files. A
 // start and a look at every row end with the rows as they were or with
 // ErrDamaged, on which a node fetches them from the others.
 func TestRowsBitFlips(t *testing.T) {
@@ -95,7 +97,7 @@ func TestRowsBitFlips(t *testing.T) {
 		t.Fatal(err)
 	}
 	ends := map[string]int{}
-	for n := range 1000 {
+	for n := range testenv.Runs(1000) {
 		damaged := fsys.Crash()
 		var file *crashNode
 		var name string

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/tagma-db/tagma/internal/testenv"
 )
 
 const logDir = "/node/log"
@@ -231,7 +233,7 @@ func TestLogCutEmpty(t *testing.T) {
 // TestLogFailedSync: the error is sticky, and what the page cache still shows
 // after it is lost by no later power cut, if it was replayed.
 func TestLogFailedSync(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range testenv.Runs(300) {
 		random := seeded(seed)
 		fsys := NewCrashFS(random)
 		l, _ := mustOpen(t, options(fsys), true)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/mutation"
+	"github.com/tagma-db/tagma/internal/testenv"
 )
 
 // history drives one log through random appends, syncs, cuts, kills, failed
@@ -138,7 +139,7 @@ func (h *history) judge(got []kept) {
 // TestLogHistories traces L1, L2 and L4.
 func TestLogHistories(t *testing.T) {
 	starts := 0
-	for seed := range uint64(3000) {
+	for seed := range testenv.Runs(3000) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		h := &history{t: t, random: random, fs: NewCrashFS(random.IntN)}
 		h.log, _ = mustOpen(t, options(h.fs), true)
@@ -176,7 +177,7 @@ func TestLogCutCrash(t *testing.T) {
 				if done = err == nil; !done && !errors.Is(err, ErrPowerCut) {
 					t.Fatal(err)
 				}
-				for range 200 {
+				for range testenv.Runs(200) {
 					_, got := mustOpen(t, options(fsys.Crash()), false)
 					isNew := name == "cut" && slices.Equal(got, []kept{{first, "a"}, {first + 1, "b"}})
 					if name == "roll" && len(got) == 3 {

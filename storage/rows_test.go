@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/tagma-db/tagma/internal/testenv"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -121,7 +122,7 @@ func mutate(random *rand.Rand, model map[string]string, stores ...Store) {
 
 // TestRowsAlike runs both stores and a model through one history.
 func TestRowsAlike(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range testenv.Runs(20) {
 		random := rand.New(rand.NewPCG(seed, 2))
 		p, m := mustOpenRows(t, NewCrashFS(random.IntN)), NewMemRows()
 		model := map[string]string{}
@@ -212,7 +213,7 @@ func (s *steps) judge(t *testing.T, random *rand.Rand, store Store) {
 // Applied names, and it is not before the last flush.
 func TestRowsCrash(t *testing.T) {
 	unasked := 0 // times that Pebble had flushed some, not all, by itself: when it does is a matter of time
-	for seed := uint64(0); seed < 150 || unasked < 20 && seed < 600; seed++ {
+	for seed := uint64(0); seed < testenv.Runs(150) || unasked < 20 && seed < 600; seed++ {
 		random := rand.New(rand.NewPCG(seed, 3))
 		fsys := NewCrashFS(random.IntN)
 		s := &steps{states: map[uint64]map[string]string{0: {}}}
@@ -239,7 +240,7 @@ func TestRowsCrash(t *testing.T) {
 }
 
 func TestMemRowsCrash(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range testenv.Runs(300) {
 		random := rand.New(rand.NewPCG(seed, 4))
 		s := &steps{states: map[uint64]map[string]string{0: {}}}
 		store := NewMemRows()

@@ -7,7 +7,6 @@ import (
 	"math"
 	"math/bits"
 	"net"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/tagma-db/tagma/internal/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -22,8 +22,8 @@ import (
 // then all.
 func TestKills(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "tagma")
-	if out, err := exec.Command("go", "build", "-o", binary, "../tagma").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
+	if err := testenv.Build(".", binary, "../tagma"); err != nil {
+		t.Fatal(err)
 	}
 	k := &kills{binary: binary, dir: filepath.Join(t.TempDir(), "c"), nodes: 4, single: 1, all: 1, period: 50 * time.Millisecond, limit: time.Hour, progress: t.Output()}
 	if err := k.run(t.Context()); err != nil {

@@ -14,6 +14,7 @@ import (
 
 // TestBackup: a backup of one node is proven, and a new cluster goes on from it.
 func TestBackup(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t)
 	c.ok(lines(2000), "load", "-")
 	dumped := c.ok("", "dump")

@@ -19,17 +19,14 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/compat"
+	"github.com/tagma-db/tagma/internal/testenv"
 	"github.com/tagma-db/tagma/storage"
 )
 
 // built is the path of the built command; it is built when a test first needs it.
 var built = sync.OnceValues(func() (string, error) {
 	path := filepath.Join(scratch, "tagma")
-	out, err := exec.Command("go", "build", "-o", path, ".").CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("go build: %w\n%s", err, out)
-	}
-	return path, nil
+	return path, testenv.Build(".", path, ".")
 })
 
 var scratch string // folder of this test run
@@ -41,6 +38,7 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	scratch = dir
+	testenv.RaiseParallelism()
 	code := m.Run()
 	os.RemoveAll(dir)
 	os.Exit(code)
@@ -150,10 +148,13 @@ func (c *cluster) runWith(env []string, stdin string, args ...string) answer {
 	return answer{cmd.ProcessState.ExitCode(), out.String(), errors.String()}
 }
 
+// longTimeout replaces the default timeout, which may be too short on a busy machine.
+var longTimeout = []string{"TAGMA_TIMEOUT=1m"}
+
 // ok runs a command that must succeed and returns what it printed.
 func (c *cluster) ok(stdin string, args ...string) string {
 	c.t.Helper()
-	a := c.runWith([]string{"TAGMA_TIMEOUT=1m"}, stdin, args...) // the default may be too short on a busy machine
+	a := c.runWith(longTimeout, stdin, args...)
 	if a.code != exitDone {
 		c.t.Fatalf("tagma %s: exit %d\n%s%s", strings.Join(args, " "), a.code, a.out, a.errors)
 	}
@@ -195,6 +196,7 @@ func (c *cluster) verdicts() (verdicts []string, code int) {
 
 // TestDemo is the first five minutes of a user.
 func TestDemo(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t)
 	if got := c.ok("", "put", "greeting", "hello"); got != "OK\n" {
 		t.Errorf("put: %q", got)
@@ -207,7 +209,7 @@ func TestDemo(t *testing.T) {
 		t.Errorf("txn: %q", got)
 	}
 	c.ok(strings.Repeat("v", 1<<20), "put", "large")
-	if a := c.run("\nget large\nget large\nget large\n", "txn", "-w", "json"); a.code != exitDone || !strings.Contains(a.errors, "read the rest") {
+	if a := c.runWith(longTimeout, "\nget large\nget large\nget large\n", "txn", "-w", "json"); a.code != exitDone || !strings.Contains(a.errors, "read the rest") {
 		t.Errorf("what finds no room in the answer: code %d, %s", a.code, a.errors)
 	}
 	text := lines(500)
@@ -255,6 +257,7 @@ func TestDemoElsewhere(t *testing.T) {
 
 // TestDemoNamesTheLiar: answers are right, and status says who lies.
 func TestDemoNamesTheLiar(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t, "--byzantine", "2=lie")
 	c.ok(lines(200), "load", "-")
 	if got := c.ok("", "dump"); len(got) != len(lines(200)) {

@@ -15,6 +15,7 @@ import (
 
 // TestCommands compares what commands print with what etcdctl does.
 func TestCommands(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t)
 	lease := regexp.MustCompile(`[0-9a-f]{13,16}`)
 	last := ""
@@ -67,7 +68,7 @@ func TestCommands(t *testing.T) {
 		for i := range args {
 			args[i] = strings.ReplaceAll(args[i], "~", " ")
 		}
-		a := c.run(step.stdin, args...)
+		a := c.runWith(longTimeout, step.stdin, args...)
 		got := a.out
 		if a.code != exitDone {
 			got += "exit 1: " + a.errors
@@ -80,7 +81,7 @@ func TestCommands(t *testing.T) {
 			t.Errorf("tagma %s\n%swant\n%s", step.line, got, step.want)
 		}
 	}
-	perf := c.run("", "check", "perf", "--seconds", "1", "-w", "json") // a busy machine may fail it
+	perf := c.runWith(longTimeout, "", "check", "perf", "--seconds", "1", "-w", "json") // a busy machine may fail it
 	var r perfReport
 	if err := json.Unmarshal([]byte(perf.out), &r); err != nil || len(r.Checks) != 4 || r.Bench.Ops != 150 || r.Pass != (perf.code == exitDone) {
 		t.Errorf("check perf: %v, exit %d: %s%s", err, perf.code, perf.out, perf.errors)
@@ -92,6 +93,7 @@ func TestCommands(t *testing.T) {
 
 // TestWaiting runs commands that end with Ctrl-C: a watch, and two that want one lock.
 func TestWaiting(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t)
 	watch, events := c.begin("watch", "--prefix", "a", "--rev", "2")
 	c.ok("", "put", "a", "1")

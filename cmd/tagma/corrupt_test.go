@@ -51,6 +51,7 @@ func startLogged(t *testing.T, dir string) (stop func() string) {
 // With the WALs of two of four nodes corrupt, neither can rejoin. Their logs and status
 // name the files and the command that helps, and that command keeps the data.
 func TestTwoCorruptWALs(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t)
 	c.ok("", "put", "k", "v", "--timeout", "1m")
 	if err := c.stop(); err != nil {

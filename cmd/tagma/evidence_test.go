@@ -104,6 +104,7 @@ func TestPick(t *testing.T) {
 // itself and verifies while nothing runs, and a restart of all, in which it
 // behaves, forgets nothing.
 func TestEvidenceOutlivesARestart(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t, "--byzantine", "2=equivocate")
 	for i := range 20 {
 		c.ok("", "put", fmt.Sprint("key", i), "value")
@@ -135,7 +136,7 @@ func TestEvidenceOutlivesARestart(t *testing.T) {
 			t.Errorf("show does not say %q: %s", part, text)
 		}
 	}
-	if a := c.run("", "evidence", "show", "ffffffffffff"); a.code != exitFailed || !strings.Contains(a.errors, "tagma evidence ls") {
+	if a := c.runWith(longTimeout, "", "evidence", "show", "ffffffffffff"); a.code != exitFailed || !strings.Contains(a.errors, "tagma evidence ls") {
 		t.Errorf("an id that is not there: %+v", a)
 	}
 	if err := c.stop(); err != nil {

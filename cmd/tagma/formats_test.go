@@ -11,6 +11,7 @@ import (
 // TestFormats pins what etcdctl prints for the same, but for member_id, raft_term and a
 // few fields that are always empty.
 func TestFormats(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t)
 	ids := regexp.MustCompile(`\b[0-9a-f]{15,16}\b|\b\d{16,20}\b`)
 	lease := strings.Fields(c.ok("", "lease", "grant", "600"))[1]

@@ -40,6 +40,7 @@ func TestEndpoint(t *testing.T) {
 // as an etcd does: leases without keys too, made before and during the import, and though
 // the first connection breaks.
 func TestImportFollows(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t)
 	text, err := os.ReadFile(filepath.Join(c.dir, "demo.json"))
 	var demo demoFile

@@ -51,6 +51,7 @@ func (c *cluster) becomes(want string, wantCode int) {
 // TestNodesComeBack: a node whose log is gone comes back by itself; one that is
 // lost altogether is replaced with one command. Nothing is lost [I5] [I11].
 func TestNodesComeBack(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t)
 	c.ok(lines(100), "load", "-")
 	folder := filepath.Join(c.dir, nodeFolder(3))
@@ -102,6 +103,7 @@ func TestNodesComeBack(t *testing.T) {
 // TestNodeRenewsItself: a node puts a new key in the place of its own, goes on as
 // a new process, and can do so again.
 func TestNodeRenewsItself(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t)
 	c.ok(lines(100), "load", "-")
 	c.kill(2)

@@ -20,6 +20,7 @@ import (
 )
 
 func TestReplaceKeepsTheQuorum(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t)
 	refused := func(why string, flags ...string) {
 		t.Helper()
@@ -30,6 +31,7 @@ func TestReplaceKeepsTheQuorum(t *testing.T) {
 		}
 		c.ok("", "put", "still", "available", "--timeout", "60s")
 	}
+	c.becomes("ok ok ok ok", exitDone)
 	refused("not an operator key", "--operator", filepath.Join(c.dir, "client"))
 	c.kill(3)
 	c.becomes("ok ok ok down", exitBad)
@@ -68,6 +70,7 @@ func TestReplaceRefusesUnreachableAddresses(t *testing.T) {
 
 // The link dangles at the first rotation, and points to a new program at the next.
 func TestRenewRunsTheInstalledBinary(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t)
 	c.kill(2)
 	c.becomes("ok ok down ok", exitBad)

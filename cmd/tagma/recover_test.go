@@ -15,6 +15,7 @@ import (
 // TestRecoverQuorum: kill -9 of all four under load, two are lost for good.
 // Everything acknowledged is in the cluster that goes on from the other two.
 func TestRecoverQuorum(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t)
 	c.ok(lines(300), "load", "-")
 	dumped := c.ok("", "dump")

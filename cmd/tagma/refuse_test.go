@@ -102,6 +102,7 @@ func apart(t *testing.T, a answer) {
 // TestLiarsAreNamed: replicas that misbehave, as first primary or as a backup,
 // change no answer, and status says which it is and what it does.
 func TestLiarsAreNamed(t *testing.T) {
+	t.Parallel()
 	for _, x := range []struct{ flag, want string }{
 		{"0=mute", "silent ok ok ok"},
 		{"2=equivocate", "ok ok lying ok"},
@@ -111,6 +112,7 @@ func TestLiarsAreNamed(t *testing.T) {
 		{"2=flood", "ok ok lying ok"},
 	} {
 		t.Run(x.flag, func(t *testing.T) {
+			t.Parallel()
 			c := startDemo(t, "--byzantine", x.flag)
 			text := lines(300)
 			c.ok(text, "load", "-")
@@ -125,6 +127,7 @@ func TestLiarsAreNamed(t *testing.T) {
 // TestKillAll: kill -9 of all four; what was acknowledged is there, and the
 // next command works.
 func TestKillAll(t *testing.T) {
+	t.Parallel()
 	c := startDemo(t)
 	text := lines(300)
 	c.ok(text, "load", "-")

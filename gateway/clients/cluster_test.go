@@ -16,12 +16,18 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/tagma-db/tagma/internal/testenv"
 )
 
 // binary is the tagma that is tried.
 var binary string
 
 func TestMain(m *testing.M) {
+	if dir := os.Getenv("TEST_BINARIES"); dir != "" { // built once by internal/modules
+		binary = filepath.Join(dir, "tagma")
+		os.Exit(m.Run())
+	}
 	os.Exit(func() int {
 		dir, err := os.MkdirTemp("", "tagma-clients-")
 		if err != nil {
@@ -29,12 +35,20 @@ func TestMain(m *testing.M) {
 		}
 		defer os.RemoveAll(dir)
 		binary = filepath.Join(dir, "tagma")
-		build := exec.Command("go", "build", "-C", "../..", "-o", binary, "./cmd/tagma")
-		if out, err := build.CombinedOutput(); err != nil {
-			panic(fmt.Sprintf("%v\n%s", err, out))
+		if err := testenv.Build("../..", binary, "./cmd/tagma"); err != nil {
+			panic(err)
 		}
 		return m.Run()
 	}())
+}
+
+// etcdTool returns the path of etcdctl or etcdutl, and builds it next to tagma if it is missing.
+func etcdTool(t *testing.T, name string) string {
+	path := filepath.Join(filepath.Dir(binary), name)
+	if _, err := os.Stat(path); err != nil {
+		check(t, testenv.Build(".", path, "go.etcd.io/etcd/"+name+"/v3"))
+	}
+	return path
 }
 
 // startTagma runs a demo and returns the address of its gateway. TROUBLE has all tests that
@@ -59,7 +73,7 @@ func startForBulkWork(t testing.TB) string {
 	}
 	dir := filepath.Join(t.TempDir(), "demo")
 	startTagmaIn(t, dir)
-	address, _ := startGateway(t, dir, "--timeout", "1m")
+	address, _ := startGateway(t, dir, "--timeout", "5m")
 	return address
 }
 

@@ -18,15 +18,14 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/tagma-db/tagma/internal/testenv"
 )
 
 // TestDifferences gives the same random requests to an etcd and to a Tagma cluster, and
 // compares the answers, the errors, and in the end all events.
 func TestDifferences(t *testing.T) {
-	ops, err := strconv.Atoi(os.Getenv("OPS"))
-	if err != nil {
-		ops = 3000
-	}
+	ops := amount("OPS", int(testenv.Runs(4000)))
 	seed, _ := strconv.ParseUint(os.Getenv("SEED"), 10, 64)
 	sides := []*grpc.ClientConn{dial(t, startEtcd(t)), dial(t, startTagma(t))}
 	watched := make([]chan []*mvccpb.Event, 2)

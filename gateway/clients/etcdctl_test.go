@@ -5,7 +5,6 @@ import (
 	"context"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -15,7 +14,7 @@ import (
 // TestEtcdctl gives each command of testdata/etcdctl.txt to etcdctl, for an etcd and for
 // a Tagma cluster.
 func TestEtcdctl(t *testing.T) {
-	ctl := buildEtcdctl(t)
+	ctl := etcdTool(t, "etcdctl")
 	script, err := os.ReadFile("testdata/etcdctl.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -37,14 +36,6 @@ func TestEtcdctl(t *testing.T) {
 	}
 }
 
-func buildEtcdctl(t *testing.T) string {
-	ctl := filepath.Join(filepath.Dir(binary), "etcdctl")
-	if out, err := exec.Command("go", "build", "-o", ctl, "go.etcd.io/etcd/etcdctl/v3").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return ctl
-}
-
 // side is a server to which etcdctl talks.
 type side struct{ ctl, address, lease string }
 
@@ -57,7 +48,7 @@ var (
 
 func (s *side) run(t *testing.T, line string) string {
 	line, input, _ := strings.Cut(line, " < ")
-	args := []string{"--endpoints", s.address, "--command-timeout", "15s"}
+	args := []string{"--endpoints", s.address, "--command-timeout", "15s", "--dial-timeout", "15s"}
 	for _, m := range word.FindAllStringSubmatch(strings.ReplaceAll(line, "$LEASE", s.lease), -1) {
 		args = append(args, m[1]+m[2])
 	}

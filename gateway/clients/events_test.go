@@ -11,6 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+
+	"github.com/tagma-db/tagma/internal/testenv"
 )
 
 // TestEvents delivers EVENTS events, summed over many watchers, while one replica lies:
@@ -168,7 +170,8 @@ func TestPreviousValues(t *testing.T) {
 // TestCompactionOfThePresent: a watcher that is up to date misses nothing, however soon what
 // happens is forgotten.
 func TestCompactionOfThePresent(t *testing.T) {
-	const writers, puts = 20, 300
+	const writers = 20
+	puts := int(testenv.Runs(400))
 	for _, address := range []string{startEtcd(t), startTagma(t)} {
 		c := open(t, address)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

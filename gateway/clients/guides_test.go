@@ -48,15 +48,14 @@ etcdctl() {
 
 // TestManual runs the code blocks of the README and the manual as a reader would.
 func TestManual(t *testing.T) {
-	build := exec.Command("go", "build", "-o", filepath.Dir(binary), "go.etcd.io/etcd/etcdctl/v3", "go.etcd.io/etcd/etcdutl/v3")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	etcdTool(t, "etcdctl")
+	etcdTool(t, "etcdutl")
 	etcd := startEtcd(t)
 	_, err := open(t, etcd).Put(t.Context(), "key", "value")
 	check(t, err)
 	for name, pages := range scenarios {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			script := prelude
 			for _, page := range pages {
 				script += "cd \"$WORK\"\n"
@@ -162,7 +161,7 @@ func runScript(t *testing.T, script string) {
 		return strings.HasPrefix(v, "TAGMA_") || strings.HasPrefix(v, "ETCDCTL_") // they could name a real cluster
 	})
 	cmd.Env = append(cmd.Env, "CHECKOUT="+checkout, "WORK="+work, "OUT="+filepath.Join(scratch, "out"),
-		"GOBIN="+filepath.Dir(binary), "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"),
+		"GOFLAGS=-buildvcs=false -ldflags=-w "+os.Getenv("GOFLAGS"), "GOBIN="+scratch, "PATH="+scratch+":"+filepath.Dir(binary)+":"+os.Getenv("PATH"),
 		"GOPROXY=off", "GONOSUMDB=*", "TAGMA_TIMEOUT=30s")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }

@@ -12,6 +12,8 @@ import (
 	"github.com/anishathalye/porcupine"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/tagma-db/tagma/internal/testenv"
 )
 
 // A history is what some callers did to these many keys, and were answered. Its length
@@ -84,7 +86,7 @@ func step(state, input, output any) (bool, any) {
 func TestHistories(t *testing.T) {
 	count := amount("HISTORIES", 6)
 	t.Run("liar", func(t *testing.T) {
-		histories(t, startTagma(t, liar...), count)
+		histories(t, startTagma(t, liar...), amount("HISTORIES", int(testenv.Runs(6))))
 	})
 	t.Run("restarts", func(t *testing.T) {
 		address, killed := startRestarting(t)

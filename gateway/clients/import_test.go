@@ -168,12 +168,9 @@ func TestImport(t *testing.T) {
 		t.Errorf("after a restore\n%s\nnot\n%s", out, want)
 	}
 
-	util, data := filepath.Join(filepath.Dir(binary), "etcdutl"), filepath.Join(t.TempDir(), "etcd")
-	for _, cmd := range []*exec.Cmd{exec.Command("go", "build", "-o", util, "go.etcd.io/etcd/etcdutl/v3"),
-		exec.Command(util, "snapshot", "restore", file, "--data-dir", data)} {
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", cmd.Args, err, out)
-		}
+	data := filepath.Join(t.TempDir(), "etcd")
+	if out, err := exec.Command(etcdTool(t, "etcdutl"), "snapshot", "restore", file, "--data-dir", data).CombinedOutput(); err != nil {
+		t.Fatalf("etcdutl: %v\n%s", err, out)
 	}
 	back, err := open(t, startEtcdIn(t, data)).Get(ctx, "", clientv3.WithPrefix())
 	check(t, err)

@@ -16,7 +16,7 @@ import (
 // none of them fail, though a gateway sends them on together.
 func TestNeighbours(t *testing.T) {
 	c := open(t, startForBulkWork(t))
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	large := strings.Repeat("v", 60_000)
 	for i := 0; i < 20_000; i += 100 {

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
@@ -80,6 +81,13 @@ func killInTurn(ctx context.Context, t testing.TB, dir string, killed *atomic.In
 		go func() { n.over <- n.cmd.Wait() }() // whoever is killed again must be gone then
 		nodes[id] = n
 		killed.Add(1)
+		// On a slow machine the next kill could otherwise leave two nodes down.
+		for poll := time.Tick(20 * time.Millisecond); ctx.Err() == nil && len(n.over) == 0; <-poll {
+			if text, _ := os.ReadFile(filepath.Join(dir, fmt.Sprint("node-", id), "pid")); string(text) == fmt.Sprintln(n.cmd.Process.Pid) {
+				break
+			}
+		}
+		turn.Reset(5 * time.Second)
 	}
 }
 

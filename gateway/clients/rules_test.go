@@ -14,15 +14,14 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/tagma-db/tagma/internal/testenv"
 )
 
 // TestRules is TestDifferences with access rules in force: random users ask for what
 // random roles allow or not, while the rules change.
 func TestRules(t *testing.T) {
-	ops, err := strconv.Atoi(os.Getenv("OPS"))
-	if err != nil {
-		ops = 3000
-	}
+	ops := amount("OPS", int(testenv.Runs(4000)))
 	seed, _ := strconv.ParseUint(os.Getenv("SEED"), 10, 64)
 	sides := []*visitor{{conn: dial(t, startEtcd(t))}, {conn: dial(t, startTagma(t))}}
 	g := &ruler{generator{Rand: rand.New(rand.NewPCG(seed, 2)), revision: 1, upright: true}}

@@ -25,7 +25,7 @@ var layers = [][]string{
 }
 
 // free rooms stand outside the rows, and serve tests.
-var free = []string{"internal/arch", "internal/compat", "internal/deploycheck", "internal/modules", "internal/mutation", "internal/testcluster", "internal/testport"}
+var free = []string{"internal/arch", "internal/compat", "internal/deploycheck", "internal/modules", "internal/mutation", "internal/testcluster", "internal/testenv", "internal/testport"}
 
 // Room names the room that a directory belongs to: its first element, or the
 // first two under internal.

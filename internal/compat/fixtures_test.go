@@ -12,7 +12,8 @@ import (
 )
 
 func TestFixtures(t *testing.T) {
-	tagma := CurrentBinary(t)
+	t.Parallel()
+	tagma := sharedBinary(t)
 	for _, f := range []Fixture{Clean, Killed, Replaced} {
 		t.Run(string(f), func(t *testing.T) {
 			c := StartFixture(t, f, tagma)

@@ -35,7 +35,8 @@ func must[T any](value T, err error) T {
 // A new member can only get its state by transfer. Here it does so once from three
 // released nodes, and once as a released node from three current ones.
 func TestStateTransferBetweenReleases(t *testing.T) {
-	released, current := ReleasedBinary(t), CurrentBinary(t)
+	t.Parallel()
+	released, current := ReleasedBinary(t), sharedBinary(t)
 	c := StartFixture(t, Clean, released)
 	store, keys := connect(t, c.Dir, "bulk"), 0
 	// grow adds keys, deletes others and waits until all four nodes have the same stable root.
@@ -114,6 +115,7 @@ func offline(t *testing.T, dir string) (host.Options, host.Recovery) {
 }
 
 func TestFixturesMigrateWithACrashAtEveryStep(t *testing.T) {
+	t.Parallel()
 	for _, f := range []Fixture{Clean, Killed, Replaced} {
 		dir := filepath.Join(Unpack(t, f), "node-2")
 		disk := copyRows(t, dir)

@@ -24,7 +24,8 @@ const allOK = "[{ok} {ok} {ok} {ok}]"
 // TestRollingUpgrade follows docs/operating/upgrade.md on a cluster that the
 // release wrote, while the released client keeps writing and reading.
 func TestRollingUpgrade(t *testing.T) {
-	released, current := ReleasedBinary(t), CurrentBinary(t)
+	t.Parallel()
+	released, current := ReleasedBinary(t), sharedBinary(t)
 	c := StartFixture(t, Clean, released)
 	load := startLoad(t, released, c.Dir)
 	for id := range 4 {
@@ -84,6 +85,7 @@ func TestRollingUpgrade(t *testing.T) {
 // TestBuildWithOtherRootsIsRefused starts a build that places checkpoint
 // boundaries differently on the directories of both protocol versions.
 func TestBuildWithOtherRootsIsRefused(t *testing.T) {
+	t.Parallel()
 	source, work := CurrentSource(t), t.TempDir()
 	original := filepath.Join(source, strings.TrimSpace(string(output(t, source, "git", "grep", "-l", "intervalTime = 2000", "--", ":!*_test.go", ":!*.md", ":!*.sh"))))
 	text, err := os.ReadFile(original)
@@ -98,7 +100,7 @@ func TestBuildWithOtherRootsIsRefused(t *testing.T) {
 
 	// The correct build, too, must stay out of a cluster that the other one founded.
 	output(t, work, other, "init", "--dir", "theirs", "--node", testport.Address(t))
-	refusedUntouched(t, want+"2", CurrentBinary(t), filepath.Join(work, "theirs", "node-0"))
+	refusedUntouched(t, want+"2", sharedBinary(t), filepath.Join(work, "theirs", "node-0"))
 }
 
 // commandFails requires a command to fail with exit code 1 and the given text.
@@ -168,7 +170,8 @@ func startLoad(t *testing.T, tagma, dir string) *cliLoad {
 	t.Cleanup(l.stop)
 	for range 2 {
 		writers.Go(func() {
-			for ctx.Err() == nil {
+			// The rate is limited because each command is a new process.
+			for pace := time.Tick(200 * time.Millisecond); ctx.Err() == nil; <-pace {
 				key := loadKey(l.written.Add(1))
 				out, err := l.run("put", key, key)
 				if err == nil {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"runtime"
+	"syscall"
 )
 
 const lowest, span = 10_000, 9_000
@@ -45,6 +47,12 @@ func reserve(t Owner, port int) error {
 		return err
 	}
 	t.Cleanup(func() { _ = lock.Close() })
+	// A child forked meanwhile would keep the probe listening until it calls exec.
+	// Elsewhere Listen may take this lock itself, which could deadlock.
+	if runtime.GOOS == "linux" {
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
 	probe, err := net.Listen("tcp", address(port))
 	if err != nil {
 		return err

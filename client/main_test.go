@@ -1,0 +1,12 @@
+package client
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.RaiseParallelism()
+	m.Run()
+}

@@ -1,0 +1,12 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.ReduceGC()
+	m.Run()
+}

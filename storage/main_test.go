@@ -1,0 +1,12 @@
+package storage
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.ReduceGC()
+	m.Run()
+}
