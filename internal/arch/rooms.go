@@ -17,9 +17,9 @@ var layers = [][]string{
 	{"pbft", "kv", "placement", "storage", "transport", "internal/protocol", "internal/space", "internal/edverify", "internal/packed"},
 	{"internal/advice", "internal/directory", "internal/engine"},
 	{"internal/clusterdir", "internal/control"},
-	{"internal/group"},
+	{"internal/group", "internal/route"},
 	{"host", "client", "internal/records"},
-	{"internal/multihost", "internal/fingerprint", "internal/machineid", "internal/etcdmigrate"},
+	{"internal/multihost", "internal/admin", "internal/fingerprint", "internal/machineid", "internal/etcdmigrate"},
 	{"node", "gateway", "sim", "internal/health"},
 	{"cmd", "examples"},
 }
