@@ -7,9 +7,6 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/codec"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -62,12 +59,8 @@ type Copy struct {
 
 // NewCopy returns version 0: what follows from the genesis and a known epoch of group 0.
 func NewCopy(f *Founding, known *Epoch, v auth.Verifier) *Copy {
-	first := &Epoch{Config: &pbft.Config{}, Members: &placement.Configuration{}}
-	for _, id := range f.Groups[0].Nodes {
-		first.Members.Nodes = append(first.Members.Nodes, f.Nodes[id].Node)
-	}
 	d := Edit(Memory{}, 0)
-	d.Found(f, first, nil)
+	d.Found(f, f.FirstEpoch(), nil)
 	_, rows := d.Commit()
 	c := &Copy{Snapshot: Snapshot{}.With(0, rows), Epoch: known, verifier: v, rows: map[string]Row{}, tree: Memory{}}
 	for _, r := range rows {
@@ -127,14 +120,13 @@ func (c *Copy) Load(u *Update) error {
 
 func (c *Copy) adopt(stamp Stamp, u *Update) error {
 	var rows []Row
-	var root wire.Digest
 	tree, seen := overlay{Memory{}, c.tree}, map[string]bool{}
 	for _, r := range slices.Backward(u.Rows) { // the root covers only the last row of each key
 		if r.Version > c.Version && !seen[r.Key] {
-			seen[r.Key], rows, root = true, append(rows, r), hashRow(tree, r)
+			seen[r.Key], rows = true, append(rows, r)
 		}
 	}
-	if root != stamp.Root {
+	if hashRows(tree, rows) != stamp.Root {
 		return ErrUnproven
 	}
 	if c.Version == 0 {

@@ -98,10 +98,10 @@ func (d *Directory) Commit() (stamp Stamp, rows []Row) {
 		}
 		d.store.Set(recentKey(row.Version, key), nil)
 		d.store.Set(append([]byte{spaceRows}, key...), codec.Encode(&row))
-		stamp.Root, rows = hashRow(d.store, row), append(rows, row)
+		rows = append(rows, row)
 	}
 	if clear(d.changed); rows != nil {
-		stamp.Version++
+		stamp = Stamp{stamp.Version + 1, hashRows(d.store, rows)}
 		d.store.Set([]byte{spaceStamp}, codec.Encode(&stamp))
 	}
 	return stamp, rows

@@ -68,6 +68,15 @@ func (f *Founding) FirstStatus(epoch uint64) Status {
 	return Status{Number: 1, Epoch: epoch, Policy: f.Policy.Number}
 }
 
+// FirstEpoch returns as much of group 0's first epoch as Found needs.
+func (f *Founding) FirstEpoch() *Epoch {
+	first := &Epoch{Config: &pbft.Config{}, Members: &placement.Configuration{}}
+	for _, id := range f.Groups[0].Nodes {
+		first.Members.Nodes = append(first.Members.Nodes, f.Nodes[id].Node)
+	}
+	return first
+}
+
 // Found writes the first directory. current is group 0's epoch in force: a cluster
 // that is upgraded may have replaced members of its genesis, whose keys are retired.
 func (d *Directory) Found(f *Founding, current *Epoch, retired []auth.PublicKey) {

@@ -19,8 +19,9 @@ func (h *Head) Accepts(n *Node, opinion Health, s *Settings, now int64) bool {
 	case n.State == Removed:
 		return false
 	case opinion == Evict:
+		replaceable := c.Active > h.GroupSize && (c.Eligible > h.GroupSize || !n.Eligible)
 		return down && n.State == Active && now-n.DownSince >= s.EvictAfter &&
-			c.Active > h.GroupSize && c.Evicting < max(1, c.Active/100) && 3*c.Down <= c.Active
+			replaceable && c.Evicting < max(1, c.Active/100) && 3*c.Down <= c.Active
 	}
 	return opinion == Up && down || opinion == Down && !down
 }

@@ -87,7 +87,7 @@ func (s Ranges) Size() (size uint64) {
 
 // Union returns the positions in either set. The operands need not be canonical.
 func (s Ranges) Union(other Ranges) (out Ranges) {
-	all := slices.Concat(s, other)
+	all := slices.DeleteFunc(slices.Concat(s, other), func(r Range) bool { return r.Lo >= r.Hi })
 	slices.SortFunc(all, func(a, b Range) int { return cmp.Compare(a.Lo, b.Lo) })
 	for _, r := range all {
 		if last := len(out) - 1; last >= 0 && r.Lo <= out[last].Hi {

@@ -79,8 +79,10 @@ const spreadFanout = 8
 // Audience returns the nodes that one node tells of this version, ascending: its group
 // peers, and some chosen by hash, so that no set of liars can keep cutting a node off.
 func (s *Snapshot) Audience(self int) (ids []int) {
-	for _, group := range s.Nodes[self].Groups {
-		ids = append(ids, s.Groups[group].Involved()...)
+	if n := s.Node(self); n != nil { // a new node may hold a version that does not list it yet
+		for _, group := range n.Groups {
+			ids = append(ids, s.Groups[group].Involved()...)
+		}
 	}
 	seed := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(NodeRow(self)), s.Version))
 	for i := range spreadFanout {

@@ -107,19 +107,43 @@ func findEntry(node, label []byte) (at, end int) {
 	return at, at
 }
 
-// hashRow puts a row into the tree and returns the new root.
-func hashRow(s Store, r Row) wire.Digest {
-	labels, digest := treeLabels(r.Key), sha256.Sum256(codec.Encode(&r))
-	for level := treeDepth; level >= 0; level-- {
-		key := treeKey(labels[:level])
-		node, _ := s.Get(key)
-		at, end := findEntry(node, labels[level])
-		node = slices.Concat(node[:at], labels[level], digest[:], node[end:])
-		s.Set(key, node)
-		digest = sha256.Sum256(node)
+// leaf is a row on its way into the tree.
+type leaf struct{ key, row wire.Digest }
+
+// hashRows puts rows with distinct keys into the tree and returns the new root. It
+// rewrites each node once, so the cost is linear even if all rows share a bucket.
+func hashRows(s Store, rows []Row) wire.Digest {
+	leaves := make([]leaf, len(rows))
+	for i := range rows {
+		leaves[i] = leaf{sha256.Sum256([]byte(rows[i].Key)), sha256.Sum256(codec.Encode(&rows[i]))}
 	}
-	return digest
+	slices.SortFunc(leaves, func(a, b leaf) int { return bytes.Compare(a.key[:], b.key[:]) })
+	return hashNode(s, treeKey(nil), leaves)
 }
+
+// hashNode merges ascending leaves into the node under a key, and returns its digest.
+func hashNode(s Store, key []byte, leaves []leaf) wire.Digest {
+	stored, _ := s.Get(key)
+	level, rest, node := len(key)-1, slices.Clone(stored), make([]byte, 0, len(stored))
+	for len(leaves) > 0 {
+		label, digest, count := leaves[0].key[:], leaves[0].row, 1
+		if level < treeDepth {
+			label = []byte{nibble(&leaves[0].key, level)}
+			for count < len(leaves) && nibble(&leaves[count].key, level) == label[0] {
+				count++
+			}
+			digest = hashNode(s, slices.Concat(key, label), leaves[:count])
+		}
+		at, end := findEntry(rest, label)
+		node = append(append(append(node, rest[:at]...), label...), digest[:]...)
+		rest, leaves = rest[end:], leaves[count:]
+	}
+	node = append(node, rest...)
+	s.Set(key, node)
+	return sha256.Sum256(node)
+}
+
+func nibble(h *wire.Digest, level int) byte { return h[level/2] >> (4 - 4*(level%2)) & 15 }
 
 // Proof shows that a directory has a row, or, with Version 0, that it never had its key.
 type Proof struct {

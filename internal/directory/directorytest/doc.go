@@ -1,0 +1,3 @@
+// Package directorytest certifies directories for tests, with real signatures
+// and without running group 0.
+package directorytest
