@@ -26,47 +26,6 @@ func (c *cluster) surplusGroups() int {
 	return count(c.groups, func(g *group) bool { return g.counted }) - c.goal.groups
 }
 
-// mergeGroups marks the surplus groups that are cheapest to dissolve.
-func (c *cluster) mergeGroups() {
-	surplus := c.surplusGroups()
-	if surplus <= 0 {
-		return
-	}
-	type candidate struct {
-		*group
-		cost int64
-	}
-	var candidates []candidate
-	for _, g := range c.groups {
-		if g.counted && g.available && !g.first {
-			candidates = append(candidates, candidate{g, g.mergeCost()})
-		}
-	}
-	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.cost, b.cost), cmp.Compare(b.row.ID, a.row.ID)) })
-	for _, g := range candidates[:min(surplus, len(candidates))] {
-		if !c.fits(1) {
-			return
-		}
-		c.plan = append(c.plan, &directory.MergeGroup{Group: g.row.ID})
-		for _, n := range g.members {
-			c.pool.release(n, g.group)
-		}
-		g.counted = false
-	}
-}
-
-// mergeCost estimates the extra copying that dissolving a group causes. A member
-// that leaves anyway saves one copy. The others should take over its remaining
-// seats, and each one that already shares most of those costs a copy more.
-func (g *group) mergeCost() int64 {
-	copies := count(g.members, (*node).active)
-	if at := slices.IndexFunc(g.members, func(n *node) bool { return !n.active() }); at >= 0 {
-		seats := g.members[at].seats
-		copies += count(g.members, func(n *node) bool { return n.active() && 2*len(without(seats, n.seats...)) < len(seats) })
-	}
-	return g.weight * int64(copies)
-}
-
 // createGroups seats the missing groups on the emptiest nodes.
 func (c *cluster) createGroups() {
 	for missing := -c.surplusGroups(); missing > 0 && c.mayStart(1); missing-- {

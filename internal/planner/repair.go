@@ -21,7 +21,7 @@ func (c *cluster) repairGroups() {
 		}
 	}
 	for _, g := range slices.Concat(urgent, planned) {
-		if !c.fits(1) || !g.row.Resizing() && !c.mayStart(1) {
+		if !g.edited && (!c.fits(1) || !g.row.Resizing() && !c.mayStart(1)) {
 			continue
 		}
 		members := c.choose(g, c.size)
