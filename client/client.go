@@ -45,6 +45,14 @@ type Options struct {
 	Epochs []*pbft.Closing
 	// Addresses overrides, by node ID, the registered address at which a node is reached.
 	Addresses map[int]string
+	// Coordinators lists the IDs of nodes, best first, through which all operations go.
+	// A coordinator sees them and can delay them, but the members sign their answers.
+	// If it is empty, the client uses any node as a coordinator, but only while it
+	// reaches fewer than a quorum of the members. Coordinators need protocol version 2.
+	Coordinators []int
+	// TrustAge limits how long the client relies on the membership that it last confirmed
+	// with a quorum; see ErrTrustExpired. 0 means no limit.
+	TrustAge time.Duration
 
 	Keyspace string                // DefaultKeyspace if empty
 	Timeout  time.Duration         // DefaultTimeout if 0
@@ -85,16 +93,17 @@ type shared struct {
 type call struct {
 	op       []byte
 	deadline pbft.Ticks
-	watch    *uint64 // not nil: wait until the keyspace is beyond this version
-	locate   bool    // only wait until the route is checked
-	denial   *Error  // why it lost its permission
-	leave    bool    // only end the call that waits
-	read     bool    // writes nothing: need not be ordered
-	mayWrite bool    // of a read: the client cannot check that it writes nothing
-	exact    bool    // of a read: at one version
-	again    bool    // sent anew after its session had expired
-	left     bool    // cancelled: nobody waits for it
-	token    uint64  // in a core
+	started  pbft.Ticks // when it entered a core
+	watch    *uint64    // not nil: wait until the keyspace is beyond this version
+	locate   bool       // only wait until the route is checked
+	denial   *Error     // why it lost its permission
+	leave    bool       // only end the call that waits
+	read     bool       // writes nothing: need not be ordered
+	mayWrite bool       // of a read: the client cannot check that it writes nothing
+	exact    bool       // of a read: at one version
+	again    bool       // sent anew after its session had expired
+	left     bool       // cancelled: nobody waits for it
+	token    uint64     // in a core
 	done     chan outcome
 }
 
@@ -115,6 +124,9 @@ func Open(o Options) (*Client, error) {
 	}
 	c.current()
 	go c.run()
+	if o.TrustAge > 0 {
+		go c.keepTrust()
+	}
 	return c, nil
 }
 
@@ -139,13 +151,17 @@ func newClient(o Options) (c *Client, err error) {
 	}
 	r := &router{
 		genesis: o.Genesis, signer: auth.NewSigner(o.Key), timeout: cmp.Or(max(o.Timeout, 0), DefaultTimeout),
-		began: time.Now(), inbox: transport.NewInbox(0), table: route.NewTable(known, auth.Ed25519{}),
+		coordinators: slices.Clone(o.Coordinators),
+		began:        time.Now(), inbox: transport.NewInbox(0), table: route.NewTable(known, auth.Ed25519{}),
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
 		groups: map[uint64]*members{}, suspects: map[auth.PublicKey]bool{}, keyspaces: map[binding]*shared{},
 		surveys: map[pbft.SessionID]*question{}, probes: map[uint64]*probing{},
 	}
 	r.pool = pool{identity: identity, inbox: r.inbox, override: maps.Clone(o.Addresses), event: o.Event, changed: r.linkChanged}
 	r.cache.load(dir, r.table)
+	if err := r.loadTrust(o.TrustAge); err != nil {
+		return nil, err
+	}
 	r.generation.Store(1)
 	r.first = r.bind(binding{keyspace: cmp.Or(o.Keyspace, DefaultKeyspace)})
 	return &Client{shared: r.first}, nil

@@ -14,6 +14,9 @@ import (
 
 // dispatch hands each frame to the loop or the caller that waits for it.
 func (r *router) dispatch(received []transport.Received) {
+	if r.trust.check() != nil {
+		return // the known keys may have been compromised since
+	}
 	for _, x := range received {
 		if f, err := wire.Decode(x.Frame); err == nil {
 			r.receive(x.From, x.From.Key(), f)
@@ -107,6 +110,12 @@ func (r *router) receiveControl(link *transport.Link, from auth.PublicKey, p con
 			if len(m.Keyspace) == 0 || slices.Equal(m.Keyspace, l.c.keyspace) {
 				l.c.path.Refused(from, p.Group, m)
 				l.dirty = true
+			}
+		}
+	case *control.SignedAnswer:
+		for _, l := range r.loops {
+			if l.lookup.nonce == p.Nonce {
+				l.receiveSigned(m)
 			}
 		}
 	case *control.Route:

@@ -51,16 +51,17 @@ func (l *loop) steer(now pbft.Ticks) bool {
 	calls := len(l.calls) + len(l.held)
 	count, settled := l.m.connected()
 	s := route.Situation{Waiting: calls > 1 || calls == 1 && l.calls[l.watching] == nil}
-	if size := l.m.cfg.Size(); calls > 0 && settled {
+	if size := l.m.cfg.Size(); calls > 0 && settled && l.via == nil {
 		// Among f+1 members a correct one refuses if the cluster has a directory after all.
-		s.Lost = count < size.Weak() || count < size.Quorum() && l.c.table.HasDirectory
+		s.Lost = count < size.Weak() || count < size.Quorum() && l.c.table.HasDirectory ||
+			len(l.c.coordinators) > 0 && len(l.candidates()) == 0
 	}
 	if calls > 0 && l.m.guessed && len(l.c.pool.override) > 0 && l.m.failing(transport.RefusedKey, time.Second) > 0 {
 		l.c.path.Doubt() // the address may be that of another node ID
 	}
 	a := l.c.path.Step(now, s)
 	if a.Explore {
-		l.c.pool.explore(l.c.table.Nodes())
+		l.c.pool.explore(l.c.table)
 	}
 	if a.Refresh != nil {
 		if up := l.c.pool.up(); len(up) > 0 {
@@ -147,7 +148,7 @@ func (l *loop) located(now pbft.Ticks) bool {
 	}
 	if lost && len(l.c.pool.up()) == 0 {
 		if !slices.ContainsFunc(l.c.pool.peers, (*peer).connecting) {
-			l.c.pool.explore(l.c.table.Nodes())
+			l.c.pool.explore(l.c.table)
 		}
 		return !slices.ContainsFunc(l.c.pool.peers, (*peer).connecting)
 	}

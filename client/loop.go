@@ -1,14 +1,15 @@
 package client
 
 import (
-	"cmp"
 	"crypto/rand"
 	"encoding/binary"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/route"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -34,6 +35,9 @@ type loop struct {
 	joining   bool              // m is new, and its links may not be made yet
 	missed    bool              // frames were sent while they were not
 
+	coordinator *route.Coordinator
+	via         *peer // the coordinator in use; nil: frames go to the members
+
 	listed bool          // in router.loops
 	dirty  bool          // it has new input
 	busy   bool          // it wants the clock
@@ -43,7 +47,7 @@ type loop struct {
 
 func newLoop(c *Client) *loop {
 	l := &loop{c: c, m: c.resolve(), calls: map[uint64]*call{}, refusals: map[int]pbft.ReplyStatus{}, lookup: newLookup()}
-	l.core = l.session()
+	l.core, l.coordinator = l.session(), route.NewCoordinator(c.signer, auth.Ed25519{}, l.lookup.nonce)
 	return l
 }
 
@@ -127,11 +131,10 @@ func (l *loop) take(now pbft.Ticks) {
 	if len(left) > 0 {
 		l.leave(left)
 	}
-	if len(l.held) == 0 {
+	if l.coordinate(now); len(l.held) == 0 {
 		return
 	}
-	count, settled := l.m.connected()
-	ready := count >= l.m.cfg.Size().Weak() && settled && l.c.path.Known()
+	ready := l.sendable()
 	l.held = slices.DeleteFunc(l.held, func(k *call) bool { return k.left || l.admit(k, now, ready) })
 	if !ready && len(l.held) > 0 {
 		l.c.askEpochs(l.m)
@@ -155,10 +158,8 @@ func (l *loop) admit(k *call, now pbft.Ticks, ready bool) bool {
 		return false
 	case ready:
 		err = denial
-	case len(l.c.pool.up()) > 0 && !l.c.path.Known():
-		err = notDone("not sent: no node has sent a current route in time", "see `tagma status`")
 	default:
-		err = cmp.Or(l.unwelcome(0), notDone("not sent: "+l.m.reachable(), l.m.unreached()))
+		err = l.notSent()
 	}
 	k.done <- outcome{err: err}
 	return true
@@ -167,11 +168,11 @@ func (l *loop) admit(k *call, now pbft.Ticks, ready bool) bool {
 // start puts a call into the core.
 func (l *loop) start(k *call) {
 	l.token++
-	l.calls[l.token], k.token = k, l.token
+	l.calls[l.token], k.token, k.started = k, l.token, l.now
 	switch {
 	case k.watch != nil:
 		l.watch(k)
-	case k.read:
+	case k.read && l.via == nil:
 		l.core.Read(l.token, k.op, k.exact, k.deadline)
 	default:
 		l.core.Submit(l.token, k.op, k.deadline)
@@ -249,11 +250,7 @@ func (l *loop) flush(core *pbft.Client) {
 // apply carries out what a core decided.
 func (l *loop) apply() {
 	for _, s := range l.eff.Sends {
-		for id, link := range l.m.links {
-			if s.To == pbft.ToAll || s.To == id {
-				l.c.sends.Send(link, s.Frame.Raw()) // a lost frame is sent again by the core
-			}
-		}
+		l.transmit(s)
 	}
 	for _, a := range l.eff.Accused {
 		l.c.suspects[l.m.cfg.Members[a.Replica]] = true

@@ -111,14 +111,16 @@ func (s *pool) get(id int, e endpoint) *peer {
 
 // explore dials the next of the known nodes, and sends scouts to the addresses whose
 // key is unknown or has changed.
-func (s *pool) explore(known []route.Node) {
-	now := time.Now()
+func (s *pool) explore(t *route.Table) {
+	known, now := t.Nodes(), time.Now()
 	for range min(exploreBatch, len(known), exploreLimit-len(s.up())) {
 		s.node(known[s.explored%len(known)]).used = now
 		s.explored++
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.override)) {
-		if !slices.ContainsFunc(known, func(n route.Node) bool { return n.ID == id }) {
+		if n, ok := t.Node(id); ok {
+			s.node(n).used = now
+		} else {
 			s.get(-1, endpoint{address: s.override[id]}).used = now
 		}
 	}

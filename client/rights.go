@@ -55,11 +55,11 @@ func (l *loop) forbidden(k *call) *Error {
 // long, or all nodes that can be reached.
 func (l *loop) unwelcome(atLeast time.Duration) *Error {
 	weak := l.m.cfg.Size().Weak()
-	if count, _ := l.m.connected(); count >= weak {
+	if count, _ := l.m.connected(); count >= weak || l.via != nil {
 		return nil
 	}
 	others := members{peers: l.c.pool.peers}
-	if l.m.failing(transport.Unwelcome, atLeast) < weak && (len(l.c.pool.up()) > 0 || others.failing(transport.Unwelcome, atLeast) < weak) {
+	if l.m.failing(transport.Unwelcome, atLeast) < weak && (len(l.c.pool.up()) > 0 || others.failing(transport.Unwelcome, atLeast) == 0) {
 		return nil
 	}
 	return denied("the nodes refuse key %.16s: it was revoked, or is not a client key of this cluster", l.c.signer.Public())
@@ -67,10 +67,10 @@ func (l *loop) unwelcome(atLeast time.Duration) *Error {
 
 // enforce ends the calls that have lost their permission.
 func (l *loop) enforce() {
-	if l.c.path.IsPinned() {
-		return // a joining node waits until its key is admitted
+	refusal, policy := l.c.trust.check(), l.c.table.Policy()
+	if refusal == nil && !l.c.path.IsPinned() { // a joining node waits until its key is admitted
+		refusal = l.unwelcome(refusalTime)
 	}
-	refusal, policy := l.unwelcome(refusalTime), l.c.table.Policy()
 	if refusal == nil && policy == l.policy {
 		return
 	}
@@ -100,7 +100,7 @@ func (l *loop) enforce() {
 func (k *call) abandoned(sent bool) *Error {
 	switch {
 	case k.denial != nil && sent && (!k.read || k.mayWrite):
-		return &Error{Outcome: pbft.OutcomeUnknown, Err: ErrDenied, Cause: k.denial.Cause, Next: unknownAdvice + "; " + k.denial.Next}
+		return &Error{Outcome: pbft.OutcomeUnknown, Err: k.denial.Err, Cause: k.denial.Cause, Next: unknownAdvice + "; " + k.denial.Next}
 	case k.denial != nil:
 		return k.denial
 	case sent:

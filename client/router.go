@@ -29,6 +29,9 @@ type router struct {
 	inbox   *transport.Inbox
 	first   *shared // of Options.Keyspace; its links stay open
 
+	coordinators []int // Options.Coordinators
+	trust        trust
+
 	strange    atomic.Bool   // a node has shown an unexpected key
 	generation atomic.Uint64 // rises when the members of any keyspace may be outdated
 	queries    memberQueries
@@ -245,7 +248,7 @@ func (r *router) fail() {
 }
 
 func (r *router) close() {
-	r.once.Do(func() { close(r.stop) })
+	r.once.Do(func() { r.trust.finish(); close(r.stop) })
 	<-r.done
 	r.routing.Lock()
 	r.pool.closed = true

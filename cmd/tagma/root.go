@@ -40,6 +40,7 @@ type app struct {
 	keyspace string
 	user     string
 	timeout  time.Duration
+	routing  routingFlags
 	format   string // of the output: simple, json, table or fields
 	running  bool   // flags and arguments were understood
 }
@@ -335,6 +336,7 @@ func (a *app) clusterFlags(cmd *cobra.Command, timeout time.Duration) {
 	f.StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`, or its client directory")
 	f.StringVar(&a.keyspace, "keyspace", client.DefaultKeyspace, "`name` of the keyspace")
 	f.StringVar(&a.user, "user", "", "`name` of the user to act as; see tagma user login")
+	a.routing.add(cmd)
 	f.Duration("timeout", timeout, "timeout for each operation") // not bound to a.timeout: defaults differ by command
 }
 
@@ -352,7 +354,7 @@ func (a *app) open() (*client.Client, error) {
 	if _, err := client.FindFolder(a.dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, &failure{cause: fmt.Sprintf("there is no cluster in %s", a.dir), next: "run `tagma demo`, or name the directory with --dir or TAGMA_DIR"}
 	}
-	c, err := client.Open(client.Options{Dir: a.dir, Keyspace: a.keyspace, Timeout: a.timeout})
+	c, err := client.Open(a.routing.apply(client.Options{Dir: a.dir, Keyspace: a.keyspace, Timeout: a.timeout}))
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ type Message interface{ codec.Tagged }
 
 func messages() []Message {
 	return []Message{&Hello{}, &GetDirectory{}, &DirectoryPage{}, &GetRoute{}, &Route{}, &Refusal{}, &GetCheckpoint{}, &Checkpoint{},
-		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}}
+		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}}
 }
 
 // Packet is a message with its addressing.
@@ -82,7 +82,7 @@ func (m *GetRoute) Code(c *codec.Coder) {
 	c.Bytes(&m.Keyspace, pbft.MaxKeyspace)
 }
 
-// Route proves the policy, the owner of a keyspace and, if that is moving, the target.
+// Route proves the policy, the sender, the owner of a keyspace and, if that is moving, the target.
 // It has no rows if the node has no certified directory, or more closings than fit.
 type Route struct {
 	Closings    directory.Closings
@@ -95,7 +95,7 @@ func (*Route) Tag() uint8 { return 5 }
 func (m *Route) Code(c *codec.Coder) {
 	m.Closings.Code(c)
 	m.Certificate.Code(c)
-	codec.List(c, &m.Rows, 3, (*directory.Proof).Code)
+	codec.List(c, &m.Rows, 4, (*directory.Proof).Code)
 }
 
 // Reason says why a replica refuses a request, a read or a watch for now.

@@ -85,6 +85,10 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		} else if count := len(m.Closings.List); r != nil && count > 0 && count <= pbft.MaxClosings {
 			r.Host.Receive(host.Source{Replica: pbft.FromClient, Client: from}, (&pbft.Epochs{First: m.Closings.First, Closings: m.Closings.List}).Frame(r.Config))
 		}
+	case *control.Forward:
+		return n.forwarder.onForward(from, p, m)
+	case *control.SignedAnswer:
+		return n.forwarder.onAnswer(from, p, m)
 	case *control.Relay:
 		f, err := wire.Decode(m.Request)
 		if err != nil || pbft.Kind(f.Kind) != pbft.KindRequest {
@@ -152,6 +156,9 @@ func (n *Node) route(m *control.GetRoute) *control.Route {
 	route.Rows = append(route.Rows, n.dir.Prove(directory.PolicyRow), n.dir.Prove(directory.GroupRow(owner.ID)))
 	if move := owner.Orders.Move; move.Target != owner.ID && move.Ranges.Has(directory.Position(m.Keyspace)) && !bytes.Equal(m.Keyspace, pbft.ClusterKeyspace) {
 		route.Rows = append(route.Rows, n.dir.Prove(directory.GroupRow(move.Target)))
+	}
+	if self := n.dir.NodeOf(n.key); self != nil {
+		route.Rows = append(route.Rows, n.dir.Prove(directory.NodeRow(self.ID)))
 	}
 	return route
 }

@@ -38,12 +38,15 @@ type Node struct {
 	claims   claims
 	prober   prober
 	planning planning
+
+	forwarder forwarder
 }
 
 // Open restores every group that the log says the node has joined.
 func Open(o Options, rec Recovery) (*Node, error) {
 	n := &Node{o: o, key: o.Signer.Public(), dir: o.Directory, cluster: o.Directory.Epoch.Config, boot: rec.Boot, synced: rec.Next - 1,
 		floors: map[uint64]uint64{}, unused: map[uint64]uint64{}, claims: claims{}}
+	n.forwarder, n.o.Driver = forwarder{Driver: o.Driver, node: n}, &n.forwarder
 	for _, id := range rec.Stored {
 		n.unused[id] = 0
 	}

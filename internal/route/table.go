@@ -68,6 +68,12 @@ func (t *Table) Group(id uint64) *Group { return t.groups[id] }
 // Policy returns the newest known policy.
 func (t *Table) Policy() *directory.Policy { return t.policy }
 
+// Node returns a node if it is known.
+func (t *Table) Node(id int) (Node, bool) {
+	n, ok := t.nodes[id]
+	return n.Node, ok
+}
+
 // Nodes returns the known nodes by ascending ID. Some may have left the cluster.
 func (t *Table) Nodes() (nodes []Node) {
 	for _, id := range slices.Sorted(maps.Keys(t.nodes)) {

@@ -1,0 +1,127 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/route"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// candidates returns the connected nodes that may coordinate, best first. There are none
+// while the client should talk to the members itself.
+func (l *loop) candidates() (peers []*peer) {
+	r := l.c.router
+	if len(r.coordinators) == 0 {
+		if count, settled := l.m.connected(); count >= l.m.cfg.Size().Quorum() || !settled && l.via == nil || !r.table.HasDirectory {
+			return nil
+		}
+		return slices.DeleteFunc(r.pool.up(), (*peer).scout)
+	}
+	waiting := false
+	for _, id := range r.coordinators {
+		if n, known := r.table.Node(id); known {
+			p := r.pool.node(n)
+			p.used, waiting = time.Now(), waiting || l.via == nil && p.connecting()
+			if p.Connected() && !waiting {
+				peers = append(peers, p)
+			}
+		}
+	}
+	return peers
+}
+
+// coordinate sets via, and resends what is in flight when that changes.
+func (l *loop) coordinate(now pbft.Ticks) {
+	peers := l.candidates()
+	if len(peers) == 0 && l.via == nil || len(l.calls)+len(l.held) == 0 {
+		return
+	}
+	var waited route.Ages
+	for _, k := range l.calls {
+		if k.watch != nil {
+			waited.Watch = now - k.started
+		} else {
+			waited.Request = max(waited.Request, now-k.started)
+		}
+	}
+	keys := make([]auth.PublicKey, len(peers))
+	for i, p := range peers {
+		keys[i] = p.key
+	}
+	probe, before := l.coordinator.Step(now, l.m.cfg, keys, waited), l.via
+	key, healthy := l.coordinator.Node()
+	l.via = nil
+	if at := slices.Index(keys, key); healthy {
+		l.via, peers[at].used = peers[at], time.Now()
+	} else if probe != nil {
+		l.forward(peers[at], probe)
+	}
+	if l.via != before {
+		for _, core := range append(l.over, l.core) {
+			core.Resend()
+		}
+	}
+}
+
+// sendable reports whether an operation that is sent now can be answered.
+func (l *loop) sendable() bool {
+	count, settled := l.m.connected()
+	return l.c.path.Known() && l.c.trust.check() == nil && (l.via != nil || len(l.c.coordinators) == 0 && settled && count >= l.m.cfg.Size().Weak())
+}
+
+// transmit sends a core's frame. The core repeats a frame that is lost.
+func (l *loop) transmit(s pbft.Send) {
+	if l.via != nil {
+		l.forward(l.via, s.Frame)
+	} else if len(l.c.coordinators) == 0 {
+		for seat, link := range l.m.links {
+			if s.To == pbft.ToAll || s.To == seat {
+				l.c.sends.Send(link, s.Frame.Raw())
+			}
+		}
+	}
+}
+
+func (l *loop) forward(via *peer, f *wire.Frame) {
+	if m := l.coordinator.Forward(f); m != nil {
+		l.c.sends.Send(via.Link, control.Packet{Group: l.m.cfg.Group, Nonce: l.lookup.nonce, Body: m}.Frame(f.Cluster).Raw())
+	}
+}
+
+// receiveSigned takes an answer that came through a coordinator.
+func (l *loop) receiveSigned(a *control.SignedAnswer) {
+	f := l.coordinator.Open(l.m.cfg, a)
+	if f == nil {
+		return
+	}
+	if l.dirty = true; f.Kind == control.Kind {
+		p, err := control.Decode(l.m.cfg.Cluster, f)
+		if refusal, ok := p.Body.(*control.Refusal); ok && err == nil {
+			l.c.path.Refused(a.Member, p.Group, refusal)
+		}
+		return
+	}
+	if f.Group == l.m.cfg.Group && f.Epoch > l.m.cfg.Epoch {
+		l.c.path.Doubt()
+	}
+	l.c.receive(nil, a.Member, f)
+}
+
+// notSent explains why a call was never sendable.
+func (l *loop) notSent() *Error {
+	switch refusal := l.unwelcome(0); {
+	case refusal != nil:
+		return refusal
+	case len(l.c.pool.up()) > 0 && !l.c.path.Known():
+		return notDone("not sent: no node has sent a current route in time", "see `tagma status`")
+	case len(l.c.coordinators) > 0:
+		return notDone(fmt.Sprintf("not sent: none of the coordinators %v has relayed answers from a quorum of group %d", l.c.coordinators, l.m.cfg.Group),
+			"check the node IDs, and give the address of a node that was added later; coordinators need protocol version 2; see `tagma status`")
+	}
+	return notDone("not sent: "+l.m.reachable(), l.m.unreached())
+}

@@ -1,0 +1,123 @@
+package client
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// ErrTrustExpired is within the Error of a client that has not confirmed the cluster's
+// membership within Options.TrustAge.
+var ErrTrustExpired = errors.New("the client's knowledge of the cluster has expired")
+
+const (
+	confirmedFile = "confirmed"
+	trustPoll     = time.Second // between checks of the wall clock, and failed confirmations
+)
+
+// confirmation says when a quorum of group 0 last answered. It is the content of confirmedFile.
+type confirmation struct {
+	Cluster string    `json:"cluster"`
+	Time    time.Time `json:"time"`
+	Epoch   uint64    `json:"epoch"`
+	Version uint64    `json:"version"` // of the directory
+}
+
+// trust enforces Options.TrustAge. It uses the wall clock, which also runs while the computer sleeps.
+type trust struct {
+	age       time.Duration // 0: unlimited
+	confirmed atomic.Int64  // milliseconds since 1970
+	tried     chan struct{} // closed after the first attempt to confirm, or if none is due
+}
+
+func (t *trust) elapsed() time.Duration { return time.Since(time.UnixMilli(t.confirmed.Load())) }
+
+func (t *trust) check() *Error {
+	if t.age == 0 || t.elapsed() <= t.age {
+		return nil
+	}
+	return &Error{Outcome: pbft.OutcomeNotDone, Err: ErrTrustExpired,
+		Next:  "copy the files " + clusterdir.EpochsFile + " and " + confirmedFile + " from an up-to-date client directory that you trust, or connect once with a longer trust age",
+		Cause: fmt.Sprintf("%v: it was last confirmed %v ago, and the trust age is %v", ErrTrustExpired, t.elapsed().Round(time.Second), t.age)}
+}
+
+// loadTrust starts from the founding time, or from a confirmation whose epoch the client knows.
+func (r *router) loadTrust(age time.Duration) error {
+	if age < 0 {
+		return Refuse("give a positive duration, or 0 for no limit", "the trust age is %v", age)
+	} else if age == 0 {
+		return nil
+	}
+	since, _ := time.Parse(time.RFC3339, r.genesis.Created) // an unreadable time counts as long ago
+	if cfg := r.table.Group(0).Config; r.cache.dir != "" {
+		var c confirmation
+		raw, err := clusterdir.ReadBounded(filepath.Join(r.cache.dir, confirmedFile), 4<<10)
+		if err == nil && json.Unmarshal(raw, &c) == nil && c.Cluster == hex.EncodeToString(cfg.Cluster[:]) && c.Epoch <= cfg.Epoch && time.Until(c.Time) < time.Minute {
+			since, r.table.Floor = c.Time, c.Version
+		}
+	}
+	r.trust.age, r.trust.tried = age, make(chan struct{})
+	r.trust.confirmed.Store(since.UnixMilli())
+	if err := r.trust.check(); err != nil {
+		return err
+	}
+	return nil
+}
+
+// keepTrust confirms the directory whenever a quarter of the trust age, or an hour, has passed.
+func (c *Client) keepTrust() {
+	t := &c.trust
+	for first := true; ; first = false {
+		if t.elapsed() > min(t.age/4, time.Hour) {
+			c.confirm()
+		}
+		if first {
+			close(t.tried)
+		}
+		select {
+		case <-time.After(min(trustPoll, max(t.age/8, tick))):
+		case <-c.stop:
+			return
+		}
+	}
+}
+
+func (c *Client) confirm() {
+	root, began := ControlPlane{c}.Group(0), time.Now()
+	raw, err := ControlPlane{root}.Read(context.Background(), control.EncodeOp(0, &control.Version{}))
+	if err != nil || c.trust.check() != nil {
+		return
+	}
+	var result control.Result
+	if codec.Decode(raw, &result) != nil {
+		result.Version = 0 // protocol 1 has no directory, but its current members have answered
+	}
+	c.routing.Lock()
+	c.table.Floor = max(c.table.Floor, result.Version)
+	c.routing.Unlock()
+	c.trust.confirmed.Store(began.UnixMilli())
+	cfg := root.Config()
+	if text, err := json.Marshal(confirmation{hex.EncodeToString(cfg.Cluster[:]), began.UTC(), cfg.Epoch, result.Version}); err == nil && c.cache.dir != "" {
+		_ = clusterdir.ReplaceFile(filepath.Join(c.cache.dir, confirmedFile), append(text, '\n'), 0o600) // the directory may be read-only
+	}
+}
+
+// finish gives a short-lived client the time to record its confirmation.
+func (t *trust) finish() {
+	if t.age > 0 {
+		select {
+		case <-t.tried:
+		case <-time.After(trustPoll):
+		}
+	}
+}
