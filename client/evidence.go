@@ -32,8 +32,13 @@ func (x *Exhibit) Proven() bool { return x.Item != nil && x.Charge.Signed() }
 // for each item until a replica shows it or ctx ends. No replica can make up a
 // proven item, keep one back that another shows, or send more than it may hold.
 func (c *Client) Evidence(ctx context.Context, probes []Probe) []Exhibit {
-	all := gather(probes)
-	opener := pbft.NewOpener(c.Config(), auth.Ed25519{})
+	return ControlPlane{c}.Evidence(ctx, c.Config(), probes)
+}
+
+// Evidence is Client.Evidence with a configuration that may include more earlier epochs.
+func (p ControlPlane) Evidence(ctx context.Context, cfg *pbft.Config, probes []Probe) []Exhibit {
+	c, all := p.Client, gather(probes)
+	opener := pbft.NewOpener(cfg, auth.Ed25519{})
 	room := make([]int, quorum.MaxN) // bytes that a replica may still show; 0: it is not asked again
 	for id := range room {
 		room[id] = pbft.MaxBook

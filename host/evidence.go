@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -63,7 +64,11 @@ func (h *Host) onProbe(key auth.PublicKey, p *pbft.Probe) bool {
 	if !worth {
 		p = &pbft.Probe{Nonce: p.Nonce}
 	}
-	f := h.report(p).Frame(h.cfg, h.self)
+	r := h.report(p)
+	if h.full && r.State == "" {
+		r.State = control.DiskFull
+	}
+	f := r.Frame(h.cfg, h.self)
 	h.shown[key] += len(f.Raw())
 	h.o.Outbox.ToClient(key, f)
 	return worth

@@ -24,6 +24,9 @@ func (r *Remains) Protocol() int { return r.h.Protocol() }
 // next epoch's members, so Enable is also refused once the epoch is ending.
 func (h *Host) executeCluster(t *tracked, client auth.PublicKey, op []byte) []byte {
 	if _, tag := control.PeekOp(op); tag != 0 && t.control != nil {
+		if page := h.answerListing(t, client, op); page != nil {
+			return page
+		}
 		return t.control.Execute(t.env, client, op)
 	}
 	group := protocol.Group{Cluster: h.cfg.Cluster, ID: h.cfg.Group, Epoch: h.cfg.Epoch, Members: h.cfg.Members, Operators: h.o.Rules.Operators}

@@ -40,6 +40,8 @@ func (h *Host) readAll(d *pbft.DueRead, items []pbft.ReadItem) {
 			items[i].Kind = pbft.ReadRefused
 			if result := s.Read(op); result != nil {
 				items[i] = pbft.ReadItem{Digest: pbft.ResultDigest(result), Full: true, Result: result}
+			} else if i == 0 {
+				items[i] = h.readListing(d)
 			}
 		}
 		return

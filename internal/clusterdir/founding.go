@@ -78,6 +78,7 @@ func Founding(g *Genesis) (*directory.Founding, error) {
 	if f.Policy, err = g.policy(); err == nil && g.Recovered != nil {
 		f.Groups[0].Base, err = g.Recovered.base()
 	}
+	f.Policy.SetOperators(f.Operators)
 	return f, cmp.Or(err, f.Check())
 }
 

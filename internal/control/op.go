@@ -16,7 +16,7 @@ const opMagic = 0xc7
 // Op is an operation of the cluster keyspace. Its result is a Result.
 type Op interface{ codec.Tagged }
 
-func ops() []Op { return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}} }
+func ops() []Op { return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}} }
 
 type envelope struct {
 	group uint64

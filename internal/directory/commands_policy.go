@@ -113,7 +113,10 @@ func (x *ChangeOperators) run(d *Directory) error {
 	}
 	h.Threshold = x.Threshold
 	d.put(HeadRow, h)
-	return nil
+	return d.editPolicy(func(p *Policy) error {
+		p.SetOperators(h.Operators)
+		return nil
+	})
 }
 
 // Configure changes one of the Settings.

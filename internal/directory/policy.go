@@ -100,6 +100,8 @@ type Policy struct {
 	Number   uint64 // rises with each change, from 1
 	Settings Settings
 	Clients  []Client // ascending by key
+	// Operators repeats the keys of Head.Operators, so that every group answers their queries.
+	Operators []auth.PublicKey
 }
 
 // Code implements codec.Value.
@@ -107,6 +109,7 @@ func (p *Policy) Code(c *codec.Coder) {
 	codec.Numbers(c, &p.Number)
 	p.Settings.Code(c)
 	codec.List(c, &p.Clients, MaxPrincipals, (*Client).Code)
+	codec.List(c, &p.Operators, MaxPrincipals, codec.Hash)
 }
 
 func (p *Policy) search(key auth.PublicKey) (int, bool) {
@@ -119,6 +122,14 @@ func (p *Policy) Client(key auth.PublicKey) *Client {
 		return &p.Clients[at]
 	}
 	return nil
+}
+
+// SetOperators records the keys of the operators.
+func (p *Policy) SetOperators(operators []Operator) {
+	p.Operators = nil
+	for _, o := range operators {
+		p.Operators = append(p.Operators, o.Key)
+	}
 }
 
 // Put adds an identity, or replaces the one with its key.

@@ -71,7 +71,7 @@ func (s *State) Admits(e *Env, key auth.PublicKey) bool {
 	case s.Policy.Client(key) != nil || slices.Contains(e.Epoch.Config.Members, key) || s.Learner(key):
 		return true
 	case s.Group != 0:
-		return false
+		return slices.Contains(s.Policy.Operators, key)
 	case s.founding != nil:
 		return (&directory.Head{Operators: s.founding.Operators}).IsOperator(key) ||
 			slices.ContainsFunc(s.founding.Nodes, func(n directory.Identity) bool { return n.Key == key })

@@ -1,0 +1,49 @@
+package host
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/space"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// answerListing answers a control.ListKeyspaces, and anything else with nil. It writes
+// no row, and adds its cost to t.
+func (h *Host) answerListing(t *tracked, principal auth.PublicKey, raw []byte) []byte {
+	if _, tag := control.PeekOp(raw); tag != control.TagListKeyspaces {
+		return nil
+	}
+	op, err := control.DecodeOp(h.cfg.Group, raw)
+	if err != nil {
+		return nil
+	}
+	var page space.Page
+	if q := op.(*control.ListKeyspaces); !q.Only {
+		page = t.listKeyspaces(q.From)
+	} else if !isInternal(q.From) {
+		page.Keyspaces = append(page.Keyspaces, t.describeKeyspace(q.From))
+	}
+	s := h.controlled()
+	served, client := s.Served(), s.Policy.Client(principal)
+	page.Keyspaces = slices.DeleteFunc(page.Keyspaces, func(k space.Keyspace) bool {
+		return !served.Has(uint64(binary.BigEndian.Uint32(k.Hash[:]))) || client != nil && !client.May([]byte(k.Name), 0)
+	})
+	return page.Encode()
+}
+
+// readListing is answerListing within the budget for unordered reads. Only the first
+// operation of a read may list, so that the answer fits in a frame.
+func (h *Host) readListing(d *pbft.DueRead) pbft.ReadItem {
+	if h.readsLeft < 0 {
+		return pbft.ReadItem{Kind: pbft.ReadRetry}
+	}
+	t := &tracked{store: h.rows, protocol: h.Protocol()}
+	result := h.answerListing(t, d.Client, d.Read.Ops[0])
+	if h.readsLeft -= seekCost + t.cost; result == nil {
+		return pbft.ReadItem{Kind: pbft.ReadRefused}
+	}
+	return pbft.ReadItem{Digest: pbft.ResultDigest(result), Full: true, Result: result}
+}

@@ -1,0 +1,35 @@
+package directory
+
+import (
+	"maps"
+	"slices"
+)
+
+// Preview returns the snapshot after a command, or the reason for refusing it. The
+// cluster may still refuse a retired key that the snapshot no longer lists.
+func (s *Snapshot) Preview(c Command, now int64) (*Snapshot, error) {
+	d := Edit(Memory{}, now)
+	d.put(HeadRow, s.Head)
+	d.put(PolicyRow, s.Policy)
+	for _, o := range s.Head.Operators {
+		d.put(KeyRow(o.Key), &KeyUse{Role: OperatorKey})
+	}
+	for _, x := range s.Policy.Clients {
+		d.put(KeyRow(x.Key), &KeyUse{Role: ClientKey})
+	}
+	for _, n := range s.Nodes {
+		d.put(NodeRow(n.ID), n)
+		d.put(KeyRow(n.Key), &KeyUse{Role: NodeKey, Node: n.ID, Retired: n.State == Removed})
+	}
+	for _, g := range s.LiveGroups() {
+		d.put(GroupRow(g.ID), g)
+	}
+	if err := c.run(d); err != nil {
+		return nil, err
+	}
+	var rows []Row
+	for _, key := range slices.Sorted(maps.Keys(d.changed)) {
+		rows = append(rows, Row{Key: key, Value: d.changed[key]})
+	}
+	return s.With(s.Version, rows), nil
+}
