@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/tagma-db/tagma/internal/rowstore"
 )
@@ -85,7 +86,7 @@ func (b backend) compactSpan(ctx context.Context, span rowstore.Span) error {
 		return err
 	}
 	disk, err := b.PebbleRows.fsys.GetDiskUsage(b.PebbleRows.dir)
-	if err != nil {
+	if err != nil && !errors.Is(err, vfs.ErrUnsupported) {
 		return err
 	}
 	// One compaction is the most thorough, but needs room for a second copy of the live rows.

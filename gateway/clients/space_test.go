@@ -13,7 +13,9 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/snapshot"
 	"go.etcd.io/etcd/server/v3/embed"
+	"go.uber.org/zap"
 )
 
 // awaitSpace polls until a figure is at most limit, and returns it.
@@ -143,4 +145,47 @@ func TestCompactionByRevision(t *testing.T) {
 		_, err := s.Get(t.Context(), "a", clientv3.WithRev(revision-5))
 		check(t, err)
 	})
+}
+
+// fillQuota overwrites one key until the server has no space, and returns the bytes written.
+func (s *heavyServer) fillQuota(t *testing.T, quota int) (written int) {
+	const size = 100_000
+	for ; written < quota+100<<20; written += size { // etcd measures its file only when it commits
+		_, err := s.Put(t.Context(), "filler", heavyValue(written, size))
+		if errors.Is(err, rpctypes.ErrNoSpace) {
+			return written
+		}
+		check(t, err)
+	}
+	t.Fatalf("%d bytes fit into a quota of %d", written, quota)
+	return written
+}
+
+// Snapshots of an etcd import whole while its alarm is raised, and at each step of the recovery.
+func TestHeavySpaceSnapshots(t *testing.T) {
+	quota := heavySize(2<<20, 300<<20)
+	etcd := heavySetup{etcd: func(c *embed.Config) { c.QuotaBackendBytes = int64(quota) }}.start(t, "etcd")
+	m := &migration{T: t, ctx: t.Context(), cli: cli{filepath.Join(t.TempDir(), "demo")}, source: etcd.Client}
+	startTagmaIn(t, m.cli.dir, liar...)
+	imports := func(state string, older ...int64) {
+		file := filepath.Join(t.TempDir(), "db")
+		_, err := snapshot.SaveWithVersion(m.ctx, zap.NewNop(), clientv3.Config{Endpoints: etcd.Endpoints()}, file)
+		check(t, err)
+		m.useKeyspace(state)
+		m.cli.expect(t, "", 0, "revision", "import", "etcd", "--keyspace", state, "--snapshot", file)
+		m.compare(older...)
+	}
+	first := etcd.fill(t, "kept/", 100, 100)
+	etcd.fillQuota(t, quota)
+	imports("alarmed", first, first+1)
+	deleted, err := etcd.Delete(m.ctx, "filler")
+	check(t, err)
+	_, err = etcd.Compact(m.ctx, deleted.Header.Revision-5, clientv3.WithCompactPhysical())
+	check(t, err)
+	imports("compacted", deleted.Header.Revision-5)
+	_, err = etcd.Compact(m.ctx, deleted.Header.Revision, clientv3.WithCompactPhysical())
+	check(t, err)
+	_, err = etcd.Defragment(m.ctx, etcd.address)
+	check(t, err)
+	imports("defragmented")
 }

@@ -1,0 +1,43 @@
+package engine
+
+import (
+	"runtime"
+	"testing"
+
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// An idle replica frees its tree segments, and a power loss meanwhile leaves the state whole.
+func TestPowerLossWhileDefragmenting(t *testing.T) {
+	slots, disk := history(2, 20, 160), newDisk(1)
+	store := must(openPebble(disk))
+	r := must(start(t, slots, Options{Store: store}))
+	r.advance(20)
+	r.stop()
+	saved := must(store.Flush())
+	closeStore(t, store)
+	crashAtEveryStep(t, disk, func(store *storage.PebbleRows) error {
+		r := must(start(t, slots, Options{Store: store}))
+		defer r.stop()
+		d := r.Defragment(wire.Digest{}, 0)
+		for state := d.Step(); state != DefragDone && r.Err() == nil; state = d.Step() {
+			if runtime.Gosched(); state == DefragNeedsVersion {
+				r.stop()
+				r.checkpoint(false)
+				r.SaveUpTo(r.seq)
+				r.work(-1)
+			}
+		}
+		if r.Err() == nil && (r.backend.Segments()[0].Number == 1 || store.Reclaimable() > 0) {
+			t.Errorf("segments %v remain, and %d bytes wait for deletion", r.backend.Segments(), store.Reclaimable())
+		}
+		return r.Err()
+	}, func(store *storage.PebbleRows) {
+		r := must(start(t, slots, Options{Store: store}))
+		if r.whole(); r.seq != saved {
+			t.Fatalf("the state is at slot %d, want %d", r.seq, saved)
+		}
+		r.stop()
+	})
+}
