@@ -146,3 +146,10 @@ func (h *Host) saveUsage(t *tracked) {
 func (t *tracked) deleting(keyspace []byte) bool {
 	return t.protocol > protocol.Oldest && t.readUsage(sha256.Sum256(keyspace)).deleting
 }
+
+// ValueLength is the length of what Get returns. It costs the same, but reads only the trees.
+func (s *scoped) ValueLength(key []byte) int {
+	length, _ := s.store.Length(s.key(key))
+	s.t.cost += 1 + length/64
+	return length
+}

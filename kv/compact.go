@@ -84,8 +84,7 @@ func (s *store) sweepOne(c retired) (removed int) {
 			return 0
 		}
 		if s.rows.Delete(c.replaced); isFar(kind) {
-			far, _ := s.rows.Get(changeKey(revision, sub))
-			removed = len(far)
+			removed = valueLength(s.rows, changeKey(revision, sub))
 			s.rows.Delete(changeKey(revision, sub))
 		}
 	}

@@ -2,7 +2,6 @@ package kv
 
 import (
 	"encoding/binary"
-	"math"
 
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
@@ -23,7 +22,7 @@ const (
 	tagSweep = 60
 
 	// sweptAll as position.sub says that the compacted revision itself has been swept.
-	sweptAll = math.MaxUint32
+	sweptAll = 1<<32 - 1
 )
 
 // sweepKey is a row that exists while compacted history remains. It holds the time of the last step.
@@ -105,4 +104,13 @@ func continueSweep(rows machine.Rows, time int64) {
 	s := newStore(rows, before, machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)})
 	s.sweep(sweepStep)
 	s.commit(before)
+}
+
+// valueLength is the length of a row's value, which it avoids reading if it can.
+func valueLength(rows machine.Rows, key []byte) int {
+	if r, ok := rows.(interface{ ValueLength([]byte) int }); ok {
+		return r.ValueLength(key)
+	}
+	value, _ := rows.Get(key)
+	return len(value)
 }
