@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -31,25 +32,22 @@ const dirDamaged = "rows-damaged"
 // rowsMemory bounds the memory of a store that is opened for a backup or a recovery.
 var rowsMemory = storage.PebbleOptions{MemTableBytes: 32 << 20, CacheBytes: 128 << 20}
 
-// hostedGroups is how many groups share the memory budget.
-const hostedGroups = 1
-
 // disk is the durable storage of the process: the locked data directory with its WAL,
-// store and disk reserve. It syncs, flushes and scrubs in the background, and knows
+// stores and disk reserve. It syncs, flushes and scrubs in the background, and knows
 // nothing of replicas: the loop receives from synced and flushed and tells them.
 // The loop lock guards it, except for what the background goroutines share.
 type disk struct {
-	fsys       storage.FS
-	dir        string
-	log        *slog.Logger
-	replicated bool // other nodes have the state, so a corrupt store can be discarded
+	fsys storage.FS
+	dir  string
+	log  *slog.Logger
 
 	memory memory.Budget
 	cache  *storage.Cache // for all stores
 
-	lock io.Closer
-	wal  *storage.Log
-	rows *storage.PebbleRows
+	lock     io.Closer
+	wal      *storage.Log
+	opened   atomic.Pointer[[]*store] // replaced as a whole
+	closeErr error                    // the first from closing a store
 
 	reserve   *storage.Room
 	full      bool
@@ -60,9 +58,7 @@ type disk struct {
 	synced            chan syncResult
 	flushed           chan flushResult
 	flushedAt         time.Time
-	truncateAt        int64  // bytes of WAL
-	defragmented      uint64 // the store's Defragmentations at the last truncation
-	defragFlushed     uint64 // and at the last flush
+	truncateAt        int64 // bytes of WAL
 
 	walCorrupt atomic.Bool // set by the scrubber; the next truncation rewrites the WAL
 	scrubbing  sync.WaitGroup
@@ -75,12 +71,13 @@ type syncResult struct {
 }
 
 type flushResult struct {
-	applied uint64 // the store's last durable step
+	stores  []*store
+	applied []uint64 // the last durable step of each
 	err     error
 }
 
-func newDisk(o Options, replicated bool) *disk {
-	return &disk{fsys: o.FS, dir: o.Dir, log: o.Log, replicated: replicated, memory: memory.Budget(o.Memory), truncateAt: jitter(truncateSize),
+func newDisk(o Options) *disk {
+	return &disk{fsys: o.FS, dir: o.Dir, log: o.Log, memory: memory.Budget(o.Memory), truncateAt: jitter(truncateSize),
 		syncRequests: make(chan struct{}, 1), synced: make(chan syncResult, 1), flushed: make(chan flushResult, 1)}
 }
 
@@ -105,7 +102,7 @@ func (d *disk) acquire() (err error) {
 	return d.checkSpace() // may release the reserve for a new WAL segment
 }
 
-// open opens the WAL and the store and returns the WAL's records; fresh means that there are none.
+// open opens the WAL and the stores' caches and returns the WAL's records; fresh means that there are none.
 func (d *disk) open(f *folder) (records [][]byte, fresh bool, err error) {
 	d.wal, fresh, err = f.openLog(d.fsys, func(record []byte) error {
 		records = append(records, bytes.Clone(record))
@@ -115,14 +112,6 @@ func (d *disk) open(f *folder) (records [][]byte, fresh bool, err error) {
 		return nil, false, d.openFailed(err)
 	}
 	d.cache = storage.NewCache(d.memory.BlockCache(), d.memory.NodeCache())
-	dir, o := filepath.Join(d.dir, dirRows), storage.PebbleOptions{Cache: d.cache, MemTableBytes: uint64(jitter(d.memory.MemTable(hostedGroups)))}
-	if d.rows, err = storage.OpenPebble(d.fsys, dir, o); d.discardStore(err) {
-		d.log.Warn("the store is corrupt; resyncing from peers", "error", err)
-		d.rows, err = storage.OpenPebble(d.fsys, dir, o)
-	}
-	if err != nil {
-		return nil, false, d.failed(err)
-	}
 	return records, fresh, nil
 }
 
@@ -169,37 +158,52 @@ func (d *disk) startSync() {
 // flushDue reports whether to flush the store so that the WAL can be truncated, or a
 // full disk gets space back. shrinks says that truncating would now drop records.
 func (d *disk) flushDue(shrinks bool) bool {
-	return d.defragFlushed != d.rows.Defragmentations() ||
-		(d.truncateDue(shrinks) || d.full && d.rows.Reclaimable() > 0) && time.Since(d.flushedAt) >= flushEvery
+	rested := time.Since(d.flushedAt) >= flushEvery
+	return rested && d.truncateDue(shrinks) || slices.ContainsFunc(d.stores(), func(s *store) bool {
+		return s.defragFlushed != s.rows.Defragmentations() || rested && d.full && s.rows.Reclaimable() > 0
+	})
 }
 
 // awaitsSave reports whether a truncation should wait until the store has the stable slot.
 // Before that it would copy a whole checkpoint interval, on the loop. The wait is bounded,
 // because a replica that lags may never have the newest stable slot.
-func (d *disk) awaitsSave(stable uint64) bool {
-	return d.rows.Applied() < stable && d.wal.Size() < d.truncateAt+truncateSize
+func (d *disk) awaitsSave(s *store, stable uint64) bool {
+	return s.rows.Applied() < stable && d.wal.Size() < d.truncateAt+truncateSize
 }
 
 func (d *disk) truncateDue(shrinks bool) bool {
-	return shrinks && d.wal.Size() >= d.truncateAt || d.walCorrupt.Load() || d.defragmented != d.rows.Defragmentations()
+	return shrinks && d.wal.Size() >= d.truncateAt || d.walCorrupt.Load() ||
+		slices.ContainsFunc(d.stores(), func(s *store) bool { return s.defragmented != s.rows.Defragmentations() })
 }
 
-// startFlush flushes the store in the background. No other flush may be in progress.
-func (d *disk) startFlush() {
-	d.flushing, d.flushedAt, d.defragFlushed = true, time.Now(), d.rows.Defragmentations()
+// startFlush flushes stores in the background. No other flush may be in progress.
+func (d *disk) startFlush(stores []*store) {
+	d.flushing, d.flushedAt = true, time.Now()
+	for _, s := range stores {
+		s.defragFlushed = s.rows.Defragmentations()
+	}
 	d.log.Info("flushing the store", "wal_bytes", d.wal.Size())
-	go func() {
-		applied, err := d.rows.Flush()
-		d.flushed <- flushResult{applied, err}
-	}()
+	go func() { d.flushed <- flushStores(stores) }()
+}
+
+// replay yields the records of the WAL after its genesis record.
+func (d *disk) replay(yield func(record []byte) error) error {
+	return d.wal.Replay(func(record []byte) error {
+		if record[0] == recordGenesis {
+			return nil
+		}
+		return yield(record)
+	})
 }
 
 // truncate replaces the WAL by the retained records.
 func (d *disk) truncate(retained [][]byte) error {
 	before := d.wal.Size()
-	if n := d.rows.Defragmentations(); n != d.defragmented {
-		d.defragmented = n
-		d.wal.Shrink()
+	for _, s := range d.stores() {
+		if n := s.rows.Defragmentations(); n != s.defragmented {
+			s.defragmented = n
+			d.wal.Shrink()
+		}
 	}
 	if err := d.wal.Cut(retained); err != nil {
 		return d.failed(err)
@@ -214,7 +218,7 @@ func (d *disk) truncate(retained [][]byte) error {
 // a machine may panic when a row that it wrote is missing.
 func (d *disk) guard(do func() error) (err error) {
 	defer func() {
-		if failed := d.rows.Err(); failed != nil && recover() != nil {
+		if failed := d.storeErr(); failed != nil && recover() != nil {
 			err = d.failed(failed)
 		}
 	}()
@@ -243,9 +247,10 @@ func (d *disk) closeWAL(clean bool) (err error) {
 
 // close releases whatever acquire and open got.
 func (d *disk) close() (err error) {
-	if d.rows != nil {
-		err = d.rows.Close()
+	for _, s := range d.stores() { // left open by a panic
+		d.closeStore(s, nil)
 	}
+	err = d.closeErr
 	if d.cache != nil {
 		d.cache.Close()
 	}
@@ -255,16 +260,10 @@ func (d *disk) close() (err error) {
 	return err
 }
 
-// discardStore sets the closed store aside if err says that it is corrupt and peers can
-// replace it. The WAL stays, so the key may go on voting.
-func (d *disk) discardStore(err error) (done bool) {
-	return errors.Is(err, storage.ErrDamaged) && d.replicated && d.setAside(dirRows, dirDamaged)
-}
-
 // setAside durably renames a subdirectory that the next start must not use.
-func (d *disk) setAside(name, aside string) (done bool) {
-	name, aside = filepath.Join(d.dir, name), filepath.Join(d.dir, aside)
-	err := errors.Join(os.RemoveAll(aside), os.Rename(name, aside), storage.SyncDir(storage.Disk(), d.dir))
+func (d *disk) setAside(dir, name, aside string) (done bool) {
+	name, aside = filepath.Join(dir, name), filepath.Join(dir, aside)
+	err := errors.Join(os.RemoveAll(aside), os.Rename(name, aside), storage.SyncDir(storage.Disk(), dir))
 	if err != nil {
 		d.log.Error("cannot move corrupt or outdated data aside; remove it before restarting", "dir", name, "error", err)
 	}

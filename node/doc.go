@@ -18,7 +18,8 @@
 // # The data directory
 //
 // It holds the node's private key, the genesis, the write-ahead log (WAL, in log/), the
-// store (rows/) and evidence against other nodes. The WAL records what the key has voted
+// cluster directory, and for each group a store and evidence against other nodes (rows/
+// and evidence/ for group 0, groups/ID/ for the others). The WAL records what the key has voted
 // for, so never run a copy of a directory or roll one back. Use [WriteBackup] for backups,
 // and [Recover] after a permanent loss of quorum.
 //
@@ -30,7 +31,7 @@
 //
 // # Design
 //
-// This package adds goroutines, sockets, a clock and a disk to package host, and decides
+// This package adds goroutines, sockets, a clock and a disk to the hosts of its groups, and decides
 // nothing about the protocol. A Node has one disk, one set of peers and one scheduler;
 // what belongs to a group is in a replica. They work in rounds under one loop lock, while
 // slow syncs, flushes, checkpoints and scrubbing run in the background.

@@ -202,9 +202,9 @@ func TestTablesZeroedUnderRunningNode(t *testing.T) {
 	s.put("k", value)
 	caughtUp := func(r pbft.Report, _ host.TransferStats) bool { return r.State == "" && r.Executed >= 1 }
 	c.until(3, "caught up", caughtUp)
-	_, err := n.disk.rows.Flush()
+	_, err := n.disk.stores()[0].rows.Flush()
 	n.disk.scrub(nil, 1<<30) // fills the caches
-	noError(t, errors.Join(err, n.disk.rows.Err()))
+	noError(t, errors.Join(err, n.disk.stores()[0].rows.Err()))
 	tables, err := filepath.Glob(filepath.Join(c.dirs[3], dirRows, "*.sst"))
 	noError(t, err)
 	n.after(0, func() { // under the loop lock, so that the node does not close the store meanwhile
@@ -215,7 +215,7 @@ func TestTablesZeroedUnderRunningNode(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if n.disk.scrub(nil, 1<<30); n.disk.rows.Err() == nil {
+		if n.disk.scrub(nil, 1<<30); n.disk.stores()[0].rows.Err() == nil {
 			n.Stop()
 		}
 		n.wake()

@@ -14,10 +14,12 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // Names in a node folder.
@@ -87,13 +89,16 @@ func createLog(dir string, g *client.Genesis, key ed25519.PrivateKey) error {
 
 // folder is an opened node folder.
 type folder struct {
-	dir      string
-	id       int
-	requires int // protocol version that FORMAT required at the start
-	genesis  *client.Genesis
-	key      ed25519.PrivateKey
-	address  string          // where the node listens
-	epochs   []*pbft.Closing // that led to the one in which its key became a member's; none: the genesis did
+	dir       string
+	id        int
+	requires  int // protocol version that FORMAT required at the start
+	genesis   *client.Genesis
+	key       ed25519.PrivateKey
+	address   string          // where the node listens; empty if its key is retired and has no seat left
+	directory *directory.Copy // the loop lock guards it once the node runs
+	founding  *directory.Founding
+	rules     placement.Rules
+	epochs    []*pbft.Closing // that led to the one in which its key became a member's; none: the genesis did
 }
 
 // ownFiles is what to do about a folder with files of another.
@@ -123,28 +128,58 @@ func openFolder(dir string) (*folder, error) {
 	if format.Cluster != f.genesis.ID() {
 		return nil, advice.Refuse(ownFiles, "%s: %s and %s belong to different clusters or nodes", dir, fileFormat, fileGenesis)
 	}
-	if f.id < 0 || f.id >= len(f.genesis.Nodes) {
-		return nil, advice.Refuse(ownFiles, "%s: %s names node %d, and the genesis has no such node", dir, fileFormat, f.id)
-	}
 	if f.key, err = clusterdir.ReadKey(filepath.Join(dir, fileKey)); err != nil {
 		return nil, err
 	}
-	if f.epochs, err = clusterdir.ReadEpochs(dir, f.genesis); err != nil {
+	if f.directory, err = clusterdir.ReadDirectory(dir, f.genesis); err != nil {
 		return nil, err
 	}
-	conf, err := lastMembers(f.genesis, f.epochs)
-	if err != nil {
+	if f.founding, err = clusterdir.Founding(f.genesis); err != nil {
 		return nil, err
 	}
-	f.address = conf.Nodes[f.id].Address
-	public := auth.NewSigner(f.key).Public()
-	if at := slices.Index(conf.Keys(), public); at >= 0 && at != f.id {
-		return nil, advice.Refuse("restore the right key", "%s/%s is not the key that the genesis names for node %d, but that of node %d", dir, fileKey, f.id, at)
+	if f.rules, err = f.genesis.Rules(); err != nil {
+		return nil, err
 	}
-	if public != conf.Nodes[f.id].Key {
-		return f, fmt.Errorf("%s: %w", dir, ErrNewcomer)
+	f.epochs = slices.Clone(f.directory.Epoch.Chain)
+	if err = f.identify(); err != nil && !errors.Is(err, ErrNewcomer) {
+		return nil, err
 	}
-	return f, nil
+	return f, err
+}
+
+// identify finds the node's ID and address by its key.
+func (f *folder) identify() error {
+	dir, public := f.directory, auth.NewSigner(f.key).Public()
+	node, seat := dir.NodeOf(public), slices.Index(dir.Epoch.Config.Members, public)
+	id, founder := f.id, slices.ContainsFunc(f.founding.Nodes, func(x directory.Identity) bool { return x.Key == public })
+	switch {
+	case node != nil && (dir.Version > 0 || seat < 0 && (f.hasDirectory() || len(f.epochs) == 0)):
+		if id = node.ID; !dir.Key(public).Retired {
+			f.address = node.Address
+		}
+		for _, group := range node.Groups {
+			if seats := dir.Groups[group].Seats; f.address == "" && seats.Of(public) >= 0 {
+				f.address = seats.Members.Nodes[seats.Of(public)].Address
+			}
+		}
+	case seat >= 0 && (f.id >= 0 || founder):
+		if f.address = dir.Epoch.Members.Nodes[seat].Address; node != nil {
+			id = node.ID
+		}
+	default:
+		if node = dir.Node(f.id); node != nil {
+			f.address = node.Address
+		}
+		return fmt.Errorf("%s: %w", f.dir, ErrNewcomer)
+	}
+	switch {
+	case dir.Node(f.id) == nil && founder:
+		return advice.Refuse(ownFiles, "%s: %s names node %d, and the genesis has no such node", f.dir, fileFormat, f.id)
+	case f.id != -1 && id != f.id:
+		return advice.Refuse("restore the right key", "%s/%s is not the key that the genesis names for node %d, but that of node %d", f.dir, fileKey, f.id, id)
+	}
+	f.id = id
+	return nil
 }
 
 // lastMembers are those of the last epoch that a chain leads to.
@@ -172,11 +207,12 @@ var (
 
 // openLog opens the log and hands every record of a host to replay.
 func (f *folder) openLog(fsys storage.FS, replay func(record []byte) error) (log *storage.Log, fresh bool, err error) {
-	records, genesis := 0, f.genesisRecord()
+	records, genesis, unbound := 0, f.genesisRecord(), f.genesisRecord()
+	clear(unbound[1:][:len(wire.Digest{})]) // Generate does not know the cluster
 	log, err = storage.OpenLog(storage.LogOptions{FS: fsys, Dir: filepath.Join(f.dir, dirLog)}, false, func(_ uint64, record []byte) error {
 		records++
 		if records == 1 {
-			if !bytes.Equal(record, genesis) {
+			if !bytes.Equal(record, genesis) && !bytes.Equal(record, unbound) {
 				return fmt.Errorf("%s: %w", f.dir, errForeignLog)
 			}
 			return nil

@@ -8,6 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -17,6 +19,7 @@ type nodeSnapshot struct {
 	diskFull  bool
 	connected map[int]bool // by ID of the other nodes
 	replicas  []replicaSnapshot
+	directory *directory.Snapshot
 }
 
 // replicaSnapshot is the state of this node's replica in one group.
@@ -27,13 +30,16 @@ type replicaSnapshot struct {
 	protocol                  int
 	size, quorum, reachable   int
 	primary                   bool
+	move                      control.Progress
 	accused                   map[int]bool // by node ID of the members
 }
 
 // snapshot needs the loop lock.
 func (n *Node) snapshot() nodeSnapshot {
-	s := nodeSnapshot{walBytes: n.disk.wal.Size(), diskFull: n.disk.full, connected: map[int]bool{},
-		replicas: []replicaSnapshot{n.replica.snapshot()}}
+	s := nodeSnapshot{walBytes: n.disk.wal.Size(), diskFull: n.disk.full, connected: map[int]bool{}, directory: n.folder.directory.Snapshot}
+	for r := range n.core.Replicas {
+		s.replicas = append(s.replicas, n.replica(r.Group).snapshot())
+	}
 	for _, x := range n.peers.current() {
 		if x.dialed != nil {
 			s.connected[x.id] = !x.down()
@@ -46,7 +52,10 @@ func (r *replica) snapshot() replicaSnapshot {
 	h := r.host
 	s := replicaSnapshot{group: uint64(r.cfg.Group), report: h.Report(), epoch: r.cfg.Epoch, lag: uint64(h.Lag()), rows: h.EstimateRows(),
 		fetched: h.Transfers().Bytes, protocol: h.Protocol(), size: len(r.cfg.Members), quorum: r.cfg.Size().Quorum(), accused: map[int]bool{}}
-	for seat, x := range r.outbox.members {
+	if state := h.Plane().State(); state != nil {
+		s.move = *state.Progress()
+	}
+	for seat, x := range r.members {
 		s.accused[x.id] = slices.ContainsFunc(s.report.Held, func(e pbft.EvidenceRef) bool { return e.Culprit == seat })
 		if !x.down() {
 			s.reachable++
@@ -81,6 +90,8 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	all.gauge("tagma_wal_bytes", "Size of the write-ahead log.", float64(s.walBytes))
+	all.gauge("tagma_directory_version", "Version of this node's copy of the cluster directory.", float64(s.directory.Version))
+	all.gauge("tagma_hosted_groups", "Groups of which this node is a member.", float64(len(s.replicas)))
 	all.flag("tagma_disk_full", "Whether the node rejects writes for lack of disk space.", s.diskFull)
 	for id, connected := range s.connected {
 		all.with("peer", strconv.Itoa(id)).flag("tagma_peer_connected", "Whether this node is connected to another node.", connected)
@@ -103,6 +114,8 @@ func (r replicaSnapshot) collect(s series) {
 	s.gauge("tagma_group_quorum", "Replicas that the group needs to make progress.", float64(r.quorum))
 	s.gauge("tagma_group_reachable_replicas", "Members that this node is connected to, including itself.", float64(r.reachable))
 	s.gauge("tagma_storage_keys", "Estimated keys in the storage engine, including history, leases and sessions.", float64(r.rows))
+	s.flag("tagma_move_active", "Whether the group is the source or the target of a move.", r.move.Status.Phase != directory.Clean)
+	s.gauge("tagma_move_bytes", "Bytes copied in the group's current or last move.", float64(r.move.Bytes))
 	s.emit("tagma_state_transfer_bytes_total", "Bytes of state fetched from peers.", prometheus.CounterValue, float64(r.fetched))
 	for id, accused := range r.accused {
 		s.with("peer", strconv.Itoa(id)).flag("tagma_peer_accused", "Whether this replica holds evidence against a member.", accused)

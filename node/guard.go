@@ -1,13 +1,13 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/machineid"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
@@ -44,12 +44,7 @@ func preflight(o Options, f *folder, identity *transport.Identity) (*machineGuar
 	}
 	g := &machineGuard{check: check, answer: []byte(check.own.String())}
 	g.group = machineid.Group{Addresses: o.Addresses, Identity: identity}
-	if g.group.Config, err = clusterdir.ReadConfig(o.Dir); err != nil {
-		return nil, err
-	}
-	if g.group.Members, err = lastMembers(f.genesis, f.epochs); err != nil {
-		return nil, err
-	}
+	g.group.Config, g.group.Members = f.directory.Epoch.Config, f.directory.Epoch.Members
 	if check.recorded != check.own {
 		ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
 		defer cancel()
@@ -130,10 +125,26 @@ func (g *machineGuard) openHost(d *disk, o host.Options, rec host.Recovery) (*ho
 	if err != nil {
 		return nil, err
 	}
+	g.record(d)
+	return host.Open(o, rec)
+}
+
+// admitEmpty checks a node that has no group yet against its record and its peers.
+func (g *machineGuard) admitEmpty(d *disk) error {
+	if c := g.check; c.recorded != c.own {
+		if err := g.follow(cmp.Or(g.peers, c.recorded)); err != nil {
+			return err
+		}
+		g.undecided = g.peers.Kind == ""
+	}
+	g.record(d)
+	return nil
+}
+
+func (g *machineGuard) record(d *disk) {
 	if c := g.check; c.recorded != c.own {
 		if err := c.own.Write(c.dir); err != nil {
 			d.log.Warn("cannot record the state machine", "error", err)
 		}
 	}
-	return host.Open(o, rec)
 }

@@ -153,7 +153,11 @@ func (f *folder) nextKey() (ed25519.PrivateKey, error) {
 
 // open is a client of the cluster's own keyspace with a node's key.
 func (f *folder) open(key ed25519.PrivateKey, o Options) (*client.Client, error) {
-	return client.Open(client.Options{Genesis: f.genesis, Epochs: f.epochs, Addresses: o.Addresses, Key: key, Keyspace: string(pbft.ClusterKeyspace)})
+	return client.Open(f.clientOptions(key, o))
+}
+
+func (f *folder) clientOptions(key ed25519.PrivateKey, o Options) client.Options {
+	return client.Options{Genesis: f.genesis, Epochs: f.epochs, Addresses: o.Addresses, Key: key, Keyspace: string(pbft.ClusterKeyspace)}
 }
 
 // renew has the group put the key next in the place of this node's.
@@ -163,24 +167,18 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options) 
 		return err
 	}
 	defer c.Close()
-	wanted, old := auth.NewSigner(next).Public(), auth.NewSigner(f.key)
-	in := func(m *placement.Configuration) bool { return m.Nodes[f.id].Key == wanted }
-	told := ""
+	wanted, told := auth.NewSigner(next), ""
 	for pause := time.Second; ; {
-		m := c.Members()
-		if in(m) {
-			return clusterdir.WriteEpochs(f.dir, c.Closings())
-		}
-		if m.Nodes[f.id].Key != old.Public() {
-			return fmt.Errorf("%s: %w", f.dir, ErrReplaced)
-		}
-		n := m.Nodes[f.id]
-		n.Key = wanted
 		trying, cancel := context.WithTimeout(ctx, 10*time.Second)
-		err := c.Change(trying, m.Replace(f.id, n), old, auth.NewSigner(next))
+		err := f.rotate(trying, c, wanted)
 		cancel()
-		if err == nil || in(c.Members()) {
-			continue
+		switch {
+		case slices.Contains(c.Config().Members, wanted.Public()) && !f.hasDirectory():
+			return clusterdir.WriteEpochs(f.dir, c.Closings())
+		case err == nil:
+			return f.await(ctx, next, o)
+		case errors.Is(err, ErrReplaced) || f.retired(ctx, wanted.Public(), o):
+			return fmt.Errorf("%s: %w", f.dir, ErrReplaced)
 		}
 		if text := err.Error(); text != told {
 			told = text
@@ -205,6 +203,9 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options) 
 
 // await waits until the group has taken a key in.
 func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) error {
+	if f.hasDirectory() {
+		return f.awaitListed(ctx, key, o)
+	}
 	c, err := f.open(key, o)
 	if err != nil {
 		return err
@@ -213,7 +214,7 @@ func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) e
 	var chain []*pbft.Closing
 	in := func(x *pbft.Closing) bool {
 		conf, err := placement.Decode(x.Next)
-		return err == nil && conf.Nodes[f.id].Key == auth.NewSigner(key).Public()
+		return err == nil && slices.Contains(conf.Keys(), auth.NewSigner(key).Public())
 	}
 	if err := c.Await(ctx, func(*placement.Configuration) bool {
 		chain = c.Closings()
@@ -232,7 +233,7 @@ func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) e
 // it has those in its log, as a member since the genesis has all.
 func (f *folder) chain(fresh bool) []*pbft.Closing {
 	key := auth.NewSigner(f.key).Public()
-	if f.genesis.Nodes[f.id].Key == key.String() {
+	if first, err := f.genesis.First(); err == nil && slices.Contains(first.Keys(), key) {
 		return nil
 	}
 	for i, x := range f.epochs {
@@ -241,4 +242,15 @@ func (f *folder) chain(fresh bool) []*pbft.Closing {
 		}
 	}
 	return f.epochs
+}
+
+// inFirstGroup reports whether the key is or was a member of group 0.
+func (f *folder) inFirstGroup() bool {
+	key := auth.NewSigner(f.key).Public()
+	for cfg := f.directory.Epoch.Config; cfg != nil; cfg = cfg.Before {
+		if slices.Contains(cfg.Members, key) {
+			return true
+		}
+	}
+	return false
 }

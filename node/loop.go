@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"
@@ -116,11 +117,14 @@ func (n *Node) take(do func() error) {
 		n.wake()
 		return
 	}
-	wakes := n.replica.host.Wakes()
-	if wakes || n.scheduler.deferred() {
+	after, needed := n.core.Wake()
+	wakes := needed && after <= 1
+	if needed && after == 0 {
+		n.wake()
+	} else if n.scheduler.deferred() {
 		n.arm(tick)
-	} else if due := n.replica.host.Due(); due != 0 {
-		n.arm(max(tick, time.Until(time.UnixMilli(due))))
+	} else if needed || n.peers.transient {
+		n.arm(time.Duration(min(after, pbft.Ticks(linkIdle/tick))) * tick)
 	}
 	if n.busy && !wakes {
 		n.idle.Reset(idleTime)
@@ -141,40 +145,75 @@ func (n *Node) arm(d time.Duration) {
 // round gives the replica the time, the result of a sync if one ended, and the frames
 // that the scheduler picks. Then it starts the disk work that they caused.
 func (n *Node) round(ended *syncResult) error {
-	d, r := n.disk, n.replica
+	d := n.disk
 	if ended != nil && ended.err != nil {
 		return d.failed(ended.err) // before anything more is sent
 	}
-	if err := r.machine.err(); err != nil {
+	if err := n.machine.err(); err != nil {
 		return err
 	}
-	r.host.Begin(n.now(), time.Now().UnixMilli())
 	if err := d.checkSpace(); err != nil {
 		return d.failed(err)
 	}
-	r.host.DiskFull(d.full)
+	n.core.Begin(n.now(), time.Now().UnixMilli(), d.full)
 	if ended != nil {
 		n.synced(*ended)
 	}
-	r.poll()
+	n.poll()
 	handled := n.scheduler.serve(n.deliver)
-	r.host.End()
+	n.core.End()
 	if err := n.startSync(handled); err != nil {
 		return err
 	}
 	n.scheduler.resume(n.wake)
-	if err := n.versions.observe(r.host.Protocol()); err != nil {
-		return d.failed(err)
+	for r := range n.core.Replicas {
+		if err := n.versions.observe(r.Host.Protocol()); err != nil {
+			return d.failed(err)
+		}
 	}
-	if !d.flushing && (r.host.NeedsFlush() || d.flushDue(r.host.Stable() != r.truncated && !d.awaitsSave(uint64(r.host.Stable())))) {
-		d.startFlush()
+	if dir := n.folder.directory; dir.Version != n.saved.version {
+		n.saved.save(&n.o, dir)
+		n.relink()
 	}
-	if err := r.host.Err(); errors.Is(err, ErrOtherVersion) {
+	if !d.flushing {
+		n.startFlush()
+	}
+	if err := n.core.Err(); errors.Is(err, ErrOtherVersion) {
 		return fmt.Errorf("%w; %s", err, useClusterBuild)
 	} else if err != nil {
 		return d.failed(err)
 	}
-	return r.halted(n.folder)
+	return n.halted()
+}
+
+// poll reports background work that has finished and peers that have reconnected.
+func (n *Node) poll() {
+	for _, r := range n.replicas {
+		for ; r.worker.ran.Load() > 0; r.worker.ran.Add(-1) {
+			n.core.Ran(r.first.Group)
+		}
+	}
+	for ; len(n.queued) > 0; n.queued = n.queued[1:] {
+		n.queued[0]()
+	}
+	n.peers.poll(n.core.LinkUp)
+}
+
+// startFlush flushes the stores that a state transfer waits for, or all before a truncation.
+func (n *Node) startFlush() {
+	var stores []*store
+	shrinks := false
+	for _, r := range n.replicas {
+		if n.core.NeedsFlush(r.first.Group) {
+			stores = append(stores, r.store)
+		}
+		shrinks = shrinks || r.host != nil && r.host.Stable() != r.truncated && !n.disk.awaitsSave(r.store, uint64(r.host.Stable()))
+	}
+	if n.disk.flushDue(shrinks) || stores != nil && n.disk.truncateDue(true) {
+		n.disk.startFlush(n.disk.stores())
+	} else if stores != nil {
+		n.disk.startFlush(stores)
+	}
 }
 
 func (n *Node) now() pbft.Ticks { return pbft.Ticks(time.Since(n.began) / tick) }
@@ -186,26 +225,29 @@ func (n *Node) deliver(r transport.Received) bool {
 		n.monitor.junk()
 		return false
 	}
-	if n.o.Behave != nil && int(f.Author) == n.folder.id {
+	if r := n.replica(f.Group); n.o.Behave != nil && r != nil && r.host != nil && int(f.Author) == r.seat {
 		return true // a replica that lies on purpose does not stop for its own lies
 	}
 	key := r.From.Key()
-	if x := n.peers.current()[key]; x != nil {
-		n.monitor.etcd.received.Add(float64(len(r.Frame)))
-		if int(f.Author) == x.id {
-			n.peers.hear(x, r.From)
-		}
-		return n.replica.host.Receive(host.Source{Replica: x.id}, f)
+	x := n.peers.current()[key]
+	if x == nil || f.Kind == control.Kind {
+		n.peers.askers.note(asker{key, pbft.ThreadOf(f)}, r.From)
 	}
-	n.peers.askers.note(asker{key, pbft.ThreadOf(f)}, r.From)
-	return n.scheduler.fromClient(key, f, n.replica.host)
+	if x == nil {
+		return n.scheduler.fromClient(key, f, n.core)
+	}
+	if f.Author != wire.NoAuthor {
+		n.peers.hear(x, r.From)
+	}
+	n.monitor.etcd.received.Add(float64(len(r.Frame)))
+	return n.core.Receive(auth.PublicKey(key), f)
 }
 
 // startSync starts a sync if one is needed and none is in progress. If the disk is fast
 // and the round handled at most one frame, the loop waits for the sync itself, which
 // saves a lone write two goroutine switches.
 func (n *Node) startSync(handled int) error {
-	for !n.disk.syncing && n.replica.host.NeedsSync() {
+	for !n.disk.syncing && n.core.NeedsSync() {
 		if n.lastSync > quickSync || handled > 1 {
 			n.disk.startSync()
 			return nil
@@ -223,35 +265,48 @@ func (n *Node) startSync(handled int) error {
 // synced tells the replica of a successful sync.
 func (n *Node) synced(result syncResult) {
 	n.lastSync = result.took
-	n.replica.host.Synced(result.durable)
+	n.core.Synced(result.durable)
 	if result.took > stallTime {
 		n.o.Log.Warn("slow WAL sync", "took", result.took)
-		n.replica.host.DiskStall()
+		for r := range n.core.Replicas {
+			r.Host.DiskStall()
+		}
 	}
 	n.monitor.synced(result.took)
 }
 
-// flushed tells the replica of a flush, and truncates the WAL if that is due.
+// flushed tells the replicas of a flush, and truncates the WAL if that is due.
 func (n *Node) flushed(result flushResult) error {
-	d, r := n.disk, n.replica
+	d := n.disk
 	if result.err != nil {
 		return d.failed(result.err)
 	}
-	if err := r.flushed(d.rows, result.applied); err != nil {
-		return err
+	for i, s := range result.stores {
+		if s.closed {
+			continue
+		}
+		if err := n.machine.fetched(s.rows); err != nil {
+			return err
+		}
+		n.core.Flushed(s.group, result.applied[i])
+		n.replica(s.group).log.Info("store flushed", "applied", result.applied[i])
 	}
-	if !d.truncateDue(true) {
-		return n.round(nil) // the flush was for a state transfer
+	if n.wake(); !d.truncateDue(true) {
+		return nil // the flush was for a state transfer
 	}
-	retained := r.host.Carry(result.applied)
-	if retained == nil {
+	retained, err := n.core.Carry(d.replay)
+	if err != nil {
+		return d.failed(err)
+	} else if retained == nil {
 		return nil // too much was executed meanwhile; a later round flushes again
 	}
 	if err := d.truncate(append([][]byte{n.folder.genesisRecord()}, retained...)); err != nil {
 		return err
 	}
-	r.host.Carried(d.wal.Durable())
-	r.truncated = r.host.Stable()
+	n.core.Carried(d.wal.Durable())
+	for r := range n.core.Replicas {
+		n.replica(r.Group).truncated = r.Host.Stable()
+	}
 	return nil
 }
 
@@ -263,9 +318,8 @@ func (n *Node) fail(err error) {
 	close(n.closing)
 	n.disk.drain()
 	n.close()
-	n.disk.discardStore(err)
 	if errors.Is(err, ErrAmnesia) { // the next start must not trust this WAL either
-		n.disk.setAside(dirLog, dirForgetful)
+		n.disk.setAside(n.o.Dir, dirLog, dirForgetful)
 	}
 	n.err = err
 }
@@ -273,8 +327,8 @@ func (n *Node) fail(err error) {
 // cleanStop abdicates, syncs everything, lets the last frames leave and
 // closes the log so that the next start has nothing to abstain from.
 func (n *Node) cleanStop() error {
-	d, h := n.disk, n.replica.host
-	h.Begin(n.now(), time.Now().UnixMilli())
+	d, h := n.disk, n.core
+	h.Begin(n.now(), time.Now().UnixMilli(), d.full)
 	h.Stop()
 	h.End()
 	close(n.closing)
@@ -286,6 +340,6 @@ func (n *Node) cleanStop() error {
 	h.Synced(durable)
 	n.peers.sends.Flush()
 	<-time.After(graceTime)
-	_, err = d.rows.Flush()
+	err = flushStores(d.stores()).err
 	return errors.Join(err, d.closeWAL(err == nil), n.close())
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/tagma-db/tagma/internal/monitorhttp"
+	"github.com/tagma-db/tagma/internal/multihost"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"
@@ -114,6 +116,7 @@ func (m *monitor) answered(took time.Duration) { m.requests.Observe(took.Seconds
 type state struct {
 	Cluster  string `json:"cluster"`
 	Node     int    `json:"node"`
+	Group    uint64 `json:"group"` // the first that is not ready, or else the first
 	Epoch    uint64 `json:"epoch"`
 	View     uint64 `json:"view"`
 	Active   bool   `json:"active"`
@@ -131,10 +134,16 @@ type state struct {
 func (n *Node) state(ctx context.Context) (state, bool) {
 	var s state
 	call := func() {
-		r, cfg := n.replica.host.Report(), n.replica.cfg
-		s = state{Cluster: fmt.Sprintf("%x", cfg.Cluster[:]), Node: n.folder.id, Epoch: cfg.Epoch, View: uint64(r.View),
+		x := n.leastReady()
+		if x == nil {
+			id := n.folder.genesis.ID()
+			s = state{Cluster: fmt.Sprintf("%x", id[:]), Node: n.folder.id, Active: true, LogBytes: n.disk.wal.Size(), Accused: []int{}}
+			return
+		}
+		r, cfg := x.Host.Report(), x.Config
+		s = state{Cluster: fmt.Sprintf("%x", cfg.Cluster[:]), Node: n.folder.id, Group: cfg.Group, Epoch: cfg.Epoch, View: uint64(r.View),
 			Active: r.Active, Primary: cfg.Primary(r.View), Stable: uint64(r.Stable), Executed: uint64(r.Executed),
-			State: r.State, LogBytes: n.disk.wal.Size(), Waiting: n.replica.host.Waiting(), Fetched: n.replica.host.Transfers().Bytes, Accused: []int{}}
+			State: r.State, LogBytes: n.disk.wal.Size(), Waiting: x.Host.Waiting(), Fetched: x.Host.Transfers().Bytes, Accused: []int{}}
 		for _, ref := range r.Held {
 			s.Accused = append(s.Accused, ref.Culprit)
 		}
@@ -144,6 +153,17 @@ func (n *Node) state(ctx context.Context) (state, bool) {
 		return state{}, false
 	}
 	return s, true
+}
+
+// leastReady returns the first replica that does not take part in its view, or else the first.
+func (n *Node) leastReady() (first *multihost.Replica) {
+	for r := range n.core.Replicas {
+		if report := r.Host.Report(); !r.Host.Plane().Retired() && (!report.Active || report.State != "") {
+			return r
+		}
+		first = cmp.Or(first, r)
+	}
+	return first
 }
 
 // inLoop runs call under the loop lock. It returns false if the node has stopped or ctx

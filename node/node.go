@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
-	"slices"
 	"sync"
 	"time"
 
@@ -15,12 +14,12 @@ import (
 	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/edverify"
 	"github.com/tagma-db/tagma/internal/memory"
+	"github.com/tagma-db/tagma/internal/multihost"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -78,7 +77,12 @@ type Node struct {
 	versions  *versions
 	monitor   *monitor
 
-	replica *replica // one for each group
+	machine *machineGuard
+	saved   directoryFile
+
+	core     *multihost.Node // nil until every joined group is restored
+	replicas []*replica      // one for each group with an open store
+	queued   []func()        // for the next round
 
 	poke    chan struct{} // asks the loop for a round
 	calls   chan func()   // for the loop to run
@@ -121,15 +125,18 @@ func Start(o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	if f.address == "" {
+		return nil, fmt.Errorf("%s: %w", o.Dir, f.replaced(nil))
+	}
 	if o.Behave != nil && !f.genesis.Demo {
 		return nil, errors.New("only the replicas of a demo cluster can be told to misbehave")
 	}
-	if o.Renew > 0 && (!f.genesis.Renewal || len(f.genesis.Nodes) < 4) {
+	if o.Renew > 0 && (!f.genesis.Renewal || f.directory.Head.GroupSize < 4) {
 		return nil, advice.Refuse("omit --renew", "key rotation is not available: the cluster was created with --renewal=false or has fewer than four nodes")
 	}
 	for id := range o.Addresses {
-		if id < 0 || id >= len(f.genesis.Nodes) {
-			return nil, advice.Refuse("name one of its nodes", "an address is given for node %d, and this cluster has %d nodes", id, len(f.genesis.Nodes))
+		if id < 0 || id >= len(f.directory.Nodes) {
+			return nil, advice.Refuse("name one of its nodes", "an address is given for node %d, and this cluster has %d nodes", id, len(f.directory.Nodes))
 		}
 	}
 	n, err := newNode(o, f)
@@ -138,13 +145,12 @@ func Start(o Options) (*Node, error) {
 	}
 	if err := n.open(); err != nil {
 		n.close()
-		n.disk.discardStore(err)
 		return nil, err
 	}
 	if o.Renew > 0 {
-		go n.renewer()
+		go n.renewer(f.renewalDue(o.Renew))
 	}
-	go n.replica.machine.awaitPeers(n.closing, n.wake)
+	go n.machine.awaitPeers(n.closing, n.wake)
 	n.disk.start(n.closing, n.wake)
 	go n.run()
 	return n, nil
@@ -164,7 +170,7 @@ func newNode(o Options, f *folder) (*Node, error) {
 		o.Log.Warn("lowering the memory budget to fit the cgroup limit", "budget", budget)
 	}
 	o.Memory = int64(budget)
-	n := &Node{o: o, folder: f, began: time.Now(), over: true, disk: newDisk(o, len(first.Members) > 1), verifier: edverify.New(),
+	n := &Node{o: o, folder: f, began: time.Now(), over: true, disk: newDisk(o), verifier: edverify.New(),
 		poke: make(chan struct{}, 1), calls: make(chan func()), stop: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
 	n.monitor = newMonitor(n.state)
 	n.monitor.registry.MustRegister(gauges{n})
@@ -172,11 +178,10 @@ func newNode(o Options, f *folder) (*Node, error) {
 		return nil, err
 	}
 	n.peers.admit(first.Members)
+	n.saved.version = f.directory.Version
 	n.peers.inbox.OnArrival(n.arrived)
 	n.scheduler = newScheduler(n.peers.inbox)
 	n.scheduler.answered = n.monitor.answered
-	n.replica = &replica{first: first, worker: newWorker(n.wake), log: o.Log, monitor: n.monitor,
-		outbox: outbox{peers: n.peers, scheduler: n.scheduler}}
 	return n, nil
 }
 
@@ -185,7 +190,7 @@ func (n *Node) open() (err error) {
 	if err := n.disk.acquire(); err != nil {
 		return n.disk.openFailed(err)
 	}
-	if n.replica.machine, err = preflight(n.o, n.folder, n.peers.identity); err != nil {
+	if n.machine, err = preflight(n.o, n.folder, n.peers.identity); err != nil {
 		return err
 	}
 	n.turn.Lock()
@@ -204,63 +209,41 @@ func (n *Node) open() (err error) {
 	return nil
 }
 
-// recover opens the WAL and the store, and the replica on them.
+// recover opens the WAL, and the groups that the node has joined.
 func (n *Node) recover() error {
-	rules, err := n.folder.genesis.Rules()
+	f, d := n.folder, n.disk
+	stored, err := d.storedGroups()
+	if err != nil {
+		return d.failed(err)
+	}
+	records, fresh, err := d.open(f)
 	if err != nil {
 		return err
 	}
-	records, fresh, err := n.disk.open(n.folder)
-	if err != nil {
-		return err
+	o := multihost.Options{Driver: driver{n}, Log: d.wal, Signer: auth.NewSigner(f.key), Verifier: n.verifier, Protocol: f.genesis.Protocol,
+		Founding: f.founding, Directory: f.directory, Plan: plan, Background: n.background}
+	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: replayOf(records), Clean: clean(d.wal, fresh), Boot: d.wal.Boot(), Next: d.wal.Next()}}
+	rec.Epochs, rec.Member = f.chain(fresh), f.inFirstGroup()
+	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.rules.Operators, log: n.o.Log, required: f.requires}
+	if err = d.guard(func() (err error) { n.core, err = multihost.Open(o, rec); return err }); err == nil && len(n.replicas) == 0 {
+		err = n.machine.admitEmpty(d)
 	}
-	o := host.Options{Rules: rules, Signer: auth.NewSigner(n.folder.key), Verifier: n.verifier, Machine: n.o.Machine,
-		Journal: n.disk.memory.WriteBuffers(hostedGroups), Migrate: n.o.migrate,
-		Epoch: n.enter, Query: n.query, Allowed: func(key auth.PublicKey) bool { return n.peers.clients[transport.Key(key)] }}
-	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: rules.Operators, log: n.o.Log, required: n.folder.requires}
-	err = n.disk.guard(func() error { return n.replica.open(o, n.folder, n.disk, records, fresh) })
-	switch {
-	case errors.Is(err, ErrWrongMachine):
-		return err
-	case errors.Is(err, host.ErrNotMember):
-		return fmt.Errorf("%s: %w", n.o.Dir, n.folder.replaced(n.replica.conf))
-	case err != nil:
-		return fmt.Errorf("%s: %w", n.o.Dir, errors.Join(err, n.disk.rows.Err()))
+	if err != nil && !errors.Is(err, ErrWrongMachine) {
+		return fmt.Errorf("%s: %w", n.o.Dir, err)
 	}
-	n.keepEpochs()
-	for _, x := range n.replica.host.Closings() {
-		if conf, err := placement.Decode(x.Next); err == nil {
-			n.peers.admit(conf.Keys())
-		}
-	}
-	return nil
-}
-
-// enter follows the host into an epoch. The caller holds the loop lock.
-func (n *Node) enter(cfg *pbft.Config, conf *placement.Configuration) {
-	r, signer, keys := n.replica, auth.NewSigner(n.folder.key), conf.Keys()
-	starting := r.cfg == nil
-	r.enter(cfg, conf, n.peers.connect(conf))
-	if id := slices.Index(keys, signer.Public()); id >= 0 && n.o.Behave != nil {
-		var err error
-		if r.front.Outbox, err = n.o.Behave(cfg, id, signer, &r.outbox, n.after); err != nil {
-			panic("node: Options.Behave failed: " + err.Error())
-		}
-	}
-	for key := range n.peers.clients {
-		keys = append(keys, auth.PublicKey(key))
-	}
-	n.verifier.SetKeys(keys)
-	if !starting {
-		n.o.Log.Info("membership changed", "epoch", cfg.Epoch, "after_seq", uint64(cfg.Base.Seq))
-		n.keepEpochs()
-	}
+	return err
 }
 
 // keepEpochs records the membership outside the WAL and the store, so that a node that
 // loses both still knows whom to ask. A replaced node leaves that to its WAL.
-func (n *Node) keepEpochs() {
-	if !n.folder.extend(n.replica.first, n.disk.rows, n.replica.cfg.Epoch) || n.peers.current()[n.peers.identity.Key()] == nil {
+func (n *Node) keepEpochs(r *replica) {
+	grown := n.folder.extend(r.first, r.store.rows, r.cfg.Epoch)
+	for _, x := range n.folder.epochs {
+		if conf, err := placement.Decode(x.Next); err == nil {
+			n.peers.admit(conf.Keys())
+		}
+	}
+	if !grown || r.seat < 0 {
 		return
 	}
 	if err := clusterdir.WriteEpochs(n.o.Dir, n.folder.epochs); err != nil {
@@ -268,7 +251,7 @@ func (n *Node) keepEpochs() {
 	}
 }
 
-// ID is the replica's index in its group.
+// ID is the node's ID. In a group that was never resized it is also the replica's index.
 func (n *Node) ID() int { return n.folder.id }
 
 // Stop begins a clean stop: a primary abdicates, everything is synced.
@@ -284,12 +267,19 @@ func (n *Node) Wait() error {
 func (n *Node) close() error {
 	n.monitor.close()
 	err := n.peers.close()
-	n.replica.close()
+	if n.core != nil {
+		n.core.Close()
+	}
+	n.saved.writing.Wait()
 	return errors.Join(err, n.disk.close())
 }
 
 // ToReplica implements host.Outbox. Applications do not call it.
-func (n *Node) ToReplica(id int, f *wire.Frame) { n.replica.outbox.ToReplica(id, f) }
+func (n *Node) ToReplica(id int, f *wire.Frame) {
+	if r := n.replica(f.Group); r != nil && id < len(r.members) {
+		n.peers.toPeer(r.members[id], f)
+	}
+}
 
 // ToClient implements host.Outbox. Applications do not call it.
-func (n *Node) ToClient(key auth.PublicKey, f *wire.Frame) { n.replica.outbox.ToClient(key, f) }
+func (n *Node) ToClient(key auth.PublicKey, f *wire.Frame) { driver{n}.Reply(key, f) }

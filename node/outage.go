@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/transport"
@@ -37,10 +39,11 @@ func reportLostWAL(o Options, cause error) (stop func()) {
 // serveState answers every probe of a client with state, until stop is called.
 func serveState(o Options, f *folder, state string) (stop func(), err error) {
 	cfg, cfgErr := f.genesis.Config()
-	p, err := newPeers(o, f, newMonitor(nil), func() {}) // no member is admitted
+	p, err := newPeers(o, f, newMonitor(nil), func() {})
 	if err := errors.Join(cfgErr, err); err != nil {
 		return nil, err
 	}
+	p.update(nil, &directory.Snapshot{Head: f.directory.Head, Policy: f.directory.Policy}) // no node is admitted
 	if err := p.serve(o, f); err != nil {
 		return nil, err
 	}
@@ -50,7 +53,7 @@ func serveState(o Options, f *folder, state string) (stop func(), err error) {
 			select {
 			case <-p.inbox.Ready():
 				for _, r := range p.inbox.Drain(nil, 16) {
-					answerProbe(r, *cfg, f.id, state)
+					answerProbe(r, *cfg, f, state)
 				}
 			case <-stopped:
 				return
@@ -64,12 +67,17 @@ func serveState(o Options, f *folder, state string) (stop func(), err error) {
 }
 
 // answerProbe answers in the epoch of the client, which a node without a WAL may not know.
-func answerProbe(r transport.Received, cfg pbft.Config, id int, state string) {
+func answerProbe(r transport.Received, cfg pbft.Config, node *folder, state string) {
 	f, err := wire.Decode(r.Frame)
 	if err != nil || pbft.Kind(f.Kind) != pbft.KindProbe {
 		return
 	}
-	cfg.Epoch = f.Epoch
+	g := node.directory.Group(f.Group)
+	if g == nil || !slices.Contains(g.Seats.Nodes, node.id) {
+		return
+	}
+	id := slices.Index(g.Seats.Nodes, node.id)
+	cfg.Group, cfg.Epoch = f.Group, f.Epoch
 	if m, err := pbft.Decode(&cfg, f); err == nil {
 		probe, _ := m.Probe()
 		r.From.Send((&pbft.Report{Nonce: probe.Nonce, State: state}).Frame(&cfg, id).Raw())

@@ -3,11 +3,15 @@ package node
 import (
 	"cmp"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/transport"
@@ -18,35 +22,47 @@ import (
 // key is told how the membership changed. Each key has its own connections and queues.
 const formerKeys = 4
 
-// peers is the network of the process: the server, one link to each other node, and the
+// linkIdle is the time without use after which a link to a node of other groups is closed.
+const linkIdle = 30 * time.Second
+
+// peers is the network of the process: the server, the links to other nodes, and the
 // connections of clients. It decides who may connect and which link carries a frame.
 // Whatever arrives goes to the inbox, from which the scheduler takes it.
 type peers struct {
 	identity  *transport.Identity
-	addresses map[int]string         // by node: overrides of the registered address
-	clients   map[transport.Key]bool // those of the genesis; never changes
+	addresses map[int]string // by node: overrides of the registered address
 	inbox     *transport.Inbox
 	server    *transport.Server
 	log       *slog.Logger
 	monitor   *monitor
 	wake      func() // called when a peer has reconnected
 
-	members atomic.Pointer[map[transport.Key]*peer] // the current nodes; replaced as a whole
+	members atomic.Pointer[map[transport.Key]*peer] // the nodes that share a group with this one; replaced as a whole
 
 	mu       sync.Mutex
 	accepted map[transport.Key][]*transport.Link // oldest first; the server bounds them
-	known    map[int][]transport.Key             // by node: at most formerKeys, oldest first
+	known    map[int][]transport.Key             // by seat of group 0: at most formerKeys, oldest first
+	listed   map[transport.Key]bool              // by the directory
 
 	// The loop lock guards these.
-	sends  transport.Batch
-	askers askers
+	sends     transport.Batch
+	askers    askers
+	nodes     map[transport.Key]*peer // the members, and nodes that were sent something recently
+	transient bool                    // there may be some of the latter
+	sweptAt   time.Time
+
+	hello       atomic.Pointer[wire.Frame] // tells new connections the directory version; nil while there is none
+	reconnected atomic.Bool                // a peer has
 }
 
 // peer is one node of the cluster. Two nodes dial each other, but both send on the
 // connection that the lower-numbered one dialed, so that replies carry the TCP
 // acknowledgements: a third fewer packets. While that is down they use the other.
 type peer struct {
-	id          int
+	id          int // -1 if it is not known yet
+	key         transport.Key
+	used        bool            // since the last sweep; the loop lock guards it
+	unsent      *wire.Frame     // the last control message while there was no connection; likewise
 	address     string          // as registered
 	dialed      *transport.Link // nil for this node itself
 	lower       bool            // its number is lower than this node's; the loop lock guards it
@@ -56,15 +72,10 @@ type peer struct {
 }
 
 func newPeers(o Options, f *folder, m *monitor, wake func()) (*peers, error) {
-	principals, err := f.genesis.Principals()
-	if err != nil {
-		return nil, err
-	}
 	p := &peers{addresses: o.Addresses, inbox: transport.NewInbox(0), log: o.Log, monitor: m, wake: wake,
-		clients: map[transport.Key]bool{}, accepted: map[transport.Key][]*transport.Link{}, known: map[int][]transport.Key{}}
-	for key := range principals {
-		p.clients[transport.Key(key)] = true
-	}
+		nodes: map[transport.Key]*peer{}, accepted: map[transport.Key][]*transport.Link{}, known: map[int][]transport.Key{}}
+	p.update(nil, f.directory.Snapshot)
+	var err error
 	p.identity, err = transport.NewIdentity(f.key)
 	return p, err
 }
@@ -86,30 +97,87 @@ func (p *peers) current() map[transport.Key]*peer {
 	return nil
 }
 
-// connect makes the nodes of conf the members and returns them in its order. It keeps the
-// links to those that are unchanged. The caller holds the loop lock.
-func (p *peers) connect(conf *placement.Configuration) (list []*peer) {
-	old, members := p.current(), map[transport.Key]*peer{}
-	self := slices.Index(conf.Keys(), auth.PublicKey(p.identity.Key()))
-	for id, node := range conf.Nodes {
-		key := transport.Key(node.Key)
-		x := old[key]
-		if x == nil || x.id != id || x.address != node.Address {
-			x = &peer{id: id, address: node.Address}
-			if id != self {
-				p.dial(x, key)
-			}
-		}
-		x.lower, members[key], list = id < self, x, append(list, x)
-	}
-	for key, x := range old {
-		if members[key] != x {
-			go x.close() // waits for the link's goroutines, and this may be one of them
+// link returns the peer for a node, and dials it if it is new or has changed.
+func (p *peers) link(node placement.Node, id, self int) *peer {
+	key := transport.Key(node.Key)
+	x := p.nodes[key]
+	if x == nil || x.address != node.Address || p.addresses[x.id] != p.addresses[id] {
+		p.drop(x)
+		x = &peer{id: id, key: key, address: node.Address}
+		if p.nodes[key], p.transient = x, true; key != p.identity.Key() {
+			p.dial(x, key)
 		}
 	}
-	p.admit(conf.Keys())
+	x.id, x.lower = id, id >= 0 && id < self
+	return x
+}
+
+func (p *peers) drop(x *peer) {
+	if x != nil {
+		delete(p.nodes, x.key)
+		go x.close() // waits for the link's goroutines, and this may be one of them
+	}
+}
+
+// update sets the members and who else may connect, and disconnects everybody else.
+func (p *peers) update(list []*peer, dir *directory.Snapshot) {
+	members, listed := map[transport.Key]*peer{}, map[transport.Key]bool{}
+	for _, x := range list {
+		members[x.key] = x
+	}
 	p.members.Store(&members)
-	return list
+	for key, x := range p.nodes {
+		if node := dir.Node(x.id); members[key] == nil && (node == nil || node.Key != key || node.State == directory.Removed || dir.Version == 0) {
+			p.drop(x)
+		}
+	}
+	p.transient = len(p.nodes) > len(members)
+	for _, node := range dir.Nodes {
+		listed[node.Key] = dir.Version > 0 || !slices.Contains(node.Groups, 0) // else admit decides
+		for _, key := range node.Former {
+			listed[key] = true
+		}
+	}
+	for _, x := range dir.Policy.Clients {
+		listed[x.Key] = true
+	}
+	for _, x := range dir.Head.Operators {
+		listed[x.Key] = true
+	}
+	p.mu.Lock()
+	p.listed = listed
+	accepted := slices.Concat(slices.Collect(maps.Values(p.accepted))...)
+	p.mu.Unlock()
+	for _, l := range accepted {
+		if !p.allow(l.Key()) {
+			go l.Close()
+		}
+	}
+}
+
+// poll reports the peers that may have missed frames, and closes idle links.
+func (p *peers) poll(linkUp func(auth.PublicKey)) {
+	if p.reconnected.Swap(false) {
+		for key, x := range p.nodes {
+			if !x.reconnected.Swap(false) {
+				continue
+			}
+			if f := x.unsent; f != nil {
+				x.unsent = nil
+				p.toPeer(x, f)
+			}
+			linkUp(key)
+		}
+	}
+	if p.transient && time.Since(p.sweptAt) >= linkIdle {
+		for key, x := range p.nodes {
+			if !x.used && p.current()[key] == nil {
+				p.drop(x)
+			}
+			x.used = false
+		}
+		p.sweptAt, p.transient = time.Now(), len(p.nodes) > len(p.current())
+	}
 }
 
 // dial makes the link to a peer. It logs each outage, and its end, once.
@@ -149,8 +217,14 @@ func (x *peer) down() bool { return x.dialed != nil && !x.dialed.Connected() }
 // toPeer sends a frame to another node.
 func (p *peers) toPeer(x *peer, f *wire.Frame) {
 	l := x.dialed
-	if x.lower && x.heard != nil && x.heard.Connected() {
+	if x.used = true; (x.lower || x.down()) && x.heard != nil && x.heard.Connected() {
 		l = x.heard
+	} else if f.Kind == control.Kind && x.down() {
+		if links := p.acceptedFrom(x.key); len(links) > 0 {
+			l = links[len(links)-1]
+		} else {
+			x.unsent = f
+		}
 	}
 	if l != nil {
 		p.sends.Send(l, f.Raw())
@@ -161,7 +235,7 @@ func (p *peers) toPeer(x *peer, f *wire.Frame) {
 // hear notes the link on which a peer sends. If frames to it now take another link,
 // those on the previous one may be lost.
 func (p *peers) hear(x *peer, l *transport.Link) {
-	if x.lower && x.heard != l {
+	if x.heard != l && (x.lower || x.down()) {
 		p.linkUp(x)
 	}
 	x.heard = l
@@ -171,6 +245,7 @@ func (p *peers) hear(x *peer, l *transport.Link) {
 func (p *peers) linkUp(x *peer) {
 	if x != nil {
 		x.reconnected.Store(true)
+		p.reconnected.Store(true)
 	}
 	p.wake()
 }
@@ -178,30 +253,34 @@ func (p *peers) linkUp(x *peer) {
 // toClient sends a frame on the connection that asked for it. If that is gone, it uses
 // all of the client's connections, whose sessions pick out their own replies.
 func (p *peers) toClient(key transport.Key, f *wire.Frame) {
-	if l := p.askers.find(asker{key, pbft.ThreadOf(f)}); l != nil {
+	who := asker{key, pbft.ThreadOf(f)}
+	unasked := f.Kind == control.Kind && who.thread == pbft.Thread{} && p.nodes[key] == nil
+	if l := p.askers.find(who); l != nil && !unasked {
 		p.sends.Send(l, f.Raw())
 		return
 	}
-	p.mu.Lock()
-	links := p.accepted[key]
-	p.mu.Unlock()
+	links := p.acceptedFrom(key)
+	if x := p.nodes[key]; x != nil && len(links) == 0 {
+		p.toPeer(x, f)
+	}
 	for _, l := range links {
 		p.sends.Send(l, f.Raw())
 	}
 }
 
-// admit lets the members of a newer epoch connect, and disconnects keys that are too old.
+func (p *peers) acceptedFrom(key transport.Key) []*transport.Link {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.accepted[key]
+}
+
+// admit lets the members of a newer epoch connect.
 func (p *peers) admit(members []auth.PublicKey) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, key := range members {
 		had := slices.DeleteFunc(p.known[id], func(k transport.Key) bool { return k == transport.Key(key) })
-		for ; len(had) >= formerKeys; had = had[1:] {
-			for _, l := range p.accepted[had[0]] {
-				go l.Close() // its callbacks take mu
-			}
-		}
-		p.known[id] = append(had, transport.Key(key))
+		p.known[id] = append(had[max(0, len(had)+1-formerKeys):], transport.Key(key))
 	}
 }
 
@@ -214,10 +293,13 @@ func (p *peers) allow(key transport.Key) bool {
 			return true
 		}
 	}
-	return p.clients[key]
+	return p.listed[key] || p.current()[key] != nil
 }
 
 func (p *peers) opened(l *transport.Link) {
+	if f := p.hello.Load(); f != nil {
+		l.Send(f.Raw())
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.accepted[l.Key()] = append(p.accepted[l.Key()], l)
@@ -239,7 +321,7 @@ func (p *peers) event(e transport.Event) {
 }
 
 func (p *peers) close() (err error) {
-	for _, x := range p.current() {
+	for _, x := range p.nodes {
 		x.close()
 	}
 	if p.server != nil {

@@ -23,7 +23,7 @@ func TestFullDiskReclaimsTreeFiles(t *testing.T) {
 	c.nodes[0] = n
 	defer c.stop(0)
 	app := c.app("default")
-	for i := 0; n.disk.rows.Reclaimable() == 0; i++ {
+	for i := 0; n.disk.stores()[0].rows.Reclaimable() == 0; i++ {
 		if i == 1000 {
 			t.Fatal("no tree file became unused")
 		}
@@ -34,7 +34,7 @@ func TestFullDiskReclaimsTreeFiles(t *testing.T) {
 	disk.free.Store(100)
 	c.until(0, "reclaimed its tree files", func(pbft.Report, host.TransferStats) bool {
 		n.wake() // as a rejected request does
-		return n.disk.rows.Reclaimable() == 0
+		return n.disk.stores()[0].rows.Reclaimable() == 0
 	})
 }
 
@@ -53,7 +53,7 @@ func TestTruncationWaitsForTheSave(t *testing.T) {
 	c.until(0, "truncated", func(pbft.Report, host.TransferStats) bool {
 		n.turn.Lock()
 		defer n.turn.Unlock()
-		return n.replica.truncated > 0
+		return n.replica(0).truncated > 0
 	})
 	if left := n.disk.wal.Size(); left >= size {
 		t.Errorf("%d bytes of WAL are left", left)

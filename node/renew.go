@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -14,7 +15,9 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/admin"
 	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -38,15 +41,21 @@ func renewal(since time.Time, period time.Duration, id, n int) time.Time {
 	return due
 }
 
+// renewalDue is when this node next rotates its key.
+func (f *folder) renewalDue(period time.Duration) time.Time {
+	cfg := f.directory.Epoch.Config
+	since := f.genesis.KeySince(cfg.At(0), 0)
+	if node := f.directory.Node(f.id); node != nil && node.KeySince != 0 {
+		since = time.UnixMilli(node.KeySince)
+	} else if seat := slices.Index(cfg.Members, auth.NewSigner(f.key).Public()); seat >= 0 {
+		since = f.genesis.KeySince(cfg, seat)
+	}
+	return renewal(since, period, f.id, len(f.directory.Nodes))
+}
+
 // renewer asks for a new key when the time has come, and again until the group
 // has taken it in: then this node stops with ErrRenewed.
-func (n *Node) renewer() {
-	cfg, err := clusterdir.ReadConfig(n.o.Dir)
-	if err != nil {
-		n.o.Log.Error("key rotation disabled", "error", err)
-		return
-	}
-	due := renewal(n.folder.genesis.KeySince(cfg, n.folder.id), n.o.Renew, n.folder.id, len(cfg.Members))
+func (n *Node) renewer(due time.Time) {
 	n.o.Log.Info("key rotation scheduled", "at", due.Format(time.RFC3339))
 	for wait := time.Until(due); ; wait = renewRetry {
 		select {
@@ -65,11 +74,7 @@ func (n *Node) renewer() {
 			n.o.Log.Error("cannot create the next key", "error", err)
 			continue
 		}
-		select {
-		case n.calls <- func() { n.renew(key) }:
-		case <-n.done:
-			return
-		}
+		n.inRound(func() { n.renew(key) })
 	}
 }
 
@@ -80,20 +85,33 @@ func othersReady(o Options) error {
 	if err != nil {
 		return err
 	}
-	c, err := f.open(f.key, o)
+	c, err := admin.Open(f.clientOptions(f.key, o))
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
-	for id, p := range c.Probe(ctx) {
-		switch {
-		case id == f.id:
-		case p.Report == nil:
-			return fmt.Errorf("node %d does not answer", id)
-		case p.Report.State != "":
-			return fmt.Errorf("node %d is not ready: %q", id, p.Report.State)
+	dir := f.directory.Snapshot
+	if f.hasDirectory() {
+		if dir, err = c.Latest(ctx); err != nil {
+			return err
+		}
+	}
+	for _, group := range cmp.Or(dir.Node(f.id), &directory.Node{}).Groups {
+		g := dir.Groups[group]
+		probes := c.Group(group).Probe(ctx)
+		if g.Resizing() || len(probes) != len(g.Seats.Nodes) {
+			return fmt.Errorf("group %d is changing its members", group)
+		}
+		for seat, p := range probes {
+			switch id := g.Seats.Nodes[seat]; {
+			case id == f.id:
+			case p.Report == nil:
+				return fmt.Errorf("node %d does not answer", id)
+			case p.Report.State != "":
+				return fmt.Errorf("node %d is not ready: %q", id, p.Report.State)
+			}
 		}
 	}
 	return nil
@@ -102,28 +120,32 @@ func othersReady(o Options) error {
 // renew orders the change of this node's key, unless another node is missing: two
 // would be more than the group can stand. The caller has the turn.
 func (n *Node) renew(key ed25519.PrivateKey) {
-	r, own := n.replica, auth.NewSigner(n.folder.key)
-	if !r.host.Unanimous() || slices.ContainsFunc(r.outbox.members, (*peer).down) {
-		n.o.Log.Warn("key rotation postponed", "reason", "another node is disconnected or behind")
-		return
+	for _, r := range n.replicas {
+		if r.host == nil || !r.host.Unanimous() || slices.ContainsFunc(r.members, (*peer).down) {
+			n.o.Log.Warn("key rotation postponed", "reason", "another node is disconnected or behind")
+			return
+		}
 	}
 	n.o.Log.Info("requesting key rotation")
-	member := r.conf.Nodes[n.folder.id]
-	renewed := auth.NewSigner(key)
+	r, own, renewed := n.replica(0), auth.NewSigner(n.folder.key), auth.NewSigner(key)
+	if r == nil || n.folder.hasDirectory() {
+		n.core.Renew(renewed)
+		return
+	}
+	member := r.conf.Nodes[r.seat]
 	member.Key = renewed.Public()
 	q := pbft.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(time.Now().UnixMilli()))
 	rand.Read(q.Session[8:])
-	op := placement.Sign(r.cfg.Cluster, r.conf.Replace(n.folder.id, member), own, renewed)
+	op := placement.Sign(r.cfg.Cluster, r.conf.Replace(r.seat, member), own, renewed)
 	r.host.Receive(host.Source{Replica: pbft.FromClient, Client: own.Public()}, pbft.NewRequest(r.cfg, own, q, [][]byte{op}).Frame())
-	n.wake()
 }
 
 // replaced says why this node's key is no member's any more: it was renewed, or
 // somebody else's came in its place.
-func (f *folder) replaced(conf *placement.Configuration) error {
+func (f *folder) replaced(members []auth.PublicKey) error {
 	key, err := clusterdir.ReadKey(filepath.Join(f.dir, fileNextKey))
-	if err == nil && auth.NewSigner(key).Public() == conf.Nodes[f.id].Key {
+	if err == nil && (slices.Contains(members, auth.NewSigner(key).Public()) || f.directory.NodeOf(auth.NewSigner(key).Public()) != nil) {
 		return ErrRenewed
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

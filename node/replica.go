@@ -1,64 +1,78 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/clusterdir"
-	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
-// replica is this node's part in one group: the host, and all other state that a second
-// group would need again. It shares the process's disk, peers, scheduler and monitor.
-// The loop lock guards it.
+// replica is what the process holds for one group, as a member or as a learner. It
+// implements multihost.Resources. The loop lock guards it.
 type replica struct {
-	first   *pbft.Config             // of the genesis
-	cfg     *pbft.Config             // of the current epoch
-	conf    *placement.Configuration // likewise
-	host    *host.Host
-	machine *machineGuard
-	worker  *worker
-	filer   *filer // nil: evidence is kept in memory only
-	outbox  outbox
-	// front is what the host sends to: outbox, or in a demo the misbehaviour that wraps it.
-	front     struct{ host.Outbox }
-	truncated pbft.Seq // the stable checkpoint when the WAL was last truncated
-	log       *slog.Logger
-	monitor   *monitor
+	node   *Node
+	first  *pbft.Config // of the group's first epoch
+	store  *store
+	shares int // into which the memory budget was divided
+	worker *worker
+	log    *slog.Logger
+
+	// A learner has none of these.
+	host      *host.Host
+	failure   error                    // of opening it
+	cfg       *pbft.Config             // of the current epoch
+	conf      *placement.Configuration // likewise
+	seat      int                      // likewise; -1 once it is replaced
+	members   []*peer                  // by seat
+	filer     *filer                   // nil: evidence is kept in memory only
+	truncated pbft.Seq                 // the stable checkpoint when the WAL was last truncated
 }
 
-// open recovers the host from the WAL's records and the store. o holds the options that
-// belong to the process.
-func (r *replica) open(o host.Options, f *folder, d *disk, records [][]byte, fresh bool) (err error) {
-	if o.First, err = f.genesis.First(); err != nil {
-		return err
+func (r *replica) Options() host.Options {
+	n := r.node
+	founder := func(key auth.PublicKey) bool { return n.folder.founding.Policy.Client(key) != nil }
+	return host.Options{Rules: n.folder.rules, Allowed: founder, Machine: n.o.Machine, Sessions: host.DefaultSessions(), Query: r.query,
+		Store: r.store.rows, Journal: n.disk.memory.WriteBuffers(r.shares), Migrate: n.o.migrate, Event: r.event, Beside: r.worker.do,
+		InTurn: func(work func()) func() { return r.worker.inTurn(work, max(r.seat, 0), cmp.Or(r.cfg, r.first).Size()) }}
+}
+
+// Start recovers the host from the WAL's records and the store.
+func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
+	n := r.node
+	if r.first.Group == 0 {
+		host.KeepClosings(r.first, o.Store, n.folder.epochs)
 	}
-	if o.Founding, err = clusterdir.Founding(f.genesis); err != nil {
-		return err
+	var records [][]byte
+	err := rec.Records(func(record []byte) error { records = append(records, record); return nil })
+	if err != nil {
+		return nil, err
 	}
-	o.Config, o.Protocol, o.Sessions = r.first, f.genesis.Protocol, host.DefaultSessions()
-	o.Store, o.Log, o.Outbox, o.Event, o.Beside = d.rows, d.wal, &r.front, r.event, r.worker.do
-	o.InTurn = func(work func()) func() { return r.worker.inTurn(work, f.id, r.first.Size()) }
-	host.KeepClosings(r.first, d.rows, f.epochs)
-	newest := host.Newest(r.first, d.rows, records)
-	if r.filer, o.Evidence, err = openFiler(d.fsys, d.dir, pbft.NewOpener(newest, auth.Ed25519{}), newest, r.log); err != nil {
+	newest := host.Newest(r.first, o.Store, records)
+	if r.filer, o.Evidence, err = openFiler(n.o.FS, groupDir(n.o.Dir, r.first.Group), pbft.NewOpener(newest, auth.Ed25519{}), newest, r.log); err != nil {
 		r.log.Warn("evidence is kept in memory only", "error", err)
 	} else {
 		o.Record = r.filer.record
 	}
-	r.host, err = r.machine.openHost(d, o, host.Recovery{
-		Records: replayOf(records),
-		Clean:   clean(d.wal, fresh), Boot: d.wal.Boot(), Next: d.wal.Next(), Epochs: f.chain(fresh),
-	})
-	return err
+	if n.core == nil {
+		r.host, err = n.machine.openHost(n.disk, o, rec)
+	} else {
+		r.log.Info("joining a group", "epoch", newest.Epoch)
+		r.host, err = host.Open(o, rec)
+	}
+	switch {
+	case errors.Is(err, host.ErrNotMember):
+		r.failure = n.folder.replaced(r.cfg.Members)
+	case err != nil:
+		r.failure = errors.Join(err, o.Store.Err())
+	}
+	return r.host, r.failure
 }
 
 // replayOf returns a host.Recovery's Records for records that are in memory.
@@ -71,42 +85,39 @@ func replayOf(records [][]byte) func(yield func([]byte) error) error {
 	}
 }
 
-// enter follows the host into an epoch, whose replicas run on members.
-func (r *replica) enter(cfg *pbft.Config, conf *placement.Configuration, members []*peer) {
-	r.cfg, r.conf, r.outbox.members, r.front.Outbox = cfg, conf, members, &r.outbox
-}
-
-// poll tells the host of background work that has finished and of peers that have reconnected.
-func (r *replica) poll() {
-	for ; r.worker.ran.Load() > 0; r.worker.ran.Add(-1) {
-		r.host.Ran()
+// Enter follows the host into an epoch.
+func (r *replica) Enter(cfg *pbft.Config, conf *placement.Configuration, out host.Outbox) host.Outbox {
+	n, starting := r.node, r.cfg == nil
+	signer := auth.NewSigner(n.folder.key)
+	r.cfg, r.conf, r.seat, r.store.replicated = cfg, conf, slices.Index(cfg.Members, signer.Public()), cfg.Size() > 1
+	if !starting {
+		r.log.Info("membership changed", "epoch", cfg.Epoch, "after_seq", uint64(cfg.Base.Seq))
 	}
-	for id, x := range r.outbox.members {
-		if x.reconnected.Swap(false) {
-			r.host.LinkUp(id)
-		}
+	if cfg.Group == 0 {
+		n.keepEpochs(r)
 	}
-}
-
-// flushed tells the host that the store is durable up to a step.
-func (r *replica) flushed(rows machine.Rows, applied uint64) error {
-	if err := r.machine.fetched(rows); err != nil {
-		return err
+	if n.relink(); r.seat < 0 || n.o.Behave == nil {
+		return out
 	}
-	r.host.Flushed(applied)
-	r.log.Info("store flushed", "applied", applied)
-	return nil
+	out, err := n.o.Behave(cfg, r.seat, signer, out, n.after)
+	if err != nil {
+		panic("node: Options.Behave failed: " + err.Error())
+	}
+	return out
 }
 
 // halted turns a halt of the protocol into the error that stops the node.
-func (r *replica) halted(f *folder) error {
-	switch why := r.host.Halted(); why {
+func (n *Node) halted() error {
+	switch why := n.core.Halted(); why {
 	case pbft.ReasonNone:
 		return nil
 	case pbft.ReasonAmnesia:
 		return fmt.Errorf("peers hold votes of this replica that are missing from its WAL: %w", ErrAmnesia)
 	case pbft.ReasonReplaced:
-		return f.replaced(r.conf)
+		if r := n.replica(0); r != nil && r.cfg != nil {
+			return n.folder.replaced(r.cfg.Members)
+		}
+		return n.folder.replaced(nil)
 	case pbft.ReasonDiverged:
 		return errors.New("this replica's state differs from what f+1 others signed; replace it with: tagma node replace")
 	default:
@@ -116,7 +127,7 @@ func (r *replica) halted(f *folder) error {
 
 // event counts and logs an event of the protocol.
 func (r *replica) event(e pbft.Event) {
-	r.monitor.happened(e)
+	r.node.monitor.happened(e)
 	level := slog.LevelDebug
 	switch e.Kind {
 	case pbft.EventLeft, pbft.EventEntered, pbft.EventJoined:
@@ -134,28 +145,17 @@ func (r *replica) event(e pbft.Event) {
 	}
 }
 
-func (r *replica) close() {
+func (r *replica) Close(release func()) {
+	n := r.node
 	r.worker.close()
 	if r.host != nil {
-		r.host.Close()
+		r.failure = cmp.Or(r.failure, r.host.Err())
 	}
-	if r.filer != nil {
+	if release(); r.filer != nil {
 		r.filer.close()
 	}
-}
-
-// outbox routes the frames of one replica over the links of the process.
-type outbox struct {
-	members   []*peer // by replica number in the current epoch
-	peers     *peers
-	scheduler *scheduler
-}
-
-// ToReplica implements host.Outbox.
-func (o *outbox) ToReplica(id int, f *wire.Frame) { o.peers.toPeer(o.members[id], f) }
-
-// ToClient implements host.Outbox.
-func (o *outbox) ToClient(key auth.PublicKey, f *wire.Frame) {
-	o.scheduler.toClient(transport.Key(key), f)
-	o.peers.toClient(transport.Key(key), f)
+	n.disk.closeStore(r.store, r.failure)
+	if n.replicas = slices.DeleteFunc(n.replicas, func(x *replica) bool { return x == r }); !n.over {
+		n.relink()
+	}
 }

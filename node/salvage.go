@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/multihost"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -117,7 +119,7 @@ func (s *Salvaged) salvage(work string, dirs []string) error {
 	_, s.Members = from.Epoch()
 	s.Over = from.Over()
 	for _, x := range s.Survivors {
-		x.Replaced = s.Members.Nodes[x.Node].Key != x.key
+		x.Replaced = !slices.Contains(s.Members.Keys(), x.key)
 	}
 	return err
 }
@@ -158,6 +160,9 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 	f, err := openFolder(dir)
 	if err != nil && (f == nil || !errors.Is(err, ErrNewcomer)) { // which one is that lost the small file of epochs
 		return nil, err
+	}
+	if len(f.directory.LiveGroups()) > 1 {
+		return nil, advice.Refuse("take an online backup", "%s belongs to a cluster of several groups, and holds only a part of it", dir)
 	}
 	if s.Genesis == nil {
 		s.Genesis = f.genesis
@@ -262,7 +267,11 @@ func (s *Salvaged) read(x *Survivor, f *folder) error {
 		return err
 	}
 	newest := host.Newest(o.Config, x.rows, nil).Epoch
-	recovery := host.Recovery{Next: 1, Boot: 1, Records: replayOf(records)}
+	groups, err := multihost.ReadLog(replayOf(records))
+	if err != nil {
+		return err
+	}
+	recovery := host.Recovery{Next: 1, Boot: 1, Records: groups[0].Replay}
 	if err := x.check.inspect(o, recovery); err != nil {
 		return err
 	}

@@ -5,7 +5,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/multihost"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"
@@ -128,12 +129,12 @@ func (s *scheduler) slice(rank transport.Rank, batch int, limit time.Duration, d
 }
 
 // fromClient passes a client's frame to a host, and pauses the client if it is over its quota.
-func (s *scheduler) fromClient(client transport.Key, f *wire.Frame, to *host.Host) (useful bool) {
+func (s *scheduler) fromClient(client transport.Key, f *wire.Frame, to *multihost.Node) (useful bool) {
 	thread, number, ok := pbft.RequestOf(f)
 	id, now := requestID{thread, number}, time.Now()
 	fresh := ok && s.begin(client, id, len(f.Raw()), now)
 	s.current = id
-	useful = to.Receive(host.Source{Replica: pbft.FromClient, Client: auth.PublicKey(client)}, f)
+	useful = to.Receive(auth.PublicKey(client), f)
 	s.current = requestID{}
 	if fresh && !useful {
 		s.end(client, id, false, now)
@@ -149,6 +150,8 @@ func (s *scheduler) fromClient(client transport.Key, f *wire.Frame, to *host.Hos
 func (s *scheduler) toClient(client transport.Key, f *wire.Frame) {
 	if thread, number, ok := pbft.RequestOf(f); ok {
 		s.end(client, requestID{thread, number}, true, time.Now())
+	} else if f.Kind == control.Kind { // a refusal by a node that does not host the group
+		s.end(client, s.current, false, time.Now())
 	}
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"time"
 )
 
@@ -14,7 +15,7 @@ const (
 
 // scrubber looks for corruption before the data is needed, and calls wake if there is some.
 func (d *disk) scrubber(closing <-chan struct{}, wake func()) {
-	var from []byte
+	var from *scrubCursor
 	for wait := scrubRest; ; {
 		select {
 		case <-time.After(wait):
@@ -24,16 +25,30 @@ func (d *disk) scrubber(closing <-chan struct{}, wake func()) {
 		if from, wait = d.scrub(from, scrubSize), scrubEvery; from == nil {
 			wait = max(scrubRest, scrubEvery*time.Duration(d.wal.Size()/scrubSize))
 		}
-		if d.walCorrupt.Load() || d.rows.Err() != nil {
+		if d.walCorrupt.Load() || d.storeErr() != nil {
 			wake()
 		}
 	}
 }
 
-// scrub continues a pass from a key. A corrupt store stops the node, as any failed
+// scrubCursor is what is left of a pass.
+type scrubCursor struct {
+	stores []*store
+	key    []byte // in the first of them
+}
+
+// scrub continues a pass, or starts one. A corrupt store stops the node, as any failed
 // read does. A corrupt WAL is rewritten from memory.
-func (d *disk) scrub(from []byte, size int) (next []byte) {
-	if next = d.rows.Scrub(from, size); next == nil {
+func (d *disk) scrub(from *scrubCursor, size int) (next *scrubCursor) {
+	if next = cmp.Or(from, &scrubCursor{stores: d.stores()}); len(next.stores) > 0 {
+		var key []byte
+		next.stores[0].use(func() { key = next.stores[0].rows.Scrub(next.key, size) })
+		if next.key = key; key == nil {
+			next.stores = next.stores[1:]
+		}
+	}
+	if len(next.stores) == 0 {
+		next = nil
 		if err := d.wal.Scrub(); err != nil {
 			d.log.Warn("the WAL is corrupt; rewriting it from memory", "error", err)
 			d.walCorrupt.Store(true)

@@ -15,7 +15,7 @@ func (c *cluster) standing(id int) (r pbft.Report, s host.TransferStats) {
 	c.t.Helper()
 	n, done := c.nodes[id], make(chan struct{})
 	call := func() {
-		r, s = *n.replica.host.Report(), n.replica.host.Transfers()
+		r, s = *n.replica(0).host.Report(), n.replica(0).host.Transfers()
 		close(done)
 	}
 	select {

@@ -58,7 +58,7 @@ type versions struct {
 // observe notes the version of the executed state. A new member learns of an
 // earlier upgrade only this way.
 func (v *versions) observe(active int) error {
-	if active != v.active {
+	if active > v.active {
 		v.active = active
 		v.log.Info("protocol version in force", "version", active)
 	}
@@ -114,9 +114,9 @@ var buildName = sync.OnceValue(func() string {
 	return ""
 })
 
-func (n *Node) query(op []byte) []byte {
+func (r *replica) query(op []byte) []byte {
 	if string(op) == machineid.Query {
-		return n.replica.machine.answer
+		return r.node.machine.answer
 	}
-	return n.versions.answer(n.replica.cfg, n.replica.host.Protocol(), op)
+	return r.node.versions.answer(r.cfg, r.host.Protocol(), op)
 }

@@ -129,11 +129,16 @@ func (l *Log) scrubSegment(s segment, limit uint64) error {
 	if err := readBackFile(l.o.FS, l.path(segmentName, s.number)); err != nil {
 		return err
 	}
+	return l.readSegment(s, limit, func(header, []byte) error { return nil })
+}
+
+// readSegment visits a segment's records below a position, all of which must be there.
+func (l *Log) readSegment(s segment, limit uint64, visit func(header, []byte) error) error {
 	buf, err := l.readFile(s)
 	if err != nil {
 		return err
 	}
-	next, end, err := walk(buf, l.salt, s, limit, func(header, []byte) error { return nil })
+	next, end, err := walk(buf, l.salt, s, limit, visit)
 	if err == nil && next < limit {
 		err = &CorruptError{next, l.path(segmentName, s.number), int64(end), "a synced record is corrupt or missing"}
 	}

@@ -1,0 +1,144 @@
+package node
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/multihost"
+	"github.com/tagma-db/tagma/internal/planner"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// usualSeats is how many groups share a node's memory budget once there are several.
+const usualSeats = 4
+
+// driver is the Node as its pure part sees it. The caller holds the loop lock.
+type driver struct{ *Node }
+
+func (n driver) Send(to placement.Node, f *wire.Frame) { n.peers.toPeer(n.peer(to), f) }
+
+func (n driver) Reply(to auth.PublicKey, f *wire.Frame) {
+	n.scheduler.toClient(transport.Key(to), f)
+	n.peers.toClient(transport.Key(to), f)
+}
+
+func (n driver) Open(first *pbft.Config) (multihost.Resources, error) {
+	dir := n.folder.directory
+	r := &replica{node: n.Node, first: first, log: n.o.Log, shares: 1}
+	if self := dir.Node(n.folder.id); self != nil && len(dir.Groups) > 1 {
+		r.shares, r.log = max(usualSeats, len(self.Groups)), n.o.Log.With("group", first.Group)
+	}
+	size := first.Size()
+	if g := dir.Group(first.Group); g != nil {
+		size = g.Seats.Size()
+	}
+	var err error
+	if r.store, err = n.disk.openStore(first.Group, r.shares, size > 1); err != nil {
+		return nil, err
+	}
+	r.worker, n.replicas = newWorker(n.wake), append(n.replicas, r)
+	return r, nil
+}
+
+func (n driver) Remove(group uint64) error { return n.disk.removeStore(group) }
+
+// peer returns the link to a node, which it opens if there is none.
+func (n *Node) peer(to placement.Node) *peer {
+	x := n.peers.nodes[transport.Key(to.Key)]
+	if x != nil && x.address == to.Address && x.id >= 0 {
+		return x
+	}
+	id := -1
+	if node := n.folder.directory.NodeOf(to.Key); node != nil {
+		if id = node.ID; node.Key == to.Key && n.folder.directory.Version > 0 {
+			to = node.Node // its groups learn of a new address one after the other
+		}
+	} else if r := n.replica(0); r != nil && r.cfg != nil && n.folder.directory.Version == 0 {
+		id = slices.Index(r.cfg.Members, to.Key)
+	}
+	return n.peers.link(to, id, n.folder.id)
+}
+
+// replica returns the open replica or learner of a group, or nil.
+func (n *Node) replica(group uint64) *replica {
+	for _, r := range n.replicas {
+		if r.first.Group == group {
+			return r
+		}
+	}
+	return nil
+}
+
+func plan(s *directory.Snapshot, now int64) (directory.Plan, bool) {
+	p := planner.Next(s, now)
+	return p, len(p) == 0 && planner.Settled(s)
+}
+
+// background runs work on its own goroutine, and then done in a round.
+func (n *Node) background(work, done func()) {
+	go func() {
+		work()
+		n.inRound(done)
+	}()
+}
+
+// inRound has the next round call do, if the node still runs.
+func (n *Node) inRound(do func()) {
+	select {
+	case n.calls <- func() { n.queued = append(n.queued, do); n.wake() }:
+	case <-n.closing:
+	}
+}
+
+// relink brings links, admission and signature tables in line with the groups and the directory.
+func (n *Node) relink() {
+	var members []*peer
+	var keys []auth.PublicKey
+	for _, r := range n.replicas {
+		if r.members = nil; r.conf != nil {
+			for _, member := range r.conf.Nodes {
+				r.members = append(r.members, n.peer(member))
+			}
+			members, keys = append(members, r.members...), append(keys, r.cfg.Members...)
+		}
+	}
+	dir := n.folder.directory
+	n.peers.update(members, dir.Snapshot)
+	if dir.Version > 0 {
+		n.peers.hello.Store(control.Packet{Body: &control.Hello{Version: dir.Version}}.Frame(dir.Epoch.Config.Cluster))
+	}
+	for _, x := range dir.Policy.Clients {
+		keys = append(keys, x.Key)
+	}
+	n.verifier.SetKeys(keys)
+}
+
+// directoryFile saves the node's copy of the directory in the background. A crash may
+// lose the newest versions, which is safe: the WAL decides where the node may vote.
+type directoryFile struct {
+	version uint64 // the last that was given to save
+	newest  atomic.Pointer[directory.Update]
+	mu      sync.Mutex // held while writing
+	writing sync.WaitGroup
+}
+
+func (f *directoryFile) save(o *Options, c *directory.Copy) {
+	if f.version = c.Version; f.newest.Swap(c.Export()) != nil {
+		return // a writer is already waiting
+	}
+	f.writing.Go(func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if err := clusterdir.WriteDirectory(o.Dir, f.newest.Swap(nil)); err != nil {
+			o.Log.Warn("cannot save the cluster directory", "error", err)
+		}
+	})
+}

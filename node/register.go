@@ -1,0 +1,160 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/wire"
+)
+
+const (
+	askNodes = 16 // at a time, besides the members of group 0
+	askEvery = 200 * time.Millisecond
+	askRound = 5 * time.Second // after which other nodes are tried
+)
+
+// hasDirectory reports whether the cluster is known to run protocol 2 or later.
+func (f *folder) hasDirectory() bool {
+	return f.genesis.Protocol > protocol.Oldest || f.directory.Version > 0 || f.id < 0 || f.id >= len(f.genesis.Nodes)
+}
+
+// awaitListed fetches the directory until it lists a key, and saves it. Nodes refuse the
+// connection until then.
+func (f *folder) awaitListed(ctx context.Context, key ed25519.PrivateKey, o Options) error {
+	identity, err := transport.NewIdentity(key)
+	if err != nil {
+		return err
+	}
+	public := auth.NewSigner(key).Public()
+	for f.directory.Key(public).Role != directory.NodeKey {
+		if ctx.Err() != nil {
+			return advice.Refuse("register it with `tagma node add` or `tagma node replace`, and see `tagma status`",
+				"no reachable node lists the key %.16s: %w", public, ctx.Err())
+		}
+		f.fetchDirectory(ctx, identity, o)
+	}
+	if f.directory.Key(public).Retired {
+		return fmt.Errorf("%s: %w", f.dir, ErrReplaced)
+	}
+	return clusterdir.WriteDirectory(f.dir, f.directory.Export())
+}
+
+// fetchDirectory asks some known addresses for a newer directory, for one round. Whoever
+// answers there need not have a known key, because the directory is certified.
+func (f *folder) fetchDirectory(ctx context.Context, identity *transport.Identity, o Options) {
+	dir, inbox, downloads := f.directory, transport.NewInbox(0), map[*transport.Link]*directory.Download{}
+	defer inbox.Close()
+	for _, address := range f.someAddresses(o) {
+		link := transport.Dial(transport.DialOptions{Address: address, AnyKey: true, Identity: identity, Inbox: inbox})
+		defer link.Close()
+		downloads[link] = &directory.Download{}
+	}
+	cluster, ticker, over := dir.Epoch.Config.Cluster, time.NewTicker(askEvery), time.NewTimer(askRound)
+	defer ticker.Stop()
+	ask := func(l *transport.Link) {
+		l.Send(control.Packet{Body: &control.GetDirectory{Cursor: downloads[l].Cursor(dir)}}.Frame(cluster).Raw())
+	}
+	paging := map[*transport.Link]bool{}
+	for before := dir.Version; dir.Version == before; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-over.C:
+			return
+		case <-ticker.C:
+			for l := range downloads {
+				if !paging[l] {
+					ask(l)
+				}
+			}
+		case <-inbox.Ready():
+			for _, r := range inbox.Drain(nil, askNodes) {
+				if page := directoryPage(cluster, r.Frame); page != nil {
+					if paging[r.From], _ = downloads[r.From].Take(dir, page); paging[r.From] { // a false page only starts it again
+						over.Reset(askRound)
+						ask(r.From)
+					}
+				}
+			}
+		}
+	}
+}
+
+func directoryPage(cluster wire.Digest, raw []byte) *directory.Update {
+	f, err := wire.Decode(raw)
+	if err != nil {
+		return nil
+	}
+	p, err := control.Decode(cluster, f)
+	if page, ok := p.Body.(*control.DirectoryPage); ok && err == nil {
+		return &page.Update
+	}
+	return nil
+}
+
+func (f *folder) someAddresses(o Options) (addresses []string) {
+	dir := f.directory
+	for _, member := range dir.Epoch.Members.Nodes {
+		if node := dir.NodeOf(member.Key); node == nil || o.Addresses[node.ID] == "" {
+			addresses = append(addresses, member.Address)
+		}
+	}
+	for _, id := range rand.Perm(len(dir.Nodes))[:min(askNodes, len(dir.Nodes))] {
+		if dir.Nodes[id].State != directory.Removed {
+			addresses = append(addresses, cmp.Or(o.Addresses[id], dir.Nodes[id].Address))
+		}
+	}
+	slices.Sort(addresses)
+	return slices.Compact(addresses)
+}
+
+// rotate asks the cluster once to put the key next in the place of this node's.
+func (f *folder) rotate(ctx context.Context, c *client.Client, next auth.Signer) error {
+	old := auth.NewSigner(f.key)
+	if !f.hasDirectory() {
+		m := c.Members()
+		seat := slices.Index(m.Keys(), old.Public())
+		if seat < 0 {
+			return fmt.Errorf("%s: %w", f.dir, ErrReplaced)
+		}
+		member := m.Nodes[seat]
+		member.Key = next.Public()
+		return c.Change(ctx, m.Replace(seat, member), old, next)
+	}
+	raw, err := c.Do(ctx, control.EncodeOp(0, &control.Renew{Renewal: directory.NewRenewal(c.Config().Cluster, old, next)}))
+	var result control.Result
+	if err == nil {
+		err = codec.Decode(raw, &result)
+	}
+	if err == nil && result.Refusal != "" {
+		err = errors.New(result.Refusal)
+	}
+	return err
+}
+
+// retired asks whether the directory has retired this node's key in favour of another than next.
+func (f *folder) retired(ctx context.Context, next auth.PublicKey, o Options) bool {
+	identity, err := transport.NewIdentity(f.key)
+	if err != nil || !f.hasDirectory() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	f.fetchDirectory(ctx, identity, o)
+	return f.directory.Key(identity.Key()).Retired && f.directory.NodeOf(next) == nil
+}

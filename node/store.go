@@ -1,0 +1,141 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/tagma-db/tagma/storage"
+)
+
+const (
+	dirGroups  = "groups"  // has a directory for each group but group 0, whose files are in the node's own
+	dirRemoved = "removed" // files that are being deleted
+)
+
+// groupDir returns the directory with a group's rows and evidence.
+func groupDir(node string, group uint64) string {
+	if group == 0 {
+		return node
+	}
+	return filepath.Join(node, dirGroups, strconv.FormatUint(group, 10))
+}
+
+// store is the rows of one group. All stores share the disk's caches.
+type store struct {
+	group uint64
+	rows  *storage.PebbleRows
+
+	// The loop lock guards these.
+	replicated    bool   // other nodes have the state, so a corrupt store can be discarded
+	defragmented  uint64 // rows.Defragmentations at the last truncation of the WAL
+	defragFlushed uint64 // and at the last flush
+
+	mu     sync.RWMutex // read-locked by background work; closing needs the loop lock too
+	closed bool
+}
+
+// use runs background work, unless the store is closed.
+func (s *store) use(work func()) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if !s.closed {
+		work()
+	}
+}
+
+// stores returns the open stores. It needs no lock.
+func (d *disk) stores() []*store {
+	if list := d.opened.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// openStore opens a group's store with one of so many shares of the memory budget.
+func (d *disk) openStore(group uint64, shares int, replicated bool) (_ *store, err error) {
+	s, parent := &store{group: group, replicated: replicated}, groupDir(d.dir, group)
+	if group != 0 {
+		if err := errors.Join(d.fsys.MkdirAll(parent, 0o700), storage.SyncDir(d.fsys, filepath.Dir(parent)), storage.SyncDir(d.fsys, d.dir)); err != nil {
+			return nil, d.failed(err)
+		}
+	}
+	dir, o := filepath.Join(parent, dirRows), storage.PebbleOptions{Cache: d.cache, MemTableBytes: uint64(jitter(d.memory.MemTable(shares)))}
+	if s.rows, err = storage.OpenPebble(d.fsys, dir, o); d.discardStore(s, err) {
+		d.log.Warn("the store is corrupt; resyncing from peers", "group", group, "error", err)
+		s.rows, err = storage.OpenPebble(d.fsys, dir, o)
+	}
+	if err != nil {
+		return nil, d.failed(err)
+	}
+	d.opened.Store(new(append(slices.Clone(d.stores()), s)))
+	return s, nil
+}
+
+// closeStore closes a store, and sets it aside if it or cause says that it is corrupt.
+func (d *disk) closeStore(s *store, cause error) {
+	d.opened.Store(new(slices.DeleteFunc(slices.Clone(d.stores()), func(x *store) bool { return x == s })))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	cause, s.closed = errors.Join(cause, s.rows.Err()), true
+	d.closeErr = cmp.Or(d.closeErr, s.rows.Close())
+	d.discardStore(s, cause)
+}
+
+// discardStore sets a closed store aside if err says that it is corrupt and peers can
+// replace it. The WAL stays, so the key may go on voting.
+func (d *disk) discardStore(s *store, err error) (done bool) {
+	return errors.Is(err, storage.ErrDamaged) && s.replicated && d.setAside(groupDir(d.dir, s.group), dirRows, dirDamaged)
+}
+
+// removeStore deletes a closed store. It is renamed first, so that a crash leaves all of it or nothing.
+func (d *disk) removeStore(group uint64) error {
+	dir, trash := groupDir(d.dir, group), filepath.Join(d.dir, dirRemoved)
+	if group == 0 {
+		dir = filepath.Join(dir, dirRows)
+	}
+	if err := d.fsys.Rename(dir, trash); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err = cmp.Or(err, storage.SyncDir(d.fsys, filepath.Dir(dir))); err != nil {
+		return err
+	}
+	d.log.Info("deleting the replica of a group", "group", group)
+	return d.fsys.RemoveAll(trash)
+}
+
+// storedGroups returns the groups that may have a store, and finishes an interrupted removal.
+func (d *disk) storedGroups() ([]uint64, error) {
+	names, err := d.fsys.List(filepath.Join(d.dir, dirGroups))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	groups := []uint64{0}
+	for _, name := range names {
+		if id, err := strconv.ParseUint(name, 10, 64); err == nil {
+			groups = append(groups, id)
+		}
+	}
+	return groups, d.fsys.RemoveAll(filepath.Join(d.dir, dirRemoved))
+}
+
+// storeErr returns the first failure of an open store.
+func (d *disk) storeErr() (err error) {
+	for _, s := range d.stores() {
+		s.use(func() { err = cmp.Or(err, s.rows.Err()) })
+	}
+	return err
+}
+
+func flushStores(stores []*store) (r flushResult) {
+	for _, s := range stores {
+		s.use(func() {
+			applied, err := s.rows.Flush()
+			r.stores, r.applied, r.err = append(r.stores, s), append(r.applied, applied), cmp.Or(r.err, err)
+		})
+	}
+	return r
+}
