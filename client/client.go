@@ -77,6 +77,9 @@ type shared struct {
 	members  atomic.Pointer[members] // see current
 	resolved atomic.Uint64           // the router's generation when members was stored
 
+	limits        atomic.Pointer[kv.Limits] // last read; nil: none
+	version1Until atomic.Int64              // nanoseconds after began until which kv.KeyChanges is not tried
+
 	news news
 
 	agreed  atomic.Uint64 // reads that a quorum answered alike
@@ -100,6 +103,8 @@ type call struct {
 	leave    bool       // only end the call that waits
 	read     bool       // writes nothing: need not be ordered
 	mayWrite bool       // of a read: the client cannot check that it writes nothing
+	page     bool       // of a read: its result may be long
+	checked  bool       // against the limits of the store
 	exact    bool       // of a read: at one version
 	again    bool       // sent anew after its session had expired
 	left     bool       // cancelled: nobody waits for it
@@ -153,7 +158,7 @@ func newClient(o Options) (c *Client, err error) {
 		genesis: o.Genesis, signer: auth.NewSigner(o.Key), timeout: cmp.Or(max(o.Timeout, 0), DefaultTimeout),
 		coordinators: slices.Clone(o.Coordinators),
 		began:        time.Now(), inbox: transport.NewInbox(0), table: route.NewTable(known, auth.Ed25519{}),
-		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
+		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}), paging: make(chan struct{}, pagesInFlight),
 		groups: map[uint64]*members{}, suspects: map[auth.PublicKey]bool{}, keyspaces: map[binding]*shared{},
 		surveys: map[pbft.SessionID]*question{}, probes: map[uint64]*probing{},
 	}
@@ -212,7 +217,7 @@ func (c *Client) Read(ctx context.Context, op []byte) ([]byte, error) {
 
 // do hands a call to the loop and waits for its end.
 func (c *Client) do(ctx context.Context, k *call) outcome {
-	if len(k.op) > pbft.MaxOperation {
+	if !k.checked && len(k.op) > pbft.MaxOperation {
 		return outcome{err: notDone(fmt.Sprintf("the operation has %d bytes; the limit is %d", len(k.op), pbft.MaxOperation), "split it")}
 	}
 	end := time.Now().Add(c.timeout)

@@ -50,8 +50,8 @@ var errClosed = notDone("the client is closed", "open another")
 var codeNext = map[kv.Code]string{
 	kv.CodeEmptyKey:        "give a key of 1 to 8192 bytes",
 	kv.CodeKeyTooLarge:     "shorten the key to 8192 bytes",
-	kv.CodeTooLarge:        "split the value into parts below 1.5 MiB",
-	kv.CodeTooManyOps:      "split the transaction",
+	kv.CodeTooLarge:        "split the value into smaller parts, or see `tagma config set max-request-bytes`",
+	kv.CodeTooManyOps:      "split the transaction, or see `tagma config set max-txn-ops`",
 	kv.CodeDuplicateKey:    "change each key once in a branch",
 	kv.CodeCompacted:       "read at a newer revision",
 	kv.CodeFutureRevision:  "name a revision that exists",

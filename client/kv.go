@@ -12,7 +12,7 @@ import (
 // guarantee. An operation that the store refuses is an *Error around its kv.Code, and so is one that breaks the
 // limits, which is not sent.
 func (c *Client) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
-	raw, err := c.encode(op)
+	raw, err := c.encode(ctx, op)
 	if err != nil {
 		return kv.Result{}, err
 	}
@@ -22,31 +22,30 @@ func (c *Client) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
 	if _, ok := op.(kv.KeepAlive); ok {
 		c = &Client{shared: c.bind(binding{keyspace: string(c.keyspace), keepAlives: true})}
 	}
-	answer, err := c.Do(ctx, raw)
-	if err != nil {
-		return kv.Result{}, err
-	}
-	return decodeAnswer(answer)
+	return c.result(ctx, &call{op: raw})
 }
 
 // encode checks the limits of an operation, and says for whom it is.
-func (c *Client) encode(op kv.Op) ([]byte, error) {
+func (c *Client) encode(ctx context.Context, op kv.Op) ([]byte, error) {
 	if as := c.as; as.User != "" {
 		as.Op = op
 		op = as
 	}
 	raw := op.Encode()
-	if _, err := kv.DecodeOp(raw); err != nil {
-		return nil, refusedBy(err.(kv.Code))
-	}
-	return raw, nil
+	return raw, c.checkLimits(ctx, raw)
 }
 
 // read reads. With exact the result's revision is the one that was read; else
 // it is one that the store has had, and a read beside writes is not ordered for
 // it.
 func (c *Client) read(ctx context.Context, raw []byte, exact bool) (kv.Result, error) {
-	out := c.do(ctx, &call{op: raw, read: true, exact: exact})
+	return c.result(ctx, &call{op: raw, read: true, exact: exact})
+}
+
+// result makes a call whose operation comes from encode.
+func (c *Client) result(ctx context.Context, k *call) (kv.Result, error) {
+	k.checked = true
+	out := c.do(ctx, k)
 	if out.err != nil {
 		return kv.Result{}, out.err
 	}
@@ -97,7 +96,7 @@ func (c *Client) Put(ctx context.Context, op kv.Put) (kv.PutReply, int64, error)
 
 // Get reads one key; ok is false if it does not exist.
 func (c *Client) Get(ctx context.Context, key []byte) (pair kv.KV, ok bool, err error) {
-	op, err := c.encode(kv.Range{Interval: kv.Interval{Key: key}})
+	op, err := c.encode(ctx, kv.Range{Interval: kv.Interval{Key: key}})
 	if err != nil {
 		return pair, false, err
 	}

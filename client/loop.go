@@ -172,6 +172,8 @@ func (l *loop) start(k *call) {
 	switch {
 	case k.watch != nil:
 		l.watch(k)
+	case k.page && l.via == nil:
+		l.core.ReadPage(l.token, k.op, k.deadline)
 	case k.read && l.via == nil:
 		l.core.Read(l.token, k.op, k.exact, k.deadline)
 	default:

@@ -14,18 +14,55 @@ import (
 // One that is in another order than that of its keys, and longer than an answer, is
 // gathered and sorted here. ctx is for the whole: no part takes longer than the client's time-out.
 func (c *Client) Pages(ctx context.Context, op kv.Range, yield func(page kv.RangeReply, revision int64) error) error {
+	var now kv.Result
+	if op.Revision > 0 && len(op.End) > 0 && len(op.Key) > 0 {
+		// Beside writes, a read that reports the store's revision is often ordered: keep it short.
+		var err error
+		if now, err = c.Execute(c.Soon(ctx), kv.Range{Interval: kv.Interval{Key: op.Key}, CountOnly: true}); err != nil {
+			return err
+		}
+		now.Revision = max(now.Revision, op.Revision) // if that can be read, the store has reached it
+	}
+	return c.pages(ctx, op, now.Revision, yield)
+}
+
+// pagesInFlight bounds the long pages that a client asks for at once. Its writes wait behind
+// them, on the same links.
+const pagesInFlight = 2
+
+// readPage reads what does not depend on the present revision, and may be long. If long is
+// set, it is expected to be.
+func (c *Client) readPage(ctx context.Context, op kv.Op, long bool) (kv.Result, error) {
+	raw, err := c.encode(ctx, op)
+	if err != nil {
+		return kv.Result{}, err
+	}
+	if long {
+		select {
+		case c.paging <- struct{}{}:
+			defer func() { <-c.paging }()
+		case <-ctx.Done():
+			return kv.Result{}, notDone("not sent in time: other long reads are still pending", "read again, with a longer timeout")
+		}
+	}
+	return c.result(c.Soon(ctx), &call{op: raw, read: true, page: true})
+}
+
+// pages is Pages given the store's revision; if that is 0, the first part reports it.
+func (c *Client) pages(ctx context.Context, op kv.Range, at int64, yield func(kv.RangeReply, int64) error) (err error) {
 	op.Part = true
-	var at int64
-	for more, counting := false, false; ; {
-		reply, revision, err := c.Range(c.Soon(ctx), op)
+	for more, counting, later := false, false, false; ; later = true {
+		var reply kv.RangeReply
+		if at == 0 {
+			reply, at, err = c.Range(c.Soon(ctx), op)
+		} else {
+			reply, _, err = replyOf[kv.RangeReply](c.readPage(ctx, op, later))
+		}
 		if err != nil {
 			return err
 		}
-		if at == 0 {
-			at = revision
-		}
 		if op.Revision <= 0 {
-			op.Revision = revision
+			op.Revision = at
 		}
 		cut := isCut(op, reply)
 		if (op.SortBy != kv.TargetKey || op.Descending) && (len(reply.Rest) > 0 || cut) {
@@ -78,7 +115,7 @@ func (c *Client) sorted(ctx context.Context, op kv.Range, revision int64, yield 
 	all.SortBy, all.Descending, all.Limit, all.KeysOnly = kv.TargetKey, false, 0, op.KeysOnly && op.SortBy != kv.TargetValue
 	var pairs []kv.KV
 	var count int64 // of keys, also of those that filters leave out
-	err := c.Pages(ctx, all, func(page kv.RangeReply, _ int64) error {
+	err := c.pages(ctx, all, revision, func(page kv.RangeReply, _ int64) error {
 		count += page.Count
 		pairs = best(op, append(pairs, page.KVs...))
 		return nil

@@ -36,6 +36,7 @@ type router struct {
 	generation atomic.Uint64 // rises when the members of any keyspace may be outdated
 	queries    memberQueries
 	exchanges  exchanges
+	paging     chan struct{} // holds a token for each long page in flight
 
 	wake chan struct{} // capacity 1
 	stop chan struct{}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"iter"
 	"math"
-	"slices"
 	"sync"
 	"time"
 
@@ -106,49 +105,28 @@ type Revision struct {
 	Events []kv.Event
 }
 
-// prevParts is how many answers of kv.MaxPayload bytes are read with previous pairs: one
-// revision may have deleted 65,536 keys with large values.
-const prevParts = 16
-
 // Revisions reads some revisions from one on, at most up to another, which must exist:
 // at least one of them, and about kv.MaxPayload bytes; those in which nothing happened
-// that the user may read are left out. What happened never changes. Previous pairs of one
-// revision beyond some 32 MiB are missing, as if they were forgotten. The
+// that the user may read are left out. What happened never changes. The
 // error is an *Error around kv.CodeCompacted if the first is forgotten.
 func (c *Client) Revisions(ctx context.Context, from, to int64, prev bool) (list []Revision, next int64, err error) {
-	at := kv.Position{Revision: from}
-	for parts := 0; ; parts++ {
-		raw, err := c.encode(kv.Changes{From: at, To: to, PrevKV: prev && parts < prevParts})
-		if err != nil {
-			return nil, from, err
-		}
-		reply, _, err := replyOf[kv.ChangesReply](c.read(ctx, raw, false))
-		if err != nil {
-			return nil, from, err
-		}
-		for _, e := range reply.Events {
-			if n := len(list); n == 0 || list[n-1].Number != e.KV.Mod {
-				list = append(list, Revision{Number: e.KV.Mod})
-			}
-			last := &list[len(list)-1]
-			last.Events = append(last.Events, e)
-		}
-		if at = reply.Next; at.Sub == 0 {
-			return list, at.Revision, nil
-		}
-		to = at.Revision // the rest of it, and no other
-	}
+	return c.RevisionsOf(ctx, from, to, Selection{PrevKV: prev})
 }
 
 // Follow calls yield with what Revisions finds from one on, in order, as it comes, some at
 // a time, and with the revision up to which that is all. It ends with ctx, or with an error of yield; or with an *Error
 // around kv.CodeCompacted if what is wanted next is forgotten.
 func (c *Client) Follow(ctx context.Context, from int64, prev bool, yield func(list []Revision, upTo int64) error) error {
+	return c.FollowOf(ctx, from, Selection{PrevKV: prev}, yield)
+}
+
+// FollowOf is [Client.Follow] for a selection.
+func (c *Client) FollowOf(ctx context.Context, from int64, s Selection, yield func(list []Revision, upTo int64) error) error {
 	defer c.await()()
 	reached := from - 1
 	for {
 		for next := from; next <= reached; {
-			list, after, err := c.Revisions(ctx, next, reached, prev)
+			list, after, err := c.RevisionsOf(ctx, next, reached, s)
 			if err != nil {
 				if e, ok := err.(*Error); ctx.Err() == nil && ok && e.Err == nil && c.rest(ctx) {
 					continue // no answer in time
@@ -178,8 +156,7 @@ var errStopped = errors.New("the caller stopped the watch")
 
 // Watch returns the changes of one key (kv.Interval{Key: key}), a prefix
 // ([kv.Prefix]) or a range: each revision that touches the keys, once and in
-// order. It waits through outages and needs no closing. The client reads all
-// changes of the keyspace that its user may see, and filters them itself.
+// order. It waits through outages and needs no closing.
 //
 // Unless the caller leaves the loop, the last item is an error: ctx.Err() when
 // ctx ends, or an [Error], which wraps kv.CodeCompacted if the next revision has
@@ -196,13 +173,12 @@ func (c *Client) Watch(ctx context.Context, keys kv.Interval, o WatchOptions) it
 	return func(yield func(Revision, error) bool) {
 		err := startErr
 		if err == nil {
-			err = c.Follow(ctx, o.From, o.PrevKV, func(list []Revision, _ int64) error {
+			err = c.FollowOf(ctx, o.From, Selection{Keys: keys, PrevKV: o.PrevKV}, func(list []Revision, _ int64) error {
 				for _, r := range list {
 					if ctx.Err() != nil {
 						return ctx.Err()
 					}
-					r.Events = slices.DeleteFunc(r.Events, func(e kv.Event) bool { return !keys.Contains(e.KV.Key) })
-					if len(r.Events) > 0 && !yield(r, nil) {
+					if !yield(r, nil) {
 						return errStopped
 					}
 				}

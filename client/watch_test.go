@@ -1,14 +1,16 @@
 package client_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
 )
 
-// TestPreviousPairsAreBounded: one revision deletes much more than a client keeps in memory.
-func TestPreviousPairsAreBounded(t *testing.T) {
+// TestPreviousPairsAreComplete: one revision deletes much more than an answer holds.
+func TestPreviousPairsAreComplete(t *testing.T) {
 	g, keys := newGenesis(t, 1)
 	startNodes(t, g, keys, nil)
 	c := open(t, g, keys[1], time.Minute)
@@ -36,7 +38,31 @@ func TestPreviousPairsAreBounded(t *testing.T) {
 			known++
 		}
 	}
-	if known != 16 {
-		t.Errorf("%d previous pairs, want 16", known)
+	if known != count {
+		t.Errorf("%d previous pairs, want %d", known, count)
+	}
+}
+
+func TestReceivedEndsALongRevision(t *testing.T) {
+	g, keys := newGenesis(t, 1)
+	startNodes(t, g, keys, nil)
+	c := open(t, g, keys[1], time.Minute)
+	for i := range 2 {
+		if _, _, err := c.Put(t.Context(), kv.Put{Key: []byte{'k', byte(i)}, Value: make([]byte, 1<<20)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	all := kv.Prefix([]byte("k"))
+	deleted, err := c.ExecuteAll(t.Context(), kv.DeleteRange{Interval: all, PrevKV: true}, nil)
+	if err != nil || len(deleted.Reply.(kv.DeleteReply).Prev) != 2 {
+		t.Fatalf("the previous pairs are incomplete: %v", err)
+	}
+	enough, size := errors.New("enough"), 0
+	_, _, err = c.RevisionsOf(t.Context(), deleted.Revision, deleted.Revision, client.Selection{Keys: all, PrevKV: true, Received: func(bytes int) error {
+		size += bytes
+		return enough
+	}})
+	if !errors.Is(err, enough) || size>>20 != 1 {
+		t.Errorf("received %d bytes: %v", size, err)
 	}
 }

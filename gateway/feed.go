@@ -59,10 +59,7 @@ func (f *feed) run(ctx context.Context) {
 		now, err := f.c.Execute(turn, kv.Access{Do: kv.AccessStatus})
 		if err == nil {
 			f.add(now.Revision, nil, prev, true)
-			err = f.c.Follow(turn, now.Revision+1, prev, func(list []client.Revision, upTo int64) error {
-				f.add(upTo, list, prev, false)
-				return nil
-			})
+			err = f.fill(turn, now.Revision+1, prev)
 		}
 		renewed := turn.Err() != nil
 		end()
@@ -78,6 +75,27 @@ func (f *feed) run(ctx context.Context) {
 		}
 	}
 	f.end(ctx.Err())
+}
+
+// maxSharedBytes bounds one revision in the feed. Of a larger one, each watcher reads its own keys.
+const maxSharedBytes = 64 << 20
+
+var errNotShared = errors.New("the revision is too large for the feed")
+
+// fill adds what happens from a revision on, until that fails.
+func (f *feed) fill(ctx context.Context, from int64, prev bool) error {
+	size := 0
+	all := client.Selection{PrevKV: prev, Received: func(bytes int) error {
+		if size += bytes; size > maxSharedBytes {
+			return errNotShared
+		}
+		return nil
+	}}
+	return f.c.FollowOf(ctx, from, all, func(list []client.Revision, upTo int64) error {
+		size = 0
+		f.add(upTo, list, prev, false)
+		return nil
+	})
 }
 
 func (f *feed) end(why error) {
@@ -168,7 +186,7 @@ func (f *feed) known() int64 {
 
 // compacted is the lowest revision that can be read, if that is above the given one.
 func (f *feed) compacted(ctx context.Context, revision int64) int64 {
-	result, _ := f.c.Execute(ctx, kv.Changes{From: kv.Position{Revision: revision}, To: revision})
+	result, _ := f.c.Execute(ctx, kv.Changes{From: kv.Position{Revision: revision}, To: revision - 1})
 	return result.Compacted
 }
 
@@ -197,15 +215,15 @@ func (f *feed) until(ctx context.Context, revision int64) {
 
 // follow calls yield with what happens from a revision on, as it comes.
 func (f *feed) follow(ctx context.Context, next int64, yield func([]client.Revision) error) error {
-	return f.followWithHeartbeat(ctx, next, nil, nil, yield)
+	return f.followWithHeartbeat(ctx, next, kv.Interval{}, nil, nil, yield)
 }
 
 // followWithHeartbeat is follow that also calls heartbeat at every tick, with the revision up
-// to which everything has been yielded.
-func (f *feed) followWithHeartbeat(ctx context.Context, next int64, ticks <-chan time.Time, heartbeat func(delivered int64) error, yield func([]client.Revision) error) error {
+// to which everything has been yielded. It may leave out the events of other keys.
+func (f *feed) followWithHeartbeat(ctx context.Context, next int64, keys kv.Interval, ticks <-chan time.Time, heartbeat func(delivered int64) error, yield func([]client.Revision) error) error {
 	for {
 		for known := f.known(); next <= known; {
-			list, upTo, err := f.read(ctx, next, known, false)
+			list, upTo, err := f.read(ctx, next, known, client.Selection{Keys: keys})
 			if err == nil {
 				list, upTo = begin(list, upTo)
 				err = yield(list)
@@ -242,19 +260,31 @@ func begin(list []client.Revision, upTo int64) ([]client.Revision, int64) {
 }
 
 // read returns revisions from one on, and up to where that is all that happened, at
-// most to one that the feed knows. It asks the cluster for what is not recent.
-func (f *feed) read(ctx context.Context, from, to int64, prev bool) (list []client.Revision, upTo int64, err error) {
-	f.mu.Lock()
-	first := f.first
-	if from >= first {
-		list = f.recent[f.at(from):f.at(to+1)]
-	}
-	f.mu.Unlock()
+// most to one that the feed knows. For what is not recent, it asks the cluster for the selection.
+func (f *feed) read(ctx context.Context, from, to int64, s client.Selection) (list []client.Revision, upTo int64, err error) {
+	list, first := f.cached(from, to)
 	if from >= first {
 		return list, to, nil
 	}
-	list, next, err := f.c.Revisions(ctx, from, min(to, first), prev)
+	size := 0
+	defer func() { holds(ctx, -size) }()
+	s.Received = func(bytes int) error {
+		size += bytes
+		holds(ctx, bytes)
+		return nil
+	}
+	list, next, err := f.c.RevisionsOf(ctx, from, min(to, first-1), s)
 	return list, next - 1, err
+}
+
+// cached returns revisions from memory, unless from is before the first that is there.
+func (f *feed) cached(from, to int64) (list []client.Revision, first int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if from >= f.first {
+		list = f.recent[f.at(from):f.at(to+1)]
+	}
+	return list, f.first
 }
 
 // at is where a revision stands among the recent ones, or would.

@@ -28,12 +28,12 @@ const (
 	// Timeout is how long an operation may take, as in etcd: that of the Client.
 	Timeout = 7 * time.Second
 
-	maxRequest = kv.MaxOp + 512<<10 // bytes of a message, as etcd's
-	maxStreams = 16_384             // calls at once over one connection
-	maxHeader  = 64 << 10           // bytes before a request
-	maxIdle    = 10 * time.Minute   // without a call; clients connect again when they want to
-	window     = 256 << 10          // bytes that a stream may be ahead; a connection has 64 times as many on their way. Were they not fixed, gRPC would ping at every request
-	workers    = 256                // goroutines that are kept for calls: new ones have to grow their stacks
+	maxRequest = kv.OpCeiling + 512<<10 // bytes of a message; the cluster applies its own limit
+	maxStreams = 16_384                 // calls at once over one connection
+	maxHeader  = 64 << 10               // bytes before a request
+	maxIdle    = 10 * time.Minute       // without a call; clients connect again when they want to
+	window     = 256 << 10              // bytes that a stream may be ahead; a connection has 64 times as many on their way. Were they not fixed, gRPC would ping at every request
+	workers    = 256                    // goroutines that are kept for calls: new ones have to grow their stacks
 )
 
 // Options of a Gateway.
@@ -191,7 +191,10 @@ func (g *Gateway) caller(ctx context.Context) (c *client.Client, told func(error
 // The header is there with an error too.
 func execute[R kv.Reply](ctx context.Context, g *Gateway, op kv.Op) (reply R, header *pb.ResponseHeader, err error) {
 	c, told := g.caller(ctx)
-	result, err := c.Execute(c.Soon(ctx), op)
+	result, err := c.ExecuteAll(ctx, op, func(bytes int) error {
+		holds(ctx, bytes)
+		return nil
+	})
 	if err != nil {
 		return reply, g.at(result.Revision), told(err)
 	}

@@ -2,12 +2,11 @@ package gateway
 
 import (
 	"context"
-	"slices"
+	"errors"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
@@ -23,9 +22,21 @@ func (s *kvServer) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResp
 	if err != nil {
 		return nil, err
 	}
+	for restarts := 0; ; restarts++ {
+		whole, err := s.gather(ctx, op)
+		if op.Revision > 0 || restarts == maxRestarts || !errors.Is(err, rpctypes.ErrGRPCCompacted) {
+			return whole, err
+		}
+	}
+}
+
+// maxRestarts is how often a read of the present starts again because a compaction overtook it.
+const maxRestarts = 4
+
+func (s *kvServer) gather(ctx context.Context, op kv.Range) (*pb.RangeResponse, error) {
 	var whole pb.RangeResponse
 	gathered := 0 // bytes, until the client reads them
-	err = s.g.pages(ctx, op, func(h *pb.ResponseHeader, page kv.RangeReply) error {
+	err := s.g.pages(ctx, op, func(h *pb.ResponseHeader, page kv.RangeReply) error {
 		part := 0
 		for _, pair := range page.KVs {
 			part += len(pair.Key) + len(pair.Value)
@@ -102,7 +113,7 @@ func (s *kvServer) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*
 }
 
 func (s *kvServer) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
-	op, err := txnOp(r, kv.MaxTxnOps)
+	op, err := txnOp(r, kv.TxnOpsCeiling)
 	if err != nil {
 		return nil, err
 	}
@@ -110,29 +121,11 @@ func (s *kvServer) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, 
 	if err != nil {
 		return nil, err
 	}
-	if reply.Cut(op) {
-		return nil, status.Error(codes.ResourceExhausted, "tagma: the transaction was applied, but its response is larger than 2 MiB; read the keys in a separate request")
-	}
 	before, changed := header.Revision, false
-	if changes(reply) {
+	if kv.Changed(reply) {
 		before--
 	}
 	return txnResponse(header, reply, before, &changed), nil
-}
-
-// changes reports whether a transaction changed anything.
-func changes(reply kv.TxnReply) bool {
-	return slices.ContainsFunc(reply.Replies, func(r kv.Reply) bool {
-		switch r := r.(type) {
-		case kv.PutReply:
-			return true
-		case kv.DeleteReply:
-			return r.Deleted > 0
-		case kv.TxnReply:
-			return changes(r)
-		}
-		return false
-	})
 }
 
 // Compact lets who watches here know first what is to be forgotten: as with etcd, those that

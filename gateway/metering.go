@@ -80,14 +80,8 @@ func meterStream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo,
 	return handle(server, meteredStream{contextStream{stream, ctx}, call})
 }
 
-// reserve replaces the bytes reserved for a stream's watchers, and returns the new amount.
-func (w *watches) reserve(ctx context.Context, old int) (bytes int) {
-	for _, one := range w.all { //order-free: a sum
-		bytes += watcherBytes + len(one.interval.Key) + len(one.interval.End)
-	}
-	holds(ctx, bytes-old)
-	return bytes
-}
+// size is the bytes reserved for a watcher.
+func (one *watcher) size() int { return watcherBytes + len(one.interval.Key) + len(one.interval.End) }
 
 // contextStream is a stream with a derived context.
 type contextStream struct {

@@ -210,9 +210,9 @@ func (x *v1) change(key []byte, op kv.Op) (kv.Reply, int64, error) {
 }
 
 func (x *v1) put() error {
-	value, err := io.ReadAll(http.MaxBytesReader(x.w, x.r.Body, kv.MaxOp))
+	value, err := io.ReadAll(http.MaxBytesReader(x.w, x.r.Body, kv.OpCeiling))
 	if err != nil {
-		return &refusal{http.StatusRequestEntityTooLarge, "the value is larger than 1.5 MiB"}
+		return &refusal{http.StatusRequestEntityTooLarge, "the value is larger than 1.5 MiB, or than max-request-bytes if that is set"}
 	}
 	key := []byte(x.r.PathValue("key"))
 	_, revision, err := x.change(key, kv.Put{Key: key, Value: value})
@@ -352,7 +352,7 @@ func (x *v1) follow(f *feed, keys kv.Interval, next, now int64) {
 		}
 		return flush()
 	}
-	err := f.followWithHeartbeat(ctx, next, ticker.C, heartbeat, func(list []client.Revision) error {
+	err := f.followWithHeartbeat(ctx, next, keys, ticker.C, heartbeat, func(list []client.Revision) error {
 		for _, r := range list {
 			if err := x.events(keys, r); err != nil {
 				return err

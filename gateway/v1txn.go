@@ -36,7 +36,7 @@ func (l *v1Ops) UnmarshalJSON(text []byte) error {
 	}
 	for d.More() {
 		var one v1Op
-		if len(*l) == kv.MaxTxnOps {
+		if len(*l) == kv.TxnOpsCeiling {
 			return kv.CodeTooManyOps
 		} else if err := d.Decode(&one); err != nil {
 			return err
@@ -94,7 +94,7 @@ func (x *v1) txn() error {
 		return err
 	}
 	var in struct{ If, Then, Else v1Ops }
-	d := json.NewDecoder(http.MaxBytesReader(x.w, x.r.Body, 2*kv.MaxOp))
+	d := json.NewDecoder(http.MaxBytesReader(x.w, x.r.Body, 2*kv.OpCeiling))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&in); err != nil {
 		return bad("the transaction cannot be read: %v", err)

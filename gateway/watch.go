@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -14,11 +16,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
 )
 
 const (
-	maxWatchers   = 10_000           // of one stream
+	maxWatchers   = 10_000           // of /v1/watch, for one user
 	progressEvery = 10 * time.Second // notifications of a watcher that wants them and has no events
 	eventsSize    = 1 << 20          // bytes of events after which a response ends, with its revision
 	fragmentSize  = 3 << 19          // bytes of events in a fragment
@@ -47,6 +50,8 @@ type watches struct {
 	feed   *feed
 	stream grpc.BidiStreamingServer[pb.WatchRequest, pb.WatchResponse]
 	all    map[int64]*watcher
+	seen   int64      // all watchers have their events up to this revision, except those behind
+	behind []*watcher // may include cancelled ones
 	nextID int64
 	asked  bool // for progress, by the client
 }
@@ -64,7 +69,7 @@ func (s *watchServer) Watch(stream grpc.BidiStreamingServer[pb.WatchRequest, pb.
 func (w *watches) run(ctx context.Context, requests <-chan *pb.WatchRequest) error {
 	ticker := time.NewTicker(progressEvery)
 	defer ticker.Stop()
-	for reserved := 0; ; reserved = w.reserve(ctx, reserved) {
+	for {
 		behind, err := w.deliver(ctx)
 		if err != nil {
 			return err
@@ -99,6 +104,7 @@ func (w *watches) handle(ctx context.Context, r *pb.WatchRequest) error {
 		if w.all[id] == nil {
 			return nil
 		}
+		holds(ctx, -w.all[id].size())
 		delete(w.all, id)
 		return w.send(&pb.WatchResponse{WatchId: id, Canceled: true})
 	case r.GetProgressRequest() != nil:
@@ -140,8 +146,6 @@ func (w *watches) create(ctx context.Context, r *pb.WatchCreateRequest) error {
 		refused = "mvcc: watcher range is empty"
 	case one.id != 0 && w.all[one.id] != nil:
 		refused = "mvcc: duplicate watch ID provided on the WatchStream"
-	case len(w.all) == maxWatchers:
-		refused = "tagma: more than 10,000 watchers on one stream"
 	}
 	if refused != "" {
 		return w.refuse(header, refused)
@@ -164,7 +168,8 @@ func (w *watches) create(ctx context.Context, r *pb.WatchCreateRequest) error {
 			one.bare = one.next
 		}
 	}
-	w.all[one.id] = one
+	holds(ctx, one.size())
+	w.all[one.id], w.behind = one, append(w.behind, one)
 	return err
 }
 
@@ -194,35 +199,75 @@ func (w *watches) forgotten(id, compacted int64) error {
 // which all have theirs.
 func (w *watches) deliver(ctx context.Context) (done int64, err error) {
 	known := w.feed.known()
-	done, ahead := known, known
-	for _, id := range slices.Sorted(maps.Keys(w.all)) {
-		one := w.all[id]
-		for turn := 0; turn < 4 && one.next <= known && w.all[id] != nil; turn++ {
+	if done = known; known > w.seen {
+		w.advance(known)
+	}
+	served := func(one *watcher) bool { return one.next > known || w.all[one.id] != one }
+	for _, one := range w.behind {
+		for turn := 0; turn < 4 && !served(one); turn++ {
 			if err := w.events(ctx, one, known); err != nil {
 				return 0, err
 			}
 		}
-		if w.all[id] != nil {
-			done, ahead = min(done, one.next-1), max(ahead, one.next-1)
+		if !served(one) {
+			done = min(done, one.next-1)
 		}
 	}
-	if w.asked && done == known && ahead == known && known > 0 { // clients go on from there, also if they know more
+	w.behind = slices.DeleteFunc(w.behind, served)
+	if w.asked && done == known && known > 0 && !w.ahead(known) { // clients go on from there, also if they know more
 		w.asked = false
 		return done, w.send(&pb.WatchResponse{Header: w.g.at(known), WatchId: noWatcher})
 	}
 	return done, nil
 }
 
+// ahead reports whether a watcher starts after the revision that follows known.
+func (w *watches) ahead(known int64) bool {
+	for _, one := range w.all {
+		if one.next > known+1 {
+			return true
+		}
+	}
+	return false
+}
+
+// advance moves on the watchers whose keys did not change up to known, and lists the others
+// as behind. Among many watchers a quiet one costs a binary search, not a look at each event.
+func (w *watches) advance(known int64) {
+	const many = 16
+	list, first := w.feed.cached(w.seen+1, known)
+	indexed := first <= w.seen+1 && len(w.all) >= many
+	var changed [][]byte
+	for i := 0; indexed && i < len(list); i++ {
+		for _, e := range list[i].Events {
+			changed = append(changed, e.KV.Key)
+		}
+	}
+	slices.SortFunc(changed, bytes.Compare)
+	w.behind = nil
+	for _, one := range w.all {
+		at, _ := slices.BinarySearchFunc(changed, one.interval.Key, bytes.Compare)
+		if indexed && one.next > w.seen && (at == len(changed) || !one.interval.Contains(changed[at])) {
+			one.next = max(one.next, known+1)
+		} else {
+			w.behind = append(w.behind, one)
+		}
+	}
+	slices.SortFunc(w.behind, func(a, b *watcher) int { return cmp.Compare(a.id, b.id) })
+	w.seen = known
+}
+
 // events sends what comes next for one watcher, at most up to a revision, or cancels it if
 // that is forgotten.
 func (w *watches) events(ctx context.Context, one *watcher, to int64) error {
-	list, upTo, err := w.feed.read(ctx, one.next, to, one.PrevKv)
+	list, upTo, err := w.feed.read(ctx, one.next, to, client.Selection{Keys: one.interval, PrevKV: one.PrevKv})
 	var code kv.Code
 	if errors.As(err, &code) && code == kv.CodeCompacted {
 		compacted := w.feed.compacted(ctx, one.next)
 		if compacted == 0 {
 			return status.Error(codes.Unavailable, "tagma: request timed out") // the client asks again
 		}
+		holds(ctx, -one.size())
 		delete(w.all, one.id)
 		return w.forgotten(one.id, compacted)
 	} else if err != nil {

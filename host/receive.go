@@ -36,6 +36,11 @@ func (h *Host) Receive(from Source, f *wire.Frame) (worth bool) {
 	if e, ok := m.Epochs(); ok {
 		return h.onEpochs(from, e)
 	}
+	if q, ok := m.Request(); ok && h.Protocol() < 2 && q.Oversized() {
+		// Nobody is blamed: this replica may lag behind the upgrade, and then fetches it again.
+		h.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonUnwanted, Peer: from.Replica, Of: pbft.KindRequest})
+		return false
+	}
 	if from.Replica == pbft.FromClient {
 		return h.fromClient(from, m)
 	}

@@ -106,7 +106,8 @@ func (s *store) judge(op Op) (Op, Code) {
 		name = ""
 	}
 	access, ok := op.(Access)
-	open := ok && access.Do.open()
+	_, limits := op.(GetLimits)
+	open := limits || ok && access.Do.open()
 	switch {
 	case !s.enabled || open && name == "":
 		return op, CodeOK
@@ -164,12 +165,14 @@ func (s *store) allows(u user, op Op) bool {
 		}
 		may := func(o Op) bool { return !s.allows(u, o) }
 		return !slices.ContainsFunc(op.Then, may) && !slices.ContainsFunc(op.Else, may)
-	case Grant, Changes, Leases: // of the last two rights leave out, or refuse, what they find
+	case Grant, Changes, KeyChanges, Leases: // of the last three rights leave out, or refuse, what they find
 		return true
 	case Revoke:
 		return s.allowsLease(op.ID, s.rights.write)
 	case KeepAlive:
 		return s.allowsLease(op.ID, s.rights.write)
+	case LeaseKeys:
+		return s.allowsLease(op.ID, s.rights.read)
 	case TimeToLive:
 		return !op.Keys || s.allowsLease(op.ID, s.rights.read)
 	case Access:
@@ -203,8 +206,8 @@ func (s *store) allowsLease(id int64, among spans) bool {
 	return s.rights.leased
 }
 
-func (s *store) holdsAll(id int64, among spans) bool {
-	var all Interval
+// leaseSpan is the smallest interval that contains the keys of a lease.
+func (s *store) leaseSpan(id int64) (all Interval) {
 	lo := heldKey(id, nil)
 	hi := Prefix(lo).End
 	s.rows.Scan(lo, hi, func(row, _ []byte) bool {
@@ -215,13 +218,17 @@ func (s *store) holdsAll(id int64, among spans) bool {
 		all.End = append(bytes.Clone(row[len(lo):]), 0)
 		return false
 	})
-	if all.Key == nil || among.cover(all) {
+	return all
+}
+
+func (s *store) holdsAll(id int64, among spans) bool {
+	if all := s.leaseSpan(id); all.Key == nil || among.cover(all) {
 		return true
 	}
 	allowed := true
-	s.rows.Scan(lo, hi, func(row, _ []byte) bool {
+	s.eachHeld(id, nil, func(key []byte) bool {
 		s.left--
-		allowed = s.left >= 0 && among.cover(Interval{Key: row[len(lo):]})
+		allowed = s.left >= 0 && among.cover(Interval{Key: key})
 		return allowed
 	})
 	return allowed

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/tagma-db/tagma/wire"
 )
@@ -28,25 +29,41 @@ type Event struct {
 	Prev    *KV // as of the revision before; nil if the key is new, or it was not asked for
 }
 
-// ChangesReply answers Changes. It was cut if Next is not after To.
+// ChangesReply answers Changes. It was cut if Next is not after To. Next is From while the
+// changes of that revision are still being written, after a large delete. If a value and its
+// previous one together exceed OpCeiling, their event may come alone and without Prev.
 type ChangesReply struct {
 	Events []Event
 	Next   Position // where to go on
 }
 
-func (s *store) changesOf(op Changes) (Reply, Code) {
+// pageItems bounds the events or lease keys in an answer, each of which may take a lookup.
+const pageItems = 4096
+
+func (s *store) changesOf(op Changes, keys Interval) (Reply, Code) {
 	switch {
 	case op.From.Revision < s.compacted:
 		return nil, CodeCompacted
 	case op.To > s.revision:
 		return nil, CodeFutureRevision
 	}
+	for _, p := range slices.Backward(s.pending().affecting(keys, op.To)) {
+		if p.next.revision == op.From.Revision {
+			return ChangesReply{Next: op.From}, CodeOK
+		} else if p.next.revision > op.From.Revision {
+			op.To = p.next.revision - 1
+		}
+	}
+	most := maxCount
+	if s.protocol >= 2 {
+		most = pageItems
+	}
 	reply := ChangesReply{Next: Position{Revision: op.To + 1}}
 	from := max(op.From.Revision, 0)
 	if from > op.To {
 		return reply, CodeOK
 	}
-	s.rows.Scan(changeKey(from, op.From.Sub), changeKey(op.To+1, 0), func(row, value []byte) bool {
+	s.scanChanges(keys, changeKey(from, op.From.Sub), changeKey(op.To+1, 0), func(row, value []byte) bool {
 		at := Position{}
 		at.Revision, at.Sub = splitChangeKey(row)
 		if s.left--; s.left < 0 {
@@ -56,15 +73,18 @@ func (s *store) changesOf(op Changes) (Reply, Code) {
 			reply.Next = at
 			return false
 		}
-		if _, _, key, _ := splitChange(value); s.rights != nil && !s.rights.read.cover(Interval{Key: key}) {
+		if _, _, key, _ := splitChange(value); !keys.Contains(key) || s.rights != nil && !s.rights.read.cover(Interval{Key: key}) {
 			s.room -= 64 + len(value)
 			return true
 		}
 		e := s.event(at, value, op.PrevKV)
 		s.room -= e.size()
-		if s.room < 0 && len(reply.Events) > 0 || len(reply.Events) == maxCount {
+		if s.room < 0 && len(reply.Events) > 0 || len(reply.Events) == most {
 			reply.Next = at
 			return false
+		}
+		if e.size() > maxEncodedOp {
+			e.Prev = nil
 		}
 		reply.Events = append(reply.Events, e)
 		return true

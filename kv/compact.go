@@ -35,6 +35,10 @@ func (s *store) sweep(n int) {
 	if s.sweepDone() {
 		return
 	}
+	if pending := s.pending(); len(pending) > 0 && pending[0].next.revision <= s.compacted {
+		s.scheduleSweep() // it would miss the tombstones that are still to come
+		return
+	}
 	changes, all := s.unswept(n)
 	removed := 0
 	for i, c := range changes {

@@ -15,10 +15,11 @@
 // What always holds of the rows of a keyspace:
 //
 //   - revisions begin at 1 for the empty store; an operation that changes
-//     something adds exactly one; its changes are numbered 0, 1, 2, …;
+//     something adds exactly one; its changes are numbered upwards from 0;
 //   - every change since the compacted revision has one row under its key
 //     (newest first) and one under its revision, so that one seek finds a
 //     value as of any revision, and one scan all changes of a revision;
+//     the rows of a large delete follow in later slots (pending.go);
 //   - below the compacted revision only what is readable at that revision is
 //     kept, once the sweep (compact.go) has come by.
 //

@@ -19,7 +19,7 @@ func newStore(rows machine.Rows, h head, call machine.Call) store {
 }
 
 // Execute runs the operation that call.Op encodes and returns an encoded
-// Result of at most MaxResult bytes. An operation writes nothing if its code
+// Result. An operation writes nothing if its code
 // is not CodeOK. Its cost is linear in the keys of its intervals (also for
 // Count), in its changes, and in no more of the history than patience says; that
 // of a transaction is bounded (maxTxnRows).
@@ -27,7 +27,7 @@ func newStore(rows machine.Rows, h head, call machine.Call) store {
 func (Machine) Execute(rows machine.Rows, call machine.Call) []byte {
 	before := readHead(rows)
 	s := newStore(rows, before, call)
-	op, err := DecodeOp(call.Op)
+	op, err := decodeCall(rows, call)
 	if err != nil {
 		return Result{Code: err.(Code), Revision: s.revision}.Encode()
 	}
@@ -48,7 +48,7 @@ var _ machine.Reader = Machine{}
 // malformed ones. The result is that of Execute with Revision 0; the version is
 // the revision.
 func (Machine) Read(rows machine.Rows, call machine.Call) (result []byte, version uint64, ok bool) {
-	op, err := DecodeOp(call.Op)
+	op, err := decodeCall(rows, call)
 	if err == nil && !ReadOnly(op) {
 		return nil, 0, false
 	}
@@ -96,7 +96,7 @@ func (Machine) Tells(b []byte) bool {
 			return o.PrevKV
 		case TimeToLive:
 			return o.Keys
-		case Changes, Leases:
+		case Changes, KeyChanges, Leases, LeaseKeys:
 			return true
 		case Access:
 			return o.Do.asks()
@@ -107,7 +107,8 @@ func (Machine) Tells(b []byte) bool {
 
 // anyOf reports whether an operation, or one of a transaction, is as said.
 func anyOf(b []byte, is func(Op) bool) bool {
-	op, err := DecodeOp(b)
+	d := decoder{limits: Limits{2, TxnOpsCeiling, OpCeiling}, ignoreClashes: true}
+	op, err := d.decode(b)
 	return err == nil && contains(op, is)
 }
 
@@ -129,7 +130,7 @@ func contains(op Op, is func(Op) bool) bool {
 func ReadOnly(op Op) bool {
 	return !contains(op, func(o Op) bool {
 		switch o := o.(type) {
-		case Range, Changes:
+		case Range, Changes, KeyChanges, LeaseKeys, GetLimits:
 			return false
 		case Access:
 			return !o.Do.asks()
@@ -168,13 +169,26 @@ func (s *store) run(op Op) (Reply, Code) {
 	case Leases:
 		return s.leases(op)
 	case Changes:
-		return s.changesOf(op)
+		return s.changesOf(op, allKeys)
+	case KeyChanges:
+		return s.changesOf(op.Changes, op.Keys)
+	case LeaseKeys:
+		return s.leaseKeys(op, pageItems), CodeOK
+	case GetLimits:
+		return LimitsAt(s.protocol, s.limits), CodeOK
+	case Range:
+		if s.whole = true; s.protocol >= 2 && op.Part && op.Revision <= 0 {
+			s.room = firstPartBytes
+		}
 	case Replay:
 		return s.replay(op)
 	case Txn:
-		s.left = maxTxnRows
+		s.left = max(maxTxnRows, rowsPerOp*LimitsAt(s.protocol, s.limits).TxnOps)
 		p := &path{}
 		s.choose(op, p)
+		if len(p.ops) > MaxTxnOps {
+			s.room /= 2 // each reply may also name a key to go on with
+		}
 		var code Code
 		if p.replies, code = s.apply(p.ops); code != CodeOK {
 			return nil, code
@@ -275,7 +289,8 @@ func (s *store) tryRanges(ops []Op) {
 // looks at the state before all of them, and at what is put before it is deleted; a
 // pair that two deletes cover is counted twice.
 func (s *store) check(ops []Op) Code {
-	deletes := 0
+	deletes, ranges := 0, rangeDeletes(ops)
+	s.mayDefer = ranges > 0 && s.protocol >= 2 && len(s.pending())+ranges <= maxPending
 	for i, op := range ops {
 		var prev Interval
 		switch op := op.(type) {
@@ -297,6 +312,9 @@ func (s *store) check(ops []Op) Code {
 			prev = Interval{Key: op.Key}
 		case DeleteRange:
 			s.visit(op.Interval, s.revision, func(r row) bool {
+				if s.mayDefer {
+					return ranges > 1 // several could pass the same rows again and again
+				}
 				deletes += 1 + len(r.stem)/longKey
 				return deletes <= maxDeletes
 			})
@@ -324,6 +342,16 @@ func (s *store) check(ops []Op) Code {
 	return CodeOK
 }
 
+// rangeDeletes counts the deletes of more than one key.
+func rangeDeletes(ops []Op) (count int) {
+	for _, op := range ops {
+		if d, ok := op.(DeleteRange); ok && !d.single() {
+			count++
+		}
+	}
+	return count
+}
+
 // checkPut finds what a put needs and is not there.
 func (s *store) checkPut(op Put) Code {
 	if op.IgnoreValue || op.IgnoreLease {
@@ -342,7 +370,7 @@ func (s *store) checkPut(op Put) Code {
 	switch l, ok := s.lease(op.Lease); {
 	case !ok:
 		return CodeLeaseNotFound
-	case l.weight > maxHeld:
+	case s.protocol < 2 && l.weight > maxHeld:
 		return CodeLeaseFull
 	}
 	return CodeOK

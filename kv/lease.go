@@ -50,7 +50,7 @@ type LeasesReply struct {
 }
 
 const (
-	maxHeld     = 60_000  // weight of a lease's keys beyond which it takes no more
+	maxHeld     = 60_000  // weight of a lease's keys beyond which it takes no more, in protocol version 1
 	maxLeases   = 1 << 12 // in one answer
 	leaseSweep  = 2       // leases that nobody needs any more, for each that is made
 	expireSweep = 64      // leases that end in one slot
@@ -209,8 +209,16 @@ func (s *store) timeToLive(op TimeToLive) (Reply, Code) {
 	}
 	l.end = max(s.leaseChecks().deadline(l), s.now)
 	reply := l.reply(s.now)
-	if op.Keys {
+	if op.Keys && s.protocol < 2 {
 		reply.Keys = s.held(l.id)
+	} else if op.Keys {
+		page := s.leaseKeys(LeaseKeys{ID: l.id}, maxCount)
+		if page.Rest != nil {
+			return nil, CodeAnswerTooLarge
+		}
+		for _, pair := range page.KVs {
+			reply.Keys = append(reply.Keys, pair.Key)
+		}
 	}
 	for _, key := range reply.Keys {
 		if s.room -= 4 + len(key); s.room < 0 {
@@ -222,9 +230,8 @@ func (s *store) timeToLive(op TimeToLive) (Reply, Code) {
 
 // held are the keys of a lease.
 func (s *store) held(id int64) (keys [][]byte) {
-	lo := heldKey(id, nil)
-	s.rows.Scan(lo, Prefix(lo).End, func(row, _ []byte) bool {
-		keys = append(keys, append([]byte(nil), row[len(lo):]...))
+	s.eachHeld(id, nil, func(key []byte) bool {
+		keys = append(keys, slices.Clone(key))
 		return true
 	})
 	return keys
@@ -258,13 +265,7 @@ func (s *store) leases(op Leases) (Reply, Code) {
 }
 
 // end removes a lease with its keys.
-func (s *store) end(l lease) {
-	for _, key := range s.held(l.id) {
-		s.change(key, kindTombstone, s.before(key).version, nil, nil)
-		s.rows.Delete(heldKey(l.id, key))
-	}
-	l.remove(s.rows)
-}
+func (s *store) end(l lease) { s.deleteLeased(l).remove(s.rows) }
 
 // endDue ends at most n leases that have come to their end, the longest ended
 // first, either those with keys or those without.
@@ -290,6 +291,9 @@ func (Machine) UsesLeaseClock() {}
 // Due implements machine.Timed: it is the end of the lease that ends next, of those
 // that have keys. From protocol 2 all leases count, and so do checks for outages.
 func (Machine) Due(rows machine.Rows) (time int64) {
+	if hasPendingDeletes(rows, machine.ProtocolOf(rows)) {
+		return 1 // at once
+	}
 	return orSweepDue(rows, readLeaseChecks(rows, machine.ProtocolOf(rows)).due(rows))
 }
 
@@ -298,6 +302,7 @@ func (Machine) Due(rows machine.Rows) (time int64) {
 func (Machine) Expire(rows machine.Rows, time int64) {
 	continueSweep(rows, time)
 	keys := 0
+	continueDelete(rows)
 	for range expireSweep {
 		before := readHead(rows)
 		s := newStore(rows, before, machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)})

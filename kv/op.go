@@ -6,7 +6,8 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// Limits of operations and answers, the same everywhere.
+// Limits of operations and answers. From protocol version 2 on, MaxOp and MaxTxnOps are
+// defaults: see Limits.
 const (
 	MaxKey     = 8 << 10    // bytes of a stored key
 	MaxOp      = 3 << 19    // bytes of an encoded operation: 1.5 MiB; any but Replay has 8 KiB less
@@ -34,6 +35,10 @@ const (
 
 	opShareLogin = 40
 	opTokenLogin = 41
+
+	opKeyChanges = 34
+	opLeaseKeys  = 35
+	opLimits     = 36
 
 	opAs     = 48
 	opAccess = 49
@@ -158,7 +163,7 @@ type Compare struct {
 // them did. Branches contain Put, Range, DeleteRange and Txn, and may neither put a
 // key twice nor put and delete it (but see clashes). Compares are at most MaxTxnOps,
 // and so are the operations of each branch, with those of both branches of each Txn
-// within.
+// within. From protocol version 2 on, Limits.TxnOps applies to each list by itself.
 type Txn struct {
 	Compares   []Compare
 	Then, Else []Op

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -85,7 +86,7 @@ func (op Put) encode(w *wire.Writer) {
 }
 
 func (d *decoder) put() Put {
-	op := Put{Key: d.key(MaxKey), Value: d.Bytes(MaxOp)}
+	op := Put{Key: d.key(MaxKey), Value: d.Bytes(maxEncodedOp)}
 	flags := d.enum(flagsEnd - 1)
 	op.PrevKV, op.IgnoreValue, op.IgnoreLease = flags&flagPrev != 0, flags&flagIgnoreValue != 0, flags&flagIgnoreLease != 0
 	if flags&flagLease != 0 {
@@ -153,18 +154,22 @@ func (i Interval) encode(w *wire.Writer) {
 }
 
 // DecodeOp reads one operation. Its byte slices alias b. The error is a Code:
-// that of the first violation found.
+// that of the first violation found. It applies the size limits of protocol version 1.
 func DecodeOp(b []byte) (Op, error) {
-	if len(b) > MaxOp {
+	return LimitsAt(1, machine.Limits{}).DecodeOp(b)
+}
+
+func (d *decoder) decode(b []byte) (Op, error) {
+	if len(b) > d.limits.ReplayBytes() {
 		return nil, CodeTooLarge
 	}
-	d := decoder{Reader: wire.NewReader(b)}
+	d.Reader = wire.NewReader(b)
 	op := d.op()
 	switch {
 	case d.code != CodeOK:
 	case d.Done() != nil:
 		d.code = CodeMalformed
-	case len(b) > MaxOp-replayRoom && !isReplay(op):
+	case !d.limits.allowsSize(op, len(b)):
 		d.code = CodeTooLarge
 	}
 	if d.code != CodeOK {
@@ -189,6 +194,12 @@ type decoder struct {
 	wire.Reader
 	code Code
 
+	limits        Limits
+	version1      bool // later operations are malformed
+	ignoreClashes bool
+	depth         int // of the Txn being read
+	entries       int // of all its lists so far
+
 	// What the transaction may still have, with those of each Txn within.
 	compares, ops int
 }
@@ -210,6 +221,9 @@ func (d *decoder) op() Op {
 }
 
 func (d *decoder) opOf(code uint8) Op {
+	if d.version1 && code >= opKeyChanges && code <= opLimits {
+		d.Fail()
+	}
 	switch code {
 	case opTxn:
 		return d.txn()
@@ -229,6 +243,12 @@ func (d *decoder) opOf(code uint8) Op {
 		return Leases{After: d.I64()}
 	case opChanges:
 		return Changes{From: d.position(), To: d.I64(), PrevKV: d.Bool()}
+	case opKeyChanges:
+		return KeyChanges{Changes{From: d.position(), To: d.I64(), PrevKV: d.Bool()}, d.interval()}
+	case opLeaseKeys:
+		return LeaseKeys{ID: d.I64(), From: d.Bytes(MaxKey)}
+	case opLimits:
+		return GetLimits{}
 	case opReplay:
 		return d.replay()
 	case opShareLogin:
@@ -262,11 +282,11 @@ func (d *decoder) simple(code uint8) Op {
 
 // txn reads a transaction that stands alone.
 func (d *decoder) txn() Op {
-	d.compares = MaxTxnOps
+	d.compares = d.limits.branchOps()
 	return d.txnOf(func() []Op {
-		d.ops = MaxTxnOps
+		d.ops = d.limits.branchOps()
 		branch := d.branch()
-		if clashes(branch) {
+		if !d.ignoreClashes && clashes(branch) {
 			d.refuse(CodeDuplicateKey)
 		}
 		return branch
@@ -275,6 +295,9 @@ func (d *decoder) txn() Op {
 
 func (d *decoder) txnOf(branch func() []Op) Txn {
 	var op Txn
+	if d.depth++; d.depth > maxDepth {
+		d.refuse(CodeTooManyOps)
+	}
 	if n := d.count(minCompare, &d.compares); n > 0 {
 		op.Compares = make([]Compare, n)
 	}
@@ -283,6 +306,7 @@ func (d *decoder) txnOf(branch func() []Op) Txn {
 	}
 	op.Then = branch()
 	op.Else = branch()
+	d.depth--
 	return op
 }
 
@@ -292,7 +316,7 @@ func (d *decoder) compare() Compare {
 	case TargetKey:
 		d.Fail()
 	case TargetValue:
-		c.Value = d.Bytes(MaxOp)
+		c.Value = d.Bytes(maxEncodedOp)
 	default:
 		c.Number = d.I64()
 	}
@@ -321,15 +345,16 @@ func (d *decoder) branch() []Op {
 // count reads the length of a transaction's list, and takes it from what is left.
 func (d *decoder) count(minSize int, left *int) int {
 	n := d.Count(maxCount, minSize)
-	if *left -= n; *left < 0 {
+	if *left -= n; *left < 0 || n > d.limits.TxnOps {
 		d.refuse(CodeTooManyOps)
 		return 0
 	}
+	d.entries += n
 	return n
 }
 
 func (d *decoder) key(max int) []byte {
-	key := d.Bytes(MaxOp)
+	key := d.Bytes(maxEncodedOp)
 	switch {
 	case len(key) == 0:
 		d.refuse(CodeEmptyKey)
@@ -340,7 +365,7 @@ func (d *decoder) key(max int) []byte {
 }
 
 func (d *decoder) interval() Interval {
-	i := Interval{Key: d.key(maxBound), End: d.Bytes(MaxOp)}
+	i := Interval{Key: d.key(maxBound), End: d.Bytes(maxEncodedOp)}
 	if len(i.End) > maxBound {
 		d.refuse(CodeKeyTooLarge)
 	}

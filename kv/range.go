@@ -11,6 +11,10 @@ import (
 // holds others up, or has to be ordered for what it costs.
 const partRows = 1 << 14
 
+// firstPartBytes bounds a Part at the present revision, from protocol version 2 on. Beside
+// writes such a read is often ordered, and then every replica stores its answer.
+const firstPartBytes = 256 << 10
+
 // rangeKeys answers a Range whose revision has been checked.
 func (s *store) rangeKeys(op Range) RangeReply {
 	revision := op.Revision
@@ -77,7 +81,7 @@ func (p *picker) offer(r row) {
 		return // so that a long interval costs no copies
 	}
 	create, _, _, _ := meta(r.kind, r.record())
-	if outside(r.mod, p.op.MinMod, p.op.MaxMod) || outside(create, p.op.MinCreate, p.op.MaxCreate) {
+	if p.op.Excludes(create, r.mod) {
 		return
 	}
 	later := isFar(r.kind) && p.op.SortBy != TargetValue
@@ -90,9 +94,14 @@ func (p *picker) offer(r row) {
 	}
 	p.keep(one)
 	heap.Fix(p, len(p.kept)-1) // spares the copy that heap.Push takes
-	for p.size > p.store.room || p.op.Limit > 0 && int64(len(p.kept)) > p.op.Limit {
+	for p.exceeds(p.size, len(p.kept)) || p.op.Limit > 0 && int64(len(p.kept)) > p.op.Limit {
 		p.leave(heap.Pop(p).(*picked))
 	}
+}
+
+// exceeds reports whether so many pairs of that total size are too much for the answer.
+func (p *picker) exceeds(size, pairs int) bool {
+	return size > p.store.room && (pairs > 1 || !p.store.whole)
 }
 
 // fetch looks up the values that are missing, until the room is full.
@@ -104,7 +113,7 @@ func (p *picker) fetch() {
 		if one.far != nil {
 			one.Value = bytes.Clone(p.store.far(one.far))
 		}
-		if p.size+one.size() > p.store.room {
+		if p.exceeds(p.size+one.size(), i+1) {
 			p.kept = p.kept[:i]
 			p.leave(one)
 			return
@@ -118,6 +127,11 @@ func (p *picker) leave(one *picked) {
 	if p.bound = &one.KV; p.full() {
 		p.count = one.at - 1
 	}
+}
+
+// Excludes reports whether the filters leave out a pair with these revisions.
+func (op *Range) Excludes(create, mod int64) bool {
+	return outside(mod, op.MinMod, op.MaxMod) || outside(create, op.MinCreate, op.MaxCreate)
 }
 
 // outside reports that a revision is excluded by a filter; 0 is no filter.

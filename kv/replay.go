@@ -29,7 +29,7 @@ func (s *store) checkReplay(op Replay) Code {
 			weights[e.KV.Lease] += weigh(len(e.KV.Key))
 			if l, ok := s.lease(e.KV.Lease); !ok {
 				return CodeLeaseNotFound
-			} else if l.weight+weights[e.KV.Lease] > maxHeld {
+			} else if s.protocol < 2 && l.weight+weights[e.KV.Lease] > maxHeld {
 				return CodeLeaseFull
 			}
 		}
@@ -53,6 +53,7 @@ func (s *store) replay(op Replay) (Reply, Code) {
 		if s.revision != e.KV.Mod-1 {
 			s.revision, s.changes = e.KV.Mod-1, 0
 		}
+		s.finishDelete(e.KV.Key)
 		if was := s.before(e.KV.Key); e.Deleted {
 			s.remove(e.KV.Key, was)
 		} else {

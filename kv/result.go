@@ -6,7 +6,7 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// MaxResult bounds an encoded result, in bytes: the pairs, and for each
+// MaxResult bounds an encoded result of protocol version 1, in bytes: the pairs, and for each
 // operation of a transaction a key to go on with and a few numbers.
 const MaxResult = MaxPayload + MaxTxnOps*(MaxKey+64)
 
@@ -65,7 +65,7 @@ type DeleteReply struct {
 }
 
 // TxnReply answers Txn, with one reply for each operation of the branch that
-// ran, at most MaxTxnOps. If the transaction changed anything, replies before
+// ran. If the transaction changed anything, replies before
 // its first change stand at the revision before Result.Revision.
 type TxnReply struct {
 	Succeeded bool // Then ran
@@ -90,6 +90,19 @@ func (r TxnReply) Cut(op Txn) bool {
 				return true
 			}
 		}
+	}
+	return false
+}
+
+// Changed reports whether the Put, DeleteRange or Txn that r answers made a revision.
+func Changed(r Reply) bool {
+	switch r := r.(type) {
+	case PutReply:
+		return true
+	case DeleteReply:
+		return r.Deleted > 0
+	case TxnReply:
+		return slices.ContainsFunc(r.Replies, Changed)
 	}
 	return false
 }
@@ -173,7 +186,7 @@ func (kv *KV) encode(w *wire.Writer) {
 // DecodeResult reads one result. Its byte slices alias b. The error is
 // wire.ErrMalformed: a replica that answers so is faulty.
 func DecodeResult(b []byte) (Result, error) {
-	if len(b) > MaxResult {
+	if len(b) > resultCeiling {
 		return Result{}, wire.ErrMalformed
 	}
 	d := decoder{Reader: wire.NewReader(b)}
@@ -193,7 +206,7 @@ func DecodeResult(b []byte) (Result, error) {
 func (d *decoder) reply() Reply {
 	switch code := d.U8(); code {
 	case opTxn:
-		d.ops = MaxTxnOps
+		d.ops, d.limits.TxnOps = TxnOpsCeiling, TxnOpsCeiling
 		return d.txnReply()
 	case opCompact:
 		return CompactReply{}
@@ -203,6 +216,8 @@ func (d *decoder) reply() Reply {
 		return d.leaseReply()
 	case opLeases:
 		return d.leasesReply()
+	case opLimits:
+		return Limits{Protocol: int(d.U16()), TxnOps: int(d.U32()), OpBytes: int(d.U32())}
 	case opChanges:
 		return d.changesReply()
 	case opAccess:
@@ -270,7 +285,7 @@ func (d *decoder) kvs() []KV {
 
 func (d *decoder) kv() KV {
 	return KV{
-		Key: d.key(MaxKey), Value: d.Bytes(MaxOp),
+		Key: d.key(MaxKey), Value: d.Bytes(maxEncodedOp),
 		Create: d.I64(), Mod: d.I64(), Version: d.I64(), Lease: d.I64(),
 	}
 }

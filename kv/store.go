@@ -12,7 +12,7 @@ import (
 // some ten times cheaper than a seek.
 const patience = 16
 
-// maxDeletes bounds the keys that one operation deletes: what it writes is held
+// maxDeletes bounds the keys that one operation deletes directly: what it writes is held
 // in memory until the batch is over, some 350 bytes a key.
 const maxDeletes = 1 << 16
 
@@ -39,7 +39,13 @@ type store struct {
 	changes uint32 // made by the operation so far
 	room    int    // bytes of pairs that the answer may still take
 	left    int    // rows that the operation may still pass; negative: what was seen is void
+	whole   bool   // the answer takes its first pair even if that exceeds room
 	rest    []byte // the first key that visit did not yield, if it ended because left is negative
+
+	deletes     pendingDeletes // see pending
+	deletesRead bool
+	mayDefer    bool   // the operation's range deletes may become pending
+	deleted     uint32 // weight of the keys that they deleted directly
 
 	keyspace []byte
 	client   auth.PublicKey // who asks
@@ -94,6 +100,9 @@ func (s *store) scan(lo, hi []byte, yield func(key []byte, value func() []byte) 
 }
 
 func (r row) lease() int64 {
+	if !isLeased(r.kind) {
+		return 0
+	}
 	_, _, lease, _ := meta(r.kind, r.record())
 	return lease
 }
@@ -136,6 +145,11 @@ func (s *store) visit(i Interval, revision int64, yield func(row) bool) {
 		s.newest(i.Key, yield)
 		return
 	}
+	s.visitStored(i, revision, s.pending().affecting(i, revision), yield)
+}
+
+// visitStored is visit that knows only of the given pending deletes.
+func (s *store) visitStored(i Interval, revision int64, pending pendingDeletes, yield func(row) bool) {
 	lo, hi := i.bounds()
 	if i.single() {
 		lo, hi = at(stem(i.Key), revision), past(stem(i.Key))
@@ -148,7 +162,7 @@ func (s *store) visit(i Interval, revision int64, yield func(row) bool) {
 		s.scan(from, hi, func(key []byte, value func() []byte) bool {
 			stem, mod, sub, kind := splitVersion(key)
 			old := bytes.Equal(stem, decided)
-			if s.left -= 1 + len(key)/64; s.left < 0 {
+			if s.left -= 1 + len(key)/64 + len(pending)/8; s.left < 0 {
 				if s.rest = keyOf(stem); old {
 					s.rest = append(s.rest, 0)
 				}
@@ -167,7 +181,8 @@ func (s *store) visit(i Interval, revision int64, yield func(row) bool) {
 			}
 			idle = 0
 			decided = append(decided[:0], stem...)
-			return (kind == kindTombstone || yield(row{stem, mod, sub, kind, nil, value})) && !i.single()
+			r := row{stem, mod, sub, kind, nil, value}
+			return (kind == kindTombstone || pending.covering(r) != nil || yield(r)) && !i.single()
 		})
 	}
 }
@@ -177,11 +192,19 @@ func (s *store) newest(key []byte, yield func(row) bool) {
 	if s.left--; s.left < 0 {
 		return
 	}
-	if name, value, ok := s.rows.First(stem(key), suffixSize); ok {
-		if stem, mod, sub, kind := splitVersion(name); kind != kindTombstone {
-			yield(row{stem, mod, sub, kind, value, nil})
-		}
+	if r, ok := s.newestStored(key); ok && s.pending().covering(r) == nil {
+		yield(r)
 	}
+}
+
+// newestStored returns the newest version row of a key, unless that is a tombstone.
+func (s *store) newestStored(key []byte) (r row, ok bool) {
+	name, value, ok := s.rows.First(stem(key), suffixSize)
+	if !ok {
+		return r, false
+	}
+	stem, mod, sub, kind := splitVersion(name)
+	return row{stem, mod, sub, kind, value, nil}, kind != kindTombstone
 }
 
 // before is what a change must know of the version that it replaces; zero if there is none.
@@ -208,14 +231,21 @@ func (s *store) before(key []byte) (b before) {
 // change writes the two rows of one change. stored is what its version row
 // holds, far the value that its change row holds.
 func (s *store) change(key []byte, kind byte, replaced suffix, stored, far []byte) {
-	revision := s.revision + 1
-	s.rows.Add(versionKey(stem(key), revision, s.changes, kind), stored)
-	s.rows.Add(changeKey(revision, s.changes), changeValue(kind, replaced, key, far))
+	s.writeChange(position{s.revision + 1, s.changes}, key, kind, replaced, stored, far)
 	s.changes++
+}
+
+func (s *store) writeChange(at position, key []byte, kind byte, replaced suffix, stored, far []byte) {
+	s.rows.Add(versionKey(stem(key), at.revision, at.sub, kind), stored)
+	s.rows.Add(changeKey(at.revision, at.sub), changeValue(kind, replaced, key, far))
+	if kind == kindTombstone && s.protocol >= 2 {
+		machine.Pay(s.rows, tombstoneRows)
+	}
 }
 
 func (s *store) put(op Put) PutReply {
 	var reply PutReply
+	s.finishDelete(op.Key)
 	create, version, was := s.revision+1, int64(1), before{}
 	s.visit(Interval{Key: op.Key}, s.present(), func(r row) bool {
 		was = r.before()
@@ -266,23 +296,30 @@ func (s *store) write(kv *KV, was before) {
 func (s *store) deleteRange(op DeleteRange) DeleteReply {
 	var reply DeleteReply
 	for {
+		if s.defers(op) {
+			s.deferRange(op, &reply)
+			return reply
+		}
 		var keys [][]byte
 		var were []before // of keys
+		more := false
 		s.visit(op.Interval, s.present(), func(r row) bool {
 			keys, were = append(keys, keyOf(r.stem)), append(were, r.before())
 			if op.PrevKV {
 				reply.Prev = append(reply.Prev, s.pair(r, false))
 			}
-			return len(keys) < deleteChunk
+			s.deleted += weigh(len(r.stem))
+			more = len(keys) == deleteChunk || s.defers(op)
+			return !more
 		})
 		for i, key := range keys {
 			s.remove(key, were[i])
 		}
 		reply.Deleted += int64(len(keys))
-		if len(keys) < deleteChunk {
+		if !more {
 			return reply
 		}
-		op.Key = append(keys[deleteChunk-1], 0)
+		op.Key = append(keys[len(keys)-1], 0)
 	}
 }
 

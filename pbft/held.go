@@ -1,12 +1,14 @@
 package pbft
 
+import "github.com/tagma-db/tagma/pbft/internal/message"
+
 // Held reports the size and the limit of each buffer that remote input can grow [I7].
 func (r *Replica) Held(tell func(what string, have, most int)) {
 	store := r.store.Usage()
 	n, log, late := int(r.n), int(r.p.Log), store.ArchiveLimit
 	tell("pending requests", len(r.pool.byKey), r.p.PendingCount+n)
 	tell("pending requests by arrival", len(r.pool.order), 2*(r.p.PendingCount+n)+2)
-	tell("bytes of pending requests", r.pool.quota.total.size, r.p.PendingSize+n*MaxRequest)
+	tell("bytes of pending requests", r.pool.quota.total.size, r.p.PendingSize+n*message.RequestCeiling)
 	tell("reads that wait", len(r.reads.waiting), r.p.PendingCount)
 	tell("early batches", store.Early, 2*int(r.p.Window))
 	// Of each slot what two views propose, what was prepared and what committed;

@@ -86,7 +86,7 @@ func (a *app) leaseShowCmd() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		reply, revision, err := replied[kv.LeaseReply](c.Execute(cmd.Context(), kv.TimeToLive{ID: id, Keys: keys}))
+		reply, revision, err := replied[kv.LeaseReply](c.ExecuteAll(cmd.Context(), kv.TimeToLive{ID: id, Keys: keys}, nil))
 		if errors.Is(err, kv.CodeLeaseNotFound) {
 			return a.tell(&jsonTimeToLive{a.header(c, revision), id, -1, 0, nil}, "lease %016x already expired", id)
 		} else if err != nil {

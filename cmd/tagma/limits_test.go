@@ -35,7 +35,7 @@ func TestOversizedInputIsRefused(t *testing.T) {
 	address := testport.Address(t)
 	for _, c := range []struct{ line, stdin, want string }{
 		{"txn", "x", "limit of 8 MiB"},
-		{"txn", "mod(\"a\") = \"1\"\n", "line 129"},
+		{"txn", "mod(\"a\") = \"1\"\n", "line 16385"},
 		{"put k", "x", "larger than 1.5 MiB"},
 		{"load -", "x", "limit of 8 MiB"},
 		{"load huge", "x", "limit of 8 MiB"},

@@ -81,6 +81,7 @@ func (a *app) loadCmd() *cobra.Command {
 			}
 			return a.with(func(c *client.Client) error {
 				job.loader, job.progress = newLoader(c, a.timeout), newProgress(a.err, "record", size)
+				job.options.Limits = func() (kv.Limits, error) { return c.Limits(cmd.Context()) }
 				job.arguments, job.json = resumeArguments(args[0], cmd.Flags()), a.format == "json"
 				return job.run(cmd.Context(), in, a.out)
 			})

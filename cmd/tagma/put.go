@@ -15,7 +15,7 @@ func (a *app) putCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "put KEY [VALUE | -]",
 		Short: "Set a key",
-		Long:  "Put sets a key. If VALUE is omitted or is -, it is read verbatim from standard input.\nA key is limited to 8 KiB, and key and value together to just under 1.5 MiB.",
+		Long:  "Put sets a key. If VALUE is omitted or is -, it is read verbatim from standard input.\nA key is limited to 8 KiB, and key and value together to just under 1.5 MiB\nunless the cluster sets max-request-bytes.",
 		Example: `  tagma put greeting hello
   tagma put config - < config.json
   tagma put --prev-kv greeting hi
@@ -36,7 +36,7 @@ func (a *app) putCmd() *cobra.Command {
 			} else if len(args) == 2 && args[1] != "-" {
 				op.Value = []byte(args[1])
 			} else {
-				value, err := io.ReadAll(io.LimitReader(a.input(cmd.Context()), kv.MaxOp+1)) // the client refuses this much
+				value, err := io.ReadAll(io.LimitReader(a.input(cmd.Context()), kv.OpCeiling+1)) // the client refuses this much
 				if err != nil {
 					return fmt.Errorf("reading the value from standard input: %w", err)
 				}
@@ -54,7 +54,7 @@ func (a *app) putCmd() *cobra.Command {
 // how.
 func (a *app) execute(cmd *cobra.Command, op kv.Op, adjust func(*printer)) error {
 	return a.with(func(c *client.Client) error {
-		result, err := c.Execute(cmd.Context(), op)
+		result, err := c.ExecuteAll(cmd.Context(), op, nil)
 		if err != nil {
 			return err
 		}
@@ -62,12 +62,6 @@ func (a *app) execute(cmd *cobra.Command, op kv.Op, adjust func(*printer)) error
 		if adjust != nil {
 			adjust(p)
 		}
-		if err := p.answer(result.Reply, result.Revision); err != nil {
-			return err
-		}
-		if reply, ok := result.Reply.(kv.TxnReply); ok && reply.Cut(op.(kv.Txn)) {
-			fmt.Fprintln(a.err, "warning: the transaction committed, but its response was truncated; read the rest with `tagma get`")
-		}
-		return nil
+		return p.answer(result.Reply, result.Revision)
 	})
 }

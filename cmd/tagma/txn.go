@@ -33,7 +33,8 @@ A comparison is value("KEY"), mod("KEY"), create("KEY") or version("KEY"), then
 arguments and flags.
 
 The input is limited to 8 MiB, each section to 128 lines, and keys and values
-together to just under 1.5 MiB.`,
+together to just under 1.5 MiB. The cluster settings max-txn-ops and
+max-request-bytes change the last two.`,
 		Example: `  tagma txn <<'.'
   mod("greeting") > "0"
 
@@ -83,7 +84,7 @@ func parseTxn(in io.Reader, prompt func(string), toEOF bool) (op kv.Txn, err err
 				return err
 			case text == "":
 				return nil
-			case count > kv.MaxTxnOps:
+			case count > kv.TxnOpsCeiling:
 				return &failure{cause: fmt.Sprintf("line %d: %v", number, kv.CodeTooManyOps), next: "split the transaction"}
 			}
 			if bad := each(text); bad != nil {

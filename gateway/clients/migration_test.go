@@ -180,9 +180,9 @@ func (m *migration) largeDeletes() {
 	m.follow()
 
 	// A lease whose keys alternate with others, so that no 128 ranges describe them.
-	lease, long := m.grant(m.source, 600), strings.Repeat("k", 4000)
-	fill("leased/%03d", 400)
-	fill("leased/%03d"+long, 400, clientv3.WithLease(lease))
+	lease, long := m.grant(m.source, 600), strings.Repeat("k", 8170)
+	fill("leased/%03d", 410)
+	fill("leased/%03d"+long, 410, clientv3.WithLease(lease))
 	revoked, err := m.source.Revoke(m.ctx, lease)
 	check(m.T, err)
 
@@ -211,12 +211,13 @@ func (m *migration) largeDeletes() {
 }
 
 func (m *migration) limits() {
+	m.source = heavySetup{etcd: raiseEtcdLimits}.start(m.T, "etcd").Client
 	m.write(clientv3.OpPut("a", strings.Repeat("v", 600_000), clientv3.WithLease(m.grant(m.source, 600))))
 	m.write(clientv3.OpPut("b", ""))
 	long := "long/" + strings.Repeat("k", kv.MaxKey)
 	m.write(clientv3.OpPut(long, ""))
 	m.runImport(1, `nothing was imported: the key starting with "long/kkk`)
-	m.write(clientv3.OpPut("large", strings.Repeat("v", kv.MaxOp-200)))
+	m.write(clientv3.OpPut("large", strings.Repeat("v", kv.OpCeiling+16<<10)))
 	m.write(clientv3.OpDelete(long))
 	m.runImport(1, `nothing was imported: the value of key "large"`, "--skip-history")
 	m.write(clientv3.OpPut("large", "shrunk"))

@@ -11,12 +11,13 @@ import (
 // can hold more, because etcd compacts in the background.
 type history struct {
 	snapshot *Snapshot
+	limits   kv.Limits
 	floor    int64
 	atFloor  map[string]int64 // mod revision of each key that exists at floor
 }
 
-func readHistory(ctx context.Context, s *Snapshot, floor int64) (*history, error) {
-	h := &history{snapshot: s, floor: floor, atFloor: map[string]int64{}}
+func readHistory(ctx context.Context, s *Snapshot, floor int64, limits kv.Limits) (*history, error) {
+	h := &history{snapshot: s, limits: limits, floor: floor, atFloor: map[string]int64{}}
 	return h, s.Events(func(e kv.Event) error {
 		switch {
 		case e.KV.Mod > floor:
@@ -60,7 +61,7 @@ func (h *history) visible(events []kv.Event) []kv.Event {
 	if len(events) == 0 || events[0].KV.Mod > h.floor {
 		return events
 	}
-	if events[0].KV.Mod == h.floor && replaySize(events...) <= maxReplayBytes && checkSizes(events) == nil {
+	if events[0].KV.Mod == h.floor && fitsReplay(h.limits, events) && checkSizes(h.limits, events) == nil {
 		return events
 	}
 	return slices.DeleteFunc(events, func(e kv.Event) bool { return e.Deleted || h.atFloor[string(e.KV.Key)] != e.KV.Mod })

@@ -32,7 +32,7 @@ type Importer struct {
 
 // NewImporter returns an importer into the client's keyspace. Close it before the client.
 func NewImporter(target *client.Client) *Importer {
-	return &Importer{target: target, planner: newPlanner(), leases: leaseKeeper{target, map[int64]keptLease{}}}
+	return &Importer{target: target, leases: leaseKeeper{target, map[int64]keptLease{}}}
 }
 
 // Revision is the last revision written.
@@ -55,7 +55,12 @@ func (im *Importer) Restore(ctx context.Context, s *Snapshot, skipHistory bool) 
 	if skipHistory {
 		floor = s.Revision
 	}
-	h, err := readHistory(ctx, s, floor)
+	var h *history
+	limits, err := im.target.Limits(ctx)
+	if err == nil {
+		im.planner = newPlanner(limits)
+		h, err = readHistory(ctx, s, floor, limits)
+	}
 	if err == nil {
 		err = im.check(ctx, h)
 	}
@@ -100,7 +105,7 @@ func (im *Importer) check(ctx context.Context, h *history) error {
 	im.ttls = maps.Clone(h.snapshot.Leases)
 	for again := true; again && err == nil; {
 		again = false
-		p := newPlanner()
+		p := newPlanner(h.limits)
 		err = h.revisions(ctx, func(events []kv.Event) error {
 			if events[0].KV.Mod <= revision {
 				return notEmpty
@@ -128,7 +133,7 @@ func (im *Importer) add(ctx context.Context, events []kv.Event) error {
 			return err
 		}
 		// A kv.Replay gives a lease no credit for the keys that the batch deletes or overwrites.
-		full = full || weight+im.batchSize/eventOverhead > maxLeaseWeight
+		full = full || im.planner.limits.Protocol < 2 && weight+im.batchSize/eventOverhead > maxLeaseWeight
 	}
 	if full {
 		if err := im.flush(ctx, revision-1); err != nil {

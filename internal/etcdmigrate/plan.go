@@ -12,9 +12,8 @@ import (
 
 // Limits of package kv. TestLimitsMatchTheStore checks them against it.
 const (
-	maxReplayBytes  = kv.MaxOp - 512 // of events; the rest is for the header and a user's name
-	maxDeleteWeight = 1 << 16        // of the keys that one operation deletes
-	maxLeaseWeight  = 60_000         // of the keys of one lease
+	maxDeleteWeight = 1 << 16 // of the keys that one operation deletes, in protocol version 1
+	maxLeaseWeight  = 60_000  // of the keys of one lease, likewise
 	maxRevision     = 1 << 62
 	eventOverhead   = 48 // bytes of an encoded event besides key and value, at most
 )
@@ -30,14 +29,23 @@ func replaySize(events ...kv.Event) (size int) {
 	return size
 }
 
-func checkSizes(events []kv.Event) error {
+// maxReplayBytes bounds the events of a kv.Replay; the rest is for the header and a user's name.
+func maxReplayBytes(l kv.Limits) int { return l.ReplayBytes() - 512 }
+
+// fitsReplay reports whether one kv.Replay can write a revision. It writes all in one step,
+// so it takes no more events than protocol version 1 allows.
+func fitsReplay(l kv.Limits, events []kv.Event) bool {
+	return replaySize(events...) <= maxReplayBytes(l) && len(events) <= kv.MaxOp/eventOverhead
+}
+
+func checkSizes(l kv.Limits, events []kv.Event) error {
 	const next = "delete or shrink it in the source, then import with --skip-history"
 	for _, e := range events {
 		switch p := e.KV; {
 		case len(p.Key) > kv.MaxKey:
 			return advice.Refuse(next, "the key starting with %.100q at revision %d is %d bytes long, and the limit is %d", p.Key, p.Mod, len(p.Key), kv.MaxKey)
-		case replaySize(e) > maxReplayBytes:
-			return advice.Refuse(next, "the value of key %.256q at revision %d is %d bytes long, and the limit is %d", p.Key, p.Mod, len(p.Value), maxReplayBytes-eventOverhead-len(p.Key))
+		case replaySize(e) > maxReplayBytes(l):
+			return advice.Refuse(next, "the value of key %.256q at revision %d is %d bytes long, and the limit is %d", p.Key, p.Mod, len(p.Value), maxReplayBytes(l)-eventOverhead-len(p.Key))
 		}
 	}
 	return nil
@@ -46,11 +54,14 @@ func checkSizes(events []kv.Event) error {
 // planner decides how each source revision is written. It does no I/O, so the check before
 // an import and the import itself take the same decisions.
 type planner struct {
+	limits  kv.Limits
 	leaseOf map[string]int64 // of every existing key; 0 for none
 	weight  map[int64]int    // of the keys of each lease that has any
 }
 
-func newPlanner() *planner { return &planner{leaseOf: map[string]int64{}, weight: map[int64]int{}} }
+func newPlanner(l kv.Limits) *planner {
+	return &planner{limits: l, leaseOf: map[string]int64{}, weight: map[int64]int{}}
+}
 
 // step is the plan for one revision.
 type step struct {
@@ -61,7 +72,7 @@ type step struct {
 
 // next plans the next revision. It clears the lease of events whose lease is not in ttls.
 func (p *planner) next(events []kv.Event, ttls map[int64]int64) (step, error) {
-	if err := checkSizes(events); err != nil {
+	if err := checkSizes(p.limits, events); err != nil {
 		return step{}, err
 	}
 	s := step{events: slices.Clone(events), leases: map[int64]int{}}
@@ -72,18 +83,18 @@ func (p *planner) next(events []kv.Event, ttls map[int64]int64) (step, error) {
 			continue
 		}
 		s.leases[e.Lease] = max(s.leases[e.Lease], p.weight[e.Lease]) + leaseWeight(e.Key)
-		if s.leases[e.Lease] > maxLeaseWeight {
+		if p.limits.Protocol < 2 && s.leases[e.Lease] > maxLeaseWeight {
 			return step{}, advice.Refuse("spread the keys over several leases in the source, then import with --skip-history",
 				"key %.256q at revision %d takes lease %x over the limit of 60,000 keys (fewer if they are long)", e.Key, e.Mod, e.Lease)
 		}
 	}
-	if replaySize(events...) > maxReplayBytes {
+	if !fitsReplay(p.limits, events) {
 		if txn, ok := p.asTxn(s.events); ok {
 			s.op = txn
 		} else if revoke, ok := p.asRevoke(events); ok {
 			s.op = revoke
 		} else {
-			return step{}, tooLarge(events)
+			return step{}, p.tooLarge(events)
 		}
 	}
 	for _, e := range events {
@@ -92,14 +103,18 @@ func (p *planner) next(events []kv.Event, ttls map[int64]int64) (step, error) {
 	return s, nil
 }
 
-func tooLarge(events []kv.Event) error {
+func (p *planner) tooLarge(events []kv.Event) error {
 	first := events[0].KV
 	next := fmt.Sprintf("import with --skip-history, or run `etcdctl compaction --physical %d` on the source first", first.Mod)
 	puts := slices.DeleteFunc(slices.Clone(events), func(e kv.Event) bool { return e.Deleted })
-	if replaySize(puts...) > maxReplayBytes {
+	if !fitsReplay(p.limits, puts) {
 		next = "write these keys again in smaller transactions in the source, then import with --skip-history"
 	}
-	return advice.Refuse(next, "revision %d changes %d keys, starting with %.256q, and one operation can write at most 1.5 MiB or delete 65,536 keys in 128 ranges", first.Mod, len(events), first.Key)
+	if p.limits.Protocol >= 2 {
+		return advice.Refuse("raise max-txn-ops and max-request-bytes to the source's values, or "+next,
+			"revision %d changes %d keys, starting with %.256q, and does not fit a transaction of %d operations and %d bytes", first.Mod, len(events), first.Key, p.limits.TxnOps, p.limits.OpBytes)
+	}
+	return advice.Refuse("run `tagma upgrade`, or "+next, "revision %d changes %d keys, starting with %.256q, and one operation can write at most 1.5 MiB or delete 65,536 keys in 128 ranges", first.Mod, len(events), first.Key)
 }
 
 func (p *planner) apply(e kv.Event) {
@@ -133,11 +148,14 @@ func (p *planner) asTxn(events []kv.Event) (txn kv.Txn, ok bool) {
 	var run kv.DeleteRange
 	for _, e := range events {
 		if !e.Deleted {
+			if _, exists := p.leaseOf[string(e.KV.Key)]; !exists && e.KV.Version > 1 {
+				return txn, false // its earlier versions are compacted, and a put would restart the count
+			}
 			txn.Then, extends = append(txn.Then, kv.Put{Key: e.KV.Key, Value: e.KV.Value, Lease: e.KV.Lease}), -1
 			continue
 		}
 		at, exists := slices.BinarySearch(keys, string(e.KV.Key))
-		if weight += deleteWeight(e.KV.Key); !exists || weight > maxDeleteWeight {
+		if weight += deleteWeight(e.KV.Key); !exists || p.limits.Protocol < 2 && weight > maxDeleteWeight {
 			return txn, false
 		}
 		if at != extends {
@@ -146,10 +164,10 @@ func (p *planner) asTxn(events []kv.Event) (txn kv.Txn, ok bool) {
 		run.End, extends = append(slices.Clip(e.KV.Key), 0), at+1
 		txn.Then[len(txn.Then)-1] = run
 	}
-	if len(txn.Then) > kv.MaxTxnOps {
+	if len(txn.Then) > p.limits.TxnOps {
 		return txn, false
 	}
-	_, err := kv.DecodeOp(txn.Encode())
+	_, err := p.limits.DecodeOp(txn.Encode())
 	return txn, err == nil
 }
 

@@ -20,7 +20,7 @@ func check(t testing.TB, err error) {
 
 // TestLimitsMatchTheStore checks that the planner and package kv start refusing at the same point.
 func TestLimitsMatchTheStore(t *testing.T) {
-	rows, p, ttls := storage.NewMemRows(), newPlanner(), map[int64]int64{7: 60}
+	rows, p, ttls := storage.NewMemRows(), newPlanner(kv.LimitsAt(1, machine.Limits{})), map[int64]int64{7: 60}
 	execute := func(op kv.Op) kv.Code {
 		r, err := kv.DecodeResult(kv.Machine{}.Execute(rows, machine.Call{Op: op.Encode()}))
 		check(t, err)
@@ -37,7 +37,7 @@ func TestLimitsMatchTheStore(t *testing.T) {
 		revision++
 		return err == nil
 	}
-	if !put([]byte("z"), make([]byte, maxReplayBytes-eventOverhead-1), 0) || !put(bytes.Repeat([]byte("z"), kv.MaxKey), nil, 0) || put(make([]byte, kv.MaxKey+1), nil, 0) {
+	if !put([]byte("z"), make([]byte, maxReplayBytes(p.limits)-eventOverhead-1), 0) || !put(bytes.Repeat([]byte("z"), kv.MaxKey), nil, 0) || put(make([]byte, kv.MaxKey+1), nil, 0) {
 		t.Error("wrong limits for keys and values")
 	}
 

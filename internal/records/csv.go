@@ -183,7 +183,7 @@ func (p *csvParser) parse(cells []string) (kv.Put, error) {
 	if err != nil {
 		return kv.Put{}, err
 	}
-	return checkedPut(key, value)
+	return kv.Put{Key: key, Value: value}, nil
 }
 
 func (c csvColumn) read(cells []string, name string) ([]byte, error) {

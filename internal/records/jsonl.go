@@ -140,7 +140,7 @@ func parseObject(text []byte, format Format, warn func(string)) (kv.Put, error) 
 	if key == nil || value == nil && format != Etcdctl { // etcdctl omits empty values
 		return kv.Put{}, errors.New(`"key" or "value" is missing`)
 	}
-	return checkedPut(key, value)
+	return kv.Put{Key: key, Value: value}, nil
 }
 
 // eachField visits the fields of an object. visit must refuse nested values.

@@ -70,7 +70,11 @@ func TestInvalidLines(t *testing.T) {
 		`{"key":"` + strings.Repeat("k", 8193) + `","value":""}`:   "longer than 8 KiB",
 		`{"key":"k","value":"` + strings.Repeat("v", 3<<19) + `"}`: "larger than 1.5 MiB",
 	} {
-		if _, err := parseLine([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+		put, err := parseLine([]byte(text))
+		if err == nil {
+			_, err = new(Reader).checked(put)
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.60s: %v, want %q", text, err, want)
 		}
 	}

@@ -43,6 +43,9 @@ type Options struct {
 	NoHeader               bool   // each row is a key and a value
 
 	Warn func(string) // told once about each kind of data that is not loaded; may be nil
+
+	// Limits, if set, is asked about a record that is too large for protocol version 1.
+	Limits func() (kv.Limits, error)
 }
 
 // Validate refuses options that are unknown or contradict each other.
@@ -109,6 +112,7 @@ type Reader struct {
 	Format Format
 	parser parser
 	number int64
+	limits func() (kv.Limits, error)
 }
 
 // Open detects the layers of r. The options must be valid.
@@ -134,12 +138,12 @@ func Open(r io.Reader, o Options) (*Reader, error) {
 	}
 	switch format {
 	case "", JSONLines:
-		return &Reader{Format: JSONLines, parser: &lineParser{lines: input.NewLines(text, MaxRecord), guessed: format == ""}}, nil
+		return &Reader{Format: JSONLines, limits: o.Limits, parser: &lineParser{lines: input.NewLines(text, MaxRecord), guessed: format == ""}}, nil
 	case CSV:
 		p, err := newCSVParser(text, layout, warn)
-		return &Reader{Format: CSV, parser: p}, err
+		return &Reader{Format: CSV, limits: o.Limits, parser: p}, err
 	}
-	return &Reader{Format: format, parser: newJSONParser(text, format, warn)}, nil
+	return &Reader{Format: format, limits: o.Limits, parser: newJSONParser(text, format, warn)}, nil
 }
 
 // Next returns the next record, which is within the store's limits, or io.EOF.
@@ -147,15 +151,25 @@ func Open(r io.Reader, o Options) (*Reader, error) {
 // again only after an InvalidError.
 func (r *Reader) Next() (Record, error) {
 	put, line, err := r.parser.next()
-	r.number++
+	if r.number++; err == nil {
+		put, err = r.checked(put)
+	}
 	return Record{Put: put, Line: line, Number: r.number}, err
 }
 
-// checkedPut applies the store's limits.
-func checkedPut(key, value []byte) (kv.Put, error) {
-	put := kv.Put{Key: key, Value: value}
-	if _, err := kv.DecodeOp(put.Encode()); err != nil {
-		return kv.Put{}, err
+// checked applies the store's limits.
+func (r *Reader) checked(put kv.Put) (kv.Put, error) {
+	raw := put.Encode()
+	_, err := kv.DecodeOp(raw)
+	if errors.Is(err, kv.CodeTooLarge) && r.limits != nil {
+		var limits kv.Limits
+		if limits, err = r.limits(); err != nil {
+			return kv.Put{}, err
+		}
+		_, err = limits.DecodeOp(raw)
+	}
+	if err != nil {
+		return kv.Put{}, invalid(err)
 	}
 	return put, nil
 }

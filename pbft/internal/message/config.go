@@ -65,6 +65,10 @@ const (
 	maxShown      = 3 << 20 // bytes of the items in a Report
 )
 
+// RequestCeiling bounds the operations of a request or read, singly and together. It replaces
+// MaxOperation and MaxRequest from protocol version 2 on; see Request.Oversized.
+const RequestCeiling = 13 << 18
+
 // MaxResult bounds the result of one request, in bytes; the result of an
 // operation that no longer fits is replaced by an empty one.
 const MaxResult = 15 << 18

@@ -91,8 +91,17 @@ func (q *Request) Frame() *wire.Frame { return q.frame }
 func (q *Request) Each(yield func(op []byte)) {
 	r := wire.NewReader(q.ops)
 	for range q.Count {
-		yield(r.Bytes(MaxOperation))
+		yield(r.Bytes(RequestCeiling))
 	}
+}
+
+// Oversized reports whether the request exceeds MaxRequest or MaxOperation. Builds of protocol
+// version 1 cannot decode it, so no replica may accept it while its group is at that version.
+func (q *Request) Oversized() (over bool) {
+	if len(q.ops) > MaxOperation {
+		q.Each(func(op []byte) { over = over || len(op) > MaxOperation })
+	}
+	return over || len(q.ops) > MaxRequest
 }
 
 func (q *Request) encode() []byte {
@@ -115,14 +124,14 @@ func decodeRequest(r *wire.Reader, frame *wire.Frame) *Request {
 	q.Number = r.U64()
 	q.Acked = r.U64()
 	q.Count = r.Count(MaxOperations, 4)
-	if len(q.Keyspace) == 0 || q.Number == 0 || q.Acked >= q.Number || r.Left() > MaxRequest {
+	if len(q.Keyspace) == 0 || q.Number == 0 || q.Acked >= q.Number || r.Left() > RequestCeiling {
 		r.Fail()
 		return q
 	}
 	q.ops = r.Raw(r.Left())
 	ops := wire.NewReader(q.ops)
 	for range q.Count {
-		ops.Bytes(MaxOperation)
+		ops.Bytes(RequestCeiling)
 	}
 	if ops.Done() != nil {
 		r.Fail()

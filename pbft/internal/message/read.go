@@ -9,7 +9,7 @@ type Read struct {
 	Nonce    uint64   // the answer carries it
 	Full     int      // replica that sends long results; the others send their digests. FullFromAll: all send them
 	Keyspace []byte   // 1 to MaxKeyspace bytes
-	Ops      [][]byte // 1 to MaxReads, each at most MaxOperation bytes, together MaxRequest
+	Ops      [][]byte // 1 to MaxReads, together at most RequestCeiling bytes
 }
 
 const (
@@ -38,13 +38,13 @@ func (q *Read) Frame(c *Config) *wire.Frame {
 func decodeRead(r *wire.Reader) *Read {
 	q := &Read{Nonce: r.U64(), Full: int(r.U16()), Keyspace: r.Bytes(MaxKeyspace)}
 	n := r.Count(MaxReads, 4)
-	if len(q.Keyspace) == 0 || n == 0 || r.Left() > MaxRequest+4*n {
+	if len(q.Keyspace) == 0 || n == 0 || r.Left() > RequestCeiling+4*n {
 		r.Fail()
 		return q
 	}
 	q.Ops = make([][]byte, n)
 	for i := range q.Ops {
-		q.Ops[i] = r.Bytes(MaxOperation)
+		q.Ops[i] = r.Bytes(RequestCeiling)
 	}
 	return q
 }

@@ -11,6 +11,7 @@ import (
 const (
 	maxUnderWay = 512 // reads of one Client under way
 	joinShare   = 4   // a question soon after another waits until it has one read for so many of that
+	pageRetries = 10  // a page waits so many times longer for its answers
 	quiet       = 64  // questions that a replica has not answered, until nobody waits for it
 )
 
@@ -18,6 +19,8 @@ const (
 type reading struct {
 	operation
 	exact   bool // answers must agree in their version too
+	page    bool // see ReadPage
+	asked   message.Ticks
 	again   bool // asked for the second time
 	nonce   uint64
 	index   int         // among the operations of its question
@@ -42,6 +45,13 @@ func (c *Client) Read(token uint64, op []byte, exact bool, deadline message.Tick
 	c.unread = append(c.unread, &reading{operation: operation{token: token, op: op, deadline: deadline}, exact: exact})
 }
 
+// ReadPage is Read, not exact, for an operation whose result may be long. It gets a question
+// of its own and more time, because asking again or ordering it would multiply the load that
+// made it slow.
+func (c *Client) ReadPage(token uint64, op []byte, deadline message.Ticks) {
+	c.unread = append(c.unread, &reading{operation: operation{token: token, op: op, deadline: deadline}, page: true})
+}
+
 // startReads packs queued reads into as few questions as the limits allow, and
 // puts them to all replicas. Each has a nonce of its own: late answers to what
 // was asked before do not count. While the last question had many reads a few others wait
@@ -55,7 +65,7 @@ func (c *Client) startReads(out *ClientEffects) {
 		q := message.Read{Nonce: c.nonces() + c.asked, Full: c.teller(), Keyspace: c.keyspace}
 		size := 0
 		for _, d := range c.unread {
-			if len(q.Ops) == message.MaxReads || len(q.Ops) > 0 && size+len(d.op) > message.MaxRequest {
+			if len(q.Ops) == message.MaxReads || len(q.Ops) > 0 && (d.page || c.unread[0].page || size+len(d.op) > message.MaxRequest) {
 				break
 			}
 			if d.again {
@@ -65,6 +75,9 @@ func (c *Client) startReads(out *ClientEffects) {
 			d.retryAt, d.urged = c.now+c.p.Retry, false
 			if d.again {
 				d.retryAt += 2 * c.p.Retry // the order would not be quicker
+			}
+			if d.asked = c.now; d.page {
+				d.retryAt += (pageRetries - 1) * (d.retryAt - c.now)
 			}
 			size += len(d.op)
 			q.Ops = append(q.Ops, d.op)
@@ -206,11 +219,22 @@ func (c *Client) decideRead(d *reading, out *ClientEffects) {
 	case refused >= c.cfg.Size().Weak(): // a correct one among them: no other will answer
 		c.orderRead(d)
 	case most+open >= c.cfg.Size().Quorum():
+		if d.page && len(d.answers)-open >= c.cfg.Size().Quorum() { // the others may be down
+			d.retryAt = min(d.retryAt, c.now+c.p.Retry+d.allowance(c.now))
+		}
 	case alike >= c.cfg.Size().Quorum(): // writes elsewhere in the keyspace go on: they will go on
 		c.orderRead(d)
 	default:
 		c.askAgain(d)
 	}
+}
+
+// allowance is how much longer a page waits for further answers once a quorum has answered.
+func (d *reading) allowance(now message.Ticks) message.Ticks {
+	if !d.page {
+		return 0
+	}
+	return 2 * (now - d.asked)
 }
 
 // countRead counts the answers that agree with a, and those with its rows.
@@ -239,7 +263,7 @@ func (c *Client) acceptRead(d *reading, a *readVote, out *ClientEffects) {
 	if result == nil {
 		if !d.urged {
 			d.urged = true
-			d.retryAt = min(d.retryAt, c.now+c.p.Retry/3)
+			d.retryAt = min(d.retryAt, c.now+c.p.Retry/3+d.allowance(c.now))
 		}
 		return
 	}

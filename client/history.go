@@ -1,0 +1,92 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tagma-db/tagma/kv"
+)
+
+// Selection says which changes to read.
+type Selection struct {
+	Keys   kv.Interval // the zero value means all keys
+	PrevKV bool        // include each key's previous value
+	// Received, if not nil, is told the size of each page of events, and ends the call by
+	// returning an error. A revision is returned whole, however many pages it has.
+	Received func(bytes int) error
+}
+
+// upgradePoll is how long a client takes a cluster of protocol version 1 to stay so.
+const upgradePoll = 10 * time.Second
+
+// RevisionsOf is [Client.Revisions] for a selection. From protocol version 2 on the replicas
+// select the keys, so the changes of other keys cost little or nothing.
+func (c *Client) RevisionsOf(ctx context.Context, from, to int64, s Selection) (list []Revision, next int64, err error) {
+	for op := (kv.Changes{From: kv.Position{Revision: from}, To: to, PrevKV: s.PrevKV}); ; {
+		reply, err := c.changes(ctx, op, s.Keys)
+		if err != nil {
+			return nil, from, err
+		}
+		if reply.Next == op.From && from <= to { // the replicas are still recording a large delete
+			if !c.rest(ctx) {
+				return nil, from, notDone("cancelled while the replicas were recording a large delete", "read again")
+			}
+			continue
+		}
+		size := 0
+		for _, e := range reply.Events {
+			if len(s.Keys.Key)+len(s.Keys.End) > 0 && !s.Keys.Contains(e.KV.Key) {
+				continue
+			}
+			if n := len(list); n == 0 || list[n-1].Number != e.KV.Mod {
+				list = append(list, Revision{Number: e.KV.Mod})
+			}
+			last := &list[len(list)-1]
+			last.Events = append(last.Events, e)
+			size += pairSize(&e.KV) + pairSize(e.Prev)
+		}
+		if s.Received != nil {
+			if err := s.Received(size); err != nil {
+				return nil, from, err
+			}
+		}
+		if reply.Next.Sub == 0 {
+			return list, reply.Next.Revision, nil
+		}
+		op.From, op.To = reply.Next, reply.Next.Revision // the rest of it, and no other
+	}
+}
+
+// changes reads one page, which may include the events of other keys.
+func (c *Client) changes(ctx context.Context, op kv.Changes, keys kv.Interval) (kv.ChangesReply, error) {
+	var ask kv.Op = op
+	selective := len(keys.Key) > 0 && max(len(keys.Key), len(keys.End)) <= kv.MaxKey && int64(time.Since(c.began)) >= c.version1Until.Load()
+	if selective {
+		ask = kv.KeyChanges{Changes: op, Keys: keys}
+	}
+	reply, _, err := replyOf[kv.ChangesReply](c.readPage(ctx, ask, op.From.Sub > 0))
+	if selective && errors.Is(err, kv.CodeMalformed) {
+		c.version1Until.Store(int64(time.Since(c.began) + upgradePoll))
+		return c.changes(ctx, op, kv.Interval{})
+	}
+	if op.PrevKV && len(reply.Events) == 1 {
+		err = c.completePrev(ctx, &reply.Events[0])
+	}
+	return reply, err
+}
+
+// completePrev reads a previous pair that did not fit one reply together with its event.
+func (c *Client) completePrev(ctx context.Context, e *kv.Event) error {
+	if e.Prev != nil || !e.Deleted && e.KV.Version == 1 {
+		return nil
+	}
+	found, _, err := replyOf[kv.RangeReply](c.readPage(ctx, kv.Range{Interval: kv.Interval{Key: e.KV.Key}, Revision: e.KV.Mod - 1}, true))
+	if len(found.KVs) > 0 {
+		e.Prev = &found.KVs[0]
+	}
+	if errors.Is(err, kv.CodeCompacted) {
+		return nil
+	}
+	return err
+}

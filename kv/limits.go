@@ -1,0 +1,93 @@
+package kv
+
+import (
+	"cmp"
+
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// The highest limits that operators can set, from protocol version 2 on.
+const (
+	OpCeiling     = 3200 << 10 // bytes of an operation: its value must fit one reply
+	TxnOpsCeiling = 1 << 14
+)
+
+const (
+	maxEncodedOp  = OpCeiling + replayRoom
+	resultCeiling = 15 << 18      // what one reply can carry
+	rowsPerOp     = 1 << 10       // rows that a Txn may pass for each of TxnOps, if that exceeds maxTxnRows
+	maxDepth      = MaxTxnOps + 1 // of nested transactions
+	nestedFactor  = 64            // a branch and its nested transactions hold at most this many times TxnOps
+)
+
+// GetLimits reads the cluster's Limits, and needs no user. A cluster of protocol
+// version 1 answers CodeMalformed.
+type GetLimits struct{}
+
+// Limits are the limits in force. They answer GetLimits.
+type Limits struct {
+	Protocol int
+	TxnOps   int // entries of each list of a Txn
+	OpBytes  int // of an encoded operation; a Replay may reach the protocol version's ceiling
+}
+
+// LimitsAt returns the limits of a cluster with the given protocol version and settings.
+func LimitsAt(protocol int, set machine.Limits) Limits {
+	if protocol < 2 {
+		return Limits{Protocol: 1, TxnOps: MaxTxnOps, OpBytes: MaxOp - replayRoom}
+	}
+	return Limits{protocol, min(cmp.Or(set.TxnOps, MaxTxnOps), TxnOpsCeiling), min(cmp.Or(set.OperationBytes, MaxOp), OpCeiling)}
+}
+
+// ReplayBytes is the size limit of an encoded Replay.
+func (l Limits) ReplayBytes() int {
+	if l.Protocol < 2 {
+		return MaxOp
+	}
+	return maxEncodedOp
+}
+
+// DecodeOp is the function DecodeOp under these limits.
+func (l Limits) DecodeOp(b []byte) (Op, error) {
+	d := decoder{limits: l}
+	return d.decode(b)
+}
+
+// decodeCall also pays for the search for duplicate keys, which can be quadratic.
+func decodeCall(rows machine.Rows, call machine.Call) (Op, error) {
+	d := decoder{limits: LimitsAt(call.Protocol, call.Limits), version1: call.Protocol < 2}
+	op, err := d.decode(call.Op)
+	if !d.version1 {
+		machine.Pay(rows, d.entries*d.entries/64)
+	}
+	return op, err
+}
+
+// allowsSize reports whether an operation whose encoding has size bytes is small enough.
+func (l Limits) allowsSize(op Op, size int) bool {
+	if as, ok := op.(As); ok && l.Protocol >= 2 {
+		size -= 1 + len(as.Salt) + 4 + len(as.User)
+	}
+	return size <= l.OpBytes || isReplay(op)
+}
+
+// branchOps bounds the operations of a branch with all its nested transactions.
+func (l Limits) branchOps() int {
+	if l.Protocol < 2 {
+		return l.TxnOps
+	}
+	return min(nestedFactor*l.TxnOps, TxnOpsCeiling)
+}
+
+// Encode implements Op.
+func (op GetLimits) Encode() []byte { return encoded(op) }
+
+func (GetLimits) encode(w *wire.Writer) { w.U8(opLimits) }
+
+func (l Limits) encode(w *wire.Writer) {
+	w.U8(opLimits)
+	w.U16(uint16(l.Protocol))
+	w.U32(uint32(l.TxnOps))
+	w.U32(uint32(l.OpBytes))
+}

@@ -1,0 +1,80 @@
+package kv_test
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+)
+
+var highestLimits = machine.Limits{TxnOps: 1 << 30, OperationBytes: 1 << 30}
+
+func TestSettableLimits(t *testing.T) {
+	many := func(n int, op kv.Op) kv.Txn { return kv.Txn{Then: slices.Repeat([]kv.Op{op}, n)} }
+	put := func(size int) kv.Put { return kv.Put{Key: []byte("k"), Value: make([]byte, size-11)} }
+	get, deep := kv.Range{Interval: everything}, kv.Txn{}
+	for range 200 {
+		deep = many(1, deep)
+	}
+	const ok, large, ops, malformed = kv.CodeOK, kv.CodeTooLarge, kv.CodeTooManyOps, kv.CodeMalformed
+	for i, c := range []struct {
+		op   kv.Op
+		want [4]kv.Code // at version 1; at version 2 by default, raised and lowered
+	}{
+		{put(2000), [4]kv.Code{ok, ok, ok, large}},
+		{kv.As{User: "u", Op: put(kv.MaxOp)}, [4]kv.Code{large, ok, ok, large}},
+		{put(kv.MaxOp + 1), [4]kv.Code{large, large, ok, large}},
+		{put(kv.OpCeiling), [4]kv.Code{large, large, ok, large}},
+		{put(kv.OpCeiling + 1), [4]kv.Code{large, large, large, large}},
+		{many(5, get), [4]kv.Code{ok, ok, ok, ops}},
+		{many(64, many(64, get)), [4]kv.Code{ops, ok, ok, ops}},
+		{many(129, get), [4]kv.Code{ops, ops, ok, ops}},
+		{many(kv.TxnOpsCeiling, get), [4]kv.Code{ops, ops, ok, ops}},
+		{many(kv.TxnOpsCeiling+1, get), [4]kv.Code{ops, ops, ops, ops}},
+		{deep, [4]kv.Code{ops, ops, ops, ops}},
+		{kv.GetLimits{}, [4]kv.Code{malformed, ok, ok, ok}},
+		{kv.LeaseKeys{ID: 1}, [4]kv.Code{malformed, ok, ok, ok}},
+		{kv.KeyChanges{}, [4]kv.Code{malformed, kv.CodeEmptyKey, kv.CodeEmptyKey, kv.CodeEmptyKey}},
+	} {
+		for j, v := range []*versioned{
+			{protocol: 1, limits: highestLimits}, {protocol: 2}, {protocol: 2, limits: highestLimits},
+			{protocol: 2, limits: machine.Limits{TxnOps: 4, OperationBytes: 1000}},
+		} {
+			if got := v.do(t, c.op).Code; got != c.want[j] {
+				t.Errorf("case %d, cluster %d: %v, want %v", i, j, got, c.want[j])
+			}
+		}
+	}
+}
+
+func FuzzLimitsDecodeOp(f *testing.F) {
+	for _, op := range []kv.Op{kv.GetLimits{}, kv.LeaseKeys{ID: 1, From: []byte("k")}, kv.KeyChanges{Changes: kv.Changes{To: 2}, Keys: everything}} {
+		f.Add(op.Encode())
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		op, err := kv.LimitsAt(2, highestLimits).DecodeOp(b)
+		if err != nil {
+			return
+		}
+		if !bytes.Equal(op.Encode(), b) {
+			t.Fatalf("%x is not canonical", b)
+		}
+		v := &versioned{protocol: 2, limits: highestLimits}
+		v.do(t, kv.Put{Key: []byte("k")})
+		v.do(t, op)
+	})
+}
+
+func TestQuietKeysTakeOnePage(t *testing.T) {
+	v := &versioned{protocol: 2}
+	for range 8 {
+		v.do(t, kv.Put{Key: []byte("busy"), Value: make([]byte, 1<<20)})
+	}
+	last := v.do(t, kv.Put{Key: []byte("quiet")}).Revision
+	reply := v.do(t, kv.KeyChanges{Changes: kv.Changes{To: last}, Keys: kv.Prefix([]byte("q"))}).Reply.(kv.ChangesReply)
+	if len(reply.Events) != 1 || reply.Next.Revision != last+1 {
+		t.Errorf("%d events, then %v", len(reply.Events), reply.Next)
+	}
+}
