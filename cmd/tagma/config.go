@@ -24,7 +24,7 @@ import (
 func (a *app) configCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Explain the parameters of a cluster, or check its directories",
+		Short: "List, set and explain the parameters of a cluster, or check its directories",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return usage("run `tagma config explain` or `tagma config check DIR`", "unknown command %q", "config "+args[0])
@@ -33,7 +33,7 @@ func (a *app) configCmd() *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.explainCmd(), a.configCheckCmd())
+	cmd.AddCommand(a.explainCmd(), a.configCheckCmd(), a.configSetCmd(), a.configLsCmd())
 	return cmd
 }
 

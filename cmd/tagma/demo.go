@@ -242,6 +242,7 @@ func (d *demo) parseByzantine(given []string, nodes int, n quorum.Size) error {
 func (d *demo) run(ctx context.Context) error {
 	collectLess() // the gateway runs here
 	d.warnSmall(foundingSize(d.genesis))
+	d.mentionAddedNodes()
 	exits := make(chan *child, len(d.genesis.Nodes))
 	file, err := d.startAll(exits)
 	if err == nil {

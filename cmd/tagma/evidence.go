@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"encoding/hex"
 	"fmt"
@@ -8,12 +9,15 @@ import (
 	"os"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/health"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -44,19 +48,15 @@ func (a *app) evidenceLsCmd() *cobra.Command {
 items locally, so a replica cannot forge one, and omits items that it cannot fetch.`,
 		Example: `  tagma evidence ls
   tagma evidence ls -w json | jq -r '.evidence[] | select(.class == "signed") | .id'`,
-		Args: args(0, 0, "no arguments"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.with(func(c *client.Client) error {
-				found, err := a.gather(cmd.Context(), c)
-				if err != nil {
-					return err
-				}
-				return a.printEvidence(found)
-			})
-		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
-	return cmd
+	return a.viewCmd(cmd, func(ctx context.Context, v clusterView, _ []string) error {
+		found, err := a.gather(ctx, v)
+		if err != nil {
+			return err
+		}
+		return a.printEvidence(found)
+	})
 }
 
 func (a *app) evidenceShowCmd() *cobra.Command {
@@ -70,28 +70,25 @@ for tagma evidence verify.`,
 		Example: `  tagma evidence show 3f2a
   tagma evidence show 3f2a --out replica-2.evidence`,
 		Args: args(1, 1, "an id"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.with(func(c *client.Client) error {
-				found, err := a.gather(cmd.Context(), c)
-				if err != nil {
-					return err
-				}
-				x, err := pick(found, strings.ToLower(args[0]))
-				if err != nil {
-					return err
-				}
-				if out != "" {
-					if err := os.WriteFile(out, x.Item.Encode(), 0o644); err != nil {
-						return err
-					}
-				}
-				return a.printExhibit(c.Config(), x, out)
-			})
-		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	cmd.Flags().StringVar(&out, "out", "", "write the item to this `file`")
-	return cmd
+	return a.viewCmd(cmd, func(ctx context.Context, v clusterView, args []string) error {
+		found, err := a.gather(ctx, v)
+		if err != nil {
+			return err
+		}
+		x, err := pick(found, strings.ToLower(args[0]))
+		if err != nil {
+			return err
+		}
+		if out != "" {
+			if err := os.WriteFile(out, v.conn.ExportEvidence(x.Roster, x.Item), 0o644); err != nil {
+				return err
+			}
+		}
+		return a.printExhibit(x, out)
+	})
 }
 
 func (a *app) evidenceVerifyCmd() *cobra.Command {
@@ -109,13 +106,13 @@ faulty, and with code 4 otherwise.`,
 			if err != nil {
 				return err
 			}
-			cfg, err := client.ReadConfig(folder)
+			genesis, known, err := clusterdir.ReadKnown(folder)
 			if err != nil {
 				return err
 			}
 			var all []itemText
 			for _, name := range files {
-				t, err := verifyFile(cfg, name)
+				t, err := verifyFile(genesis, known, name)
 				if err != nil {
 					return err
 				}
@@ -129,42 +126,23 @@ faulty, and with code 4 otherwise.`,
 }
 
 // gather asks all replicas. It leaves out what nobody shows, and says so.
-func (a *app) gather(ctx context.Context, c *client.Client) ([]client.Exhibit, error) {
-	probing, cancel := context.WithTimeout(ctx, min(a.timeout, time.Second))
-	probes := c.Probe(probing)
-	cancel()
-	answered := 0
-	for _, p := range probes {
-		if p.Report != nil {
-			answered++
-		}
-	}
-	if answered == 0 {
+func (a *app) gather(ctx context.Context, v clusterView) ([]health.Exhibit, error) {
+	e := health.GatherEvidence(ctx, v.conn, v.Snapshot, a.timeout)
+	if e.Answered == 0 {
 		return nil, &failure{cause: "no replica answers", next: "see `tagma status`"}
 	}
-	if missing := len(probes) - answered; missing > 0 && a.format != "json" {
-		fmt.Fprintf(a.err, "warning: %d of %d replicas do not answer; they may hold more\n", missing, len(probes))
+	if e.Answered < e.Asked {
+		a.notice("warning: %d of %d replicas do not answer; they may hold more", e.Asked-e.Answered, e.Asked)
 	}
-	asking, cancel := context.WithTimeout(ctx, a.timeout)
-	defer cancel()
-	var shown []client.Exhibit
-	hidden := 0
-	for _, x := range c.Evidence(asking, probes) {
-		if x.Item == nil {
-			hidden++
-		} else {
-			shown = append(shown, x)
-		}
+	if e.Withheld > 0 {
+		a.notice("warning: ignoring %d listed items that no replica could supply", e.Withheld)
 	}
-	if hidden > 0 && a.format != "json" {
-		fmt.Fprintf(a.err, "warning: ignoring %d listed items that no replica could supply\n", hidden)
-	}
-	return shown, nil
+	return e.Items, nil
 }
 
 // pick finds the one item whose id begins with the given digits.
-func pick(found []client.Exhibit, digits string) (*client.Exhibit, error) {
-	var hit *client.Exhibit
+func pick(found []health.Exhibit, digits string) (*health.Exhibit, error) {
+	var hit *health.Exhibit
 	for i := range found {
 		if !strings.HasPrefix(hex.EncodeToString(found[i].ID[:]), digits) {
 			continue
@@ -180,7 +158,7 @@ func pick(found []client.Exhibit, digits string) (*client.Exhibit, error) {
 	return hit, nil
 }
 
-func (a *app) printEvidence(found []client.Exhibit) error {
+func (a *app) printEvidence(found []health.Exhibit) error {
 	list := []itemText{}
 	for i := range found {
 		list = append(list, summary(&found[i]))
@@ -193,21 +171,21 @@ func (a *app) printEvidence(found []client.Exhibit) error {
 		return nil
 	}
 	w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "ID\tACCUSED\tKIND\tCLASS\tMESSAGE\tVIEW\tSLOT\tSEEN BY")
+	fmt.Fprintln(w, "ID\tACCUSED\tKIND\tCLASS\tMESSAGE\tVIEW\tSLOT\tSEEN BY\tGROUP")
 	for _, t := range list {
 		view, slot := place(t.Message, t.View, t.Seq)
-		fmt.Fprintf(w, "%.16s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\n", t.ID, t.Accused, t.Kind, t.Class, t.Message, view, slot, numbers(t.Seen))
+		fmt.Fprintf(w, "%.16s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\n", t.ID, t.Accused, t.Kind, t.Class, t.Message, view, slot, numbers(t.Seen), t.Group)
 	}
 	return w.Flush()
 }
 
-func (a *app) printExhibit(cfg *pbft.Config, x *client.Exhibit, out string) error {
+func (a *app) printExhibit(x *health.Exhibit, out string) error {
 	t := summary(x)
-	t.Why, t.Frames = reasons(cfg, x.Item), frames(cfg, x.Item)
+	t.Why, t.Frames = reasons(x.Roster, x.Item), frames(x.Roster, x.Item)
 	if a.format == "json" {
 		return writeJSON(a.out, t)
 	}
-	fmt.Fprintf(a.out, "%s against replica %d, %s, held by replicas %s\n%s\n\n", t.Kind, t.Accused, t.Class, numbers(t.Seen), t.ID)
+	fmt.Fprintf(a.out, "%s against replica %d, %s, held by replicas %s of group %d\n%s\n\n", t.Kind, t.Accused, t.Class, numbers(t.Seen), t.Group, t.ID)
 	for _, f := range t.Frames {
 		fmt.Fprintf(a.out, "  %s\n", f.line())
 	}
@@ -242,29 +220,33 @@ func (a *app) printVerified(all []itemText) error {
 }
 
 // verifyFile judges one file by the members' keys alone.
-func verifyFile(cfg *pbft.Config, name string) (t itemText, err error) {
+func verifyFile(genesis *client.Genesis, known *directory.Copy, name string) (t itemText, err error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return t, err
 	}
 	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, pbft.MaxEvidence+1))
+	r, limit := bufio.NewReader(f), pbft.MaxEvidence
+	if head, _ := r.Peek(64); admin.IsBundle(head) {
+		limit = admin.MaxEvidenceFile
+	}
+	raw, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
 	if err != nil {
 		return t, err
 	}
-	if len(raw) > pbft.MaxEvidence {
-		return itemText{File: name, Problem: "it is larger than the limit of " + size(pbft.MaxEvidence) + " for an evidence file"}, nil
+	if len(raw) > limit {
+		return itemText{File: name, Problem: "it is larger than the limit of " + size(limit) + " for an evidence file"}, nil
 	}
-	e, err := pbft.DecodeEvidence(raw)
+	e, roster, err := admin.OpenEvidence(genesis, known, raw)
 	if err != nil {
-		return itemText{File: name, Problem: "it is not a file that `tagma evidence show --out` wrote, or it is damaged"}, nil
+		return itemText{File: name, Problem: err.Error()}, nil
 	}
-	t = summary(&client.Exhibit{EvidenceRef: e.Ref(), Item: e})
+	t = summary(&health.Exhibit{Exhibit: client.Exhibit{EvidenceRef: e.Ref(), Item: e}, Roster: roster})
 	t.File = name
-	if err := pbft.NewOpener(cfg, auth.Ed25519{}).Verify(e); err != nil {
+	if err := pbft.NewOpener(roster.Config, auth.Ed25519{}).Verify(e); err != nil {
 		t.Proven, t.Problem = false, err.Error()
 		return t, nil
 	}
-	t.Why, t.Frames = reasons(cfg, e), frames(cfg, e)
+	t.Why, t.Frames = reasons(roster, e), frames(roster, e)
 	return t, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/health"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -91,7 +92,8 @@ func TestVerifyNeedsNoCluster(t *testing.T) {
 }
 
 func TestPick(t *testing.T) {
-	found := []client.Exhibit{{EvidenceRef: pbft.EvidenceRef{ID: wire.Digest{0xab, 1}}}, {EvidenceRef: pbft.EvidenceRef{ID: wire.Digest{0xab, 2}}}}
+	found := make([]health.Exhibit, 2)
+	found[0].ID, found[1].ID = wire.Digest{0xab, 1}, wire.Digest{0xab, 2}
 	for digits, want := range map[string]string{"ab01": "", "ab02": "", "ab": "give more digits", "": "several", "cd": "see `tagma evidence ls`"} {
 		x, err := pick(found, digits)
 		if want == "" && (err != nil || hex.EncodeToString(x.ID[:2]) != digits) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {

@@ -6,7 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/health"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -16,7 +17,7 @@ import (
 type itemText struct {
 	File    string      `json:"file,omitempty"`
 	ID      string      `json:"id"`
-	Accused int         `json:"accused"`
+	Accused int         `json:"accused"` // a node ID
 	Kind    string      `json:"kind"`
 	Class   string      `json:"class"` // signed or witnessed
 	Proven  bool        `json:"proven"`
@@ -24,6 +25,7 @@ type itemText struct {
 	Message string      `json:"message"`           // kind of the accused's message
 	View    uint64      `json:"view"`
 	Seq     uint64      `json:"seq"`
+	Group   uint64      `json:"group"`
 	Seen    []int       `json:"seen,omitempty"` // replicas that hold it
 	Frames  []frameText `json:"frames,omitempty"`
 	Why     []string    `json:"why,omitempty"`
@@ -72,10 +74,13 @@ func place(message string, view, seq uint64) (string, string) {
 	return "-", "-"
 }
 
-func summary(x *client.Exhibit) itemText {
+func summary(x *health.Exhibit) itemText {
 	view, seq := x.Item.Place()
-	t := itemText{ID: hex.EncodeToString(x.ID[:]), Accused: x.Culprit, Kind: x.Charge.String(), Class: "witnessed", Proven: x.Proven(),
-		Message: pbft.Kind(x.Item.Frames[0].Kind).String(), View: uint64(view), Seq: uint64(seq), Seen: x.Seen}
+	t := itemText{ID: hex.EncodeToString(x.ID[:]), Accused: x.Roster.Node(x.Culprit), Kind: x.Charge.String(), Class: "witnessed", Proven: x.Proven(),
+		Message: pbft.Kind(x.Item.Frames[0].Kind).String(), View: uint64(view), Seq: uint64(seq), Group: x.Roster.Config.Group}
+	for _, seat := range x.Seen {
+		t.Seen = append(t.Seen, x.Roster.Node(seat))
+	}
 	if x.Charge.Signed() {
 		t.Class = "signed"
 	}
@@ -83,10 +88,10 @@ func summary(x *client.Exhibit) itemText {
 }
 
 // reasons is why an item convicts.
-func reasons(cfg *pbft.Config, e *pbft.Evidence) []string {
-	f := e.Frames[0]
-	kind, q := pbft.Kind(f.Kind), cfg.Size().Quorum()
-	onlyKey := fmt.Sprintf("Only the holder of replica %d's private key can have signed this.", e.Culprit)
+func reasons(r admin.Roster, e *pbft.Evidence) []string {
+	f, accused := e.Frames[0], r.Node(e.Culprit)
+	kind, q := pbft.Kind(f.Kind), r.Config.Size().Quorum()
+	onlyKey := fmt.Sprintf("Only the holder of replica %d's private key can have signed this.", accused)
 	switch e.Charge {
 	case pbft.ChargeEquivocation:
 		once := "for a view and slot"
@@ -96,38 +101,35 @@ func reasons(cfg *pbft.Config, e *pbft.Evidence) []string {
 		case pbft.KindViewChange, pbft.KindNewView:
 			once = "for a view"
 		}
-		return []string{fmt.Sprintf("Replica %d signed two different %ss %s.", e.Culprit, kind, once),
+		return []string{fmt.Sprintf("Replica %d signed two different %ss %s.", accused, kind, once),
 			"A correct replica signs one, and after a restart sends that one again unchanged.", onlyKey}
 	case pbft.ChargeDiverged:
-		return []string{fmt.Sprintf("Replica %d signed a state that %d others, a quorum, contradict for the same slot.", e.Culprit, q),
+		return []string{fmt.Sprintf("Replica %d signed a state that %d others, a quorum, contradict for the same slot.", accused, q),
 			"Most replicas in a quorum are correct, and correct replicas have the same state after each slot.", onlyKey}
 	case pbft.ChargeInvalid:
-		return []string{fmt.Sprintf("Replica %d signed a %s whose body, or a certificate in it, is invalid.", e.Culprit, kind),
+		return []string{fmt.Sprintf("Replica %d signed a %s whose body, or a certificate in it, is invalid.", accused, kind),
 			"A correct replica verifies every signature that it includes, and sends only messages that its role allows.", onlyKey}
 	case pbft.ChargeNewView:
-		return []string{fmt.Sprintf("Replica %d signed a new-view that does not follow from the view-changes that it names.", e.Culprit),
+		return []string{fmt.Sprintf("Replica %d signed a new-view that does not follow from the view-changes that it names.", accused),
 			fmt.Sprintf("A correct primary cites its own view-change and %d others for that view, and derives its proposals from them.", q-1), onlyKey}
 	case pbft.ChargeBatch:
-		return []string{fmt.Sprintf("Replica %d proposed a batch that no correct replica prepares:", e.Culprit),
+		return []string{fmt.Sprintf("Replica %d proposed a batch that no correct replica prepares:", accused),
 			"it contains an invalid message or exceeds the batch size limit.", onlyKey}
 	}
-	return []string{fmt.Sprintf("The reporting replicas received this message from replica %d, and no correct replica sends it.", e.Culprit),
+	return []string{fmt.Sprintf("The reporting replicas received this message from replica %d, and no correct replica sends it.", accused),
 		"Others cannot verify its origin. Trust it once f+1 replicas report such items, since at least one of them is correct."}
 }
 
 // maxFrameTexts is how many messages of an item are described.
 const maxFrameTexts = 16
 
-func frames(cfg *pbft.Config, e *pbft.Evidence) (out []frameText) {
+func frames(r admin.Roster, e *pbft.Evidence) (out []frameText) {
 	for _, f := range e.Frames[:min(len(e.Frames), maxFrameTexts)] {
 		one := pbft.Evidence{Frames: []*wire.Frame{f}}
 		view, seq := one.Place()
 		d := f.Digest()
-		t := frameText{Message: pbft.Kind(f.Kind).String(), Author: int(f.Author), View: uint64(view), Seq: uint64(seq),
-			Says: says(cfg, f), Digest: hex.EncodeToString(d[:]), Bytes: len(f.Raw())}
-		if f.Author == wire.NoAuthor {
-			t.Author = -1
-		}
+		t := frameText{Message: pbft.Kind(f.Kind).String(), Author: r.Node(int(f.Author)), View: uint64(view), Seq: uint64(seq),
+			Says: says(r.Config, f), Digest: hex.EncodeToString(d[:]), Bytes: len(f.Raw())}
 		out = append(out, t)
 	}
 	return out

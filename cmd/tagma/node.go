@@ -6,259 +6,154 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
-	"text/tabwriter"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/health"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 )
 
+// maxNodeArgs bounds the nodes that one command names.
+const maxNodeArgs = 1024
+
 func (a *app) nodeCmd() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:     "node",
-		Aliases: []string{"member"}, // as etcdctl
-		Short:   "List the nodes of a cluster, and replace one",
-		Args:    args(0, 0, "a command: ls or replace"),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	ls := &cobra.Command{
+		Use:   "ls",
+		Short: "List the nodes",
+		Long: `Ls lists each node with its state, the number of its groups, and the share of the
+hash space that they own. The epoch is the membership version of group 0.`,
+		Example: "  tagma node ls\n  tagma node ls -w json",
 	}
-	cmd.AddCommand(a.nodeLsCmd(), a.nodeReplaceCmd())
+	a.clusterFlags(ls, client.DefaultTimeout)
+	var undo bool
+	drain := a.changeCmd(forcible(&cobra.Command{
+		Use:   "drain ID...",
+		Short: "Move all replicas off nodes, and keep them registered",
+		Long: `Drain copies each replica of the nodes to another node before it gives up the old
+one. Keep the nodes running until that is complete. Drain refuses to leave fewer
+active nodes than a group has replicas.`,
+		Example: "  tagma node drain 4 5 --wait\n  tagma node drain 4 --undo",
+		Args:    args(1, maxNodeArgs, "node IDs"),
+	}), func(_ *change, given []string) (directory.Command, error) {
+		ids, err := parseNodeIDs(given)
+		if undo {
+			return &directory.SetNodeState{Nodes: ids, State: directory.Active}, err
+		}
+		return &directory.SetNodeState{Nodes: ids, State: directory.Draining}, err
+	})
+	drain.Flags().BoolVar(&undo, "undo", false, "let the nodes hold replicas again")
+	remove := a.changeCmd(forcible(&cobra.Command{
+		Use:     "remove ID...",
+		Short:   "Drain nodes, then remove them and retire their keys",
+		Example: "  tagma node remove 4 5 --wait",
+		Args:    args(1, maxNodeArgs, "node IDs"),
+	}), func(_ *change, given []string) (directory.Command, error) {
+		ids, err := parseNodeIDs(given)
+		return &directory.SetNodeState{Nodes: ids, State: directory.Leaving}, err
+	})
+	cmd := groupCmd("node", "Add, drain, remove, replace and list nodes")
+	cmd.Aliases = []string{"member"} // as etcdctl
+	cmd.AddCommand(a.viewCmd(ls, a.listNodes), a.nodeAddCmd(), drain, remove, a.nodeReplaceCmd())
 	return cmd
 }
 
-// nodeEntry is a line of `node ls -w json`.
-type nodeEntry struct {
-	ID      int    `json:"id"`
-	Address string `json:"address"`
-	Zone    string `json:"zone"`
-	Key     string `json:"key"`
-}
-
-func (a *app) nodeLsCmd() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List the current members",
-		Long: `Ls lists the members of the latest epoch (membership version). The genesis defines
-the first epoch, and a quorum of each epoch certifies the next.`,
-		Example: `  tagma node ls
-  tagma node ls -w json`,
-		Args: args(0, 0, "no arguments"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.with(func(c *client.Client) error {
-				ctx, cancel := context.WithTimeout(cmd.Context(), a.timeout)
-				defer cancel()
-				answers := c.Probe(ctx) // whoever is in a later epoch says so
-				if !slices.ContainsFunc(answers, func(p client.Probe) bool { return p.Report != nil }) {
-					fmt.Fprintln(a.err, "no node answers: these are the members last recorded in this client directory")
-				}
-				m := c.Members()
-				list := make([]nodeEntry, len(m.Nodes))
-				for id, n := range m.Nodes {
-					list[id] = nodeEntry{id, n.Address, n.Zone, n.Key.String()}
-				}
-				if a.format == "json" {
-					return writeJSON(a.out, map[string]any{"format": 1, "epoch": m.Epoch, "nodes": list})
-				}
-				fmt.Fprintf(a.out, "epoch %d\n", m.Epoch)
-				w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
-				fmt.Fprintln(w, "NODE\tADDRESS\tZONE\tKEY")
-				for _, n := range list {
-					fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", n.ID, n.Address, n.Zone, n.Key)
-				}
-				return w.Flush()
-			})
-		},
+func parseNodeIDs(given []string) (ids []int, err error) {
+	for _, text := range given {
+		id, err := parseNumber("node ID", text)
+		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, id)
 	}
-	a.clusterFlags(cmd, client.DefaultTimeout)
-	return cmd
+	slices.Sort(ids)
+	return slices.Compact(ids), nil
 }
 
-func (a *app) nodeReplaceCmd() *cobra.Command {
-	var out, operator, address, zone string
-	var force bool
-	cmd := &cobra.Command{
-		Use:   "replace ID",
-		Short: "Replace a lost or untrusted node with a new one",
-		Long: `Replace creates a node directory with a new key and makes that key member ID of the
-group. The old node stops permanently if it still runs. The new node fetches the
-state from the others; until then it counts as one of the f nodes that may fail.
+func (a *app) listNodes(_ context.Context, v clusterView, _ []string) error {
+	nodes, epoch := health.Nodes(v.Snapshot), max(v.Groups[0].Seats.Members.Epoch, v.conn.Group(0).Members().Epoch)
+	var text listing
+	text.line("epoch %d\nNODE\tADDRESS\tZONE\tKEY\tORGANISATION\tSTATE\tGROUPS\tSHARE", epoch)
+	for _, n := range nodes {
+		text.line("%d\t%s\t%s\t%s\t%s\t%s\t%d\t%.1f%%", n.ID, n.Address, n.Zone, n.Key, n.Organisation, nodeState(n), len(n.Groups), 100*n.Share)
+	}
+	return a.printListing(&text, map[string]any{"format": 1, "epoch": epoch, "nodes": nodes})
+}
 
-Replace refuses to proceed unless the other nodes form a healthy quorum. With
---force it proceeds, and the cluster may be unavailable until the new node runs.
-
-It needs the operator directory from tagma init. A node that has lost its data but
-still has its key needs no replacement if the cluster allows key rotation
-(tagma init --renewal): start it, and it rejoins by itself.`,
-		Example: `  tagma node replace 2                                  # same address: the same host with a new disk
-  tagma node replace 2 --address new.example.org:7400 --out node-2-new`,
-		Args: args(1, 1, "a node ID"),
-		RunE: func(cmd *cobra.Command, given []string) error {
-			id, err := strconv.Atoi(given[0])
-			if err != nil || id < 0 {
-				return usage("give the number that `tagma status` shows", "%q is not a node ID", given[0])
+func (a *app) nodeAddCmd() *cobra.Command {
+	var addresses, dirs []string
+	var labels directory.Identity
+	var x directory.AddNodes
+	cmd := a.changeCmd(forcible(&cobra.Command{
+		Use:   "add (PART... | --address HOST:PORT ...)",
+		Short: "Add nodes, over which the data then spreads",
+		Long: `Add registers the public parts that tagma keygen node wrote. With --address it
+creates the keys and node directories here instead. Start the nodes, and the
+cluster gives them replicas. Adding several at once copies less data.`,
+		Example: `  tagma node add e.txt f.txt g.txt h.txt --wait
+  tagma node add --address e.example.org:7400 --zone east --out node-e`,
+		Args: args(0, maxNodeArgs, "public parts"),
+	}), func(c *change, paths []string) (directory.Command, error) {
+		switch {
+		case (len(paths) == 0) == (len(addresses) == 0):
+			return nil, usage("give one of them", "either public parts or --address is required")
+		case len(paths) > 0 && labels != directory.Identity{}:
+			return nil, usage("leave them out", "a public part has its own zone and organisation")
+		case len(dirs) > 0 && len(dirs) != len(addresses):
+			return nil, usage("give one --out for each --address, or none", "there are %d addresses and %d directories", len(addresses), len(dirs))
+		}
+		for _, path := range paths {
+			p, err := clusterdir.ReadPartOf(directory.NodeKey, path)
+			if err != nil {
+				return nil, err
 			}
-			a.keyspace = string(pbft.ClusterKeyspace)
-			return a.with(func(c *client.Client) error {
-				by, err := a.operatorSigner(c, operator)
-				if err != nil {
-					return err
-				}
-				return a.replaceNode(cmd.Context(), c, id, by, placement.Node{Address: address, Zone: zone}, out, force)
-			})
-		},
-	}
-	a.clusterFlags(cmd, 30*time.Second)
+			x.Nodes = append(x.Nodes, p.Identity)
+		}
+		for i, address := range addresses {
+			labels.Address = address
+			n, err := c.localNode(cmp.Or(inTurn(dirs, i), filepath.Join(a.dir, nodeFolder(c.before.Head.NextNode+i))), -1, labels)
+			if err != nil {
+				return nil, err
+			}
+			x.Nodes = append(x.Nodes, n)
+		}
+		return &x, nil
+	})
 	f := cmd.Flags()
-	f.StringVar(&operator, "operator", "", "`directory` with the operator key (default: operator in --dir)")
-	f.StringVar(&out, "out", "", "new `directory` for the node (default: node-ID-EPOCH in --dir)")
-	f.StringVar(&address, "address", "", "`HOST:PORT` of the new node (default: that of the old one)")
-	f.StringVar(&zone, "zone", "", "`zone` of the new node (default: that of the old one)")
-	f.BoolVar(&force, "force", false, "skip the quorum and address checks")
+	f.StringArrayVar(&addresses, "address", nil, "`HOST:PORT` of a node to create here; may be repeated")
+	f.StringArrayVar(&dirs, "out", nil, "new `directory` for each --address (default: node-ID in --dir)")
+	f.StringVar(&labels.Zone, "zone", "", "`zone` of the nodes created here")
+	f.StringVar(&labels.Organisation, "organisation", "", "`name` of the organisation that runs the nodes created here")
+	f.BoolVar(&x.Eligible, "eligible", true, "let the nodes join group 0, which keeps the directory")
 	return cmd
 }
 
-// successor completes what is said of a new node from the old one in its place, and
-// refuses what the others could not reach: it would count as lost from the start.
-func successor(old *placement.Configuration, id int, n placement.Node) (placement.Node, error) {
-	if id >= len(old.Nodes) {
-		return n, usage("give the number that `tagma status` shows", "there are nodes 0 to %d, no node %d", len(old.Nodes)-1, id)
-	}
-	if n.Address == "" {
-		n.Address = old.Nodes[id].Address
-	}
-	if n.Zone == "" {
-		n.Zone = old.Nodes[id].Zone
-	}
-	if err := errors.Join(client.CheckAddress(n.Address), client.CheckZone(n.Zone)); err != nil {
+// localNode gives n a new key, and arranges for its directory to be created. With the
+// id -1, the node learns its ID from the cluster.
+func (c *change) localNode(dir string, id int, n directory.Identity) (directory.Identity, error) {
+	if err := (&clusterdir.Part{Role: directory.NodeKey, Identity: n}).Check(); err != nil {
 		return n, usage("write --address HOST:PORT", "%v", err)
 	}
-	for other := range old.Nodes {
-		if other != id && old.Nodes[other].Address == n.Address {
-			return n, usage("give the address of the new one", "node %d is at %s", other, n.Address)
-		}
-	}
-	return n, nil
-}
-
-// checkReachable refuses a new address that means "this host" to whoever dials it,
-// if the other nodes are elsewhere or one of them has that port.
-func checkReachable(old *placement.Configuration, id int, address string) error {
-	if !isLocal(address) || address == old.Nodes[id].Address {
-		return nil
-	}
-	const next = "give the address at which the other nodes reach the new one, or use --force"
-	for other, n := range old.Nodes {
-		switch {
-		case other == id:
-		case !isLocal(n.Address):
-			return usage(next, "node %d at %s cannot reach the local address %s", other, n.Address, address)
-		case sameLocalHost(address, n.Address):
-			return usage(next, "%s is the address of node %d (%s)", address, other, n.Address)
-		}
-	}
-	return nil
-}
-
-// isLocal reports whether an address is a loopback or wildcard one.
-func isLocal(address string) bool {
-	host, _, err := net.SplitHostPort(address)
-	ip := net.ParseIP(host)
-	return err == nil && (host == "localhost" || ip.IsLoopback() || ip.IsUnspecified())
-}
-
-// sameLocalHost reports whether two local addresses are spellings of one.
-func sameLocalHost(a, b string) bool {
-	canonical := strings.NewReplacer("localhost:", "127.0.0.1:", "0.0.0.0:", "127.0.0.1:", "[::]:", "127.0.0.1:")
-	return canonical.Replace(a) == canonical.Replace(b)
-}
-
-// checkQuorumWithout refuses to take node id out unless the others are a quorum.
-// A slow replica counts while it lags by at most maxLag slots.
-func checkQuorumWithout(g health.Group, id int, maxLag uint64) error {
-	healthy, details := 0, ""
-	for _, r := range g.Replicas {
-		switch {
-		case r.ID == id:
-		case r.Verdict == health.OK, r.Verdict == health.Slow && r.Lag <= maxLag:
-			healthy++
-		default:
-			details += fmt.Sprintf(", node %d is %s", r.ID, r.Verdict)
-		}
-	}
-	if healthy >= g.Quorum {
-		return nil
-	}
-	return &failure{cause: fmt.Sprintf("replacing node %d would lose the quorum: %d other nodes are healthy and %d are needed%s", id, healthy, g.Quorum, details),
-		next: "start or replace the unhealthy nodes first (see `tagma status`), or use --force and accept an outage until the new node runs"}
-}
-
-// notReplaced says what a failed change means for the folder that was made: as long
-// as the group may still take its key in, nobody else has it.
-func notReplaced(id int, out string, err error) error {
-	if client.Unknown(err) {
-		return &failure{cause: fmt.Sprintf("whether node %d was replaced is not known: %v", id, err),
-			next: "keep " + out + " and look at `tagma node ls`: if it shows the new key, start that directory; if not, try again with another --out", err: err}
-	}
-	return &failure{cause: fmt.Sprintf("node %d was not replaced: %v", id, err), next: "delete " + out + " and try again", err: err}
-}
-
-// replaceNode makes the folder and changes the members. n holds what differs
-// from the old node.
-func (a *app) replaceNode(ctx context.Context, c *client.Client, id int, by auth.Signer, n placement.Node, out string, force bool) error {
-	machine, err := a.clusterMachine(ctx, c)
+	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
-		return err
+		return n, err
 	}
-	old := c.Members() // before the survey: if the members change meanwhile, the group refuses
-	var group health.Group
-	if !force {
-		group = health.Survey(ctx, c, min(a.timeout, client.DefaultTimeout)).Groups[0]
-	}
-	ctx, cancel := context.WithTimeout(ctx, a.timeout)
-	defer cancel()
-	n, err = successor(old, id, n)
-	if err != nil {
-		return err
-	}
-	if !force {
-		if err := cmp.Or(checkReachable(old, id, n.Address), checkQuorumWithout(group, id, uint64(c.Config().Params.Window))); err != nil {
+	n.Key, c.report.Dirs = auth.NewSigner(key).Public(), append(c.report.Dirs, dir)
+	c.create = append(c.create, func(ctx context.Context) error {
+		machine, err := c.clusterMachine(ctx)
+		if err != nil {
 			return err
 		}
-	}
-	if out == "" {
-		out = filepath.Join(a.dir, fmt.Sprintf("%s-%d", nodeFolder(id), old.Epoch+1))
-	}
-	_, private, err := ed25519.GenerateKey(nil)
-	if err != nil {
-		return err
-	}
-	n.Key = auth.NewSigner(private).Public()
-	if err := node.Create(out, c.Genesis(), id, private); err != nil {
-		return err
-	}
-	if err := client.WriteEpochs(out, c.Closings()); err != nil { // the others may all have new keys since the genesis
-		return err
-	}
-	if err := errors.Join(machine.Write(out), requireActiveVersion(ctx, c, out)); err != nil {
-		return err
-	}
-	if err := c.Change(ctx, old.Replace(id, n), by, nil); err != nil {
-		return notReplaced(id, out, err)
-	}
-	if a.format == "json" {
-		return writeJSON(a.out, map[string]any{"format": 1, "epoch": old.Epoch + 1, "node": id, "dir": out, "address": n.Address})
-	}
-	fmt.Fprintf(a.out, "epoch %d: node %d at %s is replaced; copy %s to its host and %s\n", old.Epoch+1, id, n.Address, out, startAdvice(machine, out))
-	return nil
+		if err := node.Create(dir, c.conn.Genesis(), id, key); err != nil {
+			return err
+		}
+		c.notes = append(c.notes, fmt.Sprintf("copy %s to the host of %s and %s", dir, n.Address, startAdvice(machine, dir)))
+		return errors.Join(c.conn.SaveHistory(dir), machine.Write(dir), requireActiveVersion(ctx, c.conn.Group(0), dir))
+	})
+	return n, nil
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -121,10 +123,20 @@ func TestNodeRenewsItself(t *testing.T) {
 	c.becomes("ok ok ok ok", exitDone)
 }
 
+// checkedSuccessor replaces one of two nodes, of which the second is at the address other.
+func checkedSuccessor(other string, id int, n placement.Node) (placement.Node, error) {
+	old := []*directory.Node{{}, {ID: 1}}
+	old[0].Address, old[0].Zone, old[1].Address = "a:7400", "east", other
+	next, err := successor(&directory.Snapshot{Nodes: old}, id, directory.Identity{Node: n})
+	if err != nil {
+		return n, err
+	}
+	return next.Node, admin.CheckAddresses(old, []*directory.Node{{Identity: next}, old[1]}, false)
+}
+
 // A slip of the operator's hand makes no member that nobody can reach.
 func TestSuccessor(t *testing.T) {
-	old := &placement.Configuration{Nodes: []placement.Node{{Address: "a:7400", Zone: "east"}, {Address: "b:7400"}}}
-	if n, err := successor(old, 0, placement.Node{}); err != nil || n != old.Nodes[0] {
+	if n, err := checkedSuccessor("b:7400", 0, placement.Node{}); err != nil || n != (placement.Node{Address: "a:7400", Zone: "east"}) {
 		t.Errorf("the same host again: %+v, %v", n, err)
 	}
 	for name, n := range map[string]placement.Node{
@@ -132,11 +144,11 @@ func TestSuccessor(t *testing.T) {
 		"another's address":     {Address: "b:7400"},
 		"a zone of two lines":   {Address: "c:7400", Zone: "west\neast"},
 	} {
-		if _, err := successor(old, 0, n); err == nil {
+		if _, err := checkedSuccessor("b:7400", 0, n); err == nil {
 			t.Errorf("%s is accepted", name)
 		}
 	}
-	if _, err := successor(old, 2, placement.Node{}); err == nil {
+	if _, err := checkedSuccessor("b:7400", 2, placement.Node{}); err == nil {
 		t.Error("a node that there is not is replaced")
 	}
 }
@@ -144,7 +156,7 @@ func TestSuccessor(t *testing.T) {
 // While it is open whether the group takes a key in, nobody is told to delete it.
 func TestKeyOfAnOpenChangeIsKept(t *testing.T) {
 	for _, outcome := range []pbft.Outcome{pbft.OutcomeNotDone, pbft.OutcomeUnknown} {
-		_, _, cause, next := explain(notReplaced(2, "new", &client.Error{Outcome: outcome, Cause: "why"}))
+		_, _, cause, next := explain(notSubmitted([]string{"new"}, &client.Error{Outcome: outcome, Cause: "why"}))
 		open := outcome == pbft.OutcomeUnknown
 		if strings.Contains(next, "delete") == open || strings.Contains(cause, "not known") != open {
 			t.Errorf("unknown %v: %s; %s", open, cause, next)

@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/health"
 	"github.com/tagma-db/tagma/placement"
 )
 
@@ -41,15 +40,6 @@ func TestReplaceKeepsTheQuorum(t *testing.T) {
 	c.ok("", "node", "replace", "1", "--force")
 }
 
-func TestReplaceCountsOnlyHealthyNodes(t *testing.T) {
-	for verdict, counts := range map[string]bool{health.OK: true, health.Slow: true, health.Lying: false, health.Silent: false, health.Repairing: false} {
-		g := health.Group{Quorum: 3, Replicas: []health.Replica{{Verdict: health.OK}, {ID: 1, Verdict: health.OK}, {ID: 2, Verdict: health.OK}, {ID: 3, Verdict: verdict}}}
-		if other, itself := checkQuorumWithout(g, 0, 8), checkQuorumWithout(g, 3, 8); (other == nil) != counts || itself != nil {
-			t.Errorf("node 3 is %s: replacing node 0: %v; node 3: %v", verdict, other, itself)
-		}
-	}
-}
-
 func TestReplaceRefusesUnreachableAddresses(t *testing.T) {
 	for _, c := range []struct {
 		other, address string
@@ -61,8 +51,7 @@ func TestReplaceRefusesUnreachableAddresses(t *testing.T) {
 		{"127.0.0.1:7401", "localhost:7401", false},
 		{"127.0.0.1:7401", "127.0.0.2:7401", true},
 	} {
-		old := &placement.Configuration{Nodes: []placement.Node{{Address: "a:7400"}, {Address: c.other}}}
-		if err := checkReachable(old, 0, c.address); (err == nil) != c.ok {
+		if _, err := checkedSuccessor(c.other, 0, placement.Node{Address: c.address}); (err == nil) != c.ok {
 			t.Errorf("%s next to %s: %v", c.address, c.other, err)
 		}
 	}

@@ -246,8 +246,8 @@ Exit codes:
 	}
 	root.PersistentFlags().StringVarP(&a.format, "write-out", "w", "simple", "output `format`: simple, json, table or fields")
 	addSection(root, "Key-value", a.putCmd(), a.getCmd(), a.delCmd(), a.txnCmd(), a.watchCmd(), a.compactionCmd(), a.defragCmd(), a.leaseCmd(), a.lockCmd(), a.electCmd())
-	addSection(root, "Cluster", a.demoCmd(), a.planCmd(), a.initCmd(), a.startCmd(), a.gatewayCmd(), a.statusCmd(), a.nodeCmd(), a.upgradeCmd(), a.configCmd(), a.evidenceCmd())
-	addSection(root, "Governance", a.keygenCmd(), a.adoptCmd())
+	addSection(root, "Cluster", a.demoCmd(), a.planCmd(), a.initCmd(), a.startCmd(), a.gatewayCmd(), a.statusCmd(), a.nodeCmd(), a.groupsCmd(), a.keyspaceCmd(), a.upgradeCmd(), a.configCmd(), a.evidenceCmd())
+	addSection(root, "Governance", a.keygenCmd(), a.adoptCmd(), a.proposalCmd(), a.operatorCmd(), a.clientCmd())
 	addSection(root, "Authentication", a.authCmd(), a.userCmd(), a.roleCmd())
 	addSection(root, "Backup and migration", a.loadCmd(), a.dumpCmd(), a.importCmd(), a.snapshotCmd(), a.backupCmd(), a.verifyCmd(), a.restoreCmd(), a.recoverCmd())
 	addSection(root, "Testing", a.benchCmd(), a.checkCmd(), a.simCmd())
@@ -282,7 +282,7 @@ func prints(cmd *cobra.Command, format string) bool {
 		return true
 	case "watch", "compaction", "lease", "lock", "elect", "auth", "user", "role", "snapshot", "restore", "import":
 		return format == "fields"
-	case "status", "node", "upgrade", "evidence", "config", "recover":
+	case "status", "node", "group", "keyspace", "client", "operator", "upgrade", "evidence", "config", "recover":
 		return format == "table" // and no other without json
 	}
 	return false

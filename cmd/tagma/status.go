@@ -1,81 +1,159 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"fmt"
-	"text/tabwriter"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/health"
-	"github.com/tagma-db/tagma/placement"
 )
 
 // statusReport is what status prints with -w json.
 type statusReport = health.Report
 
+// statusRows bounds each list in the summary of several groups.
+const statusRows = 16
+
 func (a *app) statusCmd() *cobra.Command {
+	var all bool
+	var only uint64
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the health of each replica",
-		Long: `Status asks every replica to execute two reads and to report what it sees,
+		Long: `Status asks every replica to execute two operations and to report what it sees,
 compares all answers, and checks the evidence in the reports against the
-members' keys. It knows nothing else of the cluster. Exit code 4 means that a
-replica is not ok.
+members' keys. Exit code 4 means that a replica is not ok.
 
 Verdicts: ok; slow; silent (connected, not responding); down (no connection, or
 its WAL is corrupt); lying (with evidence); repairing (fetching the state from
 other replicas); unknown (the group as a whole does not answer).
 
+With several groups, status prints a summary with the worst groups first. JSON
+output always has every group. Replicas are named by the IDs of their nodes.
+
 SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`,
 		Example: `  tagma status
-  tagma status -w json | jq '.groups[0].replicas[] | select(.verdict != "ok")'`,
-		Args: args(0, 0, "no arguments"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.with(func(c *client.Client) error {
-				s, err := a.surveyCluster(cmd.Context(), c)
-				if err != nil {
-					return err
-				}
-				if err := a.printStatus(c.Genesis(), c.Members(), s); err != nil {
-					return err
-				}
-				for _, g := range s.Groups {
-					if !g.Healthy {
-						return errBad
-					}
-				}
-				return nil
-			})
-		},
+  tagma status --group 3
+  tagma status -w json | jq '.groups[].replicas[] | select(.verdict != "ok")'`,
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
-	return cmd
-}
-
-func (a *app) printStatus(genesis *client.Genesis, m *placement.Configuration, s statusReport) error {
-	if a.format == "json" {
-		return writeJSON(a.out, s)
-	}
-	fmt.Fprintf(a.out, "cluster %q %s, epoch %d\n", genesis.Name, genesis.ID(), s.Epoch)
-	for _, g := range s.Groups {
-		state := "healthy"
-		if !g.Healthy {
-			state = "NOT HEALTHY"
+	cmd.Flags().BoolVar(&all, "all", false, "list every replica of every group")
+	cmd.Flags().Uint64Var(&only, "group", 0, "examine only the group with this `ID`")
+	return a.viewCmd(cmd, func(ctx context.Context, v clusterView, _ []string) error {
+		groups := v.LiveGroups()
+		if cmd.Flags().Changed("group") {
+			if groups = []*directory.Group{v.Group(only)}; groups[0] == nil {
+				return usage("see `tagma group ls`", "there is no group %d", only)
+			}
 		}
-		fmt.Fprintf(a.out, "group %d: %s; n %d, f %d, view %d, primary %d, stable %d, executed %d; can lose %d more; protocol %s\n",
-			g.Group, state, g.N, g.F, g.View, g.Primary, g.Stable, g.Executed, g.CanLose, versionText(g.Protocol))
-		w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
-		fmt.Fprintln(w, "REPLICA\tADDRESS\tROLE\tVERDICT\tLAG\tKEY SINCE\tSUPPORTS\tREASON")
-		for _, r := range g.Replicas {
-			fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%d\t%.10s\t%s\t%s\n", r.ID, m.Nodes[r.ID].Address, r.Role, r.Verdict, r.Lag, r.KeySince, versionText(r.Supported), r.Reason)
-		}
-		if err := w.Flush(); err != nil {
+		s := health.SurveyOf(ctx, v.conn, v.Snapshot, groups, a.timeout)
+		if err := a.printListing(statusText(v.conn.Genesis(), s, all), s); err != nil || s.Healthy {
 			return err
 		}
-		if g.Advice != "" {
-			fmt.Fprintln(a.out, "next:", g.Advice)
+		return errBad
+	})
+}
+
+func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
+	text := new(listing)
+	text.line("cluster %q %s, epoch %d", genesis.Name, genesis.ID(), s.Epoch)
+	if all || len(s.Groups) == 1 {
+		for _, g := range s.Groups {
+			describeGroup(text, g)
+		}
+	} else {
+		summarizeGroups(text, s)
+	}
+	var nodes, moves []string
+	for _, n := range s.Nodes {
+		if n.State != directory.Active.String() || n.Down && len(n.Groups) == 0 {
+			nodes = append(nodes, fmt.Sprintf("node %d at %s is %s, with replicas in %d groups", n.ID, n.Address, nodeState(n), len(n.Groups)))
 		}
 	}
-	return nil
+	for _, m := range s.Moves {
+		moves = append(moves, m.String())
+	}
+	text.abridged(nodes, "nodes; see `tagma node ls`")
+	text.abridged(moves, "moves; see `tagma group ls`")
+	return text
+}
+
+func nodeState(n health.Node) string {
+	if n.Down {
+		return n.State + " (down)"
+	}
+	return n.State
+}
+
+// abridged adds the first statusRows lines, and counts the rest.
+func (l *listing) abridged(lines []string, rest string) {
+	for _, line := range lines[:min(len(lines), statusRows)] {
+		l.line("%s", line)
+	}
+	if len(lines) > statusRows {
+		l.line("... and %d more %s", len(lines)-statusRows, rest)
+	}
+}
+
+func groupState(g health.Group) string {
+	if g.Healthy {
+		return "healthy"
+	}
+	return "NOT HEALTHY"
+}
+
+func describeGroup(text *listing, g health.Group) {
+	text.line("group %d: %s; n %d, f %d, view %d, primary %d, stable %d, executed %d; can lose %d more; protocol %s",
+		g.Group, groupState(g), g.N, g.F, g.View, g.Primary, g.Stable, g.Executed, g.CanLose, versionText(g.Protocol))
+	text.line("REPLICA\tADDRESS\tROLE\tVERDICT\tLAG\tKEY SINCE\tSUPPORTS\tREASON")
+	for _, r := range g.Replicas {
+		text.line("%d\t%s\t%s\t%s\t%d\t%.10s\t%s\t%s", r.ID, r.Address, r.Role, r.Verdict, r.Lag, r.KeySince, versionText(r.Supported), r.Reason)
+	}
+	if len(g.Changes) > 0 {
+		text.line("under way: %s", strings.Join(g.Changes, "; "))
+	}
+	if g.Advice != "" {
+		text.line("next: %s", g.Advice)
+	}
+}
+
+// summarizeGroups prints a line for each group, and one for each node with a problem.
+func summarizeGroups(text *listing, s statusReport) {
+	groups := slices.SortedStableFunc(slices.Values(s.Groups), func(a, b health.Group) int {
+		return cmp.Or(len(b.Faulty())-len(a.Faulty()), len(b.Changes)-len(a.Changes))
+	})
+	var rows, nodes []string
+	healthy, problems := 0, map[int][]health.Replica{}
+	for _, g := range groups {
+		var ids []int
+		for _, r := range g.Replicas {
+			ids = append(ids, r.ID)
+		}
+		for _, r := range g.Faulty() {
+			if r.Verdict != health.Unknown {
+				problems[r.ID] = append(problems[r.ID], r)
+			}
+		}
+		if g.Healthy {
+			healthy++
+		}
+		rows = append(rows, fmt.Sprintf("%d\t%s\t%s\t%d\t%d\t%.1f%%\t%s", g.Group, groupState(g), numbers(ids), g.Primary, g.CanLose, 100*g.Share, cmp.Or(strings.Join(g.Changes, "; "), "-")))
+	}
+	for _, id := range slices.Sorted(maps.Keys(problems)) {
+		r := problems[id][max(0, slices.IndexFunc(problems[id], func(r health.Replica) bool { return r.Verdict == health.Lying }))]
+		nodes = append(nodes, fmt.Sprintf("node %d at %s is %s (%d groups affected): %s", id, r.Address, r.Verdict, len(problems[id]), r.Reason))
+	}
+	text.line("%d nodes; %d of %d groups are healthy\nGROUP\tSTATE\tNODES\tPRIMARY\tCAN LOSE\tSHARE\tCHANGE", len(s.Nodes), healthy, len(groups))
+	text.abridged(rows, "groups; use --all or --group ID")
+	text.abridged(nodes, "nodes; use --all")
+	if worst := groups[0]; worst.Advice != "" {
+		text.line("next, for group %d: %s", worst.Group, worst.Advice)
+	}
 }

@@ -13,8 +13,9 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/health"
 	"github.com/tagma-db/tagma/internal/protocol"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func (a *app) upgradeCmd() *cobra.Command {
@@ -33,16 +34,11 @@ undone: older binaries refuse the data directories afterwards.`,
 		Example: `  tagma upgrade --dir shop
   tagma upgrade --dir shop --yes
   tagma upgrade -w json | jq .protocol`,
-		Args: args(0, 0, "no arguments"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			a.keyspace = string(pbft.ClusterKeyspace)
-			return a.with(func(c *client.Client) error { return a.upgrade(cmd.Context(), c, yes, operator) })
-		},
 	}
 	a.clusterFlags(cmd, 10*time.Second)
 	cmd.Flags().BoolVar(&yes, "yes", false, "enable the newest version that all nodes support")
-	cmd.Flags().StringVar(&operator, "operator", "", "`directory` with the operator's key (default: operator in --dir)")
-	return cmd
+	operatorFlag(cmd, &operator)
+	return a.viewCmd(cmd, func(ctx context.Context, v clusterView, _ []string) error { return a.upgrade(ctx, v, yes, operator) })
 }
 
 // upgradeReport is the output of `upgrade -w json`. A version of 0 is unknown.
@@ -61,14 +57,36 @@ type upgradeNode struct {
 	Build     string `json:"build"`
 }
 
-func (a *app) upgrade(ctx context.Context, c *client.Client, yes bool, operatorDir string) error {
-	versions := c.Versions(ctx)
-	report := upgradeReport{Format: 1, Protocol: versions.Active(), Supported: versions.Supported()}
+// surveyVersions asks the members of all groups, and also returns the answers of group 0.
+func surveyVersions(ctx context.Context, v clusterView) (upgradeReport, client.Versions) {
+	groups, byNode := v.LiveGroups(), map[int]client.MemberVersion{}
+	answers := health.EachGroup(groups, func(g *directory.Group) client.Versions { return v.conn.Group(g.ID).Versions(ctx) })
+	report := upgradeReport{Format: 1, Supported: client.NewestProtocol()}
+	for i, versions := range answers {
+		if active := versions.Active(); active != 0 {
+			report.Protocol = min(cmp.Or(report.Protocol, active), active)
+		}
+		roster := v.conn.Roster(groups[i].ID)
+		for seat, m := range versions {
+			if id := roster.Node(seat); byNode[id].Supported == 0 {
+				byNode[id] = m
+			}
+		}
+	}
+	for _, n := range health.Nodes(v.Snapshot) {
+		m, seated := byNode[n.ID]
+		if report.Nodes = append(report.Nodes, upgradeNode{n.ID, n.Address, m.Supported, m.Build}); seated {
+			report.Supported = min(report.Supported, m.Supported)
+		}
+	}
+	return report, answers[0]
+}
+
+// upgrade enables a version in group 0, the only group that protocol version 1 has.
+func (a *app) upgrade(ctx context.Context, v clusterView, yes bool, operatorDir string) error {
+	report, versions := surveyVersions(ctx, v)
 	if report.Protocol == 0 {
 		return &failure{cause: "too few nodes answer to tell the protocol version", next: "start the nodes, or see `tagma status`"}
-	}
-	for id, member := range c.Members().Nodes {
-		report.Nodes = append(report.Nodes, upgradeNode{id, member.Address, versions[id].Supported, versions[id].Build})
 	}
 	target := max(report.Supported, report.Protocol+1)
 	if target > client.NewestProtocol() {
@@ -80,11 +98,11 @@ func (a *app) upgrade(ctx context.Context, c *client.Client, yes bool, operatorD
 		}
 		return a.printUpgrade(report, fmt.Sprintf("next: enable version %d with `tagma upgrade --yes`; this cannot be undone", target))
 	}
-	operator, err := a.operatorSigner(c, operatorDir)
+	operator, err := a.operatorSigner(v.Head, operatorDir)
 	if err != nil {
 		return err
 	}
-	if err := c.Upgrade(ctx, target, operator); err != nil {
+	if err := v.conn.Group(0).Upgrade(ctx, target, operator); err != nil {
 		return err
 	}
 	conclusion := fmt.Sprintf("upgraded from version %d", report.Protocol)

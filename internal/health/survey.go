@@ -7,54 +7,100 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/planner"
 )
 
 // surveys is how often all replicas are asked before one is called slow: a
 // computer may have been busy for a moment.
 const surveys = 3
 
-// Survey queries all replicas and judges their answers. The timeout applies to each query.
-func Survey(ctx context.Context, c *client.Client, timeout time.Duration) Report {
+// Survey queries the replicas of all groups in s, which comes from conn.View, and judges
+// their answers. The timeout applies to each query.
+func Survey(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeout time.Duration) Report {
+	return SurveyOf(ctx, conn, s, s.LiveGroups(), timeout)
+}
+
+// SurveyOf is Survey for some of the groups.
+func SurveyOf(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, groups []*directory.Group, timeout time.Duration) Report {
+	id := conn.Genesis().ID()
+	r := Report{Format: 1, Cluster: hex.EncodeToString(id[:]), Directory: s.Version, Settled: planner.Settled(s), Nodes: Nodes(s)}
+	r.Groups = EachGroup(groups, func(g *directory.Group) Group { return surveyGroup(ctx, conn, s, g, timeout) })
+	r.Epoch, r.Moves = conn.Group(0).Config().Epoch, Moves(ctx, conn, s, min(timeout, client.DefaultTimeout))
+	r.Healthy = !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Healthy })
+	return r
+}
+
+func surveyGroup(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, row *directory.Group, timeout time.Duration) Group {
+	c := conn.Group(row.ID)
 	askVersions := func(limit time.Duration) client.Versions {
 		asking, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		return c.Versions(asking)
 	}
+	roster := conn.Roster(row.ID)
 	versions := askVersions(min(timeout, time.Second)) // also follows the group into later epochs
-	cfg := c.Config()
-	read := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, Limit: 1}.Encode()
-	var g Group
-	lied := make([]bool, len(cfg.Members))
-	for range surveys {
+	g, now := examine(ctx, conn, row, timeout)
+	if now.Config.Epoch != roster.Config.Epoch || slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Verdict == OK && versions[r.Seat].Supported == 0 }) {
+		versions = askVersions(min(timeout, client.DefaultTimeout)) // a node has started during the survey
+	}
+	p := PlacementOf(s, row)
+	g.Protocol, g.Epoch, g.Share, g.Changes = versions.Active(), now.Config.Epoch, p.Share, p.Changes
+	for seat := range g.Replicas {
+		r := &g.Replicas[seat]
+		if seat < len(versions) {
+			r.Supported, r.Build = versions[seat].Supported, versions[seat].Build
+		}
+		r.Address, r.KeySince = now.Members.Nodes[seat].Address, keySince(conn, s.Node(r.ID)).UTC().Format(time.RFC3339)
+	}
+	return g
+}
+
+// examine has every replica order an operation that changes nothing and never reaches
+// the state machine. It starts again if the members change meanwhile.
+func examine(ctx context.Context, conn *admin.Conn, row *directory.Group, timeout time.Duration) (g Group, roster admin.Roster) {
+	c, op := conn.Group(row.ID), control.EncodeOp(row.ID, &control.Version{})
+	var lied []bool
+	for round := 1; ; round++ {
+		if now := conn.Roster(row.ID); lied == nil || now.Config.Epoch != roster.Config.Epoch {
+			roster, lied = now, make([]bool, len(now.Config.Members))
+		}
 		asking, cancel := context.WithTimeout(ctx, timeout)
-		answers := c.Survey(asking, read, read)
+		answers := c.Survey(asking, op, op)
 		cancel()
 		probing, cancel := context.WithTimeout(ctx, min(timeout, time.Second))
 		probes := c.Probe(probing)
 		cancel()
 		gathering, cancel := context.WithTimeout(ctx, timeout)
-		exhibits := c.Evidence(gathering, probes)
+		exhibits, after := conn.Evidence(gathering, row, probes)
 		cancel()
-		if now := c.Config(); now != cfg { // others may have the places of those who lied
-			cfg, lied = now, make([]bool, len(now.Members))
+		if after.Config.Epoch != roster.Config.Epoch {
+			_, _ = conn.Latest(ctx) // for the ID of a newcomer, which is otherwise shown as -1
+			continue
 		}
-		g = judge(cfg, answers, probes, exhibits, lied)
-		again := false
-		for _, r := range g.Replicas {
-			again = again || r.Verdict == Slow
-		}
-		if !again || ctx.Err() != nil {
-			break
+		g = judge(roster.Config, roster.Node, answers, probes, exhibits, lied)
+		if round >= surveys || ctx.Err() != nil || !slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Verdict == Slow }) {
+			return g, roster
 		}
 	}
-	if slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Verdict == OK && versions[r.ID].Supported == 0 }) {
-		versions = askVersions(min(timeout, client.DefaultTimeout)) // a node has started during the survey
+}
+
+// keySince returns when a node, which may be nil, got its key. Changes from before the
+// directory existed are only in the history of group 0.
+func keySince(conn *admin.Conn, n *directory.Node) time.Time {
+	since, _ := time.Parse(time.RFC3339, conn.Genesis().Created) // checked with the genesis
+	switch {
+	case n == nil:
+	case n.KeySince != 0:
+		return time.UnixMilli(n.KeySince)
+	case n.ID < len(conn.Genesis().Nodes) && conn.Genesis().Nodes[n.ID].Key != n.Key.String():
+		for cfg := conn.Group(0).Config(); cfg != nil; cfg = cfg.Before {
+			if slices.Contains(cfg.Members, n.Key) {
+				since = time.UnixMilli(cfg.Base.Time)
+			}
+		}
 	}
-	g.Protocol = versions.Active()
-	for id := range g.Replicas {
-		g.Replicas[id].Supported, g.Replicas[id].Build = versions[id].Supported, versions[id].Build
-		g.Replicas[id].KeySince = c.Genesis().KeySince(cfg, id).Format(time.RFC3339)
-	}
-	return Report{Format: 1, Cluster: hex.EncodeToString(cfg.Cluster[:]), Epoch: cfg.Epoch, Groups: []Group{g}}
+	return since
 }

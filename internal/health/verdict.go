@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -35,6 +36,12 @@ type Report struct {
 	Cluster string  `json:"cluster"`
 	Epoch   uint64  `json:"epoch"`
 	Groups  []Group `json:"groups"`
+
+	Healthy   bool   `json:"healthy"`   // every group is
+	Settled   bool   `json:"settled"`   // no change is under way or planned
+	Directory uint64 `json:"directory"` // its version
+	Nodes     []Node `json:"nodes"`
+	Moves     []Move `json:"moves"`
 }
 
 // Group is the health of one replica group.
@@ -48,15 +55,24 @@ type Group struct {
 	Executed uint64    `json:"executed"`
 	Healthy  bool      `json:"healthy"`
 	CanLose  int       `json:"can_lose"` // further replicas, beside those that are not ok
-	Replicas []Replica `json:"replicas"` // by id
+	Replicas []Replica `json:"replicas"` // by seat
 	Quorum   int       `json:"quorum"`   // replicas needed to make progress
 	Advice   string    `json:"advice"`   // the next step; empty if the group is healthy
 	Protocol int       `json:"protocol"` // version in force; 0 if unknown
+
+	Epoch   uint64   `json:"epoch"`
+	Share   float64  `json:"share"`   // of the hash space, from 0 to 1
+	Changes []string `json:"changes"` // under way
+}
+
+// Faulty returns the replicas that are not ok.
+func (g Group) Faulty() []Replica {
+	return slices.DeleteFunc(slices.Clone(g.Replicas), func(r Replica) bool { return r.Verdict == OK })
 }
 
 // Replica is the verdict on one member of a group.
 type Replica struct {
-	ID        int      `json:"id"`
+	ID        int      `json:"id"`   // of its node
 	Role      string   `json:"role"` // primary or backup
 	Verdict   string   `json:"verdict"`
 	Reason    string   `json:"reason"`
@@ -65,14 +81,16 @@ type Replica struct {
 	Evidence  []string `json:"evidence"`  // what shows that it lies
 	Supported int      `json:"supported"` // newest protocol version of its build; 0 if unknown
 	Build     string   `json:"build"`     // module version of its binary; may be empty
+	Seat      int      `json:"seat"`
+	Address   string   `json:"address"`
 }
 
 // judge makes verdicts from what was asked of all replicas: two operations
 // that each had to answer, a report, and the evidence that they hold. Nothing
 // else is known here: not what a demo told its nodes, and no replica's word
 // alone convicts another. lied says whose answers were wrong, by replica, here
-// or before; judge adds to it.
-func judge(cfg *pbft.Config, answers [][]client.Answer, probes []client.Probe, exhibits []client.Exhibit, lied []bool) Group {
+// or before; judge adds to it. node gives the ID of the node in a seat.
+func judge(cfg *pbft.Config, node func(seat int) int, answers [][]client.Answer, probes []client.Probe, exhibits []client.Exhibit, lied []bool) Group {
 	n := cfg.Size()
 	g := Group{Group: cfg.Group, N: int(n), F: n.F(), Quorum: n.Quorum()}
 	alive := false // the group answers
@@ -83,7 +101,7 @@ func judge(cfg *pbft.Config, answers [][]client.Answer, probes []client.Probe, e
 			lied[id] = true
 		}
 	}
-	evidence := collect(cfg, exhibits)
+	evidence := collect(cfg, node, exhibits)
 	for id, bad := range lied {
 		if bad {
 			evidence[id] = append(evidence[id], "its replies differ from those of f+1 others")
@@ -98,11 +116,12 @@ func judge(cfg *pbft.Config, answers [][]client.Answer, probes []client.Probe, e
 		}
 	}
 	g.View, g.Stable, g.Executed = vouched(views, n), vouched(stable, n), vouched(executed, n)
-	g.Primary = cfg.Primary(pbft.View(g.View))
+	primary := cfg.Primary(pbft.View(g.View))
+	g.Primary = node(primary)
 	bad := 0
 	for id, p := range probes {
-		r := Replica{ID: id, Role: "backup", Evidence: append([]string{}, evidence[id]...)}
-		if id == g.Primary {
+		r := Replica{ID: node(id), Seat: id, Role: "backup", Evidence: append([]string{}, evidence[id]...)}
+		if id == primary {
 			r.Role = "primary"
 		}
 		if p.Report != nil && uint64(p.Report.Executed) < g.Executed {
@@ -141,10 +160,10 @@ func verdictOn(cfg *pbft.Config, id int, p client.Probe, answers [][]client.Answ
 		return Silent, "connected, but not responding"
 	case p.Report != nil && strings.HasPrefix(p.Report.State, downPrefix):
 		return Down, OneLine(strings.TrimPrefix(p.Report.State, downPrefix))
+	case full, p.Report != nil && p.Report.State == control.DiskFull:
+		return Slow, control.DiskFull
 	case p.Report != nil && p.Report.State != "":
 		return Repairing, OneLine(p.Report.State)
-	case full:
-		return Slow, "its disk is full; it rejects writes"
 	case !alive:
 		return Unknown, "the group does not answer operations"
 	case replied < len(answers):
@@ -188,7 +207,7 @@ func vouched(numbers []uint64, n quorum.Size) uint64 {
 // collect counts the evidence by accused and charge. Proven items count
 // whoever holds them; others only once f+1 replicas hold some against one and
 // the same: one of them is correct.
-func collect(cfg *pbft.Config, exhibits []client.Exhibit) [][]string {
+func collect(cfg *pbft.Config, node func(seat int) int, exhibits []client.Exhibit) [][]string {
 	out := make([][]string, len(cfg.Members))
 	for id := range out {
 		var accusers quorum.Set
@@ -216,7 +235,7 @@ func collect(cfg *pbft.Config, exhibits []client.Exhibit) [][]string {
 			out[id] = append(out[id], fmt.Sprintf("%s, proven by what it signed (%s)", charge, items(counts[charge])))
 		}
 		if accusers.Len() >= cfg.Size().Weak() {
-			out[id] = append(out[id], fmt.Sprintf("invalid messages, reported by replicas %v (%s)", members(accusers), items(witnessed)))
+			out[id] = append(out[id], fmt.Sprintf("invalid messages, reported by replicas %v (%s)", members(accusers, node), items(witnessed)))
 		}
 	}
 	return out
@@ -229,11 +248,11 @@ func items(n int) string {
 	return fmt.Sprintf("%d items", n)
 }
 
-// members are the replicas of a set, ascending.
-func members(s quorum.Set) (ids []int) {
+// members are the nodes in a set of seats.
+func members(s quorum.Set, node func(seat int) int) (ids []int) {
 	for id := range quorum.MaxN {
 		if s.Has(id) {
-			ids = append(ids, id)
+			ids = append(ids, node(id))
 		}
 	}
 	return ids

@@ -63,7 +63,9 @@ func charge(culprit int, a, b *wire.Frame) *pbft.Evidence {
 	return &pbft.Evidence{Charge: pbft.ChargeEquivocation, Culprit: culprit, Frames: []*wire.Frame{a, b}}
 }
 
-func (g *group) judge() Group { return judge(g.cfg, g.answers, g.probes, g.items, g.lied) }
+func (g *group) judge() Group {
+	return judge(g.cfg, func(seat int) int { return seat }, g.answers, g.probes, g.items, g.lied)
+}
 
 func (g *group) lose(id int) {
 	for i := range g.answers {
@@ -186,9 +188,9 @@ func TestStatusJSON(t *testing.T) {
 	}
 	for _, part := range []string{
 		`{"format":1,"cluster":"c","epoch":0,"groups":[{"group":0,"n":4,"f":1,"view":1,"primary":1,"stable":4,"executed":7,"healthy":false,"can_lose":0,"replicas":[`,
-		`{"id":0,"role":"backup","verdict":"ok","reason":"","lag":0,"key_since":"","evidence":[],"supported":0,"build":""}`,
+		`{"id":0,"role":"backup","verdict":"ok","reason":"","lag":0,"key_since":"","evidence":[],"supported":0,"build":"","seat":0,"address":""}`,
 		`{"id":1,"role":"primary",`,
-		`{"id":3,"role":"backup","verdict":"lying","reason":"its replies differ from those of f+1 others","lag":0,"key_since":"","evidence":["its replies differ from those of f+1 others"],"supported":0,"build":""}`,
+		`{"id":3,"role":"backup","verdict":"lying","reason":"its replies differ from those of f+1 others","lag":0,"key_since":"","evidence":["its replies differ from those of f+1 others"],"supported":0,"build":"","seat":3,"address":""}`,
 	} {
 		if !strings.Contains(string(text), part) {
 			t.Errorf("%s is not in\n%s", part, text)

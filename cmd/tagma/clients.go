@@ -1,0 +1,146 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
+)
+
+func (a *app) clientCmd() *cobra.Command {
+	revoke := a.changeCmd(&cobra.Command{
+		Use:   "revoke NAME|KEY",
+		Short: "Revoke a client's key for good",
+		Long: `Revoke ends a client's access, also on open connections and watches. It prints
+"complete" once every group has confirmed the new policy. If that takes longer than
+--timeout, it exits with code 3, and tagma client ls shows when all have.`,
+		Example: "  tagma client revoke billing",
+		Args:    args(1, 1, "a name or a key"),
+	}, func(c *change, given []string) (directory.Command, error) {
+		x, err := findIdentity("client", given[0], c.before.Policy.Clients, func(x directory.Client) (string, auth.PublicKey) { return x.Name, x.Key })
+		return &directory.RevokeClient{Key: x.Key, Name: x.Name}, err
+	})
+	cmd := groupCmd("client", "Manage the keys and rights of applications")
+	cmd.AddCommand(a.clientAddCmd(), revoke, a.viewCmd(&cobra.Command{Use: "ls", Short: "List the clients and their rights", Example: "  tagma client ls"}, a.listClients))
+	return cmd
+}
+
+// clientFlags are those of client add.
+type clientFlags struct {
+	name, out         string
+	rights, keyspaces []string
+	readOnly          bool
+}
+
+func (a *app) clientAddCmd() *cobra.Command {
+	var o clientFlags
+	cmd := a.changeCmd(&cobra.Command{
+		Use:   "add (PART | --out DIR)",
+		Short: "Add a client, or replace the rights of one",
+		Long: `Add registers the public part that tagma keygen client wrote. With --out it creates
+the key and a complete client directory here instead.
+
+Every client may read. The other rights are write, proofs (verified reads), backup
+(fetch all data) and delegate (vouch for user names). The default is write, plus
+proofs for a client that is not confined to keyspaces.`,
+		Example: `  tagma client add billing.txt --keyspaces 'billing,billing/*'
+  tagma client add --out reports --read-only`,
+		Args: args(0, 1, "a public part"),
+	}, o.command)
+	f := cmd.Flags()
+	f.StringVar(&o.name, "name", "", "`name` of the client (default: from its part or directory)")
+	f.StringVar(&o.out, "out", "", "new `directory` for the client")
+	f.StringSliceVar(&o.rights, "rights", nil, "comma-separated `rights`")
+	f.StringSliceVar(&o.keyspaces, "keyspaces", nil, "confine the client to these comma-separated `names`; a final * matches any suffix")
+	f.BoolVar(&o.readOnly, "read-only", false, "withhold the write right")
+	return cmd
+}
+
+func (o *clientFlags) command(c *change, paths []string) (_ directory.Command, err error) {
+	x := directory.Client{Rights: directory.FounderRights, Keyspaces: o.keyspaces}
+	switch {
+	case (len(paths) == 0) == (o.out == ""):
+		return nil, usage("give one of them", "exactly one of a public part and --out is required")
+	case o.keyspaces != nil && (len(o.keyspaces) == 0 || slices.Contains(o.keyspaces, "")):
+		return nil, usage("name the keyspaces, or omit the flag to allow all", "--keyspaces has an empty name")
+	case o.rights != nil:
+		if x.Rights, err = directory.ParseRights(o.rights); err != nil {
+			return nil, usage("see `tagma client add --help`", "%v", err)
+		}
+	case o.keyspaces != nil:
+		x.Rights = directory.Write
+	}
+	if o.readOnly {
+		x.Rights &^= directory.Write
+	}
+	var part *clusterdir.Part
+	if o.out == "" {
+		part, err = clusterdir.ReadPartOf(directory.ClientKey, paths[0])
+	} else {
+		part, err = c.localClient(o.out, cmp.Or(o.name, filepath.Base(o.out)))
+	}
+	if err != nil {
+		return nil, err
+	}
+	if known := c.before.Policy.Client(part.Key); known != nil {
+		part.Name = known.Name
+	}
+	x.Key, x.Name = part.Key, cmp.Or(o.name, partName(part))
+	return &directory.PutClient{Client: x}, nil
+}
+
+// localClient generates a key, and arranges for its directory to be created.
+func (c *change) localClient(dir, name string) (*clusterdir.Part, error) {
+	_, key, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		return nil, err
+	}
+	part := &clusterdir.Part{Role: directory.ClientKey, Name: name}
+	text := part.Sign(auth.NewSigner(key))
+	c.report.Dirs, c.notes = []string{dir}, []string{"the application uses --dir " + dir}
+	c.create = append(c.create, func(context.Context) error {
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return err
+		}
+		return errors.Join(clusterdir.WriteKey(filepath.Join(dir, clusterdir.KeyFile), key), clusterdir.WriteFile(filepath.Join(dir, clusterdir.PartFile), text, 0o644),
+			clusterdir.WriteFile(filepath.Join(dir, clusterdir.GenesisFile), c.conn.Genesis().Encode(), 0o644), c.conn.SaveHistory(dir))
+	})
+	return part, checkUnused(dir)
+}
+
+type clientEntry struct {
+	namedKey
+	Rights    []string `json:"rights"`
+	Keyspaces []string `json:"keyspaces"` // empty: all
+}
+
+func (a *app) listClients(_ context.Context, v clusterView, _ []string) error {
+	pending, err := admin.Remaining(v.Snapshot, &directory.RevokeClient{})
+	if err != nil {
+		return err
+	}
+	var text listing
+	text.line("policy %d: %s\nNAME\tRIGHTS\tKEYSPACES\tKEY", v.Policy.Number, cmp.Or(pending, "in force in all groups"))
+	list := []clientEntry{}
+	for _, x := range slices.SortedFunc(slices.Values(v.Policy.Clients), func(a, b directory.Client) int { return cmp.Compare(a.Name, b.Name) }) {
+		list = append(list, clientEntry{namedKey{x.Name, x.Key.String()}, x.Rights.Names(), append([]string{}, x.Keyspaces...)})
+		text.line("%s\t%s\t%s\t%s", x.Name, strings.Join(x.Rights.Names(), ","), displayName(cmp.Or(strings.Join(x.Keyspaces, ","), "*")), x.Key)
+	}
+	return a.printListing(&text, struct {
+		Format   int           `json:"format"`
+		Policy   uint64        `json:"policy"`
+		Complete bool          `json:"complete"` // all groups enforce it
+		Clients  []clientEntry `json:"clients"`
+	}{1, v.Policy.Number, pending == "", list})
+}

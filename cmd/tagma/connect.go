@@ -1,0 +1,122 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
+)
+
+// adminFlags adds the flags of commands that address the whole cluster, unless
+// clusterFlags has added them.
+func (a *app) adminFlags(cmd *cobra.Command, timeout time.Duration) {
+	if f := cmd.Flags(); f.Lookup("dir") == nil {
+		f.StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`, or that of an operator or a client")
+		f.Duration("timeout", timeout, "timeout for each operation")
+		a.routing.add(cmd)
+	}
+}
+
+func hasFile(dir, name string) bool {
+	_, err := os.Stat(filepath.Join(dir, name))
+	return err == nil
+}
+
+// connectionDir chooses the identity with which a command connects: the operator's
+// where the cluster is known to admit it, and otherwise the client's in --dir.
+func (a *app) connectionDir(operatorFlag string) string {
+	operator := a.operatorDir(operatorFlag)
+	dir, err := client.FindFolder(a.dir)
+	if err != nil || dir != operator && clusterdir.PreferOperator(operator, dir) {
+		return operator
+	}
+	return dir
+}
+
+// withConn connects to the cluster with the identity in dir.
+func (a *app) withConn(dir string, use func(*admin.Conn) error) error {
+	if a.timeout <= 0 {
+		return usage("use a duration such as 5s", "--timeout %v is not positive", a.timeout)
+	}
+	if !hasFile(dir, client.GenesisFile) {
+		if hasFile(dir, clusterdir.PartFile) {
+			return &failure{cause: dir + " has no genesis yet", next: "install it with `tagma adopt`"}
+		}
+		return &failure{cause: "there is no cluster in " + a.dir, next: "run `tagma demo`, or name the directory with --dir or TAGMA_DIR"}
+	}
+	conn, err := admin.Open(a.routing.apply(client.Options{Dir: dir, Timeout: a.timeout}))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	err = use(conn)
+	if !hasFile(dir, clusterdir.FormatFile) { // a node keeps its own
+		_ = conn.SaveHistory(dir) // the directory may be read-only
+	}
+	return err
+}
+
+// clusterView is a connection with the newest directory that it could get.
+type clusterView struct {
+	*directory.Snapshot
+	conn *admin.Conn
+}
+
+// viewCmd completes cmd as a command that only reads. It works without group 0.
+func (a *app) viewCmd(cmd *cobra.Command, show func(ctx context.Context, v clusterView, args []string) error) *cobra.Command {
+	a.adminFlags(cmd, client.DefaultTimeout)
+	if cmd.Args == nil {
+		cmd.Args = args(0, 0, "no arguments")
+	}
+	if cmd.Name() == "ls" {
+		cmd.Aliases = []string{"list"}
+	}
+	cmd.RunE = func(cmd *cobra.Command, given []string) error {
+		return a.withConn(a.connectionDir(""), func(conn *admin.Conn) error {
+			s, warning, err := conn.View(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if warning != "" {
+				a.notice("%s", warning)
+			}
+			return show(cmd.Context(), clusterView{s, conn}, given)
+		})
+	}
+	return cmd
+}
+
+// notice prints a line for people on standard error.
+func (a *app) notice(format string, args ...any) {
+	if a.format != "json" {
+		_, _ = fmt.Fprintf(a.err, format+"\n", args...) // there is nowhere to report a failure
+	}
+}
+
+// listing is text whose tab-separated cells are aligned when it is printed.
+type listing struct{ strings.Builder }
+
+func (l *listing) line(format string, args ...any) { fmt.Fprintf(&l.Builder, format+"\n", args...) }
+
+// printListing prints the text, or with -w json a value that says the same.
+func (a *app) printListing(text *listing, value any) error {
+	if a.format == "json" {
+		return writeJSON(a.out, value)
+	}
+	w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
+	if _, err := io.WriteString(w, text.String()); err != nil {
+		return err
+	}
+	return w.Flush()
+}

@@ -1,0 +1,167 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/health"
+	"github.com/tagma-db/tagma/internal/space"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+func (a *app) keyspaceCmd() *cobra.Command {
+	ls := a.viewCmd(&cobra.Command{
+		Use: "ls", Short: "List the keyspaces that store data", Example: "  tagma keyspace ls",
+		Long: `Ls lists the keyspaces of all groups. One that has not been written since the upgrade
+to protocol version 2 appears under the hash of its name. If a group does not
+answer, ls lists the others and exits with code 4.`,
+	}, a.listKeyspaces)
+	describe := a.viewCmd(&cobra.Command{
+		Use: "describe NAME", Short: "Show where a keyspace lives and how large it is", Example: "  tagma keyspace describe default", Args: keyspaceArgs(1, "a keyspace"),
+	}, a.describeKeyspace)
+	move := a.changeCmd(&cobra.Command{
+		Use: "move NAME GROUP", Short: "Move a keyspace to another group while it is in use", Example: "  tagma keyspace move default 3 --wait",
+		Args: keyspaceArgs(2, "a keyspace and a group"),
+	}, func(_ *change, given []string) (directory.Command, error) {
+		target, err := parseNumber("group ID", given[1])
+		return &directory.MoveKeyspace{Keyspace: []byte(given[0]), Target: uint64(target)}, err
+	})
+	var yes bool
+	remove := a.changeCmd(&cobra.Command{
+		Use: "delete NAME", Short: "Delete a keyspace with its history, leases and users", Example: "  tagma keyspace delete staging --yes", Args: keyspaceArgs(1, "a keyspace"),
+	}, func(c *change, given []string) (directory.Command, error) {
+		if !yes && c.propose == "" {
+			return nil, usage("add --yes to confirm", "deleting keyspace %q cannot be undone", given[0])
+		}
+		return &directory.RunTask{Kind: directory.DeleteKeyspace, Keyspace: []byte(given[0])}, nil
+	})
+	remove.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
+	reset := a.changeCmd(&cobra.Command{
+		Use: "reset-access NAME", Short: "Turn off the access rules of a keyspace whose root user is locked out", Example: "  tagma keyspace reset-access default",
+		Long: `Reset-access does what tagma auth disable does, without the root user. Data, users
+and roles stay. Set a new password for root, then run tagma auth enable.`,
+		Args: keyspaceArgs(1, "a keyspace"),
+	}, func(_ *change, given []string) (directory.Command, error) {
+		return &directory.RunTask{Kind: directory.ResetAccess, Keyspace: []byte(given[0])}, nil
+	})
+	cmd := groupCmd("keyspace", "List, move and delete keyspaces")
+	cmd.AddCommand(ls, describe, move, remove, reset)
+	return cmd
+}
+
+// keyspaceArgs checks arguments that begin with the name of a keyspace.
+func keyspaceArgs(count int, what string) cobra.PositionalArgs {
+	return cobra.MatchAll(args(count, count, what), func(_ *cobra.Command, given []string) error {
+		if name := given[0]; name == "" || len(name) > pbft.MaxKeyspace || name == string(pbft.ClusterKeyspace) {
+			return usage("see `tagma keyspace ls`", "a keyspace's name has 1 to %d bytes, and is not the reserved %q", pbft.MaxKeyspace, pbft.ClusterKeyspace)
+		}
+		return nil
+	})
+}
+
+type keyspaceEntry struct {
+	Name     string `json:"name"` // empty if only the hash is stored
+	Hash     string `json:"hash"`
+	Group    uint64 `json:"group"`
+	Bytes    int64  `json:"bytes"`
+	Counted  bool   `json:"counted"` // false: bytes is a lower bound
+	Deleting bool   `json:"deleting"`
+}
+
+func newKeyspaceEntry(group uint64, k space.Keyspace) keyspaceEntry {
+	return keyspaceEntry{k.Name, hex.EncodeToString(k.Hash[:]), group, k.Bytes, k.Counted, k.Deleting}
+}
+
+func (k keyspaceEntry) size() string {
+	switch {
+	case k.Deleting:
+		return health.Bytes(k.Bytes) + ", being deleted"
+	case !k.Counted:
+		return "at least " + health.Bytes(k.Bytes)
+	}
+	return health.Bytes(k.Bytes)
+}
+
+// displayName quotes a name that would not print as it is.
+func displayName(name string) string {
+	if quoted := strconv.Quote(name); quoted != `"`+name+`"` {
+		return quoted
+	}
+	return name
+}
+
+// keyspaceList is the output of `keyspace ls -w json`.
+type keyspaceList struct {
+	Format      int             `json:"format"`
+	Keyspaces   []keyspaceEntry `json:"keyspaces"`
+	Unavailable []uint64        `json:"unavailable_groups"`
+}
+
+func (a *app) listKeyspaces(ctx context.Context, v clusterView, _ []string) error {
+	type answer struct {
+		group     uint64
+		keyspaces []space.Keyspace
+		err       error
+	}
+	list := keyspaceList{1, []keyspaceEntry{}, []uint64{}}
+	var incomplete error
+	for _, x := range health.EachGroup(v.LiveGroups(), func(g *directory.Group) answer {
+		keyspaces, err := v.conn.Keyspaces(ctx, g.ID, g.Ranges)
+		return answer{g.ID, keyspaces, err}
+	}) {
+		if errors.Is(x.err, admin.ErrNoDirectory) {
+			return x.err
+		} else if x.err != nil {
+			a.notice("group %d is not listed: %s", x.group, oneLine(x.err.Error()))
+			list.Unavailable, incomplete = append(list.Unavailable, x.group), errBad
+		}
+		for _, k := range x.keyspaces {
+			list.Keyspaces = append(list.Keyspaces, newKeyspaceEntry(x.group, k))
+		}
+	}
+	slices.SortStableFunc(list.Keyspaces, func(a, b keyspaceEntry) int { return cmp.Compare(a.Name, b.Name) })
+	var text listing
+	text.line("KEYSPACE\tGROUP\tSIZE")
+	for _, k := range list.Keyspaces {
+		text.line("%s\t%d\t%s", cmp.Or(displayName(k.Name), "(hash "+k.Hash[:16]+")"), k.Group, k.size())
+	}
+	return cmp.Or(a.printListing(&text, list), incomplete)
+}
+
+func (a *app) describeKeyspace(ctx context.Context, v clusterView, given []string) error {
+	name := []byte(given[0])
+	g := v.Owner(name)
+	k, err := v.conn.Keyspace(ctx, g.ID, name)
+	if err != nil {
+		return err
+	}
+	report := struct {
+		Format int `json:"format"`
+		keyspaceEntry
+		Nodes []int        `json:"nodes"`
+		Quota int64        `json:"quota_bytes"` // 0: none
+		Move  *health.Move `json:"move"`
+	}{1, newKeyspaceEntry(g.ID, k), g.Seats.Nodes, v.Policy.Settings.QuotaBytes, nil}
+	var text listing
+	text.line("keyspace\t%s\nhash\t%s\ngroup\t%d\nnodes\t%s\nsize\t%s", displayName(k.Name), report.Hash, g.ID, numbers(report.Nodes), report.size())
+	if report.Quota > 0 {
+		text.line("quota\t%s", health.Bytes(report.Quota))
+	}
+	if x := g.Orders.Move; x.Ranges.Has(directory.Position(name)) {
+		for _, m := range health.Moves(ctx, v.conn, v.Snapshot, a.timeout) {
+			if m.Move == x.Number {
+				report.Move = &m
+				text.line("%s", m)
+			}
+		}
+	}
+	return a.printListing(&text, report)
+}

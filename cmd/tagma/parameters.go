@@ -1,0 +1,45 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/internal/directory"
+)
+
+func (a *app) configSetCmd() *cobra.Command {
+	help, defaults := "Set changes one parameter on all nodes, without a restart. The parameters are:\n", directory.DefaultSettings()
+	for _, s := range defaults.List() {
+		help += fmt.Sprintf("\n  %-18s %s (default %s)", s.Name, s.Help, cmp.Or(s.Value, "none"))
+	}
+	return a.changeCmd(&cobra.Command{
+		Use: "set NAME VALUE", Short: "Change a parameter of the running cluster", Long: help,
+		Example: "  tagma config set view-timeout 2s\n  tagma config set keyspace-quota 8GiB --propose quota.txt",
+		Args: cobra.MatchAll(args(2, 2, "a name and a value"), func(_ *cobra.Command, given []string) error {
+			return defaults.Set(given[0], given[1])
+		}),
+	}, func(_ *change, given []string) (directory.Command, error) {
+		return &directory.Configure{Name: given[0], Value: given[1]}, nil
+	})
+}
+
+func (a *app) configLsCmd() *cobra.Command {
+	return a.viewCmd(&cobra.Command{Use: "ls", Short: "List the parameters that config set can change, with their current values", Example: "  tagma config ls"},
+		func(_ context.Context, v clusterView, _ []string) error {
+			var text listing
+			text.line("NAME\tVALUE\tMEANING")
+			values := map[string]string{}
+			for _, s := range v.Policy.Settings.List() {
+				values[s.Name] = s.Value
+				text.line("%s\t%s\t%s", s.Name, cmp.Or(s.Value, "-"), s.Help)
+			}
+			return a.printListing(&text, struct {
+				Format   int               `json:"format"`
+				Policy   uint64            `json:"policy"`
+				Settings map[string]string `json:"settings"`
+			}{1, v.Policy.Number, values})
+		})
+}

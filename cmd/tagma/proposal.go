@@ -1,0 +1,151 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
+)
+
+func (a *app) proposalCmd() *cobra.Command {
+	cmd := groupCmd("proposal", "Review, sign and submit commands that need several operators")
+	cmd.Long = `Every operator command writes a proposal when it is given --propose FILE. The file
+holds no secret and can travel by e-mail. It is valid for one cluster and one use,
+until it expires or any other operator command is submitted.`
+	cmd.AddCommand(a.proposalShowCmd(), a.proposalSignCmd(), a.proposalSubmitCmd())
+	return cmd
+}
+
+func (a *app) proposalShowCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "show FILE",
+		Short: "Say what a proposal does and who has signed it",
+		Long: `Show decodes the signed content of a proposal, and ignores any text around it. It
+works offline. If --dir belongs to the proposal's cluster, it also names the signers.`,
+		Example: "  tagma proposal show add-billing.txt",
+		Args:    args(1, 1, "a proposal file"),
+		RunE: func(_ *cobra.Command, files []string) error {
+			p, err := admin.ReadProposal(files...)
+			if err != nil {
+				return err
+			}
+			return a.printProposal(p, a.connectionDir(""))
+		},
+	}
+	cmd.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`, or that of an operator")
+	return cmd
+}
+
+// printProposal takes the names of the cluster and the signers from dir, if it has them.
+func (a *app) printProposal(p *directory.Proposal, dir string) error {
+	s, names, needed := admin.Summarize(p, time.Now()), map[string]string{}, ""
+	if g, known, err := clusterdir.ReadKnown(dir); err == nil && g.ID() == p.Cluster {
+		names[s.Cluster], needed = fmt.Sprintf(" (%s)", g.Name), fmt.Sprintf("; %d needed, as last recorded in %s", known.Head.Threshold, dir)
+		for _, x := range s.Signatures {
+			names[x.Key] = " (not a known operator)"
+		}
+		for _, o := range known.Head.Operators {
+			names[o.Key.String()] = fmt.Sprintf(" (operator %q)", o.Name)
+		}
+	}
+	expiry := s.Expires
+	if s.Expired {
+		expiry += " (EXPIRED)"
+	}
+	var text listing
+	text.line("%s\n\nproposal\t%s\ncluster\t%s%s\nexpires\t%s", strings.Join(s.Command, "\n"), s.ID, s.Cluster, names[s.Cluster], expiry)
+	valid := 0
+	for _, x := range s.Signatures {
+		if x.Valid {
+			valid++
+			text.line("signed by\t%s%s", x.Key, names[x.Key])
+		} else {
+			text.line("INVALID\ta wrong or repeated signature under the key %s", x.Key)
+		}
+	}
+	text.line("signatures\t%d%s", valid, needed)
+	return a.printListing(&text, s)
+}
+
+func (a *app) proposalSignCmd() *cobra.Command {
+	var operator string
+	cmd := &cobra.Command{
+		Use:     "sign FILE",
+		Short:   "Add an operator's signature to a proposal",
+		Long:    "Sign adds the signature to FILE and prints what was signed. It works offline.",
+		Example: "  tagma proposal sign add-billing.txt --dir acme/operator",
+		Args:    args(1, 1, "a proposal file"),
+		RunE:    func(_ *cobra.Command, files []string) error { return a.signProposal(files[0], operator) },
+	}
+	cmd.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`, or that of an operator")
+	operatorFlag(cmd, &operator)
+	return cmd
+}
+
+func (a *app) signProposal(path, operator string) error {
+	p, err := admin.ReadProposal(path)
+	if err != nil {
+		return err
+	}
+	signer, err := a.operatorSigner(nil, operator) // an offline directory may not know that its key was added
+	if err != nil {
+		return err
+	}
+	dir := a.operatorDir(operator)
+	g, known, err := clusterdir.ReadKnown(dir)
+	if err != nil {
+		return &failure{cause: err.Error(), next: "install the cluster's genesis with `tagma adopt`"}
+	}
+	use := known.Key(signer.Public())
+	if part, err := clusterdir.ReadPart(dir); err == nil && use.Role == directory.Unknown {
+		use.Role = part.Role
+	}
+	switch {
+	case g.ID() != p.Cluster:
+		return &failure{cause: fmt.Sprintf("the proposal is for cluster %s, and %s belongs to cluster %s", p.Cluster, dir, g.ID()), next: "sign with an operator of that cluster"}
+	case use.Role != directory.OperatorKey || use.Retired:
+		return &failure{cause: "the key in " + dir + " is not an operator key of this cluster", next: "name the operator directory with --operator"}
+	case time.Now().UnixMilli() > p.Expires:
+		return &failure{cause: "the proposal has expired", next: "propose it again"}
+	}
+	p.Sign(signer)
+	if err := clusterdir.ReplaceFile(path, admin.ProposalText(p), 0o644); err != nil {
+		return err
+	}
+	return a.printProposal(p, dir)
+}
+
+func (a *app) proposalSubmitCmd() *cobra.Command {
+	cmd := forcible(&cobra.Command{
+		Use:   "submit FILE...",
+		Short: "Have the cluster execute a signed proposal",
+		Long: `Submit checks the proposal against the cluster's current state and executes it.
+If the operators signed separate copies, name them all.`,
+		Example: "  tagma proposal submit add-billing.txt --dir acme/operator\n  tagma proposal submit drain-*.txt --wait",
+		Args:    args(1, directory.MaxPrincipals, "a proposal file, or several copies of one"),
+	})
+	c := a.newChange(cmd)
+	cmd.RunE = func(cmd *cobra.Command, files []string) error {
+		p, err := admin.ReadProposal(files...)
+		if err != nil {
+			return err
+		}
+		return c.connect(cmd, func(ctx context.Context, legacy error) error {
+			if legacy != nil {
+				return legacy
+			}
+			if err := p.Check(c.conn.Genesis().ID(), c.before.Head, time.Now().UnixMilli(), auth.Ed25519{}); err != nil {
+				return err
+			}
+			return c.submit(ctx, p)
+		})
+	}
+	return cmd
+}
