@@ -103,7 +103,6 @@ func checkSnapshotImports(t *testing.T, etcd *clientv3.Client) {
 }
 
 func TestHeavyOutage(t *testing.T) {
-	t.Parallel()
 	t.Run("etcd", func(t *testing.T) {
 		t.Parallel()
 		addresses, stop, resume := startEtcdPair(t, nil)
