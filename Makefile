@@ -85,7 +85,7 @@ mutants: ## every planted bug must be caught and named (about ten minutes)
 
 .PHONY: scale
 scale: ## the planner, directory and dissemination with modelled groups (SCALE: numbers of nodes)
-	SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -v -run 'Scale|Dynamo' ./internal/scalesim
+	GOGC=400 SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -v -run 'Scale|Dynamo' ./internal/scalesim
 
 crashes: ## 500 simulated runs of power losses on the crashable file system
 	SIM_RUNS=500 SIM_SEED=1 SIM_CRASH=1 $(GO) test -count=1 -timeout 30m -run 'Campaign$$' -v ./sim
