@@ -27,7 +27,9 @@ func (h *Host) controlled() *group.State {
 		return nil
 	}
 	if h.control.state == nil && h.o.Founding != nil && h.Protocol() > protocol.Oldest {
-		h.control.state = group.Load(h.env(&tracked{store: h.rows}), h.o.Founding)
+		e := h.env(&tracked{store: h.rows})
+		h.control.state = group.Load(e, h.o.Founding)
+		h.jobs.fail(h.control.state.CheckOrigin(e))
 		h.control.changes++
 	}
 	return h.control.state

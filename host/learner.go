@@ -2,7 +2,6 @@ package host
 
 import (
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
@@ -109,7 +108,7 @@ func (h *Host) onGuestFetch(key auth.PublicKey, f *pbft.StateFetch) (queued bool
 	case s == nil:
 	case s.Learner(key):
 		return h.queueFetch(fetch{learnerSeat, h.cfg, f, &key})
-	case s.Policy.Client(key).Has(directory.Backup):
+	case s.Policy.MayBackUp(key):
 		return h.queueFetch(fetch{backupSeat, h.cfg, f, &key})
 	}
 	return false

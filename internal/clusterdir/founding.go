@@ -22,6 +22,7 @@ type GenesisGroup struct {
 	ID     uint64           `json:"id"`
 	Nodes  []int            `json:"nodes"`            // by seat
 	Ranges directory.Ranges `json:"ranges,omitempty"` // of the hash space
+	Base   *GenesisBase     `json:"base,omitempty"`   // in a restored cluster
 }
 
 // GenesisIdentity names a client or an operator, and gives a client its rights.
@@ -67,6 +68,9 @@ func Founding(g *Genesis) (*directory.Founding, error) {
 			return nil, fmt.Errorf("node %d: the organisation and zone must each be at most %d bytes of printable text", id, codec.MaxText)
 		}
 		f.Nodes, all.Nodes = append(f.Nodes, x), append(all.Nodes, id)
+		if n.Ineligible {
+			f.Ineligible = append(f.Ineligible, id)
+		}
 	}
 	for _, x := range g.Groups {
 		f.Groups = append(f.Groups, directory.FoundingGroup{ID: x.ID, Nodes: x.Nodes, Ranges: x.Ranges})
@@ -76,9 +80,10 @@ func Founding(g *Genesis) (*directory.Founding, error) {
 	}
 	var err error
 	if f.Policy, err = g.policy(); err == nil && g.Recovered != nil {
-		f.Groups[0].Base, err = g.Recovered.base()
+		err = g.Recovered.complete(f, g)
 	}
 	f.Policy.SetOperators(f.Operators)
+	f.Policy.Threshold = f.Threshold
 	return f, cmp.Or(err, f.Check())
 }
 

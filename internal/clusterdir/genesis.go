@@ -85,6 +85,7 @@ type GenesisNode struct {
 	Zone    string `json:"zone"`    // failure domain; may be empty
 
 	Organisation string `json:"organisation,omitempty"` // that runs it
+	Ineligible   bool   `json:"ineligible,omitempty"`   // for group 0
 }
 
 // GenesisParams are pbft.Params with units. All are explicit, so that new defaults in

@@ -19,6 +19,8 @@ type Recovered struct {
 	TimeMillis int64  `json:"time_ms"`   // agreed time of that slot
 	Root       string `json:"root"`      // state root, hex
 	Signature  string `json:"signature"` // by the first operator, who also operated the old cluster; hex
+
+	Approval *Approval `json:"approval,omitempty"` // takes the place of Signature
 }
 
 // kindRecovery separates the domain of recovery signatures from those of protocol
@@ -65,6 +67,15 @@ func (r *Recovered) check(g *Genesis) error {
 	}
 	if len(g.Operators) == 0 {
 		return errors.New("recovered: there is no operator who could have signed it")
+	}
+	if size := len(g.Encode()); size > maxGenesis {
+		return fmt.Errorf("recovered: the genesis has %d bytes, and nodes read at most %d", size, maxGenesis)
+	}
+	if r.Approval != nil {
+		return r.Approval.check(g)
+	}
+	if g.Threshold > 1 {
+		return fmt.Errorf("recovered: the genesis needs the signatures of %d operators", g.Threshold)
 	}
 	by, err := ParseKey(g.Operators[0])
 	if err != nil {

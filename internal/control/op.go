@@ -16,7 +16,9 @@ const opMagic = 0xc7
 // Op is an operation of the cluster keyspace. Its result is a Result.
 type Op interface{ codec.Tagged }
 
-func ops() []Op { return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}} }
+func ops() []Op {
+	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}}
+}
 
 type envelope struct {
 	group uint64
@@ -67,12 +69,13 @@ func DecodeOp(group uint64, raw []byte) (Op, error) {
 type Result struct {
 	Refusal string // empty: it succeeded
 	Version uint64 // of the directory afterwards; 0 in other groups and before the first slot
+	Slot    uint64 // that executed it; 0 for a read
 }
 
 // Code implements codec.Value.
 func (r *Result) Code(c *codec.Coder) {
 	c.String(&r.Refusal, 8<<10)
-	codec.Numbers(c, &r.Version)
+	codec.Numbers(c, &r.Version, &r.Slot)
 }
 
 // Version asks group 0 for the directory's version. It also works as an unordered read.

@@ -115,6 +115,7 @@ func (x *ChangeOperators) run(d *Directory) error {
 	d.put(HeadRow, h)
 	return d.editPolicy(func(p *Policy) error {
 		p.SetOperators(h.Operators)
+		p.Threshold = h.Threshold
 		return nil
 	})
 }

@@ -33,11 +33,13 @@ type Directory struct {
 	store   Store
 	now     int64
 	changed map[string][]byte // by row key, until Commit
+
+	verifier auth.Verifier // of signatures inside commands
 }
 
 // Edit opens the directory in a store at an agreed time.
 func Edit(s Store, now int64) *Directory {
-	return &Directory{store: s, now: now, changed: map[string][]byte{}}
+	return &Directory{store: s, now: now, changed: map[string][]byte{}, verifier: auth.Ed25519{}}
 }
 
 func storedRow(s Store, key string) (r Row) {

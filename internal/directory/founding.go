@@ -1,7 +1,6 @@
 package directory
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -19,6 +18,9 @@ type Founding struct {
 	Policy    Policy
 	Nodes     []Identity      // by ID
 	Groups    []FoundingGroup // ascending from group 0, whose nodes are 0 to n-1 in order
+
+	Ineligible []int            // nodes that may not join group 0
+	Signers    []auth.PublicKey // the distinct operators who have signed a recovered genesis
 }
 
 // FoundingGroup is a group that exists from the start.
@@ -49,8 +51,8 @@ func (f *Founding) Check() error {
 		}
 		all = append(all, g.Ranges...)
 	}
-	if all.Size() != Space || all.Union(nil).Size() != Space {
-		return errors.New("the groups do not cover the hash space exactly once")
+	if !tile(all) {
+		return ErrCoverage
 	}
 	return f.Policy.Check()
 }
@@ -97,7 +99,7 @@ func (d *Directory) Found(f *Founding, current *Epoch, retired []auth.PublicKey)
 			identity.Node = current.Members.Nodes[id]
 		}
 		d.put(KeyRow(identity.Key), &KeyUse{Role: NodeKey, Node: id})
-		d.putNode(&Node{ID: id, Identity: identity, Eligible: true})
+		d.putNode(&Node{ID: id, Identity: identity, Eligible: !slices.Contains(f.Ineligible, id)})
 	}
 	for _, x := range f.Groups {
 		first := &placement.Configuration{}

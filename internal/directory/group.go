@@ -21,12 +21,13 @@ type Group struct {
 	Orders Orders
 	Status Status // the last that it reported; Number 0: none
 
-	Merging bool // it gives its ranges to other groups, and is then retired
+	Merging   bool   // it gives its ranges to other groups, and is then retired
+	Successor uint64 // the ID that Condemn has reserved for its replacement; 0: it is not condemned
 }
 
 // Code implements codec.Value.
 func (g *Group) Code(c *codec.Coder) {
-	codec.Numbers(c, &g.ID, &g.Offset)
+	codec.Numbers(c, &g.ID, &g.Offset, &g.Successor)
 	g.Origin.Code(c)
 	g.Seats.Code(c)
 	codec.List(c, &g.Want, quorum.MaxN, codec.Number)
@@ -46,7 +47,7 @@ func (g *Group) Resizing() bool { return g.Want != nil || g.Orders.Step.Pending(
 
 // Busy reports whether the group cannot start a move or a task now.
 func (g *Group) Busy() bool {
-	return g.Status.Number == 0 || g.Orders.Move.Number != 0 || g.Orders.Task.Number > g.Status.Task
+	return g.Condemned() || g.Status.Number == 0 || g.Orders.Move.Number != 0 || g.Orders.Task.Number > g.Status.Task
 }
 
 // Involved returns the nodes that have or will get a seat, ascending. g may be nil.
@@ -67,9 +68,7 @@ type Origin struct {
 func (o *Origin) Code(c *codec.Coder) {
 	codeMembers(&o.Members, c)
 	c.Require(o.Members != nil)
-	codec.Numbers(c, &o.Base.Seq)
-	codec.Numbers(c, &o.Base.Time)
-	codec.Hash(&o.Base.Root, c)
+	codeBase(&o.Base, c)
 }
 
 // Epoch returns the first epoch of a group, given any configuration of the cluster.
@@ -148,6 +147,7 @@ type Move struct {
 	Ranges         Ranges
 	Stage          Stage
 	Started        int64 // agreed time of group 0
+	SourceLost     bool  // the source is condemned, so the target cancels unless it has the last page
 }
 
 // Code implements codec.Value.
@@ -156,6 +156,7 @@ func (m *Move) Code(c *codec.Coder) {
 	m.Ranges.Code(c)
 	codec.Enum(c, &m.Stage, stageEnd)
 	codec.Numbers(c, &m.Started)
+	c.Bools(&m.SourceLost)
 }
 
 // Stage is the directory's record of a move.

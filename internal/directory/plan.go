@@ -43,7 +43,9 @@ func (d *Directory) Apply(p Plan) (skipped error) {
 }
 
 func (d *Directory) existingGroup(id uint64) (*Group, error) {
-	if g := d.Group(id); g != nil {
+	if g := d.Group(id); g.Condemned() {
+		return nil, fmt.Errorf("group %d is condemned; replace it with `tagma recover group`", id)
+	} else if g != nil {
 		return g, nil
 	}
 	return nil, fmt.Errorf("there is no group %d; see `tagma group ls`", id)
@@ -173,9 +175,9 @@ func (*RetireGroup) Tag() uint8            { return 5 }
 func (a *RetireGroup) Code(c *codec.Coder) { codec.Numbers(c, &a.Group) }
 
 func (a *RetireGroup) apply(d *Directory) error {
-	g, err := d.existingGroup(a.Group)
-	if err != nil {
-		return err
+	g := d.Group(a.Group)
+	if g == nil {
+		return fmt.Errorf("there is no group %d", a.Group)
 	}
 	if g.ID == 0 || len(g.Ranges) > 0 || g.Orders.Move.Number != 0 {
 		return fmt.Errorf("group %d is still in use", g.ID)

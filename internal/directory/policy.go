@@ -102,6 +102,7 @@ type Policy struct {
 	Clients  []Client // ascending by key
 	// Operators repeats the keys of Head.Operators, so that every group answers their queries.
 	Operators []auth.PublicKey
+	Threshold int // repeats Head.Threshold
 }
 
 // Code implements codec.Value.
@@ -110,6 +111,7 @@ func (p *Policy) Code(c *codec.Coder) {
 	p.Settings.Code(c)
 	codec.List(c, &p.Clients, MaxPrincipals, (*Client).Code)
 	codec.List(c, &p.Operators, MaxPrincipals, codec.Hash)
+	codec.Numbers(c, &p.Threshold)
 }
 
 func (p *Policy) search(key auth.PublicKey) (int, bool) {

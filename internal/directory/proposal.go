@@ -97,6 +97,7 @@ func (d *Directory) Submit(cluster wire.Digest, p *Proposal, now int64, v auth.V
 		return err
 	}
 	d.editHead(func(h *Head) { h.LastCommand = p.Digest() })
+	d.verifier = v
 	return d.Run(p.Command)
 }
 
@@ -115,5 +116,5 @@ type Command interface {
 
 func commands() []Command {
 	return []Command{&AddNodes{}, &ReplaceNode{}, &SetNodeState{}, &Resize{}, &MoveKeyspace{}, &RunTask{},
-		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}}
+		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{}}
 }

@@ -10,7 +10,7 @@ import (
 // Report records a newer status of a group, and asks for what follows from it.
 func (d *Directory) Report(id uint64, s Status) {
 	g := d.Group(id)
-	if g == nil || s.Number <= g.Status.Number {
+	if g == nil || g.Condemned() || s.Number <= g.Status.Number {
 		return
 	}
 	g.Status = s
@@ -30,6 +30,9 @@ func (d *Directory) Report(id uint64, s Status) {
 // steer stores a group with the next step towards its wanted members. A pending step
 // that no longer leads there is not replaced: the group may already have taken it.
 func (d *Directory) steer(g *Group) {
+	if g.Condemned() {
+		return
+	}
 	next, step := d.nextStep(g), &g.Orders.Step
 	switch {
 	case step.Pending():
@@ -98,7 +101,7 @@ func (d *Directory) advanceMove(m Move) {
 	case is(target, Open):
 		m.Stage = Moved
 		source.Ranges, target.Ranges = source.Ranges.Without(m.Ranges), target.Ranges.Union(m.Ranges)
-	case is(source, Aborted):
+	case is(source, Aborted), is(target, Aborted) && m.SourceLost:
 		m.Stage = Cancelled
 	case is(target, Aborted):
 		m.Stage = Cancelling

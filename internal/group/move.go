@@ -98,7 +98,12 @@ func (s *State) followMove(e *Env) {
 	case phase == directory.Clean || phase == directory.Cleaning:
 	case m.Stage == directory.Cancelling && phase == directory.Sending:
 		s.setPhase(directory.Aborted)
+	case m.Stage == directory.Cancelling && m.SourceLost && phase == directory.Receiving:
+		s.setPhase(directory.Aborted)
 	case m.Stage == directory.Cancelled || m.Stage == directory.Moved:
+		if m.Stage == directory.Cancelled && phase == directory.Sealed {
+			s.openRanges(e) // only a Refound cancels a sealed move, once the target is fenced
+		}
 		s.move = transfer{scanned: source == (m.Stage == directory.Cancelled), bytes: s.move.bytes}
 		s.setPhase(directory.Cleaning)
 	}

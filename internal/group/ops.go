@@ -18,6 +18,8 @@ func (s *State) Execute(e *Env, principal auth.PublicKey, raw []byte) []byte {
 	d := directory.Edit(e.Control, e.Time)
 	if w, ok := op.(*control.Witness); ok {
 		s.witness(e, d, principal, w)
+	} else if b, ok := op.(*control.Backup); ok {
+		err = s.backUp(d, principal, b)
 	} else if err == nil && s.Group != 0 {
 		err = errors.New("only group 0 keeps the directory")
 	} else {
@@ -29,7 +31,7 @@ func (s *State) Execute(e *Env, principal auth.PublicKey, raw []byte) []byte {
 		}
 	}
 	s.syncDirectory(e, d)
-	result := control.Result{Version: s.Summary.Directory.Version}
+	result := control.Result{Version: s.Summary.Directory.Version, Slot: e.Seq}
 	if err != nil {
 		result.Refusal = err.Error()
 	}

@@ -109,7 +109,7 @@ func read(e *Env, row byte, v codec.Value) bool {
 // found replaces whatever the cluster keyspace holds by the first control state.
 func (s *State) found(e *Env) {
 	var stale [][]byte
-	var retired []auth.PublicKey
+	retired := directory.RetiredKeys(e.Control)
 	e.Control.Scan([]byte{rowRetired}, nil, func(key, _ []byte) bool {
 		if stale = append(stale, bytes.Clone(key)); key[0] == rowRetired {
 			retired = append(retired, auth.PublicKey(key[1:]))

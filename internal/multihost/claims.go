@@ -95,6 +95,9 @@ type reporter struct {
 
 // report tells group 0 and the other group of a move what they have yet to act on.
 func (n *Node) report(r *Replica, s *group.State) {
+	if r.Host.Plane().Env().Seq < uint64(r.joined.Origin.Base.Seq) {
+		return // it has yet to fetch the recovered state
+	}
 	p, x, m := s.Progress(), &r.report, s.Orders.Move
 	if x.status != p.Status.Number {
 		*x = reporter{status: p.Status.Number}

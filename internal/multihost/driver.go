@@ -48,6 +48,9 @@ type Options struct {
 	Plan func(s *directory.Snapshot, now int64) (p directory.Plan, settled bool)
 	// Background runs work on another goroutine, then done in a round. Nil runs both at once.
 	Background func(work, done func())
+	// Fenced is told, once per start, of each condemned group that the node has durably
+	// left. Its store is closed, and stays until the group is replaced. It may be nil.
+	Fenced func(group uint64, fence directory.Signature)
 }
 
 // Recovery is what the driver read before it opens a Node.

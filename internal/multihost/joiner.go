@@ -3,7 +3,6 @@ package multihost
 import (
 	"bytes"
 	"cmp"
-	"crypto/sha256"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -54,7 +53,7 @@ func (n *Node) advanceJoiner(j *joiner) bool {
 	known, recorded := j.epoch.Config.Epoch, g.Seats.Members.Epoch
 	switch {
 	case known < recorded:
-	case recorded > 0 && sha256.Sum256(j.epoch.Chain[recorded-1].Next) != g.Seats.Members.Digest():
+	case !g.Precedes(j.epoch):
 		j.closeLearner() // retired keys have forged a chain
 		j.epoch = g.Origin.Epoch(n.cluster, g.ID)
 	case slices.Contains(j.epoch.Config.Members, n.key) && known >= n.floors[g.ID]:
@@ -72,7 +71,7 @@ func (n *Node) advanceJoiner(j *joiner) bool {
 // join logs that the node takes its seat. The host starts once that is durable, because
 // a first vote does not wait for a sync [I16].
 func (n *Node) join(j *joiner, g *directory.Group) {
-	h := History{Joined: &Joined{g.Origin, directory.Closings{List: j.epoch.Chain}}}
+	h := History{Joined: &Joined{Origin: g.Origin, Closings: directory.Closings{List: j.epoch.Chain}}}
 	if j.learner != nil {
 		h.Records = j.learner.Handover()
 	}

@@ -43,14 +43,16 @@ func (l groupLog) Append(record []byte) uint64 { return l.Log.Append(wrap(l.grou
 // Joined is the record that precedes a node's first vote in a group. It is all that a
 // restart needs to know of the group, whatever has become of the node's directory.
 type Joined struct {
-	Origin   directory.Origin
-	Closings directory.Closings // up to the epoch that the node joined
+	Origin    directory.Origin
+	Closings  directory.Closings // up to the epoch that the node joined
+	Successor uint64             // not 0: the group is condemned, and the node must never vote in it again
 }
 
 // Code implements codec.Value.
 func (j *Joined) Code(c *codec.Coder) {
 	j.Origin.Code(c)
 	j.Closings.Code(c)
+	codec.Numbers(c, &j.Successor)
 }
 
 func (j *Joined) record(group uint64) []byte { return newRecord(recordJoined, group, codec.Encode(j)) }

@@ -57,7 +57,7 @@ func Open(o Options, rec Recovery) (*Node, error) {
 	first := log[0]
 	implicit := first.Joined == nil && first.Floor == 0 && rec.Member
 	if implicit {
-		first.Joined = &Joined{n.dir.Groups[0].Origin, directory.Closings{List: rec.Epochs}}
+		first.Joined = &Joined{Origin: n.dir.Groups[0].Origin, Closings: directory.Closings{List: rec.Epochs}}
 		log[0] = first
 	}
 	for _, id := range slices.Sorted(maps.Keys(log)) {
@@ -66,7 +66,9 @@ func Open(o Options, rec Recovery) (*Node, error) {
 			n.floors[id] = h.Floor
 		}
 		if h.Joined != nil {
-			err = n.start(n.addReplica(id, h), rec.Clean)
+			if r := n.addReplica(id, h); !r.fenced() {
+				err = n.start(r, rec.Clean)
+			}
 		} else if len(h.Records) > 0 {
 			err = host.ErrNotMember
 		}
@@ -143,6 +145,7 @@ func (n *Node) runControl() {
 		return
 	}
 	n.followDirectory()
+	n.fenceCondemned()
 	n.placeReplicas()
 	for r := range n.Replicas {
 		if s := r.Host.Plane().State(); s != nil && !r.Host.Plane().Retired() {

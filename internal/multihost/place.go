@@ -13,7 +13,7 @@ import (
 // retired changes nothing: it finishes its epochs, and its next key can reuse the rows.
 func (n *Node) placeReplicas() {
 	for _, r := range n.replicas {
-		if r.Host == nil && n.synced >= r.joinedAt && n.err == nil {
+		if r.Host == nil && !r.fenced() && n.synced >= r.joinedAt && n.err == nil {
 			if n.err = n.start(r, true); n.err == nil {
 				r.Host.Begin(n.clock.now, n.clock.wall)
 			}

@@ -26,6 +26,7 @@ type Replica struct {
 	history   History // until it has
 	flushed   uint64  // slot up to which the store is durable
 	carried   bool    // by the last Carry
+	signed    bool    // its fence, since the node started
 
 	seen    uint64 // Plane.Changes when the control plane last ran
 	catchUp backoff

@@ -91,7 +91,7 @@ func (c *cluster) projectGroup(row *directory.Group) group {
 	g := group{row: row, first: row.ID == 0, members: c.lookup(row.Seats.Nodes), weight: int64(row.Ranges.Size())}
 	g.members[row.Offset%uint64(len(g.members))].primaries++
 	g.available = c.hasQuorum(row)
-	g.flexible = row.Status.Number != 0 && !row.Resizing() && count(g.members, (*node).up) == len(g.members)
+	g.flexible = g.available && row.Status.Number != 0 && !row.Resizing() && count(g.members, (*node).up) == len(g.members)
 	if row.Want != nil {
 		g.members = c.lookup(row.Want)
 	}
@@ -108,7 +108,7 @@ func (c *cluster) projectGroup(row *directory.Group) group {
 
 // hasQuorum is always true of group 0, without which no plan takes effect.
 func (c *cluster) hasQuorum(row *directory.Group) bool {
-	return row.ID == 0 || count(row.Seats.Nodes, func(id int) bool { return c.nodes[id].up() }) >= row.Seats.Size().Quorum()
+	return row.ID == 0 || !row.Condemned() && count(row.Seats.Nodes, func(id int) bool { return c.nodes[id].up() }) >= row.Seats.Size().Quorum()
 }
 
 func (c *cluster) lookup(list []int) []*node {
