@@ -163,6 +163,7 @@ func newClient(o Options) (c *Client, err error) {
 		surveys: map[pbft.SessionID]*question{}, probes: map[uint64]*probing{},
 	}
 	r.pool = pool{identity: identity, inbox: r.inbox, override: maps.Clone(o.Addresses), event: o.Event, changed: r.linkChanged}
+	r.table.HasDirectory = r.table.HasDirectory || o.Genesis.Protocol > ProtocolVersion
 	r.cache.load(dir, r.table)
 	if err := r.loadTrust(o.TrustAge); err != nil {
 		return nil, err

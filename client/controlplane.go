@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -63,7 +64,8 @@ func (p ControlPlane) Reachable(ctx context.Context) (nodes []route.Node) {
 // Unreachable returns the error that explains why no node answers.
 func (p ControlPlane) Unreachable() error {
 	m := p.Client.current()
-	if m.failing(transport.Unwelcome, 0) >= m.cfg.Size().Weak() {
+	refusing := slices.DeleteFunc(slices.Clone(m.peers), func(x *peer) bool { return x.Unwelcomed() == 0 })
+	if len(refusing) >= m.cfg.Size().Weak() {
 		return denied("the nodes refuse key %.16s: it was revoked or never added", p.Client.signer.Public())
 	}
 	return notDone("no node has answered: "+m.reachable(), m.unreached())

@@ -18,6 +18,10 @@
 // linger of at most 5 ms. A single caller is never delayed. An operation ends at
 // its context's deadline or, if there is none, after [Options].Timeout.
 //
+// The client finds the group that owns its keyspace and follows it when it moves.
+// [Client.Keyspace] returns a client of another keyspace on the same connections.
+// If too few replicas are reachable, any node can relay; see [Options].Coordinators.
+//
 // # The key-value store
 //
 // [Client.Put], [Client.Get], [Client.Range], [Client.Delete] and [Client.Txn]

@@ -82,7 +82,7 @@ func (m *members) connected() (count int, settled bool) {
 // failing counts the links that have been failing in one way for at least so long.
 func (m *members) failing(kind transport.Kind, atLeast time.Duration) (count int) {
 	for _, p := range m.peers {
-		if f := p.failed(); f.kind == kind && time.Since(f.since) >= atLeast {
+		if f := p.failed(); f.kind == kind && time.Since(f.since) >= atLeast && (kind != transport.Unwelcome || p.Unwelcomed() > 1) {
 			count++
 		}
 	}

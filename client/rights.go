@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -58,7 +59,7 @@ func (l *loop) unwelcome(atLeast time.Duration) *Error {
 	if count, _ := l.m.connected(); count >= weak || l.via != nil {
 		return nil
 	}
-	others := members{peers: l.c.pool.peers}
+	others := members{peers: slices.DeleteFunc(slices.Clone(l.c.pool.peers), (*peer).scout)}
 	if l.m.failing(transport.Unwelcome, atLeast) < weak && (len(l.c.pool.up()) > 0 || others.failing(transport.Unwelcome, atLeast) == 0) {
 		return nil
 	}

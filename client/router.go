@@ -110,7 +110,7 @@ func (r *router) run() {
 		case <-ticker.C:
 		case <-linger.C:
 		case now := <-sweep.C:
-			r.sweep(now)
+			r.evict(now)
 		case <-r.stop:
 			r.fail()
 			return
@@ -168,8 +168,8 @@ func (r *router) enlist() {
 	}
 }
 
-// sweep releases the sessions, groups and links that are no longer in use.
-func (r *router) sweep(now time.Time) {
+// evict releases the sessions, groups and links that are no longer in use.
+func (r *router) evict(now time.Time) {
 	r.routing.Lock()
 	defer r.routing.Unlock()
 	inUse := map[uint64]bool{r.first.path.Group().Config.Group: true}

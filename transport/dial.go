@@ -133,6 +133,7 @@ func (d *dialer) attempt() (wasUp bool) {
 		return false
 	}
 	d.told = 0
+	d.link.unwelcome.Store(0)
 	if missed := d.link.missed.Swap(0); missed > 0 {
 		d.link.reportDropped(int(missed), "not connected")
 	}
@@ -181,6 +182,11 @@ func (d *dialer) close() {
 }
 
 func (d *dialer) failed(kind Kind, err error) {
+	if kind == Unwelcome {
+		d.link.unwelcome.Add(1)
+	} else {
+		d.link.unwelcome.Store(0)
+	}
 	if d.ctx.Err() != nil || kind == d.told {
 		return
 	}

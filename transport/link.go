@@ -18,6 +18,8 @@ type Link struct {
 	conn   atomic.Pointer[conn] // nil while not connected
 	missed atomic.Int64         // frames refused for want of a connection
 
+	unwelcome atomic.Int64 // see Unwelcomed
+
 	batched bool // in the Batch that the link belongs to
 
 	opened, closed, drained func(*Link)
@@ -32,6 +34,10 @@ func (l *Link) Key() Key { return l.key }
 // Connected tells whether there is a connection on which the other end has
 // proven its key and, for a dialed link, has welcomed ours.
 func (l *Link) Connected() bool { return l.conn.Load() != nil }
+
+// Unwelcomed returns how many of a dialed link's latest attempts in a row ended as
+// Unwelcome. A single one may only mean that the server was shutting down.
+func (l *Link) Unwelcomed() int { return int(l.unwelcome.Load()) }
 
 // Send queues all the frames, in this order and with nothing in between, or
 // none of them. It never blocks. It returns false, and the frames are lost, if

@@ -44,6 +44,7 @@ type Path struct {
 	doubted         bool       // a refresh is due
 
 	switchAt, refreshAt, timeoutAt pbft.Ticks // 0: not scheduled
+	refreshedAt                    pbft.Ticks
 	switches, refreshes, timeouts  backoff
 	turn                           int
 }
@@ -125,8 +126,8 @@ func (p *Path) Doubt() { p.doubted = true }
 // because they may be newer, and each may stand for a dropped watch.
 func (p *Path) Answered() {
 	p.timeoutAt, p.switches, p.timeouts = 0, 0, 0
-	if !p.group.Guessed {
-		p.refreshes = 0
+	if !p.group.Guessed && p.refreshes > 0 {
+		p.refreshes, p.refreshAt = 0, p.refreshedAt+minRefresh
 	}
 }
 
@@ -172,7 +173,8 @@ func (p *Path) Step(now pbft.Ticks, s Situation) (a Action) {
 	incomplete := !p.Known() || p.group.Guessed && p.table.HasDirectory
 	if (p.doubted || s.Lost || s.Waiting && incomplete) && now >= p.refreshAt {
 		a.Refresh, a.Turn, a.Explore = p.Request(), p.turn, s.Lost || int(p.refreshes) > min(weak, 4)
-		p.doubted, p.turn, p.refreshAt = false, p.turn+1, now+p.refreshes.next(minRefresh, maxRefresh)
+		p.doubted, p.turn = false, p.turn+1
+		p.refreshedAt, p.refreshAt = now, now+p.refreshes.next(minRefresh, maxRefresh)
 	}
 	a.Wake = p.doubted || p.switchAt != 0
 	return a

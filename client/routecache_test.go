@@ -1,0 +1,52 @@
+package client
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/directory"
+)
+
+// FuzzCacheFiles checks that corrupt files give a client neither routes nor trust.
+func FuzzCacheFiles(f *testing.F) {
+	f.Add([]byte{})
+	f.Add([]byte(`{"cluster":"00","time":"2999-01-01T00:00:00Z"}`))
+	f.Add(codec.Encode(&savedRoutes{{Rows: []directory.Proof{{Row: directory.Row{Key: directory.GroupRow(1)}}}}}))
+	f.Fuzz(func(t *testing.T, raw []byte) {
+		r, dir := testLoop(t).c.router, t.TempDir()
+		r.genesis.Created = "2000-01-01T00:00:00Z"
+		for _, name := range []string{routesFile, confirmedFile} {
+			if err := os.WriteFile(filepath.Join(dir, name), raw, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.cache.load(dir, r.table)
+		if err := r.loadTrust(time.Hour); len(r.cache.routes) > 0 || !errors.Is(err, ErrTrustExpired) {
+			t.Fatalf("%d routes; trust: %v", len(r.cache.routes), err)
+		}
+	})
+}
+
+func TestIdleSessionsAreDropped(t *testing.T) {
+	c := testLoop(t).c
+	other := c.Keyspace("other")
+	other.locate(t.Context())
+	c.round()
+	session := other.loop.core
+	if other.Close(); c.Keyspace("other").shared != other.shared {
+		t.Fatal("clients of one keyspace do not share a session")
+	}
+	other.loop.held, other.loop.busy = nil, false
+	if c.evict(time.Now().Add(time.Hour)); len(c.loops)+len(c.keyspaces) > 0 {
+		t.Fatalf("%d loops and %d keyspaces are left", len(c.loops), len(c.keyspaces))
+	}
+	other.loop.orderedAt -= time.Hour.Milliseconds()
+	other.locate(t.Context())
+	if c.round(); len(c.loops) != 1 || other.loop.core == session {
+		t.Error("a client that was idle for an hour does not continue in a new session")
+	}
+}
