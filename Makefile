@@ -77,6 +77,11 @@ clients: ## etcd's clients at length: random requests, events, leases, histories
 heavy-etcd: ## large workloads against etcd, Tagma, and Tagma with a liar, timed (HEAVY: size in percent; ONLY: name after TestHeavy)
 	HEAVY=$(or $(HEAVY),100) $(ETCD) '^TestHeavy$(ONLY)'
 
+.PHONY: scale-out
+scale-out: ## real processes grow to 12 nodes, drain and evict under load; moves under etcd's clients
+	$(GO) test -count=1 -timeout 30m -v -tags scaleout -run 'ScaleOut$(ONLY)' ./internal/compat
+	CALL_SECONDS=5 ROUND_TRIPS=10 $(ETCD) MoveUnderEtcdClients
+
 smoke: ## programs that use etcd against a demo cluster (installs them): CLIENTS
 	gateway/clients/smoke/run.sh $(CLIENTS)
 

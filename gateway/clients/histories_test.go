@@ -102,27 +102,32 @@ func histories(t *testing.T, address string, count int) {
 	for i := range clients {
 		clients[i] = open(t, address)
 	}
-	for n := range count {
-		now, err := clients[0].Get(t.Context(), "history")
-		check(t, err)
-		model := porcupine.Model{Init: func() any { return store{revision: now.Header.Revision} }, Step: step}
-		history := make([][]porcupine.Operation, historyCallers)
-		var all sync.WaitGroup
-		for i, c := range clients {
-			all.Go(func() { history[i] = live(t, c, fmt.Sprintf("history/%d/", n), i) })
-		}
-		if all.Wait(); t.Failed() {
-			return
-		}
-		var operations []porcupine.Operation
-		for _, own := range history {
-			operations = append(operations, own...)
-		}
-		if verdict := porcupine.CheckOperationsTimeout(model, operations, time.Minute); verdict != porcupine.Ok {
-			t.Fatalf("history %d: %s", n, verdict)
-		}
+	for n := 0; n < count && !t.Failed(); n++ {
+		checkHistory(t, clients, n)
 	}
 	t.Logf("%d histories of %d operations", count, historyCallers*historySteps)
+}
+
+// checkHistory records the history number n, with one caller for each client, and checks it.
+func checkHistory(t *testing.T, clients []*clientv3.Client, n int) {
+	now, err := clients[0].Get(t.Context(), "history")
+	check(t, err)
+	model := porcupine.Model{Init: func() any { return store{revision: now.Header.Revision} }, Step: step}
+	history := make([][]porcupine.Operation, historyCallers)
+	var all sync.WaitGroup
+	for i, c := range clients {
+		all.Go(func() { history[i] = live(t, c, fmt.Sprintf("history/%d/", n), i) })
+	}
+	if all.Wait(); t.Failed() {
+		return
+	}
+	var operations []porcupine.Operation
+	for _, own := range history {
+		operations = append(operations, own...)
+	}
+	if verdict := porcupine.CheckOperationsTimeout(model, operations, time.Minute); verdict != porcupine.Ok {
+		t.Fatalf("history %d: %s", n, verdict)
+	}
 }
 
 // live is what one caller does in a history.
