@@ -25,13 +25,15 @@ func (c *Client) Limits(ctx context.Context) (kv.Limits, error) {
 	return limits, err
 }
 
-// unreachable reports whether the links to all replicas have failed.
+// unreachable reports whether the links to all replicas and possible coordinators have failed.
 func (c *Client) unreachable(ctx context.Context) bool {
 	if len(c.coordinators) > 0 {
 		return false
 	}
 	c.settle(ctx)
-	return !slices.ContainsFunc(c.current().peers, func(p *peer) bool { return p.Connected() || p.failed().text == "" })
+	c.routing.Lock()
+	defer c.routing.Unlock()
+	return !slices.ContainsFunc(c.pool.peers, func(p *peer) bool { return p.Connected() || p.failed().text == "" })
 }
 
 func (c *Client) knownLimits() kv.Limits {
