@@ -114,8 +114,8 @@ func (s *heavyServer) deletePrefix(t *testing.T) int64 {
 }
 
 func (s *heavyServer) revokeLease(t *testing.T) int64 {
-	count := heavySize(300, 100_000)
-	prefix := "leased/" + strings.Repeat("k", 2_200_000/count) // the keys exceed one answer
+	count := heavySize(420, 100_000)
+	prefix := "leased/" + strings.Repeat("k", 3_300_000/count) // the keys exceed one answer, and one request
 	lease, err := s.Grant(t.Context(), 3600)
 	check(t, err)
 	filled := s.fill(t, prefix, count, 16, clientv3.WithLease(lease.ID))

@@ -111,8 +111,8 @@ func (im *Importer) check(ctx context.Context, h *history) error {
 				return notEmpty
 			}
 			s, err := p.next(events, im.ttls)
-			if revoke, ok := s.op.(kv.Revoke); ok && im.ttls[revoke.ID] <= 0 {
-				im.ttls[revoke.ID], again = expiredTTL, true
+			if s.ended != 0 && im.ttls[s.ended] <= 0 {
+				im.ttls[s.ended], again = expiredTTL, true
 			}
 			return err
 		})

@@ -67,6 +67,7 @@ func newPlanner(l kv.Limits) *planner {
 type step struct {
 	events []kv.Event
 	op     kv.Op         // has the effect of events; nil if they fit into a kv.Replay
+	ended  int64         // the lease whose keys op deletes; they must be attached to it
 	leases map[int64]int // that events need, with the weight that a kv.Replay counts for each
 }
 
@@ -89,10 +90,14 @@ func (p *planner) next(events []kv.Event, ttls map[int64]int64) (step, error) {
 		}
 	}
 	if !fitsReplay(p.limits, events) {
+		revoke, revokes := p.asRevoke(events)
+		if revokes && p.limits.Protocol >= 2 { // which has room for them in any case
+			s.ended = revoke.ID
+		}
 		if txn, ok := p.asTxn(s.events); ok {
 			s.op = txn
-		} else if revoke, ok := p.asRevoke(events); ok {
-			s.op = revoke
+		} else if revokes {
+			s.op, s.ended = revoke, revoke.ID
 		} else {
 			return step{}, p.tooLarge(events)
 		}
