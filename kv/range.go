@@ -84,6 +84,10 @@ func (p *picker) offer(r row) {
 	if p.op.Excludes(create, r.mod) {
 		return
 	}
+	if p.ascending() && p.store.whole && p.store.protocol >= 2 {
+		p.take(r)
+		return
+	}
 	later := isFar(r.kind) && p.op.SortBy != TargetValue
 	one := picked{at: p.count, KV: p.store.pair(r, later || p.op.KeysOnly && p.op.SortBy != TargetValue)}
 	if p.bound != nil && p.op.compare(&one.KV, p.bound) > 0 {
@@ -96,6 +100,24 @@ func (p *picker) offer(r row) {
 	heap.Fix(p, len(p.kept)-1) // spares the copy that heap.Push takes
 	for p.exceeds(p.size, len(p.kept)) || p.op.Limit > 0 && int64(len(p.kept)) > p.op.Limit {
 		p.leave(heap.Pop(p).(*picked))
+	}
+}
+
+// take is offer for a Range by itself whose pairs come in the order of the answer. It needs no
+// heap, and no copy of a far value, because nothing is written before the answer is encoded.
+func (p *picker) take(r row) {
+	over := p.op.Limit > 0 && int64(len(p.kept)) == p.op.Limit
+	bare := over || p.op.KeysOnly
+	one := picked{at: p.count, KV: p.store.pair(r, bare || isFar(r.kind))}
+	if !bare && isFar(r.kind) {
+		left := p.store.left // room bounds these lookups
+		one.Value = p.store.value(r)
+		p.store.left = left
+	}
+	if over || p.exceeds(p.size+one.size(), len(p.kept)+1) {
+		p.leave(&picked{at: one.at, KV: one.KV})
+	} else {
+		p.keep(one)
 	}
 }
 

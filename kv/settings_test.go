@@ -2,6 +2,7 @@ package kv_test
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -76,5 +77,20 @@ func TestQuietKeysTakeOnePage(t *testing.T) {
 	reply := v.do(t, kv.KeyChanges{Changes: kv.Changes{To: last}, Keys: kv.Prefix([]byte("q"))}).Reply.(kv.ChangesReply)
 	if len(reply.Events) != 1 || reply.Next.Revision != last+1 {
 		t.Errorf("%d events, then %v", len(reply.Events), reply.Next)
+	}
+}
+
+func TestRangesAgreeAcrossVersions(t *testing.T) {
+	g := &generator{Rand: rand.New(rand.NewPCG(1, 1)), revision: 1, compacted: -1}
+	old, v := &versioned{protocol: 1}, &versioned{protocol: 2}
+	for i := range 1000 {
+		op := g.simple(true)
+		if i%20 == 0 {
+			op = kv.Put{Key: g.key(), Value: make([]byte, 1<<20)}
+		}
+		want := old.do(t, op)
+		if g.revision = want.Revision; !bytes.Equal(v.do(t, op).Encode(), want.Encode()) {
+			t.Fatalf("operation %d, a %T, is answered differently", i, op)
+		}
 	}
 }
