@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -44,7 +45,8 @@ func (a *app) connectionDir(operatorFlag string) string {
 	return dir
 }
 
-// withConn connects to the cluster with the identity in dir.
+// withConn connects to the cluster with the identity in dir, which comes from
+// connectionDir. What it learns is recorded there and in the client directory of --dir.
 func (a *app) withConn(dir string, use func(*admin.Conn) error) error {
 	if a.timeout <= 0 {
 		return usage("use a duration such as 5s", "--timeout %v is not positive", a.timeout)
@@ -61,8 +63,17 @@ func (a *app) withConn(dir string, use func(*admin.Conn) error) error {
 	}
 	defer conn.Close()
 	err = use(conn)
-	if !hasFile(dir, clusterdir.FormatFile) { // a node keeps its own
-		_ = conn.SaveHistory(dir) // the directory may be read-only
+	dirs := []string{dir}
+	if other, missing := client.FindFolder(a.dir); missing == nil && other != dir {
+		if errors.Is(err, client.ErrDenied) { // the operator was removed
+			return a.withConn(other, use)
+		}
+		dirs = append(dirs, other)
+	}
+	for _, dir := range dirs {
+		if !hasFile(dir, clusterdir.FormatFile) { // a node keeps its own history
+			_ = conn.SaveHistory(dir) // the directory may be read-only
+		}
 	}
 	return err
 }

@@ -31,8 +31,10 @@ var scenarios = map[string][]string{
 		"docs/operating/gateway.md", "docs/operating/access.md",
 		"docs/operating/replace-and-rotate.md", "docs/operating/backup.md",
 	},
-	"recovery": {"docs/operating/disaster-recovery.md"},
-	"library":  {"docs/guides/own-state-machine.md"},
+	"governance": {"docs/operating/governance.md"},
+	"scaling":    {"docs/operating/clients.md", "docs/operating/parameters.md", "docs/operating/scaling.md"},
+	"recovery":   {"docs/operating/disaster-recovery.md"},
+	"library":    {"docs/guides/own-state-machine.md"},
 }
 
 // prelude stops the script at the first failure and its servers at the end, offers every
