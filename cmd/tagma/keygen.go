@@ -169,7 +169,7 @@ func (a *app) adopt(genesis, dir, expected string, join bool) error {
 		return err
 	}
 	if summary += "installed in " + dir; !x.Listed {
-		summary += fmt.Sprintf("; the key works once the operators have run `tagma %s add %s`", r.Role, r.Part)
+		summary += "; the key works once the operators have registered " + r.Part
 	}
 	return a.tell(r, "%s", summary)
 }

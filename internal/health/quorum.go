@@ -12,10 +12,13 @@ import (
 	"github.com/tagma-db/tagma/quorum"
 )
 
+const resurveyInterval = 250 * time.Millisecond
+
 const repairFirst = "start or replace the unhealthy nodes first (see `tagma status`), or use --force"
 
 // CheckQuorum surveys the groups that a membership command affects, and refuses the
-// command if one would lack a healthy quorum. after is the command's preview.
+// command if one would lack a healthy quorum. Replicas that are only behind get until
+// the timeout to catch up. after is the command's preview.
 func CheckQuorum(ctx context.Context, conn *admin.Conn, after *directory.Snapshot, command directory.Command, timeout time.Duration) error {
 	groups, replaced := after.LiveGroups(), -1
 	var nodes []int
@@ -33,8 +36,34 @@ func CheckQuorum(ctx context.Context, conn *admin.Conn, after *directory.Snapsho
 	groups = slices.DeleteFunc(groups, func(g *directory.Group) bool {
 		return nodes != nil && !slices.ContainsFunc(g.Seats.Nodes, func(id int) bool { return slices.Contains(nodes, id) })
 	})
-	surveyed := EachGroup(groups, func(g *directory.Group) Group { return surveyGroup(ctx, conn, after, g, timeout) })
-	maxLag := uint64(conn.Genesis().Params.WindowSlots)
+	maxLag, deadline := uint64(conn.Genesis().Params.WindowSlots), time.Now().Add(timeout)
+	for {
+		surveyed := EachGroup(groups, func(g *directory.Group) Group { return surveyGroup(ctx, conn, after, g, timeout) })
+		err := checkSurvey(after, surveyed, replaced, maxLag)
+		if err == nil || time.Now().After(deadline) || checkSurvey(after, recovered(surveyed), replaced, maxLag) != nil {
+			return err
+		}
+		select {
+		case <-time.After(resurveyInterval):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// recovered changes a survey as if every replica that runs and does not lie had caught up.
+func recovered(surveyed []Group) []Group {
+	for _, g := range surveyed {
+		for seat, r := range g.Replicas {
+			if r.Verdict != Down && r.Verdict != Lying {
+				g.Replicas[seat].Verdict = OK
+			}
+		}
+	}
+	return surveyed
+}
+
+func checkSurvey(after *directory.Snapshot, surveyed []Group, replaced int, maxLag uint64) error {
 	for _, g := range surveyed {
 		if err := g.checkQuorumWithout(replaced, maxLag); err != nil {
 			return err
