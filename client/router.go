@@ -68,6 +68,7 @@ type router struct {
 type binding struct {
 	keyspace   string
 	group      uint64 // of the cluster keyspace
+	shard      bool   // of a table
 	keepAlives bool   // they must not wait behind writes that a move throttles
 }
 

@@ -64,6 +64,10 @@ func asStatus(ctx context.Context, err error) error {
 		return err // a status already
 	case errors.Is(err, client.ErrDenied) && !client.Unknown(err):
 		return status.Error(codes.PermissionDenied, e.Error())
+	case errors.Is(err, client.ErrNoTable):
+		return status.Error(codes.NotFound, e.Error())
+	case errors.Is(err, client.ErrCrossRoute), errors.Is(err, client.ErrTableArgument):
+		return status.Error(codes.InvalidArgument, e.Error())
 	case errors.Is(err, client.ErrIncomplete):
 		return status.Error(codes.DataLoss, "tagma: "+e.Cause)
 	case errors.Is(err, client.ErrNoSpace):

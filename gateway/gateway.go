@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -68,6 +69,8 @@ type Gateway struct {
 	http    *http.Server
 	ports   *splitter
 	quorum  *quorumMonitor
+
+	tableWatches atomic.Int64
 }
 
 // New makes a gateway. Serve runs it.

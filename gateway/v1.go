@@ -33,13 +33,13 @@ func (g *Gateway) newV1() http.Handler {
 		serve      func(*v1) error
 		parameters string
 	}{
-		"GET /v1/keys/{key...}":    {(*v1).get, "rev"},
-		"PUT /v1/keys/{key...}":    {(*v1).put, ""},
-		"DELETE /v1/keys/{key...}": {(*v1).del, ""},
-		"GET /v1/range":            {(*v1).list, "prefix from to values rev limit"},
-		"DELETE /v1/range":         {(*v1).delRange, "prefix from to"},
-		"POST /v1/txn":             {(*v1).txn, ""},
-		"GET /v1/watch":            {(*v1).watch, "prefix from to rev"},
+		"GET /v1/keys/{key...}":    {(*v1).get, "rev table"},
+		"PUT /v1/keys/{key...}":    {(*v1).put, "table"},
+		"DELETE /v1/keys/{key...}": {(*v1).del, "table"},
+		"GET /v1/range":            {(*v1).list, "prefix from to values rev limit table"},
+		"DELETE /v1/range":         {(*v1).delRange, "prefix from to table"},
+		"POST /v1/txn":             {(*v1).txn, "table"},
+		"GET /v1/watch":            {(*v1).watch, "prefix from to rev table"},
 		"GET /v1/evidence":         {(*v1).evidence, ""},
 		"/v1/":                     {(*v1).none, ""},
 	} {
@@ -50,6 +50,9 @@ func (g *Gateway) newV1() http.Handler {
 			x := &v1{g: g, w: w, r: r}
 			x.c, x.told = g.caller(r.Context())
 			err := x.known(call.parameters)
+			if err == nil {
+				x.store, err = x.openStore()
+			}
 			if err == nil {
 				err = call.serve(x)
 			}
@@ -67,11 +70,12 @@ func (g *Gateway) newV1() http.Handler {
 
 // v1 is one request.
 type v1 struct {
-	g    *Gateway
-	w    http.ResponseWriter
-	r    *http.Request
-	c    *client.Client
-	told func(error) error
+	g     *Gateway
+	w     http.ResponseWriter
+	r     *http.Request
+	c     *client.Client
+	store store
+	told  func(error) error
 }
 
 // none answers a call that there is not.
@@ -155,7 +159,7 @@ func (x *v1) get() error {
 	if err != nil {
 		return err
 	}
-	reply, at, err := x.c.Range(x.r.Context(), kv.Range{Interval: kv.Interval{Key: []byte(x.r.PathValue("key"))}, Revision: revision})
+	reply, at, err := x.store.Range(x.r.Context(), kv.Range{Interval: kv.Interval{Key: []byte(x.r.PathValue("key"))}, Revision: revision})
 	if err != nil {
 		return err
 	}
@@ -196,10 +200,10 @@ func (x *v1) change(key []byte, op kv.Op) (kv.Reply, int64, error) {
 		return nil, 0, err
 	}
 	if !given {
-		result, err := x.c.Execute(x.r.Context(), op)
+		result, err := x.store.Execute(x.r.Context(), op)
 		return result.Reply, result.Revision, err
 	}
-	reply, revision, err := x.c.Txn(x.r.Context(), kv.Txn{Then: []kv.Op{op},
+	reply, revision, err := x.store.Txn(x.r.Context(), kv.Txn{Then: []kv.Op{op},
 		Compares: []kv.Compare{{Interval: kv.Interval{Key: key}, Target: kv.TargetMod, Relation: kv.Equal, Number: mod}}})
 	if err != nil {
 		return nil, 0, err
@@ -245,11 +249,13 @@ func (x *v1) delRange() error {
 	if err != nil {
 		return err
 	}
-	given := slices.Collect(maps.Values(x.r.URL.Query()))
+	query := x.r.URL.Query()
+	query.Del("table")
+	given := slices.Collect(maps.Values(query))
 	if len(given) == 0 || slices.ContainsFunc(given, func(v []string) bool { return v[0] == "" }) {
 		return bad("say which keys: prefix, or from and to; from=%%00 selects all")
 	}
-	result, err := x.c.Execute(x.r.Context(), kv.DeleteRange{Interval: keys})
+	result, err := x.store.Execute(x.r.Context(), kv.DeleteRange{Interval: keys})
 	return x.deleted(result.Reply, result.Revision, err)
 }
 
@@ -273,7 +279,7 @@ func (x *v1) list() error {
 	if op.Limit, err = x.number("limit"); err != nil {
 		return err
 	}
-	reply, revision, err := x.c.Range(x.r.Context(), op)
+	reply, revision, err := x.store.Range(x.r.Context(), op)
 	if err != nil {
 		return err
 	}
@@ -299,6 +305,9 @@ func (x *v1) watch() error {
 	next, err := x.number("rev")
 	if err != nil {
 		return err
+	}
+	if t, ok := x.store.(*client.Table); ok {
+		return x.watchTable(t, keys, next)
 	}
 	if id := x.r.Header.Get("Last-Event-ID"); id != "" {
 		last, err := strconv.ParseInt(id, 10, 64)
@@ -354,7 +363,7 @@ func (x *v1) follow(f *feed, keys kv.Interval, next, now int64) {
 	}
 	err := f.followWithHeartbeat(ctx, next, keys, ticker.C, heartbeat, func(list []client.Revision) error {
 		for _, r := range list {
-			if err := x.events(keys, r); err != nil {
+			if err := x.events(keys, r, strconv.FormatInt(r.Number, 10)); err != nil {
 				return err
 			}
 		}
@@ -366,7 +375,7 @@ func (x *v1) follow(f *feed, keys kv.Interval, next, now int64) {
 	}
 }
 
-func (x *v1) events(keys kv.Interval, r client.Revision) error {
+func (x *v1) events(keys kv.Interval, r client.Revision, id string) error {
 	var out []map[string]any
 	for i := range r.Events {
 		e := &r.Events[i]
@@ -385,7 +394,7 @@ func (x *v1) events(keys kv.Interval, r client.Revision) error {
 	}
 	line, err := json.Marshal(out)
 	if err == nil {
-		_, err = fmt.Fprintf(x.w, "id: %d\ndata: %s\n\n", r.Number, line)
+		_, err = fmt.Fprintf(x.w, "id: %s\ndata: %s\n\n", id, line)
 	}
 	return err
 }

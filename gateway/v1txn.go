@@ -126,7 +126,7 @@ func (x *v1) txn() error {
 			*branch.to = append(*branch.to, one)
 		}
 	}
-	reply, revision, err := x.c.Txn(x.r.Context(), op)
+	reply, revision, err := x.store.Txn(x.r.Context(), op)
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ const passwordLimit = 4096
 
 // ask has an Access done and prints a line if it succeeds.
 func (a *app) ask(cmd *cobra.Command, c *client.Client, op kv.Access, line string, args ...any) error {
-	_, revision, err := replied[kv.AccessReply](c.Execute(cmd.Context(), op))
+	_, revision, err := replied[kv.AccessReply](a.access(cmd.Context(), c, op))
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (a *app) authCmd() *cobra.Command {
 			return a.ask(cmd, c, kv.Access{Do: kv.AccessDisable}, "Authentication Disabled")
 		}),
 		a.leaf("status", "Show whether authentication is enabled", "", func(cmd *cobra.Command, c *client.Client, _ []string) error {
-			reply, revision, err := replied[kv.AccessReply](c.Execute(cmd.Context(), kv.Access{Do: kv.AccessStatus}))
+			reply, revision, err := replied[kv.AccessReply](a.access(cmd.Context(), c, kv.Access{Do: kv.AccessStatus}))
 			if err != nil {
 				return err
 			}
@@ -82,7 +82,7 @@ func (a *app) userCmd() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if _, err := c.Login(cmd.Context(), args[0], password); err != nil {
+		if err := a.login(cmd.Context(), c, args[0], password); err != nil {
 			return err
 		}
 		return a.tell(&jsonDone{a.header(c, 0)}, "Logged in; use --user %s", args[0])
@@ -98,7 +98,7 @@ func (a *app) userCmd() *cobra.Command {
 		}),
 		a.userGetCmd(), a.userAuditCmd(),
 		a.leaf("list", "List all users", "", func(cmd *cobra.Command, c *client.Client, _ []string) error {
-			reply, revision, err := replied[kv.AccessReply](c.Execute(cmd.Context(), kv.Access{Do: kv.UserList}))
+			reply, revision, err := replied[kv.AccessReply](a.access(cmd.Context(), c, kv.Access{Do: kv.UserList}))
 			if err != nil {
 				return err
 			}
@@ -122,7 +122,7 @@ func (a *app) userGetCmd() *cobra.Command {
 		if detail && a.format != "simple" {
 			return usage("omit one of them", "--detail requires -w simple")
 		}
-		reply, revision, err := replied[kv.AccessReply](c.Execute(cmd.Context(), kv.Access{Do: kv.UserGet, User: args[0]}))
+		reply, revision, err := replied[kv.AccessReply](a.access(cmd.Context(), c, kv.Access{Do: kv.UserGet, User: args[0]}))
 		if err != nil {
 			return err
 		}
@@ -132,7 +132,7 @@ func (a *app) userGetCmd() *cobra.Command {
 			return a.tell(&jsonRoles{a.header(c, revision), reply.Names}, "%s", text)
 		}
 		for _, name := range reply.Names {
-			role, _, err := replied[kv.AccessReply](c.Execute(cmd.Context(), kv.Access{Do: kv.RoleGet, Role: name}))
+			role, _, err := replied[kv.AccessReply](a.access(cmd.Context(), c, kv.Access{Do: kv.RoleGet, Role: name}))
 			if err != nil {
 				return err
 			}
@@ -146,7 +146,7 @@ func (a *app) userGetCmd() *cobra.Command {
 
 func (a *app) userAuditCmd() *cobra.Command {
 	cmd := a.leaf("audit", "Find users whose password is empty", "--user root", func(cmd *cobra.Command, c *client.Client, _ []string) error {
-		all, revision, err := replied[kv.AccessReply](c.Execute(cmd.Context(), kv.Access{Do: kv.UserList}))
+		all, revision, err := replied[kv.AccessReply](a.access(cmd.Context(), c, kv.Access{Do: kv.UserList}))
 		if err != nil {
 			return err
 		}
@@ -247,14 +247,14 @@ func (a *app) roleCmd() *cobra.Command {
 			return a.ask(cmd, c, kv.Access{Do: kv.RoleDelete, Role: args[0]}, "Role %s deleted", args[0])
 		}),
 		a.leaf("list", "List all roles", "", func(cmd *cobra.Command, c *client.Client, _ []string) error {
-			reply, revision, err := replied[kv.AccessReply](c.Execute(cmd.Context(), kv.Access{Do: kv.RoleList}))
+			reply, revision, err := replied[kv.AccessReply](a.access(cmd.Context(), c, kv.Access{Do: kv.RoleList}))
 			if err != nil {
 				return err
 			}
 			return a.list(&jsonRoles{a.header(c, revision), reply.Names}, reply.Names)
 		}),
 		a.leaf("get ROLE", "Show a role's permissions", "clerk", func(cmd *cobra.Command, c *client.Client, args []string) error {
-			reply, revision, err := replied[kv.AccessReply](c.Execute(cmd.Context(), kv.Access{Do: kv.RoleGet, Role: args[0]}))
+			reply, revision, err := replied[kv.AccessReply](a.access(cmd.Context(), c, kv.Access{Do: kv.RoleGet, Role: args[0]}))
 			if err != nil {
 				return err
 			}

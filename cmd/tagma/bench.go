@@ -34,8 +34,8 @@ Server CPU time is reported only for a local demo cluster.`,
 				return err
 			}
 			pids := demoPIDs(a.dir)
-			return a.with(func(c *client.Client) error {
-				r, err := b.run(cmd.Context(), c, pids, newProgress(a.err, "operation", int64(b.seconds*1000)))
+			return a.withStore(cmd.Context(), func(_ *client.Client, s store) error {
+				r, err := b.run(cmd.Context(), s, pids, newProgress(a.err, "operation", int64(b.seconds*1000)))
 				if err != nil {
 					return err
 				}
@@ -154,7 +154,7 @@ func (t *tally) note(took time.Duration, err error) {
 }
 
 // run measures. Keys that reads need are put before.
-func (b *bench) run(ctx context.Context, c *client.Client, pids []int, p *progress) (*benchReport, error) {
+func (b *bench) run(ctx context.Context, c store, pids []int, p *progress) (*benchReport, error) {
 	if b.workload != "put" {
 		if err := b.fill(ctx, c); err != nil {
 			return nil, err
@@ -199,7 +199,7 @@ func (b *bench) run(ctx context.Context, c *client.Client, pids []int, p *progre
 }
 
 // fill puts all keys, many at once.
-func (b *bench) fill(ctx context.Context, c *client.Client) error {
+func (b *bench) fill(ctx context.Context, c store) error {
 	l := newLoader(c, loadTimeout)
 	for k := range b.keys {
 		if !l.begin(ctx, &line{number: int64(k + 1), op: kv.Put{Key: b.key(k), Value: make([]byte, b.value)}}) {
@@ -214,7 +214,7 @@ func (b *bench) key(k int) []byte { return fmt.Appendf(nil, "%s%010d", b.prefix,
 
 // call is one caller. With a rate it does the operations i, i+callers, … of a
 // schedule that all callers share.
-func (b *bench) call(ctx context.Context, c *client.Client, i int, began, end time.Time, t *tally) {
+func (b *bench) call(ctx context.Context, c store, i int, began, end time.Time, t *tally) {
 	random := rand.New(rand.NewPCG(uint64(i), 1))
 	value := make([]byte, b.value)
 	for k := i; ctx.Err() == nil; k += b.callers {

@@ -19,7 +19,8 @@ func (a *app) dumpCmd() *cobra.Command {
 		Short: "Export all key-value pairs as JSON lines",
 		Long: `Dump writes one {"key":...,"value":...} object per line, sorted by key, for tagma
 load. Data that is not UTF-8 is written in base64 as "key64" and "value64".
-All keys are read at one revision, so concurrent writes do not affect the output.`,
+All keys are read at one revision, so concurrent writes do not affect the output.
+With --table, that holds for each shard by itself.`,
 		Example: `  tagma dump > backup.jsonl
   tagma dump --prefix users/ | wc -l
   tagma dump | tagma load - --dir ./other`,
@@ -32,8 +33,8 @@ All keys are read at one revision, so concurrent writes do not affect the output
 			if revision < 0 {
 				return usage("give 0 or a positive number", "--rev must not be negative")
 			}
-			return a.with(func(c *client.Client) error {
-				return a.dump(cmd, c, kv.Range{Interval: i, Revision: revision})
+			return a.withStore(cmd.Context(), func(_ *client.Client, s store) error {
+				return a.dump(cmd, s, kv.Range{Interval: i, Revision: revision})
 			})
 		},
 	}
@@ -43,7 +44,7 @@ All keys are read at one revision, so concurrent writes do not affect the output
 	return cmd
 }
 
-func (a *app) dump(cmd *cobra.Command, c *client.Client, op kv.Range) error {
+func (a *app) dump(cmd *cobra.Command, c store, op kv.Range) error {
 	out := bufio.NewWriterSize(a.out, 1<<16)
 	var line []byte
 	err := c.Pages(cmd.Context(), op, func(page kv.RangeReply, _ int64) error {

@@ -29,10 +29,10 @@ and value on separate lines, and nothing for a missing key. Results larger than
 			if (flags.valueOnly || hex) && a.format != "simple" {
 				return usage("omit one of them", "--print-value-only and --hex require -w simple")
 			}
-			return a.with(func(c *client.Client) error {
+			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
 				var reply kv.RangeReply
 				var revision int64
-				err := c.Pages(cmd.Context(), op, func(page kv.RangeReply, at int64) error {
+				err := s.Pages(cmd.Context(), op, func(page kv.RangeReply, at int64) error {
 					revision = at
 					reply.Count += page.Count
 					reply.KVs, reply.More = append(reply.KVs, page.KVs...), page.More

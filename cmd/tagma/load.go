@@ -79,9 +79,9 @@ func (a *app) loadCmd() *cobra.Command {
 			} else {
 				in = a.input(cmd.Context())
 			}
-			return a.with(func(c *client.Client) error {
-				job.loader, job.progress = newLoader(c, a.timeout), newProgress(a.err, "record", size)
-				job.options.Limits = func() (kv.Limits, error) { return c.Limits(cmd.Context()) }
+			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
+				job.loader, job.progress = newLoader(s, a.timeout), newProgress(a.err, "record", size)
+				job.options.Limits = func() (kv.Limits, error) { return s.Limits(cmd.Context()) }
 				job.arguments, job.json = resumeArguments(args[0], cmd.Flags()), a.format == "json"
 				return job.run(cmd.Context(), in, a.out)
 			})
@@ -268,7 +268,7 @@ type line struct {
 	done   bool
 }
 
-func newLoader(c *client.Client, timeout time.Duration) *loader {
+func newLoader(c store, timeout time.Duration) *loader {
 	l := &loader{timeout: timeout, keys: map[string]bool{}}
 	l.changed.L = &l.mu
 	l.put = func(ctx context.Context, op kv.Put) error {

@@ -53,8 +53,8 @@ func (a *app) putCmd() *cobra.Command {
 // execute has one operation executed and prints the reply; adjust may change
 // how.
 func (a *app) execute(cmd *cobra.Command, op kv.Op, adjust func(*printer)) error {
-	return a.with(func(c *client.Client) error {
-		result, err := c.ExecuteAll(cmd.Context(), op, nil)
+	return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
+		result, err := s.ExecuteAll(cmd.Context(), op, nil)
 		if err != nil {
 			return err
 		}

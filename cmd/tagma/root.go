@@ -38,6 +38,7 @@ type app struct {
 
 	dir      string
 	keyspace string
+	table    tableFlag
 	user     string
 	timeout  time.Duration
 	routing  routingFlags
@@ -245,13 +246,14 @@ Exit codes:
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.PersistentFlags().StringVarP(&a.format, "write-out", "w", "simple", "output `format`: simple, json, table or fields")
-	addSection(root, "Key-value", a.putCmd(), a.getCmd(), a.delCmd(), a.txnCmd(), a.watchCmd(), a.compactionCmd(), a.defragCmd(), a.leaseCmd(), a.lockCmd(), a.electCmd())
+	addSection(root, "Key-value", a.putCmd(), a.getCmd(), a.delCmd(), a.txnCmd(), a.watchCmd(), a.tableCmd(), a.compactionCmd(), a.defragCmd(), a.leaseCmd(), a.lockCmd(), a.electCmd())
 	addSection(root, "Cluster", a.demoCmd(), a.planCmd(), a.initCmd(), a.startCmd(), a.gatewayCmd(), a.statusCmd(), a.nodeCmd(), a.groupsCmd(), a.keyspaceCmd(), a.upgradeCmd(), a.configCmd(), a.evidenceCmd())
 	addSection(root, "Governance", a.keygenCmd(), a.adoptCmd(), a.proposalCmd(), a.operatorCmd(), a.clientCmd())
 	addSection(root, "Authentication", a.authCmd(), a.userCmd(), a.roleCmd())
 	addSection(root, "Backup and migration", a.loadCmd(), a.dumpCmd(), a.importCmd(), a.snapshotCmd(), a.backupCmd(), a.verifyCmd(), a.restoreCmd(), a.recoverCmd())
 	addSection(root, "Testing", a.benchCmd(), a.checkCmd(), a.simCmd())
 	root.AddCommand(a.versionCmd())
+	a.addTableFlags(root)
 	for _, cmd := range root.Commands() {
 		for _, sub := range cmd.Commands() {
 			sub.Example = strings.ReplaceAll(sub.Example, "tagma …", cmd.CommandPath()) // a leaf does not know its group

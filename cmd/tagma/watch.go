@@ -16,6 +16,7 @@ import (
 func (a *app) watchCmd() *cobra.Command {
 	var prefix, fromKey, prev bool
 	var from int64
+	var cursor string
 	var run []string // for each change
 	cmd := &cobra.Command{
 		Use:   "watch KEY [END] [-- COMMAND [ARGUMENT…]]",
@@ -40,9 +41,12 @@ ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are quoted.`,
 			if err != nil {
 				return err
 			}
-			return a.with(func(c *client.Client) error {
+			if cursor != "" && (a.table == "" || from != 0) {
+				return usage("see `tagma watch --help`", "--cursor needs --table, and excludes --rev")
+			}
+			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
 				ctx := cmd.Context()
-				for r, err := range c.Watch(ctx, keys, client.WatchOptions{From: from, PrevKV: prev}) {
+				for r, err := range watchStore(ctx, c, s, keys, client.TableWatchOptions{WatchOptions: client.WatchOptions{From: from, PrevKV: prev}, Cursor: cursor}) {
 					if err == nil {
 						err = a.events(ctx, c, r, run)
 					}
@@ -63,6 +67,7 @@ ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are quoted.`,
 	f.BoolVar(&fromKey, "from-key", false, "all keys greater than or equal to KEY")
 	f.BoolVar(&prev, "prev-kv", false, "also print the previous key-value pair")
 	f.Int64Var(&from, "rev", 0, "start at this `revision` (0: the next one)")
+	f.StringVar(&cursor, "cursor", "", "with --table, resume after the event whose -w json output had this `cursor`")
 	return cmd
 }
 
@@ -72,8 +77,19 @@ type jsonEvent struct {
 	KV   jsonKV                 `json:"kv"`
 }
 
+type jsonEvents struct {
+	Header *jsonHeader
+	Events []jsonEvent
+}
+
+type jsonTableEvents struct {
+	jsonEvents
+	Shard  int
+	Cursor string
+}
+
 // events prints the events of a revision, and runs a command for each, if there is one.
-func (a *app) events(ctx context.Context, c *client.Client, r client.Revision, run []string) error {
+func (a *app) events(ctx context.Context, c *client.Client, r client.TableRevision, run []string) error {
 	var list []jsonEvent
 	var text bytes.Buffer
 	p := printer{out: &text}
@@ -91,10 +107,12 @@ func (a *app) events(ctx context.Context, c *client.Client, r client.Revision, r
 		p.pair(&e.KV)
 		list = append(list, one)
 	}
-	err := a.tell(&struct {
-		Header *jsonHeader
-		Events []jsonEvent
-	}{a.header(c, r.Number), list}, "%s", bytes.TrimSuffix(text.Bytes(), []byte("\n")))
+	var err error
+	if out := (jsonEvents{a.header(c, r.Number), list}); r.Cursor != "" && a.format == "json" {
+		err = writeJSON(a.out, jsonTableEvents{out, r.Shard, r.Cursor})
+	} else {
+		err = a.tell(&out, "%s", bytes.TrimSuffix(text.Bytes(), []byte("\n")))
+	}
 	for _, e := range list {
 		if err == nil && len(run) > 0 {
 			err = a.child(ctx, run, fmt.Sprintf("ETCD_WATCH_REVISION=%d", r.Number), fmt.Sprintf("ETCD_WATCH_EVENT_TYPE=%q", e.Type),

@@ -1,0 +1,78 @@
+package client
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/kv"
+)
+
+// Stored tables depend on these values, which were computed independently with Python's hashlib.
+func TestTablePlacementIsStable(t *testing.T) {
+	d := descriptor{1, "abcdefghijkl", TableLayout{4, "/", 1}}
+	var shards []int
+	for _, key := range []string{"a", "a/", "a/b/c", "b/1", "c/1", "d/1", "e"} {
+		shards = append(shards, d.shardOf([]byte(key)))
+	}
+	if want := []int{2, 1, 1, 2, 2, 2, 1}; !slices.Equal(shards, want) {
+		t.Errorf("shards %v, want %v", shards, want)
+	}
+	if got, want := d.keyspaces("t/"), []string{"t/abcdefghijkl-3", "t/abcdefghijkl-0", "t/abcdefghijkl-1", "t/abcdefghijkl-13"}; !slices.Equal(got, want) {
+		t.Errorf("keyspaces %q, want %q", got, want)
+	}
+}
+
+func TestTableRoutes(t *testing.T) {
+	layout := TableLayout{1, "::", 2}
+	for keys, allowed := range map[[2]string]bool{
+		{"a::b::2"}: true, {"a::b::"}: true, {"a::b::", "a::b:;"}: true, {"a::b::1", "a::b::5"}: true,
+		{"a::b"}: false, {"a::c::1"}: false, {"a::b::", "a::b:;\x00"}: false, {"a::b::", "\x00"}: false, {"a::", "a:;"}: false,
+	} {
+		i, put := kv.Interval{Key: []byte(keys[0]), End: []byte(keys[1])}, []kv.Op{kv.Put{Key: []byte("a::b::1")}}
+		for _, txn := range []kv.Txn{
+			{Then: put, Compares: []kv.Compare{{Interval: i}}},
+			{Then: put, Else: []kv.Op{kv.Range{Interval: i}}},
+			{Else: put, Then: []kv.Op{kv.Txn{Else: []kv.Op{kv.DeleteRange{Interval: i}}}}},
+		} {
+			if route, err := layout.routeOf(txn); errors.Is(err, ErrCrossRoute) == allowed || allowed && string(route) != "a::b::" {
+				t.Errorf("%q: route %q, %v", keys, route, err)
+			}
+		}
+	}
+}
+
+func TestTablePartialFailure(t *testing.T) {
+	refused := refusedBy(kv.CodeDenied)
+	for other, want := range map[error]bool{nil: true, unknown("timeout"): true, refused: false} {
+		if err := partialFailure([]error{refused, other}); Unknown(err) != want || !errors.Is(err, kv.CodeDenied) {
+			t.Errorf("with %v: %v", other, err)
+		}
+	}
+}
+
+func TestTablePageEndsBeforeOmittedKeys(t *testing.T) {
+	cut := kv.RangeReply{KVs: []kv.KV{{Key: []byte("a")}}, More: true, Next: []byte("c"), Count: 2}
+	whole := kv.RangeReply{KVs: []kv.KV{{Key: []byte("b")}, {Key: []byte("d")}}, Count: 2}
+	for _, page := range []kv.RangeReply{mergePages(cut, whole, 10), mergePages(whole, cut, 10)} {
+		if len(page.KVs) != 2 || !page.More || string(page.Next) != "c" || page.Count != 4 {
+			t.Errorf("page %+v", page)
+		}
+	}
+}
+
+func FuzzTableDescriptor(f *testing.F) {
+	f.Add([]byte(`{"format":1,"id":"abcdefghijkl","shards":2,"route_separator":"/","route_depth":1}`), "abcdefghijkl.7.0")
+	f.Fuzz(func(t *testing.T, raw []byte, text string) {
+		d, ok := decodeDescriptor(raw)
+		if !ok {
+			return
+		}
+		if route, _ := d.route([]byte(text)); d.shardOf(route) != d.shardOf([]byte(text)) {
+			t.Errorf("key %q is not in the shard of its route", text)
+		}
+		if next := d.decodeCursor(text); next != nil && !slices.Equal(next, d.decodeCursor(d.encodeCursor(next))) {
+			t.Errorf("cursor %q changes when it is encoded", text)
+		}
+	})
+}
