@@ -39,7 +39,10 @@ func (s *Salvaged) backup(dir, to string) error {
 		return err
 	}
 	chain := host.ReadClosings(o.Config, x.rows)
-	if err := x.seal(); err != nil {
+	if err := x.seal(takeAnother); err != nil {
+		return err
+	}
+	if err := s.takeWhole(x); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(filepath.Join(to, dirLog)); err != nil {
@@ -64,7 +67,7 @@ func (s *Salvaged) backup(dir, to string) error {
 }
 
 // seal makes the rows those of another cluster's beginning, if they are what was certified.
-func (x *Survivor) seal() error {
+func (x *Survivor) seal(next string) error {
 	state, err := x.remains.Seal()
 	if err == nil && (state.Seq != x.stable.Seq || state.Time != x.stable.Time || state.Root != x.stable.Root) {
 		err = pbft.ErrUncertified
@@ -73,7 +76,7 @@ func (x *Survivor) seal() error {
 		err = x.remains.Check()
 	}
 	if err != nil {
-		return advice.Refuse(takeAnother, "the rows of %s are damaged: %w", x.Dir, err)
+		return advice.Refuse(next, "the rows of %s are damaged: %w", x.Dir, err)
 	}
 	_, err = x.rows.Flush()
 	return err
@@ -90,6 +93,10 @@ func (s *Salvaged) openBackup(dir, work string) error {
 	g, err := clusterdir.ReadGenesis(filepath.Join(dir, fileGenesis))
 	if err != nil {
 		return err
+	}
+	if _, err := os.Stat(filepath.Join(dir, fileManifest)); err == nil {
+		s.Genesis = g
+		return s.openManifest(dir, work)
 	}
 	chain, err := clusterdir.ReadEpochs(dir, g)
 	if err != nil {
@@ -116,25 +123,21 @@ func (s *Salvaged) openBackup(dir, work string) error {
 	if err := copyFolder(rows, filepath.Join(dir, dirRows)); err != nil {
 		return err
 	}
-	if x.rows, err = openWhole(rows); err != nil {
-		return advice.Refuse("take another backup", "%s: %w", dir, err)
-	}
 	if x.check, err = newMachineCheck(dir, s.machine); err != nil {
 		return err
 	}
-	o, err := x.remainsOptions(g)
+	o, err := x.openStore(g)
 	if err != nil {
 		return err
 	}
-	noLog := host.Recovery{Next: 1, Boot: 1, Records: func(func([]byte) error) error { return nil }}
-	if x.remains, err = host.OpenRemains(o, noLog); err != nil {
+	s.State = x.stable.Checkpoint
+	if err := x.seal("take another backup"); err != nil {
 		return err
 	}
-	s.State, s.protocol = x.stable.Checkpoint, x.remains.Protocol()
-	if err := x.seal(); err != nil {
+	if err := s.takeWhole(x); err != nil {
 		return err
 	}
-	if err := x.check.inspect(o, noLog); err != nil || s.machine == nil {
+	if err := x.check.inspect(o, noLog()); err != nil || s.machine == nil {
 		return err
 	}
 	return x.check.refusal()

@@ -24,11 +24,7 @@ var ErrInvalidGenesis = errors.New("invalid cluster configuration")
 // in g, and creates dir with the directories node-0, node-1, …, client, client-1, …
 // and operator. It creates all of dir or nothing; dir must be absent or empty.
 // Further entries of g.Operators that are empty get keys too, in operator-1, ….
-func CreateCluster(dir string, g *client.Genesis) error { return createCluster(dir, g, nil, nil) }
-
-// createCluster is CreateCluster. Given a state, the nodes start from it, and the
-// first operator keeps its key and signs the genesis.
-func createCluster(dir string, g *client.Genesis, state *Salvaged, operator ed25519.PrivateKey) (err error) {
+func CreateCluster(dir string, g *client.Genesis) (err error) {
 	var names []string
 	var public []*string
 	for i := range g.Nodes {
@@ -50,27 +46,22 @@ func createCluster(dir string, g *client.Genesis, state *Salvaged, operator ed25
 		}
 	}
 	keys := make([]ed25519.PrivateKey, len(names))
-	for i, name := range names {
-		if state != nil && name == "operator" {
-			keys[i] = operator
-		} else if _, keys[i], err = ed25519.GenerateKey(nil); err != nil {
+	for i := range names {
+		if _, keys[i], err = ed25519.GenerateKey(nil); err != nil {
 			return err
 		}
 		*public[i] = auth.NewSigner(keys[i]).Public().String()
 	}
-	if state != nil {
-		g.Sign(auth.NewSigner(operator))
-	}
 	if _, err := g.Config(); err != nil {
-		return advice.Refuse("see `tagma init --help`", "%w: %v", ErrInvalidGenesis, err)
+		return invalidGenesis(err)
 	}
 	return createDir(dir, func(work string) (err error) {
 		for i, name := range names {
 			path := filepath.Join(work, name)
 			if i >= len(g.Nodes) {
 				err = writeIdentity(path, g, keys[i])
-			} else if err = Create(path, g, i, keys[i]); err == nil && state != nil {
-				err = state.Give(path)
+			} else {
+				err = Create(path, g, i, keys[i])
 			}
 			if err != nil {
 				return err

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/memory"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -276,6 +277,8 @@ func (d *disk) failed(err error) error {
 	switch {
 	case errors.Is(err, storage.ErrFull), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		cause, next = "out of disk space", "make room on the disk, then restart the node"
+	case errors.Is(err, directory.ErrUnapproved):
+		cause, next = "cannot use the recovered state", "create the cluster with `tagma restore` or `tagma recover quorum`"
 	case errors.Is(err, storage.ErrFormat):
 		cause, next = "cannot read this data directory", "use the release that wrote it"
 	case errors.Is(err, storage.ErrDamaged):

@@ -40,7 +40,10 @@ func (n driver) Open(first *pbft.Config) (multihost.Resources, error) {
 	if g := dir.Group(first.Group); g != nil {
 		size = g.Seats.Size()
 	}
-	var err error
+	err := adoptSeed(n.o.Dir, first.Group, first.Base)
+	if err != nil {
+		return nil, err
+	}
 	if r.store, err = n.disk.openStore(first.Group, r.shares, size > 1); err != nil {
 		return nil, err
 	}

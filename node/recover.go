@@ -2,16 +2,9 @@ package node
 
 import (
 	"cmp"
-	"errors"
-	"io/fs"
-	"path/filepath"
-	"slices"
-	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/advice"
-	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/quorum"
@@ -19,7 +12,8 @@ import (
 
 // NewCluster describes the cluster that Recover or Restore creates. It has a new
 // identity and new node and client keys, so it refuses the old cluster's nodes
-// and clients.
+// and clients. Its operators, threshold, settings and client rights are those of the
+// recovered state.
 type NewCluster struct {
 	// Dir is the directory to create, laid out as by CreateCluster. Working
 	// copies are kept next to it, or next to the source in a dry run without Dir.
@@ -30,6 +24,16 @@ type NewCluster struct {
 	Operator string
 	// Nodes gives the address and zone of each new node. Nil keeps the old ones.
 	Nodes []client.GenesisNode
+
+	// Propose names a proposal file to create, for `tagma proposal sign`. It is required if
+	// the threshold is above 1. Dir then gets only the new keys, and Operator is not used.
+	Propose string
+	// Parts are the public parts of the new nodes, for Propose. No key is generated then,
+	// Dir is not created, and clients keep their keys.
+	Parts []string
+	// Proposals are the signed copies of that file. The genesis and the state are installed
+	// in Dir, which is the one from Propose or a node's from `tagma keygen`.
+	Proposals []string
 }
 
 // Recover builds a new cluster from the directories of the surviving nodes after
@@ -112,38 +116,4 @@ func (s *Salvaged) Intact() (count int) {
 func (s *Salvaged) Complete() bool {
 	n := quorum.Size(len(s.Members.Nodes))
 	return s.Intact() > int(n)-n.Quorum() && s.Known() <= s.State.Seq && !s.Over
-}
-
-// create writes the new cluster, if one is wanted.
-func (s *Salvaged) create(to NewCluster) error {
-	if to.DryRun {
-		return nil
-	}
-	const next = "name the old cluster's operator directory (--operator)"
-	key, err := clusterdir.ReadKey(filepath.Join(to.Operator, clusterdir.KeyFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return advice.Refuse(next, "there is no operator key in %s", to.Operator)
-	}
-	if err != nil {
-		return err
-	}
-	old, operator := s.Genesis, auth.NewSigner(key).Public().String()
-	at := slices.Index(old.Operators, operator)
-	if at < 0 {
-		return advice.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
-	}
-	g := &client.Genesis{Format: client.GenesisFormat, Name: old.Name, Created: time.Now().UTC().Format(time.RFC3339), Demo: old.Demo,
-		Protocol: old.Protocol, Renewal: old.Renewal, Params: old.Params, Nodes: slices.Clone(to.Nodes), Clients: make([]string, len(old.Clients)),
-		Operators: slices.Concat([]string{operator}, old.Operators[:at], old.Operators[at+1:])}
-	if len(g.Nodes) == 0 {
-		for _, n := range s.Members.Nodes {
-			g.Nodes = append(g.Nodes, client.GenesisNode{Address: n.Address, Zone: n.Zone})
-		}
-	}
-	for id := range g.Nodes {
-		g.Nodes[id].ID = id
-	}
-	g.Recover(old.ID(), s.State)
-	s.Created = g
-	return createCluster(to.Dir, g, s, key)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/multihost"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -39,6 +40,7 @@ type Survivor struct {
 	rows    *storage.PebbleRows
 	copied  string // its log and rows
 	key     auth.PublicKey
+	group   *directory.Group // nil: group 0
 }
 
 // Salvaged is the newest state that the folders of some of a cluster's nodes
@@ -51,10 +53,14 @@ type Salvaged struct {
 	State     pbft.Checkpoint          // with the slots that the others prove above it
 	Over      bool                     // members that none of the folders knows came after Members
 	Created   *client.Genesis          // of the cluster that Recover or Restore created, if any
+	Installed []string                 // the directories that got that genesis, relative to NewCluster.Dir
+	Threshold int                      // of operators that must approve a new cluster
+	Groups    []GroupState             // ascending from group 0, whose state is State; those that own nothing are left out
 
-	machine   machine.Machine // nil: the key-value machine, or any as long as nothing is executed
-	protocol  int             // version of the state
-	certified bool            // only states with a certificate count
+	machine   machine.Machine     // nil: the key-value machine, or any as long as nothing is executed
+	directory *directory.Snapshot // in the state
+	protocol  int                 // version of the state
+	certified bool                // only states with a certificate count
 }
 
 // Known is the highest slot that any survivor speaks of. If the state is of an
@@ -93,6 +99,19 @@ func (s *Salvaged) salvage(work string, dirs []string) error {
 			return err
 		}
 		s.Survivors = append(s.Survivors, x)
+	}
+	err := s.merge()
+	if errors.Is(err, host.ErrNoState) || err == nil && s.State.Seq == 0 { // the logs prove nothing either
+		return errNoSurvivors
+	} else if err != nil {
+		return err
+	}
+	return s.takeWhole(s.Newest)
+}
+
+// merge continues the newest survivor's state with what all their logs prove.
+func (s *Salvaged) merge() error {
+	for _, x := range s.Survivors {
 		if s.Newest == nil || x.Executed > s.Newest.Executed {
 			s.Newest = x
 		}
@@ -109,13 +128,9 @@ func (s *Salvaged) salvage(work string, dirs []string) error {
 	if err == nil {
 		s.State, err = from.Seal()
 	}
-	if errors.Is(err, host.ErrNoState) || err == nil && s.State.Seq == 0 { // also the logs prove nothing
-		err = errNoSurvivors
-	}
 	if err == nil {
 		_, err = s.Newest.rows.Flush()
 	}
-	s.protocol = from.Protocol()
 	_, s.Members = from.Epoch()
 	s.Over = from.Over()
 	for _, x := range s.Survivors {
@@ -162,7 +177,7 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 		return nil, err
 	}
 	if len(f.directory.LiveGroups()) > 1 {
-		return nil, advice.Refuse("take an online backup", "%s belongs to a cluster of several groups, and holds only a part of it", dir)
+		return nil, s.refusePart(dir)
 	}
 	if s.Genesis == nil {
 		s.Genesis = f.genesis
@@ -229,6 +244,10 @@ func (x *Survivor) remainsOptions(g *client.Genesis) (o host.Options, err error)
 	if o.First, err = g.First(); err != nil {
 		return o, err
 	}
+	if x.group != nil {
+		first := x.group.Origin.Epoch(o.Config, x.group.ID)
+		o.Config, o.First, o.Protocol = first.Config, first.Members, multihost.Protocol(g.Protocol, x.group.ID)
+	}
 	if o.Rules, err = g.Rules(); err != nil {
 		return o, err
 	}
@@ -253,7 +272,16 @@ func (s *Salvaged) read(x *Survivor, f *folder) error {
 	if x.Damaged = errors.Is(err, storage.ErrCorrupt); err != nil && !x.Damaged { // what came before the damage, and the rows, tell too
 		return err
 	}
-	dir := filepath.Join(f.dir, dirRows)
+	groups, err := multihost.ReadLog(replayOf(records))
+	if err != nil {
+		return err
+	}
+	return s.replayCopy(x, groups[0].Records)
+}
+
+// replayCopy opens the copy of a survivor's store, and replays its group's records.
+func (s *Salvaged) replayCopy(x *Survivor, records [][]byte) (err error) {
+	dir := filepath.Join(x.copied, dirRows)
 	if x.rows, err = openWhole(dir); errors.Is(err, storage.ErrDamaged) { // the log may prove what others lack
 		if err = os.RemoveAll(dir); err == nil {
 			x.rows, err = openWhole(dir)
@@ -262,16 +290,12 @@ func (s *Salvaged) read(x *Survivor, f *folder) error {
 	if err != nil {
 		return err
 	}
-	o, err := x.remainsOptions(f.genesis)
+	o, err := x.remainsOptions(s.Genesis)
 	if err != nil {
 		return err
 	}
 	newest := host.Newest(o.Config, x.rows, nil).Epoch
-	groups, err := multihost.ReadLog(replayOf(records))
-	if err != nil {
-		return err
-	}
-	recovery := host.Recovery{Next: 1, Boot: 1, Records: groups[0].Replay}
+	recovery := host.Recovery{Next: 1, Boot: 1, Records: replayOf(records)}
 	if err := x.check.inspect(o, recovery); err != nil {
 		return err
 	}
@@ -316,6 +340,7 @@ func (x *Survivor) close() (err error) {
 	if x.rows != nil {
 		err = x.rows.Close()
 	}
+	x.remains, x.rows = nil, nil
 	return err
 }
 
@@ -326,18 +351,21 @@ func (s *Salvaged) close() {
 }
 
 // Give puts the state into the folder of a node of the new cluster, made by
-// Create.
+// Create. A backup of several groups needs Restore.
 func (s *Salvaged) Give(dir string) error {
+	if len(s.Groups) > 1 {
+		return advice.Refuse("use node.Restore", "the backup has %d groups", len(s.Groups))
+	}
+	if err := s.stamp(dir); err != nil {
+		return err
+	}
+	return copyStore(filepath.Join(dir, dirRows), filepath.Join(s.Newest.copied, dirRows))
+}
+
+// stamp records in a node's directory which builds and which machine may open the state.
+func (s *Salvaged) stamp(dir string) error {
 	if err := clusterdir.RaiseLayout(dir); err != nil {
 		return err
 	}
-	rows := filepath.Join(dir, dirRows)
-	if err := copyFolder(rows, filepath.Join(s.Newest.copied, dirRows)); err != nil {
-		return err
-	}
-	store, err := storage.OpenPebble(storage.Disk(), rows, storage.PebbleOptions{}) // which syncs every file
-	if err != nil {
-		return fmt.Errorf("the copy of the state in %s: %w", dir, err)
-	}
-	return errors.Join(store.Close(), s.Newest.check.owner.Write(dir), clusterdir.Require(dir, thisBuild(s.protocol)))
+	return errors.Join(s.Newest.check.owner.Write(dir), clusterdir.Require(dir, thisBuild(s.protocol)))
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"encoding/hex"
 	"os"
 	"path/filepath"
@@ -9,35 +10,76 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/node"
 )
 
 func (a *app) backupCmd() *cobra.Command {
-	return &cobra.Command{
-		Use:   "backup NODE-DIR BACKUP-DIR",
-		Short: "Write a verifiable backup of the whole state from a stopped node",
-		Long: `Backup copies all keyspaces, with history, leases and users, as of the newest stable
-checkpoint. It includes the quorum's certificate for that state, so a faulty node
-cannot forge a backup. It includes no private keys.
+	cmd := &cobra.Command{
+		Use:   "backup [NODE-DIR] BACKUP-DIR",
+		Short: "Write a verifiable backup of a running cluster, or from a stopped node",
+		Long: `Backup copies all keyspaces, with history, leases and users. It includes each group's
+quorum certificate, so a faulty node cannot forge a backup. It includes no private keys.
 
-Stop the node first. The others keep serving, and it catches up after a restart.
-For a cluster with a custom state machine, call node.WriteBackup from its program.`,
-		Example: `  tagma backup shop/node-2 backup-monday
+With one argument it backs up the running cluster in --dir, whatever its state machine.
+That needs a key with the backup right, or an operator's while the threshold is 1.
+The backup has every write that was acknowledged before it began.
+
+With two arguments it copies the newest stable checkpoint of a stopped node, in a cluster
+of one group. For a custom state machine, call node.WriteBackup from its program.`,
+		Example: `  tagma backup backup-monday --dir shop
+  tagma backup shop/node-2 backup-tuesday
   tagma verify backup-monday
   tagma restore backup-monday --dir shop2 --operator shop/operator   # a new cluster with that state`,
-		Args: args(2, 2, "a node directory and a directory to create"),
-		RunE: func(_ *cobra.Command, args []string) error {
-			to := filepath.Clean(args[1])
+		Args: args(1, 2, "a directory to create, optionally after that of a stopped node"),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			to := filepath.Clean(args[len(args)-1])
 			if _, err := os.Lstat(to); err == nil {
 				return usage("name a new one", "%s exists", to)
 			}
-			s, err := node.WriteBackup(nil, args[0], to)
+			var s *node.Salvaged
+			if len(args) == 2 {
+				s, err = node.WriteBackup(nil, args[0], to)
+			} else {
+				s, err = a.backupCluster(cmd.Context(), to)
+			}
 			if err != nil {
 				return err
 			}
 			return a.tellBackup(to, s)
 		},
 	}
+	a.adminFlags(cmd, operatorTimeout)
+	return cmd
+}
+
+func (a *app) backupCluster(ctx context.Context, to string) (*node.Salvaged, error) {
+	// Connecting once explains a wrong --dir, and notices an upgrade that admits the operator.
+	if err := a.withConn(a.connectionDir(""), func(conn *admin.Conn) error { _, err := conn.Latest(ctx); return err }); err != nil {
+		return nil, err
+	}
+	shown := time.Now()
+	return node.BackupCluster(ctx, client.Options{Dir: a.connectionDir(""), Timeout: a.timeout}, to, func(p node.BackupProgress) {
+		switch {
+		case p.Moves == 0 && p.Copied == p.Groups:
+			a.notice("copied %.1f MB; verifying", float64(p.Bytes)/1e6)
+		case time.Since(shown) < 2*time.Second:
+			return
+		case p.Moves > 0:
+			a.notice("waiting for moves to finish: %d left", p.Moves)
+		default:
+			a.notice("%d of %d groups copied, %.1f MB", p.Copied, p.Groups, float64(p.Bytes)/1e6)
+		}
+		shown = time.Now()
+	})
+}
+
+// savedGroup is a group in the JSON output of backup and verify.
+type savedGroup struct {
+	Group uint64 `json:"group"`
+	*clusterdir.GenesisBase
 }
 
 // restoreBackup makes a new cluster that goes on from a backup.
@@ -50,7 +92,7 @@ func (a *app) restoreBackup(r *recovery) error {
 	if err != nil {
 		return genesisUsage(err)
 	}
-	return a.tellCluster(r.dir, s.Created)
+	return a.tellSuccessor(r, s)
 }
 
 func (a *app) verifyCmd() *cobra.Command {
@@ -83,10 +125,18 @@ func (a *app) verifyBackup(dir string) error {
 
 // tellBackup says whose state a backup is, which was verified.
 func (a *app) tellBackup(dir string, s *node.Salvaged) error {
-	id := s.Genesis.ID()
+	id, oldest := s.Genesis.ID(), s.State.Time
+	var groups []savedGroup
+	for _, g := range s.Groups {
+		groups, oldest = append(groups, savedGroup{g.Group, clusterdir.NewGenesisBase(g.State)}), min(oldest, g.State.Time)
+	}
 	if a.format == "json" {
 		return writeJSON(a.out, map[string]any{"format": 1, "proven": true, "cluster": hex.EncodeToString(id[:]), "slot": uint64(s.State.Seq),
-			"root": hex.EncodeToString(s.State.Root[:]), "time_ms": s.State.Time})
+			"root": hex.EncodeToString(s.State.Root[:]), "time_ms": s.State.Time, "groups": groups})
+	}
+	if len(groups) > 1 {
+		return printLine(a.out, "%s holds every keyspace of cluster %q (%s) in %d groups, as of %s or later; a quorum of each signed it",
+			dir, s.Genesis.Name, id, len(groups), time.UnixMilli(oldest).UTC().Format(time.RFC3339))
 	}
 	return printLine(a.out, "%s holds the state of cluster %q (%s) after slot %d, of %s; a quorum signed it",
 		dir, s.Genesis.Name, id, s.State.Seq, time.UnixMilli(s.State.Time).UTC().Format(time.RFC3339))

@@ -161,7 +161,11 @@ func describeGenesis(g *client.Genesis) (string, error) {
 		fmt.Fprintf(&text, "  %s  operator %q\n", o.Key, o.Name)
 	}
 	for _, c := range f.Policy.Clients {
-		fmt.Fprintf(&text, "  %s  client %q: %s\n", c.Key, c.Name, strings.Join(c.Rights.Names(), ", "))
+		fmt.Fprintf(&text, "  %s  client %q: %s", c.Key, c.Name, strings.Join(c.Rights.Names(), ", "))
+		if len(c.Keyspaces) > 0 {
+			fmt.Fprintf(&text, " in the keyspaces %q", c.Keyspaces)
+		}
+		text.WriteString("\n")
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.Settings)) {
 		fmt.Fprintf(&text, "  %s = %s\n", name, g.Settings[name])

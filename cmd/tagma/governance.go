@@ -240,7 +240,7 @@ func (c *change) finish(ctx context.Context, command directory.Command) (err err
 		wait = x.Key != auth.NewSigner(c.key).Public() // a retired key cannot follow the change
 	case *directory.ChangeOperators:
 		wait = !slices.ContainsFunc(x.Remove, func(o directory.Operator) bool { return o.Key == auth.NewSigner(c.key).Public() })
-	case *directory.PutClient, *directory.Configure, *directory.RunTask:
+	case *directory.PutClient, *directory.Configure, *directory.RunTask, *directory.Condemn:
 		wait = true
 	}
 	if err != nil {

@@ -18,10 +18,10 @@ func (a *app) recoverCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover from the permanent loss of more than f nodes",
-		Args:  args(0, 0, "a command: quorum"),
+		Args:  args(0, 0, "a command: quorum, condemn or group"),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.recoverQuorumCmd())
+	cmd.AddCommand(a.recoverQuorumCmd(), a.recoverCondemnCmd(), a.recoverGroupCmd())
 	return cmd
 }
 
@@ -32,6 +32,41 @@ type recovery struct {
 	operator string
 	members  []string
 	yes      bool
+
+	propose          string
+	parts, proposals []string
+}
+
+// approvalHelp explains the flags of approvalFlags.
+const approvalHelp = `Operators, threshold, settings and client rights are those of the recovered state.
+If the threshold is above 1, add --propose FILE, have the operators run tagma proposal
+sign, and repeat the command with --proposal FILE. With --part, the new nodes are made
+with tagma keygen node, and each owner names its own with --proposal FILE --dir NODE-DIR.`
+
+func (r *recovery) approvalFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&r.propose, "propose", "", "write the new cluster's unsigned proposal to this new `file`")
+	f.StringArrayVar(&r.parts, "part", nil, "with --propose, the `file` with a new node's public part; repeat for each")
+	f.StringArrayVar(&r.proposals, "proposal", nil, "install the cluster of this signed proposal `file` in --dir; repeat for separately signed copies")
+}
+
+// tellSuccessor reports the step that was taken towards a new cluster.
+func (a *app) tellSuccessor(r *recovery, s *node.Salvaged) error {
+	switch g := s.Created; {
+	case g == nil:
+		return a.tell(changeReport{Format: 1, State: "proposed", Command: "Found a new cluster.", Proposal: r.propose},
+			"wrote %s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %[1]s", r.propose, s.Threshold)
+	case len(r.proposals) == 0 && len(g.Identities) == 0:
+		return a.tellCluster(r.dir, g)
+	}
+	text, err := describeGenesis(s.Created)
+	if err != nil {
+		return err
+	}
+	for _, name := range s.Installed {
+		text += "installed in " + filepath.Join(r.dir, name) + "\n"
+	}
+	return a.tell(reportInit(r.dir, s.Created), "%sstart the nodes; whoever keeps an old key copies it and the new genesis.json into a new directory", text)
 }
 
 func (a *app) recoverQuorumCmd() *cobra.Command {
@@ -45,7 +80,10 @@ Stop all nodes first and give every surviving directory; none is changed.
 
 The new cluster in --dir keeps all keyspaces, revisions and sessions. It has a new
 identity and new keys, so it refuses the old nodes and clients. Creating it needs
-the operator directory from tagma init.
+the operator directory from tagma init. It is for a cluster of one group; otherwise
+see tagma recover group.
+
+` + approvalHelp + `
 
 For a cluster with a custom state machine, call node.Recover from its program.`,
 		Example: `  tagma recover quorum --from shop/node-1 --from shop/node-3                       # dry run
@@ -59,6 +97,7 @@ For a cluster with a custom state machine, call node.Recover from its program.`,
 	f.StringVar(&r.operator, "operator", "", "`directory` with the operator key (default: operator beside the first --from)")
 	f.StringArrayVar(&r.members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node; repeat for each (default: the old addresses)")
 	f.BoolVar(&r.yes, "yes", false, "make the new cluster; the old one must never run again")
+	r.approvalFlags(cmd)
 	return cmd
 }
 
@@ -70,7 +109,7 @@ func (a *app) recoverQuorum(r *recovery) error {
 		r.operator = filepath.Join(filepath.Dir(filepath.Clean(r.from[0])), "operator")
 	}
 	to := node.NewCluster{Dir: r.dir, DryRun: true}
-	if r.yes {
+	if r.yes || r.propose != "" || len(r.parts)+len(r.proposals) > 0 {
 		var err error
 		if to, err = r.target(); err != nil {
 			return err
@@ -85,8 +124,10 @@ func (a *app) recoverQuorum(r *recovery) error {
 
 // target is the new cluster that the flags describe.
 func (r *recovery) target() (node.NewCluster, error) {
-	to := node.NewCluster{Dir: r.dir, Operator: r.operator}
-	if r.dir == "" {
+	to := node.NewCluster{Dir: r.dir, Operator: r.operator, Propose: r.propose, Parts: r.parts, Proposals: r.proposals}
+	if len(r.parts) > 0 {
+		to.Dir = ""
+	} else if r.dir == "" {
 		return to, usage("name the directory to create with --dir", "--dir is missing")
 	}
 	if len(r.members) > 0 {
@@ -118,7 +159,10 @@ func (a *app) tellRecovery(r *recovery, s *node.Salvaged, made *client.Genesis) 
 	lost := s.Genesis.ID()
 	if a.format == "json" {
 		answer := map[string]any{"format": 1, "lost_cluster": hex.EncodeToString(lost[:]), "survivors": list, "slot": uint64(s.State.Seq),
-			"root": hex.EncodeToString(s.State.Root[:]), "time_ms": s.State.Time, "complete": s.Complete(), "made": made != nil}
+			"root": hex.EncodeToString(s.State.Root[:]), "time_ms": s.State.Time, "complete": s.Complete(), "made": made != nil, "threshold": s.Threshold}
+		if r.propose != "" {
+			answer["proposal"] = r.propose
+		}
 		if made != nil {
 			id := made.ID()
 			answer["dir"], answer["cluster"] = r.dir, hex.EncodeToString(id[:])
@@ -136,12 +180,18 @@ func (a *app) tellRecovery(r *recovery, s *node.Salvaged, made *client.Genesis) 
 	fmt.Fprintf(a.out, "the latest recoverable state is at slot %d (%s), from %s and the other nodes' certificates\n",
 		s.State.Seq, time.UnixMilli(s.State.Time).UTC().Format(time.RFC3339), s.Newest.Dir)
 	a.tellLoss(s, s.Intact(), enough)
+	if r.propose != "" {
+		return a.tellSuccessor(r, s)
+	}
 	if made == nil {
-		fmt.Fprintln(a.out, "dry run; to create a cluster from this state, add --dir NEW --yes")
-		return nil
+		flag := "--yes"
+		if s.Threshold > 1 {
+			flag = "--propose FILE"
+		}
+		return printLine(a.out, "dry run; to create a cluster from this state, add --dir NEW %s", flag)
 	}
 	fmt.Fprintln(a.out, "never start the old nodes again; clients need the new client directories")
-	return a.tellCluster(r.dir, made)
+	return a.tellSuccessor(r, s)
 }
 
 // tellLoss says loudly which acknowledged writes may be lost.

@@ -46,7 +46,9 @@ member/snap/db of a stopped etcd. It is checked before anything is written.
 
 Given a directory written by tagma backup, create a new cluster in --dir from that state.
 The new cluster has new keys and refuses the old one's nodes and clients. This needs the
-old cluster's operator directory.`,
+old cluster's operator directory.
+
+` + approvalHelp,
 		Example: `  tagma restore shop.db
   tagma restore shop.db --keyspace shop
   tagma restore backup-monday --dir shop2 --operator shop/operator`,
@@ -63,6 +65,7 @@ old cluster's operator directory.`,
 	cmd.Flags().BoolVar(&skipHistory, "skip-history", false, skipHistoryUsage+"; for a snapshot")
 	cmd.Flags().StringVar(&r.operator, "operator", "operator", "`directory` with the operator's key, for a backup")
 	cmd.Flags().StringArrayVar(&r.members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node, for a backup; repeat for each (default: the old addresses)")
+	r.approvalFlags(cmd)
 	return cmd
 }
 

@@ -20,6 +20,12 @@ func ProposalText(p *directory.Proposal) []byte {
 	return append([]byte("Read this proposal with: tagma proposal show FILE\n"), proposalArmor.Encode(p)...)
 }
 
+// ParseProposal is the inverse of ProposalText.
+func ParseProposal(text []byte) (*directory.Proposal, error) {
+	p := new(directory.Proposal)
+	return p, proposalArmor.Decode(text, p)
+}
+
 // ReadProposal reads one or more copies of a proposal, and merges their signatures.
 func ReadProposal(paths ...string) (merged *directory.Proposal, err error) {
 	for _, path := range paths {

@@ -98,6 +98,13 @@ func Remaining(s *directory.Snapshot, command directory.Command) (string, error)
 		return groups("still work on the keyspace", func(g *directory.Group) bool {
 			return g.Status.Task < g.Orders.Task.Number && slices.Equal(g.Orders.Task.Keyspace, x.Keyspace)
 		})
+	case *directory.Condemn:
+		return groups("still settle a move", func(g *directory.Group) bool {
+			m := g.Orders.Move
+			return m.Undecided() && m.Source+m.Target-g.ID == x.Group && !g.Condemned() && g.Status.Phase != directory.Sealed
+		})
+	case *directory.Refound:
+		return groups("still fetch the recovered state", func(g *directory.Group) bool { return g.ID == x.Successor && g.Status.Number == 0 })
 	case *directory.MoveKeyspace:
 		return remainingMove(s, x)
 	case *directory.ReplaceNode:

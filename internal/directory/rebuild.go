@@ -75,12 +75,15 @@ func codeBase(k *pbft.Checkpoint, c *codec.Coder) {
 	codec.Hash(&k.Root, c)
 }
 
+// ErrUnapproved is within the error of CheckApproval.
+var ErrUnapproved = errors.New("the old cluster has not approved this genesis")
+
 // CheckApproval refuses to continue from another cluster's state, whose directory has
 // this head, unless the threshold of that cluster's operators has signed the genesis.
 func (f *Founding) CheckApproval(old *Head) error {
 	signed := len(slices.DeleteFunc(slices.Clone(f.Signers), func(key auth.PublicKey) bool { return !old.IsOperator(key) }))
 	if signed < min(old.Threshold, len(old.Operators)) {
-		return fmt.Errorf("the recovered state needs the signatures of %d of its operators, and the genesis has %d; create the cluster with `tagma restore` or `tagma recover quorum`", old.Threshold, signed)
+		return fmt.Errorf("%w: it needs the signatures of %d of its operators, and has %d", ErrUnapproved, old.Threshold, signed)
 	}
 	return nil
 }

@@ -72,10 +72,12 @@ func (f *fixture) sampleValues() []codec.Value {
 		&directory.MoveKeyspace{Keyspace: name, Target: 1}, &directory.RunTask{Kind: directory.DeleteKeyspace, Keyspace: name},
 		&directory.PutClient{Client: directory.Client{Key: key(7), Keyspaces: []string{"a*"}}}, &directory.RevokeClient{Key: key(7)},
 		&directory.ChangeOperators{Add: []directory.Operator{{Key: key(7)}}, Threshold: 4}, &directory.Configure{Name: "evict-after", Value: "5m"},
+		&directory.Condemn{Group: 1}, &directory.Refound{Group: 1, Successor: 2, Nodes: []int{0, 1, 2, 3}, Destroyed: []int{4}, Lossy: true},
+		&directory.Rebuild{Genesis: name, Nodes: f.founding.Nodes, Groups: f.founding.Groups, Operators: f.founding.Operators},
 	} {
 		values = append(values, f.propose(c))
 	}
-	return values
+	return append(values, &directory.Manifest{{Ranges: directory.Everything(), Certificate: f.source.Certificate}})
 }
 
 // use acts on a decoded value. Whatever it is, the directory must stay readable and cover the hash space.

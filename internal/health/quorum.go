@@ -29,6 +29,11 @@ func CheckQuorum(ctx context.Context, conn *admin.Conn, after *directory.Snapsho
 		if nodes = x.Nodes; x.State == directory.Active {
 			return nil
 		}
+	case *directory.Condemn:
+		if answering(ctx, conn, after.Group(x.Group)) >= after.Group(x.Group).Seats.Size().Quorum() {
+			return advice.Refuse("replace its failed nodes with `tagma node replace`, or use --force", "group %d has its quorum and needs no recovery", x.Group)
+		}
+		return nil
 	case *directory.Resize:
 	default:
 		return nil
@@ -73,6 +78,16 @@ func checkSurvey(after *directory.Snapshot, surveyed []Group, replaced int, maxL
 		return nil
 	}
 	return checkRemaining(after, surveyed, maxLag)
+}
+
+// answering counts the members of a group that are running and have a state.
+func answering(ctx context.Context, conn *admin.Conn, g *directory.Group) (count int) {
+	for id, p := range conn.Progress(ctx, g.ID) {
+		if p.Status.Number > 0 && slices.Contains(g.Seats.Nodes, id) {
+			count++
+		}
+	}
+	return count
 }
 
 // counts reports whether a replica helps to form a quorum.

@@ -269,8 +269,12 @@ func advise(g Group) string {
 	case g.Healthy:
 		return ""
 	case g.N-lost < g.Quorum:
+		next := "stop all nodes and run `tagma recover quorum` or `tagma restore`"
+		if g.Group != 0 {
+			next = "use `tagma recover condemn` and then `tagma recover group`"
+		}
 		return fmt.Sprintf("no quorum: %d of %d replicas are available and %d are needed; start the nodes that are down and read their logs; "+
-			"if their data is lost or corrupt, stop all nodes and run `tagma recover quorum`", g.N-lost, g.N, g.Quorum)
+			"if their data is lost or corrupt, %s", g.N-lost, g.N, g.Quorum, next)
 	case lost+lying > g.F:
 		return fmt.Sprintf("more than f = %d replicas are unavailable or lying, and %d correct ones are needed; first start any node that is down", g.F, g.Quorum)
 	case lying > 0:

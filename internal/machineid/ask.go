@@ -5,6 +5,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/transport"
@@ -57,6 +58,9 @@ func (g Group) ask(ctx context.Context, patient bool) ID {
 		case <-inbox.Ready():
 		}
 		for _, r := range inbox.Drain(nil, len(pending)) {
+			if f, err := wire.Decode(r.Frame); err == nil && f.Kind == control.Kind {
+				continue // a node greets new connections with its directory version
+			}
 			if id := g.decode(r.Frame); pending[r.From.Key()] && id.Kind != "" {
 				if votes[id]++; votes[id] >= g.Config.Size().Weak() {
 					return id

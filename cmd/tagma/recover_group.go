@@ -1,0 +1,91 @@
+package main
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/node"
+)
+
+func parseGroupID(text string) (uint64, error) {
+	id, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return 0, usage("see `tagma group ls`", "%q is not a group ID", text)
+	}
+	return id, nil
+}
+
+func (a *app) recoverCondemnCmd() *cobra.Command {
+	return forcible(a.changeCmd(&cobra.Command{
+		Use:   "condemn GROUP",
+		Short: "Stop a group that has lost its quorum, so that it can be recovered",
+		Long: `Condemn stops one group for good. Its surviving nodes keep running: they leave the
+group, keep its data, and sign that they will never vote in it again. Continue with
+tagma recover group. This cannot be undone, so first try to start the missing nodes.`,
+		Example: "  tagma recover condemn 3",
+		Args:    args(1, 1, "a group ID"),
+	}, func(_ *change, given []string) (directory.Command, error) {
+		id, err := parseGroupID(given[0])
+		return &directory.Condemn{Group: id}, err
+	}))
+}
+
+func (a *app) recoverGroupCmd() *cobra.Command {
+	var r node.GroupRecovery
+	cmd := &cobra.Command{
+		Use:   "group GROUP --from NODE-DIR ... --destroyed IDS",
+		Short: "Replace a condemned group, from its survivors or a backup",
+		Long: `Group builds the newest state that the survivors of a condemned group prove, and
+starts a new group from it. The other groups keep serving. It refuses to lose
+acknowledged writes unless you accept that.
+
+At least one new member needs the state in its directory; the others fetch it. Node
+directories in --from get it. For a node on another host, use --seed DIR --propose FILE,
+copy DIR/seeds into the node's directory, and then sign and submit the proposal.
+
+For a cluster with a custom state machine, call node.RecoverGroup from its program.`,
+		Example: `  tagma recover group 3 --from shop/node-1 --from shop/node-6 --destroyed 4,5 --wait
+  tagma recover group 3 --backup monday --destroyed 4,5,6,7 --members 0,1,2,3 --seed shop/node-0 --accept-loss`,
+		Args: args(1, 1, "a group ID"),
+	}
+	f := cmd.Flags()
+	f.StringArrayVar(&r.Survivors, "from", nil, "`directory` of a surviving node, which may be running, or a copy of its groups/GROUP; repeat for each")
+	f.IntSliceVar(&r.Destroyed, "destroyed", nil, "comma-separated `IDs` of members whose keys are gone for good")
+	f.StringVar(&r.Backup, "backup", "", "`directory` of a backup that supplies what the survivors lack")
+	f.IntSliceVar(&r.Nodes, "members", nil, "comma-separated node `IDs` of the new group (default: the survivors, then nodes with few groups)")
+	f.StringArrayVar(&r.Seeds, "seed", nil, "also write the state into this `directory`, usually a new member's; may be repeated")
+	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "continue even if acknowledged writes may be lost")
+	f.BoolVar(&r.AcceptEmpty, "accept-empty", false, "give up the keyspaces of which there is no copy at all")
+	return a.changeCmd(cmd, func(c *change, given []string) (_ directory.Command, err error) {
+		if r.Group, err = parseGroupID(given[0]); err != nil {
+			return nil, err
+		}
+		defer a.showElapsed("rebuilding the state")()
+		text, err := node.RecoverGroup(cmd.Context(), nil, client.Options{Dir: c.connectionDir(c.operator), Timeout: a.timeout}, r)
+		if err != nil {
+			return nil, err
+		}
+		p, err := admin.ParseProposal(text)
+		return p.Command, err
+	})
+}
+
+// showElapsed prints a line every few seconds until stop, for work of unknown size.
+func (a *app) showElapsed(doing string) (stop func()) {
+	began, done := time.Now(), make(chan struct{})
+	go func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(linePause):
+				a.notice("[%v] %s", time.Since(began).Round(time.Second), doing)
+			}
+		}
+	}()
+	return func() { done <- struct{}{} }
+}

@@ -1,0 +1,2 @@
+// Package recoverytest tests backup, restore and recovery with the tagma command and real nodes.
+package recoverytest

@@ -1,0 +1,58 @@
+//go:build unix
+
+package recoverytest
+
+import (
+	"os"
+	"testing"
+)
+
+func TestRecoverGroup(t *testing.T) {
+	c := newCluster(t, 6, twoGroups)
+	x, current := c.client("old"), c.follow("old")
+	c.stop("old/node-5") // so that both survivors take part in every write
+	for _, name := range []string{inFirst, inSecond, alsoInSecond} {
+		c.check(c.increment(x, name))
+	}
+	c.tagma("backup monday")
+	c.check(c.increment(x, inSecond))
+	c.exits(1, "group 0 keeps the directory", "recover condemn 0")
+	c.exits(1, "recover condemn 1", "recover group 1 --from old/node-2")
+	c.stop("old/node-4")
+	c.tagma("keyspace move " + alsoInSecond + " 0") // stays listed
+
+	c.tagma("recover condemn 1")
+	c.await("the fences", func() bool { return len(c.glob("old/node-*/groups/1/fence")) == 2 })
+	c.stop("old/node-3")
+	c.check(os.Remove(c.path("old/node-3/groups/1/fence")))
+	c.start("old/node-3")
+	c.await("the fence after a restart", func() bool { return len(c.glob("old/node-*/groups/1/fence")) == 2 })
+	c.check(os.CopyFS(c.path("copy"), os.DirFS(c.path("old/node-3/groups/1"))))
+	c.check(c.increment(x, inFirst))
+	c.exits(1, "could still form a quorum", "recover group 1 --from old/node-2 --from copy")
+	c.exits(1, "--accept-loss", "recover group 1 --from old/node-2 --destroyed 4,5")
+	c.exits(1, "each survivor once", "recover group 1 --from old/node-3 --from copy --destroyed 4,5")
+	c.tagma("recover group 1 --from old/node-2 --from copy --destroyed 4,5 --wait")
+	c.check(c.increment(x, inSecond))
+	c.requireCounter(x, inSecond, 3, 3)
+	c.await("the move to end, and the old replicas to go", func() bool {
+		return !current().Group(0).Busy() && len(c.glob("old/node-[23]/groups/1")) == 0
+	})
+	c.tagma("keyspace move " + alsoInSecond + " 0 --wait")
+	c.check(c.increment(x, alsoInSecond))
+	c.tagma("keyspace move " + inFirst + " 2 --wait")
+
+	// Without survivors, the ranges come from both groups of the older backup.
+	c.tagma("recover condemn 2 --force")
+	const again = "recover group 2 --destroyed 0,1,2,3 --members 0,1,2,3 --accept-loss --seed "
+	c.exits(1, "--accept-empty", again+"old/node-1")
+	c.exits(0, "LOST", again+"late --backup monday")
+	c.stop("old/node-1")
+	c.check(os.Rename(c.path("late/seeds"), c.path("old/node-1/seeds")))
+	c.start("old/node-1")
+	fresh := c.client("old")
+	c.requireCounter(fresh, inFirst, 1, 1)
+	c.requireCounter(fresh, inSecond, 1, 1)
+	c.requireCounter(fresh, alsoInSecond, 2, 2)
+	c.requireCounter(x, inSecond, 1, 1)
+}

@@ -1,0 +1,159 @@
+package node
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// download copies one group's certified state with a host.Learner, and follows the group
+// through changes of its members.
+type download struct {
+	backup          *onlineBackup
+	directory       *directory.Snapshot
+	group           *directory.Group
+	least           pbft.Seq // the oldest checkpoint that will do
+	began, advanced time.Time
+	inbox           *transport.Inbox
+	links           map[auth.PublicKey]*transport.Link // to every member since the recorded epoch
+
+	// A chain of closings counts only once it passes through the recorded members, so
+	// each member's is kept apart until then.
+	chains       map[auth.PublicKey]*directory.Epoch
+	epoch        *directory.Epoch                   // the newest of those that count; nil: none yet
+	certificates map[pbft.Seq]directory.Certificate // of the epoch that is being copied, as polled
+	askedAt      time.Time
+}
+
+func (d *download) run(ctx context.Context, dir string) (saved directory.Saved, err error) {
+	d.inbox, d.links, d.chains = transport.NewInbox(0), map[auth.PublicKey]*transport.Link{}, map[auth.PublicKey]*directory.Epoch{}
+	defer func() {
+		d.inbox.Close()
+		for _, link := range d.links {
+			link.Close()
+		}
+	}()
+	for d.dial(d.group.Origin.Epoch(d.backup.conn.Group(0).Config(), d.group.ID), d.group.Seats.Members); d.epoch == nil && err == nil; {
+		err = d.receive(ctx, nil)
+	}
+	for saved.Certificate.Stable == nil && err == nil {
+		saved = directory.Saved{Group: d.group.ID, Closings: directory.Closings{List: d.epoch.Chain}}
+		saved.Certificate, err = d.copyEpoch(ctx, dir)
+	}
+	return saved, err
+}
+
+func (d *download) dial(known *directory.Epoch, members *placement.Configuration) {
+	for _, member := range members.Nodes {
+		if d.chains[member.Key] = known; d.links[member.Key] == nil {
+			id := slices.IndexFunc(d.directory.Nodes, func(n *directory.Node) bool { return n.Key == member.Key })
+			d.links[member.Key] = transport.Dial(transport.DialOptions{Address: cmp.Or(d.backup.addresses[id], member.Address), Want: member.Key, Identity: d.backup.identity, Inbox: d.inbox})
+		}
+	}
+}
+
+// ToReplica implements host.Outbox.
+func (d *download) ToReplica(seat int, f *wire.Frame) {
+	if f.Epoch == d.epoch.Config.Epoch {
+		d.links[d.epoch.Config.Members[seat]].Send(f.Raw())
+	}
+}
+
+// ToClient implements host.Outbox. A learner has no clients.
+func (*download) ToClient(auth.PublicKey, *wire.Frame) {}
+
+// copyEpoch returns the certificate of the state that it has stored, or none if the
+// epoch has ended first. The next call reuses the rows.
+func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Certificate, err error) {
+	rows, err := storage.OpenPebble(storage.Disk(), dir, rowsMemory)
+	if err != nil {
+		return held, err
+	}
+	defer func() { err = errors.Join(err, rows.Close()) }()
+	cfg, before := d.epoch.Config, d.backup.progress.Bytes
+	learner, err := host.OpenLearner(host.Options{Config: cfg, Store: rows, Outbox: d}, 1)
+	if err != nil {
+		return held, err
+	}
+	defer learner.Close()
+	d.certificates, d.askedAt = map[pbft.Seq]directory.Certificate{}, time.Time{}
+	for work := uint64(0); err == nil && d.epoch.Config == cfg && learner.Held().Seq == 0; err = cmp.Or(err, learner.Err()) {
+		err = d.receive(ctx, learner)
+		if learner.Tick(pbft.Ticks(time.Since(d.began) / tick)); err == nil && learner.NeedsFlush() {
+			var seq uint64
+			seq, err = rows.Flush()
+			learner.Flushed(seq)
+		}
+		if t := learner.Transfers(); t.Nodes+t.Rows+t.Looked > work {
+			work, d.advanced, d.backup.progress.Bytes = t.Nodes+t.Rows+t.Looked, time.Now(), before+t.Bytes
+			d.backup.report()
+		}
+	}
+	return d.certificates[learner.Held().Seq], err
+}
+
+// receive polls the members, and handles what arrives within a tick. learner may be nil.
+func (d *download) receive(ctx context.Context, learner *host.Learner) error {
+	if time.Since(d.advanced) > d.backup.timeout {
+		return advice.Refuse("see `tagma status`, or raise --timeout", "group %d has sent nothing of its state for %v", d.group.ID, d.backup.timeout)
+	}
+	if time.Since(d.askedAt) >= backupPoll {
+		d.askedAt = time.Now()
+		for key, known := range d.chains {
+			d.links[key].Send(control.Packet{Group: d.group.ID, Nonce: rand.Uint64(), Body: &control.GetCheckpoint{Epoch: known.Config.Epoch}}.Frame(known.Config.Cluster).Raw())
+		}
+	}
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-d.inbox.Ready():
+	case <-time.After(tick):
+	}
+	epoch := d.epoch
+	for _, r := range d.inbox.Drain(nil, 64) {
+		f, err := wire.Decode(r.Frame)
+		if err != nil || d.epoch != epoch {
+			continue
+		}
+		from := auth.PublicKey(r.From.Key())
+		if p, err := control.Decode(f.Cluster, f); err == nil {
+			if m, ok := p.Body.(*control.Checkpoint); ok {
+				d.takeCheckpoint(from, m, learner)
+			}
+		} else if learner != nil {
+			learner.Receive(slices.Index(epoch.Config.Members, from), f)
+		}
+	}
+	return nil
+}
+
+func (d *download) takeCheckpoint(from auth.PublicKey, m *control.Checkpoint, learner *host.Learner) {
+	e := d.chains[from].Follow(m.Closings, auth.Ed25519{})
+	if d.chains[from] = e; d.group.Precedes(e) && (d.epoch == nil || e.Config.Epoch > d.epoch.Config.Epoch) {
+		d.epoch = e
+		d.dial(e, e.Members)
+		return
+	}
+	if learner == nil || m.Certificate.Epoch != d.epoch.Config.Epoch || bytes.Equal(m.Certificate.Record, d.certificates[d.least].Record) {
+		return
+	}
+	if s, err := m.Certificate.Verify(d.epoch.Config, auth.Ed25519{}); err == nil && s.Seq >= d.least {
+		d.certificates[s.Seq], d.least = m.Certificate, s.Seq
+		learner.Fetch(s)
+	}
+}

@@ -1,0 +1,296 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/group"
+	"github.com/tagma-db/tagma/internal/multihost"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/machine"
+)
+
+// fileFence is a multihost.Export in the directory of a condemned group. With it, that
+// directory is all that a recovery needs from the node, and it has no private key.
+const (
+	fileFence = "fence"
+	maxFence  = 2 << 30 // bytes
+)
+
+// exportFenced writes that file. A failure leaves the node's other groups running.
+func (n *Node) exportFenced(group uint64, fence directory.Signature) {
+	dir := groupDir(n.o.Dir, group)
+	log, err := multihost.ReadLog(n.disk.replay)
+	if err == nil {
+		err = cmp.Or(os.MkdirAll(dir, 0o700), n.machine.check.own.Write(dir),
+			clusterdir.ReplaceFile(filepath.Join(dir, fileFence), codec.Encode(&multihost.Export{Fence: fence, Records: log[group].Records}), 0o600))
+	}
+	if err != nil {
+		n.o.Log.Error("cannot export a condemned group; restart the node to try again", "group", group, "error", err)
+		return
+	}
+	n.o.Log.Warn("stopped the replica of a condemned group; `tagma recover group` needs its directory", "group", group, "dir", dir)
+}
+
+// GroupRecovery describes the recovery of a group that `tagma recover condemn` has stopped.
+type GroupRecovery struct {
+	Group uint64
+	// Survivors are the directories of its remaining nodes, which may be running, or
+	// copies of their groups/ID directories.
+	Survivors []string
+	// Destroyed lists the nodes whose keys in the group are gone for good.
+	Destroyed []int
+	// Backup is the directory of a backup that supplies what the survivors lack. It may be empty.
+	Backup string
+	// Nodes are the new members. Nil chooses the survivors, and then nodes with few groups.
+	Nodes []int
+	// Seeds are directories that get the recovered state in their subdirectory seeds. So does
+	// each node directory in Survivors whose node is a new member. At least one member needs it.
+	Seeds []string
+	// AcceptLoss allows a state that may lack acknowledged writes.
+	AcceptLoss bool
+	// AcceptEmpty allows parts of the hash space of which there is no copy at all.
+	AcceptEmpty bool
+}
+
+// RecoverGroup builds the first state of a condemned group's replacement, as
+// `tagma recover group` does. It replays the survivors' logs with m; nil is the key-value
+// machine. It returns the content of a proposal file for `tagma proposal sign` and
+// `tagma proposal submit`, and does not change the cluster. o may have any registered key.
+func RecoverGroup(ctx context.Context, m machine.Machine, o client.Options, r GroupRecovery) (proposal []byte, err error) {
+	conn, err := admin.Open(o)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	s, err := conn.Directory(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g := s.Group(r.Group)
+	if !g.Condemned() {
+		return nil, advice.Refuse(fmt.Sprintf("if `tagma status` shows that it has lost its quorum for good, run `tagma recover condemn %d` first", r.Group), "group %d is not condemned", r.Group)
+	}
+	places := slices.Concat(r.Seeds, r.Survivors)
+	if len(places) == 0 {
+		return nil, advice.Refuse("name the survivors with --from or, if there are none, use --backup and --seed", "no directory was given")
+	}
+	x := &refounding{GroupRecovery: r, group: g, state: &Salvaged{Genesis: conn.Genesis(), machine: m, directory: s}, homes: map[int]string{},
+		command: &directory.Refound{Group: g.ID, Successor: g.Successor, Destroyed: r.Destroyed, Lossy: true}}
+	if err := withScratch(filepath.Join(places[0], dirSeeds), x.run); err != nil {
+		return nil, err
+	}
+	return admin.ProposalText(&directory.Proposal{Cluster: conn.Genesis().ID(), Previous: s.Head.LastCommand,
+		Expires: time.Now().Add(proposalLifetime).UnixMilli(), Command: x.command}), nil
+}
+
+// refounding is one run of RecoverGroup.
+type refounding struct {
+	GroupRecovery
+	group   *directory.Group
+	state   *Salvaged      // of the survivors, with the cluster's current directory
+	saved   []*Survivor    // the open groups of the backup
+	homes   map[int]string // by surviving node: its directory, or "" for a copy
+	base    group.Base
+	command *directory.Refound
+}
+
+func (r *refounding) run(work string) error {
+	defer func() { (&Salvaged{Survivors: slices.Concat(r.state.Survivors, r.saved)}).close() }()
+	for i, dir := range r.Survivors {
+		if err := r.openSurvivor(dir, filepath.Join(work, strconv.Itoa(i))); err != nil {
+			return err
+		}
+	}
+	x := r.command
+	if err := x.CheckFenced(r.group, auth.Ed25519{}); err != nil {
+		return err
+	}
+	seeds := r.chooseMembers()
+	if len(seeds) == 0 {
+		return advice.Refuse("name a new member's directory, or one from which you will copy it there, with --seed", "none of the new members %v would get the recovered state", x.Nodes)
+	}
+	if err := r.collect(filepath.Join(work, "backup")); err != nil {
+		return err
+	}
+	switch {
+	case len(x.Empty) > 0 && !r.AcceptEmpty:
+		return advice.Refuse("name more survivors with --from or a backup with --backup, or give those keyspaces up with --accept-empty",
+			"there is no copy of %.3g%% of what group %d owns", 100*float64(x.Empty.Size())/float64(x.Ranges.Size()), x.Group)
+	case x.Lossy && !r.AcceptLoss:
+		n := r.group.Seats.Size()
+		return advice.Refuse("name more survivors with --from, or add --accept-loss",
+			"acknowledged writes may be lost: ruling that out takes the complete logs of %d of the group's last %d members", int(n)-n.Quorum()+1, n)
+	}
+	if err := r.build(work); err != nil {
+		return err
+	}
+	_, err := r.state.directory.Preview(x, time.Now().UnixMilli())
+	for _, dir := range seeds {
+		if err == nil {
+			err = writeSeed(dir, x.Successor, x.Base, filepath.Join(work, dirRows))
+		}
+	}
+	return err
+}
+
+// openSurvivor takes a node's fence, and replays a copy of its replica if it had one.
+func (r *refounding) openSurvivor(dir, work string) error {
+	g, home := r.group, ""
+	if _, err := clusterdir.ReadFormat(dir); err == nil {
+		home, dir = dir, groupDir(dir, g.ID)
+	}
+	raw, err := clusterdir.ReadBounded(filepath.Join(dir, fileFence), maxFence)
+	if err != nil {
+		return advice.Refuse(fmt.Sprintf("if it is one of nodes %v, keep it running until it has, and try again", g.Seats.Nodes), "this node has not stopped group %d: %w", g.ID, err)
+	}
+	var export multihost.Export
+	err = codec.Decode(raw, &export)
+	x := &Survivor{Dir: dir, Node: -1, copied: work, key: export.Fence.Key, group: g}
+	for _, seats := range []directory.Seats{g.Seats, g.Orders.Step.Next} {
+		if seat := seats.Of(x.key); seat >= 0 {
+			x.Node = seats.Nodes[seat]
+		}
+	}
+	if err != nil || x.Node < 0 || !(auth.Ed25519{}).Verify(x.key, directory.FenceStatement(g.ID, g.Successor, g.Origin), export.Fence.Bytes) {
+		return advice.Refuse("copy it again, or "+leaveOut, "%s is corrupt, or not from a member of group %d", filepath.Join(dir, fileFence), g.ID)
+	}
+	if _, twice := r.homes[x.Node]; twice {
+		return advice.Refuse("name each survivor once", "%s is another directory of node %d", dir, x.Node)
+	}
+	r.homes[x.Node], r.command.Fences = home, append(r.command.Fences, export.Fence)
+	if len(export.Records) == 0 && !slices.Contains(g.Origin.Members.Keys(), x.key) {
+		return nil // it had not joined
+	}
+	if x.check, err = newMachineCheck(dir, r.state.machine); err != nil {
+		return err
+	}
+	if err := copyFolder(filepath.Join(work, dirRows), filepath.Join(dir, dirRows)); err != nil {
+		return err
+	}
+	r.state.Survivors = append(r.state.Survivors, x)
+	if err = r.state.replayCopy(x, export.Records); err != nil && !errors.Is(err, ErrWrongMachine) {
+		return advice.Refuse(leaveOut, "%s is unusable: %w", dir, err)
+	}
+	return err
+}
+
+// chooseMembers sets the new members, and returns the directories that get the state.
+func (r *refounding) chooseMembers() (seeds []string) {
+	s, x := r.state.directory, r.command
+	if x.Nodes = r.Nodes; len(x.Nodes) == 0 {
+		cost := func(n *directory.Node) int {
+			switch _, survives := r.homes[n.ID]; {
+			case survives:
+				return -1
+			case n.DownSince != 0 || slices.Contains(r.Destroyed, n.ID):
+				return directory.MaxSeats + 2
+			case slices.Contains(r.group.Seats.Nodes, n.ID):
+				return directory.MaxSeats + 1
+			}
+			return len(n.Groups)
+		}
+		nodes := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool { return n.State != directory.Active })
+		slices.SortStableFunc(nodes, func(a, b *directory.Node) int { return cost(a) - cost(b) })
+		for _, n := range nodes[:min(len(nodes), s.Head.GroupSize)] {
+			x.Nodes = append(x.Nodes, n.ID)
+		}
+	}
+	for _, id := range x.Nodes {
+		if r.homes[id] != "" {
+			seeds = append(seeds, r.homes[id])
+		}
+	}
+	return append(seeds, r.Seeds...)
+}
+
+// collect decides where each of the group's ranges comes from.
+func (r *refounding) collect(work string) error {
+	s, g, x := r.state, r.group, r.command
+	newest, err := r.newestState()
+	if err != nil {
+		return err
+	}
+	backup := &Salvaged{machine: s.machine}
+	if r.Backup != "" {
+		if err := backup.openBackup(r.Backup, work); err != nil {
+			return err
+		} else if backup.Genesis.ID() != s.Genesis.ID() || backup.protocol == protocol.Oldest {
+			return advice.Refuse("name a later backup of this cluster", "%s is of another cluster, or from before its upgrade", r.Backup)
+		}
+	}
+	if x.Ranges, r.base.Missing = g.Ranges, g.Ranges; newest != nil && s.State.Seq >= backup.group(g.ID).State.Seq {
+		m := g.Orders.Move
+		if x.Opened = m.Undecided() && newest.Status.Move == m.Number && newest.Status.Phase == directory.Open; x.Opened {
+			x.Ranges = g.Ranges.Union(m.Ranges)
+		}
+		r.base.Missing = x.Ranges
+		r.base.Take(newest, s.Newest.remains.Plane().Env())
+		x.Lossy = !s.Complete() || newest.Status.Number < g.Status.Number || len(r.base.Missing) > 0
+	}
+	for i, saved := range backup.Survivors {
+		if slices.Equal(r.base.Missing.Without(backup.Groups[i].ranges), r.base.Missing) {
+			continue
+		}
+		r.saved = append(r.saved, saved)
+		if _, err := saved.openStore(s.Genesis); err != nil {
+			return err
+		}
+		x.Restored = x.Restored.Union(r.base.Take(saved.remains.Plane().State(), saved.remains.Plane().Env()))
+	}
+	x.Empty = r.base.Missing
+	return nil
+}
+
+// newestState merges the survivors' logs, and returns nil if they give no state.
+func (r *refounding) newestState() (*group.State, error) {
+	s := r.state
+	if len(s.Survivors) == 0 {
+		return nil, nil
+	}
+	err := s.merge()
+	if errors.Is(err, host.ErrNoState) || err == nil && s.State.Seq == 0 && !s.Complete() {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	if err := s.Newest.remains.Check(); err != nil {
+		return nil, advice.Refuse(leaveOut, "the rows of %s are corrupt: %w", s.Newest.Dir, err)
+	}
+	return s.Newest.remains.Plane().State(), nil
+}
+
+// build writes the new group's store.
+func (r *refounding) build(work string) (err error) {
+	x := &Survivor{Dir: work, copied: work, check: &machineCheck{}, group: &directory.Group{ID: r.group.Successor, Origin: directory.Origin{Members: r.group.Seats.Members}}}
+	defer func() { err = errors.Join(err, x.close()) }()
+	if _, err := x.openStore(r.state.Genesis); err != nil {
+		return err
+	}
+	err = x.remains.Plane().Fill(&r.base, r.state.directory.Policy, r.command.Lossy)
+	for _, source := range slices.Concat(r.state.Survivors, r.saved) {
+		err = cmp.Or(err, source.rows.Err()) // a failed read ends a scan silently
+	}
+	if err == nil {
+		r.command.Base, err = x.remains.Seal()
+	}
+	if err == nil {
+		_, err = x.rows.Flush()
+	}
+	return err
+}

@@ -1,0 +1,317 @@
+package node
+
+import (
+	"cmp"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// proposalLifetime is how long the proposal of a recovery can collect signatures.
+const proposalLifetime = 7 * 24 * time.Hour
+
+// create takes the step towards a new cluster that to asks for.
+func (s *Salvaged) create(to NewCluster) error {
+	switch {
+	case to.DryRun:
+		return nil
+	case len(to.Proposals) > 0 && (to.Propose != "" || len(to.Parts)+len(to.Nodes) > 0):
+		return advice.Refuse("leave out --propose, --part and --node", "a signed proposal already defines the new cluster")
+	case len(to.Proposals) > 0:
+		return s.createApproved(to)
+	case len(to.Parts) > 0 && (to.Propose == "" || len(to.Nodes) > 0):
+		return advice.Refuse("add --propose FILE, and leave out --node", "public parts name the nodes of a proposal")
+	case len(to.Parts) > 0:
+		return s.propose(to, "")
+	case to.Propose != "":
+		return createDir(to.Dir, func(work string) error { return s.propose(to, work) })
+	case s.Threshold > 1:
+		return advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE",
+			"a new cluster needs the signatures of %d operators", s.Threshold)
+	}
+	return s.createAlone(to)
+}
+
+// createAlone creates the whole cluster with one operator's key.
+func (s *Salvaged) createAlone(to NewCluster) error {
+	const next = "name the old cluster's operator directory (--operator)"
+	key, err := clusterdir.ReadKey(filepath.Join(to.Operator, fileKey))
+	if errors.Is(err, fs.ErrNotExist) {
+		return advice.Refuse(next, "there is no operator key in %s", to.Operator)
+	} else if err != nil {
+		return err
+	}
+	signer, all := auth.NewSigner(key), s.directory.Head.Operators
+	at := slices.IndexFunc(all, func(o directory.Operator) bool { return o.Key == signer.Public() })
+	if at < 0 {
+		return advice.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
+	}
+	return createDir(to.Dir, func(work string) error {
+		g, err := s.successor(to, work, slices.Concat(all[at:at+1], all[:at], all[at+1:]))
+		if err != nil {
+			return err
+		}
+		g.Sign(signer)
+		if _, err := g.Config(); err != nil {
+			return invalidGenesis(err)
+		}
+		return cmp.Or(s.install(work, g), writeIdentity(filepath.Join(work, "operator"), g, key))
+	})
+}
+
+func invalidGenesis(err error) error {
+	return advice.Refuse("see `tagma init --help`", "%w: %v", ErrInvalidGenesis, err)
+}
+
+func (s *Salvaged) propose(to NewCluster, keys string) error {
+	g, err := s.successor(to, keys, s.directory.Head.Operators)
+	if err != nil {
+		return err
+	}
+	p, err := clusterdir.ProposeGenesis(g, time.Now().Add(proposalLifetime).UnixMilli())
+	if err != nil {
+		return invalidGenesis(err)
+	}
+	return clusterdir.WriteFile(to.Propose, admin.ProposalText(p), 0o644)
+}
+
+// createApproved installs the genesis of a signed proposal, if it continues from this state.
+func (s *Salvaged) createApproved(to NewCluster) error {
+	p, err := admin.ReadProposal(to.Proposals...)
+	if err != nil {
+		return err
+	}
+	x, ok := p.Command.(*directory.Rebuild)
+	if !ok {
+		return advice.Refuse("use `tagma proposal submit`", "%s does not found a cluster", to.Proposals[0])
+	}
+	head := &directory.Head{Operators: s.directory.Head.Operators, Threshold: s.Threshold}
+	if err := p.Check(s.Genesis.ID(), head, time.Now().UnixMilli(), auth.Ed25519{}); err != nil {
+		return err
+	}
+	g, err := clusterdir.ApprovedGenesis(p)
+	if err != nil {
+		return err
+	}
+	same := g.Params == s.Genesis.Params && g.Demo == s.Genesis.Demo && g.Renewal == s.Genesis.Renewal
+	for _, group := range x.Groups {
+		have := s.group(group.ID)
+		same = same && group.Base.Root == have.State.Root && slices.Equal(group.Ranges, have.ranges)
+	}
+	if !same {
+		return advice.Refuse("name the same backup or survivors as with --propose, or propose again", "%s was written for another state", to.Proposals[0])
+	}
+	return s.install(to.Dir, g)
+}
+
+// successor returns the unsigned genesis of the new cluster. It generates node and client
+// keys in the directory keys. If that is "", the nodes are to.Parts and clients keep their keys.
+func (s *Salvaged) successor(to NewCluster, keys string, operators []directory.Operator) (g *client.Genesis, err error) {
+	old := s.Genesis
+	g = &client.Genesis{Format: client.GenesisFormat, Name: old.Name, Created: time.Now().UTC().Format(time.RFC3339), Demo: old.Demo,
+		Protocol: old.Protocol, Renewal: old.Renewal, Params: old.Params, Nodes: slices.Clone(to.Nodes)}
+	for _, path := range to.Parts {
+		p, err := clusterdir.ReadPartOf(directory.NodeKey, path)
+		if err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(s.directory.Nodes, func(n *directory.Node) bool { return n.Key == p.Key || slices.Contains(n.Former, p.Key) }) {
+			return nil, advice.Refuse("create a new one with `tagma keygen node`", "%s is a node of the old cluster", path)
+		}
+		g.Nodes = append(g.Nodes, client.GenesisNode{Key: p.Key.String(), Address: p.Address, Zone: p.Zone, Organisation: p.Organisation})
+	}
+	if err := s.seat(g); err != nil {
+		return nil, err
+	}
+	clients := slices.Clone(s.directory.Policy.Clients)
+	slices.SortStableFunc(clients, func(a, b directory.Client) int { // in the order of `tagma init`
+		return cmp.Or(cmp.Compare(len(a.Name), len(b.Name)), cmp.Compare(a.Name, b.Name))
+	})
+	if keys != "" {
+		if err := generateKeys(keys, g.Nodes, clients); err != nil {
+			return nil, err
+		}
+	}
+	g.Recover(old.ID(), s.State)
+	return g, clusterdir.Inherit(g, s.directory, operators, clients, s.protocol)
+}
+
+// seat places the old groups on g's nodes, or on the old addresses if it has none.
+func (s *Salvaged) seat(g *client.Genesis) error {
+	groups, size := s.directory.LiveGroups(), s.directory.Head.GroupSize
+	var former []int // the old ID of each node
+	if len(g.Nodes) == 0 {
+		g.Nodes, former = s.formerNodes()
+	}
+	for id := range g.Nodes {
+		g.Nodes[id].ID = id
+	}
+	if len(groups) == 1 && len(former) <= len(groups[0].Seats.Nodes) {
+		return nil // one group of all nodes
+	}
+	if former == nil && len(g.Nodes) < size {
+		return advice.Refuse("name more nodes", "the groups have %d replicas each, and there are only %d nodes", size, len(g.Nodes))
+	}
+	for i, old := range groups {
+		saved := s.group(old.ID)
+		x := clusterdir.GenesisGroup{ID: old.ID, Ranges: saved.ranges}
+		if old.ID != 0 && saved.State.Seq != 0 {
+			x.Base = clusterdir.NewGenesisBase(saved.State)
+		}
+		if former == nil {
+			for seat := range size {
+				x.Nodes = append(x.Nodes, (i*len(g.Nodes)/len(groups)+seat)%len(g.Nodes))
+			}
+		} else {
+			for _, id := range old.Seats.Nodes {
+				x.Nodes = append(x.Nodes, slices.Index(former, id))
+			}
+		}
+		g.Groups = append(g.Groups, x)
+	}
+	return nil
+}
+
+// formerNodes returns the old cluster's nodes and their IDs, with those of group 0 first.
+func (s *Salvaged) formerNodes() (nodes []client.GenesisNode, ids []int) {
+	first := s.directory.Groups[0].Seats.Nodes
+	ids = slices.Clone(first)
+	for _, n := range s.directory.Nodes {
+		if !slices.Contains(first, n.ID) && (n.State == directory.Active || len(n.Groups) > 0) {
+			ids = append(ids, n.ID)
+		}
+	}
+	for _, id := range ids {
+		n := *s.directory.Nodes[id]
+		if s.protocol == protocol.Oldest { // the directory only repeats the genesis
+			n.Node = s.Members.Nodes[id]
+		}
+		nodes = append(nodes, client.GenesisNode{Address: n.Address, Zone: n.Zone, Organisation: n.Organisation, Ineligible: !n.Eligible})
+	}
+	return nodes, ids
+}
+
+// generateKeys gives each node and client a new key, in a directory of its own.
+func generateKeys(parent string, nodes []client.GenesisNode, clients []directory.Client) error {
+	for id := range nodes {
+		dir := filepath.Join(parent, "node-"+strconv.Itoa(id))
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			return err
+		}
+		signer, err := Generate(dir)
+		if err != nil {
+			return err
+		}
+		nodes[id].Key = signer.Public().String()
+	}
+	for i, x := range clients {
+		dir := filepath.Join(parent, clientDir(x))
+		_, key, err := ed25519.GenerateKey(nil)
+		if err != nil {
+			return err
+		}
+		if err := cmp.Or(os.Mkdir(dir, 0o700), clusterdir.WriteKey(filepath.Join(dir, fileKey), key)); err != nil {
+			return err
+		}
+		clients[i].Key = auth.NewSigner(key).Public()
+	}
+	return os.Chmod(parent, 0o755)
+}
+
+var (
+	numberedClient = regexp.MustCompile(`^client(-\d{1,9})?$`)
+	portableName   = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,63}$`)
+)
+
+// clientDir names a client's directory after it, so that no application gets another's rights.
+func clientDir(x directory.Client) string {
+	switch {
+	case numberedClient.MatchString(x.Name):
+		return x.Name
+	case portableName.MatchString(x.Name):
+		return "client-" + x.Name
+	}
+	return fmt.Sprintf("client.%.16s", x.Key)
+}
+
+// install completes parent and the directories in it, as far as the genesis lists their
+// keys and they belong to no other cluster. It can be repeated after a failure.
+func (s *Salvaged) install(parent string, g *client.Genesis) error {
+	entries, err := os.ReadDir(parent)
+	if err != nil {
+		return err
+	}
+	names := []string{"."}
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	for _, name := range names {
+		dir := filepath.Join(parent, name)
+		if _, err := os.Stat(filepath.Join(dir, fileKey)); err != nil {
+			continue
+		}
+		key, err := clusterdir.ReadKey(filepath.Join(dir, fileKey))
+		if err != nil {
+			return err
+		}
+		_, unused := os.Stat(filepath.Join(dir, fileGenesis))
+		switch part, id := clusterdir.Listed(g, auth.NewSigner(key).Public().String()); {
+		case id >= 0:
+			err = s.installNode(dir, g, id)
+		case part.Role != directory.Unknown && unused != nil:
+			err = clusterdir.WriteFile(filepath.Join(dir, fileGenesis), g.Encode(), 0o644)
+		default:
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		s.Installed = append(s.Installed, name)
+	}
+	if s.Created = g; s.Installed == nil {
+		return advice.Refuse("name the directory from --propose, or a node's from `tagma keygen`", "%s has none of the new cluster's nodes", parent)
+	}
+	return nil
+}
+
+// installNode gives a node the genesis and the states of its groups. It overwrites no store.
+func (s *Salvaged) installNode(dir string, g *client.Genesis, id int) error {
+	if err := Adopt(dir, g); err != nil {
+		return err
+	}
+	f, err := clusterdir.Founding(g)
+	if err = cmp.Or(err, s.stamp(dir)); err != nil {
+		return err
+	}
+	for _, x := range f.Groups {
+		if x.Base.Seq != 0 && slices.Contains(x.Nodes, id) {
+			if err := writeSeed(dir, x.ID, x.Base, s.group(x.ID).rows); err != nil {
+				return err
+			}
+		}
+	}
+	lock, err := storage.LockDir(storage.Disk(), dir)
+	if err != nil {
+		return advice.Refuse("stop it, and repeat the command", "the node in %s is running: %w", dir, err)
+	}
+	for _, x := range f.Groups {
+		err = cmp.Or(err, adoptSeed(dir, x.ID, x.Base))
+	}
+	return errors.Join(err, lock.Close())
+}
