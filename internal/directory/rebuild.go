@@ -66,7 +66,8 @@ func (*Rebuild) run(*Directory) error {
 }
 
 func (s Ranges) describe() string {
-	return fmt.Sprintf("%.3g%% of the hash space", 100*float64(s.Size())/Space)
+	hundredths := (10_000*s.Size() + Space - 1) / Space
+	return fmt.Sprintf("%d.%02d%% of the hash space", hundredths/100, hundredths%100)
 }
 
 func codeBase(k *pbft.Checkpoint, c *codec.Coder) {

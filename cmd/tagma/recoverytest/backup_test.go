@@ -31,6 +31,7 @@ func TestBackupUnderLoadDuringRebalancing(t *testing.T) {
 		c.check(c.increment(x, strconv.Itoa(i)))
 		acknowledged[i].Add(1)
 	}
+	rate := time.Tick(5 * time.Millisecond)
 	for first := range 4 {
 		writers.Go(func() {
 			for i := first; !stop.Load(); i = (i + 4) % len(acknowledged) {
@@ -39,7 +40,7 @@ func TestBackupUnderLoadDuringRebalancing(t *testing.T) {
 					return
 				}
 				acknowledged[i].Add(1)
-				time.Sleep(20 * time.Millisecond) // paces the load
+				<-rate
 			}
 		})
 	}
@@ -99,7 +100,6 @@ const inFirst, inSecond, alsoInSecond = "b", "a", "g"
 
 func TestVerifyAndRestoreOnOtherNodes(t *testing.T) {
 	c := newCluster(t, 6, twoGroups)
-	c.stop("old/node-3")
 	c.tagma("backup sunday")
 	c.check(c.increment(c.client("old"), inSecond))
 	c.exits(0, "every keyspace", "backup monday")

@@ -120,7 +120,7 @@ func (c *cluster) tagma(line string) { c.Helper(); c.exits(0, "", line) }
 
 func (c *cluster) await(what string, done func() bool) {
 	c.Helper()
-	for end := time.Now().Add(patience); !done(); time.Sleep(20 * time.Millisecond) {
+	for end, poll := time.Now().Add(patience), time.Tick(20*time.Millisecond); !done(); <-poll {
 		if time.Now().After(end) {
 			c.Fatalf("timed out waiting for %s", what)
 		}
