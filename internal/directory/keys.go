@@ -59,9 +59,27 @@ func (d *Directory) Renew(cluster wire.Digest, r *Renewal, v auth.Verifier) erro
 		return errors.New("the rotation is not signed by both keys")
 	}
 	n := d.Node(use.Node)
+	if err := d.checkRotation(n); err != nil {
+		return err
+	}
 	next := n.Node
 	next.Key = r.New.Key
 	return d.atomically(func() error { return d.reidentify(n, next, true) })
+}
+
+// checkRotation requires that all groups of a running node can be given their steps at once.
+// The new key starts only when all have closed their epochs. A step that has to wait for
+// another would need group 0, which may by then lack a quorum without the new key.
+func (d *Directory) checkRotation(n *Node) error {
+	if n.DownSince != 0 || d.Head().NextGroup == 1 {
+		return nil
+	}
+	for _, id := range n.Groups {
+		if g := d.Group(id); g.Orders.Step.Pending() && slices.Contains(g.Seats.Nodes, n.ID) {
+			return fmt.Errorf("group %d is changing its members; node %d can rotate its key afterwards, or use `tagma node replace`", id, n.ID)
+		}
+	}
+	return nil
 }
 
 // reidentify gives a node another key, address or zone; own says that it asked for that itself.

@@ -105,4 +105,9 @@ func TestKeyRotation(t *testing.T) {
 	f.advanceTo(now + 3_600_000)
 	f.refuses("retired", renew(clusterID, 9, 5))
 	f.must(renew(clusterID, 9, 10)())
+
+	f.must(renew(clusterID, 4, 11)())
+	f.refuses("group 1 is changing its members", renew(clusterID, 3, 12))
+	f.SetHealth(3, directory.Down)
+	f.must(renew(clusterID, 3, 12)())
 }
