@@ -88,6 +88,22 @@ smoke: ## programs that use etcd against a demo cluster (installs them): CLIENTS
 mutants: ## every planted bug must be caught and named (about ten minutes)
 	MUTANTS=$${MUTANTS:-all} $(GO) test -count=1 -timeout 60m -v ./sim/mutants
 
+.PHONY: cluster-sim cluster-campaign cluster-replay cluster-mutants
+SCENARIO    ?= moves
+CLUSTER_SIM  = CLUSTER_SCENARIO=$(SCENARIO) CLUSTER_SEED=$(SEED) $(GO) test -count=1 -timeout 5h -v ./sim/internal/cluster
+cluster-sim: ## simulated clusters: 1,000 seeds of governance and 2,000 of moves, from SEED on
+	$(MAKE) cluster-campaign SCENARIO=governance RUNS=1000
+	$(MAKE) cluster-campaign SCENARIO=moves RUNS=2000
+
+cluster-campaign: ## RUNS seeds of one SCENARIO of that simulation
+	CLUSTER_RUNS=$(RUNS) $(CLUSTER_SIM) -run Campaign
+
+cluster-replay: ## print the events of one SEED of a SCENARIO
+	$(CLUSTER_SIM) -run Replay
+
+cluster-mutants: ## every bug planted in the directory, membership and moves must be caught (MUTANTS=pattern)
+	CLUSTER_MUTANTS="$(or $(MUTANTS),.)" $(GO) test -count=1 -timeout 30m -v -run ClusterMutants ./sim/mutants
+
 .PHONY: scale
 scale: ## the planner, directory and dissemination with modelled groups (SCALE: numbers of nodes)
 	GOGC=400 SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -v -run 'Scale|Dynamo' ./internal/scalesim

@@ -1,0 +1,217 @@
+package cluster
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/internal/route"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/sim/internal/idealsig"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// client drives a real session along a real route. Its operations have no deadline, so
+// each must end with a result.
+type client struct {
+	w       *world
+	key     auth.PublicKey
+	space   *keyspace
+	table   *route.Table
+	path    *route.Path
+	core    *pbft.Client
+	effects pbft.ClientEffects
+	open    map[uint64]*operation // by token
+	tokens  uint64
+	ticking bool
+
+	watching bool
+	seen     uint64 // the revision that the watch has reported
+	load     uint64 // counts workloads; a change ends the running one
+	lease    int64  // the last that it asked for
+}
+
+const (
+	watchToken = 1 << 60
+	noDeadline = 1 << 40
+)
+
+// operation is one call of a client.
+type operation struct {
+	bytes    []byte
+	needs    directory.Rights
+	executed []byte   // its result on the reference
+	possible []string // results of an unordered read
+	done     bool
+	refused  bool
+	result   []byte
+	then     func()
+}
+
+func (w *world) newClient(k *keyspace, s auth.Signer) *client {
+	c := &client{w: w, key: s.Public(), space: k, open: map[uint64]*operation{}}
+	c.table = route.NewTable(directory.NewCopy(w.founding, w.first, idealsig.Verifier{}), idealsig.Verifier{})
+	c.table.HasDirectory = w.version > protocol.Oldest
+	c.path = c.table.Path(k.name)
+	c.core = pbft.NewClient(c.path.Group().Config, pbft.ClientDefaults(), s, k.name, w.newSession())
+	w.net.endpoints[c.key], w.clients = c, append(w.clients, c)
+	return c
+}
+
+// user returns a client with a key from the genesis.
+func (w *world) user(k *keyspace) *client {
+	s := w.users[0]
+	w.users = w.users[1:]
+	return w.newClient(k, s)
+}
+
+func (w *world) newSession() (id pbft.SessionID) {
+	binary.BigEndian.PutUint64(id[:], uint64(startWall+w.now))
+	binary.BigEndian.PutUint64(id[8:], w.random.Uint64())
+	return id
+}
+
+func (c *client) ticks() pbft.Ticks { return pbft.Ticks(c.w.now/tick + 1) }
+
+// close disconnects the client for good.
+func (c *client) close() {
+	c.load++
+	delete(c.w.net.endpoints, c.key)
+	c.w.clients = slices.DeleteFunc(c.w.clients, func(x *client) bool { return x == c })
+}
+
+// submit starts an operation; one that needs no rights is an unordered read.
+func (c *client) submit(raw []byte, needs directory.Rights) *operation {
+	o := &operation{bytes: raw, needs: needs}
+	c.tokens++
+	c.open[c.tokens], c.w.truth.ops[string(raw)] = o, o
+	if c.core.Clock(c.ticks(), &c.effects); needs == 0 {
+		c.space.reads = append(c.space.reads, o)
+		c.space.observe(o)
+		c.core.Read(c.tokens, raw, c.w.oneIn(2), noDeadline)
+	} else {
+		c.core.Submit(c.tokens, raw, noDeadline)
+	}
+	c.step()
+	return o
+}
+
+func (c *client) watch() {
+	c.watching = true
+	c.core.Watch(watchToken, c.seen)
+	c.step()
+}
+
+// step makes the routing decisions that are due and carries out the session's effects.
+func (c *client) step() {
+	w := c.w
+	if w.net.endpoints[c.key] == nil {
+		return
+	}
+	down := func(key auth.PublicKey) bool { return w.net.node(key) == nil || w.net.node(key).core == nil }
+	cfg := c.core.Config()
+	lost := len(slices.DeleteFunc(slices.Clone(cfg.Members), down)) < cfg.Size().Quorum()
+	a := c.path.Step(c.ticks(), route.Situation{Waiting: len(c.open) > 0, Lost: lost && (c.watching || len(c.open) > 0)})
+	if a.Refresh != nil {
+		if up := slices.DeleteFunc(c.table.Nodes(), func(n route.Node) bool { return n.ID >= len(w.nodes) || w.nodes[n.ID].core == nil }); len(up) > 0 {
+			w.net.send(c.key, w.nodes[up[a.Turn%len(up)].ID].key, control.Packet{Body: a.Refresh}.Frame(w.cluster()))
+		}
+	}
+	if next := c.path.Group().Config; next != cfg {
+		c.core.Follow(next)
+	}
+	if a.Resend {
+		c.core.Resend()
+	}
+	c.core.Clock(c.ticks(), &c.effects)
+	for _, done := range c.effects.Done {
+		c.complete(done)
+	}
+	c.core.Flush(&c.effects)
+	for _, s := range c.effects.Sends {
+		for _, member := range c.core.Config().Members {
+			w.net.send(c.key, member, s.Frame)
+		}
+	}
+	if (c.effects.Wake || a.Wake) && !c.ticking {
+		c.ticking = true
+		w.after(tick, func() { c.ticking = false; c.step() })
+	}
+	c.effects.Reset()
+}
+
+func (c *client) receive(from auth.PublicKey, f *wire.Frame) bool {
+	cfg := c.core.Config()
+	if p, err := control.Decode(cfg.Cluster, f); err == nil {
+		switch m := p.Body.(type) {
+		case *control.Refusal:
+			if c.path.Refused(from, p.Group, m); m.Reason == control.Throttled {
+				c.w.Coverage["throttled"]++
+			}
+		case *control.Route:
+			_, _ = c.table.Learn(m) // a false route teaches nothing
+		}
+	} else if f.Group != cfg.Group {
+		c.path.Stray(from)
+	} else if m, err := pbft.Decode(cfg, f); err == nil {
+		c.onMessage(c.w.net.node(from), m)
+	} else if f.Epoch > cfg.Epoch {
+		c.w.net.send(c.key, from, (&pbft.Probe{}).Frame(cfg)) // the answer has the closings
+	}
+	for _, a := range c.effects.Accused {
+		c.w.require(c.w.net.node(cfg.Members[a.Replica]).liar != nil, "I6: a client accuses a correct member of group %d", cfg.Group)
+	}
+	c.step()
+	return true
+}
+
+func (c *client) onMessage(from *node, m *pbft.Message) {
+	cfg := c.core.Config()
+	member := slices.Index(cfg.Members, from.key)
+	if x, ok := m.Epochs(); ok {
+		c.table.Follow(cfg.Group, directory.Closings{First: x.First, List: x.Closings})
+	} else if x, ok := m.Reply(); ok {
+		c.core.Receive(member, x, &c.effects)
+	} else if x, ok := m.News(); ok {
+		c.core.ReceiveNews(member, x, &c.effects)
+	} else if x, ok := m.ReadAnswer(); ok {
+		if from.liar == nil && len(x.Items) > 0 && x.Items[0].Kind == pbft.ReadRows {
+			s := c.w.truth.ledger(cfg.Group).states[x.Seq]
+			_, served := s.Serves(c.space.name)
+			c.w.require(served, "I12: node %d answered a read of %s, which group %d does not serve", from.id, c.space.name, cfg.Group)
+			c.w.require(s.Policy.Client(c.key).May(c.space.name, 0), "policy: node %d answered a read that it must deny", from.id)
+		}
+		c.core.ReceiveRead(member, x, &c.effects)
+	}
+}
+
+func (c *client) complete(done pbft.Completion) {
+	w, k, o := c.w, c.space, c.open[done.Token]
+	if c.path.Answered(); done.Token == watchToken {
+		w.require(done.Version <= k.revision(), "I8: a watch of %s reports a revision that does not exist", k.name)
+		c.seen = done.Version
+		c.core.Watch(watchToken, c.seen)
+		return
+	}
+	w.Coverage["operations"]++
+	delete(c.open, done.Token)
+	k.reads = slices.DeleteFunc(k.reads, func(x *operation) bool { return x == o })
+	switch o.done, o.result = true, done.Result; {
+	case done.Status == pbft.NoSpace:
+		o.refused = true
+		w.require(o.executed == nil, "I3: an operation on %s was refused after it executed", k.name)
+	case done.Outcome != pbft.OutcomeDone:
+		w.fail("I3: a request to %q that may still execute ended with status %v", k.name, done.Status)
+	case done.Read:
+		w.require(slices.Contains(o.possible, string(done.Result)), "I8: a read of %s is not linearizable", k.name)
+	case c != w.admin:
+		w.require(o.executed != nil && bytes.Equal(o.executed, done.Result), "I8: a client of %s accepted a false result", k.name)
+	}
+	if o.then != nil {
+		o.then()
+	}
+}

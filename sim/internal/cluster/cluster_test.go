@@ -1,0 +1,125 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.ReduceGC()
+	os.Exit(m.Run())
+}
+
+// campaigns are the random scenarios, with the steps that they must crash at and what
+// else a long campaign must cover.
+var campaigns = map[string]struct{ steps, others []string }{
+	"governance": {governanceSteps, []string{"upgrades", "keys rotated", "nodes wiped", "resizes 4-7-4", "partitions", "silent endings"}},
+	"churn":      {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
+	"moves": {moveSteps, []string{"liar at source sealed", "liar at target open", "liar at directory moved", "partitions", "silent endings",
+		"false *control.Witness", "false *control.Progress", "false *control.Page", "false *control.Hello", "false *control.DirectoryPage", "false *control.Route"}},
+}
+
+func run(t *testing.T, scenario string, seed uint64, log func(string)) (r Result) {
+	defer func() {
+		if p := recover(); p != nil {
+			r.Violation = fmt.Sprintf("panic: %v\n%s", p, debug.Stack())
+		}
+		if r.Violation != "" {
+			t.Errorf("seed %d violates %s\nreplay: make cluster-replay SCENARIO=%s SEED=%d", seed, r.Violation, scenario, seed)
+		}
+	}()
+	return Run(scenario, seed, log)
+}
+
+// TestCrashAtEveryStep runs the seeds that aim at a step until one has reached it.
+func TestCrashAtEveryStep(t *testing.T) {
+	for name, c := range campaigns {
+		for i, step := range c.steps {
+			t.Run(name+"/"+step, func(t *testing.T) {
+				for round := range 40 {
+					if run(t, name, uint64(i+round*len(c.steps)), nil).Coverage["crash at "+step] > 0 || t.Failed() {
+						return
+					}
+				}
+				t.Error("no run reached the step")
+			})
+		}
+	}
+}
+
+func TestDirectedScenarios(t *testing.T) {
+	for name := range scenarios {
+		if _, random := campaigns[name]; !random {
+			t.Run(name, func(t *testing.T) { run(t, name, 1, nil) })
+		}
+	}
+}
+
+func number(t *testing.T, name, fallback string) uint64 {
+	n, err := strconv.ParseUint(cmp.Or(os.Getenv(name), fallback), 10, 64)
+	if err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	return n
+}
+
+// TestReplay runs a seed twice and requires the same events. It prints those of CLUSTER_SCENARIO.
+func TestReplay(t *testing.T) {
+	name, seed := os.Getenv("CLUSTER_SCENARIO"), number(t, "CLUSTER_SEED", "5")
+	first := run(t, cmp.Or(name, "moves"), seed, func(line string) {
+		if name != "" {
+			fmt.Println(line)
+		}
+	})
+	if !t.Failed() && run(t, cmp.Or(name, "moves"), seed, nil).Trace != first.Trace {
+		t.Error("two runs of one seed differ")
+	}
+}
+
+// TestCampaign runs CLUSTER_RUNS seeds of CLUSTER_SCENARIO on all cores, until
+// CLUSTER_FAILURES of them have failed.
+func TestCampaign(t *testing.T) {
+	name := cmp.Or(os.Getenv("CLUSTER_SCENARIO"), "moves")
+	first, runs, tolerated := number(t, "CLUSTER_SEED", "1000"), number(t, "CLUSTER_RUNS", "2"), number(t, "CLUSTER_FAILURES", "1")
+	var next, failures atomic.Uint64
+	var workers sync.WaitGroup
+	results := make([]Result, runs)
+	for range runtime.GOMAXPROCS(0) {
+		workers.Go(func() {
+			for i := next.Add(1) - 1; i < runs && failures.Load() < tolerated; i = next.Add(1) - 1 {
+				if results[i] = run(t, name, first+i, nil); results[i].Violation != "" {
+					failures.Add(1)
+				}
+			}
+		})
+	}
+	workers.Wait()
+	total := map[string]int{}
+	for _, r := range results {
+		for what, count := range r.Coverage {
+			total[what] += count
+		}
+	}
+	if t.Failed() {
+		return
+	}
+	required := append([]string{"slots", "operations"}, campaigns[name].others...)
+	for _, step := range campaigns[name].steps {
+		required = append(required, "crash at "+step)
+	}
+	for _, what := range required {
+		if t.Logf("%8d  %s", total[what], what); total[what] == 0 && runs >= 200 {
+			t.Errorf("no run covered %q", what)
+		}
+	}
+	t.Logf("%s: %d seeds from %d without a violation", name, runs, first)
+}

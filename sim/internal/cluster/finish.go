@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/kv"
+)
+
+// silence is longer than any pause between repeated messages.
+const silence = 6 * second
+
+// finish heals all faults, and requires that all work completes and the cluster falls silent.
+func (w *world) finish() {
+	w.faults.active, w.net.drop = false, nil
+	w.release()
+	for _, c := range w.clients {
+		c.load++
+	}
+	w.settle()
+	for _, c := range w.clients[1:] {
+		c.begin(increment)
+		c.begin(readAll)
+	}
+	w.await("all operations and watches", func() bool {
+		return !slices.ContainsFunc(w.clients, func(c *client) bool { return !c.idle() || c.watching && c.seen < c.space.revision() })
+	})
+	for len(w.clients) > 0 {
+		w.clients[0].close()
+	}
+	w.await("leases to expire", func() bool {
+		return !slices.ContainsFunc(w.truth.spaces, func(k *keyspace) bool { return kv.Machine{}.Due(k.rows) != 0 })
+	})
+	w.await("correct nodes to catch up", func() bool { return w.truth.settled && !slices.ContainsFunc(w.nodes, w.lags) })
+	for _, k := range w.truth.spaces {
+		k.checkAtRest()
+	}
+	if slices.ContainsFunc(w.nodes, func(n *node) bool { return n.liar != nil }) {
+		return // a liar can keep asking
+	}
+	for end := w.now + livenessLimit; w.now < w.net.lastSent+silence; w.sleep(second) {
+		w.require(w.now < end, "I10: an idle cluster still sends frames of kind %d", w.net.lastKind)
+	}
+	w.Coverage["silent endings"]++
+}
+
+// lags reports whether a correct node lacks the newest directory, policy or control state,
+// or has a store that it should have removed.
+func (w *world) lags(n *node) bool {
+	dir := w.truth.dir
+	if n.gone || n.liar != nil {
+		return false
+	}
+	if n.core == nil || n.version != dir.Version || len(n.stores) != len(dir.Nodes[n.id].Groups) {
+		return true
+	}
+	return slices.ContainsFunc(dir.Nodes[n.id].Groups, func(id uint64) bool {
+		r, want := n.core.Replica(id), dir.Groups[id].Status
+		return r == nil || r.Host.Plane().State() == nil || r.Host.Plane().State().Status != want || want.Policy != dir.Policy.Number
+	})
+}

@@ -1,0 +1,100 @@
+package cluster
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/planner"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// setup describes the cluster that a scenario starts with.
+type setup struct {
+	nodes     int
+	groups    [][]int // their nodes; they own equal shares
+	keyspaces int
+	settings  []string // names and values, alternating
+	legacy    bool     // founded with protocol 1
+	skew      millis   // between clocks, at most
+	expiry    millis   // of sessions; 0: the default
+}
+
+// genesis is what all participants know from the start.
+type genesis struct {
+	founding  *directory.Founding
+	first     *directory.Epoch // of group 0
+	version   int              // of the protocol
+	sessions  host.SessionLimits
+	skew      millis
+	operators []auth.Signer // the founder, then those that may be added
+	users     []auth.Signer // that no client has taken yet
+}
+
+const founderClients = 12
+
+func (w *world) found(s setup) {
+	w.events, w.net = eventQueue{}, newNetwork(w)
+	w.version, w.sessions, w.skew = protocol.Newest, host.DefaultSessions(), s.skew
+	w.sessions.Expiry = cmp.Or(s.expiry, w.sessions.Expiry)
+	if s.legacy {
+		w.version = protocol.Oldest
+	}
+	w.operators = []auth.Signer{w.newKey(), w.newKey(), w.newKey()}
+	f := &directory.Founding{Operators: []directory.Operator{{Key: w.operators[0].Public()}}, Threshold: 1, Renewal: true,
+		Policy: directory.Policy{Number: 1, Settings: directory.DefaultSettings()}}
+	for pair := range slices.Chunk(append([]string{"rebalance", "off", "move-page-bytes", "1KiB"}, s.settings...), 2) {
+		w.check(f.Policy.Settings.Set(pair[0], pair[1]))
+	}
+	for i := range founderClients {
+		w.users = append(w.users, w.newKey())
+		f.Policy.Put(directory.Client{Key: w.users[i].Public(), Rights: directory.Write})
+	}
+	for id := range s.nodes {
+		f.Nodes = append(f.Nodes, w.newNode(id, w.newKey()).identity())
+	}
+	for i, nodes := range s.groups {
+		id, count := uint64(i), uint64(len(s.groups))
+		f.Groups = append(f.Groups, directory.FoundingGroup{ID: id, Nodes: nodes, Ranges: directory.Ranges{{Lo: id * directory.Space / count, Hi: (id + 1) * directory.Space / count}}})
+	}
+	w.check(f.Check())
+	params := pbft.Defaults()
+	params.Window, params.Interval, params.Log = 8, 16, 32
+	w.founding = f
+	w.first = directory.Origin{Members: f.FirstEpoch().Members}.Epoch(&pbft.Config{Cluster: wire.Digest(w.newKey().Key), Params: params}, 0)
+	w.truth = newTruth(w)
+	for i := range s.keyspaces {
+		w.truth.addKeyspace(f.Groups[(i+1)%len(f.Groups)])
+	}
+	w.admin = w.newClient(&keyspace{name: pbft.ClusterKeyspace}, w.operators[0])
+	for _, n := range w.nodes {
+		w.after(0, n.start)
+	}
+}
+
+// check fails on an error, since the modelled disks never return one.
+func (w *world) check(err error) {
+	if err != nil {
+		w.fail("error: %v", err)
+	}
+}
+
+func (w *world) cluster() wire.Digest { return w.first.Config.Cluster }
+
+// plan is the planner of a correct node.
+func (w *world) plan(s *directory.Snapshot, now int64) (p directory.Plan, settled bool) {
+	if w.intent != nil {
+		p = w.intent(s)
+	}
+	if p == nil {
+		p = planner.Next(s, now)
+	}
+	if len(p) > 0 {
+		w.truth.planned = max(w.truth.planned, s.Head.Plans+1)
+	}
+	return p, len(p) == 0 && planner.Settled(s)
+}

@@ -1,0 +1,139 @@
+package cluster
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/group"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// keyspace is a reference copy that runs every operation at the moment of its first
+// execution. That moment lies between call and return, so equal results prove linearizability.
+type keyspace struct {
+	w     *world
+	name  []byte
+	hash  wire.Digest
+	rows  referenceRows
+	reads []*operation // under way
+
+	owner  *ledger           // nil from the seal to the open
+	sealed map[string]string // the rows at the seal
+	last   counters
+}
+
+// counters are what must never decrease for a keyspace.
+type counters struct {
+	time, leaseClock int64
+	seq, policy      uint64
+}
+
+type referenceRows struct {
+	*storage.MemRows
+	version int
+}
+
+// Protocol serves machine.ProtocolOf.
+func (r referenceRows) Protocol() int { return r.version }
+
+func (t *truth) addKeyspace(g directory.FoundingGroup) {
+	for {
+		if name := fmt.Appendf(nil, "space-%d-%d", len(t.spaces), t.w.random.IntN(1000)); g.Ranges.Has(directory.Position(name)) {
+			t.spaces = append(t.spaces, &keyspace{w: t.w, name: name, hash: sha256.Sum256(name), rows: referenceRows{storage.NewMemRows(), t.w.version}, owner: t.ledger(g.ID)})
+			return
+		}
+	}
+}
+
+func (t *truth) space(hash wire.Digest) *keyspace {
+	at := slices.IndexFunc(t.spaces, func(k *keyspace) bool { return k.hash == hash })
+	t.w.require(at >= 0, "I12: a row was written outside all keyspaces")
+	return t.spaces[at]
+}
+
+func (k *keyspace) revision() uint64 { return kv.Machine{}.Version(k.rows) }
+
+func (k *keyspace) advance(to counters) {
+	was := k.last
+	if k.last = to; to.time < was.time || to.leaseClock < was.leaseClock || to.seq < was.seq || to.policy < was.policy {
+		k.w.fail("I14: %s went back from %+v to %+v", k.name, was, to)
+	}
+}
+
+// repeat runs on the reference what a group has just executed.
+func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
+	w := k.w
+	w.require(k.owner == l, "I12: group %d executed on %s, which it does not serve", l.id, k.name)
+	if k.rows.version = x.Protocol; x.Op == nil {
+		kv.Machine{}.Expire(k.rows, x.Time)
+	} else {
+		o := w.truth.ops[string(x.Op)]
+		w.require(o != nil && o.executed == nil && !o.refused, "I3: an operation on %s executed twice, or after it was refused", k.name)
+		may := func(s *group.State) bool { return s.Policy.Client(x.Principal).May(k.name, o.needs) }
+		w.require(may(before) || may(l.state()), "policy: group %d executed an operation that it must deny", l.id)
+		k.advance(counters{x.Time, x.Time - x.LeaseLag, x.Seq, before.Policy.Number})
+		o.executed = kv.Machine{}.Execute(k.rows, x.Call)
+		w.require(bytes.Equal(o.executed, x.result), "I8: a result on %s differs from that of the reference", k.name)
+	}
+	for _, o := range k.reads {
+		k.observe(o)
+	}
+}
+
+// observe notes the result that an unordered read may return as of now.
+func (k *keyspace) observe(o *operation) {
+	result, _, _ := kv.Machine{}.Read(k.rows, machine.Call{Keyspace: k.name, Op: o.bytes, Protocol: k.rows.version})
+	o.possible = append(o.possible, string(result))
+}
+
+// checkOwner checks the slots in which a group stops or starts serving the keyspace.
+func (k *keyspace) checkOwner(l *ledger, before *group.State) {
+	w, s := k.w, l.state()
+	at := func(clock group.Clock) counters {
+		return counters{l.time, clock.At(l.time), uint64(len(l.slots)) + s.SeqOffset, s.Policy.Number}
+	}
+	switch clock, served := s.Serves(k.name); {
+	case !served && k.owner == l:
+		clock, _ = before.Serves(k.name)
+		k.advance(at(clock))
+		k.owner, k.sealed = nil, maps.Clone(l.rows[k])
+	case served && k.owner != l:
+		w.require(k.owner == nil, "I12: two groups serve %s", k.name)
+		w.require(maps.Equal(k.sealed, l.rows[k]), "I12: the rows of %s at the open differ from those at the seal", k.name)
+		stopped := k.last.leaseClock
+		k.advance(at(clock))
+		w.require(clock.At(l.time+6*second) <= stopped+second, "lease: the move of %s took time from its leases", k.name)
+		k.owner = l
+		w.Coverage["keyspaces moved"]++
+	}
+}
+
+// checkDue requires an entry in the due index that is early enough for the next expiry.
+func (k *keyspace) checkDue(l *ledger, clock group.Clock) {
+	if due := (kv.Machine{}).Due(k.rows); due != 0 {
+		entry, ok := l.rows[k][string(slices.Concat(dueHash[:], []byte{partMachine, 0}, k.name))]
+		k.w.require(ok && int64(binary.BigEndian.Uint64([]byte(entry))) <= clock.When(due), "lease: the due index misses an expiry in %s", k.name)
+	}
+}
+
+// checkAtRest requires that the owner, and no other group, has the rows of the reference.
+func (k *keyspace) checkAtRest() {
+	w := k.w
+	w.require(k.owner != nil && k.owner.id == w.truth.dir.Owner(k.name).ID, "I12: the recorded owner of %s does not serve it", k.name)
+	for _, l := range w.truth.ledgers {
+		w.require(l == k.owner || len(l.rows[k]) == 0, "I15: group %d has kept rows of %s", l.id, k.name)
+	}
+	k.rows.Scan(nil, nil, func(key, value []byte) bool {
+		stored, ok := k.owner.rows[k][string(slices.Concat(k.hash[:], []byte{partMachine}, key))]
+		w.require(ok && stored == string(value), "I12: %s has lost a row", k.name)
+		return true
+	})
+}

@@ -1,0 +1,132 @@
+package cluster
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// liar makes a node Byzantine in the control plane and, with a behaviour of package sim,
+// in all its groups. Liars forge the same values, so their lies add up if they can.
+type liar struct {
+	n         *node
+	behaviour string
+}
+
+// liarSteps show that a liar sat in a move's source, its target and group 0.
+var liarSteps = []string{"source sealed", "target open", "directory moved"}
+
+func (w *world) corrupt(id int) {
+	w.nodes[id].liar = &liar{w.nodes[id], pick(w, "", "", "", "mute", "lie", "equivocate")}
+}
+
+func (w *world) hasLiar(ids []int) bool {
+	return slices.ContainsFunc(ids, func(id int) bool { return w.nodes[id].liar != nil && !w.nodes[id].gone })
+}
+
+// distort returns what the liar sends in place of a frame, or nil.
+func (a *liar) distort(f *wire.Frame) *wire.Frame {
+	w := a.n.w
+	if a.behaviour == "mute" {
+		return nil
+	}
+	p, err := control.Decode(f.Cluster, f)
+	if err != nil {
+		return f
+	}
+	switch m := p.Body.(type) {
+	case *control.Hello:
+		m.Version += pick[uint64](w, 0, 1, 1<<40)
+	case *control.Progress:
+		m.Status, m.Pages = pick(w, m.Status, forgedStatus(m.Status)), m.Pages+pick[uint64](w, 0, 1, 1<<33)
+		for i := range m.Digests {
+			m.Digests[i] = sha256.Sum256(forgedPage)
+		}
+	case *control.Page:
+		m.Bytes = pick(w, forgedPage, flip(m.Bytes))
+	case *control.DirectoryPage:
+		if m.More = w.oneIn(4); len(m.Rows) > 0 && w.oneIn(2) {
+			m.Rows = m.Rows[1:]
+		} else if len(m.Rows) > 0 {
+			m.Rows[0].Value = flip(m.Rows[0].Value)
+		}
+	case *control.Route:
+		if last := len(m.Rows) - 1; last > 0 {
+			m.Rows[last].Row.Value = flip(m.Rows[last].Row.Value)
+			m.Rows = m.Rows[:last+w.random.IntN(2)]
+		}
+	case *control.Checkpoint:
+		m.Closings.First, m.Certificate.Record = m.Closings.First+1, flip(m.Certificate.Record)
+	case *control.Relay:
+		if r := a.n.replica(p.Group); r != nil && r.cfg == nil {
+			return f // a learner that answers probes and is never ready must be removed by operators
+		}
+		if w.faults.active && w.oneIn(8) {
+			a.n.later(1, func() { a.witness(p.Group) })
+		}
+		return nil
+	default:
+		return f
+	}
+	w.Coverage[fmt.Sprintf("false %T", p.Body)]++
+	return p.Frame(f.Cluster)
+}
+
+// forgedPage is a valid page without rows.
+var forgedPage = make([]byte, 1+4+1)
+
+func flip(b []byte) []byte {
+	if b = bytes.Clone(b); len(b) > 0 {
+		b[len(b)-1] ^= 1
+	}
+	return b
+}
+
+func forgedStatus(s directory.Status) directory.Status {
+	s.Number, s.Epoch, s.Step, s.Phase = s.Number+1, s.Epoch+1, s.Step+1, directory.Open
+	return s
+}
+
+// witness submits a false statement on every topic to one of the liar's groups.
+func (a *liar) witness(id uint64) {
+	n, w := a.n, a.n.w
+	r := n.replica(id)
+	if r == nil || r.cfg == nil {
+		return
+	}
+	s, dir := w.truth.ledger(id).state(), w.truth.dir
+	x, page := &control.Witness{Epoch: r.cfg.Epoch}, control.PageNumber(s.Status.Move, s.Progress().Pages+1)
+	state := func(topic control.Topic, subject, number uint64, value []byte) {
+		x.Statements = append(x.Statements, control.NewStatement(topic, subject, number, value))
+	}
+	orders := s.Orders
+	orders.Number, orders.Move.Stage = orders.Number+1, directory.Moved
+	state(control.TopicPolicy, 0, 1000, codec.Encode(&directory.Policy{Number: 1000, Settings: directory.DefaultSettings()}))
+	state(control.TopicOrders, 0, orders.Number, codec.Encode(&orders))
+	state(control.TopicReady, 0, orders.Step.Number, nil)
+	state(control.TopicPage, page%control.Window, page, forgedPage)
+	state(control.TopicAck, 0, page, nil)
+	state(control.TopicPlan, 0, dir.Head.Plans+1, codec.Encode(&directory.Plan{&directory.MergeGroup{Group: 1}}))
+	for _, g := range dir.LiveGroups() {
+		status := forgedStatus(g.Status)
+		state(control.TopicStatus, g.ID, status.Number, codec.Encode(&status))
+	}
+	victim, opinion := dir.Nodes[len(dir.Nodes)-1], directory.Down
+	if victim.DownSince != 0 {
+		opinion = directory.Evict
+	}
+	state(control.TopicHealth, uint64(victim.ID), victim.Verdicts+1, []byte{byte(opinion)})
+	q := pbft.NewRequest(r.cfg, n.signer(), pbft.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{control.EncodeOp(id, x)})
+	f := control.Packet{Group: id, Body: &control.Relay{Request: q.Frame().Raw()}}.Frame(w.cluster())
+	for _, member := range r.cfg.Members {
+		w.net.send(n.key, member, f)
+	}
+	w.Coverage[fmt.Sprintf("false %T", x)]++
+}

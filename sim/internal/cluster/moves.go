@@ -1,0 +1,121 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+)
+
+// moveSteps are the steps at which the moves campaign crashes nodes.
+var moveSteps = []string{"directory copying", "source sending", "target receiving", "target page", "source page", "source sealed",
+	"target arrived", "target open", "directory moved", "source cleaning", "source clean", "target clean",
+	"directory cancelling", "source aborted", "directory cancelled", "target cleaning", "target aborted",
+	"epoch closed", "key retired", "log truncated", "group created", "group retired", "node evicted"}
+
+// moves moves keyspaces among several groups under random faults.
+func moves(w *world) {
+	aim := w.aimOf(moveSteps)
+	s := setup{nodes: 5 + w.random.IntN(4), groups: [][]int{firstFour}, keyspaces: 2, skew: pick[millis](w, 0, 50, 400),
+		settings: []string{"move-page-bytes", pick(w, "512", "1KiB", "2KiB")}}
+	switch aim {
+	case "target aborted":
+		w.clockJump(2, moveSteps)
+		return
+	case "target arrived":
+		s.skew = 700
+	case "target cleaning":
+		s.settings = []string{"move-page-bytes", "256"}
+	case "group created":
+		s.nodes = 5
+	case "node evicted":
+		s.settings = append(s.settings, "probe-interval", "200ms", "evict-after", "1s")
+	}
+	for range 1 + w.random.IntN(2) {
+		s.groups = append(s.groups, w.random.Perm(s.nodes)[:4])
+	}
+	w.found(s)
+	fixedSeats := slices.Index(moveSteps, aim) < slices.Index(moveSteps, "epoch closed")
+	for i, id := range w.random.Perm(s.nodes)[:pick(w, 0, 1, s.nodes)] {
+		if i == 0 || fixedSeats && !slices.ContainsFunc(s.groups, func(g []int) bool { return slices.Contains(g, id) && w.hasLiar(g) }) {
+			w.corrupt(id)
+		}
+	}
+	w.startFaults(moveSteps)
+	k := pick(w, w.truth.spaces...)
+	w.user(k).watch()
+	w.user(k).do(increment, longRow, longRow, mixed, mixed)
+	w.user(k).run(mixed, 25, pick[millis](w, 30, 200))
+	w.user(pick(w, w.truth.spaces...)).run(mixed, 10, 400)
+	source := k.owner.id
+	w.startMove(k, (source+1+w.random.Uint64N(uint64(len(s.groups)-1)))%uint64(len(s.groups)))
+	w.disturbMove(aim, source)
+	if w.settle(); fixedSeats && k.owner.id != source && w.oneIn(3) {
+		w.startMove(k, source)
+		w.settle()
+	}
+}
+
+// startMove moves a keyspace alone, or with nearly all that its group owns.
+func (w *world) startMove(k *keyspace, target uint64) {
+	if w.oneIn(2) {
+		w.move(k, target)
+		return
+	}
+	g, at := w.truth.dir.Owner(k.name), directory.Position(k.name)
+	w.act(&directory.StartMove{Source: g.ID, Target: target, Ranges: g.Ranges.Without(directory.Ranges{{Lo: at + 1, Hi: at + 9}})})
+}
+
+// disturbMove makes another change while a move runs.
+func (w *world) disturbMove(aim string, source uint64) {
+	m := w.truth.dir.Groups[source].Orders.Move
+	switch w.sleep(w.between(0, 150)); aim {
+	case "target cleaning": // takes a slot of its own only if there is much to delete
+		w.runUntil(faultLimit, func() bool { return w.truth.ledger(m.Target).state().Progress().Pages > control.Window })
+		fallthrough
+	case "directory cancelling", "source aborted", "directory cancelled":
+		w.act(&directory.CancelMove{Group: source, Number: m.Number})
+	case "epoch closed":
+		w.command(&directory.SetNodeState{Nodes: []int{pick(w, w.truth.dir.Groups[pick(w, m.Source, m.Target)].Seats.Nodes...)}, State: pick(w, directory.Draining, directory.Leaving)})
+	case "key retired":
+		w.changeKey()
+	case "group created":
+		w.configure("balance-tolerance", "50")
+		w.configure("rebalance", "on")
+	case "group retired":
+		w.settle()
+		w.act(&directory.StartMove{Source: 1, Target: 0, Ranges: w.truth.dir.Groups[1].Ranges})
+		w.act(&directory.MergeGroup{Group: 1})
+	case "node evicted":
+		id := w.expendable()
+		w.destroy(id)
+		w.await("an eviction", func() bool { return w.truth.dir.Nodes[id].State == directory.Evicted })
+	case "target arrived":
+		w.configure("view-timeout", "400ms")
+	}
+}
+
+// apart has three groups without a common node, and no probes that could cancel a move.
+func apart() setup {
+	return setup{nodes: 12, groups: [][]int{firstFour, {4, 5, 6, 7}, {8, 9, 10, 11}}, keyspaces: 2, settings: []string{"probe-interval", "1h"}}
+}
+
+// clockJump takes the agreed time of group 1 or 2 far ahead, which must cancel a move
+// from the one to the other.
+func (w *world) clockJump(id uint64, steps []string) {
+	w.found(apart())
+	shift := func(by millis) {
+		for _, n := range w.nodes[4*id : 4*id+4] {
+			n.offset += by
+		}
+	}
+	c, k := w.user(w.truth.spaces[id-1]), w.truth.spaces[0]
+	shift(1800 * second)
+	c.do(increment)
+	shift(-1800 * second)
+	w.startFaults(steps)
+	w.user(k).run(increment, 10, 100)
+	w.move(k, 2)
+	w.settle()
+	w.require(k.owner.id == 1, "I14: a keyspace moved although agreed time was far ahead")
+}

@@ -1,0 +1,87 @@
+package cluster
+
+import (
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// endpoint is a node or a client.
+type endpoint interface {
+	// receive reports whether the endpoint took the frame.
+	receive(from auth.PublicKey, f *wire.Frame) bool
+}
+
+// network delays, reorders, duplicates and loses frames. Like the real transport, it
+// tells both nodes when a link that has lost frames works again.
+type network struct {
+	w         *world
+	endpoints map[auth.PublicKey]endpoint
+	broken    map[[2]*node]bool
+	delay     millis
+	lossRate  int // one frame in so many while faults are active; 0: none
+
+	// drop is a scenario's filter; it may be nil. A client is a nil node.
+	drop func(from, to *node, f *wire.Frame) bool
+
+	lastSent millis // of anything but a probe, by a correct node
+	lastKind uint8
+}
+
+func newNetwork(w *world) network {
+	return network{w: w, endpoints: map[auth.PublicKey]endpoint{}, broken: map[[2]*node]bool{}, delay: w.between(1, 4)}
+}
+
+func (t *network) node(key auth.PublicKey) *node {
+	n, _ := t.endpoints[key].(*node)
+	return n
+}
+
+func (t *network) send(from, to auth.PublicKey, f *wire.Frame) {
+	w, a, b, target := t.w, t.node(from), t.node(to), t.endpoints[to]
+	if target == nil || t.drop != nil && t.drop(a, b, f) {
+		return
+	}
+	deliver := func() {
+		w.Trace = (w.Trace ^ uint64(w.now)<<24 ^ uint64(len(f.Body))<<8 ^ uint64(to[0])) * 0x100000001b3
+		if w.faults.separated(a, b) || !target.receive(from, f) {
+			t.reconnect(a, b)
+		}
+	}
+	if w.faults.active && t.lossRate > 0 {
+		switch w.random.IntN(t.lossRate) {
+		case 0:
+			t.reconnect(a, b)
+			return
+		case 1:
+			w.after(w.between(1, 2*second), deliver)
+		case 2:
+			w.after(w.between(1, 300), deliver)
+			return
+		}
+	}
+	w.after(w.between(t.delay, t.delay+2), deliver)
+}
+
+// reconnect dials until the link between two nodes is up again.
+func (t *network) reconnect(a, b *node) {
+	link := [2]*node{a, b}
+	if a == nil || b == nil || a == b || a.gone || b.gone || t.broken[link] || t.broken[[2]*node{b, a}] {
+		return
+	}
+	t.broken[link] = true
+	t.w.after(t.w.between(20, 150), func() {
+		delete(t.broken, link)
+		if t.w.faults.separated(a, b) || !a.admits(b.key) || !b.admits(a.key) {
+			t.reconnect(a, b)
+			return
+		}
+		a.post(func() { a.core.LinkUp(b.key) })
+		b.post(func() { b.core.LinkUp(a.key) })
+	})
+}
+
+// carries reports whether a frame is a control message of the same type as m.
+func carries(f *wire.Frame, m control.Message) bool {
+	return f.Kind == control.Kind && len(f.Body) > 8 && f.Body[8] == m.Tag()
+}

@@ -1,0 +1,175 @@
+package cluster
+
+import (
+	"crypto/sha256"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/sim"
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// replica is a node's open store of one group. It reports each executed slot to the ledger.
+type replica struct {
+	*storage.MemRows
+	n       *node
+	id      uint64
+	cfg     *pbft.Config // nil for a learner
+	closed  bool
+	stalled bool // flushes do not finish
+	jobs    []func()
+	slot    slot
+}
+
+// slot is what one execution of a slot did.
+type slot struct {
+	writes wire.Writer // operation, key and value of each
+	calls  []execution
+	last   wire.Digest // hash of the keyspace that was last written
+}
+
+// execution is a call of the machine; one without an operation is Expire.
+type execution struct {
+	machine.Call
+	space  wire.Digest
+	result []byte
+}
+
+// Options implements multihost.Resources.
+func (r *replica) Options() host.Options {
+	w := r.n.w
+	return host.Options{Store: r, Machine: recorder{slot: &r.slot}, Sessions: w.sessions, Journal: 256 << 10, Archive: 32,
+		Rules:   placement.Rules{Operators: []auth.PublicKey{w.operators[0].Public()}, Renewal: true},
+		Allowed: func(auth.PublicKey) bool { return true }, Beside: r.background, Event: r.event, Record: r.accused}
+}
+
+// Start implements multihost.Resources.
+func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
+	if r.n.core != nil && len(rec.Epochs) > 0 {
+		r.n.w.reach("seat taken", r.n, r.id)
+	}
+	return host.Open(o, rec)
+}
+
+// Enter implements multihost.Resources.
+func (r *replica) Enter(cfg *pbft.Config, members *placement.Configuration, out host.Outbox) host.Outbox {
+	n, seat := r.n, slices.Index(cfg.Members, r.n.key)
+	n.w.logf("node %d group %d: epoch %d, seat %d", n.id, r.id, cfg.Epoch, seat)
+	if r.cfg != nil {
+		n.w.reach("epoch entered", n, r.id)
+	}
+	if r.cfg = cfg; seat < 0 {
+		return out
+	}
+	n.w.truth.enter(n, r.id, members)
+	if n.liar == nil || n.liar.behaviour == "" {
+		return out
+	}
+	out, err := sim.Behaviour(n.liar.behaviour, cfg, seat, n.signer(), out, nil)
+	n.w.check(err)
+	return out
+}
+
+// Close implements multihost.Resources.
+func (r *replica) Close(release func()) {
+	n := r.n
+	release()
+	r.closed, n.stores[r.id] = true, r.Crash(n.w.random.IntN)
+	n.open = slices.DeleteFunc(n.open, func(x *replica) bool { return x == r })
+}
+
+func (r *replica) later(delay millis, do func()) {
+	r.n.later(delay, func() {
+		if !r.closed {
+			do()
+		}
+	})
+}
+
+func (r *replica) background(job func()) {
+	r.jobs = append(r.jobs, job)
+	r.later(r.n.w.between(1, 3), func() {
+		r.jobs[0]()
+		r.jobs = r.jobs[1:]
+		r.n.core.Ran(r.id)
+	})
+}
+
+func (r *replica) flush() {
+	if !r.stalled {
+		seq, err := r.Flush()
+		r.n.w.check(err)
+		r.n.core.Flushed(r.id, seq)
+	}
+}
+
+func (r *replica) event(e pbft.Event) {
+	switch w := r.n.w; e.Kind {
+	case pbft.EventIgnored, pbft.EventPrepared, pbft.EventCommitted, pbft.EventStable:
+	default:
+		if e.Kind == pbft.EventLeft && e.Reason != pbft.ReasonReplaced {
+			w.Coverage["view left"]++
+		}
+		w.logf("node %d group %d: %s %s, view %d, slot %d", r.n.id, r.id, e.Kind, e.Reason, e.View, e.Seq)
+	}
+}
+
+func (r *replica) accused(e *pbft.Evidence, _ []wire.Digest) {
+	if r.cfg != nil && r.n.liar == nil {
+		culprit := r.n.w.net.node(r.cfg.Members[e.Culprit])
+		r.n.w.require(culprit.liar != nil, "I6: node %d accuses correct node %d of %s in group %d", r.n.id, culprit.id, e.Charge, r.id)
+	}
+}
+
+// Wrote implements engine.Observer.
+func (r *replica) Wrote(op engine.Op, key, value []byte, existed bool) {
+	if op == engine.Add && existed {
+		r.n.w.fail("D4: group %d adds a row that exists", r.id)
+	}
+	r.slot.writes.U8(uint8(op))
+	r.slot.writes.Bytes(key[1:])
+	r.slot.writes.Bytes(value)
+	r.slot.last = wire.Digest(key[1:])
+}
+
+// Reached implements engine.Observer.
+func (r *replica) Reached(seq uint64, record []byte, how engine.Transition) {
+	switch w := r.n.w; {
+	case how == engine.Executed:
+		w.truth.ledger(r.id).executed(r.n, seq, record, &r.slot)
+	case r.cfg != nil || r.n.core == nil:
+	case how == engine.Installed:
+		w.reach("learner ready", r.n, r.id)
+	default:
+		w.reach("learner copying", r.n, r.id)
+	}
+	r.slot.writes.B, r.slot.calls = r.slot.writes.B[:0], r.slot.calls[:0]
+}
+
+// recorder is the key-value machine, with its calls recorded.
+type recorder struct {
+	kv.Machine
+	slot *slot
+}
+
+// Execute implements machine.Machine.
+func (m recorder) Execute(rows machine.Rows, call machine.Call) []byte {
+	result := m.Machine.Execute(rows, call)
+	m.slot.calls = append(m.slot.calls, execution{call, sha256.Sum256(call.Keyspace), result})
+	return result
+}
+
+// Expire implements machine.Timed. Only its writes tell which keyspace it ran on.
+func (m recorder) Expire(rows machine.Rows, time int64) {
+	before := len(m.slot.writes.B)
+	if m.Machine.Expire(rows, time); len(m.slot.writes.B) > before {
+		m.slot.calls = append(m.slot.calls, execution{Call: machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)}, space: m.slot.last})
+	}
+}

@@ -1,0 +1,164 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/planner"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/sim/internal/idealsig"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// truth is what has really happened in the cluster, whoever knows of it.
+type truth struct {
+	w       *world
+	ledgers []*ledger // by group
+	spaces  []*keyspace
+	ops     map[string]*operation // by their bytes, which are unique
+
+	dir      *directory.Snapshot // the newest that group 0 has executed
+	settled  bool                // planner.Settled of it
+	versions map[uint64]*directory.Snapshot
+	facts    map[fact]bool
+	planned  uint64 // the highest plan number that the planner has produced
+
+	votes     map[ballot]wire.Digest
+	entered   map[seat]uint64 // the newest epoch, plus 1
+	forgotten map[seat]uint64 // entered when the store was removed
+}
+
+// fact is a value that its origin has really had.
+type fact struct {
+	kind  string
+	group uint64
+	value string
+}
+
+type seat struct {
+	node  *node
+	group uint64
+}
+
+type ballot struct {
+	seat
+	kind             uint8
+	epoch, view, seq uint64
+}
+
+func newTruth(w *world) truth {
+	return truth{w: w, dir: directory.NewCopy(w.founding, w.first, idealsig.Verifier{}).Snapshot, settled: true, ops: map[string]*operation{},
+		versions: map[uint64]*directory.Snapshot{}, facts: map[fact]bool{}, votes: map[ballot]wire.Digest{}, entered: map[seat]uint64{}, forgotten: map[seat]uint64{}}
+}
+
+func (t *truth) ledger(id uint64) *ledger {
+	for uint64(len(t.ledgers)) <= id {
+		t.ledgers = append(t.ledgers, newLedger(t.w, uint64(len(t.ledgers))))
+	}
+	return t.ledgers[id]
+}
+
+func (t *truth) establish(kind string, id uint64, value []byte) {
+	t.facts[fact{kind, id, string(value)}] = true
+}
+
+func (t *truth) verify(kind string, id uint64, value []byte) {
+	t.w.require(t.facts[fact{kind, id, string(value)}], "I13: a false fact took effect: the %s of group %d", kind, id)
+}
+
+// publish checks a new version of the directory.
+func (t *truth) publish(n *node, version uint64, rows []directory.Row) {
+	w, old := t.w, t.dir
+	t.dir = old.With(version, rows)
+	t.versions[version], t.settled = t.dir, planner.Settled(t.dir)
+	t.establish("policy", 0, codec.Encode(t.dir.Policy))
+	w.require(t.dir.Head.Plans <= t.planned, "I13: a plan took effect that no planner made")
+	var owned directory.Ranges
+	for _, g := range t.dir.LiveGroups() {
+		if owned = append(owned, g.Ranges...); g != old.Group(g.ID) {
+			t.publishGroup(n, cmp.Or(old.Group(g.ID), g), g)
+		}
+	}
+	w.require(owned.Size() == directory.Space && owned.Union(nil).Size() == directory.Space, "I12: the directory does not assign each position once")
+	for id, x := range old.Nodes {
+		if now := t.dir.Nodes[id]; old.Version > 0 && now.Key != x.Key {
+			w.reach("key retired", n, 0)
+		} else if now.State != x.State {
+			w.reach("node "+now.State.String(), n, 0)
+		}
+	}
+	if old.Version == 0 {
+		w.reach("directory founded", n, 0)
+	}
+	if t.dir.Head.LastCommand != old.Head.LastCommand {
+		w.reach("proposal executed", n, 0)
+	}
+	if more := len(t.dir.LiveGroups()) - len(old.LiveGroups()); more > 0 {
+		w.reach("group created", n, 0)
+	} else if more < 0 {
+		w.reach("group retired", n, 0)
+	}
+}
+
+func (t *truth) publishGroup(n *node, old, g *directory.Group) {
+	w, step := t.w, g.Orders.Step
+	t.establish("orders", g.ID, codec.Encode(&g.Orders))
+	if g.Status.Number > 1 && g.ID != 0 {
+		t.verify("status", g.ID, codec.Encode(&g.Status))
+	}
+	if step.Pending() {
+		next := step.Next.Members.Digest()
+		t.establish("next members", g.ID, next[:])
+	}
+	switch {
+	case g.Seats.Members.Epoch != old.Seats.Members.Epoch:
+		t.verify("members", g.ID, g.Seats.Members.Encode())
+		w.reach("step recorded", n, 0)
+	case old.Orders.Step.Pending() && g.Status.Step != old.Status.Step:
+		w.reach("step dropped", n, 0)
+	case step.Number != old.Orders.Step.Number:
+		w.reach("step named", n, 0)
+	}
+	if m, was := g.Orders.Move, old.Orders.Move; m.Number != 0 && m.Source == g.ID && (m.Number != was.Number || m.Stage != was.Stage) {
+		w.reach("directory "+m.Stage.String(), n, 0)
+	}
+}
+
+// checkCopy compares a node's directory with the true one of that version.
+func (t *truth) checkCopy(n *node, c *directory.Copy) {
+	want := t.versions[c.Version]
+	t.w.require(c.Version > n.version && want != nil && same(c.Head, want.Head) && same(c.Policy, want.Policy) &&
+		slices.EqualFunc(c.Nodes, want.Nodes, same) && slices.EqualFunc(c.LiveGroups(), want.LiveGroups(), same),
+		"I13: node %d holds a false directory of version %d", n.id, c.Version)
+}
+
+func same[V codec.Value](a, b V) bool { return bytes.Equal(codec.Encode(a), codec.Encode(b)) }
+
+func (t *truth) enter(n *node, id uint64, members *placement.Configuration) {
+	t.establish("members", id, members.Encode())
+	t.w.require(members.Epoch >= t.forgotten[seat{n, id}], "I16: node %d is back in epoch %d of group %d, which it has left", n.id, members.Epoch, id)
+	t.entered[seat{n, id}] = members.Epoch + 1
+}
+
+func (t *truth) forget(n *node, id uint64) { t.forgotten[seat{n, id}] = t.entered[seat{n, id}] }
+
+// checkVote requires that a correct node never contradicts itself.
+func (t *truth) checkVote(n *node, f *wire.Frame) {
+	if kind := pbft.Kind(f.Kind); kind != pbft.KindPrePrepare && kind != pbft.KindPrepare && kind != pbft.KindCommit {
+		return
+	}
+	if cfg := n.replica(f.Group).cfg; cfg.Epoch != f.Epoch || cfg.Members[f.Author] != n.key {
+		return
+	}
+	r := wire.NewReader(f.Body)
+	b, digest := ballot{seat{n, f.Group}, f.Kind, f.Epoch, r.U64(), r.U64()}, r.Digest()
+	if old, voted := t.votes[b]; !voted {
+		t.votes[b] = digest
+	} else if old != digest {
+		t.w.fail("I16: node %d voted twice on slot %d of group %d", n.id, b.seq, f.Group)
+	}
+}
