@@ -110,6 +110,13 @@ func (m *mountedIdentity) copyTo(dir string, format clusterdir.Format, bootstrap
 	if err != nil {
 		return err
 	}
+	known, err := clusterdir.ReadDirectory(m.source, g)
+	if err == nil && known.Version > 0 {
+		err = clusterdir.WriteDirectory(dir, known.Export())
+	}
+	if err != nil {
+		return err
+	}
 	if bootstrap {
 		err = node.Create(dir, g, format.Node, key)
 	} else {

@@ -98,10 +98,10 @@ spec:
               {{- range $i := until (int .Values.replicas) }}
               - secret:
                   name: {{ $.Release.Name }}-node-{{ $i }}
-                  # Only nodes that joined later have the file "epochs".
+                  # Only nodes that joined later have the files "epochs" and "directory".
                   optional: true
                   items:
-                    {{- range list "key.pem" "genesis.json" "FORMAT" "epochs" }}
+                    {{- range list "key.pem" "genesis.json" "FORMAT" "epochs" "directory" }}
                     - {key: {{ . }}, path: {{ $.Release.Name }}-{{ $i }}/{{ . }}}
                     {{- end }}
               {{- end }}
