@@ -207,6 +207,8 @@ func (h *Host) executeRequest(t *tracked, q *pbft.Request) {
 		} else if result, status = executeLimited(h.o.Machine, rows, call); status != pbft.Done {
 			pbft.EncodeRejected(&w, status)
 			return
+		} else {
+			h.orderedOps++
 		}
 		if len(result) > left {
 			result = nil // too large: an empty result says so

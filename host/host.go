@@ -108,6 +108,8 @@ type Host struct {
 	boot     uint64
 	compared bool // the log names a state of this key's own that was durable
 
+	orderedOps, readOps uint64 // see Operations
+
 	control     controlState
 	barrier     syncBarrier
 	epochs      epochChain

@@ -66,6 +66,7 @@ func (h *Host) readAll(d *pbft.DueRead, items []pbft.ReadItem) {
 		if result, x.Version, x.Kind = h.readOne(reader, rows, call); x.Kind != pbft.ReadRows {
 			continue
 		}
+		h.readOps++
 		x.Digest = pbft.ResultDigest(result)
 		if x.Full = (all || len(result) <= pbft.ShortResult) && len(result) <= room; x.Full {
 			x.Result = result

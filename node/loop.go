@@ -273,6 +273,7 @@ func (n *Node) synced(result syncResult) {
 		}
 	}
 	n.monitor.synced(result.took)
+	n.vitals.synced(result.took)
 }
 
 // flushed tells the replicas of a flush, and truncates the WAL if that is due.

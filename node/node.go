@@ -76,6 +76,7 @@ type Node struct {
 	verifier  *edverify.Verifier
 	versions  *versions
 	monitor   *monitor
+	vitals    vitals
 
 	machine *machineGuard
 	saved   directoryFile
@@ -181,7 +182,7 @@ func newNode(o Options, f *folder) (*Node, error) {
 	n.saved.version = f.directory.Version
 	n.peers.inbox.OnArrival(n.arrived)
 	n.scheduler = newScheduler(n.peers.inbox)
-	n.scheduler.answered = n.monitor.answered
+	n.scheduler.answered = n.answered
 	return n, nil
 }
 
@@ -221,7 +222,7 @@ func (n *Node) recover() error {
 		return err
 	}
 	o := multihost.Options{Driver: driver{n}, Log: d.wal, Signer: auth.NewSigner(f.key), Verifier: n.verifier, Protocol: f.genesis.Protocol,
-		Founding: f.founding, Directory: f.directory, Plan: plan, Background: n.background, Fenced: n.exportFenced}
+		Founding: f.founding, Directory: f.directory, Plan: plan, Vitals: n.reportVitals, Background: n.background, Fenced: n.exportFenced}
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: replayOf(records), Clean: clean(d.wal, fresh), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(fresh), f.inFirstGroup()
 	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.rules.Operators, log: n.o.Log, required: f.requires}

@@ -25,6 +25,7 @@ func sampleMessages() []Message {
 		&Refusal{Reason: Throttled, Keyspace: text},
 		&GetCheckpoint{Epoch: 4},
 		&Checkpoint{Certificate: certificate},
+		&Vitals{Build: "v1", DiskFull: true, ClockMillis: 1, SyncMicros: 2, Groups: []GroupLoad{{3, 4, 5}}},
 		&Relay{Request: text},
 		&Progress{Status: directory.Status{Number: 1, Phase: directory.Sealed}, Pages: 2, Digests: []wire.Digest{{3}}, Bytes: 4},
 		&GetPage{Number: PageNumber(1, 2)},

@@ -15,6 +15,7 @@ type Message interface{ codec.Tagged }
 
 func messages() []Message {
 	return []Message{&Hello{}, &GetDirectory{}, &DirectoryPage{}, &GetRoute{}, &Route{}, &Refusal{}, &GetCheckpoint{}, &Checkpoint{},
+		&GetVitals{}, &Vitals{},
 		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}}
 }
 

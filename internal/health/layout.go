@@ -145,16 +145,21 @@ func Bytes(n int64) string {
 	return fmt.Sprintf("%d B", n)
 }
 
-const concurrentGroups = 32
+const concurrentQueries = 32
 
 // EachGroup queries a bounded number of groups at a time, and returns the results in order.
 func EachGroup[T any](groups []*directory.Group, query func(*directory.Group) T) []T {
-	results, slots := make([]T, len(groups)), make(chan struct{}, concurrentGroups)
+	return Each(groups, query)
+}
+
+// Each runs a bounded number of queries at a time, and returns the results in order.
+func Each[S, T any](subjects []S, query func(S) T) []T {
+	results, slots := make([]T, len(subjects)), make(chan struct{}, concurrentQueries)
 	var running sync.WaitGroup
-	for i, g := range groups {
+	for i, s := range subjects {
 		slots <- struct{}{}
 		running.Go(func() {
-			results[i] = query(g)
+			results[i] = query(s)
 			<-slots
 		})
 	}

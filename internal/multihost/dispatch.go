@@ -121,6 +121,10 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 		return &control.DirectoryPage{Update: *n.dir.Page(m.Cursor)}
 	case *control.GetRoute:
 		return n.route(m)
+	case *control.GetVitals:
+		if n.o.Vitals != nil {
+			return n.o.Vitals()
+		}
 	case *control.GetCheckpoint:
 		if r != nil {
 			return r.Host.Plane().Checkpoint(m.Epoch)

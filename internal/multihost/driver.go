@@ -3,6 +3,7 @@ package multihost
 import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -46,6 +47,8 @@ type Options struct {
 	Directory *directory.Copy // the newest that was saved; the Node takes it over
 	// Plan is the planner. If it is not settled, it is asked again as time passes.
 	Plan func(s *directory.Snapshot, now int64) (p directory.Plan, settled bool)
+	// Vitals answers control.GetVitals. It may be nil.
+	Vitals func() *control.Vitals
 	// Background runs work on another goroutine, then done in a round. Nil runs both at once.
 	Background func(work, done func())
 	// Fenced is told, once per start, of each condemned group that the node has durably
