@@ -38,6 +38,9 @@ func (l *loop) follow() {
 	if l.m = l.c.resolve(); l.m.cfg == old.cfg {
 		return
 	}
+	if l.c.path.Group().RolledBack(old.cfg.Group) {
+		l.c.rollBack()
+	}
 	for _, core := range append(l.over, l.core) {
 		core.Follow(l.m.cfg)
 	}

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tagma-db/tagma/kv"
@@ -20,16 +21,25 @@ type news struct {
 	revision int64
 	rose     chan struct{} // closed when revision rises or err is set
 	err      error         // why the last question failed, for those who waited for it
+
+	rollbacks atomic.Uint64 // see ErrRolledBack
 }
 
 // Beyond waits until the keyspace's revision is above after, and returns one that it
 // has reached: f+1 replicas say so.
 func (c *Client) Beyond(ctx context.Context, after int64) (revision int64, err error) {
+	return c.beyond(ctx, after, c.news.rollbacks.Load())
+}
+
+func (c *Client) beyond(ctx context.Context, after int64, rollbacks uint64) (revision int64, err error) {
 	defer c.await()()
 	for {
 		c.news.mu.Lock()
 		revision, rose := c.news.revision, c.news.rose
 		c.news.mu.Unlock()
+		if err := c.news.rolledBack(rollbacks); err != nil {
+			return 0, err
+		}
 		if revision > after {
 			return revision, nil
 		}
@@ -55,9 +65,7 @@ func (c *Client) await() (release func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.waiting++; n.waiting == 1 {
-		ctx, cancel := context.WithCancel(context.Background())
-		n.stop, n.rose = cancel, make(chan struct{})
-		go c.listen(ctx)
+		c.startListening()
 	}
 	return func() {
 		n.mu.Lock()
@@ -66,6 +74,13 @@ func (c *Client) await() (release func()) {
 			n.stop()
 		}
 	}
+}
+
+// startListening needs news.mu.
+func (c *Client) startListening() {
+	ctx, cancel := context.WithCancel(context.Background())
+	c.news.stop, c.news.rose = cancel, make(chan struct{})
+	go c.listen(ctx)
 }
 
 // listen asks for news again and again. A call of before that ends late may end the
@@ -123,11 +138,11 @@ func (c *Client) Follow(ctx context.Context, from int64, prev bool, yield func(l
 // FollowOf is [Client.Follow] for a selection.
 func (c *Client) FollowOf(ctx context.Context, from int64, s Selection, yield func(list []Revision, upTo int64) error) error {
 	defer c.await()()
-	reached := from - 1
+	reached, rollbacks := from-1, c.news.rollbacks.Load()
 	for {
 		for next := from; next <= reached; {
 			list, after, err := c.RevisionsOf(ctx, next, reached, s)
-			if err != nil {
+			if err = cmp.Or(c.news.rolledBack(rollbacks), err); err != nil {
 				if e, ok := err.(*Error); ctx.Err() == nil && ok && e.Err == nil && c.rest(ctx) {
 					continue // no answer in time
 				}
@@ -140,7 +155,7 @@ func (c *Client) FollowOf(ctx context.Context, from int64, s Selection, yield fu
 		}
 		from = reached + 1
 		var err error
-		if reached, err = c.Beyond(ctx, reached); err != nil {
+		if reached, err = c.beyond(ctx, reached, rollbacks); err != nil {
 			return err
 		}
 	}
@@ -160,7 +175,7 @@ var errStopped = errors.New("the caller stopped the watch")
 //
 // Unless the caller leaves the loop, the last item is an error: ctx.Err() when
 // ctx ends, or an [Error], which wraps kv.CodeCompacted if the next revision has
-// been compacted.
+// been compacted, or [ErrRolledBack].
 func (c *Client) Watch(ctx context.Context, keys kv.Interval, o WatchOptions) iter.Seq2[Revision, error] {
 	var startErr error
 	if len(keys.Key) == 0 && len(keys.End) == 0 {

@@ -63,7 +63,7 @@ func (f *feed) run(ctx context.Context) {
 		}
 		renewed := turn.Err() != nil
 		end()
-		if errors.Is(err, kv.CodeNotLoggedIn) || errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrTrustExpired) {
+		if errors.Is(err, kv.CodeNotLoggedIn) || errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrTrustExpired) || errors.Is(err, client.ErrRolledBack) {
 			f.end(err)
 			return
 		}

@@ -106,7 +106,7 @@ type refounding struct {
 	state   *Salvaged      // of the survivors, with the cluster's current directory
 	saved   []*Survivor    // the open groups of the backup
 	homes   map[int]string // by surviving node: its directory, or "" for a copy
-	base    group.Base
+	base    *group.Base
 	command *directory.Refound
 }
 
@@ -234,13 +234,8 @@ func (r *refounding) collect(work string) error {
 			return advice.Refuse("name a later backup of this cluster", "%s is of another cluster, or from before its upgrade", r.Backup)
 		}
 	}
-	if x.Ranges, r.base.Missing = g.Ranges, g.Ranges; newest != nil && s.State.Seq >= backup.group(g.ID).State.Seq {
-		m := g.Orders.Move
-		if x.Opened = m.Undecided() && newest.Status.Move == m.Number && newest.Status.Phase == directory.Open; x.Opened {
-			x.Ranges = g.Ranges.Union(m.Ranges)
-		}
-		r.base.Missing = x.Ranges
-		r.base.Take(newest, s.Newest.remains.Plane().Env())
+	if r.base = group.NewBase(g, nil, nil); newest != nil && s.State.Seq >= backup.group(g.ID).State.Seq {
+		r.base = group.NewBase(g, newest, s.Newest.remains.Plane().Env())
 		x.Lossy = !s.Complete() || newest.Status.Number < g.Status.Number || len(r.base.Missing) > 0
 	}
 	for i, saved := range backup.Survivors {
@@ -253,7 +248,7 @@ func (r *refounding) collect(work string) error {
 		}
 		x.Restored = x.Restored.Union(r.base.Take(saved.remains.Plane().State(), saved.remains.Plane().Env()))
 	}
-	x.Empty = r.base.Missing
+	x.Ranges, x.Opened, x.Empty = r.base.Ranges, r.base.Opened, r.base.Missing
 	return nil
 }
 
@@ -282,7 +277,7 @@ func (r *refounding) build(work string) (err error) {
 	if _, err := x.openStore(r.state.Genesis); err != nil {
 		return err
 	}
-	err = x.remains.Plane().Fill(&r.base, r.state.directory.Policy, r.command.Lossy)
+	err = x.remains.Plane().Fill(r.base, r.state.directory.Policy, r.command.Lossy)
 	for _, source := range slices.Concat(r.state.Survivors, r.saved) {
 		err = cmp.Or(err, source.rows.Err()) // a failed read ends a scan silently
 	}

@@ -23,11 +23,12 @@ type Group struct {
 
 	Merging   bool   // it gives its ranges to other groups, and is then retired
 	Successor uint64 // the ID that Condemn has reserved for its replacement; 0: it is not condemned
+	LostFrom  uint64 // the group that it has replaced, if writes may have been lost; otherwise 0
 }
 
 // Code implements codec.Value.
 func (g *Group) Code(c *codec.Coder) {
-	codec.Numbers(c, &g.ID, &g.Offset, &g.Successor)
+	codec.Numbers(c, &g.ID, &g.Offset, &g.Successor, &g.LostFrom)
 	g.Origin.Code(c)
 	g.Seats.Code(c)
 	codec.List(c, &g.Want, quorum.MaxN, codec.Number)

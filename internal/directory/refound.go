@@ -136,6 +136,9 @@ func (x *Refound) run(d *Directory) error {
 		first.Nodes = append(first.Nodes, d.Node(id).Node)
 	}
 	g.Origin, g.Seats = Origin{first, x.Base}, Seats{first, x.Nodes}
+	if x.Lossy {
+		g.LostFrom = old.ID
+	}
 	d.putGroup(g)
 	if err := x.settleMove(d, old.Orders.Move, g); err != nil {
 		return err

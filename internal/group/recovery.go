@@ -49,7 +49,9 @@ func (s *State) whole() spans {
 
 // Base collects the first state of a group that replaces a lost one.
 type Base struct {
-	Missing directory.Ranges // that the group will own, and that no state has supplied yet
+	Ranges  directory.Ranges // that the group will own
+	Opened  bool             // they include those of an undecided move
+	Missing directory.Ranges // those that no state has supplied yet
 	Time    int64            // the latest agreed time of those states
 
 	seq     uint64 // likewise Call.Seq
@@ -60,6 +62,18 @@ type Base struct {
 type source struct {
 	rows   machine.Rows
 	ranges directory.Ranges
+}
+
+// NewBase starts with the newest state of the lost group itself, which may be nil.
+func NewBase(lost *directory.Group, s *State, e *Env) *Base {
+	b, m := &Base{Ranges: lost.Ranges}, lost.Orders.Move
+	if b.Opened = s != nil && m.Undecided() && s.Status.Move == m.Number && s.Status.Phase == directory.Open; b.Opened {
+		b.Ranges = b.Ranges.Union(m.Ranges)
+	}
+	if b.Missing = b.Ranges; s != nil {
+		b.Take(s, e)
+	}
+	return b
 }
 
 // Take adds the missing ranges that a recovered state has in full, and returns them.

@@ -25,6 +25,9 @@ type Group struct {
 // Seat returns the seat of a key, or -1.
 func (g *Group) Seat(key auth.PublicKey) int { return slices.Index(g.Config.Members, key) }
 
+// RolledBack reports whether the group has replaced another with a possible loss of writes.
+func (g *Group) RolledBack(other uint64) bool { return other != 0 && g.row.LostFrom == other }
+
 // Node is a node that a client can ask for routes.
 type Node struct {
 	ID int

@@ -3,8 +3,12 @@
 package recoverytest
 
 import (
+	"errors"
 	"os"
 	"testing"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/kv"
 )
 
 func TestRecoverGroup(t *testing.T) {
@@ -18,6 +22,17 @@ func TestRecoverGroup(t *testing.T) {
 	c.check(c.increment(x, inSecond))
 	c.exits(1, "group 0 keeps the directory", "recover condemn 0")
 	c.exits(1, "recover condemn 1", "recover group 1 --from old/node-2")
+	watched := make(chan error, 8) // nil for each revision
+	go func() {
+		for _, err := range x.Keyspace(inSecond).Watch(t.Context(), kv.Interval{Key: counterKey}, client.WatchOptions{From: 1}) {
+			watched <- err
+		}
+	}()
+	next := func() error {
+		c.await("the watch", func() bool { return len(watched) > 0 })
+		return <-watched
+	}
+	c.check(errors.Join(next(), next()))
 	c.stop("old/node-4")
 	c.tagma("keyspace move " + alsoInSecond + " 0") // stays listed
 
@@ -35,6 +50,7 @@ func TestRecoverGroup(t *testing.T) {
 	c.tagma("recover group 1 --from old/node-2 --from copy --destroyed 4,5 --wait")
 	c.check(c.increment(x, inSecond))
 	c.requireCounter(x, inSecond, 3, 3)
+	c.check(next())
 	c.await("the move to end, and the old replicas to go", func() bool {
 		return !current().Group(0).Busy() && len(c.glob("old/node-[23]/groups/1")) == 0
 	})
@@ -54,5 +70,8 @@ func TestRecoverGroup(t *testing.T) {
 	c.requireCounter(fresh, inFirst, 1, 1)
 	c.requireCounter(fresh, inSecond, 1, 1)
 	c.requireCounter(fresh, alsoInSecond, 2, 2)
+	if err := next(); !errors.Is(err, client.ErrRolledBack) {
+		t.Errorf("after a loss, the watch gives %v", err)
+	}
 	c.requireCounter(x, inSecond, 1, 1)
 }
