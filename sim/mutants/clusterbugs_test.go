@@ -133,6 +133,18 @@ var clusterBugs = []switched{
 			"case BUG && !source && m.Stage == directory.Cancelling: s.move = transfer{}; s.setPhase(directory.Cleaning)\n"+
 				"case m.Stage == directory.Cancelled || m.Stage == directory.Moved:"), "long-pause", "I15:"},
 
+	// Backup and recovery.
+	{"backup has no coverage check",
+		never("internal/directory/backup.go", "!tile(all)"), "backup-coverage", "backup: a manifest"},
+	{"recovery needs no fence",
+		never("internal/directory/refound.go", "len(open)+n.F() >= n.Quorum()"), "lost-group", "I12: a group was replaced"},
+	{"recovery forgets the fence at a restart",
+		replace("internal/multihost/node.go", "!r.fenced()", "!r.fenced() || BUG"), "lost-group", "I16:"},
+	{"recovery serves the ranges of its base",
+		before("internal/group/recovery.go", "ranges := taken.ranges()", "taken = s.whole()"), "lost-group", "I12: two groups"},
+	{"recovery cancels a move that had opened",
+		never("internal/group/recovery.go", "s.Status.Phase == directory.Open"), "lost-group", "I12:"},
+
 	// Clients.
 	{"idle sessions are kept",
 		never("client/loop.go", "time.Now().UnixMilli()-l.orderedAt > sessionIdle.Milliseconds()"), "./client TestIdleSessionsAreDropped", "does not continue in a new session"},

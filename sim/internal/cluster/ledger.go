@@ -162,6 +162,6 @@ func (l *ledger) checkWrite(k *keyspace, before *group.State) {
 	case m.Source == l.id:
 		w.require(w.truth.ledger(m.Target).opened == m.Number, "I15: source %d deleted %s before the target opened", l.id, k.name)
 	case l.opened != m.Number && (phase == directory.Cleaning || phase == directory.Clean):
-		w.require(k.owner != nil && w.truth.ledger(m.Source).state().Status.Phase != directory.Sending, "I15: target %d deleted %s before the source cancelled", l.id, k.name)
+		w.require(m.SourceLost || k.owner != nil && w.truth.ledger(m.Source).state().Status.Phase != directory.Sending, "I15: target %d deleted %s before the source cancelled", l.id, k.name)
 	}
 }

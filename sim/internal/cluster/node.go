@@ -29,8 +29,9 @@ type node struct {
 	// On its disk.
 	log     wal
 	stores  map[uint64]*storage.MemRows
-	saved   *directory.Update // may be old, or nil
-	joined  *directory.Epoch  // of group 0 when the key was added
+	saved   *directory.Update           // may be old, or nil
+	joined  *directory.Epoch            // of group 0 when the key was added
+	seeds   map[uint64]*storage.MemRows // recovered states, until their groups start
 	boots   uint64
 	nextKey auth.Signer // to which it is rotating
 
@@ -54,11 +55,12 @@ type process struct {
 	wantSync bool
 	dying    bool // the power has failed during this round
 	version  uint64
+	fence    directory.Signature // the last that it has signed
 	dialled  map[auth.PublicKey]bool
 }
 
 func (w *world) newNode(id int, s auth.Signer) *node {
-	n := &node{w: w, id: id, key: s.Public(), offset: w.between(0, w.skew), log: wal{clean: true}, logLimit: pick(w, 50, 200), stores: map[uint64]*storage.MemRows{}}
+	n := &node{w: w, id: id, key: s.Public(), offset: w.between(0, w.skew), log: wal{clean: true}, logLimit: pick(w, 50, 200), stores: map[uint64]*storage.MemRows{}, seeds: map[uint64]*storage.MemRows{}}
 	if w.net.endpoints[n.key] = n; id == len(w.nodes) {
 		w.nodes = append(w.nodes, nil)
 	}
@@ -92,7 +94,8 @@ func (n *node) start() {
 	n.boots++
 	n.process = process{started: w.now - w.now%tick, dialled: map[auth.PublicKey]bool{}}
 	core, err := multihost.Open(
-		multihost.Options{Driver: n, Log: &n.log, Signer: n.signer(), Verifier: idealsig.Verifier{}, Protocol: w.version, Founding: w.founding, Directory: dir, Plan: w.plan},
+		multihost.Options{Driver: n, Log: &n.log, Signer: n.signer(), Verifier: idealsig.Verifier{}, Protocol: w.version, Founding: w.founding, Directory: dir, Plan: w.plan,
+			Fenced: func(_ uint64, s directory.Signature) { n.fence = s }},
 		multihost.Recovery{Member: slices.Contains(known.Config.Members, n.key), Stored: slices.Sorted(maps.Keys(n.stores)),
 			Recovery: host.Recovery{Records: n.log.replay, Clean: n.log.clean, Boot: n.boots, Next: n.log.end() + 1, Epochs: known.Chain}})
 	w.check(err)
@@ -292,7 +295,8 @@ func (n *node) Open(first *pbft.Config) (multihost.Resources, error) {
 		return nil, fmt.Errorf("node %d opened the store of group %d twice", n.id, id)
 	}
 	if n.stores[id] == nil {
-		n.stores[id] = storage.NewMemRows()
+		n.stores[id] = cmp.Or(n.seeds[id], storage.NewMemRows())
+		delete(n.seeds, id)
 	}
 	n.open = append(n.open, &replica{MemRows: n.stores[id], n: n, id: id})
 	return n.replica(id), nil

@@ -35,6 +35,9 @@ var scenarios = map[string]func(*world){
 	"foreign-request":   foreignRequest,
 	"without-directory": withoutDirectory,
 
+	"backup-coverage": backupCoverage,
+	"lost-group":      lostGroup,
+
 	"busy-move":        busyMove,
 	"one-link":         oneLink,
 	"old-session":      oldSession,

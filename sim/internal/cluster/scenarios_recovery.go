@@ -1,0 +1,144 @@
+package cluster
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/internal/group"
+	"github.com/tagma-db/tagma/internal/multihost"
+	"github.com/tagma-db/tagma/sim/internal/idealsig"
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// backupCoverage: a hold keeps moves from starting until it expires, and checkpoints from
+// both sides of a move make a manifest only if one of them serves the keyspace.
+func backupCoverage(w *world) {
+	w.found(overlapping())
+	k := w.truth.spaces[0]
+	w.command(&directory.ChangeOperators{Threshold: 1})
+	w.order(control.EncodeOp(0, &control.Backup{HoldMillis: 1 << 40}))
+	w.require(w.submit(w.propose(&directory.MoveKeyspace{Keyspace: k.name})) != "", "backup: a move started during the hold")
+	save := func() (m directory.Manifest) {
+		w.sleep(directory.MaxHold)
+		for r := range w.nodes[1].core.Replicas {
+			m = append(m, directory.Saved{Group: r.Group, Ranges: r.Host.Plane().State().Served(), Certificate: r.Host.Plane().Checkpoint(0).Certificate})
+		}
+		w.check(m.Check())
+		return m
+	}
+	before := save()
+	w.move(k, 0)
+	after := save()
+	w.require(directory.Manifest{before[0], after[1]}.Check() != nil, "backup: a manifest lacks a keyspace")
+	w.require(directory.Manifest{after[0], before[1]}.Check() != nil, "backup: a manifest has a keyspace twice")
+}
+
+// lossSteps are the steps of a move at which its source, its target or both lose their quorum.
+var lossSteps = []string{"source sealed", "target page", "target open", "target receiving", "directory moved", "source cleaning"}
+
+// lostGroup recovers groups during a move. Two of four logs survive, so no write may be lost.
+func lostGroup(w *world) {
+	s := apart()
+	s.skew = pick[millis](w, 0, 300)
+	w.found(s)
+	k := w.truth.spaces[0]
+	w.user(k).watch()
+	w.user(k).do(increment, longRow, mixed, mixed)
+	w.user(k).run(increment, 20, 30)
+	w.move(k, 2)
+	w.awaitStep(w.aimOf(lossSteps))
+	lost := [][]uint64{{1}, {2}, {2, 1}}[w.seed/uint64(len(lossSteps))%3]
+	for _, id := range lost {
+		for _, seat := range w.random.Perm(4)[:2] {
+			w.destroy(4*int(id) + seat)
+		}
+	}
+	for _, id := range lost {
+		w.command(&directory.Condemn{Group: id})
+	}
+	w.configure("max-txn-ops", "100")
+	for _, id := range lost {
+		w.refound(w.truth.dir.Groups[id])
+	}
+	w.settle()
+}
+
+// refound does what the recovery command does, after the survivors have lost their directories.
+func (w *world) refound(g *directory.Group) {
+	x := &directory.Refound{Group: g.ID, Successor: g.Successor, Nodes: []int{0, 1}}
+	var survivors []*host.Remains
+	for _, id := range g.Seats.Nodes {
+		n := w.nodes[id]
+		if n.gone {
+			x.Destroyed = append(x.Destroyed, id)
+			continue
+		}
+		w.await("a fence", func() bool { return n.fence.Bytes != nil })
+		x.Nodes, x.Fences, n.saved = append(x.Nodes, id), append(x.Fences, n.fence), nil
+		w.hold(id)
+		w.release()
+		w.require(n.core.Replica(g.ID) == nil, "I16: node %d is back in a group that it has fenced", id)
+		log, err := multihost.ReadLog(n.log.replay)
+		w.check(err)
+		copied := &replica{MemRows: n.stores[g.ID].Crash(w.random.IntN), n: n, id: g.ID}
+		survivors = append(survivors, w.openRemains(copied.Options(), g.Origin, g.ID, log[g.ID]))
+	}
+	newest := slices.MaxFunc(survivors, func(a, b *host.Remains) int { return cmp.Compare(a.Executed(), b.Executed()) })
+	w.check(newest.Complete(survivors))
+	w.sleep(5 * second) // the other group of the move settles
+	g = w.truth.dir.Groups[g.ID]
+
+	base := group.NewBase(g, newest.Plane().State(), newest.Plane().Env())
+	w.require(len(base.Missing) == 0, "I12: the survivors of group %d lack some of its ranges", g.ID)
+	seed := storage.NewMemRows()
+	state := w.openRemains(host.Options{Store: seed}, g.Origin, g.Successor, multihost.History{})
+	w.check(state.Plane().Fill(base, w.truth.dir.Policy, false))
+	sealed, errSeal := state.Seal()
+	_, errFlush := seed.Flush()
+	w.check(cmp.Or(errSeal, errFlush))
+	x.Base, x.Ranges, x.Opened = sealed, base.Ranges, base.Opened
+	w.truth.ledger(g.Successor).succeed(w.truth.ledger(g.ID), state.Plane().Env())
+	w.nodes[pick(w, x.Nodes...)].seeds[g.Successor] = seed
+
+	unfenced, greedy := *x, *x
+	unfenced.Destroyed, greedy.Ranges = nil, directory.Everything()
+	w.require(w.submit(w.propose(&unfenced)) != "", "I12: a group was replaced although two members and a liar could go on")
+	w.require(w.submit(w.propose(&greedy)) != "", "I12: a group was founded with the ranges of others")
+	w.command(x)
+}
+
+func (w *world) openRemains(o host.Options, origin directory.Origin, id uint64, log multihost.History) *host.Remains {
+	o.Config, o.First = origin.Epoch(w.first.Config, id).Config, origin.Members
+	o.Founding, o.Protocol, o.Verifier = w.founding, w.version, idealsig.Verifier{}
+	r, err := host.OpenRemains(o, host.Recovery{Records: log.Replay, Next: 1, Boot: 1})
+	w.check(err)
+	return r
+}
+
+// succeed starts a ledger from a recovered state, which must have the old group's newest rows.
+func (l *ledger) succeed(old *ledger, e *group.Env) {
+	var writes wire.Writer
+	e.All.Scan(nil, nil, func(key, value []byte) bool {
+		writes.U8(uint8(engine.Set))
+		writes.Bytes(key)
+		writes.Bytes(value)
+		return true
+	})
+	l.apply(writes.B)
+	old.states = append(old.states, l.state()) // which serves nothing
+	l.slots, l.states, l.time, l.opened = make([][]byte, e.Seq), slices.Repeat([]*group.State{l.load()}, int(e.Seq)+1), e.Time, old.opened
+	for _, k := range l.w.truth.spaces {
+		if _, served := l.state().Serves(k.name); served {
+			l.w.require(k.owner == nil || k.owner == old, "I12: two groups serve %s", k.name)
+			l.w.require(maps.Equal(l.rows[k], old.rows[k]), "I12: the recovered rows of %s differ", k.name)
+			k.owner = l
+		}
+	}
+	clear(old.rows)
+}
