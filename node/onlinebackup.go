@@ -115,7 +115,7 @@ func (b *onlineBackup) keepHolding(ctx context.Context) (release func()) {
 	var renewer sync.WaitGroup
 	renewer.Go(func() {
 		for pause(holding, holdRenewal) == nil {
-			_, _ = b.checkpoint(holding, 0, directory.MaxHold)
+			_, _ = b.checkpoint(ctx, 0, directory.MaxHold)
 		}
 	})
 	return func() {

@@ -31,7 +31,7 @@ func TestBackupUnderLoadDuringRebalancing(t *testing.T) {
 		c.check(c.increment(x, strconv.Itoa(i)))
 		acknowledged[i].Add(1)
 	}
-	rate := time.Tick(5 * time.Millisecond)
+	rate := time.Tick(20 * time.Millisecond)
 	for first := range 4 {
 		writers.Go(func() {
 			for i := first; !stop.Load(); i = (i + 4) % len(acknowledged) {

@@ -80,8 +80,19 @@ func (c *cluster) glob(pattern string) []string {
 	return paths
 }
 
+// start returns once the nodes listen, except those that must join first.
 func (c *cluster) start(pattern string) {
 	for _, dir := range c.glob(pattern) {
+		if n, err := node.Start(node.Options{Dir: dir}); !errors.Is(err, node.ErrNewcomer) {
+			c.check(err)
+			c.nodes[dir] = func() {
+				n.Stop()
+				if err := n.Wait(); err != nil {
+					c.Errorf("%s: %v", dir, err)
+				}
+			}
+			continue
+		}
 		ctx, cancel := context.WithCancel(context.Background())
 		var running sync.WaitGroup
 		running.Go(func() {
