@@ -80,7 +80,9 @@ type shared struct {
 	limits        atomic.Pointer[kv.Limits] // last read; nil: none
 	version1Until atomic.Int64              // nanoseconds after began until which kv.KeyChanges is not tried
 
-	news news
+	news  news
+	fresh freshness
+	owner ownerCheck
 
 	agreed  atomic.Uint64 // reads that a quorum answered alike
 	ordered atomic.Uint64 // reads for which it took the order

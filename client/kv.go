@@ -45,6 +45,7 @@ func (c *Client) read(ctx context.Context, raw []byte, exact bool) (kv.Result, e
 // result makes a call whose operation comes from encode.
 func (c *Client) result(ctx context.Context, k *call) (kv.Result, error) {
 	k.checked = true
+	mark := c.fresh.mark()
 	out := c.do(ctx, k)
 	if out.err != nil {
 		return kv.Result{}, out.err
@@ -52,6 +53,9 @@ func (c *Client) result(ctx context.Context, k *call) (kv.Result, error) {
 	result, err := decodeAnswer(out.result)
 	if out.read {
 		result.Revision = int64(out.version)
+	}
+	if err == nil {
+		c.fresh.agreed(mark, uint64(result.Revision), k.exact)
 	}
 	return result, err
 }

@@ -49,14 +49,28 @@ func (c *Client) readPage(ctx context.Context, op kv.Op, long bool) (kv.Result, 
 }
 
 // pages is Pages given the store's revision; if that is 0, the first part reports it.
-func (c *Client) pages(ctx context.Context, op kv.Range, at int64, yield func(kv.RangeReply, int64) error) (err error) {
+func (c *Client) pages(ctx context.Context, op kv.Range, at int64, yield func(kv.RangeReply, int64) error) error {
+	return pageReader(c.quorumPage).pages(ctx, op, at, yield)
+}
+
+// pageReader reads one part of a range. With exact, it also returns the store's revision.
+type pageReader func(ctx context.Context, op kv.Range, exact, long bool) (kv.RangeReply, int64, error)
+
+func (c *Client) quorumPage(ctx context.Context, op kv.Range, exact, long bool) (kv.RangeReply, int64, error) {
+	if exact {
+		return c.Range(c.Soon(ctx), op)
+	}
+	return replyOf[kv.RangeReply](c.readPage(ctx, op, long))
+}
+
+func (read pageReader) pages(ctx context.Context, op kv.Range, at int64, yield func(kv.RangeReply, int64) error) (err error) {
 	op.Part = true
 	for more, counting, later := false, false, false; ; later = true {
 		var reply kv.RangeReply
 		if at == 0 {
-			reply, at, err = c.Range(c.Soon(ctx), op)
+			reply, at, err = read(ctx, op, true, later)
 		} else {
-			reply, _, err = replyOf[kv.RangeReply](c.readPage(ctx, op, later))
+			reply, _, err = read(ctx, op, false, later)
 		}
 		if err != nil {
 			return err
@@ -66,7 +80,7 @@ func (c *Client) pages(ctx context.Context, op kv.Range, at int64, yield func(kv
 		}
 		cut := isCut(op, reply)
 		if (op.SortBy != kv.TargetKey || op.Descending) && (len(reply.Rest) > 0 || cut) {
-			return c.sorted(ctx, op, at, yield)
+			return read.sorted(ctx, op, at, yield)
 		}
 		if counting { // all that the limit allows were there before
 			more, reply.KVs = more || len(reply.KVs) > 0, nil
@@ -110,12 +124,12 @@ func isCut(op kv.Range, reply kv.RangeReply) bool {
 }
 
 // sorted reads a long range in the order of its keys, and sorts it here.
-func (c *Client) sorted(ctx context.Context, op kv.Range, revision int64, yield func(kv.RangeReply, int64) error) error {
+func (read pageReader) sorted(ctx context.Context, op kv.Range, revision int64, yield func(kv.RangeReply, int64) error) error {
 	all := op
 	all.SortBy, all.Descending, all.Limit, all.KeysOnly = kv.TargetKey, false, 0, op.KeysOnly && op.SortBy != kv.TargetValue
 	var pairs []kv.KV
 	var count int64 // of keys, also of those that filters leave out
-	err := c.pages(ctx, all, revision, func(page kv.RangeReply, _ int64) error {
+	err := read.pages(ctx, all, revision, func(page kv.RangeReply, _ int64) error {
 		count += page.Count
 		pairs = best(op, append(pairs, page.KVs...))
 		return nil

@@ -32,8 +32,9 @@ func (e endpoint) scout() bool { return e.key == auth.PublicKey{} }
 type peer struct {
 	endpoint
 	*transport.Link
-	dialed  time.Time
-	failure atomic.Pointer[linkFailure] // nil while connected or on the first attempt
+	distance distance
+	dialed   time.Time
+	failure  atomic.Pointer[linkFailure] // nil while connected or on the first attempt
 
 	id   int       // of the node, or -1; guarded by router.routing
 	used time.Time // last use other than as a member; guarded likewise

@@ -47,6 +47,9 @@ type Options struct {
 	// ClientCertAuth makes the common name of a verified client certificate the user
 	// of calls without a token. Client's key needs the delegate right.
 	ClientCertAuth bool
+	// VerifiedReads answers serializable ranges from the nearest replica, with a proof,
+	// even while there is a quorum. Client's key needs the right to proofs.
+	VerifiedReads bool
 	// MaxMemory limits the bytes held for clients. New calls are refused above half of
 	// it. The default is 8 times the Go memory limit, or 4 GiB without one.
 	MaxMemory int64

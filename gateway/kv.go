@@ -23,7 +23,7 @@ func (s *kvServer) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResp
 		return nil, err
 	}
 	for restarts := 0; ; restarts++ {
-		whole, err := s.gather(ctx, op)
+		whole, err := s.gather(ctx, op, r.Serializable)
 		if op.Revision > 0 || restarts == maxRestarts || !errors.Is(err, rpctypes.ErrGRPCCompacted) {
 			return whole, err
 		}
@@ -33,10 +33,10 @@ func (s *kvServer) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResp
 // maxRestarts is how often a read of the present starts again because a compaction overtook it.
 const maxRestarts = 4
 
-func (s *kvServer) gather(ctx context.Context, op kv.Range) (*pb.RangeResponse, error) {
+func (s *kvServer) gather(ctx context.Context, op kv.Range, serializable bool) (*pb.RangeResponse, error) {
 	var whole pb.RangeResponse
 	gathered := 0 // bytes, until the client reads them
-	err := s.g.pages(ctx, op, func(h *pb.ResponseHeader, page kv.RangeReply) error {
+	err := s.g.rangePages(ctx, op, serializable, func(h *pb.ResponseHeader, page kv.RangeReply) error {
 		part := 0
 		for _, pair := range page.KVs {
 			part += len(pair.Key) + len(pair.Value)
@@ -64,7 +64,7 @@ func (s *kvServer) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingSe
 		return err
 	}
 	var last *pb.RangeResponse
-	err = s.g.pages(stream.Context(), op, func(h *pb.ResponseHeader, page kv.RangeReply) error {
+	err = s.g.rangePages(stream.Context(), op, r.Serializable, func(h *pb.ResponseHeader, page kv.RangeReply) error {
 		next := rangeResponse(h, page)
 		if last != nil {
 			next.Count += last.Count

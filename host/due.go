@@ -53,7 +53,7 @@ func (h *Host) nextDue() int64 {
 
 // Wakes reports whether a Begin is wanted at the next tick.
 func (h *Host) Wakes() bool {
-	return h.eff.Wake || h.bye != nil || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.defrag.busy()
+	return h.eff.Wake || h.bye != nil || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.proofs.waiting > 0 || h.defrag.busy()
 }
 
 // dueRows yields keyspaces in which something falls due, the first first.

@@ -122,6 +122,7 @@ type Host struct {
 	parked      uint64 // the last slot that a clean stop has copied to the Store
 	checkpoints checkpointer
 	serving     serving
+	proofs      proofQueue
 	stateSync   stateSync
 	defrag      defragmenter
 
@@ -203,6 +204,7 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 	h.step(pbft.Clock{Now: now, Wall: wall})
 	h.tellAll()
 	h.serve()
+	h.serveProofs()
 	h.advanceTransfer()
 	h.advanceDefrag()
 	h.drain()

@@ -53,6 +53,7 @@ func (Machine) Read(rows machine.Rows, call machine.Call) (result []byte, versio
 		return nil, 0, false
 	}
 	s := newStore(rows, readHead(rows), call)
+	s.enabled = s.enabled && !forReceipt(rows)
 	if err != nil {
 		return Result{Code: err.(Code)}.Encode(), uint64(s.revision), true
 	}

@@ -24,7 +24,7 @@ func (s *store) rangeKeys(op Range) RangeReply {
 	p := picker{store: s, op: op}
 	over := 0 // rows that only later parts may pass
 	if op.Part {
-		over = max(s.left-partRows, 0)
+		over = max(s.left-s.limitPart(), 0)
 	}
 	s.left, s.rest = s.left-over, nil
 	s.visit(op.Interval, revision, func(r row) bool {

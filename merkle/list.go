@@ -122,3 +122,10 @@ func listRoot(n int, digest wire.Digest) wire.Digest {
 	w.Raw(digest[:])
 	return sha256.Sum256(w.B)
 }
+
+// ListLength returns the number of items in the list of a proof that VerifyItem has accepted.
+func ListLength(proof []byte) int {
+	r := wire.NewReader(proof)
+	r.U32()
+	return int(r.U32())
+}

@@ -66,6 +66,7 @@ needs --user with a user who has the root role.`,
 	f.StringVar(&at.key, "cert-key", "", "private key `file` of --cert")
 	f.StringVar(&at.cacert, "cacert", "", "CA `file` for verifying client certificates")
 	f.BoolVar(&at.options.ClientCertAuth, "client-cert-auth", false, "take a client certificate's common name as the user; needs --cacert and a key with the delegate right")
+	f.BoolVar(&at.options.VerifiedReads, "verified-reads", false, "answer serializable reads from the nearest replica, with a proof, even while there is a quorum")
 	f.StringVar(&at.maxMemory, "max-memory", "", "`size` of the memory held for clients, e.g. 1GiB (default 4GiB, or 8 times GOMEMLIMIT)")
 	f.IntVar(&at.options.MaxConnections, "max-connections", 4096, "`number` of open connections")
 	f.IntVar(&at.options.MaxClientConnections, "max-client-connections", 0, "`number` of connections from one IP address (default: a fair share of --max-connections)")

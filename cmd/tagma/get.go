@@ -9,17 +9,24 @@ import (
 
 func (a *app) getCmd() *cobra.Command {
 	var flags getFlags
+	var proofs verifiedFlags
 	var hex bool
 	cmd := &cobra.Command{
 		Use:   "get KEY [END]",
 		Short: "Read a key or a range of keys",
 		Long: `Get reads a key, the range [KEY, END) or all keys with a prefix. It prints each key
 and value on separate lines, and nothing for a missing key. Results larger than
-2 MiB are paginated automatically, at one revision.`,
+2 MiB are paginated automatically, at one revision.
+
+With --verified, one replica answers from its last stable checkpoint and proves the
+result. That works without a quorum, but may miss the last few seconds of writes,
+and more if the replica is cut off or faulty: bound that with --max-age. A receipt
+also reveals neighbouring keys and the hashes of their values.`,
 		Example: `  tagma get greeting
   tagma get --prefix users/ --limit 10 --keys-only
   tagma get a m --order DESCEND --sort-by MODIFY
-  tagma get --rev 42 greeting -w json`,
+  tagma get --rev 42 greeting -w json
+  tagma get greeting --verified --max-age 5s --receipt greeting.json`,
 		Args: args(1, 2, "a key and an optional range end"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op, err := flags.op(args)
@@ -29,26 +36,44 @@ and value on separate lines, and nothing for a missing key. Results larger than
 			if (flags.valueOnly || hex) && a.format != "simple" {
 				return usage("omit one of them", "--print-value-only and --hex require -w simple")
 			}
+			if err := proofs.check(cmd.Flags()); err != nil {
+				return err
+			}
 			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
-				var reply kv.RangeReply
-				var revision int64
-				err := s.Pages(cmd.Context(), op, func(page kv.RangeReply, at int64) error {
-					revision = at
-					reply.Count += page.Count
-					reply.KVs, reply.More = append(reply.KVs, page.KVs...), page.More
-					return nil
-				})
-				if err != nil {
-					return err
-				}
 				p := a.printer(c.Config().Cluster)
 				p.valueOnly, p.countOnly, p.hex = flags.valueOnly, flags.countOnly, hex
-				return p.answer(reply, revision)
+				if proofs.verified {
+					if table, ok := s.(*client.Table); ok {
+						if c, err = table.Route(op.Interval); err != nil {
+							return err
+						}
+					}
+					return a.getVerified(cmd.Context(), c, op, proofs, p)
+				}
+				var whole wholeRange
+				if err := s.Pages(cmd.Context(), op, whole.add); err != nil {
+					return err
+				}
+				return p.answer(whole.reply, whole.revision)
 			})
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	flags.bind(cmd.Flags())
+	proofs.bind(cmd.Flags())
 	cmd.Flags().BoolVar(&hex, "hex", false, "print keys and values as hexadecimal escapes (with -w simple)")
 	return cmd
+}
+
+// wholeRange joins the pages of a range.
+type wholeRange struct {
+	reply    kv.RangeReply
+	revision int64
+}
+
+func (w *wholeRange) add(page kv.RangeReply, revision int64) error {
+	w.revision = revision
+	w.reply.Count += page.Count
+	w.reply.KVs, w.reply.More = append(w.reply.KVs, page.KVs...), page.More
+	return nil
 }

@@ -17,7 +17,7 @@ var layers = [][]string{
 	{"pbft", "kv", "placement", "storage", "transport", "internal/protocol", "internal/space", "internal/edverify", "internal/packed"},
 	{"internal/advice", "internal/directory", "internal/engine"},
 	{"internal/clusterdir", "internal/control", "internal/planner"},
-	{"internal/group", "internal/scalesim", "internal/route"},
+	{"internal/group", "internal/scalesim", "internal/route", "internal/proof"},
 	{"host", "client", "internal/records"},
 	{"internal/multihost", "internal/admin", "internal/fingerprint", "internal/machineid", "internal/etcdmigrate"},
 	{"node", "gateway", "sim", "internal/health"},

@@ -19,6 +19,7 @@ type Version struct {
 
 	trees    trees
 	replaced []rowstore.Address // inner nodes that only older versions use
+	proofs   map[proofID][]byte // at most maxCachedProofs
 
 	boundary, hashed, saving bool
 }

@@ -85,6 +85,12 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		} else if count := len(m.Closings.List); r != nil && count > 0 && count <= pbft.MaxClosings {
 			r.Host.Receive(host.Source{Replica: pbft.FromClient, Client: from}, (&pbft.Epochs{First: m.Closings.First, Closings: m.Closings.List}).Frame(r.Config))
 		}
+	case *control.GetProof:
+		if r != nil {
+			r.Host.Plane().Prove(from, p.Nonce, &m.Query, n.dir.Policy)
+		} else {
+			n.reply(from, control.Packet{Group: p.Group, Nonce: p.Nonce, Body: &control.Proof{Status: control.ProofNotServed}})
+		}
 	case *control.Forward:
 		return n.forwarder.onForward(from, p, m)
 	case *control.SignedAnswer:

@@ -1,0 +1,204 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/proof"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+const (
+	hedgeDelay   = 200 * time.Millisecond // beyond two round trips, after which the next replica is asked too
+	avoidFailed  = time.Second            // for a replica that had no proof when another had one
+	avoidSilent  = 10 * time.Second       // for one that another has overtaken
+	silenceLimit = 2 * time.Second        // after which a round ends if any other replica has answered
+)
+
+var (
+	errInvalidProof = errors.New("its proof is invalid")
+	errSilent       = errors.New("it has not answered in time")
+)
+
+// proofRound asks each member at most once for the proof of one query.
+type proofRound struct {
+	*verifiedRead
+	query   *control.Query
+	members *members
+
+	reachable int
+	pending   []int // seats that were asked and have not answered
+	failed    []int // seats without an acceptable proof
+
+	temporary bool    // another round may succeed
+	stale     bool    // a proof was too old
+	refusal   kv.Code // of the store, according to one replica
+}
+
+// proofAnswer is one replica's verified answer, which may still be too old.
+type proofAnswer struct {
+	seat int
+	size int
+	page proof.Page
+	read proof.Read
+	err  error
+}
+
+// isolated reports whether some members can be asked, but fewer than a quorum.
+func (r *proofRound) isolated() bool {
+	return r.reachable > 0 && r.reachable < r.members.cfg.Size().Quorum() && len(r.c.coordinators) == 0
+}
+
+// preferQuorum reports whether a correct replica has failed, and a quorum read is possible.
+func (r *proofRound) preferQuorum() bool {
+	return r.mayFallBack() && !r.isolated() && len(r.failed) >= r.members.cfg.Size().Weak()
+}
+
+func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	seats := r.c.nearest(ctx, r.members)
+	r.reachable, r.temporary = len(seats), len(seats) == 0
+	answers, signers := make(chan proofAnswer, len(seats)), r.receipt.signers
+	for over := false; !over && len(seats)+len(r.pending) > 0 && !r.preferQuorum(); {
+		wait, last := silenceLimit, len(seats) == 0
+		if !last {
+			seat := seats[0]
+			seats, r.pending = seats[1:], append(r.pending, seat)
+			wait = hedgeDelay + 2*time.Duration(r.members.peers[seat].distance.roundTrip.Load())
+			go func() {
+				a := proofAnswer{seat: seat}
+				a.err = r.fetch(ctx, &a, signers)
+				answers <- a
+			}()
+		}
+		select {
+		case a := <-answers:
+			r.pending = slices.DeleteFunc(r.pending, func(seat int) bool { return seat == a.seat })
+			if err := r.judge(ctx, &a); err != nil {
+				r.failed = append(r.failed, a.seat)
+				r.skip(a.seat, err)
+				continue
+			}
+			r.finish(&a)
+			return a.read, true
+		case <-time.After(wait):
+			over = last && (r.temporary || r.stale)
+		case <-ctx.Done():
+			over = true
+		}
+	}
+	for _, seat := range r.pending {
+		r.skip(seat, errSilent)
+	}
+	return proof.Read{}, false
+}
+
+// fetch gets and verifies one replica's proof. It runs concurrently with the round.
+func (r *proofRound) fetch(ctx context.Context, a *proofAnswer, known signers) error {
+	from, cfg, p := r.members.peers[a.seat], r.members.cfg, &a.page.Proof
+	m, _ := r.c.exchange(ctx, from.Link, cfg.Group, &control.GetProof{Query: *r.query})
+	answer, ok := m.(*control.Proof)
+	if !ok {
+		return errSilent
+	}
+	if answer.Status != control.Proven {
+		if result, err := kv.DecodeResult(answer.Body); r.paged && err == nil && result.Code != kv.CodeOK {
+			return result.Code
+		} else if len(answer.Body) > 0 {
+			return fmt.Errorf("%w: %.200q", answer.Status, answer.Body)
+		}
+		return answer.Status
+	}
+	if a.size = len(answer.Body); codec.Decode(answer.Body, p) != nil {
+		return fmt.Errorf("%w: it is malformed", errInvalidProof)
+	}
+	if p.Certificate.Epoch > cfg.Epoch {
+		cfg = r.c.catchUp(ctx, from, cfg)
+	}
+	var err error
+	if a.read, err = p.Verify(cfg, auth.Ed25519{}, r.machine, r.query); err != nil && !errors.Is(err, proof.ErrEpoch) {
+		return fmt.Errorf("%w: %v", errInvalidProof, err)
+	}
+	if err == nil && r.query.Receipt && known != (signers{true, cfg.Group, p.Certificate.Epoch}) {
+		a.page.Lineage, err = r.c.lineage(ctx, from, cfg.Group, &p.Certificate)
+	}
+	return err
+}
+
+// catchUp learns a group's later epochs from one member, and returns the newest.
+func (c *Client) catchUp(ctx context.Context, from *peer, cfg *pbft.Config) *pbft.Config {
+	m, _ := c.exchange(ctx, from.Link, cfg.Group, &control.GetCheckpoint{Epoch: cfg.Epoch})
+	c.routing.Lock()
+	defer c.routing.Unlock()
+	if x, ok := m.(*control.Checkpoint); ok {
+		c.table.Follow(cfg.Group, x.Closings)
+		c.publish()
+	}
+	return c.table.Group(cfg.Group).Config
+}
+
+// judge returns why an answer is not acceptable.
+func (r *proofRound) judge(ctx context.Context, a *proofAnswer) error {
+	if a.err != nil {
+		return a.err
+	}
+	if !r.c.stillOwner(ctx, r.members.cfg.Group) {
+		return control.ProofNotServed
+	}
+	if r.paged { // a newer state may know the user or the revision
+		if result, err := kv.DecodeResult(a.read.Result); err == nil && result.Code != kv.CodeOK && result.Code != kv.CodeCompacted {
+			return result.Code
+		}
+	}
+	return r.c.fresh.accept(r.mark, a.read, r.options)
+}
+
+// skip records why a replica's answer is not used.
+func (r *proofRound) skip(seat int, err error) {
+	status, _ := errors.AsType[control.ProofStatus](err)
+	r.temporary = r.temporary || status.Temporary() || errors.Is(err, errSilent) || errors.Is(err, proof.ErrEpoch) || errors.Is(err, proof.ErrLineage)
+	r.stale = r.stale || errors.Is(err, proof.ErrStale)
+	if code, ok := errors.AsType[kv.Code](err); ok {
+		r.refusal = code
+	}
+	s := SkippedReplica{r.members.ids[seat], err.Error(), errors.Is(err, errInvalidProof)}
+	if s.Invalid {
+		r.c.routing.Lock()
+		r.c.suspects[r.members.cfg.Members[seat]] = true
+		r.c.routing.Unlock()
+	}
+	if at := slices.IndexFunc(r.report.Skipped, func(x SkippedReplica) bool { return x.Node == s.Node }); at < 0 {
+		r.report.Skipped = append(r.report.Skipped, s)
+	} else if !r.report.Skipped[at].Invalid && !errors.Is(err, errSilent) {
+		r.report.Skipped[at] = s
+	}
+}
+
+// finish records the accepted answer, and demotes the replicas that were preferred in vain.
+func (r *proofRound) finish(a *proofAnswer) {
+	m, v := r.members, &r.report
+	for _, seat := range r.failed {
+		m.peers[seat].distance.avoidUntil.Store(r.c.after(avoidFailed))
+	}
+	for _, seat := range r.pending {
+		if d := &m.peers[seat].distance; d.roundTrip.Load() <= m.peers[a.seat].distance.roundTrip.Load() {
+			d.avoidUntil.Store(r.c.after(avoidSilent))
+			r.skip(seat, errSilent)
+		}
+	}
+	v.Skipped = slices.DeleteFunc(v.Skipped, func(s SkippedReplica) bool { return s.Node == m.ids[a.seat] && !s.Invalid })
+	if v.ProofBytes += a.size; r.pages == 0 {
+		v.Proven, v.Node, v.Group, v.Time = true, m.ids[a.seat], m.cfg.Group, time.UnixMilli(a.read.Time).UTC()
+	}
+	if r.query.Receipt {
+		r.receipt.add(r.query, m.cfg.Group, a.page)
+	}
+}

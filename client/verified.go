@@ -1,0 +1,281 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/proof"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// ErrNoProof is within the Error of a verified read for which no replica has sent an
+// acceptable proof, and which no quorum has answered instead.
+var ErrNoProof = errors.New("no acceptable proof")
+
+// VerifyOptions say what a verified read accepts. With the zero value, it accepts any
+// stable checkpoint that is not below a revision that the client has seen, its own writes
+// included. If no replica proves one, the client reads by quorum.
+type VerifyOptions struct {
+	// MaxAge, unless 0, also requires that the state was current at most so long ago: by its
+	// certified time, or because a quorum read has found the same revision since.
+	MaxAge time.Duration
+	// AllowLag accepts a checkpoint that lacks what the client saw in its last 10 to 20
+	// seconds with a quorum. It is still never older than an earlier proof.
+	AllowLag bool
+	// ProofOnly fails instead of reading by quorum.
+	ProofOnly bool
+	// Receipt fills Verification.Receipt. The read waits for an acceptable proof.
+	Receipt bool
+}
+
+// Verification describes how a verified read was answered. For a range, Node, Group,
+// Revision and Time are those of the first page.
+type Verification struct {
+	Proven     bool             `json:"proven"` // false if a quorum read has answered any part
+	Node       int              `json:"node"`   // that sent the proof, or -1
+	Group      uint64           `json:"group"`
+	Revision   int64            `json:"revision"`      // or a custom machine's version, which is 0 if the read was ordered
+	Time       time.Time        `json:"time,omitzero"` // of the checkpoint
+	ProofBytes int              `json:"proof_bytes"`   // values included
+	Skipped    []SkippedReplica `json:"skipped,omitempty"`
+	Receipt    []byte           `json:"-"` // a JSON document for VerifyReceipt
+}
+
+// SkippedReplica is a replica that was asked for a proof in vain.
+type SkippedReplica struct {
+	Node    int    `json:"node"`
+	Reason  string `json:"reason"`
+	Invalid bool   `json:"invalid"` // its proof was false; it is now among the Suspects
+}
+
+// GetVerified reads one key from the nearest healthy replica and verifies its proof. It
+// needs no quorum, but may return an older state than Get: see VerifyOptions. The
+// client needs the right to proofs.
+func (c *Client) GetVerified(ctx context.Context, key []byte, o VerifyOptions) (pair kv.KV, ok bool, v Verification, err error) {
+	v, err = c.PagesVerified(ctx, kv.Range{Interval: kv.Interval{Key: key}}, o, func(page kv.RangeReply, _ int64) error {
+		if ok = len(page.KVs) > 0; ok {
+			pair = page.KVs[0]
+		}
+		return nil
+	})
+	return pair, ok, v, err
+}
+
+// PagesVerified is Pages with the guarantees of GetVerified. Each page is verified before
+// yield sees it, including that no key is missing.
+func (c *Client) PagesVerified(ctx context.Context, op kv.Range, o VerifyOptions, yield func(page kv.RangeReply, revision int64) error) (Verification, error) {
+	r := c.newVerifiedRead(kv.Machine{}, o)
+	r.paged = true
+	err := pageReader(r.page).pages(ctx, op, 0, yield)
+	if err == nil && o.Receipt {
+		r.report.Receipt, err = r.receipt.encode(c.genesis, r.machine, op.Encode(), true)
+	}
+	return r.report, err
+}
+
+// ReadVerified is Read with the guarantees of GetVerified. The client repeats the read on
+// the proven rows, so m must be the machine that the cluster runs. Do and Read report no
+// version, so only earlier verified reads count as seen.
+func (c *Client) ReadVerified(ctx context.Context, m machine.Reader, op []byte, o VerifyOptions) ([]byte, Verification, error) {
+	r := c.newVerifiedRead(m, o)
+	read, err := r.read(ctx, op)
+	if err == nil && o.Receipt {
+		r.report.Receipt, err = r.receipt.encode(c.genesis, m, op, false)
+	}
+	return read.Result, r.report, err
+}
+
+// freshness is a proof.Freshness on the wall clock, safe for concurrent use.
+type freshness struct {
+	mu    sync.Mutex
+	state proof.Freshness
+}
+
+func (f *freshness) mark() proof.Mark {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.state.Mark(time.Now().UnixMilli())
+}
+
+func (f *freshness) agreed(m proof.Mark, version uint64, exact bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.state.Agreed(m, version, exact)
+}
+
+func (f *freshness) accept(m proof.Mark, r proof.Read, o VerifyOptions) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	maxAge := max(o.MaxAge.Milliseconds(), min(int64(o.MaxAge), 1))
+	err := f.state.Check(m, r, time.Now().UnixMilli(), maxAge, o.AllowLag)
+	if err == nil {
+		f.state.Proven(r)
+	}
+	return err
+}
+
+// verifiedRead is one verified read, of one page or many.
+type verifiedRead struct {
+	c       *Client
+	machine machine.Reader
+	options VerifyOptions
+	mark    proof.Mark
+	paged   bool // results are of the store
+	pages   int  // read so far
+	report  Verification
+	receipt receiptWriter
+}
+
+func (c *Client) newVerifiedRead(m machine.Reader, o VerifyOptions) *verifiedRead {
+	return &verifiedRead{c: c, machine: m, options: o, mark: c.fresh.mark(), report: Verification{Node: -1}}
+}
+
+func (r *verifiedRead) page(ctx context.Context, op kv.Range, exact, long bool) (kv.RangeReply, int64, error) {
+	if r.pages > 0 && !r.report.Proven {
+		return r.c.quorumPage(ctx, op, exact, long)
+	}
+	raw, err := r.c.encode(ctx, op)
+	if err != nil {
+		return kv.RangeReply{}, 0, err
+	}
+	return pageOf(r.read(ctx, raw))
+}
+
+func pageOf(read proof.Read, err error) (kv.RangeReply, int64, error) {
+	if err != nil {
+		return kv.RangeReply{}, 0, err
+	}
+	reply, _, err := replyOf[kv.RangeReply](decodeAnswer(read.Result))
+	return reply, int64(read.Version), err
+}
+
+// read answers one operation by proof or, failing that, by quorum.
+func (r *verifiedRead) read(ctx context.Context, op []byte) (read proof.Read, err error) {
+	if err := r.validate(op); err != nil {
+		return read, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.c.timeout)
+	defer cancel()
+	read, err = r.byProof(ctx, op)
+	if errors.Is(err, ErrNoProof) && r.mayFallBack() {
+		unproven := err.(*Error)
+		r.report.Proven = false
+		if read, err = r.byQuorum(ctx, op); err != nil && !errors.Is(err, ErrDenied) {
+			unproven.Cause += ", and no quorum has answered: " + r.c.reachable()
+			err = unproven
+		}
+	}
+	if r.pages++; r.pages == 1 {
+		r.report.Revision, r.options.MaxAge = int64(read.Version), 0 // later pages name this revision
+	}
+	return read, err
+}
+
+func (r *verifiedRead) mayFallBack() bool { return !r.options.ProofOnly && !r.options.Receipt }
+
+func (r *verifiedRead) validate(op []byte) error {
+	switch {
+	case r.options.MaxAge < 0:
+		return Refuse("give a positive duration, or 0 for any age", "the maximum age is %v", r.options.MaxAge)
+	case len(op) > control.MaxProvenOp:
+		return Refuse("split it, or read by quorum", "the operation has %d bytes; the limit for a verified read is %d", len(op), control.MaxProvenOp)
+	case r.options.Receipt && r.report.ProofBytes > MaxReceipt:
+		return errReceiptTooLarge
+	case r.machine == nil || !proof.IsRead(r.machine, r.c.keyspace, op):
+		return Refuse("pass the cluster's machine and one of its read-only operations", "the operation is not a read of the given state machine")
+	}
+	if err := r.c.trust.check(); err != nil {
+		return err
+	}
+	return checkKeyspace(r.c.keyspace)
+}
+
+func (r *verifiedRead) byQuorum(ctx context.Context, op []byte) (proof.Read, error) {
+	mark := r.c.fresh.mark()
+	out := r.c.do(ctx, &call{op: op, read: true, exact: true})
+	if result, err := kv.DecodeResult(out.result); r.paged && !out.read && err == nil {
+		out.read, out.version = true, uint64(result.Revision)
+	}
+	if out.read {
+		r.c.fresh.agreed(mark, out.version, true)
+	}
+	return proof.Read{Result: out.result, Version: out.version}, out.err
+}
+
+// byProof asks the replicas until one has an acceptable proof or waiting is pointless.
+func (r *verifiedRead) byProof(ctx context.Context, op []byte) (proof.Read, error) {
+	if end, _ := ctx.Deadline(); r.mayFallBack() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/2)
+		defer cancel()
+	}
+	for pause, confirmed := tick, false; ; pause = min(2*pause, 25*tick) {
+		r.c.checkOwner(ctx, pause > tick)
+		q, err := r.query(op)
+		if err != nil && pause > tick { // by a policy that was just confirmed
+			return proof.Read{}, err
+		} else if err != nil {
+			continue
+		}
+		round := proofRound{verifiedRead: r, query: q, members: r.c.current()}
+		if read, ok := round.run(ctx); ok {
+			return read, nil
+		}
+		wait := round.temporary && (!r.mayFallBack() || round.isolated()) || r.c.current().cfg != round.members.cfg
+		if round.stale && r.options.Receipt {
+			if wait = true; !confirmed { // only a quorum can show that an idle keyspace is unchanged
+				_, err := r.byQuorum(ctx, op)
+				confirmed = err == nil
+			}
+		}
+		if !wait {
+			return proof.Read{}, r.unproven(round.refusal)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return proof.Read{}, r.unproven(round.refusal)
+		case <-r.c.stop:
+			return proof.Read{}, errClosed
+		}
+	}
+}
+
+// query states an operation under the newest known policy.
+func (r *verifiedRead) query(op []byte) (*control.Query, error) {
+	r.c.routing.Lock()
+	defer r.c.routing.Unlock()
+	key, policy := r.c.signer.Public(), r.c.table.Policy()
+	q := &control.Query{Keyspace: r.c.keyspace, Principal: key, Op: op, Limits: policy.Settings.Limits(),
+		Delegate: policy.Client(key).Has(directory.Delegate), Receipt: r.options.Receipt}
+	if q.Permit(policy, key) != control.Proven {
+		return nil, denied("key %.16s does not have the right to proofs of keyspace %q", key, r.c.keyspace)
+	}
+	return q, nil
+}
+
+// unproven lists why each replica was skipped. code is what one of them said of the read.
+func (r *verifiedRead) unproven(code kv.Code) error {
+	var why []string
+	for _, s := range r.report.Skipped {
+		why = append(why, fmt.Sprintf("node %d: %s", s.Node, s.Reason))
+	}
+	if why == nil {
+		why = append(why, "no replica could be asked")
+	}
+	e := &Error{Outcome: pbft.OutcomeNotDone, Err: ErrNoProof, Cause: fmt.Sprintf("%v (%s)", ErrNoProof, strings.Join(why, "; ")), Next: "see `tagma status`"}
+	if code != kv.CodeOK {
+		e.Err, e.Next = errors.Join(ErrNoProof, code), codeNext[code]
+	} else if r.options.MaxAge > 0 {
+		e.Next = "allow a greater age, or " + e.Next
+	}
+	return e
+}

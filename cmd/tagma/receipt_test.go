@@ -1,0 +1,37 @@
+package main
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestReceiptCommands(t *testing.T) {
+	t.Parallel()
+	c, path := startDemo(t), filepath.Join(t.TempDir(), "receipt.json")
+	expect := func(code int, want string, args ...string) {
+		t.Helper()
+		if a := c.runWith(longTimeout, "", args...); a.code != code || !strings.Contains(a.out+a.errors, want) {
+			t.Fatalf("%v: got %+v, want exit code %d and %q", args, a, code, want)
+		}
+	}
+	c.ok("", "put", "greeting", "hello")
+	expect(exitUsage, "add --verified", "get", "greeting", "--max-age", "1s")
+	expect(exitDone, "greeting\nhello\n", "get", "greeting", "--verified", "--max-age", "1ms", "--receipt", path)
+	expect(exitFailed, "already exists", "get", "greeting", "--verified", "--receipt", path)
+	expect(exitDone, `"verification":{`, "get", "absent", "--verified", "-w", "json")
+	if err := c.stop(); err != nil {
+		t.Fatal(err)
+	}
+	expect(exitDone, `"greeting" = "hello"`, "receipt", "verify", path, "--genesis", filepath.Join(c.dir, "client", "genesis.json"))
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = os.WriteFile(path, bytes.Replace(text, []byte("hello"), []byte("jello"), 1), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(exitBad, `"valid":false`, "receipt", "verify", path, "-w", "json")
+}

@@ -1,0 +1,12 @@
+// Package proof makes and checks the proofs of verified reads. It is pure.
+//
+// A replica runs a machine's Read on a stable checkpoint and records the intervals of
+// rows that it visits ([Record]). It proves each interval in the keyspace's partition and
+// in the tree of changes. The verifier repeats the Read on the proven rows ([Proof.Verify]).
+// The one rule: no result travels, and a Read that touches anything unproven is void [I17].
+//
+// [Freshness] decides whether a proven state is recent enough, and a [Lineage] derives the
+// keys that certified it from the genesis.
+//
+// Sources: docs/internals/protocol/proofs.md.
+package proof

@@ -1,0 +1,2 @@
+// Package live tests verified reads, receipts and serializable reads on running nodes.
+package live
