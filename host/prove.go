@@ -97,7 +97,10 @@ func (h *Host) sendProof(client auth.PublicKey, nonce uint64, answer *control.Pr
 // a job. Any other machine reads the checkpoint here, while no job is using it.
 func (h *Host) serveProofs() {
 	_, concurrent := h.o.Machine.(machine.ProofGuard)
-	for concurrent || len(h.jobs.pending) == 0 {
+	for h.proofs.waiting > 0 && (concurrent || len(h.jobs.pending) == 0) {
+		if c := h.checkpoints.at(uint64(h.checkpoints.stable)); c != nil && c.root.IsZero() {
+			return // the others have hashed it first
+		}
 		r, ok := h.proofs.pop(h.now)
 		if !ok {
 			return

@@ -123,6 +123,7 @@ func (c *cluster) stop(id int) {
 
 // isolate stops all nodes, and restarts one.
 func (c *cluster) isolate(survivor int) {
+	c.stop(survivor)
 	for id := range c.nodes {
 		c.stop(id)
 	}
