@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,17 +39,19 @@ type proofRound struct {
 	failed    []int // seats without an acceptable proof
 
 	temporary bool    // another round may succeed
+	early     bool    // a newer checkpoint is worth waiting for
 	stale     bool    // a proof was too old
 	refusal   kv.Code // of the store, according to one replica
 }
 
 // proofAnswer is one replica's verified answer, which may still be too old.
 type proofAnswer struct {
-	seat int
-	size int
-	page proof.Page
-	read proof.Read
-	err  error
+	seat   int
+	size   int
+	newest uint64
+	page   proof.Page
+	read   proof.Read
+	err    error
 }
 
 // isolated reports whether some members can be asked, but fewer than a quorum.
@@ -82,6 +85,9 @@ func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
 		select {
 		case a := <-answers:
 			r.pending = slices.DeleteFunc(r.pending, func(seat int) bool { return seat == a.seat })
+			if r.early = r.awaits(&a); r.early {
+				return proof.Read{}, false
+			}
 			if err := r.judge(ctx, &a); err != nil {
 				r.failed = append(r.failed, a.seat)
 				r.skip(a.seat, err)
@@ -117,7 +123,7 @@ func (r *proofRound) fetch(ctx context.Context, a *proofAnswer, known signers) e
 		}
 		return answer.Status
 	}
-	if a.size = len(answer.Body); codec.Decode(answer.Body, p) != nil {
+	if a.size, a.newest = len(answer.Body), answer.Newest; codec.Decode(answer.Body, p) != nil {
 		return fmt.Errorf("%w: it is malformed", errInvalidProof)
 	}
 	if p.Certificate.Epoch > cfg.Epoch {
@@ -143,6 +149,15 @@ func (c *Client) catchUp(ctx context.Context, from *peer, cfg *pbft.Config) *pbf
 		c.publish()
 	}
 	return c.table.Group(cfg.Group).Config
+}
+
+// awaits reports whether VerifyOptions.AwaitCheckpoint puts off a valid answer.
+func (r *proofRound) awaits(a *proofAnswer) bool {
+	if a.err != nil || r.pages > 0 || r.isolated() || !time.Now().Before(r.awaitUntil) {
+		return false
+	}
+	r.awaited = cmp.Or(r.awaited, a.newest)
+	return a.read.Version < r.awaited
 }
 
 // judge returns why an answer is not acceptable.

@@ -30,6 +30,10 @@ type VerifyOptions struct {
 	// AllowLag accepts a checkpoint that lacks what the client saw in its last 10 to 20
 	// seconds with a quorum. It is still never older than an earlier proof.
 	AllowLag bool
+	// AwaitCheckpoint is how long to wait for a checkpoint of the writes that the replica
+	// has already executed. It is a convenience, not a guarantee, and is ignored while
+	// fewer than a quorum can be reached.
+	AwaitCheckpoint time.Duration
 	// ProofOnly fails instead of reading by quorum.
 	ProofOnly bool
 	// Receipt fills Verification.Receipt. The read waits for an acceptable proof.
@@ -132,6 +136,9 @@ type verifiedRead struct {
 	pages   int  // read so far
 	report  Verification
 	receipt receiptWriter
+
+	awaited    uint64 // the version that AwaitCheckpoint waits for; 0: not known yet
+	awaitUntil time.Time
 }
 
 func (c *Client) newVerifiedRead(m machine.Reader, o VerifyOptions) *verifiedRead {
@@ -217,6 +224,9 @@ func (r *verifiedRead) byProof(ctx context.Context, op []byte) (proof.Read, erro
 		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/2)
 		defer cancel()
 	}
+	if end, _ := ctx.Deadline(); r.pages == 0 {
+		r.awaitUntil = time.Now().Add(min(r.options.AwaitCheckpoint, time.Until(end)*3/4))
+	}
 	for pause, confirmed := tick, false; ; pause = min(2*pause, 25*tick) {
 		r.c.checkOwner(ctx, pause > tick)
 		q, err := r.query(op)
@@ -229,7 +239,7 @@ func (r *verifiedRead) byProof(ctx context.Context, op []byte) (proof.Read, erro
 		if read, ok := round.run(ctx); ok {
 			return read, nil
 		}
-		wait := round.temporary && (!r.mayFallBack() || round.isolated()) || r.c.current().cfg != round.members.cfg
+		wait := round.early || round.temporary && (!r.mayFallBack() || round.isolated()) || r.c.current().cfg != round.members.cfg
 		if round.stale && r.options.Receipt {
 			if wait = true; !confirmed { // only a quorum can show that an idle keyspace is unchanged
 				_, err := r.byQuorum(ctx, op)

@@ -158,6 +158,7 @@ func (h *Host) startProof(r proofRequest, concurrent bool) {
 	m, v, stable := h.o.Machine.(machine.Reader), h.certified().version, h.checkpoints.certificate
 	x := directory.Certificate{Epoch: stable.Frames()[0].Epoch, Stable: stable.Encode()}
 	controlRows := new(tracked).scope(pbft.ClusterKeyspace, partMachine).prefix
+	newest := m.Version((&tracked{store: h.rows, protocol: h.Protocol()}).scope(r.Keyspace, partMachine))
 	var read *proof.Recording
 	var answer *control.Proof
 	record := func() { read = proof.Record(m, v, x, group.ServedAt(v.Get, controlRows), r.Query) }
@@ -170,6 +171,7 @@ func (h *Host) startProof(r proofRequest, concurrent bool) {
 			record()
 		}
 		answer = read.Prove()
+		answer.Newest = newest
 	}, func() {
 		h.proofs.running, h.proofs.debt = false, h.proofs.debt+read.Cost()
 		h.sendProof(r.Principal, r.nonce, answer)

@@ -48,7 +48,11 @@ func (v *verifiedFlags) check(f *pflag.FlagSet) error {
 // getVerified reads a range with proofs and prints it.
 func (a *app) getVerified(ctx context.Context, c *client.Client, op kv.Range, flags verifiedFlags, p *printer) error {
 	var whole wholeRange
-	v, err := c.PagesVerified(ctx, op, client.VerifyOptions{MaxAge: flags.maxAge, Receipt: flags.receipt != ""}, whole.add)
+	o := client.VerifyOptions{MaxAge: flags.maxAge, Receipt: flags.receipt != ""}
+	if o.MaxAge == 0 || o.Receipt { // a new client does not know what the previous command wrote
+		o.AwaitCheckpoint = 3 * time.Second
+	}
+	v, err := c.PagesVerified(ctx, op, o, whole.add)
 	if err == nil && flags.receipt != "" {
 		err = clusterdir.WriteFile(flags.receipt, v.Receipt, 0o600)
 	}

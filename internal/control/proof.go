@@ -83,6 +83,7 @@ func (s ProofStatus) Error() string {
 // Proof answers GetProof.
 type Proof struct {
 	Status ProofStatus
+	Newest uint64 // the keyspace's version at the replica, as an unproven hint
 	Body   []byte // a proof.Proof, or with ProofRefused the machine's refusal
 }
 
@@ -90,6 +91,7 @@ func (*Proof) Tag() uint8 { return 41 }
 
 func (m *Proof) Code(c *codec.Coder) {
 	codec.Enum(c, &m.Status, proofStatusEnd)
+	codec.Numbers(c, &m.Newest)
 	c.Bytes(&m.Body, MaxProof)
 }
 

@@ -129,6 +129,24 @@ func TestNearestReplicaIsPreferredUntilItFails(t *testing.T) {
 	c.expect(c.open(), "k", "second", client.VerifyOptions{MaxAge: time.Millisecond, Receipt: true})
 }
 
+func TestAwaitCheckpoint(t *testing.T) {
+	c := newCluster(t, 4, nil)
+	writer, reader := c.open(), c.open()
+	c.put(writer, "k", "first")
+	c.awaitProof(writer, "k", "first")
+	c.put(writer, "k", "second")
+	c.behave(func(_ int, p *control.Proof) bool { return p.Newest == 3 || replaceByBusy(p) }) // leaves out laggards
+	c.await("all links are up", func() bool {
+		return !slices.ContainsFunc(reader.Probe(c.ctx), func(p client.Probe) bool { return !p.Connected })
+	})
+	c.expect(reader, "k", "second", client.VerifyOptions{ProofOnly: true, AwaitCheckpoint: time.Minute})
+}
+
+func replaceByBusy(p *control.Proof) bool {
+	*p = control.Proof{Status: control.ProofBusy}
+	return true
+}
+
 // ask sends a query to one node, without the client's own checks.
 func (c *cluster) ask(app *client.Client, n route.Node, q control.Query) control.ProofStatus {
 	m, _ := client.ControlPlane{Client: app}.Ask(c.ctx, n, 0, &control.GetProof{Query: q})
