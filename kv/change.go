@@ -34,11 +34,15 @@ type Event struct {
 // previous one together exceed OpCeiling, their event may come alone and without Prev.
 type ChangesReply struct {
 	Events []Event
-	Next   Position // where to go on
+	Next   Position // where to go on; pass it back unchanged
 }
 
 // pageItems bounds the events or lease keys in an answer, each of which may take a lookup.
 const pageItems = 4096
+
+// continuesPrev marks the Sub of a Next within a revision that is read with PrevKV, from protocol
+// version 2 on. Clients of the first release clear PrevKV after 16 pages, without telling the caller.
+const continuesPrev = 1 << 31
 
 func (s *store) changesOf(op Changes, keys Interval) (Reply, Code) {
 	switch {
@@ -57,6 +61,8 @@ func (s *store) changesOf(op Changes, keys Interval) (Reply, Code) {
 	most := maxCount
 	if s.protocol >= 2 {
 		most = pageItems
+		op.PrevKV = op.PrevKV || op.From.Sub&continuesPrev != 0
+		op.From.Sub &^= continuesPrev
 	}
 	reply := ChangesReply{Next: Position{Revision: op.To + 1}}
 	from := max(op.From.Revision, 0)
@@ -89,6 +95,9 @@ func (s *store) changesOf(op Changes, keys Interval) (Reply, Code) {
 		reply.Events = append(reply.Events, e)
 		return true
 	})
+	if s.protocol >= 2 && op.PrevKV && reply.Next.Sub > 0 {
+		reply.Next.Sub |= continuesPrev
+	}
 	return reply, CodeOK
 }
 

@@ -176,3 +176,22 @@ func TestLargeDeletesTakeBoundedSteps(t *testing.T) {
 		}
 	}
 }
+
+// Clients of the first release stop asking for previous values part-way through a large revision.
+func TestPreviousValuesLastThroughARevision(t *testing.T) {
+	for protocol, want := range map[int]int{1: 1, 2: 3} {
+		v := &versioned{protocol: protocol}
+		for i := range 3 {
+			v.do(t, kv.Put{Key: numbered(i), Value: make([]byte, kv.MaxPayload/2)})
+		}
+		revision, previous := v.do(t, kv.DeleteRange{Interval: everything}).Revision, 0
+		for op := (kv.Changes{From: kv.Position{Revision: revision}, To: revision, PrevKV: true}); op.From.Revision == revision; {
+			reply := v.do(t, op).Reply.(kv.ChangesReply)
+			previous += len(slices.DeleteFunc(reply.Events, func(e kv.Event) bool { return e.Prev == nil }))
+			op.From, op.PrevKV = reply.Next, false
+		}
+		if previous != want {
+			t.Errorf("protocol %d: %d previous values, want %d", protocol, previous, want)
+		}
+	}
+}
