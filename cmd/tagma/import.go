@@ -24,7 +24,8 @@ func (a *app) importCmd() *cobra.Command {
 
 func (a *app) importEtcdCmd() *cobra.Command {
 	var from source
-	var follow, skipHistory bool
+	var follow bool
+	var flags importFlags
 	cmd := &cobra.Command{
 		Use:   "etcd (--endpoint HOST:PORT | --snapshot FILE)",
 		Short: "Import keys from etcd, and optionally follow it until you switch over",
@@ -33,7 +34,10 @@ snapshot is checked against Tagma's limits before anything is written.
 
 With --follow, later changes are copied until Ctrl-C. To switch over, stop etcd's
 writers, wait until both stores report the same revision, press Ctrl-C and start the
-gateway. Users and roles are not imported, because etcd stores passwords differently.`,
+gateway.
+
+Users, roles and whether authentication is enabled are imported once, at the start.
+Only --etcd-user keeps its password; the command lists the users who need a new one.`,
 		Example: `  tagma import etcd --endpoint 127.0.0.1:2379 --follow
   tagma import etcd --endpoint https://10.0.0.5:2379 --cacert ca.pem --cert me.pem --cert-key me.key
   tagma import etcd --snapshot backup.db --keyspace registry`,
@@ -50,9 +54,9 @@ gateway. Users and roles are not imported, because etcd stores passwords differe
 			}
 			return a.with(func(c *client.Client) error {
 				if from.snapshot != "" {
-					return a.restore(cmd.Context(), c, from.snapshot, skipHistory)
+					return a.restore(cmd.Context(), c, from.snapshot, flags)
 				}
-				return a.importLive(cmd.Context(), c, &from, follow, skipHistory)
+				return a.importLive(cmd.Context(), c, &from, follow, flags)
 			})
 		},
 	}
@@ -61,7 +65,8 @@ gateway. Users and roles are not imported, because etcd stores passwords differe
 	f.StringVar(&from.endpoint, "endpoint", "", "`address` or URL of a running etcd")
 	f.StringVar(&from.snapshot, "snapshot", "", "`file` written by etcdctl snapshot save")
 	f.BoolVar(&follow, "follow", false, "keep copying changes until Ctrl-C")
-	f.BoolVar(&skipHistory, "skip-history", false, skipHistoryUsage)
+	f.BoolVar(&flags.skipHistory, "skip-history", false, skipHistoryUsage)
+	f.BoolVar(&flags.skipAuth, "skip-auth", false, skipAuthUsage)
 	f.StringVar(&from.login, "etcd-user", "", "`name` of an etcd user with the root role; the password is read from standard input")
 	f.StringVar(&from.cacert, "cacert", "", "CA `file` for verifying etcd's certificate")
 	f.StringVar(&from.cert, "cert", "", "TLS client certificate `file`")
@@ -129,7 +134,7 @@ func (s *source) resolve(ctx context.Context, a *app) (*etcdmigrate.Source, erro
 }
 
 // importLive imports a snapshot of a running etcd and, with follow, its later changes.
-func (a *app) importLive(ctx context.Context, c *client.Client, from *source, follow, skipHistory bool) error {
+func (a *app) importLive(ctx context.Context, c *client.Client, from *source, follow bool, flags importFlags) error {
 	etcd, err := from.resolve(ctx, a)
 	if err != nil {
 		return err
@@ -150,7 +155,8 @@ func (a *app) importLive(ctx context.Context, c *client.Client, from *source, fo
 	}
 	im := etcdmigrate.NewImporter(c)
 	defer im.Close()
-	if err := a.fill(ctx, c, im, path, skipHistory); err != nil || !follow {
+	im.Auth.User, im.Auth.Password = etcd.User, etcd.Password
+	if err := a.fill(ctx, c, im, path, flags); err != nil || !follow {
 		return err
 	}
 	im.Progress = func() { fmt.Fprintf(a.err, "\rrevision %d", im.Revision()) }

@@ -36,11 +36,11 @@ func (a *app) snapshotCmd() *cobra.Command {
 
 func (a *app) restoreCmd() *cobra.Command {
 	var r recovery
-	var skipHistory bool
+	var flags importFlags
 	cmd := &cobra.Command{
 		Use:   "restore FILE|BACKUP",
 		Short: "Restore a snapshot into an empty keyspace, or a backup into a new cluster",
-		Long: `Given a file, restore its keys, history and leases, with their revisions, into an
+		Long: `Given a file, restore its keys, revisions, history, leases, users and roles into an
 empty keyspace. The file comes from tagma snapshot save or etcdctl snapshot save, or is
 member/snap/db of a stopped etcd. It is checked before anything is written.
 
@@ -58,11 +58,12 @@ old cluster's operator directory.
 				r.from, r.dir = args, a.dir
 				return a.restoreBackup(&r)
 			}
-			return a.with(func(c *client.Client) error { return a.restore(cmd.Context(), c, args[0], skipHistory) })
+			return a.with(func(c *client.Client) error { return a.restore(cmd.Context(), c, args[0], flags) })
 		},
 	}
 	a.clusterFlags(cmd, importTimeout)
-	cmd.Flags().BoolVar(&skipHistory, "skip-history", false, skipHistoryUsage+"; for a snapshot")
+	cmd.Flags().BoolVar(&flags.skipHistory, "skip-history", false, skipHistoryUsage+"; for a snapshot")
+	cmd.Flags().BoolVar(&flags.skipAuth, "skip-auth", false, skipAuthUsage+"; for a snapshot")
 	cmd.Flags().StringVar(&r.operator, "operator", "operator", "`directory` with the operator's key, for a backup")
 	cmd.Flags().StringArrayVar(&r.members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node, for a backup; repeat for each (default: the old addresses)")
 	r.approvalFlags(cmd)
@@ -70,14 +71,14 @@ old cluster's operator directory.
 }
 
 // restore imports a snapshot file.
-func (a *app) restore(ctx context.Context, c *client.Client, path string, skipHistory bool) error {
+func (a *app) restore(ctx context.Context, c *client.Client, path string, flags importFlags) error {
 	im := etcdmigrate.NewImporter(c)
 	defer im.Close()
-	return a.fill(ctx, c, im, path, skipHistory)
+	return a.fill(ctx, c, im, path, flags)
 }
 
 // fill runs an importer over a snapshot file, and prints its progress and result.
-func (a *app) fill(ctx context.Context, c *client.Client, im *etcdmigrate.Importer, path string, skipHistory bool) error {
+func (a *app) fill(ctx context.Context, c *client.Client, im *etcdmigrate.Importer, path string, flags importFlags) error {
 	s, err := etcdmigrate.OpenSnapshot(path)
 	if err != nil {
 		return err
@@ -87,16 +88,18 @@ func (a *app) fill(ctx context.Context, c *client.Client, im *etcdmigrate.Import
 	if a.format != "json" {
 		im.Progress = func() { bar.add(int64(im.Changes()), 0) }
 	}
-	err = im.Restore(ctx, s, skipHistory)
+	im.Auth.Skip = flags.skipAuth
+	err = im.Restore(ctx, s, flags.skipHistory)
 	bar.end()
+	if a.format != "json" {
+		noteImportedAuth(bar, im.AuthReport())
+	}
 	if err != nil {
 		return err
 	}
-	if s.AuthEnabled && a.format != "json" {
-		bar.note("warning: the source has authentication enabled, but users and roles are not imported; create them and run `tagma auth enable`")
-	}
 	return a.tell(&struct {
-		Header  *jsonHeader `json:"header"`
-		Changes int         `json:"changes"`
-	}{a.header(c, s.Revision), im.Changes()}, "%d changes up to revision %d restored in %.1f s", im.Changes(), s.Revision, time.Since(began).Seconds())
+		Header  *jsonHeader             `json:"header"`
+		Changes int                     `json:"changes"`
+		Auth    *etcdmigrate.AuthReport `json:"auth,omitempty"`
+	}{a.header(c, s.Revision), im.Changes(), im.AuthReport()}, "%d changes up to revision %d restored in %.1f s", im.Changes(), s.Revision, time.Since(began).Seconds())
 }

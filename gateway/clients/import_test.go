@@ -73,7 +73,7 @@ func TestImportLogsInAgain(t *testing.T) {
 	check(t, err)
 	defer there.Close()
 	dir := filepath.Join(t.TempDir(), "demo")
-	here := open(t, startTagmaIn(t, dir))
+	here := connectWith(t, clientv3.Config{Endpoints: []string{startTagmaIn(t, dir)}, Username: "root", Password: "root"})
 	run := exec.CommandContext(ctx, binary, "import", "etcd", "--dir", dir, "--endpoint", from, "--follow", "--etcd-user", "root")
 	run.Stdin = strings.NewReader("root\n")
 	check(t, run.Start())

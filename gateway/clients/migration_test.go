@@ -36,6 +36,7 @@ func TestMigration(t *testing.T) {
 		{"limits", (*migration).limits},
 		{"expired-leases", (*migration).expiredLeases},
 		{"exported-leases", (*migration).exportedLeases},
+		{"accounts", (*migration).accounts},
 		{"errors", (*migration).namedErrors},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -292,5 +293,5 @@ func (m *migration) namedErrors() {
 	m.runImport(1, "root role with --etcd-user")
 	m.cli.expect(m.T, "ann\n", 1, "root role with --etcd-user", m.importArgs("--etcd-user", "ann")...)
 	m.cli.expect(m.T, "wrong\n", 1, `rejected the user "root" or its password`, m.importArgs("--etcd-user", "root", "--follow")...)
-	m.cli.expect(m.T, "root\n", 0, "users and roles are not imported", m.importArgs("--etcd-user", "root")...)
+	m.cli.expect(m.T, "root\n", 0, `need a password: ["ann"]`, m.importArgs("--etcd-user", "root")...)
 }

@@ -90,6 +90,12 @@ func checkSnapshotImports(t *testing.T, etcd *clientv3.Client) {
 	check(t, os.WriteFile(file, data, 0o600))
 	c := open(t, startTagmaIn(t, tagma.dir))
 	tagma.expect(t, "", 0, "", "import", "etcd", "--snapshot", file)
+	source, err := etcd.AuthStatus(t.Context())
+	if check(t, err); source.Enabled {
+		_, err = c.Get(t.Context(), "k")
+		wantError(t, err, "user name is empty")
+		tagma.expect(t, "", 0, "", "auth", "disable", "--user", "root")
+	}
 	got, err := c.Get(t.Context(), "", clientv3.WithPrefix(), clientv3.WithRev(want.Header.Revision))
 	check(t, err)
 	if len(want.Kvs) == 0 || len(got.Kvs) != len(want.Kvs) {

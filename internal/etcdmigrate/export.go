@@ -73,7 +73,7 @@ func WriteSnapshot(ctx context.Context, c *client.Client, path string) (revision
 }
 
 func createBuckets(tx *bbolt.Tx) error {
-	for _, name := range []string{bucketKeys, bucketMeta, bucketLeases, "alarm", "cluster", "members", "members_removed", bucketAuth, "authUsers", "authRoles"} {
+	for _, name := range []string{bucketKeys, bucketMeta, bucketLeases, "alarm", "cluster", "members", "members_removed", bucketAuth, bucketUsers, bucketRoles} {
 		if _, err := tx.CreateBucket([]byte(name)); err != nil {
 			return err
 		}

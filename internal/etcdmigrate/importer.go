@@ -18,6 +18,9 @@ const batchBytes = 512 << 10
 type Importer struct {
 	// Progress, if set, is called after each write.
 	Progress func()
+	Auth     AuthOptions
+
+	authReport *AuthReport
 
 	target  *client.Client
 	planner *planner
@@ -66,6 +69,9 @@ func (im *Importer) Restore(ctx context.Context, s *Snapshot, skipHistory bool) 
 	}
 	if err != nil {
 		return fmt.Errorf("nothing was imported: %w", err)
+	}
+	if err := im.restoreAccess(ctx, s); err != nil {
+		return fmt.Errorf("no keys were imported: %w", err)
 	}
 	err = h.revisions(ctx, func(events []kv.Event) error { return im.add(ctx, events) })
 	if err == nil {

@@ -67,7 +67,7 @@ func OpenSnapshot(path string) (*Snapshot, error) {
 			if size < tx.Size() {
 				return errors.New("it is truncated")
 			}
-			if err := verifyBuckets(f, tx, bucketKeys, bucketMeta, bucketLeases, bucketAuth); err != nil {
+			if err := verifyBuckets(f, tx, bucketKeys, bucketMeta, bucketLeases, bucketAuth, bucketUsers, bucketRoles); err != nil {
 				return err
 			}
 			return s.readMetadata(tx)

@@ -1,0 +1,32 @@
+package main
+
+import "github.com/tagma-db/tagma/internal/etcdmigrate"
+
+const skipAuthUsage = "import no users or roles, and do not enable authentication"
+
+// importFlags are the parts of a snapshot that restore and import leave out.
+type importFlags struct{ skipHistory, skipAuth bool }
+
+// noteImportedAuth tells the operator who can use the imported keys, and what is left to do.
+func noteImportedAuth(bar *progress, r *etcdmigrate.AuthReport) {
+	switch {
+	case r == nil:
+		return
+	case !r.Imported && r.Enabled:
+		bar.note("warning: users and roles are not imported; the keyspace's own apply to the keys")
+		return
+	case !r.Imported:
+		bar.note("warning: users and roles are not imported, and authentication is disabled until `tagma auth enable`")
+		return
+	case r.Enabled:
+		bar.note("%d users and %d roles imported. Authentication is enabled, and this client key is logged in as root: pass --user root.", r.Users, r.Roles)
+	default:
+		bar.note("%d users and %d roles imported. Authentication is disabled, as in the source.", r.Users, r.Roles)
+	}
+	if len(r.NeedPassword) > 0 {
+		bar.note("These users need a password: %q. Run `tagma user passwd NAME --user root` in this keyspace for each. Change root's last, after the import, because that ends its login.", r.NeedPassword)
+	}
+	if len(r.NoPassword) > 0 {
+		bar.note("These users have no password and need a gateway with --client-cert-auth: %q.", r.NoPassword)
+	}
+}
