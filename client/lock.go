@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // Keep keeps a lease alive until ctx ends. It returns sooner, with an error, once the
@@ -35,6 +36,9 @@ func (c *Client) Keep(ctx context.Context, id int64) error {
 		}
 	}
 }
+
+// ErrLockLost is within the Error of a Lock whose key was deleted, usually because its lease expired.
+var ErrLockLost = errors.New("the lock key was deleted while waiting for the lock")
 
 // Held is a name that a lease holds.
 type Held struct {
@@ -94,7 +98,7 @@ func (c *Client) turn(ctx context.Context, all kv.Interval, mine int64, follow F
 		case err != nil:
 			return 0, err
 		case len(last.KVs) == 0 || last.KVs[0].Create != mine:
-			return 0, notDone("the lock key was deleted while waiting for the lock", "begin again")
+			return 0, &Error{Outcome: pbft.OutcomeNotDone, Cause: ErrLockLost.Error(), Next: "begin again", Err: ErrLockLost}
 		case len(last.KVs) == 1:
 			return now, nil
 		}

@@ -16,6 +16,7 @@ const defaultMaxMemory = 4 << 30
 type budget struct {
 	limit    int64
 	used     atomic.Int64
+	feeds    atomic.Int64  // that are running
 	exceeded chan struct{} // capacity 1; signalled when used passes limit
 }
 
@@ -44,6 +45,10 @@ func liveHeap() (bytes int64, cycle uint64) {
 }
 
 func (b *budget) overloaded() bool { return b.used.Load() > b.limit/2 }
+
+// feedShare is the bytes that one feed may cache, and also those that it may be fetching. All
+// feeds together thus take a quarter of the limit at most, and cause no overload by themselves.
+func (b *budget) feedShare() int { return int(min(b.limit/8/max(b.feeds.Load(), 1), math.MaxInt32)) }
 
 func (b *budget) add(bytes int64) {
 	if b.used.Add(bytes) > b.limit {

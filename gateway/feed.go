@@ -20,7 +20,9 @@ const feedBytes = 32 << 20
 
 // feed is what happens in the keyspace that a user may know, while somebody watches.
 type feed struct {
-	c *client.Client
+	c      *client.Client
+	budget *budget
+	memory reservation // size, as of the latest add
 
 	streams int // that read it; users.mu guards it
 	stop    context.CancelFunc
@@ -39,11 +41,18 @@ type feed struct {
 }
 
 // newFeed makes a feed that runs until stop.
-func newFeed(c *client.Client) *feed {
+func newFeed(c *client.Client, b *budget) *feed {
 	ctx, cancel := context.WithCancel(context.Background())
-	f := &feed{c: c, stop: cancel, news: make(chan struct{}), again: func() {}}
+	f := emptyFeed(b)
+	f.c, f.stop = c, cancel
 	go f.run(ctx)
 	return f
+}
+
+// emptyFeed takes a share of the budget until end.
+func emptyFeed(b *budget) *feed {
+	b.feeds.Add(1)
+	return &feed{budget: b, memory: reservation{parent: b}, news: make(chan struct{}), again: func() {}}
 }
 
 // run follows the keyspace. If it lost the thread, because what it wants is forgotten, it
@@ -84,15 +93,17 @@ var errNotShared = errors.New("the revision is too large for the feed")
 
 // fill adds what happens from a revision on, until that fails.
 func (f *feed) fill(ctx context.Context, from int64, prev bool) error {
-	size := 0
+	fetched := reservation{parent: f.budget}
+	defer fetched.release()
 	all := client.Selection{PrevKV: prev, Received: func(bytes int) error {
-		if size += bytes; size > maxSharedBytes {
+		if int(fetched.size())+bytes > min(maxSharedBytes, f.budget.feedShare()) {
 			return errNotShared
 		}
+		fetched.add(int64(bytes))
 		return nil
 	}}
 	return f.c.FollowOf(ctx, from, all, func(list []client.Revision, upTo int64) error {
-		size = 0
+		fetched.add(-fetched.size())
 		f.add(upTo, list, prev, false)
 		return nil
 	})
@@ -102,6 +113,8 @@ func (f *feed) end(why error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.over = why
+	f.memory.release()
+	f.budget.feeds.Add(-1)
 	close(f.news)
 }
 
@@ -127,15 +140,20 @@ func (f *feed) add(revision int64, list []client.Revision, prev, anew bool) {
 			f.size += sizeOf(r)
 		}
 	}
-	if f.size > feedBytes { // much at once: the rest is copied
+	share := f.budget.feedShare()
+	if most := min(feedBytes, share); f.size > most { // much at once: the rest is copied
 		drop := 0
-		for f.size > feedBytes*3/4 && drop < len(f.recent)-1 {
+		for f.size > most*3/4 && drop < len(f.recent)-1 {
 			f.size -= sizeOf(f.recent[drop])
 			drop++
 		}
 		f.first = f.recent[drop].Number
 		f.recent = append([]client.Revision(nil), f.recent[drop:]...)
 	}
+	if f.size > share {
+		f.recent, f.first, f.size = nil, revision+1, 0
+	}
+	f.memory.add(int64(f.size) - f.memory.size())
 	f.revision = max(f.revision, revision)
 	close(f.news)
 	f.news = make(chan struct{})

@@ -49,7 +49,7 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 		}
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/v3/", g.ports.budget.meterHTTP(calls, func(w http.ResponseWriter, r *http.Request) {
+	mux.Handle("/v3/", g.ports.budget.meterHTTP(withWebSocket(calls), func(w http.ResponseWriter, r *http.Request) {
 		_, form := runtime.MarshalerForRequest(calls, r)
 		runtime.HTTPError(r.Context(), calls, form, w, r, rpctypes.ErrGRPCRequestTooManyRequests)
 	}))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	election "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
@@ -38,17 +39,19 @@ func (g *Gateway) hold(ctx context.Context, name []byte, lease int64, value []by
 	if lease == 0 {
 		granted, err := (&leaseServer{g: g}).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: leaseOfLock})
 		if err != nil {
-			return nil, nil, err
+			return nil, nil, lockStatus(err)
 		}
 		lease = granted.ID
 	}
 	c, told := g.caller(ctx)
 	who, _ := g.users.of(ctx)
-	feed, release := g.users.feed(who, g.o.Client)
+	feed, release := g.users.feed(ctx, who)
 	defer release()
 	held, err := c.Lock(ctx, string(name), lease, value, feed.follow)
-	if err != nil {
-		return nil, nil, told(err)
+	if errors.Is(err, client.ErrLockLost) {
+		return nil, nil, errSessionExpired
+	} else if err != nil {
+		return nil, nil, lockStatus(told(err))
 	}
 	return &election.LeaderKey{Name: name, Key: held.Key, Rev: held.Created, Lease: lease}, g.at(held.Now), nil
 }
@@ -63,14 +66,26 @@ func (s *lockServer) Lock(ctx context.Context, r *lock.LockRequest) (*lock.LockR
 
 func (s *lockServer) Unlock(ctx context.Context, r *lock.UnlockRequest) (*lock.UnlockResponse, error) {
 	_, header, err := execute[kv.DeleteReply](ctx, s.g, kv.DeleteRange{Interval: interval(r.Key, nil)})
-	return answer(&lock.UnlockResponse{Header: header}, err)
+	return answer(&lock.UnlockResponse{Header: header}, lockStatus(err))
 }
 
 var (
 	errNoLeader  = status.Error(codes.Unknown, "election: no leader")
 	errNotLeader = status.Error(codes.Unknown, "election: not leader")
 	errNoKey     = status.Error(codes.Unknown, `"leader" field must be provided`)
+
+	errSessionExpired = status.Error(codes.Unknown, "mutex: session is expired")
 )
+
+// lockStatus gives a refusal the code Unknown, as etcd's Lock and Election services do.
+func lockStatus(err error) error {
+	switch s := status.Convert(err); s.Code() {
+	case codes.OK, codes.Canceled, codes.DeadlineExceeded, codes.Unavailable:
+		return err
+	default:
+		return status.Error(codes.Unknown, s.Message())
+	}
+}
 
 // lead does something with the key of who leads, if that is still the one.
 func (g *Gateway) lead(ctx context.Context, l *election.LeaderKey, op kv.Op) (bool, *pb.ResponseHeader, error) {
@@ -79,7 +94,7 @@ func (g *Gateway) lead(ctx context.Context, l *election.LeaderKey, op kv.Op) (bo
 	}
 	same := kv.Compare{Interval: interval(l.Key, nil), Target: kv.TargetCreate, Relation: kv.Equal, Number: l.Rev}
 	reply, header, err := execute[kv.TxnReply](ctx, g, kv.Txn{Compares: []kv.Compare{same}, Then: []kv.Op{op}})
-	return reply.Succeeded, header, err
+	return reply.Succeeded, header, lockStatus(err)
 }
 
 func (s *electionServer) Campaign(ctx context.Context, r *election.CampaignRequest) (*election.CampaignResponse, error) {
@@ -91,7 +106,7 @@ func (s *electionServer) Campaign(ctx context.Context, r *election.CampaignReque
 	if err == nil && len(now.KVs) == 1 && !bytes.Equal(now.KVs[0].Value, r.Value) { // the lease has led before
 		_, _, err = s.g.lead(ctx, l, kv.Put{Key: l.Key, Value: r.Value, Lease: l.Lease})
 	}
-	return answer(&election.CampaignResponse{Header: header, Leader: l}, err)
+	return answer(&election.CampaignResponse{Header: header, Leader: l}, lockStatus(err))
 }
 
 func (s *electionServer) Proclaim(ctx context.Context, r *election.ProclaimRequest) (*election.ProclaimResponse, error) {
@@ -114,7 +129,7 @@ func (s *electionServer) Leader(ctx context.Context, r *election.LeaderRequest) 
 	if err == nil && !ok {
 		err = errNoLeader
 	}
-	return answer(&election.LeaderResponse{Header: s.g.at(now), Kv: pairOf(&pair)}, told(err))
+	return answer(&election.LeaderResponse{Header: s.g.at(now), Kv: pairOf(&pair)}, lockStatus(told(err)))
 }
 
 // Observe tells who leads, and each thing that it proclaims, in order.
@@ -122,7 +137,7 @@ func (s *electionServer) Observe(r *election.LeaderRequest, stream grpc.ServerSt
 	ctx := stream.Context()
 	c, told := s.g.caller(ctx)
 	who, _ := s.g.users.of(ctx)
-	feed, release := s.g.users.feed(who, s.g.o.Client)
+	feed, release := s.g.users.feed(ctx, who)
 	defer release()
 	keys := kv.Prefix([]byte(string(r.Name) + "/"))
 	send := func(pair *kv.KV, revision int64) error {

@@ -140,11 +140,11 @@ var tokenText = base64.RawURLEncoding.Strict()
 
 // feed is what a user may know, shared by all streams of who logged in with one password
 // until each has released it.
-func (u *users) feed(who login, c *client.Client) (f *feed, release func()) {
+func (u *users) feed(ctx context.Context, who login) (f *feed, release func()) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if f = u.feeds[who]; f == nil || f.ended() != nil { // who was logged out may be back
-		f = newFeed(who.as(c))
+		f = newFeed(who.as(u.client), connectionOf(ctx).table.budget)
 		u.feeds[who] = f
 	}
 	f.streams++

@@ -318,7 +318,7 @@ func (x *v1) watch() error {
 	}
 	ctx := x.r.Context()
 	who, _ := x.g.users.of(ctx) // the cluster says if it is nobody
-	feed, release := x.g.users.feed(who, x.g.o.Client)
+	feed, release := x.g.users.feed(ctx, who)
 	defer release()
 	defer feed.pages.Add(-1)
 	if feed.pages.Add(1) > maxWatchers {

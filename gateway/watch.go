@@ -52,18 +52,19 @@ type watches struct {
 	all    map[int64]*watcher
 	seen   int64      // all watchers have their events up to this revision, except those behind
 	behind []*watcher // may include cancelled ones
+	shared sharedCheck
 	nextID int64
 	asked  bool // for progress, by the client
 }
 
 func (s *watchServer) Watch(stream grpc.BidiStreamingServer[pb.WatchRequest, pb.WatchResponse]) error {
 	who, _ := s.g.users.of(stream.Context()) // create says if it is nobody
-	feed, release := s.g.users.feed(who, s.g.o.Client)
+	feed, release := s.g.users.feed(stream.Context(), who)
 	defer release()
 	w := &watches{g: s.g, feed: feed, stream: stream, all: map[int64]*watcher{}}
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	return w.run(ctx, receive(ctx, cancel, stream.Recv))
+	return w.resumable(w.run(ctx, receive(ctx, cancel, stream.Recv)))
 }
 
 func (w *watches) run(ctx context.Context, requests <-chan *pb.WatchRequest) error {
@@ -127,13 +128,12 @@ func (w *watches) create(ctx context.Context, r *pb.WatchCreateRequest) error {
 		r.Key = []byte{0}
 	}
 	keys := interval(r.Key, r.RangeEnd)
-	rules, header, err := execute[kv.AccessReply](ctx, w.g, kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
+	header, err := w.authorize(ctx, keys)
 	if err != nil && status.Code(err) != codes.Unavailable {
 		return w.refuse(header, err.Error()) // the stream's other watchers go on
 	} else if err != nil {
 		return err
 	}
-	w.feed.renew(rules.Rules, header.Revision)
 	one := &watcher{id: r.WatchId, interval: keys, next: r.StartRevision, told: time.Now(), WatchCreateRequest: wishes(r)}
 	if one.next <= 0 {
 		one.next = header.Revision + 1

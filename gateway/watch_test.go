@@ -17,7 +17,8 @@ import (
 
 // fed is a feed that knows the revisions 2 to 4, in each of which the key k was put.
 func fed() *feed {
-	f := &feed{first: 2, revision: 4, news: make(chan struct{})}
+	f := emptyFeed(newBudget(0))
+	f.first, f.revision = 2, 4
 	for n := f.first; n <= f.revision; n++ {
 		f.recent = append(f.recent, client.Revision{Number: n, Events: []kv.Event{{KV: kv.KV{Key: []byte("k"), Mod: n}}}})
 	}

@@ -1,0 +1,94 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	shareChecksFrom = 64 // watchers on a stream
+	sharedCheckAge  = 100 * time.Millisecond
+	checksAfterDeny = 16 // individual checks before a shared one is tried again
+)
+
+// authorize checks that the user may watch some keys, and returns the current header.
+func (w *watches) authorize(ctx context.Context, keys kv.Interval) (header *pb.ResponseHeader, err error) {
+	answered, _ := w.g.quorum.lastKnown()
+	ask := func(keys kv.Interval) (err error) {
+		var rules kv.AccessReply
+		rules, header, err = execute[kv.AccessReply](ctx, w.g, kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
+		if err == nil {
+			w.feed.renew(rules.Rules, header.Revision)
+			w.shared.rewound = header.Revision < answered
+		}
+		return err
+	}
+	if len(w.all) < shareChecksFrom {
+		err = ask(keys)
+	} else if err = w.shared.check(keys, time.Now(), ask); header == nil {
+		header = w.g.at(max(answered, w.feed.known()))
+	}
+	return header, err
+}
+
+// sharedCheck lets one quorum read admit many watchers, by checking their common prefix.
+// Batching would not do: etcd's Go client awaits each creation before it sends the next.
+// Replicas still check the permission when they serve the events.
+type sharedCheck struct {
+	prefix []byte    // nil before the first check
+	until  time.Time // of the permission to read prefix
+	skip   int       // individual checks to make first
+
+	rewound bool // the keyspace was deleted, so the revision that the gateway remembers is too high
+}
+
+func (c *sharedCheck) check(keys kv.Interval, now time.Time, ask func(kv.Interval) error) error {
+	if c.skip > 0 || c.rewound || keys.Empty() || max(len(keys.Key), len(keys.End)) > kv.MaxKey {
+		c.skip = max(c.skip-1, 0)
+		return ask(keys)
+	}
+	if c.prefix == nil {
+		c.prefix = keys.Key
+	}
+	for !withinPrefix(keys, c.prefix) {
+		c.prefix, c.until = c.prefix[:len(c.prefix)-1], time.Time{}
+	}
+	if now.Before(c.until) {
+		return nil
+	}
+	scope := kv.Prefix(c.prefix)
+	if len(scope.Key) == 0 {
+		scope.Key = []byte{0} // a check without a key always passes
+	}
+	err := ask(scope)
+	if status.Code(err) == codes.PermissionDenied {
+		*c = sharedCheck{skip: checksAfterDeny}
+		return ask(keys)
+	} else if err == nil {
+		c.until = now.Add(sharedCheckAge)
+	}
+	return err
+}
+
+func withinPrefix(keys kv.Interval, prefix []byte) bool {
+	return bytes.HasPrefix(keys.Key, prefix) && (len(keys.End) == 0 || bytes.Equal(keys.End, kv.Prefix(prefix).End) ||
+		bytes.HasPrefix(keys.End, prefix) && !bytes.Equal(keys.End, []byte{0}) || len(prefix) == 0)
+}
+
+// resumable turns the loss of a stream's login into Unavailable. After that code etcd's clients
+// log in again and resume their watchers; after the usual ones they give up.
+func (w *watches) resumable(err error) error {
+	if len(w.all) > 0 && (errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken) || errors.Is(err, rpctypes.ErrGRPCUserEmpty)) {
+		return status.Error(codes.Unavailable, status.Convert(err).Message())
+	}
+	return err
+}
