@@ -34,6 +34,7 @@ type Update struct {
 	Rows        []Row // ascending by version, then key
 	More        bool  // this is not the last page
 	Certificate Certificate
+	Head        Proof // only if More: of the HeadRow, which bounds the download
 }
 
 // Code implements codec.Value.
@@ -41,7 +42,9 @@ func (u *Update) Code(c *codec.Coder) {
 	u.Closings.Code(c)
 	codec.List(c, &u.Rows, 1<<24, (*Row).Code)
 	c.Bools(&u.More)
-	u.Certificate.Code(c)
+	if u.Certificate.Code(c); u.More {
+		u.Head.Code(c)
+	}
 }
 
 // Copy is a verified copy of the whole directory. Its version never decreases.
@@ -55,6 +58,7 @@ type Copy struct {
 	rows     map[string]Row
 	recent   []Row // in the order of an Update; up to half are superseded
 	tree     Memory
+	owners   []ownedRange // ascending; may be outdated
 }
 
 // NewCopy returns version 0: what follows from the genesis and a known epoch of group 0.
@@ -166,7 +170,9 @@ func (c *Copy) Page(after Cursor) *Update {
 			u.Rows, size = append(u.Rows, r), size+r.size()
 		}
 	}
-	u.More = at < len(c.recent)
+	if u.More = at < len(c.recent); u.More {
+		u.Head = c.Prove(HeadRow)
+	}
 	return u
 }
 
@@ -198,6 +204,27 @@ func (d *Download) Cursor(c *Copy) Cursor {
 	return Cursor{c.Epoch.Config.Epoch, last.Version, last.Key}
 }
 
+// Generous estimates of a directory's size. Versions count because retired keys stay.
+const (
+	baseBytes       = 16 << 20
+	bytesPerNode    = 16 << 10
+	bytesPerVersion = 256
+)
+
+// plausible reports whether the directory that a page certifies can have a size. Rows are
+// verified only after the last page, so this limits what a liar can make a reader hold.
+func (c *Copy) plausible(size int, page *Update) bool {
+	if size <= baseBytes {
+		return true
+	}
+	stamp, err := page.Certificate.Stamp(c.Epoch.Config, c.verifier)
+	var h Head
+	if err != nil || page.Head.Row.Key != HeadRow || !page.Head.Verify(stamp.Root) || codec.Decode(page.Head.Row.Value, &h) != nil {
+		return false
+	}
+	return uint64(size) <= min(MaxBytes, baseBytes+uint64(h.NextNode)*bytesPerNode+stamp.Version*bytesPerVersion)
+}
+
 // Take adds a page, and applies the update after the last. Unless more is true,
 // the download is over.
 func (d *Download) Take(c *Copy, page *Update) (more bool, err error) {
@@ -207,7 +234,7 @@ func (d *Download) Take(c *Copy, page *Update) (more bool, err error) {
 		d.size += r.size()
 	}
 	switch {
-	case d.size > MaxBytes, page.More && d.size-before < pageBytes && c.Epoch.Config.Epoch == epoch:
+	case page.More && len(page.Rows) > 0 && !c.plausible(d.size, page), page.More && d.size-before < pageBytes && c.Epoch.Config.Epoch == epoch:
 		err = ErrUnproven
 	case page.More:
 		return true, nil

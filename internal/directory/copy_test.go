@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/codec"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/directory/directorytest"
 	"github.com/tagma-db/tagma/wire"
@@ -116,6 +117,38 @@ func TestProofs(t *testing.T) {
 		cut.Nodes[id%len(cut.Nodes)] = nil
 		if forged.Verify(root) || renamed.Verify(root) || present && (denied.Verify(root) || cut.Verify(root)) {
 			t.Fatalf("node %d: a false proof holds", id)
+		}
+	}
+}
+
+func TestEndlessDownloadEndsNearTheCertifiedSize(t *testing.T) {
+	f := newFixture(t)
+	f.addNodes(2000)
+	var page directory.Update
+	f.must(codec.Decode(codec.Encode(f.source.Page(directory.Cursor{})), &page))
+	page.Rows = []directory.Row{{Value: make([]byte, 1<<20)}}
+	for _, want := range []int{47, 15} { // MiB with the true head, and with a forged one
+		c, d, held := f.newCopy(), directory.Download{}, -1
+		for more := true; more; held++ {
+			more, _ = d.Take(c, &page)
+		}
+		if held != want {
+			t.Errorf("the download held %d MiB, want %d", held, want)
+		}
+		page.Head.Row.Value = codec.Encode(&directory.Head{NextNode: directory.MaxNodes})
+	}
+}
+
+func TestOwnerIndexFollowsMoves(t *testing.T) {
+	f := newFixture(t)
+	f.must(f.Apply(directory.Plan{&directory.StartMove{Target: 1, Ranges: directory.Ranges{{Lo: directory.Space / 4, Hi: directory.Space / 2}}}}))
+	for _, phase := range []directory.Phase{directory.Receiving, directory.Open} {
+		f.report(1, func(s *directory.Status) { s.Move, s.Phase = 1, phase })
+		f.publish()
+		for i := range 100 {
+			if name := fmt.Append(nil, i); f.source.Owner(name) != f.source.Snapshot.Owner(name) {
+				t.Fatalf("%v: the index has the wrong owner of %s", phase, name)
+			}
 		}
 	}
 }

@@ -184,7 +184,7 @@ func (d *Directory) retire(key auth.PublicKey) {
 // putNode also keeps the census, and removes a leaving node that has no seat left.
 func (d *Directory) putNode(n *Node) {
 	if n.State == Leaving && len(n.Groups) == 0 {
-		n.State = Removed
+		n.State, n.KeySince = Removed, d.now
 		d.retire(n.Key)
 	}
 	d.editHead(func(h *Head) {

@@ -13,6 +13,7 @@ const (
 // Accepts reports whether an opinion would change a node at an agreed time. An
 // eviction waits while it could not be repaired, while too many others are under
 // way, and while so many nodes are down that the network is the likelier cause.
+// Evictions stall in a group without a quorum, so they delay the next by at most EvictAfter.
 func (h *Head) Accepts(n *Node, opinion Health, s *Settings, now int64) bool {
 	c, down := h.Census, n.DownSince != 0
 	switch {
@@ -20,8 +21,9 @@ func (h *Head) Accepts(n *Node, opinion Health, s *Settings, now int64) bool {
 		return false
 	case opinion == Evict:
 		replaceable := c.Active > h.GroupSize && (c.Eligible > h.GroupSize || !n.Eligible)
+		room := c.Evicting < max(1, c.Active/100) || now-h.EvictedAt >= s.EvictAfter
 		return down && n.State == Active && now-n.DownSince >= s.EvictAfter &&
-			replaceable && c.Evicting < max(1, c.Active/100) && 3*c.Down <= c.Active
+			replaceable && room && 3*c.Down <= c.Active
 	}
 	return opinion == Up && down || opinion == Down && !down
 }
@@ -37,6 +39,7 @@ func (d *Directory) SetHealth(id int, opinion Health) {
 		n.DownSince = d.now
 	case Evict:
 		n.State = Evicted
+		d.editHead(func(h *Head) { h.EvictedAt = d.now })
 	case Up:
 		if n.DownSince = 0; n.State == Evicted {
 			n.State = Active

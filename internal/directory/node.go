@@ -29,6 +29,7 @@ type Head struct {
 	Moves     uint64 // started so far
 	Plans     uint64 // applied so far
 	HoldUntil int64  // agreed time before which no move starts, for a backup
+	EvictedAt int64  // agreed time of the last eviction
 
 	Census Census
 }
@@ -64,7 +65,7 @@ func (h *Head) Code(c *codec.Coder) {
 	c.Bools(&h.Renewal)
 	codec.Hash(&h.LastCommand, c)
 	codec.Numbers(c, &h.NextGroup, &h.Moves, &h.Plans)
-	codec.Numbers(c, &h.HoldUntil)
+	codec.Numbers(c, &h.EvictedAt, &h.HoldUntil)
 }
 
 // IsOperator reports whether a key may sign proposals.
@@ -121,7 +122,7 @@ type Node struct {
 	State     NodeState
 	DownSince int64            // agreed time; 0: it answers probes
 	Verdicts  uint64           // opinions on its health that have taken effect
-	KeySince  int64            // agreed time; 0: since the genesis
+	KeySince  int64            // agreed time of its last change of key, or of its removal; 0: the genesis
 	Renewals  int64            // agreed time at which its rate limit on key rotation has refilled
 	Former    []auth.PublicKey // its last keys, oldest first; they may still connect
 	Groups    []uint64         // in which it has or will get a seat, ascending

@@ -52,7 +52,7 @@ func TestEvictionWaits(t *testing.T) {
 		{Active: 199, Eligible: 5, Down: 1, Evicting: 1}: false,
 		{Active: 200, Eligible: 5, Down: 1, Evicting: 1}: true,
 	} {
-		h := directory.Head{GroupSize: 4, Census: census}
+		h := directory.Head{GroupSize: 4, Census: census, EvictedAt: now + 1}
 		if h.Accepts(n, directory.Evict, &settings, due) != want || h.Accepts(n, directory.Evict, &settings, due-1) {
 			t.Errorf("%+v: want eviction %v, and never early", census, want)
 		}
@@ -66,6 +66,20 @@ func TestAudience(t *testing.T) {
 	for self, want := range map[int][]int{0: {1, 2, 3, 4}, 99: {0, 1, 2, 3, 4}} {
 		if got := f.source.Audience(self); !slices.Equal(got, want) {
 			t.Errorf("node %d tells %v, want %v", self, got, want)
+		}
+	}
+}
+
+func TestStalledEvictionDelaysTheNextOnce(t *testing.T) {
+	f, delay := newFixture(t), directory.DefaultSettings().EvictAfter
+	f.SetHealth(4, directory.Down)
+	f.SetHealth(0, directory.Down)
+	f.advanceTo(now + delay)
+	f.SetHealth(4, directory.Evict) // group 1 never replaces it
+	for late, want := range []directory.NodeState{directory.Active, directory.Evicted} {
+		f.advanceTo(now + 2*delay - 1 + int64(late))
+		if f.SetHealth(0, directory.Evict); f.Node(0).State != want {
+			t.Errorf("node 0 is %v, want %v", f.Node(0).State, want)
 		}
 	}
 }
