@@ -29,49 +29,78 @@ var All = sync.OnceValue(func() (all []wire.Digest) {
 // makes some checkpoint boundaries fall due by time.
 const slotMillis = 400
 
-// compute orders the workload in a group of one and returns the last stable root.
-func compute(version int) (root wire.Digest) {
-	env := &environment{}
-	cfg := &pbft.Config{Members: []auth.PublicKey{env.Public()}, Params: pbft.Defaults()}
-	cfg.Params.Window, cfg.Params.Interval, cfg.Params.IntervalSize = 8, 16, 32<<10
-	var stable pbft.Seq
-	h, err := host.Open(host.Options{
-		Config: cfg, Protocol: version, Machine: kv.Machine{}, Store: storage.NewMemRows(), Sessions: host.DefaultSessions(),
-		Signer: env, Verifier: env, Log: env, Outbox: env, Allowed: func(auth.PublicKey) bool { return true },
+// compute returns the root after the workload, and from version 2 on after the commands too.
+func compute(version int) wire.Digest {
+	r := start(version)
+	defer r.host.Close()
+	for _, ops := range workload() {
+		r.order(keyspace, ops...)
+	}
+	if version > protocol.Oldest {
+		r.govern()
+	}
+	r.host.Begin(r.now+2*r.cfg.Params.Quiet, r.wall) // an idle group checkpoints its last slot
+	r.endRound()
+	if uint64(r.stable) < r.request.Number {
+		panic("fingerprint: the workload did not take a slot per request")
+	}
+	return r.root
+}
+
+var keyspace = []byte("fingerprint")
+
+// replica is a group of one, which is also its own client and operator.
+type replica struct {
+	environment
+	cfg     *pbft.Config
+	host    *host.Host
+	now     pbft.Ticks
+	wall    int64
+	request pbft.Request // the last
+	stable  pbft.Seq
+	root    wire.Digest // at stable
+}
+
+func start(version int) *replica {
+	r := &replica{now: 1, wall: 1_700_000_000_000}
+	r.cfg = &pbft.Config{Members: []auth.PublicKey{r.Public()}, Params: pbft.Defaults()}
+	r.cfg.Params.Window, r.cfg.Params.Interval, r.cfg.Params.IntervalSize = 8, 16, 32<<10
+	o := host.Options{
+		Config: r.cfg, Protocol: version, Machine: kv.Machine{}, Store: storage.NewMemRows(), Sessions: host.DefaultSessions(),
+		Signer: r, Verifier: r, Log: r, Outbox: r, Allowed: func(auth.PublicKey) bool { return true },
 		Event: func(e pbft.Event) {
 			if e.Kind == pbft.EventStable {
-				stable, root = e.Seq, e.Digest
+				r.stable, r.root = e.Seq, e.Digest
 			}
 		},
-	}, host.Recovery{Clean: true, Boot: 1, Next: 1, Records: func(func([]byte) error) error { return nil }})
+	}
+	if version > protocol.Oldest {
+		o.Founding = founding(r.Public())
+		o.First = o.Founding.FirstEpoch().Members
+	}
+	var err error
+	r.host, err = host.Open(o, host.Recovery{Clean: true, Boot: 1, Next: 1, Records: func(func([]byte) error) error { return nil }})
 	if err != nil {
 		panic("fingerprint: " + err.Error())
 	}
-	defer h.Close()
+	binary.BigEndian.PutUint64(r.request.Session[:], uint64(r.wall))
+	r.host.Begin(r.now, r.wall)
+	r.endRound()
+	return r
+}
 
-	now, wall := pbft.Ticks(1), int64(1_700_000_000_000)
-	endRound := func() {
-		for h.End(); h.NeedsSync(); h.End() {
-			h.Synced(env.records)
-		}
+func (r *replica) endRound() {
+	for r.host.End(); r.host.NeedsSync(); r.host.End() {
+		r.host.Synced(r.records)
 	}
-	h.Begin(now, wall)
-	endRound()
-	request := pbft.Request{Keyspace: []byte("fingerprint")}
-	binary.BigEndian.PutUint64(request.Session[:], uint64(wall))
-	for _, ops := range workload() {
-		now, wall = now+1, wall+slotMillis
-		request.Number++
-		h.Begin(now, wall)
-		h.Receive(host.Source{Replica: pbft.FromClient, Client: env.Public()}, pbft.NewRequest(cfg, env, request, ops).Frame())
-		endRound()
-	}
-	h.Begin(now+2*cfg.Params.Quiet, wall) // an idle group checkpoints its last slot
-	endRound()
-	if uint64(stable) != request.Number {
-		panic("fingerprint: the workload did not take one slot per request")
-	}
-	return root
+}
+
+func (r *replica) order(keyspace []byte, ops ...[]byte) {
+	r.now, r.wall = r.now+1, r.wall+slotMillis
+	r.request.Keyspace, r.request.Number = keyspace, r.request.Number+1
+	r.host.Begin(r.now, r.wall)
+	r.host.Receive(host.Source{Replica: pbft.FromClient, Client: r.Public()}, pbft.NewRequest(r.cfg, r, r.request, ops).Frame())
+	r.endRound()
 }
 
 // environment is the key, log and network of a replica that talks to nobody.

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/protocol"
 )
 
@@ -19,5 +20,17 @@ func TestFingerprintsAreRepeatableAndDistinct(t *testing.T) {
 		if got := compute(version); got != Of(version) || got == Of(version-1) {
 			t.Errorf("version %d: computed %v and %v; the previous version has %v", version, got, Of(version), Of(version-1))
 		}
+	}
+}
+
+func TestCommandsTakeEffect(t *testing.T) {
+	r := start(protocol.Newest)
+	defer r.host.Close()
+	for _, ops := range workload() {
+		r.order(keyspace, ops...)
+	}
+	r.govern()
+	if s := r.host.Plane().State().Status; s.Policy != 5 || s.Task != 1 || s.Phase != directory.Sealed {
+		t.Errorf("the group's status is %+v", s)
 	}
 }
