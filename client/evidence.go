@@ -32,7 +32,11 @@ func (x *Exhibit) Proven() bool { return x.Item != nil && x.Charge.Signed() }
 // for each item until a replica shows it or ctx ends. No replica can make up a
 // proven item, keep one back that another shows, or send more than it may hold.
 func (c *Client) Evidence(ctx context.Context, probes []Probe) []Exhibit {
-	return ControlPlane{c}.Evidence(ctx, c.Config(), probes)
+	cfg := c.Config()
+	if len(gather(probes)) > 0 {
+		cfg = ControlPlane{c}.History(ctx).Config
+	}
+	return ControlPlane{c}.Evidence(ctx, cfg, probes)
 }
 
 // Evidence is Client.Evidence with a configuration that may include more earlier epochs.

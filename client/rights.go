@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
 )
@@ -30,7 +31,7 @@ func denied(cause string, args ...any) *Error {
 // checkClientKey refuses the key of a node or an operator, which can never become a client's.
 func checkClientKey(dir string, known *directory.Copy, key auth.PublicKey) error {
 	if role := known.Key(key).Role; role == directory.NodeKey || role == directory.OperatorKey {
-		return Refuse("restore both files from the client directory that `tagma init` made", "%s: the key in %s is not a client key of this cluster", dir, KeyFile)
+		return Refuse("restore both files from the client directory that `tagma init` made, or use one from `tagma client add`: keys of operators and nodes cannot access data", "%s: the key in %s is not a client key of this cluster", dir, KeyFile)
 	}
 	return nil
 }
@@ -46,7 +47,7 @@ func (l *loop) forbidden(k *call) *Error {
 		return denied("key %.16s is not a client key of this cluster: it was revoked or never added", key)
 	case !x.May(l.c.keyspace, 0):
 		return denied("client %q may not use keyspace %q, only %q", x.Name, l.c.keyspace, strings.Join(x.Keyspaces, ", "))
-	case !k.read && k.watch == nil && !x.Has(directory.Write):
+	case !k.read && k.watch == nil && !x.Has(directory.Write) && !(kv.Machine{}).IsLogin(k.op):
 		return denied("client %q is read-only", x.Name)
 	}
 	return nil

@@ -2,11 +2,8 @@ package client
 
 import (
 	"context"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -18,20 +15,9 @@ import (
 
 // ErrTrustExpired is within the Error of a client that has not confirmed the cluster's
 // membership within Options.TrustAge.
-var ErrTrustExpired = errors.New("the client's knowledge of the cluster has expired")
+var ErrTrustExpired = errors.New("the knowledge of the cluster's membership has expired")
 
-const (
-	confirmedFile = "confirmed"
-	trustPoll     = time.Second // between checks of the wall clock, and failed confirmations
-)
-
-// confirmation says when a quorum of group 0 last answered. It is the content of confirmedFile.
-type confirmation struct {
-	Cluster string    `json:"cluster"`
-	Time    time.Time `json:"time"`
-	Epoch   uint64    `json:"epoch"`
-	Version uint64    `json:"version"` // of the directory
-}
+const trustPoll = time.Second // between checks of the wall clock, and failed confirmations
 
 // trust enforces Options.TrustAge. It uses the wall clock, which also runs while the computer sleeps.
 type trust struct {
@@ -47,7 +33,7 @@ func (t *trust) check() *Error {
 		return nil
 	}
 	return &Error{Outcome: pbft.OutcomeNotDone, Err: ErrTrustExpired,
-		Next:  "copy the files " + clusterdir.EpochsFile + " and " + confirmedFile + " from an up-to-date client directory that you trust, or connect once with a longer trust age",
+		Next:  "copy the files " + clusterdir.EpochsFile + " and " + clusterdir.ConfirmedFile + " from an up-to-date client directory that you trust, or connect once with a longer trust age",
 		Cause: fmt.Sprintf("%v: it was last confirmed %v ago, and the trust age is %v", ErrTrustExpired, t.elapsed().Round(time.Second), t.age)}
 }
 
@@ -58,16 +44,10 @@ func (r *router) loadTrust(age time.Duration) error {
 	} else if age == 0 {
 		return nil
 	}
-	since, _ := time.Parse(time.RFC3339, r.genesis.Created) // an unreadable time counts as long ago
-	if cfg := r.table.Group(0).Config; r.cache.dir != "" {
-		var c confirmation
-		raw, err := clusterdir.ReadBounded(filepath.Join(r.cache.dir, confirmedFile), 4<<10)
-		if err == nil && json.Unmarshal(raw, &c) == nil && c.Cluster == hex.EncodeToString(cfg.Cluster[:]) && c.Epoch <= cfg.Epoch && time.Until(c.Time) < time.Minute {
-			since, r.table.Floor = c.Time, c.Version
-		}
-	}
+	last := clusterdir.ReadConfirmation(r.cache.dir, r.genesis, r.table.Group(0).Config)
+	r.table.Floor = last.Version
 	r.trust.age, r.trust.tried = age, make(chan struct{})
-	r.trust.confirmed.Store(since.UnixMilli())
+	r.trust.confirmed.Store(last.Time.UnixMilli())
 	if err := r.trust.check(); err != nil {
 		return err
 	}
@@ -106,9 +86,8 @@ func (c *Client) confirm() {
 	c.table.Floor = max(c.table.Floor, result.Version)
 	c.routing.Unlock()
 	c.trust.confirmed.Store(began.UnixMilli())
-	cfg := root.Config()
-	if text, err := json.Marshal(confirmation{hex.EncodeToString(cfg.Cluster[:]), began.UTC(), cfg.Epoch, result.Version}); err == nil && c.cache.dir != "" {
-		_ = clusterdir.ReplaceFile(filepath.Join(c.cache.dir, confirmedFile), append(text, '\n'), 0o600) // the directory may be read-only
+	if c.cache.dir != "" {
+		_ = clusterdir.WriteConfirmation(c.cache.dir, root.Config(), began, result.Version) // the directory may be read-only
 	}
 }
 

@@ -126,6 +126,13 @@ func (p Plane) Changes() uint64 { return p.h.control.changes + p.h.cfg.Epoch }
 // Retired reports whether the replica knows that it is no longer a member.
 func (p Plane) Retired() bool { return p.h.replica == nil }
 
+// SetJournal changes Options.Journal and returns its previous value.
+func (p Plane) SetJournal(size int) (previous int) {
+	previous, p.h.o.Journal = p.h.o.Journal, size
+	p.h.rows.SetBufferBytes(size)
+	return previous
+}
+
 // Turn returns the replica's distance from the primary in seats. It must not be Retired.
 func (p Plane) Turn() int {
 	h, n := p.h, len(p.h.cfg.Members)

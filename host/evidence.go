@@ -65,6 +65,7 @@ func (h *Host) onProbe(key auth.PublicKey, p *pbft.Probe) bool {
 		p = &pbft.Probe{Nonce: p.Nonce}
 	}
 	r := h.report(p)
+	r.Shown = h.visibleEvidence(key, r.Shown)
 	if h.full && r.State == "" {
 		r.State = control.DiskFull
 	}

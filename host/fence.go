@@ -124,25 +124,41 @@ func (h *Host) isWitness(q *pbft.Request) bool {
 	return tag == control.TagWitness
 }
 
-// onlyReads reports whether the machine calls every operation of a request a read.
-// That follows from the operation alone, so it is asked about an empty keyspace.
+// onlyReads reports whether the machine calls every operation of a request a read or a
+// login. That follows from the operation alone, so it is asked about an empty keyspace.
 func onlyReads(m machine.Machine, call machine.Call, q *pbft.Request) bool {
 	reader, reads := m.(machine.Reader)
+	logins, _ := m.(machine.Authenticator)
+	var rows noRows
 	q.Each(func(op []byte) {
-		if call.Op = op; reads {
-			_, _, reads = reader.Read(noRows{}, call)
+		if call.Op = op; reads && (logins == nil || !logins.IsLogin(op)) {
+			_, _, reads = reader.Read(&rows, call)
 		}
 	})
-	return reads
+	return reads && !rows.wrote
 }
 
-// noRows is an empty keyspace that ignores writes.
-type noRows struct{}
+// noRows is an empty keyspace that only notes writes.
+type noRows struct{ wrote bool }
 
-func (noRows) Get([]byte) ([]byte, bool)                      { return nil, false }
-func (noRows) Set(_, _ []byte)                                {}
-func (noRows) Add(_, _ []byte)                                {}
-func (noRows) Delete([]byte)                                  {}
-func (noRows) First([]byte, int) (key, value []byte, ok bool) { return nil, nil, false }
-func (noRows) Scan(_, _ []byte, _ func(_, _ []byte) bool)     {}
-func (noRows) ScanBack(_, _ []byte, _ func(_, _ []byte) bool) {}
+func (r *noRows) Set(_, _ []byte)                              { r.wrote = true }
+func (r *noRows) Add(_, _ []byte)                              { r.wrote = true }
+func (r *noRows) Delete([]byte)                                { r.wrote = true }
+func (*noRows) Get([]byte) ([]byte, bool)                      { return nil, false }
+func (*noRows) First([]byte, int) (key, value []byte, ok bool) { return nil, nil, false }
+func (*noRows) Scan(_, _ []byte, _ func(_, _ []byte) bool)     {}
+func (*noRows) ScanBack(_, _ []byte, _ func(_, _ []byte) bool) {}
+
+// visibleEvidence removes the items that could show a key the data of keyspaces that it
+// may not read. Signed items hold digests, but the others are whatever a replica has sent.
+func (h *Host) visibleEvidence(key auth.PublicKey, items []*pbft.Evidence) []*pbft.Evidence {
+	if s := h.controlled(); s != nil {
+		x := s.Policy.Client(key)
+		if x != nil && len(x.Keyspaces) == 0 || slices.Contains(s.Policy.Operators, key) || slices.Contains(h.cfg.Members, key) {
+			return items
+		}
+	} else if h.o.Founding == nil || h.Protocol() == protocol.Oldest {
+		return items
+	}
+	return slices.DeleteFunc(items, func(e *pbft.Evidence) bool { return !e.Charge.Signed() })
+}

@@ -32,3 +32,11 @@ type AccessResetter interface {
 	// ResetAccess must be deterministic and do a bounded amount of work.
 	ResetAccess(rows Rows)
 }
+
+// Authenticator is a Machine whose clients log in. Read-only keys may do that too;
+// they send such an operation with Client.Read, which then has it ordered.
+type Authenticator interface {
+	Machine
+	// IsLogin reports whether an operation changes nothing but who is logged in.
+	IsLogin(op []byte) bool
+}

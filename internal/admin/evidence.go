@@ -5,15 +5,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/codec"
-	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
-	"github.com/tagma-db/tagma/internal/route"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -64,35 +61,11 @@ func (c *Conn) Evidence(ctx context.Context, g *directory.Group, probes []client
 	if !slices.ContainsFunc(probes, func(p client.Probe) bool { return p.Report != nil && len(p.Report.Held) > 0 }) {
 		return nil, r
 	}
-	if g.ID != 0 {
-		r.Epoch = c.history(ctx, g, r)
+	plane := client.ControlPlane{Client: c.Group(g.ID)}
+	if e := plane.History(ctx); e.Config.Epoch == r.Config.Epoch {
+		r.Epoch = e
 	}
-	return client.ControlPlane{Client: c.Group(g.ID)}.Evidence(ctx, r.Config, probes), r
-}
-
-// history follows a group's closings from its origin to the roster's epoch. It returns
-// that epoch as it is if no member supplies them.
-func (c *Conn) history(ctx context.Context, g *directory.Group, r Roster) *directory.Epoch {
-	var nodes []route.Node
-	for seat, member := range r.Members.Nodes {
-		nodes = append(nodes, route.Node{ID: r.Node(seat), Node: member})
-	}
-	found, first := r.Epoch, sync.Once{}
-	askAll(ctx, nodes, 1, func(ctx context.Context, n route.Node) bool {
-		e := g.Origin.Epoch(r.Config, g.ID)
-		for at := e.Config.Epoch; at < r.Config.Epoch; at = e.Config.Epoch {
-			answer, _ := c.Ask(ctx, n, g.ID, &control.GetCheckpoint{Epoch: at})
-			if x, ok := answer.(*control.Checkpoint); ok {
-				e = e.After(at, x.Closings.List[:min(uint64(len(x.Closings.List)), r.Config.Epoch-at)])
-			}
-			if e.Config.Epoch == at {
-				return false
-			}
-		}
-		first.Do(func() { found = e })
-		return true
-	})
-	return found
+	return plane.Evidence(ctx, r.Config, probes), r
 }
 
 const (

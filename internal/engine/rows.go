@@ -200,6 +200,14 @@ func (e *Engine) first(it *iterator, prefix []byte, rest int) bool {
 	return false
 }
 
+// SetBufferBytes changes Options.BufferBytes. What is held already drains as usual.
+func (e *Engine) SetBufferBytes(size int) {
+	e.o.BufferBytes = size
+	for _, c := range e.caches {
+		c.limit = size / 16
+	}
+}
+
 // cache returns the cache for a rest, or one that keeps nothing.
 func (e *Engine) cache(rest int) *rowCache {
 	for _, c := range e.caches {

@@ -107,7 +107,7 @@ func (n *Node) copyFromHost(p host.Plane) {
 // pollInterval says how often to ask for news in case a hint was lost; 0 if none is expected.
 func (n *Node) pollInterval() pbft.Ticks {
 	self := n.dir.NodeOf(n.key)
-	expected := self == nil || len(n.joiners) > 0
+	expected := self == nil || len(n.joiners) > 0 || self.State == directory.Leaving // nobody tells a removed node
 	for r := range n.Replicas {
 		g, s := n.dir.Group(r.Group), r.Host.Plane().State()
 		expected = expected || g == nil || r.Host.Plane().Retired() || g.Busy() || g.Resizing() ||
@@ -157,7 +157,7 @@ func (n *Node) onHello(from auth.PublicKey, nonce uint64, m *control.Hello) {
 		n.clock.soon()
 	}
 	f := &n.follower
-	if role := n.dir.Key(from).Role; m.Version <= n.dir.Version || role == directory.ClientKey || role == directory.OperatorKey {
+	if use := n.dir.Key(from); m.Version <= n.dir.Version || use.Role == directory.ClientKey || use.Role == directory.OperatorKey || n.removed(from) {
 		return
 	}
 	if at := slices.IndexFunc(f.ahead, func(h hint) bool { return h.key == from }); at >= 0 {
@@ -166,6 +166,17 @@ func (n *Node) onHello(from auth.PublicKey, nonce uint64, m *control.Hello) {
 		f.ahead = append(f.ahead, hint{from, m.Version})
 	}
 	n.clock.soon()
+}
+
+func (n *Node) removed(key auth.PublicKey) bool {
+	node := n.dir.NodeOf(key)
+	return node != nil && node.State == directory.Removed
+}
+
+// Learn verifies and adopts a directory that the driver has fetched, inside a round.
+func (n *Node) Learn(u *directory.Update) error {
+	n.clock.soon()
+	return n.dir.Apply(u)
 }
 
 func (n *Node) onDirectoryPage(from auth.PublicKey, nonce uint64, u *directory.Update) (worth bool) {

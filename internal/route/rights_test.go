@@ -187,3 +187,23 @@ func TestRevokedKey(t *testing.T) {
 	}
 	wantCount(t, owner, 2)
 }
+
+func TestReadOnlyKeyLogsIn(t *testing.T) {
+	t.Parallel()
+	const reader = 101
+	c, ctx := startCluster(t, oneGroup(client.NewestProtocol())), deadline(t)
+	owner := c.open(client.Options{})
+	secret, err := client.NewSecret(ctx, "password")
+	check(t, err)
+	for _, op := range []kv.Op{kv.Put{Key: counter.Key}, kv.Access{Do: kv.UserAdd, User: kv.Root, Secret: secret},
+		kv.Access{Do: kv.RoleAdd, Role: kv.Root}, kv.Access{Do: kv.UserGrant, User: kv.Root, Role: kv.Root}, kv.Access{Do: kv.AccessEnable}} {
+		_, err := owner.Execute(ctx, op)
+		check(t, err)
+	}
+	c.grant(reader, 0)
+	app := c.open(client.Options{Key: key(reader)})
+	_, err = app.Login(ctx, kv.Root, "password")
+	check(t, err)
+	wantCount(t, app.As(kv.Root), 1)
+	wantDenied(t, "a write as root", increment(ctx, app.As(kv.Root)))
+}

@@ -28,6 +28,9 @@ func (g *Group) Seat(key auth.PublicKey) int { return slices.Index(g.Config.Memb
 // RolledBack reports whether the group has replaced another with a possible loss of writes.
 func (g *Group) RolledBack(other uint64) bool { return other != 0 && g.row.LostFrom == other }
 
+// First returns the group's first epoch.
+func (g *Group) First() *directory.Epoch { return g.row.Origin.Epoch(g.Config, g.Config.Group) }
+
 // Node is a node that a client can ask for routes.
 type Node struct {
 	ID int

@@ -1,0 +1,54 @@
+package host
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/group"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// carelessReader leaves it to the host to notice that a read writes.
+type carelessReader struct{ kv.Machine }
+
+func (m carelessReader) Read(rows machine.Rows, call machine.Call) ([]byte, uint64, bool) {
+	return m.Execute(rows, call), 0, true
+}
+
+func TestOperationsOfReadOnlyKeys(t *testing.T) {
+	login, put := kv.Access{Do: kv.Login, User: "u"}, kv.Put{Key: []byte("k")}
+	for _, c := range []struct {
+		m    machine.Machine
+		op   kv.Op
+		want bool
+	}{
+		{kv.Machine{}, kv.As{User: "u", Op: kv.ShareLogin{}}, true},
+		{kv.Machine{}, kv.TokenLogin{}, true},
+		{kv.Machine{}, kv.Access{Do: kv.Logout, User: "u"}, true},
+		{kv.Machine{}, kv.Access{Do: kv.UserAdd, User: "u"}, false},
+		{kv.Machine{}, kv.As{User: "u", Op: put}, false},
+		{carelessReader{}, put, false},
+	} {
+		q := pbft.NewRequest(&pbft.Config{}, directorytest.Signer(1), pbft.Request{Keyspace: tenant, Number: 1}, [][]byte{c.op.Encode(), login.Encode()})
+		if got := onlyReads(c.m, machine.Call{Protocol: 2}, q); got != c.want {
+			t.Errorf("%T, %+v: allowed is %v", c.m, c.op, got)
+		}
+	}
+}
+
+func TestConfinedKeysSeeOnlySignedEvidence(t *testing.T) {
+	const free, confined, operator, member, retired = 1, 2, 3, 4, 5
+	h := &Host{cfg: &pbft.Config{Members: []auth.PublicKey{{member}}}}
+	h.control.state = &group.State{Policy: &directory.Policy{Operators: []auth.PublicKey{{operator}},
+		Clients: []directory.Client{{Key: auth.PublicKey{free}}, {Key: auth.PublicKey{confined}, Keyspaces: []string{"a"}}}}}
+	for key, want := range map[byte]int{free: 2, confined: 1, operator: 2, member: 2, retired: 1} {
+		got := h.visibleEvidence(auth.PublicKey{key}, []*pbft.Evidence{{Charge: pbft.ChargeEquivocation}, {Charge: pbft.ChargeJunk}})
+		if len(got) != want || !got[0].Charge.Signed() {
+			t.Errorf("key %d sees %v", key, got)
+		}
+	}
+}
