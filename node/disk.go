@@ -46,6 +46,7 @@ type disk struct {
 	cache  *storage.Cache // for all stores
 
 	lock     io.Closer
+	removing sync.WaitGroup // the deletion of dirRemoved
 	wal      *storage.Log
 	opened   atomic.Pointer[[]*store] // replaced as a whole
 	closeErr error                    // the first from closing a store
@@ -251,6 +252,7 @@ func (d *disk) close() (err error) {
 	for _, s := range d.stores() { // left open by a panic
 		d.closeStore(s, nil)
 	}
+	d.removing.Wait()
 	err = d.closeErr
 	if d.cache != nil {
 		d.cache.Close()

@@ -101,11 +101,14 @@ func (n *Node) inRound(do func()) {
 	}
 }
 
-// relink brings links, admission and signature tables in line with the groups and the directory.
+// relink brings links, admission, write buffers and signature tables in line with the groups and the directory.
 func (n *Node) relink() {
 	var members []*peer
 	var keys []auth.PublicKey
 	for _, r := range n.replicas {
+		if r.host != nil {
+			r.host.Plane().SetJournal(n.disk.memory.WriteBuffers(len(n.replicas)))
+		}
 		if r.members = nil; r.conf != nil {
 			for _, member := range r.conf.Nodes {
 				r.members = append(r.members, n.peer(member))

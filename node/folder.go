@@ -108,6 +108,9 @@ const ownFiles = "restore the directory's own files"
 func openFolder(dir string) (*folder, error) {
 	format, err := clusterdir.ReadFormat(dir)
 	if errors.Is(err, fs.ErrNotExist) {
+		if part, err := clusterdir.ReadPart(filepath.Join(dir, clusterdir.PartFile)); err == nil && part.Role == directory.NodeKey {
+			return nil, advice.Refuse("install it with `tagma adopt`", "%s has no genesis yet", dir)
+		}
 		return nil, advice.Refuse("make one with: tagma init --dir D --nodes N", "%s is not a node directory: it has no %s file", dir, fileFormat)
 	}
 	switch {

@@ -43,7 +43,7 @@ func preflight(o Options, f *folder, identity *transport.Identity) (*machineGuar
 		return nil, err
 	}
 	g := &machineGuard{check: check, answer: []byte(check.own.String())}
-	g.group = machineid.Group{Addresses: o.Addresses, Identity: identity}
+	g.group = machineid.Group{Addresses: f.addressesBySeat(o), Identity: identity}
 	g.group.Config, g.group.Members = f.directory.Epoch.Config, f.directory.Epoch.Members
 	if check.recorded != check.own {
 		ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
@@ -53,9 +53,24 @@ func preflight(o Options, f *folder, identity *transport.Identity) (*machineGuar
 	return g, nil
 }
 
+// addressesBySeat returns the overridden addresses of group 0's members.
+func (f *folder) addressesBySeat(o Options) map[int]string {
+	if f.directory.Version == 0 {
+		return o.Addresses
+	}
+	addresses := map[int]string{}
+	for seat, key := range f.directory.Epoch.Config.Members {
+		if node := f.directory.NodeOf(key); node != nil {
+			addresses[seat] = o.Addresses[node.ID]
+		}
+	}
+	return addresses
+}
+
 // admit replays the log against the signed roots, unless the machine is refused first.
 func (g *machineGuard) admit(o host.Options, rec host.Recovery) error {
 	c, newcomer := g.check, len(rec.Epochs) > 0
+	c.owner, c.certain = c.recorded, true // an empty group says nothing about the next
 	if err := c.inspect(o, rec); err != nil {
 		return err
 	}
@@ -125,22 +140,21 @@ func (g *machineGuard) openHost(d *disk, o host.Options, rec host.Recovery) (*ho
 	if err != nil {
 		return nil, err
 	}
-	g.record(d)
 	return host.Open(o, rec)
 }
 
 // admitEmpty checks a node that has no group yet against its record and its peers.
-func (g *machineGuard) admitEmpty(d *disk) error {
+func (g *machineGuard) admitEmpty() error {
 	if c := g.check; c.recorded != c.own {
 		if err := g.follow(cmp.Or(g.peers, c.recorded)); err != nil {
 			return err
 		}
 		g.undecided = g.peers.Kind == ""
 	}
-	g.record(d)
 	return nil
 }
 
+// record binds the directory to the machine, once all groups have admitted it.
 func (g *machineGuard) record(d *disk) {
 	if c := g.check; c.recorded != c.own {
 		if err := c.own.Write(c.dir); err != nil {

@@ -44,6 +44,9 @@ func Join(ctx context.Context, o Options) error {
 	}
 	f, err := openFolder(o.Dir)
 	if f != nil {
+		if err := checkTrust(o, f.confirmedAt()); err != nil {
+			return err
+		}
 		f.learn()
 	}
 	_, begun := os.Stat(filepath.Join(o.Dir, fileNextKey))

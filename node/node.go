@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -48,6 +49,9 @@ type Options struct {
 	Renew time.Duration
 	// Renewed, if set, is called by Run after each key rotation, while the node is stopped.
 	Renewed func()
+	// TrustAge limits how long the node relies on the membership that it last confirmed with
+	// a quorum of group 0; after that it fails with client.ErrTrustExpired. 0 means no limit.
+	TrustAge time.Duration
 	// Idle, if set, is called on its own goroutine once the node has had no work for
 	// a second. `tagma start` passes debug.FreeOSMemory.
 	Idle func()
@@ -80,6 +84,7 @@ type Node struct {
 
 	machine *machineGuard
 	saved   directoryFile
+	tasks   sync.WaitGroup // see spawn
 
 	core     *multihost.Node // nil until every joined group is restored
 	replicas []*replica      // one for each group with an open store
@@ -140,6 +145,10 @@ func Start(o Options) (*Node, error) {
 			return nil, advice.Refuse("name one of its nodes", "an address is given for node %d, and this cluster has %d nodes", id, len(f.directory.Nodes))
 		}
 	}
+	confirmed := f.confirmedAt()
+	if err := checkTrust(o, confirmed); err != nil {
+		return nil, err
+	}
 	n, err := newNode(o, f)
 	if err != nil {
 		return nil, err
@@ -151,6 +160,10 @@ func Start(o Options) (*Node, error) {
 	if o.Renew > 0 {
 		go n.renewer(f.renewalDue(o.Renew))
 	}
+	if o.TrustAge > 0 {
+		n.spawn(func(ctx context.Context) { n.keepTrust(ctx, confirmed) })
+	}
+	n.spawn(n.rediscover)
 	go n.machine.awaitPeers(n.closing, n.wake)
 	n.disk.start(n.closing, n.wake)
 	go n.run()
@@ -227,9 +240,11 @@ func (n *Node) recover() error {
 	rec.Epochs, rec.Member = f.chain(fresh), f.inFirstGroup()
 	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.rules.Operators, log: n.o.Log, required: f.requires}
 	if err = d.guard(func() (err error) { n.core, err = multihost.Open(o, rec); return err }); err == nil && len(n.replicas) == 0 {
-		err = n.machine.admitEmpty(d)
+		err = n.machine.admitEmpty()
 	}
-	if err != nil && !errors.Is(err, ErrWrongMachine) {
+	if err == nil {
+		n.machine.record(d)
+	} else if !errors.Is(err, ErrWrongMachine) {
 		return fmt.Errorf("%s: %w", n.o.Dir, err)
 	}
 	return err
@@ -266,6 +281,7 @@ func (n *Node) Wait() error {
 
 // close releases whatever open got.
 func (n *Node) close() error {
+	n.tasks.Wait()
 	n.monitor.close()
 	err := n.peers.close()
 	if n.core != nil {

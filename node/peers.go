@@ -22,6 +22,9 @@ import (
 // key is told how the membership changed. Each key has its own connections and queues.
 const formerKeys = 4
 
+// retiredKeyGrace is how long a node's retired keys may still connect, to learn of that.
+const retiredKeyGrace = 7 * 24 * time.Hour
+
 // linkIdle is the time without use after which a link to a node of other groups is closed.
 const linkIdle = 30 * time.Second
 
@@ -42,7 +45,7 @@ type peers struct {
 	mu       sync.Mutex
 	accepted map[transport.Key][]*transport.Link // oldest first; the server bounds them
 	known    map[int][]transport.Key             // by seat of group 0: at most formerKeys, oldest first
-	listed   map[transport.Key]bool              // by the directory
+	listed   map[transport.Key]bool              // by the directory; false overrides known
 
 	// The loop lock guards these.
 	sends     transport.Batch
@@ -53,6 +56,7 @@ type peers struct {
 
 	hello       atomic.Pointer[wire.Frame] // tells new connections the directory version; nil while there is none
 	reconnected atomic.Bool                // a peer has
+	mismatch    chan struct{}              // signals that a peer has become mismatched
 }
 
 // peer is one node of the cluster. Two nodes dial each other, but both send on the
@@ -68,11 +72,12 @@ type peer struct {
 	lower       bool            // its number is lower than this node's; the loop lock guards it
 	heard       *transport.Link // carried its last message; likewise
 	reconnected atomic.Bool     // frames to it may have been lost since the replica was last told
+	mismatched  atomic.Bool     // its address answers with another key, or refuses this node's
 	retired     atomic.Bool     // dialed is closed on purpose
 }
 
 func newPeers(o Options, f *folder, m *monitor, wake func()) (*peers, error) {
-	p := &peers{addresses: o.Addresses, inbox: transport.NewInbox(0), log: o.Log, monitor: m, wake: wake,
+	p := &peers{addresses: o.Addresses, inbox: transport.NewInbox(0), log: o.Log, monitor: m, wake: wake, mismatch: make(chan struct{}, 1),
 		nodes: map[transport.Key]*peer{}, accepted: map[transport.Key][]*transport.Link{}, known: map[int][]transport.Key{}}
 	p.update(nil, f.directory.Snapshot)
 	var err error
@@ -133,9 +138,12 @@ func (p *peers) update(list []*peer, dir *directory.Snapshot) {
 	}
 	p.transient = len(p.nodes) > len(members)
 	for _, node := range dir.Nodes {
-		listed[node.Key] = dir.Version > 0 || !slices.Contains(node.Groups, 0) // else admit decides
+		recent := time.Since(time.UnixMilli(node.KeySince)) < retiredKeyGrace
+		if dir.Version > 0 || !slices.Contains(node.Groups, 0) { // else admit decides
+			listed[node.Key] = recent || node.State != directory.Removed
+		}
 		for _, key := range node.Former {
-			listed[key] = true
+			listed[key] = recent || slices.ContainsFunc(node.Groups, func(id uint64) bool { return dir.Groups[id].Seats.Of(key) >= 0 })
 		}
 	}
 	for _, x := range dir.Policy.Clients {
@@ -187,7 +195,7 @@ func (p *peers) dial(x *peer, key transport.Key) {
 	x.dialed = transport.Dial(transport.DialOptions{
 		Address: address, Want: key, Identity: p.identity, Inbox: p.inbox,
 		Up: func(*transport.Link) {
-			if !connected {
+			if x.mismatched.Store(false); !connected {
 				connected = true
 				log.Info("peer connected")
 			}
@@ -199,6 +207,13 @@ func (p *peers) dial(x *peer, key transport.Key) {
 			}
 		},
 		Event: func(e transport.Event) {
+			if e.Kind == transport.RefusedKey || e.Kind == transport.Unwelcome {
+				x.mismatched.Store(true)
+				select {
+				case p.mismatch <- struct{}{}:
+				default:
+				}
+			}
 			if p.event(e); !connected && e.Kind != transport.DroppedFrames {
 				log.Warn("cannot connect to peer", "kind", e.Kind.String(), "error", e.Reason)
 			}
@@ -288,12 +303,16 @@ func (p *peers) admit(members []auth.PublicKey) {
 func (p *peers) allow(key transport.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	member := p.current()[key] != nil
+	if allowed, ok := p.listed[key]; ok || member {
+		return allowed || member
+	}
 	for _, keys := range p.known {
 		if slices.Contains(keys, key) {
 			return true
 		}
 	}
-	return p.listed[key] || p.current()[key] != nil
+	return false
 }
 
 func (p *peers) opened(l *transport.Link) {
@@ -301,8 +320,11 @@ func (p *peers) opened(l *transport.Link) {
 		l.Send(f.Raw())
 	}
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	p.accepted[l.Key()] = append(p.accepted[l.Key()], l)
+	p.mu.Unlock()
+	if !p.allow(l.Key()) { // revoked during the handshake, when update could not see the link
+		go l.Close()
+	}
 }
 
 func (p *peers) closed(l *transport.Link) {

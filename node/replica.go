@@ -20,7 +20,7 @@ type replica struct {
 	node   *Node
 	first  *pbft.Config // of the group's first epoch
 	store  *store
-	shares int // into which the memory budget was divided
+	shares int // into which the memory budget was divided when the store opened
 	worker *worker
 	log    *slog.Logger
 

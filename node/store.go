@@ -98,13 +98,19 @@ func (d *disk) removeStore(group uint64) error {
 	if group == 0 {
 		dir = filepath.Join(dir, dirRows)
 	}
+	d.removing.Wait()
 	if err := d.fsys.Rename(dir, trash); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err = cmp.Or(err, storage.SyncDir(d.fsys, filepath.Dir(dir))); err != nil {
 		return err
 	}
 	d.log.Info("deleting the replica of a group", "group", group)
-	return d.fsys.RemoveAll(trash)
+	d.removing.Go(func() { // a large store would stall the other groups
+		if err := d.fsys.RemoveAll(trash); err != nil {
+			d.log.Warn("cannot delete the replica", "group", group, "error", err)
+		}
+	})
+	return nil
 }
 
 // storedGroups returns the groups that may have a store, and finishes an interrupted removal.

@@ -74,6 +74,8 @@ func (o *clientFlags) command(c *change, paths []string) (_ directory.Command, e
 		return nil, usage("give one of them", "exactly one of a public part and --out is required")
 	case o.keyspaces != nil && (len(o.keyspaces) == 0 || slices.Contains(o.keyspaces, "")):
 		return nil, usage("name the keyspaces, or omit the flag to allow all", "--keyspaces has an empty name")
+	case slices.ContainsFunc(o.keyspaces, func(name string) bool { return name != strings.TrimSpace(name) }):
+		return nil, usage("separate the names with commas alone", "--keyspaces has a name that begins or ends with a space: %q", o.keyspaces)
 	case o.rights != nil:
 		if x.Rights, err = directory.ParseRights(o.rights); err != nil {
 			return nil, usage("see `tagma client add --help`", "%v", err)

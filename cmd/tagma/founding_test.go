@@ -58,6 +58,9 @@ func TestAdoptChecksTheGenesis(t *testing.T) {
 	if err := errors.Join(err, os.WriteFile("edited.json", edited, 0o600), os.RemoveAll("b/log")); err != nil {
 		t.Fatal(err)
 	}
+	expectExit(t, exitFailed, "tagma adopt", "start a")
+	expectExit(t, exitFailed, "tagma adopt", "start a --address 1000=127.0.0.1:1")
+	expectExit(t, exitUsage, "genesis file first", "adopt a genesis.json")
 	expectExit(t, exitFailed, "but its part says", "adopt edited.json a --join")
 	expectExit(t, exitFailed, "has the cluster ID", "adopt genesis.json a --cluster 00")
 	expectExit(t, exitFailed, "lacks the WAL", "adopt genesis.json b")
@@ -71,4 +74,11 @@ func TestAdoptChecksTheGenesis(t *testing.T) {
 	expectExit(t, exitDone, "", "keygen client app")
 	expectExit(t, exitDone, "", "adopt genesis.json app --join")
 	expectExit(t, exitDone, "ok: client", "config check app")
+}
+
+func TestKeyspaceListWithSpacesIsRefused(t *testing.T) {
+	o := clientFlags{out: "app", keyspaces: []string{"a", " b"}}
+	if _, err := o.command(nil, nil); err == nil || !strings.Contains(err.Error(), "with a space") {
+		t.Fatal(err)
+	}
 }

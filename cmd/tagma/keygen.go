@@ -146,6 +146,9 @@ func clusterID(g *client.Genesis) string {
 }
 
 func (a *app) adopt(genesis, dir, expected string, join bool) error {
+	if info, err := os.Stat(genesis); err == nil && info.IsDir() {
+		return usage("name the genesis file first, and then the directory from `tagma keygen`", "%s is a directory", genesis)
+	}
 	x, err := clusterdir.CheckAdoption(genesis, dir)
 	if err != nil {
 		return err

@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // startFlags are the flags of start.
@@ -69,6 +69,7 @@ machine: start that one with its own program.`,
 	cmd.Flags().StringVar(&s.budget, "memory", "", "memory budget, a `size` such as 512MiB or 4GiB; at most 3/4 of a cgroup limit is used (default 1GiB)")
 	cmd.Flags().StringVar(&s.options.Monitor, "monitor", "", "loopback `address` for metrics, health checks and pprof; empty for none")
 	cmd.Flags().DurationVar(&s.options.Renew, "renew", 0, "rotate the node's key and restart from the installed binary at this `interval`, e.g. 168h (0 disables)")
+	cmd.Flags().DurationVar(&s.options.TrustAge, "trust-age", 0, "stop if the membership was last confirmed longer ago than this, e.g. 720h (0 disables)")
 	return cmd
 }
 
@@ -128,7 +129,7 @@ func parseAddresses(given []string) (map[int]string, error) {
 		left, address, _ := strings.Cut(text, "=")
 		id, err := strconv.Atoi(left)
 		_, port, badAddress := net.SplitHostPort(address)
-		if err != nil || badAddress != nil || port == "" || id < 0 || id >= quorum.MaxN {
+		if err != nil || badAddress != nil || port == "" || id < 0 || id >= directory.MaxNodes {
 			return nil, usage("write ID=HOST:PORT, such as 2=gate.example.org:7402", "--address %q names no node and address", text)
 		}
 		addresses[id] = address
