@@ -65,7 +65,7 @@ func TestAdoptChecksTheGenesis(t *testing.T) {
 	expectExit(t, exitFailed, "has the cluster ID", "adopt genesis.json a --cluster 00")
 	expectExit(t, exitFailed, "lacks the WAL", "adopt genesis.json b")
 	expectExit(t, exitFailed, "does not list the key", "adopt genesis.json late")
-	expectExit(t, exitDone, "tagma node add", "adopt genesis.json late --join")
+	expectExit(t, exitDone, "have registered late", "adopt genesis.json late --join")
 	for range 2 {
 		expectExit(t, exitDone, `operator "acme"`, "adopt genesis.json a")
 	}
