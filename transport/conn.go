@@ -85,11 +85,12 @@ func (c *conn) carry(link *Link) {
 func (c *conn) read(link *Link) {
 	r := bufio.NewReaderSize(c.tls, readBuffer)
 	header := make([]byte, headerBytes)
-	large := false
+	large, prefer := false, c.feed.inbox.prefer
 	gather := func() bool { large = c.feed.gather(); return large }
 	for {
 		frame, err := readFrame(r, header, gather)
-		ok := err == nil && c.feed.put(Received{From: link, Frame: frame})
+		more := holdsFrame(r) && (prefer == nil || !prefer(link.key)) // votes are handled at once
+		ok := err == nil && c.feed.putInBurst(Received{From: link, Frame: frame}, more)
 		if large {
 			c.feed.gathered()
 			large = false
@@ -101,6 +102,16 @@ func (c *conn) read(link *Link) {
 			return
 		}
 	}
+}
+
+// holdsFrame reports whether the next frame can be read without waiting or failing.
+func holdsFrame(r *bufio.Reader) bool {
+	buffered, _ := r.Peek(r.Buffered()) // cannot fail
+	if len(buffered) <= headerBytes {
+		return false
+	}
+	length := binary.BigEndian.Uint32(buffered)
+	return length > 0 && length <= uint32(len(buffered)-headerBytes)
 }
 
 // write is the writer: it empties the queue whenever it is woken, and returns

@@ -227,6 +227,8 @@ type feed struct {
 	frames fifo[Received] // oldest first
 	waste  int            // 0 to wasteKept
 	ended  bool
+
+	unannounced bool // an arrival is still to be announced; only the reader uses it
 }
 
 func (f *feed) wasteful() bool { return f.waste > wasteLimit }
@@ -251,16 +253,30 @@ func (f *feed) begin(key Key) {
 
 // put appends a frame to the queue and blocks while there is no room. It returns
 // false, and drops the frame, once the feed has ended or the inbox is closed.
-func (f *feed) put(r Received) bool {
-	ok, first := f.append(r)
-	if first && f.inbox.arrive != nil {
-		f.inbox.arrive()
+func (f *feed) put(r Received) bool { return f.putInBurst(r, false) }
+
+// putInBurst is put. With more, the caller promises another frame at once, and the arrival
+// is announced only then, so that requests that came together are ordered together.
+func (f *feed) putInBurst(r Received, more bool) bool {
+	ok, first := f.append(r, !f.unannounced)
+	if !ok && f.unannounced { // nobody would make room
+		f.announce()
+		ok, first = f.append(r, true)
+	}
+	if f.unannounced = f.unannounced || first; f.unannounced && !more {
+		f.announce()
 	}
 	return ok
 }
 
+func (f *feed) announce() {
+	if f.unannounced = false; f.inbox.arrive != nil {
+		f.inbox.arrive()
+	}
+}
+
 // append is put; first tells that the queue was empty.
-func (f *feed) append(r Received) (ok, first bool) {
+func (f *feed) append(r Received, block bool) (ok, first bool) {
 	in, s, cost := f.inbox, f.source, frameCost(r.Frame)
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -268,6 +284,9 @@ func (f *feed) append(r Received) (ok, first bool) {
 		return (f.frames.n > 0 || s.cost > 0 && cost > chunkBytes+64) && s.cost+cost > in.bound || f.wasteful() && f.frames.n >= wasteLimit
 	}
 	for waits() && !f.ended && !in.closed { // T3
+		if !block {
+			return false, false
+		}
 		s.room.Wait()
 	}
 	if f.ended || in.closed {
