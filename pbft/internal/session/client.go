@@ -142,17 +142,25 @@ func (c *Client) Submit(token uint64, op []byte, deadline message.Ticks) {
 // Queued is the number of operations to be ordered that are in no request yet.
 func (c *Client) Queued() int { return len(c.queue) }
 
+// InFlight is the number of requests that wait for replies.
+func (c *Client) InFlight() int { return len(c.flight) }
+
+// Pending is the number of operations to be ordered that are queued or in flight.
+func (c *Client) Pending() int {
+	all := len(c.queue)
+	for _, f := range c.flight {
+		all += len(f.ops)
+	}
+	return all
+}
+
 // spreadOver is how many operations a request has at least before others are left
 // for the next: one huge request at a time would keep replicas idle, and others waiting.
 const spreadOver = 128
 
 // fill is how many operations the next request may have.
 func (c *Client) fill() int {
-	all := len(c.queue)
-	for _, f := range c.flight {
-		all += len(f.ops)
-	}
-	return min(max(spreadOver, all/c.p.InFlight), message.MaxOperations)
+	return min(max(spreadOver, c.Pending()/c.p.InFlight), message.MaxOperations)
 }
 
 // mayFly reports whether another request may be sent. Soon after the last one it would
@@ -482,7 +490,7 @@ func (c *Client) Follow(next *message.Config) {
 		f.retryAt, f.gap = c.now, c.p.Retry
 	}
 	for _, d := range c.reads {
-		d.answers, d.retryAt = make([]*readVote, n), c.now
+		d.answers, d.retryAt, d.question = make([]*readVote, n), c.now, nil
 	}
 	c.watch.said, c.watch.askAt = make([]uint64, n), c.now
 }

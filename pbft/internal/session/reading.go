@@ -27,6 +27,9 @@ type reading struct {
 	answers []*readVote // by replica, to this question
 	retryAt message.Ticks
 	urged   bool // the digest is decided, the result is asked for
+
+	question      *wire.Frame // nil if it was for other members
+	retransmitted bool
 }
 
 // readVote is one replica's answer to one read.
@@ -74,7 +77,7 @@ func (c *Client) startReads(out *ClientEffects) {
 			d.nonce, d.index, d.answers = q.Nonce, len(q.Ops), make([]*readVote, len(c.cfg.Members))
 			d.retryAt, d.urged = c.now+c.p.Retry, false
 			if d.again {
-				d.retryAt += 2 * c.p.Retry // the order would not be quicker
+				d.retryAt += 2*c.p.Retry + min(c.now-d.asked, 2*c.p.Retry) // the order would not be quicker
 			}
 			if d.asked = c.now; d.page {
 				d.retryAt += (pageRetries - 1) * (d.retryAt - c.now)
@@ -82,9 +85,13 @@ func (c *Client) startReads(out *ClientEffects) {
 			size += len(d.op)
 			q.Ops = append(q.Ops, d.op)
 		}
+		frame := q.Frame(c.cfg)
+		for _, d := range c.unread[:len(q.Ops)] {
+			d.question = frame
+		}
 		c.reads = append(c.reads, c.unread[:len(q.Ops)]...)
 		c.unread = slices.Delete(c.unread, 0, len(q.Ops))
-		out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: q.Frame(c.cfg)})
+		out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: frame})
 	}
 }
 
@@ -159,10 +166,33 @@ func (c *Client) clockReads(out *ClientEffects) {
 		switch {
 		case over(d):
 			c.endRead(d)
-		case c.now >= d.retryAt:
+		case c.now < d.retryAt:
+		case d.again || d.page || d.question == nil || d.answerCount() >= c.cfg.Size().Quorum():
 			c.askAgain(d)
+		case !d.retransmitted:
+			c.retransmitRead(d, out)
+		default:
+			c.orderRead(d)
 		}
 	}
+}
+
+func (d *reading) answerCount() (count int) {
+	for _, a := range d.answers {
+		if a != nil {
+			count++
+		}
+	}
+	return count
+}
+
+// retransmitRead keeps the nonce, so that answers still count that are only late because
+// the replicas are far away. All of them were computed after the read began.
+func (c *Client) retransmitRead(d *reading, out *ClientEffects) {
+	if n := len(out.Sends); n == 0 || out.Sends[n-1].Frame != d.question { // reads share a question
+		out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: d.question})
+	}
+	d.retransmitted, d.retryAt = true, c.now+3*c.p.Retry
 }
 
 // ReceiveRead takes an answer to reads that came over the link of replica from.
