@@ -71,6 +71,7 @@ type Client struct {
 type shared struct {
 	*router
 	keyspace []byte
+	isShard  bool        // of a table
 	path     *route.Path // guarded by routing
 	loop     *loop       // likewise; nil before the first call
 

@@ -29,6 +29,7 @@ type loop struct {
 	answers   []readAnswer     // likewise
 	news      []newsFrom       // likewise
 	batcher   batcher
+	shardTurn uint64                   // when sendShards last let it send
 	refusals  map[int]pbft.ReplyStatus // by replica: the last "busy" or "refused" since a result came
 	lookup    lookup
 	policy    *directory.Policy // against which calls was last checked
@@ -92,10 +93,13 @@ func (l *loop) round(now pbft.Ticks) bool {
 	l.take(now)
 	l.enforce()
 	steering := l.steer(now)
-	if l.linger = l.batcher.linger(time.Now(), l.core.Queued()); l.linger > 0 {
+	if l.c.isShard {
+		l.flushReads() // flushShards sends the writes
+	} else if l.linger = l.batcher.linger(time.Now(), l.core.Queued()); l.linger > 0 {
 		return true
+	} else {
+		l.flush(l.core)
 	}
-	l.flush(l.core)
 	if l.eff.Ended {
 		l.renew()
 	}

@@ -56,6 +56,8 @@ type router struct {
 	sends     transport.Batch
 	heard     bool // a replica has sent a message for this cluster
 
+	shardBatcher shardBatcher // guarded by routing
+
 	mu        sync.Mutex
 	closed    bool
 	keyspaces map[binding]*shared          // used within sessionIdle
@@ -78,7 +80,7 @@ func (r *router) bind(b binding) *shared {
 	defer r.mu.Unlock()
 	s := r.keyspaces[b]
 	if s == nil {
-		s = &shared{router: r, keyspace: []byte(b.keyspace), used: time.Now()}
+		s = &shared{router: r, keyspace: []byte(b.keyspace), isShard: b.shard, used: time.Now()}
 		if s.path = r.table.Path(s.keyspace); s.path.IsPinned() {
 			s.path = r.table.Pinned(b.group)
 		}
@@ -143,6 +145,9 @@ func (r *router) round() (wake bool, linger time.Duration) {
 		if wake = wake || l.busy; l.linger > 0 && (linger == 0 || l.linger < linger) {
 			linger = l.linger
 		}
+	}
+	if wait := r.flushShards(); wait > 0 && (linger == 0 || wait < linger) {
+		linger = wait
 	}
 	return wake, linger
 }

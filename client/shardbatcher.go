@@ -1,0 +1,93 @@
+package client
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+const (
+	maxShardLinger = 25 * time.Millisecond
+	fullShardBatch = 512 // operations, over all shards
+)
+
+// shardBatcher decides when the shards of tables send their queued writes.
+//
+// A caller that one shard answers returns to another. If each shard sent by itself, the
+// replicas would order a stream of tiny requests, nearly one slot for each. So all shards
+// wait until seven eighths of the recent callers are queued, and then send together.
+// The wait is limited in proportion to the callers, and a single caller never waits.
+type shardBatcher struct {
+	callers int       // the most writes that were pending at once since the last send
+	active  time.Time // when one was last pending
+	since   time.Time // when the oldest write was queued; zero: none is
+	turn    uint64    // counts the calls of sendShards
+}
+
+// linger returns how much longer to hold the queued writes; 0 means send now. pending
+// counts those and the writes in flight.
+func (b *shardBatcher) linger(now time.Time, queued, pending int) time.Duration {
+	if now.Sub(b.active) > maxShardLinger {
+		b.callers = 0
+	}
+	if b.callers = max(b.callers, pending); pending > 0 {
+		b.active = now
+	}
+	if queued == 0 {
+		b.since = time.Time{}
+		return 0
+	} else if b.since.IsZero() {
+		b.since = now
+	}
+	left := min(time.Duration(b.callers)*lingerPerCall, maxShardLinger) - now.Sub(b.since)
+	if queued < min(b.callers*7/8, fullShardBatch) && left > 0 {
+		return left
+	}
+	b.callers, b.since = pending, time.Time{}
+	return 0
+}
+
+// flushShards ends a round for the loops of shards, and returns how long they still linger.
+func (r *router) flushShards() time.Duration {
+	queued, pending := 0, 0
+	for _, l := range r.loops {
+		if l.c.isShard {
+			queued, pending = queued+l.core.Queued(), pending+l.core.Pending()
+		}
+	}
+	if linger := r.shardBatcher.linger(time.Now(), queued, pending); linger > 0 || queued == 0 {
+		return linger
+	}
+	r.sendShards()
+	return 0
+}
+
+// sendShards stays below the number of requests that a group holds for one key, because a
+// refused request is sent again only after a back-off. Shards take turns at that limit.
+func (r *router) sendShards() {
+	requests := map[uint64]int{} // in flight, by group
+	var waiting []*loop
+	for _, l := range r.loops {
+		if l.c.isShard {
+			if requests[l.m.cfg.Group] += l.core.InFlight(); l.core.Queued() > 0 {
+				waiting = append(waiting, l)
+			}
+		}
+	}
+	slices.SortFunc(waiting, func(a, b *loop) int { return cmp.Compare(a.shardTurn, b.shardTurn) })
+	r.shardBatcher.turn++
+	for _, l := range waiting {
+		if cfg, before := l.m.cfg, l.core.InFlight(); requests[cfg.Group] <= cfg.Params.ClientCount/2 {
+			l.flush(l.core)
+			requests[cfg.Group] += l.core.InFlight() - before
+			l.shardTurn = r.shardBatcher.turn
+		}
+	}
+}
+
+// flushReads is flush without the writes.
+func (l *loop) flushReads() {
+	l.eff.Reset()
+	l.core.FlushReads(&l.eff)
+	l.apply()
+}
