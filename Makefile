@@ -145,6 +145,16 @@ show-sync: build ## no acknowledgement before the sync (needs strace)
 show-full: build ## a small disk fills up and is freed again (needs root, for a tmpfs)
 	$(LIVE) show full
 
+.PHONY: show-table bench-table bench-zones
+show-table: ## a million records through a table on eight nodes, with moves and a liar (TABLE_RECORDS)
+	TABLE_RECORDS=$(or $(TABLE_RECORDS),1000000) $(GO) test -count=1 -v -run TestTableSurvives ./cmd/tagma
+
+bench-table: build ## table puts against keyspace puts, with 256 callers on four nodes
+	$(LIVE) show table --time $(or $(DURATION),30s)
+
+bench-zones: build ## latency across four zones, and five minutes without a view change (DURATION)
+	$(LIVE) show zones --time $(or $(DURATION),5m)
+
 show-steady: build ## ten minutes of saturating load without a view change
 	$(LIVE) show steady --time 10m
 

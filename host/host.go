@@ -137,6 +137,8 @@ type Host struct {
 		seq     uint64
 		session *session
 	}
+
+	minViewTimeout pbft.Ticks
 }
 
 // Recovery is what the driver read before it opens a Host.
@@ -199,7 +201,7 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 	h.now, h.wall = now, wall
 	h.readsLeft = maxReadCost
 	if s := h.controlled(); s != nil && h.replica != nil {
-		h.replica.SetViewTimeout(pbft.Ticks(s.Policy.Settings.ViewTimeout / 10))
+		h.replica.SetViewTimeout(max(pbft.Ticks(s.Policy.Settings.ViewTimeout/10), h.minViewTimeout))
 	}
 	h.step(pbft.Clock{Now: now, Wall: wall})
 	h.tellAll()

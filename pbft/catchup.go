@@ -40,6 +40,8 @@ type peer struct {
 	claims   []wire.Digest // at most MaxClaims
 	answered bool          // base and claims are set
 	full     bool          // its disk is full
+
+	upToDateBefore Ticks // see Replica.UpToDate
 }
 
 func (p *peer) claim(seq Seq) (wire.Digest, bool) {

@@ -70,6 +70,7 @@ const (
 	ReasonReplaced     = message.ReasonReplaced     // another member has this replica's place
 	ReasonSlow         = message.ReasonSlow         // the primary kept requests waiting for half of the time
 	ReasonAlone        = message.ReasonAlone        // a replica is in a higher view alone, and votes again only in a new one
+	ReasonZone         = message.ReasonZone         // the primary is outside the preferred zone
 )
 
 // Event is one thing that happened. Fields that do not apply are zero; Peer

@@ -109,6 +109,10 @@ func (r *Replica) Step(in Input, out *Effects) {
 		if r.isPrimary() && r.canVote() {
 			r.act(r.monitor.diskStalled(), ReasonDisk)
 		}
+	case Handover:
+		if r.Leads() {
+			r.abdicate(ReasonZone)
+		}
 	case Flush:
 		r.runDeferred()
 		r.propose()

@@ -47,6 +47,7 @@ func (r *Replica) onStatus(from int, s *Status) {
 	r.views.observe(from, s.View)
 	if !s.Ask {
 		r.monitor.statusAnswered(r.now, from)
+		r.noteUpToDate(from, s)
 		r.tryJoined()
 	}
 	if s.Ask && r.allowed(r.admission.status(r.now, from), from, KindStatus) {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -24,6 +25,7 @@ type proxy struct {
 	ctx         context.Context // ended by close
 	cancel      context.CancelFunc
 	there, back way
+	latency     atomic.Int64 // nanoseconds in each direction, for new connections
 
 	mu    sync.Mutex // also of there and back
 	conns map[net.Conn]bool
@@ -111,12 +113,15 @@ func (p *proxy) join(from net.Conn) {
 	if refused {
 		return
 	}
+	ctx, cancel := context.WithCancel(p.ctx)
+	defer cancel()
+	latency := time.Duration(p.latency.Load())
 	go func() {
-		p.back.carry(from, to)
+		p.back.carry(withLatency(ctx, from, latency), to)
 		from.Close()
 		to.Close()
 	}()
-	p.there.carry(to, from)
+	p.there.carry(withLatency(ctx, to, latency), from)
 	p.mu.Lock()
 	delete(p.conns, from)
 	delete(p.conns, to)

@@ -60,6 +60,8 @@ func showCmd() *cobra.Command {
 	add("primary", "Measure the outage after the primary is killed", s.primary, "rounds")
 	add("idle", "Measure what an idle cluster sends, writes and uses", s.on(s.idle), "file", "time")
 	add("steady", "Saturating load causes no view change", s.on(s.steady), "time")
+	add("table", "Compare puts into a table with puts into a keyspace", s.on(s.table), "time")
+	add("zones", "Measure latency across four zones; distance causes no view change", s.zones, "time")
 	add("sync", "No write is acknowledged before it is synced (needs strace)", s.on(showSync))
 	add("full", "A full disk refuses writes and recovers (needs root, for a tmpfs)", s.full)
 	return root
@@ -167,9 +169,9 @@ type benchmark struct {
 	Max  float64 `json:"max_ms"`
 }
 
-func (c *cluster) bench(ctx context.Context, callers int, d time.Duration) (b benchmark, err error) {
+func (c *cluster) bench(ctx context.Context, callers int, d time.Duration, flags ...string) (b benchmark, err error) {
 	// With slow disks the first put waits until view changes have raised the view timeout.
-	out, err := c.tagma(ctx, nil, "bench", "--timeout", "1m", "--callers", fmt.Sprint(callers), "--seconds", fmt.Sprint(int(d.Seconds())), "-w", "json")
+	out, err := c.tagma(ctx, nil, append([]string{"bench", "--timeout", "1m", "--callers", fmt.Sprint(callers), "--seconds", fmt.Sprint(int(d.Seconds())), "-w", "json"}, flags...)...)
 	if err == nil {
 		err = json.Unmarshal(out, &b)
 	}

@@ -76,6 +76,9 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 	r := n.Replica(p.Group)
 	switch m := p.Body.(type) {
 	case *control.Hello:
+		if !m.Probe && n.roundTrips.answered(from, p.Nonce, n.clock.now) {
+			n.clock.soon()
+		}
 		n.onHello(from, p.Nonce, m)
 	case *control.DirectoryPage:
 		return n.onDirectoryPage(from, p.Nonce, &m.Update)

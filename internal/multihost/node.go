@@ -39,13 +39,14 @@ type Node struct {
 	prober   prober
 	planning planning
 
-	forwarder forwarder
+	forwarder  forwarder
+	roundTrips roundTrips
 }
 
 // Open restores every group that the log says the node has joined.
 func Open(o Options, rec Recovery) (*Node, error) {
 	n := &Node{o: o, key: o.Signer.Public(), dir: o.Directory, cluster: o.Directory.Epoch.Config, boot: rec.Boot, synced: rec.Next - 1,
-		floors: map[uint64]uint64{}, unused: map[uint64]uint64{}, claims: claims{}}
+		floors: map[uint64]uint64{}, unused: map[uint64]uint64{}, claims: claims{}, roundTrips: roundTrips{}}
 	n.forwarder, n.o.Driver = forwarder{Driver: o.Driver, node: n}, &n.forwarder
 	for _, id := range rec.Stored {
 		n.unused[id] = 0
@@ -130,7 +131,7 @@ func (n *Node) End() {
 func (n *Node) controlDue() bool {
 	due := n.clock.now >= n.clock.alarm
 	for r := range n.Replicas {
-		due = due || r.seen != r.Host.Plane().Changes()
+		due = due || r.seen != r.Host.Plane().Changes() || r.leads != r.Host.Plane().Leads()
 	}
 	return due && !n.stopped
 }
@@ -139,7 +140,7 @@ func (n *Node) controlDue() bool {
 func (n *Node) runControl() {
 	n.clock.alarm = never
 	for r := range n.Replicas {
-		r.seen = r.Host.Plane().Changes()
+		r.seen, r.leads = r.Host.Plane().Changes(), r.Host.Plane().Leads()
 	}
 	if n.Err() != nil || !n.hasDirectory() {
 		return
@@ -149,6 +150,8 @@ func (n *Node) runControl() {
 	n.placeReplicas()
 	for r := range n.Replicas {
 		if s := r.Host.Plane().State(); s != nil && !r.Host.Plane().Retired() {
+			n.fitViewTimeout(r)
+			n.preferZone(r, s.Policy.Settings.PreferredZone)
 			n.report(r, s)
 			n.witness(r, s)
 		}
@@ -182,6 +185,9 @@ func (n *Node) Wake() (after pbft.Ticks, needed bool) {
 
 // LinkUp says that a link to another node was made or has drained.
 func (n *Node) LinkUp(key auth.PublicKey) {
+	if n.roundTrips.restart(key) {
+		n.clock.soon()
+	}
 	for r := range n.Replicas {
 		if seat := slices.Index(r.Config.Members, key); seat >= 0 && key != n.key {
 			r.Host.LinkUp(seat)

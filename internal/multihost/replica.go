@@ -29,10 +29,13 @@ type Replica struct {
 	signed    bool    // its fence, since the node started
 
 	seen    uint64 // Plane.Changes when the control plane last ran
+	leads   bool   // Plane.Leads, likewise
 	catchUp backoff
 	report  reporter
 	speaker speaker
 	pages   pageCache
+
+	handover handover
 }
 
 // outbox sends for one epoch of a group.

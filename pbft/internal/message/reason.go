@@ -36,6 +36,7 @@ const (
 	ReasonReplaced
 	ReasonSlow
 	ReasonAlone
+	ReasonZone
 	reasonEnd
 )
 
@@ -46,7 +47,7 @@ var reasonNames = [reasonEnd]string{"", "old view", "outside the window", "dupli
 	"invalid new-view", "checkpoint differs from the stable one",
 	"reply differs from f+1 others", "invalid signature", "amnesia", "more than f faults", "time too far from this clock",
 	"state not readable", "accusation not proven", "replaced by another member", "primary is slow",
-	"a replica is alone in a higher view"}
+	"a replica is alone in a higher view", "another zone is preferred"}
 
 // String is the reason in words.
 func (r Reason) String() string {

@@ -1,0 +1,15 @@
+package host
+
+import "github.com/tagma-db/tagma/pbft"
+
+// Leads reports whether the replica is the primary of an active view.
+func (p Plane) Leads() bool { return !p.Retired() && p.h.replica.Leads() }
+
+// UpToDate is [pbft.Replica.UpToDate]. The replica must not be Retired.
+func (p Plane) UpToDate(seat int, since pbft.Ticks) bool { return p.h.replica.UpToDate(seat, since) }
+
+// Handover makes a primary abdicate.
+func (p Plane) Handover() { p.h.step(pbft.Handover{}) }
+
+// SetMinViewTimeout sets a lower bound on the policy's view timeout, from the next round on.
+func (p Plane) SetMinViewTimeout(timeout pbft.Ticks) { p.h.minViewTimeout = timeout }

@@ -1,0 +1,62 @@
+package multihost
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/pbft"
+)
+
+const (
+	handoverInterval = 10 * 60 * second // between two abdications of a replica for the zone
+	handoverAnswer   = second           // for which the preferred members' statuses are awaited
+	handoverPoll     = 30 * second      // longest pause between questions
+)
+
+// handover decides when a primary outside the preferred zone abdicates. Primaries follow
+// each other by seat, so several may abdicate in a row. The interval bounds the harm of a
+// preferred member that claims to be up to date and then fails as the primary.
+type handover struct {
+	notBefore pbft.Ticks
+	asking    bool
+	askedAt   pbft.Ticks
+	poll      backoff
+}
+
+// step runs at such a primary. upToDate says whether a preferred member has been so since askedAt.
+func (h *handover) step(c *clock, upToDate bool) (ask, abdicate bool) {
+	if !c.reached(h.notBefore) || h.asking && !c.reached(h.askedAt+handoverAnswer) {
+		return false, false
+	}
+	if h.asking && upToDate {
+		*h = handover{notBefore: c.now + handoverInterval}
+		return false, true
+	}
+	if h.asking = h.poll.due(c, handoverPoll); h.asking {
+		h.askedAt = c.now
+		c.reached(h.askedAt + handoverAnswer)
+	}
+	return h.asking, false
+}
+
+// preferZone moves a group's primary towards a zone, if it has members there.
+func (n *Node) preferZone(r *Replica, zone string) {
+	var seats []int
+	for seat, member := range r.Members.Nodes {
+		if zone != "" && member.Zone == zone {
+			seats = append(seats, seat)
+		}
+	}
+	plane, h := r.Host.Plane(), &r.handover
+	if len(seats) == 0 || !plane.Leads() || slices.Contains(seats, r.source(n.key).Replica) {
+		*h = handover{notBefore: h.notBefore}
+		return
+	}
+	ask, abdicate := h.step(&n.clock, slices.ContainsFunc(seats, func(seat int) bool { return plane.UpToDate(seat, h.askedAt) }))
+	if abdicate {
+		plane.Handover()
+	} else if ask {
+		for _, seat := range seats {
+			r.Host.LinkUp(seat) // requests its status
+		}
+	}
+}
