@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -64,6 +65,10 @@ func (s *show) inZones(ctx context.Context, dir string, t topology) (figures str
 	if err := c.up(ctx); err != nil {
 		return "", err
 	}
+	// Wait for the first checkpoint, before which there are no proofs.
+	if _, err := c.tagma(ctx, nil, "get", "key", "--verified", "--receipt", filepath.Join(dir, "receipt"), "--timeout", "1m"); err != nil {
+		return "", err
+	}
 	for zone := range t.millis {
 		line, err := t.measure(ctx, c, zone, s.time/time.Duration(len(t.millis)))
 		if figures += line; err != nil {
@@ -88,10 +93,16 @@ func (t topology) measure(ctx context.Context, c *cluster, zone int, d time.Dura
 		return "", err
 	}
 	defer writer.Close()
+	reader, err := client.Open(o) // the writer would refuse proofs that lack its own last write
+	if err != nil {
+		return "", err
+	}
+	defer reader.Close()
 	key := []byte("key")
 	operations := []func() error{
 		func() error { _, _, err := writer.Put(ctx, kv.Put{Key: key, Value: make([]byte, 128)}); return err },
 		func() error { _, _, err := writer.Get(ctx, key); return err },
+		func() error { _, _, _, err := reader.GetVerified(ctx, key, client.VerifyOptions{}); return err },
 	}
 	times := make([][]time.Duration, len(operations))
 	for end := time.Now().Add(d); len(times[0]) < 3 || time.Now().Before(end); {
@@ -105,6 +116,6 @@ func (t topology) measure(ctx context.Context, c *cluster, zone int, d time.Dura
 		}
 	}
 	median := func(i int) float64 { slices.Sort(times[i]); return 1000 * times[i][len(times[i])/2].Seconds() }
-	return fmt.Sprintf("zones one_way_ms=%s client_zone=%c write_ms=%.1f five_delays_ms=%d quorum_read_ms=%.1f\n",
-		t.name, 'a'+zone, median(0), 5*slices.Max(t.millis[:]), median(1)), nil
+	return fmt.Sprintf("zones one_way_ms=%s client_zone=%c write_ms=%.1f five_delays_ms=%d quorum_read_ms=%.1f verified_read_ms=%.2f quorum_over_verified=%.0f\n",
+		t.name, 'a'+zone, median(0), 5*slices.Max(t.millis[:]), median(1), median(2), median(1)/median(2)), nil
 }

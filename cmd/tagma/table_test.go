@@ -60,6 +60,8 @@ func TestTables(t *testing.T) {
 	t.Parallel()
 	c := startTableCluster(t)
 	c.checkCommands()
+	c.expect("", "get a/1 --table t --verified --max-age 1ms", exitDone, "a/1 5")
+	c.expect("", "get a z --table t --verified", exitFailed, "spans several routes")
 	c.checkHTTP()
 	c.checkWatchAndDeletion()
 	c.checkAccess()
