@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
@@ -27,7 +28,11 @@ func TestRecoveryFollowsTheDirectory(t *testing.T) {
 	c.tagma("upgrade --yes")
 	c.tagma("node add --address " + testport.Address(t))
 	c.start("old/node-1")
-	c.tagma("group resize 2 --wait --force")
+	resize := sync.OnceFunc(func() { c.tagma("group resize 2 --wait --force") })
+	saved, err := node.BackupCluster(t.Context(), client.Options{Dir: c.path("old/operator"), Timeout: patience}, c.path("saturday"), func(node.BackupProgress) { resize() })
+	if c.check(err); len(saved.Members.Nodes) != 2 {
+		t.Error("a backup did not follow a change of members during its transfer")
+	}
 	c.tagma("client revoke client-1")
 	c.tagma("client add --out billing --keyspaces shop --read-only")
 	c.tagma("client add --out archiver --rights backup")
