@@ -209,8 +209,8 @@ func TestDemo(t *testing.T) {
 		t.Errorf("txn: %q", got)
 	}
 	c.ok(strings.Repeat("v", 1<<20), "put", "large")
-	if a := c.runWith(longTimeout, "\nget large\nget large\nget large\n", "txn", "-w", "json"); a.code != exitDone || !strings.Contains(a.errors, "read the rest") {
-		t.Errorf("what finds no room in the answer: code %d, %s", a.code, a.errors)
+	if a := c.runWith(longTimeout, "\nget large\nget large\nget large\n", "txn", "-w", "json"); a.code != exitDone || a.errors != "" || len(a.out) < 3<<20 {
+		t.Errorf("an answer larger than one reply: code %d, %d bytes, %s", a.code, len(a.out), a.errors)
 	}
 	text := lines(500)
 	c.ok(text, "load", "-", "--keyspace", "other")

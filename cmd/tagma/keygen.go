@@ -172,7 +172,7 @@ func (a *app) adopt(genesis, dir, expected string, join bool) error {
 		return err
 	}
 	if summary += "installed in " + dir; !x.Listed {
-		summary += "; the key works once the operators have registered " + r.Part
+		summary += fmt.Sprintf("; the key works once the operators have registered %s with `tagma %s add`", r.Part, r.Role)
 	}
 	return a.tell(r, "%s", summary)
 }
