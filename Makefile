@@ -169,6 +169,15 @@ check-chart: ## Helm chart and Compose file (needs helm, kubectl, kube-apiserver
 check-release: ## packages and go install of the last commit (needs goreleaser, dpkg, systemd)
 	$(DEPLOYCHECK) Release
 
+.PHONY: check-console console-screenshots
+BROWSERTEST := $(GO) test -C internal/console/browsertest -count=1
+check-console: ## the web console of a demo, in a headless browser (needs chromium)
+	$(BROWSERTEST)
+
+console-screenshots: ## every view of the console, into bin/screenshots (needs chromium)
+	mkdir -p bin/screenshots
+	SCREENSHOTS="$(CURDIR)/bin/screenshots" $(BROWSERTEST) -tags screenshots -run Screenshots
+
 demo: build ## a cluster of four replicas on this machine
 	bin/tagma demo
 

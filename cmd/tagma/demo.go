@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -38,6 +38,7 @@ type demoFile struct {
 	Client  string     `json:"client"`  // folder
 	Gateway string     `json:"gateway"` // address for etcd's clients
 	Nodes   []demoNode `json:"nodes"`   // by id
+	Console string     `json:"console"` // URL
 }
 
 type demoNode struct {
@@ -45,6 +46,7 @@ type demoNode struct {
 	Address string `json:"address"`
 	Monitor string `json:"monitor"` // /metrics /livez /readyz /debug/state /debug/pprof/
 	PID     int    `json:"pid"`
+	Dir     string `json:"dir"` // name in the demo's directory
 }
 
 func (a *app) demoCmd() *cobra.Command {
@@ -58,7 +60,8 @@ func (a *app) demoCmd() *cobra.Command {
 		Short: "Run a local demo cluster until Ctrl-C",
 		Long: `Demo creates a cluster in --dir, or reuses the one there, starts one process per
 node, and prints "ready" once the cluster serves requests. To see it tolerate a
-fault, stop a node with kill -9 or make one misbehave with --byzantine.`,
+fault, stop a node with kill -9, make one misbehave with --byzantine, or use the
+buttons of its web console.`,
 		Example: `  tagma demo
   tagma demo --byzantine 2=lie
   tagma demo --nodes 7 --dir ./seven --fresh
@@ -87,6 +90,10 @@ fault, stop a node with kill -9 or make one misbehave with --byzantine.`,
 			if err := d.parseByzantine(byzantine, count, n); err != nil {
 				return err
 			}
+			if d.console, err = listenConsole(cmd, "console"); err != nil {
+				return err
+			}
+			defer d.console.Close()
 			if d.genesis == nil || fresh {
 				if err := d.create(count, &founding); err != nil {
 					return err
@@ -96,6 +103,7 @@ fault, stop a node with kill -9 or make one misbehave with --byzantine.`,
 		},
 	}
 	founding.register(cmd)
+	consoleFlag(cmd, "console")
 	f := cmd.Flags()
 	f.StringVar(&dir, "dir", defaultDir, "`directory` of the cluster")
 	f.StringVar(&listen, "listen", defaultListen, "listen `address` of the etcd gateway; a free port is used if the default is busy")
@@ -111,10 +119,11 @@ type demo struct {
 	dir     string
 	genesis *client.Genesis
 	bad     map[int]string // by id: behaviour
-	nodes   []*child       // by id
+	nodes   []*child       // the latest processes
 	listen  string         // address of the gateway
 	anyPort bool           // or another
 	ports   portReservations
+	console net.Listener
 }
 
 // find reads the folder's cluster, if there is one; it must be a demo's, and
@@ -242,7 +251,6 @@ func (d *demo) parseByzantine(given []string, nodes int, n quorum.Size) error {
 func (d *demo) run(ctx context.Context) error {
 	collectLess() // the gateway runs here
 	d.warnSmall(foundingSize(d.genesis))
-	d.mentionAddedNodes()
 	exits := make(chan *child, len(d.genesis.Nodes))
 	file, err := d.startAll(exits)
 	if err == nil {
@@ -251,8 +259,10 @@ func (d *demo) run(ctx context.Context) error {
 	if err == nil && ctx.Err() == nil {
 		var end func()
 		if end, err = d.openGateway(file); err == nil {
+			calls, stopConsole := demoButtons{d, file, exits}.serve(ctx)
 			d.tell(file)
-			err = d.watch(ctx, exits)
+			err = d.watch(ctx, exits, calls)
+			stopConsole()
 			end()
 		}
 	}
@@ -271,32 +281,22 @@ func (d *demo) run(ctx context.Context) error {
 }
 
 func (d *demo) startAll(exits chan<- *child) (*demoFile, error) {
-	binary, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
+	id := d.genesis.ID()
+	file := &demoFile{Format: 1, Cluster: hex.EncodeToString(id[:]), Client: filepath.Join(d.dir, "client"), Nodes: d.members(), Console: consoleURL(d.console)}
+	d.mentionAddedNodes(file.Nodes)
 	var members []string
-	for _, member := range d.genesis.Nodes {
+	for _, member := range file.Nodes {
 		members = append(members, member.Address)
 	}
 	monitors, err := d.ports.freeAddresses(len(members), members...)
 	if err != nil {
 		return nil, err
 	}
-	id := d.genesis.ID()
-	file := &demoFile{Format: 1, Cluster: hex.EncodeToString(id[:]), Client: filepath.Join(d.dir, "client")}
-	share := max(2, runtime.NumCPU()/len(d.genesis.Nodes)) // with one, background work would delay votes
-	for i, member := range d.genesis.Nodes {
-		c := &child{id: i, dir: filepath.Join(d.dir, nodeFolder(i))}
-		args := []string{"start", c.dir, "--monitor", monitors[i]}
-		if name := d.bad[i]; name != "" {
-			args = append(args, "--byzantine", name)
+	for i := range file.Nodes {
+		file.Nodes[i].Monitor = monitors[i]
+		if err := d.launch(file, i, exits); err != nil {
+			return nil, err
 		}
-		if err := c.start(binary, args, share, exits); err != nil {
-			return nil, fmt.Errorf("starting node %d: %w", i, err)
-		}
-		d.nodes = append(d.nodes, c)
-		file.Nodes = append(file.Nodes, demoNode{i, member.Address, monitors[i], c.cmd.Process.Pid})
 	}
 	return file, d.write(file)
 }
@@ -424,14 +424,17 @@ func (d *demo) tell(file *demoFile) {
 	if d.anyPort && file.Gateway != d.listen {
 		fmt.Fprintf(d.out, "%s is in use: without --endpoints %s, etcdctl connects to another server\n", d.listen, file.Gateway)
 	}
+	fmt.Fprintf(d.out, "console: %s\n", file.Console)
 	fmt.Fprintf(d.out, "try: kill -9 $(cat %s), then get and status again; Ctrl-C here stops all\n", filepath.Join(d.dir, nodeFolder(0), "pid"))
 	fmt.Fprintln(d.out, "ready")
 }
 
 // watch reports nodes that die, until it is told to stop or none is left.
-func (d *demo) watch(ctx context.Context, exits <-chan *child) error {
+func (d *demo) watch(ctx context.Context, exits <-chan *child, calls <-chan func()) error {
 	for {
 		select {
+		case call := <-calls:
+			call()
 		case <-ctx.Done():
 			return nil
 		case dead := <-exits:

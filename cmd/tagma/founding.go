@@ -239,11 +239,11 @@ func reportInit(dir string, g *client.Genesis) initReport {
 
 // mentionAddedNodes names the directories from node add and node replace, without which
 // a restarted demo may have no quorum.
-func (d *demo) mentionAddedNodes() {
+func (d *demo) mentionAddedNodes(own []demoNode) {
 	names, _ := fs.Glob(os.DirFS(d.dir), "node-*") // the pattern is valid
 	for _, name := range names {
-		if !slices.ContainsFunc(d.genesis.Nodes, func(n client.GenesisNode) bool { return nodeFolder(n.ID) == name }) {
-			d.notice("the demo starts only its first nodes; if %s is still a member, run `tagma start %s`", name, filepath.Join(d.dir, name))
+		if !slices.ContainsFunc(own, func(n demoNode) bool { return n.Dir == name || nodeFolder(n.ID) == name }) {
+			d.notice("the demo starts only its own nodes; if %s is still a member, run `tagma start %s`", name, filepath.Join(d.dir, name))
 		}
 	}
 }

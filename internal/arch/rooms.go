@@ -21,6 +21,7 @@ var layers = [][]string{
 	{"host", "client", "internal/records"},
 	{"internal/multihost", "internal/admin", "internal/fingerprint", "internal/machineid", "internal/etcdmigrate"},
 	{"node", "gateway", "sim", "internal/health"},
+	{"internal/console", "internal/doctor"},
 	{"cmd", "examples"},
 }
 

@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"runtime"
@@ -37,6 +39,19 @@ func checkDemo(t *testing.T, tagma string) {
 	run(t, tagma, "put", "greeting", "hello", "--timeout=1m")
 	if got := run(t, tagma, "get", "greeting", "--print-value-only", "--timeout=1m"); got != "hello" {
 		t.Errorf("read %q, want hello", got)
+	}
+	var file struct{ Console string }
+	check(t, json.Unmarshal([]byte(read(t, "tagma-demo/demo.json")), &file))
+	for path, want := range map[string]string{"/": "Tagma console", "/main.js": "render", "/api/keys": "greeting"} {
+		eventually(t, func() error {
+			response, err := http.Get(file.Console + path)
+			check(t, err)
+			body, err := io.ReadAll(response.Body)
+			if check(t, errors.Join(err, response.Body.Close())); !strings.Contains(string(body), want) {
+				return fmt.Errorf("the console's %s lacks %q: %s", path, want, body)
+			}
+			return nil
+		})
 	}
 }
 

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"errors"
+	"net"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/console"
+	"github.com/tagma-db/tagma/internal/health"
+)
+
+const defaultConsole = "127.0.0.1:7380"
+
+func (a *app) consoleCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "console",
+		Short: "Serve a read-only web console until Ctrl-C",
+		Long: `Console shows nodes, groups, load, moves, evidence and keys in a browser. It is a
+client that compares the replicas' answers, and it can read only what the client
+key in --dir and --user may read.
+
+It has no login, so it listens only on loopback, where every user of this host can
+reach it. From another host, use an SSH tunnel.`,
+		Example: "  tagma console --dir shop\n  tagma console --dir shop --user alice --listen 127.0.0.1:8080",
+		Args:    args(0, 0, "no arguments"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			l, err := listenConsole(cmd, "listen")
+			if err != nil {
+				return err
+			}
+			if err := a.with(func(*client.Client) error { return nil }); err != nil { // report bad flags here, not in the browser
+				return errors.Join(err, l.Close())
+			}
+			options := a.routing.apply(client.Options{Dir: a.dir, Keyspace: a.keyspace, Timeout: a.timeout})
+			defer console.Serve(l, console.Options{Client: options, User: a.user, Explain: explainExhibit})()
+			if err := a.tell(map[string]any{"format": 1, "url": consoleURL(l)}, "console: %s\nready", consoleURL(l)); err != nil {
+				return err
+			}
+			<-cmd.Context().Done()
+			return nil
+		},
+	}
+	a.clusterFlags(cmd, client.DefaultTimeout)
+	consoleFlag(cmd, "listen")
+	return cmd
+}
+
+func consoleFlag(cmd *cobra.Command, name string) {
+	cmd.Flags().String(name, defaultConsole, "loopback `address` of the web console; a free port is used if the default is busy")
+}
+
+// listenConsole binds the address in a consoleFlag.
+func listenConsole(cmd *cobra.Command, name string) (net.Listener, error) {
+	flag := cmd.Flags().Lookup(name)
+	l, err := console.Listen(flag.Value.String())
+	switch {
+	case err == nil:
+		return l, nil
+	case !flag.Changed:
+		return console.Listen("127.0.0.1:0")
+	case errors.Is(err, console.ErrAddress):
+		return nil, usage("use an address such as "+defaultConsole+", and an SSH tunnel from other hosts", "--%s %s: %v", name, flag.Value, err)
+	}
+	return nil, &failure{cause: err.Error(), next: "choose another port with --" + name}
+}
+
+func consoleURL(l net.Listener) string { return "http://" + l.Addr().String() }
+
+func explainExhibit(x *health.Exhibit) (why, messages []string) {
+	for _, f := range frames(x.Roster, x.Item) {
+		messages = append(messages, f.line())
+	}
+	return reasons(x.Roster, x.Item), messages
+}

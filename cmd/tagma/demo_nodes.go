@@ -1,0 +1,190 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/console"
+	"github.com/tagma-db/tagma/internal/input"
+)
+
+// maxDemoNodes bounds the processes that the console's button starts.
+const maxDemoNodes = 32
+
+// readDemoNodes returns the nodes of the last demo that ran in dir, if there was one.
+func readDemoNodes(dir string) ([]demoNode, error) {
+	var file demoFile
+	path := filepath.Join(dir, "demo.json")
+	text, err := input.ReadText(path, maxSmallFile)
+	if err == nil {
+		err = json.Unmarshal(text, &file)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return slices.DeleteFunc(file.Nodes, func(n demoNode) bool { return n.ID < 0 || !ofCluster.MatchString(n.Dir) || !hasFile(dir, n.Dir) }), nil
+}
+
+// members returns the founding nodes, with those that the console has added or replaced.
+func (d *demo) members() (nodes []demoNode) {
+	for id, n := range d.genesis.Nodes {
+		nodes = append(nodes, demoNode{ID: id, Address: n.Address, Dir: nodeFolder(id)})
+	}
+	recorded, err := readDemoNodes(d.dir)
+	if err != nil {
+		d.notice("ignoring %v", err)
+	}
+	for _, n := range recorded {
+		if n.ID < len(d.genesis.Nodes) {
+			nodes[n.ID] = n
+		} else {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
+// launch starts the process of file.Nodes[i].
+func (d *demo) launch(file *demoFile, i int, exits chan<- *child) error {
+	binary, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	n := &file.Nodes[i]
+	c := &child{id: n.ID, dir: filepath.Join(d.dir, n.Dir)}
+	args := []string{"start", c.dir, "--monitor", n.Monitor}
+	if name := d.bad[n.ID]; name != "" {
+		args = append(args, "--byzantine", name)
+	}
+	share := max(2, runtime.NumCPU()/len(file.Nodes)) // with one, background work would delay votes
+	if err := c.start(binary, args, share, exits); err != nil {
+		return fmt.Errorf("starting node %d: %w", n.ID, err)
+	}
+	d.nodes = append(slices.DeleteFunc(d.nodes, func(old *child) bool { return old.reported }), c)
+	n.PID = c.cmd.Process.Pid
+	return nil
+}
+
+// demoButtons carries out the console's actions, on the goroutine that watches the nodes.
+type demoButtons struct {
+	*demo
+	file  *demoFile
+	exits chan *child
+}
+
+// serve starts the console. The caller runs what arrives in calls, until it calls stop.
+func (d demoButtons) serve(ctx context.Context) (_ <-chan func(), stop func()) {
+	calls := make(chan func())
+	press := func(request context.Context, action console.Action, id int) error {
+		done := make(chan error, 1)
+		select {
+		case calls <- func() { done <- errors.Join(d.act(ctx, action, id), d.write(d.file)) }:
+			return <-done
+		case <-request.Done():
+			return request.Err()
+		}
+	}
+	options := client.Options{Dir: d.dir, Keyspace: client.DefaultKeyspace, Timeout: client.DefaultTimeout}
+	return calls, console.Serve(d.console, console.Options{Client: options, Explain: explainExhibit, Demo: press})
+}
+
+func (d demoButtons) act(ctx context.Context, action console.Action, id int) error {
+	if action == console.Add {
+		return d.add(ctx)
+	}
+	i := slices.IndexFunc(d.file.Nodes, func(n demoNode) bool { return n.ID == id })
+	if i < 0 || !slices.Contains([]int{0, d.file.Nodes[i].PID}, nodePID(filepath.Join(d.dir, d.file.Nodes[i].Dir))) {
+		return &failure{cause: fmt.Sprintf("the demo did not start node %d", id), next: "control it from the terminal in which it runs"}
+	}
+	switch f := foundingSize(d.genesis).F(); action {
+	case console.Corrupt:
+		if d.bad[id] == "" && len(d.bad) >= f {
+			return &failure{cause: fmt.Sprintf("no more nodes may lie: a group of this size tolerates %d", f), next: "replace a lying node first, or start a demo with more --nodes"}
+		}
+		d.bad[id] = "lie"
+	case console.Replace:
+		n, err := d.register(ctx, id, "replace", strconv.Itoa(id))
+		if err != nil {
+			return err
+		}
+		d.file.Nodes[i] = n
+		delete(d.bad, id)
+	case console.Restart:
+		delete(d.bad, id)
+	}
+	d.notice("console: %s node %d", action, id)
+	if d.stop(id, action == console.Kill); action == console.Kill {
+		return nil
+	}
+	return d.launch(d.file, i, d.exits)
+}
+
+// stop ends a node's process, if it runs, and waits for that. Signals fail only if it has exited.
+func (d demoButtons) stop(id int, force bool) {
+	i := slices.IndexFunc(d.nodes, func(c *child) bool { return c.id == id && !c.reported })
+	if i < 0 {
+		return
+	}
+	c, grace := d.nodes[i], time.Duration(0)
+	if !force {
+		_, grace = terminate(c.cmd.Process), stopGrace
+	}
+	defer time.AfterFunc(grace, func() { _ = c.cmd.Process.Kill() }).Stop()
+	for dead := <-d.exits; dead != c; dead = <-d.exits {
+		d.report(dead)
+	}
+	c.reported = true
+}
+
+func (d demoButtons) add(ctx context.Context) error {
+	count := len(d.file.Nodes)
+	if count >= maxDemoNodes {
+		return &failure{cause: fmt.Sprintf("the demo already runs %d nodes", count), next: "add more with `tagma node add`"}
+	}
+	like := d.genesis.Nodes[count%len(d.genesis.Nodes)]
+	n, err := d.register(ctx, -1, "add", "--zone="+like.Zone, "--organisation="+like.Organisation)
+	if err != nil {
+		return err
+	}
+	d.notice("console: add node %d", n.ID)
+	d.file.Nodes = append(d.file.Nodes, n)
+	return d.launch(d.file, count, d.exits)
+}
+
+// register runs `tagma node add` or `tagma node replace` for a free address, with all their checks.
+func (d demoButtons) register(ctx context.Context, id int, command ...string) (demoNode, error) {
+	var taken []string
+	for _, n := range d.file.Nodes {
+		taken = append(taken, n.Address)
+	}
+	addresses, err := d.ports.freeAddresses(2, taken...)
+	if err != nil {
+		return demoNode{}, err
+	}
+	var out bytes.Buffer
+	root := (&app{out: &out, err: d.err}).root()
+	root.SetArgs(slices.Concat([]string{"node"}, command, []string{"--dir", d.dir, "--address", addresses[0], "--wait=false", "-w", "json"}))
+	var report struct {
+		Nodes []int
+		Dirs  []string
+	}
+	if err := cmp.Or(root.ExecuteContext(ctx), json.NewDecoder(&out).Decode(&report)); err != nil {
+		return demoNode{}, err
+	}
+	if id < 0 {
+		id = report.Nodes[0]
+	}
+	return demoNode{ID: id, Address: addresses[0], Monitor: addresses[1], Dir: filepath.Base(report.Dirs[0])}, nil
+}

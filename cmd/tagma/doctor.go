@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/doctor"
+)
+
+func (a *app) doctorCmd() *cobra.Command {
+	limits := doctor.DefaultLimits()
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Check the cluster for problems, and print how to fix them",
+		Long: `Doctor checks reachability, replicas, clock skew, disk space, WAL sync time,
+versions, key age, uncompacted history and placement. It prints a command for each
+finding, and changes nothing itself. It works without a quorum.
+
+Exit code 4 means that it found a problem. Notes do not affect the exit code.`,
+		Example: `  tagma doctor
+  tagma doctor --max-key-age 720h --max-sync-time 10ms
+  tagma doctor -w json | jq '.checks[].findings[]'`,
+		PreRunE: func(*cobra.Command, []string) error {
+			if min(limits.ClockSkew, limits.SyncTime, limits.KeyAge) < 0 || limits.Revisions < 0 || limits.FreePercent < 0 || limits.FreePercent > 100 {
+				return usage("see `tagma doctor --help`", "limits must not be negative, and --min-free-percent is at most 100")
+			}
+			return nil
+		},
+	}
+	a.clusterFlags(cmd, client.DefaultTimeout)
+	f := cmd.Flags()
+	f.DurationVar(&limits.ClockSkew, "max-clock-skew", limits.ClockSkew, "largest acceptable difference from the cluster's median clock")
+	f.DurationVar(&limits.SyncTime, "max-sync-time", limits.SyncTime, "largest acceptable median time of a WAL sync")
+	f.DurationVar(&limits.KeyAge, "max-key-age", limits.KeyAge, "largest acceptable age of a node's key")
+	f.IntVar(&limits.FreePercent, "min-free-percent", limits.FreePercent, "smallest acceptable `percentage` of free disk space")
+	f.Int64Var(&limits.Revisions, "max-revisions", limits.Revisions, "largest acceptable `number` of uncompacted revisions in a keyspace")
+	return a.viewCmd(cmd, func(ctx context.Context, v clusterView, _ []string) error {
+		facts, err := a.collectFacts(ctx, v)
+		if err != nil {
+			return err
+		}
+		dir := a.dir
+		if dir == defaultDir {
+			dir = ""
+		}
+		report := doctor.Diagnose(facts, limits, dir)
+		if err := a.printListing(doctorText(report), report); err != nil || report.Problems == 0 {
+			return err
+		}
+		return errBad
+	})
+}
+
+func (a *app) collectFacts(ctx context.Context, v clusterView) (_ doctor.Facts, err error) {
+	src := doctor.Source{Conn: v.conn, Directory: v.Snapshot, User: a.user, Keyspace: a.keyspace, Timeout: a.timeout}
+	if _, missing := client.FindFolder(a.dir); missing == nil {
+		if src.Client, err = a.open(); err != nil {
+			return doctor.Facts{}, err
+		}
+		defer src.Client.Close()
+	}
+	return doctor.Collect(ctx, src), ctx.Err()
+}
+
+func doctorText(r doctor.Report) *listing {
+	text := new(listing)
+	for _, c := range r.Checks {
+		text.line("%-8s %-13s %s", c.Result, c.Name, c.Summary)
+		var findings []string
+		for _, f := range c.Findings {
+			findings = append(findings, fmt.Sprintf("         - %s\n           run: %s", oneLine(f.Text), f.Fix))
+		}
+		text.abridged(findings, "findings; use -w json")
+	}
+	text.line("problems found: %d", r.Problems)
+	return text
+}

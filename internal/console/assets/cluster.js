@@ -1,0 +1,110 @@
+// The views of nodes, groups, moves and evidence.
+import { nodeButtons } from "./demo.js";
+import { h } from "./dom.js";
+import { hashSpace, ownership, query, route, severity, state, unavailable } from "./state.js";
+import {
+  badge, bytes, card, chart, count, empty, groupColour, groupName, heading, link, loaded, maxRows, meter, number, omitted, percent, prose, sentence, table, tone,
+} from "./widgets.js";
+
+export function overview() {
+  const by = route().by === "organisation" ? "organisation" : "zone";
+  const { nodes } = state.activity;
+  const rank = (n) => severity(state.verdicts.get(n.id));
+  const shown = nodes.toSorted((a, b) => rank(b) - rank(a)).slice(0, maxRows).sort((a, b) => a.id - b.id);
+  const domains = [...Map.groupBy(shown, (n) => n[by])];
+  const choice = (name) => h("a", { href: link("overview", { by: name }), "aria-current": name === by }, `By ${name}`);
+  return [
+    h("div.charts", chart("Writes", "per second", state.samples, "writes"), chart("Reads", "per second", state.samples, "reads"),
+      chart("Write latency", "ms, mean", state.samples, "latency")),
+    heading("Nodes", "", nodes.some((n) => n.zone || n.organisation) && h("div.switch", choice("zone"), choice("organisation"))),
+    h("div.domains", domains.map(([name, members]) =>
+      h("section", (name || domains.length > 1) && h("h3", name || `No ${by}`, h("span.muted", ` · ${count(members.length, "node")}`)),
+        h("div.nodes", members.map((n) => nodeCard(n, by === "zone" ? n.organisation : n.zone)))))),
+    omitted(nodes.length, "tagma node ls"),
+    card("Events", "since this page was opened", state.events.length
+      ? h("ul.events", state.events.map((e) => h(`li.${tone(e.verdict)}`, h("time", e.time), h("i"), e.text)))
+      : h("p.muted", "Faults, changes of primary and moves will appear here.")),
+  ];
+}
+
+function nodeCard(n, label) {
+  const vitals = state.activity.vitals[n.id];
+  const { verdict, reason } = state.verdicts.get(n.id) ?? { verdict: n.groups.length ? "checking" : vitals ? "spare" : "down" };
+  const leads = state.health?.groups.filter((g) => g.primary === n.id && !unavailable(g)).length;
+  const fact = (name, value) => [h("dt", name), h("dd", value || "–")];
+  return h(`article.card.node.${tone(verdict)}`, { id: `node${n.id}` },
+    h("div.heading", h("h4", `Node ${n.id}`), n.state !== "active" && badge("plain", n.state), badge(tone(verdict), verdict === "unknown" ? "waiting" : verdict)),
+    h("p.muted", n.address, label && ` · ${label}`),
+    h("dl", fact("Groups", `${n.groups.length}${leads ? `, primary of ${leads}` : ""}`), fact("Stores", `${percent(n.share)} of hash space`),
+      fact("Disk free", vitals?.disk_bytes && bytes(vitals.disk_free_bytes)), fact("WAL sync", vitals?.sync_us && `${number(vitals.sync_us / 1000)} ms`)),
+    h("p.reason", verdict !== "lying" ? reason && sentence(reason)
+      : [vitals ? "It sent false messages. " : "It sent false messages, and no longer answers. ", h("a", { href: "#evidence", title: reason }, "Evidence")]),
+    nodeButtons(n.id, verdict));
+}
+
+export function groups() {
+  const surveyed = new Map(state.health?.groups.map((g) => [g.group, g]));
+  const margin = (g) => (!g ? 0 : unavailable(g) ? -1 : g.can_lose);
+  const all = state.activity.groups.toSorted((a, b) => margin(surveyed.get(a.group)) - margin(surveyed.get(b.group)));
+  const worst = surveyed.get(all[0].group);
+  return card("Replica groups", "weakest first · ★ marks the primary",
+    table(["Group", "State", "Tolerates", "Nodes", "Hash space", "Writes/s", "Reads/s", "View", "Under way"], all.slice(0, maxRows).map((g) => groupRow(g, surveyed.get(g.group)))),
+    omitted(all.length, "tagma group ls"),
+    worst?.advice && h("p.advice", h("b", `Group ${worst.group}: `), prose(worst.advice), "."));
+}
+
+function groupRow(g, survey) {
+  const working = survey && !unavailable(survey);
+  const [kind, text] = !survey ? ["plain", "checking"] : !working ? ["bad", "no quorum"] : survey.healthy ? ["good", "healthy"] : ["warn", "degraded"];
+  const seat = (r) => h(`span.seat.${tone(r.verdict)}`, { title: r.reason }, working && r.role === "primary" && "★ ", r.id, ["bad", "warn"].includes(tone(r.verdict)) && ` ${r.verdict}`);
+  return [groupName(g.group), badge(kind, text), !working ? "–" : survey.can_lose ? count(survey.can_lose, "more fault") : "no more faults",
+    (survey?.replicas ?? g.nodes.map((id) => ({ id }))).map(seat), percent(g.share), number(g.writes), number(g.reads), survey?.view ?? "–", g.changes.join("; ") || "–"];
+}
+
+export function moves() {
+  const a = state.activity;
+  const segment = ({ lo, hi, group }) => {
+    const share = (hi - lo) / hashSpace;
+    return h("div", { title: `Group ${group}: ${percent(share)}`, style: `flex: ${share}; background: ${groupColour(group)}` },
+      share > 0.07 ? [h("b", `Group ${group}`), percent(share)] : share > 0.02 && h("b", group));
+  };
+  const progress = (m) => m.total_bytes > 0 && [meter(m.copied_bytes / m.total_bytes), `${bytes(m.copied_bytes)} of ${bytes(m.total_bytes)}`, m.seconds_left > 0 && `, about ${m.seconds_left} s left`];
+  const changing = a.groups.filter((g) => g.changes.length > a.moves.filter((m) => [m.source, m.target].includes(g.group)).length).slice(0, maxRows);
+  return [
+    card("Ownership", "a keyspace belongs to the group that owns the hash of its name", h("div.ownership", ownership(a).map(segment))),
+    card("Under way", `${count(a.moves_started, "move")} started since the cluster was created`,
+      a.moves.length > 0 && table(["Move", "From", "To", "Hash space", "Stage", "Copied"],
+        a.moves.map((m) => [m.move, groupName(m.source), groupName(m.target), percent(m.share), badge("warn", m.stage), progress(m) || "–"])),
+      changing.length + a.moves.length ? changing.map((g) => h("p.muted", `Group ${g.group} is ${g.changes.join(" and ")}.`))
+        : empty("Nothing is moving", "Data moves when you add or drain a node, or run ", h("code", "tagma keyspace move"), ".")),
+    h("div.halves",
+      card("Keyspaces", "largest first", loaded(query("keyspaces"), ({ list, complete }) => [
+        list && table(["Keyspace", "Owner", "Size"], list.map((k) => [h("a", { href: link("keys", { keyspace: k.name }) }, k.name), groupName(k.group), bytes(k.bytes)])),
+        complete ? !list && h("p.muted", "No keyspace holds data yet.") : h("p.muted", "Keyspaces may be missing: this list has the 200 largest, from groups with a quorum."),
+      ])),
+      card("Moved", "since this page was opened", state.transfers.length
+        ? h("div", { id: "moved" }, table(["Time", "From", "To", "Hash space"], state.transfers.map((t) => [t.time, groupName(t.source), "node" in t ? `a replica on node ${t.node}` : groupName(t.target), percent(t.share)])))
+        : h("p.muted", "Completed moves will appear here."))),
+  ];
+}
+
+export const evidence = () =>
+  loaded(query("evidence"), ({ charges, asked, answered }) => {
+    const outvoted = [...state.verdicts.values()].filter((r) => r.verdict === "lying" && !charges.some((c) => c.node === r.id));
+    return [
+      charges.map(chargeCard),
+      outvoted.map((r) => card(`Node ${r.id} gave wrong answers`, "seen by this console", h("p", sentence(r.reason), ". No replica has supplied signed evidence against it yet."))),
+      charges.length + outvoted.length === 0 && h("section.card", answered === 0 ? empty("No replica answers") : empty("No evidence against any node",
+        "A node that signs a false or contradictory message leaves proof with the others. A crash leaves none.", state.activity.demo && " Press Corrupt on a node to see some.")),
+      answered < asked && h("p.muted", `${asked - answered} of ${asked} replicas do not answer, and may hold more evidence.`),
+    ];
+  });
+
+const chargeCard = (c) =>
+  h("section.card.charge",
+    heading(`Node ${c.node}: ${c.kind === "junk" ? "invalid message" : c.kind}`, count(c.items, "item"), c.proven ? badge("bad", "proven by its signature") : badge("warn", "reported, not proven")),
+    h("p", c.why.join(" ")),
+    h("h3", "The messages", h("span.muted", ` · item ${c.id} of group ${c.group}, held by nodes ${(c.held_by ?? []).join(", ")}`)),
+    h("pre", c.messages.join("\n")),
+    c.proven && [h("h3", "What to do"), h("p", "Save the proof, which anyone can verify offline. Then replace the node and investigate its host."),
+      h("pre", `tagma evidence show ${c.id} --out node-${c.node}.evidence\ntagma node replace ${c.node}`)]);

@@ -1,0 +1,60 @@
+// The frame of the page: navigation and the cluster's summary.
+import { evidence, groups, moves, overview } from "./cluster.js";
+import { clusterButtons, toast } from "./demo.js";
+import { h, patch } from "./dom.js";
+import { keys } from "./keys.js";
+import { route, startPolling, state, unavailable } from "./state.js";
+import { count, prose, sentence } from "./widgets.js";
+
+const views = { overview, groups, moves, evidence, keys };
+
+const nodesThatAre = (verdict) => [...state.verdicts.values()].filter((r) => r.verdict === verdict).map((r) => r.id).sort((a, b) => a - b);
+
+function describeNodes(verdict) {
+  const ids = nodesThatAre(verdict);
+  if (ids.length > 5) return `${ids.length} nodes are ${verdict}`;
+  if (ids.length > 1) return `nodes ${new Intl.ListFormat("en-GB").format(ids.map(String))} are ${verdict}`;
+  return ids.length ? `node ${ids[0]} is ${verdict}` : [];
+}
+
+// summary returns the banner's tone, title and text.
+function summary() {
+  if (state.failure) return ["bad", "Not connected", state.failure];
+  if (!state.health) return ["plain", "Checking the replicas…", "Each replica runs the same operations, and the console compares their answers."];
+  const { groups, nodes, healthy, settled } = state.health;
+  const faults = sentence(["lying", "down", "silent", "repairing", "slow"].flatMap(describeNodes).join(", "));
+  const lost = groups.filter(unavailable);
+  if (lost.length) {
+    const title = groups.length > 1 ? `No quorum in ${lost.length} of ${groups.length} groups` : "No quorum";
+    return ["bad", title, `${faults && faults + ". "}Reads and writes${groups.length > 1 ? " of those groups" : ""} fail until ${lost[0].quorum} of ${lost[0].n} replicas take part. See \`tagma doctor\`.`];
+  }
+  const margin = Math.min(...groups.map((g) => g.can_lose));
+  if (healthy) {
+    const size = `${count(nodes.length, "node")} in ${count(groups.length, "group")}.`;
+    return ["good", settled ? "Healthy" : "Healthy, and rebalancing", `${size} ${groups.length > 1 ? "Each" : "The"} group tolerates ${count(margin, "crashed or lying node")}.`];
+  }
+  const exceeded = groups.find((g) => g.replicas.filter((r) => ["lying", "down", "silent"].includes(r.verdict)).length > g.f);
+  if (exceeded) return ["bad", faults, `Group ${exceeded.group}: ${exceeded.advice}.`];
+  return ["warn", faults, `Results are still correct. The ${groups.length > 1 ? "weakest " : ""}group tolerates ${margin ? count(margin, "more fault") : "no further fault"}.`];
+}
+
+function render() {
+  const fill = (id, ...children) => patch(document.getElementById(id), children);
+  const current = Object.hasOwn(views, route().view) ? route().view : "overview";
+  const a = state.activity;
+  const counts = { evidence: nodesThatAre("lying").length, moves: a?.moves.length };
+  const [tone, title, text] = summary();
+  document.title = `${title} · Tagma`;
+  document.body.classList.toggle("outdated", !!state.failure);
+  fill("nav", Object.keys(views).map((name) =>
+    h("a", { href: `#${name}`, "aria-current": name === current && "page" }, sentence(name), counts[name] > 0 && h("b", counts[name]))));
+  fill("identity", a && [h("b", a.name), h("code", a.cluster), !a.demo && h("span", "read-only"), a.user && h("span", `user ${a.user}`)]);
+  fill("banner", h(`div.${tone}`, h("div", h("h1", title), h("p", prose(text)), a?.warning && h("p.muted", sentence(a.warning), ".")), clusterButtons()));
+  fill("view", a && views[current]());
+  fill("toast", toast());
+}
+
+addEventListener("hashchange", render);
+addEventListener("statechange", render);
+render();
+startPolling();

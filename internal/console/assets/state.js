@@ -1,0 +1,147 @@
+// What the page knows of the cluster, and the requests that keep it current.
+import { percent, sum } from "./widgets.js";
+
+export const hashSpace = 2 ** 32;
+const chartMillis = 120_000;
+const maxEvents = 100;
+
+export const state = {
+  activity: null,
+  health: null,
+  failure: "", // why the two above are outdated
+  verdicts: new Map(), // by node ID: its worst replica
+  samples: [],
+  events: [], // newest first
+  transfers: [], // ranges and replicas that have moved, newest first
+};
+
+export const changed = () => dispatchEvent(new Event("statechange"));
+export const pause = (millis) => new Promise((resolve) => setTimeout(resolve, millis));
+
+export function route() {
+  const [view, query] = location.hash.slice(1).split("?");
+  return { ...Object.fromEntries(new URLSearchParams(query)), view };
+}
+
+// request resolves to {value} or {error}.
+export async function request(path, parameters = {}, method = "GET") {
+  try {
+    const response = await fetch(`api/${path}?${new URLSearchParams(parameters)}`, { method });
+    return response.ok ? { value: await response.json() } : { error: await response.text() };
+  } catch {
+    return { error: "the console's process does not answer; check that `tagma console` or `tagma demo` still runs" };
+  }
+}
+
+const queries = new Map(); // by path
+
+// query returns the last outcome of a request, and repeats the request in the background
+// when that is a few seconds old. So only what the current view shows is fetched.
+export function query(path, parameters = {}) {
+  const id = JSON.stringify(parameters);
+  const outdated = queries.get(path)?.expires < performance.now() - 5000; // from an earlier visit to the view
+  if (queries.get(path)?.id !== id || outdated) queries.set(path, { id, expires: 0 });
+  const q = queries.get(path);
+  if (q.expires <= performance.now()) {
+    const began = performance.now();
+    q.expires = Infinity;
+    request(path, parameters).then((result) => {
+      const now = performance.now();
+      Object.assign(q, { result, expires: now + Math.max(3000, now - began) });
+      changed();
+    });
+  }
+  return q.result;
+}
+
+async function poll(path, interval, take) {
+  for (; ; await pause(interval)) {
+    if (document.hidden) continue;
+    const { value, error } = await request(path);
+    state.failure = error;
+    if (value) take(value);
+    changed();
+  }
+}
+
+export function startPolling() {
+  poll("activity", 1000, takeActivity);
+  poll("health", 2000, takeHealth);
+}
+
+function record(list, entry) {
+  list.unshift({ time: new Date().toLocaleTimeString("en-GB"), ...entry });
+  list.splice(maxEvents);
+}
+
+const note = (text, verdict) => record(state.events, { text, verdict });
+
+function takeActivity(now) {
+  const before = state.activity ?? now;
+  if (before.cluster !== now.cluster) location.reload();
+  state.activity = now;
+  if ((now.measured || state.samples.length) && now.time !== state.samples.at(-1)?.time) {
+    const total = (field) => (now.measured ? sum(now.groups, (g) => g[field]) : null);
+    const timed = now.groups.filter((g) => g.latency_us > 0).length;
+    const last = state.samples.at(-1);
+    // An idle cluster orders nothing between two health checks.
+    const latency = timed ? total("latency_us") / timed / 1000 : last?.timed ? last.latency : null;
+    state.samples = state.samples.filter((s) => s.time > now.time - chartMillis);
+    state.samples.push({ time: now.time, writes: total("writes"), reads: total("reads"), latency, timed });
+  }
+  const known = new Map(before.nodes.map((n) => [n.id, n]));
+  for (const n of now.nodes) {
+    if (!known.has(n.id)) note(`Node ${n.id} was added`);
+    else if (known.get(n.id).key !== n.key) note(`Node ${n.id} has a new key`);
+  }
+  noteTransfers(ownership(before), ownership(now));
+  noteNewReplicas(before, now);
+}
+
+function noteNewReplicas(before, now) {
+  const members = new Map(before.groups.map((g) => [g.group, g.nodes]));
+  for (const { group, nodes, share } of now.groups) {
+    for (const node of nodes.filter((id) => members.has(group) && !members.get(group).includes(id))) {
+      record(state.transfers, { source: group, node, share });
+      note(`Node ${node} received a replica of group ${group}`);
+    }
+  }
+}
+
+// ownership lists the ranges of the hash space in order, each with its group.
+export const ownership = (activity) =>
+  activity.groups.flatMap(({ group, ranges }) => (ranges ?? []).map((r) => ({ ...r, group }))).sort((a, b) => a.lo - b.lo);
+
+function noteTransfers(before, now) {
+  for (let i = 0, j = 0; i < before.length && j < now.length; ) {
+    const [a, b] = [before[i], now[j]];
+    const share = (Math.min(a.hi, b.hi) - Math.max(a.lo, b.lo)) / hashSpace;
+    if (share > 0 && a.group !== b.group) {
+      record(state.transfers, { source: a.group, target: b.group, share });
+      note(`${percent(share)} of the hash space moved from group ${a.group} to group ${b.group}`);
+    }
+    if (a.hi <= b.hi) i++;
+    else j++;
+  }
+}
+
+export const severity = (replica) => ["unknown", "ok", "slow", "repairing", "silent", "down", "lying"].indexOf(replica?.verdict);
+
+// unavailable reports whether a group cannot order requests.
+export const unavailable = (g) => g.replicas.filter((r) => !["down", "silent", "unknown"].includes(r.verdict)).length < g.quorum;
+
+function takeHealth(now) {
+  const verdicts = new Map();
+  for (const r of now.groups.flatMap((g) => g.replicas)) if (severity(r) > severity(verdicts.get(r.id))) verdicts.set(r.id, r);
+  for (const [id, { verdict }] of verdicts) {
+    if (verdict !== (state.verdicts.get(id)?.verdict ?? "ok") && verdict !== "unknown") note(`Node ${id} is ${verdict}`, verdict);
+  }
+  const known = new Map(state.health?.groups.map((g) => [g.group, g]));
+  for (const g of now.groups) {
+    const before = known.get(g.group) ?? g;
+    if (unavailable(g) && !unavailable(before)) note(`Group ${g.group} lost its quorum`, "down");
+    if (!unavailable(g) && unavailable(before)) note(`Group ${g.group} has a quorum again`, "ok");
+    if (!unavailable(g) && g.primary !== before.primary) note(`Node ${g.primary} became the primary of group ${g.group}`);
+  }
+  Object.assign(state, { health: now, verdicts });
+}

@@ -1,0 +1,135 @@
+package browsertest
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func markup(source string) string {
+	return `"'></pre><img class=injected src=x onerror="window.ran=1"><script>window.ran=1</script>&amp;` + source
+}
+
+func (p *page) seeAsText(selector, text string) {
+	p.Helper()
+	p.see(selector, text)
+	if p.eval("!window.ran && !document.querySelector('.injected, body script')") != "true" {
+		p.Fatalf("%q was parsed as HTML", text)
+	}
+}
+
+// TestConsole is one story, because each step builds on the cluster that the last has left.
+func TestConsole(t *testing.T) {
+	d := newDemo(t)
+	url, stop := d.serve("demo", "--zones=north,east,south,west", "--organisations=a,b,c,<b class=injected>d")
+	p := newPage(t)
+	otherSitesAreRefused(d, p, url)
+
+	p.open(url)
+	p.see("#banner", "4 nodes in 1 group. The group tolerates 1 crashed or lying node")
+	p.see(".domains", "south")
+	p.seeAsText("#node3", "<b class=injected>d")
+	p.click("#traffic")
+	for _, chart := range []string{"writes", "reads", "latency"} {
+		p.await("parseFloat(document.querySelector('#%s b').innerText) > 0", chart)
+	}
+	p.click("#traffic")
+
+	browseKeys(d, p)
+	loseTheQuorum(d, p)
+	catchALiar(p)
+	addANode(p)
+
+	stop()
+	p.see("#banner", "Not connected")
+	d.serve("demo") // must also start the added node and the replacement
+	url, _ = d.serve("console")
+	p.open(url)
+	p.see("#banner", "5 nodes in 5 groups. Each group tolerates 1")
+	p.see("#identity", "read-only")
+	if buttons := p.eval("document.querySelectorAll('button').length"); buttons != "0" {
+		t.Errorf("the read-only console has %s buttons", buttons)
+	}
+}
+
+func otherSitesAreRefused(d *demo, p *page, url string) {
+	p.open(strings.Replace(url, "127.0.0.1", otherHost, 1) + "/api/activity")
+	p.see("body", "refused: unknown host name")
+
+	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `<html><form method=post action="`+url+`/api/demo/kill?node=0"><button>post</button></form><a href="`+url+`/api/keys">get</a>`)
+	}))
+	d.Cleanup(site.Close)
+	for _, element := range []string{"button", "a"} {
+		p.open(site.URL)
+		p.click(element)
+		p.see("body", "refused: the request came from another origin")
+	}
+}
+
+func browseKeys(d *demo, p *page) {
+	const keyspace = "<i class=injected>?&#"
+	for _, value := range []string{"old", "new"} {
+		d.tagma("put", markup("key"), markup(value), "--keyspace", keyspace)
+	}
+	p.view("keys")
+	p.seeAsText("form", keyspace)
+	p.eval(fmt.Sprintf("document.forms[0].keyspace.value = %q", keyspace))
+	p.click("form button")
+	p.seeAsText("#key-list", markup("key"))
+	p.click("#key-list a.key")
+	p.seeAsText("#key-history", markup("new"))
+	p.seeAsText("#key-history", markup("old"))
+
+	p.click("#receipt")
+	p.see("#key-history", "tagma receipt verify")
+	receipt := filepath.Join(d.TempDir(), "receipt.json")
+	check(d.T, os.WriteFile(receipt, []byte(p.eval("decodeURIComponent(document.querySelector('a[download]').href.split(',')[1])")), 0o600))
+	if out := d.tagma("receipt", "verify", receipt); !strings.Contains(out, "&amp;new") {
+		d.Errorf("the receipt does not prove the value:\n%s", out)
+	}
+}
+
+func loseTheQuorum(d *demo, p *page) {
+	p.view("overview")
+	p.press("#kill3")
+	p.see("#banner", "Node 3 is down")
+	stop := d.start(d.command("faultynode", filepath.Join(d.dir, "node-3"), markup("state")))
+	p.seeAsText("#node3", markup("state"))
+	stop()
+	p.press("#kill1")
+	p.see("#banner", "No quorum")
+	p.view("groups")
+	p.see("#view table", "no quorum")
+	p.view("overview")
+	p.press("#restart1")
+	p.press("#restart3")
+	p.see("#banner", "Healthy")
+}
+
+func catchALiar(p *page) {
+	p.press("#corrupt2")
+	p.see("#banner", "Node 2 is lying")
+	p.click("#corrupt1")
+	p.see("#toast", "No more nodes may lie")
+	p.view("evidence")
+	p.see("#view", "Only the holder of replica 2's private key can have signed this")
+	p.view("overview")
+	p.press("#replace2")
+	p.see("#banner", "Healthy")
+}
+
+func addANode(p *page) {
+	p.view("moves")
+	p.press("#add")
+	p.see("#moved", "Group 0")
+	p.await(`[...document.querySelectorAll('tr')].some(r => /^tagma-sample-\d\s+Group [1-4]/.test(r.innerText))`)
+	p.await("document.querySelector('h1').innerText === 'Healthy' && document.querySelector('#banner').innerText.includes('5 groups')")
+	p.click("a[href*='keyspace=tagma-sample-']")
+	p.see("#key-list", "orders/")
+}

@@ -1,0 +1,11 @@
+// Package console is the web console: embedded static files, and the JSON that they poll.
+// The JSON routes are private to these files and may change.
+//
+// The console is an ordinary verifying client with one client key. It connects when a
+// browser asks for something and disconnects when idle, and it has no background work.
+// It has no login, so it serves only loopback and only pages of its own origin. It
+// changes nothing unless [Options.Demo] is set.
+//
+// Keys, values and messages of nodes are untrusted. The scripts create only text nodes
+// from them, and the content security policy forbids parsing any string as HTML.
+package console

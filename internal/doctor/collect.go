@@ -1,0 +1,74 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/health"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// maxKeyspaces is how many of the largest keyspaces have their history checked.
+const maxKeyspaces = 256
+
+// Facts is what Diagnose judges. It holds no stored key or value.
+type Facts struct {
+	Time         time.Time           `json:"time"`
+	Demo         bool                `json:"demo"`
+	Renewal      bool                `json:"renewal"` // nodes may rotate their keys
+	Rebalance    bool                `json:"rebalance"`
+	Status       health.Report       `json:"status"`
+	Vitals       health.VitalsByNode `json:"vitals"`
+	Histories    []History           `json:"histories"`
+	AllKeyspaces bool                `json:"all_keyspaces"` // none is missing from Histories
+}
+
+// History is the range of revisions that a keyspace retains.
+type History struct {
+	health.Keyspace
+	Revision  int64  `json:"revision"`
+	Compacted int64  `json:"compacted"`
+	Error     string `json:"error,omitempty"`
+}
+
+// Source is the cluster to examine.
+type Source struct {
+	Conn      *admin.Conn
+	Directory *directory.Snapshot // from Conn.View
+	Client    *client.Client      // for reading revisions; nil if there is no client key
+	User      string
+	Keyspace  string        // checked under protocol 1, which cannot list keyspaces
+	Timeout   time.Duration // of each query
+}
+
+// Collect queries the cluster. It works without a quorum, and leaves out what it cannot get.
+func Collect(ctx context.Context, src Source) Facts {
+	s := src.Directory
+	f := Facts{Time: time.Now(), Demo: src.Conn.Genesis().Demo, Renewal: s.Head.Renewal, Rebalance: s.Policy.Settings.Rebalance != 0}
+	keyspaces := []health.Keyspace{{Name: src.Keyspace}}
+	var listing sync.WaitGroup
+	if s.Version > 0 {
+		listing.Go(func() { keyspaces, f.AllKeyspaces = health.LargestKeyspaces(ctx, src.Conn, s, maxKeyspaces) })
+	}
+	f.Status = health.Survey(ctx, src.Conn, s, src.Timeout)
+	f.Vitals = health.AskVitals(ctx, src.Conn, s, src.Timeout) // after the survey, which made the nodes sync
+	listing.Wait()
+	if src.Client == nil || len(f.Vitals) == 0 || f.Vitals.CustomMachine() {
+		f.AllKeyspaces = false
+		return f
+	}
+	f.Histories = health.Each(keyspaces, func(k health.Keyspace) History {
+		first := kv.Range{Interval: kv.Interval{Key: []byte{0}}, Revision: 1, CountOnly: true}
+		result, err := src.Client.Keyspace(k.Name).As(src.User).Execute(ctx, first)
+		if err != nil && !errors.Is(err, kv.CodeCompacted) {
+			return History{Keyspace: k, Error: health.OneLine(err.Error())}
+		}
+		return History{Keyspace: k, Revision: result.Revision, Compacted: result.Compacted}
+	})
+	return f
+}

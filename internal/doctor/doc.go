@@ -1,0 +1,7 @@
+// Package doctor finds operational problems in a cluster and names the command that
+// fixes each. [Collect] queries the cluster, and [Diagnose] judges the result without I/O.
+// [Bundle] writes the archive of `tagma debug zip`.
+//
+// Clocks, disks and builds are the nodes' own claims. A faulty node can hide or invent
+// a problem of its own, but no text of a node's choosing enters a suggested command.
+package doctor

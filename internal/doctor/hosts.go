@@ -1,0 +1,102 @@
+package doctor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/health"
+)
+
+// eachVitals yields the nodes that answered, by ascending ID.
+func (e *examination) eachVitals(yield func(int, *health.Vitals) bool) {
+	for _, id := range slices.Sorted(maps.Keys(e.Vitals)) {
+		if !yield(id, e.Vitals[id]) {
+			return
+		}
+	}
+}
+
+func onHost(id int, command string) string {
+	return fmt.Sprintf("%s  # on the host of node %d", command, id)
+}
+
+// offset bounds how far a clock is ahead of the local one. Its width is the round trip,
+// so a slow answer is never taken for skew.
+type offset struct{ least, most time.Duration }
+
+func offsetOf(v *health.Vitals) offset {
+	const century = 100 * 365 * 24 * time.Hour // differences of offsets must not overflow
+	since := func(t time.Time) time.Duration {
+		return max(-century, min(century, time.UnixMilli(v.ClockMillis).Sub(t)))
+	}
+	return offset{since(v.Answered), since(v.Asked) + time.Millisecond}
+}
+
+// clocks compares each clock, the local one included, with the median of the nodes'.
+func (e *examination) clocks() string {
+	if len(e.Vitals) == 0 {
+		return notChecked
+	}
+	var least, most []time.Duration
+	for _, v := range e.Vitals {
+		o := offsetOf(v)
+		least, most = append(least, o.least), append(most, o.most)
+	}
+	slices.Sort(least)
+	slices.Sort(most)
+	median, worst := offset{least[len(least)/2], most[len(most)/2]}, time.Duration(0)
+	compare := func(whose, fix string, o offset) {
+		skew, direction := o.least-median.most, "ahead of"
+		if skew < 0 {
+			skew, direction = median.least-o.most, "behind"
+		}
+		if worst = max(worst, skew); skew > e.limits.ClockSkew {
+			e.found(Problem, fix, "the clock of %s is %v %s the cluster's", whose, skew.Round(time.Millisecond), direction)
+		}
+	}
+	const enableNTP = "timedatectl set-ntp true"
+	for id, v := range e.eachVitals {
+		compare(fmt.Sprint("node ", id), onHost(id, enableNTP), offsetOf(v))
+	}
+	compare("this host", enableNTP, offset{})
+	return fmt.Sprintf("the largest measurable skew is %d ms", worst.Milliseconds())
+}
+
+func (e *examination) diskSpace() string {
+	var percents []float64
+	for id, v := range e.eachVitals {
+		if v.DiskBytes <= 0 {
+			continue
+		}
+		percent := 100 * float64(v.DiskFreeBytes) / float64(v.DiskBytes)
+		percents = append(percents, percent)
+		consequence := "will soon reject writes"
+		if v.DiskFull {
+			consequence = "rejects writes"
+		}
+		if v.DiskFull || percent < float64(e.limits.FreePercent) {
+			e.found(Problem, e.command("defrag --keyspace NAME")+"  # after a compaction; or enlarge the volume",
+				"node %d has %s (%.0f%%) of its disk free, and %s", id, health.Bytes(v.DiskFreeBytes), percent, consequence)
+		}
+	}
+	if percents == nil {
+		return notChecked
+	}
+	return fmt.Sprintf("the fullest disk has %.0f%% free", slices.Min(percents))
+}
+
+func (e *examination) syncTime() string {
+	var worst int64
+	for id, v := range e.eachVitals {
+		if worst = max(worst, v.SyncMicros); v.SyncMicros > e.limits.SyncTime.Microseconds() {
+			e.found(Problem, e.command("node replace %d --address HOST:PORT", id)+"  # a host with a faster disk; or stop other I/O on this one",
+				"node %d takes %.1f ms to sync its WAL", id, float64(v.SyncMicros)/1000)
+		}
+	}
+	if worst == 0 {
+		return notChecked
+	}
+	return fmt.Sprintf("the slowest node's median WAL sync takes %.1f ms", float64(worst)/1000)
+}
