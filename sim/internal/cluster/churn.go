@@ -11,17 +11,24 @@ import (
 func churn(w *world) {
 	w.found(setup{nodes: 6, groups: [][]int{firstFour, w.random.Perm(6)[:4], w.random.Perm(6)[:4]}, keyspaces: 3, skew: pick[millis](w, 0, 400),
 		settings: []string{"probe-interval", pick(w, "200ms", "10s"), "evict-after", "1s", "move-page-bytes", "4KiB", "balance-tolerance", "50"}})
-	sizes := []int{1, 2, 3, 4, 5}
-	if w.oneIn(2) {
-		w.corrupt(w.random.IntN(6))
-		sizes = sizes[3:]
+	sizes, faulty, wipeAt := []int{4, 5}, w.nodes[w.random.IntN(6)], -1
+	switch w.random.IntN(3) {
+	case 0:
+		w.corrupt(faulty.id)
+	case 1:
+		wipeAt = w.random.IntN(8)
+	default:
+		sizes = []int{1, 2, 3, 4, 5}
 	}
 	w.startFaults(slices.Concat(governanceSteps, moveSteps))
 	for _, k := range w.truth.spaces {
 		w.user(k).run(mixed, 10, 500)
 	}
 	w.user(w.truth.spaces[0]).watch()
-	for range 8 {
+	for i := range 8 {
+		if i == wipeAt && faulty.nextKey == nil && w.truth.dir.Nodes[faulty.id].State == directory.Active {
+			w.wipe(faulty.id)
+		}
 		if w.sleep(w.between(0, 300)); w.oneIn(2) {
 			w.randomFault()
 		}
