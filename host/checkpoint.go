@@ -75,6 +75,20 @@ func (h *Host) saveExecuted() {
 	h.rows.SaveUpTo(h.state.seq)
 }
 
+// certifyBase takes the certificate out of the closing that began the epoch. The core may
+// not have seen it, and the next one may need a newcomer that waits to see this one.
+func (h *Host) certifyBase() {
+	x, have := h.epochs.present().closing, h.checkpoints.certificate
+	if x == nil || h.cfg.Before == nil || have != nil && have.Seq >= h.cfg.Base.Seq {
+		return
+	}
+	r := wire.NewReader(encodeClosing(x))
+	r.Bytes(pbft.MaxConfiguration)
+	if s, err := h.cfg.Before.Certified(r.Bytes(wire.MaxFrame), nil); err == nil {
+		h.checkpoints.certificate = s
+	}
+}
+
 // Holds reports whether the state after a slot is here, to be served.
 func (h *Host) Holds(seq pbft.Seq) bool { return h.checkpoints.at(uint64(seq)) != nil }
 

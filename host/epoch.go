@@ -370,6 +370,7 @@ func (h *Host) enter() bool {
 func (h *Host) begins(restore *pbft.Restore, clean bool) bool {
 	last := h.cfg
 	h.use(h.epochs.present())
+	h.certifyBase()
 	if h.o.Epoch != nil {
 		h.o.Epoch(h.cfg, h.conf)
 	}

@@ -75,7 +75,7 @@ func (d *Directory) checkRotation(n *Node) error {
 		return nil
 	}
 	for _, id := range n.Groups {
-		if g := d.Group(id); g.Orders.Step.Pending() && slices.Contains(g.Seats.Nodes, n.ID) {
+		if g := d.Group(id); g.Orders.Step.Pending() && slices.Contains(slices.Concat(g.Seats.Nodes, g.Orders.Step.Next.Nodes), n.ID) {
 			return fmt.Errorf("group %d is changing its members; node %d can rotate its key afterwards, or use `tagma node replace`", id, n.ID)
 		}
 	}

@@ -252,7 +252,7 @@ func (n *Node) Err() error {
 // Halted returns why the whole node must stop, or ReasonNone. ReasonReplaced means
 // that its key is retired and that no group needs the key any more.
 func (n *Node) Halted() pbft.Reason {
-	replaced := n.dir.Key(n.key).Retired || !n.hasDirectory()
+	replaced := n.dir.Key(n.key).Retired && !n.takingSeat() || !n.hasDirectory()
 	for r := range n.Replicas {
 		switch why := r.Host.Halted(); why {
 		case pbft.ReasonReplaced:

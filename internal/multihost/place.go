@@ -10,7 +10,7 @@ import (
 )
 
 // placeReplicas joins and leaves groups as the directory says. A node whose key is
-// retired changes nothing: it finishes its epochs, and its next key can reuse the rows.
+// retired deletes nothing: it finishes its epochs, and its next key can reuse the rows.
 func (n *Node) placeReplicas() {
 	for _, r := range n.replicas {
 		if r.Host == nil && !r.fenced() && n.synced >= r.joinedAt && n.err == nil {
@@ -28,16 +28,11 @@ func (n *Node) placeReplicas() {
 	}
 	n.joiners = slices.DeleteFunc(n.joiners, func(j *joiner) bool { return !n.advanceJoiner(j) })
 	self := n.dir.NodeOf(n.key)
-	if self == nil || self.Key != n.key || self.State == directory.Removed {
+	if self == nil || self.State == directory.Removed {
 		return
 	}
-	n.replicas = slices.DeleteFunc(n.replicas, func(r *Replica) bool { return r.Host != nil && n.dismissed(r) && n.leave(r) })
-	for _, id := range slices.Sorted(maps.Keys(n.unused)) {
-		at := n.unused[id]
-		if n.synced >= at && (at != 0 || n.dir.Version > 0 && id < n.dir.Head.NextGroup && !slices.Contains(self.Groups, id)) {
-			n.err = cmp.Or(n.err, n.o.Driver.Remove(id))
-			delete(n.unused, id)
-		}
+	if self.Key == n.key {
+		n.leaveGroups(self)
 	}
 	for _, id := range self.Groups {
 		hosted := slices.ContainsFunc(n.replicas, func(r *Replica) bool { return r.Group == id })
@@ -49,11 +44,34 @@ func (n *Node) placeReplicas() {
 	}
 }
 
-// invited reports whether a group has, or is about to have, a seat that this key may take.
-func (n *Node) invited(g *directory.Group) bool {
-	return g != nil && !n.dir.Key(n.key).Retired && slices.ContainsFunc([]directory.Seats{g.Seats, g.Orders.Step.Next},
-		func(s directory.Seats) bool { return s.Of(n.key) >= 0 && s.Members.Epoch >= n.floors[g.ID] })
+// leaveGroups stops the dismissed replicas, and removes the stores that nothing needs.
+func (n *Node) leaveGroups(self *directory.Node) {
+	n.replicas = slices.DeleteFunc(n.replicas, func(r *Replica) bool { return r.Host != nil && n.dismissed(r) && n.leave(r) })
+	for _, id := range slices.Sorted(maps.Keys(n.unused)) {
+		at := n.unused[id]
+		if n.synced >= at && (at != 0 || n.dir.Version > 0 && id < n.dir.Head.NextGroup && !slices.Contains(self.Groups, id)) {
+			n.err = cmp.Or(n.err, n.o.Driver.Remove(id))
+			delete(n.unused, id)
+		}
+	}
 }
+
+// invited reports whether a group has, or is about to have, a seat that this key may take.
+// A retired key takes a seat that it already has: the group may need its vote to replace it.
+func (n *Node) invited(g *directory.Group) bool {
+	offers := func(s directory.Seats) bool { return s.Of(n.key) >= 0 && s.Members.Epoch >= n.floors[g.ID] }
+	return g != nil && (offers(g.Seats) || offers(g.Orders.Step.Next) && !n.dir.Key(n.key).Retired)
+}
+
+// takingSeat reports whether a host has yet to start in an epoch that is not known to be over.
+func (n *Node) takingSeat() bool {
+	return slices.ContainsFunc(n.replicas, func(r *Replica) bool { return r.Host == nil && !r.fenced() }) ||
+		slices.ContainsFunc(n.joiners, func(j *joiner) bool {
+			g := n.dir.Group(j.group)
+			return g != nil && j.epoch.Config.Epoch <= g.Seats.Members.Epoch
+		})
+}
+
 
 // dismissed reports whether a group is retired, or has ordered a slot without this replica.
 func (n *Node) dismissed(r *Replica) bool {

@@ -42,7 +42,7 @@ func (p *prober) heard(node *directory.Node) bool {
 func (n *Node) opinions() (all []control.Statement) {
 	p, d := &n.prober, n.dir
 	if !slices.ContainsFunc(d.Nodes, func(x *directory.Node) bool {
-		return x.State != directory.Removed && (x.DownSince != 0 || !slices.Contains(d.Groups[0].Seats.Nodes, x.ID))
+		return x.State != directory.Removed && (x.DownSince != 0 || len(x.Groups) > 1 || !slices.Contains(d.Groups[0].Seats.Nodes, x.ID))
 	}) {
 		*p = prober{}
 		return nil

@@ -29,6 +29,9 @@ var scenarios = map[string]func(*world){
 	"slow-rotation":     slowRotation,
 	"joint-rotation":    jointRotation,
 	"rotation-in-step":  rotationInStep,
+	"rotation-unseated": rotationBeforeJoining,
+	"rotation-learner":  rotationOfLearner,
+	"told-closing":      toldClosing,
 	"long-sleep":        longSleep,
 	"false-eviction":    falseEviction,
 	"many-nodes":        manyNodes,
@@ -185,6 +188,43 @@ func rotationInStep(w *world) {
 	w.act(&directory.SetMembers{Group: 1, Nodes: []int{1, 2, 3, 5}})
 	w.after(second, w.release)
 	w.rotate(2)
+}
+
+// rotationBeforeJoining: a node hears of its seat in a new group only when its key is
+// retired, and that group has no member to spare.
+func rotationBeforeJoining(w *world) {
+	w.found(overlapping())
+	w.destroy(0)
+	n := w.nodes[5]
+	w.net.drop = func(_, to *node, _ *wire.Frame) bool { return to == n }
+	w.act(&directory.CreateGroup{Nodes: []int{1, 2, 0, 5}})
+	w.after(second, func() { w.net.drop = nil })
+	w.rotate(5)
+}
+
+// rotationOfLearner: the same, for a learner whose group has closed its epoch unreported.
+func rotationOfLearner(w *world) {
+	w.found(overlapping())
+	w.destroy(4)
+	w.act(&directory.SetMembers{Group: 1, Nodes: []int{1, 2, 5, 4}})
+	w.awaitStep("epoch closed")
+	w.net.drop = func(_, _ *node, f *wire.Frame) bool { return carries(f, &control.Checkpoint{}) }
+	w.after(second, func() { w.net.drop = nil })
+	w.rotate(5)
+}
+
+// toldClosing: only one member sees the votes on the checkpoint that retires a key. It
+// passes on the closing, but not the directory, and signs no further checkpoint.
+func toldClosing(w *world) {
+	w.found(setup{nodes: 4, groups: [][]int{firstFour}})
+	w.configure("max-txn-ops", "100")
+	w.sleep(second)
+	faulty := w.nodes[3]
+	w.net.drop = func(from, to *node, f *wire.Frame) bool {
+		vote := pbft.Kind(f.Kind) == pbft.KindCheckpoint
+		return vote && f.Epoch == 0 && to != faulty || from == faulty && pbft.Kind(f.Kind) != pbft.KindEpochs
+	}
+	w.rotate(0)
 }
 
 // longSleep: a client and a member sleep while the data moves and the other members change.
