@@ -9,6 +9,9 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 )
 
+// loginAllowance is how many bytes beyond the quota logins may use, because deleting keys needs one.
+const loginAllowance = 8 << 20
+
 // executeLimited runs one operation of the machine on metered rows, within call.Limits.
 // Unless the status is Done, the operation had no effect; see pbft.EncodeRejected.
 //
@@ -28,6 +31,9 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 		}
 	}
 	if limits.QuotaBytes == 0 || u.bytes < limits.QuotaBytes && int64(len(call.Op)) <= limits.QuotaBytes {
+		return m.Execute(rows, call), pbft.Done
+	}
+	if logins, ok := m.(machine.Authenticator); ok && u.bytes-limits.QuotaBytes < loginAllowance && logins.IsLogin(call.Op) {
 		return m.Execute(rows, call), pbft.Done
 	}
 	saver, ok := m.(machine.Saver)

@@ -1,0 +1,28 @@
+package host
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+func TestLoginsAreSharedOverTheQuota(t *testing.T) {
+	const quota = 1 << 20
+	h, share := &Host{rows: newEngine(t)}, kv.As{User: kv.Root, Op: kv.ShareLogin{}}
+	for _, c := range []struct {
+		op   kv.Op
+		used int64
+		want pbft.ReplyStatus
+	}{{share, quota, pbft.Done}, {kv.Put{Key: []byte("k")}, quota, pbft.OverQuota}, {share, quota + loginAllowance, pbft.OverQuota}} {
+		h.inSlot(2, func(x *tracked) {
+			rows := x.metered(tenant)
+			rows.usage.bytes = c.used
+			call := machine.Call{Protocol: 2, Op: c.op.Encode(), Limits: machine.Limits{QuotaBytes: quota}}
+			if _, got := executeLimited(kv.Machine{}, rows, call); got != c.want {
+				t.Errorf("%T with %d bytes in use: %v, want %v", c.op, c.used, got, c.want)
+			}
+		})
+	}
+}
