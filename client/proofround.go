@@ -34,9 +34,8 @@ type proofRound struct {
 	query   *control.Query
 	members *members
 
-	reachable int
-	pending   []int // seats that were asked and have not answered
-	failed    []int // seats without an acceptable proof
+	pending []int // seats that were asked and have not answered
+	failed  []int // seats without an acceptable proof
 
 	temporary bool    // another round may succeed
 	early     bool    // a newer checkpoint is worth waiting for
@@ -54,21 +53,25 @@ type proofAnswer struct {
 	err    error
 }
 
-// isolated reports whether some members can be asked, but fewer than a quorum.
+// isolated reports whether the client reaches fewer than a quorum of the members, and
+// does not rely on a coordinator outside the group.
 func (r *proofRound) isolated() bool {
-	return r.reachable > 0 && r.reachable < r.members.cfg.Size().Quorum() && len(r.c.coordinators) == 0
+	r.c.routing.Lock()
+	defer r.c.routing.Unlock()
+	count, _ := r.members.connected()
+	return count < r.members.cfg.Size().Quorum() && len(r.c.coordinators) == 0 && (count > 0 || len(r.c.pool.up()) == 0)
 }
 
 // preferQuorum reports whether a correct replica has failed, and a quorum read is possible.
 func (r *proofRound) preferQuorum() bool {
-	return r.mayFallBack() && !r.isolated() && len(r.failed) >= r.members.cfg.Size().Weak()
+	return r.mayFallBack() && len(r.failed) >= r.members.cfg.Size().Weak() && !r.isolated()
 }
 
 func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	seats := r.c.nearest(ctx, r.members)
-	r.reachable, r.temporary = len(seats), len(seats) == 0
+	r.temporary = len(seats) == 0
 	answers, signers := make(chan proofAnswer, len(seats)), r.receipt.signers
 	for over := false; !over && len(seats)+len(r.pending) > 0 && !r.preferQuorum(); {
 		wait, last := silenceLimit, len(seats) == 0
@@ -153,7 +156,7 @@ func (c *Client) catchUp(ctx context.Context, from *peer, cfg *pbft.Config) *pbf
 
 // awaits reports whether VerifyOptions.AwaitCheckpoint puts off a valid answer.
 func (r *proofRound) awaits(a *proofAnswer) bool {
-	if a.err != nil || r.pages > 0 || r.isolated() || !time.Now().Before(r.awaitUntil) {
+	if a.err != nil || r.pages > 0 || !time.Now().Before(r.awaitUntil) || r.isolated() {
 		return false
 	}
 	r.awaited = cmp.Or(r.awaited, a.newest)

@@ -21,7 +21,7 @@ import (
 // honouredAsInEtcd are set by the random requests of TestDifferences and TestRules, which
 // compare each answer with etcd's.
 var honouredAsInEtcd = []string{
-	"RangeRequest key range_end limit revision sort_order sort_target keys_only count_only",
+	"RangeRequest serializable key range_end limit revision sort_order sort_target keys_only count_only",
 	"RangeRequest min_mod_revision max_mod_revision min_create_revision max_create_revision",
 	"PutRequest key value lease prev_kv ignore_value ignore_lease",
 	"DeleteRangeRequest key range_end prev_kv",
@@ -62,7 +62,6 @@ var honouredFields = map[string]func(*testing.T){
 
 // ignoredFields have no effect, for the reason given.
 var ignoredFields = map[string]string{
-	"RangeRequest serializable":      "every read is linearizable, which is stronger",
 	"MemberListRequest linearizable": "the members are the gateway's own configuration, and a quorum is always consulted",
 	"AlarmRequest memberID":          "it selects the alarm to raise or disarm, and alarms start and end by themselves",
 	"LeaderKey name":                 "the key contains the election's name",
