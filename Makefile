@@ -185,6 +185,10 @@ bench: build ## durable puts against the running demo cluster: CALLERS, SECONDS
 	@set -e; for c in $(CALLERS); do echo "callers $$c"; \
 		bin/tagma bench --workload put --callers $$c --seconds $(SECONDS) --value 128; done
 
+.PHONY: proof-size
+proof-size: ## size and cost of a verified read of one key among a million
+	$(GO) test -run '^$$' -bench KeyAmongAMillion -benchtime 1000x ./internal/proof
+
 bench-go: ## the packages' own benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 

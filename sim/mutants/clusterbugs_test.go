@@ -151,6 +151,14 @@ var clusterBugs = []switched{
 	{"recovery cancels a move that had opened",
 		never("internal/group/recovery.go", "s.Status.Phase == directory.Open"), "lost-group", "I12:"},
 
+	// Verified reads.
+	{"proof ignores ownership",
+		never("internal/proof/verify.go", "!p.serves(q.Keyspace)"), "./internal/proof TestOnlyTheOwnerIsBelieved", "I17:"},
+	{"proof ignores the tree of changes",
+		before("internal/proof/verify.go", "rows := slices.Concat(changes, data)", "changes = nil"), "./internal/proof TestProofsAgreeWithTheRows", "I17:"},
+	{"proofs are compared by slot",
+		before("internal/proof/verify.go", "return Read{result, version, stable.Time}, err", "version = uint64(stable.Seq)"), "./internal/proof TestReadsDoNotGoBackAcrossGroups", "I17:"},
+
 	// Clients.
 	{"idle sessions are kept",
 		never("client/loop.go", "time.Now().UnixMilli()-l.orderedAt > sessionIdle.Milliseconds()"), "./client TestIdleSessionsAreDropped", "does not continue in a new session"},
