@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/codec"
 	"github.com/tagma-db/tagma/internal/directory"
 )
@@ -19,7 +20,7 @@ func FuzzCacheFiles(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		r, dir := testLoop(t).c.router, t.TempDir()
 		r.genesis.Created = "2000-01-01T00:00:00Z"
-		for _, name := range []string{routesFile, confirmedFile} {
+		for _, name := range []string{routesFile, clusterdir.ConfirmedFile} {
 			if err := os.WriteFile(filepath.Join(dir, name), raw, 0o600); err != nil {
 				t.Fatal(err)
 			}
