@@ -106,7 +106,7 @@ var clusterBugs = []switched{
 	// Moves.
 	{"pages are cut before the due index is updated",
 		slices.Concat(replace("host/execute.go", "h.noteDue(t, changed)", "if !BUG { h.noteDue(t, changed) }"),
-			before("host/execute.go", "if o.MayEnd {", "h.noteDue(t, changed)")), "busy-move", "lease: the due index"},
+			before("host/execute.go", "if o.MayEnd {", "h.noteDue(t, changed)")), "busy-move", "lease: the due index|I10:"},
 	{"deletions are not dirty",
 		replace("host/execute.go", "t.control.Wrote(key[1:], value)", "if !BUG || op != engine.Delete { t.control.Wrote(key[1:], value) }"), "busy-move", "I12: the rows"},
 	{"long row is cut at the page size",
