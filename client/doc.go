@@ -1,6 +1,6 @@
-// Package client is the Go client of a Tagma cluster. It talks to every replica
-// and accepts only answers that enough of them agree on, so its results are
-// correct while up to f of the 3f+1 replicas are down or malicious.
+// Package client is the Go client of a Tagma cluster. It talks to every replica of a
+// group and accepts only answers that enough of them agree on, so its results are
+// correct while up to f of the group's 3f+1 replicas are down or malicious.
 //
 // # Connecting
 //
@@ -30,6 +30,9 @@
 // [Client.Watch] streams the changes of a key or prefix. [Client.Grant] creates
 // a lease, [Client.Keep] keeps it alive, and [Client.Lock] holds a lock with it.
 // Where access control is enabled, call [Client.Login] and then [Client.As].
+//
+// [Client.GetVerified] reads from one replica with a proof, and may be stale.
+// A [Table] spreads one dataset over several groups.
 //
 // # Your own state machine
 //

@@ -5,7 +5,8 @@
 // anybody but its own applications: it stands on their computer. `tagma gateway` runs it.
 //
 // The one rule: no answer passes that replicas have not vouched for. Writes are
-// believed by f+1 equal replies, reads and events by q (package client).
+// believed by f+1 equal replies, reads and events by q (package client). A serializable
+// read may instead rest on one replica's proof.
 //
 // What always holds:
 //

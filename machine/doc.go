@@ -4,7 +4,8 @@
 // Every replica calls Execute with the same operations in the same order. A [Call]
 // carries the operation, the client's authenticated public key and an agreed
 // timestamp. The machine keeps its state in [Rows], an ordered key-value map that
-// Tagma persists, checkpoints and transfers to replicas that fall behind.
+// Tagma persists, checkpoints and transfers to replicas that fall behind. Each
+// keyspace has its own rows, and may move between replica groups.
 //
 // # Requirements
 //
@@ -20,7 +21,8 @@
 //
 // A [Reader] serves read-only operations without ordering them. A [Timed] machine
 // expires state at an agreed time. A [Saver] identifies operations that remain
-// allowed when the disk is full.
+// allowed when the disk or the quota is full. A Reader with access rules of its own
+// needs [ProofGuard]. See also [Leased], [Authenticator], [AccessResetter] and [SizeLimiter].
 //
 // # Testing and running
 //

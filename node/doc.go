@@ -4,7 +4,7 @@
 //
 // # Running a cluster
 //
-// A cluster of 3f+1 nodes tolerates f that crash or lie, so four is the usual size.
+// A group of 3f+1 nodes tolerates f that crash or lie, so four is the usual size.
 // [CreateCluster], like `tagma init`, writes a directory for each node and client. Move
 // each node's directory to its host and call [Run] there, with the same machine everywhere:
 //
@@ -20,8 +20,8 @@
 // It holds the node's private key, the genesis, the write-ahead log (WAL, in log/), the
 // cluster directory, and for each group a store and evidence against other nodes (rows/
 // and evidence/ for group 0, groups/ID/ for the others). The WAL records what the key has voted
-// for, so never run a copy of a directory or roll one back. Use [WriteBackup] for backups,
-// and [Recover] after a permanent loss of quorum.
+// for, so never run a copy of a directory or roll one back. Use [BackupCluster] for backups,
+// and [Recover] or [RecoverGroup] after a permanent loss of quorum.
 //
 // # Failures
 //

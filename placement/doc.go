@@ -1,7 +1,7 @@
-// Package placement is who serves what: today the configurations of one group,
-// which is its own directory. A configuration names the group's members and
-// where they are reached; each follows from the one before by a Change that an
-// operator, or a member that renews its own key, has signed.
+// Package placement defines a group's configuration: its members and their addresses.
+// At protocol version 1, each configuration follows from the one before by a Change that
+// an operator, or a member that rotates its own key, has signed. From version 2 on, the
+// cluster directory (internal/directory) assigns members and keyspaces to groups.
 //
 // It decides and encodes; it sends, stores and certifies nothing. Package host
 // executes changes, package client follows them, operators' tools sign them.

@@ -27,7 +27,7 @@ const initHelp = `Init creates --dir with these directories in it:
 
   node-0, node-1, ...  one per node
   client               for applications and commands; --clients adds client-1, ...
-  operator             for membership changes, upgrades and recovery
+  operator             for changes to the cluster, upgrades and recovery
 
 Move each node directory to its host, leaving no copy, and run tagma start there.
 Keep every key.pem secret: it is the credential of that node, client or operator.

@@ -198,7 +198,7 @@ func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "tagma",
 		Short: "A Byzantine-fault-tolerant key-value store",
-		Long: `Tagma is a Byzantine-fault-tolerant key-value store. A cluster of 3f+1 replicas
+		Long: `Tagma is a Byzantine-fault-tolerant key-value store. Each group of 3f+1 replicas
 returns correct results even if f of them crash, corrupt data or are compromised.
 
 Every flag has an environment variable, such as TAGMA_KEYSPACE for --keyspace.

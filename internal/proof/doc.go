@@ -3,7 +3,7 @@
 // A replica runs a machine's Read on a stable checkpoint and records the intervals of
 // rows that it visits ([Record]). It proves each interval in the keyspace's partition and
 // in the tree of changes. The verifier repeats the Read on the proven rows ([Proof.Verify]).
-// The one rule: no result travels, and a Read that touches anything unproven is void [I17].
+// A proof contains no result, and is rejected if the Read touches an unproven row [I17].
 //
 // [Freshness] decides whether a proven state is recent enough, and a [Lineage] derives the
 // keys that certified it from the genesis.
