@@ -3,6 +3,7 @@ package host
 import (
 	"bytes"
 	"crypto/sha256"
+	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/control"
@@ -29,26 +30,53 @@ func (t *tracked) describeKeyspace(hash wire.Digest) space.Keyspace {
 	return space.Keyspace{Hash: hash, Name: string(u.name), Bytes: u.bytes, Counted: u.counted, Deleting: u.deleting}
 }
 
-// listKeyspaces returns a page of the keyspaces that store something, from a hash on.
+// bucketOf returns the first hash with the same 16 leading bits.
+func bucketOf(hash wire.Digest) wire.Digest { return wire.Digest{hash[0], hash[1]} }
+
+// listKeyspaces returns a page of the visible keyspaces that store something, from a hash on.
 // It writes nothing, and costs about as much as an unordered read may.
-func (t *tracked) listKeyspaces(from wire.Digest) (page space.Page) {
+//
+// The cursor must not reveal the hash of a hidden keyspace. So a page ends between buckets,
+// unless one bucket fills it. The first bucket has a budget of its own, so that a caller who
+// varies from within it cannot find a hash by the page's end.
+func (t *tracked) listKeyspaces(from wire.Digest, visible func(space.Keyspace) bool) (page space.Page) {
+	const budget = maxReadCost / 4
 	lo, _ := t.scopeOf(from, partSessions).bounds(nil, nil)
-	for limit := t.cost + maxReadCost/2; ; t.cost += seekCost {
-		page.Next, page.More = wire.Digest{}, false
+	for last, limit := from, t.cost+budget; ; t.cost += seekCost {
+		next, found := wire.Digest{}, false
 		t.store.Scan(lo, []byte{spacePartition + 1}, false, func(key []byte, _ int, _ func() []byte) bool {
-			page.Next, page.More = wire.Digest(key[1:]), true
+			next, found = wire.Digest(key[1:]), true
 			return false
 		})
-		if !page.More || len(page.Keyspaces) == space.MaxPage || t.cost > limit {
+		if !found {
 			return page
 		}
-		if !isInternal(page.Next) {
-			if k := t.describeKeyspace(page.Next); k.Bytes > 0 || k.Deleting {
+		if bucketOf(last) == bucketOf(from) && bucketOf(next) != bucketOf(from) {
+			limit = t.cost + budget
+		}
+		if len(page.Keyspaces) == space.MaxPage || t.cost > limit {
+			page.More, page.Next = true, listingCursor(from, last, next)
+			page.Keyspaces = slices.DeleteFunc(page.Keyspaces, func(k space.Keyspace) bool { return bytes.Compare(k.Hash[:], page.Next[:]) >= 0 })
+			return page
+		}
+		if last = next; !isInternal(next) {
+			if k := t.describeKeyspace(next); (k.Bytes > 0 || k.Deleting) && visible(k) {
 				page.Keyspaces = append(page.Keyspaces, k)
 			}
 		}
-		_, lo = t.scopeOf(page.Next, partMachine).bounds(nil, nil)
+		_, lo = t.scopeOf(next, partMachine).bounds(nil, nil)
 	}
+}
+
+// listingCursor returns a short prefix of next that is above from, given from ≤ last < next.
+func listingCursor(from, last, next wire.Digest) wire.Digest {
+	cursor := bucketOf(next)
+	if cursor == bucketOf(from) {
+		for i := 0; i < len(next) && bytes.Compare(cursor[:], last[:]) <= 0; i++ {
+			cursor[i] = next[i]
+		}
+	}
+	return cursor
 }
 
 // deleteKeyspace deletes some machine rows of a keyspace and reports whether none is left.

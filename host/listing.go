@@ -2,7 +2,6 @@ package host
 
 import (
 	"encoding/binary"
-	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/control"
@@ -20,17 +19,19 @@ func (h *Host) answerListing(t *tracked, principal auth.PublicKey, raw []byte) [
 	if err != nil {
 		return nil
 	}
-	var page space.Page
-	if q := op.(*control.ListKeyspaces); !q.Only {
-		page = t.listKeyspaces(q.From)
-	} else if !isInternal(q.From) {
-		page.Keyspaces = append(page.Keyspaces, t.describeKeyspace(q.From))
-	}
 	s := h.controlled()
 	served, client := s.Served(), s.Policy.Client(principal)
-	page.Keyspaces = slices.DeleteFunc(page.Keyspaces, func(k space.Keyspace) bool {
-		return !served.Has(uint64(binary.BigEndian.Uint32(k.Hash[:]))) || client != nil && !client.May([]byte(k.Name), 0)
-	})
+	visible := func(k space.Keyspace) bool {
+		return served.Has(uint64(binary.BigEndian.Uint32(k.Hash[:]))) && (client == nil || client.May([]byte(k.Name), 0))
+	}
+	var page space.Page
+	if q := op.(*control.ListKeyspaces); !q.Only {
+		page = t.listKeyspaces(q.From, visible)
+	} else if !isInternal(q.From) {
+		if k := t.describeKeyspace(q.From); visible(k) {
+			page.Keyspaces = append(page.Keyspaces, k)
+		}
+	}
 	return page.Encode()
 }
 

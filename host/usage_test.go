@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 var tenant, tenantHash = []byte("tenant"), sha256.Sum256([]byte("tenant"))
@@ -103,12 +104,47 @@ func TestListKeyspaces(t *testing.T) {
 	var got []space.Keyspace
 	for page := (space.Page{More: true}); page.More; got = append(got, page.Keyspaces...) {
 		var err error
-		if page, err = space.DecodePage((&tracked{store: h.rows}).listKeyspaces(page.Next).Encode()); err != nil {
+		if page, err = space.DecodePage((&tracked{store: h.rows}).listKeyspaces(page.Next, func(space.Keyspace) bool { return true }).Encode()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the %d listed keyspaces differ from the %d written", len(got), len(want))
+	}
+}
+
+func TestListingCursorHidesOtherKeyspaces(t *testing.T) {
+	const count = 3000
+	for _, oneBucket := range []bool{false, true} {
+		h, hashes := &Host{rows: newEngine(t)}, map[wire.Digest]bool{} // true if visible
+		h.inSlot(1, func(x *tracked) {
+			for i := range count {
+				hash := sha256.Sum256(fmt.Append(nil, i))
+				if oneBucket {
+					hash[0], hash[1] = 7, 7
+				}
+				x.scopeOf(hash, partMachine).Set([]byte("k"), nil)
+				hashes[hash] = i%10 == 0
+			}
+		})
+		list := func(from wire.Digest) space.Page {
+			return (&tracked{store: h.rows}).listKeyspaces(from, func(k space.Keyspace) bool { return hashes[k.Hash] })
+		}
+		listed, pages := 0, 0
+		for page := (space.Page{More: true}); page.More && pages < count; pages++ {
+			from := page.Next
+			page = list(from)
+			listed += len(page.Keyspaces)
+			if _, exact := hashes[page.Next]; exact || !oneBucket && page.Next != bucketOf(page.Next) {
+				t.Errorf("the cursor %x reveals a hash", page.Next[:])
+			}
+			if from[2], from[3] = 0xff, 0xff; !oneBucket && list(from).Next != page.Next {
+				t.Error("the cursor reveals where a hash lies within its bucket")
+			}
+		}
+		if listed != count/10 || pages < 2 || pages == count {
+			t.Errorf("listed %d keyspaces in %d pages", listed, pages)
+		}
 	}
 }
 
