@@ -28,6 +28,9 @@ var (
 	errSilent       = errors.New("it has not answered in time")
 )
 
+// guardCodes are the refusals of kv.Machine.MayProve. Any other code needs a proof.
+var guardCodes = []kv.Code{kv.CodeMalformed, kv.CodeNoUser, kv.CodeNotLoggedIn, kv.CodeDenied, kv.CodeTooManyRules, kv.CodeTooManyRows}
+
 // proofRound asks each member at most once for the proof of one query.
 type proofRound struct {
 	*verifiedRead
@@ -37,10 +40,10 @@ type proofRound struct {
 	pending []int // seats that were asked and have not answered
 	failed  []int // seats without an acceptable proof
 
-	temporary bool    // another round may succeed
-	early     bool    // a newer checkpoint is worth waiting for
-	stale     bool    // a proof was too old
-	refusal   kv.Code // of the store, according to one replica
+	temporary bool      // another round may succeed
+	early     bool      // a newer checkpoint is worth waiting for
+	stale     bool      // a proof was too old
+	refusals  []kv.Code // of the store, each according to one replica
 }
 
 // proofAnswer is one replica's verified answer, which may still be too old.
@@ -119,7 +122,7 @@ func (r *proofRound) fetch(ctx context.Context, a *proofAnswer, known signers) e
 		return errSilent
 	}
 	if answer.Status != control.Proven {
-		if result, err := kv.DecodeResult(answer.Body); r.paged && err == nil && result.Code != kv.CodeOK {
+		if result, err := kv.DecodeResult(answer.Body); r.paged && err == nil && slices.Contains(guardCodes, result.Code) {
 			return result.Code
 		} else if len(answer.Body) > 0 {
 			return fmt.Errorf("%w: %.200q", answer.Status, answer.Body)
@@ -185,7 +188,7 @@ func (r *proofRound) skip(seat int, err error) {
 	r.temporary = r.temporary || status.Temporary() || errors.Is(err, errSilent) || errors.Is(err, proof.ErrEpoch) || errors.Is(err, proof.ErrLineage)
 	r.stale = r.stale || errors.Is(err, proof.ErrStale)
 	if code, ok := errors.AsType[kv.Code](err); ok {
-		r.refusal = code
+		r.refusals = append(r.refusals, code)
 	}
 	s := SkippedReplica{r.members.ids[seat], err.Error(), errors.Is(err, errInvalidProof)}
 	if s.Invalid {
@@ -198,6 +201,17 @@ func (r *proofRound) skip(seat int, err error) {
 	} else if !r.report.Skipped[at].Invalid && !errors.Is(err, errSilent) {
 		r.report.Skipped[at] = s
 	}
+}
+
+// refusal returns the code that f+1 replicas have given, or all that were asked.
+func (r *proofRound) refusal() kv.Code {
+	votes := map[kv.Code]int{}
+	for _, code := range r.refusals {
+		if votes[code]++; votes[code] >= min(len(r.failed)+len(r.pending), r.members.cfg.Size().Weak()) {
+			return code
+		}
+	}
+	return kv.CodeOK
 }
 
 // finish records the accepted answer, and demotes the replicas that were preferred in vain.

@@ -88,10 +88,15 @@ func checkReceipt(genesis *directory.Copy, text []byte, m machine.Reader) (*Rece
 }
 
 // replayReceipt derives what a receipt proves from its evidence alone.
-func replayReceipt(genesis *directory.Copy, e *proof.Receipt, m machine.Reader) (*Receipt, error) {
-	r := &Receipt{Cluster: hex.EncodeToString(genesis.Epoch.Config.Cluster[:]), Keyspace: string(e.Query.Keyspace)}
+func replayReceipt(genesis *directory.Copy, e *proof.Receipt, m machine.Reader) (r *Receipt, err error) {
+	r = &Receipt{Cluster: hex.EncodeToString(genesis.Epoch.Config.Cluster[:]), Keyspace: string(e.Query.Keyspace)}
 	var cfg *pbft.Config
 	used := 0
+	defer func() {
+		if err == nil && used < len(e.Pages) {
+			err = errors.New("it has a page that the read does not use")
+		}
+	}()
 	next := func(op []byte) (read proof.Read, err error) {
 		if used == len(e.Pages) {
 			return read, errors.New("a page is missing")
@@ -117,6 +122,9 @@ func replayReceipt(genesis *directory.Copy, e *proof.Receipt, m machine.Reader) 
 	op, ok := decoded.(kv.Range)
 	if r.Range = &op; err != nil || !ok {
 		return nil, errors.New("its operation is not a range")
+	}
+	if q := e.Query; q.Principal != [32]byte{} || q.Limits != (machine.Limits{}) || q.Delegate {
+		return nil, errors.New("its range names a reader or limits")
 	}
 	read := func(_ context.Context, op kv.Range, _, _ bool) (kv.RangeReply, int64, error) {
 		return pageOf(next(op.Encode()))

@@ -247,12 +247,12 @@ func (r *verifiedRead) byProof(ctx context.Context, op []byte) (proof.Read, erro
 			}
 		}
 		if !wait {
-			return proof.Read{}, r.unproven(round.refusal)
+			return proof.Read{}, r.unproven(round.refusal())
 		}
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-			return proof.Read{}, r.unproven(round.refusal)
+			return proof.Read{}, r.unproven(round.refusal())
 		case <-r.c.stop:
 			return proof.Read{}, errClosed
 		}
@@ -272,7 +272,7 @@ func (r *verifiedRead) query(op []byte) (*control.Query, error) {
 	return q, nil
 }
 
-// unproven lists why each replica was skipped. code is what one of them said of the read.
+// unproven lists why each replica was skipped. code is what they agree on, if anything.
 func (r *verifiedRead) unproven(code kv.Code) error {
 	var why []string
 	for _, s := range r.report.Skipped {
