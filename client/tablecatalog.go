@@ -56,6 +56,24 @@ func (c *Client) Table(ctx context.Context, name string) (*Table, error) {
 	return openTable(ctx, name, home)
 }
 
+// TableVerified is [Client.Table] with a verified read, so it opens a table without a quorum.
+// Only a quorum can report that the table does not exist. o.Receipt is ignored.
+func (c *Client) TableVerified(ctx context.Context, name string, o VerifyOptions) (*Table, error) {
+	home, err := c.tableHome(name)
+	if err != nil {
+		return nil, err
+	}
+	o.Receipt = false
+	pair, _, _, err := home.GetVerified(ctx, descriptorKey.Key, o)
+	if err != nil && !errors.Is(err, kv.CodeNotLoggedIn) { // openTable explains how to log in
+		return nil, err
+	}
+	if d, ok := decodeDescriptor(pair.Value); ok {
+		return newTable(name, home, d), nil
+	}
+	return openTable(ctx, name, home)
+}
+
 func openTable(ctx context.Context, name string, home *Client) (*Table, error) {
 	pair, ok, err := home.Get(home.Soon(ctx), descriptorKey.Key)
 	switch {

@@ -39,16 +39,15 @@ also reveals neighbouring keys and the hashes of their values.`,
 			if err := proofs.check(cmd.Flags()); err != nil {
 				return err
 			}
-			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
+			return a.with(func(c *client.Client) error {
 				p := a.printer(c.Config().Cluster)
 				p.valueOnly, p.countOnly, p.hex = flags.valueOnly, flags.countOnly, hex
 				if proofs.verified {
-					if table, ok := s.(*client.Table); ok {
-						if c, err = table.Route(op.Interval); err != nil {
-							return err
-						}
-					}
 					return a.getVerified(cmd.Context(), c, op, proofs, p)
+				}
+				s, err := a.openStore(cmd.Context(), c)
+				if err != nil {
+					return err
 				}
 				var whole wholeRange
 				if err := s.Pages(cmd.Context(), op, whole.add); err != nil {

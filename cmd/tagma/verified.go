@@ -52,6 +52,15 @@ func (a *app) getVerified(ctx context.Context, c *client.Client, op kv.Range, fl
 	if o.MaxAge == 0 || o.Receipt { // a new client does not know what the previous command wrote
 		o.AwaitCheckpoint = 3 * time.Second
 	}
+	if a.table != "" {
+		table, err := c.TableVerified(ctx, string(a.table), o)
+		if err != nil {
+			return err
+		}
+		if c, err = table.Route(op.Interval); err != nil {
+			return err
+		}
+	}
 	v, err := c.PagesVerified(ctx, op, o, whole.add)
 	if err == nil && flags.receipt != "" {
 		err = clusterdir.WriteFile(flags.receipt, v.Receipt, 0o600)

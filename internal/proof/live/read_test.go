@@ -42,6 +42,10 @@ func (c *cluster) awaitProof(app *client.Client, key, value string) int {
 func TestOneRestartedReplicaServesAFreshClient(t *testing.T) {
 	c := newCluster(t, 4, nil)
 	app, all := c.open(), kv.Prefix([]byte("k"))
+	table, err := app.CreateTable(c.ctx, "orders", client.TableOptions{})
+	check(t, err)
+	_, _, err = table.Put(c.ctx, kv.Put{Key: []byte("ann"), Value: []byte("book")})
+	check(t, err)
 	for batch := range 3 {
 		var txn kv.Txn
 		for i := range 100 {
@@ -50,7 +54,7 @@ func TestOneRestartedReplicaServesAFreshClient(t *testing.T) {
 		_, _, err := app.Txn(c.ctx, txn)
 		check(t, err)
 	}
-	_, _, err := app.Delete(c.ctx, kv.DeleteRange{Interval: kv.Prefix([]byte("k1"))})
+	_, _, err = app.Delete(c.ctx, kv.DeleteRange{Interval: kv.Prefix([]byte("k1"))})
 	check(t, err)
 	c.put(app, "k large", string(make([]byte, 200<<10)))
 	c.put(app, "greeting", "hello")
@@ -66,6 +70,11 @@ func TestOneRestartedReplicaServesAFreshClient(t *testing.T) {
 	if v := c.expect(fresh, "greeting", "hello", client.VerifyOptions{}); !v.Proven || v.Node != survivor || v.Revision != 7 || v.ProofBytes > 6000 {
 		t.Errorf("got %+v from node %d", v, survivor)
 	}
+	table, err = fresh.TableVerified(c.ctx, "orders", proofOnly)
+	check(t, err)
+	shard, err := table.Route(kv.Interval{Key: []byte("ann")})
+	check(t, err)
+	c.expect(shard, "ann", "book", proofOnly)
 	c.expect(fresh, "absent", "", proofOnly)
 	c.expect(fresh.Keyspace("unused"), "greeting", "", proofOnly)
 	for i, op := range ops {
