@@ -32,8 +32,14 @@ func unavailable(r health.Replica) bool {
 
 func (e *examination) reachability() string {
 	const start = "tagma start NODE-DIR"
-	for _, r := range e.nodesWhere(unavailable) {
+	down := e.nodesWhere(unavailable)
+	for _, r := range down {
 		e.found(Problem, onHost(r.ID, start)+"; if it runs, check its log and the firewall", "node %d at %s is %s: %s", r.ID, r.Address, r.Verdict, r.Reason)
+	}
+	for _, r := range e.nodesWhere(func(r health.Replica) bool { return r.Verdict == health.Lying && r.Supported == 0 }) {
+		if e.Vitals[r.ID] == nil && !slices.ContainsFunc(down, func(d health.Replica) bool { return d.ID == r.ID }) {
+			e.found(Problem, e.command("node replace %d", r.ID), "node %d at %s, which has lied, does not answer", r.ID, r.Address)
+		}
 	}
 	for _, n := range e.Status.Nodes {
 		if len(n.Groups) == 0 && e.Vitals[n.ID] == nil {

@@ -93,9 +93,10 @@ func LoadOf(g *directory.Group, before, after VitalsByNode) Load {
 
 // Keyspace is the owner and size of a keyspace.
 type Keyspace struct {
-	Name  string `json:"name"`
-	Group uint64 `json:"group"`
-	Bytes int64  `json:"bytes"`
+	Name     string `json:"name"`
+	Group    uint64 `json:"group"`
+	Bytes    int64  `json:"bytes"`
+	Position uint64 `json:"position"` // in the hash space
 }
 
 // LargestKeyspaces returns up to limit keyspaces that conn may see, by descending size.
@@ -115,7 +116,7 @@ func LargestKeyspaces(ctx context.Context, conn *admin.Conn, s *directory.Snapsh
 			if k.Name == "" {
 				complete = false
 			} else if !k.Deleting {
-				list = append(list, Keyspace{k.Name, groups[i].ID, k.Bytes})
+				list = append(list, Keyspace{k.Name, groups[i].ID, k.Bytes, directory.Position([]byte(k.Name))})
 			}
 		}
 	}

@@ -63,6 +63,8 @@ function groupRow(g, survey) {
 
 export function moves() {
   const a = state.activity;
+  const ranges = ownership(a);
+  const owner = (k) => (ranges.find((r) => k.position < r.hi) ?? k).group; // the list may be older than the ranges
   const segment = ({ lo, hi, group }) => {
     const share = (hi - lo) / hashSpace;
     return h("div", { title: `Group ${group}: ${percent(share)}`, style: `flex: ${share}; background: ${groupColour(group)}` },
@@ -71,7 +73,7 @@ export function moves() {
   const progress = (m) => m.total_bytes > 0 && [meter(m.copied_bytes / m.total_bytes), `${bytes(m.copied_bytes)} of ${bytes(m.total_bytes)}`, m.seconds_left > 0 && `, about ${m.seconds_left} s left`];
   const changing = a.groups.filter((g) => g.changes.length > a.moves.filter((m) => [m.source, m.target].includes(g.group)).length).slice(0, maxRows);
   return [
-    card("Ownership", "a keyspace belongs to the group that owns the hash of its name", h("div.ownership", ownership(a).map(segment))),
+    card("Ownership", "a keyspace belongs to the group that owns the hash of its name", h("div.ownership", ranges.map(segment))),
     card("Under way", `${count(a.moves_started, "move")} started since the cluster was created`,
       a.moves.length > 0 && table(["Move", "From", "To", "Hash space", "Stage", "Copied"],
         a.moves.map((m) => [m.move, groupName(m.source), groupName(m.target), percent(m.share), badge("warn", m.stage), progress(m) || "–"])),
@@ -79,7 +81,7 @@ export function moves() {
         : empty("Nothing is moving", "Data moves when you add or drain a node, or run ", h("code", "tagma keyspace move"), ".")),
     h("div.halves",
       card("Keyspaces", "largest first", loaded(query("keyspaces"), ({ list, complete }) => [
-        list && table(["Keyspace", "Owner", "Size"], list.map((k) => [h("a", { href: link("keys", { keyspace: k.name }) }, k.name), groupName(k.group), bytes(k.bytes)])),
+        list && table(["Keyspace", "Owner", "Size"], list.map((k) => [h("a", { href: link("keys", { keyspace: k.name }) }, k.name), groupName(owner(k)), bytes(k.bytes)])),
         complete ? !list && h("p.muted", "No keyspace holds data yet.") : h("p.muted", "Keyspaces may be missing: this list has the 200 largest, from groups with a quorum."),
       ])),
       card("Moved", "since this page was opened", state.transfers.length

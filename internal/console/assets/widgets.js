@@ -32,7 +32,9 @@ export const table = (titles, rows) =>
 // loaded shows the outcome of a request: nothing yet, {error} or {value}.
 export function loaded(result, show) {
   if (!result) return empty("Asking the replicas…");
-  return result.error ? h("p.error.bad", prose(result.error)) : show(result.value);
+  if (!result.error) return show(result.value);
+  const [cause, details] = result.error.split(" (");
+  return h("div.error.bad", h("p", prose(cause)), details && h("p.muted", prose(result.error.slice(cause.length))));
 }
 
 // maxRows bounds the nodes and groups on a page. Those with problems come first.

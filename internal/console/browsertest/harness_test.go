@@ -133,6 +133,7 @@ func (p *page) await(format string, args ...any) {
 	for began, tick := time.Now(), time.Tick(100*time.Millisecond); ; <-tick {
 		holds, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool]("Boolean("+condition+")"))
 		if holds {
+			p.Logf("%.1f s: %s", time.Since(began).Seconds(), condition)
 			return
 		}
 		if time.Since(began) > patience {
@@ -144,9 +145,7 @@ func (p *page) await(format string, args ...any) {
 // see waits until an element shows a text.
 func (p *page) see(selector, text string) {
 	p.Helper()
-	began := time.Now()
 	p.await("document.querySelector(%q)?.innerText.includes(%q)", selector, text)
-	p.Logf("saw %q after %.1f s", text, time.Since(began).Seconds())
 }
 
 // click finds and clicks an element in one step, because a refresh may move it.
