@@ -125,7 +125,7 @@ func endpoint[T any](d *dialer, answer func(*connection, *http.Request) (T, erro
 
 func statusOf(err error) int {
 	switch {
-	case errors.As(err, new(badRequest)):
+	case errors.As(err, new(badRequest)), errors.Is(err, kv.CodeEmptyKey), errors.Is(err, kv.CodeKeyTooLarge), errors.Is(err, kv.CodeFutureRevision):
 		return http.StatusBadRequest
 	case errors.Is(err, client.ErrDenied), errors.Is(err, kv.CodeDenied), errors.Is(err, kv.CodeNoUser), errors.Is(err, kv.CodeNotLoggedIn):
 		return http.StatusForbidden

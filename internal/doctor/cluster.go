@@ -26,20 +26,14 @@ func (e *examination) nodesWhere(match func(health.Replica) bool) []health.Repli
 	return slices.SortedFunc(maps.Values(byNode), func(a, b health.Replica) int { return a.ID - b.ID })
 }
 
-func unavailable(r health.Replica) bool {
-	return r.Verdict == health.Down || r.Verdict == health.Silent
-}
-
 func (e *examination) reachability() string {
 	const start = "tagma start NODE-DIR"
-	down := e.nodesWhere(unavailable)
-	for _, r := range down {
-		e.found(Problem, onHost(r.ID, start)+"; if it runs, check its log and the firewall", "node %d at %s is %s: %s", r.ID, r.Address, r.Verdict, r.Reason)
-	}
-	for _, r := range e.nodesWhere(func(r health.Replica) bool { return r.Verdict == health.Lying && r.Supported == 0 }) {
-		if e.Vitals[r.ID] == nil && !slices.ContainsFunc(down, func(d health.Replica) bool { return d.ID == r.ID }) {
+	for _, r := range e.nodesWhere(health.Replica.Unavailable) {
+		if r.Verdict == health.Lying {
 			e.found(Problem, e.command("node replace %d", r.ID), "node %d at %s, which has lied, does not answer", r.ID, r.Address)
+			continue
 		}
+		e.found(Problem, onHost(r.ID, start)+"; if it runs, check its log and the firewall", "node %d at %s is %s: %s", r.ID, r.Address, r.Verdict, r.Reason)
 	}
 	for _, n := range e.Status.Nodes {
 		if len(n.Groups) == 0 && e.Vitals[n.ID] == nil {
@@ -52,7 +46,7 @@ func (e *examination) reachability() string {
 func (e *examination) replicas() string {
 	healthy := 0
 	for _, g := range e.Status.Groups {
-		available := slices.DeleteFunc(slices.Clone(g.Replicas), unavailable)
+		available := slices.DeleteFunc(slices.Clone(g.Replicas), health.Replica.Unavailable)
 		switch {
 		case g.Healthy:
 			healthy++

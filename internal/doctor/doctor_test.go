@@ -154,9 +154,8 @@ func TestOnlyTheFaultIsBlamed(t *testing.T) {
 		"versions: node 1 supports only protocol 1.*\n":              func(_ *Facts, r []health.Replica) { r[1].Supported = 1 },
 		"replicas: node 2 is lying.*\n":                              func(_ *Facts, r []health.Replica) { r[2].Verdict = health.Lying },
 		"(reachability: .*\n){2}replicas: group 0 has no quorum.*\n": func(_ *Facts, r []health.Replica) { r[0].Verdict, r[1].Verdict = health.Down, health.Silent },
-		"reachability: node 2 .*\nreplicas: node 2 is lying.*\n": func(f *Facts, r []health.Replica) {
-			r[2].Verdict, r[2].Supported = health.Lying, 0
-			delete(f.Vitals, 2)
+		"(reachability: .*\n){2}replicas: group 0 has no quorum.*\nreplicas: node 2 is lying.*\n": func(_ *Facts, r []health.Replica) {
+			r[2].Verdict, r[2].Absent, r[3].Verdict = health.Lying, true, health.Down
 		},
 		"reachability: node 4 .*\n": func(f *Facts, _ []health.Replica) {
 			f.Status.Nodes = append(f.Status.Nodes, health.Node{ID: 4, Organisation: "shop"})

@@ -83,7 +83,11 @@ type Replica struct {
 	Build     string   `json:"build"`     // module version of its binary; may be empty
 	Seat      int      `json:"seat"`
 	Address   string   `json:"address"`
+	Absent    bool     `json:"absent,omitempty"` // it answered nothing, which the verdict "lying" would hide
 }
+
+// Unavailable reports whether a replica cannot help to form a quorum, honestly or not.
+func (r Replica) Unavailable() bool { return r.Absent || r.Verdict == Down || r.Verdict == Silent }
 
 // judge makes verdicts from what was asked of all replicas: two operations
 // that each had to answer, a report, and the evidence that they hold. Nothing
@@ -148,6 +152,7 @@ func verdictOn(cfg *pbft.Config, id int, p client.Probe, answers [][]client.Answ
 			late = late || a.After > decidedAfter(round, cfg.Size().Weak())+slowAfter
 		}
 	}
+	r.Absent = p.Report == nil && replied == 0
 	switch {
 	case len(r.Evidence) > 0:
 		return Lying, strings.Join(r.Evidence, "; ")
@@ -156,7 +161,7 @@ func verdictOn(cfg *pbft.Config, id int, p client.Probe, answers [][]client.Answ
 			return Down, "no connection"
 		}
 		return Down, OneLine(p.Failure)
-	case p.Report == nil && replied == 0:
+	case r.Absent:
 		return Silent, "connected, but not responding"
 	case p.Report != nil && strings.HasPrefix(p.Report.State, downPrefix):
 		return Down, OneLine(strings.TrimPrefix(p.Report.State, downPrefix))
@@ -264,17 +269,18 @@ func advise(g Group) string {
 	for _, r := range g.Replicas {
 		count[r.Verdict]++
 	}
+	available := len(slices.DeleteFunc(slices.Clone(g.Replicas), Replica.Unavailable))
 	lost, lying := count[Down]+count[Silent], count[Lying]
 	switch {
 	case g.Healthy:
 		return ""
-	case g.N-lost < g.Quorum:
+	case available < g.Quorum:
 		next := "stop all nodes and run `tagma recover quorum` or `tagma restore`"
 		if g.Group != 0 {
 			next = "use `tagma recover condemn` and then `tagma recover group`"
 		}
 		return fmt.Sprintf("no quorum: %d of %d replicas are available and %d are needed; start the nodes that are down and read their logs; "+
-			"if their data is lost or corrupt, %s", g.N-lost, g.N, g.Quorum, next)
+			"if their data is lost or corrupt, %s", available, g.N, g.Quorum, next)
 	case lost+lying > g.F:
 		return fmt.Sprintf("more than f = %d replicas are unavailable or lying, and %d correct ones are needed; first start any node that is down", g.F, g.Quorum)
 	case lying > 0:

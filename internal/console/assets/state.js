@@ -128,7 +128,7 @@ function noteTransfers(before, now) {
 export const severity = (replica) => ["unknown", "ok", "slow", "repairing", "silent", "down", "lying"].indexOf(replica?.verdict);
 
 // unavailable reports whether a group cannot order requests.
-export const unavailable = (g) => g.replicas.filter((r) => !["down", "silent", "unknown"].includes(r.verdict)).length < g.quorum;
+export const unavailable = (g) => g.replicas.filter((r) => !r.absent && !["down", "silent", "unknown"].includes(r.verdict)).length < g.quorum;
 
 function takeHealth(now) {
   const verdicts = new Map();
