@@ -36,7 +36,7 @@ With --follow, later changes are copied until Ctrl-C. To switch over, stop etcd'
 writers, wait until both stores report the same revision, press Ctrl-C and start the
 gateway.
 
-Users, roles and whether authentication is enabled are imported once, at the start.
+With --with-auth, users, roles and the authentication state are imported at the start.
 Only --etcd-user keeps its password; the command lists the users who need a new one.`,
 		Example: `  tagma import etcd --endpoint 127.0.0.1:2379 --follow
   tagma import etcd --endpoint https://10.0.0.5:2379 --cacert ca.pem --cert me.pem --cert-key me.key
@@ -66,7 +66,7 @@ Only --etcd-user keeps its password; the command lists the users who need a new 
 	f.StringVar(&from.snapshot, "snapshot", "", "`file` written by etcdctl snapshot save")
 	f.BoolVar(&follow, "follow", false, "keep copying changes until Ctrl-C")
 	f.BoolVar(&flags.skipHistory, "skip-history", false, skipHistoryUsage)
-	f.BoolVar(&flags.skipAuth, "skip-auth", false, skipAuthUsage)
+	f.BoolVar(&flags.withAuth, "with-auth", false, withAuthUsage)
 	f.StringVar(&from.login, "etcd-user", "", "`name` of an etcd user with the root role; the password is read from standard input")
 	f.StringVar(&from.cacert, "cacert", "", "CA `file` for verifying etcd's certificate")
 	f.StringVar(&from.cert, "cert", "", "TLS client certificate `file`")

@@ -2,10 +2,10 @@ package main
 
 import "github.com/tagma-db/tagma/internal/etcdmigrate"
 
-const skipAuthUsage = "import no users or roles, and do not enable authentication"
+const withAuthUsage = "also import users and roles, and enable authentication if the source has it enabled"
 
-// importFlags are the parts of a snapshot that restore and import leave out.
-type importFlags struct{ skipHistory, skipAuth bool }
+// importFlags select the parts of a snapshot that restore and import copy.
+type importFlags struct{ skipHistory, withAuth bool }
 
 // noteImportedAuth tells the operator who can use the imported keys, and what is left to do.
 func noteImportedAuth(bar *progress, r *etcdmigrate.AuthReport) {
@@ -16,7 +16,7 @@ func noteImportedAuth(bar *progress, r *etcdmigrate.AuthReport) {
 		bar.note("warning: users and roles are not imported; the keyspace's own apply to the keys")
 		return
 	case !r.Imported:
-		bar.note("warning: users and roles are not imported, and authentication is disabled until `tagma auth enable`")
+		bar.note("warning: users and roles are not imported (the source has %d and %d), and authentication is disabled until `tagma auth enable`; to copy them, import into an unused keyspace with --with-auth", r.Users, r.Roles)
 		return
 	case r.Enabled:
 		bar.note("%d users and %d roles imported. Authentication is enabled, and this client key is logged in as root: pass --user root.", r.Users, r.Roles)

@@ -40,7 +40,7 @@ func (a *app) restoreCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE|BACKUP",
 		Short: "Restore a snapshot into an empty keyspace, or a backup into a new cluster",
-		Long: `Given a file, restore its keys, revisions, history, leases, users and roles into an
+		Long: `Given a file, restore its keys, revisions, history and leases into an
 empty keyspace. The file comes from tagma snapshot save or etcdctl snapshot save, or is
 member/snap/db of a stopped etcd. It is checked before anything is written.
 
@@ -63,7 +63,7 @@ old cluster's operator directory.
 	}
 	a.clusterFlags(cmd, importTimeout)
 	cmd.Flags().BoolVar(&flags.skipHistory, "skip-history", false, skipHistoryUsage+"; for a snapshot")
-	cmd.Flags().BoolVar(&flags.skipAuth, "skip-auth", false, skipAuthUsage+"; for a snapshot")
+	cmd.Flags().BoolVar(&flags.withAuth, "with-auth", false, withAuthUsage+"; for a snapshot")
 	cmd.Flags().StringVar(&r.operator, "operator", "operator", "`directory` with the operator's key, for a backup")
 	cmd.Flags().StringArrayVar(&r.members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node, for a backup; repeat for each (default: the old addresses)")
 	r.approvalFlags(cmd)
@@ -88,10 +88,10 @@ func (a *app) fill(ctx context.Context, c *client.Client, im *etcdmigrate.Import
 	if a.format != "json" {
 		im.Progress = func() { bar.add(int64(im.Changes()), 0) }
 	}
-	im.Auth.Skip = flags.skipAuth
+	im.Auth.Import = flags.withAuth
 	err = im.Restore(ctx, s, flags.skipHistory)
 	bar.end()
-	if a.format != "json" {
+	if a.format != "json" || err == nil && !flags.withAuth {
 		noteImportedAuth(bar, im.AuthReport())
 	}
 	if err != nil {

@@ -74,7 +74,7 @@ func TestImportLogsInAgain(t *testing.T) {
 	defer there.Close()
 	dir := filepath.Join(t.TempDir(), "demo")
 	here := connectWith(t, clientv3.Config{Endpoints: []string{startTagmaIn(t, dir)}, Username: "root", Password: "root"})
-	run := exec.CommandContext(ctx, binary, "import", "etcd", "--dir", dir, "--endpoint", from, "--follow", "--etcd-user", "root")
+	run := exec.CommandContext(ctx, binary, "import", "etcd", "--dir", dir, "--endpoint", from, "--follow", "--etcd-user", "root", "--with-auth")
 	run.Stdin = strings.NewReader("root\n")
 	check(t, run.Start())
 	defer run.Wait()

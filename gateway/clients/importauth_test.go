@@ -24,7 +24,7 @@ func (m *migration) accounts() {
 	file := filepath.Join(m.TempDir(), "db")
 	check(m.T, os.WriteFile(file, data, 0o600))
 
-	m.cli.expect(m.T, "", 0, `need a password: ["other" "reader" "revoked" "root" "writer"]`, "restore", file, "--keyspace", m.keyspace)
+	m.cli.expect(m.T, "", 0, `need a password: ["other" "reader" "revoked" "root" "writer"]`, "restore", file, "--with-auth", "--keyspace", m.keyspace)
 	_, err = m.target.Get(m.ctx, "k")
 	wantError(m.T, err, "user name is empty")
 	_, err = m.target.Authenticate(m.ctx, "reader", "")
@@ -41,8 +41,12 @@ func (m *migration) accounts() {
 	}
 
 	m.cli.expect(m.T, "", 0, "", "role", "add", "own", "--keyspace", "prepared")
-	m.cli.expect(m.T, "", 1, "has its own users or roles", "restore", file, "--keyspace", "prepared")
-	m.cli.expect(m.T, "", 0, "authentication is disabled", "restore", file, "--keyspace", "prepared", "--skip-auth")
+	m.cli.expect(m.T, "", 1, "has its own users or roles", "restore", file, "--keyspace", "prepared", "--with-auth")
+	m.cli.expect(m.T, "", 0, "authentication is disabled", "restore", file, "--keyspace", "prepared")
+
+	m.cli.expect(m.T, "", 0, "with --with-auth", "restore", file, "--keyspace", "plain")
+	m.cli.expect(m.T, "", 0, "k\n", "get", "k", "--keyspace", "plain")
+	m.cli.expect(m.T, "new\n", 0, "", "user", "add", "root", "--keyspace", "plain")
 }
 
 func (m *migration) describeAccounts(c *clientv3.Client) (text string) {

@@ -89,7 +89,7 @@ func checkSnapshotImports(t *testing.T, etcd *clientv3.Client) {
 	file, tagma := filepath.Join(t.TempDir(), "etcd.db"), cli{filepath.Join(t.TempDir(), "demo")}
 	check(t, os.WriteFile(file, data, 0o600))
 	c := open(t, startTagmaIn(t, tagma.dir))
-	tagma.expect(t, "", 0, "", "import", "etcd", "--snapshot", file)
+	tagma.expect(t, "", 0, "", "import", "etcd", "--snapshot", file, "--with-auth")
 	source, err := etcd.AuthStatus(t.Context())
 	if check(t, err); source.Enabled {
 		_, err = c.Get(t.Context(), "k")

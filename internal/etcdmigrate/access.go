@@ -15,7 +15,7 @@ import (
 
 // AuthOptions say how users and roles are imported.
 type AuthOptions struct {
-	Skip           bool
+	Import         bool   // otherwise they are only counted
 	User, Password string // a login that the source accepted; this user keeps the password
 }
 
@@ -47,11 +47,14 @@ func (im *Importer) restoreAccess(ctx context.Context, s *Snapshot) error {
 		}
 		reply := result.Reply.(kv.AccessReply)
 		report.Enabled, hasOwn = report.Enabled || reply.Enabled, hasOwn || len(reply.Names) > 0
+		if !im.Auth.Import {
+			break // the lists need the root role
+		}
 	}
 	switch {
-	case im.Auth.Skip:
+	case !im.Auth.Import:
 	case hasOwn && s.AuthEnabled && !report.Enabled:
-		return advice.Refuse("name an unused one with --keyspace, run `tagma auth enable` first, or pass --skip-auth",
+		return advice.Refuse("name an unused one with --keyspace, run `tagma auth enable` first, or omit --with-auth",
 			"the source requires authentication, but the keyspace has its own users or roles and does not")
 	case !hasOwn:
 		report.Imported, report.Enabled = true, s.AuthEnabled
@@ -91,7 +94,7 @@ func (im *Importer) createAccounts(ctx context.Context, source accounts, report 
 	})
 	for _, op := range ops {
 		if _, err := im.target.Execute(ctx, op); err != nil {
-			return advice.Refuse("import again into an unused --keyspace; --skip-auth leaves out users and roles",
+			return advice.Refuse("import again into an unused --keyspace; omit --with-auth to leave out users and roles",
 				"cannot import the user or role %.256q: %v", cmp.Or(op.User, op.Role), err)
 		}
 	}
