@@ -60,7 +60,7 @@ func (h *Host) runTask(t *tracked) (changed [][]byte) {
 	if m, ok := h.o.Machine.(machine.AccessResetter); ok && task.Kind == directory.ResetAccess {
 		m.ResetAccess(t.metered(task.Keyspace))
 	}
-	t.control.Worked(task.Kind != directory.DeleteKeyspace || t.deleteKeyspace(sha256.Sum256(task.Keyspace)))
+	t.control.Worked(task.Kind != directory.DeleteKeyspace || t.deleteKeyspace(h.o.Machine, sha256.Sum256(task.Keyspace)))
 	return [][]byte{task.Keyspace}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/space"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -81,13 +82,17 @@ func listingCursor(from, last, next wire.Digest) wire.Digest {
 
 // deleteKeyspace deletes some machine rows of a keyspace and reports whether none is left.
 // Until then the machine does not see the keyspace, and each request for it takes another
-// step. Sessions stay, so that no request executes twice.
-func (t *tracked) deleteKeyspace(hash wire.Digest) (done bool) {
+// step. Sessions stay, so that no request executes twice, and so does the machine's tombstone.
+func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool) {
 	if isInternal(hash) {
 		return true
 	}
 	rows := t.scopeOf(hash, partMachine)
 	rows.usage, done = t.usageOf(hash), true
+	var kept, tombstone []byte
+	if m, ok := m.(machine.Tombstoner); ok {
+		kept, tombstone = m.Tombstone(rows)
+	}
 	var keys [][]byte
 	size := 0
 	from, to := rows.bounds(nil, nil)
@@ -98,7 +103,13 @@ func (t *tracked) deleteKeyspace(hash wire.Digest) (done bool) {
 		return done
 	})
 	for _, key := range keys {
-		rows.Delete(key)
+		if kept == nil || !bytes.Equal(key, kept) {
+			rows.Delete(key)
+		}
+	}
+	if done && kept != nil {
+		rows.Set(kept, tombstone)
+		rows.usage.bytes, rows.usage.counted, rows.usage.cursor = 0, true, nil
 	}
 	rows.usage.deleting = !done
 	return done

@@ -22,7 +22,7 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 	if u == nil {
 		return m.Execute(rows, call), pbft.Done
 	}
-	if u.deleting && !rows.t.deleteKeyspace(u.hash) {
+	if u.deleting && !rows.t.deleteKeyspace(m, u.hash) {
 		return nil, pbft.Refused
 	}
 	if limits.OperationBytes > 0 && len(call.Op) > limits.OperationBytes {

@@ -72,7 +72,7 @@ func TestUsageCountsOldRowsUnderWrites(t *testing.T) {
 
 func TestKeyspaceIsDeletedInSteps(t *testing.T) {
 	h := hostWithOldRows(t, 2*deleteRows+1)
-	h.inSlot(2, func(x *tracked) { x.deleteKeyspace(tenantHash) })
+	h.inSlot(2, func(x *tracked) { x.deleteKeyspace(setter{}, tenantHash) })
 	for _, want := range []pbft.ReplyStatus{pbft.Refused, pbft.Done} {
 		h.inSlot(2, func(x *tracked) {
 			if !x.deleting(tenant) {

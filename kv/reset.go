@@ -11,3 +11,16 @@ func (Machine) ResetAccess(rows machine.Rows) {
 	s.enable(false)
 	s.commit(before)
 }
+
+var _ machine.Tombstoner = Machine{}
+
+// Tombstone implements machine.Tombstoner. The deletion takes one revision and the store
+// is compacted at the next, so that every watch that spans it ends with CodeCompacted.
+func (Machine) Tombstone(rows machine.Rows) (key, value []byte) {
+	last := readHead(rows).revision
+	if last == 1 { // no key was ever written
+		return nil, nil
+	}
+	next := last + 2
+	return []byte{tagHead}, head{revision: next, compacted: next, swept: position{next, sweptAll}}.encode()
+}

@@ -203,7 +203,9 @@ func readHead(rows machine.Rows) head {
 	return h
 }
 
-func (h head) write(rows machine.Rows) {
+func (h head) write(rows machine.Rows) { rows.Set(headKey, h.encode()) }
+
+func (h head) encode() []byte {
 	w := wire.Writer{B: make([]byte, 0, 4*8+4+1)}
 	w.I64(h.revision)
 	w.I64(h.compacted)
@@ -213,5 +215,5 @@ func (h head) write(rows machine.Rows) {
 		w.I64(h.rules)
 		w.Bool(h.enabled)
 	}
-	rows.Set(headKey, w.B)
+	return w.B
 }

@@ -33,6 +33,15 @@ type AccessResetter interface {
 	ResetAccess(rows Rows)
 }
 
+// Tombstoner is a Machine that keeps one small row when a keyspace is deleted, so that
+// its version never falls. The row does not count as used space.
+type Tombstoner interface {
+	Machine
+	// Tombstone returns the row's key, or nil for none, and its value after the deletion.
+	// It may read only that row, because the others may be gone.
+	Tombstone(rows Rows) (key, value []byte)
+}
+
 // Authenticator is a Machine whose clients log in. Read-only keys may do that too;
 // they send such an operation with Client.Read, which then has it ordered.
 type Authenticator interface {
