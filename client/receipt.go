@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
@@ -41,6 +42,10 @@ type Receipt struct {
 	Call   machine.Call // of ReadVerified, as the receipt's author chose it
 	Result []byte
 }
+
+// InTable reports whether the keyspace is named like a part of a table. The receipt does
+// not prove that the table routes the keys there, so it cannot show that the table lacks one.
+func (r *Receipt) InTable() bool { return strings.Contains(r.Keyspace, tableIndexSuffix+"/") }
 
 // VerifyReceipt checks a receipt offline, trusting only the genesis. m is the cluster's
 // machine, or nil for the key-value store. The caller must check that the returned read
@@ -167,6 +172,9 @@ func (w *receiptWriter) encode(g *Genesis, m machine.Reader, op []byte, paged bo
 	r, err := replayReceipt(genesis, e, m)
 	if err != nil {
 		return nil, err
+	}
+	if r.Range != nil && r.Reply.Count == 0 && shardName.MatchString(r.Keyspace) {
+		return nil, tableError(ErrTableArgument, "use a verified read without a receipt", "nothing was found, and a receipt cannot prove absence from a table")
 	}
 	text, err := r.document(codec.Encode(e))
 	if len(text) > MaxReceipt {

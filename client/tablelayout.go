@@ -137,6 +137,7 @@ type descriptor struct {
 
 var (
 	tableName = regexp.MustCompile(`^[\pL\pM\pN_.-]{1,64}$`)
+	shardName = regexp.MustCompile(tableIndexSuffix + `/[^/]+/[a-z2-7]{12}-\d+$`)
 	tableID   = regexp.MustCompile(`^[a-z2-7]{12}$`)
 )
 

@@ -43,9 +43,12 @@ Get the genesis from a source that you trust. The exit code is 4 if the receipt 
 	return cmd
 }
 
+const tableReceiptWarning = "this proves the contents of one keyspace, not that a table routes these keys to it; it is no proof that a key is absent from a table"
+
 type receiptVerdict struct {
 	Valid   bool            `json:"valid"`
 	Error   string          `json:"error,omitempty"`
+	Warning string          `json:"warning,omitempty"`
 	Receipt *client.Receipt `json:"receipt,omitempty"`
 }
 
@@ -76,6 +79,9 @@ func (a *app) verifyReceipt(path, genesis string) error {
 		return &failure{cause: path + " is not the receipt of a key or range", next: "check it with client.VerifyReceipt and the cluster's state machine"}
 	default:
 		verdict.Valid = true
+		if verdict.Receipt.InTable() {
+			verdict.Warning = tableReceiptWarning
+		}
 	}
 	if a.format == "json" {
 		err = writeJSON(a.out, verdict)
@@ -96,6 +102,9 @@ func (v receiptVerdict) text(cluster string) string {
 	var b strings.Builder
 	r, op := v.Receipt, *v.Receipt.Range
 	fmt.Fprintf(&b, "valid: cluster %q, keyspace %q, revision %d, certified at %s by group %d in epoch %d\n", cluster, r.Keyspace, r.Revision, r.Time.Format(time.RFC3339), r.Group, r.Epoch)
+	if v.Warning != "" {
+		fmt.Fprintf(&b, "warning: %s\n", v.Warning)
+	}
 	fmt.Fprintf(&b, "%s: %d found\n", describeRange(op), r.Reply.Count)
 	for _, p := range r.Reply.KVs {
 		if fmt.Fprintf(&b, "%q", p.Key); !op.KeysOnly {

@@ -22,6 +22,12 @@ func TestReceiptCommands(t *testing.T) {
 	expect(exitDone, "greeting\nhello\n", "get", "greeting", "--verified", "--max-age", "1ms", "--receipt", path)
 	expect(exitFailed, "already exists", "get", "greeting", "--verified", "--receipt", path)
 	expect(exitDone, `"verification":{`, "get", "absent", "--verified", "-w", "json")
+	c.ok("", "table", "create", "orders", "--shards", "2")
+	c.ok("", "put", "ann", "book", "--table", "orders")
+	expect(exitFailed, "cannot prove absence", "get", "bob", "--table", "orders", "--verified", "--max-age", "1ms", "--receipt", path+".table")
+	expect(exitDone, "book", "get", "ann", "--table", "orders", "--verified", "--max-age", "1ms", "--receipt", path+".table")
+	expect(exitDone, tableReceiptWarning, "receipt", "verify", path+".table")
+	expect(exitDone, tableReceiptWarning, "receipt", "verify", path+".table", "-w", "json")
 	if err := c.stop(); err != nil {
 		t.Fatal(err)
 	}
