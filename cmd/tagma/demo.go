@@ -283,7 +283,6 @@ func (d *demo) run(ctx context.Context) error {
 func (d *demo) startAll(exits chan<- *child) (*demoFile, error) {
 	id := d.genesis.ID()
 	file := &demoFile{Format: 1, Cluster: hex.EncodeToString(id[:]), Client: filepath.Join(d.dir, "client"), Nodes: d.members(), Console: consoleURL(d.console)}
-	d.mentionAddedNodes(file.Nodes)
 	var members []string
 	for _, member := range file.Nodes {
 		members = append(members, member.Address)
@@ -425,7 +424,7 @@ func (d *demo) tell(file *demoFile) {
 		fmt.Fprintf(d.out, "%s is in use: without --endpoints %s, etcdctl connects to another server\n", d.listen, file.Gateway)
 	}
 	fmt.Fprintf(d.out, "console: %s\n", file.Console)
-	fmt.Fprintf(d.out, "try: kill -9 $(cat %s), then get and status again; Ctrl-C here stops all\n", filepath.Join(d.dir, nodeFolder(0), "pid"))
+	fmt.Fprintf(d.out, "try: kill -9 $(cat %s), then get and status again; Ctrl-C here stops all\n", filepath.Join(d.dir, file.Nodes[0].Dir, "pid"))
 	fmt.Fprintln(d.out, "ready")
 }
 

@@ -15,8 +15,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/console"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/input"
 )
 
@@ -37,7 +40,7 @@ func readDemoNodes(dir string) ([]demoNode, error) {
 	return slices.DeleteFunc(file.Nodes, func(n demoNode) bool { return n.ID < 0 || !ofCluster.MatchString(n.Dir) || !hasFile(dir, n.Dir) }), nil
 }
 
-// members returns the founding nodes, with those that the console has added or replaced.
+// members returns the nodes to start: those of the last run, with the changes since.
 func (d *demo) members() (nodes []demoNode) {
 	for id, n := range d.genesis.Nodes {
 		nodes = append(nodes, demoNode{ID: id, Address: n.Address, Dir: nodeFolder(id)})
@@ -53,7 +56,49 @@ func (d *demo) members() (nodes []demoNode) {
 			nodes = append(nodes, n)
 		}
 	}
-	return nodes
+	return d.updateMembers(nodes)
+}
+
+// updateMembers applies additions, replacements and removals. Nodes whose files are
+// unreadable stay in the list, so that starting them reports the cause.
+func (d *demo) updateMembers(nodes []demoNode) []demoNode {
+	known := d.newestDirectory()
+	if known == nil {
+		return nodes
+	}
+	names, _ := fs.Glob(os.DirFS(d.dir), "node-*") // the pattern is valid
+	for _, name := range slices.Backward(names) {  // node-1 wins over a copy such as node-1.old
+		for _, file := range []string{clusterdir.KeyFile, "next.pem"} { // the latter during a key rotation
+			key, err := clusterdir.ReadKey(filepath.Join(d.dir, name, file))
+			if err != nil {
+				continue
+			}
+			public := auth.NewSigner(key).Public()
+			if n := known.NodeOf(public); n != nil && n.Key == public {
+				nodes = slices.DeleteFunc(nodes, func(old demoNode) bool { return old.ID == n.ID })
+				nodes = append(nodes, demoNode{ID: n.ID, Address: n.Address, Dir: name})
+			} else if !known.Key(public).Retired && file == clusterdir.KeyFile && !slices.ContainsFunc(nodes, func(n demoNode) bool { return n.Dir == name }) {
+				d.notice("%s is not known as a member; once it is one, run `tagma start %s`", name, filepath.Join(d.dir, name))
+			}
+		}
+	}
+	slices.SortFunc(nodes, func(a, b demoNode) int { return a.ID - b.ID })
+	return slices.DeleteFunc(nodes, func(n demoNode) bool {
+		row := known.Node(n.ID)
+		return row != nil && row.State == directory.Removed
+	})
+}
+
+// newestDirectory returns the latest membership that a node, client or operator has saved, or nil.
+func (d *demo) newestDirectory() (newest *directory.Copy) {
+	names, _ := fs.Glob(os.DirFS(d.dir), "*") // the pattern is valid
+	for _, name := range names {
+		c, err := clusterdir.ReadDirectory(filepath.Join(d.dir, name), d.genesis)
+		if err == nil && (newest == nil || cmp.Or(cmp.Compare(c.Version, newest.Version), len(c.Epoch.Chain)-len(newest.Epoch.Chain)) > 0) {
+			newest = c
+		}
+	}
+	return newest
 }
 
 // launch starts the process of file.Nodes[i].

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -235,15 +234,4 @@ type initReport struct {
 func reportInit(dir string, g *client.Genesis) initReport {
 	n := foundingSize(g)
 	return initReport{1, dir, clusterID(g), int(n), n.F(), len(g.Nodes), max(1, len(g.Groups))}
-}
-
-// mentionAddedNodes names the directories from node add and node replace, without which
-// a restarted demo may have no quorum.
-func (d *demo) mentionAddedNodes(own []demoNode) {
-	names, _ := fs.Glob(os.DirFS(d.dir), "node-*") // the pattern is valid
-	for _, name := range names {
-		if !slices.ContainsFunc(own, func(n demoNode) bool { return n.Dir == name || nodeFolder(n.ID) == name }) {
-			d.notice("the demo starts only its own nodes; if %s is still a member, run `tagma start %s`", name, filepath.Join(d.dir, name))
-		}
-	}
 }
