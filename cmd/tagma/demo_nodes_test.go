@@ -18,6 +18,7 @@ func TestRestartedDemoFollowsMembership(t *testing.T) {
 		c.start()
 	}
 	c.ok("", "node", "add", "--address", testport.Address(t), "--wait=false")
+	c.ok("", "config", "set", "rebalance", "off", "--wait") // also waits for a certified directory that lists the node
 	if restart(); nodePID(filepath.Join(c.dir, "node-4")) == 0 {
 		t.Fatal("the added node is not running")
 	}
