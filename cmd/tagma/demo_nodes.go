@@ -74,10 +74,10 @@ func (d *demo) updateMembers(nodes []demoNode) []demoNode {
 				continue
 			}
 			public := auth.NewSigner(key).Public()
-			if n := known.NodeOf(public); n != nil && n.Key == public {
-				nodes = slices.DeleteFunc(nodes, func(old demoNode) bool { return old.ID == n.ID })
-				nodes = append(nodes, demoNode{ID: n.ID, Address: n.Address, Dir: name})
-			} else if !known.Key(public).Retired && file == clusterdir.KeyFile && !slices.ContainsFunc(nodes, func(n demoNode) bool { return n.Dir == name }) {
+			if id, address := currentMember(known, public); id >= 0 {
+				nodes = slices.DeleteFunc(nodes, func(old demoNode) bool { return old.ID == id })
+				nodes = append(nodes, demoNode{ID: id, Address: address, Dir: name})
+			} else if known.NodeOf(public) == nil && file == clusterdir.KeyFile && !slices.ContainsFunc(nodes, func(n demoNode) bool { return n.Dir == name }) {
 				d.notice("%s is not known as a member; once it is one, run `tagma start %s`", name, filepath.Join(d.dir, name))
 			}
 		}
@@ -87,6 +87,22 @@ func (d *demo) updateMembers(nodes []demoNode) []demoNode {
 		row := known.Node(n.ID)
 		return row != nil && row.State == directory.Removed
 	})
+}
+
+// currentMember returns the node that now has a key. The id is -1 if there is none.
+func currentMember(known *directory.Copy, key auth.PublicKey) (id int, address string) {
+	n, members := known.NodeOf(key), known.Epoch.Members
+	if known.Version == 0 && len(known.Nodes) == len(members.Nodes) { // protocol 1 records replacements only in its epochs
+		if seat := slices.Index(members.Keys(), key); seat >= 0 && n == nil {
+			return seat, members.Nodes[seat].Address
+		} else if seat < 0 {
+			return -1, ""
+		}
+	}
+	if n == nil || n.Key != key {
+		return -1, ""
+	}
+	return n.ID, n.Address
 }
 
 // newestDirectory returns the latest membership that a node, client or operator has saved, or nil.
