@@ -15,7 +15,7 @@ import (
 // TestWatchHeartbeat checks that a watch whose keys never change still learns where to resume.
 func TestWatchHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := 	b.feeds.Add(1)(newBudget(1 << 30))
+		f := emptyFeed(newBudget(1 << 30))
 		f.add(7, nil, false, true)
 		time.AfterFunc(heartbeatEvery*3/2, func() {
 			f.add(8, []client.Revision{{Number: 8, Events: []kv.Event{{KV: kv.KV{Key: []byte("other"), Mod: 8}}}}}, false, false)
