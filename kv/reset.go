@@ -8,7 +8,7 @@ var _ machine.AccessResetter = Machine{}
 func (Machine) ResetAccess(rows machine.Rows) {
 	before := readHead(rows)
 	s := newStore(rows, before, machine.Call{Protocol: machine.ProtocolOf(rows)})
-	s.enable(false)
+	_ = s.enable(false) // only enabling can be refused
 	s.commit(before)
 }
 

@@ -175,6 +175,7 @@ func (c *client) onMessage(from *node, m *pbft.Message) {
 	if x, ok := m.Epochs(); ok {
 		c.table.Follow(cfg.Group, directory.Closings{First: x.First, List: x.Closings})
 	} else if x, ok := m.Reply(); ok {
+		c.w.require(from.liar != nil || x.Status != pbft.Denied, "I3: node %d definitely denied a request that a later policy may allow", from.id)
 		c.core.Receive(member, x, &c.effects)
 	} else if x, ok := m.News(); ok {
 		c.core.ReceiveNews(member, x, &c.effects)

@@ -123,3 +123,9 @@ func TestCampaign(t *testing.T) {
 	}
 	t.Logf("%s: %d seeds from %d without a violation", name, runs, first)
 }
+
+// In these seeds a new client reaches a replica that has not executed the upgrade yet.
+func TestNewClientAtAReplicaBeforeTheUpgrade(t *testing.T) {
+	run(t, "governance", 17, nil)
+	run(t, "governance", 675, nil)
+}

@@ -45,9 +45,12 @@ type execution struct {
 // Options implements multihost.Resources.
 func (r *replica) Options() host.Options {
 	w := r.n.w
+	founder := func(key auth.PublicKey) bool {
+		return w.founding.Policy.Client(key) != nil || key == w.operators[0].Public()
+	}
 	return host.Options{Store: r, Machine: recorder{slot: &r.slot}, Sessions: w.sessions, Journal: 256 << 10, Archive: 32,
 		Rules:   placement.Rules{Operators: []auth.PublicKey{w.operators[0].Public()}, Renewal: true},
-		Allowed: func(auth.PublicKey) bool { return true }, Beside: r.background, Event: r.event, Record: r.accused}
+		Allowed: founder, Beside: r.background, Event: r.event, Record: r.accused}
 }
 
 // Start implements multihost.Resources.
