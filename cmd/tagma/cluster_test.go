@@ -248,7 +248,7 @@ func TestDemoElsewhere(t *testing.T) {
 	for gateway, told := range map[string]bool{defaultListen: false, "127.0.0.1:4711": true} {
 		var out bytes.Buffer
 		d := &demo{app: &app{out: &out}, genesis: &client.Genesis{}, listen: defaultListen, anyPort: true}
-		d.tell(&demoFile{Gateway: gateway})
+		d.tell(&demoFile{Gateway: gateway, Nodes: []demoNode{{Dir: nodeFolder(0)}}})
 		if strings.Contains(out.String(), defaultListen+" is in use: without --endpoints "+gateway) != told {
 			t.Errorf("%s: %s", gateway, out.String())
 		}
