@@ -51,6 +51,7 @@ type disk struct {
 	opened   atomic.Pointer[[]*store] // replaced as a whole
 	closeErr error                    // the first from closing a store
 
+	stalls    stallDetector
 	reserve   *storage.Room
 	full      bool
 	checkedAt time.Time // when full was determined

@@ -14,7 +14,6 @@ import (
 
 const (
 	tick      = 10 * time.Millisecond
-	stallTime = 400 * time.Millisecond // a longer sync is reported as a stall
 	quickSync = time.Millisecond       // a shorter sync may block the loop
 	graceTime = 100 * time.Millisecond // for the last frames of a clean stop to leave
 	idleTime  = time.Second            // without work, after which Options.Idle is called
@@ -110,6 +109,7 @@ func (n *Node) take(do func() error) {
 	if n.over {
 		return
 	}
+	began := time.Now()
 	n.broken = n.disk.guard(do)
 	n.peers.sends.Flush()
 	if n.broken != nil {
@@ -117,6 +117,7 @@ func (n *Node) take(do func() error) {
 		n.wake()
 		return
 	}
+	n.core.Took(pbft.Ticks(time.Since(began) / tick))
 	after, needed := n.core.Wake()
 	wakes := needed && after <= 1
 	if needed && after == 0 {
@@ -266,10 +267,13 @@ func (n *Node) startSync(handled int) error {
 func (n *Node) synced(result syncResult) {
 	n.lastSync = result.took
 	n.core.Synced(result.durable)
+	n.core.Took(pbft.Ticks(result.took / tick))
 	if result.took > stallTime {
 		n.o.Log.Warn("slow WAL sync", "took", result.took)
-		for r := range n.core.Replicas {
-			r.Host.DiskStall()
+		if n.disk.stalls.slowSync(time.Now(), result.took) {
+			for r := range n.core.Replicas {
+				r.Host.DiskStall()
+			}
 		}
 	}
 	n.monitor.synced(result.took)

@@ -228,8 +228,10 @@ func (r *Replica) armed() bool {
 }
 
 // SetViewTimeout replaces Params.ViewTimeout. Replicas need not do so at the same moment.
+// A timeout that view changes have doubled is not shortened.
 func (r *Replica) SetViewTimeout(timeout Ticks) {
-	if timeout != r.p.ViewTimeout {
-		r.p.ViewTimeout, r.p.ViewMax, r.monitor.timeout = timeout, max(r.cfg.Params.ViewMax, timeout), timeout
+	if r.monitor.timeout == r.p.ViewTimeout || r.monitor.timeout < timeout {
+		r.monitor.timeout = timeout
 	}
+	r.p.ViewTimeout, r.p.ViewMax = timeout, max(r.cfg.Params.ViewMax, timeout)
 }

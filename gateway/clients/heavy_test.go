@@ -53,12 +53,26 @@ func runHeavy(t *testing.T, setup heavySetup, scenario func(*testing.T, *heavySe
 			s := setup.start(t, "tagma")
 			before := s.view(t)
 			scenario(t, s)
+			s.logDelays(t)
 			if after := s.view(t); after != before {
 				t.Errorf("the view changed from %d to %d without a fault", before, after)
 			}
 		})
 	}
 	t.Run("liar", func(t *testing.T) { scenario(t, setup.start(t, "liar")) })
+}
+
+// logDelays shows the nodes' slow syncs, and why they left a view.
+func (s *heavyServer) logDelays(t *testing.T) {
+	for id := range 4 {
+		text, err := os.ReadFile(filepath.Join(s.dir, fmt.Sprint("node-", id), "log.txt"))
+		check(t, err)
+		for line := range strings.Lines(string(text)) {
+			if strings.Contains(line, "slow WAL sync") || strings.Contains(line, "msg=left") {
+				t.Logf("node %d: %s", id, strings.TrimSpace(line))
+			}
+		}
+	}
 }
 
 func (setup heavySetup) start(t *testing.T, name string) *heavyServer {

@@ -33,6 +33,7 @@ type Node struct {
 	floors   map[uint64]uint64 // History.Floor of every group that it has left
 	unused   map[uint64]uint64 // stores without a host: the log position after which each may go
 
+	load     load
 	limiter  limiter
 	follower follower
 	claims   claims

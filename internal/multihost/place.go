@@ -72,7 +72,6 @@ func (n *Node) takingSeat() bool {
 		})
 }
 
-
 // dismissed reports whether a group is retired, or has ordered a slot without this replica.
 func (n *Node) dismissed(r *Replica) bool {
 	g := n.dir.Group(r.Group)

@@ -53,7 +53,7 @@ func minViewTimeout(times []pbft.Ticks, weak int) pbft.Ticks {
 	return timeoutRoundTrips * min(times[len(times)-weak], maxRoundTrip)
 }
 
-// fitViewTimeout keeps a group's view timeout above what distance alone takes.
+// fitViewTimeout keeps a group's view timeout above what distance and load alone take.
 func (n *Node) fitViewTimeout(r *Replica) {
 	members := r.Members.Nodes
 	own, times := members[r.source(n.key).Replica].Zone, make([]pbft.Ticks, len(members))
@@ -71,5 +71,5 @@ func (n *Node) fitViewTimeout(r *Replica) {
 			n.send(member, control.Packet{Nonce: x.nonce, Body: &control.Hello{Version: n.dir.Version, Probe: true}})
 		}
 	}
-	r.Host.Plane().SetMinViewTimeout(minViewTimeout(times, r.Config.Size().Weak()))
+	r.Host.Plane().SetMinViewTimeout(max(minViewTimeout(times, r.Config.Size().Weak()), n.load.bound(&n.clock)))
 }
