@@ -7,7 +7,7 @@ before:
 builds:
   - main: ./cmd/tagma
     env: [CGO_ENABLED=0]
-    flags: [-trimpath]
+    flags: [-trimpath, -buildvcs=true]
     ldflags: [-s -w] # the Go toolchain records the tag and the commit
     goos: [linux]
     goarch: [amd64, arm64]
