@@ -107,3 +107,26 @@ func (p *pool) successor(g *group, leaver *node, maxSeats int) *node {
 func (p *pool) succeeds(g *group, others []*node, leaver, joiner *node) bool {
 	return p.conflict(joiner, others) <= p.conflict(leaver, others) && g.admits(joiner) && !slices.Contains(g.members, joiner)
 }
+
+// domains returns the fault domains of the nodes with at most some seats.
+func (p *pool) domains(maxSeats int) (list []domain) {
+	seen := map[domain]bool{}
+	for n := range p.emptiest(maxSeats) {
+		if !seen[n.domain] {
+			seen[n.domain], list = true, append(list, n.domain)
+		}
+	}
+	return list
+}
+
+// hasSeatFor reports whether a node of one of the domains could take a seat of n. Without
+// this check, thousands of empty nodes in one zone would use up the search one by one.
+func (p *pool) hasSeatFor(n *node, domains []domain) bool {
+	return slices.ContainsFunc(n.seats, func(g *group) bool {
+		others := without(g.members, n)
+		return g.flexible && slices.ContainsFunc(domains, func(d domain) bool {
+			p.searched++
+			return p.conflict(&node{domain: d}, others) <= p.conflict(n, others)
+		})
+	})
+}

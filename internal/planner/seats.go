@@ -94,6 +94,7 @@ func (c *cluster) transferSeat(n *node, maxSeats int) bool {
 // relaySeat gives a seat to a node that passes on one of its own, for when
 // fault domains keep the emptiest nodes out of all the groups of n.
 func (c *cluster) relaySeat(n *node) bool {
+	domains := c.pool.domains(len(n.seats) - 2)
 	budget := c.pool.searched + maxSearch/256
 	for _, g := range n.movableSeats() {
 		others := without(g.members, n)
@@ -101,7 +102,7 @@ func (c *cluster) relaySeat(n *node) bool {
 			if c.pool.searched > budget {
 				return false
 			}
-			if c.pool.succeeds(g, others, n, relay) && c.transferSeat(relay, len(n.seats)-2) {
+			if c.pool.succeeds(g, others, n, relay) && c.pool.hasSeatFor(relay, domains) && c.transferSeat(relay, len(n.seats)-2) {
 				c.replace(g, n, relay)
 				return true
 			}

@@ -155,6 +155,7 @@ func (w *world) event(name string, maxTraffic float64, change func() error) {
 
 func TestScale(t *testing.T) {
 	const together, single = 1.0 * 1.2, 1.75 * 1.2
+	const zone = 2.2 // some seats are then relayed, which copies them twice
 	eachSize(t, func(t *testing.T, nodes int) {
 		w := newWorld(t, nodes)
 		t.Logf("%-14s max/mean %.3f  directory %d kB", "founded", w.MaxOverMean(), w.download()/1000)
@@ -168,7 +169,7 @@ func TestScale(t *testing.T) {
 		w.event("drain 1", single, func() error { return w.Drain(nodes / 2) })
 		w.event("fail 1", single, func() error { return w.lose([]int{nodes / 3}) })
 		w.event("join 4%", together, func() error { return w.Add(nodes / 25) })
-		w.event("lose a zone", single, func() error { return w.lose(w.zone("zone-1")) })
+		w.event("lose a zone", zone, func() error { return w.lose(w.zone("zone-1")) })
 	})
 }
 
