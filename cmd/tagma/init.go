@@ -44,7 +44,7 @@ func (a *app) initCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init --dir D (--nodes N | --node HOST[:PORT][@ZONE] ... | --from PART ...)",
 		Short: "Create the keys, genesis and directories of a new cluster",
-		Long: initHelp,
+		Long:  initHelp,
 		Example: `  tagma init --dir shop --node a.example.org --node b.example.org@east --node c.example.org:7401 --node d.example.org
   tagma init --dir test --nodes 4 --base-port 9000 --demo
   tagma init --dir large --nodes 8 --group-size 4 --set view-timeout=1s
