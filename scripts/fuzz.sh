@@ -28,7 +28,7 @@ while read -r package target; do
     echo "$package $target: $(awk '/mutations: [0-9]+$/ { n += $NF } END { print n + 0 }' "$out") mutated seeds passed"
   fi
   if [[ $time != 0 ]]; then
-    run -run '^$' -fuzz "^$target\$" -fuzztime "$time" "$package"
+    run -run '^$' -fuzz "^$target\$" -fuzzminimizetime 100x -fuzztime "$time" "$package"
     execs=$(sed -n 's/.*execs: \([0-9]*\).*/\1/p' "$out" | tail -n 1)
     echo "$package $target: ${execs:-0} fuzzed inputs passed"
   fi
