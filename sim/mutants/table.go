@@ -64,7 +64,7 @@ var Mutants = []Mutant{
 		Invariants: []string{"D2", "I6", "halt"}},
 	{Name: "view-change carries certificates of the last view only", File: "pbft/slotlog.go",
 		Old: "if s.cert != nil {\n\t\t\t\tc.Prepared", New: "if s.cert != nil && s.cert.View+1 == c.View {\n\t\t\t\tc.Prepared",
-		Invariants: []string{"I1", "I5", "I4", "halt"}, Hunt: Hunt{Runs: 1500}},
+		Invariants: []string{"I1", "I5", "I4", "I3", "halt"}, Hunt: Hunt{Runs: 1500}},
 	{Name: "view-change carries no certificates", File: "pbft/slotlog.go",
 		Old: "if s.cert != nil {\n\t\t\t\tc.Prepared", New: "if false {\n\t\t\t\tc.Prepared",
 		Invariants: []string{"I1", "I5", "I4", "halt"}},
