@@ -31,8 +31,8 @@ mutant() {
 at=./internal/compat
 mutant 'replicated result' 'MinTTL = 2' 'MinTTL = 3' $at/protocol1 'Leases.txt:1: protocol 1 changed'
 mutant 'refusal text' 'a change for another cluster' 'wrong cluster' $at/protocol1 'Membership.txt:5: protocol 1 changed'
-mutant 'time boundary' 'intervalTime = 2000' 'intervalTime = 2001' $at/protocol1 'FAIL: TestGoldenBoundaries'
-mutant 'byte boundary' '.Params.IntervalSize)' '.Params.IntervalSize*2)' $at/protocol1 'FAIL: TestGoldenBoundaries'
+mutant 'time boundary' 'intervalTime = 2000' 'intervalTime = 2001' $at/protocol1 'FAIL: TestGolden/Boundaries'
+mutant 'byte boundary' '.Params.IntervalSize)' '.Params.IntervalSize*2)' $at/protocol1 'FAIL: TestGolden/Boundaries'
 mutant 'exported name' 'ErrNoCertificate' 'ErrUncertified' $at/api 'host.ErrNoCertificate: removed'
 mutant 'method behind an alias' 'Stays(' 'Continues(' $at/api 'Stays: removed'
 mutant 'flag' '"keys-only"' '"only-keys"' ./cmd/tagma 'tagma get --keys-only bool'

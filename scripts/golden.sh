@@ -1,16 +1,35 @@
 #!/usr/bin/env bash
-# Records the golden files under internal/compat by running their tests on the released
-# source. Use it after extending one of those tests; the code of this tree has no say.
+# Records the golden files under internal/compat by running their tests on the source of
+# the releases. Use it after extending one of those tests; the code of this tree has no say.
 #
-#   scripts/golden.sh [PACKAGE...]
+#   scripts/golden.sh [RELEASE [PACKAGE...]]
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-(($#)) || set -- ./internal/compat/protocol1 ./internal/compat/surface ./cmd/tagma ./cmd/tagma-live
 
-work=${XDG_CACHE_HOME:-$HOME/.cache}/tagma-compat/golden # a stable path, for the build cache
-rm -rf "$work"
-mkdir -p "$work"
-git archive 64d84da | tar -x -C "$work"
-tar -c internal/compat internal/testenv internal/testport cmd/*/released_test.go | tar -x -C "$work"
-RECORD_RELEASE=1 go test -C "$work" -count=1 -run '^Test(Golden|Released)' "$@"
-(cd "$work" && find internal/compat -name '*.txt' | tar -c -T -) | tar -x
+# record RELEASE [PACKAGE...]
+record() {
+  local release=$1 protocol
+  shift
+  case $release in
+  64d84da) protocol=1 ;;
+  357cff8) protocol=2 ;;
+  *) echo "golden: $release is not a release; name 64d84da or 357cff8" >&2 && exit 2 ;;
+  esac
+  (($#)) || set -- ./internal/compat/protocol$protocol ./internal/compat/surface ./cmd/tagma ./cmd/tagma-live
+
+  local work=${XDG_CACHE_HOME:-$HOME/.cache}/tagma-compat/golden-$release # a stable path, for the build cache
+  rm -rf "$work"
+  mkdir -p "$work"
+  git archive "$release" | tar -x -C "$work" --exclude=internal/compat
+  tar -c internal/compat internal/testenv internal/testport cmd/*/released_test.go | tar -x -C "$work"
+  touch "$work/started"
+  RECORD_RELEASE=$release go test -C "$work" -count=1 -vet=off -run '^Test(Golden|Released)' "$@"
+  (cd "$work" && find internal/compat -name '*.txt' -newer started | tar -c -T -) | tar -x
+}
+
+if (($#)); then
+  record "$@"
+else
+  record 64d84da
+  record 357cff8
+fi

@@ -8,6 +8,6 @@ import (
 )
 
 func TestReleasedCommands(t *testing.T) {
-	compat.Superset(t, "../../internal/compat/testdata/tagma-live.txt", slices.Concat(
+	compat.Superset(t, "../../internal/compat/testdata/tagma-live", slices.Concat(
 		compat.Commands(killsCmd()), compat.Commands(attacksCmd()), compat.Commands(flipsCmd()), compat.Commands(soakCmd())))
 }

@@ -7,5 +7,5 @@ import (
 )
 
 func TestReleasedCommands(t *testing.T) {
-	compat.Superset(t, "../../internal/compat/testdata/tagma.txt", compat.Commands(new(app).root()))
+	compat.Superset(t, "../../internal/compat/testdata/tagma", compat.Commands(new(app).root()))
 }

@@ -3,6 +3,7 @@ package compat
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -11,19 +12,27 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Superset requires that facts, observed of this build, include every line of a file
-// that scripts/golden.sh recorded by running the same test on the released source.
-func Superset(t testing.TB, file string, facts []string) {
+// Superset requires that facts, observed of this build, include every line of the files
+// NAME.RELEASE.txt, which scripts/golden.sh recorded by running the same test on the
+// source of each release.
+func Superset(t testing.TB, name string, facts []string) {
 	t.Helper()
-	if os.Getenv("RECORD_RELEASE") != "" {
-		lines := slices.Compact(slices.Sorted(slices.Values(facts)))
-		check(t, os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o644))
+	facts = slices.Compact(slices.Sorted(slices.Values(facts)))
+	if release := os.Getenv("RECORD_RELEASE"); release != "" {
+		check(t, os.WriteFile(name+"."+release+".txt", []byte(strings.Join(facts, "\n")+"\n"), 0o644))
+		return
 	}
-	released, err := os.ReadFile(file)
-	check(t, err)
-	for line := range strings.SplitSeq(strings.TrimSpace(string(released)), "\n") {
-		if !slices.Contains(facts, line) {
-			t.Errorf("released, but missing or changed in this build: %s", line)
+	files, err := filepath.Glob(name + ".*.txt")
+	if len(files) == 0 {
+		t.Fatalf("no release is recorded in %s.*.txt (%v); run make golden", name, err)
+	}
+	for _, file := range files {
+		released, err := os.ReadFile(file)
+		check(t, err)
+		for line := range strings.SplitSeq(strings.TrimSpace(string(released)), "\n") {
+			if _, found := slices.BinarySearch(facts, line); !found {
+				t.Errorf("%s: released, but missing or changed in this build: %s", filepath.Base(file), line)
+			}
 		}
 	}
 }

@@ -38,7 +38,7 @@ func TestReleasedSurface(t *testing.T) {
 	c.Stop(2)
 	o.operatorCommands()
 	o.offlineCommands()
-	compat.Superset(t, "testdata/surface.txt", o.facts)
+	compat.Superset(t, "testdata/surface", o.facts)
 }
 
 // TestReleasedJSONTags covers the fields of files and of rare answers, by name only.
@@ -55,7 +55,7 @@ func TestReleasedJSONTags(t *testing.T) {
 		}
 		return err
 	}))
-	compat.Superset(t, "testdata/tags.txt", names)
+	compat.Superset(t, "testdata/tags", names)
 }
 
 func (o *observer) add(format string, args ...any) {

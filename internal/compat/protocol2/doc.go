@@ -1,0 +1,8 @@
+// Package protocol2 pins protocol version 2: the replies and state roots of fixed
+// workloads, and the fingerprint, must equal those of commit 357cff8. It contains only tests.
+//
+// The golden files are written by running the tests against that commit's source (make
+// golden), so the tests use only names that it has. A difference means that this build
+// would diverge from released nodes in a mixed group: gate the change on a later protocol
+// version instead of editing the golden files.
+package protocol2
