@@ -5,43 +5,81 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // CanEnable returns nil if every member can move to the given protocol version,
 // and otherwise an error that names the first member that cannot.
 func (v Versions) CanEnable(version int) error {
-	if version <= protocol.Oldest || version > protocol.Newest {
-		return Refuse(fmt.Sprintf("give a version from %d to %d", protocol.Oldest+1, protocol.Newest), "this build cannot enable protocol version %d", version)
-	}
-	for id, m := range v {
-		if m.Supported == 0 {
-			return Refuse("start it, or replace it with `tagma node replace`", "node %d does not answer, and an upgrade needs every member", id)
-		}
-		if m.Supported < version {
-			return Refuse("restart it with the new binary", "node %d supports only protocol version %d", id, m.Supported)
-		}
-	}
-	agreed, _ := v.Fingerprint(version)
-	for id, m := range v {
-		if m.Fingerprints[version-protocol.Oldest] != agreed {
-			return Refuse("install the same release on all nodes", "the build of node %d computes different state roots for protocol version %d", id, version)
-		}
-	}
-	return nil
+	_, err := ControlPlane{}.CheckUpgrade(maps.Collect(slices.All(v)), version)
+	return err
 }
 
-// Upgrade enables a protocol version that every member supports. Afterwards older
-// builds refuse the members' data directories; this may also be so after an error.
+// CheckUpgrade is Versions.CanEnable for nodes by ID. It also returns what they would consent to.
+func (ControlPlane) CheckUpgrade(nodes map[int]MemberVersion, version int) (protocol.Upgrade, error) {
+	var none protocol.Upgrade
+	if version <= protocol.Oldest || version > protocol.Newest {
+		return none, Refuse(fmt.Sprintf("give a version from %d to %d", protocol.Oldest+1, protocol.Newest), "this build cannot enable protocol version %d", version)
+	}
+	ids, all := slices.Sorted(maps.Keys(nodes)), Versions{}
+	for _, id := range ids {
+		m := nodes[id]
+		if m.Supported == 0 {
+			return none, Refuse("start it, or replace it with `tagma node replace`", "node %d does not answer, and an upgrade needs every member", id)
+		}
+		if m.Supported < version {
+			return none, Refuse("restart it with the new binary", "node %d supports only protocol version %d", id, m.Supported)
+		}
+		all = append(all, m)
+	}
+	agreed := all.upgrade(version)
+	for _, id := range ids {
+		if nodes[id].Fingerprints[version-protocol.Oldest] != agreed.Fingerprint {
+			return none, Refuse("install the same release on all nodes", "the build of node %d computes different state roots for protocol version %d", id, version)
+		}
+	}
+	return agreed, nil
+}
+
+// Upgrade enables a protocol version, and returns once it is in force in group 0. That
+// needs every node with a seat to support it, and a threshold of one operator. Afterwards
+// older builds refuse the nodes' data directories; this may also be so after an error.
 // It is safe to call again. The client must use the keyspace pbft.ClusterKeyspace.
 func (c *Client) Upgrade(ctx context.Context, version int, operator auth.Signer) error {
 	if !bytes.Equal(c.keyspace, pbft.ClusterKeyspace) {
 		return notDone("an upgrade is an operation of the cluster keyspace", "open the client with the keyspace pbft.ClusterKeyspace")
 	}
+	if err := (ControlPlane{c}).StartUpgrade(ctx, version, operator); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	for pause := tick; c.Versions(ctx).Active() < version; pause = min(2*pause, time.Second) {
+		if !c.pause(ctx, pause) {
+			return &Error{Outcome: pbft.OutcomeUnknown, Cause: fmt.Sprintf("the upgrade has started, but protocol version %d is not in force yet", version),
+				Next: "`tagma upgrade` names the nodes that it waits for"}
+		}
+	}
+	return nil
+}
+
+// orderLifetime is how long the order of StartUpgrade is valid. It allows for a clock that is behind.
+const orderLifetime = 10 * time.Minute
+
+// StartUpgrade is Client.Upgrade without the wait for the other nodes.
+func (p ControlPlane) StartUpgrade(ctx context.Context, version int, operator auth.Signer) error {
+	c := p.Client
 	versions := c.Versions(ctx)
 	if versions.Active() >= version {
 		return nil
@@ -49,24 +87,119 @@ func (c *Client) Upgrade(ctx context.Context, version int, operator auth.Signer)
 	if err := versions.CanEnable(version); err != nil {
 		return err
 	}
-	cfg, upgrade := c.Config(), protocol.Upgrade{Version: version}
-	upgrade.Fingerprint, _ = versions.Fingerprint(version)
-	group := protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch, Members: cfg.Members}
-	order := group.Order(upgrade, operator)
-	var consents [][]byte
-	for id, m := range c.queryMembers(ctx, order, c.timeout) {
-		if !group.VerifyConsent(upgrade, id, m.consent, auth.Ed25519{}) {
-			return Refuse("remove the cause, or replace the node, and run the upgrade again",
-				"node %d did not consent to protocol version %d: %s", id, version, cmp.Or(m.refusal, "it sent no valid signature"))
+	if versions.Active() < protocol.V2 {
+		if err := c.enableDirectory(ctx, versions.upgrade(protocol.V2), operator); err != nil || version == protocol.V2 {
+			return err
 		}
-		consents = append(consents, m.consent)
 	}
-	result, err := c.Do(ctx, protocol.Enable(order, consents))
+	order := &directory.Proposal{Cluster: c.Config().Cluster, Previous: versions.lastCommand(),
+		Expires: time.Now().Add(orderLifetime).UnixMilli(), Command: &directory.Upgrade{Upgrade: versions.upgrade(version)}}
+	order.Sign(operator)
+	return p.Enable(ctx, order)
+}
+
+// Enable has group 0 execute a signed proposal of a directory.Upgrade.
+func (p ControlPlane) Enable(ctx context.Context, order *directory.Proposal) error {
+	c, op := p.Client, &control.Enable{Proposal: *order}
+	if err := c.Versions(ctx).CanEnable(op.Upgrade().Version); err != nil {
+		return err
+	}
+	consents, err := c.collectConsents(ctx, op.Upgrade().Upgrade, control.EncodeOp(0, op))
 	if err != nil {
 		return err
 	}
-	if placement.ParseResult(result) != nil { // all signatures are valid, so only the epoch can be wrong
-		return notDone("the members changed during the upgrade", "run it again")
+	op.Consents = consents
+	raw, err := c.Do(ctx, control.EncodeOp(0, op))
+	if err != nil {
+		return err
+	}
+	var result control.Result
+	if codec.Decode(raw, &result) != nil || result.Refusal == wire.ErrMalformed.Error() {
+		return errMembersChanged()
+	}
+	if result.Refusal != "" {
+		return Refuse("", "%s", result.Refusal)
 	}
 	return nil
+}
+
+// errMembersChanged explains a refused Enable. All its signatures are valid, so only the epoch can be wrong.
+func errMembersChanged() error {
+	return notDone("the members changed during the upgrade", "run it again")
+}
+
+// enableDirectory takes a group from protocol 1 to 2.
+func (c *Client) enableDirectory(ctx context.Context, upgrade protocol.Upgrade, operator auth.Signer) error {
+	order := c.epochMembers().Order(upgrade, operator)
+	consents, err := c.collectConsents(ctx, upgrade, order)
+	if err != nil {
+		return err
+	}
+	result, err := c.Do(ctx, protocol.Enable(order, consents))
+	if err == nil && placement.ParseResult(result) != nil {
+		return errMembersChanged()
+	}
+	return err
+}
+
+func (c *Client) epochMembers() protocol.Group {
+	cfg := c.Config()
+	return protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch, Members: cfg.Members}
+}
+
+// collectConsents returns every member's consent, by seat. A member that lags judges the
+// order by an older state, so while others consent it is asked again until the timeout.
+func (c *Client) collectConsents(ctx context.Context, upgrade protocol.Upgrade, order []byte) ([][]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	var refused error
+	for pause := tick; ; pause *= 2 {
+		group, answers := c.epochMembers(), c.queryMembers(ctx, order, c.timeout)
+		if len(answers) != len(group.Members) {
+			return nil, errMembersChanged()
+		}
+		var consents [][]byte
+		for id, m := range slices.Backward(answers) {
+			if group.VerifyConsent(upgrade, id, m.consent, auth.Ed25519{}) {
+				consents = slices.Insert(consents, 0, m.consent)
+			} else if refused == nil || ctx.Err() == nil {
+				refused = Refuse("remove the cause, or replace the node, and run the upgrade again",
+					"node %d did not consent to protocol version %d: %s", id, upgrade.Version, cmp.Or(m.refusal, "it sent no valid signature"))
+			}
+		}
+		if len(consents) == len(answers) {
+			return consents, nil
+		}
+		if len(consents) == 0 || !c.pause(ctx, pause) {
+			return nil, refused
+		}
+	}
+}
+
+// pause waits, and reports false if ctx or the client has ended first.
+func (c *Client) pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-c.stop:
+	case <-time.After(d):
+		return true
+	}
+	return false
+}
+
+// upgrade returns a version with the fingerprint on which the members agree.
+func (v Versions) upgrade(version int) protocol.Upgrade {
+	fingerprint, _ := v.Fingerprint(version)
+	return protocol.Upgrade{Version: version, Fingerprint: fingerprint}
+}
+
+// lastCommand returns the one that most members report. If it is wrong, they refuse the order.
+func (v Versions) lastCommand() (last wire.Digest) {
+	votes := map[wire.Digest]int{}
+	for _, m := range v {
+		if votes[m.lastCommand]++; votes[m.lastCommand] > votes[last] {
+			last = m.lastCommand
+		}
+	}
+	return last
 }

@@ -27,8 +27,9 @@ type MemberVersion struct {
 	// from 1. Builds that support only version 1 report none.
 	Fingerprints []wire.Digest
 
-	consent []byte
-	refusal string
+	consent     []byte
+	refusal     string
+	lastCommand wire.Digest
 }
 
 // Versions holds the claims of a group's members, by replica.
@@ -142,7 +143,7 @@ func memberVersion(a *pbft.ReadAnswer) MemberVersion {
 		return MemberVersion{}
 	}
 	return MemberVersion{Supported: len(s.Fingerprints), Active: s.Active, Build: s.Build,
-		Fingerprints: s.Fingerprints, consent: s.Consent, refusal: s.Refusal}
+		Fingerprints: s.Fingerprints, consent: s.Consent, refusal: s.Refusal, lastCommand: s.LastCommand}
 }
 
 // memberQueries routes answers to the queries in flight. Only a member's first

@@ -8,7 +8,6 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/tagma-db/tagma/kv"
 )
@@ -230,12 +229,4 @@ func (follow Follower) Until(ctx context.Context, from int64, is func(*kv.Event)
 }
 
 // rest waits a moment, unless ctx or the client ends.
-func (c *Client) rest(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-	case <-c.stop:
-	case <-time.After(tick):
-		return true
-	}
-	return false
-}
+func (c *Client) rest(ctx context.Context) bool { return c.pause(ctx, tick) }

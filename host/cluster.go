@@ -37,7 +37,7 @@ func (h *Host) controlled() *group.State {
 
 func (h *Host) env(t *tracked) *group.Env {
 	return &group.Env{Control: t.scopeOf(internalHashes[1], partMachine), All: &scoped{t: t, store: t.store, prefix: []byte{spacePartition}},
-		Epoch: directory.Epoch{Config: h.cfg, Members: h.conf}, Seq: h.state.seq, Time: h.state.time, Present: t.present, Verifier: h.o.Verifier}
+		Epoch: directory.Epoch{Config: h.cfg, Members: h.conf}, Seq: h.state.seq, Time: h.state.time, Present: t.present, Protocol: h.Protocol(), Verifier: h.o.Verifier}
 }
 
 // beginControl starts the control state's slot, if there is such a state.
@@ -72,6 +72,7 @@ func (h *Host) endControl(t *tracked, mayEnd bool) (boundary bool) {
 	out := t.control.End(t.env, mayEnd)
 	if h.state.summary = t.control.Summary; out.Touched {
 		h.control.changes++
+		h.state.protocol, h.state.preparing = max(h.state.protocol, t.control.Policy.Protocol), t.control.Preparing(t.env)
 	}
 	if out.Next != nil {
 		t.env.Control.Set([]byte{rowConfiguration}, out.Next.Encode())

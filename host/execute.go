@@ -41,6 +41,9 @@ type groupState struct {
 	protocol int               // version of the next slot; stored from version 2 on
 	summary  directory.Summary // stored once the group has a control state
 	partial  bool              // a state is being installed: rows are of no one slot
+	// preparing is group.State.Preparing. It is stored unless 0, so that an older build
+	// refuses the state instead of computing other roots from it.
+	preparing int
 }
 
 func (g *groupState) encode() []byte {
@@ -59,6 +62,9 @@ func (g *groupState) encode() []byte {
 		w.Raw(codec.Encode(&g.summary))
 	}
 	w.Bool(g.partial)
+	if g.preparing != 0 {
+		w.U16(uint16(g.preparing))
+	}
 	return w.B
 }
 
@@ -74,6 +80,11 @@ func decodeState(b []byte) (g groupState, err error) {
 		codec.MustDecode(r.Raw(directory.SummarySize), &g.summary)
 	}
 	g.partial = r.Bool()
+	if r.Left() > 0 {
+		if g.preparing = int(r.U16()); g.preparing <= g.protocol || g.preparing > protocol.Newest {
+			r.Fail()
+		}
+	}
 	if err := r.Done(); err != nil {
 		return g, fmt.Errorf("%w (%w)", protocol.ErrOtherVersion, err)
 	}
@@ -314,6 +325,9 @@ func (s *scoped) Get(key []byte) ([]byte, bool) {
 	s.t.cost += 1 + len(value)/64
 	return value, ok
 }
+
+// Peek is Get at no cost, for package directory.
+func (s *scoped) Peek(key []byte) ([]byte, bool) { return s.store.Get(s.key(key)) }
 
 // length is the size of a row. It costs what reading the row does.
 func (s *scoped) length(key []byte) (length int, known bool) {

@@ -31,6 +31,7 @@ func (h *Host) executeCluster(t *tracked, client auth.PublicKey, op []byte) []by
 	}
 	group := protocol.Group{Cluster: h.cfg.Cluster, ID: h.cfg.Group, Epoch: h.cfg.Epoch, Members: h.cfg.Members, Operators: h.o.Rules.Operators}
 	upgrade, ok := group.OpenEnable(op, h.o.Verifier)
+	ok = ok && t.protocol < protocol.V3 // the founders may have been removed since
 	if !ok && t.control != nil {
 		return placement.Result(t.control.Change(t.env, op))
 	}

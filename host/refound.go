@@ -20,7 +20,7 @@ func (r *Remains) Plane() Plane { return Plane{r.h} }
 func (p Plane) Fill(base *group.Base, policy *directory.Policy, lossy bool) error {
 	h, t := p.h, &tracked{store: p.h.rows}
 	e, g := h.env(t), &h.state
-	g.time, g.since, g.protocol = base.Time, base.Time, h.Protocol()
+	g.time, g.since, g.protocol = base.Time, base.Time, max(h.Protocol(), policy.Protocol)
 	endSlot := func() {
 		g.seq++
 		g.boundary, t.changed, t.values = g.seq, 0, 0

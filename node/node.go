@@ -239,6 +239,7 @@ func (n *Node) recover() error {
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: replayOf(records), Clean: clean(d.wal, fresh), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(fresh), f.inFirstGroup()
 	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.rules.Operators, log: n.o.Log, required: f.requires}
+	o.Require = n.versions.support
 	if err = d.guard(func() (err error) { n.core, err = multihost.Open(o, rec); return err }); err == nil && len(n.replicas) == 0 {
 		err = n.machine.admitEmpty()
 	}

@@ -7,10 +7,13 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"sync"
+	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/fingerprint"
 	"github.com/tagma-db/tagma/internal/machineid"
 	"github.com/tagma-db/tagma/internal/protocol"
@@ -51,8 +54,9 @@ type versions struct {
 	signer    auth.Signer
 	operators []auth.PublicKey
 	log       *slog.Logger
-	active    int // version that was last logged
-	required  int // version that FORMAT requires
+	active    int    // version that was last logged
+	required  int    // version that FORMAT requires
+	refused   string // why it last failed to support an upgrade
 }
 
 // observe notes the version of the executed state. A new member learns of an
@@ -77,12 +81,36 @@ func (v *versions) require(version int) error {
 	return nil
 }
 
+// prepare marks the data directory for an upgrade that this build supports.
+func (v *versions) prepare(u protocol.Upgrade) error {
+	if u.Version <= protocol.Oldest || u.Version > protocol.Newest {
+		return fmt.Errorf("its build supports only protocol version %d", protocol.Newest)
+	}
+	if u != thisBuild(u.Version) {
+		return fmt.Errorf("its build computes different state roots for protocol version %d", u.Version)
+	}
+	return v.require(u.Version)
+}
+
+// support is multihost.Options.Require. It logs each cause of failure once.
+func (v *versions) support(u protocol.Upgrade) bool {
+	err := v.prepare(u)
+	if err != nil && err.Error() != v.refused {
+		v.refused = err.Error()
+		v.log.Error("this node cannot take part in the cluster's upgrade, and gets no new seats", "protocol", u.Version, "cause", err)
+	}
+	return err == nil
+}
+
 // answer returns the node's status for a query or an order, and nil for anything else.
-func (v *versions) answer(cfg *pbft.Config, active int, op []byte) []byte {
-	status := protocol.Status{Active: active, Fingerprints: fingerprint.All(), Build: buildName()}
+func (v *versions) answer(cfg *pbft.Config, h *host.Host, op []byte) []byte {
+	status := protocol.Status{Active: h.Protocol(), Fingerprints: fingerprint.All(), Build: buildName()}
+	if s := h.Plane().State(); s != nil {
+		status.LastCommand = s.LastCommand(h.Plane().Env())
+	}
 	if string(op) != protocol.Query {
 		var err error
-		if status.Consent, err = v.consent(cfg, op); errors.Is(err, wire.ErrMalformed) {
+		if status.Consent, err = v.consent(cfg, h.Plane(), op); errors.Is(err, wire.ErrMalformed) {
 			return nil
 		} else if err != nil {
 			status.Refusal = err.Error()
@@ -91,16 +119,18 @@ func (v *versions) answer(cfg *pbft.Config, active int, op []byte) []byte {
 	return status.Encode()
 }
 
-func (v *versions) consent(cfg *pbft.Config, order []byte) ([]byte, error) {
+// consent signs the upgrade that the operators have ordered: protocol 2 by a founder's
+// order, and later versions by a proposal that group 0 would execute now.
+func (v *versions) consent(cfg *pbft.Config, plane host.Plane, order []byte) ([]byte, error) {
 	group := protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch, Operators: v.operators}
 	upgrade, err := group.OpenOrder(order, auth.Ed25519{})
+	if _, tag := control.PeekOp(order); tag == control.TagEnable && plane.State() != nil {
+		upgrade, err = plane.State().OpenOrder(plane.Env(), order, time.Now().UnixMilli())
+	}
+	if err == nil {
+		err = v.prepare(upgrade)
+	}
 	if err != nil {
-		return nil, err
-	}
-	if upgrade != thisBuild(upgrade.Version) {
-		return nil, fmt.Errorf("its build computes different state roots for protocol version %d", upgrade.Version)
-	}
-	if err := v.require(upgrade.Version); err != nil {
 		return nil, err
 	}
 	return group.Consent(upgrade, v.signer), nil
@@ -118,5 +148,5 @@ func (r *replica) query(op []byte) []byte {
 	if string(op) == machineid.Query {
 		return r.node.machine.answer
 	}
-	return r.node.versions.answer(r.cfg, r.host.Protocol(), op)
+	return r.node.versions.answer(r.cfg, r.host, op)
 }

@@ -25,6 +25,7 @@ import (
 
 const (
 	operatorTimeout = 30 * time.Second
+	proposalExpiry  = 7 * 24 * time.Hour
 	// directExpiry is the lifetime of a proposal that is submitted at once. It allows for
 	// an operator's clock that is behind the cluster's.
 	directExpiry = 10 * time.Minute
@@ -64,13 +65,10 @@ type commandBuilder func(c *change, args []string) (directory.Command, error)
 func (a *app) changeCmd(cmd *cobra.Command, build commandBuilder) *cobra.Command {
 	c := a.newChange(cmd)
 	cmd.Flags().StringVar(&c.propose, "propose", "", "write an unsigned proposal to this new `file`, and change nothing")
-	cmd.Flags().DurationVar(&c.expires, "expires", 7*24*time.Hour, "with --propose, how long the proposal stays valid")
+	cmd.Flags().DurationVar(&c.expires, "expires", proposalExpiry, "with --propose, how long the proposal stays valid")
 	cmd.RunE = func(cmd *cobra.Command, given []string) error {
-		if c.expires <= 0 {
-			return usage("use a duration such as 48h", "--expires %v is not positive", c.expires)
-		}
-		if cmd.Flags().Changed("propose") && c.propose == "" {
-			return usage("name the file to write", "--propose is empty")
+		if err := c.checkProposalFlags(cmd); err != nil {
+			return err
 		}
 		return c.connect(cmd, func(ctx context.Context, legacy error) error {
 			command, err := build(c, given)
@@ -87,6 +85,16 @@ func (a *app) changeCmd(cmd *cobra.Command, build commandBuilder) *cobra.Command
 		})
 	}
 	return cmd
+}
+
+func (c *change) checkProposalFlags(cmd *cobra.Command) error {
+	if c.expires <= 0 {
+		return usage("use a duration such as 48h", "--expires %v is not positive", c.expires)
+	}
+	if cmd.Flags().Changed("propose") && c.propose == "" {
+		return usage("name the file to write", "--propose is empty")
+	}
+	return nil
 }
 
 func (a *app) newChange(cmd *cobra.Command) *change {
@@ -132,17 +140,22 @@ func (c *change) execute(ctx context.Context, command directory.Command) error {
 		p.Expires = time.Now().Add(c.expires).UnixMilli()
 		return c.writeProposal(ctx, p)
 	}
-	if head.Threshold > 1 {
-		return &failure{cause: fmt.Sprintf("this cluster needs the signatures of %d operators", head.Threshold),
-			next: "run the command with --propose FILE, then `tagma proposal sign` and `tagma proposal submit`"}
-	}
-	signer, err := c.operatorSigner(head, c.operator)
+	signer, err := c.soleOperator(head)
 	if err != nil {
 		return err
 	}
 	p.Expires = time.Now().Add(directExpiry).UnixMilli()
 	p.Sign(signer)
 	return c.submit(ctx, p)
+}
+
+// soleOperator returns the operator's key if its signature alone is enough.
+func (c *change) soleOperator(head *directory.Head) (auth.Signer, error) {
+	if head.Threshold > 1 {
+		return nil, &failure{cause: fmt.Sprintf("this cluster needs the signatures of %d operators", head.Threshold),
+			next: "run the command with --propose FILE, then `tagma proposal sign` and `tagma proposal submit`"}
+	}
+	return c.operatorSigner(head, c.operator)
 }
 
 // prepare refuses a command that the cluster would refuse or that would harm it, and
@@ -240,7 +253,7 @@ func (c *change) finish(ctx context.Context, command directory.Command) (err err
 		wait = x.Key != auth.NewSigner(c.key).Public() // a retired key cannot follow the change
 	case *directory.ChangeOperators:
 		wait = !slices.ContainsFunc(x.Remove, func(o directory.Operator) bool { return o.Key == auth.NewSigner(c.key).Public() })
-	case *directory.PutClient, *directory.Configure, *directory.RunTask, *directory.Condemn:
+	case *directory.PutClient, *directory.Configure, *directory.RunTask, *directory.Condemn, *directory.Upgrade:
 		wait = true
 	}
 	if err != nil {

@@ -12,15 +12,22 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/admin"
 	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/health"
 	"github.com/tagma-db/tagma/internal/protocol"
 )
 
+// upgrade is one run of the command.
+type upgrade struct {
+	change
+	yes bool
+	to  int
+}
+
 func (a *app) upgradeCmd() *cobra.Command {
-	var yes bool
-	var operator string
+	u := &upgrade{change: change{app: a, report: changeReport{Format: 1}}}
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Show each node's protocol version, and enable the newest",
@@ -28,17 +35,36 @@ func (a *app) upgradeCmd() *cobra.Command {
 binary supports. Without --yes it changes nothing.
 
 First replace the binary of every node, one node at a time. Then run upgrade
---yes to enable the newest version that all nodes support. This needs the
-operator's key and every node, and does not interrupt clients. It cannot be
-undone: older binaries refuse the data directories afterwards.`,
+--yes to enable the newest version that all nodes support. This needs every
+node that has a seat, and does not interrupt clients. It cannot be undone:
+older binaries refuse the data directories afterwards.
+
+If the cluster needs several operators, write a proposal with --propose, and
+sign and submit it like any other. A started upgrade finishes by itself; run
+the command again to see what it waits for.`,
 		Example: `  tagma upgrade --dir shop
   tagma upgrade --dir shop --yes
+  tagma upgrade --dir acme/operator --propose upgrade.txt
   tagma upgrade -w json | jq .protocol`,
 	}
-	a.clusterFlags(cmd, 10*time.Second)
-	cmd.Flags().BoolVar(&yes, "yes", false, "enable the newest version that all nodes support")
-	operatorFlag(cmd, &operator)
-	return a.viewCmd(cmd, func(ctx context.Context, v clusterView, _ []string) error { return a.upgrade(ctx, v, yes, operator) })
+	a.clusterFlags(cmd, operatorTimeout)
+	f := cmd.Flags()
+	f.BoolVar(&u.yes, "yes", false, "enable the newest version that all nodes support")
+	f.IntVar(&u.to, "to", 0, "enable this `version` instead of the newest")
+	f.StringVar(&u.propose, "propose", "", "write an unsigned proposal to this new `file`, and change nothing")
+	f.DurationVar(&u.expires, "expires", proposalExpiry, "with --propose, how long the proposal stays valid")
+	operatorFlag(cmd, &u.operator)
+	cmd.MarkFlagsMutuallyExclusive("yes", "propose")
+	return a.viewCmd(cmd, func(ctx context.Context, v clusterView, _ []string) error {
+		if cmd.Flags().Changed("to") && (u.to <= protocol.Oldest || u.to > protocol.Newest) {
+			return usage(fmt.Sprintf("give a version from %d to %d", protocol.V2, protocol.Newest), "this binary cannot enable protocol version %d", u.to)
+		}
+		if err := u.checkProposalFlags(cmd); err != nil {
+			return err
+		}
+		u.conn, u.before = v.conn, v.Snapshot
+		return u.run(ctx)
+	})
 }
 
 // upgradeReport is the output of `upgrade -w json`. A version of 0 is unknown.
@@ -48,6 +74,9 @@ type upgradeReport struct {
 	Supported int           `json:"supported"` // by all nodes
 	Upgraded  bool          `json:"upgraded"`  // by this command
 	Nodes     []upgradeNode `json:"nodes"`     // by id
+	// Pending is the version of an upgrade that has started and is not in force, or 0.
+	Pending  int   `json:"pending"`
+	WaitsFor []int `json:"waits_for,omitempty"` // the nodes that hold it up
 }
 
 type upgradeNode struct {
@@ -57,8 +86,8 @@ type upgradeNode struct {
 	Build     string `json:"build"`
 }
 
-// surveyVersions asks the members of all groups, and also returns the answers of group 0.
-func surveyVersions(ctx context.Context, v clusterView) (upgradeReport, client.Versions) {
+// surveyVersions asks the members of all groups, and also returns their answers by node.
+func surveyVersions(ctx context.Context, v clusterView) (upgradeReport, map[int]client.MemberVersion) {
 	groups, byNode := v.LiveGroups(), map[int]client.MemberVersion{}
 	answers := health.EachGroup(groups, func(g *directory.Group) client.Versions { return v.conn.Group(g.ID).Versions(ctx) })
 	report := upgradeReport{Format: 1, Supported: client.NewestProtocol()}
@@ -79,35 +108,81 @@ func surveyVersions(ctx context.Context, v clusterView) (upgradeReport, client.V
 			report.Supported = min(report.Supported, m.Supported)
 		}
 	}
-	return report, answers[0]
+	if v.Upgrading() {
+		report.Pending, report.WaitsFor = v.Upgrade.Version, v.UpgradeBlockers()
+	}
+	return report, byNode
 }
 
-// upgrade enables a version in group 0, the only group that protocol version 1 has.
-func (a *app) upgrade(ctx context.Context, v clusterView, yes bool, operatorDir string) error {
-	report, versions := surveyVersions(ctx, v)
+func (u *upgrade) run(ctx context.Context) error {
+	report, byNode := surveyVersions(ctx, clusterView{u.before, u.conn})
 	if report.Protocol == 0 {
 		return &failure{cause: "too few nodes answer to tell the protocol version", next: "start the nodes, or see `tagma status`"}
 	}
-	target := max(report.Supported, report.Protocol+1)
+	if last := u.before.Upgrade; last != nil && report.Protocol < last.Version || u.before.Upgrading() {
+		return u.resume(ctx, report, last)
+	}
+	target := cmp.Or(u.to, max(report.Supported, report.Protocol+1))
 	if target > client.NewestProtocol() {
-		return a.printUpgrade(report, "this binary knows no newer version")
+		return u.printUpgrade(report, "this binary knows no newer version")
+	} else if target <= report.Protocol {
+		return u.printUpgrade(report, "there is nothing to enable")
 	}
-	if !yes {
-		if err := versions.CanEnable(target); err != nil {
-			return a.printUpgrade(report, fmt.Sprintf("version %d cannot be enabled yet: %v", target, err))
+	plane := client.ControlPlane{Client: u.conn.Group(0)}
+	order, err := plane.CheckUpgrade(byNode, target)
+	switch next := "tagma upgrade --yes"; {
+	case err != nil && (u.yes || u.propose != ""):
+		return err
+	case err != nil:
+		return u.printUpgrade(report, fmt.Sprintf("version %d cannot be enabled yet: %v", target, err))
+	case u.propose != "" && report.Protocol == protocol.Oldest:
+		return &failure{cause: "a cluster of protocol version 1 takes no proposals", next: "one operator upgrades it with `tagma upgrade --yes`"}
+	case u.propose != "":
+		return u.execute(ctx, &directory.Upgrade{Upgrade: order})
+	case !u.yes:
+		if u.before.Head.Threshold > 1 {
+			next = "tagma upgrade --propose FILE"
 		}
-		return a.printUpgrade(report, fmt.Sprintf("next: enable version %d with `tagma upgrade --yes`; this cannot be undone", target))
+		return u.printUpgrade(report, fmt.Sprintf("next: enable version %d with `%s`; this cannot be undone", target, next))
 	}
-	operator, err := a.operatorSigner(v.Head, operatorDir)
+	signer, err := u.soleOperator(u.before.Head)
 	if err != nil {
 		return err
 	}
-	if err := v.conn.Group(0).Upgrade(ctx, target, operator); err != nil {
+	if err := plane.StartUpgrade(ctx, target, signer); err != nil {
 		return err
 	}
+	return u.await(ctx, report, &directory.Upgrade{Upgrade: order})
+}
+
+// resume reports on an upgrade that has started, and with --yes waits for it.
+func (u *upgrade) resume(ctx context.Context, report upgradeReport, started *directory.Upgrade) error {
+	if u.yes {
+		return u.await(ctx, report, started)
+	}
+	remaining, err := admin.Remaining(u.before, started)
+	if err != nil {
+		return err
+	}
+	conclusion := fmt.Sprintf("the upgrade to version %d has started, and %s", started.Version, cmp.Or(remaining, "is about to finish"))
+	if len(report.WaitsFor) > 0 {
+		conclusion += "\nnext: start those nodes with this release, or replace or drain them"
+	}
+	return u.printUpgrade(report, conclusion)
+}
+
+// await waits, until the timeout, for every group to run the version.
+func (u *upgrade) await(ctx context.Context, report upgradeReport, started *directory.Upgrade) error {
+	ctx, cancel := context.WithTimeout(ctx, u.timeout)
+	defer cancel()
+	if started.Version > protocol.V2 {
+		if err := u.conn.Wait(ctx, started, u.showProgress(ctx)); err != nil {
+			return err
+		}
+	}
 	conclusion := fmt.Sprintf("upgraded from version %d", report.Protocol)
-	report.Protocol, report.Upgraded = target, true
-	return a.printUpgrade(report, conclusion)
+	report.Protocol, report.Upgraded, report.Pending, report.WaitsFor = started.Version, true, 0, nil
+	return u.printUpgrade(report, conclusion)
 }
 
 func (a *app) printUpgrade(report upgradeReport, conclusion string) error {

@@ -212,6 +212,9 @@ func (c *Conn) Ask(ctx context.Context, n route.Node, group uint64, m control.Me
 
 // Submit has group 0 execute a signed proposal.
 func (c *Conn) Submit(ctx context.Context, p *directory.Proposal) error {
+	if _, upgrade := p.Command.(*directory.Upgrade); upgrade {
+		return c.plane.Enable(ctx, p)
+	}
 	_, err := c.Do(ctx, 0, &control.Submit{Proposal: *p})
 	return err
 }

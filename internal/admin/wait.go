@@ -94,6 +94,11 @@ func Remaining(s *directory.Snapshot, command directory.Command) (string, error)
 	switch x := command.(type) {
 	case *directory.PutClient, *directory.RevokeClient, *directory.Configure, *directory.ChangeOperators:
 		return groups("have not confirmed the new policy", func(g *directory.Group) bool { return g.Status.Policy < s.Policy.Number })
+	case *directory.Upgrade:
+		if s.Protocol() < x.Version {
+			return UpgradeWaitsFor(s), nil
+		}
+		return groups("have not confirmed the new version", func(g *directory.Group) bool { return g.Status.Policy < s.Policy.Number && !g.Condemned() })
 	case *directory.RunTask:
 		return groups("still work on the keyspace", func(g *directory.Group) bool {
 			return g.Status.Task < g.Orders.Task.Number && slices.Equal(g.Orders.Task.Keyspace, x.Keyspace)
@@ -124,6 +129,8 @@ func Remaining(s *directory.Snapshot, command directory.Command) (string, error)
 		for _, n := range s.Nodes {
 			if n.DownSince != 0 && n.State != directory.Removed && slices.Contains(x.Nodes, n.Identity) {
 				return fmt.Sprintf("node %d is not running", n.ID), nil
+			} else if n.State == directory.Active && !s.Supports(n) && slices.Contains(x.Nodes, n.Identity) {
+				return fmt.Sprintf("node %d has not shown that it supports protocol version %d", n.ID, s.Upgrade.Version), nil
 			}
 		}
 	}
@@ -142,4 +149,17 @@ func remainingMove(s *directory.Snapshot, x *directory.MoveKeyspace) (string, er
 		return "", advice.Refuse("check both groups with `tagma status`, and try again", "the move was cancelled: keyspace %q is in group %d", x.Keyspace, owner.ID)
 	}
 	return "", nil
+}
+
+// UpgradeWaitsFor says what keeps a started upgrade from taking effect.
+func UpgradeWaitsFor(s *directory.Snapshot) string {
+	const shown = 8
+	ids := s.UpgradeBlockers()
+	switch {
+	case len(ids) == 0:
+		return "group 0 has yet to activate the new version"
+	case len(ids) > shown:
+		return fmt.Sprintf("nodes %v and %d more have not shown that they support the new version", ids[:shown], len(ids)-shown)
+	}
+	return fmt.Sprintf("nodes %v have not shown that they support the new version", ids)
 }

@@ -88,7 +88,7 @@ func Founding(g *Genesis) (*directory.Founding, error) {
 }
 
 func (g *Genesis) policy() (directory.Policy, error) {
-	p := directory.Policy{Number: 1, Settings: directory.DefaultSettings()}
+	p := directory.FirstPolicy(g.Protocol)
 	p.Settings.ViewTimeout = int64(g.Params.ViewTimeoutTicks) * TickMillis
 	if g.Protocol == protocol.Oldest {
 		p.Settings.Rebalance = 0 // its clients may be too old to follow a move

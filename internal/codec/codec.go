@@ -112,6 +112,24 @@ func (c *Coder) String(v *string, limit int) {
 	}
 }
 
+// Optional reports whether the fields that end a value are to be coded: when writing, if
+// they are present, and when reading, if bytes are left. Nothing may follow that value.
+func (c *Coder) Optional(present bool) bool {
+	if c.reading {
+		return c.r.Left() > 0
+	}
+	return present
+}
+
+// Spare is the room for fields that later versions add to a row or a message. This build
+// writes it empty, and keeps what it reads.
+type Spare string
+
+const maxSpare = 4 << 10
+
+// Code implements Value.
+func (s *Spare) Code(c *Coder) { c.String((*string)(s), maxSpare) }
+
 // MaxText bounds a text field, in bytes.
 const MaxText = 255
 

@@ -16,7 +16,7 @@ type Message interface{ codec.Tagged }
 func messages() []Message {
 	return []Message{&Hello{}, &GetDirectory{}, &DirectoryPage{}, &GetRoute{}, &Route{}, &Refusal{}, &GetCheckpoint{}, &Checkpoint{},
 		&GetVitals{}, &Vitals{},
-		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}}
+		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}, &Support{}}
 }
 
 // Packet is a message with its addressing.

@@ -17,7 +17,7 @@ const opMagic = 0xc7
 type Op interface{ codec.Tagged }
 
 func ops() []Op {
-	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}}
+	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}, &Enable{}}
 }
 
 type envelope struct {
@@ -126,6 +126,11 @@ const (
 	TopicStatus              // group 0. ID: a group; its directory.Status and number
 	TopicHealth              // group 0. ID: a node; Number: its Verdicts+1; Value: one directory.Health
 	TopicPlan                // group 0. Number: Head.Plans+1; Value: a directory.Plan
+
+	// From protocol 3 on.
+
+	TopicSupport  // group 0. ID: a node; Number: the version that it supports; Value: its key
+	TopicActivate // group 0. Number: a version that every node with a seat supports
 	topicEnd
 )
 

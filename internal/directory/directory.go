@@ -73,6 +73,20 @@ func (d *Directory) get(key string) []byte {
 	return storedRow(d.store, key).Value
 }
 
+// peek is get for a small row that protocol 2 does not have. It adds nothing to the cost
+// of the slot, which must stay what builds that never look for the row compute.
+func (d *Directory) peek(key string) []byte {
+	store, metered := d.store.(interface{ Peek([]byte) ([]byte, bool) })
+	if _, changed := d.changed[key]; changed || !metered {
+		return d.get(key)
+	}
+	var r Row
+	if raw, ok := store.Peek(append([]byte{spaceRows}, key...)); ok {
+		codec.MustDecode(raw, &r)
+	}
+	return r.Value
+}
+
 func (d *Directory) put(key string, v codec.Value) { d.changed[key] = codec.Encode(v) }
 
 // atomically undoes the changes of do if it fails.
@@ -125,7 +139,24 @@ func Changes(s machine.Rows, since uint64) (rows []Row) {
 func (d *Directory) Head() *Head { return decodeRow[Head](d.get(HeadRow)) }
 
 // Policy returns the policy.
-func (d *Directory) Policy() *Policy { return decodeRow[Policy](d.get(PolicyRow)) }
+func (d *Directory) Policy() *Policy {
+	return decodeRow[Policy](slices.Concat(d.get(PolicyRow), d.peek(policyTailRow)))
+}
+
+// ChangedPolicy returns the encoding of the whole policy if committed rows have changed it.
+func (d *Directory) ChangedPolicy(rows []Row) []byte {
+	if at := slices.IndexFunc(rows, func(r Row) bool { return r.Key == PolicyRow }); at >= 0 {
+		return slices.Concat(rows[at].Value, d.peek(policyTailRow))
+	}
+	return nil
+}
+
+func (d *Directory) putPolicy(p *Policy) {
+	d.put(PolicyRow, p.withTail(policyTail{}))
+	if p.Protocol != 0 {
+		d.put(policyTailRow, &p.policyTail)
+	}
+}
 
 // Node returns a node, or nil.
 func (d *Directory) Node(id int) *Node { return decodeRow[Node](d.get(NodeRow(id))) }
@@ -161,7 +192,7 @@ func (d *Directory) editPolicy(edit func(*Policy) error) error {
 		return err
 	}
 	p.Number++
-	d.put(PolicyRow, p)
+	d.putPolicy(p)
 	return p.Check()
 }
 

@@ -84,7 +84,7 @@ func (f *Founding) FirstEpoch() *Epoch {
 func (d *Directory) Found(f *Founding, current *Epoch, retired []auth.PublicKey) {
 	d.put(HeadRow, &Head{GroupSize: len(current.Members.Nodes), Threshold: f.Threshold, Operators: f.Operators, Renewal: f.Renewal,
 		NextNode: len(f.Nodes), NextGroup: f.Groups[len(f.Groups)-1].ID + 1})
-	d.put(PolicyRow, &f.Policy)
+	d.putPolicy(&f.Policy)
 	for _, key := range retired {
 		d.put(KeyRow(key), &KeyUse{Role: NodeKey, Node: -1, Retired: true})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -103,6 +104,36 @@ type Policy struct {
 	// Operators repeats the keys of Head.Operators, so that every group answers their queries.
 	Operators []auth.PublicKey
 	Threshold int // repeats Head.Threshold
+
+	policyTail
+}
+
+// policyTail is the part of a Policy that clients of protocol 2 must not meet. The
+// directory keeps it in a row of its own, and groups get it appended to the rest.
+type policyTail struct {
+	Protocol int // in force, if that is 3 or higher; otherwise 0, and there is no tail
+	Spare    codec.Spare
+}
+
+func (t *policyTail) Code(c *codec.Coder) {
+	codec.Numbers(c, &t.Protocol)
+	t.Spare.Code(c)
+	c.Require(t.Protocol >= protocol.V3)
+}
+
+// FirstPolicy returns the default policy of a cluster that is founded with a protocol version.
+func FirstPolicy(version int) Policy {
+	p := Policy{Number: 1, Settings: DefaultSettings()}
+	if version >= protocol.V3 {
+		p.Protocol = version
+	}
+	return p
+}
+
+// withTail returns a copy of the policy with another tail.
+func (p Policy) withTail(t policyTail) *Policy {
+	p.policyTail = t
+	return &p
 }
 
 // Code implements codec.Value.
@@ -112,6 +143,9 @@ func (p *Policy) Code(c *codec.Coder) {
 	codec.List(c, &p.Clients, MaxPrincipals, (*Client).Code)
 	codec.List(c, &p.Operators, MaxPrincipals, codec.Hash)
 	codec.Numbers(c, &p.Threshold)
+	if c.Optional(p.Protocol != 0) {
+		p.policyTail.Code(c)
+	}
 }
 
 func (p *Policy) search(key auth.PublicKey) (int, bool) {
@@ -145,7 +179,7 @@ func (p *Policy) Put(x Client) {
 
 // Check refuses a policy that groups could not receive or enforce.
 func (p *Policy) Check() error {
-	if raw := codec.Encode(p); len(raw) > maxPolicyBytes || codec.Decode(raw, &Policy{}) != nil {
+	if raw := codec.Encode(p.withTail(policyTail{})); len(raw) > maxPolicyBytes || codec.Decode(raw, &Policy{}) != nil {
 		return fmt.Errorf("the policy is limited to %d clients with printable names, %d keyspace patterns each and %d bytes in all", MaxPrincipals, MaxPatterns, maxPolicyBytes)
 	}
 	for i := range p.Clients {

@@ -10,7 +10,15 @@ import (
 func (s *Snapshot) Preview(c Command, now int64) (*Snapshot, error) {
 	d := Edit(Memory{}, now)
 	d.put(HeadRow, s.Head)
-	d.put(PolicyRow, s.Policy)
+	d.putPolicy(s.Policy)
+	if s.Upgrade != nil {
+		d.put(upgradeRow, s.Upgrade)
+	}
+	for id, x := range s.support {
+		if x != nil {
+			d.put(supportRow(id), x)
+		}
+	}
 	for _, o := range s.Head.Operators {
 		d.put(KeyRow(o.Key), &KeyUse{Role: OperatorKey})
 	}
@@ -24,7 +32,7 @@ func (s *Snapshot) Preview(c Command, now int64) (*Snapshot, error) {
 	for _, g := range s.LiveGroups() {
 		d.put(GroupRow(g.ID), g)
 	}
-	if err := c.run(d); err != nil {
+	if err := d.Run(c); err != nil {
 		return nil, err
 	}
 	var rows []Row

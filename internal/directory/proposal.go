@@ -103,6 +103,9 @@ func (d *Directory) Submit(cluster wire.Digest, p *Proposal, now int64, v auth.V
 
 // Run executes a command that is already authorized.
 func (d *Directory) Run(c Command) error {
+	if err := d.checkVersion(c); err != nil {
+		return err
+	}
 	return d.atomically(func() error { return c.run(d) })
 }
 
@@ -116,5 +119,6 @@ type Command interface {
 
 func commands() []Command {
 	return []Command{&AddNodes{}, &ReplaceNode{}, &SetNodeState{}, &Resize{}, &MoveKeyspace{}, &RunTask{},
-		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{}}
+		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{},
+		&Upgrade{}}
 }

@@ -16,11 +16,19 @@ type Snapshot struct {
 	Policy  *Policy
 	Nodes   []*Node  // by ID
 	Groups  []*Group // by ID; nil for a retired group
+	Upgrade *Upgrade // see Directory.Upgrade
+
+	support []*Support // by node ID; may be short, and has nil for no row
 }
 
 // With returns the snapshot after trusted rows have changed.
 func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 	s.Version, s.Nodes, s.Groups = version, slices.Clone(s.Nodes), slices.Clone(s.Groups)
+	s.support = slices.Clone(s.support)
+	var tail policyTail
+	if s.Policy != nil {
+		tail = s.Policy.policyTail
+	}
 	for _, r := range rows {
 		switch r.Key[0] {
 		case HeadRow[0]:
@@ -31,12 +39,21 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			s.Nodes = setByID(s.Nodes, r.Key, decodeRow[Node](r.Value))
 		case 'g':
 			s.Groups = setByID(s.Groups, r.Key, decodeRow[Group](r.Value))
+		case policyTailRow[0]:
+			tail = *decodeRow[policyTail](r.Value)
+		case upgradeRow[0]:
+			s.Upgrade = decodeRow[Upgrade](r.Value)
+		case supportPrefix:
+			s.support = setByID(s.support, r.Key, decodeRow[Support](r.Value))
 		}
+	}
+	if s.Policy != nil && s.Policy.policyTail != tail {
+		s.Policy = s.Policy.withTail(tail)
 	}
 	return &s
 }
 
-func setByID[T Node | Group](list []*T, key string, v *T) []*T {
+func setByID[T Node | Group | Support](list []*T, key string, v *T) []*T {
 	id := int(binary.BigEndian.Uint64([]byte(key[1:])))
 	list = append(list, make([]*T, max(0, id+1-len(list)))...)
 	list[id] = v

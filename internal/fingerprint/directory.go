@@ -15,10 +15,12 @@ func identity(key auth.PublicKey) directory.Identity {
 	return directory.Identity{Node: placement.Node{Key: key, Address: fmt.Sprint("node:", key[0])}}
 }
 
-func founding(key auth.PublicKey) *directory.Founding {
+func founding(key auth.PublicKey, version int) *directory.Founding {
+	policy := directory.FirstPolicy(version)
+	policy.Put(directory.Client{Key: key, Rights: directory.Write})
 	return &directory.Founding{Threshold: 1, Operators: []directory.Operator{{Key: key}}, Nodes: []directory.Identity{identity(key)},
 		Groups: []directory.FoundingGroup{{Nodes: []int{0}, Ranges: directory.Everything()}},
-		Policy: directory.Policy{Number: 1, Settings: directory.DefaultSettings(), Clients: []directory.Client{{Key: key, Rights: directory.Write}}}}
+		Policy: policy}
 }
 
 // govern orders operator commands and statements. It ends with a sealed move of the

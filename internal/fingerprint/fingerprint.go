@@ -75,7 +75,7 @@ func start(version int) *replica {
 		},
 	}
 	if version > protocol.Oldest {
-		o.Founding = founding(r.Public())
+		o.Founding = founding(r.Public(), version)
 		o.First = o.Founding.FirstEpoch().Members
 	}
 	var err error

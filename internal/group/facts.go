@@ -119,6 +119,8 @@ func (s *State) open(e *Env, d *directory.Directory, st *control.Statement) bool
 		}
 		n := d.Node(int(min(st.ID, directory.MaxNodes)))
 		return n != nil && st.Number == n.Verdicts+1 && len(st.Value) == 1 && d.Head().Accepts(n, directory.Health(st.Value[0]), &s.Policy.Settings, e.Time)
+	case control.TopicSupport, control.TopicActivate:
+		return keeper && upgradeOpen(d, st)
 	default:
 		return keeper && st.ID == 0 && st.Number == d.Head().Plans+1
 	}
@@ -205,6 +207,10 @@ func (s *State) apply(e *Env, d *directory.Directory, st *control.Statement) {
 		d.Report(st.ID, status)
 	case control.TopicHealth:
 		d.SetHealth(int(st.ID), directory.Health(st.Value[0]))
+	case control.TopicSupport:
+		d.SetSupport(d.Node(int(st.ID)))
+	case control.TopicActivate:
+		d.Activate()
 	case control.TopicPlan:
 		var p directory.Plan
 		codec.MustDecode(st.Value, &p)

@@ -14,7 +14,7 @@ import (
 
 // Execute runs a control.Op of a principal that Admits has accepted.
 func (s *State) Execute(e *Env, principal auth.PublicKey, raw []byte) []byte {
-	op, err := control.DecodeOp(s.Group, raw)
+	op, err := s.decode(e, raw)
 	d := directory.Edit(e.Control, e.Time)
 	if w, ok := op.(*control.Witness); ok {
 		s.witness(e, d, principal, w)
@@ -25,7 +25,9 @@ func (s *State) Execute(e *Env, principal auth.PublicKey, raw []byte) []byte {
 	} else {
 		switch op := op.(type) {
 		case *control.Submit:
-			err = d.Submit(s.cluster, &op.Proposal, e.Present, e.Verifier)
+			err = s.submit(e, d, &op.Proposal)
+		case *control.Enable:
+			err = s.enable(e, d, op)
 		case *control.Renew:
 			err = d.Renew(s.cluster, &op.Renewal, e.Verifier)
 		}
@@ -93,10 +95,8 @@ func (s *State) syncDirectory(e *Env, d *directory.Directory) {
 		}
 		s.Summary.Directory = stamp
 		s.publish()
-		for _, r := range rows {
-			if r.Key == directory.PolicyRow {
-				s.setPolicy(e, r.Value)
-			}
+		if policy := d.ChangedPolicy(rows); policy != nil {
+			s.setPolicy(e, policy)
 		}
 		if o := d.Group(0).Orders; o.Number > s.Orders.Number {
 			s.setOrders(e, o)

@@ -34,6 +34,7 @@ type Env struct {
 	Seq      uint64
 	Time     int64 // agreed time
 	Present  int64 // the batch's own time, which agreed time may be ahead of
+	Protocol int   // version under which the slot executes
 	Verifier auth.Verifier
 }
 

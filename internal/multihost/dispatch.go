@@ -110,6 +110,8 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		if n.claims.add(n.dir.Group(p.Group), from, m) {
 			n.clock.soon()
 		}
+	case *control.Support:
+		n.onSupport(from, m)
 	case *control.Page:
 		if r != nil && r.pages.take(m.Bytes) {
 			n.clock.soon()

@@ -5,6 +5,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
@@ -47,6 +48,9 @@ type Options struct {
 	Directory *directory.Copy // the newest that was saved; the Node takes it over
 	// Plan is the planner. If it is not settled, it is asked again as time passes.
 	Plan func(s *directory.Snapshot, now int64) (p directory.Plan, settled bool)
+	// Require durably marks the node's data, so that only builds that support an upgrade
+	// open it. It reports whether this build is one of them and the mark was made.
+	Require func(protocol.Upgrade) bool
 	// Vitals answers control.GetVitals. It may be nil.
 	Vitals func() *control.Vitals
 	// Background runs work on another goroutine, then done in a round. Nil runs both at once.

@@ -39,6 +39,7 @@ type Node struct {
 	claims   claims
 	prober   prober
 	planning planning
+	upgrader upgrader
 
 	forwarder  forwarder
 	roundTrips roundTrips
@@ -147,6 +148,7 @@ func (n *Node) runControl() {
 		return
 	}
 	n.followDirectory()
+	n.declareSupport()
 	n.fenceCondemned()
 	n.placeReplicas()
 	for r := range n.Replicas {

@@ -83,6 +83,7 @@ func (n *Node) start(r *Replica, clean bool) (err error) {
 }
 
 // Protocol returns the version with which a group starts in a cluster founded with another.
+// An upgrade reaches it with the policy, before it serves any keyspace.
 func Protocol(founded int, group uint64) int {
 	if group == 0 {
 		return founded

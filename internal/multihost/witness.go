@@ -46,7 +46,7 @@ func (n *Node) witness(r *Replica, s *group.State) {
 // knowledge returns the statements that this member could truthfully make.
 func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []control.Statement) {
 	if g := n.dir.Group(r.Group); r.Group == 0 {
-		all = slices.Concat(n.statuses(), n.opinions(), n.plan())
+		all = slices.Concat(n.statuses(), n.opinions(), n.upgradeFacts(), n.plan())
 	} else if g != nil {
 		if p := n.dir.Policy; p.Number > s.Policy.Number {
 			all = append(all, control.NewStatement(control.TopicPolicy, 0, p.Number, codec.Encode(p)))

@@ -13,11 +13,12 @@ type node struct {
 	seats     []*group // of counted groups
 	joined    int      // groups that this plan adds it to
 	primaries int      // groups that it leads in their first view
+	outdated  bool     // it is not known to support the last upgrade, so it gets no new seat
 }
 
 func (n *node) up() bool     { return n.DownSince == 0 }
 func (n *node) active() bool { return n.State == directory.Active }
-func (n *node) unfit() bool  { return !n.active() || !n.up() }
+func (n *node) unfit() bool  { return !n.active() || !n.up() || n.outdated }
 
 // load is the number of positions of the hash space that the node will store.
 func (n *node) load() (sum int64) {
@@ -74,7 +75,7 @@ func project(s *directory.Snapshot, rebalance bool) *cluster {
 	c := &cluster{size: s.Head.GroupSize, rebalance: rebalance, limit: directory.MaxActions, nodes: make([]*node, len(s.Nodes))}
 	nodes, seats := make([]node, len(s.Nodes)), make([][seatsPerNode]*group, len(s.Nodes))
 	for id, row := range s.Nodes {
-		nodes[id] = node{Node: row, seats: seats[id][:0]}
+		nodes[id] = node{Node: row, seats: seats[id][:0], outdated: !s.Supports(row)}
 		c.nodes[id] = &nodes[id]
 	}
 	rows := s.LiveGroups()
@@ -122,7 +123,7 @@ func (c *cluster) lookup(list []int) []*node {
 // survey sets the goal, and counts the seats of each node. A node that is down still
 // counts while it has a seat, so that a restart moves no data.
 func (c *cluster) survey(settings *directory.Settings) {
-	present := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return !n.active() || !n.up() && len(n.Groups) == 0 })
+	present := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return !n.active() || n.unfit() && len(n.Groups) == 0 })
 	spread := newSpread(present, c.size)
 	c.goal = newGoal(len(present), c.size, settings.Tolerance, spread)
 	for _, g := range c.groups {

@@ -19,7 +19,7 @@ var (
 	members  = []auth.Signer{signer(1), signer(2)}
 	group    = Group{Cluster: wire.Digest{1}, ID: 2, Epoch: 3,
 		Members: []auth.PublicKey{members[0].Public(), members[1].Public()}, Operators: []auth.PublicKey{operator.Public()}}
-	upgrade = Upgrade{Version: Newest, Fingerprint: wire.Digest{4}}
+	upgrade = Upgrade{Version: V2, Fingerprint: wire.Digest{4}}
 )
 
 func consents(g Group, u Upgrade, signers ...auth.Signer) (all [][]byte) {
@@ -44,12 +44,13 @@ func TestEnableNeedsAnOperatorAndEveryMember(t *testing.T) {
 		"a duplicated consent":      Enable(order, consents(group, upgrade, members[0], members[0])),
 		"a stranger's consent":      Enable(order, consents(group, upgrade, members[0], operator)),
 		"consents of another epoch": Enable(order, consents(otherEpoch, upgrade, members...)),
-		"another fingerprint":       Enable(order, consents(group, Upgrade{Version: Newest}, members...)),
+		"another fingerprint":       Enable(order, consents(group, Upgrade{Version: V2}, members...)),
 		"a member's order":          Enable(group.Order(upgrade, members[0]), all),
 		"another cluster":           signed(otherCluster, upgrade),
 		"another group":             signed(otherGroup, upgrade),
 		"another epoch":             signed(otherEpoch, upgrade),
 		"an unknown version":        signed(group, Upgrade{Version: Newest + 1}),
+		"a later version":           signed(group, Upgrade{Version: V3}),
 		"the first version":         signed(group, Upgrade{Version: Oldest}),
 	} {
 		if _, ok := group.OpenEnable(op, auth.Ed25519{}); ok {

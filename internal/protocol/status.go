@@ -26,6 +26,8 @@ type Status struct {
 	Build        string        // release or commit of the binary, for display
 	Consent      []byte        // the answer to an order that was accepted
 	Refusal      string        // the answer to an order that was not
+	// LastCommand is what the next proposal must name, from a member of group 0 with a directory.
+	LastCommand wire.Digest
 }
 
 // Encode returns the status in its wire form. Long texts are truncated.
@@ -39,6 +41,7 @@ func (s Status) Encode() []byte {
 	w.Bytes([]byte(s.Build[:min(len(s.Build), maxText)]))
 	w.Bytes(s.Consent)
 	w.Bytes([]byte(s.Refusal[:min(len(s.Refusal), maxText)]))
+	w.Raw(s.LastCommand[:])
 	return w.B
 }
 
@@ -53,6 +56,9 @@ func DecodeStatus(b []byte) (Status, error) {
 	s.Build = printable(r.Bytes(maxText))
 	s.Consent = r.Bytes(auth.SignatureSize)
 	s.Refusal = printable(r.Bytes(maxText))
+	if r.Left() >= len(s.LastCommand) { // builds of protocol 2 end before it
+		s.LastCommand = r.Digest()
+	}
 	if s.Active < Oldest || s.Active > len(s.Fingerprints) {
 		r.Fail()
 	}

@@ -12,7 +12,9 @@ import (
 // The range of versions that this build can execute.
 const (
 	Oldest = 1
-	Newest = 2
+	V2     = 2 // adds the directory and several groups
+	V3     = 3
+	Newest = V3
 )
 
 // Fingerprint1 is the fingerprint of version 1 in hexadecimal, as commit 64d84da
@@ -85,8 +87,8 @@ func (g Group) OpenOrder(order []byte, v auth.Verifier) (Upgrade, error) {
 		return Upgrade{}, errors.New("the order is for another cluster, group or epoch")
 	case !slices.Contains(g.Operators, operator) || !v.Verify(operator, f.Statement(), f.Signature):
 		return Upgrade{}, errors.New("the order is not signed by an operator of this cluster")
-	case u.Version <= Oldest || u.Version > Newest:
-		return Upgrade{}, fmt.Errorf("this build cannot upgrade to protocol version %d", u.Version)
+	case u.Version != V2:
+		return Upgrade{}, fmt.Errorf("one operator's order cannot enable protocol version %d", u.Version)
 	}
 	return u, nil
 }

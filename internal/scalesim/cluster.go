@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/planner"
+	"github.com/tagma-db/tagma/internal/protocol"
 )
 
 // Options describe a new cluster.
@@ -35,7 +36,7 @@ func New(o Options, observe func(directory.Stamp, []directory.Row)) (*Cluster, e
 	c := &Cluster{Snapshot: &directory.Snapshot{}, Now: 1, options: o, store: directory.Memory{}, observe: observe}
 	nodes := c.Newcomers(o.Nodes)
 	c.Founding = &directory.Founding{Threshold: 1, Nodes: nodes, Groups: planner.Layout(nodes, o.GroupSize),
-		Policy: directory.Policy{Number: 1, Settings: directory.DefaultSettings()}}
+		Policy: directory.FirstPolicy(protocol.Newest)}
 	if err := c.Founding.Check(); err != nil {
 		return nil, err
 	}

@@ -46,7 +46,7 @@ func (w *world) found(s setup) {
 	}
 	w.operators = []auth.Signer{w.newKey(), w.newKey(), w.newKey()}
 	f := &directory.Founding{Operators: []directory.Operator{{Key: w.operators[0].Public()}}, Threshold: 1, Renewal: true,
-		Policy: directory.Policy{Number: 1, Settings: directory.DefaultSettings()}}
+		Policy: directory.FirstPolicy(w.version)}
 	for pair := range slices.Chunk(append([]string{"rebalance", "off", "move-page-bytes", "1KiB"}, s.settings...), 2) {
 		w.check(f.Policy.Settings.Set(pair[0], pair[1]))
 	}

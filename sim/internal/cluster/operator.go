@@ -158,7 +158,7 @@ func (w *world) replaceDirectly(id int) {
 
 // upgrade enables protocol 2 in an epoch of group 0.
 func (w *world) upgrade(epoch uint64) {
-	g, u := protocol.Group{Cluster: w.cluster(), Epoch: epoch}, protocol.Upgrade{Version: protocol.Newest}
+	g, u := protocol.Group{Cluster: w.cluster(), Epoch: epoch}, protocol.Upgrade{Version: protocol.V2}
 	var consents [][]byte
 	for _, n := range w.nodes {
 		consents = append(consents, g.Consent(u, n.signer()))
