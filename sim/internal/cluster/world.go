@@ -56,7 +56,15 @@ type world struct {
 }
 
 // Run runs one of the scenarios. log may be nil. Panics of the simulated code pass through.
-func Run(scenario string, seed uint64, log func(string)) (result Result) {
+func Run(scenario string, seed uint64, log func(string)) Result {
+	return play(func(w *world) {
+		w.require(scenarios[scenario] != nil, "usage: the scenarios are %v", slices.Sorted(maps.Keys(scenarios)))
+		scenarios[scenario](w)
+	}, seed, log)
+}
+
+// play runs a script, and then the checks that end every run.
+func play(script func(*world), seed uint64, log func(string)) (result Result) {
 	w := &world{Result: Result{Coverage: map[string]int{}}, seed: seed, random: rand.New(rand.NewPCG(seed, 0x7a67)), log: log}
 	defer func() {
 		switch v := recover().(type) {
@@ -69,8 +77,7 @@ func Run(scenario string, seed uint64, log func(string)) (result Result) {
 		}
 		result = w.Result
 	}()
-	w.require(scenarios[scenario] != nil, "usage: the scenarios are %v", slices.Sorted(maps.Keys(scenarios)))
-	scenarios[scenario](w)
+	script(w)
 	w.finish()
 	return
 }
