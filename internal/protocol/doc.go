@@ -3,7 +3,7 @@
 // or the state root. The package is pure; host executes its Enable operation,
 // node answers its queries, and client drives an upgrade.
 //
-// An upgrade has three steps:
+// An upgrade to version 2 has three steps:
 //
 //  1. An operator signs an Upgrade and sends this order to every member.
 //  2. Each member durably marks its data directory so that older builds refuse
@@ -12,5 +12,7 @@
 //     version applies from the slot after the one that executes it.
 //
 // A valid Enable therefore proves that no correct member can still run an older
-// build. docs/adr/0012-protocol-versions.md gives the reasons for this design.
+// build. Later versions use the same consents in group 0, and reach the other
+// groups through the directory; see directory.Upgrade.
+// docs/adr/0012-protocol-versions.md gives the reasons for this design.
 package protocol

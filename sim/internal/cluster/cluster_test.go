@@ -23,6 +23,7 @@ func TestMain(m *testing.M) {
 // else a long campaign must cover.
 var campaigns = map[string]struct{ steps, others []string }{
 	"governance": {governanceSteps, []string{"upgrades", "keys rotated", "nodes wiped", "resizes 4-7-4", "partitions", "silent endings"}},
+	"upgrades":   {upgradeSteps, []string{"operators removed", "keyspaces moved", "group created", "full disks"}},
 	"churn":      {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
 	"moves": {moveSteps, []string{"liar at source sealed", "liar at target open", "liar at directory moved", "partitions", "silent endings",
 		"false *control.Witness", "false *control.Progress", "false *control.Page", "false *control.Hello", "false *control.DirectoryPage", "false *control.Route"}},

@@ -20,6 +20,7 @@ type setup struct {
 	keyspaces int
 	settings  []string // names and values, alternating
 	legacy    bool     // founded with protocol 1
+	version   int      // of the protocol, unless legacy; 0: the newest
 	skew      millis   // between clocks, at most
 	expiry    millis   // of sessions; 0: the default
 }
@@ -39,7 +40,7 @@ const founderClients = 12
 
 func (w *world) found(s setup) {
 	w.events, w.net = eventQueue{}, newNetwork(w)
-	w.version, w.sessions, w.skew = protocol.Newest, host.DefaultSessions(), s.skew
+	w.version, w.sessions, w.skew = cmp.Or(s.version, protocol.Newest), host.DefaultSessions(), s.skew
 	w.sessions.Expiry = cmp.Or(s.expiry, w.sessions.Expiry)
 	if s.legacy {
 		w.version = protocol.Oldest

@@ -37,6 +37,12 @@ func governance(w *world) {
 	w.settle()
 	if w.oneIn(3) {
 		w.changeOperators()
+	} else if w.oneIn(3) {
+		w.replaceFounder()
+	}
+	if legacy {
+		w.startUpgrade()
+		w.awaitUpgrade()
 	}
 	switch w.faults.aim {
 	case "directory founded", "proposal executed", "policy applied":

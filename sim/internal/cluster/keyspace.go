@@ -72,6 +72,7 @@ func (k *keyspace) advance(to counters) {
 func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 	w := k.w
 	w.require(k.owner == l, "I12: group %d executed on %s, which it does not serve", l.id, k.name)
+	w.require(x.Protocol >= k.rows.version, "I14: the protocol version of %s fell to %d", k.name, x.Protocol)
 	if k.rows.version = x.Protocol; x.Op == nil {
 		kv.Machine{}.Expire(k.rows, x.Time)
 	} else {

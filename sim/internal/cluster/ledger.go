@@ -119,6 +119,9 @@ func (l *ledger) checkControl(n *node, before, s *group.State) {
 		t.verify("policy", 0, codec.Encode(s.Policy))
 		w.reach("policy applied", n, l.id)
 	}
+	if s.Policy.Protocol != before.Policy.Protocol {
+		w.reach("version applied", n, l.id)
+	}
 	if s.Summary.Served != before.Summary.Served {
 		for _, other := range t.ledgers {
 			w.require(other == l || slices.Equal(s.Served().Without(other.state().Served()), s.Served()), "I12: groups %d and %d serve the same range", l.id, other.id)

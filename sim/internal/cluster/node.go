@@ -41,6 +41,7 @@ type node struct {
 	logLimit    int     // new records after which it truncates
 	full        bool    // its disk
 	peers       []*node // that it has sent to
+	build
 	process
 }
 

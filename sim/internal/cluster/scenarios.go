@@ -16,6 +16,7 @@ var scenarios = map[string]func(*world){
 	"governance": governance,
 	"moves":      moves,
 	"churn":      churn,
+	"upgrades":   upgrades,
 
 	"upgrade":           upgradeAfterReplacement,
 	"proposals":         proposals,

@@ -91,6 +91,7 @@ func (t *truth) publish(n *node, version uint64, rows []directory.Row) {
 			w.reach("node "+now.State.String(), n, 0)
 		}
 	}
+	t.checkUpgrade(n, old)
 	if old.Version == 0 {
 		w.reach("directory founded", n, 0)
 	}

@@ -1,8 +1,151 @@
 package cluster
 
 import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/wire"
 )
 
-// require models the FORMAT file.
-func (n *node) require(protocol.Upgrade) bool { return true }
+// upgradeSteps are the steps at which the upgrades campaign crashes nodes.
+var upgradeSteps = []string{"upgrade started", "data marked", "support recorded", "version activated", "version applied"}
+
+// newestBuild is what every simulated node that is not outdated can be upgraded to.
+var newestBuild = protocol.Upgrade{Version: protocol.Newest, Fingerprint: wire.Digest{protocol.Newest}}
+
+// build models the release that a node runs, and its FORMAT file.
+type build struct {
+	outdated bool // it stands for a release that knows only protocol 2
+	marked   bool // older releases refuse its data
+}
+
+// require is multihost.Options.Require.
+func (n *node) require(u protocol.Upgrade) bool {
+	if n.outdated || n.full || u != newestBuild {
+		return false
+	}
+	if !n.marked {
+		n.marked = true
+		n.w.reach("data marked", n, 0)
+	}
+	return true
+}
+
+// upgrades takes several groups from protocol 2 to the newest while keyspaces move, nodes
+// join and some nodes get the new release late.
+func upgrades(w *world) {
+	s := setup{nodes: 6 + w.random.IntN(3), groups: [][]int{firstFour}, keyspaces: 2, version: protocol.V2, skew: pick[millis](w, 0, 50, 400)}
+	for range 1 + w.random.IntN(2) {
+		s.groups = append(s.groups, w.random.Perm(s.nodes)[:4])
+	}
+	w.found(s)
+	if w.oneIn(2) {
+		w.corrupt(w.random.IntN(s.nodes))
+	}
+	late := w.nodes[4+w.random.IntN(s.nodes-4)]
+	late.outdated = true
+	w.after(w.between(0, 4*second), func() { late.outdated = false })
+	w.startFaults(upgradeSteps)
+	k := pick(w, w.truth.spaces...)
+	w.user(k).watch()
+	w.user(k).do(increment, longRow, mixed)
+	w.user(k).run(mixed, 25, 200)
+	if w.oneIn(2) {
+		w.replaceFounder()
+	}
+	target := (k.owner.id + 1) % uint64(len(s.groups))
+	if w.oneIn(2) {
+		w.move(k, target)
+		w.startUpgrade()
+	} else {
+		w.startUpgrade()
+		w.sleep(w.between(0, second))
+		w.move(k, target)
+	}
+	if w.oneIn(2) {
+		w.addNodes(1)
+		w.configure("rebalance", "on")
+	}
+	w.awaitUpgrade()
+	w.settle()
+}
+
+// replaceFounder hands the cluster to two other operators, who must sign together.
+func (w *world) replaceFounder() {
+	founder, others := w.operators[0], w.operators[1:]
+	w.command(&directory.ChangeOperators{Threshold: 2, Add: []directory.Operator{{Key: others[0].Public()}, {Key: others[1].Public()}}})
+	w.admin.close()
+	w.admin = w.newClient(w.admin.space, others[0])
+	w.clients = slices.Insert(w.clients[:len(w.clients)-1], 0, w.admin) // finish expects it first
+	w.command(&directory.ChangeOperators{Threshold: 2, Remove: []directory.Operator{{Key: founder.Public()}}})
+	w.operators = append(slices.Clone(others), founder)
+	w.Coverage["operators removed"]++
+}
+
+// consented returns an Enable to which every member of group 0 has consented.
+func (w *world) consented(p *directory.Proposal) *control.Enable {
+	x, seats := &control.Enable{Proposal: *p}, w.truth.dir.Groups[0].Seats
+	g := protocol.Group{Cluster: w.cluster(), Epoch: seats.Members.Epoch}
+	for _, id := range seats.Nodes {
+		w.nodes[id].marked = true
+		x.Consents = append(x.Consents, g.Consent(x.Upgrade().Upgrade, w.nodes[id].signer()))
+	}
+	return x
+}
+
+// refusalOf orders an operation in group 0, and returns why it was refused.
+func (w *world) refusalOf(op control.Op) string {
+	var r control.Result
+	w.check(codec.Decode(w.order(control.EncodeOp(0, op)), &r))
+	return r.Refusal
+}
+
+func (w *world) startUpgrade() {
+	refusal := w.refusalOf(w.consented(w.propose(&directory.Upgrade{Upgrade: newestBuild})))
+	w.require(refusal == "", "governance: a valid upgrade was refused: %s", refusal)
+}
+
+func (w *world) awaitUpgrade() {
+	w.await("every group to run the new version", func() bool {
+		return !slices.ContainsFunc(w.truth.dir.LiveGroups(), func(g *directory.Group) bool {
+			return w.truth.ledger(g.ID).state().Policy.Protocol != protocol.Newest
+		})
+	})
+}
+
+// checkUpgrade checks what a new version of the directory says about an upgrade.
+func (t *truth) checkUpgrade(n *node, old *directory.Snapshot) {
+	w, dir := t.w, t.dir
+	if dir.Upgrade == nil {
+		return
+	}
+	if old.Upgrade == nil {
+		w.reach("upgrade started", n, 0)
+	}
+	for _, x := range dir.Nodes {
+		was := old.Node(x.ID)
+		if dir.Supports(x) && (old.Upgrade == nil || was == nil || !old.Supports(was)) {
+			w.requireMarked(x.Identity, "is recorded as supporting the upgrade")
+			w.reach("support recorded", n, 0)
+		}
+		if was != nil && old.Upgrade != nil && slices.ContainsFunc(x.Groups, func(id uint64) bool { return !slices.Contains(was.Groups, id) }) {
+			w.requireMarked(x.Identity, "got a new seat")
+		}
+	}
+	if dir.Protocol() > old.Protocol() {
+		for _, x := range dir.Nodes {
+			if len(x.Groups) > 0 {
+				w.requireMarked(x.Identity, "has a seat when the version takes effect")
+			}
+		}
+		w.reach("version activated", n, 0)
+	}
+}
+
+func (w *world) requireMarked(x directory.Identity, what string) {
+	n, _ := w.net.endpoints[x.Key].(*node)
+	w.require(n != nil && (n.marked || n.liar != nil), "upgrade: %s %s, but could still run an older build", x.Address, what)
+}

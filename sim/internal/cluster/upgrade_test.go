@@ -1,0 +1,180 @@
+package cluster
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// atProtocol2 founds two groups on nodes 0 to 7, with a keyspace each and a spare node.
+func (w *world) atProtocol2() {
+	w.found(setup{nodes: 9, groups: [][]int{firstFour, {4, 5, 6, 7}}, keyspaces: 2, version: protocol.V2})
+	w.user(w.truth.spaces[0]).do(increment)
+	w.user(w.truth.spaces[1]).do(increment)
+}
+
+func (w *world) upgradeProposal() *directory.Proposal {
+	return w.propose(&directory.Upgrade{Upgrade: newestBuild})
+}
+
+func TestUpgradeFollowsTheOperatorsInForce(t *testing.T) {
+	runScript(t, func(w *world) {
+		w.atProtocol2()
+		w.replaceFounder()
+		for name, signers := range map[string][]int{"the removed founder": {2}, "one operator": {0}, "an operator and the founder": {0, 2}} {
+			p := w.upgradeProposal()
+			p.Signatures = nil
+			for _, i := range signers {
+				p.Sign(w.operators[i])
+			}
+			w.require(w.refusalOf(w.consented(p)) != "" && w.truth.dir.Upgrade == nil, "at threshold 2, %s started an upgrade", name)
+		}
+		w.startUpgrade()
+		w.awaitUpgrade()
+
+		g, u := protocol.Group{Cluster: w.cluster()}, protocol.Upgrade{Version: protocol.V2}
+		var consents [][]byte
+		for _, n := range w.nodes[:4] {
+			consents = append(consents, g.Consent(u, n.signer()))
+		}
+		w.require(placement.ParseResult(w.order(protocol.Enable(g.Order(u, w.operators[2]), consents))) != nil, "the removed founder's order was accepted")
+		w.require(strings.Contains(w.refusalOf(w.consented(w.upgradeProposal())), "already in force"), "a second upgrade was not refused")
+		w.require(strings.Contains(w.submit(w.upgradeProposal()), "consent"), "an upgrade without consents was not refused")
+	})
+}
+
+// Builds of protocol 2 call all of these malformed, and so must this one.
+func TestOperationsOfProtocol3AreMalformedBeforeTheUpgrade(t *testing.T) {
+	runScript(t, func(w *world) {
+		w.atProtocol2()
+		edited := func(edit func(*control.Enable)) control.Op {
+			x := w.consented(w.upgradeProposal())
+			edit(x)
+			return x
+		}
+		at := func(version int) control.Op {
+			return w.consented(w.propose(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: version}}))
+		}
+		for i, op := range []control.Op{
+			edited(func(x *control.Enable) { x.Consents = x.Consents[:3] }),
+			edited(func(x *control.Enable) { x.Consents[3] = x.Consents[2] }),
+			edited(func(x *control.Enable) {
+				x.Proposal = *w.propose(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: protocol.V3}})
+			}),
+			at(protocol.V2),
+			at(protocol.Newest + 1),
+			&control.Submit{Proposal: *w.upgradeProposal()},
+		} {
+			last := w.truth.dir.Head.LastCommand
+			refusal := w.refusalOf(op)
+			w.require(refusal == wire.ErrMalformed.Error() && w.truth.dir.Head.LastCommand == last, "operation %d: the refusal is %q", i, refusal)
+		}
+	})
+}
+
+func TestUpgradeWaitsForAChangeOfGroup0(t *testing.T) {
+	runScript(t, func(w *world) {
+		w.atProtocol2()
+		w.hold(8)
+		w.act(&directory.SetMembers{Group: 0, Nodes: []int{0, 1, 2, 8}})
+		refusal := w.refusalOf(w.consented(w.upgradeProposal()))
+		w.require(strings.Contains(refusal, "changing a member"), "during a change of members the refusal is %q", refusal)
+		w.release()
+		w.settle()
+		w.startUpgrade()
+		w.awaitUpgrade()
+	})
+}
+
+func TestOutdatedNodesDelayTheUpgradeAndGetNoSeats(t *testing.T) {
+	runScript(t, func(w *world) {
+		w.atProtocol2()
+		member, spare := w.nodes[7], w.nodes[8]
+		member.outdated, spare.outdated = true, true
+		w.startUpgrade()
+		w.sleep(10 * second)
+		dir := w.truth.dir
+		w.require(dir.Upgrading() && slices.Equal(dir.UpgradeBlockers(), []int{7}), "the upgrade waits for nodes %v", dir.UpgradeBlockers())
+		w.require(strings.Contains(w.refusalOf(w.consented(w.upgradeProposal())), "under way"), "a second upgrade was not refused")
+
+		w.move(w.truth.spaces[0], 0) // the cluster works meanwhile
+		w.settle()
+		w.user(w.truth.spaces[0]).do(increment)
+		w.act(&directory.SetMembers{Group: 1, Nodes: []int{4, 5, 6, 8}})
+		w.require(!w.truth.dir.Groups[1].Resizing(), "an outdated node was given a seat")
+
+		w.command(&directory.SetNodeState{Nodes: []int{7}, State: directory.Draining})
+		w.awaitUpgrade()
+		w.configure("rebalance", "on")
+		w.settle()
+		w.require(len(w.truth.dir.Nodes[8].Groups) == 0, "an outdated node was given a seat")
+		spare.outdated = false
+		w.await("the upgraded spare to get a seat", func() bool { return len(w.truth.dir.Nodes[8].Groups) > 0 })
+		w.settle()
+		w.awaitUpgrade()
+	})
+}
+
+// A node that cannot write its FORMAT file must not claim support, and does so once it can.
+func TestUpgradeFinishesAfterFullDisks(t *testing.T) {
+	runScript(t, func(w *world) {
+		w.atProtocol2()
+		for _, n := range w.nodes[4:] {
+			n.setFull(true)
+		}
+		w.startUpgrade()
+		w.sleep(10 * second)
+		w.require(slices.Equal(w.truth.dir.UpgradeBlockers(), []int{4, 5, 6, 7}), "the upgrade waits for nodes %v", w.truth.dir.UpgradeBlockers())
+		for _, n := range w.nodes {
+			n.setFull(false)
+		}
+		w.awaitUpgrade()
+	})
+}
+
+// The support of a replaced node says nothing about its successor, nor the reverse.
+func TestSupportBelongsToAKey(t *testing.T) {
+	runScript(t, func(w *world) {
+		w.atProtocol2()
+		w.nodes[7].outdated = true
+		w.startUpgrade()
+		w.await("node 6 to be recorded", func() bool { return w.truth.dir.Supports(w.truth.dir.Nodes[6]) })
+		w.wipe(6)
+		w.nodes[6].outdated, w.nodes[7].outdated = true, false
+		w.sleep(10 * second)
+		w.require(slices.Equal(w.truth.dir.UpgradeBlockers(), []int{6}), "the upgrade waits for nodes %v", w.truth.dir.UpgradeBlockers())
+		w.nodes[6].outdated = false
+		w.awaitUpgrade()
+	})
+}
+
+func TestOnlyANodeItselfDeclaresSupport(t *testing.T) {
+	runScript(t, func(w *world) {
+		w.atProtocol2()
+		former := w.nodes[8].key
+		w.wipe(8)
+		w.nodes[7].outdated, w.nodes[8].outdated = true, true
+		w.startUpgrade()
+		w.sleep(second)
+		declare := func(from auth.PublicKey, u protocol.Upgrade) {
+			for _, n := range w.nodes[:4] {
+				w.net.send(from, n.key, control.Packet{Body: &control.Support{Upgrade: directory.Upgrade{Upgrade: u}}}.Frame(w.cluster()))
+			}
+		}
+		declare(w.users[11].Public(), newestBuild)
+		declare(former, newestBuild)
+		declare(w.nodes[7].key, protocol.Upgrade{Version: protocol.Newest}) // a build that computes other roots
+		w.sleep(5 * second)
+		dir := w.truth.dir
+		w.require(!dir.Supports(dir.Nodes[7]) && !dir.Supports(dir.Nodes[8]), "support was recorded for an outdated node")
+		w.nodes[7].outdated = false
+		w.awaitUpgrade()
+	})
+}
