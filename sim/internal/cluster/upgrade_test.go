@@ -168,7 +168,7 @@ func TestOnlyANodeItselfDeclaresSupport(t *testing.T) {
 				w.net.send(from, n.key, control.Packet{Body: &control.Support{Upgrade: directory.Upgrade{Upgrade: u}}}.Frame(w.cluster()))
 			}
 		}
-		declare(w.users[11].Public(), newestBuild)
+		declare(w.users[0].Public(), newestBuild)
 		declare(former, newestBuild)
 		declare(w.nodes[7].key, protocol.Upgrade{Version: protocol.Newest}) // a build that computes other roots
 		w.sleep(5 * second)
