@@ -250,7 +250,7 @@ func (h *Host) reply(q *pbft.Request, p pbft.Reply) {
 	if h.isWitness(q) {
 		return
 	}
-	if p.Status == pbft.Denied && h.o.Founding != nil && !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+	if p.Status == pbft.Denied && h.o.Founding != nil {
 		p.Status = pbft.Refused // the others may be past an upgrade, and have added this client
 	}
 	if p.Status == pbft.Refused {

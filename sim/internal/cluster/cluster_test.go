@@ -129,4 +129,5 @@ func TestCampaign(t *testing.T) {
 func TestNewClientAtAReplicaBeforeTheUpgrade(t *testing.T) {
 	run(t, "governance", 17, nil)
 	run(t, "governance", 675, nil)
+	run(t, "governance", 1015, nil) // a new operator
 }

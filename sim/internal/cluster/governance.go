@@ -82,6 +82,9 @@ func (w *world) changeKey() {
 
 func (w *world) growAndShrink(size int) {
 	w.addNodes(size - 4)
+	w.await("the new nodes to show their version", func() bool {
+		return !slices.ContainsFunc(w.truth.dir.Nodes, func(n *directory.Node) bool { return !w.truth.dir.Supports(n) })
+	})
 	if size == 7 {
 		w.Coverage["resizes 4-7-4"]++
 	}

@@ -46,10 +46,10 @@ type execution struct {
 func (r *replica) Options() host.Options {
 	w := r.n.w
 	founder := func(key auth.PublicKey) bool {
-		return w.founding.Policy.Client(key) != nil || key == w.operators[0].Public()
+		return w.founding.Policy.Client(key) != nil || key == w.founding.Operators[0].Key
 	}
 	return host.Options{Store: r, Machine: recorder{slot: &r.slot}, Sessions: w.sessions, Journal: 256 << 10, Archive: 32,
-		Rules:   placement.Rules{Operators: []auth.PublicKey{w.operators[0].Public()}, Renewal: true},
+		Rules:   placement.Rules{Operators: []auth.PublicKey{w.founding.Operators[0].Key}, Renewal: true},
 		Allowed: founder, Beside: r.background, Event: r.event, Record: r.accused}
 }
 

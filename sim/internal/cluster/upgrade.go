@@ -108,12 +108,21 @@ func (w *world) startUpgrade() {
 	w.require(refusal == "", "governance: a valid upgrade was refused: %s", refusal)
 }
 
+// awaitUpgrade replaces a liar that holds the upgrade up, as operators would.
 func (w *world) awaitUpgrade() {
-	w.await("every group to run the new version", func() bool {
+	done := func() bool {
 		return !slices.ContainsFunc(w.truth.dir.LiveGroups(), func(g *directory.Group) bool {
 			return w.truth.ledger(g.ID).state().Policy.Protocol != protocol.Newest
 		})
-	})
+	}
+	if !w.runUntil(5*second, done) {
+		for _, id := range w.truth.dir.UpgradeBlockers() {
+			if w.nodes[id].liar != nil {
+				w.wipe(id)
+			}
+		}
+	}
+	w.await("every group to run the new version", done)
 }
 
 // checkUpgrade checks what a new version of the directory says about an upgrade.
