@@ -99,7 +99,12 @@ func Remaining(s *directory.Snapshot, command directory.Command) (string, error)
 			return UpgradeWaitsFor(s), nil
 		}
 		return groups("have not confirmed the new version", func(g *directory.Group) bool { return g.Status.Policy < s.Policy.Number && !g.Condemned() })
+	case *directory.AbortMove:
+		return remainingAbort(s, x)
 	case *directory.RunTask:
+		if s.Queued(x.Keyspace) {
+			return fmt.Sprintf("the change waits for group %d", s.Owner(x.Keyspace).ID), nil
+		}
 		return groups("still work on the keyspace", func(g *directory.Group) bool {
 			return g.Status.Task < g.Orders.Task.Number && slices.Equal(g.Orders.Task.Keyspace, x.Keyspace)
 		})
@@ -136,6 +141,16 @@ func Remaining(s *directory.Snapshot, command directory.Command) (string, error)
 	}
 	if !planner.Settled(s) {
 		return "the cluster is rebalancing", nil
+	}
+	return "", nil
+}
+
+func remainingAbort(s *directory.Snapshot, x *directory.AbortMove) (string, error) {
+	if g := s.Group(x.Source); g != nil && g.Orders.Move.Number == x.Number && g.Orders.Move.Undecided() {
+		return fmt.Sprintf("group %d has not cancelled the move yet", x.Source), nil
+	}
+	if g := s.Group(x.Target); g != nil && len(x.Ranges.Without(g.Ranges)) == 0 {
+		return "", advice.Refuse("move keyspaces back with `tagma keyspace move`", "move %d was sealed before it could be cancelled, and is complete", x.Number)
 	}
 	return "", nil
 }

@@ -46,7 +46,7 @@ func (g *Group) Config(cluster *pbft.Config) *pbft.Config {
 // Resizing reports whether a change of members is under way.
 func (g *Group) Resizing() bool { return g.Want != nil || g.Orders.Step.Pending() }
 
-// Busy reports whether the group cannot start a move or a task now.
+// Busy reports whether the group cannot start a move now, or under protocol 2 a task.
 func (g *Group) Busy() bool {
 	return g.Condemned() || g.Status.Number == 0 || g.Orders.Move.Number != 0 || g.Orders.Task.Number > g.Status.Task
 }
@@ -194,7 +194,7 @@ func (p Phase) String() string {
 	return [...]string{"clean", "sending", "sealed", "aborted", "receiving", "arrived", "open", "cleaning"}[p]
 }
 
-// Task is an operator's change to one keyspace. It never overlaps with a move.
+// Task is an operator's change to one keyspace. It never overlaps with a move of that keyspace.
 type Task struct {
 	Number   uint64
 	Kind     TaskKind

@@ -25,7 +25,7 @@ type Action interface {
 }
 
 func actions() []Action {
-	return []Action{&CreateGroup{}, &SetMembers{}, &StartMove{}, &CancelMove{}, &RetireGroup{}, &MergeGroup{}}
+	return []Action{&CreateGroup{}, &SetMembers{}, &StartMove{}, &CancelMove{}, &RetireGroup{}, &MergeGroup{}, &LateLearner{}}
 }
 
 // Code implements codec.Value.
@@ -166,9 +166,13 @@ func (a *CancelMove) apply(d *Directory) error {
 	if m.Number == 0 || m.Number != a.Number || m.Stage != Copying {
 		return fmt.Errorf("move %d is not copying", a.Number)
 	}
+	d.askToCancel(m)
+	return nil
+}
+
+func (d *Directory) askToCancel(m Move) {
 	m.Stage = Cancelling
 	d.putMove(m, d.Group(m.Source), d.Group(m.Target))
-	return nil
 }
 
 // RetireGroup removes a group that owns nothing. Its ID is never used again.
@@ -187,6 +191,8 @@ func (a *RetireGroup) apply(d *Directory) error {
 	}
 	d.changed[GroupRow(g.ID)] = nil
 	d.involve(g.ID, g.Involved(), nil)
+	d.forget(GroupMoves, g.ID)
+	d.forget(GroupStep, g.ID)
 	return nil
 }
 

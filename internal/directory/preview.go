@@ -14,6 +14,9 @@ func (s *Snapshot) Preview(c Command, now int64) (*Snapshot, error) {
 	if s.Upgrade != nil {
 		d.put(upgradeRow, s.Upgrade)
 	}
+	if s.tasks != nil {
+		d.put(tasksRow, s.tasks)
+	}
 	for id, x := range s.support {
 		if x != nil {
 			d.put(supportRow(id), x)

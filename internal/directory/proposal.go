@@ -120,5 +120,5 @@ type Command interface {
 func commands() []Command {
 	return []Command{&AddNodes{}, &ReplaceNode{}, &SetNodeState{}, &Resize{}, &MoveKeyspace{}, &RunTask{},
 		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{},
-		&Upgrade{}}
+		&Upgrade{}, &AbortMove{}}
 }

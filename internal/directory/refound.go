@@ -42,7 +42,7 @@ func (x *Condemn) run(d *Directory) error {
 		m.Stage, m.SourceLost = Cancelling, m.SourceLost || m.Source == g.ID
 		d.advanceMove(m)
 	}
-	return nil
+	return d.requeueTask(d.Group(g.ID))
 }
 
 // Undecided reports whether there is a move whose outcome the directory has yet to record.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
+	"maps"
 	"slices"
 
 	"github.com/tagma-db/tagma/pbft"
@@ -18,13 +19,18 @@ type Snapshot struct {
 	Groups  []*Group // by ID; nil for a retired group
 	Upgrade *Upgrade // see Directory.Upgrade
 
-	support []*Support // by node ID; may be short, and has nil for no row
+	support []*Support       // by node ID; may be short, and has nil for no row
+	retries map[string]Retry // by row key
+	tasks   *taskQueue       // may be nil
 }
 
 // With returns the snapshot after trusted rows have changed.
 func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 	s.Version, s.Nodes, s.Groups = version, slices.Clone(s.Nodes), slices.Clone(s.Groups)
 	s.support = slices.Clone(s.support)
+	retries := map[string]Retry{}
+	maps.Copy(retries, s.retries)
+	s.retries = retries
 	var tail policyTail
 	if s.Policy != nil {
 		tail = s.Policy.policyTail
@@ -43,6 +49,12 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			tail = *decodeRow[policyTail](r.Value)
 		case upgradeRow[0]:
 			s.Upgrade = decodeRow[Upgrade](r.Value)
+		case tasksRow[0]:
+			s.tasks = decodeRow[taskQueue](r.Value)
+		case retryPrefix:
+			if delete(retries, r.Key); r.Value != nil {
+				retries[r.Key] = *decodeRow[Retry](r.Value)
+			}
 		case supportPrefix:
 			s.support = setByID(s.support, r.Key, decodeRow[Support](r.Value))
 		}

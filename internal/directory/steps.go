@@ -17,6 +17,10 @@ func (d *Directory) Report(id uint64, s Status) {
 	if step := g.Orders.Step; step.Pending() && s.Step >= step.Number {
 		if s.Epoch == step.Next.Members.Epoch {
 			g.Offset = g.Config(&pbft.Config{}).NextOffset(step.Next.Members.Keys())
+			for _, learner := range without(step.Next.Nodes, g.Seats.Nodes) {
+				d.forget(NodeLearns, uint64(learner))
+			}
+			d.forget(GroupStep, id)
 			g.Seats = step.Next
 		}
 		g.Orders.Step = Step{Number: step.Number}
@@ -25,6 +29,7 @@ func (d *Directory) Report(id uint64, s Status) {
 	if g.Orders.Move.Number != 0 {
 		d.advanceMove(g.Orders.Move)
 	}
+	d.startTask(id)
 }
 
 // steer stores a group with the next step towards its wanted members. A pending step
@@ -44,6 +49,9 @@ func (d *Directory) steer(g *Group) {
 	case next.Pending():
 		next.Number = step.Number + 1
 		*step = next
+		if _, waiting := g.Learner(); waiting {
+			d.editRetry(GroupStep, g.ID, func(r *Retry) { r.Since, r.Late = d.now, false })
+		}
 	default:
 		g.Want = nil
 	}
@@ -101,12 +109,17 @@ func (d *Directory) advanceMove(m Move) {
 	case is(target, Open):
 		m.Stage = Moved
 		source.Ranges, target.Ranges = source.Ranges.Without(m.Ranges), target.Ranges.Union(m.Ranges)
+		d.forget(GroupMoves, m.Source)
+		d.forget(GroupMoves, m.Target)
 	case is(source, Aborted), is(target, Aborted) && m.SourceLost:
 		m.Stage = Cancelled
+		d.moveFailed(m)
 	case is(target, Aborted):
 		m.Stage = Cancelling
 	}
 	d.putMove(m, source, target)
+	d.startTask(source.ID)
+	d.startTask(target.ID)
 }
 
 func (d *Directory) putMove(m Move, source, target *Group) {

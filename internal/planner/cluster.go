@@ -13,6 +13,7 @@ type node struct {
 	seats     []*group // of counted groups
 	joined    int      // groups that this plan adds it to
 	primaries int      // groups that it leads in their first view
+	record    record   // as a learner
 	outdated  bool     // it is not known to support the last upgrade, so it gets no new seat
 }
 
@@ -40,25 +41,29 @@ func ids(nodes []*node) []int {
 type group struct {
 	row       *directory.Group // nil: this plan creates it
 	members   []*node
-	weight    int64 // positions of the hash space
-	first     bool  // group 0
-	counted   bool  // it should own an equal share; other groups should own nothing
-	available bool  // a quorum of its current members is up
-	flexible  bool  // its members may change for the sake of balance or spread
-	edited    bool  // this plan names its members
+	weight    int64  // positions of the hash space
+	first     bool   // group 0
+	counted   bool   // it should own an equal share; other groups should own nothing
+	available bool   // a quorum of its current members is up
+	flexible  bool   // its members may change for the sake of balance or spread
+	edited    bool   // this plan names its members
+	paused    bool   // its last move failed recently
+	late      *node  // its learner, if that has missed a deadline
+	limit     record // the worst that a new member may have
 }
 
 func (g *group) seated(n *node) bool { return g.row != nil && slices.Contains(g.row.Seats.Nodes, n.ID) }
 
 // admits reports whether a node may become a member.
 func (g *group) admits(n *node) bool {
-	return !n.unfit() && (n.Eligible || !g.first) && len(n.Groups)+n.joined < directory.MaxSeats
+	return !n.unfit() && n.record <= g.limit && (n.Eligible || !g.first) && len(n.Groups)+n.joined < directory.MaxSeats
 }
 
 // cluster is the projected cluster, with the plan that has been applied to it so far.
 type cluster struct {
 	size      int
 	rebalance bool
+	anyLate   bool     // some node has been late as a learner
 	nodes     []*node  // by ID
 	groups    []*group // ascending by ID, then new ones
 	goal      goal

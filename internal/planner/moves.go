@@ -46,7 +46,7 @@ func (c *cluster) startMoves() {
 	}
 	var sources, targets []*group
 	for _, g := range c.groups {
-		if !g.available || g.row == nil || g.row.Busy() {
+		if !g.available || g.row == nil || g.row.Busy() || g.paused {
 			continue
 		}
 		if c.surplus(g) > 0 && (need.shortage || !g.counted || g.weight > c.goal.maxWeight) {

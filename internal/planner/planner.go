@@ -6,10 +6,14 @@ import (
 	"github.com/tagma-db/tagma/internal/directory"
 )
 
+// never is a time at which every pause is over.
+const never = 1<<63 - 1
+
 // Next returns the actions to take at a time, in milliseconds since 1970. The time
-// matters only against Head.HoldUntil. The directory of s accepts every action.
+// matters only against Head.HoldUntil and the directory.Retry rows. The directory of s accepts every action.
 func Next(s *directory.Snapshot, now int64) directory.Plan {
 	c := project(s, s.Policy.Settings.Rebalance != 0 && now >= s.Head.HoldUntil)
+	c.backOff(s, now)
 	c.cancelMoves()
 	c.retireGroups()
 	c.survey(&s.Policy.Settings)
@@ -34,10 +38,10 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 }
 
 // Settled reports whether no change is under way and none is left to plan,
-// including those that wait for a backup.
+// including those that wait for a backup or for another attempt.
 func Settled(s *directory.Snapshot) bool {
 	changing := func(g *directory.Group) bool { return g != nil && (g.Busy() || g.Resizing()) }
-	return !slices.ContainsFunc(s.Groups, changing) && len(Next(s, s.Head.HoldUntil)) == 0
+	return !slices.ContainsFunc(s.Groups, changing) && len(Next(s, never)) == 0
 }
 
 // Layout returns balanced groups for a new cluster, or nil unless 1 ≤ size ≤ len(nodes).

@@ -35,7 +35,7 @@ func (c *cluster) repairGroups() {
 }
 
 // mustLose reports whether a wanted member has to be replaced.
-func (g *group) mustLose(n *node) bool { return !n.active() || !n.up() && !g.seated(n) }
+func (g *group) mustLose(n *node) bool { return !n.active() || !n.up() && !g.seated(n) || n == g.late }
 
 // choose returns up to size members, with as few changes as possible. A member
 // that should leave stays while no node can replace it.
@@ -56,7 +56,7 @@ func (c *cluster) choose(g *group, size int) []*node {
 			members = append(members, n)
 		}
 	}
-	members = c.fill(g, members, size)
+	members = c.refill(g, members, size)
 	members = append(members, without(current, members...)...)
 	return members[:min(size, len(members))]
 }

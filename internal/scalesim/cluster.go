@@ -101,8 +101,12 @@ func (c *Cluster) Drain(ids ...int) error {
 	return c.Run(&directory.SetNodeState{Nodes: ids, State: directory.Draining})
 }
 
-// Plan applies the planner's next plan. The error names the actions that the directory refused.
+// Plan applies the planner's next plan, once the pauses after failed moves are over.
+// The error names the actions that the directory refused.
 func (c *Cluster) Plan() (plan directory.Plan, err error) {
+	for id := range c.Head.NextGroup {
+		c.Now = max(c.Now, c.Retry(directory.GroupMoves, id).After)
+	}
 	if plan = planner.Next(c.Snapshot, c.Now); len(plan) > 0 {
 		c.Edit(func(d *directory.Directory) { err = d.Apply(plan) })
 	}
