@@ -98,8 +98,8 @@ func (h *Host) newCall(keyspace []byte, client auth.PublicKey, version int) mach
 func (h *Host) orderedCall(t *tracked, q *pbft.Request) machine.Call {
 	call := h.newCall(q.Keyspace, q.Client, t.protocol)
 	if call.Seq, call.Time = h.state.seq, h.state.time; t.control != nil {
-		clock, _ := h.serves(q.Keyspace)
-		call.Seq, call.LeaseLag = call.Seq+t.control.SeqOffset, call.Time-clock.At(call.Time)
+		call.Time = t.control.CallTime(q.Keyspace, call.Time)
+		call.Seq, call.LeaseLag = call.Seq+t.control.SeqOffset, call.Time-h.deadlineTime(q.Keyspace)
 	}
 	return call
 }
@@ -117,7 +117,7 @@ func (p Plane) State() *group.State { return p.h.controlled() }
 // Env returns read access to the executed rows, until the end of the round.
 func (p Plane) Env() *group.Env {
 	e := p.h.env(&tracked{store: p.h.rows})
-	e.Time = max(e.Time, p.h.wall)
+	e.Time, e.Present = max(e.Time, p.h.wall), p.h.wall
 	return e
 }
 

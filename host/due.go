@@ -23,7 +23,7 @@ const (
 	mostDue = 64 // keyspaces in which something expires in one slot
 )
 
-// Due implements pbft.Judge: it is the agreed time at which something falls due
+// Due implements pbft.Judge: it is the time of the clocks at which something falls due
 // next, 0 if nothing does. Drivers begin a round then, though nobody asks for one.
 func (h *Host) Due() int64 {
 	if h.state.partial || h.replica == nil {
@@ -36,7 +36,19 @@ func (h *Host) Due() int64 {
 	if s := h.controlled(); s != nil {
 		own = s.Due()
 	}
+	if s := h.leaseClocks(); s != nil {
+		due = s.WallTime(due)
+	}
 	return min(cmp.Or(due, own), cmp.Or(own, due))
+}
+
+// leaseClocks returns the control state if the due index is in its running time, and nil
+// if the index is in agreed time.
+func (h *Host) leaseClocks() *group.State {
+	if _, leased := h.o.Machine.(machine.Leased); leased {
+		return h.controlled()
+	}
+	return nil
 }
 
 // nextDue looks for it in the rows only after a slot that may have changed it.
@@ -70,18 +82,21 @@ func (h *Host) dueRows(rows *scoped, until int64) func(yield func(at int64, keys
 // something was; next is when something fell due next before the slot.
 func (h *Host) expire(t *tracked, next int64) (due [][]byte) {
 	m, ok := h.o.Machine.(machine.Timed)
-	if !ok || next == 0 || next > h.state.time {
+	now := h.state.time
+	if s := h.leaseClocks(); s != nil {
+		now = s.Running(now)
+	}
+	if !ok || next == 0 || next > now {
 		return nil
 	}
-	for _, keyspace := range h.dueRows(t.scope(nil, partMachine), h.state.time) {
+	for _, keyspace := range h.dueRows(t.scope(nil, partMachine), now) {
 		if due = append(due, slices.Clone(keyspace)); len(due) == mostDue {
 			break
 		}
 	}
 	for _, keyspace := range due {
 		if !t.spent() && !t.deleting(keyspace) {
-			clock, _ := h.serves(keyspace)
-			m.Expire(t.metered(keyspace), clock.At(h.state.time))
+			m.Expire(t.metered(keyspace), h.deadlineTime(keyspace))
 		}
 	}
 	return due

@@ -149,7 +149,7 @@ func (h *Host) execute(o *pbft.Ordered) {
 	t.cost, t.replaced = 0, 0 // what falls due takes the room of no request
 	for _, q := range o.Requests {
 		g.bytes += uint64(len(q.Frame().Raw()))
-		h.executeRequest(t, q)
+		h.billed(t, q, func() { h.executeRequest(t, q) })
 		if !slices.ContainsFunc(changed, func(keyspace []byte) bool { return bytes.Equal(keyspace, q.Keyspace) }) {
 			changed = append(changed, q.Keyspace)
 		}

@@ -26,6 +26,19 @@ func (h *Host) serves(keyspace []byte) (group.Clock, bool) {
 	return clock, served
 }
 
+// deadlineTime returns what the clock of a keyspace's deadlines shows in the current slot.
+func (h *Host) deadlineTime(keyspace []byte) int64 {
+	s := h.controlled()
+	if s == nil {
+		return h.state.time
+	}
+	if _, leased := h.o.Machine.(machine.Leased); !leased {
+		return s.CallTime(keyspace, h.state.time)
+	}
+	clock, _ := s.Serves(keyspace)
+	return clock.At(s.Running(h.state.time))
+}
+
 // owns reports whether a request is for this group.
 func (h *Host) owns(q *pbft.Request) bool {
 	if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
@@ -83,10 +96,27 @@ func (h *Host) listed(client auth.PublicKey) bool {
 }
 
 // throttled reports whether a request must wait so that a move can finish.
-func (h *Host) throttled(q *pbft.Request) (grows bool) {
-	if s := h.controlled(); s == nil || !s.Throttles(q.Keyspace) || bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+func (h *Host) throttled(q *pbft.Request) bool {
+	s := h.controlled()
+	return s != nil && s.Copies(q.Keyspace) && s.Throttles(h.env(&tracked{store: h.rows}), q.Keyspace, q.Client) && h.pays(q)
+}
+
+// billed runs execute, and has a move charge the client of a request for its writes.
+func (h *Host) billed(t *tracked, q *pbft.Request, execute func()) {
+	if t.control != nil && t.control.Copies(q.Keyspace) && h.pays(q) {
+		t.control.Bill(q.Keyspace, q.Client, execute)
+	} else {
+		execute()
+	}
+}
+
+// pays reports whether a move may hold a request back: one that grows its keyspace, or from
+// protocol 3 on one of a read-only key, whose cached results must be copied too.
+func (h *Host) pays(q *pbft.Request) (grows bool) {
+	if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
 		return false
 	}
+	grows = h.Protocol() >= protocol.V3 && h.readOnlyClient(q.Client)
 	m, ok := h.o.Machine.(machine.Saver)
 	q.Each(func(op []byte) { grows = grows || !ok || m.Grows(op) })
 	return grows

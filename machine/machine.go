@@ -18,6 +18,7 @@ type Call struct {
 	// Delegate says that the operators trust Principal to name the user for whom it acts.
 	Delegate bool
 	// LeaseLag is how many milliseconds the lease clock of a Leased machine is behind Time.
+	// It is negative if that clock has run on while Time stood still, after clocks were set back.
 	LeaseLag int64
 }
 

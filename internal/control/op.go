@@ -131,6 +131,7 @@ const (
 
 	TopicSupport  // group 0. ID: a node; Number: the version that it supports; Value: its key
 	TopicActivate // group 0. Number: a version that every node with a seat supports
+	TopicClock    // Number: the corrections so far, plus 1. The author's clock is far behind the group's time
 	topicEnd
 )
 

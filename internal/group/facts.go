@@ -13,7 +13,7 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// How long statements count that can become untrue, in milliseconds of agreed time.
+// How long statements count that can become untrue, in milliseconds of running time.
 const (
 	ReadyFor   = 10_000
 	opinionFor = 60_000
@@ -61,7 +61,7 @@ func lifetime(t control.Topic) int64 {
 	switch t {
 	case control.TopicReady:
 		return ReadyFor
-	case control.TopicHealth:
+	case control.TopicHealth, control.TopicClock:
 		return opinionFor
 	}
 	return 1 << 62
@@ -118,7 +118,9 @@ func (s *State) open(e *Env, d *directory.Directory, st *control.Statement) bool
 			return s.Group == 0 // the slot that orders it founds the directory first
 		}
 		n := d.Node(int(min(st.ID, directory.MaxNodes)))
-		return n != nil && st.Number == n.Verdicts+1 && len(st.Value) == 1 && d.Head().Accepts(n, directory.Health(st.Value[0]), &s.Policy.Settings, e.Time)
+		return n != nil && st.Number == n.Verdicts+1 && len(st.Value) == 1 && d.Head().Accepts(n, directory.Health(st.Value[0]), &s.Policy.Settings, s.now(e))
+	case control.TopicClock:
+		return st.ID == 0 && st.Number == s.timeline.corrections+1 && s.setBack(e)
 	case control.TopicSupport, control.TopicActivate:
 		return keeper && upgradeOpen(d, st)
 	default:
@@ -135,11 +137,11 @@ type Standing struct {
 
 // Standing tells a member what is left to do about a statement.
 func (s *State) Standing(e *Env, st *control.Statement) Standing {
-	if !s.open(e, directory.Edit(e.Control, e.Time), st) {
+	if !s.open(e, s.edit(e), st) {
 		return Standing{}
 	}
 	b := readBallot(e, st.Subject)
-	authors := b.matching(st, e.Time-lifetime(st.Topic)/2)
+	authors := b.matching(st, s.running(e)-lifetime(st.Topic)/2)
 	return Standing{true, len(authors) >= e.Epoch.Config.Size().Weak(), authors}
 }
 
@@ -156,12 +158,12 @@ func (s *State) witness(e *Env, d *directory.Directory, author auth.PublicKey, w
 		if st.Topic == control.TopicReady { // the learners of dropped steps would pile up
 			b.votes = slices.DeleteFunc(b.votes, func(v vote) bool { return v.number != st.Number })
 		}
-		b.cast(vote{author, st.Number, st.Digest, e.Time})
+		b.cast(vote{author, st.Number, st.Digest, s.running(e)})
 		e.Control.Set(ballotKey(st.Subject), codec.Encode(&b))
 		s.slot.Touched = true
 		if st.Topic == control.TopicAck {
 			s.acknowledge(e, b.highest(e.Epoch.Config.Size().Weak()))
-		} else if s.carried(e, st, b.matching(st, e.Time-lifetime(st.Topic))) && sha256.Sum256(st.Value) == st.Digest {
+		} else if s.carried(e, st, b.matching(st, s.running(e)-lifetime(st.Topic))) && sha256.Sum256(st.Value) == st.Digest {
 			s.apply(e, d, st)
 		}
 	}
@@ -172,7 +174,7 @@ func (s *State) carried(e *Env, st *control.Statement, authors []auth.PublicKey)
 	switch cfg := e.Epoch.Config; st.Topic {
 	case control.TopicReady:
 		return len(authors) >= s.Orders.Step.Next.Size().Quorum() && s.LearnerAmong(cfg, authors)
-	case control.TopicHealth: // an opinion: f liars and one member with a bad link must not do
+	case control.TopicHealth, control.TopicClock: // an opinion: f liars and one member with a bad link must not do
 		return len(authors) >= cfg.Size().Quorum()
 	default:
 		return len(authors) >= cfg.Size().Weak()
@@ -211,6 +213,8 @@ func (s *State) apply(e *Env, d *directory.Directory, st *control.Statement) {
 		d.SetSupport(d.Node(int(st.ID)))
 	case control.TopicActivate:
 		d.Activate()
+	case control.TopicClock:
+		s.correctClock(e, d)
 	case control.TopicPlan:
 		var p directory.Plan
 		codec.MustDecode(st.Value, &p)

@@ -27,6 +27,15 @@ type transfer struct {
 	throttledAt int64  // since when there has been neither credit nor an acknowledgement
 }
 
+// backlog returns the bytes that are dirty or not acknowledged.
+func (t *transfer) backlog() int64 {
+	left := t.dirty
+	for _, p := range t.pages {
+		left += p.size
+	}
+	return left
+}
+
 type page struct {
 	digest wire.Digest
 	size   int64
@@ -57,6 +66,15 @@ func (s *seal) Code(c *codec.Coder) {
 	s.spans.Code(c)
 }
 
+// running returns the source's running time at the seal, or a little more.
+func (s *seal) running() int64 {
+	running := s.time
+	for _, x := range s.spans {
+		running = max(running, x.At(s.time)+x.offset)
+	}
+	return running
+}
+
 // Progress returns the group's account of itself.
 func (s *State) Progress() *control.Progress {
 	p := &control.Progress{Status: s.Status, Pages: s.move.acked, Bytes: s.move.bytes}
@@ -71,9 +89,11 @@ func (s *State) setPhase(p directory.Phase) {
 	s.report()
 }
 
-// timeAhead reports whether agreed time has run ahead of the clocks. A move would then
-// never open, or would expire the sessions that it brings.
-func timeAhead(e *Env) bool { return e.Time > e.Present+2*e.Epoch.Config.Params.TimeBound }
+// timeAhead reports whether agreed time has run ahead of the clocks. Under protocol 2
+// a move would then never open.
+func (s *State) timeAhead(e *Env) bool {
+	return !s.v3() && e.Time > e.Present+2*e.Epoch.Config.Params.TimeBound
+}
 
 // followMove acts on new orders. Only the source decides whether a move is cancelled,
 // and either side deletes rows only once the directory has recorded the outcome [I15].
@@ -86,7 +106,7 @@ func (s *State) followMove(e *Env) {
 	if m.Number > s.Status.Move {
 		s.Status.Move, s.move = m.Number, transfer{credit: s.allowance()}
 		switch {
-		case timeAhead(e), source && len(s.spans.cover(m.Ranges)) > maxMoveSpans, !source && len(s.spans)+maxMoveSpans > maxSpans:
+		case s.timeAhead(e), source && len(s.spans.cover(m.Ranges)) > maxMoveSpans, !source && len(s.spans)+maxMoveSpans > maxSpans:
 			s.setPhase(directory.Aborted)
 		case source:
 			s.setPhase(directory.Sending)

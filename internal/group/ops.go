@@ -15,7 +15,7 @@ import (
 // Execute runs a control.Op of a principal that Admits has accepted.
 func (s *State) Execute(e *Env, principal auth.PublicKey, raw []byte) []byte {
 	op, err := s.decode(e, raw)
-	d := directory.Edit(e.Control, e.Time)
+	d := s.edit(e)
 	if w, ok := op.(*control.Witness); ok {
 		s.witness(e, d, principal, w)
 	} else if b, ok := op.(*control.Backup); ok {
@@ -59,7 +59,7 @@ func (s *State) Change(e *Env, raw []byte) error {
 	case s.closing != 0:
 		return errors.New("another change was decided on at the same moment")
 	}
-	d := directory.Edit(e.Control, e.Time)
+	d := s.edit(e)
 	if err = d.Change(c); err == nil {
 		s.setOrders(e, d.Group(0).Orders)
 		s.closeEpoch()
@@ -80,7 +80,7 @@ func (s *State) Admits(e *Env, key auth.PublicKey) bool {
 		return (&directory.Head{Operators: s.founding.Operators}).IsOperator(key) ||
 			slices.ContainsFunc(s.founding.Nodes, func(n directory.Identity) bool { return n.Key == key })
 	}
-	use := directory.Edit(e.Control, e.Time).Key(key)
+	use := s.edit(e).Key(key)
 	return use.Role != directory.Unknown && !use.Retired
 }
 

@@ -55,6 +55,7 @@ type Base struct {
 	Time    int64            // the latest agreed time of those states
 
 	seq     uint64 // likewise Call.Seq
+	running int64  // likewise running time
 	spans   spans
 	sources []source
 }
@@ -84,6 +85,12 @@ func (b *Base) Take(s *State, e *Env) directory.Ranges {
 	if len(ranges) > 0 {
 		b.Missing, b.spans, b.sources = b.Missing.Without(ranges), b.spans.with(taken), append(b.sources, source{e.All, ranges})
 		b.Time, b.seq = max(b.Time, e.Time, s.move.seal.time), max(b.seq, e.Seq+s.SeqOffset, s.move.seal.seq)
+		for _, x := range s.floors {
+			b.Time = x.At(b.Time)
+		}
+		if b.running = max(b.running, s.timeline.running); s.v3() {
+			b.running = max(b.running, s.move.seal.running())
+		}
 	}
 	return ranges
 }
@@ -107,6 +114,9 @@ func (b *Base) Write(e *Env, policy *directory.Policy) directory.Summary {
 	s := &State{record: record{cluster: e.Epoch.Config.Cluster, Group: e.Epoch.Config.Group, SeqOffset: b.seq}}
 	s.setSpans(e, b.spans.cover(b.spans.ranges().Union(b.Missing)))
 	s.setPolicy(e, codec.Encode(policy))
+	if b.running > b.Time { // the members then state that their clocks are behind it
+		s.setRunning(e, b.running)
+	}
 	e.Control.Set([]byte{rowRecord}, codec.Encode(&s.record))
 	return s.Summary
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/codec"
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
@@ -12,14 +13,15 @@ import (
 
 const (
 	creditPages   = 32     // that writers may add before a move slows them down
-	overdraft     = 4      // times that, which exempt requests may add before the source seals anyway
+	overdraft     = 4      // times that, which exempt requests may add before the source gives up waiting for them
 	throttleLimit = 30_000 // ms of throttling without an acknowledgement, after which a move is cancelled
 	chunksPerSlot = 2
 )
 
 type write struct {
-	key  []byte
-	size int64
+	key   []byte
+	size  int64
+	payer []byte
 }
 
 func (s *State) allowance() int64 { return creditPages * s.Policy.Settings.PageBytes }
@@ -27,14 +29,22 @@ func (s *State) allowance() int64 { return creditPages * s.Policy.Settings.PageB
 // Wrote is told of every write to Env.All and to the keyspaces in it.
 func (s *State) Wrote(key, value []byte) {
 	if s.Status.Phase == directory.Sending && s.moving(key) {
-		s.slot.writes = append(s.slot.writes, write{bytes.Clone(key), rowSize(key, value)})
+		s.slot.writes = append(s.slot.writes, write{bytes.Clone(key), rowSize(key, value), s.slot.payer})
 	}
 }
 
-// Throttles reports whether requests that grow a keyspace must wait. Each acknowledged
-// page gives writers credit for half its size, so a move outruns any writer.
-func (s *State) Throttles(keyspace []byte) bool {
-	return s.Status.Phase == directory.Sending && s.move.credit <= 0 && s.Orders.Move.Ranges.Has(directory.Position(keyspace))
+// Throttles reports whether a client's requests that grow a keyspace must wait. Each
+// acknowledged page gives writers credit for half its size, so a move outruns any writer.
+func (s *State) Throttles(e *Env, keyspace []byte, client auth.PublicKey) bool {
+	return s.Copies(keyspace) && s.throttling() && (!s.paced() || readDebt(e, debtKey(keyspace, client)) > s.freeDebt())
+}
+
+// throttling reports whether any writer may have to wait.
+func (s *State) throttling() bool {
+	if s.paced() {
+		return s.pace.owed > s.freeDebt()
+	}
+	return s.move.credit <= 0
 }
 
 func pageKey(number uint64) []byte { return binary.BigEndian.AppendUint64([]byte{rowPage}, number) }
@@ -51,7 +61,7 @@ func (s *State) acknowledge(e *Env, number uint64) {
 		t.acked++
 		e.Control.Delete(pageKey(control.PageNumber(s.Status.Move, t.acked)))
 		t.bytes += uint64(t.pages[0].size)
-		t.credit, t.throttledAt, s.slot.acked = min(t.credit+t.pages[0].size/2, s.allowance()), 0, true
+		t.credit, t.throttledAt, s.slot.acked = min(t.credit+s.repay(e, t.pages[0].size/2), s.allowance()), 0, true
 	}
 }
 
@@ -59,17 +69,20 @@ func (s *State) acknowledge(e *Env, number uint64) {
 func (s *State) send(e *Env) {
 	t := &s.move
 	if s.Status.Phase == directory.Sending {
+		s.startPace(e)
 		s.markDirty(e)
-		if t.credit <= 0 && t.throttledAt == 0 {
-			t.throttledAt, s.slot.Touched = e.Time, true
+		s.notePace(e)
+		if s.throttling() && t.throttledAt == 0 {
+			t.throttledAt, s.slot.Touched = s.running(e), true
 		}
 		switch sealable := s.sealable(); {
-		case sealable && timeAhead(e), t.throttledAt != 0 && e.Time >= t.throttledAt+throttleLimit:
+		case sealable && s.timeAhead(e), !sealable && s.outrun(), s.deadline() != 0 && s.running(e) >= s.deadline():
 			s.setPhase(directory.Aborted)
 			return
 		case sealable:
 			ranges := s.Orders.Move.Ranges
 			t.seal = seal{time: e.Time, policy: s.Policy.Number, seq: e.Seq + s.SeqOffset, spans: s.spans.cover(ranges)}
+			s.stopClocks(e)
 			s.setSpans(e, s.spans.without(ranges))
 			s.setPhase(directory.Sealed)
 		}
@@ -83,11 +96,27 @@ func (s *State) send(e *Env) {
 
 // sealable requires an acknowledgement in this very slot: the target was alive just now.
 func (s *State) sealable() bool {
-	t, left := &s.move, s.move.dirty
-	for _, p := range t.pages {
-		left += p.size
+	t, left := &s.move, s.move.backlog()
+	forced := t.credit < -overdraft*s.allowance()
+	if s.paced() { // a larger backlog would pause all the moving keyspaces for too long
+		forced = s.copiedInVain() > s.allowance() && left <= s.allowance()
 	}
-	return s.slot.acked && t.scanned && (left <= s.Policy.Settings.PageBytes || t.credit < -overdraft*s.allowance())
+	return s.slot.acked && t.scanned && (left <= s.Policy.Settings.PageBytes || forced)
+}
+
+// stopClocks makes the seal hold the readings of the moving clocks, and the running time.
+func (s *State) stopClocks(e *Env) {
+	if !s.v3() {
+		return
+	}
+	seal, ranges, running := &s.move.seal, s.Orders.Move.Ranges, s.running(e)
+	for _, x := range s.floors.cover(ranges) {
+		seal.time = x.At(seal.time)
+	}
+	for i, x := range seal.spans {
+		seal.spans[i].Clock = Clock{floor: x.At(running), offset: running - x.At(running)}
+	}
+	s.setFloors(e, s.floors.without(ranges))
 }
 
 // markDirty charges the slot's writes and marks those behind the cursor.
@@ -103,7 +132,11 @@ func (s *State) markDirty(e *Env) {
 			e.Control.Set(key, binary.BigEndian.AppendUint64(nil, uint64(w.size)))
 			t.dirty += added
 		}
-		t.credit, s.slot.Touched = min(t.credit-added, s.allowance()), true
+		if s.slot.Touched = true; s.paced() {
+			s.charge(e, w.payer, added)
+		} else {
+			t.credit = min(t.credit-added, s.allowance())
+		}
 	}
 }
 

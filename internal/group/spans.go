@@ -8,14 +8,14 @@ import (
 	"github.com/tagma-db/tagma/internal/directory"
 )
 
-// Clock is the lease clock of some keyspaces: max(floor, agreed time − offset).
-// The zero value is agreed time.
+// Clock is the lease clock of some keyspaces: max(floor, running time − offset).
+// The zero value is running time; see timeline.
 type Clock struct{ floor, offset int64 }
 
-// At returns the clock's reading at an agreed time.
+// At returns the clock's reading at a running time.
 func (c Clock) At(agreed int64) int64 { return max(c.floor, agreed-c.offset) }
 
-// When returns an agreed time by which the clock has reached a deadline; 0 for 0.
+// When returns a running time by which the clock has reached a deadline; 0 for 0.
 func (c Clock) When(deadline int64) int64 {
 	if deadline <= c.floor {
 		return deadline
@@ -43,6 +43,15 @@ func (s *spans) Code(c *codec.Coder) {
 		x.Code(c)
 		codec.Numbers(c, &x.floor, &x.offset)
 	})
+}
+
+// at returns the clock of a position, and whether a span has it.
+func (s spans) at(position uint64) (Clock, bool) {
+	i, ok := slices.BinarySearchFunc(s, position, span.Compare)
+	if !ok {
+		return Clock{}, false
+	}
+	return s[i].Clock, true
 }
 
 func (s spans) ranges() (all directory.Ranges) {

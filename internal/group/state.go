@@ -2,7 +2,6 @@ package group
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/codec"
@@ -20,10 +19,14 @@ const (
 	rowSpans      = 0x11
 	rowPolicy     = 0x12
 	rowStatements = 0x13 // subject
+	rowTimeline   = 0x18 // this and the next two exist from protocol 3 on
+	rowFloors     = 0x19
+	rowPace       = 0x1a
 	rowPage       = 0x20 // page 8: not yet acknowledged
 	rowDirty      = 0x21 // key of a row that changed after it was copied: its size
 	rowPartial    = 0x22 // the pages so far of a chunk that takes several
-	rowMoveEnd    = 0x23
+	rowDebt       = 0x23 // keyspace hash 32 | client 32: bytes
+	rowMoveEnd    = 0x24
 )
 
 // Env is what the state sees of its replica. Outside a slot it is only read.
@@ -33,7 +36,7 @@ type Env struct {
 	Epoch    directory.Epoch
 	Seq      uint64
 	Time     int64 // agreed time
-	Present  int64 // the batch's own time, which agreed time may be ahead of
+	Present  int64 // the batch's own time, which agreed time may be ahead of; outside a slot, the local clock
 	Protocol int   // version under which the slot executes
 	Verifier auth.Verifier
 }
@@ -68,6 +71,9 @@ type State struct {
 	Policy *directory.Policy
 
 	spans    spans
+	floors   spans // of Call.Time, in ranges that came from a group whose agreed time was ahead
+	timeline timeline
+	pace     pace
 	founding *directory.Founding // not nil until the first slot has written the rows
 	slot     slot
 }
@@ -77,6 +83,7 @@ type slot struct {
 	Outcome
 	acked  bool
 	writes []write // to moving rows
+	payer  []byte  // the key of the debt that writes are billed to now, or nil
 }
 
 // Outcome tells the host what a slot has changed.
@@ -90,7 +97,10 @@ type Outcome struct {
 // give the state that the next slot will found.
 func Load(e *Env, f *directory.Founding) *State {
 	s, cfg := &State{Policy: &directory.Policy{}}, e.Epoch.Config
+	read(e, rowTimeline, &s.timeline)
+	read(e, rowFloors, &s.floors)
 	if read(e, rowRecord, &s.record) && read(e, rowSpans, &s.spans) && s.cluster == cfg.Cluster && s.Group == cfg.Group && read(e, rowPolicy, s.Policy) {
+		read(e, rowPace, &s.pace)
 		return s
 	}
 	ranges := f.Ranges(cfg.Group)
@@ -121,9 +131,10 @@ func (s *State) found(e *Env) {
 		e.Control.Delete(key)
 	}
 	s.setSpans(e, s.spans)
+	s.setFloors(e, s.floors)
 	e.Control.Set([]byte{rowPolicy}, codec.Encode(s.Policy))
 	if s.Group == 0 {
-		d := directory.Edit(e.Control, e.Time)
+		d := s.edit(e)
 		d.Found(s.founding, &e.Epoch, retired)
 		s.Summary.Directory, _ = d.Commit()
 	}
@@ -135,10 +146,13 @@ func (s *State) Begin(e *Env) {
 	if s.founding != nil {
 		s.found(e)
 	}
+	if s.timeline.running != 0 {
+		s.setRunning(e, s.running(e))
+	}
 	if s.closing != 0 {
 		s.Status.Epoch, s.Status.Step, s.closing = e.Epoch.Config.Epoch, s.closing, 0
 		s.report()
-		s.syncDirectory(e, directory.Edit(e.Control, e.Time))
+		s.syncDirectory(e, s.edit(e))
 	}
 }
 
@@ -160,7 +174,7 @@ func (s *State) Worked(done bool) {
 func (s *State) End(e *Env, mayEnd bool) Outcome {
 	s.advanceMove(e)
 	if s.slot.Boundary {
-		s.syncDirectory(e, directory.Edit(e.Control, e.Time))
+		s.syncDirectory(e, s.edit(e))
 	}
 	if step := s.Step(); mayEnd && step != nil && step.Urgent {
 		s.closeEpoch()
@@ -174,14 +188,14 @@ func (s *State) End(e *Env, mayEnd bool) Outcome {
 	return out
 }
 
-// Due returns the agreed time at which a slot is needed even without a request, or 0.
+// Due returns the time of the members' clocks at which a slot is needed even without a request, or 0.
 func (s *State) Due() int64 {
 	_, working := s.Task()
 	switch phase := s.Status.Phase; {
 	case working, s.closing != 0, phase == directory.Cleaning, phase == directory.Sending && len(s.move.pages) == 0:
 		return max(s.savedAt, 1)
-	case phase == directory.Sending && s.move.throttledAt != 0:
-		return s.move.throttledAt + throttleLimit
+	case phase == directory.Sending:
+		return s.WallTime(s.deadline())
 	case phase == directory.Arrived && s.Policy.Number >= s.move.seal.policy:
 		return max(s.savedAt, s.move.seal.time)
 	}
@@ -246,9 +260,5 @@ func (s *State) Serves(keyspace []byte) (Clock, bool) {
 	if len(s.spans) == 1 && s.spans[0].Hi-s.spans[0].Lo == directory.Space {
 		return s.spans[0].Clock, true
 	}
-	at, ok := slices.BinarySearchFunc(s.spans, directory.Position(keyspace), span.Compare)
-	if !ok {
-		return Clock{}, false
-	}
-	return s.spans[at].Clock, true
+	return s.spans.at(directory.Position(keyspace))
 }

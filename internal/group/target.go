@@ -46,11 +46,21 @@ func (s *State) importPage(e *Env, raw []byte) {
 }
 
 // openRanges starts serving once nothing would go back. The target never adopts the
-// source's time: a source could otherwise expire every session here.
+// source's agreed time: a source could otherwise expire every session here. If that time
+// is too far ahead to wait for, it becomes a floor of Call.Time in the moved ranges.
 func (s *State) openRanges(e *Env) {
 	seal := &s.move.seal
-	if e.Time < seal.time || s.Policy.Number < seal.policy {
+	waits := !s.v3() || s.Status.Phase == directory.Arrived && seal.time <= s.now(e)+2*e.Epoch.Config.Params.TimeBound
+	if waits && e.Time < seal.time || s.Policy.Number < seal.policy {
 		return
+	}
+	if s.v3() {
+		var floors spans
+		for _, r := range seal.spans.ranges() {
+			floors = append(floors, span{r, Clock{floor: seal.time}})
+		}
+		s.setFloors(e, s.floors.with(floors))
+		s.skipTo(e, seal.running())
 	}
 	if seal.seq > e.Seq+s.SeqOffset {
 		s.SeqOffset = seal.seq - e.Seq
@@ -58,7 +68,7 @@ func (s *State) openRanges(e *Env) {
 	opened := slices.Clone(seal.spans)
 	for i, x := range opened {
 		stopped := x.At(seal.time)
-		opened[i].Clock = Clock{floor: stopped, offset: e.Time + leaseGrace*e.Epoch.Config.Params.TimeBound - stopped}
+		opened[i].Clock = Clock{floor: stopped, offset: s.running(e) + leaseGrace*e.Epoch.Config.Params.TimeBound - stopped}
 	}
 	s.setSpans(e, s.spans.with(opened))
 	s.setPhase(directory.Open)

@@ -110,7 +110,7 @@ func (n *Node) Replica(group uint64) *Replica {
 
 // Begin opens a round; full says that the disk is.
 func (n *Node) Begin(now pbft.Ticks, wall int64, full bool) {
-	if full != n.full {
+	if full != n.full || wall < n.clock.wall { // see group.State.ClockStatement
 		n.clock.soon()
 	}
 	n.clock.now, n.clock.wall, n.full = now, wall, full

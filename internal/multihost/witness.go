@@ -65,7 +65,7 @@ func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []contro
 	if m := s.Orders.Move; m.Number != 0 && m.Source == r.Group && n.dir.Group(m.Target) != nil {
 		all = append(all, control.NewStatement(control.TopicAck, 0, control.PageNumber(m.Number, n.claims.pages(n.dir.Group(m.Target), m.Number)), nil))
 	}
-	return append(all, n.knownPages(s)...)
+	return append(append(all, s.ClockStatement()), n.knownPages(s)...)
 }
 
 // statuses returns what other groups have reported and the directory lacks.

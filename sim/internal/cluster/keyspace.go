@@ -99,7 +99,7 @@ func (k *keyspace) observe(o *operation) {
 func (k *keyspace) checkOwner(l *ledger, before *group.State) {
 	w, s := k.w, l.state()
 	at := func(clock group.Clock) counters {
-		return counters{l.time, clock.At(l.time), uint64(len(l.slots)) + s.SeqOffset, s.Policy.Number}
+		return counters{max(s.CallTime(k.name, l.time), before.CallTime(k.name, l.time)), clock.At(s.Running(l.time)), uint64(len(l.slots)) + s.SeqOffset, s.Policy.Number}
 	}
 	switch clock, served := s.Serves(k.name); {
 	case !served && k.owner == l:
@@ -111,7 +111,7 @@ func (k *keyspace) checkOwner(l *ledger, before *group.State) {
 		w.require(maps.Equal(k.sealed, l.rows[k]), "I12: the rows of %s at the open differ from those at the seal", k.name)
 		stopped := k.last.leaseClock
 		k.advance(at(clock))
-		w.require(clock.At(l.time+6*second) <= stopped+second, "lease: the move of %s took time from its leases", k.name)
+		w.require(clock.At(s.Running(l.time)+6*second) <= stopped+second, "lease: the move of %s took time from its leases", k.name)
 		k.owner = l
 		w.Coverage["keyspaces moved"]++
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/codec"
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -19,6 +20,9 @@ type liar struct {
 	n         *node
 	behaviour string
 }
+
+// neverReady is the behaviour of a learner that stalls for good. It never takes a seat.
+const neverReady = "never ready"
 
 // liarSteps show that a liar sat in a move's source, its target and group 0.
 var liarSteps = []string{"source sealed", "target open", "directory moved"}
@@ -65,8 +69,8 @@ func (a *liar) distort(f *wire.Frame) *wire.Frame {
 	case *control.Checkpoint:
 		m.Closings.First, m.Certificate.Record = m.Closings.First+1, flip(m.Certificate.Record)
 	case *control.Relay:
-		if r := a.n.replica(p.Group); r != nil && r.cfg == nil {
-			return f // a learner that answers probes and is never ready must be removed by operators
+		if r := a.n.replica(p.Group); r != nil && r.cfg == nil && !a.stalls() {
+			return f
 		}
 		if w.faults.active && w.oneIn(8) {
 			a.n.later(1, func() { a.witness(p.Group) })
@@ -77,6 +81,17 @@ func (a *liar) distort(f *wire.Frame) *wire.Frame {
 	}
 	w.Coverage[fmt.Sprintf("false %T", p.Body)]++
 	return p.Frame(f.Cluster)
+}
+
+// stalls reports whether the liar, as a learner, keeps quiet about being ready. A random
+// run must end even if no other node can take the seat, so there it does that only until
+// it has missed one deadline, and only if that is short.
+func (a *liar) stalls() bool {
+	w, dir := a.n.w, a.n.w.truth.dir
+	if dir.Retry(directory.NodeLearns, uint64(a.n.id)).Failures > 0 {
+		w.Coverage["late learners"]++
+	}
+	return a.behaviour == neverReady || w.Coverage["late learners"] == 0 && dir.Protocol() >= protocol.V3 && dir.Policy.Settings.EvictAfter <= 30*second
 }
 
 // forgedPage is a valid page without rows.
@@ -117,6 +132,9 @@ func (a *liar) witness(id uint64) {
 	for _, g := range dir.LiveGroups() {
 		status := forgedStatus(g.Status)
 		state(control.TopicStatus, g.ID, status.Number, codec.Encode(&status))
+	}
+	if s.Policy.Protocol >= protocol.V3 {
+		x.Statements = append(x.Statements, s.ClockStatement())
 	}
 	victim, opinion := dir.Nodes[len(dir.Nodes)-1], directory.Down
 	if victim.DownSince != 0 {

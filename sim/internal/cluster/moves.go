@@ -5,6 +5,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/protocol"
 )
 
 // moveSteps are the steps at which the moves campaign crashes nodes.
@@ -101,9 +102,11 @@ func apart() setup {
 }
 
 // clockJump takes the agreed time of group 1 or 2 far ahead, which must cancel a move
-// from the one to the other.
+// from the one to the other under protocol 2.
 func (w *world) clockJump(id uint64, steps []string) {
-	w.found(apart())
+	s := apart()
+	s.version = protocol.V2
+	w.found(s)
 	shift := func(by millis) {
 		for _, n := range w.nodes[4*id : 4*id+4] {
 			n.offset += by

@@ -1,0 +1,197 @@
+package cluster
+
+import (
+	"maps"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+)
+
+// trial is one run of an operation on the first keyspace, which group 1 owns.
+type trial struct {
+	*world
+	k      *keyspace
+	c      *client
+	target []int // the nodes that the operation copies to
+	signer int   // the operator who cancels
+	stored int   // rows of the keyspace before a deletion
+}
+
+// procedure is an operation of several steps. A step is an event of the simulator, unless
+// it is one of milestones.
+type procedure struct {
+	name   string
+	steps  []string
+	start  func(x *trial, step string)
+	cancel func(*trial)
+	ended  func(*trial) // waits until it has finished or rolled back
+}
+
+var milestones = map[string]func(*trial) bool{
+	"submitted": func(*trial) bool { return true },
+	"executed":  func(x *trial) bool { return len(x.k.machineRows()) > 0 },
+	"ordered":   func(x *trial) bool { return x.truth.dir.Groups[1].Orders.Task.Number > 0 },
+	"partly deleted": func(x *trial) bool {
+		return len(x.k.machineRows()) < x.stored && x.truth.ledger(1).state().Status.Task == 0
+	},
+	"deleted":  func(x *trial) bool { return x.truth.ledger(1).state().Status.Task > 0 },
+	"recorded": func(x *trial) bool { return x.truth.dir.Groups[1].Status.Task > 0 },
+}
+
+// send submits a command without waiting, so that no step passes meanwhile.
+func (x *trial) send(c directory.Command) {
+	x.admin.submit(control.EncodeOp(0, &control.Submit{Proposal: *x.propose(c)}), directory.Write)
+}
+
+// try has the cancelling operator submit a command, which may come too late.
+func (x *trial) try(c directory.Command) string {
+	x.await("earlier commands", x.admin.idle)
+	p := x.propose(c)
+	p.Signatures = nil
+	p.Sign(x.operators[x.signer])
+	return x.submit(p)
+}
+
+func (x *trial) cancelMove() {
+	m := x.truth.dir.Groups[1].Orders.Move
+	refusal, source := x.try(abortOf(m)), x.truth.ledger(1).state().Status.Phase
+	x.require(refusal == "" || source != directory.Sending, "a move that is still copying was not cancelled: %s", refusal)
+}
+
+func (x *trial) startMove(string) {
+	x.c.fill(numbered, 8, 2000)
+	x.send(&directory.MoveKeyspace{Keyspace: x.k.name, Target: 2})
+}
+
+func (x *trial) settled() {
+	x.await("earlier commands", x.admin.idle)
+	x.within(460*second, "the operation to end", func() bool { return x.truth.settled })
+}
+
+var procedures = []procedure{
+	{"move", []string{"directory copying", "source sending", "target receiving", "target page", "source page", "source sealed",
+		"target arrived", "target open", "directory moved", "source cleaning", "source clean", "target clean"},
+		func(x *trial, step string) {
+			if step == "target arrived" { // the target then waits for the time of the seal
+				for _, n := range x.nodes[4:8] {
+					n.offset = 700
+				}
+			}
+			x.startMove(step)
+		}, (*trial).cancelMove, (*trial).settled},
+
+	{"cancelled move", []string{"directory cancelling", "source aborted", "directory cancelled", "target cleaning"},
+		func(x *trial, step string) {
+			x.c.fill(func(i int) []byte { return numbered(100 + i) }, 16, 2000)
+			x.startMove(step)
+			x.await("some pages", func() bool { return x.admin.idle() && x.truth.ledger(2).state().Progress().Pages > 12 })
+			x.send(abortOf(x.truth.dir.Groups[1].Orders.Move))
+		}, (*trial).cancelMove, func(x *trial) {
+			x.settled()
+			x.require(x.k.owner.id == 1, "a cancelled move has completed")
+		}},
+
+	{"seat change", []string{"step named", "learner copying", "learner ready", "epoch closed", "epoch entered", "seat taken", "step recorded", "store removed"},
+		func(x *trial, _ string) {
+			x.c.fill(numbered, 8, 2000)
+			x.send(&directory.SetNodeState{Nodes: []int{7}, State: directory.Draining})
+			x.await("a learner", func() bool { return x.truth.dir.Groups[1].Orders.Step.Pending() })
+			x.target = x.truth.dir.Groups[1].Orders.Step.Next.Nodes[3:]
+		}, func(x *trial) {
+			x.require(x.try(&directory.SetNodeState{Nodes: []int{7}})+x.try(&directory.SetNodeState{Nodes: x.target, State: directory.Draining}) == "", "undoing a drain was refused")
+		}, func(x *trial) {
+			x.settled()
+			seats := x.truth.dir.Groups[1].Seats.Nodes
+			x.require(!slices.ContainsFunc(seats, func(id int) bool { return x.truth.dir.Nodes[id].State != directory.Active }), "a drained node is among %v", seats)
+		}},
+
+	{"keyspace creation", []string{"submitted", "executed"},
+		func(x *trial, _ string) { x.c.begin(increment) },
+		func(x *trial) { x.c.close() },
+		func(x *trial) {
+			if !slices.Contains(x.clients, x.c) {
+				return // finish compares whatever it did with the reference
+			}
+			o := slices.Collect(maps.Values(x.c.open))
+			x.await("an answer", x.c.idle)
+			x.require(len(o) == 0 || o[0].refused == (len(x.k.machineRows()) == 0), "the answer does not say whether the keyspace exists")
+		}},
+
+	{"keyspace deletion", []string{"submitted", "ordered", "partly deleted", "deleted", "recorded"},
+		func(x *trial, step string) {
+			if x.c.fill(numbered, 8, 2000); step == "partly deleted" {
+				x.c.fill(numbered, 10, 1<<20)
+			}
+			x.stored = len(x.k.machineRows())
+			x.send(x.k.deletion())
+		}, func(x *trial) { // it cannot be undone, but others may get in its way
+			x.try(&directory.MoveKeyspace{Keyspace: x.k.name, Target: 2})
+			x.require(x.try(x.k.deletion()) == "", "a second deletion was refused")
+		}, func(x *trial) {
+			x.settled()
+			x.k.awaitDeletion()
+		}},
+}
+
+func (x *trial) powerCut(ids []int) {
+	x.hold(ids...)
+	x.sleep(second / 4)
+	x.release()
+}
+
+// interruptions last until the operation has ended, except for the crashes.
+var interruptions = []struct {
+	name string
+	do   func(*trial, procedure)
+}{
+	{"source crashes", func(x *trial, _ procedure) { x.powerCut([]int{4, 5, 6, 7}) }},
+	{"target crashes", func(x *trial, _ procedure) { x.powerCut(x.target) }},
+	{"group 0 crashes", func(x *trial, _ procedure) { x.powerCut(firstFour) }},
+	{"founder cancels", func(x *trial, p procedure) { p.cancel(x) }},
+	{"later operator cancels", func(x *trial, p procedure) { x.signer = 1; p.cancel(x) }},
+	{"source is full", func(x *trial, _ procedure) { x.fillDisks(true, 4, 5, 6, 7) }},
+	{"target is full", func(x *trial, _ procedure) { x.fillDisks(true, x.target...) }},
+	{"group 0 is full", func(x *trial, _ procedure) { x.fillDisks(true, firstFour...) }},
+	{"quota is reached", func(x *trial, _ procedure) {
+		x.require(x.try(&directory.Configure{Name: "keyspace-quota", Value: "100"}) == "", "the quota was refused")
+	}},
+}
+
+// TestInterruptionAtEveryStep requires that each operation finishes or rolls back. It meets
+// every step and every interruption; with CLUSTER_ALL=1 it runs every pair of them.
+func TestInterruptionAtEveryStep(t *testing.T) {
+	all, row := os.Getenv("CLUSTER_ALL") != "", 0
+	for _, p := range procedures {
+		for _, step := range p.steps {
+			for column, interruption := range interruptions {
+				if all || column == row%len(interruptions) {
+					t.Run(p.name+"/"+step+"/"+interruption.name, func(t *testing.T) {
+						runScript(t, func(w *world) { interrupt(w, p, step, interruption.do) })
+					})
+				}
+			}
+			row++
+		}
+	}
+}
+
+func interrupt(w *world, p procedure, step string, interruption func(*trial, procedure)) {
+	s := apart()
+	s.settings = append(s.settings, "evict-after", "30s")
+	w.found(s)
+	w.command(&directory.ChangeOperators{Threshold: 1, Add: []directory.Operator{{Key: w.operators[1].Public()}}})
+	x := &trial{world: w, k: w.truth.spaces[0], c: w.user(w.truth.spaces[0]), target: []int{8, 9, 10, 11}}
+	before := w.Coverage[step]
+	p.start(x, step)
+	w.await(step, func() bool { return w.Coverage[step] > before || milestones[step] != nil && milestones[step](x) })
+	interruption(x, p)
+	p.ended(x)
+	for _, n := range w.nodes {
+		n.setFull(false)
+	}
+	w.configure("keyspace-quota", "0")
+	w.await("the policy", func() bool { return !slices.ContainsFunc(w.nodes, w.lags) })
+}
