@@ -253,7 +253,7 @@ func (c *change) finish(ctx context.Context, command directory.Command) (err err
 		wait = x.Key != auth.NewSigner(c.key).Public() // a retired key cannot follow the change
 	case *directory.ChangeOperators:
 		wait = !slices.ContainsFunc(x.Remove, func(o directory.Operator) bool { return o.Key == auth.NewSigner(c.key).Public() })
-	case *directory.PutClient, *directory.Configure, *directory.RunTask, *directory.Condemn, *directory.Upgrade:
+	case *directory.PutClient, *directory.Configure, *directory.RunTask, *directory.Condemn, *directory.Upgrade, *directory.AbortMove:
 		wait = true
 	}
 	if err != nil {

@@ -73,6 +73,7 @@ func testKeyspaces(c *cluster, groups int) {
 		c.t.Errorf("after the move: %+v, want %+v", got, want)
 	}
 	c.expect(0, "mine", "get key --keyspace app/1 --dir app")
+	testCancelMove(c, (want.Group+1)%groups)
 	c.expect(0, "complete", "client revoke app")
 	c.expect(0, "in force in all groups", "client ls")
 	c.expect(1, "permission denied", "get key --keyspace app/1 --dir app")
