@@ -88,12 +88,15 @@ smoke: ## programs that use etcd against a demo cluster (installs them): CLIENTS
 mutants: ## every planted bug must be caught and named (about ten minutes)
 	MUTANTS=$${MUTANTS:-all} $(GO) test -count=1 -timeout 60m -v ./sim/mutants
 
-.PHONY: cluster-sim cluster-campaign cluster-replay cluster-mutants
+.PHONY: cluster-sim cluster-interruptions cluster-campaign cluster-replay cluster-mutants
 SCENARIO    ?= moves
 CLUSTER_SIM  = CLUSTER_SCENARIO=$(SCENARIO) CLUSTER_SEED=$(SEED) $(GO) test -count=1 -timeout 5h -v ./sim/internal/cluster
 cluster-sim: ## simulated clusters: 1,000 seeds of governance and 2,000 of moves, from SEED on
 	$(MAKE) cluster-campaign SCENARIO=governance RUNS=1000
 	$(MAKE) cluster-campaign SCENARIO=moves RUNS=2000
+
+cluster-interruptions: ## every interruption at every step of moves, seat changes and keyspace changes
+	CLUSTER_ALL=1 $(CLUSTER_SIM) -run TestInterruptionAtEveryStep
 
 cluster-campaign: ## RUNS seeds of one SCENARIO of that simulation
 	CLUSTER_RUNS=$(RUNS) $(CLUSTER_SIM) -run Campaign
