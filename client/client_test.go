@@ -39,7 +39,7 @@ func newKey(t *testing.T) (ed25519.PrivateKey, string) {
 func newGenesis(t *testing.T, n int) (*client.Genesis, []ed25519.PrivateKey) {
 	t.Helper()
 	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: "2026-11-24T10:00:00Z", Demo: true,
-		Protocol: client.ProtocolVersion, Params: client.NewGenesisParams(pbft.Defaults())}
+		Protocol: client.NewestProtocol(), Params: client.NewGenesisParams(pbft.Defaults())}
 	keys := make([]ed25519.PrivateKey, n+1)
 	for i := range n {
 		key, public := newKey(t)

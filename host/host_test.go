@@ -4,10 +4,14 @@ import (
 	"bytes"
 	"crypto/ed25519"
 	"encoding/binary"
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -51,21 +55,45 @@ type lone struct {
 	now     pbft.Ticks
 	journal int
 	beside  func(run func())
+
+	version  int // of the protocol
+	founding *directory.Founding
+	refusals []control.Reason
 }
 
-func newLone(t testing.TB) *lone {
+func newLone(t testing.TB) *lone { return newLoneAt(t, protocol.Newest) }
+
+// newLoneAt founds the group with a protocol version.
+func newLoneAt(t testing.TB, version int) *lone {
 	key := func(b byte) auth.Signer {
 		return auth.NewSigner(ed25519.NewKeyFromSeed(bytes.Repeat([]byte{b}, 32)))
 	}
 	l := &lone{t: t, replica: key(1), client: key(2), rows: storage.NewMemRows(), machine: counter{}, limits: DefaultSessions(), wall: 1_000_000_000}
 	l.cfg = &pbft.Config{Cluster: wire.Digest{1}, Group: 1, Epoch: 1, Members: []auth.PublicKey{l.replica.Public()}, Params: pbft.Defaults()}
+	l.version, l.founding = version, soleGroup(l.cfg, version, l.client.Public())
 	l.open(true)
 	return l
+}
+
+// soleGroup founds a cluster in which one group serves every keyspace to one client.
+// Protocol 1 has no Founding.
+func soleGroup(cfg *pbft.Config, version int, client auth.PublicKey) *directory.Founding {
+	if version == protocol.Oldest {
+		return nil
+	}
+	f := &directory.Founding{Policy: directory.FirstPolicy(version),
+		Groups: []directory.FoundingGroup{{ID: cfg.Group, Ranges: directory.Ranges{{Hi: directory.Space}}}}}
+	f.Policy.Put(directory.Client{Key: client, Rights: directory.Write})
+	return f
 }
 
 func (l *lone) ToReplica(int, *wire.Frame) {}
 
 func (l *lone) ToClient(_ auth.PublicKey, f *wire.Frame) {
+	if p, err := control.Decode(l.cfg.Cluster, f); err == nil {
+		l.refusals = append(l.refusals, p.Body.(*control.Refusal).Reason)
+		return
+	}
 	m, err := pbft.Decode(l.cfg, f)
 	if err != nil {
 		l.t.Fatal(err)
@@ -87,7 +115,7 @@ func (l *lone) open(clean bool) {
 	if store == nil {
 		store = l.rows
 	}
-	h, err := Open(Options{Config: l.cfg, Signer: l.replica, Verifier: auth.Ed25519{}, Machine: l.machine,
+	h, err := Open(Options{Config: l.cfg, Signer: l.replica, Verifier: auth.Ed25519{}, Machine: l.machine, Protocol: l.version, Founding: l.founding,
 		Store: store, Log: &l.log, Outbox: l, Sessions: l.limits, Journal: l.journal, Beside: l.beside,
 		Allowed: func(k auth.PublicKey) bool { return k == l.client.Public() },
 	}, Recovery{Clean: clean, Boot: l.boot, Next: uint64(len(records) + 1), Records: func(yield func([]byte) error) error {
@@ -267,7 +295,7 @@ func TestSessionRecordsAreBounded(t *testing.T) {
 	}
 	rows := 0
 	l.host.rows.Scan([]byte{spacePartition}, []byte{spacePartition + 1}, false, func(key []byte, _ int, _ func() []byte) bool {
-		if len(key) > 34 && key[33] == partSessions {
+		if len(key) > 34 && key[33] == partSessions && !bytes.Equal(key[34:], usageKey) {
 			rows++
 		}
 		return true
@@ -350,7 +378,11 @@ func TestCachedResultsAreBounded(t *testing.T) {
 }
 
 func TestStrangers(t *testing.T) {
-	l := newLone(t)
+	refusesStrangers(t, newLoneAt(t, protocol.Oldest), pbft.Denied)
+	refusesStrangers(t, newLone(t), pbft.Refused, control.Denied) // a later policy may admit the key
+}
+
+func refusesStrangers(t *testing.T, l *lone, want pbft.ReplyStatus, reasons ...control.Reason) {
 	stranger := auth.NewSigner(ed25519.NewKeyFromSeed(bytes.Repeat([]byte{9}, 32)))
 	q := pbft.NewRequest(l.cfg, stranger, pbft.Request{Keyspace: []byte("space"), Number: 1}, [][]byte{[]byte("x")})
 	l.round(q.Frame()) // over the client's link, in another's name
@@ -359,8 +391,8 @@ func TestStrangers(t *testing.T) {
 	}
 	l.replies = nil
 	l.host.Receive(Source{Replica: pbft.FromClient, Client: stranger.Public()}, q.Frame())
-	if len(l.replies) != 1 || l.replies[0].Status != pbft.Denied {
-		t.Fatalf("a stranger got %v", l.replies)
+	if len(l.replies) != 1 || l.replies[0].Status != want || !slices.Equal(l.refusals, reasons) {
+		t.Fatalf("a stranger got %v and %v", l.replies, l.refusals)
 	}
 }
 

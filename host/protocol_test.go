@@ -24,7 +24,7 @@ func (versionEcho) Execute(_ machine.Rows, call machine.Call) []byte {
 
 // upgradable returns a group of one whose client is its operator, and a valid Enable.
 func upgradable(t *testing.T) (*lone, []byte) {
-	l := newLone(t)
+	l := newLoneAt(t, protocol.Oldest)
 	operators := []auth.PublicKey{l.client.Public()}
 	l.host.o.Machine, l.host.o.Rules.Operators = versionEcho{}, operators
 	g := protocol.Group{Cluster: l.cfg.Cluster, ID: l.cfg.Group, Epoch: l.cfg.Epoch, Members: l.cfg.Members, Operators: operators}

@@ -3,10 +3,13 @@ package host
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -96,7 +99,11 @@ func TestReadIsRefused(t *testing.T) {
 	l.machine = peeker{}
 	l.open(false)
 	l.client = auth.NewSigner(bytes.Repeat([]byte{9}, 64))
-	l.host.o.Allowed = func(auth.PublicKey) bool { return false }
+	if a := l.peek("get")[0]; a.Kind != pbft.ReadRetry || !slices.Equal(l.refusals, []control.Reason{control.Denied}) {
+		t.Errorf("a key that the policy lacks: %+v, %v", a, l.refusals)
+	}
+	l = newLoneAt(t, protocol.Oldest)
+	l.host.o.Machine, l.host.o.Allowed = peeker{}, func(auth.PublicKey) bool { return false }
 	if a := l.peek("get")[0]; a.Kind != pbft.ReadRefused {
 		t.Errorf("a stranger: %+v", a)
 	}

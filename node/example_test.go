@@ -21,7 +21,7 @@ func Example() {
 	defer cleanup()
 
 	genesis := &client.Genesis{
-		Format: client.GenesisFormat, Protocol: client.ProtocolVersion, Params: client.NewGenesisParams(pbft.Defaults()),
+		Format: client.GenesisFormat, Protocol: client.NewestProtocol(), Params: client.NewGenesisParams(pbft.Defaults()),
 		Name: "shop", Created: time.Now().UTC().Format(time.RFC3339), Renewal: true,
 		Clients: make([]string, 1), Operators: make([]string, 1), // CreateCluster generates the keys
 	}

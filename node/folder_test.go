@@ -18,12 +18,12 @@ func TestFolderRefusals(t *testing.T) {
 	c := newCluster(t, 1)
 	format := string(formatText(c.genesis, 0))
 	for text, want := range map[string]string{
-		string(formatText(c.genesis, -1)):                "no such node",
-		string(formatText(c.genesis, 1)):                 "no such node",
-		strings.Replace(format, "tagma 1", "tagma 9", 1): "format 9",
-		format + "more":                                  "is damaged",
-		string(formatText(&client.Genesis{}, 0)):         "different clusters or nodes",
-		"x":                                              "is damaged",
+		string(formatText(c.genesis, -1)):        "no such node",
+		string(formatText(c.genesis, 1)):         "no such node",
+		"tagma 9" + format[len("tagma 9"):]:      "format 9",
+		format + "more":                          "is damaged",
+		string(formatText(&client.Genesis{}, 0)): "different clusters or nodes",
+		"x":                                      "is damaged",
 	} {
 		if err := os.WriteFile(filepath.Join(c.dirs[0], fileFormat), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
@@ -54,7 +54,8 @@ func flipFolder(t *testing.T, dir string) {
 		t.Fatal("a folder that knows later epochs is wanted", err)
 	}
 	copied := filepath.Join(t.TempDir(), "copy")
-	for _, name := range []string{fileFormat, fileKey, fileGenesis, "epochs"} {
+	files := []string{fileFormat, fileKey, fileGenesis, membersFile(want.genesis)}
+	for _, name := range files {
 		raw, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			t.Fatal(err)
@@ -67,7 +68,7 @@ func flipFolder(t *testing.T, dir string) {
 			if err := errors.Join(os.RemoveAll(copied), os.MkdirAll(copied, 0o700)); err != nil {
 				t.Fatal(err)
 			}
-			for _, other := range []string{fileFormat, fileKey, fileGenesis, "epochs"} {
+			for _, other := range files {
 				text, err := os.ReadFile(filepath.Join(dir, other))
 				if err != nil {
 					t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -82,9 +83,23 @@ func (c *cluster) settled(id, as int) {
 // and its vote counts: without it there is no quorum.
 func TestReturnOfAnAmnesiac(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 4)
-	c.genesis.Renewal = true
-	c.found()
+	for _, version := range []int{client.ProtocolVersion, client.NewestProtocol()} {
+		t.Run(fmt.Sprint("protocol ", version), func(t *testing.T) {
+			t.Parallel()
+			returnOfAnAmnesiac(t, newCluster(t, 4, func(g *client.Genesis) { g.Protocol, g.Renewal = version, true }))
+		})
+	}
+}
+
+// membersFile is the file from which a node directory knows the current members.
+func membersFile(g *client.Genesis) string {
+	if g.Protocol == client.ProtocolVersion {
+		return clusterdir.EpochsFile
+	}
+	return clusterdir.DirectoryFile
+}
+
+func returnOfAnAmnesiac(t *testing.T, c *cluster) {
 	c.start(0, 1, 2, 3)
 	a := c.app("default")
 	for i := range 20 {
@@ -117,7 +132,7 @@ func TestReturnOfAnAmnesiac(t *testing.T) {
 		t.Fatal(got)
 	}
 	c.stop(2) // and once more: its key is not that of the genesis
-	for _, name := range []string{dirLog, "epochs"} {
+	for _, name := range []string{dirLog, membersFile(c.genesis)} {
 		if err := os.RemoveAll(filepath.Join(c.dirs[2], name)); err != nil {
 			t.Fatal(err)
 		}
@@ -259,7 +274,7 @@ func TestReturnAmongStrangers(t *testing.T) {
 	}
 	c.stop(0)
 	knowsUpTo(t, c.dirs[0], 2)
-	if err := os.Remove(filepath.Join(c.dirs[0], "epochs")); err != nil {
+	if err := os.Remove(filepath.Join(c.dirs[0], membersFile(c.genesis))); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Start(Options{Dir: c.dirs[0]}); !errors.Is(err, ErrNewcomer) {

@@ -168,7 +168,7 @@ func TestOfflineToolsWithoutTheMachine(t *testing.T) {
 		t.Run(fmt.Sprintf("%T,checkpoint=%v", x.m, x.signed), func(t *testing.T) {
 			c := newCluster(t, 1, func(g *client.Genesis) {
 				if !x.signed {
-					g.Params.QuietTicks = 6000
+					g.Protocol, g.Params.QuietTicks = 1, 6000 // later versions sign their first slot at once
 				}
 			})
 			c.startMachine(x.m, 0)

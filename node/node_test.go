@@ -34,7 +34,7 @@ func newCluster(t testing.TB, n int, change ...func(*client.Genesis)) *cluster {
 	_, c.key, _ = ed25519.GenerateKey(rand.Reader)
 	_, c.other, _ = ed25519.GenerateKey(rand.Reader)
 	c.genesis = &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: "2026-01-01T00:00:00Z", Demo: true,
-		Protocol: client.ProtocolVersion, Clients: []string{fmt.Sprintf("%x", []byte(c.key.Public().(ed25519.PublicKey))), fmt.Sprintf("%x", []byte(c.other.Public().(ed25519.PublicKey)))},
+		Protocol: client.NewestProtocol(), Clients: []string{fmt.Sprintf("%x", []byte(c.key.Public().(ed25519.PublicKey))), fmt.Sprintf("%x", []byte(c.other.Public().(ed25519.PublicKey)))},
 		Operators: []string{}, Params: client.NewGenesisParams(pbft.Defaults())}
 	for _, f := range change {
 		f(c.genesis)

@@ -15,7 +15,11 @@ func (c *cluster) standing(id int) (r pbft.Report, s host.TransferStats) {
 	c.t.Helper()
 	n, done := c.nodes[id], make(chan struct{})
 	call := func() {
-		r, s = *n.replica(0).host.Report(), n.replica(0).host.Transfers()
+		if x := n.replica(0); x != nil && x.host != nil {
+			r, s = *x.host.Report(), x.host.Transfers()
+		} else {
+			r.State = "has not taken its seat"
+		}
 		close(done)
 	}
 	select {

@@ -35,7 +35,7 @@ func New(m machine.Machine) *Cluster {
 	check(err)
 	key, public := newKey()
 	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().Format(time.RFC3339),
-		Protocol: client.ProtocolVersion, Clients: []string{public}, Params: client.NewGenesisParams(pbft.Defaults())}
+		Protocol: client.NewestProtocol(), Clients: []string{public}, Params: client.NewGenesisParams(pbft.Defaults())}
 	c := &Cluster{Options: client.Options{Genesis: g, Key: key, Timeout: time.Minute}, dir: dir, machine: m}
 	var keys [size]ed25519.PrivateKey
 	for id := range size {

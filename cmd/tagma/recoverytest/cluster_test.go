@@ -53,7 +53,7 @@ type cluster struct {
 func newCluster(t *testing.T, nodes int, edit func(*client.Genesis)) *cluster {
 	t.Parallel()
 	c := &cluster{t, t.TempDir(), map[string]func(){}}
-	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().Format(time.RFC3339), Protocol: 2,
+	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().Format(time.RFC3339), Protocol: client.NewestProtocol(),
 		Clients: make([]string, 3), Operators: make([]string, 1), Params: client.NewGenesisParams(pbft.Defaults())}
 	for id := range nodes {
 		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Address: testport.Address(t)})
