@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -56,7 +57,7 @@ func (s *statistics) add(r Result, took time.Duration) {
 	}
 }
 
-// campaign makes runs on some workers.
+// campaign makes runs on some workers. Unless o names a protocol version, they cover all.
 func campaign(seed uint64, runs, workers int, o Options) *statistics {
 	s := &statistics{marks: map[string]int{}}
 	var mu sync.Mutex
@@ -72,7 +73,8 @@ func campaign(seed uint64, runs, workers int, o Options) *statistics {
 				if mine >= seed+uint64(runs) {
 					return
 				}
-				began := time.Now()
+				began, o := time.Now(), o
+				o.Protocol = cmp.Or(o.Protocol, protocolOf(mine))
 				r := Run(mine, o)
 				mu.Lock()
 				s.add(r, time.Since(began))
@@ -88,7 +90,7 @@ func campaign(seed uint64, runs, workers int, o Options) *statistics {
 func (s *statistics) report(t *testing.T) {
 	for i, r := range s.first {
 		if i < 12 {
-			t.Errorf("%s\n\tagain: tagma sim --seed %d --runs 1", r.Violation, r.Seed)
+			must(t, r)
 		}
 	}
 	per := func(n int) int { return n / max(s.runs, 1) }
@@ -150,6 +152,6 @@ func TestHunt(t *testing.T) {
 
 // options are those that the environment names.
 func options() Options {
-	return Options{Byzantine: os.Getenv("SIM_BYZANTINE"), N: env("SIM_N", 0), Calm: os.Getenv("SIM_CALM") != "",
+	return Options{Protocol: env("SIM_PROTOCOL", 0), Hostile: os.Getenv("SIM_HOSTILE") != "", Byzantine: os.Getenv("SIM_BYZANTINE"), N: env("SIM_N", 0), Calm: os.Getenv("SIM_CALM") != "",
 		Crash: os.Getenv("SIM_CRASH") != "", Primary: os.Getenv("SIM_PRIMARY") != ""}
 }

@@ -288,7 +288,7 @@ func (k *checker) finish() {
 	w := k.w
 	var top uint64
 	for _, n := range w.nodes {
-		if n.correct() && n.up {
+		if n.correct() && n.host != nil {
 			top = max(top, uint64(n.host.Report().Executed))
 		}
 	}
@@ -299,6 +299,10 @@ func (k *checker) finish() {
 	}
 	for _, n := range w.nodes {
 		if !n.correct() {
+			continue
+		}
+		if n.host == nil {
+			w.violate(n, "I9", "has not taken its seat")
 			continue
 		}
 		r := n.host.Report()

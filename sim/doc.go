@@ -1,10 +1,11 @@
 // Package sim tests replicated state machines by deterministic simulation. It runs
-// a whole cluster in one goroutine, in virtual time, while injecting crashes, power
-// failures, network partitions and Byzantine faults.
+// the nodes of one group in one goroutine, in virtual time, while injecting crashes,
+// power failures, network partitions, Byzantine replicas and a hostile client.
 //
 // Call [Check] from a test to verify that the replicas of your own state machine
 // never diverge. Call [Run] to simulate the key-value store from a seed, as the
-// command tagma sim does; [Options] restricts the cluster size and the faults.
+// command tagma sim does; [Options] restricts the cluster size and the faults, and
+// selects the protocol version, which is the newest by default.
 //
 // # Reproducing a failure
 //
@@ -17,7 +18,8 @@
 // # What is simulated
 //
 // The network, disks and clocks are simulated. The protocol core, host, WAL, state
-// machine and client protocol are production code. The "codec" tier also uses real
+// machine and client protocol are production code. From protocol 2 on, so is the
+// node's control plane, with its directory and planner. The "codec" tier also uses real
 // signatures and storage and decodes every message; the faster "model" tier does
 // not. TLS, the gateway and goroutine scheduling are outside the simulation.
 //
@@ -25,7 +27,8 @@
 //
 // The invariants are numbered in docs/internals/protocol. I1 to I8 are checked
 // after every event, as far as they concern one group, and D1 and D3 whenever a
-// vote is sent. Each run ends by healing all faults and checking I9 and I10.
+// vote is sent. Each run ends by healing all faults and checking I9 and I10. A
+// violation named "access" is a read or a change of the directory without the right to it.
 //
 // Sources: TigerBeetle's VOPR (options drawn from the seed; faults, then a liveness
 // check); Bano et al., "Twins", 2020 (Byzantine behaviour without attack code);

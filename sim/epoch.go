@@ -45,12 +45,18 @@ func (w *World) of(f *wire.Frame) *pbft.Config {
 	return w.cfg
 }
 
-// entered hears from a host that it is in an epoch: one and the same for all [I11].
+// entered is enter for a bare host.
 func (n *node) entered(cfg *pbft.Config, conf *placement.Configuration) {
+	n.enter(cfg, conf, sender{n})
+}
+
+// enter hears from a host that it is in an epoch: one and the same for all [I11].
+// honest is where a correct replica sends in it.
+func (n *node) enter(cfg *pbft.Config, conf *placement.Configuration, honest host.Outbox) {
 	w := n.w
 	n.epoch = cfg.Epoch
-	if !n.correct() && n.kind != "twins" && n.kind != "decay" {
-		out, err := w.behaviour(n, cfg, sender{n})
+	if n.misbehaves() {
+		out, err := w.behaviour(n, cfg, honest)
 		if err != nil {
 			panic("sim: " + err.Error())
 		}
@@ -74,13 +80,16 @@ func (n *node) entered(cfg *pbft.Config, conf *placement.Configuration) {
 	if at == 0 {
 		return
 	}
+	r := w.renewal
+	if r == nil || r.epoch != cfg.Epoch || cfg.Members[r.n.id] != r.signer.Public() {
+		w.violate(n, "I11", "an epoch that the operator did not ask for")
+		return
+	}
 	w.mark("epoch")
 	w.reached(n, momentEpoch)
 	w.logf("  %d/%d epoch %d after slot %d", n.id, n.boot, at, cfg.Base.Seq)
-	if r := w.renewal; r != nil && r.epoch == cfg.Epoch {
-		r.n.replaced = true
-		w.call(micros(w.pace.Scale(1, 2000))*millisecond, func() { w.arriveAnew(r) })
-	}
+	r.n.replaced = true
+	w.call(micros(w.pace.Scale(1, 2000))*millisecond, func() { w.arriveAnew(r) })
 }
 
 // renew asks for a new member in the place of a correct one, one at a time.
@@ -91,7 +100,12 @@ func (w *World) renew(c *Chooser, n *node) {
 	last := w.eras[len(w.eras)-1]
 	next := last.cfg.Epoch + 1
 	r := &renewal{n: n, epoch: next, signer: signerOf(w.result.Seed, "replica "+strconv.Itoa(n.id)+" of epoch "+strconv.Itoa(int(next)), w.plan.real)}
-	op := placement.Sign(w.cfg.Cluster, last.conf.Replace(n.id, placement.Node{Key: r.signer.Public()}), w.operator, nil)
+	var op []byte
+	if w.governance != nil {
+		op = w.governance.replace(n.id, r.signer.Public())
+	} else {
+		op = placement.Sign(w.cfg.Cluster, last.conf.Replace(n.id, placement.Node{Key: r.signer.Public()}), w.operator, nil)
+	}
 	q := pbft.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(epochMillis+w.now/millisecond))
 	r.frame = pbft.NewRequest(w.cfg, w.operator, q, [][]byte{op}).Frame()
@@ -106,10 +120,7 @@ func (w *World) press(r *renewal, c *Chooser) {
 		return
 	}
 	for _, n := range w.nodes {
-		if n.up {
-			n.inbox = append(n.inbox, arrival{host.Source{Replica: pbft.FromClient, Client: w.operator.Public()}, r.frame})
-			n.wake()
-		}
+		n.hear(w.operator.Public(), r.frame)
 	}
 	w.call(micros(c.Scale(100, 1000))*millisecond, func() { w.press(r, c) })
 }
@@ -122,7 +133,7 @@ func (w *World) arriveAnew(r *renewal) {
 		if !other.up || other.host == nil || other == n || !other.correct() || other.epoch < r.epoch {
 			continue
 		}
-		n.chain = other.host.Closings()
+		n.chain, n.saved = other.host.Closings(), other.saved
 		if n.host != nil || n.up {
 			n.die()
 		}

@@ -45,11 +45,11 @@ func (n *node) down(power bool) {
 
 // die ends the process; the disk stays as it is.
 func (n *node) die() {
-	if n.host != nil {
-		n.host.Close()
+	if n.process != nil {
+		n.process.Close()
 	}
 	n.queue = nil
-	n.up, n.host, n.syncing, n.inbox = false, nil, -1, nil
+	n.up, n.process, n.host, n.syncing, n.inbox = false, nil, nil, -1, nil
 	n.syncID++
 	n.boot++
 	n.w.disconnect(n)
@@ -57,7 +57,7 @@ func (n *node) die() {
 
 // stop ends the process cleanly.
 func (n *node) stop() {
-	n.round(n.host.Stop)
+	n.round(n.process.Stop)
 	for n.up && (n.want || n.syncing >= 0 || len(n.disk.buffer) > 0) {
 		position, err := n.disk.write(len(n.disk.buffer))
 		if err != nil {
@@ -68,7 +68,7 @@ func (n *node) stop() {
 		n.syncID++
 		n.want = false
 		n.seen.durable(position)
-		n.round(func() { n.host.Synced(position) })
+		n.round(func() { n.process.Synced(position) })
 	}
 	if !n.up {
 		return

@@ -108,7 +108,7 @@ func (w *World) arrive(e *event) {
 		l.dirty = true
 		return
 	}
-	to.inbox = append(to.inbox, arrival{host.Source{Replica: from.id}, e.frame})
+	to.inbox = append(to.inbox, arrival{host.Source{Replica: from.id, Client: from.key()}, e.frame})
 	to.wake()
 }
 
@@ -148,7 +148,7 @@ func (w *World) mend(a, b *node) {
 		if n == a {
 			other = b
 		}
-		n.round(func() { n.host.LinkUp(other.id) })
+		n.round(func() { n.process.linkUp(other) })
 		if !a.up || !b.up {
 			return
 		}
@@ -240,6 +240,9 @@ func (w *World) replay(c *Chooser) {
 // ask sends a client's frame to every node.
 func (w *World) ask(c *client, f *wire.Frame) {
 	w.check.court.noted(f)
+	if w.hostile != nil && pbft.Kind(f.Kind) == pbft.KindRequest {
+		w.hostile.seen.add(f)
+	}
 	for _, n := range w.nodes {
 		if w.phase == chaos && w.plan.drop > 0 && c.mail.Chance(w.plan.drop, 10_000) {
 			continue
@@ -248,16 +251,13 @@ func (w *World) ask(c *client, f *wire.Frame) {
 	}
 }
 
-func (w *World) asked(e *event) {
-	n := w.nodes[e.to]
-	if n.up {
-		n.inbox = append(n.inbox, arrival{host.Source{Replica: pbft.FromClient, Client: w.clients[e.from].key()}, e.frame})
-		n.wake()
-	}
-}
+func (w *World) asked(e *event) { w.nodes[e.to].hear(w.clients[e.from].key(), e.frame) }
 
 // answer sends a node's frame to a client.
 func (w *World) answer(n *node, key auth.PublicKey, f *wire.Frame) {
+	if w.hostile != nil && n.correct() {
+		w.hostile.checkAnswer(n, key, f)
+	}
 	for _, c := range w.clients {
 		if c.key() != key || w.phase == chaos && w.plan.drop > 0 && c.mail.Chance(w.plan.drop, 10_000) {
 			continue

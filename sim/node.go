@@ -7,6 +7,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/multihost"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -27,7 +29,9 @@ type node struct {
 	rowFS   *storage.CrashFS // of Pebble, if rows are there
 	rows    storage.Store
 	disk    *disk
-	host    *host.Host
+	saved   *directory.Update // its directory file, which may be old; nil: none
+	process process           // nil while it is down
+	host    *host.Host        // of the process; nil until a newcomer has its seat
 	machine machine.Machine
 	seen    *memory
 	book    []*pbft.Evidence // what it recorded, in every life
@@ -43,9 +47,8 @@ type node struct {
 	up        bool
 	boot      uint32 // counts starts: events of an earlier life are void
 	inbox     []arrival
-	working   bool  // an evRound is on its way
-	ticking   bool  // an evTick is
-	alarm     int64 // local time at which a round is wanted though nothing happens, 0: none
+	working   bool // an evRound is on its way
+	ticking   bool // an evTick is
 	paused    micros
 	dark      bool // its power failed within the present event
 	halted    bool // a Byzantine one that gave up
@@ -65,11 +68,16 @@ type node struct {
 
 // arrival is a frame that waits to be looked at.
 type arrival struct {
-	from  host.Source
+	from  host.Source // its Client is the key of the link, also for a replica
 	frame *wire.Frame
 }
 
 func (n *node) correct() bool { return n.kind == "" }
+
+// misbehaves reports whether a behaviour stands between its host and the network.
+func (n *node) misbehaves() bool { return !n.correct() && n.kind != "twins" && n.kind != "decay" }
+
+func (n *node) key() auth.PublicKey { return n.w.signers[n.id].Public() }
 
 // local is the node's own time.
 func (n *node) local() micros { return n.w.now/1_000_000*n.rate + n.w.now%1_000_000*n.rate/1_000_000 }
@@ -107,7 +115,7 @@ func (n *node) start(create bool) {
 	n.watch(true)
 	n.disk = &disk{log: log, next: log.Next(), memory: n.seen}
 	n.boot++
-	n.up, n.working, n.ticking, n.alarm, n.syncing, n.want, n.inbox = true, false, false, 0, -1, false, nil
+	n.up, n.working, n.ticking, n.syncing, n.want, n.inbox = true, false, false, -1, false, nil
 	n.at, n.nth = 0, 0
 	n.partial, n.machine = false, w.machine()
 	n.digest.Reset()
@@ -119,33 +127,36 @@ func (n *node) start(create bool) {
 			return
 		}
 	}
-	o := host.Options{Config: w.cfg, Rules: placement.Rules{Operators: []auth.PublicKey{w.operator.Public()}}, Epoch: n.entered, Signer: w.signers[n.id], Verifier: w.verifier, Machine: n, Log: n.disk,
-		Store: store{n.rows, n}, Outbox: n.outbox(), Allowed: w.allowed, Event: n.event, Sessions: w.plan.sessions,
-		Beside: n.beside, Journal: w.plan.journal, Archive: w.plan.archive,
-		Evidence: n.book, Record: n.recorded}
-	host.KeepClosings(w.cfg, o.Store, n.chain)
-	rec := host.Recovery{Clean: create || log.Closed(), Boot: log.Boot(), Next: log.Next(), Epochs: n.chain,
-		Records: func(yield func([]byte) error) error {
-			for _, record := range records {
-				if err := yield(record); err != nil {
-					return err
-				}
-			}
-			return nil
-		}}
-	h, err := host.Open(o, rec)
+	n.open(host.Recovery{Clean: create || log.Closed(), Boot: log.Boot(), Next: log.Next(), Records: multihost.History{Records: records}.Replay}, records)
+}
+
+// open starts the production code on the records of the log.
+func (n *node) open(rec host.Recovery, records [][]byte) {
+	var err error
+	if n.w.plan.hasDirectory() {
+		n.process, records, err = openFullNode(n, rec)
+	} else {
+		n.process, records, err = openBareHost(n, rec, records)
+	}
 	if err != nil {
 		n.refused("host", err)
 		return
 	}
-	n.host = h
 	n.keeps(records)
 	n.after()
 }
 
+// hostOptions returns the part of a host's options that belongs to its driver.
+func (n *node) hostOptions() host.Options {
+	p := &n.w.plan
+	return host.Options{Machine: n, Store: store{n.rows, n}, Allowed: n.w.allowed, Event: n.event, Sessions: p.sessions,
+		Rules:  placement.Rules{Operators: []auth.PublicKey{n.w.operator.Public()}},
+		Beside: n.beside, Journal: p.journal, Archive: p.archive, Evidence: n.book, Record: n.recorded}
+}
+
 // keeps checks that a start has the states that must not be lost (D4).
 func (n *node) keeps(records [][]byte) {
-	if !n.correct() || n.partial {
+	if !n.correct() || n.partial || n.host == nil {
 		return
 	}
 	restore := pbft.Restore{Config: host.Newest(n.w.cfg, n.rows, records)}
@@ -165,15 +176,15 @@ func (n *node) keeps(records [][]byte) {
 // outbox is where the host sends: the network, behind what makes the node
 // Byzantine.
 func (n *node) outbox() host.Outbox {
-	if n.correct() || n.kind == "twins" || n.kind == "decay" {
-		return sender{n}
+	if n.misbehaves() {
+		return facade{n}
 	}
-	return facade{n}
+	return sender{n}
 }
 
 // round hands the inbox to the host.
 func (n *node) round(inside func()) {
-	n.host.Begin(n.ticks(), n.wall())
+	n.process.begin(n.ticks(), n.wall())
 	if inside != nil {
 		inside()
 	}
@@ -183,10 +194,10 @@ func (n *node) round(inside func()) {
 		n.w.delivered++
 		n.w.note(evRound, n.slot, a.from.Replica, f)
 		n.w.check.court.heard(n, f)
-		n.host.Receive(a.from, f)
+		n.process.receive(a.from, f)
 	}
 	n.inbox = n.inbox[:0]
-	n.host.End()
+	n.process.End()
 	n.after()
 }
 
@@ -195,7 +206,7 @@ func (n *node) after() {
 	if n.dark {
 		return
 	}
-	if why := n.host.Halted(); why != pbft.ReasonNone {
+	if why := n.process.Halted(); why != pbft.ReasonNone {
 		if n.correct() && !(n.replaced && why == pbft.ReasonReplaced) {
 			n.w.violate(n, "halt", "a correct replica halted: "+why.String())
 		}
@@ -204,36 +215,48 @@ func (n *node) after() {
 		n.die()
 		return
 	}
-	if n.rounds++; n.rounds%32 == 0 && n.correct() {
+	if n.rounds++; n.rounds%32 == 0 && n.correct() && n.host != nil {
 		n.host.Held(n.bounded)
 	}
-	if err := n.host.Err(); err != nil {
+	if err := n.process.Err(); err != nil {
 		n.refused("state", err)
 		return
 	}
-	if n.host.NeedsSync() {
+	if n.process.NeedsSync() {
 		n.want = true
 	}
 	if n.want && n.syncing < 0 {
 		n.sync()
 	}
-	if n.host.NeedsFlush() {
+	if n.process.needsFlush() {
 		n.flushLater()
 	}
-	if n.host.Wakes() {
-		if !n.ticking {
-			n.ticking = true
-			n.w.later(tick-n.local()%tick+1, event{kind: evTick, to: int32(n.slot), gen: n.boot})
+	n.process.schedule()
+}
+
+// tickSoon makes sure that there is a round at the next tick.
+func (n *node) tickSoon() {
+	if !n.ticking {
+		n.ticking = true
+		n.w.later(tick-n.local()%tick+1, event{kind: evTick, to: int32(n.slot), gen: n.boot})
+	}
+}
+
+// call runs something after a delay, unless the process has ended by then.
+func (n *node) call(delay micros, f func()) {
+	boot := n.boot
+	n.w.call(delay, func() {
+		if n.up && n.boot == boot {
+			f()
 		}
-	} else if due := n.host.Due(); due != 0 && (n.alarm == 0 || due < n.alarm) {
-		n.alarm = due
-		boot := n.boot
-		n.w.call(max(micros(due-n.wall())*1000, 0)+tick, func() {
-			if n.up && n.boot == boot {
-				n.alarm = 0
-				n.round(nil)
-			}
-		})
+	})
+}
+
+// hear takes a frame from a client's link.
+func (n *node) hear(client auth.PublicKey, f *wire.Frame) {
+	if n.up {
+		n.inbox = append(n.inbox, arrival{host.Source{Replica: pbft.FromClient, Client: client}, f})
+		n.wake()
 	}
 }
 
@@ -252,28 +275,20 @@ func (n *node) beside(work func()) {
 }
 
 func (n *node) besideLater() {
-	boot := n.boot
-	n.w.call(micros(n.c.Scale(1, n.w.plan.lag)), func() {
-		if !n.up || n.boot != boot {
-			return
-		}
+	n.call(micros(n.c.Scale(1, n.w.plan.lag)), func() {
 		n.queue[0]()
 		if n.queue = n.queue[1:]; len(n.queue) > 0 {
 			n.besideLater()
 		}
-		n.round(n.host.Ran)
+		n.round(n.process.ran)
 	})
 }
 
 // flushLater makes the rows durable after a while.
 func (n *node) flushLater() {
-	boot := n.boot
-	n.w.call(micros(n.c.Scale(100, 50_000)), func() {
-		if !n.up || n.boot != boot {
-			return
-		}
+	n.call(micros(n.c.Scale(100, 50_000)), func() {
 		if flushed, ok := n.flush(); ok {
-			n.round(func() { n.host.Flushed(flushed) })
+			n.round(func() { n.process.flushed(flushed) })
 		}
 	})
 }
@@ -296,9 +311,8 @@ func (n *node) sync() {
 	d := n.w.syncTime(n)
 	n.w.later(d, event{kind: evSynced, to: int32(n.slot), gen: n.syncID})
 	if d > 150*millisecond {
-		boot := n.boot
-		n.w.call(100*millisecond, func() {
-			if n.up && n.boot == boot {
+		n.call(100*millisecond, func() {
+			if n.host != nil {
 				n.round(n.host.DiskStall)
 			}
 		})
@@ -314,7 +328,7 @@ func (n *node) synced() {
 		return
 	}
 	n.seen.durable(position)
-	n.round(func() { n.host.Synced(position) })
+	n.round(func() { n.process.Synced(position) })
 	if n.up && !n.dark && n.disk.bytes > n.w.plan.room {
 		n.disk.bytes = 0
 		n.cut(false)
@@ -328,7 +342,7 @@ func (n *node) cut(crash bool) {
 	if !ok {
 		return
 	}
-	carry := n.host.Carry(flushed)
+	carry := n.process.carry(flushed)
 	if carry == nil {
 		return
 	}
@@ -361,7 +375,7 @@ func (n *node) cut(crash bool) {
 		}
 	}
 	n.seen.durable(position)
-	n.host.Carried(position) // before anything else is appended
+	n.process.Carried(position) // before anything else is appended
 	n.round(nil)
 	n.w.mark("cut")
 }
@@ -373,7 +387,11 @@ func (n *node) Execute(rows machine.Rows, call machine.Call) []byte {
 		n.at, n.nth = call.Seq, 0
 	}
 	n.nth++
-	if n.correct() {
+	switch {
+	case !n.correct():
+	case n.w.hostile.owns(call):
+		n.w.hostile.checkExecution(n, call, n.nth, result)
+	default:
 		n.w.check.executed(n, call, n.nth, result)
 	}
 	return result

@@ -4,11 +4,19 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 // Options narrow what a run draws; the zero value leaves everything to the seed.
 type Options struct {
+	// Protocol is the version with which the cluster is founded. 0 means the newest or, with
+	// Choices, the one that they were recorded under; Choices that do not say are of version 1.
+	Protocol int `json:"protocol,omitempty"`
+	// Hostile adds a hostile client. From protocol 2 on, three in four runs have one
+	// anyway, unless Calm, Crash or Faults restrict them.
+	Hostile bool `json:"hostile,omitempty"`
+
 	N          int               `json:"nodes,omitempty"`      // replicas, 0: drawn from 4 … 7
 	Tier       string            `json:"tier,omitempty"`       // "model": ideal signatures and rows, "codec": real ones, "disk": real rows, "": mostly the model
 	Byzantine  string            `json:"byzantine,omitempty"`  // kind of the Byzantine replicas, "none", or "": drawn
@@ -30,6 +38,7 @@ type Options struct {
 
 // plan is all that a run decides before it begins.
 type plan struct {
+	protocol int
 	n        int
 	offset   int // of the group: its first primary
 	params   pbft.Params
@@ -95,11 +104,13 @@ var faultNames = [faultKinds]string{"kill", "power loss", "clean stop", "all cra
 
 func draw(s *source, o Options) plan {
 	c := s.of("topology")
-	p := plan{n: o.N, params: pbft.Defaults(), sessions: host.DefaultSessions()}
+	p := plan{protocol: s.protocol(o.Protocol), n: o.N, params: pbft.Defaults(), sessions: host.DefaultSessions()}
 	if p.n == 0 {
 		p.n = []int{4, 4, 4, 4, 4, 5, 6, 7}[c.Choose(8)]
 	}
-	p.offset = c.Choose(p.n)
+	if p.offset = c.Choose(p.n); p.hasDirectory() {
+		p.offset = 0 // as in every genesis
+	}
 	p.drawParams(s.of("params"))
 	p.real = c.Chance(1, 8)
 	if p.pebble = p.real; o.Tier != "" {
@@ -129,6 +140,22 @@ func draw(s *source, o Options) plan {
 	}
 	return p
 }
+
+// protocol returns the version of a run. The default is recorded like a choice, so that a
+// replay keeps its version when a newer one becomes the default.
+func (s *source) protocol(asked int) int {
+	if asked != 0 {
+		return asked
+	}
+	c := s.of("protocol")
+	if s.replay == nil {
+		c.generator, c.replay = nil, []uint32{protocol.Newest - protocol.Oldest}
+	}
+	return protocol.Oldest + c.Choose(protocol.Newest-protocol.Oldest+1)
+}
+
+// hasDirectory reports whether nodes run the control plane.
+func (p *plan) hasDirectory() bool { return p.protocol > protocol.Oldest }
 
 func (p *plan) drawTimes(c *Chooser) {
 	p.think, p.patient = c.Between(1, 6)*c.Scale(1000, 80_000), c.Choose(9)

@@ -1,7 +1,10 @@
 package sim
 
 import (
+	"fmt"
 	"strconv"
+
+	"github.com/tagma-db/tagma/internal/protocol"
 )
 
 // Bounds of the end of a run, in virtual time.
@@ -12,7 +15,12 @@ const (
 )
 
 // Run makes one run. It shares nothing with other runs.
-func Run(seed uint64, o Options) Result { return newWorld(seed, o).run() }
+func Run(seed uint64, o Options) Result {
+	if o.Protocol < 0 || o.Protocol > protocol.Newest {
+		return Result{Seed: seed, Violation: fmt.Sprintf("options: Protocol is %d, and this build simulates versions 1 to %d", o.Protocol, protocol.Newest)}
+	}
+	return newWorld(seed, o).run()
+}
 
 func (w *World) run() Result {
 	w.begin()
@@ -46,6 +54,9 @@ func (w *World) begin() {
 	}
 	for _, c := range w.clients {
 		w.call(micros(c.c.Choose(20))*millisecond, c.start)
+	}
+	if w.hostile != nil {
+		w.hostile.attackLater()
 	}
 	if len(w.plan.kinds) > 0 {
 		w.nextFault()
@@ -85,7 +96,7 @@ func (w *World) advance() {
 // tell logs where everyone stands.
 func (w *World) tell() {
 	for _, n := range w.nodes {
-		if n.up {
+		if n.host != nil {
 			r := n.host.Report()
 			w.logf("replica %d %s: view %d active %t stable %d executed %d %s", n.id, n.kind, r.View, r.Active, r.Stable, r.Executed, r.State)
 		}
@@ -142,8 +153,8 @@ func (w *World) heal() {
 // end closes the files and tells the result.
 func (w *World) end() Result {
 	for _, n := range w.nodes {
-		if n.host != nil {
-			n.host.Close()
+		if n.process != nil {
+			n.process.Close()
 		}
 		if n.rows != nil {
 			n.rows.Close()

@@ -30,7 +30,7 @@ func (s *Script) Run() Result { return Run(s.Seed, s.Options) }
 // Input", 2002 (delta debugging).
 func Shrink(s Script, shows func(*Result) bool, more func() bool) Script {
 	k := &shrinker{best: s, shows: shows, more: more}
-	k.best.Log = nil
+	k.best.Log, k.best.Protocol = nil, (&source{replay: s.Choices}).protocol(s.Protocol)
 	if !k.try(func(*Script) {}) {
 		return s
 	}
@@ -38,7 +38,7 @@ func Shrink(s Script, shows func(*Result) bool, more func() bool) Script {
 	for {
 		before := k.size()
 		k.options()
-		for _, prefix := range []string{"fault ", "deed ", ""} {
+		for _, prefix := range []string{"fault ", "deed ", "attack ", ""} {
 			k.domains(prefix)
 		}
 		k.values()

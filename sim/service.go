@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -25,6 +26,7 @@ const (
 // Check tries a service of one's own: it replicates it in simulated groups with
 // crashes, power losses, partitions and Byzantine replicas, always the same
 // ones, and fails the test if replicas come to different results or states.
+// Half of the runs use the newest protocol version, and the rest the older ones.
 //
 // newMachine makes the service for one replica; it is asked again whenever a
 // replica starts, so what a service remembers outside its rows shows as a
@@ -34,12 +36,20 @@ const (
 func Check(t Test, newMachine func() machine.Machine, operation func(*Chooser) []byte) {
 	t.Helper()
 	for seed := uint64(1); seed <= checkRuns; seed++ {
-		r := Run(seed, Options{Tier: "model", Messages: checkMessages, service: &service{newMachine, operation}})
+		r := Run(seed, Options{Protocol: protocolOf(seed), Tier: "model", Messages: checkMessages, service: &service{newMachine, operation}})
 		if r.Violation != "" {
-			t.Errorf("run %d broke %s\nIs the service deterministic? Results and writes may follow from the rows and the call alone.", seed, r.Violation)
+			t.Errorf("run %d, under protocol %d, broke %s\nIs the service deterministic? Results and writes may follow from the rows and the call alone.", seed, r.Protocol, r.Violation)
 			return
 		}
 	}
+}
+
+// protocolOf gives odd seeds the newest version, and the others each older one in turn.
+func protocolOf(seed uint64) int {
+	if seed%2 == 1 {
+		return protocol.Newest
+	}
+	return protocol.Oldest + int(seed/2%(protocol.Newest-protocol.Oldest))
 }
 
 // service is what Check replicates.

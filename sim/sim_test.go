@@ -13,7 +13,7 @@ import (
 func must(t *testing.T, r Result) {
 	t.Helper()
 	if r.Violation != "" {
-		t.Errorf("%s\n\tagain: tagma sim --seed %d --runs 1", r.Violation, r.Seed)
+		t.Errorf("%s\n\tagain: tagma sim --seed %d --runs 1 --protocol %d", r.Violation, r.Seed, r.Protocol)
 	}
 }
 
@@ -147,5 +147,5 @@ func TestSeeds(t *testing.T) {
 // A member that was replaced starts again, and its log repeats all of its epoch: it
 // holds more checkpoints than a member may [I7].
 func TestReplacedMemberStartsAgain(t *testing.T) {
-	must(t, Run(2768, Options{Messages: 30_000}))
+	must(t, Run(2768, Options{Protocol: 1, Messages: 30_000}))
 }

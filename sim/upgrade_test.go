@@ -5,7 +5,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -39,10 +38,7 @@ func submitEnable(w *World) {
 	frame := pbft.NewRequest(w.cfg, w.operator, q, [][]byte{protocol.Enable(group.Order(upgrade, w.operator), consents)}).Frame()
 	w.check.court.noted(frame)
 	for _, n := range w.nodes {
-		if n.up {
-			n.inbox = append(n.inbox, arrival{host.Source{Replica: pbft.FromClient, Client: w.operator.Public()}, frame})
-			n.wake()
-		}
+		n.hear(w.operator.Public(), frame)
 	}
 	w.call(500*millisecond, func() { submitEnable(w) })
 }
@@ -54,7 +50,7 @@ func TestUpgradeUnderFaults(t *testing.T) {
 	crossed := 0
 	for seed := uint64(1); seed <= runs; seed++ {
 		m := versionWriter{map[int]bool{}}
-		w := newWorld(seed, Options{Tier: "model", Messages: 4000, service: &service{
+		w := newWorld(seed, Options{Protocol: 1, Tier: "model", Messages: 4000, service: &service{
 			func() machine.Machine { return m },
 			func(c *Chooser) []byte { return []byte{byte(c.Choose(8))} },
 		}})

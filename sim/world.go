@@ -14,31 +14,33 @@ import (
 
 // World is one group with its clients, network, disks and adversaries.
 type World struct {
-	source   *source
-	ties     *Chooser // which of the events of one moment comes first
-	o        Options
-	plan     plan
-	now      micros
-	queue    queue
-	pace     *Chooser     // when the next fault happens
-	faults   int          // so far
-	cfg      *pbft.Config // of the first epoch
-	eras     []era        // of all that correct replicas entered
-	operator auth.Signer
-	renewal  *renewal // nil: none is under way
-	outage   outage
-	ambush   *ambush // nil: none waits
-	lease    int64   // that a client asked for last
-	signers  []auth.Signer
-	verifier auth.Verifier
-	nodes    []*node // by identity, then the twins
-	clients  []*client
-	net      network
-	check    checker
-	phase    phase
-	healedAt micros
-	trace    digester
-	scratch  []byte
+	source     *source
+	ties       *Chooser // which of the events of one moment comes first
+	o          Options
+	plan       plan
+	now        micros
+	queue      queue
+	pace       *Chooser     // when the next fault happens
+	faults     int          // so far
+	cfg        *pbft.Config // of the first epoch
+	eras       []era        // of all that correct replicas entered
+	operator   auth.Signer
+	governance *governance    // nil under protocol 1
+	hostile    *hostileClient // nil: there is none
+	renewal    *renewal       // nil: none is under way
+	outage     outage
+	ambush     *ambush // nil: none waits
+	lease      int64   // that a client asked for last
+	signers    []auth.Signer
+	verifier   auth.Verifier
+	nodes      []*node // by identity, then the twins
+	clients    []*client
+	net        network
+	check      checker
+	phase      phase
+	healedAt   micros
+	trace      digester
+	scratch    []byte
 
 	delivered int
 	result    Result
@@ -64,6 +66,7 @@ const (
 // Result is what a run has shown.
 type Result struct {
 	Seed        uint64
+	Protocol    int    // version with which the cluster was founded
 	Violation   string // invariant and text; empty: none
 	Points      int    // with Options.Outage: places where it could have struck
 	Delivered   int    // messages handed to a replica or a client
@@ -130,9 +133,12 @@ func newWorld(seed uint64, o Options) *World {
 	w.pace = w.source.of("pace")
 	w.plan = draw(w.source, o)
 	p := &w.plan
-	w.result.Seed = seed
+	w.result.Seed, w.result.Protocol = seed, p.protocol
 	w.verifier = verifierOf(p.real)
 	w.cfg = &pbft.Config{Cluster: wire.Digest(sha256.Sum256([]byte("sim"))), Group: 7, Epoch: 3, Offset: uint64(p.offset), Params: p.params}
+	if p.hasDirectory() {
+		w.cfg.Group, w.cfg.Epoch = 0, 0
+	}
 	for id := range p.n {
 		s := signerOf(seed, "replica "+string(rune('0'+id)), p.real)
 		w.signers = append(w.signers, s)
@@ -164,6 +170,9 @@ func newWorld(seed uint64, o Options) *World {
 	for i := range p.clients {
 		w.clients = append(w.clients, newClient(w, i))
 	}
+	if w.hostile = newHostileClient(w); p.hasDirectory() {
+		w.governance = newGovernance(w)
+	}
 	return w
 }
 
@@ -184,7 +193,10 @@ func (w *World) addNode(id int) {
 	w.nodes = append(w.nodes, n)
 }
 
-func (w *World) allowed(auth.PublicKey) bool { return true }
+// allowed reports whether a key is in the genesis.
+func (w *World) allowed(key auth.PublicKey) bool {
+	return w.hostile == nil || key != w.hostile.stranger.Public()
+}
 
 // syncTime draws how long a sync takes.
 func (w *World) syncTime(n *node) micros {

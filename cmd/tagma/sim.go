@@ -19,6 +19,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/input"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/sim"
@@ -37,21 +38,27 @@ func (a *app) simCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sim",
 		Short: "Simulate clusters under faults and check the invariants",
-		Long: `Sim runs real replicas on simulated networks, disks and clocks. It injects crashes,
-partitions and Byzantine faults, and checks the protocol's invariants after every
-event. The same seed gives the same run; one run in fifty is repeated to verify that.
+		Long: `Sim runs the nodes of one group on simulated networks, disks and clocks. It injects
+crashes, partitions, Byzantine replicas and a hostile client, and checks the protocol's
+invariants after every event. The cluster runs the newest protocol version unless
+--protocol names another. The same seed gives the same run; one run in fifty is
+repeated to verify that.
 
 If an invariant is violated, sim saves the first failing run to a file for --replay
 and exits with code 4. --shrink minimizes that run first, which can take minutes.`,
 		Example: `  tagma sim --runs 2000 --seed 1
   tagma sim --runs 500 --crash
   tagma sim --runs 200 --messages 30000
+  tagma sim --runs 200 --protocol 1
   tagma sim --seed 17 --runs 1 --story run.txt
   tagma sim --replay tagma-sim-17.json --shrink
   tagma sim --replay tagma-sim-17-small.json --story run.txt`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if s.replay != "" {
+				if cmd.Flags().Changed("protocol") {
+					return usage("omit it; the file says which version it was recorded under", "--protocol cannot be combined with --replay")
+				}
 				if err := s.readReplay(); err != nil {
 					return err
 				}
@@ -66,6 +73,7 @@ and exits with code 4. --shrink minimizes that run first, which can take minutes
 	f.IntVar(&s.runs, "runs", 200, "`number` of runs")
 	f.Uint64Var(&s.seed, "seed", 1, "`seed` of the first run, incremented for each further run")
 	f.StringVar(&s.options.Tier, "tier", "", "simulation `tier`: model (simulated signatures and storage) or codec (Ed25519, Pebble) (default: mostly model)")
+	f.IntVar(&s.options.Protocol, "protocol", client.NewestProtocol(), "protocol `version` of the simulated cluster")
 	f.StringVar(&s.replay, "replay", "", "replay the run saved in this `file`")
 	f.BoolVar(&s.shrink, "shrink", false, "minimize the first failing run")
 	f.StringVar(&s.story, "story", "", "write the event log to this `file` (with --runs 1 or --replay)")
@@ -97,6 +105,7 @@ type simulation struct {
 // simReport is what sim prints with -w json.
 type simReport struct {
 	Format       int         `json:"format"`
+	Protocol     int         `json:"protocol"`
 	Runs         int         `json:"runs"`
 	Violations   int         `json:"violations"`
 	Rate         float64     `json:"messages_per_s_core"` // of CPU time
@@ -134,6 +143,8 @@ func (s *simulation) check() error {
 	switch {
 	case o.Tier != "" && o.Tier != "model" && o.Tier != "codec":
 		return usage("give model or codec, or leave it out for a mix", "unknown tier %q", o.Tier)
+	case o.Protocol < 0 || o.Protocol == 0 && s.replay == "" || o.Protocol > client.NewestProtocol():
+		return usage(fmt.Sprintf("this build simulates versions 1 to %d", client.NewestProtocol()), "--protocol is %d", o.Protocol)
 	case s.runs < 1:
 		return usage("give at least 1", "--runs is %d", s.runs)
 	case o.Byzantine == "" && f == 0:
@@ -274,7 +285,7 @@ func (s *simulation) tellProgress(out io.Writer) (stop func()) {
 // report adds the runs up; of the first that broke an invariant it writes the
 // choices.
 func (s *simulation) report(ctx context.Context) (*simReport, error) {
-	r := &simReport{Format: 1, Runs: s.runs, Twice: s.twice, Missed: sim.Missed(s.reached)}
+	r := &simReport{Format: 1, Protocol: s.results[0].Protocol, Runs: s.runs, Twice: s.twice, Missed: sim.Missed(s.reached)}
 	hash := sha256.New()
 	shaken := 0
 	for i := range s.results {

@@ -1,0 +1,178 @@
+package sim
+
+import (
+	"strconv"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// attacks are what the hostile client does. Saved runs name them by position.
+var attacks = []struct {
+	name           string
+	needsDirectory bool // protocol 1 has no rights to exceed
+	run            func(*hostileClient, *Chooser)
+}{
+	{"conflicting requests", false, (*hostileClient).conflict},
+	{"request to some replicas", false, (*hostileClient).askSome},
+	{"replayed request", false, (*hostileClient).replay},
+	{"forged request", false, (*hostileClient).forgeRequest},
+	{"forged vote", false, (*hostileClient).forgeVote},
+	{"forged cluster operation", false, (*hostileClient).forgeOperation},
+	{"forged statement", true, (*hostileClient).forgeStatement},
+	{"forbidden write", true, (*hostileClient).writeForbidden},
+	{"forbidden read", true, (*hostileClient).readForbidden},
+}
+
+// forger signs in the name of a key that it does not hold.
+type forger struct {
+	auth.Signer
+	victim auth.PublicKey
+}
+
+// Public implements auth.Signer.
+func (f forger) Public() auth.PublicKey { return f.victim }
+
+// conflict sends two requests with one number, each to a part of the group.
+func (h *hostileClient) conflict(c *Chooser) {
+	s, q, first := h.confined[0], h.next(c, hostileKeyspace), h.someNodes(c)
+	h.send(s, h.put(s, q), first)
+	h.send(s, h.put(s, q), func(n *node) bool { return !first(n) })
+}
+
+// askSome sends a request once, to a part of the group. Its number may be an old one,
+// or lie far ahead.
+func (h *hostileClient) askSome(c *Chooser) {
+	s, q := h.confined[0], h.next(c, hostileKeyspace)
+	switch c.Choose(4) {
+	case 1:
+		q.Number, q.Acked = 1+uint64(c.Choose(int(q.Number))), 0
+	case 2:
+		q.Number += 1 << c.Choose(62)
+	}
+	h.send(s, h.put(s, q), h.someNodes(c))
+}
+
+// replay sends an old request of any client again, directly or as if a node relayed it.
+func (h *hostileClient) replay(c *Chooser) {
+	if len(h.seen.frames) == 0 {
+		return
+	}
+	f := h.seen.any(c)
+	if c.Chance(1, 2) {
+		f = control.Packet{Group: h.w.cfg.Group, Body: &control.Relay{Request: f.Raw()}}.Frame(h.w.cfg.Cluster)
+	}
+	h.send(h.confined[0], f, allNodes)
+}
+
+// forgeRequest sends a request in a correct client's name, or its own with a false signature.
+func (h *hostileClient) forgeRequest(c *Chooser) {
+	s := h.confined[0]
+	signer, space := forger{s, h.w.clients[c.Choose(len(h.w.clients))].key()}, keyspace
+	if c.Chance(1, 2) {
+		signer, space = forger{h.stranger, s.Public()}, hostileKeyspace
+	}
+	h.send(s, h.sign(signer, h.next(c, space), kv.Put{Key: []byte("key 0"), Value: []byte("forged")}.Encode()), allNodes)
+}
+
+// forgeVote sends, over a client's link, the votes of all members for a batch of its own.
+func (h *hostileClient) forgeVote(c *Chooser) {
+	s, cfg, kind := h.confined[0], h.config(), []pbft.Kind{pbft.KindCommit, pbft.KindPrepare, pbft.KindPrePrepare}[c.Choose(3)]
+	var body wire.Writer
+	body.U64(uint64(c.Choose(len(h.w.check.views) + 1)))
+	body.U64(uint64(len(h.w.check.states) + c.Choose(2)))
+	body.Raw(cfg.Cluster[:])
+	to := h.someNodes(c)
+	for id := range cfg.Members {
+		header := wire.Header{Kind: uint8(kind), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: uint16(id)}
+		if kind == pbft.KindCommit {
+			h.send(s, wire.Encode(header, body.B), to)
+		} else {
+			h.send(s, wire.EncodeSigned(header, body.B, s.Sign), to)
+		}
+	}
+}
+
+// forgeOperation asks for a change of the cluster that no operator has signed. The
+// operation may also be truncated or have a corrupt byte.
+func (h *hostileClient) forgeOperation(c *Chooser) {
+	w, s := h.w, h.confined[0]
+	op := h.unauthorized(c, []auth.Signer{s, forger{s, w.operator.Public()}}[c.Choose(2)])
+	switch c.Choose(4) {
+	case 1:
+		op = op[:1+c.Choose(len(op)-1)]
+	case 2:
+		op = flipped(op, c.Choose(len(op)))
+	}
+	h.send(s, h.sign(s, h.next(c, pbft.ClusterKeyspace), op), allNodes)
+}
+
+// unauthorized returns a cluster operation that would be valid if signer were the operator.
+func (h *hostileClient) unauthorized(c *Chooser, signer auth.Signer) []byte {
+	w, cfg, id := h.w, h.config(), c.Choose(h.w.plan.n)
+	key := signerOf(w.result.Seed, "hostile node "+strconv.Itoa(h.count), w.plan.real)
+	switch kind := c.Choose(5); {
+	case kind == 0:
+		g, u := protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch}, protocol.Upgrade{Version: protocol.Newest}
+		var consents [][]byte
+		for _, member := range cfg.Members {
+			consents = append(consents, g.Consent(u, forger{signer, member}))
+		}
+		return protocol.Enable(g.Order(u, forger{h.stranger, signer.Public()}), consents)
+	case kind == 1 || w.governance == nil:
+		return placement.Sign(cfg.Cluster, w.eras[len(w.eras)-1].conf.Replace(id, identity(id, key.Public()).Node), signer, nil)
+	case kind == 2:
+		return control.EncodeOp(0, &control.Renew{Renewal: directory.NewRenewal(cfg.Cluster, forger{signer, cfg.Members[id]}, key)})
+	}
+	p := w.governance.propose(&directory.ReplaceNode{ID: id, With: identity(id, key.Public())})
+	if !c.Chance(1, 4) {
+		p.Sign(signer)
+	}
+	return control.EncodeOp(0, &control.Submit{Proposal: p})
+}
+
+// forgeStatement has a quorum of client keys state a fact, as only members may.
+func (h *hostileClient) forgeStatement(c *Chooser) {
+	st := control.NewStatement(control.TopicHealth, uint64(c.Choose(h.w.plan.n)), 1, []byte{byte(directory.Down)})
+	if c.Chance(1, 2) {
+		st = control.NewStatement(control.TopicPlan, 0, h.w.governance.plans+1, codec.Encode(&directory.Plan{}))
+	}
+	op, q := control.EncodeOp(0, &control.Witness{Epoch: h.config().Epoch, Statements: []control.Statement{st}}), h.next(c, pbft.ClusterKeyspace)
+	for _, s := range h.confined {
+		h.send(s, h.sign(s, q, op), allNodes)
+	}
+}
+
+// writeForbidden writes the correct clients' keyspace with a key that may not.
+func (h *hostileClient) writeForbidden(c *Chooser) {
+	s := []auth.Signer{h.confined[0], h.readOnly, h.stranger}[c.Choose(3)]
+	h.send(s, h.put(s, h.next(c, keyspace)), allNodes)
+}
+
+// readForbidden reads the correct clients' keyspace with a key that may not.
+func (h *hostileClient) readForbidden(c *Chooser) {
+	s, cfg, nonce := []auth.Signer{h.confined[0], h.stranger}[c.Choose(2)], h.config(), uint64(h.count)
+	op := kv.Range{Interval: kv.Interval{Key: []byte("key 0")}}.Encode()
+	var f *wire.Frame
+	switch c.Choose(5) {
+	case 0:
+		f = (&pbft.Read{Nonce: nonce, Full: pbft.FullFromAll, Keyspace: keyspace, Ops: [][]byte{op}}).Frame(cfg)
+	case 1:
+		f = (&pbft.Watch{Nonce: nonce, Keyspace: keyspace}).Frame(cfg)
+	case 2:
+		f = (&pbft.StateFetch{ID: nonce, Seq: pbft.Seq(len(h.w.check.states)), Part: pbft.StateHead}).Frame(cfg, c.Choose(len(cfg.Members)))
+	case 3:
+		q := control.Query{Keyspace: keyspace, Principal: s.Public(), Op: op, Limits: h.w.governance.founding.Policy.Settings.Limits()}
+		f = control.Packet{Nonce: nonce, Body: &control.GetProof{Query: q}}.Frame(cfg.Cluster)
+	default:
+		f = h.sign(s, h.next(c, keyspace), op)
+	}
+	h.send(s, f, allNodes)
+}

@@ -1,0 +1,179 @@
+package sim
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/multihost"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// fullNode is a multihost.Node, as package node runs it, in a cluster whose only
+// group is group 0.
+type fullNode struct {
+	*multihost.Node
+	n       *node
+	version uint64     // of the directory after the last round
+	alarm   pbft.Ticks // when the next round is needed; 0: it is not
+	checkAt pbft.Ticks // when the alarm is looked at next; 0: never
+}
+
+// openFullNode starts n on its log. own are the records of its host.
+func openFullNode(n *node, rec host.Recovery) (p process, own [][]byte, err error) {
+	w, signer := n.w, n.w.signers[n.id]
+	dir := directory.NewCopy(w.governance.founding, w.governance.first, w.verifier)
+	if n.saved != nil {
+		if err := dir.Load(n.saved); err != nil {
+			return nil, nil, err
+		}
+	}
+	groups, err := multihost.ReadLog(rec.Records)
+	if err != nil {
+		return nil, nil, err
+	}
+	core, err := multihost.Open(
+		multihost.Options{Driver: driver{n}, Log: n.disk, Signer: signer, Verifier: w.verifier, Protocol: w.plan.protocol,
+			Founding: w.governance.founding, Directory: dir, Plan: w.governance.plan},
+		multihost.Recovery{Recovery: rec, Member: slices.Contains(w.cfg.Members, signer.Public()), Stored: []uint64{0}})
+	if err != nil {
+		return nil, nil, err
+	}
+	return &fullNode{Node: core, n: n, version: dir.Version}, groups[0].Records, nil
+}
+
+func (m *fullNode) begin(now pbft.Ticks, wall int64)        { m.Begin(now, wall, false) }
+func (m *fullNode) receive(from host.Source, f *wire.Frame) { m.Receive(from.Client, f) }
+func (m *fullNode) linkUp(peer *node)                       { m.LinkUp(peer.key()) }
+func (m *fullNode) ran()                                    { m.Ran(0) }
+func (m *fullNode) needsFlush() bool                        { return m.n.host != nil && m.NeedsFlush(0) }
+func (m *fullNode) flushed(seq uint64)                      { m.Flushed(0, seq) }
+
+// End closes a round and checks the directory. Its file is saved now and then, so a
+// restart may find an old one.
+func (m *fullNode) End() {
+	m.Node.End()
+	n, dir := m.n, m.Directory()
+	if dir.Version == m.version || n.dark {
+		return
+	}
+	if m.version = dir.Version; n.correct() {
+		n.w.governance.check(n, dir)
+	}
+	if !n.data.Chance(1, 2) {
+		n.saved = dir.Export()
+	}
+}
+
+func (m *fullNode) carry(flushed uint64) [][]byte {
+	n := m.n
+	if n.host == nil {
+		return nil
+	}
+	if n.round(func() { m.flushed(flushed) }); !n.up || n.dark {
+		return nil
+	}
+	records, err := m.Carry(nil) // only a node with several groups reads its log for this
+	if err != nil {
+		panic("sim: " + err.Error())
+	}
+	return records
+}
+
+func (m *fullNode) schedule() {
+	m.alarm = 0
+	switch after, needed := m.Wake(); {
+	case !needed:
+	case after == 0:
+		m.n.wake()
+	case after == 1:
+		m.n.tickSoon()
+	default:
+		m.alarm = m.n.ticks() + after
+		m.awaitAlarm()
+	}
+}
+
+// alarmCheck is the longest time for which an alarm is queued. Events cannot be cancelled,
+// and a distant one that is no longer needed would look like a group that is not silent.
+const alarmCheck = pbft.Ticks(5 * second / tick)
+
+func (m *fullNode) awaitAlarm() {
+	n := m.n
+	at := min(m.alarm, n.ticks()+alarmCheck)
+	if m.checkAt != 0 && m.checkAt <= at {
+		return
+	}
+	m.checkAt = at
+	n.call(micros(at-n.ticks())*tick, func() {
+		if m.checkAt != at {
+			return
+		}
+		if m.checkAt = 0; m.alarm > n.ticks() {
+			m.awaitAlarm()
+		} else if m.alarm != 0 {
+			n.wake()
+		}
+	})
+}
+
+// driver is the network and the store of a node as multihost sees them.
+type driver struct{ n *node }
+
+// Send implements multihost.Driver.
+func (d driver) Send(to placement.Node, f *wire.Frame) { d.Reply(to.Key, f) }
+
+// Reply implements multihost.Driver.
+func (d driver) Reply(to auth.PublicKey, f *wire.Frame) {
+	if id := slices.IndexFunc(d.n.w.signers, func(s auth.Signer) bool { return s.Public() == to }); id >= 0 {
+		sender(d).ToReplica(id, f)
+	} else {
+		sender(d).ToClient(to, f)
+	}
+}
+
+// errOtherGroup reports a directory that has changed without its operator.
+var errOtherGroup = errors.New("the node was placed in a second group")
+
+// Open implements multihost.Driver.
+func (d driver) Open(first *pbft.Config) (multihost.Resources, error) {
+	if first.Group != 0 {
+		return nil, errOtherGroup
+	}
+	return d, nil
+}
+
+// Remove implements multihost.Driver.
+func (d driver) Remove(uint64) error {
+	return errors.New("the node deleted the store of its only group")
+}
+
+// Options implements multihost.Resources.
+func (d driver) Options() host.Options { return d.n.hostOptions() }
+
+// Start implements multihost.Resources.
+func (d driver) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
+	h, err := host.Open(o, rec)
+	if err == nil {
+		d.n.host = h
+	}
+	return h, err
+}
+
+// Enter implements multihost.Resources.
+func (d driver) Enter(cfg *pbft.Config, members *placement.Configuration, out host.Outbox) host.Outbox {
+	if d.n.enter(cfg, members, out); d.n.misbehaves() {
+		return d.n.front
+	}
+	return out
+}
+
+// Close implements multihost.Resources.
+func (d driver) Close(release func()) {
+	d.n.host, d.n.queue = nil, nil
+	release()
+}
