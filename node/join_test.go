@@ -132,7 +132,7 @@ func returnOfAnAmnesiac(t *testing.T, c *cluster) {
 		t.Fatal(got)
 	}
 	c.stop(2) // and once more: its key is not that of the genesis
-	for _, name := range []string{dirLog, membersFile(c.genesis)} {
+	for _, name := range []string{dirLog, clusterdir.EpochsFile, clusterdir.DirectoryFile} {
 		if err := os.RemoveAll(filepath.Join(c.dirs[2], name)); err != nil {
 			t.Fatal(err)
 		}
@@ -274,7 +274,7 @@ func TestReturnAmongStrangers(t *testing.T) {
 	}
 	c.stop(0)
 	knowsUpTo(t, c.dirs[0], 2)
-	if err := os.Remove(filepath.Join(c.dirs[0], membersFile(c.genesis))); err != nil {
+	if err := errors.Join(os.RemoveAll(filepath.Join(c.dirs[0], clusterdir.EpochsFile)), os.Remove(filepath.Join(c.dirs[0], clusterdir.DirectoryFile))); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Start(Options{Dir: c.dirs[0]}); !errors.Is(err, ErrNewcomer) {
