@@ -80,12 +80,14 @@ func writeIdentity(dir string, g *client.Genesis, key ed25519.PrivateKey) error 
 		clusterdir.WriteKey(filepath.Join(dir, clusterdir.KeyFile), key), storage.SyncDir(storage.Disk(), dir))
 }
 
-// createDir creates dir atomically and durably with what fill writes.
+// createDir creates dir atomically and durably with what fill writes. It also fills an
+// empty volume.
 func createDir(dir string, fill func(work string) error) error {
+	volume := clusterdir.IsEmptyVolume(dir)
 	switch entries, err := os.ReadDir(dir); {
 	case dir == "":
 		return advice.Refuse("name one", "no directory to create was given")
-	case errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, fs.ErrNotExist), volume:
 	case err != nil:
 		return err
 	case len(entries) > 0:
@@ -100,6 +102,9 @@ func createDir(dir string, fill func(work string) error) error {
 		if err := storage.SyncDir(storage.Disk(), work); err != nil {
 			return err
 		}
+		if volume {
+			return moveIntoVolume(work, dir)
+		}
 		if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return advice.Refuse("name a directory that does not exist yet", "the empty directory %s cannot be replaced: %w", dir, err)
 		}
@@ -113,10 +118,13 @@ func createDir(dir string, fill func(work string) error) error {
 // withScratch calls use with a temporary directory next to path, on its file system.
 func withScratch(path string, use func(work string) error) error {
 	parent := filepath.Dir(filepath.Clean(path))
+	if clusterdir.IsEmptyVolume(path) {
+		parent = path
+	}
 	if err := os.MkdirAll(parent, 0o755); err != nil {
 		return err
 	}
-	work, err := os.MkdirTemp(parent, ".tagma-work-")
+	work, err := os.MkdirTemp(parent, clusterdir.ScratchPrefix)
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ of one group. For a custom state machine, call node.WriteBackup from its program
 		Args: args(1, 2, "a directory to create, optionally after that of a stopped node"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			to := filepath.Clean(args[len(args)-1])
-			if _, err := os.Lstat(to); err == nil {
+			if _, err := os.Lstat(to); err == nil && !clusterdir.IsEmptyVolume(to) {
 				return usage("name a new one", "%s exists", to)
 			}
 			var s *node.Salvaged

@@ -21,6 +21,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/input"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/quorum"
@@ -177,13 +178,20 @@ func removeCluster(dir string) error {
 	if err != nil {
 		return err
 	}
-	for _, e := range entries {
+	owned := slices.DeleteFunc(slices.Clone(entries), func(e fs.DirEntry) bool { return e.Name() == clusterdir.LostAndFound })
+	for _, e := range owned {
 		if !ofCluster.MatchString(e.Name()) {
 			return &failure{cause: fmt.Sprintf("%s is not part of the cluster, and --fresh would delete it; nothing was deleted", filepath.Join(dir, e.Name())),
 				next: "move it away, or name another directory with --dir"}
 		}
 	}
-	return os.RemoveAll(dir)
+	if len(owned) == len(entries) {
+		return os.RemoveAll(dir)
+	}
+	for _, e := range owned { // a mount point stays
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+	}
+	return err
 }
 
 // running are the processes of nodes that run in the folder, with blanks between.

@@ -77,7 +77,7 @@ func identityFlags(cmd *cobra.Command, n *directory.Identity, note string) {
 
 // checkUnused refuses a directory that exists and is not empty.
 func checkUnused(dir string) error {
-	if entries, _ := os.ReadDir(dir); len(entries) > 0 {
+	if entries, _ := os.ReadDir(dir); len(entries) > 0 && !clusterdir.IsEmptyVolume(dir) {
 		return &failure{cause: dir + " exists and is not empty", next: "choose another directory"}
 	}
 	return nil

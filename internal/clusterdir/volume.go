@@ -1,0 +1,23 @@
+package clusterdir
+
+import (
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+)
+
+const (
+	// LostAndFound is the directory that a new ext4 file system has at its root.
+	LostAndFound = "lost+found"
+	// ScratchPrefix begins the names of temporary directories.
+	ScratchPrefix = ".tagma-work-"
+)
+
+// IsEmptyVolume reports whether dir is the root of an unused file system: it holds
+// lost+found, and otherwise only temporary directories.
+func IsEmptyVolume(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), ScratchPrefix) })
+	return err == nil && len(entries) == 1 && entries[0].IsDir() && entries[0].Name() == LostAndFound
+}
