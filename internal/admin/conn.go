@@ -117,7 +117,7 @@ func (c *Conn) Directory(ctx context.Context) (*directory.Snapshot, error) {
 	}
 	current, err := decodeResult(c.plane.Read(ctx, control.EncodeOp(0, &control.Version{})))
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(Interrupted(ctx), err)
 	}
 	for s := c.share(); ; {
 		if s.Version < current.Version {
@@ -129,7 +129,7 @@ func (c *Conn) Directory(ctx context.Context) (*directory.Snapshot, error) {
 		select {
 		case <-time.After(pollInterval):
 		case <-ctx.Done():
-			return nil, client.Refuse("try again; see `tagma status`", "no node has sent a certificate for directory version %d in time", current.Version)
+			return nil, cmp.Or[error](Interrupted(ctx), client.Refuse("try again; see `tagma status`", "no node has sent a certificate for directory version %d in time", current.Version))
 		}
 	}
 }
@@ -144,7 +144,7 @@ func (c *Conn) Latest(ctx context.Context) (*directory.Snapshot, error) {
 	}
 	s, answers := c.fetch(ctx, ^uint64(0))
 	if answers == 0 {
-		return nil, c.plane.Unreachable()
+		return nil, cmp.Or(Interrupted(ctx), c.plane.Unreachable())
 	}
 	return s, nil
 }

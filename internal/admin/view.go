@@ -13,7 +13,8 @@ import (
 
 // View returns the best directory available: the current one, else the newest that a
 // node has, else the one on disk. The warning is empty only in the first case. Under
-// protocol 1 the view has the current members. It fails only if the key is refused.
+// protocol 1 the view has the current members. It fails only if the key is refused or
+// ctx is cancelled.
 func (c *Conn) View(ctx context.Context) (_ *directory.Snapshot, warning string, _ error) {
 	switch _, err := c.Latest(ctx); {
 	case errors.Is(err, client.ErrDenied):
@@ -22,6 +23,9 @@ func (c *Conn) View(ctx context.Context) (_ *directory.Snapshot, warning string,
 		warning = "no node answers: these are the members last recorded in this client directory"
 	case !c.confirm(ctx):
 		warning = "group 0 has no quorum: this is the newest directory that a node has, and it may be outdated"
+	}
+	if err := Interrupted(ctx); err != nil {
+		return nil, "", err
 	}
 	s := *c.share()
 	if s.Version == 0 {

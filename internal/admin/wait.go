@@ -26,7 +26,7 @@ func (c *Conn) Wait(ctx context.Context, command directory.Command, progress fun
 	for {
 		s, err := read(ctx)
 		if errors.Is(err, client.ErrDenied) {
-			return incomplete("this key is no longer admitted")
+			return incomplete(ctx, "this key is no longer admitted")
 		} else if errors.Is(err, ErrNoDirectory) {
 			s, _, err = c.View(ctx)
 		} else if err == nil {
@@ -40,17 +40,22 @@ func (c *Conn) Wait(ctx context.Context, command directory.Command, progress fun
 			if remaining == "" {
 				return err
 			}
-			progress(s, remaining)
+			if ctx.Err() == nil {
+				progress(s, remaining)
+			}
 		}
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			return incomplete(remaining)
+			return incomplete(ctx, remaining)
 		}
 	}
 }
 
-func incomplete(remaining string) error {
+func incomplete(ctx context.Context, remaining string) error {
+	if Interrupted(ctx) != nil {
+		remaining = "the wait for it was interrupted"
+	}
 	return &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: "the command was accepted and may still take effect, but " + remaining,
 		Next: "do not repeat it; follow it with `tagma status`"}
 }
@@ -58,7 +63,7 @@ func incomplete(remaining string) error {
 // AwaitMember waits until a group has certified a configuration with a member.
 func (c *Conn) AwaitMember(ctx context.Context, group uint64, member placement.Node) error {
 	if c.Group(group).Await(ctx, func(m *placement.Configuration) bool { return slices.Contains(m.Nodes, member) }) != nil {
-		return incomplete(fmt.Sprintf("group %d has not changed its members yet", group))
+		return incomplete(ctx, fmt.Sprintf("group %d has not changed its members yet", group))
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ type connection struct {
 	ctx     context.Context // for shared queries, which must outlive the request that started them
 	cancel  context.CancelFunc
 	admin   *admin.Conn
-	client  *client.Client
+	client  *client.Client // nil with Options.NoData
 
 	lastView      cached[view]
 	lastActivity  cached[activity]
@@ -35,9 +35,11 @@ func connect(o Options) (_ *connection, err error) {
 	if c.admin, err = admin.Open(o.Client); err != nil {
 		return nil, err
 	}
-	if c.client, err = client.Open(o.Client); err != nil {
-		c.admin.Close()
-		return nil, err
+	if !o.NoData {
+		if c.client, err = client.Open(o.Client); err != nil {
+			c.admin.Close()
+			return nil, err
+		}
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil
@@ -85,7 +87,9 @@ func (d *dialer) disconnect() {
 	if c := d.current; c != nil && (d.users == 0 || d.closed) {
 		d.current = nil
 		c.cancel()
-		c.client.Close()
+		if c.client != nil {
+			c.client.Close()
+		}
 		c.admin.Close()
 	}
 }

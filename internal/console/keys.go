@@ -51,11 +51,15 @@ func show(b []byte) shown {
 	return s
 }
 
+var errNoData = errors.New("the keys of operators and nodes cannot read data; to browse keys, start the console with a client directory")
+
 // reader returns the client of a request's keyspace, and its parameter "key".
 func (c *connection) reader(r *http.Request) (*client.Client, []byte, error) {
 	name := r.FormValue("keyspace")
 	key, err := keyID.DecodeString(r.FormValue("key"))
 	switch {
+	case c.client == nil:
+		return nil, nil, errNoData
 	case err != nil:
 		return nil, nil, badRequest("the key in this URL is damaged; choose it from the list again")
 	case len(name) > pbft.MaxKeyspace || name == string(pbft.ClusterKeyspace):

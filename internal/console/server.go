@@ -28,6 +28,7 @@ const securityPolicy = "default-src 'none'; script-src 'self'; style-src 'self';
 type Options struct {
 	Client client.Options // needs a Timeout; the key browser starts in its Keyspace
 	User   string         // for whom keys are read; may be empty
+	NoData bool           // the key is an operator's or a node's, which cannot read keyspaces
 	// Explain says in sentences why an item of evidence convicts, and describes its messages.
 	Explain func(*health.Exhibit) (why, messages []string)
 	// Demo carries out a demo's buttons. If it is nil, the console is read-only.
@@ -127,7 +128,7 @@ func statusOf(err error) int {
 	switch {
 	case errors.As(err, new(badRequest)), errors.Is(err, kv.CodeEmptyKey), errors.Is(err, kv.CodeKeyTooLarge), errors.Is(err, kv.CodeFutureRevision):
 		return http.StatusBadRequest
-	case errors.Is(err, client.ErrDenied), errors.Is(err, kv.CodeDenied), errors.Is(err, kv.CodeNoUser), errors.Is(err, kv.CodeNotLoggedIn):
+	case errors.Is(err, errNoData), errors.Is(err, client.ErrDenied), errors.Is(err, kv.CodeDenied), errors.Is(err, kv.CodeNoUser), errors.Is(err, kv.CodeNotLoggedIn):
 		return http.StatusForbidden
 	}
 	return http.StatusServiceUnavailable

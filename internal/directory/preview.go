@@ -5,10 +5,9 @@ import (
 	"slices"
 )
 
-// Preview returns the snapshot after a command, or the reason for refusing it. The
-// cluster may still refuse a retired key that the snapshot no longer lists.
-func (s *Snapshot) Preview(c Command, now int64) (*Snapshot, error) {
-	d := Edit(Memory{}, now)
+// edit returns a directory over an empty store, with the snapshot's rows as its changes.
+func (s *Snapshot) edit(store Memory, now int64) *Directory {
+	d := Edit(store, now)
 	d.put(HeadRow, s.Head)
 	d.putPolicy(s.Policy)
 	if s.Upgrade != nil {
@@ -35,6 +34,20 @@ func (s *Snapshot) Preview(c Command, now int64) (*Snapshot, error) {
 	for _, g := range s.LiveGroups() {
 		d.put(GroupRow(g.ID), g)
 	}
+	return d
+}
+
+// Store returns a new store with the snapshot's rows, for a model of the cluster.
+func (s *Snapshot) Store() Memory {
+	store := Memory{}
+	s.edit(store, 0).Commit()
+	return store
+}
+
+// Preview returns the snapshot after a command, or the reason for refusing it. The
+// cluster may still refuse a retired key that the snapshot no longer lists.
+func (s *Snapshot) Preview(c Command, now int64) (*Snapshot, error) {
+	d := s.edit(Memory{}, now)
 	if err := d.Run(c); err != nil {
 		return nil, err
 	}

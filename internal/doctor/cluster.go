@@ -33,7 +33,7 @@ func (e *examination) reachability() string {
 			e.found(Problem, e.command("node replace %d", r.ID), "node %d at %s, which has lied, does not answer", r.ID, r.Address)
 			continue
 		}
-		e.found(Problem, onHost(r.ID, start)+"; if it runs, check its log and the firewall", "node %d at %s is %s: %s", r.ID, r.Address, r.Verdict, r.Reason)
+		e.found(Problem, onHost(r.ID, start)+"; if it runs, check its log and the firewall", "node %d at %s is %s: %s%s", r.ID, r.Address, r.Verdict, r.Reason, e.eviction(r.ID))
 	}
 	for _, n := range e.Status.Nodes {
 		if len(n.Groups) == 0 && e.Vitals[n.ID] == nil {
@@ -43,19 +43,36 @@ func (e *examination) reachability() string {
 	return fmt.Sprintf("%d of %d nodes answer", len(e.Status.Nodes)-len(e.findings), len(e.Status.Nodes))
 }
 
+// eviction returns a clause to append to a finding on a node, or "".
+func (e *examination) eviction(id int) string {
+	for _, n := range e.Status.Nodes {
+		if n.ID == id && n.Eviction != nil {
+			return "; " + n.Eviction.Describe(e.Time)
+		}
+	}
+	return ""
+}
+
 func (e *examination) replicas() string {
 	healthy := 0
+	var degraded []health.Group
 	for _, g := range e.Status.Groups {
 		available := slices.DeleteFunc(slices.Clone(g.Replicas), health.Replica.Unavailable)
 		switch {
 		case g.Healthy:
 			healthy++
 		case len(available) < g.Quorum:
-			e.found(Problem, "tagma start NODE-DIR  # for each node that is down; if their data is lost, see tagma recover --help",
+			e.found(Problem, "tagma start NODE-DIR  # for each node that is down; if their data is lost, follow "+e.command("status"),
 				"group %d has no quorum: %d of %d replicas are available and %d are needed", g.Group, len(available), g.N, g.Quorum)
-		case !slices.ContainsFunc(available, func(r health.Replica) bool { return r.Verdict == health.OK || r.Verdict == health.Slow }):
+		case !g.Serving() || !slices.ContainsFunc(available, func(r health.Replica) bool { return r.Verdict == health.OK || r.Verdict == health.Slow }):
 			e.found(Problem, e.command("status --group %d", g.Group), "group %d is reachable but does not answer operations", g.Group)
+		default:
+			degraded = append(degraded, g)
 		}
+	}
+	if len(degraded) > 0 { // a note, because the other findings count the causes
+		weakest := slices.MinFunc(degraded, func(a, b health.Group) int { return a.CanLose - b.CanLose })
+		e.found(Note, e.command("status"), "%d of %d groups serve with replicas that are not ok; group %d can lose %d more", len(degraded), len(e.Status.Groups), weakest.Group, weakest.CanLose)
 	}
 	for _, r := range e.nodesWhere(func(r health.Replica) bool { return r.Verdict == health.Lying }) {
 		e.found(Problem, e.command("node replace %d", r.ID)+"  # first save what tagma evidence ls lists", "node %d is lying: %s", r.ID, r.Reason)
@@ -115,6 +132,10 @@ func (e *examination) history() string {
 	if e.Vitals.CustomMachine() {
 		return "does not apply to a custom state machine"
 	}
+	if e.NoClientKey {
+		e.found(Note, "tagma doctor --dir CLIENT-DIR", "the keys of operators and nodes cannot read revisions")
+		return "not checked: it needs a client key"
+	}
 	var longest int64
 	for _, h := range e.Histories {
 		retained := h.Revision - max(1, h.Compacted)
@@ -126,7 +147,7 @@ func (e *examination) history() string {
 		}
 	}
 	if !e.AllKeyspaces {
-		e.found(Note, e.command("keyspace ls"), "keyspaces may be missing: the check covers the %d largest, and needs protocol 2, a quorum and a client key", maxKeyspaces)
+		e.found(Note, e.command("keyspace ls"), "keyspaces may be missing: the check covers the %d largest, and needs protocol 2 and a quorum", maxKeyspaces)
 	}
 	return fmt.Sprintf("keyspaces checked: %d; most uncompacted revisions: %d", len(e.Histories), longest)
 }

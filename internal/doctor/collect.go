@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,6 +27,9 @@ type Facts struct {
 	Vitals       health.VitalsByNode `json:"vitals"`
 	Histories    []History           `json:"histories"`
 	AllKeyspaces bool                `json:"all_keyspaces"` // none is missing from Histories
+	NoClientKey  bool                `json:"no_client_key"`
+	AgreedTimes  []health.AgreedTime `json:"agreed_times"`
+	TimesRead    time.Time           `json:"times_read"` // local time after reading AgreedTimes
 }
 
 // History is the range of revisions that a keyspace retains.
@@ -42,7 +46,7 @@ type Source struct {
 	Directory *directory.Snapshot // from Conn.View
 	Client    *client.Client      // for reading revisions; nil if there is no client key
 	User      string
-	Keyspace  string        // checked under protocol 1, which cannot list keyspaces
+	Keyspace  string        // checked besides the largest, which protocol 1 cannot list
 	Timeout   time.Duration // of each query
 }
 
@@ -57,7 +61,12 @@ func Collect(ctx context.Context, src Source) Facts {
 	}
 	f.Status = health.Survey(ctx, src.Conn, s, src.Timeout)
 	f.Vitals = health.AskVitals(ctx, src.Conn, s, src.Timeout) // after the survey, which made the nodes sync
+	f.AgreedTimes, f.NoClientKey = health.AgreedTimes(ctx, src.Conn, s, f.Vitals, min(src.Timeout, client.DefaultTimeout)), src.Client == nil
+	f.TimesRead = time.Now()
 	listing.Wait()
+	if src.Keyspace != client.DefaultKeyspace && !slices.ContainsFunc(keyspaces, func(k health.Keyspace) bool { return k.Name == src.Keyspace }) {
+		keyspaces = append(keyspaces, health.Keyspace{Name: src.Keyspace})
+	}
 	if src.Client == nil || len(f.Vitals) == 0 || f.Vitals.CustomMachine() {
 		f.AllKeyspaces = false
 		return f

@@ -34,11 +34,8 @@ func offsetOf(v *health.Vitals) offset {
 	return offset{since(v.Answered), since(v.Asked) + time.Millisecond}
 }
 
-// clocks compares each clock, the local one included, with the median of the nodes'.
-func (e *examination) clocks() string {
-	if len(e.Vitals) == 0 {
-		return notChecked
-	}
+// medianOffset needs the vitals of at least one node.
+func (e *examination) medianOffset() offset {
 	var least, most []time.Duration
 	for _, v := range e.Vitals {
 		o := offsetOf(v)
@@ -46,7 +43,39 @@ func (e *examination) clocks() string {
 	}
 	slices.Sort(least)
 	slices.Sort(most)
-	median, worst := offset{least[len(least)/2], most[len(most)/2]}, time.Duration(0)
+	return offset{least[len(least)/2], most[len(most)/2]}
+}
+
+// maxTimeLead is how far beyond the acceptable skew a group's agreed time may be ahead.
+const maxTimeLead = 5 * time.Second
+
+// agreedTime finds groups that ordered a batch while the clocks were ahead. Their time
+// never goes back, so it stays ahead after the clocks are corrected.
+func (e *examination) agreedTime() string {
+	if len(e.Vitals) == 0 || len(e.AgreedTimes) == 0 {
+		return notChecked
+	}
+	now, ahead := e.TimesRead.Add(e.medianOffset().most), 0
+	for _, t := range e.AgreedTimes {
+		if t.Time.Sub(now)-maxTimeLead > e.limits.ClockSkew {
+			ahead++
+		}
+	}
+	latest := slices.MaxFunc(e.AgreedTimes, func(a, b health.AgreedTime) int { return a.Time.Compare(b.Time) })
+	if ahead > 0 {
+		e.found(Problem, "timedatectl timesync-status  # on each host, to find what set the clocks ahead",
+			"the agreed time of group %d is %v ahead of the nodes' clocks, and cannot go back: until %s, leases and other timeouts may end late",
+			latest.Group, latest.Time.Sub(now).Round(time.Second), latest.Time.Format(time.RFC3339))
+	}
+	return fmt.Sprintf("%d of %d checked groups are ahead of the clocks", ahead, len(e.AgreedTimes))
+}
+
+// clocks compares each clock, the local one included, with the median of the nodes'.
+func (e *examination) clocks() string {
+	if len(e.Vitals) == 0 {
+		return notChecked
+	}
+	median, worst := e.medianOffset(), time.Duration(0)
 	compare := func(whose, fix string, o offset) {
 		skew, direction := o.least-median.most, "ahead of"
 		if skew < 0 {

@@ -55,12 +55,16 @@ type Node struct {
 	Eligible     bool     `json:"eligible"` // for group 0
 	Groups       []uint64 `json:"groups"`   // in which it has or will get a seat
 	Share        float64  `json:"share"`    // of the hash space that these groups own
+
+	Drained  bool      `json:"drained"`  // it is draining, and has no seat left
+	Eviction *Eviction `json:"eviction"` // nil unless it is active and down
 }
 
 // Nodes lists the nodes that are not removed, by ascending ID.
 func Nodes(s *directory.Snapshot) (nodes []Node) {
 	for _, n := range s.Nodes {
-		x := Node{n.ID, n.Address, n.Zone, n.Key.String(), n.Organisation, n.State.String(), n.DownSince != 0, n.Eligible, append([]uint64{}, n.Groups...), 0}
+		x := Node{n.ID, n.Address, n.Zone, n.Key.String(), n.Organisation, n.State.String(), n.DownSince != 0, n.Eligible, append([]uint64{}, n.Groups...), 0,
+			n.State == directory.Draining && len(n.Groups) == 0, evictionOf(s, n)}
 		for _, id := range n.Groups {
 			x.Share += share(s.Groups[id].Ranges)
 		}

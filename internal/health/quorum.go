@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -33,7 +34,7 @@ func CheckQuorum(ctx context.Context, conn *admin.Conn, after *directory.Snapsho
 		if answering(ctx, conn, after.Group(x.Group)) >= after.Group(x.Group).Seats.Size().Quorum() {
 			return advice.Refuse("replace its failed nodes with `tagma node replace`, or use --force", "group %d has its quorum and needs no recovery", x.Group)
 		}
-		return nil
+		return admin.Interrupted(ctx)
 	case *directory.Resize:
 	default:
 		return nil
@@ -44,6 +45,9 @@ func CheckQuorum(ctx context.Context, conn *admin.Conn, after *directory.Snapsho
 	maxLag, deadline := uint64(conn.Genesis().Params.WindowSlots), time.Now().Add(timeout)
 	for {
 		surveyed := EachGroup(groups, func(g *directory.Group) Group { return surveyGroup(ctx, conn, after, g, timeout) })
+		if err := admin.Interrupted(ctx); err != nil {
+			return err
+		}
 		err := checkSurvey(after, surveyed, replaced, maxLag)
 		if err == nil || time.Now().After(deadline) || checkSurvey(after, recovered(surveyed), replaced, maxLag) != nil {
 			return err
@@ -51,7 +55,7 @@ func CheckQuorum(ctx context.Context, conn *admin.Conn, after *directory.Snapsho
 		select {
 		case <-time.After(resurveyInterval):
 		case <-ctx.Done():
-			return err
+			return cmp.Or(admin.Interrupted(ctx), err)
 		}
 	}
 }

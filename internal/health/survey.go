@@ -30,7 +30,17 @@ func SurveyOf(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, grou
 	r.Groups = EachGroup(groups, func(g *directory.Group) Group { return surveyGroup(ctx, conn, s, g, timeout) })
 	r.Epoch, r.Moves = conn.Group(0).Config().Epoch, Moves(ctx, conn, s, min(timeout, client.DefaultTimeout))
 	r.Healthy = !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Healthy })
+	adviseAll(s, r.Groups)
 	return r
+}
+
+// adviseAll fits the advice for each group to the rest of the cluster.
+func adviseAll(s *directory.Snapshot, groups []Group) {
+	around := surroundings{severalGroups: len(s.LiveGroups()) > 1, rootLost: slices.ContainsFunc(groups, func(g Group) bool { return g.Group == 0 && !g.Serving() })}
+	for i, g := range groups {
+		around.condemned = s.Group(g.Group).Condemned()
+		groups[i].Advice = advise(g, around)
+	}
 }
 
 func surveyGroup(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, row *directory.Group, timeout time.Duration) Group {

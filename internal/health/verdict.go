@@ -25,6 +25,14 @@ const (
 	Unknown   = "unknown"   // the group as a whole does not answer
 )
 
+// States of a group.
+const (
+	GroupHealthy  = "healthy"
+	GroupDegraded = "degraded"      // it serves, and some replica is not ok
+	GroupStalled  = "not answering" // a quorum is reachable, and executes nothing
+	GroupNoQuorum = "no quorum"
+)
+
 // downPrefix begins the state reported by a node that runs but cannot start its replica.
 const downPrefix = "down: "
 
@@ -50,7 +58,7 @@ type Group struct {
 	N        int       `json:"n"`
 	F        int       `json:"f"`
 	View     uint64    `json:"view"`
-	Primary  int       `json:"primary"`
+	Primary  int       `json:"primary"` // -1: no working node leads the group
 	Stable   uint64    `json:"stable"`
 	Executed uint64    `json:"executed"`
 	Healthy  bool      `json:"healthy"`
@@ -63,6 +71,15 @@ type Group struct {
 	Epoch   uint64   `json:"epoch"`
 	Share   float64  `json:"share"`   // of the hash space, from 0 to 1
 	Changes []string `json:"changes"` // under way
+	State   string   `json:"state"`
+}
+
+// Serving reports whether the group executes operations.
+func (g Group) Serving() bool { return g.State != GroupNoQuorum && g.State != GroupStalled }
+
+// Available counts the replicas that could help to form a quorum.
+func (g Group) Available() int {
+	return len(slices.DeleteFunc(slices.Clone(g.Replicas), Replica.Unavailable))
 }
 
 // Faulty returns the replicas that are not ok.
@@ -120,14 +137,9 @@ func judge(cfg *pbft.Config, node func(seat int) int, answers [][]client.Answer,
 		}
 	}
 	g.View, g.Stable, g.Executed = vouched(views, n), vouched(stable, n), vouched(executed, n)
-	primary := cfg.Primary(pbft.View(g.View))
-	g.Primary = node(primary)
 	bad := 0
 	for id, p := range probes {
 		r := Replica{ID: node(id), Seat: id, Role: "backup", Evidence: append([]string{}, evidence[id]...)}
-		if id == primary {
-			r.Role = "primary"
-		}
 		if p.Report != nil && uint64(p.Report.Executed) < g.Executed {
 			r.Lag = g.Executed - uint64(p.Report.Executed)
 		}
@@ -138,8 +150,24 @@ func judge(cfg *pbft.Config, node func(seat int) int, answers [][]client.Answer,
 		g.Replicas = append(g.Replicas, r)
 	}
 	g.Healthy, g.CanLose = bad == 0, max(0, n.F()-bad)
-	g.Advice = advise(g)
+	g.State, g.Primary = stateOf(g, alive), -1
+	if r := &g.Replicas[cfg.Primary(pbft.View(g.View))]; g.Serving() && !r.Unavailable() {
+		g.Primary, r.Role = r.ID, "primary"
+	}
+	g.Advice = advise(g, surroundings{})
 	return g
+}
+
+func stateOf(g Group, alive bool) string {
+	switch {
+	case g.Healthy:
+		return GroupHealthy
+	case g.Available() < g.Quorum:
+		return GroupNoQuorum
+	case !alive:
+		return GroupStalled
+	}
+	return GroupDegraded
 }
 
 // verdictOn is the verdict on one replica, and why.
@@ -263,24 +291,42 @@ func members(s quorum.Set, node func(seat int) int) (ids []int) {
 	return ids
 }
 
+// surroundings are the facts outside a group that decide how it can be recovered.
+type surroundings struct {
+	severalGroups bool
+	rootLost      bool // group 0 does not serve, so no operator command works
+	condemned     bool
+}
+
+// recovery names the commands that work for a group whose quorum is lost for good.
+func (s surroundings) recovery(group uint64) string {
+	switch {
+	case group == 0 && s.severalGroups:
+		return "create a new cluster from a backup with `tagma restore`; until then leave the other nodes running, because groups with a quorum still serve"
+	case group == 0:
+		return "stop all nodes and run `tagma recover quorum` or `tagma restore`"
+	case s.rootLost:
+		return "bring back group 0 first: recovering this group needs its quorum"
+	}
+	return "use `tagma recover condemn` and then `tagma recover group`"
+}
+
 // advise returns the operator's next step for a group that is not healthy.
-func advise(g Group) string {
+func advise(g Group, s surroundings) string {
 	count := map[string]int{}
 	for _, r := range g.Replicas {
 		count[r.Verdict]++
 	}
-	available := len(slices.DeleteFunc(slices.Clone(g.Replicas), Replica.Unavailable))
+	available := g.Available()
 	lost, lying := count[Down]+count[Silent], count[Lying]
 	switch {
+	case s.condemned:
+		return "the group is condemned and never serves again; replace it with `tagma recover group`"
 	case g.Healthy:
 		return ""
 	case available < g.Quorum:
-		next := "stop all nodes and run `tagma recover quorum` or `tagma restore`"
-		if g.Group != 0 {
-			next = "use `tagma recover condemn` and then `tagma recover group`"
-		}
 		return fmt.Sprintf("no quorum: %d of %d replicas are available and %d are needed; start the nodes that are down and read their logs; "+
-			"if their data is lost or corrupt, %s", available, g.N, g.Quorum, next)
+			"if their data is lost or corrupt, %s", available, g.N, g.Quorum, s.recovery(g.Group))
 	case lost+lying > g.F:
 		return fmt.Sprintf("more than f = %d replicas are unavailable or lying, and %d correct ones are needed; first start any node that is down", g.F, g.Quorum)
 	case lying > 0:

@@ -33,9 +33,9 @@ function nodeCard(n, label) {
   const leads = state.health?.groups.filter((g) => g.primary === n.id && !unavailable(g)).length;
   const fact = (name, value) => [h("dt", name), h("dd", value || "–")];
   return h(`article.card.node.${tone(verdict)}`, { id: `node${n.id}` },
-    h("div.heading", h("h4", `Node ${n.id}`), n.state !== "active" && badge("plain", n.state), badge(tone(verdict), verdict === "unknown" ? "waiting" : verdict)),
+    h("div.heading", h("h4", `Node ${n.id}`), n.state !== "active" && badge("plain", n.drained ? "drained" : n.state), badge(tone(verdict), verdict === "unknown" ? "waiting" : verdict)),
     h("p.muted", n.address, label && ` · ${label}`),
-    h("dl", fact("Groups", `${n.groups.length}${leads ? `, primary of ${leads}` : ""}`), fact("Stores", `${percent(n.share)} of hash space`),
+    h("dl", n.eviction && fact("Eviction", n.eviction.blocked ? `none: ${n.eviction.blocked}` : new Date(n.eviction.at).toLocaleString()), fact("Groups", `${n.groups.length}${leads ? `, primary of ${leads}` : ""}`), fact("Stores", `${percent(n.share)} of hash space`),
       fact("Disk free", vitals?.disk_bytes && bytes(vitals.disk_free_bytes)), fact("WAL sync", vitals?.sync_us && `${number(vitals.sync_us / 1000)} ms`)),
     h("p.reason", verdict !== "lying" ? reason && sentence(reason)
       : [vitals ? "It sent false messages. " : "It sent false messages, and no longer answers. ", h("a", { href: "#evidence", title: reason }, "Evidence")]),

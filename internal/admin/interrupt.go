@@ -1,0 +1,17 @@
+package admin
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tagma-db/tagma/internal/advice"
+)
+
+// Interrupted returns an error if ctx was cancelled, as opposed to timed out. Queries
+// that a cancellation cut short say nothing about the nodes, so callers discard them.
+func Interrupted(ctx context.Context) error {
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		return nil
+	}
+	return advice.Refuse("", "interrupted; nothing was changed: %w", ctx.Err())
+}
