@@ -128,7 +128,7 @@ func (a *app) userGetCmd() *cobra.Command {
 		}
 		text := "User: " + args[0]
 		if !detail {
-			text += strings.Join(append([]string{"\nRoles:"}, reply.Names...), " ")
+			text += strings.Join(append([]string{"\nRoles:"}, escapeNames(reply.Names)...), " ")
 			return a.tell(&jsonRoles{a.header(c, revision), reply.Names}, "%s", text)
 		}
 		for _, name := range reply.Names {
@@ -323,7 +323,7 @@ func granted(role string, list []kv.Permission) []kv.Permission {
 func roleText(role string, list []kv.Permission) string {
 	read, write := "", ""
 	for _, p := range list {
-		keys := "\n\t" + keysOf(p.Interval)
+		keys := "\n\t" + escapeName(keysOf(p.Interval))
 		if p.Read {
 			read += keys
 		}
@@ -331,7 +331,7 @@ func roleText(role string, list []kv.Permission) string {
 			write += keys
 		}
 	}
-	return "Role " + role + "\nKV Read:" + read + "\nKV Write:" + write
+	return "Role " + escapeName(role) + "\nKV Read:" + read + "\nKV Write:" + write
 }
 
 // keysOf writes an interval as etcdctl does.

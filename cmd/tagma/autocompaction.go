@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -56,6 +57,7 @@ func (a *autoCompaction) addFlags(cmd *cobra.Command) {
 // resolve checks the flags. Afterwards a number that remains counts revisions.
 func (a *autoCompaction) resolve() error {
 	const next = "use a duration such as 24h, or omit the flag to keep all history"
+	a.mode = strings.ToLower(a.mode)
 	switch r := &a.retention; {
 	case a.mode == "revision" && r.period != 0:
 		return usage("give a number of revisions, such as 10000", "--auto-compaction-retention %v is a duration, but the mode is revision", r)

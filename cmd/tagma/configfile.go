@@ -2,10 +2,12 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,7 +19,8 @@ import (
 
 const (
 	configFlag    = "config"
-	maxConfigFile = 64 << 10 // bytes
+	configLine    = "config-line" // annotates a flag with the line that has set it
+	maxConfigFile = 64 << 10      // bytes
 )
 
 func addConfigFlag(cmd *cobra.Command) {
@@ -57,11 +60,38 @@ func applyConfig(cmd *cobra.Command, text []byte) error {
 			return fmt.Errorf("line %d: duplicate key %q", line, name)
 		}
 		seen[name] = true
+		if !cmd.Flags().Changed(name) {
+			_ = cmd.Flags().SetAnnotation(name, configLine, []string{strconv.Itoa(line)}) // the flag exists
+		}
 		if err := setFromYAML(cmd.Flags(), name, entry[1]); err != nil {
 			return fmt.Errorf("line %d: %s: %w", line, name, err)
 		}
 	}
 	return nil
+}
+
+// configSources returns a clause with the file and line of each setting whose flag or
+// value an error mentions, or "". Most values are checked only when they are used.
+func configSources(cmd *cobra.Command, cause, next string) string {
+	words := strings.FieldsFunc(joined(cause, next), func(r rune) bool { return strings.ContainsRune(" \"',;()", r) })
+	mentions := func(text string) bool { return slices.Contains(words, text) || slices.Contains(words, text+":") }
+	var sources []string
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		values := []string{f.Value.String()}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		}
+		named := slices.ContainsFunc(values, func(v string) bool { // a short value may be any word, or a part of one
+			return len(v) > 4 && strings.Contains(cause, v) || strings.Contains(cause, strconv.Quote(v))
+		})
+		if line := f.Annotations[configLine]; line != nil && (named || mentions("--"+f.Name)) {
+			sources = append(sources, fmt.Sprintf("line %s: %s", line[0], f.Name))
+		}
+	})
+	if sources == nil || strings.HasPrefix(cause, cmd.Flag(configFlag).Value.String()+": ") {
+		return ""
+	}
+	return fmt.Sprintf(" (set in %s: %s)", cmd.Flag(configFlag).Value, strings.Join(sources, ", "))
 }
 
 // parseMapping returns the alternating keys and values of the only non-empty YAML document.
@@ -85,6 +115,9 @@ func parseMapping(text []byte) (entries []*yaml.Node, err error) {
 	}
 }
 
+// yamlBooleans are the spellings of YAML 1.1 that flags do not know.
+var yamlBooleans = map[string]string{"yes": "true", "on": "true", "no": "false", "off": "false"}
+
 // setFromYAML passes scalars to a flag as they are written, so that a keyspace
 // called 007 or no keeps its name.
 func setFromYAML(flags *pflag.FlagSet, name string, value *yaml.Node) error {
@@ -103,7 +136,11 @@ func setFromYAML(flags *pflag.FlagSet, name string, value *yaml.Node) error {
 		case v.Tag == "!!null":
 			return errors.New("the value is missing")
 		case !overridden:
-			if err := flags.Set(name, v.Value); err != nil {
+			text := v.Value
+			if flag.Value.Type() == "bool" {
+				text = cmp.Or(yamlBooleans[strings.ToLower(text)], text)
+			}
+			if err := flags.Set(name, text); err != nil {
 				return err
 			}
 		}

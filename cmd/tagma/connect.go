@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/admin"
 	"github.com/tagma-db/tagma/internal/clusterdir"
@@ -32,6 +33,32 @@ func (a *app) adminFlags(cmd *cobra.Command, timeout time.Duration) {
 func hasFile(dir, name string) bool {
 	_, err := os.Stat(filepath.Join(dir, name))
 	return err == nil
+}
+
+// keyUse returns the role of the key of dir. A directory that has not seen its key
+// registered yet has the role in its public part.
+func keyUse(dir string, known *directory.Copy, key auth.PublicKey) directory.KeyUse {
+	use := known.Key(key)
+	if part, err := clusterdir.ReadPart(dir); err == nil && use.Role == directory.Unknown {
+		use.Role = part.Role
+	}
+	return use
+}
+
+// lacksClientKey reports whether --dir has no identity that may read data, but at
+// most that of an operator or a node.
+func (a *app) lacksClientKey() bool {
+	dir, err := client.FindFolder(a.dir)
+	if err != nil {
+		return true
+	}
+	key, errKey := client.ReadKey(filepath.Join(dir, client.KeyFile))
+	_, known, err := clusterdir.ReadKnown(dir)
+	if errKey != nil || err != nil {
+		return false // opening the client explains it
+	}
+	role := keyUse(dir, known, auth.NewSigner(key).Public()).Role
+	return role == directory.OperatorKey || role == directory.NodeKey
 }
 
 // connectionDir chooses the identity with which a command connects: the operator's
@@ -102,7 +129,11 @@ func (a *app) viewCmd(cmd *cobra.Command, show func(ctx context.Context, v clust
 			if warning != "" {
 				a.notice("%s", warning)
 			}
-			return show(cmd.Context(), clusterView{s, conn}, given)
+			run := func() error { return show(cmd.Context(), clusterView{s, conn}, given) }
+			if changes, _ := cmd.Flags().GetBool("yes"); changes { // false where there is no such flag
+				return run()
+			}
+			return a.observe(cmd.Context(), run)
 		})
 	}
 	return cmd
@@ -111,7 +142,7 @@ func (a *app) viewCmd(cmd *cobra.Command, show func(ctx context.Context, v clust
 // notice prints a line for people on standard error.
 func (a *app) notice(format string, args ...any) {
 	if a.format != "json" {
-		_, _ = fmt.Fprintf(a.err, format+"\n", args...) // there is nowhere to report a failure
+		_ = printLine(a.err, format, args...) // there is nowhere to report a failure
 	}
 }
 
@@ -126,7 +157,7 @@ func (a *app) printListing(text *listing, value any) error {
 		return writeJSON(a.out, value)
 	}
 	w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
-	if _, err := io.WriteString(w, text.String()); err != nil {
+	if _, err := io.WriteString(w, escapeControls(text.String())); err != nil {
 		return err
 	}
 	return w.Flush()

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/admin"
 	"github.com/tagma-db/tagma/internal/console"
 	"github.com/tagma-db/tagma/internal/health"
 )
@@ -19,7 +20,8 @@ func (a *app) consoleCmd() *cobra.Command {
 		Short: "Serve a read-only web console until Ctrl-C",
 		Long: `Console shows nodes, groups, load, moves, evidence and keys in a browser. It is a
 client that compares the replicas' answers, and it can read only what the client
-key in --dir and --user may read.
+key in --dir and --user may read. With an operator's key it shows everything but
+the stored keys.
 
 It has no login, so it listens only on loopback, where every user of this host can
 reach it. From another host, use an SSH tunnel.`,
@@ -30,11 +32,11 @@ reach it. From another host, use an SSH tunnel.`,
 			if err != nil {
 				return err
 			}
-			if err := a.with(func(*client.Client) error { return nil }); err != nil { // report bad flags here, not in the browser
+			options, err := a.consoleOptions()
+			if err != nil {
 				return errors.Join(err, l.Close())
 			}
-			options := a.routing.apply(client.Options{Dir: a.dir, Keyspace: a.keyspace, Timeout: a.timeout})
-			defer console.Serve(l, console.Options{Client: options, User: a.user, Explain: explainExhibit})()
+			defer console.Serve(l, options)()
 			if err := a.tell(map[string]any{"format": 1, "url": consoleURL(l)}, "console: %s\nready", consoleURL(l)); err != nil {
 				return err
 			}
@@ -45,6 +47,17 @@ reach it. From another host, use an SSH tunnel.`,
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	consoleFlag(cmd, "listen")
 	return cmd
+}
+
+// consoleOptions opens a connection once, to report bad flags here and not in the browser.
+func (a *app) consoleOptions() (console.Options, error) {
+	o := console.Options{Client: a.routing.apply(client.Options{Dir: a.dir, Keyspace: a.keyspace, Timeout: a.timeout}), User: a.user, Explain: explainExhibit}
+	if !a.lacksClientKey() {
+		return o, a.with(func(*client.Client) error { return nil })
+	}
+	a.reportDataFlags()
+	o.Client.Dir, o.NoData = a.connectionDir(""), true
+	return o, a.withConn(o.Client.Dir, func(*admin.Conn) error { return nil })
 }
 
 func consoleFlag(cmd *cobra.Command, name string) {

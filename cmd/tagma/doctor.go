@@ -15,9 +15,10 @@ func (a *app) doctorCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check the cluster for problems, and print how to fix them",
-		Long: `Doctor checks reachability, replicas, clock skew, disk space, WAL sync time,
-versions, key age, uncompacted history and placement. It prints a command for each
-finding, and changes nothing itself. It works without a quorum.
+		Long: `Doctor checks reachability, replicas, clock skew, agreed time, disk space, WAL sync
+time, versions, key age, uncompacted history and placement. It prints a command for
+each finding, and changes nothing itself. It works without a quorum. With an
+operator's key, which cannot read data, it skips the history check.
 
 Exit code 4 means that it found a problem. Notes do not affect the exit code.`,
 		Example: `  tagma doctor
@@ -56,13 +57,22 @@ Exit code 4 means that it found a problem. Notes do not affect the exit code.`,
 
 func (a *app) collectFacts(ctx context.Context, v clusterView) (_ doctor.Facts, err error) {
 	src := doctor.Source{Conn: v.conn, Directory: v.Snapshot, User: a.user, Keyspace: a.keyspace, Timeout: a.timeout}
-	if _, missing := client.FindFolder(a.dir); missing == nil {
+	if a.lacksClientKey() {
+		a.reportDataFlags()
+	} else {
 		if src.Client, err = a.open(); err != nil {
 			return doctor.Facts{}, err
 		}
 		defer src.Client.Close()
 	}
 	return doctor.Collect(ctx, src), ctx.Err()
+}
+
+// reportDataFlags is for a diagnostic command that runs without a client key.
+func (a *app) reportDataFlags() {
+	if a.user != "" || a.keyspace != client.DefaultKeyspace {
+		a.notice("warning: --keyspace and --user have no effect, because %s has no client key", a.dir)
+	}
 }
 
 func doctorText(r doctor.Report) *listing {

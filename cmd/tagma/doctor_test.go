@@ -42,6 +42,7 @@ func TestDiagnosis(t *testing.T) {
 	c.ok("", "put", secretKey, secretValue)
 	c.checkBundle("cluster.json", "node-0/log.txt", "node-1/metrics.txt", "node-2/goroutines.txt", "node-3/heap.pprof")
 	c.checkMountedDirectory()
+	c.checkOperatorKey()
 
 	c.kill(3)
 	got := c.runWith(longTimeout, "", "doctor", "--max-revisions=0")
@@ -49,6 +50,7 @@ func TestDiagnosis(t *testing.T) {
 		t.Errorf("doctor: %+v", got)
 	}
 	c.checkConsoleAccess()
+	c.checkStoredNames()
 }
 
 // secrets returns the stored data and all private keys, in their likely encodings.

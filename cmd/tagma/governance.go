@@ -31,6 +31,11 @@ const (
 	directExpiry = 10 * time.Minute
 )
 
+const retireKeysAdvice = `the keys of the smaller groups can still forge receipts, and mislead a client that knows only the genesis; once the resize is complete:
+  1. give each of those nodes a new key (tagma start --renew, or tagma node replace), and destroy the old keys
+  2. run tagma receipt anchor FILE, and have verifiers use tagma receipt verify --anchor FILE
+  3. copy a current epochs file to the older client directories`
+
 // change is one run of an operator command.
 type change struct {
 	*app
@@ -56,6 +61,8 @@ type changeReport struct {
 	Nodes    []int    `json:"nodes,omitempty"`    // IDs of added nodes
 	Dirs     []string `json:"dirs,omitempty"`     // that were created
 	*replacement
+
+	FaultTolerance health.Impact `json:"fault_tolerance,omitzero"`
 }
 
 // commandBuilder turns the arguments of an operator command into what operators sign.
@@ -172,12 +179,23 @@ func (c *change) prepare(ctx context.Context, command directory.Command) error {
 		if err := clusterdir.CheckGroupSize(c.conn.Genesis(), size); err != nil {
 			return err
 		}
-		c.warnSmall(size)
+		if size.F() > quorum.Size(c.before.Head.GroupSize).F() {
+			c.notes = append(c.notes, retireKeysAdvice)
+		}
 	}
 	if !c.force && c.propose == "" { // a proposal is checked when it is submitted
 		if err := health.CheckQuorum(ctx, c.conn, after, command, c.timeout); err != nil {
 			return err
 		}
+	}
+	if c.report.FaultTolerance, err = health.ImpactOf(ctx, c.before, command); err != nil {
+		return err
+	}
+	if err := admin.Interrupted(ctx); err != nil {
+		return err
+	}
+	for _, line := range warningLines(c.report.FaultTolerance) {
+		c.notice("%s", line)
 	}
 	for _, n := range after.Nodes[len(c.before.Nodes):] {
 		c.report.Nodes, c.notes = append(c.report.Nodes, n.ID), append(c.notes, fmt.Sprintf("%s gets the node ID %d", n.Address, n.ID))
@@ -207,7 +225,7 @@ func (c *change) writeProposal(ctx context.Context, p *directory.Proposal) error
 }
 
 func (c *change) summary() string {
-	return strings.Join(append([]string{c.report.Command}, c.notes...), "\n")
+	return strings.Join(slices.Concat([]string{c.report.Command}, effectLines(c.report.FaultTolerance), c.notes), "\n")
 }
 
 func (c *change) submit(ctx context.Context, p *directory.Proposal) error {
@@ -286,7 +304,9 @@ func (c *change) showProgress(ctx context.Context) func(*directory.Snapshot, str
 				lines = append(lines, fmt.Sprintf("group %d on nodes %v: %s%s", g.ID, g.Seats.Nodes, health.PlacementOf(s, g).Changes[0], health.Learner(ctx, c.conn, g)))
 			}
 		}
-		c.notice("%s", strings.Join(lines[:min(len(lines), 1+maxDetails)], "\n  "))
+		if ctx.Err() == nil { // otherwise the queries were cut short
+			c.notice("%s", strings.Join(lines[:min(len(lines), 1+maxDetails)], "\n  "))
+		}
 		shown = time.Now()
 	}
 }

@@ -62,5 +62,5 @@ func (a *app) list(shape any, names []string) error {
 	if len(names) == 0 && a.format == "simple" {
 		return nil
 	}
-	return a.tell(shape, "%s", strings.Join(names, "\n"))
+	return a.tell(shape, "%s", strings.Join(escapeNames(names), "\n"))
 }

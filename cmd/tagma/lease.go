@@ -94,7 +94,7 @@ func (a *app) leaseShowCmd() *cobra.Command {
 		}
 		text, held := "", []string{}
 		for _, key := range reply.Keys {
-			held = append(held, string(key))
+			held = append(held, escapeName(string(key)))
 		}
 		if keys {
 			text = fmt.Sprintf(", attached keys(%v)", held)

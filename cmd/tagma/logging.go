@@ -3,6 +3,7 @@ package main
 import (
 	"io"
 	"log/slog"
+	"strings"
 
 	"github.com/spf13/pflag"
 )
@@ -25,7 +26,7 @@ func (l *logFlags) logger(w io.Writer, level slog.Level) *slog.Logger {
 
 // openLog returns a log on standard error that never blocks. Call flush before exiting.
 func (a *app) openLog(l logFlags) (log *slog.Logger, flush func(), err error) {
-	switch l.format {
+	switch l.format = strings.ToLower(l.format); l.format {
 	case "text":
 	case "json":
 		a.format = "json" // a fatal error goes to the same stream

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -27,7 +28,9 @@ func (a *app) nodeCmd() *cobra.Command {
 		Use:   "ls",
 		Short: "List the nodes",
 		Long: `Ls lists each node with its state, the number of its groups, and the share of the
-hash space that they own. The epoch is the membership version of group 0.`,
+hash space that they own. The epoch is the membership version of group 0. A draining
+node is drained once it has no replica left. For a node that is down, the state says
+when it will be evicted, which rebuilds its replicas on other nodes.`,
 		Example: "  tagma node ls\n  tagma node ls -w json",
 	}
 	a.clusterFlags(ls, client.DefaultTimeout)
@@ -80,7 +83,7 @@ func (a *app) listNodes(_ context.Context, v clusterView, _ []string) error {
 	var text listing
 	text.line("epoch %d\nNODE\tADDRESS\tZONE\tKEY\tORGANISATION\tSTATE\tGROUPS\tSHARE", epoch)
 	for _, n := range nodes {
-		text.line("%d\t%s\t%s\t%s\t%s\t%s\t%d\t%.1f%%", n.ID, n.Address, n.Zone, n.Key, n.Organisation, nodeState(n), len(n.Groups), 100*n.Share)
+		text.line("%d\t%s\t%s\t%s\t%s\t%s\t%d\t%.1f%%", n.ID, n.Address, n.Zone, n.Key, n.Organisation, n.Condition(time.Now()), len(n.Groups), 100*n.Share)
 	}
 	return a.printListing(&text, map[string]any{"format": 1, "epoch": epoch, "nodes": nodes})
 }

@@ -20,10 +20,11 @@ type printer struct {
 	valueOnly bool
 	countOnly bool
 	hex       bool
+	terminal  bool // escape control characters in keys and values; a pipe gets the exact bytes
 }
 
 func (a *app) printer(cluster wire.Digest) *printer {
-	return &printer{out: a.out, format: a.format, cluster: binary.BigEndian.Uint64(cluster[:])}
+	return &printer{out: a.out, format: a.format, cluster: binary.BigEndian.Uint64(cluster[:]), terminal: isTerminal(a.out)}
 }
 
 // The shapes of etcdctl's answers: with -w json by their tags, byte strings in base64 and
@@ -214,6 +215,8 @@ func (p *printer) bytes(text []byte) {
 			fmt.Fprintf(p.out, `\x%02x`, b)
 		}
 		text = nil
+	} else if p.terminal {
+		text = []byte(escapeControls(string(text)))
 	}
 	fmt.Fprintf(p.out, "%s\n", text)
 }
@@ -256,7 +259,8 @@ func (p *printer) rows(w io.Writer, reply kv.Reply) {
 	}
 }
 
+// printLine prints text for people, which may contain stored or remote text.
 func printLine(w io.Writer, format string, args ...any) error {
-	_, err := fmt.Fprintf(w, format+"\n", args...)
+	_, err := io.WriteString(w, escapeControls(fmt.Sprintf(format+"\n", args...)))
 	return err
 }

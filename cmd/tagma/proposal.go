@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,24 +28,31 @@ func (a *app) proposalShowCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show FILE",
 		Short: "Say what a proposal does and who has signed it",
-		Long: `Show decodes the signed content of a proposal, and ignores any text around it. It
-works offline. If --dir belongs to the proposal's cluster, it also names the signers.`,
+		Long: `Show decodes the signed content of a proposal, and ignores any text around it. If
+--dir belongs to the proposal's cluster, it also names the signers, and says what the
+command does to fault tolerance and whether the proposal is outdated. If the cluster
+does not answer, it uses the state last recorded in --dir.`,
 		Example: "  tagma proposal show add-billing.txt",
 		Args:    args(1, 1, "a proposal file"),
-		RunE: func(_ *cobra.Command, files []string) error {
+		RunE: func(cmd *cobra.Command, files []string) error {
 			p, err := admin.ReadProposal(files...)
 			if err != nil {
 				return err
 			}
-			return a.printProposal(p, a.connectionDir(""))
+			dir := a.connectionDir("")
+			r, err := a.reviewProposal(cmd, p, dir)
+			if err != nil {
+				return err
+			}
+			return a.printProposal(p, r, dir)
 		},
 	}
-	cmd.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`, or that of an operator")
+	a.reviewFlags(cmd)
 	return cmd
 }
 
 // printProposal takes the names of the cluster and the signers from dir, if it has them.
-func (a *app) printProposal(p *directory.Proposal, dir string) error {
+func (a *app) printProposal(p *directory.Proposal, r review, dir string) error {
 	s, names, needed := admin.Summarize(p, time.Now()), map[string]string{}, ""
 	if g, known, err := clusterdir.ReadKnown(dir); err == nil && g.ID() == p.Cluster {
 		names[s.Cluster], needed = fmt.Sprintf(" (%s)", g.Name), fmt.Sprintf("; %d needed, as last recorded in %s", known.Head.Threshold, dir)
@@ -60,7 +68,8 @@ func (a *app) printProposal(p *directory.Proposal, dir string) error {
 		expiry += " (EXPIRED)"
 	}
 	var text listing
-	text.line("%s\n\nproposal\t%s\ncluster\t%s%s\nexpires\t%s", strings.Join(s.Command, "\n"), s.ID, s.Cluster, names[s.Cluster], expiry)
+	text.line("%s\n\nproposal\t%s\ncluster\t%s%s\nexpires\t%s\nstanding\t%s", strings.Join(slices.Concat(s.Command, effectLines(r.FaultTolerance), warningLines(r.FaultTolerance)), "\n"),
+		s.ID, s.Cluster, names[s.Cluster], expiry, standingText[r.Standing])
 	valid := 0
 	for _, x := range s.Signatures {
 		if x.Valid {
@@ -71,25 +80,30 @@ func (a *app) printProposal(p *directory.Proposal, dir string) error {
 		}
 	}
 	text.line("signatures\t%d%s", valid, needed)
-	return a.printListing(&text, s)
+	return a.printListing(&text, struct {
+		admin.ProposalSummary
+		review
+	}{s, r})
 }
 
 func (a *app) proposalSignCmd() *cobra.Command {
 	var operator string
 	cmd := &cobra.Command{
-		Use:     "sign FILE",
-		Short:   "Add an operator's signature to a proposal",
-		Long:    "Sign adds the signature to FILE and prints what was signed. It works offline.",
+		Use:   "sign FILE",
+		Short: "Add an operator's signature to a proposal",
+		Long: `Sign adds the signature to FILE, and prints what was signed and what it does to fault
+tolerance. Read that first with tagma proposal show. Sign refuses a proposal that it
+knows to be outdated. It also works if the cluster does not answer.`,
 		Example: "  tagma proposal sign add-billing.txt --dir acme/operator",
 		Args:    args(1, 1, "a proposal file"),
-		RunE:    func(_ *cobra.Command, files []string) error { return a.signProposal(files[0], operator) },
+		RunE:    func(cmd *cobra.Command, files []string) error { return a.signProposal(cmd, files[0], operator) },
 	}
-	cmd.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`, or that of an operator")
+	a.reviewFlags(cmd)
 	operatorFlag(cmd, &operator)
 	return cmd
 }
 
-func (a *app) signProposal(path, operator string) error {
+func (a *app) signProposal(cmd *cobra.Command, path, operator string) error {
 	p, err := admin.ReadProposal(path)
 	if err != nil {
 		return err
@@ -103,11 +117,7 @@ func (a *app) signProposal(path, operator string) error {
 	if err != nil {
 		return &failure{cause: err.Error(), next: "install the cluster's genesis with `tagma adopt`"}
 	}
-	use := known.Key(signer.Public())
-	if part, err := clusterdir.ReadPart(dir); err == nil && use.Role == directory.Unknown {
-		use.Role = part.Role
-	}
-	switch {
+	switch use := keyUse(dir, known, signer.Public()); {
 	case g.ID() != p.Cluster:
 		return &failure{cause: fmt.Sprintf("the proposal is for cluster %s, and %s belongs to cluster %s", p.Cluster, dir, g.ID()), next: "sign with an operator of that cluster"}
 	case use.Role != directory.OperatorKey || use.Retired:
@@ -115,11 +125,20 @@ func (a *app) signProposal(path, operator string) error {
 	case time.Now().UnixMilli() > p.Expires:
 		return &failure{cause: "the proposal has expired", next: "propose it again"}
 	}
+	r, err := a.reviewProposal(cmd, p, dir)
+	switch {
+	case err != nil:
+		return err
+	case r.Standing == proposalSubmitted:
+		return &failure{cause: "the proposal was already submitted, and needs no more signatures"}
+	case r.Standing == proposalOutdated:
+		return &failure{cause: "the proposal is outdated: a command was submitted after it was written", next: "propose it again"}
+	}
 	p.Sign(signer)
 	if err := clusterdir.ReplaceFile(path, admin.ProposalText(p), 0o644); err != nil {
 		return err
 	}
-	return a.printProposal(p, dir)
+	return a.printProposal(p, r, dir)
 }
 
 func (a *app) proposalSubmitCmd() *cobra.Command {

@@ -35,6 +35,7 @@ const defaultDir = "./tagma-demo"
 type app struct {
 	in       io.Reader
 	out, err io.Writer
+	line     []string // the arguments of the command line
 
 	dir      string
 	keyspace string
@@ -93,6 +94,7 @@ var errBad = errors.New("the answer is bad")
 
 // run carries out one command line and returns the exit code.
 func (a *app) run(ctx context.Context, args []string) int {
+	a.line = args
 	root := a.root()
 	root.SetArgs(args)
 	root.SetIn(a.in)
@@ -124,7 +126,7 @@ func asked(args []string) (format string) {
 	f.BoolP("help", "h", false, "")
 	f.StringVarP(&format, "write-out", "w", os.Getenv("TAGMA_WRITE_OUT"), "")
 	f.Parse(args)
-	return format
+	return strings.ToLower(format)
 }
 
 func firstLine(s string) string {
@@ -138,7 +140,7 @@ func (a *app) complain(cmd *cobra.Command, err error) int {
 	if code == exitUnknown && !strings.Contains(cause+next, "may still take effect") {
 		cause += "; what was sent may have taken effect or may still take effect"
 	}
-	cause, next = oneLine(cause), oneLine(next)
+	cause, next = oneLine(cause+configSources(cmd, cause, next)), oneLine(next)
 	if a.format == "json" {
 		e := json.NewEncoder(a.err)
 		e.SetEscapeHTML(false)
@@ -221,7 +223,7 @@ Exit codes:
 			}
 			return nil
 		},
-		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+		PersistentPreRunE: func(cmd *cobra.Command, given []string) error {
 			if err := fromEnvironment(cmd); err != nil {
 				return err
 			}
@@ -232,7 +234,7 @@ Exit codes:
 			if timeout, err := cmd.Flags().GetDuration("timeout"); err == nil {
 				a.timeout = timeout
 			}
-			switch a.format {
+			switch a.format = strings.ToLower(a.format); a.format {
 			case "simple", "json", "table", "fields":
 			default:
 				return usage("choose simple, json, table or fields", "unknown output format %q", a.format)
@@ -241,7 +243,7 @@ Exit codes:
 				return usage("choose another, such as json", "%s has no output format %s", cmd.CommandPath(), a.format)
 			}
 			a.running = true
-			return nil
+			return a.checkFlags(cmd, given)
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -390,7 +392,12 @@ func args(min, max int, what string) cobra.PositionalArgs {
 
 // writeJSON prints one value in one line.
 func writeJSON(w io.Writer, value any) error {
-	e := json.NewEncoder(w)
+	var text strings.Builder
+	e := json.NewEncoder(&text)
 	e.SetEscapeHTML(false)
-	return e.Encode(value)
+	if err := e.Encode(value); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, escapeJSONControls(text.String()))
+	return err
 }

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -34,6 +36,9 @@ members' keys. Exit code 4 means that a replica is not ok.
 Verdicts: ok; slow; silent (connected, not responding); down (no connection, or
 its WAL is corrupt); lying (with evidence); repairing (fetching the state from
 other replicas); unknown (the group as a whole does not answer).
+
+A group that is NOT HEALTHY still serves, unless it is also marked NO QUORUM or
+NOT ANSWERING.
 
 With several groups, status prints a summary with the worst groups first. JSON
 output always has every group. Replicas are named by the IDs of their nodes.
@@ -73,8 +78,8 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	}
 	var nodes, moves []string
 	for _, n := range s.Nodes {
-		if n.State != directory.Active.String() || n.Down && len(n.Groups) == 0 {
-			nodes = append(nodes, fmt.Sprintf("node %d at %s is %s, with replicas in %d groups", n.ID, n.Address, nodeState(n), len(n.Groups)))
+		if n.State != directory.Active.String() || n.Down {
+			nodes = append(nodes, fmt.Sprintf("node %d at %s is %s, with replicas in %d groups", n.ID, n.Address, n.Condition(time.Now()), len(n.Groups)))
 		}
 	}
 	for _, m := range s.Moves {
@@ -83,13 +88,6 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	text.abridged(nodes, "nodes; see `tagma node ls`")
 	text.abridged(moves, "moves; see `tagma group ls`")
 	return text
-}
-
-func nodeState(n health.Node) string {
-	if n.Down {
-		return n.State + " (down)"
-	}
-	return n.State
 }
 
 // abridged adds the first statusRows lines, and counts the rest.
@@ -103,15 +101,37 @@ func (l *listing) abridged(lines []string, rest string) {
 }
 
 func groupState(g health.Group) string {
-	if g.Healthy {
+	switch {
+	case g.Healthy:
 		return "healthy"
+	case g.Serving():
+		return "NOT HEALTHY"
 	}
-	return "NOT HEALTHY"
+	return "NOT HEALTHY: " + strings.ToUpper(g.State)
+}
+
+func primaryText(g health.Group) string {
+	if g.Primary < 0 {
+		return "none"
+	}
+	return strconv.Itoa(g.Primary)
+}
+
+// urgency puts the groups that do not serve first, and among them group 0, which the
+// recovery of the others needs.
+func urgency(g health.Group) int {
+	switch {
+	case g.Serving():
+		return 0
+	case g.Group != 0:
+		return 1
+	}
+	return 2
 }
 
 func describeGroup(text *listing, g health.Group) {
-	text.line("group %d: %s; n %d, f %d, view %d, primary %d, stable %d, executed %d; can lose %d more; protocol %s",
-		g.Group, groupState(g), g.N, g.F, g.View, g.Primary, g.Stable, g.Executed, g.CanLose, versionText(g.Protocol))
+	text.line("group %d: %s; n %d, f %d, view %d, primary %s, stable %d, executed %d; can lose %d more; protocol %s",
+		g.Group, groupState(g), g.N, g.F, g.View, primaryText(g), g.Stable, g.Executed, g.CanLose, versionText(g.Protocol))
 	text.line("REPLICA\tADDRESS\tROLE\tVERDICT\tLAG\tKEY SINCE\tSUPPORTS\tREASON")
 	for _, r := range g.Replicas {
 		text.line("%d\t%s\t%s\t%s\t%d\t%.10s\t%s\t%s", r.ID, r.Address, r.Role, r.Verdict, r.Lag, r.KeySince, versionText(r.Supported), r.Reason)
@@ -127,10 +147,10 @@ func describeGroup(text *listing, g health.Group) {
 // summarizeGroups prints a line for each group, and one for each node with a problem.
 func summarizeGroups(text *listing, s statusReport) {
 	groups := slices.SortedStableFunc(slices.Values(s.Groups), func(a, b health.Group) int {
-		return cmp.Or(len(b.Faulty())-len(a.Faulty()), len(b.Changes)-len(a.Changes))
+		return cmp.Or(urgency(b)-urgency(a), len(b.Faulty())-len(a.Faulty()), len(b.Changes)-len(a.Changes))
 	})
 	var rows, nodes []string
-	healthy, problems := 0, map[int][]health.Replica{}
+	healthy, stopped, problems := 0, 0, map[int][]health.Replica{}
 	for _, g := range groups {
 		var ids []int
 		for _, r := range g.Replicas {
@@ -143,14 +163,20 @@ func summarizeGroups(text *listing, s statusReport) {
 		}
 		if g.Healthy {
 			healthy++
+		} else if !g.Serving() {
+			stopped++
 		}
-		rows = append(rows, fmt.Sprintf("%d\t%s\t%s\t%d\t%d\t%.1f%%\t%s", g.Group, groupState(g), numbers(ids), g.Primary, g.CanLose, 100*g.Share, cmp.Or(strings.Join(g.Changes, "; "), "-")))
+		rows = append(rows, fmt.Sprintf("%d\t%s\t%s\t%s\t%d\t%.1f%%\t%s", g.Group, groupState(g), numbers(ids), primaryText(g), g.CanLose, 100*g.Share, cmp.Or(strings.Join(g.Changes, "; "), "-")))
 	}
 	for _, id := range slices.Sorted(maps.Keys(problems)) {
 		r := problems[id][max(0, slices.IndexFunc(problems[id], func(r health.Replica) bool { return r.Verdict == health.Lying }))]
 		nodes = append(nodes, fmt.Sprintf("node %d at %s is %s (%d groups affected): %s", id, r.Address, r.Verdict, len(problems[id]), r.Reason))
 	}
-	text.line("%d nodes; %d of %d groups are healthy\nGROUP\tSTATE\tNODES\tPRIMARY\tCAN LOSE\tSHARE\tCHANGE", len(s.Nodes), healthy, len(groups))
+	text.line("%d nodes; %d of %d groups are healthy", len(s.Nodes), healthy, len(groups))
+	if stopped > 0 {
+		text.line("%d of %d groups DO NOT SERVE: reads and writes of their keyspaces fail", stopped, len(groups))
+	}
+	text.line("GROUP\tSTATE\tNODES\tPRIMARY\tCAN LOSE\tSHARE\tCHANGE")
 	text.abridged(rows, "groups; use --all or --group ID")
 	text.abridged(nodes, "nodes; use --all")
 	if worst := groups[0]; worst.Advice != "" {

@@ -92,7 +92,7 @@ type jsonTableEvents struct {
 func (a *app) events(ctx context.Context, c *client.Client, r client.TableRevision, run []string) error {
 	var list []jsonEvent
 	var text bytes.Buffer
-	p := printer{out: &text}
+	p := printer{out: &text, terminal: isTerminal(a.out)}
 	for _, e := range r.Events {
 		one := jsonEvent{KV: jsonPair(&e.KV)}
 		if e.Deleted {
@@ -110,8 +110,10 @@ func (a *app) events(ctx context.Context, c *client.Client, r client.TableRevisi
 	var err error
 	if out := (jsonEvents{a.header(c, r.Number), list}); r.Cursor != "" && a.format == "json" {
 		err = writeJSON(a.out, jsonTableEvents{out, r.Shard, r.Cursor})
+	} else if a.format == "simple" {
+		_, err = text.WriteTo(a.out)
 	} else {
-		err = a.tell(&out, "%s", bytes.TrimSuffix(text.Bytes(), []byte("\n")))
+		err = a.tell(&out, "")
 	}
 	for _, e := range list {
 		if err == nil && len(run) > 0 {

@@ -111,6 +111,7 @@ func testProtocol1(c *cluster) {
 	c.expect(0, "node ID 1", "node add --address "+testport.Address(c.t))
 	c.Start(1, c.binary)
 	c.eventually(0, "complete", "group resize 2 --wait")
+	c.expect(0, "fault tolerance: A group tolerates 0 faulty of 1 replicas (now 0 of 2)", "group resize 1 --propose shrink")
 	c.eventually(0, "complete", "group resize 1 --remove 0 --wait")
 	c.eventually(0, `"replicas":[{"id":1,`, "status -w json")
 	c.expect(0, "again", "get key")

@@ -54,12 +54,14 @@ func (c *cluster) propose(file, line string) directory.Proposal {
 }
 
 func testSignatures(c *cluster) {
-	c.found(4, "--operators 3 --threshold 2")
+	c.found(4, "--operators 3 --threshold 2 --organisations org-0,org-1,org-2,org-3")
 	c.expect(0, "", "init --nodes 4 --dir other")
 	conn, err := admin.Open(client.Options{Dir: c.Dir, Timeout: time.Minute})
 	c.check(err)
 	defer conn.Close()
 	a, b, third := c.signer("c/operator"), c.signer("c/operator-1"), c.signer("c/operator-2")
+
+	c.checkInterruption(conn)
 
 	p := c.propose("p", "config set max-txn-ops 7")
 	expired, foreign, altered := p, p, signed(p, a, b)
@@ -90,6 +92,7 @@ func testSignatures(c *cluster) {
 	}
 	c.expect(1, "is for cluster", "proposal sign p --dir other")
 	c.expect(1, "not an operator key", "proposal sign p --dir c/client")
+	c.expect(0, `"standing":"current"`, "proposal show p -w json")
 	c.expect(0, "1; 2 needed", "proposal sign p")
 	c.expect(0, "1; 2 needed", "proposal sign p")
 	c.expect(0, "operator-1", "proposal sign copy --dir c/operator-1")
@@ -97,9 +100,14 @@ func testSignatures(c *cluster) {
 	c.expect(0, `"max-txn-ops":"7"`, "config ls -w json")
 	c.refused(conn, signed(p, a, b), "already submitted")
 
+	c.expect(1, "already submitted", "proposal sign p --dir c/operator-1")
+	c.expect(0, "WARNING: The threshold falls from 2 to 1", "operator threshold 1 --propose stale")
+
 	removal := signed(c.propose("removal", "operator remove operator-2"), a, b)
 	c.check(conn.Submit(c.t.Context(), &removal))
 	c.refused(conn, signed(p, a, b), "outdated")
+	c.expect(1, "is outdated", "proposal sign stale --dir c/operator-1") // its record still ends before the removal
+	c.expect(0, "OUTDATED", "proposal show stale")
 	next := c.propose("next", "operator threshold 1")
 	c.refused(conn, signed(next, a, third), "not an operator")
 
@@ -108,4 +116,10 @@ func testSignatures(c *cluster) {
 	next.Command = &directory.SetNodeState{Nodes: []int{3}, State: directory.Draining}
 	c.refused(conn, signed(next, a, b), tooFew)
 	c.expect(2, "node 1 is at", "node add --force --propose add --address "+members.Nodes[1].Address)
+
+	const secondSeat = `WARNING: The organisation "org-0" gets 2 of the 4 replicas of group 0`
+	c.expect(0, secondSeat, "node replace 2 --organisation org-0 --propose seat")
+	for _, line := range []string{"show seat", "sign seat", "sign seat --dir c/operator-1", "submit seat --force"} {
+		c.expect(0, secondSeat, "proposal "+line)
+	}
 }

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"os"
+	"slices"
+)
+
+// mistakenForLists are flags that must not be repeated with different values: the user
+// would believe that each value applies. Any other flag may override an earlier one.
+var mistakenForLists = []string{"zone", "organisation", "prefix", "backup"}
+
+// flagRules lists every case in which a command accepts a flag and does not use it.
+var flagRules = []flagRule{
+	{commands: "status, node ls, node replace, evidence ls, evidence show, upgrade", flags: "keyspace user", reason: "on a command that applies to the whole cluster"},
+	{commands: "status", flags: "all", when: withFlag("group"), reason: "with --group"},
+
+	{flags: "expires", when: withoutFlag("propose"), reason: "without --propose"},
+	{flags: "wait", when: withFlag("propose"), reason: "with --propose; give it to `tagma proposal submit`"},
+	{commands: "node drain, node remove, group resize, recover condemn", flags: "force", when: withFlag("propose"), reason: "with --propose; give it to `tagma proposal submit`"},
+	{commands: "node drain", flags: "force", when: withFlag("undo"), reason: "with --undo"},
+	{commands: "keyspace delete, recover quorum", flags: "yes", when: withFlag("propose"), reason: "with --propose, which changes nothing"},
+	{commands: "upgrade", flags: "operator", when: withoutFlag("yes", "propose"), reason: "without --yes"},
+	{commands: "proposal show, proposal sign", flags: "timeout via trust-age", when: withFlag("offline"), reason: "with --offline"},
+	{commands: "proposal sign", flags: "dir", when: withFlag("operator"), reason: "with --operator"},
+	{commands: "client add", flags: "rights", when: readOnlyWriter, reason: "on the write right, which --read-only withholds"},
+
+	{commands: "restore", flags: "keyspace skip-history", when: namesDirectory, reason: "on a backup, which is restored whole into a new cluster",
+		instead: "leave it out; to copy one keyspace, restore the backup and then use `tagma snapshot save` and `tagma restore FILE`"},
+	{commands: "restore", flags: "with-auth user via trust-age timeout", when: namesDirectory, reason: "on a backup, which is restored offline with all its users"},
+	{commands: "restore", flags: "node propose part proposal", when: namesFile, reason: "on a snapshot file, which is restored into the running cluster at once",
+		instead: "leave it out, or name a directory that `tagma backup` wrote"},
+	{commands: "restore", flags: "operator", when: namesFile, reason: "on a snapshot file, which is restored with the client key"},
+	{commands: "backup", flags: "dir timeout via trust-age", when: withArgs(2), reason: "on the backup of a stopped node"},
+	{commands: "recover quorum", flags: "dir node operator", when: withoutFlag("yes", "propose", "part", "proposal"), reason: "in a dry run"},
+	{commands: "import etcd", flags: "etcd-user cacert cert cert-key", when: withFlag("snapshot"), reason: "with --snapshot"},
+	{commands: "import etcd", flags: "cert-key", when: withoutFlag("cert", "snapshot"), reason: "without --cert"},
+
+	{commands: "init", flags: "base-port", when: withFlag("node"), reason: "with --node", instead: "write --node HOST:PORT"},
+	{commands: "start", flags: "data-dir", when: withArgs(1), reason: "when NODE-DIR is given"},
+	{commands: "gateway", flags: "auto-compaction-mode", when: withoutFlag("auto-compaction-retention"), reason: "without --auto-compaction-retention; all history is kept"},
+
+	{commands: "get", flags: "limit order sort-by print-value-only hex", when: withFlag("count-only"), reason: "with --count-only"},
+	{commands: "del", flags: "range", when: withArgs(1), reason: "without a range end"},
+	{commands: "elect", flags: "ttl", when: withFlag("listen"), reason: "with --listen"},
+	{commands: "receipt verify", flags: "dir", when: withFlag("genesis"), reason: "with --genesis"},
+	{commands: "sim", flags: "runs seed tier messages nodes byzantine crash", when: withFlag("replay"), reason: "with --replay, whose file describes the run"},
+}
+
+func withFlag(name string) func(invocation) bool {
+	return func(in invocation) bool { return in.has(name) }
+}
+
+// withoutFlag holds if none of the flags is set.
+func withoutFlag(names ...string) func(invocation) bool {
+	return func(in invocation) bool { return !slices.ContainsFunc(names, in.has) }
+}
+
+func withArgs(count int) func(invocation) bool {
+	return func(in invocation) bool { return len(in.args) == count }
+}
+
+func namesDirectory(in invocation) bool {
+	info, err := os.Stat(in.args[0])
+	return err == nil && info.IsDir()
+}
+
+func namesFile(in invocation) bool {
+	info, err := os.Stat(in.args[0])
+	return err == nil && !info.IsDir()
+}
+
+func readOnlyWriter(in invocation) bool {
+	rights, _ := in.cmd.Flags().GetStringSlice("rights") // the command has this flag
+	return in.has("read-only") && slices.Contains(rights, "write")
+}

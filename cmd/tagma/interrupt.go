@@ -1,0 +1,34 @@
+package main
+
+import (
+	"context"
+	"io"
+
+	"github.com/tagma-db/tagma/internal/admin"
+)
+
+// untilInterrupted is an output that fails once its context is cancelled.
+type untilInterrupted struct {
+	ctx context.Context
+	w   io.Writer
+}
+
+func (u untilInterrupted) Write(p []byte) (int, error) {
+	if err := admin.Interrupted(u.ctx); err != nil {
+		return 0, err
+	}
+	return u.w.Write(p)
+}
+
+// observe runs queries that change nothing. After Ctrl-C every node looks silent to
+// them, so whatever they then print or conclude is dropped.
+func (a *app) observe(ctx context.Context, queries func() error) error {
+	stdout, stderr := a.out, a.err
+	a.out, a.err = untilInterrupted{ctx, stdout}, untilInterrupted{ctx, stderr}
+	defer func() { a.out, a.err = stdout, stderr }()
+	err := queries()
+	if interruption := admin.Interrupted(ctx); err != nil && interruption != nil {
+		return interruption
+	}
+	return err
+}
