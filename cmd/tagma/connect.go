@@ -131,7 +131,7 @@ func (a *app) viewCmd(cmd *cobra.Command, show func(ctx context.Context, v clust
 			}
 			run := func() error { return show(cmd.Context(), clusterView{s, conn}, given) }
 			if changes, _ := cmd.Flags().GetBool("yes"); changes { // false where there is no such flag
-				return run()
+				return blameInterruption(cmd.Context(), run())
 			}
 			return a.observe(cmd.Context(), run)
 		})

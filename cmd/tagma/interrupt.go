@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/admin"
 )
 
@@ -26,8 +27,13 @@ func (a *app) observe(ctx context.Context, queries func() error) error {
 	stdout, stderr := a.out, a.err
 	a.out, a.err = untilInterrupted{ctx, stdout}, untilInterrupted{ctx, stderr}
 	defer func() { a.out, a.err = stdout, stderr }()
-	err := queries()
-	if interruption := admin.Interrupted(ctx); err != nil && interruption != nil {
+	return blameInterruption(ctx, queries())
+}
+
+// blameInterruption replaces a failure after Ctrl-C, whose stated cause would be wrong.
+// It keeps one that leaves the outcome of a change unknown.
+func blameInterruption(ctx context.Context, err error) error {
+	if interruption := admin.Interrupted(ctx); err != nil && interruption != nil && !client.Unknown(err) {
 		return interruption
 	}
 	return err
