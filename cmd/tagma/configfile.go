@@ -101,7 +101,7 @@ func parseMapping(text []byte) (entries []*yaml.Node, err error) {
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
 			return entries, nil
 		} else if err != nil {
-			return nil, err
+			return nil, explainSyntax(text, err)
 		}
 		switch root := document.Content[0]; {
 		case root.Tag == "!!null":
@@ -113,6 +113,22 @@ func parseMapping(text []byte) (entries []*yaml.Node, err error) {
 			entries = root.Content
 		}
 	}
+}
+
+// explainSyntax adds to a parser's error the first line with a leftover of copying from
+// a document. The parser names another line for those, or none.
+func explainSyntax(text []byte, err error) error {
+	for i, line := range strings.Split(string(text), "\n") {
+		switch line, _, _ = strings.Cut(line, "#"); {
+		case strings.HasPrefix(line, "```"):
+			return fmt.Errorf("line %d is a Markdown fence: %w", i+1, err)
+		case strings.Contains(line, "\u00a0"):
+			return fmt.Errorf("line %d has a no-break space: %w", i+1, err)
+		case strings.HasPrefix(line, "\t"):
+			return fmt.Errorf("line %d is indented with a tab: %w", i+1, err)
+		}
+	}
+	return err
 }
 
 // yamlBooleans are the spellings of YAML 1.1 that flags do not know.
