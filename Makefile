@@ -107,6 +107,10 @@ cluster-replay: ## print the events of one SEED of a SCENARIO
 cluster-mutants: ## every bug planted in the directory, membership and moves must be caught (MUTANTS=pattern)
 	CLUSTER_MUTANTS="$(or $(MUTANTS),.)" $(GO) test -count=1 -timeout 30m -v -run ClusterMutants ./sim/mutants
 
+.PHONY: check-mutants
+check-mutants: ## removing any check of a sender, right, range, chain or sync order must fail a test (CHECKS=pattern)
+	CHECKS="$(or $(CHECKS),.)" $(GO) test -count=1 -timeout 30m -v -run Checks ./sim/mutants
+
 .PHONY: scale
 scale: ## the planner, directory and dissemination with modelled groups (SCALE: numbers of nodes)
 	GOGC=400 SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -v -run 'Scale|Dynamo' ./internal/scalesim

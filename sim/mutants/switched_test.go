@@ -108,7 +108,7 @@ func (b *overlayBuild) compile(t *testing.T, pkg string) {
 }
 
 func (b *overlayBuild) run(pkg, test string, env ...string) (output string, passed bool) {
-	cmd := exec.Command(b.binaries[pkg], "-test.run", "^"+test+"$", "-test.timeout", "2m")
+	cmd := exec.Command(b.binaries[pkg], "-test.run", "^"+test+"$", "-test.failfast", "-test.timeout", "2m")
 	cmd.Dir, cmd.Env = filepath.Join(moduleRoot, pkg), append(os.Environ(), env...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err == nil
