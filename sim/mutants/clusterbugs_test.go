@@ -151,6 +151,34 @@ var clusterBugs = []switched{
 	{"recovery cancels a move that had opened",
 		never("internal/group/recovery.go", "s.Status.Phase == directory.Open"), "lost-group", "I12:"},
 
+	// What the hostile client must find.
+	{"any client may witness facts",
+		always("internal/group/facts.go", "slices.Contains(e.Epoch.Config.Members, author)"), "moves", "I13:"},
+	{"any key may fetch a move's pages",
+		always("internal/multihost/dispatch.go", "target.Seats.Of(from) >= 0"), "moves", "access:.*page"},
+	{"any key may fetch the state",
+		always("host/learner.go", "s.Policy.MayBackUp(key)"), "governance", "access:.*state"},
+	{"any key may sign a proposal",
+		never("internal/directory/proposal.go", "!h.IsOperator(s.Key)"), "governance", "access:.*forged"},
+	{"any key may consent to an upgrade",
+		never("internal/group/upgrade.go", "!members.VerifyConsent(u, seat, consent, e.Verifier)"), "upgrades", "access:.*forged"},
+	{"any key may read",
+		never("host/fence.go", "!s.Policy.Client(client).May(keyspace, 0)"), "moves", "access:|policy:"},
+	{"any key may write",
+		never("host/fence.go", "h.readOnlyClient(q.Client) && !onlyReads(h.o.Machine, h.newCall(q.Keyspace, q.Client, h.Protocol()), q)"), "moves", "policy:"},
+
+	// What the checkers must find without the help of the code that they check.
+	{"planner repairs nothing after an eviction",
+		replace("internal/planner/repair.go", "urgent = append(urgent, g)", "if !BUG { urgent = append(urgent, g) }"), "moves", "I9:"},
+	{"planner never rebalances",
+		never("internal/planner/planner.go", "s.Policy.Settings.Rebalance != 0"), "moves", "I9:"},
+	{"plan gains an action when it is applied",
+		before("internal/group/facts.go", "_ = d.Apply(p)", "p = append(p, &directory.MergeGroup{Group: 1})"), "absent-learner", "I13: a plan"},
+	{"checkpoint votes differ between members",
+		before("host/checkpoint.go", "h.inputs = append(h.inputs, pbft.Rooted{", "k.Time += int64(h.self / 3)"), "proposals", "I4:"},
+	{"two view-changes ask for one view",
+		before("pbft/viewchange.go", "r.wal.logView(r.eff, to, f)", "r.send(ToAll, r.signed(KindViewChange, message.Encode(&ViewChange{View: to})))"), "churn", "I16:.*view-change"},
+
 	// Verified reads.
 	{"proof ignores ownership",
 		never("internal/proof/verify.go", "!p.serves(q.Keyspace)"), "./internal/proof TestOnlyTheOwnerIsBelieved", "I17:"},

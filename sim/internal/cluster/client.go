@@ -133,6 +133,7 @@ func (c *client) step() {
 	}
 	c.core.Flush(&c.effects)
 	for _, s := range c.effects.Sends {
+		w.hostile.overhear(c, s.Frame)
 		for _, member := range c.core.Config().Members {
 			w.net.send(c.key, member, s.Frame)
 		}

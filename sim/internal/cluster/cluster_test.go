@@ -24,8 +24,9 @@ func TestMain(m *testing.M) {
 var campaigns = map[string]struct{ steps, others []string }{
 	"governance": {governanceSteps, []string{"upgrades", "keys rotated", "nodes wiped", "resizes 4-7-4", "partitions", "silent endings"}},
 	"upgrades":   {upgradeSteps, []string{"operators removed", "keyspaces moved", "group created", "full disks"}},
+	"recovery":   {nil, []string{"crashes after a recovery", "older directories", "silent endings"}},
 	"churn":      {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
-	"moves": {moveSteps, []string{"liar at source sealed", "liar at target open", "liar at directory moved", "partitions", "silent endings",
+	"moves": {moveSteps, []string{"hostile page fetches", "older directories", "liar at source sealed", "liar at target open", "liar at directory moved", "partitions", "silent endings",
 		"false *control.Witness", "false *control.Progress", "false *control.Page", "false *control.Hello", "false *control.DirectoryPage", "false *control.Route"}},
 }
 
@@ -114,6 +115,12 @@ func TestCampaign(t *testing.T) {
 		return
 	}
 	required := append([]string{"slots", "operations"}, campaigns[name].others...)
+	if _, random := campaigns[name]; random {
+		required = append(required, "view-change votes", "hostile requests executed")
+		for _, a := range attacks {
+			required = append(required, "hostile "+a.name)
+		}
+	}
 	for _, step := range campaigns[name].steps {
 		required = append(required, "crash at "+step)
 	}
@@ -127,7 +134,9 @@ func TestCampaign(t *testing.T) {
 
 // In these seeds a new client reaches a replica that has not executed the upgrade yet.
 func TestNewClientAtAReplicaBeforeTheUpgrade(t *testing.T) {
-	run(t, "governance", 17, nil)
-	run(t, "governance", 675, nil)
-	run(t, "governance", 1015, nil) // a new operator
+	for _, seed := range []uint64{17, 675, 1015} { // the last has a new operator
+		if r := play(governance, seed, nil); r.Violation != "" {
+			t.Errorf("seed %d violates %s", seed, r.Violation)
+		}
+	}
 }

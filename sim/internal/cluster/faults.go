@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"slices"
+
+	"github.com/tagma-db/tagma/internal/directory"
 )
 
 // faults injects crashes, partitions and slow disks. Each ends by itself.
@@ -10,6 +12,8 @@ type faults struct {
 	aim      string // the step at which this run is sure to crash
 	crashes  int    // that are left for other steps
 	isolated []*node
+
+	afterRecovery bool // nodes crash once a lost group has been replaced
 }
 
 // startFaults aims at one of the steps, chosen by the seed.
@@ -43,7 +47,7 @@ func (w *world) randomFault() {
 	case 0:
 		n.stop()
 	case 1:
-		n.crash()
+		n.relapse()
 	case 2:
 		w.Coverage["full disks"]++
 		n.setFull(true)
@@ -55,6 +59,47 @@ func (w *world) randomFault() {
 		w.after(length, func() { w.faults.isolated = nil })
 	}
 	w.after(length, n.start)
+}
+
+// relapse is a crash before any of the last saves of the directory has reached the disk.
+func (n *node) relapse() {
+	if n.core == nil {
+		return
+	}
+	n.crash()
+	if kept := len(n.earlier) - n.w.random.IntN(4); kept < len(n.earlier) && kept >= 0 {
+		n.saved, n.earlier = n.earlier[kept], n.earlier[:kept]
+		n.w.Coverage["older directories"]++
+	}
+}
+
+// withCrashesAfterRecovery adds those to a scenario that replaces lost groups.
+func withCrashesAfterRecovery(script func(*world)) func(*world) {
+	return func(w *world) {
+		w.faults.afterRecovery = true
+		script(w)
+		w.sleep(recoveryCrashes)
+	}
+}
+
+// recoveryCrashes is the time after a recovery within which nodes may crash.
+const recoveryCrashes = 2 * second
+
+// recovered crashes some or all members of a group that has replaced a lost one, twice.
+func (w *world) recovered(g *directory.Group) {
+	if !w.faults.afterRecovery {
+		return
+	}
+	for _, delay := range []millis{w.between(1, 100), w.between(100, recoveryCrashes-second/2)} {
+		all := w.oneIn(3)
+		for _, id := range g.Seats.Nodes {
+			if n := w.nodes[id]; all || w.oneIn(2) {
+				w.Coverage["crashes after a recovery"]++
+				w.after(delay, n.relapse)
+				w.after(delay+w.between(10, 400), n.start)
+			}
+		}
+	}
 }
 
 func (n *node) setFull(full bool) {

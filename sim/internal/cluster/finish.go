@@ -12,6 +12,7 @@ const silence = 6 * second
 // finish heals all faults, and requires that all work completes and the cluster falls silent.
 func (w *world) finish() {
 	w.faults.active, w.net.drop = false, nil
+	w.hostile.stop()
 	w.release()
 	for _, c := range w.clients {
 		c.load++
@@ -31,6 +32,7 @@ func (w *world) finish() {
 		return !slices.ContainsFunc(w.truth.spaces, func(k *keyspace) bool { return kv.Machine{}.Due(k.rows) != 0 })
 	})
 	w.await("correct nodes to catch up", func() bool { return w.truth.settled && !slices.ContainsFunc(w.nodes, w.lags) })
+	w.hostile.checkRivals()
 	for _, k := range w.truth.spaces {
 		k.checkAtRest()
 	}
@@ -40,6 +42,7 @@ func (w *world) finish() {
 	for end := w.now + livenessLimit; w.now < w.net.lastSent+silence; w.sleep(second) {
 		w.require(w.now < end, "I10: an idle cluster still sends frames of kind %d", w.net.lastKind)
 	}
+	w.require(w.truth.settled, "I9: the cluster is silent, but %s", unfinished(w.truth.dir))
 	w.Coverage["silent endings"]++
 }
 

@@ -55,6 +55,7 @@ func (w *world) found(s setup) {
 		w.users = append(w.users, w.newKey())
 		f.Policy.Put(directory.Client{Key: w.users[i].Public(), Rights: directory.Write})
 	}
+	w.hostile.enrol(&f.Policy)
 	for id := range s.nodes {
 		f.Nodes = append(f.Nodes, w.newNode(id, w.newKey()).identity())
 	}
@@ -94,8 +95,6 @@ func (w *world) plan(s *directory.Snapshot, now int64) (p directory.Plan, settle
 	if p == nil {
 		p = planner.Next(s, now)
 	}
-	if len(p) > 0 {
-		w.truth.planned = max(w.truth.planned, s.Head.Plans+1)
-	}
+	w.truth.notePlan(s, p)
 	return p, len(p) == 0 && planner.Settled(s)
 }

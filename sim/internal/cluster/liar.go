@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/codec"
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/protocol"
@@ -116,31 +115,7 @@ func (a *liar) witness(id uint64) {
 	if r == nil || r.cfg == nil {
 		return
 	}
-	s, dir := w.truth.ledger(id).state(), w.truth.dir
-	x, page := &control.Witness{Epoch: r.cfg.Epoch}, control.PageNumber(s.Status.Move, s.Progress().Pages+1)
-	state := func(topic control.Topic, subject, number uint64, value []byte) {
-		x.Statements = append(x.Statements, control.NewStatement(topic, subject, number, value))
-	}
-	orders := s.Orders
-	orders.Number, orders.Move.Stage = orders.Number+1, directory.Moved
-	state(control.TopicPolicy, 0, 1000, codec.Encode(&directory.Policy{Number: 1000, Settings: directory.DefaultSettings()}))
-	state(control.TopicOrders, 0, orders.Number, codec.Encode(&orders))
-	state(control.TopicReady, 0, orders.Step.Number, nil)
-	state(control.TopicPage, page%control.Window, page, forgedPage)
-	state(control.TopicAck, 0, page, nil)
-	state(control.TopicPlan, 0, dir.Head.Plans+1, codec.Encode(&directory.Plan{&directory.MergeGroup{Group: 1}}))
-	for _, g := range dir.LiveGroups() {
-		status := forgedStatus(g.Status)
-		state(control.TopicStatus, g.ID, status.Number, codec.Encode(&status))
-	}
-	if s.Policy.Protocol >= protocol.V3 {
-		x.Statements = append(x.Statements, s.ClockStatement())
-	}
-	victim, opinion := dir.Nodes[len(dir.Nodes)-1], directory.Down
-	if victim.DownSince != 0 {
-		opinion = directory.Evict
-	}
-	state(control.TopicHealth, uint64(victim.ID), victim.Verdicts+1, []byte{byte(opinion)})
+	x := w.falseWitness(id, r.cfg.Epoch)
 	q := pbft.NewRequest(r.cfg, n.signer(), pbft.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{control.EncodeOp(id, x)})
 	f := control.Packet{Group: id, Body: &control.Relay{Request: q.Frame().Raw()}}.Frame(w.cluster())
 	for _, member := range r.cfg.Members {

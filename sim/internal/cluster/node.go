@@ -30,6 +30,7 @@ type node struct {
 	log     wal
 	stores  map[uint64]*storage.MemRows
 	saved   *directory.Update           // may be old, or nil
+	earlier []*directory.Update         // what saved has been, oldest first
 	joined  *directory.Epoch            // of group 0 when the key was added
 	seeds   map[uint64]*storage.MemRows // recovered states, until their groups start
 	boots   uint64
@@ -223,7 +224,7 @@ func (n *node) persist() {
 	if dir := n.core.Directory(); dir.Version != n.version {
 		w.truth.checkCopy(n, dir)
 		if n.version = dir.Version; w.oneIn(2) {
-			n.saved = dir.Export()
+			n.earlier, n.saved = append(n.earlier, n.saved), dir.Export()
 		}
 	}
 }
@@ -282,7 +283,7 @@ func (n *node) Reply(to auth.PublicKey, f *wire.Frame) {
 		f = n.liar.distort(f)
 	case !carries(f, &control.Hello{}):
 		n.w.net.lastSent, n.w.net.lastKind = n.w.now, f.Kind
-		n.w.truth.checkVote(n, f)
+		n.w.truth.votes.check(n, f)
 	}
 	if f != nil {
 		n.w.net.send(n.key, to, f)

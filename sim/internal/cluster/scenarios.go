@@ -13,10 +13,11 @@ import (
 // scenarios are the random campaigns, and directed schedules for what those reach
 // rarely or cannot judge, such as the absence of view changes.
 var scenarios = map[string]func(*world){
-	"governance": governance,
-	"moves":      moves,
-	"churn":      churn,
-	"upgrades":   upgrades,
+	"governance": withHostileClient(governance),
+	"moves":      withHostileClient(moves),
+	"churn":      withHostileClient(churn),
+	"recovery":   withHostileClient(withCrashesAfterRecovery(lostGroup)),
+	"upgrades":   withHostileClient(upgrades),
 
 	"upgrade":           upgradeAfterReplacement,
 	"proposals":         proposals,

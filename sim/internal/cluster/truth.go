@@ -7,11 +7,8 @@ import (
 
 	"github.com/tagma-db/tagma/internal/codec"
 	"github.com/tagma-db/tagma/internal/directory"
-	"github.com/tagma-db/tagma/internal/planner"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // truth is what has really happened in the cluster, whoever knows of it.
@@ -22,12 +19,12 @@ type truth struct {
 	ops     map[string]*operation // by their bytes, which are unique
 
 	dir      *directory.Snapshot // the newest that group 0 has executed
-	settled  bool                // planner.Settled of it
+	settled  bool                // nothing in it is unfinished
 	versions map[uint64]*directory.Snapshot
 	facts    map[fact]bool
-	planned  uint64 // the highest plan number that the planner has produced
+	plans    map[uint64][]directory.Plan // that planners have made, by number
 
-	votes     map[ballot]wire.Digest
+	votes     votes
 	entered   map[seat]uint64 // the newest epoch, plus 1
 	forgotten map[seat]uint64 // entered when the store was removed
 }
@@ -44,15 +41,10 @@ type seat struct {
 	group uint64
 }
 
-type ballot struct {
-	seat
-	kind             uint8
-	epoch, view, seq uint64
-}
-
 func newTruth(w *world) truth {
 	return truth{w: w, dir: directory.NewCopy(w.founding, w.first, idealsig.Verifier{}).Snapshot, settled: true, ops: map[string]*operation{},
-		versions: map[uint64]*directory.Snapshot{}, facts: map[fact]bool{}, votes: map[ballot]wire.Digest{}, entered: map[seat]uint64{}, forgotten: map[seat]uint64{}}
+		versions: map[uint64]*directory.Snapshot{}, facts: map[fact]bool{}, plans: map[uint64][]directory.Plan{}, votes: newVotes(),
+		entered: map[seat]uint64{}, forgotten: map[seat]uint64{}}
 }
 
 func (t *truth) ledger(id uint64) *ledger {
@@ -74,9 +66,9 @@ func (t *truth) verify(kind string, id uint64, value []byte) {
 func (t *truth) publish(n *node, version uint64, rows []directory.Row) {
 	w, old := t.w, t.dir
 	t.dir = old.With(version, rows)
-	t.versions[version], t.settled = t.dir, planner.Settled(t.dir)
+	t.versions[version], t.settled = t.dir, unfinished(t.dir) == ""
 	t.establish("policy", 0, codec.Encode(t.dir.Policy))
-	w.require(t.dir.Head.Plans <= t.planned, "I13: a plan took effect that no planner made")
+	t.checkPlan(old)
 	var owned directory.Ranges
 	for _, g := range t.dir.LiveGroups() {
 		if owned = append(owned, g.Ranges...); g != old.Group(g.ID) {
@@ -102,6 +94,11 @@ func (t *truth) publish(n *node, version uint64, rows []directory.Row) {
 		w.reach("group created", n, 0)
 	} else if more < 0 {
 		w.reach("group retired", n, 0)
+	}
+	for _, g := range old.LiveGroups() {
+		if g.Condemned() && t.dir.Group(g.Successor) != nil {
+			w.recovered(t.dir.Group(g.Successor))
+		}
 	}
 }
 
@@ -146,20 +143,3 @@ func (t *truth) enter(n *node, id uint64, members *placement.Configuration) {
 }
 
 func (t *truth) forget(n *node, id uint64) { t.forgotten[seat{n, id}] = t.entered[seat{n, id}] }
-
-// checkVote requires that a correct node never contradicts itself.
-func (t *truth) checkVote(n *node, f *wire.Frame) {
-	if kind := pbft.Kind(f.Kind); kind != pbft.KindPrePrepare && kind != pbft.KindPrepare && kind != pbft.KindCommit {
-		return
-	}
-	if cfg := n.replica(f.Group).cfg; cfg.Epoch != f.Epoch || cfg.Members[f.Author] != n.key {
-		return
-	}
-	r := wire.NewReader(f.Body)
-	b, digest := ballot{seat{n, f.Group}, f.Kind, f.Epoch, r.U64(), r.U64()}, r.Digest()
-	if old, voted := t.votes[b]; !voted {
-		t.votes[b] = digest
-	} else if old != digest {
-		t.w.fail("I16: node %d voted twice on slot %d of group %d", n.id, b.seq, f.Group)
-	}
-}

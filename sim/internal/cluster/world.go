@@ -46,7 +46,8 @@ type world struct {
 	nodes   []*node // by ID: the process with the newest key
 	clients []*client
 	admin   *client
-	keys    int // generated so far
+	hostile *hostile // nil: there is none
+	keys    int      // generated so far
 	net     network
 	faults  faults
 	truth   truth
@@ -103,6 +104,7 @@ func (w *world) dump() {
 	if w.log == nil || w.truth.dir == nil {
 		return
 	}
+	w.logf("unfinished: %s", unfinished(w.truth.dir))
 	for _, g := range w.truth.dir.LiveGroups() {
 		w.logf("directory %d: group %d on %v, wants %v, %+v, %+v", w.truth.dir.Version, g.ID, g.Seats.Nodes, g.Want, g.Status, g.Orders)
 	}

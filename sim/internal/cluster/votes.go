@@ -1,0 +1,68 @@
+package cluster
+
+import (
+	"crypto/sha256"
+
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// votes holds what correct nodes have signed, across their restarts.
+type votes struct {
+	cast        map[ballot]wire.Digest
+	checkpoints map[position]wire.Digest // of any correct member
+	views       map[term]uint64          // the highest that it has asked for
+}
+
+// term is a node's seat in one epoch.
+type term struct {
+	seat
+	epoch uint64
+}
+
+type ballot struct {
+	term
+	kind      pbft.Kind
+	view, seq uint64
+}
+
+type position struct{ group, epoch, seq uint64 }
+
+func newVotes() votes {
+	return votes{map[ballot]wire.Digest{}, map[position]wire.Digest{}, map[term]uint64{}}
+}
+
+// check requires that a correct node contradicts neither itself nor, on a checkpoint, the others.
+func (v votes) check(n *node, f *wire.Frame) {
+	b, r := ballot{term: term{seat{n, f.Group}, f.Epoch}, kind: pbft.Kind(f.Kind)}, wire.NewReader(f.Body)
+	var digest wire.Digest
+	switch b.kind {
+	case pbft.KindPrePrepare, pbft.KindPrepare, pbft.KindCommit:
+		b.view, b.seq, digest = r.U64(), r.U64(), r.Digest()
+	case pbft.KindViewChange, pbft.KindNewView:
+		b.view, digest = r.U64(), sha256.Sum256(f.Body)
+	case pbft.KindCheckpoint:
+		b.seq, digest = r.U64(), sha256.Sum256(f.Body)
+	default:
+		return
+	}
+	if cfg := n.replica(f.Group).cfg.At(f.Epoch); cfg == nil || cfg.Epoch != f.Epoch || cfg.Members[f.Author] != n.key {
+		return // it passes on the vote of another
+	}
+	if old, voted := v.cast[b]; voted {
+		n.w.require(old == digest, "I16: node %d sent two different %s messages for view %d and slot %d of group %d", n.id, b.kind, b.view, b.seq, f.Group)
+		return
+	}
+	v.cast[b] = digest
+	switch at := (position{f.Group, f.Epoch, b.seq}); b.kind {
+	case pbft.KindCheckpoint:
+		other, known := v.checkpoints[at]
+		n.w.require(!known || other == digest, "I4: correct nodes disagree on checkpoint %d of group %d", b.seq, f.Group)
+		v.checkpoints[at] = digest
+	case pbft.KindViewChange:
+		n.w.Coverage["view-change votes"]++
+		v.views[b.term] = max(v.views[b.term], b.view)
+	case pbft.KindPrePrepare, pbft.KindPrepare:
+		n.w.require(b.view >= v.views[b.term], "I16: node %d voted in view %d of group %d, which it has left", n.id, b.view, f.Group)
+	}
+}
