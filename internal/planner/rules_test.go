@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/planner"
 	"github.com/tagma-db/tagma/internal/scalesim"
 )
@@ -14,7 +15,7 @@ func layout(nodes int, others ...[]int) *directory.Snapshot {
 	f := &directory.Founding{Policy: directory.Policy{Settings: directory.DefaultSettings()}, Nodes: make([]directory.Identity, nodes),
 		Groups: []directory.FoundingGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Everything()}}}
 	for id := range f.Nodes {
-		f.Nodes[id].Key[0] = byte(id)
+		f.Nodes[id].Key = directorytest.Signer(id).Public()
 	}
 	for i, members := range others {
 		f.Groups = append(f.Groups, directory.FoundingGroup{ID: uint64(i + 1), Nodes: members})
