@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/group"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -99,6 +100,7 @@ func (h *Host) expire(t *tracked, next int64) (due [][]byte) {
 			m.Expire(t.metered(keyspace), h.deadlineTime(keyspace))
 		}
 	}
+	t.continueDeletions(m, due)
 	return due
 }
 
@@ -122,6 +124,8 @@ func noteDue(t *tracked, m machine.Timed, keyspace []byte, clock group.Clock) bo
 	var at int64
 	if !t.deleting(keyspace) {
 		at = clock.When(m.Due(t.scope(keyspace, partMachine)))
+	} else if t.protocol >= protocol.V3 {
+		at = 1 // at once, for continueDeletions
 	}
 	rows, of := t.scope(nil, partMachine), append([]byte{rowDueOf}, keyspace...)
 	old := int64(0)

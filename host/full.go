@@ -3,6 +3,7 @@ package host
 import (
 	"bytes"
 
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -17,6 +18,7 @@ func (h *Host) DiskFull(full bool) (changed bool) {
 		h.step(pbft.DiskStall{})
 	}
 	if changed {
+		h.emptyDrops = 0
 		h.step(pbft.LinkUp{Peer: pbft.ToAll}) // tells them
 	}
 	return changed
@@ -45,7 +47,22 @@ func (h *Host) grows(q *pbft.Request) (grows bool) {
 		grows = false
 		return false
 	})
-	return grows
+	return grows && !h.admitsDrop(q)
+}
+
+// maxEmptyDrops bounds the requests to drop an empty keyspace that a replica takes while
+// disks are full. Each leaves a session and a tombstone, about 500 bytes.
+const maxEmptyDrops = 4096
+
+// admitsDrop lets a table's empty shards be locked when the table is deleted to make room.
+func (h *Host) admitsDrop(q *pbft.Request) bool {
+	m, drops := h.o.Machine.(interface{ Drops(op []byte) bool })
+	drops = drops && q.Count == 1 && h.Protocol() >= protocol.V3 && h.emptyDrops < maxEmptyDrops
+	q.Each(func(op []byte) { drops = drops && m.Drops(op) })
+	if drops {
+		h.emptyDrops++
+	}
+	return drops
 }
 
 // hoards reports whether the client's sessions in a keyspace keep more answers

@@ -91,22 +91,24 @@ type Options struct {
 
 // Host is one replica of one group. It is not safe for concurrent use.
 type Host struct {
-	o        Options
-	cfg      *pbft.Config             // of the present epoch
-	conf     *placement.Configuration // likewise
-	self     int                      // in it
-	replica  *pbft.Replica
-	opener   *pbft.Opener
-	book     *pbft.Book
-	eff      pbft.Effects
-	inputs   []pbft.Input // made while effects are applied, at most a few
-	state    groupState
-	halt     pbft.Reason
-	full     bool // the disk is
-	now      pbft.Ticks
-	wall     int64
-	boot     uint64
-	compared bool // the log names a state of this key's own that was durable
+	o       Options
+	cfg     *pbft.Config             // of the present epoch
+	conf    *placement.Configuration // likewise
+	self    int                      // in it
+	replica *pbft.Replica
+	opener  *pbft.Opener
+	book    *pbft.Book
+	eff     pbft.Effects
+	inputs  []pbft.Input // made while effects are applied, at most a few
+	state   groupState
+	halt    pbft.Reason
+	full    bool // the disk is
+
+	emptyDrops int // admitted since full changed; see maxEmptyDrops
+	now        pbft.Ticks
+	wall       int64
+	boot       uint64
+	compared   bool // the log names a state of this key's own that was durable
 
 	orderedOps, readOps uint64 // see Operations
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/internal/space"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -112,7 +113,28 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 		rows.usage.bytes, rows.usage.counted, rows.usage.cursor = 0, true, nil
 	}
 	rows.usage.deleting = !done
+	if done && t.protocol >= protocol.V3 {
+		rows.Defragment()
+	}
 	return done
+}
+
+// DeleteKeyspace serves kv.Drop. The machine may still write its tombstone's row, and then
+// no longer sees the rows.
+func (s *scoped) DeleteKeyspace() {
+	if s.usage != nil {
+		s.usage.deleting = true
+	}
+}
+
+// continueDeletions takes a step in each of these keyspaces that is partly deleted, so that
+// a deletion ends without further requests. It precedes the slot's requests.
+func (t *tracked) continueDeletions(m machine.Machine, keyspaces [][]byte) {
+	for _, keyspace := range keyspaces {
+		if t.protocol >= protocol.V3 && !t.spent() && t.deleting(keyspace) {
+			t.deleteKeyspace(m, sha256.Sum256(keyspace))
+		}
+	}
 }
 
 // spaceReport answers a space.Query from this replica's state, and anything else with nil.

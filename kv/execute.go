@@ -159,6 +159,8 @@ func (s *store) run(op Op) (Reply, Code) {
 		return s.compact(op)
 	case Sweep:
 		return s.runSweep(op)
+	case Drop:
+		return s.drop(op)
 	case Grant:
 		return s.grant(op)
 	case Revoke:

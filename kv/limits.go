@@ -56,7 +56,7 @@ func (l Limits) DecodeOp(b []byte) (Op, error) {
 
 // decodeCall also pays for the search for duplicate keys, which can be quadratic.
 func decodeCall(rows machine.Rows, call machine.Call) (Op, error) {
-	d := decoder{limits: LimitsAt(call.Protocol, call.Limits), version1: call.Protocol < 2}
+	d := decoder{limits: LimitsAt(call.Protocol, call.Limits), version1: call.Protocol < 2, callProtocol: max(call.Protocol, 1)}
 	op, err := d.decode(call.Op)
 	if !d.version1 {
 		machine.Pay(rows, d.entries*d.entries/64)

@@ -196,6 +196,7 @@ type decoder struct {
 
 	limits        Limits
 	version1      bool // later operations are malformed
+	callProtocol  int  // of the call whose operation it reads; 0 outside the machine
 	ignoreClashes bool
 	depth         int // of the Txn being read
 	entries       int // of all its lists so far
@@ -231,6 +232,8 @@ func (d *decoder) opOf(code uint8) Op {
 		return Compact{Revision: d.I64()}
 	case opSweep:
 		return Sweep{Defragment: d.Bool()}
+	case opDrop:
+		return d.drop()
 	case opGrant:
 		return Grant{ID: d.I64(), TTL: d.I64()}
 	case opRevoke:

@@ -17,10 +17,14 @@ var _ machine.Tombstoner = Machine{}
 // Tombstone implements machine.Tombstoner. The deletion takes one revision and the store
 // is compacted at the next, so that every watch that spans it ends with CodeCompacted.
 func (Machine) Tombstone(rows machine.Rows) (key, value []byte) {
-	last := readHead(rows).revision
-	if last == 1 { // no key was ever written
+	last := readHead(rows)
+	if last.revision == 1 && !last.locked() { // no key was ever written
 		return nil, nil
 	}
-	next := last + 2
-	return []byte{tagHead}, head{revision: next, compacted: next, swept: position{next, sweptAll}}.encode()
+	next := last.revision + 2
+	h := head{revision: next, compacted: next, swept: position{next, sweptAll}}
+	if last.locked() {
+		h.rules, h.enabled = lockedRules, true
+	}
+	return []byte{tagHead}, h.encode()
 }
