@@ -127,5 +127,19 @@ func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (
 	if r.Node(e.Culprit) >= 0 && known.Key(epoch.Config.Members[e.Culprit]).Retired {
 		return nil, r, errors.New("the key that it accuses has been retired since")
 	}
+	if id := r.Node(e.Culprit); id >= 0 && !agrees(known, then, epoch.Config.Members[e.Culprit], id) {
+		return nil, r, errors.New("the key that it accuses is not that node's in the history that this directory records: the file is forged with retired keys, or `tagma status` must update the directory")
+	}
 	return e, r, nil
+}
+
+// agrees reports whether a reader can believe another directory that a key is a node's. The
+// keys of any past epoch can certify a directory, so only a later one can add to what is known.
+func agrees(known, other *directory.Copy, key auth.PublicKey, id int) bool {
+	if n := known.NodeOf(key); n != nil {
+		return n.ID == id
+	}
+	last := known.Epoch.Config.Epoch
+	return other.Version > known.Version && other.Certificate.Epoch >= last &&
+		(last == 0 || bytes.Equal(other.Epoch.Chain[last-1].Next, known.Epoch.Chain[last-1].Next))
 }
