@@ -29,6 +29,7 @@ func (r *router) receive(link *transport.Link, from auth.PublicKey, f *wire.Fram
 	if f.Cluster != r.table.Group(0).Config.Cluster {
 		return
 	}
+	r.heard = true
 	if f.Kind == control.Kind {
 		if p, err := control.Decode(f.Cluster, f); err == nil && !r.exchanges.deliver(link, p) {
 			r.receiveControl(link, from, p)
@@ -53,7 +54,6 @@ func (r *router) receive(link *transport.Link, from auth.PublicKey, f *wire.Fram
 		}
 		return
 	}
-	r.heard = true
 	if e, ok := x.Epochs(); ok {
 		r.table.Follow(f.Group, directory.Closings{First: e.First, List: e.Closings})
 		r.publish()
@@ -108,7 +108,9 @@ func (r *router) receiveControl(link *transport.Link, from auth.PublicKey, p con
 	case *control.Refusal:
 		for _, l := range r.loops {
 			if len(m.Keyspace) == 0 || slices.Equal(m.Keyspace, l.c.keyspace) {
-				l.c.path.Refused(from, p.Group, m)
+				if l.c.path.Refused(from, p.Group, m); slices.Contains(l.m.cfg.Members, from) {
+					l.obstacles.reasons[from] = m.Reason
+				}
 				l.dirty = true
 			}
 		}

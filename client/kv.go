@@ -57,7 +57,7 @@ func (c *Client) result(ctx context.Context, k *call) (kv.Result, error) {
 	if err == nil {
 		c.fresh.agreed(mark, uint64(result.Revision), k.exact)
 	}
-	return result, err
+	return result, c.explainShard(ctx, err)
 }
 
 // decodeAnswer reads what the replicas answered. An answer without a byte stands for

@@ -19,9 +19,10 @@ import (
 // What it costs to try a password, as OWASP recommends for Argon2id: some 30 ms.
 const (
 	argonTime    = 2
-	argonMemory  = 19 << 10 // KiB
 	argonThreads = 1
 )
+
+var argonMemory uint32 = 19 << 10 // KiB; this package's tests lower it
 
 // As is the client on behalf of a user of the keyspace's access rules, who has logged in
 // here. It shares the connection of c: close one of them.

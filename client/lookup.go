@@ -45,7 +45,7 @@ func (l *loop) follow() {
 		core.Follow(l.m.cfg)
 	}
 	l.replies, l.answers, l.news, l.dirty, l.joining = nil, nil, nil, true, true
-	clear(l.refusals)
+	clear(l.obstacles.replies)
 	l.c.notify()
 }
 

@@ -29,8 +29,8 @@ type loop struct {
 	answers   []readAnswer     // likewise
 	news      []newsFrom       // likewise
 	batcher   batcher
-	shardTurn uint64                   // when sendShards last let it send
-	refusals  map[int]pbft.ReplyStatus // by replica: the last "busy" or "refused" since a result came
+	shardTurn uint64 // when sendShards last let it send
+	obstacles obstacles
 	lookup    lookup
 	policy    *directory.Policy // against which calls was last checked
 	joining   bool              // m is new, and its links may not be made yet
@@ -47,7 +47,7 @@ type loop struct {
 }
 
 func newLoop(c *Client) *loop {
-	l := &loop{c: c, m: c.resolve(), calls: map[uint64]*call{}, refusals: map[int]pbft.ReplyStatus{}, lookup: newLookup()}
+	l := &loop{c: c, m: c.resolve(), calls: map[uint64]*call{}, obstacles: newObstacles(), lookup: newLookup()}
 	l.core, l.coordinator = l.session(), route.NewCoordinator(c.signer, auth.Ed25519{}, l.lookup.nonce)
 	return l
 }
@@ -55,7 +55,7 @@ func newLoop(c *Client) *loop {
 // session makes a core for a session that was never used before.
 func (l *loop) session() *pbft.Client {
 	id := newSession()
-	l.orderedAt = id.Opened()
+	l.orderedAt, l.obstacles.sessionOpen = id.Opened(), false
 	return pbft.NewClient(l.m.cfg, pbft.ClientDefaults(), l.c.signer, l.c.keyspace, id)
 }
 
@@ -233,7 +233,7 @@ func (l *loop) step(core *pbft.Client, now pbft.Ticks, replies []reply) {
 	core.Clock(now, &l.eff)
 	for _, p := range replies {
 		if !p.Status.Definite() {
-			l.refusals[p.from] = p.Status
+			l.obstacles.replies[p.from] = p.Status
 		}
 		core.Receive(p.from, p.Reply, &l.eff)
 	}
@@ -291,9 +291,9 @@ func (l *loop) complete(d pbft.Completion) {
 		return
 	}
 	if d.Outcome == pbft.OutcomeDone {
-		clear(l.refusals)
+		l.obstacles.clear()
 		if l.c.path.Answered(); !d.Read {
-			l.orderedAt = time.Now().UnixMilli()
+			l.orderedAt, l.obstacles.sessionOpen = time.Now().UnixMilli(), true
 		}
 		if d.Read {
 			l.c.agreed.Add(1)
@@ -320,6 +320,7 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 	case d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Refused:
 		e.Cause = fmt.Sprintf("timed out waiting for %d matching replies: %s", l.m.cfg.Size().Quorum(), l.m.reachable())
 		e.Next = "read again, with a longer timeout if the cluster is busy; see `tagma status`"
+		l.obstacles.explainPlacement(e, l.m.cfg.Size())
 	case d.Status == pbft.NoSpace:
 		e.Err = ErrNoSpace
 		e.Cause = "no space: the disks of too many replicas are full"
@@ -340,8 +341,9 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 		e.Outcome = pbft.OutcomeUnknown
 		e.Cause = "the request was executed or permanently rejected, and its result is no longer cached"
 	default:
-		e.Cause = "timed out waiting for the replicas to agree: " + l.m.reachable() + l.refused()
+		e.Cause = "timed out waiting for the replicas to agree: " + l.m.reachable()
 		e.Next = "see `tagma status`"
+		l.obstacles.explain(e, l.m.cfg.Size(), l.via == nil)
 	}
 	switch {
 	case e.Outcome != pbft.OutcomeUnknown:
@@ -356,25 +358,6 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 		e.Next += "; no replica has answered this client yet: check that its " + GenesisFile + " has the same content as the nodes'"
 	}
 	return e
-}
-
-// refused says what replicas answered that hold the request back.
-func (l *loop) refused() string {
-	busy, refused := 0, 0
-	for _, status := range l.refusals {
-		if status == pbft.Busy {
-			busy++
-		} else {
-			refused++
-		}
-	}
-	switch {
-	case refused > 0:
-		return fmt.Sprintf("; %d refuse the request for now (the keyspace is moving, or this key opens too many sessions)", refused)
-	case busy > 0:
-		return fmt.Sprintf("; %d are busy", busy)
-	}
-	return ""
 }
 
 // fail ends all calls: the client closes.

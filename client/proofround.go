@@ -185,7 +185,7 @@ func (r *proofRound) judge(ctx context.Context, a *proofAnswer) error {
 // skip records why a replica's answer is not used.
 func (r *proofRound) skip(seat int, err error) {
 	status, _ := errors.AsType[control.ProofStatus](err)
-	r.temporary = r.temporary || status.Temporary() || errors.Is(err, errSilent) || errors.Is(err, proof.ErrEpoch) || errors.Is(err, proof.ErrLineage)
+	r.temporary = r.temporary || status.Temporary() || errors.Is(err, errSilent) || errors.Is(err, proof.ErrEpoch) || errors.Is(err, proof.ErrLineage) || errors.Is(err, proof.ErrUnprovenOwner)
 	r.stale = r.stale || errors.Is(err, proof.ErrStale)
 	if code, ok := errors.AsType[kv.Code](err); ok {
 		r.refusals = append(r.refusals, code)

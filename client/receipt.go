@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/proof"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -41,31 +42,92 @@ type Receipt struct {
 
 	Call   machine.Call // of ReadVerified, as the receipt's author chose it
 	Result []byte
+
+	// DirectoryVersion is that in which group 0 has certified Group as the keyspace's owner.
+	// It is 0 if only the genesis says so, or nothing does.
+	DirectoryVersion uint64
+	// Warnings name the keys that could have forged the receipt, beyond a quorum of a
+	// membership as strong as the one that signed it.
+	Warnings []string
+}
+
+// warn records what one page relies on.
+func (r *Receipt) warn(b proof.Basis) {
+	add := func(format string, args ...any) {
+		if text := fmt.Sprintf(format, args...); !slices.Contains(r.Warnings, text) {
+			r.Warnings = append(r.Warnings, text)
+		}
+	}
+	if !b.Owner {
+		add("it does not prove that group %d ever owned the keyspace, so a quorum of that group could have forged it; ask for a receipt made by a newer release", b.Signer.Group)
+	}
+	const remedy = "unless those keys are known to be safe, verify a new receipt against a later trust anchor"
+	switch w, size := b.Weakest, b.Weakest.Size(); {
+	case size.F() == 0:
+		add("it relies on epoch %d of group %d, which tolerated no faulty node: %d of %d keys could have forged it; %s", w.Epoch, w.Group, size.Quorum(), size, remedy)
+	case size.F() < b.Signer.Size().F():
+		add("it relies on epoch %d of group %d, which tolerated fewer faulty nodes (%d) than the signing epoch (%d): %d of %d keys could have forged it; %s",
+			w.Epoch, w.Group, size.F(), b.Signer.Size().F(), size.Quorum(), size, remedy)
+	}
 }
 
 // InTable reports whether the keyspace is named like a part of a table. The receipt does
 // not prove that the table routes the keys there, so it cannot show that the table lacks one.
 func (r *Receipt) InTable() bool { return strings.Contains(r.Keyspace, tableIndexSuffix+"/") }
 
+// ReceiptOptions are the settings of [VerifyReceiptWith].
+type ReceiptOptions struct {
+	// Machine is the cluster's state machine, or nil for the key-value store.
+	Machine machine.Reader
+	// Anchor, if not nil, makes a receipt invalid that relies on an earlier membership or
+	// owner, or that does not prove its group's ownership.
+	Anchor *TrustAnchor
+	// Epochs is the membership history that the verifier knows, as from [ReadEpochs]. A receipt
+	// that contradicts it is invalid. Unlike with Anchor, a receipt from a past epoch is valid.
+	Epochs []*pbft.Closing
+}
+
 // VerifyReceipt checks a receipt offline, trusting only the genesis. m is the cluster's
 // machine, or nil for the key-value store. The caller must check that the returned read
-// is the one that it cares about, and recent enough.
+// is the one that it cares about and recent enough, and should look at its Warnings.
 func VerifyReceipt(g *Genesis, text []byte, m machine.Reader) (*Receipt, error) {
-	genesis, err := clusterdir.FirstDirectory(g, nil)
+	return VerifyReceiptWith(g, text, ReceiptOptions{Machine: m})
+}
+
+// VerifyReceiptWith is [VerifyReceipt] for a verifier that knows more than the genesis.
+func VerifyReceiptWith(g *Genesis, text []byte, o ReceiptOptions) (*Receipt, error) {
+	trusted, err := o.trust(g)
 	if err != nil {
 		return nil, err
 	}
-	if m == nil {
-		m = kv.Machine{}
+	if o.Machine == nil {
+		o.Machine = kv.Machine{}
 	}
-	r, err := checkReceipt(genesis, text, m)
+	r, err := checkReceipt(trusted, text, o.Machine)
 	if err != nil {
-		return nil, Refuse("do not rely on it; check that the genesis is the right one, or ask for another copy", "%w: %v", ErrInvalidReceipt, err)
+		next := "do not rely on it; check that the genesis is the right one, or ask for another copy"
+		if errors.Is(err, proof.ErrBeforeAnchor) {
+			next = "ask for a new receipt, or use the trust anchor of the receipt's time"
+		}
+		return nil, Refuse(next, "%w: %v", ErrInvalidReceipt, err)
 	}
 	return r, nil
 }
 
-func checkReceipt(genesis *directory.Copy, text []byte, m machine.Reader) (*Receipt, error) {
+func (o ReceiptOptions) trust(g *Genesis) (*proof.Trust, error) {
+	genesis, err := clusterdir.FirstDirectory(g, nil)
+	if err != nil {
+		return nil, err
+	}
+	// No release that omits the proof of ownership can read a genesis of protocol version 3.
+	t := &proof.Trust{Genesis: genesis, History: genesis.Epoch.After(0, o.Epochs), NeedsOwner: g.Protocol >= protocol.V3}
+	if o.Anchor != nil {
+		t.Anchor, err = o.Anchor.open(g)
+	}
+	return t, err
+}
+
+func checkReceipt(trusted *proof.Trust, text []byte, m machine.Reader) (*Receipt, error) {
 	var file receiptEnvelope
 	var evidence proof.Receipt
 	if len(text) > MaxReceipt {
@@ -76,12 +138,12 @@ func checkReceipt(genesis *directory.Copy, text []byte, m machine.Reader) (*Rece
 		return nil, fmt.Errorf("it is not a receipt in JSON: %w", err)
 	case file.Format != receiptFormat:
 		return nil, fmt.Errorf("its format is %.40q, not %q", file.Format, receiptFormat)
-	case file.Cluster != hex.EncodeToString(genesis.Epoch.Config.Cluster[:]):
+	case file.Cluster != hex.EncodeToString(trusted.Genesis.Epoch.Config.Cluster[:]):
 		return nil, errors.New("it is from a cluster with another genesis")
 	case codec.Decode(file.Proof, &evidence) != nil:
 		return nil, errors.New("its proof is malformed")
 	}
-	r, err := replayReceipt(genesis, &evidence, m)
+	r, err := replayReceipt(trusted, &evidence, m)
 	if err != nil {
 		return nil, err
 	}
@@ -93,9 +155,9 @@ func checkReceipt(genesis *directory.Copy, text []byte, m machine.Reader) (*Rece
 }
 
 // replayReceipt derives what a receipt proves from its evidence alone.
-func replayReceipt(genesis *directory.Copy, e *proof.Receipt, m machine.Reader) (r *Receipt, err error) {
-	r = &Receipt{Cluster: hex.EncodeToString(genesis.Epoch.Config.Cluster[:]), Keyspace: string(e.Query.Keyspace)}
-	var cfg *pbft.Config
+func replayReceipt(trusted *proof.Trust, e *proof.Receipt, m machine.Reader) (r *Receipt, err error) {
+	r = &Receipt{Cluster: hex.EncodeToString(trusted.Genesis.Epoch.Config.Cluster[:]), Keyspace: string(e.Query.Keyspace)}
+	var chain *proof.Chain
 	used := 0
 	defer func() {
 		if err == nil && used < len(e.Pages) {
@@ -108,15 +170,23 @@ func replayReceipt(genesis *directory.Copy, e *proof.Receipt, m machine.Reader) 
 		}
 		page, q := &e.Pages[used], e.Query
 		if q.Op = op; page.Lineage != nil {
-			if cfg, err = page.Lineage.Config(genesis, auth.Ed25519{}); err != nil {
+			if chain, err = page.Lineage.Open(trusted.Genesis, auth.Ed25519{}); err != nil {
 				return read, err
 			}
 		}
-		read, err = page.Proof.Verify(cfg, auth.Ed25519{}, m, &q)
-		if used++; used == 1 {
-			r.Revision, r.Time, r.Group, r.Epoch = int64(read.Version), time.UnixMilli(read.Time).UTC(), cfg.Group, page.Proof.Certificate.Epoch
+		if read, err = page.Proof.Verify(chain.Config(), auth.Ed25519{}, m, &q); err != nil {
+			return read, err
 		}
-		return read, err
+		basis, err := chain.Judge(trusted, q.Keyspace, &page.Proof.Certificate, auth.Ed25519{})
+		if err != nil {
+			return read, err
+		}
+		if used++; used == 1 {
+			r.Revision, r.Time = int64(read.Version), time.UnixMilli(read.Time).UTC()
+			r.Group, r.Epoch, r.DirectoryVersion = basis.Signer.Group, basis.Signer.Epoch, basis.Version
+		}
+		r.warn(basis)
+		return read, nil
 	}
 	if !e.Paged {
 		read, err := next(e.Query.Op)
@@ -165,11 +235,11 @@ func (w *receiptWriter) encode(g *Genesis, m machine.Reader, op []byte, paged bo
 	if e.Query.Op, e.Paged = op, paged; paged { // a range does not depend on who reads it
 		e.Query = control.Query{Keyspace: e.Query.Keyspace, Op: op, Receipt: true}
 	}
-	genesis, err := clusterdir.FirstDirectory(g, nil)
+	trusted, err := ReceiptOptions{}.trust(g)
 	if err != nil {
 		return nil, err
 	}
-	r, err := replayReceipt(genesis, e, m)
+	r, err := replayReceipt(trusted, e, m)
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +253,8 @@ func (w *receiptWriter) encode(g *Genesis, m machine.Reader, op []byte, paged bo
 	return text, err
 }
 
-// lineage fetches from one member what leads from the genesis to a verified certificate.
+// lineage fetches from one member what leads from the genesis to a verified certificate,
+// and shows that its group owns the keyspace.
 func (c *Client) lineage(ctx context.Context, from *peer, group uint64, x *directory.Certificate) (*proof.Lineage, error) {
 	genesis, err := clusterdir.FirstDirectory(c.genesis, nil)
 	if err != nil {
@@ -192,21 +263,25 @@ func (c *Client) lineage(ctx context.Context, from *peer, group uint64, x *direc
 	l, root := &proof.Lineage{Group: group}, c.Closings()
 	if group == 0 {
 		l.Closings.List = root
-	} else if genesis.Group(group) == nil {
+	} else {
 		m, _ := c.exchange(ctx, from.Link, 0, &control.GetRoute{Epoch: uint64(len(root)), Keyspace: c.keyspace})
-		if route, ok := m.(*control.Route); ok {
-			l.Origin.Closings.List, l.Origin.Certificate = slices.Concat(root, route.Closings.List), route.Certificate
-			l.Origin.Rows = slices.DeleteFunc(route.Rows, func(p directory.Proof) bool { return p.Row.Key != directory.GroupRow(group) })
+		route, ok := m.(*control.Route)
+		if !ok {
+			return nil, proof.ErrLineage
 		}
+		root = slices.Concat(root, route.Closings.List)
+		l.Origin.Closings.List, l.Origin.Certificate = root[:min(uint64(len(root)), route.Certificate.Epoch)], route.Certificate
+		l.Origin.Rows = slices.DeleteFunc(route.Rows, func(p directory.Proof) bool { return p.Row.Key != directory.GroupRow(group) })
 	}
 	for {
-		cfg, err := l.Config(genesis, auth.Ed25519{})
+		chain, err := l.Open(genesis, auth.Ed25519{})
 		if err != nil {
 			return nil, err
 		}
+		cfg := chain.Config()
 		if cfg.Epoch >= x.Epoch {
 			l.Closings.List = l.Closings.List[:x.Epoch]
-			_, err := x.Verify(cfg, auth.Ed25519{})
+			_, err := chain.Judge(&proof.Trust{NeedsOwner: true}, c.keyspace, x, auth.Ed25519{})
 			return l, err
 		}
 		m, _ := c.exchange(ctx, from.Link, group, &control.GetCheckpoint{Epoch: cfg.Epoch})

@@ -36,6 +36,7 @@ type router struct {
 	generation atomic.Uint64 // rises when the members of any keyspace may be outdated
 	queries    memberQueries
 	exchanges  exchanges
+	floors     floors
 	paging     chan struct{} // holds a token for each long page in flight
 
 	wake chan struct{} // capacity 1
@@ -54,7 +55,7 @@ type router struct {
 	loops     []*loop // recently used
 	received  []transport.Received
 	sends     transport.Batch
-	heard     bool // a replica has sent a message for this cluster
+	heard     bool // a node has sent a message for this cluster
 
 	shardBatcher shardBatcher // guarded by routing
 
@@ -80,7 +81,7 @@ func (r *router) bind(b binding) *shared {
 	defer r.mu.Unlock()
 	s := r.keyspaces[b]
 	if s == nil {
-		s = &shared{router: r, keyspace: []byte(b.keyspace), isShard: b.shard, used: time.Now()}
+		s = &shared{router: r, keyspace: []byte(b.keyspace), isShard: b.shard, used: time.Now(), fresh: freshness{&r.floors, b.keyspace}}
 		if s.path = r.table.Path(s.keyspace); s.path.IsPinned() {
 			s.path = r.table.Pinned(b.group)
 		}
@@ -186,7 +187,12 @@ func (r *router) evict(now time.Time) {
 		}
 		return !l.listed
 	})
-	maps.DeleteFunc(r.keyspaces, func(_ binding, s *shared) bool { return now.Sub(s.used) > sessionIdle })
+	for b, s := range r.keyspaces {
+		if now.Sub(s.used) > sessionIdle {
+			delete(r.keyspaces, b)
+			s.fresh.release()
+		}
+	}
 	r.mu.Unlock()
 	maps.DeleteFunc(r.groups, func(id uint64, m *members) bool { return !inUse[id] && now.Sub(m.used) > loopIdle })
 	r.generation.Add(1)

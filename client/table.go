@@ -178,6 +178,10 @@ func partialFailure(errs []error) error {
 	if first == nil || !slices.Contains(errs, nil) && !slices.ContainsFunc(errs, Unknown) {
 		return first
 	}
-	return &Error{Outcome: pbft.OutcomeUnknown, Err: first, Next: "repeat it to complete it",
+	next := "repeat it to complete it"
+	if lacksSpace(first) {
+		next = "make room and repeat it, or undo it, which needs no space"
+	}
+	return &Error{Outcome: pbft.OutcomeUnknown, Err: first, Next: next,
 		Cause: fmt.Sprintf("the operation may have taken effect on only some shards (%v)", first)}
 }

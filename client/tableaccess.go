@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"slices"
 
@@ -16,8 +15,8 @@ import (
 // alreadyApplied are the answers of a keyspace to a repeated change of its access rules.
 var alreadyApplied = []kv.Code{kv.CodeUserExists, kv.CodeUserNotFound, kv.CodeRoleExists, kv.CodeRoleNotFound, kv.CodeRoleNotGranted, kv.CodeNotGranted}
 
-// deleter is the only user who can still use the shards of a deleted table.
-const deleter = "table:deleter"
+// noRules is AccessReply.Rules of a keyspace that never had a user or a role.
+const noRules = 1
 
 func needsUser(err error) bool {
 	return err != nil && except(err, kv.CodeNoUser, kv.CodeNotLoggedIn, kv.CodeDenied) == nil
@@ -33,39 +32,77 @@ func (c *Client) LoginTable(ctx context.Context, name, user, password string) (*
 	t, err := openTable(ctx, name, home.As(user))
 	if errors.Is(err, ErrNoTable) {
 		return nil, err
-	} else if err = cmp.Or(refused, err); err != nil {
-		return nil, err
+	} else if err != nil || except(refused, kv.CodeAccessDisabled, kv.CodeLoginFailed) != nil {
+		return nil, cmp.Or(refused, err)
 	}
-	if err := cmp.Or(eachShard(t.shards, func(_ int, c *Client) error {
+	// After an interrupted change the keyspaces differ, and finishing it needs these logins.
+	errs := append(eachShard(t.shards, func(_ int, c *Client) error {
 		_, err := c.As("").Login(ctx, user, password)
+		if errors.Is(err, kv.CodeLoginFailed) {
+			if state, _ := c.shardState(ctx); state >= shardLocked {
+				return refusedBy(kv.CodeAccessDisabled) // its deletion needs no login
+			}
+		}
 		return err
-	})...); err != nil {
-		return nil, err
+	}), refused)
+	if !slices.Contains(errs, nil) {
+		return nil, cmp.Or(except(refused, kv.CodeAccessDisabled), errs[0])
+	}
+	for _, err := range errs {
+		if errors.Is(err, kv.CodeLoginFailed) {
+			return nil, tableError(kv.CodeLoginFailed, "log in with the other password too, if there is one, and repeat that change",
+				"only some shards of table %q accept the user and password, because a change of the user was interrupted", name)
+		} else if except(err, kv.CodeAccessDisabled) != nil {
+			return nil, err
+		}
 	}
 	return t, nil
 }
 
+// changeAccess changes the home last. Until the change is complete, whoever has started it
+// can thus open the table as before, and repeat it.
 func (t *Table) changeAccess(ctx context.Context, op kv.Access) error {
-	all := t.shards
-	if op.Do != kv.RoleGrant && op.Do != kv.RoleRevoke {
-		all = append(slices.Clip(all), t.home)
-	}
-	errs := eachShard(all, func(_ int, c *Client) error {
-		_, err := c.Execute(ctx, op)
-		if c == t.home && op.Do == kv.RoleAdd && except(err, kv.CodeRoleExists) == nil {
-			grant := kv.Access{Do: kv.RoleGrant, Role: op.Role, Permission: kv.Permission{Interval: descriptorKey, Read: true}}
-			return cmp.Or(c.ensureAccess(ctx, grant), err)
+	errs := eachShard(t.shards, func(_ int, c *Client) error { return c.changeAccess(ctx, op) })
+	applied := func(err error) bool { return err == nil || repeated(op, err) }
+	if op.Do != kv.RoleGrant && op.Do != kv.RoleRevoke && !slices.ContainsFunc(errs, func(err error) bool { return !applied(err) }) {
+		err := t.home.changeAccess(ctx, op)
+		if op.Do == kv.RoleAdd && applied(err) {
+			err = cmp.Or(t.home.ensureAccess(ctx, kv.Access{Do: kv.RoleGrant, Role: op.Role, Permission: kv.Permission{Interval: descriptorKey, Read: true}}), err)
 		}
-		return err
-	})
-	// For the other verbs, a missing user or role means that an earlier change is incomplete.
-	repeatable := slices.Contains([]kv.Verb{kv.UserAdd, kv.UserDelete, kv.UserRevoke, kv.RoleAdd, kv.RoleDelete, kv.RoleRevoke}, op.Do)
-	if repeatable && slices.Contains(errs, nil) {
+		errs = append(errs, err)
+	}
+	if slices.Contains(errs, nil) || slices.ContainsFunc(errs, func(err error) bool { return !applied(err) }) && slices.ContainsFunc(errs, applied) {
 		for i, err := range errs {
-			errs[i] = except(err, alreadyApplied...)
+			if applied(err) {
+				errs[i] = nil
+			}
 		}
 	}
 	return partialFailure(errs)
+}
+
+// repeated reports whether a refusal means that a keyspace already has a change. For the
+// other verbs, a missing user or role means that an earlier change is incomplete.
+func repeated(op kv.Access, err error) bool {
+	switch op.Do {
+	case kv.UserAdd, kv.UserDelete, kv.UserRevoke, kv.RoleAdd, kv.RoleDelete, kv.RoleRevoke:
+		return except(err, alreadyApplied...) == nil
+	case kv.AccessEnable:
+		return needsUser(err)
+	}
+	return false
+}
+
+// changeAccess also undoes a change on a full disk, where an empty keyspace refuses all writes.
+func (c *Client) changeAccess(ctx context.Context, op kv.Access) error {
+	_, err := c.Execute(ctx, op)
+	absent := map[kv.Verb]kv.Code{kv.UserDelete: kv.CodeUserNotFound, kv.UserRevoke: kv.CodeUserNotFound, kv.RoleDelete: kv.CodeRoleNotFound, kv.RoleRevoke: kv.CodeRoleNotFound}
+	if code, removes := absent[op.Do]; removes && lacksSpace(err) {
+		if status, _, _ := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.AccessStatus}); status.Rules == noRules {
+			return refusedBy(code)
+		}
+	}
+	return err
 }
 
 // ensureAccess applies changes in order, skipping those that are already in place.
@@ -87,72 +124,23 @@ func (c *Client) enableAccess(ctx context.Context, root kv.Secret) error {
 	return c.ensureAccess(ctx, append(rootUser(kv.Root, root), kv.Access{Do: kv.AccessEnable})...)
 }
 
-// publishProtected protects the home last, because until the descriptor is published a
-// concurrent creator may win it.
-func (t *Table) publishProtected(ctx context.Context, password string) error {
-	secret, err := NewSecret(ctx, password)
-	if err != nil {
+func (c *Client) deleteUsersAndRoles(ctx context.Context, keep ...string) error {
+	if err := c.deleteRoles(ctx, keep...); err != nil {
 		return err
 	}
-	if err := cmp.Or(eachShard(t.shards, func(_ int, c *Client) error { return c.enableAccess(ctx, secret) })...); err != nil {
-		return err
-	}
-	if err := t.publish(ctx); err != nil {
-		return err
-	}
-	return t.home.enableAccess(ctx, secret)
+	return c.deleteListed(ctx, kv.UserList, keep, func(name string) kv.Access { return kv.Access{Do: kv.UserDelete, User: name} })
 }
 
-// lockAndEmpty shuts everyone out of a shard, then deletes its keys and history. It can be repeated.
-func (c *Client) lockAndEmpty(ctx context.Context) error {
-	if err := c.ensureAccess(ctx, rootUser(deleter, kv.Secret{Key: c.signer.Public()})...); err != nil && !needsUser(err) {
-		return err
-	}
-	c = c.As(deleter)
-	var nobody kv.Secret
-	if _, err := rand.Read(nobody.Key[:]); err != nil {
-		return err
-	}
-	if err := c.enableAccess(ctx, nobody); err != nil {
-		return err
-	}
-	if err := c.deleteUsersAndRoles(ctx, kv.Root, deleter); err != nil {
-		return err
-	}
-	if _, _, err := c.Delete(ctx, kv.DeleteRange{Interval: allKeys}); err != nil {
-		return err
-	}
-	// Compaction keeps the newest revision's events, which must not be those of all keys.
-	for _, op := range []kv.Op{kv.Put{Key: allKeys.Key}, kv.DeleteRange{Interval: kv.Interval{Key: allKeys.Key}}} {
-		if _, err := c.Execute(ctx, op); err != nil && !errors.Is(err, ErrNoSpace) {
-			return err
+func (c *Client) deleteRoles(ctx context.Context, keep ...string) error {
+	return c.deleteListed(ctx, kv.RoleList, keep, func(name string) kv.Access { return kv.Access{Do: kv.RoleDelete, Role: name} })
+}
+
+func (c *Client) deleteListed(ctx context.Context, list kv.Verb, keep []string, remove func(name string) kv.Access) error {
+	reply, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: list})
+	for _, name := range reply.Names {
+		if err == nil && !slices.Contains(keep, name) {
+			err = c.ensureAccess(ctx, remove(name))
 		}
 	}
-	return c.compactAllBut(ctx, 0)
-}
-
-func (c *Client) clearAccess(ctx context.Context) error {
-	if err := c.ensureAccess(ctx, kv.Access{Do: kv.AccessDisable}); err != nil {
-		return err
-	}
-	return c.deleteUsersAndRoles(ctx)
-}
-
-func (c *Client) deleteUsersAndRoles(ctx context.Context, keep ...string) error {
-	users, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.UserList})
-	if err != nil {
-		return err
-	}
-	roles, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.RoleList})
-	if err != nil {
-		return err
-	}
-	var ops []kv.Access
-	for _, name := range users.Names {
-		ops = append(ops, kv.Access{Do: kv.UserDelete, User: name})
-	}
-	for _, name := range roles.Names {
-		ops = append(ops, kv.Access{Do: kv.RoleDelete, Role: name})
-	}
-	return c.ensureAccess(ctx, slices.DeleteFunc(ops, func(op kv.Access) bool { return slices.Contains(keep, cmp.Or(op.User, op.Role)) })...)
+	return err
 }

@@ -1,12 +1,10 @@
 package client
 
 import (
-	"cmp"
+	"bytes"
 	"context"
-	"crypto/rand"
-	"encoding/json"
 	"errors"
-	"strings"
+	"slices"
 
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -24,14 +22,6 @@ const (
 )
 
 var descriptorKey = kv.Interval{Key: []byte("descriptor")}
-
-// TableOptions are the settings of [Client.CreateTable].
-type TableOptions struct {
-	TableLayout
-	// RootPassword, if not empty, adds the user root and enables authentication on all
-	// shards before the table becomes visible. The new Table then acts for root.
-	RootPassword string
-}
 
 func (c *Client) tableIndex() *Client { return c.Keyspace(string(c.keyspace) + tableIndexSuffix) }
 
@@ -82,7 +72,7 @@ func openTable(ctx context.Context, name string, home *Client) (*Table, error) {
 	case err != nil:
 		return nil, err
 	case !ok:
-		return nil, tableError(ErrNoTable, "see `tagma table ls` and `tagma table create`", "table %q does not exist", name)
+		return nil, missingTable(ctx, name, home)
 	}
 	d, ok := decodeDescriptor(pair.Value)
 	if !ok {
@@ -91,61 +81,26 @@ func openTable(ctx context.Context, name string, home *Client) (*Table, error) {
 	return newTable(name, home, d), nil
 }
 
+// missingTable says why a home has no descriptor.
+func missingTable(ctx context.Context, name string, home *Client) error {
+	const next = "see `tagma table ls` and `tagma table create`"
+	switch found, revision, err := home.Range(home.Soon(ctx), kv.Range{Interval: kv.Interval{Key: creationKeys.Key, End: append(slices.Clip(descriptorKey.Key), 0)}, KeysOnly: true}); {
+	case err != nil && !needsUser(err):
+		return err
+	case found.Count > 0 && bytes.HasPrefix(found.KVs[0].Key, creationKeys.Key):
+		return tableError(errUnfinishedTable, "repeat `tagma table create`, or roll it back with `tagma table delete`", "table %q does not exist: its creation is unfinished", name)
+	case err == nil && found.Count == 0 && revision > emptyRevision:
+		return tableError(ErrNoTable, next, "table %q does not exist: it was deleted", name)
+	}
+	return tableError(ErrNoTable, next, "table %q does not exist", name)
+}
+
 func newTable(name string, home *Client, d descriptor) *Table {
 	t := &Table{name: name, layout: d, home: home}
 	for _, keyspace := range t.Keyspaces() {
 		t.shards = append(t.shards, &Client{shared: home.bind(binding{keyspace: keyspace, shard: true}), as: home.as, borrowed: true})
 	}
 	return t
-}
-
-// CreateTable creates a table that belongs to the client's keyspace. It shares no keys or
-// users with that keyspace. If the name is taken, the error wraps [ErrTableExists].
-func (c *Client) CreateTable(ctx context.Context, name string, o TableOptions) (*Table, error) {
-	d := descriptor{descriptorFormat, strings.ToLower(rand.Text()[:12]), o.TableLayout}
-	if d.Shards = cmp.Or(d.Shards, DefaultShards); d.RouteSeparator != "" {
-		d.RouteDepth = cmp.Or(d.RouteDepth, 1)
-	}
-	home, err := c.tableHome(name)
-	if err = cmp.Or(err, d.check()); err != nil {
-		return nil, err
-	}
-	if _, err = openTable(ctx, name, home); err == nil || needsUser(err) {
-		return nil, tableExists(name)
-	} else if !errors.Is(err, ErrNoTable) {
-		return nil, err
-	}
-	if _, _, err := c.tableIndex().Put(ctx, kv.Put{Key: []byte(name)}); err != nil {
-		return nil, err
-	}
-	t := newTable(name, home, d)
-	if o.RootPassword != "" {
-		if err := t.publishProtected(ctx, o.RootPassword); err != nil {
-			return nil, err
-		}
-		return c.LoginTable(ctx, name, kv.Root, o.RootPassword)
-	}
-	if err := t.publish(ctx); err != nil {
-		return nil, err
-	}
-	return t, nil
-}
-
-func tableExists(name string) error {
-	return tableError(ErrTableExists, "choose another name, or see `tagma table describe`", "table %q already exists", name)
-}
-
-func (t *Table) publish(ctx context.Context) error {
-	raw, err := json.Marshal(t.layout)
-	if err != nil {
-		return err
-	}
-	reply, _, err := t.home.Txn(ctx, kv.Txn{Compares: []kv.Compare{{Interval: descriptorKey, Target: kv.TargetCreate}},
-		Then: []kv.Op{kv.Put{Key: descriptorKey.Key, Value: raw}}})
-	if err == nil && !reply.Succeeded {
-		return tableExists(t.name)
-	}
-	return err
 }
 
 // Tables lists the names of the keyspace's tables in ascending order.
@@ -164,42 +119,8 @@ func (c *Client) Tables(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
-// DeleteTable deletes a table's keys, history and users. It locks the shards first, so
-// Tables that are still open fail instead of writing where nobody will read. If it is
-// interrupted, repeat it with the same client key.
-func (c *Client) DeleteTable(ctx context.Context, name string) error {
-	t, err := c.Table(ctx, name)
-	if err != nil {
-		return err
-	}
-	if _, err := t.home.Execute(ctx, kv.Access{Do: kv.AccessCheck, Role: kv.Root}); err != nil {
-		return err
-	}
-	// A key that may not write the index must fail before it has deleted anything.
-	if _, _, err := c.tableIndex().Put(ctx, kv.Put{Key: []byte(name)}); err != nil {
-		return err
-	}
-	if err := t.destroy(ctx, c.tableIndex()); err != nil {
-		return &Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the table may be partly deleted (" + err.Error() + ")", Next: "repeat the deletion with the same client directory"}
-	}
-	return nil
-}
-
-func (t *Table) destroy(ctx context.Context, index *Client) error {
-	if err := cmp.Or(eachShard(t.shards, func(_ int, c *Client) error { return c.lockAndEmpty(ctx) })...); err != nil {
-		return err
-	}
-	if err := t.home.clearAccess(ctx); err != nil {
-		return err
-	}
-	if _, _, err := index.Delete(ctx, kv.DeleteRange{Interval: kv.Interval{Key: []byte(t.name)}}); err != nil {
-		return err
-	}
-	_, _, err := t.home.Delete(ctx, kv.DeleteRange{Interval: descriptorKey})
-	return err
-}
-
-// explain replaces the refusal of a deleted table's locked shard with ErrNoTable.
+// explain replaces a refusal with ErrNoTable if the descriptor is gone. It covers the shards
+// that an earlier release has locked, which Client.explainShard does not recognize.
 func (t *Table) explain(ctx context.Context, err error) error {
 	if !needsUser(err) || Unknown(err) {
 		return err

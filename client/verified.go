@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/control"
@@ -82,48 +81,20 @@ func (c *Client) PagesVerified(ctx context.Context, op kv.Range, o VerifyOptions
 	if err == nil && o.Receipt {
 		r.report.Receipt, err = r.receipt.encode(c.genesis, r.machine, op.Encode(), true)
 	}
-	return r.report, err
+	return r.report, c.explainShard(ctx, err)
 }
 
 // ReadVerified is Read with the guarantees of GetVerified. The client repeats the read on
 // the proven rows, so m must be the machine that the cluster runs. Do and Read report no
 // version, so only earlier verified reads count as seen.
 func (c *Client) ReadVerified(ctx context.Context, m machine.Reader, op []byte, o VerifyOptions) ([]byte, Verification, error) {
+	c.fresh.keep()
 	r := c.newVerifiedRead(m, o)
 	read, err := r.read(ctx, op)
 	if err == nil && o.Receipt {
 		r.report.Receipt, err = r.receipt.encode(c.genesis, m, op, false)
 	}
 	return read.Result, r.report, err
-}
-
-// freshness is a proof.Freshness on the wall clock, safe for concurrent use.
-type freshness struct {
-	mu    sync.Mutex
-	state proof.Freshness
-}
-
-func (f *freshness) mark() proof.Mark {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.state.Mark(time.Now().UnixMilli())
-}
-
-func (f *freshness) agreed(m proof.Mark, version uint64, exact bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.state.Agreed(m, version, exact)
-}
-
-func (f *freshness) accept(m proof.Mark, r proof.Read, o VerifyOptions) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	maxAge := max(o.MaxAge.Milliseconds(), min(int64(o.MaxAge), 1))
-	err := f.state.Check(m, r, time.Now().UnixMilli(), maxAge, o.AllowLag)
-	if err == nil {
-		f.state.Proven(r)
-	}
-	return err
 }
 
 // verifiedRead is one verified read, of one page or many.

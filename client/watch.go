@@ -96,6 +96,9 @@ func (c *Client) listen(ctx context.Context) {
 		}
 		select {
 		case out := <-k.done:
+			if out.err == nil {
+				c.fresh.agreed(c.fresh.mark(), out.version, false)
+			}
 			n.mu.Lock()
 			if ctx.Err() == nil && out.err != error(errWatchReplaced) {
 				n.revision, n.err = max(n.revision, int64(out.version)), out.err

@@ -1,34 +1,49 @@
 package main
 
 import (
+	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/admin"
 	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/input"
 	"github.com/tagma-db/tagma/kv"
 )
 
 func (a *app) receiptCmd() *cobra.Command {
-	var genesis string
+	var genesis, anchor string
 	verify := &cobra.Command{
 		Use:   "verify FILE",
 		Short: "Check a receipt offline and print what it proves",
 		Long: `Verify checks a file from tagma get --verified --receipt against the cluster's genesis.
 It needs no key and no network, and works after the cluster's members have changed.
-Get the genesis from a source that you trust. The exit code is 4 if the receipt is invalid.`,
+Get the genesis from a source that you trust. The exit code is 4 if the receipt is invalid.
+
+The keys of any earlier membership can forge a receipt, and a warning says if one of them
+tolerated fewer faults. With --anchor, such keys and former owners prove nothing. If the
+genesis is in a client directory, the receipt must also agree with the history there.`,
 		Example: `  tagma receipt verify greeting.json --genesis genesis.json
-  tagma receipt verify greeting.json -w json`,
+  tagma receipt verify greeting.json --genesis genesis.json --anchor anchor.json -w json`,
 		Args: args(1, 1, "a receipt file"),
-		RunE: func(_ *cobra.Command, args []string) error { return a.verifyReceipt(args[0], genesis) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("anchor") && anchor == "" {
+				return usage("name a file from `tagma receipt anchor`", "--anchor is empty")
+			}
+			return a.verifyReceipt(args[0], genesis, anchor)
+		},
 	}
+	verify.Flags().StringVar(&anchor, "anchor", "", "accept only receipts made after this `file` from tagma receipt anchor")
 	verify.Flags().StringVar(&genesis, "genesis", "", "the cluster's genesis `file` (default: the one in --dir)")
 	verify.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`, or its client directory")
 	cmd := &cobra.Command{
@@ -36,23 +51,79 @@ Get the genesis from a source that you trust. The exit code is 4 if the receipt 
 		Short: "Check receipts, which prove a read to a third party",
 		Example: `  tagma get greeting --verified --max-age 1s --receipt greeting.json
   tagma receipt verify greeting.json --genesis genesis.json`,
-		Args: args(0, 0, "the subcommand verify"),
+		Args: args(0, 0, "the subcommand verify or anchor"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(verify)
+	cmd.AddCommand(verify, a.receiptAnchorCmd())
 	return cmd
+}
+
+func (a *app) receiptAnchorCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "anchor FILE",
+		Short: "Write a trust anchor, against which retired keys cannot forge receipts",
+		Long: `Anchor records the cluster's current membership and directory version in a new file.
+Give it to verifiers in the same trusted way as the genesis. With tagma receipt verify
+--anchor, they accept only receipts that were made afterwards. Write a new anchor after
+you have resized the groups or replaced nodes.`,
+		Example: "  tagma receipt anchor anchor.json",
+		Args:    args(1, 1, "a new file"),
+		RunE: func(cmd *cobra.Command, given []string) error {
+			return a.withConn(a.connectionDir(""), func(conn *admin.Conn) error { return a.writeAnchor(cmd.Context(), conn, given[0]) })
+		},
+	}
+	a.adminFlags(cmd, client.DefaultTimeout)
+	return cmd
+}
+
+func (a *app) writeAnchor(ctx context.Context, conn *admin.Conn, path string) error {
+	s, err := conn.Directory(ctx)
+	if err != nil {
+		return err
+	}
+	members := s.Groups[0].Seats.Members
+	cluster, digest := conn.Genesis().ID(), members.Digest()
+	anchor := client.TrustAnchor{Cluster: hex.EncodeToString(cluster[:]), DirectoryVersion: s.Version, Epoch: members.Epoch, Members: hex.EncodeToString(digest[:])}
+	if err := clusterdir.WriteFile(path, anchor.Encode(), 0o644); err != nil {
+		return &failure{cause: err.Error(), next: "name a new file for the anchor", err: err}
+	}
+	if slices.ContainsFunc(s.LiveGroups(), (*directory.Group).Resizing) {
+		a.notice("a change of members is under way; write another anchor when `tagma group ls` shows none")
+	}
+	return a.tell(struct {
+		Format int                `json:"format"`
+		File   string             `json:"file"`
+		Anchor client.TrustAnchor `json:"anchor"`
+	}{1, path, anchor}, "wrote %s: directory version %d, epoch %d of group 0", path, s.Version, members.Epoch)
+}
+
+// receiptOptions reads what the verifier knows besides the genesis.
+func receiptOptions(g *client.Genesis, genesis, anchor string) (o client.ReceiptOptions, err error) {
+	if o.Epochs, err = clusterdir.ReadEpochs(filepath.Dir(genesis), g); err != nil || anchor == "" {
+		return o, err
+	}
+	text, err := input.ReadText(anchor, 2*client.MaxTrustAnchor)
+	if err != nil {
+		return o, err
+	}
+	if o.Anchor, err = client.DecodeTrustAnchor(text); err != nil {
+		return o, fmt.Errorf("%s: %w", anchor, err)
+	}
+	return o, nil
 }
 
 const tableReceiptWarning = "this proves the contents of one keyspace, not that a table routes these keys to it; it is no proof that a key is absent from a table"
 
 type receiptVerdict struct {
-	Valid   bool            `json:"valid"`
-	Error   string          `json:"error,omitempty"`
-	Warning string          `json:"warning,omitempty"`
-	Receipt *client.Receipt `json:"receipt,omitempty"`
+	Valid            bool            `json:"valid"`
+	Error            string          `json:"error,omitempty"`
+	Warning          string          `json:"warning,omitempty"` // Warnings, joined
+	Warnings         []string        `json:"warnings,omitempty"`
+	DirectoryVersion uint64          `json:"directory_version,omitempty"`
+	Receipt          *client.Receipt `json:"receipt,omitempty"`
 }
 
-func (a *app) verifyReceipt(path, genesis string) error {
+func (a *app) verifyReceipt(path, genesis, anchor string) error {
 	text, err := input.ReadText(path, 2*client.MaxReceipt) // UTF-16 doubles the size
 	if err != nil {
 		return err
@@ -68,8 +139,12 @@ func (a *app) verifyReceipt(path, genesis string) error {
 	if err != nil {
 		return err
 	}
+	o, err := receiptOptions(g, genesis, anchor)
+	if err != nil {
+		return err
+	}
 	var verdict receiptVerdict
-	verdict.Receipt, err = client.VerifyReceipt(g, text, nil)
+	verdict.Receipt, err = client.VerifyReceiptWith(g, text, o)
 	switch {
 	case errors.Is(err, client.ErrInvalidReceipt):
 		verdict.Error = path + ": " + err.Error()
@@ -78,10 +153,11 @@ func (a *app) verifyReceipt(path, genesis string) error {
 	case verdict.Receipt.Range == nil:
 		return &failure{cause: path + " is not the receipt of a key or range", next: "check it with client.VerifyReceipt and the cluster's state machine"}
 	default:
-		verdict.Valid = true
+		verdict.Valid, verdict.Warnings, verdict.DirectoryVersion = true, verdict.Receipt.Warnings, verdict.Receipt.DirectoryVersion
 		if verdict.Receipt.InTable() {
-			verdict.Warning = tableReceiptWarning
+			verdict.Warnings = append(verdict.Warnings, tableReceiptWarning)
 		}
+		verdict.Warning = strings.Join(verdict.Warnings, ". ")
 	}
 	if a.format == "json" {
 		err = writeJSON(a.out, verdict)
@@ -102,8 +178,8 @@ func (v receiptVerdict) text(cluster string) string {
 	var b strings.Builder
 	r, op := v.Receipt, *v.Receipt.Range
 	fmt.Fprintf(&b, "valid: cluster %q, keyspace %q, revision %d, certified at %s by group %d in epoch %d\n", cluster, r.Keyspace, r.Revision, r.Time.Format(time.RFC3339), r.Group, r.Epoch)
-	if v.Warning != "" {
-		fmt.Fprintf(&b, "warning: %s\n", v.Warning)
+	for _, warning := range v.Warnings {
+		fmt.Fprintf(&b, "warning: %s\n", warning)
 	}
 	fmt.Fprintf(&b, "%s: %d found\n", describeRange(op), r.Reply.Count)
 	for _, p := range r.Reply.KVs {

@@ -28,6 +28,15 @@ func TestReceiptCommands(t *testing.T) {
 	expect(exitDone, "book", "get", "ann", "--table", "orders", "--verified", "--max-age", "1ms", "--receipt", path+".table")
 	expect(exitDone, tableReceiptWarning, "receipt", "verify", path+".table")
 	expect(exitDone, tableReceiptWarning, "receipt", "verify", path+".table", "-w", "json")
+	c.ok("", "config", "set", "rebalance", "off")
+	anchor := path + ".anchor"
+	expect(exitDone, "wrote", "receipt", "anchor", anchor)
+	expect(exitFailed, "name a new file", "receipt", "anchor", anchor)
+	expect(exitBad, "before the trust anchor", "receipt", "verify", path, "--anchor", anchor)
+	expect(exitFailed, "not a trust anchor", "receipt", "verify", path, "--anchor", filepath.Join(c.dir, "client", "genesis.json"))
+	c.ok("", "put", "greeting", "again")
+	expect(exitDone, "again", "get", "greeting", "--verified", "--max-age", "1ms", "--receipt", path+".later")
+	expect(exitDone, `"valid":true,"directory_version":`, "receipt", "verify", path+".later", "--anchor", anchor, "-w", "json")
 	if err := c.stop(); err != nil {
 		t.Fatal(err)
 	}

@@ -54,7 +54,7 @@ func (a *app) tableCmd() *cobra.Command {
 	compact.Flags().Uint32Var(&keep, "keep", 10000, "`number` of past revisions that each shard keeps")
 
 	var yes bool
-	remove := a.leaf("delete NAME", "Delete a table with its history and users", "orders --yes", func(cmd *cobra.Command, c *client.Client, given []string) error {
+	remove := a.leaf("delete NAME", "Delete a table with its shards, history and users", "orders --yes", func(cmd *cobra.Command, c *client.Client, given []string) error {
 		if !yes {
 			return usage("add --yes to confirm", "deleting table %q cannot be undone", given[0])
 		}
@@ -63,6 +63,9 @@ func (a *app) tableCmd() *cobra.Command {
 		}
 		return a.tell(tableReport{Format: 1, Name: given[0]}, "deleted table %s", given[0])
 	})
+	remove.Long = `Delete removes a table, and the nodes return its disk space in the background. It works
+at the quota and on a full disk. If it is interrupted, repeat it with any key that may
+delete the table. It also rolls back an interrupted tagma table create.`
 	remove.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
 
 	cmd := groupCmd("table", "Manage tables, whose keys are spread over the groups")

@@ -6,7 +6,8 @@
 // A proof contains no result, and is rejected if the Read touches an unproven row [I17].
 //
 // [Freshness] decides whether a proven state is recent enough, and a [Lineage] derives the
-// keys that certified it from the genesis.
+// keys that certified it from the genesis. [Chain.Judge] says whether those keys speak for
+// the keyspace, and which earlier keys the verifier must trust.
 //
 // Sources: docs/internals/protocol/proofs.md.
 package proof

@@ -32,6 +32,9 @@ type Mark struct {
 	seen, covered uint64
 }
 
+// Seen returns the highest version.
+func (f *Freshness) Seen() uint64 { return f.seen }
+
 // Mark starts an operation.
 func (f *Freshness) Mark(now int64) Mark { return Mark{now, f.seen, f.covered} }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -30,6 +31,8 @@ func TestReceiptsAcrossMovesAndMembers(t *testing.T) {
 	target := s.LiveGroups()[1] // which the genesis does not name
 	s = c.command(&directory.MoveKeyspace{Keyspace: name, Target: target.ID},
 		&directory.SetNodeState{Nodes: slices.Compact([]int{s.Groups[0].Seats.Nodes[1], target.Seats.Nodes[1]}), State: directory.Draining})
+	members := s.Groups[0].Seats.Members
+	anchor := &client.TrustAnchor{Cluster: fmt.Sprintf("%x", [32]byte(c.options.Genesis.ID())), DirectoryVersion: s.Version, Epoch: members.Epoch, Members: fmt.Sprintf("%x", [32]byte(members.Digest()))}
 	c.put(app, "k", "second")
 	c.behave(formerOwner)
 	fresh := c.open()
@@ -45,6 +48,10 @@ func TestReceiptsAcrossMovesAndMembers(t *testing.T) {
 		r, err := client.VerifyReceipt(c.options.Genesis, text, nil)
 		if check(t, err); string(r.Reply.KVs[0].Value) != value || value == "second" && (r.Group != target.ID || r.Epoch == 0) {
 			t.Errorf("got %+v, want %s", r, value)
+		}
+		_, err = client.VerifyReceiptWith(c.options.Genesis, text, client.ReceiptOptions{Anchor: anchor, Epochs: app.Closings()})
+		if len(r.Warnings) > 0 || r.DirectoryVersion == 0 || (err == nil) != (value == "second") {
+			t.Errorf("the %s receipt is %+v, and against an anchor from after the move: %v", value, r, err)
 		}
 	}
 	if s.Groups[0].Seats.Members.Epoch == 0 {

@@ -1,0 +1,82 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// disksFull is the cause of a request that has timed out because of full disks. Its withdrawal
+// was not ordered either, so it stays a timeout without an Err: the outcome is unknown.
+const disksFull = "no space: the disks of too many replicas are full, and the request has timed out"
+
+// lacksSpace reports whether a quota or full disks have stopped an operation.
+func lacksSpace(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return errors.Is(err, ErrNoSpace) || ok && e.Cause == disksFull
+}
+
+// obstacles are the replicas' reasons for holding a keyspace's operations back, since the
+// last result. They explain a timeout, and one counts only if f+1 replicas give it.
+type obstacles struct {
+	replies     map[int]pbft.ReplyStatus          // by seat: the last reply that was no outcome
+	reasons     map[auth.PublicKey]control.Reason // by member of any group that was tried
+	sessionOpen bool                              // a request of the current session has executed
+}
+
+func newObstacles() obstacles {
+	return obstacles{replies: map[int]pbft.ReplyStatus{}, reasons: map[auth.PublicKey]control.Reason{}}
+}
+
+func (o *obstacles) clear() {
+	clear(o.replies)
+	clear(o.reasons)
+}
+
+func countOf[K, V comparable](m map[K]V, value V) (count int) {
+	for _, v := range m {
+		if v == value {
+			count++
+		}
+	}
+	return count
+}
+
+// explain adds to the error of a request that has timed out. direct says that the replicas'
+// reasons reach the client, which they do not through a coordinator.
+func (o *obstacles) explain(e *Error, size quorum.Size, direct bool) {
+	full, refused, busy := countOf(o.replies, pbft.NoSpace), countOf(o.replies, pbft.Refused), countOf(o.replies, pbft.Busy)
+	switch weak := size.Weak(); {
+	case full >= weak:
+		e.Cause = disksFull
+		e.Next = "free disk space, or delete keys and compact; see `tagma status`"
+	case o.explainPlacement(e, size):
+	case refused >= weak && !o.sessionOpen && direct:
+		e.Cause = fmt.Sprintf("%d replicas refuse to open a session, as they do if this computer's clock is ahead of theirs", refused)
+		e.Next = "check the clock, which reads " + time.Now().UTC().Format(time.RFC3339) + "; if it is right, see `tagma doctor`"
+	case full > 0:
+		e.Cause += fmt.Sprintf("; %d have a full disk", full)
+	case refused > 0:
+		e.Cause += fmt.Sprintf("; %d refuse the request for now", refused)
+	case busy > 0:
+		e.Cause += fmt.Sprintf("; %d are busy", busy)
+	}
+}
+
+// explainPlacement adds a cause that lies in the directory, and reports whether there is one.
+func (o *obstacles) explainPlacement(e *Error, size quorum.Size) bool {
+	switch weak := size.Weak(); {
+	case countOf(o.reasons, control.NotServed)+countOf(o.reasons, control.Throttled) >= weak:
+		e.Cause += "; the keyspace is moving to another group, or its group is changing members"
+	case countOf(o.reasons, control.Denied) >= weak:
+		e.Cause += "; the group's copy of the client policy does not allow the operation"
+	default:
+		return false
+	}
+	return true
+}

@@ -1,0 +1,51 @@
+package client
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+func TestTimeoutNamesItsCause(t *testing.T) {
+	causes := []string{"no space", "clock", "moving", "policy"}
+	for _, x := range []struct {
+		name   string
+		status pbft.ReplyStatus
+		reason control.Reason
+		from   int // replicas that send the reason
+		opened bool
+		want   string
+	}{
+		{name: "full disks", status: pbft.NoSpace, want: "no space"},
+		{name: "a fast clock", status: pbft.Refused, want: "clock"},
+		{name: "a fast clock and a liar", status: pbft.Refused, reason: control.NotServed, from: 1, want: "clock"},
+		{name: "a move", status: pbft.Refused, reason: control.NotServed, from: 2, want: "moving"},
+		{name: "throttling", status: pbft.Refused, reason: control.Throttled, from: 2, want: "moving"},
+		{name: "a lagging policy", status: pbft.Refused, reason: control.Denied, from: 2, want: "policy"},
+		{name: "an open session", status: pbft.Refused, opened: true},
+	} {
+		l := testLoop(t)
+		l.c.loops, l.obstacles.sessionOpen = []*loop{l}, x.opened
+		k := &call{op: []byte("op"), deadline: 1000, done: make(chan outcome, 1)}
+		l.answer(l.send(t, k), x.status)
+		for _, member := range l.m.cfg.Members[:x.from] {
+			l.c.receive(nil, member, control.Packet{Body: &control.Refusal{Reason: x.reason, Keyspace: l.c.keyspace}}.Frame(l.m.cfg.Cluster))
+		}
+		if x.from > 0 && !l.c.heard {
+			t.Errorf("%s: the nodes have answered, and the genesis is still in doubt", x.name)
+		}
+		l.step(l.core, k.deadline+1, nil)
+		err := (<-k.done).err
+		for _, cause := range causes {
+			if strings.Contains(err.Error(), cause) != (cause == x.want) {
+				t.Errorf("%s: %v", x.name, err)
+			}
+		}
+		if !Unknown(err) || errors.Is(err, ErrNoSpace) {
+			t.Errorf("%s: the request may still execute, but the error is %v", x.name, err)
+		}
+	}
+}

@@ -1,0 +1,299 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"path"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// DeleteTable deletes a table with its shards, history and users, and has the replicas
+// return its disk space. Tables that are still open then fail with [ErrNoTable]. It also
+// rolls back an interrupted creation.
+//
+// It works at the quota and on a full disk. If it is interrupted, any key that may delete
+// the table can repeat it. Before protocol version 3, an empty, locked keyspace remains of
+// each shard, and locking it needs a little free space after the keys are deleted.
+func (c *Client) DeleteTable(ctx context.Context, name string) error {
+	home, err := c.tableHome(name)
+	if err != nil {
+		return err
+	}
+	t, err := openTable(ctx, name, home)
+	if errors.Is(err, errUnfinishedTable) {
+		t = &Table{name: name, home: home}
+	} else if err != nil {
+		return err
+	}
+	if _, err := home.Execute(ctx, kv.Access{Do: kv.AccessCheck, Role: kv.Root}); err != nil {
+		return err
+	}
+	// A key that may not write the index must fail before it has deleted anything.
+	index := c.tableIndex()
+	entry, listed, err := index.Get(ctx, []byte(name))
+	if err == nil && listed {
+		_, _, err = index.Delete(ctx, kv.DeleteRange{Interval: kv.Interval{Key: []byte("/")}}) // no table has this name
+	}
+	if err != nil {
+		return err
+	}
+	if err := t.destroy(ctx, index, entry); err != nil {
+		next := "repeat the deletion"
+		if lacksSpace(err) {
+			next = "free disk space or raise the quota, or run `tagma upgrade`, and repeat the deletion"
+		}
+		return &Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the table may be partly deleted (" + causeOf(err) + ")", Next: next}
+	}
+	return nil
+}
+
+func causeOf(err error) string {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.Cause
+	}
+	return err.Error()
+}
+
+// destroy deletes the descriptor last, because it is all that a repetition needs. Its
+// conditions spare a table that was created after a concurrent deletion.
+func (t *Table) destroy(ctx context.Context, index *Client, entry kv.KV) error {
+	if err := abandonCreations(ctx, t.home, ""); err != nil {
+		return err
+	}
+	if err := cmp.Or(eachShard(t.layout.clients(t.home), func(_ int, c *Client) error {
+		return whileDisksAreFull(ctx, func() error { return c.deleteShard(ctx) })
+	})...); err != nil {
+		return err
+	}
+	if name := (kv.Interval{Key: entry.Key}); entry.Mod != 0 {
+		if _, _, err := index.Txn(ctx, kv.Txn{Compares: []kv.Compare{{Interval: name, Target: kv.TargetMod, Number: entry.Mod}},
+			Then: []kv.Op{kv.DeleteRange{Interval: name}}}); err != nil {
+			return err
+		}
+	}
+	found, revision, err := t.home.Range(ctx, kv.Range{Interval: descriptorKey})
+	if err != nil {
+		return err
+	}
+	var current kv.KV
+	if len(found.KVs) > 0 {
+		current = found.KVs[0]
+	}
+	if d, _ := decodeDescriptor(current.Value); d.ID != t.layout.ID {
+		return nil
+	}
+	if _, err := t.home.Execute(ctx, kv.Drop{Revision: revision}); !errors.Is(err, kv.CodeMalformed) {
+		return err
+	}
+	if err := t.home.ensureAccess(ctx, kv.Access{Do: kv.AccessDisable}); err != nil {
+		return err
+	}
+	if err := t.home.deleteUsersAndRoles(ctx); err != nil {
+		return err
+	}
+	_, _, err = t.home.Txn(ctx, kv.Txn{Compares: []kv.Compare{{Interval: descriptorKey, Target: kv.TargetMod, Number: current.Mod}},
+		Then: []kv.Op{kv.DeleteRange{Interval: allKeys}}})
+	return err
+}
+
+// clients returns those of the shards for home's user. Unlike a Table's, they report
+// the refusals of a locked shard as they are.
+func (d *descriptor) clients(home *Client) (shards []*Client) {
+	for _, name := range d.keyspaces(string(home.keyspace)) {
+		shards = append(shards, home.Keyspace(name).AsLogin(home.as.User, home.as.Salt))
+	}
+	return shards
+}
+
+// spaceWait is how long a deletion waits for the disk space that it has freed.
+const spaceWait = 30 * time.Second
+
+func whileDisksAreFull(ctx context.Context, do func() error) error {
+	for end, pause := time.Now().Add(spaceWait), 25*tick; ; pause = min(2*pause, spaceWait/8) {
+		err := do()
+		if !lacksSpace(err) || errors.Is(err, ErrQuota) || time.Now().After(end) {
+			return err
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// shardState is how far the deletion of a shard has come.
+type shardState uint8
+
+const (
+	shardOpen      shardState = iota // authentication is disabled
+	shardProtected                   // it is enabled
+	shardLocked                      // only a deleter can log in
+	shardDeleted                     // nobody can
+)
+
+// Before protocol version 3, the salt of the user root records the state, because anybody may read it.
+var (
+	lockedSalt  = [16]byte([]byte("table is locked."))
+	deletedSalt = [16]byte([]byte("table is deleted"))
+)
+
+// formerDeleter is the user for whose key alone the first release with tables locked shards.
+const formerDeleter = "table:deleter"
+
+func (c *Client) shardState(ctx context.Context) (shardState, error) {
+	c = c.As("")
+	status, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.AccessStatus})
+	switch {
+	case err != nil || !status.Enabled:
+		return shardOpen, err
+	case status.Dropped():
+		return shardDeleted, nil
+	}
+	root, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.LoginSalt, User: kv.Root})
+	switch root.Salt {
+	case lockedSalt:
+		return shardLocked, nil
+	case deletedSalt:
+		return shardDeleted, nil
+	}
+	return shardProtected, except(err, kv.CodeLoginFailed, kv.CodeAccessDisabled)
+}
+
+// deleteShard continues from whatever state the shard is in.
+func (c *Client) deleteShard(ctx context.Context) error {
+	state, err := c.shardState(ctx)
+	if err != nil || state == shardDeleted {
+		return err
+	}
+	if err = c.deleteShardFrom(ctx, state); !needsUser(err) {
+		return err
+	}
+	if now, failed := c.shardState(ctx); failed != nil {
+		return failed
+	} else if now != state && now >= shardLocked { // a concurrent deletion is ahead
+		return c.deleteShard(ctx)
+	}
+	if _, absent := c.As("").Execute(ctx, kv.Access{Do: kv.LoginSalt, User: formerDeleter}); absent != nil {
+		return cmp.Or(except(absent, kv.CodeLoginFailed), err)
+	}
+	// If that was another key, the shard stays locked, and must not keep the table alive.
+	return except(c.As(formerDeleter).deleteShardFrom(ctx, state), kv.CodeNotLoggedIn)
+}
+
+func (c *Client) deleteShardFrom(ctx context.Context, state shardState) (err error) {
+	if state == shardLocked {
+		if c, err = c.loginAsDeleter(ctx); err != nil {
+			return err
+		}
+	}
+	if _, err = c.Execute(ctx, kv.Drop{Lock: true}); err == nil {
+		_, _ = c.As("").currentRevision(ctx) // waits for the replicas, which also finish without that
+		return nil
+	} else if !errors.Is(err, kv.CodeMalformed) {
+		return err
+	}
+	if state != shardLocked {
+		if err := c.lockShard(ctx, state); err != nil {
+			return err
+		}
+		if c, err = c.loginAsDeleter(ctx); err != nil {
+			return except(err, kv.CodeLoginFailed) // a root without a password cannot get one; it is empty
+		}
+	}
+	if err := c.deleteUsersAndRoles(ctx, kv.Root); err != nil {
+		return err
+	}
+	if err := c.emptyShard(ctx); err != nil {
+		return err
+	}
+	nobody := ed25519.NewKeyFromSeed([]byte(rand.Text() + rand.Text())[:ed25519.SeedSize])
+	return c.ensureAccess(ctx, kv.Access{Do: kv.UserKey, User: kv.Root, Secret: kv.Secret{Key: auth.NewSigner(nobody).Public(), Salt: deletedSalt}})
+}
+
+// deleterKey is root's key in a locked shard. It is no secret, so that any client can finish
+// the deletion. It keeps out programs that have the table open, and guards no data.
+func (c *Client) deleterKey() ed25519.PrivateKey {
+	seed := sha256.Sum256(append([]byte("tagma table deleter\x00"), c.keyspace...))
+	return ed25519.NewKeyFromSeed(seed[:])
+}
+
+func (c *Client) loginAsDeleter(ctx context.Context) (*Client, error) {
+	op := kv.Access{Do: kv.Login, User: kv.Root}
+	copy(op.Signature[:], ed25519.Sign(c.deleterKey(), kv.LoginStatement(c.keyspace, c.signer.Public(), kv.Root)))
+	_, err := c.As("").Execute(ctx, op)
+	return c.As(kv.Root), err
+}
+
+// lockShard gives root the deleter's key. A protected shard is emptied before that.
+func (c *Client) lockShard(ctx context.Context, state shardState) error {
+	secret := kv.Secret{Key: auth.NewSigner(c.deleterKey()).Public(), Salt: lockedSalt}
+	if state == shardProtected {
+		if err := c.deleteRoles(ctx, kv.Root); err != nil {
+			return err
+		}
+		if err := c.emptyShard(ctx); err != nil {
+			return err
+		}
+		return c.ensureAccess(ctx, kv.Access{Do: kv.UserKey, User: kv.Root, Secret: secret})
+	}
+	lock := func() error {
+		if err := c.ensureAccess(ctx, kv.Access{Do: kv.UserDelete, User: kv.Root}); err != nil {
+			return err
+		}
+		return c.enableAccess(ctx, secret)
+	}
+	if err := lock(); !lacksSpace(err) {
+		return err
+	}
+	if err := c.emptyShard(ctx); err != nil {
+		return err
+	}
+	return lock()
+}
+
+// emptyShard deletes all keys and their history with operations that need no space.
+func (c *Client) emptyShard(ctx context.Context) error {
+	first, _, err := c.Range(ctx, kv.Range{Interval: allKeys, Limit: 1, KeysOnly: true, Part: true})
+	if err != nil {
+		return err
+	}
+	// Compaction keeps the newest revision's events, so that revision deletes a single key.
+	steps := []kv.Op{kv.DeleteRange{Interval: allKeys}, kv.Put{Key: allKeys.Key}, kv.DeleteRange{Interval: allKeys}}
+	if len(first.KVs) > 0 {
+		rest := kv.Interval{Key: append(first.KVs[0].Key, 0), End: allKeys.End}
+		steps = []kv.Op{kv.DeleteRange{Interval: rest}, kv.DeleteRange{Interval: allKeys}}
+	}
+	for _, op := range steps {
+		if _, err := c.Execute(ctx, op); err != nil && !errors.Is(err, ErrNoSpace) {
+			return err
+		}
+	}
+	if err := c.compactAllBut(ctx, 0); err != nil {
+		return err
+	}
+	if err := c.sweep(ctx, kv.Sweep{Defragment: true}); !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	return nil
+}
+
+// explainShard replaces the refusal of a deleted table's shard with ErrNoTable.
+func (c *Client) explainShard(ctx context.Context, err error) error {
+	if !c.isShard || !needsUser(err) {
+		return err
+	}
+	if state, _ := c.Keyspace(string(c.keyspace)).shardState(ctx); state < shardLocked {
+		return err
+	}
+	name := path.Base(path.Dir(string(c.keyspace)))
+	return tableError(ErrNoTable, "open it again if it was recreated; if `tagma table ls` still shows the old one, repeat its deletion", "table %q was deleted", name)
+}

@@ -1,0 +1,149 @@
+package client
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// The tests of interruptions derive hundreds of keys. Package compat pins the real cost.
+func init() { argonMemory = 64 }
+
+// model is the store without replicas, with package host's rules for quotas and full disks.
+// It can cut a client off after any number of writes.
+type model struct {
+	t        *testing.T
+	protocol int
+
+	mu        sync.Mutex
+	keyspaces map[string]*modelRows
+	quota     int // bytes of a keyspace; 0: none
+	capacity  int // bytes of all keyspaces at which the disk is full; 0: never
+}
+
+type modelRows struct {
+	machine.Rows
+	protocol  int
+	tombstone int // bytes that do not count
+	dropped   bool
+}
+
+func (r *modelRows) DeleteKeyspace() { r.dropped = true }
+func (r *modelRows) Protocol() int   { return r.protocol }
+
+func (r *modelRows) bytes() (size int) {
+	r.Scan(nil, nil, func(key, value []byte) bool {
+		size += len(key) + len(value)
+		return true
+	})
+	return size - r.tombstone
+}
+
+func newModel(t *testing.T, version int) *model {
+	return &model{t: t, protocol: version, keyspaces: map[string]*modelRows{}}
+}
+
+// unlimited is a number of writes that no test reaches.
+const unlimited = 1 << 30
+
+// client returns one with the numbered key. Its last write has an unknown outcome, and
+// nothing is answered afterwards.
+func (m *model) client(key, writes int) *Client {
+	c, err := newClient(Options{Genesis: testGenesis(1), Key: testKey(key)})
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	m.t.Cleanup(func() { close(c.stop) })
+	go func() {
+		for {
+			select {
+			case <-c.wake:
+			case <-c.stop:
+				return
+			}
+			c.mu.Lock()
+			for _, s := range c.ready {
+				for _, k := range s.queue {
+					out := outcome{err: unknown("cut off")}
+					if writes > 0 {
+						answer := m.execute(c.signer.Public(), s.keyspace, k)
+						if !k.read {
+							writes--
+						}
+						if writes > 0 {
+							out = answer
+						}
+					}
+					k.done <- out
+				}
+				s.queue, s.scheduled = nil, false
+			}
+			c.ready = nil
+			c.mu.Unlock()
+		}
+	}()
+	return c
+}
+
+func (m *model) execute(key auth.PublicKey, keyspace []byte, k *call) outcome {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	store, rows := kv.Machine{}, m.keyspaces[string(keyspace)]
+	if rows == nil {
+		rows = &modelRows{Rows: storage.NewMemRows()}
+		m.keyspaces[string(keyspace)] = rows
+	}
+	rows.protocol = m.protocol
+	call := machine.Call{Keyspace: keyspace, Principal: key, Protocol: m.protocol, Op: k.op, Time: 1}
+	if k.read {
+		result, version, _ := store.Read(rows, call)
+		return outcome{result: result, version: version, read: true}
+	}
+	switch full := m.capacity > 0 && m.bytes("") >= m.capacity; {
+	case full && rows.bytes()+rows.tombstone == 0 && (m.protocol < protocol.V3 || !store.Drops(k.op)):
+		return outcome{err: unknown(disksFull)}
+	case full && store.Grows(k.op):
+		return outcome{err: &Error{Outcome: pbft.OutcomeNotDone, Err: ErrNoSpace}}
+	case m.quota > 0 && rows.bytes() >= m.quota && store.Grows(k.op):
+		return outcome{err: &Error{Outcome: pbft.OutcomeNotDone, Err: ErrQuota}}
+	}
+	result := store.Execute(rows, call)
+	if rows.dropped {
+		key, value := store.Tombstone(rows)
+		if *rows = (modelRows{Rows: storage.NewMemRows(), tombstone: len(key) + len(value)}); key != nil {
+			rows.Set(key, value)
+		}
+	}
+	return outcome{result: result}
+}
+
+// bytes returns the size of the keyspaces with a prefix.
+func (m *model) bytes(prefix string) (size int) {
+	for _, name := range m.stored(prefix) {
+		size += m.keyspaces[name].bytes()
+	}
+	return size
+}
+
+// stored returns what `tagma keyspace ls` would list with a prefix.
+func (m *model) stored(prefix string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.keyspaces)), func(name string) bool {
+		return !strings.HasPrefix(name, prefix) || m.keyspaces[name].bytes() == 0
+	})
+}
+
+func (m *model) must(err error) {
+	m.t.Helper()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
