@@ -5,11 +5,13 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/admin"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/health"
@@ -30,8 +32,11 @@ answer, ls lists the others and exits with code 4.`,
 	move := a.changeCmd(&cobra.Command{
 		Use: "move NAME GROUP", Short: "Move a keyspace to another group while it is in use", Example: "  tagma keyspace move default 3 --wait",
 		Args: keyspaceArgs(2, "a keyspace and a group"),
-	}, func(_ *change, given []string) (directory.Command, error) {
+	}, func(c *change, given []string) (directory.Command, error) {
 		target, err := parseNumber("group ID", given[1])
+		if err == nil && c.storesNothing(given[0]) {
+			c.notes = append(c.notes, fmt.Sprintf("keyspace %q stores nothing yet; if the name is mistyped, see `tagma keyspace ls`", given[0]))
+		}
 		return &directory.MoveKeyspace{Keyspace: []byte(given[0]), Target: uint64(target)}, err
 	})
 	var yes bool
@@ -41,7 +46,7 @@ answer, ls lists the others and exits with code 4.`,
 		if !yes && c.propose == "" {
 			return nil, usage("add --yes to confirm", "deleting keyspace %q cannot be undone", given[0])
 		}
-		return &directory.RunTask{Kind: directory.DeleteKeyspace, Keyspace: []byte(given[0])}, nil
+		return c.keyspaceTask(directory.DeleteKeyspace, given[0])
 	})
 	remove.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
 	reset := a.changeCmd(&cobra.Command{
@@ -49,12 +54,32 @@ answer, ls lists the others and exits with code 4.`,
 		Long: `Reset-access does what tagma auth disable does, without the root user. Data, users
 and roles stay. Set a new password for root, then run tagma auth enable.`,
 		Args: keyspaceArgs(1, "a keyspace"),
-	}, func(_ *change, given []string) (directory.Command, error) {
-		return &directory.RunTask{Kind: directory.ResetAccess, Keyspace: []byte(given[0])}, nil
+	}, func(c *change, given []string) (directory.Command, error) {
+		return c.keyspaceTask(directory.ResetAccess, given[0])
 	})
+	for _, cmd := range []*cobra.Command{remove, reset} {
+		cmd.Flags().Bool("force", false, "accept a keyspace that stores nothing")
+	}
 	cmd := groupCmd("keyspace", "List, move and delete keyspaces")
 	cmd.AddCommand(ls, describe, move, remove, reset)
 	return cmd
+}
+
+// storesNothing reports whether the owner says that a keyspace is empty. If it does not
+// answer, the command goes on, because it may be what the group needs.
+func (c *change) storesNothing(name string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), min(c.timeout, client.DefaultTimeout))
+	defer cancel()
+	k, err := c.conn.Keyspace(ctx, c.before.Owner([]byte(name)).ID, []byte(name))
+	return err == nil && k.Counted && k.Bytes == 0 && !k.Deleting
+}
+
+// keyspaceTask refuses what is probably a mistyped name.
+func (c *change) keyspaceTask(kind directory.TaskKind, name string) (directory.Command, error) {
+	if !c.force && c.storesNothing(name) {
+		return nil, &failure{cause: fmt.Sprintf("keyspace %q does not exist: it stores nothing", name), next: "see `tagma keyspace ls`, or add --force"}
+	}
+	return &directory.RunTask{Kind: kind, Keyspace: []byte(name)}, nil
 }
 
 // keyspaceArgs checks arguments that begin with the name of a keyspace.

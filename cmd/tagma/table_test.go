@@ -64,7 +64,26 @@ func TestTables(t *testing.T) {
 	c.expect("", "get a z --table t --verified", exitFailed, "spans several routes")
 	c.checkHTTP()
 	c.checkWatchAndDeletion()
+	c.checkDeletionAtTheQuota()
 	c.checkAccess()
+}
+
+func (c tableCluster) checkDeletionAtTheQuota() {
+	c.ok("", "table", "create", "q", "--shards", "3", "--route-separator", "/")
+	c.ok("", "put", "a/1", strings.Repeat("v", 100<<10), "--table", "q")
+	c.ok("", "config", "set", "keyspace-quota", "100KiB")
+	c.expect("", "put a/2 v --table q", exitFailed, "quota")
+	c.expect("", "table delete q --yes", exitDone, "deleted table q")
+	c.expect("", "get a/1 --table q", exitFailed, "it was deleted")
+	compat.Eventually(c.t, func() error {
+		if a := c.runWith(longTimeout, "", "keyspace", "ls"); a.code != exitDone || strings.Contains(a.out, "tables/q/") {
+			return fmt.Errorf("keyspace ls: %+v", a)
+		}
+		return nil
+	})
+	c.expect("", "keyspace delete defualt --yes", exitFailed, `"defualt" does not exist`)
+	c.expect("", "keyspace reset-access defualt", exitFailed, `"defualt" does not exist`)
+	c.ok("", "keyspace", "delete", "defualt", "--yes", "--force")
 }
 
 func (c tableCluster) checkCommands() {
