@@ -156,6 +156,11 @@ show-full: build ## a small disk fills up and is freed again (needs root, for a 
 show-table: ## a million records through a table on eight nodes, with moves and a liar (TABLE_RECORDS)
 	TABLE_RECORDS=$(or $(TABLE_RECORDS),1000000) $(GO) test -count=1 -v -run TestTableSurvives ./cmd/tagma
 
+.PHONY: table-lifecycle
+table-lifecycle: build $(RECORDS) ## 50,000 real records through a table with a liar, a backup, a restore and a deletion; prints disk use
+	head -n 50000 $(RECORDS) >bin/50000.jsonl && test $$(wc -l <bin/50000.jsonl) -eq 50000
+	scripts/table-lifecycle.sh bin/tagma bin/50000.jsonl
+
 bench-table: build ## table puts against keyspace puts, with 256 callers on four nodes
 	$(LIVE) show table --time $(or $(DURATION),30s)
 
