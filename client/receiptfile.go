@@ -8,6 +8,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -103,11 +104,19 @@ func sameDocument(stated, proven []byte) error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields[1])) {
-		if !reflect.DeepEqual(fields[0][name], fields[1][name]) {
+		same := reflect.DeepEqual(fields[0][name], fields[1][name])
+		if !same && (name != "time" || !sameInstant(fmt.Sprint(fields[0][name]), fmt.Sprint(fields[1][name]))) {
 			return fmt.Errorf("its field %q differs from what its proof shows", name)
 		}
 	}
 	return nil
+}
+
+// sameInstant compares RFC 3339 times, which JSON tools rewrite in their own zone.
+func sameInstant(stated, proven string) bool {
+	a, err := time.Parse(time.RFC3339, strings.Replace(stated, " ", "T", 1))
+	b, _ := time.Parse(time.RFC3339, proven)
+	return err == nil && a.Equal(b)
 }
 
 func numberDecoder(text []byte) *json.Decoder {

@@ -55,7 +55,9 @@ func (f *anchorFile) decode(text []byte) error {
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
-	if err := d.Decode(f); err != nil {
+	if err := d.Decode(f); err == io.EOF {
+		return errors.New("the file is empty")
+	} else if err != nil {
 		return err
 	}
 	switch _, err := d.Token(); {
@@ -63,8 +65,8 @@ func (f *anchorFile) decode(text []byte) error {
 		return errors.New("something follows the JSON object")
 	case f.Format != anchorFormat:
 		return fmt.Errorf("its format is %.40q, not %q", f.Format, anchorFormat)
-	case countTokens(text) != countTokens(f.Encode()):
-		return errors.New("a field is missing or repeated")
+	case sameDocument(text, f.Encode()) != nil:
+		return errors.New("a field is missing, null or repeated")
 	}
 	return f.check()
 }

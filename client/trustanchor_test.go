@@ -9,7 +9,7 @@ var exampleAnchor = TrustAnchor{Cluster: strings.Repeat("ab", 32), DirectoryVers
 
 func TestIncompleteAnchorsAreRefused(t *testing.T) {
 	text := string(exampleAnchor.Encode())
-	for _, x := range [][2]string{{`"epoch": 3,`, ""}, {`"epoch": 3`, `"epoch": 3, "epoch": 0`}, {`"epoch"`, `"era"`}, {"7", "0"}, {"cdcd", "cd"}, {"abab", "xyxy"},
+	for _, x := range [][2]string{{`"epoch": 3,`, ""}, {`"epoch": 3`, `"epoch": 3, "epoch": 0`}, {`"epoch"`, `"era"`}, {": 3", ": null"}, {"7", "0"}, {"cdcd", "cd"}, {"abab", "xyxy"},
 		{"anchor 1", "receipt 1"}, {"}", "}{}"}, {"}", "}" + strings.Repeat(" ", MaxTrustAnchor)}, {text, ""}} {
 		if a, err := DecodeTrustAnchor([]byte(strings.Replace(text, x[0], x[1], 1))); err == nil {
 			t.Errorf("%.20q changed to %.20q gives %+v", x[0], x[1], a)

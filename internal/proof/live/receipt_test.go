@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/clusterdir"
@@ -85,6 +86,19 @@ func TestChangedReceiptsAreInvalid(t *testing.T) {
 			if _, err := client.VerifyReceipt(g, []byte(strings.ReplaceAll(changed, x[0], x[1])), nil); !errors.Is(err, client.ErrInvalidReceipt) {
 				t.Errorf("%s changed to %s: %v", x[0], x[1], err)
 			}
+		}
+	}
+}
+
+func TestReceiptTimeMayBeInAnyZone(t *testing.T) {
+	g, text, _, _ := saved(t)
+	r, err := client.VerifyReceipt(g, []byte(text), nil)
+	check(t, err)
+	local := r.Time.In(time.FixedZone("", 19800))
+	for stated, valid := range map[string]bool{local.Format(time.RFC3339Nano): true, local.Format("2006-01-02 15:04:05.000Z07:00"): true,
+		local.Add(time.Millisecond).Format(time.RFC3339Nano): false, local.Format("2006-01-02T15:04:05.000Z"): false} {
+		if _, err := client.VerifyReceipt(g, []byte(strings.Replace(text, r.Time.Format(time.RFC3339Nano), stated, 1)), nil); (err == nil) != valid {
+			t.Errorf("%s: %v", stated, err)
 		}
 	}
 }
