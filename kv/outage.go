@@ -26,10 +26,23 @@ const (
 // leaseChecks is the row that detects outages. It is zero until the first lease
 // operation under protocol 2.
 //
-//	checks  7 → last 8, outage start 8, outage end 8
+// One slot extends only a few leases, so others may still be owed their extension when
+// the next outage begins. From protocol 3, the earlier outage then moves to a row of its
+// own, under the start of the next, until no lease ends by that time.
+//
+//	checks   7              → last 8, outage start 8, outage end 8
+//	earlier  7 next start 8 → outage start 8, outage end 8
 type leaseChecks struct {
-	last                   int64 // leases that end after this time are alive
-	outageStart, outageEnd int64 // of the latest outage
+	last    int64 // leases that end after this time are alive
+	latest  outage
+	earlier machine.Rows // nil before protocol 3
+}
+
+// outage is a time in which the group executed no check. The zero value extends no lease.
+type outage struct{ start, end int64 }
+
+func earlierKey(nextStart int64) []byte {
+	return binary.BigEndian.AppendUint64([]byte{tagChecks}, uint64(nextStart))
 }
 
 var leaseChecksKey = []byte{tagChecks}
@@ -43,9 +56,12 @@ func readLeaseChecks(rows machine.Rows, protocol int) leaseChecks {
 		return leaseChecks{}
 	}
 	r := wire.NewReader(value)
-	c := leaseChecks{last: r.I64(), outageStart: r.I64(), outageEnd: r.I64()}
+	c := leaseChecks{last: r.I64(), latest: outage{r.I64(), r.I64()}}
 	if r.Done() != nil {
 		panic("kv: the row of lease checks is corrupt")
+	}
+	if protocol >= 3 {
+		c.earlier = rows
 	}
 	return c
 }
@@ -59,23 +75,47 @@ func firstEnd(rows machine.Rows, held bool) int64 {
 	return int64(binary.BigEndian.Uint64(row[2:]))
 }
 
-// due returns when Expire should run next, or 0.
-func (c leaseChecks) due(rows machine.Rows) int64 {
+// earliestEnd returns the earliest end of any lease, or 0.
+func earliestEnd(rows machine.Rows) int64 {
 	end := firstEnd(rows, true)
-	if c.last == 0 {
-		return end
-	}
 	if other := firstEnd(rows, false); end == 0 || other != 0 && other < end {
 		end = other
 	}
+	return end
+}
+
+// due returns when Expire should run next, or 0.
+func (c leaseChecks) due(rows machine.Rows) int64 {
+	if c.last == 0 {
+		return firstEnd(rows, true)
+	}
+	end := earliestEnd(rows)
 	// Rounding lets the keyspaces of a group share slots.
 	return min(end, (max(c.last, end-checkWindow)/checkInterval+1)*checkInterval)
 }
 
+// outageBefore returns the last outage that began before a lease's end, if it is known.
+func (c leaseChecks) outageBefore(end int64) (o outage) {
+	if end > c.latest.start || c.earlier == nil {
+		return c.latest
+	}
+	c.earlier.Scan(earlierKey(end), []byte{tagChecks + 1}, func(_, value []byte) bool {
+		r := wire.NewReader(value)
+		if o = (outage{r.I64(), r.I64()}); r.Done() != nil {
+			panic("kv: the row of an earlier outage is corrupt")
+		}
+		return false
+	})
+	return o
+}
+
 // deadline returns the end of a lease, including the extension that it is owed.
 func (c leaseChecks) deadline(l lease) int64 {
-	if renewed := l.end - 1000*l.ttl; !l.extended && renewed < c.outageEnd && l.end > c.outageStart {
-		return c.outageEnd + 1000*l.ttl + outageGrace
+	if l.extended {
+		return l.end
+	}
+	if o, renewed := c.outageBefore(l.end), l.end-1000*l.ttl; renewed < o.end && l.end > o.start {
+		return o.end + 1000*l.ttl + outageGrace
 	}
 	return l.end
 }
@@ -98,16 +138,47 @@ func (s *store) checkLeases() {
 	if s.protocol < 2 || s.now <= c.last {
 		return
 	}
+	s.dropEarlierOutage()
 	if c.last != 0 && s.now-c.last > outageDelay {
 		if due := c.due(s.rows); due != 0 && s.now-due > outageDelay {
-			c.outageStart, c.outageEnd = c.last, s.now
+			c.keepLatest()
+			c.latest = outage{c.last, s.now}
 		}
 	}
 	var w wire.Writer
 	w.I64(s.now)
-	w.I64(c.outageStart)
-	w.I64(c.outageEnd)
+	w.I64(c.latest.start)
+	w.I64(c.latest.end)
 	s.rows.Set(leaseChecksKey, w.B)
+}
+
+// keepLatest saves the latest outage before the next one replaces it, if an overdue lease needs it.
+func (c leaseChecks) keepLatest() {
+	if c.earlier == nil || c.latest.end == 0 || earliestEnd(c.earlier) > c.last {
+		return
+	}
+	var w wire.Writer
+	w.I64(c.latest.start)
+	w.I64(c.latest.end)
+	c.earlier.Set(earlierKey(c.last), w.B)
+}
+
+// dropEarlierOutage deletes the oldest of the earlier outages once no lease needs it.
+func (s *store) dropEarlierOutage() {
+	if s.protocol < 3 {
+		return
+	}
+	var nextStart int64
+	s.rows.Scan(earlierKey(0), []byte{tagChecks + 1}, func(row, _ []byte) bool {
+		nextStart = int64(binary.BigEndian.Uint64(row[1:]))
+		return false
+	})
+	if nextStart == 0 {
+		return
+	}
+	if end := earliestEnd(s.rows); end == 0 || end > nextStart {
+		s.rows.Delete(earlierKey(nextStart))
+	}
 }
 
 // extend gives a due lease the extension that it is owed, if any.
