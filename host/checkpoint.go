@@ -101,7 +101,8 @@ func (h *Host) rooted(c *checkpoint) {
 	h.inputs = append(h.inputs, pbft.Rooted{Checkpoint: k})
 }
 
-// A checkpoint below the stable one is kept while a replica fetches it, one for each.
+// A checkpoint below the stable one is kept while a replica fetches it, one for each,
+// unless the disk is full.
 const (
 	askedFor  = 500    // ticks since the last question
 	keptAtAll = 30_000 // ticks since a newer one was stable
@@ -120,6 +121,7 @@ type checkpointer struct {
 	points   []*checkpoint // ascending: the stable one, later ones, and older ones that are asked for
 	repeated int           // of them those that the log repeated at the start
 	leaving  []*checkpoint // to be closed once nobody reads them
+	full     bool          // the disk is, so the space of a released state is freed at once
 
 	certificate *pbft.Stable    // the newest that a quorum has signed
 	retaken     *engine.Version // replaces a checkpoint's version once it is hashed
@@ -151,6 +153,14 @@ func (k *checkpointer) pin(c *checkpoint, replica int, now pbft.Ticks) {
 	c.asked = now
 }
 
+// endPins releases outdated checkpoints when their space is needed. Otherwise the next
+// stable checkpoint does, which an idle or full group never reaches.
+func (h *Host) endPins() {
+	if h.checkpoints.full = h.full; h.full || h.defrag.busy() {
+		h.checkpoints.retire(h.now)
+	}
+}
+
 // retire releases the checkpoints that are no longer needed.
 func (k *checkpointer) retire(now pbft.Ticks) {
 	k.points = slices.DeleteFunc(k.points, func(c *checkpoint) bool {
@@ -158,7 +168,7 @@ func (k *checkpointer) retire(now pbft.Ticks) {
 		if old && c.retired == 0 {
 			c.retired = now
 		}
-		if !old || c.by != 0 && now-c.asked < askedFor && now-c.retired < keptAtAll {
+		if !old || !k.full && c.by != 0 && now-c.asked < askedFor && now-c.retired < keptAtAll {
 			return false
 		}
 		k.release(c)
@@ -170,7 +180,9 @@ func (k *checkpointer) release(c *checkpoint) {
 	k.leaving = append(k.leaving, c)
 	k.jobs.run(func() {}, func() { // whoever reads it is done by now
 		k.rows.Release(c.version)
-		k.leaving = k.leaving[1:]
+		if k.leaving = k.leaving[1:]; k.full {
+			k.rows.Reclaim()
+		}
 	})
 }
 

@@ -75,6 +75,7 @@ func (s *serving) next() (at int) {
 func (h *Host) serve() {
 	s := &h.serving
 	if h.now > s.filled {
+		h.endPins()
 		if h.state.seq > s.slot {
 			s.slot, s.shared = h.state.seq, h.now+serveAfter
 		}

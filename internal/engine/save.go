@@ -26,17 +26,19 @@ func (e *Engine) Hash(v *Version, boundary bool, stagger func(func()) func(), do
 	b := &e.builder
 	v.boundary = boundary
 	var root wire.Digest
+	var lastSegment uint32
 	work := func() {
 		b.apply(v.buffers[0].changes(), boundary)
 		check(e.backend, b.editor.Err)
 		v.trees, v.replaced, b.editor.Replaced = b.trees, b.editor.Replaced, nil
-		root = v.Head().Root()
+		root, lastSegment = v.Head().Root(), b.lastSegment()
 	}
 	if stagger != nil {
 		work = stagger(work)
 	}
 	e.o.Run(work, func() {
 		if v.hashed = e.Err() == nil; v.hashed {
+			e.garbage.built(v.number, lastSegment)
 			done(root)
 			e.SaveUpTo(0)
 			e.clean()
@@ -140,49 +142,4 @@ func (e *Engine) recoverSpilled() {
 		return false
 	})
 	check(e.backend, rows.Close())
-}
-
-// reclaimer decides when unused segments may be dropped: when the saved version and all
-// versions still in use are newer than the last one that needed them.
-type reclaimer struct {
-	newest, saved uint64   // version numbers
-	pinned        []uint64 // ascending
-	unused        []unusedSegment
-}
-
-type unusedSegment struct {
-	number uint32
-	after  uint64 // the last version that may use it; ascending
-}
-
-// pin numbers a new version.
-func (r *reclaimer) pin() uint64 {
-	r.newest++
-	r.pinned = append(r.pinned, r.newest)
-	return r.newest
-}
-
-func (r *reclaimer) unpin(version uint64) {
-	r.pinned = slices.DeleteFunc(r.pinned, func(v uint64) bool { return v == version })
-}
-
-func (r *reclaimer) unusedAfter(version uint64, segments []uint32) {
-	for _, number := range segments {
-		r.unused = append(r.unused, unusedSegment{number, version})
-	}
-}
-
-// oldest returns the number of the oldest version in use.
-func (r *reclaimer) oldest() uint64 {
-	if len(r.pinned) > 0 {
-		return min(r.saved, r.pinned[0])
-	}
-	return r.saved
-}
-
-func (r *reclaimer) collect() (drop []uint32) {
-	for oldest := r.oldest(); len(r.unused) > 0 && r.unused[0].after < oldest; r.unused = r.unused[1:] {
-		drop = append(drop, r.unused[0].number)
-	}
-	return drop
 }

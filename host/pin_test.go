@@ -1,0 +1,47 @@
+package host
+
+import (
+	"crypto/sha256"
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// pinned returns a group of one whose first checkpoint is outdated, and is being fetched.
+func pinned(t *testing.T) (l *lone, first pbft.Seq) {
+	l = newLone(t)
+	l.cfg.Params.Interval, l.cfg.Params.Log, l.cfg.Params.Window = 1, 2, 1
+	l.open(true)
+	l.done(l.request(1, 1, 0, "a"), "a")
+	first = l.host.checkpoints.stable
+	l.host.queueFetch(fetch{from: 0, in: l.cfg, StateFetch: &pbft.StateFetch{Seq: first, Part: pbft.StateHead}})
+	l.done(l.request(1, 2, 0, "b"), "ab")
+	if l.round(); first == l.host.checkpoints.stable || !l.host.Holds(first) {
+		t.Fatalf("checkpoint %d is not kept for its fetch after checkpoint %d", first, l.host.checkpoints.stable)
+	}
+	return l, first
+}
+
+func TestPinsEndOnAFullDisk(t *testing.T) {
+	l, first := pinned(t)
+	l.host.DiskFull(true)
+	if l.round(); l.host.Holds(first) || !l.host.Holds(l.host.checkpoints.stable) {
+		t.Fatalf("a full disk holds %d checkpoints, want only the stable one", len(l.host.checkpoints.points))
+	}
+}
+
+// An idle group has no new checkpoint that would end a pin.
+func TestPinDoesNotBlockDefragmentation(t *testing.T) {
+	for name, fetching := range map[string]bool{"abandoned": false, "renewed for ever": true} {
+		l, first := pinned(t)
+		l.host.defrag.request(sha256.Sum256([]byte("space")))
+		for end := l.now + keptAtAll + askedFor; l.host.defrag.busy(); l.now += askedFor / 10 {
+			if l.now > end {
+				t.Fatalf("%s: the defragmentation still waits after %d ticks", name, l.now)
+			}
+			if l.round(); fetching {
+				l.host.queueFetch(fetch{from: 0, in: l.cfg, StateFetch: &pbft.StateFetch{Seq: first, Part: pbft.StateHead}})
+			}
+		}
+	}
+}
