@@ -390,7 +390,7 @@ func (h *Host) begins(restore *pbft.Restore, clean bool) bool {
 	}
 	g := &h.state
 	applied := pbft.Applied{Seq: pbft.Seq(g.seq), Time: g.time, History: g.history, Partial: g.partial, Over: h.over()}
-	core := pbft.Options{Config: h.cfg, Self: h.self, Signer: h.o.Signer, Judge: h, Counter: h.boot, Archive: h.o.Archive}
+	core := pbft.Options{Config: h.cfg, Self: h.self, Signer: h.o.Signer, Judge: h, Counter: h.boot, Archive: h.o.Archive, VoteHistory: h.o.Founding != nil}
 	h.replica = restore.Replica(core, applied, clean, &h.eff)
 	h.apply()
 	h.checkpoints.repeated = len(h.checkpoints.points)

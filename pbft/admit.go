@@ -81,7 +81,10 @@ func (r *Replica) screen(from int, m *Message) Verdict {
 }
 
 func (r *Replica) isFreshVote(from int, m *Message, v *Vote) bool {
-	if !r.log.inWindow(v.Seq) || m.Kind() != KindCommit && v.View < r.view {
+	if !r.log.inWindow(v.Seq) {
+		return r.wantsLateVote(from, m, v)
+	}
+	if m.Kind() != KindCommit && v.View < r.view {
 		return false
 	}
 	s := r.log.peek(v.Seq)

@@ -139,7 +139,7 @@ func (r *Replica) runDeferred() {
 func (r *Replica) sweep() {
 	r.store.Trim(r.log.low)
 	r.store.Sweep(func(keep func(wire.Digest)) {
-		r.log.compact(r.exec.ordered, keep)
+		r.log.compact(r.exec.ordered, r.history.keep, keep)
 		r.views.batches(keep)
 		r.catchUp.batches(keep)
 	})

@@ -184,9 +184,12 @@ func (r *Replica) crossCheck(s *slot, m *Message) {
 
 // expose sends all others two votes that do not go together, so that who
 // holds a different vote by one of their authors has evidence. Once per
-// author and view: it is bounded.
+// author and view, and with a vote history once per stable checkpoint: it is bounded.
 func (r *Replica) expose(m, proposal *Message) {
-	if !r.wal.viewDurable() || !r.log.exposeOnce(m.Author(), r.view) { // an own NewView must not leak before it is durable (D2)
+	if !r.wal.viewDurable() { // an own NewView must not leak before it is durable (D2)
+		return
+	}
+	if again := r.history.renew(exposure{m, proposal, r.log.low}); !r.log.exposeOnce(m.Author(), r.view) && !again {
 		return
 	}
 	r.eager(ToAll, proposal.Frame)

@@ -37,6 +37,7 @@ type Replica struct {
 	pool        requestPool
 	store       *content.Store
 	log         slotLog
+	history     voteHistory
 	wal         durability
 	exec        execution
 	checkpoints checkpoints
@@ -54,6 +55,9 @@ type Options struct {
 	Judge   Judge
 	Counter uint64 // differs at every start, never 0: the log's boot number
 	Archive Seq    // executed slots kept at most for replicas that lag; 0: 16 L
+	// VoteHistory keeps the signed votes of L slots after they have become stable, and relays
+	// conflicting ones again. Without it, an equivocation that a checkpoint overtakes goes unproven.
+	VoteHistory bool
 }
 
 // newReplica makes a replica in the state of its genesis record.
@@ -65,7 +69,9 @@ func newReplica(o Options) *Replica {
 	r.admission = newAdmission(int(r.n))
 	r.pool = newRequestPool(&r.p)
 	r.store = content.NewStore(&r.p, cmp.Or(o.Archive, 16*r.p.Log))
-	r.log = newSlotLog(r.cfg)
+	if r.log = newSlotLog(r.cfg); o.VoteHistory {
+		r.history = newVoteHistory(r.cfg)
+	}
 	r.wal = durability{cfg: r.cfg, mark: r.cfg.Base.Seq}
 	r.checkpoints = newCheckpoints(r.cfg)
 	r.reads = readQueue{quota: newQuota(&r.p)}
@@ -103,6 +109,7 @@ func (r *Replica) Step(in Input, out *Effects) {
 		r.onEnded(in)
 	case LinkUp:
 		r.ask(in.Peer)
+		r.exposeAgain(in.Peer)
 	case Reading:
 		r.onRead(in)
 	case DiskStall:
@@ -166,6 +173,7 @@ func (r *Replica) onVote(m *Message, v *Vote) {
 		return
 	}
 	if !r.log.inWindow(v.Seq) || v.Seq <= r.exec.ordered && m.Kind() == KindCommit {
+		r.onLateVote(m, v)
 		r.ignore(m, ReasonWindow)
 		return
 	}

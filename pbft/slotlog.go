@@ -132,12 +132,13 @@ func (l *slotLog) forgetView() {
 	}
 }
 
-// compact drops the slots that are both stable and executed, and calls keep for
-// every batch that the others name.
-func (l *slotLog) compact(executed Seq, keep func(wire.Digest)) {
+// compact drops the slots that are both stable and executed, after showing each to dropped,
+// and calls keep for every batch that the others name.
+func (l *slotLog) compact(executed Seq, dropped func(*slot), keep func(wire.Digest)) {
 	for i := range l.ring {
 		s := &l.ring[i]
 		if s.seq <= min(l.low, executed) {
+			dropped(s)
 			*s = slot{} // the archive has what others may ask for
 			continue
 		}

@@ -38,6 +38,12 @@ func (c *cluster) background(folder string, flags ...string) *exec.Cmd {
 // becomes asks for the status until it is as wanted: a computer may be busy.
 func (c *cluster) becomes(want string, wantCode int) {
 	c.t.Helper()
+	c.becomesWhile(func() {}, want, wantCode)
+}
+
+// becomesWhile is becomes with some work after each status that differs.
+func (c *cluster) becomesWhile(work func(), want string, wantCode int) {
+	c.t.Helper()
 	pause := time.NewTicker(200 * time.Millisecond)
 	defer pause.Stop()
 	var got []string
@@ -46,6 +52,7 @@ func (c *cluster) becomes(want string, wantCode int) {
 		if got, code = c.verdicts(); strings.Join(got, " ") == want && code == wantCode {
 			return
 		}
+		work()
 	}
 	c.t.Errorf("status: %v, exit %d; want %s, exit %d", got, code, want, wantCode)
 }

@@ -119,7 +119,8 @@ func TestLiarsAreNamed(t *testing.T) {
 			if got := c.ok("", "dump"); len(got) != len(text) {
 				t.Errorf("dump has %d bytes, %d were loaded", len(got), len(text))
 			}
-			c.becomes(x.want, exitBad)
+			// The load may take one slot, and end before the liar's link to its victim is up.
+			c.becomesWhile(func() { c.ok("", "put", "k", "v") }, x.want, exitBad)
 		})
 	}
 }
