@@ -107,11 +107,13 @@ func TestMutantsApply(t *testing.T) {
 	}
 }
 
-// TestMutants hunts those that MUTANTS names: a part of a name, or all.
+// TestMutants hunts those that MUTANTS names: a part of a name, or all. The simulator
+// runs the newest protocol version, or SIM_PROTOCOL.
 func TestMutants(t *testing.T) {
 	only := os.Getenv("MUTANTS")
 	for _, m := range Mutants {
-		if only == "" || only != "all" && !strings.Contains(m.Name, only) {
+		version, err := strconv.Atoi(os.Getenv("SIM_PROTOCOL"))
+		if only == "" || only != "all" && !strings.Contains(m.Name, only) || err == nil && version < m.Hunt.Since {
 			continue
 		}
 		t.Run(m.Name, func(t *testing.T) {

@@ -22,6 +22,7 @@ type Hunt struct {
 	Primary   bool
 	Crash     bool
 	Runs      int // at most; 0: 300
+	Since     int // the first protocol version that has the check; 0: all
 }
 
 // Mutants are the planted bugs.
@@ -169,7 +170,10 @@ var Mutants = []Mutant{
 		Invariants: []string{"I6"}, Directed: "./sim TestLiarsAreOnRecord"},
 	{Name: "two prepares are compared by nobody", File: "pbft/normal.go",
 		Old: "case old.View == v.View && old.Digest != v.Digest:", New: "case false:",
-		Invariants: []string{"I6"}, Directed: "./sim TestLiarsAreOnRecord"},
+		Invariants: []string{"I6"}, Directed: "./pbft TestSparePrepareConvicts"},
+	{Name: "the votes of a stable slot are forgotten", File: "pbft/slotlog.go",
+		Old: "\t\t\tdropped(s)\n", New: "",
+		Invariants: []string{"I6"}, Directed: "./pbft TestEquivocatingBackupIsConvicted"},
 	{Name: "a body whose request has executed is not taken in", File: "host/receive.go",
 		Old:        "\t\treturn h.stepReceived(from.Replica, v)\n",
 		New:        "\t\tq, ok := m.Request()\n\t\treturn ok && h.answered(q) || h.stepReceived(from.Replica, v)\n",
@@ -249,4 +253,19 @@ var Mutants = []Mutant{
 	{Name: "who is left with a slow primary excuses it", File: "pbft/latency.go",
 		Old: "open = min(open, p.baseline*t.done/100)", New: "_ = open",
 		Invariants: []string{"I9"}, Directed: "./pbft TestSuddenlySlowPrimaryIsLeft"},
+	{Name: "a client's statement counts as a member's", File: "internal/group/facts.go",
+		Old: "if !entitled || ", New: "if !entitled && false || ",
+		Invariants: []string{"access"}, Hunt: Hunt{Since: 2}},
+	{Name: "a proposal's signatures are not verified", File: "internal/directory/proposal.go",
+		Old: "case !v.Verify(s.Key, signed, s.Bytes):", New: "case !v.Verify(s.Key, signed, s.Bytes) && false:",
+		Invariants: []string{"access", "I11"}, Hunt: Hunt{Since: 2}},
+	{Name: "a confined client reads any keyspace", File: "host/fence.go",
+		Old: "case !s.Policy.Client(client).May(keyspace, 0):", New: "case s.Policy.Client(client) == nil:",
+		Invariants: []string{"access", "I2"}, Hunt: Hunt{Since: 2}},
+	{Name: "a read-only client writes", File: "host/fence.go",
+		Old: "return s != nil && !s.Policy.Client(key).Has(directory.Write)", New: "return s != nil && s.Policy.Client(key) == nil",
+		Invariants: []string{"I2"}, Hunt: Hunt{Since: 2}},
+	{Name: "any client fetches the state", File: "host/learner.go",
+		Old: "case s.Policy.MayBackUp(key):", New: "default:",
+		Invariants: []string{"access"}, Hunt: Hunt{Since: 2}},
 }
