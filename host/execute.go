@@ -194,7 +194,7 @@ func (h *Host) executeRequest(t *tracked, q *pbft.Request) {
 		return
 	default:
 		if s.fresh && s.status == pbft.Expired {
-			shut(space, q) // a later batch may have an earlier time
+			shut(space, q, t.present) // a later batch may have an earlier time
 		}
 		h.reply(q, pbft.Reply{Status: s.status, Seq: pbft.Seq(h.state.seq)})
 		return

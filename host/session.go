@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -30,7 +31,7 @@ func DefaultSessions() SessionLimits {
 //
 //	1 | client 32 | session 16             used, acked, top, cached
 //	2 | client 32 | session 16 | number 8  seq, status, request digest, result
-//	3 | client 32                          floor, number of its sessions
+//	3 | client 32                          floor, number of its sessions, gaps of the floor
 //
 // Departure (docs/internals/protocol/sessions.md): a client that opens more sessions
 // than are recorded, as a command line does, is not refused. A quarter of the
@@ -133,7 +134,7 @@ func decodeSession(value []byte) session {
 func (h *Host) judgeFresh(rows machine.Rows, s *session, q *pbft.Request, now int64) {
 	opened, all := q.Session.Opened(), clientOf(rows, q)
 	switch {
-	case opened < now-s.limits.Expiry, opened <= all.floor:
+	case opened < now-s.limits.Expiry, all.floor.covers(opened):
 		s.verdict, s.status = verdictError, pbft.Expired
 	case opened > now+s.limits.Expiry, q.Number > q.Acked+s.limits.Window,
 		opened > now+futureBound && all.sessions >= s.limits.Records/2 && countFuture(rows, q, now) >= s.limits.Records/2:
@@ -158,8 +159,8 @@ func countFuture(rows machine.Rows, q *pbft.Request, now int64) int {
 
 // clientRecord is what holds for all sessions of a client.
 type clientRecord struct {
-	floor    int64 // the opening time up to which sessions without a record are over
-	sessions int   // that have one
+	floor    sessionFloor
+	sessions int // that have one
 }
 
 func clientKey(q *pbft.Request) []byte { return append([]byte{rowClient}, q.Client[:]...) }
@@ -167,7 +168,10 @@ func clientKey(q *pbft.Request) []byte { return append([]byte{rowClient}, q.Clie
 func clientOf(rows machine.Rows, q *pbft.Request) (c clientRecord) {
 	if value, ok := rows.Get(clientKey(q)); ok {
 		r := wire.NewReader(value)
-		c.floor, c.sessions = r.I64(), int(r.U64())
+		c.floor.top, c.sessions = r.I64(), int(r.U64())
+		for r.Left() >= 16 {
+			c.floor.gaps = append(c.floor.gaps, gap{r.I64(), r.I64()})
+		}
 		if r.Done() != nil {
 			panic("host: client record does not decode")
 		}
@@ -176,12 +180,10 @@ func clientOf(rows machine.Rows, q *pbft.Request) (c clientRecord) {
 }
 
 // shut makes it true for ever that a session without a record is over.
-func shut(rows machine.Rows, q *pbft.Request) {
-	if c, opened := clientOf(rows, q), q.Session.Opened(); opened > c.floor {
-		var w wire.Writer
-		w.I64(opened)
-		w.U64(uint64(c.sessions))
-		rows.Set(clientKey(q), w.B)
+func shut(rows machine.Rows, q *pbft.Request, present int64) {
+	if c, opened := clientOf(rows, q), q.Session.Opened(); !c.floor.covers(opened) {
+		c.floor.cover(opened, present, machine.ProtocolOf(rows) >= protocol.V3)
+		rows.Set(clientKey(q), c.encode())
 	}
 }
 
@@ -289,14 +291,11 @@ func makeRoom(rows machine.Rows, q *pbft.Request, now, present int64, limits *Se
 		}
 		for gone := uint64(0); len(leaving) > 0 && gone < sweepBytes; leaving = leaving[1:] {
 			gone += leaving[0].cached
-			c.drop(rows, leaving[0].key)
+			c.drop(rows, leaving[0].key, present)
 		}
 	}
 	c.sessions++
-	var w wire.Writer
-	w.I64(c.floor)
-	w.U64(uint64(c.sessions))
-	rows.Set(clientKey(q), w.B)
+	rows.Set(clientKey(q), c.encode())
 }
 
 // lived is a session's record.
@@ -316,7 +315,7 @@ func livedOf(rows machine.Rows, q *pbft.Request, now, present, expiry int64) (ov
 		switch {
 		case now > s.used+expiry && present > opened+expiry:
 			over = append(over, x)
-		case opened <= present+futureBound:
+		case opened <= present+futureBound, opened <= now+futureBound && machine.ProtocolOf(rows) >= protocol.V3:
 			live = append(live, x)
 		}
 		return true
@@ -326,8 +325,8 @@ func livedOf(rows machine.Rows, q *pbft.Request, now, present, expiry int64) (ov
 }
 
 // drop deletes a session's record and its results. It cannot be opened again.
-func (c *clientRecord) drop(rows machine.Rows, key []byte) {
-	c.floor = max(c.floor, sessionOf(key).Opened())
+func (c *clientRecord) drop(rows machine.Rows, key []byte, present int64) {
+	c.floor.cover(sessionOf(key).Opened(), present, machine.ProtocolOf(rows) >= protocol.V3)
 	c.sessions--
 	rows.Delete(key)
 	lo := append([]byte{rowResult}, key[1:]...)

@@ -68,9 +68,10 @@ func (n *Node) submit(s *speaker, to *directory.Epoch, statements ...control.Sta
 }
 
 // request sends an operation and awaits no reply. Sessions are short, so that one that
-// has expired or was opened by a wrong clock is soon replaced.
+// has expired is soon replaced, and they end when the clock jumps.
 func (n *Node) request(s *speaker, to *directory.Epoch, op control.Op) {
-	if s.number == 0 || n.clock.now >= s.openedAt+sessionLifetime {
+	jumped := max(n.clock.wall-s.session.Opened(), s.session.Opened()-n.clock.wall) > 2*int64(sessionLifetime)*tickMillis
+	if s.number == 0 || n.clock.now >= s.openedAt+sessionLifetime || jumped {
 		s.number, s.openedAt = 0, n.clock.now
 		binary.BigEndian.PutUint64(s.session[:], uint64(n.clock.wall))
 		binary.BigEndian.PutUint64(s.session[8:], n.boot<<40^uint64(op.Tag())<<32^to.Config.Epoch)
