@@ -9,18 +9,15 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-const jump = 1800 * second
-
 // whileAhead runs something with the clocks of some nodes half an hour ahead.
 func (w *world) whileAhead(nodes []*node, do func()) {
-	shift := func(by millis) {
-		for _, n := range nodes {
-			n.offset += by
-		}
-	}
-	shift(jump)
+	w.whileAheadBy(jump, nodes, do)
+}
+
+func (w *world) whileAheadBy(lead millis, nodes []*node, do func()) {
+	shiftClocks(nodes, lead)
 	do()
-	shift(-jump)
+	shiftClocks(nodes, -lead)
 	w.sleep(second)
 }
 
@@ -142,6 +139,25 @@ func TestHoldsRotationsAndProposalsAfterAClockJump(t *testing.T) {
 		refusal := w.submit(early)
 		w.require(refusal == "", "a move after the jump: %s", refusal)
 		w.require(w.truth.dir.Nodes[5].KeySince <= startWall+w.now, "a key is dated in the future")
+	})
+}
+
+// The jump outlasts every session, also those in which members make their statements.
+func TestNewSessionsAfterAClockJumpOfAYear(t *testing.T) {
+	runScript(t, func(w *world) {
+		w.found(oneGroup("probe-interval", "100ms"))
+		down := func() bool { return w.truth.dir.Nodes[4].DownSince != 0 }
+		w.hold(4)
+		w.await("a node to be recorded as down", down)
+		w.whileAheadBy(8760*3600*second, w.nodes, func() {
+			w.release()
+			w.within(2*second, "a statement during the jump", func() bool { return !down() })
+		})
+		k := w.truth.spaces[0]
+		w.user(k).grant()
+		k.requireExpiry(9900, 12*second)
+		w.configure("rebalance", "on")
+		w.within(10*second, "rebalancing", func() bool { return w.truth.settled })
 	})
 }
 

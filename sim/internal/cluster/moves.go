@@ -48,6 +48,9 @@ func moves(w *world) {
 	w.user(k).do(increment, longRow, longRow, mixed, mixed)
 	w.user(k).run(mixed, 25, pick[millis](w, 30, 200))
 	w.user(pick(w, w.truth.spaces...)).run(mixed, 10, 400)
+	if w.seed/uint64(len(moveSteps))%4 == 3 {
+		w.jumpClocks()
+	}
 	source := k.owner.id
 	w.startMove(k, (source+1+w.random.Uint64N(uint64(len(s.groups)-1)))%uint64(len(s.groups)))
 	w.disturbMove(aim, source)
@@ -55,6 +58,23 @@ func moves(w *world) {
 		w.startMove(k, source)
 		w.settle()
 	}
+}
+
+// jump is how far clocks run ahead. Sessions and proposals last longer.
+const jump = 1800 * second
+
+func shiftClocks(nodes []*node, by millis) {
+	for _, n := range nodes {
+		n.offset += by
+	}
+}
+
+// jumpClocks soon has all clocks run ahead for a moment.
+func (w *world) jumpClocks() {
+	nodes, start := slices.Clone(w.nodes), w.between(0, second/2)
+	w.after(start, func() { shiftClocks(nodes, jump) })
+	w.after(start+w.between(50, second), func() { shiftClocks(nodes, -jump) })
+	w.Coverage["clock jumps"]++
 }
 
 // startMove moves a keyspace alone, or with nearly all that its group owns.
@@ -107,15 +127,10 @@ func (w *world) clockJump(id uint64, steps []string) {
 	s := apart()
 	s.version = protocol.V2
 	w.found(s)
-	shift := func(by millis) {
-		for _, n := range w.nodes[4*id : 4*id+4] {
-			n.offset += by
-		}
-	}
 	c, k := w.user(w.truth.spaces[id-1]), w.truth.spaces[0]
-	shift(1800 * second)
+	shiftClocks(w.nodes[4*id:4*id+4], jump)
 	c.do(increment)
-	shift(-1800 * second)
+	shiftClocks(w.nodes[4*id:4*id+4], -jump)
 	w.startFaults(steps)
 	w.user(k).run(increment, 10, 100)
 	w.move(k, 2)
