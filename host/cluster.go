@@ -90,6 +90,7 @@ func (h *Host) newCall(keyspace []byte, client auth.PublicKey, version int) mach
 	call := machine.Call{Keyspace: keyspace, Principal: client, Protocol: version}
 	if s := h.controlled(); s != nil && version > protocol.Oldest {
 		call.Limits, call.Delegate = s.Policy.Settings.Limits(), s.Policy.Client(client).Has(directory.Delegate)
+		call.Floor = s.Floor()
 	}
 	return call
 }

@@ -46,7 +46,7 @@ const continuesPrev = 1 << 31
 
 func (s *store) changesOf(op Changes, keys Interval) (Reply, Code) {
 	switch {
-	case op.From.Revision < s.compacted:
+	case op.From.Revision < s.compacted, s.resumesInGap(op.From.Revision):
 		return nil, CodeCompacted
 	case op.To > s.revision:
 		return nil, CodeFutureRevision

@@ -15,7 +15,7 @@ var _ machine.Machine = Machine{}
 
 func newStore(rows machine.Rows, h head, call machine.Call) store {
 	return store{rows: rows, head: h, now: call.Time - call.LeaseLag, keyspace: call.Keyspace, client: call.Principal, room: MaxPayload, left: boundless,
-		protocol: call.Protocol, limits: call.Limits, delegate: call.Delegate}
+		protocol: call.Protocol, floor: int64(call.Floor), limits: call.Limits, delegate: call.Delegate}
 }
 
 // Execute runs the operation that call.Op encodes and returns an encoded
@@ -185,6 +185,8 @@ func (s *store) run(op Op) (Reply, Code) {
 		}
 	case Replay:
 		return s.replay(op)
+	case Skip:
+		return s.runSkip(op)
 	case Txn:
 		s.left = max(maxTxnRows, rowsPerOp*LimitsAt(s.protocol, s.limits).TxnOps)
 		p := &path{}
@@ -257,6 +259,7 @@ func (s *store) apply(ops []Op) ([]Reply, Code) {
 			return nil, CodeTooManyRows
 		}
 		s.left = boundless // what follows passes the same rows, and must not end half way
+		s.skipToFloor(ops)
 	}
 	replies := make([]Reply, len(ops))
 	for i, op := range ops {
@@ -299,6 +302,8 @@ func (s *store) check(ops []Op) Code {
 		switch op := op.(type) {
 		case Range:
 			switch {
+			case s.skipped(op.Revision):
+				return CodeCompacted
 			case op.Revision > s.revision:
 				return CodeFutureRevision
 			case op.Revision > 0 && op.Revision < s.compacted:

@@ -61,6 +61,9 @@ func decodeCall(rows machine.Rows, call machine.Call) (Op, error) {
 	if !d.version1 {
 		machine.Pay(rows, d.entries*d.entries/64)
 	}
+	if call.Protocol < 3 && isSkip(op) {
+		return nil, CodeMalformed
+	}
 	return op, err
 }
 

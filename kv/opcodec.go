@@ -254,6 +254,8 @@ func (d *decoder) opOf(code uint8) Op {
 		return GetLimits{}
 	case opReplay:
 		return d.replay()
+	case opSkip:
+		return Skip{Revision: d.I64()}
 	case opShareLogin:
 		return d.shareLogin()
 	case opTokenLogin:

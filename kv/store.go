@@ -52,6 +52,7 @@ type store struct {
 	rights   *rights        // of the user for whom it asks; nil: all
 
 	protocol int
+	floor    int64 // see belowFloor
 	limits   machine.Limits
 	delegate bool // the client may act for any user
 }

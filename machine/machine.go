@@ -20,6 +20,9 @@ type Call struct {
 	// LeaseLag is how many milliseconds the lease clock of a Leased machine is behind Time.
 	// It is negative if that clock has run on while Time stood still, after clocks were set back.
 	LeaseLag int64
+	// Floor is not 0 after a recovery that may have lost whole keyspaces; see Bumper. A
+	// keyspace that was never written must continue above it. Verified reads see 0.
+	Floor uint64
 }
 
 // Machine is a deterministic replicated service.

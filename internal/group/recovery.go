@@ -54,8 +54,9 @@ type Base struct {
 	Missing directory.Ranges // those that no state has supplied yet
 	Time    int64            // the latest agreed time of those states
 
-	seq     uint64 // likewise Call.Seq
-	running int64  // likewise running time
+	seq     uint64       // likewise Call.Seq
+	running int64        // likewise running time
+	skipped versionFloor // and the highest floor
 	spans   spans
 	sources []source
 }
@@ -91,6 +92,7 @@ func (b *Base) Take(s *State, e *Env) directory.Ranges {
 		if b.running = max(b.running, s.timeline.running); s.v3() {
 			b.running = max(b.running, s.move.seal.running())
 		}
+		b.skipped = max(b.skipped, s.skipped)
 	}
 	return ranges
 }
@@ -113,6 +115,7 @@ func (b *Base) Rows(yield func(key, value []byte) bool) {
 func (b *Base) Write(e *Env, policy *directory.Policy) directory.Summary {
 	s := &State{record: record{cluster: e.Epoch.Config.Cluster, Group: e.Epoch.Config.Group, SeqOffset: b.seq}}
 	s.setSpans(e, b.spans.cover(b.spans.ranges().Union(b.Missing)))
+	b.skipped.write(e)
 	s.setPolicy(e, codec.Encode(policy))
 	if b.running > b.Time { // the members then state that their clocks are behind it
 		s.setRunning(e, b.running)

@@ -85,6 +85,8 @@ type chunk struct {
 	rows []change
 	last bool
 	seal seal // if last
+
+	skipped versionFloor // if last; 0: the source has none
 }
 
 type change struct {
@@ -99,7 +101,9 @@ func (k *chunk) Code(c *codec.Coder) {
 		c.Bools(&x.exists)
 	})
 	if c.Bools(&k.last); k.last {
-		k.seal.Code(c)
+		if k.seal.Code(c); c.Optional(k.skipped != 0) {
+			k.skipped.Code(c)
+		}
 	}
 }
 

@@ -74,6 +74,7 @@ type State struct {
 	floors   spans // of Call.Time, in ranges that came from a group whose agreed time was ahead
 	timeline timeline
 	pace     pace
+	skipped  versionFloor
 	founding *directory.Founding // not nil until the first slot has written the rows
 	slot     slot
 }
@@ -99,6 +100,7 @@ func Load(e *Env, f *directory.Founding) *State {
 	s, cfg := &State{Policy: &directory.Policy{}}, e.Epoch.Config
 	read(e, rowTimeline, &s.timeline)
 	read(e, rowFloors, &s.floors)
+	read(e, rowVersionFloor, &s.skipped)
 	if read(e, rowRecord, &s.record) && read(e, rowSpans, &s.spans) && s.cluster == cfg.Cluster && s.Group == cfg.Group && read(e, rowPolicy, s.Policy) {
 		read(e, rowPace, &s.pace)
 		return s
@@ -132,6 +134,7 @@ func (s *State) found(e *Env) {
 	}
 	s.setSpans(e, s.spans)
 	s.setFloors(e, s.floors)
+	s.skipped.write(e)
 	e.Control.Set([]byte{rowPolicy}, codec.Encode(s.Policy))
 	if s.Group == 0 {
 		d := s.edit(e)

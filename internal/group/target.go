@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/codec"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/protocol"
 )
 
 // leaseGrace is how many clock bounds the lease clock stands still after a move, so that
@@ -28,6 +29,7 @@ func (s *State) importPage(e *Env, raw []byte) {
 	}
 	var k chunk
 	if codec.Decode(whole, &k) != nil || slices.ContainsFunc(k.rows, func(x change) bool { return !s.moving(x.key) }) ||
+		k.skipped != 0 && e.Protocol < protocol.V3 ||
 		k.last && (len(k.seal.spans) > maxMoveSpans || !slices.Equal(k.seal.spans.ranges(), s.Orders.Move.Ranges)) {
 		s.setPhase(directory.Aborted)
 		return
@@ -41,6 +43,7 @@ func (s *State) importPage(e *Env, raw []byte) {
 	}
 	if k.last {
 		s.move.seal = k.seal
+		s.raiseFloor(e, k.skipped)
 		s.setPhase(directory.Arrived)
 	}
 }

@@ -1,0 +1,62 @@
+package host
+
+import (
+	"github.com/tagma-db/tagma/internal/group"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Bump advances the versions of all keyspaces in the state of a Remains, in slots that no
+// group has ordered. The state will run under a protocol version, which an upgrade may not
+// have brought to this group yet. Equal states and arguments give an equal root.
+func (p Plane) Bump(m machine.Bumper, b machine.Bump, version int) error {
+	if g := &p.h.state; version >= protocol.V3 && version > g.protocol {
+		g.protocol, g.preparing = version, 0
+	}
+	h, t := p.h, &tracked{store: p.h.rows, protocol: p.h.Protocol()}
+	for hash, found := t.nextKeyspace([]byte{spacePartition}); found; {
+		if !isInternal(hash) {
+			t.bump(m, hash, b)
+		}
+		if int(t.changed)+t.values >= fillBytes {
+			p.endSlot(t)
+		}
+		_, after := t.scopeOf(hash, partMachine).bounds(nil, nil)
+		hash, found = t.nextKeyspace(after)
+	}
+	group.BumpFloor(h.env(t), b)
+	p.endSlot(t)
+	return h.Err()
+}
+
+// nextKeyspace returns the first keyspace that has a row from a key on.
+func (t *tracked) nextKeyspace(from []byte) (hash wire.Digest, found bool) {
+	t.store.Scan(from, []byte{spacePartition + 1}, false, func(key []byte, _ int, _ func() []byte) bool {
+		hash, found = wire.Digest(key[1:]), true
+		return false
+	})
+	return hash, found
+}
+
+func (t *tracked) bump(m machine.Bumper, hash wire.Digest, b machine.Bump) {
+	rows, empty := t.scopeOf(hash, partMachine), true
+	rows.ScanLazy(nil, nil, func([]byte, func() []byte) bool {
+		empty = false
+		return false
+	})
+	if empty {
+		return
+	}
+	if t.protocol > protocol.Oldest {
+		switch u := t.usageOf(hash); {
+		case u.deleting: // a compaction would look for rows that are gone
+			rows.usage, b.Compact = u, false
+		case u.counted && u.bytes == 0: // the tombstone of a deleted keyspace, which must stay unlisted
+			b.Compact = true
+		default:
+			rows.usage = u
+		}
+	}
+	m.Bump(rows, b)
+}
