@@ -125,7 +125,8 @@ func (r *Recovered) complete(f *directory.Founding, g *Genesis) (err error) {
 
 // Inherit gives a genesis the threshold, settings, operators and clients of a recovered
 // directory. It records only what differs from the defaults, and so keeps protocol 1, and
-// the clients that know no other, unless the directory needs the state's version.
+// the clients that know no other, unless the directory needs the state's version. From
+// version 3 on it always does, because groups that are created later learn theirs from it.
 func Inherit(g *Genesis, old *directory.Snapshot, operators []directory.Operator, clients []directory.Client, version int) error {
 	g.Operators, g.Clients, g.Settings, g.Identities = nil, nil, map[string]string{}, map[string]GenesisIdentity{}
 	defaults, err := g.policy()
@@ -147,14 +148,29 @@ func Inherit(g *Genesis, old *directory.Snapshot, operators []directory.Operator
 	}
 	for i, x := range clients {
 		if g.Clients = append(g.Clients, x.Key.String()); x.Name != numbered("client", i) || x.Rights != directory.FounderRights || len(x.Keyspaces) > 0 {
-			g.Identities[x.Key.String()] = GenesisIdentity{x.Name, x.Rights.Names(), textPatterns(x.Keyspaces)}
+			g.Identities[x.Key.String()] = GenesisIdentity{Name: x.Name, Rights: x.Rights.Names(), Keyspaces: textPatterns(x.Keyspaces)}
 		}
 	}
-	if g.Protocol < version && g.Threshold+len(g.Groups)+len(g.Settings)+len(g.Identities) > 0 {
+	if g.Protocol < version && (version >= protocol.V3 || g.Threshold+len(g.Groups)+len(g.Settings)+len(g.Identities) > 0) {
 		g.Protocol = version
 		return Inherit(g, old, operators, clients, version) // the default settings differ
 	}
+	g.keepUnnamed()
 	return nil
+}
+
+// keepUnnamed leaves clients without a name if default names would make the policy too long.
+// Otherwise it changes nothing, because older builds refuse a genesis with that mark.
+func (g *Genesis) keepUnnamed() {
+	if p, err := g.policy(); err != nil || p.Check() == nil {
+		return
+	}
+	for _, key := range g.Clients {
+		if x, ok := g.Identities[key]; ok && x.Name == "" {
+			x.Unnamed = true
+			g.Identities[key] = x
+		}
+	}
 }
 
 // textPatterns replaces the patterns that JSON cannot hold by one that matches nothing.

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	maxArmored    = 8 << 20 // bytes of a file
+	maxArmored    = 8 << 20   // bytes of a file
+	maxProposal   = 1<<31 - 1 // bytes of a proposal, which may hold a genesis
 	checksumBytes = 6
 )
 
@@ -72,7 +73,7 @@ func onlyBase64(r rune) rune {
 
 // Read decodes a file in any Unicode encoding.
 func (a Armor) Read(path string, v codec.Value) error {
-	text, err := input.ReadText(path, maxArmored)
+	text, err := input.ReadText(path, sizeLimit(path, "BEGIN TAGMA PROPOSAL", maxArmored, maxProposal))
 	if err != nil {
 		return err
 	}

@@ -30,6 +30,7 @@ type GenesisIdentity struct {
 	Name      string   `json:"name,omitempty"`
 	Rights    []string `json:"rights,omitempty"`    // empty: read, write and proofs
 	Keyspaces []string `json:"keyspaces,omitempty"` // empty: all
+	Unnamed   bool     `json:"unnamed,omitempty"`   // a client that gets no default name
 }
 
 // firstGroup returns the members of group 0.
@@ -101,6 +102,9 @@ func (g *Genesis) policy() (directory.Policy, error) {
 	for i, text := range g.Clients {
 		given := g.Identities[text]
 		x := directory.Client{Name: cmp.Or(given.Name, numbered("client", i)), Rights: directory.FounderRights, Keyspaces: given.Keyspaces}
+		if given.Unnamed {
+			x.Name = ""
+		}
 		var err error
 		if x.Key, err = ParseKey(text); err == nil && len(given.Rights) > 0 {
 			x.Rights, err = directory.ParseRights(given.Rights)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/input"
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
@@ -32,7 +33,7 @@ const (
 	GenesisFile     = "genesis.json"
 	KeyFile         = "key.pem"
 
-	maxGenesis    = 1 << 20 // bytes of a genesis file
+	smallGenesis  = 1 << 20 // bytes of a genesis file in any layout; see sizeLimit
 	maxPrincipals = 4096    // clients, and operators, of a genesis
 )
 
@@ -166,11 +167,11 @@ func (p GenesisParams) check(n quorum.Size) error {
 	return nil
 }
 
-// ReadGenesis reads and checks a genesis file. The file may have 1 MiB, and any
+// ReadGenesis reads and checks a genesis file. Up to 1 MiB, the file may have any
 // Unicode encoding, layout and order of fields. Fields that are unknown, repeated
 // or missing are refused.
 func ReadGenesis(path string) (*Genesis, error) {
-	raw, err := ReadBounded(path, maxGenesis)
+	raw, err := ReadBounded(path, int64(sizeLimit(path, `"format": 1`, smallGenesis, directory.MaxGenesis)))
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -68,8 +69,8 @@ func (r *Recovered) check(g *Genesis) error {
 	if len(g.Operators) == 0 {
 		return errors.New("recovered: there is no operator who could have signed it")
 	}
-	if size := len(g.Encode()); size > maxGenesis {
-		return fmt.Errorf("recovered: the genesis has %d bytes, and nodes read at most %d", size, maxGenesis)
+	if size := len(g.Encode()); size > directory.MaxGenesis {
+		return fmt.Errorf("recovered: the genesis has %d bytes, and nodes read at most %d", size, directory.MaxGenesis)
 	}
 	if r.Approval != nil {
 		return r.Approval.check(g)

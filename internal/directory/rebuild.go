@@ -13,6 +13,9 @@ import (
 	"github.com/tagma-db/tagma/quorum"
 )
 
+// MaxGenesis bounds the bytes of a genesis. That of MaxNodes nodes, with a group for each, has about 600 MiB.
+const MaxGenesis = 1 << 30
+
 // Rebuild approves the genesis of a cluster that continues from this one's state. It is
 // never ordered: the signatures become part of that genesis.
 type Rebuild struct {
@@ -30,7 +33,7 @@ type Rebuild struct {
 func (*Rebuild) Tag() uint8 { return 20 }
 
 func (x *Rebuild) Code(c *codec.Coder) {
-	c.Bytes(&x.Genesis, 1<<20)
+	c.Bytes(&x.Genesis, MaxGenesis)
 	codec.Numbers(c, &x.Threshold)
 	codec.List(c, &x.Operators, MaxPrincipals, (*Operator).Code)
 	codec.List(c, &x.Clients, MaxPrincipals, (*Client).Code)
