@@ -111,24 +111,8 @@ func createDir(dir string, fill func(work string) error) error {
 		if err := os.Rename(work, dir); err != nil {
 			return err
 		}
-		return storage.SyncDir(storage.Disk(), filepath.Dir(work))
+		return storage.SyncDir(storage.Disk(), filepath.Dir(filepath.Clean(dir)))
 	})
-}
-
-// withScratch calls use with a temporary directory next to path, on its file system.
-func withScratch(path string, use func(work string) error) error {
-	parent := filepath.Dir(filepath.Clean(path))
-	if clusterdir.IsEmptyVolume(path) {
-		parent = path
-	}
-	if err := os.MkdirAll(parent, 0o755); err != nil {
-		return err
-	}
-	work, err := os.MkdirTemp(parent, clusterdir.ScratchPrefix)
-	if err != nil {
-		return err
-	}
-	return errors.Join(use(work), os.RemoveAll(work))
 }
 
 func isWorkingDir(dir string) bool {

@@ -142,6 +142,7 @@ func (s *Salvaged) verifyGroup(x *Survivor) error {
 	if x.remains.Plane().State().Status.Phase != directory.Clean {
 		return advice.Refuse("take another backup", "%s: %w", x.Dir, errMoving)
 	}
+	s.protocol = max(s.protocol, x.remains.Protocol()) // an upgrade may have come between two groups
 	if x.check.owner.Kind == "" {
 		err = x.check.inspect(o, noLog())
 	}

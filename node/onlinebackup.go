@@ -6,7 +6,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -43,7 +42,8 @@ type BackupProgress struct {
 //
 // The backup has every write that was acknowledged before the call. Each keyspace is a
 // snapshot, but groups are copied at different times. No move starts meanwhile.
-// o.Timeout bounds each step and each pause of a transfer. progress may be nil.
+// o.Timeout bounds each step, and each pause of a transfer or of a move that it waits for.
+// progress may be nil.
 func BackupCluster(ctx context.Context, o client.Options, to string, progress func(BackupProgress)) (s *Salvaged, err error) {
 	b := &onlineBackup{addresses: o.Addresses, timeout: cmp.Or(max(o.Timeout, 0), 30*time.Second), tell: progress}
 	o.Timeout = b.timeout
@@ -133,43 +133,20 @@ func pause(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
-// awaitMoves returns the first directory that lists no move. It fails if a group that it
-// waits for has lost its quorum.
-func (b *onlineBackup) awaitMoves(ctx context.Context) (*directory.Snapshot, error) {
-	for checked := time.Now(); ; {
-		s, err := b.conn.Directory(ctx)
-		if err != nil {
-			return nil, err
-		}
-		moving := slices.DeleteFunc(s.LiveGroups(), func(g *directory.Group) bool { return g.Orders.Move.Number == 0 })
-		if b.progress = (BackupProgress{Moves: len(moving) / 2}); len(moving) == 0 {
-			return s, nil
-		}
-		if b.report(); time.Since(checked) > holdRenewal {
-			for _, g := range moving {
-				if _, err := b.checkpoint(ctx, g.ID, directory.MaxHold); err != nil {
-					return nil, err
-				}
-			}
-			checked = time.Now()
-		}
-		if err := pause(ctx, backupPoll); err != nil {
-			return nil, err
-		}
-	}
-}
-
 // copyAll writes the backup's files into dir.
 func (b *onlineBackup) copyAll(ctx context.Context, dir string) error {
-	if _, err := b.checkpoint(ctx, 0, directory.MaxHold); err != nil {
+	_, err := b.checkpoint(ctx, 0, directory.MaxHold)
+	if err == nil || ctx.Err() != nil { // an interrupted request may still have set the hold
+		defer b.keepHolding(ctx)()
+	}
+	if err != nil {
 		return err
 	}
-	defer b.keepHolding(ctx)()
 	s, err := b.awaitMoves(ctx)
 	if err != nil {
 		return err
 	}
-	groups := slices.DeleteFunc(s.LiveGroups(), func(g *directory.Group) bool { return g.ID != 0 && len(g.Ranges) == 0 })
+	groups := savedGroups(s)
 	var m directory.Manifest
 	b.progress.Groups = len(groups)
 	for _, g := range groups {

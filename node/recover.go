@@ -24,6 +24,8 @@ type NewCluster struct {
 	Operator string
 	// Nodes gives the address and zone of each new node. Nil keeps the old ones.
 	Nodes []client.GenesisNode
+	// Revisions says how far they jump. With Proposals, it must be what it was with Propose.
+	Revisions Revisions
 
 	// Propose names a proposal file to create, for `tagma proposal sign`. It is required if
 	// the threshold is above 1. Dir then gets only the new keys, and Operator is not used.

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -17,35 +17,11 @@ import (
 	"github.com/tagma-db/tagma/internal/admin"
 	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/clusterdir"
-	"github.com/tagma-db/tagma/internal/codec"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/group"
-	"github.com/tagma-db/tagma/internal/multihost"
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 )
-
-// fileFence is a multihost.Export in the directory of a condemned group. With it, that
-// directory is all that a recovery needs from the node, and it has no private key.
-const (
-	fileFence = "fence"
-	maxFence  = 2 << 30 // bytes
-)
-
-// exportFenced writes that file. A failure leaves the node's other groups running.
-func (n *Node) exportFenced(group uint64, fence directory.Signature) {
-	dir := groupDir(n.o.Dir, group)
-	log, err := multihost.ReadLog(n.disk.replay)
-	if err == nil {
-		err = cmp.Or(os.MkdirAll(dir, 0o700), n.machine.check.own.Write(dir),
-			clusterdir.ReplaceFile(filepath.Join(dir, fileFence), codec.Encode(&multihost.Export{Fence: fence, Records: log[group].Records}), 0o600))
-	}
-	if err != nil {
-		n.o.Log.Error("cannot export a condemned group; restart the node to try again", "group", group, "error", err)
-		return
-	}
-	n.o.Log.Warn("stopped the replica of a condemned group; `tagma recover group` needs its directory", "group", group, "dir", dir)
-}
 
 // GroupRecovery describes the recovery of a group that `tagma recover condemn` has stopped.
 type GroupRecovery struct {
@@ -66,6 +42,8 @@ type GroupRecovery struct {
 	AcceptLoss bool
 	// AcceptEmpty allows parts of the hash space of which there is no copy at all.
 	AcceptEmpty bool
+	// Revisions says how far those of the group's keyspaces jump.
+	Revisions Revisions
 }
 
 // RecoverGroup builds the first state of a condemned group's replacement, as
@@ -121,8 +99,10 @@ func (r *refounding) run(work string) error {
 	if err := x.CheckFenced(r.group, auth.Ed25519{}); err != nil {
 		return err
 	}
-	seeds := r.chooseMembers()
-	if len(seeds) == 0 {
+	seeds, err := r.chooseMembers()
+	if err != nil {
+		return err
+	} else if len(seeds) == 0 {
 		return advice.Refuse("name a new member's directory, or one from which you will copy it there, with --seed", "none of the new members %v would get the recovered state", x.Nodes)
 	}
 	if err := r.collect(filepath.Join(work, "backup")); err != nil {
@@ -140,7 +120,7 @@ func (r *refounding) run(work string) error {
 	if err := r.build(work); err != nil {
 		return err
 	}
-	_, err := r.state.directory.Preview(x, time.Now().UnixMilli())
+	_, err = r.state.directory.Preview(x, time.Now().UnixMilli())
 	for _, dir := range seeds {
 		if err == nil {
 			err = writeSeed(dir, x.Successor, x.Base, filepath.Join(work, dirRows))
@@ -155,21 +135,18 @@ func (r *refounding) openSurvivor(dir, work string) error {
 	if _, err := clusterdir.ReadFormat(dir); err == nil {
 		home, dir = dir, groupDir(dir, g.ID)
 	}
-	raw, err := clusterdir.ReadBounded(filepath.Join(dir, fileFence), maxFence)
-	if err != nil {
+	export, id, err := readFence(filepath.Join(dir, fileFence), g)
+	if errors.Is(err, errBadFence) {
+		return advice.Refuse("copy it again, or "+leaveOut, "%s is corrupt, or not from a member of group %d", filepath.Join(dir, fileFence), g.ID)
+	} else if err != nil {
 		return advice.Refuse(fmt.Sprintf("if it is one of nodes %v, keep it running until it has, and try again", g.Seats.Nodes), "this node has not stopped group %d: %w", g.ID, err)
 	}
-	var export multihost.Export
-	err = codec.Decode(raw, &export)
-	x := &Survivor{Dir: dir, Node: -1, copied: work, key: export.Fence.Key, group: g}
-	for _, seats := range []directory.Seats{g.Seats, g.Orders.Step.Next} {
-		if seat := seats.Of(x.key); seat >= 0 {
-			x.Node = seats.Nodes[seat]
-		}
+	if next, _, err := readFence(filepath.Join(dir, fileNextFence), g); err == nil {
+		r.command.Fences = append(r.command.Fences, next.Fence)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return advice.Refuse("copy it again, or "+leaveOut, "%s: %w", filepath.Join(dir, fileNextFence), err)
 	}
-	if err != nil || x.Node < 0 || !(auth.Ed25519{}).Verify(x.key, directory.FenceStatement(g.ID, g.Successor, g.Origin), export.Fence.Bytes) {
-		return advice.Refuse("copy it again, or "+leaveOut, "%s is corrupt, or not from a member of group %d", filepath.Join(dir, fileFence), g.ID)
-	}
+	x := &Survivor{Dir: dir, Node: id, copied: work, key: export.Fence.Key, group: g}
 	if _, twice := r.homes[x.Node]; twice {
 		return advice.Refuse("name each survivor once", "%s is another directory of node %d", dir, x.Node)
 	}
@@ -191,23 +168,27 @@ func (r *refounding) openSurvivor(dir, work string) error {
 }
 
 // chooseMembers sets the new members, and returns the directories that get the state.
-func (r *refounding) chooseMembers() (seeds []string) {
+func (r *refounding) chooseMembers() (seeds []string, err error) {
 	s, x := r.state.directory, r.command
 	if x.Nodes = r.Nodes; len(x.Nodes) == 0 {
 		cost := func(n *directory.Node) int {
 			switch _, survives := r.homes[n.ID]; {
 			case survives:
 				return -1
-			case n.DownSince != 0 || slices.Contains(r.Destroyed, n.ID):
+			case n.DownSince != 0:
 				return directory.MaxSeats + 2
 			case slices.Contains(r.group.Seats.Nodes, n.ID):
 				return directory.MaxSeats + 1
 			}
 			return len(n.Groups)
 		}
-		nodes := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool { return n.State != directory.Active })
+		nodes := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool { return n.State != directory.Active || x.Gone(r.group, n) })
+		if len(nodes) < s.Head.GroupSize {
+			return nil, advice.Refuse("add nodes with `tagma node add`, or give the lost ones new keys with `tagma node replace`",
+				"the new group needs %d members, and only %d nodes are active and not destroyed", s.Head.GroupSize, len(nodes))
+		}
 		slices.SortStableFunc(nodes, func(a, b *directory.Node) int { return cost(a) - cost(b) })
-		for _, n := range nodes[:min(len(nodes), s.Head.GroupSize)] {
+		for _, n := range nodes[:s.Head.GroupSize] {
 			x.Nodes = append(x.Nodes, n.ID)
 		}
 	}
@@ -216,7 +197,7 @@ func (r *refounding) chooseMembers() (seeds []string) {
 			seeds = append(seeds, r.homes[id])
 		}
 	}
-	return append(seeds, r.Seeds...)
+	return append(seeds, r.Seeds...), x.CheckSeats(r.group, s.Node)
 }
 
 // collect decides where each of the group's ranges comes from.
@@ -277,15 +258,20 @@ func (r *refounding) build(work string) (err error) {
 	if _, err := x.openStore(r.state.Genesis); err != nil {
 		return err
 	}
+	sources := slices.Concat(r.state.Survivors, r.saved)
+	m, err := r.Revisions.bumper(r.state.machine, sources)
+	if err != nil {
+		return err
+	}
 	err = x.remains.Plane().Fill(r.base, r.state.directory.Policy, r.command.Lossy)
-	for _, source := range slices.Concat(r.state.Survivors, r.saved) {
+	for _, source := range sources {
 		err = cmp.Or(err, source.rows.Err()) // a failed read ends a scan silently
 	}
-	if err == nil {
-		r.command.Base, err = x.remains.Seal()
+	if b := r.Revisions.Bump(r.command.Lossy, time.Now()); err == nil && m != nil && b != (machine.Bump{}) {
+		err = x.remains.Plane().Bump(m, b, r.state.directory.Protocol())
 	}
 	if err == nil {
-		_, err = x.rows.Flush()
+		r.command.Base, err = x.flushSealed()
 	}
 	return err
 }

@@ -56,6 +56,7 @@ type Salvaged struct {
 	Installed []string                 // the directories that got that genesis, relative to NewCluster.Dir
 	Threshold int                      // of operators that must approve a new cluster
 	Groups    []GroupState             // ascending from group 0, whose state is State; those that own nothing are left out
+	Bump      machine.Bump             // what Recover or Restore did to the revisions of that state, for the new cluster
 
 	machine   machine.Machine     // nil: the key-value machine, or any as long as nothing is executed
 	directory *directory.Snapshot // in the state

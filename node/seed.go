@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -43,27 +44,50 @@ func copyStore(to, from string) error {
 // already has a state stays.
 func adoptSeed(node string, group uint64, base pbft.Checkpoint) error {
 	seed, parent := seedDir(node, group, base), groupDir(node, group)
-	if _, err := os.Stat(seed); errors.Is(err, fs.ErrNotExist) || base.Seq == 0 {
+	if base.Seq == 0 {
+		return nil
+	}
+	removeOtherSeeds(seed, group)
+	if _, err := os.Stat(seed); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
 	rows := filepath.Join(parent, dirRows)
-	if _, err := os.Stat(rows); err == nil {
-		store, err := storage.OpenPebble(storage.Disk(), rows, storage.PebbleOptions{})
-		if err != nil {
-			return err
-		}
-		applied := store.Applied()
-		if err := store.Close(); err != nil {
-			return err
-		} else if applied > 0 {
-			return os.RemoveAll(seed)
-		}
+	if has, err := hasState(rows); err != nil {
+		return err
+	} else if has {
+		return os.RemoveAll(seed)
 	}
 	if err := cmp.Or(os.RemoveAll(rows), os.MkdirAll(parent, 0o700), os.Rename(seed, rows)); err != nil {
 		return err
 	}
 	_ = os.Remove(filepath.Dir(seed)) // it stays if it has other seeds
 	return cmp.Or(storage.SyncDir(storage.Disk(), parent), storage.SyncDir(storage.Disk(), filepath.Dir(parent)), storage.SyncDir(storage.Disk(), node))
+}
+
+// removeOtherSeeds deletes what earlier attempts at a recovery have written for a group. Its
+// first state is settled once a node opens it. A failure only wastes space.
+func removeOtherSeeds(seed string, group uint64) {
+	entries, _ := os.ReadDir(filepath.Dir(seed))
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), fmt.Sprint(group, "-")) && e.Name() != filepath.Base(seed) {
+			_ = os.RemoveAll(filepath.Join(filepath.Dir(seed), e.Name()))
+		}
+	}
+}
+
+// hasState reports whether a store exists, opens and has executed a slot.
+func hasState(rows string) (bool, error) {
+	if _, err := os.Stat(rows); errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	store, err := storage.OpenPebble(storage.Disk(), rows, storage.PebbleOptions{})
+	if errors.Is(err, storage.ErrDamaged) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	applied := store.Applied()
+	return applied > 0, store.Close()
 }

@@ -20,11 +20,14 @@ import (
 	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/protocol"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/quorum"
 )
 
 // proposalLifetime is how long the proposal of a recovery can collect signatures.
 const proposalLifetime = 7 * 24 * time.Hour
+
+// maxRestoredSeats bounds the average seats of a new node, so that rounding gives none too many.
+const maxRestoredSeats = directory.MaxSeats - quorum.MaxN
 
 // create takes the step towards a new cluster that to asks for.
 func (s *Salvaged) create(to NewCluster) error {
@@ -63,7 +66,7 @@ func (s *Salvaged) createAlone(to NewCluster) error {
 		return advice.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
 	}
 	return createDir(to.Dir, func(work string) error {
-		g, err := s.successor(to, work, slices.Concat(all[at:at+1], all[:at], all[at+1:]))
+		g, first, err := s.successor(to, work, slices.Concat(all[at:at+1], all[:at], all[at+1:]))
 		if err != nil {
 			return err
 		}
@@ -71,7 +74,7 @@ func (s *Salvaged) createAlone(to NewCluster) error {
 		if _, err := g.Config(); err != nil {
 			return invalidGenesis(err)
 		}
-		return cmp.Or(s.install(work, g), writeIdentity(filepath.Join(work, "operator"), g, key))
+		return cmp.Or(s.install(work, g, first), writeIdentity(filepath.Join(work, "operator"), g, key))
 	})
 }
 
@@ -80,13 +83,16 @@ func invalidGenesis(err error) error {
 }
 
 func (s *Salvaged) propose(to NewCluster, keys string) error {
-	g, err := s.successor(to, keys, s.directory.Head.Operators)
+	g, _, err := s.successor(to, keys, s.directory.Head.Operators)
 	if err != nil {
 		return err
 	}
 	p, err := clusterdir.ProposeGenesis(g, time.Now().Add(proposalLifetime).UnixMilli())
 	if err != nil {
 		return invalidGenesis(err)
+	}
+	if earlier, err := admin.ReadProposal(to.Propose); err == nil && keys != "" && len(earlier.Signatures) == 0 && earlier.Cluster == p.Cluster && earlier.Command.Tag() == p.Command.Tag() {
+		return clusterdir.ReplaceFile(to.Propose, admin.ProposalText(p), 0o644) // a run that was killed before it kept its keys
 	}
 	return clusterdir.WriteFile(to.Propose, admin.ProposalText(p), 0o644)
 }
@@ -109,22 +115,41 @@ func (s *Salvaged) createApproved(to NewCluster) error {
 	if err != nil {
 		return err
 	}
-	same := g.Params == s.Genesis.Params && g.Demo == s.Genesis.Demo && g.Renewal == s.Genesis.Renewal
-	for _, group := range x.Groups {
-		have := s.group(group.ID)
-		same = same && group.Base.Root == have.State.Root && slices.Equal(group.Ranges, have.ranges)
+	first := s
+	if !s.startsAs(x) { // a proposal that keeps the revisions needs no flag
+		created, _ := time.Parse(time.RFC3339, g.Created) // checked with the genesis
+		if first, err = s.bumped(to.Revisions, created); err != nil {
+			return err
+		}
 	}
-	if !same {
-		return advice.Refuse("name the same backup or survivors as with --propose, or propose again", "%s was written for another state", to.Proposals[0])
+	if !first.startsAs(x) || g.Params != s.Genesis.Params || g.Demo != s.Genesis.Demo || g.Renewal != s.Genesis.Renewal {
+		return advice.Refuse("name the same backup or survivors and the same --bump flags as with --propose, or propose again", "%s was written for another state", to.Proposals[0])
 	}
-	return s.install(to.Dir, g)
+	return s.install(to.Dir, g, first)
 }
 
-// successor returns the unsigned genesis of the new cluster. It generates node and client
+// startsAs reports whether every group of a proposal starts from this state.
+func (s *Salvaged) startsAs(x *directory.Rebuild) bool {
+	return !slices.ContainsFunc(x.Groups, func(g directory.FoundingGroup) bool {
+		have := s.group(g.ID)
+		return g.Base.Root != have.State.Root || !slices.Equal(g.Ranges, have.ranges)
+	})
+}
+
+// successor returns the unsigned genesis of the new cluster, and the state that it starts from.
+func (s *Salvaged) successor(to NewCluster, keys string, operators []directory.Operator) (g *client.Genesis, first *Salvaged, err error) {
+	created := time.Now().Truncate(time.Second)
+	if first, err = s.bumped(to.Revisions, created); err == nil {
+		g, err = first.genesis(to, keys, operators, created)
+	}
+	return g, first, err
+}
+
+// genesis returns the unsigned genesis that starts from s. It generates node and client
 // keys in the directory keys. If that is "", the nodes are to.Parts and clients keep their keys.
-func (s *Salvaged) successor(to NewCluster, keys string, operators []directory.Operator) (g *client.Genesis, err error) {
+func (s *Salvaged) genesis(to NewCluster, keys string, operators []directory.Operator, created time.Time) (g *client.Genesis, err error) {
 	old := s.Genesis
-	g = &client.Genesis{Format: client.GenesisFormat, Name: old.Name, Created: time.Now().UTC().Format(time.RFC3339), Demo: old.Demo,
+	g = &client.Genesis{Format: client.GenesisFormat, Name: old.Name, Created: created.UTC().Format(time.RFC3339), Demo: old.Demo,
 		Protocol: old.Protocol, Renewal: old.Renewal, Params: old.Params, Nodes: slices.Clone(to.Nodes)}
 	for _, path := range to.Parts {
 		p, err := clusterdir.ReadPartOf(directory.NodeKey, path)
@@ -168,6 +193,13 @@ func (s *Salvaged) seat(g *client.Genesis) error {
 	if former == nil && len(g.Nodes) < size {
 		return advice.Refuse("name more nodes", "the groups have %d replicas each, and there are only %d nodes", size, len(g.Nodes))
 	}
+	if least := (len(groups)*size + maxRestoredSeats - 1) / maxRestoredSeats; former == nil && len(g.Nodes) < least {
+		return advice.Refuse("name more nodes", "the %d groups need at least %d nodes, and there are only %d", len(groups), least, len(g.Nodes))
+	}
+	newID := map[int]int{}
+	for id, old := range former {
+		newID[old] = id
+	}
 	for i, old := range groups {
 		saved := s.group(old.ID)
 		x := clusterdir.GenesisGroup{ID: old.ID, Ranges: saved.ranges}
@@ -180,7 +212,7 @@ func (s *Salvaged) seat(g *client.Genesis) error {
 			}
 		} else {
 			for _, id := range old.Seats.Nodes {
-				x.Nodes = append(x.Nodes, slices.Index(former, id))
+				x.Nodes = append(x.Nodes, newID[id])
 			}
 		}
 		g.Groups = append(g.Groups, x)
@@ -222,6 +254,9 @@ func generateKeys(parent string, nodes []client.GenesisNode, clients []directory
 	}
 	for i, x := range clients {
 		dir := filepath.Join(parent, clientDir(x))
+		if _, err := os.Stat(dir); err == nil { // a genesis may give two clients one name
+			dir = filepath.Join(parent, clientDir(directory.Client{Key: x.Key}))
+		}
 		_, key, err := ed25519.GenerateKey(nil)
 		if err != nil {
 			return err
@@ -248,70 +283,4 @@ func clientDir(x directory.Client) string {
 		return "client-" + x.Name
 	}
 	return fmt.Sprintf("client.%.16s", x.Key)
-}
-
-// install completes parent and the directories in it, as far as the genesis lists their
-// keys and they belong to no other cluster. It can be repeated after a failure.
-func (s *Salvaged) install(parent string, g *client.Genesis) error {
-	entries, err := os.ReadDir(parent)
-	if err != nil {
-		return err
-	}
-	names := []string{"."}
-	for _, e := range entries {
-		names = append(names, e.Name())
-	}
-	for _, name := range names {
-		dir := filepath.Join(parent, name)
-		if _, err := os.Stat(filepath.Join(dir, fileKey)); err != nil {
-			continue
-		}
-		key, err := clusterdir.ReadKey(filepath.Join(dir, fileKey))
-		if err != nil {
-			return err
-		}
-		_, unused := os.Stat(filepath.Join(dir, fileGenesis))
-		switch part, id := clusterdir.Listed(g, auth.NewSigner(key).Public().String()); {
-		case id >= 0:
-			err = s.installNode(dir, g, id)
-		case part.Role != directory.Unknown && unused != nil:
-			err = clusterdir.WriteFile(filepath.Join(dir, fileGenesis), g.Encode(), 0o644)
-		default:
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		s.Installed = append(s.Installed, name)
-	}
-	if s.Created = g; s.Installed == nil {
-		return advice.Refuse("name the directory from --propose, or a node's from `tagma keygen`", "%s has none of the new cluster's nodes", parent)
-	}
-	return nil
-}
-
-// installNode gives a node the genesis and the states of its groups. It overwrites no store.
-func (s *Salvaged) installNode(dir string, g *client.Genesis, id int) error {
-	if err := Adopt(dir, g); err != nil {
-		return err
-	}
-	f, err := clusterdir.Founding(g)
-	if err = cmp.Or(err, s.stamp(dir)); err != nil {
-		return err
-	}
-	for _, x := range f.Groups {
-		if x.Base.Seq != 0 && slices.Contains(x.Nodes, id) {
-			if err := writeSeed(dir, x.ID, x.Base, s.group(x.ID).rows); err != nil {
-				return err
-			}
-		}
-	}
-	lock, err := storage.LockDir(storage.Disk(), dir)
-	if err != nil {
-		return advice.Refuse("stop it, and repeat the command", "the node in %s is running: %w", dir, err)
-	}
-	for _, x := range f.Groups {
-		err = cmp.Or(err, adoptSeed(dir, x.ID, x.Base))
-	}
-	return errors.Join(err, lock.Close())
 }

@@ -61,7 +61,7 @@ func (a *app) backupCluster(ctx context.Context, to string) (*node.Salvaged, err
 		return nil, err
 	}
 	shown := time.Now()
-	return node.BackupCluster(ctx, client.Options{Dir: a.connectionDir(""), Timeout: a.timeout}, to, func(p node.BackupProgress) {
+	return node.BackupCluster(ctx, a.routing.apply(client.Options{Dir: a.connectionDir(""), Timeout: a.timeout}), to, func(p node.BackupProgress) {
 		switch {
 		case p.Moves == 0 && p.Copied == p.Groups:
 			a.notice("copied %.1f MB; verifying", float64(p.Bytes)/1e6)
@@ -92,6 +92,7 @@ func (a *app) restoreBackup(r *recovery) error {
 	if err != nil {
 		return genesisUsage(err)
 	}
+	a.noteBump(s)
 	return a.tellSuccessor(r, s)
 }
 

@@ -31,7 +31,7 @@ var flagRules = []flagRule{
 		instead: "leave it out, or name a directory that `tagma backup` wrote"},
 	{commands: "restore", flags: "operator", when: namesFile, reason: "on a snapshot file, which is restored with the client key"},
 	{commands: "backup", flags: "dir timeout via trust-age", when: withArgs(2), reason: "on the backup of a stopped node"},
-	{commands: "recover quorum", flags: "dir node operator", when: withoutFlag("yes", "propose", "part", "proposal"), reason: "in a dry run"},
+	{commands: "recover quorum", flags: "dir node operator bump-revision bump-to mark-compacted", when: withoutFlag("yes", "propose", "part", "proposal"), reason: "in a dry run"},
 	{commands: "import etcd", flags: "etcd-user cacert cert cert-key", when: withFlag("snapshot"), reason: "with --snapshot"},
 	{commands: "import etcd", flags: "cert-key", when: withoutFlag("cert", "snapshot"), reason: "without --cert"},
 

@@ -1,11 +1,17 @@
 package main
 
-import "github.com/tagma-db/tagma/internal/etcdmigrate"
+import (
+	"github.com/tagma-db/tagma/internal/etcdmigrate"
+	"github.com/tagma-db/tagma/machine"
+)
 
 const withAuthUsage = "also import users and roles, and enable authentication if the source has it enabled"
 
 // importFlags select the parts of a snapshot that restore and import copy.
-type importFlags struct{ skipHistory, withAuth bool }
+type importFlags struct {
+	skipHistory, withAuth bool
+	bump                  machine.Bump // zero for an import, whose source has lost nothing
+}
 
 // noteImportedAuth tells the operator who can use the imported keys, and what is left to do.
 func noteImportedAuth(bar *progress, r *etcdmigrate.AuthReport) {

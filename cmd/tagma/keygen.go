@@ -3,10 +3,8 @@ package main
 import (
 	"crypto/ed25519"
 	"encoding/hex"
-	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -33,6 +31,7 @@ type identityReport struct {
 	Key     string `json:"key"`
 	Part    string `json:"part"`
 	Cluster string `json:"cluster,omitempty"`
+	DryRun  bool   `json:"dry_run,omitempty"`
 }
 
 func reportIdentity(dir string, p *clusterdir.Part) identityReport {
@@ -117,62 +116,7 @@ func generateKey(dir string) (auth.Signer, error) {
 	return auth.NewSigner(key), clusterdir.WriteKey(filepath.Join(dir, clusterdir.KeyFile), key)
 }
 
-func (a *app) adoptCmd() *cobra.Command {
-	var join bool
-	var expected string
-	cmd := &cobra.Command{
-		Use:   "adopt GENESIS DIR",
-		Short: "Check a cluster's genesis and install it in a directory from keygen",
-		Long: `Adopt checks that the genesis lists DIR's public part unchanged, installs it, and
-prints whom it trusts. Compare the cluster ID with the other organisations over a
-channel that you trust, or pass the agreed one with --cluster.
-
-A key that is added to a running cluster is not in the genesis; use --join for it.
-Adopt also verifies and installs the public files "epochs" and "directory" if they
-lie next to the genesis. They lead to the current nodes when the first ones are gone.`,
-		Example: `  tagma adopt genesis.json acme/node
-  tagma adopt genesis.json billing --join`,
-		Args: args(2, 2, "a genesis file and a directory"),
-		RunE: func(_ *cobra.Command, given []string) error { return a.adopt(given[0], given[1], expected, join) },
-	}
-	cmd.Flags().BoolVar(&join, "join", false, "accept a genesis that does not list this key, to join a running cluster")
-	cmd.Flags().StringVar(&expected, "cluster", "", "refuse a genesis that does not have this cluster `ID` (64 hexadecimal digits)")
-	return cmd
-}
-
 func clusterID(g *client.Genesis) string {
 	id := g.ID()
 	return hex.EncodeToString(id[:])
-}
-
-func (a *app) adopt(genesis, dir, expected string, join bool) error {
-	if info, err := os.Stat(genesis); err == nil && info.IsDir() {
-		return usage("name the genesis file first, and then the directory from `tagma keygen`", "%s is a directory", genesis)
-	}
-	x, err := clusterdir.CheckAdoption(genesis, dir)
-	if err != nil {
-		return err
-	}
-	r := reportIdentity(dir, x.Part)
-	switch r.Cluster = clusterID(x.Genesis); {
-	case expected != "" && !strings.EqualFold(expected, r.Cluster):
-		return &failure{cause: fmt.Sprintf("%s has the cluster ID %s, not %s", genesis, r.Cluster, expected), next: "get the agreed genesis"}
-	case !x.Listed && !join:
-		return &failure{cause: fmt.Sprintf("%s does not list the key of %s", genesis, dir),
-			next: "if you are a founder, do not use this genesis; to join a running cluster, add --join"}
-	}
-	summary, err := describeGenesis(x.Genesis)
-	if err == nil {
-		err = x.Install()
-	}
-	if err == nil && x.Part.Role == directory.NodeKey {
-		err = node.Adopt(dir, x.Genesis)
-	}
-	if err != nil {
-		return err
-	}
-	if summary += "installed in " + dir; !x.Listed {
-		summary += fmt.Sprintf("; the key works once the operators have registered %s with `tagma %s add`", r.Part, r.Role)
-	}
-	return a.tell(r, "%s", summary)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -32,6 +33,7 @@ type recovery struct {
 	operator string
 	members  []string
 	yes      bool
+	bump     bumpFlags
 
 	propose          string
 	parts, proposals []string
@@ -44,10 +46,20 @@ sign, and repeat the command with --proposal FILE. With --part, the new nodes ar
 with tagma keygen node, and each owner names its own with --proposal FILE --dir NODE-DIR.`
 
 func (r *recovery) approvalFlags(cmd *cobra.Command) {
+	r.bump.register(cmd)
 	f := cmd.Flags()
 	f.StringVar(&r.propose, "propose", "", "write the new cluster's unsigned proposal to this new `file`")
 	f.StringArrayVar(&r.parts, "part", nil, "with --propose, the `file` with a new node's public part; repeat for each")
 	f.StringArrayVar(&r.proposals, "proposal", nil, "install the cluster of this signed proposal `file` in --dir; repeat for separately signed copies")
+}
+
+// noteBump says what has become of the revisions in a new cluster.
+func (a *app) noteBump(s *node.Salvaged) {
+	if text := describeBump(s.Bump); text != "" {
+		if a.notice("%s", text); s.Created != nil && s.Created.Protocol < protocol.V3 && !s.Bump.Compact {
+			a.notice("%s", unreportedGap)
+		}
+	}
 }
 
 // tellSuccessor reports the step that was taken towards a new cluster.
@@ -82,6 +94,8 @@ The new cluster in --dir keeps all keyspaces, revisions and sessions. It has a n
 identity and new keys, so it refuses the old nodes and clients. Creating it needs
 the operator directory from tagma init. It is for a cluster of one group; otherwise
 see tagma recover group.
+
+` + bumpHelp + `
 
 ` + approvalHelp + `
 
@@ -119,12 +133,16 @@ func (a *app) recoverQuorum(r *recovery) error {
 	if err != nil {
 		return genesisUsage(err)
 	}
+	a.noteBump(s)
 	return a.tellRecovery(r, s, s.Created)
 }
 
 // target is the new cluster that the flags describe.
-func (r *recovery) target() (node.NewCluster, error) {
-	to := node.NewCluster{Dir: r.dir, Operator: r.operator, Propose: r.propose, Parts: r.parts, Proposals: r.proposals}
+func (r *recovery) target() (to node.NewCluster, err error) {
+	to = node.NewCluster{Dir: r.dir, Operator: r.operator, Propose: r.propose, Parts: r.parts, Proposals: r.proposals}
+	if to.Revisions, err = r.bump.revisions(); err != nil {
+		return to, err
+	}
 	if len(r.parts) > 0 {
 		to.Dir = ""
 	} else if r.dir == "" {

@@ -1,13 +1,21 @@
 package main
 
 import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
 )
 
@@ -36,6 +44,7 @@ tagma recover group. This cannot be undone, so first try to start the missing no
 
 func (a *app) recoverGroupCmd() *cobra.Command {
 	var r node.GroupRecovery
+	var bump bumpFlags
 	cmd := &cobra.Command{
 		Use:   "group GROUP --from NODE-DIR ... --destroyed IDS",
 		Short: "Replace a condemned group, from its survivors or a backup",
@@ -46,6 +55,8 @@ acknowledged writes unless you accept that.
 At least one new member needs the state in its directory; the others fetch it. Node
 directories in --from get it. For a node on another host, use --seed DIR --propose FILE,
 copy DIR/seeds into the node's directory, and then sign and submit the proposal.
+
+` + bumpHelp + `
 
 For a cluster with a custom state machine, call node.RecoverGroup from its program.`,
 		Example: `  tagma recover group 3 --from shop/node-1 --from shop/node-6 --destroyed 4,5 --wait
@@ -60,18 +71,43 @@ For a cluster with a custom state machine, call node.RecoverGroup from its progr
 	f.StringArrayVar(&r.Seeds, "seed", nil, "also write the state into this `directory`, usually a new member's; may be repeated")
 	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "continue even if acknowledged writes may be lost")
 	f.BoolVar(&r.AcceptEmpty, "accept-empty", false, "give up the keyspaces of which there is no copy at all")
+	bump.register(cmd)
 	return a.changeCmd(cmd, func(c *change, given []string) (_ directory.Command, err error) {
 		if r.Group, err = parseGroupID(given[0]); err != nil {
 			return nil, err
 		}
-		defer a.showElapsed("rebuilding the state")()
-		text, err := node.RecoverGroup(cmd.Context(), nil, client.Options{Dir: c.connectionDir(c.operator), Timeout: a.timeout}, r)
-		if err != nil {
+		if r.Revisions, err = bump.revisions(); err != nil {
 			return nil, err
 		}
-		p, err := admin.ParseProposal(text)
-		return p.Command, err
+		return c.recoverGroup(cmd.Context(), r)
 	})
+}
+
+// recoverGroup writes the seeds, and returns the command that starts a group from them.
+func (c *change) recoverGroup(ctx context.Context, r node.GroupRecovery) (directory.Command, error) {
+	r.Revisions.BumpTo = cmp.Or(r.Revisions.BumpTo, machine.BumpTarget(time.Now().UnixMilli()))
+	defer c.showElapsed("rebuilding the state")()
+	text, err := node.RecoverGroup(ctx, nil, c.routing.apply(client.Options{Dir: c.connectionDir(c.operator), Timeout: c.timeout}), r)
+	if err != nil {
+		return nil, err
+	}
+	p, err := admin.ParseProposal(text)
+	if err != nil {
+		return nil, err
+	}
+	x := p.Command.(*directory.Refound)
+	if b := r.Revisions.Bump(x.Lossy, time.Now()); describeBump(b) != "" {
+		if c.notes = append(c.notes, describeBump(b)); c.before.Protocol() < protocol.V3 && !b.Compact {
+			c.notes = append(c.notes, unreportedGap)
+		}
+	}
+	for _, dir := range r.Seeds {
+		if f, err := clusterdir.ReadFormat(dir); err != nil || f.Cluster != p.Cluster || !slices.Contains(x.Nodes, f.Node) {
+			c.notes = append(c.notes, fmt.Sprintf("copy %s into the directory of one of nodes %v: the new group serves only once a member has it; restart that node if the command is submitted first",
+				filepath.Join(dir, "seeds"), x.Nodes))
+		}
+	}
+	return x, nil
 }
 
 // showElapsed prints a line every few seconds until stop, for work of unknown size.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/etcdmigrate"
+	"github.com/tagma-db/tagma/machine"
 )
 
 const (
@@ -48,9 +49,13 @@ Given a directory written by tagma backup, create a new cluster in --dir from th
 The new cluster has new keys and refuses the old one's nodes and clients. This needs the
 old cluster's operator directory.
 
+` + bumpHelp + `
+A restore always counts as such a loss; tagma import etcd keeps the revision.
+
 ` + approvalHelp,
 		Example: `  tagma restore shop.db
   tagma restore shop.db --keyspace shop
+  tagma restore shop.db --bump-revision 1000000000 --mark-compacted
   tagma restore backup-monday --dir shop2 --operator shop/operator`,
 		Args: args(1, 1, "a file or a directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -58,6 +63,11 @@ old cluster's operator directory.
 				r.from, r.dir = args, a.dir
 				return a.restoreBackup(&r)
 			}
+			revisions, err := r.bump.revisions()
+			if err != nil {
+				return err
+			}
+			flags.bump = revisions.Bump(true, time.Now())
 			return a.with(func(c *client.Client) error { return a.restore(cmd.Context(), c, args[0], flags) })
 		},
 	}
@@ -94,12 +104,22 @@ func (a *app) fill(ctx context.Context, c *client.Client, im *etcdmigrate.Import
 	if a.format != "json" || err == nil && !flags.withAuth {
 		noteImportedAuth(bar, im.AuthReport())
 	}
+	revision, reported := s.Revision, true
+	if err == nil && flags.bump != (machine.Bump{}) {
+		revision, reported, err = im.Bump(ctx, flags.bump)
+	}
 	if err != nil {
 		return err
 	}
+	if revision != s.Revision {
+		if a.notice("revisions continue after %d", revision); !reported {
+			a.notice("%s", unreportedGap)
+		}
+	}
 	return a.tell(&struct {
-		Header  *jsonHeader             `json:"header"`
-		Changes int                     `json:"changes"`
-		Auth    *etcdmigrate.AuthReport `json:"auth,omitempty"`
-	}{a.header(c, s.Revision), im.Changes(), im.AuthReport()}, "%d changes up to revision %d restored in %.1f s", im.Changes(), s.Revision, time.Since(began).Seconds())
+		Header       *jsonHeader             `json:"header"`
+		Changes      int                     `json:"changes"`
+		Auth         *etcdmigrate.AuthReport `json:"auth,omitempty"`
+		NextRevision int64                   `json:"next_revision"`
+	}{a.header(c, s.Revision), im.Changes(), im.AuthReport(), revision + 1}, "%d changes up to revision %d restored in %.1f s", im.Changes(), s.Revision, time.Since(began).Seconds())
 }

@@ -155,7 +155,7 @@ func TestImport(t *testing.T) {
 		}
 	}
 	file := filepath.Join(t.TempDir(), "db")
-	for _, line := range []string{"snapshot save " + file, "restore --keyspace other " + file} {
+	for _, line := range []string{"snapshot save " + file, "restore --bump-revision 0 --keyspace other " + file} {
 		out, err := exec.Command(binary, append(strings.Fields(line), "--dir", dir)...).CombinedOutput()
 		t.Logf("%s: %s", line, out)
 		check(t, err)

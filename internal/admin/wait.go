@@ -36,6 +36,8 @@ func (c *Conn) Wait(ctx context.Context, command directory.Command, progress fun
 			remaining, err = Remaining(s, command)
 			if x, ok := command.(*directory.ReplaceNode); ok && remaining == "" {
 				remaining = c.catchingUp(ctx, s, x.ID)
+			} else if x, ok := command.(*directory.Refound); ok && remaining == "" {
+				remaining = c.notServing(ctx, s, x.Successor)
 			}
 			if remaining == "" {
 				return err

@@ -45,7 +45,7 @@ func TestFixtures(t *testing.T) {
 		}
 		_, err := connect(t, c.Dir, "shop").Login(t.Context(), "root", "root-password") // the client has a new key
 		check(t, err)
-		checkContents(t, c.Dir)
+		checkRestoredContents(t, c.Dir)
 	})
 	t.Run("snapshot", func(t *testing.T) {
 		dir := Unpack(t, Snapshot)

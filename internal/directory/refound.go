@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/quorum"
@@ -16,6 +17,18 @@ import (
 
 // Condemned reports whether the group has been given up and waits for a Refound.
 func (g *Group) Condemned() bool { return g != nil && g.Successor != 0 }
+
+// Retired reports whether a group has existed and is gone, which no later version undoes.
+// An ID that Condemn has only reserved is not retired.
+func (s *Snapshot) Retired(id uint64) bool {
+	return id < s.Head.NextGroup && s.Group(id) == nil && !slices.ContainsFunc(s.Groups, func(g *Group) bool { return g != nil && g.Successor == id })
+}
+
+// Recovering reports whether a group that replaces another has yet to show that f+1 of its
+// members have the recovered state. Rows do not say which group it replaces.
+func (s *Snapshot) Recovering() bool {
+	return slices.ContainsFunc(s.Groups, func(g *Group) bool { return g != nil && g.Origin.Base.Seq != 0 && g.Status.Number == 0 })
+}
 
 // Condemn stops a group for good, and freezes its entry.
 type Condemn struct{ Group uint64 }
@@ -123,6 +136,43 @@ func (x *Refound) CheckFenced(g *Group, v auth.Verifier) error {
 	return nil
 }
 
+// Gone reports whether the command declares a node's present key destroyed. A node that
+// has got another key since it sat in the old group is not gone.
+func (x *Refound) Gone(old *Group, n *Node) bool {
+	if n == nil || !slices.Contains(x.Destroyed, n.ID) {
+		return false
+	}
+	for _, seats := range []Seats{old.Seats, old.Orders.Step.Next} {
+		if slices.Contains(seats.Nodes, n.ID) {
+			return seats.Of(n.Key) >= 0
+		}
+	}
+	return true
+}
+
+// CheckSeats refuses new members that can never vote. node returns nil for an unknown ID.
+func (x *Refound) CheckSeats(old *Group, node func(id int) *Node) error {
+	for _, id := range x.Nodes {
+		if x.Gone(old, node(id)) {
+			return fmt.Errorf("node %d is declared destroyed and cannot be a member of the new group; choose another with --members, or give it a new key with `tagma node replace` first", id)
+		}
+	}
+	return nil
+}
+
+// evictGone spares the planner the wait for the probes and for evict-after, during which
+// it would give the destroyed nodes more seats. One that answers after all becomes active again.
+func (x *Refound) evictGone(d *Directory, old *Group) {
+	for _, id := range x.Destroyed {
+		if n := d.Node(id); x.Gone(old, n) && n.State != Removed {
+			if n.Verdicts, n.DownSince = n.Verdicts+1, cmp.Or(n.DownSince, d.now); n.State == Active {
+				n.State = Evicted
+			}
+			d.updateNode(n)
+		}
+	}
+}
+
 func (x *Refound) run(d *Directory) error {
 	old := d.Group(x.Group)
 	if !old.Condemned() || old.Successor != x.Successor {
@@ -131,6 +181,12 @@ func (x *Refound) run(d *Directory) error {
 	g, first := &Group{ID: old.Successor, Ranges: old.Ranges}, &placement.Configuration{}
 	if err := cmp.Or(x.CheckFenced(old, d.verifier), d.checkMembers(g, x.Nodes)); err != nil {
 		return err
+	}
+	if d.Protocol() >= protocol.V3 {
+		if err := x.CheckSeats(old, d.Node); err != nil {
+			return err
+		}
+		x.evictGone(d, old)
 	}
 	for _, id := range x.Nodes {
 		first.Nodes = append(first.Nodes, d.Node(id).Node)

@@ -36,12 +36,18 @@ func (n *Node) fenceCondemned() {
 	}
 	n.replicas = slices.DeleteFunc(n.replicas, n.releaseFenced)
 	for _, r := range n.replicas {
-		if r.fenced() && !r.signed && n.synced >= r.joinedAt && n.o.Fenced != nil {
-			r.signed = true
-			n.o.Fenced(r.Group, directory.Signature{Key: n.key, Bytes: n.o.Signer.Sign(directory.FenceStatement(r.Group, r.joined.Successor, r.joined.Origin))})
+		if n.unexported(r) && n.synced >= r.joinedAt && r.export.due(&n.clock, 60*second) {
+			signature := n.o.Signer.Sign(directory.FenceStatement(r.Group, r.joined.Successor, r.joined.Origin))
+			r.exported = n.o.Fenced(r.Group, directory.Signature{Key: n.key, Bytes: signature}) == nil
 		}
 	}
 }
+
+func (n *Node) unexported(r *Replica) bool { return r.fenced() && !r.exported && n.o.Fenced != nil }
+
+// owesExport reports whether the log has what a recovery needs and nothing else holds. A
+// retired key must not stop then, because the next one starts with an empty log.
+func (n *Node) owesExport() bool { return slices.ContainsFunc(n.replicas, n.unexported) }
 
 // fence also covers a node that has not joined yet, which an older directory could invite.
 func (n *Node) fence(g *directory.Group) {
@@ -64,12 +70,10 @@ func (n *Node) fence(g *directory.Group) {
 	}
 }
 
-// releaseFenced gives up a fenced replica once its successor has reported or is retired.
+// releaseFenced gives up a fenced replica once its group is replaced and no recovered
+// state depends on a single copy any more.
 func (n *Node) releaseFenced(r *Replica) bool {
-	if !r.fenced() || n.dir.Head.NextGroup <= r.joined.Successor || n.dir.Group(r.Group) != nil {
-		return false
-	}
-	if next := n.dir.Group(r.joined.Successor); next != nil && next.Status.Number == 0 {
+	if !r.fenced() || !n.dir.Retired(r.Group) || n.dir.Recovering() {
 		return false
 	}
 	n.floors[r.Group] = ^uint64(0)

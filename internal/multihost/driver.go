@@ -56,8 +56,9 @@ type Options struct {
 	// Background runs work on another goroutine, then done in a round. Nil runs both at once.
 	Background func(work, done func())
 	// Fenced is told, once per start, of each condemned group that the node has durably
-	// left. Its store is closed, and stays until the group is replaced. It may be nil.
-	Fenced func(group uint64, fence directory.Signature)
+	// left, and again after an error. The group's store is closed, and stays until the group
+	// is replaced. It may be nil.
+	Fenced func(group uint64, fence directory.Signature) error
 }
 
 // Recovery is what the driver read before it opens a Node.

@@ -116,7 +116,7 @@ func (n *Node) pollInterval() pbft.Ticks {
 	switch {
 	case expected:
 		return second
-	case len(n.replicas) == 0:
+	case len(n.replicas) == 0, slices.ContainsFunc(n.replicas, (*Replica).fenced):
 		return 10 * second
 	}
 	return 0
@@ -156,6 +156,7 @@ func (n *Node) onHello(from auth.PublicKey, nonce uint64, m *control.Hello) {
 	if node := n.dir.NodeOf(from); node != nil && node.Key == from && n.prober.heard(node) {
 		n.clock.soon()
 	}
+	n.noteVersion(from, m.Version)
 	f := &n.follower
 	if use := n.dir.Key(from); m.Version <= n.dir.Version || use.Role == directory.ClientKey || use.Role == directory.OperatorKey || n.removed(from) {
 		return

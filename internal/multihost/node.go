@@ -33,6 +33,9 @@ type Node struct {
 	floors   map[uint64]uint64 // History.Floor of every group that it has left
 	unused   map[uint64]uint64 // stores without a host: the log position after which each may go
 
+	confirmation confirmation
+	founder      founder
+
 	load     load
 	limiter  limiter
 	follower follower
@@ -155,6 +158,7 @@ func (n *Node) runControl() {
 		if s := r.Host.Plane().State(); s != nil && !r.Host.Plane().Retired() {
 			n.fitViewTimeout(r)
 			n.preferZone(r, s.Policy.Settings.PreferredZone)
+			n.foundDirectory(r, s)
 			n.report(r, s)
 			n.witness(r, s)
 		}
@@ -255,7 +259,7 @@ func (n *Node) Err() error {
 // Halted returns why the whole node must stop, or ReasonNone. ReasonReplaced means
 // that its key is retired and that no group needs the key any more.
 func (n *Node) Halted() pbft.Reason {
-	replaced := n.dir.Key(n.key).Retired && !n.takingSeat() || !n.hasDirectory()
+	replaced := n.dir.Key(n.key).Retired && !n.takingSeat() && !n.owesExport() || !n.hasDirectory()
 	for r := range n.Replicas {
 		switch why := r.Host.Halted(); why {
 		case pbft.ReasonReplaced:

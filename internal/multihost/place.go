@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
 )
@@ -48,12 +49,47 @@ func (n *Node) placeReplicas() {
 func (n *Node) leaveGroups(self *directory.Node) {
 	n.replicas = slices.DeleteFunc(n.replicas, func(r *Replica) bool { return r.Host != nil && n.dismissed(r) && n.leave(r) })
 	for _, id := range slices.Sorted(maps.Keys(n.unused)) {
-		at := n.unused[id]
-		if n.synced >= at && (at != 0 || n.dir.Version > 0 && id < n.dir.Head.NextGroup && !slices.Contains(self.Groups, id)) {
+		if at := n.unused[id]; at != 0 && n.synced >= at || at == 0 && n.abandoned(self, id) {
 			n.err = cmp.Or(n.err, n.o.Driver.Remove(id))
 			delete(n.unused, id)
 		}
 	}
+}
+
+// abandoned reports whether a store may go that the log does not explain. A learner or an
+// earlier key has left it, and it may be the export of a condemned group.
+func (n *Node) abandoned(self *directory.Node, id uint64) bool {
+	if n.dir.Retired(id) {
+		return !n.dir.Recovering()
+	}
+	return n.dir.Group(id) != nil && !slices.Contains(self.Groups, id) && n.directoryConfirmed()
+}
+
+// confirmation shows that the node's directory is no older than it was before a restart.
+// Until then, a seat that the directory does not list may only be newer than the file.
+type confirmation struct {
+	by   []auth.PublicKey // members of group 0 that had no newer version; at most a quorum
+	done bool
+	poll backoff
+}
+
+// noteVersion takes the version that another node has announced.
+func (n *Node) noteVersion(from auth.PublicKey, version uint64) {
+	c, keepers := &n.confirmation, n.dir.Epoch.Config
+	if !c.done && version > 0 && version <= n.dir.Version && slices.Contains(keepers.Members, from) && !slices.Contains(c.by, from) {
+		c.by = append(c.by, from)
+		if c.done = len(c.by) >= keepers.Size().Quorum(); c.done {
+			n.clock.soon()
+		}
+	}
+}
+
+// directoryConfirmed asks group 0 until it can report true.
+func (n *Node) directoryConfirmed() bool {
+	if c := &n.confirmation; !c.done && n.dir.Version > 0 && c.poll.due(&n.clock, 10*second) {
+		n.multicast(n.dir.Epoch.Members, 0, &control.Hello{Version: n.dir.Version, Probe: true})
+	}
+	return n.confirmation.done
 }
 
 // invited reports whether a group has, or is about to have, a seat that this key may take.
@@ -76,7 +112,7 @@ func (n *Node) takingSeat() bool {
 func (n *Node) dismissed(r *Replica) bool {
 	g := n.dir.Group(r.Group)
 	if g == nil {
-		return r.Group < n.dir.Head.NextGroup
+		return n.dir.Retired(r.Group)
 	}
 	return g.Seats.Members.Epoch >= r.Config.Epoch && (g.Seats.Of(n.key) < 0 || r.Host.Plane().Retired())
 }

@@ -26,7 +26,8 @@ type Replica struct {
 	history   History // until it has
 	flushed   uint64  // slot up to which the store is durable
 	carried   bool    // by the last Carry
-	signed    bool    // its fence, since the node started
+	exported  bool    // its fence and records, since the node started
+	export    backoff // between attempts
 
 	seen    uint64 // Plane.Changes when the control plane last ran
 	leads   bool   // Plane.Leads, likewise

@@ -121,7 +121,7 @@ func (r *rig) reopen(saved *directory.Update) (err error) {
 	r.boots++
 	r.Node, err = Open(Options{Driver: rigDriver{r}, Log: rigDriver{r}, Signer: rigSigners[r.id], Verifier: auth.Ed25519{}, Protocol: protocol.Newest,
 		Founding: r.founding, Directory: dir, Plan: func(*directory.Snapshot, int64) (directory.Plan, bool) { return nil, true },
-		Fenced: func(group uint64, _ directory.Signature) { r.fences = append(r.fences, group) }},
+		Fenced: func(group uint64, _ directory.Signature) error { r.fences = append(r.fences, group); return nil }},
 		Recovery{Member: r.id < 4, Stored: slices.Sorted(maps.Keys(r.stores)),
 			Recovery: host.Recovery{Records: History{Records: r.log}.Replay, Clean: true, Boot: r.boots, Next: uint64(len(r.log)) + 1}})
 	return err

@@ -155,6 +155,14 @@ func TestOnlyStoresOfOtherKnownGroupsAreRemoved(t *testing.T) {
 	r.log = nil
 	r.restart(r.certify())
 	r.settle()
+	confirm := func(from int, version uint64) { r.tell(from, 0, &control.Hello{Version: version}); r.settle() }
+	for _, from := range []int{0, 0, 1, 5} {
+		confirm(from, r.Directory().Version)
+	}
+	confirm(2, 0)
+	confirm(2, r.Directory().Version+1)
+	r.expect(len(r.stores) == 3, "a directory that may be old has removed a store")
+	confirm(3, r.Directory().Version)
 	r.expect(r.stores[1] == own && r.stores[2] == nil && r.stores[9] != nil, "the node has the stores %v", slices.Sorted(maps.Keys(r.stores)))
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -72,7 +73,7 @@ func TestBackupUnderLoadDuringRebalancing(t *testing.T) {
 	c.exits(1, "tagma backup BACKUP-DIR", "backup old/node-0 part")
 	c.exits(1, "tagma recover group", "recover quorum --from old/node-0 --from old/node-1")
 
-	c.tagma("restore monday --dir new --operator old/operator")
+	c.tagma("restore monday --dir new --operator old/operator --bump-revision 0")
 	c.start("new/node-*")
 	x, current = c.client("new"), c.follow("new")
 	for i := range before {
@@ -96,13 +97,21 @@ func twoGroups(g *client.Genesis) {
 }
 
 // Keyspaces of twoGroups.
-const inFirst, inSecond, alsoInSecond = "b", "a", "g"
+const inFirst, inSecond, alsoInSecond, deleted = "b", "a", "g", "deleted"
 
 func TestVerifyAndRestoreOnOtherNodes(t *testing.T) {
 	c := newCluster(t, 6, twoGroups)
 	c.tagma("backup sunday")
-	c.check(c.increment(c.client("old"), inSecond))
+	old := c.client("old")
+	c.write(old, inSecond)
+	c.write(old, deleted)
+	c.tagma("keyspace delete " + deleted + " --yes")
+	c.tagma("snapshot save saved.db --keyspace " + inSecond)
 	c.exits(0, "every keyspace", "backup monday")
+	lost := map[string]int64{}
+	for _, keyspace := range []string{inFirst, inSecond, alsoInSecond, deleted} { // the backup has no row of two of them
+		lost[keyspace] = c.write(old, keyspace)
+	}
 	c.stop("old/node-*")
 	if id, err := machineid.Read(c.path("monday")); err != nil || id.Kind != machineid.KeyValue {
 		t.Errorf("the backup records the machine %v: %v", id, err)
@@ -131,5 +140,22 @@ func TestVerifyAndRestoreOnOtherNodes(t *testing.T) {
 	c.tagma(line + " --node " + testport.Address(t))
 	c.start("new/node-*")
 	c.tagma("keyspace move " + inSecond + " 0 --wait --dir new")
-	c.requireCounter(c.client("new"), inSecond, 1, 1)
+	x := c.client("new")
+	c.requireCounter(x, inSecond, 1, 1)
+	if listed := c.exits(0, "", "keyspace ls --dir new"); strings.Contains(listed, deleted) {
+		t.Errorf("a deleted keyspace is back: %s", listed)
+	}
+	for keyspace, revision := range lost {
+		c.requireGap(x, keyspace, revision)
+	}
+	c.requireHistory(x, inSecond)
+
+	c.tagma("restore saved.db --dir new --keyspace copy")
+	c.requireGap(x, "copy", lost[inSecond])
+	c.requireHistory(x, "copy")
+	c.tagma("restore saved.db --dir new --keyspace exact --bump-revision 100 --mark-compacted")
+	c.exits(1, "compacted", "get counter --rev 2 --dir new --keyspace exact")
+	if revision := c.write(x, "exact"); revision != 103 {
+		t.Errorf("revision 2 and a bump of 100 are followed by %d", revision)
+	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
 )
 
 const patience = 2 * time.Minute
@@ -48,11 +49,12 @@ type cluster struct {
 	*testing.T
 	root  string
 	nodes map[string]func() // by directory: stops the node
+	disk  *nodeDisk
 }
 
 func newCluster(t *testing.T, nodes int, edit func(*client.Genesis)) *cluster {
 	t.Parallel()
-	c := &cluster{t, t.TempDir(), map[string]func(){}}
+	c := &cluster{t, t.TempDir(), map[string]func(){}, &nodeDisk{FS: storage.Disk()}}
 	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().Format(time.RFC3339), Protocol: client.NewestProtocol(),
 		Clients: make([]string, 3), Operators: make([]string, 1), Params: client.NewGenesisParams(pbft.Defaults())}
 	for id := range nodes {
@@ -83,7 +85,7 @@ func (c *cluster) glob(pattern string) []string {
 // start returns once the nodes listen, except those that must join first.
 func (c *cluster) start(pattern string) {
 	for _, dir := range c.glob(pattern) {
-		if n, err := node.Start(node.Options{Dir: dir}); !errors.Is(err, node.ErrNewcomer) {
+		if n, err := node.Start(node.Options{Dir: dir, FS: c.disk}); !errors.Is(err, node.ErrNewcomer) {
 			c.check(err)
 			c.nodes[dir] = func() {
 				n.Stop()
@@ -96,7 +98,7 @@ func (c *cluster) start(pattern string) {
 		ctx, cancel := context.WithCancel(context.Background())
 		var running sync.WaitGroup
 		running.Go(func() {
-			if err := node.Run(ctx, node.Options{Dir: dir}); err != nil && ctx.Err() == nil {
+			if err := node.Run(ctx, node.Options{Dir: dir, FS: c.disk}); err != nil && ctx.Err() == nil {
 				c.Errorf("%s: %v", dir, err)
 			}
 		})
@@ -114,8 +116,8 @@ func (c *cluster) stop(pattern string) {
 	all.Wait()
 }
 
-// exits runs a command line, and requires an exit code and some text in the output.
-func (c *cluster) exits(code int, text, line string) {
+// exits runs a command line, and requires an exit code and some text in the output, which it returns.
+func (c *cluster) exits(code int, text, line string) string {
 	c.Helper()
 	ctx, cancel := context.WithTimeout(c.Context(), patience)
 	defer cancel()
@@ -125,6 +127,7 @@ func (c *cluster) exits(code int, text, line string) {
 	if c.Logf("$ tagma %s\n%s", line, out); cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), text) {
 		c.Fatalf("got %v, want exit code %d and %q", err, code, text)
 	}
+	return string(out)
 }
 
 func (c *cluster) tagma(line string) { c.Helper(); c.exits(0, "", line) }

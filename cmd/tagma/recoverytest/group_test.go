@@ -5,9 +5,12 @@ package recoverytest
 import (
 	"errors"
 	"os"
+	"strconv"
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/codec"
+	"github.com/tagma-db/tagma/internal/multihost"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -47,8 +50,15 @@ func TestRecoverGroup(t *testing.T) {
 	c.exits(1, "could still form a quorum", "recover group 1 --from old/node-2 --from copy")
 	c.exits(1, "--accept-loss", "recover group 1 --from old/node-2 --destroyed 4,5")
 	c.exits(1, "each survivor once", "recover group 1 --from old/node-3 --from copy --destroyed 4,5")
-	c.tagma("recover group 1 --from old/node-2 --from copy --destroyed 4,5 --wait")
-	c.check(c.increment(x, inSecond))
+	const first = "recover group 1 --from old/node-2 --from copy --destroyed 4,5 "
+	c.exits(1, "node 4 is declared destroyed", first+"--members 2,3,4,5")
+	c.exits(1, "only 3 nodes are active and not destroyed", first+"--destroyed 0")
+	c.recoverAtSecondTry(first)
+	c.await("space", func() bool { return c.increment(x, unsaved) == nil })
+	lost := c.write(x, inSecond)
+	if left := c.glob("old/node-2/.tagma-work-*/work"); lost != 4 || len(left) > 0 {
+		t.Errorf("a recovery without loss continues with revision %d, and leaves %v", lost, left)
+	}
 	c.requireCounter(x, inSecond, 3, 3)
 	c.check(next())
 	c.await("the move to end, and the old replicas to go", func() bool {
@@ -58,14 +68,7 @@ func TestRecoverGroup(t *testing.T) {
 	c.check(c.increment(x, alsoInSecond))
 	c.tagma("keyspace move " + inFirst + " 2 --wait")
 
-	// Without survivors, the ranges come from both groups of the older backup.
-	c.tagma("recover condemn 2 --force")
-	const again = "recover group 2 --destroyed 0,1,2,3 --members 0,1,2,3 --accept-loss --seed "
-	c.exits(1, "--accept-empty", again+"old/node-1")
-	c.exits(0, "LOST", again+"late --backup monday")
-	c.stop("old/node-1")
-	c.check(os.Rename(c.path("late/seeds"), c.path("old/node-1/seeds")))
-	c.start("old/node-1")
+	c.recoverFromBackup()
 	fresh := c.client("old")
 	c.requireCounter(fresh, inFirst, 1, 1)
 	c.requireCounter(fresh, inSecond, 1, 1)
@@ -74,4 +77,51 @@ func TestRecoverGroup(t *testing.T) {
 		t.Errorf("after a loss, the watch gives %v", err)
 	}
 	c.requireCounter(x, inSecond, 1, 1)
+	c.requireGap(fresh, inSecond, lost)
+	c.requireHistory(fresh, inSecond)
+	c.tagma("keyspace move " + unsaved + " 0 --wait") // to a group that has lost nothing
+	c.requireGap(fresh, unsaved, 2)
+}
+
+// recoverAtSecondTry kills a recovery and repeats it, while the nodes' disks are nearly full.
+func (c *cluster) recoverAtSecondTry(line string) {
+	c.disk.full.Store(true)
+	defer c.disk.full.Store(false)
+	c.kill("old/node-2/.tagma-work-*/work/rows", line+"--propose killed.txt")
+	c.tagma(line + "--wait")
+}
+
+// recoverFromBackup replaces group 2. Its survivors have no data, so its ranges come from
+// both groups of the older backup.
+func (c *cluster) recoverFromBackup() {
+	c.tagma("recover condemn 2 --force")
+	c.await("the fences", func() bool { return len(c.glob("old/node-*/groups/2/fence")) == 4 })
+	again := "recover group 2 --members 0,1,2,3 --accept-loss" + c.bareFences("old/node-*/groups/2/fence") + " --seed "
+	c.exits(1, "--accept-empty", again+"old/node-1")
+	again += "late --backup monday --bump-to 5000000"
+	c.exits(0, "LOST", again+" --propose refound.txt")
+	c.exits(0, "copy late/seeds into", again)
+	if seeds := c.glob("late/seeds/*"); len(seeds) != 1 {
+		c.Errorf("the same inputs give the states %v", seeds)
+	}
+	c.stop("old/node-1")
+	c.check(os.Rename(c.path("late/seeds"), c.path("old/node-1/seeds")))
+	c.start("old/node-1")
+}
+
+// unsaved is a keyspace in the second of twoGroups that the backup lacks.
+const unsaved = "unsaved"
+
+// bareFences copies fences without their logs and stores, and returns their --from flags.
+func (c *cluster) bareFences(pattern string) (flags string) {
+	for i, path := range c.glob(pattern) {
+		raw, err := os.ReadFile(path)
+		c.check(err)
+		var x multihost.Export
+		c.check(codec.Decode(raw, &x))
+		dir := "fence-" + strconv.Itoa(i)
+		c.check(errors.Join(os.Mkdir(c.path(dir), 0o700), os.WriteFile(c.path(dir+"/fence"), codec.Encode(&multihost.Export{Fence: x.Fence}), 0o600)))
+		flags += " --from " + dir
+	}
+	return flags
 }

@@ -97,7 +97,7 @@ func (n *node) start() {
 	n.process = process{started: w.now - w.now%tick, dialled: map[auth.PublicKey]bool{}}
 	core, err := multihost.Open(
 		multihost.Options{Driver: n, Log: &n.log, Signer: n.signer(), Verifier: idealsig.Verifier{}, Protocol: w.version, Founding: w.founding, Directory: dir, Plan: w.plan,
-			Require: n.require, Fenced: func(_ uint64, s directory.Signature) { n.fence = s }},
+			Require: n.require, Fenced: n.export},
 		multihost.Recovery{Member: slices.Contains(known.Config.Members, n.key), Stored: slices.Sorted(maps.Keys(n.stores)),
 			Recovery: host.Recovery{Records: n.log.replay, Clean: n.log.clean, Boot: n.boots, Next: n.log.end() + 1, Epochs: known.Chain}})
 	w.check(err)

@@ -69,6 +69,16 @@ func lostGroup(w *world) {
 	w.settle()
 }
 
+// export is multihost.Options.Fenced. It needs space on the disk.
+func (n *node) export(_ uint64, fence directory.Signature) error {
+	if n.full {
+		return storage.ErrFull
+	}
+	n.fence = fence
+	n.w.Coverage["fences exported"]++
+	return nil
+}
+
 // refound does what the recovery command does, after the survivors have lost their directories.
 func (w *world) refound(g *directory.Group) {
 	x := &directory.Refound{Group: g.ID, Successor: g.Successor, Nodes: []int{0, 1}}

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/node"
+)
+
+// adoption is one run of `tagma adopt`.
+type adoption struct {
+	*app
+	expected     string
+	join, dryRun bool
+}
+
+func (a *app) adoptCmd() *cobra.Command {
+	x := &adoption{app: a}
+	cmd := &cobra.Command{
+		Use:   "adopt GENESIS DIR",
+		Short: "Check a cluster's genesis and install it in a directory from keygen",
+		Long: `Adopt checks that the genesis lists DIR's public part unchanged, prints whom it
+trusts, and then installs it. A directory adopts one genesis for good. Compare the cluster ID
+with the other organisations over a channel that you trust, and pass the agreed one with
+--cluster. Without that flag, adopt asks before it installs if it runs on a terminal.
+
+A key that is added to a running cluster is not in the genesis; use --join for it.
+Adopt also verifies and installs the public files "epochs" and "directory" if they
+lie next to the genesis. They lead to the current nodes when the first ones are gone.`,
+		Example: `  tagma adopt genesis.json acme/node --dry-run
+  tagma adopt genesis.json acme/node
+  tagma adopt genesis.json billing --join`,
+		Args: args(2, 2, "a genesis file and a directory"),
+		RunE: func(cmd *cobra.Command, given []string) error { return x.run(cmd.Context(), given[0], given[1]) },
+	}
+	cmd.Flags().BoolVar(&x.join, "join", false, "accept a genesis that does not list this key, to join a running cluster")
+	cmd.Flags().StringVar(&x.expected, "cluster", "", "refuse a genesis that does not have this cluster `ID` (64 hexadecimal digits)")
+	cmd.Flags().BoolVar(&x.dryRun, "dry-run", false, "check and print the genesis, and install nothing")
+	return cmd
+}
+
+func (a *adoption) run(ctx context.Context, genesis, dir string) error {
+	if info, err := os.Stat(genesis); err == nil && info.IsDir() {
+		return usage("name the genesis file first, and then the directory from `tagma keygen`", "%s is a directory", genesis)
+	}
+	x, err := clusterdir.CheckAdoption(genesis, dir)
+	if err != nil {
+		return err
+	}
+	r := reportIdentity(dir, x.Part)
+	switch r.Cluster, r.DryRun = clusterID(x.Genesis), a.dryRun; {
+	case a.expected != "" && !strings.EqualFold(a.expected, r.Cluster):
+		return &failure{cause: fmt.Sprintf("%s has the cluster ID %s, not %s", genesis, r.Cluster, a.expected), next: "get the agreed genesis"}
+	case !x.Listed && !a.join:
+		return &failure{cause: fmt.Sprintf("%s does not list the key of %s", genesis, dir),
+			next: "if you are a founder, do not use this genesis; to join a running cluster, add --join"}
+	}
+	if err := a.review(ctx, x, dir); err != nil {
+		return err
+	}
+	if a.dryRun {
+		return a.tell(r, "dry run; once the others confirm this ID, repeat the command with --cluster %s and without --dry-run", r.Cluster)
+	}
+	if err = x.Install(); err == nil && x.Part.Role == directory.NodeKey {
+		err = node.Adopt(dir, x.Genesis)
+	}
+	if err != nil {
+		return err
+	}
+	if !x.Listed {
+		return a.tell(r, "installed in %s; the key works once the operators have registered %s with `tagma %s add`", dir, r.Part, r.Role)
+	}
+	return a.tell(r, "installed in %s", dir)
+}
+
+// review prints whom the genesis trusts. Only a person at a terminal is asked to confirm it.
+func (a *adoption) review(ctx context.Context, x *clusterdir.Adoption, dir string) error {
+	summary, err := describeGenesis(x.Genesis)
+	if err != nil || a.format == "json" || a.format == "fields" {
+		return err
+	}
+	if err := printLine(a.out, "%s", strings.TrimSuffix(summary, "\n")); err != nil {
+		return err
+	}
+	if a.dryRun || a.expected != "" || hasFile(dir, clusterdir.GenesisFile) || !a.typed() || !isTerminal(a.out) {
+		return nil
+	}
+	return a.confirm(ctx, dir)
+}
+
+func (a *adoption) confirm(ctx context.Context, dir string) error {
+	a.notice("Is this the cluster that you agreed on? Type yes to bind %s to it for good.", dir)
+	answer, _ := bufio.NewReader(io.LimitReader(a.input(ctx), 64)).ReadString('\n') // no answer is a no
+	if !strings.EqualFold(strings.TrimSpace(answer), "yes") {
+		return &failure{cause: "nothing was installed", next: "compare the cluster ID, and repeat the command with --cluster ID"}
+	}
+	return nil
+}

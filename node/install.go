@@ -1,0 +1,108 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// installation gives the directories of a recovered cluster their genesis and first state.
+type installation struct {
+	first    *Salvaged
+	genesis  *client.Genesis
+	founding *directory.Founding
+	written  string // the genesis file of a client or an operator, if there is one yet
+}
+
+// install completes parent and the directories in it, as far as the genesis lists their
+// keys and they belong to no other cluster. It can be repeated after a failure.
+func (s *Salvaged) install(parent string, g *client.Genesis, first *Salvaged) error {
+	entries, err := os.ReadDir(parent)
+	if err != nil {
+		return err
+	}
+	x := &installation{first: first, genesis: g}
+	if x.founding, err = clusterdir.Founding(g); err != nil {
+		return err
+	}
+	names := []string{"."}
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	for _, name := range names {
+		if done, err := x.complete(filepath.Join(parent, name)); err != nil {
+			return err
+		} else if done {
+			s.Installed = append(s.Installed, name)
+		}
+	}
+	if s.Created = g; s.Installed == nil {
+		return advice.Refuse("name the directory from --propose, or a node's from `tagma keygen`", "%s has none of the new cluster's nodes", parent)
+	}
+	return nil
+}
+
+// complete reports whether a directory is one of the new cluster's.
+func (x *installation) complete(dir string) (bool, error) {
+	if _, err := os.Stat(filepath.Join(dir, fileKey)); err != nil {
+		return false, nil
+	}
+	key, err := clusterdir.ReadKey(filepath.Join(dir, fileKey))
+	if err != nil {
+		return false, err
+	}
+	_, unused := os.Stat(filepath.Join(dir, fileGenesis))
+	switch part, id := clusterdir.Listed(x.genesis, auth.NewSigner(key).Public().String()); {
+	case id >= 0:
+		return true, x.completeNode(dir, id)
+	case part.Role != directory.Unknown && unused != nil:
+		return true, x.writeGenesis(dir)
+	}
+	return false, nil
+}
+
+// linkAbove is the number of clients from which they share one genesis file. It lists
+// them all, so that 4,000 copies take 5 GB.
+const linkAbove = 64
+
+func (x *installation) writeGenesis(dir string) error {
+	path := filepath.Join(dir, fileGenesis)
+	if len(x.genesis.Clients) > linkAbove && x.written != "" && os.Link(x.written, path) == nil {
+		return storage.SyncDir(storage.Disk(), dir)
+	}
+	x.written = path
+	return clusterdir.WriteFile(path, x.genesis.Encode(), 0o644)
+}
+
+// completeNode gives a node the genesis and the states of its groups. It overwrites no store.
+func (x *installation) completeNode(dir string, id int) error {
+	if err := Adopt(dir, x.genesis); err != nil {
+		return err
+	}
+	if err := x.first.stamp(dir); err != nil {
+		return err
+	}
+	groups := slices.DeleteFunc(slices.Clone(x.founding.Groups), func(g directory.FoundingGroup) bool { return g.Base.Seq == 0 || !slices.Contains(g.Nodes, id) })
+	for _, g := range groups {
+		if err := writeSeed(dir, g.ID, g.Base, x.first.group(g.ID).rows); err != nil {
+			return err
+		}
+	}
+	lock, err := storage.LockDir(storage.Disk(), dir)
+	if err != nil {
+		return advice.Refuse("stop it, and repeat the command", "the node in %s is running: %w", dir, err)
+	}
+	for _, g := range groups {
+		err = cmp.Or(err, adoptSeed(dir, g.ID, g.Base))
+	}
+	return errors.Join(err, lock.Close())
+}

@@ -1,0 +1,74 @@
+package node
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// A scratch directory has a lock, which its process holds, and then gets the working directory.
+const (
+	scratchLock = "lock"
+	scratchWork = "work"
+)
+
+// withScratch calls use with a temporary directory near path, on its file system. It first
+// removes what killed processes have left there, which may hold keys and much data.
+func withScratch(path string, use func(work string) error) error {
+	parent := filepath.Dir(filepath.Clean(path))
+	if clusterdir.IsEmptyVolume(path) {
+		parent = path
+	}
+	if err := os.MkdirAll(parent, 0o755); err != nil {
+		return err
+	}
+	parent, err := canonical(parent) // within one process, locks are told apart by name
+	if err != nil {
+		return err
+	}
+	removeAbandonedScratch(parent)
+	scratch, err := os.MkdirTemp(parent, clusterdir.ScratchPrefix)
+	if err != nil {
+		return err
+	}
+	if lock, err := storage.Disk().Lock(filepath.Join(scratch, scratchLock)); err == nil {
+		defer func() { _ = lock.Close(); _ = os.RemoveAll(scratch) }() // some systems cannot remove an open file
+	} else {
+		defer func() { _ = os.RemoveAll(scratch) }() // without locks, nobody else removes it either
+	}
+	work := filepath.Join(scratch, scratchWork)
+	if err := os.Mkdir(work, 0o700); err != nil {
+		return err
+	}
+	return errors.Join(use(work), os.RemoveAll(work))
+}
+
+func canonical(dir string) (string, error) {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return "", err
+	}
+	return filepath.EvalSymlinks(dir)
+}
+
+// removeAbandonedScratch ignores errors: it must not fail a command for another one's files.
+func removeAbandonedScratch(parent string) {
+	entries, _ := os.ReadDir(parent)
+	for _, e := range entries {
+		if !e.IsDir() || !strings.HasPrefix(e.Name(), clusterdir.ScratchPrefix) {
+			continue
+		}
+		scratch := filepath.Join(parent, e.Name())
+		if _, err := os.Stat(filepath.Join(scratch, scratchWork)); err != nil {
+			continue // its process may be about to lock it
+		}
+		if lock, err := storage.Disk().Lock(filepath.Join(scratch, scratchLock)); err == nil {
+			_ = lock.Close()
+			_ = os.RemoveAll(scratch)
+		}
+	}
+}

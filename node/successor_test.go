@@ -1,0 +1,91 @@
+package node
+
+import (
+	"crypto/ed25519"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/planner"
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+)
+
+func numberedKey(role string, i int) auth.PublicKey {
+	seed := sha256.Sum256(fmt.Append(nil, role, i))
+	return auth.NewSigner(ed25519.NewKeyFromSeed(seed[:])).Public()
+}
+
+// largeState is the state of a cluster of that size, without its rows.
+func largeState(t *testing.T, operator auth.PublicKey, nodes int, clients []directory.Client) *Salvaged {
+	f := &directory.Founding{Threshold: 1, Operators: []directory.Operator{{Key: operator, Name: "operator"}}, Policy: directory.FirstPolicy(protocol.Newest)}
+	for id := range nodes {
+		f.Nodes = append(f.Nodes, directory.Identity{Node: placement.Node{Key: numberedKey("node", id), Address: fmt.Sprintf("node-%d.example.org:7400", id), Zone: fmt.Sprint("zone-", id%10)}})
+	}
+	for _, x := range clients {
+		f.Policy.Put(x)
+	}
+	f.Groups = planner.Layout(f.Nodes, 4)
+	noError(t, f.Check())
+	s := &Salvaged{Genesis: &client.Genesis{Name: "test", Protocol: protocol.V2, Params: client.NewGenesisParams(pbft.Defaults())},
+		directory: directory.NewCopy(f, nil, nil).Snapshot, protocol: protocol.Newest, State: pbft.Checkpoint{Seq: 1 << 20, Time: time.Now().UnixMilli(), Root: sha256.Sum256(nil)}}
+	for _, g := range f.Groups {
+		s.Groups = append(s.Groups, GroupState{Group: g.ID, State: s.State, ranges: g.Ranges})
+	}
+	return s
+}
+
+// The clients have no names and fill the policy, and the genesis escapes their patterns.
+func TestLargestClusterCanBeRestored(t *testing.T) {
+	t.Parallel()
+	clients := make([]directory.Client, directory.MaxPrincipals)
+	for i := range clients {
+		clients[i] = directory.Client{Key: numberedKey("client", i), Keyspaces: []string{strings.Repeat("\x01", 209)}}
+	}
+	operator := auth.NewSigner(newKey(t))
+	s := largeState(t, operator.Public(), 2000, clients)
+	g, err := s.genesis(NewCluster{}, "", s.directory.Head.Operators, time.Now())
+	noError(t, err)
+	for id := range g.Nodes {
+		g.Nodes[id].Key = s.directory.Nodes[id].Key.String()
+	}
+	p, err := clusterdir.ProposeGenesis(g, 1)
+	noError(t, err)
+	p.Sign(operator)
+	path := filepath.Join(t.TempDir(), "file")
+	noError(t, os.WriteFile(path, admin.ProposalText(p), 0o600))
+	_, err = admin.ReadProposal(path)
+	noError(t, err)
+
+	g.Sign(operator)
+	noError(t, os.WriteFile(path, g.Encode(), 0o600))
+	read, err := clusterdir.ReadGenesis(path)
+	if noError(t, err); read.Protocol != protocol.Newest || len(read.Clients) != len(clients) || len(read.Nodes) != 2000 {
+		t.Errorf("the genesis has protocol %d, %d clients and %d nodes", read.Protocol, len(read.Clients), len(read.Nodes))
+	}
+	if _, err := s.genesis(NewCluster{Nodes: g.Nodes[:4]}, "", nil, time.Now()); err == nil || !strings.Contains(err.Error(), "need at least") {
+		t.Errorf("onto four nodes: %v", err)
+	}
+	noError(t, os.WriteFile(path, make([]byte, 2<<20), 0o600))
+	if _, err := clusterdir.ReadGenesis(path); err == nil || !strings.Contains(err.Error(), "larger than") {
+		t.Errorf("a large file that is no genesis: %v", err)
+	}
+}
+
+func TestClientsOfOneNameGetTheirOwnDirectories(t *testing.T) {
+	dir := t.TempDir()
+	noError(t, generateKeys(dir, nil, []directory.Client{{Key: numberedKey("client", 0), Name: "app"}, {Key: numberedKey("client", 1), Name: "app"}}))
+	if entries, _ := os.ReadDir(dir); len(entries) != 2 {
+		t.Errorf("the directories are %v", entries)
+	}
+}
