@@ -139,8 +139,8 @@ func TestLineageStartsAtACertifiedRow(t *testing.T) {
 	} {
 		l := &Lineage{Group: 1, Origin: control.Route{Certificate: source.Certificate, Rows: []directory.Proof{source.Prove(directory.GroupRow(1))}}}
 		forge(l)
-		cfg, err := l.Config(genesis, auth.Ed25519{})
-		if name == "" && (err != nil || !slices.Equal(cfg.Members, source.Groups[1].Seats.Members.Keys())) || name != "" && !errors.Is(err, ErrLineage) {
+		chain, err := l.Open(genesis, auth.Ed25519{})
+		if name == "" && (err != nil || !slices.Equal(chain.Config().Members, source.Groups[1].Seats.Members.Keys())) || name != "" && !errors.Is(err, ErrLineage) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
