@@ -175,7 +175,7 @@ cluster. It exits with code 4 if it finds a problem.`,
 					if f.Problem != "" {
 						text = "BAD: " + oneLine(f.Problem)
 					}
-					fmt.Fprintf(a.out, "%s: %s\n", f.Folder, text)
+					fmt.Fprintf(a.out, "%s: %s\n", escapeName(f.Folder), escapeName(text))
 				}
 			}
 			if err == nil && bad {

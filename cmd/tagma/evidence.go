@@ -202,9 +202,9 @@ func (a *app) printVerified(all []itemText) error {
 		bad = bad || !t.Proven
 		if a.format != "json" {
 			if t.Proven {
-				fmt.Fprintf(a.out, "%s: proven: replica %d is faulty: %s\n", t.File, t.Accused, t.Kind)
+				fmt.Fprintf(a.out, "%s: proven: replica %d is faulty: %s\n", escapeName(t.File), t.Accused, t.Kind)
 			} else {
-				fmt.Fprintf(a.out, "%s: NOT PROVEN: %s\n", t.File, t.Problem)
+				fmt.Fprintf(a.out, "%s: NOT PROVEN: %s\n", escapeName(t.File), oneLine(t.Problem))
 			}
 		}
 	}

@@ -63,7 +63,11 @@ func repeatable(f *pflag.Flag) bool {
 
 // ignoredFlags finds the flags on the command line that will have no effect. Variables
 // and configuration files are shared between commands, so they are never reported.
-func (in invocation) ignoredFlags() (warnings []string, _ error) {
+func ignoredFlags(cmd *cobra.Command, line, args []string) (warnings []string, _ error) {
+	in, err := newInvocation(cmd, line, args)
+	if err != nil {
+		return nil, err
+	}
 	for _, name := range slices.Sorted(maps.Keys(in.typed)) {
 		if values := slices.Compact(in.typed[name]); len(values) > 1 && !repeatable(in.cmd.Flags().Lookup(name)) {
 			if slices.Contains(mistakenForLists, name) {
@@ -88,18 +92,19 @@ func (in invocation) ignoredFlags() (warnings []string, _ error) {
 
 // checkFlags warns about or refuses every flag that the command would ignore.
 func (a *app) checkFlags(cmd *cobra.Command, args []string) error {
-	in, err := newInvocation(cmd, a.line, args)
-	if err != nil {
-		return err
-	}
-	warnings, err := in.ignoredFlags()
-	logFormat, _ := cmd.Flags().GetString("log-format") // empty where there is no such flag
+	warnings, err := ignoredFlags(cmd, a.line, args)
 	for _, text := range warnings {
-		if a.format == "json" || strings.EqualFold(logFormat, "json") {
-			_ = writeJSON(a.err, map[string]string{"warning": text}) // there is nowhere to report a failure
-		} else {
-			a.notice("warning: %s", text)
-		}
+		a.warn(cmd, text)
 	}
 	return err
+}
+
+// warn prints a warning in the format of the command's standard error.
+func (a *app) warn(cmd *cobra.Command, text string) {
+	logFormat, _ := cmd.Flags().GetString("log-format") // empty where there is no such flag
+	if a.format == "json" || strings.EqualFold(logFormat, "json") {
+		_ = writeJSON(a.err, map[string]string{"warning": text}) // there is nowhere to report a failure
+	} else {
+		a.notice("warning: %s", text)
+	}
 }

@@ -93,6 +93,13 @@ func TestIgnoredFlags(t *testing.T) {
 	}
 }
 
+func TestIgnoredFlagsInATransaction(t *testing.T) {
+	_, _, stderr := tagma(t, "\nget a --print-value-only\nget b --limit 1\n\nget c --rev 1 --rev 2\n", "txn", "--dir", t.TempDir())
+	if want := "warning: line 2: --print-value-only has no effect in a transaction\nwarning: line 5: --rev is given more than once"; !strings.HasPrefix(stderr, want) {
+		t.Errorf("got %q, want %q", stderr, want)
+	}
+}
+
 func TestSharedSettingsAreNotReported(t *testing.T) {
 	t.Setenv("TAGMA_KEYSPACE", "shop")
 	t.Setenv("TAGMA_AUTO_COMPACTION_RETENTION", "1h")
@@ -126,11 +133,7 @@ func TestEveryRepeatedFlagIsKeptOrReported(t *testing.T) {
 	root := new(app).root()
 	for path, cmd := range leaves(root) {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			in, err := newInvocation(cmd, append(strings.Fields(path), "--"+f.Name+"=1", "--"+f.Name+"=0"), []string{"missing"})
-			if err != nil {
-				t.Fatal(err)
-			}
-			said, err := in.ignoredFlags()
+			said, err := ignoredFlags(cmd, append(strings.Fields(path), "--"+f.Name+"=1", "--"+f.Name+"=0"), []string{"missing"})
 			if err != nil {
 				said = []string{err.Error()}
 			}

@@ -40,6 +40,7 @@ var flagRules = []flagRule{
 	{commands: "gateway", flags: "auto-compaction-mode", when: withoutFlag("auto-compaction-retention"), reason: "without --auto-compaction-retention; all history is kept"},
 
 	{commands: "get", flags: "limit order sort-by print-value-only hex", when: withFlag("count-only"), reason: "with --count-only"},
+	{commands: "get", flags: "print-value-only", when: inTransaction, reason: "in a transaction"},
 	{commands: "del", flags: "range", when: withArgs(1), reason: "without a range end"},
 	{commands: "elect", flags: "ttl", when: withFlag("listen"), reason: "with --listen"},
 	{commands: "receipt verify", flags: "dir", when: withFlag("genesis"), reason: "with --genesis"},
@@ -58,6 +59,9 @@ func withoutFlag(names ...string) func(invocation) bool {
 func withArgs(count int) func(invocation) bool {
 	return func(in invocation) bool { return len(in.args) == count }
 }
+
+// inTransaction holds for a line of the input of txn.
+func inTransaction(in invocation) bool { return !in.cmd.HasParent() }
 
 func namesDirectory(in invocation) bool {
 	info, err := os.Stat(in.args[0])

@@ -43,7 +43,7 @@ also reveals neighbouring keys and the hashes of their values.`,
 				p := a.printer(c.Config().Cluster)
 				p.valueOnly, p.countOnly, p.hex = flags.valueOnly, flags.countOnly, hex
 				if proofs.verified {
-					return a.getVerified(cmd.Context(), c, op, proofs, p)
+					return blameInterruption(cmd.Context(), a.getVerified(cmd.Context(), c, op, proofs, p))
 				}
 				s, err := a.openStore(cmd.Context(), c)
 				if err != nil {

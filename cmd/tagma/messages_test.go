@@ -41,7 +41,7 @@ func TestStatusSetsGroupsWithoutAQuorumApart(t *testing.T) {
 func TestInterruptionBlamesNoNode(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for i, line := range []string{"status", "doctor", "node ls", "group ls", "keyspace ls", "evidence ls", "upgrade", "upgrade --yes", "debug zip", "backup b",
-		"node replace 0", "node drain 0", "recover condemn 1", "config set rebalance off", "get a", "put a b", "lease list", "snapshot save s", "table describe t"} {
+		"node replace 0", "node drain 0", "recover condemn 1", "config set rebalance off", "get a", "get a --verified", "put a b", "lease list", "snapshot save s", "table describe t"} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
@@ -133,6 +133,7 @@ func TestControlCharactersAreEscaped(t *testing.T) {
 	var rows listing
 	rows.line("%s", name)
 	a.notice("%s", name)
+	newProgress(&text, "record", 0).note("%s", name)
 	(&printer{out: &text, terminal: true, valueOnly: true}).pair(&kv.KV{Value: []byte(name)})
 	if err := a.printListing(&rows, nil); err != nil {
 		t.Fatal(err)
@@ -140,7 +141,7 @@ func TestControlCharactersAreEscaped(t *testing.T) {
 	if err := a.list(nil, []string{name, "forged\nline", `DOMAIN\ann "é"`}); err != nil {
 		t.Fatal(err)
 	}
-	if want := strings.Repeat(escaped+"\n", 4) + "forged\\nline\nDOMAIN\\ann \"é\"\n"; text.String() != want {
+	if want := strings.Repeat(escaped+"\n", 5) + "forged\\nline\nDOMAIN\\ann \"é\"\n"; text.String() != want {
 		t.Errorf("got %q, want %q", &text, want)
 	}
 

@@ -73,7 +73,7 @@ func (p *progress) show() {
 // note prints a line of its own.
 func (p *progress) note(format string, args ...any) {
 	p.clear()
-	fmt.Fprintf(p.out, format+"\n", args...)
+	_ = printLine(p.out, format, args...) // there is nowhere to report a failure
 }
 
 // end leaves the line free for what follows.

@@ -48,7 +48,7 @@ max-request-bytes change the last two.`,
 			if interactive {
 				prompt = func(s string) { fmt.Fprintln(a.out, s) }
 			}
-			op, err := parseTxn(a.input(cmd.Context()), prompt, isRegularFile(a.in))
+			op, err := parseTxn(a.input(cmd.Context()), prompt, func(text string) { a.warn(cmd, text) }, isRegularFile(a.in))
 			if _, ok := errors.AsType[*failure](err); ok {
 				return err
 			}
@@ -63,9 +63,10 @@ max-request-bytes change the last two.`,
 	return cmd
 }
 
-// parseTxn reads etcdctl's text form. prompt, if not nil, is told each part.
+// parseTxn reads etcdctl's text form. prompt, if not nil, is told each part,
+// and warn, if not nil, of each flag that has no effect.
 // With toEOF it reads past the third blank line and rejects any text there.
-func parseTxn(in io.Reader, prompt func(string), toEOF bool) (op kv.Txn, err error) {
+func parseTxn(in io.Reader, prompt, warn func(string), toEOF bool) (op kv.Txn, err error) {
 	lines := input.NewLines(input.Text(input.Limit(in, maxTxnText), nil), maxTxnText)
 	number, eof := 0, false
 	part := func(title string, each func(line string) error) error {
@@ -95,24 +96,25 @@ func parseTxn(in io.Reader, prompt func(string), toEOF bool) (op kv.Txn, err err
 			}
 		}
 	}
+	branch := func(ops *[]kv.Op) func(line string) error {
+		return func(line string) error {
+			o, warnings, err := parseOp(line)
+			if *ops = append(*ops, o); warn != nil && len(warnings) > 0 {
+				warn(fmt.Sprintf("line %d: %s", number, strings.Join(warnings, "; ")))
+			}
+			return err
+		}
+	}
 	err = part("compares:", func(line string) error {
 		c, err := parseCompare(line)
 		op.Compares = append(op.Compares, c)
 		return err
 	})
 	if err == nil {
-		err = part("success requests (get, put, del):", func(line string) error {
-			o, err := parseOp(line)
-			op.Then = append(op.Then, o)
-			return err
-		})
+		err = part("success requests (get, put, del):", branch(&op.Then))
 	}
 	if err == nil {
-		err = part("failure requests (get, put, del):", func(line string) error {
-			o, err := parseOp(line)
-			op.Else = append(op.Else, o)
-			return err
-		})
+		err = part("failure requests (get, put, del):", branch(&op.Else))
 	}
 	for toEOF && !eof && err == nil {
 		err = part("", func(line string) error {
@@ -194,12 +196,12 @@ func quoted(s string) (value, rest string, err error) {
 }
 
 // parseOp reads a line such as: put key "some value".
-func parseOp(line string) (kv.Op, error) {
+func parseOp(line string) (op kv.Op, warnings []string, err error) {
 	words, err := split(line)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	cmd := &cobra.Command{}
+	cmd := &cobra.Command{Use: words[0]}
 	var put putFlags
 	var get getFlags
 	var del delFlags
@@ -212,21 +214,26 @@ func parseOp(line string) (kv.Op, error) {
 	case "del":
 		del.bind(flags)
 	default:
-		return nil, fmt.Errorf("%.80q is not put, get or del", words[0])
+		return nil, nil, fmt.Errorf("%.80q is not put, get or del", words[0])
 	}
 	if err := cmd.ParseFlags(words[1:]); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	args := flags.Args()
 	switch {
 	case words[0] == "put" && len(args) == 2:
-		return put.op(args[0], []byte(args[1]))
+		op, err = put.op(args[0], []byte(args[1]))
 	case words[0] == "get" && (len(args) == 1 || len(args) == 2):
-		return get.op(args)
+		op, err = get.op(args)
 	case words[0] == "del" && (len(args) == 1 || len(args) == 2):
-		return del.op(args)
+		op, err = del.op(args)
+	default:
+		err = fmt.Errorf("%s does not take %d arguments", words[0], len(args))
 	}
-	return nil, fmt.Errorf("%s does not take %d arguments", words[0], len(args))
+	if err == nil {
+		warnings, err = ignoredFlags(cmd, words[1:], args)
+	}
+	return op, warnings, err
 }
 
 // split cuts a line into words. "Double" quotes enclose a Go string literal,

@@ -24,7 +24,7 @@ get --prefix users/ --limit 3
 del a m
 
 put key1 created
-`), nil, false)
+`), nil, nil, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func TestParseTxnParts(t *testing.T) {
 		"mod(\"a\") = \"1\"":                  {1, 0, 0},
 		"  mod(\"a\") = \"1\"  \n \n get a\n": {1, 1, 0},
 	} {
-		op, err := parseTxn(strings.NewReader(text), nil, false)
+		op, err := parseTxn(strings.NewReader(text), nil, nil, false)
 		if got := [3]int{len(op.Compares), len(op.Then), len(op.Else)}; err != nil || got != want {
 			t.Errorf("%q: %v, %v, want %v", text, got, err, want)
 		}
@@ -84,7 +84,7 @@ func TestParseTxnErrors(t *testing.T) {
 		"\nget \"\"\n":                  "the key is empty",
 		"\ndel --prefix --from-key a\n": "mutually exclusive",
 	} {
-		if _, err := parseTxn(strings.NewReader(text), nil, false); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := parseTxn(strings.NewReader(text), nil, nil, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}
@@ -96,7 +96,7 @@ func FuzzParseTxn(f *testing.F) {
 	f.Add([]byte("value(\"a\\x00\") = 'b'\ncreate(\"c\") != \"9\"\n\nget --order DESCEND --sort-by MODIFY 'a b' \"z\"\n\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		mutation.Around(t, text, func(text []byte) {
-			parseTxn(bytes.NewReader(text), nil, false)
+			parseTxn(bytes.NewReader(text), nil, nil, false)
 		})
 	})
 }

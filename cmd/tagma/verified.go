@@ -75,7 +75,7 @@ func (a *app) getVerified(ctx context.Context, c *client.Client, op kv.Range, fl
 		}{jsonRange{&jsonHeader{p.cluster, whole.revision}, jsonPairs(whole.reply.KVs), whole.reply.More, whole.reply.Count}, v})
 	}
 	for _, s := range v.Skipped {
-		_, _ = fmt.Fprintf(a.err, "skipped node %d: %s\n", s.Node, s.Reason)
+		a.notice("skipped node %d: %s", s.Node, oneLine(s.Reason))
 	}
 	source := "read by quorum, because no replica had an acceptable proof"
 	if v.Proven {

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // Interrupted returns an error if ctx was cancelled, as opposed to timed out. Queries
@@ -13,5 +14,5 @@ func Interrupted(ctx context.Context) error {
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		return nil
 	}
-	return advice.Refuse("", "interrupted; nothing was changed: %w", ctx.Err())
+	return &advice.Error{Outcome: pbft.OutcomeNotDone, Cause: "interrupted; the cluster was not changed", Err: ctx.Err()}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/health"
+	"github.com/tagma-db/tagma/internal/protocol"
 )
 
 // eachVitals yields the nodes that answered, by ascending ID.
@@ -63,9 +64,12 @@ func (e *examination) agreedTime() string {
 	}
 	latest := slices.MaxFunc(e.AgreedTimes, func(a, b health.AgreedTime) int { return a.Time.Compare(b.Time) })
 	if ahead > 0 {
-		e.found(Problem, "timedatectl timesync-status  # on each host, to find what set the clocks ahead",
-			"the agreed time of group %d is %v ahead of the nodes' clocks, and cannot go back: until %s, leases and other timeouts may end late",
-			latest.Group, latest.Time.Sub(now).Round(time.Second), latest.Time.Format(time.RFC3339))
+		fix, harm := "timedatectl timesync-status  # on each host, to find what set the clocks ahead", "the times in receipts stand still, and reads with --max-age may fail"
+		if slices.ContainsFunc(e.Status.Groups, func(g health.Group) bool { return g.Protocol > 0 && g.Protocol < protocol.V3 }) {
+			fix, harm = e.command("upgrade --yes")+"  # protocol 3 recovers from this; cannot be undone", "leases do not expire, and moves and evictions wait"
+		}
+		e.found(Problem, fix, "the agreed time of group %d is %v ahead of the nodes' clocks, and cannot go back: until %s, %s",
+			latest.Group, latest.Time.Sub(now).Round(time.Second), latest.Time.Format(time.RFC3339), harm)
 	}
 	return fmt.Sprintf("%d of %d checked groups are ahead of the clocks", ahead, len(e.AgreedTimes))
 }
