@@ -123,4 +123,8 @@ func testProtocol1(c *cluster) {
 	c.expect(0, "complete", "operator remove operator --dir next")
 	c.expect(0, "1 of 1 operators", "operator ls")
 	c.expect(1, "not an operator key", "config set rebalance on")
+
+	spares := fmt.Sprintf("node add --dir next --address %s --address %s --address %s", testport.Address(c.t), testport.Address(c.t), testport.Address(c.t))
+	c.expect(0, "fault tolerance: A group tolerates 0 faulty of 1 replicas", spares)
+	c.expect(0, "tagma receipt anchor", "group resize 4 --dir next --propose grow")
 }
