@@ -4,6 +4,8 @@ import (
 	"encoding/hex"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -66,8 +68,13 @@ func (a *app) noteBump(s *node.Salvaged) {
 func (a *app) tellSuccessor(r *recovery, s *node.Salvaged) error {
 	switch g := s.Created; {
 	case g == nil:
-		return a.tell(changeReport{Format: 1, State: "proposed", Command: "Found a new cluster.", Proposal: r.propose},
-			"wrote %s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %[1]s", r.propose, s.Threshold)
+		impact, err := rebuildImpact(r.propose, r.operator, s.Genesis)
+		if err != nil {
+			return err
+		}
+		lines := append(slices.Concat(effectLines(impact), warningLines(impact)), "wrote "+r.propose)
+		return a.tell(changeReport{Format: 1, State: "proposed", Command: "Found a new cluster.", Proposal: r.propose, FaultTolerance: impact},
+			"%s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %s", strings.Join(lines, "\n"), s.Threshold, r.propose)
 	case len(r.proposals) == 0 && len(g.Identities) == 0:
 		return a.tellCluster(r.dir, g)
 	}

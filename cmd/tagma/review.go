@@ -94,6 +94,22 @@ func (a *app) newestDirectory(ctx context.Context, dir string, recorded *directo
 	return s, warning == ""
 }
 
+// rebuildImpact compares the new cluster in a proposal file with the old one, as an
+// operator's directory has recorded it, or else as it was founded.
+func rebuildImpact(path, operator string, old *client.Genesis) (health.Impact, error) {
+	p, err := admin.ReadProposal(path)
+	if err != nil {
+		return health.Impact{}, err
+	}
+	g, known, err := clusterdir.ReadKnown(operator)
+	if err != nil || g.ID() != old.ID() {
+		if known, err = clusterdir.FirstDirectory(old, nil); err != nil {
+			return health.Impact{}, err
+		}
+	}
+	return health.ImpactOf(context.Background(), known.Snapshot, p.Command)
+}
+
 var standingText = map[string]string{
 	proposalCurrent:   "current: no command was submitted since it was written",
 	proposalOutdated:  "OUTDATED: a command was submitted after it was written",

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/admin"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -35,6 +36,24 @@ func expectOutput(t *testing.T, code int, line string, want ...string) {
 	for _, text := range append(want, "") {
 		if got != code || !strings.Contains(stdout+stderr, text) {
 			t.Fatalf("tagma %s: want exit code %d and %q, got %d:\n%s%s", line, code, text, got, stdout, stderr)
+		}
+	}
+}
+
+func TestProposerOfANewClusterIsTold(t *testing.T) {
+	t.Chdir(t.TempDir())
+	expectOutput(t, exitDone, "init --dir c --nodes 4")
+	writeProposalFile(t, "p", "c", &directory.Proposal{Command: &directory.Rebuild{Threshold: 1, Operators: make([]directory.Operator, 1),
+		Nodes: make([]directory.Identity, 1), Groups: []directory.FoundingGroup{{Nodes: []int{0}}}}})
+	old, err := client.ReadGenesis(filepath.Join("c", "client", client.GenesisFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, operator := range []string{"c/operator", "missing"} {
+		var text strings.Builder
+		err := (&app{out: &text}).tellSuccessor(&recovery{propose: "p", operator: operator}, &node.Salvaged{Genesis: old})
+		if err != nil || !strings.Contains(text.String(), "WARNING: A group tolerates 0 faulty of 1 replicas, down from 1 of 4.\nwrote p;") {
+			t.Errorf("%v: %s", err, &text)
 		}
 	}
 }
