@@ -53,6 +53,10 @@ func TestAbortMove(t *testing.T) {
 	if m, r := f.Group(1).Orders.Move, f.retry(directory.GroupMoves, 1); m.Stage != directory.Cancelled || r.After != now+600_000 {
 		t.Errorf("the move is %s, and the target is paused until %d", m.Stage, r.After)
 	}
+	f.reportPhase(0, directory.Clean)
+	f.reportPhase(1, directory.Clean)
+	f.refuses("not under way", func() error { return f.Run(abort) })
+	f.refuses("not under way", func() error { return f.Run(&directory.AbortMove{}) })
 
 	f, abort = movingFixture(t)
 	f.reportPhase(0, directory.Sealed)
