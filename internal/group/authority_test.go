@@ -133,9 +133,12 @@ func TestRestoredRowsBringNoAuthority(t *testing.T) {
 		h.expect(h.reborn(edit).Policy.Number == 1, "the policy of another %s is in force", name)
 	}
 	h := founded(t, 0)
-	h.submit(operatorID, h.proposal(&directory.RevokeClient{Key: testKeys[backupID]}))
+	h.submit(operatorID, h.proposal(&directory.SetNodeState{Nodes: []int{spareID}, State: directory.Leaving}))
+	h.genesis.Nodes = h.genesis.Nodes[:spareID]
 	h = h.reborn(otherCluster)
 	h.expect(errors.Is(h.CheckOrigin(h.e), directory.ErrUnapproved), "a genesis without the old operators' signatures was accepted")
 	h.genesis.Signers = testKeys[operatorID : operatorID+1]
 	h.expect(h.CheckOrigin(h.e) == nil, "an approved genesis was refused")
+	h.runSlot(func() {})
+	h.expect(h.dir().Key(testKeys[spareID]).Retired, "a key that the old cluster retired can be used again")
 }

@@ -156,6 +156,39 @@ func TestSourceSealsOnlyAtTheLastPage(t *testing.T) {
 	h.expect(h.Status.Phase == directory.Sending, "the source is %s before it has read all rows", h.Status.Phase)
 }
 
+func TestTargetOpensWithTheRowsOfTheSeal(t *testing.T) {
+	source, target := sendingRows(t, 20), founded(t, 1)
+	target.spans = spans{}.cover(staying)
+	target.order(func(o *directory.Orders) { o.Move = directory.Move{Number: 1, Target: 1, Ranges: outgoing} })
+	source.expect(source.Copies(nameIn(outgoing)) && !source.Copies(nameIn(staying)), "the source holds back the wrong keyspaces")
+	for page := uint64(1); target.Status.Phase == directory.Receiving; page++ {
+		if page < 12 { // the scan has passed these rows
+			source.put(rowIn(outgoing, byte(page-1)), 90)
+		}
+		number := control.PageNumber(1, page)
+		target.agree(control.NewStatement(control.TopicPage, number%control.Window, number, Page(source.e, number)))
+		source.agree(ackFact(page))
+	}
+	source.expect(!source.serving(outgoing) && target.serving(outgoing), "I12: the source is %s, and the target %s", source.Status.Phase, target.Status.Phase)
+	source.e.All.Scan(nil, nil, func(key, want []byte) bool {
+		got, _ := target.e.All.Get(key)
+		source.expect(slices.Equal(got, want), "I12: row %x has %d bytes, not %d", key, len(got), len(want))
+		return true
+	})
+}
+
+func TestLastPageWaitsForEveryDirtyRow(t *testing.T) {
+	h, _ := inPhase(t, directory.Sending)
+	h.runSlot(func() {
+		for i := range byte(10) {
+			h.Wrote(rowIn(outgoing, i), make([]byte, 100))
+		}
+		h.markDirty(h.e)
+		h.setPhase(directory.Sealed) // as when writers have outrun the copy
+	})
+	h.expect(h.move.dirty > 0 && !h.move.complete, "I12: with %d dirty bytes, the last page is cut: %t", h.move.dirty, h.move.complete)
+}
+
 func TestSourceCopiesOnlyMovingRows(t *testing.T) {
 	h, due := founded(t, 1), slices.Concat(dueHash[:], []byte{1, 0}, nameIn(staying))
 	h.put(due, 5000)

@@ -49,6 +49,7 @@ type rig struct {
 	keeper   *directorytest.Group
 	source   *directory.Copy // the newest certified directory
 
+	member bool // Recovery.Member
 	now    pbft.Ticks
 	boots  uint64
 	log    [][]byte
@@ -75,7 +76,7 @@ func newRig(t *testing.T, id int, groupOne ...int) *rig {
 	for node := range spareID + 1 {
 		f.Nodes = append(f.Nodes, directory.Identity{Node: placement.Node{Key: keyOf(node)}})
 	}
-	r := &rig{t: t, id: id, founding: f, edit: directory.Edit(directory.Memory{}, 1), keeper: directorytest.NewGroup(rigCluster, 0),
+	r := &rig{t: t, id: id, member: id < 4, founding: f, edit: directory.Edit(directory.Memory{}, 1), keeper: directorytest.NewGroup(rigCluster, 0),
 		stores: map[uint64]*storage.MemRows{}, open: map[uint64]bool{}}
 	r.edit.Found(f, f.FirstEpoch(), nil)
 	r.source = r.genesis()
@@ -122,7 +123,7 @@ func (r *rig) reopen(saved *directory.Update) (err error) {
 	r.Node, err = Open(Options{Driver: rigDriver{r}, Log: rigDriver{r}, Signer: rigSigners[r.id], Verifier: auth.Ed25519{}, Protocol: protocol.Newest,
 		Founding: r.founding, Directory: dir, Plan: func(*directory.Snapshot, int64) (directory.Plan, bool) { return nil, true },
 		Fenced: func(group uint64, _ directory.Signature) error { r.fences = append(r.fences, group); return nil }},
-		Recovery{Member: r.id < 4, Stored: slices.Sorted(maps.Keys(r.stores)),
+		Recovery{Member: r.member, Stored: slices.Sorted(maps.Keys(r.stores)),
 			Recovery: host.Recovery{Records: History{Records: r.log}.Replay, Clean: true, Boot: r.boots, Next: uint64(len(r.log)) + 1}})
 	return err
 }

@@ -35,7 +35,7 @@ func (r *rig) hear(first uint64, chain []*pbft.Closing) {
 // spareInGroupZero returns the spare node as the learner of group 0.
 func spareInGroupZero(t *testing.T) *rig {
 	r := runningRig(t, spareID)
-	r.expect(len(r.stores) == 0, "a node without a seat has opened a store")
+	r.expect(len(r.stores) == 0 && r.Halted() == pbft.ReasonNone, "a node without a seat has opened a store, or stopped")
 	r.seat(0, false, 0, 1, 2, spareID)
 	r.announce()
 	r.settle()
@@ -123,6 +123,25 @@ func TestStoreGoesOnceLeavingIsDurable(t *testing.T) {
 	r.expect(r.stores[1] == nil && r.joiner(1) == nil, "I16: an older directory has brought the node back")
 }
 
+func TestStoreIsNotReusedBeforeLeavingIsDurable(t *testing.T) {
+	r := runningRig(t, 4)
+	r.seat(1, true, spareID, 5, 6, 7)
+	r.announce()
+	r.seat(1, false, 4, 5, 6, 7)
+	r.announce()
+	r.stall()
+	r.expect(r.joiner(1) == nil, "I16: the node is coming back while its log may still say that it never left")
+	r.settle()
+	r.expect(r.joiner(1) != nil, "the node is not coming back")
+}
+
+func TestLearnerIsReadyOnlyWithAState(t *testing.T) {
+	r := spareInGroupZero(t)
+	r.tell(0, 0, &control.Checkpoint{Certificate: r.source.Certificate})
+	r.settle()
+	r.expect(r.joiner(0).stable != nil && len(sentTo[*control.Relay](r, 0)) == 0, "the learner calls itself ready before it has a state")
+}
+
 func TestNodeNeverReturnsToAnEpochThatItLeft(t *testing.T) {
 	for id, group := range map[int]uint64{0: 0, 4: 1} {
 		r := runningRig(t, id)
@@ -141,6 +160,7 @@ func TestOlderDirectoryDismissesNobody(t *testing.T) {
 	r.keeper.Replace(3, rigSigners[spareID])
 	r.announce()
 	r.hear(0, r.keeper.Epoch.Chain)
+	r.member = true // the log knows better in which epoch
 	r.restart(before)
 	r.settle()
 	r.expect(r.Replica(0) != nil && r.Replica(3) != nil, "the node has only the stores %v", slices.Sorted(maps.Keys(r.stores)))

@@ -128,6 +128,15 @@ func TestFramesCountAsTheirSenders(t *testing.T) {
 	}
 }
 
+func TestOnlyItsClientHearsThatARequestIsNotServed(t *testing.T) {
+	r := runningRig(t, spareID)
+	q := pbft.NewRequest(r.keeper.Epoch.Config, rigSigners[clientID], pbft.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}})
+	for _, from := range []int{4, clientID} {
+		r.deliver(from, q.Frame())
+		r.expect((len(sentTo[*control.Refusal](r, from)) > 0) == (from == clientID), "key %d: wrong decision", from)
+	}
+}
+
 func TestControlTrafficIsLimitedByKey(t *testing.T) {
 	r, f := runningRig(t, spareID), control.Packet{Body: &control.Hello{Version: 1}}.Frame(rigCluster)
 	for range limitBytes / limitFloor {

@@ -112,6 +112,52 @@ func TestRuleOnlyEmptyGroupsRetire(t *testing.T) {
 	}
 }
 
+func TestRuleNewcomerThatIsDownIsReplaced(t *testing.T) {
+	s := layout(6)
+	s.Policy.Settings.Rebalance, s.Nodes[3].State, s.Groups[0].Want = 0, directory.Draining, []int{0, 1, 2, 4}
+	markDown(s, 4)
+	if got := planned[*directory.SetMembers](s); len(got) != 1 || !slices.Contains(got[0].Nodes, 5) {
+		t.Errorf("the plan is %v", planner.Next(s, 0))
+	}
+}
+
+func TestRuleOnlyWorkingGroupsMergeAndOnlyOnce(t *testing.T) {
+	all := []int{0, 1, 2, 3}
+	s := layout(4, all, all, all)
+	for id, g := range s.Groups {
+		g.Ranges = directory.Ranges{{Lo: 8 * uint64(id), Hi: 8*uint64(id) + 8}}
+	}
+	s.Groups[1].Merging, s.Groups[2].Successor, s.Groups[3].Ranges[0].Hi = true, 4, directory.Space
+	if got := planned[*directory.MergeGroup](s); len(got) != 1 || got[0].Group != 3 {
+		t.Errorf("the plan is %v", planner.Next(s, 0))
+	}
+}
+
+func TestRuleIneligibleNodeNeverJoinsGroupZero(t *testing.T) {
+	merging := layout(5, []int{0, 1, 2, 4})
+	merging.Nodes[3].State = directory.Draining
+	crowded := layout(8, slices.Repeat([][]int{{0, 1, 2, 3}}, 7)...)
+	for _, g := range crowded.Groups[1:] {
+		g.Status.Number = 0 // so that only group 0 can give up a seat
+	}
+	for name, s := range map[string]*directory.Snapshot{"after a merge": merging, "for balance": crowded} {
+		for _, n := range s.Nodes[4:] {
+			n.Eligible = false
+		}
+		if got := planned[*directory.SetMembers](s); len(got) > 0 {
+			t.Errorf("%s: %+v", name, got[0])
+		}
+	}
+}
+
+func TestRuleDedicatedGroupZeroGetsNoRanges(t *testing.T) {
+	s := layout(70, []int{4, 5, 6, 7}, []int{8, 9, 10, 11})
+	s.Groups[0].Ranges, s.Groups[1].Ranges = nil, directory.Everything()
+	if got := planned[*directory.StartMove](s); len(got) != 1 || got[0].Target != 2 {
+		t.Errorf("%d moves, want one to group 2", len(got))
+	}
+}
+
 func TestRuleMovesFitTheDirectory(t *testing.T) {
 	for _, spare := range []int{0, 1, directory.MaxRanges} {
 		s := layout(8, []int{4, 5, 6, 7})
