@@ -71,6 +71,7 @@ func (r checkRow) parse(verb, rest string) checkRow {
 type removal struct {
 	checkRow
 	start, end int
+	simple     bool // a call or an assignment, which may stand in the header of an if
 }
 
 func (m removal) id() string { return fmt.Sprint(m.where, "@", m.start) }
@@ -87,6 +88,9 @@ func (m removal) brackets() (before, after string) {
 	case "always":
 		return fmt.Sprintf("(plantedBug == %q || (", m.id()), "))"
 	case "skip":
+		if m.simple {
+			return fmt.Sprintf("func() { if plantedBug != %q { ", m.id()), " } }()"
+		}
 		return fmt.Sprintf("if plantedBug != %q { ", m.id()), " }"
 	}
 	return fmt.Sprintf("plantedSwap(plantedBug == %q, ", m.id()), ", " + m.with + ")"
@@ -177,6 +181,10 @@ func (f *sourceFile) add(r checkRow) error {
 	}
 	for _, n := range found {
 		m := removal{checkRow: r}
+		switch n.(type) {
+		case *ast.ExprStmt, *ast.AssignStmt, *ast.IncDecStmt:
+			m.simple = true
+		}
 		m.start, m.end = f.span(n)
 		m.text = f.quote(n)
 		f.removals = append(f.removals, m)
