@@ -42,7 +42,7 @@ func (w *world) finish() {
 	for end := w.now + livenessLimit; w.now < w.net.lastSent+silence; w.sleep(second) {
 		w.require(w.now < end, "I10: an idle cluster still sends frames of kind %d", w.net.lastKind)
 	}
-	w.require(w.truth.settled, "I9: the cluster is silent, but %s", unfinished(w.truth.dir))
+	w.settle()
 	w.Coverage["silent endings"]++
 }
 

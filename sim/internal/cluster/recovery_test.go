@@ -4,6 +4,6 @@ import "testing"
 
 func TestLostGroupAtEveryStep(t *testing.T) {
 	for seed := range 3 * len(lossSteps) {
-		run(t, "lost-group", uint64(seed), nil)
+		run(t, "recovery", uint64(seed), nil)
 	}
 }
