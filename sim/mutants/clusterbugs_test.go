@@ -110,7 +110,7 @@ var clusterBugs = []switched{
 	{"deletions are not dirty",
 		replace("host/execute.go", "t.control.Wrote(key[1:], value)", "if !BUG || op != engine.Delete { t.control.Wrote(key[1:], value) }"), "busy-move", "I12: the rows"},
 	{"long row is cut at the page size",
-		before("internal/group/source.go", "k.last, k.seal = ", "for i, x := range k.rows { k.rows[i].value = x.value[:min(len(x.value), int(size))] }"), "without-directory", "I12: the rows"},
+		before("internal/group/source.go", "k.last, k.seal, k.skipped = ", "for i, x := range k.rows { k.rows[i].value = x.value[:min(len(x.value), int(size))] }"), "without-directory", "I12: the rows"},
 	{"pages are imported with Add",
 		before("internal/group/target.go", "e.All.Set(x.key, x.value)", "e.All.Add(x.key, x.value); continue"), "busy-move", "D4:"},
 	{"throttled requests stay pending",
@@ -170,9 +170,9 @@ var clusterBugs = []switched{
 
 	// What the checkers must find without the help of the code that they check.
 	{"planner repairs nothing after an eviction",
-		replace("internal/planner/repair.go", "urgent = append(urgent, g)", "if !BUG { urgent = append(urgent, g) }"), "moves", "I9:"},
+		replace("internal/planner/repair.go", "urgent = append(urgent, g)", "if !BUG { urgent = append(urgent, g) }"), simulator + " TestCrashAtEveryStep/moves/node_evicted", "I9:"},
 	{"planner never rebalances",
-		never("internal/planner/planner.go", "s.Policy.Settings.Rebalance != 0"), "moves", "I9:"},
+		never("internal/planner/planner.go", "s.Policy.Settings.Rebalance != 0"), simulator + " TestCrashAtEveryStep/moves/group_created", "I9:"},
 	{"plan gains an action when it is applied",
 		before("internal/group/facts.go", "_ = d.Apply(p)", "p = append(p, &directory.MergeGroup{Group: 1})"), "absent-learner", "I13: a plan"},
 	{"checkpoint votes differ between members",
