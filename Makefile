@@ -44,14 +44,18 @@ docs: ## regenerate docs/reference/cli.md from the commands' help
 lint: ## golangci-lint on files added since the release (DIRS: only there)
 	scripts/lint.sh $(DIRS)
 
-compat: ## check data, protocol 1, Go API, commands, routes and JSON against the release
-	$(GO) test ./internal/compat/...
+compat: ## check data, protocols 1 and 2, Go API, commands, routes and JSON against the releases
+	REQUIRE_RELEASES=1 $(GO) test ./internal/compat/...
 	$(GO) test -run '^TestReleased' ./cmd/...
+
+.PHONY: upgrade
+upgrade: ## twelve nodes of the last release move to this build and its protocol, under load (UPGRADE_NODES)
+	REQUIRE_RELEASES=1 UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run 'Upgrade' ./internal/compat
 
 compat-mutants: ## every planted incompatibility must fail those checks
 	scripts/compat-mutants.sh
 
-golden: ## record the golden files of those checks from the released source
+golden: ## record the golden files of those checks from the source of the releases
 	scripts/golden.sh
 
 fuzz: ## every fuzz target for FUZZTIME (FUZZ=pattern: only those)

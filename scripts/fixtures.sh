@@ -3,12 +3,13 @@
 #
 #   scripts/fixtures.sh RELEASED-BINARY internal/compat/testdata [BASE-PORT]
 #
-# The committed fixtures were written by commit 64d84da. Never replace them with a later
-# build's: they stand for data that users already have. The keys in them are test keys.
-# internal/compat/contents_test.go states what they contain.
+# The binary of commit 64d84da writes one set, and that of 357cff8 another, for which it
+# needs jq and zstd. Never replace them with a later build's: they stand for data that users already
+# have. The keys in them are test keys. internal/compat/contents_test.go and
+# groups_test.go state what they contain.
 set -euo pipefail
 
-tagma=$(realpath "$1") out=$(realpath "$2") port=${3:-21400}
+tagma=$(realpath "$1") out=$(realpath "$2") base=${3:-}
 work=$(mktemp -d)
 pids=()
 trap 'kill -9 "${pids[@]}" 2>/dev/null || true; rm -rf "$work"' EXIT
@@ -22,6 +23,8 @@ start() {
   "$tagma" start "$TAGMA_DIR/$2" 2>>nodes.log &
   pids[$1]=$!
 }
+
+start_all() { for ((i = 0; i < nodes; i++)); do start $i node-$i; done; }
 
 # stop SIGNAL
 stop() {
@@ -40,9 +43,9 @@ settle() {
 # create NAME [INIT-FLAG...] starts a cluster and writes the first part of the contents.
 create() {
   export TAGMA_DIR=$1
-  t init --nodes 4 --base-port "$port" "${@:2}"
+  t init --nodes $nodes --base-port "$port" "${@:2}"
   port=$((port + 10))
-  for i in 0 1 2 3; do start $i node-$i; done
+  start_all
   for value in one two three; do t put greeting $value; done
   t put deleted soon
   t del deleted
@@ -72,43 +75,123 @@ finish() {
 
 # pack NAME leaves out only the disk reserve, 64 MiB of nothing that a node creates again.
 pack() {
-  tar -C "$1" --sort=name --owner=0 --group=0 --numeric-owner --exclude=reserve -c . | gzip -9n >"$out/$1.tar.gz"
+  tar -C "$1" --sort=name --owner=0 --group=0 --numeric-owner --exclude=reserve -c . | $compress >"$out/$1.tar.$suffix"
 }
 
-create clean
-finish
-mkdir snapshot backup
-t snapshot save snapshot/default.db
-settle
-stop TERM
-pack clean
-t backup clean/node-1 backup/backup
-cp -r clean/operator backup/
-pack backup
-pack snapshot
+first_release() {
+  nodes=4 compress='gzip -9n' suffix=gz port=${base:-21400}
+  create clean
+  finish
+  mkdir snapshot backup
+  t snapshot save snapshot/default.db
+  settle
+  stop TERM
+  pack clean
+  t backup clean/node-1 backup/backup
+  cp -r clean/operator backup/
+  pack backup
+  pack snapshot
 
-# The restart flushes the rows, so the state is partly in tables and partly in the log alone.
-create killed
-stop TERM
-for i in 0 1 2 3; do start $i node-$i; done
-finish
-stop KILL
-pack killed
+  # The restart flushes the rows, so the state is partly in tables and partly in the log alone.
+  create killed
+  stop TERM
+  start_all
+  finish
+  stop KILL
+  pack killed
 
-create replaced
-kill "${pids[2]}"
-wait "${pids[2]}"
-t node replace 2 --out replaced/new
-rm -r replaced/node-2
-mv replaced/new replaced/node-2
-start 2 node-2
-finish
-settle
-stop TERM
-pack replaced
+  create replaced
+  kill "${pids[2]}"
+  wait "${pids[2]}"
+  t node replace 2 --out replaced/new
+  rm -r replaced/node-2
+  mv replaced/new replaced/node-2
+  start 2 node-2
+  finish
+  settle
+  stop TERM
+  pack replaced
 
-create demo --demo
-finish
-settle
-stop TERM
-pack demo
+  create demo --demo
+  finish
+  settle
+  stop TERM
+  pack demo
+}
+
+# sign FILE adds the signatures of both operators to a proposal.
+sign() { for operator in operator operator-1; do t proposal sign "$1" --operator "$TAGMA_DIR/$operator"; done; }
+
+# govern COMMAND... runs an operator command at threshold 2.
+govern() {
+  t "$@" --propose proposal
+  sign proposal
+  t proposal submit proposal
+  rm proposal
+}
+
+# enrol NAME FLAG... adds a client, whose directory lies in the cluster's.
+enrol() {
+  t keygen client "$TAGMA_DIR/$1" --name "$1"
+  t adopt "$TAGMA_DIR/client/genesis.json" "$TAGMA_DIR/$1" --join
+  govern client add "$TAGMA_DIR/$1/public.txt" "${@:2}"
+}
+
+# create_groups NAME starts eight nodes, and adds clients, a table, a cursor and a receipt.
+create_groups() {
+  create "$1" --group-size 4 --operators 2 --threshold 2 --set move-page-bytes=256
+  enrol billing --keyspaces 'billing,billing/*'
+  enrol reports --keyspaces 'default/tables/orders/*' --read-only
+  enrol archiver --rights backup
+  t put invoice/1 paid --keyspace billing --dir "$1/billing"
+  t table create orders --shards 4 --route-separator /
+  for i in $(seq 10 49); do echo "{\"key\":\"user$i/total\",\"value\":\"$i\"}"; done | t load --table orders -
+  t put --table orders note/1 seen
+  "$tagma" watch --table orders --prefix note/ --rev 1 -w json >"$1.events" &
+  until [[ -s $1.events ]]; do kill -0 $! && sleep 0.1; done
+  kill $!
+  jq -r .Cursor "$1.events" >"$1/cursor"
+  t put --table orders note/2 missed
+  t put --table orders note/3 missed
+  t get greeting --verified --max-age 1s --receipt "$1/receipt.json"
+}
+
+# start_move returns when a part of the keyspace shop is copied, with a signed proposal open.
+start_move() {
+  local source
+  source=$("$tagma" keyspace ls -w json | jq '.. | objects | select(.name == "shop") | .group')
+  govern keyspace move shop $((source == 1 ? 2 : 1))
+  t config set max-txn-ops 200 --propose "$TAGMA_DIR/proposal" --expires 876000h
+  sign "$TAGMA_DIR/proposal"
+  until "$tagma" status -w json >status.json; jq -e '.moves[0].copied_bytes > 0' status.json >/dev/null; do
+    jq -e '.moves[0]' status.json >/dev/null
+  done
+  jq -c '.moves[0]' status.json
+}
+
+second_release() {
+  nodes=8 compress='zstd -19 --long=24' suffix=zst # replicas are alike, but far apart in the archive
+  port=${base:-21500}              # the tests use these ports; see cluster.go
+  create_groups groups-clean
+  finish
+  mkdir groups-backup
+  t backup groups-backup/backup --dir groups-clean/archiver
+  cp -r groups-clean/operator* groups-backup/
+  pack groups-backup
+  start_move
+  stop TERM
+  pack groups-clean
+
+  create_groups groups-killed
+  stop TERM
+  start_all
+  start_move
+  finish
+  stop KILL
+  pack groups-killed
+}
+
+case $("$tagma" version -w json) in
+*'"protocol":2'*) second_release ;;
+*) first_release ;;
+esac

@@ -8,10 +8,10 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # record RELEASE [PACKAGE...]
 record() {
-  local release=$1 protocol
+  local release=$1 protocol skip=
   shift
   case $release in
-  64d84da) protocol=1 ;;
+  64d84da) protocol=1 skip=/groups ;;
   357cff8) protocol=2 ;;
   *) echo "golden: $release is not a release; name 64d84da or 357cff8" >&2 && exit 2 ;;
   esac
@@ -22,8 +22,9 @@ record() {
   mkdir -p "$work"
   git archive "$release" | tar -x -C "$work" --exclude=internal/compat
   tar -c internal/compat internal/testenv internal/testport cmd/*/released_test.go | tar -x -C "$work"
+  ((protocol < 2)) || cp cmd/tagma-live/released2_test.go "$work/cmd/tagma-live"
   touch "$work/started"
-  RECORD_RELEASE=$release go test -C "$work" -count=1 -vet=off -run '^Test(Golden|Released)' "$@"
+  RECORD_RELEASE=$release go test -C "$work" -count=1 -vet=off -run '^Test(Golden|Released)' -skip "$skip" "$@"
   (cd "$work" && find internal/compat -name '*.txt' -newer started | tar -c -T -) | tar -x
 }
 

@@ -43,11 +43,14 @@ func CheckPackageComments(t *Tree) []string {
 	return bad
 }
 
-// CheckTests reports tests that sleep or skip.
+// maySkip holds the one helper that skips: a shallow clone or an archive has no releases.
+const maySkip = "internal/compat/build.go"
+
+// CheckTests reports tests that sleep, and tests and their helpers that skip.
 func CheckTests(t *Tree) []string {
 	var bad []string
 	for _, f := range t.Files {
-		if !f.Test {
+		if f.Path == maySkip {
 			continue
 		}
 		testers := testerNames(f.Syntax)
@@ -59,7 +62,7 @@ func CheckTests(t *Tree) []string {
 			id, ok := sel.X.(*ast.Ident)
 			switch {
 			case !ok:
-			case id.Name == "time" && sel.Sel.Name == "Sleep":
+			case f.Test && id.Name == "time" && sel.Sel.Name == "Sleep":
 				bad = append(bad, t.complain(n.Pos(), "a test sleeps; wait for what it waits for, or use testing/synctest"))
 			case testers[id.Name] && strings.HasPrefix(sel.Sel.Name, "Skip"):
 				bad = append(bad, t.complain(n.Pos(), "a test skips; what needs a special machine is a make target that fails loudly without it"))

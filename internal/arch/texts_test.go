@@ -24,7 +24,8 @@ func TestPackageComments(t *testing.T) {
 
 func TestTests(t *testing.T) {
 	tr := tree(t,
-		"kv/kv.go", "package kv\nfunc f() { time.Sleep(1) }\n",
+		"kv/kv.go", "package kv\nfunc f() { time.Sleep(1) }\nfunc helper(t testing.TB) { t.Skip() }\n",
+		maySkip, "package compat\nfunc helper(t testing.TB) { t.Skip() }\n",
 		"kv/kv_test.go", `package kv
 func TestA(t *testing.T) {
 	time.Sleep(1)
@@ -34,7 +35,7 @@ func TestA(t *testing.T) {
 }
 func check(tb testing.TB) { tb.SkipNow() }
 `)
-	want(t, CheckTests(tr), "kv/kv_test.go:3: a test sleeps", "kv/kv_test.go:4: a test skips", "kv/kv_test.go:8: a test skips")
+	want(t, CheckTests(tr), "kv/kv.go:3: a test skips", "kv/kv_test.go:3: a test sleeps", "kv/kv_test.go:4: a test skips", "kv/kv_test.go:8: a test skips")
 }
 
 func TestComments(t *testing.T) {

@@ -11,13 +11,22 @@ import (
 	"testing"
 )
 
-// Release is the commit whose programs and data must keep working.
-const Release = "64d84da4b9dea6f1f2c13c9d49506c7ff758c46c"
+// Release is a commit whose programs and data must keep working.
+type Release string
 
-// ReleasedBinary returns the path of the released tagma, built from git history.
-func ReleasedBinary(t testing.TB) string {
+// The releases, numbered by the newest protocol version that they know.
+const (
+	Release1 Release = "64d84da4b9dea6f1f2c13c9d49506c7ff758c46c"
+	Release2 Release = "357cff8aab7db381a4b86d19bec1f273fc66a7a6"
+)
+
+// requireVariable, if set, makes a missing release a failure instead of a skip.
+const requireVariable = "REQUIRE_RELEASES"
+
+// Binary returns the path of the release's tagma, built from its Source.
+func (r Release) Binary(t testing.TB) string {
 	t.Helper()
-	source := ReleasedSource(t)
+	source := r.Source(t)
 	binary := filepath.Join(source, "bin", "tagma")
 	cached(t, binary, func(path string) { build(t, source, path) })
 	return binary
@@ -51,19 +60,26 @@ func CurrentSource(t testing.TB) string {
 	return root
 }
 
-// ReleasedSource returns a directory with the released source, which must not be
-// modified. Its path is stable, so that Go's build cache applies to it.
-func ReleasedSource(t testing.TB) string {
+// Source returns a directory with the release's source, which must not be modified. Its
+// path is stable, so that Go's build cache applies to it.
+//
+// It skips the test if the git history lacks the release. No other test may skip.
+func (r Release) Source(t testing.TB) string {
 	t.Helper()
+	root := CurrentSource(t)
+	_, _ = os.Stat(filepath.Join(root, ".git", "shallow")) // so that a cached skip ends with `git fetch --unshallow`
+	if out, err := exec.Command("git", "-C", root, "cat-file", "-e", string(r)+"^{commit}").CombinedOutput(); err != nil {
+		reason := fmt.Sprintf("this test needs release %.7s from the git history; use a full clone, or run `git fetch --unshallow` (%v: %s)", r, err, bytes.TrimSpace(out))
+		if os.Getenv(requireVariable) != "" {
+			t.Fatalf("%s is set, and %s", requireVariable, reason)
+		}
+		t.Skip(reason)
+	}
 	cache, err := os.UserCacheDir()
 	check(t, err)
-	source := filepath.Join(cache, "tagma-compat", Release)
+	source := filepath.Join(cache, "tagma-compat", string(r))
 	cached(t, source, func(path string) {
-		root := CurrentSource(t)
-		if err := exec.Command("git", "-C", root, "cat-file", "-e", Release+"^{commit}").Run(); err != nil {
-			t.Fatalf("the released commit %s is not in the git history of %s (%v); use a full clone, or run `git fetch --unshallow`", Release, root, err)
-		}
-		check(t, extract(bytes.NewReader(output(t, root, "git", "archive", Release)), path))
+		check(t, extract(bytes.NewReader(output(t, root, "git", "archive", string(r))), path))
 	})
 	return source
 }

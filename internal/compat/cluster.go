@@ -141,11 +141,11 @@ func (c *Cluster) move(genesis *client.Genesis, cfg *pbft.Config, next *placemen
 // Eventually polls until condition returns nil, and fails the test after two minutes.
 func Eventually(t testing.TB, condition func() error) {
 	t.Helper()
-	deadline := time.Now().Add(2 * time.Minute)
+	began := time.Now()
 	for err := condition(); err != nil; err = condition() {
-		if time.Now().After(deadline) {
+		if time.Since(began) > 2*time.Minute {
 			t.Fatal(err)
 		}
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(100*time.Millisecond + time.Since(began)/10) // polling must not starve a slow cluster
 	}
 }

@@ -1,5 +1,5 @@
-// Package compat supports tests of compatibility with the release. It builds the
-// released and the current binary, unpacks data that the released binary wrote,
+// Package compat supports tests of compatibility with the releases. It builds the
+// released and the current binaries, unpacks data that the released ones wrote,
 // and runs clusters on that data. Only tests may import it.
 //
 // The fixtures in testdata come from scripts/fixtures.sh. They stand for data that

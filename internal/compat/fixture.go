@@ -11,12 +11,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/klauspost/compress/zstd"
 )
 
-// Fixture names a directory that the released binary wrote.
+// Fixture names a directory that a released binary wrote.
 type Fixture string
 
-// The first four are clusters with the directories node-0 to node-3, client and
+// Fixtures of Release1. The first four are clusters with the directories node-0 to node-3, client and
 // operator. All have the same contents.
 const (
 	Clean    Fixture = "clean"    // stopped with SIGTERM
@@ -27,19 +29,42 @@ const (
 	Snapshot Fixture = "snapshot" // the file default.db, of the keyspace "default"
 )
 
-//go:embed testdata/*.tar.gz
+// Fixtures of Release2. The first two are clusters of eight nodes in groups of four, with
+// two operators at threshold 2, stopped while the keyspace "shop" was being copied to
+// another group. Each also holds the files cursor, receipt.json and proposal.
+const (
+	GroupsClean  Fixture = "groups-clean"  // stopped with SIGTERM
+	GroupsKilled Fixture = "groups-killed" // stopped with kill -9 right after a write
+	GroupsBackup Fixture = "groups-backup" // the directories backup, operator and operator-1
+)
+
+//go:embed testdata/*.tar.gz testdata/*.tar.zst
 var fixtures embed.FS
 
 // Unpack returns a temporary directory with a copy of the fixture.
 func Unpack(t testing.TB, f Fixture) string {
 	t.Helper()
-	compressed, err := fixtures.ReadFile("testdata/" + string(f) + ".tar.gz")
-	check(t, err)
-	archive, err := gzip.NewReader(bytes.NewReader(compressed))
+	archive, err := f.open()
 	check(t, err)
 	dir := t.TempDir()
-	check(t, extract(archive, dir))
+	check(t, errors.Join(extract(archive, dir), archive.Close()))
 	return dir
+}
+
+func (f Fixture) open() (io.ReadCloser, error) {
+	name := "testdata/" + string(f) + ".tar"
+	if compressed, err := fixtures.ReadFile(name + ".gz"); err == nil {
+		return gzip.NewReader(bytes.NewReader(compressed))
+	}
+	compressed, err := fixtures.ReadFile(name + ".zst")
+	if err != nil {
+		return nil, err
+	}
+	decoder, err := zstd.NewReader(bytes.NewReader(compressed))
+	if err != nil {
+		return nil, err
+	}
+	return decoder.IOReadCloser(), nil
 }
 
 // extract writes the directories and regular files of a tar archive into dir.

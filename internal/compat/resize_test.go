@@ -35,9 +35,9 @@ func upgraded(t *testing.T, f Fixture) *operated {
 	return operate(t, c)
 }
 
-func (c *operated) run(args ...string) {
+func (c *operated) run(args ...string) []byte {
 	c.t.Helper()
-	output(c.t, "", c.tagma, append(args, "--dir", c.Dir, "--timeout", "1m")...)
+	return output(c.t, "", c.tagma, append(args, "--dir", c.Dir, "--timeout", "1m")...)
 }
 
 // add registers and starts the nodes from first to last. The health check is skipped,

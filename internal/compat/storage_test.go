@@ -36,7 +36,7 @@ func must[T any](value T, err error) T {
 // released nodes, and once as a released node from three current ones.
 func TestStateTransferBetweenReleases(t *testing.T) {
 	t.Parallel()
-	released, current := ReleasedBinary(t), sharedBinary(t)
+	released, current := Release1.Binary(t), sharedBinary(t)
 	c := StartFixture(t, Clean, released)
 	store, keys := connect(t, c.Dir, "bulk"), 0
 	// grow adds keys, deletes others and waits until all four nodes have the same stable root.

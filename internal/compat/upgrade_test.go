@@ -11,23 +11,22 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/testport"
 )
 
 const allOK = "[{ok} {ok} {ok} {ok}]"
 
-// TestRollingUpgrade follows docs/operating/upgrade.md on a cluster that the
+// TestRollingUpgrade follows docs/operating/upgrade.md on a cluster that the first
 // release wrote, while the released client keeps writing and reading.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	released, current := ReleasedBinary(t), sharedBinary(t)
+	released, current := Release1.Binary(t), sharedBinary(t)
 	c := StartFixture(t, Clean, released)
-	load := startLoad(t, released, c.Dir)
+	load := startCommands(t, released, c.Dir)
 	for id := range 4 {
 		load.awaitProgress(t)
 		awaitVerdicts(t, current, c.Dir, allOK)
@@ -42,8 +41,8 @@ func TestRollingUpgrade(t *testing.T) {
 	output(t, "", current, "upgrade", "--dir", c.Dir)
 	awaitProtocol(t, current, c.Dir, 1)
 	for range 2 { // repeating it is harmless
-		output(t, "", current, "upgrade", "--dir", c.Dir, "--yes")
-		awaitProtocol(t, current, c.Dir, 2)
+		output(t, "", current, "upgrade", "--dir", c.Dir, "--yes", "--timeout", "2m")
+		awaitProtocol(t, current, c.Dir, client.NewestProtocol())
 	}
 
 	load.awaitProgress(t)
@@ -78,18 +77,20 @@ func TestRollingUpgrade(t *testing.T) {
 			recovered.Start(id, current)
 		}
 		awaitVerdicts(t, released, recovered.Dir, allOK)
-		awaitProtocol(t, current, recovered.Dir, 2)
+		awaitProtocol(t, current, recovered.Dir, client.NewestProtocol())
 	})
 }
 
 // TestBuildWithOtherRootsIsRefused starts a build that places checkpoint
-// boundaries differently on the directories of both protocol versions.
+// boundaries differently on the directories of each protocol version.
 func TestBuildWithOtherRootsIsRefused(t *testing.T) {
 	t.Parallel()
 	source, work := CurrentSource(t), t.TempDir()
-	original := filepath.Join(source, strings.TrimSpace(string(output(t, source, "git", "grep", "-l", "intervalTime = 2000", "--", ":!*_test.go", ":!*.md", ":!*.sh"))))
+	original := filepath.Join(source, "host", "execute.go")
 	text, err := os.ReadFile(original)
-	check(t, err)
+	if check(t, err); !strings.Contains(string(text), "intervalTime = 2000") {
+		t.Fatalf("%s no longer defines intervalTime; update this test", original)
+	}
 	patched, overlay, other := filepath.Join(work, "patched.go"), filepath.Join(work, "overlay.json"), filepath.Join(work, "tagma")
 	check(t, os.WriteFile(patched, []byte(strings.Replace(string(text), "intervalTime = 2000", "intervalTime = 1 << 60", 1)), 0o644))
 	check(t, os.WriteFile(overlay, fmt.Appendf(nil, `{"Replace": {%q: %q}}`, original, patched), 0o644))
@@ -97,10 +98,11 @@ func TestBuildWithOtherRootsIsRefused(t *testing.T) {
 
 	const want = "another version of Tagma: this build computes different state roots for protocol version "
 	refusedUntouched(t, want+"1", other, filepath.Join(Unpack(t, Clean), "node-0"))
+	refusedUntouched(t, want+"2", other, filepath.Join(Unpack(t, GroupsClean), "node-0"))
 
 	// The correct build, too, must stay out of a cluster that the other one founded.
 	output(t, work, other, "init", "--dir", "theirs", "--node", testport.Address(t))
-	refusedUntouched(t, want+"2", sharedBinary(t), filepath.Join(work, "theirs", "node-0"))
+	refusedUntouched(t, fmt.Sprint(want, client.NewestProtocol()), sharedBinary(t), filepath.Join(work, "theirs", "node-0"))
 }
 
 // commandFails requires a command to fail with exit code 1 and the given text.
@@ -148,72 +150,9 @@ func awaitProtocol(t *testing.T, tagma, dir string, version int) {
 			}
 		}
 		out, exit := exec.Command(tagma, "status", "--dir", dir, "-w", "json").Output()
-		if err := json.Unmarshal(out, &status); err != nil || fmt.Sprint(status.Groups[0]) != fmt.Sprintf("{%d [{2} {2} {2} {2}]}", version) {
+		if err := json.Unmarshal(out, &status); err != nil || fmt.Sprint(status.Groups[0]) != fmt.Sprintf("{%d [{%d} {%[2]d} {%[2]d} {%[2]d}]}", version, client.NewestProtocol()) {
 			return fmt.Errorf("want protocol %d, got %s (%v)", version, out, exit)
 		}
 		return nil
 	})
-}
-
-// cliLoad writes new keys and reads them back with a tagma binary. Every command must succeed.
-type cliLoad struct {
-	tagma, dir string
-	written    atomic.Int64 // keys 1 to written were issued, and are acknowledged once stop returns
-	stop       func()
-}
-
-func startLoad(t *testing.T, tagma, dir string) *cliLoad {
-	l := &cliLoad{tagma: tagma, dir: dir}
-	ctx, cancel := context.WithCancel(t.Context())
-	var writers sync.WaitGroup
-	l.stop = func() { cancel(); writers.Wait() }
-	t.Cleanup(l.stop)
-	for range 2 {
-		writers.Go(func() {
-			// The rate is limited because each command is a new process.
-			for pace := time.Tick(200 * time.Millisecond); ctx.Err() == nil; <-pace {
-				key := loadKey(l.written.Add(1))
-				out, err := l.run("put", key, key)
-				if err == nil {
-					out, err = l.run("get", key)
-				}
-				if err != nil || out != key+"\n"+key+"\n" {
-					t.Errorf("key %s: %v\n%s", key, err, out)
-					return
-				}
-			}
-		})
-	}
-	return l
-}
-
-func loadKey(i int64) string { return fmt.Sprintf("k%08d", i) }
-
-func (l *cliLoad) run(args ...string) (string, error) {
-	out, err := exec.Command(l.tagma, append(args, "--dir", l.dir, "--keyspace", "load", "--timeout", "1m")...).CombinedOutput()
-	return string(out), err
-}
-
-func (l *cliLoad) awaitProgress(t *testing.T) {
-	t.Helper()
-	want := l.written.Load() + 10
-	Eventually(t, func() error {
-		if got := l.written.Load(); got < want {
-			return fmt.Errorf("the load is stuck at key %d", got)
-		}
-		return nil
-	})
-}
-
-func (l *cliLoad) stopAndVerify(t *testing.T) {
-	t.Helper()
-	l.stop()
-	var want strings.Builder
-	for i := range l.written.Load() {
-		want.WriteString(strings.Repeat(loadKey(i+1)+"\n", 2))
-	}
-	if got, err := l.run("get", "k", "--prefix"); err != nil || got != want.String() {
-		t.Fatalf("want %d acknowledged keys, got %v\n%s", l.written.Load(), err, got)
-	}
-	t.Logf("%d writes were acknowledged and kept", l.written.Load())
 }

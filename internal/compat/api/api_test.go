@@ -22,7 +22,12 @@ const module = "github.com/tagma-db/tagma"
 func public(path string) bool { return !strings.Contains(path+"/", "/internal/") }
 
 func TestReleasedAPI(t *testing.T) {
-	released := compat.ReleasedSource(t)
+	for _, release := range []compat.Release{compat.Release1, compat.Release2} {
+		t.Run(string(release[:7]), func(t *testing.T) { compare(t, release.Source(t)) })
+	}
+}
+
+func compare(t *testing.T, released string) {
 	var paths []string
 	for _, path := range list(t, released, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...") {
 		if public(path) {

@@ -1,0 +1,91 @@
+package compat
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// keyLoad writes new keys and reads them back through a released binary. Every call must succeed.
+type keyLoad struct {
+	tagma   string
+	flags   []string     // that name the cluster, and the keyspace or table
+	written atomic.Int64 // keys 1 to written were issued, and are acknowledged once stop returns
+	stop    func()
+}
+
+func loadKey(i int64) string { return fmt.Sprintf("k%08d", i) }
+
+// start has two callers write a key each per interval, with the key as its value.
+func (l *keyLoad) start(t *testing.T, interval time.Duration, putAndGet func(key string) (value string, err error)) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var writers sync.WaitGroup
+	l.stop = func() { cancel(); writers.Wait() }
+	t.Cleanup(l.stop)
+	for range 2 {
+		writers.Go(func() {
+			for limit := time.Tick(interval); ctx.Err() == nil; <-limit {
+				key := loadKey(l.written.Add(1))
+				if value, err := putAndGet(key); err != nil || value != key {
+					t.Errorf("key %s: %v\n%s", key, err, value)
+					return
+				}
+			}
+		})
+	}
+}
+
+func (l *keyLoad) command(args ...string) *exec.Cmd {
+	return exec.Command(l.tagma, slices.Concat(args, l.flags, []string{"--timeout", "1m"})...)
+}
+
+func (l *keyLoad) run(args ...string) (string, error) {
+	out, err := l.command(args...).CombinedOutput()
+	return string(out), err
+}
+
+// startCommands uses the keyspace "load". Each call is a new process, so the rate is low.
+func startCommands(t *testing.T, tagma, dir string) *keyLoad {
+	l := &keyLoad{tagma: tagma, flags: []string{"--dir", dir, "--keyspace", "load"}}
+	l.start(t, 200*time.Millisecond, func(key string) (string, error) {
+		out, err := l.run("put", key, key)
+		if err == nil {
+			out, err = l.run("get", key)
+		}
+		return strings.TrimSuffix(strings.TrimPrefix(out, key+"\n"), "\n"), err
+	})
+	return l
+}
+
+func (l *keyLoad) awaitProgress(t *testing.T) {
+	t.Helper()
+	want := l.written.Load() + 10
+	Eventually(t, func() error {
+		if t.Failed() {
+			t.FailNow()
+		}
+		if got := l.written.Load(); got < want {
+			return fmt.Errorf("the load is stuck at key %d", got)
+		}
+		return nil
+	})
+}
+
+func (l *keyLoad) stopAndVerify(t *testing.T) {
+	t.Helper()
+	l.stop()
+	var want strings.Builder
+	for i := range l.written.Load() {
+		want.WriteString(strings.Repeat(loadKey(i+1)+"\n", 2))
+	}
+	if got, err := l.run("get", "k", "--prefix"); err != nil || got != want.String() {
+		t.Fatalf("want %d acknowledged keys, got %v\n%s", l.written.Load(), err, got)
+	}
+	t.Logf("%d writes were acknowledged and kept", l.written.Load())
+}
