@@ -146,6 +146,7 @@ func onLoopback(t *testing.T, script, etcd string) string {
 	for i, address := range addresses {
 		pairs = append(pairs, address, "127.0.0.1:"+strconv.Itoa(base+i))
 	}
+	script = strings.ReplaceAll(script, "go run ./cmd/tagma", "tagma") // go run needs the checkout, and passes no signal on
 	script = strings.ReplaceAll(script, "tagma demo", "tagma demo --listen 127.0.0.1:2379")
 	return strings.NewReplacer(pairs...).Replace(script)
 }
