@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
@@ -37,6 +38,7 @@ func newMemberOf(t *testing.T, n int, verifier auth.Verifier, known ...*pbft.Evi
 	}
 	h, err := Open(Options{Config: m.cfg, Signer: m.signers[1], Verifier: verifier, Machine: counter{},
 		Store: storage.NewMemRows(), Log: &m.log, Outbox: m, Sessions: DefaultSessions(),
+		Protocol: protocol.Newest, Founding: soleGroup(m.cfg, protocol.Newest, auth.PublicKey{}),
 		Allowed:  func(auth.PublicKey) bool { return true },
 		Event:    func(e pbft.Event) { m.events = append(m.events, e) },
 		Evidence: known, Record: func(e *pbft.Evidence, _ []wire.Digest) { m.recorded = append(m.recorded, e) },

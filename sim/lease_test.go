@@ -10,7 +10,7 @@ import (
 
 // TestLeaseEndsByItself: nobody asks for anything, and a key goes with its lease when
 // its time has come, also if the primary says nothing any more. Until then the group
-// is silent [I10].
+// is silent [I10]; from protocol 2 on it checks for outages meanwhile.
 func TestLeaseEndsByItself(t *testing.T) {
 	const ttl = 20 // seconds
 	for name, c := range map[string]struct {
@@ -21,7 +21,7 @@ func TestLeaseEndsByItself(t *testing.T) {
 		"no primary": {[]int{1, 2, 3}, 2 + 100 + 100}, // the bound between clocks, and a view change
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStage(t)
+			s := newStageAt(t, 1)
 			for _, op := range []kv.Op{kv.Grant{ID: 7, TTL: ttl}, kv.Put{Key: []byte("k"), Value: []byte("v"), Lease: 7}} {
 				s.order(op)
 				s.hand()
