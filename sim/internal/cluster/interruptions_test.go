@@ -116,6 +116,10 @@ var procedures = []procedure{
 				return // finish compares whatever it did with the reference
 			}
 			o := slices.Collect(maps.Values(x.c.open))
+			if x.nodes[4].full && !x.runUntil(5*second, x.c.idle) { // a definite refusal would need a session row
+				x.require(len(x.k.owner.rows[x.k]) == 0, "full disks have left a part of a new keyspace")
+				x.fillDisks(false, 4, 5, 6, 7)
+			}
 			x.await("an answer", x.c.idle)
 			x.require(len(o) == 0 || o[0].refused == (len(x.k.machineRows()) == 0), "the answer does not say whether the keyspace exists")
 		}},
