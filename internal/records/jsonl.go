@@ -9,6 +9,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/tagma-db/tagma/internal/input"
@@ -36,23 +37,29 @@ func appendField(b []byte, name string, value []byte) []byte {
 		return append(b, '"')
 	}
 	b = append(b, `":"`...)
-	for _, c := range value {
+	for _, c := range string(value) {
 		switch {
 		case c == '"' || c == '\\':
-			b = append(b, '\\', c)
+			b = append(b, '\\', byte(c))
 		case c == '\n':
 			b = append(b, `\n`...)
 		case c == '\r':
 			b = append(b, `\r`...)
 		case c == '\t':
 			b = append(b, `\t`...)
-		case c < 0x20:
-			b = append(b, '\\', 'u', '0', '0', hexDigits[c>>4], hexDigits[c&15])
+		case c < 0x20 || c >= 0x7f && actsOnTerminal(c):
+			b = append(b, '\\', 'u', hexDigits[c>>12], hexDigits[c>>8&15], hexDigits[c>>4&15], hexDigits[c&15])
 		default:
-			b = append(b, c)
+			b = utf8.AppendRune(b, c)
 		}
 	}
 	return append(b, '"')
+}
+
+// actsOnTerminal reports whether a character is a control, or reorders or breaks the line
+// around it. All of them are below U+10000.
+func actsOnTerminal(c rune) bool {
+	return unicode.IsControl(c) || unicode.In(c, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }
 
 // lineParser reads JSON Lines.

@@ -13,7 +13,8 @@ func TestLines(t *testing.T) {
 	for _, c := range []struct{ key, value, want string }{
 		{"k", "v", `{"key":"k","value":"v"}`},
 		{"k", "", `{"key":"k","value":""}`},
-		{"<a>&\u2028é", "\"\\/\n\r\t\x00\x1f\x7f", "{\"key\":\"<a>&\u2028é\",\"value\":\"\\\"\\\\/\\n\\r\\t\\u0000\\u001f\x7f\"}"},
+		{"<a>&\u2028é", "\"\\/\n\r\t\x00\x1f\x7f", `{"key":"<a>&\u2028é","value":"\"\\/\n\r\t\u0000\u001f\u007f"}`},
+		{"\u009b2J\u0085", "\u202egpj\u2066\u061c\u00a0", `{"key":"\u009b2J\u0085","value":"\u202egpj\u2066\u061c` + "\u00a0" + `"}`},
 		{"\xff", "v", `{"key64":"/w==","value":"v"}`},
 		{"k", "\xc3", `{"key":"k","value64":"ww=="}`},
 		{"\ufffd", "😀", `{"key":"` + "\ufffd" + `","value":"😀"}`},
