@@ -41,6 +41,7 @@ func (p *process) start(args []string) error {
 	cmd, gone := exec.Command(args[0], args[1:]...), make(chan struct{})
 	cmd.Stderr = log
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=2") // they share this computer
+	cmd.Env = append(cmd.Env, "GOTRACEBACK=crash") // keeps /proc/PID/fd and /proc/PID/io readable
 	ownGroup(cmd)
 	if err := cmd.Start(); err != nil {
 		return err

@@ -20,6 +20,7 @@ import (
 )
 
 func main() {
+	abortOnCrash()
 	// A first signal ends the command in an orderly way, a second at once.
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, cancel)
