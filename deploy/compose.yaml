@@ -45,6 +45,7 @@ services:
     environment: {TAGMA_DIR: /var/lib/tagma}
     volumes:
       - {type: volume, source: data, target: /var/lib/tagma, volume: {subpath: cluster/client}}
+      - {type: volume, target: /tmp} # for snapshots and dumps
     healthcheck:
       test: [CMD, tagma, auth, status]
   prometheus:

@@ -23,11 +23,15 @@ const maxBootstrapWindow = 24 * time.Hour
 // The files cannot tell a first start from a lost volume, and a key that has voted must
 // never get an empty WAL. So the directory gets one only before a deadline that the
 // operator sets for a new cluster. Without a WAL the node rejoins under a new key.
-type mountedIdentity struct{ source, bootstrapUntil string }
+type mountedIdentity struct {
+	source, bootstrapUntil string
+	installOnly            bool
+}
 
 func (m *mountedIdentity) bind(f *pflag.FlagSet) {
 	f.StringVar(&m.source, "identity", "", "read-only `directory` with key.pem, genesis.json and FORMAT, from which a missing node directory is created")
 	f.StringVar(&m.bootstrapUntil, "bootstrap-until", "", "with --identity, for a new cluster: until this RFC 3339 `time`, a missing node directory means a first start, not data loss")
+	f.BoolVar(&m.installOnly, "install-only", false, "with --identity: exit once the node directory exists, as an init container does")
 }
 
 func (m *mountedIdentity) bootstrapping() (bool, error) {
@@ -49,6 +53,9 @@ func (m *mountedIdentity) bootstrapping() (bool, error) {
 
 // install creates dir atomically, unless it exists.
 func (m *mountedIdentity) install(dir string, log *slog.Logger) error {
+	if m.installOnly && m.source == "" {
+		return usage("add --identity, or omit the flag", "--install-only needs --identity")
+	}
 	bootstrap, err := m.bootstrapping()
 	if err != nil || m.source == "" {
 		return err

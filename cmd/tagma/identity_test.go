@@ -20,7 +20,7 @@ func TestMountedIdentity(t *testing.T) {
 	}
 	in := func(d time.Duration) string { return time.Now().Add(d).Format(time.RFC3339) }
 	install := func(source, dir, until string) error {
-		m := mountedIdentity{filepath.Join(root, source), until}
+		m := mountedIdentity{source: filepath.Join(root, source), bootstrapUntil: until}
 		return m.install(filepath.Join(root, dir), slog.New(slog.DiscardHandler))
 	}
 	for _, c := range []struct {
@@ -55,4 +55,14 @@ func TestMountedIdentity(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
+}
+
+func TestInstallOnlyWaitsForItsSecret(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const install = "start volume --install-only --identity secrets/node-0"
+	expectExit(t, exitUsage, "needs --identity", "start volume --install-only")
+	expectExit(t, exitFailed, "--identity", install)
+	expectExit(t, exitDone, "", "init --dir secrets --nodes 1")
+	expectExit(t, exitDone, "node directory was missing", install)
+	expectExit(t, exitDone, "", install)
 }

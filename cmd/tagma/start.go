@@ -85,7 +85,7 @@ func (a *app) startNode(ctx context.Context, s startFlags) error {
 	if o.Addresses, err = parseAddresses(s.addresses); err != nil {
 		return err
 	}
-	if err := s.identity.install(o.Dir, log); err != nil {
+	if err := s.identity.install(o.Dir, log); err != nil || s.identity.installOnly {
 		return err
 	}
 	if s.byzantine != "" {

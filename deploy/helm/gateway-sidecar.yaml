@@ -32,6 +32,7 @@ spec:
         capabilities: {drop: [ALL]}
       volumeMounts:
         - {name: client, mountPath: /etc/tagma/client, readOnly: true}
+        - {name: tmp, mountPath: /tmp} # for snapshots
   containers:
     - name: app
       image: your-application
@@ -43,3 +44,5 @@ spec:
   volumes:
     - name: client
       secret: {secretName: tagma-client, defaultMode: 0440}
+    - name: tmp
+      emptyDir: {}

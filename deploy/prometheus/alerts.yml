@@ -41,6 +41,17 @@ groups:
         annotations:
           summary: No node of {{ $labels.job }} can be scraped.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaclusterdown
+      - alert: TagmaTargetsMissing
+        # Service discovery drops the series "up" with its target. The first part names
+        # a cluster that has vanished while others remain.
+        expr: >-
+          (group by (job) (max_over_time(up{job=~".*tagma.*",job!~".*gateway.*"}[1d])) unless group by (job) (up))
+          or on () absent(up{job=~".*tagma.*",job!~".*gateway.*"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus has no targets for {{ or $labels.job "any Tagma cluster" }}.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmatargetsmissing
       - alert: TagmaReplicaBehind
         expr: (tagma_ready == 0) or (tagma_lag_slots > 1000)
         for: 10m

@@ -4,6 +4,7 @@ tests:
   - name: a liar
     interval: 1m
     input_series:
+      - {series: 'up{job="tagma",instance="a"}', values: '1+0x30'}
       - {series: 'tagma_peer_accused{job="tagma",instance="a",group="0",peer="2"}', values: '0+0x4 1+0x25'}
       - {series: 'tagma_peer_accused{job="tagma",instance="a",group="0",peer="1"}', values: '0+0x30'}
       - {series: 'tagma_gateway_lying_replicas{job="tagma",instance="gateway"}', values: '0+0x4 1+0x25'}
@@ -32,6 +33,7 @@ tests:
   - name: a lost quorum in one of two groups
     interval: 1m
     input_series:
+      - {series: 'up{job="tagma",instance="a"}', values: '1+0x30'}
       - {series: 'tagma_group_reachable_replicas{job="tagma",instance="a",group="0"}', values: '4+0x4 2+0x25'}
       - {series: 'tagma_group_quorum{job="tagma",instance="a",group="0"}', values: '3+0x30'}
       - {series: 'tagma_group_reachable_replicas{job="tagma",instance="a",group="1"}', values: '4+0x4 3+0x25'}
@@ -57,6 +59,7 @@ tests:
   - name: a full disk
     interval: 1m
     input_series:
+      - {series: 'up{job="tagma",instance="a"}', values: '1+0x30'}
       - {series: 'tagma_disk_full{job="tagma",instance="a"}', values: '0+0x4 1+0x25'}
       - {series: 'tagma_disk_available_bytes{job="tagma",instance="a"}', values: '50+0x4 3+0x25'}
       - {series: 'tagma_disk_capacity_bytes{job="tagma",instance="a"}', values: '100+0x30'}
@@ -70,6 +73,7 @@ tests:
   - name: a slow node
     interval: 1m
     input_series:
+      - {series: 'up{job="tagma",instance="a"}', values: '1+0x30'}
       - {series: 'tagma_lag_slots{job="tagma",instance="a",group="0"}', values: '0+0x4 2000+0x25'}
       - {series: 'tagma_view{job="tagma",instance="a",group="0"}', values: '0+0x4 1+1x25'}
       - {series: 'tagma_log_sync_seconds_bucket{job="tagma",instance="a",le="0.1"}', values: '0+9x4 36+0x25'}
@@ -83,3 +87,23 @@ tests:
           - {labels: '{alertname="TagmaReplicaBehind",group="0",instance="a"}', value: 1}
           - {labels: '{alertname="TagmaSlowDisk",instance="a"}', value: 1}
           - {labels: '{alertname="TagmaFrequentViewChanges",group="0"}', value: 1}
+  - name: the targets of one cluster vanish
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tagma-shop",instance="a"}', values: '1+0x4 stale'}
+      - {series: 'up{job="tagma-bank",instance="b"}', values: '1+0x30'}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 4m, exp_samples: []}
+      - expr: sum by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="TagmaTargetsMissing",job="tagma-shop"}', value: 1}
+  - name: only a gateway was ever discovered
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tagma-gateway",instance="gateway"}', values: '1+0x30'}
+    promql_expr_test:
+      - expr: sum by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="TagmaTargetsMissing"}', value: 1}

@@ -95,10 +95,20 @@ func TestChartFormsCluster(t *testing.T) {
 		args = append(args, fmt.Sprintf("--node=%s:%d", pods[i].ip, port))
 	}
 	run(t, tagma, args...)
-	for _, name := range []string{"node-0", "node-1", "node-2", "node-3", "client"} {
+	for _, name := range []string{"node-0", "node-1", "node-2", "client"} {
 		applySecret(t, "tagma-"+name, filepath.Join(dir, name))
 	}
 	spec := installChart(t, port, time.Hour)
+	if pods[3].initialize(t, spec) == nil {
+		t.Fatal("a pod was initialized without its Secret")
+	}
+	check(t, pods[0].initialize(t, spec))
+	applySecret(t, "tagma-node-3", filepath.Join(dir, "node-3"))
+	for _, m := range spec.first().VolumeMounts {
+		if m.Name == "identities" {
+			t.Error("a running node can read the other nodes' keys")
+		}
+	}
 	startPods := func(pods ...*localPod) {
 		for _, p := range pods {
 			p.start(t, spec)

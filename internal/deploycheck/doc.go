@@ -1,4 +1,4 @@
 // Package deploycheck tests the files in deploy/ and the release packages with the
-// programs that consume them. Its tests need the build tag deploy and fail if a
+// programs that consume them. Those tests need the build tag deploy and fail if a
 // program is missing: see `make check-monitoring check-chart check-release`.
 package deploycheck

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -22,8 +23,9 @@ type podSpec struct {
 }
 
 type container struct {
-	Args []string
-	Env  []struct {
+	Args          []string
+	RestartPolicy string // Always for a sidecar
+	Env           []struct {
 		Name      string
 		ValueFrom struct{ FieldRef struct{ FieldPath string } }
 	}
@@ -31,7 +33,7 @@ type container struct {
 		Name          string
 		ContainerPort int
 	}
-	VolumeMounts                                []struct{ Name, MountPath, SubPathExpr string }
+	VolumeMounts                                []struct{ Name, MountPath, SubPath, SubPathExpr string }
 	StartupProbe, LivenessProbe, ReadinessProbe *probe
 }
 
@@ -39,6 +41,7 @@ type probe struct{ HTTPGet struct{ Path, Port string } }
 
 type volume struct {
 	Name      string
+	EmptyDir  *struct{}
 	ConfigMap struct{ Name string }
 	Secret    struct {
 		SecretName  string
@@ -55,7 +58,7 @@ type volume struct {
 	}
 }
 
-// localPod runs a pod's first container as a local process, with its volumes under dir.
+// localPod runs a pod's init containers and its first lasting container as local processes, with its volumes under dir.
 // If the test runs as root, the process has the pod's user, so that file modes apply.
 type localPod struct {
 	*process
@@ -70,7 +73,10 @@ func (p *localPod) mount(t *testing.T, spec podSpec) {
 	}
 	for _, v := range spec.Volumes {
 		dir := filepath.Join(p.dir, v.Name)
-		check(t, os.RemoveAll(dir))
+		if check(t, os.RemoveAll(dir)); v.EmptyDir != nil {
+			continue
+		}
+		check(t, os.Mkdir(dir, 0o755))
 		if v.ConfigMap.Name != "" {
 			for name, text := range object[struct{ Data map[string]string }](t, "configmap/"+v.ConfigMap.Name).Data {
 				write(t, filepath.Join(dir, name), text, 0o444)
@@ -97,13 +103,35 @@ type secret struct {
 
 func (p *localPod) unmount(t *testing.T) { run(t, "chmod", "-R", "u+w", p.dir) }
 
-func (s podSpec) first() container { return append(s.InitContainers, s.Containers...)[0] }
+// setup returns the init containers that run to completion.
+func (s podSpec) setup() []container {
+	return slices.DeleteFunc(slices.Clone(s.InitContainers), func(c container) bool { return c.RestartPolicy != "" })
+}
 
-func (p *localPod) start(t *testing.T, spec podSpec) {
+func (s podSpec) first() container {
+	return slices.Concat(s.InitContainers, s.Containers)[len(s.setup())]
+}
+
+// initialize refreshes the volumes and runs the init containers, as a kubelet does until they succeed.
+func (p *localPod) initialize(t *testing.T, spec podSpec) error {
 	p.unmount(t)
 	p.mount(t, spec)
 	t.Cleanup(func() { p.unmount(t) })
-	c, fields := spec.first(), map[string]string{"metadata.name": p.name, "status.podIP": p.ip}
+	for _, c := range spec.setup() {
+		if out, err := p.command(t, spec, c).CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+	}
+	return nil
+}
+
+func (p *localPod) start(t *testing.T, spec podSpec) {
+	check(t, p.initialize(t, spec))
+	p.process = start(t, p.command(t, spec, spec.first()))
+}
+
+func (p *localPod) command(t *testing.T, spec podSpec, c container) *exec.Cmd {
+	fields := map[string]string{"metadata.name": p.name, "status.podIP": p.ip}
 	var replace []string
 	for _, e := range c.Env {
 		replace = append(replace, "$("+e.Name+")", fields[e.ValueFrom.FieldRef.FieldPath])
@@ -113,7 +141,10 @@ func (p *localPod) start(t *testing.T, spec podSpec) {
 		if os.Mkdir(dir, 0o700) == nil { // a new persistent volume
 			check(t, os.Chmod(dir, 0o770|fs.ModeSetgid))
 		}
-		replace = append(replace, m.MountPath, filepath.Join(dir, strings.NewReplacer(replace...).Replace(m.SubPathExpr)))
+		if m.SubPath+m.SubPathExpr != "" {
+			t.Fatalf("a kubelet never updates the subPath mount %s", m.MountPath)
+		}
+		replace = append(replace, m.MountPath, dir)
 	}
 	cmd := exec.Command(p.binary)
 	for _, arg := range c.Args {
@@ -124,7 +155,7 @@ func (p *localPod) start(t *testing.T, spec podSpec) {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: ids.RunAsUser, Gid: ids.FSGroup}}
 	}
 	cmd.Dir = p.dir
-	p.process = start(t, cmd)
+	return cmd
 }
 
 // awaitProbes waits until all probes pass, and checks that the log is JSON.

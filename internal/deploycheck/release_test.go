@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -87,7 +89,7 @@ func TestReleasePackages(t *testing.T) {
 	dpkg := []string{"--root", system, "--log", system + "/dpkg.log", "--force-not-root,script-chrootless,bad-path"}
 	run(t, "dpkg", append(dpkg, "--install", "dist/"+name+".deb")...)
 	t.Chdir(system)
-	for _, file := range []string{"etc/passwd", "etc/tagma/node.yaml", "etc/tagma/gateway.yaml", "usr/share/bash-completion/completions/tagma",
+	for _, file := range []string{"etc/passwd", "etc/tagma/node.yaml", "etc/tagma/gateway.yaml", "etc/needrestart/conf.d/tagma.conf", "usr/share/bash-completion/completions/tagma",
 		"usr/share/zsh/vendor-completions/_tagma", "usr/share/fish/vendor_completions.d/tagma.fish"} {
 		if !strings.Contains(read(t, file), "tagma") {
 			t.Errorf("%s does not mention tagma", file)
@@ -99,6 +101,17 @@ func TestReleasePackages(t *testing.T) {
 	}
 	checkDemo(t, system+"/usr/bin/tagma")
 	run(t, "dpkg", append(dpkg, "--purge", "tagma")...)
+}
+
+// TestReleaseNeedrestart evaluates the file as needrestart does: as Perl that adds to its patterns.
+func TestReleaseNeedrestart(t *testing.T) {
+	const script = `my %nrconf = (override_rc => {qr(^dbus) => 0}); eval do { local $/; <STDIN> }; die $@ if $@;
+for my $unit (@ARGV) { print "$unit " if grep { $unit =~ /$_/ && !$nrconf{override_rc}{$_} } keys %{$nrconf{override_rc}} }`
+	cmd := exec.Command("perl", "-e", script, "dbus.service", "ssh.service", "tagma-gateway.service", "tagma-node.service")
+	cmd.Stdin = strings.NewReader(read(t, root+"/deploy/debian/needrestart.conf"))
+	if out, err := cmd.CombinedOutput(); err != nil || string(out) != "dbus.service tagma-gateway.service tagma-node.service " {
+		t.Errorf("left running: %s (%v)", out, err)
+	}
 }
 
 func TestReleaseGoInstall(t *testing.T) {
@@ -117,4 +130,20 @@ func TestReleaseGoInstall(t *testing.T) {
 	run(t, "go", "install", module+"/cmd/tagma@main")
 	checkVersion(t, bin+"/tagma", run(t, "go", "list", "-m", "-f", "{{.Version}}", module+"@main"), commit[:12])
 	checkDemo(t, bin+"/tagma")
+}
+
+// TestReleaseModuleTidies makes the module of the guide to state machines.
+func TestReleaseModuleTidies(t *testing.T) {
+	checkout, err := filepath.Abs(root)
+	check(t, err)
+	guide := read(t, root+"/docs/guides/own-state-machine.md")
+	t.Chdir(t.TempDir())
+	for _, m := range regexp.MustCompile("(?s)```go file=(\\S+)\n(.*?)```").FindAllStringSubmatch(guide, -1) {
+		write(t, m[1], m[2], 0o600)
+	}
+	run(t, "go", "mod", "init", "example.org/counter")
+	run(t, "go", "mod", "edit", "-require", module+"@v0.0.0", "-replace", module+"="+checkout)
+	run(t, "go", "get", "-t", ".")
+	run(t, "go", "mod", "tidy")
+	run(t, "go", "list", "-deps", "-test", ".")
 }

@@ -4,8 +4,13 @@ metadata: {{- include "tagma.metadata" . | nindent 2 }}
 spec:
   serviceName: {{ .Release.Name | quote }}
   replicas: {{ .Values.replicas }}
-  # No pod is ready until a quorum runs. Updates still restart one pod at a time.
+  # No pod is ready until a quorum runs.
   podManagementPolicy: Parallel
+  # With that policy a rolling update deletes pods while others are down, and ignores the
+  # disruption budget. Evict the pods instead: see docs/operating/containers.md.
+  updateStrategy:
+    type: OnDelete
+    rollingUpdate: null
   minReadySeconds: 10
   selector:
     matchLabels: {{- include "tagma.labels" . | nindent 6 }}
@@ -44,6 +49,32 @@ spec:
           whenUnsatisfiable: {{ .Values.zoneSpread }}
           labelSelector:
             matchLabels: {{- include "tagma.labels" . | nindent 14 }}
+      # Only this container sees the keys. It mounts the whole volume, because a subPath
+      # mount would never show a Secret that is created later. It is retried until then.
+      initContainers:
+        - name: identity
+          image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - start
+            - /var/lib/tagma/node
+            - --config=/etc/tagma/config/node.yaml
+            - --identity=/etc/tagma/identities/$(POD_NAME)
+            - --install-only
+            {{- with .Values.bootstrapUntil }}
+            - --bootstrap-until={{ . }}
+            {{- end }}
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+          resources: {{ toJson .Values.resources }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/tagma}
+            - {name: config, mountPath: /etc/tagma/config, readOnly: true}
+            - {name: identities, mountPath: /etc/tagma/identities, readOnly: true}
       containers:
         - name: node
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
@@ -52,14 +83,9 @@ spec:
             - start
             - /var/lib/tagma/node
             - --config=/etc/tagma/config/node.yaml
-            - --identity=/etc/tagma/identity
             - --listen=[$(POD_IP)]:{{ .Values.ports.node }}
             - --metrics=[$(POD_IP)]:{{ .Values.ports.metrics }}
-            {{- with .Values.bootstrapUntil }}
-            - --bootstrap-until={{ . }}
-            {{- end }}
           env:
-            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
           ports:
             - {name: node, containerPort: {{ .Values.ports.node }}}
@@ -86,8 +112,6 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/tagma}
             - {name: config, mountPath: /etc/tagma/config, readOnly: true}
-            # The container sees only its own key.
-            - {name: identities, mountPath: /etc/tagma/identity, subPathExpr: $(POD_NAME), readOnly: true}
       volumes:
         - name: config
           configMap: {name: {{ .Release.Name | quote }}}
@@ -98,7 +122,8 @@ spec:
               {{- range $i := until (int .Values.replicas) }}
               - secret:
                   name: {{ $.Release.Name }}-node-{{ $i }}
-                  # Only nodes that joined later have the files "epochs" and "directory".
+                  # A missing Secret must not keep the other pods from starting, and only
+                  # nodes that joined later have the files "epochs" and "directory".
                   optional: true
                   items:
                     {{- range list "key.pem" "genesis.json" "FORMAT" "epochs" "directory" }}
