@@ -2,11 +2,16 @@ package main
 
 import (
 	"bufio"
+	"cmp"
+	"context"
 	"errors"
+	"slices"
+	"sync"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/etcdmigrate"
 	"github.com/tagma-db/tagma/internal/records"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -20,7 +25,10 @@ func (a *app) dumpCmd() *cobra.Command {
 		Long: `Dump writes one {"key":...,"value":...} object per line, sorted by key, for tagma
 load. Data that is not UTF-8 is written in base64 as "key64" and "value64".
 All keys are read at one revision, so concurrent writes do not affect the output.
-With --table, that holds for each shard by itself.`,
+With --table, that holds for each shard by itself.
+
+The keys are first copied to a temporary file, so that a compaction cannot interrupt
+the dump. With --rev, or if TMPDIR has no space, they are streamed without one.`,
 		Example: `  tagma dump > backup.jsonl
   tagma dump --prefix users/ | wc -l
   tagma dump | tagma load - --dir ./other`,
@@ -33,8 +41,8 @@ With --table, that holds for each shard by itself.`,
 			if revision < 0 {
 				return usage("give 0 or a positive number", "--rev must not be negative")
 			}
-			return a.withStore(cmd.Context(), func(_ *client.Client, s store) error {
-				return a.dump(cmd, s, kv.Range{Interval: i, Revision: revision})
+			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
+				return a.dump(cmd.Context(), c, s, kv.Range{Interval: i, Revision: revision})
 			})
 		},
 	}
@@ -44,10 +52,10 @@ With --table, that holds for each shard by itself.`,
 	return cmd
 }
 
-func (a *app) dump(cmd *cobra.Command, c store, op kv.Range) error {
+func (a *app) dump(ctx context.Context, c *client.Client, s store, op kv.Range) error {
 	out := bufio.NewWriterSize(a.out, 1<<16)
 	var line []byte
-	err := c.Pages(cmd.Context(), op, func(page kv.RangeReply, _ int64) error {
+	write := func(page kv.RangeReply, _ int64) error {
 		for i := range page.KVs {
 			line = records.AppendLine(line[:0], page.KVs[i].Key, page.KVs[i].Value)
 			if _, err := out.Write(line); err != nil {
@@ -55,9 +63,51 @@ func (a *app) dump(cmd *cobra.Command, c store, op kv.Range) error {
 			}
 		}
 		return nil
-	})
+	}
+	var err error
+	next := "dump a later revision, or omit --rev"
+	if op.Revision == 0 {
+		err, next = a.copyAndDump(ctx, c, s, op.Interval, write), "set TMPDIR to a writable directory with space for the keys, and run dump again"
+	}
+	if op.Revision > 0 || errors.Is(err, etcdmigrate.ErrScratch) { // nothing is written yet
+		err = s.Pages(ctx, op, write)
+	}
 	if errors.Is(err, kv.CodeCompacted) {
-		return &failure{cause: "the revision was compacted before all of it was read: the output is incomplete", next: "run dump again"}
+		return &failure{cause: "the revision was compacted before all of it was read: the output is incomplete", next: next}
 	}
 	return errors.Join(err, out.Flush())
+}
+
+// copyAndDump reads through a temporary file.
+func (a *app) copyAndDump(ctx context.Context, c *client.Client, s store, keys kv.Interval, write func(kv.RangeReply, int64) error) error {
+	t, ok := s.(*client.Table)
+	if !ok {
+		return etcdmigrate.Scratch{}.Pages(ctx, []*client.Client{c}, keys, write)
+	}
+	var shards []*client.Client
+	if one, err := t.Route(keys); err == nil {
+		shards = append(shards, one)
+	} else {
+		for _, name := range t.Keyspaces() {
+			shards = append(shards, c.Keyspace(name).As(a.user))
+		}
+	}
+	// A shard by itself does not tell that its table was deleted, and may just be empty.
+	stillExists := sync.OnceValue(func() error {
+		now, err := c.Table(ctx, string(a.table))
+		if err == nil && !slices.Equal(now.Keyspaces(), t.Keyspaces()) {
+			return &failure{cause: "the table was deleted and created again during the dump", next: "run dump again"}
+		}
+		return err
+	})
+	err := etcdmigrate.Scratch{}.Pages(ctx, shards, keys, func(page kv.RangeReply, revision int64) error {
+		if err := stillExists(); err != nil {
+			return err
+		}
+		return write(page, revision)
+	})
+	if errors.As(err, new(kv.Code)) {
+		return cmp.Or(stillExists(), err)
+	}
+	return err
 }

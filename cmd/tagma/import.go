@@ -30,7 +30,8 @@ func (a *app) importEtcdCmd() *cobra.Command {
 		Use:   "etcd (--endpoint HOST:PORT | --snapshot FILE)",
 		Short: "Import keys from etcd, and optionally follow it until you switch over",
 		Long: `Import an etcd's keys, leases, revisions and history into an empty keyspace. The
-snapshot is checked against Tagma's limits before anything is written.
+snapshot is checked against Tagma's limits before anything is written. If an import is
+interrupted, run it again: it continues where it stopped.
 
 With --follow, later changes are copied until Ctrl-C. To switch over, stop etcd's
 writers, wait until both stores report the same revision, press Ctrl-C and start the
@@ -146,7 +147,7 @@ func (a *app) importLive(ctx context.Context, c *client.Client, from *source, fo
 	}
 	dir, err := os.MkdirTemp("", "tagma-import-")
 	if err != nil {
-		return err
+		return &failure{cause: "cannot store etcd's snapshot: " + err.Error(), next: "set TMPDIR to a writable directory with space for it", err: err}
 	}
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "db")

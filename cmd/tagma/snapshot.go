@@ -43,7 +43,8 @@ func (a *app) restoreCmd() *cobra.Command {
 		Short: "Restore a snapshot into an empty keyspace, or a backup into a new cluster",
 		Long: `Given a file, restore its keys, revisions, history and leases into an
 empty keyspace. The file comes from tagma snapshot save or etcdctl snapshot save, or is
-member/snap/db of a stopped etcd. It is checked before anything is written.
+member/snap/db of a stopped etcd. It is checked before anything is written. If the
+restore is interrupted, run it again: it continues where it stopped.
 
 Given a directory written by tagma backup, create a new cluster in --dir from that state.
 The new cluster has new keys and refuses the old one's nodes and clients. This needs the

@@ -261,8 +261,10 @@ func TestTableSurvivesMovesAndALiar(t *testing.T) {
 		}
 		c.must(cmp.Or(err, cmd.Start()))
 		// The second quarter flows during the move, and the second half only after it.
-		_, err = io.CopyN(to, from, int64(len(records)/4))
-		c.must(err)
+		if command != "dump" { // a dump has read everything by the time that it writes
+			_, err = io.CopyN(to, from, int64(len(records)/4))
+			c.must(err)
+		}
 		moved := c.moveShard("big", shard)
 		_, err = io.CopyN(to, from, int64(len(records)/4))
 		c.must(err)

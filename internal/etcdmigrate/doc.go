@@ -10,7 +10,12 @@
 //   - a revision too large for a kv.Replay is repeated by the operation that caused it: a
 //     transaction of range deletes, or a lease revocation (plan.go);
 //   - an imported lease is kept alive until the source has deleted its keys, because a
-//     local expiry would add a revision that the source does not have (leases.go).
+//     local expiry would add a revision that the source does not have (leases.go);
+//   - an interrupted import leaves an earlier state of the source, which the next one
+//     recognizes and continues from (resume.go).
+//
+// An export reads at one revision. If that is compacted meanwhile, it moves to a later one
+// through a temporary copy (mirror.go), which `tagma dump` uses too.
 //
 // An import holds the source's keys in memory, but not their values.
 //

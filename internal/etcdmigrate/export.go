@@ -8,10 +8,10 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 
 	"go.etcd.io/bbolt"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/server/v3/lease/leasepb"
 	"google.golang.org/protobuf/proto"
 
@@ -53,23 +53,42 @@ func WriteSnapshot(ctx context.Context, c *client.Client, path string) (revision
 	if info, err := os.Stat(path); err == nil && info.Size() > 0 {
 		return 0, advice.Refuse("name another file", "%s exists", path)
 	}
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, NoFreelistSync: true})
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return 0, err
 	}
-	revision, err = writeDatabase(ctx, c, db)
-	if err = cmp.Or(err, db.Close()); err != nil {
-		return 0, err
-	}
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	db, err := openDatabase(f)
 	if err != nil {
 		return 0, err
+	}
+	if revision, _, err = (Scratch{}).writeSnapshot(ctx, c, db); err == nil {
+		err = f.Sync()
+	}
+	return revision, cmp.Or(err, db.Close())
+}
+
+// Export is WriteSnapshot to a temporary file, which it passes to send.
+func (s Scratch) Export(ctx context.Context, c *client.Client, send func(file io.Reader, size int64) error) error {
+	db, err := s.open()
+	if err != nil {
+		return err
+	}
+	_, size, err := s.writeSnapshot(ctx, c, db)
+	if err == nil {
+		err = send(io.NewSectionReader(db.file, 0, size), size)
+	}
+	return cmp.Or(err, db.Close())
+}
+
+func (s Scratch) writeSnapshot(ctx context.Context, c *client.Client, db *database) (revision, size int64, err error) {
+	if revision, err = s.writeDatabase(ctx, c, db); err != nil {
+		return 0, 0, err
 	}
 	sum := sha256.New()
-	if _, err = io.Copy(sum, f); err == nil {
-		_, err = f.Write(sum.Sum(nil))
+	if size, err = io.Copy(sum, io.NewSectionReader(db.file, 0, math.MaxInt64)); err == nil {
+		_, err = db.file.WriteAt(sum.Sum(nil), size)
 	}
-	return revision, cmp.Or(err, f.Sync(), f.Close())
+	return revision, size + sha256.Size, err
 }
 
 func createBuckets(tx *bbolt.Tx) error {
@@ -81,17 +100,28 @@ func createBuckets(tx *bbolt.Tx) error {
 	return nil
 }
 
-func writeDatabase(ctx context.Context, c *client.Client, db *bbolt.DB) (revision int64, err error) {
-	if err := db.Update(createBuckets); err != nil {
+func emptyKeys(tx *bbolt.Tx) error {
+	if err := tx.DeleteBucket([]byte(bucketKeys)); err != nil {
+		return err
+	}
+	_, err := tx.CreateBucket([]byte(bucketKeys))
+	return err
+}
+
+func (s Scratch) writeDatabase(ctx context.Context, c *client.Client, db *database) (revision int64, err error) {
+	if err := db.update(0, createBuckets); err != nil {
 		return 0, err
 	}
 	count, ttls := int64(0), map[int64]int64{}
-	err = c.Pages(ctx, kv.Range{Interval: allKeys}, func(page kv.RangeReply, at int64) error {
+	write := func(page kv.RangeReply, at int64) error {
 		revision = at
-		return db.Update(func(tx *bbolt.Tx) error {
+		size := 0
+		for _, p := range page.KVs {
+			size += replaySize(kv.Event{KV: p})
+		}
+		return db.update(size, func(tx *bbolt.Tx) error {
 			for _, p := range page.KVs {
-				record := &mvccpb.KeyValue{Key: p.Key, Value: p.Value, CreateRevision: p.Create, ModRevision: p.Mod, Version: p.Version, Lease: p.Lease}
-				if err := putRecord(tx, bucketKeys, revisionKey(p.Mod, count), record); err != nil {
+				if err := putRecord(tx, bucketKeys, revisionKey(p.Mod, count), recordOf(p)); err != nil {
 					return err
 				}
 				count++
@@ -101,14 +131,21 @@ func writeDatabase(ctx context.Context, c *client.Client, db *bbolt.DB) (revisio
 			}
 			return nil
 		})
-	})
+	}
+	// The detour through a second file is needed only if a compaction overtakes the read.
+	if err = c.Pages(ctx, kv.Range{Interval: allKeys}, write); errors.Is(err, kv.CodeCompacted) {
+		clear(ttls)
+		if err = db.update(0, emptyKeys); err == nil {
+			err = s.Pages(ctx, []*client.Client{c}, allKeys, write)
+		}
+	}
 	if err == nil {
 		err = readTTLs(ctx, c, ttls)
 	}
 	if err != nil {
 		return 0, err
 	}
-	return revision, db.Update(func(tx *bbolt.Tx) error {
+	return revision, db.update(0, func(tx *bbolt.Tx) error {
 		for id, ttl := range ttls {
 			// RemainingTTL stays unset: etcd would renew the lease by that time, not by its TTL.
 			if err := putRecord(tx, bucketLeases, binary.BigEndian.AppendUint64(nil, uint64(id)), &leasepb.Lease{ID: id, TTL: ttl}); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/advice"
@@ -21,6 +22,7 @@ type Importer struct {
 	Auth     AuthOptions
 
 	authReport *AuthReport
+	marked     bool // the keyspace has importRole
 
 	target  *client.Client
 	planner *planner
@@ -35,7 +37,9 @@ type Importer struct {
 
 // NewImporter returns an importer into the client's keyspace. Close it before the client.
 func NewImporter(target *client.Client) *Importer {
-	return &Importer{target: target, leases: leaseKeeper{target, map[int64]keptLease{}}}
+	im := &Importer{target: target}
+	im.leases = leaseKeeper{im, map[int64]keptLease{}}
+	return im
 }
 
 // Revision is the last revision written.
@@ -51,29 +55,29 @@ func (im *Importer) Close() {
 	}
 }
 
-// Restore writes a snapshot into an empty keyspace, after checking all of it. With
-// skipHistory it writes only the current keys, as if the source had just been compacted.
+// Restore writes a snapshot into an empty keyspace, after checking all of it, or continues
+// an interrupted import. With skipHistory it writes only the current keys, as if the source
+// had just been compacted.
 func (im *Importer) Restore(ctx context.Context, s *Snapshot, skipHistory bool) error {
 	floor := s.Compacted
 	if skipHistory {
 		floor = s.Revision
 	}
-	var h *history
-	limits, err := im.target.Limits(ctx)
-	if err == nil {
-		im.planner = newPlanner(limits)
-		h, err = readHistory(ctx, s, floor, limits)
-	}
-	if err == nil {
-		err = im.check(ctx, h)
-	}
+	h, start, err := im.prepare(ctx, s, floor)
 	if err != nil {
 		return fmt.Errorf("nothing was imported: %w", err)
 	}
+	im.revision = start
 	if err := im.restoreAccess(ctx, s); err != nil {
 		return fmt.Errorf("no keys were imported: %w", err)
 	}
-	err = h.revisions(ctx, func(events []kv.Event) error { return im.add(ctx, events) })
+	err = h.revisions(ctx, func(events []kv.Event) error {
+		if events[0].KV.Mod > start {
+			return im.add(ctx, events)
+		}
+		_, err := im.planner.next(events, im.ttls)
+		return err
+	})
 	if err == nil {
 		err = im.flush(ctx, s.Revision)
 	}
@@ -81,31 +85,47 @@ func (im *Importer) Restore(ctx context.Context, s *Snapshot, skipHistory bool) 
 		err = im.leases.mirror(ctx, s.Leases, im.planner.weight)
 	}
 	if err == nil && floor > 0 {
-		if err = im.target.Compact(ctx, floor); errors.Is(err, kv.CodeCompacted) {
-			err = nil
-		}
+		err = im.execute(ctx, kv.Compact{Revision: floor}, kv.CodeCompacted)
+	}
+	if err == nil {
+		err = im.finishAccess(ctx)
 	}
 	return im.incomplete(err)
 }
 
-// incomplete adds to an error that the keyspace is partly filled, if it is.
-func (im *Importer) incomplete(err error) error {
-	if err == nil || im.revision == 0 {
-		return err
+// prepare checks the snapshot and the keyspace, and returns the revision after which to write.
+func (im *Importer) prepare(ctx context.Context, s *Snapshot, floor int64) (h *history, start int64, err error) {
+	limits, err := im.target.Limits(ctx)
+	if err != nil {
+		return nil, 0, err
 	}
-	return fmt.Errorf("the import stopped after revision %d, and a new one needs an empty --keyspace: %w", im.revision, err)
+	im.planner = newPlanner(limits)
+	if h, err = readHistory(ctx, s, floor, limits); err != nil {
+		return nil, 0, err
+	}
+	if err := im.resumeLogin(ctx, s); err != nil {
+		return nil, 0, err
+	}
+	at, err := im.findResumePoint(ctx, h)
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, id := range at.leases {
+		im.leases.renew(id)
+	}
+	return h, at.revision, im.check(ctx, h)
+}
+
+// incomplete adds to an error that the keyspace may be partly filled.
+func (im *Importer) incomplete(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("the import stopped after revision %d, and running it again continues there: %w", im.revision, err)
 }
 
 // check plans the whole history without writing, and sets im.ttls.
-func (im *Importer) check(ctx context.Context, h *history) error {
-	existing, revision, err := im.target.Range(ctx, kv.Range{Interval: allKeys, CountOnly: true})
-	if err != nil {
-		return err
-	}
-	notEmpty := advice.Refuse("name an unused one with --keyspace", "the keyspace is not empty: it has %d keys and is at revision %d", existing.Count, revision)
-	if existing.Count > 0 || revision > h.snapshot.Revision {
-		return notEmpty
-	}
+func (im *Importer) check(ctx context.Context, h *history) (err error) {
 	// An expired lease is not in the file. If its revocation has to be repeated, its keys
 	// must be attached to it, and a second pass checks that they can be.
 	im.ttls = maps.Clone(h.snapshot.Leases)
@@ -113,9 +133,6 @@ func (im *Importer) check(ctx context.Context, h *history) error {
 		again = false
 		p := newPlanner(h.limits)
 		err = h.revisions(ctx, func(events []kv.Event) error {
-			if events[0].KV.Mod <= revision {
-				return notEmpty
-			}
 			s, err := p.next(events, im.ttls)
 			if s.ended != 0 && im.ttls[s.ended] <= 0 {
 				im.ttls[s.ended], again = expiredTTL, true
@@ -159,12 +176,15 @@ func (im *Importer) add(ctx context.Context, events []kv.Event) error {
 // flush writes the batch and advances the keyspace to a revision.
 func (im *Importer) flush(ctx context.Context, revision int64) error {
 	events := im.batch
+	if len(events) == 0 && revision == im.revision {
+		return nil // it would need space for nothing
+	}
 	im.batch, im.batchSize = nil, 0
 	return im.write(ctx, kv.Replay{Events: events, Revision: revision}, revision, len(events))
 }
 
 func (im *Importer) write(ctx context.Context, op kv.Op, revision int64, changes int) error {
-	result, err := im.target.Execute(ctx, op)
+	result, err := im.send(ctx, op)
 	if errors.Is(err, kv.CodeOldRevision) || err == nil && result.Revision != revision {
 		return advice.Refuse("let no other client write to it during the import",
 			"the keyspace moved to revision %d by itself: another client wrote to it, or a lease expired during an outage", result.Revision)
@@ -172,8 +192,30 @@ func (im *Importer) write(ctx context.Context, op kv.Op, revision int64, changes
 		return err
 	}
 	im.revision, im.changes = revision, im.changes+changes
+	im.progress()
+	return nil
+}
+
+// execute is for writes that make no revision. It takes the listed refusals for success.
+func (im *Importer) execute(ctx context.Context, op kv.Op, harmless ...kv.Code) error {
+	result, err := im.send(ctx, op)
+	if err != nil && !slices.Contains(harmless, result.Code) {
+		return err
+	}
+	im.progress()
+	return nil
+}
+
+// send starts no write after an interruption, because its outcome would be unknown.
+func (im *Importer) send(ctx context.Context, op kv.Op) (kv.Result, error) {
+	if err := ctx.Err(); err != nil {
+		return kv.Result{}, err
+	}
+	return im.target.Execute(ctx, op)
+}
+
+func (im *Importer) progress() {
 	if im.Progress != nil {
 		im.Progress()
 	}
-	return nil
 }

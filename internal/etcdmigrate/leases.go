@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
 )
 
 // leaseKeeper grants the source's leases in the target and keeps them alive.
 type leaseKeeper struct {
-	target *client.Client
-	kept   map[int64]keptLease
+	im   *Importer
+	kept map[int64]keptLease
 }
 
 type keptLease struct {
@@ -24,20 +23,34 @@ func (k *leaseKeeper) keep(ctx context.Context, id, ttl int64) error {
 	if l, ok := k.kept[id]; ok && l.alive.Err() == nil {
 		return nil
 	}
-	if _, err := k.target.Execute(ctx, kv.Grant{ID: id, TTL: ttl}); err != nil && !errors.Is(err, kv.CodeLeaseExists) {
+	if err := k.im.execute(ctx, kv.Grant{ID: id, TTL: ttl}, kv.CodeLeaseExists); err != nil {
 		return err
 	}
+	k.renew(id)
+	return nil
+}
+
+// renew keeps an existing lease alive.
+func (k *leaseKeeper) renew(id int64) {
+	target := k.im.target
 	alive, stop := context.WithCancel(context.Background())
 	k.kept[id] = keptLease{alive, stop}
 	go func() {
 		defer stop()
 		for alive.Err() == nil { // Keep also returns during an outage that the lease may survive
-			if errors.Is(k.target.Keep(alive, id), kv.CodeLeaseNotFound) {
+			if errors.Is(target.Keep(alive, id), kv.CodeLeaseNotFound) {
 				return
 			}
 		}
 	}()
-	return nil
+}
+
+// restart renews the kept leases as the importer's current user.
+func (k *leaseKeeper) restart() {
+	for id, l := range k.kept {
+		l.stop()
+		k.renew(id)
+	}
 }
 
 // release stops keeping a lease alive.
@@ -56,7 +69,7 @@ func (k *leaseKeeper) mirror(ctx context.Context, ttls map[int64]int64, weight m
 			continue
 		}
 		k.release(id)
-		if _, err := k.target.Execute(ctx, kv.Revoke{ID: id}); err != nil && !errors.Is(err, kv.CodeLeaseNotFound) {
+		if err := k.im.execute(ctx, kv.Revoke{ID: id}, kv.CodeLeaseNotFound); err != nil {
 			return err
 		}
 	}

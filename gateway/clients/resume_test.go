@@ -1,0 +1,205 @@
+package clients
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/etcdmigrate"
+	"github.com/tagma-db/tagma/internal/testport"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// resumption imports one snapshot into keyspaces of a single node with two client keys.
+type resumption struct {
+	*testing.T
+	ctx      context.Context
+	cli      cli
+	disk     *smallDisk
+	keys     [2]*client.Client
+	snapshot *etcdmigrate.Snapshot
+}
+
+func TestImportContinues(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	r := &resumption{T: t, ctx: ctx, cli: cli{filepath.Join(t.TempDir(), "cluster")}, disk: &smallDisk{FS: storage.Disk(), free: 900}}
+	r.start()
+	r.saveSnapshot()
+	steps, err := r.restore(r.keys[0].Keyspace("whole"), true, 0)
+	check(t, err)
+	want := r.describe("whole", 0)
+	if !strings.Contains(want, "[ann root] [reads]") {
+		t.Fatalf("the import left %s", want)
+	}
+	finish := func(keyspace string, key int) {
+		t.Helper()
+		_, err := r.restore(r.keys[key].Keyspace(keyspace), true, 0)
+		if err != nil && key == 1 && strings.Contains(err.Error(), "reset-access") {
+			r.cli.expect(t, "", 0, "", "keyspace", "reset-access", keyspace, "--wait")
+			_, err = r.restore(r.keys[key].Keyspace(keyspace), true, 0)
+		}
+		check(t, err)
+		if got := r.describe(keyspace, key); got != want {
+			t.Errorf("%s holds\n%s\nwant\n%s", keyspace, got, want)
+		}
+	}
+	for step := 1; step < steps; step++ {
+		for key := range r.keys {
+			keyspace := fmt.Sprint("step-", step, "-key-", key)
+			if _, err := r.restore(r.keys[0].Keyspace(keyspace), true, step); err == nil {
+				t.Fatalf("step %d of %d was the last", step, steps)
+			}
+			finish(keyspace, key)
+		}
+	}
+	t.Logf("%d steps", steps)
+	finish("whole", 0)
+	r.refusesOtherData()
+
+	r.cli.expect(t, "", 0, "", "config", "set", "keyspace-quota", "1MiB", "--wait")
+	if _, err := r.restore(r.keys[0].Keyspace("quota"), true, 0); !errors.Is(err, client.ErrQuota) {
+		t.Fatalf("at the quota: %v", err)
+	}
+	r.cli.expect(t, "", 0, "", "config", "set", "keyspace-quota", "8MiB", "--wait")
+	finish("quota", 0)
+
+	_, err = r.restore(r.keys[0].Keyspace("disk"), true, steps-4)
+	wantError(t, err, "running it again continues")
+	r.setFree(100, client.ErrNoSpace)
+	if _, err := r.restore(r.keys[0].Keyspace("disk"), true, 0); !errors.Is(err, client.ErrNoSpace) {
+		t.Fatalf("on a full disk: %v", err)
+	}
+	r.setFree(900, nil)
+	finish("disk", 0)
+}
+
+func (r *resumption) start() {
+	if out, err := exec.Command(binary, "init", "--dir", r.cli.dir, "--clients", "2", "--node", testport.Address(r.T)).CombinedOutput(); err != nil {
+		r.Fatalf("%v\n%s", err, out)
+	}
+	n, err := node.Start(node.Options{Dir: filepath.Join(r.cli.dir, "node-0"), FS: r.disk})
+	check(r.T, err)
+	r.Cleanup(func() {
+		n.Stop()
+		check(r.T, n.Wait())
+	})
+	for i, name := range []string{"client", "client-1"} {
+		r.keys[i], err = client.Open(client.Options{Dir: filepath.Join(r.cli.dir, name), Timeout: time.Minute})
+		check(r.T, err)
+		r.Cleanup(r.keys[i].Close)
+	}
+}
+
+func (r *resumption) setFree(mebibytes uint64, want error) {
+	r.disk.mu.Lock()
+	r.disk.free = mebibytes
+	r.disk.mu.Unlock()
+	for poll := time.Tick(50 * time.Millisecond); ; <-poll {
+		if _, err := r.keys[0].Execute(r.ctx, kv.Put{Key: k}); errors.Is(err, want) {
+			return
+		}
+		check(r.T, r.ctx.Err())
+	}
+}
+
+// saveSnapshot takes one from an etcd with accounts, leases, a compaction and several batches of history.
+func (r *resumption) saveSnapshot() {
+	etcd := open(r.T, startEtcd(r.T))
+	must := func(_ any, err error) { r.Helper(); check(r.T, err) }
+	lease, err := etcd.Grant(r.ctx, 600)
+	check(r.T, err)
+	must(etcd.Grant(r.ctx, 600))
+	must(etcd.Put(r.ctx, "leased", "", clientv3.WithLease(lease.ID)))
+	for i := range 4 {
+		must(etcd.Put(r.ctx, fmt.Sprint("large", i%3), strings.Repeat(fmt.Sprint(i), 350<<10)))
+	}
+	must(etcd.Delete(r.ctx, "large1"))
+	must(etcd.Compact(r.ctx, 3))
+	rules := &visitor{conn: etcd.ActiveConnection()}
+	must(etcd.RoleAdd(r.ctx, "reads"))
+	must(etcd.RoleGrantPermission(r.ctx, "reads", "a", "z", clientv3.PermissionType(clientv3.PermRead)))
+	for user, role := range map[string]string{"root": "root", "ann": "reads"} {
+		must(etcd.UserAdd(r.ctx, user, user))
+		must(etcd.UserGrantRole(r.ctx, user, role))
+	}
+	must(rules.ask(r.ctx, &pb.AuthEnableRequest{}))
+	stream, err := connectWith(r.T, clientv3.Config{Endpoints: etcd.Endpoints(), Username: "root", Password: "root"}).SnapshotWithVersion(r.ctx)
+	check(r.T, err)
+	data, err := io.ReadAll(stream.Snapshot)
+	file := filepath.Join(r.TempDir(), "db")
+	check(r.T, errors.Join(err, os.WriteFile(file, data, 0o600)))
+	r.snapshot, err = etcdmigrate.OpenSnapshot(file)
+	check(r.T, err)
+	r.Cleanup(func() { check(r.T, r.snapshot.Close()) })
+}
+
+// restore is interrupted after so many writes, unless that is 0. It returns their number.
+func (r *resumption) restore(c *client.Client, withAuth bool, interruptAfter int) (steps int, err error) {
+	ctx, interrupt := context.WithCancel(r.ctx)
+	defer interrupt()
+	im := etcdmigrate.NewImporter(c)
+	defer im.Close()
+	im.Auth.Import = withAuth
+	im.Progress = func() {
+		if steps++; steps == interruptAfter {
+			interrupt()
+		}
+	}
+	err = im.Restore(ctx, r.snapshot, false)
+	return steps, err
+}
+
+// describe returns a keyspace's history, leases and accounts.
+func (r *resumption) describe(keyspace string, key int) string {
+	c := r.keys[key].Keyspace(keyspace).As(kv.Root)
+	var facts []any
+	for _, op := range []kv.Op{kv.Access{Do: kv.AccessStatus}, kv.Access{Do: kv.UserList}, kv.Access{Do: kv.RoleList},
+		kv.Access{Do: kv.UserGet, User: "ann"}, kv.Access{Do: kv.RoleGet, Role: "reads"}, kv.Leases{},
+		kv.Range{Interval: kv.Interval{Key: k}, Revision: 2}} {
+		result, err := c.Execute(r.ctx, op)
+		switch reply := result.Reply.(type) {
+		case kv.AccessReply:
+			if facts = append(facts, reply.Names); len(reply.Names) == 0 {
+				facts = append(facts, reply.Enabled, reply.Permissions)
+			}
+		default:
+			facts = append(facts, reply, err)
+		}
+	}
+	for revision := int64(3); revision <= r.snapshot.Revision; revision++ {
+		page, now, err := c.Range(r.ctx, kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, Revision: revision, KeysOnly: true})
+		check(r.T, err)
+		facts = append(facts, now, page.KVs)
+	}
+	return fmt.Sprint(facts...)
+}
+
+// refusesOtherData writes to an interrupted import, so that only a value tells it from the source.
+func (r *resumption) refusesOtherData() {
+	c := r.keys[0].Keyspace("written")
+	_, err := r.restore(c, false, 2)
+	wantError(r.T, err, "stopped after revision 3")
+	other := kv.Put{Key: []byte("large1"), Value: []byte("mine")}
+	_, err = c.Execute(r.ctx, other)
+	check(r.T, err)
+	_, err = r.restore(r.keys[1].Keyspace("written"), false, 0)
+	wantError(r.T, err, "nothing was imported: the keyspace is not empty")
+	if pair, _, err := c.Get(r.ctx, other.Key); err != nil || !bytes.Equal(pair.Value, other.Value) {
+		r.Errorf("the other client's key holds %.20q, %v", pair.Value, err)
+	}
+}

@@ -1,0 +1,10 @@
+//go:build !linux
+
+package etcdmigrate
+
+import (
+	"errors"
+	"os"
+)
+
+func memoryFile() (*os.File, error) { return nil, errors.ErrUnsupported }
