@@ -9,7 +9,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/kv"
 )
 
 // scrapeTimeout is how long a scrape waits for the cluster; Prometheus gives up after 10 s.
@@ -17,7 +16,7 @@ const scrapeTimeout = 3 * time.Second
 
 // clusterMetrics asks the cluster at each scrape and exports the answers under etcd's
 // metric names. It omits what the cluster does not tell.
-type clusterMetrics struct{ c *client.Client }
+type clusterMetrics struct{ *vitals }
 
 // Describe implements prometheus.Collector, as an unchecked one.
 func (clusterMetrics) Describe(chan<- *prometheus.Desc) {}
@@ -34,17 +33,17 @@ func (m clusterMetrics) Collect(out chan<- prometheus.Metric) {
 	defer read.Wait()
 	read.Go(func() {
 		var quorum int64
-		if now, err := m.c.Execute(ctx, kv.Access{Do: kv.AccessStatus}); err == nil {
+		if now, err := m.access.get(ctx, 0); err == nil {
 			quorum = 1
 			export(gauge, "etcd_debugging_mvcc_current_revision", "The keyspace's revision.", now.Revision)
 		}
 		export(gauge, "etcd_server_has_leader", "1 if a quorum answered a linearizable read for this scrape.", quorum)
 	})
-	u, err := m.c.Usage(ctx)
+	u, err := m.space.get(ctx, 0)
 	if err != nil {
 		return
 	}
-	export(gauge, "etcd_mvcc_db_total_size_in_bytes", "Size of the keyspace on one replica, with space that is not reclaimed yet.", totalSize(u))
+	export(gauge, "etcd_mvcc_db_total_size_in_bytes", "Size of the keyspace on one replica, with space that is not reclaimed yet.", totalSize(u.Usage))
 	export(gauge, "etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes that count against the keyspace's quota.", u.Bytes)
 	if u.QuotaBytes > 0 {
 		export(gauge, "etcd_server_quota_backend_bytes", "The keyspace's quota.", u.QuotaBytes)
@@ -61,7 +60,7 @@ func totalSize(u client.Usage) int64 { return max(u.Bytes, u.DiskBytes) }
 // withSizes adds the keyspace's sizes to a Status. They are at least 1, since etcdctl
 // divides by them, and stay at that if fewer than f+1 replicas tell.
 func (g *Gateway) withSizes(ctx context.Context, r *pb.StatusResponse) *pb.StatusResponse {
-	u, _ := g.o.Client.Usage(ctx)
-	r.DbSize, r.DbSizeInUse, r.DbSizeQuota = max(totalSize(u), 1), max(u.Bytes, 1), u.QuotaBytes
+	u, _ := g.vitals.space.get(ctx, Timeout) // alarms has just asked
+	r.DbSize, r.DbSizeInUse, r.DbSizeQuota = max(totalSize(u.Usage), 1), max(u.Bytes, 1), u.QuotaBytes
 	return r
 }

@@ -54,6 +54,15 @@ func (c *connection) Close() error {
 	return c.Conn.Close()
 }
 
+// plainTCP reports whether c is a connection that uses neither TLS nor a Unix socket.
+func (c *connection) plainTCP() bool {
+	if c == nil {
+		return false
+	}
+	_, secure := c.Conn.(*tls.Conn)
+	return !secure && c.LocalAddr().Network() != "unix"
+}
+
 // origin is a remote address through which a call finds its connection.
 type origin struct {
 	net.Addr

@@ -14,7 +14,8 @@
 //     error is the one on which etcd's clients do not repeat a write;
 //   - a watcher gets every event once and in order, all of a revision together, and no
 //     progress notification before the events that it speaks of;
-//   - slow watchers read history instead of filling queues.
+//   - slow watchers read history instead of filling queues;
+//   - a stream ends when its caller's right does, and carries nothing that was written later.
 //
 // Each connection reserves its requests, watchers and unread responses from a byte budget,
 // Options.MaxMemory. The gateway refuses new calls above half of it, and above all of it closes

@@ -1,12 +1,12 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -28,6 +28,8 @@ import (
 const (
 	// Timeout is how long an operation may take, as in etcd: that of the Client.
 	Timeout = 7 * time.Second
+	// MinProgressInterval is the shortest Options.ProgressInterval, as in etcd.
+	MinProgressInterval = 100 * time.Millisecond
 
 	maxRequest = kv.OpCeiling + 512<<10 // bytes of a message; the cluster applies its own limit
 	maxStreams = 16_384                 // calls at once over one connection
@@ -58,6 +60,9 @@ type Options struct {
 	MaxConnections int
 	// MaxClientConnections limits the connections from one IP address, unless it is 0.
 	MaxClientConnections int
+	// ProgressInterval is the time between progress notifications for an idle watcher that
+	// asks for them: 10 s by default, and at least MinProgressInterval.
+	ProgressInterval time.Duration
 }
 
 // Gateway serves etcd's API.
@@ -72,6 +77,11 @@ type Gateway struct {
 	http    *http.Server
 	ports   *splitter
 	quorum  *quorumMonitor
+	leader  *leaderMonitor
+	vitals  *vitals
+
+	running context.Context // ends at Shutdown or Close
+	stop    context.CancelFunc
 
 	tableWatches atomic.Int64
 }
@@ -81,18 +91,22 @@ func New(o Options) (*Gateway, error) {
 	if o.MaxMemory < 0 || o.MaxConnections < 0 || o.MaxClientConnections < 0 {
 		return nil, errors.New("gateway: a memory or connection limit is negative; use 0 for the default")
 	}
+	if o.ProgressInterval = cmp.Or(o.ProgressInterval, progressEvery); o.ProgressInterval < MinProgressInterval {
+		return nil, errors.New("gateway: the progress interval is below 100 ms; use 0 for the default")
+	}
 	o.Client = o.Client.As("") // who calls says for whom
 	cfg := o.Client.Config()
 	g := &Gateway{o: o, members: members(o), users: newUsers(o), quorum: newQuorumMonitor()}
 	g.header.ClusterId = binary.BigEndian.Uint64(cfg.Cluster[:])
 	g.header.MemberId = memberID(o.Advertise)
 	g.header.RaftTerm = 1
-	g.ports = newSplitter(o)
+	g.ports, g.vitals, g.leader = newSplitter(o), newVitals(o.Client), newLeaderMonitor(g.members, g.header.MemberId, o.TLS)
+	g.running, g.stop = context.WithCancel(context.Background())
 	g.grpc = grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxRequest), grpc.MaxSendMsgSize(1<<31-1), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeader),
 		grpc.ConnectionTimeout(5*time.Second), grpc.InTapHandle(g.ports.budget.admit),
 		grpc.UnaryInterceptor(meterUnary), grpc.StreamInterceptor(meterStream), grpc.ForceServerCodecV2(meteredCodec{encoding.GetCodecV2("proto")}),
-		grpc.ChainUnaryInterceptor(g.quorum.guardUnary), grpc.ChainStreamInterceptor(g.quorum.guardStream),
+		grpc.ChainUnaryInterceptor(g.quorum.guardUnary), grpc.ChainStreamInterceptor(g.endAtShutdown, g.quorum.guardStream),
 		grpc.NumStreamWorkers(workers), grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(64*window),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second}), // clients ask every 10 s
 		grpc.StatsHandler(&g.rpcs),
@@ -111,36 +125,6 @@ func New(o Options) (*Gateway, error) {
 	var err error
 	g.http, err = g.newHTTP()
 	return g, err
-}
-
-// Serve answers connections of a listener until Close; it closes the listener.
-func (g *Gateway) Serve(l net.Listener) error {
-	l = directly{l}
-	if g.o.TLS != nil {
-		l = tls.NewListener(l, byProtocol(g.o.TLS))
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	go g.quorum.run(ctx, g.o.Client)
-	ended := make(chan error, 3)
-	go func() { ended <- g.grpc.Serve(g.ports.grpc) }()
-	go func() { ended <- g.http.Serve(g.ports.http) }()
-	go func() { ended <- g.ports.serve(l) }()
-	err := <-ended
-	g.Close()
-	<-ended
-	<-ended
-	if errors.Is(err, net.ErrClosed) || errors.Is(err, http.ErrServerClosed) {
-		return nil
-	}
-	return err
-}
-
-// Close ends all calls.
-func (g *Gateway) Close() {
-	g.ports.Close()
-	g.http.Close()
-	g.grpc.Stop()
 }
 
 // allowed refuses who is no user, or does not have a role, once there are access rules.
@@ -181,8 +165,14 @@ func (g *Gateway) at(revision int64) *pb.ResponseHeader {
 // caller is the client on behalf of the user of a call, and what the user is told of its
 // errors.
 func (g *Gateway) caller(ctx context.Context) (c *client.Client, told func(error) error) {
+	who, told := g.identify(ctx)
+	return who.as(g.o.Client), told
+}
+
+// identify is caller with the user in place of the client.
+func (g *Gateway) identify(ctx context.Context) (who login, told func(error) error) {
 	who, lost := g.users.of(ctx)
-	return who.as(g.o.Client), func(err error) error {
+	return who, func(err error) error {
 		if lost != nil && errors.Is(err, kv.CodeNoUser) {
 			return lost // there is a token, and it is none any more
 		}
@@ -196,8 +186,18 @@ func (g *Gateway) caller(ctx context.Context) (c *client.Client, told func(error
 // execute has one operation done for the user of a call; its reply is of a known type.
 // The header is there with an error too.
 func execute[R kv.Reply](ctx context.Context, g *Gateway, op kv.Op) (reply R, header *pb.ResponseHeader, err error) {
-	c, told := g.caller(ctx)
-	result, err := c.ExecuteAll(ctx, op, func(bytes int) error {
+	who, told := g.identify(ctx)
+	return executeAs[R](ctx, g, who, told, op)
+}
+
+// executeAs is execute with the results of identify.
+func executeAs[R kv.Reply](ctx context.Context, g *Gateway, who login, told func(error) error, op kv.Op) (reply R, header *pb.ResponseHeader, err error) {
+	if revision, enabled := g.quorum.lastKnown(); enabled && who.user == "" && needsOrdering(op) {
+		if err := g.requireUser(ctx, who); err != nil {
+			return reply, g.at(revision), told(err)
+		}
+	}
+	result, err := who.as(g.o.Client).ExecuteAll(ctx, op, func(bytes int) error {
 		holds(ctx, bytes)
 		return nil
 	})

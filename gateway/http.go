@@ -4,17 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
 	"path"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/etcdserverpb/gw"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/api/v3/version"
@@ -23,8 +20,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/encoding/protojson"
-
-	"github.com/tagma-db/tagma/kv"
 )
 
 // newHTTP serves the same calls as JSON under /v3/, through a connection of this
@@ -61,27 +56,8 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 		tell(w, http.StatusOK, map[string]string{"etcdserver": version.Version, "etcdcluster": format, "storage": format})
 	})
 	mux.Handle("GET /metrics", g.metrics())
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
-	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
-		query := r.URL.Query()
-		err := g.health(r.Context(), query.Get("serializable") == "true", !slices.Contains(query["exclude"], pb.AlarmType_NOSPACE.String()))
-		if err != nil {
-			tell(w, http.StatusServiceUnavailable, map[string]string{"health": "false", "reason": err.Error()})
-			return
-		}
-		tell(w, http.StatusOK, map[string]string{"health": "true", "reason": ""})
-	})
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		if err := g.health(r.Context(), slices.Contains(r.URL.Query()["exclude"], "linearizable_read"), false); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		io.WriteString(w, "ok\n")
-	})
-	handler := literal(http.MaxBytesHandler(mux, 2*maxRequest))
-	if g.o.TLS == nil { // else the certificate says where a name leads
-		handler = ownHost(handler)
-	}
+	g.handleHealth(mux)
+	handler := ownHost(literal(http.MaxBytesHandler(mux, 2*maxRequest)))
 	handler = http.NewCrossOriginProtection().Handler(handler)
 	return &http.Server{Handler: handler, ConnContext: withConnection, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader}, nil
 }
@@ -94,12 +70,6 @@ func fromBeta(next http.Handler) http.Handler {
 	}))
 }
 
-// reads is nil if the cluster can be read.
-func (g *Gateway) reads(ctx context.Context) error {
-	_, err := g.o.Client.Execute(g.o.Client.Soon(ctx), kv.Access{Do: kv.AccessStatus})
-	return err
-}
-
 // alarmed is an error while there is an alarm, with etcd's text.
 func (g *Gateway) alarmed(ctx context.Context) error {
 	alarms, err := g.alarms(ctx)
@@ -110,11 +80,12 @@ func (g *Gateway) alarmed(ctx context.Context) error {
 }
 
 // ownHost refuses requests for another host than this computer: a browser sends such if
-// a page's name was made to lead here.
+// a page's name was made to lead here. With TLS the certificate says where a name leads, and
+// browsers cannot reach a Unix socket.
 func ownHost(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name := (&url.URL{Host: r.Host}).Hostname()
-		if ip := net.ParseIP(name); name != "localhost" && (ip == nil || !ip.IsLoopback()) {
+		if ip := net.ParseIP(name); connectionOf(r.Context()).plainTCP() && name != "localhost" && (ip == nil || !ip.IsLoopback()) {
 			tell(w, http.StatusForbidden, map[string]string{"error": "tagma: this gateway serves only loopback clients; use 127.0.0.1 or localhost as the host"})
 			return
 		}

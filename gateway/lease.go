@@ -48,10 +48,15 @@ const keepsAtOnce = 256
 // LeaseKeepAlive answers in the order in which leases are found alive. One that has ended
 // has 0 seconds to live, and the stream goes on; any other error ends it.
 func (s *leaseServer) LeaseKeepAlive(stream grpc.BidiStreamingServer[pb.LeaseKeepAliveRequest, pb.LeaseKeepAliveResponse]) error {
+	c, told := s.g.caller(stream.Context())
+	return told(s.g.whileReadable(stream.Context(), c, kv.Interval{}, func(ctx context.Context) error { return s.keepAlive(ctx, stream) }))
+}
+
+func (s *leaseServer) keepAlive(ctx context.Context, stream grpc.BidiStreamingServer[pb.LeaseKeepAliveRequest, pb.LeaseKeepAliveResponse]) error {
 	var sending sync.Mutex
 	var running sync.WaitGroup
 	defer running.Wait()
-	ctx, cancel := context.WithCancelCause(stream.Context())
+	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	room := make(chan struct{}, keepsAtOnce)
 	requests := receive(ctx, cancel, stream.Recv)

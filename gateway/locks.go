@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	election "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	lock "go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc"
@@ -43,17 +44,35 @@ func (g *Gateway) hold(ctx context.Context, name []byte, lease int64, value []by
 		}
 		lease = granted.ID
 	}
-	c, told := g.caller(ctx)
-	who, _ := g.users.of(ctx)
-	feed, release := g.users.feed(ctx, who)
-	defer release()
-	held, err := c.Lock(ctx, string(name), lease, value, feed.follow)
+	who, told := g.identify(ctx)
+	if err := g.requireUser(ctx, who); err != nil {
+		return nil, nil, lockStatus(told(err))
+	}
+	held, err := g.lock(ctx, who, string(name), lease, value)
 	if errors.Is(err, client.ErrLockLost) {
 		return nil, nil, errSessionExpired
 	} else if err != nil {
 		return nil, nil, lockStatus(told(err))
 	}
 	return &election.LeaderKey{Name: name, Key: held.Key, Rev: held.Created, Lease: lease}, g.at(held.Now), nil
+}
+
+// lock stops waiting for its turn when the user loses the right to it or the gateway shuts down.
+func (g *Gateway) lock(ctx context.Context, who login, name string, lease int64, value []byte) (client.Held, error) {
+	feed, release := g.users.feed(ctx, who)
+	defer release()
+	c := who.as(g.o.Client)
+	locking, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	held, err := c.Lock(locking, name, lease, value, func(ctx context.Context, from int64, yield func([]client.Revision) error) error {
+		defer context.AfterFunc(g.running, func() { cancel(rpctypes.ErrGRPCStopped) })()
+		// After a refusal, Lock reads the queue again and fails there.
+		return g.whileReadable(ctx, c, kv.Prefix([]byte(name+"/")), func(ctx context.Context) error { return feed.follow(ctx, from, yield) })
+	})
+	if err != nil && errors.Is(context.Cause(locking), rpctypes.ErrGRPCStopped) {
+		err = rpctypes.ErrGRPCStopped
+	}
+	return held, err
 }
 
 func (s *lockServer) Lock(ctx context.Context, r *lock.LockRequest) (*lock.LockResponse, error) {
@@ -134,22 +153,27 @@ func (s *electionServer) Leader(ctx context.Context, r *election.LeaderRequest) 
 
 // Observe tells who leads, and each thing that it proclaims, in order.
 func (s *electionServer) Observe(r *election.LeaderRequest, stream grpc.ServerStreamingServer[election.LeaderResponse]) error {
-	ctx := stream.Context()
-	c, told := s.g.caller(ctx)
-	who, _ := s.g.users.of(ctx)
+	who, told := s.g.identify(stream.Context())
+	keys := kv.Prefix([]byte(string(r.Name) + "/"))
+	return told(s.g.whileReadable(stream.Context(), who.as(s.g.o.Client), keys, func(ctx context.Context) error {
+		return s.observe(ctx, who, string(r.Name), stream)
+	}))
+}
+
+func (s *electionServer) observe(ctx context.Context, who login, name string, stream grpc.ServerStreamingServer[election.LeaderResponse]) error {
+	c, keys := who.as(s.g.o.Client), kv.Prefix([]byte(name+"/"))
 	feed, release := s.g.users.feed(ctx, who)
 	defer release()
-	keys := kv.Prefix([]byte(string(r.Name) + "/"))
 	send := func(pair *kv.KV, revision int64) error {
 		return stream.Send(&election.LeaderResponse{Header: s.g.at(revision), Kv: pairOf(pair)})
 	}
 	for {
-		leader, now, ok, err := c.Holder(ctx, string(r.Name))
+		leader, now, ok, err := c.Holder(ctx, name)
 		if err == nil && ok {
 			err = send(&leader, now)
 		}
 		if err != nil {
-			return told(err)
+			return err
 		}
 		var failed error
 		err = client.Follower(feed.follow).Until(ctx, now+1, func(e *kv.Event) bool { // it is over with who leads
@@ -165,7 +189,7 @@ func (s *electionServer) Observe(r *election.LeaderRequest, stream grpc.ServerSt
 			return e.Deleted || failed != nil
 		})
 		if err = cmp.Or(err, failed); err != nil {
-			return told(err)
+			return err
 		}
 	}
 }

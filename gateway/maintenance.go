@@ -5,7 +5,6 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
-	"os"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/version"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/etcdmigrate"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -41,7 +41,7 @@ func (s *maintenanceServer) Status(ctx context.Context, _ *pb.StatusRequest) (*p
 		texts = append(texts, a.String())
 	}
 	return s.g.withSizes(ctx, &pb.StatusResponse{Header: header, Version: version.Version, StorageVersion: format, Errors: texts,
-		Leader: s.g.members[0].ID, RaftTerm: s.g.header.RaftTerm, RaftIndex: uint64(header.Revision), RaftAppliedIndex: uint64(header.Revision)}), nil
+		Leader: s.g.leader.leader(), RaftTerm: s.g.header.RaftTerm, RaftIndex: uint64(header.Revision), RaftAppliedIndex: uint64(header.Revision)}), nil
 }
 
 // Defragment returns the disk space of compacted history on all replicas, which keep serving.
@@ -53,21 +53,12 @@ func (s *maintenanceServer) Defragment(ctx context.Context, _ *pb.DefragmentRequ
 	return answer(&pb.DefragmentResponse{Header: header}, s.g.reclaim(ctx, (*client.Client).Defragment))
 }
 
-// alarms are those that etcd knows. While disks or the quota leave no room for a put, there is NOSPACE:
-// they are given one whose condition never holds, and refuse it by the rule for all. What
-// f+1 of them say counts, so a single one neither raises the alarm nor hides it.
+// alarms are those that etcd knows: NOSPACE, while disks or the quota leave no room for a put.
 func (g *Gateway) alarms(ctx context.Context) ([]*pb.AlarmMember, error) {
-	key := []byte{0}
-	_, err := g.o.Client.Execute(g.o.Client.Soon(ctx), kv.Txn{Then: []kv.Op{kv.Put{Key: key}},
-		Compares: []kv.Compare{{Interval: kv.Interval{Key: key}, Target: kv.TargetVersion, Relation: kv.Less}}})
-	var code kv.Code
-	switch {
-	case errors.Is(err, client.ErrNoSpace):
-		return []*pb.AlarmMember{{MemberID: g.header.MemberId, Alarm: pb.AlarmType_NOSPACE}}, nil
-	case errors.As(err, &code): // access rules refuse what there is room for
-		return nil, nil
+	if full, err := g.vitals.outOfSpace(ctx); err != nil || !full {
+		return nil, err
 	}
-	return nil, err
+	return []*pb.AlarmMember{{MemberID: g.header.MemberId, Alarm: pb.AlarmType_NOSPACE}}, nil
 }
 
 // Alarm lists what is wrong now: an alarm ends by itself.
@@ -121,8 +112,8 @@ func (s *maintenanceServer) hash(ctx context.Context, revision int64) (sum uint3
 	}
 	table := crc32.MakeTable(crc32.Castagnoli)
 	var encoded []byte
-	err = s.g.pages(ctx, kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, Revision: revision}, func(h *pb.ResponseHeader, page kv.RangeReply) (err error) {
-		header = h
+	add := func(page kv.RangeReply, at int64) (err error) {
+		header = s.g.at(at)
 		for i := range page.KVs {
 			if encoded, err = (proto.MarshalOptions{Deterministic: true}).MarshalAppend(encoded[:0], pairOf(&page.KVs[i])); err != nil {
 				return err
@@ -130,9 +121,30 @@ func (s *maintenanceServer) hash(ctx context.Context, revision int64) (sum uint3
 			sum = crc32.Update(sum, table, encoded)
 		}
 		return nil
-	})
-	return sum, header, err
+	}
+	c, told := s.g.caller(ctx)
+	all := kv.Interval{Key: []byte{0}, End: []byte{0}}
+	if err = c.Pages(ctx, kv.Range{Interval: all, Revision: revision}, add); revision <= 0 && errors.Is(err, kv.CodeCompacted) {
+		sum = 0
+		err = s.g.scratch(ctx).Pages(ctx, []*client.Client{c}, all, add)
+	}
+	return sum, header, told(err)
 }
+
+// scratch provides the temporary files of a call, and reserves those that are in memory.
+func (g *Gateway) scratch(ctx context.Context) etcdmigrate.Scratch {
+	return etcdmigrate.Scratch{Reserve: func(bytes int) error {
+		if holds(ctx, bytes); g.ports.budget.overloaded() {
+			return status.Error(codes.ResourceExhausted, "tagma: the gateway has no writable temporary directory, and the keyspace exceeds its memory budget; set TMPDIR")
+		}
+		return nil
+	}}
+}
+
+const (
+	snapshotPart      = 64 << 10 // bytes of a response
+	snapshotCheckSpan = 1 << 20  // bytes sent after each check of the caller's role
+)
 
 // Snapshot sends a file of WriteSnapshot.
 func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, stream grpc.ServerStreamingServer[pb.SnapshotResponse]) error {
@@ -141,34 +153,23 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, stream grpc.ServerSt
 	if err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp("", "tagma-snapshot-")
-	if err != nil {
-		return status.Error(codes.Unavailable, "tagma: cannot create a temporary directory for the snapshot: "+err.Error())
-	}
-	defer os.RemoveAll(dir)
 	c, told := s.g.caller(ctx)
-	path := dir + "/db"
-	if _, err := WriteSnapshot(ctx, c, path); err != nil {
-		return told(err)
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return status.Error(codes.Unavailable, err.Error())
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return status.Error(codes.Unavailable, err.Error())
-	}
-	for left := info.Size(); left > 0; {
-		part := make([]byte, min(left, 64<<10))
-		if _, err := io.ReadFull(f, part); err != nil {
-			return status.Error(codes.Unavailable, err.Error())
+	return told(s.g.scratch(ctx).Export(ctx, c, func(file io.Reader, size int64) error {
+		for sent := int64(0); sent < size; {
+			if sent%snapshotCheckSpan == 0 && !s.g.quorum.lost() {
+				if _, err := c.Execute(c.Soon(ctx), kv.Access{Do: kv.AccessCheck, Role: kv.Root}); refused(err) {
+					return err
+				}
+			}
+			part := make([]byte, min(size-sent, snapshotPart))
+			if _, err := io.ReadFull(file, part); err != nil {
+				return status.Error(codes.Unavailable, err.Error())
+			}
+			sent += int64(len(part))
+			if err := stream.Send(&pb.SnapshotResponse{Header: header, RemainingBytes: uint64(size - sent), Blob: part, Version: version.Version}); err != nil {
+				return err
+			}
 		}
-		left -= int64(len(part))
-		if err := stream.Send(&pb.SnapshotResponse{Header: header, RemainingBytes: uint64(left), Blob: part, Version: version.Version}); err != nil {
-			return err
-		}
-	}
-	return nil
+		return nil
+	}))
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"path"
 	"runtime"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -29,8 +28,7 @@ func (b *budget) admit(ctx context.Context, call *tap.Info) (context.Context, er
 	if !b.overloaded() {
 		return ctx, nil
 	}
-	switch path.Base(call.FullMethodName) {
-	case "Watch", "LeaseKeepAlive", "Observe":
+	if openEnded(call.FullMethodName) {
 		return ctx, status.Error(codes.Unavailable, rpctypes.ErrTooManyRequests.Error())
 	}
 	return ctx, rpctypes.ErrGRPCRequestTooManyRequests

@@ -24,7 +24,7 @@ func (g *Gateway) metrics() http.Handler {
 		reads("ordered", func() uint64 { _, ordered := g.o.Client.Reads(); return ordered }),
 		gauge("tagma_gateway_connections", "Open client connections.", g.ports.connections),
 		gauge("tagma_gateway_lying_replicas", "Replicas that contradicted f+1 others.", func() int { return len(g.o.Client.Suspects()) }))
-	r.MustRegister(clusterMetrics{g.o.Client})
+	r.MustRegister(clusterMetrics{g.vitals})
 	g.rpcs.register(r, g.grpc)
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})
 }

@@ -6,12 +6,8 @@ import "net/http"
 // no access to keys or values, so it may be served to other hosts.
 func (g *Gateway) Monitor() http.Handler {
 	mux := http.NewServeMux()
-	for _, path := range []string{"/metrics", "/livez", "/readyz", "/health"} {
-		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
-			r = r.Clone(r.Context())
-			r.Host = "localhost" // the client port refuses other names, to protect the data from DNS rebinding
-			g.http.Handler.ServeHTTP(w, r)
-		})
+	for _, path := range []string{"/metrics", "/livez", "/livez/{check}", "/readyz", "/readyz/{check}", "/health"} {
+		mux.Handle("GET "+path, g.http.Handler)
 	}
 	return mux
 }

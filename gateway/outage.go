@@ -85,8 +85,11 @@ func (s *statusCache) Status(ctx context.Context, r *pb.StatusRequest) (*pb.Stat
 // health implements /health. A serializable check passes without a quorum, so that
 // a supervisor does not restart gateways during an outage.
 func (g *Gateway) health(ctx context.Context, serializable, withAlarms bool) error {
+	if g.running.Err() != nil {
+		return rpctypes.ErrStopped
+	}
 	check := func(ctx context.Context) error {
-		err := g.reads(ctx)
+		_, err := g.vitals.access.get(ctx, sharedInterval)
 		if err == nil && withAlarms {
 			err = g.alarmed(ctx)
 		}

@@ -23,6 +23,8 @@ const (
 // quorumMonitor tracks whether the cluster answers, which is what having a leader
 // means to etcd's clients. Only agreed answers count, so one replica cannot sway it.
 type quorumMonitor struct {
+	rules rulesMonitor // fed by the same reads
+
 	mu          sync.Mutex
 	period      context.Context // cancelled when the quorum is lost, replaced when it returns
 	endPeriod   context.CancelFunc
@@ -54,7 +56,8 @@ func (m *quorumMonitor) poll(ctx context.Context, c *client.Client) {
 	ticker := time.NewTicker(quorumInterval)
 	defer ticker.Stop()
 	for {
-		if result, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus}); err == nil {
+		result, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus})
+		if m.rules.observe(result, err); err == nil {
 			rules, _ := result.Reply.(kv.AccessReply)
 			m.sawAuth(rules.Enabled)
 			m.answered(result.Revision)

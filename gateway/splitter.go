@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"crypto/tls"
 	"io"
 	"net"
@@ -33,22 +34,26 @@ type splitter struct {
 // queue is a net.Listener whose connections somebody else accepts.
 type queue struct {
 	*splitter
-	conns chan net.Conn
+	conns  chan net.Conn
+	closed context.Context
+	close  context.CancelFunc
+}
+
+func newQueue(s *splitter) *queue {
+	q := &queue{splitter: s, conns: make(chan net.Conn)}
+	q.closed, q.close = context.WithCancel(context.Background())
+	return q
 }
 
 func newSplitter(o Options) *splitter {
 	s := &splitter{connectionTable: newConnectionTable(o), over: make(chan struct{})}
-	s.grpc, s.http = &queue{s, make(chan net.Conn)}, &queue{s, make(chan net.Conn)}
+	s.grpc, s.http = newQueue(s), newQueue(s)
 	return s
 }
 
-// serve accepts until the splitter is closed.
-func (s *splitter) serve(l net.Listener) error {
-	go func() {
-		<-s.over
-		l.Close()
-	}()
-	go s.enforce(s.over)
+// serve accepts until ctx ends.
+func (s *splitter) serve(ctx context.Context, l net.Listener) error {
+	context.AfterFunc(ctx, func() { l.Close() })
 	for {
 		c, err := l.Accept()
 		if err == nil {
@@ -61,7 +66,7 @@ func (s *splitter) serve(l net.Listener) error {
 			continue
 		}
 		select {
-		case <-s.over:
+		case <-ctx.Done():
 			return err
 		case <-time.After(acceptPause): // there may be no descriptor left for a moment
 		}
@@ -119,7 +124,7 @@ func (s *splitter) sort(c *connection) {
 func (q *queue) give(c net.Conn) {
 	select {
 	case q.conns <- c:
-	case <-q.over:
+	case <-q.closed.Done():
 		c.Close()
 	}
 }
@@ -135,7 +140,15 @@ func (s *splitter) dial() (net.Conn, error) {
 
 // Close ends all that accept.
 func (s *splitter) Close() error {
+	s.grpc.close()
+	s.http.close()
 	s.once.Do(func() { close(s.over) })
+	return nil
+}
+
+// Close implements net.Listener. The other queue stays open.
+func (q *queue) Close() error {
+	q.close()
 	return nil
 }
 
@@ -144,7 +157,7 @@ func (q *queue) Accept() (net.Conn, error) {
 	select {
 	case c := <-q.conns:
 		return c, nil
-	case <-q.over:
+	case <-q.closed.Done():
 		return nil, net.ErrClosed
 	}
 }

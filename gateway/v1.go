@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	_ "embed"
 	"encoding/base64"
 	"encoding/json"
@@ -17,6 +18,7 @@ import (
 	"unicode/utf8"
 
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
@@ -48,8 +50,12 @@ func (g *Gateway) newV1() http.Handler {
 				r = r.WithContext(metadata.NewIncomingContext(r.Context(), metadata.Pairs("authorization", token)))
 			}
 			x := &v1{g: g, w: w, r: r}
-			x.c, x.told = g.caller(r.Context())
+			x.who, x.told = g.identify(r.Context())
+			x.c = x.who.as(g.o.Client)
 			err := x.known(call.parameters)
+			if err == nil && r.Method != http.MethodGet {
+				err = g.requireUser(r.Context(), x.who)
+			}
 			if err == nil {
 				x.store, err = x.openStore()
 			}
@@ -73,9 +79,13 @@ type v1 struct {
 	g     *Gateway
 	w     http.ResponseWriter
 	r     *http.Request
+	who   login // anonymous if the token is invalid
 	c     *client.Client
 	store store
 	told  func(error) error
+
+	tableUser string // the name that the gateway vouches for to a table
+	streaming bool   // the response's status is sent
 }
 
 // none answers a call that there is not.
@@ -317,13 +327,18 @@ func (x *v1) watch() error {
 		next = last + 1
 	}
 	ctx := x.r.Context()
-	who, _ := x.g.users.of(ctx) // the cluster says if it is nobody
-	feed, release := x.g.users.feed(ctx, who)
+	feed, release := x.g.users.feed(ctx, x.who)
 	defer release()
 	defer feed.pages.Add(-1)
 	if feed.pages.Add(1) > maxWatchers {
 		return &refusal{http.StatusTooManyRequests, "more than 10,000 watchers for one user"}
 	}
+	return x.endStream(x.g.untilShutdown(ctx, func(ctx context.Context) error {
+		return x.g.whileReadable(ctx, x.c, keys, func(ctx context.Context) error { return x.watchFeed(ctx, feed, keys, next) })
+	}))
+}
+
+func (x *v1) watchFeed(ctx context.Context, feed *feed, keys kv.Interval, next int64) error {
 	now, err := x.c.Execute(ctx, kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
 	if err != nil {
 		return err
@@ -334,7 +349,24 @@ func (x *v1) watch() error {
 	} else if next <= now.Revision && feed.compacted(ctx, next) > 0 {
 		return kv.CodeCompacted
 	}
-	x.follow(feed, keys, next, now.Revision)
+	return x.follow(ctx, feed, keys, next, now.Revision)
+}
+
+func (x *v1) beginStream() {
+	x.streaming = true
+	x.w.Header().Set("Content-Type", "text/event-stream")
+	x.w.Header().Set("Cache-Control", "no-store")
+}
+
+// endStream sends an error as the last event, or returns it if the stream has not begun.
+func (x *v1) endStream(err error) error {
+	if !x.streaming {
+		return err
+	}
+	if err != nil && x.r.Context().Err() == nil {
+		reason, _ := json.Marshal(map[string]string{"error": status.Convert(err).Message()})
+		fmt.Fprintf(x.w, "event: error\ndata: %s\n\n", reason)
+	}
 	return nil
 }
 
@@ -344,14 +376,12 @@ const heartbeatEvery = 5 * time.Second
 // follow sends what the feed knows of some keys, from a revision on. An id without data, at
 // the start and as a heartbeat, gives the client a position to resume from even if none of
 // its keys change, and keeps that position ahead of compaction.
-func (x *v1) follow(f *feed, keys kv.Interval, next, now int64) {
-	ctx := x.r.Context()
-	x.w.Header().Set("Content-Type", "text/event-stream")
-	x.w.Header().Set("Cache-Control", "no-store")
+func (x *v1) follow(ctx context.Context, f *feed, keys kv.Interval, next, now int64) error {
+	x.beginStream()
 	flush := http.NewResponseController(x.w).Flush
 	fmt.Fprintf(x.w, ": revision %d\nid: %d\n\n", now, next-1)
 	if err := flush(); err != nil {
-		return // the client is gone
+		return err // the client is gone
 	}
 	ticker := time.NewTicker(heartbeatEvery)
 	defer ticker.Stop()
@@ -361,7 +391,7 @@ func (x *v1) follow(f *feed, keys kv.Interval, next, now int64) {
 		}
 		return flush()
 	}
-	err := f.followWithHeartbeat(ctx, next, keys, ticker.C, heartbeat, func(list []client.Revision) error {
+	return f.followWithHeartbeat(ctx, next, keys, ticker.C, heartbeat, func(list []client.Revision) error {
 		for _, r := range list {
 			if err := x.events(keys, r, strconv.FormatInt(r.Number, 10)); err != nil {
 				return err
@@ -369,10 +399,6 @@ func (x *v1) follow(f *feed, keys kv.Interval, next, now int64) {
 		}
 		return flush()
 	})
-	if ctx.Err() == nil {
-		reason, _ := json.Marshal(map[string]string{"error": err.Error()})
-		fmt.Fprintf(x.w, "event: error\ndata: %s\n\n", reason)
-	}
 }
 
 func (x *v1) events(keys kv.Interval, r client.Revision, id string) error {

@@ -24,7 +24,9 @@ func TestWatchHeartbeat(t *testing.T) {
 		defer cancel()
 		w := httptest.NewRecorder()
 		x := &v1{w: w, r: httptest.NewRequestWithContext(ctx, http.MethodGet, "/v1/watch", nil)}
-		x.follow(f, kv.Prefix([]byte("watched")), 8, 7)
+		if err := x.endStream(x.follow(ctx, f, kv.Prefix([]byte("watched")), 8, 7)); err != nil {
+			t.Error(err)
+		}
 		if got, want := w.Body.String(), ": revision 7\nid: 7\n\nid: 7\n\nid: 8\n\n"; got != want {
 			t.Errorf("the stream is %q, want %q", got, want)
 		}

@@ -2,9 +2,9 @@ package gateway
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
@@ -21,22 +21,38 @@ type store interface {
 	Txn(ctx context.Context, op kv.Txn) (kv.TxnReply, int64, error)
 }
 
-// openStore returns what the request addresses. A caller must pass the keyspace's
-// authentication to reach its tables, to which the gateway then vouches for the name.
-func (x *v1) openStore() (store, error) {
-	ctx, query := x.r.Context(), x.r.URL.Query()
-	if !query.Has("table") {
+// openStore returns what the request addresses.
+func (x *v1) openStore() (_ store, err error) {
+	if !x.r.URL.Query().Has("table") {
 		return x.c, nil
 	}
-	who, _ := x.g.users.of(ctx) // an invalid token is nobody
-	result, err := who.as(x.c).Execute(ctx, kv.Access{Do: kv.AccessCheck})
-	if err != nil {
+	if x.tableUser, err = x.vouch(x.r.Context()); err != nil {
 		return nil, err
 	}
+	return x.openTable(x.r.Context())
+}
+
+// vouch returns the name under which the caller may reach the keyspace's tables. That
+// requires passing the keyspace's authentication, of which a table knows nothing.
+func (x *v1) vouch(ctx context.Context) (user string, err error) {
+	result, err := x.c.Execute(ctx, kv.Access{Do: kv.AccessCheck})
 	if rules, _ := result.Reply.(kv.AccessReply); !rules.Enabled {
-		who = login{} // nothing has checked it
+		return "", err // nothing has checked the name
 	}
-	return x.c.AsLogin(who.user, kv.DelegatedSalt()).Table(ctx, query.Get("table"))
+	return x.who.user, nil
+}
+
+func (x *v1) openTable(ctx context.Context) (*client.Table, error) {
+	return x.c.AsLogin(x.tableUser, kv.DelegatedSalt()).Table(ctx, x.r.URL.Query().Get("table"))
+}
+
+// stillVouched fails once a new request would not reach the table as this one did.
+func (x *v1) stillVouched(ctx context.Context) error {
+	user, err := x.vouch(ctx)
+	if err == nil && x.tableUser != "" && user == "" {
+		return kv.CodeAccessDisabled
+	}
+	return err
 }
 
 // watchTable is watch with the table's cursor as the ID of events.
@@ -45,55 +61,112 @@ func (x *v1) watchTable(t *client.Table, keys kv.Interval, from int64) error {
 	if x.g.tableWatches.Add(1) > maxTableWatches {
 		return &refusal{http.StatusTooManyRequests, fmt.Sprintf("a gateway serves at most %d watches of tables", maxTableWatches)}
 	}
-	ctx, cancel := context.WithCancelCause(x.r.Context())
-	defer cancel(nil)
-	changes := make(chan client.TableRevision)
 	o := client.TableWatchOptions{WatchOptions: client.WatchOptions{From: from}, Cursor: x.r.Header.Get("Last-Event-ID"), Progress: true}
-	go func() {
-		defer close(changes)
-		for r, err := range t.Watch(ctx, keys, o) {
-			if err != nil {
-				cancel(err)
-				return
+	return x.endStream(x.g.untilShutdown(x.r.Context(), func(ctx context.Context) error {
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		changes, batches := make(chan client.TableRevision), make(chan []client.TableRevision)
+		go func() {
+			defer close(changes)
+			for r, err := range t.Watch(ctx, keys, o) {
+				if err != nil {
+					cancel(err)
+					return
+				}
+				changes <- r // batchRevisions receives until the close
 			}
-			select {
-			case changes <- r:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	first, ok := <-changes
-	if !ok {
-		return context.Cause(ctx)
-	}
-	x.w.Header().Set("Content-Type", "text/event-stream")
-	x.w.Header().Set("Cache-Control", "no-store")
-	if x.streamTable(keys, first.Cursor, changes) == nil && x.r.Context().Err() == nil {
-		reason, _ := json.Marshal(map[string]string{"error": context.Cause(ctx).Error()}) // strings always encode
-		_, _ = fmt.Fprintf(x.w, "event: error\ndata: %s\n\n", reason)                     // the stream ends either way
-	}
-	return nil
+		}()
+		go batchRevisions(ctx, changes, batches)
+		return x.streamTable(ctx, t, keys, batches)
+	}))
 }
 
-// streamTable sends events and heartbeats until changes is closed or a write fails.
-func (x *v1) streamTable(keys kv.Interval, cursor string, changes <-chan client.TableRevision) error {
-	ticker := time.NewTicker(heartbeatEvery)
-	defer ticker.Stop()
-	_, err := fmt.Fprintf(x.w, "id: %s\n\n", cursor)
-	for err == nil {
-		if err := http.NewResponseController(x.w).Flush(); err != nil {
-			return err
+// batchRevisions collects about eventsSize bytes of revisions while the receiver is busy.
+func batchRevisions(ctx context.Context, from <-chan client.TableRevision, to chan<- []client.TableRevision) {
+	var batch []client.TableRevision
+	for size := 0; ctx.Err() == nil; {
+		in, out := from, to
+		if len(batch) == 0 {
+			out = nil
+		} else if size >= eventsSize {
+			in = nil
 		}
 		select {
-		case <-ticker.C:
-			_, err = fmt.Fprintf(x.w, "id: %s\n\n", cursor)
-		case r, ok := <-changes:
-			if !ok {
-				return nil
+		case r, ok := <-in:
+			if ok {
+				batch, size = append(batch, r), size+sizeOf(r.Revision)+len(r.Cursor)
 			}
-			cursor, err = r.Cursor, x.events(keys, r.Revision, r.Cursor)
+		case out <- batch:
+			batch, size = nil, 0
+		case <-ctx.Done():
 		}
 	}
+	for range from {
+	}
+}
+
+// streamTable sends events and heartbeats until ctx ends, a write fails or the caller's right ends.
+func (x *v1) streamTable(ctx context.Context, t *client.Table, keys kv.Interval, batches <-chan []client.TableRevision) (err error) {
+	ticker := time.NewTicker(heartbeatEvery)
+	defer ticker.Stop()
+	for cursor := ""; err == nil; {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-ticker.C:
+			if x.streaming {
+				err = x.tableHeartbeat(ctx, t, keys, cursor)
+			}
+		case batch := <-batches:
+			cursor, err = batch[len(batch)-1].Cursor, x.sendRevisions(ctx, keys, batch)
+		}
+		if err == nil && x.streaming {
+			err = http.NewResponseController(x.w).Flush()
+		}
+	}
+	return err
+}
+
+// sendRevisions checks the caller's right after the events were read, so that none is sent
+// that was written after the right had ended.
+func (x *v1) sendRevisions(ctx context.Context, keys kv.Interval, batch []client.TableRevision) (err error) {
+	if !x.streaming {
+		x.beginStream()
+		if _, err := fmt.Fprintf(x.w, "id: %s\n\n", batch[0].Cursor); err != nil {
+			return err
+		}
+	}
+	if !slices.ContainsFunc(batch, func(r client.TableRevision) bool { return len(r.Events) > 0 }) {
+		return nil
+	}
+	for err = x.stillVouched(ctx); err != nil && !refused(err); err = x.stillVouched(ctx) {
+		select {
+		case <-time.After(quorumInterval):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	for i := 0; i < len(batch) && err == nil; i++ {
+		err = x.events(keys, batch[i].Revision, batch[i].Cursor)
+	}
+	return err
+}
+
+// tableHeartbeat also ends an idle watch that has lost its right, in the keyspace or in the table.
+func (x *v1) tableHeartbeat(ctx context.Context, t *client.Table, keys kv.Interval, cursor string) error {
+	ctx, cancel := context.WithTimeout(ctx, heartbeatEvery)
+	defer cancel()
+	err := x.stillVouched(ctx)
+	if err == nil {
+		// All shards have the same rules.
+		var shard *client.Client
+		if shard, err = t.Route(kv.Interval{Key: keys.Key}); err == nil {
+			_, err = shard.Execute(ctx, kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
+		}
+	}
+	if refused(err) {
+		return err
+	}
+	_, err = fmt.Fprintf(x.w, "id: %s\n\n", cursor)
 	return err
 }

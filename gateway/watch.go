@@ -22,7 +22,7 @@ import (
 
 const (
 	maxWatchers   = 10_000           // of /v1/watch, for one user
-	progressEvery = 10 * time.Second // notifications of a watcher that wants them and has no events
+	progressEvery = 10 * time.Second // the default of Options.ProgressInterval
 	eventsSize    = 1 << 20          // bytes of events after which a response ends, with its revision
 	fragmentSize  = 3 << 19          // bytes of events in a fragment
 	noWatcher     = -1               // identity in answers that are about none, or all
@@ -47,6 +47,8 @@ type watcher struct {
 // waits for a slow client, and reads what that missed when it goes on.
 type watches struct {
 	g      *Gateway
+	who    login
+	told   func(error) error
 	feed   *feed
 	stream grpc.BidiStreamingServer[pb.WatchRequest, pb.WatchResponse]
 	all    map[int64]*watcher
@@ -55,21 +57,24 @@ type watches struct {
 	shared sharedCheck
 	nextID int64
 	asked  bool // for progress, by the client
+
+	recheck <-chan time.Time // set while reauthorize is unfinished
 }
 
 func (s *watchServer) Watch(stream grpc.BidiStreamingServer[pb.WatchRequest, pb.WatchResponse]) error {
-	who, _ := s.g.users.of(stream.Context()) // create says if it is nobody
+	who, told := s.g.identify(stream.Context()) // create says if it is nobody
 	feed, release := s.g.users.feed(stream.Context(), who)
 	defer release()
-	w := &watches{g: s.g, feed: feed, stream: stream, all: map[int64]*watcher{}}
+	w := &watches{g: s.g, who: who, told: told, feed: feed, stream: stream, all: map[int64]*watcher{}}
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	return w.resumable(w.run(ctx, receive(ctx, cancel, stream.Recv)))
 }
 
 func (w *watches) run(ctx context.Context, requests <-chan *pb.WatchRequest) error {
-	ticker := time.NewTicker(progressEvery)
+	ticker := time.NewTicker(w.g.o.ProgressInterval)
 	defer ticker.Stop()
+	rules := w.g.quorum.rules.unchanged()
 	for {
 		behind, err := w.deliver(ctx)
 		if err != nil {
@@ -79,6 +84,11 @@ func (w *watches) run(ctx context.Context, requests <-chan *pb.WatchRequest) err
 		select {
 		case <-news:
 			err = asStatus(ctx, w.feed.ended())
+		case <-rules.Done():
+			rules = w.g.quorum.rules.unchanged()
+			err = w.reauthorize(ctx)
+		case <-w.recheck:
+			err = w.reauthorize(ctx)
 		case <-ticker.C:
 			err = w.progress()
 		case r, ok := <-requests:
@@ -128,7 +138,8 @@ func (w *watches) create(ctx context.Context, r *pb.WatchCreateRequest) error {
 		r.Key = []byte{0}
 	}
 	keys := interval(r.Key, r.RangeEnd)
-	header, err := w.authorize(ctx, keys)
+	who, told := w.g.identify(ctx)
+	header, err := w.authorize(ctx, who, told, keys)
 	if err != nil && status.Code(err) != codes.Unavailable {
 		return w.refuse(header, err.Error()) // the stream's other watchers go on
 	} else if err != nil {
@@ -345,7 +356,7 @@ func (w *watches) progress() error {
 	known := w.feed.known()
 	for _, id := range slices.Sorted(maps.Keys(w.all)) {
 		one := w.all[id]
-		if one.ProgressNotify && one.next <= known+1 && time.Since(one.told) >= progressEvery {
+		if one.ProgressNotify && one.next <= known+1 && time.Since(one.told) >= w.g.o.ProgressInterval {
 			one.told = time.Now()
 			if err := w.send(&pb.WatchResponse{Header: w.g.at(one.next - 1), WatchId: id}); err != nil {
 				return err

@@ -31,7 +31,9 @@ func TestPagesShareAFeed(t *testing.T) {
 	f, w := fed(), httptest.NewRecorder()
 	x := &v1{g: &Gateway{}, w: w, r: httptest.NewRequest(http.MethodGet, "/v1/watch", nil)}
 	f.end(errors.New("the end"))
-	x.follow(f, kv.Interval{Key: []byte("k")}, 3, 4)
+	if err := x.endStream(x.follow(t.Context(), f, kv.Interval{Key: []byte("k")}, 3, 4)); err != nil {
+		t.Error(err)
+	}
 	const want = `: revision 4
 id: 2
 

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -21,11 +23,11 @@ const (
 )
 
 // authorize checks that the user may watch some keys, and returns the current header.
-func (w *watches) authorize(ctx context.Context, keys kv.Interval) (header *pb.ResponseHeader, err error) {
+func (w *watches) authorize(ctx context.Context, who login, told func(error) error, keys kv.Interval) (header *pb.ResponseHeader, err error) {
 	answered, _ := w.g.quorum.lastKnown()
 	ask := func(keys kv.Interval) (err error) {
 		var rules kv.AccessReply
-		rules, header, err = execute[kv.AccessReply](ctx, w.g, kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
+		rules, header, err = executeAs[kv.AccessReply](ctx, w.g, who, told, kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
 		if err == nil {
 			w.feed.renew(rules.Rules, header.Revision)
 			w.shared.rewound = header.Revision < answered
@@ -38,6 +40,31 @@ func (w *watches) authorize(ctx context.Context, keys kv.Interval) (header *pb.R
 		header = w.g.at(max(answered, w.feed.known()))
 	}
 	return header, err
+}
+
+// reauthorize cancels the watchers whose keys the user may no longer read, and returns an
+// error if the login has ended. During an outage it sets w.recheck instead. It checks the
+// login that opened the stream, whose token may have expired since.
+func (w *watches) reauthorize(ctx context.Context) error {
+	w.recheck, w.shared.until = nil, time.Time{}
+	for _, id := range slices.Sorted(maps.Keys(w.all)) {
+		header, err := w.authorize(ctx, w.who, w.told, w.all[id].interval)
+		switch status.Code(err) {
+		case codes.OK:
+		case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
+			w.recheck = time.After(quorumInterval)
+			return nil
+		case codes.PermissionDenied:
+			holds(ctx, -w.all[id].size())
+			delete(w.all, id)
+			if err := w.send(&pb.WatchResponse{Header: header, WatchId: id, Canceled: true, CancelReason: err.Error()}); err != nil {
+				return err
+			}
+		default:
+			return err
+		}
+	}
+	return nil
 }
 
 // sharedCheck lets one quorum read admit many watchers, by checking their common prefix.

@@ -336,8 +336,8 @@ func (d *demo) openGateway(file *demoFile) (end func(), err error) {
 		return nil, err
 	}
 	served := make(chan error, 1)
-	go func() { served <- g.Serve(l) }()
-	file.Gateway = l.Addr().String()
+	go func() { served <- g.ServeAll(l...) }()
+	file.Gateway = l.String()
 	return func() {
 		g.Close()
 		<-served

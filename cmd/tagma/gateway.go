@@ -3,14 +3,10 @@ package main
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"net/url"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,7 +21,7 @@ import (
 const defaultListen = "127.0.0.1:2379"
 
 func (a *app) gatewayCmd() *cobra.Command {
-	var at address
+	at := address{listen: defaultListen}
 	var monitoring gatewayMonitoring
 	var compaction autoCompaction
 	cmd := &cobra.Command{
@@ -35,7 +31,7 @@ func (a *app) gatewayCmd() *cobra.Command {
 replicas agree on. Applications trust their gateway, so run one on each application host.
 It listens on loopback by default. Any other address requires TLS, and either client
 certificates (--cacert) or a keyspace with authentication enabled. A compromised gateway
-could lie to all its clients.
+could lie to all its clients. SIGTERM and Ctrl-C let the calls in flight finish first.
 
 History uses disk space until it is compacted. With --auto-compaction-retention the
 gateway periodically compacts the whole keyspace. If authentication is enabled, that
@@ -43,6 +39,7 @@ needs --user with a user who has the root role.`,
 		Example: `  tagma gateway
   etcdctl --endpoints 127.0.0.1:2379 put greeting hello
   tagma gateway --dir /etc/tagma/client --keyspace registry --listen 127.0.0.1:12379
+  tagma gateway --listen http://127.0.0.1:2379,unix:///run/tagma/etcd.sock
   tagma gateway --listen 10.0.0.7:2379 --cert gateway.pem --cert-key gateway.key --cacert clients.pem
   tagma gateway --auto-compaction-retention 24h
   tagma gateway --auto-compaction-mode revision --auto-compaction-retention 10000`,
@@ -59,7 +56,8 @@ needs --user with a user who has the root role.`,
 	addConfigFlag(cmd)
 	monitoring.bind(cmd)
 	f := cmd.Flags()
-	f.StringVar(&at.listen, "listen", defaultListen, "`address` to listen on; port 0 picks a free port")
+	f.Var(&listFlag{text: &at.listen}, "listen", "`addresses` to listen on: HOST:PORT, or http, https, unix or unixs URLs; separate by commas or repeat; port 0 picks a free port")
+	f.DurationVar(&at.options.ProgressInterval, "watch-progress-notify-interval", 10*time.Second, "`interval` of progress notifications for idle watchers; etcd's default is 10m")
 	compaction.addFlags(cmd)
 	f.StringArrayVar(&at.advertise, "advertise", nil, "client `URL` of this gateway (default: the listen address); repeat to list the keyspace's other gateways")
 	f.StringVar(&at.cert, "cert", "", "TLS certificate `file`; reloaded for each connection")
@@ -124,6 +122,9 @@ func (at *address) limits() (o gateway.Options, err error) {
 	if o.MaxConnections < 0 || o.MaxClientConnections < 0 {
 		return o, usage("give a positive number", "--max-connections and --max-client-connections cannot be negative")
 	}
+	if o.ProgressInterval != 0 && o.ProgressInterval < gateway.MinProgressInterval {
+		return o, usage("give a duration such as 10m", "--watch-progress-notify-interval must be at least %v", gateway.MinProgressInterval)
+	}
 	if at.maxMemory != "" {
 		if o.MaxMemory, err = memory.Parse(at.maxMemory); err != nil || o.MaxMemory < 16<<20 {
 			return o, usage("give a size such as 1GiB", "--max-memory %q is not a size of at least 16MiB", at.maxMemory)
@@ -132,15 +133,37 @@ func (at *address) limits() (o gateway.Options, err error) {
 	return o, nil
 }
 
+// here reports whether only this host can connect. It leaves invalid addresses to endpoints.
 func (at *address) here() bool {
-	host, _, _ := net.SplitHostPort(at.listen)
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	all, _ := parseEndpoints("--listen", at.listen)
+	return !slices.ContainsFunc(all, func(e endpoint) bool { return !e.local() })
+}
+
+func (at *address) hasCertificate() bool { return at.cert != "" || at.key != "" || at.cacert != "" }
+
+// endpoints checks --listen against the TLS flags, and reports whether any address uses TLS.
+func (at *address) endpoints() (all []endpoint, secure bool, err error) {
+	if all, err = parseEndpoints("--listen", at.listen); err != nil {
+		return nil, false, err
+	}
+	for _, e := range all {
+		if e.scheme == "http" && !e.local() {
+			return nil, false, usage("use https:// with --cert and --cert-key, or listen on 127.0.0.1: one gateway per host",
+				"--listen http://%s: others could use this gateway's key, and it could lie to them", e.address)
+		}
+		secure = secure || e.secure(at.hasCertificate())
+	}
+	if at.hasCertificate() && !secure {
+		return nil, false, usage("use https:// or unixs://, or omit the certificates", "--listen %s is without TLS, and certificates are given", at.listen)
+	}
+	return all, secure, nil
 }
 
 // secure reads the certificates, and returns the name by which clients call the gateway.
 func (at *address) secure() (conf *tls.Config, name string, err error) {
-	if at.cert == "" || at.key == "" {
+	if (at.cert == "" || at.key == "") && at.here() {
+		return nil, "", usage("give --cert and --cert-key", "--listen %s: TLS needs a certificate and its key", at.listen)
+	} else if at.cert == "" || at.key == "" {
 		return nil, "", usage("give --cert and --cert-key, with --cacert to require client certificates, or none of them and listen on 127.0.0.1: one gateway per host",
 			"--listen %s: others could use this gateway's key, and it could lie to them", at.listen)
 	}
@@ -170,14 +193,15 @@ func (at *address) secure() (conf *tls.Config, name string, err error) {
 	return conf, name, nil
 }
 
-// newGateway makes a gateway and the listener that it is to serve.
-func newGateway(c *client.Client, at address) (*gateway.Gateway, net.Listener, error) {
-	if _, _, err := net.SplitHostPort(at.listen); err != nil {
-		return nil, nil, usage("write HOST:PORT", "--listen %s: %v", at.listen, err)
+// newGateway makes a gateway and the listeners that it is to serve.
+func newGateway(c *client.Client, at address) (*gateway.Gateway, listeners, error) {
+	all, secure, err := at.endpoints()
+	if err != nil {
+		return nil, nil, err
 	}
 	for _, at := range at.advertise {
-		if u, err := url.Parse(at); err != nil || u.Host == "" || u.Scheme+"://"+u.Host != at || u.Scheme != "http" && u.Scheme != "https" {
-			return nil, nil, usage("write https://HOST:PORT, or http", "--advertise %s is not a client URL", at)
+		if !isClientURL(at) {
+			return nil, nil, usage("write https://HOST:PORT, or http, and repeat the flag for each gateway", "--advertise %s is not a client URL", at)
 		}
 	}
 	o, err := at.limits()
@@ -186,28 +210,21 @@ func newGateway(c *client.Client, at address) (*gateway.Gateway, net.Listener, e
 	}
 	o.Client = c
 	name := ""
-	if !at.here() || at.cert != "" || at.key != "" || at.cacert != "" {
+	if secure {
 		if o.TLS, name, err = at.secure(); err != nil {
 			return nil, nil, err
 		}
 	}
-	l, err := net.Listen("tcp", at.listen)
-	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, nil, &failure{cause: at.listen + " is in use, perhaps by an etcd or another gateway", next: "name another port with --listen", err: err}
-	} else if err != nil {
+	l, err := listenAll("--listen", all, at.hasCertificate())
+	if err != nil {
 		return nil, nil, err
 	}
-	o.Advertise = "http://" + l.Addr().String()
-	if o.TLS != nil {
-		_, port, _ := net.SplitHostPort(l.Addr().String())
-		o.Advertise = "https://" + net.JoinHostPort(name, port)
-	}
-	if len(at.advertise) > 0 {
+	if o.Advertise = l.advertised(name); len(at.advertise) > 0 {
 		o.Advertise, o.Others = at.advertise[0], at.advertise[1:]
 	}
 	g, err := gateway.New(o)
 	if err != nil {
-		l.Close()
+		l.close()
 	}
 	return g, l, err
 }

@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net"
+	"os/signal"
+	"slices"
+	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,11 +22,26 @@ type gatewayMonitoring struct {
 
 func (m *gatewayMonitoring) bind(cmd *cobra.Command) {
 	m.logs.bind(cmd.Flags())
-	cmd.Flags().StringVar(&m.metrics, "metrics", "", "`HOST:PORT` for metrics and health checks only, without authentication; may be remote")
+	cmd.Flags().Var(&listFlag{text: &m.metrics}, "metrics", "`addresses` for metrics and health checks only, as for --listen but without TLS or authentication; may be remote")
+}
+
+func (m *gatewayMonitoring) listen() (listeners, error) {
+	if m.metrics == "" {
+		return nil, nil
+	}
+	all, err := parseEndpoints("--metrics", m.metrics)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(all, func(e endpoint) bool { return e.scheme != "" && e.secure(false) }) {
+		return nil, usage("use http:// or unix://", "--metrics %s: the metrics listener has no TLS", m.metrics)
+	}
+	return listenAll("--metrics", all, false)
 }
 
 // serveGateway runs a gateway and its background work until ctx ends.
 func (a *app) serveGateway(ctx context.Context, at address, compaction autoCompaction, m gatewayMonitoring) error {
+	signal.Ignore(syscall.SIGPIPE) // the log's reader may exit
 	log, flush, err := a.openLog(m.logs)
 	if err != nil {
 		return err
@@ -38,25 +55,30 @@ func (a *app) serveGateway(ctx context.Context, at address, compaction autoCompa
 		if err != nil {
 			return err
 		}
-		if m.metrics != "" {
-			monitor, err := net.Listen("tcp", m.metrics)
-			if err != nil {
-				g.Close()
-				return errors.Join(&failure{cause: "cannot listen for metrics: " + err.Error(), next: "choose another HOST:PORT with --metrics"}, l.Close())
-			}
+		monitors, err := m.listen()
+		if err != nil {
+			g.Close()
+			l.close()
+			return err
+		}
+		for _, monitor := range monitors {
 			defer monitorhttp.Serve(monitor, g.Monitor(), log)()
 		}
 		if m.logs.format == "json" {
-			log.Info("serving etcd's API", "keyspace", a.keyspace, "address", l.Addr().String())
+			log.Info("serving etcd's API", "keyspace", a.keyspace, "address", l.String())
 		} else { // scripts read the port from this line
-			_, _ = fmt.Fprintf(a.err, "serving etcd's API for keyspace %q at %s; Ctrl-C stops\n", a.keyspace, l.Addr())
+			_, _ = fmt.Fprintf(a.err, "serving etcd's API for keyspace %q at %s; Ctrl-C stops\n", a.keyspace, l)
 		}
 		if !at.here() {
 			log.Warn("this gateway serves other hosts and could lie to all of them if compromised; one gateway per host is safer")
 		}
-		defer context.AfterFunc(ctx, g.Close)()
+		defer context.AfterFunc(ctx, func() {
+			draining, cancel := context.WithTimeout(context.Background(), a.timeout+time.Second)
+			defer cancel()
+			g.Shutdown(draining)
+		})()
 		go accuse(ctx, c, log)
 		go compaction.run(ctx, c, func(err error) { log.Error("auto-compaction failed: " + err.Error()) })
-		return g.Serve(l)
+		return g.ServeAll(l...)
 	})
 }

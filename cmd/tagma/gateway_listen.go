@@ -1,0 +1,187 @@
+package main
+
+import (
+	"errors"
+	"io/fs"
+	"net"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/tagma-db/tagma/gateway"
+)
+
+// listFlag is a string flag with comma-separated items. Repeating it adds to them.
+type listFlag struct {
+	text *string
+	set  bool // the default is replaced
+}
+
+func (f *listFlag) String() string { return *f.text }
+func (*listFlag) Type() string     { return "string" }
+
+func (f *listFlag) Set(text string) error {
+	if f.set {
+		text = *f.text + "," + text
+	}
+	*f.text, f.set = text, true
+	return nil
+}
+
+// Append implements pflag.SliceValue, by which a configuration file may give a list.
+func (f *listFlag) Append(text string) error { return f.Set(text) }
+
+// Replace implements pflag.SliceValue.
+func (f *listFlag) Replace(items []string) error {
+	*f.text, f.set = strings.Join(items, ","), true
+	return nil
+}
+
+// GetSlice implements pflag.SliceValue.
+func (f *listFlag) GetSlice() []string { return strings.Split(*f.text, ",") }
+
+// endpoint is one address to listen on.
+type endpoint struct {
+	scheme  string // http, https, unix, unixs, or empty for a bare HOST:PORT
+	address string // HOST:PORT, or a socket's path
+}
+
+// parseEndpoints reads the value of a listFlag. As in etcd, unix://NAME is a relative path.
+func parseEndpoints(flag, list string) (all []endpoint, err error) {
+	const next = "write HOST:PORT, http://HOST:PORT, https://HOST:PORT, unix://PATH or unixs://PATH"
+	for item := range strings.SplitSeq(list, ",") {
+		item = strings.TrimSpace(item)
+		e := endpoint{address: item}
+		if scheme, address, ok := strings.Cut(item, "://"); ok {
+			e = endpoint{strings.ToLower(scheme), address}
+		} else if scheme, path, _ := strings.Cut(item, ":"); scheme == "unix" || scheme == "unixs" {
+			e = endpoint{scheme, path}
+		}
+		switch e.scheme {
+		case "unix", "unixs":
+			if e.address == "" {
+				return nil, usage(next, "%s %q has no path", flag, item)
+			}
+		case "", "http", "https":
+			e.address = strings.TrimSuffix(e.address, "/")
+			if _, port, err := net.SplitHostPort(e.address); err != nil || strings.ContainsAny(port, "/?#") {
+				return nil, usage(next, "%s %q needs a host and a port, and nothing after them", flag, item)
+			}
+		default:
+			return nil, usage(next, "%s %q has an unknown scheme", flag, item)
+		}
+		all = append(all, e)
+	}
+	return all, nil
+}
+
+func (e endpoint) socket() bool { return strings.HasPrefix(e.scheme, "unix") }
+
+// local reports whether only this host can connect.
+func (e endpoint) local() bool {
+	host, _, _ := net.SplitHostPort(e.address)
+	return e.socket() || host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
+// secure reports whether the endpoint uses TLS. A bare address does if it must or can.
+func (e endpoint) secure(haveCertificate bool) bool {
+	return e.scheme == "https" || e.scheme == "unixs" || e.scheme == "" && (haveCertificate || !e.local())
+}
+
+func (e endpoint) listen() (net.Listener, error) {
+	if !e.socket() {
+		return net.Listen("tcp", e.address)
+	}
+	l, err := net.Listen("unix", e.address)
+	if errors.Is(err, syscall.EADDRINUSE) && staleSocket(e.address) && os.Remove(e.address) == nil {
+		return net.Listen("unix", e.address)
+	}
+	return l, err
+}
+
+// staleSocket reports whether path is a socket that a dead process has left behind.
+func staleSocket(path string) bool {
+	if info, err := os.Lstat(path); err != nil || info.Mode().Type() != fs.ModeSocket {
+		return false
+	}
+	c, err := net.Dial("unix", path)
+	if err == nil {
+		_ = c.Close() // nothing was sent
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// listeners are a gateway's open addresses, in the order of the flag.
+type listeners []gateway.Listener
+
+func listenAll(flag string, all []endpoint, haveCertificate bool) (open listeners, err error) {
+	for _, e := range all {
+		l, err := e.listen()
+		if err != nil {
+			open.close()
+			if errors.Is(err, syscall.EADDRINUSE) {
+				return nil, &failure{cause: e.address + " is in use, perhaps by an etcd or another gateway", next: "name another address with " + flag, err: err}
+			}
+			return nil, &failure{cause: "cannot listen: " + err.Error(), next: "name another address with " + flag, err: err}
+		}
+		open = append(open, gateway.Listener{Listener: l, Plaintext: !e.secure(haveCertificate)})
+	}
+	return open, nil
+}
+
+func (all listeners) close() {
+	for _, l := range all {
+		_ = l.Close() // they have accepted nothing
+	}
+}
+
+// String lists TCP addresses as HOST:PORT, and sockets as URLs.
+func (all listeners) String() string {
+	var texts []string
+	for _, l := range all {
+		if text := l.Addr().String(); l.Addr().Network() == "tcp" {
+			texts = append(texts, text)
+		} else {
+			texts = append(texts, clientURL(l, ""))
+		}
+	}
+	return strings.Join(texts, ",")
+}
+
+// advertised is the URL that most clients can reach: TLS before plain TCP before a socket.
+func (all listeners) advertised(certificateName string) string {
+	var urls []string
+	for _, l := range all {
+		urls = append(urls, clientURL(l, certificateName))
+	}
+	for _, scheme := range []string{"https:", "http:"} {
+		if i := slices.IndexFunc(urls, func(u string) bool { return strings.HasPrefix(u, scheme) }); i >= 0 {
+			return urls[i]
+		}
+	}
+	return urls[0]
+}
+
+func clientURL(l gateway.Listener, certificateName string) string {
+	switch address, socket := l.Addr().String(), l.Addr().Network() == "unix"; {
+	case socket && l.Plaintext:
+		return "unix://" + address
+	case socket:
+		return "unixs://" + address
+	case l.Plaintext:
+		return "http://" + address
+	default:
+		_, port, _ := net.SplitHostPort(address)
+		return "https://" + net.JoinHostPort(certificateName, port)
+	}
+}
+
+func isClientURL(text string) bool {
+	if scheme, path, _ := strings.Cut(text, "://"); scheme == "unix" || scheme == "unixs" {
+		return path != "" && !strings.Contains(path, ",")
+	}
+	u, err := url.Parse(text)
+	return err == nil && u.Host != "" && u.Scheme+"://"+u.Host == text && (u.Scheme == "http" || u.Scheme == "https")
+}

@@ -1,0 +1,73 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// healthCheck is one of etcd's named checks.
+type healthCheck struct {
+	name string
+	run  func(context.Context) error // nil: it holds for every gateway that answers
+}
+
+// handleHealth adds /health, /livez, /readyz and the checks below the latter two.
+func (g *Gateway) handleHealth(mux *http.ServeMux) {
+	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
+		query := r.URL.Query()
+		err := g.health(r.Context(), query.Get("serializable") == "true", !slices.Contains(query["exclude"], pb.AlarmType_NOSPACE.String()))
+		if err != nil {
+			tell(w, http.StatusServiceUnavailable, map[string]string{"health": "false", "reason": err.Error()})
+			return
+		}
+		tell(w, http.StatusOK, map[string]string{"health": "true", "reason": ""})
+	})
+	// A gateway stores no data and is never a learner, and a restart would not repair its reads.
+	handleChecks(mux, "/livez", healthCheck{name: "serializable_read"})
+	handleChecks(mux, "/readyz", healthCheck{name: "data_corruption"}, healthCheck{name: "non_learner"},
+		healthCheck{"serializable_read", func(ctx context.Context) error { return g.health(ctx, true, false) }},
+		healthCheck{"linearizable_read", func(ctx context.Context) error { return g.health(ctx, false, false) }})
+}
+
+func handleChecks(mux *http.ServeMux, path string, checks ...healthCheck) {
+	mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
+		excluded := r.URL.Query()["exclude"]
+		runChecks(w, r, slices.DeleteFunc(slices.Clone(checks), func(c healthCheck) bool { return slices.Contains(excluded, c.name) })...)
+	})
+	for _, c := range checks {
+		mux.HandleFunc("GET "+path+"/"+c.name, func(w http.ResponseWriter, r *http.Request) { runChecks(w, r, c) })
+	}
+}
+
+// runChecks lists the results if a check fails or the request says verbose.
+func runChecks(w http.ResponseWriter, r *http.Request, checks ...healthCheck) {
+	var results strings.Builder
+	failed := false
+	for _, c := range checks {
+		var err error
+		if c.run != nil {
+			err = c.run(r.Context())
+		}
+		if err != nil {
+			failed = true
+			fmt.Fprintf(&results, "[-]%s failed: %v\n", c.name, err)
+		} else {
+			fmt.Fprintf(&results, "[+]%s ok\n", c.name)
+		}
+	}
+	if failed {
+		http.Error(w, results.String(), http.StatusServiceUnavailable)
+		return
+	}
+	if !r.URL.Query().Has("verbose") {
+		results.Reset()
+	}
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	_, _ = io.WriteString(w, results.String()+"ok\n") // the caller may have left
+}
