@@ -179,10 +179,10 @@ DEPLOYCHECK := $(GO) test -tags deploy -count=1 -timeout 30m -v ./internal/deplo
 check-monitoring: ## dashboard and alerts against a live cluster (needs prometheus, promtool)
 	$(DEPLOYCHECK) Monitoring
 
-check-chart: ## Helm chart and Compose file (needs helm, kubectl, kube-apiserver, etcd, openssl, docker-compose)
+check-chart: ## Helm chart and Compose file (needs helm, kubectl, kube-apiserver, kube-controller-manager, etcd, openssl, docker-compose)
 	$(DEPLOYCHECK) 'Chart|Compose'
 
-check-release: ## packages and go install of the last commit (needs goreleaser, dpkg, systemd)
+check-release: ## packages and go install of the last commit (needs goreleaser, dpkg, systemd, perl)
 	$(DEPLOYCHECK) Release
 
 .PHONY: check-console console-screenshots

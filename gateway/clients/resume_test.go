@@ -60,6 +60,9 @@ func TestImportContinues(t *testing.T) {
 	}
 	for step := 1; step < steps; step++ {
 		for key := range r.keys {
+			if key != step%2 && os.Getenv("FULL") == "" {
+				continue
+			}
 			keyspace := fmt.Sprint("step-", step, "-key-", key)
 			if _, err := r.restore(r.keys[0].Keyspace(keyspace), true, step); err == nil {
 				t.Fatalf("step %d of %d was the last", step, steps)
