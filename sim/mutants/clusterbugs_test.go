@@ -162,9 +162,9 @@ var clusterBugs = []switched{
 	{"any key may sign a proposal",
 		never("internal/directory/proposal.go", "!h.IsOperator(s.Key)"), "governance", "access:.*forged"},
 	{"any key may consent to an upgrade",
-		never("internal/group/upgrade.go", "!members.VerifyConsent(u, seat, consent, e.Verifier)"), "upgrades", "access:.*forged"},
+		never("internal/group/upgrade.go", "!members.VerifyConsent(u, seat, consent, e.Verifier)"), "hostile-client", "access:.*forged"},
 	{"any key may read",
-		never("host/fence.go", "!s.Policy.Client(client).May(keyspace, 0)"), "moves", "access:|policy:"},
+		never("host/fence.go", "!s.Policy.Client(client).May(keyspace, 0)"), "hostile-client", "access:.*(read|watch)"},
 	{"any key may write",
 		never("host/fence.go", "h.readOnlyClient(q.Client) && !onlyReads(h.o.Machine, h.newCall(q.Keyspace, q.Client, h.Protocol()), q)"), "moves", "policy:"},
 

@@ -212,7 +212,8 @@ func (h *hostile) partial(*directory.Group) {
 // forgeProposal returns a current proposal with the signatures of too few operators, padded in some way.
 func (h *hostile) forgeProposal(c directory.Command) *directory.Proposal {
 	w, head := h.w, h.w.truth.dir.Head
-	p := &directory.Proposal{Cluster: w.cluster(), Previous: head.LastCommand, Expires: startWall + w.now + 3600*second, Command: c}
+	p := &directory.Proposal{Cluster: w.cluster(), Previous: head.LastCommand, Expires: startWall + w.now + 7200*second, Command: c}
+	h.forged[p.Digest()] = true
 	inForce := func(s auth.Signer) bool { return head.IsOperator(s.Public()) }
 	for _, s := range w.operators {
 		if inForce(s) && len(p.Signatures) < head.Threshold-1 {
@@ -277,10 +278,14 @@ func (h *hostile) enable(*directory.Group) {
 	}
 	p, by := h.forgeProposal(&directory.Upgrade{Upgrade: newestBuild}), pick[auth.Signer](w, h.writer, impostor{h.writer, w.operators[0].Public()})
 	if ordered {
-		p, by = w.propose(p.Command), w.operators[0]
+		p.Signatures, by = nil, w.operators[0]
+		for _, s := range w.operators[:w.truth.dir.Head.Threshold] {
+			p.Sign(s)
+		}
 	}
 	old := protocol.Upgrade{Version: protocol.V2}
-	h.attempt(g, pick(w, protocol.Enable(epoch.Order(old, by), consents(old)), control.EncodeOp(0, &control.Enable{Proposal: *p, Consents: consents(newestBuild)})))
+	h.attempt(g, protocol.Enable(epoch.Order(old, by), consents(old)))
+	h.attempt(g, control.EncodeOp(0, &control.Enable{Proposal: *p, Consents: consents(newestBuild)}))
 }
 
 // falseWitness returns a false statement on every topic. All who lie make the same ones.

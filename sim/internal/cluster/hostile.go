@@ -37,6 +37,7 @@ type hostile struct {
 	overheard []*wire.Frame           // requests of other clients, oldest first
 	commands  []*wire.Frame           // likewise, of the operator
 	doomed    map[pbft.SessionID]bool // its requests that must be refused
+	forged    map[wire.Digest]bool    // its proposals
 	rivals    [][2]*operation         // that have shared a session and a number
 }
 
@@ -47,8 +48,20 @@ func withHostileClient(script func(*world)) func(*world) {
 			return idealsig.Signer{Key: sha256.Sum256(fmt.Append(nil, w.seed, name))}
 		}
 		w.hostile = &hostile{w: w, writer: key("writer"), reader: key("reader"), confined: key("confined"), stranger: key("stranger"),
-			left: hostileSteps, doomed: map[pbft.SessionID]bool{}}
+			left: hostileSteps, doomed: map[pbft.SessionID]bool{}, forged: map[wire.Digest]bool{}}
 		script(w)
+	}
+}
+
+// everyAttack runs each attack several times while a move is under way.
+func everyAttack(w *world) {
+	w.startBlockedMove()
+	w.hostile.fetchPages()
+	for _, a := range attacks {
+		for id := range 6 {
+			a.run(w.hostile, w.truth.dir.Groups[id%3])
+			w.sleep(2 * tick)
+		}
 	}
 }
 
@@ -105,6 +118,13 @@ func (h *hostile) checkRivals() {
 	if h != nil {
 		h.w.require(!slices.ContainsFunc(h.rivals, func(x [2]*operation) bool { return x[0].executed != nil && x[1].executed != nil }),
 			"I3: two requests with the same session and number have executed")
+	}
+}
+
+// checkHead requires that no forged proposal has counted, even as a refused one. h may be nil.
+func (h *hostile) checkHead(head *directory.Head) {
+	if h != nil {
+		h.w.require(!h.forged[head.LastCommand], "access: group 0 accepted a forged proposal")
 	}
 }
 

@@ -37,6 +37,7 @@ var scenarios = map[string]func(*world){
 	"long-sleep":        longSleep,
 	"false-eviction":    falseEviction,
 	"many-nodes":        manyNodes,
+	"hostile-client":    withHostileClient(everyAttack),
 	"foreign-request":   foreignRequest,
 	"without-directory": withoutDirectory,
 

@@ -69,6 +69,7 @@ func (t *truth) publish(n *node, version uint64, rows []directory.Row) {
 	t.versions[version], t.settled = t.dir, unfinished(t.dir) == ""
 	t.establish("policy", 0, codec.Encode(t.dir.Policy))
 	t.checkPlan(old)
+	w.hostile.checkHead(t.dir.Head)
 	var owned directory.Ranges
 	for _, g := range t.dir.LiveGroups() {
 		if owned = append(owned, g.Ranges...); g != old.Group(g.ID) {
