@@ -15,7 +15,8 @@
 // What always holds of the rows of a keyspace:
 //
 //   - revisions begin at 1 for the empty store; an operation that changes
-//     something adds exactly one; its changes are numbered upwards from 0;
+//     something adds exactly one, except across a recovery (gap.go); its changes are
+//     numbered upwards from 0;
 //   - every change since the compacted revision has one row under its key
 //     (newest first) and one under its revision, so that one seek finds a
 //     value as of any revision, and one scan all changes of a revision;

@@ -89,7 +89,7 @@ func (b *onlineBackup) checkMove(ctx context.Context, s *directory.Snapshot, g *
 		_, err := b.checkpoint(ctx, g.ID, directory.MaxHold)
 		return err
 	}
-	return advice.Refuse("see `tagma status`; repair those groups, cancel the move, or raise --timeout",
+	return advice.Refuse("see `tagma status`; repair those groups, use `tagma move cancel`, or raise --timeout",
 		"move %d from group %d to group %d has made no progress for %v, and a backup cannot copy a group during a move", m.Number, m.Source, m.Target, limit)
 }
 

@@ -5,7 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
+	"github.com/tagma-db/tagma/internal/advice"
 	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -44,7 +46,18 @@ func withScratch(path string, use func(work string) error) error {
 	if err := os.Mkdir(work, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(use(work), os.RemoveAll(work))
+	return errors.Join(explainFull(use(work), parent), os.RemoveAll(work))
+}
+
+// explainFull replaces an error that comes from a lack of space in a directory. It may blame
+// the data that was being copied, and name files that are gone.
+func explainFull(err error, dir string) error {
+	for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG} {
+		if errors.Is(err, errno) {
+			return advice.Refuse("free some space or use another disk, and repeat the command", "cannot write in %s: %w (%v)", dir, storage.ErrFull, errno)
+		}
+	}
+	return err
 }
 
 func canonical(dir string) (string, error) {

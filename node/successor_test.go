@@ -89,3 +89,17 @@ func TestClientsOfOneNameGetTheirOwnDirectories(t *testing.T) {
 		t.Errorf("the directories are %v", entries)
 	}
 }
+
+func TestManyClientsShareOneGenesisFile(t *testing.T) {
+	x := &installation{genesis: &client.Genesis{Clients: make([]string, linkAbove+1)}}
+	var files []os.FileInfo
+	for _, dir := range []string{t.TempDir(), t.TempDir()} {
+		noError(t, x.writeGenesis(dir))
+		info, err := os.Stat(filepath.Join(dir, fileGenesis))
+		noError(t, err)
+		files = append(files, info)
+	}
+	if !os.SameFile(files[0], files[1]) || files[1].Size() != int64(len(x.genesis.Encode())) {
+		t.Error("each client has a copy of its own")
+	}
+}

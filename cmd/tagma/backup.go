@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/admin"
 	"github.com/tagma-db/tagma/internal/clusterdir"
 	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/storage"
 )
 
 func (a *app) backupCmd() *cobra.Command {
@@ -113,7 +117,11 @@ func (a *app) verifyBackup(dir string) error {
 		return err
 	}
 	s, err := node.Restore(nil, dir, node.NewCluster{DryRun: true})
-	if err != nil {
+	if errors.Is(err, storage.ErrFull) {
+		return err
+	} else if errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) {
+		return &failure{cause: "cannot verify the backup: " + err.Error(), next: "verify reads it and writes a copy next to it; check the permissions, or copy it to a writable disk", err: err}
+	} else if err != nil {
 		if a.format == "json" {
 			err = writeJSON(a.out, map[string]any{"format": 1, "proven": false, "why": err.Error()})
 		} else {

@@ -63,7 +63,7 @@ func (c *cluster) failsToWrite(line string) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", append([]string{"-c", `ulimit -f 32 && exec "$@"`, "bash", binary}, strings.Fields(line)...)...)
 	cmd.Dir, cmd.Env = c.root, append(os.Environ(), "TAGMA_DIR=old", "TAGMA_TIMEOUT=1m")
-	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "too large") || strings.Contains(string(out), "another backup") {
+	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "free some space") || strings.Contains(string(out), "another backup") {
 		c.Errorf("tagma %s: %v: %s", line, err, out)
 	}
 }
@@ -134,6 +134,7 @@ func TestBackupAndRestoreUnderAdversity(t *testing.T) {
 	}
 	c.stop("old/node-*")
 	c.disk.full.Store(false)
+	c.failsToWrite("verify try-2")
 	c.interruptRestores("restore try-2 --dir new ")
 	c.start("new/node-*")
 	c.requireCounter(c.client("new"), "shop", 1, 1)
