@@ -45,12 +45,9 @@ func TestGroupFixtures(t *testing.T) {
 		for id := range 4 {
 			c.Start(id, tagma)
 		}
-		shop := connect(t, c.Dir, "shop")
-		_, err := shop.Login(t.Context(), "root", "root-password") // the client has a new key
+		_, err := connect(t, c.Dir, "shop").Login(t.Context(), "root", "root-password") // the client has a new key
 		check(t, err)
-		checkShop(t, shop)
-		checkKeys(t, connect(t, c.Dir, "default"))
-		checkHistory(t, connect(t, c.Dir, "default"))
+		checkRestoredContents(t, c.Dir)
 		checkGroupContents(t, c.Dir, "client-")
 	})
 }
