@@ -5,10 +5,11 @@
 #   scripts/compat-mutants.sh [PATTERN]
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+export REQUIRE_RELEASES=1
 only=${1:-.} work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# mutant NAME OLD NEW PACKAGE MESSAGE replaces OLD wherever non-test code has it.
+# mutant NAME OLD NEW PACKAGE MESSAGE [TESTS] replaces OLD wherever non-test code has it.
 mutant() {
   [[ $1 =~ $only ]] || return 0
   local file source entries=
@@ -19,7 +20,7 @@ mutant() {
   done
   [[ -n $entries ]] || { echo "$1: no code contains $2; update this script" >&2 && exit 1; }
   echo "{\"Replace\":{${entries#,}}}" >"$work/overlay.json"
-  if GOFLAGS="${GOFLAGS:-} -overlay=$work/overlay.json" go test -count=1 -vet=off -run '^Test(Golden|Released)' "$4" >"$work/out" 2>&1 ||
+  if GOFLAGS="${GOFLAGS:-} -overlay=$work/overlay.json" go test -count=1 -vet=off -run "${6:-^Test(Golden|Released)}" "$4" >"$work/out" 2>&1 ||
     ! grep -qF -- "$5" "$work/out"; then
     cat "$work/out"
     echo "$1: NOT CAUGHT" >&2
@@ -38,3 +39,18 @@ mutant 'method behind an alias' 'Stays(' 'Continues(' $at/api 'Stays: removed'
 mutant 'flag' '"keys-only"' '"only-keys"' ./cmd/tagma 'tagma get --keys-only bool'
 mutant 'route' '"GET /v1/evidence"' '"GET /v1/proof"' $at/surface 'gateway GET /v1/evidence 200'
 mutant 'JSON field' 'json:"can_lose"' 'json:"spare"' $at/surface '.can_lose number'
+
+two=$at/protocol2
+mutant 'protocol 2: refusal text' 'the proposal is outdated: a command' 'outdated: a command' $two 'Proposals.txt:8: protocol 2 changed'
+mutant 'protocol 2: lease outage' 'outageGrace = 2000' 'outageGrace = 2001' $two 'FAIL: TestGolden/Outages'
+mutant 'protocol 2: quota' 'u.bytes < limits.QuotaBytes' 'u.bytes < 2*limits.QuotaBytes' $two 'FAIL: TestGolden/Quota'
+mutant 'protocol 2: deletion step' '= 8192' '= 4096' $two 'FAIL: TestGolden/Tasks'
+mutant 'protocol 2: witnessed fact' 'opinionFor = 60_000' 'opinionFor = 70_000' $two 'FAIL: TestGolden/Health'
+mutant 'protocol 2: move' 'leaseGrace = 5' 'leaseGrace = 6' $two 'FAIL: TestGolden/Move'
+mutant 'protocol 2: ungated command' 'Since() int { return protocol.V3 }' 'Since() int { return protocol.V2 }' $two 'FAIL: TestGolden/Unknown'
+mutant 'protocol 2: fingerprint' 'Keyspaces: []string{"a*"}' 'Keyspaces: []string{"b*"}' $two 'FAIL: TestGoldenFingerprint'
+mutant 'release 2: exported name' 'PagesVerified' 'VerifiedPages' $at/api 'PagesVerified: removed'
+mutant 'release 2: flag' '"route-depth"' '"depth"' ./cmd/tagma 'tagma table create --route-depth int'
+mutant 'release 2: route' '"prefix from to table"' '"prefix from to"' $at/surface 'DELETE /v1/range?prefix=b&table=orders 200'
+mutant 'release 2: JSON field' 'json:"moves"' 'json:"moves_started"' $at/surface 'group ls: .moves array'
+mutant 'release 2: stored data' 'recordJoined  = 0xfc' 'recordJoined  = 0xfa' $at 'FAIL: TestGroupFixtures/groups-killed' GroupFixtures/groups-killed

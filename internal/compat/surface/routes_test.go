@@ -83,7 +83,7 @@ func (o *observer) monitorRoutes(address string) {
 // malformed is a body that an existing route refuses without any effect.
 const malformed = "malformed"
 
-func (o *observer) gatewayRoutes() {
+func (o *observer) startGateway() string {
 	address := testport.Address(o.t)
 	gateway := o.command("gateway --listen", address)
 	check(o.t, gateway.Start())
@@ -95,6 +95,11 @@ func (o *observer) gatewayRoutes() {
 		}
 		return conn.Close()
 	})
+	return address
+}
+
+func (o *observer) gatewayRoutes() {
+	address := o.startGateway()
 	o.requests("gateway", address, "GET /version", "GET /livez", "GET /readyz", "GET /health", "GET /v1/openapi.json", "GET /v1/evidence",
 		"PUT /v1/keys/k text", "GET /v1/keys/k", "GET /v1/keys/k?rev=5", "DELETE /v1/keys/k",
 		"GET /v1/range?from=a&to=z&limit=3&rev=10", "GET /v1/range?prefix=g&values=false", "GET /v1/range?prefix=%FF",

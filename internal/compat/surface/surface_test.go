@@ -25,6 +25,12 @@ type observer struct {
 
 func TestReleasedSurface(t *testing.T) {
 	tagma := compat.CurrentBinary(t)
+	t.Run("protocol1", func(t *testing.T) { observeFixture(t, tagma) })
+	t.Run("groups", func(t *testing.T) { observeGroups(t, tagma) })
+}
+
+// observeFixture covers what both releases have, on a cluster of the first.
+func observeFixture(t *testing.T, tagma string) {
 	c := compat.StartFixture(t, compat.Demo, tagma)
 	monitor := testport.Address(t)
 	c.Stop(2)
