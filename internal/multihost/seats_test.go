@@ -164,6 +164,17 @@ func TestOlderDirectoryDismissesNobody(t *testing.T) {
 	r.restart(before)
 	r.settle()
 	r.expect(r.Replica(0) != nil && r.Replica(3) != nil, "the node has only the stores %v", slices.Sorted(maps.Keys(r.stores)))
+	log, err := ReadLog(History{Records: r.log}.Replay)
+	r.must(err)
+	r.expect(len(log[0].Joined.Closings.List) == 1, "I16: the log now says that the node joined the first epoch")
+}
+
+func TestRetiredGroupIsClosedAndRemoved(t *testing.T) {
+	r := runningRig(t, 8)
+	r.must(r.edit.Apply(directory.Plan{&directory.RetireGroup{Group: 2}}))
+	r.announce()
+	r.settle()
+	r.expect(!r.open[2] && r.stores[2] == nil, "the store is open: %t, and exists: %t", r.open[2], r.stores[2] != nil)
 }
 
 func TestOnlyStoresOfOtherKnownGroupsAreRemoved(t *testing.T) {

@@ -117,22 +117,40 @@ func TestFramesCountAsTheirSenders(t *testing.T) {
 	r.expect(!r.tell(5, 1, &control.Relay{Request: r.probe().Raw()}), "a probe was relayed as a request")
 	r.expect(!r.deliver(5, control.Packet{Body: &control.Hello{}}.Frame(wire.Digest{2})), "a message of another cluster was taken")
 
-	var session pbft.SessionID
-	binary.BigEndian.PutUint64(session[:], uint64(r.clock.wall))
-	q := pbft.NewRequest(r.Replica(1).Config, rigSigners[clientID], pbft.Request{Keyspace: []byte("k"), Session: session, Number: 1}, [][]byte{{1}})
+	request := r.clientRequest()
 	for _, from := range []int{strangerID, clientID} {
-		r.tell(from, 1, &control.Relay{Request: q.Frame().Raw()})
+		r.tell(from, 1, &control.Relay{Request: request.Raw()})
 		r.settle()
-		answered := slices.ContainsFunc(r.sent, func(x sentFrame) bool { return pbft.Kind(x.Kind) == pbft.KindReply })
-		r.expect(answered == (from == clientID), "key %d has relayed the client's request, and it is answered: %t", from, answered)
+		r.expect(r.replied() == (from == clientID), "key %d has relayed the client's request, and it is answered: %t", from, r.replied())
 	}
+}
+
+func (r *rig) clientRequest() *wire.Frame {
+	q := pbft.Request{Keyspace: []byte("k"), Number: 1}
+	binary.BigEndian.PutUint64(q.Session[:], uint64(r.clock.wall))
+	return pbft.NewRequest(r.keeper.Epoch.Config, rigSigners[clientID], q, [][]byte{{1}}).Frame()
+}
+
+func (r *rig) replied() bool {
+	return slices.ContainsFunc(r.sent, func(x sentFrame) bool { return pbft.Kind(x.Kind) == pbft.KindReply })
+}
+
+func TestHostHearsOnlyOfSyncsThatHappened(t *testing.T) {
+	r := runningRig(t, 4, 4)
+	durable := rigDriver{r}.Append(leftRecord(2, 1)) // a record of another group
+	r.deliver(clientID, r.clientRequest())
+	r.stall()
+	r.round(func() { r.Synced(durable) })
+	r.stall()
+	r.expect(!r.replied(), "D1: a request was answered before its records were durable")
+	r.settle()
+	r.expect(r.replied(), "the request was not answered")
 }
 
 func TestOnlyItsClientHearsThatARequestIsNotServed(t *testing.T) {
 	r := runningRig(t, spareID)
-	q := pbft.NewRequest(r.keeper.Epoch.Config, rigSigners[clientID], pbft.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}})
 	for _, from := range []int{4, clientID} {
-		r.deliver(from, q.Frame())
+		r.deliver(from, r.clientRequest())
 		r.expect((len(sentTo[*control.Refusal](r, from)) > 0) == (from == clientID), "key %d: wrong decision", from)
 	}
 }
