@@ -98,7 +98,7 @@ func (h *Host) listed(client auth.PublicKey) bool {
 // throttled reports whether a request must wait so that a move can finish.
 func (h *Host) throttled(q *pbft.Request) bool {
 	s := h.controlled()
-	return s != nil && s.Copies(q.Keyspace) && s.Throttles(h.env(&tracked{store: h.rows}), q.Keyspace, q.Client) && h.pays(q)
+	return s != nil && s.Throttles(q.Keyspace) && s.Delays(h.env(&tracked{store: h.rows}), q.Keyspace, q.Client) && h.pays(q)
 }
 
 // billed runs execute, and has a move charge the client of a request for its writes.

@@ -80,7 +80,7 @@ func (s *State) Copies(keyspace []byte) bool {
 }
 
 // Bill charges a client with what execute writes to a keyspace. Other writes are free:
-// those of requests that Throttles does not hold back, and those of expiry.
+// those of requests that Delays does not hold back, and those of expiry.
 func (s *State) Bill(keyspace []byte, client auth.PublicKey, execute func()) {
 	s.slot.payer = debtKey(keyspace, client)
 	execute()

@@ -23,7 +23,7 @@ func (h *harness) bill(writer, size int) {
 }
 
 func (h *harness) waits(writer int) bool {
-	return h.Throttles(h.e, nameIn(outgoing), writerKey(writer))
+	return h.Delays(h.e, nameIn(outgoing), writerKey(writer))
 }
 
 func TestDebtsAreRepaidInTurn(t *testing.T) {
@@ -33,7 +33,7 @@ func TestDebtsAreRepaidInTurn(t *testing.T) {
 	h.bill(1, 1<<20)
 	h.bill(2, 100)
 	h.expect(h.waits(1) && h.waits(2) && !h.waits(3), "exactly the debtors must wait")
-	h.expect(!h.Throttles(h.e, nameIn(staying), writerKey(1)), "a debtor waits in a keyspace that stays")
+	h.expect(!h.Delays(h.e, nameIn(staying), writerKey(1)), "a debtor waits in a keyspace that stays")
 	h.agree(ackFact(4))
 	h.expect(h.waits(1) && !h.waits(2), "a small debt waits for a large one")
 	h.agree(ackFact(70))

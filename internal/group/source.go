@@ -33,10 +33,13 @@ func (s *State) Wrote(key, value []byte) {
 	}
 }
 
-// Throttles reports whether a client's requests that grow a keyspace must wait. Each
+// Throttles reports whether some requests that grow a keyspace may have to wait.
+func (s *State) Throttles(keyspace []byte) bool { return s.Copies(keyspace) && s.throttling() }
+
+// Delays reports whether a client's requests that grow a keyspace must wait. Each
 // acknowledged page gives writers credit for half its size, so a move outruns any writer.
-func (s *State) Throttles(e *Env, keyspace []byte, client auth.PublicKey) bool {
-	return s.Copies(keyspace) && s.throttling() && (!s.paced() || readDebt(e, debtKey(keyspace, client)) > s.freeDebt())
+func (s *State) Delays(e *Env, keyspace []byte, client auth.PublicKey) bool {
+	return s.Throttles(keyspace) && (!s.paced() || readDebt(e, debtKey(keyspace, client)) > s.freeDebt())
 }
 
 // throttling reports whether any writer may have to wait.

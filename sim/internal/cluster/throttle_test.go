@@ -110,7 +110,7 @@ func TestHeavyWriterWaitsAloneAndOwesABoundedDebt(t *testing.T) {
 		w.requirePromptWrite(light)
 		w.net.drop = nil
 		source := w.truth.ledger(1)
-		w.await("the debt to be repaid", func() bool { return !source.state().Throttles(&group.Env{Control: source.own}, b.name, heavy.key) })
+		w.await("the debt to be repaid", func() bool { return !source.state().Delays(&group.Env{Control: source.own}, b.name, heavy.key) })
 		copied := source.state().Progress().Bytes
 		w.require(w.copying() && copied < 80<<10, "a debt of at most 32 KiB was repaid only after copying %d bytes", copied)
 		w.settle()
