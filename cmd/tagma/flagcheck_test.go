@@ -59,6 +59,8 @@ func TestIgnoredFlags(t *testing.T) {
 		{line: "restore . --timeout 1s", warning: "--timeout has no effect on a backup"},
 		{line: "restore file --propose p", refusal: "--propose has no effect on a snapshot file"},
 		{line: "restore file --keyspace shop --with-auth"},
+		{line: "restore . --propose p --part a --dir new", warning: "--dir has no effect with --part"},
+		{line: "recover quorum --proposal p --operator o", warning: "--operator has no effect with --proposal"},
 		{line: "init --node a --base-port 9000", refusal: "--base-port has no effect with --node"},
 		{line: "init --nodes 4 --base-port 9000"},
 		{line: "member list --user ann", warning: "--user has no effect"},

@@ -30,6 +30,8 @@ var flagRules = []flagRule{
 	{commands: "restore", flags: "node propose part proposal", when: namesFile, reason: "on a snapshot file, which is restored into the running cluster at once",
 		instead: "leave it out, or name a directory that `tagma backup` wrote"},
 	{commands: "restore", flags: "operator", when: namesFile, reason: "on a snapshot file, which is restored with the client key"},
+	{commands: "restore, recover quorum", flags: "dir", when: withFlag("part"), reason: "with --part, which creates no directory"},
+	{commands: "restore, recover quorum", flags: "operator", when: withFlag("proposal"), reason: "with --proposal, which has the signatures"},
 	{commands: "backup", flags: "dir timeout via trust-age", when: withArgs(2), reason: "on the backup of a stopped node"},
 	{commands: "recover quorum", flags: "dir node operator bump-revision bump-to mark-compacted", when: withoutFlag("yes", "propose", "part", "proposal"), reason: "in a dry run"},
 	{commands: "import etcd", flags: "etcd-user cacert cert cert-key", when: withFlag("snapshot"), reason: "with --snapshot"},
