@@ -197,6 +197,18 @@ func TestOnlyStoresOfOtherKnownGroupsAreRemoved(t *testing.T) {
 	r.expect(r.stores[1] == own && r.stores[2] == nil && r.stores[9] != nil, "the node has the stores %v", slices.Sorted(maps.Keys(r.stores)))
 }
 
+func TestOnlyStoresOfOtherKnownGroupsAreRemovedOnEarlyAnswers(t *testing.T) {
+	r, own := newRig(t, 4), storage.NewMemRows()
+	r.stores = map[uint64]*storage.MemRows{1: own, 2: storage.NewMemRows()}
+	r.restart(r.certify())
+	r.round(func() { // before the node has begun to join its group
+		for id := range 3 {
+			r.Receive(keyOf(id), control.Packet{Body: &control.Hello{Version: r.source.Version}}.Frame(rigCluster))
+		}
+	})
+	r.expect(r.stores[1] == own && r.stores[2] == nil, "the node has the stores %v", slices.Sorted(maps.Keys(r.stores)))
+}
+
 func TestRetiredKeyFinishesItsEpochAndKeepsItsRows(t *testing.T) {
 	r := newRig(t, 4)
 	r.retireOwnKey()

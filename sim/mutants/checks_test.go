@@ -59,7 +59,7 @@ func TestChecks(t *testing.T) {
 			t.Logf("%s: redundant: %s", m, m.redundant)
 			continue
 		}
-		tests := cmp.Or(m.tests, "Test.*")
+		tests := cmp.Or(m.tests, "Test") + ".*"
 		catcher := [2]string{m.pkg, tests}
 		if _, checked := last[catcher]; !checked {
 			b.compile(t, m.pkg)
