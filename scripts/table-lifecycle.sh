@@ -27,9 +27,12 @@ await() {
   done
 }
 
+# du fails if a node deletes a file meanwhile.
+kib() { { du -sk "$@" 2>/dev/null || true; } | awk '{sum += $1} END {print sum}'; }
+
 # The WAL and the reserve are allocated in advance, whatever a node stores.
-data_kib() { du -sk "$1"/node-*/rows* | awk '{sum += $1} END {print sum}'; }
-all_kib() { du -sk "$1"/node-* | awk '{sum += $1} END {print sum}'; }
+data_kib() { kib "$1"/node-*/rows*; }
+all_kib() { kib "$1"/node-*; }
 sizes() { echo "$(data_kib "$1") KiB of data, $(all_kib "$1") KiB with WALs and reserves"; }
 
 same_dump() {
