@@ -31,7 +31,7 @@ await() {
 kib() { { du -sk "$@" 2>/dev/null || true; } | awk '{sum += $1} END {print sum}'; }
 
 # The WAL and the reserve are allocated in advance, whatever a node stores.
-data_kib() { kib "$1"/node-*/rows*; }
+data_kib() { kib "$1"/node-*/rows "$1"/node-*/groups; }
 all_kib() { kib "$1"/node-*; }
 sizes() { echo "$(data_kib "$1") KiB of data, $(all_kib "$1") KiB with WALs and reserves"; }
 
