@@ -42,6 +42,10 @@ func TestDropFinishesWithoutRequests(t *testing.T) {
 			run(puts)
 		}
 		before := run(kv.Access{Do: kv.UserAdd, User: "ann"}).Revision
+		read := l.request(2, 1, 0, string(kv.Range{Interval: kv.Prefix([]byte("1/"))}.Encode()))
+		if reply := l.ask(read); len(reply.Result) <= keptResult {
+			t.Fatalf("the ordered read has %d bytes", len(reply.Result))
+		}
 		l.host.DiskFull(true)
 		if run(kv.Drop{Revision: before - 1, Lock: lock}).Reply.(kv.TxnReply).Succeeded || !run(kv.Drop{Revision: before, Lock: lock}).Reply.(kv.TxnReply).Succeeded {
 			t.Fatal("the revision does not decide whether the keyspace is dropped")
@@ -58,6 +62,9 @@ func TestDropFinishesWithoutRequests(t *testing.T) {
 			t.Fatalf("%d rows remain of %+v; defragmented: %v; due at %d", rows, k, defragments, l.host.Due())
 		}
 		l.host.DiskFull(false)
+		if reply := l.ask(read); reply.Status != pbft.TooOld || len(reply.Result) > 0 {
+			t.Errorf("a session still has %d bytes of the deleted keys, with status %d", len(reply.Result), reply.Status)
+		}
 		status, put := run(kv.Access{Do: kv.AccessStatus}), run(kv.Put{Key: []byte("late")})
 		if status.Revision <= before || status.Reply.(kv.AccessReply).Dropped() != lock || (put.Code == kv.CodeNoUser) != lock {
 			t.Errorf("lock %v: after revision %d the status is %+v, and a put gets %v", lock, before, status, put.Code)
@@ -93,6 +100,7 @@ func TestDropIgnoresTheQuota(t *testing.T) {
 		want pbft.ReplyStatus
 	}{{kv.Put{Key: []byte("k")}, pbft.Done}, {kv.Put{Key: []byte("k")}, pbft.OverQuota}, {kv.Drop{}, pbft.Done}, {kv.Put{Key: []byte("k")}, pbft.Done}} {
 		h.inSlot(protocol.Newest, func(slot *tracked) {
+			slot.continueDeletions(kv.Machine{}, [][]byte{tenant})
 			call := machine.Call{Protocol: protocol.Newest, Op: x.op.Encode(), Limits: machine.Limits{QuotaBytes: 20}}
 			if _, status := executeLimited(kv.Machine{}, slot.metered(tenant), call); status != x.want {
 				t.Fatalf("%T: status %d, want %d", x.op, status, x.want)

@@ -3,6 +3,7 @@ package host
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/binary"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -108,6 +109,9 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 			rows.Delete(key)
 		}
 	}
+	if done && t.protocol >= protocol.V3 {
+		done = t.purgeResults(hash)
+	}
 	if done && kept != nil {
 		rows.Set(kept, tombstone)
 		rows.usage.bytes, rows.usage.counted, rows.usage.cursor = 0, true, nil
@@ -117,6 +121,39 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 		rows.Defragment()
 	}
 	return done
+}
+
+// Bounds of purgeResults.
+const (
+	keptResult  = 256     // bytes: a shorter result may be that of a write whose client still waits
+	purgedRange = 1 << 16 // results that it looks at
+)
+
+// purgeResults drops the long results that a keyspace's sessions have cached, because reads
+// that were ordered leave copies of its data there. It reports whether none is left.
+func (t *tracked) purgeResults(hash wire.Digest) (done bool) {
+	rows := t.scopeOf(hash, partSessions)
+	var long [][]byte
+	size, passed := 0, 0
+	from, to := rows.bounds([]byte{rowResult}, []byte{rowResult + 1})
+	t.store.Scan(from, to, false, func(key []byte, length int, _ func() []byte) bool {
+		if passed++; length > resultHead+keptResult {
+			long, size = append(long, bytes.Clone(key[len(rows.prefix):])), size+length
+		}
+		return size < deleteBytes && passed < purgedRange
+	})
+	t.cost += seekCost + passed
+	for _, key := range long {
+		q := &pbft.Request{Client: auth.PublicKey(key[1:]), Session: sessionOf(key)}
+		if value, ok := rows.Get(sessionKey(rowSession, q)); ok {
+			s := decodeSession(value)
+			s.drop(rows, q, binary.BigEndian.Uint64(key[len(key)-8:]), false)
+			rows.Set(sessionKey(rowSession, q), s.encode())
+		} else {
+			rows.Delete(key)
+		}
+	}
+	return size < deleteBytes
 }
 
 // DeleteKeyspace serves kv.Drop. The machine may still write its tombstone's row, and then

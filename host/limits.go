@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -22,7 +23,9 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 	if u == nil {
 		return m.Execute(rows, call), pbft.Done
 	}
-	if u.deleting && !rows.t.deleteKeyspace(m, u.hash) {
+	// A step may change the request's own session, so it is left to continueDeletions where that runs.
+	_, timed := m.(machine.Timed)
+	if u.deleting && (timed && rows.t.protocol >= protocol.V3 || !rows.t.deleteKeyspace(m, u.hash)) {
 		return nil, pbft.Refused
 	}
 	if limits.OperationBytes > 0 && len(call.Op) > limits.OperationBytes {

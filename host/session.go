@@ -240,12 +240,16 @@ func (s *session) save(rows machine.Rows, q *pbft.Request, p *pbft.Reply, now, p
 			s.drop(rows, q, number, false)
 		}
 	}
+	rows.Set(sessionKey(rowSession, q), s.encode())
+}
+
+func (s *session) encode() []byte {
 	var rec wire.Writer
 	rec.I64(s.used)
 	rec.U64(s.acked)
 	rec.U64(s.top)
 	rec.U64(s.cached)
-	rows.Set(sessionKey(rowSession, q), rec.B)
+	return rec.B
 }
 
 // drop forgets a number's result: wholly once it is acked, else only its
