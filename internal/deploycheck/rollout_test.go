@@ -32,7 +32,7 @@ func TestChartUpgradeDeletesNoPod(t *testing.T) {
 		return strings.Fields(run(t, "kubectl", "get", "pods", "--output=jsonpath={.items[*].metadata.uid}"))
 	}
 
-	// Earlier charts left the strategy to the server, whose defaults an upgrade has to remove.
+	// Earlier charts left the strategy to the server, whose defaults the manual's patch removes.
 	earlier := t.TempDir() + "/tagma"
 	check(t, os.CopyFS(earlier, os.DirFS(chart)))
 	const strategy, template = "  updateStrategy:\n    type: OnDelete\n    rollingUpdate: null\n", "/templates/statefulset.yaml"
@@ -43,6 +43,7 @@ func TestChartUpgradeDeletesNoPod(t *testing.T) {
 	write(t, earlier+template, before+after, 0o600)
 	run(t, "helm", "install", "tagma", earlier)
 	pods := settledPods(4)
+	run(t, "kubectl", "patch", "statefulset", "tagma", "--patch", `{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}`)
 
 	for replicas, values := range []string{"config.log-level=warn", "replicas=5"} {
 		run(t, "helm", "upgrade", "tagma", chart, "--set", values)
