@@ -53,6 +53,7 @@ Only --etcd-user keeps its password; the command lists the users who need a new 
 			if err := noPassword(from.login, "use --etcd-user %s and enter the password at the prompt or on standard input"); err != nil {
 				return err
 			}
+			flags.finish = flags.finish || follow
 			return a.with(func(c *client.Client) error {
 				if from.snapshot != "" {
 					return a.restore(cmd.Context(), c, from.snapshot, flags)
@@ -68,6 +69,7 @@ Only --etcd-user keeps its password; the command lists the users who need a new 
 	f.BoolVar(&follow, "follow", false, "keep copying changes until Ctrl-C")
 	f.BoolVar(&flags.skipHistory, "skip-history", false, skipHistoryUsage)
 	f.BoolVar(&flags.withAuth, "with-auth", false, withAuthUsage)
+	f.BoolVar(&flags.finish, "finish", false, finishUsage+"; --follow implies it")
 	f.StringVar(&from.login, "etcd-user", "", "`name` of an etcd user with the root role; the password is read from standard input")
 	f.StringVar(&from.cacert, "cacert", "", "CA `file` for verifying etcd's certificate")
 	f.StringVar(&from.cert, "cert", "", "TLS client certificate `file`")

@@ -7,9 +7,12 @@ import (
 
 const withAuthUsage = "also import users and roles, and enable authentication if the source has it enabled"
 
+const finishUsage = "complete an import that was interrupted after its last key"
+
 // importFlags select the parts of a snapshot that restore and import copy.
 type importFlags struct {
 	skipHistory, withAuth bool
+	finish                bool
 	bump                  machine.Bump // zero for an import, whose source has lost nothing
 }
 

@@ -75,6 +75,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 	a.clusterFlags(cmd, importTimeout)
 	cmd.Flags().BoolVar(&flags.skipHistory, "skip-history", false, skipHistoryUsage+"; for a snapshot")
 	cmd.Flags().BoolVar(&flags.withAuth, "with-auth", false, withAuthUsage+"; for a snapshot")
+	cmd.Flags().BoolVar(&flags.finish, "finish", false, finishUsage+"; for a snapshot")
 	cmd.Flags().StringVar(&r.operator, "operator", "operator", "`directory` with the operator's key, for a backup")
 	cmd.Flags().StringArrayVar(&r.members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node, for a backup; repeat for each (default: the old addresses)")
 	r.approvalFlags(cmd)
@@ -99,7 +100,7 @@ func (a *app) fill(ctx context.Context, c *client.Client, im *etcdmigrate.Import
 	if a.format != "json" {
 		im.Progress = func() { bar.add(int64(im.Changes()), 0) }
 	}
-	im.Auth.Import = flags.withAuth
+	im.Auth.Import, im.Finish = flags.withAuth, flags.finish
 	err = im.Restore(ctx, s, flags.skipHistory)
 	bar.end()
 	if a.format != "json" || err == nil && !flags.withAuth {

@@ -32,6 +32,7 @@ type resumption struct {
 	disk     *smallDisk
 	keys     [2]*client.Client
 	snapshot *etcdmigrate.Snapshot
+	finish   bool // Importer.Finish
 }
 
 func TestImportContinues(t *testing.T) {
@@ -53,6 +54,10 @@ func TestImportContinues(t *testing.T) {
 			r.cli.expect(t, "", 0, "", "keyspace", "reset-access", keyspace, "--wait")
 			_, err = r.restore(r.keys[key].Keyspace(keyspace), true, 0)
 		}
+		if r.finish = err != nil && strings.Contains(err.Error(), "add --finish"); r.finish {
+			_, err = r.restore(r.keys[key].Keyspace(keyspace), true, 0)
+			r.finish = false
+		}
 		check(t, err)
 		if got := r.describe(keyspace, key); got != want {
 			t.Errorf("%s holds\n%s\nwant\n%s", keyspace, got, want)
@@ -73,6 +78,7 @@ func TestImportContinues(t *testing.T) {
 	t.Logf("%d steps", steps)
 	finish("whole", 0)
 	r.refusesOtherData()
+	r.sparesTheOrigin()
 
 	r.cli.expect(t, "", 0, "", "config", "set", "keyspace-quota", "1MiB", "--wait")
 	if _, err := r.restore(r.keys[0].Keyspace("quota"), true, 0); !errors.Is(err, client.ErrQuota) {
@@ -157,7 +163,7 @@ func (r *resumption) restore(c *client.Client, withAuth bool, interruptAfter int
 	defer interrupt()
 	im := etcdmigrate.NewImporter(c)
 	defer im.Close()
-	im.Auth.Import = withAuth
+	im.Auth.Import, im.Finish = withAuth, r.finish
 	im.Progress = func() {
 		if steps++; steps == interruptAfter {
 			interrupt()
@@ -205,4 +211,20 @@ func (r *resumption) refusesOtherData() {
 	if pair, _, err := c.Get(r.ctx, other.Key); err != nil || !bytes.Equal(pair.Value, other.Value) {
 		r.Errorf("the other client's key holds %.20q, %v", pair.Value, err)
 	}
+}
+
+// sparesTheOrigin restores a snapshot into the keyspace that it was just taken from.
+func (r *resumption) sparesTheOrigin() {
+	file := filepath.Join(r.TempDir(), "db")
+	run := func(code int, want string, line ...string) {
+		r.Helper()
+		r.cli.expect(r.T, "", code, want, append(line, "--keyspace", "origin")...)
+	}
+	run(0, "", "put", "a", "first")
+	run(0, "", "put", "a", "second")
+	run(0, "", "snapshot", "save", file)
+	run(1, "already holds all keys", "restore", file)
+	run(1, "already holds all keys", "import", "etcd", "--snapshot", file)
+	run(0, "first", "get", "a", "--rev", "2")
+	run(0, "0 changes", "restore", file, "--finish")
 }

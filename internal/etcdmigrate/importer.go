@@ -20,6 +20,9 @@ type Importer struct {
 	// Progress, if set, is called after each write.
 	Progress func()
 	Auth     AuthOptions
+	// Finish accepts a keyspace that already holds all of the snapshot. It may be an import that
+	// lacks only its last steps, or the snapshot's own origin, whose history those would compact.
+	Finish bool
 
 	authReport *AuthReport
 	marked     bool // the keyspace has importRole
@@ -109,6 +112,10 @@ func (im *Importer) prepare(ctx context.Context, s *Snapshot, floor int64) (h *h
 	at, err := im.findResumePoint(ctx, h)
 	if err != nil {
 		return nil, 0, err
+	}
+	if at.whole && !im.Finish {
+		return nil, 0, advice.Refuse("name an unused one with --keyspace; if an interrupted import wrote it, add --finish, which discards the history that the snapshot lacks",
+			"the keyspace is not empty: it already holds all keys of the snapshot, at revision %d", at.revision)
 	}
 	for _, id := range at.leases {
 		im.leases.renew(id)

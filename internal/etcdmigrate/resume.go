@@ -26,6 +26,7 @@ func versionOf(p kv.KV) version { return version{p.Create, p.Mod, p.Version, sha
 type resumePoint struct {
 	revision int64
 	leases   []int64 // that its keys are attached to, ascending
+	whole    bool    // the source has changes, and the keyspace has them all
 }
 
 var errPastTarget = errors.New("the rest is not written yet")
@@ -45,7 +46,7 @@ func (im *Importer) findResumePoint(ctx context.Context, h *history) (at resumeP
 	} else if revision > h.snapshot.Revision || int64(len(want)) != existing.Count {
 		return at, differs
 	}
-	at.revision = revision
+	at.revision, at.whole = revision, revision == h.snapshot.Revision && len(last) > 0
 	if len(want) == 0 && len(last) > 0 { // any emptied keyspace would match, so its last deletes have to
 		list, _, err := im.target.RevisionsOf(ctx, last[0].KV.Mod, last[0].KV.Mod, client.Selection{Keys: kv.Interval{Key: last[0].KV.Key}})
 		if errors.Is(err, kv.CodeCompacted) || err == nil && len(list) == 0 {
