@@ -70,7 +70,7 @@ func ignoredFlags(cmd *cobra.Command, line, args []string) (warnings []string, _
 	}
 	for _, name := range slices.Sorted(maps.Keys(in.typed)) {
 		if values := slices.Compact(in.typed[name]); len(values) > 1 && !repeatable(in.cmd.Flags().Lookup(name)) {
-			if slices.Contains(mistakenForLists, name) {
+			if mistakenForList(in, name) {
 				return nil, usage("run the command once for each value", "--%s is given more than once, but takes one value", name)
 			}
 			warnings = append(warnings, fmt.Sprintf("--%s is given more than once; only the last value is used", name))

@@ -75,6 +75,11 @@ func TestIgnoredFlags(t *testing.T) {
 		{line: "-w table get a -w simple", warning: "--write-out is given more than once"},
 		{line: "get a --timeout 1s --timeout 1s --via 1 --via 2"},
 		{line: "node add --address a:1 --zone east --address b:1 --zone west", refusal: "--zone is given more than once"},
+		{line: "node add --address a:1 --zone east --zone west", warning: "--zone is given more than once"},
+		{line: "keygen node d --organisation a --organisation b", warning: "--organisation is given more than once"},
+		{line: "get a --prefix --prefix=false", warning: "--prefix is given more than once"},
+		{line: "dump --prefix a --prefix b", warning: "--prefix is given more than once"},
+		{line: "init --node a:1@east --base-port 9000", warning: "--base-port has no effect with --node"},
 		{line: "lock name tool --ttl 1 --ttl 2"},
 	} {
 		stderr, err := checkLine(t, strings.Fields(c.line)...)

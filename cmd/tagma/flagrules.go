@@ -1,13 +1,18 @@
 package main
 
 import (
+	"net"
 	"os"
 	"slices"
+	"strings"
 )
 
-// mistakenForLists are flags that must not be repeated with different values: the user
-// would believe that each value applies. Any other flag may override an earlier one.
-var mistakenForLists = []string{"zone", "organisation", "prefix", "backup"}
+// mistakenForList reports whether a flag must not be repeated with different values: the user
+// would believe that each value applies, and the result cannot be undone. Any other flag may
+// override an earlier one, as wrapper scripts expect.
+func mistakenForList(in invocation, name string) bool {
+	return name == "backup" || (name == "zone" || name == "organisation") && in.cmd.Name() == "add" && len(in.typed["address"]) > 1
+}
 
 // flagRules lists every case in which a command accepts a flag and does not use it.
 var flagRules = []flagRule{
@@ -26,7 +31,7 @@ var flagRules = []flagRule{
 
 	{commands: "restore", flags: "keyspace skip-history", when: namesDirectory, reason: "on a backup, which is restored whole into a new cluster",
 		instead: "leave it out; to copy one keyspace, restore the backup and then use `tagma snapshot save` and `tagma restore FILE`"},
-	{commands: "restore", flags: "with-auth user via trust-age timeout", when: namesDirectory, reason: "on a backup, which is restored offline with all its users"},
+	{commands: "restore", flags: "with-auth finish user via trust-age timeout", when: namesDirectory, reason: "on a backup, which is restored offline with all its users"},
 	{commands: "restore", flags: "node propose part proposal", when: namesFile, reason: "on a snapshot file, which is restored into the running cluster at once",
 		instead: "leave it out, or name a directory that `tagma backup` wrote"},
 	{commands: "restore", flags: "operator", when: namesFile, reason: "on a snapshot file, which is restored with the client key"},
@@ -37,7 +42,8 @@ var flagRules = []flagRule{
 	{commands: "import etcd", flags: "etcd-user cacert cert cert-key", when: withFlag("snapshot"), reason: "with --snapshot"},
 	{commands: "import etcd", flags: "cert-key", when: withoutFlag("cert", "snapshot"), reason: "without --cert"},
 
-	{commands: "init", flags: "base-port", when: withFlag("node"), reason: "with --node", instead: "write --node HOST:PORT"},
+	{commands: "init", flags: "base-port", when: nodeWithoutPort, reason: "with --node", instead: "write --node HOST:PORT"},
+	{commands: "init", flags: "base-port", when: withFlag("node"), reason: "with --node"},
 	{commands: "start", flags: "data-dir", when: withArgs(1), reason: "when NODE-DIR is given"},
 	{commands: "gateway", flags: "auto-compaction-mode", when: withoutFlag("auto-compaction-retention"), reason: "without --auto-compaction-retention; all history is kept"},
 
@@ -73,6 +79,14 @@ func namesDirectory(in invocation) bool {
 func namesFile(in invocation) bool {
 	info, err := os.Stat(in.args[0])
 	return err == nil && !info.IsDir()
+}
+
+func nodeWithoutPort(in invocation) bool {
+	return slices.ContainsFunc(in.typed["node"], func(member string) bool {
+		address, _, _ := strings.Cut(member, "@")
+		_, _, err := net.SplitHostPort(address)
+		return err != nil
+	})
 }
 
 func readOnlyWriter(in invocation) bool {

@@ -13,7 +13,8 @@ import (
 	"github.com/tagma-db/tagma/gateway"
 )
 
-// listFlag is a string flag with comma-separated items. Repeating it adds to them.
+// listFlag is a string flag with comma-separated items. Repeating it adds to them, and an
+// empty value clears them.
 type listFlag struct {
 	text *string
 	set  bool // the default is replaced
@@ -23,7 +24,7 @@ func (f *listFlag) String() string { return *f.text }
 func (*listFlag) Type() string     { return "string" }
 
 func (f *listFlag) Set(text string) error {
-	if f.set {
+	if f.set && *f.text != "" && text != "" {
 		text = *f.text + "," + text
 	}
 	*f.text, f.set = text, true
@@ -72,7 +73,9 @@ func parseEndpoints(flag, list string) (all []endpoint, err error) {
 		default:
 			return nil, usage(next, "%s %q has an unknown scheme", flag, item)
 		}
-		all = append(all, e)
+		if !slices.Contains(all, e) || strings.HasSuffix(e.address, ":0") { // each port 0 is another port
+			all = append(all, e)
+		}
 	}
 	return all, nil
 }

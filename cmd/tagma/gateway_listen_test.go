@@ -17,6 +17,7 @@ func TestListenAddresses(t *testing.T) {
 		{"http://localhost:2379/, http://[::1]:2379", "", "[{http localhost:2379} {http [::1]:2379}] false"},
 		{"https://gateway:2379,http://127.0.0.1:2379", "c", "[{https gateway:2379} {http 127.0.0.1:2379}] true"},
 		{"unix:///run/a.sock,unix://localhost:2379,unix:b", "", "[{unix /run/a.sock} {unix localhost:2379} {unix b}] false"},
+		{"localhost:1,localhost:1,localhost:0,localhost:0", "", "[{ localhost:1} { localhost:0} { localhost:0}] false"},
 		{"unixs://a", "c", "[{unixs a}] true"},
 		{"127.0.0.1:1,http://gateway:2379", "c", "could lie to them"},
 		{"http://127.0.0.1:2379", "c", "is without TLS"},
@@ -41,6 +42,7 @@ func TestListenFlagAddsUp(t *testing.T) {
 	for want, flags := range map[string][]string{
 		defaultListen: nil,
 		"a:1,b:2,c:3": {"--listen=a:1,b:2", "--listen=c:3"},
+		"b:2":         {"--listen=a:1", "--listen=", "--listen=b:2"},
 		"d:4,e:5":     {"--config", writeConfigFile(t, "listen: [d:4, e:5]")},
 	} {
 		cmd := new(app).gatewayCmd()
@@ -72,7 +74,7 @@ func TestOnlyStaleSocketsAreReplaced(t *testing.T) {
 func FuzzParseEndpoints(f *testing.F) {
 	f.Add("127.0.0.1:0,https://[::1]:1/,unix:///a,unixs:b")
 	f.Fuzz(func(t *testing.T, list string) {
-		if all, err := parseEndpoints("--listen", list); err == nil && len(all) != 1+strings.Count(list, ",") {
+		if all, err := parseEndpoints("--listen", list); err == nil && (len(all) == 0 || len(all) > 1+strings.Count(list, ",")) {
 			t.Errorf("%q gives %v", list, all)
 		}
 	})
