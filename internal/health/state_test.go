@@ -21,8 +21,10 @@ func TestGroupStateAndPrimary(t *testing.T) {
 		{nil, false, GroupHealthy, 1},
 		{[]int{2}, false, GroupDegraded, 1},
 		{[]int{1}, false, GroupDegraded, -1},
-		{nil, true, GroupStalled, -1},
-		{[]int{2, 3}, true, GroupNoQuorum, -1},
+		{nil, true, GroupStalled, 1},
+		{[]int{2, 3}, true, GroupNoQuorum, 1},
+		{[]int{1, 3}, true, GroupNoQuorum, -1},
+		{[]int{1, 2, 3}, true, GroupNoQuorum, -1},
 		{[]int{0, 1, 2, 3}, true, GroupNoQuorum, -1},
 	} {
 		g := newGroup()

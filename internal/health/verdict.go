@@ -58,7 +58,7 @@ type Group struct {
 	N        int       `json:"n"`
 	F        int       `json:"f"`
 	View     uint64    `json:"view"`
-	Primary  int       `json:"primary"` // -1: no working node leads the group
+	Primary  int       `json:"primary"` // -1 if it is unreachable, or too few replicas tell their view
 	Stable   uint64    `json:"stable"`
 	Executed uint64    `json:"executed"`
 	Healthy  bool      `json:"healthy"`
@@ -151,7 +151,7 @@ func judge(cfg *pbft.Config, node func(seat int) int, answers [][]client.Answer,
 	}
 	g.Healthy, g.CanLose = bad == 0, max(0, n.F()-bad)
 	g.State, g.Primary = stateOf(g, alive), -1
-	if r := &g.Replicas[cfg.Primary(pbft.View(g.View))]; g.Serving() && !r.Unavailable() {
+	if r := &g.Replicas[cfg.Primary(pbft.View(g.View))]; len(views) >= n.Weak() && !r.Unavailable() {
 		g.Primary, r.Role = r.ID, "primary"
 	}
 	g.Advice = advise(g, surroundings{})

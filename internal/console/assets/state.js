@@ -141,7 +141,7 @@ function takeHealth(now) {
     const before = known.get(g.group) ?? g;
     if (unavailable(g) && !unavailable(before)) note(`Group ${g.group} lost its quorum`, "down");
     if (!unavailable(g) && unavailable(before)) note(`Group ${g.group} has a quorum again`, "ok");
-    if (g.primary >= 0 && g.primary !== before.primary) note(`Node ${g.primary} became the primary of group ${g.group}`);
+    if (!unavailable(g) && g.primary >= 0 && g.primary !== before.primary) note(`Node ${g.primary} became the primary of group ${g.group}`);
   }
   Object.assign(state, { health: now, verdicts });
 }
