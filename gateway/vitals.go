@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/quorum"
 )
 
 const (
@@ -42,13 +43,17 @@ func readSpace(ctx context.Context, c *client.Client) (spaceReport, error) {
 	go func() { probes <- c.Probe(probing) }()
 	usage, err := c.Usage(ctx)
 	defer time.AfterFunc(reportGrace, cancel).Stop()
+	return spaceReport{usage, disksFull(<-probes, c.Config().Size())}, err
+}
+
+func disksFull(probes []client.Probe, n quorum.Size) bool {
 	full := 0
-	for _, p := range <-probes {
+	for _, p := range probes {
 		if p.Report != nil && p.Report.State == control.DiskFull {
 			full++
 		}
 	}
-	return spaceReport{usage, full >= c.Config().Size().Weak()}, err
+	return full >= n.Weak()
 }
 
 // tryWrite sends a put whose condition never holds.

@@ -43,6 +43,8 @@ func (m *migration) accounts() {
 	m.cli.expect(m.T, "", 0, "", "role", "add", "own", "--keyspace", "prepared")
 	m.cli.expect(m.T, "", 1, "has its own users or roles", "restore", file, "--keyspace", "prepared", "--with-auth")
 	m.cli.expect(m.T, "", 0, "authentication is disabled", "restore", file, "--keyspace", "prepared")
+	m.cli.expect(m.T, "own\n", 0, "", "user", "add", "own", "--keyspace", "staffed")
+	m.cli.expect(m.T, "", 1, "has its own users or roles", "restore", file, "--keyspace", "staffed", "--with-auth")
 
 	m.cli.expect(m.T, "", 0, "with --with-auth", "restore", file, "--keyspace", "plain")
 	m.cli.expect(m.T, "", 0, "k\n", "get", "k", "--keyspace", "plain")

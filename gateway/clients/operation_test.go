@@ -40,8 +40,10 @@ func TestGatewayOperation(t *testing.T) {
 		run  func(*operation)
 	}{
 		{"unordered", (*operation).ordersNothingForStrangers}, // first, while no lease can expire
+		{"forged-tokens", (*operation).limitsForgedTokens},
 		{"read-only", (*operation).readOnlyKey},
 		{"rights", (*operation).streamsEndWithTheirRights},
+		{"auth-disabled", (*operation).tableWatchEndsWithAuthentication},
 		{"compaction", (*operation).exportsBesideCompaction},
 		{"leader", (*operation).leaderFailsOver},
 		{"listen", (*operation).listenAddresses},
@@ -129,6 +131,52 @@ func (o *operation) ordersNothingForStrangers() {
 	}
 	if used := slot() - before; used >= rounds { // a read is ordered if the replicas are slow to agree
 		o.Errorf("%d slots were ordered", used)
+	}
+}
+
+// limitsForgedTokens sends tokens that only the replicas can refuse, after ordering a login.
+func (o *operation) limitsForgedTokens() {
+	address, _ := o.gateway()
+	o.enableAuth(dial(o.T, address))
+	before, err := o.direct.Usage(o.ctx)
+	check(o.T, err)
+	began := time.Now()
+	for i := range 100 {
+		if got := o.text(o.request("GET", address+"/v1/keys/a", fmt.Sprintf("%064d", i), nil)); !strings.HasPrefix(got, "401") {
+			o.Fatal(got)
+		}
+	}
+	after, err := o.direct.Usage(o.ctx)
+	check(o.T, err)
+	// Twice the limiter's burst and rate, since a read is ordered if the replicas are slow to agree.
+	if used, allowed := after.Executed-before.Executed, 32+10*time.Since(began).Seconds(); float64(used) > allowed {
+		o.Errorf("%d slots were ordered, want at most %.0f", used, allowed)
+	}
+}
+
+// enableAuth creates only root, and returns its token.
+func (o *operation) enableAuth(conn *grpc.ClientConn) string {
+	rules := pb.NewAuthClient(conn)
+	o.must(rules.UserAdd(o.ctx, &pb.AuthUserAddRequest{Name: "root", Password: "root"}))
+	o.must(rules.UserGrantRole(o.ctx, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"}))
+	o.must(rules.AuthEnable(o.ctx, &pb.AuthEnableRequest{}))
+	in, err := rules.Authenticate(o.ctx, &pb.AuthenticateRequest{Name: "root", Password: "root"})
+	check(o.T, err)
+	return in.Token
+}
+
+// tableWatchEndsWithAuthentication has the gateway vouch for a name that nothing checks any more.
+func (o *operation) tableWatchEndsWithAuthentication() {
+	address, _ := o.gateway()
+	table, conn := o.createTable(), dial(o.T, address)
+	token := o.enableAuth(conn)
+	watch := o.request("GET", address+"/v1/watch?prefix=k/&table=t", token, nil)
+	o.must(pb.NewAuthClient(conn).AuthDisable(metadata.AppendToOutgoingContext(o.ctx, "token", token), &pb.AuthDisableRequest{}))
+	o.must(table.Execute(o.ctx, kv.Put{Key: []byte("k/card"), Value: []byte("secret")}))
+	for lines := bufio.NewScanner(watch.Body); !strings.Contains(lines.Text(), kv.CodeAccessDisabled.Error()); {
+		if !lines.Scan() || strings.Contains(lines.Text(), "secret") {
+			o.Fatalf("the watch sent %q, %v", lines.Text(), lines.Err())
+		}
 	}
 }
 
