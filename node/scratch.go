@@ -79,9 +79,20 @@ func removeAbandonedScratch(parent string) {
 		if _, err := os.Stat(filepath.Join(scratch, scratchWork)); err != nil {
 			continue // its process may be about to lock it
 		}
+		if !hasOwnLock(scratch) {
+			continue
+		}
 		if lock, err := storage.Disk().Lock(filepath.Join(scratch, scratchLock)); err == nil {
 			_ = lock.Close()
 			_ = os.RemoveAll(scratch)
 		}
 	}
+}
+
+// hasOwnLock reports whether it is safe to take a scratch directory's lock. That truncates
+// the file, and in a shared directory another user could make it a link to any other.
+func hasOwnLock(scratch string) bool {
+	dir, errDir := os.Lstat(scratch)
+	lock, errLock := os.Lstat(filepath.Join(scratch, scratchLock))
+	return errDir == nil && errLock == nil && dir.IsDir() && clusterdir.IsOwn(dir) && lock.Mode().IsRegular()
 }
