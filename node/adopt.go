@@ -25,14 +25,27 @@ func Generate(dir string) (auth.Signer, error) {
 	if err := clusterdir.WriteKey(filepath.Join(dir, fileKey), key); err != nil {
 		return nil, err
 	}
-	log, err := storage.OpenLog(storage.LogOptions{Dir: filepath.Join(dir, dirLog)}, true, nil)
+	wal := filepath.Join(dir, dirLog)
+	_, absent := os.Lstat(wal)
+	if err := createUnboundLog(wal, public); err != nil {
+		if errors.Is(absent, fs.ErrNotExist) {
+			_ = os.RemoveAll(wal) // what stays is reported by the next attempt
+		}
+		return nil, errors.Join(explainFull(err, dir), os.Remove(filepath.Join(dir, fileKey)))
+	}
+	return auth.NewSigner(key), nil
+}
+
+// createUnboundLog creates the WAL of a key that belongs to no cluster yet.
+func createUnboundLog(dir string, public ed25519.PublicKey) error {
+	log, err := storage.OpenLog(storage.LogOptions{Dir: dir}, true, nil)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	var anyCluster wire.Digest
 	log.Append(slices.Concat([]byte{recordGenesis}, anyCluster[:], public))
 	_, err = log.Sync()
-	return auth.NewSigner(key), errors.Join(err, log.Close(false))
+	return errors.Join(err, log.Close(false))
 }
 
 // Adopt binds a directory from [Generate] to a cluster, and does nothing if it is

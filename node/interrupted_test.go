@@ -24,6 +24,7 @@ func TestOnlyAbandonedScratchIsRemoved(t *testing.T) {
 	parent := t.TempDir()
 	abandoned := filepath.Join(parent, clusterdir.ScratchPrefix+"killed")
 	noError(t, os.MkdirAll(filepath.Join(abandoned, scratchWork), 0o700))
+	noError(t, os.WriteFile(filepath.Join(abandoned, scratchLock), nil, 0o600))
 	noError(t, withScratch(filepath.Join(parent, "a"), func(running string) error {
 		return withScratch(filepath.Join(parent, "b"), func(string) error {
 			if pathExists(abandoned) || !pathExists(running) {
@@ -34,6 +35,33 @@ func TestOnlyAbandonedScratchIsRemoved(t *testing.T) {
 	}))
 	if left, _ := os.ReadDir(parent); len(left) > 0 {
 		t.Errorf("%v is left", left)
+	}
+}
+
+func TestLinkInAScratchDirectoryIsNotFollowed(t *testing.T) {
+	parent := t.TempDir()
+	planted, target := filepath.Join(parent, clusterdir.ScratchPrefix+"planted"), filepath.Join(parent, "target")
+	noError(t, os.MkdirAll(filepath.Join(planted, scratchWork), 0o700))
+	noError(t, os.WriteFile(target, []byte("kept"), 0o600))
+	noError(t, os.Symlink(target, filepath.Join(planted, scratchLock)))
+	noError(t, withScratch(filepath.Join(parent, "a"), func(string) error { return nil }))
+	if got, err := os.ReadFile(target); string(got) != "kept" {
+		t.Errorf("the link's target has %q, %v", got, err)
+	}
+}
+
+func TestFailedKeyGenerationCanBeRepeated(t *testing.T) {
+	dir := t.TempDir()
+	obstacle := filepath.Join(dir, dirLog)
+	noError(t, os.WriteFile(obstacle, nil, 0o600))
+	if _, err := Generate(dir); err == nil || pathExists(filepath.Join(dir, fileKey)) || !pathExists(obstacle) {
+		t.Fatalf("after %v, the key is left, or a file from before is gone", err)
+	}
+	noError(t, os.Remove(obstacle))
+	_, err := Generate(dir)
+	noError(t, err)
+	if _, err := Generate(dir); err == nil || !pathExists(filepath.Join(dir, fileKey)) {
+		t.Errorf("a second key: %v; the first must stay", err)
 	}
 }
 
