@@ -74,8 +74,11 @@ func (f *anchorFile) decode(text []byte) error {
 func (a *TrustAnchor) check() error {
 	_, cluster := parseDigest(a.Cluster)
 	_, members := parseDigest(a.Members)
-	if !cluster || !members || a.DirectoryVersion == 0 {
-		return errors.New("cluster and members must have 64 hexadecimal digits, and directory_version must be positive")
+	if !cluster || !members {
+		return errors.New("cluster and members must have 64 hexadecimal digits")
+	}
+	if a.DirectoryVersion == 0 && a.Epoch > 0 { // version 0 is the genesis
+		return errors.New("directory_version must be positive after epoch 0")
 	}
 	return nil
 }

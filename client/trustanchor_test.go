@@ -20,6 +20,14 @@ func TestIncompleteAnchorsAreRefused(t *testing.T) {
 	}
 }
 
+// The directory keeps version 0 until group 0 orders its first request.
+func TestAnchorOfANewCluster(t *testing.T) {
+	want := TrustAnchor{Cluster: exampleAnchor.Cluster, Members: exampleAnchor.Members}
+	if got, err := DecodeTrustAnchor(want.Encode()); err != nil || *got != want {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
 func FuzzTrustAnchor(f *testing.F) {
 	f.Add(exampleAnchor.Encode())
 	f.Fuzz(func(t *testing.T, text []byte) {

@@ -153,7 +153,11 @@ func (b *Basis) relyOn(last *pbft.Config, first uint64) {
 // check compares a checkpoint of group 0 with what the verifier knows. nil stands for the genesis.
 func (t *Trust) check(root *rootCheckpoint) error {
 	if a := t.Anchor; a != nil {
-		if root == nil || root.signer.Epoch < a.Epoch || root.version < a.Version {
+		var epoch, version uint64 // of the genesis
+		if root != nil {
+			epoch, version = root.signer.Epoch, root.version
+		}
+		if epoch < a.Epoch || version < a.Version {
 			return ErrBeforeAnchor
 		}
 		members := t.Genesis.Epoch.Members.Digest()

@@ -124,6 +124,7 @@ func TestWhoSpeaksForAKeyspace(t *testing.T) {
 		{name: "the owner in the genesis", trust: Trust{NeedsOwner: true, History: root.Epoch}, lineage: former.lineage(none), signed: former.certify(0), weakest: 1},
 		{name: "group 0 after the anchor", trust: anchored, lineage: root.lineage(none), signed: root.certify(9), weakest: 4},
 		{name: "an anchor in the first epoch", trust: Trust{Anchor: founder.anchor(1)}, lineage: root.lineage(none), signed: root.certify(9), weakest: 1},
+		{name: "an anchor at the genesis", trust: Trust{Anchor: founder.anchor(0)}, lineage: former.lineage(none), signed: former.certify(0), weakest: 1},
 		{name: "an owner that has grown since its row", trust: anchored, lineage: owner.lineage(root.route(9, tenant.row(all))), signed: owner.certify(0), weakest: 1},
 
 		{name: "an old receipt of another group", lineage: owner.lineage(none), signed: owner.certify(0), weakest: 1, unowned: true},
@@ -138,6 +139,7 @@ func TestWhoSpeaksForAKeyspace(t *testing.T) {
 
 		{name: "the former owner", trust: anchored, lineage: former.lineage(root.route(8, former.row(all))), signed: former.certify(0), err: ErrBeforeAnchor},
 		{name: "the first owner", trust: anchored, lineage: former.lineage(none), signed: former.certify(0), err: ErrBeforeAnchor},
+		{name: "the first owner after the first directory", trust: Trust{Anchor: founder.anchor(1)}, lineage: former.lineage(none), signed: former.certify(0), err: ErrBeforeAnchor},
 		{name: "the owner's founder", lineage: owner.lineage(current), signed: tenant.certify(0), weakest: 1},
 		{name: "an owner that lags behind its row", trust: Trust{Genesis: strong}, lineage: owner.lineage(large.route(9, owner.row(all))), signed: tenant.grow(11, 12).certify(0), weakest: 1},
 		{name: "the owner's founder after the anchor", trust: anchored, lineage: owner.lineage(current), signed: tenant.certify(0), err: ErrBeforeAnchor},
