@@ -98,9 +98,12 @@ func (a *app) writeAnchor(ctx context.Context, conn *admin.Conn, path string) er
 }
 
 // receiptOptions reads what the verifier knows besides the genesis.
-func receiptOptions(g *client.Genesis, genesis, anchor string) (o client.ReceiptOptions, err error) {
-	if o.Epochs, err = clusterdir.ReadEpochs(filepath.Dir(genesis), g); err != nil || anchor == "" {
-		return o, err
+func (a *app) receiptOptions(g *client.Genesis, genesis, anchor string) (o client.ReceiptOptions, err error) {
+	if o.Epochs, err = clusterdir.ReadEpochs(filepath.Dir(genesis), g); err != nil { // its mode is stricter than the genesis's
+		_ = printLine(a.err, "warning: the receipt is not compared with the history beside the genesis: %v", err) // there is nowhere to report a failure
+	}
+	if anchor == "" {
+		return o, nil
 	}
 	text, err := input.ReadText(anchor, 2*client.MaxTrustAnchor)
 	if err != nil {
@@ -139,7 +142,7 @@ func (a *app) verifyReceipt(path, genesis, anchor string) error {
 	if err != nil {
 		return err
 	}
-	o, err := receiptOptions(g, genesis, anchor)
+	o, err := a.receiptOptions(g, genesis, anchor)
 	if err != nil {
 		return err
 	}

@@ -34,4 +34,11 @@ func TestFounderCannotForgeAReceipt(t *testing.T) {
 			t.Errorf("%+v: %v, %s", x, err, &out)
 		}
 	}
+	if err := os.Mkdir(filepath.Join(filepath.Dir(alone), "epochs"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	var out, stderr strings.Builder
+	if err := (&app{out: &out, err: &stderr}).verifyReceipt(file("true.json"), alone, ""); err != nil || !strings.Contains(stderr.String(), "not compared") {
+		t.Errorf("with an unreadable history: %v, %s", err, &stderr)
+	}
 }
