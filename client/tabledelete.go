@@ -79,6 +79,21 @@ func (t *Table) destroy(ctx context.Context, index *Client, entry kv.KV) error {
 			return err
 		}
 	}
+	for range homeAttempts {
+		if err := t.deleteHome(ctx); err != errHomeChanged {
+			return err
+		}
+	}
+	return errHomeChanged
+}
+
+// homeAttempts is how often a deletion starts its last step, which any write to the home fails.
+const homeAttempts = 3
+
+var errHomeChanged = errors.New("another client keeps writing beside its descriptor")
+
+// deleteHome deletes the descriptor with its keyspace, unless it is gone or another table's.
+func (t *Table) deleteHome(ctx context.Context) error {
 	found, revision, err := t.home.Range(ctx, kv.Range{Interval: descriptorKey})
 	if err != nil {
 		return err
@@ -90,7 +105,9 @@ func (t *Table) destroy(ctx context.Context, index *Client, entry kv.KV) error {
 	if d, _ := decodeDescriptor(current.Value); d.ID != t.layout.ID {
 		return nil
 	}
-	if _, err := t.home.Execute(ctx, kv.Drop{Revision: revision}); !errors.Is(err, kv.CodeMalformed) {
+	if reply, _, err := execute[kv.TxnReply](ctx, t.home, kv.Drop{Revision: revision}); err == nil && !reply.Succeeded {
+		return errHomeChanged
+	} else if !errors.Is(err, kv.CodeMalformed) {
 		return err
 	}
 	if err := t.home.ensureAccess(ctx, kv.Access{Do: kv.AccessDisable}); err != nil {

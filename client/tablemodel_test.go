@@ -23,6 +23,7 @@ func init() { argonMemory = 64 }
 type model struct {
 	t        *testing.T
 	protocol int
+	before   func(keyspace string, op kv.Op) // if not nil, precedes each write; it may use another client
 
 	mu        sync.Mutex
 	keyspaces map[string]*modelRows
@@ -95,6 +96,10 @@ func (m *model) client(key, writes int) *Client {
 }
 
 func (m *model) execute(key auth.PublicKey, keyspace []byte, k *call) outcome {
+	if !k.read && m.before != nil {
+		op, _ := kv.DecodeOp(k.op)
+		m.before(string(keyspace), op)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	store, rows := kv.Machine{}, m.keyspaces[string(keyspace)]

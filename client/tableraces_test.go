@@ -1,0 +1,109 @@
+package client
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// beforeHomeWrite lets another client act once, just before a matching write to the table's home.
+func (m *model) beforeHomeWrite(matches func(kv.Op) bool, act func(other *Client) error) {
+	other := m.client(otherKey, unlimited)
+	m.before = func(keyspace string, op kv.Op) {
+		if as, ok := op.(kv.As); ok {
+			op = as.Op
+		}
+		if keyspace == homeOfT && matches(op) {
+			m.before = nil
+			if err := act(other); err != nil {
+				m.t.Error(err)
+			}
+		}
+	}
+}
+
+func isDrop(op kv.Op) bool {
+	_, ok := op.(kv.Drop)
+	return ok
+}
+
+func TestRaceOfDeletionWithAWriteToTheHome(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	table := m.filledTable()
+	m.beforeHomeWrite(isDrop, func(other *Client) error {
+		_, _, err := other.Keyspace(homeOfT).Put(t.Context(), kv.Put{Key: []byte("note")})
+		return err
+	})
+	m.must(m.client(firstKey, unlimited).DeleteTable(t.Context(), "t"))
+	m.expectDeleted(table)
+}
+
+func TestRaceOfDeletionWithTheNextTable(t *testing.T) {
+	m, ctx := newModel(t, protocol.Newest), t.Context()
+	m.filledTable()
+	m.beforeHomeWrite(isDrop, func(other *Client) error {
+		deleted := other.DeleteTable(ctx, "t")
+		_, err := other.CreateTable(ctx, "t", TableOptions{})
+		return errors.Join(deleted, err)
+	})
+	c := m.client(firstKey, unlimited)
+	m.must(c.DeleteTable(ctx, "t"))
+	if names, err := c.Tables(ctx); !slices.Equal(names, []string{"t"}) {
+		t.Errorf("the tables are %v (%v)", names, err)
+	}
+}
+
+// The rollback has removed the root user from the shards, so the table would be unprotected.
+func TestRaceOfCreationWithItsRollback(t *testing.T) {
+	m, ctx := newModel(t, protocol.Newest), t.Context()
+	publishes := func(op kv.Op) bool {
+		txn, _ := op.(kv.Txn)
+		return slices.ContainsFunc(txn.Then, func(op kv.Op) bool {
+			put, _ := op.(kv.Put)
+			return descriptorKey.Contains(put.Key)
+		})
+	}
+	m.beforeHomeWrite(publishes, func(other *Client) error { return abandonCreations(ctx, other.Keyspace(homeOfT), "secret") })
+	c := m.client(firstKey, unlimited)
+	_, creating := c.CreateTable(ctx, "t", TableOptions{TableLayout{Shards: 1}, "secret"})
+	if _, err := c.Table(ctx, "t"); creating == nil || !errors.Is(err, ErrNoTable) {
+		t.Errorf("the creation ends with %v, and opening the table with %v", creating, err)
+	}
+}
+
+func TestRaceForTheHomeNeedsThePassword(t *testing.T) {
+	m, ctx := newModel(t, protocol.Newest), t.Context()
+	addsUser := func(op kv.Op) bool {
+		access, ok := op.(kv.Access)
+		return ok && access.Do == kv.UserAdd
+	}
+	m.beforeHomeWrite(addsUser, func(other *Client) error {
+		if _, err := other.CreateTable(ctx, "t", TableOptions{TableLayout{Shards: 1}, "guess"}); !errors.Is(err, ErrTableExists) {
+			t.Errorf("a creation with another password: %v", err)
+		}
+		return nil
+	})
+	_, err := m.client(firstKey, unlimited).CreateTable(ctx, "t", TableOptions{TableLayout{Shards: 1}, "secret"})
+	m.must(err)
+}
+
+// Anybody can log in as the deleter, so a protected shard must be empty by then.
+func TestRaceOfDeletionWithAStranger(t *testing.T) {
+	ctx := t.Context()
+	for writes, done := 1, false; !done && !t.Failed(); writes++ {
+		m := newModel(t, protocol.V3-1)
+		table := m.filledTable(append(slices.Clip(administrators), kv.Access{Do: kv.AccessEnable})...)
+		done = m.client(firstKey, writes).As(kv.Root).DeleteTable(ctx, "t") == nil
+		shard := table.Keyspaces()[table.ShardOf([]byte("a/"))]
+		if stranger, err := m.client(otherKey+1, unlimited).Keyspace(shard).loginAsDeleter(ctx); err == nil {
+			for _, revision := range []int64{0, 10} {
+				if found, _, _ := stranger.Range(ctx, kv.Range{Interval: kv.Prefix([]byte("a/")), Revision: revision}); found.Count > 0 {
+					t.Errorf("after %d writes, a stranger reads %d keys at revision %d", writes, found.Count, revision)
+				}
+			}
+		}
+	}
+}
