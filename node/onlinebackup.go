@@ -78,6 +78,9 @@ func BackupCluster(ctx context.Context, o client.Options, to string, progress fu
 			break
 		}
 	}
+	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
+		err = advice.Refuse("", "interrupted; no backup was written (%w)", ctx.Err())
+	}
 	return s.unless(err)
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -67,6 +68,11 @@ func RecoverGroup(ctx context.Context, m machine.Machine, o client.Options, r Gr
 	places := slices.Concat(r.Seeds, r.Survivors)
 	if len(places) == 0 {
 		return nil, advice.Refuse("name the survivors with --from or, if there are none, use --backup and --seed", "no directory was given")
+	}
+	for _, dir := range r.Survivors {
+		if _, err := os.Stat(dir); err != nil {
+			return nil, advice.Refuse("check the path", "cannot read a survivor's directory: %w", err)
+		}
 	}
 	x := &refounding{GroupRecovery: r, group: g, state: &Salvaged{Genesis: conn.Genesis(), machine: m, directory: s}, homes: map[int]string{},
 		command: &directory.Refound{Group: g.ID, Successor: g.Successor, Destroyed: r.Destroyed, Lossy: true}}

@@ -103,6 +103,11 @@ func TestConfigSpellings(t *testing.T) {
 	}
 }
 
+func TestRestoreNamesAMissingBackup(t *testing.T) {
+	t.Chdir(t.TempDir())
+	expectOutput(t, exitFailed, "restore monday --dir new --operator old/operator", "monday does not exist")
+}
+
 func TestEmptyVolumesAreAccepted(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range []string{"key", "cluster", "used"} {

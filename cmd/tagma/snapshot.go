@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"os"
 	"time"
 
@@ -63,6 +65,8 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 			if info, err := os.Stat(args[0]); err == nil && info.IsDir() {
 				r.from, r.dir = args, a.dir
 				return a.restoreBackup(&r)
+			} else if errors.Is(err, fs.ErrNotExist) {
+				return &failure{cause: args[0] + " does not exist", next: "name a snapshot file or the directory of a backup", err: err}
 			}
 			revisions, err := r.bump.revisions()
 			if err != nil {

@@ -49,6 +49,7 @@ func TestRecoverGroup(t *testing.T) {
 	c.check(c.increment(x, inFirst))
 	c.exits(1, "could still form a quorum", "recover group 1 --from old/node-2 --from copy")
 	c.exits(1, "--accept-loss", "recover group 1 --from old/node-2 --destroyed 4,5")
+	c.exits(1, "check the path", "recover group 1 --from mistyped --from copy --destroyed 4,5")
 	c.exits(1, "each survivor once", "recover group 1 --from old/node-3 --from copy --destroyed 4,5")
 	const first = "recover group 1 --from old/node-2 --from copy --destroyed 4,5 "
 	c.exits(1, "node 4 is declared destroyed", first+"--members 2,3,4,5")

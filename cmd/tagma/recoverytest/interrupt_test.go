@@ -172,6 +172,8 @@ func (c *cluster) cancelBackups(current func() *directory.Snapshot) {
 			c.tagma("verify cancelled")
 		} else if left := append(c.glob("cancelled"), c.glob(".tagma-work-*")...); len(left) > 0 {
 			c.Errorf("after %v, %v is left", err, left)
+		} else if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "no backup was written") {
+			c.Errorf("a cancelled backup ends with %v", err)
 		}
 		if c.check(os.RemoveAll(c.path("cancelled"))); current().Head.HoldUntil != 0 {
 			c.Errorf("after %v, moves are held off", err)
