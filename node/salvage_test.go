@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -71,7 +73,7 @@ func TestSalvageOfAYoungCluster(t *testing.T) {
 	c.settled(1, 2)
 	dirs := []string{filepath.Join(t.TempDir(), "1"), filepath.Join(t.TempDir(), "2")}
 	for i, dir := range dirs { // as they are now: a stop would flush the rows
-		if err := errors.Join(os.CopyFS(dir, os.DirFS(c.dirs[1+i])), os.Chmod(filepath.Join(dir, "key.pem"), 0o600)); err != nil {
+		if err := errors.Join(os.CopyFS(dir, runningDir{os.DirFS(c.dirs[1+i])}), os.Chmod(filepath.Join(dir, "key.pem"), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -79,6 +81,27 @@ func TestSalvageOfAYoungCluster(t *testing.T) {
 	s, err := Salvage(t.TempDir(), dirs)
 	if err != nil || s.State.Seq == 0 || s.State.Seq < s.Known() {
 		t.Errorf("an acknowledged write is lost: %+v, %v", s, err)
+	}
+	requireBumpAfterLoss(t, dirs)
+}
+
+// runningDir hides the temporary files with which a running node replaces its directory file.
+type runningDir struct{ fs.FS }
+
+func (d runningDir) ReadDir(name string) ([]fs.DirEntry, error) {
+	entries, err := fs.ReadDir(d.FS, name)
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), "directory.") }), err
+}
+
+// requireBumpAfterLoss takes two survivors of four, which have every write only together.
+func requireBumpAfterLoss(t *testing.T, dirs []string) {
+	for count, lossy := range map[int]bool{1: true, 2: false} {
+		s, err := Salvage(t.TempDir(), dirs[:count])
+		noError(t, err)
+		first, err := s.bumped(Revisions{}, time.Now())
+		if noError(t, err); (first.State.Root != s.State.Root) != lossy || (s.Bump.To != 0) != lossy {
+			t.Errorf("with %d survivors, the revisions change by %+v", count, s.Bump)
+		}
 	}
 }
 
