@@ -51,7 +51,8 @@ func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []contro
 		if p := n.dir.Policy; p.Number > s.Policy.Number {
 			all = append(all, control.NewStatement(control.TopicPolicy, 0, p.Number, codec.Encode(p)))
 		}
-		if g.Orders.Number > s.Orders.Number {
+		// A group that still ran an older version could refuse the last page of a sealed move.
+		if g.Orders.Number > s.Orders.Number && e.Protocol >= n.dir.Policy.Protocol {
 			all = append(all, control.NewStatement(control.TopicOrders, 0, g.Orders.Number, codec.Encode(&g.Orders)))
 		}
 	}
