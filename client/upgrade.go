@@ -84,7 +84,7 @@ func (p ControlPlane) StartUpgrade(ctx context.Context, version int, operator au
 	if versions.Active() >= version {
 		return nil
 	}
-	if err := versions.CanEnable(version); err != nil {
+	if _, err := p.CheckUpgrade(versions.byNode(c.NodeIDs()), version); err != nil {
 		return err
 	}
 	if versions.Active() < protocol.V2 {
@@ -101,7 +101,8 @@ func (p ControlPlane) StartUpgrade(ctx context.Context, version int, operator au
 // Enable has group 0 execute a signed proposal of a directory.Upgrade.
 func (p ControlPlane) Enable(ctx context.Context, order *directory.Proposal) error {
 	c, op := p.Client, &control.Enable{Proposal: *order}
-	if err := c.Versions(ctx).CanEnable(op.Upgrade().Version); err != nil {
+	versions := c.Versions(ctx)
+	if _, err := p.CheckUpgrade(versions.byNode(c.NodeIDs()), op.Upgrade().Version); err != nil {
 		return err
 	}
 	consents, err := c.collectConsents(ctx, op.Upgrade().Upgrade, control.EncodeOp(0, op))
@@ -159,21 +160,56 @@ func (c *Client) collectConsents(ctx context.Context, upgrade protocol.Upgrade, 
 			return nil, errMembersChanged()
 		}
 		var consents [][]byte
-		for id, m := range slices.Backward(answers) {
-			if group.VerifyConsent(upgrade, id, m.consent, auth.Ed25519{}) {
-				consents = slices.Insert(consents, 0, m.consent)
-			} else if refused == nil || ctx.Err() == nil {
-				refused = Refuse("remove the cause, or replace the node, and run the upgrade again",
-					"node %d did not consent to protocol version %d: %s", id, upgrade.Version, cmp.Or(m.refusal, "it sent no valid signature"))
+		var missing []int
+		for seat, m := range answers {
+			if group.VerifyConsent(upgrade, seat, m.consent, auth.Ed25519{}) {
+				consents = append(consents, m.consent)
+			} else {
+				missing = append(missing, seat)
 			}
 		}
-		if len(consents) == len(answers) {
+		if len(missing) == 0 {
 			return consents, nil
+		}
+		if refused == nil || ctx.Err() == nil {
+			refused = answers.errNoConsent(missing, c.NodeIDs(), upgrade.Version)
 		}
 		if len(consents) == 0 || !c.pause(ctx, pause) {
 			return nil, refused
 		}
 	}
+}
+
+// errNoConsent names the first of the seats that gave no consent.
+func (v Versions) errNoConsent(missing, ids []int, version int) error {
+	next := "remove the cause, or replace the node, and run the upgrade again"
+	if len(missing) == len(v) { // then the order is at fault
+		next = "remove the cause, and run the upgrade again"
+	}
+	return Refuse(next, "node %d did not consent to protocol version %d: %s",
+		v.nodeIDs(ids)[missing[0]], version, cmp.Or(v[missing[0]].refusal, "it sent no valid signature"))
+}
+
+// nodeIDs returns ids, the nodes by seat, if all are known. Otherwise seats stand in for
+// them, which is exact under protocol 1.
+func (v Versions) nodeIDs(ids []int) []int {
+	if len(ids) == len(v) && !slices.Contains(ids, -1) {
+		return ids
+	}
+	seats := make([]int, len(v))
+	for seat := range seats {
+		seats[seat] = seat
+	}
+	return seats
+}
+
+// byNode returns the claims by node ID.
+func (v Versions) byNode(ids []int) map[int]MemberVersion {
+	nodes := map[int]MemberVersion{}
+	for seat, id := range v.nodeIDs(ids) {
+		nodes[id] = v[seat]
+	}
+	return nodes
 }
 
 // pause waits, and reports false if ctx or the client has ended first.

@@ -1,0 +1,26 @@
+package client
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// The errors advise replacing a node, so they must not name a seat as if it were one.
+func TestUpgradeErrorsNameNodesAndNotSeats(t *testing.T) {
+	ready := MemberVersion{Supported: protocol.Newest, Fingerprints: make([]wire.Digest, protocol.Newest)}
+	versions := Versions{ready, {}, ready, ready}
+	for want, ids := range map[string][]int{"node 7 ": {0, 7, 2, 3}, "node 1 ": {0, -1, -1, 3}} {
+		_, silent := ControlPlane{}.CheckUpgrade(versions.byNode(ids), protocol.Newest)
+		for _, err := range []error{silent, versions.errNoConsent([]int{1}, ids, protocol.Newest)} {
+			if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "replace") {
+				t.Errorf("nodes %v: got %v, want the advice to replace %s", ids, err, want)
+			}
+		}
+	}
+	if err := versions.errNoConsent([]int{0, 1, 2, 3}, nil, protocol.Newest); strings.Contains(err.Error(), "replace") {
+		t.Errorf("an order that all members refuse: %v", err)
+	}
+}
