@@ -119,13 +119,19 @@ func (u *upgrade) run(ctx context.Context) error {
 	if report.Protocol == 0 {
 		return &failure{cause: "too few nodes answer to tell the protocol version", next: "start the nodes, or see `tagma status`"}
 	}
-	if last := u.before.Upgrade; last != nil && report.Protocol < last.Version || u.before.Upgrading() {
-		return u.resume(ctx, report, last)
-	}
+	last := u.before.Upgrade
+	started := last != nil && report.Protocol < last.Version || u.before.Upgrading()
 	target := cmp.Or(u.to, max(report.Supported, report.Protocol+1))
-	if target > client.NewestProtocol() {
+	switch {
+	case u.propose != "" && started:
+		return &failure{cause: fmt.Sprintf("the upgrade to version %d has already started, so no proposal was written", last.Version), next: "follow it with `tagma upgrade`"}
+	case u.propose != "" && (target > client.NewestProtocol() || target <= report.Protocol):
+		return &failure{cause: fmt.Sprintf("protocol version %d is already in force, so no proposal was written", report.Protocol), next: "see `tagma upgrade`"}
+	case started:
+		return u.resume(ctx, report, last)
+	case target > client.NewestProtocol():
 		return u.printUpgrade(report, "this binary knows no newer version")
-	} else if target <= report.Protocol {
+	case target <= report.Protocol:
 		return u.printUpgrade(report, "there is nothing to enable")
 	}
 	plane := client.ControlPlane{Client: u.conn.Group(0)}
@@ -142,6 +148,9 @@ func (u *upgrade) run(ctx context.Context) error {
 	case !u.yes:
 		if u.before.Head.Threshold > 1 {
 			next = "tagma upgrade --propose FILE"
+		}
+		if u.to != 0 {
+			next += fmt.Sprint(" --to ", u.to)
 		}
 		return u.printUpgrade(report, fmt.Sprintf("next: enable version %d with `%s`; this cannot be undone", target, next))
 	}

@@ -39,6 +39,9 @@ func TestRollingUpgrade(t *testing.T) {
 	awaitVerdicts(t, current, c.Dir, allOK)
 	commandFails(t, "operator", current, "upgrade", "--dir", c.Dir, "--yes", "--operator", filepath.Join(c.Dir, "client"))
 	output(t, "", current, "upgrade", "--dir", c.Dir)
+	if got := string(output(t, "", current, "upgrade", "--dir", c.Dir, "--to", "2")); !strings.Contains(got, "--yes --to 2") {
+		t.Errorf("the advice would enable more than version 2:\n%s", got)
+	}
 	awaitProtocol(t, current, c.Dir, 1)
 	for range 2 { // repeating it is harmless
 		output(t, "", current, "upgrade", "--dir", c.Dir, "--yes", "--timeout", "2m")

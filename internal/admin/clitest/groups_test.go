@@ -37,6 +37,7 @@ func testGroups(c *cluster) {
 	c.expect(0, "", "init --nodes 5 --group-size 4 --dir other")
 	c.expect(4, "another cluster", "evidence verify item --dir other")
 	c.expect(0, status.Nodes[4].Address, "upgrade")
+	c.expect(1, "no proposal was written", "upgrade --propose upgrade.txt")
 	c.eventually(1, "node 4 is lying", "node replace 0")
 	c.expect(1, "too few nodes", "node drain 3 4 --force")
 	c.Stop(4)
