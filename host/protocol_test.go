@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -77,5 +78,18 @@ func TestGroupRecordOfAnotherVersionIsRefused(t *testing.T) {
 		if _, err := decodeState(record); !errors.Is(err, protocol.ErrOtherVersion) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+// Builds of protocol 2 accept no bytes after their own, so they refuse this record.
+func TestGroupRecordShowsAStartedUpgrade(t *testing.T) {
+	before := groupState{protocol: protocol.V2, summary: directory.Summary{Served: wire.Digest{1}}}
+	during := before
+	during.preparing = protocol.V3
+	if tail, ok := bytes.CutPrefix(during.encode(), before.encode()); !ok || len(tail) == 0 {
+		t.Error("an older build would accept the state of a group that has started an upgrade")
+	}
+	if got, err := decodeState(during.encode()); err != nil || got != during {
+		t.Errorf("the record decodes as %+v, %v", got, err)
 	}
 }

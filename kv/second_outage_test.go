@@ -52,6 +52,22 @@ func TestLaterOutagesKeepTheOwedExtension(t *testing.T) {
 	}
 }
 
+// These leases end at the very moment at which the second outage begins.
+func TestLeasesOnTheBorderOfTwoOutagesAreExtended(t *testing.T) {
+	const leases = 300
+	g := &guarded{T: t, rows: &memRows{}, now: 1000, protocol: protocol.Newest}
+	for id := int64(1); id <= leases; id++ {
+		g.must("", kv.Grant{ID: id, TTL: 30}, kv.Put{Key: fmt.Append(nil, id), Lease: id})
+	}
+	g.runUntil(2000)
+	g.oneSlotAt(31_000)
+	g.oneSlotAt(40_000)
+	g.oneSlotAt(40_001)
+	if g.runUntil(60_000); g.countKeys() != leases {
+		t.Errorf("%d of %d keys remain", g.countKeys(), leases)
+	}
+}
+
 // Under any pattern of stalls, a lease lives as long as TimeToLive has said since its last
 // keep-alive, and never returns once it was reported as expired.
 func TestLeasesNeverEndEarly(t *testing.T) {

@@ -141,3 +141,18 @@ func TestRelayingConflictsIsBounded(t *testing.T) {
 		t.Errorf("I7: %d frames were relayed, want one prepare and its pre-prepare", len(frames))
 	}
 }
+
+// A correct replica may vote for another batch in a later view.
+func TestLateVoteOfAnotherViewIsNoConflict(t *testing.T) {
+	w := newWorld(4)
+	three := newBystander(t, w, 3)
+	matching, _ := three.propose(1)
+	three.give(2, matching)
+	three.stabilize(1)
+	later := message.Encode(Vote{View: 1, Seq: 1, Digest: wire.Digest{9}})
+	three.give(2, w.signed(KindPrepare, 2, later))
+	three.give(1, w.signed(KindPrePrepare, 1, later))
+	if accused, relayed := three.out.Accused, three.relayed(); len(accused)+len(relayed) > 0 {
+		t.Errorf("I6: %d accusations and %d relayed votes, want none", len(accused), len(relayed))
+	}
+}
