@@ -70,7 +70,7 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 	g.Sign(operator)
 	noError(t, os.WriteFile(path, g.Encode(), 0o600))
 	read, err := clusterdir.ReadGenesis(path)
-	if noError(t, err); read.Protocol != protocol.Newest || len(read.Clients) != len(clients) || len(read.Nodes) != 2000 {
+	if noError(t, err); read.Protocol != protocol.V2 || len(read.Clients) != len(clients) || len(read.Nodes) != 2000 {
 		t.Errorf("the genesis has protocol %d, %d clients and %d nodes", read.Protocol, len(read.Clients), len(read.Nodes))
 	}
 	if _, err := s.genesis(NewCluster{Nodes: g.Nodes[:4]}, "", nil, time.Now()); err == nil || !strings.Contains(err.Error(), "need at least") {

@@ -125,8 +125,8 @@ func (r *Recovered) complete(f *directory.Founding, g *Genesis) (err error) {
 
 // Inherit gives a genesis the threshold, settings, operators and clients of a recovered
 // directory. It records only what differs from the defaults, and so keeps protocol 1, and
-// the clients that know no other, unless the directory needs the state's version. From
-// version 3 on it always does, because groups that are created later learn theirs from it.
+// the clients that know no other, unless the directory needs version 2. A later
+// version comes from the state, so that clients of earlier releases can read the genesis.
 func Inherit(g *Genesis, old *directory.Snapshot, operators []directory.Operator, clients []directory.Client, version int) error {
 	g.Operators, g.Clients, g.Settings, g.Identities = nil, nil, map[string]string{}, map[string]GenesisIdentity{}
 	defaults, err := g.policy()
@@ -151,8 +151,8 @@ func Inherit(g *Genesis, old *directory.Snapshot, operators []directory.Operator
 			g.Identities[x.Key.String()] = GenesisIdentity{Name: x.Name, Rights: x.Rights.Names(), Keyspaces: textPatterns(x.Keyspaces)}
 		}
 	}
-	if g.Protocol < version && (version >= protocol.V3 || g.Threshold+len(g.Groups)+len(g.Settings)+len(g.Identities) > 0) {
-		g.Protocol = version
+	if g.Protocol < min(version, protocol.V2) && g.Threshold+len(g.Groups)+len(g.Settings)+len(g.Identities) > 0 {
+		g.Protocol = protocol.V2
 		return Inherit(g, old, operators, clients, version) // the default settings differ
 	}
 	g.keepUnnamed()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/admin"
 	"github.com/tagma-db/tagma/internal/testport"
 )
 
@@ -81,6 +82,13 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 		awaitVerdicts(t, released, recovered.Dir, allOK)
 		awaitProtocol(t, current, recovered.Dir, client.NewestProtocol())
+		output(t, "", current, "put", "key", "value", "--dir", recovered.Dir)
+		known, err := admin.Open(client.Options{Dir: recovered.Dir})
+		check(t, err)
+		defer known.Close()
+		if s, err := known.Directory(t.Context()); err != nil || s.Protocol() != client.NewestProtocol() || s.Upgrade == nil {
+			t.Errorf("the directory has not inherited the upgrade: %+v, %v", s, err)
+		}
 	})
 }
 

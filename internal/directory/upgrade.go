@@ -130,6 +130,18 @@ func (d *Directory) Activate() {
 	d.putPolicy(p)
 }
 
+// InheritUpgrade gives the first directory of a recovered cluster the last upgrade of the
+// old one, which may be nil. The genesis stays at the older version, and the state is at
+// the given one. An upgrade that was under way resumes.
+func (d *Directory) InheritUpgrade(last *Upgrade, state int) {
+	if last == nil || last.Version <= d.Protocol() {
+		return
+	}
+	if d.put(upgradeRow, last); state >= last.Version {
+		d.Activate()
+	}
+}
+
 // Protocol returns the protocol version in force: 2 or higher.
 func (s *Snapshot) Protocol() int { return max(protocol.V2, s.Policy.Protocol) }
 

@@ -122,7 +122,7 @@ func read(e *Env, row byte, v codec.Value) bool {
 // found replaces whatever the cluster keyspace holds by the first control state.
 func (s *State) found(e *Env) {
 	var stale [][]byte
-	retired := directory.RetiredKeys(e.Control)
+	retired, upgrade := directory.RetiredKeys(e.Control), s.edit(e).Upgrade()
 	e.Control.Scan([]byte{rowRetired}, nil, func(key, _ []byte) bool {
 		if stale = append(stale, bytes.Clone(key)); key[0] == rowRetired {
 			retired = append(retired, auth.PublicKey(key[1:]))
@@ -139,7 +139,11 @@ func (s *State) found(e *Env) {
 	if s.Group == 0 {
 		d := s.edit(e)
 		d.Found(s.founding, &e.Epoch, retired)
+		d.InheritUpgrade(upgrade, e.Protocol)
 		s.Summary.Directory, _ = d.Commit()
+		if upgrade != nil {
+			s.setPolicy(e, codec.Encode(d.Policy()))
+		}
 	}
 	s.founding = nil
 }
