@@ -1,10 +1,7 @@
 package main
 
 import (
-	"bufio"
-	"context"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 
@@ -30,7 +27,7 @@ func (a *app) adoptCmd() *cobra.Command {
 		Long: `Adopt checks that the genesis lists DIR's public part unchanged, prints whom it
 trusts, and then installs it. A directory adopts one genesis for good. Compare the cluster ID
 with the other organisations over a channel that you trust, and pass the agreed one with
---cluster. Without that flag, adopt asks before it installs if it runs on a terminal.
+--cluster. With --dry-run, adopt only prints.
 
 A key that is added to a running cluster is not in the genesis; use --join for it.
 Adopt also verifies and installs the public files "epochs" and "directory" if they
@@ -39,7 +36,7 @@ lie next to the genesis. They lead to the current nodes when the first ones are 
   tagma adopt genesis.json acme/node
   tagma adopt genesis.json billing --join`,
 		Args: args(2, 2, "a genesis file and a directory"),
-		RunE: func(cmd *cobra.Command, given []string) error { return x.run(cmd.Context(), given[0], given[1]) },
+		RunE: func(_ *cobra.Command, given []string) error { return x.run(given[0], given[1]) },
 	}
 	cmd.Flags().BoolVar(&x.join, "join", false, "accept a genesis that does not list this key, to join a running cluster")
 	cmd.Flags().StringVar(&x.expected, "cluster", "", "refuse a genesis that does not have this cluster `ID` (64 hexadecimal digits)")
@@ -47,7 +44,7 @@ lie next to the genesis. They lead to the current nodes when the first ones are 
 	return cmd
 }
 
-func (a *adoption) run(ctx context.Context, genesis, dir string) error {
+func (a *adoption) run(genesis, dir string) error {
 	if info, err := os.Stat(genesis); err == nil && info.IsDir() {
 		return usage("name the genesis file first, and then the directory from `tagma keygen`", "%s is a directory", genesis)
 	}
@@ -63,7 +60,7 @@ func (a *adoption) run(ctx context.Context, genesis, dir string) error {
 		return &failure{cause: fmt.Sprintf("%s does not list the key of %s", genesis, dir),
 			next: "if you are a founder, do not use this genesis; to join a running cluster, add --join"}
 	}
-	if err := a.review(ctx, x, dir); err != nil {
+	if err := a.review(x); err != nil {
 		return err
 	}
 	if a.dryRun {
@@ -81,26 +78,11 @@ func (a *adoption) run(ctx context.Context, genesis, dir string) error {
 	return a.tell(r, "installed in %s", dir)
 }
 
-// review prints whom the genesis trusts. Only a person at a terminal is asked to confirm it.
-func (a *adoption) review(ctx context.Context, x *clusterdir.Adoption, dir string) error {
+// review prints whom the genesis trusts.
+func (a *adoption) review(x *clusterdir.Adoption) error {
 	summary, err := describeGenesis(x.Genesis)
 	if err != nil || a.format == "json" || a.format == "fields" {
 		return err
 	}
-	if err := printLine(a.out, "%s", strings.TrimSuffix(summary, "\n")); err != nil {
-		return err
-	}
-	if a.dryRun || a.expected != "" || hasFile(dir, clusterdir.GenesisFile) || !a.typed() || !isTerminal(a.out) {
-		return nil
-	}
-	return a.confirm(ctx, dir)
-}
-
-func (a *adoption) confirm(ctx context.Context, dir string) error {
-	a.notice("Is this the cluster that you agreed on? Type yes to bind %s to it for good.", dir)
-	answer, _ := bufio.NewReader(io.LimitReader(a.input(ctx), 64)).ReadString('\n') // no answer is a no
-	if !strings.EqualFold(strings.TrimSpace(answer), "yes") {
-		return &failure{cause: "nothing was installed", next: "compare the cluster ID, and repeat the command with --cluster ID"}
-	}
-	return nil
+	return printLine(a.out, "%s", strings.TrimSuffix(summary, "\n"))
 }

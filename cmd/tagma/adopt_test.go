@@ -37,15 +37,9 @@ func TestAdoptShowsBeforeItInstalls(t *testing.T) {
 	}
 	for _, dryRun := range []bool{true, false} {
 		out := &installWatcher{dir: dir}
-		err := (&adoption{app: &app{out: out, err: out}, join: true, dryRun: dryRun}).run(t.Context(), genesis, dir)
+		err := (&adoption{app: &app{out: out, err: out}, join: true, dryRun: dryRun}).run(genesis, dir)
 		if installed := hasFile(dir, clusterdir.GenesisFile); err != nil || !out.shown || out.tooEarly || installed == dryRun {
 			t.Errorf("dry run %t: %v, %+v, installed: %t", dryRun, err, out, installed)
-		}
-	}
-	for answer, agreed := range map[string]bool{"yes\n": true, "no\n": false, "": false} {
-		x := &adoption{app: &app{in: strings.NewReader(answer), err: &installWatcher{}}}
-		if err := x.confirm(t.Context(), dir); (err == nil) != agreed {
-			t.Errorf("the answer %q gives %v", answer, err)
 		}
 	}
 }
