@@ -61,8 +61,9 @@ golden: ## record the golden files of those checks from the source of the releas
 fuzz: ## every fuzz target for FUZZTIME (FUZZ=pattern: only those)
 	FUZZ="$(FUZZ)" FUZZTIME=$(FUZZTIME) scripts/fuzz.sh
 
-campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages, from SEED on
+campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages at each protocol version, from SEED on
 	bin/tagma sim --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES)
+	for version in 2 1; do bin/tagma sim --protocol $$version --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES) || exit; done
 
 campaign-fuzz: ## like fuzz, after MUTATED mutations of each target's seed corpus
 	FUZZ="$(FUZZ)" MUTATED=$(MUTATED) FUZZTIME=$(FUZZTIME) scripts/fuzz.sh

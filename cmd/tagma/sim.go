@@ -105,7 +105,6 @@ type simulation struct {
 // simReport is what sim prints with -w json.
 type simReport struct {
 	Format       int         `json:"format"`
-	Protocol     int         `json:"protocol"`
 	Runs         int         `json:"runs"`
 	Violations   int         `json:"violations"`
 	Rate         float64     `json:"messages_per_s_core"` // of CPU time
@@ -121,6 +120,7 @@ type simReport struct {
 	Twice        int         `json:"repeated_runs"` // each the same again, else it is a violation
 	Operations   int64       `json:"operations"`
 	Missed       []string    `json:"missed"` // rare things that no run reached
+	Protocol     int         `json:"protocol"`
 }
 
 type simFailure struct {
