@@ -109,7 +109,7 @@ func TestBuildWithOtherRootsIsRefused(t *testing.T) {
 
 	const want = "another version of Tagma: this build computes different state roots for protocol version "
 	refusedUntouched(t, want+"1", other, filepath.Join(Unpack(t, Clean), "node-0"))
-	refusedUntouched(t, want+"2", other, filepath.Join(Unpack(t, GroupsClean), "node-0"))
+	refusedUntouched(t, want+"1", other, filepath.Join(Unpack(t, GroupsClean), "node-0")) // the first that differs
 
 	// The correct build, too, must stay out of a cluster that the other one founded.
 	output(t, work, other, "init", "--dir", "theirs", "--node", testport.Address(t))
