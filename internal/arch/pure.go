@@ -10,7 +10,7 @@ import (
 
 // pure are the deterministic rooms: same inputs, same outputs, on every machine.
 var pure = []string{"wire", "quorum", "machine", "auth", "merkle", "pbft", "kv", "placement", "internal/protocol", "internal/space", "host", "sim",
-	"internal/shape", "internal/rowstore", "internal/packed", "internal/engine",
+	"internal/flow", "internal/shape", "internal/rowstore", "internal/packed", "internal/engine",
 	"internal/codec", "internal/directory", "internal/control", "internal/planner", "internal/group", "internal/route", "internal/proof", "internal/multihost"}
 
 // pureStd are the standard packages that a pure room may import directly: no
