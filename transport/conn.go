@@ -27,10 +27,11 @@ const (
 
 // conn is one connection, from TCP to its end. A link has one at a time.
 type conn struct {
-	wire  *socket
-	tls   *tls.Conn
-	feed  feed
-	queue queue
+	wire   *socket
+	tls    *tls.Conn
+	feed   feed
+	queue  queue
+	pieces bool // both ends know piecesVersion
 
 	// writing is held by whoever takes from the queue and writes: the writer,
 	// or a flush. It guards what follows.
@@ -52,6 +53,7 @@ func newConn(tcp net.Conn, protect func(net.Conn, *tls.Config) *tls.Conn, config
 func (c *conn) begin() {
 	c.batch = make([][]byte, 0, batchFrames)
 	c.out = bufio.NewWriterSize(c.tls, writeBuffer)
+	c.pieces = c.tls.ConnectionState().NegotiatedProtocol == piecesVersion
 	c.wire.begin()
 }
 
@@ -79,39 +81,6 @@ func (c *conn) carry(link *Link) {
 	if dropped, _ := c.queue.wait(); dropped > 0 {
 		link.reportDropped(dropped, "queue full until the connection was lost")
 	}
-}
-
-// read delivers frames to the inbox until the connection ends.
-func (c *conn) read(link *Link) {
-	r := bufio.NewReaderSize(c.tls, readBuffer)
-	header := make([]byte, headerBytes)
-	large, prefer := false, c.feed.inbox.prefer
-	gather := func() bool { large = c.feed.gather(); return large }
-	for {
-		frame, err := readFrame(r, header, gather)
-		more := holdsFrame(r) && (prefer == nil || !prefer(link.key)) // votes are handled at once
-		ok := err == nil && c.feed.putInBurst(Received{From: link, Frame: frame}, more)
-		if large {
-			c.feed.gathered()
-			large = false
-		}
-		if errors.Is(err, errFrameLength) {
-			link.report(BadFrame, err.Error())
-		}
-		if !ok {
-			return
-		}
-	}
-}
-
-// holdsFrame reports whether the next frame can be read without waiting or failing.
-func holdsFrame(r *bufio.Reader) bool {
-	buffered, _ := r.Peek(r.Buffered()) // cannot fail
-	if len(buffered) <= headerBytes {
-		return false
-	}
-	length := binary.BigEndian.Uint32(buffered)
-	return length > 0 && length <= uint32(len(buffered)-headerBytes)
 }
 
 // write is the writer: it empties the queue whenever it is woken, and returns
@@ -144,14 +113,19 @@ func (c *conn) write(link *Link) {
 func (c *conn) empty() error {
 	for {
 		frames := c.queue.take(c.batch[:0])
-		err := c.encode(frames)
-		if err == nil && len(frames) == 0 {
+		err, wrote := c.encode(frames), len(frames) > 0
+		if err == nil { // one piece after each batch, so that neither kind of frame starves
+			var bulk bool
+			bulk, err = c.writeBulk()
+			wrote = wrote || bulk
+		}
+		if err == nil && !wrote {
 			err = c.out.Flush()
 		}
 		if err == nil {
 			err = c.wire.drain()
 		}
-		if err != nil || len(frames) == 0 {
+		if err != nil || !wrote {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 // Package transport carries opaque frames between processes that know each
 // other's Ed25519 keys. A frame is a []byte of 1 to MaxFrame bytes; on the
-// connection it is a 4-byte big-endian length and its bytes, inside TLS 1.3.
+// connection it is a 4-byte big-endian length and its bytes, inside TLS 1.3. If
+// both ends support it, an offered frame above 16 KiB travels in pieces instead.
 //
 // It is not a protocol: it never looks into a frame, resends nothing,
 // acknowledges nothing and sends nothing of its own after the greeting. A link
@@ -28,7 +29,8 @@
 //   - T1 Known: no frame reaches the Inbox, and no callback but Event is
 //     called, before the other end has proven a key that was wanted or allowed.
 //   - T2 Ordered: frames of one connection arrive in the order they were sent,
-//     whole, each at most once.
+//     whole, each at most once. Only a long frame given to Batch.Offer may be
+//     overtaken.
 //   - T3 Bounded: a queue refuses what would take it beyond its bound, except
 //     that an empty queue takes anything; bytes that have not arrived are not
 //     allocated for, beyond one chunk of 64 KiB.

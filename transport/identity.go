@@ -16,8 +16,11 @@ import (
 // Key is an Ed25519 public key, the only name a process has in this package.
 type Key = [ed25519.PublicKeySize]byte
 
-// wireVersion is the ALPN name. A process refuses every other one.
-const wireVersion = "tagma/1"
+// The ALPN names. A process refuses every other one.
+const (
+	wireVersion   = "tagma/1"
+	piecesVersion = "tagma/1+pieces" // also carries bulk frames in pieces
+)
 
 var (
 	errKeyType = errors.New("the certificate's key is not of type Ed25519")
@@ -92,7 +95,7 @@ func (id *Identity) config() *tls.Config {
 		Certificates: []tls.Certificate{id.certificate},
 		MinVersion:   tls.VersionTLS13,
 		MaxVersion:   tls.VersionTLS13,
-		NextProtos:   []string{wireVersion},
+		NextProtos:   []string{piecesVersion, wireVersion},
 		// A resumed session would skip the proof of possession.
 		SessionTicketsDisabled: true,
 		// Small first records help whoever uses a page before it is whole; a
@@ -104,7 +107,7 @@ func (id *Identity) config() *tls.Config {
 // provenKey returns the key of the other end. It also insists on the protocol,
 // because crypto/tls lets a peer pass that offers none.
 func provenKey(state tls.ConnectionState) (Key, error) {
-	if state.NegotiatedProtocol != wireVersion {
+	if state.NegotiatedProtocol != wireVersion && state.NegotiatedProtocol != piecesVersion {
 		return Key{}, errALPN
 	}
 	if len(state.PeerCertificates) == 0 {

@@ -48,6 +48,8 @@ type Inbox struct {
 	arrive func()         // nil: none
 	prefer func(Key) bool // nil: none
 
+	arrivals arrivals
+
 	mu      sync.Mutex
 	closed  bool
 	sources map[Key]*source      // those with a connection or a frame: at most one a key

@@ -58,6 +58,12 @@ func (l *Link) Send(frames ...[]byte) bool {
 }
 
 func (l *Link) put(frames [][]byte) bool {
+	c := l.connFor(frames...)
+	return c != nil && c.queue.push(frames)
+}
+
+// connFor returns the connection that is to carry frames, or nil if they are lost.
+func (l *Link) connFor(frames ...[]byte) *conn {
 	for _, frame := range frames {
 		if len(frame) == 0 || len(frame) > MaxFrame {
 			panic(fmt.Sprintf("transport: Send of a frame of %d bytes, allowed are 1 to %d", len(frame), MaxFrame))
@@ -66,9 +72,8 @@ func (l *Link) put(frames [][]byte) bool {
 	c := l.conn.Load()
 	if c == nil {
 		l.missed.Add(int64(len(frames)))
-		return false
 	}
-	return c.queue.push(frames)
+	return c
 }
 
 func (l *Link) flush() {
@@ -84,12 +89,24 @@ type Batch struct{ links []*Link }
 
 // Send is Link.Send, except that the frames may wait until Flush.
 func (b *Batch) Send(l *Link, frames ...[]byte) bool {
-	ok := l.put(frames)
+	b.add(l)
+	return l.put(frames)
+}
+
+// Offer is Send for a frame whose order does not matter. If it is longer than 16 KiB,
+// shorter frames may overtake it, also while it is being written, and it is not
+// queued again while the same slice still waits.
+func (b *Batch) Offer(l *Link, frame []byte) bool {
+	b.add(l)
+	c := l.connFor(frame)
+	return c != nil && c.queue.offer(frame)
+}
+
+func (b *Batch) add(l *Link) {
 	if !l.batched {
 		l.batched = true
 		b.links = append(b.links, l)
 	}
-	return ok
 }
 
 // Flush lets leave what has been sent. It never blocks.

@@ -21,6 +21,7 @@ type queue struct {
 	mu      sync.Mutex
 	more    sync.Cond
 	frames  fifo[[]byte]
+	bulk    bulkLane
 	cost    int  // of the frames waiting and of the batch being written
 	batch   int  // the part of cost that is being written
 	dropped int  // frames refused since the last report
@@ -66,6 +67,9 @@ func (q *queue) full(cost int) bool {
 	return have > 0 && have+int64(cost) > maxQueue
 }
 
+// idle reports whether no frame waits. The caller holds q.mu.
+func (q *queue) idle() bool { return q.frames.n == 0 && len(q.bulk.frames) == 0 }
+
 func (q *queue) init() { q.more.L = &q.mu }
 
 // push appends all frames, or none if the queue is closed or they do not fit.
@@ -95,7 +99,7 @@ func (q *queue) push(frames [][]byte) bool {
 func (q *queue) wake(always bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if always || q.frames.n > 0 || q.dropped > 0 {
+	if always || !q.idle() || q.dropped > 0 {
 		q.woken = true
 		q.more.Signal()
 	}
@@ -146,11 +150,11 @@ func (q *queue) written() {
 func (q *queue) wait() (dropped int, open bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for q.frames.n == 0 && q.dropped == 0 && !q.woken && !q.closed {
+	for q.idle() && q.dropped == 0 && !q.woken && !q.closed {
 		q.more.Wait()
 	}
 	q.woken = false
-	if q.frames.n == 0 {
+	if q.idle() {
 		dropped, q.dropped = q.dropped, 0
 	}
 	return dropped, !q.closed
@@ -161,7 +165,7 @@ func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.frames = fifo[[]byte]{}
+	q.frames, q.bulk = fifo[[]byte]{}, bulkLane{}
 	q.charge(-q.cost)
 	q.batch = 0
 	q.more.Broadcast()

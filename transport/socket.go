@@ -13,6 +13,10 @@ import (
 // the other end: a chunk, its records' overhead, and TLS's own answers.
 const maxSpill = 4 * chunkBytes
 
+// unsentBytes bounds what the kernel holds of a connection beyond the bytes in flight.
+// The rest waits in the queue, where short frames can still overtake it.
+const unsentBytes = 32 << 10
+
 var errSpill = errors.New("write buffer overflow: the peer is not reading")
 
 // socket is the connection under TLS. Once begin has been called its writes
@@ -25,6 +29,8 @@ type socket struct {
 	heard atomic.Bool   // of a server's: a client's hello has come
 	gone  chan struct{} // closed by Close
 	once  sync.Once
+	// onRead is called by Read when it has got bytes. Only the reader sets it.
+	onRead func()
 
 	mu       sync.Mutex
 	begun    bool
@@ -36,6 +42,7 @@ func newSocket(conn net.Conn) *socket {
 	s := &socket{Conn: conn, raw: newRaw(conn), from: networkOf(conn.RemoteAddr()), gone: make(chan struct{})}
 	if s.raw != nil {
 		s.raw.giveUp(stallTimeout)
+		s.raw.limitUnsent(unsentBytes)
 	}
 	return s
 }
@@ -57,11 +64,16 @@ func (s *socket) begin() {
 }
 
 // Read implements net.Conn.
-func (s *socket) Read(b []byte) (int, error) {
+func (s *socket) Read(b []byte) (n int, err error) {
 	if s.raw == nil || len(b) == 0 {
-		return s.Conn.Read(b)
+		n, err = s.Conn.Read(b)
+	} else {
+		n, err = s.raw.read(b)
 	}
-	return s.raw.read(b)
+	if n > 0 && s.onRead != nil {
+		s.onRead()
+	}
+	return n, err
 }
 
 // Write implements net.Conn.

@@ -65,6 +65,13 @@ func (r *raw) giveUp(after time.Duration) {
 	})
 }
 
+// limitUnsent has the kernel take no more bytes while it holds so many that it has not sent.
+func (r *raw) limitUnsent(bytes int) {
+	_ = r.conn.Control(func(fd uintptr) { // without it short frames only wait longer
+		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes)
+	})
+}
+
 // patient has writes wait until the system takes something.
 func (r *raw) patient() {
 	r.out.call = func(fd uintptr) bool { return r.out.do(syscall.SYS_WRITE, fd) }

@@ -12,6 +12,7 @@ type raw struct{}
 
 func newRaw(net.Conn) *raw { return nil }
 
+func (*raw) limitUnsent(int)           {}
 func (*raw) patient()                  {}
 func (*raw) giveUp(time.Duration)      {}
 func (*raw) read([]byte) (int, error)  { panic("transport: no raw sockets here") }
