@@ -81,7 +81,7 @@ func (l *loop) transmit(s pbft.Send) {
 	} else if len(l.c.coordinators) == 0 {
 		for seat, link := range l.m.links {
 			if s.To == pbft.ToAll || s.To == seat {
-				l.c.sends.Send(link, s.Frame.Raw())
+				l.c.sends.Offer(link, s.Frame.Raw())
 			}
 		}
 	}
@@ -89,7 +89,7 @@ func (l *loop) transmit(s pbft.Send) {
 
 func (l *loop) forward(via *peer, f *wire.Frame) {
 	if m := l.coordinator.Forward(f); m != nil {
-		l.c.sends.Send(via.Link, control.Packet{Group: l.m.cfg.Group, Nonce: l.lookup.nonce, Body: m}.Frame(f.Cluster).Raw())
+		l.c.sends.Offer(via.Link, control.Packet{Group: l.m.cfg.Group, Nonce: l.lookup.nonce, Body: m}.Frame(f.Cluster).Raw())
 	}
 }
 

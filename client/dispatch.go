@@ -3,6 +3,7 @@ package client
 import (
 	"encoding/binary"
 	"slices"
+	"time"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/control"
@@ -20,6 +21,15 @@ func (r *router) dispatch(received []transport.Received) {
 	for _, x := range received {
 		if f, err := wire.Decode(x.Frame); err == nil {
 			r.receive(x.From, x.From.Key(), f)
+		}
+	}
+}
+
+// arriving tells the sessions that a frame of a node is on its way.
+func (r *router) arriving(from transport.Key, took time.Duration) {
+	for _, l := range r.loops {
+		if seat := slices.Index(l.m.cfg.Members, auth.PublicKey(from)); seat >= 0 {
+			l.core.Arriving(seat, pbft.Ticks(took/tick))
 		}
 	}
 }

@@ -82,7 +82,23 @@ func (l *loop) steer(now pbft.Ticks) bool {
 	if a.Resend {
 		l.core.Resend()
 	}
+	l.noteReconnects()
 	return a.Wake
+}
+
+// noteReconnects tells the sessions of the members that may have missed frames.
+func (l *loop) noteReconnects() {
+	if len(l.connects) != len(l.m.peers) {
+		l.connects = make([]uint64, len(l.m.peers))
+	}
+	for seat, p := range l.m.peers {
+		if now := p.connects.Load(); now != l.connects[seat] {
+			l.connects[seat] = now
+			for _, core := range append(l.over, l.core) {
+				core.Reconnected(seat)
+			}
+		}
+	}
 }
 
 func (l *loop) askRoute(p *peer, now pbft.Ticks) {

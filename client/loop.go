@@ -34,6 +34,7 @@ type loop struct {
 	lookup    lookup
 	policy    *directory.Policy // against which calls was last checked
 	joining   bool              // m is new, and its links may not be made yet
+	connects  []uint64          // by seat: peer.connects as last seen
 	missed    bool              // frames were sent while they were not
 
 	coordinator *route.Coordinator

@@ -34,6 +34,7 @@ type peer struct {
 	*transport.Link
 	distance distance
 	dialed   time.Time
+	connects atomic.Uint64               // rises whenever frames may have been lost
 	failure  atomic.Pointer[linkFailure] // nil while connected or on the first attempt
 
 	id   int       // of the node, or -1; guarded by router.routing
@@ -95,7 +96,7 @@ func (s *pool) get(id int, e endpoint) *peer {
 	}
 	p.Link = transport.Dial(transport.DialOptions{
 		Address: e.address, Want: e.key, AnyKey: e.scout(), Identity: s.identity, Inbox: s.inbox,
-		Up:   func(*transport.Link) { p.failure.Store(nil); s.changed(0) },
+		Up:   func(*transport.Link) { p.connects.Add(1); p.failure.Store(nil); s.changed(0) },
 		Down: func(*transport.Link) { fail(0, "connection lost") },
 		Event: func(x transport.Event) {
 			if x.Kind != transport.DroppedFrames {

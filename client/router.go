@@ -133,6 +133,7 @@ func (r *router) round() (wake bool, linger time.Duration) {
 	r.received = r.inbox.Drain(r.received[:0], perRound)
 	r.dispatch(r.received)
 	clear(r.received)
+	r.inbox.Arriving(r.arriving)
 	if r.strange.Swap(false) {
 		for _, m := range r.groups {
 			r.askEpochs(m)

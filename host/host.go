@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -204,6 +205,9 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 	h.readsLeft = maxReadCost
 	if s := h.controlled(); s != nil && h.replica != nil {
 		h.replica.SetViewTimeout(max(pbft.Ticks(s.Policy.Settings.ViewTimeout/10), h.minViewTimeout))
+		if h.Protocol() >= protocol.V3 {
+			h.replica.EnableAnnouncements()
+		}
 	}
 	h.step(pbft.Clock{Now: now, Wall: wall})
 	h.tellAll()

@@ -47,6 +47,12 @@ func (h *Host) Receive(from Source, f *wire.Frame) (worth bool) {
 	return h.fromReplica(from, m)
 }
 
+// Arriving says, inside a round, that bytes have come of a frame that has been arriving for
+// so many ticks. Fetches and timers then allow for the slow link.
+func (h *Host) Arriving(from Source, took pbft.Ticks) {
+	h.step(pbft.Arriving{From: from.Replica, Took: took})
+}
+
 // receiveRetired is Receive at a replaced member, which only exchanges epoch closings.
 func (h *Host) receiveRetired(from Source, f *wire.Frame) (worth bool) {
 	m, err := pbft.Decode(h.cfg, f)

@@ -111,7 +111,7 @@ func (r *Replica) showProposal(to int, d wire.Digest) {
 
 // fetchDue asks for what is missing: first its source, then others in turn.
 func (r *Replica) fetchDue() {
-	for to, digests := range r.store.Due(r.now, r.self, int(r.n)) {
+	for to, digests := range r.store.Due(r.now, r.self, int(r.n), r.stillArriving) {
 		if len(digests) > 0 {
 			r.eager(to, wire.Encode(message.Header(r.cfg, KindFetch, r.self), message.Encode(&Fetch{Digests: digests})))
 		}

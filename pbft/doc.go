@@ -66,6 +66,7 @@
 //
 //	admission       admission.go      rate limits for each peer
 //	requestPool     pool.go           pending requests, fair batching
+//	offers          offers.go         who holds which large request
 //	content.Store   internal/content  batches and requests by digest
 //	slotLog         slotlog.go        votes and certificates in the window
 //	durability      durability.go     log records, and what waits for a sync
@@ -84,6 +85,7 @@
 //	[PBFT99]  Castro, Liskov: Practical Byzantine Fault Tolerance, OSDI 1999
 //	[TOCS02]  Castro, Liskov: Practical Byzantine Fault Tolerance and
 //	          Proactive Recovery, ACM TOCS 20(4), 2002
+//	[Narwhal] Danezis, Kokoris-Kogias, Sonnino, Spiegelman: Narwhal and Tusk, EuroSys 2022
 //
 // Departure: all votes but commits are signed, so that certificates convince third
 // parties and the Q set of [TOCS02] is not needed.

@@ -1,6 +1,10 @@
 package pbft
 
-import "github.com/tagma-db/tagma/pbft/internal/message"
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+)
 
 // Held reports the size and the limit of each buffer that remote input can grow [I7].
 func (r *Replica) Held(tell func(what string, have, most int)) {
@@ -9,6 +13,7 @@ func (r *Replica) Held(tell func(what string, have, most int)) {
 	tell("pending requests", len(r.pool.byKey), r.p.PendingCount+n)
 	tell("pending requests by arrival", len(r.pool.order), 2*(r.p.PendingCount+n)+2)
 	tell("bytes of pending requests", r.pool.quota.total.size, r.p.PendingSize+n*message.RequestCeiling)
+	tell("announced requests not held", slices.Max(r.offers.unheld), maxOffers)
 	tell("reads that wait", len(r.reads.waiting), r.p.PendingCount)
 	tell("early batches", store.Early, 2*int(r.p.Window))
 	// Of each slot what two views propose, what was prepared and what committed;

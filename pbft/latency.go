@@ -85,7 +85,7 @@ func (m *primaryMonitor) sample(now Ticks, pending []*entry, busy map[auth.Publi
 	outlier, seenBusy := false, false
 	for _, e := range pending {
 		switch client := e.request.Client; {
-		case e.gone:
+		case e.gone || e.waiting:
 		case e.proposed && e.at < unvoted:
 			p.all.open++
 			p.of(client).open++

@@ -98,6 +98,7 @@ const (
 	KindEpochs     = message.KindEpochs
 	KindWatch      = message.KindWatch
 	KindNews       = message.KindNews
+	KindHave       = message.KindHave
 )
 
 // Statuses of a Reply. Busy, Refused and NoSpace are not outcomes: the request may still execute.

@@ -20,6 +20,8 @@ const (
 	// maxOvertakes is how many slots may be ordered ahead of overdue work. A correct
 	// primary may have had a few under way when that work reached it.
 	maxOvertakes = 2
+	// maxWork bounds what large requests add to the timeout, in base timeouts.
+	maxWork = 4
 	// timeoutMargin keeps the timeout from shrinking below this multiple of the slowest slot.
 	timeoutMargin = 4
 
@@ -65,6 +67,7 @@ type backlog struct {
 	oldest   *entry // pending request; nil: none
 	open     *slot  // first unexecuted slot with a proposal; nil: none
 	progress Ticks  // when a slot last executed
+	work     Ticks  // that the bytes of the pending requests may take any replica
 }
 
 // since is how long the present primary is answerable for something that began at t.
@@ -92,7 +95,7 @@ func (m *primaryMonitor) checkTimeout(now Ticks, b backlog, inGrace bool) (do ac
 	if inGrace || age < m.timeout {
 		return do
 	}
-	if idle >= m.timeout || e != nil && e.passed > maxOvertakes || m.skipped > maxOvertakes {
+	if idle >= m.timeout+min(b.work, maxWork*m.p.ViewTimeout) || e != nil && e.passed > maxOvertakes || m.skipped > maxOvertakes {
 		do |= actSuspect
 	}
 	return do

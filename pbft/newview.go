@@ -143,7 +143,7 @@ func (r *Replica) enter(m *Message, v *NewView, used []*change, stable *Stable) 
 			s.voted, s.own = true, p
 		}
 		if vote.Seq > r.exec.ordered { // else they were postponed there
-			r.pool.markProposed(r.store.Held(vote.Digest), vote.Seq)
+			r.pool.markProposed(r.store.Held(vote.Digest), vote.Seq, r.now)
 		}
 	}
 	r.takeFuture()

@@ -37,6 +37,7 @@ func (r *Replica) onRequest(from int, q *Request) {
 		e.by.Add(from)
 	}
 	r.store.KeepRequest(q)
+	r.offerRequest(e)
 }
 
 // judgeNow asks the host whether a request could execute in the next batch.
@@ -63,6 +64,9 @@ func (r *Replica) propose() {
 		var stale []*entry
 		var unfit map[*entry]bool // judged in vain
 		picked := r.pool.pick(r.p.BatchCount, r.p.BatchSize, func(e *entry) bool {
+			if e.waiting {
+				return false
+			}
 			if e.fit == r.exec.ordered+1 || unfit[e] {
 				return !unfit[e]
 			}
@@ -106,7 +110,7 @@ func (r *Replica) proposeBatch(b *Batch) {
 	r.eager(ToAll, m.Frame)
 	whole := r.store.Batch(v.Digest)
 	for _, q := range whole.Bodies {
-		if r.pool.late[q.Client] { // else every slot waits until its bodies are fetched
+		if r.pool.late[q.Client] && r.offers.holders(q.Frame().Digest()).Len() < r.n.Quorum() { // else every slot waits until its bodies are fetched
 			r.eager(ToAll, q.Frame())
 		}
 	}
@@ -243,7 +247,7 @@ func (r *Replica) tryVote(s *slot) {
 	}
 	r.log.offClock = 0
 	if s.seq > r.exec.ordered { // else they were postponed there
-		r.pool.markProposed(b.Bodies, s.seq)
+		r.pool.markProposed(b.Bodies, s.seq, r.now)
 	}
 	m := message.New(r.signed(KindPrepare, message.Encode(v)), &v)
 	s.voted, s.own, s.ripe = true, m, r.now

@@ -31,6 +31,8 @@ type entry struct {
 	by       quorum.Set // the replicas that relayed it here
 	guest    int        // the replica whose reserved place it takes, plus 1; 0: within the quota
 
+	waiting bool // for a quorum to hold it: it is neither proposed nor timed (see offers)
+
 	postponed bool  // it was ordered, but the requests before it used up the batch's cost limit
 	fair      bool  // that batch began with a client whose turn it was
 	turn      Ticks // when it was last postponed fairly, or first postponed
@@ -96,11 +98,20 @@ func (p *requestPool) insert(at int, e *entry) {
 }
 
 // markProposed notes a slot of the present view that has these requests.
-func (p *requestPool) markProposed(requests []*Request, seq Seq) {
+func (p *requestPool) markProposed(requests []*Request, seq Seq, now Ticks) {
 	for _, q := range requests {
 		if e := p.find(q); e != nil && (!e.proposed || seq < e.at) {
 			e.proposed, e.at = true, seq
+			p.release(e, now)
 		}
+	}
+}
+
+// release ends a request's wait for its holders. It counts as having arrived now.
+func (p *requestPool) release(e *entry, now Ticks) {
+	if e.waiting && !e.gone {
+		at := slices.Index(p.order, e)
+		e.waiting, e.arrived, p.order = false, now, append(slices.Delete(p.order, at, at+1), e)
 	}
 }
 
@@ -137,7 +148,7 @@ func (p *requestPool) requeue(q *Request, now Ticks) *entry {
 		return nil
 	}
 	e := *old
-	e.gone, e.proposed, e.postponed = false, false, true
+	e.gone, e.proposed, e.waiting, e.postponed = false, false, false, true
 	if e.fair || e.turn == 0 {
 		e.turn = now
 	}
@@ -192,10 +203,10 @@ func (p *requestPool) remove(k requestKey) {
 	}
 }
 
-// oldest returns the pending request that arrived first, or nil.
+// oldest returns the pending request that arrived first and may be ordered, or nil.
 func (p *requestPool) oldest() *entry {
 	for _, e := range p.order {
-		if !e.gone {
+		if !e.gone && !e.waiting {
 			return e
 		}
 	}

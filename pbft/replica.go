@@ -35,6 +35,7 @@ type Replica struct {
 
 	admission   admission
 	pool        requestPool
+	offers      offers
 	store       *content.Store
 	log         slotLog
 	history     voteHistory
@@ -68,6 +69,7 @@ func newReplica(o Options) *Replica {
 	}
 	r.admission = newAdmission(int(r.n))
 	r.pool = newRequestPool(&r.p)
+	r.offers = newOffers(r.n)
 	r.store = content.NewStore(&r.p, cmp.Or(o.Archive, 16*r.p.Log))
 	if r.log = newSlotLog(r.cfg); o.VoteHistory {
 		r.history = newVoteHistory(r.cfg)
@@ -110,6 +112,8 @@ func (r *Replica) Step(in Input, out *Effects) {
 	case LinkUp:
 		r.ask(in.Peer)
 		r.exposeAgain(in.Peer)
+	case Arriving:
+		r.onArriving(in)
 	case Reading:
 		r.onRead(in)
 	case DiskStall:
@@ -122,6 +126,7 @@ func (r *Replica) Step(in Input, out *Effects) {
 		}
 	case Flush:
 		r.runDeferred()
+		r.flushOffers()
 		r.propose()
 	case Stop:
 		if r.isPrimary() && r.canVote() && r.n > 1 {
@@ -162,6 +167,8 @@ func (r *Replica) receive(from int, m Verified) {
 		r.onStatus(from, b)
 	case *Fetch:
 		r.onFetch(from, b)
+	case *message.Have:
+		r.onHave(from, b)
 	case *Read:
 		r.event(Event{Kind: EventIgnored, Reason: ReasonRelayed, Peer: from, Of: KindRead})
 	}

@@ -17,6 +17,7 @@ func (r *Replica) clock(c Clock) {
 	r.now = c.Now
 	r.monitor.accountGrace(elapsed, inGrace && r.lag() == lagReported)
 	r.seekProposals()
+	r.offersDue()
 	r.fetchDue()
 	r.statusDue()
 	if r.catchUp.joining || r.stopped {
@@ -49,7 +50,9 @@ func (r *Replica) act(do action, why Reason) {
 }
 
 // inGrace reports whether this replica is catching up, and so cannot judge the primary.
-func (r *Replica) inGrace() bool { return r.monitor.inGrace(r.now, r.exec.progress, r.lag()) }
+func (r *Replica) inGrace() bool {
+	return r.monitor.inGrace(r.now, r.exec.progress, r.lag()) || r.lacksCommitted()
+}
 
 // isDue reports whether agreed time is wanted to pass though nobody asks for anything.
 // The primary then orders a batch without requests.
@@ -80,7 +83,7 @@ func (r *Replica) unsettled() bool { return !r.checkpoints.covers(r.exec.ordered
 // wait too long (docs/internals/protocol/primary-monitoring.md).
 func (r *Replica) requestTimer() {
 	if r.canVote() && r.working() {
-		b := backlog{oldest: r.oldestAdmissible(), open: r.openSlot(), progress: r.exec.progress}
+		b := backlog{oldest: r.oldestAdmissible(), open: r.openSlot(), progress: r.exec.progress, work: r.offers.work()}
 		r.act(r.monitor.checkTimeout(r.now, b, r.inGrace()), ReasonTimeout)
 	}
 }
@@ -112,7 +115,7 @@ func (r *Replica) sampleRequests() {
 		next++ // what lies behind a slot that cannot be voted for waits for the primary too
 	}
 	for _, q := range r.monitor.sample(r.now, r.pool.order, r.pool.busy, next) {
-		r.repair(r.cfg.Primary(r.view), q.Frame())
+		r.handOver(q, r.cfg.Primary(r.view), r.repair)
 	}
 }
 
@@ -139,10 +142,10 @@ func (r *Replica) seekProposals() {
 	}
 }
 
-// relay sends a pending request to all.
+// relay sends a pending request to all that may lack it.
 func (r *Replica) relay(e *entry) {
 	e.relayed = r.now
-	r.eager(ToAll, e.request.Frame())
+	r.handOver(e.request, ToAll, r.eager)
 	r.ask(ToAll)
 	r.event(Event{Kind: EventRelayed, Peer: -1, View: r.view})
 }
@@ -224,7 +227,7 @@ func (r *Replica) armed() bool {
 	if r.halted || r.stopped {
 		return false
 	}
-	return r.working() || r.isDue() || r.missing() || r.store.Usage().Wants > 0 || len(r.reads.waiting) > 0 || r.unsettled()
+	return r.working() || r.isDue() || r.missing() || r.store.Usage().Wants > 0 || len(r.offers.order) > 0 || len(r.reads.waiting) > 0 || r.unsettled()
 }
 
 // SetViewTimeout replaces Params.ViewTimeout. Replicas need not do so at the same moment.

@@ -115,7 +115,7 @@ var Mutants = []Mutant{
 		Old: "case verdictDone: // executed before, this number or this very request: skipped\n\t\treturn", New: "case verdictDone:",
 		Invariants: []string{"I3"}, Hunt: Hunt{Runs: 1500}},
 	{Name: "the request timer never fires", File: "pbft/monitor.go",
-		Old: "if idle >= m.timeout ||", New: "if idle >= m.timeout && false ||",
+		Old: "if idle >= m.timeout+min(b.work, maxWork*m.p.ViewTimeout) ||", New: "if idle >= m.timeout && false ||",
 		Invariants: []string{"I9"}, Hunt: Hunt{Byzantine: "mute", Primary: true}},
 	{Name: "the new view's timer never starts", File: "pbft/views.go",
 		Old: "complete >= v.n.Quorum() && v.newViewAt == 0", New: "false",

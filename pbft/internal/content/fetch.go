@@ -8,17 +8,19 @@ import (
 
 // want is content that is being fetched.
 type want struct {
-	source int // who must have it
-	due    message.Ticks
-	tries  int
-	change bool          // wanted for a NewView alone
-	listed message.Ticks // in asked, seen at this tick
+	source  int // who must have it
+	due     message.Ticks
+	tries   int
+	asked   int // the replica that was asked last; -1: none
+	askedAt message.Ticks
+	change  bool          // wanted for a NewView alone
+	listed  message.Ticks // in asked, seen at this tick
 }
 
 // Want notes that content is missing.
 func (t *Store) Want(d wire.Digest, source int, now message.Ticks) {
 	if w := t.wants[d]; w == nil {
-		t.wants[d] = &want{source: source, due: now + 1}
+		t.wants[d] = &want{source: source, due: now + 1, asked: -1}
 		t.asked = append(t.asked, d)
 	} else if w.change {
 		w.change, w.source, w.tries = false, source, 0
@@ -48,8 +50,9 @@ func (t *Store) DropChange(d wire.Digest) {
 }
 
 // Due returns, by replica, the digests to ask for now: first from the source, then from
-// the others in turn, with back-off after each round. It is called once a tick.
-func (t *Store) Due(now message.Ticks, self, members int) (asks [quorum.MaxN][]wire.Digest) {
+// the others in turn, with back-off after each round. It is called once a tick. A fetch waits
+// while arriving says that the content may be on its way, given who was asked last and when.
+func (t *Store) Due(now message.Ticks, self, members int, arriving func(d wire.Digest, asked int, at message.Ticks) bool) (asks [quorum.MaxN][]wire.Digest) {
 	kept := t.asked[:0]
 	for _, d := range t.asked {
 		w := t.wants[d]
@@ -63,11 +66,11 @@ func (t *Store) Due(now message.Ticks, self, members int) (asks [quorum.MaxN][]w
 			w.tries++
 			to = (to + 1) % members
 		}
-		if w.due > now || len(asks[to]) == message.MaxFetch || to == self {
+		if w.due > now || len(asks[to]) == message.MaxFetch || to == self || arriving(d, w.asked, w.askedAt) {
 			continue
 		}
 		asks[to] = append(asks[to], d)
-		w.tries++
+		w.tries, w.asked, w.askedAt = w.tries+1, to, now
 		w.due = now + min(t.p.StatusMin<<min(w.tries/members, 5), t.p.StatusMax)
 	}
 	t.asked = kept

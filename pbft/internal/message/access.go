@@ -23,7 +23,7 @@ func ViewChangeOf(m *Message) *ViewChange { return m.body.(*ViewChange) }
 // NewViewOf returns the body of a new-view.
 func NewViewOf(m *Message) *NewView { return m.body.(*NewView) }
 
-// Encode returns the bytes of a Batch, Vote, Checkpoint, ViewChange, Status or Fetch.
+// Encode returns the bytes of a Batch, Vote, Checkpoint, ViewChange, Status, Fetch or Have.
 func Encode[B interface{ encode() []byte }](body B) []byte { return body.encode() }
 
 // NewStable makes a certificate of signed checkpoints that equal k, sorted by author.

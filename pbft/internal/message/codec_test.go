@@ -106,6 +106,7 @@ func (w *world) messages() []*wire.Frame {
 		(&Epochs{First: 2, Closings: []*Closing{NewClosing([]byte("next"), w.stable(4))}}).Frame(w.cfg),
 		(&Watch{Nonce: 7, Keyspace: []byte("default"), After: 5}).Frame(w.cfg),
 		(&News{Nonce: 7, Version: 6}).Frame(w.cfg, 2),
+		wire.Encode(Header(w.cfg, KindHave, 2), (&Have{Ask: true, Requests: []Holding{{wire.Digest{9}, 70_000}}}).encode()),
 	}
 }
 
@@ -133,6 +134,8 @@ func encodeBody(w *world, m *Message) []byte {
 	case *Status:
 		return b.encode()
 	case *Fetch:
+		return b.encode()
+	case *Have:
 		return b.encode()
 	case *Probe:
 		return b.Frame(w.cfg).Body

@@ -34,12 +34,13 @@ const (
 	KindEpochs
 	KindWatch
 	KindNews
+	KindHave
 	kindEnd
 )
 
 var kindNames = [kindEnd]string{"", "request", "batch", "pre-prepare", "prepare", "commit", "reply",
 	"checkpoint", "view-change", "new-view", "status", "fetch", "probe", "report", "state fetch", "state blob",
-	"read", "read answer", "epochs", "watch", "news"}
+	"read", "read answer", "epochs", "watch", "news", "have"}
 
 // String is the kind's name as the manual spells it.
 func (k Kind) String() string {
@@ -52,7 +53,7 @@ func (k Kind) String() string {
 // Message is a decoded frame whose signatures nobody has checked yet.
 type Message struct {
 	Frame *wire.Frame
-	body  any // *Request, *Batch, *Vote, *Reply, *Checkpoint, *ViewChange, *NewView, *Status, *Fetch, *Probe, *Report, *StateFetch, *StateBlob, *Read, *ReadAnswer, *Epochs, *Watch or *News
+	body  any // *Request, *Batch, *Vote, *Reply, *Checkpoint, *ViewChange, *NewView, *Status, *Fetch, *Probe, *Report, *StateFetch, *StateBlob, *Read, *ReadAnswer, *Epochs, *Watch, *News or *Have
 }
 
 // Kind is the message's kind.

@@ -89,6 +89,8 @@ func decodeBody(c *Config, r *wire.Reader, f *wire.Frame) any {
 		return decodeEpochs(r)
 	case KindWatch:
 		return decodeWatch(r)
+	case KindHave:
+		return decodeHave(r)
 	case KindNews:
 		return &News{Nonce: r.U64(), Version: r.U64()}
 	default:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
@@ -24,7 +25,7 @@ const (
 // ClientParams bound one session.
 type ClientParams struct {
 	InFlight     int           // requests sent and not answered
-	InFlightSize int           // and their bytes
+	InFlightSize int           // and their bytes, at most; the window is smaller on a slow path
 	Retry        message.Ticks // first pause before a request is sent again
 	RetryMax     message.Ticks // longest
 }
@@ -43,17 +44,19 @@ type Client struct {
 	keyspace []byte
 	session  message.SessionID
 
-	now    message.Ticks
-	number uint64 // last used
-	acked  uint64
-	over   map[uint64]bool // completed numbers above acked, at most a window
-	queue  []operation     // not sent yet; bounded by its callers
-	flight []*flight       // ascending by number, at most InFlight
-	size   int
-	recent []decided       // the last answers, to judge late replies; at most 64
-	usual  message.Ticks   // that an answer has taken of late
-	tardy  []message.Ticks // by replica: until then others are to send results
-	ended  bool
+	now     message.Ticks
+	number  uint64 // last used
+	acked   uint64
+	over    map[uint64]bool // completed numbers above acked, at most a window
+	queue   []operation     // not sent yet; bounded by its callers
+	flight  []*flight       // ascending by number, at most InFlight and one that is passing
+	window  flow.Window     // of their bytes
+	backlog bool            // the window has held back the last request
+	recent  []decided       // the last answers, to judge late replies; at most 64
+	usual   message.Ticks   // that an answer has taken of late
+	tardy   []message.Ticks // by replica: until then others are to send results
+	senders []sender        // by replica
+	ended   bool
 
 	// Unordered reads (reading.go).
 	suspect []bool        // by replica: it contradicted f+1 others
@@ -86,6 +89,11 @@ type flight struct {
 	sent    int
 	odd     int  // sent modulo 2 when without is sent, in turn with request
 	urged   bool // the digest is decided, the result is asked for
+
+	sample  flow.Sample
+	passing bool          // it went ahead of larger operations, outside the window
+	lacking quorum.Set    // replicas that have refused it, or may have lost it, since they were sent it
+	blindAt message.Ticks // from then on it is sent to all again
 }
 
 type decided struct {
@@ -129,7 +137,8 @@ func (e *ClientEffects) Reset() {
 // time in milliseconds and eight random bytes.
 func NewClient(c *message.Config, p ClientParams, s auth.Signer, keyspace []byte, session message.SessionID) *Client {
 	return &Client{cfg: c, p: p, sign: s, keyspace: keyspace, session: session,
-		over: map[uint64]bool{}, suspect: make([]bool, len(c.Members)), heard: make([]uint64, len(c.Members)), tardy: make([]message.Ticks, len(c.Members))}
+		over: map[uint64]bool{}, suspect: make([]bool, len(c.Members)), heard: make([]uint64, len(c.Members)), tardy: make([]message.Ticks, len(c.Members)),
+		senders: make([]sender, len(c.Members))}
 }
 
 // Submit queues an operation; Flush sends it, and whatever follows from what came in
@@ -154,58 +163,12 @@ func (c *Client) Pending() int {
 	return all
 }
 
-// spreadOver is how many operations a request has at least before others are left
-// for the next: one huge request at a time would keep replicas idle, and others waiting.
-const spreadOver = 128
-
-// fill is how many operations the next request may have.
-func (c *Client) fill() int {
-	return min(max(spreadOver, c.Pending()/c.p.InFlight), message.MaxOperations)
-}
-
-// mayFly reports whether another request may be sent. Soon after the last one it would
-// only make replicas order more and smaller batches, so it waits for an answer, unless
-// that takes long, or what waits fills a request of its own.
-func (c *Client) mayFly() bool {
-	n := len(c.flight)
-	return n == 0 || n < c.p.InFlight && (len(c.queue) >= spreadOver || c.now > c.flight[n-1].began+1+min(c.usual/4, c.p.Retry))
-}
-
 // FlushReads sends the reads that are queued, and leaves the other operations for Flush.
 func (c *Client) FlushReads(out *ClientEffects) {
 	c.startReads(out)
 	c.askNews(out)
 	out.Wake = len(c.queue) > 0 || len(c.flight) > 0 || len(c.unread) > 0 || len(c.reads) > 0 || c.watch.token != 0
 	out.Ended = c.ended
-}
-
-// Flush sends the reads that are queued, and packs the other operations into as
-// few signed requests as the limits allow.
-func (c *Client) Flush(out *ClientEffects) {
-	c.FlushReads(out)
-	for len(c.queue) > 0 && c.mayFly() && !c.ended && c.number < c.acked+64 {
-		if c.size > 0 && c.size >= c.p.InFlightSize {
-			break
-		}
-		var ops [][]byte
-		size, most := 0, c.fill()
-		for _, o := range c.queue {
-			if len(ops) == most || len(ops) > 0 && (o.alone || c.queue[0].alone || size+4+len(o.op) > message.MaxRequest) {
-				break
-			}
-			size += 4 + len(o.op)
-			ops = append(ops, o.op)
-		}
-		c.next()
-		q := message.NewRequest(c.cfg, c.sign, message.Request{Keyspace: c.keyspace, Session: c.session, Number: c.number, Acked: c.acked}, ops)
-		f := &flight{request: q, ops: append([]operation(nil), c.queue[:len(ops)]...),
-			replies: make([]*message.Reply, len(c.cfg.Members)), results: make([][]byte, len(c.cfg.Members)),
-			began: c.now, gap: min(max(c.p.Retry, 2*c.usual), c.p.RetryMax)} // who is slow gets no more to do
-		c.queue = slices.Delete(c.queue, 0, len(ops))
-		c.flight = append(c.flight, f)
-		c.size += len(q.Frame().Raw())
-		c.transmit(f, out)
-	}
 }
 
 // tardyTicks is for how long a replica that did not send a result in time sends none.
@@ -228,18 +191,6 @@ func (c *Client) next() {
 // ShortResult; the others send its digest.
 func Designated(s message.SessionID, number uint64, n int) int {
 	return int((binary.BigEndian.Uint64(s[8:]) + number) % uint64(n))
-}
-
-func (c *Client) transmit(f *flight, out *ClientEffects) {
-	f.sent++
-	jitter := message.Ticks(f.request.Number*7919%5) * f.gap / 16
-	f.retryAt = c.now + f.gap + jitter
-	f.gap = min(2*f.gap, c.p.RetryMax)
-	q := f.request
-	if f.without != nil && f.sent%2 == f.odd {
-		q = f.without
-	}
-	out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: q.Frame()})
 }
 
 // Clock moves time: unanswered requests are sent again, deadlines pass.
@@ -270,10 +221,13 @@ func (c *Client) Clock(now message.Ticks, out *ClientEffects) {
 		if alive == 0 {
 			c.finish(f)
 		} else if now >= f.retryAt {
-			if f.urged {
-				c.tardy[Designated(c.session, f.request.Number, len(c.cfg.Members))] = now + tardyTicks
+			if owes := Designated(c.session, f.request.Number, len(c.cfg.Members)); f.urged {
+				if f.replies[owes] == nil && c.resultArriving(owes, f.began, f.ops[0].deadline) {
+					continue
+				}
+				c.tardy[owes] = now + tardyTicks
 			}
-			c.transmit(f, out)
+			c.retransmit(f, out)
 		}
 	}
 }
@@ -287,7 +241,7 @@ func (c *Client) finish(f *flight) {
 			break
 		}
 	}
-	c.size -= len(f.request.Frame().Raw())
+	c.window.Ended(f.sample)
 	c.end(f.request.Number)
 }
 
@@ -319,6 +273,9 @@ func (c *Client) Receive(from int, p *message.Reply, out *ClientEffects) {
 		c.judgeLate(from, p, out)
 		return
 	}
+	if !p.Status.Definite() {
+		f.lacking.Add(from)
+	}
 	if have := f.replies[from]; have != nil && (!p.Status.Definite() || have.Status == message.Done && p.Status != message.Done) {
 		if p.Status == message.TooOld {
 			c.forgotten(f, from, p, out)
@@ -328,6 +285,7 @@ func (c *Client) Receive(from int, p *message.Reply, out *ClientEffects) {
 	f.replies[from] = p
 	if p.Full {
 		f.results[from] = p.Result
+		c.noteResult(from, p.Result)
 	}
 	if p.Status == message.NoSpace {
 		c.withdraw(f, out)
@@ -391,6 +349,9 @@ func matches(a, b *message.Reply) bool {
 func (c *Client) complete(f *flight, p *message.Reply, result []byte, out *ClientEffects) {
 	c.finish(f)
 	c.usual = max(c.now-f.began, c.usual-c.usual/4)
+	if !f.passing {
+		c.window.Delivered(f.sample, uint64(c.now-f.began))
+	}
 	if p.Status != message.Done {
 		outcome := OutcomeNotDone
 		if f.sent > 1 || p.Status == message.TooOld {
@@ -482,12 +443,13 @@ func (c *Client) Follow(next *message.Config) {
 	c.cfg = next
 	n := len(next.Members)
 	c.suspect, c.heard, c.tardy = make([]bool, n), make([]uint64, n), make([]message.Ticks, n)
+	c.senders = make([]sender, n)
 	for id := range c.heard {
 		c.heard[id] = c.asked
 	}
 	for _, f := range c.flight {
 		f.replies, f.results, f.forgot, f.urged = make([]*message.Reply, n), make([][]byte, n), 0, false
-		f.retryAt, f.gap = c.now, c.p.Retry
+		f.retryAt, f.blindAt, f.gap = c.now, c.now, c.p.Retry
 	}
 	for _, d := range c.reads {
 		d.answers, d.retryAt, d.question = make([]*readVote, n), c.now, nil

@@ -23,6 +23,7 @@ type reading struct {
 	asked   message.Ticks
 	again   bool // asked for the second time
 	nonce   uint64
+	teller  int         // the replica that is to send the result, or FullFromAll
 	index   int         // among the operations of its question
 	answers []*readVote // by replica, to this question
 	retryAt message.Ticks
@@ -87,7 +88,7 @@ func (c *Client) startReads(out *ClientEffects) {
 		}
 		frame := q.Frame(c.cfg)
 		for _, d := range c.unread[:len(q.Ops)] {
-			d.question = frame
+			d.question, d.teller = frame, q.Full
 		}
 		c.reads = append(c.reads, c.unread[:len(q.Ops)]...)
 		c.unread = slices.Delete(c.unread, 0, len(q.Ops))
@@ -116,7 +117,7 @@ func (c *Client) isQuiet(id int) bool { return c.asked > c.heard[id]+quiet }
 // for those that are quiet or have lied.
 func (c *Client) teller() int {
 	for i := range c.cfg.Members {
-		if id := (int(c.asked%message.MaxReads) + i) % len(c.cfg.Members); !c.isQuiet(id) && !c.suspect[id] {
+		if id := (int(c.asked%message.MaxReads) + i) % len(c.cfg.Members); !c.isQuiet(id) && !c.suspect[id] && c.senders[id].avoid <= c.now {
 			return id
 		}
 	}
@@ -166,7 +167,7 @@ func (c *Client) clockReads(out *ClientEffects) {
 		switch {
 		case over(d):
 			c.endRead(d)
-		case c.now < d.retryAt:
+		case c.now < d.retryAt || c.answerArriving(d):
 		case d.again || d.page || d.question == nil || d.answerCount() >= c.cfg.Size().Quorum():
 			c.askAgain(d)
 		case !d.retransmitted:
@@ -216,6 +217,7 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 			break
 		}
 		d.answers[from] = x
+		c.noteResult(from, x.Result)
 		c.decideRead(d, out)
 	}
 }

@@ -8,7 +8,7 @@ func (c *Client) Owns(nonce uint64) bool { return nonce-c.nonces() <= c.asked }
 // it keeps the answers so far.
 func (c *Client) Resend() {
 	for _, f := range c.flight {
-		f.retryAt, f.gap = c.now, c.p.Retry
+		f.retryAt, f.blindAt, f.gap = c.now, c.now, c.p.Retry
 	}
 	c.watch.askAt = c.now
 }

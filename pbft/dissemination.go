@@ -1,0 +1,203 @@
+package pbft
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/flow"
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Arriving says that bytes have come of a frame that has been arriving for Took ticks.
+// It lets the replica tell a slow link from a silent sender.
+type Arriving struct {
+	From int // replica, or FromClient
+	Took Ticks
+}
+
+func (Arriving) input() {}
+
+// EnableAnnouncements has the replica announce large requests, and wait with them until a
+// quorum holds them. Every correct member must run a build that knows KindHave.
+func (r *Replica) EnableAnnouncements() { r.offers.enabled = true }
+
+func (r *Replica) onArriving(in Arriving) {
+	if r.offers.inflow.Observe(uint64(r.now), uint64(in.Took)); in.From >= 0 {
+		r.offers.from[in.From].Observe(uint64(r.now), uint64(in.Took))
+	}
+}
+
+// offerRequest announces a request that has become pending, if it is large or others wait for it.
+func (r *Replica) offerRequest(e *entry) {
+	f := e.request.Frame()
+	e.waiting = !e.proposed && r.offers.mustWait(r.now, len(f.Raw()))
+	if e.waiting || r.offers.byDigest[f.Digest()] != nil {
+		x := r.offers.hold(e, r.now)
+		r.announce(x)
+		r.judgeOffer(x)
+	}
+}
+
+func (r *Replica) announce(x *offer) {
+	x.holders.Add(r.self)
+	x.next, r.offers.news = r.now+r.p.ViewTimeout/2, append(r.offers.news, x)
+}
+
+func (r *Replica) sendHave(to int, h message.Have, offers ...*offer) {
+	for part := range slices.Chunk(offers, MaxFetch) {
+		h.Requests = nil
+		for _, x := range part {
+			h.Requests = append(h.Requests, message.Holding{Digest: x.digest, Size: x.size})
+		}
+		r.eager(to, wire.Encode(message.Header(r.cfg, KindHave, r.self), message.Encode(&h)))
+	}
+}
+
+// flushOffers announces the requests of a round in one message.
+func (r *Replica) flushOffers() {
+	r.sendHave(ToAll, message.Have{}, r.offers.news...)
+	clear(r.offers.news)
+	r.offers.news = r.offers.news[:0]
+}
+
+// onHave notes what a peer holds, and answers with what is held here too.
+func (r *Replica) onHave(from int, h *message.Have) {
+	if !r.offers.enabled { // an answer could reach a member that calls it malformed
+		return
+	}
+	var answers []*offer
+	for _, claim := range h.Requests {
+		x := r.offerOf(from, claim)
+		if x == nil {
+			continue
+		}
+		if x.holders.Add(from); x.entry == nil {
+			continue
+		}
+		if !x.holders.Has(r.self) {
+			r.announce(x)
+		} else if h.Ask {
+			answers = append(answers, x)
+		}
+		if h.Overdue && r.isPrimary() {
+			x.entry.by.Add(from)
+			r.pool.release(x.entry, r.now)
+		}
+		r.judgeOffer(x)
+	}
+	r.sendHave(from, message.Have{}, answers...)
+}
+
+// offerOf returns the offer that a claim is about, or nil if the request needs none.
+func (r *Replica) offerOf(from int, claim message.Holding) *offer {
+	q := r.store.Request(claim.Digest)
+	if q == nil {
+		return r.offers.hear(from, claim.Digest, claim.Size, r.now)
+	}
+	if e := r.pool.find(q); e != nil && e.request.Frame().Digest() == claim.Digest {
+		return r.offers.hold(e, r.now)
+	}
+	return nil
+}
+
+// judgeOffer releases a request for ordering once a quorum holds it. A backup starts its
+// timer only when the primary holds it too, or should have got it by now: a primary
+// cannot censor by denying that. No request waits for ever, whatever was lost or refused.
+func (r *Replica) judgeOffer(x *offer) {
+	if !x.entry.waiting {
+		return
+	}
+	x.skew = max(x.skew, Ticks(r.offers.inflow.Skew(uint64(r.now), x.size)))
+	if x.quorumAt == 0 && x.holders.Len() >= r.n.Quorum() {
+		x.quorumAt = max(r.now, 1)
+	}
+	if x.quorumAt != 0 && (x.holders.Has(r.cfg.Primary(r.view)) || r.now >= x.quorumAt+x.skew) ||
+		r.now >= x.since+Ticks(flow.Longest(x.size))+2*r.monitor.timeout {
+		r.pool.release(x.entry, r.now)
+	}
+}
+
+// offersDue repeats announcements with back-off, and fetches the requests that others hold
+// and that have stopped arriving from their client.
+func (r *Replica) offersDue() {
+	var again []*offer
+	r.offers.retain(func(x *offer) bool {
+		switch {
+		case x.entry == nil:
+			return r.store.Request(x.digest) == nil && r.pull(x)
+		case x.entry.gone:
+			return false
+		}
+		if r.judgeOffer(x); x.entry.waiting && r.now >= x.next {
+			x.tries++
+			x.next, again = r.now+min(r.p.ViewTimeout/2<<min(x.tries, 5), r.p.StatusMax), append(again, x)
+		}
+		return true
+	})
+	r.sendHave(ToAll, message.Have{Ask: true}, again...)
+}
+
+// pull asks a holder for a request when that is due, and reports false once it gives up.
+func (r *Replica) pull(x *offer) bool {
+	if r.now < x.next || r.offers.onItsWay(x.digest, r.now) {
+		return true
+	}
+	if x.tries == pullTries*int(r.n) {
+		return false
+	}
+	if r.store.Wants(x.digest) { // a slot names it, and fetchDue asks
+		return true
+	}
+	r.eager(x.source(r.self, r.n), wire.Encode(message.Header(r.cfg, KindFetch, r.self), message.Encode(&Fetch{Digests: []wire.Digest{x.digest}})))
+	x.tries++
+	x.since, x.next = r.now, r.now+min(2*r.p.StatusMin<<min(x.tries, 5), r.p.StatusMax)
+	return true
+}
+
+// stillArriving reports whether a fetch should wait, because the content may be on its
+// way: from the replica that was asked at some tick, or from its client. A slot that
+// lacks this replica's vote does not wait for a client, which could trickle its bytes.
+func (r *Replica) stillArriving(digest wire.Digest, asked int, at Ticks) bool {
+	if asked >= 0 {
+		return r.offers.from[asked].Expects(uint64(r.now), uint64(at), fetchedBytes)
+	}
+	if !r.offers.onItsWay(digest, r.now) {
+		return false
+	}
+	s := r.log.peek(r.exec.ordered + 1)
+	for s != nil && s.committed {
+		s = r.log.peek(s.seq + 1)
+	}
+	return s == nil || s.proposal == nil || r.now < s.arrived+r.p.ViewTimeout/2
+}
+
+// handOver gives a pending request to replicas that are not known to hold it. The
+// primary, if it holds it, is only told that it is overdue.
+func (r *Replica) handOver(q *Request, to int, send func(to int, f *wire.Frame)) {
+	x := r.offers.byDigest[q.Frame().Digest()]
+	if x == nil {
+		send(to, q.Frame())
+		return
+	}
+	for id := range int(r.n) {
+		switch {
+		case id == r.self || to != ToAll && to != id:
+		case !x.holders.Has(id):
+			send(id, q.Frame())
+			fallthrough
+		case id == r.cfg.Primary(r.view):
+			r.sendHave(id, message.Have{Overdue: true}, x)
+		}
+	}
+}
+
+// lacksCommitted reports whether the next slot is committed and only its content is
+// missing here. f+1 correct replicas have logged that, so the primary is not to blame.
+func (r *Replica) lacksCommitted() bool {
+	s := r.log.peek(r.exec.ordered + 1)
+	if !r.offers.enabled || s == nil || !s.committed {
+		return false
+	}
+	b := r.store.Batch(s.digest)
+	return b == nil || !b.Whole
+}

@@ -1,0 +1,173 @@
+package pbft
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/flow"
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// announcing is a group at protocol 3 that counts the request bodies which replicas send.
+type announcing struct {
+	*group
+	bodies int
+	mute   func(from, to int, kind Kind) bool
+}
+
+func newAnnouncing(t *testing.T) *announcing {
+	g := &announcing{group: newGroup(t, nil, 1000), mute: func(int, int, Kind) bool { return false }}
+	for _, r := range g.all {
+		r.EnableAnnouncements()
+	}
+	g.drop = func(from, to int, kind Kind) bool {
+		if kind == KindRequest {
+			g.bodies++
+		}
+		return g.mute(from, to, kind)
+	}
+	g.run(1)
+	return g
+}
+
+const longRequest = 500_000
+
+func (g *announcing) long() *Request {
+	return NewRequest(g.w.cfg, g.w.client, Request{Keyspace: []byte("k"), Session: SessionID{7: 2}, Number: 1}, [][]byte{make([]byte, longRequest)})
+}
+
+func (g *announcing) deliver(q *Request, ids ...int) {
+	for _, id := range ids {
+		g.step(id, Received{FromClient, Verified{Message: message.New(q.Frame(), q)}})
+		g.step(id, Flush{})
+	}
+}
+
+// receiving runs the group while some replicas get the bytes of a slow frame.
+func (g *announcing) receiving(ticks int, since Ticks, ids ...int) {
+	for range ticks {
+		for _, id := range ids {
+			g.step(id, Arriving{FromClient, g.now - since})
+		}
+		g.run(1)
+	}
+}
+
+func (g *announcing) expect(when string, view View, bodies int, done ...int) {
+	g.t.Helper()
+	for id, r := range g.all {
+		if r != nil && (r.view != view || g.done[id] != done[id] || bodies >= 0 && g.bodies != bodies) {
+			g.t.Fatalf("%s: replica %d is in view %d; executed %v; replicas have sent %d bodies", when, id, r.view, g.done, g.bodies)
+		}
+	}
+}
+
+func TestCopiesMayArriveSecondsApart(t *testing.T) {
+	for _, order := range [][]int{{0, 1, 2, 3}, {1, 2, 3, 0}, {3, 0, 2, 1}} {
+		g, since := newAnnouncing(t), Ticks(1)
+		q := g.long()
+		g.receiving(100, since, order...)
+		for i, id := range order {
+			g.deliver(q, id)
+			g.receiving(150, since, order[i+1:]...)
+		}
+		g.run(500)
+		g.expect("after the last copy", 0, 0, 1, 1, 1, 1)
+		if slices.ContainsFunc(g.all, (*Replica).armed) {
+			t.Error("the idle group is not silent")
+		}
+	}
+}
+
+func TestWithheldBodyDelaysNobodyElse(t *testing.T) {
+	g := newAnnouncing(t)
+	g.deliver(g.long(), 0)
+	for number := range 20 {
+		g.ask(uint64(number + 1))
+		g.receiving(1, 0, 1, 2, 3) // its client trickles bytes to the backups
+		g.expect("beside a withheld body", 0, 0, slices.Repeat([]int{number + 1}, 4)...)
+		g.receiving(20, 0, 1, 2, 3)
+	}
+	g.receiving(int(flow.Longest(longRequest)), 0, 1, 2, 3)
+	g.expect("once the backups have fetched it", 0, 3, 21, 21, 21, 21)
+}
+
+func TestLargeRequestOfOneBackupIsOrdered(t *testing.T) {
+	g := newAnnouncing(t)
+	g.deliver(g.long(), 2)
+	g.run(10)
+	g.expect("after 100 ms", 0, 3, 1, 1, 1, 1)
+}
+
+func TestLostAnnouncementsAreRepeated(t *testing.T) {
+	g := newAnnouncing(t)
+	g.mute = func(_, _ int, kind Kind) bool { return kind == KindHave && g.now < 10 }
+	g.deliver(g.long(), 0, 1, 2, 3)
+	g.run(int(g.w.cfg.Params.ViewTimeout))
+	g.expect("after one timeout", 0, 0, 1, 1, 1, 1)
+}
+
+// The primary orders other requests, and either never admits that it holds the large one, or does.
+func TestPrimaryThatCensorsALargeRequestIsReplaced(t *testing.T) {
+	for _, slow := range []bool{false, true} {
+		for _, admits := range []bool{false, true} {
+			g := newAnnouncing(t)
+			q, limit := g.long(), 3*g.w.cfg.Params.ViewTimeout
+			g.mute = func(_, to int, kind Kind) bool { return to == 0 && (kind == KindHave || kind == KindRequest) }
+			g.deliver(q, 1, 2, 3)
+			for id := 1; id < 4 && admits; id++ {
+				have := &message.Have{Requests: []message.Holding{{Digest: q.Frame().Digest(), Size: longRequest}}}
+				g.give(0, id, g.w.plain(KindHave, 0, message.Encode(have)))
+			}
+			var trickled []int
+			if slow {
+				if trickled = []int{1, 2, 3}; !admits {
+					limit += Ticks(flow.Longest(longRequest))
+				}
+			}
+			for number := uint64(1); g.all[1].view == 0; number++ {
+				if g.ask(number); g.now > limit {
+					t.Fatalf("slow links %t, admits %t: the primary is still there after %d ticks", slow, admits, g.now)
+				}
+				g.receiving(5, 0, trickled...)
+			}
+			if g.run(100); g.all[1].pool.find(q) != nil {
+				t.Error("the new primary has not ordered the request")
+			}
+		}
+	}
+}
+
+func TestFalseAnnouncementsCostBoundedMemoryAndEnd(t *testing.T) {
+	g := newAnnouncing(t)
+	for i := range 4 * maxOffers {
+		have := &message.Have{Overdue: true, Requests: []message.Holding{{Digest: wire.Digest{byte(i), byte(i >> 8)}, Size: wire.MaxFrame}}}
+		g.give(3, 0, g.w.plain(KindHave, 3, message.Encode(have)))
+	}
+	if held := len(g.all[0].offers.byDigest); held != maxOffers {
+		t.Errorf("one peer has made %d offers", held)
+	}
+	g.deliver(g.long(), 1, 2)
+	g.run(10)
+	g.expect("beside the false announcements", 0, -1, 1, 1, 1, 1)
+	if g.run(3000); g.all[0].armed() || g.all[0].offers.unheld[3] != 0 {
+		t.Error("the false announcements are never forgotten")
+	}
+}
+
+// Before protocol 3 a member may run a build that calls an announcement malformed.
+func TestNothingIsAnnouncedUntilEnabled(t *testing.T) {
+	g := &announcing{group: newGroup(t, nil, 1000)}
+	g.drop = func(_, _ int, kind Kind) bool {
+		if kind == KindHave {
+			t.Error("a replica sent an announcement")
+		}
+		return false
+	}
+	q := g.long()
+	g.deliver(q, 1)
+	g.give(3, 1, g.w.plain(KindHave, 3, message.Encode(&message.Have{Ask: true, Requests: []message.Holding{{Digest: q.Frame().Digest(), Size: 1}}})))
+	g.run(100)
+	g.expect("after the relay", 0, 0, 1, 1, 1, 1)
+}

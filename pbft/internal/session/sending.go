@@ -1,0 +1,177 @@
+package session
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/flow"
+	"github.com/tagma-db/tagma/pbft/internal/message"
+)
+
+const (
+	// spreadOver is how many operations a request has at least before others are left
+	// for the next: one huge request at a time would keep replicas idle, and others waiting.
+	spreadOver = 128
+	// smallBytes is the size up to which a request is repeated on a short timer, and may
+	// pass large operations that wait for the window.
+	smallBytes = 4 << 10
+)
+
+// fill is how many operations the next request may have.
+func (c *Client) fill() int {
+	return min(max(spreadOver, c.Pending()/c.p.InFlight), message.MaxOperations)
+}
+
+// fillBytes is how long the next request may be, unless one operation is longer. Several
+// fit into the window, so that the link works while the replicas do.
+func (c *Client) fillBytes() int { return min(c.window.Size()/3, message.MaxRequest) }
+
+// mayFly reports whether another request may be sent. Soon after the last one it would
+// only make replicas order more and smaller batches, so it waits for an answer, unless
+// that takes long, or what waits fills a request of its own.
+func (c *Client) mayFly() bool {
+	n := len(c.flight)
+	return n == 0 || n < c.p.InFlight && (len(c.queue) >= spreadOver || c.now > c.flight[n-1].began+1+min(c.usual/4, c.p.Retry) || c.queueFills())
+}
+
+func (c *Client) queueFills() bool {
+	size, enough := 0, c.fillBytes()
+	return slices.ContainsFunc(c.queue, func(o operation) bool {
+		size += len(o.op)
+		return size >= enough
+	})
+}
+
+// Flush sends the reads that are queued, and packs the other operations into as
+// few signed requests as the limits allow. The rest waits here, unsent.
+func (c *Client) Flush(out *ClientEffects) {
+	c.FlushReads(out)
+	for len(c.queue) > 0 && c.mayNumber() && c.mayFly() {
+		first := c.firstInTime()
+		end, size := c.pack(first)
+		if c.backlog = !c.window.Admits(size) || c.window.InFlight() >= c.p.InFlightSize; c.backlog {
+			break
+		}
+		c.launch(c.queue[first:end], out)
+		c.queue = slices.Delete(c.queue, first, end)
+	}
+	if len(c.queue) > 0 && len(c.queue[0].op) > smallBytes {
+		c.passLarge(out)
+	}
+}
+
+func (c *Client) mayNumber() bool { return !c.ended && c.number < c.acked+64 }
+
+// firstInTime returns the operation to send next. Under overload the oldest are about to
+// time out; sending those would spend the link on outcomes that nobody learns.
+func (c *Client) firstInTime() int {
+	if !c.backlog {
+		return 0
+	}
+	return max(0, slices.IndexFunc(c.queue, func(o operation) bool { return o.deadline > c.now+2*c.usual }))
+}
+
+// pack returns where the request ends that begins with an operation of the queue, and its size.
+func (c *Client) pack(first int) (end, size int) {
+	most, limit := c.fill(), c.fillBytes()
+	for end = first; end < len(c.queue) && end-first < most; end++ {
+		o := &c.queue[end]
+		if end > first && (o.alone || c.queue[first].alone || size+4+len(o.op) > limit) {
+			break
+		}
+		size += 4 + len(o.op)
+	}
+	return end, size
+}
+
+// passLarge sends one small request ahead of the large operations that wait.
+func (c *Client) passLarge(out *ClientEffects) {
+	if !c.mayNumber() || slices.ContainsFunc(c.flight, func(f *flight) bool { return f.passing }) {
+		return
+	}
+	var small []operation
+	left := smallBytes
+	c.queue = slices.DeleteFunc(c.queue, func(o operation) bool {
+		fits := !o.alone && 4+len(o.op) <= left
+		if fits {
+			small, left = append(small, o), left-4-len(o.op)
+		}
+		return fits
+	})
+	if small != nil {
+		c.launch(small, out).passing = true
+	}
+}
+
+// launch signs and sends a request.
+func (c *Client) launch(operations []operation, out *ClientEffects) *flight {
+	ops := make([][]byte, len(operations))
+	for i, o := range operations {
+		ops[i] = o.op
+	}
+	c.next()
+	q := message.NewRequest(c.cfg, c.sign, message.Request{Keyspace: c.keyspace, Session: c.session, Number: c.number, Acked: c.acked}, ops)
+	f := &flight{request: q, ops: slices.Clone(operations), sample: c.window.Sent(len(q.Frame().Raw()), len(ops) == 1),
+		replies: make([]*message.Reply, len(c.cfg.Members)), results: make([][]byte, len(c.cfg.Members)),
+		began: c.now, gap: min(max(c.p.Retry, 2*c.usual), c.p.RetryMax)} // who is slow gets no more to do
+	c.flight = append(c.flight, f)
+	c.transmit(f, out)
+	return f
+}
+
+// transmit sends a request to all replicas.
+func (c *Client) transmit(f *flight, out *ClientEffects) {
+	f.sent++
+	c.rearm(f)
+	f.lacking, f.blindAt = 0, c.now+c.blindPause(f)
+	q := f.request
+	if f.without != nil && f.sent%2 == f.odd {
+		q = f.without
+	}
+	out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: q.Frame()})
+}
+
+func (c *Client) rearm(f *flight) {
+	jitter := message.Ticks(f.request.Number*7919%5) * f.gap / 16
+	f.retryAt = c.now + f.gap + jitter
+	f.gap = min(2*f.gap, c.p.RetryMax)
+}
+
+// blindPause is how long a large request waits before it is repeated without a sign of loss.
+func (c *Client) blindPause(f *flight) message.Ticks {
+	return max(10*c.p.Retry, 4*c.usual, c.now-f.began) + message.Ticks(flow.Transit(c.window.InFlight()))
+}
+
+// retransmit repeats a request whose timer has run out. A live connection delivers what it
+// has accepted, so a large one goes only to replicas that are known to lack it, or to
+// one that has executed it if only the result is missing.
+func (c *Client) retransmit(f *flight, out *ClientEffects) {
+	if len(f.request.Frame().Raw()) <= smallBytes || f.without != nil || c.now >= f.blindAt {
+		c.transmit(f, out)
+		return
+	}
+	for i := range f.replies {
+		if id := (f.sent + i) % len(f.replies); f.urged && f.replies[id] != nil && f.replies[id].Status == message.Done {
+			f.lacking.Add(id)
+			break
+		}
+	}
+	for id := range f.replies {
+		if f.lacking.Has(id) {
+			out.Sends = append(out.Sends, message.Send{To: id, Frame: f.request.Frame()})
+		}
+	}
+	if f.lacking != 0 {
+		f.sent, f.lacking = f.sent+1, 0
+		c.rearm(f)
+	} else {
+		f.retryAt = c.now + c.p.Retry
+	}
+}
+
+// Reconnected says that frames to a replica may have been lost. It gets the requests in
+// flight again when their timers run out.
+func (c *Client) Reconnected(replica int) {
+	for _, f := range c.flight {
+		f.lacking.Add(replica)
+	}
+}

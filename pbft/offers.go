@@ -1,0 +1,152 @@
+package pbft
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/flow"
+	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
+)
+
+const (
+	// A request above largeBytes is ordered only once a quorum holds it. While frames
+	// arrive slowly, so is one above smallBytes.
+	largeBytes = 32 << 10
+	smallBytes = 2 << 10
+
+	// headStart is how many ticks a client's copy gets to show itself after an announcement.
+	headStart = 5
+	// fetchedBytes is the size that is assumed of content that a peer was asked for. It bounds
+	// the time for which that peer can keep others from being asked, to 5 s.
+	fetchedBytes = 256 << 10
+
+	maxOffers = 256 // requests that one peer has announced first and that are not held here
+	pullTries = 2   // times that each member is asked for such a request
+)
+
+// offer is what a replica knows of who holds one large request.
+type offer struct {
+	digest  wire.Digest
+	size    int        // the true one if it is held, and otherwise the least that was claimed
+	holders quorum.Set // that have said so; this replica once it has announced it
+	since   Ticks      // when it was first heard of, or when it arrived
+	entry   *entry     // nil: it is not pending here
+	first   int        // who announced it first; it counts against that peer while entry is nil
+
+	skew     Ticks // how much later than here the primary may get it
+	quorumAt Ticks // when a quorum was first known to hold it; 0: not yet
+	next     Ticks // of the next fetch or, if it is held, the next announcement
+	tries    int
+}
+
+// offers tracks the dissemination of large requests, which is kept apart from their
+// ordering, as in [Narwhal]. The copies of a request that a client sends over a slow
+// link arrive seconds apart. A slot that waited for them would hold up all later slots,
+// and the replicas that have their copy would blame the primary.
+type offers struct {
+	enabled  bool
+	byDigest map[wire.Digest]*offer // at most the pending requests, and maxOffers of each peer
+	order    []*offer               // the same, oldest first
+	unheld   []int                  // by peer: offers without an entry that it announced first
+	news     []*offer               // to announce at the end of the round
+
+	inflow flow.Inflow   // from anybody
+	from   []flow.Inflow // by peer
+}
+
+func newOffers(n quorum.Size) offers {
+	return offers{byDigest: map[wire.Digest]*offer{}, unheld: make([]int, n), from: make([]flow.Inflow, n)}
+}
+
+// mustWait reports whether a request that arrives now is to wait for a quorum of holders.
+func (o *offers) mustWait(now Ticks, size int) bool {
+	return o.enabled && (size > largeBytes || size > smallBytes && o.inflow.Slow(uint64(now)))
+}
+
+// hold returns the offer of a pending request, which it makes if there is none.
+func (o *offers) hold(e *entry, now Ticks) *offer {
+	f := e.request.Frame()
+	x := o.byDigest[f.Digest()]
+	switch {
+	case x == nil:
+		x = &offer{digest: f.Digest()}
+		o.insert(x)
+	case x.entry == nil:
+		o.unheld[x.first]--
+	default:
+		x.entry = e
+		return x
+	}
+	x.entry, x.size, x.since, x.tries = e, len(f.Raw()), now, 0
+	return x
+}
+
+// hear returns the offer of a request that is not held here, or nil if the peer has made too many.
+func (o *offers) hear(from int, digest wire.Digest, size int, now Ticks) *offer {
+	if x := o.byDigest[digest]; x != nil {
+		x.size = min(x.size, size)
+		return x
+	}
+	if o.unheld[from] == maxOffers {
+		return nil
+	}
+	o.unheld[from]++
+	x := &offer{digest: digest, size: size, since: now, first: from, next: now + headStart}
+	o.insert(x)
+	return x
+}
+
+func (o *offers) insert(x *offer) { o.byDigest[x.digest], o.order = x, append(o.order, x) }
+
+// retain forgets the offers for which keep is false.
+func (o *offers) retain(keep func(*offer) bool) {
+	o.order = slices.DeleteFunc(o.order, func(x *offer) bool {
+		if keep(x) {
+			return false
+		}
+		if delete(o.byDigest, x.digest); x.entry == nil {
+			o.unheld[x.first]--
+		}
+		return true
+	})
+}
+
+// workRate is how many bytes of requests a busy replica is assumed to hash, log and execute
+// in a tick: 2 MiB a second.
+const workRate = 2 << 20 / 100
+
+// work returns the ticks that busy replicas may need for the large requests that are pending here.
+func (o *offers) work() Ticks {
+	size := 0
+	for _, x := range o.order {
+		if x.entry != nil {
+			size += x.size
+		}
+	}
+	return Ticks(size / workRate)
+}
+
+// holders returns who is known to hold a request.
+func (o *offers) holders(digest wire.Digest) quorum.Set {
+	if x := o.byDigest[digest]; x != nil {
+		return x.holders
+	}
+	return 0
+}
+
+// onItsWay reports whether an announced request may still be arriving from its client.
+func (o *offers) onItsWay(digest wire.Digest, now Ticks) bool {
+	x := o.byDigest[digest]
+	return x != nil && o.inflow.Expects(uint64(now), uint64(x.since), x.size)
+}
+
+// source returns the holder to ask for the next try, in turn.
+func (x *offer) source(self int, n quorum.Size) int {
+	var ids []int
+	for i := range int(n) {
+		if id := (self + 1 + i) % int(n); x.holders.Has(id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids[x.tries%len(ids)]
+}
