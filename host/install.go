@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/engine"
 	"github.com/tagma-db/tagma/internal/packed"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // fetchRows searches for rows that differ and asks for them. When none is left it installs
@@ -43,6 +44,7 @@ func (t *transfer) askRows() bool {
 				break
 			}
 			a.rows, items = append(a.rows, row), append(items, pbft.StateItem{Key: row.Key})
+			a.size += len(row.Key) + int(min(row.Length, wire.MaxFrame))
 		}
 		t.ask(a, items)
 		t.missing = t.missing[len(items):]

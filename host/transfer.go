@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/internal/packed"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
@@ -13,9 +14,10 @@ import (
 // Bounds of a transfer.
 const (
 	askEach    = 3         // fetches of one source under way
-	askTime    = 100       // ticks until another is asked
+	askTime    = 100       // ticks until another is asked, at least
 	holdTime   = 200       // ticks without a question until all are asked for something: they keep a state for askedFor
 	askSize    = 256 << 10 // bytes of keys and values in one fetch, or one row
+	nodeBytes  = 4096      // of a tree node, roughly
 	rowWindow  = 4096      // rows known to be missing and not asked for yet
 	lookEach   = 256       // saved nodes looked at in a round
 	searchRate = 640 << 10 // bytes compared in a tick, on average
@@ -97,6 +99,19 @@ type source struct {
 	lied   bool       // avoided for good
 	avoid  pbft.Ticks // until then: it was silent, or lacks the state
 	signed bool       // the certificate: asked first
+
+	// Of the fetches with long answers.
+	window flow.Window
+	timer  flow.Timer
+}
+
+// open reports whether the source may be asked for more.
+func (s *source) open() bool { return s.asked < askEach && s.window.Admits(askSize) }
+
+// ended frees what a fetch has taken of its source.
+func (s *source) ended(a *ask) {
+	s.asked--
+	s.window.Ended(a.sample)
 }
 
 // ask is one fetch under way.
@@ -108,7 +123,14 @@ type ask struct {
 	tree  uint16
 	nodes []wire.Digest // of which
 	rows  []packed.Row  // of which
+
+	size   int // of the answer, roughly
+	sent   pbft.Ticks
+	sample flow.Sample // if it is long
 }
+
+// long reports whether the answer takes a slow link some time. Others overtake it.
+func (a *ask) long() bool { return a.size > flow.MinWindow }
 
 // advanceTransfer takes the transfer as far as it goes without an answer.
 func (h *Host) advanceTransfer() {
@@ -170,8 +192,11 @@ func (t *transfer) expire() {
 			kept = append(kept, a)
 			continue
 		}
-		t.sources[a.to].asked--
-		t.sources[a.to].avoid = t.now + 5*askTime
+		s := &t.sources[a.to]
+		if s.ended(a); a.long() {
+			s.timer.Expired()
+		}
+		s.avoid = t.now + 5*askTime
 		t.miss(a.rows)
 	}
 	clear(t.asks[len(kept):])
@@ -185,7 +210,7 @@ func (t *transfer) pick() int {
 	for i := range t.sources {
 		id := (i + int(t.lastID)) % len(t.sources)
 		s := &t.sources[id]
-		if id == t.self || s.lied || s.avoid > t.now || s.asked == askEach {
+		if id == t.self || s.lied || s.avoid > t.now || !s.open() {
 			continue
 		}
 		c := 2 * s.asked
@@ -205,7 +230,11 @@ func (t *transfer) ask(a *ask, items []pbft.StateItem) bool {
 		return false
 	}
 	t.lastID++
-	a.id, a.due, t.asked = t.lastID, t.now+askTime, t.now
+	a.id, a.sent, a.due, t.asked = t.lastID, t.now, t.now+askTime, t.now
+	if s := &t.sources[a.to]; a.long() {
+		a.sample = s.window.Sent(a.size, true)
+		a.due = t.now + pbft.Ticks(s.timer.Timeout(askTime, s.window.InFlight()))
+	}
 	f := &pbft.StateFetch{ID: a.id, Seq: t.target.Seq, Part: a.part, Tree: a.tree, Items: items}
 	t.sources[a.to].asked++
 	t.asks = append(t.asks, a)
@@ -237,7 +266,8 @@ func (t *transfer) askNodes(tree uint16, wanted []packed.Want) {
 			continue
 		}
 		a.nodes, items = append(a.nodes, w.Digest), append(items, pbft.StateItem{Level: w.Level, Key: w.Lo})
-		if size += len(w.Lo); len(items) == serveBytes/4096 || size > askSize {
+		a.size += nodeBytes
+		if size += len(w.Lo); len(items) == serveBytes/nodeBytes || size > askSize {
 			if !t.ask(a, items) {
 				return
 			}
@@ -261,7 +291,10 @@ func (h *Host) onStateBlob(from int, f *wire.Frame, b *pbft.StateBlob) {
 		}
 		t.asks = append(t.asks[:i], t.asks[i+1:]...)
 		s := &t.sources[from]
-		s.asked--
+		if s.ended(a); a.long() && len(b.Items) > 0 {
+			s.window.Delivered(a.sample, uint64(t.now-a.sent))
+			s.timer.Answered(uint64(t.now - a.sent))
+		}
 		t.stats.Bytes += uint64(len(f.Raw()))
 		t.take(a, b)
 		h.jobs.fail(t.err)

@@ -198,6 +198,7 @@ func (n *Node) poll() {
 		n.queued[0]()
 	}
 	n.peers.poll(n.core.LinkUp)
+	n.peers.inbox.Arriving(func(key transport.Key, took time.Duration) { n.core.Arriving(key, pbft.Ticks(took/tick)) })
 }
 
 // startFlush flushes the stores that a state transfer waits for, or all before a truncation.

@@ -31,8 +31,9 @@ type monitor struct {
 	registry *prometheus.Registry
 	events   *prometheus.CounterVec
 	frames   *prometheus.CounterVec
-	counters map[[2]uint8]prometheus.Counter // of events, by kind and reason; the loop's alone
-	kinds    [256]prometheus.Counter         // of frames, by kind; the loop's alone
+	bytes    *prometheus.CounterVec
+	counters map[[2]uint8]prometheus.Counter                 // of events, by kind and reason; the loop's alone
+	kinds    [256]struct{ frames, bytes prometheus.Counter } // by kind of frame; the loop's alone
 	links    *prometheus.CounterVec
 	junked   prometheus.Counter
 	sync     prometheus.Histogram
@@ -47,6 +48,8 @@ func newMonitor(state func(context.Context) (state, bool)) *monitor {
 			Help: "Events of the protocol core, by kind and reason."}, []string{"kind", "reason"}),
 		frames: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "tagma_frames_sent_total",
 			Help: "Frames sent to other replicas, by kind."}, []string{"kind"}),
+		bytes: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "tagma_frame_bytes_sent_total",
+			Help: "Bytes of the frames sent to other nodes, by kind. Those of kind request are retransmissions."}, []string{"kind"}),
 		links: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "tagma_link_events_total",
 			Help: "Events of links, by kind."}, []string{"kind"}),
 		junked: prometheus.NewCounter(prometheus.CounterOpts{Name: "tagma_malformed_frames_total",
@@ -56,7 +59,7 @@ func newMonitor(state func(context.Context) (state, bool)) *monitor {
 		requests: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "tagma_request_duration_seconds",
 			Help: "Time from receiving an ordered request to replying to it.", Buckets: prometheus.ExponentialBuckets(0.00025, 2, 17)}),
 	}
-	m.registry.MustRegister(m.events, m.frames, m.links, m.junked, m.sync, m.requests,
+	m.registry.MustRegister(m.events, m.frames, m.bytes, m.links, m.junked, m.sync, m.requests,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	m.etcd = newEtcdMetrics(m.registry)
 	m.zeroCounters()
@@ -76,6 +79,7 @@ func (m *monitor) zeroCounters() {
 	}
 	for kind := pbft.Kind(1); kind.String() != unknown; kind++ {
 		m.frames.WithLabelValues(kind.String())
+		m.bytes.WithLabelValues(kind.String())
 	}
 	for kind := transport.RefusedKey; kind <= transport.AcceptFailed; kind++ {
 		m.links.WithLabelValues(kind.String())
@@ -86,10 +90,12 @@ func (m *monitor) zeroCounters() {
 func (m *monitor) sent(f *wire.Frame) {
 	m.etcd.sent.Add(float64(len(f.Raw())))
 	c := &m.kinds[f.Kind]
-	if *c == nil {
-		*c = m.frames.WithLabelValues(pbft.Kind(f.Kind).String())
+	if c.frames == nil {
+		kind := pbft.Kind(f.Kind).String()
+		c.frames, c.bytes = m.frames.WithLabelValues(kind), m.bytes.WithLabelValues(kind)
 	}
-	(*c).Inc()
+	c.frames.Inc()
+	c.bytes.Add(float64(len(f.Raw())))
 }
 
 // happened counts an event of the core.

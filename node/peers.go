@@ -242,7 +242,7 @@ func (p *peers) toPeer(x *peer, f *wire.Frame) {
 		}
 	}
 	if l != nil {
-		p.sends.Send(l, f.Raw())
+		p.sends.Offer(l, f.Raw())
 		p.monitor.sent(f)
 	}
 }
@@ -271,7 +271,7 @@ func (p *peers) toClient(key transport.Key, f *wire.Frame) {
 	who := asker{key, pbft.ThreadOf(f)}
 	unasked := f.Kind == control.Kind && who.thread == pbft.Thread{} && p.nodes[key] == nil
 	if l := p.askers.find(who); l != nil && !unasked {
-		p.sends.Send(l, f.Raw())
+		p.sends.Offer(l, f.Raw())
 		return
 	}
 	links := p.acceptedFrom(key)
@@ -279,7 +279,7 @@ func (p *peers) toClient(key transport.Key, f *wire.Frame) {
 		p.toPeer(x, f)
 	}
 	for _, l := range links {
-		p.sends.Send(l, f.Raw())
+		p.sends.Offer(l, f.Raw())
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/internal/group"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -41,6 +42,17 @@ func (n *Node) Receive(from auth.PublicKey, f *wire.Frame) (worth bool) {
 	// Peers speak of a group for a moment before this node joins it and after it leaves.
 	// Their link also carries other groups, so it must not be slowed down for that.
 	return n.dir.NodeOf(from) != nil
+}
+
+// Arriving says that bytes have come of a frame that has been arriving for so many ticks.
+// All groups share the link.
+func (n *Node) Arriving(from auth.PublicKey, took pbft.Ticks) {
+	if n.dir.NodeOf(from) != nil {
+		n.inflow.Observe(uint64(n.clock.now), uint64(took))
+	}
+	for r := range n.Replicas {
+		r.Host.Arriving(r.source(from), took)
+	}
 }
 
 // onRequest gives a request, which names no group, to every host that has a use for it.
@@ -104,6 +116,7 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 			return false
 		}
 		if r != nil {
+			r.pages.alone = r.pages.alone && (from == n.key || len(m.Request) <= flow.MinWindow)
 			r.Host.Receive(host.Source{Replica: pbft.FromClient, Client: from}, f)
 		}
 	case *control.Progress:
@@ -113,7 +126,7 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 	case *control.Support:
 		n.onSupport(from, m)
 	case *control.Page:
-		if r != nil && r.pages.take(m.Bytes) {
+		if r != nil && r.pages.take(m.Bytes, n.clock.now) {
 			n.clock.soon()
 		}
 	}

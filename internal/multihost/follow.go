@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	pageTimeout = second / 2
-	maxHints    = 256
-	maxExecuted = 64
+	pageTimeout        = second / 2
+	directoryPageBytes = 512 << 10 // roughly
+	maxHints           = 256
+	maxExecuted        = 64
 )
 
 // follower keeps the node's copy of the directory current, and tells others of it.
@@ -54,7 +55,7 @@ func (n *Node) followDirectory() {
 		n.copyFromHost(r.Host.Plane())
 	}
 	f.ahead = slices.DeleteFunc(f.ahead, func(h hint) bool { return h.version <= n.dir.Version })
-	if f.timeout != 0 && n.clock.reached(min(f.timeout, f.deadline)) {
+	if end := min(f.timeout, f.deadline); f.timeout != 0 && n.clock.reached(end) && !n.stillArriving(end, directoryPageBytes) {
 		f.timeout = 0
 	}
 	switch longest := n.pollInterval(); {

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -37,6 +38,7 @@ type Node struct {
 	founder      founder
 
 	load     load
+	inflow   flow.Inflow // from other nodes
 	limiter  limiter
 	follower follower
 	claims   claims

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/internal/group"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -19,18 +20,24 @@ const pagesAhead = 3
 type pageCache struct {
 	pages map[wire.Digest]*wantedPage // at most pagesAhead
 	seat  int                         // of the source's member to ask; it stays while that answers
+	timer flow.Timer                  // of the fetches
+	// alone says that this member has stepped in for the last page, and that no other member has
+	// submitted anything long since. It then does not wait for them to transfer the next.
+	alone bool
 }
 
 type wantedPage struct {
-	bytes []byte
-	retry pbft.Ticks
-	seat  int // that was asked
+	bytes        []byte
+	asked, retry pbft.Ticks
+	seat         int // that was asked
 }
 
-func (c *pageCache) take(page []byte) bool {
+func (c *pageCache) take(page []byte, now pbft.Ticks) bool {
 	w := c.pages[sha256.Sum256(page)]
-	if w != nil {
-		w.bytes = page
+	if w != nil && w.bytes == nil {
+		if w.bytes = page; w.retry != 0 {
+			c.timer.Answered(uint64(now - w.asked))
+		}
 	}
 	return w != nil
 }
@@ -61,8 +68,13 @@ func (n *Node) deliverablePages(r *Replica, s *group.State, e *group.Env, turn i
 		r.pages.pages = nil
 		return nil
 	}
+	size := int(s.Policy.Settings.PageBytes)
 	if turn > 0 {
-		if known = known[:1]; !s.Standing(e, &known[0]).Agreed || !r.speaker.turn(&n.clock, &known[0], turn) {
+		transfer := size
+		if r.pages.alone {
+			transfer = 0
+		}
+		if known = known[:1]; !s.Standing(e, &known[0]).Agreed || !n.stepsIn(r, &known[0], turn, transfer) {
 			return nil
 		}
 	}
@@ -70,27 +82,31 @@ func (n *Node) deliverablePages(r *Replica, s *group.State, e *group.Env, turn i
 	r.pages.pages = map[wire.Digest]*wantedPage{}
 	for _, st := range known {
 		w := cmp.Or(old[st.Digest], &wantedPage{})
-		if r.pages.pages[st.Digest] = w; w.bytes == nil && n.clock.reached(w.retry) {
-			n.fetchPage(&r.pages, w, n.dir.Group(s.Orders.Move.Source), st.Number)
+		if r.pages.pages[st.Digest] = w; w.bytes == nil && n.clock.reached(w.retry) && (w.retry == 0 || !n.stillArriving(w.asked, size)) {
+			n.fetchPage(&r.pages, w, n.dir.Group(s.Orders.Move.Source), st.Number, size)
 		}
 		st.Value = w.bytes
 		if gap = gap || w.bytes == nil || !s.Standing(e, &st).Agreed; !gap && r.speaker.due(&n.clock, &st) {
-			ready = append(ready, st)
+			ready, r.pages.alone = append(ready, st), turn > 0
 		}
 	}
 	return ready
 }
 
 // fetchPage asks this node's own replica of the source first, if it has one.
-func (n *Node) fetchPage(c *pageCache, w *wantedPage, source *directory.Group, number uint64) {
+func (n *Node) fetchPage(c *pageCache, w *wantedPage, source *directory.Group, number uint64, size int) {
 	members, ask := source.Seats.Members.Nodes, control.Packet{Group: source.ID, Body: &control.GetPage{Number: number}}
 	if n.send(placement.Node{Key: n.key}, ask); w.bytes != nil {
 		return
 	}
-	if w.retry != 0 && w.seat == c.seat || members[c.seat%len(members)].Key == n.key {
+	if w.retry != 0 && w.seat == c.seat {
+		c.timer.Expired()
+		c.seat++
+	} else if members[c.seat%len(members)].Key == n.key {
 		c.seat++
 	}
-	w.seat, w.retry = c.seat, n.clock.now+second/4
+	// A page that has begun to arrive extends this.
+	w.seat, w.asked, w.retry = c.seat, n.clock.now, n.clock.now+pbft.Ticks(c.timer.Timeout(uint64(second/4), size/4))
 	n.clock.reached(w.retry)
 	n.send(members[c.seat%len(members)], ask)
 }

@@ -55,7 +55,7 @@ func TestPagesGoOnlyToTheTarget(t *testing.T) {
 func TestOnlyWantedPagesAreKept(t *testing.T) {
 	wanted := &wantedPage{}
 	c := pageCache{pages: map[wire.Digest]*wantedPage{sha256.Sum256([]byte("true")): wanted}}
-	if !c.take([]byte("true")) || c.take([]byte("false")) || string(wanted.bytes) != "true" {
+	if !c.take([]byte("true"), 1) || c.take([]byte("false"), 1) || string(wanted.bytes) != "true" {
 		t.Errorf("the cache has %q", wanted.bytes)
 	}
 }

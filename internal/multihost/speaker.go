@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -50,16 +51,25 @@ func (s *speaker) due(c *clock, st *control.Statement) bool {
 	if !c.reached(*next) {
 		return false
 	}
-	*next = c.now + repeatAfter
+	// Once this member holds a long value as a request, the others fetch it if they lack it.
+	*next = c.now + max(repeatAfter, pbft.Ticks(flow.Longest(len(st.Value))))
 	c.reached(*next)
 	return true
 }
 
-// turn reports whether this member should submit the value of an agreed statement.
-func (s *speaker) turn(c *clock, st *control.Statement, turn int) bool {
-	u := s.utterance(st)
-	u.agreedAt = cmp.Or(u.agreedAt, c.now+1)
-	return c.reached(u.agreedAt - 1 + pbft.Ticks(turn)*turnLength)
+// stepsIn reports whether this member should submit the value of an agreed statement. Each
+// member before it gets the time to transfer so many bytes to the group.
+func (n *Node) stepsIn(r *Replica, st *control.Statement, turn, size int) bool {
+	u := r.speaker.utterance(st)
+	u.agreedAt = cmp.Or(u.agreedAt, n.clock.now+1)
+	at := u.agreedAt - 1 + pbft.Ticks(turn)*(turnLength+pbft.Ticks(flow.Transit(size)))
+	return n.clock.reached(at) && (turn == 0 || size == 0 || !n.stillArriving(at, size))
+}
+
+// stillArriving reports whether a message that is missing since some tick may be on its way
+// from another node. If so, the control plane looks again soon.
+func (n *Node) stillArriving(since pbft.Ticks, size int) bool {
+	return n.inflow.Expects(uint64(n.clock.now), uint64(since), size) && !n.clock.reached(n.clock.now+second/10)
 }
 
 // submit sends statements to all members, as their client.
