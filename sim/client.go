@@ -94,7 +94,7 @@ func (c *client) apply() {
 	e := &c.eff
 	c.core.Flush(e)
 	for _, s := range e.Sends {
-		c.w.ask(c, s.Frame)
+		c.w.ask(c, s.To, s.Frame)
 	}
 	for _, done := range e.Done {
 		c.complete(done)
@@ -168,7 +168,9 @@ func (c *client) begin() {
 	o := c.draw(token)
 	c.open = append(c.open, token)
 	deadline := c.ticks() + 100_000
-	if w.phase == chaos && c.c.Choose(8) >= w.plan.patient {
+	if w.o.load != nil {
+		deadline = c.ticks() + w.o.load.timeout
+	} else if w.phase == chaos && c.c.Choose(8) >= w.plan.patient {
 		deadline = c.ticks() + pbft.Ticks(c.c.Scale(5, 400))
 	}
 	c.submit(token, &o, deadline)
@@ -179,12 +181,15 @@ func (c *client) begin() {
 // draw makes up an operation. Each is another string of bytes.
 func (c *client) draw(token int) operation {
 	w := c.w
+	if w.o.load != nil {
+		return w.o.load.operation(c, token)
+	}
 	if w.o.service != nil {
 		return operation{client: c.id, kind: opOwn, begun: w.now, op: w.o.service.operation(token, c.c)}
 	}
 	o := operation{client: c.id, kind: c.c.Choose(3), key: c.c.Choose(w.plan.keys), begun: w.now}
 	key := []byte("key " + strconv.Itoa(o.key))
-	o.value = strconv.Itoa(token)
+	o.value = w.scarcity.pad(strconv.Itoa(token))
 	if c.c.Choose(12) == 0 {
 		o.kind = opLease
 		o.op = w.drawLease(int64(token)+1, c.c).Encode()

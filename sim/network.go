@@ -98,7 +98,9 @@ func (w *World) deliver(l *link, from, to *node, f *wire.Frame, extra micros) {
 		d = max(d, l.last-w.now)
 		l.last = w.now + d
 	}
-	w.later(d, event{kind: evArrive, to: int32(to.slot), from: int32(from.slot), gen: l.gen, frame: f})
+	if !w.cross(from.slot, to.slot, d, event{kind: evArrive, to: int32(to.slot), from: int32(from.slot), gen: l.gen, frame: f}) {
+		w.lose(from, to)
+	}
 }
 
 func (w *World) arrive(e *event) {
@@ -158,6 +160,7 @@ func (w *World) mend(a, b *node) {
 // sever loses all that is under way between two nodes.
 func (w *World) sever(a, b *node) {
 	there, back := &w.net.links[a.slot][b.slot], &w.net.links[b.slot][a.slot]
+	w.scarcity.sever(a, b)
 	there.gen++
 	back.gen++
 	there.dirty, back.dirty = true, true
@@ -237,17 +240,17 @@ func (w *World) replay(c *Chooser) {
 	}
 }
 
-// ask sends a client's frame to every node.
-func (w *World) ask(c *client, f *wire.Frame) {
+// ask sends a client's frame to the nodes of one identity, or to all.
+func (w *World) ask(c *client, to int, f *wire.Frame) {
 	w.check.court.noted(f)
 	if w.hostile != nil && pbft.Kind(f.Kind) == pbft.KindRequest {
 		w.hostile.seen.add(f)
 	}
 	for _, n := range w.nodes {
-		if w.phase == chaos && w.plan.drop > 0 && c.mail.Chance(w.plan.drop, 10_000) {
+		if to != pbft.ToAll && to != n.id || w.phase == chaos && w.plan.drop > 0 && c.mail.Chance(w.plan.drop, 10_000) {
 			continue
 		}
-		w.later(micros(w.plan.delay+c.mail.Choose(w.plan.jitter)), event{kind: evAsked, to: int32(n.slot), from: int32(c.id), frame: f})
+		w.cross(w.hostOf(c), n.slot, micros(w.plan.delay+c.mail.Choose(w.plan.jitter)), event{kind: evAsked, to: int32(n.slot), from: int32(c.id), frame: f})
 	}
 }
 
@@ -262,6 +265,6 @@ func (w *World) answer(n *node, key auth.PublicKey, f *wire.Frame) {
 		if c.key() != key || w.phase == chaos && w.plan.drop > 0 && c.mail.Chance(w.plan.drop, 10_000) {
 			continue
 		}
-		w.later(micros(w.plan.delay+c.mail.Choose(w.plan.jitter)), event{kind: evReply, to: int32(c.id), from: int32(n.id), frame: f})
+		w.cross(n.slot, w.hostOf(c), micros(w.plan.delay+c.mail.Choose(w.plan.jitter)), event{kind: evReply, to: int32(c.id), from: int32(n.id), frame: f})
 	}
 }

@@ -47,8 +47,9 @@ type node struct {
 	up        bool
 	boot      uint32 // counts starts: events of an earlier life are void
 	inbox     []arrival
-	working   bool // an evRound is on its way
-	ticking   bool // an evTick is
+	slow      []slowArrival // since its last round
+	working   bool          // an evRound is on its way
+	ticking   bool          // an evTick is
 	paused    micros
 	dark      bool // its power failed within the present event
 	halted    bool // a Byzantine one that gave up
@@ -188,10 +189,17 @@ func (n *node) round(inside func()) {
 	if inside != nil {
 		inside()
 	}
+	for _, a := range n.slow {
+		if n.host != nil {
+			n.host.Arriving(a.from, a.took)
+		}
+	}
+	n.slow = n.slow[:0]
 	for i := 0; i < len(n.inbox); i++ {
 		a := n.inbox[i]
 		f := n.w.unpack(a.frame)
 		n.w.delivered++
+		n.w.scarcity.work(n, f)
 		n.w.note(evRound, n.slot, a.from.Replica, f)
 		n.w.check.court.heard(n, f)
 		n.process.receive(a.from, f)

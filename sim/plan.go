@@ -34,6 +34,7 @@ type Options struct {
 	Record     bool              `json:"-"`                    // keep the choices in Result.Choices
 	Log        func(line string) `json:"-"`
 	service    *service          // what is replicated, nil: the store
+	load       *load             // nil: the drawn workload
 }
 
 // plan is all that a run decides before it begins.
@@ -125,6 +126,9 @@ func draw(s *source, o Options) plan {
 	p.messages, p.horizon = c.Between(6000, 16_000), micros(c.Between(10_000, 30_000))*millisecond
 	p.drawFaults(s.of("faults"), o)
 	p.drawByzantine(s.of("byzantine"), o)
+	if o.load != nil {
+		o.load.shape(&p)
+	}
 	if o.Clients > 0 {
 		p.clients = o.Clients
 	}

@@ -141,6 +141,9 @@ func (w *World) heal() {
 	}
 	w.join()
 	for _, c := range w.clients {
+		if w.o.load != nil {
+			continue // its callers stop
+		}
 		c.left = lastOps
 		for range w.plan.depth {
 			if c.core != nil { // else its start does
@@ -160,6 +163,7 @@ func (w *World) end() Result {
 			n.rows.Close()
 		}
 	}
+	w.checkLoad()
 	r := &w.result
 	r.Points = w.outage.points
 	r.Delivered, r.Virtual = w.delivered, w.now/millisecond

@@ -36,6 +36,7 @@ type World struct {
 	nodes      []*node // by identity, then the twins
 	clients    []*client
 	net        network
+	scarcity   *scarcity // nil: bandwidth, CPU and disk are unlimited
 	check      checker
 	phase      phase
 	healedAt   micros
@@ -166,7 +167,7 @@ func newWorld(seed uint64, o Options) *World {
 		}
 	}
 	w.result.Primary = w.result.Byzantine == w.cfg.Size().F() && p.kindOf[p.offset] != ""
-	w.net = newNetwork(w)
+	w.net, w.scarcity = newNetwork(w), newScarcity(w)
 	for i := range p.clients {
 		w.clients = append(w.clients, newClient(w, i))
 	}
@@ -200,7 +201,7 @@ func (w *World) allowed(key auth.PublicKey) bool {
 
 // syncTime draws how long a sync takes.
 func (w *World) syncTime(n *node) micros {
-	d := micros(w.plan.disk + n.data.Choose(w.plan.disk))
+	d := micros(w.plan.disk+n.data.Choose(w.plan.disk)) + w.scarcity.writing(n.disk.buffer)
 	if w.phase == chaos && w.plan.slow > 0 && n.data.Chance(w.plan.slow, 1000) {
 		d += micros(n.data.Scale(10, 900)) * millisecond
 		w.mark("slow sync")

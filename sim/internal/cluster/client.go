@@ -134,8 +134,10 @@ func (c *client) step() {
 	c.core.Flush(&c.effects)
 	for _, s := range c.effects.Sends {
 		w.hostile.overhear(c, s.Frame)
-		for _, member := range c.core.Config().Members {
-			w.net.send(c.key, member, s.Frame)
+		for seat, member := range c.core.Config().Members {
+			if s.To == pbft.ToAll || s.To == seat {
+				w.net.send(c.key, member, s.Frame)
+			}
 		}
 	}
 	if (c.effects.Wake || a.Wake) && !c.ticking {

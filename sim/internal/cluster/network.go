@@ -60,7 +60,9 @@ func (t *network) send(from, to auth.PublicKey, f *wire.Frame) {
 			return
 		}
 	}
-	w.after(w.between(t.delay, t.delay+2), deliver)
+	if !w.scarcity.cross(from, to, f, func() { w.after(w.between(t.delay, t.delay+2), deliver) }) {
+		t.reconnect(a, b)
+	}
 }
 
 // reconnect dials until the link between two nodes is up again.

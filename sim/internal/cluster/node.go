@@ -48,17 +48,18 @@ type node struct {
 
 // process is what a crash erases.
 type process struct {
-	core     *multihost.Node // nil: down
-	started  millis
-	open     []*replica
-	inbox    []func()
-	roundAt  millis // 0: none is scheduled
-	syncing  bool
-	wantSync bool
-	dying    bool // the power has failed during this round
-	version  uint64
-	fence    directory.Signature // the last that it has signed
-	dialled  map[auth.PublicKey]bool
+	core      *multihost.Node // nil: down
+	started   millis
+	open      []*replica
+	inbox     []func()
+	roundAt   millis // 0: none is scheduled
+	busyUntil millis // no round begins earlier
+	syncing   bool
+	wantSync  bool
+	dying     bool // the power has failed during this round
+	version   uint64
+	fence     directory.Signature // the last that it has signed
+	dialled   map[auth.PublicKey]bool
 }
 
 func (w *world) newNode(id int, s auth.Signer) *node {
@@ -146,7 +147,10 @@ func (n *node) receive(from auth.PublicKey, f *wire.Frame) bool {
 	if !n.admits(from) {
 		return false
 	}
-	n.post(func() { n.core.Receive(from, f) })
+	n.post(func() {
+		n.core.Receive(from, f)
+		n.w.scarcity.work(n, f)
+	})
 	return true
 }
 
@@ -169,6 +173,7 @@ func (n *node) later(delay millis, do func()) {
 }
 
 func (n *node) schedule(delay millis) {
+	delay = max(delay, n.busyUntil-n.w.now)
 	if at := n.w.now + max(delay, 1); n.roundAt == 0 || at < n.roundAt {
 		n.roundAt = at
 		n.w.after(delay, func() {

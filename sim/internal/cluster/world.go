@@ -43,14 +43,15 @@ type world struct {
 	events eventQueue
 
 	genesis
-	nodes   []*node // by ID: the process with the newest key
-	clients []*client
-	admin   *client
-	hostile *hostile // nil: there is none
-	keys    int      // generated so far
-	net     network
-	faults  faults
-	truth   truth
+	nodes    []*node // by ID: the process with the newest key
+	clients  []*client
+	admin    *client
+	hostile  *hostile // nil: there is none
+	keys     int      // generated so far
+	net      network
+	scarcity scarcity
+	faults   faults
+	truth    truth
 
 	// intent, if it returns a plan, takes the place of the planner.
 	intent func(*directory.Snapshot) directory.Plan
