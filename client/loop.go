@@ -256,8 +256,10 @@ func (l *loop) flush(core *pbft.Client) {
 
 // apply carries out what a core decided.
 func (l *loop) apply() {
-	for _, s := range l.eff.Sends {
-		l.transmit(s)
+	for i, s := range l.eff.Sends {
+		if l.via == nil || i == 0 || s.Frame != l.eff.Sends[i-1].Frame { // a coordinator sends to all
+			l.transmit(s)
+		}
 	}
 	for _, a := range l.eff.Accused {
 		l.c.suspects[l.m.cfg.Members[a.Replica]] = true

@@ -146,6 +146,9 @@ func (p Plane) Wants(q *pbft.Request) bool {
 	return p.h.owns(q) || p.h.replica != nil && p.h.replica.Awaits(q)
 }
 
+// Holds reports whether a request is pending here.
+func (p Plane) Holds(q *pbft.Request) bool { return p.h.replica != nil && p.h.replica.Holds(q) }
+
 // Checkpoint returns the closings from an epoch on, and the newest certificate.
 func (p Plane) Checkpoint(epoch uint64) *control.Checkpoint {
 	h := p.h

@@ -71,6 +71,10 @@ func (r *Replica) onHave(from int, h *message.Have) {
 		if x == nil {
 			continue
 		}
+		if h.Overdue && r.isPrimary() && !x.overdue.Has(from) {
+			x.overdue.Add(from)
+			x.refused = false // it may displace a rival now
+		}
 		if x.holders.Add(from); x.entry == nil {
 			continue
 		}
@@ -78,10 +82,6 @@ func (r *Replica) onHave(from int, h *message.Have) {
 			r.announce(x)
 		} else if h.Ask {
 			answers = append(answers, x)
-		}
-		if h.Overdue && r.isPrimary() {
-			x.entry.by.Add(from)
-			r.pool.release(x.entry, r.now)
 		}
 		r.judgeOffer(x)
 	}
@@ -100,10 +100,24 @@ func (r *Replica) offerOf(from int, claim message.Holding) *offer {
 	return nil
 }
 
+// displaces reports whether a request from a peer takes the place of one with its number
+// that still waits for holders. The backups may be timing it, and never accept the other.
+func (r *Replica) displaces(q *Request, rival *entry) bool {
+	f := q.Frame()
+	if !rival.waiting || f.Digest() == rival.request.Frame().Digest() {
+		return false
+	}
+	x := r.offers.byDigest[f.Digest()]
+	return x == nil || x.overdue != 0
+}
+
 // judgeOffer releases a request for ordering once a quorum holds it. A backup starts its
 // timer only when the primary holds it too, or should have got it by now: a primary
 // cannot censor by denying that. No request waits for ever, whatever was lost or refused.
 func (r *Replica) judgeOffer(x *offer) {
+	if x.entry.by |= x.overdue; x.overdue != 0 {
+		r.pool.release(x.entry, r.now)
+	}
 	if !x.entry.waiting {
 		return
 	}
@@ -142,7 +156,7 @@ func (r *Replica) pull(x *offer) bool {
 	if r.now < x.next || r.offers.onItsWay(x.digest, r.now) {
 		return true
 	}
-	if x.tries == pullTries*int(r.n) {
+	if x.refused || x.tries >= pullTries*int(r.n) {
 		return false
 	}
 	if r.store.Wants(x.digest) { // a slot names it, and fetchDue asks
@@ -155,8 +169,8 @@ func (r *Replica) pull(x *offer) bool {
 }
 
 // stillArriving reports whether a fetch should wait, because the content may be on its
-// way: from the replica that was asked at some tick, or from its client. A slot that
-// lacks this replica's vote does not wait for a client, which could trickle its bytes.
+// way: from the replica that was asked at some tick, or from its client. A group that
+// needs this replica does not wait long for a client, which could trickle its bytes.
 func (r *Replica) stillArriving(digest wire.Digest, asked int, at Ticks) bool {
 	if asked >= 0 {
 		return r.offers.from[asked].Expects(uint64(r.now), uint64(at), fetchedBytes)
@@ -164,11 +178,15 @@ func (r *Replica) stillArriving(digest wire.Digest, asked int, at Ticks) bool {
 	if !r.offers.onItsWay(digest, r.now) {
 		return false
 	}
-	s := r.log.peek(r.exec.ordered + 1)
-	for s != nil && s.committed {
-		s = r.log.peek(s.seq + 1)
+	s := r.openSlot()
+	if s == nil || r.outpaced() {
+		return true
 	}
-	return s == nil || s.proposal == nil || r.now < s.arrived+r.p.ViewTimeout/2
+	patience := r.p.ViewTimeout / 2
+	if s.committed {
+		patience *= 2 // for the others' statuses to come
+	}
+	return r.now < s.arrived+patience
 }
 
 // handOver gives a pending request to replicas that are not known to hold it. The
@@ -180,24 +198,30 @@ func (r *Replica) handOver(q *Request, to int, send func(to int, f *wire.Frame))
 		return
 	}
 	for id := range int(r.n) {
-		switch {
-		case id == r.self || to != ToAll && to != id:
-		case !x.holders.Has(id):
-			send(id, q.Frame())
-			fallthrough
-		case id == r.cfg.Primary(r.view):
+		if id == r.self || to != ToAll && to != id {
+			continue
+		}
+		if !x.holders.Has(id) || id == r.cfg.Primary(r.view) {
 			r.sendHave(id, message.Have{Overdue: true}, x)
+		}
+		if !x.holders.Has(id) {
+			send(id, q.Frame())
 		}
 	}
 }
 
-// lacksCommitted reports whether the next slot is committed and only its content is
-// missing here. f+1 correct replicas have logged that, so the primary is not to blame.
-func (r *Replica) lacksCommitted() bool {
-	s := r.log.peek(r.exec.ordered + 1)
-	if !r.offers.enabled || s == nil || !s.committed {
-		return false
+// outpaced reports whether a quorum of other replicas has executed more than this one. The
+// group then works without it, and f+1 correct replicas can show it what it lacks. No more
+// than f replicas are outpaced at a time, so the others still judge the primary.
+func (r *Replica) outpaced() bool {
+	ahead := 0
+	for id := range r.catchUp.peers {
+		if id != r.self && r.catchUp.peers[id].executed > r.exec.ordered {
+			ahead++
+		}
 	}
-	b := r.store.Batch(s.digest)
-	return b == nil || !b.Whole
+	return r.offers.enabled && ahead >= r.n.Quorum()
 }
+
+// Holds reports whether a request is pending here.
+func (r *Replica) Holds(q *Request) bool { return r.pool.find(q) != nil }

@@ -171,3 +171,31 @@ func TestNothingIsAnnouncedUntilEnabled(t *testing.T) {
 	g.run(100)
 	g.expect("after the relay", 0, 0, 1, 1, 1, 1)
 }
+
+// The client gives the primary one request, and the backups another of the same number.
+func TestRivalOfAWaitingRequestCostsNoView(t *testing.T) {
+	for _, size := range []int{0, longRequest - 1} {
+		g := newAnnouncing(t)
+		q := g.long()
+		g.deliver(q, 0)
+		g.deliver(NewRequest(g.w.cfg, g.w.client, *q, [][]byte{make([]byte, size)}), 1, 2, 3)
+		g.run(1000)
+		if g.expect("after the relay", 0, -1, 1, 1, 1, 1); g.bodies > 15 {
+			t.Errorf("replicas have sent %d bodies", g.bodies)
+		}
+	}
+}
+
+// Each backup lacks the body of another slot, and gets a trickle of bytes.
+func TestClientCannotHoldUpExecutionAtEveryBackup(t *testing.T) {
+	g := newAnnouncing(t)
+	g.receiving(1, 0, 1, 2, 3)
+	for number, ids := range [][]int{{0, 2, 3}, {0, 1, 3}, {0, 1, 2}} {
+		g.deliver(NewRequest(g.w.cfg, g.w.client, Request{Keyspace: []byte("k"), Session: SessionID{7: 2}, Number: uint64(number + 1)}, [][]byte{make([]byte, longRequest)}), ids...)
+		g.receiving(1, 0, 1, 2, 3)
+	}
+	g.receiving(int(g.w.cfg.Params.ViewTimeout)+5, 0, 1, 2, 3)
+	if g.done[0] != 3 || g.done[2] != 3 || g.done[3] != 3 || g.all[2].view != 0 {
+		t.Errorf("after one timeout the replicas have executed %v, in view %d", g.done, g.all[2].view)
+	}
+}

@@ -10,14 +10,20 @@ import (
 func (r *Replica) onRequest(from int, q *Request) {
 	wanted := r.store.AddRequest(q)
 	r.recheck = r.recheck || wanted
-	if e := r.pool.find(q); e != nil {
-		if from >= 0 {
+	pulled := from >= 0 && r.offers.takePulled(q.Frame().Digest(), r.now+2*r.p.ViewTimeout)
+	if e := r.pool.find(q); e != nil && from >= 0 && !wanted && r.displaces(q, e) {
+		r.pool.discard(e)
+	} else if e != nil {
+		if from >= 0 && !pulled {
 			e.by.Add(from)
 		}
 		return
 	}
 	if from >= 0 && wanted {
 		return // a body: pending through its pre-prepare
+	}
+	if pulled {
+		from = FromClient // nobody has relayed it, so it gets no reserved place
 	}
 	switch r.judgeNow(q) {
 	case Executed:

@@ -33,10 +33,12 @@ type offer struct {
 	entry   *entry     // nil: it is not pending here
 	first   int        // who announced it first; it counts against that peer while entry is nil
 
-	skew     Ticks // how much later than here the primary may get it
-	quorumAt Ticks // when a quorum was first known to hold it; 0: not yet
-	next     Ticks // of the next fetch or, if it is held, the next announcement
+	skew     Ticks      // how much later than here the primary may get it
+	quorumAt Ticks      // when a quorum was first known to hold it; 0: not yet
+	overdue  quorum.Set // who has told this primary to wait no longer
+	next     Ticks      // of the next fetch or, if it is held, the next announcement
 	tries    int
+	refused  bool // it has arrived and was not kept, so it is not fetched again
 }
 
 // offers tracks the dissemination of large requests, which is kept apart from their
@@ -124,6 +126,17 @@ func (o *offers) work() Ticks {
 		}
 	}
 	return Ticks(size / workRate)
+}
+
+// takePulled reports whether a request from a peer is one that was fetched for its
+// announcement alone. Unless it becomes pending, its offer then ends at the given tick.
+func (o *offers) takePulled(digest wire.Digest, until Ticks) bool {
+	x := o.byDigest[digest]
+	if x == nil || x.entry != nil {
+		return false
+	}
+	x.refused, x.next = true, until
+	return x.overdue == 0 && x.tries > 0
 }
 
 // holders returns who is known to hold a request.

@@ -51,7 +51,7 @@ func (r *Replica) act(do action, why Reason) {
 
 // inGrace reports whether this replica is catching up, and so cannot judge the primary.
 func (r *Replica) inGrace() bool {
-	return r.monitor.inGrace(r.now, r.exec.progress, r.lag()) || r.lacksCommitted()
+	return r.monitor.inGrace(r.now, r.exec.progress, r.lag()) || r.outpaced()
 }
 
 // isDue reports whether agreed time is wanted to pass though nobody asks for anything.

@@ -34,9 +34,9 @@ func steady(rate, delay uint64, size int) (percent, latency uint64) {
 func TestWindowFillsAPathWithoutALongQueue(t *testing.T) {
 	for _, rate := range []uint64{3_000, 30_000, 300_000} { // bytes per tick
 		for _, delay := range []uint64{1, 8, 30} {
-			for _, size := range []int{16 << 10, 64 << 10} {
+			for _, size := range []int{16 << 10, 64 << 10, 200 << 10} {
 				own := delay + uint64(size)/rate
-				if percent, latency := steady(rate, delay, size); percent < 70 || latency > own+maxQueueing+1 {
+				if percent, latency := steady(rate, delay, size); percent < 70 || latency > own+max(maxQueueing, uint64(size)/rate)+1 {
 					t.Errorf("%d bytes a tick, a delay of %d, messages of %d: %d%% of the rate at a latency of %d", rate, delay, size, percent, latency)
 				}
 			}

@@ -12,6 +12,9 @@ const (
 	maxQueueing = 25
 )
 
+// maxProbe is the latency, in ticks, above which a Window does not risk doubling it.
+const maxProbe = 100
+
 // Window limits the bytes in flight to what the path delivers in its own latency plus
 // a short queueing delay. Whatever exceeds it waits at its source, where it can still be
 // reordered or refused. The zero value is a new path.
@@ -61,6 +64,9 @@ func (w *Window) Delivered(s Sample, ticks uint64) {
 	}
 	target, size := w.base+min(max(w.base/2, minQueueing), maxQueueing), w.Size()
 	fits := int(uint64(s.ahead) * target / ticks)
+	if ticks <= min((w.base+target)/2, maxProbe) { // no queue shows: only one more message can tell whether there is room
+		fits = max(fits, s.ahead+s.size)
+	}
 	if ticks <= target {
 		w.size = max(size, min(fits, 2*max(size, s.ahead)))
 	} else {

@@ -78,7 +78,7 @@ func (n *Node) deliverablePages(r *Replica, s *group.State, e *group.Env, turn i
 			return nil
 		}
 	}
-	old, gap := r.pages.pages, false
+	old, gap, long := r.pages.pages, false, false
 	r.pages.pages = map[wire.Digest]*wantedPage{}
 	for _, st := range known {
 		w := cmp.Or(old[st.Digest], &wantedPage{})
@@ -86,7 +86,9 @@ func (n *Node) deliverablePages(r *Replica, s *group.State, e *group.Env, turn i
 			n.fetchPage(&r.pages, w, n.dir.Group(s.Orders.Move.Source), st.Number, size)
 		}
 		st.Value = w.bytes
-		if gap = gap || w.bytes == nil || !s.Standing(e, &st).Agreed; !gap && r.speaker.due(&n.clock, &st) {
+		// A short page would overtake a long one, and a page out of turn is discarded.
+		gap = gap || w.bytes == nil || !s.Standing(e, &st).Agreed || long && len(w.bytes) <= flow.MinWindow
+		if long = len(w.bytes) > flow.MinWindow; !gap && n.valueDue(r, &st) {
 			ready, r.pages.alone = append(ready, st), turn > 0
 		}
 	}

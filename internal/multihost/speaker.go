@@ -32,6 +32,7 @@ type utterance struct {
 	number   uint64
 	digest   wire.Digest
 	next     [2]pbft.Ticks // when it may be sent again without and with its value
+	request  *pbft.Request // the last that carried a long value
 	agreedAt pbft.Ticks    // plus 1; 0: not yet
 }
 
@@ -51,10 +52,21 @@ func (s *speaker) due(c *clock, st *control.Statement) bool {
 	if !c.reached(*next) {
 		return false
 	}
-	// Once this member holds a long value as a request, the others fetch it if they lack it.
-	*next = c.now + max(repeatAfter, pbft.Ticks(flow.Longest(len(st.Value))))
+	*next = c.now + repeatAfter
 	c.reached(*next)
 	return true
+}
+
+// valueDue is speaker.due for a statement with its value. That is not submitted again while
+// its request is pending here, because the members that lack the request fetch it.
+func (n *Node) valueDue(r *Replica, st *control.Statement) bool {
+	u := r.speaker.utterance(st)
+	if u.request != nil && r.Host.Plane().Holds(u.request) {
+		n.clock.reached(n.clock.now + repeatAfter)
+		return false
+	}
+	u.request = nil
+	return r.speaker.due(&n.clock, st)
 }
 
 // stepsIn reports whether this member should submit the value of an agreed statement. Each
@@ -74,12 +86,17 @@ func (n *Node) stillArriving(since pbft.Ticks, size int) bool {
 
 // submit sends statements to all members, as their client.
 func (n *Node) submit(s *speaker, to *directory.Epoch, statements ...control.Statement) {
-	n.request(s, to, &control.Witness{Epoch: to.Config.Epoch, Statements: statements})
+	q := n.request(s, to, &control.Witness{Epoch: to.Config.Epoch, Statements: statements})
+	for i := range statements {
+		if st := &statements[i]; len(st.Value) > flow.MinWindow {
+			s.utterance(st).request = q
+		}
+	}
 }
 
 // request sends an operation and awaits no reply. Sessions are short, so that one that
 // has expired is soon replaced, and they end when the clock jumps.
-func (n *Node) request(s *speaker, to *directory.Epoch, op control.Op) {
+func (n *Node) request(s *speaker, to *directory.Epoch, op control.Op) *pbft.Request {
 	jumped := max(n.clock.wall-s.session.Opened(), s.session.Opened()-n.clock.wall) > 2*int64(sessionLifetime)*tickMillis
 	if s.number == 0 || n.clock.now >= s.openedAt+sessionLifetime || jumped {
 		s.number, s.openedAt = 0, n.clock.now
@@ -90,6 +107,7 @@ func (n *Node) request(s *speaker, to *directory.Epoch, op control.Op) {
 	q := pbft.Request{Keyspace: pbft.ClusterKeyspace, Session: s.session, Number: s.number, Acked: s.number - min(s.number, sessionWindow)}
 	request := pbft.NewRequest(to.Config, n.o.Signer, q, [][]byte{control.EncodeOp(to.Config.Group, op)})
 	n.multicast(to.Members, to.Config.Group, &control.Relay{Request: request.Frame().Raw()})
+	return request
 }
 
 // Renew asks group 0 once to rotate the node's key, inside a round. If it does, Halted

@@ -72,7 +72,8 @@ type operation struct {
 	token    uint64
 	op       []byte
 	deadline message.Ticks
-	alone    bool // in a request of its own
+	queued   message.Ticks // when it was submitted
+	alone    bool          // in a request of its own
 }
 
 // flight is a request under way.
@@ -145,7 +146,7 @@ func NewClient(c *message.Config, p ClientParams, s auth.Signer, keyspace []byte
 // before: it is called once a round, so that much goes into one request. token comes back in its
 // Completion. op is at most MaxOperation bytes and must not change.
 func (c *Client) Submit(token uint64, op []byte, deadline message.Ticks) {
-	c.queue = append(c.queue, operation{token: token, op: op, deadline: deadline})
+	c.queue = append(c.queue, operation{token: token, op: op, deadline: deadline, queued: c.now})
 }
 
 // Queued is the number of operations to be ordered that are in no request yet.

@@ -139,6 +139,7 @@ func (c *Client) askAgain(d *reading) {
 // orderRead makes a request of a read.
 func (c *Client) orderRead(d *reading) {
 	c.endRead(d)
+	d.queued = c.now
 	c.queue = append(c.queue, d.operation)
 }
 

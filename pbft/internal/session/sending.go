@@ -47,6 +47,9 @@ func (c *Client) Flush(out *ClientEffects) {
 	c.FlushReads(out)
 	for len(c.queue) > 0 && c.mayNumber() && c.mayFly() {
 		first := c.firstInTime()
+		if first < 0 {
+			break
+		}
 		end, size := c.pack(first)
 		if c.backlog = !c.window.Admits(size) || c.window.InFlight() >= c.p.InFlightSize; c.backlog {
 			break
@@ -61,13 +64,13 @@ func (c *Client) Flush(out *ClientEffects) {
 
 func (c *Client) mayNumber() bool { return !c.ended && c.number < c.acked+64 }
 
-// firstInTime returns the operation to send next. Under overload the oldest are about to
+// firstInTime returns the operation to send next, or -1. Under overload the oldest are about to
 // time out; sending those would spend the link on outcomes that nobody learns.
 func (c *Client) firstInTime() int {
 	if !c.backlog {
 		return 0
 	}
-	return max(0, slices.IndexFunc(c.queue, func(o operation) bool { return o.deadline > c.now+2*c.usual }))
+	return slices.IndexFunc(c.queue, func(o operation) bool { return o.deadline > c.now+min(2*c.usual, c.now-o.queued) })
 }
 
 // pack returns where the request ends that begins with an operation of the queue, and its size.

@@ -86,10 +86,10 @@ func TestExcessWaitsUnsentAndFailsDefinitely(t *testing.T) {
 
 func TestOperationAboutToTimeOutYieldsToOneInTime(t *testing.T) {
 	c := newDriven()
-	for token, deadline := range []message.Ticks{1000, 130, 1000} {
+	for token, deadline := range []message.Ticks{1000, 200, 1000} {
 		c.Submit(uint64(token+1), make([]byte, 1<<20), deadline)
 	}
-	c.wait(100)
+	c.wait(150)
 	c.answer(c.flight[0])
 	if c.wait(0); len(c.flight) != 1 || c.flight[0].ops[0].token != 3 {
 		t.Errorf("%d requests are in flight, the first with call %d", len(c.flight), c.flight[0].ops[0].token)
@@ -104,7 +104,7 @@ func TestSmallOperationPassesLargeOnes(t *testing.T) {
 	c.Submit(4, []byte("small"), 10_000)
 	c.wait(0)
 	c.Submit(5, []byte("small"), 10_000)
-	if c.wait(100); len(c.flight) != 2 || c.flight[1].ops[0].token != 4 {
+	if c.wait(150); len(c.flight) != 2 || c.flight[1].ops[0].token != 4 {
 		t.Fatalf("%d requests are in flight", len(c.flight))
 	}
 	c.answer(c.flight[0])

@@ -14,6 +14,7 @@ type scarcity struct {
 	mbit        int
 	millisPerMB millis // that a node needs for what it receives
 
+	all   []*links.Host // the hosts, in the order of their first use
 	hosts map[auth.PublicKey]*links.Host
 	conns map[[2]auth.PublicKey]*links.Conn // by sender and receiver
 }
@@ -31,6 +32,7 @@ func (s *scarcity) After(delay int64, do func()) { s.w.after(delay/1000, do) }
 func (s *scarcity) host(key auth.PublicKey) *links.Host {
 	if s.hosts[key] == nil {
 		s.hosts[key] = &links.Host{Mbit: s.mbit}
+		s.all = append(s.all, s.hosts[key])
 	}
 	return s.hosts[key]
 }
@@ -62,7 +64,7 @@ func (s *scarcity) work(n *node, f *wire.Frame) {
 
 // sent returns the bytes that have left all hosts.
 func (s *scarcity) sent() (bytes int64) {
-	for _, h := range s.hosts { //order-free: a sum
+	for _, h := range s.all {
 		bytes += h.Sent
 	}
 	return bytes
