@@ -93,9 +93,9 @@ func (g *machineGuard) fetched(rows machine.Rows) error {
 	if !g.fetching {
 		return nil
 	}
-	g.fetching = false
 	var history machineid.History
 	host.SampleResults(rows, history.AddResult)
+	g.fetching = !history.Used && g.check.own.Kind == machineid.KeyValue // another group may have data
 	writer, _ := history.Writer()
 	return g.follow(writer)
 }
@@ -150,6 +150,7 @@ func (g *machineGuard) admitEmpty() error {
 			return err
 		}
 		g.undecided = g.peers.Kind == ""
+		g.fetching = g.undecided && c.own.Kind == machineid.KeyValue
 	}
 	return nil
 }
