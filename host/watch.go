@@ -69,6 +69,10 @@ func (h *Host) tellOf(reader machine.Reader, keyspace []byte) {
 		if !bytes.Equal(w.Keyspace, keyspace) || version <= w.After {
 			return false
 		}
+		// A state transfer may have brought the policy only after the watch was registered.
+		if h.refuse(w.client, w.Nonce, keyspace, h.fenceRead(w.client, keyspace)) {
+			return true
+		}
 		news := pbft.News{Nonce: w.Nonce, Version: version}
 		h.o.Outbox.ToClient(w.client, news.Frame(h.cfg, h.self))
 		return true
