@@ -67,7 +67,7 @@ func (Machine) Bump(rows machine.Rows, b machine.Bump) {
 	}
 	if next := int64(b.Next(uint64(s.revision))); b.Compact {
 		s.revision = next
-		s.compact(Compact{Revision: next})
+		_, _ = s.compact(Compact{Revision: next}) // refused only if it is compacted that far already
 	} else {
 		s.skipTo(next)
 	}
