@@ -51,7 +51,7 @@ type Client struct {
 	queue   []operation     // not sent yet; bounded by its callers
 	flight  []*flight       // ascending by number, at most InFlight and one that is passing
 	window  flow.Window     // of their bytes
-	backlog bool            // the window has held back the last request
+	backlog bool            // the window has held back a request since the queue was last empty
 	recent  []decided       // the last answers, to judge late replies; at most 64
 	usual   message.Ticks   // that an answer has taken of late
 	tardy   []message.Ticks // by replica: until then others are to send results

@@ -51,12 +51,14 @@ func (c *Client) Flush(out *ClientEffects) {
 			break
 		}
 		end, size := c.pack(first)
-		if c.backlog = !c.window.Admits(size) || c.window.InFlight() >= c.p.InFlightSize; c.backlog {
+		if !c.window.Admits(size) || c.window.InFlight() >= c.p.InFlightSize {
+			c.backlog = true
 			break
 		}
 		c.launch(c.queue[first:end], out)
 		c.queue = slices.Delete(c.queue, first, end)
 	}
+	c.backlog = c.backlog && len(c.queue) > 0
 	if len(c.queue) > 0 && len(c.queue[0].op) > smallBytes {
 		c.passLarge(out)
 	}
