@@ -82,8 +82,12 @@ func TestShortFramesOvertakeBulk(t *testing.T) {
 			if extra := b.inbox.Drain(nil, 10); !old && len(extra) > 0 {
 				t.Errorf("%d frames were sent again although they were still queued", len(extra))
 			}
-			if c := link.conn.Load(); c.queue.cost != 0 {
-				t.Errorf("the empty queue is charged %d bytes", c.queue.cost)
+			c := link.conn.Load()
+			c.queue.mu.Lock()
+			cost := c.queue.cost
+			c.queue.mu.Unlock()
+			if cost != 0 {
+				t.Errorf("the empty queue is charged %d bytes", cost)
 			}
 		})
 	}
