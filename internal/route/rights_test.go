@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -182,8 +183,12 @@ func TestRevokedKey(t *testing.T) {
 	if _, err = pb.NewKVClient(etcd).Range(ctx, &pb.RangeRequest{Key: counter.Key}); status.Code(err) != codes.PermissionDenied {
 		t.Errorf("a read through the gateway: %v", err)
 	}
-	if _, err = stream.Recv(); status.Code(err) != codes.PermissionDenied {
-		t.Errorf("a watch through the gateway: %v", err)
+	// The gateway ends the stream if its feed is refused first, and cancels the watcher if
+	// its periodic check of the rules is.
+	last, err := stream.Recv()
+	cancelled := last.GetCanceled() && strings.Contains(last.GetCancelReason(), codes.PermissionDenied.String())
+	if len(last.GetEvents()) > 0 || !cancelled && status.Code(err) != codes.PermissionDenied {
+		t.Errorf("a watch through the gateway: %v, %v", last, err)
 	}
 	wantCount(t, owner, 2)
 }
