@@ -7,6 +7,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testenv.RaiseParallelism()
+	if !testenv.Race { // with the detector, these clusters are bound by the CPU
+		testenv.RaiseParallelism()
+	}
 	m.Run()
 }

@@ -24,7 +24,9 @@ import (
 const patience = time.Minute
 
 func TestMain(m *testing.M) {
-	testenv.RaiseParallelism()
+	if !testenv.Race { // with the detector, these clusters are bound by the CPU
+		testenv.RaiseParallelism()
+	}
 	m.Run()
 }
 
