@@ -60,6 +60,7 @@ type changeReport struct {
 	Proposal string   `json:"proposal,omitempty"` // the file
 	Nodes    []int    `json:"nodes,omitempty"`    // IDs of added nodes
 	Dirs     []string `json:"dirs,omitempty"`     // that were created
+	Warning  string   `json:"warning,omitempty"`  // why the command may not be what was meant
 	*replacement
 
 	FaultTolerance health.Impact `json:"fault_tolerance,omitzero"`
@@ -219,6 +220,9 @@ func (c *change) writeProposal(ctx context.Context, p *directory.Proposal) error
 	if err := clusterdir.WriteFile(c.propose, admin.ProposalText(p), 0o644); err != nil {
 		return notSubmitted(c.report.Dirs, &failure{cause: err.Error(), next: "name a new file with --propose"})
 	}
+	if c.report.Warning != "" {
+		c.notes = append(c.notes, c.report.Warning)
+	}
 	c.report.State, c.report.Proposal = "proposed", c.propose
 	return c.tell(c.report, "%s\nwrote %s; have %d of the operators run `tagma proposal sign` on it, then run `tagma proposal submit`",
 		c.summary(), c.propose, c.before.Head.Threshold)
@@ -284,7 +288,7 @@ func (c *change) finish(ctx context.Context, command directory.Command) (err err
 		return err
 	}
 	c.report.State = "complete"
-	return c.tell(c.report, "complete")
+	return c.tell(c.report, "%s", cmp.Or(c.report.Warning, "complete"))
 }
 
 // showProgress returns a function that prints what remains, at most every two seconds.

@@ -46,7 +46,7 @@ answer, ls lists the others and exits with code 4.`,
 		if !yes && c.propose == "" {
 			return nil, usage("add --yes to confirm", "deleting keyspace %q cannot be undone", given[0])
 		}
-		return c.keyspaceTask(directory.DeleteKeyspace, given[0])
+		return c.keyspaceTask(directory.DeleteKeyspace, given[0]), nil
 	})
 	remove.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
 	reset := a.changeCmd(&cobra.Command{
@@ -55,11 +55,8 @@ answer, ls lists the others and exits with code 4.`,
 and roles stay. Set a new password for root, then run tagma auth enable.`,
 		Args: keyspaceArgs(1, "a keyspace"),
 	}, func(c *change, given []string) (directory.Command, error) {
-		return c.keyspaceTask(directory.ResetAccess, given[0])
+		return c.keyspaceTask(directory.ResetAccess, given[0]), nil
 	})
-	for _, cmd := range []*cobra.Command{remove, reset} {
-		cmd.Flags().Bool("force", false, "accept a keyspace that stores nothing")
-	}
 	cmd := groupCmd("keyspace", "List, move and delete keyspaces")
 	cmd.AddCommand(ls, describe, move, remove, reset)
 	return cmd
@@ -74,12 +71,13 @@ func (c *change) storesNothing(name string) bool {
 	return err == nil && k.Counted && k.Bytes == 0 && !k.Deleting
 }
 
-// keyspaceTask refuses what is probably a mistyped name.
-func (c *change) keyspaceTask(kind directory.TaskKind, name string) (directory.Command, error) {
-	if !c.force && c.storesNothing(name) {
-		return nil, &failure{cause: fmt.Sprintf("keyspace %q does not exist: it stores nothing", name), next: "see `tagma keyspace ls`, or add --force"}
+// keyspaceTask points out what is probably a mistyped name. The task runs all the same,
+// because scripts repeat deletions.
+func (c *change) keyspaceTask(kind directory.TaskKind, name string) directory.Command {
+	if c.storesNothing(name) {
+		c.report.Warning = fmt.Sprintf("keyspace %q stored nothing; if the name is mistyped, see `tagma keyspace ls`", name)
 	}
-	return &directory.RunTask{Kind: kind, Keyspace: []byte(name)}, nil
+	return &directory.RunTask{Kind: kind, Keyspace: []byte(name)}
 }
 
 // keyspaceArgs checks arguments that begin with the name of a keyspace.

@@ -81,9 +81,12 @@ func (c tableCluster) checkDeletionAtTheQuota() {
 		}
 		return nil
 	})
-	c.expect("", "keyspace delete defualt --yes", exitFailed, `"defualt" does not exist`)
-	c.expect("", "keyspace reset-access defualt", exitFailed, `"defualt" does not exist`)
-	c.ok("", "keyspace", "delete", "defualt", "--yes", "--force")
+	for _, command := range []string{"keyspace delete defualt --yes", "keyspace reset-access defualt"} {
+		if out := c.ok("", strings.Fields(command)...); !strings.Contains(out, `"defualt" stored nothing`) || strings.Contains(out, "complete") {
+			c.t.Errorf("%s printed %q", command, out)
+		}
+	}
+	c.expect("", "keyspace delete defualt --yes -w json", exitDone, `"warning":`)
 }
 
 func (c tableCluster) checkCommands() {
