@@ -2,6 +2,7 @@ package clients
 
 import (
 	"context"
+	"io"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -212,7 +213,9 @@ func ask(ctx context.Context, conn *grpc.ClientConn, method protoreflect.MethodD
 	}
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: method.IsStreamingClient(), ServerStreams: true}, path)
 	if err == nil {
-		err = stream.SendMsg(request)
+		if err = stream.SendMsg(request); err == io.EOF { // already refused, and RecvMsg says why
+			err = nil
+		}
 	}
 	if err == nil && !method.IsStreamingClient() {
 		err = stream.CloseSend()

@@ -85,6 +85,7 @@ func TestRollingUpgradeOfGroups(t *testing.T) {
 // TestUpgradeOfAFixture starts the upgrade while the fixture's move is under way.
 func TestUpgradeOfAFixture(t *testing.T) {
 	c, move := startGroups(t, GroupsClean)
+	c.awaitHealth(2)
 	c.upgrade()
 	checkFixture(t, c, move, client.NewestProtocol())
 }
