@@ -132,7 +132,9 @@ func (n *Node) take(do func() error) {
 	} else if wakes && !n.busy {
 		n.idle.Stop()
 	}
-	n.busy = wakes
+	if n.busy = wakes; wakes {
+		n.cpu.start()
+	}
 }
 
 // arm has the timer fire after d, or before.
@@ -157,6 +159,9 @@ func (n *Node) round(ended *syncResult) error {
 		return d.failed(err)
 	}
 	n.core.Begin(n.now(), time.Now().UnixMilli(), d.full)
+	if late, ok := n.cpu.result(); ok {
+		n.core.Waited(pbft.Ticks(late / tick))
+	}
 	if ended != nil {
 		n.synced(*ended)
 	}
@@ -269,7 +274,7 @@ func (n *Node) synced(result syncResult) {
 	n.lastSync = result.took
 	n.core.Synced(result.durable)
 	n.core.Took(pbft.Ticks(result.took / tick))
-	if result.took > stallTime {
+	if result.took > stallTime+time.Duration(n.core.CPUDelay())*tick {
 		n.o.Log.Warn("slow WAL sync", "took", result.took)
 		if n.disk.stalls.slowSync(time.Now(), result.took) {
 			for r := range n.core.Replicas {

@@ -107,6 +107,7 @@ type Node struct {
 	busy     bool        // the host wanted ticks when it was last asked
 	idle     *time.Timer // calls Options.Idle
 	lastSync time.Duration
+	cpu      cpuProbe
 }
 
 // Start opens the folder, recovers and listens. Errors name cause and next step.

@@ -6,30 +6,69 @@ import (
 
 const (
 	stepsPerTimeout = 8 // a write waits for about six rounds and syncs on different nodes
-	maxLoadTimeout  = second
-	loadMemory      = 10 * second
+	// maxLoadTimeout is low because clients choose the work, and must not buy a faulty primary time.
+	maxLoadTimeout = second
+	loadMemory     = 10 * second
+
+	// The default view timeout gives a node that gets the CPU at once this many ticks.
+	waitsPerTimeout = 50
+	maxWaitTimeout  = 8 * second
+	waitSamples     = 16 // over which waits for the CPU are averaged
 )
 
 // load is a lower bound on view timeouts that follows from the node's own slowness. The
-// primary does the same work, so a node whose steps are long must not expect it to be quick.
-type load struct{ timeout, until pbft.Ticks }
+// primary does the same work, and often shares the cause, so a node whose steps are long or
+// that waits for the CPU must not expect it to be quick.
+type load struct {
+	steps, waits peak
+	waitSum      pbft.Ticks // a moving average, times waitSamples
+	waitedAt     pbft.Ticks // of its last sample
+}
 
 // observe reports whether a step of this length has raised the bound.
 func (l *load) observe(now, took pbft.Ticks) (raised bool) {
-	timeout := min(stepsPerTimeout*took, maxLoadTimeout)
-	if timeout < l.timeout || timeout <= maxLoadTimeout/4 {
-		return false
+	return l.steps.raise(now, min(stepsPerTimeout*took, maxLoadTimeout))
+}
+
+// waited reports whether a wait for the CPU has raised the bound. One pause counts for at most a second.
+func (l *load) waited(now, wait pbft.Ticks) (raised bool) {
+	if now > l.waitedAt+loadMemory { // an idle node takes no samples
+		l.waitSum = 0
 	}
-	raised, l.timeout, l.until = timeout > l.timeout, timeout, now+loadMemory
+	l.waitedAt = now
+	l.waitSum += min(wait, second) - (l.waitSum+waitSamples-1)/waitSamples
+	return l.waits.raise(now, min(waitsPerTimeout*l.waitSum/waitSamples, maxWaitTimeout))
+}
+
+// bound returns the bound, which expires unless long steps or waits keep coming.
+func (l *load) bound(c *clock) pbft.Ticks { return max(l.steps.value(c), l.waits.value(c)) }
+
+// peak is the longest timeout that was asked for within loadMemory.
+type peak struct {
+	current grant
+	// next takes over when current ends, so that the bound does not drop to nothing under
+	// steady load. It is the longest from the second half of current's time.
+	next grant
+}
+
+type grant struct{ timeout, until pbft.Ticks }
+
+func (p *peak) raise(now, timeout pbft.Ticks) (raised bool) {
+	switch fresh := (grant{timeout, now + loadMemory}); {
+	case timeout <= maxLoadTimeout/4:
+	case timeout >= p.current.timeout:
+		raised, *p = timeout > p.current.timeout, peak{current: fresh}
+	case timeout >= p.next.timeout && fresh.until >= p.current.until+loadMemory/2:
+		p.next = fresh
+	}
 	return raised
 }
 
-// bound returns the bound, which expires unless long steps keep coming.
-func (l *load) bound(c *clock) pbft.Ticks {
-	if l.timeout != 0 && c.reached(l.until) {
-		*l = load{}
+func (p *peak) value(c *clock) pbft.Ticks {
+	for p.current.timeout != 0 && c.reached(p.current.until) {
+		*p = peak{current: p.next}
 	}
-	return l.timeout
+	return p.current.timeout
 }
 
 // Took reports how long a round or a sync of this node has taken.
@@ -38,3 +77,14 @@ func (n *Node) Took(ticks pbft.Ticks) {
 		n.clock.soon()
 	}
 }
+
+// Waited reports by how much a timer of one tick was late although the node was free to run.
+func (n *Node) Waited(ticks pbft.Ticks) {
+	if n.load.waited(n.clock.now, ticks) {
+		n.clock.soon()
+	}
+}
+
+// CPUDelay returns how long a write may take only because this node waits for the CPU. It is
+// 0 on a machine that keeps up.
+func (n *Node) CPUDelay() pbft.Ticks { return n.load.waits.value(&n.clock) }

@@ -22,3 +22,47 @@ func TestViewTimeoutFollowsOwnLoad(t *testing.T) {
 		}
 	}
 }
+
+func TestViewTimeoutFollowsWaitsForTheCPU(t *testing.T) {
+	steady := func(wait pbft.Ticks) *load {
+		l := &load{}
+		for range 10 * waitSamples {
+			l.waited(0, wait)
+		}
+		return l
+	}
+	for wait, want := range map[pbft.Ticks]pbft.Ticks{0: 0, 2: second, 10: 5 * second, second: maxWaitTimeout} {
+		if got := steady(wait).bound(&clock{}); got > want || got < want/2 {
+			t.Errorf("waits of %d ticks give a bound of %d, want %d", wait, got, want)
+		}
+	}
+
+	l := steady(second)
+	if l.bound(&clock{now: 2 * loadMemory}); l.waited(2*loadMemory, 0) {
+		t.Error("waits from before an idle time raise the bound again")
+	}
+
+	l = &load{}
+	if l.waited(0, 3600*second); l.bound(&clock{}) > 4*second {
+		t.Errorf("one pause gives a bound of %d", l.bound(&clock{}))
+	}
+	for now := range 2 * loadMemory {
+		l.waited(now, 0)
+	}
+	if got := l.bound(&clock{now: 2 * loadMemory}); got != 0 {
+		t.Errorf("long after the pause the bound is %d", got)
+	}
+}
+
+func TestBoundHasNoGapUnderSteadyLoad(t *testing.T) {
+	var l load
+	l.observe(0, 12)
+	for now := second; now < 5*loadMemory; now++ {
+		if now%second == 7 {
+			l.observe(now, 10)
+		}
+		if got := l.bound(&clock{now: now}); got < 80 {
+			t.Fatalf("at tick %d the bound is %d", now, got)
+		}
+	}
+}

@@ -201,6 +201,7 @@ func (n *node) round() {
 		n.halt(why)
 		return
 	}
+	n.w.scarcity.preempt(n)
 	n.persist()
 	if ticks, needed := n.core.Wake(); needed {
 		n.schedule(millis(ticks)*tick - n.w.now%tick)

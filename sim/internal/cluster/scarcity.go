@@ -13,6 +13,7 @@ type scarcity struct {
 	w           *world
 	mbit        int
 	millisPerMB millis // that a node needs for what it receives
+	cpuWait     millis // for which other processes keep a node from running after each round, on average
 
 	all   []*links.Host // the hosts, in the order of their first use
 	hosts map[auth.PublicKey]*links.Host
@@ -59,6 +60,15 @@ func (s *scarcity) work(n *node, f *wire.Frame) {
 	if took := millis(len(f.Raw())) * s.millisPerMB >> 20; took > 0 {
 		n.busyUntil = max(n.busyUntil, s.w.now) + took
 		n.core.Took(pbft.Ticks((n.busyUntil - s.w.now) / tick))
+	}
+}
+
+// preempt lets other processes run before a node's next round.
+func (s *scarcity) preempt(n *node) {
+	if s.cpuWait > 0 {
+		wait := s.w.between(0, 2*s.cpuWait)
+		n.busyUntil = max(n.busyUntil, s.w.now) + wait
+		n.core.Waited(pbft.Ticks(wait / tick))
 	}
 }
 

@@ -58,3 +58,34 @@ func TestCopiesFinishWhenBandwidthOrCPUIsScarce(t *testing.T) {
 		}
 	}
 }
+
+// Other processes take nearly all CPU time on every node, so that a write takes longer than
+// the default view timeout.
+func TestPrimariesStayWhileNodesWaitForTheCPU(t *testing.T) {
+	runScript(t, func(w *world) {
+		w.found(apart())
+		k := w.truth.spaces[0]
+		u := w.user(k)
+		u.do(increment)
+		write := func() millis {
+			asked := w.now
+			u.do(increment)
+			return w.now - asked
+		}
+
+		w.scarcity = scarcity{w: w, cpuWait: 300}
+		began, views, longest := w.now, w.Coverage["view left"], millis(0)
+		for w.move(k, 2); !w.truth.settled || w.now-began < 40*second; {
+			longest = max(longest, write())
+			w.require(w.now-began < 180*second, "overload: the move has not finished")
+		}
+		w.require(longest > second, "the slowest write took only %d ms", longest)
+		w.require(w.Coverage["view left"] == views, "overload: a correct primary was replaced")
+
+		w.scarcity.cpuWait = 0
+		w.sleep(25 * second)
+		for _, n := range w.running() {
+			w.require(n.core.CPUDelay() == 0, "node %d still allows for waits that have ended", n.id)
+		}
+	})
+}
