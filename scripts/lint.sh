@@ -35,7 +35,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cat >"$work/config.yml" <<CONFIG
 version: "2"
-run: {allow-serial-runners: true, build-tags: [deploy, scaleout]}
+run: {allow-serial-runners: true, build-tags: [deploy, hosts, scaleout]}
 issues: {max-issues-per-linter: 0, max-same-issues: 0}
 linters:
   default: standard

@@ -11,7 +11,7 @@ import (
 // layers are the rows of ARCHITECTURE.md's package map, the lowest first. An
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
-	{"wire", "internal/flow", "internal/input", "quorum", "web", "internal/golden", "internal/monitorhttp"},
+	{"wire", "internal/flow", "internal/input", "quorum", "web", "internal/golden", "internal/monitorhttp", "internal/netns"},
 	{"machine", "internal/codec", "internal/shape", "internal/memory"},
 	{"auth", "merkle", "internal/rowstore"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/protocol", "internal/space", "internal/edverify", "internal/packed"},
