@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/netns"
 )
 
 // violation is something that must never happen. The cluster's folder is kept.
@@ -28,8 +29,9 @@ type cluster struct {
 	binary  string // tagma
 	dir     string
 	genesis *client.Genesis
-	nodes   []*process // by id
-	links   [][]*proxy // from, to; nil from a node to itself, and where links are direct
+	nodes   []*process  // by id
+	links   [][]*proxy  // from, to; nil from a node to itself, and where links are direct
+	admin   *netns.Host // where commands run; nil: this machine
 }
 
 // newCluster makes a cluster in a new folder; nothing runs yet. Its nodes have a
@@ -37,13 +39,26 @@ type cluster struct {
 // Without proxies its links are direct, which saves time where none is needed.
 // Flags are more of tagma init.
 func newCluster(ctx context.Context, binary, dir string, count int, proxies bool, flags ...string) (*cluster, error) {
+	host := fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(254), rand.IntN(256))
+	addresses := make([]string, count)
+	for id := range addresses {
+		addresses[id] = fmt.Sprintf("%s:%d", host, 7400+id)
+	}
+	c, err := initCluster(ctx, binary, dir, addresses, append([]string{"--clients", "2"}, flags...))
+	if err == nil && proxies {
+		err = c.addProxies()
+	}
+	return c, err
+}
+
+// initCluster runs tagma init for nodes at these addresses.
+func initCluster(ctx context.Context, binary, dir string, addresses, flags []string) (*cluster, error) {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s exists, or cannot be seen: %v; name a new folder", dir, err)
 	}
-	host := fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(254), rand.IntN(256))
-	args := append([]string{"init", "--demo", "--clients", "2", "--dir", dir}, flags...)
-	for id := range count {
-		args = append(args, "--node", fmt.Sprintf("%s:%d", host, 7400+id))
+	args := append([]string{"init", "--demo", "--dir", dir}, flags...)
+	for _, address := range addresses {
+		args = append(args, "--node", address)
 	}
 	if out, err := exec.CommandContext(ctx, binary, args...).CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("%s init: %w: %s; build it with `make build`, or name it with --tagma", binary, err, out)
@@ -53,20 +68,27 @@ func newCluster(ctx context.Context, binary, dir string, count int, proxies bool
 	if c.genesis, err = client.ReadGenesis(filepath.Join(dir, "client", client.GenesisFile)); err != nil {
 		return nil, err
 	}
-	for id := range count {
+	for id := range addresses {
 		c.nodes = append(c.nodes, &process{id: id, folder: filepath.Join(dir, fmt.Sprint("node-", id))})
-		c.links = append(c.links, make([]*proxy, count))
+		c.links = append(c.links, make([]*proxy, len(addresses)))
+	}
+	return c, nil
+}
+
+// addProxies puts a proxy on every link, on the host of the node that connects.
+func (c *cluster) addProxies() (err error) {
+	for id, p := range c.nodes {
 		for to, member := range c.genesis.Nodes {
-			if to == id || !proxies {
+			if to == id {
 				continue
 			}
-			if c.links[id][to], err = newProxy(member.Address); err != nil {
+			if c.links[id][to], err = newProxy(p.host, member.Address); err != nil {
 				c.close()
-				return nil, err
+				return err
 			}
 		}
 	}
-	return c, nil
+	return nil
 }
 
 // scratch is a new folder for a cluster; remove deletes it, if err is no violation.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"net"
+	"sync/atomic"
 	"time"
 )
 
@@ -14,20 +15,30 @@ type delayedConn struct {
 	ctx     context.Context
 	latency time.Duration
 	queue   chan delayedWrite
+
+	window  int64 // Write waits while more bytes are queued; 0: no limit
+	queued  atomic.Int64
+	drained chan struct{} // signals that queued has fallen
 }
+
+const socketBuffer = 64 << 10
 
 type delayedWrite struct {
 	due  time.Time
 	data []byte
 }
 
-// withLatency delays the writes to c until ctx ends.
-func withLatency(ctx context.Context, c net.Conn, latency time.Duration) net.Conn {
+// withLatency delays the writes to c until ctx ends. A window bounds the bytes that wait,
+// and c's buffers, so that the sender still feels the backpressure of a slow link.
+func withLatency(ctx context.Context, c net.Conn, latency time.Duration, window int64) net.Conn {
 	if latency == 0 {
 		return c
 	}
+	if tcp, ok := c.(*net.TCPConn); ok && window > 0 {
+		_, _ = tcp.SetReadBuffer(socketBuffer), tcp.SetWriteBuffer(socketBuffer) // they fail only if c is closed
+	}
 	ctx, cancel := context.WithCancel(ctx)
-	d := &delayedConn{c, ctx, latency, make(chan delayedWrite, 1024)}
+	d := &delayedConn{Conn: c, ctx: ctx, latency: latency, queue: make(chan delayedWrite, 1024), window: window, drained: make(chan struct{}, 1)}
 	go func() {
 		defer cancel()
 		for {
@@ -39,6 +50,11 @@ func withLatency(ctx context.Context, c net.Conn, latency time.Duration) net.Con
 				if _, err := c.Write(w.data); err != nil {
 					return
 				}
+				d.queued.Add(-int64(len(w.data)))
+				select {
+				case d.drained <- struct{}{}:
+				default:
+				}
 			}
 		}
 	}()
@@ -46,6 +62,14 @@ func withLatency(ctx context.Context, c net.Conn, latency time.Duration) net.Con
 }
 
 func (d *delayedConn) Write(p []byte) (int, error) {
+	for d.window > 0 && d.queued.Load() > d.window {
+		select {
+		case <-d.drained:
+		case <-d.ctx.Done():
+			return 0, net.ErrClosed
+		}
+	}
+	d.queued.Add(int64(len(p)))
 	select {
 	case d.queue <- delayedWrite{time.Now().Add(d.latency), bytes.Clone(p)}:
 		return len(p), nil

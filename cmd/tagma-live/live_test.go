@@ -99,7 +99,7 @@ func TestProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	p, err := newProxy(l.Addr().String())
+	p, err := newProxy(nil, l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

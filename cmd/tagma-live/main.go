@@ -10,7 +10,8 @@
 // when a fault hit it. Exit codes are those of tagma: 4 is a violation, and the
 // cluster's folder is kept.
 //
-// It needs Linux: /proc, signals that stop a process, addresses 127.x.y.z.
+// It needs Linux: /proc, signals that stop a process, addresses 127.x.y.z. The
+// commands under hosts give each node a network namespace, and need root.
 package main
 
 import (
@@ -29,7 +30,7 @@ func main() {
 	context.AfterFunc(ctx, cancel)
 	root := &cobra.Command{Use: "tagma-live", Short: "Test real clusters under faults and attacks",
 		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
-	root.AddCommand(killsCmd(), attacksCmd(), flipsCmd(), soakCmd(), showCmd(), attackerCmd())
+	root.AddCommand(killsCmd(), attacksCmd(), flipsCmd(), soakCmd(), showCmd(), hostsCmd(), attackerCmd(), workerCmd())
 	err := root.ExecuteContext(ctx)
 	if err == nil {
 		return

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -14,13 +15,17 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/netns"
 )
 
 // process is one node, over all its incarnations.
 type process struct {
 	id     int
 	folder string
-	flags  []string // further flags of tagma start
+	flags  []string     // further flags of tagma start
+	host   *netns.Host  // nil: this machine
+	web    *http.Client // reaches its monitor; nil: http.DefaultClient
 
 	cmd     *exec.Cmd     // nil before the first
 	gone    chan struct{} // closed when the present one has ended
@@ -43,7 +48,7 @@ func (p *process) start(args []string) error {
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=2") // they share this computer
 	cmd.Env = append(cmd.Env, "GOTRACEBACK=crash") // keeps /proc/PID/fd and /proc/PID/io readable
 	ownGroup(cmd)
-	if err := cmd.Start(); err != nil {
+	if err := p.host.Start(cmd); err != nil {
 		return err
 	}
 	p.cmd, p.gone, p.monitor = cmd, gone, ""
@@ -185,7 +190,7 @@ func (p *process) read(ctx context.Context, page string, read func(io.Reader) er
 	if err != nil {
 		return err
 	}
-	r, err := http.DefaultClient.Do(q)
+	r, err := cmp.Or(p.web, http.DefaultClient).Do(q)
 	if err != nil {
 		p.monitor = ""
 		return err

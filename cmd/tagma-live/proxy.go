@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/netns"
 )
 
 // fault is what a proxy does to the bytes that pass it. The zero value does nothing.
@@ -20,12 +22,14 @@ type fault struct {
 
 // proxy carries the connections that one node makes to another.
 type proxy struct {
+	host        *netns.Host // where it listens and connects; nil: this machine
 	listener    net.Listener
 	to          string
 	ctx         context.Context // ended by close
 	cancel      context.CancelFunc
 	there, back way
 	latency     atomic.Int64 // nanoseconds in each direction, for new connections
+	window      atomic.Int64 // bytes that each direction of those may delay at once; 0: no limit
 
 	mu    sync.Mutex // also of there and back
 	conns map[net.Conn]bool
@@ -38,12 +42,12 @@ type way struct {
 	changed chan struct{} // closed when fault changes
 }
 
-func newProxy(to string) (*proxy, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+func newProxy(host *netns.Host, to string) (*proxy, error) {
+	l, err := host.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	p := &proxy{listener: l, to: to, conns: map[net.Conn]bool{}}
+	p := &proxy{host: host, listener: l, to: to, conns: map[net.Conn]bool{}}
 	p.there, p.back = way{p: p, changed: make(chan struct{})}, way{p: p, changed: make(chan struct{})}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	go p.accept()
@@ -99,7 +103,9 @@ func (p *proxy) accept() {
 // join connects both ends until one of them closes.
 func (p *proxy) join(from net.Conn) {
 	defer from.Close()
-	to, err := net.DialTimeout("tcp", p.to, 5*time.Second)
+	dialing, dialed := context.WithTimeout(p.ctx, 5*time.Second)
+	to, err := p.host.Dial(dialing, "tcp", p.to)
+	dialed()
 	if err != nil {
 		return
 	}
@@ -115,13 +121,13 @@ func (p *proxy) join(from net.Conn) {
 	}
 	ctx, cancel := context.WithCancel(p.ctx)
 	defer cancel()
-	latency := time.Duration(p.latency.Load())
+	latency, window := time.Duration(p.latency.Load()), p.window.Load()
 	go func() {
-		p.back.carry(withLatency(ctx, from, latency), to)
+		p.back.carry(withLatency(ctx, from, latency, window), to)
 		from.Close()
 		to.Close()
 	}()
-	p.there.carry(withLatency(ctx, to, latency), from)
+	p.there.carry(withLatency(ctx, to, latency, window), from)
 	p.mu.Lock()
 	delete(p.conns, from)
 	delete(p.conns, to)

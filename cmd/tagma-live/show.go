@@ -118,14 +118,17 @@ func (c *cluster) up(ctx context.Context) error {
 
 // tagma runs a client command against the cluster and returns its standard output.
 func (c *cluster) tagma(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error) {
-	var stderr bytes.Buffer
+	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, c.binary, append(args, "--dir", c.dir)...)
-	cmd.Stdin, cmd.Stderr = stdin, &stderr
-	out, err := cmd.Output()
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, &stdout, &stderr
+	err := c.admin.Start(cmd)
+	if err == nil {
+		err = cmd.Wait()
+	}
 	if err != nil {
 		err = fmt.Errorf("%s: %w", lastLine(stderr.String()), err)
 	}
-	return out, err
+	return stdout.Bytes(), err
 }
 
 // require returns a violation unless a property holds.
