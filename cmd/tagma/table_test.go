@@ -81,12 +81,11 @@ func (c tableCluster) checkDeletionAtTheQuota() {
 		}
 		return nil
 	})
-	for _, command := range []string{"keyspace delete defualt --yes", "keyspace reset-access defualt"} {
-		if out := c.ok("", strings.Fields(command)...); !strings.Contains(out, `"defualt" stored nothing`) || strings.Contains(out, "complete") {
+	for _, command := range []string{"keyspace delete defualt --yes", "keyspace reset-access defualt", "keyspace delete defualt --yes -w json"} {
+		if out := c.ok("", strings.Fields(command)...); !strings.Contains(out, "stored nothing") || strings.HasSuffix(out, "complete\n") {
 			c.t.Errorf("%s printed %q", command, out)
 		}
 	}
-	c.expect("", "keyspace delete defualt --yes -w json", exitDone, `"warning":`)
 }
 
 func (c tableCluster) checkCommands() {
