@@ -218,6 +218,9 @@ func loadAverage() (load figure) {
 	return load
 }
 
+// logTime is a time of day, by which to find a measurement in the nodes' logs.
+func logTime(t time.Time) string { return t.Format(time.TimeOnly) }
+
 // findings are short descriptions of what does not hold.
 type findings []string
 

@@ -154,6 +154,7 @@ type copyRow struct {
 	Failed       int    `json:"small_failed"`
 	SmallP99     figure `json:"small_p99_ms"`
 
+	Began       string   `json:"began"`
 	LoadAverage figure   `json:"load_average"`
 	Missed      findings `json:"missed,omitempty"`
 	Violated    findings `json:"violated,omitempty"`
@@ -224,24 +225,32 @@ type placement struct {
 	Nodes []int
 }
 
-type layout struct {
-	Settled bool
-	Groups  []placement
-}
+type layout struct{ Groups []placement }
 
-// keyspacePerGroup creates a keyspace in each group, by trying names.
+// keyspacePerGroup creates many keyspaces, and returns one of each group that got any.
 func (s *site) keyspacePerGroup(ctx context.Context) (names []string, err error) {
-	l, err := query[layout](ctx, s.cluster, "group", "ls")
+	var candidates []string
+	for i := range 8 * len(s.nodes) {
+		candidates = append(candidates, fmt.Sprint("served-", i))
+	}
+	w, err := s.smallPuts(ctx, 1, patience, candidates...) // it writes to each before its first step
+	if err != nil {
+		return nil, err
+	}
+	w.close()
+	type entry struct {
+		Name  string
+		Group int
+	}
+	list, err := query[struct{ Keyspaces []entry }](ctx, s.cluster, "keyspace", "ls")
 	found := map[int]bool{}
-	for i := 0; err == nil && len(names) < len(l.Groups) && i < 16*len(l.Groups); i++ {
-		var at placement
-		name := fmt.Sprint("served-", i)
-		if _, err = s.tagma(ctx, nil, "put", "k", "v", "--keyspace", name, "--timeout", "1m"); err == nil {
-			at, err = query[placement](ctx, s.cluster, "keyspace", "describe", name)
+	for _, k := range list.Keyspaces {
+		if slices.Contains(candidates, k.Name) && !found[k.Group] {
+			found[k.Group], names = true, append(names, k.Name)
 		}
-		if err == nil && !found[at.Group] {
-			found[at.Group], names = true, append(names, name)
-		}
+	}
+	if err == nil && len(names) == 0 {
+		err = errors.New("tagma keyspace ls lists none of the keyspaces that were written")
 	}
 	return names, err
 }
@@ -274,6 +283,7 @@ func (c *copying) measure(ctx context.Context, kind copyKind, limit time.Duratio
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	began := time.Now()
+	r.Began = logTime(began)
 	unfinished := copyIt(limited)
 	r.Seconds, r.LoadAverage = figure(time.Since(began).Seconds()), loadAverage()
 	sent, noSent := c.net.Sent()

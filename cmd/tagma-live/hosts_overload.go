@@ -42,8 +42,8 @@ func overloadCmd(h *hosts) *cobra.Command {
 		Long: `Overload starts four nodes with default settings for each link rate and value size. It
 measures the peak throughput with callers that wait for their answers, and then starts
 puts on a schedule at multiples of that peak. Beside those, another client on the same
-host makes small puts. Calls have the default timeout, or four times what one needs on
-the link if that is longer.
+host makes small puts. Scheduled calls have the default timeout, or four times what one
+needs on the link if that is longer.
 
 It requires that no view changes, that every node stays within its memory budget, and
 that no call fails at a load of 1 or less. At higher loads a call may fail, but its outcome
@@ -115,6 +115,7 @@ type cell struct {
 	SmallP99      figure `json:"small_p99_ms"`
 	SmallFailed   int    `json:"small_failed"`
 
+	Began       string   `json:"began"`
 	LoadAverage figure   `json:"load_average"`
 	Missed      findings `json:"missed,omitempty"`
 	Violated    findings `json:"violated,omitempty"`
@@ -148,9 +149,11 @@ func (o *overload) series(ctx context.Context, s *site, mbit, value int) (violat
 	var peak figure
 	for i, load := range append([]float64{0}, o.loads...) {
 		callers, timeout := pacing(mbit, value, o.clients)
-		p := puts{Keyspaces: []string{fmt.Sprint("load-", i)}, Value: value, Timeout: timeout, Callers: callers, Time: timeout}
-		if i > 0 {
-			p.Callers, p.Rate, p.Time = 0, load*float64(peak)/float64(o.clients), max(o.time, 2*timeout)
+		p := puts{Keyspaces: []string{fmt.Sprint("load-", i)}, Value: value}
+		if i == 0 { // what fits the timeout is not known yet: the CPUs may be slower than the links
+			p.Callers, p.Time, p.Timeout = callers, timeout, timeout+patience
+		} else {
+			p.Rate, p.Time, p.Timeout = load*float64(peak)/float64(o.clients), max(o.time, 2*timeout), timeout
 		}
 		c := cell{Mbit: mbit, Value: value, Load: figure(load)}
 		if err := c.measure(ctx, s, p); err != nil {
@@ -194,6 +197,7 @@ func (c *cell) measure(ctx context.Context, s *site, p puts) error {
 	if err := errors.Join(noViews, err); err != nil {
 		return err
 	}
+	c.Began = logTime(time.Now())
 	small.next()
 	bulk, err := stepAll[tally](workers)
 	if err != nil {

@@ -57,7 +57,7 @@ the last fault. It logs each fault to standard error.`,
 			return n.on(cmd.Context(), n.nodes, 1, []string{"--group-size", fmt.Sprint(replicas)}, func(s *site) error {
 				began := time.Now()
 				return n.run(cmd.Context(), &faults{site: s, random: rand.New(rand.NewPCG(n.seed, 0)), log: func(what string) {
-					cmd.PrintErrf("%s (%4.0f s) %s\n", time.Now().Format(time.TimeOnly), time.Since(began).Seconds(), what)
+					cmd.PrintErrf("%s (%4.0f s) %s\n", logTime(time.Now()), time.Since(began).Seconds(), what)
 				}})
 			})
 		},
