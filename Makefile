@@ -175,8 +175,8 @@ bench-zones: build ## latency across four zones, and five minutes without a view
 show-steady: build ## ten minutes of saturating load without a view change
 	$(LIVE) show steady --time 10m
 
-.PHONY: host-tools hosts-overload hosts-copies hosts-soak check-hosts
-host-tools: ## install iproute2 and nftables; this and the next four need root
+.PHONY: host-tools hosts-overload hosts-copies hosts-soak bench-links check-hosts
+host-tools: ## install iproute2 and nftables; this and the next five need root
 	scripts/install-host-tools.sh
 
 hosts-overload: build host-tools ## link rates, value sizes and up to ten times the load that fits (ARGS)
@@ -187,6 +187,9 @@ hosts-copies: build host-tools ## a move, a backup, a state transfer and a drain
 
 hosts-soak: build host-tools ## twelve hosts with changing bandwidth, loss, cuts, kills, moves and a liar (DURATION, ARGS)
 	$(LIVE) hosts soak --time $(or $(DURATION),30m) $(ARGS)
+
+bench-links: host-tools ## etcd and Tagma on the same limited links, from one and four client hosts (ARGS)
+	$(GO) run -C bench . -workloads links $(ARGS)
 
 check-hosts: host-tools ## the rate limits, loss, cuts and CPU limits of those hosts work on this machine
 	$(GO) test -tags hosts -count=1 -v ./internal/netns

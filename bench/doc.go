@@ -7,4 +7,9 @@
 //	go run -C bench .
 //	go run -C bench . -workloads growth -max-keys 10000000
 //	go run -C bench . -workloads hot -baseline /usr/local/bin/tagma
+//
+// The links workload needs root. It gives each server and client a host of its own,
+// with a limited link:
+//
+//	go run -C bench . -workloads links -mbit 100 -value 65536
 package main

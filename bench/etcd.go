@@ -11,14 +11,24 @@ import (
 	"go.uber.org/zap"
 )
 
-// startEtcd runs an etcd cluster and connects to its leader, which is fastest.
+// startEtcd runs an etcd cluster and connects to it.
 func (l *lab) startEtcd(ctx context.Context, members int) (*system, error) {
 	s := &system{name: "etcd", dir: l.newDir()}
-	addresses, err := l.addresses(2 * members)
+	endpoints, err := l.launchEtcd(s, members)
 	if err != nil {
 		return nil, err
 	}
-	endpoints, peers := addresses[:members], addresses[members:]
+	return s, l.connectLeader(ctx, s, endpoints)
+}
+
+func (l *lab) launchEtcd(s *system, members int) (endpoints []string, err error) {
+	if endpoints, err = l.addresses(members); err != nil {
+		return nil, err
+	}
+	peers, err := l.addresses(members)
+	if err != nil {
+		return nil, err
+	}
 	var cluster []string
 	for i, peer := range peers {
 		cluster = append(cluster, fmt.Sprintf("m%d=http://%s", i, peer))
@@ -31,11 +41,16 @@ func (l *lab) startEtcd(ctx context.Context, members int) (*system, error) {
 			return nil, err
 		}
 	}
+	return endpoints, nil
+}
+
+// connectLeader connects to etcd's leader, which is fastest.
+func (l *lab) connectLeader(ctx context.Context, s *system, endpoints []string) error {
 	probe, err := l.dialEtcd(endpoints[0])
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return s, await(ctx, func(ctx context.Context) error {
+	return await(ctx, func(ctx context.Context) error {
 		for _, endpoint := range endpoints {
 			if status, err := probe.Status(ctx, endpoint); err == nil && status.Leader == status.Header.MemberId {
 				return l.connectEtcd(s, endpoint)

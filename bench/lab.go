@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"net"
@@ -10,15 +11,18 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/netns"
 )
 
 // lab owns the directories, ports, servers and clients of one workload.
 type lab struct {
 	dir                    string
 	etcdBinary, raftBinary string
-	dirs, ports            int         // handed out so far
-	servers                []*exec.Cmd // in the order of their start
-	clients                []func()    // closes one
+	dirs, ports            int            // handed out so far
+	servers                []*exec.Cmd    // in the order of their start
+	clients                []func()       // closes one
+	network                *netns.Network // nil: everything runs on loopback
 }
 
 func (l *lab) newDir() string {
@@ -29,10 +33,15 @@ func (l *lab) newDir() string {
 // Servers listen below the ephemeral range, where no outgoing connection takes their port.
 const firstPort, lastPort = 19_100, 19_999
 
+// addresses returns n free addresses. With a network, the i-th is on the i-th host.
 func (l *lab) addresses(n int) (addresses []string, err error) {
 	for ; len(addresses) < n; l.ports++ {
 		if firstPort+l.ports > lastPort {
 			return nil, fmt.Errorf("no port from %d to %d is free", firstPort, lastPort)
+		}
+		if l.network != nil {
+			addresses = append(addresses, l.network.Hosts[len(addresses)].Address(uint16(firstPort+l.ports)))
+			continue
 		}
 		address := fmt.Sprint("127.0.0.1:", firstPort+l.ports)
 		if probe, err := net.Listen("tcp", address); err == nil && probe.Close() == nil {
@@ -44,8 +53,12 @@ func (l *lab) addresses(n int) (addresses []string, err error) {
 
 func (l *lab) logPath(server int) string { return filepath.Join(l.dir, fmt.Sprint(server, ".log")) }
 
-// start runs one more server of a system.
+// start runs one more server of a system. With a network, the i-th runs on the i-th host.
 func (l *lab) start(s *system, args ...string) error {
+	var host *netns.Host
+	if l.network != nil {
+		host = l.network.Hosts[len(s.servers)]
+	}
 	if err := os.MkdirAll(l.dir, 0o755); err != nil {
 		return err
 	}
@@ -56,7 +69,7 @@ func (l *lab) start(s *system, args ...string) error {
 	defer func() { _ = output.Close() }() // the server has its own descriptor
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stderr = output
-	if err := cmd.Start(); err != nil {
+	if err := host.Start(cmd); err != nil {
 		return err
 	}
 	l.servers, s.servers = append(l.servers, cmd), append(s.servers, cmd)
@@ -78,7 +91,11 @@ func (l *lab) close() error {
 	for _, server := range l.servers {
 		_ = stop(server, syscall.SIGKILL) // it may have stopped already
 	}
-	return os.RemoveAll(l.dir)
+	err := os.RemoveAll(l.dir)
+	if l.network != nil {
+		err = errors.Join(err, l.network.Close())
+	}
+	return err
 }
 
 func stop(server *exec.Cmd, signal syscall.Signal) error {

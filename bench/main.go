@@ -9,6 +9,12 @@ import (
 )
 
 func main() {
+	if len(os.Args) == 3 && os.Args[1] == linkClientCommand {
+		if err := runLinkClient(os.Args[2]); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
 	o, err := parseOptions(os.Args[1:])
 	if err != nil {
 		log.Print(err)

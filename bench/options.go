@@ -15,11 +15,15 @@ type options struct {
 	workloads []string
 	only      *regexp.Regexp // selects rows of the hot workload
 	turn      time.Duration
-	turns     int // of each system in each row of the hot workload
-	step      int // keys written between two samples
-	keys      int // loaded into every system by the growth workload
-	maxKeys   int // loaded into Tagma
-	rounds    int // of the overwrite workload
+	turns     int     // of each system in each row of the hot workload
+	step      int     // keys written between two samples
+	keys      int     // loaded into every system by the growth workload
+	maxKeys   int     // loaded into Tagma
+	rounds    int     // of the overwrite workload
+	mbit      int     // of each link in the links workload
+	value     int     // bytes, likewise
+	callers   int     // on all client hosts together, likewise
+	cpus      float64 // of each server host, likewise; 0: no limit
 	tagma     string
 	baselines []string
 	out       string
@@ -27,14 +31,18 @@ type options struct {
 
 func parseOptions(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ExitOnError)
-	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads")
-	only := f.String("only", "", "hot: run only the rows that match this `pattern`, such as put/256/Tagma")
-	f.DurationVar(&o.turn, "turn", minTurn, "hot: duration of one turn")
-	f.IntVar(&o.turns, "turns", 3, "hot: turns per row")
+	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there is also links, which needs root")
+	only := f.String("only", "", "hot, links: run only the rows that match this `pattern`, such as put/256/Tagma, or links/4/ for four client hosts")
+	f.DurationVar(&o.turn, "turn", minTurn, "hot, links: duration of one turn")
+	f.IntVar(&o.turns, "turns", 3, "hot, links: turns per row")
 	f.IntVar(&o.step, "step", 200_000, "growth, overwrite: writes between two samples")
 	f.IntVar(&o.keys, "keys", 1_600_000, "growth: keys to load into every system")
 	f.IntVar(&o.maxKeys, "max-keys", 0, "growth: keep loading Tagma alone up to this many keys")
 	f.IntVar(&o.rounds, "rounds", 15, "overwrite: number of compactions")
+	f.IntVar(&o.mbit, "mbit", 100, "links: rate of each host's link in Mbit/s")
+	f.IntVar(&o.value, "value", 64<<10, "links: value size in bytes")
+	f.IntVar(&o.callers, "callers", 64, "links: callers on all client hosts together")
+	f.Float64Var(&o.cpus, "cpus", 0, "links: CPUs of each server host, such as 0.5; needs cgroups (0: no limit)")
 	f.StringVar(&o.tagma, "tagma", "", "tagma `binary` to measure (default: build this checkout as make does)")
 	f.Func("baseline", "another tagma `binary` to measure in the same run; may be repeated", func(path string) error {
 		o.baselines = append(o.baselines, path)
@@ -47,7 +55,7 @@ func parseOptions(args []string) (o options, err error) {
 	o.workloads = strings.Split(*names, ",")
 	for _, name := range o.workloads {
 		if workloads[name] == nil {
-			return o, fmt.Errorf("unknown workload %q; choose hot, growth or overwrite", name)
+			return o, fmt.Errorf("unknown workload %q; choose hot, growth, overwrite or links", name)
 		}
 	}
 	switch {
@@ -57,6 +65,10 @@ func parseOptions(args []string) (o options, err error) {
 		return o, fmt.Errorf("-turn must be at least %v", minTurn)
 	case min(o.turns, o.step, o.keys, o.rounds) < 1:
 		return o, errors.New("-turns, -step, -keys and -rounds must be positive")
+	case o.mbit < 1 || o.value < 1 || o.value > maxLinkValue || !(o.cpus >= 0):
+		return o, fmt.Errorf("-mbit must be positive, -value from 1 to %d, and -cpus not negative", maxLinkValue)
+	case o.callers < clientHosts || o.callers%clientHosts != 0:
+		return o, fmt.Errorf("-callers must be a positive multiple of %d, the number of client hosts", clientHosts)
 	case o.keys%o.step != 0 || o.maxKeys%o.step != 0:
 		return o, errors.New("-keys and -max-keys must be multiples of -step")
 	}

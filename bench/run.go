@@ -8,14 +8,22 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/netns"
 )
 
 var workloads = map[string]func(context.Context, options, *lab) (*report, error){
-	"hot": hot, "growth": growth, "overwrite": overwrite,
+	"hot": hot, "growth": growth, "overwrite": overwrite, "links": links,
 }
 
 // run builds the servers and runs each workload on fresh data directories.
 func run(ctx context.Context, o options) (err error) {
+	if slices.Contains(o.workloads, "links") { // before the long builds
+		if err := netns.Check(); err != nil {
+			return err
+		}
+	}
 	dir, err := os.MkdirTemp("", "tagma-bench-")
 	if err != nil {
 		return err

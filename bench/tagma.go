@@ -13,10 +13,7 @@ import (
 // startTagmas runs a cluster of the measured binary, and one of each baseline.
 func (l *lab) startTagmas(ctx context.Context, o options, nodes int) (systems []*system, err error) {
 	for i, binary := range append([]string{o.tagma}, o.baselines...) {
-		s := &system{name: "Tagma", dir: l.newDir()}
-		if i > 0 {
-			s.name += " " + filepath.Base(binary)
-		}
+		s := l.newTagma(i, binary)
 		if err := l.startTagma(ctx, s, binary, nodes); err != nil {
 			return nil, err
 		}
@@ -25,12 +22,29 @@ func (l *lab) startTagmas(ctx context.Context, o options, nodes int) (systems []
 	return systems, nil
 }
 
+// newTagma names the i-th binary's system; all but the first are baselines.
+func (l *lab) newTagma(i int, binary string) *system {
+	s := &system{name: "Tagma", dir: l.newDir()}
+	if i > 0 {
+		s.name += " " + filepath.Base(binary)
+	}
+	return s
+}
+
 func (l *lab) startTagma(ctx context.Context, s *system, binary string, nodes int) error {
+	if err := l.launchTagma(ctx, s, binary, nodes); err != nil {
+		return err
+	}
+	return l.connectTagma(ctx, s, s.dir)
+}
+
+// launchTagma starts the nodes. Flags are more of tagma init.
+func (l *lab) launchTagma(ctx context.Context, s *system, binary string, nodes int, flags ...string) error {
 	addresses, err := l.addresses(nodes)
 	if err != nil {
 		return err
 	}
-	args := []string{"init", "--dir", s.dir}
+	args := append([]string{"init", "--dir", s.dir}, flags...)
 	for _, address := range addresses {
 		args = append(args, "--node", address)
 	}
@@ -42,7 +56,11 @@ func (l *lab) startTagma(ctx context.Context, s *system, binary string, nodes in
 			return err
 		}
 	}
-	c, err := client.Open(client.Options{Dir: s.dir, Timeout: patience})
+	return nil
+}
+
+func (l *lab) connectTagma(ctx context.Context, s *system, clientDir string) error {
+	c, err := client.Open(client.Options{Dir: clientDir, Timeout: patience})
 	if err != nil {
 		return err
 	}

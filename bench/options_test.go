@@ -1,0 +1,19 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestLinkOptions(t *testing.T) {
+	o, err := parseOptions(strings.Fields("-workloads links -mbit 10 -value 1000000 -callers 16"))
+	if err != nil || o.mbit != 10 || o.value != 1_000_000 || o.callers != 16 {
+		t.Errorf("%+v, %v", o, err)
+	}
+	for _, args := range []string{"-mbit 0", "-value 0", "-value 2000000", "-cpus -1", "-callers 0", "-callers 6"} {
+		flag, _, _ := strings.Cut(args, " ")
+		if _, err := parseOptions(strings.Fields(args)); err == nil || !strings.Contains(err.Error(), flag) {
+			t.Errorf("%s: %v", args, err)
+		}
+	}
+}
