@@ -43,12 +43,14 @@ func (q *queue) offer(frame []byte) bool {
 	case len(frame) > pieceBytes && q.bulk.holds(frame):
 		return true
 	case q.full(cost): // T3
-		q.dropped++
+		q.refuse(1)
 		return false
 	case len(frame) <= pieceBytes || q.cost+cost <= chunkBytes:
 		q.frames.push(frame)
+		q.waits.short.push(q.waits.now())
 	default:
 		q.bulk.frames = append(q.bulk.frames, frame)
+		q.waits.bulk.push(q.waits.now())
 	}
 	q.charge(cost)
 	return true
@@ -69,6 +71,7 @@ func (q *queue) takePiece(limit int) (piece []byte, last bool) {
 	}
 	b.frames, b.taken = slices.Delete(b.frames, 0, 1), 0
 	q.batch += frameCost(frame) // given back with the batch
+	q.waits.take(&q.waits.bulk)
 	return piece, true
 }
 

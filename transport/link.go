@@ -2,6 +2,7 @@ package transport
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 )
 
@@ -19,6 +20,9 @@ type Link struct {
 	missed atomic.Int64         // frames refused for want of a connection
 
 	unwelcome atomic.Int64 // see Unwelcomed
+
+	counting sync.Mutex // guards past, and the end of conn
+	past     Traffic    // of the connections that have ended
 
 	batched bool // in the Batch that the link belongs to
 
@@ -136,7 +140,7 @@ func (l *Link) run(c *conn) {
 	l.conn.Store(c)
 	l.opened(l)
 	c.carry(l)
-	l.conn.Store(nil)
+	l.disconnect(c)
 	l.closed(l)
 }
 

@@ -3,6 +3,7 @@ package transport
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 const (
@@ -28,6 +29,9 @@ type queue struct {
 	woken   bool // the writer is to look, whatever waits
 	closed  bool
 	room    *room // shared with others; nil: none
+
+	refused uint64 // frames, ever
+	waits   waits
 }
 
 // room is what the queues of the connections of one key have together.
@@ -70,7 +74,13 @@ func (q *queue) full(cost int) bool {
 // idle reports whether no frame waits. The caller holds q.mu.
 func (q *queue) idle() bool { return q.frames.n == 0 && len(q.bulk.frames) == 0 }
 
-func (q *queue) init() { q.more.L = &q.mu }
+func (q *queue) init() { q.more.L, q.waits.born = &q.mu, time.Now() }
+
+// refuse counts frames that do not fit. The caller holds q.mu.
+func (q *queue) refuse(frames int) {
+	q.dropped += frames
+	q.refused += uint64(frames)
+}
 
 // push appends all frames, or none if the queue is closed or they do not fit.
 // It never blocks, and does not wake the writer.
@@ -85,11 +95,13 @@ func (q *queue) push(frames [][]byte) bool {
 		return false
 	}
 	if q.full(cost) { // T3
-		q.dropped += len(frames)
+		q.refuse(len(frames))
 		return false
 	}
+	now := q.waits.now()
 	for _, frame := range frames {
 		q.frames.push(frame)
+		q.waits.short.push(now)
 	}
 	q.charge(cost)
 	return true
@@ -125,10 +137,10 @@ func (q *queue) takeFew(into [][]byte) [][]byte {
 }
 
 func (q *queue) pop(into [][]byte, enough int) [][]byte {
-	q.charge(-q.batch)
-	q.batch = 0
+	q.release()
 	for n := 0; n < batchFrames && q.batch < enough && q.frames.n > 0; n++ {
 		frame := q.frames.pop()
+		q.waits.take(&q.waits.short)
 		q.batch += frameCost(frame)
 		into = append(into, frame)
 	}
@@ -139,8 +151,14 @@ func (q *queue) pop(into [][]byte, enough int) [][]byte {
 func (q *queue) written() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.release()
+}
+
+// release is written for a caller that holds q.mu.
+func (q *queue) release() {
 	q.charge(-q.batch)
 	q.batch = 0
+	q.waits.written()
 }
 
 // wait is for the writer that has found the queue empty and written all it
@@ -165,7 +183,7 @@ func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.frames, q.bulk = fifo[[]byte]{}, bulkLane{}
+	q.frames, q.bulk, q.waits = fifo[[]byte]{}, bulkLane{}, waits{born: q.waits.born}
 	q.charge(-q.cost)
 	q.batch = 0
 	q.more.Broadcast()

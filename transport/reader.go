@@ -17,6 +17,7 @@ type reader struct {
 	bulk   assembly
 	large  bool      // it has one of its key's places for large frames
 	since  time.Time // when the first bytes of an unfinished frame came; zero: there is none
+	last   time.Time // when its latest bytes came
 }
 
 // read delivers frames to the inbox until the connection ends.
@@ -68,9 +69,14 @@ func (r *reader) release() {
 
 // received is called whenever the socket has given bytes.
 func (r *reader) received() {
+	now := time.Now()
 	if r.since.IsZero() {
-		r.since = time.Now()
-	} else if took := time.Since(r.since); took >= slowFrame {
+		r.since, r.last = now, now
+		return
+	}
+	took := now.Sub(r.since)
+	r.conn.wire.meter.arriving(now, now.Sub(r.last), took)
+	if r.last = now; took >= slowFrame {
 		r.conn.feed.inbox.arrivals.note(r.link.key, took)
 	}
 }

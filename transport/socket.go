@@ -31,6 +31,7 @@ type socket struct {
 	once  sync.Once
 	// onRead is called by Read when it has got bytes. Only the reader sets it.
 	onRead func()
+	meter  meter
 
 	mu       sync.Mutex
 	begun    bool
@@ -40,7 +41,7 @@ type socket struct {
 
 func newSocket(conn net.Conn) *socket {
 	s := &socket{Conn: conn, raw: newRaw(conn), from: networkOf(conn.RemoteAddr()), gone: make(chan struct{})}
-	if s.raw != nil {
+	if s.meter.born = time.Now(); s.raw != nil {
 		s.raw.giveUp(stallTimeout)
 		s.raw.limitUnsent(unsentBytes)
 	}
@@ -51,6 +52,7 @@ func newSocket(conn net.Conn) *socket {
 func (s *socket) Close() (err error) {
 	s.once.Do(func() {
 		close(s.gone)
+		s.refresh()
 		err = s.Conn.Close()
 	})
 	return err
@@ -70,7 +72,7 @@ func (s *socket) Read(b []byte) (n int, err error) {
 	} else {
 		n, err = s.raw.read(b)
 	}
-	if n > 0 && s.onRead != nil {
+	if s.meter.received.Add(uint64(n)); n > 0 && s.onRead != nil {
 		s.onRead()
 	}
 	return n, err
@@ -81,12 +83,13 @@ func (s *socket) Write(b []byte) (n int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.begun {
-		return s.Conn.Write(b)
+		return s.send(b)
 	}
 	if s.raw != nil && len(s.spill) == 0 && !s.draining {
 		if n, err = s.raw.write(b); err != nil {
 			return n, err
 		}
+		s.meter.sent.Add(uint64(n))
 	}
 	if len(s.spill)+len(b)-n > maxSpill { // T3
 		return n, errSpill
@@ -95,6 +98,13 @@ func (s *socket) Write(b []byte) (n int, err error) {
 		s.spill = append(s.spill, b[n:]...)
 	}
 	return len(b), nil
+}
+
+// send writes, and blocks until the system has taken it all.
+func (s *socket) send(b []byte) (int, error) {
+	n, err := s.Conn.Write(b)
+	s.meter.sent.Add(uint64(n))
+	return n, err
 }
 
 // spilled tells whether there is something to drain.
@@ -113,12 +123,16 @@ func (s *socket) drain() error {
 		if b == nil {
 			break
 		}
+		if !armed {
+			s.meter.block(true)
+			defer s.meter.block(false)
+		}
 		// Little at a time: the deadline bounds how long nothing is taken.
 		for armed = true; len(b) > 0; {
 			if err := s.Conn.SetWriteDeadline(time.Now().Add(stallTimeout)); err != nil {
 				return err
 			}
-			n, err := s.Conn.Write(b[:min(len(b), chunkBytes/4)])
+			n, err := s.send(b[:min(len(b), chunkBytes/4)])
 			if err != nil {
 				return err
 			}

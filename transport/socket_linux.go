@@ -72,6 +72,17 @@ func (r *raw) limitUnsent(bytes int) {
 	})
 }
 
+// pathStats returns the bytes that TCP has sent again, and by how much the round trip
+// exceeds the shortest one. Both are 0 if the connection is closed.
+func (r *raw) pathStats() (retransmitted uint64, delay time.Duration) {
+	_ = r.conn.Control(func(fd uintptr) {
+		if info, err := unix.GetsockoptTCPInfo(int(fd), syscall.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			retransmitted, delay = info.Bytes_retrans, time.Duration(info.Rtt-min(info.Min_rtt, info.Rtt))*time.Microsecond
+		}
+	})
+	return retransmitted, delay
+}
+
 // patient has writes wait until the system takes something.
 func (r *raw) patient() {
 	r.out.call = func(fd uintptr) bool { return r.out.do(syscall.SYS_WRITE, fd) }

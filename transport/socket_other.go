@@ -12,6 +12,8 @@ type raw struct{}
 
 func newRaw(net.Conn) *raw { return nil }
 
+func (*raw) pathStats() (uint64, time.Duration) { return 0, 0 }
+
 func (*raw) limitUnsent(int)           {}
 func (*raw) patient()                  {}
 func (*raw) giveUp(time.Duration)      {}
