@@ -20,6 +20,7 @@ type nodeSnapshot struct {
 	connected map[int]bool // by ID of the other nodes
 	replicas  []replicaSnapshot
 	directory *directory.Snapshot
+	links     []control.PeerTraffic
 }
 
 // replicaSnapshot is the state of this node's replica in one group.
@@ -40,6 +41,7 @@ func (n *Node) snapshot() nodeSnapshot {
 	for r := range n.core.Replicas {
 		s.replicas = append(s.replicas, n.replica(r.Group).snapshot())
 	}
+	s.links = n.reportLinks().Peers
 	for _, x := range n.peers.current() {
 		if x.dialed != nil {
 			s.connected[x.id] = !x.down()
@@ -96,6 +98,9 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 	for id, connected := range s.connected {
 		all.with("peer", strconv.Itoa(id)).flag("tagma_peer_connected", "Whether this node is connected to another node.", connected)
 	}
+	for _, t := range s.links {
+		collectTraffic(all, t)
+	}
 	for _, r := range s.replicas {
 		r.collect(all.with("group", strconv.FormatUint(r.group, 10)))
 	}
@@ -119,6 +124,26 @@ func (r replicaSnapshot) collect(s series) {
 	s.emit("tagma_state_transfer_bytes_total", "Bytes of state fetched from peers.", prometheus.CounterValue, float64(r.fetched))
 	for id, accused := range r.accused {
 		s.with("peer", strconv.Itoa(id)).flag("tagma_peer_accused", "Whether this replica holds evidence against a member.", accused)
+	}
+}
+
+func collectTraffic(s series, t control.PeerTraffic) {
+	switch t.Peer {
+	case control.Clients:
+		s = s.with("peer", "clients")
+	case control.OtherNodes:
+		s = s.with("peer", "others")
+	default:
+		s = s.with("peer", strconv.Itoa(t.Peer))
+	}
+	s.gauge("tagma_link_queue_bytes", "Bytes in the send queues.", float64(t.QueuedBytes))
+	s.emit("tagma_link_dropped_frames_total", "Frames that a full send queue refused.", prometheus.CounterValue, float64(t.DroppedFrames))
+	s.emit("tagma_link_retransmitted_bytes_total", "Bytes that TCP sent again.", prometheus.CounterValue, float64(t.RetransmittedBytes))
+	for direction, f := range map[string]control.Flow{"out": t.Out, "in": t.In} {
+		d := s.with("direction", direction)
+		d.emit("tagma_link_bytes_total", "Bytes carried, including those of TLS.", prometheus.CounterValue, float64(f.Bytes))
+		d.emit("tagma_link_busy_seconds_total", "Time spent waiting for the network.", prometheus.CounterValue, float64(f.BusyMicros)/1e6)
+		d.gauge("tagma_link_wait_seconds", "Longest recent time that a frame spent in a send queue, or took to arrive.", float64(f.WaitMicros)/1e6)
 	}
 }
 

@@ -62,8 +62,12 @@ func TestGaugesFollowPeers(t *testing.T) {
 		`tagma_events_total{kind="evidence",.*} 0`, `tagma_frames_sent_total{kind="commit"} 0`, `tagma_peer_accused{group="0",peer="3"} 0`)
 	c.start(1, 2)
 	awaitSamples(t, address, `tagma_ready{group="0"} 1`, `tagma_group_reachable_replicas{group="0"} 3`, `tagma_peer_connected{peer="2"} 1`)
+	awaitSamples(t, address, `tagma_link_bytes_total{direction="out",peer="2"} [1-9].*`, `tagma_link_bytes_total{direction="in",peer="1"} [1-9].*`,
+		`tagma_link_bytes_total{direction="in",peer="3"} 0`, `tagma_link_dropped_frames_total{peer="others"} 0`, `tagma_link_queue_bytes{peer="3"} 0`,
+		`tagma_link_retransmitted_bytes_total{peer="3"} 0`, `tagma_link_busy_seconds_total{direction="out",peer="3"} 0`, `tagma_link_wait_seconds{direction="in",peer="3"} 0`)
 	c.stop(2)
-	awaitSamples(t, address, `tagma_group_reachable_replicas{group="0"} 2`, `tagma_peer_connected{peer="2"} 0`)
+	awaitSamples(t, address, `tagma_group_reachable_replicas{group="0"} 2`, `tagma_peer_connected{peer="2"} 0`,
+		`tagma_link_bytes_total{direction="out",peer="2"} [1-9].*`)
 }
 
 func TestMetricsListener(t *testing.T) {
@@ -72,7 +76,8 @@ func TestMetricsListener(t *testing.T) {
 	address := startWithMetrics(t, c)
 	c.open().put("key", "value")
 	awaitSamples(t, address, `tagma_request_duration_seconds_count [1-9].*`, `tagma_storage_keys{group="0"} [1-9].*`,
-		`tagma_primary{group="0"} 1`, `tagma_lag_slots{group="0"} 0`, `tagma_disk_capacity_bytes [1-9].*`, `go_goroutines .*`)
+		`tagma_primary{group="0"} 1`, `tagma_lag_slots{group="0"} 0`, `tagma_disk_capacity_bytes [1-9].*`, `go_goroutines .*`,
+		`tagma_link_bytes_total{direction="in",peer="clients"} [1-9].*`)
 	for _, path := range []string{"/debug/pprof/", "/debug/pprof/heap", "/debug/state"} {
 		if status, _ := httpGet(t, "http://"+address+path); status != http.StatusNotFound {
 			t.Errorf("%s: status %d, want 404", path, status)

@@ -236,7 +236,7 @@ func (n *Node) recover() error {
 		return err
 	}
 	o := multihost.Options{Driver: driver{n}, Log: d.wal, Signer: auth.NewSigner(f.key), Verifier: n.verifier, Protocol: f.genesis.Protocol,
-		Founding: f.founding, Directory: f.directory, Plan: plan, Vitals: n.reportVitals, Background: n.background, Fenced: n.exportFenced}
+		Founding: f.founding, Directory: f.directory, Plan: plan, Vitals: n.reportVitals, Links: n.reportLinks, Background: n.background, Fenced: n.exportFenced}
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: replayOf(records), Clean: clean(d.wal, fresh), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(fresh), f.inFirstGroup()
 	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.rules.Operators, log: n.o.Log, required: f.requires}

@@ -40,6 +40,7 @@ type peers struct {
 	monitor   *monitor
 	wake      func() // called when a peer has reconnected
 
+	traffic trafficMeter
 	members atomic.Pointer[map[transport.Key]*peer] // the nodes that share a group with this one; replaced as a whole
 
 	mu       sync.Mutex
@@ -131,6 +132,7 @@ func (p *peers) update(list []*peer, dir *directory.Snapshot) {
 		members[x.key] = x
 	}
 	p.members.Store(&members)
+	p.traffic.classify(list, dir)
 	for key, x := range p.nodes {
 		if node := dir.Node(x.id); members[key] == nil && (node == nil || node.Key != key || node.State == directory.Removed || dir.Version == 0) {
 			p.drop(x)
@@ -194,14 +196,16 @@ func (p *peers) dial(x *peer, key transport.Key) {
 	log, connected := p.log.With("peer", x.id, "address", address), false
 	x.dialed = transport.Dial(transport.DialOptions{
 		Address: address, Want: key, Identity: p.identity, Inbox: p.inbox,
-		Up: func(*transport.Link) {
+		Up: func(l *transport.Link) {
+			p.traffic.began(l)
 			if x.mismatched.Store(false); !connected {
 				connected = true
 				log.Info("peer connected")
 			}
 			p.linkUp(x)
 		},
-		Down: func(*transport.Link) {
+		Down: func(l *transport.Link) {
+			p.traffic.ended(l)
 			if connected = false; !x.retired.Load() {
 				log.Warn("peer connection lost")
 			}
@@ -316,6 +320,7 @@ func (p *peers) allow(key transport.Key) bool {
 }
 
 func (p *peers) opened(l *transport.Link) {
+	p.traffic.began(l)
 	if f := p.hello.Load(); f != nil {
 		l.Send(f.Raw())
 	}
@@ -328,6 +333,7 @@ func (p *peers) opened(l *transport.Link) {
 }
 
 func (p *peers) closed(l *transport.Link) {
+	p.traffic.ended(l)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// toClient may be reading the old slice.

@@ -79,6 +79,16 @@ groups:
         annotations:
           summary: WAL syncs on node {{ $labels.instance }} take over 250 ms at the 99th percentile.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaslowdisk
+      - alert: TagmaLinkSaturated
+        expr: >-
+          group by (job, instance) (
+          (rate(tagma_link_busy_seconds_total[5m]) > 0.75 and max_over_time(tagma_link_wait_seconds[5m]) > 0.05)
+          or rate(tagma_link_dropped_frames_total[5m]) > 0)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} reports a saturated link.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmalinksaturated
       - alert: TagmaFrequentViewChanges
         expr: max by (job, group) (changes(tagma_view[15m])) > 4
         for: 5m

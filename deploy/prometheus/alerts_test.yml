@@ -87,6 +87,24 @@ tests:
           - {labels: '{alertname="TagmaReplicaBehind",group="0",instance="a"}', value: 1}
           - {labels: '{alertname="TagmaSlowDisk",instance="a"}', value: 1}
           - {labels: '{alertname="TagmaFrequentViewChanges",group="0"}', value: 1}
+  - name: a saturated link and a full queue, beside a rare large frame and a busy link without delay
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tagma",instance="a"}', values: '1+0x30'}
+      - {series: 'tagma_link_busy_seconds_total{job="tagma",instance="a",peer="1",direction="out"}', values: '0+0x4 58+58x25'}
+      - {series: 'tagma_link_wait_seconds{job="tagma",instance="a",peer="1",direction="out"}', values: '0+0x4 0.4+0x25'}
+      - {series: 'tagma_link_dropped_frames_total{job="tagma",instance="b",peer="1"}', values: '0+0x4 3+3x25'}
+      - {series: 'tagma_link_busy_seconds_total{job="tagma",instance="c",peer="1",direction="out"}', values: '0+5x30'}
+      - {series: 'tagma_link_wait_seconds{job="tagma",instance="c",peer="1",direction="out"}', values: '0.9+0x30'}
+      - {series: 'tagma_link_busy_seconds_total{job="tagma",instance="d",peer="1",direction="out"}', values: '0+58x30'}
+      - {series: 'tagma_link_wait_seconds{job="tagma",instance="d",peer="1",direction="out"}', values: '0.002+0x30'}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 4m, exp_samples: []}
+      - expr: sum by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="TagmaLinkSaturated",instance="a"}', value: 1}
+          - {labels: '{alertname="TagmaLinkSaturated",instance="b"}', value: 1}
   - name: the targets of one cluster vanish
     interval: 1m
     input_series:

@@ -26,6 +26,7 @@ func sampleMessages() []Message {
 		&GetCheckpoint{Epoch: 4},
 		&Checkpoint{Certificate: certificate},
 		&Vitals{Build: "v1", DiskFull: true, ClockMillis: 1, SyncMicros: 2, Groups: []GroupLoad{{3, 4, 5}}},
+		&Links{UptimeMillis: 1, Peers: []PeerTraffic{{Peer: Clients, Out: Flow{1, 2, 3}, In: Flow{4, 5, 6}, RetransmittedBytes: 7, DroppedFrames: 8, QueuedBytes: 9}}},
 		&Relay{Request: text},
 		&Progress{Status: directory.Status{Number: 1, Phase: directory.Sealed}, Pages: 2, Digests: []wire.Digest{{3}}, Bytes: 4},
 		&GetPage{Number: PageNumber(1, 2)},
@@ -49,7 +50,8 @@ func TestPackets(t *testing.T) {
 			t.Errorf("another cluster accepted a %T", m)
 		}
 	}
-	for _, m := range []Message{&Refusal{Reason: reasonEnd}, &Progress{Digests: make([]wire.Digest, Window+1)}, &Page{Bytes: make([]byte, 2*directory.MaxPageBytes)}} {
+	for _, m := range []Message{&Refusal{Reason: reasonEnd}, &Links{Peers: make([]PeerTraffic, MaxPeers+1)}, &Links{Peers: []PeerTraffic{{Peer: -3}}},
+		&Progress{Digests: make([]wire.Digest, Window+1)}, &Page{Bytes: make([]byte, 2*directory.MaxPageBytes)}} {
 		if _, err := Decode(cluster, Packet{Body: m}.Frame(cluster)); err == nil {
 			t.Errorf("a %T beyond its bounds was accepted", m)
 		}

@@ -15,7 +15,7 @@ type Message interface{ codec.Tagged }
 
 func messages() []Message {
 	return []Message{&Hello{}, &GetDirectory{}, &DirectoryPage{}, &GetRoute{}, &Route{}, &Refusal{}, &GetCheckpoint{}, &Checkpoint{},
-		&GetVitals{}, &Vitals{},
+		&GetVitals{}, &Vitals{}, &GetLinks{}, &Links{},
 		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}, &Support{}}
 }
 

@@ -149,6 +149,10 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 		if n.o.Vitals != nil {
 			return n.o.Vitals()
 		}
+	case *control.GetLinks:
+		if n.o.Links != nil {
+			return n.o.Links()
+		}
 	case *control.GetCheckpoint:
 		if r != nil {
 			return r.Host.Plane().Checkpoint(m.Epoch)

@@ -53,6 +53,8 @@ type Options struct {
 	Require func(protocol.Upgrade) bool
 	// Vitals answers control.GetVitals. It may be nil.
 	Vitals func() *control.Vitals
+	// Links answers control.GetLinks. It may be nil.
+	Links func() *control.Links
 	// Background runs work on another goroutine, then done in a round. Nil runs both at once.
 	Background func(work, done func())
 	// Fenced is told, once per start, of each condemned group that the node has durably

@@ -1,0 +1,130 @@
+package node
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/transport"
+)
+
+// sampleEvery bounds how often the links are read, since any client may ask for their traffic.
+const sampleEvery = 100 * time.Millisecond
+
+// countedLink is the part of a transport.Link that a trafficMeter reads.
+type countedLink interface {
+	Key() transport.Key
+	Traffic() transport.Traffic
+}
+
+// trafficMeter sums up the links' counters by peer. Each node that shares a group with this
+// one is a peer, and so are all other nodes together, and all clients together. It is safe
+// for concurrent use, and classify must be called first.
+type trafficMeter struct {
+	mu        sync.Mutex
+	peerOf    map[transport.Key]int             // for the keys of nodes
+	totals    map[int]*peerTotal                // by peer
+	counted   map[countedLink]transport.Traffic // of each connected link: what is in the totals
+	sampledAt time.Time
+	sample    []control.PeerTraffic
+}
+
+type peerTotal struct {
+	control.PeerTraffic
+	// The busy time of the busiest connection since the last sample. A sum would grow with
+	// the number of clients.
+	busyOut, busyIn time.Duration
+}
+
+// classify sets the peers. The counters of a node that is no longer one are forgotten.
+func (m *trafficMeter) classify(members []*peer, dir *directory.Snapshot) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	old := m.totals
+	m.peerOf, m.totals = map[transport.Key]int{}, map[int]*peerTotal{}
+	keep := func(id int) {
+		if m.totals[id] = old[id]; old[id] == nil {
+			m.totals[id] = &peerTotal{PeerTraffic: control.PeerTraffic{Peer: id}}
+		}
+	}
+	keep(control.Clients)
+	keep(control.OtherNodes)
+	for _, node := range dir.Nodes {
+		m.peerOf[node.Key] = control.OtherNodes
+	}
+	for _, x := range members {
+		if x.dialed != nil && x.id >= 0 {
+			m.peerOf[x.key] = x.id
+			keep(x.id)
+		}
+	}
+}
+
+// began starts counting a connected link, unless it is counted already. A dialed link
+// brings the counters of its earlier connections, which are in the totals.
+func (m *trafficMeter) began(l countedLink) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.counted == nil {
+		m.counted = map[countedLink]transport.Traffic{}
+	}
+	if _, known := m.counted[l]; !known {
+		m.counted[l] = l.Traffic()
+	}
+}
+
+// ended counts the rest of a link whose connection is over.
+func (m *trafficMeter) ended(l countedLink) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.count(l)
+	delete(m.counted, l)
+}
+
+// count adds what a link has carried since it was last counted. The caller holds m.mu.
+func (m *trafficMeter) count(l countedLink) {
+	id, isNode := m.peerOf[l.Key()]
+	if !isNode {
+		id = control.Clients
+	}
+	t, was, is := m.totals[id], m.counted[l], l.Traffic()
+	m.counted[l] = is
+	add := func(f *control.Flow, busy *time.Duration, was, is transport.Direction) {
+		f.Bytes += is.Bytes - was.Bytes
+		f.WaitMicros, *busy = max(f.WaitMicros, uint64(is.Wait.Microseconds())), max(*busy, is.Busy-was.Busy)
+	}
+	add(&t.Out, &t.busyOut, was.Out, is.Out)
+	add(&t.In, &t.busyIn, was.In, is.In)
+	t.RetransmittedBytes += is.Retransmitted - was.Retransmitted
+	t.DroppedFrames += is.Dropped - was.Dropped
+	t.QueuedBytes += uint64(is.Queued)
+}
+
+// read returns the totals by ascending peer, and when they were taken. The caller must not change them.
+func (m *trafficMeter) read(now time.Time) ([]control.PeerTraffic, time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if now.Sub(m.sampledAt) < sampleEvery {
+		return m.sample, m.sampledAt
+	}
+	for l := range m.counted {
+		m.count(l)
+	}
+	m.sample, m.sampledAt = nil, now
+	for _, id := range slices.Sorted(maps.Keys(m.totals)) {
+		t := m.totals[id]
+		t.Out.BusyMicros += uint64(t.busyOut.Microseconds())
+		t.In.BusyMicros += uint64(t.busyIn.Microseconds())
+		m.sample = append(m.sample, t.PeerTraffic)
+		t.busyOut, t.busyIn, t.Out.WaitMicros, t.In.WaitMicros, t.QueuedBytes = 0, 0, 0, 0, 0
+	}
+	return m.sample, now
+}
+
+func (n *Node) reportLinks() *control.Links {
+	peers, at := n.peers.traffic.read(time.Now())
+	return &control.Links{UptimeMillis: at.Sub(n.began).Milliseconds(), Peers: peers}
+}
