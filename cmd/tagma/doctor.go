@@ -16,16 +16,16 @@ func (a *app) doctorCmd() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check the cluster for problems, and print how to fix them",
 		Long: `Doctor checks reachability, replicas, clock skew, agreed time, disk space, WAL sync
-time, versions, key age, uncompacted history and placement. It prints a command for
-each finding, and changes nothing itself. It works without a quorum. With an
-operator's key, which cannot read data, it skips the history check.
+time, saturated links, versions, key age, uncompacted history and placement. It prints
+a command for each finding, and changes nothing itself. It works without a quorum. With
+an operator's key, which cannot read data, it skips the history check.
 
 Exit code 4 means that it found a problem. Notes do not affect the exit code.`,
 		Example: `  tagma doctor
   tagma doctor --max-key-age 720h --max-sync-time 10ms
   tagma doctor -w json | jq '.checks[].findings[]'`,
 		PreRunE: func(*cobra.Command, []string) error {
-			if min(limits.ClockSkew, limits.SyncTime, limits.KeyAge) < 0 || limits.Revisions < 0 || limits.FreePercent < 0 || limits.FreePercent > 100 {
+			if min(limits.ClockSkew, limits.SyncTime, limits.LinkWait, limits.KeyAge) < 0 || limits.Revisions < 0 || limits.FreePercent < 0 || limits.FreePercent > 100 {
 				return usage("see `tagma doctor --help`", "limits must not be negative, and --min-free-percent is at most 100")
 			}
 			return nil
@@ -35,6 +35,7 @@ Exit code 4 means that it found a problem. Notes do not affect the exit code.`,
 	f := cmd.Flags()
 	f.DurationVar(&limits.ClockSkew, "max-clock-skew", limits.ClockSkew, "largest acceptable difference from the cluster's median clock")
 	f.DurationVar(&limits.SyncTime, "max-sync-time", limits.SyncTime, "largest acceptable median time of a WAL sync")
+	f.DurationVar(&limits.LinkWait, "max-link-wait", limits.LinkWait, "largest acceptable wait of a frame on a link that is nearly always busy")
 	f.DurationVar(&limits.KeyAge, "max-key-age", limits.KeyAge, "largest acceptable age of a node's key")
 	f.IntVar(&limits.FreePercent, "min-free-percent", limits.FreePercent, "smallest acceptable `percentage` of free disk space")
 	f.Int64Var(&limits.Revisions, "max-revisions", limits.Revisions, "largest acceptable `number` of uncompacted revisions in a keyspace")

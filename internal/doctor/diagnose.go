@@ -11,6 +11,7 @@ import (
 type Limits struct {
 	ClockSkew   time.Duration
 	SyncTime    time.Duration
+	LinkWait    time.Duration
 	KeyAge      time.Duration
 	FreePercent int
 	Revisions   int64
@@ -19,7 +20,8 @@ type Limits struct {
 // DefaultLimits warn before the cluster suffers: replicas tolerate a second of skew,
 // report a stall after a sync of 400 ms, and reject writes below 5% of free space.
 func DefaultLimits() Limits {
-	return Limits{ClockSkew: 500 * time.Millisecond, SyncTime: 100 * time.Millisecond, KeyAge: 90 * 24 * time.Hour, FreePercent: 10, Revisions: 100_000}
+	return Limits{ClockSkew: 500 * time.Millisecond, SyncTime: 100 * time.Millisecond, LinkWait: 50 * time.Millisecond,
+		KeyAge: 90 * 24 * time.Hour, FreePercent: 10, Revisions: 100_000}
 }
 
 // Severity says whether a finding needs action.
@@ -83,6 +85,7 @@ func Diagnose(f Facts, limits Limits, dir string) Report {
 	}{
 		{"reachability", e.reachability}, {"replicas", e.replicas}, {"clock skew", e.clocks}, {"disk space", e.diskSpace}, {"sync time", e.syncTime},
 		{"versions", e.versions}, {"key age", e.keyAge}, {"history", e.history}, {"placement", e.placement}, {"agreed time", e.agreedTime},
+		{"links", e.links},
 	} {
 		e.findings = []Finding{}
 		c := Check{Name: check.name, Result: OK, Summary: check.run()}

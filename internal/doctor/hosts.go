@@ -23,28 +23,16 @@ func onHost(id int, command string) string {
 	return fmt.Sprintf("%s  # on the host of node %d", command, id)
 }
 
-// offset bounds how far a clock is ahead of the local one. Its width is the round trip,
-// so a slow answer is never taken for skew.
-type offset struct{ least, most time.Duration }
-
-func offsetOf(v *health.Vitals) offset {
-	const century = 100 * 365 * 24 * time.Hour // differences of offsets must not overflow
-	since := func(t time.Time) time.Duration {
-		return max(-century, min(century, time.UnixMilli(v.ClockMillis).Sub(t)))
-	}
-	return offset{since(v.Answered), since(v.Asked) + time.Millisecond}
-}
-
 // medianOffset needs the vitals of at least one node.
-func (e *examination) medianOffset() offset {
+func (e *examination) medianOffset() health.Offset {
 	var least, most []time.Duration
 	for _, v := range e.Vitals {
-		o := offsetOf(v)
-		least, most = append(least, o.least), append(most, o.most)
+		o := v.Offset()
+		least, most = append(least, o.Least), append(most, o.Most)
 	}
 	slices.Sort(least)
 	slices.Sort(most)
-	return offset{least[len(least)/2], most[len(most)/2]}
+	return health.Offset{Least: least[len(least)/2], Most: most[len(most)/2]}
 }
 
 // maxTimeLead is how far beyond the acceptable skew a group's agreed time may be ahead.
@@ -56,7 +44,7 @@ func (e *examination) agreedTime() string {
 	if len(e.Vitals) == 0 || len(e.AgreedTimes) == 0 {
 		return notChecked
 	}
-	now, ahead := e.TimesRead.Add(e.medianOffset().most), 0
+	now, ahead := e.TimesRead.Add(e.medianOffset().Most), 0
 	for _, t := range e.AgreedTimes {
 		if t.Time.Sub(now)-maxTimeLead > e.limits.ClockSkew {
 			ahead++
@@ -80,10 +68,10 @@ func (e *examination) clocks() string {
 		return notChecked
 	}
 	median, worst := e.medianOffset(), time.Duration(0)
-	compare := func(whose, fix string, o offset) {
-		skew, direction := o.least-median.most, "ahead of"
+	compare := func(whose, fix string, o health.Offset) {
+		skew, direction := o.Skew(median), "ahead of"
 		if skew < 0 {
-			skew, direction = median.least-o.most, "behind"
+			skew, direction = -skew, "behind"
 		}
 		if worst = max(worst, skew); skew > e.limits.ClockSkew {
 			e.found(Problem, fix, "the clock of %s is %v %s the cluster's", whose, skew.Round(time.Millisecond), direction)
@@ -91,9 +79,9 @@ func (e *examination) clocks() string {
 	}
 	const enableNTP = "timedatectl set-ntp true"
 	for id, v := range e.eachVitals {
-		compare(fmt.Sprint("node ", id), onHost(id, enableNTP), offsetOf(v))
+		compare(fmt.Sprint("node ", id), onHost(id, enableNTP), v.Offset())
 	}
-	compare("this host", enableNTP, offset{})
+	compare("this host", enableNTP, health.Offset{})
 	return fmt.Sprintf("the largest measurable skew is %d ms", worst.Milliseconds())
 }
 

@@ -65,6 +65,12 @@ func surveyGroup(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, r
 		}
 		r.Address, r.KeySince = now.Members.Nodes[seat].Address, keySince(conn, s.Node(r.ID)).UTC().Format(time.RFC3339)
 	}
+	if slices.ContainsFunc(g.Replicas, Replica.blamesClock) {
+		members := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool {
+			return !slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.ID == n.ID && !r.Unavailable() })
+		})
+		clearClocks(&g, askVitals(ctx, conn, members, min(timeout, client.DefaultTimeout)), time.Duration(now.Config.Params.TimeBound)*time.Millisecond)
+	}
 	return g
 }
 

@@ -25,8 +25,12 @@ type VitalsByNode map[int]*Vitals
 
 // AskVitals queries every node. Builds that support only protocol 1 do not answer.
 func AskVitals(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeout time.Duration) VitalsByNode {
+	return askVitals(ctx, conn, s.Nodes, timeout)
+}
+
+func askVitals(ctx context.Context, conn *admin.Conn, nodes []*directory.Node, timeout time.Duration) VitalsByNode {
 	all := VitalsByNode{}
-	for id, v := range Each(s.Nodes, func(n *directory.Node) *Vitals {
+	for i, v := range Each(nodes, func(n *directory.Node) *Vitals {
 		if n.State == directory.Removed {
 			return nil
 		}
@@ -42,7 +46,7 @@ func AskVitals(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, tim
 		return &Vitals{*v, asked, time.Now()}
 	}) {
 		if v != nil {
-			all[id] = v
+			all[nodes[i].ID] = v
 		}
 	}
 	return all
