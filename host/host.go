@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -142,6 +143,7 @@ type Host struct {
 	}
 
 	minViewTimeout pbft.Ticks
+	sharedCopies   *flow.Copies // see copies
 }
 
 // Recovery is what the driver read before it opens a Host.

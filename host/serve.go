@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -30,6 +31,8 @@ type serving struct {
 	filled pbft.Ticks
 	slot   uint64     // last executed then
 	shared pbft.Ticks // until then clients come first
+	exempt int        // bytes that may leave beyond the node's copy rate, to keep up with writes
+	wanted pbft.Ticks // until then somebody is fetching
 }
 
 type fetch struct {
@@ -53,44 +56,78 @@ func (h *Host) queueFetch(f fetch) (queued bool) {
 	}
 	s := &h.serving
 	if waiting == 0 && len(s.queue) > 0 { // what it had, or did not have, long ago does not count
-		least := s.sent[s.queue[s.next()].from]
+		least := s.sent[s.queue[s.next(func(fetch) bool { return true })].from]
 		s.sent[from] = min(max(s.sent[from], least), least+serveBurst)
 	}
-	s.queue = append(s.queue, f)
+	s.queue, s.wanted = append(s.queue, f), h.now+askedFor
 	h.serve()
 	return true
 }
 
-// next is the first fetch of the replica that was sent least: none can take the whole rate.
-func (s *serving) next() (at int) {
+// next is the first ready fetch of the replica that was sent least: none can take the whole
+// rate. It is -1 if none is ready.
+func (s *serving) next(ready func(fetch) bool) (at int) {
+	at = -1
 	for i, q := range s.queue {
-		if s.sent[q.from] < s.sent[s.queue[at].from] {
+		if (at < 0 || s.sent[q.from] < s.sent[s.queue[at].from]) && ready(q) {
 			at = i
 		}
 	}
 	return at
 }
 
-// serve answers the next fetch if the rate allows, reading beside the host.
+// ShareCopies makes the host one of those that share a node's limit on background copies.
+func (p Plane) ShareCopies(c *flow.Copies) { p.h.sharedCopies = c }
+
+// copies returns the node's limit. A host that runs alone has its own.
+func (h *Host) copies() *flow.Copies {
+	if h.sharedCopies == nil {
+		h.sharedCopies = new(flow.Copies)
+	}
+	return h.sharedCopies
+}
+
+func (h *Host) copyTo(seat int) flow.Copy {
+	return flow.Copy{Group: h.cfg.Group, Kind: flow.State, To: seat}
+}
+
+// refillServing adds the tokens of the ticks that have passed.
+func (h *Host) refillServing() {
+	s := &h.serving
+	for _, q := range s.queue { // it is not the asker's fault if the copy rate makes it wait
+		if c := h.checkpoints.at(uint64(q.Seq)); c != nil && c.by.Has(q.from) {
+			c.asked = h.now
+		}
+	}
+	h.endPins()
+	if h.state.seq > s.slot {
+		s.slot, s.shared = h.state.seq, h.now+serveAfter
+	}
+	rate := serveRate
+	if h.now < s.shared || h.copies().Yielding() {
+		rate /= serveShare
+	}
+	more := int(min(h.now-s.filled, 100)) * rate
+	s.tokens = min(s.tokens+max(more, s.made/2), serveBurst) // who fetches is quicker than the group, however quick that is
+	if s.exempt = min(s.exempt+s.made/2, serveBurst); h.now >= s.wanted {
+		s.exempt = 0
+	}
+	s.filled, s.made = h.now, 0
+}
+
+// serve answers the next fetch if the rates allow, reading beside the host.
 func (h *Host) serve() {
 	s := &h.serving
 	if h.now > s.filled {
-		h.endPins()
-		if h.state.seq > s.slot {
-			s.slot, s.shared = h.state.seq, h.now+serveAfter
-		}
-		rate := serveRate
-		if h.now < s.shared {
-			rate /= serveShare
-		}
-		more := int(min(h.now-s.filled, 100)) * rate
-		s.tokens = min(s.tokens+max(more, s.made/2), serveBurst) // who fetches is quicker than the group, however quick that is
-		s.filled, s.made = h.now, 0
+		h.refillServing()
 	}
 	if s.busy || s.tokens <= 0 || len(s.queue) == 0 {
 		return
 	}
-	at := s.next()
+	at := s.next(func(q fetch) bool { return s.exempt >= serveBytes || h.copies().Wait(h.copyTo(q.from), 0) == 0 })
+	if at < 0 {
+		return
+	}
 	q := s.queue[at]
 	s.queue = slices.Delete(s.queue, at, at+1)
 	blob := &pbft.StateBlob{ID: q.ID}
@@ -104,6 +141,9 @@ func (h *Host) serve() {
 			cost := max(len(f.Raw()), serveLeast) + skipped
 			s.tokens -= cost
 			s.sent[q.from] += cost
+			free := min(s.exempt, len(f.Raw()))
+			s.exempt -= free
+			h.copies().Charge(h.copyTo(q.from), len(f.Raw())-free)
 			if q.guest != nil {
 				h.o.Outbox.ToClient(*q.guest, f)
 			} else {

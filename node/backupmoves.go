@@ -77,6 +77,7 @@ func (b *onlineBackup) awaitMoves(ctx context.Context) (*directory.Snapshot, err
 func (b *onlineBackup) checkMove(ctx context.Context, s *directory.Snapshot, g *directory.Group, w *moveWatch) error {
 	const probesToNotice, longestNotice = 5, time.Minute
 	m, limit := g.Orders.Move, b.timeout+min(probesToNotice*time.Duration(s.Policy.Settings.ProbeInterval)*time.Millisecond, longestNotice)
+	limit += time.Duration(s.Policy.PagePause()) * time.Millisecond
 	progress := s.Group(m.Source).Status.Number + s.Group(m.Target).Status.Number
 	if m.Undecided() {
 		progress += b.copiedPages(ctx, s.Group(m.Source), m.Number)

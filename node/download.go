@@ -107,10 +107,16 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 	return d.certificates[learner.Held().Seq], err
 }
 
+// patience returns how long the transfer may pause. Under a copy rate, members pay for one
+// answer before they send the next, and their other groups may be copying too.
+func (d *download) patience() time.Duration {
+	return d.backup.timeout + time.Duration(d.directory.Policy.CopyTime(usualSeats*wire.MaxFrame))*time.Millisecond
+}
+
 // receive polls the members, and handles what arrives within a tick. learner may be nil.
 func (d *download) receive(ctx context.Context, learner *host.Learner) error {
-	if time.Since(d.advanced) > d.backup.timeout {
-		return advice.Refuse("see `tagma status`, or raise --timeout", "group %d has sent nothing of its state for %v", d.group.ID, d.backup.timeout)
+	if limit := d.patience(); time.Since(d.advanced) > limit {
+		return advice.Refuse("see `tagma status`, or raise --timeout", "group %d has sent nothing of its state for %v", d.group.ID, limit)
 	}
 	if time.Since(d.askedAt) >= backupPoll {
 		d.askedAt = time.Now()

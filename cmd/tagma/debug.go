@@ -94,7 +94,7 @@ func (a *app) bundleCluster(ctx context.Context, b *doctor.Bundle, v clusterView
 	}
 	b.AddJSON("version.json", readVersions())
 	b.AddJSON("genesis.json", v.conn.Genesis())
-	b.AddJSON("settings.json", v.Policy.Settings.List())
+	b.AddJSON("settings.json", v.Policy.List())
 	b.AddJSON("cluster.json", facts)
 	b.AddJSON("doctor.json", doctor.Diagnose(facts, doctor.DefaultLimits(), ""))
 	b.AddJSON("evidence.json", evidence)

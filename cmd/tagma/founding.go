@@ -70,7 +70,8 @@ func (o *foundingFlags) apply(g *client.Genesis) error {
 		if !ok {
 			return usage("write NAME=VALUE, such as view-timeout=2s", "--set %q has no value", text)
 		}
-		if err := new(directory.Settings).Set(name, value); err != nil {
+		policy := directory.FirstPolicy(g.Protocol)
+		if err := policy.Set(name, value); err != nil {
 			return usage("see `tagma config set --help`", "--set: %v", err)
 		}
 		if g.Settings == nil {

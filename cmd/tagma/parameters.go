@@ -8,20 +8,24 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/protocol"
 )
 
 func (a *app) configSetCmd() *cobra.Command {
-	help, defaults := "Set changes one parameter on all nodes, without a restart. The parameters are:\n", directory.DefaultSettings()
+	help, defaults := "Set changes one parameter on all nodes, without a restart. The parameters are:\n", directory.FirstPolicy(protocol.Newest)
 	for _, s := range defaults.List() {
 		help += fmt.Sprintf("\n  %-18s %s (default %s)", s.Name, s.Help, cmp.Or(s.Value, "none"))
 	}
 	return a.changeCmd(&cobra.Command{
 		Use: "set NAME VALUE", Short: "Change a parameter of the running cluster", Long: help,
-		Example: "  tagma config set view-timeout 2s\n  tagma config set keyspace-quota 8GiB --propose quota.txt",
+		Example: "  tagma config set view-timeout 2s\n  tagma config set copy-rate 5MiB\n  tagma config set keyspace-quota 8GiB --propose quota.txt",
 		Args: cobra.MatchAll(args(2, 2, "a name and a value"), func(_ *cobra.Command, given []string) error {
 			return defaults.Set(given[0], given[1])
 		}),
-	}, func(_ *change, given []string) (directory.Command, error) {
+	}, func(c *change, given []string) (directory.Command, error) {
+		if given[0] == directory.CopyRateName && c.before.Protocol() < protocol.V3 {
+			return nil, &failure{cause: "copy-rate needs protocol version 3, which the cluster does not run yet", next: "run `tagma upgrade`"}
+		}
 		return &directory.Configure{Name: given[0], Value: given[1]}, nil
 	})
 }
@@ -32,7 +36,7 @@ func (a *app) configLsCmd() *cobra.Command {
 			var text listing
 			text.line("NAME\tVALUE\tMEANING")
 			values := map[string]string{}
-			for _, s := range v.Policy.Settings.List() {
+			for _, s := range v.Policy.List() {
 				values[s.Name] = s.Value
 				text.line("%s\t%s\t%s", s.Name, cmp.Or(s.Value, "-"), s.Help)
 			}

@@ -133,8 +133,9 @@ func Inherit(g *Genesis, old *directory.Snapshot, operators []directory.Operator
 	if err != nil {
 		return err
 	}
-	for _, s := range old.Policy.Settings.List() {
-		if !slices.Contains(defaults.Settings.List(), s) {
+	known := defaults.List() // the genesis may be of an earlier protocol, with fewer settings
+	for i, s := range old.Policy.List() {
+		if i < len(known) && s != known[i] {
 			g.Settings[s.Name] = s.Value
 		}
 	}

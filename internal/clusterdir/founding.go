@@ -95,7 +95,7 @@ func (g *Genesis) policy() (directory.Policy, error) {
 		p.Settings.Rebalance = 0 // its clients may be too old to follow a move
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.Settings)) {
-		if err := p.Settings.Set(name, g.Settings[name]); err != nil {
+		if err := p.Set(name, g.Settings[name]); err != nil {
 			return p, err
 		}
 	}

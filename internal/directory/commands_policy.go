@@ -128,5 +128,12 @@ func (x *Configure) Code(c *codec.Coder) { c.Text(&x.Name, &x.Value) }
 func (x *Configure) String() string      { return fmt.Sprintf("Set %q to %q.", x.Name, x.Value) }
 
 func (x *Configure) run(d *Directory) error {
-	return d.editPolicy(func(p *Policy) error { return p.Settings.Set(x.Name, x.Value) })
+	return d.editPolicy(func(p *Policy) error {
+		before := p.slowdown()
+		err := p.Set(x.Name, x.Value)
+		if err == nil && p.slowdown() < before {
+			d.restartLearners()
+		}
+		return err
+	})
 }

@@ -50,7 +50,9 @@ func (r Retry) doubled(first int64) int64 { return first << min(r.Failures, maxD
 
 // learnerTime is how long a learner may take. Nobody can verify its progress, so the
 // time doubles until it is enough for a correct one.
-func (r Retry) learnerTime(s *Settings) int64 { return r.doubled(max(s.EvictAfter, minLearnerTime)) }
+func (r Retry) learnerTime(p *Policy) int64 {
+	return r.doubled(max(p.Settings.EvictAfter, minLearnerTime) * p.slowdown())
+}
 
 func retryRow(a Attempt, id uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte{retryPrefix, byte(a)}, id))
@@ -114,7 +116,7 @@ func (s *Snapshot) LearnerDeadline(g *Group) int64 {
 		return 0
 	}
 	r := s.Retry(GroupStep, g.ID)
-	return min(r.Since, 1)*r.learnerTime(&s.Policy.Settings) + max(r.Since, 1)
+	return min(r.Since, 1)*r.learnerTime(s.Policy) + max(r.Since, 1)
 }
 
 // LateLearner records that the learner of a step has missed its deadline. The planner
@@ -140,7 +142,7 @@ func (a *LateLearner) apply(d *Directory) error {
 		if step.Since != 0 {
 			step.Failures, step.Late = step.Failures+1, true
 			d.editRetry(NodeLearns, uint64(learner), func(node *Retry) {
-				node.After = d.now + node.learnerTime(&d.Policy().Settings)
+				node.After = d.now + node.learnerTime(d.Policy())
 				node.Failures++
 			})
 		}

@@ -116,7 +116,10 @@ func (p numericSetting) set(text string) error {
 const preferredZone = "preferred-zone"
 
 // Set changes one setting from its text form, such as "2s" or "64MiB".
-func (s *Settings) Set(name, value string) error {
+func (s *Settings) Set(name, value string) error { return s.set(name, value) }
+
+// set takes the names of later settings, for its error.
+func (s *Settings) set(name, value string, later ...string) error {
 	if name == preferredZone {
 		s.PreferredZone = value
 		return nil
@@ -128,7 +131,7 @@ func (s *Settings) Set(name, value string) error {
 		}
 		names = append(names, p.name)
 	}
-	return fmt.Errorf("unknown setting %q; the settings are %s and %s", name, strings.Join(names, ", "), preferredZone)
+	return fmt.Errorf("unknown setting %q; the settings are %s and %s", name, strings.Join(append(names, later...), ", "), preferredZone)
 }
 
 // Setting is one parameter in text form.

@@ -132,13 +132,17 @@ func (d *Directory) Activate() {
 
 // InheritUpgrade gives the first directory of a recovered cluster the last upgrade of the
 // old one, which may be nil. The genesis stays at the older version, and the state is at
-// the given one. An upgrade that was under way resumes.
-func (d *Directory) InheritUpgrade(last *Upgrade, state int) {
+// the given one. An upgrade that was under way resumes. Such a genesis cannot name the
+// old copy rate either.
+func (d *Directory) InheritUpgrade(last *Upgrade, state int, copyRate int64) {
 	if last == nil || last.Version <= d.Protocol() {
 		return
 	}
 	if d.put(upgradeRow, last); state >= last.Version {
 		d.Activate()
+		p := d.Policy()
+		p.CopyRate = copyRate
+		d.putPolicy(p)
 	}
 }
 

@@ -162,7 +162,7 @@ func (s *State) outrun() bool {
 func (s *State) deadline() (at int64) {
 	var usual int64
 	if s.paced() {
-		usual = patience * s.pace.longest
+		usual = patience*s.pace.longest + s.Policy.PagePause()
 		at = s.pace.ackedAt + max(stallLimit, usual)
 	}
 	if throttled := s.move.throttledAt + max(throttleLimit, usual); s.move.throttledAt != 0 && (at == 0 || throttled < at) {

@@ -122,7 +122,7 @@ func read(e *Env, row byte, v codec.Value) bool {
 // found replaces whatever the cluster keyspace holds by the first control state.
 func (s *State) found(e *Env) {
 	var stale [][]byte
-	retired, upgrade := directory.RetiredKeys(e.Control), s.edit(e).Upgrade()
+	retired, upgrade, copyRate := directory.RetiredKeys(e.Control), s.edit(e).Upgrade(), s.edit(e).CopyRate()
 	e.Control.Scan([]byte{rowRetired}, nil, func(key, _ []byte) bool {
 		if stale = append(stale, bytes.Clone(key)); key[0] == rowRetired {
 			retired = append(retired, auth.PublicKey(key[1:]))
@@ -139,7 +139,7 @@ func (s *State) found(e *Env) {
 	if s.Group == 0 {
 		d := s.edit(e)
 		d.Found(s.founding, &e.Epoch, retired)
-		d.InheritUpgrade(upgrade, e.Protocol)
+		d.InheritUpgrade(upgrade, e.Protocol, copyRate)
 		s.Summary.Directory, _ = d.Commit()
 		if upgrade != nil {
 			s.setPolicy(e, codec.Encode(d.Policy()))

@@ -169,7 +169,7 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 			break
 		}
 		if target := n.dir.Group(s.Orders.Move.Target); target != nil && (target.Seats.Of(from) >= 0 || target.Orders.Step.Next.Of(from) >= 0) {
-			if page := group.Page(r.Host.Plane().Env(), m.Number); page != nil {
+			if page := group.Page(r.Host.Plane().Env(), m.Number); page != nil && n.mayServe(s, n.dir.NodeOf(from), len(page)) {
 				p.Group = target.ID
 				return &control.Page{Bytes: bytes.Clone(page)}
 			}

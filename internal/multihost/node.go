@@ -39,6 +39,7 @@ type Node struct {
 
 	load     load
 	inflow   flow.Inflow // from other nodes
+	copies   flow.Copies
 	limiter  limiter
 	follower follower
 	claims   claims
@@ -119,6 +120,7 @@ func (n *Node) Begin(now pbft.Ticks, wall int64, full bool) {
 		n.clock.soon()
 	}
 	n.clock.now, n.clock.wall, n.full = now, wall, full
+	n.copies.Advance(uint64(now), n.dir.Policy.CopyRate)
 	for r := range n.Replicas {
 		r.Host.Begin(now, wall)
 		r.Host.DiskFull(full)
@@ -132,6 +134,10 @@ func (n *Node) End() {
 	}
 	for r := range n.Replicas {
 		r.Host.End()
+		if ordered, reads := r.Host.Operations(); ordered+reads != r.served {
+			r.served = ordered + reads
+			n.copies.ClientServed()
+		}
 	}
 }
 

@@ -24,6 +24,7 @@ type pageCache struct {
 	// alone says that this member has stepped in for the last page, and that no other member has
 	// submitted anything long since. It then does not wait for them to transfer the next.
 	alone bool
+	rest  pageRest
 }
 
 type wantedPage struct {
@@ -63,24 +64,24 @@ func (n *Node) knownPages(s *group.State) (all []control.Statement) {
 // deliverablePages returns the pages that this member should submit now, in order. The
 // primary works ahead; the others step in, one after the other, if the next page is late.
 func (n *Node) deliverablePages(r *Replica, s *group.State, e *group.Env, turn int) (ready []control.Statement) {
-	known := n.knownPages(s)
+	known, size := n.knownPages(s), int(s.Policy.Settings.PageBytes)
+	r.pages.rest.advance(n.clock.now, control.PageNumber(s.Orders.Move.Number, s.Progress().Pages+1), size)
 	if known = known[:min(len(known), pagesAhead)]; len(known) == 0 {
 		r.pages.pages = nil
 		return nil
 	}
-	size := int(s.Policy.Settings.PageBytes)
 	if turn > 0 {
 		transfer := size
 		if r.pages.alone {
 			transfer = 0
 		}
-		if known = known[:1]; !s.Standing(e, &known[0]).Agreed || !n.stepsIn(r, &known[0], turn, transfer) {
+		if known = known[:1]; !s.Standing(e, &known[0]).Agreed || !n.stepsIn(r, &known[0], turn, transfer, n.pageTime(r, transfer)) {
 			return nil
 		}
 	}
 	old, gap, long := r.pages.pages, false, false
 	r.pages.pages = map[wire.Digest]*wantedPage{}
-	for _, st := range known {
+	for ahead, st := range known {
 		w := cmp.Or(old[st.Digest], &wantedPage{})
 		if r.pages.pages[st.Digest] = w; w.bytes == nil && n.clock.reached(w.retry) && (w.retry == 0 || !n.stillArriving(w.asked, size)) {
 			n.fetchPage(&r.pages, w, n.dir.Group(s.Orders.Move.Source), st.Number, size)
@@ -88,8 +89,10 @@ func (n *Node) deliverablePages(r *Replica, s *group.State, e *group.Env, turn i
 		st.Value = w.bytes
 		// A short page would overtake a long one, and a page out of turn is discarded.
 		gap = gap || w.bytes == nil || !s.Standing(e, &st).Agreed || long && len(w.bytes) <= flow.MinWindow
+		gap = gap || !n.maySubmit(r, s, ahead, len(w.bytes))
 		if long = len(w.bytes) > flow.MinWindow; !gap && n.valueDue(r, &st) {
 			ready, r.pages.alone = append(ready, st), turn > 0
+			n.submitted(r, st.Number, len(st.Value))
 		}
 	}
 	return ready

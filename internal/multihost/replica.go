@@ -31,6 +31,7 @@ type Replica struct {
 
 	seen    uint64 // Plane.Changes when the control plane last ran
 	leads   bool   // Plane.Leads, likewise
+	served  uint64 // operations of clients, at the end of the last round
 	catchUp backoff
 	report  reporter
 	speaker speaker
@@ -80,6 +81,7 @@ func (n *Node) start(r *Replica, clean bool) (err error) {
 		return err
 	}
 	r.Host, r.history = h, History{}
+	h.Plane().ShareCopies(&n.copies)
 	return nil
 }
 

@@ -70,11 +70,11 @@ func (n *Node) valueDue(r *Replica, st *control.Statement) bool {
 }
 
 // stepsIn reports whether this member should submit the value of an agreed statement. Each
-// member before it gets the time to transfer so many bytes to the group.
-func (n *Node) stepsIn(r *Replica, st *control.Statement, turn, size int) bool {
+// member before it gets the time to transfer so many bytes to the group, after a pause.
+func (n *Node) stepsIn(r *Replica, st *control.Statement, turn, size int, pause pbft.Ticks) bool {
 	u := r.speaker.utterance(st)
 	u.agreedAt = cmp.Or(u.agreedAt, n.clock.now+1)
-	at := u.agreedAt - 1 + pbft.Ticks(turn)*(turnLength+pbft.Ticks(flow.Transit(size)))
+	at := u.agreedAt - 1 + pbft.Ticks(turn)*(turnLength+pause+pbft.Ticks(flow.Transit(size)))
 	return n.clock.reached(at) && (turn == 0 || size == 0 || !n.stillArriving(at, size))
 }
 

@@ -27,7 +27,7 @@ func (n *Node) witness(r *Replica, s *group.State) {
 		switch {
 		case !standing.Open:
 		case standing.Agreed && (len(st.Value) > shortValue || st.Topic == control.TopicPage):
-			if st.Topic != control.TopicPage && n.stepsIn(r, &st, turn, len(st.Value)) && n.valueDue(r, &st) {
+			if st.Topic != control.TopicPage && n.stepsIn(r, &st, turn, len(st.Value), 0) && n.valueDue(r, &st) {
 				long = append(long, st)
 			}
 		case !slices.Contains(standing.Authors, n.key) && r.speaker.due(&n.clock, &own):

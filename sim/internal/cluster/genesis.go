@@ -49,7 +49,7 @@ func (w *world) found(s setup) {
 	f := &directory.Founding{Operators: []directory.Operator{{Key: w.operators[0].Public()}}, Threshold: 1, Renewal: true,
 		Policy: directory.FirstPolicy(w.version)}
 	for pair := range slices.Chunk(append([]string{"rebalance", "off", "move-page-bytes", "1KiB"}, s.settings...), 2) {
-		w.check(f.Policy.Settings.Set(pair[0], pair[1]))
+		w.check(f.Policy.Set(pair[0], pair[1]))
 	}
 	for i := range founderClients {
 		w.users = append(w.users, w.newKey())

@@ -1,0 +1,104 @@
+package cluster
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+const copyPage = 64 << 10
+
+// copyingCluster has groups 1 and 2 on the same nodes, each with a keyspace of the given size.
+// Group 3 is elsewhere.
+func (w *world) copyingCluster(stored ...int) {
+	w.found(setup{nodes: 8, groups: [][]int{firstFour, firstFour, firstFour, {4, 5, 6, 7}}, keyspaces: 3,
+		settings: []string{"probe-interval", "1h", "move-page-bytes", fmt.Sprint(copyPage)}})
+	for i, size := range stored {
+		w.user(w.truth.spaces[i]).fill(numbered, size/(16<<10), 16<<10)
+	}
+	w.sleep(3 * second)
+}
+
+// watchCopies calls sent for each frame of a background copy.
+func (w *world) watchCopies(sent func(from *node, bytes int)) {
+	w.net.drop = func(from, _ *node, f *wire.Frame) bool {
+		if pbft.Kind(f.Kind) == pbft.KindStateBlob || carries(f, &control.Page{}) || carries(f, &control.Relay{}) && len(f.Body) > 8<<10 {
+			sent(from, len(f.Raw()))
+		}
+		return false
+	}
+}
+
+// At the lowest rate, each kind of copy finishes at its first attempt, and no node exceeds
+// the rate, however many of its groups are copying.
+func TestCopyRateLimitsEachNode(t *testing.T) {
+	const rate = 256 << 10
+	for name, c := range map[string]struct {
+		stored []int
+		burst  int // that a node may be ahead of the rate
+		copy   func(*world)
+	}{
+		"move": {[]int{512 << 10}, 5 * copyPage, func(w *world) {
+			w.move(w.truth.spaces[0], 3)
+			w.settle()
+			w.require(w.truth.spaces[0].owner.id == 3, "the move was cancelled")
+		}},
+		"new replicas of two groups": {[]int{2 << 20, 2 << 20}, 2 * 300 << 10, func(w *world) {
+			w.command(&directory.SetNodeState{Nodes: []int{3}, State: directory.Draining})
+			w.settle()
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runScript(t, func(w *world) {
+				w.copyingCluster(c.stored...)
+				w.configure("copy-rate", "256KiB")
+				w.settle()
+				began, views, sent, total := w.now, w.Coverage["view left"], map[*node]int{}, 0
+				w.watchCopies(func(from *node, bytes int) {
+					sent[from], total = sent[from]+bytes, total+bytes
+					w.require(sent[from] <= c.burst+rate*int(w.now-began)/1000, "node %d has sent %d bytes in %d ms", from.id, sent[from], w.now-began)
+				})
+				c.copy(w)
+				t.Logf("%d ms, %d kB sent", w.now-began, total/1000)
+				w.require(w.now-began < 20*second && w.Coverage["view left"] == views, "it took %d ms and %d view changes", w.now-began, w.Coverage["view left"]-views)
+			})
+		})
+	}
+}
+
+// The member that submits a move's pages fills its link while it has no clients, and leaves
+// half of it to those that it has, even if they only read.
+func TestMoveYieldsToClients(t *testing.T) {
+	const mbit = 10
+	for _, clients := range []bool{false, true} {
+		runScript(t, func(w *world) {
+			w.copyingCluster(512 << 10)
+			reader := w.user(w.truth.spaces[2])
+			reader.do(increment)
+			w.sleep(second)
+			w.limit(mbit, 0)
+			var first, last millis
+			var before, sent int64
+			w.watchCopies(func(from *node, _ int) {
+				if link := w.scarcity.host(from.key); from.id >= 4 {
+					if first == 0 {
+						first, before = w.now, link.Sent
+					}
+					last, sent = w.now, link.Sent-before
+				}
+			})
+			for w.move(w.truth.spaces[0], 3); !w.truth.settled; w.sleep(second / 10) {
+				if clients {
+					reader.submit(orderedRead(int64(len(w.truth.ops)+1)).Encode(), 0)
+				}
+			}
+			percent := sent * 8 / (mbit * 10) / (last - first)
+			t.Logf("clients %t: %d kB in %d ms, %d%% of the link", clients, sent/1000, last-first, percent)
+			w.require(clients && percent <= 55 && percent >= 25 || !clients && percent >= 75, "the move used %d%% of the link", percent)
+		})
+	}
+}
