@@ -18,6 +18,7 @@ type reader struct {
 	large  bool      // it has one of its key's places for large frames
 	since  time.Time // when the first bytes of an unfinished frame came; zero: there is none
 	last   time.Time // when its latest bytes came
+	slowAt time.Time // when a frame last arrived slowly
 }
 
 // read delivers frames to the inbox until the connection ends.
@@ -69,14 +70,17 @@ func (r *reader) release() {
 
 // received is called whenever the socket has given bytes.
 func (r *reader) received() {
-	now := time.Now()
-	if r.since.IsZero() {
-		r.since, r.last = now, now
+	now, wire := time.Now(), r.conn.wire
+	gap := now.Sub(r.last)
+	if r.last = now; r.since.IsZero() {
+		if r.since = now; now.Sub(r.slowAt) < time.Second { // these bytes have queued behind those of other connections
+			wire.meter.arriving(now, min(gap, wire.pathDelay()), 0)
+		}
 		return
 	}
 	took := now.Sub(r.since)
-	r.conn.wire.meter.arriving(now, now.Sub(r.last), took)
-	if r.last = now; took >= slowFrame {
+	if wire.meter.arriving(now, gap, took); took >= slowFrame {
+		r.slowAt = now
 		r.conn.feed.inbox.arrivals.note(r.link.key, took)
 	}
 }

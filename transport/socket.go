@@ -124,8 +124,8 @@ func (s *socket) drain() error {
 			break
 		}
 		if !armed {
-			s.meter.block(true)
-			defer s.meter.block(false)
+			s.meter.block(s.pathDelay())
+			defer s.meter.unblock()
 		}
 		// Little at a time: the deadline bounds how long nothing is taken.
 		for armed = true; len(b) > 0; {

@@ -18,7 +18,8 @@ type Traffic struct {
 type Direction struct {
 	Bytes uint64 // with those of TLS
 	// Busy is the time spent waiting for the network: to take more bytes, or to bring the
-	// rest of a frame. It grows as fast as the clock while the link is saturated.
+	// rest of a frame. A pause between two such waits counts as far as the network's queueing
+	// delay explains it. Busy grows about as fast as the clock while the link is saturated.
 	Busy time.Duration
 	// Wait is the longest time that a frame of the last 5 to 10 s has spent in the send
 	// queue, or has taken to arrive. From 20 ms on it includes the delay that queues in the
@@ -140,21 +141,30 @@ type meter struct {
 	sent, received atomic.Uint64
 
 	mu        sync.Mutex
-	counts    Traffic   // the busy times and the retransmissions
-	blockedAt time.Time // since when the writer waits; zero: it does not
+	counts    Traffic       // the busy times and the retransmissions
+	blocked   bool          // the writer waits
+	changedAt time.Time     // of blocked
+	delay     time.Duration // that queues add to the path's round trip,
+	delayAt   time.Time     // as read then
 	arrival   peak
 }
 
-// block says whether the writer waits for the network from now on.
-func (m *meter) block(blocked bool) {
+// block says that the writer begins to wait for the network. What it wrote before has waited
+// in the network's queues meanwhile, for up to their delay.
+func (m *meter) block(delay time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.blockedAt.IsZero() {
-		m.counts.Out.Busy += time.Since(m.blockedAt)
-	}
-	if m.blockedAt = (time.Time{}); blocked {
-		m.blockedAt = time.Now()
-	}
+	now := time.Now()
+	m.counts.Out.Busy += min(now.Sub(m.changedAt), delay)
+	m.blocked, m.changedAt = true, now
+}
+
+func (m *meter) unblock() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Now()
+	m.counts.Out.Busy += now.Sub(m.changedAt)
+	m.blocked, m.changedAt = false, now
 }
 
 // arriving notes more bytes, after a gap, of a frame that has taken some time so far.
@@ -170,8 +180,8 @@ func (m *meter) snapshot() Traffic {
 	defer m.mu.Unlock()
 	t := m.counts
 	t.Out.Bytes, t.In.Bytes = m.sent.Load(), m.received.Load()
-	if t.In.Wait = m.arrival.note(time.Since(m.born), 0); !m.blockedAt.IsZero() {
-		t.Out.Busy += time.Since(m.blockedAt)
+	if t.In.Wait = m.arrival.note(time.Since(m.born), 0); m.blocked {
+		t.Out.Busy += time.Since(m.changedAt)
 	}
 	return t
 }
@@ -184,6 +194,18 @@ func (s *socket) refresh() time.Duration {
 	retransmitted, delay := s.raw.pathStats()
 	s.meter.mu.Lock()
 	defer s.meter.mu.Unlock()
+	s.meter.delay, s.meter.delayAt = delay, time.Now()
 	s.meter.counts.Retransmitted = max(s.meter.counts.Retransmitted, retransmitted) // a closed socket tells 0
 	return delay
+}
+
+// pathDelay is refresh, with at most ten system calls a second.
+func (s *socket) pathDelay() time.Duration {
+	s.meter.mu.Lock()
+	delay, at := s.meter.delay, s.meter.delayAt
+	s.meter.mu.Unlock()
+	if time.Since(at) < 100*time.Millisecond {
+		return delay
+	}
+	return s.refresh()
 }

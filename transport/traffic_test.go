@@ -62,3 +62,29 @@ func TestTrafficCountsDropsAndOutlastsConnections(t *testing.T) {
 		}
 	})
 }
+
+// Connections that share a saturated link take turns, so each one's bytes come in bursts.
+func TestPausesCountAsFarAsThePathsDelayExplainsThem(t *testing.T) {
+	bubble(t, func(t *testing.T, a, b *party, network *pipes) {
+		link, stop := slowLink(t, a, b, network, false)
+		defer stop()
+		accepted := next(t, b.up)
+		for _, delay := range []time.Duration{0, time.Second} {
+			for _, l := range []*Link{link, accepted} {
+				m := &l.conn.Load().wire.meter
+				m.mu.Lock()
+				m.delay, m.delayAt = delay, time.Now().Add(time.Hour)
+				m.mu.Unlock()
+			}
+			out, in := link.Traffic().Out.Busy, accepted.Traffic().In.Busy
+			for range 10 {
+				offer(link, randomFrame(25<<10))
+				<-time.After(100 * time.Millisecond)
+			}
+			want := max(delay, 250*time.Millisecond)
+			if out, in = link.Traffic().Out.Busy-out, accepted.Traffic().In.Busy-in; !between(out, want*9/10, want*11/10) || !between(in, want*9/10, want*11/10) {
+				t.Errorf("with a delay of %v the ends were busy for %v and %v of a second", delay, out, in)
+			}
+		}
+	})
+}

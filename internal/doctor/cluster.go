@@ -33,6 +33,10 @@ func (e *examination) reachability() string {
 			e.found(Problem, e.command("node replace %d", r.ID), "node %d at %s, which has lied, does not answer", r.ID, r.Address)
 			continue
 		}
+		if r.Absent && e.Vitals[r.ID] != nil {
+			e.found(Problem, e.command("doctor --timeout 30s")+"  # and see its check of links", "node %d at %s runs, but its replica did not answer in time", r.ID, r.Address)
+			continue
+		}
 		e.found(Problem, onHost(r.ID, start)+"; if it runs, check its log and the firewall", "node %d at %s is %s: %s%s", r.ID, r.Address, r.Verdict, r.Reason, e.eviction(r.ID))
 	}
 	for _, n := range e.Status.Nodes {

@@ -160,6 +160,9 @@ func TestOnlyTheFaultIsBlamed(t *testing.T) {
 		"(reachability: .*\n){2}replicas: group 0 has no quorum.*\nreplicas: node 2 is lying.*\n": func(_ *Facts, r []health.Replica) {
 			r[2].Verdict, r[2].Absent, r[3].Verdict = health.Lying, true, health.Down
 		},
+		"reachability: node 2 .* runs, but .* => tagma doctor --timeout.*\n": func(_ *Facts, r []health.Replica) {
+			r[2].Verdict, r[2].Absent = health.Down, true
+		},
 		"reachability: node 4 .*\n": func(f *Facts, _ []health.Replica) {
 			f.Status.Nodes = append(f.Status.Nodes, health.Node{ID: 4, Organisation: "shop"})
 		},
