@@ -104,7 +104,8 @@ func (h *hostileClient) forgeVote(c *Chooser) {
 // operation may also be truncated or have a corrupt byte.
 func (h *hostileClient) forgeOperation(c *Chooser) {
 	w, s := h.w, h.confined[0]
-	op := h.unauthorized(c, []auth.Signer{s, forger{s, w.operator.Public()}}[c.Choose(2)])
+	signer, id := []auth.Signer{s, forger{s, w.operator.Public()}}[c.Choose(2)], c.Choose(w.plan.n)
+	op := h.unauthorized(c.Choose(forgeryKinds), id, signer)
 	switch c.Choose(4) {
 	case 1:
 		op = op[:1+c.Choose(len(op)-1)]
@@ -114,25 +115,36 @@ func (h *hostileClient) forgeOperation(c *Chooser) {
 	h.send(s, h.sign(s, h.next(c, pbft.ClusterKeyspace), op), allNodes)
 }
 
-// unauthorized returns a cluster operation that would be valid if signer were the operator.
-func (h *hostileClient) unauthorized(c *Chooser, signer auth.Signer) []byte {
-	w, cfg, id := h.w, h.config(), c.Choose(h.w.plan.n)
+// The kinds of forged cluster operation. Under protocol 1 a change of members stands for the later ones.
+const (
+	forgedUpgrade = iota
+	forgedChange
+	forgedRenewal
+	forgedProposal
+	unsignedProposal
+	forgeryKinds
+)
+
+// unauthorized returns an operation that enables protocol 2, or takes a node's seat. It would
+// be valid if signer were the operator or, for a renewal, that node.
+func (h *hostileClient) unauthorized(kind, id int, signer auth.Signer) []byte {
+	w, cfg := h.w, h.config()
 	key := signerOf(w.result.Seed, "hostile node "+strconv.Itoa(h.count), w.plan.real)
-	switch kind := c.Choose(5); {
-	case kind == 0:
-		g, u := protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch}, protocol.Upgrade{Version: protocol.Newest}
+	switch {
+	case kind == forgedUpgrade:
+		g, u := protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch}, protocol.Upgrade{Version: protocol.V2}
 		var consents [][]byte
-		for _, member := range cfg.Members {
-			consents = append(consents, g.Consent(u, forger{signer, member}))
+		for _, member := range w.signers {
+			consents = append(consents, g.Consent(u, member))
 		}
-		return protocol.Enable(g.Order(u, forger{h.stranger, signer.Public()}), consents)
-	case kind == 1 || w.governance == nil:
+		return protocol.Enable(g.Order(u, signer), consents)
+	case kind == forgedChange || w.governance == nil:
 		return placement.Sign(cfg.Cluster, w.eras[len(w.eras)-1].conf.Replace(id, identity(id, key.Public()).Node), signer, nil)
-	case kind == 2:
+	case kind == forgedRenewal:
 		return control.EncodeOp(0, &control.Renew{Renewal: directory.NewRenewal(cfg.Cluster, forger{signer, cfg.Members[id]}, key)})
 	}
 	p := w.governance.propose(&directory.ReplaceNode{ID: id, With: identity(id, key.Public())})
-	if !c.Chance(1, 4) {
+	if kind == forgedProposal {
 		p.Sign(signer)
 	}
 	return control.EncodeOp(0, &control.Submit{Proposal: p})

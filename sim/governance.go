@@ -26,7 +26,7 @@ type governance struct {
 
 // newGovernance founds a cluster of one group with w's members and clients.
 func newGovernance(w *World) *governance {
-	f := &directory.Founding{Operators: []directory.Operator{{Key: w.operator.Public()}}, Threshold: 1,
+	f := &directory.Founding{Operators: []directory.Operator{{Key: w.operator.Public()}}, Threshold: 1, Renewal: true,
 		Policy: directory.FirstPolicy(w.plan.protocol),
 		Groups: []directory.FoundingGroup{{Ranges: directory.Ranges{{Hi: directory.Space}}}}}
 	f.Policy.Settings.ViewTimeout = int64(w.plan.params.ViewTimeout) * tick / millisecond

@@ -397,6 +397,8 @@ func (n *node) Execute(rows machine.Rows, call machine.Call) []byte {
 	n.nth++
 	switch {
 	case !n.correct():
+	case n.w.hostile != nil && call.Protocol != n.w.plan.protocol:
+		n.w.violate(n, "access", "the group runs a protocol version that the operator did not enable")
 	case n.w.hostile.owns(call):
 		n.w.hostile.checkExecution(n, call, n.nth, result)
 	default:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // The hashes are what `tagma sim --runs 1 --messages 2000` of commit 357cff8 prints. Its
@@ -96,6 +97,40 @@ func TestHostileClient(t *testing.T) {
 		}
 		if missed := slices.DeleteFunc(want, func(mark string) bool { return slices.Contains(marks, mark) }); len(missed) > 0 {
 			t.Errorf("protocol %d: no run reached %q", version, missed)
+		}
+	}
+}
+
+// A forged operation lacks only the right signature, and a checker notices if it takes effect.
+func TestForgedOperationsWouldTakeEffect(t *testing.T) {
+	for _, c := range []struct{ version, kind int }{
+		{1, forgedUpgrade}, {1, forgedChange}, {protocol.Newest, forgedChange}, {protocol.Newest, forgedRenewal}, {protocol.Newest, forgedProposal},
+	} {
+		for _, entitled := range []bool{false, true} {
+			w := newWorld(1, Options{Protocol: c.version, Hostile: true, N: 4, Tier: "model", Calm: true, Clients: 1, Operations: 5, Horizon: 1000})
+			h, signer := w.hostile, w.hostile.confined[0]
+			if entitled && c.kind == forgedRenewal {
+				signer = w.signers[3]
+			} else if entitled {
+				signer = w.operator
+			}
+			w.call(10*millisecond, func() {
+				h.send(h.confined[0], h.sign(h.confined[0], h.next(h.c, pbft.ClusterKeyspace), h.unauthorized(c.kind, 3, signer)), allNodes)
+			})
+			got := w.run().Violation
+			if noticed := strings.HasPrefix(got, "access") || strings.HasPrefix(got, "I11"); entitled && !noticed || !entitled && got != "" {
+				t.Errorf("%+v, with the right key %t: the violation is %q", c, entitled, got)
+			}
+		}
+	}
+}
+
+// In these runs a confined key registers a watch while a replica installs a state, and so has no policy.
+func TestWatchIsJudgedByTheInstalledPolicy(t *testing.T) {
+	for _, seed := range []uint64{1323, 1417} {
+		r := Run(seed, Options{})
+		if must(t, r); !slices.Contains(r.Marks, "installed") {
+			t.Errorf("seed %d no longer installs a state", seed)
 		}
 	}
 }
