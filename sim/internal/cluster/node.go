@@ -290,6 +290,7 @@ func (n *node) Reply(to auth.PublicKey, f *wire.Frame) {
 	case !carries(f, &control.Hello{}):
 		n.w.net.lastSent, n.w.net.lastKind = n.w.now, f.Kind
 		n.w.truth.votes.check(n, f)
+		n.w.truth.checkKind(n, f)
 	}
 	if f != nil {
 		n.w.net.send(n.key, to, f)

@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -151,6 +152,13 @@ func (t *truth) checkUpgrade(n *node, old *directory.Snapshot) {
 			}
 		}
 		w.reach("version activated", n, 0)
+	}
+}
+
+// checkKind requires that a correct node sends no frame that a member with an older release calls malformed.
+func (t *truth) checkKind(n *node, f *wire.Frame) {
+	if pbft.Kind(f.Kind) == pbft.KindHave {
+		t.w.require(t.dir.Protocol() >= protocol.V3, "upgrade: node %d announced a request under protocol %d", n.id, t.dir.Protocol())
 	}
 }
 
