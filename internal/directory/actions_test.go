@@ -142,6 +142,16 @@ func TestUpgradeWaitsForEveryKeyWithASeat(t *testing.T) {
 	}
 }
 
+func TestRecoveryResumesAnUpgradeThatWasUnderWay(t *testing.T) {
+	for _, state := range []int{protocol.V2, protocol.V3} {
+		f := newFixture(t)
+		f.InheritUpgrade(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: protocol.V3}}, state)
+		if f.publish(); f.source.Protocol() != state || f.source.Upgrading() != (state == protocol.V2) {
+			t.Errorf("a state of version %d gives a directory of version %d; upgrading: %t", state, f.source.Protocol(), f.source.Upgrading())
+		}
+	}
+}
+
 func TestReportsCountOnlyForTheirOrders(t *testing.T) {
 	f := newFixture(t)
 	f.plans(&directory.SetMembers{Group: 1, Nodes: []int{1, 2, 3, 5}}, &directory.StartMove{Target: 1, Ranges: firstPositions})
