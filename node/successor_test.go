@@ -82,6 +82,19 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 	}
 }
 
+// A backup copies group 0 first, and the other groups may have been upgraded since.
+func TestUpgradeDuringABackupReachesTheNewDirectory(t *testing.T) {
+	started := &directory.Upgrade{Upgrade: thisBuild(protocol.Newest)}
+	for inherited, want := range map[*directory.Upgrade]int{nil: protocol.Newest, started: protocol.V2} {
+		s, policy := largeState(t, numberedKey("operator", 0), 8, nil), directory.FirstPolicy(protocol.V2)
+		s.directory.Policy, s.directory.Upgrade = &policy, inherited
+		g, err := s.genesis(NewCluster{}, "", s.directory.Head.Operators, time.Now())
+		if noError(t, err); g.Protocol != want {
+			t.Errorf("with the upgrade %v in group 0, the genesis has protocol %d", inherited, g.Protocol)
+		}
+	}
+}
+
 func TestClientsOfOneNameGetTheirOwnDirectories(t *testing.T) {
 	dir := t.TempDir()
 	noError(t, generateKeys(dir, nil, []directory.Client{{Key: numberedKey("client", 0), Name: "app"}, {Key: numberedKey("client", 1), Name: "app"}}))

@@ -128,6 +128,9 @@ func (r *Recovered) complete(f *directory.Founding, g *Genesis) (err error) {
 // the clients that know no other, unless the directory needs version 2. A later
 // version comes from the state, so that clients of earlier releases can read the genesis.
 func Inherit(g *Genesis, old *directory.Snapshot, operators []directory.Operator, clients []directory.Client, version int) error {
+	if version > old.Protocol() && !old.Upgrading() { // a backup copied group 0 before the upgrade began, and another group after it
+		g.Protocol = version
+	}
 	g.Operators, g.Clients, g.Settings, g.Identities = nil, nil, map[string]string{}, map[string]GenesisIdentity{}
 	defaults, err := g.policy()
 	if err != nil {
