@@ -29,6 +29,10 @@ const proposalLifetime = 7 * 24 * time.Hour
 // maxRestoredSeats bounds the average seats of a new node, so that rounding gives none too many.
 const maxRestoredSeats = directory.MaxSeats - quorum.MaxN
 
+// Protocol returns the protocol version of the recovered state, which a new cluster runs.
+// That of its genesis may be older.
+func (s *Salvaged) Protocol() int { return s.protocol }
+
 // create takes the step towards a new cluster that to asks for.
 func (s *Salvaged) create(to NewCluster) error {
 	switch {

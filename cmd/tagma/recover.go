@@ -58,7 +58,7 @@ func (r *recovery) approvalFlags(cmd *cobra.Command) {
 // noteBump says what has become of the revisions in a new cluster.
 func (a *app) noteBump(s *node.Salvaged) {
 	if text := describeBump(s.Bump); text != "" {
-		if a.notice("%s", text); s.Created != nil && s.Created.Protocol < protocol.V3 && !s.Bump.Compact {
+		if a.notice("%s", text); s.Created != nil && s.Protocol() < protocol.V3 && !s.Bump.Compact {
 			a.notice("%s", unreportedGap)
 		}
 	}

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/admin"
 	"github.com/tagma-db/tagma/internal/testport"
 )
 
@@ -71,22 +70,23 @@ func TestRollingUpgrade(t *testing.T) {
 		for id := range 4 {
 			c.Stop(id)
 		}
-		args := []string{"recover", "quorum", "--from", c.NodeDir(0), "--from", c.NodeDir(1), "--yes", "--dir", recovered.Dir, "--operator", filepath.Join(c.Dir, "operator")}
+		args := []string{"recover", "quorum", "--from", c.NodeDir(0), "--from", c.NodeDir(1), "--yes", "--operator", filepath.Join(c.Dir, "operator")}
 		for range 4 {
 			args = append(args, "--node", testport.Address(t))
 		}
-		output(t, "", current, args...)
+		bump := exec.Command(current, append(args, "--bump-revision", "1000", "--dir", filepath.Join(t.TempDir(), "bumped"))...)
+		if out, err := bump.CombinedOutput(); err != nil || !strings.Contains(string(out), "1000") || strings.Contains(string(out), "--mark-compacted") {
+			t.Errorf("the recovery fails, or warns of what only older versions do: %v\n%s", err, out)
+		}
+		output(t, "", current, append(args, "--dir", recovered.Dir)...)
 		refusedUntouched(t, "has format 2", released, recovered.NodeDir(0))
 		for id := range 4 {
 			recovered.Start(id, current)
 		}
 		awaitVerdicts(t, released, recovered.Dir, allOK)
 		awaitProtocol(t, current, recovered.Dir, client.NewestProtocol())
-		output(t, "", current, "put", "key", "value", "--dir", recovered.Dir)
-		known, err := admin.Open(client.Options{Dir: recovered.Dir})
-		check(t, err)
-		defer known.Close()
-		if s, err := known.Directory(t.Context()); err != nil || s.Protocol() != client.NewestProtocol() || s.Upgrade == nil {
+		output(t, "", current, "put", "key", "value", "--dir", recovered.Dir, "--timeout", "1m")
+		if s, err := operate(t, recovered).conn.Directory(t.Context()); err != nil || s.Protocol() != client.NewestProtocol() || s.Upgrade == nil {
 			t.Errorf("the directory has not inherited the upgrade: %+v, %v", s, err)
 		}
 	})
