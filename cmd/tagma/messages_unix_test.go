@@ -27,12 +27,15 @@ func (c *cluster) checkOperatorKey() {
 	operator.ok("", "debug", "zip", filepath.Join(c.t.TempDir(), "report.zip"))
 	url := operator.console("")
 	for path, want := range map[string]string{"/api/health": `"verdict"`, "/api/keys": "start the console with a client directory"} {
-		response, err := http.Get(url + path)
-		c.must(err)
-		body, err := io.ReadAll(response.Body)
-		if c.must(errors.Join(err, response.Body.Close())); !strings.Contains(string(body), want) {
-			c.t.Errorf("%s: %s", path, body)
-		}
+		compat.Eventually(c.t, func() error { // the console gives the nodes only its default timeout
+			response, err := http.Get(url + path)
+			c.must(err)
+			body, err := io.ReadAll(response.Body)
+			if c.must(errors.Join(err, response.Body.Close())); !strings.Contains(string(body), want) {
+				return fmt.Errorf("%s: %s", path, body)
+			}
+			return nil
+		})
 	}
 }
 

@@ -80,6 +80,7 @@ func TestRecoverGroup(t *testing.T) {
 	c.requireCounter(x, inSecond, 1, 1)
 	c.requireGap(fresh, inSecond, lost)
 	c.requireHistory(fresh, inSecond)
+	c.await("the new group to report", func() bool { return !current().Owner([]byte(unsaved)).Busy() })
 	c.tagma("keyspace move " + unsaved + " 0 --wait") // to a group that has lost nothing
 	c.requireGap(fresh, unsaved, 2)
 }

@@ -39,6 +39,7 @@ func (d *nodeDisk) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 
 // fillDisks returns once the group of a keyspace refuses writes for lack of space.
 func (c *cluster) fillDisks(x *client.Client, keyspace string) {
+	c.check(c.increment(x, keyspace)) // without a session, there is no refusal before the timeout
 	c.disk.full.Store(true)
 	c.await("a refusal", func() bool { return c.increment(x, keyspace) != nil })
 }

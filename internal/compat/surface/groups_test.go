@@ -9,6 +9,9 @@ import (
 	"github.com/tagma-db/tagma/internal/testport"
 )
 
+// newestProof makes a receipt wait for a checkpoint that has the last write.
+const newestProof = "--max-age=1ms"
+
 // observeGroups covers what the second release added, on a new cluster with groups of one.
 func observeGroups(t *testing.T, tagma string) {
 	o := &observer{t: t, tagma: tagma, dir: t.TempDir()}
@@ -41,7 +44,8 @@ func (o *observer) tableCommands() {
 	o.run(`{"key":"b/1","value":"2"}`+"\n", "load - --table orders")
 	o.run("\nput a/2 two\nget a/1\n\n", "txn --table orders")
 	o.first("watch a/ --prefix --rev 1 --table orders")
-	o.each("get a/1 --table orders --verified --receipt shard.json", "receipt verify shard.json --genesis client/genesis.json",
+	o.run("", "get a/1 --table orders --verified --receipt shard.json", newestProof)
+	o.each("receipt verify shard.json --genesis client/genesis.json",
 		"del a/2 --table orders", "table create old --shards 1", "table compact old --keep 1", "table delete old --yes")
 }
 
@@ -52,8 +56,9 @@ func (o *observer) tableRoutes() {
 }
 
 func (o *observer) keyspaceCommands() {
-	o.each("put greeting hello", "get greeting --verified --receipt receipt.json", "receipt verify receipt.json --genesis client/genesis.json",
-		"receipt verify receipt.json --genesis missing.json", "keyspace ls", "defrag", "user audit")
+	o.each("put greeting hello")
+	o.run("", "get greeting --verified --receipt receipt.json", newestProof)
+	o.each("receipt verify receipt.json --genesis client/genesis.json", "receipt verify receipt.json --genesis missing.json", "keyspace ls", "defrag", "user audit")
 	var keyspace struct{ Group int }
 	check(o.t, json.Unmarshal(o.run("", "keyspace describe default"), &keyspace))
 	o.run("", "keyspace move --wait default", fmt.Sprint(1-min(keyspace.Group, 1)))

@@ -43,7 +43,14 @@ func TestReceiptsAcrossMovesAndMembers(t *testing.T) {
 	}
 	c.behave(nil)
 
-	c.isolate(c.awaitProof(app, "k", "second"))
+	var survivor int
+	c.await("a member has the anchor's directory", func() bool {
+		v := c.expect(app, "k", "second", withReceipt)
+		_, err := client.VerifyReceiptWith(c.options.Genesis, v.Receipt, client.ReceiptOptions{Anchor: anchor})
+		survivor = v.Node
+		return err == nil
+	})
+	c.isolate(survivor)
 	second := c.expect(c.open(), "k", "second", withReceipt).Receipt
 	for value, text := range map[string][]byte{"first": first, "second": second} {
 		r, err := client.VerifyReceipt(c.options.Genesis, text, nil)
