@@ -26,7 +26,7 @@ func (c *Conn) Wait(ctx context.Context, command directory.Command, progress fun
 	for {
 		s, err := read(ctx)
 		if errors.Is(err, client.ErrDenied) {
-			return incomplete(ctx, "this key is no longer admitted")
+			return incomplete(ctx, "this key is no longer admitted", followStatus)
 		} else if errors.Is(err, ErrNoDirectory) {
 			s, _, err = c.View(ctx)
 		} else if err == nil {
@@ -49,23 +49,31 @@ func (c *Conn) Wait(ctx context.Context, command directory.Command, progress fun
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			return incomplete(ctx, remaining)
+			if _, upgrade := command.(*directory.Upgrade); upgrade {
+				return incomplete(ctx, remaining, followUpgrade)
+			}
+			return incomplete(ctx, remaining, followStatus)
 		}
 	}
 }
 
-func incomplete(ctx context.Context, remaining string) error {
+// What to do about a command that is not complete yet.
+const (
+	followStatus  = "do not repeat it; follow it with `tagma status`"
+	followUpgrade = "run `tagma upgrade --yes` to keep waiting, or `tagma upgrade` to see what it waits for"
+)
+
+func incomplete(ctx context.Context, remaining, next string) error {
 	if Interrupted(ctx) != nil {
 		remaining = "the wait for it was interrupted"
 	}
-	return &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: "the command was accepted and may still take effect, but " + remaining,
-		Next: "do not repeat it; follow it with `tagma status`"}
+	return &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: "the command was accepted and may still take effect, but " + remaining, Next: next}
 }
 
 // AwaitMember waits until a group has certified a configuration with a member.
 func (c *Conn) AwaitMember(ctx context.Context, group uint64, member placement.Node) error {
 	if c.Group(group).Await(ctx, func(m *placement.Configuration) bool { return slices.Contains(m.Nodes, member) }) != nil {
-		return incomplete(ctx, fmt.Sprintf("group %d has not changed its members yet", group))
+		return incomplete(ctx, fmt.Sprintf("group %d has not changed its members yet", group), followStatus)
 	}
 	return nil
 }
