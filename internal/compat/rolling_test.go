@@ -58,6 +58,15 @@ func TestRollingUpgradeOfGroups(t *testing.T) {
 		c.awaitHealth(2)
 	}
 	progress("replaced every binary")
+	for id, stop := range []func(int){c.kill, c.Stop} {
+		for _, tagma := range []string{released.tagma, c.tagma} {
+			stop(id)
+			c.Start(id, tagma)
+			c.awaitHealth(2)
+			gateway.awaitProgress(t)
+		}
+	}
+	progress("took a killed and a stopped node back to the release, and forward again")
 	commandFails(t, "--propose", c.tagma, "upgrade", "--dir", c.Dir, "--yes")
 	c.upgrade()
 	progress("enabled the newest protocol")
