@@ -39,6 +39,7 @@ type conn struct {
 	out     *bufio.Writer
 	batch   [][]byte
 	header  [headerBytes]byte
+	flight  flightLimit
 }
 
 // newConn wraps a TCP connection; protect is tls.Client or tls.Server.
@@ -116,7 +117,7 @@ func (c *conn) empty() error {
 		err, wrote := c.encode(frames), len(frames) > 0
 		if err == nil { // one piece after each batch, so that neither kind of frame starves
 			var bulk bool
-			bulk, err = c.writeBulk()
+			bulk, err = c.advanceBulk()
 			wrote = wrote || bulk
 		}
 		if err == nil && !wrote {
