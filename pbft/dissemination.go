@@ -25,6 +25,9 @@ func (r *Replica) onArriving(in Arriving) {
 	if r.offers.inflow.Observe(uint64(r.now), uint64(in.Took)); in.From >= 0 {
 		r.offers.from[in.From].Observe(uint64(r.now), uint64(in.Took))
 	}
+	if in.From != r.cfg.Primary(r.view) { // or it could excuse its own delays by trickling bytes
+		r.offers.others.Observe(uint64(r.now), uint64(in.Took))
+	}
 }
 
 // offerRequest announces a request that has become pending, if it is large or others wait for it.
@@ -121,7 +124,7 @@ func (r *Replica) judgeOffer(x *offer) {
 	if !x.entry.waiting {
 		return
 	}
-	x.skew = max(x.skew, Ticks(r.offers.inflow.Skew(uint64(r.now), x.size)))
+	x.skew = max(x.skew, Ticks(r.offers.others.Skew(uint64(r.now), x.size)))
 	if x.quorumAt == 0 && x.holders.Len() >= r.n.Quorum() {
 		x.quorumAt = max(r.now, 1)
 	}

@@ -199,3 +199,32 @@ func TestClientCannotHoldUpExecutionAtEveryBackup(t *testing.T) {
 		t.Errorf("after one timeout the replicas have executed %v, in view %d", g.done, g.all[2].view)
 	}
 }
+
+// The primary proposes nothing. It looks busy: bytes of a frame keep coming from it, and it
+// announces one large request after another that it never hands over.
+func TestPrimaryThatTricklesAndClaimsOverloadIsReplaced(t *testing.T) {
+	for _, large := range []bool{false, true} {
+		g := newAnnouncing(t)
+		limit := 2 * g.w.cfg.Params.ViewTimeout
+		g.mute = func(from, _ int, _ Kind) bool { return from == 0 }
+		if large {
+			g.deliver(g.long(), 1, 2, 3)
+		} else {
+			g.ask(1)
+		}
+		for g.done[1] == 0 {
+			if g.now > limit {
+				t.Fatalf("large %t: the request still waits after %d ticks, in view %d", large, g.now, g.all[1].view)
+			}
+			claim := &message.Have{Requests: []message.Holding{{Digest: wire.Digest{byte(g.now), byte(g.now >> 8), 1}, Size: MaxOperation}}}
+			for id := 1; id < 4; id++ {
+				g.step(id, Arriving{From: 0, Took: g.now})
+				g.give(0, id, g.w.plain(KindHave, 0, message.Encode(claim)))
+			}
+			g.run(1)
+		}
+		if g.all[1].view != 1 {
+			t.Errorf("large %t: the request was executed in view %d", large, g.all[1].view)
+		}
+	}
+}

@@ -53,6 +53,7 @@ type offers struct {
 	news     []*offer               // to announce at the end of the round
 
 	inflow flow.Inflow   // from anybody
+	others flow.Inflow   // from anybody but the primary of the time
 	from   []flow.Inflow // by peer
 }
 
