@@ -145,7 +145,7 @@ func TestUpgradeWaitsForEveryKeyWithASeat(t *testing.T) {
 func TestRecoveryResumesAnUpgradeThatWasUnderWay(t *testing.T) {
 	for _, state := range []int{protocol.V2, protocol.V3} {
 		f := newFixture(t)
-		f.InheritUpgrade(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: protocol.V3}}, state)
+		f.InheritUpgrade(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: protocol.V3}}, state, 0)
 		if f.publish(); f.source.Protocol() != state || f.source.Upgrading() != (state == protocol.V2) {
 			t.Errorf("a state of version %d gives a directory of version %d; upgrading: %t", state, f.source.Protocol(), f.source.Upgrading())
 		}
