@@ -57,8 +57,7 @@ func (h *Host) readAll(d *pbft.DueRead, items []pbft.ReadItem) {
 	rows := &readOnly{scoped: t.scope(d.Read.Keyspace, partMachine)}
 	rows.budget = &h.readsLeft
 	call := h.newCall(d.Read.Keyspace, d.Client, h.Protocol())
-	all := d.Read.Full == h.self || d.Read.Full == pbft.FullFromAll
-	room := pbft.MaxResult
+	longest, room := d.Read.Longest(h.self), pbft.MaxResult
 	for i, op := range d.Read.Ops {
 		x := &items[i]
 		call.Op = op
@@ -68,7 +67,7 @@ func (h *Host) readAll(d *pbft.DueRead, items []pbft.ReadItem) {
 		}
 		h.readOps++
 		x.Digest = pbft.ResultDigest(result)
-		if x.Full = (all || len(result) <= pbft.ShortResult) && len(result) <= room; x.Full {
+		if x.Full = len(result) <= min(longest, room); x.Full {
 			x.Result = result
 			room -= len(result)
 		}

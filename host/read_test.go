@@ -180,3 +180,22 @@ func TestReadResultsFitAnAnswer(t *testing.T) {
 		}
 	}
 }
+
+func TestBriefReadGetsResultsOfUpToFourKiB(t *testing.T) {
+	l := newLone(t)
+	l.machine = peeker{}
+	l.open(false)
+	sent := func(full int) bool {
+		l.reads = nil
+		l.host.Receive(Source{Replica: pbft.FromClient, Client: l.client.Public()}, (&pbft.Read{Full: full, Keyspace: []byte("space"), Ops: [][]byte{[]byte("get")}}).Frame(l.cfg))
+		return l.reads[0].Items[0].Full
+	}
+	const brief = 1 << 15
+	value := string(bytes.Repeat([]byte("x"), 4<<10))
+	if l.done(l.request(1, 1, 0, value), value); !sent(brief+l.host.self) || sent(brief+l.host.self+1) {
+		t.Error("a result of 4 KiB must come from the named replica, and from no other")
+	}
+	if l.done(l.request(1, 2, 0, "x"), value+"x"); sent(brief+l.host.self) || !sent(l.host.self) {
+		t.Error("a longer result must come only if the read is not brief")
+	}
+}

@@ -15,12 +15,27 @@ type Read struct {
 const (
 	// FullFromAll in Read.Full asks every replica for the results.
 	FullFromAll = 1<<16 - 1
+	// BriefFrom plus a replica's number, in Read.Full, asks that replica for the results of
+	// up to BriefResult bytes. Earlier releases take it for the number of another replica.
+	BriefFrom   = 1 << 15
+	BriefResult = 4 << 10
 	// MaxReads bounds the operations of one Read.
 	MaxReads = 64
 	// ShortResult is the size in bytes up to which a result is never replaced
 	// by its digest.
 	ShortResult = 512
 )
+
+// Longest returns the size in bytes up to which a replica sends a result instead of its digest.
+func (q *Read) Longest(replica int) int {
+	switch q.Full {
+	case replica, FullFromAll:
+		return MaxResult
+	case BriefFrom + replica:
+		return BriefResult
+	}
+	return ShortResult
+}
 
 // Frame encodes the read.
 func (q *Read) Frame(c *Config) *wire.Frame {

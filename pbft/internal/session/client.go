@@ -57,6 +57,7 @@ type Client struct {
 	tardy   []message.Ticks // by replica: until then others are to send results
 	senders []sender        // by replica
 	ended   bool
+	relay
 
 	// Unordered reads (reading.go).
 	suspect []bool        // by replica: it contradicted f+1 others
@@ -66,6 +67,8 @@ type Client struct {
 	readAt  message.Ticks // of the last
 	watch   watching
 	heard   []uint64 // by replica: the last question that it answered
+
+	downloads downloads
 }
 
 type operation struct {
@@ -74,6 +77,7 @@ type operation struct {
 	deadline message.Ticks
 	queued   message.Ticks // when it was submitted
 	alone    bool          // in a request of its own
+	read     *reading      // nil unless it is an ordered read
 }
 
 // flight is a request under way.
@@ -91,6 +95,9 @@ type flight struct {
 	odd     int  // sent modulo 2 when without is sent, in turn with request
 	urged   bool // the digest is decided, the result is asked for
 
+	dueAt   message.Ticks // if urged: when the result should have begun to arrive
+	source  int           // the replica that owes the result
+	owedAt  message.Ticks // since when
 	sample  flow.Sample
 	passing bool          // it went ahead of larger operations, outside the window
 	lacking quorum.Set    // replicas that have refused it, or may have lost it, since they were sent it
@@ -139,7 +146,7 @@ func (e *ClientEffects) Reset() {
 func NewClient(c *message.Config, p ClientParams, s auth.Signer, keyspace []byte, session message.SessionID) *Client {
 	return &Client{cfg: c, p: p, sign: s, keyspace: keyspace, session: session,
 		over: map[uint64]bool{}, suspect: make([]bool, len(c.Members)), heard: make([]uint64, len(c.Members)), tardy: make([]message.Ticks, len(c.Members)),
-		senders: make([]sender, len(c.Members))}
+		senders: make([]sender, len(c.Members)), downloads: downloads{open: map[uint64]download{}}}
 }
 
 // Submit queues an operation; Flush sends it, and whatever follows from what came in
@@ -201,6 +208,7 @@ func (c *Client) Clock(now message.Ticks, out *ClientEffects) {
 	}
 	c.now = now
 	c.clockReads(out)
+	defer c.settle(out, len(out.Done))
 	c.queue = slices.DeleteFunc(c.queue, func(o operation) bool {
 		if o.deadline <= now {
 			out.Done = append(out.Done, Completion{Token: o.token, Outcome: OutcomeNotDone, Status: message.Busy})
@@ -222,11 +230,11 @@ func (c *Client) Clock(now message.Ticks, out *ClientEffects) {
 		if alive == 0 {
 			c.finish(f)
 		} else if now >= f.retryAt {
-			if owes := Designated(c.session, f.request.Number, len(c.cfg.Members)); f.urged {
-				if f.replies[owes] == nil && c.resultArriving(owes, f.began, f.ops[0].deadline) {
+			if f.urged {
+				if c.replyArriving(f) {
 					continue
 				}
-				c.tardy[owes] = now + tardyTicks
+				c.blame(f.source)
 			}
 			c.retransmit(f, out)
 		}
@@ -260,6 +268,8 @@ func (c *Client) Receive(from int, p *message.Reply, out *ClientEffects) {
 	if p.Session != c.session || from < 0 || from >= len(c.cfg.Members) {
 		return
 	}
+	defer c.settle(out, len(out.Done))
+	c.senders[from].silent = false
 	if p.Status == message.Done && p.Full && message.ResultDigest(p.Result) != p.Digest {
 		c.accuse(from, out)
 		return
@@ -332,8 +342,7 @@ func (c *Client) decide(f *flight, out *ClientEffects) {
 		}
 		if p.Status == message.Done && !full {
 			if !f.urged { // a resend makes every replica send the full result
-				f.urged = true
-				f.retryAt = min(f.retryAt, c.now+c.p.Retry/3)
+				c.urge(f)
 			}
 			return
 		}
@@ -352,6 +361,7 @@ func (c *Client) complete(f *flight, p *message.Reply, result []byte, out *Clien
 	c.usual = max(c.now-f.began, c.usual-c.usual/4)
 	if !f.passing {
 		c.window.Delivered(f.sample, uint64(c.now-f.began))
+		c.notePace(f)
 	}
 	if p.Status != message.Done {
 		outcome := OutcomeNotDone
@@ -399,14 +409,30 @@ func (c *Client) complete(f *flight, p *message.Reply, result []byte, out *Clien
 		}
 		out.Done = append(out.Done, done)
 	}
+	if len(result) > message.BriefResult {
+		again = c.reclaimReads(again)
+	}
 	c.queue = append(again, c.queue...)
 }
 
 // Cancel takes out the operations that nobody waits for, as left says, but for those in
 // requests under way: they are definitely not done, and have no Completion.
 func (c *Client) Cancel(left func(token uint64) bool) {
-	reading := func(d *reading) bool { return left(d.token) }
-	c.queue = slices.DeleteFunc(c.queue, func(o operation) bool { return left(o.token) })
+	gone := func(o operation) bool {
+		if !left(o.token) {
+			return false
+		}
+		c.downloads.end(o.token)
+		return true
+	}
+	reading := func(d *reading) bool {
+		if !left(d.token) {
+			return false
+		}
+		c.downloads.abandon(d)
+		return true
+	}
+	c.queue = slices.DeleteFunc(c.queue, gone)
 	c.unread, c.reads = slices.DeleteFunc(c.unread, reading), slices.DeleteFunc(c.reads, reading)
 }
 
@@ -445,15 +471,16 @@ func (c *Client) Follow(next *message.Config) {
 	n := len(next.Members)
 	c.suspect, c.heard, c.tardy = make([]bool, n), make([]uint64, n), make([]message.Ticks, n)
 	c.senders = make([]sender, n)
+	c.downloads.dropStray(func(strayAnswer) bool { return true })
 	for id := range c.heard {
 		c.heard[id] = c.asked
 	}
 	for _, f := range c.flight {
 		f.replies, f.results, f.forgot, f.urged = make([]*message.Reply, n), make([][]byte, n), 0, false
-		f.retryAt, f.blindAt, f.gap = c.now, c.now, c.p.Retry
+		f.retryAt, f.blindAt, f.gap, f.source = c.now, c.now, c.p.Retry, Designated(c.session, f.request.Number, n)
 	}
 	for _, d := range c.reads {
-		d.answers, d.retryAt, d.question = make([]*readVote, n), c.now, nil
+		d.answers, d.retryAt, d.question, d.teller = make([]*readVote, n), c.now, nil, message.FullFromAll
 	}
 	c.watch.said, c.watch.askAt = make([]uint64, n), c.now
 }

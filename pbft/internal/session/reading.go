@@ -29,6 +29,15 @@ type reading struct {
 	retryAt message.Ticks
 	urged   bool // the digest is decided, the result is asked for
 
+	long    bool // the result did not fit a brief or shared answer
+	unsure  bool // the result may be long, by the answers to the previous question
+	patient bool // a long result is expected for this question, which therefore gets more time
+	waits   bool // the window has held it back
+	ordered bool // it goes into a request as soon as the window has room
+
+	agreed  wire.Digest // on which q answers to some question agreed; zero: none
+	version uint64      // that these answers give
+
 	question      *wire.Frame // nil if it was for other members
 	retransmitted bool
 }
@@ -36,7 +45,8 @@ type reading struct {
 // readVote is one replica's answer to one read.
 type readVote struct {
 	message.ReadItem
-	seq message.Seq // up to which that replica had executed
+	seq     message.Seq // up to which that replica had executed
+	crowded bool        // the reads before it have used up the replica's round
 }
 
 // Read queues an operation that writes nothing; Flush sends it. It is asked of
@@ -46,54 +56,14 @@ type readVote struct {
 // comes back in its Completion; op is at most MaxOperation bytes and must not
 // change.
 func (c *Client) Read(token uint64, op []byte, exact bool, deadline message.Ticks) {
-	c.unread = append(c.unread, &reading{operation: operation{token: token, op: op, deadline: deadline}, exact: exact})
+	c.unread = append(c.unread, &reading{operation: operation{token: token, op: op, deadline: deadline, queued: c.now}, exact: exact})
 }
 
 // ReadPage is Read, not exact, for an operation whose result may be long. It gets a question
 // of its own and more time, because asking again or ordering it would multiply the load that
 // made it slow.
 func (c *Client) ReadPage(token uint64, op []byte, deadline message.Ticks) {
-	c.unread = append(c.unread, &reading{operation: operation{token: token, op: op, deadline: deadline}, page: true})
-}
-
-// startReads packs queued reads into as few questions as the limits allow, and
-// puts them to all replicas. Each has a nonce of its own: late answers to what
-// was asked before do not count. While the last question had many reads a few others wait
-// until they are more, for a tick or two at most: each question costs all replicas.
-func (c *Client) startReads(out *ClientEffects) {
-	if len(c.unread)*joinShare < c.justAsked() && c.now <= c.readAt+1 {
-		return // the answer will soon be here, and more of them can join
-	}
-	for len(c.unread) > 0 && len(c.reads) < maxUnderWay && !c.ended {
-		c.asked, c.readAt = c.asked+1, c.now
-		q := message.Read{Nonce: c.nonces() + c.asked, Full: c.teller(), Keyspace: c.keyspace}
-		size := 0
-		for _, d := range c.unread {
-			if len(q.Ops) == message.MaxReads || len(q.Ops) > 0 && (d.page || c.unread[0].page || size+len(d.op) > message.MaxRequest) {
-				break
-			}
-			if d.again {
-				q.Full = message.FullFromAll
-			}
-			d.nonce, d.index, d.answers = q.Nonce, len(q.Ops), make([]*readVote, len(c.cfg.Members))
-			d.retryAt, d.urged = c.now+c.p.Retry, false
-			if d.again {
-				d.retryAt += 2*c.p.Retry + min(c.now-d.asked, 2*c.p.Retry) // the order would not be quicker
-			}
-			if d.asked = c.now; d.page {
-				d.retryAt += (pageRetries - 1) * (d.retryAt - c.now)
-			}
-			size += len(d.op)
-			q.Ops = append(q.Ops, d.op)
-		}
-		frame := q.Frame(c.cfg)
-		for _, d := range c.unread[:len(q.Ops)] {
-			d.question, d.teller = frame, q.Full
-		}
-		c.reads = append(c.reads, c.unread[:len(q.Ops)]...)
-		c.unread = slices.Delete(c.unread, 0, len(q.Ops))
-		out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: frame})
-	}
+	c.unread = append(c.unread, &reading{operation: operation{token: token, op: op, deadline: deadline, queued: c.now}, page: true})
 }
 
 // justAsked is how many reads of the last question only wait for answers.
@@ -113,37 +83,58 @@ func (c *Client) nonces() uint64 { return binary.BigEndian.Uint64(c.session[8:])
 // isQuiet reports whether a replica has left many questions unanswered.
 func (c *Client) isQuiet(id int) bool { return c.asked > c.heard[id]+quiet }
 
-// teller is the replica that is to send long results next: each in turn, but
-// for those that are quiet or have lied.
-func (c *Client) teller() int {
-	for i := range c.cfg.Members {
-		if id := (int(c.asked%message.MaxReads) + i) % len(c.cfg.Members); !c.isQuiet(id) && !c.suspect[id] && c.senders[id].avoid <= c.now {
-			return id
-		}
-	}
-	return message.FullFromAll
-}
-
-// askAgain asks once more, now all for the whole result, and after that has the
-// read ordered.
+// askAgain asks once more, and after that has the read ordered.
 func (c *Client) askAgain(d *reading) {
 	if d.again {
 		c.orderRead(d)
 		return
 	}
-	c.endRead(d)
 	d.again = true
+	c.requeue(d)
+}
+
+// orderRead makes a request of a read. One whose result may be long waits for the window.
+func (c *Client) orderRead(d *reading) {
+	if d.ordered, d.unsure = true, c.mayBeLong(d); d.unsure && (c.downloads.cost(d) > 0 || !c.downloads.window.Admits(0)) {
+		c.requeue(d)
+		return
+	}
+	c.endRead(d)
+	d.queued = c.now
+	c.submitRead(d)
+}
+
+func (c *Client) submitRead(d *reading) {
+	o := d.operation
+	o.read, d.ordered, d.waits = d, true, false
+	c.queue = append(c.queue, o)
+}
+
+// requeue has a read under way wait for its next question.
+func (c *Client) requeue(d *reading) {
+	if d.teller != message.FullFromAll && d.urged && d.answers[d.teller] == nil {
+		s := &c.senders[d.teller]
+		s.avoid = max(s.avoid, c.now+tardyTicks)
+	}
+	c.endRead(d)
+	d.unsure, d.queued = c.mayBeLong(d), c.now
 	c.unread = append(c.unread, d)
 }
 
-// orderRead makes a request of a read.
-func (c *Client) orderRead(d *reading) {
-	c.endRead(d)
-	d.queued = c.now
-	c.queue = append(c.queue, d.operation)
+// mayBeLong reports whether anything suggests that a read's result is long.
+func (c *Client) mayBeLong(d *reading) bool {
+	if d.hasVote(func(a *readVote) bool { return a.Full && len(a.Result) <= message.BriefResult }) {
+		return false
+	}
+	return d.long || d.page || c.downloads.long() || d.hasVote(func(a *readVote) bool { return a.Kind == message.ReadRows })
+}
+
+func (d *reading) hasVote(is func(*readVote) bool) bool {
+	return slices.ContainsFunc(d.answers, func(a *readVote) bool { return a != nil && is(a) })
 }
 
 func (c *Client) endRead(d *reading) {
+	c.downloads.abandon(d)
 	for i, other := range c.reads {
 		if other == d {
 			c.reads = append(c.reads[:i], c.reads[i+1:]...)
@@ -160,7 +151,11 @@ func (c *Client) clockReads(out *ClientEffects) {
 		if d.deadline > c.now {
 			return false
 		}
-		out.Done = append(out.Done, Completion{Token: d.token, Outcome: OutcomeNotDone, Status: message.Refused})
+		why := message.Refused
+		if d.waits {
+			why = message.Busy
+		}
+		out.Done = append(out.Done, Completion{Token: d.token, Outcome: OutcomeNotDone, Status: why})
 		return true
 	}
 	c.unread = slices.DeleteFunc(c.unread, over)
@@ -168,8 +163,10 @@ func (c *Client) clockReads(out *ClientEffects) {
 		switch {
 		case over(d):
 			c.endRead(d)
-		case c.now < d.retryAt || c.answerArriving(d):
-		case d.again || d.page || d.question == nil || d.answerCount() >= c.cfg.Size().Quorum():
+		case c.now < d.retryAt:
+		case c.answerArriving(d):
+			c.downloads.arriving(d.token)
+		case d.again || d.patient || d.question == nil || d.answerCount() >= c.cfg.Size().Quorum():
 			c.askAgain(d)
 		case !d.retransmitted:
 			c.retransmitRead(d, out)
@@ -177,6 +174,9 @@ func (c *Client) clockReads(out *ClientEffects) {
 			c.orderRead(d)
 		}
 	}
+	c.downloads.dropStray(func(s strayAnswer) bool {
+		return c.now >= s.asked+c.resultDelay() && !c.resultArriving(s.teller, s.asked, s.deadline)
+	})
 }
 
 func (d *reading) answerCount() (count int) {
@@ -212,6 +212,7 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 		x := &readVote{ReadItem: message.ReadItem{Kind: message.ReadRetry}}
 		if d.index < len(a.Items) {
 			x.ReadItem, x.seq = a.Items[d.index], a.Seq
+			x.crowded = x.Kind == message.ReadRetry && a.Items[0].Kind == message.ReadRows
 		}
 		if x.Full && message.ResultDigest(x.Result) != x.Digest {
 			c.accuse(from, out)
@@ -221,6 +222,34 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 		c.noteResult(from, x.Result)
 		c.decideRead(d, out)
 	}
+	c.downloads.dropStray(func(s strayAnswer) bool { return s.nonce == a.Nonce && s.teller == from })
+	for i := range a.Items {
+		if x := &a.Items[i]; len(x.Result) > message.BriefResult {
+			c.shareResult(x, out)
+		}
+	}
+}
+
+// shareResult ends the reads whose agreed result this is, whichever question it answers. A
+// late result is thus not wasted, and one that many callers wait for travels once.
+func (c *Client) shareResult(x *message.ReadItem, out *ClientEffects) {
+	wants := func(d *reading) bool { return d.agreed == x.Digest }
+	if !slices.ContainsFunc(c.reads, wants) && !slices.ContainsFunc(c.unread, wants) || message.ResultDigest(x.Result) != x.Digest {
+		return
+	}
+	take := func(d *reading) bool {
+		if wants(d) {
+			c.downloads.abandon(d)
+			c.downloads.delivered(d.token, len(x.Result), c.now)
+			out.Done = append(out.Done, d.done(slices.Clone(x.Result)))
+		}
+		return wants(d)
+	}
+	c.reads, c.unread = slices.DeleteFunc(c.reads, take), slices.DeleteFunc(c.unread, take)
+}
+
+func (d *reading) done(result []byte) Completion {
+	return Completion{Token: d.token, Outcome: OutcomeDone, Status: message.Done, Result: result, Read: true, Version: d.version}
 }
 
 // decideRead counts answers with equal results: q of them are needed, for f+1
@@ -243,7 +272,13 @@ func (c *Client) decideRead(d *reading, out *ClientEffects) {
 		}
 		votes, rows := c.countRead(d, a)
 		if votes >= c.cfg.Size().Quorum() {
-			c.acceptRead(d, a, out)
+			d.agreed, d.version = a.Digest, c.reached(d, a)
+			c.downloads.contended = c.downloads.contended && !d.exact
+			c.acceptRead(d, out)
+			return
+		}
+		if rows >= c.cfg.Size().Quorum() && a.Digest == d.agreed { // the earlier version stands
+			c.acceptRead(d, out)
 			return
 		}
 		most, alike = max(most, votes), max(alike, rows)
@@ -252,19 +287,23 @@ func (c *Client) decideRead(d *reading, out *ClientEffects) {
 	case refused >= c.cfg.Size().Weak(): // a correct one among them: no other will answer
 		c.orderRead(d)
 	case most+open >= c.cfg.Size().Quorum():
-		if d.page && len(d.answers)-open >= c.cfg.Size().Quorum() { // the others may be down
+		if d.patient && len(d.answers)-open >= c.cfg.Size().Quorum() { // the others may be down
 			d.retryAt = min(d.retryAt, c.now+c.p.Retry+d.allowance(c.now))
 		}
 	case alike >= c.cfg.Size().Quorum(): // writes elsewhere in the keyspace go on: they will go on
+		c.downloads.contended = true
 		c.orderRead(d)
+	case !d.long && d.hasVote(func(a *readVote) bool { return a.crowded }):
+		d.long = true
+		c.requeue(d)
 	default:
 		c.askAgain(d)
 	}
 }
 
-// allowance is how much longer a page waits for further answers once a quorum has answered.
+// allowance is how much longer a long read waits for further answers once a quorum has answered.
 func (d *reading) allowance(now message.Ticks) message.Ticks {
-	if !d.page {
+	if !d.patient {
 		return 0
 	}
 	return 2 * (now - d.asked)
@@ -284,26 +323,24 @@ func (c *Client) countRead(d *reading, a *readVote) (votes, rows int) {
 	return votes, rows
 }
 
-// acceptRead ends a read that q replicas answered as a does, once one of them
-// has sent the result.
-func (c *Client) acceptRead(d *reading, a *readVote, out *ClientEffects) {
-	var result *readVote
+// acceptRead ends a read on whose digest q replicas agree, once one of them has sent the result.
+func (c *Client) acceptRead(d *reading, out *ClientEffects) {
 	for _, b := range d.answers {
-		if b != nil && b.Full && b.Digest == a.Digest {
-			result = b
+		if b != nil && b.Full && b.Digest == d.agreed {
+			c.downloads.delivered(d.token, len(b.Result), c.now)
+			c.endRead(d)
+			c.judgeRead(d, d.agreed, out)
+			out.Done = append(out.Done, d.done(b.Result))
+			return
 		}
 	}
-	if result == nil {
-		if !d.urged {
-			d.urged = true
-			d.retryAt = min(d.retryAt, c.now+c.p.Retry/3+d.allowance(c.now))
-		}
-		return
+	if d.teller != message.FullFromAll && !d.long && d.answers[d.teller] != nil && d.answers[d.teller].Digest == d.agreed {
+		d.long = true
+		c.requeue(d)
+	} else if !d.urged {
+		d.urged = true
+		d.retryAt = min(d.retryAt, c.now+c.resultDelay()+d.allowance(c.now))
 	}
-	c.endRead(d)
-	c.judgeRead(d, a.Digest, out)
-	out.Done = append(out.Done, Completion{Token: d.token, Outcome: OutcomeDone, Status: message.Done, Result: result.Result,
-		Read: true, Version: c.reached(d, a)})
 }
 
 // reached is a version that the keyspace has had when the read ended. If exact,

@@ -110,7 +110,7 @@ func TestReadIsAskedTwiceThenOrdered(t *testing.T) {
 	}
 }
 
-// A long result comes from one replica; if that one is silent, all are asked.
+// A long result comes from one replica; if that one is silent, another is asked.
 func TestLongResultFromOne(t *testing.T) {
 	w := newWorld(4)
 	c, e, q := w.reader("op", false)
@@ -131,7 +131,7 @@ func TestLongResultFromOne(t *testing.T) {
 	c.Clock(c.p.Retry/3+1, e)
 	c.Flush(e)
 	again, ok := next(t, w, e).Read()
-	if !ok || again.Full != message.FullFromAll {
+	if !ok || again.Full == q.Full || again.Full >= 4 {
 		t.Fatalf("%+v", again)
 	}
 	for id := range 3 {

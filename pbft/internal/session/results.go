@@ -9,6 +9,7 @@ import (
 type sender struct {
 	inflow flow.Inflow
 	avoid  message.Ticks // until then others are asked for the results of reads
+	silent bool          // it owed a result, and has not replied since
 }
 
 // trickleTicks is for how long a replica that has trickled a result is not asked for another.
@@ -28,17 +29,78 @@ func (c *Client) noteResult(replica int, result []byte) {
 }
 
 // resultArriving reports whether a result that a replica owes since some tick may be on its
-// way. The replica gets at most half the time to the deadline, so that others can step in.
+// way. The replica gets half the time to the deadline, so that others can step in. It gets
+// more only if they could do no better.
 func (c *Client) resultArriving(replica int, since, deadline message.Ticks) bool {
 	s := &c.senders[replica]
 	if !s.inflow.Expects(uint64(c.now), uint64(since), message.MaxResult) {
 		return false
 	}
-	if 2*c.now < since+deadline {
+	if c.now < deadline && 2*(c.now-since) < deadline-since {
 		return true
 	}
 	s.avoid = c.now + trickleTicks
-	return false
+	return c.congested((c.now-since)/4) || c.now < deadline && (c.relayed || deadline-c.now <= c.downloads.usual)
+}
+
+// congested reports whether frames of f+1 replicas have lately taken so many ticks. One of
+// them is correct, so the client's own link is full.
+func (c *Client) congested(took message.Ticks) bool {
+	slow := 0
+	for i := range c.senders {
+		if c.senders[i].inflow.Skew(uint64(c.now), message.MaxResult) > 2*uint64(took) {
+			slow++
+		}
+	}
+	return slow >= c.cfg.Size().Weak() && !c.relayed
+}
+
+// resultDelay is how long after a quorum's digests the result itself may begin to arrive.
+func (c *Client) resultDelay() message.Ticks {
+	if c.downloads.long() {
+		return 3 * c.p.Retry
+	}
+	return c.p.Retry / 3
+}
+
+// replyDelay is resultDelay for a request. A coordinator passes on nothing of a result until
+// it has all of it.
+func (c *Client) replyDelay(f *flight) message.Ticks {
+	if c.relayed {
+		return min(relayTicks, (max(f.deadline(), c.now)-c.now)/2)
+	}
+	return c.resultDelay()
+}
+
+// urge notes that a request's digest is decided, and only its result is missing.
+func (c *Client) urge(f *flight) {
+	f.urged, f.dueAt = true, c.now+c.replyDelay(f)
+	if f.retryAt = f.dueAt; c.senders[f.source].silent {
+		f.retryAt = c.now + c.p.Retry/3
+	}
+}
+
+// blame has others send results in place of a replica that did not. Through a coordinator
+// it takes longer to find that out, so the effect lasts longer.
+func (c *Client) blame(replica int) {
+	wait := message.Ticks(tardyTicks)
+	if c.relayed && !c.senders[replica].silent {
+		wait = trickleTicks
+	}
+	c.tardy[replica], c.senders[replica].silent = max(c.tardy[replica], c.now+wait), true
+}
+
+// deadline returns the latest deadline of a request's operations.
+func (f *flight) deadline() (latest message.Ticks) {
+	for _, o := range f.ops {
+		latest = max(latest, o.deadline)
+	}
+	return latest
+}
+
+// replyArriving is resultArriving for the replica that owes a request's result.
+func (c *Client) replyArriving(f *flight) bool {
+	return c.resultArriving(f.source, f.owedAt, f.deadline())
 }
 
 // answerArriving is resultArriving for the replicas that a read has asked for its result.

@@ -1,5 +1,10 @@
 package session
 
+import (
+	"github.com/tagma-db/tagma/internal/flow"
+	"github.com/tagma-db/tagma/pbft/internal/message"
+)
+
 // Owns reports whether an answer is for this session, given its nonce or, for a reply,
 // the last eight bytes of its session ID as a big-endian number.
 func (c *Client) Owns(nonce uint64) bool { return nonce-c.nonces() <= c.asked }
@@ -11,4 +16,70 @@ func (c *Client) Resend() {
 		f.retryAt, f.blindAt, f.gap = c.now, c.now, c.p.Retry
 	}
 	c.watch.askAt = c.now
+}
+
+// Postpone gives each operation that has not been sent the deadline that later returns
+// for its token, unless it has a later one.
+func (c *Client) Postpone(later func(token uint64) message.Ticks) {
+	move := func(o *operation) {
+		if deadline := later(o.token); deadline > o.deadline {
+			o.queued, o.deadline = min(o.queued+deadline-o.deadline, c.now), deadline // or it would seem about to time out
+		}
+	}
+	for i := range c.queue {
+		move(&c.queue[i])
+	}
+	for _, d := range c.unread {
+		move(&d.operation)
+	}
+}
+
+// relayTicks is how long a result may take to reach a coordinator: 2 MiB at 10 Mbit/s.
+const relayTicks = 200
+
+// relay is what a session knows of its path through a coordinator.
+type relay struct {
+	relayed bool
+	pace    message.Ticks // that large requests have lately taken for each MiB; 0: unknown
+}
+
+// Relay says whether the session's frames go through a coordinator. Its reads are then
+// ordered, and its timers allow for the additional hop.
+func (c *Client) Relay(relayed bool) { c.relayed = relayed }
+
+func (c *Client) notePace(f *flight) {
+	if size := len(f.request.Frame().Raw()); size >= flow.MinWindow {
+		c.pace = max((c.now-f.began+1)<<20/message.Ticks(size), c.pace/2)
+	}
+}
+
+// transit returns the time that the requests in flight may take to reach the replicas. A
+// coordinator sends each to all of them, and drops what exceeds its rate limit, so a path
+// that has proved fast gets less.
+func (c *Client) transit() message.Ticks {
+	size := c.window.InFlight()
+	if !c.relayed {
+		return message.Ticks(flow.Transit(size))
+	}
+	slow := message.Ticks(flow.Transit(size * (1 + len(c.cfg.Members))))
+	if c.pace == 0 {
+		return slow
+	}
+	return min(slow, 3*c.pace*message.Ticks(size)>>20)
+}
+
+// Waited returns for how long the oldest request has been in flight, and the longest wait of
+// any that the transfer of its bytes, or of its result, does not explain.
+func (c *Client) Waited() (oldest, unexplained message.Ticks) {
+	for _, f := range c.flight {
+		oldest = max(oldest, c.now-f.began)
+		due := f.began + c.transit()
+		if f.urged {
+			due = f.dueAt
+		}
+		if c.now > due && (!f.urged || !c.replyArriving(f)) {
+			unexplained = max(unexplained, c.now-due)
+		}
+	}
+	return oldest, unexplained
 }

@@ -3,7 +3,6 @@ package session
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 )
 
@@ -117,6 +116,7 @@ func (c *Client) launch(operations []operation, out *ClientEffects) *flight {
 	q := message.NewRequest(c.cfg, c.sign, message.Request{Keyspace: c.keyspace, Session: c.session, Number: c.number, Acked: c.acked}, ops)
 	f := &flight{request: q, ops: slices.Clone(operations), sample: c.window.Sent(len(q.Frame().Raw()), len(ops) == 1),
 		replies: make([]*message.Reply, len(c.cfg.Members)), results: make([][]byte, len(c.cfg.Members)),
+		source: Designated(c.session, c.number, len(c.cfg.Members)), owedAt: c.now,
 		began: c.now, gap: min(max(c.p.Retry, 2*c.usual), c.p.RetryMax)} // who is slow gets no more to do
 	c.flight = append(c.flight, f)
 	c.transmit(f, out)
@@ -138,25 +138,30 @@ func (c *Client) transmit(f *flight, out *ClientEffects) {
 func (c *Client) rearm(f *flight) {
 	jitter := message.Ticks(f.request.Number*7919%5) * f.gap / 16
 	f.retryAt = c.now + f.gap + jitter
+	if f.urged {
+		f.retryAt = max(f.retryAt, c.now+c.replyDelay(f))
+	}
 	f.gap = min(2*f.gap, c.p.RetryMax)
 }
 
 // blindPause is how long a large request waits before it is repeated without a sign of loss.
 func (c *Client) blindPause(f *flight) message.Ticks {
-	return max(10*c.p.Retry, 4*c.usual, c.now-f.began) + message.Ticks(flow.Transit(c.window.InFlight()))
+	return max(10*c.p.Retry, 4*c.usual, c.now-f.began) + c.transit()
 }
 
 // retransmit repeats a request whose timer has run out. A live connection delivers what it
 // has accepted, so a large one goes only to replicas that are known to lack it, or to
 // one that has executed it if only the result is missing.
 func (c *Client) retransmit(f *flight, out *ClientEffects) {
-	if len(f.request.Frame().Raw()) <= smallBytes || f.without != nil || c.now >= f.blindAt {
+	longResult := f.urged && (c.downloads.long() || c.senders[f.source].inflow.Slow(uint64(c.now)))
+	if !longResult && (len(f.request.Frame().Raw()) <= smallBytes || c.now >= f.blindAt) || f.without != nil {
 		c.transmit(f, out)
 		return
 	}
 	for i := range f.replies {
 		if id := (f.sent + i) % len(f.replies); f.urged && f.replies[id] != nil && f.replies[id].Status == message.Done {
 			f.lacking.Add(id)
+			f.source, f.owedAt = id, c.now
 			break
 		}
 	}

@@ -1,0 +1,111 @@
+package session
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// startReads puts the queued reads to all replicas, as far as the window allows. While the last
+// question had many reads a few others wait until they are more, for a tick or two at most:
+// each question costs all replicas.
+//
+// A read for which the window has no room is asked for a brief answer, so that short results
+// pass long ones. If its result turns out to be long, it waits here. An exact read that
+// will probably be ordered is asked in the same way, lest its result travel twice.
+func (c *Client) startReads(out *ClientEffects) {
+	if c.ended || len(c.unread) == 0 || len(c.unread)*joinShare < c.justAsked() && c.now <= c.readAt+1 {
+		return // the answer will soon be here, and more of them can join
+	}
+	var full, brief []*reading
+	room, closed := maxUnderWay-len(c.reads), false
+	c.unread = slices.DeleteFunc(c.unread, func(d *reading) bool {
+		wasteful := d.exact && d.agreed == wire.Digest{} && c.downloads.contended && (d.long || c.downloads.long())
+		ordered := d.ordered || c.relayed || wasteful && d.long
+		if room <= 0 && !ordered || d.waits && !c.downloads.inTime(d, c.now) {
+			return false
+		}
+		if ordered || !wasteful {
+			closed = closed || !c.downloads.admit(d, c.now)
+		}
+		switch {
+		case closed && (ordered || d.long):
+			d.waits = true
+			return false
+		case ordered:
+			c.submitRead(d)
+			return true
+		case closed || wasteful:
+			brief = append(brief, d)
+		default:
+			full = append(full, d)
+		}
+		room--
+		return true
+	})
+	for len(full) > 0 {
+		full = full[c.ask(full, false, out):]
+	}
+	for len(brief) > 0 {
+		brief = brief[c.ask(brief, true, out):]
+	}
+}
+
+// ask sends one question with as many of the reads as the limits allow, and returns their
+// number. Each question has a nonce of its own: late answers to an earlier one are no votes.
+func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
+	c.asked, c.readAt = c.asked+1, c.now
+	q := message.Read{Nonce: c.nonces() + c.asked, Keyspace: c.keyspace}
+	size, results, again, short := 0, 0, false, !brief
+	for _, d := range reads {
+		if size += len(d.op); !brief {
+			results += c.downloads.cost(d)
+		}
+		if len(q.Ops) == message.MaxReads || len(q.Ops) > 0 && (d.page || reads[0].page || size > message.MaxRequest || results > message.MaxResult) {
+			break
+		}
+		again, short = again || d.again, short && !d.unsure && results == 0
+		q.Ops = append(q.Ops, d.op)
+	}
+	teller := c.teller()
+	if again && short {
+		teller = message.FullFromAll
+	}
+	if q.Full = teller; brief {
+		teller %= len(c.cfg.Members)
+		q.Full = message.BriefFrom + teller
+	}
+	frame := q.Frame(c.cfg)
+	for i, d := range reads[:len(q.Ops)] {
+		d.question, d.teller, d.nonce, d.index = frame, teller, q.Nonce, i
+		d.answers, d.urged, d.waits = make([]*readVote, len(c.cfg.Members)), false, false
+		wait := c.p.Retry
+		if d.again {
+			wait += 2*c.p.Retry + min(c.now-d.asked, 2*c.p.Retry) // the order would not be quicker
+		}
+		if d.patient = d.page || c.downloads.long() && c.downloads.has(d.token); d.patient {
+			wait *= pageRetries
+		}
+		d.asked, d.retryAt = c.now, c.now+wait
+		c.reads = append(c.reads, d)
+	}
+	out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: frame})
+	return len(q.Ops)
+}
+
+// teller is the replica that is to send long results next: each in turn, but for those that
+// are quiet, have lied or were late. If all were late, the client's own link is slow.
+func (c *Client) teller() int {
+	best := message.FullFromAll
+	for i := range c.cfg.Members {
+		switch id := (int(c.asked%message.MaxReads) + i) % len(c.cfg.Members); {
+		case c.isQuiet(id) || c.suspect[id]:
+		case c.senders[id].avoid <= c.now:
+			return id
+		case best == message.FullFromAll || c.senders[id].avoid < c.senders[best].avoid:
+			best = id
+		}
+	}
+	return best
+}
