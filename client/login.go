@@ -51,14 +51,19 @@ func (c *Client) Login(ctx context.Context, user, password string) (salt [16]byt
 	return reply.Salt, c.provePassword(ctx, user, password, reply.Salt)
 }
 
-// provePassword sends the replicas a login signed with the key derived from a password.
+// provePassword sends the replicas a login signed with the key derived from a password. A read
+// tries the signature first, so that a wrong password is neither ordered nor logged.
 func (c *Client) provePassword(ctx context.Context, user, password string, salt [16]byte) error {
 	key, err := keyOf(ctx, user, password, salt)
 	if err != nil {
 		return err
 	}
-	op := kv.Access{Do: kv.Login, User: user}
+	op := kv.Access{Do: kv.LoginSalt, User: user}
 	copy(op.Signature[:], ed25519.Sign(key, kv.LoginStatement(c.keyspace, c.signer.Public(), user)))
+	if _, err = c.Execute(ctx, op); err != nil {
+		return err
+	}
+	op.Do = kv.Login
 	_, err = c.Execute(ctx, op)
 	return err
 }

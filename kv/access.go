@@ -66,7 +66,7 @@ const (
 	RoleGrant  // Permission
 	RoleRevoke // the one of Permission's interval
 
-	LoginSalt // tell the user's salt
+	LoginSalt // tell the user's salt; from protocol 3 on, refuse a Signature that Login would refuse
 	Login     // with Signature of LoginStatement by the user's key
 	Logout
 

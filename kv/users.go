@@ -204,10 +204,12 @@ func (s *store) user(op Access) (Reply, Code) {
 	}
 	switch op.Do {
 	case LoginSalt:
+		if s.protocol >= 3 && op.Signature != [auth.SignatureSize]byte{} && !s.signedLogin(u, op) {
+			return nil, CodeLoginFailed
+		}
 		return AccessReply{Salt: u.Salt}, CodeOK
 	case Login:
-		machine.Pay(s.rows, loginRows)
-		if !(auth.Ed25519{}).Verify(u.Key, LoginStatement(s.keyspace, s.client, u.name), op.Signature[:]) {
+		if !s.signedLogin(u, op) {
 			return nil, CodeLoginFailed
 		}
 		s.rows.Set(loginKey(u.name, s.client[:]), nil)
@@ -219,6 +221,12 @@ func (s *store) user(op Access) (Reply, Code) {
 		return AccessReply{Names: u.roles}, CodeOK
 	}
 	return AccessReply{}, s.alter(u, op)
+}
+
+// signedLogin reports whether the user's key has signed a login for this client.
+func (s *store) signedLogin(u user, op Access) bool {
+	machine.Pay(s.rows, loginRows)
+	return auth.Ed25519{}.Verify(u.Key, LoginStatement(s.keyspace, s.client, u.name), op.Signature[:])
 }
 
 // alter changes a user.
