@@ -99,6 +99,7 @@ type shared struct {
 type call struct {
 	op       []byte
 	deadline pbft.Ticks
+	limit    pbft.Ticks // up to which deadline moves while the call waits behind others; 0: it stays
 	started  pbft.Ticks // when it entered a core
 	watch    *uint64    // not nil: wait until the keyspace is beyond this version
 	locate   bool       // only wait until the route is checked
@@ -107,6 +108,7 @@ type call struct {
 	read     bool       // writes nothing: need not be ordered
 	mayWrite bool       // of a read: the client cannot check that it writes nothing
 	page     bool       // of a read: its result may be long
+	short    bool       // of a read: its result is known to be short
 	checked  bool       // against the limits of the store
 	exact    bool       // of a read: at one version
 	again    bool       // sent anew after its session had expired
@@ -224,11 +226,8 @@ func (c *Client) do(ctx context.Context, k *call) outcome {
 	if !k.checked && len(k.op) > pbft.MaxOperation {
 		return outcome{err: notDone(fmt.Sprintf("the operation has %d bytes; the limit is %d", len(k.op), pbft.MaxOperation), "split it")}
 	}
-	end := time.Now().Add(c.timeout)
-	if given, ok := ctx.Deadline(); ok {
-		end = given
-	}
-	k.deadline, k.done = c.ticksAt(end), make(chan outcome, 1)
+	k.deadline, k.limit = c.deadlines(ctx)
+	k.done = make(chan outcome, 1)
 	if !c.hand(k) {
 		return outcome{err: errClosed}
 	}
@@ -301,8 +300,8 @@ func (c *Client) Close() {
 
 func (c *Client) reachable() string { return c.current().reachable() }
 
-func (c *Client) ticksAt(t time.Time) pbft.Ticks {
-	if d := t.Sub(c.began); d > 0 {
+func (r *router) ticksAt(t time.Time) pbft.Ticks {
+	if d := t.Sub(r.began); d > 0 {
 		return pbft.Ticks((d + tick - 1) / tick)
 	}
 	return 0

@@ -98,17 +98,33 @@ func (c *Client) exchange(ctx context.Context, link *transport.Link, group uint6
 	defer c.exchanges.waiting.Delete(id)
 	frame := control.Packet{Group: group, Nonce: id.nonce, Body: m}.Frame(c.Config().Cluster).Raw()
 	for pause := 3 * surveyRetry; link.Send(frame); pause *= 2 {
-		select {
-		case a := <-answer:
-			return a, nil
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return nil, notDone("the node did not answer in time", "see `tagma status`")
-		case <-c.stop:
-			return nil, errClosed
+		for sent, waiting := time.Now(), true; waiting; waiting = c.expects(ctx, link, sent) {
+			select {
+			case a := <-answer:
+				return a, nil
+			case <-time.After(pause):
+			case <-ctx.Done():
+				return nil, notDone("the node did not answer in time", "see `tagma status`")
+			case <-c.stop:
+				return nil, errClosed
+			}
 		}
 	}
 	return nil, notDone("the node is not connected", "see `tagma status`")
+}
+
+// expects reports whether the answer to a question may be arriving on a link, so that asking
+// again would only make it slower. A node gets at most half the time to the deadline.
+func (r *router) expects(ctx context.Context, link *transport.Link, asked time.Time) bool {
+	if end, ok := ctx.Deadline(); ok && time.Until(end) < time.Since(asked) {
+		return false
+	}
+	r.routing.Lock()
+	defer r.routing.Unlock()
+	r.inbox.Arriving(r.arriving) // an idle router has no rounds
+	return slices.ContainsFunc(r.pool.peers, func(p *peer) bool {
+		return p.Link == link && p.inflow.Expects(uint64(r.now()), uint64(r.ticksAt(asked)), transport.MaxFrame)
+	})
 }
 
 type exchangeID struct {

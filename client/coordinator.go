@@ -42,12 +42,12 @@ func (l *loop) coordinate(now pbft.Ticks) {
 		return
 	}
 	var waited route.Ages
-	for _, k := range l.calls {
-		if k.watch != nil {
-			waited.Watch = now - k.started
-		} else {
-			waited.Request = max(waited.Request, now-k.started)
-		}
+	if k := l.calls[l.watching]; k != nil {
+		waited.Watch = now - k.started
+	}
+	for _, core := range append(l.over, l.core) {
+		oldest, unexplained := core.Waited()
+		waited.InFlight, waited.Request = max(waited.InFlight, oldest), max(waited.Request, unexplained)
 	}
 	keys := make([]auth.PublicKey, len(peers))
 	for i, p := range peers {
@@ -63,6 +63,7 @@ func (l *loop) coordinate(now pbft.Ticks) {
 	}
 	if l.via != before {
 		for _, core := range append(l.over, l.core) {
+			core.Relay(l.via != nil)
 			core.Resend()
 		}
 	}

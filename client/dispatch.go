@@ -27,9 +27,16 @@ func (r *router) dispatch(received []transport.Received) {
 
 // arriving tells the sessions that a frame of a node is on its way.
 func (r *router) arriving(from transport.Key, took time.Duration) {
+	for _, p := range r.pool.peers {
+		if p.key == auth.PublicKey(from) {
+			p.inflow.Observe(uint64(r.now()), uint64(took/tick))
+		}
+	}
 	for _, l := range r.loops {
-		if seat := slices.Index(l.m.cfg.Members, auth.PublicKey(from)); seat >= 0 {
-			l.core.Arriving(seat, pbft.Ticks(took/tick))
+		for seat, member := range l.m.cfg.Members {
+			if l.via != nil && l.via.key == auth.PublicKey(from) || member == auth.PublicKey(from) {
+				l.core.Arriving(seat, pbft.Ticks(took/tick))
+			}
 		}
 	}
 }

@@ -17,7 +17,8 @@ func (c *Client) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
 		return kv.Result{}, err
 	}
 	if kv.ReadOnly(op) {
-		return c.read(ctx, raw, true)
+		_, short := op.(kv.Access)
+		return c.result(ctx, &call{op: raw, read: true, exact: true, short: short})
 	}
 	if _, ok := op.(kv.KeepAlive); ok {
 		c = &Client{shared: c.bind(binding{keyspace: string(c.keyspace), keepAlives: true})}

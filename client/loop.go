@@ -29,7 +29,9 @@ type loop struct {
 	answers   []readAnswer     // likewise
 	news      []newsFrom       // likewise
 	batcher   batcher
-	shardTurn uint64 // when sendShards last let it send
+	shardTurn uint64     // when sendShards last let it send
+	advanced  bool       // an operation was answered since postpone ran
+	postponed pbft.Ticks // when that was
 	obstacles obstacles
 	lookup    lookup
 	policy    *directory.Policy // against which calls was last checked
@@ -57,7 +59,9 @@ func newLoop(c *Client) *loop {
 func (l *loop) session() *pbft.Client {
 	id := newSession()
 	l.orderedAt, l.obstacles.sessionOpen = id.Opened(), false
-	return pbft.NewClient(l.m.cfg, pbft.ClientDefaults(), l.c.signer, l.c.keyspace, id)
+	core := pbft.NewClient(l.m.cfg, pbft.ClientDefaults(), l.c.signer, l.c.keyspace, id)
+	core.Relay(l.via != nil)
+	return core
 }
 
 func newSession() (id pbft.SessionID) {
@@ -91,6 +95,7 @@ func (l *loop) round(now pbft.Ticks) bool {
 	clear(l.answers)
 	l.replies, l.answers, l.news = l.replies[:0], l.answers[:0], l.news[:0]
 	l.batcher.answered(time.Now(), len(l.eff.Done))
+	l.postpone(now)
 	l.take(now)
 	l.enforce()
 	steering := l.steer(now)
@@ -105,6 +110,20 @@ func (l *loop) round(now pbft.Ticks) bool {
 		l.renew()
 	}
 	return steering || l.eff.Wake || len(l.over) > 0 || len(l.held) > 0
+}
+
+// postpone restarts the timeout of calls that wait behind others, as long as those are being
+// answered. The timeout is meant for a cluster that does not answer; see Client.Soon.
+func (l *loop) postpone(now pbft.Ticks) {
+	if !l.advanced || now == l.postponed {
+		return
+	}
+	l.advanced, l.postponed = false, now
+	l.core.Postpone(func(token uint64) pbft.Ticks {
+		k := l.calls[token]
+		k.deadline = max(k.deadline, min(k.limit, now+pbft.Ticks(l.c.timeout/tick)))
+		return k.deadline
+	})
 }
 
 type reply struct {
@@ -177,9 +196,11 @@ func (l *loop) start(k *call) {
 	switch {
 	case k.watch != nil:
 		l.watch(k)
-	case k.page && l.via == nil:
+	case l.via != nil && k.short: // its result needs no window
+		l.core.Submit(l.token, k.op, k.deadline)
+	case k.page:
 		l.core.ReadPage(l.token, k.op, k.deadline)
-	case k.read && l.via == nil:
+	case k.read:
 		l.core.Read(l.token, k.op, k.exact, k.deadline)
 	default:
 		l.core.Submit(l.token, k.op, k.deadline)
@@ -290,6 +311,10 @@ func (l *loop) unsent(core *pbft.Client) {
 func (l *loop) complete(d pbft.Completion) {
 	k := l.calls[d.Token]
 	delete(l.calls, d.Token)
+	l.advanced = l.advanced || d.Outcome == pbft.OutcomeDone && k.watch == nil
+	if d.Outcome == pbft.OutcomeUnknown {
+		l.coordinator.TimedOut()
+	}
 	if k.left {
 		return
 	}

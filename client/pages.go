@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/tagma-db/tagma/kv"
 )
@@ -38,14 +37,23 @@ func (c *Client) readPage(ctx context.Context, op kv.Op, long bool) (kv.Result, 
 		return kv.Result{}, err
 	}
 	if long {
-		select {
-		case c.paging <- struct{}{}:
-			defer func() { <-c.paging }()
-		case <-ctx.Done():
-			return kv.Result{}, notDone("not sent in time: other long reads are still pending", "read again, with a longer timeout")
+		release, err := c.awaitPaging(ctx)
+		if err != nil {
+			return kv.Result{}, err
 		}
+		defer release()
 	}
 	return c.result(c.Soon(ctx), &call{op: raw, read: true, page: true})
+}
+
+// awaitPaging waits until fewer than pagesInFlight long pages are in flight.
+func (r *router) awaitPaging(ctx context.Context) (release func(), err error) {
+	select {
+	case r.paging <- struct{}{}:
+		return func() { <-r.paging }, nil
+	case <-ctx.Done():
+		return nil, notDone("not sent in time: other long reads are still pending", "read again, with a longer timeout")
+	}
 }
 
 // pages is Pages given the store's revision; if that is 0, the first part reports it.
@@ -98,24 +106,6 @@ func (read pageReader) pages(ctx context.Context, op kv.Range, at int64, yield f
 			}
 		}
 	}
-}
-
-// sooner is a context whose deadline is for do alone: it needs no timer.
-type sooner struct {
-	context.Context
-	end time.Time
-}
-
-// Deadline implements context.Context.
-func (s sooner) Deadline() (time.Time, bool) { return s.end, true }
-
-// Soon is ctx for one operation that takes no longer than the client's time-out, whatever the
-// deadline of ctx.
-func (c *Client) Soon(ctx context.Context) context.Context {
-	if end, ok := ctx.Deadline(); !ok || time.Until(end) <= c.timeout {
-		return ctx
-	}
-	return sooner{ctx, time.Now().Add(c.timeout)}
 }
 
 // isCut reports whether an answer ends for its size and not for the limit.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/internal/route"
 	"github.com/tagma-db/tagma/transport"
 )
@@ -37,8 +38,9 @@ type peer struct {
 	connects atomic.Uint64               // rises whenever frames may have been lost
 	failure  atomic.Pointer[linkFailure] // nil while connected or on the first attempt
 
-	id   int       // of the node, or -1; guarded by router.routing
-	used time.Time // last use other than as a member; guarded likewise
+	id     int         // of the node, or -1; guarded by router.routing
+	used   time.Time   // last use other than as a member; guarded likewise
+	inflow flow.Inflow // guarded likewise
 }
 
 type linkFailure struct {

@@ -76,11 +76,14 @@ func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
 	seats := r.c.nearest(ctx, r.members)
 	r.temporary = len(seats) == 0
 	answers, signers := make(chan proofAnswer, len(seats)), r.receipt.signers
-	for over := false; !over && len(seats)+len(r.pending) > 0 && !r.preferQuorum(); {
+	var asked time.Time // the last of pending
+	for over, arriving := false, false; !over && len(seats)+len(r.pending) > 0 && !r.preferQuorum(); {
 		wait, last := silenceLimit, len(seats) == 0
-		if !last {
+		if arriving {
+			wait, arriving = hedgeDelay, false
+		} else if !last {
 			seat := seats[0]
-			seats, r.pending = seats[1:], append(r.pending, seat)
+			seats, r.pending, asked = seats[1:], append(r.pending, seat), time.Now()
 			wait = hedgeDelay + 2*time.Duration(r.members.peers[seat].distance.roundTrip.Load())
 			go func() {
 				a := proofAnswer{seat: seat}
@@ -102,7 +105,8 @@ func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
 			r.finish(&a)
 			return a.read, true
 		case <-time.After(wait):
-			over = last && (r.temporary || r.stale)
+			arriving = r.c.expects(ctx, r.members.peers[r.pending[len(r.pending)-1]].Link, asked)
+			over = last && !arriving && (r.temporary || r.stale)
 		case <-ctx.Done():
 			over = true
 		}
@@ -227,6 +231,7 @@ func (r *proofRound) finish(a *proofAnswer) {
 		}
 	}
 	v.Skipped = slices.DeleteFunc(v.Skipped, func(s SkippedReplica) bool { return s.Node == m.ids[a.seat] && !s.Invalid })
+	r.c.proofBytes.Store(max(int64(a.size), r.c.proofBytes.Load()/4*3))
 	if v.ProofBytes += a.size; r.pages == 0 {
 		v.Proven, v.Node, v.Group, v.Time = true, m.ids[a.seat], m.cfg.Group, time.UnixMilli(a.read.Time).UTC()
 	}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/internal/proof"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -140,6 +142,13 @@ func (r *verifiedRead) read(ctx context.Context, op []byte) (read proof.Read, er
 	if err := r.validate(op); err != nil {
 		return read, err
 	}
+	if r.c.proofsAreSlow() {
+		release, err := r.c.awaitPaging(ctx)
+		if err != nil {
+			return read, err
+		}
+		defer release()
+	}
 	ctx, cancel := context.WithTimeout(ctx, r.c.timeout)
 	defer cancel()
 	read, err = r.byProof(ctx, op)
@@ -155,6 +164,16 @@ func (r *verifiedRead) read(ctx context.Context, op []byte) (read proof.Read, er
 		r.report.Revision, r.options.MaxAge = int64(read.Version), 0 // later pages name this revision
 	}
 	return read, err
+}
+
+// proofsAreSlow reports whether proofs have lately been long for the links that carry them.
+func (r *router) proofsAreSlow() bool {
+	if r.proofBytes.Load() < flow.MinWindow {
+		return false
+	}
+	r.routing.Lock()
+	defer r.routing.Unlock()
+	return slices.ContainsFunc(r.pool.peers, func(p *peer) bool { return p.inflow.Slow(uint64(r.now())) })
 }
 
 func (r *verifiedRead) mayFallBack() bool { return !r.options.ProofOnly && !r.options.Receipt }

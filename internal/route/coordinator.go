@@ -28,6 +28,8 @@ type Coordinator struct {
 	patience pbft.Ticks
 	timeouts backoff
 	healthy  bool
+	overdue  bool // a request has waited longer than patience, as of the last Step
+	failed   bool // and then timed out
 
 	nonce   uint64       // of the trial's probe
 	cfg     *pbft.Config // that was probed
@@ -53,8 +55,16 @@ func NewCoordinator(s auth.Signer, v auth.Verifier, nonce uint64) *Coordinator {
 // Node returns the chosen node, and whether it has passed its trial.
 func (c *Coordinator) Node() (key auth.PublicKey, healthy bool) { return c.node, c.healthy }
 
-// Ages says for how many ticks the oldest request and the watch have been waiting.
-type Ages struct{ Request, Watch pbft.Ticks }
+// Ages says for how many ticks the requests in flight and the watch have been waiting.
+type Ages struct {
+	Request  pbft.Ticks // the longest wait that the size of a request or its result does not explain
+	InFlight pbft.Ticks // the whole wait of the oldest
+	Watch    pbft.Ticks
+}
+
+// TimedOut says that a request has reached its deadline. A node that was only kept because
+// the request was large is then replaced.
+func (c *Coordinator) TimedOut() { c.failed = c.failed || c.overdue }
 
 // Step moves on to the next of the connected candidates if the chosen node is gone, fails
 // its trial or delays an operation. It returns a probe to forward, or nil.
@@ -64,8 +74,10 @@ func (c *Coordinator) Step(now pbft.Ticks, cfg *pbft.Config, candidates []auth.P
 		return nil
 	}
 	at, tenure := slices.Index(candidates, c.node), now-c.since
-	late := tenure >= c.patience && (!c.healthy || waited.Request >= c.patience)
-	if at < 0 || late || min(tenure, waited.Watch) >= watchTimeout {
+	late := c.failed || tenure >= c.patience && (!c.healthy || waited.Request >= c.patience)
+	c.overdue = min(tenure, waited.InFlight) >= c.patience
+	silence := min(tenure, waited.Watch) // a switch repeats the requests in flight, so they may put it off
+	if at < 0 || late || silence >= watchTimeout && waited.InFlight == 0 || silence >= 2*watchTimeout {
 		if at < 0 || tenure > 2*maxTimeout {
 			c.timeouts = 0
 		}
@@ -73,6 +85,7 @@ func (c *Coordinator) Step(now pbft.Ticks, cfg *pbft.Config, candidates []auth.P
 			c.patience = c.timeouts.next(minTimeout, maxTimeout)
 		}
 		c.node, c.since, c.healthy, c.cfg = candidates[at], now, false, nil
+		c.overdue, c.failed = false, false
 	}
 	if !c.healthy && c.cfg != cfg {
 		c.cfg, c.reports, c.probeAt, c.nonce = cfg, 0, now, c.nonce+1

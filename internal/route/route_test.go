@@ -178,6 +178,11 @@ func TestCoordinatorNeedsAQuorumAndMovesOn(t *testing.T) {
 	expect("prompt answers", 5000, route.Ages{Request: 5}, all, 5, true)
 	expect("a delayed request", 100, route.Ages{Request: 100}, all, 4, true)
 	expect("a silent watch", 1000, route.Ages{Watch: 1000}, all, 5, true)
+	expect("a young request", 500, route.Ages{InFlight: 5}, all, 5, true)
+	c.TimedOut()
+	expect("a large request", 500, route.Ages{InFlight: 500, Watch: 1000}, all, 5, true)
+	c.TimedOut()
+	expect("a large request that has timed out", 1, route.Ages{}, all, 4, true)
 }
 
 // FuzzUnsignedAnswers checks that no packet changes the routes or opens without signatures.

@@ -1,0 +1,104 @@
+package client
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/flow"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/transport"
+)
+
+// Ten large calls wait for a cluster that answers one every 4 s, with a timeout of 5 s.
+func TestTimeoutDoesNotCountTheQueue(t *testing.T) {
+	for name, x := range map[string]struct {
+		deadline      time.Duration // 0: none
+		soon          bool
+		answers, sent int
+		end           pbft.Ticks
+	}{
+		"the caller waits":          {soon: true, answers: 10, sent: 10, end: 4000},
+		"until its deadline":        {soon: true, deadline: 10 * time.Second, answers: 10, sent: 2, end: 1000},
+		"the cluster stops":         {soon: true, deadline: time.Hour, answers: 3, sent: 4, end: 1700},
+		"the timeout is the caller": {answers: 10, sent: 1, end: 500},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l, ctx := testLoop(t), t.Context()
+			if x.deadline > 0 {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, x.deadline)
+				defer cancel()
+			}
+			if x.soon {
+				ctx = l.c.Soon(ctx)
+			}
+			for range 10 {
+				k := &call{op: make([]byte, 200<<10), done: make(chan outcome, 1)}
+				k.deadline, k.limit = l.c.deadlines(ctx)
+				l.start(k)
+			}
+			var last *pbft.Request
+			sent, now := 0, pbft.Ticks(0)
+			for {
+				var replies []reply
+				for from := 0; from < 2 && now%400 == 0 && last != nil && sent <= x.answers; from++ {
+					replies = append(replies, reply{from, &pbft.Reply{Session: last.Session, Number: last.Number, Full: true, Digest: pbft.ResultDigest(nil)}})
+				}
+				if l.step(l.core, now, replies); len(l.calls) == 0 {
+					break
+				}
+				l.postpone(now)
+				if l.flush(l.core); len(l.eff.Sends) > 0 {
+					m, _ := pbft.Decode(l.c.Config(), l.eff.Sends[0].Frame)
+					last, _ = m.Request()
+					sent++
+				}
+				now += 100
+			}
+			if sent != x.sent || now != x.end {
+				t.Errorf("%s: %d calls were sent, and the last has ended after %d ticks", name, sent, now)
+			}
+		})
+	}
+}
+
+// A login waits for its turn to hash between two operations.
+func TestEachOperationGetsItsOwnTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testLoop(t).c
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		ctx = c.Soon(ctx)
+		<-time.After(time.Minute)
+		if deadline, _ := c.deadlines(ctx); deadline != c.ticksAt(time.Now().Add(DefaultTimeout)) || ctx.Err() != nil {
+			t.Errorf("the deadline is tick %d", deadline)
+		}
+	})
+}
+
+func TestArrivingProofIsAwaitedForHalfTheTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testLoop(t).c
+		source, other := &peer{Link: new(transport.Link)}, &peer{Link: new(transport.Link)}
+		source.key[0] = 1
+		c.pool.peers = []*peer{source, other}
+		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+		defer cancel()
+		asked := time.Now()
+		for arriving := true; arriving; arriving = c.expects(ctx, source.Link, asked) {
+			<-time.After(hedgeDelay)
+			if c.arriving(transport.Key(source.key), time.Since(asked)); c.expects(ctx, other.Link, asked) {
+				t.Fatal("a silent node is awaited")
+			}
+		}
+		if waited := time.Since(asked); waited != 2*time.Second+hedgeDelay {
+			t.Errorf("it is awaited for %v", waited)
+		}
+		short := c.proofsAreSlow()
+		if c.proofBytes.Store(flow.MinWindow); short || !c.proofsAreSlow() {
+			t.Error("long proofs must wait for each other on a slow link, and short ones must not")
+		}
+	})
+}
