@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -11,6 +12,11 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	loginsAtOnce     = 16 // more than the client hashes at once, because each also waits for the replicas
+	maxWaitingLogins = 4096
 )
 
 // authServer passes on what etcd's clients do with users and roles. Passwords go no
@@ -25,8 +31,14 @@ func (s *authServer) do(ctx context.Context, op kv.Access) (kv.AccessReply, *pb.
 }
 
 func (s *authServer) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
-	defer cancel()
+	leave, err := s.g.logins.enter(ctx, hostOf(ctx), r.Name)
+	if errors.Is(err, errQueueFull) {
+		return nil, s.g.admission.refuse(ctx, loginLimit)
+	} else if err != nil {
+		return nil, status.FromContextError(err).Err()
+	}
+	defer leave()
+	ctx = s.g.o.Client.Soon(ctx)
 	salt, err := s.g.o.Client.Login(ctx, r.Name, r.Password)
 	if err != nil {
 		return nil, asStatus(ctx, err)

@@ -11,8 +11,8 @@ import (
 
 const defaultMaxMemory = 4 << 30
 
-// budget counts the bytes that the gateway holds for its clients. New calls are
-// refused above half the limit, which leaves the rest for calls in progress.
+// budget counts the bytes that the gateway holds for its clients. Refusals
+// begin above half the limit, which leaves the rest for calls in progress.
 type budget struct {
 	limit    int64
 	used     atomic.Int64
@@ -45,6 +45,8 @@ func liveHeap() (bytes int64, cycle uint64) {
 }
 
 func (b *budget) overloaded() bool { return b.used.Load() > b.limit/2 }
+
+func (b *budget) critical() bool { return b.used.Load() > b.limit/4*3 }
 
 // feedShare is the bytes that one feed may cache, and also those that it may be fetching. All
 // feeds together thus take a quarter of the limit at most, and cause no overload by themselves.

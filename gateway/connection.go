@@ -5,8 +5,11 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"strings"
 	"sync/atomic"
+	"time"
 
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
 	"github.com/tagma-db/tagma/kv"
@@ -21,14 +24,17 @@ type connection struct {
 	memory   reservation
 	streams  *streamMeter // nil for HTTP/1
 	lastRead atomic.Int64 // in ticks of the table
-	certName string       // common name of the verified client certificate
+	uploads  uploads
+	certName string // common name of the verified client certificate
 }
 
 // Read implements net.Conn.
 func (c *connection) Read(p []byte) (int, error) {
 	n, err := c.rest.Read(p)
 	if c.streams != nil {
-		c.streams.received(p[:n])
+		if c.streams.received(p[:n]); n > 0 && c.overLimit() {
+			c.pushBack()
+		}
 	}
 	c.lastRead.Store(c.table.ticks.Load())
 	return n, err
@@ -52,6 +58,40 @@ func (c *connection) Close() error {
 	c.table.remove(c)
 	c.table.mu.Unlock()
 	return c.Conn.Close()
+}
+
+// overLimit reports whether the connection may take no more memory. Those with less than an
+// equal share may go on for longer, so that one client cannot have all others refused.
+func (c *connection) overLimit() bool {
+	b := c.table.budget
+	return b.overloaded() && (b.critical() || c.overShare())
+}
+
+func (c *connection) overShare() bool {
+	return c.memory.size() > c.table.budget.limit/2/int64(max(c.table.connections(), 1))
+}
+
+// readPause slows the reading of a connection that outruns the refusal of its calls.
+const readPause = 10 * time.Millisecond
+
+// pushBack answers bytes that have arrived over the limit.
+func (c *connection) pushBack() {
+	if c.uploads.abortNewest(); c.table.budget.critical() && c.overShare() {
+		<-time.After(readPause)
+	}
+}
+
+// hostOf returns the IP address of a call's client.
+func hostOf(ctx context.Context) string {
+	c := connectionOf(ctx)
+	if c == nil {
+		return ""
+	}
+	if chain := metadata.ValueFromIncomingContext(ctx, "x-forwarded-for"); c.host == inProcess && len(chain) > 0 {
+		last := chain[len(chain)-1] // the JSON handler appends the address that it sees
+		return last[strings.LastIndexByte(last, ' ')+1:]
+	}
+	return c.host
 }
 
 // plainTCP reports whether c is a connection that uses neither TLS nor a Unix socket.

@@ -13,7 +13,7 @@ const (
 	connectionBytes       = 32 << 10 // reserved for the buffers and goroutines of each
 
 	connectionTick = 250 * time.Millisecond
-	overloadTicks  = 40 // longer than Timeout, so calls that make progress have ended
+	overloadTicks  = 40 // longer than Timeout, so calls that were sent have ended
 	idleTicks      = 60 // longer than the keepalive interval of etcd's clients
 )
 
@@ -23,6 +23,7 @@ type connectionTable struct {
 	budget           *budget
 	limit, hostLimit int
 	ticks            atomic.Int64
+	refused          [limits]atomic.Uint64 // calls and connections
 
 	mu     sync.Mutex
 	open   map[*connection]struct{}

@@ -18,8 +18,8 @@
 //   - a stream ends when its caller's right does, and carries nothing that was written later.
 //
 // Each connection reserves its requests, watchers and unread responses from a byte budget,
-// Options.MaxMemory. The gateway refuses new calls above half of it, and above all of it closes
-// the connections that hold the most.
+// Options.MaxMemory. Above half of it the gateway refuses the calls of the connections that hold
+// the most, and above all of it closes them.
 //
 // Departures from etcd stand in docs/reference/etcd-compatibility.md. Sources: etcd's
 // server/etcdserver/api/v3rpc and api/v3 (v3.7) for texts and order of checks.

@@ -52,8 +52,8 @@ type Options struct {
 	// VerifiedReads answers serializable ranges from the nearest replica, with a proof,
 	// even while there is a quorum. Client's key needs the right to proofs.
 	VerifiedReads bool
-	// MaxMemory limits the bytes held for clients. New calls are refused above half of
-	// it. The default is 8 times the Go memory limit, or 4 GiB without one.
+	// MaxMemory limits the bytes held for clients. Above half of it, new calls of the
+	// connections that hold the most are refused. The default is 8 times the Go memory limit, or 4 GiB without one.
 	MaxMemory int64
 	// MaxConnections limits the open connections, to 4,096 by default. At the limit,
 	// IP addresses with few connections displace those with many.
@@ -80,6 +80,9 @@ type Gateway struct {
 	leader  *leaderMonitor
 	vitals  *vitals
 
+	admission *admission
+	logins    *fairQueue
+
 	running context.Context // ends at Shutdown or Close
 	stop    context.CancelFunc
 
@@ -96,15 +99,16 @@ func New(o Options) (*Gateway, error) {
 	}
 	o.Client = o.Client.As("") // who calls says for whom
 	cfg := o.Client.Config()
-	g := &Gateway{o: o, members: members(o), users: newUsers(o), quorum: newQuorumMonitor()}
+	g := &Gateway{o: o, members: members(o), users: newUsers(o), quorum: newQuorumMonitor(), logins: newFairQueue(loginsAtOnce, maxWaitingLogins)}
 	g.header.ClusterId = binary.BigEndian.Uint64(cfg.Cluster[:])
 	g.header.MemberId = memberID(o.Advertise)
 	g.header.RaftTerm = 1
 	g.ports, g.vitals, g.leader = newSplitter(o), newVitals(o.Client), newLeaderMonitor(g.members, g.header.MemberId, o.TLS)
+	g.admission = newAdmission(g.ports.connectionTable)
 	g.running, g.stop = context.WithCancel(context.Background())
 	g.grpc = grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxRequest), grpc.MaxSendMsgSize(1<<31-1), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeader),
-		grpc.ConnectionTimeout(5*time.Second), grpc.InTapHandle(g.ports.budget.admit),
+		grpc.ConnectionTimeout(5*time.Second), grpc.InTapHandle(g.admission.admitStream),
 		grpc.UnaryInterceptor(meterUnary), grpc.StreamInterceptor(meterStream), grpc.ForceServerCodecV2(meteredCodec{encoding.GetCodecV2("proto")}),
 		grpc.ChainUnaryInterceptor(g.quorum.guardUnary), grpc.ChainStreamInterceptor(g.endAtShutdown, g.quorum.guardStream),
 		grpc.NumStreamWorkers(workers), grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(64*window),
@@ -112,15 +116,16 @@ func New(o Options) (*Gateway, error) {
 		grpc.StatsHandler(&g.rpcs),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 2 * time.Hour, Timeout: 20 * time.Second, MaxConnectionIdle: maxIdle}),
 	)
-	pb.RegisterKVServer(g.grpc, &kvServer{g: g})
-	pb.RegisterLeaseServer(g.grpc, &leaseServer{g: g})
-	pb.RegisterWatchServer(g.grpc, &watchServer{g: g})
-	pb.RegisterClusterServer(g.grpc, &clusterServer{g: g})
-	pb.RegisterAuthServer(g.grpc, &authServer{g: g})
-	pb.RegisterMaintenanceServer(g.grpc, &statusCache{maintenanceServer: &maintenanceServer{g: g}})
-	lock.RegisterLockServer(g.grpc, &lockServer{g: g})
-	election.RegisterElectionServer(g.grpc, &electionServer{g: g})
-	grpc_health_v1.RegisterHealthServer(g.grpc, health.NewServer())
+	services := g.admission.guard(g.grpc)
+	pb.RegisterKVServer(services, &kvServer{g: g})
+	pb.RegisterLeaseServer(services, &leaseServer{g: g})
+	pb.RegisterWatchServer(services, &watchServer{g: g})
+	pb.RegisterClusterServer(services, &clusterServer{g: g})
+	pb.RegisterAuthServer(services, &authServer{g: g})
+	pb.RegisterMaintenanceServer(services, &statusCache{maintenanceServer: &maintenanceServer{g: g}})
+	lock.RegisterLockServer(services, &lockServer{g: g})
+	election.RegisterElectionServer(services, &electionServer{g: g})
+	grpc_health_v1.RegisterHealthServer(services, health.NewServer())
 	reflection.Register(g.grpc)
 	var err error
 	g.http, err = g.newHTTP()

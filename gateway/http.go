@@ -44,13 +44,13 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 		}
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/v3/", g.ports.budget.meterHTTP(withWebSocket(calls), func(w http.ResponseWriter, r *http.Request) {
+	mux.Handle("/v3/", g.admission.admitHTTP(withWebSocket(calls), func(w http.ResponseWriter, r *http.Request) {
 		_, form := runtime.MarshalerForRequest(calls, r)
 		runtime.HTTPError(r.Context(), calls, form, w, r, rpctypes.ErrGRPCRequestTooManyRequests)
 	}))
 	mux.Handle("/v3beta/", fromBeta(mux))
-	mux.Handle("/v1/", g.ports.budget.meterHTTP(g.newV1(), func(w http.ResponseWriter, _ *http.Request) {
-		tell(w, http.StatusServiceUnavailable, map[string]string{"error": "the gateway has reached its memory limit", "outcome": "not done", "next": "try again"})
+	mux.Handle("/v1/", g.admission.admitHTTP(g.newV1(), func(w http.ResponseWriter, _ *http.Request) {
+		tell(w, http.StatusServiceUnavailable, map[string]string{"error": memoryLimit.String(), "outcome": "not done", "next": "try again"})
 	}))
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
 		tell(w, http.StatusOK, map[string]string{"etcdserver": version.Version, "etcdcluster": format, "storage": format})

@@ -54,7 +54,7 @@ func (u *users) of(ctx context.Context) (login, error) {
 		return who, nil
 	}
 	token, _ := tokenOf(ctx)
-	if len(token) < minToken || len(token) > maxToken || !u.failures.allow() {
+	if len(token) < minToken || len(token) > maxToken || !u.failures.allow(hostOf(ctx)) {
 		return login{}, invalid
 	}
 	// Clients keep sending a token after authentication is disabled; a read is cheaper than a login.
@@ -65,7 +65,7 @@ func (u *users) of(ctx context.Context) (login, error) {
 	user, salt, err := u.client.LoginWithToken(u.client.Soon(ctx), token)
 	var refused kv.Code
 	if errors.As(err, &refused) {
-		u.failures.fail()
+		u.failures.fail(hostOf(ctx))
 		return login{}, invalid
 	} else if err != nil {
 		return login{}, asStatus(ctx, err)

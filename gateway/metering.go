@@ -3,16 +3,11 @@ package gateway
 import (
 	"context"
 	"io"
-	"net/http"
 	"runtime"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
-	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/tap"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -21,33 +16,6 @@ const (
 	messagePrefix = 5       // bytes before each gRPC message
 	watcherBytes  = 256     // of a watcher, beside its keys
 )
-
-// admit implements tap.ServerInHandle. etcd's clients reopen a stream only after
-// the code Unavailable.
-func (b *budget) admit(ctx context.Context, call *tap.Info) (context.Context, error) {
-	if !b.overloaded() {
-		return ctx, nil
-	}
-	if openEnded(call.FullMethodName) {
-		return ctx, status.Error(codes.Unavailable, rpctypes.ErrTooManyRequests.Error())
-	}
-	return ctx, rpctypes.ErrGRPCRequestTooManyRequests
-}
-
-// meterHTTP admits an HTTP request and reserves its body until it is answered.
-func (b *budget) meterHTTP(next http.Handler, refuse http.HandlerFunc) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if b.overloaded() {
-			refuse(w, r)
-			return
-		}
-		ctx, call := reserveForCall(r.Context())
-		defer call.release()
-		r = r.WithContext(ctx)
-		r.Body = meteredBody{r.Body, call}
-		next.ServeHTTP(w, r)
-	})
-}
 
 type meteredBody struct {
 	io.ReadCloser

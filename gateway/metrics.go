@@ -24,6 +24,11 @@ func (g *Gateway) metrics() http.Handler {
 		reads("ordered", func() uint64 { _, ordered := g.o.Client.Reads(); return ordered }),
 		gauge("tagma_gateway_connections", "Open client connections.", g.ports.connections),
 		gauge("tagma_gateway_lying_replicas", "Replicas that contradicted f+1 others.", func() int { return len(g.o.Client.Suspects()) }))
+	for l := range limits {
+		r.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "tagma_gateway_refused_total",
+			Help: "Calls and connections that were refused, by the limit that they met.", ConstLabels: prometheus.Labels{"limit": limitNames[l].label},
+		}, func() float64 { return float64(g.ports.refused[l].Load()) }))
+	}
 	r.MustRegister(clusterMetrics{g.vitals})
 	g.rpcs.register(r, g.grpc)
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})

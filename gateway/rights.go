@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 	"time"
 
@@ -141,4 +142,36 @@ func (l *failureLimiter) fail() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.until = time.Now().Add(min(max(time.Until(l.until), 0)+tokenFailureCost, 2*tokenFailureBurst))
+}
+
+// maxFailingHosts bounds the IP addresses that hostFailures tells apart.
+const maxFailingHosts = 64
+
+// hostFailures is a failureLimiter that spares IP addresses without a recent failure, so that
+// one client's bad tokens do not get the good ones of others refused.
+type hostFailures struct {
+	all failureLimiter
+
+	mu   sync.Mutex
+	last map[string]time.Time // failure, by IP address; at most maxFailingHosts
+}
+
+func (f *hostFailures) allow(host string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	maps.DeleteFunc(f.last, func(_ string, at time.Time) bool { return time.Since(at) > tokenFailureBurst })
+	_, failing := f.last[host]
+	return !failing && len(f.last) < maxFailingHosts || f.all.allow()
+}
+
+func (f *hostFailures) fail(host string) {
+	f.all.fail()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.last == nil {
+		f.last = map[string]time.Time{}
+	}
+	if _, failing := f.last[host]; failing || len(f.last) < maxFailingHosts {
+		f.last[host] = time.Now()
+	}
 }

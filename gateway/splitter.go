@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -29,6 +30,7 @@ type splitter struct {
 	grpc, http *queue
 	over       chan struct{}
 	once       sync.Once
+	refusing   chan struct{} // holds a token for each connection that is being told of the limit
 }
 
 // queue is a net.Listener whose connections somebody else accepts.
@@ -46,7 +48,7 @@ func newQueue(s *splitter) *queue {
 }
 
 func newSplitter(o Options) *splitter {
-	s := &splitter{connectionTable: newConnectionTable(o), over: make(chan struct{})}
+	s := &splitter{connectionTable: newConnectionTable(o), over: make(chan struct{}), refusing: make(chan struct{}, maxRefusing)}
 	s.grpc, s.http = newQueue(s), newQueue(s)
 	return s
 }
@@ -61,7 +63,7 @@ func (s *splitter) serve(ctx context.Context, l net.Listener) error {
 			if b := s.enter(c, host); b != nil {
 				go s.sort(b)
 			} else {
-				c.Close()
+				s.turnAway(c)
 			}
 			continue
 		}
@@ -71,6 +73,33 @@ func (s *splitter) serve(ctx context.Context, l net.Listener) error {
 		case <-time.After(acceptPause): // there may be no descriptor left for a moment
 		}
 	}
+}
+
+// maxRefusing bounds the connections beyond the limit that are kept to be told so.
+const maxRefusing = 64
+
+// turnAway closes a connection beyond the limit, after a status 503 if it speaks HTTP/1. A gRPC
+// client gets no answer: it then backs off and keeps its calls, or tries another gateway.
+func (s *splitter) turnAway(c net.Conn) {
+	s.refused[connectionLimit].Add(1)
+	select {
+	case s.refusing <- struct{}{}:
+	default:
+		_ = c.Close() // nothing was read or written
+		return
+	}
+	go func() {
+		defer func() { _ = c.Close(); <-s.refusing }()
+		first := make([]byte, 4)
+		_ = c.SetDeadline(time.Now().Add(prefaceTime)) // fails only if it is closed
+		if _, err := io.ReadFull(c, first); err != nil || string(first) == preface[:4] {
+			return
+		}
+		body := fmt.Sprintf(`{"error":%q,"outcome":"not done","next":"try again"}`, connectionLimit)
+		if _, err := fmt.Fprintf(c, "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(body), body); err == nil {
+			_, _ = io.CopyN(io.Discard, c, 2*maxRequest) // closing with unread bytes would reset the connection
+		}
+	}()
 }
 
 // directly accepts connections that cost less.

@@ -29,8 +29,8 @@ const (
 // young one that another gave out, as etcd's clients expect who know several.
 type users struct {
 	client   *client.Client
-	certAuth bool           // Options.ClientCertAuth
-	failures failureLimiter // of logins with tokens of other gateways
+	certAuth bool         // Options.ClientCertAuth
+	failures hostFailures // of logins with tokens of other gateways
 
 	sealed cipher.AEAD
 	mu     sync.Mutex

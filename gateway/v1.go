@@ -49,7 +49,7 @@ func (g *Gateway) newV1() http.Handler {
 			if token := r.Header.Get("Authorization"); token != "" {
 				r = r.WithContext(metadata.NewIncomingContext(r.Context(), metadata.Pairs("authorization", token)))
 			}
-			x := &v1{g: g, w: w, r: r}
+			x := &v1{g: g, w: w, r: r.WithContext(g.o.Client.Soon(r.Context()))}
 			x.who, x.told = g.identify(r.Context())
 			x.c = x.who.as(g.o.Client)
 			err := x.known(call.parameters)

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -122,7 +121,7 @@ func (n never) Read([]byte) (int, error) {
 	return 0, n.Err()
 }
 
-// TestHalfRequests: a client begins four hundred large puts and ends none. It is cut off before
+// TestHalfRequests: a client begins four hundred large puts and ends none. Most are refused before
 // the gateway is out of memory, and others are at worst told to come again.
 func TestHalfRequests(t *testing.T) {
 	address := startSmallGateway(t)
@@ -135,16 +134,23 @@ func TestHalfRequests(t *testing.T) {
 	check(t, err)
 	first.Body.Close()
 	begin := append([]byte{0, 0, 0x1e, 0x84, 0x80}, make([]byte, 1_999_999)...) // of 2,000,000 bytes
+	var refused atomic.Int64
 	for range 400 {
 		r := rawCall(ctx, t, address, "Put", io.MultiReader(bytes.NewReader(begin), never{ctx}))
 		go func() {
 			if answer, err := greedy.Do(r); err == nil {
+				if answer.Header.Get("Grpc-Message") == rpctypes.ErrTooManyRequests.Error() {
+					refused.Add(1)
+				}
 				answer.Body.Close()
 			}
 		}()
 	}
 	put := &pb.PutRequest{Key: []byte("a")}
-	for !cut.Load() {
+	for refused.Load() < 200 {
+		if cut.Load() {
+			t.Fatal("the connection was closed, so the outcome of its calls is unknown")
+		}
 		if _, err := honest.Put(ctx, put); err != nil && !errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests) {
 			t.Fatalf("another client's put: %v", err)
 		}
@@ -207,8 +213,8 @@ func TestConnections(t *testing.T) {
 	for range 4096 {
 		busy = append(busy, connect("PUT /v1/keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n"))
 	}
-	if _, err := connect("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n").Read(make([]byte, 1)); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("one connection too many: %v", err)
+	if answer, err := io.ReadAll(io.LimitReader(connect("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"), 13)); !bytes.HasPrefix(answer, []byte("HTTP/1.1 503 ")) {
+		t.Errorf("one connection too many: %q, %v", answer, err)
 	}
 	for _, c := range busy {
 		c.Close()
