@@ -20,7 +20,7 @@ type nodeSnapshot struct {
 	connected map[int]bool // by ID of the other nodes
 	replicas  []replicaSnapshot
 	directory *directory.Snapshot
-	links     []control.PeerTraffic
+	links     *control.Links
 }
 
 // replicaSnapshot is the state of this node's replica in one group.
@@ -41,7 +41,7 @@ func (n *Node) snapshot() nodeSnapshot {
 	for r := range n.core.Replicas {
 		s.replicas = append(s.replicas, n.replica(r.Group).snapshot())
 	}
-	s.links = n.reportLinks().Peers
+	s.links = n.reportLinks()
 	for _, x := range n.peers.current() {
 		if x.dialed != nil {
 			s.connected[x.id] = !x.down()
@@ -98,7 +98,8 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 	for id, connected := range s.connected {
 		all.with("peer", strconv.Itoa(id)).flag("tagma_peer_connected", "Whether this node is connected to another node.", connected)
 	}
-	for _, t := range s.links {
+	all.gauge("tagma_cpu_delay_seconds", "Time that the view timeout allows for waits for the CPU; 0 if the machine keeps up.", float64(s.links.CPUDelayMillis)/1000)
+	for _, t := range s.links.Peers {
 		collectTraffic(all, t)
 	}
 	for _, r := range s.replicas {

@@ -76,7 +76,7 @@ func TestMetricsListener(t *testing.T) {
 	address := startWithMetrics(t, c)
 	c.open().put("key", "value")
 	awaitSamples(t, address, `tagma_request_duration_seconds_count [1-9].*`, `tagma_storage_keys{group="0"} [1-9].*`,
-		`tagma_primary{group="0"} 1`, `tagma_lag_slots{group="0"} 0`, `tagma_disk_capacity_bytes [1-9].*`, `go_goroutines .*`,
+		`tagma_primary{group="0"} 1`, `tagma_lag_slots{group="0"} 0`, `tagma_disk_capacity_bytes [1-9].*`, `go_goroutines .*`, `tagma_cpu_delay_seconds \d.*`,
 		`tagma_link_bytes_total{direction="in",peer="clients"} [1-9].*`)
 	for _, path := range []string{"/debug/pprof/", "/debug/pprof/heap", "/debug/state"} {
 		if status, _ := httpGet(t, "http://"+address+path); status != http.StatusNotFound {

@@ -126,5 +126,6 @@ func (m *trafficMeter) read(now time.Time) ([]control.PeerTraffic, time.Time) {
 
 func (n *Node) reportLinks() *control.Links {
 	peers, at := n.peers.traffic.read(time.Now())
-	return &control.Links{UptimeMillis: at.Sub(n.began).Milliseconds(), Peers: peers}
+	delay := time.Duration(n.core.CPUDelay()) * tick
+	return &control.Links{UptimeMillis: at.Sub(n.began).Milliseconds(), CPUDelayMillis: uint64(delay.Milliseconds()), Peers: peers}
 }

@@ -16,8 +16,8 @@ func (a *app) doctorCmd() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check the cluster for problems, and print how to fix them",
 		Long: `Doctor checks reachability, replicas, clock skew, agreed time, disk space, WAL sync
-time, saturated links, versions, key age, uncompacted history and placement. It prints
-a command for each finding, and changes nothing itself. It works without a quorum. With
+time, links, CPU, versions, key age, uncompacted history and placement. It prints a
+command for each finding, and changes nothing itself. It works without a quorum. With
 an operator's key, which cannot read data, it skips the history check.
 
 Exit code 4 means that it found a problem. Notes do not affect the exit code.`,

@@ -37,8 +37,11 @@ func (c *cluster) must(err error) {
 
 func TestDiagnosis(t *testing.T) {
 	t.Parallel()
-	c := startDemo(t, "--console=127.0.0.1:0")
-	c.ok("", "doctor", "--max-sync-time=1m", "--min-free-percent=0") // the disk is shared with other tests
+	c := startDemo(t, "--console=127.0.0.1:0", "--set", "copy-rate=8MiB")
+	if got := c.runWith(longTimeout, "", "config", "ls", "-w", "json"); !strings.Contains(got.out, `"copy-rate":"8MiB"`) {
+		t.Errorf("config ls: %+v", got)
+	}
+	c.ok("", "doctor", "--max-sync-time=1m", "--max-link-wait=1m", "--min-free-percent=0") // the machine is shared with other tests
 	c.ok("", "put", secretKey, secretValue)
 	c.checkBundle("cluster.json", "node-0/log.txt", "node-1/metrics.txt", "node-2/goroutines.txt", "node-3/heap.pprof")
 	c.checkMountedDirectory()

@@ -26,9 +26,12 @@ const MaxPeers = directory.MaxSeats*quorum.MaxN + 2
 
 // Links is a node's own, unverifiable account of its network traffic.
 type Links struct {
-	UptimeMillis int64         `json:"uptime_ms"`
-	Peers        []PeerTraffic `json:"peers"` // ascending
-	Spare        codec.Spare   `json:"-"`
+	UptimeMillis int64 `json:"uptime_ms"`
+	// CPUDelayMillis is how long a write may take only because the node waits for the CPU.
+	// Its links then look slow too.
+	CPUDelayMillis uint64        `json:"cpu_delay_ms"`
+	Peers          []PeerTraffic `json:"peers"` // ascending
+	Spare          codec.Spare   `json:"-"`
 }
 
 // PeerTraffic sums up the connections to one peer.
@@ -54,6 +57,7 @@ func (*Links) Tag() uint8 { return 59 }
 // Code implements codec.Value.
 func (m *Links) Code(c *codec.Coder) {
 	codec.Numbers(c, &m.UptimeMillis)
+	codec.Numbers(c, &m.CPUDelayMillis)
 	codec.List(c, &m.Peers, MaxPeers, func(t *PeerTraffic, c *codec.Coder) {
 		codec.Numbers(c, &t.Peer)
 		c.Require(t.Peer >= Clients)

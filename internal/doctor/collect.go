@@ -31,7 +31,7 @@ type Facts struct {
 	AgreedTimes  []health.AgreedTime `json:"agreed_times"`
 	TimesRead    time.Time           `json:"times_read"` // local time after reading AgreedTimes
 
-	Links map[int][]health.LinkUse `json:"links"` // by the node that reports them
+	Traffic map[int]health.Traffic `json:"traffic"` // by the node that reports it
 }
 
 // History is the range of revisions that a keyspace retains.
@@ -65,7 +65,7 @@ func Collect(ctx context.Context, src Source) Facts {
 	f.Vitals = health.AskVitals(ctx, src.Conn, s, src.Timeout) // after the survey, which made the nodes sync
 	f.AgreedTimes, f.NoClientKey = health.AgreedTimes(ctx, src.Conn, s, f.Vitals, min(src.Timeout, client.DefaultTimeout)), src.Client == nil
 	f.TimesRead = time.Now()
-	f.Links = health.MeasureLinks(ctx, src.Conn, countingNodes(s, f), min(src.Timeout, client.DefaultTimeout))
+	f.Traffic = health.MeasureLinks(ctx, src.Conn, countingNodes(s, f), min(src.Timeout, client.DefaultTimeout))
 	listing.Wait()
 	if src.Keyspace != client.DefaultKeyspace && !slices.ContainsFunc(keyspaces, func(k health.Keyspace) bool { return k.Name == src.Keyspace }) {
 		keyspaces = append(keyspaces, health.Keyspace{Name: src.Keyspace})

@@ -85,7 +85,7 @@ func Diagnose(f Facts, limits Limits, dir string) Report {
 	}{
 		{"reachability", e.reachability}, {"replicas", e.replicas}, {"clock skew", e.clocks}, {"disk space", e.diskSpace}, {"sync time", e.syncTime},
 		{"versions", e.versions}, {"key age", e.keyAge}, {"history", e.history}, {"placement", e.placement}, {"agreed time", e.agreedTime},
-		{"links", e.links},
+		{"links", e.links}, {"cpu", e.cpu},
 	} {
 		e.findings = []Finding{}
 		c := Check{Name: check.name, Result: OK, Summary: check.run()}

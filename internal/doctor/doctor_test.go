@@ -107,7 +107,7 @@ func TestPlantedFaultsAreNamed(t *testing.T) {
 		if v := facts.Vitals[0]; v != nil {
 			v.ClockMillis += 3000 // nodes in one process share a clock
 		}
-		if links := facts.Links[1]; len(links) != 5 || links[0].Peer != control.Clients || links[0].In.BytesPerSecond == 0 {
+		if links := facts.Traffic[1].Links; len(links) != 5 || links[0].Peer != control.Clients || links[0].In.BytesPerSecond == 0 {
 			return fmt.Errorf("node 1 reports the traffic %+v", links)
 		}
 		got := problems(Diagnose(facts, limits, "my shop"))

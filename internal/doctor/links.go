@@ -33,13 +33,13 @@ func countingNodes(s *directory.Snapshot, f Facts) []*directory.Node {
 
 // links names the saturated links. Nobody can verify a node's figures, so each finding is its claim.
 func (e *examination) links() string {
-	if len(e.Links) == 0 {
+	if len(e.Traffic) == 0 {
 		return notChecked
 	}
 	var most float64
-	for _, id := range slices.Sorted(maps.Keys(e.Links)) {
+	for _, id := range slices.Sorted(maps.Keys(e.Traffic)) {
 		var out, in saturation
-		for _, l := range e.Links[id] {
+		for _, l := range e.Traffic[id].Links {
 			out.add(l.Peer, l.Out, l.Dropped, e.limits)
 			in.add(l.Peer, l.In, 0, e.limits)
 		}
@@ -52,7 +52,21 @@ func (e *examination) links() string {
 				id, peerNames(in.peers), rate(in.rate), in.waitMillis)
 		}
 	}
-	return fmt.Sprintf("%d of %d nodes report their traffic; the busiest has %s", len(e.Links), len(e.Status.Nodes), rate(most))
+	return fmt.Sprintf("%d of %d nodes report their traffic; the busiest has %s", len(e.Traffic), len(e.Status.Nodes), rate(most))
+}
+
+// cpu gives only notes: the cluster allows for the delay, which may be brief.
+func (e *examination) cpu() string {
+	if len(e.Traffic) == 0 {
+		return notChecked
+	}
+	for _, id := range slices.Sorted(maps.Keys(e.Traffic)) {
+		if delay := e.Traffic[id].CPUDelayMillis; delay > 0 {
+			e.found(Note, onHost(id, "top")+"; stop other work there, or add CPUs",
+				"node %d reports that waits for the CPU may delay a write by %d ms; its links may look slow for that reason", id, delay)
+		}
+	}
+	return fmt.Sprintf("%d of %d nodes report waits for the CPU", len(e.findings), len(e.Traffic))
 }
 
 // saturation sums up the saturated links of one node in one direction.

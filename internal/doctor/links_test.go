@@ -3,6 +3,8 @@ package doctor
 import (
 	"math"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/control"
@@ -32,12 +34,22 @@ func TestSaturatedLinksAreNamed(t *testing.T) {
 		"a liar":       {flood, false, `links: node 2 reports .{0,400}\n`},
 	} {
 		f := healthyFacts()
-		if f.Links = map[int][]health.LinkUse{0: {{Peer: 2}}, 2: c.links}; c.moving {
+		if f.Traffic = map[int]health.Traffic{0: {CPUDelayMillis: 900}, 2: {Links: c.links}}; c.moving {
 			f.Status.Moves = []health.Move{{}}
 		}
 		if got := problems(Diagnose(f, DefaultLimits(), "")); !regexp.MustCompile("^" + c.want + "$").MatchString(got) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestWaitsForTheCPUGetANote(t *testing.T) {
+	f := healthyFacts()
+	f.Traffic = map[int]health.Traffic{0: {}, 1: {CPUDelayMillis: 900}}
+	checks := Diagnose(f, DefaultLimits(), "").Checks
+	c := checks[slices.IndexFunc(checks, func(c Check) bool { return c.Name == "cpu" })]
+	if c.Result != Note || len(c.Findings) != 1 || !strings.HasPrefix(c.Findings[0].Text, "node 1 reports") {
+		t.Errorf("got %+v", c)
 	}
 }
 

@@ -14,7 +14,13 @@ import (
 // linkInterval is the time over which the traffic is measured.
 const linkInterval = time.Second
 
-// LinkUse is one node's own account of its recent traffic with one peer.
+// Traffic is one node's own account of its recent traffic.
+type Traffic struct {
+	Links          []LinkUse `json:"links"`
+	CPUDelayMillis uint64    `json:"cpu_delay_ms"` // see control.Links
+}
+
+// LinkUse is the traffic with one peer.
 type LinkUse struct {
 	Peer    int     `json:"peer"` // a node ID, control.Clients or control.OtherNodes
 	Out     FlowUse `json:"out"`
@@ -31,7 +37,7 @@ type FlowUse struct {
 
 // MeasureLinks asks the given nodes twice for their counters, and returns the difference by
 // the ID of each node that answered.
-func MeasureLinks(ctx context.Context, conn *admin.Conn, nodes []*directory.Node, timeout time.Duration) map[int][]LinkUse {
+func MeasureLinks(ctx context.Context, conn *admin.Conn, nodes []*directory.Node, timeout time.Duration) map[int]Traffic {
 	ask := func(n *directory.Node) *control.Links {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
@@ -39,7 +45,7 @@ func MeasureLinks(ctx context.Context, conn *admin.Conn, nodes []*directory.Node
 		links, _ := answer.(*control.Links)
 		return links
 	}
-	all, before := map[int][]LinkUse{}, Each(nodes, ask)
+	all, before := map[int]Traffic{}, Each(nodes, ask)
 	if !slices.ContainsFunc(before, func(l *control.Links) bool { return l != nil }) {
 		return all
 	}
@@ -49,7 +55,7 @@ func MeasureLinks(ctx context.Context, conn *admin.Conn, nodes []*directory.Node
 	}
 	for i, after := range Each(nodes, ask) {
 		if use := linkUse(before[i], after); use != nil {
-			all[nodes[i].ID] = use
+			all[nodes[i].ID] = Traffic{use, after.CPUDelayMillis}
 		}
 	}
 	return all
