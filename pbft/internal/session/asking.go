@@ -84,7 +84,7 @@ func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
 		if d.again {
 			wait += 2*c.p.Retry + min(c.now-d.asked, 2*c.p.Retry) // the order would not be quicker
 		}
-		if d.patient = d.page || c.downloads.long() && c.downloads.has(d.token); d.patient {
+		if d.patient = d.page || c.downloads.long(); d.patient {
 			wait *= pageRetries
 		}
 		d.asked, d.retryAt = c.now, c.now+wait

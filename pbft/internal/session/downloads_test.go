@@ -292,3 +292,15 @@ func TestRelayedResultIsNotAskedOfAllAtOnce(t *testing.T) {
 		t.Errorf("it is repeated %d times in 1.5 s, and %d times in the next second", early, late)
 	}
 }
+
+// A replica reads and hashes a long result also for a brief answer, which takes time.
+func TestBriefQuestionAmongLongResultsIsNotRepeatedEarly(t *testing.T) {
+	c := newDriven()
+	c.downloads.delivered(0, valueBytes, 0)
+	for token := range uint64(8) {
+		c.Read(token+1, []byte("get"), false, 10_000)
+	}
+	if first, later := len(c.wait(0)), len(c.wait(90)); first != 2 || later != 0 {
+		t.Errorf("%d questions at first, and %d frames in the next 0.9 s", first, later)
+	}
+}
