@@ -17,7 +17,7 @@ var clusterBugs = []switched{
 			"err := d.Run(p.Command); if err == nil { d.editHead(func(x *Head) { x.LastCommand = p.Digest() }) }; return err"), "proposals", "governance: a refused"},
 	{"denial is definite",
 		before("host/session.go", "if h.fence(q) != control.Allowed",
-			"if h.fence(q) == control.Denied { return &session{verdict: verdictError, status: pbft.Denied} }"), "proposals", "I3:"},
+			"if h.fence(q) == control.Denied { return &session{verdict: verdictError, status: pbft.Expired} }"), "proposals", "I3:"},
 	{"size limit is judged before ordering",
 		before("host/receive.go", "if e, ok := m.Epochs(); ok {",
 			`if q, ok := m.Request(); ok && h.controlled() != nil && string(q.Keyspace) != string(pbft.ClusterKeyspace) &&
@@ -85,7 +85,7 @@ var clusterBugs = []switched{
 	// The fence.
 	{"refusal of a moved keyspace is definite",
 		before("host/session.go", "if h.fence(q) != control.Allowed",
-			"if h.fence(q) == control.NotServed { return &session{verdict: verdictError, status: pbft.Denied} }"), "busy-move", "I3:"},
+			"if h.fence(q) == control.NotServed { return &session{verdict: verdictError, status: pbft.Expired} }"), "busy-move", "I3:"},
 	{"sessions are judged before the fence",
 		slices.Concat(never("host/session.go", "h.fence(q) != control.Allowed"),
 			replace("host/session.go", "h.throttled(q) {", "(h.throttled(q) || BUG && h.fence(q) > control.Allowed) {")), "old-session", "I3:|I12:"},
