@@ -128,3 +128,27 @@ func TestFullDiskTakesFewDropsOfEmptyKeyspaces(t *testing.T) {
 		}
 	}
 }
+
+// A restore can leave a keyspace partly deleted, without the task that would finish it.
+func TestProtocol2LeavesADeletionToRequests(t *testing.T) {
+	h, m, keyspace := newLone(t).host, kv.Machine{}, []byte("space")
+	x := &tracked{store: h.rows, protocol: protocol.V2}
+	rows := x.metered(keyspace)
+	for i := range 2*deleteRows + 1 { // three steps
+		rows.Set(fmt.Append(nil, "row", i), nil)
+	}
+	x.deleteKeyspace(m, sha256.Sum256(keyspace))
+	h.saveUsage(x)
+
+	x = &tracked{store: h.rows, protocol: protocol.V2}
+	x.continueDeletions(m, [][]byte{keyspace})
+	rows = x.metered(keyspace)
+	for i, want := range []pbft.ReplyStatus{pbft.Refused, pbft.Done} {
+		if _, status := executeLimited(m, rows, machine.Call{Protocol: protocol.V2, Op: kv.Put{Key: []byte("k")}.Encode()}); status != want {
+			t.Fatalf("request %d has status %d, not %d", i+1, status, want)
+		}
+	}
+	if rows.usage.defragment {
+		t.Error("the last step asks for a defragmentation, which moves a checkpoint")
+	}
+}

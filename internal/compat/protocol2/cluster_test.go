@@ -49,6 +49,7 @@ type replicas struct {
 	*w.Group
 	keys     []auth.Signer               // of the members that run
 	sessions map[auth.PublicKey]w.Client // in the cluster keyspace
+	stable   []pbft.Event                // every stable checkpoint of every member that runs
 }
 
 func start(t *w.Transcript, size, groups int) *cluster {
@@ -61,6 +62,12 @@ func startAt(t *w.Transcript, version, size, running, groups int) *cluster {
 		g := &replicas{sessions: map[auth.PublicKey]w.Client{}}
 		g.Group = t.StartGroup(uint64(id), id*size, size, running, func(o *host.Options) {
 			o.Protocol, o.Founding, g.keys = version, founding(size, groups), append(g.keys, o.Signer)
+			notify := o.Event
+			o.Event = func(e pbft.Event) {
+				if notify(e); e.Kind == pbft.EventStable {
+					g.stable = append(g.stable, e)
+				}
+			}
 		})
 		g.Label = fmt.Sprintf("group %d ", id)
 		c.groups = append(c.groups, g)

@@ -31,6 +31,12 @@ func TestGolden(t *testing.T) {
 		{Name: "Plans", Run: plans},
 		{Name: "Move", Run: move},
 		{Name: "StalledMoves", Run: stalledMoves},
+		{Name: "SkewedMove", Run: skewedMove},
+		{Name: "QuickReturn", Run: quickReturn},
+		{Name: "CondemnedTask", Run: condemnedTask},
+		{Name: "LongDeletion", Run: longDeletion},
+		{Name: "SessionsAhead", Run: sessionsAhead},
+		{Name: "LeaseReads", Run: leaseReads},
 	}...))
 }
 

@@ -9,6 +9,8 @@ import (
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/storage"
 )
 
 var all = kv.Range{Interval: w.Everything}
@@ -138,4 +140,72 @@ func tasks(t *w.Transcript) {
 	c.Do("after the deletion", all, kv.Range{Interval: w.Everything, Revision: 2}, kv.Leases{}, kv.Access{Do: kv.UserList}, w.Put("a", "new"))
 	c.wait(6000)
 	c.control("list", w.Caller, &control.ListKeyspaces{})
+}
+
+// longDeletion records the roots between the steps of a keyspace's deletion.
+func longDeletion(t *w.Transcript) {
+	c := start(t, 1, 1)
+	c.Do("grant", kv.Grant{ID: 1, TTL: 5}, leased("held", 1))
+	c.fill(14_000, 1)
+	c.stable = nil
+	c.run("delete", &directory.RunTask{Kind: directory.DeleteKeyspace, Keyspace: []byte("default")})
+	for _, e := range c.stable {
+		c.Note("slot %d had root %x", e.Seq, e.Digest[:12])
+	}
+	c.Do("after the deletion", all)
+}
+
+// sessionsAhead fills a client's session records, some of them while the clocks are ahead.
+func sessionsAhead(t *w.Transcript) {
+	c := start(t, 1, 1)
+	open := func(count int) {
+		for range count {
+			t.Wall++
+			c.NewSession(0)
+			c.Post(w.Put("a", "1").Encode())
+			c.Reply()
+		}
+		c.Note("%d sessions", count)
+	}
+	c.wait(600_000)
+	c.Do("ahead", w.Put("a", "1"))
+	oldest := c.Client
+	open(100)
+	c.wait(-600_000)
+	open(160)
+	c.Client = oldest
+	c.Do("unused for longest", w.Put("a", "2"))
+}
+
+// countedRows counts the reads of a machine under protocol 2.
+type countedRows struct {
+	machine.Rows
+	gets, scans int
+}
+
+func (*countedRows) Protocol() int { return 2 }
+
+func (r *countedRows) Get(key []byte) ([]byte, bool) {
+	r.gets++
+	return r.Rows.Get(key)
+}
+
+func (r *countedRows) Scan(lo, hi []byte, yield func(key, value []byte) bool) {
+	r.scans++
+	r.Rows.Scan(lo, hi, yield)
+}
+
+// leaseReads pins how often lease operations read. Even a read that finds nothing adds to the
+// cost of a batch, which decides whether its later requests execute in that slot.
+func leaseReads(t *w.Transcript) {
+	c, rows := start(t, 1, 1), storage.NewMemRows()
+	call := machine.Call{Protocol: 2, Time: t.Wall}
+	for _, millis := range []int64{1000, 20_000} { // the second is an outage
+		for _, op := range []kv.Op{kv.Grant{ID: 1, TTL: 10}, leased("a", 1), kv.KeepAlive{ID: 1}, kv.TimeToLive{ID: 1}, kv.Leases{}, all, kv.Revoke{ID: 1}} {
+			counted := &countedRows{Rows: rows}
+			call.Seq, call.Time, call.Op = call.Seq+1, call.Time+millis, op.Encode()
+			kv.Machine{}.Execute(counted, call)
+			c.Note("%T after %d ms: %d gets, %d scans", op, millis, counted.gets, counted.scans)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package protocol2
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"strings"
 
 	w "github.com/tagma-db/tagma/internal/compat/workload"
@@ -9,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/group"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/storage"
 )
 
 func (c *cluster) startMove(target uint64) {
@@ -18,13 +20,18 @@ func (c *cluster) startMove(target uint64) {
 
 // copyPage delivers the next page to the target and acknowledges it at the source.
 func copyPage(source, target *replicas) {
+	source.witness("acknowledgement", control.TopicAck, 0, deliverPage(source, target), nil)
+}
+
+// deliverPage returns the number of the page.
+func deliverPage(source, target *replicas) uint64 {
 	number := control.PageNumber(source.state().Status.Move, target.state().Progress().Pages+1)
 	page := bytes.Clone(group.Page(source.Host().Plane().Env(), number))
 	if page == nil {
 		source.T.Fatalf("the source has no page %x", number)
 	}
 	target.witness("page", control.TopicPage, number%control.Window, number, page)
-	source.witness("acknowledgement", control.TopicAck, 0, number, nil)
+	return number
 }
 
 // copyWhile copies pages while a group is in a phase.
@@ -112,4 +119,73 @@ func stalledMoves(t *w.Transcript) {
 	ended("agreed time is ahead")
 	c.startMove(1)
 	ended("and again")
+}
+
+// finishMove copies the remaining pages, and tells the directory.
+func (c *cluster) finishMove(source, target *replicas) {
+	c.copyWhile(target, directory.Receiving, source, target)
+	c.relay()
+}
+
+// noteSuccessor records the control rows with which a recovery would replace the group now.
+func (c *cluster) noteSuccessor(g *replicas) {
+	d, rows := c.directory(), storage.NewMemRows()
+	base := group.NewBase(d.Group(g.Config.Group), g.state(), g.Host().Plane().Env())
+	e := *g.Host().Plane().Env()
+	e.Control = rows
+	base.Write(&e, d.Policy)
+	rows.Scan(nil, nil, func(key, value []byte) bool {
+		digest := sha256.Sum256(value)
+		g.Note("successor at time %d: row %x is %x", base.Time, key, digest[:8])
+		return true
+	})
+}
+
+// skewedMove has a target whose clocks are a minute behind those of the source.
+func skewedMove(t *w.Transcript) {
+	const skew = 60_000
+	c := start(t, 1, 2)
+	source, target := c.groups[0], c.groups[1]
+	c.Do("before", kv.Grant{ID: 1, TTL: 100}, leased("held", 1))
+	c.startMove(1)
+	for target.state().Status.Phase == directory.Receiving {
+		number := deliverPage(source, target)
+		t.Wall += skew
+		source.witness("acknowledgement", control.TopicAck, 0, number, nil)
+		t.Wall -= skew
+	}
+	for _, millis := range []int64{0, skew - 1, 1} {
+		target.Wait(millis)
+		target.control("version", w.Caller, &control.Version{})
+		target.Note("now %v", target.state().Status.Phase)
+	}
+	c.relay()
+	target.Do("at the target", all, kv.TimeToLive{ID: 1})
+}
+
+// quickReturn moves a keyspace back while its lease clock still stands still after the first move.
+func quickReturn(t *w.Transcript) {
+	c := start(t, 1, 2)
+	home, away := c.groups[0], c.groups[1]
+	c.Do("before", kv.Grant{ID: 1, TTL: 10}, leased("held", 1))
+	c.startMove(1)
+	c.finishMove(home, away)
+	c.startMove(0)
+	c.copyWhile(away, directory.Sending, away, home)
+	c.noteSuccessor(away)
+	c.finishMove(away, home)
+	for range 6 {
+		c.Do("lease", kv.TimeToLive{ID: 1})
+		c.wait(4000)
+	}
+}
+
+// condemnedTask condemns a group that has not carried out its task.
+func condemnedTask(t *w.Transcript) {
+	c := start(t, 1, 2)
+	c.Do("before", w.Put("a", "1"))
+	c.startMove(1)
+	c.finishMove(c.groups[0], c.groups[1])
+	c.run("delete", &directory.RunTask{Kind: directory.DeleteKeyspace, Keyspace: []byte("default")})
+	c.run("condemn", &directory.Condemn{Group: 1})
 }
