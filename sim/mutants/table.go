@@ -32,7 +32,7 @@ var Mutants = []Mutant{
 		Invariants: []string{"I1", "I5", "I6", "I8", "I9", "halt"}, Hunt: Hunt{N: 4, Byzantine: "equivocate", Primary: true}},
 	{Name: "quorum of 2f+1 at n = 6", File: "quorum/quorum.go",
 		Old: "return (int(n) + n.F() + 2) / 2", New: "return 2*n.F() + 1",
-		Invariants: []string{"I1", "I5", "I8", "halt"}, Hunt: Hunt{N: 6, Byzantine: "equivocate", Primary: true}},
+		Invariants: []string{"I1"}, Directed: "./pbft TestOnlyOneSideOfAPartitionCommits"},
 	{Name: "sends do not wait for the sync", File: "host/barrier.go",
 		Old: "if b.last <= b.synced {", New: "if b.last <= b.synced || true {",
 		Invariants: []string{"INV-21", "D2"}},
