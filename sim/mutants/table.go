@@ -263,7 +263,7 @@ var Mutants = []Mutant{
 		Old: "case !s.Policy.Client(client).May(keyspace, 0):", New: "case s.Policy.Client(client) == nil:",
 		Invariants: []string{"access", "I2"}, Hunt: Hunt{Since: 2}},
 	{Name: "a read-only client writes", File: "host/fence.go",
-		Old: "return s != nil && !s.Policy.Client(key).Has(directory.Write)", New: "return s != nil && s.Policy.Client(key) == nil",
+		Old: "return s != nil && !s.Policy.Client(key).Has(directory.Write)", New: "return s != nil && s.Policy.Client(key) == nil && directory.Write != 0",
 		Invariants: []string{"I2"}, Hunt: Hunt{Since: 2}},
 	{Name: "any client fetches the state", File: "host/learner.go",
 		Old: "case s.Policy.MayBackUp(key):", New: "default:",
