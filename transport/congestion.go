@@ -88,11 +88,18 @@ func (c *conn) advanceBulk() (waiting bool, err error) {
 	if err := c.out.Flush(); err != nil {
 		return true, err
 	}
+	return true, c.wire.awaitRoom(c.flight.pause())
+}
+
+// awaitRoom pauses the writer. That counts as waiting for the network, like a write that blocks.
+func (s *socket) awaitRoom(pause time.Duration) error {
+	s.meter.block(s.pathDelay())
+	defer s.meter.unblock()
 	select {
-	case <-time.After(c.flight.pause()):
-		return true, nil
-	case <-c.wire.gone:
-		return true, net.ErrClosed
+	case <-time.After(pause):
+		return nil
+	case <-s.gone:
+		return net.ErrClosed
 	}
 }
 

@@ -3,6 +3,7 @@ package transport
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -90,4 +91,13 @@ func TestFlightLimitFollowsALinkThatSlowsDown(t *testing.T) {
 	if percent, queue := b.run(writers, time.Second, 0); percent < 85 || queue > 60*time.Millisecond {
 		t.Errorf("the writers use %d%% of the link, and its queue reaches %v", percent, queue)
 	}
+}
+
+func TestWriterThatIsHeldBackCountsAsBusy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &socket{gone: make(chan struct{})}
+		if err := s.awaitRoom(maxPoll); err != nil || s.meter.snapshot().Out.Busy != maxPoll {
+			t.Errorf("a pause of %v counts as %v: %v", maxPoll, s.meter.snapshot().Out.Busy, err)
+		}
+	})
 }
