@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
@@ -108,9 +109,6 @@ func TestPick(t *testing.T) {
 func TestEvidenceOutlivesARestart(t *testing.T) {
 	t.Parallel()
 	c := startDemo(t, "--byzantine", "2=equivocate")
-	for i := range 20 {
-		c.ok("", "put", fmt.Sprint("key", i), "value")
-	}
 	views := map[string]uint64{} // by item: a busy machine may change the view
 	list := func() (signed []string) {
 		var found struct{ Evidence []itemText }
@@ -128,8 +126,11 @@ func TestEvidenceOutlivesARestart(t *testing.T) {
 		return signed
 	}
 	before := list()
-	if len(before) == 0 {
-		t.Fatalf("an equivocator is on nobody's record: %s", c.ok("", "evidence", "ls"))
+	for began := time.Now(); len(before) == 0; before = list() { // it casts no vote while it is behind
+		if time.Since(began) > 2*time.Minute {
+			t.Fatalf("an equivocator is on nobody's record: %s", c.ok("", "evidence", "ls"))
+		}
+		c.ok("", "put", "key", "value")
 	}
 	file := filepath.Join(t.TempDir(), "item")
 	text := c.ok("", "evidence", "show", before[0][:12], "--out", file)

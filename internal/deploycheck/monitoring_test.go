@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/testport"
 )
@@ -58,14 +59,16 @@ func dashboardQueries(t *testing.T) (queries []string) {
 func awaitData(t *testing.T, prometheus string, queries ...string) {
 	t.Helper()
 	for _, query := range queries {
-		eventually(t, func() error {
-			body, err := get("http://" + prometheus + "/api/v1/query?query=" + url.QueryEscape("("+query+") > -Inf"))
-			if err == nil && !strings.Contains(string(body), `"value":`) {
-				err = fmt.Errorf("no data for %s: %s", query, body)
-			}
-			return err
-		})
+		eventually(t, func() error { return hasData(prometheus, query) })
 	}
+}
+
+func hasData(prometheus, query string) error {
+	body, err := get("http://" + prometheus + "/api/v1/query?query=" + url.QueryEscape("("+query+") > -Inf"))
+	if err == nil && !strings.Contains(string(body), `"value":`) {
+		err = fmt.Errorf("no data for %s: %s", query, body)
+	}
+	return err
 }
 
 func TestMonitoringLiveCluster(t *testing.T) {
@@ -97,7 +100,15 @@ func TestMonitoringLiveCluster(t *testing.T) {
 	t.Logf("%d dashboard queries returned data", len(queries))
 	awaitData(t, prometheus, regexp.MustCompile(`tagma_\w+`).FindAllString(rules, -1)...)
 
-	awaitData(t, prometheus, `ALERTS{alertname="TagmaReplicaLying",peer="2"}`)
+	var written time.Time
+	eventually(t, func() error {
+		// A liar that is late for a checkpoint never signs it. Each write, with a pause after it, causes another.
+		if time.Since(written) > 3*time.Second {
+			run(t, tagma, "put", "key", "value", "--timeout=1m")
+			written = time.Now()
+		}
+		return hasData(prometheus, `ALERTS{alertname="TagmaReplicaLying",peer="2"}`)
+	})
 	nodes[2].stop(syscall.SIGKILL)
 	awaitData(t, prometheus, `ALERTS{alertname="TagmaNodeDown"}`, `ALERTS{alertname="TagmaPeerUnreachable",peer="2"}`, `absent(ALERTS{alertname="TagmaQuorumLost"})`)
 	nodes[3].stop(syscall.SIGKILL)

@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/compat"
 	"github.com/tagma-db/tagma/internal/health"
@@ -27,7 +28,7 @@ func testGroups(c *cluster) {
 		return nil
 	})
 	c.eventually(4, "node 4 at "+status.Nodes[4].Address+" is lying", "status")
-	for line := range strings.Lines(c.eventually(0, " signed ", "evidence ls")) {
+	for line := range strings.Lines(c.awaitSignedEvidence()) {
 		if strings.Contains(line, " signed ") {
 			c.eventually(0, "against replica 4", "evidence show --out item "+strings.Fields(line)[0])
 			break
@@ -55,6 +56,21 @@ func testGroups(c *cluster) {
 		}
 		return nil
 	})
+}
+
+// awaitSignedEvidence returns the output of `evidence ls` once it has a signed item. A liar
+// that is late for a checkpoint never signs it, so status has every group order more slots,
+// with pauses in which the groups go idle and checkpoint them.
+func (c *cluster) awaitSignedEvidence() (out string) {
+	ordered := time.Now()
+	compat.Eventually(c.t, func() (err error) {
+		if out, err = c.run(0, " signed ", "evidence ls"); err != nil && time.Since(ordered) > 3*time.Second {
+			c.expect(4, "", "status")
+			ordered = time.Now()
+		}
+		return err
+	})
+	return out
 }
 
 func testKeyspaces(c *cluster, groups int) {
