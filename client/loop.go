@@ -32,6 +32,7 @@ type loop struct {
 	shardTurn uint64     // when sendShards last let it send
 	advanced  bool       // an operation was answered since postpone ran
 	postponed pbft.Ticks // when that was
+	patient   bool       // a call could be postponed since no call was under way
 	obstacles obstacles
 	lookup    lookup
 	policy    *directory.Policy // against which calls was last checked
@@ -115,7 +116,7 @@ func (l *loop) round(now pbft.Ticks) bool {
 // postpone restarts the timeout of calls that wait behind others, as long as those are being
 // answered. The timeout is meant for a cluster that does not answer; see Client.Soon.
 func (l *loop) postpone(now pbft.Ticks) {
-	if !l.advanced || now == l.postponed {
+	if l.patient = l.patient && len(l.calls) > 0; !l.patient || !l.advanced || now == l.postponed {
 		return
 	}
 	l.advanced, l.postponed = false, now
@@ -193,6 +194,7 @@ func (l *loop) admit(k *call, now pbft.Ticks, ready bool) bool {
 func (l *loop) start(k *call) {
 	l.token++
 	l.calls[l.token], k.token, k.started = k, l.token, l.now
+	l.patient = l.patient || k.limit > k.deadline
 	switch {
 	case k.watch != nil:
 		l.watch(k)

@@ -51,7 +51,7 @@ type Client struct {
 	queue   []operation     // not sent yet; bounded by its callers
 	flight  []*flight       // ascending by number, at most InFlight and one that is passing
 	window  flow.Window     // of their bytes
-	backlog bool            // the window has held back a request since the queue was last empty
+	backlog backlog
 	recent  []decided       // the last answers, to judge late replies; at most 64
 	usual   message.Ticks   // that an answer has taken of late
 	tardy   []message.Ticks // by replica: until then others are to send results
@@ -69,6 +69,7 @@ type Client struct {
 	heard   []uint64 // by replica: the last question that it answered
 
 	downloads downloads
+	abandoned []*abandoned // oldest first; their bytes count in the window, which bounds them
 }
 
 type operation struct {
@@ -206,12 +207,14 @@ func (c *Client) Clock(now message.Ticks, out *ClientEffects) {
 	if now <= c.now {
 		return
 	}
-	c.now = now
+	c.now, c.backlog.blocked = now, false
 	c.clockReads(out)
+	c.forgetAbandoned(func(a *abandoned) bool { return now >= a.until })
 	defer c.settle(out, len(out.Done))
 	c.queue = slices.DeleteFunc(c.queue, func(o operation) bool {
 		if o.deadline <= now {
 			out.Done = append(out.Done, Completion{Token: o.token, Outcome: OutcomeNotDone, Status: message.Busy})
+			c.backlog.shedding = c.backlog.held
 		}
 		return o.deadline <= now
 	})
@@ -228,7 +231,7 @@ func (c *Client) Clock(now message.Ticks, out *ClientEffects) {
 			}
 		}
 		if alive == 0 {
-			c.finish(f)
+			c.abandon(f)
 		} else if now >= f.retryAt {
 			if f.urged {
 				if c.replyArriving(f) {
@@ -250,7 +253,7 @@ func (c *Client) finish(f *flight) {
 			break
 		}
 	}
-	c.window.Ended(f.sample)
+	c.backlog.blocked = false
 	c.end(f.request.Number)
 }
 
@@ -282,6 +285,7 @@ func (c *Client) Receive(from int, p *message.Reply, out *ClientEffects) {
 	}
 	if f == nil {
 		c.judgeLate(from, p, out)
+		c.answerAbandoned(from, p.Number)
 		return
 	}
 	if !p.Status.Definite() {
@@ -358,11 +362,8 @@ func matches(a, b *message.Reply) bool {
 // complete ends a decided request and names who contradicted the decision.
 func (c *Client) complete(f *flight, p *message.Reply, result []byte, out *ClientEffects) {
 	c.finish(f)
-	c.usual = max(c.now-f.began, c.usual-c.usual/4)
-	if !f.passing {
-		c.window.Delivered(f.sample, uint64(c.now-f.began))
-		c.notePace(f)
-	}
+	c.window.Ended(f.sample)
+	c.noteLatency(f)
 	if p.Status != message.Done {
 		outcome := OutcomeNotDone
 		if f.sent > 1 || p.Status == message.TooOld {

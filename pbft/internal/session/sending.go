@@ -44,35 +44,34 @@ func (c *Client) queueFills() bool {
 // few signed requests as the limits allow. The rest waits here, unsent.
 func (c *Client) Flush(out *ClientEffects) {
 	c.FlushReads(out)
+	if c.backlog.blocked {
+		return
+	}
 	for len(c.queue) > 0 && c.mayNumber() && c.mayFly() {
-		first := c.firstInTime()
+		first := c.backlog.next(c.queue, c.now, c.usual)
 		if first < 0 {
 			break
 		}
 		end, size := c.pack(first)
 		if !c.window.Admits(size) || c.window.InFlight() >= c.p.InFlightSize {
-			c.backlog = true
+			c.backlog.block()
 			break
 		}
 		c.launch(c.queue[first:end], out)
 		c.queue = slices.Delete(c.queue, first, end)
 	}
-	c.backlog = c.backlog && len(c.queue) > 0
+	switch {
+	case len(c.queue) == 0:
+		c.backlog = backlog{}
+	case len(c.flight) >= c.p.InFlight:
+		c.backlog.block()
+	}
 	if len(c.queue) > 0 && len(c.queue[0].op) > smallBytes {
 		c.passLarge(out)
 	}
 }
 
 func (c *Client) mayNumber() bool { return !c.ended && c.number < c.acked+64 }
-
-// firstInTime returns the operation to send next, or -1. Under overload the oldest are about to
-// time out; sending those would spend the link on outcomes that nobody learns.
-func (c *Client) firstInTime() int {
-	if !c.backlog {
-		return 0
-	}
-	return slices.IndexFunc(c.queue, func(o operation) bool { return o.deadline > c.now+min(2*c.usual, c.now-o.queued) })
-}
 
 // pack returns where the request ends that begins with an operation of the queue, and its size.
 func (c *Client) pack(first int) (end, size int) {
@@ -121,6 +120,15 @@ func (c *Client) launch(operations []operation, out *ClientEffects) *flight {
 	c.flight = append(c.flight, f)
 	c.transmit(f, out)
 	return f
+}
+
+// noteLatency learns from a request that has just been answered.
+func (c *Client) noteLatency(f *flight) {
+	c.usual = max(c.now-f.began, c.usual-c.usual/4)
+	if !f.passing {
+		c.window.Delivered(f.sample, uint64(c.now-f.began))
+		c.notePace(f)
+	}
 }
 
 // transmit sends a request to all replicas.
