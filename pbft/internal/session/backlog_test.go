@@ -85,3 +85,13 @@ func TestRequestsThatTimeOutStayInTheWindow(t *testing.T) {
 		t.Errorf("the path is busy for %d ticks with requests that nobody waits for", p.free-p.now)
 	}
 }
+
+func TestWaitingOperationsAreSentAfterAStall(t *testing.T) {
+	p := newSlowPath(8<<10, false)
+	one := func(message.Ticks) int { return 1 }
+	p.run(100<<10, 500, 1, one)
+	p.free = p.now + 270
+	if got := p.run(100<<10, 500, 6, one); got[OutcomeDone] != 7 {
+		t.Errorf("%d of 7 operations are done", got[OutcomeDone])
+	}
+}

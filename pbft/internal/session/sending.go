@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tagma-db/tagma/pbft/internal/message"
@@ -49,6 +50,9 @@ func (c *Client) Flush(out *ClientEffects) {
 	}
 	for len(c.queue) > 0 && c.mayNumber() && c.mayFly() {
 		first := c.backlog.next(c.queue, c.now, c.usual)
+		if first < 0 && c.window.InFlight() == 0 { // nothing else would show that a stall is over
+			first = c.backlog.next(c.queue, c.now, c.quick)
+		}
 		if first < 0 {
 			break
 		}
@@ -128,6 +132,7 @@ func (c *Client) noteLatency(f *flight) {
 	if !f.passing {
 		c.window.Delivered(f.sample, uint64(c.now-f.began))
 		c.notePace(f)
+		c.quick = min(c.now-f.began, cmp.Or(c.quick+c.quick/4, c.now-f.began)) + 1
 	}
 }
 
