@@ -139,3 +139,23 @@ func TestArrivingResultIsAwaitedForHalfTheTimeout(t *testing.T) {
 		}
 	}
 }
+
+// The first copy may have executed before the connection was lost.
+func TestRefusalOfARepeatedLargeRequestIsNotDefinite(t *testing.T) {
+	for repeated, want := range map[bool]Outcome{false: OutcomeNotDone, true: OutcomeUnknown} {
+		c := newDriven()
+		c.Submit(1, make([]byte, 1<<20), 10_000)
+		c.wait(0)
+		if repeated {
+			c.Reconnected(0)
+			c.Reconnected(1)
+		}
+		c.wait(50)
+		for from := range 2 {
+			c.Receive(from, &message.Reply{Session: c.session, Number: 1, Status: message.Expired}, &c.out)
+		}
+		if len(c.out.Done) != 1 || c.out.Done[0].Outcome != want {
+			t.Errorf("repeated %t: it ends with %+v", repeated, c.out.Done)
+		}
+	}
+}
