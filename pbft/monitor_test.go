@@ -38,6 +38,19 @@ func TestMonitorTimeout(t *testing.T) {
 	}
 }
 
+// Clients choose what is pending, so it must not buy a silent primary unbounded time.
+func TestLargeRequestsExtendTheTimeoutWithinABound(t *testing.T) {
+	for work, want := range map[Ticks]Ticks{0: 50, 30: 80, 10_000: 250} {
+		m, now := testMonitor(), Ticks(0)
+		for m.checkTimeout(now, backlog{open: &slot{}, work: work}, false)&actSuspect == 0 {
+			now++
+		}
+		if now != want {
+			t.Errorf("with %d ticks of work the primary is suspected after %d, want %d", work, now, want)
+		}
+	}
+}
+
 func TestMonitorGrace(t *testing.T) {
 	const forEver = 10_000
 	for _, c := range []struct {
