@@ -169,6 +169,34 @@ func TestBadPiecesCloseTheConnection(t *testing.T) {
 	}
 }
 
+// Otherwise every connection of a key could hold an unfinished frame of 4 MiB.
+func TestUnfinishedFrameKeepsItsPlaceWhileShortOnesPass(t *testing.T) {
+	bubble(t, func(t *testing.T, a, b *party, network *pipes) {
+		s := serve(b.serverOptions(a), network)
+		defer func() { _ = s.Close() }()
+		conn, err := a.foreignClient(mustDial(t, network), b.id.Key(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		placesAfter := func(frames []byte) int {
+			if _, err := conn.Write(frames); err != nil {
+				t.Fatal(err)
+			}
+			b.receive(1)
+			synctest.Wait()
+			b.inbox.mu.Lock()
+			defer b.inbox.mu.Unlock()
+			return b.inbox.sources[a.id.Key()].large
+		}
+		if places := placesAfter(append(bytes.Repeat(piece(pieceFlag, pieceBytes), 8), piece(0, 1)...)); places != 1 {
+			t.Errorf("an unfinished frame has %d places", places)
+		}
+		if places := placesAfter(piece(pieceFlag|lastFlag, 1)); places != 0 {
+			t.Errorf("a finished frame has %d places", places)
+		}
+	})
+}
+
 func FuzzAssembly(f *testing.F) {
 	f.Add(piece(pieceFlag|lastFlag, 3))
 	f.Add(slices.Concat(piece(pieceFlag, pieceBytes), piece(pieceFlag|lastFlag, 1)))
