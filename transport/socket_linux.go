@@ -75,12 +75,18 @@ func (r *raw) limitUnsent(bytes int) {
 // pathStats returns the bytes that TCP has sent again, and by how much the round trip
 // exceeds the shortest one. Both are 0 if the connection is closed.
 func (r *raw) pathStats() (retransmitted uint64, delay time.Duration) {
-	_ = r.conn.Control(func(fd uintptr) {
-		if info, err := unix.GetsockoptTCPInfo(int(fd), syscall.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			retransmitted, delay = info.Bytes_retrans, time.Duration(info.Rtt-min(info.Min_rtt, info.Rtt))*time.Microsecond
+	info := r.tcpInfo()
+	return info.Bytes_retrans, time.Duration(info.Rtt-min(info.Min_rtt, info.Rtt)) * time.Microsecond
+}
+
+// tcpInfo returns the kernel's figures, or zeros if the connection is closed.
+func (r *raw) tcpInfo() (info unix.TCPInfo) {
+	_ = r.conn.Control(func(fd uintptr) { // the next write reports a closed socket
+		if read, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			info = *read
 		}
 	})
-	return retransmitted, delay
+	return info
 }
 
 // patient has writes wait until the system takes something.
