@@ -102,3 +102,11 @@ func TestInflowTellsSlowFromSilent(t *testing.T) {
 		}
 	}
 }
+
+func TestEndlessFrameIsSoonForgotten(t *testing.T) {
+	const minute, day = 60 * 100, 24 * 60 * 60 * 100
+	var f Inflow
+	if f.Observe(day, day); !f.Slow(day+minute) || f.Slow(day+5*minute) {
+		t.Errorf("a frame that was trickled for a day is remembered for %d ticks", f.until-day)
+	}
+}

@@ -20,10 +20,14 @@ const (
 	// silence is how long a live transfer may pause, and more on a slower link. It outlasts
 	// one retransmission timeout of TCP.
 	silence = 30
+	// largestFrame bounds the time that a frame counts for. A peer could otherwise keep one
+	// unfinished for hours, and be remembered for longer still.
+	largestFrame = 4 << 20
 )
 
 // Observe notes that bytes have arrived of a frame that has been arriving for so many ticks.
 func (f *Inflow) Observe(now, took uint64) {
+	took = min(took, Longest(largestFrame))
 	if f.last = now; 2*took >= f.took || now >= f.until {
 		if now >= f.until {
 			f.took = 0
