@@ -36,6 +36,16 @@ func (p ControlPlane) Versions(ctx context.Context, grace time.Duration) Version
 	return p.Client.queryMembers(ctx, []byte(protocol.Query), grace)
 }
 
+// AwaitLinks waits until the first attempt to connect to each member has succeeded or failed,
+// which takes seconds on a saturated link. It returns how long the slowest success took.
+func (p ControlPlane) AwaitLinks(ctx context.Context) (slowest time.Duration) {
+	p.Client.awaitPeers(ctx, (*peer).onFirstAttempt)
+	for _, x := range p.Client.current().peers {
+		slowest = max(slowest, time.Duration(x.setup.Load()))
+	}
+	return slowest
+}
+
 // Adopt adds a verified directory and epoch of group 0 to the routes.
 func (p ControlPlane) Adopt(s *directory.Snapshot, root *directory.Epoch) {
 	r := p.Client.router

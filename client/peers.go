@@ -37,6 +37,7 @@ type peer struct {
 	dialed   time.Time
 	connects atomic.Uint64               // rises whenever frames may have been lost
 	failure  atomic.Pointer[linkFailure] // nil while connected or on the first attempt
+	setup    atomic.Int64                // how long the first attempt took, if it succeeded
 
 	id     int         // of the node, or -1; guarded by router.routing
 	used   time.Time   // last use other than as a member; guarded likewise
@@ -56,10 +57,11 @@ func (p *peer) failed() linkFailure {
 	return linkFailure{}
 }
 
+// onFirstAttempt reports whether the link has neither connected nor failed yet.
+func (p *peer) onFirstAttempt() bool { return !p.Connected() && p.failure.Load() == nil }
+
 // connecting reports whether the first attempt is likely to succeed or fail soon.
-func (p *peer) connecting() bool {
-	return !p.Connected() && p.failure.Load() == nil && time.Since(p.dialed) <= settleTime
-}
+func (p *peer) connecting() bool { return p.onFirstAttempt() && time.Since(p.dialed) <= settleTime }
 
 // pool holds the links that all keyspaces share.
 type pool struct {
@@ -98,7 +100,13 @@ func (s *pool) get(id int, e endpoint) *peer {
 	}
 	p.Link = transport.Dial(transport.DialOptions{
 		Address: e.address, Want: e.key, AnyKey: e.scout(), Identity: s.identity, Inbox: s.inbox,
-		Up:   func(*transport.Link) { p.connects.Add(1); p.failure.Store(nil); s.changed(0) },
+		Up: func(*transport.Link) {
+			first := p.connects.Add(1) == 1
+			if p.failure.Swap(nil) == nil && first {
+				p.setup.Store(int64(time.Since(p.dialed)))
+			}
+			s.changed(0)
+		},
 		Down: func(*transport.Link) { fail(0, "connection lost") },
 		Event: func(x transport.Event) {
 			if x.Kind != transport.DroppedFrames {

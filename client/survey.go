@@ -258,7 +258,10 @@ func (c *router) surveyed(cfg *pbft.Config, p reply) bool {
 }
 
 // settle waits until the route is checked and every link is made or refused, or for a moment.
-func (c *Client) settle(ctx context.Context) {
+func (c *Client) settle(ctx context.Context) { c.awaitPeers(ctx, (*peer).connecting) }
+
+// awaitPeers waits until the route is checked and no member is pending.
+func (c *Client) awaitPeers(ctx context.Context, pending func(*peer) bool) {
 	select {
 	case <-c.locate(ctx):
 	case <-ctx.Done():
@@ -266,7 +269,7 @@ func (c *Client) settle(ctx context.Context) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	for {
-		if _, settled := c.current().connected(); settled {
+		if !slices.ContainsFunc(c.current().peers, pending) {
 			return
 		}
 		select {

@@ -105,4 +105,15 @@ func TestReplicaBehindASlowLinkIsNotToldToFixItsClock(t *testing.T) {
 		}
 		return nil
 	})
+
+	// An operator whose own link to node 0 is slow. The survey must wait for that connection.
+	s, _, err := conn.View(t.Context())
+	check(t, err)
+	far, err := admin.Open(client.Options{Genesis: g, Key: keys[4], Timeout: time.Minute,
+		Addresses: map[int]string{0: delayingProxy(t, g.Nodes[0].Address, 0, delay), 3: testport.Address(t)}})
+	check(t, err)
+	defer far.Close()
+	if r := health.Survey(t.Context(), far, s, time.Minute).Groups[0].Replicas[0]; r.Reason == "no connection" {
+		t.Errorf("node 0 is %s before the first attempt to connect has ended", r.Verdict)
+	}
 }

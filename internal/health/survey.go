@@ -50,9 +50,10 @@ func surveyGroup(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, r
 		defer cancel()
 		return c.Versions(asking)
 	}
+	brief := awaitLinks(ctx, c, timeout)
 	roster := conn.Roster(row.ID)
-	versions := askVersions(min(timeout, time.Second)) // also follows the group into later epochs
-	g, now := examine(ctx, conn, row, timeout)
+	versions := askVersions(brief) // also follows the group into later epochs
+	g, now := examine(ctx, conn, row, timeout, brief)
 	if now.Config.Epoch != roster.Config.Epoch || slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Verdict == OK && versions[r.Seat].Supported == 0 }) {
 		versions = askVersions(min(timeout, client.DefaultTimeout)) // a node has started during the survey
 	}
@@ -74,9 +75,18 @@ func surveyGroup(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, r
 	return g
 }
 
+// awaitLinks waits for the members' connections, so that a node behind a slow link is not
+// called down. It returns the timeout for questions that need no ordering, which allows for
+// the slowest of those links.
+func awaitLinks(ctx context.Context, c *client.Client, timeout time.Duration) (brief time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return min(timeout, time.Second+client.ControlPlane{Client: c}.AwaitLinks(ctx))
+}
+
 // examine has every replica order an operation that changes nothing and never reaches
 // the state machine. It starts again if the members change meanwhile.
-func examine(ctx context.Context, conn *admin.Conn, row *directory.Group, timeout time.Duration) (g Group, roster admin.Roster) {
+func examine(ctx context.Context, conn *admin.Conn, row *directory.Group, timeout, brief time.Duration) (g Group, roster admin.Roster) {
 	c, op := conn.Group(row.ID), control.EncodeOp(row.ID, &control.Version{})
 	var lied []bool
 	for round := 1; ; round++ {
@@ -86,7 +96,7 @@ func examine(ctx context.Context, conn *admin.Conn, row *directory.Group, timeou
 		asking, cancel := context.WithTimeout(ctx, timeout)
 		answers := c.Survey(asking, op, op)
 		cancel()
-		probing, cancel := context.WithTimeout(ctx, min(timeout, time.Second))
+		probing, cancel := context.WithTimeout(ctx, brief)
 		probes := c.Probe(probing)
 		cancel()
 		gathering, cancel := context.WithTimeout(ctx, timeout)
