@@ -50,7 +50,7 @@ func (h *Host) Receive(from Source, f *wire.Frame) (worth bool) {
 // Arriving says, inside a round, that bytes have come of a frame that has been arriving for
 // so many ticks. Fetches and timers then allow for the slow link.
 func (h *Host) Arriving(from Source, took pbft.Ticks) {
-	h.step(pbft.Arriving{From: from.Replica, Took: took})
+	h.step(pbft.Arriving{From: from.Replica, Client: from.Client, Took: took})
 }
 
 // receiveRetired is Receive at a replaced member, which only exchanges epoch closings.

@@ -3,6 +3,7 @@ package pbft
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
@@ -11,8 +12,9 @@ import (
 // Arriving says that bytes have come of a frame that has been arriving for Took ticks.
 // It lets the replica tell a slow link from a silent sender.
 type Arriving struct {
-	From int // replica, or FromClient
-	Took Ticks
+	From   int            // replica, or FromClient
+	Client auth.PublicKey // then its key
+	Took   Ticks
 }
 
 func (Arriving) input() {}
@@ -22,12 +24,10 @@ func (Arriving) input() {}
 func (r *Replica) EnableAnnouncements() { r.offers.enabled = true }
 
 func (r *Replica) onArriving(in Arriving) {
-	if r.offers.inflow.Observe(uint64(r.now), uint64(in.Took)); in.From >= 0 {
-		r.offers.from[in.From].Observe(uint64(r.now), uint64(in.Took))
+	if in.From >= 0 {
+		in.Client = r.cfg.Members[in.From]
 	}
-	if in.From != r.cfg.Primary(r.view) { // or it could excuse its own delays by trickling bytes
-		r.offers.others.Observe(uint64(r.now), uint64(in.Took))
-	}
+	r.offers.observe(in.Client, r.now, in.Took)
 }
 
 // offerRequest announces a request that has become pending, if it is large or others wait for it.
@@ -50,7 +50,7 @@ func (r *Replica) sendHave(to int, h message.Have, offers ...*offer) {
 	for part := range slices.Chunk(offers, MaxFetch) {
 		h.Requests = nil
 		for _, x := range part {
-			h.Requests = append(h.Requests, message.Holding{Digest: x.digest, Size: x.size})
+			h.Requests = append(h.Requests, message.Holding{Digest: x.digest, Size: x.size, Client: x.client})
 		}
 		r.eager(to, wire.Encode(message.Header(r.cfg, KindHave, r.self), message.Encode(&h)))
 	}
@@ -95,7 +95,7 @@ func (r *Replica) onHave(from int, h *message.Have) {
 func (r *Replica) offerOf(from int, claim message.Holding) *offer {
 	q := r.store.Request(claim.Digest)
 	if q == nil {
-		return r.offers.hear(from, claim.Digest, claim.Size, r.now)
+		return r.offers.hear(from, claim, r.now)
 	}
 	if e := r.pool.find(q); e != nil && e.request.Frame().Digest() == claim.Digest {
 		return r.offers.hold(e, r.now)
@@ -116,7 +116,8 @@ func (r *Replica) displaces(q *Request, rival *entry) bool {
 
 // judgeOffer releases a request for ordering once a quorum holds it. A backup starts its
 // timer only when the primary holds it too, or should have got it by now: a primary
-// cannot censor by denying that. No request waits for ever, whatever was lost or refused.
+// cannot censor by denying that. Only the bytes of the request's own client earn the primary
+// time, or an accomplice could trickle some. No request waits for ever, whatever was lost or refused.
 func (r *Replica) judgeOffer(x *offer) {
 	if x.entry.by |= x.overdue; x.overdue != 0 {
 		r.pool.release(x.entry, r.now)
@@ -124,9 +125,11 @@ func (r *Replica) judgeOffer(x *offer) {
 	if !x.entry.waiting {
 		return
 	}
-	x.skew = max(x.skew, Ticks(r.offers.others.Skew(uint64(r.now), x.size)))
+	x.skew = max(x.skew, Ticks(r.offers.from(x.client).Skew(uint64(r.now), x.size)))
 	if x.quorumAt == 0 && x.holders.Len() >= r.n.Quorum() {
-		x.quorumAt = max(r.now, 1)
+		if x.quorumAt = max(r.now, 1); x.client == r.cfg.Members[r.self] { // its own copy crossed no link
+			x.skew = 2 * (r.now - x.since)
+		}
 	}
 	if x.quorumAt != 0 && (x.holders.Has(r.cfg.Primary(r.view)) || r.now >= x.quorumAt+x.skew) ||
 		r.now >= x.since+Ticks(flow.Longest(x.size))+2*r.monitor.timeout {
@@ -137,6 +140,7 @@ func (r *Replica) judgeOffer(x *offer) {
 // offersDue repeats announcements with back-off, and fetches the requests that others hold
 // and that have stopped arriving from their client.
 func (r *Replica) offersDue() {
+	r.offers.expireSenders(r.now)
 	var again []*offer
 	r.offers.retain(func(x *offer) bool {
 		switch {
@@ -165,7 +169,9 @@ func (r *Replica) pull(x *offer) bool {
 	if r.store.Wants(x.digest) { // a slot names it, and fetchDue asks
 		return true
 	}
-	r.eager(x.source(r.self, r.n), wire.Encode(message.Header(r.cfg, KindFetch, r.self), message.Encode(&Fetch{Digests: []wire.Digest{x.digest}})))
+	source := x.source(r.self, r.cfg.Primary(r.view), r.n)
+	x.asked = r.cfg.Members[source]
+	r.eager(source, wire.Encode(message.Header(r.cfg, KindFetch, r.self), message.Encode(&Fetch{Digests: []wire.Digest{x.digest}})))
 	x.tries++
 	x.since, x.next = r.now, r.now+min(2*r.p.StatusMin<<min(x.tries, 5), r.p.StatusMax)
 	return true
@@ -176,7 +182,7 @@ func (r *Replica) pull(x *offer) bool {
 // needs this replica does not wait long for a client, which could trickle its bytes.
 func (r *Replica) stillArriving(digest wire.Digest, asked int, at Ticks) bool {
 	if asked >= 0 {
-		return r.offers.from[asked].Expects(uint64(r.now), uint64(at), fetchedBytes)
+		return r.offers.from(r.cfg.Members[asked]).Expects(uint64(r.now), uint64(at), fetchedBytes)
 	}
 	if !r.offers.onItsWay(digest, r.now) {
 		return false

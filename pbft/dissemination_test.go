@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
@@ -48,7 +49,7 @@ func (g *announcing) deliver(q *Request, ids ...int) {
 func (g *announcing) receiving(ticks int, since Ticks, ids ...int) {
 	for range ticks {
 		for _, id := range ids {
-			g.step(id, Arriving{FromClient, g.now - since})
+			g.step(id, Arriving{FromClient, g.w.client.Public(), g.now - since})
 		}
 		g.run(1)
 	}
@@ -226,5 +227,77 @@ func TestPrimaryThatTricklesAndClaimsOverloadIsReplaced(t *testing.T) {
 		if g.all[1].view != 1 {
 			t.Errorf("large %t: the request was executed in view %d", large, g.all[1].view)
 		}
+	}
+}
+
+// The primary never admits that it holds a large request, while others trickle bytes to the backups.
+func TestAccompliceEarnsThePrimaryNoTime(t *testing.T) {
+	stranger := Arriving{From: FromClient, Client: auth.PublicKey{9}}
+	for name, c := range map[string]struct {
+		trickler Arriving
+		reached  []int // by the client
+		lies     bool  // the primary tells replica 3 that it holds the request, and that it is the stranger's
+		extra    Ticks
+	}{
+		"a client":                        {trickler: stranger, reached: []int{1, 2, 3}},
+		"a replica":                       {trickler: Arriving{From: 2}, reached: []int{1, 2, 3}},
+		"a client, and one copy is lost":  {stranger, []int{1, 2}, false, Ticks(flow.Longest(0))},
+		"a client that the primary names": {stranger, []int{1, 2}, true, Ticks(flow.Longest(0))},
+		"the primary, which is a holder":  {Arriving{From: 0}, []int{1, 2}, true, Ticks(flow.Longest(0))},
+	} {
+		g := newAnnouncing(t)
+		g.mute = func(from, _ int, _ Kind) bool { return from == 0 }
+		q, limit := g.long(), g.now+2*g.w.cfg.Params.ViewTimeout+c.extra
+		if c.lies {
+			claim := message.Holding{Digest: q.Frame().Digest(), Size: longRequest, Client: stranger.Client}
+			g.give(0, 3, g.w.plain(KindHave, 0, message.Encode(&message.Have{Requests: []message.Holding{claim}})))
+		}
+		trickle := func() {
+			for id := 1; id < 4; id++ {
+				c.trickler.Took = 1000 + g.now
+				g.step(id, c.trickler)
+			}
+			g.run(1)
+		}
+		trickle()
+		g.deliver(q, c.reached...)
+		for g.done[1] == 0 && g.now <= limit {
+			trickle()
+		}
+		if g.done[1] == 0 {
+			t.Errorf("%s: the request still waits after %d ticks", name, g.now)
+		}
+		if g.run(5000); len(g.all[1].offers.senders) != 0 {
+			t.Errorf("%s: a silent sender is never forgotten", name)
+		}
+	}
+}
+
+// Replica 1 alone has the request, and its link is slow. The primary's copy comes last.
+func TestFetchedCopiesMayArriveSecondsApart(t *testing.T) {
+	g := newAnnouncing(t)
+	q, fetches := g.long(), 0
+	g.mute = func(_, _ int, kind Kind) bool {
+		if kind == KindFetch {
+			fetches++
+		}
+		return kind == KindRequest
+	}
+	g.deliver(q, 1)
+	g.run(headStart + 1)
+	for _, step := range []struct{ waiting, served []int }{{[]int{0, 2, 3}, []int{2, 3}}, {[]int{0}, []int{0}}} {
+		for range 200 {
+			for _, id := range step.waiting {
+				g.step(id, Arriving{From: 1, Took: g.now})
+			}
+			g.run(1)
+		}
+		for _, id := range step.served {
+			g.give(1, id, q.Frame())
+		}
+	}
+	asked := fetches
+	if g.run(10); g.all[2].view != 0 || g.done[2] != 1 || asked != 3 {
+		t.Errorf("executed %v in view %d, after %d fetches", g.done, g.all[2].view, asked)
 	}
 }

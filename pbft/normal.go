@@ -10,7 +10,7 @@ import (
 func (r *Replica) onRequest(from int, q *Request) {
 	wanted := r.store.AddRequest(q)
 	r.recheck = r.recheck || wanted
-	pulled := from >= 0 && r.offers.takePulled(q.Frame().Digest(), r.now+2*r.p.ViewTimeout)
+	pulled := from >= 0 && r.offers.takePulled(q.Frame(), r.cfg.Members[from], r.now, 2*r.p.ViewTimeout)
 	if e := r.pool.find(q); e != nil && from >= 0 && !wanted && r.displaces(q, e) {
 		r.pool.discard(e)
 	} else if e != nil {

@@ -1,9 +1,12 @@
 package pbft
 
 import (
+	"maps"
 	"slices"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/flow"
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -27,18 +30,20 @@ const (
 // offer is what a replica knows of who holds one large request.
 type offer struct {
 	digest  wire.Digest
-	size    int        // the true one if it is held, and otherwise the least that was claimed
-	holders quorum.Set // that have said so; this replica once it has announced it
-	since   Ticks      // when it was first heard of, or when it arrived
-	entry   *entry     // nil: it is not pending here
-	first   int        // who announced it first; it counts against that peer while entry is nil
+	size    int            // the true one if it is held, and otherwise the least that was claimed
+	client  auth.PublicKey // the true one if it is held, and otherwise zero unless all claims agree
+	holders quorum.Set     // that have said so; this replica once it has announced it
+	since   Ticks          // when it was first heard of, or when it arrived
+	entry   *entry         // nil: it is not pending here
+	first   int            // who announced it first; it counts against that peer while entry is nil
 
 	skew     Ticks      // how much later than here the primary may get it
 	quorumAt Ticks      // when a quorum was first known to hold it; 0: not yet
 	overdue  quorum.Set // who has told this primary to wait no longer
 	next     Ticks      // of the next fetch or, if it is held, the next announcement
 	tries    int
-	refused  bool // it has arrived and was not kept, so it is not fetched again
+	asked    auth.PublicKey // the holder that was last asked for it
+	refused  bool           // it has arrived and was not kept, so it is not fetched again
 }
 
 // offers tracks the dissemination of large requests, which is kept apart from their
@@ -52,13 +57,30 @@ type offers struct {
 	unheld   []int                  // by peer: offers without an entry that it announced first
 	news     []*offer               // to announce at the end of the round
 
-	inflow flow.Inflow   // from anybody
-	others flow.Inflow   // from anybody but the primary of the time
-	from   []flow.Inflow // by peer
+	inflow  flow.Inflow                    // from anybody
+	senders map[auth.PublicKey]flow.Inflow // from each connected replica or client whose frames have lately been slow
 }
 
 func newOffers(n quorum.Size) offers {
-	return offers{byDigest: map[wire.Digest]*offer{}, unheld: make([]int, n), from: make([]flow.Inflow, n)}
+	return offers{byDigest: map[wire.Digest]*offer{}, unheld: make([]int, n), senders: map[auth.PublicKey]flow.Inflow{}}
+}
+
+// observe notes that bytes have come of a sender's frame that has been arriving for so many ticks.
+func (o *offers) observe(sender auth.PublicKey, now, took Ticks) {
+	o.inflow.Observe(uint64(now), uint64(took))
+	f := o.from(sender)
+	f.Observe(uint64(now), uint64(took))
+	o.senders[sender] = *f
+}
+
+// from returns a copy of a sender's inflow.
+func (o *offers) from(sender auth.PublicKey) *flow.Inflow {
+	f := o.senders[sender]
+	return &f
+}
+
+func (o *offers) expireSenders(now Ticks) {
+	maps.DeleteFunc(o.senders, func(_ auth.PublicKey, f flow.Inflow) bool { return !f.Slow(uint64(now)) })
 }
 
 // mustWait reports whether a request that arrives now is to wait for a quorum of holders.
@@ -80,21 +102,23 @@ func (o *offers) hold(e *entry, now Ticks) *offer {
 		x.entry = e
 		return x
 	}
-	x.entry, x.size, x.since, x.tries = e, len(f.Raw()), now, 0
+	x.entry, x.size, x.client, x.since, x.tries = e, len(f.Raw()), e.request.Client, now, 0
 	return x
 }
 
 // hear returns the offer of a request that is not held here, or nil if the peer has made too many.
-func (o *offers) hear(from int, digest wire.Digest, size int, now Ticks) *offer {
-	if x := o.byDigest[digest]; x != nil {
-		x.size = min(x.size, size)
+func (o *offers) hear(from int, claim message.Holding, now Ticks) *offer {
+	if x := o.byDigest[claim.Digest]; x != nil {
+		if x.size = min(x.size, claim.Size); x.client != claim.Client {
+			x.client = auth.PublicKey{}
+		}
 		return x
 	}
 	if o.unheld[from] == maxOffers {
 		return nil
 	}
 	o.unheld[from]++
-	x := &offer{digest: digest, size: size, since: now, first: from, next: now + headStart}
+	x := &offer{digest: claim.Digest, size: claim.Size, client: claim.Client, since: now, first: from, next: now + headStart}
 	o.insert(x)
 	return x
 }
@@ -130,13 +154,16 @@ func (o *offers) work() Ticks {
 }
 
 // takePulled reports whether a request from a peer is one that was fetched for its
-// announcement alone. Unless it becomes pending, its offer then ends at the given tick.
-func (o *offers) takePulled(digest wire.Digest, until Ticks) bool {
-	x := o.byDigest[digest]
+// announcement alone. Unless it becomes pending, its offer then ends after linger. The primary
+// may be fetching it from that peer too, and gets twice the time that it took here.
+func (o *offers) takePulled(f *wire.Frame, peer auth.PublicKey, now, linger Ticks) bool {
+	x := o.byDigest[f.Digest()]
 	if x == nil || x.entry != nil {
 		return false
 	}
-	x.refused, x.next = true, until
+	if x.refused, x.next = true, now+linger; x.tries > 0 {
+		x.skew = min(Ticks(o.from(peer).Skew(uint64(now), len(f.Raw()))), 2*(now-x.since))
+	}
 	return x.overdue == 0 && x.tries > 0
 }
 
@@ -148,19 +175,29 @@ func (o *offers) holders(digest wire.Digest) quorum.Set {
 	return 0
 }
 
-// onItsWay reports whether an announced request may still be arriving from its client.
+// onItsWay reports whether an announced request may still be arriving, from its client or from
+// the holder that was asked. Others' bytes can keep those from showing at first, so they count
+// too, but only for the time of an empty message.
 func (o *offers) onItsWay(digest wire.Digest, now Ticks) bool {
 	x := o.byDigest[digest]
-	return x != nil && o.inflow.Expects(uint64(now), uint64(x.since), x.size)
+	if x == nil {
+		return false
+	}
+	at, since := uint64(now), uint64(x.since)
+	return o.inflow.Expects(at, since, 0) || o.from(x.client).Expects(at, since, x.size) || o.from(x.asked).Expects(at, since, x.size)
 }
 
-// source returns the holder to ask for the next try, in turn.
-func (x *offer) source(self int, n quorum.Size) int {
+// source returns the holder to ask for the next try, in turn. The primary comes last: it could
+// keep a request from its quorum by trickling the answer.
+func (x *offer) source(self, primary int, n quorum.Size) int {
 	var ids []int
 	for i := range int(n) {
-		if id := (self + 1 + i) % int(n); x.holders.Has(id) {
+		if id := (self + 1 + i) % int(n); x.holders.Has(id) && id != primary {
 			ids = append(ids, id)
 		}
+	}
+	if x.holders.Has(primary) {
+		ids = append(ids, primary)
 	}
 	return ids[x.tries%len(ids)]
 }

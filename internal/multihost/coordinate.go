@@ -1,6 +1,8 @@
 package multihost
 
 import (
+	"slices"
+
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/pbft"
@@ -48,11 +50,21 @@ type forwarder struct {
 	Driver
 	node *Node
 
-	callers  recent[caller, struct{}]  // for which this node coordinates
-	expected recent[answerID, awaited] // of this node as a member
-	forwards limiter                   // by client, and in total under the node's own key
-	answers  limiter                   // by coordinator
+	callers  recent[caller, struct{}]       // for which this node coordinates
+	expected recent[answerID, awaited]      // of this node as a member
+	routes   recent[auth.PublicKey, *route] // by coordinator
+	forwards limiter                        // by client, and in total under the node's own key
+	answers  limiter                        // by coordinator
 }
+
+// route is the link from one coordinator. The hosts know only its clients, so they are told
+// of its slow frames as if those clients had sent them.
+type route struct {
+	clients  []auth.PublicKey // that sent requests through it, newest last; at most maxRouteClients
+	took, at pbft.Ticks       // how long its last slow frame had taken, and when
+}
+
+const maxRouteClients = 64
 
 type caller struct {
 	client auth.PublicKey
@@ -148,10 +160,26 @@ func (w *forwarder) serve(p control.Packet, m *control.Forward, f *wire.Frame) {
 		}
 		q, _ := x.Request()
 		also = answerID{client: m.Client, kind: control.Kind, keyspace: string(q.Keyspace)}
+		w.noteRoute(m)
 	}
 	w.expected.put(threadID(m.Client, f), to)
 	w.expected.put(also, to)
 	n.Receive(m.Client, f)
+}
+
+// noteRoute learns that a client's requests come through a coordinator.
+func (w *forwarder) noteRoute(m *control.Forward) {
+	r, ok := w.routes.get(m.Coordinator)
+	if !ok {
+		r = &route{}
+	}
+	if w.routes.put(m.Coordinator, r); slices.Contains(r.clients, m.Client) {
+		return
+	}
+	r.clients = append(r.clients[len(r.clients)/maxRouteClients:], m.Client)
+	if r.took != 0 && w.node.clock.now <= r.at+1 { // that frame was this one
+		w.node.arriving(m.Client, r.took)
+	}
 }
 
 // Reply implements Driver. It also signs and returns the first answer to a forwarded frame.

@@ -50,6 +50,16 @@ func (n *Node) Arriving(from auth.PublicKey, took pbft.Ticks) {
 	if n.dir.NodeOf(from) != nil {
 		n.inflow.Observe(uint64(n.clock.now), uint64(took))
 	}
+	n.arriving(from, took)
+	if route, ok := n.forwarder.routes.get(from); ok {
+		route.took, route.at = took, n.clock.now
+		for _, client := range route.clients {
+			n.arriving(client, took)
+		}
+	}
+}
+
+func (n *Node) arriving(from auth.PublicKey, took pbft.Ticks) {
 	for r := range n.Replicas {
 		r.Host.Arriving(r.source(from), took)
 	}

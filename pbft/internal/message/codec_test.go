@@ -106,7 +106,7 @@ func (w *world) messages() []*wire.Frame {
 		(&Epochs{First: 2, Closings: []*Closing{NewClosing([]byte("next"), w.stable(4))}}).Frame(w.cfg),
 		(&Watch{Nonce: 7, Keyspace: []byte("default"), After: 5}).Frame(w.cfg),
 		(&News{Nonce: 7, Version: 6}).Frame(w.cfg, 2),
-		wire.Encode(Header(w.cfg, KindHave, 2), (&Have{Ask: true, Requests: []Holding{{wire.Digest{9}, 70_000}}}).encode()),
+		wire.Encode(Header(w.cfg, KindHave, 2), (&Have{Ask: true, Requests: []Holding{{wire.Digest{9}, 70_000, w.cfg.Members[1]}}}).encode()),
 	}
 }
 

@@ -1,6 +1,9 @@
 package message
 
-import "github.com/tagma-db/tagma/wire"
+import (
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/wire"
+)
 
 // Have tells the other replicas that its author holds large requests. It exists from
 // protocol version 3 on.
@@ -13,7 +16,8 @@ type Have struct {
 // Holding names a request.
 type Holding struct {
 	Digest wire.Digest
-	Size   int // of its frame
+	Size   int            // of its frame
+	Client auth.PublicKey // that signed it
 }
 
 func (h *Have) encode() []byte {
@@ -24,18 +28,21 @@ func (h *Have) encode() []byte {
 	for _, x := range h.Requests {
 		w.Raw(x.Digest[:])
 		w.U32(uint32(x.Size))
+		w.Raw(x.Client[:])
 	}
 	return w.B
 }
 
 func decodeHave(r *wire.Reader) *Have {
 	h := &Have{Ask: r.Bool(), Overdue: r.Bool()}
-	for range r.Count(MaxFetch, 32+4) {
+	for range r.Count(MaxFetch, 32+4+32) {
 		digest, size := r.Digest(), r.U32()
 		if size == 0 || size > wire.MaxFrame {
 			r.Fail()
 		}
-		h.Requests = append(h.Requests, Holding{digest, int(size)})
+		x := Holding{Digest: digest, Size: int(size)}
+		copy(x.Client[:], r.Raw(len(x.Client)))
+		h.Requests = append(h.Requests, x)
 	}
 	if len(h.Requests) == 0 {
 		r.Fail()
