@@ -30,10 +30,29 @@ func (r *Replica) onArriving(in Arriving) {
 	r.offers.observe(in.Client, r.now, in.Took)
 }
 
+// noteLateness learns from a request that arrives after it was announced or asked for. A
+// short frame arrives whole, so only this shows that it has waited in a queue.
+func (r *Replica) noteLateness(from int, q *Request) {
+	digest, sender := q.Frame().Digest(), q.Client
+	since, asked := r.store.Asked(digest, from)
+	if x := r.offers.byDigest[digest]; !asked && x != nil && x.entry == nil {
+		since, asked = x.since, from < 0 || x.asked == r.cfg.Members[from]
+	}
+	if from >= 0 {
+		sender = r.cfg.Members[from]
+	}
+	if asked && r.offers.enabled && r.now >= since+lateTicks {
+		r.offers.observeSender(sender, r.now, r.now-since)
+	}
+}
+
 // offerRequest announces a request that has become pending, if it is large or others wait for it.
+// The primary also does so if peers have lately had to fetch this client's requests: sending
+// them to all itself would overload its link.
 func (r *Replica) offerRequest(e *entry) {
 	f := e.request.Frame()
-	e.waiting = !e.proposed && r.offers.mustWait(r.now, len(f.Raw()))
+	late := r.isPrimary() && r.offers.enabled && r.pool.late[e.request.Client]
+	e.waiting = !e.proposed && (late || r.offers.mustWait(r.now, len(f.Raw())) || r.offers.holders(f.Digest()).Has(r.cfg.Primary(r.view)))
 	if e.waiting || r.offers.byDigest[f.Digest()] != nil {
 		x := r.offers.hold(e, r.now)
 		r.announce(x)
@@ -81,7 +100,9 @@ func (r *Replica) onHave(from int, h *message.Have) {
 		if x.holders.Add(from); x.entry == nil {
 			continue
 		}
-		if !x.holders.Has(r.self) {
+		if e := x.entry; !x.holders.Has(r.self) {
+			// The primary waits for a quorum, which it may do unless it says so late.
+			e.waiting = from == r.cfg.Primary(r.view) && !e.proposed && !e.postponed && r.now <= e.arrived+headStart
 			r.announce(x)
 		} else if h.Ask {
 			answers = append(answers, x)

@@ -8,6 +8,7 @@ import (
 // onRequest takes in a request from its client, or relayed by a replica, or
 // fetched as the body of a batch.
 func (r *Replica) onRequest(from int, q *Request) {
+	r.noteLateness(from, q)
 	wanted := r.store.AddRequest(q)
 	r.recheck = r.recheck || wanted
 	pulled := from >= 0 && r.offers.takePulled(q.Frame(), r.cfg.Members[from], r.now, 2*r.p.ViewTimeout)

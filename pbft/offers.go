@@ -19,6 +19,8 @@ const (
 
 	// headStart is how many ticks a client's copy gets to show itself after an announcement.
 	headStart = 5
+	// lateTicks is the delay from which a copy counts as a slow frame.
+	lateTicks = 2
 	// fetchedBytes is the size that is assumed of content that a peer was asked for. It bounds
 	// the time for which that peer can keep others from being asked, to 5 s.
 	fetchedBytes = 256 << 10
@@ -68,6 +70,10 @@ func newOffers(n quorum.Size) offers {
 // observe notes that bytes have come of a sender's frame that has been arriving for so many ticks.
 func (o *offers) observe(sender auth.PublicKey, now, took Ticks) {
 	o.inflow.Observe(uint64(now), uint64(took))
+	o.observeSender(sender, now, took)
+}
+
+func (o *offers) observeSender(sender auth.PublicKey, now, took Ticks) {
 	f := o.from(sender)
 	f.Observe(uint64(now), uint64(took))
 	o.senders[sender] = *f
@@ -184,7 +190,7 @@ func (o *offers) onItsWay(digest wire.Digest, now Ticks) bool {
 		return false
 	}
 	at, since := uint64(now), uint64(x.since)
-	return o.inflow.Expects(at, since, 0) || o.from(x.client).Expects(at, since, x.size) || o.from(x.asked).Expects(at, since, x.size)
+	return x.tries == 0 && now < x.since+headStart || o.inflow.Expects(at, since, 0) || o.from(x.client).Expects(at, since, x.size) || o.from(x.asked).Expects(at, since, x.size)
 }
 
 // source returns the holder to ask for the next try, in turn. The primary comes last: it could

@@ -38,6 +38,14 @@ func (t *Store) WantChange(d wire.Digest, source int, now message.Ticks) {
 // Wants reports whether content is being fetched.
 func (t *Store) Wants(d wire.Digest) bool { return t.wants[d] != nil }
 
+// Asked returns when a replica was asked for content that is being fetched, if it was the last.
+func (t *Store) Asked(d wire.Digest, replica int) (at message.Ticks, ok bool) {
+	if w := t.wants[d]; w != nil && replica >= 0 && w.asked == replica {
+		return w.askedAt, true
+	}
+	return 0, false
+}
+
 // WantsChange reports whether d is being fetched as a view-change and as nothing else.
 func (t *Store) WantsChange(d wire.Digest) bool { return t.wants[d] != nil && t.wants[d].change }
 
