@@ -15,6 +15,13 @@ const (
 	outlierFactor = 5
 	// maxBackoff limits how often the period doubles when one primary after another is slow.
 	maxBackoff = 3
+
+	// Pending requests may still be queued on the primary's link, and its votes behind them. Their
+	// bytes beyond queueFree earn it a tick for each queueRate, up to the queueing that a client's
+	// window allows.
+	queueFree     = 16 << 10
+	queueRate     = 5 << 10
+	maxQueueTicks = 25
 )
 
 // period is one measurement of the primaryMonitor's latency check.
@@ -31,6 +38,7 @@ const (
 type period struct {
 	samples  Ticks
 	outliers Ticks // samples with an outlier; at the primary, those in which its disk held the group up
+	bytes    int   // of the pending requests, summed over the samples
 	all      tally
 	each     map[auth.PublicKey]*tally // by sampled client: serving one quickly does not excuse delaying another
 
@@ -57,6 +65,11 @@ func (p *period) of(client auth.PublicKey) *tally {
 	return p.each[client]
 }
 
+// queueing returns the ticks of delay that a saturated link of the primary would explain.
+func (p *period) queueing() int {
+	return min(max(p.bytes/int(max(p.samples, 1))-queueFree, 0)/queueRate, maxQueueTicks)
+}
+
 // slow reports whether requests waited longer than allowed. Each is granted half a tick
 // more, for the sampling error, and a mean queue of up to half a request is ignored.
 func (p *period) slow(t *tally, roundTrip int) bool {
@@ -64,7 +77,7 @@ func (p *period) slow(t *tally, roundTrip int) bool {
 	if p.probation {
 		open = min(open, p.baseline*t.done/100)
 	}
-	allowed := t.done/2 + t.done*roundTrip + waitFactor*open
+	allowed := t.done/2 + t.done*roundTrip + t.done*p.queueing() + waitFactor*open
 	return t.waits > max(allowed, int(p.samples/2))
 }
 
@@ -81,9 +94,12 @@ func (m *primaryMonitor) requestExecuted(client auth.PublicKey) {
 // unvoted. It returns the requests to forward to the primary.
 func (m *primaryMonitor) sample(now Ticks, pending []*entry, busy map[auth.PublicKey]bool, unvoted Seq) (forward []*Request) {
 	p := &m.period
-	limit := outlierTicks + outlierFactor*Ticks((p.all.waits+p.all.open)/max(p.all.done, 1))
+	limit := outlierTicks + outlierFactor*Ticks((p.all.waits+p.all.open)/max(p.all.done, 1)) + Ticks(p.queueing())
 	outlier, seenBusy := false, false
 	for _, e := range pending {
+		if !e.gone {
+			p.bytes += len(e.request.Frame().Raw())
+		}
 		switch client := e.request.Client; {
 		case e.gone || e.waiting:
 		case e.proposed && e.at < unvoted:

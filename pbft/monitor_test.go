@@ -87,14 +87,19 @@ func TestMonitorLatency(t *testing.T) {
 		peers        int // that answer a probe
 		roundTrip    Ticks
 		want         action
+		bytes        int
 	}{
-		{"quick primary", 1, 1, 3, 1, 0},
-		{"everything is slow", 6, 6, 3, 1, 0},
-		{"slow primary", 10, 1, 3, 1, actProbe | actSuspect},
-		{"distant primary", 10, 1, 3, 10, actProbe},
-		{"only f peers answer", 10, 1, 1, 1, actProbe},
+		{"quick primary", 1, 1, 3, 1, 0, 0},
+		{"everything is slow", 6, 6, 3, 1, 0, 0},
+		{"slow primary", 10, 1, 3, 1, actProbe | actSuspect, 0},
+		{"distant primary", 10, 1, 3, 10, actProbe, 0},
+		{"only f peers answer", 10, 1, 1, 1, actProbe, 0},
+		{"few bytes excuse nothing", 6, 1, 3, 1, actProbe | actSuspect, 16 << 10},
+		{"a queue on the primary's link", 14, 1, 3, 1, 0, 128 << 10},
+		{"no queue explains this much", 35, 1, 3, 1, actProbe | actSuspect, 1 << 20},
 	} {
-		m, q := testMonitor(), &Request{}
+		w := newUnverifiedWorld(4)
+		m, q := testMonitor(), NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Number: 1}, [][]byte{make([]byte, c.bytes+1)})
 		e := &entry{request: q, arrived: 1}
 		var got action
 		var answerAt Ticks
