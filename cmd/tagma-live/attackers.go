@@ -45,6 +45,7 @@ var attackers = map[string]func(*attacker) error{
 	"invalid-signatures": (*attacker).invalidSignatures,
 	"retransmission":     (*attacker).retransmission,
 	"neighbour":          (*attacker).neighbour,
+	"light-neighbour":    (*attacker).lightNeighbour,
 	"valid-flood":        (*attacker).validFlood,
 	"junk":               (*attacker).junk,
 	"fetches":            (*attacker).fetches,
@@ -193,12 +194,16 @@ func (a *attacker) retransmission() error {
 }
 
 // neighbour is a client that does what the honest one does.
-func (a *attacker) neighbour() error { return a.put(1, 64) }
+func (a *attacker) neighbour() error { return a.put(1, 64, 0) }
+
+// lightNeighbour is a client that is nearly idle. It should cost the honest one little.
+func (a *attacker) lightNeighbour() error { return a.put(1, 1, 20*time.Millisecond) }
 
 // validFlood is a client that asks for as much as it can.
-func (a *attacker) validFlood() error { return a.put(4, 256) }
+func (a *attacker) validFlood() error { return a.put(4, 256, 0) }
 
-func (a *attacker) put(sessions, each int) error {
+func (a *attacker) put(sessions, each int, rest time.Duration) error {
+	var done atomic.Int64
 	var callers sync.WaitGroup
 	for range sessions {
 		c, err := client.Open(client.Options{Dir: filepath.Join(a.dir, "client-1"), Keyspace: "attack"})
@@ -208,7 +213,13 @@ func (a *attacker) put(sessions, each int) error {
 		for caller := range each {
 			callers.Go(func() {
 				for a.ctx.Err() == nil {
-					c.Put(a.ctx, kv.Put{Key: fmt.Appendf(nil, "attack/%d", caller), Value: make([]byte, 128)})
+					_, _, err := c.Put(a.ctx, kv.Put{Key: fmt.Appendf(nil, "attack/%d", caller), Value: make([]byte, 128)})
+					if err == nil && done.Add(1)%putsPerByte == 0 {
+						fmt.Print(".")
+					}
+					if rest > 0 {
+						sleep(a.ctx, rest)
+					}
 				}
 			})
 		}

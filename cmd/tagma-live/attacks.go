@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -72,6 +71,7 @@ var attacks = []attack{
 	{name: "slow-loris", gate: 0.95},
 	{name: "neighbour", gate: 0.50}, // its share of two
 	{name: "valid-flood", gate: 0.50},
+	{name: "light-neighbour", gate: 0.80},
 	{name: "handshakes", gate: 0.80},
 }
 
@@ -144,8 +144,10 @@ type trial struct {
 	folder  string // for profiles, empty: none
 	out     io.Writer
 
-	c    *cluster
-	done atomic.Int64 // operations of the honest client
+	cpus  *cpuSplit
+	c     *cluster
+	done  atomic.Int64 // operations of the honest client
+	rival putCounter   // those of an attacker that writes
 }
 
 func attacksCmd() *cobra.Command {
@@ -153,14 +155,15 @@ func attacksCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "attacks",
 		Short: "Measure throughput under attack",
-		Long: `Attacks measures an honest client's put throughput in three alternating conditions:
-with no attack (the baseline), under attack, and with a busy loop that uses as much
-CPU as the attacker did. The attacker runs locally and competes for CPU.
+		Long: `Attacks measures an honest client's put throughput, alternately with no attack (the
+baseline) and under attack. The attacker runs on the last quarter of the CPUs, at
+least one. The nodes and the honest client run on the others, in the baseline too.
 
-  kept           throughput under attack, relative to the baseline
-  at first       the same, during the warm-up
-  of burn        throughput under attack, relative to the busy-loop run
-  cost of a put  node and client CPU time per put, relative to the baseline`,
+  kept            throughput under attack, relative to the baseline
+  at first        the same, during the warm-up
+  attacker's CPU  its CPU time, in percent of one CPU
+  cost of a put   node and client CPU time per honest put, relative to the baseline
+  all puts        puts of both clients under attack, relative to the baseline`,
 		Example: "  tagma-live attacks --only junk --only fetches --during 4s --pairs 3",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -188,7 +191,12 @@ func (t *trial) run(ctx context.Context) error {
 			return fmt.Errorf("no attack is called %q; see `tagma-live attacks --help`", name)
 		}
 	}
-	fmt.Fprintln(t.out, "| Attack | kept | gate | at first | of burn | attacker's CPU | cost of a put | puts/s without |\n|---|---|---|---|---|---|---|---|")
+	var err error
+	if t.cpus, err = splitCPUs(); err != nil {
+		return err
+	}
+	fmt.Fprintf(t.out, "%v\n\n", t.cpus)
+	fmt.Fprintln(t.out, "| Attack | kept | gate | at first | attacker's CPU | cost of a put | all puts | puts/s without |\n|---|---|---|---|---|---|---|---|")
 	for i := range attacks {
 		if len(t.only) > 0 && !slices.Contains(t.only, attacks[i].name) {
 			continue
@@ -219,7 +227,7 @@ func (t *trial) measure(ctx context.Context, a *attack) (err error) {
 		return err
 	}
 	defer stop()
-	var plain, first, under, beside speed
+	var plain, first, under speed
 	var cpu float64
 	for range t.pairs {
 		if err := t.c.votes(ctx, t.c.all()); err != nil {
@@ -243,30 +251,18 @@ func (t *trial) measure(ctx context.Context, a *attack) (err error) {
 		profiled := t.profile(ctx, a.name, calm)
 		first.add(t.rate(ctx, calm))
 		under.add(t.rate(ctx, t.during))
-		share := (cpuSeconds(pid) - before) / (t.during + calm).Seconds() / float64(runtime.NumCPU())
-		if err := <-profiled; err != nil {
+		cpu += (cpuSeconds(pid) - before) / (t.during + calm).Seconds()
+		err = <-profiled
+		if end(); err != nil {
 			return err
 		}
-		end()
-		cpu += share
-		if share < 0.01 {
-			continue
-		}
-		burner, err := attackerProcess("burn", dir, "--share", fmt.Sprintf("%.3f", share))
-		if err != nil {
-			return err
-		}
-		sleep(ctx, settle)
-		beside.add(t.rate(ctx, t.during))
-		burner.end()
 	}
-	ofBurn := "–"
-	if beside.seconds > 0 {
-		ofBurn = fmt.Sprintf("%.2f", under.rate()/beside.rate())
+	all := "–"
+	if under.rival > 0 {
+		all = fmt.Sprintf("%.2f", (under.puts+under.rival)/under.seconds/plain.rate())
 	}
-	pairs := float64(t.pairs)
-	fmt.Fprintf(t.out, "| %s | %.2f | %.2f | %.2f | %s | %.0f %% | %.2f | %.0f |\n",
-		a.name, under.rate()/plain.rate(), a.gate, first.rate()/plain.rate(), ofBurn, 100*cpu/pairs, under.cost()/plain.cost(), plain.rate())
+	fmt.Fprintf(t.out, "| %s | %.2f | %.2f | %.2f | %.0f %% | %.2f | %s | %.0f |\n",
+		a.name, under.rate()/plain.rate(), a.gate, first.rate()/plain.rate(), 100*cpu/float64(t.pairs), under.cost()/plain.cost(), all, plain.rate())
 	return ctx.Err()
 }
 
@@ -290,8 +286,12 @@ func (t *trial) begin(ctx context.Context, a *attack) (end func(), pid int, err 
 		end, err = a.begin(ctx, t.c)
 		return end, 0, err
 	}
-	p, err := attackerProcess(a.name, t.c.dir)
+	p, err := newHostile(a.name, t.c.dir)
 	if err != nil {
+		return nil, 0, err
+	}
+	p.cmd.Stdout = &t.rival
+	if err := t.cpus.startApart(p.cmd); err != nil {
 		return nil, 0, err
 	}
 	return p.end, p.cmd.Process.Pid, nil
@@ -318,10 +318,10 @@ func (t *trial) load(ctx context.Context, dir string) (stop func(), err error) {
 }
 
 // speed is what was done in some time, and the CPU time that it took.
-type speed struct{ puts, seconds, cpu float64 }
+type speed struct{ puts, rival, seconds, cpu float64 }
 
 func (s *speed) add(x speed) {
-	s.puts, s.seconds, s.cpu = s.puts+x.puts, s.seconds+x.seconds, s.cpu+x.cpu
+	s.puts, s.rival, s.seconds, s.cpu = s.puts+x.puts, s.rival+x.rival, s.seconds+x.seconds, s.cpu+x.cpu
 }
 
 func (s *speed) rate() float64 { return s.puts / s.seconds }
@@ -332,12 +332,12 @@ func (t *trial) rate(ctx context.Context, during time.Duration) speed {
 	began, before := time.Now(), t.sum()
 	sleep(ctx, during)
 	x := t.sum()
-	return speed{x.puts - before.puts, time.Since(began).Seconds(), x.cpu - before.cpu}
+	return speed{x.puts - before.puts, x.rival - before.rival, time.Since(began).Seconds(), x.cpu - before.cpu}
 }
 
 // sum is what was done until now by the nodes that run, and this process.
 func (t *trial) sum() speed {
-	s := speed{puts: float64(t.done.Load()), cpu: cpuSeconds(os.Getpid())}
+	s := speed{puts: float64(t.done.Load()), rival: float64(t.rival.Load()), cpu: cpuSeconds(os.Getpid())}
 	for _, p := range t.c.nodes {
 		if !p.ended() {
 			s.cpu += cpuSeconds(p.pid())
@@ -349,7 +349,26 @@ func (t *trial) sum() speed {
 // hostile is a running attacker.
 type hostile struct{ cmd *exec.Cmd }
 
+// putsPerByte is how many puts an attacker reports with each byte of its standard output.
+const putsPerByte = 100
+
+// putCounter counts the puts that attackers report.
+type putCounter struct{ atomic.Int64 }
+
+func (t *putCounter) Write(p []byte) (int, error) {
+	t.Add(int64(len(p)) * putsPerByte)
+	return len(p), nil
+}
+
 func attackerProcess(name, dir string, flags ...string) (*hostile, error) {
+	h, err := newHostile(name, dir, flags...)
+	if err != nil {
+		return nil, err
+	}
+	return h, h.cmd.Start()
+}
+
+func newHostile(name, dir string, flags ...string) (*hostile, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -357,7 +376,7 @@ func attackerProcess(name, dir string, flags ...string) (*hostile, error) {
 	cmd := exec.Command(self, append([]string{"attacker", name, dir}, flags...)...)
 	cmd.Stderr = os.Stderr
 	ownGroup(cmd)
-	return &hostile{cmd}, cmd.Start()
+	return &hostile{cmd}, nil
 }
 
 func (h *hostile) end() {
