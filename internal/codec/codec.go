@@ -20,8 +20,11 @@ type Coder struct {
 }
 
 // Encode returns the encoding of v.
-func Encode(v Value) []byte {
-	var c Coder
+func Encode(v Value) []byte { return Append(nil, v) }
+
+// Append appends the encoding of v. Room that is made in advance spares a long value many copies.
+func Append(to []byte, v Value) []byte {
+	c := Coder{w: wire.Writer{B: to}}
 	v.Code(&c)
 	return c.w.B
 }

@@ -108,7 +108,8 @@ func (s *State) open(e *Env, d *directory.Directory, st *control.Statement) bool
 	case control.TopicReady:
 		return st.ID == 0 && s.Step() != nil && st.Number == s.Step().Number
 	case control.TopicPage:
-		return st.ID == st.Number%control.Window && phase == directory.Receiving && st.Number > done && st.Number <= done+control.Window
+		return st.ID == st.Number%control.Window && phase == directory.Receiving && st.Number > done && st.Number <= done+control.Window &&
+			!s.move.early[st.Number%control.Window]
 	case control.TopicAck:
 		return st.ID == 0 && (phase == directory.Sending || phase == directory.Sealed) && st.Number > done && st.Number <= done+uint64(len(s.move.pages))
 	case control.TopicStatus:
@@ -200,8 +201,10 @@ func (s *State) apply(e *Env, d *directory.Directory, st *control.Statement) {
 	case control.TopicReady:
 		s.closeEpoch()
 	case control.TopicPage:
-		if st.Number == control.PageNumber(s.Status.Move, s.move.acked+1) {
+		if st.Number == s.NextPage() {
 			s.importPage(e, st.Value)
+		} else if s.KeepsEarlyPages() {
+			s.keepEarlyPage(e, st.Number, st.Value)
 		}
 	case control.TopicStatus:
 		var status directory.Status

@@ -25,6 +25,9 @@ type transfer struct {
 	dirty       int64  // bytes of rows that must be copied again
 	credit      int64  // bytes that writers may still add
 	throttledAt int64  // since when there has been neither credit nor an acknowledgement
+
+	// At the target. It is not encoded, because the rows of the pages say the same.
+	early [control.Window]bool // by place in the window: the page is stored, and waits for those before it
 }
 
 // backlog returns the bytes that are dirty or not acknowledged.
@@ -134,6 +137,10 @@ func (s *State) advanceMove(e *Env) {
 	switch s.Status.Phase {
 	case directory.Sending, directory.Sealed:
 		s.send(e)
+	case directory.Receiving:
+		if s.importEarlyPage(e); s.Status.Phase == directory.Arrived {
+			s.openRanges(e)
+		}
 	case directory.Arrived:
 		s.openRanges(e)
 	case directory.Cleaning:

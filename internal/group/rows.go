@@ -107,6 +107,14 @@ func (k *chunk) Code(c *codec.Coder) {
 	}
 }
 
+func (k *chunk) encode() []byte {
+	var size int64
+	for _, x := range k.rows {
+		size += rowSize(x.key, x.value)
+	}
+	return codec.Append(make([]byte, 0, size), k)
+}
+
 // The first byte of a page says whether it ends its chunk.
 const (
 	pageFinal = iota

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/codec"
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
 )
@@ -91,10 +90,16 @@ func (s *State) send(e *Env) {
 		}
 	}
 	for range chunksPerSlot {
-		if len(t.pages) < control.Window && !t.complete && (!t.scanned || t.dirty >= s.Policy.Settings.PageBytes || s.Status.Phase == directory.Sealed) {
+		if s.mayCut() {
 			s.cut(e)
 		}
 	}
+}
+
+// mayCut reports whether the window has room for a chunk, and there are rows for one.
+func (s *State) mayCut() bool {
+	t := &s.move
+	return len(t.pages) < control.Window && !t.complete && (!t.scanned || t.dirty >= s.Policy.Settings.PageBytes || s.Status.Phase == directory.Sealed)
 }
 
 // sealable requires an acknowledgement in this very slot: the target was alive just now.
@@ -154,7 +159,7 @@ func (s *State) cut(e *Env) {
 	}
 	t.complete, s.slot.Touched = s.Status.Phase == directory.Sealed && t.dirty == 0, true
 	k.last, k.seal, k.skipped = t.complete, t.seal, s.skipped
-	for rest := codec.Encode(&k); len(rest) > 0; {
+	for rest := k.encode(); len(rest) > 0; {
 		raw := append([]byte{pageFinal}, rest[:min(len(rest), int(size))]...)
 		if rest = rest[len(raw)-1:]; len(rest) > 0 {
 			raw[0] = pageContinued

@@ -22,7 +22,7 @@ const (
 	rowTimeline   = 0x18 // this and the next two exist from protocol 3 on
 	rowFloors     = 0x19
 	rowPace       = 0x1a
-	rowPage       = 0x20 // page 8: not yet acknowledged
+	rowPage       = 0x20 // page 8: not yet acknowledged or, at the target, not yet imported
 	rowDirty      = 0x21 // key of a row that changed after it was copied: its size
 	rowPartial    = 0x22 // the pages so far of a chunk that takes several
 	rowDebt       = 0x23 // keyspace hash 32 | client 32: bytes
@@ -103,6 +103,7 @@ func Load(e *Env, f *directory.Founding) *State {
 	read(e, rowVersionFloor, &s.skipped)
 	if read(e, rowRecord, &s.record) && read(e, rowSpans, &s.spans) && s.cluster == cfg.Cluster && s.Group == cfg.Group && read(e, rowPolicy, s.Policy) {
 		read(e, rowPace, &s.pace)
+		s.findEarlyPages(e)
 		return s
 	}
 	ranges := f.Ranges(cfg.Group)
@@ -199,7 +200,8 @@ func (s *State) End(e *Env, mayEnd bool) Outcome {
 func (s *State) Due() int64 {
 	_, working := s.Task()
 	switch phase := s.Status.Phase; {
-	case working, s.closing != 0, phase == directory.Cleaning, phase == directory.Sending && len(s.move.pages) == 0:
+	case working, s.closing != 0, phase == directory.Cleaning, phase == directory.Sending && len(s.move.pages) == 0,
+		phase == directory.Sending && s.v3() && s.mayCut(), s.mayImport():
 		return max(s.savedAt, 1)
 	case phase == directory.Sending:
 		return s.WallTime(s.deadline())
