@@ -53,7 +53,7 @@ var copyKinds = []copyKind{{"move", (*copying).move}, {"backup", (*copying).back
 type copies struct {
 	*hosts
 	conditions, kinds []string
-	mib               int
+	mib, fastMbit     int
 	limit             time.Duration
 }
 
@@ -72,7 +72,9 @@ writes to another keyspace in every group. The conditions are:
 
 It requires that each copy finishes, that the keyspace is unchanged, and that none of
 the client's calls fails. The targets are a p99 of 250 ms for those calls under "fast",
-and half of the link's rate for the move under "idle".`,
+and half of the link's rate for the move under "idle", from the command's start until
+the source has deleted its copy. All nodes share this machine's CPUs. If node_cpus is
+close to their number, they limit the copy and the links do not; lower --fast-mbit then.`,
 		Example: "  tagma-live hosts copies\n  tagma-live hosts copies --conditions slow --copies move,drain --mib 64",
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context()) },
@@ -81,6 +83,7 @@ and half of the link's rate for the move under "idle".`,
 	f.StringSliceVar(&c.conditions, "conditions", []string{"slow", "busy", "fast", "idle"}, "`names` of the conditions")
 	f.StringSliceVar(&c.kinds, "copies", []string{"move", "backup", "drain", "transfer"}, "`kinds` of copies")
 	f.IntVar(&c.mib, "mib", 16, "`size` of the keyspace in MiB; a state transfer has at least 20")
+	f.IntVar(&c.fastMbit, "fast-mbit", targetSmallMbit, "`rate` of the links under \"fast\" and \"idle\", in Mbit/s")
 	f.DurationVar(&c.limit, "limit", 5*time.Minute, "`duration` within which each copy must finish")
 	return cmd
 }
@@ -96,8 +99,8 @@ func (c *copies) check() error {
 			return fmt.Errorf("unknown copy %q; choose move, backup, drain or transfer", name)
 		}
 	}
-	if c.mib < 1 || c.limit <= 0 {
-		return errors.New("--mib and --limit must be positive")
+	if c.mib < 1 || c.fastMbit < 1 || c.limit <= 0 {
+		return errors.New("--mib, --fast-mbit and --limit must be positive")
 	}
 	if !slices.ContainsFunc(conditions, func(x condition) bool { return len(c.under(x)) > 0 }) {
 		return errors.New("--conditions and --copies select nothing; fast and idle have only a move")
@@ -119,6 +122,9 @@ func (c *copies) run(ctx context.Context) (violations error) {
 	for _, x := range conditions {
 		if len(c.under(x)) == 0 {
 			continue
+		}
+		if x.mbit == targetSmallMbit {
+			x.mbit = c.fastMbit
 		}
 		err := c.on(ctx, copyNodes, 2, []string{"--group-size", fmt.Sprint(replicas), "--set", "rebalance=off"}, func(s *site) error {
 			return (&copying{site: s, condition: x, bytes: x.scale * c.mib << 20}).all(ctx, c)
@@ -149,6 +155,7 @@ type copyRow struct {
 	Seconds      figure `json:"seconds"`
 	SentMiB      figure `json:"sent_mib"`
 	LinkShare    figure `json:"link_share"` // the keyspace's size, against what one link carries in that time
+	NodeCPUs     figure `json:"node_cpus"`  // that all nodes together kept busy, on average
 	ViewTimeouts int    `json:"view_timeouts"`
 	Served       int    `json:"small_done"`
 	Failed       int    `json:"small_failed"`
@@ -282,16 +289,27 @@ func (c *copying) measure(ctx context.Context, kind copyKind, limit time.Duratio
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	began := time.Now()
+	began, cpu := time.Now(), c.nodeCPUSeconds()
 	r.Began = logTime(began)
 	unfinished := copyIt(limited)
 	r.Seconds, r.LoadAverage = figure(time.Since(began).Seconds()), loadAverage()
+	r.NodeCPUs = figure(c.nodeCPUSeconds()-cpu) / r.Seconds
 	sent, noSent := c.net.Sent()
 	t, err := stepAll[tally](beside)
 	r.SentMiB, r.LinkShare = figure(sent-before)/(1<<20), figure(c.bytes)/r.Seconds/figure(bytesPerSecond(c.mbit))
 	r.ViewTimeouts = max(0, c.viewTimeouts(ctx)-timeouts)
 	r.judge(c.condition, unfinished, t)
 	return r, errors.Join(noBefore, noSent, err)
+}
+
+// nodeCPUSeconds sums over the nodes that are running.
+func (c *cluster) nodeCPUSeconds() (sum float64) {
+	for _, p := range c.nodes {
+		if !p.ended() {
+			sum += cpuSeconds(p.pid())
+		}
+	}
+	return sum
 }
 
 // viewTimeouts sums over the nodes that answer.

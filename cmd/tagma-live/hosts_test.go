@@ -164,6 +164,7 @@ func TestHostsRefuseBadFlags(t *testing.T) {
 		"copies --conditions cold":                "unknown condition",
 		"copies --copies restore":                 "unknown copy",
 		"copies --conditions idle --copies drain": "select nothing",
+		"copies --fast-mbit 0":                    "--fast-mbit",
 		"copies --mib 0":                          "--mib",
 		"soak --nodes 4":                          "--nodes",
 		"soak --time 5s":                          "--time",
