@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/group"
+	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -73,18 +74,31 @@ func (c claims) pages(target *directory.Group, move uint64) (best uint64) {
 
 // digest returns the confirmed digest of a page of a move, or zero.
 func (c claims) digest(source *directory.Group, move, page uint64) wire.Digest {
-	claimed := func(p *control.Progress) (d wire.Digest) {
-		if p.Status.Move == move && page > p.Pages && page-p.Pages <= uint64(len(p.Digests)) {
-			d = p.Digests[page-p.Pages-1]
-		}
-		return d
-	}
+	claimed := func(p *control.Progress) wire.Digest { return announced(p, move, page) }
 	for _, p := range c.of(source) {
 		if d := claimed(p); !d.IsZero() && c.confirmed(source, func(q *control.Progress) bool { return claimed(q) == d }) {
 			return d
 		}
 	}
 	return wire.Digest{}
+}
+
+// announced returns the digest that a member of the source gives for a page of a move, or zero.
+func announced(p *control.Progress, move, page uint64) (d wire.Digest) {
+	if p.Status.Move == move && page > p.Pages && page-p.Pages <= uint64(len(p.Digests)) {
+		d = p.Digests[page-p.Pages-1]
+	}
+	return d
+}
+
+// holders returns the seats of the source that announce a page of a move with this digest.
+func (c claims) holders(source *directory.Group, move, page uint64, digest wire.Digest) (seats quorum.Set) {
+	for seat, member := range source.Seats.Members.Nodes {
+		if p := c[source.ID][member.Key]; p != nil && announced(p, move, page) == digest {
+			seats.Add(seat)
+		}
+	}
+	return seats
 }
 
 // reporter paces the Progress that a replica sends.
@@ -99,6 +113,7 @@ func (n *Node) report(r *Replica, s *group.State) {
 		return // it has yet to fetch the recovered state
 	}
 	p, x, m := s.Progress(), &r.report, s.Orders.Move
+	p.Digests = p.Digests[:min(len(p.Digests), n.pagesOffered(r, s))]
 	if x.status != p.Status.Number {
 		*x = reporter{status: p.Status.Number}
 	}

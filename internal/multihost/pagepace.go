@@ -1,9 +1,11 @@
 package multihost
 
 import (
+	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
 	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/internal/group"
+	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -46,6 +48,16 @@ func (n *Node) submitted(r *Replica, number uint64, size int) {
 // pageTime returns how long the copy rate makes a member wait between two pages.
 func (n *Node) pageTime(r *Replica, size int) pbft.Ticks {
 	return pbft.Ticks(n.dir.Policy.CopyTime(int64(size*(len(r.Config.Members)-1))) / tickMillis)
+}
+
+// pagesOffered returns how many pages a member of the source announces. It is asked only for
+// those, and the members serve in turn. So while they have clients, half of them are at rest;
+// and if only some have, the others do the work.
+func (n *Node) pagesOffered(r *Replica, s *group.State) int {
+	if n.copies.Yielding() && s.Policy.Protocol >= protocol.V3 && s.Status.Phase == directory.Sending && s.Policy.Settings.PageBytes > flow.MinWindow {
+		return max(1, len(r.Config.Members)/2)
+	}
+	return control.Window
 }
 
 // mayServe reports whether the copy rate lets a member of the source send a page to a node,

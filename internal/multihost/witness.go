@@ -26,7 +26,8 @@ func (n *Node) witness(r *Replica, s *group.State) {
 		}
 		switch {
 		case !standing.Open:
-		case standing.Agreed && (len(st.Value) > shortValue || st.Topic == control.TopicPage):
+		// Members that take turns state every page, which shows the others that they are up.
+		case standing.Agreed && (len(st.Value) > shortValue || st.Topic == control.TopicPage && !s.KeepsEarlyPages()):
 			if st.Topic != control.TopicPage && n.stepsIn(r, &st, turn, len(st.Value), 0) && n.valueDue(r, &st) {
 				long = append(long, st)
 			}

@@ -69,36 +69,3 @@ func TestCopyRateLimitsEachNode(t *testing.T) {
 		})
 	}
 }
-
-// The member that submits a move's pages fills its link while it has no clients, and leaves
-// half of it to those that it has, even if they only read.
-func TestMoveYieldsToClients(t *testing.T) {
-	const mbit = 10
-	for _, clients := range []bool{false, true} {
-		runScript(t, func(w *world) {
-			w.copyingCluster(512 << 10)
-			reader := w.user(w.truth.spaces[2])
-			reader.do(increment)
-			w.sleep(second)
-			w.limit(mbit, 0)
-			var first, last millis
-			var before, sent int64
-			w.watchCopies(func(from *node, _ int) {
-				if link := w.scarcity.host(from.key); from.id >= 4 {
-					if first == 0 {
-						first, before = w.now, link.Sent
-					}
-					last, sent = w.now, link.Sent-before
-				}
-			})
-			for w.move(w.truth.spaces[0], 3); !w.truth.settled; w.sleep(second / 10) {
-				if clients {
-					reader.submit(orderedRead(int64(len(w.truth.ops)+1)).Encode(), 0)
-				}
-			}
-			percent := sent * 8 / (mbit * 10) / (last - first)
-			t.Logf("clients %t: %d kB in %d ms, %d%% of the link", clients, sent/1000, last-first, percent)
-			w.require(clients && percent <= 55 && percent >= 25 || !clients && percent >= 75, "the move used %d%% of the link", percent)
-		})
-	}
-}

@@ -1,0 +1,126 @@
+package cluster
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/wire"
+)
+
+const (
+	turnsMbit   = 5
+	turnsPages  = 24
+	turnsStored = turnsPages * 3 * 16 << 10 // three values fit a page
+	pageUpkeep  = 100 << 10                 // bytes of votes and reports that all nodes may send for a page
+)
+
+// movedOverSlowLinks is what a move from group 1 to group 3 of a copyingCluster has used.
+type movedOverSlowLinks struct {
+	took millis  // from the first page until the target had all
+	sent []int64 // in that time, by node
+}
+
+// percent returns how much of a link so many bytes have used.
+func (m movedOverSlowLinks) percent(bytes int64) int64 { return bytes * 8 / (turnsMbit * 10) / m.took }
+
+// timeMove runs that move beside a client's reads, if there is one. It must finish at its
+// first attempt, with the same primaries, and send little more than a copy for each member.
+// The frames with pages for which withheld is true are lost.
+func (w *world) timeMove(reader *client, withheld func(from *node) bool) (m movedOverSlowLinks) {
+	k, views, copied := w.truth.spaces[0], w.Coverage["view left"], 0
+	w.net.drop = func(from, _ *node, f *wire.Frame) bool {
+		if !carries(f, &control.Page{}) && !carries(f, &control.Relay{}) || len(f.Body) < 8<<10 {
+			return false
+		}
+		if withheld != nil && withheld(from) {
+			return true
+		}
+		copied += len(f.Body)
+		return false
+	}
+	var read func()
+	read = func() {
+		if reader != nil && m.took == 0 {
+			reader.submit(orderedRead(int64(len(w.truth.ops)+1)).Encode(), 0)
+			w.after(second/5, read)
+		}
+	}
+	read()
+	w.move(k, 3)
+	phase := func() directory.Phase { return w.truth.ledger(3).state().Status.Phase }
+	w.await("the start", func() bool { return phase() == directory.Receiving })
+	began := w.now
+	for _, n := range w.nodes {
+		m.sent = append(m.sent, -w.scarcity.host(n.key).Sent)
+	}
+	w.await("the last page", func() bool { return phase() != directory.Receiving })
+	m.took = w.now - began
+	var total int64
+	for id, n := range w.nodes {
+		m.sent[id] += w.scarcity.host(n.key).Sent
+		total += m.sent[id]
+	}
+	w.net.drop = nil
+	w.release()
+	w.settle()
+	w.require(k.owner.id == 3, "the move was cancelled")
+	w.require(w.Coverage["view left"] == views, "overload: a correct primary was replaced")
+	w.require(copied < 4*turnsStored*9/8, "overload: %d bytes of pages were sent", copied)
+	w.require(total < 4*turnsStored*9/8+turnsPages*pageUpkeep, "overload: %d bytes were sent", total)
+	return m
+}
+
+// Others take the turns of members that are down, or that vouch for pages and then withhold them.
+func TestFaultyMembersOnlySlowAMoveDown(t *testing.T) {
+	for name, c := range map[string]struct {
+		down        []int
+		withholding int
+		least       int64 // percent of a link
+	}{
+		"one of each group is down":   {[]int{2, 6}, -1, 34},
+		"one of the source withholds": {nil, 2, 30},
+		"one of the target withholds": {nil, 6, 20},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runScript(t, func(w *world) {
+				w.copyingCluster(turnsStored)
+				w.limit(turnsMbit, 0)
+				w.hold(c.down...)
+				m := w.timeMove(nil, func(from *node) bool { return from.id == c.withholding })
+				t.Logf("%d ms, %d%% of a link; bytes by node: %d", m.took, m.percent(turnsStored), m.sent)
+				w.require(m.percent(turnsStored) >= c.least, "the keyspace moved at %d%% of a link's rate", m.percent(turnsStored))
+			})
+		})
+	}
+}
+
+// The members of a group whose links limit a move fill them while they have no clients, and
+// leave about half to those that they have, even if these only read. A single member that
+// sent each page to the three others could not move more than a third of its link's rate.
+func TestMoveYieldsToClients(t *testing.T) {
+	for name, c := range map[string]struct{ firstNode, keyspace int }{"source": {0, 1}, "target": {4, 2}} {
+		t.Run(name, func(t *testing.T) {
+			for _, clients := range []bool{false, true} {
+				runScript(t, func(w *world) {
+					w.copyingCluster(turnsStored)
+					var reader *client
+					if clients {
+						reader = w.user(w.truth.spaces[c.keyspace])
+						reader.do(increment)
+					}
+					w.limit(20*turnsMbit, 0)
+					for _, n := range w.nodes[c.firstNode:][:4] {
+						w.scarcity.host(n.key).Mbit = turnsMbit
+					}
+					m := w.timeMove(reader, nil)
+					busiest := m.percent(slices.Max(m.sent[c.firstNode:][:4]))
+					t.Logf("clients %t: %d ms, %d%% of the busiest link; bytes by node: %d", clients, m.took, busiest, m.sent)
+					w.require(clients && busiest <= 55 && busiest >= 15 || !clients && busiest > 60, "the move used %d%% of a link", busiest)
+					w.require(clients || m.percent(turnsStored) >= 50, "the keyspace moved at %d%% of a link's rate", m.percent(turnsStored))
+				})
+			}
+		})
+	}
+}
