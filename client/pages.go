@@ -29,6 +29,8 @@ func (c *Client) Pages(ctx context.Context, op kv.Range, yield func(page kv.Rang
 // them, on the same links.
 const pagesInFlight = 2
 
+var errReadsPending = notDone("not sent in time: other long reads are still pending", "read again, with a longer timeout")
+
 // readPage reads what does not depend on the present revision, and may be long. If long is
 // set, it is expected to be.
 func (c *Client) readPage(ctx context.Context, op kv.Op, long bool) (kv.Result, error) {
@@ -37,23 +39,14 @@ func (c *Client) readPage(ctx context.Context, op kv.Op, long bool) (kv.Result, 
 		return kv.Result{}, err
 	}
 	if long {
-		release, err := c.awaitPaging(ctx)
-		if err != nil {
-			return kv.Result{}, err
+		select {
+		case c.paging <- struct{}{}:
+			defer func() { <-c.paging }()
+		case <-ctx.Done():
+			return kv.Result{}, errReadsPending
 		}
-		defer release()
 	}
 	return c.result(c.Soon(ctx), &call{op: raw, read: true, page: true})
-}
-
-// awaitPaging waits until fewer than pagesInFlight long pages are in flight.
-func (r *router) awaitPaging(ctx context.Context) (release func(), err error) {
-	select {
-	case r.paging <- struct{}{}:
-		return func() { <-r.paging }, nil
-	case <-ctx.Done():
-		return nil, notDone("not sent in time: other long reads are still pending", "read again, with a longer timeout")
-	}
 }
 
 // pages is Pages given the store's revision; if that is 0, the first part reports it.

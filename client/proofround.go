@@ -40,6 +40,8 @@ type proofRound struct {
 	pending []int // seats that were asked and have not answered
 	failed  []int // seats without an acceptable proof
 
+	received int // bytes of the last valid proof
+
 	temporary bool      // another round may succeed
 	early     bool      // a newer checkpoint is worth waiting for
 	stale     bool      // a proof was too old
@@ -94,6 +96,9 @@ func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
 		select {
 		case a := <-answers:
 			r.pending = slices.DeleteFunc(r.pending, func(seat int) bool { return seat == a.seat })
+			if a.err == nil {
+				r.received = a.size
+			}
 			if r.early = r.awaits(&a); r.early {
 				return proof.Read{}, false
 			}
@@ -231,7 +236,6 @@ func (r *proofRound) finish(a *proofAnswer) {
 		}
 	}
 	v.Skipped = slices.DeleteFunc(v.Skipped, func(s SkippedReplica) bool { return s.Node == m.ids[a.seat] && !s.Invalid })
-	r.c.proofBytes.Store(max(int64(a.size), r.c.proofBytes.Load()/4*3))
 	if v.ProofBytes += a.size; r.pages == 0 {
 		v.Proven, v.Node, v.Group, v.Time = true, m.ids[a.seat], m.cfg.Group, time.UnixMilli(a.read.Time).UTC()
 	}

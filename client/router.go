@@ -38,7 +38,7 @@ type router struct {
 	exchanges  exchanges
 	floors     floors
 	paging     chan struct{} // holds a token for each long page in flight
-	proofBytes atomic.Int64  // of recent proofs
+	proofs     proofWindow
 
 	wake chan struct{} // capacity 1
 	stop chan struct{}

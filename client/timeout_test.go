@@ -6,7 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
 )
@@ -96,9 +95,9 @@ func TestArrivingProofIsAwaitedForHalfTheTimeout(t *testing.T) {
 		if waited := time.Since(asked); waited != 2*time.Second+hedgeDelay {
 			t.Errorf("it is awaited for %v", waited)
 		}
-		short := c.proofsAreSlow()
-		if c.proofBytes.Store(flow.MinWindow); short || !c.proofsAreSlow() {
-			t.Error("long proofs must wait for each other on a slow link, and short ones must not")
+		before := c.receiving()
+		if <-time.After(2 * time.Second); !before || c.receiving() {
+			t.Error("proofs must wait for each other while bytes arrive, and only then")
 		}
 	})
 }

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
-	"github.com/tagma-db/tagma/internal/flow"
 	"github.com/tagma-db/tagma/internal/proof"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -142,16 +140,14 @@ func (r *verifiedRead) read(ctx context.Context, op []byte) (read proof.Read, er
 	if err := r.validate(op); err != nil {
 		return read, err
 	}
-	if r.c.proofsAreSlow() {
-		release, err := r.c.awaitPaging(ctx)
-		if err != nil {
-			return read, err
-		}
-		defer release()
+	turn, err := r.c.proofs.enter(ctx, r.c.receiving)
+	if err != nil {
+		return read, err
 	}
+	defer r.c.proofs.leave(turn, 0)
 	ctx, cancel := context.WithTimeout(ctx, r.c.timeout)
 	defer cancel()
-	read, err = r.byProof(ctx, op)
+	read, err = r.byProof(ctx, op, turn)
 	if errors.Is(err, ErrNoProof) && r.mayFallBack() {
 		unproven := err.(*Error)
 		r.report.Proven = false
@@ -164,16 +160,6 @@ func (r *verifiedRead) read(ctx context.Context, op []byte) (read proof.Read, er
 		r.report.Revision, r.options.MaxAge = int64(read.Version), 0 // later pages name this revision
 	}
 	return read, err
-}
-
-// proofsAreSlow reports whether proofs have lately been long for the links that carry them.
-func (r *router) proofsAreSlow() bool {
-	if r.proofBytes.Load() < flow.MinWindow {
-		return false
-	}
-	r.routing.Lock()
-	defer r.routing.Unlock()
-	return slices.ContainsFunc(r.pool.peers, func(p *peer) bool { return p.inflow.Slow(uint64(r.now())) })
 }
 
 func (r *verifiedRead) mayFallBack() bool { return !r.options.ProofOnly && !r.options.Receipt }
@@ -207,8 +193,9 @@ func (r *verifiedRead) byQuorum(ctx context.Context, op []byte) (proof.Read, err
 	return proof.Read{Result: out.result, Version: out.version}, out.err
 }
 
-// byProof asks the replicas until one has an acceptable proof or waiting is pointless.
-func (r *verifiedRead) byProof(ctx context.Context, op []byte) (proof.Read, error) {
+// byProof asks the replicas until one has an acceptable proof or waiting is pointless. Only
+// the first round has a turn in the window: the others wait for a checkpoint or a route.
+func (r *verifiedRead) byProof(ctx context.Context, op []byte, turn *proofTurn) (proof.Read, error) {
 	if end, _ := ctx.Deadline(); r.mayFallBack() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/2)
@@ -226,7 +213,8 @@ func (r *verifiedRead) byProof(ctx context.Context, op []byte) (proof.Read, erro
 			continue
 		}
 		round := proofRound{verifiedRead: r, query: q, members: r.c.current()}
-		if read, ok := round.run(ctx); ok {
+		read, ok := round.run(ctx)
+		if r.c.proofs.leave(turn, round.received); ok {
 			return read, nil
 		}
 		wait := round.early || round.temporary && (!r.mayFallBack() || round.isolated()) || r.c.current().cfg != round.members.cfg
