@@ -94,7 +94,7 @@ func TestRemovedNodeStopsAfterItsGroupIsMerged(t *testing.T) {
 
 func wantEnd(t *testing.T, n *Node, want error) {
 	t.Helper()
-	defer time.AfterFunc(time.Minute, n.Stop).Stop()
+	defer time.AfterFunc(hangTimeout, n.Stop).Stop()
 	if err := n.Wait(); !errors.Is(err, want) {
 		t.Fatalf("the node ended with %v, want %v", err, want)
 	}

@@ -19,8 +19,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/transport"
 )
@@ -32,10 +30,14 @@ func noError(t testing.TB, err error) {
 	}
 }
 
+// hangTimeout ends a wait that will never succeed. Under the race detector, a correct
+// cluster can take minutes for a few changes of its members.
+const hangTimeout = 5 * time.Minute
+
 // pollUntil waits for a condition.
 func pollUntil(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	poll, deadline := time.Tick(10*time.Millisecond), time.After(time.Minute)
+	poll, deadline := time.Tick(10*time.Millisecond), time.After(hangTimeout)
 	for !holds() {
 		select {
 		case <-poll:
@@ -200,8 +202,7 @@ func TestTablesZeroedUnderRunningNode(t *testing.T) {
 	c.start(0, 1, 2, 3)
 	s, n, value := c.open(), c.nodes[3], strings.Repeat("value", 2000)
 	s.put("k", value)
-	caughtUp := func(r pbft.Report, _ host.TransferStats) bool { return r.State == "" && r.Executed >= 1 }
-	c.until(3, "caught up", caughtUp)
+	c.settled(3, 0, 1, 2)
 	_, err := n.disk.stores()[0].rows.Flush()
 	n.disk.scrub(nil, 1<<30) // fills the caches
 	noError(t, errors.Join(err, n.disk.stores()[0].rows.Err()))
@@ -224,7 +225,7 @@ func TestTablesZeroedUnderRunningNode(t *testing.T) {
 		t.Fatalf("after one pass: %v", err)
 	}
 	c.start(3)
-	c.until(3, "repaired", caughtUp)
+	c.settled(3, 0, 1, 2)
 	c.stop(1) // so that the group needs the repaired node
 	if s.get("k") != value {
 		t.Error("the value changed")

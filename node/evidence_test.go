@@ -3,7 +3,6 @@ package node
 import (
 	"bytes"
 	"crypto/ed25519"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"os"
@@ -34,9 +33,6 @@ func TestEvidenceSurvivesRestart(t *testing.T) {
 	c.nodes[2] = n
 	t.Cleanup(func() { n.Stop(); n.Wait() })
 	s := c.open()
-	for i := range 30 {
-		s.put(fmt.Sprint("k", i), "v")
-	}
 	accused := func(id int) []int {
 		state, ok := c.nodes[id].state(t.Context())
 		if !ok {
@@ -45,14 +41,14 @@ func TestEvidenceSurvivesRestart(t *testing.T) {
 		return state.Accused
 	}
 	before := make([][]int, 4)
-	seen := false
-	for _, id := range []int{0, 1, 3} {
-		before[id] = accused(id)
-		seen = seen || slices.Equal(before[id], []int{2})
-	}
-	if !seen {
-		t.Fatalf("I6: an equivocator is on nobody's record: %v", before)
-	}
+	pollUntil(t, "I6: the equivocator is on somebody's record", func() (seen bool) {
+		s.put("k", "v") // it casts no vote while it is behind
+		for _, id := range []int{0, 1, 3} {
+			before[id] = accused(id)
+			seen = seen || slices.Equal(before[id], []int{2})
+		}
+		return seen
+	})
 	c.stop(0, 1, 2, 3)
 	for _, dir := range c.dirs {
 		torn := filepath.Join(dir, dirEvidence, fileName(wire.Digest{1}))
@@ -63,7 +59,9 @@ func TestEvidenceSurvivesRestart(t *testing.T) {
 	c.start(0, 1, 2, 3)
 	s.put("after", "restart")
 	for _, id := range []int{0, 1, 3} {
-		if after := accused(id); !slices.Equal(after, before[id]) {
+		after := accused(id)
+		late := len(before[id]) == 0 && slices.Equal(after, []int{2}) // the evidence was still on its way
+		if !slices.Equal(after, before[id]) && !late {
 			t.Errorf("node %d accused %v, after a restart %v", id, before[id], after)
 		}
 	}

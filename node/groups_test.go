@@ -38,10 +38,10 @@ func newTwoGroups(t *testing.T) *twoGroups {
 		g.Settings = map[string]string{"rebalance": "off", "move-page-bytes": "16KiB"}
 	})
 	var cancel func()
-	c.ctx, cancel = context.WithTimeout(t.Context(), 3*time.Minute)
+	c.ctx, cancel = context.WithTimeout(t.Context(), hangTimeout)
 	t.Cleanup(cancel)
 	var err error
-	c.admin, err = admin.Open(client.Options{Genesis: c.genesis, Key: c.key})
+	c.admin, err = admin.Open(client.Options{Genesis: c.genesis, Key: c.key, Timeout: time.Minute})
 	noError(t, err)
 	t.Cleanup(c.admin.Close)
 	return c

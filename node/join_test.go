@@ -72,11 +72,14 @@ func (c *cluster) read(a *client.Client, key string) string {
 	return string(pair.Value)
 }
 
-// settled waits until a node has all that node 0 has executed by now.
-func (c *cluster) settled(id, as int) {
+// settled waits until a node has all that some others have executed by now. Any one node may
+// lack an acknowledged write, and the control plane takes slots too, so counting writes will not do.
+func (c *cluster) settled(id int, as ...int) {
 	c.t.Helper()
-	at, _ := c.standing(as)
-	c.until(id, "up to date", func(r pbft.Report, _ host.TransferStats) bool { return r.Executed >= at.Executed && r.State == "" })
+	for _, other := range as {
+		at, _ := c.standing(other)
+		c.until(id, "up to date", func(r pbft.Report, _ host.TransferStats) bool { return r.Executed >= at.Executed && r.State == "" })
+	}
 }
 
 // A node that lost its log comes back by itself as a newcomer, with a fresh key,
@@ -112,7 +115,7 @@ func returnOfAnAmnesiac(t *testing.T, c *cluster) {
 	if _, err := Start(Options{Dir: c.dirs[2]}); !errors.Is(err, ErrAmnesia) {
 		t.Fatalf("a node without its log: %v", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	if err := Join(ctx, Options{Dir: c.dirs[2]}); err != nil {
 		t.Fatal(err)
@@ -171,7 +174,7 @@ func TestReplaceNode(t *testing.T) {
 	if _, err := Start(Options{Dir: fresh}); !errors.Is(err, ErrNewcomer) {
 		t.Fatalf("a newcomer before its time: %v", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	joined := make(chan error, 1)
 	go func() { joined <- Join(ctx, Options{Dir: fresh}) }()
@@ -223,7 +226,7 @@ func TestReplacedBeforeItRan(t *testing.T) {
 	c.genesis.Operators = []string{auth.NewSigner(operator).Public().String()}
 	c.found()
 	c.start(0, 2, 3)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	key, dir := newKey(t), filepath.Join(t.TempDir(), "node-1")
 	if err := Create(dir, c.genesis, 1, key); err != nil {
@@ -252,7 +255,7 @@ func TestReturnAmongStrangers(t *testing.T) {
 	c.start(0, 1, 2, 3)
 	a, idle := c.app("default"), c.app("default")
 	c.read(idle, "k") // and nothing more until none of the genesis' keys is left
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	for _, id := range []int{0, 2, 3, 1} {
 		c.write(a, "k", fmt.Sprint(id))

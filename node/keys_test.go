@@ -54,7 +54,7 @@ func TestLiarOfAFarEpoch(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
-	writer, err := client.Open(client.Options{Genesis: c.genesis, Key: c.key}) // in epoch 0, and stays open
+	writer, err := client.Open(client.Options{Genesis: c.genesis, Key: c.key, Timeout: time.Minute}) // in epoch 0, and stays open
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
@@ -74,7 +73,7 @@ func (c *cluster) checkpointed(id int) {
 // wantRefusal runs a node that must end with an error.
 func (c *cluster) wantRefusal(o Options, want error) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(c.t.Context(), hangTimeout)
 	defer cancel()
 	if err := Run(ctx, o); !errors.Is(err, want) {
 		c.t.Fatalf("running %T: got %v, want %v", o.Machine, err, want)

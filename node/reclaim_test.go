@@ -44,16 +44,19 @@ func TestTruncationWaitsForTheSave(t *testing.T) {
 	const size = 500_000
 	c := newCluster(t, 1)
 	c.start(0)
-	n := c.nodes[0]
+	n, app := c.nodes[0], c.app("default")
+	c.write(app, "first", "")
+	c.checkpointed(0)
 	n.turn.Lock()
-	n.disk.truncateAt = size
+	before := n.replica(0).host.Stable()
+	n.disk.truncateAt, n.replica(0).truncated = size, before // or an earlier checkpoint would make it due
 	n.turn.Unlock()
-	_, err := c.app("default").Do(t.Context(), kv.Put{Key: []byte("k"), Value: make([]byte, size)}.Encode())
+	_, err := app.Do(t.Context(), kv.Put{Key: []byte("k"), Value: make([]byte, size)}.Encode())
 	c.check(err)
 	c.until(0, "truncated", func(pbft.Report, host.TransferStats) bool {
 		n.turn.Lock()
 		defer n.turn.Unlock()
-		return n.replica(0).truncated > 0
+		return n.replica(0).truncated > before
 	})
 	if left := n.disk.wal.Size(); left >= size {
 		t.Errorf("%d bytes of WAL are left", left)

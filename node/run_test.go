@@ -19,6 +19,7 @@ func TestCopyDoesNotEvictTheOriginal(t *testing.T) {
 	c.start(0, 1, 2, 3)
 	a := c.app("default")
 	c.write(a, "k", "before")
+	c.settled(2, 0, 1, 3) // only a directory that has been used names its machine
 	old := c.crashCopy(2)
 	c.start(2)
 	c.write(a, "k", "after")
@@ -60,7 +61,7 @@ func TestRunRotatesItsKeyOnlyWhileAllAnswer(t *testing.T) {
 		c.nodes[id] = n
 		t.Cleanup(func() { c.stop(id) })
 	}
-	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, stop := context.WithTimeout(t.Context(), hangTimeout)
 	defer stop()
 	frozen, thaw := context.WithCancel(ctx)
 	defer thaw()

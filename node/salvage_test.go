@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -70,7 +71,7 @@ func TestSalvageOfAYoungCluster(t *testing.T) {
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
 	c.write(c.app("default"), "k", "acknowledged")
-	c.settled(1, 2)
+	c.settled(1, 0, 2, 3)
 	dirs := []string{filepath.Join(t.TempDir(), "1"), filepath.Join(t.TempDir(), "2")}
 	for i, dir := range dirs { // as they are now: a stop would flush the rows
 		if err := errors.Join(os.CopyFS(dir, runningDir{os.DirFS(c.dirs[1+i])}), os.Chmod(filepath.Join(dir, "key.pem"), 0o600)); err != nil {
@@ -85,13 +86,15 @@ func TestSalvageOfAYoungCluster(t *testing.T) {
 	requireBumpAfterLoss(t, dirs)
 }
 
-// runningDir hides the temporary files with which a running node replaces its directory file.
+// runningDir hides the temporary files with which a running node replaces the small files beside its stores.
 type runningDir struct{ fs.FS }
 
 func (d runningDir) ReadDir(name string) ([]fs.DirEntry, error) {
 	entries, err := fs.ReadDir(d.FS, name)
-	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), "directory.") }), err
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return name == "." && temporaryName.MatchString(e.Name()) }), err
 }
+
+var temporaryName = regexp.MustCompile(`\.\d+$`)
 
 // requireBumpAfterLoss takes two survivors of four, which have every write only together.
 func requireBumpAfterLoss(t *testing.T, dirs []string) {
@@ -139,7 +142,7 @@ func TestSalvageWithoutEpochs(t *testing.T) {
 	c.start(0, 1, 2, 3)
 	a := c.app("default")
 	c.write(a, "k", "before")
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	c.stop(2)
 	if err := os.RemoveAll(filepath.Join(c.dirs[2], dirLog)); err != nil {

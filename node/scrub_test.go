@@ -60,8 +60,10 @@ func TestDamageIsMended(t *testing.T) {
 		want[key] = string(value)
 		s.put(key, want[key])
 	}
-	c.until(3, "quiet", func(r pbft.Report, _ host.TransferStats) bool { return r.Stable == r.Executed && r.Executed >= 40 })
+	c.settled(3, 0, 1, 2)
+	c.checkpointed(3)
 	s.put("more", "") // makes the stable certificate durable
+	c.settled(3, 0, 1, 2)
 	n := c.nodes[3]
 	rot(t, filepath.Join(c.dirs[3], dirLog, "*.segment"))
 	var bad *storage.CorruptError
@@ -86,7 +88,7 @@ func TestDamageIsMended(t *testing.T) {
 	}
 	c.start(3)
 	// From the others, or from the log if it still goes back to the beginning.
-	c.until(3, "back", func(r pbft.Report, _ host.TransferStats) bool { return r.State == "" && r.Executed >= 41 })
+	c.settled(3, 0, 1, 2)
 	c.stop(3)
 	rot(t, filepath.Join(c.dirs[3], dirRows, "*.sst"))
 	if damaged, err = Start(Options{Dir: c.dirs[3]}); err == nil {
@@ -103,7 +105,7 @@ func TestDamageIsMended(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.start(3)
-	c.until(3, "back again", func(r pbft.Report, _ host.TransferStats) bool { return r.State == "" && r.Executed >= 41 })
+	c.settled(3, 0, 1, 2)
 	c.stop(1) // from here on its answers count
 	for key, value := range want {
 		if s.get(key) != value {

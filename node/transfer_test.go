@@ -60,7 +60,7 @@ func TestStateTransfer(t *testing.T) {
 	for i := range 20 {
 		s.put(fmt.Sprint("before", i), big)
 	}
-	c.until(3, "up to date", func(r pbft.Report, _ host.TransferStats) bool { return r.Executed >= 20 })
+	c.settled(3, 0, 1, 2)
 	c.stop(3)
 	for i := range 120 {
 		s.put(fmt.Sprint("k", i%80), fmt.Sprint(i)+big)
