@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -19,6 +20,7 @@ import (
 const (
 	tableIndexSuffix = "/tables"
 	maxShardSuffix   = 20 // bytes of ID-N
+	maxTableName     = 64 // characters
 )
 
 var descriptorKey = kv.Interval{Key: []byte("descriptor")}
@@ -26,7 +28,7 @@ var descriptorKey = kv.Interval{Key: []byte("descriptor")}
 func (c *Client) tableIndex() *Client { return c.Keyspace(string(c.keyspace) + tableIndexSuffix) }
 
 func (c *Client) tableHome(name string) (*Client, error) {
-	if !tableName.MatchString(name) {
+	if utf8.RuneCountInString(name) > maxTableName || !tableName.MatchString(name) {
 		return nil, tableError(ErrTableArgument, "use 1 to 64 letters, digits, dots, hyphens and underscores", "%.80q is not a valid table name", name)
 	}
 	home := string(c.keyspace) + tableIndexSuffix + "/" + name + "/"

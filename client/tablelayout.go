@@ -136,7 +136,7 @@ type descriptor struct {
 }
 
 var (
-	tableName = regexp.MustCompile(`^[\pL\pM\pN_.-]{1,64}$`)
+	tableName = regexp.MustCompile(`^[\pL\pM\pN_.-]+$`) // a counted repetition takes milliseconds to compile, at every start
 	shardName = regexp.MustCompile(tableIndexSuffix + `/[^/]+/[a-z2-7]{12}-\d+$`)
 	tableID   = regexp.MustCompile(`^[a-z2-7]{12}$`)
 )
