@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 		log.Fatal(err)
 	}
 	testenv.RaiseParallelism()
-	err = testenv.Build(".", binaries, "./...", "../cmd/tagma")
+	err = testenv.Build(".", binaries, "./counter", "./ledger", "../cmd/tagma")
 	code := 1
 	if err == nil {
 		code = m.Run()

@@ -7,8 +7,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if !testenv.Race { // with the detector, these clusters are bound by the CPU
-		testenv.RaiseParallelism()
-	}
+	testenv.RaiseParallelism()
 	m.Run()
 }

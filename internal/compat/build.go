@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/testenv"
 )
 
 // Release is a commit whose programs and data must keep working.
@@ -28,22 +30,17 @@ func (r Release) Binary(t testing.TB) string {
 	t.Helper()
 	source := r.Source(t)
 	binary := filepath.Join(source, "bin", "tagma")
-	cached(t, binary, func(path string) { build(t, source, path) })
+	cached(t, binary, func(path string) { check(t, testenv.Build(source, path, "./cmd/tagma")) })
 	return binary
 }
 
 // CurrentBinary builds tagma from the working tree and returns its path, which is
-// valid until the test ends. Linking takes seconds, so share it among subtests.
+// valid until the test ends.
 func CurrentBinary(t testing.TB) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "tagma")
-	build(t, CurrentSource(t), binary)
+	check(t, testenv.Build(CurrentSource(t), binary, "./cmd/tagma"))
 	return binary
-}
-
-func build(t testing.TB, source, binary string) {
-	t.Helper()
-	output(t, source, "go", "build", "-buildvcs=false", "-ldflags=-w", "-o", binary, "./cmd/tagma")
 }
 
 // CurrentSource returns the root of the working tree.

@@ -24,8 +24,12 @@ func Runs(full uint64) uint64 {
 }
 
 // RaiseParallelism is for the TestMain of a package whose tests mostly wait for clusters.
-// It raises the default of -parallel to at least five.
+// It raises the default of -parallel to at least five, except under the race detector, which
+// leaves such clusters bound by the CPU.
 func RaiseParallelism() {
+	if race {
+		return
+	}
 	if err := flag.Set("test.parallel", strconv.Itoa(max(5, runtime.GOMAXPROCS(0)))); err != nil {
 		panic(err)
 	}
@@ -37,12 +41,19 @@ func ReduceGC() {
 	debug.SetMemoryLimit(1 << 30)
 }
 
-// Build runs `go build -o output` in dir. It omits debug information, which is slow to link.
+// Build writes the programs of main packages to output, which is a file or an existing
+// directory. The packages are named relative to dir.
+//
+// It uses `go run`, because that caches the executable, while `go build` would link it again for
+// each package of tests.
 func Build(dir, output string, packages ...string) error {
-	cmd := exec.Command("go", append([]string{"build", "-buildvcs=false", "-ldflags=-w", "-o", output}, packages...)...)
-	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
+	for _, name := range packages {
+		cmd := exec.Command("go", "run", "-buildvcs=false", "-exec", `sh -c 'cp "$0" "$OUTPUT"'`, name)
+		cmd.Dir = dir
+		cmd.Env = append(cmd.Environ(), "OUTPUT="+output)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w\n%s", cmd, err, out)
+		}
 	}
 	return nil
 }
