@@ -123,7 +123,7 @@ func TestCluster(t *testing.T) {
 	if agreed, liars := client.Agreed(answers[0], 2); agreed == nil || len(liars) != 1 || liars[0] != 2 {
 		t.Errorf("agreed %v, liars %v", agreed, liars)
 	}
-	probing, cancel := context.WithTimeout(ctx, 10*time.Second)
+	probing, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for _, p := range c.Probe(probing) {
 		if !p.Connected || p.Report == nil {

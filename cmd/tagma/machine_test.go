@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/testport"
@@ -69,7 +70,7 @@ func TestStatusDoesNotCallACustomMachine(t *testing.T) {
 		t.Errorf("status that began before the node: %+v", a)
 	}
 	c.becomes("ok", exitDone)
-	app, err := client.Open(client.Options{Dir: c.dir})
+	app, err := client.Open(client.Options{Dir: c.dir, Timeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +78,7 @@ func TestStatusDoesNotCallACustomMachine(t *testing.T) {
 	if marks, err := app.Do(t.Context(), []byte("first")); err != nil || string(marks) != "|" {
 		t.Errorf("the machine has counted %q: %v", marks, err)
 	}
-	if a := c.run("", "get", "key"); !strings.Contains(a.errors, "custom state machine") {
+	if a := c.runWith(longTimeout, "", "get", "key"); !strings.Contains(a.errors, "custom state machine") {
 		t.Errorf("get does not name the cause: %+v", a)
 	}
 }

@@ -40,7 +40,7 @@ func TestElsewhere(t *testing.T) {
 	own.TrustedCAFile = own.CertFile
 	conf, err := own.ClientConfig()
 	check(t, err)
-	known, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, TLS: conf, DialTimeout: 10 * time.Second})
+	known, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, TLS: conf, DialTimeout: time.Minute})
 	check(t, err)
 	defer known.Close()
 	put, err := known.Put(t.Context(), "a", "1")

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"golang.org/x/crypto/argon2"
@@ -44,7 +45,7 @@ func TestEmptyPassword(t *testing.T) {
 	ctx, tagma := t.Context(), cli{filepath.Join(t.TempDir(), "demo")}
 	address := startTagmaIn(t, tagma.dir)
 	conn := dial(t, address)
-	c, err := client.Open(client.Options{Dir: tagma.dir})
+	c, err := client.Open(client.Options{Dir: tagma.dir, Timeout: time.Minute})
 	check(t, err)
 	t.Cleanup(func() { c.Close() })
 

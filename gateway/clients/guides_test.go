@@ -156,7 +156,7 @@ func onLoopback(t *testing.T, script, etcd string) string {
 func runScript(t *testing.T, script string) {
 	checkout, err := filepath.Abs("../..")
 	check(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // some pages compile programs
 	defer cancel()
 	work, scratch := t.TempDir(), t.TempDir()
 	cmd := exec.CommandContext(ctx, "bash", "-c", script)

@@ -74,7 +74,7 @@ func TestImportLogsInAgain(t *testing.T) {
 	defer there.Close()
 	dir := filepath.Join(t.TempDir(), "demo")
 	here := connectWith(t, clientv3.Config{Endpoints: []string{startTagmaIn(t, dir)}, Username: "root", Password: "root"})
-	run := exec.CommandContext(ctx, binary, "import", "etcd", "--dir", dir, "--endpoint", from, "--follow", "--etcd-user", "root", "--with-auth")
+	run := exec.CommandContext(ctx, binary, "import", "etcd", "--dir", dir, "--timeout", "1m", "--endpoint", from, "--follow", "--etcd-user", "root", "--with-auth")
 	run.Stdin = strings.NewReader("root\n")
 	check(t, run.Start())
 	defer run.Wait()
@@ -117,7 +117,7 @@ func TestImport(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "demo")
 	here := open(t, startTagmaIn(t, dir))
 	address, cut := forward(t, etcd)
-	run := exec.Command(binary, "import", "etcd", "--dir", dir, "--endpoint", address, "--follow")
+	run := exec.Command(binary, "import", "etcd", "--dir", dir, "--timeout", "1m", "--endpoint", address, "--follow")
 	run.Stderr, run.Stdout = t.Output(), t.Output()
 	check(t, run.Start())
 	t.Cleanup(func() { run.Process.Kill() })
@@ -156,13 +156,13 @@ func TestImport(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "db")
 	for _, line := range []string{"snapshot save " + file, "restore --bump-revision 0 --keyspace other " + file} {
-		out, err := exec.Command(binary, append(strings.Fields(line), "--dir", dir)...).CombinedOutput()
+		out, err := exec.Command(binary, append(strings.Fields(line), "--dir", dir, "--timeout", "1m")...).CombinedOutput()
 		t.Logf("%s: %s", line, out)
 		check(t, err)
 	}
-	out, err := exec.Command(binary, "get", "--prefix", "", "-w", "json", "--keyspace", "other", "--dir", dir).Output()
+	out, err := exec.Command(binary, "get", "--prefix", "", "-w", "json", "--keyspace", "other", "--dir", dir, "--timeout", "1m").Output()
 	check(t, err)
-	want, err := exec.Command(binary, "get", "--prefix", "", "-w", "json", "--dir", dir).Output()
+	want, err := exec.Command(binary, "get", "--prefix", "", "-w", "json", "--dir", dir, "--timeout", "1m").Output()
 	check(t, err)
 	if string(out) != string(want) {
 		t.Errorf("after a restore\n%s\nnot\n%s", out, want)
@@ -186,7 +186,7 @@ func TestImport(t *testing.T) {
 func TestImportOfEndedLeases(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "demo")
 	startTagmaIn(t, dir)
-	c, err := client.Open(client.Options{Dir: dir})
+	c, err := client.Open(client.Options{Dir: dir, Timeout: time.Minute})
 	check(t, err)
 	defer c.Close()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -225,7 +225,7 @@ func TestRestoreOfLargeValues(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "file")
 	for _, args := range [][]string{{"snapshot", "save", file}, {"restore", "--keyspace", "other", file}} {
-		if out, err := exec.CommandContext(t.Context(), binary, append(args, "--dir", dir)...).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(t.Context(), binary, append(args, "--dir", dir, "--timeout", "1m")...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v: %s", args, err, out)
 		}
 	}

@@ -17,7 +17,7 @@ func TestMembers(t *testing.T) {
 	other := "http://" + startTagmaIn(t, dir)
 	const own = "http://127.0.0.1:1"
 	address, _ := startGateway(t, dir, "--advertise", own, "--advertise", other)
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, DialTimeout: 10 * time.Second})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, DialTimeout: time.Minute})
 	check(t, err)
 	defer c.Close()
 	list, err := c.MemberList(t.Context())

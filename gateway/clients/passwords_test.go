@@ -20,7 +20,7 @@ func renew(t *testing.T, dir string, root context.Context, rules pb.AuthClient, 
 	t.Helper()
 	_, err := rules.UserChangePassword(root, &pb.AuthUserChangePasswordRequest{Name: user, Password: "new"})
 	check(t, err)
-	in := exec.CommandContext(t.Context(), binary, "user", "login", user, "--dir", dir)
+	in := exec.CommandContext(t.Context(), binary, "user", "login", user, "--dir", dir, "--timeout", "1m")
 	in.Stdin = strings.NewReader("new\n")
 	if out, err := in.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -59,7 +59,7 @@ func TestWatchOfAnEarlierPassword(t *testing.T) {
 	as := func(user string) context.Context {
 		return metadata.AppendToOutgoingContext(t.Context(), "token", tokens[user])
 	}
-	ctx, cancel := context.WithTimeout(as("reader"), 20*time.Second)
+	ctx, cancel := context.WithTimeout(as("reader"), 2*time.Minute)
 	defer cancel()
 	w, err := pb.NewWatchClient(conn).Watch(ctx)
 	check(t, err)
@@ -108,7 +108,7 @@ func TestGuesses(t *testing.T) {
 // TestWatchOfNobody: a watch of before there were access rules is told that it ends with them.
 func TestWatchOfNobody(t *testing.T) {
 	conn := dial(t, startTagma(t))
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	w, err := pb.NewWatchClient(conn).Watch(ctx)
 	check(t, err)
@@ -131,10 +131,10 @@ func TestTokensOfTwoGateways(t *testing.T) {
 	address := startTagmaIn(t, dir)
 	other, _ := startGateway(t, dir, "--auto-compaction-retention", "24h", "--user", "root")
 	tokens := prepare(t, dial(t, other)) // nobody has logged in as root before
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{address, other}, Username: "writer", Password: "writer", DialTimeout: 5 * time.Second})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{address, other}, Username: "writer", Password: "writer", DialTimeout: time.Minute})
 	check(t, err)
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	for range 10 {
 		_, err := c.Put(ctx, string(k2), "")

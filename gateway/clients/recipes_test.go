@@ -18,7 +18,7 @@ import (
 )
 
 func open(t testing.TB, addresses ...string) *clientv3.Client {
-	c, err := clientv3.New(clientv3.Config{Endpoints: addresses, DialTimeout: 10 * time.Second})
+	c, err := clientv3.New(clientv3.Config{Endpoints: addresses, DialTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}

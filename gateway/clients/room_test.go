@@ -62,11 +62,13 @@ func rawCall(ctx context.Context, t *testing.T, address, method string, body io.
 // TestUnreadAnswers: a client asks for all keys and reads no answer, and does so again whenever
 // it is cut off. Others are refused now and then, but stay connected, though they have sent much more.
 func TestUnreadAnswers(t *testing.T) {
-	address := startSmallGateway(t)
+	dir := filepath.Join(t.TempDir(), "demo")
+	startTagmaIn(t, dir)
+	address, _ := startGateway(t, dir, "--max-memory", "128MiB")
 	conn := dial(t, address)
 	honest := pb.NewKVClient(conn)
-	for i := range 110 {
-		_, err := honest.Put(t.Context(), &pb.PutRequest{Key: []byte{'k', byte(i)}, Value: make([]byte, 1<<20)})
+	for i := range 110 { // five answers exceed the gateway's memory
+		_, err := honest.Put(t.Context(), &pb.PutRequest{Key: []byte{'k', byte(i)}, Value: make([]byte, 256<<10)})
 		check(t, err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

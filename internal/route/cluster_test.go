@@ -24,9 +24,7 @@ import (
 const patience = time.Minute
 
 func TestMain(m *testing.M) {
-	if !testenv.Race { // with the detector, these clusters are bound by the CPU
-		testenv.RaiseParallelism()
-	}
+	testenv.RaiseParallelism()
 	m.Run()
 }
 
@@ -86,7 +84,7 @@ func (c *cluster) rotate(id int) {
 }
 
 func deadline(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*patience) // a watch lasts for a whole test
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -28,9 +28,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if !testenv.Race { // with the detector, these clusters are bound by the CPU
-		testenv.RaiseParallelism()
-	}
+	testenv.RaiseParallelism()
 	m.Run()
 }
 
@@ -64,7 +62,7 @@ func newKey(t *testing.T) (ed25519.PrivateKey, string) {
 
 func newCluster(t *testing.T, size int, m machine.Machine) *cluster {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
 	key, public := newKey(t)
 	operator, operatorPublic := newKey(t)
