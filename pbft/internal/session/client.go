@@ -414,7 +414,7 @@ func (c *Client) complete(f *flight, p *message.Reply, result []byte, out *Clien
 	if len(result) > message.BriefResult {
 		again = c.reclaimReads(again)
 	}
-	c.queue = append(again, c.queue...)
+	c.queue = slices.Insert(c.queue, 0, again...)
 }
 
 // Cancel takes out the operations that nobody waits for, as left says, but for those in
