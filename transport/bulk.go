@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -102,6 +103,8 @@ func (c *conn) writeBulk() (wrote bool, err error) {
 	return true, err
 }
 
+var sparePieces = sync.Pool{New: func() any { return new([pieceBytes]byte) }}
+
 // assembly is the bulk frame that a connection is reading.
 type assembly struct {
 	pieces [][]byte
@@ -122,14 +125,17 @@ func (a *assembly) read(r io.Reader, header []byte, large func() bool) ([]byte, 
 	if a.size+length > chunkBytes && !large() {
 		return nil, net.ErrClosed
 	}
-	piece, err := readChunk(r, length)
-	if err != nil {
+	piece := sparePieces.Get().(*[pieceBytes]byte)[:length]
+	if err := readPromised(r, piece); err != nil {
 		return nil, err
 	}
 	if a.pieces, a.size = append(a.pieces, piece), a.size+length; !last {
 		return nil, nil
 	}
-	frame := slices.Concat(a.pieces...)
+	frame := bytes.Join(a.pieces, nil)
+	for _, p := range a.pieces {
+		sparePieces.Put((*[pieceBytes]byte)(p[:pieceBytes]))
+	}
 	*a = assembly{}
 	return frame, nil
 }

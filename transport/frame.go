@@ -64,12 +64,17 @@ func readFrame(r io.Reader, header []byte, large func() bool) ([]byte, error) {
 
 func readChunk(r io.Reader, length int) ([]byte, error) {
 	chunk := make([]byte, length)
-	_, err := io.ReadFull(r, chunk)
-	if err == io.EOF { // the header promised more
-		err = io.ErrUnexpectedEOF
-	}
-	if err != nil {
+	if err := readPromised(r, chunk); err != nil {
 		return nil, err
 	}
 	return chunk, nil
+}
+
+// readPromised reads bytes that a header has promised.
+func readPromised(r io.Reader, b []byte) error {
+	_, err := io.ReadFull(r, b)
+	if err == io.EOF {
+		return io.ErrUnexpectedEOF
+	}
+	return err
 }
