@@ -47,12 +47,12 @@ func hunt(t *testing.T, m Mutant) (found string) {
 	return run(t, binary, m)
 }
 
-var named = regexp.MustCompile(`\b([ID][0-9]+): .*`)
+var named = regexp.MustCompile(`\b([ID][0-9]+|overload): .*`)
 
 // direct runs a directed schedule, which must fail and name an invariant.
 func direct(t *testing.T, root, overlay, directed string) string {
 	dir, test, _ := strings.Cut(directed, " ")
-	cmd := exec.Command("go", "test", "-overlay", overlay, "-vet=off", "-run", "^"+test+"$", "-timeout", "60s", dir)
+	cmd := exec.Command("go", "test", "-overlay", overlay, "-vet=off", "-run", "^"+test+"$", "-timeout", "540s", dir)
 	cmd.Dir = root
 	out, err := cmd.CombinedOutput()
 	if err == nil {

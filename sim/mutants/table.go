@@ -268,4 +268,13 @@ var Mutants = []Mutant{
 	{Name: "any client fetches the state", File: "host/learner.go",
 		Old: "case s.Policy.MayBackUp(key):", New: "default:",
 		Invariants: []string{"access"}, Hunt: Hunt{Since: 2}},
+	{Name: "a client has no window", File: "pbft/internal/session/sending.go",
+		Old: "if !c.window.Admits(size) || ", New: "if size < 0 || ",
+		Invariants: []string{"overload"}, Directed: "./pbft/internal/session TestExcessWaitsUnsentAndFailsDefinitely"},
+	{Name: "a client repeats what is still on its way", File: "pbft/internal/session/sending.go",
+		Old: "<= smallBytes || c.now >= f.blindAt)", New: "> 0)",
+		Invariants: []string{"overload"}, Directed: "./sim TestOverloadSlowsDownAndNothingElse"},
+	{Name: "large requests are ordered before they are spread", File: "pbft/dissemination.go",
+		Old: "{ r.offers.enabled = true }", New: "{}",
+		Invariants: []string{"overload"}, Directed: "./sim TestOverloadSlowsDownAndNothingElse"},
 }

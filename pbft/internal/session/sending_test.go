@@ -70,7 +70,7 @@ func TestExcessWaitsUnsentAndFailsDefinitely(t *testing.T) {
 		c.Submit(token+1, make([]byte, 100<<10), deadline)
 	}
 	if sent := len(c.wait(0)); sent != 1 {
-		t.Fatalf("%d requests of 100 KiB were sent at once", sent)
+		t.Fatalf("overload: %d requests of 100 KiB were sent at once", sent)
 	}
 	c.wait(deadline)
 	unknown := 0
