@@ -20,6 +20,13 @@ const (
 	greetNetworks = 1024 // told apart
 )
 
+// A handshake that had to wait for its network's turn, and then brought no frame, costs that
+// network wastedTurns more. The debt is at most maxWasteDebt, so it ends soon after a flood.
+const (
+	wastedTurns  = 7
+	maxWasteDebt = 2 * greetWait
+)
+
 // crowdPause is between two connections that a server accepts while so many have
 // proven nothing that each costs another its place. The others wait in the system's
 // queue, where they cost nothing: 2500 of them for no longer than a dialer does.
@@ -68,6 +75,15 @@ func (g *gates) enterOwn(now time.Time, from netip.Prefix) (wait time.Duration, 
 	return own.enter(now, greetGap)
 }
 
+// wasted charges a network for a handshake that served nothing.
+func (g *gates) wasted(now time.Time, from netip.Prefix) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if own := g.each[from]; own != nil {
+		own.next = own.next.Add(min(wastedTurns*greetGap, now.Add(maxWasteDebt).Sub(own.next)))
+	}
+}
+
 // enterAll is the second.
 func (g *gates) enterAll(now time.Time) (wait time.Duration, ok bool) {
 	g.mu.Lock()
@@ -80,11 +96,13 @@ func (s *Server) greet(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	conn := hello.Conn.(*socket)
 	conn.heard.Store(true)
 	wait, ok := s.gates.enterOwn(time.Now(), conn.from)
+	waited := wait > 0
 	if ok = ok && (wait == 0 || sleep(conn.gone, wait)); ok {
 		wait, ok = s.gates.enterAll(time.Now())
 	}
 	if !ok || wait > 0 && !sleep(conn.gone, wait) {
 		return nil, errCrowd
 	}
+	conn.queued = waited
 	return nil, nil
 }

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -96,5 +97,47 @@ func TestSilentOnesGoFirst(t *testing.T) {
 	}
 	if crowding(conns) != conns[0] {
 		t.Fatal("not the oldest, where none is silent")
+	}
+}
+
+// A network that keeps its gate busy gets few handshakes, unless its connections bring frames.
+func TestWastedHandshakesCostMoreTurns(t *testing.T) {
+	for _, useful := range []bool{true, false} {
+		bubble(t, func(t *testing.T, a, b *party, network *pipes) {
+			options := b.serverOptions(a)
+			options.Opened = nil
+			closed := make(chan *Link)
+			options.Closed = func(l *Link) { closed <- l }
+			server := serve(options, network)
+			began := time.Now()
+			server.gates.each[netip.Prefix{}] = &gate{next: began.Add(greetGap)}
+			const count = 3
+			for range count {
+				link := dial(a.dialOptions("", b.id.Key()), network.dial)
+				if next(t, a.up); useful {
+					link.Send([]byte("work"))
+					b.receive(1)
+				}
+				link.Close()
+				next(t, closed)
+				synctest.Wait()
+			}
+			want := count * greetGap
+			if !useful {
+				want += (count - 1) * wastedTurns * greetGap
+			}
+			if took := time.Since(began); took != want {
+				t.Errorf("useful %t: %d handshakes took %v, want %v", useful, count, took, want)
+			}
+			for range 100 {
+				server.gates.wasted(time.Now(), netip.Prefix{})
+			}
+			if _, ok := server.gates.enterOwn(time.Now().Add(maxWasteDebt-greetWait), netip.Prefix{}); !ok {
+				t.Error("the debt has no bound")
+			}
+			if err := server.Close(); err != nil {
+				t.Error(err)
+			}
+		})
 	}
 }

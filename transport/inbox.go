@@ -229,6 +229,7 @@ type feed struct {
 	frames fifo[Received] // oldest first
 	waste  int            // 0 to wasteKept
 	ended  bool
+	fed    bool // it has brought a frame
 
 	unannounced bool // an arrival is still to be announced; only the reader uses it
 }
@@ -294,7 +295,7 @@ func (f *feed) append(r Received, block bool) (ok, first bool) {
 	if f.ended || in.closed {
 		return false, false
 	}
-	r.line = f
+	r.line, f.fed = f, true
 	f.frames.push(r)
 	s.cost += cost
 	if first = f.frames.n == 1; first {
@@ -347,6 +348,12 @@ func (f *feed) hasEnded() bool {
 	f.inbox.mu.Lock()
 	defer f.inbox.mu.Unlock()
 	return f.ended
+}
+
+func (f *feed) hasFed() bool {
+	f.inbox.mu.Lock()
+	defer f.inbox.mu.Unlock()
+	return f.fed
 }
 
 // leave undoes begin; frames already in the queue stay.

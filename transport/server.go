@@ -214,6 +214,9 @@ func (s *Server) attend(c *conn) {
 	} else if !c.feed.hasEnded() { // else we broke the handshake off ourselves
 		s.options.Event(newEvent(kind, key, addr, err.Error()))
 	}
+	if c.wire.queued && !c.feed.hasFed() {
+		s.gates.wasted(time.Now(), c.wire.from)
+	}
 	s.forget(c, key)
 }
 
