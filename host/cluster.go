@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // controlState caches the group's replicated control state, which exists from protocol 2 on.
@@ -144,6 +145,11 @@ func (p Plane) Turn() int {
 // Wants reports whether a request is for this group, or a batch here waits for it.
 func (p Plane) Wants(q *pbft.Request) bool {
 	return p.h.owns(q) || p.h.replica != nil && p.h.replica.Awaits(q)
+}
+
+// Misses reports whether the replica would fetch the request with this digest from a peer.
+func (p Plane) Misses(digest wire.Digest) bool {
+	return p.h.replica != nil && p.h.replica.Misses(digest)
 }
 
 // Holds reports whether a request is pending here.

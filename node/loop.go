@@ -122,8 +122,8 @@ func (n *Node) take(do func() error) {
 	wakes := needed && after <= 1
 	if needed && after == 0 {
 		n.wake()
-	} else if n.scheduler.deferred() {
-		n.arm(tick)
+	} else if wait, ok := n.scheduler.deferred(); ok {
+		n.arm(wait)
 	} else if needed || n.peers.transient {
 		n.arm(time.Duration(min(after, pbft.Ticks(linkIdle/tick))) * tick)
 	}
@@ -166,12 +166,14 @@ func (n *Node) round(ended *syncResult) error {
 		n.synced(*ended)
 	}
 	n.poll()
-	handled := n.scheduler.serve(n.deliver)
+	handled := n.scheduler.serve(n)
 	n.core.End()
 	if err := n.startSync(handled); err != nil {
 		return err
 	}
-	n.scheduler.resume(n.wake)
+	if n.scheduler.due() {
+		n.wake()
+	}
 	for r := range n.core.Replicas {
 		if err := n.versions.observe(r.Host.Protocol()); err != nil {
 			return d.failed(err)
@@ -226,9 +228,8 @@ func (n *Node) startFlush() {
 func (n *Node) now() pbft.Ticks { return pbft.Ticks(time.Since(n.began) / tick) }
 
 // deliver hands one frame to the replica, and reports whether it was worth its cost.
-func (n *Node) deliver(r transport.Received) bool {
-	f, err := wire.Decode(r.Frame)
-	if err != nil {
+func (n *Node) deliver(r transport.Received, f *wire.Frame) bool {
+	if f == nil {
 		n.monitor.junk()
 		return false
 	}
@@ -248,6 +249,16 @@ func (n *Node) deliver(r transport.Received) bool {
 	}
 	n.monitor.etcd.received.Add(float64(len(r.Frame)))
 	return n.core.Receive(auth.PublicKey(key), f)
+}
+
+// misses implements receiver.
+func (n *Node) misses(request *wire.Frame) bool {
+	for r := range n.core.Replicas {
+		if r.Host.Plane().Misses(request.Digest()) {
+			return true
+		}
+	}
+	return false
 }
 
 // startSync starts a sync if one is needed and none is in progress. If the disk is fast

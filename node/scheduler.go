@@ -20,24 +20,14 @@ const (
 	takeAtOnce  = 16                    // frames between two readings of the clock; one for clients
 )
 
-// A client that competes with another may have quotaBytes in flight, and as many again
-// for each quotaLatency of the best recent latency: enough to keep the group busy.
-const (
-	quotaBytes   = 8 << 10
-	quotaLatency = 10 * time.Millisecond
-	competeFor   = 100 * time.Millisecond // after another client's request
-	quotaExpiry  = time.Second            // without a request or a reply, after which nothing counts as in flight
-	maxInFlight  = 1024                   // requests tracked for each client
-)
-
 // scheduler decides which frames of the inbox a round handles, so that no sender can
 // starve another. It applies three limits:
 //
 //   - Replicas come first, then clients, each for a bounded time slice. Votes and
 //     timers therefore never wait long for clients.
 //   - Connections that mostly send useless frames come last and share 1% of the time.
-//   - A client that exceeds its in-flight quota is paused until it gets replies.
-//     A client that is alone has no quota.
+//   - A request beyond its client's share waits in a backlog, until shares admits it
+//     or a replica misses it.
 //
 // Frames that are not taken stay in the inbox, which pushes back on their sender.
 // The loop lock guards the scheduler.
@@ -48,41 +38,23 @@ type scheduler struct {
 	wasteBudget time.Duration // token bucket of the wasteful connections
 	refilledAt  time.Time
 
-	inFlight map[transport.Key]*inFlight // at most one for each allowed key
-	paused   map[transport.Key]bool      // likewise
-	recent   [2]visit                    // the last two clients that sent requests, newest first
-	latency  time.Duration               // the best of recent requests
-	current  requestID                   // being delivered
-	answered func(time.Duration)         // receives the latency of each request
+	shares   shares
+	backlogs backlogs
+	current  requestID           // being delivered
+	answered func(time.Duration) // receives the latency of each request
 }
 
-// inFlight is the unanswered requests of one client.
-type inFlight struct {
-	requests map[requestID]request // at most maxInFlight
-	size     int                   // their bytes
-	at       time.Time             // of the last request or reply
+// receiver is what the scheduler passes frames to.
+type receiver interface {
+	// deliver handles one frame, which is nil if it does not decode, and reports whether it was worth its cost.
+	deliver(transport.Received, *wire.Frame) (useful bool)
+	// misses reports whether a replica would otherwise fetch this request from a peer.
+	misses(*wire.Frame) bool
 }
-
-type requestID struct {
-	thread pbft.Thread
-	number uint64
-}
-
-type request struct {
-	size  int
-	began time.Time
-}
-
-type visit struct {
-	client transport.Key
-	at     time.Time
-}
-
-// deliverFunc handles one frame and reports whether it was worth its cost.
-type deliverFunc func(transport.Received) (useful bool)
 
 func newScheduler(inbox *transport.Inbox) *scheduler {
-	return &scheduler{inbox: inbox, answered: func(time.Duration) {}, inFlight: map[transport.Key]*inFlight{}, paused: map[transport.Key]bool{}}
+	return &scheduler{inbox: inbox, answered: func(time.Duration) {},
+		shares: shares{accounts: map[transport.Key]*account{}}, backlogs: backlogs{byClient: map[transport.Key]*backlog{}}}
 }
 
 // ready reports whether a round would handle a frame at once. It needs no lock.
@@ -90,17 +62,26 @@ func (s *scheduler) ready() bool {
 	return s.inbox.Waiting(transport.Preferred) || s.inbox.Waiting(transport.Ordinary)
 }
 
-// deferred reports whether frames may become ready as time passes.
-func (s *scheduler) deferred() bool { return s.inbox.Waiting(transport.Wasteful) || len(s.paused) > 0 }
+// deferred reports whether frames may become ready as time passes, and when to look again.
+func (s *scheduler) deferred() (after time.Duration, ok bool) {
+	if len(s.backlogs.turns) > 0 {
+		return s.shares.retryIn(time.Now()), true
+	}
+	return tick, s.inbox.Waiting(transport.Wasteful)
+}
 
 // serve delivers the frames of one round, and counts those of well-behaved connections.
-func (s *scheduler) serve(deliver deliverFunc) (count int) {
-	count = s.slice(transport.Preferred, takeAtOnce, replicaTime, deliver) + s.slice(transport.Ordinary, 1, clientTime, deliver)
+func (s *scheduler) serve(to receiver) (count int) {
+	count = s.slice(transport.Preferred, takeAtOnce, replicaTime, to)
+	if len(s.backlogs.turns) > 0 {
+		count += s.release(to, count > 0)
+	}
+	count += s.slice(transport.Ordinary, 1, clientTime, to)
 	if s.inbox.Waiting(transport.Wasteful) {
 		now := time.Now()
 		s.wasteBudget, s.refilledAt = min(s.wasteBudget+now.Sub(s.refilledAt)/wasteShare, clientTime), now
 		if s.wasteBudget > 0 {
-			s.slice(transport.Wasteful, takeAtOnce, s.wasteBudget, deliver)
+			s.slice(transport.Wasteful, takeAtOnce, s.wasteBudget, to)
 			s.wasteBudget -= time.Since(now)
 		}
 	}
@@ -108,14 +89,18 @@ func (s *scheduler) serve(deliver deliverFunc) (count int) {
 }
 
 // slice delivers frames of one rank in batches, until none is left or the time is up.
-func (s *scheduler) slice(rank transport.Rank, batch int, limit time.Duration, deliver deliverFunc) (count int) {
+func (s *scheduler) slice(rank transport.Rank, batch int, limit time.Duration, to receiver) (count int) {
 	var began time.Time
 	for {
 		clear(s.taken)
 		s.taken = s.inbox.Take(rank, s.taken[:0], batch)
 		count += len(s.taken)
 		for _, r := range s.taken {
-			s.inbox.Judge(r, deliver(r))
+			if f, err := wire.Decode(r.Frame); err != nil {
+				s.inbox.Judge(r, to.deliver(r, nil))
+			} else if rank == transport.Preferred || !s.park(parked{r, f}, rank, to) {
+				s.inbox.Judge(r, to.deliver(r, f))
+			}
 		}
 		switch {
 		case len(s.taken) < batch:
@@ -128,87 +113,78 @@ func (s *scheduler) slice(rank transport.Rank, batch int, limit time.Duration, d
 	}
 }
 
-// fromClient passes a client's frame to a host, and pauses the client if it is over its quota.
+// park puts a request into its client's backlog, if it must wait. A wasteful connection gets
+// no further until that is empty, or its junk would be handled outside its time slice.
+func (s *scheduler) park(p parked, rank transport.Rank, to receiver) bool {
+	if pbft.Kind(p.frame.Kind) != pbft.KindRequest {
+		return false
+	}
+	client := p.received.From.Key()
+	if s.backlogs.byClient[client] == nil && s.shares.admits(client, costOf(p.frame), time.Now()) || to.misses(p.frame) {
+		return false
+	}
+	if full := s.backlogs.add(client, p); full || rank == transport.Wasteful {
+		s.inbox.Hold(client, true)
+	}
+	return true
+}
+
+// release delivers the parked requests that replicas have come to miss since they heard
+// from their peers, and for one time slice those that are admitted now.
+func (s *scheduler) release(to receiver, heard bool) (count int) {
+	deliver := func(client transport.Key, p parked, ok bool) bool {
+		if ok {
+			count++
+			s.inbox.Judge(p.received, to.deliver(p.received, p.frame))
+			if s.backlogs.byClient[client] == nil {
+				s.inbox.Hold(client, false)
+			}
+		}
+		return ok
+	}
+	for more := heard; more; {
+		more = deliver(s.backlogs.find(to.misses))
+	}
+	began := time.Now()
+	for now, more := began, true; more && now.Sub(began) < clientTime; now = time.Now() {
+		s.shares.settle(now)
+		more = deliver(s.backlogs.next(func(client transport.Key, f *wire.Frame) bool { return s.shares.admits(client, costOf(f), now) }))
+	}
+	return count
+}
+
+// due reports, at the end of a round, whether the next would release a request.
+func (s *scheduler) due() bool {
+	if len(s.backlogs.turns) == 0 && s.shares.creditor == nil {
+		return false
+	}
+	now := time.Now()
+	s.shares.settle(now)
+	return slices.ContainsFunc(s.backlogs.turns, func(q *backlog) bool { return s.shares.admits(q.client, costOf(q.requests[0].frame), now) })
+}
+
+// fromClient passes a client's frame to a host, and counts it if it is a new request.
 func (s *scheduler) fromClient(client transport.Key, f *wire.Frame, to *multihost.Node) (useful bool) {
 	thread, number, ok := pbft.RequestOf(f)
 	id, now := requestID{thread, number}, time.Now()
-	fresh := ok && s.begin(client, id, len(f.Raw()), now)
+	fresh := ok && s.shares.begin(client, id, costOf(f), now)
 	s.current = id
 	useful = to.Receive(auth.PublicKey(client), f)
 	s.current = requestID{}
 	if fresh && !useful {
-		s.end(client, id, false, now)
-	}
-	if s.overQuota(client, now) {
-		s.paused[client] = true
-		s.inbox.Hold(client, true)
+		s.shares.end(client, id, false, now)
 	}
 	return useful
 }
 
-// toClient returns a request's bytes to the quota if the frame is its reply.
+// toClient returns a request's cost to the quota if the frame is its reply.
 func (s *scheduler) toClient(client transport.Key, f *wire.Frame) {
 	if thread, number, ok := pbft.RequestOf(f); ok {
-		s.end(client, requestID{thread, number}, true, time.Now())
-	} else if f.Kind == control.Kind { // a refusal by a node that does not host the group
-		s.end(client, s.current, false, time.Now())
-	}
-}
-
-// resume unpauses the clients that are within their quota again, and calls wake for each.
-func (s *scheduler) resume(wake func()) {
-	for client := range s.paused {
-		if !s.overQuota(client, time.Now()) {
-			delete(s.paused, client)
-			s.inbox.Hold(client, false)
-			wake()
+		id := requestID{thread, number}
+		if latency, ok := s.shares.end(client, id, id != s.current, time.Now()); ok { // an immediate reply is cached, or a refusal
+			s.answered(latency)
 		}
+	} else if f.Kind == control.Kind { // a refusal by a node that does not host the group
+		s.shares.end(client, s.current, false, time.Now())
 	}
-}
-
-// begin counts a request as in flight, and reports whether it is new.
-func (s *scheduler) begin(client transport.Key, id requestID, size int, now time.Time) bool {
-	if s.recent[0].client != client {
-		s.recent[1] = s.recent[0]
-	}
-	s.recent[0] = visit{client, now}
-	x := s.inFlight[client]
-	if x == nil || now.Sub(x.at) > quotaExpiry || len(x.requests) == maxInFlight {
-		x = &inFlight{requests: map[requestID]request{}}
-		s.inFlight[client] = x
-	}
-	x.at = now
-	if _, known := x.requests[id]; known {
-		return false
-	}
-	x.requests[id] = request{size, now}
-	x.size += size
-	return true
-}
-
-// end stops counting a request that was answered or refused.
-func (s *scheduler) end(client transport.Key, id requestID, answered bool, now time.Time) {
-	x := s.inFlight[client]
-	if x == nil {
-		return
-	}
-	r, known := x.requests[id]
-	if !known {
-		return
-	}
-	x.at = now
-	x.size -= r.size
-	delete(x.requests, id)
-	if answered && id != s.current { // an immediate reply was cached, and says nothing of latency
-		s.latency = min(now.Sub(r.began), s.latency+s.latency/64+time.Microsecond) // the minimum drifts up
-		s.answered(now.Sub(r.began))
-	}
-}
-
-func (s *scheduler) overQuota(client transport.Key, now time.Time) bool {
-	x := s.inFlight[client]
-	if x == nil || now.Sub(x.at) > quotaExpiry || x.size < quotaBytes*int(1+s.latency/quotaLatency) {
-		return false
-	}
-	return slices.ContainsFunc(s.recent[:], func(v visit) bool { return v.client != client && now.Sub(v.at) <= competeFor })
 }

@@ -253,5 +253,12 @@ func (r *Replica) outpaced() bool {
 	return r.offers.enabled && ahead >= r.n.Quorum()
 }
 
+// Misses reports whether a slot names the request with this digest or a peer has announced
+// it, and it is not held here.
+func (r *Replica) Misses(digest wire.Digest) bool {
+	x := r.offers.byDigest[digest]
+	return r.store.Wants(digest) || x != nil && x.entry == nil && !x.refused
+}
+
 // Holds reports whether a request is pending here.
 func (r *Replica) Holds(q *Request) bool { return r.pool.find(q) != nil }

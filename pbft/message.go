@@ -222,6 +222,10 @@ func ThreadOf(f *wire.Frame) (t Thread) { return message.ThreadOf(f) }
 // replies to, without decoding the rest. ok is false for other kinds and truncated bodies.
 func RequestOf(f *wire.Frame) (t Thread, number uint64, ok bool) { return message.RequestOf(f) }
 
+// OperationsOf returns how many operations a request's frame claims to hold, at most
+// MaxOperations, without decoding the rest. It is 0 for other kinds and truncated bodies.
+func OperationsOf(f *wire.Frame) int { return message.OperationsOf(f) }
+
 // NewClosing joins a configuration and the certificate that bears its mark.
 func NewClosing(next []byte, s *Stable) *Closing { return message.NewClosing(next, s) }
 

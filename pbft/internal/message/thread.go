@@ -35,3 +35,15 @@ func RequestOf(f *wire.Frame) (t Thread, number uint64, ok bool) {
 	number = r.U64()
 	return t, number, r.Err() == nil
 }
+
+// OperationsOf returns how many operations a request's frame claims to hold, at most
+// MaxOperations, without decoding the rest. It is 0 for other kinds and truncated bodies.
+func OperationsOf(f *wire.Frame) int {
+	if Kind(f.Kind) != KindRequest {
+		return 0
+	}
+	r := wire.NewReader(f.Body)
+	r.Bytes(MaxKeyspace)
+	r.Raw(len(auth.PublicKey{}) + len(SessionID{}) + 8 + 8) // up to Number and Acked
+	return r.Count(MaxOperations, 4)
+}

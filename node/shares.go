@@ -1,0 +1,238 @@
+package node
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// A request costs its bytes, and as many again as these say.
+const (
+	requestCost   = 4 << 10
+	operationCost = 1 << 10
+)
+
+func costOf(request *wire.Frame) int {
+	return requestCost + operationCost*pbft.OperationsOf(request) + len(request.Raw())
+}
+
+// A client that competes with another may have quotaCost in flight, and as much again
+// for each quotaLatency of the best recent latency: enough to keep the group busy.
+const (
+	quotaCost    = 64 << 10
+	quotaLatency = 10 * time.Millisecond
+	competeFor   = 100 * time.Millisecond // after another client's last reply
+	quotaExpiry  = time.Second            // without a request or a reply, after which nothing counts as in flight
+	maxInFlight  = 1024                   // requests tracked for each client
+	maxRivals    = 16                     // recent clients with which one is compared
+)
+
+const (
+	// maxArrears is the cost that a client may catch up on after it has asked for less than others.
+	maxArrears = 4 * quotaCost
+	// A client earns creditFactor times the time that it uses, and that it loses in queues.
+	creditFactor = 2
+	maxCredit    = 100 * time.Millisecond
+	maxLost      = time.Second
+	// paceCost is roughly the cost over which the group's pace is averaged.
+	paceCost = 4 << 20
+)
+
+// shares decides when a client's next request may be ordered, so that clients share the group
+// by cost. It reads no clock. A client that is alone never waits. Beside others, two rules apply:
+//
+//   - The in-flight quota gives every client the same window.
+//   - A request above quotaCost can overdraw that window, and leaves a debt. As in start-time
+//     fair queueing, the next such request waits until the others have been served as much.
+//
+// A client that waits for each reply leaves the group idle in between, so that waiting for it
+// has a price. The group is kept for it for at most twice the time that its requests take, which is
+// little if it is nearly idle or distant. Others also wait for at most twice the time that it has
+// lost in queues, which is little if the group has capacity to spare.
+type shares struct {
+	accounts map[transport.Key]*account // at most one for each allowed key
+	recent   []*account                 // that sent requests, newest first; at most maxRivals
+	latency  time.Duration              // the best of recent requests
+	virtual  int64                      // the highest start of an answered request
+
+	// The group's pace: it has lately answered requests of cost paid while it was busy for so long.
+	busy       time.Duration
+	paid       int
+	answeredAt time.Time
+
+	creditor  *account // for which a request has been waiting since waitedAt; nil: none
+	waitedAt  time.Time
+	waitUntil time.Time // when that wait ends at the latest
+	idle      bool      // the group has little else to do during it
+}
+
+// account is what shares knows of one client.
+type account struct {
+	requests map[requestID]request // unanswered; at most maxInFlight
+	inFlight int                   // their cost
+	served   int64                 // the cost of all its requests, on the scale of shares.virtual
+	at       time.Time             // of the last request or reply
+
+	credit   time.Duration // earned by its cost, less the time for which the group was kept for it
+	lost     time.Duration // earned by its latency above the best, less all that others have waited for it
+	patience time.Duration // what a recent request earned: for so long its next one is awaited
+	think    time.Duration // the usual time from its last reply to its next request
+}
+
+type requestID struct {
+	thread pbft.Thread
+	number uint64
+}
+
+type request struct {
+	cost  int
+	start int64 // account.served before it
+	began time.Time
+	first bool // its client had nothing else in flight
+}
+
+func (s *shares) quota() int { return quotaCost * int(1+s.latency/quotaLatency) }
+
+// admits reports whether a request of this cost may begin now. After a refusal the caller
+// calls settle and asks again, at the latest after retryIn.
+func (s *shares) admits(client transport.Key, cost int, now time.Time) bool {
+	x := s.accounts[client]
+	if x == nil || now.Sub(x.at) > quotaExpiry {
+		return true
+	}
+	if x.inFlight >= s.quota() && slices.ContainsFunc(s.recent, func(y *account) bool { return y != x && y.competes(now) }) {
+		return false
+	}
+	if cost < quotaCost {
+		return true
+	}
+	for _, y := range s.recent {
+		if x.served-max(y.served, s.virtual-maxArrears) <= quotaCost {
+			continue
+		}
+		if wait := y.awaited(now); wait > 0 {
+			if s.creditor == nil {
+				s.creditor, s.waitedAt, s.waitUntil = y, now, now.Add(wait)
+				s.idle = !slices.ContainsFunc(s.recent, func(z *account) bool { return z != y && z.inFlight >= quotaCost })
+			}
+			return false
+		}
+	}
+	return true
+}
+
+func (x *account) competes(now time.Time) bool {
+	idle := now.Sub(x.at)
+	return idle <= competeFor || x.inFlight > 0 && idle <= quotaExpiry
+}
+
+// awaited returns for how much longer others may be kept waiting for this client.
+func (x *account) awaited(now time.Time) time.Duration {
+	switch {
+	case !x.competes(now):
+		return 0
+	case x.inFlight > 0:
+		return min(x.credit, x.lost)
+	case x.think > x.patience: // it will not be back in time
+		return 0
+	}
+	return min(x.credit, x.lost, x.patience-now.Sub(x.at))
+}
+
+// settle charges a wait to the client for which it was.
+func (s *shares) settle(now time.Time) {
+	if y := s.creditor; y != nil {
+		waited := min(now.Sub(s.waitedAt), maxCredit)
+		if y.lost, s.creditor = y.lost-waited, nil; s.idle {
+			y.credit -= waited
+		}
+	}
+}
+
+// retryIn returns when time alone may admit a request that was refused.
+func (s *shares) retryIn(now time.Time) time.Duration {
+	if s.creditor == nil {
+		return tick
+	}
+	return min(s.waitUntil.Sub(now), tick)
+}
+
+// begin counts a request as in flight, and reports whether it is new.
+func (s *shares) begin(client transport.Key, id requestID, cost int, now time.Time) bool {
+	x := s.visit(client)
+	if x.inFlight == 0 {
+		x.think += (min(now.Sub(x.at), 2*x.patience) - x.think) / 4
+	}
+	if x.requests == nil || now.Sub(x.at) > quotaExpiry || len(x.requests) == maxInFlight {
+		x.requests, x.inFlight = map[requestID]request{}, 0
+	}
+	x.at = now
+	if _, known := x.requests[id]; known {
+		return false
+	}
+	start := max(x.served, s.virtual-maxArrears)
+	x.requests[id] = request{cost, start, now, x.inFlight == 0}
+	x.inFlight, x.served = x.inFlight+cost, start+int64(cost)
+	return true
+}
+
+// visit returns a client's account, which becomes the most recent.
+func (s *shares) visit(client transport.Key) *account {
+	x := s.accounts[client]
+	if x == nil {
+		x = &account{}
+		s.accounts[client] = x
+	}
+	at := slices.Index(s.recent, x)
+	if at < 0 {
+		s.recent = append(s.recent[:min(len(s.recent), maxRivals-1)], x)
+		at = len(s.recent) - 1
+	}
+	copy(s.recent[1:], s.recent[:at])
+	s.recent[0] = x
+	return x
+}
+
+// end stops counting a request. One that was not ordered, such as a duplicate, costs nothing.
+// If it was in flight and ordered, end returns its latency.
+func (s *shares) end(client transport.Key, id requestID, ordered bool, now time.Time) (latency time.Duration, ok bool) {
+	x := s.accounts[client]
+	if x == nil {
+		return 0, false
+	}
+	r, known := x.requests[id]
+	if !known {
+		return 0, false
+	}
+	x.at = now
+	x.inFlight -= r.cost
+	delete(x.requests, id)
+	if !ordered {
+		x.served -= int64(r.cost)
+		return 0, false
+	}
+	latency = now.Sub(r.began)
+	if r.first { // the minimum drifts up, but not to the length of a client's own queue
+		s.latency += s.latency / 64
+	}
+	s.latency = min(latency, cmp.Or(s.latency, latency))
+	s.virtual = max(s.virtual, r.start)
+	earned := creditFactor * s.timeFor(r, now)
+	x.credit, x.patience = min(x.credit+earned, maxCredit), max(earned, x.patience-x.patience/4)
+	x.lost = min(x.lost+creditFactor*(latency-s.latency), maxLost)
+	return latency, true
+}
+
+// timeFor learns the group's pace from an answered request, and returns that request's part of the time.
+func (s *shares) timeFor(r request, now time.Time) time.Duration {
+	if s.paid > paceCost {
+		s.busy, s.paid = s.busy/2, s.paid/2
+	}
+	s.busy += min(now.Sub(r.began), now.Sub(s.answeredAt), quotaExpiry)
+	s.paid, s.answeredAt = s.paid+r.cost, now
+	return s.busy * time.Duration(r.cost) / time.Duration(s.paid)
+}
