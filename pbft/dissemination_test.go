@@ -301,3 +301,18 @@ func TestFetchedCopiesMayArriveSecondsApart(t *testing.T) {
 		t.Errorf("executed %v in view %d, after %d fetches", g.done, g.all[2].view, asked)
 	}
 }
+
+func TestMissesWhatIsNamedOrAnnouncedUntilItArrives(t *testing.T) {
+	g := newAnnouncing(t)
+	g.mute = func(_, _ int, kind Kind) bool { return kind == KindRequest }
+	for _, q := range []*Request{g.long(), NewRequest(g.w.cfg, g.w.client, Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}})} {
+		misses := func() bool { return g.all[1].Misses(q.Frame().Digest()) }
+		unknown := misses()
+		g.deliver(q, 0)
+		g.run(1)
+		lacking := misses()
+		if g.deliver(q, 1); unknown || !lacking || misses() {
+			t.Errorf("%d bytes: missed when unknown %t, when lacking %t, when held %t", len(q.Frame().Raw()), unknown, lacking, misses())
+		}
+	}
+}

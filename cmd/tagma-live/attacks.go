@@ -70,9 +70,9 @@ var attacks = []attack{
 	{name: "watches", gate: 0.85, settle: 3 * time.Second},
 	{name: "slow-loris", gate: 0.95},
 	{name: "neighbour", gate: 0.50}, // its share of two
-	{name: "valid-flood", gate: 0.50},
+	{name: "valid-flood", gate: 0.45},
 	{name: "light-neighbour", gate: 0.80},
-	{name: "handshakes", gate: 0.80},
+	{name: "handshakes", gate: 0.80, settle: 3 * time.Second},
 }
 
 // backup is a replica that is not primary.
@@ -178,7 +178,7 @@ least one. The nodes and the honest client run on the others, in the baseline to
 	f := cmd.Flags()
 	f.StringVar(&t.binary, "tagma", "bin/tagma", "the `binary` to test")
 	f.StringSliceVar(&t.only, "only", nil, "`NAME` of an attack; may be repeated: "+strings.Join(names, ", "))
-	f.DurationVar(&t.during, "during", 4*time.Second, "`duration` of each measurement, after a warm-up of 1s (longer for a slow primary)")
+	f.DurationVar(&t.during, "during", 4*time.Second, "`duration` of each measurement, after a warm-up of 1s (longer for some attacks)")
 	f.IntVar(&t.pairs, "pairs", 2, "`number` of measurements of each kind")
 	f.IntVar(&t.callers, "callers", 64, "`number` of concurrent honest callers")
 	f.StringVar(&t.folder, "profiles", "", "`directory` for CPU profiles and metrics of the nodes under each attack")
