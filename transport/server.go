@@ -175,11 +175,15 @@ func crowding(conns []*conn) *conn {
 		conns = silent
 	}
 	count, most := map[netip.Prefix]int{}, netip.Prefix{}
-	for _, c := range conns {
-		from := c.wire.from
-		if count[from]++; count[from] > count[most] {
+	for rest := conns; len(rest) > 0; { // in runs of one network, because a flood has few and hashing is slow
+		from, run := rest[0].wire.from, 1
+		for run < len(rest) && rest[run].wire.from == from {
+			run++
+		}
+		if count[from] += run; count[from] > count[most] {
 			most = from
 		}
+		rest = rest[run:]
 	}
 	return conns[slices.IndexFunc(conns, func(c *conn) bool { return c.wire.from == most })]
 }
