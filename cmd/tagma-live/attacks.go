@@ -70,7 +70,7 @@ var attacks = []attack{
 	{name: "watches", gate: 0.85, settle: 3 * time.Second},
 	{name: "slow-loris", gate: 0.95},
 	{name: "neighbour", gate: 0.50}, // its share of two
-	{name: "valid-flood", gate: 0.45},
+	{name: "valid-flood", gate: 0.50},
 	{name: "light-neighbour", gate: 0.80},
 	{name: "handshakes", gate: 0.80, settle: 3 * time.Second},
 }
