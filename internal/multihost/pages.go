@@ -23,6 +23,8 @@ type pageCache struct {
 	pages  map[wire.Digest]*wantedPage // of the window; at most control.Window
 	silent quorum.Set                  // seats of the source that have let a fetch time out
 	timer  flow.Timer                  // of the fetches
+	// fastest is the time of the quickest fetch of a long page, in ticks for each MiB; 0: none yet.
+	fastest pbft.Ticks
 	// alone says that this member has stepped in for the last page, and that no other member has
 	// submitted anything long since. Under protocol 2 it then does not wait for them to transfer the next.
 	alone bool
@@ -42,6 +44,9 @@ func (c *pageCache) take(page []byte, now pbft.Ticks) bool {
 	if w != nil && w.bytes == nil {
 		if w.bytes = page; w.retry != 0 {
 			c.timer.Answered(uint64(now - w.asked))
+			if took := max(1, (now-w.asked)<<20/pbft.Ticks(max(1, len(page)))); len(page) > flow.MinWindow {
+				c.fastest = min(took, cmp.Or(c.fastest, took))
+			}
 		}
 	}
 	return w != nil

@@ -1,10 +1,12 @@
 package multihost
 
 import (
+	"crypto/sha256"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/control"
 	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -29,5 +31,31 @@ func TestSilentHoldersAreAskedLast(t *testing.T) {
 	}
 	if _, ok := c.choose(0, 2, 4); ok {
 		t.Error("a page without a holder is fetched")
+	}
+}
+
+func TestPagesDoNotOverlapOnSlowLinks(t *testing.T) {
+	page := make([]byte, 64<<10)
+	digest := sha256.Sum256(page)
+	for name, x := range map[string]struct {
+		fetches []pbft.Ticks
+		frame   uint64 // ticks that one has taken to arrive
+		want    bool
+	}{
+		"a fast link":               {[]pbft.Ticks{9}, 8, true},
+		"a slow link":               {[]pbft.Ticks{84, 300}, 84, false},
+		"a fast link that is long":  {[]pbft.Ticks{40}, 8, true},
+		"a fast link that is full":  {[]pbft.Ticks{9, 40}, 40, true},
+		"a source on the same node": {nil, 0, true},
+	} {
+		var c pageCache
+		for _, took := range x.fetches {
+			c.pages = map[wire.Digest]*wantedPage{digest: {retry: never}}
+			c.take(page, took)
+		}
+		var n Node
+		if n.inflow.Observe(0, x.frame); n.mayOverlap(&c, len(page)) != x.want {
+			t.Errorf("%s: want overlap: %t", name, x.want)
+		}
 	}
 }

@@ -40,12 +40,22 @@ func (n *Node) pagesByTurns(r *Replica, s *group.State, e *group.Env) (ready []c
 		}
 		taken++
 		st.Value = n.page(&r.pages, s, &st, seatOf(&st, len(n.dir.Group(s.Orders.Move.Source).Seats.Nodes)))
-		if st.Value != nil && n.maySubmit(r, s, int(st.Number-t.next), len(st.Value)) && n.valueDue(r, &st) {
+		if st.Value != nil && (st.Number == t.next || n.mayOverlap(&r.pages, len(st.Value))) && n.maySubmit(r, s, int(st.Number-t.next), len(st.Value)) && n.valueDue(r, &st) {
 			ready = append(ready, st)
 			n.submitted(r, st.Number, len(st.Value))
 		}
 	}
 	return ready
+}
+
+// slowPage is how long a page may take on a free link if pages are to share links.
+const slowPage = second / 4
+
+// mayOverlap reports whether a page may be sent beside others. On a slow link the members
+// would get each of them seconds apart, and one that is behind would blame the primary.
+// Fetches alone are also slow on a fast link that is long, and frames alone on one that is shared.
+func (n *Node) mayOverlap(c *pageCache, size int) bool {
+	return c.fastest*pbft.Ticks(size)>>20 <= slowPage || pbft.Ticks(n.inflow.Skew(uint64(n.clock.now), size)) <= 2*slowPage
 }
 
 func seatOf(page *control.Statement, seats int) int { return int(page.Number % uint64(seats)) }
