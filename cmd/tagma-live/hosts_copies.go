@@ -75,7 +75,7 @@ the client's calls fails. The targets are a p99 of 250 ms for those calls under 
 and half of the link's rate for the move under "idle", from the command's start until
 the source has deleted its copy. All nodes share this machine's CPUs. If node_cpus is
 close to their number, they limit the copy and the links do not; lower --fast-mbit then.
-Below about 35 Mbit/s a move sends one page at a time, and reaches at most a third.`,
+Below about 40 Mbit/s a move sends one page at a time, and reaches at most a third.`,
 		Example: "  tagma-live hosts copies\n  tagma-live hosts copies --conditions slow --copies move,drain --mib 64",
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context()) },
