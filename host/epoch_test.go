@@ -27,6 +27,7 @@ type squad struct {
 	number  uint64
 	renewal bool
 	lost    func(letter) bool // nil: none is
+	checked sharedVerifier
 }
 
 type letter struct {
@@ -74,7 +75,7 @@ func (m *seat) open(clean bool, chain []*pbft.Closing) (*Host, error) {
 	m.boot++
 	records := m.log.records
 	KeepClosings(m.s.cfg, m.rows, chain)
-	return Open(Options{Config: m.s.cfg, Signer: m.signer, Verifier: auth.Ed25519{}, Machine: counter{}, Store: m.rows, Log: &m.log,
+	return Open(Options{Config: m.s.cfg, Signer: m.signer, Verifier: &m.s.checked, Machine: counter{}, Store: m.rows, Log: &m.log,
 		Outbox: m, Sessions: DefaultSessions(), Rules: placement.Rules{Operators: []auth.PublicKey{m.s.client.Public()}, Renewal: m.s.renewal},
 		Allowed: func(k auth.PublicKey) bool { return k == m.s.client.Public() },
 		Epoch:   func(_ *pbft.Config, c *placement.Configuration) { m.conf = c },
