@@ -118,6 +118,7 @@ func TestWastedHandshakesCostMoreTurns(t *testing.T) {
 					link.Send([]byte("work"))
 					b.receive(1)
 				}
+				synctest.Wait() // or the server may not have finished its side of the handshake
 				link.Close()
 				next(t, closed)
 				synctest.Wait()
