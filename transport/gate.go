@@ -103,6 +103,11 @@ func (s *Server) greet(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if !ok || wait > 0 && !sleep(conn.gone, wait) {
 		return nil, errCrowd
 	}
+	// A client that gave up waiting gets no handshake, and is not charged. Its debt would
+	// make the next ones give up too, for as long as they keep coming.
+	if waited && conn.raw != nil && conn.raw.peerLeft() {
+		return nil, errCrowd
+	}
 	conn.queued = waited
 	return nil, nil
 }

@@ -79,6 +79,12 @@ func (r *raw) pathStats() (retransmitted uint64, delay time.Duration) {
 	return info.Bytes_retrans, time.Duration(info.Rtt-min(info.Min_rtt, info.Rtt)) * time.Microsecond
 }
 
+// peerLeft reports whether the other end has closed or reset the connection.
+func (r *raw) peerLeft() bool {
+	state := r.tcpInfo().State
+	return state == unix.BPF_TCP_CLOSE_WAIT || state == unix.BPF_TCP_CLOSE
+}
+
 // tcpInfo returns the kernel's figures, or zeros if the connection is closed.
 func (r *raw) tcpInfo() (info unix.TCPInfo) {
 	_ = r.conn.Control(func(fd uintptr) { // the next write reports a closed socket

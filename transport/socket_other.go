@@ -14,6 +14,7 @@ func newRaw(net.Conn) *raw { return nil }
 
 func (*raw) pathStats() (uint64, time.Duration) { return 0, 0 }
 
+func (*raw) peerLeft() bool            { return false }
 func (*raw) limitUnsent(int)           {}
 func (*raw) patient()                  {}
 func (*raw) giveUp(time.Duration)      {}
