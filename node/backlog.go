@@ -31,15 +31,21 @@ type parked struct {
 	frame    *wire.Frame
 }
 
-// add appends a request to its client's backlog, and reports whether that is full.
+func (q *backlog) full() bool { return len(q.requests) >= backlogCount || q.size >= backlogBytes }
+
+// add appends a request to its client's backlog, and reports whether that is full. One that was
+// full already drops the request: the inbox forgets its hold on a client that disconnects, which
+// could otherwise add a request with each new connection.
 func (b *backlogs) add(client transport.Key, p parked) (full bool) {
 	q := b.byClient[client]
 	if q == nil {
 		q = &backlog{client: client}
 		b.byClient[client], b.turns = q, append(b.turns, q)
 	}
-	q.requests, q.size = append(q.requests, p), q.size+len(p.frame.Raw())
-	return len(q.requests) >= backlogCount || q.size >= backlogBytes
+	if !q.full() {
+		q.requests, q.size = append(q.requests, p), q.size+len(p.frame.Raw())
+	}
+	return q.full()
 }
 
 // next removes the oldest request of the first client in turn that admits it.

@@ -163,6 +163,9 @@ func TestBacklogsTakeTurnsAndYieldWhatIsMissed(t *testing.T) {
 			t.Fatalf("wrong verdict on a backlog of %d requests", count)
 		}
 	}
+	if !b.add(transport.Key{1}, missed) || len(b.byClient[transport.Key{1}].requests) != backlogCount {
+		t.Error("I7: a full backlog grows")
+	}
 	if !b.add(transport.Key{2}, parked{frame: wire.Encode(wire.Header{}, make([]byte, backlogBytes))}) {
 		t.Error("a large request does not fill a backlog")
 	}
