@@ -14,6 +14,10 @@ import (
 // sampleEvery bounds how often the links are read, since any client may ask for their traffic.
 const sampleEvery = 100 * time.Millisecond
 
+// slowestClients is the lowest rate, in bytes per second, at which waiting for clients counts
+// in full as busy time. A client that trickles bytes is not short of bandwidth.
+const slowestClients = 16 << 10
+
 // countedLink is the part of a transport.Link that a trafficMeter reads.
 type countedLink interface {
 	Key() transport.Key
@@ -34,9 +38,28 @@ type trafficMeter struct {
 
 type peerTotal struct {
 	control.PeerTraffic
-	// The busy time of the busiest connection since the last sample. A sum would grow with
-	// the number of clients.
-	busyOut, busyIn time.Duration
+	busyOut, busyIn busyTime
+}
+
+// busyTime is how long a peer's connections have waited for the network since the last sample.
+type busyTime struct {
+	longest   time.Duration // of one connection; a sum would grow with the number of clients
+	explained time.Duration // the sum, each as far as its bytes would take at slowestClients
+}
+
+func (b *busyTime) add(busy time.Duration, bytes uint64) {
+	b.longest = max(b.longest, busy)
+	b.explained += min(busy, time.Duration(bytes)*(time.Second/slowestClients))
+}
+
+// take returns the busy time in microseconds, and starts anew.
+func (b *busyTime) take(peer int) uint64 {
+	busy := b.longest
+	if peer == control.Clients {
+		busy = min(busy, b.explained)
+	}
+	*b = busyTime{}
+	return uint64(busy.Microseconds())
 }
 
 // classify sets the peers. The counters of a node that is no longer one are forgotten.
@@ -92,9 +115,10 @@ func (m *trafficMeter) count(l countedLink) {
 	}
 	t, was, is := m.totals[id], m.counted[l], l.Traffic()
 	m.counted[l] = is
-	add := func(f *control.Flow, busy *time.Duration, was, is transport.Direction) {
+	add := func(f *control.Flow, busy *busyTime, was, is transport.Direction) {
 		f.Bytes += is.Bytes - was.Bytes
-		f.WaitMicros, *busy = max(f.WaitMicros, uint64(is.Wait.Microseconds())), max(*busy, is.Busy-was.Busy)
+		f.WaitMicros = max(f.WaitMicros, uint64(is.Wait.Microseconds()))
+		busy.add(is.Busy-was.Busy, is.Bytes-was.Bytes)
 	}
 	add(&t.Out, &t.busyOut, was.Out, is.Out)
 	add(&t.In, &t.busyIn, was.In, is.In)
@@ -116,10 +140,10 @@ func (m *trafficMeter) read(now time.Time) ([]control.PeerTraffic, time.Time) {
 	m.sample, m.sampledAt = nil, now
 	for _, id := range slices.Sorted(maps.Keys(m.totals)) {
 		t := m.totals[id]
-		t.Out.BusyMicros += uint64(t.busyOut.Microseconds())
-		t.In.BusyMicros += uint64(t.busyIn.Microseconds())
+		t.Out.BusyMicros += t.busyOut.take(id)
+		t.In.BusyMicros += t.busyIn.take(id)
 		m.sample = append(m.sample, t.PeerTraffic)
-		t.busyOut, t.busyIn, t.Out.WaitMicros, t.In.WaitMicros, t.QueuedBytes = 0, 0, 0, 0, 0
+		t.Out.WaitMicros, t.In.WaitMicros, t.QueuedBytes = 0, 0, 0
 	}
 	return m.sample, now
 }

@@ -68,3 +68,30 @@ func TestTrafficIsSummedByABoundedSetOfPeers(t *testing.T) {
 	links[0].carry()
 	expect(total(control.Clients, 98, 2), total(control.OtherNodes, 3, 2))
 }
+
+func TestClientThatTricklesIsNotABusyLink(t *testing.T) {
+	trickle, quick := transport.Direction{Bytes: 256, Busy: time.Second}, transport.Direction{Bytes: 1 << 20}
+	for name, c := range map[string]struct {
+		clients []transport.Direction
+		busy    bool
+	}{
+		"one trickles":            {[]transport.Direction{trickle}, false},
+		"beside a quick one":      {[]transport.Direction{trickle, quick}, false},
+		"one fills a slow link":   {[]transport.Direction{{Bytes: 32 << 10, Busy: time.Second}}, true},
+		"a crowd shares the link": {slices.Repeat([]transport.Direction{trickle}, 100), true},
+	} {
+		var m trafficMeter
+		m.classify(nil, &directory.Snapshot{})
+		for i, d := range c.clients {
+			l := &fakeLink{key: transport.Key{byte(i)}}
+			m.began(l)
+			l.traffic.In, l.traffic.Out = d, d
+		}
+		got, _ := m.read(time.Now())
+		for _, f := range []control.Flow{got[0].In, got[0].Out} {
+			if c.busy && f.BusyMicros != 1e6 || !c.busy && f.BusyMicros > 1e5 {
+				t.Errorf("%s: busy for %d µs of a second", name, f.BusyMicros)
+			}
+		}
+	}
+}
