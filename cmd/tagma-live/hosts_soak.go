@@ -104,6 +104,7 @@ func (r *soakRow) judge(found checkedReport, unhealthy error) {
 	r.Violated.unless(found.Undecided == 0, "%d histories were not decided in time", found.Undecided)
 	r.Violated.unless(unhealthy == nil, "not healthy within %v of the last fault: %v", recoveryTime, unhealthy)
 	r.Violated.unless(r.Acknowledged > 0, "no write was acknowledged")
+	r.Violated.unless(r.Histories > 0, "no history was checked")
 	r.Violated.unless(r.Moves > 0, "no move finished")
 }
 

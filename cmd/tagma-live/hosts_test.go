@@ -110,13 +110,14 @@ func TestSoakIsJudged(t *testing.T) {
 		health error
 		want   string
 	}{
-		"sound":        {checkedReport{Acknowledged: 1}, 1, status("lying", "ok"), ""},
-		"accused":      {checkedReport{Acknowledged: 1}, 1, status("ok", "lying"), "node 1"},
-		"no replicas":  {checkedReport{Acknowledged: 1}, 1, status(), "no known replica"},
-		"gap":          {checkedReport{Acknowledged: 1, Violation: "a gap"}, 1, nil, "a gap"},
-		"undecided":    {checkedReport{Acknowledged: 1, Undecided: 1}, 1, nil, "not decided"},
-		"nothing done": {checkedReport{}, 1, nil, "no write"},
-		"never moved":  {checkedReport{Acknowledged: 1}, 0, nil, "no move"},
+		"sound":        {checkedReport{Acknowledged: 1, Histories: 1}, 1, status("lying", "ok"), ""},
+		"accused":      {checkedReport{Acknowledged: 1, Histories: 1}, 1, status("ok", "lying"), "node 1"},
+		"no replicas":  {checkedReport{Acknowledged: 1, Histories: 1}, 1, status(), "no known replica"},
+		"gap":          {checkedReport{Acknowledged: 1, Histories: 1, Violation: "a gap"}, 1, nil, "a gap"},
+		"undecided":    {checkedReport{Acknowledged: 1, Histories: 1, Undecided: 1}, 1, nil, "not decided"},
+		"nothing done": {checkedReport{Histories: 1}, 1, nil, "no write"},
+		"no history":   {checkedReport{Acknowledged: 1}, 1, nil, "no history"},
+		"never moved":  {checkedReport{Acknowledged: 1, Histories: 1}, 0, nil, "no move"},
 	} {
 		r := soakRow{Moves: x.moves}
 		r.judge(x.found, x.health)
