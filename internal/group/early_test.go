@@ -85,3 +85,14 @@ func TestSourceFillsItsWindowWithoutRequests(t *testing.T) {
 	}
 	h.expect(len(h.move.pages) == control.Window && h.Due() > h.e.Present, "%d pages are cut, and a slot is due at %d", len(h.move.pages), h.Due())
 }
+
+// A replica that forgot a stored page would import it in another slot than its peers.
+func TestRestartFindsEveryEarlyPage(t *testing.T) {
+	h := founded(t, 1)
+	h.startReceiving()
+	for page := byte(2); page <= control.Window; page++ {
+		h.agree(overwriting(page))
+		loaded := Load(h.e, h.genesis).move.early
+		h.expect(loaded == h.move.early, "with page %d, a restart finds %v instead of %v", page, loaded, h.move.early)
+	}
+}

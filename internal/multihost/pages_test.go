@@ -59,3 +59,17 @@ func TestPagesDoNotOverlapOnSlowLinks(t *testing.T) {
 		}
 	}
 }
+
+func TestMemberKeepsOnlyThePagesThatItsGroupNeeds(t *testing.T) {
+	r := runningRig(t, 5)
+	replica := r.Replica(1)
+	s := *replica.Host.Plane().State()
+	s.Status.Move, s.Status.Phase = 1, directory.Receiving
+	imported, next := wire.Digest{1}, wire.Digest{2}
+	replica.pages.pages = map[wire.Digest]*wantedPage{imported: {number: s.NextPage() - 1}, next: {number: s.NextPage()}}
+	r.deliverablePages(replica, &s, replica.Host.Plane().Env(), 0)
+	r.expect(replica.pages.pages[imported] == nil && replica.pages.pages[next] != nil, "I7: the cache holds %v", replica.pages.pages)
+	s.Status.Phase = directory.Aborted
+	r.deliverablePages(replica, &s, replica.Host.Plane().Env(), 0)
+	r.expect(len(replica.pages.pages) == 0, "I7: pages outlive their move")
+}

@@ -95,3 +95,15 @@ func TestWaitingOperationsAreSentAfterAStall(t *testing.T) {
 		t.Errorf("%d of 7 operations are done", got[OutcomeDone])
 	}
 }
+
+func TestOneReplicaCannotFreeTheWindowOfAnAbandonedRequest(t *testing.T) {
+	c := newDriven()
+	c.Submit(1, make([]byte, 1<<20), 10)
+	c.wait(10)
+	for i, from := range []int{3, 3, 0} {
+		c.Receive(from, &message.Reply{Session: c.session, Number: 1, Seq: 1}, &c.out)
+		if free := c.window.InFlight() == 0; free != (from == 0) {
+			t.Errorf("after late reply %d, the window is free: %t", i+1, free)
+		}
+	}
+}
