@@ -90,7 +90,7 @@ scale-out: ## real processes grow to 12 nodes, drain and evict under load; moves
 smoke: ## programs that use etcd against a demo cluster (installs them): CLIENTS
 	gateway/clients/smoke/run.sh $(CLIENTS)
 
-mutants: ## every planted bug must be caught and named (about ten minutes)
+mutants: ## every planted bug must be caught and named (about twenty minutes)
 	MUTANTS=$${MUTANTS:-all} $(GO) test -count=1 -timeout 60m -v ./sim/mutants
 
 .PHONY: cluster-sim cluster-interruptions cluster-campaign cluster-replay cluster-mutants
