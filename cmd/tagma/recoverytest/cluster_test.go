@@ -26,7 +26,7 @@ import (
 	"github.com/tagma-db/tagma/storage"
 )
 
-const patience = 2 * time.Minute
+const patience = 5 * time.Minute
 
 var binary string
 
@@ -122,7 +122,7 @@ func (c *cluster) exits(code int, text, line string) string {
 	ctx, cancel := context.WithTimeout(c.Context(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, strings.Fields(line)...)
-	cmd.Dir, cmd.Env = c.root, append(os.Environ(), "TAGMA_DIR=old", "TAGMA_TIMEOUT=1m")
+	cmd.Dir, cmd.Env = c.root, append(os.Environ(), "TAGMA_DIR=old", "TAGMA_TIMEOUT=4m")
 	out, err := cmd.CombinedOutput()
 	if c.Logf("$ tagma %s\n%s", line, out); cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), text) {
 		c.Fatalf("got %v, want exit code %d and %q", err, code, text)

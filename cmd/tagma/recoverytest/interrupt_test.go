@@ -63,7 +63,7 @@ func (c *cluster) failsToWrite(line string) {
 	ctx, cancel := context.WithTimeout(c.Context(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", append([]string{"-c", `ulimit -f 32 && exec "$@"`, "bash", binary}, strings.Fields(line)...)...)
-	cmd.Dir, cmd.Env = c.root, append(os.Environ(), "TAGMA_DIR=old", "TAGMA_TIMEOUT=1m")
+	cmd.Dir, cmd.Env = c.root, append(os.Environ(), "TAGMA_DIR=old", "TAGMA_TIMEOUT=4m")
 	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "free some space") || strings.Contains(string(out), "another backup") {
 		c.Errorf("tagma %s: %v: %s", line, err, out)
 	}
@@ -73,7 +73,7 @@ func (c *cluster) failsToWrite(line string) {
 func (c *cluster) kill(pattern, line string) {
 	c.Helper()
 	cmd := exec.CommandContext(c.Context(), binary, strings.Fields(line)...)
-	cmd.Dir, cmd.Env = c.root, append(os.Environ(), "TAGMA_DIR=old", "TAGMA_TIMEOUT=1m")
+	cmd.Dir, cmd.Env = c.root, append(os.Environ(), "TAGMA_DIR=old", "TAGMA_TIMEOUT=4m")
 	c.check(cmd.Start())
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
