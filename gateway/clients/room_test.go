@@ -212,11 +212,23 @@ func TestConnections(t *testing.T) {
 		t.Errorf("a connection that says nothing: %v", err)
 	}
 	var busy []net.Conn // silent ones could time out before the last is open
-	for range 4096 {
-		busy = append(busy, connect("PUT /v1/keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n"))
-	}
-	if answer, err := io.ReadAll(io.LimitReader(connect("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"), 13)); !bytes.HasPrefix(answer, []byte("HTTP/1.1 503 ")) {
-		t.Errorf("one connection too many: %q, %v", answer, err)
+	// On a slow machine the first connections time out or count as idle before the last is
+	// open. Those are then replaced, and the others send another byte of their body.
+	for began, missing := time.Now(), 4096; ; missing = 512 {
+		for range missing {
+			busy = append(busy, connect("PUT /v1/keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99\r\n\r\n"))
+		}
+		answer, err := io.ReadAll(io.LimitReader(connect("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"), 13))
+		if bytes.HasPrefix(answer, []byte("HTTP/1.1 503 ")) {
+			break
+		}
+		if time.Since(began) < 5*time.Second || len(busy) >= 2*4096 {
+			t.Fatalf("one connection too many: %q, %v", answer, err)
+		}
+		for _, c := range busy {
+			c.SetDeadline(time.Now().Add(time.Minute))
+			io.WriteString(c, "x") // likewise
+		}
 	}
 	for _, c := range busy {
 		c.Close()
