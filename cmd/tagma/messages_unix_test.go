@@ -15,8 +15,7 @@ import (
 
 // checkOperatorKey diagnoses the cluster as a consortium must before it has a client.
 func (c *cluster) checkOperatorKey() {
-	operator := *c
-	operator.dir = filepath.Join(c.dir, "operator")
+	operator := &cluster{t: c.t, dir: filepath.Join(c.dir, "operator")}
 	compat.Eventually(c.t, func() error { // the first checkpoint may not be stable yet
 		got := operator.runWith(longTimeout, "", "doctor", "--max-sync-time=1m", "--max-link-wait=1m", "--min-free-percent=0")
 		if got.code != exitDone || !strings.Contains(got.out, "it needs a client key") || !strings.Contains(got.out, "0 of 1 checked groups are ahead") {
