@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"os"
 	"runtime"
@@ -105,8 +107,9 @@ func TestCampaign(t *testing.T) {
 		})
 	}
 	workers.Wait()
-	total := map[string]int{}
+	total, trace := map[string]int{}, sha256.New()
 	for _, r := range results {
+		trace.Write(binary.BigEndian.AppendUint64(nil, r.Trace))
 		for what, count := range r.Coverage {
 			total[what] += count
 		}
@@ -129,7 +132,7 @@ func TestCampaign(t *testing.T) {
 			t.Errorf("no run covered %q", what)
 		}
 	}
-	t.Logf("%s: %d seeds from %d without a violation", name, runs, first)
+	t.Logf("%s: %d seeds from %d without a violation, trace %.8x", name, runs, first, trace.Sum(nil))
 }
 
 // In these seeds a new client reaches a replica that has not executed the upgrade yet.
