@@ -45,12 +45,12 @@ lint: ## golangci-lint on files added since the release (DIRS: only there)
 	scripts/lint.sh $(DIRS)
 
 compat: ## check data, protocols 1 and 2, Go API, commands, routes and JSON against the releases
-	REQUIRE_RELEASES=1 $(GO) test ./internal/compat/...
+	REQUIRE_RELEASES=1 $(GO) test ./internal/test/compat/...
 	$(GO) test -run '^TestReleased' ./cmd/...
 
 .PHONY: upgrade
 upgrade: ## twelve nodes of the last release move to this build and its protocol, under load (UPGRADE_NODES)
-	REQUIRE_RELEASES=1 UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run 'Upgrade' ./internal/compat
+	REQUIRE_RELEASES=1 UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run 'Upgrade' ./internal/test/compat
 
 compat-mutants: ## every planted incompatibility must fail those checks
 	scripts/compat-mutants.sh
@@ -84,7 +84,7 @@ heavy-etcd: ## large workloads against etcd, Tagma, and Tagma with a liar, timed
 
 .PHONY: scale-out
 scale-out: ## real processes grow to 12 nodes, drain and evict under load; moves under etcd's clients
-	$(GO) test -count=1 -timeout 30m -v -tags scaleout -run 'ScaleOut$(ONLY)' ./internal/compat
+	$(GO) test -count=1 -timeout 30m -v -tags scaleout -run 'ScaleOut$(ONLY)' ./internal/test/compat
 	CALL_SECONDS=5 ROUND_TRIPS=10 $(ETCD) MoveUnderEtcdClients
 
 smoke: ## programs that use etcd against a demo cluster (installs them): CLIENTS
@@ -118,7 +118,7 @@ check-mutants: ## removing any check of a sender, right, range, chain or sync or
 
 .PHONY: scale
 scale: ## the planner, directory and dissemination with modelled groups (SCALE: numbers of nodes)
-	GOGC=400 SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -v -run 'Scale|Dynamo' ./internal/scalesim
+	GOGC=400 SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -v -run 'Scale|Dynamo' ./internal/tool/scalesim
 
 crashes: ## 500 simulated runs of power losses on the crashable file system
 	SIM_RUNS=500 SIM_SEED=1 SIM_CRASH=1 $(GO) test -count=1 -timeout 30m -run 'Campaign$$' -v ./sim
@@ -192,10 +192,10 @@ bench-links: host-tools ## etcd and Tagma on the same limited links, from one an
 	$(GO) run -C bench . -workloads links $(ARGS)
 
 check-hosts: host-tools ## the rate limits, loss, cuts and CPU limits of those hosts work on this machine
-	$(GO) test -tags hosts -count=1 -v ./internal/netns
+	$(GO) test -tags hosts -count=1 -v ./internal/tool/netns
 
 .PHONY: check-monitoring check-chart check-release
-DEPLOYCHECK := $(GO) test -tags deploy -count=1 -timeout 30m -v ./internal/deploycheck -run
+DEPLOYCHECK := $(GO) test -tags deploy -count=1 -timeout 30m -v ./internal/test/deploycheck -run
 check-monitoring: ## dashboard and alerts against a live cluster (needs prometheus, promtool)
 	$(DEPLOYCHECK) Monitoring
 
@@ -206,7 +206,7 @@ check-release: ## packages and go install of the last commit (needs goreleaser, 
 	$(DEPLOYCHECK) Release
 
 .PHONY: check-console console-screenshots
-BROWSERTEST := $(GO) test -C internal/console/browsertest -count=1
+BROWSERTEST := $(GO) test -C internal/tool/console/browsertest -count=1
 check-console: ## the web console of a demo, in a headless browser (needs chromium)
 	$(BROWSERTEST)
 
@@ -223,7 +223,7 @@ bench: build ## durable puts against the running demo cluster: CALLERS, SECONDS
 
 .PHONY: proof-size
 proof-size: ## size and cost of a verified read of one key among a million
-	$(GO) test -run '^$$' -bench KeyAmongAMillion -benchtime 1000x ./internal/proof
+	$(GO) test -run '^$$' -bench KeyAmongAMillion -benchtime 1000x ./internal/state/proof
 
 bench-go: ## the packages' own benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/netns"
+	"github.com/tagma-db/tagma/internal/tool/netns"
 )
 
 // lab owns the directories, ports, servers and clients of one workload.

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/control"
-	"github.com/tagma-db/tagma/internal/directory"
-	"github.com/tagma-db/tagma/internal/protocol"
-	"github.com/tagma-db/tagma/internal/route"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
 )

@@ -3,7 +3,7 @@ package client
 import (
 	"errors"
 
-	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/proof"
+	"github.com/tagma-db/tagma/internal/state/proof"
 )
 
 // emptyRevision is the revision of a keyspace of the store that was never written.

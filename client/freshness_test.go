@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/proof"
-	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/kv"
 )
 

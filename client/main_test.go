@@ -3,7 +3,7 @@ package client
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/testenv"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) {

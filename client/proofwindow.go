@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/flow"
+	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 const (

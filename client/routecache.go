@@ -6,11 +6,11 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tagma-db/tagma/internal/clusterdir"
-	"github.com/tagma-db/tagma/internal/codec"
-	"github.com/tagma-db/tagma/internal/control"
-	"github.com/tagma-db/tagma/internal/directory"
-	"github.com/tagma-db/tagma/internal/route"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/pbft"
 )
 

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/clusterdir"
-	"github.com/tagma-db/tagma/internal/codec"
-	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
 // FuzzCacheFiles checks that corrupt files give a client neither routes nor trust.

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/tagma-db/tagma/internal/proof"
+	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/testenv"
-	"github.com/tagma-db/tagma/internal/testport"
+	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
 // binaries is the folder with tagma and the examples.

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/etcdmigrate"
+	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/kv"
 )
 

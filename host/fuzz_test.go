@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/mutation"
+	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"

@@ -2,7 +2,7 @@ package host
 
 import (
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"

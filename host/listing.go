@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/space"
 	"github.com/tagma-db/tagma/pbft"
 )

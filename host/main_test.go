@@ -3,7 +3,7 @@ package host
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/testenv"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) {

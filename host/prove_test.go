@@ -3,7 +3,7 @@ package host
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/control"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 )
 
 func TestProofQueueIsBoundedAndFair(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/engine"
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/merkle"
 	"github.com/tagma-db/tagma/pbft"

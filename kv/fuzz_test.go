@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/mutation"
+	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )

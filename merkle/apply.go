@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/tagma-db/tagma/internal/shape"
+	"github.com/tagma-db/tagma/internal/state/shape"
 )
 
 // Change sets the row of a key, or deletes it: then only the key counts.

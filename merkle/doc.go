@@ -10,7 +10,7 @@
 //
 // The one rule: the shape, and so the root, follows from the old tree and the
 // list of changes alone. What is in memory, what was dropped, when a digest
-// was computed: none of it matters. The rules of internal/shape are therefore
+// was computed: none of it matters. The rules of internal/state/shape are therefore
 // part of the protocol version.
 //
 // # Shape

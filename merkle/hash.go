@@ -4,7 +4,7 @@ import (
 	"crypto/sha256"
 	"math/bits"
 
-	"github.com/tagma-db/tagma/internal/shape"
+	"github.com/tagma-db/tagma/internal/state/shape"
 	"github.com/tagma-db/tagma/wire"
 )
 

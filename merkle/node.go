@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"sort"
 
-	"github.com/tagma-db/tagma/internal/shape"
+	"github.com/tagma-db/tagma/internal/state/shape"
 	"github.com/tagma-db/tagma/wire"
 )
 

@@ -1,6 +1,6 @@
 package merkle
 
-import "github.com/tagma-db/tagma/internal/shape"
+import "github.com/tagma-db/tagma/internal/state/shape"
 
 // The bounds of a node's shape. They decide roots: to change one is to change
 // the protocol version.

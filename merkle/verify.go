@@ -3,7 +3,7 @@ package merkle
 import (
 	"bytes"
 
-	"github.com/tagma-db/tagma/internal/shape"
+	"github.com/tagma-db/tagma/internal/state/shape"
 	"github.com/tagma-db/tagma/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/testport"
+	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
 // TestAddresses: a node listens, and is reached, where its operator says and not

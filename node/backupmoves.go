@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/advice"
-	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
 // moveCheck is how often a backup that waits for moves looks at their progress.

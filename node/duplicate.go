@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/transport"
 )
 

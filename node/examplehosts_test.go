@@ -4,7 +4,7 @@ import (
 	"log"
 	"os"
 
-	"github.com/tagma-db/tagma/internal/testport"
+	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
 // examplePorts is a testport.Owner for examples, which have no testing.T.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/testport"
+	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
 func httpGet(t *testing.T, url string) (status int, body string) {

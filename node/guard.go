@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/machineid"
+	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/transport"

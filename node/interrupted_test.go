@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/clusterdir"
-	"github.com/tagma-db/tagma/internal/codec"
-	"github.com/tagma-db/tagma/internal/directory"
-	"github.com/tagma-db/tagma/internal/multihost"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/pbft"
 )
 

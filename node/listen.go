@@ -7,7 +7,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/transport"
 )

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/advice"
-	"github.com/tagma-db/tagma/internal/machineid"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/machine"
 )
 

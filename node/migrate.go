@@ -3,8 +3,8 @@ package node
 import (
 	"time"
 
-	"github.com/tagma-db/tagma/internal/advice"
-	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/storage"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/tagma-db/tagma/internal/monitorhttp"
-	"github.com/tagma-db/tagma/internal/multihost"
+	"github.com/tagma-db/tagma/internal/base/monitorhttp"
+	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/advice"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/quorum"

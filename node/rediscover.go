@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/transport"
 )
 

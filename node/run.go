@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/storage"
 )
 

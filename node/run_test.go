@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/testport"
+	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
 func TestCopyDoesNotEvictTheOriginal(t *testing.T) {

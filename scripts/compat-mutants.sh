@@ -29,7 +29,7 @@ mutant() {
   echo "$1: caught"
 }
 
-at=./internal/compat
+at=./internal/test/compat
 mutant 'replicated result' 'MinTTL = 2' 'MinTTL = 3' $at/protocol1 'Leases.txt:1: protocol 1 changed'
 mutant 'refusal text' 'a change for another cluster' 'wrong cluster' $at/protocol1 'Membership.txt:5: protocol 1 changed'
 mutant 'time boundary' 'intervalTime = 2000' 'intervalTime = 2001' $at/protocol1 'FAIL: TestGolden/Boundaries'

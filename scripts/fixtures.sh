@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Writes the compatibility fixtures with a released binary.
 #
-#   scripts/fixtures.sh RELEASED-BINARY internal/compat/testdata [BASE-PORT]
+#   scripts/fixtures.sh RELEASED-BINARY internal/test/compat/testdata [BASE-PORT]
 #
 # The binary of commit 64d84da writes one set, and that of 357cff8 another, for which it
 # needs jq and zstd. Never replace them with a later build's: they stand for data that users already
-# have. The keys in them are test keys. internal/compat/contents_test.go and
+# have. The keys in them are test keys. internal/test/compat/contents_test.go and
 # groups_test.go state what they contain.
 set -euo pipefail
 

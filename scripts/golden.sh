@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Records the golden files under internal/compat by running their tests on the source of
+# Records the golden files under internal/test/compat by running their tests on the source of
 # the releases. Use it after extending one of those tests; the code of this tree has no say.
 #
 #   scripts/golden.sh [RELEASE [PACKAGE...]]
@@ -15,17 +15,20 @@ record() {
   357cff8) protocol=2 ;;
   *) echo "golden: $release is not a release; name 64d84da or 357cff8" >&2 && exit 2 ;;
   esac
-  (($#)) || set -- ./internal/compat/protocol$protocol ./internal/compat/surface ./cmd/tagma ./cmd/tagma-live
+  (($#)) || set -- ./internal/test/compat/protocol$protocol ./internal/test/compat/surface ./cmd/tagma ./cmd/tagma-live
 
   local work=${XDG_CACHE_HOME:-$HOME/.cache}/tagma-compat/golden-$release # a stable path, for the build cache
   rm -rf "$work"
   mkdir -p "$work"
-  git archive "$release" | tar -x -C "$work" --exclude=internal/compat
-  tar -c internal/compat internal/testenv internal/testport cmd/*/released_test.go | tar -x -C "$work"
+  git archive "$release" | tar -x -C "$work" --exclude=internal/test/compat
+  tar -c internal/test/compat internal/test/testenv internal/test/testport cmd/*/released_test.go | tar -x -C "$work"
+  # The releases keep their internal packages side by side, without groups.
+  find "$work/internal/test" -name '*.go' -exec sed -i.bak -E \
+    's#"(.*/internal)/cluster/files"#files "\1/clusterdir"#; s#/internal/(base|cluster|server|state|tool)/#/internal/#' {} +
   ((protocol < 2)) || cp cmd/tagma-live/released2_test.go "$work/cmd/tagma-live"
   touch "$work/started"
   RECORD_RELEASE=$release go test -C "$work" -count=1 -vet=off -run '^Test(Golden|Released)' -skip "$skip" "$@"
-  (cd "$work" && find internal/compat -name '*.txt' -newer started | tar -c -T -) | tar -x
+  (cd "$work" && find internal/test/compat -name '*.txt' -newer started | tar -c -T -) | tar -x
 }
 
 if (($#)); then

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/protocol"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim/internal/links"
 	"github.com/tagma-db/tagma/wire"

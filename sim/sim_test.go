@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/testenv"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // must fails the test with the command that shows the run again.

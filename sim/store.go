@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"github.com/tagma-db/tagma/internal/engine"
-	"github.com/tagma-db/tagma/internal/rowstore"
+	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 )

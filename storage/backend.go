@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/tagma-db/tagma/internal/rowstore"
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 )
 
 // Backend is how package host reaches the store's tree files and writes to it in the

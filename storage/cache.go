@@ -5,7 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/tagma-db/tagma/internal/rowstore"
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 )
 
 // Cache is the read cache of any number of PebbleRows, so that the stores of one process

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/tagma-db/tagma/internal/rowstore"
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 )
 
 // compaction is the background work that a defragmentation asks of Pebble.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/mutation"
-	"github.com/tagma-db/tagma/internal/testenv"
+	"github.com/tagma-db/tagma/internal/test/mutation"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // history drives one log through random appends, syncs, cuts, kills, failed

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/mutation"
+	"github.com/tagma-db/tagma/internal/test/mutation"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden vectors anew")

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/netns"
+	"github.com/tagma-db/tagma/internal/tool/netns"
 )
 
 // violation is something that must never happen. The cluster's folder is kept.

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/memory"
+	"github.com/tagma-db/tagma/internal/base/memory"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/internal/health"
-	"github.com/tagma-db/tagma/internal/netns"
+	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/internal/tool/netns"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/netns"
+	"github.com/tagma-db/tagma/internal/tool/netns"
 )
 
 // process is one node, over all its incarnations.

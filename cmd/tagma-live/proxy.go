@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/netns"
+	"github.com/tagma-db/tagma/internal/tool/netns"
 )
 
 // fault is what a proxy does to the bytes that pass it. The zero value does nothing.

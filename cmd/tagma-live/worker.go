@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/internal/netns"
+	"github.com/tagma-db/tagma/internal/tool/netns"
 )
 
 // worker is a client in a process of its own, which is how it gets onto another host.

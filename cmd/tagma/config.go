@@ -13,8 +13,8 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/clusterdir"
-	"github.com/tagma-db/tagma/internal/records"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"

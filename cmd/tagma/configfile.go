@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/tagma-db/tagma/internal/input"
+	"github.com/tagma-db/tagma/internal/base/input"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/input"
+	"github.com/tagma-db/tagma/internal/base/input"
 )
 
 // demoPIDs are the processes of the demo in a folder; none if it is no demo.

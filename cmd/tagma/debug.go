@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/doctor"
-	"github.com/tagma-db/tagma/internal/health"
+	"github.com/tagma-db/tagma/internal/tool/doctor"
+	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
 // bundleSources is what debug zip collects beyond the nodes' answers.

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/doctor"
+	"github.com/tagma-db/tagma/internal/tool/doctor"
 )
 
 func (a *app) doctorCmd() *cobra.Command {

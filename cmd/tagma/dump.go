@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/etcdmigrate"
-	"github.com/tagma-db/tagma/internal/records"
+	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
+	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
 )
 

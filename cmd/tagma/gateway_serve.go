@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/monitorhttp"
+	"github.com/tagma-db/tagma/internal/base/monitorhttp"
 )
 
 // gatewayMonitoring holds the gateway's flags for logs and metrics.

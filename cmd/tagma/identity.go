@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/tagma-db/tagma/internal/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/storage"
 )

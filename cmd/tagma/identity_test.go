@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/testport"
+	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/node"
 )
 

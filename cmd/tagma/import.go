@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/etcdmigrate"
-	"github.com/tagma-db/tagma/internal/input"
+	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 )
 
 func (a *app) importCmd() *cobra.Command {

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"github.com/tagma-db/tagma/internal/etcdmigrate"
+	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/machine"
 )
 

@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
 // untilInterrupted is an output that fails once its context is cancelled.

@@ -3,7 +3,7 @@ package main
 import (
 	"crypto/tls"
 
-	"github.com/tagma-db/tagma/internal/input"
+	"github.com/tagma-db/tagma/internal/base/input"
 )
 
 // Limits on what commands read, in bytes. `tagma config explain` prints them.

@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/input"
-	"github.com/tagma-db/tagma/internal/records"
+	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
 )
 

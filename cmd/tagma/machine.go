@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/machineid"
+	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/transport"
 )
 

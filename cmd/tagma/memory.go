@@ -6,7 +6,7 @@ import (
 	"runtime/debug"
 	"strings"
 
-	"github.com/tagma-db/tagma/internal/memory"
+	"github.com/tagma-db/tagma/internal/base/memory"
 )
 
 // limitMemory parses --memory and makes the budget the Go runtime's soft limit, unless

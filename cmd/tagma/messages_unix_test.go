@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/tagma-db/tagma/internal/compat"
+	"github.com/tagma-db/tagma/internal/test/compat"
 )
 
 // checkOperatorKey diagnoses the cluster as a consortium must before it has a client.

@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/admin"
-	"github.com/tagma-db/tagma/internal/clusterdir"
-	"github.com/tagma-db/tagma/internal/directory"
-	"github.com/tagma-db/tagma/internal/input"
+	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/kv"
 )
 

@@ -3,9 +3,9 @@ package main
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/compat"
+	"github.com/tagma-db/tagma/internal/test/compat"
 )
 
 func TestReleasedCommands(t *testing.T) {
-	compat.Superset(t, "../../internal/compat/testdata/tagma", compat.Commands(new(app).root()))
+	compat.Superset(t, "../../internal/test/compat/testdata/tagma", compat.Commands(new(app).root()))
 }

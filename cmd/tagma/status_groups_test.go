@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/health"
+	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
 func TestStatusOfManyGroupsFitsAScreen(t *testing.T) {

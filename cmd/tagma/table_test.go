@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/compat"
+	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/kv"
 )
 

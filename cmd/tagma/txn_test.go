@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/mutation"
+	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/kv"
 )
 

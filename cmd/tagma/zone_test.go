@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/compat"
+	"github.com/tagma-db/tagma/internal/test/compat"
 )
 
 // The long view timeout keeps a busy machine from changing the view by itself.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 func TestRetriedPaymentIsMadeOnce(t *testing.T) {

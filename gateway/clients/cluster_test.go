@@ -17,14 +17,14 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/tagma-db/tagma/internal/testenv"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // binary is the tagma that is tried.
 var binary string
 
 func TestMain(m *testing.M) {
-	if dir := os.Getenv("TEST_BINARIES"); dir != "" { // built once by internal/modules
+	if dir := os.Getenv("TEST_BINARIES"); dir != "" { // built once by internal/test/modules
 		binary = filepath.Join(dir, "tagma")
 		os.Exit(m.Run())
 	}

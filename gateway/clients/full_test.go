@@ -19,7 +19,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
-	"github.com/tagma-db/tagma/internal/testport"
+	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/storage"
 )

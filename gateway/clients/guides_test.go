@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/testport"
+	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
 // scenarios lists the pages that run one after another in the same shell and so share a

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/tagma-db/tagma/internal/testenv"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // A history is what some callers did to these many keys, and were answered. Its length

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/testport"
+	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
 // TestJSON calls the gateway as a program without gRPC does, and as a page in a browser

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/admin"
+	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
 // TestMoveUnderEtcdClients moves the keyspace away and back ROUND_TRIPS times. Every call

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/testport"
+	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
 // threeEtcds runs a cluster of etcd servers and returns its leader.

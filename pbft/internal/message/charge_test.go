@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/mutation"
+	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/wire"
 )
 

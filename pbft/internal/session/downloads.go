@@ -3,7 +3,7 @@ package session
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/flow"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 )
 

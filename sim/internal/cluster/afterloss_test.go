@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
 // condemned destroys two members of group 1, which has a write, and condemns it.

@@ -3,7 +3,7 @@ package cluster
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
 // churn gives random commands without waiting for earlier ones, under frequent faults.

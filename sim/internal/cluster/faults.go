@@ -3,7 +3,7 @@ package cluster
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
 // faults injects crashes, partitions and slow disks. Each ends by itself.

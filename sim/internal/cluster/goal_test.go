@@ -5,9 +5,9 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/directory"
-	"github.com/tagma-db/tagma/internal/planner"
-	"github.com/tagma-db/tagma/internal/scalesim"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/tool/scalesim"
 )
 
 // The goal must not ask for more than the planner delivers, or a rare seed would fail I9.

@@ -3,7 +3,7 @@ package cluster
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/control"
-	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
 // trial is one run of an operation on the first keyspace, which group 1 owns.

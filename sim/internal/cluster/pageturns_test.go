@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/control"
-	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/wire"
 )
 

@@ -3,7 +3,7 @@ package cluster
 import (
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
 // notePlan records what a node's planner has made of a directory.

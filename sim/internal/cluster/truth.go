@@ -5,8 +5,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/codec"
-	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
 )

@@ -3,7 +3,7 @@ package cluster
 import (
 	"math/rand/v2"
 
-	"github.com/tagma-db/tagma/internal/multihost"
+	"github.com/tagma-db/tagma/internal/server/multihost"
 )
 
 // wal models a node's shared log. A crash keeps a prefix of the unsynced records.

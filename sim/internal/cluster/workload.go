@@ -3,7 +3,7 @@ package cluster
 import (
 	"fmt"
 
-	"github.com/tagma-db/tagma/internal/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/kv"
 )
 

@@ -1,0 +1,103 @@
+package codec
+
+import (
+	"bytes"
+	"encoding/hex"
+	"errors"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/mutation"
+	"github.com/tagma-db/tagma/wire"
+)
+
+type variant struct{ tag uint8 }
+
+func (v *variant) Tag() uint8 { return v.tag }
+func (*variant) Code(*Coder)  {}
+
+type sample struct {
+	number int64
+	enum   uint8
+	flag   bool
+	raw    []byte
+	text   string
+	list   []int
+	union  *variant
+	hash   wire.Digest
+}
+
+func (s *sample) Code(c *Coder) {
+	Numbers(c, &s.number)
+	Enum(c, &s.enum, 3)
+	c.Bools(&s.flag)
+	c.Bytes(&s.raw, 2)
+	c.Text(&s.text)
+	List(c, &s.list, 1, Number)
+	Union(c, &s.union, func() []*variant { return []*variant{{1}, {7}} })
+	Hash(&s.hash, c)
+}
+
+func valid() *sample {
+	return &sample{-2, 2, true, []byte{0xab, 0xcd}, "é", []int{5}, &variant{7}, wire.Digest{9}}
+}
+
+func TestEncoding(t *testing.T) {
+	raw := Encode(valid())
+	want := "fffffffffffffffe" + "02" + "01" + "00000002abcd" + "00000002c3a9" + "000000010000000000000005" + "07" + "09" + strings.Repeat("00", 31)
+	if hex.EncodeToString(raw) != want {
+		t.Fatalf("got %x, want %s", raw, want)
+	}
+	for size := range len(raw) + 2 {
+		if err := Decode(append(raw, 0)[:size], &sample{}); (err == nil) != (size == len(raw)) {
+			t.Errorf("%d of %d bytes: %v", size, len(raw), err)
+		}
+	}
+	var got sample
+	MustDecode(raw, &got)
+	if clear(raw); !reflect.DeepEqual(&got, valid()) {
+		t.Errorf("after the input was overwritten, the value is %+v", got)
+	}
+}
+
+func TestBounds(t *testing.T) {
+	for name, edit := range map[string]func(*sample){
+		"enum":            func(s *sample) { s.enum = 3 },
+		"bytes":           func(s *sample) { s.raw = make([]byte, 3) },
+		"list":            func(s *sample) { s.list = []int{1, 2} },
+		"tag":             func(s *sample) { s.union.tag = 2 },
+		"long text":       func(s *sample) { s.text = strings.Repeat("a", MaxText+1) },
+		"invalid UTF-8":   func(s *sample) { s.text = "\xff" },
+		"terminal escape": func(s *sample) { s.text = "\x1b[2J" },
+		"bidi override":   func(s *sample) { s.text = "\u202e" },
+	} {
+		s := valid()
+		edit(s)
+		if err := Decode(Encode(s), &sample{}); !errors.Is(err, wire.ErrMalformed) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+type longList []int
+
+func (l *longList) Code(c *Coder) { List(c, l, 1<<30, Number) }
+
+func TestClaimedCountIsNotAllocated(t *testing.T) {
+	var list longList
+	if err := Decode([]byte{0x10, 0, 0, 0}, &list); err == nil || cap(list) > 8 {
+		t.Errorf("error %v, capacity %d", err, cap(list))
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	f.Add(Encode(valid()))
+	f.Fuzz(func(t *testing.T, seed []byte) {
+		mutation.Around(t, seed, func(raw []byte) {
+			if s := new(sample); Decode(raw, s) == nil && !bytes.Equal(Encode(s), raw) {
+				t.Errorf("%x decodes to %+v, which encodes differently", raw, s)
+			}
+		})
+	})
+}

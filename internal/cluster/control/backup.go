@@ -1,0 +1,12 @@
+package control
+
+import (
+	"github.com/tagma-db/tagma/internal/base/codec"
+)
+
+// Backup has a group take a checkpoint, whose slot is in the Result. Group 0 also holds
+// off new moves for a while, or stops doing so if HoldMillis is 0.
+type Backup struct{ HoldMillis uint64 }
+
+func (*Backup) Tag() uint8            { return 21 }
+func (x *Backup) Code(c *codec.Coder) { codec.Numbers(c, &x.HoldMillis) }

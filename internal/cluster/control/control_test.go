@@ -1,0 +1,97 @@
+package control
+
+import (
+	"bytes"
+	"reflect"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/mutation"
+	"github.com/tagma-db/tagma/wire"
+)
+
+var cluster = wire.Digest{1}
+
+func sampleMessages() []Message {
+	text := []byte("text")
+	row, certificate := directory.Row{Key: "h", Version: 2, Value: text}, directory.Certificate{Epoch: 1, Stable: text, Record: text, Path: text}
+	return append(messages(),
+		&Hello{Version: 3, Probe: true},
+		&GetDirectory{directory.Cursor{Epoch: 1, Version: 2, Key: "p"}},
+		&DirectoryPage{directory.Update{Rows: []directory.Row{row}, More: true, Certificate: certificate}},
+		&GetRoute{Epoch: 1, Keyspace: text},
+		&Route{Certificate: certificate, Rows: []directory.Proof{{Row: row}}},
+		&Refusal{Reason: Throttled, Keyspace: text},
+		&GetCheckpoint{Epoch: 4},
+		&Checkpoint{Certificate: certificate},
+		&Vitals{Build: "v1", DiskFull: true, ClockMillis: 1, SyncMicros: 2, Groups: []GroupLoad{{3, 4, 5}}},
+		&Links{UptimeMillis: 1, CPUDelayMillis: 2, Peers: []PeerTraffic{{Peer: Clients, Out: Flow{1, 2, 3}, In: Flow{4, 5, 6}, RetransmittedBytes: 7, DroppedFrames: 8, QueuedBytes: 9}}},
+		&Relay{Request: text},
+		&Progress{Status: directory.Status{Number: 1, Phase: directory.Sealed}, Pages: 2, Digests: []wire.Digest{{3}}, Bytes: 4},
+		&GetPage{Number: PageNumber(1, 2)},
+		&Page{Bytes: text})
+}
+
+func sampleOps() []Op {
+	return []Op{&Version{}, &Renew{directory.Renewal{New: directory.Signature{Bytes: []byte{1}}}},
+		&Submit{directory.Proposal{Expires: 5, Command: &directory.Resize{Size: 7}}},
+		&Witness{Epoch: 2, Statements: []Statement{NewStatement(TopicPlan, 1, 2, []byte("plan"))}}}
+}
+
+func TestPackets(t *testing.T) {
+	for _, m := range sampleMessages() {
+		want := Packet{Group: 5, Nonce: 6, Body: m}
+		f := want.Frame(cluster)
+		if got, err := Decode(cluster, f); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%T: got %+v, %v", m, got.Body, err)
+		}
+		if _, err := Decode(wire.Digest{2}, f); err == nil {
+			t.Errorf("another cluster accepted a %T", m)
+		}
+	}
+	for _, m := range []Message{&Refusal{Reason: reasonEnd}, &Links{Peers: make([]PeerTraffic, MaxPeers+1)}, &Links{Peers: []PeerTraffic{{Peer: -3}}},
+		&Progress{Digests: make([]wire.Digest, Window+1)}, &Page{Bytes: make([]byte, 2*directory.MaxPageBytes)}} {
+		if _, err := Decode(cluster, Packet{Body: m}.Frame(cluster)); err == nil {
+			t.Errorf("a %T beyond its bounds was accepted", m)
+		}
+	}
+}
+
+func TestOpsAreBoundToOneGroup(t *testing.T) {
+	for _, want := range sampleOps() {
+		raw := EncodeOp(7, want)
+		if got, err := DecodeOp(7, raw); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%T: got %+v, %v", want, got, err)
+		}
+		if _, err := DecodeOp(0, raw); err == nil {
+			t.Errorf("group 0 accepted a %T for group 7", want)
+		}
+	}
+	if group, tag := PeekOp(wire.Encode(wire.Header{Kind: 0x80, Cluster: cluster}, nil).Raw()); group != 0 || tag != 0 {
+		t.Errorf("an operation of protocol 1 has group %d and tag %d", group, tag)
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	for _, m := range sampleMessages() {
+		f.Add(codec.Encode(&Packet{Body: m}))
+	}
+	for _, op := range sampleOps() {
+		f.Add(EncodeOp(7, op))
+	}
+	f.Add(codec.Encode(&Result{Refusal: "no", Version: 1}))
+	f.Fuzz(func(t *testing.T, seed []byte) {
+		mutation.Around(t, seed, func(raw []byte) {
+			for _, v := range []codec.Value{&Packet{}, &Result{}} {
+				if codec.Decode(raw, v) == nil && !bytes.Equal(codec.Encode(v), raw) {
+					t.Errorf("%x is a second encoding of %+v", raw, v)
+				}
+			}
+			group, tag := PeekOp(raw)
+			if op, err := DecodeOp(group, raw); err == nil && (op.Tag() != tag || !bytes.Equal(EncodeOp(group, op), raw)) {
+				t.Errorf("%x, with tag %d, decodes to %+v", raw, tag, op)
+			}
+		})
+	})
+}

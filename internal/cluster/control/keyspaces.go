@@ -1,0 +1,26 @@
+package control
+
+import (
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// TagListKeyspaces is the tag of a ListKeyspaces.
+const TagListKeyspaces = 20
+
+// ListKeyspaces asks a group for the keyspaces that it serves and the sender may read.
+// Unlike other operations it returns a space.Page. It also works as an unordered read.
+type ListKeyspaces struct {
+	From wire.Digest // the first hash
+	Only bool        // no other hash
+}
+
+func (*ListKeyspaces) Tag() uint8 { return TagListKeyspaces }
+
+func (x *ListKeyspaces) Code(c *codec.Coder) {
+	codec.Hash(&x.From, c)
+	c.Bools(&x.Only)
+}
+
+// DiskFull is the state that a replica reports to a probe while it rejects writes.
+const DiskFull = "its disk is full; it rejects writes"

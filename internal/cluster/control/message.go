@@ -1,0 +1,188 @@
+package control
+
+import (
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Kind is the frame kind of every Message. Builds that do not know it drop the frame.
+const Kind = 0x90
+
+// Message is the body of a frame of that kind.
+type Message interface{ codec.Tagged }
+
+func messages() []Message {
+	return []Message{&Hello{}, &GetDirectory{}, &DirectoryPage{}, &GetRoute{}, &Route{}, &Refusal{}, &GetCheckpoint{}, &Checkpoint{},
+		&GetVitals{}, &Vitals{}, &GetLinks{}, &Links{},
+		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}, &Support{}}
+}
+
+// Packet is a message with its addressing.
+type Packet struct {
+	Group uint64 // that it is about
+	Nonce uint64 // an answer repeats that of its request
+	Body  Message
+}
+
+// Code implements codec.Value. The nonce comes first, where pbft.ThreadOf looks for it.
+func (p *Packet) Code(c *codec.Coder) {
+	codec.Numbers(c, &p.Nonce)
+	codec.Union(c, &p.Body, messages)
+}
+
+// Frame encodes the packet.
+func (p Packet) Frame(cluster wire.Digest) *wire.Frame {
+	return wire.Encode(wire.Header{Kind: Kind, Cluster: cluster, Group: p.Group, Author: wire.NoAuthor}, codec.Encode(&p))
+}
+
+// Decode reads a packet of a cluster.
+func Decode(cluster wire.Digest, f *wire.Frame) (Packet, error) {
+	p := Packet{Group: f.Group}
+	if f.Header != (wire.Header{Kind: Kind, Cluster: cluster, Group: f.Group, Author: wire.NoAuthor}) || f.Signature != nil {
+		return p, wire.ErrMalformed
+	}
+	err := codec.Decode(f.Body, &p)
+	return p, err
+}
+
+// Hello tells the sender's directory version, as a hint. With Probe it asks for one in return.
+type Hello struct {
+	Version uint64
+	Probe   bool
+}
+
+func (*Hello) Tag() uint8 { return 1 }
+
+func (m *Hello) Code(c *codec.Coder) {
+	codec.Numbers(c, &m.Version)
+	c.Bools(&m.Probe)
+}
+
+// GetDirectory asks any node for a DirectoryPage.
+type GetDirectory struct{ directory.Cursor }
+
+func (*GetDirectory) Tag() uint8 { return 2 }
+
+// DirectoryPage is one page of a directory.Download.
+type DirectoryPage struct{ directory.Update }
+
+func (*DirectoryPage) Tag() uint8 { return 3 }
+
+// GetRoute asks any node for the Route of a keyspace.
+type GetRoute struct {
+	Epoch    uint64 // the newest of group 0 that the sender knows
+	Keyspace []byte
+}
+
+func (*GetRoute) Tag() uint8 { return 4 }
+
+func (m *GetRoute) Code(c *codec.Coder) {
+	codec.Numbers(c, &m.Epoch)
+	c.Bytes(&m.Keyspace, pbft.MaxKeyspace)
+}
+
+// Route proves the policy, the sender, the owner of a keyspace and, if that is moving, the target.
+// It has no rows if the node has no certified directory, or more closings than fit.
+type Route struct {
+	Closings    directory.Closings
+	Certificate directory.Certificate
+	Rows        []directory.Proof
+}
+
+func (*Route) Tag() uint8 { return 5 }
+
+func (m *Route) Code(c *codec.Coder) {
+	m.Closings.Code(c)
+	m.Certificate.Code(c)
+	codec.List(c, &m.Rows, 4, (*directory.Proof).Code)
+}
+
+// Reason says why a replica refuses a request, a read or a watch for now.
+type Reason uint8
+
+// Reasons.
+const (
+	Allowed   Reason = iota
+	NotServed        // the group does not serve the keyspace, or the node does not host the group
+	Denied           // by the group's copy of the policy
+	Throttled        // so that a move can finish
+	reasonEnd
+)
+
+// Refusal tells a client to check its route. It is never an outcome: a refused
+// request may still execute, here or in another group.
+type Refusal struct {
+	Reason   Reason
+	Keyspace []byte // empty: any keyspace that the client expects at the packet's group
+}
+
+func (*Refusal) Tag() uint8 { return 6 }
+
+func (m *Refusal) Code(c *codec.Coder) {
+	codec.Enum(c, &m.Reason, reasonEnd)
+	c.Bytes(&m.Keyspace, pbft.MaxKeyspace)
+}
+
+// GetCheckpoint asks a member for its group's Checkpoint.
+type GetCheckpoint struct {
+	Epoch uint64 // the newest that the sender knows
+}
+
+func (*GetCheckpoint) Tag() uint8            { return 7 }
+func (m *GetCheckpoint) Code(c *codec.Coder) { codec.Numbers(c, &m.Epoch) }
+
+// Checkpoint is a group's later closings and its newest stable checkpoint, if the member holds it.
+type Checkpoint struct {
+	Closings    directory.Closings
+	Certificate directory.Certificate
+}
+
+func (*Checkpoint) Tag() uint8 { return 8 }
+
+func (m *Checkpoint) Code(c *codec.Coder) {
+	m.Closings.Code(c)
+	m.Certificate.Code(c)
+}
+
+// Relay carries a node's own request to a member, which treats the node as its client.
+type Relay struct{ Request []byte }
+
+func (*Relay) Tag() uint8            { return 9 }
+func (m *Relay) Code(c *codec.Coder) { c.Bytes(&m.Request, wire.MaxFrame) }
+
+// GetProgress asks a member or a learner for its Progress.
+type GetProgress struct{}
+
+func (*GetProgress) Tag() uint8        { return 10 }
+func (*GetProgress) Code(*codec.Coder) {}
+
+// Progress is one member's account of its group. Members send it unasked to group 0
+// while the directory lacks the Status, and to the other group of a move.
+type Progress struct {
+	Status  directory.Status
+	Pages   uint64        // of Status.Move that the target has applied, as far as this group knows
+	Digests []wire.Digest // at the source: of the pages after those
+	Bytes   uint64        // of those pages, or that a learner has fetched; for display
+}
+
+func (*Progress) Tag() uint8 { return 11 }
+
+func (m *Progress) Code(c *codec.Coder) {
+	m.Status.Code(c)
+	codec.Numbers(c, &m.Pages, &m.Bytes)
+	codec.List(c, &m.Digests, Window, codec.Hash)
+}
+
+// GetPage asks a member of a move's source for a Page, by its PageNumber.
+type GetPage struct{ Number uint64 }
+
+func (*GetPage) Tag() uint8            { return 12 }
+func (m *GetPage) Code(c *codec.Coder) { codec.Numbers(c, &m.Number) }
+
+// Page is one page of a move. Its packet names the target.
+type Page struct{ Bytes []byte }
+
+func (*Page) Tag() uint8            { return 13 }
+func (m *Page) Code(c *codec.Coder) { c.Bytes(&m.Bytes, 1+directory.MaxPageBytes) }

@@ -1,0 +1,65 @@
+package control
+
+import (
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// Enable starts an upgrade from protocol 2 or later. Only group 0 executes it. Without
+// Consents, and sent to a member as an unordered read, it asks for that member's consent.
+type Enable struct {
+	Proposal directory.Proposal // of a directory.Upgrade
+	Consents [][]byte           // of every member, by seat
+	Spare    codec.Spare
+}
+
+// TagEnable is the tag of an Enable.
+const TagEnable = 22
+
+// Tag implements Op.
+func (*Enable) Tag() uint8 { return TagEnable }
+
+// Code implements codec.Value.
+func (x *Enable) Code(c *codec.Coder) {
+	x.Proposal.Code(c)
+	codec.List(c, &x.Consents, quorum.MaxN, func(b *[]byte, c *codec.Coder) { c.Bytes(b, auth.SignatureSize) })
+	x.Spare.Code(c)
+	c.Require(x.Upgrade() != nil)
+}
+
+// Upgrade returns the proposal's command, which is never nil in a decoded Enable.
+func (x *Enable) Upgrade() *directory.Upgrade {
+	u, _ := x.Proposal.Command.(*directory.Upgrade)
+	return u
+}
+
+// Support tells group 0 that the sender has marked its data directory for an upgrade.
+// A node repeats it until the directory records that.
+type Support struct{ directory.Upgrade }
+
+// Tag implements Message.
+func (*Support) Tag() uint8 { return 60 }
+
+// Since returns the first protocol version that has an operation with all that it carries.
+// A group must refuse it as malformed while a member may run a build of an earlier version.
+func Since(op Op) int {
+	version := protocol.V2
+	switch op := op.(type) {
+	case *Enable:
+		version = protocol.V3
+	case *Submit:
+		version = directory.Since(op.Command)
+	case *Witness:
+		for i := range op.Statements {
+			if op.Statements[i].Topic >= TopicSupport {
+				version = protocol.V3
+			}
+		}
+	case directory.Versioned:
+		version = op.Since()
+	}
+	return version
+}

@@ -1,0 +1,86 @@
+package directory
+
+import (
+	"fmt"
+
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+)
+
+// CopyRateName names the one setting that protocol 2 does not have.
+const CopyRateName = "copy-rate"
+
+// Rates of copies, in bytes per second.
+const (
+	// minCopyRate leaves four copies of one node the lowest rate that their timers allow for.
+	minCopyRate = 256 << 10
+	maxCopyRate = 1 << 40
+	// fullCopyRate is the rate at which a replica serves its state without a limit.
+	fullCopyRate = 25 << 20
+)
+
+func (t *policyTail) copyRate() numericSetting {
+	return numericSetting{CopyRateName, "bytes per second that a node may send for background copies; 0 for no limit", &t.CopyRate, sizeUnits, minCopyRate, maxCopyRate}
+}
+
+// Set is Settings.Set with the settings of the protocol in force.
+func (p *Policy) Set(name, value string) error {
+	if p.Protocol < protocol.V3 {
+		return p.Settings.Set(name, value)
+	}
+	if name != CopyRateName {
+		return p.Settings.set(name, value, CopyRateName)
+	}
+	unlimited := p.copyRate()
+	if unlimited.min, unlimited.max = 0, 0; unlimited.set(value) == nil {
+		return nil
+	}
+	if err := p.copyRate().set(value); err != nil {
+		return fmt.Errorf("%w; 0 removes the limit", err)
+	}
+	return nil
+}
+
+// List is Settings.List, followed by the later settings of the protocol in force.
+func (p *Policy) List() []Setting {
+	if p.Protocol < protocol.V3 {
+		return p.Settings.List()
+	}
+	rate := p.copyRate()
+	return append(p.Settings.List(), Setting{rate.name, rate.format(p.CopyRate), rate.help})
+}
+
+// CopyTime returns the milliseconds that so many bytes take at the copy rate: 0 without a limit.
+func (p *Policy) CopyTime(bytes int64) int64 {
+	if p.CopyRate == 0 {
+		return 0
+	}
+	return bytes * 1000 / p.CopyRate
+}
+
+// PagePause returns the milliseconds for which the copy rate may hold up a move between two
+// pages. One member sends each page to all others, and shares its rate with other copies.
+// Each faulty member before it gets the time for that too.
+func (p *Policy) PagePause() int64 { return p.CopyTime(64 * p.Settings.PageBytes) }
+
+// slowdown returns by what factor the copy rate may prolong a state transfer.
+func (p *Policy) slowdown() int64 { return max(1, (p.CopyTime(fullCopyRate)+999)/1000) }
+
+// CopyRate returns the copy rate, or 0. It does not decode the rest of the policy.
+func (d *Directory) CopyRate() int64 {
+	if tail := decodeRow[policyTail](d.peek(policyTailRow)); tail != nil {
+		return tail.CopyRate
+	}
+	return 0
+}
+
+// restartLearners gives each learner its whole time from now. After the copy rate has
+// risen, its shorter deadline could otherwise be over already.
+func (d *Directory) restartLearners() {
+	for id := range d.Head().NextGroup {
+		d.editRetry(GroupStep, id, func(r *Retry) {
+			if r.Since != 0 {
+				r.Since = d.now
+			}
+		})
+	}
+}

@@ -1,0 +1,73 @@
+package directorytest
+
+import (
+	"crypto/ed25519"
+	"crypto/sha256"
+	"slices"
+	"strconv"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/merkle"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Signer returns the same key for the same number.
+func Signer(number int) auth.Signer {
+	seed := sha256.Sum256([]byte(strconv.Itoa(number)))
+	return auth.NewSigner(ed25519.NewKeyFromSeed(seed[:]))
+}
+
+// Group signs as the members of group 0.
+type Group struct {
+	Epoch   *directory.Epoch
+	signers []auth.Signer // by seat
+}
+
+// NewGroup returns the first epoch of four members, with keys numbered from first.
+func NewGroup(cluster wire.Digest, first int) *Group {
+	g, members := &Group{}, &placement.Configuration{}
+	for seat := range 4 {
+		g.signers = append(g.signers, Signer(first+seat))
+		members.Nodes = append(members.Nodes, placement.Node{Key: g.signers[seat].Public()})
+	}
+	g.Epoch = directory.Origin{Members: members}.Epoch(&pbft.Config{Cluster: cluster, Params: pbft.Defaults()}, 0)
+	return g
+}
+
+// stable returns a quorum of checkpoint votes.
+func (g *Group) stable(root, mark wire.Digest) []byte {
+	cfg := g.Epoch.Config
+	var body, votes wire.Writer
+	body.U64((cfg.Epoch + 1) << 20)
+	body.U64(1)
+	body.Raw(root[:])
+	body.Raw(mark[:])
+	votes.U16(uint16(cfg.Size().Quorum()))
+	for seat, s := range g.signers[:cfg.Size().Quorum()] {
+		header := wire.Header{Kind: uint8(pbft.KindCheckpoint), Cluster: cfg.Cluster, Epoch: cfg.Epoch, Author: uint16(seat)}
+		votes.Bytes(wire.EncodeSigned(header, body.B, s.Sign).Raw())
+	}
+	return votes.B
+}
+
+// Certify returns a certificate of the current epoch for a directory.
+func (g *Group) Certify(stamp directory.Stamp) directory.Certificate {
+	const beforeSummary = 106 // bytes of a group's record
+	record := slices.Concat(make([]byte, beforeSummary), codec.Encode(&directory.Summary{Directory: stamp}), []byte{2})
+	state := merkle.List{{Name: []byte("group"), Digest: sha256.Sum256(record)}}
+	return directory.Certificate{Epoch: g.Epoch.Config.Epoch, Stable: g.stable(state.Root(), wire.Digest{}), Record: record, Path: state.Prove(0)}
+}
+
+// Replace closes the epoch, and gives a seat to another key.
+func (g *Group) Replace(seat int, s auth.Signer) {
+	next := g.Epoch.Members.Replace(seat, placement.Node{Key: s.Public()})
+	var w wire.Writer
+	w.Bytes(next.Encode())
+	w.Bytes(g.stable(wire.Digest{1}, next.Digest()))
+	r := wire.NewReader(w.B)
+	g.Epoch, g.signers[seat] = g.Epoch.After(g.Epoch.Config.Epoch, []*pbft.Closing{pbft.DecodeClosing(&r)}), s
+}

@@ -1,0 +1,185 @@
+package directory
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+)
+
+// Keys of the rows that exist from protocol 3 on. Older builds verify them and pass them
+// on, but do not decode them.
+const (
+	policyTailRow = "q" // the fields of the Policy that follow those in the PolicyRow
+	upgradeRow    = "v"
+	supportPrefix = 's'
+)
+
+func supportRow(id int) string {
+	return string(binary.BigEndian.AppendUint64([]byte{supportPrefix}, uint64(id)))
+}
+
+// Upgrade is the command that starts an upgrade, and the row that records the last one.
+// Group 0 runs it only as part of a control.Enable.
+type Upgrade struct {
+	protocol.Upgrade
+	Spare codec.Spare
+}
+
+// Tag implements Command.
+func (*Upgrade) Tag() uint8 { return 30 }
+
+// Since implements Versioned.
+func (*Upgrade) Since() int { return protocol.V3 }
+
+// Code implements codec.Value.
+func (u *Upgrade) Code(c *codec.Coder) {
+	codec.Numbers(c, &u.Version)
+	codec.Hash(&u.Fingerprint, c)
+	u.Spare.Code(c)
+}
+
+func (u *Upgrade) String() string {
+	return fmt.Sprintf("enable protocol version %d (fingerprint %.8x); older builds can no longer run a node, and this cannot be undone", u.Version, u.Fingerprint[:])
+}
+
+func (u *Upgrade) run(d *Directory) error {
+	if u.Version <= d.Protocol() {
+		return fmt.Errorf("protocol version %d is already in force", d.Protocol())
+	}
+	if last := d.Upgrade(); last != nil && last.Version > d.Protocol() {
+		return fmt.Errorf("the upgrade to protocol version %d is under way; `tagma upgrade` shows what it waits for", last.Version)
+	}
+	d.put(upgradeRow, u)
+	return nil
+}
+
+// Versioned is implemented by the commands that protocol 2 does not have.
+type Versioned interface {
+	// Since returns the first protocol version that has it.
+	Since() int
+}
+
+// Since returns the first protocol version that has a command.
+func Since(c Command) int {
+	if v, ok := c.(Versioned); ok {
+		return v.Since()
+	}
+	return protocol.V2
+}
+
+// checkVersion refuses a command that the version in force does not have.
+func (d *Directory) checkVersion(c Command) error {
+	if _, upgrade := c.(*Upgrade); !upgrade && Since(c) > d.Protocol() {
+		return fmt.Errorf("this command needs protocol version %d, and the cluster runs version %d; run `tagma upgrade`", Since(c), d.Protocol())
+	}
+	return nil
+}
+
+// Support is the row that records that a node has marked its data directory for a
+// version, so that no older build can run under its key.
+type Support struct {
+	Key     auth.PublicKey
+	Version int
+	Spare   codec.Spare
+}
+
+// Code implements codec.Value.
+func (s *Support) Code(c *codec.Coder) {
+	codec.Hash(&s.Key, c)
+	codec.Numbers(c, &s.Version)
+	s.Spare.Code(c)
+}
+
+// covers reports whether a node's row, which may be nil, shows that a key can run the last upgrade.
+func (s *Support) covers(last *Upgrade, key auth.PublicKey) bool {
+	return last == nil || s != nil && s.Key == key && s.Version >= last.Version
+}
+
+// Protocol returns the protocol version in force: 2 or higher.
+func (d *Directory) Protocol() int {
+	if tail := decodeRow[policyTail](d.peek(policyTailRow)); tail != nil {
+		return tail.Protocol
+	}
+	return protocol.V2
+}
+
+// Upgrade returns the last upgrade from protocol 2 or later, finished or not. It is nil
+// if there was none, and then every build that accepts the genesis can run a node.
+func (d *Directory) Upgrade() *Upgrade { return decodeRow[Upgrade](d.peek(upgradeRow)) }
+
+// Supports reports whether a node is known to run a build that supports the last upgrade.
+// Only such nodes get new seats.
+func (d *Directory) Supports(n *Node) bool {
+	return decodeRow[Support](d.peek(supportRow(n.ID))).covers(d.Upgrade(), n.Key)
+}
+
+// SetSupport records that a node supports the last upgrade.
+func (d *Directory) SetSupport(n *Node) {
+	d.put(supportRow(n.ID), &Support{Key: n.Key, Version: d.Upgrade().Version})
+}
+
+// Activate puts the version of the last upgrade in force. It raises the policy's number,
+// which a move's target must reach before it serves, so no keyspace sees the version fall [I14].
+func (d *Directory) Activate() {
+	p := d.Policy()
+	p.Number, p.Protocol = p.Number+1, d.Upgrade().Version
+	d.putPolicy(p)
+}
+
+// InheritUpgrade gives the first directory of a recovered cluster the last upgrade of the
+// old one, which may be nil. The genesis stays at the older version, and the state is at
+// the given one. An upgrade that was under way resumes. Such a genesis cannot name the
+// old copy rate either.
+func (d *Directory) InheritUpgrade(last *Upgrade, state int, copyRate int64) {
+	if last == nil || last.Version <= d.Protocol() {
+		return
+	}
+	if d.put(upgradeRow, last); state >= last.Version {
+		d.Activate()
+		p := d.Policy()
+		p.CopyRate = copyRate
+		d.putPolicy(p)
+	}
+}
+
+// Protocol returns the protocol version in force: 2 or higher.
+func (s *Snapshot) Protocol() int { return max(protocol.V2, s.Policy.Protocol) }
+
+// Upgrading reports whether the last upgrade is not in force yet.
+func (s *Snapshot) Upgrading() bool { return s.Upgrade != nil && s.Upgrade.Version > s.Protocol() }
+
+// Supports is Directory.Supports.
+func (s *Snapshot) Supports(n *Node) bool { return s.keySupports(n.ID, n.Key) }
+
+func (s *Snapshot) keySupports(id int, key auth.PublicKey) bool {
+	var row *Support
+	if id < len(s.support) {
+		row = s.support[id]
+	}
+	return row.covers(s.Upgrade, key)
+}
+
+// UpgradeBlockers returns the nodes that have or will get a seat and are not known to
+// support the last upgrade, ascending. A replaced key counts until it has left its seats.
+func (s *Snapshot) UpgradeBlockers() (ids []int) {
+	for _, n := range s.Nodes {
+		if len(n.Groups) > 0 && !s.Supports(n) {
+			ids = append(ids, n.ID)
+		}
+	}
+	for _, g := range s.LiveGroups() {
+		for _, seats := range []Seats{g.Seats, g.Orders.Step.Next} {
+			for seat, id := range seats.Nodes {
+				if !s.keySupports(id, seats.Members.Nodes[seat].Key) {
+					ids = append(ids, id)
+				}
+			}
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}

@@ -1,0 +1,226 @@
+package group
+
+import (
+	"crypto/sha256"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// How long statements count that can become untrue, in milliseconds of running time.
+const (
+	ReadyFor   = 10_000
+	opinionFor = 60_000
+)
+
+// ballot is the statements on one subject in one epoch: one for each member and the learner.
+type ballot struct {
+	epoch uint64
+	votes []vote
+}
+
+type vote struct {
+	author auth.PublicKey
+	number uint64
+	digest wire.Digest
+	time   int64
+}
+
+func (b *ballot) Code(c *codec.Coder) {
+	codec.Numbers(c, &b.epoch)
+	codec.List(c, &b.votes, quorum.MaxN+1, func(v *vote, c *codec.Coder) {
+		codec.Hash(&v.author, c)
+		codec.Numbers(c, &v.number)
+		codec.Hash(&v.digest, c)
+		codec.Numbers(c, &v.time)
+	})
+}
+
+func ballotKey(subject control.Subject) []byte {
+	return append([]byte{rowStatements}, codec.Encode(&subject)...)
+}
+
+// readBallot forgets earlier epochs, or successive liars could add up to f+1.
+func readBallot(e *Env, subject control.Subject) (b ballot) {
+	if raw, ok := e.Control.Get(ballotKey(subject)); ok {
+		codec.MustDecode(raw, &b)
+	}
+	if b.epoch != e.Epoch.Config.Epoch {
+		return ballot{epoch: e.Epoch.Config.Epoch}
+	}
+	return b
+}
+
+func lifetime(t control.Topic) int64 {
+	switch t {
+	case control.TopicReady:
+		return ReadyFor
+	case control.TopicHealth, control.TopicClock:
+		return opinionFor
+	}
+	return 1 << 62
+}
+
+// matching returns the authors of the votes since a time that equal a statement.
+func (b *ballot) matching(st *control.Statement, since int64) (authors []auth.PublicKey) {
+	for _, v := range b.votes {
+		if v.number == st.Number && v.digest == st.Digest && v.time >= since {
+			authors = append(authors, v.author)
+		}
+	}
+	return authors
+}
+
+// cast replaces the author's vote, unless that has a higher number.
+func (b *ballot) cast(v vote) {
+	if at := slices.IndexFunc(b.votes, func(old vote) bool { return old.author == v.author }); at < 0 {
+		b.votes = append(b.votes, v)
+	} else if b.votes[at].number <= v.number {
+		b.votes[at] = v
+	}
+}
+
+// highest returns the highest number that at least count votes have reached.
+func (b *ballot) highest(count int) uint64 {
+	numbers := make([]uint64, count)
+	for _, v := range b.votes {
+		numbers = append(numbers, v.number)
+	}
+	slices.Sort(numbers)
+	return numbers[len(numbers)-count]
+}
+
+// open reports whether a statement could still change the state. It also bounds the subjects.
+func (s *State) open(e *Env, d *directory.Directory, st *control.Statement) bool {
+	phase, done := s.Status.Phase, control.PageNumber(s.Status.Move, s.move.acked)
+	keeper := s.Group == 0 && s.founding == nil
+	switch st.Topic {
+	case control.TopicPolicy:
+		return st.ID == 0 && s.Group != 0 && st.Number > s.Policy.Number
+	case control.TopicOrders:
+		return st.ID == 0 && s.Group != 0 && st.Number > s.Orders.Number
+	case control.TopicReady:
+		return st.ID == 0 && s.Step() != nil && st.Number == s.Step().Number
+	case control.TopicPage:
+		return st.ID == st.Number%control.Window && phase == directory.Receiving && st.Number > done && st.Number <= done+control.Window &&
+			!s.move.early[st.Number%control.Window]
+	case control.TopicAck:
+		return st.ID == 0 && (phase == directory.Sending || phase == directory.Sealed) && st.Number > done && st.Number <= done+uint64(len(s.move.pages))
+	case control.TopicStatus:
+		return keeper && st.ID != 0 && d.Group(st.ID) != nil && st.Number > d.Group(st.ID).Status.Number
+	case control.TopicHealth:
+		if !keeper {
+			return s.Group == 0 // the slot that orders it founds the directory first
+		}
+		n := d.Node(int(min(st.ID, directory.MaxNodes)))
+		return n != nil && st.Number == n.Verdicts+1 && len(st.Value) == 1 && d.Head().Accepts(n, directory.Health(st.Value[0]), &s.Policy.Settings, s.now(e))
+	case control.TopicClock:
+		return st.ID == 0 && st.Number == s.timeline.corrections+1 && s.setBack(e)
+	case control.TopicSupport, control.TopicActivate:
+		return keeper && upgradeOpen(d, st)
+	default:
+		return keeper && st.ID == 0 && st.Number == d.Head().Plans+1
+	}
+}
+
+// Standing is where a statement stands in the executed state.
+type Standing struct {
+	Open    bool             // it could still take effect
+	Agreed  bool             // f+1 members have stated it; a fact now lacks only its value
+	Authors []auth.PublicKey // who need not state it again yet
+}
+
+// Standing tells a member what is left to do about a statement.
+func (s *State) Standing(e *Env, st *control.Statement) Standing {
+	if !s.open(e, s.edit(e), st) {
+		return Standing{}
+	}
+	b := readBallot(e, st.Subject)
+	authors := b.matching(st, s.running(e)-lifetime(st.Topic)/2)
+	return Standing{true, len(authors) >= e.Epoch.Config.Size().Weak(), authors}
+}
+
+func (s *State) witness(e *Env, d *directory.Directory, author auth.PublicKey, w *control.Witness) {
+	for i := range w.Statements {
+		st, entitled := &w.Statements[i], slices.Contains(e.Epoch.Config.Members, author)
+		if st.Topic == control.TopicReady {
+			entitled = s.Learner(author)
+		}
+		if !entitled || w.Epoch != e.Epoch.Config.Epoch || !s.open(e, d, st) {
+			continue
+		}
+		b := readBallot(e, st.Subject)
+		if st.Topic == control.TopicReady { // the learners of dropped steps would pile up
+			b.votes = slices.DeleteFunc(b.votes, func(v vote) bool { return v.number != st.Number })
+		}
+		b.cast(vote{author, st.Number, st.Digest, s.running(e)})
+		e.Control.Set(ballotKey(st.Subject), codec.Encode(&b))
+		s.slot.Touched = true
+		if st.Topic == control.TopicAck {
+			s.acknowledge(e, b.highest(e.Epoch.Config.Size().Weak()))
+		} else if s.carried(e, st, b.matching(st, s.running(e)-lifetime(st.Topic))) && sha256.Sum256(st.Value) == st.Digest {
+			s.apply(e, d, st)
+		}
+	}
+}
+
+// carried reports whether the authors of equal statements are enough.
+func (s *State) carried(e *Env, st *control.Statement, authors []auth.PublicKey) bool {
+	switch cfg := e.Epoch.Config; st.Topic {
+	case control.TopicReady:
+		return len(authors) >= s.Orders.Step.Next.Size().Quorum() && s.LearnerAmong(cfg, authors)
+	case control.TopicHealth, control.TopicClock: // an opinion: f liars and one member with a bad link must not do
+		return len(authors) >= cfg.Size().Quorum()
+	default:
+		return len(authors) >= cfg.Size().Weak()
+	}
+}
+
+// LearnerAmong reports whether the pending step's newcomer, if it has one, is one of keys.
+func (s *State) LearnerAmong(cfg *pbft.Config, keys []auth.PublicKey) bool {
+	return !slices.ContainsFunc(s.Orders.Step.Next.Members.Keys(), func(key auth.PublicKey) bool {
+		return !slices.Contains(cfg.Members, key) && !slices.Contains(keys, key)
+	})
+}
+
+// apply acts on a statement that at least one correct member has made.
+func (s *State) apply(e *Env, d *directory.Directory, st *control.Statement) {
+	switch st.Topic {
+	case control.TopicPolicy:
+		s.setPolicy(e, st.Value)
+	case control.TopicOrders:
+		var o directory.Orders
+		codec.MustDecode(st.Value, &o)
+		s.setOrders(e, o)
+	case control.TopicReady:
+		s.closeEpoch()
+	case control.TopicPage:
+		if st.Number == s.NextPage() {
+			s.importPage(e, st.Value)
+		} else if s.KeepsEarlyPages() {
+			s.keepEarlyPage(e, st.Number, st.Value)
+		}
+	case control.TopicStatus:
+		var status directory.Status
+		codec.MustDecode(st.Value, &status)
+		d.Report(st.ID, status)
+	case control.TopicHealth:
+		d.SetHealth(int(st.ID), directory.Health(st.Value[0]))
+	case control.TopicSupport:
+		d.SetSupport(d.Node(int(st.ID)))
+	case control.TopicActivate:
+		d.Activate()
+	case control.TopicClock:
+		s.correctClock(e, d)
+	case control.TopicPlan:
+		var p directory.Plan
+		codec.MustDecode(st.Value, &p)
+		_ = d.Apply(p) // outdated actions are skipped, and planned again if they are still needed
+	}
+}

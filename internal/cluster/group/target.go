@@ -1,0 +1,78 @@
+package group
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+)
+
+// leaseGrace is how many clock bounds the lease clock stands still after a move, so that
+// holders can find the new group.
+const leaseGrace = 5
+
+// importPage applies the next page. A source with more than f liars can send anything,
+// but it can neither write nor open anything outside the move.
+func (s *State) importPage(e *Env, raw []byte) {
+	s.move.acked++
+	s.move.bytes += uint64(len(raw))
+	earlier, continues := e.Control.Get([]byte{rowPartial})
+	whole := slices.Concat(earlier, raw[min(1, len(raw)):])
+	if bytes.HasPrefix(raw, []byte{pageContinued}) && len(whole) <= maxValue {
+		e.Control.Set([]byte{rowPartial}, whole)
+		return
+	}
+	if continues {
+		e.Control.Delete([]byte{rowPartial})
+	}
+	var k chunk
+	if codec.Decode(whole, &k) != nil || slices.ContainsFunc(k.rows, func(x change) bool { return !s.moving(x.key) }) ||
+		k.skipped != 0 && e.Protocol < protocol.V3 ||
+		k.last && (len(k.seal.spans) > maxMoveSpans || !slices.Equal(k.seal.spans.ranges(), s.Orders.Move.Ranges)) {
+		s.setPhase(directory.Aborted)
+		return
+	}
+	for _, x := range k.rows {
+		if x.exists {
+			e.All.Set(x.key, x.value)
+		} else {
+			e.All.Delete(x.key)
+		}
+	}
+	if k.last {
+		s.move.seal = k.seal
+		s.raiseFloor(e, k.skipped)
+		s.setPhase(directory.Arrived)
+	}
+}
+
+// openRanges starts serving once nothing would go back. The target never adopts the
+// source's agreed time: a source could otherwise expire every session here. If that time
+// is too far ahead to wait for, it becomes a floor of Call.Time in the moved ranges.
+func (s *State) openRanges(e *Env) {
+	seal := &s.move.seal
+	waits := !s.v3() || s.Status.Phase == directory.Arrived && seal.time <= s.now(e)+2*e.Epoch.Config.Params.TimeBound
+	if waits && e.Time < seal.time || s.Policy.Number < seal.policy {
+		return
+	}
+	if s.v3() {
+		var floors spans
+		for _, r := range seal.spans.ranges() {
+			floors = append(floors, span{r, Clock{floor: seal.time}})
+		}
+		s.setFloors(e, s.floors.with(floors))
+		s.skipTo(e, seal.running())
+	}
+	if seal.seq > e.Seq+s.SeqOffset {
+		s.SeqOffset = seal.seq - e.Seq
+	}
+	opened := slices.Clone(seal.spans)
+	for i, x := range opened {
+		stopped := x.At(seal.time)
+		opened[i].Clock = Clock{floor: stopped, offset: s.running(e) + leaseGrace*e.Epoch.Config.Params.TimeBound - stopped}
+	}
+	s.setSpans(e, s.spans.with(opened))
+	s.setPhase(directory.Open)
+}

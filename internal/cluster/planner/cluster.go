@@ -1,0 +1,198 @@
+package planner
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+)
+
+// node is a node with the seats that it will have.
+type node struct {
+	*directory.Node
+	domain    domain
+	seats     []*group // of counted groups
+	joined    int      // groups that this plan adds it to
+	primaries int      // groups that it leads in their first view
+	record    record   // as a learner
+	outdated  bool     // it is not known to support the last upgrade, so it gets no new seat
+}
+
+func (n *node) up() bool     { return n.DownSince == 0 }
+func (n *node) active() bool { return n.State == directory.Active }
+func (n *node) unfit() bool  { return !n.active() || !n.up() || n.outdated }
+
+// load is the number of positions of the hash space that the node will store.
+func (n *node) load() (sum int64) {
+	for _, g := range n.seats {
+		sum += g.weight
+	}
+	return sum
+}
+
+func ids(nodes []*node) []int {
+	list := make([]int, len(nodes))
+	for i, n := range nodes {
+		list[i] = n.ID
+	}
+	return list
+}
+
+// group is a group with the members and the weight that it will have.
+type group struct {
+	row       *directory.Group // nil: this plan creates it
+	members   []*node
+	weight    int64  // positions of the hash space
+	first     bool   // group 0
+	counted   bool   // it should own an equal share; other groups should own nothing
+	available bool   // a quorum of its current members is up
+	flexible  bool   // its members may change for the sake of balance or spread
+	edited    bool   // this plan names its members
+	paused    bool   // its last move failed recently
+	late      *node  // its learner, if that has missed a deadline
+	limit     record // the worst that a new member may have
+}
+
+func (g *group) seated(n *node) bool { return g.row != nil && slices.Contains(g.row.Seats.Nodes, n.ID) }
+
+// admits reports whether a node may become a member.
+func (g *group) admits(n *node) bool {
+	return !n.unfit() && n.record <= g.limit && (n.Eligible || !g.first) && len(n.Groups)+n.joined < directory.MaxSeats
+}
+
+// cluster is the projected cluster, with the plan that has been applied to it so far.
+type cluster struct {
+	size      int
+	rebalance bool
+	anyLate   bool     // some node has been late as a learner
+	nodes     []*node  // by ID
+	groups    []*group // ascending by ID, then new ones
+	goal      goal
+	pool      pool
+
+	plan    directory.Plan // without the actions for edited
+	edited  []*group       // in the order of their first edit
+	running int            // changes that are under way or planned, and can make progress
+	limit   int            // of running changes, and of actions in the plan
+}
+
+// project returns the cluster as it will be once all current changes have succeeded.
+func project(s *directory.Snapshot, rebalance bool) *cluster {
+	c := &cluster{size: s.Head.GroupSize, rebalance: rebalance, limit: directory.MaxActions, nodes: make([]*node, len(s.Nodes))}
+	nodes, seats := make([]node, len(s.Nodes)), make([][seatsPerNode]*group, len(s.Nodes))
+	for id, row := range s.Nodes {
+		nodes[id] = node{Node: row, seats: seats[id][:0], outdated: !s.Supports(row)}
+		c.nodes[id] = &nodes[id]
+	}
+	rows := s.LiveGroups()
+	groups := make([]group, len(rows))
+	c.groups = make([]*group, len(rows))
+	for i, row := range rows {
+		groups[i] = c.projectGroup(row)
+		c.groups[i] = &groups[i]
+	}
+	return c
+}
+
+func (c *cluster) projectGroup(row *directory.Group) group {
+	g := group{row: row, first: row.ID == 0, members: c.lookup(row.Seats.Nodes), weight: int64(row.Ranges.Size())}
+	g.members[row.Offset%uint64(len(g.members))].primaries++
+	g.available = c.hasQuorum(row)
+	g.flexible = g.available && row.Status.Number != 0 && !row.Resizing() && count(g.members, (*node).up) == len(g.members)
+	if row.Want != nil {
+		g.members = c.lookup(row.Want)
+	}
+	if m := &row.Orders.Move; m.Stage == directory.Copying && m.Source == row.ID {
+		g.weight -= int64(m.Ranges.Size())
+	} else if m.Stage == directory.Copying {
+		g.weight += int64(m.Ranges.Size())
+	}
+	if g.available && (row.Resizing() || row.Status.Number == 0) {
+		c.running++
+	}
+	return g
+}
+
+// hasQuorum is always true of group 0, without which no plan takes effect.
+func (c *cluster) hasQuorum(row *directory.Group) bool {
+	return row.ID == 0 || !row.Condemned() && count(row.Seats.Nodes, func(id int) bool { return c.nodes[id].up() }) >= row.Seats.Size().Quorum()
+}
+
+func (c *cluster) lookup(list []int) []*node {
+	nodes := make([]*node, len(list))
+	for i, id := range list {
+		nodes[i] = c.nodes[id]
+	}
+	return nodes
+}
+
+// survey sets the goal, and counts the seats of each node. A node that is down still
+// counts while it has a seat, so that a restart moves no data.
+func (c *cluster) survey(settings *directory.Settings) {
+	present := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return !n.active() || n.unfit() && len(n.Groups) == 0 })
+	spread := newSpread(present, c.size)
+	c.goal = newGoal(len(present), c.size, settings.Tolerance, spread)
+	for _, g := range c.groups {
+		if g.first {
+			g.counted = len(present) <= dedicatedAbove || c.goal.groups == 1
+		} else {
+			g.counted = !g.row.Merging
+		}
+		if g.counted {
+			for _, n := range g.members {
+				n.seats = append(n.seats, g)
+			}
+		}
+	}
+	c.pool = newPool(present, spread)
+}
+
+// fits reports whether the plan has space for more actions.
+func (c *cluster) fits(actions int) bool { return len(c.plan)+len(c.edited)+actions <= c.limit }
+
+// mayStart reports whether more changes may run at once.
+func (c *cluster) mayStart(changes int) bool { return c.fits(changes) && c.running+changes <= c.limit }
+
+// setMembers plans a group's members.
+func (c *cluster) setMembers(g *group, members []*node) {
+	if !g.edited {
+		g.edited, c.edited = true, append(c.edited, g)
+		if g.row == nil || !g.row.Resizing() {
+			c.running++
+		}
+	}
+	for _, n := range without(g.members, members...) {
+		c.pool.release(n, g)
+	}
+	for _, n := range without(members, g.members...) {
+		c.pool.assign(n, g)
+	}
+	g.members = members
+}
+
+func (c *cluster) replace(g *group, leaver, joiner *node) {
+	c.setMembers(g, append(without(g.members, leaver), joiner))
+}
+
+func without[T comparable](list []T, drop ...T) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(x T) bool { return slices.Contains(drop, x) })
+}
+
+func count[T any](list []T, match func(T) bool) (matches int) {
+	for _, x := range list {
+		if match(x) {
+			matches++
+		}
+	}
+	return matches
+}
+
+// trueFirst orders true before false.
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}

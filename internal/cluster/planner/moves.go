@@ -1,0 +1,128 @@
+package planner
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+)
+
+// cancelMoves cancels the moves in which a group has lost its quorum, and counts the others as running.
+func (c *cluster) cancelMoves() {
+	for _, g := range c.groups {
+		m := &g.row.Orders.Move
+		if m.Number == 0 || m.Source != g.row.ID {
+			continue
+		}
+		at, _ := slices.BinarySearchFunc(c.groups, m.Target, func(g *group, id uint64) int { return cmp.Compare(g.row.ID, id) })
+		if g.available && c.groups[at].available {
+			c.running++
+		} else if m.Stage == directory.Copying && c.fits(1) {
+			c.plan = append(c.plan, &directory.CancelMove{Group: m.Source, Number: m.Number})
+		}
+	}
+}
+
+func (c *cluster) canReceive(g *group) bool {
+	return g.counted && g.available && g.weight <= c.goal.weight && (g.row == nil || len(g.row.Ranges) < directory.MaxRanges)
+}
+
+// imbalance says what some group needs, even if it is busy now. Waiting for such a
+// group is cheaper than moving the same keyspaces twice.
+type imbalance struct {
+	excess   bool // a group has much to give
+	shortage bool // a group is below the least weight
+}
+
+// startMoves pairs the heaviest idle groups with the lightest.
+func (c *cluster) startMoves() {
+	if !c.mayStart(1) {
+		return
+	}
+	var need imbalance
+	for _, g := range c.groups {
+		need.shortage = need.shortage || c.canReceive(g) && g.weight < c.goal.minWeight
+		need.excess = need.excess || g.available && c.surplus(g) > c.goal.undershoot
+	}
+	var sources, targets []*group
+	for _, g := range c.groups {
+		if !g.available || g.row == nil || g.row.Busy() || g.paused {
+			continue
+		}
+		if c.surplus(g) > 0 && (need.shortage || !g.counted || g.weight > c.goal.maxWeight) {
+			sources = append(sources, g)
+		} else if c.canReceive(g) {
+			targets = append(targets, g)
+		}
+	}
+	if len(sources) == 0 {
+		return
+	}
+	slices.SortFunc(sources, func(a, b *group) int { return cmp.Or(trueFirst(!a.counted, !b.counted), lightestFirst(b, a)) })
+	slices.SortFunc(targets, lightestFirst)
+	for _, source := range sources {
+		if len(targets) == 0 || !c.mayStart(1) {
+			return
+		}
+		if c.move(source, targets[0], c.amount(source, targets[0], need)) {
+			targets = targets[1:]
+		}
+	}
+}
+
+func lightestFirst(a, b *group) int {
+	if a.weight != b.weight {
+		return cmp.Compare(a.weight, b.weight)
+	}
+	return cmp.Compare(a.row.ID, b.row.ID)
+}
+
+func (c *cluster) surplus(g *group) int64 {
+	if g.counted {
+		return g.weight - c.goal.weight
+	}
+	return g.weight
+}
+
+// amount returns how many positions one group should give another.
+func (c *cluster) amount(source, target *group, need imbalance) int64 {
+	surplus, deficit := c.surplus(source), -c.surplus(target)
+	short := target.weight < c.goal.minWeight
+	switch {
+	case !source.counted:
+		return min(surplus, deficit+c.goal.overshoot)
+	case short && (surplus > c.goal.undershoot || !need.excess):
+		return min(deficit, max(surplus, c.goal.undershoot))
+	case source.weight > c.goal.maxWeight && (short || !need.shortage) && slices.ContainsFunc(source.members, c.goal.overloaded):
+		return min(surplus, max(deficit, c.goal.overshoot))
+	}
+	return 0
+}
+
+// move plans a move of up to amount positions. A range of one position is a keyspace
+// that an operator has placed, and moves only when its group is dissolved.
+func (c *cluster) move(source, target *group, amount int64) bool {
+	var ranges directory.Ranges
+	limit := min(directory.MaxMoveRanges, directory.MaxRanges-len(target.row.Ranges))
+	for _, r := range slices.Backward(source.row.Ranges) {
+		size := int64(r.Hi - r.Lo)
+		if amount <= 0 || len(ranges) == limit {
+			break
+		}
+		if size == 1 && (source.counted || source.first) {
+			continue
+		}
+		if take := max(amount, 2); size >= take+2 { // neither part may look like a placed keyspace
+			r.Lo, size = r.Hi-uint64(take), take
+		}
+		ranges, amount = append(ranges, r), amount-size
+		source.weight, target.weight = source.weight-size, target.weight+size
+	}
+	if ranges == nil {
+		return false
+	}
+	slices.Reverse(ranges)
+	c.plan = append(c.plan, &directory.StartMove{Source: source.row.ID, Target: target.row.ID, Ranges: ranges})
+	c.running++
+	return true
+}

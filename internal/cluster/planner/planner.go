@@ -1,0 +1,77 @@
+package planner
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+)
+
+// never is a time at which every pause is over.
+const never = 1<<63 - 1
+
+// Next returns the actions to take at a time, in milliseconds since 1970. The time
+// matters only against Head.HoldUntil and the directory.Retry rows. The directory of s accepts every action.
+func Next(s *directory.Snapshot, now int64) directory.Plan {
+	c := project(s, s.Policy.Settings.Rebalance != 0 && now >= s.Head.HoldUntil)
+	c.backOff(s, now)
+	c.cancelMoves()
+	c.retireGroups()
+	c.survey(&s.Policy.Settings)
+	if c.rebalance {
+		c.mergeGroups()
+	}
+	c.repairGroups()
+	if c.rebalance {
+		c.createGroups()
+		c.spreadGroups()
+		c.balanceSeats()
+		c.startMoves()
+	}
+	for _, g := range c.edited {
+		if g.row == nil {
+			c.plan = append(c.plan, &directory.CreateGroup{Nodes: g.seatPrimary(s.Policy.Settings.PreferredZone)})
+		} else {
+			c.plan = append(c.plan, &directory.SetMembers{Group: g.row.ID, Nodes: ids(g.members)})
+		}
+	}
+	return c.plan
+}
+
+// Settled reports whether no change is under way and none is left to plan,
+// including those that wait for a backup or for another attempt.
+func Settled(s *directory.Snapshot) bool {
+	changing := func(g *directory.Group) bool { return g != nil && (g.Busy() || g.Resizing()) }
+	return !slices.ContainsFunc(s.Groups, changing) && len(Next(s, never)) == 0
+}
+
+// Layout returns balanced groups for a new cluster, or nil unless 1 ≤ size ≤ len(nodes).
+// Group 0 has the first nodes, as a genesis requires, whatever their fault domains.
+func Layout(nodes []directory.Identity, size int) []directory.FoundingGroup {
+	if size < 1 || size > len(nodes) {
+		return nil
+	}
+	s := &directory.Snapshot{Head: &directory.Head{GroupSize: size}}
+	for id, identity := range nodes {
+		s.Nodes = append(s.Nodes, &directory.Node{ID: id, Identity: identity})
+	}
+	c, settings := project(s, true), directory.DefaultSettings()
+	c.limit = 2 * seatsPerNode * len(nodes)
+	c.groups = []*group{{first: true, members: slices.Clone(c.nodes[:size])}}
+	c.survey(&settings)
+	c.createGroups()
+	c.balanceSeats()
+
+	layout := []directory.FoundingGroup{{Nodes: ids(c.nodes[:size])}}
+	c.nodes[0].primaries++
+	for _, g := range c.groups[1:] {
+		layout = append(layout, directory.FoundingGroup{ID: uint64(len(layout)), Nodes: g.seatPrimary("")})
+	}
+	owners := layout
+	if !c.groups[0].counted {
+		owners = layout[1:]
+	}
+	for i, count := uint64(0), uint64(len(owners)); i < count; i++ {
+		owners[i].Ranges = directory.Ranges{{Lo: i * directory.Space / count, Hi: (i + 1) * directory.Space / count}}
+	}
+	return layout
+}

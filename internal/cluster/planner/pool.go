@@ -1,0 +1,132 @@
+package planner
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+)
+
+// maxSearch bounds the candidates that one pass examines for optional changes,
+// which matters where fault domains make balance impossible.
+const maxSearch = 1 << 22
+
+// pool finds the emptiest node for a seat.
+type pool struct {
+	*spread
+	bySeats  [][]*node // queues; an entry is stale once its node has another number of seats
+	searched int
+}
+
+// newPool interleaves the domains in proportion to their sizes, so that neighbours
+// in a queue can form a group and no domain is left over at its end.
+func newPool(nodes []*node, s *spread) pool {
+	p, major := pool{spread: s}, s.tightest()
+	sizes := s[major].nodes
+	rounds, seen := make([][]*node, slices.Max(sizes)), make([]int, len(sizes))
+	for _, n := range nodes {
+		d := n.domain[major]
+		round := seen[d] * len(rounds) / sizes[d]
+		rounds[round] = append(rounds[round], n)
+		seen[d]++
+	}
+	for _, round := range rounds {
+		for _, n := range round {
+			p.enqueue(n)
+		}
+	}
+	return p
+}
+
+func (p *pool) enqueue(n *node) {
+	if n.unfit() {
+		return
+	}
+	for len(p.bySeats) <= len(n.seats) {
+		p.bySeats = append(p.bySeats, nil)
+	}
+	p.bySeats[len(n.seats)] = append(p.bySeats[len(n.seats)], n)
+}
+
+func (p *pool) assign(n *node, g *group) {
+	n.joined++
+	if g.counted {
+		n.seats = append(n.seats, g)
+		p.enqueue(n)
+	}
+}
+
+func (p *pool) release(n *node, g *group) {
+	if g.counted {
+		n.seats = without(n.seats, g)
+		p.enqueue(n)
+	}
+}
+
+// emptiest yields the nodes with at most some seats, those with the fewest first.
+func (p *pool) emptiest(maxSeats int) iter.Seq[*node] {
+	return func(yield func(*node) bool) {
+		for seats := range min(maxSeats+1, len(p.bySeats)) {
+			queue := &p.bySeats[seats]
+			for len(*queue) > 0 && len((*queue)[0].seats) != seats {
+				*queue = (*queue)[1:]
+			}
+			for _, n := range *queue {
+				if p.searched++; len(n.seats) == seats && !yield(n) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// best returns the node with the least conflict and then the fewest seats to join some members, or nil.
+func (p *pool) best(g *group, members []*node) (best *node) {
+	least := worstConflict
+	for n := range p.emptiest(directory.MaxSeats) {
+		if rating := p.conflict(n, members); rating < least && g.admits(n) && !slices.Contains(members, n) {
+			if best, least = n, rating; rating == 0 {
+				break
+			}
+		}
+	}
+	return best
+}
+
+// successor returns the emptiest node that can take a member's seat with no more conflict, or nil.
+func (p *pool) successor(g *group, leaver *node, maxSeats int) *node {
+	others := without(g.members, leaver)
+	for n := range p.emptiest(maxSeats) {
+		if p.succeeds(g, others, leaver, n) {
+			return n
+		}
+	}
+	return nil
+}
+
+func (p *pool) succeeds(g *group, others []*node, leaver, joiner *node) bool {
+	return p.conflict(joiner, others) <= p.conflict(leaver, others) && g.admits(joiner) && !slices.Contains(g.members, joiner)
+}
+
+// domains returns the fault domains of the nodes with at most some seats.
+func (p *pool) domains(maxSeats int) (list []domain) {
+	seen := map[domain]bool{}
+	for n := range p.emptiest(maxSeats) {
+		if !seen[n.domain] {
+			seen[n.domain], list = true, append(list, n.domain)
+		}
+	}
+	return list
+}
+
+// hasSeatFor reports whether a node of one of the domains could take a seat of n. Without
+// this check, thousands of empty nodes in one zone would use up the search one by one.
+func (p *pool) hasSeatFor(n *node, domains []domain) bool {
+	return slices.ContainsFunc(n.seats, func(g *group) bool {
+		others := without(g.members, n)
+		return g.flexible && slices.ContainsFunc(domains, func(d domain) bool {
+			p.searched++
+			return p.conflict(&node{domain: d}, others) <= p.conflict(n, others)
+		})
+	})
+}

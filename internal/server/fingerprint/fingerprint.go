@@ -1,0 +1,119 @@
+package fingerprint
+
+import (
+	"encoding/binary"
+	"sync"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Of returns this build's fingerprint at a version that it supports.
+func Of(version int) wire.Digest { return All()[version-protocol.Oldest] }
+
+// All returns the fingerprint of every supported version, oldest first. The
+// caller must not modify the result.
+var All = sync.OnceValue(func() (all []wire.Digest) {
+	for version := protocol.Oldest; version <= protocol.Newest; version++ {
+		all = append(all, compute(version))
+	}
+	return all
+})
+
+// slotMillis is the agreed time between two slots. It lets a lease expire and
+// makes some checkpoint boundaries fall due by time.
+const slotMillis = 400
+
+// compute returns the root after the workload, and from version 2 on after the commands too.
+func compute(version int) wire.Digest {
+	r := start(version)
+	defer r.host.Close()
+	for _, ops := range workload() {
+		r.order(keyspace, ops...)
+	}
+	if version > protocol.Oldest {
+		r.govern()
+	}
+	r.host.Begin(r.now+2*r.cfg.Params.Quiet, r.wall) // an idle group checkpoints its last slot
+	r.endRound()
+	if uint64(r.stable) < r.request.Number {
+		panic("fingerprint: the workload did not take a slot per request")
+	}
+	return r.root
+}
+
+var keyspace = []byte("fingerprint")
+
+// replica is a group of one, which is also its own client and operator.
+type replica struct {
+	environment
+	cfg     *pbft.Config
+	host    *host.Host
+	now     pbft.Ticks
+	wall    int64
+	request pbft.Request // the last
+	stable  pbft.Seq
+	root    wire.Digest // at stable
+}
+
+func start(version int) *replica {
+	r := &replica{now: 1, wall: 1_700_000_000_000}
+	r.cfg = &pbft.Config{Members: []auth.PublicKey{r.Public()}, Params: pbft.Defaults()}
+	r.cfg.Params.Window, r.cfg.Params.Interval, r.cfg.Params.IntervalSize = 8, 16, 32<<10
+	o := host.Options{
+		Config: r.cfg, Protocol: version, Machine: kv.Machine{}, Store: storage.NewMemRows(), Sessions: host.DefaultSessions(),
+		Signer: r, Verifier: r, Log: r, Outbox: r, Allowed: func(auth.PublicKey) bool { return true },
+		Event: func(e pbft.Event) {
+			if e.Kind == pbft.EventStable {
+				r.stable, r.root = e.Seq, e.Digest
+			}
+		},
+	}
+	if version > protocol.Oldest {
+		o.Founding = founding(r.Public(), version)
+		o.First = o.Founding.FirstEpoch().Members
+	}
+	var err error
+	r.host, err = host.Open(o, host.Recovery{Clean: true, Boot: 1, Next: 1, Records: func(func([]byte) error) error { return nil }})
+	if err != nil {
+		panic("fingerprint: " + err.Error())
+	}
+	binary.BigEndian.PutUint64(r.request.Session[:], uint64(r.wall))
+	r.host.Begin(r.now, r.wall)
+	r.endRound()
+	return r
+}
+
+func (r *replica) endRound() {
+	for r.host.End(); r.host.NeedsSync(); r.host.End() {
+		r.host.Synced(r.records)
+	}
+}
+
+func (r *replica) order(keyspace []byte, ops ...[]byte) {
+	r.now, r.wall = r.now+1, r.wall+slotMillis
+	r.request.Keyspace, r.request.Number = keyspace, r.request.Number+1
+	r.host.Begin(r.now, r.wall)
+	r.host.Receive(host.Source{Replica: pbft.FromClient, Client: r.Public()}, pbft.NewRequest(r.cfg, r, r.request, ops).Frame())
+	r.endRound()
+}
+
+// environment is the key, log and network of a replica that talks to nobody.
+// Signatures do not affect execution, so they are all zero.
+type environment struct{ records uint64 }
+
+func (*environment) Public() auth.PublicKey                     { return auth.PublicKey{2} }
+func (*environment) Sign([]byte) []byte                         { return make([]byte, auth.SignatureSize) }
+func (*environment) Verify(auth.PublicKey, []byte, []byte) bool { return true }
+func (*environment) ToReplica(int, *wire.Frame)                 {}
+func (*environment) ToClient(auth.PublicKey, *wire.Frame)       {}
+
+func (e *environment) Append([]byte) uint64 {
+	e.records++
+	return e.records
+}

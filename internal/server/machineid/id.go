@@ -1,0 +1,136 @@
+package machineid
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// Kind is a class of machines. The empty Kind means unknown.
+type Kind string
+
+// The kinds of machines.
+const (
+	KeyValue Kind = "key-value"          // kv.Machine itself
+	Extended Kind = "key-value-extended" // another machine that executes key-value operations
+	Custom   Kind = "custom"
+)
+
+// ID identifies a machine. The zero ID means unknown.
+type ID struct {
+	Kind Kind
+	Name string // from machine.Named; may be empty
+}
+
+// File is the name of the file that records the ID in a node directory or a backup.
+const File = "MACHINE"
+
+var syntax = regexp.MustCompile(`^(key-value|key-value-extended|custom)(?: ([!-~]{1,64}))?$`)
+
+// Of identifies m. It executes one operation on scratch rows.
+func Of(m machine.Machine) (ID, error) {
+	switch m.(type) {
+	case kv.Machine, *kv.Machine:
+		return ID{Kind: KeyValue}, nil
+	}
+	id := ID{Kind: Custom}
+	read := kv.Range{Interval: kv.Interval{Key: []byte("key")}}
+	if answersAsStore(m, machine.Call{Keyspace: []byte(client.DefaultKeyspace), Op: read.Encode()}) {
+		id.Kind = Extended
+	}
+	if named, ok := m.(machine.Named); ok {
+		if id.Name = named.MachineName(); Parse(id.String()) != id {
+			return ID{}, advice.Refuse("use 1 to 64 printable ASCII characters without spaces", "invalid state machine name %q", id.Name)
+		}
+	}
+	return id, nil
+}
+
+// answersAsStore reports whether m answers a call on empty rows with a successful
+// key-value result. A machine that panics does not.
+func answersAsStore(m machine.Machine, call machine.Call) (ok bool) {
+	defer func() { ok = recover() == nil && ok }()
+	r, err := kv.DecodeResult(m.Execute(storage.NewMemRows(), call))
+	return err == nil && r.Code == kv.CodeOK
+}
+
+// Parse reads what String wrote. Any other text gives the zero ID.
+func Parse(text string) ID {
+	if m := syntax.FindStringSubmatch(strings.TrimSpace(text)); m != nil {
+		return ID{Kind(m[1]), m[2]}
+	}
+	return ID{}
+}
+
+// String returns the ID as the file holds it.
+func (id ID) String() string { return strings.TrimSpace(string(id.Kind) + " " + id.Name) }
+
+// Describe returns a noun phrase for messages.
+func (id ID) Describe() string {
+	switch {
+	case id.Name != "":
+		return fmt.Sprintf("the state machine %q", id.Name)
+	case id.Kind == KeyValue:
+		return "the built-in key-value machine"
+	}
+	return "a custom state machine"
+}
+
+// Accepts reports whether next may continue from a state that id has written. A
+// program may start to wrap the key-value machine, or give its machine a name.
+func (id ID) Accepts(next ID) bool {
+	switch {
+	case id.Name != "":
+		return id.Name == next.Name
+	case id.Kind == KeyValue:
+		return next.Kind != Custom
+	}
+	return id.Kind == "" || next.Kind != KeyValue
+}
+
+// Read returns the ID recorded in dir, or the zero ID if the file is missing or corrupt.
+func Read(dir string) (ID, error) {
+	id, _, err := ReadOverride(dir)
+	return id, err
+}
+
+// Override precedes the ID in a file that an operator wrote to overrule the other replicas.
+const Override = "override "
+
+// ReadOverride is Read that also reports whether the record begins with Override.
+func ReadOverride(dir string) (id ID, override bool, err error) {
+	f, err := os.Open(filepath.Join(dir, File))
+	if errors.Is(err, fs.ErrNotExist) {
+		return ID{}, false, nil
+	}
+	if err != nil {
+		return ID{}, false, err
+	}
+	text, err := io.ReadAll(io.LimitReader(f, 256))
+	record, override := strings.CutPrefix(strings.TrimSpace(string(text)), Override)
+	return Parse(record), override, errors.Join(err, f.Close())
+}
+
+// Write records the ID in dir. The zero ID removes the record, as a crash may.
+func (id ID) Write(dir string) error {
+	path := filepath.Join(dir, File)
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if id.Kind == "" {
+		return nil
+	}
+	return clusterdir.WriteFile(path, []byte(id.String()+"\n"), 0o644)
+}

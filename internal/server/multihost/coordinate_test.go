@@ -1,0 +1,33 @@
+package multihost
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// A peer announces a large request of a client, while bytes keep coming from node 8.
+func TestCoordinatorsBytesCountForItsClientsOnly(t *testing.T) {
+	for _, coordinator := range []int{8, 9} {
+		r := runningRig(t, 5)
+		cfg, client := r.Replica(1).Config, keyOf(clientID)
+		q := pbft.NewRequest(cfg, rigSigners[clientID], pbft.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}})
+		r.tell(coordinator, 1, control.NewForward(rigSigners[clientID], keyOf(coordinator), q.Frame()))
+		var have wire.Writer
+		have.Bool(false)
+		have.Bool(false)
+		have.U16(1)
+		have.Raw(make([]byte, len(wire.Digest{})))
+		have.U32(500_000)
+		have.Raw(client[:])
+		r.deliver(6, wire.Encode(wire.Header{Kind: uint8(pbft.KindHave), Cluster: cfg.Cluster, Group: 1, Epoch: cfg.Epoch, Author: 2}, have.B))
+		for took := range pbft.Ticks(200) {
+			r.round(func() { r.Arriving(keyOf(8), 2+took) })
+		}
+		fetched := slices.ContainsFunc(r.sent, func(x sentFrame) bool { return pbft.Kind(x.Kind) == pbft.KindFetch })
+		r.expect(fetched == (coordinator != 8), "through node %d: fetched within 2 s: %t", coordinator, fetched)
+	}
+}

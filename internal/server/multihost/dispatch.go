@@ -1,0 +1,259 @@
+package multihost
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Receive takes a frame from the holder of a key, and reports whether it was worth its cost.
+func (n *Node) Receive(from auth.PublicKey, f *wire.Frame) (worth bool) {
+	kind := pbft.Kind(f.Kind)
+	switch {
+	case f.Kind == control.Kind:
+		if !n.limiter.charge(n.clock.now, from, f) {
+			return false
+		}
+		p, err := control.Decode(n.cluster.Cluster, f)
+		return err == nil && n.onPacket(from, p)
+	case kind == pbft.KindRequest:
+		return n.onRequest(from, f)
+	}
+	if r := n.Replica(f.Group); r != nil {
+		return r.Host.Receive(r.source(from), f)
+	}
+	if j := n.joiner(f.Group); j != nil && j.learner != nil && j.learner.Receive(slices.Index(j.learning.Config.Members, from), f) {
+		return true
+	}
+	if kind == pbft.KindRead || kind == pbft.KindWatch || kind == pbft.KindProbe {
+		thread := pbft.ThreadOf(f)
+		n.reply(from, control.Packet{Group: f.Group, Nonce: binary.BigEndian.Uint64(thread[:]), Body: &control.Refusal{Reason: control.NotServed}})
+	}
+	// Peers speak of a group for a moment before this node joins it and after it leaves.
+	// Their link also carries other groups, so it must not be slowed down for that.
+	return n.dir.NodeOf(from) != nil
+}
+
+// Arriving says that bytes have come of a frame that has been arriving for so many ticks.
+// All groups share the link.
+func (n *Node) Arriving(from auth.PublicKey, took pbft.Ticks) {
+	if n.dir.NodeOf(from) != nil {
+		n.inflow.Observe(uint64(n.clock.now), uint64(took))
+	}
+	n.arriving(from, took)
+	if route, ok := n.forwarder.routes.get(from); ok {
+		route.took, route.at = took, n.clock.now
+		for _, client := range route.clients {
+			n.arriving(client, took)
+		}
+	}
+}
+
+func (n *Node) arriving(from auth.PublicKey, took pbft.Ticks) {
+	for r := range n.Replicas {
+		r.Host.Arriving(r.source(from), took)
+	}
+}
+
+// onRequest gives a request, which names no group, to every host that has a use for it.
+func (n *Node) onRequest(from auth.PublicKey, f *wire.Frame) (worth bool) {
+	if len(n.replicas) == 1 && n.replicas[0].Host != nil {
+		return n.replicas[0].Host.Receive(n.replicas[0].source(from), f)
+	}
+	m, err := pbft.Decode(n.cluster, f)
+	if err != nil {
+		return false
+	}
+	q, _ := m.Request()
+	served := false
+	for r := range n.Replicas {
+		if plane := r.Host.Plane(); plane.Wants(q) {
+			served = served || !plane.Retired()
+			worth = r.Host.Receive(r.source(from), f) || worth
+		}
+	}
+	if !served && q.Client == from {
+		n.reply(from, control.Packet{Body: &control.Refusal{Reason: control.NotServed, Keyspace: q.Keyspace}})
+	}
+	return worth || !served
+}
+
+// onPacket handles a control message.
+func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
+	if answer := n.answer(from, &p); answer != nil {
+		p.Body = answer
+		n.reply(from, p)
+		return true
+	}
+	r := n.Replica(p.Group)
+	switch m := p.Body.(type) {
+	case *control.Hello:
+		if !m.Probe && n.roundTrips.answered(from, p.Nonce, n.clock.now) {
+			n.clock.soon()
+		}
+		n.onHello(from, p.Nonce, m)
+	case *control.DirectoryPage:
+		return n.onDirectoryPage(from, p.Nonce, &m.Update)
+	case *control.Checkpoint:
+		if j := n.joiner(p.Group); j != nil && j.take(m, n.o.Verifier) {
+			n.clock.soon()
+		} else if count := len(m.Closings.List); r != nil && count > 0 && count <= pbft.MaxClosings {
+			r.Host.Receive(host.Source{Replica: pbft.FromClient, Client: from}, (&pbft.Epochs{First: m.Closings.First, Closings: m.Closings.List}).Frame(r.Config))
+		}
+	case *control.GetProof:
+		if r != nil {
+			r.Host.Plane().Prove(from, p.Nonce, &m.Query, n.dir.Policy)
+		} else {
+			n.reply(from, control.Packet{Group: p.Group, Nonce: p.Nonce, Body: &control.Proof{Status: control.ProofNotServed}})
+		}
+	case *control.Forward:
+		return n.forwarder.onForward(from, p, m)
+	case *control.SignedAnswer:
+		return n.forwarder.onAnswer(from, p, m)
+	case *control.Relay:
+		f, err := wire.Decode(m.Request)
+		if err != nil || pbft.Kind(f.Kind) != pbft.KindRequest {
+			return false
+		}
+		if r != nil {
+			r.pages.alone = r.pages.alone && (from == n.key || len(m.Request) <= flow.MinWindow)
+			r.Host.Receive(host.Source{Replica: pbft.FromClient, Client: from}, f)
+		}
+	case *control.Progress:
+		if n.claims.add(n.dir.Group(p.Group), from, m) {
+			n.clock.soon()
+		}
+	case *control.Support:
+		n.onSupport(from, m)
+	case *control.Page:
+		if r != nil && r.pages.take(m.Bytes, n.clock.now) {
+			n.clock.soon()
+		}
+	}
+	return true
+}
+
+// answer returns the answer to a question, or nil.
+func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
+	r := n.Replica(p.Group)
+	var s *group.State
+	if r != nil {
+		s = r.Host.Plane().State()
+	}
+	switch m := p.Body.(type) {
+	case *control.GetDirectory:
+		return &control.DirectoryPage{Update: *n.dir.Page(m.Cursor)}
+	case *control.GetRoute:
+		return n.route(m)
+	case *control.GetVitals:
+		if n.o.Vitals != nil {
+			return n.o.Vitals()
+		}
+	case *control.GetLinks:
+		if n.o.Links != nil {
+			return n.o.Links()
+		}
+	case *control.GetCheckpoint:
+		if r != nil {
+			return r.Host.Plane().Checkpoint(m.Epoch)
+		}
+	case *control.GetProgress:
+		if s != nil {
+			return s.Progress()
+		} else if j := n.joiner(p.Group); j != nil && j.learner != nil {
+			return &control.Progress{Bytes: j.learner.Transfers().Bytes}
+		}
+		return &control.Refusal{Reason: control.NotServed}
+	case *control.GetPage:
+		if s == nil || s.Orders.Move.Number == 0 {
+			break
+		}
+		if target := n.dir.Group(s.Orders.Move.Target); target != nil && (target.Seats.Of(from) >= 0 || target.Orders.Step.Next.Of(from) >= 0) {
+			if page := group.Page(r.Host.Plane().Env(), m.Number); page != nil && n.mayServe(s, n.dir.NodeOf(from), len(page)) {
+				p.Group = target.ID
+				return &control.Page{Bytes: bytes.Clone(page)}
+			}
+		}
+	}
+	return nil
+}
+
+func (n *Node) route(m *control.GetRoute) *control.Route {
+	closings, more := n.dir.Epoch.Since(m.Epoch)
+	route := &control.Route{Closings: closings, Certificate: n.dir.Certificate}
+	if more || n.dir.Version == 0 {
+		return route
+	}
+	owner := n.dir.Owner(m.Keyspace)
+	route.Rows = append(route.Rows, n.dir.Prove(directory.PolicyRow), n.dir.Prove(directory.GroupRow(owner.ID)))
+	if move := owner.Orders.Move; move.Target != owner.ID && move.Ranges.Has(directory.Position(m.Keyspace)) && !bytes.Equal(m.Keyspace, pbft.ClusterKeyspace) {
+		route.Rows = append(route.Rows, n.dir.Prove(directory.GroupRow(move.Target)))
+	}
+	if self := n.dir.NodeOf(n.key); self != nil {
+		route.Rows = append(route.Rows, n.dir.Prove(directory.NodeRow(self.ID)))
+	}
+	return route
+}
+
+// reply answers over the link that asked.
+func (n *Node) reply(to auth.PublicKey, p control.Packet) {
+	f := p.Frame(n.cluster.Cluster)
+	n.limiter.charge(n.clock.now, to, f)
+	n.o.Driver.Reply(to, f)
+}
+
+// send sends to a node, which may be this one.
+func (n *Node) send(to placement.Node, p control.Packet) {
+	if to.Key != n.key {
+		n.o.Driver.Send(to, p.Frame(n.cluster.Cluster))
+		return
+	}
+	if answer := n.answer(n.key, &p); answer != nil {
+		p.Body = answer
+	}
+	n.onPacket(n.key, p)
+}
+
+func (n *Node) multicast(to *placement.Configuration, about uint64, m control.Message) {
+	p := control.Packet{Group: about, Body: m}
+	f := p.Frame(n.cluster.Cluster)
+	for _, member := range to.Nodes {
+		if member.Key == n.key {
+			n.send(member, p)
+		} else {
+			n.o.Driver.Send(member, f)
+		}
+	}
+}
+
+// Each key may cause limitBytes of control traffic a second. A message counts for at
+// least limitFloor, because a short one can ask for a signature check or a scan.
+const (
+	limitBytes = 128 << 20
+	limitFloor = 16 << 10
+)
+
+// limiter is the rate limit on control messages.
+type limiter struct {
+	since pbft.Ticks
+	spent map[auth.PublicKey]int // by the keys that were heard since then
+}
+
+func (l *limiter) charge(now pbft.Ticks, key auth.PublicKey, f *wire.Frame) (allowed bool) {
+	if l.spent == nil || now >= l.since+second {
+		l.since, l.spent = now, map[auth.PublicKey]int{}
+	}
+	allowed = l.spent[key] < limitBytes
+	l.spent[key] = min(l.spent[key]+max(len(f.Raw()), limitFloor), limitBytes)
+	return allowed
+}

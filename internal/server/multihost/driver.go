@@ -1,0 +1,74 @@
+package multihost
+
+import (
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Driver does a Node's I/O. Neither Send nor Reply blocks, and both may drop.
+type Driver interface {
+	// Send sends to another node, and opens a link to it if there is none.
+	Send(to placement.Node, f *wire.Frame)
+	// Reply sends to a client or a node over a link that exists.
+	Reply(to auth.PublicKey, f *wire.Frame)
+	// Open opens or creates the store of the group whose first epoch is given.
+	Open(first *pbft.Config) (Resources, error)
+	// Remove deletes the closed store of a group, if there is one.
+	Remove(group uint64) error
+}
+
+// Resources are what a Driver holds for one group.
+type Resources interface {
+	// Options returns the driver's part: Store, Machine, Beside, Event and the like.
+	Options() host.Options
+	// Start calls host.Open, with any checks of its own.
+	Start(o host.Options, rec host.Recovery) (*host.Host, error)
+	// Enter is told of each epoch before anything is sent in it. It returns out, or
+	// a misbehaviour that wraps it.
+	Enter(cfg *pbft.Config, members *placement.Configuration, out host.Outbox) host.Outbox
+	// Close stops the group's background work and forgets its results, calls release,
+	// and closes the store. What was not flushed may be lost.
+	Close(release func())
+}
+
+// Options of a Node.
+type Options struct {
+	Driver    Driver
+	Log       host.Log
+	Signer    auth.Signer
+	Verifier  auth.Verifier
+	Protocol  int // with which the cluster was founded
+	Founding  *directory.Founding
+	Directory *directory.Copy // the newest that was saved; the Node takes it over
+	// Plan is the planner. If it is not settled, it is asked again as time passes.
+	Plan func(s *directory.Snapshot, now int64) (p directory.Plan, settled bool)
+	// Require durably marks the node's data, so that only builds that support an upgrade
+	// open it. It reports whether this build is one of them and the mark was made.
+	Require func(protocol.Upgrade) bool
+	// Vitals answers control.GetVitals. It may be nil.
+	Vitals func() *control.Vitals
+	// Links answers control.GetLinks. It may be nil.
+	Links func() *control.Links
+	// Background runs work on another goroutine, then done in a round. Nil runs both at once.
+	Background func(work, done func())
+	// Fenced is told, once per start, of each condemned group that the node has durably
+	// left, and again after an error. The group's store is closed, and stays until the group
+	// is replaced. It may be nil.
+	Fenced func(group uint64, fence directory.Signature) error
+}
+
+// Recovery is what the driver read before it opens a Node.
+type Recovery struct {
+	// Recovery describes the whole log. Its Epochs are those for Member.
+	host.Recovery
+	// Member says that the key is a member of group 0 after Epochs. It counts only
+	// if the log does not say whether the node has joined that group.
+	Member bool
+	Stored []uint64 // the groups that have a store
+}

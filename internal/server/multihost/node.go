@@ -1,0 +1,295 @@
+package multihost
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// Node is the pure part of a node. It is not safe for concurrent use.
+type Node struct {
+	o       Options
+	key     auth.PublicKey
+	dir     *directory.Copy
+	cluster *pbft.Config // for the cluster's identity and parameters
+	boot    uint64
+	clock   clock
+	full    bool
+	stopped bool
+	err     error
+
+	synced   uint64 // position up to which the log is durable
+	needSync bool
+
+	replicas []*Replica        // the joined groups, ascending
+	joiners  []*joiner         // the groups that it is about to join
+	floors   map[uint64]uint64 // History.Floor of every group that it has left
+	unused   map[uint64]uint64 // stores without a host: the log position after which each may go
+
+	confirmation confirmation
+	founder      founder
+
+	load     load
+	inflow   flow.Inflow // from other nodes
+	copies   flow.Copies
+	limiter  limiter
+	follower follower
+	claims   claims
+	prober   prober
+	planning planning
+	upgrader upgrader
+
+	forwarder  forwarder
+	roundTrips roundTrips
+}
+
+// Open restores every group that the log says the node has joined.
+func Open(o Options, rec Recovery) (*Node, error) {
+	n := &Node{o: o, key: o.Signer.Public(), dir: o.Directory, cluster: o.Directory.Epoch.Config, boot: rec.Boot, synced: rec.Next - 1,
+		floors: map[uint64]uint64{}, unused: map[uint64]uint64{}, claims: claims{}, roundTrips: roundTrips{}}
+	n.forwarder, n.o.Driver = forwarder{Driver: o.Driver, node: n}, &n.forwarder
+	for _, id := range rec.Stored {
+		n.unused[id] = 0
+	}
+	log, err := ReadLog(rec.Records)
+	if err != nil {
+		return nil, err
+	}
+	first := log[0]
+	implicit := first.Joined == nil && first.Floor == 0 && rec.Member
+	if implicit {
+		first.Joined = &Joined{Origin: n.dir.Groups[0].Origin, Closings: directory.Closings{List: rec.Epochs}}
+		log[0] = first
+	}
+	for _, id := range slices.Sorted(maps.Keys(log)) {
+		h := log[id]
+		if h.Floor > 0 {
+			n.floors[id] = h.Floor
+		}
+		if h.Joined != nil {
+			if r := n.addReplica(id, h); !r.fenced() {
+				err = n.start(r, rec.Clean)
+			}
+		} else if len(h.Records) > 0 {
+			err = host.ErrNotMember
+		}
+		if err != nil {
+			n.Close()
+			return nil, err
+		}
+	}
+	if implicit {
+		n.appendOwn(first.Joined.record(0))
+	}
+	return n, nil
+}
+
+// Directory returns the node's copy, which only the Node may change.
+func (n *Node) Directory() *directory.Copy { return n.dir }
+
+// Replicas yields the groups that have a host, ascending.
+func (n *Node) Replicas(yield func(*Replica) bool) {
+	for _, r := range n.replicas {
+		if r.Host != nil && !yield(r) {
+			return
+		}
+	}
+}
+
+// Replica returns the replica of a group if it has a host, or nil.
+func (n *Node) Replica(group uint64) *Replica {
+	for r := range n.Replicas {
+		if r.Group == group {
+			return r
+		}
+	}
+	return nil
+}
+
+// Begin opens a round; full says that the disk is.
+func (n *Node) Begin(now pbft.Ticks, wall int64, full bool) {
+	if full != n.full || wall < n.clock.wall { // see group.State.ClockStatement
+		n.clock.soon()
+	}
+	n.clock.now, n.clock.wall, n.full = now, wall, full
+	n.copies.Advance(uint64(now), n.dir.Policy.CopyRate)
+	for r := range n.Replicas {
+		r.Host.Begin(now, wall)
+		r.Host.DiskFull(full)
+	}
+}
+
+// End closes a round.
+func (n *Node) End() {
+	if n.controlDue() {
+		n.runControl()
+	}
+	for r := range n.Replicas {
+		r.Host.End()
+		if ordered, reads := r.Host.Operations(); ordered+reads != r.served {
+			r.served = ordered + reads
+			n.copies.ClientServed()
+		}
+	}
+}
+
+func (n *Node) controlDue() bool {
+	due := n.clock.now >= n.clock.alarm
+	for r := range n.Replicas {
+		due = due || r.seen != r.Host.Plane().Changes() || r.leads != r.Host.Plane().Leads()
+	}
+	return due && !n.stopped
+}
+
+// runControl derives the node's duties from its directory and its groups' states.
+func (n *Node) runControl() {
+	n.clock.alarm = never
+	for r := range n.Replicas {
+		r.seen, r.leads = r.Host.Plane().Changes(), r.Host.Plane().Leads()
+	}
+	if n.Err() != nil || !n.hasDirectory() {
+		return
+	}
+	n.followDirectory()
+	n.declareSupport()
+	n.fenceCondemned()
+	n.placeReplicas()
+	for r := range n.Replicas {
+		if s := r.Host.Plane().State(); s != nil && !r.Host.Plane().Retired() {
+			n.fitViewTimeout(r)
+			n.preferZone(r, s.Policy.Settings.PreferredZone)
+			n.foundDirectory(r, s)
+			n.report(r, s)
+			n.witness(r, s)
+		}
+	}
+	n.claims.prune(n.dir.Snapshot, n.Replica(0) != nil)
+}
+
+// hasDirectory is false under protocol 1, whose nodes know no control messages.
+func (n *Node) hasDirectory() bool {
+	r := n.Replica(0)
+	return r == nil || r.Host.Protocol() > protocol.Oldest || n.dir.Version > 0 || len(n.follower.ahead) > 0
+}
+
+// Wake returns after how many ticks the next round is needed, if it is; 0 means at once.
+func (n *Node) Wake() (after pbft.Ticks, needed bool) {
+	if n.controlDue() {
+		return 0, true
+	}
+	if after = never; n.clock.alarm != never && !n.stopped {
+		after = n.clock.alarm - n.clock.now
+	}
+	for r := range n.Replicas {
+		if r.Host.Wakes() {
+			return 1, true
+		} else if due := r.Host.Due(); due != 0 {
+			after = min(after, pbft.Ticks(max(0, due-n.clock.wall)/tickMillis+1))
+		}
+	}
+	return after, after != never
+}
+
+// LinkUp says that a link to another node was made or has drained.
+func (n *Node) LinkUp(key auth.PublicKey) {
+	if n.roundTrips.restart(key) {
+		n.clock.soon()
+	}
+	for r := range n.Replicas {
+		if seat := slices.Index(r.Config.Members, key); seat >= 0 && key != n.key {
+			r.Host.LinkUp(seat)
+		}
+	}
+	if n.dir.Version > 0 {
+		n.reply(key, control.Packet{Body: &control.Hello{Version: n.dir.Version}})
+	}
+}
+
+// storeUser is a host or a learner.
+type storeUser interface {
+	Ran()
+	NeedsFlush() bool
+	Flushed(seq uint64)
+}
+
+// user returns who has a group's Resources open.
+func (n *Node) user(group uint64) storeUser {
+	if r := n.Replica(group); r != nil {
+		return r.Host
+	}
+	return n.joiner(group).learner
+}
+
+// Ran says that the oldest background job of a group with open Resources has run.
+func (n *Node) Ran(group uint64) { n.user(group).Ran() }
+
+// NeedsFlush reports whether an open store must become durable soon, and forgets it.
+func (n *Node) NeedsFlush(group uint64) bool { return n.user(group).NeedsFlush() }
+
+// Flushed says that an open store is durable up to the step of a slot.
+func (n *Node) Flushed(group, seq uint64) {
+	if r := n.Replica(group); r != nil {
+		r.flushed = seq
+	}
+	n.user(group).Flushed(seq)
+}
+
+// Stop begins a clean stop, inside a round. A sync and its Synced must follow.
+func (n *Node) Stop() {
+	n.stopped = true
+	for r := range n.Replicas {
+		r.Host.Stop()
+	}
+}
+
+// Err returns the first failure of a store; the driver ends the process.
+func (n *Node) Err() error {
+	err := n.err
+	for r := range n.Replicas {
+		err = cmp.Or(err, r.Host.Err())
+	}
+	for _, j := range n.joiners {
+		if j.learner != nil {
+			err = cmp.Or(err, j.learner.Err())
+		}
+	}
+	return err
+}
+
+// Halted returns why the whole node must stop, or ReasonNone. ReasonReplaced means
+// that its key is retired and that no group needs the key any more.
+func (n *Node) Halted() pbft.Reason {
+	replaced := n.dir.Key(n.key).Retired && !n.takingSeat() && !n.owesExport() || !n.hasDirectory()
+	for r := range n.Replicas {
+		switch why := r.Host.Halted(); why {
+		case pbft.ReasonReplaced:
+		case pbft.ReasonNone:
+			replaced = replaced && n.dismissed(r)
+		default:
+			return why
+		}
+	}
+	if replaced {
+		return pbft.ReasonReplaced
+	}
+	return pbft.ReasonNone
+}
+
+// Close closes the Resources of all groups.
+func (n *Node) Close() {
+	for r := range n.Replicas {
+		r.resources.Close(r.Host.Close)
+	}
+	for _, j := range n.joiners {
+		j.closeLearner()
+	}
+	n.replicas, n.joiners = nil, nil
+}

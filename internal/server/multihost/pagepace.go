@@ -1,0 +1,78 @@
+package multihost
+
+import (
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// pageRest makes a move yield to the clients of the node that submits its pages. After each
+// long page the node rests for as long as that took, which leaves them half of its link at
+// any bandwidth.
+type pageRest struct {
+	number uint64     // of the last long page that was submitted, until it is applied; else 0
+	sentAt pbft.Ticks // of that page
+	until  pbft.Ticks
+}
+
+// advance notes the next page that the group needs. The rest ends well before another member steps in.
+func (p *pageRest) advance(now pbft.Ticks, next uint64, size int) {
+	if p.number != 0 && next > p.number {
+		p.number, p.until = 0, now+min(now-p.sentAt, pbft.Ticks(flow.Transit(size)/2))
+	}
+}
+
+// maySubmit reports whether the copy rate and the node's clients leave room for a page that
+// has so many others before it. Once the source is sealed, the clients wait for the move itself.
+func (n *Node) maySubmit(r *Replica, s *group.State, ahead, size int) bool {
+	if n.claims.status(n.dir.Group(s.Orders.Move.Source)).Phase == directory.Sealed {
+		return true
+	}
+	if n.copies.Yielding() && size > flow.MinWindow && (ahead > 0 || !n.clock.reached(r.pages.rest.until)) {
+		return false
+	}
+	return n.clock.reached(n.clock.now + pbft.Ticks(n.copies.Wait(flow.Copy{Group: r.Group, Kind: flow.SubmittedPages}, 0)))
+}
+
+// submitted accounts for a page that goes to all other members.
+func (n *Node) submitted(r *Replica, number uint64, size int) {
+	n.copies.Charge(flow.Copy{Group: r.Group, Kind: flow.SubmittedPages}, size*(len(r.Config.Members)-1))
+	if size > flow.MinWindow {
+		r.pages.rest.number, r.pages.rest.sentAt = number, n.clock.now
+	}
+}
+
+// pageTime returns how long the copy rate makes a member wait between two pages.
+func (n *Node) pageTime(r *Replica, size int) pbft.Ticks {
+	return pbft.Ticks(n.dir.Policy.CopyTime(int64(size*(len(r.Config.Members)-1))) / tickMillis)
+}
+
+// pagesOffered returns how many pages a member of the source announces. It is asked only for
+// those, and the members serve in turn. So while they have clients, half of them are at rest;
+// and if only some have, the others do the work.
+func (n *Node) pagesOffered(r *Replica, s *group.State) int {
+	if n.copies.Yielding() && s.Policy.Protocol >= protocol.V3 && s.Status.Phase == directory.Sending && s.Policy.Settings.PageBytes > flow.MinWindow {
+		return max(1, len(r.Config.Members)/2)
+	}
+	return control.Window
+}
+
+// mayServe reports whether the copy rate lets a member of the source send a page to a node,
+// and assumes that it does. A node that gets no answer asks the next member.
+func (n *Node) mayServe(s *group.State, to *directory.Node, size int) bool {
+	if to != nil && to.Key == n.key {
+		return true
+	}
+	x := flow.Copy{Group: s.Group, Kind: flow.ServedPages, To: -1}
+	if to != nil {
+		x.To = to.ID
+	}
+	if s.Status.Phase != directory.Sealed && n.copies.Wait(x, pagesAhead*int(s.Policy.Settings.PageBytes)) > 0 {
+		return false
+	}
+	n.copies.Charge(x, size)
+	return true
+}

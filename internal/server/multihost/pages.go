@@ -1,0 +1,171 @@
+package multihost
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"maps"
+
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// pagesAhead is how many pages a member of a move's target fetches and submits at a time.
+const pagesAhead = 3
+
+// pageCache holds the pages that a member of a move's target is about to submit.
+type pageCache struct {
+	pages  map[wire.Digest]*wantedPage // of the window; at most control.Window
+	silent quorum.Set                  // seats of the source that have let a fetch time out
+	timer  flow.Timer                  // of the fetches
+	// fastest is the time of the quickest fetch of a long page, in ticks for each MiB; 0: none yet.
+	fastest pbft.Ticks
+	// alone says that this member has stepped in for the last page, and that no other member has
+	// submitted anything long since. Under protocol 2 it then does not wait for them to transfer the next.
+	alone bool
+	turns pageTurns
+	rest  pageRest
+}
+
+type wantedPage struct {
+	number       uint64 // of the last page with this digest
+	bytes        []byte
+	asked, retry pbft.Ticks
+	seat         int // that was asked
+}
+
+func (c *pageCache) take(page []byte, now pbft.Ticks) bool {
+	w := c.pages[sha256.Sum256(page)]
+	if w != nil && w.bytes == nil {
+		if w.bytes = page; w.retry != 0 {
+			c.timer.Answered(uint64(now - w.asked))
+			if took := max(1, (now-w.asked)<<20/pbft.Ticks(max(1, len(page)))); len(page) > flow.MinWindow {
+				c.fastest = min(took, cmp.Or(c.fastest, took))
+			}
+		}
+	}
+	return w != nil
+}
+
+// knownPages returns the pages of the window whose digests f+1 members of the source confirm.
+// A node that is short of disk stops a move here, unless the source has stopped serving.
+func (n *Node) knownPages(s *group.State) (all []control.Statement) {
+	m := s.Orders.Move
+	source := n.dir.Group(m.Source)
+	if s.Status.Phase != directory.Receiving || source == nil || n.full && n.claims.status(source).Phase != directory.Sealed {
+		return nil
+	}
+	for page, done := s.Progress().Pages+1, s.Progress().Pages; page <= done+control.Window; page++ {
+		number, digest := control.PageNumber(m.Number, page), n.claims.digest(source, m.Number, page)
+		if !digest.IsZero() {
+			all = append(all, control.Statement{Subject: control.Subject{Topic: control.TopicPage, ID: number % control.Window}, Number: number, Digest: digest})
+		} else if !s.KeepsEarlyPages() {
+			break
+		}
+	}
+	return all
+}
+
+// deliverablePages returns the pages that this member should submit now.
+func (n *Node) deliverablePages(r *Replica, s *group.State, e *group.Env, turn int) []control.Statement {
+	if s.Status.Phase != directory.Receiving {
+		r.pages = pageCache{}
+		return nil
+	}
+	r.pages.rest.advance(n.clock.now, s.NextPage(), int(s.Policy.Settings.PageBytes))
+	maps.DeleteFunc(r.pages.pages, func(_ wire.Digest, w *wantedPage) bool { return w.number < s.NextPage() })
+	if s.KeepsEarlyPages() {
+		return n.pagesByTurns(r, s, e)
+	}
+	return n.pagesInOrder(r, s, e, turn)
+}
+
+// pagesInOrder is for a group that discards a page out of order. The primary works ahead;
+// the others step in, one after the other, if the next page is late.
+func (n *Node) pagesInOrder(r *Replica, s *group.State, e *group.Env, turn int) (ready []control.Statement) {
+	known, size := n.knownPages(s), int(s.Policy.Settings.PageBytes)
+	if known = known[:min(len(known), pagesAhead)]; len(known) == 0 {
+		return nil
+	}
+	if turn > 0 {
+		transfer := size
+		if r.pages.alone {
+			transfer = 0
+		}
+		if known = known[:1]; !s.Standing(e, &known[0]).Agreed || !n.stepsIn(r, &known[0], turn, transfer, n.pageTime(r, transfer)) {
+			return nil
+		}
+	}
+	gap, long := false, false
+	for ahead, st := range known {
+		st.Value = n.page(&r.pages, s, &st, 0)
+		// A short page would overtake a long one.
+		gap = gap || st.Value == nil || !s.Standing(e, &st).Agreed || long && len(st.Value) <= flow.MinWindow
+		gap = gap || !n.maySubmit(r, s, ahead, len(st.Value))
+		if long = len(st.Value) > flow.MinWindow; !gap && n.valueDue(r, &st) {
+			ready, r.pages.alone = append(ready, st), turn > 0
+			n.submitted(r, st.Number, len(st.Value))
+		}
+	}
+	return ready
+}
+
+// page returns a known page, or nil while it is being fetched. The node's own replica of the
+// source is asked first, if it has one, and then the members from a preferred seat on.
+func (n *Node) page(c *pageCache, s *group.State, st *control.Statement, preferred int) []byte {
+	if c.pages == nil {
+		c.pages = map[wire.Digest]*wantedPage{}
+	}
+	w, size := cmp.Or(c.pages[st.Digest], &wantedPage{}), int(s.Policy.Settings.PageBytes)
+	c.pages[st.Digest], w.number = w, max(w.number, st.Number)
+	if w.bytes != nil || !n.clock.reached(w.retry) || w.retry != 0 && n.stillArriving(w.asked, size) {
+		return w.bytes
+	}
+	source := n.dir.Group(s.Orders.Move.Source)
+	ask := control.Packet{Group: source.ID, Body: &control.GetPage{Number: st.Number}}
+	if n.send(placement.Node{Key: n.key}, ask); w.bytes != nil {
+		return w.bytes
+	}
+	if w.retry != 0 {
+		c.timedOut(w.seat)
+		preferred = w.seat + 1
+	}
+	// A member that has not announced the page may not have cut it yet, and would not answer.
+	holders := n.claims.holders(source, s.Status.Move, st.Number-control.PageNumber(s.Status.Move, 0), st.Digest)
+	if own := source.Seats.Of(n.key); own >= 0 {
+		holders.Remove(own)
+	}
+	if seat, ok := c.choose(holders, preferred, len(source.Seats.Nodes)); ok {
+		// A page that has begun to arrive extends this.
+		w.seat, w.asked, w.retry = seat, n.clock.now, n.clock.now+pbft.Ticks(c.timer.Timeout(uint64(second/4), size/4))
+		n.clock.reached(w.retry)
+		n.send(source.Seats.Members.Nodes[seat], ask)
+	}
+	return nil
+}
+
+// timedOut backs off once for all the fetches that a seat has left unanswered.
+func (c *pageCache) timedOut(seat int) {
+	if !c.silent.Has(seat) {
+		c.silent.Add(seat)
+		c.timer.Expired()
+	}
+}
+
+// choose returns the first holder from a seat on. Silent ones get another chance only once all are.
+func (c *pageCache) choose(holders quorum.Set, from, seats int) (seat int, ok bool) {
+	if holders&^c.silent == 0 {
+		c.silent &^= holders
+	}
+	for i := range seats {
+		if seat = (from + i) % seats; holders.Has(seat) && !c.silent.Has(seat) {
+			return seat, true
+		}
+	}
+	return 0, false
+}

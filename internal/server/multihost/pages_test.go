@@ -1,0 +1,75 @@
+package multihost
+
+import (
+	"crypto/sha256"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+func TestOnlyMembersThatAnnounceAPageHoldIt(t *testing.T) {
+	r, page, c := newRig(t, 0), wire.Digest{7}, claims{}
+	g := r.source.Groups[1]
+	for seat, digests := range [][]wire.Digest{{{1}}, {{1}, page}, {{1}, {8}}, {{1}, page, {9}}} {
+		c.add(g, keyOf(4+seat), &control.Progress{Status: directory.Status{Move: 1}, Pages: 1, Digests: digests})
+	}
+	r.expect(c.holders(g, 1, 3, page) == 0b1010, "seats %04b hold the page", c.holders(g, 1, 3, page))
+}
+
+func TestSilentHoldersAreAskedLast(t *testing.T) {
+	const holders = 0b1011
+	var c pageCache
+	for i, want := range []int{3, 0, 1, 3} {
+		seat, ok := c.choose(holders, 2, 4)
+		if !ok || seat != want {
+			t.Fatalf("fetch %d goes to seat %d, want %d", i, seat, want)
+		}
+		c.timedOut(seat)
+	}
+	if _, ok := c.choose(0, 2, 4); ok {
+		t.Error("a page without a holder is fetched")
+	}
+}
+
+func TestPagesDoNotOverlapOnSlowLinks(t *testing.T) {
+	page := make([]byte, 64<<10)
+	digest := sha256.Sum256(page)
+	for name, x := range map[string]struct {
+		fetches []pbft.Ticks
+		frame   uint64 // ticks that one has taken to arrive
+		want    bool
+	}{
+		"a fast link":               {[]pbft.Ticks{9}, 8, true},
+		"a slow link":               {[]pbft.Ticks{84, 300}, 84, false},
+		"a fast link that is long":  {[]pbft.Ticks{40}, 8, true},
+		"a fast link that is full":  {[]pbft.Ticks{9, 40}, 40, true},
+		"a source on the same node": {nil, 0, true},
+	} {
+		var c pageCache
+		for _, took := range x.fetches {
+			c.pages = map[wire.Digest]*wantedPage{digest: {retry: never}}
+			c.take(page, took)
+		}
+		var n Node
+		if n.inflow.Observe(0, x.frame); n.mayOverlap(&c, len(page)) != x.want {
+			t.Errorf("%s: want overlap: %t", name, x.want)
+		}
+	}
+}
+
+func TestMemberKeepsOnlyThePagesThatItsGroupNeeds(t *testing.T) {
+	r := runningRig(t, 5)
+	replica := r.Replica(1)
+	s := *replica.Host.Plane().State()
+	s.Status.Move, s.Status.Phase = 1, directory.Receiving
+	imported, next := wire.Digest{1}, wire.Digest{2}
+	replica.pages.pages = map[wire.Digest]*wantedPage{imported: {number: s.NextPage() - 1}, next: {number: s.NextPage()}}
+	r.deliverablePages(replica, &s, replica.Host.Plane().Env(), 0)
+	r.expect(replica.pages.pages[imported] == nil && replica.pages.pages[next] != nil, "I7: the cache holds %v", replica.pages.pages)
+	s.Status.Phase = directory.Aborted
+	r.deliverablePages(replica, &s, replica.Host.Plane().Env(), 0)
+	r.expect(len(replica.pages.pages) == 0, "I7: pages outlive their move")
+}

@@ -1,0 +1,87 @@
+package multihost
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// pageTurns is what a member of a move's target knows of the others' turns. Page p belongs
+// to seat p mod n, which fetches it from the same seat of the source and submits it. Every
+// link then carries at most one copy of the move in each direction.
+type pageTurns struct {
+	next   uint64     // the page that the group needs
+	nextAt pbft.Ticks // since when
+	absent quorum.Set // seats that have not stated a page in time, nor any since
+}
+
+// pagesByTurns returns the pages of this member, and of those before it that are late.
+func (n *Node) pagesByTurns(r *Replica, s *group.State, e *group.Env) (ready []control.Statement) {
+	t, taken := &r.pages.turns, 0
+	if t.next != s.NextPage() {
+		t.next, t.nextAt = s.NextPage(), n.clock.now
+	}
+	for _, st := range n.knownPages(s) {
+		standing := s.Standing(e, &st)
+		var authors quorum.Set
+		for seat, key := range r.Config.Members {
+			if slices.Contains(standing.Authors, key) {
+				authors.Add(seat)
+			}
+		}
+		// By the time a page is agreed, the source's correct members have announced it too.
+		if t.absent &^= authors; !standing.Agreed || taken == pagesAhead || !n.hasTurn(r, &st, authors, int(s.Policy.Settings.PageBytes)) {
+			continue
+		}
+		taken++
+		st.Value = n.page(&r.pages, s, &st, seatOf(&st, len(n.dir.Group(s.Orders.Move.Source).Seats.Nodes)))
+		if st.Value != nil && (st.Number == t.next || n.mayOverlap(&r.pages, len(st.Value))) && n.maySubmit(r, s, int(st.Number-t.next), len(st.Value)) && n.valueDue(r, &st) {
+			ready = append(ready, st)
+			n.submitted(r, st.Number, len(st.Value))
+		}
+	}
+	return ready
+}
+
+// slowPage is how long a page may take on a free link if pages are to share links.
+const slowPage = second / 4
+
+// mayOverlap reports whether a page may be sent beside others. On a slow link the members
+// would get each of them seconds apart, and one that is behind would blame the primary.
+// Fetches alone are also slow on a fast link that is long, and frames alone on one that is shared.
+func (n *Node) mayOverlap(c *pageCache, size int) bool {
+	return c.fastest*pbft.Ticks(size)>>20 <= slowPage || pbft.Ticks(n.inflow.Skew(uint64(n.clock.now), size)) <= 2*slowPage
+}
+
+func seatOf(page *control.Statement, seats int) int { return int(page.Number % uint64(seats)) }
+
+// hasTurn reports whether this member should submit an agreed page: it owns the page, or the
+// seats from the owner's up to its own have had their time. One that has not stated the page is
+// probably down, and gets only the time to do that. One that has may be holding the page back
+// for its clients or the copy rate, so its time begins when the group needs the page.
+func (n *Node) hasTurn(r *Replica, st *control.Statement, authors quorum.Set, size int) bool {
+	t, seats, u := &r.pages.turns, len(r.Config.Members), r.speaker.utterance(st)
+	u.agreedAt = cmp.Or(u.agreedAt, n.clock.now+1)
+	var before quorum.Set
+	for seat := seatOf(st, seats); r.Config.Members[seat] != n.key; seat = (seat + 1) % seats {
+		before.Add(seat)
+	}
+	toState := turnLength + n.CPUDelay() + pbft.Ticks(n.inflow.Skew(uint64(n.clock.now), size))
+	at := u.agreedAt - 1 + pbft.Ticks((before&^authors&^t.absent).Len())*toState
+	if present := before & authors; present != 0 {
+		at = max(at, t.nextAt) + pbft.Ticks(present.Len())*(turnLength+n.CPUDelay()+n.pageTime(r, size)+pbft.Ticks(flow.Transit(size)))
+		if st.Number != t.next || n.clock.now >= at && n.stillArriving(at, size) {
+			return false
+		}
+	}
+	if !n.clock.reached(at) {
+		return false
+	}
+	t.absent |= before &^ authors
+	return true
+}

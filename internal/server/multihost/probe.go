@@ -1,0 +1,95 @@
+package multihost
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+const (
+	missesDown      = 3
+	probesPerSecond = 100 // of nodes that answer
+	probeBudget     = 4   // times as many in all, so that the loss of a zone causes no storm
+	sweepsPerProbe  = 4
+)
+
+// prober is what one member of group 0 has seen of all nodes.
+type prober struct {
+	nodes   []probed // by ID
+	sweepAt pbft.Ticks
+	resume  int   // where the last sweep ran out of budget
+	suspect []int // the nodes that were silent or recorded as down at the last sweep
+}
+
+type probed struct {
+	last       pbft.Ticks // when it was probed
+	unanswered int        // probes since it was heard, including the one under way
+	heard      bool       // ever, by this process
+}
+
+// heard notes a sign of life and reports whether it contradicts the directory.
+func (p *prober) heard(node *directory.Node) bool {
+	if node.ID < len(p.nodes) {
+		p.nodes[node.ID].unanswered, p.nodes[node.ID].heard = 0, true
+	}
+	return node.DownSince != 0
+}
+
+// opinions probes the nodes that are due, and returns where this member disagrees with
+// the directory. One group without a spare node could repair nothing, and stays silent.
+func (n *Node) opinions() (all []control.Statement) {
+	p, d := &n.prober, n.dir
+	if !slices.ContainsFunc(d.Nodes, func(x *directory.Node) bool {
+		return x.State != directory.Removed && (x.DownSince != 0 || len(x.Groups) > 1 || !slices.Contains(d.Groups[0].Seats.Nodes, x.ID))
+	}) {
+		*p = prober{}
+		return nil
+	}
+	if n.clock.reached(p.sweepAt) {
+		n.sweep()
+	}
+	for _, id := range p.suspect {
+		node, x, opinion := d.Nodes[id], p.nodes[id], directory.Up
+		switch {
+		case x.unanswered > missesDown && node.DownSince == 0:
+			opinion = directory.Down
+		case x.unanswered > missesDown:
+			opinion = directory.Evict
+		case x.unanswered > 0 || !x.heard:
+			continue
+		}
+		if d.Head.Accepts(node, opinion, &d.Policy.Settings, n.clock.wall) {
+			all = append(all, control.NewStatement(control.TopicHealth, uint64(id), node.Verdicts+1, []byte{byte(opinion)}))
+		}
+	}
+	return all
+}
+
+// sweep sends the probes that are due. A silent node is probed at the set interval
+// however large the cluster is, so that opinions on it stay fresh.
+func (n *Node) sweep() {
+	p, nodes := &n.prober, n.dir.Nodes
+	fast := pbft.Ticks(n.dir.Policy.Settings.ProbeInterval / tickMillis)
+	slow, pause := max(fast, pbft.Ticks(len(nodes))*second/probesPerSecond), min(fast/sweepsPerProbe, 5*second)
+	budget, start := probeBudget*probesPerSecond*pause/second, p.resume
+	p.nodes, p.suspect, p.sweepAt = append(p.nodes, make([]probed, len(nodes)-len(p.nodes))...), nil, n.clock.now+pause
+	n.clock.reached(p.sweepAt)
+	for i := range nodes {
+		id := (start + i) % len(nodes)
+		node, x, interval := nodes[id], &p.nodes[id], slow
+		if node.State == directory.Removed {
+			continue
+		}
+		if x.unanswered > 0 || node.DownSince != 0 {
+			p.suspect, interval = append(p.suspect, id), fast
+		}
+		if node.Key == n.key {
+			p.heard(node)
+		} else if budget > 0 && n.clock.now >= x.last+interval {
+			budget, p.resume, x.last, x.unanswered = budget-1, id+1, n.clock.now, x.unanswered+1
+			n.send(node.Node, control.Packet{Body: &control.Hello{Version: n.dir.Version, Probe: true}})
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package multihost
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Replica is a node's seat in one group.
+type Replica struct {
+	Group   uint64
+	Host    *host.Host
+	Config  *pbft.Config // of the host's epoch
+	Members *placement.Configuration
+
+	resources Resources
+	front     struct{ host.Outbox } // what the host sends to
+	joined    *Joined
+	joinedAt  uint64  // log position that must be durable before the host starts
+	history   History // until it has
+	flushed   uint64  // slot up to which the store is durable
+	carried   bool    // by the last Carry
+	exported  bool    // its fence and records, since the node started
+	export    backoff // between attempts
+
+	seen    uint64 // Plane.Changes when the control plane last ran
+	leads   bool   // Plane.Leads, likewise
+	served  uint64 // operations of clients, at the end of the last round
+	catchUp backoff
+	report  reporter
+	speaker speaker
+	pages   pageCache
+
+	handover handover
+}
+
+// outbox sends for one epoch of a group.
+type outbox struct {
+	driver  Driver
+	members []placement.Node
+}
+
+func (o outbox) ToReplica(id int, f *wire.Frame)            { o.driver.Send(o.members[id], f) }
+func (o outbox) ToClient(key auth.PublicKey, f *wire.Frame) { o.driver.Reply(key, f) }
+
+func (n *Node) addReplica(group uint64, h History) *Replica {
+	r := &Replica{Group: group, joined: h.Joined, history: h}
+	n.replicas = append(n.replicas, r)
+	slices.SortFunc(n.replicas, func(a, b *Replica) int { return cmp.Compare(a.Group, b.Group) })
+	delete(n.unused, group)
+	return r
+}
+
+// start opens the host of a joined group.
+func (n *Node) start(r *Replica, clean bool) (err error) {
+	first, chain := r.joined.Origin.Epoch(n.cluster, r.Group), r.joined.Closings.List
+	if r.resources, err = n.o.Driver.Open(first.Config); err != nil {
+		return err
+	}
+	o := r.resources.Options()
+	o.Config, o.First, o.Founding, o.Protocol = first.Config, first.Members, n.o.Founding, Protocol(n.o.Protocol, r.Group)
+	o.Signer, o.Verifier, o.Log, o.Outbox = n.o.Signer, n.o.Verifier, groupLog{n.o.Log, r.Group}, &r.front
+	o.Epoch = func(cfg *pbft.Config, members *placement.Configuration) {
+		r.Config, r.Members, r.speaker = cfg, members, speaker{}
+		r.front.Outbox = r.resources.Enter(cfg, members, outbox{n.o.Driver, members.Nodes})
+	}
+	host.KeepClosings(first.Config, o.Store, chain)
+	h, err := r.resources.Start(o, host.Recovery{Records: r.history.Replay, Clean: clean, Boot: n.boot, Next: n.synced + 1, Epochs: chain})
+	if err != nil {
+		r.resources.Close(func() {
+			if h != nil {
+				h.Close()
+			}
+		})
+		return err
+	}
+	r.Host, r.history = h, History{}
+	h.Plane().ShareCopies(&n.copies)
+	return nil
+}
+
+// Protocol returns the version with which a group starts in a cluster founded with another.
+// An upgrade reaches it with the policy, before it serves any keyspace.
+func Protocol(founded int, group uint64) int {
+	if group == 0 {
+		return founded
+	}
+	return max(founded, protocol.Oldest+1)
+}
+
+// source returns what a key is to the group.
+func (r *Replica) source(key auth.PublicKey) host.Source {
+	if seat := slices.Index(r.Config.Members, key); seat >= 0 {
+		return host.Source{Replica: seat}
+	}
+	return host.Source{Replica: pbft.FromClient, Client: key}
+}

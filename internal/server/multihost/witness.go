@@ -1,0 +1,120 @@
+package multihost
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// shortValue is the longest value that every member sends with its statement.
+const shortValue = 2 << 10
+
+// witness submits what this member has verified and its group has yet to act on.
+func (n *Node) witness(r *Replica, s *group.State) {
+	e, turn := r.Host.Plane().Env(), r.Host.Plane().Turn()
+	var short, long []control.Statement
+	for _, st := range n.knowledge(r, s, e) {
+		standing := s.Standing(e, &st)
+		own := st
+		if len(st.Value) > shortValue {
+			own.Value = nil
+		}
+		switch {
+		case !standing.Open:
+		// Members that take turns state every page, which shows the others that they are up.
+		case standing.Agreed && (len(st.Value) > shortValue || st.Topic == control.TopicPage && !s.KeepsEarlyPages()):
+			if st.Topic != control.TopicPage && n.stepsIn(r, &st, turn, len(st.Value), 0) && n.valueDue(r, &st) {
+				long = append(long, st)
+			}
+		case !slices.Contains(standing.Authors, n.key) && r.speaker.due(&n.clock, &own):
+			short = append(short, own)
+		}
+	}
+	long = append(long, n.deliverablePages(r, s, e, turn)...)
+	for batch := range slices.Chunk(short, control.MaxStatements) {
+		n.submit(&r.speaker, &e.Epoch, batch...)
+	}
+	for _, st := range long {
+		n.submit(&r.speaker, &e.Epoch, st)
+	}
+}
+
+// knowledge returns the statements that this member could truthfully make.
+func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []control.Statement) {
+	if g := n.dir.Group(r.Group); r.Group == 0 {
+		all = slices.Concat(n.statuses(), n.opinions(), n.upgradeFacts(), n.plan())
+	} else if g != nil {
+		if p := n.dir.Policy; p.Number > s.Policy.Number {
+			all = append(all, control.NewStatement(control.TopicPolicy, 0, p.Number, codec.Encode(p)))
+		}
+		// A group that still ran an older version could refuse the last page of a sealed move.
+		if g.Orders.Number > s.Orders.Number && e.Protocol >= n.dir.Policy.Protocol {
+			all = append(all, control.NewStatement(control.TopicOrders, 0, g.Orders.Number, codec.Encode(&g.Orders)))
+		}
+	}
+	if step := s.Step(); step != nil && s.Learner(n.key) {
+		ready := control.NewStatement(control.TopicReady, 0, step.Number, nil)
+		if step.Urgent || s.LearnerAmong(r.Config, s.Standing(e, &ready).Authors) && r.Host.Lag() < r.Config.Params.Interval {
+			all = append(all, ready) // an urgent step only lacks a slot that may end the epoch
+		}
+		n.clock.reached(n.clock.now + second) // statements on readiness expire
+	}
+	if m := s.Orders.Move; m.Number != 0 && m.Source == r.Group && n.dir.Group(m.Target) != nil {
+		all = append(all, control.NewStatement(control.TopicAck, 0, control.PageNumber(m.Number, n.claims.pages(n.dir.Group(m.Target), m.Number)), nil))
+	}
+	return append(append(all, s.ClockStatement()), n.knownPages(s)...)
+}
+
+// statuses returns what other groups have reported and the directory lacks.
+func (n *Node) statuses() (all []control.Statement) {
+	for _, id := range slices.Sorted(maps.Keys(n.claims)) {
+		if g := n.dir.Group(id); g != nil {
+			if status := n.claims.status(g); status.Number > g.Status.Number {
+				all = append(all, control.NewStatement(control.TopicStatus, id, status.Number, codec.Encode(&status)))
+			}
+		}
+	}
+	return all
+}
+
+// planning is the last run of the planner.
+type planning struct {
+	version uint64 // of the directory
+	running bool
+	again   pbft.Ticks
+	result  []control.Statement
+}
+
+// plan returns the plan for the newest directory, and has it computed if need be.
+func (n *Node) plan() []control.Statement {
+	p, snapshot, wall := &n.planning, n.dir.Snapshot, n.clock.wall
+	if snapshot.Version == 0 {
+		return nil
+	}
+	if !p.running && (p.version != snapshot.Version || n.clock.reached(p.again)) {
+		var plan directory.Plan
+		var settled bool
+		work := func() { plan, settled = n.o.Plan(snapshot, wall) }
+		done := func() {
+			if *p = (planning{version: snapshot.Version, again: n.clock.now + 2*second}); settled {
+				p.again = never
+			}
+			if len(plan) > 0 {
+				p.result = append(p.result, control.NewStatement(control.TopicPlan, 0, snapshot.Head.Plans+1, codec.Encode(&plan)))
+			}
+			n.clock.soon()
+		}
+		if p.running = true; n.o.Background != nil {
+			n.o.Background(work, done)
+		} else {
+			work()
+			done()
+		}
+	}
+	return p.result
+}

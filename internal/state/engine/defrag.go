@@ -1,0 +1,73 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// defragVersions is how many versions in turn must become the oldest in use. The first
+// has the cleaned trees. The second is frozen after the deletions were saved, so its
+// snapshot pins none of the deleted rows, and saving it drops the unused segments.
+const defragVersions = 2
+
+// Defrag frees the disk space of a keyspace's deleted rows and of unused tree nodes.
+type Defrag struct {
+	e          *Engine
+	prefix     []byte
+	live       int64
+	versions   int    // still to wait for
+	after      uint64 // the awaited version is newer than this one
+	compacting bool
+}
+
+// DefragState is where a Defrag stands.
+type DefragState uint8
+
+// The states of a Defrag.
+const (
+	DefragNeedsVersion DefragState = iota // a new version must be saved, and all older ones released
+	DefragCompacting
+	DefragDone
+)
+
+func keyspacePrefix(hash wire.Digest) []byte { return slices.Concat(rowStart, hash[:]) }
+
+// DiskBytes estimates the size of a keyspace's rows on disk, deleted ones included.
+func (e *Engine) DiskBytes(keyspace wire.Digest) int64 {
+	return e.backend.DiskBytes(keyspacePrefix(keyspace))
+}
+
+// Defragment starts on a keyspace that stores about live bytes. The caller calls Step until it is done.
+func (e *Engine) Defragment(keyspace wire.Digest, live int64) *Defrag {
+	e.fetched = nil // cleaning would not see these
+	e.o.Run(e.builder.forceClean, func() {})
+	e.clean()
+	return &Defrag{e: e, prefix: keyspacePrefix(keyspace), live: live, versions: defragVersions, after: e.garbage.newest}
+}
+
+// Step does what is possible without waiting.
+func (d *Defrag) Step() DefragState {
+	e := d.e
+	if d.versions > 0 && e.garbage.oldest() > d.after {
+		d.versions, d.after = d.versions-1, e.garbage.newest
+	}
+	switch {
+	case d.versions > 0:
+		return DefragNeedsVersion
+	case e.backend.Compacting():
+	case d.compacting:
+		return DefragDone
+	default:
+		d.compacting = true
+		e.backend.Compact(rowstore.Span{Prefix: groupKey(spaceSpill, e.o.Group)}, rowstore.Span{Prefix: d.prefix, LiveBytes: d.live})
+	}
+	return DefragCompacting
+}
+
+// forceClean makes the next cleaning run, and lets it cover the newest segment.
+func (b *builder) forceClean() {
+	b.cleanAfter = -1
+	b.backend.StartSegment()
+}

@@ -1,0 +1,173 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/tagma-db/tagma/internal/state/packed"
+	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// DefaultBufferBytes is the default of Options.BufferBytes.
+const DefaultBufferBytes = 128 << 20
+
+// ErrMismatch reports rows that contradict their trees.
+var ErrMismatch = fmt.Errorf("%w: the stored rows do not match the state root", rowstore.ErrCorrupt)
+
+// Options of an Engine.
+type Options struct {
+	Store rowstore.Store
+	Group uint64
+	// BufferBytes is the size of all write buffers above which values spill to the store.
+	// The row caches and the smallest segment are fractions of it.
+	BufferBytes int
+	// Run runs work in the background, in order, and then done on the caller's goroutine.
+	Run func(work, done func())
+	// Partial says that the stored rows are not the state of any slot.
+	Partial bool
+	// Stable is the slot to which rows in the first layout are rolled back.
+	Stable uint64
+	// Migrate is host.Options.Migrate.
+	Migrate func(need uint64) (progress func(done, total uint64), err error)
+}
+
+// Observer is implemented by the simulator's Store, whose checkers compare every slot's
+// writes across replicas before any of them reaches the store.
+type Observer interface {
+	Wrote(op Op, key, value []byte, existed bool)
+	Reached(seq uint64, record []byte, how Transition)
+}
+
+// Transition says how an Engine came to a record.
+type Transition uint8
+
+// Transitions.
+const (
+	Executed Transition = iota
+	Invalidated
+	Installed
+)
+
+// Engine is the state of one replica.
+type Engine struct {
+	o        Options
+	backend  rowstore.Backend
+	native   bool // the backend is the store's own, and takes batches from jobs
+	observer Observer
+	builder  builder
+
+	active     *buffer
+	slot       uint32     // counts EndSlot
+	unsaved    []*Version // oldest first
+	frozenSize int        // bytes of their buffers
+	saved      trees
+	partial    bool // rows and trees may disagree, and reads find nothing
+	suspect    bool // the trees were not verified by this process, and are partial
+
+	iterators []*iterator // one for each depth of nested scans
+	scans     int         // in progress
+	caches    []*rowCache // at most maxCaches
+	gaps      gaps
+
+	saveUpTo uint64
+	garbage  reclaimer
+	fetched  map[wire.Digest]packed.Ref // subtrees that abandoned transfers completed
+}
+
+// Open opens the state in a store, and migrates it if it has the first layout.
+func Open(o Options) (*Engine, error) {
+	o.BufferBytes = cmp.Or(o.BufferBytes, DefaultBufferBytes)
+	e := &Engine{o: o, native: true, partial: o.Partial, suspect: o.Partial}
+	if e.observer, _ = o.Store.(Observer); e.observer != nil && o.Partial {
+		e.observer.Reached(o.Store.Applied(), nil, Invalidated)
+	}
+	o.Store.Commit(o.Store.Applied()) // the driver's own writes
+	old := hasFirstLayout(o.Store, o.Group)
+	raw, exists := o.Store.Get(groupKey(spaceTrees, o.Group))
+	var progress func(done, total uint64)
+	var err error
+	if exists = exists && !old; exists {
+		if e.saved, e.native, err = decodeTrees(raw); err != nil {
+			return nil, fmt.Errorf("%w: tree roots: %w", rowstore.ErrCorrupt, err)
+		}
+	} else if o.Migrate != nil {
+		if progress, err = o.Migrate(migrationSpace(o.Store, o.Group)); err != nil {
+			return nil, err
+		}
+	}
+	minSegment := max(o.BufferBytes/32, 1<<10)
+	if p, ok := o.Store.(rowstore.Provider); ok && e.native {
+		e.backend = p.Backend(o.Store, minSegment)
+	}
+	if e.backend == nil {
+		if exists && e.native {
+			return nil, errors.New("this store keeps its trees in segment files; pass the *storage.PebbleRows itself instead of a wrapper")
+		}
+		e.backend, e.native = rowstore.Emulate(o.Store, groupKey(spaceNodes, o.Group), minSegment), false
+	}
+	e.builder = builder{trees: e.saved, backend: e.backend, editor: packed.Editor{Nodes: e.backend}, minSegment: minSegment}
+	if old {
+		check(e.backend, e.migrate(progress))
+	}
+	e.recoverSpilled()
+	e.startBuffer(o.Store.Applied())
+	return e, e.Err()
+}
+
+func check(backend rowstore.Backend, err error) {
+	if err != nil {
+		backend.Fail(err)
+	}
+}
+
+// Err returns the first failure. Whatever was read since may be wrong, and nothing more is saved.
+func (e *Engine) Err() error { return e.backend.Err() }
+
+// startBuffer starts the buffer of the slots after seq.
+func (e *Engine) startBuffer(seq uint64) {
+	e.active = &buffer{spill: SlotKey(spaceSpill, e.o.Group, seq+1)}
+	e.tiersChanged()
+}
+
+// Buffered returns the number of rows written since the last checkpoint, and the bytes of
+// all buffers that are not saved.
+func (e *Engine) Buffered() (rows, size int) { return e.active.rows, e.active.size + e.frozenSize }
+
+// Local starts a batch for rows that are not replicated. The caller commits it at once.
+func (e *Engine) Local() rowstore.Batch { return e.backend.NewBatch(0) }
+
+// commit ends a batch with the record and the trees of a slot.
+func (e *Engine) commit(batch rowstore.Batch, seq uint64, record []byte, t trees, drop []uint32) {
+	batch.Set(RecordKey(e.o.Group), record)
+	batch.Set(groupKey(spaceTrees, e.o.Group), t.encode(e.native))
+	batch.SetApplied(seq, drop)
+	batch.Commit()
+}
+
+// reset makes the builder's trees the saved ones. Nothing may be buffered.
+func (e *Engine) reset(seq uint64, record []byte, how Transition) {
+	e.saved, e.partial, e.caches, e.gaps.list = e.builder.trees, how == Invalidated, nil, nil
+	e.commit(e.backend.NewBatch(0), seq, record, e.saved, nil)
+	if e.startBuffer(seq); e.observer != nil {
+		e.observer.Reached(seq, record, how)
+	}
+}
+
+// Verify checks every digest of the saved trees and compares every row with them. No job
+// may be running.
+func (e *Engine) Verify() (err error) {
+	for _, root := range e.saved.roots() {
+		if err := packed.Verify(e.backend, *root); err != nil {
+			return err
+		}
+	}
+	rows := e.backend.Snapshot()
+	for s := newSearch(e.backend, nil, e.saved); !s.over && err == nil; {
+		if f := s.step(rows); len(f.Missing)+len(f.extra) > 0 {
+			err = ErrMismatch
+		}
+	}
+	return errors.Join(cmp.Or(e.Err(), err), rows.Close())
+}

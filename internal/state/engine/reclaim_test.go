@@ -1,0 +1,53 @@
+package engine
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/state/packed"
+	"github.com/tagma-db/tagma/storage"
+)
+
+func (r *replica) treeBytes() (size int) {
+	for _, s := range r.backend.Segments() {
+		size += int(s.Size)
+	}
+	return size
+}
+
+// A version that a peer keeps fetching holds on to its own segments, and to no later one.
+func TestPinnedVersionKeepsOnlyItsOwnSegments(t *testing.T) {
+	const pinAt, slots = 20, 300
+	all := history(1, slots, 400)
+	for name, open := range map[string]func() storage.Store{
+		"files": func() storage.Store { return must(openPebble(newDisk(1))) },
+		"rows":  func() storage.Store { return storage.NewMemRows() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			free, r := must(start(t, all, Options{Store: storage.NewMemRows(), BufferBytes: 128 << 10})), must(start(t, all, Options{Store: open(), BufferBytes: 128 << 10}))
+			r.advance(pinAt)
+			pinned, own, peak := r.versions[0], r.treeBytes(), 0
+			r.versions = nil
+			for seq := pinAt; seq <= slots; seq++ {
+				free.advance(seq)
+				r.advance(seq)
+				peak = max(peak, free.treeBytes())
+			}
+			held := r.treeBytes()
+			if held > own+2*peak {
+				t.Errorf("the trees take %d bytes: the pinned version had %d, and an engine without it at most %d", held, own, peak)
+			}
+			for _, root := range pinned.trees.roots() {
+				if err := packed.Verify(r.backend, *root); err != nil {
+					t.Errorf("the pinned version lost a node: %v", err)
+				}
+			}
+			r.Release(pinned)
+			if r.Reclaim(); r.treeBytes() >= held {
+				t.Errorf("the trees still take %d bytes after the release", held)
+			}
+			r.whole()
+			r.stop()
+			closeStore(t, r.o.Store.(storage.Store))
+		})
+	}
+}

@@ -1,0 +1,245 @@
+package engine
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/state/rowstore"
+)
+
+// Op is a kind of write.
+type Op uint8
+
+// Add is Set for a row that is known not to exist.
+const (
+	Set Op = iota
+	Add
+	Delete
+)
+
+// maxUnspilled is the longest value that stays in the buffer whatever the limit.
+const maxUnspilled = 64
+
+// Absent is the length of a row that does not exist.
+const Absent = -1
+
+// Write changes a replicated row. It reports whether this is the slot's first write to the
+// row, and the length of the value that a Set or Delete replaced, or Absent. Both
+// follow from the order alone: the protocol counts them.
+func (e *Engine) Write(op Op, key, value []byte) (first bool, replaced int) {
+	if e.observer != nil {
+		_, exists := e.Length(key)
+		e.observer.Wrote(op, key, value, exists)
+	}
+	b := e.active
+	c, existed := b.upsert(key)
+	switch first, replaced = !existed || c.slot != e.slot, Absent; {
+	case op == Add:
+	case !existed:
+		if it := e.iterator(); it.find(key, 1) {
+			replaced = int(it.length())
+		}
+	case c.kind != deleted:
+		replaced = int(b.length(c))
+	}
+	kind := inline
+	if op == Delete {
+		kind = deleted
+	} else if e.gaps.fill(key); len(value) > maxUnspilled && e.frozenSize+b.size+len(value) > e.o.BufferBytes {
+		kind = spilled
+	}
+	for _, cache := range e.caches {
+		cache.wrote(key, value, op)
+	}
+	if kind == spilled || c.kind == spilled {
+		value = e.spill(key, value, kind)
+	}
+	if kind == spilled && c.kind == spilled {
+		copy(b.bytes(c.value), value)
+	} else {
+		c.value = b.keep(value)
+	}
+	c.slot, c.kind = e.slot, kind
+	return first, replaced
+}
+
+// spill writes or removes the backend's copy of a buffered value, and returns what the
+// cell holds. The protocol bounds the keys between checkpoints but not the values: a
+// small request can write or answer megabytes.
+func (e *Engine) spill(key, value []byte, kind cellKind) []byte {
+	batch := e.backend.NewBatch(len(value))
+	defer batch.Commit()
+	if key = slices.Concat(e.active.spill, key); kind != spilled {
+		batch.Delete(key)
+		return value
+	}
+	batch.Set(key, value)
+	digest := sha256.Sum256(value)
+	return binary.BigEndian.AppendUint64(digest[:], uint64(len(value)))
+}
+
+// EndSlot ends the writes of a slot, after which the group has the given record.
+func (e *Engine) EndSlot(seq uint64, record []byte) {
+	if e.slot++; e.observer != nil {
+		e.observer.Reached(seq, record, Executed)
+	}
+}
+
+// iterator reads the current state.
+type iterator struct {
+	merger
+	backend rowstore.Backend
+	reader  rowstore.Reader // opened by the first scan that needs a saved value
+	scanned func() []byte   // returns the current value during a scan
+	end     []byte
+}
+
+// iterator returns one that no scan is using.
+func (e *Engine) iterator() *iterator {
+	if e.scans == len(e.iterators) {
+		tiers := []cursor{&bufferCursor{buffer: e.active}}
+		for _, v := range slices.Backward(e.unsaved) {
+			tiers = append(tiers, &bufferCursor{buffer: v.buffers[0]})
+		}
+		if !e.partial {
+			tiers = append(tiers, e.saved.cursors(e.backend)...)
+		}
+		it := &iterator{merger: newMerger(tiers), backend: e.backend}
+		it.scanned = func() []byte { return it.value(it.read) }
+		e.iterators = append(e.iterators, it)
+	}
+	return e.iterators[e.scans]
+}
+
+func (it *iterator) read(key []byte) ([]byte, bool) {
+	if it.reader == nil {
+		it.reader = it.backend.NewReader()
+	}
+	return it.reader.Get(key)
+}
+
+// value returns the current row's value; saved reads it if no buffer has it.
+func (it *iterator) value(saved func(key []byte) ([]byte, bool)) (value []byte) {
+	var ok bool
+	if c, buffered := it.tiers[it.top].(*bufferCursor); buffered {
+		value, ok = c.buffer.value(c.cell(), it.backend.Peek)
+	} else {
+		value, ok = saved(it.key)
+	}
+	if !ok || uint64(len(value)) != it.length() {
+		it.backend.Fail(ErrMismatch)
+		return nil
+	}
+	return value
+}
+
+// EndReads closes the readers that scans keep open, which pin the backend's memory and files.
+func (e *Engine) EndReads() {
+	for _, it := range e.iterators {
+		if it.reader != nil {
+			it.reader.Close()
+			it.reader = nil
+		}
+	}
+}
+
+// tiersChanged discards the iterators.
+func (e *Engine) tiersChanged() {
+	e.EndReads()
+	e.iterators = nil
+}
+
+// Length returns the length of a row's value without reading it.
+func (e *Engine) Length(key []byte) (length int, ok bool) {
+	if it := e.iterator(); it.find(key, 0) {
+		return int(it.length()), true
+	}
+	return 0, false
+}
+
+// Get is machine.Rows.Get for replicated rows.
+func (e *Engine) Get(key []byte) (value []byte, ok bool) {
+	_, value, ok = e.First(key, 0)
+	return value, ok
+}
+
+// First is machine.Rows.First for replicated rows.
+func (e *Engine) First(prefix []byte, rest int) (key, value []byte, ok bool) {
+	cache := e.cache(rest)
+	entry, n := cache.get(prefix), len(prefix)+rest
+	if entry == nil {
+		entry = &cachedRow{}
+		if it := e.iterator(); e.first(it, prefix, rest) {
+			if value = it.value(e.backend.Peek); e.Err() != nil {
+				return nil, nil, false
+			} else if !cache.admits(n + len(value)) {
+				return bytes.Clone(it.key), value, true
+			}
+			entry.row = slices.Concat(it.key, value)
+		}
+		cache.add(prefix, entry)
+	}
+	if entry.row == nil {
+		return nil, nil, false
+	}
+	return entry.row[:n:n], slices.Clip(entry.row[n:]), true
+}
+
+func (e *Engine) first(it *iterator, prefix []byte, rest int) bool {
+	if rest == 0 {
+		return it.find(prefix, 0)
+	}
+	it.end = prefixEnd(append(it.end[:0], prefix...))
+	for it.seek(prefix, false); e.gaps.skip(&it.merger, prefix, it.end); it.step() {
+		if len(it.key) == len(prefix)+rest {
+			return true
+		}
+	}
+	return false
+}
+
+// SetBufferBytes changes Options.BufferBytes. What is held already drains as usual.
+func (e *Engine) SetBufferBytes(size int) {
+	e.o.BufferBytes = size
+	for _, c := range e.caches {
+		c.limit = size / 16
+	}
+}
+
+// cache returns the cache for a rest, or one that keeps nothing.
+func (e *Engine) cache(rest int) *rowCache {
+	for _, c := range e.caches {
+		if c.rest == rest {
+			return c
+		}
+	}
+	c := &rowCache{rest: rest}
+	if len(e.caches) < maxCaches && rest >= 0 {
+		c.limit, e.caches = e.o.BufferBytes/16, append(e.caches, c)
+	}
+	return c
+}
+
+// Scan yields the replicated rows in [lo, hi) until yield returns false. Keys and lengths
+// come from the trees; the backend's rows are read only if yield calls value. yield may
+// read. It must not write, but if it does, the scan continues alike on every replica.
+func (e *Engine) Scan(lo, hi []byte, back bool, yield func(key []byte, length int, value func() []byte) bool) {
+	it, from := e.iterator(), lo
+	if back {
+		from = hi
+	}
+	e.scans++
+	defer func() { e.scans-- }()
+	buffered := e.active.rows
+	for it.seek(from, back); e.gaps.skip(&it.merger, lo, hi) && yield(slices.Clip(it.key), int(it.length()), it.scanned); {
+		if buffered == e.active.rows {
+			it.step()
+		} else if buffered = e.active.rows; back { // an insert has shifted the cells under the cursor
+			it.seek(bytes.Clone(it.key), true)
+		} else {
+			it.seek(successor(it.key), false)
+		}
+	}
+}

@@ -1,0 +1,100 @@
+package arch
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// layers are the rows of ARCHITECTURE.md's package map, the lowest first. An
+// import must point to a strictly lower row; rooms of one row are strangers.
+var layers = [][]string{
+	{"wire", "internal/base/flow", "internal/base/input", "quorum", "web", "internal/golden", "internal/base/monitorhttp", "internal/tool/netns"},
+	{"machine", "internal/base/codec", "internal/state/shape", "internal/base/memory"},
+	{"auth", "merkle", "internal/state/rowstore"},
+	{"pbft", "kv", "placement", "storage", "transport", "internal/cluster/protocol", "internal/space", "internal/base/edverify", "internal/state/packed"},
+	{"internal/base/advice", "internal/cluster/directory", "internal/state/engine"},
+	{"internal/cluster/clusterdir", "internal/cluster/control", "internal/cluster/planner"},
+	{"internal/cluster/group", "internal/tool/scalesim", "internal/cluster/route", "internal/state/proof"},
+	{"host", "client", "internal/tool/records"},
+	{"internal/server/multihost", "internal/tool/admin", "internal/server/fingerprint", "internal/server/machineid", "internal/tool/etcdmigrate"},
+	{"node", "gateway", "sim", "internal/tool/health"},
+	{"internal/tool/console", "internal/tool/doctor"},
+	{"cmd", "examples"},
+}
+
+// free rooms stand outside the rows, and serve tests.
+var free = []string{"internal/test/arch", "internal/test/compat", "internal/test/deploycheck", "internal/test/modules", "internal/test/mutation", "internal/test/testcluster", "internal/test/testenv", "internal/test/testport"}
+
+// Room names the room that a directory belongs to: its first element, or the
+// first three under internal.
+func Room(dir string) string {
+	parts := strings.Split(dir, "/")
+	if parts[0] == "internal" {
+		return path.Join(parts[:min(len(parts), 3)]...)
+	}
+	return parts[0]
+}
+
+// layer is the row of a room, -1 if it has none.
+func layer(room string) int {
+	return slices.IndexFunc(layers, func(row []string) bool { return slices.Contains(row, room) })
+}
+
+// ownDir turns an import path of this module into its directory.
+func ownDir(importPath string) (dir string, own bool) {
+	if importPath == Module {
+		return ".", true
+	}
+	return strings.CutPrefix(importPath, Module+"/")
+}
+
+// CheckRooms reports unknown rooms, imports that do not point strictly downward,
+// and rooms that ARCHITECTURE.md does not mention.
+func CheckRooms(t *Tree) []string {
+	var bad, seen []string
+	for _, f := range t.Files {
+		room := Room(f.Dir)
+		if slices.Contains(free, room) {
+			continue
+		}
+		if layer(room) < 0 {
+			bad = append(bad, fmt.Sprintf("%s:1: room %q is unknown; add it to the package map of ARCHITECTURE.md and to layers in internal/test/arch/rooms.go", f.Path, room))
+			continue
+		}
+		seen = append(seen, room)
+		if !f.Test {
+			bad = append(bad, upwardImports(t, f, room)...)
+		}
+	}
+	slices.Sort(seen)
+	if text, ok := t.texts["ARCHITECTURE.md"]; ok {
+		for _, room := range slices.Compact(seen) {
+			if !strings.Contains(text, "`"+room+"`") {
+				bad = append(bad, fmt.Sprintf("ARCHITECTURE.md:1: does not mention the room `%s`; add it to the package map", room))
+			}
+		}
+	}
+	return bad
+}
+
+func upwardImports(t *Tree, f *File, room string) []string {
+	var bad []string
+	for _, spec := range f.Syntax.Imports {
+		importPath, _ := strconv.Unquote(spec.Path.Value)
+		dir, own := ownDir(importPath)
+		if !own || Room(dir) == room {
+			continue
+		}
+		other := Room(dir)
+		switch {
+		case layer(other) < 0:
+			bad = append(bad, t.complain(spec.Pos(), "%s imports %s, which is in no row; only tests may", room, other))
+		case layer(other) >= layer(room):
+			bad = append(bad, t.complain(spec.Pos(), "%s (row %d) imports %s (row %d); imports point strictly downward", room, layer(room), other, layer(other)))
+		}
+	}
+	return bad
+}

@@ -1,0 +1,208 @@
+//go:build scaleout
+
+package compat
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/testport"
+)
+
+// TestRollingUpgradeOfGroups follows docs/operating/upgrade.md on a cluster of Release2
+// with two operators, while that release's clients keep writing, reading and watching.
+// `make upgrade` runs it.
+func TestRollingUpgradeOfGroups(t *testing.T) {
+	nodes, err := strconv.Atoi(cmp.Or(os.Getenv("UPGRADE_NODES"), "12"))
+	check(t, err)
+	c := foundRelease2(t, nodes)
+	released := *c
+	released.tagma = Release2.Binary(t)
+	released.run("table", "create", "orders", "--shards", strconv.Itoa(nodes))
+	// Only the release touches client-1. The commands share their directory with this build.
+	gateway, commands := startGateway(t, released.tagma, filepath.Join(c.Dir, "client-1"), "orders"), startCommands(t, released.tagma, c.Dir)
+	verifyWatcher, began := gateway.watch(t), time.Now()
+	progress := func(after string) {
+		t.Helper()
+		gateway.awaitProgress(t)
+		commands.awaitProgress(t)
+		t.Logf("%v: %s", time.Since(began).Round(time.Second), after)
+	}
+	table, err := connect(t, c.Dir, "default").Table(t.Context(), "orders")
+	check(t, err)
+
+	for id := range nodes {
+		if id == nodes/2 {
+			c.moveAway(table.Keyspaces()[0])
+			progress("moved a shard while both builds run")
+		}
+		if id == nodes-1 {
+			commandFails(t, fmt.Sprintf("node %d supports only protocol version 2", id), c.tagma, "upgrade", "--dir", c.Dir, "--propose", filepath.Join(t.TempDir(), "early"))
+		}
+		c.Stop(id)
+		gateway.awaitProgress(t)
+		c.Start(id, c.tagma)
+		c.awaitHealth(2)
+	}
+	progress("replaced every binary")
+	for id, stop := range []func(int){c.kill, c.Stop} {
+		for _, tagma := range []string{released.tagma, c.tagma} {
+			stop(id)
+			c.Start(id, tagma)
+			c.awaitHealth(2)
+			gateway.awaitProgress(t)
+		}
+	}
+	progress("took a killed and a stopped node back to the release, and forward again")
+	commandFails(t, "--propose", c.tagma, "upgrade", "--dir", c.Dir, "--yes")
+	c.upgrade()
+	progress("enabled the newest protocol")
+
+	released.moveAway("load")
+	c.moveAway(table.Keyspaces()[1])
+	progress("moved a keyspace and a shard")
+	c.Stop(0)
+	refusedUntouched(t, "protocol version 3", released.tagma, c.NodeDir(0))
+	c.Start(0, c.tagma)
+	progress("restarted a node")
+
+	gateway.stopAndVerify(t)
+	commands.stopAndVerify(t)
+	verifyWatcher()
+	receipt := filepath.Join(t.TempDir(), "receipt.json")
+	released.run("get", loadKey(1), "--keyspace", "load", "--verified", "--receipt", receipt)
+	for _, tool := range []*operated{c, &released} {
+		output(t, c.Dir, tool.tagma, "receipt", "verify", receipt, "--genesis", "client/genesis.json")
+		tool.awaitHealth(client.NewestProtocol())
+		tool.requireNoEvidence()
+	}
+}
+
+// TestUpgradeOfAFixture starts the upgrade while the fixture's move is under way.
+func TestUpgradeOfAFixture(t *testing.T) {
+	c, move := startGroups(t, GroupsClean)
+	c.awaitHealth(2)
+	c.upgrade()
+	checkFixture(t, c, move, client.NewestProtocol())
+}
+
+func foundRelease2(t *testing.T, nodes int) *operated {
+	tagma, c := Release2.Binary(t), NewCluster(t, filepath.Join(t.TempDir(), "cluster"))
+	output(t, "", tagma, "init", "--dir", c.Dir, "--nodes", strconv.Itoa(nodes), "--base-port", strconv.Itoa(testport.Range(t, nodes)),
+		"--group-size", "4", "--operators", "2", "--threshold", "2", "--clients", "2")
+	for id := range nodes {
+		c.Start(id, tagma)
+	}
+	return operate(t, c)
+}
+
+// govern runs an operator command at threshold 2.
+func (c *operated) govern(args ...string) {
+	c.t.Helper()
+	proposal := filepath.Join(c.t.TempDir(), "proposal")
+	c.run(append(args, "--propose", proposal)...)
+	sign(c.t, c.tagma, c.Dir, proposal)
+	c.run("proposal", "submit", proposal)
+}
+
+func (c *operated) upgrade() {
+	c.t.Helper()
+	c.govern("upgrade")
+	c.run("upgrade", "--yes")
+	c.awaitHealth(client.NewestProtocol())
+}
+
+// moveAway moves a keyspace to the next group, and waits until the source has cleaned up.
+func (c *operated) moveAway(keyspace string) {
+	c.t.Helper()
+	s := c.await("idle groups", noneBusy)
+	groups := s.LiveGroups()
+	target := groups[(slices.Index(groups, s.Owner([]byte(keyspace)))+1)%len(groups)].ID
+	c.govern("keyspace", "move", keyspace, fmt.Sprint(target))
+	c.await("the move of "+keyspace, func(s *directory.Snapshot) bool { return s.Owner([]byte(keyspace)).ID == target && noneBusy(s) })
+}
+
+// startGateway uses a table through a gateway, which keeps its sessions and routes throughout.
+func startGateway(t *testing.T, tagma, dir, table string) *keyLoad {
+	address := testport.Address(t)
+	background(t, exec.Command(tagma, "gateway", "--dir", dir, "--listen", address, "--timeout", "1m"))
+	call := func(method, path, body string) (string, error) {
+		request, err := http.NewRequest(method, "http://"+address+path, strings.NewReader(body))
+		if err != nil {
+			return "", err
+		}
+		response, err := (&http.Client{Timeout: 2 * time.Minute}).Do(request)
+		if err != nil {
+			return "", err
+		}
+		answer, err := io.ReadAll(response.Body)
+		if response.StatusCode/100 != 2 {
+			err = fmt.Errorf("%s %s: %s", method, path, response.Status)
+		}
+		return string(answer), errors.Join(err, response.Body.Close())
+	}
+	Eventually(t, func() error {
+		_, err := call("GET", "/livez", "")
+		return err
+	})
+	l := &keyLoad{tagma: tagma, flags: []string{"--dir", dir, "--table", table}}
+	l.start(t, 100*time.Millisecond, func(key string) (string, error) {
+		path := "/v1/keys/" + key + "?table=" + table
+		if answer, err := call("PUT", path, key); err != nil {
+			return answer, err
+		}
+		return call("GET", path, "")
+	})
+	return l
+}
+
+// background runs a program until the test ends, and returns a function that reads its
+// standard output so far. Its standard error is printed if the test fails.
+func background(t *testing.T, cmd *exec.Cmd) (stdout func() string) {
+	file, err := os.Create(filepath.Join(t.TempDir(), "stdout"))
+	check(t, err)
+	var stderr strings.Builder
+	cmd.Stdout, cmd.Stderr = file, &stderr
+	check(t, errors.Join(cmd.Start(), file.Close()))
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill() // it may have stopped already
+		if _ = cmd.Wait(); t.Failed() {
+			t.Logf("%s:\n%s", cmd, &stderr)
+		}
+	})
+	return func() string {
+		text, err := os.ReadFile(file.Name())
+		check(t, err)
+		return string(text)
+	}
+}
+
+// watch starts a watcher. Once the load has stopped, verify requires that it saw each write once.
+func (l *keyLoad) watch(t *testing.T) (verify func()) {
+	events := background(t, l.command("watch", "k", "--prefix", "--rev", "1"))
+	return func() {
+		t.Helper()
+		Eventually(t, func() error {
+			text := events()
+			for i := range l.written.Load() {
+				if times := strings.Count(text, "PUT\n"+loadKey(i+1)+"\n"); times != 1 {
+					return fmt.Errorf("the watcher saw key %s %d times", loadKey(i+1), times)
+				}
+			}
+			return nil
+		})
+	}
+}

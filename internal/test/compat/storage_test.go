@@ -1,0 +1,182 @@
+package compat
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// A new member can only get its state by transfer. Here it does so once from three
+// released nodes, and once as a released node from three current ones.
+func TestStateTransferBetweenReleases(t *testing.T) {
+	t.Parallel()
+	released, current := Release1.Binary(t), sharedBinary(t)
+	c := StartFixture(t, Clean, released)
+	store, keys := connect(t, c.Dir, "bulk"), 0
+	// grow adds keys, deletes others and waits until all four nodes have the same stable root.
+	grow := func() {
+		for range 15 {
+			var puts kv.Txn
+			for range 100 {
+				keys++
+				puts.Then = append(puts.Then, kv.Put{Key: fmt.Appendf(nil, "%x", sha256.Sum256(fmt.Append(nil, keys))), Value: make([]byte, keys%600)})
+			}
+			ask[kv.TxnReply](t, store, puts)
+		}
+		_, revision, err := store.Delete(t.Context(), kv.DeleteRange{Interval: kv.Interval{Key: []byte("3"), End: []byte("5")}})
+		check(t, errors.Join(err, store.Compact(t.Context(), revision)))
+		Eventually(t, func() error {
+			probes := store.Probe(t.Context())
+			for id, p := range probes {
+				if p.Report == nil || p.Report.Stable != p.Report.Executed || p.Report.Stable != probes[0].Report.Stable {
+					return fmt.Errorf("node %d reports %+v", id, p.Report)
+				}
+			}
+			return nil
+		})
+		awaitVerdicts(t, current, c.Dir, allOK)
+	}
+	replace := func(id int, tagma string) {
+		c.Stop(id)
+		check(t, os.RemoveAll(c.NodeDir(id)))
+		output(t, "", tagma, "node", "replace", fmt.Sprint(id), "--dir", c.Dir, "--out", c.NodeDir(id))
+		c.Start(id, tagma)
+		grow()
+	}
+	upgrade := func(id int) {
+		c.Stop(id)
+		c.Start(id, current)
+		grow()
+	}
+	grow()
+	replace(3, current)
+	upgrade(0)
+	upgrade(1)
+	replace(2, released)
+	upgrade(2) // its transfer has left tree nodes in the old layout
+	c.Stop(0)
+	refusedUntouched(t, "has format 2", released, c.NodeDir(0))
+	checkContents(t, c.Dir) // needs the answers of both new members
+}
+
+// copyRows copies a node's store to a crashable file system.
+func copyRows(t *testing.T, dir string) *storage.CrashFS {
+	disk := storage.NewCrashFS(rand.New(rand.NewPCG(1, 1)).IntN)
+	files := must(storage.OpenFiles(disk, "rows"))
+	for _, entry := range must(os.ReadDir(filepath.Join(dir, "rows"))) {
+		check(t, files.Write(entry.Name(), must(os.ReadFile(filepath.Join(dir, "rows", entry.Name())))))
+	}
+	return disk
+}
+
+// offline returns what is needed, apart from the store, to replay a node's WAL.
+func offline(t *testing.T, dir string) (host.Options, host.Recovery) {
+	var records [][]byte
+	log := must(storage.OpenLog(storage.LogOptions{FS: storage.Disk(), Dir: filepath.Join(dir, "log")}, false, func(_ uint64, record []byte) error {
+		records = append(records, bytes.Clone(record))
+		return nil
+	}))
+	check(t, log.Close(false))
+	g := must(client.ReadGenesis(filepath.Join(dir, client.GenesisFile)))
+	o := host.Options{Config: must(g.Config()), First: must(g.First()), Rules: must(g.Rules()), Verifier: auth.Ed25519{},
+		Machine: kv.Machine{}, Sessions: host.DefaultSessions(), Allowed: func(auth.PublicKey) bool { return true }}
+	return o, host.Recovery{Boot: 1, Next: 1, Records: func(yield func([]byte) error) (err error) {
+		for _, record := range records[1:] { // the first names the node
+			err = errors.Join(err, yield(record))
+		}
+		return err
+	}}
+}
+
+func TestFixturesMigrateWithACrashAtEveryStep(t *testing.T) {
+	t.Parallel()
+	for _, f := range []Fixture{Clean, Killed, Replaced} {
+		dir := filepath.Join(Unpack(t, f), "node-2")
+		disk := copyRows(t, dir)
+		o, log := offline(t, dir)
+		open := func(fsys storage.FS) *storage.PebbleRows {
+			rows := must(storage.OpenPebble(fsys, "rows", storage.PebbleOptions{}))
+			o.Store = rows
+			return rows
+		}
+		// state compares the roots with those that the release signed, and each row with the last.
+		state := func(fsys storage.FS) pbft.Checkpoint {
+			rows := open(fsys)
+			replica := must(host.OpenRemains(o, log))
+			last := must(replica.Seal())
+			check(t, replica.Check())
+			replica.Close()
+			check(t, rows.Close())
+			return last
+		}
+		want, step := state(disk.Crash()), 0
+		for failed := storage.ErrPowerCut; failed != nil; {
+			fsys := disk.Crash()
+			rows := open(fsys)
+			step++
+			fsys.CutPower(step)
+			if _, failed = host.Replay(o, log); failed == nil {
+				_, failed = rows.Flush()
+			}
+			if err := errors.Join(failed, rows.Close()); err != nil && !errors.Is(err, storage.ErrPowerCut) {
+				t.Fatalf("%s, step %d: %v", f, step, err)
+			}
+			if got := state(fsys.Crash()); got != want || got.Seq == 0 {
+				t.Fatalf("%s, step %d: got %v, want %v", f, step, got, want)
+			}
+		}
+		t.Logf("%s: %d steps", f, step)
+	}
+}
+
+// tightDisk has enough free space for a node to start, but not to migrate.
+type tightDisk struct{ storage.FS }
+
+func (tightDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: 64 << 20, TotalBytes: 1 << 30}, nil
+}
+
+func TestMigrationChecksSpaceAndReportsProgress(t *testing.T) {
+	var log bytes.Buffer
+	o := node.Options{Dir: filepath.Join(Unpack(t, Clean), "node-0"), FS: tightDisk{storage.Disk()}, Addresses: map[int]string{},
+		Memory: 128 << 20, Log: slog.New(slog.NewTextHandler(&log, nil))}
+	for id := range 4 {
+		o.Addresses[id] = testport.Address(t)
+	}
+	if _, err := node.Start(o); !strings.Contains(fmt.Sprint(err), "64 MiB are free") || must(clusterdir.ReadFormat(o.Dir)).Layout != clusterdir.FirstLayout {
+		t.Fatalf("want a refusal that keeps the format, got %v", err)
+	}
+	o.FS = nil
+	n := must(node.Start(o))
+	n.Stop()
+	check(t, n.Wait())
+	if !strings.Contains(log.String(), "percent=100") {
+		t.Errorf("no progress in the log:\n%s", &log)
+	}
+}

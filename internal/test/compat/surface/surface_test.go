@@ -1,0 +1,107 @@
+package surface
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testport"
+)
+
+// observer collects facts about a binary and its cluster.
+type observer struct {
+	t     *testing.T
+	tagma string
+	dir   string
+	facts []string
+}
+
+func TestReleasedSurface(t *testing.T) {
+	tagma := compat.CurrentBinary(t)
+	t.Run("protocol1", func(t *testing.T) { observeFixture(t, tagma) })
+	t.Run("groups", func(t *testing.T) { observeGroups(t, tagma) })
+}
+
+// observeFixture covers what both releases have, on a cluster of the first.
+func observeFixture(t *testing.T, tagma string) {
+	c := compat.StartFixture(t, compat.Demo, tagma)
+	monitor := testport.Address(t)
+	c.Stop(2)
+	c.Start(2, tagma, "--byzantine", "equivocate", "--monitor", monitor)
+	o := &observer{t: t, tagma: tagma, dir: c.Dir}
+	o.evidenceCommands()
+	o.keyCommands()
+	o.accessCommands()
+	o.monitorRoutes(monitor)
+	o.gatewayRoutes()
+	c.Stop(2)
+	o.operatorCommands()
+	o.offlineCommands()
+	compat.Superset(t, "testdata/surface", o.facts)
+}
+
+// TestReleasedJSONTags covers the fields of files and of rare answers, by name only.
+func TestReleasedJSONTags(t *testing.T) {
+	var names []string
+	tag := regexp.MustCompile(`json:"\w+`)
+	check(t, filepath.WalkDir(compat.CurrentSource(t), func(path string, _ fs.DirEntry, _ error) error {
+		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return nil
+		}
+		source, err := os.ReadFile(path)
+		for _, name := range tag.FindAll(source, -1) {
+			names = append(names, string(name)+`"`)
+		}
+		return err
+	}))
+	compat.Superset(t, "testdata/tags", names)
+}
+
+func (o *observer) add(format string, args ...any) {
+	o.facts = append(o.facts, fmt.Sprintf(format, args...))
+}
+
+// fields adds the path and type of every field of the JSON values in text.
+func (o *observer) fields(subject string, text []byte) {
+	for d := json.NewDecoder(bytes.NewReader(text)); ; {
+		var value any
+		if d.Decode(&value) != nil {
+			return
+		}
+		o.walk(subject+": ", value)
+	}
+}
+
+func (o *observer) walk(path string, value any) {
+	switch value := value.(type) {
+	case map[string]any:
+		for name, field := range value {
+			o.walk(path+"."+name, field)
+		}
+	case []any:
+		o.add("%s array", path)
+		for _, element := range value {
+			if _, object := element.(map[string]any); object { // lists of scalars may be empty by chance
+				o.walk(path+"[]", element)
+			}
+		}
+	case float64:
+		o.add("%s number", path)
+	case string, bool:
+		o.add("%s %T", path, value)
+	}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

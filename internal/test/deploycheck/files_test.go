@@ -1,0 +1,69 @@
+package deploycheck
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// The tests in this file need no other programs.
+
+func parseYAML[T any](t *testing.T, path string) (value T) {
+	t.Helper()
+	raw, err := os.ReadFile("../../../" + path)
+	if err == nil {
+		err = yaml.Unmarshal(raw, &value)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return value
+}
+
+func TestGatewaysHaveATemporaryDirectory(t *testing.T) {
+	type mount struct {
+		Target    string
+		MountPath string `yaml:"mountPath"`
+		ReadOnly  bool   `yaml:"readOnly"`
+	}
+	compose := parseYAML[struct {
+		Services struct{ Gateway struct{ Volumes []mount } }
+	}](t, "deploy/compose.yaml")
+	sidecar := parseYAML[struct {
+		Spec struct {
+			InitContainers []struct {
+				VolumeMounts []mount `yaml:"volumeMounts"`
+			} `yaml:"initContainers"`
+		}
+	}](t, "deploy/helm/gateway-sidecar.yaml")
+	for name, mounts := range map[string][]mount{"Compose": compose.Services.Gateway.Volumes, "sidecar": sidecar.Spec.InitContainers[0].VolumeMounts} {
+		if !slices.ContainsFunc(mounts, func(m mount) bool { return m.Target+m.MountPath == "/tmp" && !m.ReadOnly }) {
+			t.Errorf("%s: the gateway has no writable /tmp", name)
+		}
+	}
+}
+
+func TestUnitsRestartCrashesWithoutCoreFiles(t *testing.T) {
+	for _, unit := range []string{"tagma-node.service", "tagma-gateway.service"} {
+		text, err := os.ReadFile("../../../deploy/systemd/" + unit)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, line := range []string{"Restart=on-failure", "RestartPreventExitStatus=2", "LimitCORE=0"} {
+			if !strings.Contains(string(text), "\n"+line+"\n") {
+				t.Errorf("%s lacks %s", unit, line)
+			}
+		}
+	}
+}
+
+func TestPackageConfiguresNeedrestart(t *testing.T) {
+	type file struct{ Src, Dst, Type string }
+	release := parseYAML[struct{ Nfpms []struct{ Contents []file } }](t, ".goreleaser.yaml")
+	if want := (file{"deploy/debian/needrestart.conf", "/etc/needrestart/conf.d/tagma.conf", "config"}); !slices.Contains(release.Nfpms[0].Contents, want) {
+		t.Errorf("the package lacks %+v", want)
+	}
+}

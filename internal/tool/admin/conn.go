@@ -1,0 +1,268 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+const (
+	stragglerTime = 300 * time.Millisecond // for the other nodes, once enough have answered
+	pollInterval  = 50 * time.Millisecond
+)
+
+// ErrNoDirectory is within the error of a call that needs protocol version 2.
+var ErrNoDirectory = errors.New("the cluster runs protocol version 1, which has no directory")
+
+// Conn is a connection to a cluster's control plane. It is safe for concurrent use.
+// A call ends at its context's deadline or, if there is none, after Options.Timeout.
+type Conn struct {
+	root    *client.Client // group 0's cluster keyspace
+	plane   client.ControlPlane
+	timeout time.Duration
+
+	mu   sync.Mutex
+	copy *directory.Copy
+}
+
+// Open connects with a client, operator or node key. It ignores o.Keyspace.
+func Open(o client.Options) (*Conn, error) {
+	o.Keyspace = string(pbft.ClusterKeyspace)
+	root, err := client.Open(o)
+	if err != nil {
+		return nil, err
+	}
+	c := &Conn{root: root, plane: client.ControlPlane{Client: root}, timeout: cmp.Or(max(o.Timeout, 0), client.DefaultTimeout)}
+	if dir, missing := clusterdir.FindClient(o.Dir); o.Dir != "" && missing == nil {
+		c.copy, err = clusterdir.ReadDirectory(dir, root.Genesis())
+	} else {
+		c.copy, err = clusterdir.FirstDirectory(root.Genesis(), o.Epochs)
+	}
+	if err != nil {
+		root.Close()
+		return nil, err
+	}
+	c.share()
+	return c, nil
+}
+
+// Close ends the connection, and all clients that Group has returned.
+func (c *Conn) Close() { c.root.Close() }
+
+// Group returns a client of one group's cluster keyspace. The group must be in the genesis
+// or in a directory that this Conn has returned. The client needs no closing.
+func (c *Conn) Group(id uint64) *client.Client { return c.plane.Group(id) }
+
+// Genesis returns the cluster's genesis.
+func (c *Conn) Genesis() *client.Genesis { return c.root.Genesis() }
+
+// Export returns the newest fetched directory, for clusterdir.WriteDirectory.
+func (c *Conn) Export() *directory.Update {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.copy.Export()
+}
+
+// share returns the newest fetched directory, and lets the clients route by it.
+func (c *Conn) share() *directory.Snapshot {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.copy.Epoch = c.copy.Epoch.After(0, c.root.Closings())
+	c.plane.Adopt(c.copy.Snapshot, c.copy.Epoch)
+	return c.copy.Snapshot
+}
+
+func (c *Conn) bound(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, c.timeout)
+}
+
+// predatesDirectory reports whether group 0 says that it runs protocol 1.
+func (c *Conn) predatesDirectory(ctx context.Context) bool {
+	if c.root.Genesis().Protocol > protocol.Oldest || c.share().Version > 0 {
+		return false
+	}
+	versions := c.plane.Versions(ctx, stragglerTime)
+	active := versions.Active()
+	if active == 0 { // fewer than f+1 have answered
+		for _, v := range versions {
+			active = max(active, v.Active)
+		}
+	}
+	return active == protocol.Oldest
+}
+
+func noDirectory() error { return client.Refuse("run `tagma upgrade`", "%w", ErrNoDirectory) }
+
+// Directory returns a directory that has every change completed before the call.
+// It needs a quorum of group 0.
+func (c *Conn) Directory(ctx context.Context) (*directory.Snapshot, error) {
+	ctx, cancel := c.bound(ctx)
+	defer cancel()
+	if c.predatesDirectory(ctx) {
+		return nil, noDirectory()
+	}
+	current, err := decodeResult(c.plane.Read(ctx, control.EncodeOp(0, &control.Version{})))
+	if err != nil {
+		return nil, cmp.Or(Interrupted(ctx), err)
+	}
+	for s := c.share(); ; {
+		if s.Version < current.Version {
+			s, _ = c.fetch(ctx, current.Version)
+		}
+		if s.Version >= current.Version {
+			return s, nil
+		}
+		select {
+		case <-time.After(pollInterval):
+		case <-ctx.Done():
+			return nil, cmp.Or[error](Interrupted(ctx), client.Refuse("try again; see `tagma status`", "no node has sent a certificate for directory version %d in time", current.Version))
+		}
+	}
+}
+
+// Latest returns the newest certified directory that a reachable node has. It needs no
+// quorum. On protocol 1 it returns version 0, which lists the nodes of the genesis.
+func (c *Conn) Latest(ctx context.Context) (*directory.Snapshot, error) {
+	ctx, cancel := c.bound(ctx)
+	defer cancel()
+	if c.predatesDirectory(ctx) {
+		return c.share(), nil
+	}
+	s, answers := c.fetch(ctx, ^uint64(0))
+	if answers == 0 {
+		return nil, cmp.Or(Interrupted(ctx), c.plane.Unreachable())
+	}
+	return s, nil
+}
+
+// fetch downloads from the reachable nodes, and stops early at a wanted version.
+func (c *Conn) fetch(ctx context.Context, wanted uint64) (s *directory.Snapshot, answers int) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	nodes, size := c.plane.Reachable(ctx), c.root.Config().Size()
+	answers = askAll(ctx, nodes[:min(len(nodes), 2*int(size))], size.Weak(), func(ctx context.Context, n route.Node) bool {
+		version, ok := c.download(ctx, n)
+		if version >= wanted {
+			cancel()
+		}
+		return ok
+	})
+	return c.share(), answers
+}
+
+func (c *Conn) download(ctx context.Context, n route.Node) (version uint64, ok bool) {
+	var d directory.Download
+	for more := true; more; {
+		c.mu.Lock()
+		cursor := d.Cursor(c.copy)
+		c.mu.Unlock()
+		answer, err := c.Ask(ctx, n, 0, &control.GetDirectory{Cursor: cursor})
+		page, ok := answer.(*control.DirectoryPage)
+		if err != nil || !ok {
+			return 0, false
+		}
+		c.mu.Lock()
+		more, err = d.Take(c.copy, &page.Update)
+		version = c.copy.Version
+		c.mu.Unlock()
+		if err != nil {
+			return 0, false
+		}
+	}
+	return version, true
+}
+
+// askAll runs ask for all nodes at once and counts its successes. After enough of them
+// the others have stragglerTime left.
+func askAll(ctx context.Context, nodes []route.Node, enough int, ask func(context.Context, route.Node) bool) (answers int) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan bool)
+	for _, n := range nodes {
+		go func() { results <- ask(ctx, n) }()
+	}
+	for range nodes {
+		if <-results {
+			if answers++; answers == enough {
+				time.AfterFunc(stragglerTime, cancel)
+			}
+		}
+	}
+	return answers
+}
+
+// Ask sends a message about a group to one node, and returns its unverified answer.
+func (c *Conn) Ask(ctx context.Context, n route.Node, group uint64, m control.Message) (control.Message, error) {
+	return c.plane.Ask(ctx, n, group, m)
+}
+
+// Submit has group 0 execute a signed proposal.
+func (c *Conn) Submit(ctx context.Context, p *directory.Proposal) error {
+	if _, upgrade := p.Command.(*directory.Upgrade); upgrade {
+		return c.plane.Enable(ctx, p)
+	}
+	_, err := c.Do(ctx, 0, &control.Submit{Proposal: *p})
+	return err
+}
+
+// Do has a group order an operation. A refusal is returned in the result and as a client.Error.
+func (c *Conn) Do(ctx context.Context, group uint64, op control.Op) (control.Result, error) {
+	if c.predatesDirectory(ctx) {
+		return control.Result{}, noDirectory()
+	}
+	return decodeResult(c.Group(group).Do(ctx, control.EncodeOp(group, op)))
+}
+
+func decodeResult(raw []byte, err error) (r control.Result, _ error) {
+	switch {
+	case err != nil:
+		return r, err
+	case codec.Decode(raw, &r) != nil:
+		return control.Result{}, noDirectory()
+	case r.Refusal != "":
+		return r, client.Refuse("", "%s", r.Refusal)
+	}
+	return r, nil
+}
+
+// Progress returns the unverified accounts of a group's members and learners, by node ID.
+// It asks those that the last fetched directory lists.
+func (c *Conn) Progress(ctx context.Context, group uint64) map[int]control.Progress {
+	ctx, cancel := c.bound(ctx)
+	defer cancel()
+	s, all := c.share(), map[int]control.Progress{}
+	g := s.Group(group)
+	if g == nil {
+		return all
+	}
+	var nodes []route.Node
+	for _, id := range g.Involved() {
+		nodes = append(nodes, route.Node{ID: id, Node: s.Node(id).Node})
+	}
+	var mu sync.Mutex
+	askAll(ctx, nodes, g.Seats.Size().Weak(), func(ctx context.Context, n route.Node) bool {
+		answer, _ := c.Ask(ctx, n, group, &control.GetProgress{})
+		p, ok := answer.(*control.Progress)
+		if ok {
+			mu.Lock()
+			defer mu.Unlock()
+			all[n.ID] = *p
+		}
+		return ok
+	})
+	return all
+}

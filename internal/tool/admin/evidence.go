@@ -1,0 +1,145 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// Roster is a configuration of a group, with the ID of the node in each seat.
+type Roster struct {
+	*directory.Epoch
+	nodes []int
+}
+
+func newRoster(known *directory.Copy, e *directory.Epoch) Roster {
+	r := Roster{Epoch: e}
+	for seat, key := range e.Config.Members {
+		id := -1
+		if n := known.NodeOf(key); n != nil {
+			id = n.ID
+		} else if known.Version == 0 && e.Config.Group == 0 {
+			id = seat // protocol 1
+		}
+		r.nodes = append(r.nodes, id)
+	}
+	return r
+}
+
+// Node returns the ID of the node in a seat, or -1 if it is not known.
+func (r Roster) Node(seat int) int {
+	if seat < 0 || seat >= len(r.nodes) {
+		return -1
+	}
+	return r.nodes[seat]
+}
+
+// Roster returns the newest known configuration of a group, without its history.
+func (c *Conn) Roster(group uint64) Roster {
+	g := c.Group(group)
+	e := &directory.Epoch{Config: g.Config(), Members: g.Members()}
+	for e.Config.Epoch != e.Members.Epoch { // the members changed between the two calls
+		e.Config, e.Members = g.Config(), g.Members()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return newRoster(c.copy, e)
+}
+
+// Evidence fetches and verifies the items that a group's probes list. Items outlive
+// epochs, so if there are any, the returned roster has the group's whole history.
+func (c *Conn) Evidence(ctx context.Context, g *directory.Group, probes []client.Probe) ([]client.Exhibit, Roster) {
+	r := c.Roster(g.ID)
+	if !slices.ContainsFunc(probes, func(p client.Probe) bool { return p.Report != nil && len(p.Report.Held) > 0 }) {
+		return nil, r
+	}
+	plane := client.ControlPlane{Client: c.Group(g.ID)}
+	if e := plane.History(ctx); e.Config.Epoch == r.Config.Epoch {
+		r.Epoch = e
+	}
+	return plane.Evidence(ctx, r.Config, probes), r
+}
+
+const (
+	bundleMagic = "tagma evidence bundle 1\n"
+	// MaxEvidenceFile bounds an exported item together with the proof of its group's members.
+	MaxEvidenceFile = pbft.MaxEvidence + 64<<20
+)
+
+// bundle is an item with what leads from the genesis to the keys that signed it.
+type bundle struct {
+	directory directory.Update
+	closings  directory.Closings // of the item's group, unless that is group 0
+	item      []byte
+}
+
+func (b *bundle) Code(c *codec.Coder) {
+	b.directory.Code(c)
+	b.closings.Code(c)
+	c.Bytes(&b.item, pbft.MaxEvidence)
+}
+
+// ExportEvidence returns the file for an item. Where the first release would read it
+// correctly, it is the bare item.
+func (c *Conn) ExportEvidence(r Roster, e *pbft.Evidence) []byte {
+	if r.Config.Group == 0 && r.Node(e.Culprit) == e.Culprit {
+		return e.Encode()
+	}
+	return append([]byte(bundleMagic), codec.Encode(&bundle{*c.Export(), directory.Closings{List: r.Chain}, e.Encode()})...)
+}
+
+// IsBundle reports whether a file begins like one that may have MaxEvidenceFile bytes.
+func IsBundle(file []byte) bool { return bytes.HasPrefix(file, []byte(bundleMagic)) }
+
+var errNotEvidence = errors.New("it is not a file that `tagma evidence show --out` wrote, or it is damaged")
+
+// OpenEvidence decodes a file and verifies the members that it names, but not the item.
+// known is what the reader has recorded of the cluster.
+func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (*pbft.Evidence, Roster, error) {
+	b := bundle{item: file}
+	if IsBundle(file) && codec.Decode(file[len(bundleMagic):], &b) != nil {
+		return nil, Roster{}, errNotEvidence
+	}
+	e, err := pbft.DecodeEvidence(b.item)
+	if err != nil {
+		return nil, Roster{}, errNotEvidence
+	}
+	if !IsBundle(file) {
+		return e, newRoster(known, known.Epoch), nil
+	}
+	then, err := clusterdir.FirstDirectory(genesis, nil)
+	if err != nil || then.Load(&b.directory) != nil || then.Group(e.Frames[0].Group) == nil {
+		return nil, Roster{}, errors.New("it is from another cluster, or its proof of the group's members is damaged")
+	}
+	epoch := then.Epoch
+	if g := then.Group(e.Frames[0].Group); g.ID != 0 {
+		epoch = g.Origin.Epoch(epoch.Config, g.ID).Follow(b.closings, auth.Ed25519{})
+	}
+	r := newRoster(then, epoch)
+	if r.Node(e.Culprit) >= 0 && known.Key(epoch.Config.Members[e.Culprit]).Retired {
+		return nil, r, errors.New("the key that it accuses has been retired since")
+	}
+	if id := r.Node(e.Culprit); id >= 0 && !agrees(known, then, epoch.Config.Members[e.Culprit], id) {
+		return nil, r, errors.New("the key that it accuses is not that node's in the history that this directory records: the file is forged with retired keys, or `tagma status` must update the directory")
+	}
+	return e, r, nil
+}
+
+// agrees reports whether a reader can believe another directory that a key is a node's. The
+// keys of any past epoch can certify a directory, so only a later one can add to what is known.
+func agrees(known, other *directory.Copy, key auth.PublicKey, id int) bool {
+	if n := known.NodeOf(key); n != nil {
+		return n.ID == id
+	}
+	last := known.Epoch.Config.Epoch
+	return other.Version > known.Version && other.Certificate.Epoch >= last &&
+		(last == 0 || bytes.Equal(other.Epoch.Chain[last-1].Next, known.Epoch.Chain[last-1].Next))
+}

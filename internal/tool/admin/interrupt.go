@@ -1,0 +1,18 @@
+package admin
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// Interrupted returns an error if ctx was cancelled, as opposed to timed out. Queries
+// that a cancellation cut short say nothing about the nodes, so callers discard them.
+func Interrupted(ctx context.Context) error {
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		return nil
+	}
+	return &advice.Error{Outcome: pbft.OutcomeNotDone, Cause: "interrupted; the cluster was not changed", Err: ctx.Err()}
+}

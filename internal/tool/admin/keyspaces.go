@@ -1,0 +1,61 @@
+package admin
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/space"
+)
+
+func (c *Conn) listPage(ctx context.Context, group uint64, q *control.ListKeyspaces) (space.Page, error) {
+	if c.predatesDirectory(ctx) {
+		return space.Page{}, noDirectory()
+	}
+	raw, err := client.ControlPlane{Client: c.Group(group)}.Read(ctx, control.EncodeOp(group, q))
+	if err != nil {
+		return space.Page{}, err
+	}
+	return space.DecodePage(raw)
+}
+
+// Keyspaces lists, by ascending hash, the keyspaces within ranges that a group serves,
+// that store something and that this connection's key may see.
+func (c *Conn) Keyspaces(ctx context.Context, group uint64, ranges directory.Ranges) (list []space.Keyspace, _ error) {
+	if len(ranges) == 0 {
+		return nil, nil
+	}
+	position := func(hash [32]byte) uint64 { return uint64(binary.BigEndian.Uint32(hash[:])) }
+	var q control.ListKeyspaces
+	binary.BigEndian.PutUint32(q.From[:], uint32(ranges[0].Lo))
+	for {
+		page, err := c.listPage(ctx, group, &q)
+		if err != nil {
+			return nil, err
+		}
+		for _, k := range page.Keyspaces {
+			if ranges.Has(position(k.Hash)) {
+				list = append(list, k)
+			}
+		}
+		if q.From = page.Next; !page.More || position(page.Next) >= ranges[len(ranges)-1].Hi {
+			return list, nil
+		}
+	}
+}
+
+// Keyspace asks the owner of a keyspace for its size.
+func (c *Conn) Keyspace(ctx context.Context, group uint64, name []byte) (space.Keyspace, error) {
+	page, err := c.listPage(ctx, group, &control.ListKeyspaces{From: sha256.Sum256(name), Only: true})
+	if err != nil {
+		return space.Keyspace{}, err
+	}
+	if len(page.Keyspaces) == 0 {
+		return space.Keyspace{}, client.Refuse("try again, with an operator's directory", "keyspace %q is changing its group right now, or is not visible to this key", name)
+	}
+	page.Keyspaces[0].Name = string(name)
+	return page.Keyspaces[0], nil
+}

@@ -1,0 +1,75 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+)
+
+// View returns the best directory available: the current one, else the newest that a
+// node has, else the one on disk. The warning is empty only in the first case. Under
+// protocol 1 the view has the current members. It fails only if the key is refused or
+// ctx is cancelled.
+func (c *Conn) View(ctx context.Context) (_ *directory.Snapshot, warning string, _ error) {
+	switch _, err := c.Latest(ctx); {
+	case errors.Is(err, client.ErrDenied):
+		return nil, "", err
+	case err != nil:
+		warning = "no node answers: these are the members last recorded in this client directory"
+	case !c.confirm(ctx):
+		warning = "group 0 has no quorum: this is the newest directory that a node has, and it may be outdated"
+	}
+	if err := Interrupted(ctx); err != nil {
+		return nil, "", err
+	}
+	s := *c.share()
+	if s.Version == 0 {
+		root := *s.Groups[0]
+		root.Seats.Members = c.root.Members()
+		s.Groups, s.Nodes = append([]*directory.Group{&root}, s.Groups[1:]...), slices.Clone(s.Nodes)
+		for id, member := range root.Seats.Members.Nodes[:min(len(root.Seats.Nodes), len(root.Seats.Members.Nodes))] {
+			n := *s.Nodes[id]
+			n.Node, s.Nodes[id] = member, &n
+		}
+	}
+	return &s, warning, nil
+}
+
+// confirm fetches the current directory, unless too few of group 0 are connected.
+func (c *Conn) confirm(ctx context.Context) bool {
+	if c.predatesDirectory(ctx) {
+		return true
+	}
+	probing, cancel := context.WithTimeout(ctx, stragglerTime)
+	defer cancel()
+	limit := c.timeout
+	if up := slices.DeleteFunc(c.root.Probe(probing), func(p client.Probe) bool { return !p.Connected && p.Failure != "" }); len(up) < c.root.Config().Size().Quorum() {
+		limit = min(limit, time.Second)
+	}
+	reading, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	_, err := c.Directory(reading)
+	return err == nil
+}
+
+// SaveHistory records in the directory of an identity how the cluster has changed since
+// its genesis, so that the identity finds the nodes when the first ones are gone.
+func (c *Conn) SaveHistory(dir string) error {
+	have, err := clusterdir.ReadDirectory(dir, c.Genesis())
+	if err != nil {
+		return err
+	}
+	s, export := c.share(), c.Export()
+	if len(export.Closings.List) > len(have.Epoch.Chain) {
+		err = clusterdir.WriteEpochs(dir, export.Closings.List)
+	}
+	if err == nil && s.Version > have.Version {
+		err = clusterdir.WriteDirectory(dir, export)
+	}
+	return err
+}

@@ -1,0 +1,171 @@
+// Package browsertest drives the console of a real demo in headless Chromium.
+// Run it with `make check-console`.
+package browsertest
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/cdproto/runtime"
+	"github.com/chromedp/chromedp"
+)
+
+const patience = 2 * time.Minute // for one condition, on a loaded machine
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// demo is a cluster directory and the programs that use it.
+type demo struct {
+	*testing.T
+	bin, dir string
+}
+
+func newDemo(t *testing.T) *demo {
+	d := &demo{t, t.TempDir(), filepath.Join(t.TempDir(), "demo")}
+	build := exec.Command("go", "build", "-C", "../../../..", "-buildvcs=false", "-ldflags=-w", "-o", d.bin, "./cmd/tagma", "./internal/tool/console/testdata/faultynode")
+	build.Stderr = t.Output()
+	check(t, build.Run())
+	return d
+}
+
+func (d *demo) command(program string, args ...string) *exec.Cmd {
+	cmd := exec.Command(filepath.Join(d.bin, program), args...)
+	cmd.Env, cmd.Stderr = append(os.Environ(), "TAGMA_DIR="+d.dir), d.Output()
+	return cmd
+}
+
+func (d *demo) tagma(args ...string) string {
+	d.Helper()
+	cmd := d.command("tagma", args...)
+	cmd.Env = append(cmd.Env, "TAGMA_TIMEOUT="+patience.String())
+	out, err := cmd.Output()
+	check(d.T, err)
+	return string(out)
+}
+
+// start runs a process until stop is called or the test ends.
+func (d *demo) start(cmd *exec.Cmd) (stop func()) {
+	check(d.T, cmd.Start())
+	stop = func() { _, _ = cmd.Process.Signal(syscall.SIGTERM), cmd.Wait() } // it may have ended already
+	d.Cleanup(stop)
+	return stop
+}
+
+// serve starts `tagma demo` or `tagma console`, and returns the URL that it prints.
+func (d *demo) serve(args ...string) (url string, stop func()) {
+	cmd := d.command("tagma", append(args, "--listen=127.0.0.1:0")...)
+	cmd.Env = append(cmd.Env, "TAGMA_CONSOLE=127.0.0.1:0")
+	out, err := cmd.StdoutPipe()
+	check(d.T, err)
+	stop = d.start(cmd)
+	for lines := bufio.NewScanner(out); lines.Scan() && lines.Text() != "ready"; {
+		if rest, ok := strings.CutPrefix(lines.Text(), "console: "); ok {
+			url = rest
+		}
+	}
+	if url == "" {
+		d.Fatalf("tagma %v printed no console", args)
+	}
+	return url, stop
+}
+
+// page is a browser tab. A script error, or a request beyond loopback, fails the test.
+type page struct {
+	*testing.T
+	ctx context.Context
+}
+
+// otherHost resolves to loopback in the browser, as after DNS rebinding.
+const otherHost = "other.test"
+
+func newPage(t *testing.T) *page {
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.DisableGPU, chromedp.WSURLReadTimeout(patience),
+		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("no-proxy-server", true),
+		chromedp.Flag("host-resolver-rules", "MAP "+otherHost+" 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))
+	ctx, stopBrowser := chromedp.NewExecAllocator(context.Background(), options...)
+	t.Cleanup(stopBrowser)
+	ctx, closeTab := chromedp.NewContext(ctx)
+	t.Cleanup(closeTab)
+	check(t, chromedp.Do(ctx, chromedp.EmulateViewport(1200, 720)))
+	check(t, chromedp.Listen(ctx, func(event any) {
+		switch e := event.(type) {
+		case *runtime.EventExceptionThrown:
+			t.Errorf("script error: %+v", e.ExceptionDetails.Exception)
+		case *network.EventRequestWillBeSent:
+			if url := e.Request.URL; strings.HasPrefix(url, "http") && !strings.HasPrefix(url, "http://127.0.0.1:") && !strings.HasPrefix(url, "http://"+otherHost) {
+				t.Errorf("the page requested %s", url)
+			}
+		}
+	}))
+	return &page{t, ctx}
+}
+
+func (p *page) open(url string) {
+	p.Helper()
+	check(p.T, chromedp.Do(p.ctx, chromedp.Navigate(url)))
+}
+
+func (p *page) eval(script string) string {
+	p.Helper()
+	text, err := chromedp.Run(p.ctx, chromedp.Evaluate[string]("String("+script+")"))
+	check(p.T, err)
+	return text
+}
+
+// await polls a JavaScript condition. Evaluating it fails while the tab navigates.
+func (p *page) await(format string, args ...any) {
+	p.Helper()
+	condition := fmt.Sprintf(format, args...)
+	for began, tick := time.Now(), time.Tick(100*time.Millisecond); ; <-tick {
+		holds, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool]("Boolean("+condition+")"))
+		if holds {
+			p.Logf("%.1f s: %s", time.Since(began).Seconds(), condition)
+			return
+		}
+		if time.Since(began) > patience {
+			p.Fatalf("never true: %s (error: %v)\nthe page says:\n%s", condition, err, p.eval("document.body.innerText"))
+		}
+	}
+}
+
+// see waits until an element shows a text.
+func (p *page) see(selector, text string) {
+	p.Helper()
+	p.await("document.querySelector(%q)?.innerText.includes(%q)", selector, text)
+}
+
+// click finds and clicks an element in one step, because a refresh may move it.
+func (p *page) click(selector string) {
+	p.Helper()
+	p.await("(e => e?.checkVisibility() && !e.disabled && (e.click(), true))(document.querySelector(%q))", selector)
+}
+
+// press clicks a demo's button and waits until the action has succeeded.
+func (p *page) press(selector string) {
+	p.Helper()
+	p.click(selector)
+	p.await("!document.querySelector('#add').disabled")
+	if failure := p.eval("document.querySelector('#toast').innerText"); failure != "" {
+		p.Fatalf("%s: %s", selector, failure)
+	}
+}
+
+func (p *page) view(name string) {
+	p.Helper()
+	p.click("nav a[href='#" + name + "']")
+	p.await("document.querySelector('nav [aria-current]').hash === '#%s'", name)
+}

@@ -1,0 +1,135 @@
+package console
+
+import (
+	"encoding/hex"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/tool/health"
+)
+
+const (
+	// An answer is reused for longer in a larger cluster, which bounds the rate of queries.
+	reuseTime     = 700 * time.Millisecond
+	reusePerGroup = 20 * time.Millisecond
+
+	maxKeyspaces = 200
+)
+
+// view is the best available directory; see admin.Conn.View.
+type view struct {
+	*directory.Snapshot
+	warning string
+}
+
+// shared answers from a cache, which it refreshes by a query on the newest directory.
+func shared[T any](c *connection, cache *cached[T], query func(v view, previous T) T) (none T, _ error) {
+	v, err := c.lastView.get(reuseTime, func(view) (view, error) {
+		s, warning, err := c.admin.View(c.ctx)
+		return view{s, warning}, err
+	})
+	if err != nil {
+		return none, err
+	}
+	return cache.get(reuseTime+reusePerGroup*time.Duration(len(v.LiveGroups())), func(previous T) (T, error) { return query(v, previous), nil })
+}
+
+// activity is the part of the cluster's state that needs no survey.
+type activity struct {
+	Name     string `json:"name"`
+	Cluster  string `json:"cluster"`
+	Demo     bool   `json:"demo"`
+	Keyspace string `json:"keyspace"`
+	User     string `json:"user"`
+
+	Time         int64               `json:"time"` // Unix milliseconds
+	Warning      string              `json:"warning"`
+	Nodes        []health.Node       `json:"nodes"`
+	Vitals       health.VitalsByNode `json:"vitals"`
+	Groups       []groupActivity     `json:"groups"`
+	Measured     bool                `json:"measured"` // the groups have a load
+	MovesStarted uint64              `json:"moves_started"`
+	Moves        []health.Move       `json:"moves"`
+}
+
+type groupActivity struct {
+	health.Placement
+	health.Load
+	Ranges directory.Ranges `json:"ranges"`
+}
+
+func (c *connection) activity(*http.Request) (activity, error) {
+	return shared(c, &c.lastActivity, func(v view, previous activity) activity {
+		o, genesis := c.options, c.admin.Genesis()
+		timeout := min(o.Client.Timeout, 2*time.Second)
+		a := activity{Name: genesis.Name, Cluster: genesis.ID().String(), Demo: o.Demo != nil, Keyspace: o.Client.Keyspace, User: o.User,
+			Time: time.Now().UnixMilli(), Warning: v.warning, Nodes: health.Nodes(v.Snapshot), MovesStarted: v.Head.Moves}
+		a.Vitals, a.Moves = health.AskVitals(c.ctx, c.admin, v.Snapshot, timeout), health.Moves(c.ctx, c.admin, v.Snapshot, timeout)
+		a.Measured = len(previous.Vitals) > 0 && len(a.Vitals) > 0
+		for _, g := range v.LiveGroups() {
+			a.Groups = append(a.Groups, groupActivity{health.PlacementOf(v.Snapshot, g), health.LoadOf(g, previous.Vitals, a.Vitals), g.Ranges})
+		}
+		return a
+	})
+}
+
+// health leaves out groups that are still starting and own nothing, which would look faulty.
+func (c *connection) health(*http.Request) (health.Report, error) {
+	return shared(c, &c.lastHealth, func(v view, _ health.Report) health.Report {
+		started := slices.DeleteFunc(v.LiveGroups(), func(g *directory.Group) bool { return g.ID != 0 && g.Status.Number == 0 && len(g.Ranges) == 0 })
+		return health.SurveyOf(c.ctx, c.admin, v.Snapshot, started, c.options.Client.Timeout/2) // without a quorum, it waits twice
+	})
+}
+
+type keyspaces struct {
+	List     []health.Keyspace `json:"list"`
+	Complete bool              `json:"complete"`
+}
+
+func (c *connection) keyspaces(*http.Request) (keyspaces, error) {
+	return shared(c, &c.lastKeyspaces, func(v view, _ keyspaces) (k keyspaces) {
+		k.List, k.Complete = health.LargestKeyspaces(c.ctx, c.admin, v.Snapshot, maxKeyspaces)
+		return k
+	})
+}
+
+type evidence struct {
+	Charges  []charge `json:"charges"`
+	Asked    int      `json:"asked"`
+	Answered int      `json:"answered"`
+}
+
+// charge is all items of one kind against one node, explained by the first.
+type charge struct {
+	Node     int      `json:"node"`
+	Kind     string   `json:"kind"`
+	Proven   bool     `json:"proven"`
+	Items    int      `json:"items"`
+	ID       string   `json:"id"`
+	Group    uint64   `json:"group"`
+	HeldBy   []int    `json:"held_by"`
+	Why      []string `json:"why"`
+	Messages []string `json:"messages"`
+}
+
+func (c *connection) evidence(*http.Request) (evidence, error) {
+	return shared(c, &c.lastEvidence, func(v view, _ evidence) evidence {
+		found := health.GatherEvidence(c.ctx, c.admin, v.Snapshot, c.options.Client.Timeout)
+		e := evidence{[]charge{}, found.Asked, found.Answered}
+		for _, x := range found.Items {
+			k := charge{Node: x.Roster.Node(x.Culprit), Kind: x.Charge.String(), Proven: x.Proven(), Items: 1, ID: hex.EncodeToString(x.ID[:8]), Group: x.Roster.Config.Group}
+			if i := slices.IndexFunc(e.Charges, func(o charge) bool { return o.Node == k.Node && o.Kind == k.Kind && o.Proven == k.Proven }); i >= 0 {
+				e.Charges[i].Items++
+				continue
+			}
+			for _, seat := range x.Seen {
+				k.HeldBy = append(k.HeldBy, x.Roster.Node(seat))
+			}
+			k.Why, k.Messages = c.options.Explain(&x)
+			e.Charges = append(e.Charges, k)
+		}
+		return e
+	})
+}

@@ -1,0 +1,86 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// maxKeyspaces is how many of the largest keyspaces have their history checked.
+const maxKeyspaces = 256
+
+// Facts is what Diagnose judges. It holds no stored key or value.
+type Facts struct {
+	Time         time.Time           `json:"time"`
+	Demo         bool                `json:"demo"`
+	Renewal      bool                `json:"renewal"` // nodes may rotate their keys
+	Rebalance    bool                `json:"rebalance"`
+	Status       health.Report       `json:"status"`
+	Vitals       health.VitalsByNode `json:"vitals"`
+	Histories    []History           `json:"histories"`
+	AllKeyspaces bool                `json:"all_keyspaces"` // none is missing from Histories
+	NoClientKey  bool                `json:"no_client_key"`
+	AgreedTimes  []health.AgreedTime `json:"agreed_times"`
+	TimesRead    time.Time           `json:"times_read"` // local time after reading AgreedTimes
+
+	Traffic map[int]health.Traffic `json:"traffic"` // by the node that reports it
+}
+
+// History is the range of revisions that a keyspace retains.
+type History struct {
+	health.Keyspace
+	Revision  int64  `json:"revision"`
+	Compacted int64  `json:"compacted"`
+	Error     string `json:"error,omitempty"`
+}
+
+// Source is the cluster to examine.
+type Source struct {
+	Conn      *admin.Conn
+	Directory *directory.Snapshot // from Conn.View
+	Client    *client.Client      // for reading revisions; nil if there is no client key
+	User      string
+	Keyspace  string        // checked besides the largest, which protocol 1 cannot list
+	Timeout   time.Duration // of each query
+}
+
+// Collect queries the cluster. It works without a quorum, and leaves out what it cannot get.
+func Collect(ctx context.Context, src Source) Facts {
+	s := src.Directory
+	f := Facts{Time: time.Now(), Demo: src.Conn.Genesis().Demo, Renewal: s.Head.Renewal, Rebalance: s.Policy.Settings.Rebalance != 0}
+	keyspaces := []health.Keyspace{{Name: src.Keyspace}}
+	var listing sync.WaitGroup
+	if s.Version > 0 {
+		listing.Go(func() { keyspaces, f.AllKeyspaces = health.LargestKeyspaces(ctx, src.Conn, s, maxKeyspaces) })
+	}
+	f.Status = health.Survey(ctx, src.Conn, s, src.Timeout)
+	f.Vitals = health.AskVitals(ctx, src.Conn, s, src.Timeout) // after the survey, which made the nodes sync
+	f.AgreedTimes, f.NoClientKey = health.AgreedTimes(ctx, src.Conn, s, f.Vitals, min(src.Timeout, client.DefaultTimeout)), src.Client == nil
+	f.TimesRead = time.Now()
+	f.Traffic = health.MeasureLinks(ctx, src.Conn, countingNodes(s, f), min(src.Timeout, client.DefaultTimeout))
+	listing.Wait()
+	if src.Keyspace != client.DefaultKeyspace && !slices.ContainsFunc(keyspaces, func(k health.Keyspace) bool { return k.Name == src.Keyspace }) {
+		keyspaces = append(keyspaces, health.Keyspace{Name: src.Keyspace})
+	}
+	if src.Client == nil || len(f.Vitals) == 0 || f.Vitals.CustomMachine() {
+		f.AllKeyspaces = false
+		return f
+	}
+	f.Histories = health.Each(keyspaces, func(k health.Keyspace) History {
+		first := kv.Range{Interval: kv.Interval{Key: []byte{0}}, Revision: 1, CountOnly: true}
+		result, err := src.Client.Keyspace(k.Name).As(src.User).Execute(ctx, first)
+		if err != nil && !errors.Is(err, kv.CodeCompacted) {
+			return History{Keyspace: k, Error: health.OneLine(err.Error())}
+		}
+		return History{Keyspace: k, Revision: result.Revision, Compacted: result.Compacted}
+	})
+	return f
+}

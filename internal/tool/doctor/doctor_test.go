@@ -1,0 +1,186 @@
+package doctor
+
+import (
+	"crypto/ed25519"
+	"encoding/hex"
+	"fmt"
+	"math"
+	"os/exec"
+	"regexp"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// problems lists a report's problems, one on each line.
+func problems(r Report) (text string) {
+	for _, c := range r.Checks {
+		for _, f := range c.Findings {
+			if f.Severity == Problem {
+				text += fmt.Sprintf("%s: %s => %s\n", c.Name, f.Text, f.Fix)
+			}
+		}
+	}
+	return text
+}
+
+type almostFull struct{ vfs.FS }
+
+func (almostFull) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: 7 << 30, TotalBytes: 100 << 30}, nil
+}
+
+// neglectedCluster is a year old, was never upgraded, has two nodes in one zone, and node 3
+// is down. Node 1 is short of disk space, and node 2 syncs slowly once it has started.
+func neglectedCluster(t *testing.T, syncTime time.Duration) client.Options {
+	newKey := func() (ed25519.PrivateKey, string) {
+		public, key, err := ed25519.GenerateKey(nil)
+		check(t, err)
+		return key, hex.EncodeToString(public)
+	}
+	key, public := newKey()
+	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().Add(-365 * 24 * time.Hour).Format(time.RFC3339),
+		Protocol: 1, Renewal: true, Clients: []string{public}, Params: client.NewGenesisParams(pbft.Defaults())}
+	var keys [4]ed25519.PrivateKey
+	for id, zone := range []string{"east", "east", "west", "north"} {
+		keys[id], public = newKey()
+		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Key: public, Address: testport.Address(t), Zone: zone})
+	}
+	var started atomic.Bool
+	defer started.Store(true)
+	slow := errorfs.Wrap(storage.Disk(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if started.Load() && (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData) {
+			<-time.After(syncTime)
+		}
+		return nil
+	}))
+	for id, disk := range []vfs.FS{storage.Disk(), almostFull{storage.Disk()}, slow} {
+		dir := t.TempDir()
+		check(t, node.Create(dir, g, id, keys[id]))
+		n, err := node.Start(node.Options{Dir: dir, FS: disk})
+		check(t, err)
+		t.Cleanup(func() { n.Stop(); check(t, n.Wait()) })
+	}
+	return client.Options{Genesis: g, Key: key, Timeout: time.Minute}
+}
+
+func TestPlantedFaultsAreNamed(t *testing.T) {
+	limits := DefaultLimits()
+	limits.Revisions = 5
+	o := neglectedCluster(t, limits.SyncTime+10*time.Millisecond)
+	c, err := client.Open(o)
+	check(t, err)
+	defer c.Close()
+	for range 9 {
+		_, _, err := c.Put(t.Context(), kv.Put{Key: []byte("k")})
+		check(t, err)
+	}
+	check(t, c.Compact(t.Context(), 3))
+	conn, err := admin.Open(o)
+	check(t, err)
+	defer conn.Close()
+	compat.Eventually(t, func() error { // on a busy machine, a node may miss a probe
+		s, _, err := conn.View(t.Context())
+		check(t, err)
+		facts := Collect(t.Context(), Source{Conn: conn, Directory: s, Client: c, Keyspace: client.DefaultKeyspace, Timeout: o.Timeout})
+		if v := facts.Vitals[0]; v != nil {
+			v.ClockMillis += 3000 // nodes in one process share a clock
+		}
+		if links := facts.Traffic[1].Links; len(links) != 5 || links[0].Peer != control.Clients || links[0].In.BytesPerSecond == 0 {
+			return fmt.Errorf("node 1 reports the traffic %+v", links)
+		}
+		got := problems(Diagnose(facts, limits, "my shop"))
+		for _, want := range []string{
+			`reachability: node 3 at .* is down.* => tagma start`,
+			`clock skew: the clock of node 0 is .* ahead of .* => timedatectl`,
+			`disk space: node 1 has 7.0 GiB \(7%\).* => tagma defrag`,
+			`sync time: node 2 takes .* => tagma node replace 2`,
+			`versions: the cluster runs protocol 1.* => tagma upgrade --yes --dir 'my shop'`,
+			`key age: the key of node 0 is 365 days old => .* --renew`,
+			`history: keyspace "default" has 7 uncompacted revisions => tagma compaction 10 --keyspace=default`,
+			`placement: zone "east" .* => tagma node replace 1`,
+			`placement: host "127.0.0.1"`,
+		} {
+			if !regexp.MustCompile(want).MatchString(got) {
+				return fmt.Errorf("no problem matches %s:\n%s", want, got)
+			}
+		}
+		return nil
+	})
+}
+
+func healthyFacts() Facts {
+	now := time.UnixMilli(1 << 40)
+	f, g := Facts{Time: now, Vitals: health.VitalsByNode{}}, health.Group{N: 4, F: 1, Quorum: 3, Protocol: client.NewestProtocol()}
+	for id := range 4 {
+		f.Status.Nodes = append(f.Status.Nodes, health.Node{ID: id, Address: fmt.Sprintf("host%d:7400", id), Organisation: "shop", Groups: []uint64{0}})
+		g.Replicas = append(g.Replicas, health.Replica{ID: id, Verdict: health.OK, KeySince: now.Format(time.RFC3339), Supported: g.Protocol})
+		f.Vitals[id] = &health.Vitals{Vitals: control.Vitals{Build: "v2", ClockMillis: now.UnixMilli(), DiskBytes: 100, DiskFreeBytes: 50}, Asked: now, Answered: now}
+	}
+	f.Status.Groups = []health.Group{g}
+	return f
+}
+
+func TestOnlyTheFaultIsBlamed(t *testing.T) {
+	for want, plant := range map[string]func(f *Facts, replicas []health.Replica){
+		"": func(f *Facts, _ []health.Replica) { f.Vitals[1].Answered = f.Time.Add(time.Minute) },
+		"clock skew: the clock of node 1 is 1.999s behind.*\n": func(f *Facts, _ []health.Replica) { f.Vitals[1].ClockMillis -= 2000 },
+		"clock skew: the clock of node 2 .* ahead.*\n":         func(f *Facts, _ []health.Replica) { f.Vitals[2].ClockMillis = math.MaxInt64 },
+		"clock skew: the clock of this host is 2s behind.*\n": func(f *Facts, _ []health.Replica) {
+			for _, v := range f.Vitals {
+				v.ClockMillis += 2000
+			}
+		},
+		"disk space: node 3 .* rejects writes.*\n":                   func(f *Facts, _ []health.Replica) { f.Vitals[3].DiskFull = true },
+		`versions: .*"v3" on nodes \[0\].*\n`:                        func(f *Facts, _ []health.Replica) { f.Vitals[0].Build = "v3" },
+		"versions: node 1 supports only protocol 1.*\n":              func(_ *Facts, r []health.Replica) { r[1].Supported = 1 },
+		"replicas: node 2 is lying.*\n":                              func(_ *Facts, r []health.Replica) { r[2].Verdict = health.Lying },
+		"(reachability: .*\n){2}replicas: group 0 has no quorum.*\n": func(_ *Facts, r []health.Replica) { r[0].Verdict, r[1].Verdict = health.Down, health.Silent },
+		"(reachability: .*\n){2}replicas: group 0 has no quorum.*\nreplicas: node 2 is lying.*\n": func(_ *Facts, r []health.Replica) {
+			r[2].Verdict, r[2].Absent, r[3].Verdict = health.Lying, true, health.Down
+		},
+		"reachability: node 2 .* runs, but .* => tagma doctor --timeout.*\n": func(_ *Facts, r []health.Replica) {
+			r[2].Verdict, r[2].Absent = health.Down, true
+		},
+		"reachability: node 4 .*\n": func(f *Facts, _ []health.Replica) {
+			f.Status.Nodes = append(f.Status.Nodes, health.Node{ID: 4, Organisation: "shop"})
+		},
+		`placement: organisation "shop".*\n`: func(f *Facts, _ []health.Replica) { f.Status.Nodes[0].Organisation = "bank" },
+	} {
+		f := healthyFacts()
+		plant(&f, f.Status.Groups[0].Replicas)
+		if got := problems(Diagnose(f, DefaultLimits(), "")); !regexp.MustCompile("^" + want + "$").MatchString(got) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestNamesSurviveTheShell(t *testing.T) {
+	for _, name := range []string{"plain", "two words", "it's $(echo expanded)", "line\n", "\x1b[2J\xff'é"} {
+		got, err := exec.Command("bash", "-c", "printf %s "+shellWord(name)).Output()
+		if err != nil || string(got) != name || !printable.MatchString(shellWord(name)) {
+			t.Errorf("%q became %q: %v", name, got, err)
+		}
+	}
+}

@@ -1,0 +1,123 @@
+package doctor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/tool/health"
+)
+
+// eachVitals yields the nodes that answered, by ascending ID.
+func (e *examination) eachVitals(yield func(int, *health.Vitals) bool) {
+	for _, id := range slices.Sorted(maps.Keys(e.Vitals)) {
+		if !yield(id, e.Vitals[id]) {
+			return
+		}
+	}
+}
+
+func onHost(id int, command string) string {
+	return fmt.Sprintf("%s  # on the host of node %d", command, id)
+}
+
+// medianOffset needs the vitals of at least one node.
+func (e *examination) medianOffset() health.Offset {
+	var least, most []time.Duration
+	for _, v := range e.Vitals {
+		o := v.Offset()
+		least, most = append(least, o.Least), append(most, o.Most)
+	}
+	slices.Sort(least)
+	slices.Sort(most)
+	return health.Offset{Least: least[len(least)/2], Most: most[len(most)/2]}
+}
+
+// maxTimeLead is how far beyond the acceptable skew a group's agreed time may be ahead.
+const maxTimeLead = 5 * time.Second
+
+// agreedTime finds groups that ordered a batch while the clocks were ahead. Their time
+// never goes back, so it stays ahead after the clocks are corrected.
+func (e *examination) agreedTime() string {
+	if len(e.Vitals) == 0 || len(e.AgreedTimes) == 0 {
+		return notChecked
+	}
+	now, ahead := e.TimesRead.Add(e.medianOffset().Most), 0
+	for _, t := range e.AgreedTimes {
+		if t.Time.Sub(now)-maxTimeLead > e.limits.ClockSkew {
+			ahead++
+		}
+	}
+	latest := slices.MaxFunc(e.AgreedTimes, func(a, b health.AgreedTime) int { return a.Time.Compare(b.Time) })
+	if ahead > 0 {
+		fix, harm := "timedatectl timesync-status  # on each host, to find what set the clocks ahead", "the times in receipts stand still, and reads with --max-age may fail"
+		if slices.ContainsFunc(e.Status.Groups, func(g health.Group) bool { return g.Protocol > 0 && g.Protocol < protocol.V3 }) {
+			fix, harm = e.command("upgrade --yes")+"  # protocol 3 recovers from this; cannot be undone", "leases do not expire, and moves and evictions wait"
+		}
+		e.found(Problem, fix, "the agreed time of group %d is %v ahead of the nodes' clocks, and cannot go back: until %s, %s",
+			latest.Group, latest.Time.Sub(now).Round(time.Second), latest.Time.Format(time.RFC3339), harm)
+	}
+	return fmt.Sprintf("%d of %d checked groups are ahead of the clocks", ahead, len(e.AgreedTimes))
+}
+
+// clocks compares each clock, the local one included, with the median of the nodes'.
+func (e *examination) clocks() string {
+	if len(e.Vitals) == 0 {
+		return notChecked
+	}
+	median, worst := e.medianOffset(), time.Duration(0)
+	compare := func(whose, fix string, o health.Offset) {
+		skew, direction := o.Skew(median), "ahead of"
+		if skew < 0 {
+			skew, direction = -skew, "behind"
+		}
+		if worst = max(worst, skew); skew > e.limits.ClockSkew {
+			e.found(Problem, fix, "the clock of %s is %v %s the cluster's", whose, skew.Round(time.Millisecond), direction)
+		}
+	}
+	const enableNTP = "timedatectl set-ntp true"
+	for id, v := range e.eachVitals {
+		compare(fmt.Sprint("node ", id), onHost(id, enableNTP), v.Offset())
+	}
+	compare("this host", enableNTP, health.Offset{})
+	return fmt.Sprintf("the largest measurable skew is %d ms", worst.Milliseconds())
+}
+
+func (e *examination) diskSpace() string {
+	var percents []float64
+	for id, v := range e.eachVitals {
+		if v.DiskBytes <= 0 {
+			continue
+		}
+		percent := 100 * float64(v.DiskFreeBytes) / float64(v.DiskBytes)
+		percents = append(percents, percent)
+		consequence := "will soon reject writes"
+		if v.DiskFull {
+			consequence = "rejects writes"
+		}
+		if v.DiskFull || percent < float64(e.limits.FreePercent) {
+			e.found(Problem, e.command("defrag --keyspace NAME")+"  # after a compaction; or enlarge the volume",
+				"node %d has %s (%.0f%%) of its disk free, and %s", id, health.Bytes(v.DiskFreeBytes), percent, consequence)
+		}
+	}
+	if percents == nil {
+		return notChecked
+	}
+	return fmt.Sprintf("the fullest disk has %.0f%% free", slices.Min(percents))
+}
+
+func (e *examination) syncTime() string {
+	var worst int64
+	for id, v := range e.eachVitals {
+		if worst = max(worst, v.SyncMicros); v.SyncMicros > e.limits.SyncTime.Microseconds() {
+			e.found(Problem, e.command("node replace %d --address HOST:PORT", id)+"  # a host with a faster disk; or stop other I/O on this one",
+				"node %d takes %.1f ms to sync its WAL", id, float64(v.SyncMicros)/1000)
+		}
+	}
+	if worst == 0 {
+		return notChecked
+	}
+	return fmt.Sprintf("the slowest node's median WAL sync takes %.1f ms", float64(worst)/1000)
+}

@@ -1,0 +1,148 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/tool/scalesim"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// forecastTime bounds the run of the planner on a model of the cluster.
+const forecastTime = 10 * time.Second
+
+// Impact is what an operator command does to fault tolerance, in sentences. It is
+// empty for a command that cannot change it.
+type Impact struct {
+	Effects  []string `json:"effects"`
+	Warnings []string `json:"warnings"` // ways in which the cluster gets weaker
+}
+
+func (i *Impact) effect(format string, args ...any) {
+	i.Effects = append(i.Effects, fmt.Sprintf(format, args...))
+}
+
+func (i *Impact) warn(format string, args ...any) {
+	i.Warnings = append(i.Warnings, fmt.Sprintf(format, args...))
+}
+
+// ImpactOf compares a directory with the one that follows from a command. Where the
+// planner chooses the members, it runs the planner to its end on a model. The error
+// says why the directory would refuse the command.
+func ImpactOf(ctx context.Context, before *directory.Snapshot, command directory.Command) (Impact, error) {
+	i := Impact{[]string{}, []string{}}
+	if x, ok := command.(*directory.Rebuild); ok { // it is never ordered
+		i.compareGroups(membersOf(before, before.LiveGroups()...), rebuiltMembers(x))
+		i.compareOperators(before.Head, &directory.Head{Operators: x.Operators, Threshold: x.Threshold})
+		return i, nil
+	}
+	after, err := before.Preview(command, max(time.Now().UnixMilli(), before.Head.HoldUntil))
+	if err != nil {
+		return i, err
+	}
+	switch x := command.(type) {
+	case *directory.ReplaceNode:
+		i.compareGroups(membersOf(before, before.LiveGroups()...), membersOf(after, after.LiveGroups()...))
+		i.describeReplacement(before, x)
+	case *directory.AddNodes:
+		i.forecast(ctx, before, after)
+		i.checkLabels(before, x.Nodes...)
+	case *directory.SetNodeState, *directory.Resize:
+		i.forecast(ctx, before, after)
+	case *directory.Configure:
+		if was, is := before.Policy.Settings, after.Policy.Settings; is.Rebalance > was.Rebalance || is.Tolerance != was.Tolerance {
+			i.forecast(ctx, before, after)
+		} else if is.Rebalance < was.Rebalance {
+			i.effect("Replicas are no longer spread over organisations and zones automatically.")
+		} else if is.EvictAfter != was.EvictAfter {
+			i.effect("A node that is down counts as a fault of its groups for %v before its replicas are rebuilt (now %v).", millis(is.EvictAfter), millis(was.EvictAfter))
+		}
+	case *directory.MoveKeyspace:
+		i.compareGroups(membersOf(before, before.Owner(x.Keyspace)), membersOf(after, after.Group(x.Target)))
+	case *directory.Refound:
+		i.compareGroups(membersOf(before, before.Group(x.Group)), membersOf(after, after.Group(x.Successor)))
+	case *directory.ChangeOperators:
+		i.compareOperators(before.Head, after.Head)
+	}
+	return i, nil
+}
+
+func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+
+func (i *Impact) forecast(ctx context.Context, before, after *directory.Snapshot) {
+	ctx, cancel := context.WithTimeout(ctx, forecastTime)
+	defer cancel()
+	model := scalesim.From(after, max(time.Now().UnixMilli(), after.Head.HoldUntil))
+	if _, err := model.Settle(ctx); err != nil {
+		i.warn("The final placement could not be forecast (%s); check it with `tagma doctor` afterwards.", OneLine(err.Error()))
+	}
+	i.compareGroups(membersOf(before, before.LiveGroups()...), membersOf(model.Snapshot, model.LiveGroups()...))
+	stuck := slices.DeleteFunc(model.LiveGroups(), func(g *directory.Group) bool { return len(g.Seats.Nodes) == model.Head.GroupSize })
+	if len(stuck) > 0 {
+		i.effect("%d groups cannot reach %d replicas while nodes are down (first: group %d).", len(stuck), model.Head.GroupSize, stuck[0].ID)
+	}
+}
+
+func (i *Impact) describeReplacement(before *directory.Snapshot, x *directory.ReplaceNode) {
+	old := before.Node(x.ID)
+	if old.Organisation != x.With.Organisation {
+		i.effect("Node %d passes from organisation %q to %q. The cluster cannot verify that name: check who holds the new key.", x.ID, old.Organisation, x.With.Organisation)
+	}
+	if old.Zone != x.With.Zone {
+		i.effect("Node %d moves from zone %q to %q.", x.ID, old.Zone, x.With.Zone)
+	}
+	if len(old.Groups) > 0 {
+		i.effect("Until the new node has caught up, it counts as a faulty replica in each of its groups.")
+	}
+	i.checkLabels(before, x.With)
+}
+
+// checkLabels warns of new nodes that would escape the counts in a cluster that uses labels.
+func (i *Impact) checkLabels(before *directory.Snapshot, added ...directory.Identity) {
+	for _, kind := range labelKinds {
+		used := slices.ContainsFunc(before.Nodes, func(n *directory.Node) bool { return n.State != directory.Removed && kind.of(n.Identity) != "" })
+		if at := slices.IndexFunc(added, func(n directory.Identity) bool { return kind.of(n) == "" }); used && at >= 0 {
+			i.warn("The node at %q names no %s, so it may share one with other replicas unnoticed.", added[at].Address, kind.name)
+		}
+	}
+}
+
+func (i *Impact) compareOperators(before, after *directory.Head) {
+	spare := func(h *directory.Head) int { return len(h.Operators) - h.Threshold }
+	i.effect("Commands need %d of %d operators (now %d of %d), so %d of the keys may be lost.",
+		after.Threshold, len(after.Operators), before.Threshold, len(before.Operators), spare(after))
+	switch {
+	case after.Threshold < before.Threshold:
+		i.warn("The threshold falls from %d to %d: fewer operators can take over the cluster.", before.Threshold, after.Threshold)
+	case 2*after.Threshold <= len(after.Operators) && 2*before.Threshold > len(before.Operators):
+		i.warn("%d of %d operators, which is no majority, can change everything.", after.Threshold, len(after.Operators))
+	}
+	if spare(after) == 0 && (spare(before) > 0 || after.Threshold > before.Threshold) {
+		i.warn("If one operator key is lost, the cluster can never be changed, restored or recovered.")
+	}
+}
+
+func (i *Impact) compareGroups(before, after []seating) {
+	if len(before) == 0 || len(after) == 0 {
+		return
+	}
+	was, is := smallest(before), smallest(after)
+	switch text := fmt.Sprintf("A group tolerates %d faulty of %d replicas", is.F(), is); {
+	case is == was:
+		i.effect("%s, as it does now.", text)
+	case is.F() < was.F():
+		i.warn("%s, down from %d of %d.", text, was.F(), was)
+	default:
+		i.effect("%s (now %d of %d).", text, was.F(), was)
+	}
+	for _, kind := range domainKinds {
+		i.compareDomains(kind, before, after)
+	}
+}
+
+func smallest(groups []seating) quorum.Size {
+	return slices.MinFunc(groups, func(a, b seating) int { return len(a.nodes) - len(b.nodes) }).size()
+}

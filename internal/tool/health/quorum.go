@@ -1,0 +1,141 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+const resurveyInterval = 250 * time.Millisecond
+
+const repairFirst = "start or replace the unhealthy nodes first (see `tagma status`), or use --force"
+
+// CheckQuorum surveys the groups that a membership command affects, and refuses the
+// command if one would lack a healthy quorum. Replicas that are only behind get until
+// the timeout to catch up. after is the command's preview.
+func CheckQuorum(ctx context.Context, conn *admin.Conn, after *directory.Snapshot, command directory.Command, timeout time.Duration) error {
+	groups, replaced := after.LiveGroups(), -1
+	var nodes []int
+	switch x := command.(type) {
+	case *directory.ReplaceNode:
+		replaced, nodes = x.ID, []int{x.ID}
+	case *directory.SetNodeState:
+		if nodes = x.Nodes; x.State == directory.Active {
+			return nil
+		}
+	case *directory.Condemn:
+		if answering(ctx, conn, after.Group(x.Group)) >= after.Group(x.Group).Seats.Size().Quorum() {
+			return advice.Refuse("replace its failed nodes with `tagma node replace`, or use --force", "group %d has its quorum and needs no recovery", x.Group)
+		}
+		return admin.Interrupted(ctx)
+	case *directory.Resize:
+	default:
+		return nil
+	}
+	groups = slices.DeleteFunc(groups, func(g *directory.Group) bool {
+		return nodes != nil && !slices.ContainsFunc(g.Seats.Nodes, func(id int) bool { return slices.Contains(nodes, id) })
+	})
+	maxLag, deadline := uint64(conn.Genesis().Params.WindowSlots), time.Now().Add(timeout)
+	for {
+		surveyed := EachGroup(groups, func(g *directory.Group) Group { return surveyGroup(ctx, conn, after, g, timeout) })
+		if err := admin.Interrupted(ctx); err != nil {
+			return err
+		}
+		err := checkSurvey(after, surveyed, replaced, maxLag)
+		if err == nil || time.Now().After(deadline) || checkSurvey(after, recovered(surveyed), replaced, maxLag) != nil {
+			return err
+		}
+		select {
+		case <-time.After(resurveyInterval):
+		case <-ctx.Done():
+			return cmp.Or(admin.Interrupted(ctx), err)
+		}
+	}
+}
+
+// recovered changes a survey as if every replica that runs and does not lie had caught up.
+func recovered(surveyed []Group) []Group {
+	for _, g := range surveyed {
+		for seat, r := range g.Replicas {
+			if r.Verdict != Down && r.Verdict != Lying {
+				g.Replicas[seat].Verdict = OK
+			}
+		}
+	}
+	return surveyed
+}
+
+func checkSurvey(after *directory.Snapshot, surveyed []Group, replaced int, maxLag uint64) error {
+	for _, g := range surveyed {
+		if err := g.checkQuorumWithout(replaced, maxLag); err != nil {
+			return err
+		}
+	}
+	if replaced >= 0 {
+		return nil
+	}
+	return checkRemaining(after, surveyed, maxLag)
+}
+
+// answering counts the members of a group that are running and have a state.
+func answering(ctx context.Context, conn *admin.Conn, g *directory.Group) (count int) {
+	for id, p := range conn.Progress(ctx, g.ID) {
+		if p.Status.Number > 0 && slices.Contains(g.Seats.Nodes, id) {
+			count++
+		}
+	}
+	return count
+}
+
+// counts reports whether a replica helps to form a quorum.
+func (r Replica) counts(maxLag uint64) bool {
+	return r.Verdict == OK || r.Verdict == Slow && r.Lag <= maxLag
+}
+
+// checkQuorumWithout requires a healthy quorum that does not include a node, which may be -1.
+func (g Group) checkQuorumWithout(id int, maxLag uint64) error {
+	healthy, details := 0, ""
+	for _, r := range g.Replicas {
+		switch {
+		case r.ID == id:
+		case r.counts(maxLag):
+			healthy++
+		default:
+			details += fmt.Sprintf(", node %d is %s", r.ID, r.Verdict)
+		}
+	}
+	switch {
+	case healthy >= g.Quorum:
+		return nil
+	case id < 0:
+		return advice.Refuse(repairFirst, "group %d cannot change its members: %d nodes are healthy and %d are needed%s", g.Group, healthy, g.Quorum, details)
+	}
+	return advice.Refuse(repairFirst+" and accept an outage until the new node runs",
+		"replacing node %d would lose the quorum of group %d: %d other nodes are healthy and %d are needed%s", id, g.Group, healthy, g.Quorum, details)
+}
+
+// checkRemaining requires that the nodes that may keep replicas include a healthy quorum.
+func checkRemaining(after *directory.Snapshot, surveyed []Group, maxLag uint64) error {
+	unhealthy, healthy := map[int]bool{}, 0
+	for _, g := range surveyed {
+		for _, r := range g.Replicas {
+			unhealthy[r.ID] = unhealthy[r.ID] || !r.counts(maxLag)
+		}
+	}
+	for _, n := range after.Nodes {
+		if bad, asked := unhealthy[n.ID]; n.State == directory.Active && !bad && (asked || n.DownSince == 0) {
+			healthy++
+		}
+	}
+	if need := quorum.Size(after.Head.GroupSize).Quorum(); healthy < need {
+		return advice.Refuse(repairFirst, "only %d of the remaining nodes are healthy, and a quorum needs %d", healthy, need)
+	}
+	return nil
+}

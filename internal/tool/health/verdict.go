@@ -1,0 +1,349 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// Verdicts on a replica.
+const (
+	OK        = "ok"
+	Slow      = "slow"
+	Silent    = "silent"    // connected, and answers nothing
+	Down      = "down"      // no connection, or reports that it cannot start
+	Lying     = "lying"     // evidence, or an answer of its own, shows it
+	Repairing = "repairing" // says itself that it cannot take part yet
+	Unknown   = "unknown"   // the group as a whole does not answer
+)
+
+// States of a group.
+const (
+	GroupHealthy  = "healthy"
+	GroupDegraded = "degraded"      // it serves, and some replica is not ok
+	GroupStalled  = "not answering" // a quorum is reachable, and executes nothing
+	GroupNoQuorum = "no quorum"
+)
+
+// downPrefix begins the state reported by a node that runs but cannot start its replica.
+const downPrefix = "down: "
+
+const slowAfter = 500 * time.Millisecond // behind f+1 others, a replica is slow
+
+// Report is what status prints with -w json.
+type Report struct {
+	Format  int     `json:"format"`
+	Cluster string  `json:"cluster"`
+	Epoch   uint64  `json:"epoch"`
+	Groups  []Group `json:"groups"`
+
+	Healthy   bool   `json:"healthy"`   // every group is
+	Settled   bool   `json:"settled"`   // no change is under way or planned
+	Directory uint64 `json:"directory"` // its version
+	Nodes     []Node `json:"nodes"`
+	Moves     []Move `json:"moves"`
+}
+
+// Group is the health of one replica group.
+type Group struct {
+	Group    uint64    `json:"group"`
+	N        int       `json:"n"`
+	F        int       `json:"f"`
+	View     uint64    `json:"view"`
+	Primary  int       `json:"primary"` // -1 if it is unreachable, or too few replicas tell their view
+	Stable   uint64    `json:"stable"`
+	Executed uint64    `json:"executed"`
+	Healthy  bool      `json:"healthy"`
+	CanLose  int       `json:"can_lose"` // further replicas, beside those that are not ok
+	Replicas []Replica `json:"replicas"` // by seat
+	Quorum   int       `json:"quorum"`   // replicas needed to make progress
+	Advice   string    `json:"advice"`   // the next step; empty if the group is healthy
+	Protocol int       `json:"protocol"` // version in force; 0 if unknown
+
+	Epoch   uint64   `json:"epoch"`
+	Share   float64  `json:"share"`   // of the hash space, from 0 to 1
+	Changes []string `json:"changes"` // under way
+	State   string   `json:"state"`
+}
+
+// Serving reports whether the group executes operations.
+func (g Group) Serving() bool { return g.State != GroupNoQuorum && g.State != GroupStalled }
+
+// Available counts the replicas that could help to form a quorum.
+func (g Group) Available() int {
+	return len(slices.DeleteFunc(slices.Clone(g.Replicas), Replica.Unavailable))
+}
+
+// Faulty returns the replicas that are not ok.
+func (g Group) Faulty() []Replica {
+	return slices.DeleteFunc(slices.Clone(g.Replicas), func(r Replica) bool { return r.Verdict == OK })
+}
+
+// Replica is the verdict on one member of a group.
+type Replica struct {
+	ID        int      `json:"id"`   // of its node
+	Role      string   `json:"role"` // primary or backup
+	Verdict   string   `json:"verdict"`
+	Reason    string   `json:"reason"`
+	Lag       uint64   `json:"lag"`       // slots that it has executed less than the group
+	KeySince  string   `json:"key_since"` // RFC 3339: who broke in before and was not noticed may still be there
+	Evidence  []string `json:"evidence"`  // what shows that it lies
+	Supported int      `json:"supported"` // newest protocol version of its build; 0 if unknown
+	Build     string   `json:"build"`     // module version of its binary; may be empty
+	Seat      int      `json:"seat"`
+	Address   string   `json:"address"`
+	Absent    bool     `json:"absent,omitempty"` // it answered nothing, which the verdict "lying" would hide
+}
+
+// Unavailable reports whether a replica cannot help to form a quorum, honestly or not.
+func (r Replica) Unavailable() bool { return r.Absent || r.Verdict == Down || r.Verdict == Silent }
+
+// judge makes verdicts from what was asked of all replicas: two operations
+// that each had to answer, a report, and the evidence that they hold. Nothing
+// else is known here: not what a demo told its nodes, and no replica's word
+// alone convicts another. lied says whose answers were wrong, by replica, here
+// or before; judge adds to it. node gives the ID of the node in a seat.
+func judge(cfg *pbft.Config, node func(seat int) int, answers [][]client.Answer, probes []client.Probe, exhibits []client.Exhibit, lied []bool) Group {
+	n := cfg.Size()
+	g := Group{Group: cfg.Group, N: int(n), F: n.F(), Quorum: n.Quorum()}
+	alive := false // the group answers
+	for _, round := range answers {
+		agreed, liars := client.Agreed(round, n.Weak())
+		alive = alive || agreed != nil
+		for _, id := range liars {
+			lied[id] = true
+		}
+	}
+	evidence := collect(cfg, node, exhibits)
+	for id, bad := range lied {
+		if bad {
+			evidence[id] = append(evidence[id], "its replies differ from those of f+1 others")
+		}
+	}
+	var views, stable, executed []uint64
+	for id, p := range probes {
+		if p.Report != nil && len(evidence[id]) == 0 {
+			views = append(views, uint64(p.Report.View))
+			stable = append(stable, uint64(p.Report.Stable))
+			executed = append(executed, uint64(p.Report.Executed))
+		}
+	}
+	g.View, g.Stable, g.Executed = vouched(views, n), vouched(stable, n), vouched(executed, n)
+	bad := 0
+	for id, p := range probes {
+		r := Replica{ID: node(id), Seat: id, Role: "backup", Evidence: append([]string{}, evidence[id]...)}
+		if p.Report != nil && uint64(p.Report.Executed) < g.Executed {
+			r.Lag = g.Executed - uint64(p.Report.Executed)
+		}
+		r.Verdict, r.Reason = verdictOn(cfg, id, p, answers, alive, &r)
+		if r.Verdict != OK {
+			bad++
+		}
+		g.Replicas = append(g.Replicas, r)
+	}
+	g.Healthy, g.CanLose = bad == 0, max(0, n.F()-bad)
+	g.State, g.Primary = stateOf(g, alive), -1
+	if r := &g.Replicas[cfg.Primary(pbft.View(g.View))]; len(views) >= n.Weak() && !r.Unavailable() {
+		g.Primary, r.Role = r.ID, "primary"
+	}
+	g.Advice = advise(g, surroundings{})
+	return g
+}
+
+func stateOf(g Group, alive bool) string {
+	switch {
+	case g.Healthy:
+		return GroupHealthy
+	case g.Available() < g.Quorum:
+		return GroupNoQuorum
+	case !alive:
+		return GroupStalled
+	}
+	return GroupDegraded
+}
+
+// verdictOn is the verdict on one replica, and why.
+func verdictOn(cfg *pbft.Config, id int, p client.Probe, answers [][]client.Answer, alive bool, r *Replica) (verdict, reason string) {
+	replied, late, full := 0, false, false
+	for _, round := range answers {
+		if a := round[id]; a.Reply != nil {
+			replied++
+			full = full || a.Reply.Status == pbft.NoSpace
+			late = late || a.After > decidedAfter(round, cfg.Size().Weak())+slowAfter
+		}
+	}
+	r.Absent = p.Report == nil && replied == 0
+	switch {
+	case len(r.Evidence) > 0:
+		return Lying, strings.Join(r.Evidence, "; ")
+	case !p.Connected && p.Report == nil && replied == 0:
+		if p.Failure == "" {
+			return Down, "no connection"
+		}
+		return Down, OneLine(p.Failure)
+	case r.Absent:
+		return Silent, "connected, but not responding"
+	case p.Report != nil && strings.HasPrefix(p.Report.State, downPrefix):
+		return Down, OneLine(strings.TrimPrefix(p.Report.State, downPrefix))
+	case full, p.Report != nil && p.Report.State == control.DiskFull:
+		return Slow, control.DiskFull
+	case p.Report != nil && p.Report.State != "":
+		return Repairing, OneLine(p.Report.State)
+	case !alive:
+		return Unknown, "the group does not answer operations"
+	case replied < len(answers):
+		return Slow, fmt.Sprintf("answered %d of %d operations in time", replied, len(answers))
+	case p.Report == nil:
+		return Slow, "answered operations, but not the status probe"
+	case late:
+		return Slow, fmt.Sprintf("answered more than %v after f+1 others", slowAfter)
+	case r.Lag > uint64(cfg.Params.Window):
+		return Slow, fmt.Sprintf("%d slots behind", r.Lag)
+	}
+	return OK, ""
+}
+
+// decidedAfter is when weak replicas had answered.
+func decidedAfter(round []client.Answer, weak int) time.Duration {
+	var times []time.Duration
+	for _, a := range round {
+		if a.Reply != nil {
+			times = append(times, a.After)
+		}
+	}
+	if len(times) < weak {
+		return 0
+	}
+	slices.Sort(times)
+	return times[weak-1]
+}
+
+// vouched is the highest number that a correct replica has reached: f+1 of
+// those that reported are there or beyond.
+func vouched(numbers []uint64, n quorum.Size) uint64 {
+	slices.Sort(numbers)
+	at := len(numbers) - n.Weak()
+	if at < 0 {
+		return 0
+	}
+	return numbers[at]
+}
+
+// collect counts the evidence by accused and charge. Proven items count
+// whoever holds them; others only once f+1 replicas hold some against one and
+// the same: one of them is correct.
+func collect(cfg *pbft.Config, node func(seat int) int, exhibits []client.Exhibit) [][]string {
+	out := make([][]string, len(cfg.Members))
+	for id := range out {
+		var accusers quorum.Set
+		witnessed := 0
+		counts := map[pbft.Charge]int{}
+		for i := range exhibits {
+			x := &exhibits[i]
+			if x.Culprit != id {
+				continue
+			}
+			if x.Proven() {
+				counts[x.Charge]++
+			}
+			if x.Charge.Signed() {
+				continue
+			}
+			witnessed++
+			for _, by := range x.Seen {
+				if by != id {
+					accusers.Add(by)
+				}
+			}
+		}
+		for _, charge := range slices.Sorted(maps.Keys(counts)) {
+			out[id] = append(out[id], fmt.Sprintf("%s, proven by what it signed (%s)", charge, items(counts[charge])))
+		}
+		if accusers.Len() >= cfg.Size().Weak() {
+			out[id] = append(out[id], fmt.Sprintf("invalid messages, reported by replicas %v (%s)", members(accusers, node), items(witnessed)))
+		}
+	}
+	return out
+}
+
+func items(n int) string {
+	if n == 1 {
+		return "1 item"
+	}
+	return fmt.Sprintf("%d items", n)
+}
+
+// members are the nodes in a set of seats.
+func members(s quorum.Set, node func(seat int) int) (ids []int) {
+	for id := range quorum.MaxN {
+		if s.Has(id) {
+			ids = append(ids, node(id))
+		}
+	}
+	return ids
+}
+
+// surroundings are the facts outside a group that decide how it can be recovered.
+type surroundings struct {
+	severalGroups bool
+	rootLost      bool // group 0 does not serve, so no operator command works
+	condemned     bool
+}
+
+// recovery names the commands that work for a group whose quorum is lost for good.
+func (s surroundings) recovery(group uint64) string {
+	switch {
+	case group == 0 && s.severalGroups:
+		return "create a new cluster from a backup with `tagma restore`; until then leave the other nodes running, because groups with a quorum still serve"
+	case group == 0:
+		return "stop all nodes and run `tagma recover quorum` or `tagma restore`"
+	case s.rootLost:
+		return "bring back group 0 first: recovering this group needs its quorum"
+	}
+	return "use `tagma recover condemn` and then `tagma recover group`"
+}
+
+// advise returns the operator's next step for a group that is not healthy.
+func advise(g Group, s surroundings) string {
+	count := map[string]int{}
+	for _, r := range g.Replicas {
+		count[r.Verdict]++
+	}
+	available := g.Available()
+	lost, lying := count[Down]+count[Silent], count[Lying]
+	switch {
+	case s.condemned:
+		return "the group is condemned and never serves again; replace it with `tagma recover group`"
+	case g.Healthy:
+		return ""
+	case available < g.Quorum:
+		return fmt.Sprintf("no quorum: %d of %d replicas are available and %d are needed; start the nodes that are down and read their logs; "+
+			"if their data is lost or corrupt, %s", available, g.N, g.Quorum, s.recovery(g.Group))
+	case lost+lying > g.F:
+		return fmt.Sprintf("more than f = %d replicas are unavailable or lying, and %d correct ones are needed; first start any node that is down", g.F, g.Quorum)
+	case lying > 0:
+		return "results are still correct; stop the lying node and investigate it; it counts as one of the f tolerated faults"
+	case lost > 0:
+		return "results are still correct; start the unavailable node, or read its log (standard error, or log.txt in a demo node's directory)"
+	}
+	return "run `tagma status` again in a moment"
+}
+
+// OneLine makes untrusted text safe for a terminal. It joins the lines and replaces
+// unprintable characters with '?', so that escape sequences cannot redraw the screen.
+func OneLine(s string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return '?'
+		}
+		return r
+	}, strings.Join(strings.Fields(s), " "))
+}

@@ -1,0 +1,235 @@
+package records
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// A line of load and dump is one JSON object: {"key":"…","value":"…"} where
+// both are UTF-8, and with "key64" or "value64" in base64 for what is not.
+// One pair has one line: dumps of equal stores are equal bytes.
+
+const hexDigits = "0123456789abcdef"
+
+// AppendLine appends the line of a pair, newline included.
+func AppendLine(b, key, value []byte) []byte {
+	b = appendField(append(b, '{'), "key", key)
+	b = appendField(append(b, ','), "value", value)
+	return append(b, '}', '\n')
+}
+
+func appendField(b []byte, name string, value []byte) []byte {
+	b = append(append(b, '"'), name...)
+	if !utf8.Valid(value) {
+		b = append(b, `64":"`...)
+		b = base64.StdEncoding.AppendEncode(b, value)
+		return append(b, '"')
+	}
+	b = append(b, `":"`...)
+	for _, c := range string(value) {
+		switch {
+		case c == '"' || c == '\\':
+			b = append(b, '\\', byte(c))
+		case c == '\n':
+			b = append(b, `\n`...)
+		case c == '\r':
+			b = append(b, `\r`...)
+		case c == '\t':
+			b = append(b, `\t`...)
+		case c < 0x20 || c >= 0x7f && actsOnTerminal(c):
+			b = append(b, '\\', 'u', hexDigits[c>>12], hexDigits[c>>8&15], hexDigits[c>>4&15], hexDigits[c&15])
+		default:
+			b = utf8.AppendRune(b, c)
+		}
+	}
+	return append(b, '"')
+}
+
+// actsOnTerminal reports whether a character is a control, or reorders or breaks the line
+// around it. All of them are below U+10000.
+func actsOnTerminal(c rune) bool {
+	return unicode.IsControl(c) || unicode.In(c, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+}
+
+// lineParser reads JSON Lines.
+type lineParser struct {
+	lines   *input.Lines
+	line    int64
+	guessed bool // detection recognized no format
+}
+
+func (p *lineParser) next() (kv.Put, int64, error) {
+	for {
+		text, err := p.lines.Next()
+		p.line++
+		if _, long := errors.AsType[input.LimitError](err); long {
+			err = invalid(err)
+		}
+		if err != nil {
+			return kv.Put{}, p.line, err
+		}
+		text = bytes.TrimPrefix(text, []byte("\ufeff")) // concatenated files keep their byte order marks
+		if len(bytes.TrimSpace(text)) == 0 {
+			continue
+		}
+		put, err := parseLine(text)
+		if p.guessed && err == errNoObject {
+			err = ErrUnknownFormat
+		}
+		return put, p.line, invalid(err)
+	}
+}
+
+var errNoObject = errors.New("not a JSON object")
+
+func parseLine(line []byte) (kv.Put, error) { return parseObject(line, JSONLines, nil) }
+
+// metadata lists the numeric fields that exports have beside key and value.
+var metadata = map[Format][]string{
+	Etcdctl: {"create_revision", "mod_revision", "version", "lease"},
+	Consul:  {"flags"},
+}
+
+// dropped has the warning for each such field whose loss matters.
+var dropped = map[string]string{
+	"lease": "leases are not loaded, so their keys will not expire; `tagma import etcd` keeps them",
+	"flags": "Consul's flags are not loaded",
+}
+
+// parseObject reads one record of a JSON format.
+func parseObject(text []byte, format Format, warn func(string)) (kv.Put, error) {
+	var key, value []byte
+	err := eachField(text, func(name string, content json.Token) (err error) {
+		if slices.Contains(metadata[format], name) {
+			number, err := strconv.ParseFloat(fmt.Sprint(content), 64) // etcd's HTTP API quotes its numbers
+			if err != nil {
+				return fmt.Errorf("%q is not a number", name)
+			}
+			if number != 0 && dropped[name] != "" {
+				warn(dropped[name])
+			}
+			return nil
+		}
+		field, encoded := &key, name == "key64" || name == "value64" || format == Etcdctl
+		switch name {
+		case "key", "key64":
+		case "value", "value64":
+			field, encoded = &value, encoded || format == Consul
+		case "flags":
+			return errors.New(`unknown field "flags" (for a Consul export, use --format consul)`)
+		default:
+			return fmt.Errorf(`unknown field %.40q (a record has "key" and "value")`, name)
+		}
+		text, ok := content.(string)
+		if !ok {
+			return fmt.Errorf("%q is not a string", name)
+		}
+		if *field != nil {
+			return fmt.Errorf("%q is given twice", name)
+		}
+		*field, err = fieldBytes(name, text, encoded)
+		return err
+	})
+	if err != nil {
+		return kv.Put{}, err
+	}
+	if key == nil || value == nil && format != Etcdctl { // etcdctl omits empty values
+		return kv.Put{}, errors.New(`"key" or "value" is missing`)
+	}
+	return kv.Put{Key: key, Value: value}, nil
+}
+
+// eachField visits the fields of an object. visit must refuse nested values.
+func eachField(text []byte, visit func(name string, content json.Token) error) error {
+	if !utf8.Valid(text) {
+		return errNotUTF8
+	}
+	if err := checkEscapes(text); err != nil {
+		return err
+	}
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	if token, err := d.Token(); err != nil || token != json.Delim('{') {
+		return errNoObject
+	}
+	for d.More() {
+		token, err := d.Token()
+		if err != nil {
+			return plain(err)
+		}
+		name, _ := token.(string)
+		if token, err = d.Token(); err != nil {
+			return plain(err)
+		}
+		if err := visit(name, token); err != nil {
+			return err
+		}
+	}
+	if _, err := d.Token(); err != nil {
+		return plain(err)
+	}
+	if _, err := d.Token(); err != io.EOF {
+		return errors.New("something follows the object (for several on a line, use --format json)")
+	}
+	return nil
+}
+
+// fieldBytes returns the bytes of a key or value; they are not nil on success.
+func fieldBytes(name, text string, encoded bool) ([]byte, error) {
+	if !encoded {
+		return []byte(text), nil
+	}
+	raw, err := base64.StdEncoding.Strict().DecodeString(text)
+	if err != nil {
+		return nil, fmt.Errorf("%q is not base64", name)
+	}
+	return raw, nil
+}
+
+func plain(err error) error {
+	if err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
+		return errors.New("the JSON is cut off")
+	}
+	return err
+}
+
+// checkEscapes refuses escapes that name half a character: the JSON reader
+// would silently replace them.
+func checkEscapes(line []byte) error {
+	for i := 0; i < len(line); i++ {
+		if line[i] != '\\' {
+			continue
+		}
+		i++
+		code, ok := escape(line, i)
+		if !ok || code < 0xd800 || code > 0xdfff {
+			continue
+		}
+		low, ok := escape(line, i+6)
+		if code >= 0xdc00 || !ok || line[i+5] != '\\' || low < 0xdc00 || low > 0xdfff {
+			return errors.New(`an escape \u of half a character`)
+		}
+		i += 10
+	}
+	return nil
+}
+
+// escape reads uXXXX at i.
+func escape(line []byte, i int) (uint64, bool) {
+	if i+5 > len(line) || line[i] != 'u' {
+		return 0, false
+	}
+	code, err := strconv.ParseUint(string(line[i+1:i+5]), 16, 16)
+	return code, err == nil
+}

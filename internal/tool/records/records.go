@@ -1,0 +1,189 @@
+package records
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/htmlindex"
+
+	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// MaxRecord limits the text of one record, in bytes. Escapes can make it several
+// times as long as its key and value.
+const MaxRecord = 8 << 20
+
+// Format is a file format.
+type Format string
+
+// The formats that Open reads.
+const (
+	JSONLines Format = "jsonl"   // one object a line
+	JSON      Format = "json"    // objects with any layout, in sequence or in arrays
+	CSV       Format = "csv"     // also with other separators
+	Etcdctl   Format = "etcdctl" // output of `etcdctl get -w json`
+	Consul    Format = "consul"  // output of `consul kv export`
+)
+
+// Options override detection. The zero value detects everything.
+type Options struct {
+	Format   Format
+	Encoding string // a name of the WHATWG Encoding Standard, such as windows-1252
+
+	// Any of these implies CSV.
+	Separator              string // one character, or "tab"
+	KeyColumn, ValueColumn string // names in the header
+	NoHeader               bool   // each row is a key and a value
+
+	Warn func(string) // told once about each kind of data that is not loaded; may be nil
+
+	// Limits, if set, is asked about a record that is too large for protocol version 1.
+	Limits func() (kv.Limits, error)
+}
+
+// Validate refuses options that are unknown or contradict each other.
+func (o Options) Validate() error {
+	_, err := o.encoding()
+	switch separator := o.separators(); {
+	case err != nil:
+		return fmt.Errorf("unknown --encoding %q", o.Encoding)
+	case !slices.Contains([]Format{"", JSONLines, JSON, CSV, Etcdctl, Consul}, o.Format):
+		return fmt.Errorf("unknown --format %q", o.Format)
+	case o.Separator != "" && (utf8.RuneCountInString(separator) != 1 || strings.ContainsAny(separator, "\"\r\n\x00\ufffd")):
+		return fmt.Errorf("--separator %q is not one character that can separate columns", o.Separator)
+	case o.wantsCSV() && o.Format != "" && o.Format != CSV:
+		return fmt.Errorf("the flags for CSV do not apply to --format %s", o.Format)
+	case o.NoHeader && o.KeyColumn+o.ValueColumn != "":
+		return errors.New("--key-column and --value-column need a header, which --no-header rules out")
+	}
+	return nil
+}
+
+func (o Options) wantsCSV() bool {
+	return o.Format == CSV || o.NoHeader || o.Separator+o.KeyColumn+o.ValueColumn != ""
+}
+
+func (o Options) encoding() (encoding.Encoding, error) {
+	if o.Encoding == "" {
+		return nil, nil
+	}
+	return htmlindex.Get(o.Encoding)
+}
+
+// Record is a key-value pair and its position in the input.
+type Record struct {
+	Put    kv.Put
+	Line   int64 // on which it starts, from 1
+	Number int64 // from 1; invalid records count too
+}
+
+// InvalidError is the fault of a single record: reading can continue after it.
+type InvalidError struct{ error }
+
+// Unwrap returns the cause.
+func (e InvalidError) Unwrap() error { return e.error }
+
+func invalid(err error) error {
+	if err == nil {
+		return nil
+	}
+	return InvalidError{err}
+}
+
+var errNotUTF8 = fmt.Errorf("%w UTF-8", input.ErrEncoding)
+
+// ErrUnknownFormat is the cause for records of a file whose format was not detected.
+var ErrUnknownFormat = errors.New(`not a JSON object, and there is no CSV header with the columns "key" and "value"`)
+
+// parser is the format layer. It returns a line number with errors too.
+type parser interface {
+	next() (put kv.Put, line int64, err error)
+}
+
+// Reader streams the records of one input.
+type Reader struct {
+	Format Format
+	parser parser
+	number int64
+	limits func() (kv.Limits, error)
+}
+
+// Open detects the layers of r. The options must be valid.
+func Open(r io.Reader, o Options) (*Reader, error) {
+	declared, err := o.encoding()
+	if err != nil {
+		return nil, err
+	}
+	if r, err = decompress(r); err != nil {
+		return nil, err
+	}
+	text := bufio.NewReaderSize(&stickyReader{r: input.Text(r, declared)}, maxHead)
+	format, layout, err := detect(text, o)
+	if err != nil {
+		return nil, err
+	}
+	var warned []string // a few fixed messages
+	warn := func(message string) {
+		if o.Warn != nil && !slices.Contains(warned, message) {
+			warned = append(warned, message)
+			o.Warn(message)
+		}
+	}
+	switch format {
+	case "", JSONLines:
+		return &Reader{Format: JSONLines, limits: o.Limits, parser: &lineParser{lines: input.NewLines(text, MaxRecord), guessed: format == ""}}, nil
+	case CSV:
+		p, err := newCSVParser(text, layout, warn)
+		return &Reader{Format: CSV, limits: o.Limits, parser: p}, err
+	}
+	return &Reader{Format: format, limits: o.Limits, parser: newJSONParser(text, format, warn)}, nil
+}
+
+// Next returns the next record, which is within the store's limits, or io.EOF.
+// With any other error the record holds only the position. Next may be called
+// again only after an InvalidError.
+func (r *Reader) Next() (Record, error) {
+	put, line, err := r.parser.next()
+	if r.number++; err == nil {
+		put, err = r.checked(put)
+	}
+	return Record{Put: put, Line: line, Number: r.number}, err
+}
+
+// checked applies the store's limits.
+func (r *Reader) checked(put kv.Put) (kv.Put, error) {
+	raw := put.Encode()
+	_, err := kv.DecodeOp(raw)
+	if errors.Is(err, kv.CodeTooLarge) && r.limits != nil {
+		var limits kv.Limits
+		if limits, err = r.limits(); err != nil {
+			return kv.Put{}, err
+		}
+		_, err = limits.DecodeOp(raw)
+	}
+	if err != nil {
+		return kv.Put{}, invalid(err)
+	}
+	return put, nil
+}
+
+// stickyReader repeats its first error, so that looking ahead cannot swallow it.
+type stickyReader struct {
+	r   io.Reader
+	err error
+}
+
+// Read implements io.Reader.
+func (s *stickyReader) Read(p []byte) (n int, _ error) {
+	if s.err == nil {
+		n, s.err = s.r.Read(p)
+	}
+	return n, s.err
+}
