@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -145,9 +145,9 @@ func newClient(o Options) (c *Client, err error) {
 	var dir string
 	var known *directory.Copy
 	if o.Genesis != nil && o.Key != nil {
-		known, err = clusterdir.FirstDirectory(o.Genesis, o.Epochs)
-	} else if dir, o.Genesis, o.Key, err = clusterdir.ReadClient(o.Dir); err == nil {
-		known, err = clusterdir.ReadDirectory(dir, o.Genesis)
+		known, err = files.FirstDirectory(o.Genesis, o.Epochs)
+	} else if dir, o.Genesis, o.Key, err = files.ReadClient(o.Dir); err == nil {
+		known, err = files.ReadDirectory(dir, o.Genesis)
 		if err == nil && o.Keyspace != string(pbft.ClusterKeyspace) {
 			err = checkClientKey(dir, known, auth.NewSigner(o.Key).Public())
 		}

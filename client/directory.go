@@ -5,71 +5,71 @@ import (
 	"io/fs"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 // Constants of a cluster's files.
 const (
-	GenesisFormat   = clusterdir.GenesisFormat
-	ProtocolVersion = clusterdir.ProtocolVersion // the first version; see NewestProtocol
-	TickMillis      = clusterdir.TickMillis      // milliseconds per protocol tick
-	GenesisFile     = clusterdir.GenesisFile
-	KeyFile         = clusterdir.KeyFile
+	GenesisFormat   = files.GenesisFormat
+	ProtocolVersion = files.ProtocolVersion // the first version; see NewestProtocol
+	TickMillis      = files.TickMillis      // milliseconds per protocol tick
+	GenesisFile     = files.GenesisFile
+	KeyFile         = files.KeyFile
 )
 
 type (
 	// Genesis is the content of genesis.json: a cluster's first members, clients,
 	// operators and parameters. The SHA-256 of its encoding identifies the cluster.
-	Genesis = clusterdir.Genesis
+	Genesis = files.Genesis
 	// GenesisNode is one member in a Genesis.
-	GenesisNode = clusterdir.GenesisNode
+	GenesisNode = files.GenesisNode
 	// GenesisParams are the protocol parameters in a Genesis, with their units.
-	GenesisParams = clusterdir.GenesisParams
+	GenesisParams = files.GenesisParams
 	// Recovered names the state from which a recovered or restored cluster starts.
-	Recovered = clusterdir.Recovered
+	Recovered = files.Recovered
 )
 
 // NewGenesisParams converts protocol parameters for a Genesis.
-func NewGenesisParams(p pbft.Params) GenesisParams { return clusterdir.NewGenesisParams(p) }
+func NewGenesisParams(p pbft.Params) GenesisParams { return files.NewGenesisParams(p) }
 
 // ReadGenesis reads and validates a genesis file of at most 1 MiB.
-func ReadGenesis(path string) (*Genesis, error) { return clusterdir.ReadGenesis(path) }
+func ReadGenesis(path string) (*Genesis, error) { return files.ReadGenesis(path) }
 
 // DecodeGenesis parses and validates the content of a genesis file.
-func DecodeGenesis(raw []byte) (*Genesis, error) { return clusterdir.DecodeGenesis(raw) }
+func DecodeGenesis(raw []byte) (*Genesis, error) { return files.DecodeGenesis(raw) }
 
 // CheckZone refuses a zone name that is too long or not printable.
-func CheckZone(zone string) error { return clusterdir.CheckZone(zone) }
+func CheckZone(zone string) error { return files.CheckZone(zone) }
 
 // CheckAddress refuses an address that is too long or not host:port.
-func CheckAddress(address string) error { return clusterdir.CheckAddress(address) }
+func CheckAddress(address string) error { return files.CheckAddress(address) }
 
 // ParseKey parses a public key in lower-case hexadecimal, and refuses weak keys.
-func ParseKey(text string) (auth.PublicKey, error) { return clusterdir.ParseKey(text) }
+func ParseKey(text string) (auth.PublicKey, error) { return files.ParseKey(text) }
 
 // ReadKey reads an Ed25519 private key in PKCS#8 PEM. The file must be private to
 // its owner, or have mode 0440.
-func ReadKey(path string) (ed25519.PrivateKey, error) { return clusterdir.ReadKey(path) }
+func ReadKey(path string) (ed25519.PrivateKey, error) { return files.ReadKey(path) }
 
 // WriteKey durably writes a private key to a new file of mode 0600.
-func WriteKey(path string, key ed25519.PrivateKey) error { return clusterdir.WriteKey(path, key) }
+func WriteKey(path string, key ed25519.PrivateKey) error { return files.WriteKey(path, key) }
 
 // WriteFile creates a new file atomically and durably.
 func WriteFile(path string, content []byte, mode fs.FileMode) error {
-	return clusterdir.WriteFile(path, content, mode)
+	return files.WriteFile(path, content, mode)
 }
 
 // WriteEpochs replaces the membership history that a directory records.
-func WriteEpochs(dir string, chain []*pbft.Closing) error { return clusterdir.WriteEpochs(dir, chain) }
+func WriteEpochs(dir string, chain []*pbft.Closing) error { return files.WriteEpochs(dir, chain) }
 
 // ReadEpochs reads a directory's membership history, as far as it verifies from g.
 func ReadEpochs(dir string, g *Genesis) ([]*pbft.Closing, error) {
-	return clusterdir.ReadEpochs(dir, g)
+	return files.ReadEpochs(dir, g)
 }
 
 // ReadConfig returns the newest configuration that a directory records.
-func ReadConfig(dir string) (*pbft.Config, error) { return clusterdir.ReadConfig(dir) }
+func ReadConfig(dir string) (*pbft.Config, error) { return files.ReadConfig(dir) }
 
 // FindFolder returns the client directory: dir/client, or dir itself.
-func FindFolder(dir string) (string, error) { return clusterdir.FindClient(dir) }
+func FindFolder(dir string) (string, error) { return files.FindClient(dir) }

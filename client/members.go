@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -118,7 +118,7 @@ func (m *members) reachable() string {
 // unreached is what to do if fewer than f+1 replicas are connected.
 func (m *members) unreached() string {
 	if m.failing(transport.RefusedKey, 0) >= m.cfg.Size().Weak() {
-		return "their keys do not match this client directory: copy the file " + clusterdir.EpochsFile + " from an up-to-date client directory or, if the cluster was rebuilt (tagma recover quorum), ask its operator for the new client directory"
+		return "their keys do not match this client directory: copy the file " + files.EpochsFile + " from an up-to-date client directory or, if the cluster was rebuilt (tagma recover quorum), ask its operator for the new client directory"
 	}
 	return "start the nodes, or see `tagma status`"
 }

@@ -12,9 +12,9 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/kv"
@@ -115,7 +115,7 @@ func VerifyReceiptWith(g *Genesis, text []byte, o ReceiptOptions) (*Receipt, err
 }
 
 func (o ReceiptOptions) trust(g *Genesis) (*proof.Trust, error) {
-	genesis, err := clusterdir.FirstDirectory(g, nil)
+	genesis, err := files.FirstDirectory(g, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -256,7 +256,7 @@ func (w *receiptWriter) encode(g *Genesis, m machine.Reader, op []byte, paged bo
 // lineage fetches from one member what leads from the genesis to a verified certificate,
 // and shows that its group owns the keyspace.
 func (c *Client) lineage(ctx context.Context, from *peer, group uint64, x *directory.Certificate) (*proof.Lineage, error) {
-	genesis, err := clusterdir.FirstDirectory(c.genesis, nil)
+	genesis, err := files.FirstDirectory(c.genesis, nil)
 	if err != nil {
 		return nil, err
 	}

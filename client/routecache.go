@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -43,7 +43,7 @@ func (s *routeCache) load(dir string, t *route.Table) {
 		return
 	}
 	var saved savedRoutes
-	if raw, err := clusterdir.ReadBounded(filepath.Join(dir, routesFile), maxRoutesBytes); err == nil && codec.Decode(raw, &saved) == nil {
+	if raw, err := files.ReadBounded(filepath.Join(dir, routesFile), maxRoutesBytes); err == nil && codec.Decode(raw, &saved) == nil {
 		s.routes = slices.DeleteFunc(saved, func(r control.Route) bool { return t.Load(&r) != nil })
 	}
 }
@@ -65,7 +65,7 @@ func (s *routeCache) saveRoute(r *control.Route) {
 		s.writing.Go(func() {
 			s.file.Lock()
 			defer s.file.Unlock()
-			_ = clusterdir.ReplaceFile(filepath.Join(s.dir, routesFile), *s.unsaved.Swap(nil), 0o600)
+			_ = files.ReplaceFile(filepath.Join(s.dir, routesFile), *s.unsaved.Swap(nil), 0o600)
 		})
 	}
 }

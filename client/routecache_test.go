@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 // FuzzCacheFiles checks that corrupt files give a client neither routes nor trust.
@@ -20,7 +20,7 @@ func FuzzCacheFiles(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		r, dir := testLoop(t).c.router, t.TempDir()
 		r.genesis.Created = "2000-01-01T00:00:00Z"
-		for _, name := range []string{routesFile, clusterdir.ConfirmedFile} {
+		for _, name := range []string{routesFile, files.ConfirmedFile} {
 			if err := os.WriteFile(filepath.Join(dir, name), raw, 0o600); err != nil {
 				t.Fatal(err)
 			}

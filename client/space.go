@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/space"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -45,11 +45,11 @@ func (c *Client) Usage(ctx context.Context) (Usage, error) {
 	return u, err
 }
 
-func (c *Client) spaceReports(ctx context.Context) (u Usage, reports []space.Report, err error) {
+func (c *Client) spaceReports(ctx context.Context) (u Usage, reports []control.UsageReport, err error) {
 	c.settle(ctx)
-	for _, a := range c.askMembers(ctx, append([]byte(space.Query), c.keyspace...), reportGrace) {
+	for _, a := range c.askMembers(ctx, append([]byte(control.UsageQuery), c.keyspace...), reportGrace) {
 		if a != nil && len(a.Items) == 1 {
-			if r, err := space.DecodeReport(a.Items[0].Result); err == nil {
+			if r, err := control.DecodeUsageReport(a.Items[0].Result); err == nil {
 				reports = append(reports, r)
 			}
 		}
@@ -58,7 +58,7 @@ func (c *Client) spaceReports(ctx context.Context) (u Usage, reports []space.Rep
 	if len(reports) < weak {
 		return u, nil, notDone("too few replicas reported the keyspace's size: "+c.reachable(), "see `tagma status`, and `tagma upgrade` for nodes that run an older release")
 	}
-	vouched := func(figure func(space.Report) int64) int64 {
+	vouched := func(figure func(control.UsageReport) int64) int64 {
 		values := make([]int64, len(reports))
 		for i, r := range reports {
 			values[i] = max(figure(r), 0)
@@ -67,11 +67,11 @@ func (c *Client) spaceReports(ctx context.Context) (u Usage, reports []space.Rep
 		return values[len(values)-weak]
 	}
 	return Usage{
-		Bytes:      vouched(func(r space.Report) int64 { return r.Bytes }),
-		DiskBytes:  vouched(func(r space.Report) int64 { return r.DiskBytes }),
-		QuotaBytes: vouched(func(r space.Report) int64 { return r.QuotaBytes }),
-		Executed:   vouched(func(r space.Report) int64 { return r.Executed }),
-		View:       vouched(func(r space.Report) int64 { return r.View }),
+		Bytes:      vouched(func(r control.UsageReport) int64 { return r.Bytes }),
+		DiskBytes:  vouched(func(r control.UsageReport) int64 { return r.DiskBytes }),
+		QuotaBytes: vouched(func(r control.UsageReport) int64 { return r.QuotaBytes }),
+		Executed:   vouched(func(r control.UsageReport) int64 { return r.Executed }),
+		View:       vouched(func(r control.UsageReport) int64 { return r.View }),
 	}, reports, nil
 }
 
@@ -107,7 +107,7 @@ func (c *Client) Defragment(ctx context.Context) error {
 		if slot == 0 {
 			slot = u.Executed
 		}
-		busy := len(slices.DeleteFunc(reports, func(r space.Report) bool { return r.Executed >= slot && !r.Defragmenting }))
+		busy := len(slices.DeleteFunc(reports, func(r control.UsageReport) bool { return r.Executed >= slot && !r.Defragmenting }))
 		if busy == 0 {
 			return nil
 		}

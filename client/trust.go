@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -33,7 +33,7 @@ func (t *trust) check() *Error {
 		return nil
 	}
 	return &Error{Outcome: pbft.OutcomeNotDone, Err: ErrTrustExpired,
-		Next:  "copy the files " + clusterdir.EpochsFile + " and " + clusterdir.ConfirmedFile + " from an up-to-date client directory that you trust, or connect once with a longer trust age",
+		Next:  "copy the files " + files.EpochsFile + " and " + files.ConfirmedFile + " from an up-to-date client directory that you trust, or connect once with a longer trust age",
 		Cause: fmt.Sprintf("%v: it was last confirmed %v ago, and the trust age is %v", ErrTrustExpired, t.elapsed().Round(time.Second), t.age)}
 }
 
@@ -44,7 +44,7 @@ func (r *router) loadTrust(age time.Duration) error {
 	} else if age == 0 {
 		return nil
 	}
-	last := clusterdir.ReadConfirmation(r.cache.dir, r.genesis, r.table.Group(0).Config)
+	last := files.ReadConfirmation(r.cache.dir, r.genesis, r.table.Group(0).Config)
 	r.table.Floor = last.Version
 	r.trust.age, r.trust.tried = age, make(chan struct{})
 	r.trust.confirmed.Store(last.Time.UnixMilli())
@@ -87,7 +87,7 @@ func (c *Client) confirm() {
 	c.routing.Unlock()
 	c.trust.confirmed.Store(began.UnixMilli())
 	if c.cache.dir != "" {
-		_ = clusterdir.WriteConfirmation(c.cache.dir, root.Config(), began, result.Version) // the directory may be read-only
+		_ = files.WriteConfirmation(c.cache.dir, root.Config(), began, result.Version) // the directory may be read-only
 	}
 }
 

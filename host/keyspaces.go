@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/space"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -27,10 +26,10 @@ var internalHashes = [2]wire.Digest{sha256.Sum256(nil), sha256.Sum256(pbft.Clust
 func isInternal(hash wire.Digest) bool { return hash == internalHashes[0] || hash == internalHashes[1] }
 
 // describeKeyspace returns the size of a keyspace. It writes nothing.
-func (t *tracked) describeKeyspace(hash wire.Digest) space.Keyspace {
+func (t *tracked) describeKeyspace(hash wire.Digest) control.KeyspaceUsage {
 	u := t.readUsage(hash)
 	u.count(t)
-	return space.Keyspace{Hash: hash, Name: string(u.name), Bytes: u.bytes, Counted: u.counted, Deleting: u.deleting}
+	return control.KeyspaceUsage{Hash: hash, Name: string(u.name), Bytes: u.bytes, Counted: u.counted, Deleting: u.deleting}
 }
 
 // bucketOf returns the first hash with the same 16 leading bits.
@@ -42,7 +41,7 @@ func bucketOf(hash wire.Digest) wire.Digest { return wire.Digest{hash[0], hash[1
 // The cursor must not reveal the hash of a hidden keyspace. So a page ends between buckets,
 // unless one bucket fills it. The first bucket has a budget of its own, so that a caller who
 // varies from within it cannot find a hash by the page's end.
-func (t *tracked) listKeyspaces(from wire.Digest, visible func(space.Keyspace) bool) (page space.Page) {
+func (t *tracked) listKeyspaces(from wire.Digest, visible func(control.KeyspaceUsage) bool) (page control.KeyspacePage) {
 	const budget = maxReadCost / 4
 	lo, _ := t.scopeOf(from, partSessions).bounds(nil, nil)
 	for last, limit := from, t.cost+budget; ; t.cost += seekCost {
@@ -57,9 +56,9 @@ func (t *tracked) listKeyspaces(from wire.Digest, visible func(space.Keyspace) b
 		if bucketOf(last) == bucketOf(from) && bucketOf(next) != bucketOf(from) {
 			limit = t.cost + budget
 		}
-		if len(page.Keyspaces) == space.MaxPage || t.cost > limit {
+		if len(page.Keyspaces) == control.MaxKeyspacesListed || t.cost > limit {
 			page.More, page.Next = true, listingCursor(from, last, next)
-			page.Keyspaces = slices.DeleteFunc(page.Keyspaces, func(k space.Keyspace) bool { return bytes.Compare(k.Hash[:], page.Next[:]) >= 0 })
+			page.Keyspaces = slices.DeleteFunc(page.Keyspaces, func(k control.KeyspaceUsage) bool { return bytes.Compare(k.Hash[:], page.Next[:]) >= 0 })
 			return page
 		}
 		if last = next; !isInternal(next) {
@@ -174,15 +173,15 @@ func (t *tracked) continueDeletions(m machine.Machine, keyspaces [][]byte) {
 	}
 }
 
-// spaceReport answers a space.Query from this replica's state, and anything else with nil.
+// spaceReport answers a control.UsageQuery from this replica's state, and anything else with nil.
 func (h *Host) spaceReport(client auth.PublicKey, op []byte) []byte {
-	keyspace, ok := bytes.CutPrefix(op, []byte(space.Query))
+	keyspace, ok := bytes.CutPrefix(op, []byte(control.UsageQuery))
 	if !ok || h.replica == nil || h.state.partial || h.readsLeft < 0 || !h.listed(client) || h.fenceRead(client, keyspace) != control.Allowed {
 		return nil
 	}
 	t := &tracked{store: h.rows}
 	k := t.describeKeyspace(sha256.Sum256(keyspace))
 	h.readsLeft -= seekCost + t.cost
-	return space.Report{Bytes: k.Bytes, DiskBytes: h.rows.DiskBytes(k.Hash), Defragmenting: h.defrag.includes(k.Hash),
+	return control.UsageReport{Bytes: k.Bytes, DiskBytes: h.rows.DiskBytes(k.Hash), Defragmenting: h.defrag.includes(k.Hash),
 		QuotaBytes: h.newCall(keyspace, client, h.Protocol()).Limits.QuotaBytes, Executed: int64(h.state.seq), View: int64(h.replica.View())}.Encode()
 }

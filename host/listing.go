@@ -5,7 +5,6 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/space"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -21,10 +20,10 @@ func (h *Host) answerListing(t *tracked, principal auth.PublicKey, raw []byte) [
 	}
 	s := h.controlled()
 	served, client := s.Served(), s.Policy.Client(principal)
-	visible := func(k space.Keyspace) bool {
+	visible := func(k control.KeyspaceUsage) bool {
 		return served.Has(uint64(binary.BigEndian.Uint32(k.Hash[:]))) && (client == nil || client.May([]byte(k.Name), 0))
 	}
-	var page space.Page
+	var page control.KeyspacePage
 	if q := op.(*control.ListKeyspaces); !q.Only {
 		page = t.listKeyspaces(q.From, visible)
 	} else if !isInternal(q.From) {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/space"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -90,21 +90,21 @@ func TestKeyspaceIsDeletedInSteps(t *testing.T) {
 
 func TestListKeyspaces(t *testing.T) {
 	h := hostWithOldRows(t, 2)
-	want := []space.Keyspace{{Hash: tenantHash, Bytes: 3, Counted: true}}
+	want := []control.KeyspaceUsage{{Hash: tenantHash, Bytes: 3, Counted: true}}
 	h.inSlot(2, func(x *tracked) {
 		x.metered([]byte("empty"))
 		x.metered(pbft.ClusterKeyspace).Set([]byte("k"), nil)
-		for i := range space.MaxPage + 5 {
+		for i := range control.MaxKeyspacesListed + 5 {
 			name := fmt.Append(nil, i)
 			x.metered(name).Set([]byte("k"), name)
-			want = append(want, space.Keyspace{Hash: sha256.Sum256(name), Name: string(name), Bytes: int64(1 + len(name)), Counted: true})
+			want = append(want, control.KeyspaceUsage{Hash: sha256.Sum256(name), Name: string(name), Bytes: int64(1 + len(name)), Counted: true})
 		}
 	})
-	slices.SortFunc(want, func(a, b space.Keyspace) int { return bytes.Compare(a.Hash[:], b.Hash[:]) })
-	var got []space.Keyspace
-	for page := (space.Page{More: true}); page.More; got = append(got, page.Keyspaces...) {
+	slices.SortFunc(want, func(a, b control.KeyspaceUsage) int { return bytes.Compare(a.Hash[:], b.Hash[:]) })
+	var got []control.KeyspaceUsage
+	for page := (control.KeyspacePage{More: true}); page.More; got = append(got, page.Keyspaces...) {
 		var err error
-		if page, err = space.DecodePage((&tracked{store: h.rows}).listKeyspaces(page.Next, func(space.Keyspace) bool { return true }).Encode()); err != nil {
+		if page, err = control.DecodeKeyspacePage((&tracked{store: h.rows}).listKeyspaces(page.Next, func(control.KeyspaceUsage) bool { return true }).Encode()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -127,11 +127,11 @@ func TestListingCursorHidesOtherKeyspaces(t *testing.T) {
 				hashes[hash] = i%10 == 0
 			}
 		})
-		list := func(from wire.Digest) space.Page {
-			return (&tracked{store: h.rows}).listKeyspaces(from, func(k space.Keyspace) bool { return hashes[k.Hash] })
+		list := func(from wire.Digest) control.KeyspacePage {
+			return (&tracked{store: h.rows}).listKeyspaces(from, func(k control.KeyspaceUsage) bool { return hashes[k.Hash] })
 		}
 		listed, pages := 0, 0
-		for page := (space.Page{More: true}); page.More && pages < count; pages++ {
+		for page := (control.KeyspacePage{More: true}); page.More && pages < count; pages++ {
 			from := page.Next
 			page = list(from)
 			listed += len(page.Keyspaces)

@@ -13,8 +13,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/placement"
@@ -117,7 +117,7 @@ func TestNodeTrustAge(t *testing.T) {
 			c.nodes[3], err = Start(Options{Dir: day.Dir, TrustAge: 72 * time.Hour})
 			noError(t, err)
 			pollUntil(t, "the node has confirmed the membership", func() bool {
-				_, err := os.Stat(filepath.Join(day.Dir, clusterdir.ConfirmedFile))
+				_, err := os.Stat(filepath.Join(day.Dir, files.ConfirmedFile))
 				return err == nil
 			})
 			c.stop(3, 2, 1, 0)

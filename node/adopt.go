@@ -10,7 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -22,7 +22,7 @@ func Generate(dir string) (auth.Signer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := clusterdir.WriteKey(filepath.Join(dir, fileKey), key); err != nil {
+	if err := files.WriteKey(filepath.Join(dir, fileKey), key); err != nil {
 		return nil, err
 	}
 	wal := filepath.Join(dir, dirLog)
@@ -51,11 +51,11 @@ func createUnboundLog(dir string, public ed25519.PublicKey) error {
 // Adopt binds a directory from [Generate] to a cluster, and does nothing if it is
 // bound to it already. It never creates a WAL: a key that has lost its WAL may have voted.
 func Adopt(dir string, g *client.Genesis) error {
-	key, err := clusterdir.ReadKey(filepath.Join(dir, fileKey))
+	key, err := files.ReadKey(filepath.Join(dir, fileKey))
 	if err != nil {
 		return err
 	}
-	if format, err := clusterdir.ReadFormat(dir); err == nil && format.Cluster != g.ID() {
+	if format, err := files.ReadFormat(dir); err == nil && format.Cluster != g.ID() {
 		return client.Refuse("create another identity with `tagma keygen`", "%s already belongs to cluster %s", dir, format.Cluster)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -63,9 +63,9 @@ func Adopt(dir string, g *client.Genesis) error {
 	if _, err := os.Stat(filepath.Join(dir, dirLog)); err != nil {
 		return client.Refuse("move the whole directory that `tagma keygen` created, or create another", "%s lacks the WAL that was created with its key: %w", dir, err)
 	}
-	if err := clusterdir.ReplaceFile(filepath.Join(dir, fileGenesis), g.Encode(), 0o644); err != nil {
+	if err := files.ReplaceFile(filepath.Join(dir, fileGenesis), g.Encode(), 0o644); err != nil {
 		return err
 	}
-	_, id := clusterdir.Listed(g, auth.NewSigner(key).Public().String())
-	return clusterdir.WriteFile(filepath.Join(dir, fileFormat), formatText(g, id), 0o644)
+	_, id := files.Listed(g, auth.NewSigner(key).Public().String())
+	return files.WriteFile(filepath.Join(dir, fileFormat), formatText(g, id), 0o644)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -48,22 +48,22 @@ func (s *Salvaged) backup(dir, to string) error {
 	if err := os.RemoveAll(filepath.Join(to, dirLog)); err != nil {
 		return err
 	}
-	if err := clusterdir.WriteFile(filepath.Join(to, fileGenesis), s.Genesis.Encode(), 0o644); err != nil {
+	if err := files.WriteFile(filepath.Join(to, fileGenesis), s.Genesis.Encode(), 0o644); err != nil {
 		return err
 	}
-	if err := clusterdir.WriteEpochs(to, chain); err != nil {
+	if err := files.WriteEpochs(to, chain); err != nil {
 		return err
 	}
 	if err := x.check.owner.Write(to); err != nil {
 		return err
 	}
 	proof := x.stable.Encode()
-	if cfg, err := clusterdir.ReadConfig(to); err != nil {
+	if cfg, err := files.ReadConfig(to); err != nil {
 		return err
 	} else if _, err := cfg.Certified(proof, auth.Ed25519{}); err != nil {
 		return advice.Refuse(takeAnother, "%s lacks the membership history: %w", dir, err)
 	}
-	return clusterdir.WriteFile(filepath.Join(to, fileStable), proof, 0o644)
+	return files.WriteFile(filepath.Join(to, fileStable), proof, 0o644)
 }
 
 // seal makes the rows those of another cluster's beginning, if they are what was certified.
@@ -90,7 +90,7 @@ func OpenBackup(dir, work string) (*Salvaged, error) {
 }
 
 func (s *Salvaged) openBackup(dir, work string) error {
-	g, err := clusterdir.ReadGenesis(filepath.Join(dir, fileGenesis))
+	g, err := files.ReadGenesis(filepath.Join(dir, fileGenesis))
 	if err != nil {
 		return err
 	}
@@ -98,15 +98,15 @@ func (s *Salvaged) openBackup(dir, work string) error {
 		s.Genesis = g
 		return s.openManifest(dir, work)
 	}
-	chain, err := clusterdir.ReadEpochs(dir, g)
+	chain, err := files.ReadEpochs(dir, g)
 	if err != nil {
 		return err
 	}
-	cfg, err := clusterdir.ReadConfig(dir)
+	cfg, err := files.ReadConfig(dir)
 	if err != nil {
 		return err
 	}
-	raw, err := clusterdir.ReadBounded(filepath.Join(dir, fileStable), maxStable)
+	raw, err := files.ReadBounded(filepath.Join(dir, fileStable), maxStable)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -76,14 +76,14 @@ func writeIdentity(dir string, g *client.Genesis, key ed25519.PrivateKey) error 
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(clusterdir.WriteFile(filepath.Join(dir, clusterdir.GenesisFile), g.Encode(), 0o644),
-		clusterdir.WriteKey(filepath.Join(dir, clusterdir.KeyFile), key), storage.SyncDir(storage.Disk(), dir))
+	return errors.Join(files.WriteFile(filepath.Join(dir, files.GenesisFile), g.Encode(), 0o644),
+		files.WriteKey(filepath.Join(dir, files.KeyFile), key), storage.SyncDir(storage.Disk(), dir))
 }
 
 // createDir creates dir atomically and durably with what fill writes. It also fills an
 // empty volume.
 func createDir(dir string, fill func(work string) error) error {
-	volume := clusterdir.IsEmptyVolume(dir)
+	volume := files.IsEmptyVolume(dir)
 	switch entries, err := os.ReadDir(dir); {
 	case dir == "":
 		return advice.Refuse("name one", "no directory to create was given")

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/pbft"
@@ -143,7 +143,7 @@ func (f *directoryFile) save(o *Options, c *directory.Copy) {
 	f.writing.Go(func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if err := clusterdir.WriteDirectory(o.Dir, f.newest.Swap(nil)); err != nil {
+		if err := files.WriteDirectory(o.Dir, f.newest.Swap(nil)); err != nil {
 			o.Log.Warn("cannot save the cluster directory", "error", err)
 		}
 	})

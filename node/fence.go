@@ -10,8 +10,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 )
 
@@ -51,7 +51,7 @@ func writeFence(dir string, x *multihost.Export) error {
 	case signer != x.Fence.Key:
 		path = filepath.Join(dir, fileNextFence)
 	}
-	return clusterdir.ReplaceFile(path, codec.Encode(x), 0o600)
+	return files.ReplaceFile(path, codec.Encode(x), 0o600)
 }
 
 // fenceSigner reads the key with which an export begins.
@@ -66,7 +66,7 @@ func fenceSigner(path string) (key auth.PublicKey, err error) {
 
 // readFence returns an export that a member of a condemned group has signed, and its node.
 func readFence(path string, g *directory.Group) (x *multihost.Export, node int, err error) {
-	raw, err := clusterdir.ReadBounded(path, maxFence)
+	raw, err := files.ReadBounded(path, maxFence)
 	if err != nil {
 		return nil, 0, err
 	}

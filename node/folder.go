@@ -13,8 +13,8 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -24,7 +24,7 @@ import (
 
 // Names in a node folder.
 const (
-	fileFormat   = clusterdir.FormatFile
+	fileFormat   = files.FormatFile
 	fileKey      = "key.pem"
 	fileGenesis  = "genesis.json"
 	dirLog       = "log"
@@ -45,9 +45,9 @@ func genesisRecord(g *client.Genesis, key ed25519.PrivateKey) []byte {
 func (f *folder) genesisRecord() []byte { return genesisRecord(f.genesis, f.key) }
 
 func formatText(g *client.Genesis, id int) []byte {
-	f := clusterdir.Format{Layout: clusterdir.FirstLayout, Cluster: g.ID(), Node: id}
+	f := files.Format{Layout: files.FirstLayout, Cluster: g.ID(), Node: id}
 	if g.Protocol > protocol.Oldest && g.Protocol <= protocol.Newest {
-		f.Layout, f.Requires = clusterdir.NewestLayout, thisBuild(g.Protocol)
+		f.Layout, f.Requires = files.NewestLayout, thisBuild(g.Protocol)
 	}
 	return f.Encode()
 }
@@ -62,16 +62,16 @@ func Create(dir string, g *client.Genesis, id int, key ed25519.PrivateKey) error
 	if _, err := os.Stat(filepath.Join(dir, fileFormat)); err == nil {
 		return advice.Refuse("choose another directory", "%s already holds a node", dir)
 	}
-	if err := clusterdir.WriteKey(filepath.Join(dir, fileKey), key); err != nil {
+	if err := files.WriteKey(filepath.Join(dir, fileKey), key); err != nil {
 		return err
 	}
-	if err := clusterdir.WriteFile(filepath.Join(dir, fileGenesis), g.Encode(), 0o644); err != nil {
+	if err := files.WriteFile(filepath.Join(dir, fileGenesis), g.Encode(), 0o644); err != nil {
 		return err
 	}
 	if err := createLog(dir, g, key); err != nil {
 		return err
 	}
-	if err := clusterdir.WriteFile(filepath.Join(dir, fileFormat), formatText(g, id), 0o644); err != nil {
+	if err := files.WriteFile(filepath.Join(dir, fileFormat), formatText(g, id), 0o644); err != nil {
 		return err
 	}
 	return errors.Join(storage.SyncDir(storage.Disk(), dir), storage.SyncDir(storage.Disk(), filepath.Dir(filepath.Clean(dir))))
@@ -106,15 +106,15 @@ const ownFiles = "restore the directory's own files"
 
 // openFolder reads and checks everything that says whose folder this is.
 func openFolder(dir string) (*folder, error) {
-	format, err := clusterdir.ReadFormat(dir)
+	format, err := files.ReadFormat(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		if part, err := clusterdir.ReadPart(filepath.Join(dir, clusterdir.PartFile)); err == nil && part.Role == directory.NodeKey {
+		if part, err := files.ReadPart(filepath.Join(dir, files.PartFile)); err == nil && part.Role == directory.NodeKey {
 			return nil, advice.Refuse("install it with `tagma adopt`", "%s has no genesis yet", dir)
 		}
 		return nil, advice.Refuse("make one with: tagma init --dir D --nodes N", "%s is not a node directory: it has no %s file", dir, fileFormat)
 	}
 	switch {
-	case errors.Is(err, clusterdir.ErrFormatDamaged):
+	case errors.Is(err, files.ErrFormatDamaged):
 		return nil, advice.Refuse(ownFiles, "%s/%w", dir, err)
 	case errors.Is(err, ErrOtherVersion):
 		return nil, advice.Refuse("use the release that wrote it", "%s: %w", dir, err)
@@ -125,19 +125,19 @@ func openFolder(dir string) (*folder, error) {
 		return nil, err
 	}
 	f := &folder{dir: dir, id: format.Node, requires: max(protocol.Oldest, format.Requires.Version)}
-	if f.genesis, err = clusterdir.ReadGenesis(filepath.Join(dir, fileGenesis)); err != nil {
+	if f.genesis, err = files.ReadGenesis(filepath.Join(dir, fileGenesis)); err != nil {
 		return nil, err
 	}
 	if format.Cluster != f.genesis.ID() {
 		return nil, advice.Refuse(ownFiles, "%s: %s and %s belong to different clusters or nodes", dir, fileFormat, fileGenesis)
 	}
-	if f.key, err = clusterdir.ReadKey(filepath.Join(dir, fileKey)); err != nil {
+	if f.key, err = files.ReadKey(filepath.Join(dir, fileKey)); err != nil {
 		return nil, err
 	}
-	if f.directory, err = clusterdir.ReadDirectory(dir, f.genesis); err != nil {
+	if f.directory, err = files.ReadDirectory(dir, f.genesis); err != nil {
 		return nil, err
 	}
-	if f.founding, err = clusterdir.Founding(f.genesis); err != nil {
+	if f.founding, err = files.Founding(f.genesis); err != nil {
 		return nil, err
 	}
 	if f.rules, err = f.genesis.Rules(); err != nil {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/kv"
@@ -33,7 +33,7 @@ func newTwoGroups(t *testing.T) *twoGroups {
 	c := &twoGroups{operator: auth.NewSigner(newKey(t))}
 	c.cluster = newCluster(t, 5, func(g *client.Genesis) {
 		g.Protocol, g.Renewal, g.Operators = client.NewestProtocol(), true, []string{c.operator.Public().String()}
-		g.Groups = []clusterdir.GenesisGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Ranges{{Hi: directory.Space - 1}}},
+		g.Groups = []files.GenesisGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Ranges{{Hi: directory.Space - 1}}},
 			{ID: 1, Nodes: []int{4, 1, 2, 3}, Ranges: directory.Ranges{{Lo: directory.Space - 1, Hi: directory.Space}}}}
 		g.Settings = map[string]string{"rebalance": "off", "move-page-bytes": "16KiB"}
 	})
@@ -114,7 +114,7 @@ func TestNodeInTwoGroupsIsWipedRotatedAndDrained(t *testing.T) {
 	}
 
 	c.halt[2]()
-	for _, name := range []string{dirLog, dirRows, dirGroups, clusterdir.DirectoryFile} {
+	for _, name := range []string{dirLog, dirRows, dirGroups, files.DirectoryFile} {
 		noError(t, os.RemoveAll(filepath.Join(c.dirs[2], name)))
 	}
 	c.run(2, Options{})

@@ -10,8 +10,8 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -31,7 +31,7 @@ func (s *Salvaged) install(parent string, g *client.Genesis, first *Salvaged) er
 		return err
 	}
 	x := &installation{first: first, genesis: g}
-	if x.founding, err = clusterdir.Founding(g); err != nil {
+	if x.founding, err = files.Founding(g); err != nil {
 		return err
 	}
 	names := []string{"."}
@@ -56,12 +56,12 @@ func (x *installation) complete(dir string) (bool, error) {
 	if _, err := os.Stat(filepath.Join(dir, fileKey)); err != nil {
 		return false, nil
 	}
-	key, err := clusterdir.ReadKey(filepath.Join(dir, fileKey))
+	key, err := files.ReadKey(filepath.Join(dir, fileKey))
 	if err != nil {
 		return false, err
 	}
 	_, unused := os.Stat(filepath.Join(dir, fileGenesis))
-	switch part, id := clusterdir.Listed(x.genesis, auth.NewSigner(key).Public().String()); {
+	switch part, id := files.Listed(x.genesis, auth.NewSigner(key).Public().String()); {
 	case id >= 0:
 		return true, x.completeNode(dir, id)
 	case part.Role != directory.Unknown && unused != nil:
@@ -80,7 +80,7 @@ func (x *installation) writeGenesis(dir string) error {
 		return storage.SyncDir(storage.Disk(), dir)
 	}
 	x.written = path
-	return clusterdir.WriteFile(path, x.genesis.Encode(), 0o644)
+	return files.WriteFile(path, x.genesis.Encode(), 0o644)
 }
 
 // completeNode gives a node the genesis and the states of its groups. It overwrites no store.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -22,7 +22,7 @@ func pathExists(path string) bool {
 
 func TestOnlyAbandonedScratchIsRemoved(t *testing.T) {
 	parent := t.TempDir()
-	abandoned := filepath.Join(parent, clusterdir.ScratchPrefix+"killed")
+	abandoned := filepath.Join(parent, files.ScratchPrefix+"killed")
 	noError(t, os.MkdirAll(filepath.Join(abandoned, scratchWork), 0o700))
 	noError(t, os.WriteFile(filepath.Join(abandoned, scratchLock), nil, 0o600))
 	noError(t, withScratch(filepath.Join(parent, "a"), func(running string) error {
@@ -40,7 +40,7 @@ func TestOnlyAbandonedScratchIsRemoved(t *testing.T) {
 
 func TestLinkInAScratchDirectoryIsNotFollowed(t *testing.T) {
 	parent := t.TempDir()
-	planted, target := filepath.Join(parent, clusterdir.ScratchPrefix+"planted"), filepath.Join(parent, "target")
+	planted, target := filepath.Join(parent, files.ScratchPrefix+"planted"), filepath.Join(parent, "target")
 	noError(t, os.MkdirAll(filepath.Join(planted, scratchWork), 0o700))
 	noError(t, os.WriteFile(target, []byte("kept"), 0o600))
 	noError(t, os.Symlink(target, filepath.Join(planted, scratchLock)))

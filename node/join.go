@@ -16,7 +16,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -144,14 +144,14 @@ func (f *folder) extend(first *pbft.Config, rows host.Store, last uint64) bool {
 // nextKey is the key that this node wants; it is made once.
 func (f *folder) nextKey() (ed25519.PrivateKey, error) {
 	path := filepath.Join(f.dir, fileNextKey)
-	key, err := clusterdir.ReadKey(path)
+	key, err := files.ReadKey(path)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return key, err
 	}
 	if _, key, err = ed25519.GenerateKey(nil); err != nil {
 		return nil, err
 	}
-	return key, clusterdir.WriteKey(path, key)
+	return key, files.WriteKey(path, key)
 }
 
 // open is a client of the cluster's own keyspace with a node's key.
@@ -177,7 +177,7 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options) 
 		cancel()
 		switch {
 		case slices.Contains(c.Config().Members, wanted.Public()) && !f.hasDirectory():
-			return clusterdir.WriteEpochs(f.dir, c.Closings())
+			return files.WriteEpochs(f.dir, c.Closings())
 		case err == nil:
 			return f.await(ctx, next, o)
 		case errors.Is(err, ErrReplaced) || f.retired(ctx, wanted.Public(), o):
@@ -228,7 +228,7 @@ func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) e
 	if !in(chain[len(chain)-1]) { // no key comes back
 		return fmt.Errorf("%s: %w", f.dir, ErrReplaced)
 	}
-	return clusterdir.WriteEpochs(f.dir, chain)
+	return files.WriteEpochs(f.dir, chain)
 }
 
 // chain is what the host of a newcomer needs to know of the epochs before its first. One

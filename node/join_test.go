@@ -14,7 +14,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -97,9 +97,9 @@ func TestReturnOfAnAmnesiac(t *testing.T) {
 // membersFile is the file from which a node directory knows the current members.
 func membersFile(g *client.Genesis) string {
 	if g.Protocol == client.ProtocolVersion {
-		return clusterdir.EpochsFile
+		return files.EpochsFile
 	}
-	return clusterdir.DirectoryFile
+	return files.DirectoryFile
 }
 
 func returnOfAnAmnesiac(t *testing.T, c *cluster) {
@@ -135,7 +135,7 @@ func returnOfAnAmnesiac(t *testing.T, c *cluster) {
 		t.Fatal(got)
 	}
 	c.stop(2) // and once more: its key is not that of the genesis
-	for _, name := range []string{dirLog, clusterdir.EpochsFile, clusterdir.DirectoryFile} {
+	for _, name := range []string{dirLog, files.EpochsFile, files.DirectoryFile} {
 		if err := os.RemoveAll(filepath.Join(c.dirs[2], name)); err != nil {
 			t.Fatal(err)
 		}
@@ -277,7 +277,7 @@ func TestReturnAmongStrangers(t *testing.T) {
 	}
 	c.stop(0)
 	knowsUpTo(t, c.dirs[0], 2)
-	if err := errors.Join(os.RemoveAll(filepath.Join(c.dirs[0], clusterdir.EpochsFile)), os.Remove(filepath.Join(c.dirs[0], clusterdir.DirectoryFile))); err != nil {
+	if err := errors.Join(os.RemoveAll(filepath.Join(c.dirs[0], files.EpochsFile)), os.Remove(filepath.Join(c.dirs[0], files.DirectoryFile))); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Start(Options{Dir: c.dirs[0]}); !errors.Is(err, ErrNewcomer) {

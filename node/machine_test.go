@@ -11,7 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -205,11 +205,11 @@ func TestRefusalAfterAReplayKeepsTheFormat(t *testing.T) {
 	c.wantResult("a", "a")
 	c.checkpointed(0)
 	dir := c.crashCopy(0)
-	released, err := clusterdir.ReadFormat(dir)
-	released.Layout = clusterdir.FirstLayout
+	released, err := files.ReadFormat(dir)
+	released.Layout = files.FirstLayout
 	c.check(errors.Join(err, os.Remove(filepath.Join(dir, machineid.File)), os.WriteFile(filepath.Join(dir, fileFormat), released.Encode(), 0o600)))
 	c.refusesMachine(kv.Machine{}, dir)
-	if got, err := clusterdir.ReadFormat(dir); err != nil || got.Layout != released.Layout {
+	if got, err := files.ReadFormat(dir); err != nil || got.Layout != released.Layout {
 		t.Errorf("the previous release cannot open the directory any more: %+v, %v", got, err)
 	}
 }

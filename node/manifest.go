@@ -10,8 +10,8 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -39,7 +39,7 @@ func (s *Salvaged) group(id uint64) GroupState {
 func (s *Salvaged) readDirectory(r *host.Remains) error {
 	if state := r.Plane().State(); state != nil {
 		s.directory = state.Directory(r.Plane().Env())
-	} else if first, err := clusterdir.FirstDirectory(s.Genesis, nil); err != nil {
+	} else if first, err := files.FirstDirectory(s.Genesis, nil); err != nil {
 		return err
 	} else {
 		s.directory = first.Snapshot
@@ -83,7 +83,7 @@ func (x *Survivor) openStore(g *client.Genesis) (o host.Options, err error) {
 
 // openManifest verifies an online backup. It works on copies in work, unless that is dir.
 func (s *Salvaged) openManifest(dir, work string) error {
-	raw, err := clusterdir.ReadBounded(filepath.Join(dir, fileManifest), directory.MaxBytes)
+	raw, err := files.ReadBounded(filepath.Join(dir, fileManifest), directory.MaxBytes)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (s *Salvaged) openManifest(dir, work string) error {
 	if err != nil {
 		return advice.Refuse("take another backup", "the manifest of %s is invalid: %w", dir, err)
 	}
-	first, err := clusterdir.FirstDirectory(s.Genesis, m[0].Closings.List)
+	first, err := files.FirstDirectory(s.Genesis, m[0].Closings.List)
 	if err != nil {
 		return err
 	}

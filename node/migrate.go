@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -36,7 +36,7 @@ func (o *Options) migrate(need uint64) (progress func(done, total uint64), err e
 			logged = time.Now()
 			o.Log.Info("migrating to the new storage layout", "percent", 100*done/total)
 		}
-	}, clusterdir.RaiseLayout(o.Dir)
+	}, files.RaiseLayout(o.Dir)
 }
 
 // migrate is host.Options.Migrate for the working copy of a backup or a recovery.

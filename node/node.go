@@ -14,7 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/edverify"
 	"github.com/tagma-db/tagma/internal/base/memory"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -264,7 +264,7 @@ func (n *Node) keepEpochs(r *replica) {
 	if !grown || r.seat < 0 {
 		return
 	}
-	if err := clusterdir.WriteEpochs(n.o.Dir, n.folder.epochs); err != nil {
+	if err := files.WriteEpochs(n.o.Dir, n.folder.epochs); err != nil {
 		n.o.Log.Warn("cannot record the new membership", "error", err)
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/pbft"
@@ -52,7 +52,7 @@ func BackupCluster(ctx context.Context, o client.Options, to string, progress fu
 	}
 	defer b.conn.Close()
 	if o.Key == nil {
-		if _, _, o.Key, err = clusterdir.ReadClient(o.Dir); err != nil {
+		if _, _, o.Key, err = files.ReadClient(o.Dir); err != nil {
 			return nil, err
 		}
 	}
@@ -163,8 +163,8 @@ func (b *onlineBackup) copyAll(ctx context.Context, dir string) error {
 		m, b.progress.Copied = append(m, saved), len(m)+1
 		b.report()
 	}
-	return cmp.Or(b.machine(ctx).Write(dir), clusterdir.WriteFile(filepath.Join(dir, fileGenesis), b.conn.Genesis().Encode(), 0o644),
-		clusterdir.WriteFile(filepath.Join(dir, fileManifest), codec.Encode(&m), 0o644))
+	return cmp.Or(b.machine(ctx).Write(dir), files.WriteFile(filepath.Join(dir, fileGenesis), b.conn.Genesis().Encode(), 0o644),
+		files.WriteFile(filepath.Join(dir, fileManifest), codec.Encode(&m), 0o644))
 }
 
 // machine asks group 0 which machine it runs. Without an answer, a restore infers it from the rows.

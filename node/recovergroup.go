@@ -16,8 +16,8 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -138,7 +138,7 @@ func (r *refounding) run(work string) error {
 // openSurvivor takes a node's fence, and replays a copy of its replica if it had one.
 func (r *refounding) openSurvivor(dir, work string) error {
 	g, home := r.group, ""
-	if _, err := clusterdir.ReadFormat(dir); err == nil {
+	if _, err := files.ReadFormat(dir); err == nil {
 		home, dir = dir, groupDir(dir, g.ID)
 	}
 	export, id, err := readFence(filepath.Join(dir, fileFence), g)

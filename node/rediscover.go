@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/transport"
 )
 
@@ -66,7 +66,7 @@ func (n *Node) refreshDirectory(ctx context.Context) error {
 	}
 	before := f.directory.Version
 	f.fetchDirectory(ctx, n.peers.identity, n.o)
-	if next, err := clusterdir.ReadKey(filepath.Join(f.dir, fileNextKey)); err == nil && f.directory.Version == before {
+	if next, err := files.ReadKey(filepath.Join(f.dir, fileNextKey)); err == nil && f.directory.Version == before {
 		identity, err := transport.NewIdentity(next) // it may have stopped during a key rotation
 		if err != nil {
 			return err

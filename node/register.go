@@ -14,9 +14,9 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"
@@ -51,7 +51,7 @@ func (f *folder) awaitListed(ctx context.Context, key ed25519.PrivateKey, o Opti
 	if f.directory.Key(public).Retired {
 		return fmt.Errorf("%s: %w", f.dir, ErrReplaced)
 	}
-	return clusterdir.WriteDirectory(f.dir, f.directory.Export())
+	return files.WriteDirectory(f.dir, f.directory.Export())
 }
 
 // fetchDirectory asks some known addresses for a newer directory, for one round. Whoever

@@ -15,8 +15,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -144,7 +144,7 @@ func (n *Node) renew(key ed25519.PrivateKey) {
 // replaced says why this node's key is no member's any more: it was renewed, or
 // somebody else's came in its place.
 func (f *folder) replaced(members []auth.PublicKey) error {
-	key, err := clusterdir.ReadKey(filepath.Join(f.dir, fileNextKey))
+	key, err := files.ReadKey(filepath.Join(f.dir, fileNextKey))
 	if err == nil && (slices.Contains(members, auth.NewSigner(key).Public()) || f.directory.NodeOf(auth.NewSigner(key).Public()) != nil) {
 		return ErrRenewed
 	}

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -94,7 +94,7 @@ func joinAfter(ctx context.Context, o Options, failure error) error {
 // runUntil waits until a node has stopped, and stops it when ctx ends.
 func runUntil(ctx context.Context, n *Node, o Options) error {
 	pid := filepath.Join(o.Dir, filePID)
-	if err := errors.Join(os.RemoveAll(pid), clusterdir.WriteFile(pid, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644)); err != nil {
+	if err := errors.Join(os.RemoveAll(pid), files.WriteFile(pid, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644)); err != nil {
 		o.Log.Warn("cannot write the pid file", "file", pid, "error", err)
 	}
 	o.Log.Info("running", "node", n.ID(), "dir", o.Dir)

@@ -15,8 +15,8 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -252,7 +252,7 @@ func (x *Survivor) remainsOptions(g *client.Genesis) (o host.Options, err error)
 	if o.Rules, err = g.Rules(); err != nil {
 		return o, err
 	}
-	if o.Founding, err = clusterdir.Founding(g); err != nil {
+	if o.Founding, err = files.Founding(g); err != nil {
 		return o, err
 	}
 	clients, err := g.Principals()
@@ -365,8 +365,8 @@ func (s *Salvaged) Give(dir string) error {
 
 // stamp records in a node's directory which builds and which machine may open the state.
 func (s *Salvaged) stamp(dir string) error {
-	if err := clusterdir.RaiseLayout(dir); err != nil {
+	if err := files.RaiseLayout(dir); err != nil {
 		return err
 	}
-	return errors.Join(s.Newest.check.owner.Write(dir), clusterdir.Require(dir, thisBuild(s.protocol)))
+	return errors.Join(s.Newest.check.owner.Write(dir), files.Require(dir, thisBuild(s.protocol)))
 }

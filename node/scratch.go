@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -22,7 +22,7 @@ const (
 // removes what killed processes have left there, which may hold keys and much data.
 func withScratch(path string, use func(work string) error) error {
 	parent := filepath.Dir(filepath.Clean(path))
-	if clusterdir.IsEmptyVolume(path) {
+	if files.IsEmptyVolume(path) {
 		parent = path
 	}
 	if err := os.MkdirAll(parent, 0o755); err != nil {
@@ -33,7 +33,7 @@ func withScratch(path string, use func(work string) error) error {
 		return err
 	}
 	removeAbandonedScratch(parent)
-	scratch, err := os.MkdirTemp(parent, clusterdir.ScratchPrefix)
+	scratch, err := os.MkdirTemp(parent, files.ScratchPrefix)
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func canonical(dir string) (string, error) {
 func removeAbandonedScratch(parent string) {
 	entries, _ := os.ReadDir(parent)
 	for _, e := range entries {
-		if !e.IsDir() || !strings.HasPrefix(e.Name(), clusterdir.ScratchPrefix) {
+		if !e.IsDir() || !strings.HasPrefix(e.Name(), files.ScratchPrefix) {
 			continue
 		}
 		scratch := filepath.Join(parent, e.Name())
@@ -94,5 +94,5 @@ func removeAbandonedScratch(parent string) {
 func hasOwnLock(scratch string) bool {
 	dir, errDir := os.Lstat(scratch)
 	lock, errLock := os.Lstat(filepath.Join(scratch, scratchLock))
-	return errDir == nil && errLock == nil && dir.IsDir() && clusterdir.IsOwn(dir) && lock.Mode().IsRegular()
+	return errDir == nil && errLock == nil && dir.IsDir() && files.IsOwn(dir) && lock.Mode().IsRegular()
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/quorum"
@@ -58,7 +58,7 @@ func (s *Salvaged) create(to NewCluster) error {
 // createAlone creates the whole cluster with one operator's key.
 func (s *Salvaged) createAlone(to NewCluster) error {
 	const next = "name the old cluster's operator directory (--operator)"
-	key, err := clusterdir.ReadKey(filepath.Join(to.Operator, fileKey))
+	key, err := files.ReadKey(filepath.Join(to.Operator, fileKey))
 	if errors.Is(err, fs.ErrNotExist) {
 		return advice.Refuse(next, "there is no operator key in %s", to.Operator)
 	} else if err != nil {
@@ -91,14 +91,14 @@ func (s *Salvaged) propose(to NewCluster, keys string) error {
 	if err != nil {
 		return err
 	}
-	p, err := clusterdir.ProposeGenesis(g, time.Now().Add(proposalLifetime).UnixMilli())
+	p, err := files.ProposeGenesis(g, time.Now().Add(proposalLifetime).UnixMilli())
 	if err != nil {
 		return invalidGenesis(err)
 	}
 	if earlier, err := admin.ReadProposal(to.Propose); err == nil && keys != "" && len(earlier.Signatures) == 0 && earlier.Cluster == p.Cluster && earlier.Command.Tag() == p.Command.Tag() {
-		return clusterdir.ReplaceFile(to.Propose, admin.ProposalText(p), 0o644) // a run that was killed before it kept its keys
+		return files.ReplaceFile(to.Propose, admin.ProposalText(p), 0o644) // a run that was killed before it kept its keys
 	}
-	return clusterdir.WriteFile(to.Propose, admin.ProposalText(p), 0o644)
+	return files.WriteFile(to.Propose, admin.ProposalText(p), 0o644)
 }
 
 // createApproved installs the genesis of a signed proposal, if it continues from this state.
@@ -115,7 +115,7 @@ func (s *Salvaged) createApproved(to NewCluster) error {
 	if err := p.Check(s.Genesis.ID(), head, time.Now().UnixMilli(), auth.Ed25519{}); err != nil {
 		return err
 	}
-	g, err := clusterdir.ApprovedGenesis(p)
+	g, err := files.ApprovedGenesis(p)
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (s *Salvaged) genesis(to NewCluster, keys string, operators []directory.Ope
 	g = &client.Genesis{Format: client.GenesisFormat, Name: old.Name, Created: created.UTC().Format(time.RFC3339), Demo: old.Demo,
 		Protocol: old.Protocol, Renewal: old.Renewal, Params: old.Params, Nodes: slices.Clone(to.Nodes)}
 	for _, path := range to.Parts {
-		p, err := clusterdir.ReadPartOf(directory.NodeKey, path)
+		p, err := files.ReadPartOf(directory.NodeKey, path)
 		if err != nil {
 			return nil, err
 		}
@@ -178,7 +178,7 @@ func (s *Salvaged) genesis(to NewCluster, keys string, operators []directory.Ope
 		}
 	}
 	g.Recover(old.ID(), s.State)
-	return g, clusterdir.Inherit(g, s.directory, operators, clients, s.protocol)
+	return g, files.Inherit(g, s.directory, operators, clients, s.protocol)
 }
 
 // seat places the old groups on g's nodes, or on the old addresses if it has none.
@@ -206,9 +206,9 @@ func (s *Salvaged) seat(g *client.Genesis) error {
 	}
 	for i, old := range groups {
 		saved := s.group(old.ID)
-		x := clusterdir.GenesisGroup{ID: old.ID, Ranges: saved.ranges}
+		x := files.GenesisGroup{ID: old.ID, Ranges: saved.ranges}
 		if old.ID != 0 && saved.State.Seq != 0 {
-			x.Base = clusterdir.NewGenesisBase(saved.State)
+			x.Base = files.NewGenesisBase(saved.State)
 		}
 		if former == nil {
 			for seat := range size {
@@ -265,7 +265,7 @@ func generateKeys(parent string, nodes []client.GenesisNode, clients []directory
 		if err != nil {
 			return err
 		}
-		if err := cmp.Or(os.Mkdir(dir, 0o700), clusterdir.WriteKey(filepath.Join(dir, fileKey), key)); err != nil {
+		if err := cmp.Or(os.Mkdir(dir, 0o700), files.WriteKey(filepath.Join(dir, fileKey), key)); err != nil {
 			return err
 		}
 		clients[i].Key = auth.NewSigner(key).Public()

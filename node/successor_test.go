@@ -12,8 +12,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -59,7 +59,7 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 	for id := range g.Nodes {
 		g.Nodes[id].Key = s.directory.Nodes[id].Key.String()
 	}
-	p, err := clusterdir.ProposeGenesis(g, 1)
+	p, err := files.ProposeGenesis(g, 1)
 	noError(t, err)
 	p.Sign(operator)
 	path := filepath.Join(t.TempDir(), "file")
@@ -69,7 +69,7 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 
 	g.Sign(operator)
 	noError(t, os.WriteFile(path, g.Encode(), 0o600))
-	read, err := clusterdir.ReadGenesis(path)
+	read, err := files.ReadGenesis(path)
 	if noError(t, err); read.Protocol != protocol.V2 || len(read.Clients) != len(clients) || len(read.Nodes) != 2000 {
 		t.Errorf("the genesis has protocol %d, %d clients and %d nodes", read.Protocol, len(read.Clients), len(read.Nodes))
 	}
@@ -77,7 +77,7 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 		t.Errorf("onto four nodes: %v", err)
 	}
 	noError(t, os.WriteFile(path, make([]byte, 2<<20), 0o600))
-	if _, err := clusterdir.ReadGenesis(path); err == nil || !strings.Contains(err.Error(), "larger than") {
+	if _, err := files.ReadGenesis(path); err == nil || !strings.Contains(err.Error(), "larger than") {
 		t.Errorf("a large file that is no genesis: %v", err)
 	}
 }

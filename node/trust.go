@@ -7,12 +7,12 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 func (f *folder) confirmedAt() time.Time {
-	return clusterdir.ReadConfirmation(f.dir, f.genesis, f.directory.Epoch.Config).Time
+	return files.ReadConfirmation(f.dir, f.genesis, f.directory.Epoch.Config).Time
 }
 
 // checkTrust enforces Options.TrustAge.
@@ -21,7 +21,7 @@ func checkTrust(o Options, confirmed time.Time) error {
 	case o.TrustAge < 0:
 		return advice.Refuse("give a positive duration, or 0 for no limit", "the trust age is %v", o.TrustAge)
 	case o.TrustAge > 0 && elapsed > o.TrustAge:
-		return advice.Refuse("copy the files "+clusterdir.EpochsFile+" and "+clusterdir.ConfirmedFile+" from an up-to-date client directory that you trust, or start once with a longer trust age",
+		return advice.Refuse("copy the files "+files.EpochsFile+" and "+files.ConfirmedFile+" from an up-to-date client directory that you trust, or start once with a longer trust age",
 			"%s: %w: it was last confirmed %v ago, and the trust age is %v", o.Dir, client.ErrTrustExpired, elapsed.Round(time.Second), o.TrustAge)
 	}
 	return nil
@@ -70,5 +70,5 @@ func confirm(ctx context.Context, o Options, asked time.Time, timeout time.Durat
 	if c.Config().Epoch != saved.Epoch {
 		return errors.New("this node has not caught up with the current members")
 	}
-	return clusterdir.WriteConfirmation(o.Dir, saved, asked, f.directory.Version)
+	return files.WriteConfirmation(o.Dir, saved, asked, f.directory.Version)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/fingerprint"
 	"github.com/tagma-db/tagma/internal/server/machineid"
@@ -73,7 +73,7 @@ func (v *versions) require(version int) error {
 	if version <= v.required {
 		return nil
 	}
-	if err := clusterdir.Require(v.dir, thisBuild(version)); err != nil {
+	if err := files.Require(v.dir, thisBuild(version)); err != nil {
 		return fmt.Errorf("cannot record protocol version %d: %w", version, err)
 	}
 	v.required = version

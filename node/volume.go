@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -14,7 +14,7 @@ import (
 // rename can replace. Each entry appears whole, and a failure removes all of them. They
 // get no more permissions than work had, because the volume's root may be public.
 func moveIntoVolume(work, volume string) error {
-	if !clusterdir.IsEmptyVolume(volume) {
+	if !files.IsEmptyVolume(volume) {
 		return advice.Refuse("name another directory", "something else has written to %s meanwhile", volume)
 	}
 	entries, errList := os.ReadDir(work)

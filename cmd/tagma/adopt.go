@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node"
 )
 
@@ -48,7 +48,7 @@ func (a *adoption) run(genesis, dir string) error {
 	if info, err := os.Stat(genesis); err == nil && info.IsDir() {
 		return usage("name the genesis file first, and then the directory from `tagma keygen`", "%s is a directory", genesis)
 	}
-	x, err := clusterdir.CheckAdoption(genesis, dir)
+	x, err := files.CheckAdoption(genesis, dir)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (a *adoption) run(genesis, dir string) error {
 }
 
 // review prints whom the genesis trusts.
-func (a *adoption) review(x *clusterdir.Adoption) error {
+func (a *adoption) review(x *files.Adoption) error {
 	summary, err := describeGenesis(x.Genesis)
 	if err != nil || a.format == "json" || a.format == "fields" {
 		return err

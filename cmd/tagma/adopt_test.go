@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node"
 )
 
@@ -20,7 +20,7 @@ type installWatcher struct {
 
 func (w *installWatcher) Write(text []byte) (int, error) {
 	if strings.Contains(string(text), "cluster ID") {
-		w.shown, w.tooEarly = true, hasFile(w.dir, clusterdir.GenesisFile)
+		w.shown, w.tooEarly = true, hasFile(w.dir, files.GenesisFile)
 	}
 	return len(text), nil
 }
@@ -30,7 +30,7 @@ func TestAdoptShowsBeforeItInstalls(t *testing.T) {
 	dir, genesis := filepath.Join(root, "app"), filepath.Join(root, "genesis.json")
 	g, err := plan("shop", false, []string{"a"})
 	if err == nil {
-		err = errors.Join(node.CreateCluster(filepath.Join(root, "shop"), g), generateIdentity(dir, &clusterdir.Part{Role: directory.ClientKey}))
+		err = errors.Join(node.CreateCluster(filepath.Join(root, "shop"), g), generateIdentity(dir, &files.Part{Role: directory.ClientKey}))
 	}
 	if err = errors.Join(err, os.WriteFile(genesis, g.Encode(), 0o600)); err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func TestAdoptShowsBeforeItInstalls(t *testing.T) {
 	for _, dryRun := range []bool{true, false} {
 		out := &installWatcher{dir: dir}
 		err := (&adoption{app: &app{out: out, err: out}, join: true, dryRun: dryRun}).run(genesis, dir)
-		if installed := hasFile(dir, clusterdir.GenesisFile); err != nil || !out.shown || out.tooEarly || installed == dryRun {
+		if installed := hasFile(dir, files.GenesisFile); err != nil || !out.shown || out.tooEarly || installed == dryRun {
 			t.Errorf("dry run %t: %v, %+v, installed: %t", dryRun, err, out, installed)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/storage"
@@ -40,7 +40,7 @@ of one group. For a custom state machine, call node.WriteBackup from its program
 		Args: args(1, 2, "a directory to create, optionally after that of a stopped node"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			to := filepath.Clean(args[len(args)-1])
-			if _, err := os.Lstat(to); err == nil && !clusterdir.IsEmptyVolume(to) {
+			if _, err := os.Lstat(to); err == nil && !files.IsEmptyVolume(to) {
 				return usage("name a new one", "%s exists", to)
 			}
 			var s *node.Salvaged
@@ -83,7 +83,7 @@ func (a *app) backupCluster(ctx context.Context, to string) (*node.Salvaged, err
 // savedGroup is a group in the JSON output of backup and verify.
 type savedGroup struct {
 	Group uint64 `json:"group"`
-	*clusterdir.GenesisBase
+	*files.GenesisBase
 }
 
 // restoreBackup makes a new cluster that goes on from a backup.
@@ -137,7 +137,7 @@ func (a *app) tellBackup(dir string, s *node.Salvaged) error {
 	id, oldest := s.Genesis.ID(), s.State.Time
 	var groups []savedGroup
 	for _, g := range s.Groups {
-		groups, oldest = append(groups, savedGroup{g.Group, clusterdir.NewGenesisBase(g.State)}), min(oldest, g.State.Time)
+		groups, oldest = append(groups, savedGroup{g.Group, files.NewGenesisBase(g.State)}), min(oldest, g.State.Time)
 	}
 	if a.format == "json" {
 		return writeJSON(a.out, map[string]any{"format": 1, "proven": true, "cluster": hex.EncodeToString(id[:]), "slot": uint64(s.State.Seq),

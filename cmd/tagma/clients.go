@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -86,9 +86,9 @@ func (o *clientFlags) command(c *change, paths []string) (_ directory.Command, e
 	if o.readOnly {
 		x.Rights &^= directory.Write
 	}
-	var part *clusterdir.Part
+	var part *files.Part
 	if o.out == "" {
-		part, err = clusterdir.ReadPartOf(directory.ClientKey, paths[0])
+		part, err = files.ReadPartOf(directory.ClientKey, paths[0])
 	} else {
 		part, err = c.localClient(o.out, cmp.Or(o.name, filepath.Base(o.out)))
 	}
@@ -103,20 +103,20 @@ func (o *clientFlags) command(c *change, paths []string) (_ directory.Command, e
 }
 
 // localClient generates a key, and arranges for its directory to be created.
-func (c *change) localClient(dir, name string) (*clusterdir.Part, error) {
+func (c *change) localClient(dir, name string) (*files.Part, error) {
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		return nil, err
 	}
-	part := &clusterdir.Part{Role: directory.ClientKey, Name: name}
+	part := &files.Part{Role: directory.ClientKey, Name: name}
 	text := part.Sign(auth.NewSigner(key))
 	c.report.Dirs, c.notes = []string{dir}, []string{"the application uses --dir " + dir}
 	c.create = append(c.create, func(context.Context) error {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
-		return errors.Join(clusterdir.WriteKey(filepath.Join(dir, clusterdir.KeyFile), key), clusterdir.WriteFile(filepath.Join(dir, clusterdir.PartFile), text, 0o644),
-			clusterdir.WriteFile(filepath.Join(dir, clusterdir.GenesisFile), c.conn.Genesis().Encode(), 0o644), c.conn.SaveHistory(dir))
+		return errors.Join(files.WriteKey(filepath.Join(dir, files.KeyFile), key), files.WriteFile(filepath.Join(dir, files.PartFile), text, 0o644),
+			files.WriteFile(filepath.Join(dir, files.GenesisFile), c.conn.Genesis().Encode(), 0o644), c.conn.SaveHistory(dir))
 	})
 	return part, checkUnused(dir)
 }

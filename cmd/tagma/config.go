@@ -13,7 +13,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -159,7 +159,7 @@ cluster. It exits with code 4 if it finds a problem.`,
 		Example: "  tagma config check shop\n  tagma config check shop/node-0",
 		Args:    args(1, 1, "a directory"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			found, err := clusterdir.Check(args[0])
+			found, err := files.Check(args[0])
 			if err != nil {
 				return err
 			}

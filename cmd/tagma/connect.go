@@ -15,8 +15,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -39,7 +39,7 @@ func hasFile(dir, name string) bool {
 // registered yet has the role in its public part.
 func keyUse(dir string, known *directory.Copy, key auth.PublicKey) directory.KeyUse {
 	use := known.Key(key)
-	if part, err := clusterdir.ReadPart(dir); err == nil && use.Role == directory.Unknown {
+	if part, err := files.ReadPart(dir); err == nil && use.Role == directory.Unknown {
 		use.Role = part.Role
 	}
 	return use
@@ -53,7 +53,7 @@ func (a *app) lacksClientKey() bool {
 		return true
 	}
 	key, errKey := client.ReadKey(filepath.Join(dir, client.KeyFile))
-	_, known, err := clusterdir.ReadKnown(dir)
+	_, known, err := files.ReadKnown(dir)
 	if errKey != nil || err != nil {
 		return false // opening the client explains it
 	}
@@ -66,7 +66,7 @@ func (a *app) lacksClientKey() bool {
 func (a *app) connectionDir(operatorFlag string) string {
 	operator := a.operatorDir(operatorFlag)
 	dir, err := client.FindFolder(a.dir)
-	if err != nil || dir != operator && clusterdir.PreferOperator(operator, dir) {
+	if err != nil || dir != operator && files.PreferOperator(operator, dir) {
 		return operator
 	}
 	return dir
@@ -79,7 +79,7 @@ func (a *app) withConn(dir string, use func(*admin.Conn) error) error {
 		return usage("use a duration such as 5s", "--timeout %v is not positive", a.timeout)
 	}
 	if !hasFile(dir, client.GenesisFile) {
-		if hasFile(dir, clusterdir.PartFile) {
+		if hasFile(dir, files.PartFile) {
 			return &failure{cause: dir + " has no genesis yet", next: "install it with `tagma adopt`"}
 		}
 		return &failure{cause: "there is no cluster in " + a.dir, next: "run `tagma demo`, or name the directory with --dir or TAGMA_DIR"}
@@ -98,7 +98,7 @@ func (a *app) withConn(dir string, use func(*admin.Conn) error) error {
 		dirs = append(dirs, other)
 	}
 	for _, dir := range dirs {
-		if !hasFile(dir, clusterdir.FormatFile) { // a node keeps its own history
+		if !hasFile(dir, files.FormatFile) { // a node keeps its own history
 			_ = conn.SaveHistory(dir) // the directory may be read-only
 		}
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
 	"github.com/tagma-db/tagma/internal/base/input"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -178,7 +178,7 @@ func removeCluster(dir string) error {
 	if err != nil {
 		return err
 	}
-	owned := slices.DeleteFunc(slices.Clone(entries), func(e fs.DirEntry) bool { return e.Name() == clusterdir.LostAndFound })
+	owned := slices.DeleteFunc(slices.Clone(entries), func(e fs.DirEntry) bool { return e.Name() == files.LostAndFound })
 	for _, e := range owned {
 		if !ofCluster.MatchString(e.Name()) {
 			return &failure{cause: fmt.Sprintf("%s is not part of the cluster, and --fresh would delete it; nothing was deleted", filepath.Join(dir, e.Name())),

@@ -18,8 +18,8 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/input"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/console"
 )
 
@@ -68,8 +68,8 @@ func (d *demo) updateMembers(nodes []demoNode) []demoNode {
 	}
 	names, _ := fs.Glob(os.DirFS(d.dir), "node-*") // the pattern is valid
 	for _, name := range slices.Backward(names) {  // node-1 wins over a copy such as node-1.old
-		for _, file := range []string{clusterdir.KeyFile, "next.pem"} { // the latter during a key rotation
-			key, err := clusterdir.ReadKey(filepath.Join(d.dir, name, file))
+		for _, file := range []string{files.KeyFile, "next.pem"} { // the latter during a key rotation
+			key, err := files.ReadKey(filepath.Join(d.dir, name, file))
 			if err != nil {
 				continue
 			}
@@ -77,7 +77,7 @@ func (d *demo) updateMembers(nodes []demoNode) []demoNode {
 			if id, address := currentMember(known, public); id >= 0 {
 				nodes = slices.DeleteFunc(nodes, func(old demoNode) bool { return old.ID == id })
 				nodes = append(nodes, demoNode{ID: id, Address: address, Dir: name})
-			} else if known.NodeOf(public) == nil && file == clusterdir.KeyFile && !slices.ContainsFunc(nodes, func(n demoNode) bool { return n.Dir == name }) {
+			} else if known.NodeOf(public) == nil && file == files.KeyFile && !slices.ContainsFunc(nodes, func(n demoNode) bool { return n.Dir == name }) {
 				d.notice("%s is not known as a member; once it is one, run `tagma start %s`", name, filepath.Join(d.dir, name))
 			}
 		}
@@ -109,7 +109,7 @@ func currentMember(known *directory.Copy, key auth.PublicKey) (id int, address s
 func (d *demo) newestDirectory() (newest *directory.Copy) {
 	names, _ := fs.Glob(os.DirFS(d.dir), "*") // the pattern is valid
 	for _, name := range names {
-		c, err := clusterdir.ReadDirectory(filepath.Join(d.dir, name), d.genesis)
+		c, err := files.ReadDirectory(filepath.Join(d.dir, name), d.genesis)
 		if err == nil && (newest == nil || cmp.Or(cmp.Compare(c.Version, newest.Version), len(c.Epoch.Chain)-len(newest.Epoch.Chain)) > 0) {
 			newest = c
 		}

@@ -22,7 +22,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/compat"
 )
 
@@ -105,10 +105,10 @@ func (c *cluster) checkBundle(want ...string) {
 func (c *cluster) checkMountedDirectory() {
 	m, dir := mountedIdentity{source: filepath.Join(c.dir, "node-0")}, filepath.Join(c.t.TempDir(), "node")
 	compat.Eventually(c.t, func() error {
-		_, err := os.Stat(filepath.Join(m.source, clusterdir.DirectoryFile))
+		_, err := os.Stat(filepath.Join(m.source, files.DirectoryFile))
 		return err
 	})
-	if c.must(m.install(dir, slog.New(slog.DiscardHandler))); !hasFile(dir, clusterdir.DirectoryFile) {
+	if c.must(m.install(dir, slog.New(slog.DiscardHandler))); !hasFile(dir, files.DirectoryFile) {
 		c.t.Error("--identity did not copy the cluster directory")
 	}
 }

@@ -14,8 +14,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/pbft"
@@ -101,17 +101,17 @@ faulty, and with code 4 otherwise.`,
 		Example: `  tagma evidence verify replica-2.evidence --dir shop/client
   tagma evidence verify *.evidence -w json`,
 		Args: args(1, 1<<10, "one or more files"),
-		RunE: func(_ *cobra.Command, files []string) error {
+		RunE: func(_ *cobra.Command, names []string) error {
 			folder, err := client.FindFolder(a.dir)
 			if err != nil {
 				return err
 			}
-			genesis, known, err := clusterdir.ReadKnown(folder)
+			genesis, known, err := files.ReadKnown(folder)
 			if err != nil {
 				return err
 			}
 			var all []itemText
-			for _, name := range files {
+			for _, name := range names {
 				t, err := verifyFile(genesis, known, name)
 				if err != nil {
 					return err

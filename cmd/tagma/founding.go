@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -92,13 +92,13 @@ func (o *foundingFlags) layOut(g *client.Genesis) error {
 		n := &g.Nodes[id]
 		n.Zone, n.Organisation = cmp.Or(n.Zone, inTurn(o.zones, id)), cmp.Or(n.Organisation, inTurn(o.organisations, id))
 		nodes[id].Address, nodes[id].Zone, nodes[id].Organisation = n.Address, n.Zone, n.Organisation
-		if err := (&clusterdir.Part{Role: directory.NodeKey, Identity: nodes[id]}).Check(); err != nil {
+		if err := (&files.Part{Role: directory.NodeKey, Identity: nodes[id]}).Check(); err != nil {
 			return usage("see `tagma init --help`", "node %d: %v", id, err)
 		}
 	}
 	if int(size) < len(nodes) {
 		for _, x := range planner.Layout(nodes, int(size)) {
-			g.Groups = append(g.Groups, clusterdir.GenesisGroup{ID: x.ID, Nodes: x.Nodes, Ranges: x.Ranges})
+			g.Groups = append(g.Groups, files.GenesisGroup{ID: x.ID, Nodes: x.Nodes, Ranges: x.Ranges})
 		}
 	}
 	return nil
@@ -148,7 +148,7 @@ func describeTolerance(g *client.Genesis) string {
 
 // describeGenesis lists whom a genesis trusts, for a founder to review.
 func describeGenesis(g *client.Genesis) (string, error) {
-	f, err := clusterdir.Founding(g)
+	f, err := files.Founding(g)
 	if err != nil {
 		return "", err
 	}
@@ -197,13 +197,13 @@ func (a *app) initFromParts(cmd *cobra.Command, dir string, g *client.Genesis, p
 			return usage("leave it out: the parts define all nodes, clients and operators", "--%s cannot be used with --from", name)
 		}
 	}
-	parts := make([]*clusterdir.Part, len(paths))
+	parts := make([]*files.Part, len(paths))
 	for i, path := range paths {
-		if parts[i], err = clusterdir.ReadPart(path); err != nil {
+		if parts[i], err = files.ReadPart(path); err != nil {
 			return err
 		}
 	}
-	if err := cmp.Or(clusterdir.Assemble(g, parts), founding.apply(g)); err != nil {
+	if err := cmp.Or(files.Assemble(g, parts), founding.apply(g)); err != nil {
 		return err
 	}
 	if _, err := g.Config(); err != nil {
@@ -214,7 +214,7 @@ func (a *app) initFromParts(cmd *cobra.Command, dir string, g *client.Genesis, p
 		return err
 	}
 	path := filepath.Join(dir, client.GenesisFile)
-	if err := cmp.Or(os.MkdirAll(dir, 0o755), clusterdir.WriteFile(path, g.Encode(), 0o644)); err != nil {
+	if err := cmp.Or(os.MkdirAll(dir, 0o755), files.WriteFile(path, g.Encode(), 0o644)); err != nil {
 		return &failure{cause: err.Error(), next: "name another directory with --dir"}
 	}
 	a.warnSmall(foundingSize(g))

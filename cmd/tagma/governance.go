@@ -16,8 +16,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/quorum"
@@ -177,7 +177,7 @@ func (c *change) prepare(ctx context.Context, command directory.Command) error {
 		return usage("give the HOST:PORT at which the other nodes reach the new one", "%v", err)
 	}
 	if size := quorum.Size(after.Head.GroupSize); int(size) != c.before.Head.GroupSize {
-		if err := clusterdir.CheckGroupSize(c.conn.Genesis(), size); err != nil {
+		if err := files.CheckGroupSize(c.conn.Genesis(), size); err != nil {
 			return err
 		}
 		if size.F() > quorum.Size(c.before.Head.GroupSize).F() {
@@ -217,7 +217,7 @@ func (c *change) writeProposal(ctx context.Context, p *directory.Proposal) error
 	if err := c.prepare(ctx, p.Command); err != nil {
 		return err
 	}
-	if err := clusterdir.WriteFile(c.propose, admin.ProposalText(p), 0o644); err != nil {
+	if err := files.WriteFile(c.propose, admin.ProposalText(p), 0o644); err != nil {
 		return notSubmitted(c.report.Dirs, &failure{cause: err.Error(), next: "name a new file with --propose"})
 	}
 	if c.report.Warning != "" {

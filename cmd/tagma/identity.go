@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -60,7 +60,7 @@ func (m *mountedIdentity) install(dir string, log *slog.Logger) error {
 	if err != nil || m.source == "" {
 		return err
 	}
-	format, err := clusterdir.ReadFormat(m.source)
+	format, err := files.ReadFormat(m.source)
 	if err != nil {
 		return fmt.Errorf("--identity: %w", err)
 	}
@@ -87,8 +87,8 @@ func (m *mountedIdentity) install(dir string, log *slog.Logger) error {
 }
 
 // checkExisting does not compare keys, because the node may have rotated its own.
-func (m *mountedIdentity) checkExisting(dir string, want clusterdir.Format) error {
-	have, err := clusterdir.ReadFormat(dir)
+func (m *mountedIdentity) checkExisting(dir string, want files.Format) error {
+	have, err := files.ReadFormat(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return &failure{cause: dir + " exists and is not a node directory", next: "name a new subdirectory, such as " + filepath.Join(dir, "node")}
@@ -98,28 +98,28 @@ func (m *mountedIdentity) checkExisting(dir string, want clusterdir.Format) erro
 	return err
 }
 
-func (m *mountedIdentity) copyTo(dir string, format clusterdir.Format, bootstrap bool) error {
-	g, err := clusterdir.ReadGenesis(filepath.Join(m.source, clusterdir.GenesisFile))
+func (m *mountedIdentity) copyTo(dir string, format files.Format, bootstrap bool) error {
+	g, err := files.ReadGenesis(filepath.Join(m.source, files.GenesisFile))
 	if err != nil {
 		return err
 	}
 	if g.ID() != format.Cluster {
 		return &failure{cause: m.source + ": FORMAT and genesis.json belong to different clusters", next: "copy all files from one node directory"}
 	}
-	key, err := clusterdir.ReadKey(filepath.Join(m.source, clusterdir.KeyFile))
+	key, err := files.ReadKey(filepath.Join(m.source, files.KeyFile))
 	if err != nil {
 		return err
 	}
-	epochs, err := clusterdir.ReadEpochs(m.source, g)
+	epochs, err := files.ReadEpochs(m.source, g)
 	if err == nil && len(epochs) > 0 {
-		err = clusterdir.WriteEpochs(dir, epochs)
+		err = files.WriteEpochs(dir, epochs)
 	}
 	if err != nil {
 		return err
 	}
-	known, err := clusterdir.ReadDirectory(m.source, g)
+	known, err := files.ReadDirectory(m.source, g)
 	if err == nil && known.Version > 0 {
-		err = clusterdir.WriteDirectory(dir, known.Export())
+		err = files.WriteDirectory(dir, known.Export())
 	}
 	if err != nil {
 		return err
@@ -127,8 +127,8 @@ func (m *mountedIdentity) copyTo(dir string, format clusterdir.Format, bootstrap
 	if bootstrap {
 		err = node.Create(dir, g, format.Node, key)
 	} else {
-		err = errors.Join(clusterdir.WriteKey(filepath.Join(dir, clusterdir.KeyFile), key),
-			clusterdir.WriteFile(filepath.Join(dir, clusterdir.GenesisFile), g.Encode(), 0o644))
+		err = errors.Join(files.WriteKey(filepath.Join(dir, files.KeyFile), key),
+			files.WriteFile(filepath.Join(dir, files.GenesisFile), g.Encode(), 0o644))
 	}
-	return errors.Join(err, clusterdir.ReplaceFile(filepath.Join(dir, clusterdir.FormatFile), format.Encode(), 0o644))
+	return errors.Join(err, files.ReplaceFile(filepath.Join(dir, files.FormatFile), format.Encode(), 0o644))
 }

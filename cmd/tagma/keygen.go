@@ -10,8 +10,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -34,12 +34,12 @@ type identityReport struct {
 	DryRun  bool   `json:"dry_run,omitempty"`
 }
 
-func reportIdentity(dir string, p *clusterdir.Part) identityReport {
-	return identityReport{Format: 1, Dir: dir, Role: clusterdir.RoleNames[p.Role], Key: p.Key.String(), Part: filepath.Join(dir, clusterdir.PartFile)}
+func reportIdentity(dir string, p *files.Part) identityReport {
+	return identityReport{Format: 1, Dir: dir, Role: files.RoleNames[p.Role], Key: p.Key.String(), Part: filepath.Join(dir, files.PartFile)}
 }
 
 func (a *app) keygenRoleCmd(role directory.Role, example string) *cobra.Command {
-	name, part := clusterdir.RoleNames[role], clusterdir.Part{Role: role}
+	name, part := files.RoleNames[role], files.Part{Role: role}
 	cmd := &cobra.Command{
 		Use:   name + " DIR",
 		Short: "Create the key and the public part of a new " + name,
@@ -76,7 +76,7 @@ func identityFlags(cmd *cobra.Command, n *directory.Identity, note string) {
 
 // checkUnused refuses a directory that exists and is not empty.
 func checkUnused(dir string) error {
-	if entries, _ := os.ReadDir(dir); len(entries) > 0 && !clusterdir.IsEmptyVolume(dir) {
+	if entries, _ := os.ReadDir(dir); len(entries) > 0 && !files.IsEmptyVolume(dir) {
 		return &failure{cause: dir + " exists and is not empty", next: "choose another directory"}
 	}
 	return nil
@@ -84,7 +84,7 @@ func checkUnused(dir string) error {
 
 // generateIdentity creates dir with a new key, which signs part. The part is written
 // last, so that an incomplete directory cannot be registered.
-func generateIdentity(dir string, part *clusterdir.Part) error {
+func generateIdentity(dir string, part *files.Part) error {
 	if err := part.Check(); err != nil {
 		return usage("correct the flag", "%v", err)
 	}
@@ -105,7 +105,7 @@ func generateIdentity(dir string, part *clusterdir.Part) error {
 	if err := storage.SyncDir(storage.Disk(), filepath.Dir(filepath.Clean(dir))); err != nil {
 		return err
 	}
-	return clusterdir.WriteFile(filepath.Join(dir, clusterdir.PartFile), part.Sign(signer), 0o644)
+	return files.WriteFile(filepath.Join(dir, files.PartFile), part.Sign(signer), 0o644)
 }
 
 func generateKey(dir string) (auth.Signer, error) {
@@ -113,7 +113,7 @@ func generateKey(dir string) (auth.Signer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return auth.NewSigner(key), clusterdir.WriteKey(filepath.Join(dir, clusterdir.KeyFile), key)
+	return auth.NewSigner(key), files.WriteKey(filepath.Join(dir, files.KeyFile), key)
 }
 
 func clusterID(g *client.Genesis) string {

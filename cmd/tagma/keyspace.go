@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/space"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/pbft"
@@ -99,7 +99,7 @@ type keyspaceEntry struct {
 	Deleting bool   `json:"deleting"`
 }
 
-func newKeyspaceEntry(group uint64, k space.Keyspace) keyspaceEntry {
+func newKeyspaceEntry(group uint64, k control.KeyspaceUsage) keyspaceEntry {
 	return keyspaceEntry{k.Name, hex.EncodeToString(k.Hash[:]), group, k.Bytes, k.Counted, k.Deleting}
 }
 
@@ -131,7 +131,7 @@ type keyspaceList struct {
 func (a *app) listKeyspaces(ctx context.Context, v clusterView, _ []string) error {
 	type answer struct {
 		group     uint64
-		keyspaces []space.Keyspace
+		keyspaces []control.KeyspaceUsage
 		err       error
 	}
 	list := keyspaceList{1, []keyspaceEntry{}, []uint64{}}

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -111,7 +111,7 @@ func TestRestoreNamesAMissingBackup(t *testing.T) {
 func TestEmptyVolumesAreAccepted(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range []string{"key", "cluster", "used"} {
-		if err := os.MkdirAll(filepath.Join(name, clusterdir.LostAndFound), 0o700); err != nil {
+		if err := os.MkdirAll(filepath.Join(name, files.LostAndFound), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -120,7 +120,7 @@ func TestEmptyVolumesAreAccepted(t *testing.T) {
 	expectOutput(t, exitDone, "init --dir cluster --nodes 1")
 	expectOutput(t, exitDone, "config check cluster", "node-0: ok")
 	expectOutput(t, exitFailed, "init --dir cluster --nodes 1", "not empty")
-	if err := removeCluster("cluster"); err != nil || !clusterdir.IsEmptyVolume("cluster") {
+	if err := removeCluster("cluster"); err != nil || !files.IsEmptyVolume("cluster") {
 		t.Errorf("demo --fresh does not leave an empty volume: %v", err)
 	}
 	expectOutput(t, exitFailed, "backup missing used")

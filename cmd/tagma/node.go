@@ -14,8 +14,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
 )
@@ -111,7 +111,7 @@ cluster gives them replicas. Adding several at once copies less data.`,
 			return nil, usage("give one --out for each --address, or none", "there are %d addresses and %d directories", len(addresses), len(dirs))
 		}
 		for _, path := range paths {
-			p, err := clusterdir.ReadPartOf(directory.NodeKey, path)
+			p, err := files.ReadPartOf(directory.NodeKey, path)
 			if err != nil {
 				return nil, err
 			}
@@ -139,7 +139,7 @@ cluster gives them replicas. Adding several at once copies less data.`,
 // localNode gives n a new key, and arranges for its directory to be created. With the
 // id -1, the node learns its ID from the cluster.
 func (c *change) localNode(dir string, id int, n directory.Identity) (directory.Identity, error) {
-	if err := (&clusterdir.Part{Role: directory.NodeKey, Identity: n}).Check(); err != nil {
+	if err := (&files.Part{Role: directory.NodeKey, Identity: n}).Check(); err != nil {
 		return n, usage("write --address HOST:PORT", "%v", err)
 	}
 	_, key, err := ed25519.GenerateKey(nil)

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 func (a *app) operatorCmd() *cobra.Command {
@@ -26,7 +26,7 @@ func (a *app) operatorCmd() *cobra.Command {
 			taken[o.Name] = true
 		}
 		for _, path := range paths {
-			p, err := clusterdir.ReadPartOf(directory.OperatorKey, path)
+			p, err := files.ReadPartOf(directory.OperatorKey, path)
 			if err != nil {
 				return nil, err
 			}
@@ -81,8 +81,8 @@ func (a *app) listOperators(_ context.Context, v clusterView, _ []string) error 
 	}{1, v.Head.Threshold, list})
 }
 
-func partName(p *clusterdir.Part) string {
-	return cmp.Or(p.Name, fmt.Sprintf("%s-%.8s", clusterdir.RoleNames[p.Role], p.Key))
+func partName(p *files.Part) string {
+	return cmp.Or(p.Name, fmt.Sprintf("%s-%.8s", files.RoleNames[p.Role], p.Key))
 }
 
 // findIdentity selects by whole key, or else by name or at least 8 digits of the key.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -34,8 +34,8 @@ command does to fault tolerance and whether the proposal is outdated. If the clu
 does not answer, it uses the state last recorded in --dir.`,
 		Example: "  tagma proposal show add-billing.txt",
 		Args:    args(1, 1, "a proposal file"),
-		RunE: func(cmd *cobra.Command, files []string) error {
-			p, err := admin.ReadProposal(files...)
+		RunE: func(cmd *cobra.Command, names []string) error {
+			p, err := admin.ReadProposal(names...)
 			if err != nil {
 				return err
 			}
@@ -54,7 +54,7 @@ does not answer, it uses the state last recorded in --dir.`,
 // printProposal takes the names of the cluster and the signers from dir, if it has them.
 func (a *app) printProposal(p *directory.Proposal, r review, dir string) error {
 	s, names, needed := admin.Summarize(p, time.Now()), map[string]string{}, ""
-	if g, known, err := clusterdir.ReadKnown(dir); err == nil && g.ID() == p.Cluster {
+	if g, known, err := files.ReadKnown(dir); err == nil && g.ID() == p.Cluster {
 		names[s.Cluster], needed = fmt.Sprintf(" (%s)", g.Name), fmt.Sprintf("; %d needed, as last recorded in %s", known.Head.Threshold, dir)
 		for _, x := range s.Signatures {
 			names[x.Key] = " (not a known operator)"
@@ -96,7 +96,7 @@ tolerance. Read that first with tagma proposal show. Sign refuses a proposal tha
 knows to be outdated. It also works if the cluster does not answer.`,
 		Example: "  tagma proposal sign add-billing.txt --dir acme/operator",
 		Args:    args(1, 1, "a proposal file"),
-		RunE:    func(cmd *cobra.Command, files []string) error { return a.signProposal(cmd, files[0], operator) },
+		RunE:    func(cmd *cobra.Command, names []string) error { return a.signProposal(cmd, names[0], operator) },
 	}
 	a.reviewFlags(cmd)
 	operatorFlag(cmd, &operator)
@@ -113,7 +113,7 @@ func (a *app) signProposal(cmd *cobra.Command, path, operator string) error {
 		return err
 	}
 	dir := a.operatorDir(operator)
-	g, known, err := clusterdir.ReadKnown(dir)
+	g, known, err := files.ReadKnown(dir)
 	if err != nil {
 		return &failure{cause: err.Error(), next: "install the cluster's genesis with `tagma adopt`"}
 	}
@@ -135,7 +135,7 @@ func (a *app) signProposal(cmd *cobra.Command, path, operator string) error {
 		return &failure{cause: "the proposal is outdated: a command was submitted after it was written", next: "propose it again"}
 	}
 	p.Sign(signer)
-	if err := clusterdir.ReplaceFile(path, admin.ProposalText(p), 0o644); err != nil {
+	if err := files.ReplaceFile(path, admin.ProposalText(p), 0o644); err != nil {
 		return err
 	}
 	return a.printProposal(p, r, dir)
@@ -151,8 +151,8 @@ If the operators signed separate copies, name them all.`,
 		Args:    args(1, directory.MaxPrincipals, "a proposal file, or several copies of one"),
 	})
 	c := a.newChange(cmd)
-	cmd.RunE = func(cmd *cobra.Command, files []string) error {
-		p, err := admin.ReadProposal(files...)
+	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		p, err := admin.ReadProposal(names...)
 		if err != nil {
 			return err
 		}

@@ -15,8 +15,8 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/input"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -84,7 +84,7 @@ func (a *app) writeAnchor(ctx context.Context, conn *admin.Conn, path string) er
 	members := s.Groups[0].Seats.Members
 	cluster, digest := conn.Genesis().ID(), members.Digest()
 	anchor := client.TrustAnchor{Cluster: hex.EncodeToString(cluster[:]), DirectoryVersion: s.Version, Epoch: members.Epoch, Members: hex.EncodeToString(digest[:])}
-	if err := clusterdir.WriteFile(path, anchor.Encode(), 0o644); err != nil {
+	if err := files.WriteFile(path, anchor.Encode(), 0o644); err != nil {
 		return &failure{cause: err.Error(), next: "name a new file for the anchor", err: err}
 	}
 	if slices.ContainsFunc(s.LiveGroups(), (*directory.Group).Resizing) {
@@ -99,7 +99,7 @@ func (a *app) writeAnchor(ctx context.Context, conn *admin.Conn, path string) er
 
 // receiptOptions reads what the verifier knows besides the genesis.
 func (a *app) receiptOptions(g *client.Genesis, genesis, anchor string) (o client.ReceiptOptions, err error) {
-	if o.Epochs, err = clusterdir.ReadEpochs(filepath.Dir(genesis), g); err != nil { // its mode is stricter than the genesis's
+	if o.Epochs, err = files.ReadEpochs(filepath.Dir(genesis), g); err != nil { // its mode is stricter than the genesis's
 		_ = printLine(a.err, "warning: the receipt is not compared with the history beside the genesis: %v", err) // there is nowhere to report a failure
 	}
 	if anchor == "" {
@@ -132,13 +132,13 @@ func (a *app) verifyReceipt(path, genesis, anchor string) error {
 		return err
 	}
 	if genesis == "" {
-		dir, err := clusterdir.FindClient(a.dir)
+		dir, err := files.FindClient(a.dir)
 		if err != nil {
 			return &failure{cause: "there is no genesis in " + a.dir, next: "name the cluster's genesis.json with --genesis", err: err}
 		}
 		genesis = filepath.Join(dir, client.GenesisFile)
 	}
-	g, err := clusterdir.ReadGenesis(genesis)
+	g, err := files.ReadGenesis(genesis)
 	if err != nil {
 		return err
 	}

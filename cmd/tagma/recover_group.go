@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/machine"
@@ -102,7 +102,7 @@ func (c *change) recoverGroup(ctx context.Context, r node.GroupRecovery) (direct
 		}
 	}
 	for _, dir := range r.Seeds {
-		if f, err := clusterdir.ReadFormat(dir); err != nil || f.Cluster != p.Cluster || !slices.Contains(x.Nodes, f.Node) {
+		if f, err := files.ReadFormat(dir); err != nil || f.Cluster != p.Cluster || !slices.Contains(x.Nodes, f.Node) {
 			c.notes = append(c.notes, fmt.Sprintf("copy %s into the directory of one of nodes %v: the new group serves only once a member has it; restart that node if the command is submitted first",
 				filepath.Join(dir, "seeds"), x.Nodes))
 		}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 func (a *app) nodeReplaceCmd() *cobra.Command {
@@ -52,7 +52,7 @@ cluster allows key rotation (tagma init --renewal): start it, and it rejoins.`,
 		case out != "" || flags != directory.Identity{}:
 			return nil, usage("leave them out", "--address, --zone, --organisation and --out cannot be used with a public part")
 		}
-		p, err := clusterdir.ReadPartOf(directory.NodeKey, given[1])
+		p, err := files.ReadPartOf(directory.NodeKey, given[1])
 		if err != nil {
 			return nil, err
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/wire"
@@ -43,7 +43,7 @@ func (a *app) reviewProposal(cmd *cobra.Command, p *directory.Proposal, dir stri
 	if a.timeout <= 0 {
 		return r, usage("use a duration such as 5s, or --offline", "--timeout %v is not positive", a.timeout)
 	}
-	g, known, err := clusterdir.ReadKnown(dir)
+	g, known, err := files.ReadKnown(dir)
 	if err != nil || g.ID() != p.Cluster {
 		r.FaultTolerance.Warnings = []string{"The effect on fault tolerance is unknown; name a directory of the proposal's cluster with --dir."}
 		return r, nil
@@ -88,7 +88,7 @@ func (a *app) newestDirectory(ctx context.Context, dir string, recorded *directo
 	if err != nil { // such as a key that is not registered yet
 		return recorded, false
 	}
-	if !hasFile(dir, clusterdir.FormatFile) { // a node keeps its own history
+	if !hasFile(dir, files.FormatFile) { // a node keeps its own history
 		_ = conn.SaveHistory(dir) // the directory may be read-only
 	}
 	return s, warning == ""
@@ -101,9 +101,9 @@ func rebuildImpact(path, operator string, old *client.Genesis) (health.Impact, e
 	if err != nil {
 		return health.Impact{}, err
 	}
-	g, known, err := clusterdir.ReadKnown(operator)
+	g, known, err := files.ReadKnown(operator)
 	if err != nil || g.ID() != old.ID() {
-		if known, err = clusterdir.FirstDirectory(old, nil); err != nil {
+		if known, err = files.FirstDirectory(old, nil); err != nil {
 			return health.Impact{}, err
 		}
 	}

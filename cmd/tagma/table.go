@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/space"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -131,7 +131,7 @@ func (a *app) tableDescribeCmd() *cobra.Command {
 				g := view.Owner([]byte(name))
 				k, err := conn.Keyspace(ctx, g.ID, []byte(name))
 				if err != nil {
-					if k = (space.Keyspace{Name: name}); !errors.Is(err, admin.ErrNoDirectory) {
+					if k = (control.KeyspaceUsage{Name: name}); !errors.Is(err, admin.ErrNoDirectory) {
 						a.notice("the size of shard %d is unknown: %s", shard, oneLine(err.Error()))
 						incomplete = errBad
 					}

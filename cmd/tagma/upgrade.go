@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -220,7 +220,7 @@ func requireActiveVersion(ctx context.Context, c *client.Client, dir string) err
 	if !agreed {
 		return nil
 	}
-	return clusterdir.Require(dir, protocol.Upgrade{Version: versions.Active(), Fingerprint: fingerprint})
+	return files.Require(dir, protocol.Upgrade{Version: versions.Active(), Fingerprint: fingerprint})
 }
 
 func versionText(version int) string {

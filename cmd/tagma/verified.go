@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -63,7 +63,7 @@ func (a *app) getVerified(ctx context.Context, c *client.Client, op kv.Range, fl
 	}
 	v, err := c.PagesVerified(ctx, op, o, whole.add)
 	if err == nil && flags.receipt != "" {
-		err = clusterdir.WriteFile(flags.receipt, v.Receipt, 0o600)
+		err = files.WriteFile(flags.receipt, v.Receipt, 0o600)
 	}
 	if err != nil {
 		return err

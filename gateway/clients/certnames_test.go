@@ -15,7 +15,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node"
 )
 
@@ -38,15 +38,15 @@ func clientCertificates(t *testing.T, names ...string) (certificates map[string]
 
 // grantDelegate gives the first client of a cluster that has not started the delegate right.
 func grantDelegate(t *testing.T, dir string) {
-	files, err := filepath.Glob(filepath.Join(dir, "*", clusterdir.GenesisFile))
+	paths, err := filepath.Glob(filepath.Join(dir, "*", files.GenesisFile))
 	check(t, err)
-	for _, file := range files {
-		g, err := clusterdir.ReadGenesis(file)
+	for _, file := range paths {
+		g, err := files.ReadGenesis(file)
 		check(t, err)
-		g.Identities = map[string]clusterdir.GenesisIdentity{g.Clients[0]: {Rights: []string{"read", "write", "delegate"}}}
-		check(t, clusterdir.ReplaceFile(file, g.Encode(), 0o600))
-		if format, err := clusterdir.ReadFormat(filepath.Dir(file)); err == nil { // only nodes have one
-			key, err := clusterdir.ReadKey(filepath.Join(filepath.Dir(file), clusterdir.KeyFile))
+		g.Identities = map[string]files.GenesisIdentity{g.Clients[0]: {Rights: []string{"read", "write", "delegate"}}}
+		check(t, files.ReplaceFile(file, g.Encode(), 0o600))
+		if format, err := files.ReadFormat(filepath.Dir(file)); err == nil { // only nodes have one
+			key, err := files.ReadKey(filepath.Join(filepath.Dir(file), files.KeyFile))
 			check(t, err)
 			check(t, os.RemoveAll(filepath.Dir(file)))
 			check(t, node.Create(filepath.Dir(file), g, format.Node, key))

@@ -14,8 +14,8 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/node"
@@ -90,7 +90,7 @@ func TestBackupUnderLoadDuringRebalancing(t *testing.T) {
 // twoGroups lets group 1 lose its quorum with nodes 4 and 5 while group 0 stays whole.
 func twoGroups(g *client.Genesis) {
 	g.Settings = map[string]string{"rebalance": "off"}
-	g.Groups = []clusterdir.GenesisGroup{
+	g.Groups = []files.GenesisGroup{
 		{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Ranges{{Hi: directory.Space / 2}}},
 		{ID: 1, Nodes: []int{2, 3, 4, 5}, Ranges: directory.Ranges{{Lo: directory.Space / 2, Hi: directory.Space}}},
 	}

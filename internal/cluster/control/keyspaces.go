@@ -9,7 +9,7 @@ import (
 const TagListKeyspaces = 20
 
 // ListKeyspaces asks a group for the keyspaces that it serves and the sender may read.
-// Unlike other operations it returns a space.Page. It also works as an unordered read.
+// Unlike other operations it returns a KeyspacePage. It also works as an unordered read.
 type ListKeyspaces struct {
 	From wire.Digest // the first hash
 	Only bool        // no other hash

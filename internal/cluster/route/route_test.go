@@ -12,9 +12,9 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -43,7 +43,7 @@ func twoGroups() *client.Genesis {
 	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().UTC().Format(time.RFC3339), Protocol: client.NewestProtocol(),
 		Params: client.NewGenesisParams(pbft.Defaults()), Clients: []string{public(clientKey).String()}, Operators: []string{public(operatorKey).String()},
 		Renewal: true, Settings: map[string]string{"rebalance": "off"},
-		Groups: []clusterdir.GenesisGroup{
+		Groups: []files.GenesisGroup{
 			{ID: 0, Nodes: []int{0, 1, 2, 3}, Ranges: directory.Ranges{{Hi: directory.Space / 2}}},
 			{ID: 1, Nodes: []int{4, 5, 6, 7}, Ranges: directory.Ranges{{Lo: directory.Space / 2, Hi: directory.Space}}},
 		}}
@@ -63,7 +63,7 @@ func keyspaceIn(group uint64, prefix string) string {
 }
 
 func newTable(t testing.TB) (*route.Table, *directory.Copy) {
-	first, err := clusterdir.FirstDirectory(twoGroups(), nil)
+	first, err := files.FirstDirectory(twoGroups(), nil)
 	check(t, err)
 	return route.NewTable(first, auth.Ed25519{}), first
 }

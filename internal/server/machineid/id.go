@@ -12,7 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
@@ -132,5 +132,5 @@ func (id ID) Write(dir string) error {
 	if id.Kind == "" {
 		return nil
 	}
-	return clusterdir.WriteFile(path, []byte(id.String()+"\n"), 0o644)
+	return files.WriteFile(path, []byte(id.String()+"\n"), 0o644)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // pure are the deterministic rooms: same inputs, same outputs, on every machine.
-var pure = []string{"wire", "quorum", "machine", "auth", "merkle", "pbft", "kv", "placement", "internal/cluster/protocol", "internal/space", "host", "sim",
+var pure = []string{"wire", "quorum", "machine", "auth", "merkle", "pbft", "kv", "placement", "internal/cluster/protocol", "host", "sim",
 	"internal/base/flow", "internal/state/shape", "internal/state/rowstore", "internal/state/packed", "internal/state/engine",
 	"internal/base/codec", "internal/cluster/directory", "internal/cluster/control", "internal/cluster/planner", "internal/cluster/group", "internal/cluster/route", "internal/state/proof", "internal/server/multihost"}
 

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -59,7 +59,7 @@ func TestGroupFixtures(t *testing.T) {
 // and concurrent runs of one fixture take turns by binding the first port for UDP.
 func startGroups(t *testing.T, f Fixture) (*operated, directory.Move) {
 	tagma, c := sharedBinary(t), NewCluster(t, Unpack(t, f))
-	_, saved, err := clusterdir.ReadKnown(filepath.Join(c.Dir, "client"))
+	_, saved, err := files.ReadKnown(filepath.Join(c.Dir, "client"))
 	check(t, err)
 	move := saved.Owner([]byte("shop")).Orders.Move
 	if move.Number == 0 || move.Stage != directory.Copying {

@@ -17,7 +17,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -169,7 +169,7 @@ func TestMigrationChecksSpaceAndReportsProgress(t *testing.T) {
 	for id := range 4 {
 		o.Addresses[id] = testport.Address(t)
 	}
-	if _, err := node.Start(o); !strings.Contains(fmt.Sprint(err), "64 MiB are free") || must(clusterdir.ReadFormat(o.Dir)).Layout != clusterdir.FirstLayout {
+	if _, err := node.Start(o); !strings.Contains(fmt.Sprint(err), "64 MiB are free") || must(files.ReadFormat(o.Dir)).Layout != files.FirstLayout {
 		t.Fatalf("want a refusal that keeps the format, got %v", err)
 	}
 	o.FS = nil

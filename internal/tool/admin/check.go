@@ -6,8 +6,8 @@ import (
 	"net"
 	"strings"
 
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 // CheckAddresses refuses a command that gives a node an invalid address or that of
@@ -18,7 +18,7 @@ func CheckAddresses(before, after []*directory.Node, force bool) error {
 		if id < len(before) && before[id].Node == n.Node {
 			continue
 		}
-		if err := errors.Join(clusterdir.CheckAddress(n.Address), clusterdir.CheckZone(n.Zone)); err != nil {
+		if err := errors.Join(files.CheckAddress(n.Address), files.CheckZone(n.Zone)); err != nil {
 			return err
 		}
 		unchanged := id < len(before) && before[id].Address == n.Address

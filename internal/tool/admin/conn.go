@@ -9,9 +9,9 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/pbft"
@@ -44,10 +44,10 @@ func Open(o client.Options) (*Conn, error) {
 		return nil, err
 	}
 	c := &Conn{root: root, plane: client.ControlPlane{Client: root}, timeout: cmp.Or(max(o.Timeout, 0), client.DefaultTimeout)}
-	if dir, missing := clusterdir.FindClient(o.Dir); o.Dir != "" && missing == nil {
-		c.copy, err = clusterdir.ReadDirectory(dir, root.Genesis())
+	if dir, missing := files.FindClient(o.Dir); o.Dir != "" && missing == nil {
+		c.copy, err = files.ReadDirectory(dir, root.Genesis())
 	} else {
-		c.copy, err = clusterdir.FirstDirectory(root.Genesis(), o.Epochs)
+		c.copy, err = files.FirstDirectory(root.Genesis(), o.Epochs)
 	}
 	if err != nil {
 		root.Close()
@@ -67,7 +67,7 @@ func (c *Conn) Group(id uint64) *client.Client { return c.plane.Group(id) }
 // Genesis returns the cluster's genesis.
 func (c *Conn) Genesis() *client.Genesis { return c.root.Genesis() }
 
-// Export returns the newest fetched directory, for clusterdir.WriteDirectory.
+// Export returns the newest fetched directory, for files.WriteDirectory.
 func (c *Conn) Export() *directory.Update {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -115,7 +115,7 @@ func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (
 	if !IsBundle(file) {
 		return e, newRoster(known, known.Epoch), nil
 	}
-	then, err := clusterdir.FirstDirectory(genesis, nil)
+	then, err := files.FirstDirectory(genesis, nil)
 	if err != nil || then.Load(&b.directory) != nil || then.Group(e.Frames[0].Group) == nil {
 		return nil, Roster{}, errors.New("it is from another cluster, or its proof of the group's members is damaged")
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -39,7 +39,7 @@ func FuzzEvidenceFile(f *testing.F) {
 	key := auth.NewSigner(ed25519.NewKeyFromSeed(make([]byte, 32))).Public()
 	g := &client.Genesis{Format: 1, Protocol: 2, Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(pbft.Defaults()),
 		Nodes: []client.GenesisNode{{Key: key.String(), Address: "127.0.0.1:1"}}}
-	known, err := clusterdir.FirstDirectory(g, nil)
+	known, err := files.FirstDirectory(g, nil)
 	if err != nil {
 		f.Fatal(err)
 	}

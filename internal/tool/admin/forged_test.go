@@ -5,9 +5,9 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -18,13 +18,13 @@ func TestEvidenceCannotInventANodesKey(t *testing.T) {
 	for id, address := range []string{"a:1", "b:1", "c:1", "d:1"} {
 		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Key: directorytest.Signer(id).Public().String(), Address: address})
 	}
-	founding, err := clusterdir.Founding(g)
+	founding, err := files.Founding(g)
 	if err != nil {
 		t.Fatal(err)
 	}
 	history := func(key int) (*directorytest.Group, *directory.Copy) {
 		group := directorytest.NewGroup(g.ID(), 0)
-		known, err := clusterdir.FirstDirectory(g, nil)
+		known, err := files.FirstDirectory(g, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,23 +8,22 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/space"
 )
 
-func (c *Conn) listPage(ctx context.Context, group uint64, q *control.ListKeyspaces) (space.Page, error) {
+func (c *Conn) listPage(ctx context.Context, group uint64, q *control.ListKeyspaces) (control.KeyspacePage, error) {
 	if c.predatesDirectory(ctx) {
-		return space.Page{}, noDirectory()
+		return control.KeyspacePage{}, noDirectory()
 	}
 	raw, err := client.ControlPlane{Client: c.Group(group)}.Read(ctx, control.EncodeOp(group, q))
 	if err != nil {
-		return space.Page{}, err
+		return control.KeyspacePage{}, err
 	}
-	return space.DecodePage(raw)
+	return control.DecodeKeyspacePage(raw)
 }
 
 // Keyspaces lists, by ascending hash, the keyspaces within ranges that a group serves,
 // that store something and that this connection's key may see.
-func (c *Conn) Keyspaces(ctx context.Context, group uint64, ranges directory.Ranges) (list []space.Keyspace, _ error) {
+func (c *Conn) Keyspaces(ctx context.Context, group uint64, ranges directory.Ranges) (list []control.KeyspaceUsage, _ error) {
 	if len(ranges) == 0 {
 		return nil, nil
 	}
@@ -48,13 +47,13 @@ func (c *Conn) Keyspaces(ctx context.Context, group uint64, ranges directory.Ran
 }
 
 // Keyspace asks the owner of a keyspace for its size.
-func (c *Conn) Keyspace(ctx context.Context, group uint64, name []byte) (space.Keyspace, error) {
+func (c *Conn) Keyspace(ctx context.Context, group uint64, name []byte) (control.KeyspaceUsage, error) {
 	page, err := c.listPage(ctx, group, &control.ListKeyspaces{From: sha256.Sum256(name), Only: true})
 	if err != nil {
-		return space.Keyspace{}, err
+		return control.KeyspaceUsage{}, err
 	}
 	if len(page.Keyspaces) == 0 {
-		return space.Keyspace{}, client.Refuse("try again, with an operator's directory", "keyspace %q is changing its group right now, or is not visible to this key", name)
+		return control.KeyspaceUsage{}, client.Refuse("try again, with an operator's directory", "keyspace %q is changing its group right now, or is not visible to this key", name)
 	}
 	page.Keyspaces[0].Name = string(name)
 	return page.Keyspaces[0], nil

@@ -8,11 +8,11 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
-const proposalArmor clusterdir.Armor = "proposal"
+const proposalArmor files.Armor = "proposal"
 
 // ProposalText returns the content of a proposal file. It has no readable summary,
 // because a signature could not vouch for one.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 // View returns the best directory available: the current one, else the newest that a
@@ -60,16 +60,16 @@ func (c *Conn) confirm(ctx context.Context) bool {
 // SaveHistory records in the directory of an identity how the cluster has changed since
 // its genesis, so that the identity finds the nodes when the first ones are gone.
 func (c *Conn) SaveHistory(dir string) error {
-	have, err := clusterdir.ReadDirectory(dir, c.Genesis())
+	have, err := files.ReadDirectory(dir, c.Genesis())
 	if err != nil {
 		return err
 	}
 	s, export := c.share(), c.Export()
 	if len(export.Closings.List) > len(have.Epoch.Chain) {
-		err = clusterdir.WriteEpochs(dir, export.Closings.List)
+		err = files.WriteEpochs(dir, export.Closings.List)
 	}
 	if err == nil && s.Version > have.Version {
-		err = clusterdir.WriteDirectory(dir, export)
+		err = files.WriteDirectory(dir, export)
 	}
 	return err
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/internal/space"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -107,7 +106,7 @@ type Keyspace struct {
 // The list is not complete if it was cut, or if a group did not supply its names.
 func LargestKeyspaces(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, limit int) (list []Keyspace, complete bool) {
 	type listing struct {
-		keyspaces []space.Keyspace
+		keyspaces []control.KeyspaceUsage
 		err       error
 	}
 	groups, complete := s.LiveGroups(), true

@@ -13,9 +13,9 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
@@ -70,7 +70,7 @@ func newCluster(t *testing.T, size int, m machine.Machine) *cluster {
 	params.Quiet = 10
 	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().Format(time.RFC3339), Demo: true, Protocol: client.NewestProtocol(),
 		Clients: []string{public}, Operators: []string{operatorPublic}, Params: client.NewGenesisParams(params),
-		Groups: []clusterdir.GenesisGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Everything()}}}
+		Groups: []files.GenesisGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Everything()}}}
 	c := &cluster{t: t, ctx: ctx, options: client.Options{Genesis: g, Key: key, Timeout: time.Minute}, operator: auth.NewSigner(operator), machine: m, nodes: make([]*node.Node, size)}
 	keys := make([]ed25519.PrivateKey, size)
 	for id := range size {

@@ -15,9 +15,9 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/kv"
@@ -74,7 +74,7 @@ func TestReceiptOfAGroupThatNeverOwnedTheKeyspace(t *testing.T) {
 	own := directory.Ranges{{Lo: at, Hi: at + 1}}
 	_, reader := newKey(t)
 	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().Format(time.RFC3339), Clients: []string{reader}, Params: client.NewGenesisParams(pbft.Defaults()),
-		Groups: []clusterdir.GenesisGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Everything().Without(own)}, {ID: 1, Nodes: []int{4, 5, 6, 7}, Ranges: own}}}
+		Groups: []files.GenesisGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Everything().Without(own)}, {ID: 1, Nodes: []int{4, 5, 6, 7}, Ranges: own}}}
 	var keys []ed25519.PrivateKey
 	for id := range 8 {
 		key, public := newKey(t)

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/clusterdir"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 func TestReceiptsAcrossMovesAndMembers(t *testing.T) {
@@ -69,7 +69,7 @@ func TestReceiptsAcrossMovesAndMembers(t *testing.T) {
 
 // saved returns a receipt of greeting = hello at revision 2. Later releases must accept it.
 func saved(t testing.TB) (g *client.Genesis, text string, withProof func([]byte) string, proof []byte) {
-	g, err := clusterdir.ReadGenesis("testdata/genesis.json")
+	g, err := files.ReadGenesis("testdata/genesis.json")
 	check(t, err)
 	raw, err := os.ReadFile("testdata/receipt.json")
 	check(t, err)

@@ -1,0 +1,83 @@
+package control
+
+import "github.com/tagma-db/tagma/wire"
+
+const (
+	// MaxKeyspacesListed bounds the keyspaces of a KeyspacePage.
+	MaxKeyspacesListed = 1024
+	// UsageQuery, followed by a keyspace's name, asks one replica for a UsageReport. It is sent
+	// as a read of the cluster keyspace.
+	UsageQuery = "tagma space 1\x00"
+
+	maxKeyspaceName = 255
+	minKeyspace     = 32 + 4 + 8 + 2 // bytes of an encoded KeyspaceUsage
+)
+
+// KeyspaceUsage is the replicated account of one keyspace.
+type KeyspaceUsage struct {
+	Hash     wire.Digest
+	Name     string // empty if it was not used since the upgrade to protocol version 2
+	Bytes    int64  // keys and values of the machine's rows, history included
+	Counted  bool   // false: older rows are still being counted, and Bytes is a lower bound
+	Deleting bool
+}
+
+// KeyspacePage is part of a group's keyspaces. It may be empty although more follow.
+type KeyspacePage struct {
+	Keyspaces []KeyspaceUsage // ascending by hash
+	More      bool
+	Next      wire.Digest // with More, where the next page starts
+}
+
+// Encode returns the page's canonical encoding.
+func (p KeyspacePage) Encode() []byte {
+	var w wire.Writer
+	w.U16(uint16(len(p.Keyspaces)))
+	for _, k := range p.Keyspaces {
+		w.Raw(k.Hash[:])
+		w.Bytes([]byte(k.Name))
+		w.I64(k.Bytes)
+		w.Bool(k.Counted)
+		w.Bool(k.Deleting)
+	}
+	w.Bool(p.More)
+	w.Raw(p.Next[:])
+	return w.B
+}
+
+// DecodeKeyspacePage parses what KeyspacePage.Encode wrote.
+func DecodeKeyspacePage(b []byte) (p KeyspacePage, err error) {
+	r := wire.NewReader(b)
+	for range r.Count(MaxKeyspacesListed, minKeyspace) {
+		p.Keyspaces = append(p.Keyspaces, KeyspaceUsage{r.Digest(), string(r.Bytes(maxKeyspaceName)), r.I64(), r.Bool(), r.Bool()})
+	}
+	p.More, p.Next = r.Bool(), r.Digest()
+	return p, r.Done()
+}
+
+// UsageReport is what one replica claims about a keyspace and its own progress.
+type UsageReport struct {
+	Bytes         int64 // as in KeyspaceUsage
+	DiskBytes     int64 // in the store's tables, deleted rows included
+	QuotaBytes    int64 // 0: none
+	Executed      int64 // the last executed slot
+	View          int64
+	Defragmenting bool
+}
+
+// Encode returns the report's canonical encoding.
+func (p UsageReport) Encode() []byte {
+	var w wire.Writer
+	for _, n := range []int64{p.Bytes, p.DiskBytes, p.QuotaBytes, p.Executed, p.View} {
+		w.I64(n)
+	}
+	w.Bool(p.Defragmenting)
+	return w.B
+}
+
+// DecodeUsageReport parses what UsageReport.Encode wrote.
+func DecodeUsageReport(b []byte) (UsageReport, error) {
+	r := wire.NewReader(b)
+	p := UsageReport{r.I64(), r.I64(), r.I64(), r.I64(), r.I64(), r.Bool()}
+	return p, r.Done()
+}

@@ -1,0 +1,86 @@
+package files
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Epoch is a configuration of the group with the proof that it follows from the genesis.
+type Epoch = directory.Epoch
+
+// EpochsFile holds the closing certificates in a client or node directory.
+const (
+	EpochsFile = "epochs"
+	maxEpochs  = 256 << 20 // bytes
+)
+
+// WriteEpochs replaces the stored chain of closing certificates.
+func WriteEpochs(dir string, chain []*pbft.Closing) error {
+	var w wire.Writer
+	end := 0
+	for _, x := range chain {
+		if x.Encode(&w); len(w.B) > maxEpochs {
+			break // the rest can be fetched from the cluster
+		}
+		end = len(w.B)
+	}
+	return ReplaceFile(filepath.Join(dir, EpochsFile), w.B[:end], 0o600)
+}
+
+// ReadEpochs returns the longest intact prefix of the stored chain that verifies
+// against the genesis. The rest can be fetched from the cluster.
+func ReadEpochs(dir string, g *Genesis) (chain []*pbft.Closing, err error) {
+	m, err := g.readMembers(dir)
+	if err != nil {
+		return nil, err
+	}
+	return m.Chain, nil
+}
+
+// ReadConfig returns the latest configuration recorded in a client directory.
+func ReadConfig(directory string) (*pbft.Config, error) {
+	g, err := ReadGenesis(filepath.Join(directory, GenesisFile))
+	if err != nil {
+		return nil, err
+	}
+	m, err := g.readMembers(directory)
+	if err != nil {
+		return nil, err
+	}
+	return m.Config, nil
+}
+
+// readMembers follows the chain from the genesis to the last recorded epoch.
+func (g *Genesis) readMembers(dir string) (*Epoch, error) {
+	cfg, err := g.Config()
+	if err != nil {
+		return nil, err
+	}
+	first, err := g.First()
+	if err != nil {
+		return nil, err
+	}
+	raw, err := ReadBounded(filepath.Join(dir, EpochsFile), maxEpochs)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return Epoch{Config: cfg, Members: first}.After(0, decodeEpochs(raw)), nil
+}
+
+func decodeEpochs(raw []byte) (chain []*pbft.Closing) {
+	r := wire.NewReader(raw)
+	for r.Left() > 0 {
+		x := pbft.DecodeClosing(&r)
+		if r.Err() != nil {
+			break
+		}
+		chain = append(chain, x)
+	}
+	return chain
+}

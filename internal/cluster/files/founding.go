@@ -1,0 +1,156 @@
+package files
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/placement"
+)
+
+// GenesisGroup is a group that a cluster has from the start.
+type GenesisGroup struct {
+	ID     uint64           `json:"id"`
+	Nodes  []int            `json:"nodes"`            // by seat
+	Ranges directory.Ranges `json:"ranges,omitempty"` // of the hash space
+	Base   *GenesisBase     `json:"base,omitempty"`   // in a restored cluster
+}
+
+// GenesisIdentity names a client or an operator, and gives a client its rights.
+type GenesisIdentity struct {
+	Name      string   `json:"name,omitempty"`
+	Rights    []string `json:"rights,omitempty"`    // empty: read, write and proofs
+	Keyspaces []string `json:"keyspaces,omitempty"` // empty: all
+	Unnamed   bool     `json:"unnamed,omitempty"`   // a client that gets no default name
+}
+
+// firstGroup returns the members of group 0.
+func (g *Genesis) firstGroup() []GenesisNode {
+	if len(g.Groups) == 0 {
+		return g.Nodes
+	}
+	return g.Nodes[:min(len(g.Nodes), len(g.Groups[0].Nodes))]
+}
+
+// Founding returns what the cluster's first directory is built from.
+func Founding(g *Genesis) (*directory.Founding, error) {
+	if g.Protocol == protocol.Oldest && (g.Threshold != 0 || len(g.Groups)+len(g.Settings)+len(g.Identities) > 0) {
+		return nil, errors.New("a threshold, settings, client rights and several groups need protocol version 2")
+	}
+	f := &directory.Founding{Threshold: cmp.Or(g.Threshold, 1), Renewal: g.Renewal}
+	for i, text := range g.Operators {
+		key, err := ParseKey(text)
+		if err != nil {
+			return nil, err
+		}
+		o := directory.Operator{Key: key, Name: cmp.Or(g.Identities[text].Name, numbered("operator", i))}
+		if codec.Decode(codec.Encode(&o), &directory.Operator{}) != nil {
+			return nil, fmt.Errorf("operator %d: the name must be at most %d bytes of printable text", i, codec.MaxText)
+		}
+		f.Operators = append(f.Operators, o)
+	}
+	all := directory.FoundingGroup{Ranges: directory.Everything()}
+	for id, n := range g.Nodes {
+		key, err := ParseKey(n.Key)
+		if err != nil {
+			return nil, err
+		}
+		x := directory.Identity{Node: placement.Node{Key: key, Address: n.Address, Zone: n.Zone}, Organisation: n.Organisation}
+		if codec.Decode(codec.Encode(&x), &directory.Identity{}) != nil {
+			return nil, fmt.Errorf("node %d: the organisation and zone must each be at most %d bytes of printable text", id, codec.MaxText)
+		}
+		f.Nodes, all.Nodes = append(f.Nodes, x), append(all.Nodes, id)
+		if n.Ineligible {
+			f.Ineligible = append(f.Ineligible, id)
+		}
+	}
+	for _, x := range g.Groups {
+		f.Groups = append(f.Groups, directory.FoundingGroup{ID: x.ID, Nodes: x.Nodes, Ranges: x.Ranges})
+	}
+	if f.Groups == nil {
+		f.Groups = append(f.Groups, all)
+	}
+	var err error
+	if f.Policy, err = g.policy(); err == nil && g.Recovered != nil {
+		err = g.Recovered.complete(f, g)
+	}
+	f.Policy.SetOperators(f.Operators)
+	f.Policy.Threshold = f.Threshold
+	return f, cmp.Or(err, f.Check())
+}
+
+func (g *Genesis) policy() (directory.Policy, error) {
+	p := directory.FirstPolicy(g.Protocol)
+	p.Settings.ViewTimeout = int64(g.Params.ViewTimeoutTicks) * TickMillis
+	if g.Protocol == protocol.Oldest {
+		p.Settings.Rebalance = 0 // its clients may be too old to follow a move
+	}
+	for _, name := range slices.Sorted(maps.Keys(g.Settings)) {
+		if err := p.Set(name, g.Settings[name]); err != nil {
+			return p, err
+		}
+	}
+	for i, text := range g.Clients {
+		given := g.Identities[text]
+		x := directory.Client{Name: cmp.Or(given.Name, numbered("client", i)), Rights: directory.FounderRights, Keyspaces: given.Keyspaces}
+		if given.Unnamed {
+			x.Name = ""
+		}
+		var err error
+		if x.Key, err = ParseKey(text); err == nil && len(given.Rights) > 0 {
+			x.Rights, err = directory.ParseRights(given.Rights)
+		}
+		if err != nil {
+			return p, fmt.Errorf("client %d: %w", i, err)
+		}
+		p.Put(x)
+	}
+	return p, nil
+}
+
+// numbered returns name, name-1, name-2 and so on, as `tagma init` names directories.
+func numbered(name string, i int) string {
+	if i == 0 {
+		return name
+	}
+	return name + "-" + strconv.Itoa(i)
+}
+
+// DirectoryFile holds a verified copy of the cluster directory.
+const DirectoryFile = "directory"
+
+// ReadDirectory returns the newest directory that dir records. A missing or damaged
+// file gives version 0; the rest can be fetched from the cluster.
+func ReadDirectory(dir string, g *Genesis) (*directory.Copy, error) {
+	known, err := g.readMembers(dir)
+	if err != nil {
+		return nil, err
+	}
+	f, err := Founding(g)
+	if err != nil {
+		return nil, err
+	}
+	raw, err := ReadBounded(filepath.Join(dir, DirectoryFile), directory.MaxBytes)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	c := directory.NewCopy(f, known, auth.Ed25519{})
+	if saved := new(directory.Update); codec.Decode(raw, saved) == nil {
+		_ = c.Load(saved) // rows that do not verify are not adopted
+	}
+	return c, nil
+}
+
+// WriteDirectory replaces the recorded directory with the Export of a copy.
+func WriteDirectory(dir string, export *directory.Update) error {
+	return ReplaceFile(filepath.Join(dir, DirectoryFile), codec.Encode(export), 0o600)
+}

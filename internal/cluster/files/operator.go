@@ -1,0 +1,40 @@
+package files
+
+import (
+	"path/filepath"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+)
+
+// ReadKnown returns the genesis of a directory, and what else it records about the cluster.
+func ReadKnown(dir string) (*Genesis, *directory.Copy, error) {
+	g, err := ReadGenesis(filepath.Join(dir, GenesisFile))
+	if err != nil {
+		return nil, nil, err
+	}
+	known, err := ReadDirectory(dir, g)
+	return g, known, err
+}
+
+// PreferOperator reports whether to connect with an operator's directory rather than a
+// client's. Nodes admit operators from protocol version 2 on. The operator's directory
+// is brought up to date first, because it may have been unused while all nodes changed.
+func PreferOperator(operator, client string) bool {
+	g, own, err := ReadKnown(operator)
+	if err != nil {
+		return false
+	}
+	other, known, err := ReadKnown(client)
+	if err != nil || other.ID() != g.ID() {
+		return false
+	}
+	if known.Version > own.Version || len(known.Epoch.Chain) > len(own.Epoch.Chain) {
+		if own.Load(known.Export()) != nil || own.Version > 0 && WriteDirectory(operator, own.Export()) != nil || WriteEpochs(operator, own.Epoch.Chain) != nil {
+			return false
+		}
+	}
+	key, err := ReadKey(filepath.Join(operator, KeyFile))
+	return err == nil && (g.Protocol > protocol.Oldest || own.Version > 0) && own.Head.IsOperator(auth.NewSigner(key).Public())
+}

@@ -1,3 +1,0 @@
-// Package space encodes what replicas tell clients about the size of keyspaces.
-// Package host keeps the accounts.
-package space
