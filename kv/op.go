@@ -62,6 +62,9 @@ type Op interface {
 // MaxKey+1 bytes, so that the successor of every key can be named.
 type Interval struct{ Key, End []byte }
 
+// Key is the interval that holds key alone.
+func Key(key []byte) Interval { return Interval{Key: key} }
+
 // Prefix is the interval of all keys that begin with p, not empty.
 func Prefix(p []byte) Interval {
 	for i := len(p) - 1; i >= 0; i-- {
@@ -156,6 +159,20 @@ type Compare struct {
 	Relation Relation
 	Number   int64  // for all targets but TargetValue, else 0
 	Value    []byte // for TargetValue, else empty
+}
+
+// Absent is the condition that key does not exist.
+func Absent(key []byte) Compare { return ModIs(key, 0) }
+
+// ModIs is the condition that key was last put at the given revision, its KV.Mod. A key that
+// does not exist has revision 0, so the zero KV of a read that found nothing also works.
+func ModIs(key []byte, revision int64) Compare {
+	return Compare{Interval: Key(key), Target: TargetMod, Relation: Equal, Number: revision}
+}
+
+// ValueIs is the condition that key exists and has the given value.
+func ValueIs(key, value []byte) Compare {
+	return Compare{Interval: Key(key), Target: TargetValue, Relation: Equal, Value: value}
 }
 
 // Txn runs Then if all compares hold, else Else, as one revision. Compares see
