@@ -88,6 +88,7 @@ func (r *Replica) onFetch(from int, f *Fetch) {
 			held = true
 			r.repair(from, q.Frame())
 			r.pool.late[q.Client] = true
+			r.offers.notePush(r.now, len(q.Frame().Raw()))
 		} else if c := r.views.find(d); c != nil {
 			held = true
 			r.repairSynced(from, c.frame)

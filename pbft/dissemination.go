@@ -47,11 +47,15 @@ func (r *Replica) noteLateness(from int, q *Request) {
 }
 
 // offerRequest announces a request that has become pending, if it is large or others wait for it.
-// The primary also does so if peers have lately had to fetch this client's requests: sending
-// them to all itself would overload its link.
+// The primary also does so if peers have lately had to fetch this client's requests, and sending
+// them to all itself would load its link. It does send a few, which saves them a round trip.
 func (r *Replica) offerRequest(e *entry) {
 	f := e.request.Frame()
-	late := r.isPrimary() && r.offers.enabled && r.pool.late[e.request.Client]
+	late := false
+	if r.isPrimary() && r.offers.enabled && r.pool.late[e.request.Client] {
+		late = r.now < r.offers.pushedBy
+		r.offers.notePush(r.now, int(r.n-1)*len(f.Raw()))
+	}
 	e.waiting = !e.proposed && (late || r.offers.mustWait(r.now, len(f.Raw())) || r.offers.holders(f.Digest()).Has(r.cfg.Primary(r.view)))
 	if e.waiting || r.offers.byDigest[f.Digest()] != nil {
 		x := r.offers.hold(e, r.now)

@@ -1,6 +1,7 @@
 package pbft
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/pbft/internal/message"
@@ -43,5 +44,26 @@ func TestLateAnnouncementDoesNotRestartTheTimer(t *testing.T) {
 	}
 	if g.run(15); g.all[1].view == 0 {
 		t.Error("the primary is still there after the timeout")
+	}
+}
+
+// The first requests of a distant client reach the primary while its other connections are
+// still being set up. Announcing its further requests would cost each a round trip.
+func TestClientThatWasLateIsNotSlowedDownWhileItSendsLittle(t *testing.T) {
+	for _, c := range []struct{ late, pause int }{{late: 1, pause: 20}, {late: 40, pause: maxPushBacklog}} {
+		g, number := newAnnouncing(t), uint64(0)
+		for range c.late {
+			number++
+			g.deliver(g.short(number), 0)
+		}
+		g.run(20)
+		g.expect("after the fetches", 0, -1, slices.Repeat([]int{c.late}, 4)...)
+		g.mute = func(_, _ int, kind Kind) bool { return kind == KindHave }
+		for g.run(c.pause); number < uint64(c.late+3); g.run(20) {
+			number++
+			g.deliver(g.short(number), 3, 2, 1, 0)
+			g.run(1)
+			g.expect("without announcements", 0, -1, slices.Repeat([]int{int(number)}, 4)...)
+		}
 	}
 }

@@ -25,6 +25,11 @@ const (
 	// the time for which that peer can keep others from being asked, to 5 s.
 	fetchedBytes = 256 << 10
 
+	// pushRate is how many bytes a tick the primary may spend on sending the requests of
+	// late clients itself. It remembers an excess for at most maxPushBacklog ticks.
+	pushRate       = 256
+	maxPushBacklog = 200
+
 	maxOffers = 256 // requests that one peer has announced first and that are not held here
 	pullTries = 2   // times that each member is asked for such a request
 )
@@ -58,6 +63,7 @@ type offers struct {
 	order    []*offer               // the same, oldest first
 	unheld   []int                  // by peer: offers without an entry that it announced first
 	news     []*offer               // to announce at the end of the round
+	pushedBy Ticks                  // when the requests of late clients would all have been sent at pushRate
 
 	inflow  flow.Inflow                    // from anybody
 	senders map[auth.PublicKey]flow.Inflow // from each connected replica or client whose frames have lately been slow
@@ -65,6 +71,12 @@ type offers struct {
 
 func newOffers(n quorum.Size) offers {
 	return offers{byDigest: map[wire.Digest]*offer{}, unheld: make([]int, n), senders: map[auth.PublicKey]flow.Inflow{}}
+}
+
+// notePush accounts for bytes that this replica sends for a late client, or would have to.
+// Because both count, sustained load gets no pushes at all.
+func (o *offers) notePush(now Ticks, bytes int) {
+	o.pushedBy = min(max(o.pushedBy, now)+Ticks(1+bytes/pushRate), now+maxPushBacklog)
 }
 
 // observe notes that bytes have come of a sender's frame that has been arriving for so many ticks.
