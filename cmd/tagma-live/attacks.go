@@ -160,7 +160,8 @@ baseline) and under attack. The attacker runs on the last quarter of the CPUs, a
 least one. The nodes and the honest client run on the others, in the baseline too.
 
   kept            throughput under attack, relative to the baseline
-  at first        the same, during the warm-up
+  gate            the target for that share; a miss does not affect the exit code
+  at first        the share that is kept during the warm-up
   attacker's CPU  its CPU time, in percent of one CPU
   cost of a put   node and client CPU time per honest put, relative to the baseline
   all puts        puts of both clients under attack, relative to the baseline`,
@@ -186,6 +187,9 @@ least one. The nodes and the honest client run on the others, in the baseline to
 }
 
 func (t *trial) run(ctx context.Context) error {
+	if t.pairs < 1 || t.callers < 1 || t.during <= 0 {
+		return errors.New("--pairs, --callers and --during must be positive")
+	}
 	for _, name := range t.only {
 		if !slices.ContainsFunc(attacks, func(a attack) bool { return a.name == name }) {
 			return fmt.Errorf("no attack is called %q; see `tagma-live attacks --help`", name)
@@ -242,7 +246,7 @@ func (t *trial) measure(ctx context.Context, a *attack) (err error) {
 		sleep(ctx, settle)
 		plain.add(t.rate(ctx, t.during))
 		end()
-		end, pid, err := t.begin(ctx, a)
+		endAttack, pid, err := t.begin(ctx, a)
 		if err != nil {
 			return err
 		}
@@ -252,8 +256,7 @@ func (t *trial) measure(ctx context.Context, a *attack) (err error) {
 		first.add(t.rate(ctx, calm))
 		under.add(t.rate(ctx, t.during))
 		cpu += (cpuSeconds(pid) - before) / (t.during + calm).Seconds()
-		err = <-profiled
-		if end(); err != nil {
+		if err := errors.Join(<-profiled, endAttack(), t.c.running()); err != nil {
 			return err
 		}
 	}
@@ -281,10 +284,10 @@ func (t *trial) profile(ctx context.Context, name string, after time.Duration) <
 }
 
 // begin starts an attack; pid is the attacker's, or 0.
-func (t *trial) begin(ctx context.Context, a *attack) (end func(), pid int, err error) {
+func (t *trial) begin(ctx context.Context, a *attack) (end func() error, pid int, err error) {
 	if a.begin != nil {
-		end, err = a.begin(ctx, t.c)
-		return end, 0, err
+		undo, err := a.begin(ctx, t.c)
+		return func() error { undo(); return nil }, 0, err
 	}
 	p, err := newHostile(a.name, t.c.dir)
 	if err != nil {
@@ -379,9 +382,14 @@ func newHostile(name, dir string, flags ...string) (*hostile, error) {
 	return &hostile{cmd}, nil
 }
 
-func (h *hostile) end() {
+// end fails if the attacker has ended by itself, because its absence was measured then.
+func (h *hostile) end() error {
 	h.cmd.Process.Kill()
 	h.cmd.Wait()
+	if h.cmd.ProcessState.Exited() {
+		return fmt.Errorf("the attacker ended before the measurement did, with %v", h.cmd.ProcessState)
+	}
+	return nil
 }
 
 // cpuSeconds is the CPU time of a process so far, 0 if there is none.

@@ -144,6 +144,16 @@ func (c *cluster) close() {
 	}
 }
 
+// running is a violation if a node has ended.
+func (c *cluster) running() error {
+	for _, p := range c.nodes {
+		if p.ended() {
+			return &violation{fmt.Sprintf("node %d ended by itself: %s", p.id, lastLine(p.log())), c.dir}
+		}
+	}
+	return nil
+}
+
 // patience is how long a replica may take to vote again before that counts as a bug.
 const patience = 3 * time.Minute
 

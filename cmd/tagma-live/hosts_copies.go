@@ -328,11 +328,11 @@ func (c *copying) impose() (relieve func() error, err error) {
 			burners = append(burners, b)
 		}
 	}
-	return func() error {
+	return func() (err error) {
 		for _, b := range burners {
-			b.end()
+			err = errors.Join(err, b.end())
 		}
-		return c.setRates(0)
+		return errors.Join(err, c.setRates(0))
 	}, errors.Join(err, c.setRates(c.mbit))
 }
 

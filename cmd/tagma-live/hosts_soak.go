@@ -196,15 +196,6 @@ func (f *faults) inflict(ctx context.Context, d time.Duration) (kills, cuts int,
 	return kills, cuts, errors.Join(err, f.net.SetLoss(0), f.setRates(healedMbit))
 }
 
-func (f *faults) running() error {
-	for _, p := range f.nodes {
-		if p.ended() {
-			return fmt.Errorf("node %d ended by itself: %s", p.id, lastLine(p.log()))
-		}
-	}
-	return nil
-}
-
 func (f *faults) kill(ctx context.Context, id int) error {
 	f.log(fmt.Sprintf("node %d is killed", id))
 	f.nodes[id].strike()
