@@ -212,3 +212,11 @@ func TestDelayKeepsBackpressure(t *testing.T) {
 		}
 	})
 }
+
+// A cluster that serves 100 puts in its first second and then nothing has not kept 100 a second.
+func TestRateCountsTheTimeAfterACollapse(t *testing.T) {
+	w := &putter{puts: &puts{Callers: 1, Count: 1, Time: 10 * time.Second}, outcomes: []outcome{acknowledged}, tally: tally{Done: 100, Seconds: 1}}
+	if got := w.run(t.Context(), nil); got.rate() != 10 {
+		t.Errorf("%.0f puts a second", got.rate())
+	}
+}

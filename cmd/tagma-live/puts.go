@@ -38,7 +38,7 @@ type puts struct {
 type tally struct {
 	Done, Refused, Unknown int     // Refused: definitely not done
 	Skipped                int     // due, and not started because the worker could not keep up
-	Seconds                float64 // from the start to the last success
+	Seconds                float64 // in which calls started, or until the last success if that is later
 	P99Millis              float64 // of all calls
 	Failure                string  // the first
 }
@@ -167,6 +167,7 @@ func (w *putter) run(ctx context.Context, stop <-chan struct{}) tally {
 		}
 	}
 	calls.Wait()
+	w.tally.Seconds = max(w.tally.Seconds, w.Time.Seconds()) // or a collapse would leave the rate that preceded it
 	w.tally.Skipped = max(0, int(w.Rate*w.Time.Seconds())-started)
 	if slices.Sort(w.latencies); len(w.latencies) > 0 {
 		w.tally.P99Millis = 1000 * w.latencies[int(math.Ceil(0.99*float64(len(w.latencies))))-1].Seconds()
