@@ -213,7 +213,7 @@ func (c *cell) measure(ctx context.Context, s *site, p puts) error {
 	calls, stored := bulk.Done+bulk.failed(), bulk.Done+bulk.Unknown-found.UnknownAbsent
 	c.Offered = c.Load * figure(calls) / figure(calls+bulk.Skipped)
 	c.Rate, c.Done, c.Refused, c.Unknown = figure(bulk.rate()), bulk.Done, bulk.Refused, bulk.Unknown
-	c.UnknownAbsent, c.Wrong, c.ViewChanges = found.UnknownAbsent, found.Lost+found.RefusedStored, int(views-viewsBefore)
+	c.UnknownAbsent, c.Wrong, c.ViewChanges = found.UnknownAbsent, found.Lost+found.RefusedStored, viewChanges(viewsBefore, views)
 	c.Copies = figure(sent-sentBefore) / figure(stored*replicas*c.Value)
 	c.SmallP99, c.SmallFailed = figure(beside.P99Millis), beside.failed()
 	return errors.Join(noBytes, noTally, noAudit, noViews, err)
@@ -237,13 +237,21 @@ func stepAll[T any, P interface {
 	return sum, nil
 }
 
-// views returns how often the node that did so most has left a view.
-func (c *cluster) views(ctx context.Context) (most float64, err error) {
+// views returns how often each node has left a view.
+func (c *cluster) views(ctx context.Context) (byNode []int, err error) {
 	for _, p := range c.nodes {
 		left, failed := p.metric(ctx, viewsLeft)
-		most, err = max(most, left), errors.Join(err, failed)
+		byNode, err = append(byNode, int(left)), errors.Join(err, failed)
 	}
-	return most, err
+	return byNode, err
+}
+
+// viewChanges returns the most views that one node has left between two readings.
+func viewChanges(before, after []int) (most int) {
+	for id := range after {
+		most = max(most, after[id]-before[id])
+	}
+	return most
 }
 
 // peakMemoryMiB returns the largest resident size that any running node has had.

@@ -220,3 +220,9 @@ func TestRateCountsTheTimeAfterACollapse(t *testing.T) {
 		t.Errorf("%.0f puts a second", got.rate())
 	}
 }
+
+func TestViewThatOneNodeLeftEarlierHidesNoViewChange(t *testing.T) {
+	if got := viewChanges([]int{0, 0, 0, 1}, []int{1, 1, 1, 1}); got != 1 {
+		t.Errorf("%d view changes", got)
+	}
+}
