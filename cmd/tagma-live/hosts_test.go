@@ -6,6 +6,7 @@ import (
 	"math"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -197,7 +198,9 @@ func TestRowsPrintInBothFormats(t *testing.T) {
 func TestDelayKeepsBackpressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
-		delayed, written := withLatency(t.Context(), near, time.Second, 250), make(chan error, 10)
+		var window atomic.Int64
+		delayed, written := withLatency(t.Context(), near, time.Second, &window), make(chan error, 10)
+		window.Store(250) // links get their rates after the nodes have connected
 		go func() {
 			for range cap(written) {
 				_, err := delayed.Write(make([]byte, 100))

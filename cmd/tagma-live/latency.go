@@ -16,7 +16,8 @@ type delayedConn struct {
 	latency time.Duration
 	queue   chan delayedWrite
 
-	window  int64 // Write waits while more bytes are queued; 0: no limit
+	window  *atomic.Int64 // Write waits while more bytes are queued; 0: no limit
+	bounded bool          // the socket's buffers have been made small
 	queued  atomic.Int64
 	drained chan struct{} // signals that queued has fallen
 }
@@ -29,13 +30,11 @@ type delayedWrite struct {
 }
 
 // withLatency delays the writes to c until ctx ends. A window bounds the bytes that wait,
-// and c's buffers, so that the sender still feels the backpressure of a slow link.
-func withLatency(ctx context.Context, c net.Conn, latency time.Duration, window int64) net.Conn {
+// and c's buffers, so that the sender still feels the backpressure of a slow link. It may
+// change at any time.
+func withLatency(ctx context.Context, c net.Conn, latency time.Duration, window *atomic.Int64) net.Conn {
 	if latency == 0 {
 		return c
-	}
-	if tcp, ok := c.(*net.TCPConn); ok && window > 0 {
-		_, _ = tcp.SetReadBuffer(socketBuffer), tcp.SetWriteBuffer(socketBuffer) // they fail only if c is closed
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	d := &delayedConn{Conn: c, ctx: ctx, latency: latency, queue: make(chan delayedWrite, 1024), window: window, drained: make(chan struct{}, 1)}
@@ -62,7 +61,12 @@ func withLatency(ctx context.Context, c net.Conn, latency time.Duration, window 
 }
 
 func (d *delayedConn) Write(p []byte) (int, error) {
-	for d.window > 0 && d.queued.Load() > d.window {
+	window := d.window.Load()
+	if tcp, ok := d.Conn.(*net.TCPConn); ok && window > 0 && !d.bounded {
+		_, _ = tcp.SetReadBuffer(socketBuffer), tcp.SetWriteBuffer(socketBuffer) // they fail only if it is closed
+		d.bounded = true
+	}
+	for window > 0 && d.queued.Load() > window {
 		select {
 		case <-d.drained:
 		case <-d.ctx.Done():

@@ -29,7 +29,7 @@ type proxy struct {
 	cancel      context.CancelFunc
 	there, back way
 	latency     atomic.Int64 // nanoseconds in each direction, for new connections
-	window      atomic.Int64 // bytes that each direction of those may delay at once; 0: no limit
+	window      atomic.Int64 // bytes that each direction of any connection may delay at once; 0: no limit
 
 	mu    sync.Mutex // also of there and back
 	conns map[net.Conn]bool
@@ -121,7 +121,7 @@ func (p *proxy) join(from net.Conn) {
 	}
 	ctx, cancel := context.WithCancel(p.ctx)
 	defer cancel()
-	latency, window := time.Duration(p.latency.Load()), p.window.Load()
+	latency, window := time.Duration(p.latency.Load()), &p.window
 	go func() {
 		p.back.carry(withLatency(ctx, from, latency, window), to)
 		from.Close()
