@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"io"
 	"math"
@@ -227,5 +228,16 @@ func TestRateCountsTheTimeAfterACollapse(t *testing.T) {
 func TestViewThatOneNodeLeftEarlierHidesNoViewChange(t *testing.T) {
 	if got := viewChanges([]int{0, 0, 0, 1}, []int{1, 1, 1, 1}); got != 1 {
 		t.Errorf("%d view changes", got)
+	}
+}
+
+func TestWatchThatFailsAtItsLastRevisionIsReported(t *testing.T) {
+	for cause, sound := range map[error]bool{context.Canceled: true, errors.New("a watch went from revision 7 to 7"): false} {
+		w := &watcher{stop: func() {}, ended: make(chan struct{}), err: cause}
+		w.revision.Store(7)
+		close(w.ended)
+		if err := w.endAt(t.Context(), 7); (err == nil) != sound {
+			t.Errorf("after %q: %v", cause, err)
+		}
 	}
 }

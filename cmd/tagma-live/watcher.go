@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -84,14 +85,8 @@ func revisionOf(ctx context.Context, c *client.Client) (int64, error) {
 	return revision, err
 }
 
-// finish waits until the watch has caught up, ends it, and compares the mirror with the store.
-func (w *watcher) finish(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	last, err := revisionOf(ctx, w.c)
-	if err != nil {
-		return err
-	}
+// endAt ends the watch once it has delivered a revision, and returns what went wrong with it.
+func (w *watcher) endAt(ctx context.Context, last int64) error {
 	for w.revision.Load() < last {
 		select {
 		case <-w.ended:
@@ -103,6 +98,23 @@ func (w *watcher) finish(ctx context.Context) error {
 	}
 	w.stop()
 	<-w.ended
+	if errors.Is(w.err, context.Canceled) {
+		return nil
+	}
+	return w.err
+}
+
+// finish waits until the watch has caught up, ends it, and compares the mirror with the store.
+func (w *watcher) finish(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	last, err := revisionOf(ctx, w.c)
+	if err != nil {
+		return err
+	}
+	if err := w.endAt(ctx, last); err != nil {
+		return err
+	}
 	stored := map[string]keyState{}
 	err = w.c.Pages(ctx, kv.Range{Interval: allKeys, Revision: w.revision.Load()}, func(page kv.RangeReply, _ int64) error {
 		for _, pair := range page.KVs {
