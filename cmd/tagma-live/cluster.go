@@ -60,8 +60,10 @@ func initCluster(ctx context.Context, binary, dir string, addresses, flags []str
 	for _, address := range addresses {
 		args = append(args, "--node", address)
 	}
-	if out, err := exec.CommandContext(ctx, binary, args...).CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("%s init: %w: %s; build it with `make build`, or name it with --tagma", binary, err, out)
+	if out, err := exec.CommandContext(ctx, binary, args...).CombinedOutput(); len(out) > 0 && err != nil {
+		return nil, fmt.Errorf("%s: %w", lastLine(string(out)), err)
+	} else if err != nil {
+		return nil, fmt.Errorf("%s init: %w; build it with `make build`, or name it with --tagma", binary, err)
 	}
 	c := &cluster{binary: binary, dir: dir}
 	var err error

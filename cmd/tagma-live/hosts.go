@@ -73,7 +73,7 @@ type site struct {
 }
 
 // on runs a test on a new site, whose links have no limit yet. Flags are more of tagma init.
-// The directory is kept after any failure but an interruption.
+// The directory is kept if the test fails, unless it was interrupted.
 func (h *hosts) on(ctx context.Context, nodes, clients int, flags []string, test func(*site) error) (err error) {
 	network, err := netns.New(nodes + clients)
 	if err != nil {
@@ -99,10 +99,10 @@ func (h *hosts) on(ctx context.Context, nodes, clients int, flags []string, test
 	if err := h.place(s); err != nil {
 		return err
 	}
-	if err = c.up(ctx); err == nil {
-		err = test(s)
+	if err := c.up(ctx); err != nil {
+		return err
 	}
-	if ctx.Err() != nil {
+	if err = test(s); ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if _, kept := errors.AsType[*violation](err); err != nil && !kept {

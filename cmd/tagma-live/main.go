@@ -35,9 +35,11 @@ func main() {
 	if err == nil {
 		return
 	}
-	fmt.Fprintln(os.Stderr, "tagma-live:", err)
-	var bad *violation
-	if errors.As(err, &bad) {
+	_, bad := errors.AsType[*violation](err)
+	if ctx.Err() != nil && !bad { // whatever failed then is only a consequence
+		err = errors.New("interrupted")
+	}
+	if fmt.Fprintln(os.Stderr, "tagma-live:", err); bad {
 		os.Exit(4)
 	}
 	os.Exit(1)

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
@@ -107,7 +108,10 @@ func (c *cluster) up(ctx context.Context) error {
 	defer cancel()
 	for _, p := range c.nodes {
 		for s, err := p.state(ctx); err != nil || s.State != "" && p.flags == nil; s, err = p.state(ctx) {
-			if p.ended() || !sleep(ctx, 10*time.Millisecond) {
+			if ended := slices.IndexFunc(c.nodes, (*process).ended); ended >= 0 { // p may be waiting for it
+				return fmt.Errorf("node %d did not start: %s", ended, lastLine(c.nodes[ended].log()))
+			}
+			if !sleep(ctx, 10*time.Millisecond) {
 				return fmt.Errorf("node %d did not become ready: %s", p.id, lastLine(p.log()))
 			}
 		}
