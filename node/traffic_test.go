@@ -95,3 +95,16 @@ func TestClientThatTricklesIsNotABusyLink(t *testing.T) {
 		}
 	}
 }
+
+func TestEarlierLoadDoesNotMakeATrickleBusy(t *testing.T) {
+	var m trafficMeter
+	m.classify(nil, &directory.Snapshot{})
+	l, now := &fakeLink{}, time.Now()
+	m.began(l)
+	l.traffic.In = transport.Direction{Bytes: 1 << 20, Busy: time.Second}
+	m.read(now)
+	l.traffic.In.Busy += time.Second
+	if got, _ := m.read(now.Add(time.Second)); got[0].In.BusyMicros != 1e6 {
+		t.Errorf("busy for %d µs, after a second of load and one without a byte", got[0].In.BusyMicros)
+	}
+}

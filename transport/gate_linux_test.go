@@ -21,22 +21,25 @@ func TestClientThatLeavesTheGateIsNotCharged(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(err)
 	defer func() { _ = listener.Close() }()
-	near, err := net.Dial("tcp", listener.Addr().String())
-	must(err)
-	far, err := listener.Accept()
-	must(err)
-	defer func() { _ = far.Close() }()
-	for _, leaves := range []bool{false, true} {
+	for _, client := range []string{"stays", "closes", "resets"} {
+		near, err := net.DialTCP("tcp", nil, listener.Addr().(*net.TCPAddr))
+		must(err)
+		far, err := listener.Accept()
+		must(err)
+		t.Cleanup(func() { _, _ = near.Close(), far.Close() })
+		if client == "resets" {
+			must(near.SetLinger(0))
+		}
+		leaves := client != "stays"
 		if leaves {
 			must(near.Close())
-			_, err := io.ReadAll(far)
-			must(err)
+			_, _ = io.ReadAll(far) // it returns once the end or the reset has arrived
 		}
 		synctest.Test(t, func(t *testing.T) {
 			conn, s := newSocket(far), &Server{}
 			s.gates.each = map[netip.Prefix]*gate{conn.from: {next: time.Now().Add(greetGap)}}
 			if _, err := s.greet(&tls.ClientHelloInfo{Conn: conn}); (err != nil) != leaves || conn.queued == leaves {
-				t.Errorf("left %t: error %v, and may be charged: %t", leaves, err, conn.queued)
+				t.Errorf("the client %s: error %v, and may be charged: %t", client, err, conn.queued)
 			}
 		})
 	}

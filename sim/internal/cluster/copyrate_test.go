@@ -64,6 +64,7 @@ func TestCopyRateLimitsEachNode(t *testing.T) {
 				})
 				c.copy(w)
 				t.Logf("%d ms, %d kB sent", w.now-began, total/1000)
+				w.require(total >= c.stored[0], "only %d bytes were seen to be copied", total)
 				w.require(w.now-began < 20*second && w.Coverage["view left"] == views, "it took %d ms and %d view changes", w.now-began, w.Coverage["view left"]-views)
 			})
 		})

@@ -51,6 +51,7 @@ func TestCopiesFinishWhenBandwidthOrCPUIsScarce(t *testing.T) {
 					sent := w.scarcity.sent()
 					t.Logf("%d ms, %d kB sent, the slowest write took %d ms", w.now-began, sent/1000, longest)
 					w.require(w.Coverage["view left"] == views, "overload: a correct primary was replaced")
+					w.require(sent > change.copies*stored, "the change ended after only %d bytes", sent)
 					w.require(sent < change.copies*stored*5/4+1<<20, "overload: %d bytes were sent", sent)
 					w.require(longest < second+4*scarce.millisPerMB, "overload: a write took %d ms", longest)
 				})
