@@ -6,8 +6,8 @@
 //
 // The one rule: nothing changes in the machine's own network namespace. The namespaces have
 // no names and are held by file descriptors, so runs cannot collide, and the kernel removes
-// them when the program ends, however it ends. Only a kill -9 leaves something behind: the
-// empty cgroups of hosts with a CPU limit.
+// them when the program ends, however it ends. A program that dies without calling Close
+// leaves only the empty cgroups of hosts with a CPU limit.
 //
 // It needs root, iproute2 and nftables. scripts/install-host-tools.sh installs the last two.
 package netns
