@@ -1,7 +1,11 @@
 package cluster
 
 import (
+	"fmt"
+
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim/internal/links"
 	"github.com/tagma-db/tagma/wire"
@@ -78,4 +82,67 @@ func (s *scarcity) sent() (bytes int64) {
 		bytes += h.Sent
 	}
 	return bytes
+}
+
+// withScarcity runs a scenario on links and CPUs whose limits follow from the seed.
+func withScarcity(script func(*world)) func(*world) {
+	return func(w *world) {
+		w.limit(w.drawLimits())
+		w.scarcity.cpuWait = pick[millis](w, 0, 0, 5, 20)
+		script(w)
+	}
+}
+
+func (w *world) drawLimits() (mbit int, millisPerMB millis) {
+	return pick(w, 10, 20, 50, 100, 1000), pick[millis](w, 0, 10, 100, 300)
+}
+
+// scarceCopy moves or drains up to 4 MB, without faults and under limits that follow from the seed.
+func scarceCopy(w *world) {
+	mbit, millisPerMB := w.drawLimits()
+	w.copyUnderLimits(pick(w, copyByMove, copyByDrain), w.between(1, 4)<<20, mbit, millisPerMB)
+}
+
+// bulkChange is a change that sends so many copies of a keyspace.
+type bulkChange struct {
+	start  func(*world, *keyspace)
+	copies int64
+}
+
+var (
+	copyByMove  = bulkChange{func(w *world, k *keyspace) { w.move(k, 2) }, 4}
+	copyByDrain = bulkChange{func(w *world, _ *keyspace) {
+		w.command(&directory.SetNodeState{Nodes: []int{7}, State: directory.Draining})
+	}, 1}
+)
+
+// copyUnderLimits requires that a change finishes with little traffic beyond its copies, that
+// no primary is replaced, and that another keyspace of the same group is served meanwhile.
+func (w *world) copyUnderLimits(change bulkChange, stored int64, mbit int, millisPerMB millis) {
+	s := apart()
+	s.settings = append(s.settings, "move-page-bytes", "1MiB")
+	w.found(s)
+	w.truth.addKeyspace(w.founding.Groups[1])
+	k, other := w.truth.spaces[0], w.user(w.truth.spaces[2])
+	writer := w.user(k)
+	for i := range 64 {
+		writer.submit(kv.Put{Key: fmt.Append(nil, "row", i), Value: make([]byte, stored/64)}.Encode(), directory.Write)
+	}
+	w.await("the puts", writer.idle)
+	w.sleep(3 * second)
+
+	w.limit(mbit, millisPerMB)
+	began, views, longest := w.now, w.Coverage["view left"], millis(0)
+	for change.start(w, k); !w.truth.settled; w.sleep(second / 4) {
+		asked := w.now
+		other.do(increment)
+		longest = max(longest, w.now-asked)
+		w.require(w.now-began < 30*second, "overload: the change has not finished")
+	}
+	sent := w.scarcity.sent()
+	w.logf("%d ms, %d kB sent, the slowest write took %d ms", w.now-began, sent/1000, longest)
+	w.require(w.Coverage["view left"] == views, "overload: a correct primary was replaced at %d Mbit/s and %d ms per MB", mbit, millisPerMB)
+	w.require(sent > change.copies*stored, "the change ended after only %d bytes", sent)
+	w.require(sent < change.copies*stored*5/4+1<<20, "overload: %d bytes were sent for %d copies of %d", sent, change.copies, stored)
+	w.require(longest < second+4*millisPerMB, "overload: a write took %d ms", longest)
 }

@@ -19,6 +19,9 @@ var scenarios = map[string]func(*world){
 	"recovery":   withHostileClient(withCrashesAfterRecovery(lostGroup)),
 	"upgrades":   withHostileClient(upgrades),
 
+	"scarce-moves":  withScarcity(withHostileClient(moves)),
+	"scarce-copies": scarceCopy,
+
 	"upgrade":           upgradeAfterReplacement,
 	"proposals":         proposals,
 	"stalled-store":     stalledStore,
