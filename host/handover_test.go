@@ -80,7 +80,7 @@ func TestNewcomerCrashesBetweenEpochs(t *testing.T) {
 
 // TestReturnIsComparedThroughACrash: a member comes back under a new key with the rows that
 // it had, one of which was changed, and is killed before all are compared with what the
-// group certifies. They still are (docs/internals/protocol/recovery.md).
+// group certifies. They still are (docs/internals/protocol/membership.md#recovery).
 func TestReturnIsComparedThroughACrash(t *testing.T) {
 	s := newSquad(t)
 	s.put("a")

@@ -30,7 +30,7 @@ import (
 //   - ErrRenewed: its new key has taken the place of the old one.
 //   - ErrAmnesia: the log is lost. Where the genesis allows it, Join makes a new
 //     key, has the group put it in the place of the old one, and gives the node
-//     a fresh log: it comes back as a newcomer (docs/internals/protocol/recovery.md).
+//     a fresh log: it comes back as a newcomer (docs/internals/protocol/membership.md#recovery).
 //
 // Join may be interrupted at any point and called again. Run calls it as needed.
 func Join(ctx context.Context, o Options) error {

@@ -22,7 +22,7 @@ import (
 	"github.com/tagma-db/tagma/placement"
 )
 
-// Proactive recovery (docs/internals/protocol/recovery.md): a node that was broken into
+// Proactive recovery (docs/internals/protocol/membership.md#recovery): a node that was broken into
 // unnoticed is one of the f for ever. So each puts a new key in the place of its
 // own from time to time, starts from a clean binary, and compares its whole
 // state with what the others certify.

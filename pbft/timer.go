@@ -80,7 +80,7 @@ func (r *Replica) working() bool {
 func (r *Replica) unsettled() bool { return !r.checkpoints.covers(r.exec.ordered) }
 
 // requestTimer leaves a view whose primary lets the oldest pending request
-// wait too long (docs/internals/protocol/primary-monitoring.md).
+// wait too long (docs/internals/protocol/view-change.md#primary-monitoring).
 func (r *Replica) requestTimer() {
 	if r.canVote() && r.working() {
 		b := backlog{oldest: r.oldestAdmissible(), open: r.openSlot(), progress: r.exec.progress, work: r.offers.work()}

@@ -12,7 +12,7 @@ import (
 // bumpHelp explains the flags of bumpFlags.
 const bumpHelp = `If writes may have been lost, the next revision of each keyspace jumps far ahead, so that
 no revision is used twice. Stored revisions and history stay. A read or a watch inside the
-gap fails as compacted; before protocol version 3 that needs --mark-compacted.`
+gap fails as compacted.`
 
 // bumpFlags say what a recovery does to the revisions.
 type bumpFlags struct {

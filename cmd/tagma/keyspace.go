@@ -22,8 +22,8 @@ import (
 func (a *app) keyspaceCmd() *cobra.Command {
 	ls := a.viewCmd(&cobra.Command{
 		Use: "ls", Short: "List the keyspaces that store data", Example: "  tagma keyspace ls",
-		Long: `Ls lists the keyspaces of all groups. One that has not been written since the upgrade
-to protocol version 2 appears under the hash of its name. If a group does not
+		Long: `Ls lists the keyspaces of all groups. After an upgrade, one may appear under the hash
+of its name until it is next written. If a group does not
 answer, ls lists the others and exits with code 4.`,
 	}, a.listKeyspaces)
 	describe := a.viewCmd(&cobra.Command{

@@ -17,7 +17,7 @@ target deletes its copy. A sealed move, whose source has stopped serving, can on
 finish. tagma group ls and tagma status show each move with its ID.
 
 Rebalancing leaves both groups alone for 10 minutes, and may then try again. To
-prevent that, run tagma config set rebalance off. Cancel needs protocol version 3.`,
+prevent that, run tagma config set rebalance off.`,
 		Example: "  tagma group ls\n  tagma move cancel 12",
 		Args:    args(1, 1, "the ID of a move"),
 	}, func(c *change, given []string) (directory.Command, error) {

@@ -49,7 +49,6 @@ and exits with code 4. --shrink minimizes that run first, which can take minutes
 		Example: `  tagma sim --runs 2000 --seed 1
   tagma sim --runs 500 --crash
   tagma sim --runs 200 --messages 30000
-  tagma sim --runs 200 --protocol 1
   tagma sim --seed 17 --runs 1 --story run.txt
   tagma sim --replay tagma-sim-17.json --shrink
   tagma sim --replay tagma-sim-17-small.json --story run.txt`,

@@ -23,8 +23,8 @@ import (
 var scenarios = map[string][]string{
 	"demo": {
 		"README.md", "docs/start.md", // which leaves a demo with a liar running
-		"docs/operating/evidence.md", "docs/guides/etcdctl.md", "docs/guides/coredns.md",
-		"docs/guides/traefik.md", "docs/guides/migrating.md", "docs/guides/load-and-dump.md", "docs/guides/go-client.md",
+		"docs/operating/evidence.md", "docs/guides/etcdctl.md", "docs/guides/applications.md",
+		"docs/guides/migrating.md", "docs/guides/load-and-dump.md", "docs/guides/go-client.md",
 	},
 	"operating": {
 		"docs/operating/deploy.md", "docs/operating/troubleshoot.md", "docs/operating/upgrade.md",
@@ -32,8 +32,8 @@ var scenarios = map[string][]string{
 		"docs/operating/replace-and-rotate.md", "docs/operating/backup.md",
 	},
 	"governance": {"docs/operating/governance.md"},
-	"scaling":    {"docs/operating/clients.md", "docs/operating/parameters.md", "docs/operating/scaling.md"},
-	"recovery":   {"docs/operating/disaster-recovery.md"},
+	"scaling":    {"docs/operating/deploy.md", "docs/reference/configuration-and-limits.md", "docs/operating/scaling.md"},
+	"recovery":   {"docs/operating/deploy.md", "docs/operating/disaster-recovery.md"},
 	"library":    {"docs/guides/own-state-machine.md"},
 }
 

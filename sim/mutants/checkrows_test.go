@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// checkRow is a row of a file in checks/. The format is in docs/internals/cluster-simulation.md.
+// checkRow is a row of a file in checks/. The format is in docs/internals/testing.md#mutants.
 type checkRow struct {
 	where          string // file and line of the row
 	file, function string

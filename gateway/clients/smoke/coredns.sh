@@ -1,11 +1,11 @@
 #!/bin/sh
-# CoreDNS answers from the gateway at ADDRESS, with what docs/guides/coredns.md shows.
+# CoreDNS answers from the gateway at ADDRESS, with what docs/guides/applications.md shows.
 set -eu
 
-dir=$1 address=$2 guide=../../../docs/guides/coredns.md
+dir=$1 address=$2 guide=../../../docs/guides/applications.md
 go build -o "$dir/coredns" ./coredns
 go build -C .. -o "$dir/etcdctl" go.etcd.io/etcd/etcdctl/v3
-grep '^etcdctl ' $guide | ETCDCTL_ENDPOINTS=$address PATH=$dir:$PATH sh -e
+grep '^etcdctl put /skydns/' $guide | ETCDCTL_ENDPOINTS=$address PATH=$dir:$PATH sh -e
 
 port=$(node free.js)
 sed -n "/^example.org {/,/^}/{s/127.0.0.1:2379/$address/; s/^example.org/&:$port/; p}" $guide >"$dir/Corefile"

@@ -5,7 +5,7 @@ import (
 )
 
 // The state at a stable checkpoint, and how a replica that is below it gets
-// it (docs/internals/protocol/catch-up.md). What it consists of is the host's business:
+// it (docs/internals/protocol/checkpoints.md#catch-up). What it consists of is the host's business:
 // the core says that it is needed and learns that it is installed.
 
 // StatePart is what a StateFetch asks for.

@@ -10,5 +10,5 @@
 // repeats every operation. They check I1, I3, I6, I8 and I12 to I16 as the run proceeds.
 // Every run ends by healing all faults and checking I9 and I10.
 //
-// Sources: docs/internals/cluster-simulation.md.
+// Sources: docs/internals/testing.md#cluster-simulation.
 package cluster
