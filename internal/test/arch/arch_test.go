@@ -22,6 +22,7 @@ func TestTree(t *testing.T) {
 	}{
 		{"parses", tree.Broken},
 		{"rooms", CheckRooms(tree)},
+		{"groups", CheckGroups(tree)},
 		{"pure", CheckPure(tree)},
 		{"maps", impureMaps},
 		{"ratchet", Compare(string(ratchet), append(Measures(tree), marks...))},

@@ -11,7 +11,7 @@ import (
 // layers are the rows of ARCHITECTURE.md's package map, the lowest first. An
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
-	{"wire", "internal/base/flow", "internal/base/input", "quorum", "web", "internal/golden", "internal/base/monitorhttp", "internal/tool/netns"},
+	{"wire", "internal/base/flow", "internal/base/input", "quorum", "internal/base/monitorhttp", "internal/tool/netns"},
 	{"machine", "internal/base/codec", "internal/state/shape", "internal/base/memory"},
 	{"auth", "merkle", "internal/state/rowstore"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/cluster/protocol", "internal/base/edverify", "internal/state/packed"},
@@ -72,7 +72,7 @@ func CheckRooms(t *Tree) []string {
 	slices.Sort(seen)
 	if text, ok := t.texts["ARCHITECTURE.md"]; ok {
 		for _, room := range slices.Compact(seen) {
-			if !strings.Contains(text, "`"+room+"`") {
+			if !mentions(text, room) {
 				bad = append(bad, fmt.Sprintf("ARCHITECTURE.md:1: does not mention the room `%s`; add it to the package map", room))
 			}
 		}
