@@ -13,18 +13,31 @@ CALLERS     ?= 1 16 64 256
 SECONDS     ?= 10
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race vet staticcheck lint compat compat-mutants golden fuzz campaign-sim campaign-fuzz live clients smoke mutants crashes crashpoints divisions show-records show-faults show-sync show-full show-steady demo bench bench-go clean
+# Every target is phony unless its name is a path.
+.PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' $(MAKEFILE_LIST))
+
+##@ Build and run
 
 help: ## this list
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 18
+	@awk -F ':.*## ' '/^##@ / { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  %-22s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## bin/tagma, static
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/tagma ./cmd/tagma
 
+demo: build ## a cluster of four replicas on this machine
+	bin/tagma demo
+
+docs: ## regenerate docs/reference/cli.md from the commands' help
+	$(GO) test -count=1 ./cmd/tagma -run '^TestReference$$' -update-reference
+
+clean: ## remove bin (a demo cluster's folder is data and stays)
+	rm -rf bin
+
+##@ Tests and linters
+
 test: ## all tests
 	$(GO) test ./...
 
-.PHONY: test-full
 test-full: ## all tests, with every seed of the seeded ones
 	FULL=1 $(GO) test -count=1 -timeout 30m ./...
 
@@ -34,66 +47,47 @@ race: ## all tests under the race detector (slow; needs a C compiler)
 vet: ## go vet
 	$(GO) vet ./...
 
+lint: ## golangci-lint on every module, and a test of its configuration (DIRS: only there)
+	scripts/lint.sh $(DIRS)
+
 staticcheck: ## staticcheck (downloads it on first use)
 	$(GO) run $(STATICCHECK) ./...
 
-.PHONY: docs
-docs: ## regenerate docs/reference/cli.md from the commands' help
-	$(GO) test -count=1 ./cmd/tagma -run '^TestReference$$' -update-reference
+fuzz: ## every fuzz target for FUZZTIME (FUZZ=pattern: only those)
+	FUZZ="$(FUZZ)" FUZZTIME=$(FUZZTIME) scripts/fuzz.sh
 
-lint: ## golangci-lint on files added since the release (DIRS: only there)
-	scripts/lint.sh $(DIRS)
+campaign-fuzz: ## like fuzz, after MUTATED mutations of each target's seed corpus
+	FUZZ="$(FUZZ)" MUTATED=$(MUTATED) FUZZTIME=$(FUZZTIME) scripts/fuzz.sh
+
+##@ Compatibility with the releases
 
 compat: ## check data, protocols 1 and 2, Go API, commands, routes and JSON against the releases
 	REQUIRE_RELEASES=1 $(GO) test ./internal/test/compat/...
 	$(GO) test -run '^TestReleased' ./cmd/...
 
-.PHONY: upgrade
 upgrade: ## twelve nodes of the last release move to this build and its protocol, under load (UPGRADE_NODES)
 	REQUIRE_RELEASES=1 UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run 'Upgrade' ./internal/test/compat
-
-compat-mutants: ## every planted incompatibility must fail those checks
-	scripts/compat-mutants.sh
 
 golden: ## record the golden files of those checks from the source of the releases
 	scripts/golden.sh
 
-fuzz: ## every fuzz target for FUZZTIME (FUZZ=pattern: only those)
-	FUZZ="$(FUZZ)" FUZZTIME=$(FUZZTIME) scripts/fuzz.sh
+##@ Simulation of one group
 
 campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages at each protocol version, from SEED on
 	bin/tagma sim --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES)
 	for version in 2 1; do bin/tagma sim --protocol $$version --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES) || exit; done
 
-campaign-fuzz: ## like fuzz, after MUTATED mutations of each target's seed corpus
-	FUZZ="$(FUZZ)" MUTATED=$(MUTATED) FUZZTIME=$(FUZZTIME) scripts/fuzz.sh
+crashes: ## 500 simulated runs of power losses on the crashable file system
+	SIM_RUNS=500 SIM_SEED=1 SIM_CRASH=1 $(GO) test -count=1 -timeout 30m -run 'Campaign$$' -v ./sim
 
-live: build ## kill -9 of real replicas under load: SINGLE cycles of one, ALL cycles of all
-	$(LIVE) kills --single $(or $(SINGLE),40) --all $(or $(ALL),10) --limit $(or $(LIMIT),1h)
+crashpoints: ## power loss at POINTS points of simulated runs, from round SEED on
+	SIM_ROUND=$(SEED) SIM_POINTS=$(or $(POINTS),10000) $(GO) test -count=1 -timeout 5h -run 'Outages$$' -v ./sim
 
-ETCD := $(GO) test -C gateway/clients -count=1 -timeout 4h -v -run
-clients: ## etcd's clients at length: random requests, events, leases, histories, a liar, kills
-	for seed in 1 2 3 4; do SEED=$$seed OPS=50000 $(ETCD) 'Differences|Rules' || exit 1; done
-	EVENTS=10000000 LEASES=1000 HISTORIES=100 $(ETCD) 'Events$$|Leases$$|Histories'
-	TROUBLE=liar $(ETCD) .
-	TROUBLE=kills $(ETCD) .
+divisions: ## every run of a small group that is divided three times
+	SIM_PERIODS=3 $(GO) test -count=1 -timeout 2h -run 'Divisions$$' -v ./sim
 
-.PHONY: heavy-etcd
-heavy-etcd: ## large workloads against etcd, Tagma, and Tagma with a liar, timed (HEAVY: size in percent; ONLY: name after TestHeavy)
-	HEAVY=$(or $(HEAVY),100) $(ETCD) '^TestHeavy$(ONLY)'
+##@ Simulation of a cluster
 
-.PHONY: scale-out
-scale-out: ## real processes grow to 12 nodes, drain and evict under load; moves under etcd's clients
-	$(GO) test -count=1 -timeout 30m -v -tags scaleout -run 'ScaleOut$(ONLY)' ./internal/test/compat
-	CALL_SECONDS=5 ROUND_TRIPS=10 $(ETCD) MoveUnderEtcdClients
-
-smoke: ## programs that use etcd against a demo cluster (installs them): CLIENTS
-	gateway/clients/smoke/run.sh $(CLIENTS)
-
-mutants: ## every planted bug must be caught and named (about twenty minutes)
-	MUTANTS=$${MUTANTS:-all} $(GO) test -count=1 -timeout 60m -v ./sim/mutants
-
-.PHONY: cluster-sim cluster-interruptions cluster-campaign cluster-replay cluster-mutants
 SCENARIO    ?= moves
 CLUSTER_SIM  = CLUSTER_SCENARIO=$(SCENARIO) CLUSTER_SEED=$(SEED) $(GO) test -count=1 -timeout 5h -v ./sim/internal/cluster
 cluster-sim: ## simulated clusters: 1,000 seeds of governance and 2,000 of moves, from SEED on
@@ -109,34 +103,58 @@ cluster-campaign: ## RUNS seeds of one SCENARIO of that simulation
 cluster-replay: ## print the events of one SEED of a SCENARIO
 	$(CLUSTER_SIM) -run Replay
 
-cluster-mutants: ## every bug planted in the directory, membership and moves must be caught (MUTANTS=pattern)
-	CLUSTER_MUTANTS="$(or $(MUTANTS),.)" $(GO) test -count=1 -timeout 30m -v -run ClusterMutants ./sim/mutants
-
-.PHONY: check-mutants
-check-mutants: ## removing any check of a sender, right, range, chain or sync order must fail a test (CHECKS=pattern)
-	CHECKS="$(or $(CHECKS),.)" $(GO) test -count=1 -timeout 30m -v -run Checks ./sim/mutants
-
-.PHONY: scale
 scale: ## the planner, directory and dissemination with modelled groups (SCALE: numbers of nodes)
 	GOGC=400 SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -v -run 'Scale|Dynamo' ./internal/tool/scalesim
 
-crashes: ## 500 simulated runs of power losses on the crashable file system
-	SIM_RUNS=500 SIM_SEED=1 SIM_CRASH=1 $(GO) test -count=1 -timeout 30m -run 'Campaign$$' -v ./sim
+##@ Planted bugs
 
-divisions: ## every run of a small group that is divided three times
-	SIM_PERIODS=3 $(GO) test -count=1 -timeout 2h -run 'Divisions$$' -v ./sim
+mutants: ## every planted bug must be caught and named (about twenty minutes)
+	MUTANTS=$${MUTANTS:-all} $(GO) test -count=1 -timeout 60m -v ./sim/mutants
 
-crashpoints: ## power loss at POINTS points of simulated runs, from round SEED on
-	SIM_ROUND=$(SEED) SIM_POINTS=$(or $(POINTS),10000) $(GO) test -count=1 -timeout 5h -run 'Outages$$' -v ./sim
+cluster-mutants: ## every bug planted in the directory, membership and moves must be caught (MUTANTS=pattern)
+	CLUSTER_MUTANTS="$(or $(MUTANTS),.)" $(GO) test -count=1 -timeout 30m -v -run ClusterMutants ./sim/mutants
+
+check-mutants: ## removing any check of a sender, right, range, chain or sync order must fail a test (CHECKS=pattern)
+	CHECKS="$(or $(CHECKS),.)" $(GO) test -count=1 -timeout 30m -v -run Checks ./sim/mutants
+
+compat-mutants: ## every planted incompatibility must fail those checks
+	scripts/compat-mutants.sh
+
+##@ etcd's clients
+
+ETCD := $(GO) test -C gateway/clients -count=1 -timeout 4h -v -run
+clients: ## etcd's clients at length: random requests, events, leases, histories, a liar, kills
+	for seed in 1 2 3 4; do SEED=$$seed OPS=50000 $(ETCD) 'Differences|Rules' || exit 1; done
+	EVENTS=10000000 LEASES=1000 HISTORIES=100 $(ETCD) 'Events$$|Leases$$|Histories'
+	TROUBLE=liar $(ETCD) .
+	TROUBLE=kills $(ETCD) .
+
+heavy-etcd: ## large workloads against etcd, Tagma, and Tagma with a liar, timed (HEAVY: size in percent; ONLY: name after TestHeavy)
+	HEAVY=$(or $(HEAVY),100) $(ETCD) '^TestHeavy$(ONLY)'
+
+smoke: ## programs that use etcd against a demo cluster (installs them): CLIENTS
+	gateway/clients/smoke/run.sh $(CLIENTS)
+
+##@ Real processes
+
+live: build ## kill -9 of real replicas under load: SINGLE cycles of one, ALL cycles of all
+	$(LIVE) kills --single $(or $(SINGLE),40) --all $(or $(ALL),10) --limit $(or $(LIMIT),1h)
+
+scale-out: ## real processes grow to 12 nodes, drain and evict under load; moves under etcd's clients
+	$(GO) test -count=1 -timeout 30m -v -tags scaleout -run 'ScaleOut$(ONLY)' ./internal/test/compat
+	CALL_SECONDS=5 ROUND_TRIPS=10 $(ETCD) MoveUnderEtcdClients
 
 RECORDS ?= bin/records.jsonl
 bin/records.jsonl:
 	mkdir -p bin && scripts/records.sh >$@
 
-.PHONY: load-formats
 load-formats: $(RECORDS) ## 50,000 real records in four formats into a demo with a liar; prints the client's memory (Linux)
 	mkdir -p bin && head -n 50000 $(RECORDS) >bin/50000.jsonl && test $$(wc -l <bin/50000.jsonl) -eq 50000
 	LOAD_RECORDS=$(abspath bin/50000.jsonl) $(GO) test -count=1 -v -run TestLoadFormatsWithALiar ./cmd/tagma
+
+table-lifecycle: build $(RECORDS) ## 50,000 real records through a table with a liar, a backup, a restore and a deletion; prints disk use
+	head -n 50000 $(RECORDS) >bin/50000.jsonl && test $$(wc -l <bin/50000.jsonl) -eq 50000
+	scripts/table-lifecycle.sh bin/tagma bin/50000.jsonl
 
 ROUNDS ?= 20
 show-records: build $(RECORDS) ## real records through clusters with a liar, a killed primary, or both
@@ -157,27 +175,19 @@ show-sync: build ## no acknowledgement before the sync (needs strace)
 show-full: build ## a small disk fills up and is freed again (needs root, for a tmpfs)
 	$(LIVE) show full
 
-.PHONY: show-table bench-table bench-zones
 show-table: ## a million records through a table on eight nodes, with moves and a liar (TABLE_RECORDS)
 	TABLE_RECORDS=$(or $(TABLE_RECORDS),1000000) $(GO) test -count=1 -v -run TestTableSurvives ./cmd/tagma
-
-.PHONY: table-lifecycle
-table-lifecycle: build $(RECORDS) ## 50,000 real records through a table with a liar, a backup, a restore and a deletion; prints disk use
-	head -n 50000 $(RECORDS) >bin/50000.jsonl && test $$(wc -l <bin/50000.jsonl) -eq 50000
-	scripts/table-lifecycle.sh bin/tagma bin/50000.jsonl
-
-bench-table: build ## table puts against keyspace puts, with 256 callers on four nodes
-	$(LIVE) show table --time $(or $(DURATION),30s)
-
-bench-zones: build ## latency across four zones, and five minutes without a view change (DURATION)
-	$(LIVE) show zones --time $(or $(DURATION),5m)
 
 show-steady: build ## ten minutes of saturating load without a view change
 	$(LIVE) show steady --time 10m
 
-.PHONY: host-tools hosts-overload hosts-copies hosts-soak bench-links check-hosts
-host-tools: ## install iproute2 and nftables; this and the next five need root
+##@ Hosts with limited links (need root)
+
+host-tools: ## install iproute2 and nftables
 	scripts/install-host-tools.sh
+
+check-hosts: host-tools ## the rate limits, loss, cuts and CPU limits of those hosts work on this machine
+	$(GO) test -tags hosts -count=1 -v ./internal/tool/netns
 
 hosts-overload: build host-tools ## link rates, value sizes and up to ten times the load that fits (ARGS)
 	$(LIVE) hosts overload $(ARGS)
@@ -191,10 +201,8 @@ hosts-soak: build host-tools ## twelve hosts with changing bandwidth, loss, cuts
 bench-links: host-tools ## etcd and Tagma on the same limited links, from one and four client hosts (ARGS)
 	$(GO) run -C bench . -workloads links $(ARGS)
 
-check-hosts: host-tools ## the rate limits, loss, cuts and CPU limits of those hosts work on this machine
-	$(GO) test -tags hosts -count=1 -v ./internal/tool/netns
+##@ Deployment and the console
 
-.PHONY: check-monitoring check-chart check-release
 DEPLOYCHECK := $(GO) test -tags deploy -count=1 -timeout 30m -v ./internal/test/deploycheck -run
 check-monitoring: ## dashboard and alerts against a live cluster (needs prometheus, promtool)
 	$(DEPLOYCHECK) Monitoring
@@ -205,7 +213,6 @@ check-chart: ## Helm chart and Compose file (needs helm, kubectl, kube-apiserver
 check-release: ## packages and go install of the last commit (needs goreleaser, dpkg, systemd, perl)
 	$(DEPLOYCHECK) Release
 
-.PHONY: check-console console-screenshots
 BROWSERTEST := $(GO) test -C internal/tool/console/browsertest -count=1
 check-console: ## the web console of a demo, in a headless browser (needs chromium)
 	$(BROWSERTEST)
@@ -214,19 +221,20 @@ console-screenshots: ## every view of the console, into bin/screenshots (needs c
 	mkdir -p bin/screenshots
 	SCREENSHOTS="$(CURDIR)/bin/screenshots" $(BROWSERTEST) -tags screenshots -run Screenshots
 
-demo: build ## a cluster of four replicas on this machine
-	bin/tagma demo
+##@ Benchmarks
 
 bench: build ## durable puts against the running demo cluster: CALLERS, SECONDS
 	@set -e; for c in $(CALLERS); do echo "callers $$c"; \
 		bin/tagma bench --workload put --callers $$c --seconds $(SECONDS) --value 128; done
 
-.PHONY: proof-size
-proof-size: ## size and cost of a verified read of one key among a million
-	$(GO) test -run '^$$' -bench KeyAmongAMillion -benchtime 1000x ./internal/state/proof
+bench-table: build ## table puts against keyspace puts, with 256 callers on four nodes
+	$(LIVE) show table --time $(or $(DURATION),30s)
+
+bench-zones: build ## latency across four zones, and five minutes without a view change (DURATION)
+	$(LIVE) show zones --time $(or $(DURATION),5m)
 
 bench-go: ## the packages' own benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-clean: ## remove bin (a demo cluster's folder is data and stays)
-	rm -rf bin
+proof-size: ## size and cost of a verified read of one key among a million
+	$(GO) test -run '^$$' -bench KeyAmongAMillion -benchtime 1000x ./internal/state/proof
