@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Runs golangci-lint's standard linters on the Go files that the release did not have,
-# including tests, uncommitted files and nested modules.
+# Runs golangci-lint with .golangci.yml on every module, or below the given directories.
 #
 #   scripts/lint.sh [DIRECTORY...]
 #
@@ -8,14 +7,11 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-release=64d84da version=2.12.2
+released=$(scripts/released-files.sh)
+
+version=2.12.2
 prefix=${XDG_CACHE_HOME:-$HOME/.cache}/tagma-tools/golangci-lint-$version
 lint=$prefix/bin/golangci-lint
-
-if ! git cat-file -e "$release^{commit}"; then
-  echo "lint: the released commit $release is not in the git history; run git fetch --unshallow" >&2
-  exit 1
-fi
 
 # The linter cannot analyse a newer standard library than the one it was built with.
 usable() { [[ -x $lint && $("$lint" version) == *"built with $(go env GOVERSION | cut -d. -f1,2)"* ]]; }
@@ -25,39 +21,16 @@ if ! usable && command -v micromamba >/dev/null; then
 fi
 usable || GOBIN=$prefix/bin go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$version"
 
-files=$({
-  git diff --name-only --no-renames --diff-filter=A "$release" -- "$@"
-  git ls-files --others --exclude-standard -- "$@"
-} | sed -n '/testdata\//d; /\.go$/p')
-[[ -n $files ]] || exit 0
-
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-cat >"$work/config.yml" <<CONFIG
-version: "2"
-run: {allow-serial-runners: true, build-tags: [deploy, hosts, scaleout]}
-issues: {max-issues-per-linter: 0, max-same-issues: 0}
-linters:
-  default: standard
-  exclusions:
-    rules:
-      - {path-except: '/($(paste -sd'|' - <<<"$files"))\$', text: .}
-CONFIG
-
-# Each module is linted on its own, and only in the packages that have new files.
-for dir in $(xargs -n1 dirname <<<"$files" | sort -u); do
-  module=$dir
-  until [[ -f $module/go.mod ]]; do module=$(dirname "$module"); done
-  echo "$module $dir"
-done >"$work/packages"
-
-root=$PWD status=0
-for module in $(cut -d' ' -f1 "$work/packages" | sort -u); do
-  packages=()
-  while read -r owner dir; do
-    if [[ $owner == "$module" ]]; then packages+=("$root/$dir"); fi
-  done <"$work/packages"
-  echo "lint: ${#packages[@]} packages of module $module"
-  (cd "$module" && "$lint" run --config "$work/config.yml" --path-mode abs "${packages[@]}") || status=1
+status=0 dirs=("$@")
+if (($# == 0)); then
+  GOLANGCI_LINT=$lint go test -count=1 -tags lint -run '^TestLinter' ./internal/test/arch || status=1
+  # No linter applies to a nested module that has only released files.
+  for module in $(git ls-files '*go.mod' | xargs -n1 dirname); do
+    if grep -qvxF "$released" <(git ls-files -co --exclude-standard "$module/*.go"); then dirs+=("$module"); fi
+  done
+fi
+for dir in "${dirs[@]}"; do
+  echo "lint: $dir"
+  (cd "$dir" && "$lint" run) || status=1
 done
 exit $status

@@ -1,9 +1,13 @@
 package arch
 
 import (
+	"maps"
 	"os"
 	"testing"
 )
+
+// orderFree is the number of //order-free marks in each pure package that has any.
+var orderFree = map[string]int{"pbft": 2, "pbft/internal/content": 1}
 
 // TestTree holds the module to its house rules.
 func TestTree(t *testing.T) {
@@ -11,11 +15,10 @@ func TestTree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ratchet, err := os.ReadFile("ratchet.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
 	impureMaps, marks := CheckMaps(tree)
+	if !maps.Equal(marks, orderFree) {
+		t.Errorf("the packages have %v order-free marks, want %v; a number may only shrink", marks, orderFree)
+	}
 	for _, check := range []struct {
 		name string
 		bad  []string
@@ -25,15 +28,15 @@ func TestTree(t *testing.T) {
 		{"groups", CheckGroups(tree)},
 		{"pure", CheckPure(tree)},
 		{"maps", impureMaps},
-		{"ratchet", Compare(string(ratchet), append(Measures(tree), marks...))},
+		{"function literals", CheckFuncLiterals(tree)},
+		{"long functions", CheckLongFunctions(tree)},
+		{"unlinted", CheckUnlinted(tree)},
 		{"main", CheckMain(tree)},
 		{"package comments", CheckPackageComments(tree)},
-		{"tests", CheckTests(tree)},
 		{"comments", CheckComments(tree)},
 		{"citations", CheckCitations(tree)},
 		{"links", CheckLinks(tree)},
 		{"doc paths", CheckDocPaths(tree)},
-		{"verbs", CheckVerbs(tree)},
 		{"shown", CheckShown(tree)},
 	} {
 		t.Run(check.name, func(t *testing.T) {

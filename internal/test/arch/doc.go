@@ -1,7 +1,7 @@
 // Package arch is the architecture as a test. It parses the whole module and
 // reports every place that breaks a house rule of STYLE.md: imports that do not
-// point downward, impurity in the deterministic rooms, files and functions that
-// grew, missing package comments, sleeping tests, broken citations and links.
+// point downward, impurity in the deterministic rooms, broken citations and
+// links. It checks only what the linters of .golangci.yml cannot.
 //
 // It is not a linter of taste: a rule stands here only if breaking it costs
 // correctness, determinism or the reader's way through the tree. Nothing imports
@@ -12,6 +12,5 @@
 //
 // Every check takes a [Tree] and returns its complaints as sorted lines of the
 // form "path:line: what is wrong; what to do", so that checks are tested on
-// trees made of strings. Exceptions are numbers in ratchet.txt, which may only
-// shrink (see [Compare]).
+// trees made of strings.
 package arch

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"path"
 	"regexp"
-	"strconv"
 	"strings"
 )
 
@@ -18,7 +17,6 @@ var (
 	codeSpan = regexp.MustCompile("`[^`]*`")
 	symbols  = regexp.MustCompile(`[^\pL\pN _-]`)
 	docPath  = regexp.MustCompile(`\bdocs/[\w/-]+(?:\.md(?:#[\w-]+)?)?`)
-	verb     = regexp.MustCompile(`\btagma ([a-z][a-z-]*)`)
 )
 
 // CheckLinks reports relative links of Markdown files that point at no file or heading.
@@ -99,62 +97,6 @@ func hasAnchor(text, anchor string) (found bool) {
 		}
 	})
 	return found
-}
-
-// command is the directory of the program that README.md teaches.
-const command = "cmd/tagma"
-
-// CheckVerbs reports subcommands that README.md shows in code and that the program
-// does not have: neither a file of that name nor a cobra Use text that starts with
-// it. It waits until there is a program.
-func CheckVerbs(t *Tree) []string {
-	var bad []string
-	if _, err := fs.Stat(t.FS, command+"/main.go"); err != nil {
-		return nil
-	}
-	known := map[string]bool{"help": true, "completion": true} // cobra's own
-	for _, f := range t.In(command) {
-		if f.Test {
-			continue
-		}
-		known[strings.TrimSuffix(path.Base(f.Path), ".go")] = true
-		ast.Inspect(f.Syntax, func(n ast.Node) bool {
-			if name := useVerb(n); name != "" {
-				known[name] = true
-			}
-			return true
-		})
-	}
-	eachLine(t.texts["README.md"], func(number int, line string, fenced bool) {
-		if !fenced {
-			return
-		}
-		for _, m := range verb.FindAllStringSubmatch(line, -1) {
-			if !known[m[1]] {
-				bad = append(bad, fmt.Sprintf("README.md:%d: shows `tagma %s`, which %s does not have", number, m[1], command))
-			}
-		}
-	})
-	return bad
-}
-
-// useVerb is the first word of the literal in `Use: "verb …"`.
-func useVerb(n ast.Node) string {
-	pair, ok := n.(*ast.KeyValueExpr)
-	if !ok {
-		return ""
-	}
-	key, ok := pair.Key.(*ast.Ident)
-	if !ok || key.Name != "Use" {
-		return ""
-	}
-	literal, ok := pair.Value.(*ast.BasicLit)
-	if !ok || literal.Kind != token.STRING {
-		return ""
-	}
-	text, _ := strconv.Unquote(literal.Value)
-	name, _, _ := strings.Cut(text, " ")
-	return name
 }
 
 // eachLine visits the lines of a Markdown text and says which stand in fenced code.

@@ -9,92 +9,21 @@ import (
 	"strings"
 )
 
-// CheckPackageComments reports packages without exactly one package comment, which
-// stands in doc.go, for commands in main.go.
+// CheckPackageComments reports package comments outside doc.go, or for commands
+// outside main.go. revive reports the packages that have none.
 func CheckPackageComments(t *Tree) []string {
 	var bad []string
-	for _, dir := range t.Dirs() {
-		name, commented := "", []string{}
-		for _, f := range t.In(dir) {
-			if f.Test {
-				continue
-			}
-			name = f.Syntax.Name.Name
-			if f.Syntax.Doc.Text() != "" {
-				commented = append(commented, f.Path)
-			}
-		}
-		if name == "" {
-			continue // only tests so far
-		}
-		home := path.Join(dir, "doc.go")
-		if name == "main" {
-			home = path.Join(dir, "main.go")
-		}
-		if !slices.Contains(commented, home) {
-			bad = append(bad, fmt.Sprintf("%s:1: the package comment is missing; what is it, what is it not, who calls it, its one rule?", home))
-		}
-		for _, p := range commented {
-			if p != home {
-				bad = append(bad, fmt.Sprintf("%s:1: has a package comment; the only one stands in %s", p, home))
-			}
-		}
-	}
-	return bad
-}
-
-// maySkip holds the one helper that skips: a shallow clone or an archive has no releases.
-const maySkip = "internal/test/compat/build.go"
-
-// CheckTests reports tests that sleep, and tests and their helpers that skip.
-func CheckTests(t *Tree) []string {
-	var bad []string
 	for _, f := range t.Files {
-		if f.Path == maySkip {
-			continue
+		home := path.Join(f.Dir, "doc.go")
+		if f.Syntax.Name.Name == "main" {
+			home = path.Join(f.Dir, "main.go")
 		}
-		testers := testerNames(f.Syntax)
-		ast.Inspect(f.Syntax, func(n ast.Node) bool {
-			sel, ok := n.(*ast.SelectorExpr)
-			if !ok {
-				return true
-			}
-			id, ok := sel.X.(*ast.Ident)
-			switch {
-			case !ok:
-			case f.Test && id.Name == "time" && sel.Sel.Name == "Sleep":
-				bad = append(bad, t.complain(n.Pos(), "a test sleeps; wait for what it waits for, or use testing/synctest"))
-			case testers[id.Name] && strings.HasPrefix(sel.Sel.Name, "Skip"):
-				bad = append(bad, t.complain(n.Pos(), "a test skips; what needs a special machine is a make target that fails loudly without it"))
-			}
-			return true
-		})
+		onlyTests := !slices.ContainsFunc(t.In(f.Dir), func(f *File) bool { return !f.Test })
+		if f.Path != home && f.Syntax.Doc.Text() != "" && !onlyTests {
+			bad = append(bad, fmt.Sprintf("%s:1: has a package comment; the only one stands in %s", f.Path, home))
+		}
 	}
 	return bad
-}
-
-// testerNames are the parameters of type *testing.T and its kin.
-func testerNames(f *ast.File) map[string]bool {
-	names := map[string]bool{}
-	ast.Inspect(f, func(n ast.Node) bool {
-		field, ok := n.(*ast.Field)
-		if !ok {
-			return true
-		}
-		typ := field.Type
-		if star, ok := typ.(*ast.StarExpr); ok {
-			typ = star.X
-		}
-		if sel, ok := typ.(*ast.SelectorExpr); ok {
-			if id, ok := sel.X.(*ast.Ident); ok && id.Name == "testing" {
-				for _, name := range field.Names {
-					names[name.Name] = true
-				}
-			}
-		}
-		return true
-	})
-	return names
 }
 
 var (
@@ -105,7 +34,8 @@ var (
 	ruleAt = regexp.MustCompile(`(?m)^- \*\*(D[0-9]+)\*\*`)
 )
 
-// CheckComments reports promises without an issue's number.
+// CheckComments reports promises without an issue's number. godox sees only those
+// that start a line.
 func CheckComments(t *Tree) []string {
 	var bad []string
 	eachCommentLine(t, func(c *ast.Comment, line string) {

@@ -21,7 +21,8 @@ var marked = regexp.MustCompile(`^//order-free:\s*\S`)
 // maps, that is neither sorted at once (slices.Sorted(maps.Keys(m))) nor marked on
 // its line or the line above with "//order-free: reason"; and marks that mark
 // nothing. It returns the number of marks of each pure package, for the ratchet.
-func CheckMaps(t *Tree) (bad []string, marks []Measure) {
+func CheckMaps(t *Tree) (bad []string, marks map[string]int) {
+	marks = map[string]int{}
 	if build.Default.GOROOT == "" { // a test built with -trimpath does not know where Go is
 		if root, err := exec.Command("go", "env", "GOROOT").Output(); err == nil {
 			build.Default.GOROOT = strings.TrimSpace(string(root))
@@ -34,7 +35,7 @@ func CheckMaps(t *Tree) (bad []string, marks []Measure) {
 		info:    &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}, Defs: map[*ast.Ident]types.Object{}},
 	}
 	for _, dir := range t.Dirs() {
-		if !slices.Contains(pure, Room(dir)) {
+		if !t.pure(dir) {
 			continue
 		}
 		c.check(dir)
@@ -48,7 +49,7 @@ func CheckMaps(t *Tree) (bad []string, marks []Measure) {
 			bad = append(bad, c.unmarked(f, lines)...)
 		}
 		if count > 0 {
-			marks = append(marks, Measure{Key: "order-free " + dir, Value: count, Reason: "order-free marks"})
+			marks[dir] = count
 		}
 	}
 	return bad, marks
@@ -203,7 +204,7 @@ func (c *checker) check(dir string) *types.Package {
 	config := types.Config{
 		Importer:         c,
 		Error:            func(error) {},
-		IgnoreFuncBodies: !slices.Contains(pure, Room(dir)),
+		IgnoreFuncBodies: !c.tree.pure(dir),
 	}
 	pkg, _ := config.Check(importPath, c.tree.Fset, files, c.info)
 	if pkg == nil || len(files) == 0 {
@@ -223,7 +224,7 @@ func (c *checker) Import(importPath string) (*types.Package, error) {
 		return pkg, nil
 	}
 	pkg := empty(importPath)
-	if slices.Contains(pureStd, importPath) {
+	if slices.Contains(c.tree.lint.Linters.Settings.Depguard.Rules.Pure.Allow, importPath+"$") {
 		if std, err := c.std.Import(importPath); err == nil {
 			pkg = std
 		}

@@ -7,35 +7,18 @@ import (
 
 func TestPackageComments(t *testing.T) {
 	tr := tree(t,
-		"auth/auth.go", "package auth\n",
 		"cmd/tagma/main.go", "// Command tagma.\npackage main\n",
 		"cmd/tagma/put.go", "package main\n",
-		"host/host_test.go", "package host\n",
+		"host/host_test.go", "// Package host has only tests.\npackage host\n",
 		"kv/doc.go", "// Package kv is fine.\npackage kv\n",
-		"kv/kv.go", "package kv\n",
+		"kv/kv_test.go", "// Package kv again.\npackage kv\n",
 		"wire/doc.go", "//go:build linux\n\n// Package wire.\npackage wire\n",
 		"wire/wire.go", "// Package wire again.\npackage wire\n",
 	)
 	want(t, CheckPackageComments(tr),
-		"auth/doc.go:1: the package comment is missing",
+		"kv/kv_test.go:1: has a package comment; the only one stands in kv/doc.go",
 		"wire/wire.go:1: has a package comment; the only one stands in wire/doc.go",
 	)
-}
-
-func TestTests(t *testing.T) {
-	tr := tree(t,
-		"kv/kv.go", "package kv\nfunc f() { time.Sleep(1) }\nfunc helper(t testing.TB) { t.Skip() }\n",
-		maySkip, "package compat\nfunc helper(t testing.TB) { t.Skip() }\n",
-		"kv/kv_test.go", `package kv
-func TestA(t *testing.T) {
-	time.Sleep(1)
-	t.Skip("no disk")
-	d.Skip(4)
-	// time.Sleep(1)
-}
-func check(tb testing.TB) { tb.SkipNow() }
-`)
-	want(t, CheckTests(tr), "kv/kv.go:3: a test skips", "kv/kv_test.go:3: a test sleeps", "kv/kv_test.go:4: a test skips", "kv/kv_test.go:8: a test skips")
 }
 
 func TestComments(t *testing.T) {
@@ -81,17 +64,6 @@ func TestDocPaths(t *testing.T) {
 		"kv/kv_test.go", "package kv\nvar fixture = `docs/c.md`\n",
 	)
 	want(t, CheckDocPaths(tr), "kv/kv.go:3: refers to docs/a.md#b", "kv/kv.go:3: refers to docs/adr/0002", "kv/kv.go:4: refers to docs/b.md")
-}
-
-func TestVerbs(t *testing.T) {
-	readme := "Run `tagma nothing`.\n```\ngo run ./cmd/tagma demo --fresh\ncd tagma && tagma get k\ntagma put a b; tagma load f\n```\n"
-	want(t, CheckVerbs(tree(t, "README.md", readme)))
-	tr := tree(t, "README.md", readme,
-		"cmd/tagma/main.go", "package main\n",
-		"cmd/tagma/demo.go", "package main\n",
-		"cmd/tagma/keys.go", "package main\nvar c = cobra.Command{Use: \"put KEY VALUE\"}\nvar s = \"load\"\n",
-	)
-	want(t, CheckVerbs(tr), "README.md:4: shows `tagma get`", "README.md:5: shows `tagma load`")
 }
 
 func TestShown(t *testing.T) {

@@ -26,6 +26,7 @@ type Tree struct {
 	modules  []string          // folders of modules within this one: they have rules of their own
 	byDir    map[string][]int  // directory to indices in Files, in order
 	texts    map[string]string // contents of the Markdown files by path
+	lint     lintConfig
 }
 
 // File is one parsed Go file.
@@ -56,6 +57,8 @@ func Load(root fs.FS) (*Tree, error) {
 			return err
 		case d.IsDir():
 			return t.enter(p)
+		case p == lintFile:
+			return t.lint.read(root)
 		case strings.HasPrefix(path.Base(p), "."):
 			return nil
 		case strings.HasSuffix(p, ".go"), strings.HasSuffix(p, ".md"):
