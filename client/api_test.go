@@ -121,7 +121,7 @@ func TestErrorsNameTheQuorum(t *testing.T) {
 		cluster.Stop(id)
 	}
 	for _, up := range []int{2, 1} {
-		cluster.AwaitLinks(up)
+		testcluster.AwaitLinks(t, cluster.Client, up)
 		for _, op := range []kv.Op{kv.Put{Key: []byte("k")}, kv.Range{Interval: kv.Interval{Key: []byte("k")}}} {
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 			_, err := cluster.Client.Execute(ctx, op)
@@ -140,11 +140,11 @@ func TestErrorsNameTheQuorum(t *testing.T) {
 func TestErrorPointsAtEditedGenesis(t *testing.T) {
 	cluster := testcluster.New(nil)
 	defer cluster.Close()
-	edited := *cluster.Options.Genesis
+	edited := *cluster.Genesis
 	edited.Name = "renamed"
 	cluster.Client.Close()
 	cluster.Client = open(t, &edited, cluster.Options.Key, 300*time.Millisecond)
-	cluster.AwaitLinks(4)
+	testcluster.AwaitLinks(t, cluster.Client, 4)
 	if _, _, err := cluster.Client.Get(t.Context(), []byte("k")); err == nil || !strings.Contains(err.Error(), client.GenesisFile) {
 		t.Error(err)
 	}

@@ -21,8 +21,10 @@ record() {
   rm -rf "$work"
   mkdir -p "$work"
   git archive "$release" | tar -x -C "$work" --exclude=internal/test/compat
-  tar -c internal/test/compat internal/test/testenv internal/test/testport cmd/*/released_test.go | tar -x -C "$work"
+  tar -c internal/test/{compat,testcluster,testenv,testport} cmd/*/released_test.go | tar -x -C "$work"
+  rm "$work"/internal/test/testcluster/{inprocess,connect}.go # they need more than the releases export
   # The releases keep their internal packages side by side, without groups.
+  cp -R internal/tool/launch "$work/internal"
   find "$work/internal/test" -name '*.go' -exec sed -i.bak -E \
     's#"(.*/internal)/cluster/files"#files "\1/clusterdir"#; s#/internal/(base|cluster|server|state|tool)/#/internal/#' {} +
   ((protocol < 2)) || cp cmd/tagma-live/released2_test.go "$work/cmd/tagma-live"

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/node"
 )
 
 func TestRetriedPaymentIsMadeOnce(t *testing.T) {
@@ -33,8 +34,8 @@ func TestRetriedPaymentIsMadeOnce(t *testing.T) {
 		t.Fatalf("without a quorum: %v", err)
 	}
 	_, retry, _ := strings.Cut(err.Error(), "this retry is safe: ledger do ")
-	cluster.Start(1)
-	cluster.Start(2)
+	cluster.Start(1, node.Options{Machine: ledger{}})
+	cluster.Start(2, node.Options{Machine: ledger{}})
 	expect(retry, "paid")
 	expect(retry, "paid")
 	expect("balances", "bank -100\nrent 30\nshop 70")

@@ -2,14 +2,14 @@ package compat
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
@@ -34,36 +34,13 @@ func (r Release) Binary(t testing.TB) string {
 	return binary
 }
 
-// CurrentBinary builds tagma from the working tree and returns its path, which is
-// valid until the test ends.
-func CurrentBinary(t testing.TB) string {
-	t.Helper()
-	binary := filepath.Join(t.TempDir(), "tagma")
-	check(t, testenv.Build(CurrentSource(t), binary, "./cmd/tagma"))
-	return binary
-}
-
-// CurrentSource returns the root of the working tree.
-func CurrentSource(t testing.TB) string {
-	t.Helper()
-	root := string(bytes.TrimSpace(output(t, "", "go", "list", "-m", "-f", "{{.Dir}}", "github.com/tagma-db/tagma")))
-	// go test reuses a cached result unless the test itself has looked at what changed.
-	check(t, filepath.WalkDir(root, func(_ string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && d.Name() == ".git" {
-			return fs.SkipDir
-		}
-		return nil // other tests may create and delete files meanwhile
-	}))
-	return root
-}
-
 // Source returns a directory with the release's source, which must not be modified. Its
 // path is stable, so that Go's build cache applies to it.
 //
 // It skips the test if the git history lacks the release. No other test may skip.
 func (r Release) Source(t testing.TB) string {
 	t.Helper()
-	root := CurrentSource(t)
+	root := testcluster.Source(t)
 	_, _ = os.Stat(filepath.Join(root, ".git", "shallow")) // so that a cached skip ends with `git fetch --unshallow`
 	if out, err := exec.Command("git", "-C", root, "cat-file", "-e", string(r)+"^{commit}").CombinedOutput(); err != nil {
 		reason := fmt.Sprintf("this test needs release %.7s from the git history; use a full clone, or run `git fetch --unshallow` (%v: %s)", r, err, bytes.TrimSpace(out))
@@ -76,7 +53,7 @@ func (r Release) Source(t testing.TB) string {
 	check(t, err)
 	source := filepath.Join(cache, "tagma-compat", string(r))
 	cached(t, source, func(path string) {
-		check(t, extract(bytes.NewReader(output(t, root, "git", "archive", string(r))), path))
+		check(t, extract(strings.NewReader(testcluster.NewCLI(t, "git").In(root).Output("archive", string(r))), path))
 	})
 	return source
 }
@@ -101,19 +78,6 @@ func cached(t testing.TB, path string, create func(path string)) {
 	if err := os.Rename(staged, path); !exists() {
 		t.Fatal(err)
 	}
-}
-
-// output runs a program that must succeed and returns its standard output.
-func output(t testing.TB, dir, program string, args ...string) []byte {
-	t.Helper()
-	cmd := exec.Command(program, args...)
-	cmd.Dir = dir
-	out, err := cmd.Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%s: %w\n%s%s", cmd, err, out, exit.Stderr)
-	}
-	check(t, err)
-	return out
 }
 
 func check(t testing.TB, err error) {

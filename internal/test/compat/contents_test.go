@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -15,10 +16,7 @@ var everything = kv.Interval{Key: []byte{0}, End: []byte{0}}
 
 func connect(t *testing.T, dir, keyspace string) *client.Client {
 	t.Helper()
-	c, err := client.Open(client.Options{Dir: dir, Keyspace: keyspace, Timeout: 2 * time.Minute})
-	check(t, err)
-	t.Cleanup(c.Close)
-	return c
+	return testcluster.Connect(t, client.Options{Dir: dir, Keyspace: keyspace, Timeout: 2 * time.Minute})
 }
 
 func ask[R kv.Reply](t *testing.T, c *client.Client, op kv.Op) R {

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -86,7 +88,7 @@ func (l *counters) progress(after string) {
 	l.mu.Lock()
 	want := l.total + max(len(l.keyspaces), 12)
 	l.mu.Unlock()
-	Eventually(l.t, func() error {
+	testcluster.Await(l.t, func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if l.total < want {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,7 +15,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -32,19 +31,15 @@ func TestGroupFixtures(t *testing.T) {
 		})
 	}
 	t.Run(string(GroupsBackup), func(t *testing.T) {
-		tagma, dir := sharedBinary(t), Unpack(t, GroupsBackup)
+		tagma, dir := testcluster.Tagma(t), Unpack(t, GroupsBackup)
 		output(t, dir, tagma, "verify", "backup")
 		args := []string{"restore", "backup", "--dir", "restored", "--propose", "proposal"}
-		for range 4 {
-			args = append(args, "--node", testport.Address(t))
-		}
+		args = append(args, testcluster.AddressFlags(t, "--node", 4)...)
 		output(t, dir, tagma, args...)
 		sign(t, tagma, dir, filepath.Join(dir, "proposal"))
 		output(t, dir, tagma, "restore", "backup", "--dir", "restored", "--proposal", "proposal")
-		c := NewCluster(t, filepath.Join(dir, "restored"))
-		for id := range 4 {
-			c.Start(id, tagma)
-		}
+		c := testcluster.Attach(t, filepath.Join(dir, "restored"))
+		c.StartAll(tagma)
 		_, err := connect(t, c.Dir, "shop").Login(t.Context(), "root", "root-password") // the client has a new key
 		check(t, err)
 		checkRestoredContents(t, c.Dir)
@@ -58,23 +53,21 @@ func TestGroupFixtures(t *testing.T) {
 // So the nodes keep their ports, which lie outside testport's range and the ephemeral one,
 // and concurrent runs of one fixture take turns by binding the first port for UDP.
 func startGroups(t *testing.T, f Fixture) (*operated, directory.Move) {
-	tagma, c := sharedBinary(t), NewCluster(t, Unpack(t, f))
+	tagma, c := testcluster.Tagma(t), testcluster.Attach(t, Unpack(t, f))
 	_, saved, err := files.ReadKnown(filepath.Join(c.Dir, "client"))
 	check(t, err)
 	move := saved.Owner([]byte("shop")).Orders.Move
 	if move.Number == 0 || move.Stage != directory.Copying {
 		t.Fatalf("the fixture has the move %+v", move)
 	}
-	Eventually(t, func() error {
+	testcluster.Await(t, func() error {
 		lock, err := net.ListenPacket("udp", saved.Nodes[0].Address)
 		if err == nil {
 			t.Cleanup(func() { check(t, lock.Close()) })
 		}
 		return err
 	})
-	for id := range saved.Nodes {
-		c.Start(id, tagma)
-	}
+	c.StartAll(tagma)
 	return operate(t, c), move
 }
 
@@ -147,7 +140,7 @@ func checkCursor(t *testing.T, dir string) {
 }
 
 func checkReceipt(t *testing.T, dir string) {
-	out := string(output(t, dir, sharedBinary(t), "receipt", "verify", "receipt.json", "--genesis", "client/genesis.json"))
+	out := output(t, dir, testcluster.Tagma(t), "receipt", "verify", "receipt.json", "--genesis", "client/genesis.json")
 	if !strings.Contains(out, "greeting") || !strings.Contains(out, "three") {
 		t.Errorf("the receipt proves:\n%s", out)
 	}
@@ -168,22 +161,8 @@ func noneBusy(s *directory.Snapshot) bool {
 // awaitHealth waits until status succeeds, with every replica ok and every group at a version.
 func (c *operated) awaitHealth(version int) {
 	c.t.Helper()
-	Eventually(c.t, func() error {
-		var status struct {
-			Groups []struct {
-				Protocol int
-				Replicas []struct{ Verdict string }
-			}
-		}
-		out, exit := exec.Command(c.tagma, "status", "--dir", c.Dir, "-w", "json").Output()
-		healthy := exit == nil && json.Unmarshal(out, &status) == nil && len(status.Groups) > 0
-		for _, g := range status.Groups {
-			healthy = healthy && g.Protocol == version && fmt.Sprint(g.Replicas) == allOK
-		}
-		if !healthy {
-			return fmt.Errorf("want healthy groups at protocol %d, got %s (%v)", version, out, exit)
-		}
-		return nil
+	awaitStatus(c.t, c.tagma, c.Dir, fmt.Sprint("healthy groups at protocol ", version), func(groups []groupStatus[verdict], code int) bool {
+		return code == 0 && !slices.ContainsFunc(groups, func(g groupStatus[verdict]) bool { return g.Protocol != version || fmt.Sprint(g.Replicas) != allOK })
 	})
 }
 
@@ -191,7 +170,7 @@ func (c *operated) requireNoEvidence() {
 	c.t.Helper()
 	var list struct{ Evidence []json.RawMessage }
 	out := c.run("evidence", "ls", "-w", "json")
-	if check(c.t, json.Unmarshal(out, &list)); len(list.Evidence) > 0 {
+	if check(c.t, json.Unmarshal([]byte(out), &list)); len(list.Evidence) > 0 {
 		c.t.Errorf("a node is accused: %s", out)
 	}
 }

@@ -3,18 +3,19 @@ package compat
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 // keyLoad writes new keys and reads them back through a released binary. Every call must succeed.
 type keyLoad struct {
-	tagma   string
+	cli     testcluster.CLI
 	flags   []string     // that name the cluster, and the keyspace or table
 	written atomic.Int64 // keys 1 to written were issued, and are acknowledged once stop returns
 	stop    func()
@@ -41,18 +42,18 @@ func (l *keyLoad) start(t *testing.T, interval time.Duration, putAndGet func(key
 	}
 }
 
-func (l *keyLoad) command(args ...string) *exec.Cmd {
-	return exec.Command(l.tagma, slices.Concat(args, l.flags, []string{"--timeout", "1m"})...)
+func (l *keyLoad) args(command ...string) []string {
+	return slices.Concat(command, l.flags, []string{"--timeout", "1m"})
 }
 
 func (l *keyLoad) run(args ...string) (string, error) {
-	out, err := l.command(args...).CombinedOutput()
-	return string(out), err
+	r := l.cli.Run(l.args(args...)...)
+	return r.Text(), r.Err()
 }
 
 // startCommands uses the keyspace "load". Each call is a new process, so the rate is low.
 func startCommands(t *testing.T, tagma, dir string) *keyLoad {
-	l := &keyLoad{tagma: tagma, flags: []string{"--dir", dir, "--keyspace", "load"}}
+	l := &keyLoad{cli: testcluster.NewCLI(t, tagma), flags: []string{"--dir", dir, "--keyspace", "load"}}
 	l.start(t, 200*time.Millisecond, func(key string) (string, error) {
 		out, err := l.run("put", key, key)
 		if err == nil {
@@ -66,7 +67,7 @@ func startCommands(t *testing.T, tagma, dir string) *keyLoad {
 func (l *keyLoad) awaitProgress(t *testing.T) {
 	t.Helper()
 	want := l.written.Load() + 10
-	Eventually(t, func() error {
+	testcluster.Await(t, func() error {
 		if t.Failed() {
 			t.FailNow()
 		}

@@ -1,37 +1,43 @@
 package compat
 
 import (
-	"log"
-	"os"
-	"path/filepath"
-	"sync"
+	"encoding/json"
+	"fmt"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
-var buildCurrent func() (string, error)
+func TestMain(m *testing.M) { testcluster.Main(m) }
 
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "tagma-compat-")
-	if err != nil {
-		log.Fatal(err)
-	}
-	buildCurrent = sync.OnceValues(func() (string, error) {
-		return filepath.Join(dir, "tagma"), testenv.Build("../../..", dir, "./cmd/tagma")
-	})
-	testenv.RaiseParallelism()
-	m.Run()
-	if err := os.RemoveAll(dir); err != nil {
-		log.Fatal(err)
-	}
+// output runs a command that must succeed in a working directory, and returns its standard output.
+func output(t testing.TB, dir, program string, args ...string) string {
+	t.Helper()
+	return testcluster.NewCLI(t, program).In(dir).Output(args...)
 }
 
-// sharedBinary is CurrentBinary, linked once for all tests of this package.
-func sharedBinary(t *testing.T) string {
+// groupStatus is a group in the JSON of `tagma status`, with the fields R of each replica.
+type groupStatus[R any] struct {
+	Protocol int
+	Replicas []R
+}
+
+// awaitStatus polls `tagma status` until it lists groups, and they and its exit code are as wanted.
+func awaitStatus[R any](t *testing.T, tagma, dir, want string, holds func(groups []groupStatus[R], code int) bool) {
 	t.Helper()
-	CurrentSource(t) // makes the cached test result depend on the source
-	binary, err := buildCurrent()
-	check(t, err)
-	return binary
+	testcluster.Await(t, func() error {
+		var status struct{ Groups []groupStatus[R] }
+		r := testcluster.NewCLI(t, tagma).Run("status", "--dir", dir, "-w", "json")
+		if json.Unmarshal([]byte(r.Stdout), &status) != nil || len(status.Groups) == 0 || !holds(status.Groups, r.Code) {
+			return fmt.Errorf("want %s, got %s", want, r)
+		}
+		return nil
+	})
+}
+
+type verdict struct{ Verdict string }
+
+func awaitVerdicts(t *testing.T, tagma, dir, want string) {
+	t.Helper()
+	awaitStatus(t, tagma, dir, "verdicts "+want, func(groups []groupStatus[verdict], _ int) bool { return fmt.Sprint(groups[0].Replicas) == want })
 }

@@ -5,37 +5,34 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
 // operated is a cluster of this build under the commands of its operator.
 type operated struct {
-	*Cluster
+	*testcluster.Processes
+	t     *testing.T
 	tagma string
 	conn  *admin.Conn
 }
 
-func operate(t *testing.T, c *Cluster) *operated {
-	conn, err := admin.Open(client.Options{Dir: c.Dir, Timeout: time.Minute})
-	check(t, err)
-	t.Cleanup(conn.Close)
-	return &operated{c, sharedBinary(t), conn}
+func operate(t *testing.T, c *testcluster.Processes) *operated {
+	return &operated{c, t, testcluster.Tagma(t), testcluster.Admin(t, client.Options{Dir: c.Dir})}
 }
 
 func upgraded(t *testing.T, f Fixture) *operated {
-	c := StartFixture(t, f, sharedBinary(t))
-	awaitVerdicts(t, sharedBinary(t), c.Dir, allOK)
-	output(t, "", sharedBinary(t), "upgrade", "--yes", "--dir", c.Dir, "--timeout", "1m")
+	c := StartFixture(t, f, testcluster.Tagma(t))
+	awaitVerdicts(t, testcluster.Tagma(t), c.Dir, allOK)
+	output(t, "", testcluster.Tagma(t), "upgrade", "--yes", "--dir", c.Dir, "--timeout", "1m")
 	return operate(t, c)
 }
 
-func (c *operated) run(args ...string) []byte {
+func (c *operated) run(args ...string) string {
 	c.t.Helper()
 	return output(c.t, "", c.tagma, append(args, "--dir", c.Dir, "--timeout", "1m")...)
 }
@@ -44,24 +41,15 @@ func (c *operated) run(args ...string) []byte {
 // because a test's own faults would fail it.
 func (c *operated) add(first, last int) {
 	c.t.Helper()
-	args := []string{"node", "add", "--force"}
-	for range last - first + 1 {
-		args = append(args, "--address", testport.Address(c.t))
-	}
-	c.run(args...)
+	c.run(append([]string{"node", "add", "--force"}, testcluster.AddressFlags(c.t, "--address", last-first+1)...)...)
 	for id := first; id <= last; id++ {
 		c.Start(id, c.tagma)
 	}
 }
 
-func (c *operated) kill(id int) {
-	check(c.t, c.nodes[id].Process.Kill())
-	_ = c.nodes[id].Wait() // reports the kill
-}
-
 func (c *operated) await(what string, holds func(*directory.Snapshot) bool) (s *directory.Snapshot) {
 	c.t.Helper()
-	Eventually(c.t, func() (err error) {
+	testcluster.Await(c.t, func() (err error) {
 		if s, err = c.conn.Directory(c.t.Context()); err == nil && !holds(s) {
 			err = fmt.Errorf("timed out waiting for %s", what)
 			for _, g := range s.LiveGroups() {
@@ -97,7 +85,7 @@ func TestResizeWithALiar(t *testing.T) {
 	c.add(4, 6)
 	c.resize(7, func([]int) {})
 	load.progress("growing to 7")
-	c.kill(0)
+	c.Kill(0)
 	load.progress("a liar and a crash at 7")
 	c.Start(0, c.tagma)
 	c.resize(4, func([]int) {}, "--remove", "0,1,3")
@@ -110,12 +98,11 @@ func TestResizeWithKills(t *testing.T) {
 	t.Parallel()
 	c := upgraded(t, Killed)
 	load := startCounters(t, c.Dir, 2, 3)
-	restart := func(id int) { c.kill(id); c.Start(id, c.tagma) }
+	restart := func(id int) { c.Kill(id); c.Start(id, c.tagma) }
 	c.add(4, 6)
 	c.resize(7, func(seats []int) { restart(min(len(seats), 6)); restart(len(seats) % 4) }) // a newcomer and a founder
 	load.progress("growing to 7")
-	c.kill(0)
-	c.kill(1)
+	c.Kill(0, 1)
 	load.progress("two crashes at 7")
 	c.Start(0, c.tagma)
 	c.Start(1, c.tagma)

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -19,7 +18,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 // TestRollingUpgradeOfGroups follows docs/operating/upgrade.md on a cluster of Release2
@@ -58,7 +57,7 @@ func TestRollingUpgradeOfGroups(t *testing.T) {
 		c.awaitHealth(2)
 	}
 	progress("replaced every binary")
-	for id, stop := range []func(int){c.kill, c.Stop} {
+	for id, stop := range []func(...int){c.Kill, c.Stop} {
 		for _, tagma := range []string{released.tagma, c.tagma} {
 			stop(id)
 			c.Start(id, tagma)
@@ -100,12 +99,9 @@ func TestUpgradeOfAFixture(t *testing.T) {
 }
 
 func foundRelease2(t *testing.T, nodes int) *operated {
-	tagma, c := Release2.Binary(t), NewCluster(t, filepath.Join(t.TempDir(), "cluster"))
-	output(t, "", tagma, "init", "--dir", c.Dir, "--nodes", strconv.Itoa(nodes), "--base-port", strconv.Itoa(testport.Range(t, nodes)),
-		"--group-size", "4", "--operators", "2", "--threshold", "2", "--clients", "2")
-	for id := range nodes {
-		c.Start(id, tagma)
-	}
+	tagma := Release2.Binary(t)
+	c := testcluster.NewCLI(t, tagma).Init(filepath.Join(t.TempDir(), "cluster"), nodes, "--group-size", "4", "--operators", "2", "--threshold", "2", "--clients", "2")
+	c.StartAll(tagma)
 	return operate(t, c)
 }
 
@@ -137,8 +133,8 @@ func (c *operated) moveAway(keyspace string) {
 
 // startGateway uses a table through a gateway, which keeps its sessions and routes throughout.
 func startGateway(t *testing.T, tagma, dir, table string) *keyLoad {
-	address := testport.Address(t)
-	background(t, exec.Command(tagma, "gateway", "--dir", dir, "--listen", address, "--timeout", "1m"))
+	cli := testcluster.NewCLI(t, tagma)
+	address, _ := cli.Gateway("--dir", dir, "--timeout", "1m")
 	call := func(method, path, body string) (string, error) {
 		request, err := http.NewRequest(method, "http://"+address+path, strings.NewReader(body))
 		if err != nil {
@@ -154,11 +150,11 @@ func startGateway(t *testing.T, tagma, dir, table string) *keyLoad {
 		}
 		return string(answer), errors.Join(err, response.Body.Close())
 	}
-	Eventually(t, func() error {
+	testcluster.Await(t, func() error {
 		_, err := call("GET", "/livez", "")
 		return err
 	})
-	l := &keyLoad{tagma: tagma, flags: []string{"--dir", dir, "--table", table}}
+	l := &keyLoad{cli: cli, flags: []string{"--dir", dir, "--table", table}}
 	l.start(t, 100*time.Millisecond, func(key string) (string, error) {
 		path := "/v1/keys/" + key + "?table=" + table
 		if answer, err := call("PUT", path, key); err != nil {
@@ -169,34 +165,13 @@ func startGateway(t *testing.T, tagma, dir, table string) *keyLoad {
 	return l
 }
 
-// background runs a program until the test ends, and returns a function that reads its
-// standard output so far. Its standard error is printed if the test fails.
-func background(t *testing.T, cmd *exec.Cmd) (stdout func() string) {
-	file, err := os.Create(filepath.Join(t.TempDir(), "stdout"))
-	check(t, err)
-	var stderr strings.Builder
-	cmd.Stdout, cmd.Stderr = file, &stderr
-	check(t, errors.Join(cmd.Start(), file.Close()))
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // it may have stopped already
-		if _ = cmd.Wait(); t.Failed() {
-			t.Logf("%s:\n%s", cmd, &stderr)
-		}
-	})
-	return func() string {
-		text, err := os.ReadFile(file.Name())
-		check(t, err)
-		return string(text)
-	}
-}
-
 // watch starts a watcher. Once the load has stopped, verify requires that it saw each write once.
 func (l *keyLoad) watch(t *testing.T) (verify func()) {
-	events := background(t, l.command("watch", "k", "--prefix", "--rev", "1"))
+	events := l.cli.Start(l.args("watch", "k", "--prefix", "--rev", "1")...).Stdout
 	return func() {
 		t.Helper()
-		Eventually(t, func() error {
-			text := events()
+		testcluster.Await(t, func() error {
+			text := events.String()
 			for i := range l.written.Load() {
 				if times := strings.Count(text, "PUT\n"+loadKey(i+1)+"\n"); times != 1 {
 					return fmt.Errorf("the watcher saw key %s %d times", loadKey(i+1), times)

@@ -14,7 +14,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -51,8 +51,7 @@ func (c *operated) growAndDrain(load *counters) {
 	if s := c.spread(10); len(s.Nodes[1].Groups)+len(s.Nodes[6].Groups) > 0 {
 		c.t.Fatal("a drained node has a seat")
 	}
-	c.Stop(1)
-	c.Stop(6)
+	c.Stop(1, 6)
 	load.progress("draining two")
 }
 
@@ -64,7 +63,7 @@ func TestScaleOutFromTheRelease(t *testing.T) {
 	c.run("config", "set", "evict-after", "5s")
 	c.growAndDrain(load)
 	victim := c.spread(10).Groups[0].Seats.Nodes[0]
-	c.kill(victim)
+	c.Kill(victim)
 	if n := c.spread(9).Nodes[victim]; n.State != directory.Evicted || len(n.Groups) > 0 {
 		t.Fatalf("the dead node is %s, in groups %v", n.State, n.Groups)
 	}
@@ -75,17 +74,12 @@ func TestScaleOutFromTheRelease(t *testing.T) {
 
 // founded starts a new demo cluster with groups of four, in which some nodes lie.
 func founded(t *testing.T, nodes int, liars ...int) *operated {
-	c := NewCluster(t, filepath.Join(t.TempDir(), "cluster"))
-	args := []string{"init", "--demo", "--dir", c.Dir, "--group-size", "4"}
-	for range nodes {
-		args = append(args, "--node", testport.Address(t))
-	}
-	output(t, "", sharedBinary(t), args...)
+	c := testcluster.NewCLI(t, testcluster.Tagma(t)).Init(filepath.Join(t.TempDir(), "cluster"), nodes, "--demo", "--group-size", "4")
 	for id := range nodes {
 		if slices.Contains(liars, id) {
-			c.Start(id, sharedBinary(t), "--byzantine", "lie")
+			c.Start(id, testcluster.Tagma(t), "--byzantine", "lie")
 		} else {
-			c.Start(id, sharedBinary(t))
+			c.Start(id, testcluster.Tagma(t))
 		}
 	}
 	return operate(t, c)
@@ -148,8 +142,8 @@ func TestScaleOutCPU(t *testing.T) {
 		root.Close()
 		var busiest time.Duration
 		for id := range nodes {
-			c.kill(id)
-			state := c.nodes[id].ProcessState
+			c.Kill(id)
+			state := c.Node(id).Cmd.ProcessState
 			busiest = max(busiest, state.UserTime()+state.SystemTime())
 		}
 		t.Logf("%d nodes: %v of CPU per write on the busiest", nodes, busiest/(requests*puts))

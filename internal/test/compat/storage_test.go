@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -36,7 +37,7 @@ func must[T any](value T, err error) T {
 // released nodes, and once as a released node from three current ones.
 func TestStateTransferBetweenReleases(t *testing.T) {
 	t.Parallel()
-	released, current := Release1.Binary(t), sharedBinary(t)
+	released, current := Release1.Binary(t), testcluster.Tagma(t)
 	c := StartFixture(t, Clean, released)
 	store, keys := connect(t, c.Dir, "bulk"), 0
 	// grow adds keys, deletes others and waits until all four nodes have the same stable root.
@@ -51,7 +52,7 @@ func TestStateTransferBetweenReleases(t *testing.T) {
 		}
 		_, revision, err := store.Delete(t.Context(), kv.DeleteRange{Interval: kv.Interval{Key: []byte("3"), End: []byte("5")}})
 		check(t, errors.Join(err, store.Compact(t.Context(), revision)))
-		Eventually(t, func() error {
+		testcluster.Await(t, func() error {
 			probes := store.Probe(t.Context())
 			for id, p := range probes {
 				if p.Report == nil || p.Report.Stable != p.Report.Executed || p.Report.Stable != probes[0].Report.Stable {

@@ -1,21 +1,17 @@
 package compat
 
 import (
-	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"io/fs"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 const allOK = "[{ok} {ok} {ok} {ok}]"
@@ -24,7 +20,7 @@ const allOK = "[{ok} {ok} {ok} {ok}]"
 // release wrote, while the released client keeps writing and reading.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	released, current := Release1.Binary(t), sharedBinary(t)
+	released, current := Release1.Binary(t), testcluster.Tagma(t)
 	c := StartFixture(t, Clean, released)
 	load := startCommands(t, released, c.Dir)
 	for id := range 4 {
@@ -39,7 +35,7 @@ func TestRollingUpgrade(t *testing.T) {
 	awaitVerdicts(t, current, c.Dir, allOK)
 	commandFails(t, "operator", current, "upgrade", "--dir", c.Dir, "--yes", "--operator", filepath.Join(c.Dir, "client"))
 	output(t, "", current, "upgrade", "--dir", c.Dir)
-	if got := string(output(t, "", current, "upgrade", "--dir", c.Dir, "--to", "2")); !strings.Contains(got, "--yes --to 2") {
+	if got := output(t, "", current, "upgrade", "--dir", c.Dir, "--to", "2"); !strings.Contains(got, "--yes --to 2") {
 		t.Errorf("the advice would enable more than version 2:\n%s", got)
 	}
 	awaitProtocol(t, current, c.Dir, 1)
@@ -66,23 +62,17 @@ func TestRollingUpgrade(t *testing.T) {
 		awaitVerdicts(t, current, c.Dir, allOK)
 	})
 	t.Run("a recovered cluster keeps the version and the released clients", func(t *testing.T) {
-		recovered := NewCluster(t, filepath.Join(t.TempDir(), "recovered"))
-		for id := range 4 {
-			c.Stop(id)
-		}
+		recovered := testcluster.Attach(t, filepath.Join(t.TempDir(), "recovered"))
+		c.Stop(0, 1, 2, 3)
 		args := []string{"recover", "quorum", "--from", c.NodeDir(0), "--from", c.NodeDir(1), "--yes", "--operator", filepath.Join(c.Dir, "operator")}
-		for range 4 {
-			args = append(args, "--node", testport.Address(t))
-		}
-		bump := exec.Command(current, append(args, "--bump-revision", "1000", "--dir", filepath.Join(t.TempDir(), "bumped"))...)
-		if out, err := bump.CombinedOutput(); err != nil || !strings.Contains(string(out), "1000") || strings.Contains(string(out), "--mark-compacted") {
-			t.Errorf("the recovery fails, or warns of what only older versions do: %v\n%s", err, out)
+		args = append(args, testcluster.AddressFlags(t, "--node", 4)...)
+		bump := testcluster.NewCLI(t, current).Run(append(args, "--bump-revision", "1000", "--dir", filepath.Join(t.TempDir(), "bumped"))...)
+		if bump.Check(0, "1000") != nil || strings.Contains(bump.Text(), "--mark-compacted") {
+			t.Errorf("the recovery fails, or warns of what only older versions do: %s", bump)
 		}
 		output(t, "", current, append(args, "--dir", recovered.Dir)...)
 		refusedUntouched(t, "has format 2", released, recovered.NodeDir(0))
-		for id := range 4 {
-			recovered.Start(id, current)
-		}
+		recovered.StartAll(current)
 		awaitVerdicts(t, released, recovered.Dir, allOK)
 		awaitProtocol(t, current, recovered.Dir, client.NewestProtocol())
 		output(t, "", current, "put", "key", "value", "--dir", recovered.Dir, "--timeout", "1m")
@@ -96,7 +86,7 @@ func TestRollingUpgrade(t *testing.T) {
 // boundaries differently on the directories of each protocol version.
 func TestBuildWithOtherRootsIsRefused(t *testing.T) {
 	t.Parallel()
-	source, work := CurrentSource(t), t.TempDir()
+	source, work := testcluster.Source(t), t.TempDir()
 	original := filepath.Join(source, "host", "execute.go")
 	text, err := os.ReadFile(original)
 	if check(t, err); !strings.Contains(string(text), "intervalTime = 2000") {
@@ -112,20 +102,14 @@ func TestBuildWithOtherRootsIsRefused(t *testing.T) {
 	refusedUntouched(t, want+"1", other, filepath.Join(Unpack(t, GroupsClean), "node-0")) // the first that differs
 
 	// The correct build, too, must stay out of a cluster that the other one founded.
-	output(t, work, other, "init", "--dir", "theirs", "--node", testport.Address(t))
-	refusedUntouched(t, fmt.Sprint(want, client.NewestProtocol()), sharedBinary(t), filepath.Join(work, "theirs", "node-0"))
+	theirs := testcluster.NewCLI(t, other).Init(filepath.Join(work, "theirs"), 1)
+	refusedUntouched(t, fmt.Sprint(want, client.NewestProtocol()), testcluster.Tagma(t), theirs.NodeDir(0))
 }
 
 // commandFails requires a command to fail with exit code 1 and the given text.
 func commandFails(t *testing.T, want, tagma string, args ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, tagma, args...)
-	out, err := cmd.CombinedOutput()
-	if cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), want) {
-		t.Fatalf("%s: %v\n%s\nwant exit code 1 and %q", cmd, err, out, want)
-	}
+	check(t, testcluster.NewCLI(t, tagma).Run(args...).Check(1, want))
 }
 
 func refusedUntouched(t *testing.T, want, tagma, dir string) {
@@ -153,17 +137,6 @@ func fileDigests(t *testing.T, dir string) map[string][sha256.Size]byte {
 // awaitProtocol waits until status shows the version in force, and four new builds.
 func awaitProtocol(t *testing.T, tagma, dir string, version int) {
 	t.Helper()
-	Eventually(t, func() error {
-		var status struct {
-			Groups [1]struct {
-				Protocol int
-				Replicas []struct{ Supported int }
-			}
-		}
-		out, exit := exec.Command(tagma, "status", "--dir", dir, "-w", "json").Output()
-		if err := json.Unmarshal(out, &status); err != nil || fmt.Sprint(status.Groups[0]) != fmt.Sprintf("{%d [{%d} {%[2]d} {%[2]d} {%[2]d}]}", version, client.NewestProtocol()) {
-			return fmt.Errorf("want protocol %d, got %s (%v)", version, out, exit)
-		}
-		return nil
-	})
+	want := fmt.Sprintf("{%d [{%d} {%[2]d} {%[2]d} {%[2]d}]}", version, client.NewestProtocol())
+	awaitStatus(t, tagma, dir, "protocols "+want, func(groups []groupStatus[struct{ Supported int }], _ int) bool { return fmt.Sprint(groups[0]) == want })
 }

@@ -1,7 +1,6 @@
 package modules
 
 import (
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
@@ -25,13 +25,7 @@ var (
 // TestClients has etcd's clients use a gateway, and compares it with an etcd server. Each
 // test runs in its own process; -v shows its CPU time.
 func TestClients(t *testing.T) {
-	// Go repeats an old result unless the test has looked at what changed since.
-	filepath.WalkDir("../../..", func(_ string, d fs.DirEntry, err error) error {
-		if err == nil && d.Name() == ".git" {
-			return fs.SkipDir
-		}
-		return nil // others may write and delete there meanwhile
-	})
+	root := testcluster.Source(t)
 	bin := t.TempDir()
 	binary := filepath.Join(bin, "clients.test")
 	run := func(t *testing.T, program string, args ...string) string {
@@ -45,7 +39,7 @@ func TestClients(t *testing.T) {
 		return string(out)
 	}
 	run(t, "go", "test", "-c", "-ldflags=-w", "-o", binary, ".")
-	if err := testenv.Build("../../..", bin, "./cmd/tagma"); err != nil {
+	if err := testenv.Build(root, bin, "./cmd/tagma"); err != nil {
 		t.Fatal(err)
 	}
 	if err := testenv.Build(clients, bin, "go.etcd.io/etcd/etcdctl/v3", "go.etcd.io/etcd/etcdutl/v3"); err != nil {

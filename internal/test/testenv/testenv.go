@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"strconv"
 	"testing"
+	"time"
 )
 
 // Runs returns how many iterations a seeded test makes: all of them if FULL is set, as in
@@ -33,6 +34,14 @@ func RaiseParallelism() {
 	if err := flag.Set("test.parallel", strconv.Itoa(max(5, runtime.GOMAXPROCS(0)))); err != nil {
 		panic(err)
 	}
+}
+
+// Patience is how long a test waits for one condition of a cluster before it fails.
+func Patience() time.Duration {
+	if race {
+		return 5 * time.Minute
+	}
+	return 2 * time.Minute
 }
 
 // ReduceGC is for the TestMain of a CPU-bound package. It trades memory for time.

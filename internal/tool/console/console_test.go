@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -31,7 +30,7 @@ func send(d *dialer, r *http.Request) *httptest.ResponseRecorder {
 // get polls as the page does.
 func get[T any](t *testing.T, d *dialer, path string) (value T) {
 	t.Helper()
-	compat.Eventually(t, func() error {
+	testcluster.Await(t, func() error {
 		w := send(d, httptest.NewRequest("GET", "http://localhost/api/"+path, nil))
 		if w.Code != http.StatusOK {
 			return errors.New(w.Body.String())
@@ -105,7 +104,7 @@ func TestPagingAndIdling(t *testing.T) {
 	if len(newer.Versions) != versionsPerPage || len(older.Versions) != 1 || older.Versions[0].Version != 2 || !older.Compacted {
 		t.Errorf("%d versions, then %+v", len(newer.Versions), older)
 	}
-	compat.Eventually(t, func() error {
+	testcluster.Await(t, func() error {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if d.current != nil {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/exp/apidiff"
 
 	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 const module = "github.com/tagma-db/tagma"
@@ -34,7 +35,7 @@ func compare(t *testing.T, released string) {
 			paths = append(paths, path)
 		}
 	}
-	for _, change := range incompatible(load(t, released, paths), load(t, compat.CurrentSource(t), paths)) {
+	for _, change := range incompatible(load(t, released, paths), load(t, testcluster.Source(t), paths)) {
 		t.Errorf("incompatible with the release: %s", change)
 	}
 }

@@ -1,37 +1,34 @@
 package surface
 
 import (
-	"bufio"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
-func (o *observer) command(line string, more ...string) *exec.Cmd {
-	cmd := exec.CommandContext(o.t.Context(), o.tagma, append(strings.Fields("-w json "+line), more...)...)
-	cmd.Dir, cmd.Env = o.dir, append(os.Environ(), "TAGMA_DIR=.", "TAGMA_TIMEOUT=2m")
-	return cmd
+func (o *observer) cli() testcluster.CLI {
+	return testcluster.NewCLI(o.t, o.tagma, "TAGMA_DIR=.", "TAGMA_TIMEOUT=2m").In(o.dir)
+}
+
+func inJSON(line string, more ...string) []string {
+	return append(strings.Fields("-w json "+line), more...)
 }
 
 // run observes a command's exit code and JSON. Arguments that vary go in more.
 func (o *observer) run(stdin, line string, more ...string) []byte {
-	var stderr bytes.Buffer
-	cmd := o.command(line, more...)
-	cmd.Stdin, cmd.Stderr = strings.NewReader(stdin), &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		o.t.Logf("%s: %v %s", line, err, &stderr)
+	r := o.cli().Stdin(stdin).Run(inJSON(line, more...)...)
+	if r.Code != 0 {
+		o.t.Logf("%s: exit code %d %s", line, r.Code, r.Stderr)
 	}
-	o.add("%s: exit %d", line, cmd.ProcessState.ExitCode())
-	o.fields(line, out)
-	o.fields(line+" (stderr)", stderr.Bytes())
-	return out
+	o.add("%s: exit %d", line, r.Code)
+	o.fields(line, []byte(r.Stdout))
+	o.fields(line+" (stderr)", []byte(r.Stderr))
+	return []byte(r.Stdout)
 }
 
 func (o *observer) each(lines ...string) {
@@ -42,24 +39,18 @@ func (o *observer) each(lines ...string) {
 
 // first observes only the first line that a command prints, and then ends it.
 func (o *observer) first(line string) {
-	cmd := o.command(line)
-	cmd.Stderr = o.t.Output()
-	stdout, err := cmd.StdoutPipe()
-	check(o.t, errors.Join(err, cmd.Start()))
-	out, err := bufio.NewReader(stdout).ReadBytes('\n')
-	_ = cmd.Process.Signal(os.Interrupt) // it may have ended by itself
-	_ = cmd.Wait()
-	check(o.t, err)
-	o.fields(line, out)
+	p := o.cli().Start(inJSON(line)...)
+	o.fields(line, []byte(p.Stdout.Next()))
+	_ = p.Stop(os.Interrupt) // it may have ended by itself
 }
 
 func (o *observer) evidenceCommands() {
 	var id string
-	compat.Eventually(o.t, func() error {
+	testcluster.Await(o.t, func() error {
 		var list struct{ Evidence []struct{ ID, Class string } }
-		put := o.command("put provoke votes").Run()
-		out, _ := o.command("evidence ls").Output() // its exit code is observed below
-		err := json.Unmarshal(out, &list)
+		put := o.cli().Run(inJSON("put provoke votes")...).Err()
+		out := o.cli().Run(inJSON("evidence ls")...).Stdout // its exit code is observed below
+		err := json.Unmarshal([]byte(out), &list)
 		for _, e := range list.Evidence {
 			if id = e.ID; e.Class == "signed" {
 				return nil

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
@@ -17,9 +18,7 @@ func observeGroups(t *testing.T, tagma string) {
 	o := &observer{t: t, tagma: tagma, dir: t.TempDir()}
 	o.run("", "init --dir cluster --nodes 2 --group-size 1 --organisations ash,birch --zones east,west --set rebalance=off", "--base-port", fmt.Sprint(testport.Range(t, 2)))
 	o.dir += "/cluster"
-	c := compat.NewCluster(t, o.dir)
-	c.Start(0, tagma)
-	c.Start(1, tagma)
+	testcluster.Attach(t, o.dir).StartAll(tagma)
 	o.awaitHealth()
 	o.tableCommands()
 	o.tableRoutes()
@@ -35,7 +34,7 @@ func observeGroups(t *testing.T, tagma string) {
 }
 
 func (o *observer) awaitHealth() {
-	compat.Eventually(o.t, func() error { return o.command("status").Run() })
+	testcluster.Await(o.t, func() error { return o.cli().Run(inJSON("status")...).Err() })
 }
 
 func (o *observer) tableCommands() {

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"regexp"
 	"strings"
@@ -24,8 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/tagma-db/tagma/internal/test/compat"
-	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 var metricType = regexp.MustCompile(`(?m)^# TYPE ((?:tagma|etcd)_.*)$`)
@@ -66,7 +64,7 @@ func (o *observer) request(server, address, line string) int {
 // requests waits for the server to be available for each request.
 func (o *observer) requests(server, address string, lines ...string) {
 	for _, line := range lines {
-		compat.Eventually(o.t, func() error {
+		testcluster.Await(o.t, func() error {
 			if o.request(server, address, line) == http.StatusServiceUnavailable {
 				return fmt.Errorf("the %s is unavailable for %s", server, line)
 			}
@@ -84,17 +82,7 @@ func (o *observer) monitorRoutes(address string) {
 const malformed = "malformed"
 
 func (o *observer) startGateway() string {
-	address := testport.Address(o.t)
-	gateway := o.command("gateway --listen", address)
-	check(o.t, gateway.Start())
-	o.t.Cleanup(func() { _ = gateway.Wait() }) // killed with the test's context
-	compat.Eventually(o.t, func() error {
-		conn, err := net.Dial("tcp", address)
-		if err != nil {
-			return err
-		}
-		return conn.Close()
-	})
+	address, _ := o.cli().Gateway("-w", "json")
 	return address
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
@@ -23,8 +24,10 @@ type observer struct {
 	facts []string
 }
 
+func TestMain(m *testing.M) { testcluster.Main(m) }
+
 func TestReleasedSurface(t *testing.T) {
-	tagma := compat.CurrentBinary(t)
+	tagma := testcluster.Tagma(t)
 	t.Run("protocol1", func(t *testing.T) { observeFixture(t, tagma) })
 	t.Run("groups", func(t *testing.T) { observeGroups(t, tagma) })
 }
@@ -51,7 +54,7 @@ func observeFixture(t *testing.T, tagma string) {
 func TestReleasedJSONTags(t *testing.T) {
 	var names []string
 	tag := regexp.MustCompile(`json:"\w+`)
-	check(t, filepath.WalkDir(compat.CurrentSource(t), func(path string, _ fs.DirEntry, _ error) error {
+	check(t, filepath.WalkDir(testcluster.Source(t), func(path string, _ fs.DirEntry, _ error) error {
 		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return nil
 		}

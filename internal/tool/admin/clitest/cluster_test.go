@@ -1,34 +1,36 @@
 package clitest
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
+func TestMain(m *testing.M) { testcluster.Main(m) }
+
 func TestOperatorCommands(t *testing.T) {
-	binary := compat.CurrentBinary(t)
+	binary := testcluster.Tagma(t)
 	for name, test := range map[string]func(*cluster){"signatures": testSignatures, "groups": testGroups, "protocol1": testProtocol1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(&cluster{compat.NewCluster(t, filepath.Join(t.TempDir(), "c")), t, binary})
+			root := t.TempDir()
+			cli := testcluster.NewCLI(t, binary, "TAGMA_DIR=c", "TAGMA_TIMEOUT=1m").In(root).Stdin("password\n")
+			test(&cluster{testcluster.Attach(t, filepath.Join(root, "c")), t, binary, cli})
 		})
 	}
 }
 
 // cluster runs commands in the parent of its directory, which is named "c".
 type cluster struct {
-	*compat.Cluster
+	*testcluster.Processes
 	t      *testing.T
 	binary string
+	cli    testcluster.CLI
 }
 
 func (c *cluster) check(err error) {
@@ -43,7 +45,7 @@ func (c *cluster) path(name string) string { return filepath.Join(filepath.Dir(c
 // found creates the cluster and starts its nodes, with flags for the last.
 func (c *cluster) found(nodes int, flags string, last ...string) {
 	c.t.Helper()
-	c.expect(0, "", fmt.Sprintf("init --nodes %d --base-port %d %s", nodes, testport.Range(c.t, nodes), flags))
+	c.cli.Init("c", nodes, strings.Fields(flags)...)
 	for id := range nodes - 1 {
 		c.Start(id, c.binary)
 	}
@@ -52,29 +54,18 @@ func (c *cluster) found(nodes int, flags string, last ...string) {
 }
 
 func (c *cluster) run(code int, says, line string) (string, error) {
-	ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, c.binary, strings.Fields(line)...)
-	cmd.Dir, cmd.Env, cmd.Stdin = c.path(""), []string{"TAGMA_DIR=c", "TAGMA_TIMEOUT=1m"}, strings.NewReader("password\n")
-	began := time.Now()
-	out, err := cmd.CombinedOutput()
-	c.t.Logf("tagma %s (%v)\n%.1500s", line, time.Since(began).Round(time.Millisecond), out)
-	if cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), says) {
-		return "", fmt.Errorf("tagma %s: %v; want exit code %d and %q", line, err, code, says)
-	}
-	return string(out), nil
+	r := c.cli.Run(strings.Fields(line)...)
+	return r.Text(), r.Check(code, says)
 }
 
 func (c *cluster) expect(code int, says, line string) string {
 	c.t.Helper()
-	out, err := c.run(code, says, line)
-	c.check(err)
-	return out
+	return c.cli.Expect(code, says, strings.Fields(line)...)
 }
 
 func (c *cluster) eventually(code int, says, line string) (out string) {
 	c.t.Helper()
-	compat.Eventually(c.t, func() (err error) {
+	testcluster.Await(c.t, func() (err error) {
 		out, err = c.run(code, says, line)
 		return err
 	})

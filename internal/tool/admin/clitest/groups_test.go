@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -16,7 +16,7 @@ func testGroups(c *cluster) {
 	c.found(5, "--group-size 4 --demo --set rebalance=off", "--byzantine", "lie")
 	c.check(os.CopyFS(c.path("auditor"), os.DirFS(c.path("c/operator"))))
 	var status health.Report
-	compat.Eventually(c.t, func() error {
+	testcluster.Await(c.t, func() error {
 		status = decode[health.Report](c, c.eventually(4, `"groups"`, "status -w json --dir c/operator"))
 		for _, g := range status.Groups {
 			for _, r := range g.Replicas {
@@ -47,9 +47,8 @@ func testGroups(c *cluster) {
 	c.eventually(0, `"settled":true`, "status -w json")
 	testKeyspaces(c, len(status.Groups))
 
-	c.Stop(0)
-	c.Stop(1)
-	compat.Eventually(c.t, func() error {
+	c.Stop(0, 1)
+	testcluster.Await(c.t, func() error {
 		groups := decode[health.Report](c, c.eventually(4, "no quorum", "status -w json --timeout 2s")).Groups
 		if len(groups) != len(status.Groups) || !slices.ContainsFunc(groups, func(g health.Group) bool { return len(g.Faulty()) == 1 }) {
 			return fmt.Errorf("without group 0, no other group is seen to work: %+v", groups)
@@ -63,7 +62,7 @@ func testGroups(c *cluster) {
 // with pauses in which the groups go idle and checkpoint them.
 func (c *cluster) awaitSignedEvidence() (out string) {
 	ordered := time.Now()
-	compat.Eventually(c.t, func() (err error) {
+	testcluster.Await(c.t, func() (err error) {
 		if out, err = c.run(0, " signed ", "evidence ls"); err != nil && time.Since(ordered) > 3*time.Second {
 			c.expect(4, "", "status")
 			ordered = time.Now()

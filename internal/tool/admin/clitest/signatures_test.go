@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -56,9 +57,7 @@ func (c *cluster) propose(file, line string) directory.Proposal {
 func testSignatures(c *cluster) {
 	c.found(4, "--operators 3 --threshold 2 --organisations org-0,org-1,org-2,org-3")
 	c.expect(0, "", "init --nodes 4 --dir other")
-	conn, err := admin.Open(client.Options{Dir: c.Dir, Timeout: time.Minute})
-	c.check(err)
-	defer conn.Close()
+	conn := testcluster.Admin(c.t, client.Options{Dir: c.Dir})
 	a, b, third := c.signer("c/operator"), c.signer("c/operator-1"), c.signer("c/operator-2")
 
 	c.checkInterruption(conn)

@@ -1,0 +1,63 @@
+package testcluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+)
+
+// Connect opens a client until the test ends. Its default timeout is a minute.
+func Connect(t T, o client.Options) *client.Client {
+	t.Helper()
+	o.Timeout = cmp.Or(o.Timeout, time.Minute)
+	c, err := client.Open(o)
+	check(t, err)
+	t.Cleanup(c.Close)
+	return c
+}
+
+// Admin is Connect for a connection to the directory.
+func Admin(t T, o client.Options) *admin.Conn {
+	t.Helper()
+	o.Timeout = cmp.Or(o.Timeout, time.Minute)
+	conn, err := admin.Open(o)
+	check(t, err)
+	t.Cleanup(conn.Close)
+	return conn
+}
+
+// AwaitLinks waits until a client is connected to exactly want nodes.
+func AwaitLinks(t T, c *client.Client, want int) {
+	t.Helper()
+	Await(t, func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
+		defer cancel()
+		probes, links := c.Probe(ctx), 0
+		for _, p := range probes {
+			if p.Connected {
+				links++
+			}
+		}
+		if links != want {
+			return fmt.Errorf("want %d links, got %+v", want, probes)
+		}
+		return nil
+	})
+}
+
+// Submit has the directory accept a command of the cluster's first operator. It does not wait
+// until the groups have carried it out.
+func (c *Cluster) Submit(conn *admin.Conn, command directory.Command) {
+	c.t.Helper()
+	s, err := conn.Directory(context.Background())
+	check(c.t, err)
+	p := &directory.Proposal{Cluster: c.Genesis.ID(), Previous: s.Head.LastCommand, Expires: time.Now().Add(time.Hour).UnixMilli(), Command: command}
+	p.Sign(auth.NewSigner(c.Key("operator")))
+	check(c.t, conn.Submit(context.Background(), p))
+}
