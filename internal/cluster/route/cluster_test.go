@@ -2,8 +2,8 @@ package route_test
 
 import (
 	"context"
+	"crypto/ed25519"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,109 +11,68 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/test/compat"
-	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )
 
-const patience = time.Minute
-
-func TestMain(m *testing.M) {
-	testenv.RaiseParallelism()
-	m.Run()
-}
+func TestMain(m *testing.M) { testcluster.Main(m) }
 
 // cluster runs the nodes of a genesis in this process, except for spareNode.
 type cluster struct {
-	t       *testing.T
-	genesis *client.Genesis
-	dir     string
-	nodes   map[int]*node.Node
-	admin   *admin.Conn
+	*testcluster.Cluster
+	t     *testing.T
+	admin *admin.Conn
 }
 
 func startCluster(t *testing.T, g *client.Genesis) *cluster {
-	c := &cluster{t: t, genesis: g, dir: t.TempDir(), nodes: map[int]*node.Node{}}
-	for id := range g.Nodes {
-		g.Nodes[id].Address = testport.Address(t)
-	}
-	t.Cleanup(func() { c.stop(slices.Collect(maps.Keys(c.nodes))...) })
+	c := testcluster.Create(t, g)
 	for id := range min(len(g.Nodes), spareNode) {
-		check(t, node.Create(c.options(id).Dir, g, id, key(id)))
-		c.start(id)
+		c.Start(id, node.Options{})
 	}
-	var err error
-	c.admin, err = admin.Open(client.Options{Genesis: g, Key: key(clientKey), Timeout: patience})
-	check(t, err)
-	t.Cleanup(c.admin.Close)
-	return c
+	return &cluster{c, t, testcluster.Admin(t, c.Options)}
 }
 
-func (c *cluster) options(id int) node.Options {
-	return node.Options{Dir: filepath.Join(c.dir, fmt.Sprint("node-", id))}
-}
+func (c *cluster) nodeKey(id int) ed25519.PrivateKey { return c.Key(fmt.Sprint("node-", id)) }
 
-func (c *cluster) start(id int) {
-	n, err := node.Start(c.options(id))
-	check(c.t, err)
-	c.nodes[id] = n
-}
-
-func (c *cluster) stop(ids ...int) {
-	for _, id := range ids {
-		c.nodes[id].Stop()
-	}
-	for _, id := range ids {
-		n := c.nodes[id]
-		delete(c.nodes, id)
-		check(c.t, n.Wait())
-	}
-}
+func publicOf(key ed25519.PrivateKey) auth.PublicKey { return auth.NewSigner(key).Public() }
 
 // rotate makes a node lose its log, so that it rejoins with a new key.
 func (c *cluster) rotate(id int) {
-	c.stop(id)
-	check(c.t, os.RemoveAll(filepath.Join(c.options(id).Dir, "log")))
-	check(c.t, node.Join(deadline(c.t), c.options(id)))
-	c.start(id)
+	c.Stop(id)
+	check(c.t, os.RemoveAll(filepath.Join(c.NodeDir(id), "log")))
+	check(c.t, node.Join(deadline(c.t), node.Options{Dir: c.NodeDir(id)}))
+	c.Start(id, node.Options{})
 }
 
 func deadline(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*patience) // a watch lasts for a whole test
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // a watch lasts for a whole test
 	t.Cleanup(cancel)
 	return ctx
 }
 
 func (c *cluster) open(o client.Options) *client.Client {
 	c.t.Helper()
-	if o.Timeout = patience; o.Dir == "" {
-		if o.Genesis = c.genesis; o.Key == nil {
-			o.Key = key(clientKey)
+	if o.Dir == "" {
+		if o.Genesis = c.Genesis; o.Key == nil {
+			o.Key = c.Options.Key
 		}
 	}
-	x, err := client.Open(o)
-	check(c.t, err)
-	c.t.Cleanup(x.Close)
-	return x
+	return testcluster.Connect(c.t, o)
 }
 
-// clientDir returns a new client directory that knows only the genesis.
-func (c *cluster) clientDir() string {
-	dir := c.t.TempDir()
-	check(c.t, client.WriteFile(filepath.Join(dir, client.GenesisFile), c.genesis.Encode(), 0o600))
-	check(c.t, client.WriteKey(filepath.Join(dir, client.KeyFile), key(clientKey)))
-	return dir
-}
+// clientDir returns the client directory, which knows only the genesis until it is first opened.
+func (c *cluster) clientDir() string { return filepath.Join(c.Dir, "client") }
 
 // only returns addresses with which a client reaches just the given nodes.
 func (c *cluster) only(ids ...int) map[int]string {
 	addresses, closed := map[int]string{}, testport.Address(c.t)
-	for id := range c.genesis.Nodes {
+	for id := range c.Genesis.Nodes {
 		if !slices.Contains(ids, id) {
 			addresses[id] = closed
 		}
@@ -122,14 +81,10 @@ func (c *cluster) only(ids ...int) map[int]string {
 }
 
 // command runs an operator command and waits until every group has carried it out.
-func (c *cluster) command(x directory.Command) *directory.Snapshot {
+func (c *cluster) command(x directory.Command) (s *directory.Snapshot) {
 	c.t.Helper()
-	s, err := c.admin.Directory(c.t.Context())
-	check(c.t, err)
-	p := &directory.Proposal{Cluster: c.admin.Group(0).Config().Cluster, Previous: s.Head.LastCommand, Expires: time.Now().Add(time.Hour).UnixMilli(), Command: x}
-	p.Sign(signer(operatorKey))
-	check(c.t, c.admin.Submit(c.t.Context(), p))
-	compat.Eventually(c.t, func() error {
+	c.Submit(c.admin, x)
+	testcluster.Await(c.t, func() (err error) {
 		if s, err = c.admin.Directory(c.t.Context()); err != nil {
 			return err
 		}
@@ -191,7 +146,7 @@ func watch(t *testing.T, c *client.Client) *watcher {
 
 func (w *watcher) await(t *testing.T, version int64) {
 	t.Helper()
-	compat.Eventually(t, func() error {
+	testcluster.Await(t, func() error {
 		if len(w.ended) > 0 {
 			t.Fatal(<-w.ended)
 		}

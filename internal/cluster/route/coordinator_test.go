@@ -22,17 +22,20 @@ type liar struct {
 	forged   atomic.Int64
 
 	cfg               *pbft.Config
+	signers           []auth.Signer // of member 0 and spareNode
+	victim            auth.PublicKey
 	members           []*transport.Link
 	callers           map[uint64]*transport.Link
 	requests, answers [][]byte
 }
 
 func (c *cluster) startLiar() *liar {
-	inbox := transport.NewInbox(0)
-	l := &liar{cfg: c.admin.Group(0).Config(), members: c.dialGroupZero(spareNode, inbox), callers: map[uint64]*transport.Link{}}
-	identity, err := transport.NewIdentity(key(spareNode))
+	inbox, spare := transport.NewInbox(0), c.nodeKey(spareNode)
+	l := &liar{cfg: c.admin.Group(0).Config(), members: c.dialGroupZero(spare, inbox), callers: map[uint64]*transport.Link{},
+		signers: []auth.Signer{auth.NewSigner(c.nodeKey(0)), auth.NewSigner(spare)}, victim: publicOf(c.Options.Key)}
+	identity, err := transport.NewIdentity(spare)
 	check(c.t, err)
-	server, err := transport.Serve(transport.ServerOptions{Listen: c.genesis.Nodes[spareNode].Address, Identity: identity, Inbox: inbox,
+	server, err := transport.Serve(transport.ServerOptions{Listen: c.Genesis.Nodes[spareNode].Address, Identity: identity, Inbox: inbox,
 		Allow: func(transport.Key) bool { return true }})
 	check(c.t, err)
 	c.t.Cleanup(func() { check(c.t, server.Close()) })
@@ -83,13 +86,13 @@ func (l *liar) forge(p control.Packet, request *wire.Frame) {
 	reply := pbft.Reply{Session: pbft.SessionID(session), Number: number, Seq: 1, Full: true, Digest: pbft.ResultDigest(nil)}
 	caller := l.callers[p.Nonce]
 	caller.Send(l.answers...)
-	for seat := range l.cfg.Members {
+	for seat, member := range l.cfg.Members {
 		f := reply.Frame(l.cfg, seat)
-		for _, by := range []int{0, spareNode} {
-			a := control.SignAnswer(signer(by), public(clientKey), request.Digest(), f)
+		for _, by := range l.signers {
+			a := control.SignAnswer(by, l.victim, request.Digest(), f)
 			p.Body = a
 			caller.Send(f.Raw(), p.Frame(f.Cluster).Raw())
-			a.Member = public(seat)
+			a.Member = member
 			caller.Send(p.Frame(f.Cluster).Raw())
 		}
 	}
@@ -118,7 +121,7 @@ func TestLyingCoordinator(t *testing.T) {
 	}
 	wantCount(t, direct, 6)
 
-	c.stop(1, 2, 3)
+	c.Stop(1, 2, 3)
 	brief, cancel = context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	if err := increment(brief, c.open(client.Options{Keyspace: name})); err == nil || client.Unknown(err) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/placement"
 )
 
@@ -92,7 +92,7 @@ func TestSleepersFindTheirDataWithoutGroupZero(t *testing.T) {
 	}
 	c.command(&directory.Resize{Size: 5})
 	dir := c.clientDir()
-	compat.Eventually(t, func() error {
+	testcluster.Await(t, func() error {
 		s, err := c.admin.Directory(t.Context())
 		if err != nil {
 			return err
@@ -102,7 +102,7 @@ func TestSleepersFindTheirDataWithoutGroupZero(t *testing.T) {
 		}
 		return nil
 	})
-	c.stop(0, 1, 2, 3)
+	c.Stop(0, 1, 2, 3)
 
 	check(t, increment(t.Context(), sleeper))
 	fresh := c.open(client.Options{Dir: dir, Keyspace: name})
@@ -111,7 +111,7 @@ func TestSleepersFindTheirDataWithoutGroupZero(t *testing.T) {
 	if latest, err := c.admin.Latest(t.Context()); err != nil || latest.Owner([]byte(name)).ID != 1 {
 		t.Errorf("the directory without a quorum: %v", err)
 	}
-	c.stop(4, 5, 6, 7)
+	c.Stop(4, 5, 6, 7)
 	if group := c.open(client.Options{Dir: dir, Keyspace: name}).Config().Group; group != 1 {
 		t.Errorf("the client directory remembers group %d", group)
 	}
@@ -149,10 +149,10 @@ func TestTrustAge(t *testing.T) {
 	}
 	check(t, increment(t.Context(), c.open(client.Options{Dir: day.Dir, TrustAge: 72 * time.Hour})))
 	confirmed := filepath.Join(day.Dir, "confirmed")
-	compat.Eventually(t, func() error { _, err := os.Stat(confirmed); return err })
+	testcluster.Await(t, func() error { _, err := os.Stat(confirmed); return err })
 	wantCount(t, c.open(day), 1)
 
-	c.stop(0)
+	c.Stop(0)
 	brief, err := client.Open(client.Options{Dir: day.Dir, TrustAge: 2 * time.Second})
 	if err == nil { // on a slow machine it has expired already
 		defer brief.Close()

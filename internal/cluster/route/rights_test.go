@@ -1,6 +1,7 @@
 package route_test
 
 import (
+	"crypto/ed25519"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ import (
 	"github.com/tagma-db/tagma/gateway"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
@@ -28,11 +29,11 @@ import (
 )
 
 // dialGroupZero links a key to nodes 0 to 3 without a client.
-func (c *cluster) dialGroupZero(number int, inbox *transport.Inbox) (links []*transport.Link) {
-	identity, err := transport.NewIdentity(key(number))
+func (c *cluster) dialGroupZero(as ed25519.PrivateKey, inbox *transport.Inbox) (links []*transport.Link) {
+	identity, err := transport.NewIdentity(as)
 	check(c.t, err)
 	for id := range 4 {
-		link := transport.Dial(transport.DialOptions{Address: c.genesis.Nodes[id].Address, Want: public(id), Identity: identity, Inbox: inbox})
+		link := transport.Dial(transport.DialOptions{Address: c.Genesis.Nodes[id].Address, Want: publicOf(c.nodeKey(id)), Identity: identity, Inbox: inbox})
 		c.t.Cleanup(link.Close)
 		links = append(links, link)
 	}
@@ -43,8 +44,8 @@ func (c *cluster) dialGroupZero(number int, inbox *transport.Inbox) (links []*tr
 func (c *cluster) wantRefused(number int, question *wire.Frame) {
 	c.t.Helper()
 	inbox, cfg := transport.NewInbox(0), c.admin.Group(0).Config()
-	links, denied := c.dialGroupZero(number, inbox), map[transport.Key]bool{}
-	compat.Eventually(c.t, func() error {
+	links, denied := c.dialGroupZero(key(number), inbox), map[transport.Key]bool{}
+	testcluster.Await(c.t, func() error {
 		for _, r := range inbox.Drain(nil, 1000) {
 			f, err := wire.Decode(r.Frame)
 			check(c.t, err)
@@ -96,12 +97,12 @@ func wantDenied(t *testing.T, what string, err error) {
 // grant gives a key its rights, and waits until every node admits it.
 func (c *cluster) grant(number int, rights directory.Rights, keyspaces ...string) {
 	c.command(&directory.PutClient{Client: directory.Client{Key: public(number), Name: fmt.Sprint("app", number), Rights: rights, Keyspaces: keyspaces}})
-	c.awaitLinks(c.dialGroupZero(number, transport.NewInbox(0)), true)
+	c.awaitLinks(c.dialGroupZero(key(number), transport.NewInbox(0)), true)
 }
 
 func (c *cluster) awaitLinks(links []*transport.Link, connected bool) {
 	c.t.Helper()
-	compat.Eventually(c.t, func() error {
+	testcluster.Await(c.t, func() error {
 		if id := slices.IndexFunc(links, func(l *transport.Link) bool { return l.Connected() != connected }); id >= 0 {
 			return fmt.Errorf("node %d: connected is %v", id, !connected)
 		}
@@ -166,7 +167,7 @@ func TestRevokedKey(t *testing.T) {
 	check(t, stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: counter.Key}}}))
 	_, err = stream.Recv()
 	check(t, err)
-	links := c.dialGroupZero(revoked, transport.NewInbox(0))
+	links := c.dialGroupZero(key(revoked), transport.NewInbox(0))
 	c.awaitLinks(links, true)
 
 	c.command(&directory.RevokeClient{Key: public(revoked), Name: fmt.Sprint("app", revoked)})

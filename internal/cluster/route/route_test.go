@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
@@ -16,11 +15,12 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// Test keys by number. A node's number is its ID.
+// Test keys by number. A node's number is its ID. A running cluster has keys of its own.
 const (
 	spareNode   = 8 // is in no group
 	clientKey   = 100
@@ -40,15 +40,15 @@ func check(t testing.TB, err error) {
 
 // twoGroups has group 0 on nodes 0 to 3 and group 1 on nodes 4 to 7, each with half of the hash space.
 func twoGroups() *client.Genesis {
-	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().UTC().Format(time.RFC3339), Protocol: client.NewestProtocol(),
-		Params: client.NewGenesisParams(pbft.Defaults()), Clients: []string{public(clientKey).String()}, Operators: []string{public(operatorKey).String()},
-		Renewal: true, Settings: map[string]string{"rebalance": "off"},
-		Groups: []files.GenesisGroup{
-			{ID: 0, Nodes: []int{0, 1, 2, 3}, Ranges: directory.Ranges{{Hi: directory.Space / 2}}},
-			{ID: 1, Nodes: []int{4, 5, 6, 7}, Ranges: directory.Ranges{{Lo: directory.Space / 2, Hi: directory.Space}}},
-		}}
-	for id := range spareNode + 1 {
-		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Key: public(id).String(), Address: fmt.Sprint("127.0.0.1:", 1+id)})
+	g := testcluster.Genesis(spareNode + 1)
+	g.Clients[0], g.Operators[0] = public(clientKey).String(), public(operatorKey).String()
+	g.Renewal, g.Settings = true, map[string]string{"rebalance": "off"}
+	g.Groups = []files.GenesisGroup{
+		{ID: 0, Nodes: []int{0, 1, 2, 3}, Ranges: directory.Ranges{{Hi: directory.Space / 2}}},
+		{ID: 1, Nodes: []int{4, 5, 6, 7}, Ranges: directory.Ranges{{Lo: directory.Space / 2, Hi: directory.Space}}},
+	}
+	for id := range g.Nodes {
+		g.Nodes[id].Key, g.Nodes[id].Address = public(id).String(), fmt.Sprint("127.0.0.1:", 1+id)
 	}
 	return g
 }

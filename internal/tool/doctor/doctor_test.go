@@ -1,8 +1,6 @@
 package doctor
 
 import (
-	"crypto/ed25519"
-	"encoding/hex"
 	"fmt"
 	"math"
 	"os/exec"
@@ -16,13 +14,10 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/test/compat"
-	"github.com/tagma-db/tagma/internal/test/testport"
-	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -54,19 +49,12 @@ func (almostFull) GetDiskUsage(string) (vfs.DiskUsage, error) {
 // neglectedCluster is a year old, was never upgraded, has two nodes in one zone, and node 3
 // is down. Node 1 is short of disk space, and node 2 syncs slowly once it has started.
 func neglectedCluster(t *testing.T, syncTime time.Duration) client.Options {
-	newKey := func() (ed25519.PrivateKey, string) {
-		public, key, err := ed25519.GenerateKey(nil)
-		check(t, err)
-		return key, hex.EncodeToString(public)
-	}
-	key, public := newKey()
-	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().Add(-365 * 24 * time.Hour).Format(time.RFC3339),
-		Protocol: 1, Renewal: true, Clients: []string{public}, Params: client.NewGenesisParams(pbft.Defaults())}
-	var keys [4]ed25519.PrivateKey
+	g := testcluster.Genesis(4)
+	g.Created, g.Protocol, g.Renewal, g.Operators = time.Now().Add(-365*24*time.Hour).Format(time.RFC3339), 1, true, nil
 	for id, zone := range []string{"east", "east", "west", "north"} {
-		keys[id], public = newKey()
-		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Key: public, Address: testport.Address(t), Zone: zone})
+		g.Nodes[id].Zone = zone
 	}
+	c := testcluster.Create(t, g)
 	var started atomic.Bool
 	defer started.Store(true)
 	slow := errorfs.Wrap(storage.Disk(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -76,31 +64,23 @@ func neglectedCluster(t *testing.T, syncTime time.Duration) client.Options {
 		return nil
 	}))
 	for id, disk := range []vfs.FS{storage.Disk(), almostFull{storage.Disk()}, slow} {
-		dir := t.TempDir()
-		check(t, node.Create(dir, g, id, keys[id]))
-		n, err := node.Start(node.Options{Dir: dir, FS: disk})
-		check(t, err)
-		t.Cleanup(func() { n.Stop(); check(t, n.Wait()) })
+		c.Start(id, node.Options{FS: disk})
 	}
-	return client.Options{Genesis: g, Key: key, Timeout: time.Minute}
+	return c.Options
 }
 
 func TestPlantedFaultsAreNamed(t *testing.T) {
 	limits := DefaultLimits()
 	limits.Revisions = 5
 	o := neglectedCluster(t, limits.SyncTime+10*time.Millisecond)
-	c, err := client.Open(o)
-	check(t, err)
-	defer c.Close()
+	c := testcluster.Connect(t, o)
 	for range 9 {
 		_, _, err := c.Put(t.Context(), kv.Put{Key: []byte("k")})
 		check(t, err)
 	}
 	check(t, c.Compact(t.Context(), 3))
-	conn, err := admin.Open(o)
-	check(t, err)
-	defer conn.Close()
-	compat.Eventually(t, func() error { // on a busy machine, a node may miss a probe
+	conn := testcluster.Admin(t, o)
+	testcluster.Await(t, func() error { // on a busy machine, a node may miss a probe
 		s, _, err := conn.View(t.Context())
 		check(t, err)
 		facts := Collect(t.Context(), Source{Conn: conn, Directory: s, Client: c, Keyspace: client.DefaultKeyspace, Timeout: o.Timeout})

@@ -1,8 +1,6 @@
 package doctor
 
 import (
-	"crypto/ed25519"
-	"encoding/hex"
 	"fmt"
 	"io"
 	"net"
@@ -11,9 +9,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
-	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
@@ -69,35 +66,19 @@ func delayingProxy(t *testing.T, target string, there, back time.Duration) strin
 // Whatever the other nodes send to node 3 arrives later than the time bound allows.
 func TestReplicaBehindASlowLinkIsNotToldToFixItsClock(t *testing.T) {
 	t.Parallel()
-	params := pbft.Defaults()
-	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().Format(time.RFC3339), Protocol: client.NewestProtocol(),
-		Params: client.NewGenesisParams(params), Settings: map[string]string{"view-timeout": "30s"}}
-	var keys []ed25519.PrivateKey
-	for id := range 5 {
-		public, key, err := ed25519.GenerateKey(nil)
-		check(t, err)
-		if keys = append(keys, key); id < 4 {
-			g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Key: hex.EncodeToString(public), Address: testport.Address(t)})
-		} else {
-			g.Clients = []string{hex.EncodeToString(public)}
-		}
-	}
-	delay := time.Duration(params.TimeBound+100) * time.Millisecond
+	g := testcluster.Genesis(4)
+	g.Settings = map[string]string{"view-timeout": "30s"}
+	c := testcluster.Create(t, g)
+	delay := time.Duration(pbft.Defaults().TimeBound+100) * time.Millisecond
 	addresses := [2]map[int]string{{3: delayingProxy(t, g.Nodes[3].Address, delay, 0)}, {}} // for the others, and for node 3
 	for id := range 3 {
 		addresses[1][id] = delayingProxy(t, g.Nodes[id].Address, 0, delay)
 	}
 	for id := range 4 {
-		dir := t.TempDir()
-		check(t, node.Create(dir, g, id, keys[id]))
-		n, err := node.Start(node.Options{Dir: dir, Addresses: addresses[id/3]})
-		check(t, err)
-		t.Cleanup(func() { n.Stop(); check(t, n.Wait()) })
+		c.Start(id, node.Options{Addresses: addresses[id/3]})
 	}
-	conn, err := admin.Open(client.Options{Genesis: g, Key: keys[4], Timeout: time.Minute})
-	check(t, err)
-	defer conn.Close()
-	compat.Eventually(t, func() error { // until it has joined
+	conn := testcluster.Admin(t, c.Options)
+	testcluster.Await(t, func() error { // until it has joined
 		s, _, err := conn.View(t.Context())
 		check(t, err)
 		if r := health.Survey(t.Context(), conn, s, client.DefaultTimeout).Groups[0].Replicas[3]; r.Verdict != health.Slow || !strings.Contains(r.Reason, "no clock skew") {
@@ -109,10 +90,8 @@ func TestReplicaBehindASlowLinkIsNotToldToFixItsClock(t *testing.T) {
 	// An operator whose own link to node 0 is slow. The survey must wait for that connection.
 	s, _, err := conn.View(t.Context())
 	check(t, err)
-	far, err := admin.Open(client.Options{Genesis: g, Key: keys[4], Timeout: time.Minute,
-		Addresses: map[int]string{0: delayingProxy(t, g.Nodes[0].Address, 0, delay), 3: testport.Address(t)}})
-	check(t, err)
-	defer far.Close()
+	c.Options.Addresses = map[int]string{0: delayingProxy(t, g.Nodes[0].Address, 0, delay), 3: testport.Address(t)}
+	far := testcluster.Admin(t, c.Options)
 	if r := health.Survey(t.Context(), far, s, time.Minute).Groups[0].Replicas[0]; r.Reason == "no connection" {
 		t.Errorf("node 0 is %s before the first attempt to connect has ended", r.Verdict)
 	}

@@ -2,10 +2,8 @@ package live
 
 import (
 	"context"
-	"crypto/ed25519"
 	"io"
 	"net"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,9 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
-	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/internal/test/testport"
-	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
@@ -27,10 +23,7 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-func TestMain(m *testing.M) {
-	testenv.RaiseParallelism()
-	m.Run()
-}
+func TestMain(m *testing.M) { testcluster.Main(m) }
 
 func check(t testing.TB, err error) {
 	t.Helper()
@@ -44,42 +37,25 @@ type lie func(id int, p *control.Proof) bool
 
 // cluster starts with one group, on nodes 0 to 3.
 type cluster struct {
-	t        *testing.T
-	ctx      context.Context
-	options  client.Options
-	operator auth.Signer
-	machine  machine.Machine
-	dirs     []string
-	nodes    []*node.Node
-	lie      atomic.Pointer[lie]
-}
-
-func newKey(t *testing.T) (ed25519.PrivateKey, string) {
-	_, key, err := ed25519.GenerateKey(nil)
-	check(t, err)
-	return key, auth.NewSigner(key).Public().String()
+	*testcluster.Cluster
+	t       *testing.T
+	ctx     context.Context
+	machine machine.Machine
+	lie     atomic.Pointer[lie]
 }
 
 func newCluster(t *testing.T, size int, m machine.Machine) *cluster {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
-	key, public := newKey(t)
-	operator, operatorPublic := newKey(t)
 	params := pbft.Defaults()
 	params.Quiet = 10
-	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().Format(time.RFC3339), Demo: true, Protocol: client.NewestProtocol(),
-		Clients: []string{public}, Operators: []string{operatorPublic}, Params: client.NewGenesisParams(params),
-		Groups: []files.GenesisGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Everything()}}}
-	c := &cluster{t: t, ctx: ctx, options: client.Options{Genesis: g, Key: key, Timeout: time.Minute}, operator: auth.NewSigner(operator), machine: m, nodes: make([]*node.Node, size)}
-	keys := make([]ed25519.PrivateKey, size)
-	for id := range size {
-		keys[id], public = newKey(t)
-		g.Nodes, c.dirs = append(g.Nodes, client.GenesisNode{ID: id, Key: public, Address: testport.Address(t)}), append(c.dirs, filepath.Join(t.TempDir(), "node"))
-	}
+	g := testcluster.Genesis(size)
+	g.Demo, g.Params = true, client.NewGenesisParams(params)
+	g.Groups = []files.GenesisGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Everything()}}
+	c := &cluster{Cluster: testcluster.Create(t, g), t: t, ctx: ctx, machine: m}
 	c.behave(nil)
 	for id := range size {
-		check(t, node.Create(c.dirs[id], g, id, keys[id]))
 		c.start(id)
 	}
 	return c
@@ -104,48 +80,21 @@ func (o lyingOutbox) ToClient(key auth.PublicKey, f *wire.Frame) {
 }
 
 func (c *cluster) start(id int) {
-	n, err := node.Start(node.Options{Dir: c.dirs[id], Machine: c.machine,
+	c.Start(id, node.Options{Machine: c.machine,
 		Behave: func(_ *pbft.Config, _ int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
 			return lyingOutbox{next, c, id}, nil
 		}})
-	check(c.t, err)
-	c.nodes[id] = n
-	c.t.Cleanup(func() { c.stop(id) })
-}
-
-func (c *cluster) stop(id int) {
-	if n := c.nodes[id]; n != nil {
-		c.nodes[id] = nil
-		n.Stop()
-		check(c.t, n.Wait())
-	}
 }
 
 // isolate stops all nodes, and restarts one.
 func (c *cluster) isolate(survivor int) {
-	c.stop(survivor)
-	for id := range c.nodes {
-		c.stop(id)
-	}
+	c.Stop(survivor)
+	c.StopAll()
 	c.start(survivor)
 }
 
 // open returns a client that knows only the genesis.
-func (c *cluster) open() *client.Client {
-	app, err := client.Open(c.options)
-	check(c.t, err)
-	c.t.Cleanup(app.Close)
-	return app
-}
-
-func (c *cluster) await(what string, holds func() bool) {
-	c.t.Helper()
-	for poll := time.Tick(50 * time.Millisecond); !holds(); <-poll {
-		if c.ctx.Err() != nil {
-			c.t.Fatal("timed out until ", what)
-		}
-	}
-}
+func (c *cluster) open() *client.Client { return testcluster.Connect(c.t, c.Options) }
 
 func (c *cluster) put(app *client.Client, key, value string) {
 	c.t.Helper()
@@ -171,19 +120,17 @@ func (c *cluster) expect(app *client.Client, key, value string, o client.VerifyO
 // command submits operator commands, and returns the directory once the cluster has settled.
 func (c *cluster) command(commands ...directory.Command) (s *directory.Snapshot) {
 	c.t.Helper()
-	conn, err := admin.Open(c.options)
-	check(c.t, err)
+	conn := testcluster.Admin(c.t, c.Options)
 	defer conn.Close()
 	settled := func() bool {
+		var err error
 		s, err = conn.Directory(c.ctx)
 		return err == nil && planner.Settled(s)
 	}
-	c.await("the cluster has settled", settled)
+	testcluster.Until(c.t, "the cluster has settled", settled)
 	for _, command := range commands {
-		p := &directory.Proposal{Cluster: c.options.Genesis.ID(), Previous: s.Head.LastCommand, Expires: 1 << 62, Command: command}
-		p.Sign(c.operator)
-		check(c.t, conn.Submit(c.ctx, p))
-		c.await(command.String(), settled)
+		c.Submit(conn, command)
+		testcluster.Until(c.t, command.String(), settled)
 	}
 	return s
 }
@@ -200,7 +147,7 @@ func (c *cluster) distant(id int) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	check(c.t, err)
 	c.t.Cleanup(func() { _ = l.Close() })
-	address := c.options.Genesis.Nodes[id].Address
+	address := c.Genesis.Nodes[id].Address
 	go func() {
 		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
 			if out, err := net.Dial("tcp", address); err == nil {

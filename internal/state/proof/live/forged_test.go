@@ -20,6 +20,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/proof"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -72,14 +73,10 @@ func forge(t *testing.T, g *client.Genesis, keyspace string, quorum []ed25519.Pr
 func TestReceiptOfAGroupThatNeverOwnedTheKeyspace(t *testing.T) {
 	at := directory.Position([]byte("own"))
 	own := directory.Ranges{{Lo: at, Hi: at + 1}}
-	_, reader := newKey(t)
-	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: time.Now().Format(time.RFC3339), Clients: []string{reader}, Params: client.NewGenesisParams(pbft.Defaults()),
-		Groups: []files.GenesisGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Everything().Without(own)}, {ID: 1, Nodes: []int{4, 5, 6, 7}, Ranges: own}}}
-	var keys []ed25519.PrivateKey
-	for id := range 8 {
-		key, public := newKey(t)
-		keys, g.Nodes = append(keys, key), append(g.Nodes, client.GenesisNode{ID: id, Key: public, Address: fmt.Sprint("127.0.0.1:", 1+id)})
-	}
+	g := testcluster.Genesis(8)
+	g.Groups = []files.GenesisGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Everything().Without(own)}, {ID: 1, Nodes: []int{4, 5, 6, 7}, Ranges: own}}
+	c := testcluster.Create(t, g)
+	keys := []ed25519.PrivateKey{c.Key("node-4"), c.Key("node-5"), c.Key("node-6")}
 	for _, x := range []struct {
 		protocol          int
 		keyspace, warning string
@@ -91,7 +88,7 @@ func TestReceiptOfAGroupThatNeverOwnedTheKeyspace(t *testing.T) {
 		{2, "payments", "does not prove that group 1 ever owned the keyspace", nil},
 	} {
 		g.Protocol = x.protocol
-		r, err := client.VerifyReceipt(g, forge(t, g, x.keyspace, keys[4:7]), nil)
+		r, err := client.VerifyReceipt(g, forge(t, g, x.keyspace, keys), nil)
 		if !errors.Is(err, x.err) || err == nil && ((len(r.Warnings) > 0) != (x.warning != "") || !strings.Contains(fmt.Sprint(r.Warnings), x.warning)) {
 			t.Errorf("%+v: got %+v, %v", x, r, err)
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -81,7 +82,7 @@ func TestOneRestartedReplicaServesAFreshClient(t *testing.T) {
 		var got kv.RangeReply
 		v, err := fresh.PagesVerified(c.ctx, op, withReceipt, gather(&got))
 		check(t, err)
-		r, err := client.VerifyReceipt(c.options.Genesis, v.Receipt, nil)
+		r, err := client.VerifyReceipt(c.Genesis, v.Receipt, nil)
 		if check(t, err); !reflect.DeepEqual(got, want[i]) || !reflect.DeepEqual(r.Reply, got) {
 			t.Errorf("%+v differs from the quorum's answer", op)
 		}
@@ -105,30 +106,30 @@ func TestNearestReplicaIsPreferredUntilItFails(t *testing.T) {
 	writer := c.open()
 	c.put(writer, "k", "first")
 	replay := c.replayLater(writer, "k", "first")
-	c.options.Addresses = map[int]string{0: c.distant(0), 1: c.distant(1), 3: c.distant(3)}
+	c.Options.Addresses = map[int]string{0: c.distant(0), 1: c.distant(1), 3: c.distant(3)}
 	for _, silent := range []bool{true, false} {
 		app := c.open()
 		_, _, err := app.Range(c.ctx, kv.Range{Interval: kv.Interval{Key: []byte("k")}})
 		check(t, err)
 		read := func() client.Verification { return c.expect(app, "k", "first", client.VerifyOptions{}) }
 		c.behave(nil)
-		c.await("the nearest replica answers", func() bool { return read().Node == near })
+		testcluster.Until(c.t, "the nearest replica answers", func() bool { return read().Node == near })
 		c.behave(func(id int, p *control.Proof) bool {
 			if id == near {
 				p.Body = bytes.ReplaceAll(p.Body, []byte("first"), []byte("false"))
 			}
 			return id != near || !silent
 		})
-		c.await("it is reported", func() bool {
+		testcluster.Until(c.t, "it is reported", func() bool {
 			return slices.ContainsFunc(read().Skipped, func(s client.SkippedReplica) bool { return s.Node == near && s.Invalid != silent })
 		})
-		c.await("it is avoided", func() bool { v := read(); return v.Proven && len(v.Skipped) == 0 })
+		testcluster.Until(c.t, "it is avoided", func() bool { v := read(); return v.Proven && len(v.Skipped) == 0 })
 		if got := app.Suspects(); slices.Equal(got, []int{near}) == silent {
 			t.Errorf("silent: %t, suspects: %v", silent, got)
 		}
 	}
 
-	c.options.Addresses = nil
+	c.Options.Addresses = nil
 	c.behave(replay)
 	c.put(writer, "k", "second")
 	if c.expect(writer, "k", "second", client.VerifyOptions{}).Proven || c.expect(c.open(), "k", "second", client.VerifyOptions{MaxAge: time.Millisecond}).Proven {
@@ -145,7 +146,7 @@ func TestAwaitCheckpoint(t *testing.T) {
 	c.awaitProof(writer, "k", "first")
 	c.put(writer, "k", "second")
 	c.behave(func(_ int, p *control.Proof) bool { return p.Newest == 3 || replaceByBusy(p) }) // leaves out laggards
-	c.await("all links are up", func() bool {
+	testcluster.Until(c.t, "all links are up", func() bool {
 		return !slices.ContainsFunc(reader.Probe(c.ctx), func(p client.Probe) bool { return !p.Connected })
 	})
 	c.expect(reader, "k", "second", client.VerifyOptions{ProofOnly: true, AwaitCheckpoint: time.Minute})
@@ -167,7 +168,7 @@ func (c *cluster) ask(app *client.Client, n route.Node, q control.Query) control
 
 func TestProofsObeyAccessRulesAndPolicy(t *testing.T) {
 	c := newCluster(t, 4, nil)
-	app, key, salt := c.open(), auth.NewSigner(c.options.Key).Public(), [16]byte([]byte("the user's salt."))
+	app, key, salt := c.open(), auth.NewSigner(c.Options.Key).Public(), [16]byte([]byte("the user's salt."))
 	c.put(app, "k", "secret")
 	for _, op := range []kv.Access{{Do: kv.UserAdd, User: kv.Root, Secret: kv.Secret{Key: key, Salt: salt}}, {Do: kv.UserGrant, User: kv.Root, Role: kv.Root}, {Do: kv.AccessEnable}} {
 		_, err := app.Execute(c.ctx, op)
@@ -200,7 +201,7 @@ func TestProofsObeyAccessRulesAndPolicy(t *testing.T) {
 	} {
 		q, got := good, control.ProofBusy
 		x.change(&q)
-		c.await(name, func() bool {
+		testcluster.Until(c.t, name, func() bool {
 			got = c.ask(app, n, q)
 			return got != control.ProofBusy && got != control.ProofNoCheckpoint
 		})
@@ -210,8 +211,8 @@ func TestProofsObeyAccessRulesAndPolicy(t *testing.T) {
 	}
 
 	c.command(&directory.PutClient{Client: directory.Client{Key: key, Name: "client", Rights: directory.Write}})
-	c.await("the node denies proofs", func() bool { return c.ask(app, n, good) == control.ProofDenied })
-	c.await("the client explains why", func() bool {
+	testcluster.Until(c.t, "the node denies proofs", func() bool { return c.ask(app, n, good) == control.ProofDenied })
+	testcluster.Until(c.t, "the client explains why", func() bool {
 		_, _, _, err := root.GetVerified(c.ctx, []byte("k"), proofOnly)
 		return errors.Is(err, client.ErrDenied)
 	})
@@ -248,10 +249,10 @@ func TestCustomMachine(t *testing.T) {
 		_, err := app.Do(c.ctx, []byte(op))
 		check(t, err)
 	}
-	c.await("all writes are proven", func() bool {
+	testcluster.Until(c.t, "all writes are proven", func() bool {
 		result, v, err := app.ReadVerified(c.ctx, highest{}, []byte("?"), withReceipt)
 		check(t, err)
-		r, err := client.VerifyReceipt(c.options.Genesis, v.Receipt, highest{})
+		r, err := client.VerifyReceipt(c.Genesis, v.Receipt, highest{})
 		check(t, err)
 		return r.Revision == 3 && string(r.Result) == "c" && string(result) == "c"
 	})
@@ -283,9 +284,9 @@ func TestSerializableReads(t *testing.T) {
 		return string(r.Kvs[0].Value)
 	}
 	c.put(app, "k", "new")
-	c.await("a new gateway answers by proof when told so", func() bool { return get(c.gateway(true), true) == "old" })
+	testcluster.Until(c.t, "a new gateway answers by proof when told so", func() bool { return get(c.gateway(true), true) == "old" })
 	plain, always := c.gateway(false), c.gateway(true)
-	c.await("the default reads by quorum", func() bool { return get(plain, true) == "new" })
+	testcluster.Until(c.t, "the default reads by quorum", func() bool { return get(plain, true) == "new" })
 	if got := get(always, false); got != "new" {
 		t.Errorf("a linearizable read: %s", got)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 func TestReceiptsAcrossMovesAndMembers(t *testing.T) {
@@ -33,31 +34,31 @@ func TestReceiptsAcrossMovesAndMembers(t *testing.T) {
 	s = c.command(&directory.MoveKeyspace{Keyspace: name, Target: target.ID},
 		&directory.SetNodeState{Nodes: slices.Compact([]int{s.Groups[0].Seats.Nodes[1], target.Seats.Nodes[1]}), State: directory.Draining})
 	members := s.Groups[0].Seats.Members
-	anchor := &client.TrustAnchor{Cluster: fmt.Sprintf("%x", [32]byte(c.options.Genesis.ID())), DirectoryVersion: s.Version, Epoch: members.Epoch, Members: fmt.Sprintf("%x", [32]byte(members.Digest()))}
+	anchor := &client.TrustAnchor{Cluster: fmt.Sprintf("%x", [32]byte(c.Genesis.ID())), DirectoryVersion: s.Version, Epoch: members.Epoch, Members: fmt.Sprintf("%x", [32]byte(members.Digest()))}
 	c.put(app, "k", "second")
 	c.behave(formerOwner)
 	fresh := c.open()
-	c.await("a fresh client has the route", func() bool { fresh.Probe(c.ctx); return fresh.Config().Group == target.ID })
+	testcluster.Until(c.t, "a fresh client has the route", func() bool { fresh.Probe(c.ctx); return fresh.Config().Group == target.ID })
 	if c.expect(fresh, "k", "second", client.VerifyOptions{}).Proven {
 		t.Error("the former owner's checkpoint was believed")
 	}
 	c.behave(nil)
 
 	var survivor int
-	c.await("a member has the anchor's directory", func() bool {
+	testcluster.Until(c.t, "a member has the anchor's directory", func() bool {
 		v := c.expect(app, "k", "second", withReceipt)
-		_, err := client.VerifyReceiptWith(c.options.Genesis, v.Receipt, client.ReceiptOptions{Anchor: anchor})
+		_, err := client.VerifyReceiptWith(c.Genesis, v.Receipt, client.ReceiptOptions{Anchor: anchor})
 		survivor = v.Node
 		return err == nil
 	})
 	c.isolate(survivor)
 	second := c.expect(c.open(), "k", "second", withReceipt).Receipt
 	for value, text := range map[string][]byte{"first": first, "second": second} {
-		r, err := client.VerifyReceipt(c.options.Genesis, text, nil)
+		r, err := client.VerifyReceipt(c.Genesis, text, nil)
 		if check(t, err); string(r.Reply.KVs[0].Value) != value || value == "second" && (r.Group != target.ID || r.Epoch == 0) {
 			t.Errorf("got %+v, want %s", r, value)
 		}
-		_, err = client.VerifyReceiptWith(c.options.Genesis, text, client.ReceiptOptions{Anchor: anchor, Epochs: app.Closings()})
+		_, err = client.VerifyReceiptWith(c.Genesis, text, client.ReceiptOptions{Anchor: anchor, Epochs: app.Closings()})
 		if len(r.Warnings) > 0 || r.DirectoryVersion == 0 || (err == nil) != (value == "second") {
 			t.Errorf("the %s receipt is %+v, and against an anchor from after the move: %v", value, r, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/state/proof"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -29,7 +30,7 @@ func TestUnprovenRefusals(t *testing.T) {
 		})
 		var v client.Verification
 		var err error
-		c.await("all replicas have answered", func() bool {
+		testcluster.Until(c.t, "all replicas have answered", func() bool {
 			_, _, v, err = app.GetVerified(c.ctx, []byte("k"), proofOnly)
 			return len(v.Skipped) == 4
 		})
