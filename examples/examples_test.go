@@ -3,94 +3,49 @@
 package examples
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"log"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
-// binaries is the folder with tagma and the examples.
-var binaries string
-
-func TestMain(m *testing.M) {
-	var err error
-	if binaries, err = os.MkdirTemp("", "tagma-examples-"); err != nil {
-		log.Fatal(err)
-	}
-	testenv.RaiseParallelism()
-	err = testenv.Build(".", binaries, "./counter", "./ledger", "../cmd/tagma")
-	code := 1
-	if err == nil {
-		code = m.Run()
-	} else {
-		log.Print(err)
-	}
-	os.RemoveAll(binaries)
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testcluster.Main(m) }
 
 // cluster is four processes of an example.
 type cluster struct {
-	t      *testing.T
-	binary string
-	dir    string
-	nodes  [4]*exec.Cmd
+	*testcluster.Processes
+	t       *testing.T
+	example testcluster.CLI
 }
 
 func newCluster(t *testing.T, example string) *cluster {
 	t.Helper()
-	c := &cluster{t: t, binary: filepath.Join(binaries, example), dir: filepath.Join(t.TempDir(), "cluster")}
-	tagma, base := filepath.Join(binaries, "tagma"), fmt.Sprint(testport.Range(t, 4))
-	if out, err := exec.Command(tagma, "init", "--dir", c.dir, "--nodes", "4", "--base-port", base).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	for id := range c.nodes {
+	nodes := testcluster.NewCLI(t, testcluster.Tagma(t)).Init(filepath.Join(t.TempDir(), "cluster"), 4)
+	c := &cluster{nodes, t, testcluster.NewCLI(t, testcluster.Program(t, "examples/"+example))}
+	for id := range 4 {
 		c.start(id)
 	}
 	return c
 }
 
-func (c *cluster) start(id int) {
-	c.t.Helper()
-	node := exec.Command(c.binary, "node", filepath.Join(c.dir, fmt.Sprint("node-", id)))
-	node.Stderr = os.Stderr
-	if err := node.Start(); err != nil {
-		c.t.Fatal(err)
-	}
-	c.nodes[id] = node
-	c.t.Cleanup(func() { node.Process.Kill(); node.Wait() })
-}
-
-func (c *cluster) kill(id int) {
-	c.nodes[id].Process.Kill()
-	c.nodes[id].Wait()
-}
+func (c *cluster) start(id int) { c.StartCommand(id, c.example.Command("node", c.NodeDir(id))) }
 
 // run runs the example's own client, again while the nodes are not there yet.
 func (c *cluster) run(args ...string) string {
 	c.t.Helper()
-	for end := time.Now().Add(time.Minute); ; {
-		var errors bytes.Buffer
-		cmd := exec.Command(c.binary, args...)
-		cmd.Stderr = &errors
-		out, err := cmd.Output()
-		if err == nil {
-			return strings.TrimSpace(string(out))
+	var r testcluster.Result
+	testcluster.Await(c.t, func() error {
+		if r = c.example.Run(args...); r.Code != 0 && !strings.Contains(r.Stderr, "not sent") {
+			c.t.Fatal(r)
 		}
-		if time.Now().After(end) || !strings.Contains(errors.String(), "not sent") {
-			c.t.Fatalf("%v\n%s", err, errors.String())
-		}
-	}
+		return r.Err()
+	})
+	return strings.TrimSpace(r.Stdout)
 }
 
 func TestCounter(t *testing.T) {
@@ -98,12 +53,12 @@ func TestCounter(t *testing.T) {
 	c := newCluster(t, "counter")
 	add := func(amount, sum string) {
 		t.Helper()
-		if got := c.run("add", c.dir, amount); got != sum {
+		if got := c.run("add", c.Dir, amount); got != sum {
 			t.Fatalf("after adding %s it is %s, want %s", amount, got, sum)
 		}
 	}
 	add("5", "5")
-	c.kill(0) // the primary
+	c.Kill(0) // the primary
 	add("7", "12")
 	add("0", "12")
 }
@@ -134,16 +89,12 @@ func TestLedger(t *testing.T) {
 	const customers, payments, money = 4, 25, 100
 	c := newCluster(t, "ledger")
 	for i := range customers {
-		c.run("do", c.dir, "pay", "bank", fmt.Sprint("customer", i), fmt.Sprint(money))
+		c.run("do", c.Dir, "pay", "bank", fmt.Sprint("customer", i), fmt.Sprint(money))
 	}
-	if got := c.run("do", c.dir, "pay", "customer0", "customer1", fmt.Sprint(money+1)); got != "refused: not enough money" {
+	if got := c.run("do", c.Dir, "pay", "customer0", "customer1", fmt.Sprint(money+1)); got != "refused: not enough money" {
 		t.Fatal(got)
 	}
-	cl, err := client.Open(client.Options{Dir: c.dir, Timeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
+	cl := testcluster.Connect(t, client.Options{Dir: c.Dir})
 	paid := make(chan int, customers)
 	for i := range customers {
 		go func() {
@@ -166,7 +117,7 @@ func TestLedger(t *testing.T) {
 		}()
 	}
 	<-paid
-	c.kill(0) // the primary
+	c.Kill(0) // the primary
 	for range 2*customers - 1 {
 		<-paid
 	}

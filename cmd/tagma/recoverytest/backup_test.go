@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/node"
 )
@@ -49,7 +50,7 @@ func TestBackupUnderLoadDuringRebalancing(t *testing.T) {
 	c.tagma("client add --out archiver --rights backup")
 	c.tagma("node add --address " + testport.Address(t))
 	c.start("old/node-4")
-	c.await("the first move", func() bool { return current().Head.Moves > 0 })
+	testcluster.Until(c, "the first move", func() bool { return current().Head.Moves > 0 })
 	var before [len(acknowledged)]int64
 	for i := range before {
 		before[i] = acknowledged[i].Load()

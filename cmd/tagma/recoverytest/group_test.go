@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -32,7 +33,7 @@ func TestRecoverGroup(t *testing.T) {
 		}
 	}()
 	next := func() error {
-		c.await("the watch", func() bool { return len(watched) > 0 })
+		testcluster.Until(c, "the watch", func() bool { return len(watched) > 0 })
 		return <-watched
 	}
 	c.check(errors.Join(next(), next()))
@@ -40,11 +41,11 @@ func TestRecoverGroup(t *testing.T) {
 	c.tagma("keyspace move " + alsoInSecond + " 0") // stays listed
 
 	c.tagma("recover condemn 1")
-	c.await("the fences", func() bool { return len(c.glob("old/node-*/groups/1/fence")) == 2 })
+	testcluster.Until(c, "the fences", func() bool { return len(c.glob("old/node-*/groups/1/fence")) == 2 })
 	c.stop("old/node-3")
 	c.check(os.Remove(c.path("old/node-3/groups/1/fence")))
 	c.start("old/node-3")
-	c.await("the fence after a restart", func() bool { return len(c.glob("old/node-*/groups/1/fence")) == 2 })
+	testcluster.Until(c, "the fence after a restart", func() bool { return len(c.glob("old/node-*/groups/1/fence")) == 2 })
 	c.check(os.CopyFS(c.path("copy"), os.DirFS(c.path("old/node-3/groups/1"))))
 	c.check(c.increment(x, inFirst))
 	c.exits(1, "could still form a quorum", "recover group 1 --from old/node-2 --from copy")
@@ -55,14 +56,14 @@ func TestRecoverGroup(t *testing.T) {
 	c.exits(1, "node 4 is declared destroyed", first+"--members 2,3,4,5")
 	c.exits(1, "only 3 nodes are active and not destroyed", first+"--destroyed 0")
 	c.recoverAtSecondTry(first)
-	c.await("space", func() bool { return c.increment(x, unsaved) == nil })
+	testcluster.Until(c, "space", func() bool { return c.increment(x, unsaved) == nil })
 	lost := c.write(x, inSecond)
 	if left := c.glob("old/node-2/.tagma-work-*/work"); lost != 4 || len(left) > 0 {
 		t.Errorf("a recovery without loss continues with revision %d, and leaves %v", lost, left)
 	}
 	c.requireCounter(x, inSecond, 3, 3)
 	c.check(next())
-	c.await("the move to end, and the old replicas to go", func() bool {
+	testcluster.Until(c, "the move to end, and the old replicas to go", func() bool {
 		return !current().Group(0).Busy() && len(c.glob("old/node-[23]/groups/1")) == 0
 	})
 	c.tagma("keyspace move " + alsoInSecond + " 0 --wait")
@@ -80,7 +81,7 @@ func TestRecoverGroup(t *testing.T) {
 	c.requireCounter(x, inSecond, 1, 1)
 	c.requireGap(fresh, inSecond, lost)
 	c.requireHistory(fresh, inSecond)
-	c.await("the new group to report", func() bool { return !current().Owner([]byte(unsaved)).Busy() })
+	testcluster.Until(c, "the new group to report", func() bool { return !current().Owner([]byte(unsaved)).Busy() })
 	c.tagma("keyspace move " + unsaved + " 0 --wait") // to a group that has lost nothing
 	c.requireGap(fresh, unsaved, 2)
 }
@@ -97,7 +98,7 @@ func (c *cluster) recoverAtSecondTry(line string) {
 // both groups of the older backup.
 func (c *cluster) recoverFromBackup() {
 	c.tagma("recover condemn 2 --force")
-	c.await("the fences", func() bool { return len(c.glob("old/node-*/groups/2/fence")) == 4 })
+	testcluster.Until(c, "the fences", func() bool { return len(c.glob("old/node-*/groups/2/fence")) == 4 })
 	again := "recover group 2 --members 0,1,2,3 --accept-loss" + c.bareFences("old/node-*/groups/2/fence") + " --seed "
 	c.exits(1, "--accept-empty", again+"old/node-1")
 	again += "late --backup monday --bump-to 5000000"

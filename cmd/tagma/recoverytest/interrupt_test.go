@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -18,7 +17,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/storage"
@@ -41,47 +40,26 @@ func (d *nodeDisk) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 func (c *cluster) fillDisks(x *client.Client, keyspace string) {
 	c.check(c.increment(x, keyspace)) // without a session, there is no refusal before the timeout
 	c.disk.full.Store(true)
-	c.await("a refusal", func() bool { return c.increment(x, keyspace) != nil })
-}
-
-// submit has the cluster accept a command, and waits for no group.
-func (c *cluster) submit(command directory.Command) {
-	c.Helper()
-	conn, err := admin.Open(client.Options{Dir: c.path("old"), Timeout: patience})
-	c.check(err)
-	defer conn.Close()
-	s, err := conn.Directory(c.Context())
-	c.check(err)
-	p := &directory.Proposal{Cluster: conn.Genesis().ID(), Previous: s.Head.LastCommand, Expires: time.Now().Add(time.Hour).UnixMilli(), Command: command}
-	p.Sign(c.signer("old/operator"))
-	c.check(conn.Submit(c.Context(), p))
+	testcluster.Until(c, "a refusal", func() bool { return c.increment(x, keyspace) != nil })
 }
 
 // failsToWrite runs a command line that cannot make any file longer than 32 KiB, as on a full disk.
 func (c *cluster) failsToWrite(line string) {
 	c.Helper()
-	ctx, cancel := context.WithTimeout(c.Context(), patience)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", append([]string{"-c", `ulimit -f 32 && exec "$@"`, "bash", binary}, strings.Fields(line)...)...)
-	cmd.Dir, cmd.Env = c.root, append(os.Environ(), "TAGMA_DIR=old", "TAGMA_TIMEOUT=4m")
-	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "free some space") || strings.Contains(string(out), "another backup") {
-		c.Errorf("tagma %s: %v: %s", line, err, out)
+	r := testcluster.NewCLI(c, "bash", environment...).In(c.path("")).Run("-c", `ulimit -f 32 && exec "$0" `+line, testcluster.Tagma(c))
+	if r.Check(1, "free some space") != nil || strings.Contains(r.Text(), "another backup") {
+		c.Error(r)
 	}
 }
 
 // kill runs a command line, and kills it as soon as a path that matches appears.
 func (c *cluster) kill(pattern, line string) {
 	c.Helper()
-	cmd := exec.CommandContext(c.Context(), binary, strings.Fields(line)...)
-	cmd.Dir, cmd.Env = c.root, append(os.Environ(), "TAGMA_DIR=old", "TAGMA_TIMEOUT=4m")
-	c.check(cmd.Start())
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
-	for poll := time.Tick(time.Millisecond); len(ended) == 0 && len(c.glob(pattern)) == 0; {
+	p := c.cli.Start(strings.Fields(line)...)
+	for poll := time.Tick(time.Millisecond); !p.Exited() && len(c.glob(pattern)) == 0; { // a step may be too brief for Await
 		<-poll
 	}
-	_ = cmd.Process.Kill() // it may have finished
-	c.Logf("tagma %s, at %s: %v", line, pattern, <-ended)
+	c.Logf("tagma %s, at %s: %v", line, pattern, p.Stop(os.Kill))
 }
 
 // finish repeats a command line unless its directory was created, and requires that nothing else is left.
@@ -118,8 +96,10 @@ func TestBackupAndRestoreUnderAdversity(t *testing.T) {
 	}
 	c.stop("old/node-[45]")
 	c.requireNotServing(1)
-	c.submit(&directory.MoveKeyspace{Keyspace: []byte("shop"), Target: 1})
-	c.submit(&directory.Configure{Name: "probe-interval", Value: "1s"})
+	conn := testcluster.Admin(t, client.Options{Dir: c.path("old"), Timeout: patience})
+	c.nodes.Submit(conn, &directory.MoveKeyspace{Keyspace: []byte("shop"), Target: 1})
+	c.nodes.Submit(conn, &directory.Configure{Name: "probe-interval", Value: "1s"})
+	conn.Close()
 	c.fillDisks(x, "other")
 
 	c.cancelBackups(current)
@@ -144,13 +124,12 @@ func TestBackupAndRestoreUnderAdversity(t *testing.T) {
 // requireNotServing requires that `recover group --wait` would go on waiting for a group
 // that has reported to the directory and has no quorum.
 func (c *cluster) requireNotServing(group uint64) {
-	conn, err := admin.Open(client.Options{Dir: c.path("old"), Timeout: time.Second})
-	c.check(err)
+	conn := testcluster.Admin(c, client.Options{Dir: c.path("old"), Timeout: time.Second})
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(c.Context(), patience)
 	defer cancel()
 	var remains string
-	err = conn.Wait(ctx, &directory.Refound{Successor: group}, func(_ *directory.Snapshot, remaining string) { remains = remaining; cancel() })
+	err := conn.Wait(ctx, &directory.Refound{Successor: group}, func(_ *directory.Snapshot, remaining string) { remains = remaining; cancel() })
 	if err == nil || !strings.Contains(remains, "no quorum") {
 		c.Errorf("the wait ends with %v, after %q", err, remains)
 	}

@@ -54,7 +54,7 @@ func TestRecoveryFollowsTheDirectory(t *testing.T) {
 	c.exits(1, "1 of the 2", "restore monday --dir new --proposal restore.txt")
 	p, err := admin.ReadProposal(c.path("restore.txt"))
 	c.check(err)
-	p.Sign(c.signer("old/operator"))
+	p.Sign(c.signer("operator"))
 	c.check(os.WriteFile(c.path("removed.txt"), admin.ProposalText(p), 0o644))
 	c.exits(1, "not an operator", "restore monday --dir new --proposal removed.txt")
 	c.tagma("proposal sign restore.txt --dir old/operator-2")
@@ -110,13 +110,13 @@ func (c *cluster) requireForgeriesRefused() {
 	g.Name = "forged"
 	refused("does not match")
 	g.Recovered.Approval = nil
-	g.Sign(c.signer("old/operator-1"))
+	g.Sign(c.signer("operator-1"))
 	refused("signatures of 2 operators")
 
 	_, key, err := ed25519.GenerateKey(nil)
 	c.check(err)
 	g.Threshold, g.Nodes[0].Key = 0, auth.NewSigner(key).Public().String()
-	g.Sign(c.signer("old/operator-1"))
+	g.Sign(c.signer("operator-1"))
 	state, err := node.OpenBackup(c.path("monday"), c.TempDir())
 	c.check(err)
 	c.check(errors.Join(node.Create(c.path("forged"), g, 0, key), state.Give(c.path("forged"))))
