@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -26,25 +27,13 @@ func Unknown(err error) bool {
 	return errors.As(err, &e) && e.Outcome == pbft.OutcomeUnknown
 }
 
-const unknownAdvice = "it may have taken effect or may still take effect, even after a later read, so retry only what is safe to run twice"
-
-func unknown(cause string) *Error {
-	return &Error{Outcome: pbft.OutcomeUnknown, Cause: cause, Next: unknownAdvice}
-}
-
-func notDone(cause, next string) *Error {
-	return &Error{Outcome: pbft.OutcomeNotDone, Cause: cause, Next: next}
-}
-
 // Refuse is an Error of outcome not done, about a file or a setting. cause is a
 // format that may wrap an error with %w.
 func Refuse(next, cause string, args ...any) error { return advice.Refuse(next, cause, args...) }
 
 // ErrNoSpace is within the Error of an operation for which too many replicas have no
 // room.
-var ErrNoSpace = errors.New("no space")
-
-var errClosed = notDone("the client is closed", "open another")
+var ErrNoSpace = conn.ErrNoSpace
 
 // codeNext is what to do about an operation that the store refused.
 var codeNext = map[kv.Code]string{
@@ -71,4 +60,23 @@ var codeNext = map[kv.Code]string{
 
 func refusedBy(code kv.Code) *Error {
 	return &Error{Outcome: pbft.OutcomeNotDone, Cause: code.Error(), Next: codeNext[code], Err: code}
+}
+
+// ErrDenied is within the Error of an operation that the client's key may not perform:
+// the key is read-only, confined to other keyspaces, revoked, or was never added. The
+// outcome is [Unknown] only for a write that was sent before the client found out.
+var ErrDenied = conn.ErrDenied
+
+// ErrTrustExpired is within the Error of a client that has not confirmed the cluster's
+// membership within Options.TrustAge.
+var ErrTrustExpired = conn.ErrTrustExpired
+
+// ErrRolledBack ends a watch when the keyspace's group was recovered with a possible loss
+// of writes. Revisions may then be used again, so read the keys again before you watch.
+var ErrRolledBack = conn.ErrRolledBack
+
+// lacksSpace reports whether a quota or full disks have stopped an operation.
+func lacksSpace(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return errors.Is(err, ErrNoSpace) || ok && e.Cause == conn.DisksFull
 }

@@ -62,7 +62,7 @@ func (p ControlPlane) Evidence(ctx context.Context, cfg *pbft.Config, probes []P
 			return all
 		}
 		asking, cancel := context.WithTimeout(ctx, showTime)
-		shown := c.probe(asking, wanted)
+		shown := c.conn.Probe(asking, wanted)
 		cancel()
 		clear(room[len(shown):]) // the group may have shrunk
 		for id, p := range shown {

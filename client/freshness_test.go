@@ -4,15 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/kv"
 )
 
 func refusesProof(c *Client, version uint64) bool {
-	return errors.Is(c.fresh.accept(c.fresh.mark(), proof.Read{Version: version}, VerifyOptions{}), proof.ErrStale)
+	return errors.Is(c.conn.Fresh.Accept(c.conn.Fresh.Mark(), proof.Read{Version: version}, 0, false), proof.ErrStale)
 }
 
 func TestIdleKeyspaceKeepsItsFloor(t *testing.T) {
@@ -21,7 +21,7 @@ func TestIdleKeyspaceKeepsItsFloor(t *testing.T) {
 	held := c.Keyspace("orders")
 	_, revision, err := held.Put(t.Context(), kv.Put{Key: []byte("k")})
 	m.must(err)
-	c.evict(time.Now().Add(sessionIdle + time.Minute))
+	c.conn.Router.ExpireSessions()
 	if !refusesProof(c.Keyspace("orders"), uint64(revision-1)) {
 		t.Error("an idle client accepts a proof that lacks its own write")
 	}
@@ -45,25 +45,16 @@ func TestAbsentTablesCostNoMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	custom := &c.Keyspace("custom").fresh
-	custom.keep()
-	custom.agreed(custom.mark(), 1, true)
-	if c.evict(time.Now().Add(sessionIdle + time.Minute)); len(c.floors.byName) != 1 || !refusesProof(c.Keyspace("custom"), 0) {
-		t.Errorf("%d floors remain, want only that of the custom machine", len(c.floors.byName))
+	custom := &c.Keyspace("custom").conn.Fresh
+	custom.Keep()
+	custom.Agreed(custom.Mark(), 1, true)
+	if kept := c.conn.Router.ExpireSessions(); kept != 1 || !refusesProof(c.Keyspace("custom"), 0) {
+		t.Errorf("%d floors remain, want only that of the custom machine", kept)
 	}
 }
 
 func TestWatchRaisesTheFloor(t *testing.T) {
-	c, err := newClient(Options{Genesis: testGenesis(1), Key: testKey(firstKey)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		<-c.wake
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.queue[0].done <- outcome{version: 7}
-	}()
+	c := standIn(t, firstKey, func([]byte, *conn.Call) conn.Outcome { return conn.Outcome{Version: 7} })
 	if revision, err := c.Beyond(t.Context(), 1); revision != 7 || !refusesProof(c, 6) {
 		t.Errorf("after news of revision %d (%v), a proof of revision 6 is accepted", revision, err)
 	}

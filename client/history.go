@@ -29,8 +29,8 @@ func (c *Client) RevisionsOf(ctx context.Context, from, to int64, s Selection) (
 			return nil, from, err
 		}
 		if reply.Next == op.From && from <= to { // the replicas are still recording a large delete
-			if !c.rest(ctx) {
-				return nil, from, notDone("cancelled while the replicas were recording a large delete", "read again")
+			if !c.conn.Router.Rest(ctx) {
+				return nil, from, Refuse("read again", "cancelled while the replicas were recording a large delete")
 			}
 			continue
 		}
@@ -61,13 +61,13 @@ func (c *Client) RevisionsOf(ctx context.Context, from, to int64, s Selection) (
 // changes reads one page, which may include the events of other keys.
 func (c *Client) changes(ctx context.Context, op kv.Changes, keys kv.Interval) (kv.ChangesReply, error) {
 	var ask kv.Op = op
-	selective := len(keys.Key) > 0 && max(len(keys.Key), len(keys.End)) <= kv.MaxKey && int64(time.Since(c.began)) >= c.version1Until.Load()
+	selective := len(keys.Key) > 0 && max(len(keys.Key), len(keys.End)) <= kv.MaxKey && c.conn.Router.After(0) >= c.conn.Version1Until.Load()
 	if selective {
 		ask = kv.KeyChanges{Changes: op, Keys: keys}
 	}
 	reply, _, err := replyOf[kv.ChangesReply](c.readPage(ctx, ask, op.From.Sub > 0))
 	if selective && errors.Is(err, kv.CodeMalformed) {
-		c.version1Until.Store(int64(time.Since(c.began) + upgradePoll))
+		c.conn.Version1Until.Store(c.conn.Router.After(upgradePoll))
 		return c.changes(ctx, op, kv.Interval{})
 	}
 	if op.PrevKV && len(reply.Events) == 1 {

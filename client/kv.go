@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -18,12 +19,12 @@ func (c *Client) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
 	}
 	if kv.ReadOnly(op) {
 		_, short := op.(kv.Access)
-		return c.result(ctx, &call{op: raw, read: true, exact: true, short: short})
+		return c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short})
 	}
 	if _, ok := op.(kv.KeepAlive); ok {
-		c = &Client{shared: c.bind(binding{keyspace: string(c.keyspace), keepAlives: true})}
+		c = c.bind(conn.Binding{Keyspace: string(c.conn.Name), KeepAlives: true})
 	}
-	return c.result(ctx, &call{op: raw})
+	return c.result(ctx, &conn.Call{Op: raw})
 }
 
 // encode checks the limits of an operation, and says for whom it is.
@@ -40,23 +41,23 @@ func (c *Client) encode(ctx context.Context, op kv.Op) ([]byte, error) {
 // it is one that the store has had, and a read beside writes is not ordered for
 // it.
 func (c *Client) read(ctx context.Context, raw []byte, exact bool) (kv.Result, error) {
-	return c.result(ctx, &call{op: raw, read: true, exact: exact})
+	return c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: exact})
 }
 
 // result makes a call whose operation comes from encode.
-func (c *Client) result(ctx context.Context, k *call) (kv.Result, error) {
-	k.checked = true
-	mark := c.fresh.mark()
-	out := c.do(ctx, k)
-	if out.err != nil {
-		return kv.Result{}, out.err
+func (c *Client) result(ctx context.Context, k *conn.Call) (kv.Result, error) {
+	k.Checked = true
+	mark := c.conn.Fresh.Mark()
+	out := c.conn.Do(ctx, k)
+	if out.Err != nil {
+		return kv.Result{}, out.Err
 	}
-	result, err := decodeAnswer(out.result)
-	if out.read {
-		result.Revision = int64(out.version)
+	result, err := decodeAnswer(out.Result)
+	if out.Read {
+		result.Revision = int64(out.Version)
 	}
 	if err == nil {
-		c.fresh.agreed(mark, uint64(result.Revision), k.exact)
+		c.conn.Fresh.Agreed(mark, uint64(result.Revision), k.Exact)
 	}
 	return result, c.explainShard(ctx, err)
 }
@@ -67,7 +68,7 @@ func decodeAnswer(answer []byte) (kv.Result, error) {
 	result, err := kv.DecodeResult(answer)
 	switch {
 	case err != nil && len(answer) == 0:
-		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Next: unknownAdvice + "; request a smaller range",
+		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Next: conn.UnknownAdvice + "; request a smaller range",
 			Cause: "the result was omitted because it is too large"}
 	case err != nil:
 		return kv.Result{}, &Error{Outcome: pbft.OutcomeUnknown, Cause: "the answer is not a key-value result: the cluster runs a custom state machine or another release", Next: "use the client program and release that belong to the cluster"}

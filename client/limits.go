@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -12,7 +11,7 @@ import (
 // Limits reads the cluster's size limits. If no replica can be reached,
 // it returns the limits last read, or those of protocol version 1.
 func (c *Client) Limits(ctx context.Context) (kv.Limits, error) {
-	if c.unreachable(ctx) {
+	if c.conn.Unreachable(ctx) {
 		return c.knownLimits(), nil
 	}
 	limits, _, err := replyOf[kv.Limits](c.read(ctx, kv.GetLimits{}.Encode(), false))
@@ -20,24 +19,13 @@ func (c *Client) Limits(ctx context.Context) (kv.Limits, error) {
 		limits, err = kv.LimitsAt(1, machine.Limits{}), nil
 	}
 	if err == nil {
-		c.limits.Store(&limits)
+		c.conn.Limits.Store(&limits)
 	}
 	return limits, err
 }
 
-// unreachable reports whether the links to all replicas and possible coordinators have failed.
-func (c *Client) unreachable(ctx context.Context) bool {
-	if len(c.coordinators) > 0 {
-		return false
-	}
-	c.settle(ctx)
-	c.routing.Lock()
-	defer c.routing.Unlock()
-	return !slices.ContainsFunc(c.pool.peers, func(p *peer) bool { return p.Connected() || p.failed().text == "" })
-}
-
 func (c *Client) knownLimits() kv.Limits {
-	if limits := c.limits.Load(); limits != nil {
+	if limits := c.conn.Limits.Load(); limits != nil {
 		return *limits
 	}
 	return kv.LimitsAt(1, machine.Limits{})

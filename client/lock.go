@@ -15,7 +15,7 @@ import (
 // lease may have ended: the cluster says so, or has not answered for the time to live.
 func (c *Client) Keep(ctx context.Context, id int64) error {
 	ttl := kv.MinTTL * time.Second
-	for alive := time.Now().Add(c.timeout); ; {
+	for alive := time.Now().Add(c.conn.Router.Timeout); ; {
 		asked := time.Now()
 		asking, cancel := context.WithDeadline(ctx, alive)
 		reply, _, err := execute[kv.LeaseReply](asking, c, kv.KeepAlive{ID: id})
@@ -93,7 +93,7 @@ func (c *Client) turn(ctx context.Context, all kv.Interval, mine int64, follow F
 		last, now, err := c.Range(ctx, kv.Range{Interval: all, MaxCreate: mine, SortBy: kv.TargetCreate, Descending: true, Limit: 2, KeysOnly: true})
 		var e *Error
 		switch {
-		case errors.As(err, &e) && e.Err == nil && c.rest(ctx):
+		case errors.As(err, &e) && e.Err == nil && c.conn.Router.Rest(ctx):
 			continue // no answer in time
 		case err != nil:
 			return 0, err
@@ -104,7 +104,7 @@ func (c *Client) turn(ctx context.Context, all kv.Interval, mine int64, follow F
 		}
 		before := last.KVs[1].Key // whose end is the only one to wait for
 		err = follow.Until(ctx, now+1, func(e *kv.Event) bool { return e.Deleted && bytes.Equal(e.KV.Key, before) })
-		if err != nil && !c.rest(ctx) {
+		if err != nil && !c.conn.Router.Rest(ctx) {
 			return 0, err
 		}
 	}

@@ -31,7 +31,7 @@ func (c *Client) As(user string) *Client { return c.AsLogin(user, [16]byte{}) }
 // AsLogin is As for who logged in with one password, whose salt Login returned: with
 // another password the user is refused, also if somebody else logs in here with that.
 func (c *Client) AsLogin(user string, salt [16]byte) *Client {
-	return &Client{shared: c.shared, borrowed: c.borrowed, as: kv.As{User: user, Salt: salt}}
+	return &Client{conn: c.conn, reads: c.reads, borrowed: c.borrowed, as: kv.As{User: user, Salt: salt}}
 }
 
 // Login lets this client act for a user: its key, in this keyspace, until Logout or until
@@ -59,7 +59,7 @@ func (c *Client) provePassword(ctx context.Context, user, password string, salt 
 		return err
 	}
 	op := kv.Access{Do: kv.LoginSalt, User: user}
-	copy(op.Signature[:], ed25519.Sign(key, kv.LoginStatement(c.keyspace, c.signer.Public(), user)))
+	copy(op.Signature[:], ed25519.Sign(key, kv.LoginStatement(c.conn.Name, c.conn.Router.Signer.Public(), user)))
 	if _, err = c.Execute(ctx, op); err != nil {
 		return err
 	}
@@ -162,5 +162,5 @@ func keyOf(ctx context.Context, user, password string, salt [16]byte) (ed25519.P
 // Secret is known to whoever has this client's key, for one purpose in one keyspace: programs
 // that use copies of one folder recognise by it what another of them gave away.
 func (c *Client) Secret(purpose string) [32]byte {
-	return sha256.Sum256(c.signer.Sign(fmt.Appendf(nil, "tagma secret %q %q", purpose, c.keyspace)))
+	return sha256.Sum256(c.conn.Router.Signer.Sign(fmt.Appendf(nil, "tagma secret %q %q", purpose, c.conn.Name)))
 }

@@ -4,26 +4,21 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/kv"
 )
 
 func TestWrongPasswordIsNotOrdered(t *testing.T) {
-	c, ended := testLoop(t).c, make(chan error)
-	go func() {
-		_, err := c.Login(t.Context(), "ann", "wrong")
-		ended <- err
-	}()
-	for _, result := range []kv.Result{{Reply: kv.AccessReply{}}, {Code: kv.CodeLoginFailed}} {
-		<-c.wake
-		c.mu.Lock()
-		k := c.queue[len(c.queue)-1]
-		c.mu.Unlock()
-		if !k.read {
+	results := []kv.Result{{Reply: kv.AccessReply{}}, {Code: kv.CodeLoginFailed}}
+	c := standIn(t, firstKey, func(_ []byte, k *conn.Call) conn.Outcome {
+		if !k.Read {
 			t.Error("the login is ordered")
 		}
-		k.done <- outcome{result: result.Encode(), read: true}
-	}
-	if err := <-ended; !errors.Is(err, kv.CodeLoginFailed) {
-		t.Errorf("the login ends with %v", err)
+		result := results[0]
+		results = results[1:]
+		return conn.Outcome{Result: result.Encode(), Read: true}
+	})
+	if _, err := c.Login(t.Context(), "ann", "wrong"); !errors.Is(err, kv.CodeLoginFailed) || len(results) > 0 {
+		t.Errorf("the login ends with %v, and %d reads are missing", err, len(results))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -29,7 +30,7 @@ func (c *Client) Pages(ctx context.Context, op kv.Range, yield func(page kv.Rang
 // them, on the same links.
 const pagesInFlight = 2
 
-var errReadsPending = notDone("not sent in time: other long reads are still pending", "read again, with a longer timeout")
+var errReadsPending = Refuse("read again, with a longer timeout", "not sent in time: other long reads are still pending")
 
 // readPage reads what does not depend on the present revision, and may be long. If long is
 // set, it is expected to be.
@@ -40,13 +41,13 @@ func (c *Client) readPage(ctx context.Context, op kv.Op, long bool) (kv.Result, 
 	}
 	if long {
 		select {
-		case c.paging <- struct{}{}:
-			defer func() { <-c.paging }()
+		case c.reads.pages <- struct{}{}:
+			defer func() { <-c.reads.pages }()
 		case <-ctx.Done():
 			return kv.Result{}, errReadsPending
 		}
 	}
-	return c.result(c.Soon(ctx), &call{op: raw, read: true, page: true})
+	return c.result(c.Soon(ctx), &conn.Call{Op: raw, Read: true, Page: true})
 }
 
 // pages is Pages given the store's revision; if that is 0, the first part reports it.

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 const (
@@ -35,7 +35,7 @@ var guardCodes = []kv.Code{kv.CodeMalformed, kv.CodeNoUser, kv.CodeNotLoggedIn, 
 type proofRound struct {
 	*verifiedRead
 	query   *control.Query
-	members *members
+	members *conn.Members
 
 	pending []int // seats that were asked and have not answered
 	failed  []int // seats without an acceptable proof
@@ -58,24 +58,17 @@ type proofAnswer struct {
 	err    error
 }
 
-// isolated reports whether the client reaches fewer than a quorum of the members, and
-// does not rely on a coordinator outside the group.
-func (r *proofRound) isolated() bool {
-	r.c.routing.Lock()
-	defer r.c.routing.Unlock()
-	count, _ := r.members.connected()
-	return count < r.members.cfg.Size().Quorum() && len(r.c.coordinators) == 0 && (count > 0 || len(r.c.pool.up()) == 0)
-}
+func (r *proofRound) isolated() bool { return r.c.conn.Router.Isolated(r.members) }
 
 // preferQuorum reports whether a correct replica has failed, and a quorum read is possible.
 func (r *proofRound) preferQuorum() bool {
-	return r.mayFallBack() && len(r.failed) >= r.members.cfg.Size().Weak() && !r.isolated()
+	return r.mayFallBack() && len(r.failed) >= r.members.Config.Size().Weak() && !r.isolated()
 }
 
 func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	seats := r.c.nearest(ctx, r.members)
+	seats := r.c.conn.Nearest(ctx, r.members)
 	r.temporary = len(seats) == 0
 	answers, signers := make(chan proofAnswer, len(seats)), r.receipt.signers
 	var asked time.Time // the last of pending
@@ -86,7 +79,7 @@ func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
 		} else if !last {
 			seat := seats[0]
 			seats, r.pending, asked = seats[1:], append(r.pending, seat), time.Now()
-			wait = hedgeDelay + 2*time.Duration(r.members.peers[seat].distance.roundTrip.Load())
+			wait = hedgeDelay + 2*r.members.Peers[seat].RoundTrip()
 			go func() {
 				a := proofAnswer{seat: seat}
 				a.err = r.fetch(ctx, &a, signers)
@@ -110,7 +103,7 @@ func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
 			r.finish(&a)
 			return a.read, true
 		case <-time.After(wait):
-			arriving = r.c.expects(ctx, r.members.peers[r.pending[len(r.pending)-1]].Link, asked)
+			arriving = r.c.conn.Router.Expects(ctx, r.members.Peers[r.pending[len(r.pending)-1]].Link, asked)
 			over = last && !arriving && (r.temporary || r.stale)
 		case <-ctx.Done():
 			over = true
@@ -124,8 +117,8 @@ func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
 
 // fetch gets and verifies one replica's proof. It runs concurrently with the round.
 func (r *proofRound) fetch(ctx context.Context, a *proofAnswer, known signers) error {
-	from, cfg, p := r.members.peers[a.seat], r.members.cfg, &a.page.Proof
-	m, _ := r.c.exchange(ctx, from.Link, cfg.Group, &control.GetProof{Query: *r.query})
+	from, cfg, p := r.members.Peers[a.seat], r.members.Config, &a.page.Proof
+	m, _ := r.c.conn.Exchange(ctx, from.Link, cfg.Group, &control.GetProof{Query: *r.query})
 	answer, ok := m.(*control.Proof)
 	if !ok {
 		return errSilent
@@ -142,28 +135,16 @@ func (r *proofRound) fetch(ctx context.Context, a *proofAnswer, known signers) e
 		return fmt.Errorf("%w: it is malformed", errInvalidProof)
 	}
 	if p.Certificate.Epoch > cfg.Epoch {
-		cfg = r.c.catchUp(ctx, from, cfg)
+		cfg = r.c.conn.CatchUp(ctx, from, cfg)
 	}
 	var err error
 	if a.read, err = p.Verify(cfg, auth.Ed25519{}, r.machine, r.query); err != nil && !errors.Is(err, proof.ErrEpoch) {
 		return fmt.Errorf("%w: %v", errInvalidProof, err)
 	}
 	if err == nil && r.query.Receipt && known != (signers{true, cfg.Group, p.Certificate.Epoch}) {
-		a.page.Lineage, err = r.c.lineage(ctx, from, cfg.Group, &p.Certificate)
+		a.page.Lineage, err = fetchLineage(ctx, r.c.conn, from, cfg.Group, &p.Certificate)
 	}
 	return err
-}
-
-// catchUp learns a group's later epochs from one member, and returns the newest.
-func (c *Client) catchUp(ctx context.Context, from *peer, cfg *pbft.Config) *pbft.Config {
-	m, _ := c.exchange(ctx, from.Link, cfg.Group, &control.GetCheckpoint{Epoch: cfg.Epoch})
-	c.routing.Lock()
-	defer c.routing.Unlock()
-	if x, ok := m.(*control.Checkpoint); ok {
-		c.table.Follow(cfg.Group, x.Closings)
-		c.publish()
-	}
-	return c.table.Group(cfg.Group).Config
 }
 
 // awaits reports whether VerifyOptions.AwaitCheckpoint puts off a valid answer.
@@ -180,7 +161,7 @@ func (r *proofRound) judge(ctx context.Context, a *proofAnswer) error {
 	if a.err != nil {
 		return a.err
 	}
-	if !r.c.stillOwner(ctx, r.members.cfg.Group) {
+	if !r.c.conn.StillOwner(ctx, r.members.Config.Group) {
 		return control.ProofNotServed
 	}
 	if r.paged { // a newer state may know the user or the revision
@@ -188,7 +169,7 @@ func (r *proofRound) judge(ctx context.Context, a *proofAnswer) error {
 			return result.Code
 		}
 	}
-	return r.c.fresh.accept(r.mark, a.read, r.options)
+	return r.c.conn.Fresh.Accept(r.mark, a.read, r.options.MaxAge, r.options.AllowLag)
 }
 
 // skip records why a replica's answer is not used.
@@ -199,11 +180,9 @@ func (r *proofRound) skip(seat int, err error) {
 	if code, ok := errors.AsType[kv.Code](err); ok {
 		r.refusals = append(r.refusals, code)
 	}
-	s := SkippedReplica{r.members.ids[seat], err.Error(), errors.Is(err, errInvalidProof)}
+	s := SkippedReplica{r.members.IDs[seat], err.Error(), errors.Is(err, errInvalidProof)}
 	if s.Invalid {
-		r.c.routing.Lock()
-		r.c.suspects[r.members.cfg.Members[seat]] = true
-		r.c.routing.Unlock()
+		r.c.conn.Router.Suspect(r.members.Config.Members[seat])
 	}
 	if at := slices.IndexFunc(r.report.Skipped, func(x SkippedReplica) bool { return x.Node == s.Node }); at < 0 {
 		r.report.Skipped = append(r.report.Skipped, s)
@@ -216,7 +195,7 @@ func (r *proofRound) skip(seat int, err error) {
 func (r *proofRound) refusal() kv.Code {
 	votes := map[kv.Code]int{}
 	for _, code := range r.refusals {
-		if votes[code]++; votes[code] >= min(len(r.failed)+len(r.pending), r.members.cfg.Size().Weak()) {
+		if votes[code]++; votes[code] >= min(len(r.failed)+len(r.pending), r.members.Config.Size().Weak()) {
 			return code
 		}
 	}
@@ -227,19 +206,19 @@ func (r *proofRound) refusal() kv.Code {
 func (r *proofRound) finish(a *proofAnswer) {
 	m, v := r.members, &r.report
 	for _, seat := range r.failed {
-		m.peers[seat].distance.avoidUntil.Store(r.c.after(avoidFailed))
+		r.c.conn.Router.Avoid(m.Peers[seat], avoidFailed)
 	}
 	for _, seat := range r.pending {
-		if d := &m.peers[seat].distance; d.roundTrip.Load() <= m.peers[a.seat].distance.roundTrip.Load() {
-			d.avoidUntil.Store(r.c.after(avoidSilent))
+		if m.Peers[seat].RoundTrip() <= m.Peers[a.seat].RoundTrip() {
+			r.c.conn.Router.Avoid(m.Peers[seat], avoidSilent)
 			r.skip(seat, errSilent)
 		}
 	}
-	v.Skipped = slices.DeleteFunc(v.Skipped, func(s SkippedReplica) bool { return s.Node == m.ids[a.seat] && !s.Invalid })
+	v.Skipped = slices.DeleteFunc(v.Skipped, func(s SkippedReplica) bool { return s.Node == m.IDs[a.seat] && !s.Invalid })
 	if v.ProofBytes += a.size; r.pages == 0 {
-		v.Proven, v.Node, v.Group, v.Time = true, m.ids[a.seat], m.cfg.Group, time.UnixMilli(a.read.Time).UTC()
+		v.Proven, v.Node, v.Group, v.Time = true, m.IDs[a.seat], m.Config.Group, time.UnixMilli(a.read.Time).UTC()
 	}
 	if r.query.Receipt {
-		r.receipt.add(r.query, m.cfg.Group, a.page)
+		r.receipt.add(r.query, m.Config.Group, a.page)
 	}
 }

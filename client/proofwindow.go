@@ -17,6 +17,12 @@ const (
 	proofMargin = 4
 )
 
+// readLimits bound the long reads that the clients of one connection have in flight.
+type readLimits struct {
+	pages  chan struct{} // holds a token for each long page in flight
+	proofs proofWindow
+}
+
 // proofWindow limits the proofs that a client has asked for to what its links deliver. The
 // zero value is ready for concurrent use.
 type proofWindow struct {
@@ -114,13 +120,4 @@ func (w *proofWindow) leave(t *proofTurn, size int) {
 		}
 	}
 	w.advance()
-}
-
-// receiving reports whether the bytes of a slow frame are arriving from any node.
-func (r *router) receiving() bool {
-	r.routing.Lock()
-	defer r.routing.Unlock()
-	r.inbox.Arriving(r.arriving) // an idle router has no rounds
-	now := uint64(r.now())
-	return slices.ContainsFunc(r.pool.peers, func(p *peer) bool { return p.inflow.Expects(now, now, 0) })
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -222,7 +223,7 @@ type receiptWriter struct {
 	signers  signers // of the last page
 }
 
-var errReceiptTooLarge = notDone(fmt.Sprintf("the receipt would exceed %d MiB", MaxReceipt>>20), "read a smaller range")
+var errReceiptTooLarge = Refuse("read a smaller range", "the receipt would exceed %d MiB", MaxReceipt>>20)
 
 func (w *receiptWriter) add(q *control.Query, group uint64, page proof.Page) {
 	w.evidence.Query, w.evidence.Pages = *q, append(w.evidence.Pages, page)
@@ -253,18 +254,18 @@ func (w *receiptWriter) encode(g *Genesis, m machine.Reader, op []byte, paged bo
 	return text, err
 }
 
-// lineage fetches from one member what leads from the genesis to a verified certificate,
+// fetchLineage fetches from one member what leads from the genesis to a verified certificate,
 // and shows that its group owns the keyspace.
-func (c *Client) lineage(ctx context.Context, from *peer, group uint64, x *directory.Certificate) (*proof.Lineage, error) {
-	genesis, err := files.FirstDirectory(c.genesis, nil)
+func fetchLineage(ctx context.Context, s *conn.Keyspace, from *conn.Peer, group uint64, x *directory.Certificate) (*proof.Lineage, error) {
+	genesis, err := files.FirstDirectory(s.Router.Genesis, nil)
 	if err != nil {
 		return nil, err
 	}
-	l, root := &proof.Lineage{Group: group}, c.Closings()
+	l, root := &proof.Lineage{Group: group}, s.Router.Closings()
 	if group == 0 {
 		l.Closings.List = root
 	} else {
-		m, _ := c.exchange(ctx, from.Link, 0, &control.GetRoute{Epoch: uint64(len(root)), Keyspace: c.keyspace})
+		m, _ := s.Exchange(ctx, from.Link, 0, &control.GetRoute{Epoch: uint64(len(root)), Keyspace: s.Name})
 		route, ok := m.(*control.Route)
 		if !ok {
 			return nil, proof.ErrLineage
@@ -281,10 +282,10 @@ func (c *Client) lineage(ctx context.Context, from *peer, group uint64, x *direc
 		cfg := chain.Config()
 		if cfg.Epoch >= x.Epoch {
 			l.Closings.List = l.Closings.List[:x.Epoch]
-			_, err := chain.Judge(&proof.Trust{NeedsOwner: true}, c.keyspace, x, auth.Ed25519{})
+			_, err := chain.Judge(&proof.Trust{NeedsOwner: true}, s.Name, x, auth.Ed25519{})
 			return l, err
 		}
-		m, _ := c.exchange(ctx, from.Link, group, &control.GetCheckpoint{Epoch: cfg.Epoch})
+		m, _ := s.Exchange(ctx, from.Link, group, &control.GetCheckpoint{Epoch: cfg.Epoch})
 		more, ok := m.(*control.Checkpoint)
 		if !ok || len(more.Closings.List) == 0 {
 			return nil, proof.ErrLineage

@@ -3,10 +3,10 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -14,11 +14,11 @@ import (
 
 // ErrQuota is within the Error of an operation that the keyspace's quota has rejected.
 // It is also an ErrNoSpace.
-var ErrQuota = fmt.Errorf("%w: keyspace quota reached", ErrNoSpace)
+var ErrQuota = conn.ErrQuota
 
 // ErrTooLarge is within the Error of a custom machine's operation that exceeds the
 // cluster's max-request-bytes.
-var ErrTooLarge = errors.New("operation too large")
+var ErrTooLarge = conn.ErrTooLarge
 
 const (
 	reportGrace = 100 * time.Millisecond // for the other members, once a quorum has reported
@@ -46,17 +46,17 @@ func (c *Client) Usage(ctx context.Context) (Usage, error) {
 }
 
 func (c *Client) spaceReports(ctx context.Context) (u Usage, reports []control.UsageReport, err error) {
-	c.settle(ctx)
-	for _, a := range c.askMembers(ctx, append([]byte(control.UsageQuery), c.keyspace...), reportGrace) {
-		if a != nil && len(a.Items) == 1 {
-			if r, err := control.DecodeUsageReport(a.Items[0].Result); err == nil {
+	c.conn.Settle(ctx)
+	for _, a := range c.conn.Query(ctx, append([]byte(control.UsageQuery), c.conn.Name...), reportGrace) {
+		if a.Read != nil && len(a.Read.Items) == 1 {
+			if r, err := control.DecodeUsageReport(a.Read.Items[0].Result); err == nil {
 				reports = append(reports, r)
 			}
 		}
 	}
 	weak := c.Config().Size().Weak()
 	if len(reports) < weak {
-		return u, nil, notDone("too few replicas reported the keyspace's size: "+c.reachable(), "see `tagma status`, and `tagma upgrade` for nodes that run an older release")
+		return u, nil, Refuse("see `tagma status`, and `tagma upgrade` for nodes that run an older release", "too few replicas reported the keyspace's size: %s", c.conn.Members().Reachable())
 	}
 	vouched := func(figure func(control.UsageReport) int64) int64 {
 		values := make([]int64, len(reports))

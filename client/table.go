@@ -29,7 +29,7 @@ type Table struct {
 func (t *Table) Layout() TableLayout { return t.layout.TableLayout }
 
 // Keyspaces returns the names of the shards' keyspaces, by shard number.
-func (t *Table) Keyspaces() []string { return t.layout.keyspaces(string(t.home.keyspace)) }
+func (t *Table) Keyspaces() []string { return t.layout.keyspaces(string(t.home.conn.Name)) }
 
 // ShardOf returns the number of the shard that holds a key.
 func (t *Table) ShardOf(key []byte) int { return t.layout.shardOf(key) }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -25,13 +26,13 @@ const (
 
 var descriptorKey = kv.Interval{Key: []byte("descriptor")}
 
-func (c *Client) tableIndex() *Client { return c.Keyspace(string(c.keyspace) + tableIndexSuffix) }
+func (c *Client) tableIndex() *Client { return c.Keyspace(string(c.conn.Name) + tableIndexSuffix) }
 
 func (c *Client) tableHome(name string) (*Client, error) {
 	if utf8.RuneCountInString(name) > maxTableName || !tableName.MatchString(name) {
 		return nil, tableError(ErrTableArgument, "use 1 to 64 letters, digits, dots, hyphens and underscores", "%.80q is not a valid table name", name)
 	}
-	home := string(c.keyspace) + tableIndexSuffix + "/" + name + "/"
+	home := string(c.conn.Name) + tableIndexSuffix + "/" + name + "/"
 	if excess := len(home) + maxShardSuffix - pbft.MaxKeyspace; excess > 0 {
 		return nil, tableError(ErrTableArgument, "shorten one of them", "the names of the keyspace and the table are %d bytes too long", excess)
 	}
@@ -78,7 +79,7 @@ func openTable(ctx context.Context, name string, home *Client) (*Table, error) {
 	}
 	d, ok := decodeDescriptor(pair.Value)
 	if !ok {
-		return nil, Refuse("use a newer release, or restore the key's earlier value", "key %q in keyspace %q is not a table descriptor of format %d", descriptorKey.Key, home.keyspace, descriptorFormat)
+		return nil, Refuse("use a newer release, or restore the key's earlier value", "key %q in keyspace %q is not a table descriptor of format %d", descriptorKey.Key, home.conn.Name, descriptorFormat)
 	}
 	return newTable(name, home, d), nil
 }
@@ -91,7 +92,7 @@ func missingTable(ctx context.Context, name string, home *Client) error {
 		return err
 	case found.Count > 0 && bytes.HasPrefix(found.KVs[0].Key, creationKeys.Key):
 		return tableError(errUnfinishedTable, "repeat `tagma table create`, or roll it back with `tagma table delete`", "table %q does not exist: its creation is unfinished", name)
-	case err == nil && found.Count == 0 && revision > emptyRevision:
+	case err == nil && found.Count == 0 && revision > conn.EmptyRevision:
 		return tableError(ErrNoTable, next, "table %q does not exist: it was deleted", name)
 	}
 	return tableError(ErrNoTable, next, "table %q does not exist", name)
@@ -100,7 +101,7 @@ func missingTable(ctx context.Context, name string, home *Client) error {
 func newTable(name string, home *Client, d descriptor) *Table {
 	t := &Table{name: name, layout: d, home: home}
 	for _, keyspace := range t.Keyspaces() {
-		t.shards = append(t.shards, &Client{shared: home.bind(binding{keyspace: keyspace, shard: true}), as: home.as, borrowed: true})
+		t.shards = append(t.shards, home.bind(conn.Binding{Keyspace: keyspace, Shard: true}).AsLogin(home.as.User, home.as.Salt))
 	}
 	return t
 }

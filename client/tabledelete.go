@@ -124,7 +124,7 @@ func (t *Table) deleteHome(ctx context.Context) error {
 // clients returns those of the shards for home's user. Unlike a Table's, they report
 // the refusals of a locked shard as they are.
 func (d *descriptor) clients(home *Client) (shards []*Client) {
-	for _, name := range d.keyspaces(string(home.keyspace)) {
+	for _, name := range d.keyspaces(string(home.conn.Name)) {
 		shards = append(shards, home.Keyspace(name).AsLogin(home.as.User, home.as.Salt))
 	}
 	return shards
@@ -239,13 +239,13 @@ func (c *Client) deleteShardFrom(ctx context.Context, state shardState) (err err
 // deleterKey is root's key in a locked shard. It is no secret, so that any client can finish
 // the deletion. It keeps out programs that have the table open, and guards no data.
 func (c *Client) deleterKey() ed25519.PrivateKey {
-	seed := sha256.Sum256(append([]byte("tagma table deleter\x00"), c.keyspace...))
+	seed := sha256.Sum256(append([]byte("tagma table deleter\x00"), c.conn.Name...))
 	return ed25519.NewKeyFromSeed(seed[:])
 }
 
 func (c *Client) loginAsDeleter(ctx context.Context) (*Client, error) {
 	op := kv.Access{Do: kv.Login, User: kv.Root}
-	copy(op.Signature[:], ed25519.Sign(c.deleterKey(), kv.LoginStatement(c.keyspace, c.signer.Public(), kv.Root)))
+	copy(op.Signature[:], ed25519.Sign(c.deleterKey(), kv.LoginStatement(c.conn.Name, c.conn.Router.Signer.Public(), kv.Root)))
 	_, err := c.As("").Execute(ctx, op)
 	return c.As(kv.Root), err
 }
@@ -305,12 +305,12 @@ func (c *Client) emptyShard(ctx context.Context) error {
 
 // explainShard replaces the refusal of a deleted table's shard with ErrNoTable.
 func (c *Client) explainShard(ctx context.Context, err error) error {
-	if !c.isShard || !needsUser(err) {
+	if !c.conn.IsShard || !needsUser(err) {
 		return err
 	}
-	if state, _ := c.Keyspace(string(c.keyspace)).shardState(ctx); state < shardLocked {
+	if state, _ := c.Keyspace(string(c.conn.Name)).shardState(ctx); state < shardLocked {
 		return err
 	}
-	name := path.Base(path.Dir(string(c.keyspace)))
+	name := path.Base(path.Dir(string(c.conn.Name)))
 	return tableError(ErrNoTable, "open it again if it was recreated; if `tagma table ls` still shows the old one, repeat its deletion", "table %q was deleted", name)
 }

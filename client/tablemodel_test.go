@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -59,45 +60,28 @@ const unlimited = 1 << 30
 // client returns one with the numbered key. Its last write has an unknown outcome, and
 // nothing is answered afterwards.
 func (m *model) client(key, writes int) *Client {
-	c, err := newClient(Options{Genesis: testGenesis(1), Key: testKey(key)})
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	m.t.Cleanup(func() { close(c.stop) })
-	go func() {
-		for {
-			select {
-			case <-c.wake:
-			case <-c.stop:
-				return
+	public := auth.NewSigner(testKey(key)).Public()
+	return standIn(m.t, key, func(keyspace []byte, k *conn.Call) conn.Outcome {
+		if writes > 0 {
+			answer := m.execute(public, keyspace, k)
+			if !k.Read {
+				writes--
 			}
-			c.mu.Lock()
-			for _, s := range c.ready {
-				for _, k := range s.queue {
-					out := outcome{err: unknown("cut off")}
-					if writes > 0 {
-						answer := m.execute(c.signer.Public(), s.keyspace, k)
-						if !k.read {
-							writes--
-						}
-						if writes > 0 {
-							out = answer
-						}
-					}
-					k.done <- out
-				}
-				s.queue, s.scheduled = nil, false
+			if writes > 0 {
+				return answer
 			}
-			c.ready = nil
-			c.mu.Unlock()
 		}
-	}()
-	return c
+		return conn.Outcome{Err: unknown("cut off")}
+	})
 }
 
-func (m *model) execute(key auth.PublicKey, keyspace []byte, k *call) outcome {
-	if !k.read && m.before != nil {
-		op, _ := kv.DecodeOp(k.op)
+func unknown(cause string) *Error {
+	return &Error{Outcome: pbft.OutcomeUnknown, Cause: cause, Next: conn.UnknownAdvice}
+}
+
+func (m *model) execute(key auth.PublicKey, keyspace []byte, k *conn.Call) conn.Outcome {
+	if !k.Read && m.before != nil {
+		op, _ := kv.DecodeOp(k.Op)
 		m.before(string(keyspace), op)
 	}
 	m.mu.Lock()
@@ -108,18 +92,18 @@ func (m *model) execute(key auth.PublicKey, keyspace []byte, k *call) outcome {
 		m.keyspaces[string(keyspace)] = rows
 	}
 	rows.protocol = m.protocol
-	call := machine.Call{Keyspace: keyspace, Principal: key, Protocol: m.protocol, Op: k.op, Time: 1}
-	if k.read {
+	call := machine.Call{Keyspace: keyspace, Principal: key, Protocol: m.protocol, Op: k.Op, Time: 1}
+	if k.Read {
 		result, version, _ := store.Read(rows, call)
-		return outcome{result: result, version: version, read: true}
+		return conn.Outcome{Result: result, Version: version, Read: true}
 	}
 	switch full := m.capacity > 0 && m.bytes("") >= m.capacity; {
-	case full && rows.bytes()+rows.tombstone == 0 && (m.protocol < protocol.V3 || !store.Drops(k.op)):
-		return outcome{err: unknown(disksFull)}
-	case full && store.Grows(k.op):
-		return outcome{err: &Error{Outcome: pbft.OutcomeNotDone, Err: ErrNoSpace}}
-	case m.quota > 0 && rows.bytes() >= m.quota && store.Grows(k.op):
-		return outcome{err: &Error{Outcome: pbft.OutcomeNotDone, Err: ErrQuota}}
+	case full && rows.bytes()+rows.tombstone == 0 && (m.protocol < protocol.V3 || !store.Drops(k.Op)):
+		return conn.Outcome{Err: unknown(conn.DisksFull)}
+	case full && store.Grows(k.Op):
+		return conn.Outcome{Err: &Error{Outcome: pbft.OutcomeNotDone, Err: ErrNoSpace}}
+	case m.quota > 0 && rows.bytes() >= m.quota && store.Grows(k.Op):
+		return conn.Outcome{Err: &Error{Outcome: pbft.OutcomeNotDone, Err: ErrQuota}}
 	}
 	result := store.Execute(rows, call)
 	if rows.dropped {
@@ -128,7 +112,7 @@ func (m *model) execute(key auth.PublicKey, keyspace []byte, k *call) outcome {
 			rows.Set(key, value)
 		}
 	}
-	return outcome{result: result}
+	return conn.Outcome{Result: result}
 }
 
 // bytes returns the size of the keyspaces with a prefix.

@@ -7,7 +7,7 @@ import (
 )
 
 func TestTableNameLengthCountsCharacters(t *testing.T) {
-	c := testLoop(t).c
+	c := standIn(t, firstKey, nil)
 	for length, want := range map[int]error{0: ErrTableArgument, 1: nil, 64: nil, 65: ErrTableArgument} {
 		if _, err := c.tableHome(strings.Repeat("é", length)); !errors.Is(err, want) {
 			t.Errorf("a name of %d characters: %v, want %v", length, err, want)

@@ -5,7 +5,9 @@ import (
 	"crypto/ed25519"
 	"encoding/hex"
 	"fmt"
+	"testing"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -24,4 +26,19 @@ func testGenesis(n int) *Genesis {
 		g.Nodes = append(g.Nodes, GenesisNode{ID: i, Key: publicHex(i), Address: fmt.Sprintf("127.0.0.1:%d", 7400+i), Zone: "z"})
 	}
 	return g
+}
+
+// standIn returns a client with the numbered key, whose calls a function answers.
+func standIn(t *testing.T, key int, answer func(keyspace []byte, k *conn.Call) conn.Outcome) *Client {
+	t.Helper()
+	settings, err := Options{Genesis: testGenesis(1), Key: testKey(key)}.load()
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyspace, err := conn.StandIn(settings, answer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(keyspace.Router.Close)
+	return newClient(keyspace)
 }

@@ -57,16 +57,16 @@ func (ControlPlane) CheckUpgrade(nodes map[int]MemberVersion, version int) (prot
 // older builds refuse the nodes' data directories; this may also be so after an error.
 // It is safe to call again. The client must use the keyspace pbft.ClusterKeyspace.
 func (c *Client) Upgrade(ctx context.Context, version int, operator auth.Signer) error {
-	if !bytes.Equal(c.keyspace, pbft.ClusterKeyspace) {
-		return notDone("an upgrade is an operation of the cluster keyspace", "open the client with the keyspace pbft.ClusterKeyspace")
+	if !bytes.Equal(c.conn.Name, pbft.ClusterKeyspace) {
+		return Refuse("open the client with the keyspace pbft.ClusterKeyspace", "an upgrade is an operation of the cluster keyspace")
 	}
 	if err := (ControlPlane{c}).StartUpgrade(ctx, version, operator); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	ctx, cancel := context.WithTimeout(ctx, c.conn.Router.Timeout)
 	defer cancel()
 	for pause := tick; c.Versions(ctx).Active() < version; pause = min(2*pause, time.Second) {
-		if !c.pause(ctx, pause) {
+		if !c.conn.Router.Pause(ctx, pause) {
 			return &Error{Outcome: pbft.OutcomeUnknown, Cause: fmt.Sprintf("the upgrade has started, but protocol version %d is not in force yet", version),
 				Next: "`tagma upgrade` names the nodes that it waits for"}
 		}
@@ -126,7 +126,7 @@ func (p ControlPlane) Enable(ctx context.Context, order *directory.Proposal) err
 
 // errMembersChanged explains a refused Enable. All its signatures are valid, so only the epoch can be wrong.
 func errMembersChanged() error {
-	return notDone("the members changed during the upgrade", "run it again")
+	return Refuse("run it again", "the members changed during the upgrade")
 }
 
 // enableDirectory takes a group from protocol 1 to 2.
@@ -151,11 +151,11 @@ func (c *Client) epochMembers() protocol.Group {
 // collectConsents returns every member's consent, by seat. A member that lags judges the
 // order by an older state, so while others consent it is asked again until the timeout.
 func (c *Client) collectConsents(ctx context.Context, upgrade protocol.Upgrade, order []byte) ([][]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	ctx, cancel := context.WithTimeout(ctx, c.conn.Router.Timeout)
 	defer cancel()
 	var refused error
 	for pause := tick; ; pause *= 2 {
-		group, answers := c.epochMembers(), c.queryMembers(ctx, order, c.timeout)
+		group, answers := c.epochMembers(), versionsOf(c.conn.Query(ctx, order, c.conn.Router.Timeout))
 		if len(answers) != len(group.Members) {
 			return nil, errMembersChanged()
 		}
@@ -174,7 +174,7 @@ func (c *Client) collectConsents(ctx context.Context, upgrade protocol.Upgrade, 
 		if refused == nil || ctx.Err() == nil {
 			refused = answers.errNoConsent(missing, c.NodeIDs(), upgrade.Version)
 		}
-		if len(consents) == 0 || !c.pause(ctx, pause) {
+		if len(consents) == 0 || !c.conn.Router.Pause(ctx, pause) {
 			return nil, refused
 		}
 	}
@@ -210,17 +210,6 @@ func (v Versions) byNode(ids []int) map[int]MemberVersion {
 		nodes[id] = v[seat]
 	}
 	return nodes
-}
-
-// pause waits, and reports false if ctx or the client has ended first.
-func (c *Client) pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-c.stop:
-	case <-time.After(d):
-		return true
-	}
-	return false
 }
 
 // upgrade returns a version with the fingerprint on which the members agree.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/proof"
@@ -79,7 +80,7 @@ func (c *Client) PagesVerified(ctx context.Context, op kv.Range, o VerifyOptions
 	r.paged = true
 	err := pageReader(r.page).pages(ctx, op, 0, yield)
 	if err == nil && o.Receipt {
-		r.report.Receipt, err = r.receipt.encode(c.genesis, r.machine, op.Encode(), true)
+		r.report.Receipt, err = r.receipt.encode(c.conn.Router.Genesis, r.machine, op.Encode(), true)
 	}
 	return r.report, c.explainShard(ctx, err)
 }
@@ -88,11 +89,11 @@ func (c *Client) PagesVerified(ctx context.Context, op kv.Range, o VerifyOptions
 // the proven rows, so m must be the machine that the cluster runs. Do and Read report no
 // version, so only earlier verified reads count as seen.
 func (c *Client) ReadVerified(ctx context.Context, m machine.Reader, op []byte, o VerifyOptions) ([]byte, Verification, error) {
-	c.fresh.keep()
+	c.conn.Fresh.Keep()
 	r := c.newVerifiedRead(m, o)
 	read, err := r.read(ctx, op)
 	if err == nil && o.Receipt {
-		r.report.Receipt, err = r.receipt.encode(c.genesis, m, op, false)
+		r.report.Receipt, err = r.receipt.encode(c.conn.Router.Genesis, m, op, false)
 	}
 	return read.Result, r.report, err
 }
@@ -113,7 +114,7 @@ type verifiedRead struct {
 }
 
 func (c *Client) newVerifiedRead(m machine.Reader, o VerifyOptions) *verifiedRead {
-	return &verifiedRead{c: c, machine: m, options: o, mark: c.fresh.mark(), report: Verification{Node: -1}}
+	return &verifiedRead{c: c, machine: m, options: o, mark: c.conn.Fresh.Mark(), report: Verification{Node: -1}}
 }
 
 func (r *verifiedRead) page(ctx context.Context, op kv.Range, exact, long bool) (kv.RangeReply, int64, error) {
@@ -140,19 +141,19 @@ func (r *verifiedRead) read(ctx context.Context, op []byte) (read proof.Read, er
 	if err := r.validate(op); err != nil {
 		return read, err
 	}
-	turn, err := r.c.proofs.enter(ctx, r.c.receiving)
+	turn, err := r.c.reads.proofs.enter(ctx, r.c.conn.Router.Receiving)
 	if err != nil {
 		return read, err
 	}
-	defer r.c.proofs.leave(turn, 0)
-	ctx, cancel := context.WithTimeout(ctx, r.c.timeout)
+	defer r.c.reads.proofs.leave(turn, 0)
+	ctx, cancel := context.WithTimeout(ctx, r.c.conn.Router.Timeout)
 	defer cancel()
 	read, err = r.byProof(ctx, op, turn)
 	if errors.Is(err, ErrNoProof) && r.mayFallBack() {
 		unproven := err.(*Error)
 		r.report.Proven = false
 		if read, err = r.byQuorum(ctx, op); err != nil && !errors.Is(err, ErrDenied) {
-			unproven.Cause += ", and no quorum has answered: " + r.c.reachable()
+			unproven.Cause += ", and no quorum has answered: " + r.c.conn.Members().Reachable()
 			err = unproven
 		}
 	}
@@ -172,25 +173,22 @@ func (r *verifiedRead) validate(op []byte) error {
 		return Refuse("split it, or read by quorum", "the operation has %d bytes; the limit for a verified read is %d", len(op), control.MaxProvenOp)
 	case r.options.Receipt && r.report.ProofBytes > MaxReceipt:
 		return errReceiptTooLarge
-	case r.machine == nil || !proof.IsRead(r.machine, r.c.keyspace, op):
+	case r.machine == nil || !proof.IsRead(r.machine, r.c.conn.Name, op):
 		return Refuse("pass the cluster's machine and one of its read-only operations", "the operation is not a read of the given state machine")
 	}
-	if err := r.c.trust.check(); err != nil {
-		return err
-	}
-	return checkKeyspace(r.c.keyspace)
+	return r.c.conn.Check()
 }
 
 func (r *verifiedRead) byQuorum(ctx context.Context, op []byte) (proof.Read, error) {
-	mark := r.c.fresh.mark()
-	out := r.c.do(ctx, &call{op: op, read: true, exact: true})
-	if result, err := kv.DecodeResult(out.result); r.paged && !out.read && err == nil {
-		out.read, out.version = true, uint64(result.Revision)
+	mark := r.c.conn.Fresh.Mark()
+	out := r.c.conn.Do(ctx, &conn.Call{Op: op, Read: true, Exact: true})
+	if result, err := kv.DecodeResult(out.Result); r.paged && !out.Read && err == nil {
+		out.Read, out.Version = true, uint64(result.Revision)
 	}
-	if out.read {
-		r.c.fresh.agreed(mark, out.version, true)
+	if out.Read {
+		r.c.conn.Fresh.Agreed(mark, out.Version, true)
 	}
-	return proof.Read{Result: out.result, Version: out.version}, out.err
+	return proof.Read{Result: out.Result, Version: out.Version}, out.Err
 }
 
 // byProof asks the replicas until one has an acceptable proof or waiting is pointless. Only
@@ -205,19 +203,19 @@ func (r *verifiedRead) byProof(ctx context.Context, op []byte, turn *proofTurn) 
 		r.awaitUntil = time.Now().Add(min(r.options.AwaitCheckpoint, time.Until(end)*3/4))
 	}
 	for pause, confirmed := tick, false; ; pause = min(2*pause, 25*tick) {
-		r.c.checkOwner(ctx, pause > tick)
+		r.c.conn.CheckOwner(ctx, pause > tick)
 		q, err := r.query(op)
 		if err != nil && pause > tick { // by a policy that was just confirmed
 			return proof.Read{}, err
 		} else if err != nil {
 			continue
 		}
-		round := proofRound{verifiedRead: r, query: q, members: r.c.current()}
+		round := proofRound{verifiedRead: r, query: q, members: r.c.conn.Members()}
 		read, ok := round.run(ctx)
-		if r.c.proofs.leave(turn, round.received); ok {
+		if r.c.reads.proofs.leave(turn, round.received); ok {
 			return read, nil
 		}
-		wait := round.early || round.temporary && (!r.mayFallBack() || round.isolated()) || r.c.current().cfg != round.members.cfg
+		wait := round.early || round.temporary && (!r.mayFallBack() || round.isolated()) || r.c.conn.Members().Config != round.members.Config
 		if round.stale && r.options.Receipt {
 			if wait = true; !confirmed { // only a quorum can show that an idle keyspace is unchanged
 				_, err := r.byQuorum(ctx, op)
@@ -231,21 +229,19 @@ func (r *verifiedRead) byProof(ctx context.Context, op []byte, turn *proofTurn) 
 		case <-time.After(pause):
 		case <-ctx.Done():
 			return proof.Read{}, r.unproven(round.refusal())
-		case <-r.c.stop:
-			return proof.Read{}, errClosed
+		case <-r.c.conn.Router.Closed():
+			return proof.Read{}, conn.ErrClosed
 		}
 	}
 }
 
 // query states an operation under the newest known policy.
 func (r *verifiedRead) query(op []byte) (*control.Query, error) {
-	r.c.routing.Lock()
-	defer r.c.routing.Unlock()
-	key, policy := r.c.signer.Public(), r.c.table.Policy()
-	q := &control.Query{Keyspace: r.c.keyspace, Principal: key, Op: op, Limits: policy.Settings.Limits(),
+	key, policy := r.c.conn.Router.Signer.Public(), r.c.conn.Router.Policy()
+	q := &control.Query{Keyspace: r.c.conn.Name, Principal: key, Op: op, Limits: policy.Settings.Limits(),
 		Delegate: policy.Client(key).Has(directory.Delegate), Receipt: r.options.Receipt}
 	if q.Permit(policy, key) != control.Proven {
-		return nil, denied("key %.16s does not have the right to proofs of keyspace %q", key, r.c.keyspace)
+		return nil, conn.Denied("key %.16s does not have the right to proofs of keyspace %q", key, r.c.conn.Name)
 	}
 	return q, nil
 }

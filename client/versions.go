@@ -2,11 +2,9 @@ package client
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
-	"sync"
-	"time"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
@@ -74,64 +72,18 @@ func (v Versions) Fingerprint(version int) (fingerprint wire.Digest, ok bool) {
 // quorum, and waits until all connected members have answered, ctx ends, or the
 // client's timeout has passed.
 func (c *Client) Versions(ctx context.Context) Versions {
-	c.settle(ctx)
-	return c.queryMembers(ctx, []byte(protocol.Query), c.timeout)
+	return ControlPlane{c}.Versions(ctx, c.conn.Router.Timeout)
 }
 
-// queryMembers asks every member a question that it answers with its versions.
-func (c *Client) queryMembers(ctx context.Context, op []byte, grace time.Duration) Versions {
-	answers := c.askMembers(ctx, op, grace)
+// versionsOf decodes the answers to a query that members answer with their versions.
+func versionsOf(answers []conn.Answer) Versions {
 	versions := make(Versions, len(answers))
 	for id, a := range answers {
-		if a != nil {
-			versions[id] = memberVersion(a)
+		if a.Read != nil {
+			versions[id] = memberVersion(a.Read)
 		}
 	}
 	return versions
-}
-
-// askMembers sends op to every member as a read of the cluster keyspace, and returns the
-// answers by replica. Once a quorum has answered, it waits at most grace for the others.
-func (c *Client) askMembers(ctx context.Context, op []byte, grace time.Duration) []*pbft.ReadAnswer {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
-	m := c.current()
-	read := pbft.Read{Nonce: rand.Uint64(), Full: pbft.FullFromAll, Keyspace: pbft.ClusterKeyspace, Ops: [][]byte{op}}
-	answers := c.queries.open(read.Nonce, m.cfg)
-	defer c.queries.close(read.Nonce)
-	got, count := make([]*pbft.ReadAnswer, len(m.links)), 0
-	var late <-chan time.Time
-	retry := time.NewTicker(surveyRetry)
-	defer retry.Stop()
-	for send := true; c.current() == m; {
-		waiting := false
-		for id, link := range m.links {
-			if got[id] == nil && link.Connected() {
-				if waiting = true; send {
-					link.Send(read.Frame(m.cfg).Raw())
-				}
-			}
-		}
-		if !waiting {
-			return got
-		}
-		select {
-		case a := <-answers:
-			got[a.from], send = a.ReadAnswer, false
-			if count++; count == m.cfg.Size().Quorum() {
-				late = time.After(grace)
-			}
-		case <-late:
-			return got
-		case <-retry.C:
-			send = true
-		case <-ctx.Done():
-			return got
-		case <-c.stop:
-			return got
-		}
-	}
-	return c.askMembers(ctx, op, grace) // the group is in a later epoch
 }
 
 func memberVersion(a *pbft.ReadAnswer) MemberVersion {
@@ -144,45 +96,4 @@ func memberVersion(a *pbft.ReadAnswer) MemberVersion {
 	}
 	return MemberVersion{Supported: len(s.Fingerprints), Active: s.Active, Build: s.Build,
 		Fingerprints: s.Fingerprints, consent: s.Consent, refusal: s.Refusal, lastCommand: s.LastCommand}
-}
-
-// memberQueries routes answers to the queries in flight. Only a member's first
-// answer counts, so no member can displace another's.
-type memberQueries struct {
-	mu      sync.Mutex
-	byNonce map[uint64]*memberQuery // one per waiting caller
-}
-
-type memberQuery struct {
-	cfg      *pbft.Config // whose members are asked
-	answered quorum.Set
-	answers  chan readAnswer // has capacity for every member
-}
-
-func (qs *memberQueries) open(nonce uint64, cfg *pbft.Config) <-chan readAnswer {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	if qs.byNonce == nil {
-		qs.byNonce = map[uint64]*memberQuery{}
-	}
-	q := &memberQuery{cfg: cfg, answers: make(chan readAnswer, len(cfg.Members))}
-	qs.byNonce[nonce] = q
-	return q.answers
-}
-
-func (qs *memberQueries) close(nonce uint64) {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	delete(qs.byNonce, nonce)
-}
-
-// deliver hands over an answer of a member of cfg.
-func (qs *memberQueries) deliver(cfg *pbft.Config, a readAnswer) {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	q := qs.byNonce[a.Nonce]
-	if q != nil && q.cfg == cfg && !q.answered.Has(a.from) {
-		q.answered.Add(a.from)
-		q.answers <- a
-	}
 }

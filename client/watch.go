@@ -5,115 +5,14 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"math"
-	"sync"
-	"sync/atomic"
 
 	"github.com/tagma-db/tagma/kv"
 )
 
-// news is how far the keyspace has come, for all who wait at once: one call asks for them.
-type news struct {
-	mu       sync.Mutex
-	waiting  int
-	stop     context.CancelFunc // of listen, while somebody waits
-	revision int64
-	rose     chan struct{} // closed when revision rises or err is set
-	err      error         // why the last question failed, for those who waited for it
-
-	rollbacks atomic.Uint64 // see ErrRolledBack
-}
-
 // Beyond waits until the keyspace's revision is above after, and returns one that it
 // has reached: f+1 replicas say so.
 func (c *Client) Beyond(ctx context.Context, after int64) (revision int64, err error) {
-	return c.beyond(ctx, after, c.news.rollbacks.Load())
-}
-
-func (c *Client) beyond(ctx context.Context, after int64, rollbacks uint64) (revision int64, err error) {
-	defer c.await()()
-	for {
-		c.news.mu.Lock()
-		revision, rose := c.news.revision, c.news.rose
-		c.news.mu.Unlock()
-		if err := c.news.rolledBack(rollbacks); err != nil {
-			return 0, err
-		}
-		if revision > after {
-			return revision, nil
-		}
-		select {
-		case <-rose:
-			c.news.mu.Lock()
-			err := c.news.err
-			c.news.mu.Unlock()
-			if err != nil {
-				return 0, err
-			}
-		case <-ctx.Done():
-			return 0, ctx.Err()
-		case <-c.stop:
-			return 0, errClosed
-		}
-	}
-}
-
-// await has the client listen until release.
-func (c *Client) await() (release func()) {
-	n := &c.news
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.waiting++; n.waiting == 1 {
-		c.startListening()
-	}
-	return func() {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		if n.waiting--; n.waiting == 0 {
-			n.stop()
-		}
-	}
-}
-
-// startListening needs news.mu.
-func (c *Client) startListening() {
-	ctx, cancel := context.WithCancel(context.Background())
-	c.news.stop, c.news.rose = cancel, make(chan struct{})
-	go c.listen(ctx)
-}
-
-// listen asks for news again and again. A call of before that ends late may end the
-// first question.
-func (c *Client) listen(ctx context.Context) {
-	n := &c.news
-	for {
-		n.mu.Lock()
-		after := uint64(n.revision)
-		n.mu.Unlock()
-		k := &call{watch: &after, deadline: math.MaxInt64, done: make(chan outcome, 1)}
-		if !c.hand(k) {
-			return
-		}
-		select {
-		case out := <-k.done:
-			if out.err == nil {
-				c.fresh.agreed(c.fresh.mark(), out.version, false)
-			}
-			n.mu.Lock()
-			if ctx.Err() == nil && out.err != error(errWatchReplaced) {
-				n.revision, n.err = max(n.revision, int64(out.version)), out.err
-				close(n.rose)
-				n.rose = make(chan struct{})
-			}
-			n.mu.Unlock()
-			if out.err != nil && !c.rest(ctx) {
-				return
-			}
-		case <-ctx.Done():
-			c.hand(&call{watch: &after, leave: true, deadline: math.MaxInt64, done: make(chan outcome, 1)})
-			return
-		}
-	}
+	return c.conn.Beyond(ctx, after, c.conn.Rollbacks())
 }
 
 // Revision is all that happened in one revision, in order.
@@ -139,13 +38,13 @@ func (c *Client) Follow(ctx context.Context, from int64, prev bool, yield func(l
 
 // FollowOf is [Client.Follow] for a selection.
 func (c *Client) FollowOf(ctx context.Context, from int64, s Selection, yield func(list []Revision, upTo int64) error) error {
-	defer c.await()()
-	reached, rollbacks := from-1, c.news.rollbacks.Load()
+	defer c.conn.Subscribe()()
+	reached, rollbacks := from-1, c.conn.Rollbacks()
 	for {
 		for next := from; next <= reached; {
 			list, after, err := c.RevisionsOf(ctx, next, reached, s)
-			if err = cmp.Or(c.news.rolledBack(rollbacks), err); err != nil {
-				if e, ok := err.(*Error); ctx.Err() == nil && ok && e.Err == nil && c.rest(ctx) {
+			if err = cmp.Or(c.conn.RolledBack(rollbacks), err); err != nil {
+				if e, ok := err.(*Error); ctx.Err() == nil && ok && e.Err == nil && c.conn.Router.Rest(ctx) {
 					continue // no answer in time
 				}
 				return err
@@ -157,7 +56,7 @@ func (c *Client) FollowOf(ctx context.Context, from int64, s Selection, yield fu
 		}
 		from = reached + 1
 		var err error
-		if reached, err = c.beyond(ctx, reached, rollbacks); err != nil {
+		if reached, err = c.conn.Beyond(ctx, reached, rollbacks); err != nil {
 			return err
 		}
 	}
@@ -230,6 +129,3 @@ func (follow Follower) Until(ctx context.Context, from int64, is func(*kv.Event)
 	}
 	return err
 }
-
-// rest waits a moment, unless ctx or the client ends.
-func (c *Client) rest(ctx context.Context) bool { return c.pause(ctx, tick) }

@@ -190,5 +190,5 @@ var clusterBugs = []switched{
 
 	// Clients.
 	{"idle sessions are kept",
-		never("client/loop.go", "time.Now().UnixMilli()-l.orderedAt > sessionIdle.Milliseconds()"), "./client TestIdleSessionsAreDropped", "does not continue in a new session"},
+		never("client/internal/conn/loop.go", "time.Now().UnixMilli()-l.orderedAt > sessionIdle.Milliseconds()"), "./client/internal/conn TestIdleSessionsAreDropped", "does not continue in a new session"},
 }

@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"sync"
@@ -7,8 +7,8 @@ import (
 	"github.com/tagma-db/tagma/internal/state/proof"
 )
 
-// emptyRevision is the revision of a keyspace of the store that was never written.
-const emptyRevision = 1
+// EmptyRevision is the revision of a keyspace of the store that was never written.
+const EmptyRevision = 1
 
 // floors holds what a client has seen of each keyspace. It outlives sessions and links, so
 // that a verified read never goes back, however long the keyspace was idle.
@@ -22,14 +22,14 @@ type floor struct {
 	custom bool // its versions may be those of a custom machine, whose lowest is not known
 }
 
-// freshness is one keyspace's floor on the wall clock, safe for concurrent use.
-type freshness struct {
+// Freshness is one keyspace's floor on the wall clock, safe for concurrent use.
+type Freshness struct {
 	all      *floors
 	keyspace string
 }
 
 // lock returns the floor with all.mu held.
-func (f *freshness) lock() *floor {
+func (f *Freshness) lock() *floor {
 	f.all.mu.Lock()
 	x := f.all.byName[f.keyspace]
 	if x == nil {
@@ -41,41 +41,44 @@ func (f *freshness) lock() *floor {
 	return x
 }
 
-func (f *freshness) mark() proof.Mark {
+// Mark precedes a read, whose result is then given to Agreed or Accept.
+func (f *Freshness) Mark() proof.Mark {
 	x := f.lock()
 	defer f.all.mu.Unlock()
 	return x.Mark(time.Now().UnixMilli())
 }
 
-func (f *freshness) agreed(m proof.Mark, version uint64, exact bool) {
+// Agreed raises the floor to a version that the replicas have agreed on.
+func (f *Freshness) Agreed(m proof.Mark, version uint64, exact bool) {
 	x := f.lock()
 	defer f.all.mu.Unlock()
 	x.Agreed(m, version, exact)
 }
 
-func (f *freshness) accept(m proof.Mark, r proof.Read, o VerifyOptions) error {
+// Accept raises the floor to a proven read, or returns why that read is too old.
+func (f *Freshness) Accept(m proof.Mark, r proof.Read, maxAge time.Duration, allowLag bool) error {
 	x := f.lock()
 	defer f.all.mu.Unlock()
-	maxAge := max(o.MaxAge.Milliseconds(), min(int64(o.MaxAge), 1))
-	err := x.Check(m, r, time.Now().UnixMilli(), maxAge, o.AllowLag)
+	maxMillis := max(maxAge.Milliseconds(), min(int64(maxAge), 1))
+	err := x.Check(m, r, time.Now().UnixMilli(), maxMillis, allowLag)
 	if err == nil {
 		x.Proven(r)
 	}
 	return err
 }
 
-// keep precedes a read of a custom machine.
-func (f *freshness) keep() {
+// Keep precedes a read of a custom machine.
+func (f *Freshness) Keep() {
 	f.lock().custom = true
 	f.all.mu.Unlock()
 }
 
 // release forgets an idle keyspace if no state can be older than what was seen. Names that
 // were only looked up, such as those of absent tables, thus cost no memory.
-func (f *freshness) release() {
+func (f *Freshness) release() {
 	x := f.lock()
 	defer f.all.mu.Unlock()
-	if x.Seen() == 0 || x.Seen() == emptyRevision && !x.custom {
+	if x.Seen() == 0 || x.Seen() == EmptyRevision && !x.custom {
 		delete(f.all.byName, f.keyspace)
 	}
 }

@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"cmp"
@@ -48,10 +48,10 @@ func (b *shardBatcher) linger(now time.Time, queued, pending int) time.Duration 
 }
 
 // flushShards ends a round for the loops of shards, and returns how long they still linger.
-func (r *router) flushShards() time.Duration {
+func (r *Router) flushShards() time.Duration {
 	queued, pending := 0, 0
 	for _, l := range r.loops {
-		if l.c.isShard {
+		if l.s.IsShard {
 			queued, pending = queued+l.core.Queued(), pending+l.core.Pending()
 		}
 	}
@@ -64,12 +64,12 @@ func (r *router) flushShards() time.Duration {
 
 // sendShards stays below the number of requests that a group holds for one key, because a
 // refused request is sent again only after a back-off. Shards take turns at that limit.
-func (r *router) sendShards() {
+func (r *Router) sendShards() {
 	requests := map[uint64]int{} // in flight, by group
 	var waiting []*loop
 	for _, l := range r.loops {
-		if l.c.isShard {
-			if requests[l.m.cfg.Group] += l.core.InFlight(); l.core.Queued() > 0 {
+		if l.s.IsShard {
+			if requests[l.m.Config.Group] += l.core.InFlight(); l.core.Queued() > 0 {
 				waiting = append(waiting, l)
 			}
 		}
@@ -77,7 +77,7 @@ func (r *router) sendShards() {
 	slices.SortFunc(waiting, func(a, b *loop) int { return cmp.Compare(a.shardTurn, b.shardTurn) })
 	r.shardBatcher.turn++
 	for _, l := range waiting {
-		if cfg, before := l.m.cfg, l.core.InFlight(); requests[cfg.Group] <= cfg.Params.ClientCount/2 {
+		if cfg, before := l.m.Config, l.core.InFlight(); requests[cfg.Group] <= cfg.Params.ClientCount/2 {
 			l.flush(l.core)
 			requests[cfg.Group] += l.core.InFlight() - before
 			l.shardTurn = r.shardBatcher.turn

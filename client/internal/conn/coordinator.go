@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"fmt"
@@ -14,13 +14,13 @@ import (
 
 // candidates returns the connected nodes that may coordinate, best first. There are none
 // while the client should talk to the members itself.
-func (l *loop) candidates() (peers []*peer) {
-	r := l.c.router
+func (l *loop) candidates() (peers []*Peer) {
+	r := l.r
 	if len(r.coordinators) == 0 {
-		if count, settled := l.m.connected(); count >= l.m.cfg.Size().Quorum() || !settled && l.via == nil || !r.table.HasDirectory {
+		if count, settled := l.m.connected(); count >= l.m.Config.Size().Quorum() || !settled && l.via == nil || !r.table.HasDirectory {
 			return nil
 		}
-		return slices.DeleteFunc(r.pool.up(), (*peer).scout)
+		return slices.DeleteFunc(r.pool.up(), (*Peer).scout)
 	}
 	waiting := false
 	for _, id := range r.coordinators {
@@ -53,7 +53,7 @@ func (l *loop) coordinate(now pbft.Ticks) {
 	for i, p := range peers {
 		keys[i] = p.key
 	}
-	probe, before := l.coordinator.Step(now, l.m.cfg, keys, waited), l.via
+	probe, before := l.coordinator.Step(now, l.m.Config, keys, waited), l.via
 	key, healthy := l.coordinator.Node()
 	l.via = nil
 	if at := slices.Index(keys, key); healthy {
@@ -72,45 +72,45 @@ func (l *loop) coordinate(now pbft.Ticks) {
 // sendable reports whether an operation that is sent now can be answered.
 func (l *loop) sendable() bool {
 	count, settled := l.m.connected()
-	return l.c.path.Known() && l.c.trust.check() == nil && (l.via != nil || len(l.c.coordinators) == 0 && settled && count >= l.m.cfg.Size().Weak())
+	return l.s.path.Known() && l.r.trust.check() == nil && (l.via != nil || len(l.r.coordinators) == 0 && settled && count >= l.m.Config.Size().Weak())
 }
 
 // transmit sends a core's frame. The core repeats a frame that is lost.
 func (l *loop) transmit(s pbft.Send) {
 	if l.via != nil {
 		l.forward(l.via, s.Frame)
-	} else if len(l.c.coordinators) == 0 {
+	} else if len(l.r.coordinators) == 0 {
 		for seat, link := range l.m.links {
 			if s.To == pbft.ToAll || s.To == seat {
-				l.c.sends.Offer(link, s.Frame.Raw())
+				l.r.sends.Offer(link, s.Frame.Raw())
 			}
 		}
 	}
 }
 
-func (l *loop) forward(via *peer, f *wire.Frame) {
+func (l *loop) forward(via *Peer, f *wire.Frame) {
 	if m := l.coordinator.Forward(f); m != nil {
-		l.c.sends.Offer(via.Link, control.Packet{Group: l.m.cfg.Group, Nonce: l.lookup.nonce, Body: m}.Frame(f.Cluster).Raw())
+		l.r.sends.Offer(via.Link, control.Packet{Group: l.m.Config.Group, Nonce: l.lookup.nonce, Body: m}.Frame(f.Cluster).Raw())
 	}
 }
 
 // receiveSigned takes an answer that came through a coordinator.
 func (l *loop) receiveSigned(a *control.SignedAnswer) {
-	f := l.coordinator.Open(l.m.cfg, a)
+	f := l.coordinator.Open(l.m.Config, a)
 	if f == nil {
 		return
 	}
 	if l.dirty = true; f.Kind == control.Kind {
-		p, err := control.Decode(l.m.cfg.Cluster, f)
+		p, err := control.Decode(l.m.Config.Cluster, f)
 		if refusal, ok := p.Body.(*control.Refusal); ok && err == nil {
-			l.c.path.Refused(a.Member, p.Group, refusal)
+			l.s.path.Refused(a.Member, p.Group, refusal)
 		}
 		return
 	}
-	if f.Group == l.m.cfg.Group && f.Epoch > l.m.cfg.Epoch {
-		l.c.path.Doubt()
+	if f.Group == l.m.Config.Group && f.Epoch > l.m.Config.Epoch {
+		l.s.path.Doubt()
 	}
-	l.c.receive(nil, a.Member, f)
+	l.r.receive(nil, a.Member, f)
 }
 
 // notSent explains why a call was never sendable.
@@ -118,11 +118,11 @@ func (l *loop) notSent() *Error {
 	switch refusal := l.unwelcome(0); {
 	case refusal != nil:
 		return refusal
-	case len(l.c.pool.up()) > 0 && !l.c.path.Known():
-		return notDone("not sent: no node has sent a current route in time", "see `tagma status`")
-	case len(l.c.coordinators) > 0:
-		return notDone(fmt.Sprintf("not sent: none of the coordinators %v has relayed answers from a quorum of group %d", l.c.coordinators, l.m.cfg.Group),
-			"check the node IDs, and give the address of a node that was added later; coordinators need protocol version 2; see `tagma status`")
+	case len(l.r.pool.up()) > 0 && !l.s.path.Known():
+		return notDone("see `tagma status`", "not sent: no node has sent a current route in time")
+	case len(l.r.coordinators) > 0:
+		return notDone("check the node IDs, and give the address of a node that was added later; coordinators need protocol version 2; see `tagma status`",
+			fmt.Sprintf("not sent: none of the coordinators %v has relayed answers from a quorum of group %d", l.r.coordinators, l.m.Config.Group))
 	}
-	return notDone("not sent: "+l.m.reachable(), l.m.unreached())
+	return notDone(l.m.unreached(), "not sent: "+l.m.Reachable())
 }

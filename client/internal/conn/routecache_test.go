@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"errors"
@@ -18,8 +18,8 @@ func FuzzCacheFiles(f *testing.F) {
 	f.Add([]byte(`{"cluster":"00","time":"2999-01-01T00:00:00Z"}`))
 	f.Add(codec.Encode(&savedRoutes{{Rows: []directory.Proof{{Row: directory.Row{Key: directory.GroupRow(1)}}}}}))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		r, dir := testLoop(t).c.router, t.TempDir()
-		r.genesis.Created = "2000-01-01T00:00:00Z"
+		r, dir := testLoop(t).r, t.TempDir()
+		r.Genesis.Created = "2000-01-01T00:00:00Z"
 		for _, name := range []string{routesFile, files.ConfirmedFile} {
 			if err := os.WriteFile(filepath.Join(dir, name), raw, 0o600); err != nil {
 				t.Fatal(err)
@@ -33,21 +33,21 @@ func FuzzCacheFiles(f *testing.F) {
 }
 
 func TestIdleSessionsAreDropped(t *testing.T) {
-	c := testLoop(t).c
-	other := c.Keyspace("other")
+	r := testLoop(t).r
+	other := r.Bind(Binding{Keyspace: "other"})
 	other.locate(t.Context())
-	c.round()
+	r.round()
 	session := other.loop.core
-	if other.Close(); c.Keyspace("other").shared != other.shared {
+	if r.Bind(Binding{Keyspace: "other"}) != other {
 		t.Fatal("clients of one keyspace do not share a session")
 	}
 	other.loop.held, other.loop.busy = nil, false
-	if c.evict(time.Now().Add(time.Hour)); len(c.loops)+len(c.keyspaces) > 0 {
-		t.Fatalf("%d loops and %d keyspaces are left", len(c.loops), len(c.keyspaces))
+	if r.evict(time.Now().Add(time.Hour)); len(r.loops)+len(r.keyspaces) > 0 {
+		t.Fatalf("%d loops and %d keyspaces are left", len(r.loops), len(r.keyspaces))
 	}
 	other.loop.orderedAt -= time.Hour.Milliseconds()
 	other.locate(t.Context())
-	if c.round(); len(c.loops) != 1 || other.loop.core == session {
+	if r.round(); len(r.loops) != 1 || other.loop.core == session {
 		t.Error("a client that was idle for an hour does not continue in a new session")
 	}
 }

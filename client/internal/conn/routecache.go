@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"path/filepath"
@@ -49,7 +49,7 @@ func (s *routeCache) load(dir string, t *route.Table) {
 }
 
 func (s *routeCache) saveEpochs(chain []*pbft.Closing) {
-	if s.dir != "" && len(chain) > s.epochs && WriteEpochs(s.dir, chain) == nil {
+	if s.dir != "" && len(chain) > s.epochs && files.WriteEpochs(s.dir, chain) == nil {
 		s.epochs = len(chain)
 	}
 }

@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"encoding/binary"
@@ -14,7 +14,7 @@ import (
 )
 
 // dispatch hands each frame to the loop or the caller that waits for it.
-func (r *router) dispatch(received []transport.Received) {
+func (r *Router) dispatch(received []transport.Received) {
 	if r.trust.check() != nil {
 		return // the known keys may have been compromised since
 	}
@@ -26,37 +26,37 @@ func (r *router) dispatch(received []transport.Received) {
 }
 
 // arriving tells the sessions that a frame of a node is on its way.
-func (r *router) arriving(from transport.Key, took time.Duration) {
+func (r *Router) arriving(from transport.Key, took time.Duration) {
 	for _, p := range r.pool.peers {
 		if p.key == auth.PublicKey(from) {
-			p.inflow.Observe(uint64(r.now()), uint64(took/tick))
+			p.inflow.Observe(uint64(r.now()), uint64(took/Tick))
 		}
 	}
 	for _, l := range r.loops {
-		for seat, member := range l.m.cfg.Members {
+		for seat, member := range l.m.Config.Members {
 			if l.via != nil && l.via.key == auth.PublicKey(from) || member == auth.PublicKey(from) {
-				l.core.Arriving(seat, pbft.Ticks(took/tick))
+				l.core.Arriving(seat, pbft.Ticks(took/Tick))
 			}
 		}
 	}
 }
 
 // receive takes a frame whose sender is authenticated. A scout's key is zero, and has no seat.
-func (r *router) receive(link *transport.Link, from auth.PublicKey, f *wire.Frame) {
+func (r *Router) receive(link *transport.Link, from auth.PublicKey, f *wire.Frame) {
 	if f.Cluster != r.table.Group(0).Config.Cluster {
 		return
 	}
 	r.heard = true
 	if f.Kind == control.Kind {
-		if p, err := control.Decode(f.Cluster, f); err == nil && !r.exchanges.deliver(link, p) {
+		if p, err := control.Decode(f.Cluster, f); err == nil {
 			r.receiveControl(link, from, p)
 		}
 		return
 	}
 	l := r.loopOf(f)
-	if l != nil && f.Group != l.m.cfg.Group {
+	if l != nil && f.Group != l.m.Config.Group {
 		if pbft.Kind(f.Kind) == pbft.KindReply {
-			l.c.path.Stray(from)
+			l.s.path.Stray(from)
 		}
 		return
 	}
@@ -80,7 +80,7 @@ func (r *router) receive(link *transport.Link, from auth.PublicKey, f *wire.Fram
 }
 
 // loopOf returns and schedules the loop whose session a frame answers, if there is one.
-func (r *router) loopOf(f *wire.Frame) *loop {
+func (r *Router) loopOf(f *wire.Frame) *loop {
 	thread := pbft.ThreadOf(f)
 	nonce := binary.BigEndian.Uint64(thread[:])
 	if pbft.Kind(f.Kind) == pbft.KindReply {
@@ -97,51 +97,51 @@ func (r *router) loopOf(f *wire.Frame) *loop {
 }
 
 // receiveAnswer takes a message of a member of cfg. l is nil unless it belongs to a session.
-func (r *router) receiveAnswer(l *loop, cfg *pbft.Config, x *pbft.Message) {
+func (r *Router) receiveAnswer(l *loop, cfg *pbft.Config, x *pbft.Message) {
 	from := x.Author()
 	if p, ok := x.Reply(); ok {
 		if l != nil {
 			l.replies = append(l.replies, reply{from, p})
-		} else {
-			r.surveyed(cfg, reply{from, p})
+		} else if p.Status.Definite() || p.Status == pbft.NoSpace {
+			r.questions.deliver(replyID(cfg, p.Session, p.Number), from, Answer{Reply: p})
 		}
 	} else if a, ok := x.ReadAnswer(); ok {
 		if l != nil {
 			l.answers = append(l.answers, readAnswer{from, a})
 		} else {
-			r.queries.deliver(cfg, readAnswer{from, a})
+			r.questions.deliver(readID(cfg, a.Nonce), from, Answer{Read: a})
 		}
 	} else if a, ok := x.News(); ok && l != nil {
 		l.news = append(l.news, newsFrom{from, a})
 	} else if p, ok := x.Report(); ok {
-		r.probed(cfg, from, p)
+		r.questions.deliver(reportID(cfg, p.Nonce), from, Answer{Report: p})
 	}
 }
 
-func (r *router) receiveControl(link *transport.Link, from auth.PublicKey, p control.Packet) {
+func (r *Router) receiveControl(link *transport.Link, from auth.PublicKey, p control.Packet) {
+	asker := slices.IndexFunc(r.loops, func(l *loop) bool { return l.lookup.nonce == p.Nonce })
+	if asker < 0 && r.questions.deliver(questionID{kind: control.Kind, link: link, nonce: p.Nonce}, 0, Answer{control: p.Body}) {
+		return
+	}
 	switch m := p.Body.(type) {
 	case *control.Hello:
 		r.table.HasDirectory = r.table.HasDirectory || m.Version > 0
 	case *control.Refusal:
 		for _, l := range r.loops {
-			if len(m.Keyspace) == 0 || slices.Equal(m.Keyspace, l.c.keyspace) {
-				if l.c.path.Refused(from, p.Group, m); slices.Contains(l.m.cfg.Members, from) {
+			if len(m.Keyspace) == 0 || slices.Equal(m.Keyspace, l.s.Name) {
+				if l.s.path.Refused(from, p.Group, m); slices.Contains(l.m.Config.Members, from) {
 					l.obstacles.reasons[from] = m.Reason
 				}
 				l.dirty = true
 			}
 		}
 	case *control.SignedAnswer:
-		for _, l := range r.loops {
-			if l.lookup.nonce == p.Nonce {
-				l.receiveSigned(m)
-			}
+		if asker >= 0 {
+			r.loops[asker].receiveSigned(m)
 		}
 	case *control.Route:
-		for _, l := range r.loops {
-			if l.lookup.nonce == p.Nonce {
-				l.receiveRoute(link, m)
-			}
+		if asker >= 0 {
+			r.loops[asker].receiveRoute(link, m)
 		}
 	}
 }

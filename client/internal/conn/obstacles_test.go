@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"errors"
@@ -28,23 +28,23 @@ func TestTimeoutNamesItsCause(t *testing.T) {
 		{name: "an open session", status: pbft.Refused, opened: true},
 	} {
 		l := testLoop(t)
-		l.c.loops, l.obstacles.sessionOpen = []*loop{l}, x.opened
-		k := &call{op: []byte("op"), deadline: 1000, done: make(chan outcome, 1)}
+		l.r.loops, l.obstacles.sessionOpen = []*loop{l}, x.opened
+		k := &Call{Op: []byte("op"), deadline: 1000, done: make(chan Outcome, 1)}
 		l.answer(l.send(t, k), x.status)
-		for _, member := range l.m.cfg.Members[:x.from] {
-			l.c.receive(nil, member, control.Packet{Body: &control.Refusal{Reason: x.reason, Keyspace: l.c.keyspace}}.Frame(l.m.cfg.Cluster))
+		for _, member := range l.m.Config.Members[:x.from] {
+			l.r.receive(nil, member, control.Packet{Body: &control.Refusal{Reason: x.reason, Keyspace: l.s.Name}}.Frame(l.m.Config.Cluster))
 		}
-		if x.from > 0 && !l.c.heard {
+		if x.from > 0 && !l.r.heard {
 			t.Errorf("%s: the nodes have answered, and the genesis is still in doubt", x.name)
 		}
 		l.step(l.core, k.deadline+1, nil)
-		err := (<-k.done).err
+		err := (<-k.done).Err
 		for _, cause := range causes {
 			if strings.Contains(err.Error(), cause) != (cause == x.want) {
 				t.Errorf("%s: %v", x.name, err)
 			}
 		}
-		if !Unknown(err) || errors.Is(err, ErrNoSpace) {
+		if e, ok := errors.AsType[*Error](err); !ok || e.Outcome != pbft.OutcomeUnknown || errors.Is(err, ErrNoSpace) {
 			t.Errorf("%s: the request may still execute, but the error is %v", x.name, err)
 		}
 	}

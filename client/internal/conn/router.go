@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"maps"
@@ -8,10 +8,13 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
 )
+
+// Tick is the unit of the protocol's clock.
+const Tick = files.TickMillis * time.Millisecond
 
 const (
 	perRound    = 256              // frames taken from the inbox in one round
@@ -19,26 +22,24 @@ const (
 	sessionIdle = 30 * time.Minute // half of the time after which replicas expire a session
 )
 
-// router is what the clients of all keyspaces share: the routes, the links, and the one
+// Router is what the clients of all keyspaces share: the routes, the links, and the one
 // goroutine that runs their loops.
-type router struct {
-	genesis *Genesis
-	signer  auth.Signer
-	timeout time.Duration
-	began   time.Time
-	inbox   *transport.Inbox
-	first   *shared // of Options.Keyspace; its links stay open
+type Router struct {
+	Genesis *files.Genesis
+	Signer  auth.Signer
+	Timeout time.Duration // of a call whose context has no deadline
+
+	began time.Time
+	inbox *transport.Inbox
+	first *Keyspace // of Options.Keyspace; its links stay open
 
 	coordinators []int // Options.Coordinators
 	trust        trust
 
 	strange    atomic.Bool   // a node has shown an unexpected key
 	generation atomic.Uint64 // rises when the members of any keyspace may be outdated
-	queries    memberQueries
-	exchanges  exchanges
+	questions  questions
 	floors     floors
-	paging     chan struct{} // holds a token for each long page in flight
-	proofs     proofWindow
 
 	wake chan struct{} // capacity 1
 	stop chan struct{}
@@ -51,7 +52,7 @@ type router struct {
 	published uint64 // the table's generation that groups reflects
 	cache     routeCache
 	pool      pool
-	groups    map[uint64]*members // in use
+	groups    map[uint64]*Members // in use
 	suspects  map[auth.PublicKey]bool
 	loops     []*loop // recently used
 	received  []transport.Received
@@ -62,49 +63,48 @@ type router struct {
 
 	mu        sync.Mutex
 	closed    bool
-	keyspaces map[binding]*shared          // used within sessionIdle
-	ready     []*shared                    // with new or cancelled calls
-	surveys   map[pbft.SessionID]*question // of surveys under way
-	probes    map[uint64]*probing          // of probes under way, by nonce
+	keyspaces map[Binding]*Keyspace // used within sessionIdle
+	ready     []*Keyspace           // with new or cancelled calls
 }
 
-// binding says what a session is for.
-type binding struct {
-	keyspace   string
-	group      uint64 // of the cluster keyspace
-	shard      bool   // of a table
-	keepAlives bool   // they must not wait behind writes that a move throttles
+// Binding says what a session is for.
+type Binding struct {
+	Keyspace   string
+	Group      uint64 // of the cluster keyspace
+	Shard      bool   // of a table
+	KeepAlives bool   // they must not wait behind writes that a move throttles
 }
 
-// bind returns the state of a keyspace, and creates it if necessary.
-func (r *router) bind(b binding) *shared {
+// Bind returns the state of a keyspace, and creates it if necessary.
+func (r *Router) Bind(b Binding) *Keyspace {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.keyspaces[b]
 	if s == nil {
-		s = &shared{router: r, keyspace: []byte(b.keyspace), isShard: b.shard, used: time.Now(), fresh: freshness{&r.floors, b.keyspace}}
-		if s.path = r.table.Path(s.keyspace); s.path.IsPinned() {
-			s.path = r.table.Pinned(b.group)
+		s = &Keyspace{Router: r, Name: []byte(b.Keyspace), IsShard: b.Shard, used: time.Now(), Fresh: Freshness{&r.floors, b.Keyspace}}
+		if s.path = r.table.Path(s.Name); s.path.IsPinned() {
+			s.path = r.table.Pinned(b.Group)
 		}
 		r.keyspaces[b] = s
 	}
 	return s
 }
 
-func (r *router) run() {
+func (r *Router) run() {
 	defer close(r.done)
-	ticker, sweep, linger := time.NewTicker(tick), time.NewTicker(peerIdle), time.NewTimer(time.Hour)
+	ticker, sweep, linger := time.NewTicker(Tick), time.NewTicker(peerIdle), time.NewTimer(time.Hour)
 	defer ticker.Stop()
 	defer sweep.Stop()
 	defer linger.Stop()
 	for running := true; ; {
 		wake, wait := r.round()
 		if wake && !running {
-			ticker.Reset(tick)
+			ticker.Reset(Tick)
 		} else if running && !wake {
 			ticker.Stop()
 		}
-		if running = wake; wait > 0 {
+		running = wake
+		if wait > 0 {
 			linger.Reset(wait)
 		} else {
 			linger.Stop()
@@ -125,7 +125,7 @@ func (r *router) run() {
 
 // round hands out what has arrived and runs the loops that have work. It reports whether
 // the clock is wanted, and the shortest time for which a loop delays a batch.
-func (r *router) round() (wake bool, linger time.Duration) {
+func (r *Router) round() (wake bool, linger time.Duration) {
 	r.routing.Lock()
 	defer r.routing.Unlock()
 	defer r.sends.Flush()
@@ -145,7 +145,8 @@ func (r *router) round() (wake bool, linger time.Duration) {
 			l.dirty, l.now = false, now
 			l.busy = l.round(now)
 		}
-		if wake = wake || l.busy; l.linger > 0 && (linger == 0 || l.linger < linger) {
+		wake = wake || l.busy
+		if l.linger > 0 && (linger == 0 || l.linger < linger) {
 			linger = l.linger
 		}
 	}
@@ -155,10 +156,8 @@ func (r *router) round() (wake bool, linger time.Duration) {
 	return wake, linger
 }
 
-func (r *router) now() pbft.Ticks { return pbft.Ticks(time.Since(r.began) / tick) }
-
 // enlist schedules the loops of keyspaces that have new or cancelled calls.
-func (r *router) enlist() {
+func (r *Router) enlist() {
 	r.mu.Lock()
 	ready := r.ready
 	r.ready = nil
@@ -168,9 +167,10 @@ func (r *router) enlist() {
 	r.mu.Unlock()
 	for _, s := range ready {
 		if s.loop == nil {
-			s.loop = newLoop(&Client{shared: s})
+			s.loop = newLoop(s)
 		}
-		if s.loop.dirty = true; !s.loop.listed {
+		s.loop.dirty = true
+		if !s.loop.listed {
 			s.loop.listed, r.loops = true, append(r.loops, s.loop)
 			s.loop.follow()
 		}
@@ -178,41 +178,41 @@ func (r *router) enlist() {
 }
 
 // evict releases the sessions, groups and links that are no longer in use.
-func (r *router) evict(now time.Time) {
+func (r *Router) evict(now time.Time) {
 	r.routing.Lock()
 	defer r.routing.Unlock()
 	inUse := map[uint64]bool{r.first.path.Group().Config.Group: true}
 	r.mu.Lock()
 	r.loops = slices.DeleteFunc(r.loops, func(l *loop) bool {
-		if l.listed = l.busy || now.Sub(l.c.used) < loopIdle; l.listed {
-			inUse[l.m.cfg.Group] = true
+		if l.listed = l.busy || now.Sub(l.s.used) < loopIdle; l.listed {
+			inUse[l.m.Config.Group] = true
 		}
 		return !l.listed
 	})
 	for b, s := range r.keyspaces {
 		if now.Sub(s.used) > sessionIdle {
 			delete(r.keyspaces, b)
-			s.fresh.release()
+			s.Fresh.release()
 		}
 	}
 	r.mu.Unlock()
-	maps.DeleteFunc(r.groups, func(id uint64, m *members) bool { return !inUse[id] && now.Sub(m.used) > loopIdle })
+	maps.DeleteFunc(r.groups, func(id uint64, m *Members) bool { return !inUse[id] && now.Sub(m.used) > loopIdle })
 	r.generation.Add(1)
 	r.dropLinks(now)
 }
 
-func (r *router) dropLinks(now time.Time) {
-	member := map[*peer]bool{}
+func (r *Router) dropLinks(now time.Time) {
+	member := map[*Peer]bool{}
 	for _, m := range r.groups {
-		for _, p := range m.peers {
+		for _, p := range m.Peers {
 			member[p] = true
 		}
 	}
-	r.pool.drop(func(p *peer) bool { return !member[p] && now.Sub(p.used) > peerIdle })
+	r.pool.drop(func(p *Peer) bool { return !member[p] && now.Sub(p.used) > peerIdle })
 }
 
 // publish brings groups, links and sessions up to date after the table may have changed.
-func (r *router) publish() {
+func (r *Router) publish() {
 	if r.published == r.table.Generation() {
 		return
 	}
@@ -229,20 +229,13 @@ func (r *router) publish() {
 	r.notify()
 }
 
-// notify wakes the router, and the probes and surveys that wait for links or members.
-func (r *router) notify() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, p := range r.probes {
-		tell(p.news)
-	}
-	for _, q := range r.surveys {
-		tell(q.news)
-	}
+// notify wakes the router, and the questions that wait for links or members.
+func (r *Router) notify() {
+	r.questions.notify()
 	tell(r.wake)
 }
 
-func (r *router) linkChanged(failure transport.Kind) {
+func (r *Router) linkChanged(failure transport.Kind) {
 	if failure == transport.RefusedKey {
 		r.strange.Store(true)
 	}
@@ -250,7 +243,7 @@ func (r *router) linkChanged(failure transport.Kind) {
 }
 
 // fail ends all calls, because the client is closing.
-func (r *router) fail() {
+func (r *Router) fail() {
 	r.routing.Lock()
 	defer r.routing.Unlock()
 	r.mu.Lock()
@@ -262,14 +255,10 @@ func (r *router) fail() {
 	}
 }
 
-func (r *router) close() {
-	r.once.Do(func() { r.trust.finish(); close(r.stop) })
-	<-r.done
-	r.routing.Lock()
-	r.pool.closed = true
-	r.pool.drop(func(*peer) bool { return true })
-	r.routing.Unlock()
-	r.pool.closing.Wait()
-	r.cache.writing.Wait()
-	r.inbox.Close()
+// tell wakes whoever waits for news.
+func tell(news chan<- struct{}) {
+	select {
+	case news <- struct{}{}:
+	default:
+	}
 }

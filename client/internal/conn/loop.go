@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"crypto/rand"
@@ -9,20 +9,22 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 // loop is one keyspace's protocol core and the calls in it. The router runs it.
 type loop struct {
-	c         *Client
-	m         *members // whose answers the cores count
+	r         *Router
+	s         *Keyspace
+	m         *Members // whose answers the cores count
 	core      *pbft.Client
 	over      []*pbft.Client // ended sessions with requests still under way
 	orderedAt int64          // wall clock, in milliseconds, when core was opened or last had a request executed
 	eff       pbft.ClientEffects
-	calls     map[uint64]*call // in a core, by token; bounded by the callers
-	held      []*call          // not yet in a core: they wait for links, the route or the policy
+	calls     map[uint64]*Call // in a core, by token; bounded by the callers
+	held      []*Call          // not yet in a core: they wait for links, the route or the policy
 	token     uint64           // last used
 	watching  uint64           // token of the last watch
 	replies   []reply          // received in this round
@@ -41,18 +43,18 @@ type loop struct {
 	missed    bool              // frames were sent while they were not
 
 	coordinator *route.Coordinator
-	via         *peer // the coordinator in use; nil: frames go to the members
+	via         *Peer // the coordinator in use; nil: frames go to the members
 
-	listed bool          // in router.loops
+	listed bool          // in Router.loops
 	dirty  bool          // it has new input
 	busy   bool          // it wants the clock
 	now    pbft.Ticks    // of its last round
 	linger time.Duration // for which the batcher still waits
 }
 
-func newLoop(c *Client) *loop {
-	l := &loop{c: c, m: c.resolve(), calls: map[uint64]*call{}, obstacles: newObstacles(), lookup: newLookup()}
-	l.core, l.coordinator = l.session(), route.NewCoordinator(c.signer, auth.Ed25519{}, l.lookup.nonce)
+func newLoop(s *Keyspace) *loop {
+	l := &loop{r: s.Router, s: s, m: s.resolve(), calls: map[uint64]*Call{}, obstacles: newObstacles(), lookup: newLookup()}
+	l.core, l.coordinator = l.session(), route.NewCoordinator(l.r.Signer, auth.Ed25519{}, l.lookup.nonce)
 	return l
 }
 
@@ -60,7 +62,7 @@ func newLoop(c *Client) *loop {
 func (l *loop) session() *pbft.Client {
 	id := newSession()
 	l.orderedAt, l.obstacles.sessionOpen = id.Opened(), false
-	core := pbft.NewClient(l.m.cfg, pbft.ClientDefaults(), l.c.signer, l.c.keyspace, id)
+	core := pbft.NewClient(l.m.Config, pbft.ClientDefaults(), l.r.Signer, l.s.Name, id)
 	core.Relay(l.via != nil)
 	return core
 }
@@ -100,7 +102,7 @@ func (l *loop) round(now pbft.Ticks) bool {
 	l.take(now)
 	l.enforce()
 	steering := l.steer(now)
-	if l.c.isShard {
+	if l.s.IsShard {
 		l.flushReads() // flushShards sends the writes
 	} else if l.linger = l.batcher.linger(time.Now(), l.core.Queued()); l.linger > 0 {
 		return true
@@ -114,7 +116,7 @@ func (l *loop) round(now pbft.Ticks) bool {
 }
 
 // postpone restarts the timeout of calls that wait behind others, as long as those are being
-// answered. The timeout is meant for a cluster that does not answer; see Client.Soon.
+// answered. The timeout is meant for a cluster that does not answer; see Router.Soon.
 func (l *loop) postpone(now pbft.Ticks) {
 	if l.patient = l.patient && len(l.calls) > 0; !l.patient || !l.advanced || now == l.postponed {
 		return
@@ -122,7 +124,7 @@ func (l *loop) postpone(now pbft.Ticks) {
 	l.advanced, l.postponed = false, now
 	l.core.Postpone(func(token uint64) pbft.Ticks {
 		k := l.calls[token]
-		k.deadline = max(k.deadline, min(k.limit, now+pbft.Ticks(l.c.timeout/tick)))
+		k.deadline = max(k.deadline, min(k.limit, now+pbft.Ticks(l.r.Timeout/Tick)))
 		return k.deadline
 	})
 }
@@ -145,14 +147,14 @@ type newsFrom struct {
 // take moves calls from the queue into the core, once enough replicas are
 // connected to answer them; before that their deadlines are kept here.
 func (l *loop) take(now pbft.Ticks) {
-	l.c.mu.Lock()
-	l.batcher.arrived(len(l.c.queue))
-	l.held = append(l.held, l.c.queue...)
-	clear(l.c.queue) // what is done needs no room
-	l.c.queue = l.c.queue[:0]
-	left := l.c.left
-	l.c.left = nil
-	l.c.mu.Unlock()
+	l.r.mu.Lock()
+	l.batcher.arrived(len(l.s.queue))
+	l.held = append(l.held, l.s.queue...)
+	clear(l.s.queue) // what is done needs no room
+	l.s.queue = l.s.queue[:0]
+	left := l.s.left
+	l.s.left = nil
+	l.r.mu.Unlock()
 	if len(left) > 0 {
 		l.leave(left)
 	}
@@ -160,14 +162,14 @@ func (l *loop) take(now pbft.Ticks) {
 		return
 	}
 	ready := l.sendable()
-	l.held = slices.DeleteFunc(l.held, func(k *call) bool { return k.left || l.admit(k, now, ready) })
+	l.held = slices.DeleteFunc(l.held, func(k *Call) bool { return k.left || l.admit(k, now, ready) })
 	if !ready && len(l.held) > 0 {
-		l.c.askEpochs(l.m)
+		l.r.askEpochs(l.m)
 	}
 }
 
 // admit starts or ends a held call, and reports whether it did.
-func (l *loop) admit(k *call, now pbft.Ticks, ready bool) bool {
+func (l *loop) admit(k *Call, now pbft.Ticks, ready bool) bool {
 	var err error
 	switch denial := l.forbidden(k); {
 	case k.locate:
@@ -186,35 +188,35 @@ func (l *loop) admit(k *call, now pbft.Ticks, ready bool) bool {
 	default:
 		err = l.notSent()
 	}
-	k.done <- outcome{err: err}
+	k.done <- Outcome{Err: err}
 	return true
 }
 
 // start puts a call into the core.
-func (l *loop) start(k *call) {
+func (l *loop) start(k *Call) {
 	l.token++
 	l.calls[l.token], k.token, k.started = k, l.token, l.now
 	l.patient = l.patient || k.limit > k.deadline
 	switch {
 	case k.watch != nil:
 		l.watch(k)
-	case l.via != nil && k.short: // its result needs no window
-		l.core.Submit(l.token, k.op, k.deadline)
-	case k.page:
-		l.core.ReadPage(l.token, k.op, k.deadline)
-	case k.read:
-		l.core.Read(l.token, k.op, k.exact, k.deadline)
+	case l.via != nil && k.Short: // its result needs no window
+		l.core.Submit(l.token, k.Op, k.deadline)
+	case k.Page:
+		l.core.ReadPage(l.token, k.Op, k.deadline)
+	case k.Read:
+		l.core.Read(l.token, k.Op, k.Exact, k.deadline)
 	default:
-		l.core.Submit(l.token, k.op, k.deadline)
+		l.core.Submit(l.token, k.Op, k.deadline)
 	}
 }
 
 // leave ends calls that were cancelled. What was not sent yet is forgotten.
-func (l *loop) leave(left []*call) {
+func (l *loop) leave(left []*Call) {
 	for _, k := range left {
 		k.left = true
 	}
-	l.held = slices.DeleteFunc(l.held, func(k *call) bool { return k.left })
+	l.held = slices.DeleteFunc(l.held, func(k *Call) bool { return k.left })
 	l.core.Cancel(func(token uint64) bool {
 		gone := l.calls[token].left
 		if gone {
@@ -228,17 +230,17 @@ func (l *loop) leave(left []*call) {
 }
 
 // end fails a call, unless it has just ended.
-func (k *call) end(err error) {
+func (k *Call) end(err error) {
 	select {
-	case k.done <- outcome{err: err}:
+	case k.done <- Outcome{Err: err}:
 	default:
 	}
 }
 
-var errWatchReplaced = notDone("another call is already waiting for changes to the keyspace", "share one call's result between the callers")
+var errWatchReplaced = notDone("share one call's result between the callers", "another call is already waiting for changes to the keyspace")
 
 // watch lets a call wait in place of the one that does.
-func (l *loop) watch(k *call) {
+func (l *loop) watch(k *Call) {
 	token := l.token
 	if k.leave {
 		delete(l.calls, token)
@@ -246,7 +248,7 @@ func (l *loop) watch(k *call) {
 	}
 	l.watching = token
 	if old := l.core.Watch(token, *k.watch); old != 0 {
-		l.calls[old].done <- outcome{err: errWatchReplaced}
+		l.calls[old].done <- Outcome{Err: errWatchReplaced}
 		delete(l.calls, old)
 	}
 }
@@ -285,7 +287,7 @@ func (l *loop) apply() {
 		}
 	}
 	for _, a := range l.eff.Accused {
-		l.c.suspects[l.m.cfg.Members[a.Replica]] = true
+		l.r.suspects[l.m.Config.Members[a.Replica]] = true
 	}
 	for _, d := range l.eff.Done {
 		l.complete(d)
@@ -298,7 +300,7 @@ func (l *loop) renew() {
 	l.core = l.session()
 	l.unsent(old)
 	l.over = append(l.over, old)
-	tell(l.c.wake)
+	tell(l.r.wake)
 }
 
 // unsent takes back what an ended session does not send any more.
@@ -322,15 +324,15 @@ func (l *loop) complete(d pbft.Completion) {
 	}
 	if d.Outcome == pbft.OutcomeDone {
 		l.obstacles.clear()
-		if l.c.path.Answered(); !d.Read {
+		if l.s.path.Answered(); !d.Read {
 			l.orderedAt, l.obstacles.sessionOpen = time.Now().UnixMilli(), true
 		}
 		if d.Read {
-			l.c.agreed.Add(1)
-		} else if k.read {
-			l.c.ordered.Add(1)
+			l.s.agreed.Add(1)
+		} else if k.Read {
+			l.s.ordered.Add(1)
 		}
-		k.done <- outcome{result: d.Result, read: d.Read, version: d.Version}
+		k.done <- Outcome{Result: d.Result, Read: d.Read, Version: d.Version}
 		return
 	}
 	if d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Expired && !k.again {
@@ -338,19 +340,19 @@ func (l *loop) complete(d pbft.Completion) {
 		l.held = append(l.held, k)
 		return
 	}
-	k.done <- outcome{err: l.failure(k, d)}
+	k.done <- Outcome{Err: l.failure(k, d)}
 }
 
-func (l *loop) failure(k *call, d pbft.Completion) *Error {
+func (l *loop) failure(k *Call, d pbft.Completion) *Error {
 	e := &Error{Outcome: d.Outcome}
 	switch {
 	case d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Busy:
-		e.Cause = "not sent in time: earlier operations are still pending (" + l.m.reachable() + ")"
+		e.Cause = "not sent in time: earlier operations are still pending (" + l.m.Reachable() + ")"
 		e.Next = "try again, with a longer timeout if the cluster is busy; see `tagma status`"
 	case d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Refused:
-		e.Cause = fmt.Sprintf("timed out waiting for %d matching replies: %s", l.m.cfg.Size().Quorum(), l.m.reachable())
+		e.Cause = fmt.Sprintf("timed out waiting for %d matching replies: %s", l.m.Config.Size().Quorum(), l.m.Reachable())
 		e.Next = "read again, with a longer timeout if the cluster is busy; see `tagma status`"
-		l.obstacles.explainPlacement(e, l.m.cfg.Size())
+		l.obstacles.explainPlacement(e, l.m.Config.Size())
 	case d.Status == pbft.NoSpace:
 		e.Err = ErrNoSpace
 		e.Cause = "no space: the disks of too many replicas are full"
@@ -359,7 +361,7 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 		e.Err, e.Cause = ErrQuota, "no space: the operation would exceed the keyspace's quota"
 		e.Next = "delete keys and compact, or raise the quota with `tagma config set keyspace-quota`"
 	case d.Status == pbft.TooLarge:
-		e.Err, e.Cause = ErrTooLarge, fmt.Sprintf("the operation has %d bytes, which is above the cluster's limit", len(k.op))
+		e.Err, e.Cause = ErrTooLarge, fmt.Sprintf("the operation has %d bytes, which is above the cluster's limit", len(k.Op))
 		e.Next = "split it, or raise the limit with `tagma config set max-request-bytes`"
 	case d.Status == pbft.Denied:
 		e.Err, e.Cause = ErrDenied, "this key may not use the cluster"
@@ -371,31 +373,31 @@ func (l *loop) failure(k *call, d pbft.Completion) *Error {
 		e.Outcome = pbft.OutcomeUnknown
 		e.Cause = "the request was executed or permanently rejected, and its result is no longer cached"
 	default:
-		e.Cause = "timed out waiting for the replicas to agree: " + l.m.reachable()
+		e.Cause = "timed out waiting for the replicas to agree: " + l.m.Reachable()
 		e.Next = "see `tagma status`"
-		l.obstacles.explain(e, l.m.cfg.Size(), l.via == nil)
+		l.obstacles.explain(e, l.m.Config.Size(), l.via == nil)
 	}
 	switch {
 	case e.Outcome != pbft.OutcomeUnknown:
-	case k.read && !k.mayWrite: // ordered or not, it changes nothing
+	case k.Read && !k.MayWrite: // ordered or not, it changes nothing
 		e.Outcome, e.Next = pbft.OutcomeNotDone, "read again, with a longer timeout if the cluster is busy; see `tagma status`"
 	case e.Next == "":
-		e.Next = unknownAdvice
+		e.Next = UnknownAdvice
 	default:
-		e.Next = unknownAdvice + "; " + e.Next
+		e.Next = UnknownAdvice + "; " + e.Next
 	}
-	if up, _ := l.m.connected(); !l.c.heard && up >= l.m.cfg.Size().Quorum() {
-		e.Next += "; no replica has answered this client yet: check that its " + GenesisFile + " has the same content as the nodes'"
+	if up, _ := l.m.connected(); !l.r.heard && up >= l.m.Config.Size().Quorum() {
+		e.Next += "; no replica has answered this client yet: check that its " + files.GenesisFile + " has the same content as the nodes'"
 	}
 	return e
 }
 
 // fail ends all calls: the client closes.
 func (l *loop) fail() {
-	l.c.mu.Lock()
-	unsent := append(l.held, l.c.queue...)
-	l.c.queue = nil
-	l.c.mu.Unlock()
+	l.r.mu.Lock()
+	unsent := append(l.held, l.s.queue...)
+	l.s.queue = nil
+	l.r.mu.Unlock()
 	for _, core := range append(l.over, l.core) {
 		core.Unsent(func(token uint64, _ []byte, _ pbft.Ticks) {
 			unsent = append(unsent, l.calls[token])
@@ -403,7 +405,7 @@ func (l *loop) fail() {
 		})
 	}
 	for _, k := range unsent {
-		k.end(errClosed)
+		k.end(ErrClosed)
 	}
 	for _, k := range l.calls {
 		k.end(unknown("the client was closed after the operation was sent"))

@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"context"
@@ -31,11 +31,11 @@ func TestTimeoutDoesNotCountTheQueue(t *testing.T) {
 				defer cancel()
 			}
 			if x.soon {
-				ctx = l.c.Soon(ctx)
+				ctx = l.r.Soon(ctx)
 			}
 			for range 10 {
-				k := &call{op: make([]byte, 200<<10), done: make(chan outcome, 1)}
-				k.deadline, k.limit = l.c.deadlines(ctx)
+				k := &Call{Op: make([]byte, 200<<10), done: make(chan Outcome, 1)}
+				k.deadline, k.limit = l.r.deadlines(ctx)
 				l.start(k)
 			}
 			var last *pbft.Request
@@ -50,7 +50,7 @@ func TestTimeoutDoesNotCountTheQueue(t *testing.T) {
 				}
 				l.postpone(now)
 				if l.flush(l.core); len(l.eff.Sends) > 0 {
-					m, _ := pbft.Decode(l.c.Config(), l.eff.Sends[0].Frame)
+					m, _ := pbft.Decode(l.s.Members().Config, l.eff.Sends[0].Frame)
 					last, _ = m.Request()
 					sent++
 				}
@@ -66,12 +66,12 @@ func TestTimeoutDoesNotCountTheQueue(t *testing.T) {
 // A login waits for its turn to hash between two operations.
 func TestEachOperationGetsItsOwnTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := testLoop(t).c
+		r := testLoop(t).r
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		ctx = c.Soon(ctx)
+		ctx = r.Soon(ctx)
 		<-time.After(time.Minute)
-		if deadline, _ := c.deadlines(ctx); deadline != c.ticksAt(time.Now().Add(DefaultTimeout)) || ctx.Err() != nil {
+		if deadline, _ := r.deadlines(ctx); deadline != r.ticksAt(time.Now().Add(r.Timeout)) || ctx.Err() != nil {
 			t.Errorf("the deadline is tick %d", deadline)
 		}
 	})
@@ -79,24 +79,25 @@ func TestEachOperationGetsItsOwnTimeout(t *testing.T) {
 
 func TestArrivingProofIsAwaitedForHalfTheTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := testLoop(t).c
-		source, other := &peer{Link: new(transport.Link)}, &peer{Link: new(transport.Link)}
+		r := testLoop(t).r
+		source, other := &Peer{Link: new(transport.Link)}, &Peer{Link: new(transport.Link)}
 		source.key[0] = 1
-		c.pool.peers = []*peer{source, other}
+		r.pool.peers = []*Peer{source, other}
 		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
 		defer cancel()
+		const step = 200 * time.Millisecond
 		asked := time.Now()
-		for arriving := true; arriving; arriving = c.expects(ctx, source.Link, asked) {
-			<-time.After(hedgeDelay)
-			if c.arriving(transport.Key(source.key), time.Since(asked)); c.expects(ctx, other.Link, asked) {
+		for arriving := true; arriving; arriving = r.Expects(ctx, source.Link, asked) {
+			<-time.After(step)
+			if r.arriving(transport.Key(source.key), time.Since(asked)); r.Expects(ctx, other.Link, asked) {
 				t.Fatal("a silent node is awaited")
 			}
 		}
-		if waited := time.Since(asked); waited != 2*time.Second+hedgeDelay {
+		if waited := time.Since(asked); waited != 2*time.Second+step {
 			t.Errorf("it is awaited for %v", waited)
 		}
-		before := c.receiving()
-		if <-time.After(2 * time.Second); !before || c.receiving() {
+		before := r.Receiving()
+		if <-time.After(2 * time.Second); !before || r.Receiving() {
 			t.Error("proofs must wait for each other while bytes arrive, and only then")
 		}
 	})

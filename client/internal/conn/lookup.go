@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"context"
@@ -35,18 +35,18 @@ func newLookup() lookup {
 // that came before must not count together with those of the new members.
 func (l *loop) follow() {
 	old := l.m
-	if l.m = l.c.resolve(); l.m.cfg == old.cfg {
+	if l.m = l.s.resolve(); l.m.Config == old.Config {
 		return
 	}
-	if l.c.path.Group().RolledBack(old.cfg.Group) {
-		l.c.rollBack()
+	if l.s.path.Group().RolledBack(old.Config.Group) {
+		l.s.rollBack()
 	}
 	for _, core := range append(l.over, l.core) {
-		core.Follow(l.m.cfg)
+		core.Follow(l.m.Config)
 	}
 	l.replies, l.answers, l.news, l.dirty, l.joining = nil, nil, nil, true, true
 	clear(l.obstacles.replies)
-	l.c.notify()
+	l.r.notify()
 }
 
 // steer carries out the path's decisions, and reports whether it wants the clock.
@@ -54,26 +54,26 @@ func (l *loop) steer(now pbft.Ticks) bool {
 	calls := len(l.calls) + len(l.held)
 	count, settled := l.m.connected()
 	s := route.Situation{Waiting: calls > 1 || calls == 1 && l.calls[l.watching] == nil}
-	if size := l.m.cfg.Size(); calls > 0 && settled && l.via == nil {
+	if size := l.m.Config.Size(); calls > 0 && settled && l.via == nil {
 		// Among f+1 members a correct one refuses if the cluster has a directory after all.
-		s.Lost = count < size.Weak() || count < size.Quorum() && l.c.table.HasDirectory ||
-			len(l.c.coordinators) > 0 && len(l.candidates()) == 0
+		s.Lost = count < size.Weak() || count < size.Quorum() && l.r.table.HasDirectory ||
+			len(l.r.coordinators) > 0 && len(l.candidates()) == 0
 	}
-	if calls > 0 && l.m.guessed && len(l.c.pool.override) > 0 && l.m.failing(transport.RefusedKey, time.Second) > 0 {
-		l.c.path.Doubt() // the address may be that of another node ID
+	if calls > 0 && l.m.guessed && len(l.r.pool.override) > 0 && l.m.failing(transport.RefusedKey, time.Second) > 0 {
+		l.s.path.Doubt() // the address may be that of another node ID
 	}
-	a := l.c.path.Step(now, s)
+	a := l.s.path.Step(now, s)
 	if a.Explore {
-		l.c.pool.explore(l.c.table)
+		l.r.pool.explore(l.r.table)
 	}
 	if a.Refresh != nil {
-		if up := l.c.pool.up(); len(up) > 0 {
+		if up := l.r.pool.up(); len(up) > 0 {
 			l.askRoute(up[(a.Turn+int(l.lookup.nonce>>48))%len(up)], now)
 		}
 	}
 	if l.follow(); l.joining {
 		// Frames for the new members were lost if their links were still being made.
-		if count, settled := l.m.connected(); !settled || count < l.m.cfg.Size().Quorum() {
+		if count, settled := l.m.connected(); !settled || count < l.m.Config.Size().Quorum() {
 			l.missed = true
 		} else {
 			a.Resend, l.joining, l.missed = a.Resend || l.missed, false, false
@@ -88,10 +88,10 @@ func (l *loop) steer(now pbft.Ticks) bool {
 
 // noteReconnects tells the sessions of the members that may have missed frames.
 func (l *loop) noteReconnects() {
-	if len(l.connects) != len(l.m.peers) {
-		l.connects = make([]uint64, len(l.m.peers))
+	if len(l.connects) != len(l.m.Peers) {
+		l.connects = make([]uint64, len(l.m.Peers))
 	}
-	for seat, p := range l.m.peers {
+	for seat, p := range l.m.Peers {
 		if now := p.connects.Load(); now != l.connects[seat] {
 			l.connects[seat] = now
 			for _, core := range append(l.over, l.core) {
@@ -101,22 +101,22 @@ func (l *loop) noteReconnects() {
 	}
 }
 
-func (l *loop) askRoute(p *peer, now pbft.Ticks) {
+func (l *loop) askRoute(p *Peer, now pbft.Ticks) {
 	for link := range l.lookup.asked {
 		if !link.Connected() {
 			delete(l.lookup.asked, link)
 		}
 	}
 	l.lookup.asked[p.Link] = now
-	l.c.sends.Send(p.Link, control.Packet{Nonce: l.lookup.nonce, Body: l.c.path.Request()}.Frame(l.m.cfg.Cluster).Raw())
+	l.r.sends.Send(p.Link, control.Packet{Nonce: l.lookup.nonce, Body: l.s.path.Request()}.Frame(l.m.Config.Cluster).Raw())
 	if p.scout() { // a node of protocol 1 answers only this with its closings
-		l.c.sends.Send(p.Link, (&pbft.Probe{}).Frame(l.m.cfg).Raw())
+		l.r.sends.Send(p.Link, (&pbft.Probe{}).Frame(l.m.Config).Raw())
 	}
 }
 
 // receiveRoute verifies one answer per request, so that no node can keep the client busy.
 func (l *loop) receiveRoute(link *transport.Link, answer *control.Route) {
-	k, r := &l.lookup, l.c.router
+	k, r := &l.lookup, l.r
 	if _, ok := k.asked[link]; !ok {
 		return
 	}
@@ -127,7 +127,7 @@ func (l *loop) receiveRoute(link *transport.Link, answer *control.Route) {
 		r.cache.saveRoute(answer)
 	}
 	if len(answer.Rows) == 0 && r.table.Group(0).Config.Epoch > epoch {
-		l.c.path.Doubt() // more closings may follow
+		l.s.path.Doubt() // more closings may follow
 	} else if err == nil && k.giveUpAt != 0 && !slices.Contains(k.heard, link) {
 		k.heard = append(k.heard, link)
 	}
@@ -144,7 +144,7 @@ func (l *loop) confirmed(now pbft.Ticks) bool {
 	if k.giveUpAt == 0 || now > k.giveUpAt+confirmTicks {
 		k.heard, k.giveUpAt = nil, now+confirmTicks
 	}
-	up, size := l.c.pool.up(), l.m.cfg.Size()
+	up, size := l.r.pool.up(), l.m.Config.Size()
 	_, settled := l.m.connected()
 	if n := len(k.heard); n >= size.Weak() || n > 0 && (settled && n >= len(up) || now >= k.giveUpAt) {
 		k.heard, k.giveUpAt, k.validUntil = nil, 0, now+confirmTicks
@@ -161,32 +161,32 @@ func (l *loop) confirmed(now pbft.Ticks) bool {
 // located reports whether waiting any longer is unlikely to find better members.
 func (l *loop) located(now pbft.Ticks) bool {
 	count, settled := l.m.connected()
-	lost := count < l.m.cfg.Size().Weak()
+	lost := count < l.m.Config.Size().Weak()
 	if !settled {
 		return false
 	}
-	if lost && len(l.c.pool.up()) == 0 {
-		if !slices.ContainsFunc(l.c.pool.peers, (*peer).connecting) {
-			l.c.pool.explore(l.c.table)
+	if lost && len(l.r.pool.up()) == 0 {
+		if !slices.ContainsFunc(l.r.pool.peers, (*Peer).connecting) {
+			l.r.pool.explore(l.r.table)
 		}
-		return !slices.ContainsFunc(l.c.pool.peers, (*peer).connecting)
+		return !slices.ContainsFunc(l.r.pool.peers, (*Peer).connecting)
 	}
-	if !l.c.table.HasDirectory {
+	if !l.r.table.HasDirectory {
 		return count > 0 || l.confirmed(now)
 	}
-	return l.c.path.IsPinned() && !lost && !l.m.guessed || l.confirmed(now)
+	return l.s.path.IsPinned() && !lost && !l.m.guessed || l.confirmed(now)
 }
 
 // locate has the route checked, for questions that members answer whether or not they
 // serve the keyspace. It uses at most half of the context's time.
-func (c *Client) locate(ctx context.Context) <-chan outcome {
-	wait := min(locateTime, c.timeout/2)
+func (s *Keyspace) locate(ctx context.Context) <-chan Outcome {
+	wait := min(locateTime, s.Router.Timeout/2)
 	if end, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(end)/2)
 	}
-	k := &call{locate: true, deadline: c.ticksAt(time.Now().Add(wait)), done: make(chan outcome, 1)}
-	if !c.hand(k) {
-		k.done <- outcome{err: errClosed}
+	k := &Call{locate: true, deadline: s.Router.ticksAt(time.Now().Add(wait)), done: make(chan Outcome, 1)}
+	if !s.hand(k) {
+		k.done <- Outcome{Err: ErrClosed}
 	}
 	return k.done
 }

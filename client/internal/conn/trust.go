@@ -1,21 +1,17 @@
-package client
+package conn
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/pbft"
 )
-
-// ErrTrustExpired is within the Error of a client that has not confirmed the cluster's
-// membership within Options.TrustAge.
-var ErrTrustExpired = errors.New("the knowledge of the cluster's membership has expired")
 
 const trustPoll = time.Second // between checks of the wall clock, and failed confirmations
 
@@ -38,13 +34,13 @@ func (t *trust) check() *Error {
 }
 
 // loadTrust starts from the founding time, or from a confirmation whose epoch the client knows.
-func (r *router) loadTrust(age time.Duration) error {
+func (r *Router) loadTrust(age time.Duration) error {
 	if age < 0 {
-		return Refuse("give a positive duration, or 0 for no limit", "the trust age is %v", age)
+		return advice.Refuse("give a positive duration, or 0 for no limit", "the trust age is %v", age)
 	} else if age == 0 {
 		return nil
 	}
-	last := files.ReadConfirmation(r.cache.dir, r.genesis, r.table.Group(0).Config)
+	last := files.ReadConfirmation(r.cache.dir, r.Genesis, r.table.Group(0).Config)
 	r.table.Floor = last.Version
 	r.trust.age, r.trust.tried = age, make(chan struct{})
 	r.trust.confirmed.Store(last.Time.UnixMilli())
@@ -55,39 +51,39 @@ func (r *router) loadTrust(age time.Duration) error {
 }
 
 // keepTrust confirms the directory whenever a quarter of the trust age, or an hour, has passed.
-func (c *Client) keepTrust() {
-	t := &c.trust
+func (r *Router) keepTrust() {
+	t := &r.trust
 	for first := true; ; first = false {
 		if t.elapsed() > min(t.age/4, time.Hour) {
-			c.confirm()
+			r.confirm()
 		}
 		if first {
 			close(t.tried)
 		}
 		select {
-		case <-time.After(min(trustPoll, max(t.age/8, tick))):
-		case <-c.stop:
+		case <-time.After(min(trustPoll, max(t.age/8, Tick))):
+		case <-r.stop:
 			return
 		}
 	}
 }
 
-func (c *Client) confirm() {
-	root, began := ControlPlane{c}.Group(0), time.Now()
-	raw, err := ControlPlane{root}.Read(context.Background(), control.EncodeOp(0, &control.Version{}))
-	if err != nil || c.trust.check() != nil {
+func (r *Router) confirm() {
+	root, began := r.Bind(Binding{Keyspace: string(pbft.ClusterKeyspace)}), time.Now()
+	out := root.Do(context.Background(), &Call{Op: control.EncodeOp(0, &control.Version{}), Read: true})
+	if out.Err != nil || r.trust.check() != nil {
 		return
 	}
 	var result control.Result
-	if codec.Decode(raw, &result) != nil {
+	if codec.Decode(out.Result, &result) != nil {
 		result.Version = 0 // protocol 1 has no directory, but its current members have answered
 	}
-	c.routing.Lock()
-	c.table.Floor = max(c.table.Floor, result.Version)
-	c.routing.Unlock()
-	c.trust.confirmed.Store(began.UnixMilli())
-	if c.cache.dir != "" {
-		_ = files.WriteConfirmation(c.cache.dir, root.Config(), began, result.Version) // the directory may be read-only
+	r.routing.Lock()
+	r.table.Floor = max(r.table.Floor, result.Version)
+	r.routing.Unlock()
+	r.trust.confirmed.Store(began.UnixMilli())
+	if r.cache.dir != "" {
+		_ = files.WriteConfirmation(r.cache.dir, root.Members().Config, began, result.Version) // the directory may be read-only
 	}
 }
 

@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"cmp"
@@ -15,6 +15,10 @@ import (
 )
 
 const (
+	// settleTime is how long a first request waits for links that are neither
+	// made nor refused: it should reach all replicas at once.
+	settleTime = 300 * time.Millisecond
+
 	peerIdle     = 30 * time.Second // after which a link to a node outside the groups in use is closed
 	exploreBatch = 8                // nodes dialed at a time in search of a route
 	exploreLimit = 32               // connected nodes at which the search dials no more
@@ -29,8 +33,8 @@ type endpoint struct {
 
 func (e endpoint) scout() bool { return e.key == auth.PublicKey{} }
 
-// peer is the link to one node.
-type peer struct {
+// Peer is the link to one node.
+type Peer struct {
 	endpoint
 	*transport.Link
 	distance distance
@@ -39,7 +43,7 @@ type peer struct {
 	failure  atomic.Pointer[linkFailure] // nil while connected or on the first attempt
 	setup    atomic.Int64                // how long the first attempt took, if it succeeded
 
-	id     int         // of the node, or -1; guarded by router.routing
+	id     int         // of the node, or -1; guarded by Router.routing
 	used   time.Time   // last use other than as a member; guarded likewise
 	inflow flow.Inflow // guarded likewise
 }
@@ -50,7 +54,7 @@ type linkFailure struct {
 	since time.Time
 }
 
-func (p *peer) failed() linkFailure {
+func (p *Peer) failed() linkFailure {
 	if f := p.failure.Load(); f != nil {
 		return *f
 	}
@@ -58,10 +62,10 @@ func (p *peer) failed() linkFailure {
 }
 
 // onFirstAttempt reports whether the link has neither connected nor failed yet.
-func (p *peer) onFirstAttempt() bool { return !p.Connected() && p.failure.Load() == nil }
+func (p *Peer) onFirstAttempt() bool { return !p.Connected() && p.failure.Load() == nil }
 
 // connecting reports whether the first attempt is likely to succeed or fail soon.
-func (p *peer) connecting() bool { return p.onFirstAttempt() && time.Since(p.dialed) <= settleTime }
+func (p *Peer) connecting() bool { return p.onFirstAttempt() && time.Since(p.dialed) <= settleTime }
 
 // pool holds the links that all keyspaces share.
 type pool struct {
@@ -71,25 +75,25 @@ type pool struct {
 	event    func(transport.Event) // may be nil
 	changed  func(transport.Kind)  // called when a link is made or fails
 
-	peers    []*peer // in the order of dialing
+	peers    []*Peer // in the order of dialing
 	explored int     // position in the known nodes
 	closed   bool
 	closing  sync.WaitGroup
 }
 
 // node returns the link to a node, and dials it if necessary.
-func (s *pool) node(n route.Node) *peer {
+func (s *pool) node(n route.Node) *Peer {
 	return s.get(n.ID, endpoint{n.Key, cmp.Or(s.override[n.ID], n.Address)})
 }
 
-func (s *pool) get(id int, e endpoint) *peer {
-	if at := slices.IndexFunc(s.peers, func(p *peer) bool { return p.endpoint == e }); at >= 0 {
+func (s *pool) get(id int, e endpoint) *Peer {
+	if at := slices.IndexFunc(s.peers, func(p *Peer) bool { return p.endpoint == e }); at >= 0 {
 		if id >= 0 {
 			s.peers[at].id = id
 		}
 		return s.peers[at]
 	}
-	p := &peer{endpoint: e, id: id, dialed: time.Now()}
+	p := &Peer{endpoint: e, id: id, dialed: time.Now()}
 	if s.closed {
 		p.Link = new(transport.Link) // never connected
 		return p
@@ -137,7 +141,7 @@ func (s *pool) explore(t *route.Table) {
 		}
 	}
 	for _, p := range s.peers {
-		superseded := func(q *peer) bool { return q.address == p.address && !q.scout() && q.Connected() }
+		superseded := func(q *Peer) bool { return q.address == p.address && !q.scout() && q.Connected() }
 		if p.failed().kind == transport.RefusedKey && !slices.ContainsFunc(s.peers, superseded) {
 			s.get(-1, endpoint{address: p.address}).used = now
 		}
@@ -145,13 +149,13 @@ func (s *pool) explore(t *route.Table) {
 }
 
 // up returns the connected peers, scouts included.
-func (s *pool) up() []*peer {
-	return slices.DeleteFunc(slices.Clone(s.peers), func(p *peer) bool { return !p.Connected() })
+func (s *pool) up() []*Peer {
+	return slices.DeleteFunc(slices.Clone(s.peers), func(p *Peer) bool { return !p.Connected() })
 }
 
 // drop closes links in the background, because closing waits for their callbacks.
-func (s *pool) drop(unwanted func(*peer) bool) {
-	s.peers = slices.DeleteFunc(s.peers, func(p *peer) bool {
+func (s *pool) drop(unwanted func(*Peer) bool) {
+	s.peers = slices.DeleteFunc(s.peers, func(p *Peer) bool {
 		if !unwanted(p) {
 			return false
 		}

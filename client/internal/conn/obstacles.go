@@ -1,7 +1,6 @@
-package client
+package conn
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -11,15 +10,9 @@ import (
 	"github.com/tagma-db/tagma/quorum"
 )
 
-// disksFull is the cause of a request that has timed out because of full disks. Its withdrawal
+// DisksFull is the cause of a request that has timed out because of full disks. Its withdrawal
 // was not ordered either, so it stays a timeout without an Err: the outcome is unknown.
-const disksFull = "no space: the disks of too many replicas are full, and the request has timed out"
-
-// lacksSpace reports whether a quota or full disks have stopped an operation.
-func lacksSpace(err error) bool {
-	e, ok := errors.AsType[*Error](err)
-	return errors.Is(err, ErrNoSpace) || ok && e.Cause == disksFull
-}
+const DisksFull = "no space: the disks of too many replicas are full, and the request has timed out"
 
 // obstacles are the replicas' reasons for holding a keyspace's operations back, since the
 // last result. They explain a timeout, and one counts only if f+1 replicas give it.
@@ -53,7 +46,7 @@ func (o *obstacles) explain(e *Error, size quorum.Size, direct bool) {
 	full, refused, busy := countOf(o.replies, pbft.NoSpace), countOf(o.replies, pbft.Refused), countOf(o.replies, pbft.Busy)
 	switch weak := size.Weak(); {
 	case full >= weak:
-		e.Cause = disksFull
+		e.Cause = DisksFull
 		e.Next = "free disk space, or delete keys and compact; see `tagma status`"
 	case o.explainPlacement(e, size):
 	case refused >= weak && !o.sessionOpen && direct:

@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"context"
@@ -13,25 +13,25 @@ import (
 // testLoop is a loop without links: its sends are lost, replies are given.
 func testLoop(t *testing.T) *loop {
 	t.Helper()
-	c, err := newClient(Options{Genesis: testGenesis(4), Key: testKey(100), Keyspace: "k"})
+	r, err := newRouter(testOptions(t, testGenesis(4)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.pool.closed = true
-	return newLoop(c)
+	r.pool.closed = true
+	return newLoop(r.first)
 }
 
 // send puts a call into the core and returns the request that leaves.
-func (l *loop) send(t *testing.T, k *call) *pbft.Request {
+func (l *loop) send(t *testing.T, k *Call) *pbft.Request {
 	t.Helper()
 	l.token++
 	l.calls[l.token] = k
-	l.core.Submit(l.token, k.op, k.deadline)
+	l.core.Submit(l.token, k.Op, k.deadline)
 	l.flush(l.core)
 	if len(l.eff.Sends) != 1 {
 		t.Fatalf("%d sends", len(l.eff.Sends))
 	}
-	m, err := pbft.Decode(l.c.Config(), l.eff.Sends[0].Frame)
+	m, err := pbft.Decode(l.s.Members().Config, l.eff.Sends[0].Frame)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func (l *loop) answer(q *pbft.Request, status pbft.ReplyStatus) {
 // not done, goes out once more in a new session, and only once.
 func TestExpiredSession(t *testing.T) {
 	l := testLoop(t)
-	k := &call{op: []byte("op"), deadline: 1000, done: make(chan outcome, 1)}
+	k := &Call{Op: []byte("op"), deadline: 1000, done: make(chan Outcome, 1)}
 	first := l.send(t, k)
 	l.answer(first, pbft.Expired)
 	if !l.eff.Ended || len(l.held) != 1 || l.held[0] != k {
@@ -69,8 +69,8 @@ func TestExpiredSession(t *testing.T) {
 	select {
 	case out := <-k.done:
 		var e *Error
-		if !errors.As(out.err, &e) || e.Outcome != pbft.OutcomeNotDone || e.Next == "" {
-			t.Errorf("%v", out.err)
+		if !errors.As(out.Err, &e) || e.Outcome != pbft.OutcomeNotDone || e.Next == "" {
+			t.Errorf("%v", out.Err)
 		}
 	default:
 		t.Error("the call has not ended")
@@ -81,10 +81,10 @@ func TestExpiredSession(t *testing.T) {
 // next one.
 func TestRenewKeepsUnsent(t *testing.T) {
 	l := testLoop(t)
-	k := &call{op: []byte("op"), deadline: 1000, done: make(chan outcome, 1)}
+	k := &Call{Op: []byte("op"), deadline: 1000, done: make(chan Outcome, 1)}
 	l.token++
 	l.calls[l.token] = k
-	l.core.Submit(l.token, k.op, k.deadline)
+	l.core.Submit(l.token, k.Op, k.deadline)
 	l.renew()
 	if len(l.held) != 1 || l.held[0] != k || len(l.calls) != 0 {
 		t.Errorf("held %v, calls %v", l.held, l.calls)
@@ -96,12 +96,12 @@ func TestOutcomes(t *testing.T) {
 		pbft.Denied: pbft.OutcomeNotDone, pbft.TooOld: pbft.OutcomeUnknown, pbft.Reused: pbft.OutcomeUnknown,
 	} {
 		l := testLoop(t)
-		k := &call{op: []byte("op"), deadline: 1000, done: make(chan outcome, 1)}
+		k := &Call{Op: []byte("op"), deadline: 1000, done: make(chan Outcome, 1)}
 		l.answer(l.send(t, k), status)
 		var e *Error
-		if out := <-k.done; !errors.As(out.err, &e) || e.Outcome != want || e.Cause == "" || e.Next == "" {
-			t.Errorf("status %d: %v", status, out.err)
-		} else if Unknown(e) != strings.Contains(e.Next, "may still take effect") {
+		if out := <-k.done; !errors.As(out.Err, &e) || e.Outcome != want || e.Cause == "" || e.Next == "" {
+			t.Errorf("status %d: %v", status, out.Err)
+		} else if (e.Outcome == pbft.OutcomeUnknown) != strings.Contains(e.Next, "may still take effect") {
 			t.Errorf("status %d: wrong advice: %v", status, e)
 		}
 	}
@@ -111,13 +111,13 @@ func TestOutcomes(t *testing.T) {
 // asked again in the next one, and its answer is what q replicas say alike.
 func TestReadAcrossSessions(t *testing.T) {
 	l := testLoop(t)
-	k := &call{op: []byte("op"), read: true, deadline: 1000, done: make(chan outcome, 1)}
+	k := &Call{Op: []byte("op"), Read: true, deadline: 1000, done: make(chan Outcome, 1)}
 	ask := func() *pbft.Read {
 		l.token++
 		l.calls[l.token] = k
-		l.core.Read(l.token, k.op, k.exact, k.deadline)
+		l.core.Read(l.token, k.Op, k.Exact, k.deadline)
 		l.flush(l.core)
-		m, err := pbft.Decode(l.c.Config(), l.eff.Sends[0].Frame)
+		m, err := pbft.Decode(l.s.Members().Config, l.eff.Sends[0].Frame)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -144,7 +144,7 @@ func TestReadAcrossSessions(t *testing.T) {
 		l.answers = []readAnswer{{from, a}}
 		l.step(l.core, 0, nil)
 	}
-	if out := <-k.done; out.err != nil || !out.read || out.version != 7 || string(out.result) != "rows" {
+	if out := <-k.done; out.Err != nil || !out.Read || out.Version != 7 || string(out.Result) != "rows" {
 		t.Errorf("%+v", out)
 	}
 }
@@ -152,14 +152,14 @@ func TestReadAcrossSessions(t *testing.T) {
 // TestUnansweredRead: a read that was never ordered is definitely not done.
 func TestUnansweredRead(t *testing.T) {
 	l := testLoop(t)
-	k := &call{op: []byte("op"), read: true, deadline: 5, done: make(chan outcome, 1)}
+	k := &Call{Op: []byte("op"), Read: true, deadline: 5, done: make(chan Outcome, 1)}
 	l.calls[1] = k
-	l.core.Read(1, k.op, true, k.deadline)
+	l.core.Read(1, k.Op, true, k.deadline)
 	l.flush(l.core)
 	l.step(l.core, 5, nil)
 	var e *Error
-	if out := <-k.done; !errors.As(out.err, &e) || e.Outcome != pbft.OutcomeNotDone || e.Cause == "" || e.Next == "" {
-		t.Errorf("%v", out.err)
+	if out := <-k.done; !errors.As(out.Err, &e) || e.Outcome != pbft.OutcomeNotDone || e.Cause == "" || e.Next == "" {
+		t.Errorf("%v", out.Err)
 	}
 }
 
@@ -167,21 +167,21 @@ func TestUnansweredRead(t *testing.T) {
 // definitely not done.
 func TestCancelled(t *testing.T) {
 	for name, c := range map[string]struct {
-		call  *call
-		enter func(*loop, *call)
+		call  *Call
+		enter func(*loop, *Call)
 		want  pbft.Outcome
 	}{
-		"held":      {&call{}, func(*loop, *call) {}, pbft.OutcomeNotDone},
-		"queued":    {&call{}, func(l *loop, k *call) { l.core.Submit(k.token, k.op, k.deadline) }, pbft.OutcomeNotDone},
-		"read":      {&call{read: true}, func(l *loop, k *call) { l.core.Read(k.token, k.op, false, k.deadline); l.flush(l.core) }, pbft.OutcomeNotDone},
-		"under way": {&call{}, func(l *loop, k *call) { l.core.Submit(k.token, k.op, k.deadline); l.flush(l.core) }, pbft.OutcomeUnknown},
+		"held":      {&Call{}, func(*loop, *Call) {}, pbft.OutcomeNotDone},
+		"queued":    {&Call{}, func(l *loop, k *Call) { l.core.Submit(k.token, k.Op, k.deadline) }, pbft.OutcomeNotDone},
+		"read":      {&Call{Read: true}, func(l *loop, k *Call) { l.core.Read(k.token, k.Op, false, k.deadline); l.flush(l.core) }, pbft.OutcomeNotDone},
+		"under way": {&Call{}, func(l *loop, k *Call) { l.core.Submit(k.token, k.Op, k.deadline); l.flush(l.core) }, pbft.OutcomeUnknown},
 	} {
 		l := testLoop(t)
-		l.c.timeout = time.Minute
+		l.r.Timeout = time.Minute
 		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan outcome, 1)
-		go func() { ended <- l.c.do(ctx, c.call) }()
-		<-l.c.wake
+		ended := make(chan Outcome, 1)
+		go func() { ended <- l.s.Do(ctx, c.call) }()
+		<-l.r.wake
 		l.take(0)
 		if name != "held" {
 			l.token++
@@ -190,15 +190,15 @@ func TestCancelled(t *testing.T) {
 		}
 		cancel()
 		select {
-		case <-l.c.wake:
+		case <-l.r.wake:
 			l.take(0)
 		case out := <-ended:
-			t.Fatalf("%s: the loop is not told: %v", name, out.err)
+			t.Fatalf("%s: the loop is not told: %v", name, out.Err)
 		}
 		var e *Error
-		if out := <-ended; !errors.As(out.err, &e) || e.Outcome != c.want {
-			t.Errorf("%s: %v", name, out.err)
-		} else if Unknown(e) != strings.Contains(e.Next, "may still take effect") {
+		if out := <-ended; !errors.As(out.Err, &e) || e.Outcome != c.want {
+			t.Errorf("%s: %v", name, out.Err)
+		} else if (e.Outcome == pbft.OutcomeUnknown) != strings.Contains(e.Next, "may still take effect") {
 			t.Errorf("%s: wrong advice: %v", name, e)
 		}
 		if len(l.held) > 0 || l.core.Queued() > 0 || c.want == pbft.OutcomeNotDone && l.calls[l.token] != nil {

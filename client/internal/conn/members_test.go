@@ -1,4 +1,4 @@
-package client
+package conn
 
 import (
 	"testing"
@@ -83,40 +83,40 @@ func TestAnswersOfAnEpochThatIsOver(t *testing.T) {
 				linked <- l
 			}
 		}
-		s, err := transport.Serve(transport.ServerOptions{Listen: "127.0.0.1:0", Identity: identity, Inbox: transport.NewInbox(0), Opened: opened,
+		server, err := transport.Serve(transport.ServerOptions{Listen: "127.0.0.1:0", Identity: identity, Inbox: transport.NewInbox(0), Opened: opened,
 			Allow: func(transport.Key) bool { return true }, Closed: func(*transport.Link) {}, Drained: func(*transport.Link) {}, Event: func(transport.Event) {}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer s.Close()
-		g.Nodes[id].Address = s.Addr().String()
+		defer server.Close()
+		g.Nodes[id].Address = server.Addr().String()
 	}
-	c, err := Open(Options{Genesis: g, Key: testKey(100), Keyspace: "k"})
+	s, err := Open(testOptions(t, g))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Close()
+	defer s.Router.Close()
 	liar := <-linked
-	c.once.Do(func() { close(c.stop) }) // the test takes the place of the client's loop
-	<-c.done
-	l, cfg := newLoop(c), c.Config()
+	s.Router.once.Do(func() { close(s.Router.stop) }) // the test takes the place of the client's loop
+	<-s.Router.done
+	l, cfg := newLoop(s), s.Members().Config
 	session := newSession()
-	l.core, c.loops = pbft.NewClient(cfg, pbft.ClientDefaults(), c.signer, c.keyspace, session), []*loop{l}
-	first := c.Members()
+	l.core, s.Router.loops = pbft.NewClient(cfg, pbft.ClientDefaults(), s.Router.Signer, s.Name, session), []*loop{l}
+	first := s.Members().Placement
 	next := first.Replace(2, placement.Node{Key: auth.NewSigner(testKey(12)).Public(), Address: "127.0.0.1:1"})
 	lie := &pbft.Reply{Session: session, Number: 1, Seq: 77, Status: pbft.Done, Digest: wire.Digest{1}}
 	liar.Send(lie.Frame(cfg, 2).Raw())
 	liar.Send((&pbft.Epochs{Closings: []*pbft.Closing{ended(cfg, next, next.Digest(), 0, 1, 2)}}).Frame(cfg).Raw())
 	var received []transport.Received
 	for len(received) < 2 {
-		<-c.inbox.Ready()
-		received = c.inbox.Drain(received, perRound)
+		<-s.Router.inbox.Ready()
+		received = s.Router.inbox.Drain(received, perRound)
 	}
-	if c.dispatch(received[:1]); len(l.replies) != 1 {
+	if s.Router.dispatch(received[:1]); len(l.replies) != 1 {
 		t.Fatal("the reply did not reach its session")
 	}
-	c.dispatch(received[1:])
-	if replies := l.replies; c.Config().Epoch != 1 || len(replies) > 0 {
-		t.Errorf("in epoch %d %d answers of members before count", c.Config().Epoch, len(replies))
+	s.Router.dispatch(received[1:])
+	if replies := l.replies; s.Members().Config.Epoch != 1 || len(replies) > 0 {
+		t.Errorf("in epoch %d %d answers of members before count", s.Members().Config.Epoch, len(replies))
 	}
 }

@@ -1,0 +1,143 @@
+package conn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// Keyspace is one session with the group that owns a keyspace. Its methods may be called
+// by any number of goroutines at once.
+type Keyspace struct {
+	Router  *Router
+	Name    []byte
+	IsShard bool // of a table
+	Fresh   Freshness
+
+	// What the callers have learned about the store, and share for as long as the session lasts.
+	Limits        atomic.Pointer[kv.Limits] // last read; nil: none
+	Version1Until atomic.Int64              // the Router.After until which kv.KeyChanges is not tried
+
+	path *route.Path // guarded by Router.routing
+	loop *loop       // likewise; nil before the first call
+
+	members  atomic.Pointer[Members] // see Members
+	resolved atomic.Uint64           // the router's generation when members was stored
+
+	news  news
+	owner ownerCheck
+
+	agreed  atomic.Uint64 // reads that a quorum answered alike
+	ordered atomic.Uint64 // reads for which it took the order
+
+	// Guarded by Router.mu.
+	queue     []*Call // handed in, not yet taken by run
+	left      []*Call // cancelled, likewise
+	scheduled bool    // it is in Router.ready
+	used      time.Time
+}
+
+// Call is one operation on its way. It is used once.
+type Call struct {
+	Op       []byte
+	Read     bool // writes nothing: need not be ordered
+	MayWrite bool // of a read: the client cannot check that it writes nothing
+	Page     bool // of a read: its result may be long
+	Short    bool // of a read: its result is known to be short
+	Exact    bool // of a read: at one version
+	Checked  bool // against the limits of the store
+
+	locate   bool // only wait until the route is checked
+	leave    bool // only end the call that waits
+	again    bool // sent anew after its session had expired
+	left     bool // cancelled: nobody waits for it
+	deadline pbft.Ticks
+	limit    pbft.Ticks // up to which deadline moves while the call waits behind others; 0: it stays
+	started  pbft.Ticks // when it entered a core
+	watch    *uint64    // not nil: wait until the keyspace is beyond this version
+	denial   *Error     // why it lost its permission
+	token    uint64     // in a core
+	done     chan Outcome
+}
+
+// Outcome ends a call.
+type Outcome struct {
+	Result  []byte
+	Read    bool // not ordered: the result is of machine.Reader
+	Version uint64
+	Err     error
+}
+
+func checkKeyspace(name []byte) error {
+	if len(name) > pbft.MaxKeyspace {
+		return advice.Refuse("give a shorter one", "the keyspace name has %d bytes; it must have 1 to %d", len(name), pbft.MaxKeyspace)
+	}
+	return nil
+}
+
+// Check returns an error if the trust age has passed, or the keyspace's name is too long.
+func (s *Keyspace) Check() error {
+	if err := s.Router.trust.check(); err != nil {
+		return err
+	}
+	return checkKeyspace(s.Name)
+}
+
+// Do hands a call to the loop and waits for its end.
+func (s *Keyspace) Do(ctx context.Context, k *Call) Outcome {
+	if !k.Checked && len(k.Op) > pbft.MaxOperation {
+		return Outcome{Err: notDone("split it", fmt.Sprintf("the operation has %d bytes; the limit is %d", len(k.Op), pbft.MaxOperation))}
+	}
+	k.deadline, k.limit = s.Router.deadlines(ctx)
+	k.done = make(chan Outcome, 1)
+	if !s.hand(k) {
+		return Outcome{Err: ErrClosed}
+	}
+	select {
+	case out := <-k.done:
+		return out
+	case <-ctx.Done():
+	}
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return <-k.done // the core keeps the deadline, and knows whether it was sent
+	}
+	s.Router.mu.Lock()
+	s.left = append(s.left, k)
+	s.schedule()
+	s.Router.mu.Unlock()
+	return <-k.done // the loop knows whether it was sent, and keeps it no longer
+}
+
+// hand gives a call to the loop, unless the client is closed.
+func (s *Keyspace) hand(k *Call) bool {
+	s.Router.mu.Lock()
+	defer s.Router.mu.Unlock()
+	if s.Router.closed {
+		return false
+	}
+	if err := checkKeyspace(s.Name); err != nil {
+		k.done <- Outcome{Err: err}
+		return true
+	}
+	s.queue = append(s.queue, k)
+	s.schedule()
+	return true
+}
+
+// schedule has the router run this keyspace's loop. The caller holds mu.
+func (s *Keyspace) schedule() {
+	if !s.scheduled {
+		s.scheduled, s.Router.ready = true, append(s.Router.ready, s)
+	}
+	tell(s.Router.wake)
+}
+
+// Reads counts the reads that a quorum answered alike, and those that had to be ordered.
+func (s *Keyspace) Reads() (agreed, ordered uint64) { return s.agreed.Load(), s.ordered.Load() }

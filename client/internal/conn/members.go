@@ -1,0 +1,164 @@
+package conn
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/transport"
+)
+
+// Members is the group in one epoch, as this client knows it, and the links to
+// it. A later epoch is another value: what it holds never changes.
+type Members struct {
+	Config    *pbft.Config
+	Placement *placement.Configuration
+	IDs       []int   // node ID by seat, or -1
+	Peers     []*Peer // by seat
+
+	chain []*pbft.Closing   // what ended the epochs since the genesis; complete only for group 0
+	links []*transport.Link // of Peers
+
+	// Guarded by Router.routing.
+	guessed bool // the directory has not confirmed IDs
+	used    time.Time
+	askedAt time.Time // for later epochs
+}
+
+// membersOf returns a group's members, and dials those that have no link yet.
+func (r *Router) membersOf(g *route.Group) *Members {
+	m := r.groups[g.Config.Group]
+	if m == nil || m.Config != g.Config || !slices.Equal(m.IDs, g.Nodes) {
+		m = &Members{Config: g.Config, Placement: g.Members, chain: g.Chain, IDs: g.Nodes, used: time.Now()}
+		for seat, n := range g.Members.Nodes {
+			p := r.pool.node(route.Node{ID: g.Nodes[seat], Node: n})
+			m.Peers, m.links = append(m.Peers, p), append(m.links, p.Link)
+		}
+		r.groups[g.Config.Group] = m
+	}
+	m.guessed = g.Guessed
+	return m
+}
+
+// Members returns the members to which the keyspace is routed now.
+func (s *Keyspace) Members() *Members {
+	if s.resolved.Load() == s.Router.generation.Load() {
+		return s.members.Load()
+	}
+	s.Router.routing.Lock()
+	defer s.Router.routing.Unlock()
+	m := s.resolve()
+	m.used = time.Now()
+	return m
+}
+
+// resolve is Members for a caller that holds routing.
+func (s *Keyspace) resolve() *Members {
+	m := s.Router.membersOf(s.path.Group())
+	s.members.Store(m)
+	s.resolved.Store(s.Router.generation.Load())
+	return m
+}
+
+// connected counts the links that are made, and reports whether no other is
+// likely to follow at once.
+func (m *Members) connected() (count int, settled bool) {
+	settled = !slices.ContainsFunc(m.Peers, (*Peer).connecting)
+	for _, p := range m.Peers {
+		if p.Connected() {
+			count++
+		}
+	}
+	return count, settled
+}
+
+// failing counts the links that have been failing in one way for at least so long.
+func (m *Members) failing(kind transport.Kind, atLeast time.Duration) (count int) {
+	for _, p := range m.Peers {
+		if f := p.failed(); f.kind == kind && time.Since(f.since) >= atLeast && (kind != transport.Unwelcome || p.Unwelcomed() > 1) {
+			count++
+		}
+	}
+	return count
+}
+
+// Reachable says in words which replicas are connected, and why not the others.
+func (m *Members) Reachable() string {
+	var why []string
+	for seat, p := range m.Peers {
+		name := fmt.Sprint("replica ", m.IDs[seat])
+		if m.IDs[seat] < 0 {
+			name = "a new replica"
+		}
+		if !p.Connected() {
+			why = append(why, fmt.Sprintf("%s at %s: %s", name, p.address, cmp.Or(p.failed().text, "still connecting")))
+		}
+	}
+	up := len(m.Peers) - len(why)
+	text := fmt.Sprintf("%d of %d replicas are connected", up, len(m.Peers))
+	if m.Config.Group != 0 {
+		text += fmt.Sprint(" in group ", m.Config.Group)
+	}
+	if quorum := m.Config.Size().Quorum(); up < quorum {
+		text += fmt.Sprintf(", but %d are needed", quorum)
+	}
+	if len(why) > 0 {
+		text += " (" + strings.Join(why[:min(len(why), 4)], ", ") + ")"
+	}
+	return text
+}
+
+// unreached is what to do if fewer than f+1 replicas are connected.
+func (m *Members) unreached() string {
+	if m.failing(transport.RefusedKey, 0) >= m.Config.Size().Weak() {
+		return "their keys do not match this client directory: copy the file " + files.EpochsFile + " from an up-to-date client directory or, if the cluster was rebuilt (tagma recover quorum), ask its operator for the new client directory"
+	}
+	return "start the nodes, or see `tagma status`"
+}
+
+// askEpochs is the pause between two questions for later epochs.
+const askEpochs = 100 * time.Millisecond
+
+// askEpochs asks whoever is connected for later epochs: those that are not may
+// have been replaced.
+func (r *Router) askEpochs(m *Members) {
+	if time.Since(m.askedAt) < askEpochs {
+		return
+	}
+	m.askedAt = time.Now()
+	probe := (&pbft.Probe{}).Frame(m.Config).Raw()
+	for _, link := range m.links {
+		r.sends.Send(link, probe)
+	}
+}
+
+// Await asks the group for later epochs until one is as wanted, or ctx ends.
+func (s *Keyspace) Await(ctx context.Context, wanted func(*placement.Configuration) bool) error {
+	ticker := time.NewTicker(askEpochs)
+	defer ticker.Stop()
+	for {
+		m := s.Members()
+		if wanted(m.Placement) {
+			return nil
+		}
+		s.locate(ctx)
+		probe := (&pbft.Probe{}).Frame(m.Config).Raw() // who is in a later epoch answers with what ended this one
+		for _, l := range m.links {
+			l.Send(probe)
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return notDone("see `tagma status`", "the expected membership change did not happen; "+s.Members().Reachable())
+		case <-s.Router.stop:
+			return ErrClosed
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package conn
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/transport"
+)
+
+// refusalTime is how long nodes must refuse the key's connections before calls fail.
+// A key that was just added takes a moment to reach every node.
+const refusalTime = 2 * time.Second
+
+// forbidden returns why the newest known policy does not allow a call, or nil.
+func (l *loop) forbidden(k *Call) *Error {
+	if k.leave || l.s.path.IsPinned() {
+		return nil
+	}
+	key := l.r.Signer.Public()
+	switch x := l.r.table.Policy().Client(key); {
+	case x == nil:
+		return Denied("key %.16s is not a client key of this cluster: it was revoked or never added", key)
+	case !x.May(l.s.Name, 0):
+		return Denied("client %q may not use keyspace %q, only %q", x.Name, l.s.Name, strings.Join(x.Keyspaces, ", "))
+	case !k.Read && k.watch == nil && !x.Has(directory.Write) && !(kv.Machine{}).IsLogin(k.Op):
+		return Denied("client %q is read-only", x.Name)
+	}
+	return nil
+}
+
+// unwelcome returns an error if f+1 members have refused the key's connections for so
+// long, or all nodes that can be reached.
+func (l *loop) unwelcome(atLeast time.Duration) *Error {
+	weak := l.m.Config.Size().Weak()
+	if count, _ := l.m.connected(); count >= weak || l.via != nil {
+		return nil
+	}
+	others := Members{Peers: slices.DeleteFunc(slices.Clone(l.r.pool.peers), (*Peer).scout)}
+	if l.m.failing(transport.Unwelcome, atLeast) < weak && (len(l.r.pool.up()) > 0 || others.failing(transport.Unwelcome, atLeast) == 0) {
+		return nil
+	}
+	return Denied("the nodes refuse key %.16s: it was revoked, or is not a client key of this cluster", l.r.Signer.Public())
+}
+
+// enforce ends the calls that have lost their permission.
+func (l *loop) enforce() {
+	refusal, policy := l.r.trust.check(), l.r.table.Policy()
+	if refusal == nil && !l.s.path.IsPinned() { // a joining node waits until its key is admitted
+		refusal = l.unwelcome(refusalTime)
+	}
+	if refusal == nil && policy == l.policy {
+		return
+	}
+	l.policy = policy
+	var ended []*Call
+	for _, k := range l.held {
+		if k.denial = refusal; refusal != nil {
+			ended = append(ended, k)
+		}
+	}
+	for token, k := range l.calls {
+		if k.denial = refusal; refusal == nil {
+			k.denial = l.forbidden(k)
+		}
+		if k.denial == nil || k.left {
+			continue
+		}
+		if ended = append(ended, k); k.watch != nil {
+			l.core.Watch(0, 0)
+			delete(l.calls, token)
+		}
+	}
+	l.leave(ended)
+}
+
+// abandoned returns the error of a call that was cancelled or has lost its permission.
+func (k *Call) abandoned(sent bool) *Error {
+	switch {
+	case k.denial != nil && sent && (!k.Read || k.MayWrite):
+		return &Error{Outcome: pbft.OutcomeUnknown, Err: k.denial.Err, Cause: k.denial.Cause, Next: UnknownAdvice + "; " + k.denial.Next}
+	case k.denial != nil:
+		return k.denial
+	case sent:
+		return unknown("cancelled after it was sent")
+	}
+	return notDone("", "cancelled before it was sent")
+}

@@ -1,0 +1,81 @@
+package conn
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// sooner is a context whose deadline is for Do alone: it needs no timer.
+type sooner struct {
+	context.Context
+	end time.Time
+}
+
+// Deadline implements context.Context.
+func (s sooner) Deadline() (time.Time, bool) {
+	_, ok := s.Context.Deadline()
+	return s.end, ok
+}
+
+// Soon marks ctx so that each call gets the router's timeout, which restarts while the call
+// waits behind others that are being answered; see loop.postpone.
+func (r *Router) Soon(ctx context.Context) context.Context {
+	if s, ok := ctx.(sooner); ok {
+		ctx = s.Context
+	}
+	end, ok := ctx.Deadline()
+	if !ok {
+		return sooner{Context: ctx}
+	} else if time.Until(end) <= r.Timeout {
+		return ctx
+	}
+	return sooner{ctx, time.Now().Add(r.Timeout)}
+}
+
+// deadlines returns a call's deadline and limit.
+func (r *Router) deadlines(ctx context.Context) (deadline, limit pbft.Ticks) {
+	s, soon := ctx.(sooner)
+	if soon {
+		ctx = s.Context
+	}
+	end, given := ctx.Deadline()
+	timeout := r.ticksAt(time.Now().Add(r.Timeout))
+	switch {
+	case soon && given:
+		return min(timeout, r.ticksAt(end)), r.ticksAt(end)
+	case soon:
+		return timeout, math.MaxInt64
+	case given:
+		return r.ticksAt(end), 0
+	}
+	return timeout, 0
+}
+
+func (r *Router) now() pbft.Ticks { return pbft.Ticks(time.Since(r.began) / Tick) }
+
+func (r *Router) ticksAt(t time.Time) pbft.Ticks {
+	if d := t.Sub(r.began); d > 0 {
+		return pbft.Ticks((d + Tick - 1) / Tick)
+	}
+	return 0
+}
+
+// After returns the router's monotonic clock, in nanoseconds, as it will be after d.
+func (r *Router) After(d time.Duration) int64 { return int64(time.Since(r.began) + d) }
+
+// Pause waits, and reports false if ctx or the router has ended first.
+func (r *Router) Pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-r.stop:
+	case <-time.After(d):
+		return true
+	}
+	return false
+}
+
+// Rest waits a moment, unless ctx or the router ends.
+func (r *Router) Rest(ctx context.Context) bool { return r.Pause(ctx, Tick) }
