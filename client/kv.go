@@ -59,7 +59,7 @@ func (c *Client) result(ctx context.Context, k *conn.Call) (kv.Result, error) {
 	if err == nil {
 		c.conn.Fresh.Agreed(mark, uint64(result.Revision), k.Exact)
 	}
-	return result, c.explainShard(ctx, err)
+	return result, deletionOf(c).explain(ctx, err)
 }
 
 // decodeAnswer reads what the replicas answered. An answer without a byte stands for

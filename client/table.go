@@ -136,10 +136,10 @@ func (t *Table) deleteEverywhere(send func(*Client) (kv.Result, error)) (kv.Resu
 
 // Compact discards the history of each shard, except for its newest keep revisions.
 func (t *Table) Compact(ctx context.Context, keep int64) error {
-	return t.explain(ctx, partialFailure(eachShard(t.shards, func(_ int, c *Client) error { return c.compactAllBut(ctx, keep) })))
+	return t.explain(ctx, partialFailure(eachShard(t.shards, func(_ int, c *Client) error { return compactAllBut(ctx, c, keep) })))
 }
 
-func (c *Client) compactAllBut(ctx context.Context, keep int64) error {
+func compactAllBut(ctx context.Context, c *Client, keep int64) error {
 	revision, err := c.currentRevision(ctx)
 	if err != nil || revision <= keep {
 		return err

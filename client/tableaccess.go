@@ -39,7 +39,7 @@ func (c *Client) LoginTable(ctx context.Context, name, user, password string) (*
 	errs := append(eachShard(t.shards, func(_ int, c *Client) error {
 		_, err := c.As("").Login(ctx, user, password)
 		if errors.Is(err, kv.CodeLoginFailed) {
-			if state, _ := c.shardState(ctx); state >= shardLocked {
+			if state, _ := deletionOf(c).state(ctx); state >= shardLocked {
 				return refusedBy(kv.CodeAccessDisabled) // its deletion needs no login
 			}
 		}
@@ -62,12 +62,12 @@ func (c *Client) LoginTable(ctx context.Context, name, user, password string) (*
 // changeAccess changes the home last. Until the change is complete, whoever has started it
 // can thus open the table as before, and repeat it.
 func (t *Table) changeAccess(ctx context.Context, op kv.Access) error {
-	errs := eachShard(t.shards, func(_ int, c *Client) error { return c.changeAccess(ctx, op) })
+	errs := eachShard(t.shards, func(_ int, c *Client) error { return rulesOf(c).change(ctx, op) })
 	applied := func(err error) bool { return err == nil || repeated(op, err) }
 	if op.Do != kv.RoleGrant && op.Do != kv.RoleRevoke && !slices.ContainsFunc(errs, func(err error) bool { return !applied(err) }) {
-		err := t.home.changeAccess(ctx, op)
+		err := rulesOf(t.home).change(ctx, op)
 		if op.Do == kv.RoleAdd && applied(err) {
-			err = cmp.Or(t.home.ensureAccess(ctx, kv.Access{Do: kv.RoleGrant, Role: op.Role, Permission: kv.Permission{Interval: descriptorKey, Read: true}}), err)
+			err = cmp.Or(rulesOf(t.home).ensure(ctx, kv.Access{Do: kv.RoleGrant, Role: op.Role, Permission: kv.Permission{Interval: descriptorKey, Read: true}}), err)
 		}
 		errs = append(errs, err)
 	}
@@ -93,22 +93,27 @@ func repeated(op kv.Access, err error) bool {
 	return false
 }
 
-// changeAccess also undoes a change on a full disk, where an empty keyspace refuses all writes.
-func (c *Client) changeAccess(ctx context.Context, op kv.Access) error {
-	_, err := c.Execute(ctx, op)
+// accessRules changes the users and roles of one keyspace of a table, in steps that can be repeated.
+type accessRules struct{ c *Client }
+
+func rulesOf(c *Client) accessRules { return accessRules{c} }
+
+// change also undoes a change on a full disk, where an empty keyspace refuses all writes.
+func (r accessRules) change(ctx context.Context, op kv.Access) error {
+	_, err := r.c.Execute(ctx, op)
 	absent := map[kv.Verb]kv.Code{kv.UserDelete: kv.CodeUserNotFound, kv.UserRevoke: kv.CodeUserNotFound, kv.RoleDelete: kv.CodeRoleNotFound, kv.RoleRevoke: kv.CodeRoleNotFound}
 	if code, removes := absent[op.Do]; removes && lacksSpace(err) {
-		if status, _, _ := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.AccessStatus}); status.Rules == noRules {
+		if status, _, _ := execute[kv.AccessReply](ctx, r.c, kv.Access{Do: kv.AccessStatus}); status.Rules == noRules {
 			return refusedBy(code)
 		}
 	}
 	return err
 }
 
-// ensureAccess applies changes in order, skipping those that are already in place.
-func (c *Client) ensureAccess(ctx context.Context, ops ...kv.Access) error {
+// ensure applies changes in order, skipping those that are already in place.
+func (r accessRules) ensure(ctx context.Context, ops ...kv.Access) error {
 	for _, op := range ops {
-		if _, err := c.Execute(ctx, op); except(err, alreadyApplied...) != nil {
+		if _, err := r.c.Execute(ctx, op); except(err, alreadyApplied...) != nil {
 			return err
 		}
 	}
@@ -120,26 +125,26 @@ func rootUser(name string, secret kv.Secret) []kv.Access {
 	return []kv.Access{{Do: kv.UserAdd, User: name, Secret: secret}, {Do: kv.UserKey, User: name, Secret: secret}, {Do: kv.UserGrant, User: name, Role: kv.Root}}
 }
 
-func (c *Client) enableAccess(ctx context.Context, root kv.Secret) error {
-	return c.ensureAccess(ctx, append(rootUser(kv.Root, root), kv.Access{Do: kv.AccessEnable})...)
+func (r accessRules) enable(ctx context.Context, root kv.Secret) error {
+	return r.ensure(ctx, append(rootUser(kv.Root, root), kv.Access{Do: kv.AccessEnable})...)
 }
 
-func (c *Client) deleteUsersAndRoles(ctx context.Context, keep ...string) error {
-	if err := c.deleteRoles(ctx, keep...); err != nil {
+func (r accessRules) deleteUsersAndRoles(ctx context.Context, keep ...string) error {
+	if err := r.deleteRoles(ctx, keep...); err != nil {
 		return err
 	}
-	return c.deleteListed(ctx, kv.UserList, keep, func(name string) kv.Access { return kv.Access{Do: kv.UserDelete, User: name} })
+	return r.deleteListed(ctx, kv.UserList, keep, func(name string) kv.Access { return kv.Access{Do: kv.UserDelete, User: name} })
 }
 
-func (c *Client) deleteRoles(ctx context.Context, keep ...string) error {
-	return c.deleteListed(ctx, kv.RoleList, keep, func(name string) kv.Access { return kv.Access{Do: kv.RoleDelete, Role: name} })
+func (r accessRules) deleteRoles(ctx context.Context, keep ...string) error {
+	return r.deleteListed(ctx, kv.RoleList, keep, func(name string) kv.Access { return kv.Access{Do: kv.RoleDelete, Role: name} })
 }
 
-func (c *Client) deleteListed(ctx context.Context, list kv.Verb, keep []string, remove func(name string) kv.Access) error {
-	reply, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: list})
+func (r accessRules) deleteListed(ctx context.Context, list kv.Verb, keep []string, remove func(name string) kv.Access) error {
+	reply, _, err := execute[kv.AccessReply](ctx, r.c, kv.Access{Do: list})
 	for _, name := range reply.Names {
 		if err == nil && !slices.Contains(keep, name) {
-			err = c.ensureAccess(ctx, remove(name))
+			err = r.ensure(ctx, remove(name))
 		}
 	}
 	return err

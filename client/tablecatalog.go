@@ -123,7 +123,7 @@ func (c *Client) Tables(ctx context.Context) (names []string, err error) {
 }
 
 // explain replaces a refusal with ErrNoTable if the descriptor is gone. It covers the shards
-// that an earlier release has locked, which Client.explainShard does not recognize.
+// that an earlier release has locked, which shardDeletion.explain does not recognize.
 func (t *Table) explain(ctx context.Context, err error) error {
 	if !needsUser(err) || Unknown(err) {
 		return err

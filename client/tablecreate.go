@@ -59,7 +59,10 @@ func (c *Client) CreateTable(ctx context.Context, name string, o TableOptions) (
 	}
 	switch existing, err := openTable(ctx, name, home); {
 	case err == nil:
-		return c.finishCreation(ctx, existing, d.TableLayout, o.RootPassword)
+		if err := existing.finishCreation(ctx, d.TableLayout, o.RootPassword); err != nil {
+			return nil, err
+		}
+		return c.LoginTable(ctx, name, kv.Root, o.RootPassword)
 	case needsUser(err):
 		return nil, tableExists(name)
 	case errors.Is(err, errUnfinishedTable):
@@ -90,29 +93,26 @@ func tableExists(name string) error {
 }
 
 // finishCreation protects the home of a table whose creator has stopped just before that.
-func (c *Client) finishCreation(ctx context.Context, t *Table, want TableLayout, password string) (*Table, error) {
-	switch state, err := t.shards[0].shardState(ctx); {
+func (t *Table) finishCreation(ctx context.Context, want TableLayout, password string) error {
+	switch state, err := deletionOf(t.shards[0]).state(ctx); {
 	case err != nil:
-		return nil, err
+		return err
 	case state >= shardLocked:
-		return nil, tableError(ErrTableExists, "finish that with `tagma table delete "+t.name+" --yes`", "table %q already exists, and its deletion is unfinished", t.name)
+		return tableError(ErrTableExists, "finish that with `tagma table delete "+t.name+" --yes`", "table %q already exists, and its deletion is unfinished", t.name)
 	case state != shardProtected || password == "" || t.Layout() != want:
-		return nil, tableExists(t.name)
+		return tableExists(t.name)
 	}
-	if state, err := t.home.shardState(ctx); err != nil || state != shardOpen {
-		return nil, cmp.Or(err, tableExists(t.name))
+	if state, err := deletionOf(t.home).state(ctx); err != nil || state != shardOpen {
+		return cmp.Or(err, tableExists(t.name))
 	}
 	if _, err := t.shards[0].As("").Login(ctx, kv.Root, password); err != nil {
-		return nil, cmp.Or(except(err, kv.CodeLoginFailed), tableExists(t.name))
+		return cmp.Or(except(err, kv.CodeLoginFailed), tableExists(t.name))
 	}
 	secret, err := NewSecret(ctx, password)
-	if err == nil {
-		err = t.home.enableAccess(ctx, secret)
-	}
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return c.LoginTable(ctx, t.name, kv.Root, password)
+	return rulesOf(t.home).enable(ctx, secret)
 }
 
 // publish stores the descriptor, if there is none and the conditions hold.
@@ -152,7 +152,7 @@ func (t *Table) publishProtected(ctx context.Context, password string) error {
 	if err := t.unlessExists(ctx, nil, kv.Put{Key: note.Key, Value: raw}, kv.Put{Key: creatorKey.Key, Value: id}); err != nil {
 		return err
 	}
-	if err = cmp.Or(eachShard(t.shards, func(_ int, c *Client) error { return c.enableAccess(ctx, secret) })...); err == nil {
+	if err = cmp.Or(eachShard(t.shards, func(_ int, c *Client) error { return rulesOf(c).enable(ctx, secret) })...); err == nil {
 		err = t.publish(ctx, t.layout.isCreator(), kv.DeleteRange{Interval: note}, kv.DeleteRange{Interval: creatorKey})
 	}
 	if err != nil && !Unknown(err) {
@@ -161,7 +161,7 @@ func (t *Table) publishProtected(ctx context.Context, password string) error {
 	if err != nil {
 		return err
 	}
-	if err := t.home.enableAccess(ctx, secret); err != nil {
+	if err := rulesOf(t.home).enable(ctx, secret); err != nil {
 		return &Error{Outcome: pbft.OutcomeUnknown, Err: err, Next: "repeat the creation with the same password",
 			Cause: "the table exists, but its descriptor may not be protected yet (" + causeOf(err) + ")"}
 	}
@@ -203,7 +203,7 @@ func abandonCreation(ctx context.Context, home *Client, d descriptor, password s
 			c = c.As(kv.Root)
 		}
 		if _, err = c.Execute(ctx, kv.Drop{}); errors.Is(err, kv.CodeMalformed) {
-			err = c.ensureAccess(ctx, kv.Access{Do: kv.AccessDisable}, kv.Access{Do: kv.UserDelete, User: kv.Root})
+			err = rulesOf(c).ensure(ctx, kv.Access{Do: kv.AccessDisable}, kv.Access{Do: kv.UserDelete, User: kv.Root})
 		}
 		if needsUser(err) {
 			return nil

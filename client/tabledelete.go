@@ -69,7 +69,7 @@ func (t *Table) destroy(ctx context.Context, index *Client, entry kv.KV) error {
 		return err
 	}
 	if err := cmp.Or(eachShard(t.layout.clients(t.home), func(_ int, c *Client) error {
-		return whileDisksAreFull(ctx, func() error { return c.deleteShard(ctx) })
+		return whileDisksAreFull(ctx, func() error { return deletionOf(c).run(ctx) })
 	})...); err != nil {
 		return err
 	}
@@ -110,10 +110,10 @@ func (t *Table) deleteHome(ctx context.Context) error {
 	} else if !errors.Is(err, kv.CodeMalformed) {
 		return err
 	}
-	if err := t.home.ensureAccess(ctx, kv.Access{Do: kv.AccessDisable}); err != nil {
+	if err := rulesOf(t.home).ensure(ctx, kv.Access{Do: kv.AccessDisable}); err != nil {
 		return err
 	}
-	if err := t.home.deleteUsersAndRoles(ctx); err != nil {
+	if err := rulesOf(t.home).deleteUsersAndRoles(ctx); err != nil {
 		return err
 	}
 	_, _, err = t.home.Txn(ctx, kv.Txn{Compares: []kv.Compare{{Interval: descriptorKey, Target: kv.TargetMod, Number: current.Mod}},
@@ -147,6 +147,11 @@ func whileDisksAreFull(ctx context.Context, do func() error) error {
 	}
 }
 
+// shardDeletion inspects and advances the deletion of one shard, as the client's user.
+type shardDeletion struct{ c *Client }
+
+func deletionOf(c *Client) shardDeletion { return shardDeletion{c} }
+
 // shardState is how far the deletion of a shard has come.
 type shardState uint8
 
@@ -166,8 +171,8 @@ var (
 // formerDeleter is the user for whose key alone the first release with tables locked shards.
 const formerDeleter = "table:deleter"
 
-func (c *Client) shardState(ctx context.Context) (shardState, error) {
-	c = c.As("")
+func (d shardDeletion) state(ctx context.Context) (shardState, error) {
+	c := d.c.As("")
 	status, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.AccessStatus})
 	switch {
 	case err != nil || !status.Enabled:
@@ -185,101 +190,101 @@ func (c *Client) shardState(ctx context.Context) (shardState, error) {
 	return shardProtected, except(err, kv.CodeLoginFailed, kv.CodeAccessDisabled)
 }
 
-// deleteShard continues from whatever state the shard is in.
-func (c *Client) deleteShard(ctx context.Context) error {
-	state, err := c.shardState(ctx)
+// run continues from whatever state the shard is in.
+func (d shardDeletion) run(ctx context.Context) error {
+	state, err := d.state(ctx)
 	if err != nil || state == shardDeleted {
 		return err
 	}
-	if err = c.deleteShardFrom(ctx, state); !needsUser(err) {
+	if err = d.runFrom(ctx, state); !needsUser(err) {
 		return err
 	}
-	if now, failed := c.shardState(ctx); failed != nil {
+	if now, failed := d.state(ctx); failed != nil {
 		return failed
 	} else if now != state && now >= shardLocked { // a concurrent deletion is ahead
-		return c.deleteShard(ctx)
+		return d.run(ctx)
 	}
-	if _, absent := c.As("").Execute(ctx, kv.Access{Do: kv.LoginSalt, User: formerDeleter}); absent != nil {
+	if _, absent := d.c.As("").Execute(ctx, kv.Access{Do: kv.LoginSalt, User: formerDeleter}); absent != nil {
 		return cmp.Or(except(absent, kv.CodeLoginFailed), err)
 	}
 	// If that was another key, the shard stays locked, and must not keep the table alive.
-	return except(c.As(formerDeleter).deleteShardFrom(ctx, state), kv.CodeNotLoggedIn)
+	return except(deletionOf(d.c.As(formerDeleter)).runFrom(ctx, state), kv.CodeNotLoggedIn)
 }
 
-func (c *Client) deleteShardFrom(ctx context.Context, state shardState) (err error) {
+func (d shardDeletion) runFrom(ctx context.Context, state shardState) (err error) {
 	if state == shardLocked {
-		if c, err = c.loginAsDeleter(ctx); err != nil {
+		if d.c, err = d.loginAsDeleter(ctx); err != nil {
 			return err
 		}
 	}
-	if _, err = c.Execute(ctx, kv.Drop{Lock: true}); err == nil {
-		_, _ = c.As("").currentRevision(ctx) // waits for the replicas, which also finish without that
+	if _, err = d.c.Execute(ctx, kv.Drop{Lock: true}); err == nil {
+		_, _ = d.c.As("").currentRevision(ctx) // waits for the replicas, which also finish without that
 		return nil
 	} else if !errors.Is(err, kv.CodeMalformed) {
 		return err
 	}
 	if state != shardLocked {
-		if err := c.lockShard(ctx, state); err != nil {
+		if err := d.lock(ctx, state); err != nil {
 			return err
 		}
-		if c, err = c.loginAsDeleter(ctx); err != nil {
+		if d.c, err = d.loginAsDeleter(ctx); err != nil {
 			return except(err, kv.CodeLoginFailed) // a root without a password cannot get one; it is empty
 		}
 	}
-	if err := c.deleteUsersAndRoles(ctx, kv.Root); err != nil {
+	if err := rulesOf(d.c).deleteUsersAndRoles(ctx, kv.Root); err != nil {
 		return err
 	}
-	if err := c.emptyShard(ctx); err != nil {
+	if err := d.empty(ctx); err != nil {
 		return err
 	}
 	nobody := ed25519.NewKeyFromSeed([]byte(rand.Text() + rand.Text())[:ed25519.SeedSize])
-	return c.ensureAccess(ctx, kv.Access{Do: kv.UserKey, User: kv.Root, Secret: kv.Secret{Key: auth.NewSigner(nobody).Public(), Salt: deletedSalt}})
+	return rulesOf(d.c).ensure(ctx, kv.Access{Do: kv.UserKey, User: kv.Root, Secret: kv.Secret{Key: auth.NewSigner(nobody).Public(), Salt: deletedSalt}})
 }
 
 // deleterKey is root's key in a locked shard. It is no secret, so that any client can finish
 // the deletion. It keeps out programs that have the table open, and guards no data.
-func (c *Client) deleterKey() ed25519.PrivateKey {
-	seed := sha256.Sum256(append([]byte("tagma table deleter\x00"), c.conn.Name...))
+func (d shardDeletion) deleterKey() ed25519.PrivateKey {
+	seed := sha256.Sum256(append([]byte("tagma table deleter\x00"), d.c.conn.Name...))
 	return ed25519.NewKeyFromSeed(seed[:])
 }
 
-func (c *Client) loginAsDeleter(ctx context.Context) (*Client, error) {
+func (d shardDeletion) loginAsDeleter(ctx context.Context) (*Client, error) {
 	op := kv.Access{Do: kv.Login, User: kv.Root}
-	copy(op.Signature[:], ed25519.Sign(c.deleterKey(), kv.LoginStatement(c.conn.Name, c.conn.Router.Signer.Public(), kv.Root)))
-	_, err := c.As("").Execute(ctx, op)
-	return c.As(kv.Root), err
+	copy(op.Signature[:], ed25519.Sign(d.deleterKey(), kv.LoginStatement(d.c.conn.Name, d.c.conn.Router.Signer.Public(), kv.Root)))
+	_, err := d.c.As("").Execute(ctx, op)
+	return d.c.As(kv.Root), err
 }
 
-// lockShard gives root the deleter's key. A protected shard is emptied before that.
-func (c *Client) lockShard(ctx context.Context, state shardState) error {
-	secret := kv.Secret{Key: auth.NewSigner(c.deleterKey()).Public(), Salt: lockedSalt}
+// lock gives root the deleter's key. A protected shard is emptied before that.
+func (d shardDeletion) lock(ctx context.Context, state shardState) error {
+	secret := kv.Secret{Key: auth.NewSigner(d.deleterKey()).Public(), Salt: lockedSalt}
 	if state == shardProtected {
-		if err := c.deleteRoles(ctx, kv.Root); err != nil {
+		if err := rulesOf(d.c).deleteRoles(ctx, kv.Root); err != nil {
 			return err
 		}
-		if err := c.emptyShard(ctx); err != nil {
+		if err := d.empty(ctx); err != nil {
 			return err
 		}
-		return c.ensureAccess(ctx, kv.Access{Do: kv.UserKey, User: kv.Root, Secret: secret})
+		return rulesOf(d.c).ensure(ctx, kv.Access{Do: kv.UserKey, User: kv.Root, Secret: secret})
 	}
 	lock := func() error {
-		if err := c.ensureAccess(ctx, kv.Access{Do: kv.UserDelete, User: kv.Root}); err != nil {
+		if err := rulesOf(d.c).ensure(ctx, kv.Access{Do: kv.UserDelete, User: kv.Root}); err != nil {
 			return err
 		}
-		return c.enableAccess(ctx, secret)
+		return rulesOf(d.c).enable(ctx, secret)
 	}
 	if err := lock(); !lacksSpace(err) {
 		return err
 	}
-	if err := c.emptyShard(ctx); err != nil {
+	if err := d.empty(ctx); err != nil {
 		return err
 	}
 	return lock()
 }
 
-// emptyShard deletes all keys and their history with operations that need no space.
-func (c *Client) emptyShard(ctx context.Context) error {
-	first, _, err := c.Range(ctx, kv.Range{Interval: allKeys, Limit: 1, KeysOnly: true, Part: true})
+// empty deletes all keys and their history with operations that need no space.
+func (d shardDeletion) empty(ctx context.Context) error {
+	first, _, err := d.c.Range(ctx, kv.Range{Interval: allKeys, Limit: 1, KeysOnly: true, Part: true})
 	if err != nil {
 		return err
 	}
@@ -290,27 +295,27 @@ func (c *Client) emptyShard(ctx context.Context) error {
 		steps = []kv.Op{kv.DeleteRange{Interval: rest}, kv.DeleteRange{Interval: allKeys}}
 	}
 	for _, op := range steps {
-		if _, err := c.Execute(ctx, op); err != nil && !errors.Is(err, ErrNoSpace) {
+		if _, err := d.c.Execute(ctx, op); err != nil && !errors.Is(err, ErrNoSpace) {
 			return err
 		}
 	}
-	if err := c.compactAllBut(ctx, 0); err != nil {
+	if err := compactAllBut(ctx, d.c, 0); err != nil {
 		return err
 	}
-	if err := c.sweep(ctx, kv.Sweep{Defragment: true}); !errors.Is(err, errors.ErrUnsupported) {
+	if err := d.c.sweep(ctx, kv.Sweep{Defragment: true}); !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
 	return nil
 }
 
-// explainShard replaces the refusal of a deleted table's shard with ErrNoTable.
-func (c *Client) explainShard(ctx context.Context, err error) error {
-	if !c.conn.IsShard || !needsUser(err) {
+// explain replaces the refusal of a deleted table's shard with ErrNoTable.
+func (d shardDeletion) explain(ctx context.Context, err error) error {
+	if !d.c.conn.IsShard || !needsUser(err) {
 		return err
 	}
-	if state, _ := c.Keyspace(string(c.conn.Name)).shardState(ctx); state < shardLocked {
+	if state, _ := deletionOf(d.c.Keyspace(string(d.c.conn.Name))).state(ctx); state < shardLocked {
 		return err
 	}
-	name := path.Base(path.Dir(string(c.conn.Name)))
+	name := path.Base(path.Dir(string(d.c.conn.Name)))
 	return tableError(ErrNoTable, "open it again if it was recreated; if `tagma table ls` still shows the old one, repeat its deletion", "table %q was deleted", name)
 }

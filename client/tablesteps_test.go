@@ -125,8 +125,8 @@ func TestDeletionThatAnEarlierReleaseHasBegun(t *testing.T) {
 			m := newModel(t, version)
 			table := m.filledTable()
 			shard := table.shard([]byte("a/"))
-			m.must(shard.ensureAccess(t.Context(), rootUser(formerDeleter, secretOf(firstKey))...))
-			m.must(shard.enableAccess(t.Context(), secretOf(1)))
+			m.must(rulesOf(shard).ensure(t.Context(), rootUser(formerDeleter, secretOf(firstKey))...))
+			m.must(rulesOf(shard).enable(t.Context(), secretOf(1)))
 			m.must(m.client(key, unlimited).DeleteTable(t.Context(), "t"))
 			if _, _, err := table.Put(t.Context(), kv.Put{Key: []byte("a/")}); !errors.Is(err, ErrNoTable) {
 				t.Errorf("a put into the deleted table: %v", err)
@@ -186,7 +186,7 @@ func TestTableCreationRollsBackWithoutSpace(t *testing.T) {
 		c, locked := m.client(otherKey, unlimited), 0
 		if _, err := c.LoginTable(ctx, "t", kv.Root, o.RootPassword); errors.Is(err, ErrNoTable) {
 			for _, name := range m.stored(homeOfT) {
-				if state, _ := c.Keyspace(name).shardState(ctx); state == shardProtected {
+				if state, _ := deletionOf(c.Keyspace(name)).state(ctx); state == shardProtected {
 					locked++ // it has no keys, and only the password opens it
 				}
 			}
@@ -280,7 +280,7 @@ func TestAccessChangesAreInterruptedAtEveryStep(t *testing.T) {
 func TestAccessChangeIsUndoneWhereAShardIsEmptyAndTheDiskFull(t *testing.T) {
 	m := newModel(t, protocol.Newest)
 	table := m.filledTable()
-	m.must(table.shard([]byte("a/")).ensureAccess(t.Context(), kv.Access{Do: kv.UserAdd, User: "ann"}))
+	m.must(rulesOf(table.shard([]byte("a/"))).ensure(t.Context(), kv.Access{Do: kv.UserAdd, User: "ann"}))
 	m.capacity = 1
 	_, err := table.Execute(t.Context(), kv.Access{Do: kv.UserDelete, User: "ann"})
 	m.must(err)
@@ -294,7 +294,7 @@ func TestInterruptedPasswordChangeCanBeFinished(t *testing.T) {
 	secret, err := NewSecret(ctx, "new")
 	m.must(err)
 	change := kv.Access{Do: kv.UserKey, User: kv.Root, Secret: secret}
-	m.must(table.shards[0].ensureAccess(ctx, change))
+	m.must(rulesOf(table.shards[0]).ensure(ctx, change))
 	c := m.client(otherKey, unlimited)
 	for _, password := range []string{"old", "new"} {
 		if _, err := c.LoginTable(ctx, "t", kv.Root, password); !errors.Is(err, kv.CodeLoginFailed) || !strings.Contains(err.Error(), "other password") {

@@ -88,7 +88,7 @@ func (p ControlPlane) StartUpgrade(ctx context.Context, version int, operator au
 		return err
 	}
 	if versions.Active() < protocol.V2 {
-		if err := c.enableDirectory(ctx, versions.upgrade(protocol.V2), operator); err != nil || version == protocol.V2 {
+		if err := p.enableDirectory(ctx, versions.upgrade(protocol.V2), operator); err != nil || version == protocol.V2 {
 			return err
 		}
 	}
@@ -105,7 +105,7 @@ func (p ControlPlane) Enable(ctx context.Context, order *directory.Proposal) err
 	if _, err := p.CheckUpgrade(versions.byNode(c.NodeIDs()), op.Upgrade().Version); err != nil {
 		return err
 	}
-	consents, err := c.collectConsents(ctx, op.Upgrade().Upgrade, control.EncodeOp(0, op))
+	consents, err := p.collectConsents(ctx, op.Upgrade().Upgrade, control.EncodeOp(0, op))
 	if err != nil {
 		return err
 	}
@@ -130,9 +130,10 @@ func errMembersChanged() error {
 }
 
 // enableDirectory takes a group from protocol 1 to 2.
-func (c *Client) enableDirectory(ctx context.Context, upgrade protocol.Upgrade, operator auth.Signer) error {
-	order := c.epochMembers().Order(upgrade, operator)
-	consents, err := c.collectConsents(ctx, upgrade, order)
+func (p ControlPlane) enableDirectory(ctx context.Context, upgrade protocol.Upgrade, operator auth.Signer) error {
+	c := p.Client
+	order := epochMembers(c.Config()).Order(upgrade, operator)
+	consents, err := p.collectConsents(ctx, upgrade, order)
 	if err != nil {
 		return err
 	}
@@ -143,19 +144,19 @@ func (c *Client) enableDirectory(ctx context.Context, upgrade protocol.Upgrade, 
 	return err
 }
 
-func (c *Client) epochMembers() protocol.Group {
-	cfg := c.Config()
+func epochMembers(cfg *pbft.Config) protocol.Group {
 	return protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch, Members: cfg.Members}
 }
 
 // collectConsents returns every member's consent, by seat. A member that lags judges the
 // order by an older state, so while others consent it is asked again until the timeout.
-func (c *Client) collectConsents(ctx context.Context, upgrade protocol.Upgrade, order []byte) ([][]byte, error) {
+func (p ControlPlane) collectConsents(ctx context.Context, upgrade protocol.Upgrade, order []byte) ([][]byte, error) {
+	c := p.Client
 	ctx, cancel := context.WithTimeout(ctx, c.conn.Router.Timeout)
 	defer cancel()
 	var refused error
 	for pause := tick; ; pause *= 2 {
-		group, answers := c.epochMembers(), versionsOf(c.conn.Query(ctx, order, c.conn.Router.Timeout))
+		group, answers := epochMembers(c.Config()), versionsOf(c.conn.Query(ctx, order, c.conn.Router.Timeout))
 		if len(answers) != len(group.Members) {
 			return nil, errMembersChanged()
 		}

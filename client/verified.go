@@ -82,7 +82,7 @@ func (c *Client) PagesVerified(ctx context.Context, op kv.Range, o VerifyOptions
 	if err == nil && o.Receipt {
 		r.report.Receipt, err = r.receipt.encode(c.conn.Router.Genesis, r.machine, op.Encode(), true)
 	}
-	return r.report, c.explainShard(ctx, err)
+	return r.report, deletionOf(c).explain(ctx, err)
 }
 
 // ReadVerified is Read with the guarantees of GetVerified. The client repeats the read on
