@@ -164,4 +164,7 @@ func (c *Client) Close() {
 // Soon is ctx for operations that each take no longer than the client's timeout, whatever the
 // deadline of ctx. An operation that waits, unsent, behind others of this client gets the
 // timeout anew whenever one of them is answered, up to the deadline of ctx.
+//
+// Deprecated: Give each operation a context with its own deadline, or with none to use
+// [Options].Timeout.
 func (c *Client) Soon(ctx context.Context) context.Context { return c.conn.Router.Soon(ctx) }

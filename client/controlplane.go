@@ -12,8 +12,10 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// ControlPlane gives Tagma's own tools access to a client's links and routes. It is not
-// for applications: its methods use internal types, and may change in any release.
+// ControlPlane gives Tagma's own tools access to a client's links and routes.
+//
+// Deprecated: It is not for applications, because its methods use internal types and may
+// change in any release. Use the tagma command to operate a cluster.
 type ControlPlane struct{ Client *Client }
 
 // Group returns a client of one group's cluster keyspace that shares the links.

@@ -19,6 +19,8 @@ func (c *Client) Members() *placement.Configuration { return c.conn.Members().Pl
 
 // Closings is what ended the epochs of group 0 since the genesis: whoever has the genesis
 // can follow them to that group's members.
+//
+// Deprecated: A client with a directory records this history there; read it with [ReadEpochs].
 func (c *Client) Closings() []*pbft.Closing { return c.conn.Router.Closings() }
 
 // Change asks for a configuration that follows the present one, and returns

@@ -11,6 +11,8 @@ import (
 
 // Beyond waits until the keyspace's revision is above after, and returns one that it
 // has reached: f+1 replicas say so.
+//
+// Deprecated: Use [Client.Watch], which also says what has changed.
 func (c *Client) Beyond(ctx context.Context, after int64) (revision int64, err error) {
 	return c.conn.Beyond(ctx, after, c.conn.Rollbacks())
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -38,7 +39,7 @@ func (s *authServer) Authenticate(ctx context.Context, r *pb.AuthenticateRequest
 		return nil, status.FromContextError(err).Err()
 	}
 	defer leave()
-	ctx = s.g.o.Client.Soon(ctx)
+	ctx = plumbing.Soon(ctx, s.g.o.Client)
 	salt, err := s.g.o.Client.Login(ctx, r.Name, r.Password)
 	if err != nil {
 		return nil, asStatus(ctx, err)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -58,11 +59,11 @@ func (u *users) of(ctx context.Context) (login, error) {
 		return login{}, invalid
 	}
 	// Clients keep sending a token after authentication is disabled; a read is cheaper than a login.
-	result, err := u.client.Execute(u.client.Soon(ctx), kv.Access{Do: kv.AccessStatus})
+	result, err := u.client.Execute(plumbing.Soon(ctx, u.client), kv.Access{Do: kv.AccessStatus})
 	if rules, _ := result.Reply.(kv.AccessReply); !rules.Enabled {
 		return login{}, cmp.Or(asStatus(ctx, err), invalid)
 	}
-	user, salt, err := u.client.LoginWithToken(u.client.Soon(ctx), token)
+	user, salt, err := u.client.LoginWithToken(plumbing.Soon(ctx, u.client), token)
 	var refused kv.Code
 	if errors.As(err, &refused) {
 		u.failures.fail(hostOf(ctx))

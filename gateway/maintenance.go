@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -157,7 +158,7 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, stream grpc.ServerSt
 	return told(s.g.scratch(ctx).Export(ctx, c, func(file io.Reader, size int64) error {
 		for sent := int64(0); sent < size; {
 			if sent%snapshotCheckSpan == 0 && !s.g.quorum.lost() {
-				if _, err := c.Execute(c.Soon(ctx), kv.Access{Do: kv.AccessCheck, Role: kv.Root}); refused(err) {
+				if _, err := c.Execute(plumbing.Soon(ctx, c), kv.Access{Do: kv.AccessCheck, Role: kv.Root}); refused(err) {
 					return err
 				}
 			}

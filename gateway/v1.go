@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -49,7 +50,7 @@ func (g *Gateway) newV1() http.Handler {
 			if token := r.Header.Get("Authorization"); token != "" {
 				r = r.WithContext(metadata.NewIncomingContext(r.Context(), metadata.Pairs("authorization", token)))
 			}
-			x := &v1{g: g, w: w, r: r.WithContext(g.o.Client.Soon(r.Context()))}
+			x := &v1{g: g, w: w, r: r.WithContext(plumbing.Soon(r.Context(), g.o.Client))}
 			x.who, x.told = g.identify(r.Context())
 			x.c = x.who.as(g.o.Client)
 			err := x.known(call.parameters)

@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -50,7 +51,7 @@ func TestAbsentNodeFindsPeersWithNewKeys(t *testing.T) {
 
 	app := c.app("moves")
 	c.count(app, 1)
-	if e := (client.ControlPlane{Client: app}).History(c.ctx); e.Config.Group != 1 || len(e.Chain) < 6 || uint64(len(e.Chain)) != e.Config.Epoch {
+	if e := (plumbing.ControlPlane{Client: app}).History(c.ctx); e.Config.Group != 1 || len(e.Chain) < 6 || uint64(len(e.Chain)) != e.Config.Epoch {
 		t.Errorf("a new client has %d closings of group %d in epoch %d", len(e.Chain), e.Config.Group, e.Config.Epoch)
 	}
 }

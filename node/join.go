@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -177,7 +178,7 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options) 
 		cancel()
 		switch {
 		case slices.Contains(c.Config().Members, wanted.Public()) && !f.hasDirectory():
-			return files.WriteEpochs(f.dir, c.Closings())
+			return files.WriteEpochs(f.dir, plumbing.Closings(c))
 		case err == nil:
 			return f.await(ctx, next, o)
 		case errors.Is(err, ErrReplaced) || f.retired(ctx, wanted.Public(), o):
@@ -220,7 +221,7 @@ func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) e
 		return err == nil && slices.Contains(conf.Keys(), auth.NewSigner(key).Public())
 	}
 	if err := c.Await(ctx, func(*placement.Configuration) bool {
-		chain = c.Closings()
+		chain = plumbing.Closings(c)
 		return slices.ContainsFunc(chain, in)
 	}); err != nil {
 		return err

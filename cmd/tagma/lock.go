@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -130,7 +131,7 @@ Ctrl-C. With --listen it prints the current leader and each change of leader.`,
 						err = a.printer(c.Config().Cluster).answer(kv.RangeReply{KVs: []kv.KV{pair}, Count: 1}, revision)
 					}
 					if err == nil {
-						_, err = c.Beyond(cmd.Context(), revision)
+						_, err = plumbing.Beyond(cmd.Context(), c, revision)
 					}
 					if cmd.Context().Err() != nil {
 						return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -134,7 +135,7 @@ func (u *upgrade) run(ctx context.Context) error {
 	case target <= report.Protocol:
 		return u.printUpgrade(report, "there is nothing to enable")
 	}
-	plane := client.ControlPlane{Client: u.conn.Group(0)}
+	plane := plumbing.ControlPlane{Client: u.conn.Group(0)}
 	order, err := plane.CheckUpgrade(byNode, target)
 	switch next := "tagma upgrade --yes"; {
 	case err != nil && (u.yes || u.propose != ""):

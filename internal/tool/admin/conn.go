@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -29,7 +30,7 @@ var ErrNoDirectory = errors.New("the cluster runs protocol version 1, which has 
 // A call ends at its context's deadline or, if there is none, after Options.Timeout.
 type Conn struct {
 	root    *client.Client // group 0's cluster keyspace
-	plane   client.ControlPlane
+	plane   plumbing.ControlPlane
 	timeout time.Duration
 
 	mu   sync.Mutex
@@ -43,7 +44,7 @@ func Open(o client.Options) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{root: root, plane: client.ControlPlane{Client: root}, timeout: cmp.Or(max(o.Timeout, 0), client.DefaultTimeout)}
+	c := &Conn{root: root, plane: plumbing.ControlPlane{Client: root}, timeout: cmp.Or(max(o.Timeout, 0), client.DefaultTimeout)}
 	if dir, missing := files.FindClient(o.Dir); o.Dir != "" && missing == nil {
 		c.copy, err = files.ReadDirectory(dir, root.Genesis())
 	} else {
@@ -78,7 +79,7 @@ func (c *Conn) Export() *directory.Update {
 func (c *Conn) share() *directory.Snapshot {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.copy.Epoch = c.copy.Epoch.After(0, c.root.Closings())
+	c.copy.Epoch = c.copy.Epoch.After(0, plumbing.Closings(c.root))
 	c.plane.Adopt(c.copy.Snapshot, c.copy.Epoch)
 	return c.copy.Snapshot
 }

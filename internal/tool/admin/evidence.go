@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -61,7 +62,7 @@ func (c *Conn) Evidence(ctx context.Context, g *directory.Group, probes []client
 	if !slices.ContainsFunc(probes, func(p client.Probe) bool { return p.Report != nil && len(p.Report.Held) > 0 }) {
 		return nil, r
 	}
-	plane := client.ControlPlane{Client: c.Group(g.ID)}
+	plane := plumbing.ControlPlane{Client: c.Group(g.ID)}
 	if e := plane.History(ctx); e.Config.Epoch == r.Config.Epoch {
 		r.Epoch = e
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -81,7 +82,7 @@ func surveyGroup(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, r
 func awaitLinks(ctx context.Context, c *client.Client, timeout time.Duration) (brief time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return min(timeout, time.Second+client.ControlPlane{Client: c}.AwaitLinks(ctx))
+	return min(timeout, time.Second+plumbing.ControlPlane{Client: c}.AwaitLinks(ctx))
 }
 
 // examine has every replica order an operation that changes nothing and never reaches
