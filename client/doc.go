@@ -2,6 +2,23 @@
 // group and accepts only answers that enough of them agree on, so its results are
 // correct while up to f of the group's 3f+1 replicas are down or malicious.
 //
+// # What you need
+//
+// Most programs use this package and [kv], and only these names of this one:
+//
+//   - [Open], [Options] and [Client.Close] to connect;
+//   - [Client.Put], [Client.Get], [Client.Range], [Client.Delete] and [Client.Txn] for keys;
+//   - [Client.Watch] for changes, and [Client.Grant] and [Client.Keep] for leases;
+//   - [Client.Table] for a dataset that outgrows one group;
+//   - [Error] and [Unknown] to handle failures.
+//
+// Probes, surveys, evidence, versions and the functions for genesis and key files serve
+// tools that operate a cluster.
+//
+// Four more packages are for users: node embeds a server, gateway serves etcd's API,
+// machine defines a state machine of your own, and sim tests it. The module's other
+// packages are building blocks.
+//
 // # Connecting
 //
 // [Open] takes the directory that `tagma init` or `tagma demo` made, which holds
@@ -15,8 +32,9 @@
 //
 // A [Client] works in one keyspace and reconnects by itself. Share it between
 // goroutines: concurrent operations are batched into one signed request, with a
-// linger of at most 5 ms. A single caller is never delayed. An operation ends at
-// its context's deadline or, if there is none, after [Options].Timeout.
+// linger of at most 5 ms, or 25 ms for the writes to tables. A single caller is
+// never delayed. An operation ends at its context's deadline or, if there is none,
+// after [Options].Timeout.
 //
 // The client finds the group that owns its keyspace and follows it when it moves.
 // [Client.Keyspace] returns a client of another keyspace on the same connections.

@@ -72,7 +72,7 @@ type WatchOptions struct {
 
 var errStopped = errors.New("the caller stopped the watch")
 
-// Watch returns the changes of one key (kv.Interval{Key: key}), a prefix
+// Watch returns the changes of one key ([kv.Key]), a prefix
 // ([kv.Prefix]) or a range: each revision that touches the keys, once and in
 // order. It waits through outages and needs no closing.
 //

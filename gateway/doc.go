@@ -1,6 +1,9 @@
 // Package gateway speaks etcd's v3 API for a Tagma cluster, so that etcd's clients run
 // unchanged: gRPC and JSON on one port.
 //
+// It is one of the six packages for users: client, kv, node, gateway, machine and sim.
+// Import it to serve that API from your own program.
+//
 // It is not trusted by the cluster, which knows it as one client, and not to be trusted by
 // anybody but its own applications: it stands on their computer. `tagma gateway` runs it.
 //

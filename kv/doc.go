@@ -2,6 +2,11 @@
 // have versions, every writing operation makes one revision, reads may name a
 // revision, transactions compare and then act, and compaction forgets history.
 //
+// It is one of the six packages for users: client, kv, node, gateway, machine and sim.
+// Applications need the arguments and replies of package client's calls: [Put], [Range],
+// [DeleteRange], [Txn], [KV] and [Code]. [Key] and [Prefix] name the keys of an operation,
+// and [Absent], [ModIs] and [ValueIs] make the conditions of a transaction.
+//
 // It is not a server and not a database: it knows no client, session, clock
 // or disk. The host calls Machine.Execute with the rows of the keyspace and
 // the bytes of one operation; clients and gateways use Op, DecodeOp, Result

@@ -2,6 +2,8 @@
 // store or to replicate a [machine.Machine] of your own; `tagma start` is built on it.
 // Applications talk to the nodes through package client.
 //
+// It is one of the six packages for users: client, kv, node, gateway, machine and sim.
+//
 // # Running a cluster
 //
 // A group of 3f+1 nodes tolerates f that crash or lie, so four is the usual size.

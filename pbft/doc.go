@@ -5,7 +5,8 @@
 // [Replica] and [Client] are pure state machines: inputs go in and effects come out,
 // with no goroutine, clock, lock, randomness, logger or disk. Package host drives a
 // Replica, in a real node and in the simulator alike, and package client drives a
-// Client. To replicate a service, use packages node and machine instead of this one.
+// Client. This package is a building block of Tagma. To replicate a service, use
+// packages node and machine instead.
 //
 // # Driving a replica
 //
