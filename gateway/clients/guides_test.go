@@ -24,7 +24,7 @@ var scenarios = map[string][]string{
 	"demo": {
 		"README.md", "docs/start.md", // which leaves a demo with a liar running
 		"docs/operating/evidence.md", "docs/guides/etcdctl.md", "docs/guides/applications.md",
-		"docs/guides/migrating.md", "docs/guides/load-and-dump.md", "docs/guides/go-client.md",
+		"docs/guides/migrating.md", "docs/guides/load-and-dump.md",
 	},
 	"operating": {
 		"docs/operating/deploy.md", "docs/operating/troubleshoot.md", "docs/operating/upgrade.md",
@@ -34,6 +34,7 @@ var scenarios = map[string][]string{
 	"governance": {"docs/operating/governance.md"},
 	"scaling":    {"docs/operating/deploy.md", "docs/reference/configuration-and-limits.md", "docs/operating/scaling.md"},
 	"recovery":   {"docs/operating/deploy.md", "docs/operating/disaster-recovery.md"},
+	"client":     {"docs/guides/go-client.md"},
 	"library":    {"docs/guides/own-state-machine.md"},
 }
 
@@ -70,11 +71,24 @@ func TestManual(t *testing.T) {
 	}
 }
 
-// TestManualIsCovered fails for a page with commands that no scenario runs.
+// TestManualIsCovered fails for commands that no scenario runs, and for Go code that its page does not run.
 func TestManualIsCovered(t *testing.T) {
 	var covered []string
 	for _, pages := range scenarios {
 		covered = append(covered, pages...)
+	}
+	for _, page := range covered {
+		var unused []string // Go files that no command has run yet
+		for _, b := range codeBlocks(t, page) {
+			if strings.HasPrefix(b.fence, "go") {
+				unused = append(unused, b.where)
+			} else if b.fence == "sh" && runsGo.MatchString(b.text) {
+				unused = nil
+			}
+		}
+		for _, where := range unused {
+			t.Errorf("%s: no later block of the page runs this code with go run or go test", where)
+		}
 	}
 	check(t, fs.WalkDir(os.DirFS("../.."), "docs", func(page string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(page) != ".md" || slices.Contains(covered, page) {
@@ -88,6 +102,8 @@ func TestManualIsCovered(t *testing.T) {
 		return nil
 	}))
 }
+
+var runsGo = regexp.MustCompile(`(?m)^go (run|test)\b`)
 
 // codeBlock is a fenced block. Its fence is the text after the opening backticks.
 type codeBlock struct{ where, fence, text string }
@@ -129,7 +145,9 @@ func (b codeBlock) shell(t *testing.T) string {
 	case "go file":
 		code = "printf %s " + quoted + " >" + value
 	default:
-		if strings.Contains(kind, " ") && kind != "sh norun" {
+		if kind == "go" || kind == "golang" {
+			t.Fatalf("%s: Go code must be a file of a program that the page runs, as in ```go file=main.go", b.where)
+		} else if strings.Contains(kind, " ") && kind != "sh norun" {
 			t.Fatalf("%s: unknown fence %q", b.where, b.fence)
 		}
 		return ""
@@ -151,8 +169,8 @@ func onLoopback(t *testing.T, script, etcd string) string {
 	return strings.NewReplacer(pairs...).Replace(script)
 }
 
-// runScript runs bash in an empty directory, with timeouts that suit a loaded machine. Go
-// modules come from the local cache, which building tagma has filled.
+// runScript runs bash in an empty directory, with timeouts that suit a loaded machine. The guides'
+// `go mod tidy` may download what the tests of Tagma's dependencies import.
 func runScript(t *testing.T, script string) {
 	checkout, err := filepath.Abs("../..")
 	check(t, err)
@@ -165,7 +183,7 @@ func runScript(t *testing.T, script string) {
 	})
 	cmd.Env = append(cmd.Env, "CHECKOUT="+checkout, "WORK="+work, "OUT="+filepath.Join(scratch, "out"),
 		"GOFLAGS=-buildvcs=false -ldflags=-w "+os.Getenv("GOFLAGS"), "GOBIN="+scratch, "PATH="+scratch+":"+filepath.Dir(binary)+":"+os.Getenv("PATH"),
-		"GOPROXY=off", "GONOSUMDB=*", "TAGMA_TIMEOUT=30s")
+		"GONOSUMDB=*", "TAGMA_TIMEOUT=30s")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	cmd.WaitDelay = time.Minute

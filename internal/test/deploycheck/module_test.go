@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestGenprotoIsSplit is the part of TestReleaseModuleTidies that needs no network.
+// TestGenprotoIsSplit guards `go mod tidy` in the modules of users, which the manual's test runs.
 func TestGenprotoIsSplit(t *testing.T) {
 	text, err := os.ReadFile("../../../go.mod")
 	if err != nil {

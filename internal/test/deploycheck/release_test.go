@@ -11,8 +11,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -130,20 +128,4 @@ func TestReleaseGoInstall(t *testing.T) {
 	run(t, "go", "install", module+"/cmd/tagma@main")
 	checkVersion(t, bin+"/tagma", run(t, "go", "list", "-m", "-f", "{{.Version}}", module+"@main"), commit[:12])
 	checkDemo(t, bin+"/tagma")
-}
-
-// TestReleaseModuleTidies makes the module of the guide to state machines.
-func TestReleaseModuleTidies(t *testing.T) {
-	checkout, err := filepath.Abs(root)
-	check(t, err)
-	guide := read(t, root+"/docs/guides/own-state-machine.md")
-	t.Chdir(t.TempDir())
-	for _, m := range regexp.MustCompile("(?s)```go file=(\\S+)\n(.*?)```").FindAllStringSubmatch(guide, -1) {
-		write(t, m[1], m[2], 0o600)
-	}
-	run(t, "go", "mod", "init", "example.org/counter")
-	run(t, "go", "mod", "edit", "-require", module+"@v0.0.0", "-replace", module+"="+checkout)
-	run(t, "go", "get", "-t", ".")
-	run(t, "go", "mod", "tidy")
-	run(t, "go", "list", "-deps", "-test", ".")
 }
