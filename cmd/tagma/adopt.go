@@ -1,12 +1,12 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node"
@@ -55,10 +55,10 @@ func (a *adoption) run(genesis, dir string) error {
 	r := reportIdentity(dir, x.Part)
 	switch r.Cluster, r.DryRun = clusterID(x.Genesis), a.dryRun; {
 	case a.expected != "" && !strings.EqualFold(a.expected, r.Cluster):
-		return &failure{cause: fmt.Sprintf("%s has the cluster ID %s, not %s", genesis, r.Cluster, a.expected), next: "get the agreed genesis"}
+		return advice.Refuse("get the agreed genesis", "%s has the cluster ID %s, not %s", genesis, r.Cluster, a.expected)
 	case !x.Listed && !a.join:
-		return &failure{cause: fmt.Sprintf("%s does not list the key of %s", genesis, dir),
-			next: "if you are a founder, do not use this genesis; to join a running cluster, add --join"}
+		return advice.Refuse("if you are a founder, do not use this genesis; to join a running cluster, add --join",
+			"%s does not list the key of %s", genesis, dir)
 	}
 	if err := a.review(x); err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node"
@@ -120,7 +121,7 @@ func (a *app) verifyBackup(dir string) error {
 	if errors.Is(err, storage.ErrFull) {
 		return err
 	} else if errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) {
-		return &failure{cause: "cannot verify the backup: " + err.Error(), next: "verify reads it and writes a copy next to it; check the permissions, or copy it to a writable disk", err: err}
+		return advice.Wrap(err, "verify reads it and writes a copy next to it; check the permissions, or copy it to a writable disk", "cannot verify the backup: %v", err)
 	} else if err != nil {
 		if a.format == "json" {
 			err = writeJSON(a.out, map[string]any{"format": 1, "proven": false, "why": err.Error()})

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
 )
 
@@ -73,7 +74,7 @@ func applyConfig(cmd *cobra.Command, text []byte) error {
 // configSources returns a clause with the file and line of each setting whose flag or
 // value an error mentions, or "". Most values are checked only when they are used.
 func configSources(cmd *cobra.Command, cause, next string) string {
-	words := strings.FieldsFunc(joined(cause, next), func(r rune) bool { return strings.ContainsRune(" \"',;()", r) })
+	words := strings.FieldsFunc(advice.Join(cause, next), func(r rune) bool { return strings.ContainsRune(" \"',;()", r) })
 	mentions := func(text string) bool { return slices.Contains(words, text) || slices.Contains(words, text+":") }
 	var sources []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {

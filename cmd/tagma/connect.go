@@ -15,6 +15,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -80,9 +81,9 @@ func (a *app) withConn(dir string, use func(*admin.Conn) error) error {
 	}
 	if !hasFile(dir, client.GenesisFile) {
 		if hasFile(dir, files.PartFile) {
-			return &failure{cause: dir + " has no genesis yet", next: "install it with `tagma adopt`"}
+			return advice.Refuse("install it with `tagma adopt`", "%s has no genesis yet", dir)
 		}
-		return &failure{cause: "there is no cluster in " + a.dir, next: "run `tagma demo`, or name the directory with --dir or TAGMA_DIR"}
+		return advice.Refuse("run `tagma demo`, or name the directory with --dir or TAGMA_DIR", "there is no cluster in %s", a.dir)
 	}
 	conn, err := admin.Open(a.routing.apply(client.Options{Dir: dir, Timeout: a.timeout}))
 	if err != nil {

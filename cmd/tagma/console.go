@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/console"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -76,7 +77,7 @@ func listenConsole(cmd *cobra.Command, name string) (net.Listener, error) {
 	case errors.Is(err, console.ErrAddress):
 		return nil, usage("use an address such as "+defaultConsole+", and an SSH tunnel from other hosts", "--%s %s: %v", name, flag.Value, err)
 	}
-	return nil, &failure{cause: err.Error(), next: "choose another port with --" + name}
+	return nil, advice.Refuse("choose another port with --"+name, "%v", err)
 }
 
 func consoleURL(l net.Listener) string { return "http://" + l.Addr().String() }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/tool/doctor"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -64,7 +65,7 @@ addresses, public keys, paths and the names of keyspaces.`,
 func (a *app) writeBundle(ctx context.Context, v clusterView, path string, src bundleSources) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return &failure{cause: err.Error(), next: "name a new file in a writable directory"}
+		return advice.Refuse("name a new file in a writable directory", "%v", err)
 	}
 	b := doctor.NewBundle(file)
 	a.notice("querying the nodes")

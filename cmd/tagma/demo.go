@@ -21,6 +21,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/kv"
@@ -137,11 +138,11 @@ func (d *demo) find() error {
 	case err != nil:
 		return err
 	case !g.Demo:
-		return &failure{cause: d.dir + " holds a real cluster, made without --demo", next: "name another directory with --dir"}
+		return advice.Refuse("name another directory with --dir", "%s holds a real cluster, made without --demo", d.dir)
 	}
 	if pids := d.running(); pids != "" {
-		return &failure{cause: fmt.Sprintf("nodes of %s are running, as process %s", d.dir, pids),
-			next: fmt.Sprintf("press Ctrl-C in the demo there or, if none runs, run `kill %s`; or name another directory with --dir", pids)}
+		return advice.Refuse(fmt.Sprintf("press Ctrl-C in the demo there or, if none runs, run `kill %s`; or name another directory with --dir", pids),
+			"nodes of %s are running, as process %s", d.dir, pids)
 	}
 	d.genesis = g
 	return nil
@@ -181,8 +182,8 @@ func removeCluster(dir string) error {
 	owned := slices.DeleteFunc(slices.Clone(entries), func(e fs.DirEntry) bool { return e.Name() == files.LostAndFound })
 	for _, e := range owned {
 		if !ofCluster.MatchString(e.Name()) {
-			return &failure{cause: fmt.Sprintf("%s is not part of the cluster, and --fresh would delete it; nothing was deleted", filepath.Join(dir, e.Name())),
-				next: "move it away, or name another directory with --dir"}
+			return advice.Refuse("move it away, or name another directory with --dir",
+				"%s is not part of the cluster, and --fresh would delete it; nothing was deleted", filepath.Join(dir, e.Name()))
 		}
 	}
 	if len(owned) == len(entries) {
@@ -367,14 +368,14 @@ func (d *demo) await(ctx context.Context, exits <-chan *child) error {
 		case <-poll.C:
 		case err := <-answered:
 			if err != nil && ctx.Err() != context.Canceled {
-				return &failure{cause: fmt.Sprintf("the cluster did not answer: %v", err), next: fmt.Sprintf("see %s/node-*/log.txt", d.dir), err: err}
+				return advice.Wrap(err, fmt.Sprintf("see %s/node-*/log.txt", d.dir), "the cluster did not answer: %v", err)
 			}
 			serving = true
 		case dead := <-exits:
 			d.report(dead)
 			if lost++; lost > foundingSize(d.genesis).F() {
-				return &failure{cause: fmt.Sprintf("%d of %d nodes did not start; node %d: %s", lost, len(d.nodes), dead.id, dead.lastLine()),
-					next: fmt.Sprintf("fix the error in %s", filepath.Join(dead.dir, logName))}
+				return advice.Refuse(fmt.Sprintf("fix the error in %s", filepath.Join(dead.dir, logName)),
+					"%d of %d nodes did not start; node %d: %s", lost, len(d.nodes), dead.id, dead.lastLine())
 			}
 		}
 	}
@@ -447,7 +448,7 @@ func (d *demo) watch(ctx context.Context, exits <-chan *child, calls <-chan func
 		case dead := <-exits:
 			d.report(dead)
 			if d.left() == 0 {
-				return &failure{cause: "all nodes have exited", next: fmt.Sprintf("see %s/node-*/log.txt, then start the demo again", d.dir)}
+				return advice.Refuse(fmt.Sprintf("see %s/node-*/log.txt, then start the demo again", d.dir), "all nodes have exited")
 			}
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -167,12 +168,12 @@ func (d demoButtons) act(ctx context.Context, action console.Action, id int) err
 	}
 	i := slices.IndexFunc(d.file.Nodes, func(n demoNode) bool { return n.ID == id })
 	if i < 0 || !slices.Contains([]int{0, d.file.Nodes[i].PID}, nodePID(filepath.Join(d.dir, d.file.Nodes[i].Dir))) {
-		return &failure{cause: fmt.Sprintf("the demo did not start node %d", id), next: "control it from the terminal in which it runs"}
+		return advice.Refuse("control it from the terminal in which it runs", "the demo did not start node %d", id)
 	}
 	switch f := foundingSize(d.genesis).F(); action {
 	case console.Corrupt:
 		if d.bad[id] == "" && len(d.bad) >= f {
-			return &failure{cause: fmt.Sprintf("no more nodes may lie: a group of this size tolerates %d", f), next: "replace a lying node first, or start a demo with more --nodes"}
+			return advice.Refuse("replace a lying node first, or start a demo with more --nodes", "no more nodes may lie: a group of this size tolerates %d", f)
 		}
 		d.bad[id] = "lie"
 	case console.Replace:
@@ -212,7 +213,7 @@ func (d demoButtons) stop(id int, force bool) {
 func (d demoButtons) add(ctx context.Context) error {
 	count := len(d.file.Nodes)
 	if count >= maxDemoNodes {
-		return &failure{cause: fmt.Sprintf("the demo already runs %d nodes", count), next: "add more with `tagma node add`"}
+		return advice.Refuse("add more with `tagma node add`", "the demo already runs %d nodes", count)
 	}
 	like := d.genesis.Nodes[count%len(d.genesis.Nodes)]
 	n, err := d.register(ctx, -1, "add", "--zone="+like.Zone, "--organisation="+like.Organisation)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
@@ -73,7 +74,7 @@ func (a *app) dump(ctx context.Context, c *client.Client, s store, op kv.Range) 
 		err = s.Pages(ctx, op, write)
 	}
 	if errors.Is(err, kv.CodeCompacted) {
-		return &failure{cause: "the revision was compacted before all of it was read: the output is incomplete", next: next}
+		return advice.Refuse(next, "the revision was compacted before all of it was read: the output is incomplete")
 	}
 	return errors.Join(err, out.Flush())
 }
@@ -96,7 +97,7 @@ func (a *app) copyAndDump(ctx context.Context, c *client.Client, s store, keys k
 	stillExists := sync.OnceValue(func() error {
 		now, err := c.Table(ctx, string(a.table))
 		if err == nil && !slices.Equal(now.Keyspaces(), t.Keyspaces()) {
-			return &failure{cause: "the table was deleted and created again during the dump", next: "run dump again"}
+			return advice.Refuse("run dump again", "the table was deleted and created again during the dump")
 		}
 		return err
 	})

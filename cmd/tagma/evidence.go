@@ -14,6 +14,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -129,7 +130,7 @@ faulty, and with code 4 otherwise.`,
 func (a *app) gather(ctx context.Context, v clusterView) ([]health.Exhibit, error) {
 	e := health.GatherEvidence(ctx, v.conn, v.Snapshot, a.timeout)
 	if e.Answered == 0 {
-		return nil, &failure{cause: "no replica answers", next: "see `tagma status`"}
+		return nil, advice.Refuse("see `tagma status`", "no replica answers")
 	}
 	if e.Answered < e.Asked {
 		a.notice("warning: %d of %d replicas do not answer; they may hold more", e.Asked-e.Answered, e.Asked)
@@ -148,12 +149,12 @@ func pick(found []health.Exhibit, digits string) (*health.Exhibit, error) {
 			continue
 		}
 		if hit != nil {
-			return nil, &failure{cause: fmt.Sprintf("several items begin with %q", digits), next: "give more digits"}
+			return nil, advice.Refuse("give more digits", "several items begin with %q", digits)
 		}
 		hit = &found[i]
 	}
 	if hit == nil || digits == "" {
-		return nil, &failure{cause: fmt.Sprintf("evidence item %q was not found on any replica", digits), next: "see `tagma evidence ls`"}
+		return nil, advice.Refuse("see `tagma evidence ls`", "evidence item %q was not found on any replica", digits)
 	}
 	return hit, nil
 }

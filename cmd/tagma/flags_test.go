@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -60,7 +61,7 @@ func TestTimeoutPrecedence(t *testing.T) {
 // Commands that replace the client's advice with their own still warn of a late write.
 func TestUnknownOutcomeWarnsOfLateEffect(t *testing.T) {
 	unknown := &client.Error{Outcome: pbft.OutcomeUnknown, Cause: "timed out", Next: "it may still take effect"}
-	for _, err := range []error{unknown, &failure{cause: "stopped", next: "resume", err: unknown}} {
+	for _, err := range []error{unknown, advice.Wrap(unknown, "resume", "stopped")} {
 		for _, format := range []string{"simple", "json"} {
 			var out bytes.Buffer
 			a := &app{err: &out, format: format}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
@@ -215,7 +216,7 @@ func (a *app) initFromParts(cmd *cobra.Command, dir string, g *client.Genesis, p
 	}
 	path := filepath.Join(dir, client.GenesisFile)
 	if err := cmp.Or(os.MkdirAll(dir, 0o755), files.WriteFile(path, g.Encode(), 0o644)); err != nil {
-		return &failure{cause: err.Error(), next: "name another directory with --dir"}
+		return advice.Refuse("name another directory with --dir", "%v", err)
 	}
 	a.warnSmall(foundingSize(g))
 	return a.tell(reportInit(dir, g), "%swrote %s; the owner of each part installs it with `tagma adopt`", summary, path)

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/base/advice"
 )
 
 // listFlag is a string flag with comma-separated items. Repeating it adds to them, and an
@@ -125,9 +126,9 @@ func listenAll(flag string, all []endpoint, haveCertificate bool) (open listener
 		if err != nil {
 			open.close()
 			if errors.Is(err, syscall.EADDRINUSE) {
-				return nil, &failure{cause: e.address + " is in use, perhaps by an etcd or another gateway", next: "name another address with " + flag, err: err}
+				return nil, advice.Wrap(err, "name another address with "+flag, "%s is in use, perhaps by an etcd or another gateway", e.address)
 			}
-			return nil, &failure{cause: "cannot listen: " + err.Error(), next: "name another address with " + flag, err: err}
+			return nil, advice.Wrap(err, "name another address with "+flag, "cannot listen: %v", err)
 		}
 		open = append(open, gateway.Listener{Listener: l, Plaintext: !e.secure(haveCertificate)})
 	}

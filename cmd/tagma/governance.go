@@ -16,6 +16,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -160,8 +161,8 @@ func (c *change) execute(ctx context.Context, command directory.Command) error {
 // soleOperator returns the operator's key if its signature alone is enough.
 func (c *change) soleOperator(head *directory.Head) (auth.Signer, error) {
 	if head.Threshold > 1 {
-		return nil, &failure{cause: fmt.Sprintf("this cluster needs the signatures of %d operators", head.Threshold),
-			next: "run the command with --propose FILE, then `tagma proposal sign` and `tagma proposal submit`"}
+		return nil, advice.Refuse("run the command with --propose FILE, then `tagma proposal sign` and `tagma proposal submit`",
+			"this cluster needs the signatures of %d operators", head.Threshold)
 	}
 	return c.operatorSigner(head, c.operator)
 }
@@ -218,7 +219,7 @@ func (c *change) writeProposal(ctx context.Context, p *directory.Proposal) error
 		return err
 	}
 	if err := files.WriteFile(c.propose, admin.ProposalText(p), 0o644); err != nil {
-		return notSubmitted(c.report.Dirs, &failure{cause: err.Error(), next: "name a new file with --propose"})
+		return notSubmitted(c.report.Dirs, advice.Refuse("name a new file with --propose", "%v", err))
 	}
 	if c.report.Warning != "" {
 		c.notes = append(c.notes, c.report.Warning)
@@ -249,10 +250,10 @@ func notSubmitted(dirs []string, err error) error {
 	case len(dirs) == 0:
 		return err
 	case client.Unknown(err):
-		return &failure{cause: fmt.Sprintf("whether the new key was registered is not known: %v", err),
-			next: "keep " + list + ", and look for its key in `tagma node ls` or `tagma client ls`; if it does not appear, try again with another --out", err: err}
+		return advice.Wrap(err, "keep "+list+", and look for its key in `tagma node ls` or `tagma client ls`; if it does not appear, try again with another --out",
+			"whether the new key was registered is not known: %v", err)
 	default:
-		return &failure{cause: err.Error(), next: "delete " + list + " and try again", err: err}
+		return advice.Wrap(err, "delete "+list+" and try again", "%v", err)
 	}
 }
 
@@ -333,14 +334,14 @@ func (a *app) operatorSigner(head *directory.Head, flag string) (auth.Signer, er
 	dir := a.operatorDir(flag)
 	key, err := client.ReadKey(filepath.Join(dir, client.KeyFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, &failure{cause: "there is no operator key in " + dir, next: next}
+		return nil, advice.Refuse(next, "there is no operator key in %s", dir)
 	}
 	if err != nil {
 		return nil, err
 	}
 	signer := auth.NewSigner(key)
 	if head != nil && !head.IsOperator(signer.Public()) {
-		return nil, &failure{cause: "the key in " + dir + " is not an operator key of this cluster", next: next}
+		return nil, advice.Refuse(next, "the key in %s is not an operator key of this cluster", dir)
 	}
 	return signer, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 )
@@ -126,7 +127,7 @@ func (s *source) resolve(ctx context.Context, a *app) (*etcdmigrate.Source, erro
 	if s.cert != "" {
 		pair, err := loadKeyPair(s.cert, s.key)
 		if err != nil {
-			return nil, &failure{cause: "cannot load the client certificate: " + err.Error(), next: "check --cert and --cert-key", err: err}
+			return nil, advice.Wrap(err, "check --cert and --cert-key", "cannot load the client certificate: %v", err)
 		}
 		etcd.TLS.Certificates = []tls.Certificate{pair}
 	}
@@ -149,7 +150,7 @@ func (a *app) importLive(ctx context.Context, c *client.Client, from *source, fo
 	}
 	dir, err := os.MkdirTemp("", "tagma-import-")
 	if err != nil {
-		return &failure{cause: "cannot store etcd's snapshot: " + err.Error(), next: "set TMPDIR to a writable directory with space for it", err: err}
+		return advice.Wrap(err, "set TMPDIR to a writable directory with space for it", "cannot store etcd's snapshot: %v", err)
 	}
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "db")

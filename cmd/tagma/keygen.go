@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node"
@@ -77,7 +78,7 @@ func identityFlags(cmd *cobra.Command, n *directory.Identity, note string) {
 // checkUnused refuses a directory that exists and is not empty.
 func checkUnused(dir string) error {
 	if entries, _ := os.ReadDir(dir); len(entries) > 0 && !files.IsEmptyVolume(dir) {
-		return &failure{cause: dir + " exists and is not empty", next: "choose another directory"}
+		return advice.Refuse("choose another directory", "%s exists and is not empty", dir)
 	}
 	return nil
 }

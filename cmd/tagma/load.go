@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
@@ -65,7 +66,7 @@ func (a *app) loadCmd() *cobra.Command {
 			if args[0] != "-" {
 				f, err := os.Open(args[0])
 				if err != nil {
-					return &failure{cause: err.Error(), next: "name a file, or - for standard input", err: err}
+					return advice.Wrap(err, "name a file, or - for standard input", "%v", err)
 				}
 				defer f.Close()
 				info, err := f.Stat()
@@ -73,7 +74,7 @@ func (a *app) loadCmd() *cobra.Command {
 					return err
 				}
 				if info.IsDir() {
-					return &failure{cause: args[0] + " is a directory", next: "name a file"}
+					return advice.Refuse("name a file", "%s is a directory", args[0])
 				}
 				in, size = f, info.Size()
 			} else {
@@ -141,7 +142,7 @@ func (j *loadJob) run(ctx context.Context, in io.Reader, out io.Writer) error {
 	j.options.Warn = func(message string) { j.progress.note("warning: %s", message) }
 	r, err := records.Open(io.TeeReader(in, bytesRead{j.progress}), j.options)
 	if err != nil {
-		return &failure{cause: err.Error(), next: "nothing was loaded"}
+		return advice.Refuse("nothing was loaded", "%v", err)
 	}
 	readErr := j.feed(ctx, r)
 	if ctx.Err() != nil {
@@ -155,7 +156,7 @@ func (j *loadJob) run(ctx context.Context, in io.Reader, out io.Writer) error {
 	case readErr != nil:
 		return readErr
 	case done == 0 && j.skipped > 0:
-		return &failure{cause: fmt.Sprintf("nothing was loaded: all %d %ss are invalid", j.skipped, j.unit), next: "check --format and --encoding; see `tagma load --help`"}
+		return advice.Refuse("check --format and --encoding; see `tagma load --help`", "nothing was loaded: all %d %ss are invalid", j.skipped, j.unit)
 	case j.json:
 		return writeJSON(out, struct {
 			Loaded  int64          `json:"loaded"`
@@ -180,7 +181,7 @@ func (j *loadJob) feed(ctx context.Context, r *records.Reader) error {
 		_, skippable := errors.AsType[records.InvalidError](err)
 		switch {
 		case err == io.EOF && !started && (early || !byLine && j.fromLine > 1):
-			return &failure{cause: fmt.Sprintf("nothing was loaded: all %d records are before the starting position", record.Number-1), next: "check --from-line and --from-record"}
+			return advice.Refuse("check --from-line and --from-record", "nothing was loaded: all %d records are before the starting position", record.Number-1)
 		case err == io.EOF && record.Number == 1:
 			j.options.Warn("the input holds no records")
 			return nil
@@ -216,7 +217,7 @@ func (j *loadJob) unreadable(r records.Record, err error, skippable bool) error 
 	next := "fix it and run " + j.resume(j.position)
 	switch {
 	case errors.Is(err, records.ErrCorrupt):
-		return &failure{cause: fmt.Sprintf("stopped at %s: %v; the pairs loaded so far may be wrong too", j.where(r), err), next: "load an intact copy from its start"}
+		return advice.Refuse("load an intact copy from its start", "stopped at %s: %v; the pairs loaded so far may be wrong too", j.where(r), err)
 	case errors.Is(err, input.ErrEncoding):
 		next = "run " + j.resume(j.position) + ` with the file's encoding, such as --encoding windows-1252, or write binary data in base64 as "key64" and "value64"`
 	case errors.Is(err, records.ErrUnknownFormat):
@@ -225,7 +226,7 @@ func (j *loadJob) unreadable(r records.Record, err error, skippable bool) error 
 	if skippable {
 		next += ", or add --skip-invalid"
 	}
-	return &failure{cause: fmt.Sprintf("%s is invalid: %v; all %ss before it are loaded, none from it on", j.where(r), err, j.unit), next: next}
+	return advice.Refuse(next, "%s is invalid: %v; all %ss before it are loaded, none from it on", j.where(r), err, j.unit)
 }
 
 // stopped says up to which position everything is loaded, and how to resume.
@@ -234,7 +235,7 @@ func (j *loadJob) stopped(err error, position int64) error {
 	if errors.Is(err, context.Canceled) {
 		cause = "interrupted"
 	}
-	return &failure{cause: fmt.Sprintf("%s; all %ss before %[2]s %d are acknowledged", cause, j.unit, position), next: "to resume, run " + j.resume(position), err: err}
+	return advice.Wrap(err, "to resume, run "+j.resume(position), "%s; all %ss before %[2]s %d are acknowledged", cause, j.unit, position)
 }
 
 // bytesRead advances a progress bar by the bytes written to it.

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -31,7 +32,7 @@ func (a *app) hold(ctx context.Context, ttl int64, name string, value []byte, do
 		defer lost(nil)
 		go func() {
 			if err := c.Keep(held, lease.ID); err != nil {
-				lost(&failure{cause: "the lease of " + name + " has expired or was revoked, and another client may hold it now", next: "begin again", err: err})
+				lost(advice.Wrap(err, "begin again", "the lease of %s has expired or was revoked, and another client may hold it now", name))
 			}
 		}()
 		lock, err := c.Lock(held, name, lease.ID, value, nil)
@@ -68,7 +69,7 @@ func (a *app) child(ctx context.Context, args []string, env ...string) error {
 	err := run.Run()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
-		return &failure{cause: fmt.Sprintf("%s failed: %v", args[0], err), err: err}
+		return advice.Wrap(err, "", "%s failed: %v", args[0], err)
 	}
 	return err
 }

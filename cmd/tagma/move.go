@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
@@ -42,5 +43,5 @@ func abortMove(s *directory.Snapshot, id uint64) (directory.Command, error) {
 	if id != 0 && id <= s.Head.Moves {
 		cause = fmt.Sprintf("move %d has already ended", id)
 	}
-	return nil, &failure{cause: cause, next: "see `tagma group ls` for the moves under way"}
+	return nil, advice.Refuse("see `tagma group ls` for the moves under way", "%s", cause)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 )
@@ -32,7 +33,7 @@ func (a *app) operatorCmd() *cobra.Command {
 			}
 			name := partName(p)
 			if taken[name] {
-				return nil, &failure{cause: fmt.Sprintf("there already is an operator named %q", name), next: "choose another with `tagma keygen operator --name`"}
+				return nil, advice.Refuse("choose another with `tagma keygen operator --name`", "there already is an operator named %q", name)
 			}
 			x.Add, taken[name] = append(x.Add, directory.Operator{Key: p.Key, Name: name}), true
 		}
@@ -97,7 +98,7 @@ func findIdentity[T directory.Operator | directory.Client](role, text string, al
 		}
 	}
 	if matches != 1 {
-		err = &failure{cause: fmt.Sprintf("%d %ss match %q", matches, role, text), next: "give a name or key from `tagma " + role + " ls`"}
+		err = advice.Refuse("give a name or key from `tagma "+role+" ls`", "%d %ss match %q", matches, role, text)
 	}
 	return found, err
 }

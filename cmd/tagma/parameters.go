@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
@@ -24,7 +25,7 @@ func (a *app) configSetCmd() *cobra.Command {
 		}),
 	}, func(c *change, given []string) (directory.Command, error) {
 		if given[0] == directory.CopyRateName && c.before.Protocol() < protocol.V3 {
-			return nil, &failure{cause: "copy-rate needs protocol version 3, which the cluster does not run yet", next: "run `tagma upgrade`"}
+			return nil, advice.Refuse("run `tagma upgrade`", "copy-rate needs protocol version 3, which the cluster does not run yet")
 		}
 		return &directory.Configure{Name: given[0], Value: given[1]}, nil
 	})

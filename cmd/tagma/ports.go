@@ -1,11 +1,12 @@
 package main
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"net"
 	"slices"
 	"strconv"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
 )
 
 // portReservations keeps other demos from choosing a TCP port before its node listens
@@ -29,7 +30,7 @@ func (r *portReservations) freeAddresses(count int, taken ...string) ([]string, 
 			return addresses, nil
 		}
 	}
-	return nil, &failure{cause: fmt.Sprintf("found no %d free ports in a row on 127.0.0.1", count), next: "stop what uses them, or make a cluster with `tagma init --demo --base-port`"}
+	return nil, advice.Refuse("stop what uses them, or make a cluster with `tagma init --demo --base-port`", "found no %d free ports in a row on 127.0.0.1", count)
 }
 
 // reserve reports whether the address was free.

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -115,24 +116,24 @@ func (a *app) signProposal(cmd *cobra.Command, path, operator string) error {
 	dir := a.operatorDir(operator)
 	g, known, err := files.ReadKnown(dir)
 	if err != nil {
-		return &failure{cause: err.Error(), next: "install the cluster's genesis with `tagma adopt`"}
+		return advice.Refuse("install the cluster's genesis with `tagma adopt`", "%v", err)
 	}
 	switch use := keyUse(dir, known, signer.Public()); {
 	case g.ID() != p.Cluster:
-		return &failure{cause: fmt.Sprintf("the proposal is for cluster %s, and %s belongs to cluster %s", p.Cluster, dir, g.ID()), next: "sign with an operator of that cluster"}
+		return advice.Refuse("sign with an operator of that cluster", "the proposal is for cluster %s, and %s belongs to cluster %s", p.Cluster, dir, g.ID())
 	case use.Role != directory.OperatorKey || use.Retired:
-		return &failure{cause: "the key in " + dir + " is not an operator key of this cluster", next: "name the operator directory with --operator"}
+		return advice.Refuse("name the operator directory with --operator", "the key in %s is not an operator key of this cluster", dir)
 	case time.Now().UnixMilli() > p.Expires:
-		return &failure{cause: "the proposal has expired", next: "propose it again"}
+		return advice.Refuse("propose it again", "the proposal has expired")
 	}
 	r, err := a.reviewProposal(cmd, p, dir)
 	switch {
 	case err != nil:
 		return err
 	case r.Standing == proposalSubmitted:
-		return &failure{cause: "the proposal was already submitted, and needs no more signatures"}
+		return advice.Refuse("", "the proposal was already submitted, and needs no more signatures")
 	case r.Standing == proposalOutdated:
-		return &failure{cause: "the proposal is outdated: a command was submitted after it was written", next: "propose it again"}
+		return advice.Refuse("propose it again", "the proposal is outdated: a command was submitted after it was written")
 	}
 	p.Sign(signer)
 	if err := files.ReplaceFile(path, admin.ProposalText(p), 0o644); err != nil {

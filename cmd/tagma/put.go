@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -37,7 +39,9 @@ func (a *app) putCmd() *cobra.Command {
 				op.Value = []byte(args[1])
 			} else {
 				value, err := io.ReadAll(io.LimitReader(a.input(cmd.Context()), kv.OpCeiling+1)) // the client refuses this much
-				if err != nil {
+				if errors.Is(err, context.Canceled) {
+					return err
+				} else if err != nil {
 					return fmt.Errorf("reading the value from standard input: %w", err)
 				}
 				op.Value = value

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -85,7 +86,7 @@ func (a *app) writeAnchor(ctx context.Context, conn *admin.Conn, path string) er
 	cluster, digest := conn.Genesis().ID(), members.Digest()
 	anchor := client.TrustAnchor{Cluster: hex.EncodeToString(cluster[:]), DirectoryVersion: s.Version, Epoch: members.Epoch, Members: hex.EncodeToString(digest[:])}
 	if err := files.WriteFile(path, anchor.Encode(), 0o644); err != nil {
-		return &failure{cause: err.Error(), next: "name a new file for the anchor", err: err}
+		return advice.Wrap(err, "name a new file for the anchor", "%v", err)
 	}
 	if slices.ContainsFunc(s.LiveGroups(), (*directory.Group).Resizing) {
 		a.notice("a change of members is under way; write another anchor when `tagma group ls` shows none")
@@ -134,7 +135,7 @@ func (a *app) verifyReceipt(path, genesis, anchor string) error {
 	if genesis == "" {
 		dir, err := files.FindClient(a.dir)
 		if err != nil {
-			return &failure{cause: "there is no genesis in " + a.dir, next: "name the cluster's genesis.json with --genesis", err: err}
+			return advice.Wrap(err, "name the cluster's genesis.json with --genesis", "there is no genesis in %s", a.dir)
 		}
 		genesis = filepath.Join(dir, client.GenesisFile)
 	}
@@ -154,7 +155,7 @@ func (a *app) verifyReceipt(path, genesis, anchor string) error {
 	case err != nil:
 		return err
 	case verdict.Receipt.Range == nil:
-		return &failure{cause: path + " is not the receipt of a key or range", next: "check it with client.VerifyReceipt and the cluster's state machine"}
+		return advice.Refuse("check it with client.VerifyReceipt and the cluster's state machine", "%s is not the receipt of a key or range", path)
 	default:
 		verdict.Valid, verdict.Warnings, verdict.DirectoryVersion = true, verdict.Receipt.Warnings, verdict.Receipt.DirectoryVersion
 		if verdict.Receipt.InTable() {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 )
@@ -83,7 +84,7 @@ func (c *change) replacementDir(id int) string {
 // replaceDirectly replaces a node under protocol version 1, which has no proposals.
 func (c *change) replaceDirectly(ctx context.Context, x *directory.ReplaceNode) error {
 	if c.create == nil {
-		return &failure{cause: "replacing a node from a public part needs protocol version 2", next: "run `tagma upgrade`"}
+		return advice.Refuse("run `tagma upgrade`", "replacing a node from a public part needs protocol version 2")
 	}
 	signer, err := c.operatorSigner(c.before.Head, c.operator)
 	if err != nil {

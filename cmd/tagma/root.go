@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/pbft"
@@ -60,34 +61,11 @@ func (a *app) input(ctx context.Context) io.Reader {
 }
 
 func interrupted(ctx context.Context) error {
-	return &failure{cause: "interrupted before anything was sent", err: ctx.Err()}
+	return advice.Wrap(ctx.Err(), "", "interrupted before anything was sent")
 }
 
-// usageError is a command line that cannot be carried out as it stands.
-type usageError struct{ cause, next string }
-
-func (e *usageError) Error() string { return joined(e.cause, e.next) }
-
-func usage(next, cause string, args ...any) error {
-	return &usageError{fmt.Sprintf(cause, args...), next}
-}
-
-// failure is an error with a next step: nothing was done, or what was done is
-// said in the cause.
-type failure struct {
-	cause, next string
-	err         error
-}
-
-func (e *failure) Error() string { return joined(e.cause, e.next) }
-func (e *failure) Unwrap() error { return e.err }
-
-func joined(cause, next string) string {
-	if next == "" {
-		return cause
-	}
-	return cause + "; " + next
-}
+// usage is the error for a command line that cannot be carried out as it stands.
+func usage(next, cause string, args ...any) error { return advice.Usage(next, cause, args...) }
 
 // errBad ends a command whose answer, already printed, is bad.
 var errBad = errors.New("the answer is bad")
@@ -110,9 +88,8 @@ func (a *app) run(ctx context.Context, args []string) int {
 	}
 	if !a.running {
 		a.format = asked(args)
-		var u *usageError
-		if !errors.As(err, &u) {
-			err = &usageError{firstLine(err.Error()), fmt.Sprintf("see `%s --help`", cmd.CommandPath())}
+		if !errors.As(err, new(*advice.UsageError)) {
+			err = usage(fmt.Sprintf("see `%s --help`", cmd.CommandPath()), "%s", firstLine(err.Error()))
 		}
 	}
 	return a.complain(cmd, err)
@@ -151,7 +128,7 @@ func (a *app) complain(cmd *cobra.Command, err error) int {
 		}{cause, outcome, next})
 		return code
 	}
-	text := joined(cause, next)
+	text := advice.Join(cause, next)
 	if code == exitUnknown {
 		text = "outcome unknown: " + text
 	}
@@ -164,28 +141,13 @@ func oneLine(s string) string { return health.OneLine(s) }
 
 // explain sorts an error: exit code, outcome in words, cause and next step.
 func explain(err error) (code int, outcome, cause, next string) {
-	var u *usageError
-	var e *client.Error
-	var f *failure
+	cause, next = advice.Split(err)
 	switch {
-	case errors.As(err, &u):
-		return exitUsage, "usage", u.cause, u.next
-	case errors.As(err, &f):
-		code, outcome = exitFailed, "not done"
-		if client.Unknown(f.err) {
-			code, outcome = exitUnknown, "unknown"
-		}
-		return code, outcome, f.cause, f.next
-	case errors.As(err, &e):
-		code, outcome = exitFailed, "not done"
-		if e.Outcome == pbft.OutcomeUnknown {
-			code, outcome = exitUnknown, "unknown"
-		}
-		cause, ok := strings.CutSuffix(err.Error(), joined("", e.Next)) // with what was put before it
-		if !ok {
-			cause = e.Cause
-		}
-		return code, outcome, cause, e.Next
+	case errors.As(err, new(*advice.UsageError)):
+		return exitUsage, "usage", cause, next
+	case advice.Unknown(err):
+		return exitUnknown, "unknown", cause, next
+	case errors.As(err, new(*advice.Error)):
 	case errors.As(err, new(input.LimitError)):
 		next = "check that this is the right file"
 	case errors.Is(err, fs.ErrNotExist):
@@ -193,7 +155,7 @@ func explain(err error) (code int, outcome, cause, next string) {
 	case errors.Is(err, fs.ErrPermission):
 		next = "check the owner and mode of the file"
 	}
-	return exitFailed, "not done", err.Error(), next
+	return exitFailed, "not done", cause, next
 }
 
 func (a *app) root() *cobra.Command {
@@ -357,7 +319,7 @@ func (a *app) open() (*client.Client, error) {
 		return nil, err
 	}
 	if _, err := client.FindFolder(a.dir); errors.Is(err, fs.ErrNotExist) {
-		return nil, &failure{cause: fmt.Sprintf("there is no cluster in %s", a.dir), next: "run `tagma demo`, or name the directory with --dir or TAGMA_DIR"}
+		return nil, advice.Refuse("run `tagma demo`, or name the directory with --dir or TAGMA_DIR", "there is no cluster in %s", a.dir)
 	}
 	c, err := client.Open(a.routing.apply(client.Options{Dir: a.dir, Keyspace: a.keyspace, Timeout: a.timeout}))
 	if err != nil {

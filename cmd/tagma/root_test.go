@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -40,8 +41,8 @@ func TestExitCodes(t *testing.T) {
 		{notDone, exitFailed, "not done"},
 		{fmt.Errorf("wrapped: %w", notDone), exitFailed, "not done"},
 		{unknown, exitUnknown, "unknown"},
-		{&failure{cause: "cause", next: "next"}, exitFailed, "not done"},
-		{&failure{cause: "cause", next: "next", err: unknown}, exitUnknown, "unknown"},
+		{advice.Refuse("next", "cause"), exitFailed, "not done"},
+		{advice.Wrap(unknown, "next", "cause"), exitUnknown, "unknown"},
 		{usage("next", "cause"), exitUsage, "usage"},
 		{errors.New("disk"), exitFailed, "not done"},
 		{os.ErrNotExist, exitFailed, "not done"},

@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/sim"
@@ -166,7 +167,7 @@ func (s *simulation) readReplay() error {
 	}
 	script, err := decodeReplay(text)
 	if err != nil {
-		return &failure{cause: fmt.Sprintf("%s is not a valid replay file: %.300s", s.replay, err), next: "use a file that `tagma sim` wrote"}
+		return advice.Refuse("use a file that `tagma sim` wrote", "%s is not a valid replay file: %.300s", s.replay, err)
 	}
 	s.runs, s.seed, s.options = 1, script.Seed, script.Options
 	return nil
@@ -212,7 +213,7 @@ func (s *simulation) run(ctx context.Context, a *app) (err error) {
 	s.cpu = busy()
 	stop()
 	if ctx.Err() != nil {
-		return &failure{cause: fmt.Sprintf("interrupted after %d of %d runs", s.made, s.runs), next: "run it again, with fewer --runs"}
+		return advice.Refuse("run it again, with fewer --runs", "interrupted after %d of %d runs", s.made, s.runs)
 	}
 	r, err := s.report(ctx)
 	if err == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -66,7 +67,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 				r.from, r.dir = args, a.dir
 				return a.restoreBackup(&r)
 			} else if errors.Is(err, fs.ErrNotExist) {
-				return &failure{cause: args[0] + " does not exist", next: "name a snapshot file or the directory of a backup", err: err}
+				return advice.Wrap(err, "name a snapshot file or the directory of a backup", "%s does not exist", args[0])
 			}
 			revisions, err := r.bump.revisions()
 			if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/node"
 )
@@ -113,7 +114,7 @@ func checkByzantine(behaviour, dir string) error {
 	}
 	g, err := client.ReadGenesis(filepath.Join(dir, client.GenesisFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return &failure{cause: err.Error(), next: "give the directory of a node, such as tagma-demo/node-0", err: err}
+		return advice.Wrap(err, "give the directory of a node, such as tagma-demo/node-0", "%v", err)
 	}
 	if err != nil || g.Demo {
 		return err
@@ -159,7 +160,7 @@ func runNode(ctx context.Context, o node.Options) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, syscall.EWOULDBLOCK):
-		return &failure{cause: err.Error(), next: "stop that process first; its ID is in " + filepath.Join(o.Dir, "pid"), err: err}
+		return advice.Wrap(err, "stop that process first; its ID is in "+filepath.Join(o.Dir, "pid"), "%v", err)
 	default:
 		return withNext(err)
 	}
@@ -175,12 +176,12 @@ func withNext(err error) error {
 	text := err.Error()
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
 		text, _, _ = strings.Cut(text, "; ")
-		return &failure{cause: text, next: "this computer does not have that address: start each node on its own host", err: err}
+		return advice.Wrap(err, "this computer does not have that address: start each node on its own host", "%s", text)
 	}
 	if at := strings.LastIndex(text, "; "); at >= 0 {
-		return &failure{cause: text[:at], next: text[at+2:], err: err}
+		return advice.Wrap(err, text[at+2:], "%s", text[:at])
 	}
-	return &failure{cause: text, next: `see docs/operating/troubleshoot.md`, err: err}
+	return advice.Wrap(err, `see docs/operating/troubleshoot.md`, "%s", text)
 }
 
 // replaceFile writes a file so that readers see the old or the new content.

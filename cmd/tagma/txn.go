@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -49,7 +50,7 @@ max-request-bytes change the last two.`,
 				prompt = func(s string) { fmt.Fprintln(a.out, s) }
 			}
 			op, err := parseTxn(a.input(cmd.Context()), prompt, func(text string) { a.warn(cmd, text) }, isRegularFile(a.in))
-			if _, ok := errors.AsType[*failure](err); ok {
+			if _, ok := errors.AsType[*advice.Error](err); ok {
 				return err
 			}
 			if err != nil {
@@ -80,13 +81,13 @@ func parseTxn(in io.Reader, prompt, warn func(string), toEOF bool) (op kv.Txn, e
 			text := strings.TrimSpace(string(line))
 			switch _, large := errors.AsType[input.LimitError](err); {
 			case large:
-				return &failure{cause: "the input is " + err.Error(), next: "split the transaction"}
+				return advice.Refuse("split the transaction", "the input is %v", err)
 			case err != nil && err != io.EOF:
 				return err
 			case text == "":
 				return nil
 			case count > kv.TxnOpsCeiling:
-				return &failure{cause: fmt.Sprintf("line %d: %v", number, kv.CodeTooManyOps), next: "split the transaction"}
+				return advice.Refuse("split the transaction", "line %d: %v", number, kv.CodeTooManyOps)
 			}
 			if bad := each(text); bad != nil {
 				if strings.Contains(text, "\r") {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -118,16 +119,16 @@ func surveyVersions(ctx context.Context, v clusterView) (upgradeReport, map[int]
 func (u *upgrade) run(ctx context.Context) error {
 	report, byNode := surveyVersions(ctx, clusterView{u.before, u.conn})
 	if report.Protocol == 0 {
-		return &failure{cause: "too few nodes answer to tell the protocol version", next: "start the nodes, or see `tagma status`"}
+		return advice.Refuse("start the nodes, or see `tagma status`", "too few nodes answer to tell the protocol version")
 	}
 	last := u.before.Upgrade
 	started := last != nil && report.Protocol < last.Version || u.before.Upgrading()
 	target := cmp.Or(u.to, max(report.Supported, report.Protocol+1))
 	switch {
 	case u.propose != "" && started:
-		return &failure{cause: fmt.Sprintf("the upgrade to version %d has already started, so no proposal was written", last.Version), next: "follow it with `tagma upgrade`"}
+		return advice.Refuse("follow it with `tagma upgrade`", "the upgrade to version %d has already started, so no proposal was written", last.Version)
 	case u.propose != "" && (target > client.NewestProtocol() || target <= report.Protocol):
-		return &failure{cause: fmt.Sprintf("protocol version %d is already in force, so no proposal was written", report.Protocol), next: "see `tagma upgrade`"}
+		return advice.Refuse("see `tagma upgrade`", "protocol version %d is already in force, so no proposal was written", report.Protocol)
 	case started:
 		return u.resume(ctx, report, last)
 	case target > client.NewestProtocol():
@@ -143,7 +144,7 @@ func (u *upgrade) run(ctx context.Context) error {
 	case err != nil:
 		return u.printUpgrade(report, fmt.Sprintf("version %d cannot be enabled yet: %v", target, err))
 	case u.propose != "" && report.Protocol == protocol.Oldest:
-		return &failure{cause: "a cluster of protocol version 1 takes no proposals", next: "one operator upgrades it with `tagma upgrade --yes`"}
+		return advice.Refuse("one operator upgrades it with `tagma upgrade --yes`", "a cluster of protocol version 1 takes no proposals")
 	case u.propose != "":
 		return u.execute(ctx, &directory.Upgrade{Upgrade: order})
 	case !u.yes:

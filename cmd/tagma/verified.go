@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -39,7 +40,7 @@ func (v *verifiedFlags) check(f *pflag.FlagSet) error {
 		return usage("name a new file", "--receipt is empty")
 	}
 	if _, err := os.Lstat(v.receipt); err == nil {
-		return &failure{cause: v.receipt + " already exists", next: "name a new file for the receipt"}
+		return advice.Refuse("name a new file for the receipt", "%s already exists", v.receipt)
 	}
 	_, err := os.Stat(filepath.Dir(v.receipt))
 	return err

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -51,7 +52,7 @@ ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are quoted.`,
 						err = a.events(ctx, c, r, run)
 					}
 					if errors.Is(err, kv.CodeCompacted) {
-						return &failure{cause: "the next revision to watch has been compacted", next: "read the keys, and watch from that answer's revision on", err: err}
+						return advice.Wrap(err, "read the keys, and watch from that answer's revision on", "the next revision to watch has been compacted")
 					}
 					if err != nil && ctx.Err() == nil {
 						return err

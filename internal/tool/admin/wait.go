@@ -26,7 +26,7 @@ func (c *Conn) Wait(ctx context.Context, command directory.Command, progress fun
 	for {
 		s, err := read(ctx)
 		if errors.Is(err, client.ErrDenied) {
-			return incomplete(ctx, "this key is no longer admitted", followStatus)
+			return incomplete(ctx, followStatus, "this key is no longer admitted")
 		} else if errors.Is(err, ErrNoDirectory) {
 			s, _, err = c.View(ctx)
 		} else if err == nil {
@@ -50,9 +50,9 @@ func (c *Conn) Wait(ctx context.Context, command directory.Command, progress fun
 		case <-ticker.C:
 		case <-ctx.Done():
 			if _, upgrade := command.(*directory.Upgrade); upgrade {
-				return incomplete(ctx, remaining, followUpgrade)
+				return incomplete(ctx, followUpgrade, remaining)
 			}
-			return incomplete(ctx, remaining, followStatus)
+			return incomplete(ctx, followStatus, remaining)
 		}
 	}
 }
@@ -63,7 +63,7 @@ const (
 	followUpgrade = "run `tagma upgrade --yes` to keep waiting, or `tagma upgrade` to see what it waits for"
 )
 
-func incomplete(ctx context.Context, remaining, next string) error {
+func incomplete(ctx context.Context, next, remaining string) error {
 	if Interrupted(ctx) != nil {
 		remaining = "the wait for it was interrupted"
 	}
@@ -73,7 +73,7 @@ func incomplete(ctx context.Context, remaining, next string) error {
 // AwaitMember waits until a group has certified a configuration with a member.
 func (c *Conn) AwaitMember(ctx context.Context, group uint64, member placement.Node) error {
 	if c.Group(group).Await(ctx, func(m *placement.Configuration) bool { return slices.Contains(m.Nodes, member) }) != nil {
-		return incomplete(ctx, fmt.Sprintf("group %d has not changed its members yet", group), followStatus)
+		return incomplete(ctx, followStatus, fmt.Sprintf("group %d has not changed its members yet", group))
 	}
 	return nil
 }
