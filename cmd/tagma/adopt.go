@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/node"
 )
 
@@ -53,7 +54,7 @@ func (a *adoption) run(genesis, dir string) error {
 		return err
 	}
 	r := reportIdentity(dir, x.Part)
-	switch r.Cluster, r.DryRun = clusterID(x.Genesis), a.dryRun; {
+	switch r.Cluster, r.DryRun = founding.ClusterID(x.Genesis), a.dryRun; {
 	case a.expected != "" && !strings.EqualFold(a.expected, r.Cluster):
 		return advice.Refuse("get the agreed genesis", "%s has the cluster ID %s, not %s", genesis, r.Cluster, a.expected)
 	case !x.Listed && !a.join:
@@ -80,7 +81,7 @@ func (a *adoption) run(genesis, dir string) error {
 
 // review prints whom the genesis trusts.
 func (a *adoption) review(x *files.Adoption) error {
-	summary, err := describeGenesis(x.Genesis)
+	summary, err := founding.Describe(x.Genesis)
 	if err != nil || a.format == "json" || a.format == "fields" {
 		return err
 	}

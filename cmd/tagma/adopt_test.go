@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/node"
 )
 
@@ -28,9 +29,9 @@ func (w *installWatcher) Write(text []byte) (int, error) {
 func TestAdoptShowsBeforeItInstalls(t *testing.T) {
 	root := t.TempDir()
 	dir, genesis := filepath.Join(root, "app"), filepath.Join(root, "genesis.json")
-	g, err := plan("shop", false, []string{"a"})
+	g, err := founding.Plan("shop", false, []string{"a"})
 	if err == nil {
-		err = errors.Join(node.CreateCluster(filepath.Join(root, "shop"), g), generateIdentity(dir, &files.Part{Role: directory.ClientKey}))
+		err = errors.Join(node.CreateCluster(filepath.Join(root, "shop"), g), founding.NewIdentity(dir, &files.Part{Role: directory.ClientKey}))
 	}
 	if err = errors.Join(err, os.WriteFile(genesis, g.Encode(), 0o600)); err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -95,7 +96,7 @@ func (a *app) restoreBackup(r *recovery) error {
 	}
 	s, err := node.Restore(nil, r.from[0], to)
 	if err != nil {
-		return genesisUsage(err)
+		return founding.AsUsage(err)
 	}
 	a.noteBump(s)
 	return a.tellSuccessor(r, s)

@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 )
 
 func (a *app) clientCmd() *cobra.Command {
@@ -118,7 +119,7 @@ func (c *change) localClient(dir, name string) (*files.Part, error) {
 		return errors.Join(files.WriteKey(filepath.Join(dir, files.KeyFile), key), files.WriteFile(filepath.Join(dir, files.PartFile), text, 0o644),
 			files.WriteFile(filepath.Join(dir, files.GenesisFile), c.conn.Genesis().Encode(), 0o644), c.conn.SaveHistory(dir))
 	})
-	return part, checkUnused(dir)
+	return part, founding.CheckUnused(dir)
 }
 
 type clientEntry struct {

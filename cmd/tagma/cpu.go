@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 )
 
 // demoPIDs are the processes of the demo in a folder; none if it is no demo.
@@ -25,7 +26,7 @@ func demoPIDs(dir string) (pids []int) {
 		return nil
 	}
 	for _, n := range file.Nodes {
-		if pid := nodePID(filepath.Join(dir, nodeFolder(n.ID))); pid > 0 {
+		if pid := nodePID(filepath.Join(dir, founding.NodeDir(n.ID))); pid > 0 {
 			pids = append(pids, pid)
 		}
 	}

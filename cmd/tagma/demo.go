@@ -24,6 +24,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -56,7 +57,7 @@ func (a *app) demoCmd() *cobra.Command {
 	var count int
 	var byzantine []string
 	var fresh bool
-	var founding foundingFlags
+	var layout foundingFlags
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Run a local demo cluster until Ctrl-C",
@@ -70,7 +71,7 @@ buttons of its web console.`,
   tagma demo --nodes 8 --group-size 4 --dir ./eight`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			n, err := founding.size(count)
+			n, err := layout.Size(count)
 			if err != nil {
 				return err
 			}
@@ -84,10 +85,10 @@ buttons of its web console.`,
 					return usage("leave --nodes out, or add --fresh to delete that cluster and its data",
 						"%s holds a cluster of %d nodes, not %d", dir, len(have.Nodes), count)
 				}
-				if err := founding.checkExisting(cmd, have); err != nil {
+				if err := layout.checkExisting(cmd, have); err != nil {
 					return err
 				}
-				count, n = len(have.Nodes), foundingSize(have)
+				count, n = len(have.Nodes), founding.GroupSize(have)
 			}
 			if err := d.parseByzantine(byzantine, count, n); err != nil {
 				return err
@@ -97,14 +98,14 @@ buttons of its web console.`,
 			}
 			defer d.console.Close()
 			if d.genesis == nil || fresh {
-				if err := d.create(count, &founding); err != nil {
+				if err := d.create(count, &layout); err != nil {
 					return err
 				}
 			}
 			return d.run(cmd.Context())
 		},
 	}
-	founding.register(cmd)
+	layout.register(cmd)
 	consoleFlag(cmd, "console")
 	f := cmd.Flags()
 	f.StringVar(&dir, "dir", defaultDir, "`directory` of the cluster")
@@ -149,16 +150,16 @@ func (d *demo) find() error {
 }
 
 // create makes a new cluster, in place of the demo's that was found.
-func (d *demo) create(count int, founding *foundingFlags) error {
+func (d *demo) create(count int, layout *foundingFlags) error {
 	addresses, err := d.ports.freeAddresses(count)
 	if err != nil {
 		return err
 	}
-	g, err := plan("demo", true, addresses)
+	g, err := founding.Plan("demo", true, addresses)
 	if err != nil {
 		return err
 	}
-	if err := founding.apply(g); err != nil {
+	if err := layout.Apply(g); err != nil {
 		return err
 	}
 	if d.genesis != nil {
@@ -167,7 +168,7 @@ func (d *demo) create(count int, founding *foundingFlags) error {
 		}
 	}
 	d.genesis, g.Renewal = g, true
-	return makeCluster(d.dir, d.genesis)
+	return founding.Create(d.dir, d.genesis)
 }
 
 // ofCluster are the names of what init, demo and node replace make in a folder.
@@ -259,7 +260,7 @@ func (d *demo) parseByzantine(given []string, nodes int, n quorum.Size) error {
 // stop.
 func (d *demo) run(ctx context.Context) error {
 	collectLess() // the gateway runs here
-	d.warnSmall(foundingSize(d.genesis))
+	d.warnSmall(founding.GroupSize(d.genesis))
 	exits := make(chan *child, len(d.genesis.Nodes))
 	file, err := d.startAll(exits)
 	if err == nil {
@@ -373,7 +374,7 @@ func (d *demo) await(ctx context.Context, exits <-chan *child) error {
 			serving = true
 		case dead := <-exits:
 			d.report(dead)
-			if lost++; lost > foundingSize(d.genesis).F() {
+			if lost++; lost > founding.GroupSize(d.genesis).F() {
 				return advice.Refuse(fmt.Sprintf("fix the error in %s", filepath.Join(dead.dir, logName)),
 					"%d of %d nodes did not start; node %d: %s", lost, len(d.nodes), dead.id, dead.lastLine())
 			}
@@ -415,7 +416,7 @@ func settle(ctx context.Context, c *client.Client) {
 
 // tell prints what to type next.
 func (d *demo) tell(file *demoFile) {
-	fmt.Fprintf(d.out, "%d nodes in %s, %s:\n", len(file.Nodes), d.dir, describeTolerance(d.genesis))
+	fmt.Fprintf(d.out, "%d nodes in %s, %s:\n", len(file.Nodes), d.dir, founding.DescribeTolerance(d.genesis))
 	for _, node := range file.Nodes {
 		fmt.Fprintf(d.out, "  node %d  %s  process %d", node.ID, node.Address, node.PID)
 		if name := d.bad[node.ID]; name != "" {

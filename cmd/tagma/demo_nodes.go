@@ -22,6 +22,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/console"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 )
 
 // maxDemoNodes bounds the processes that the console's button starts.
@@ -44,7 +45,7 @@ func readDemoNodes(dir string) ([]demoNode, error) {
 // members returns the nodes to start: those of the last run, with the changes since.
 func (d *demo) members() (nodes []demoNode) {
 	for id, n := range d.genesis.Nodes {
-		nodes = append(nodes, demoNode{ID: id, Address: n.Address, Dir: nodeFolder(id)})
+		nodes = append(nodes, demoNode{ID: id, Address: n.Address, Dir: founding.NodeDir(id)})
 	}
 	recorded, err := readDemoNodes(d.dir)
 	if err != nil {
@@ -170,7 +171,7 @@ func (d demoButtons) act(ctx context.Context, action console.Action, id int) err
 	if i < 0 || !slices.Contains([]int{0, d.file.Nodes[i].PID}, nodePID(filepath.Join(d.dir, d.file.Nodes[i].Dir))) {
 		return advice.Refuse("control it from the terminal in which it runs", "the demo did not start node %d", id)
 	}
-	switch f := foundingSize(d.genesis).F(); action {
+	switch f := founding.GroupSize(d.genesis).F(); action {
 	case console.Corrupt:
 		if d.bad[id] == "" && len(d.bad) >= f {
 			return advice.Refuse("replace a lying node first, or start a demo with more --nodes", "no more nodes may lie: a group of this size tolerates %d", f)

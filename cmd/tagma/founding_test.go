@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 )
 
 // expectExit runs a command line in this process, and checks its exit code and output.
@@ -82,3 +83,5 @@ func TestKeyspaceListWithSpacesIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+var nodeFolder = founding.NodeDir

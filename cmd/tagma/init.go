@@ -1,26 +1,16 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"path/filepath"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/server/machineid"
-	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/quorum"
-)
-
-const (
-	defaultPort = 7400
-	maxClients  = 64 // folders that init makes
 )
 
 const initHelp = `Init creates --dir with these directories in it:
@@ -40,7 +30,7 @@ func (a *app) initCmd() *cobra.Command {
 	var count, basePort, clients, version int
 	var members, parts []string
 	var demo, renewal bool
-	var founding foundingFlags
+	var layout foundingFlags
 	cmd := &cobra.Command{
 		Use:   "init --dir D (--nodes N | --node HOST[:PORT][@ZONE] ... | --from PART ...)",
 		Short: "Create the keys, genesis and directories of a new cluster",
@@ -62,7 +52,7 @@ func (a *app) initCmd() *cobra.Command {
 			if (count > 0) == (len(members) > 0) && len(parts) == 0 {
 				return usage("give one of them", "exactly one of --nodes and --node is required")
 			}
-			if _, err := founding.size(count); count > 0 && err != nil {
+			if _, err := layout.Size(count); count > 0 && err != nil {
 				return err
 			}
 			for i := range count {
@@ -71,31 +61,31 @@ func (a *app) initCmd() *cobra.Command {
 			if path, err := filepath.Abs(dir); err == nil && name == "" {
 				name = filepath.Base(path)
 			}
-			g, err := plan(name, demo, members)
+			g, err := founding.Plan(name, demo, members)
 			if err != nil {
 				return err
 			}
 			if g.Renewal, g.Protocol = renewal, version; len(parts) > 0 {
-				return a.initFromParts(cmd, filepath.Clean(dir), g, append(parts, moreParts...), &founding)
+				return a.initFromParts(cmd, filepath.Clean(dir), g, append(parts, moreParts...), &layout)
 			}
-			if err := founding.apply(g); err != nil {
+			if err := layout.Apply(g); err != nil {
 				return err
 			}
-			if g.Clients = make([]string, max(1, min(clients, maxClients))); len(g.Clients) != clients {
-				return usage(fmt.Sprintf("give 1 to %d", maxClients), "--clients is %d", clients)
+			if g.Clients = make([]string, max(1, min(clients, founding.MaxClients))); len(g.Clients) != clients {
+				return usage(fmt.Sprintf("give 1 to %d", founding.MaxClients), "--clients is %d", clients)
 			}
-			if err := makeCluster(dir, g); err != nil {
+			if err := founding.Create(dir, g); err != nil {
 				return err
 			}
 			return a.tellCluster(dir, g)
 		},
 	}
-	founding.register(cmd)
+	layout.register(cmd)
 	f := cmd.Flags()
 	f.StringVar(&dir, "dir", "", "`directory` to create")
 	f.StringVar(&name, "name", "", "display `name` of the cluster (default: the directory's name)")
 	f.IntVar(&count, "nodes", 0, "`number` of nodes, all on this computer")
-	f.IntVar(&basePort, "base-port", defaultPort, "with --nodes, node i listens on this `port` plus i")
+	f.IntVar(&basePort, "base-port", founding.DefaultPort, "with --nodes, node i listens on this `port` plus i")
 	f.StringArrayVar(&members, "node", nil, "`HOST[:PORT][@ZONE]` of a node; repeat for each")
 	f.StringArrayVar(&parts, "from", nil, "assemble a genesis from this public `part` and those that follow it")
 	f.BoolVar(&renewal, "renewal", true, "allow nodes to rotate their own keys, and so to rejoin after data loss")
@@ -105,48 +95,14 @@ func (a *app) initCmd() *cobra.Command {
 	return cmd
 }
 
-// plan makes a genesis without keys for the given members and one client.
-func plan(name string, demo bool, members []string) (*client.Genesis, error) {
-	g := &client.Genesis{Format: client.GenesisFormat, Name: name, Created: time.Now().UTC().Format(time.RFC3339),
-		Demo: demo, Clients: make([]string, 1), Operators: make([]string, 1), Protocol: client.NewestProtocol(), Params: client.NewGenesisParams(pbft.Defaults())}
-	for id, member := range members {
-		address, zone, _ := strings.Cut(member, "@")
-		host, port, err := net.SplitHostPort(address)
-		if err != nil {
-			host, port = strings.Trim(address, "[]"), strconv.Itoa(defaultPort)
-		}
-		if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 || host == "" || strings.ContainsAny(host, " /") {
-			return nil, usage("write HOST, HOST:PORT or HOST:PORT@ZONE, ports from 1 to 65535", "%q is not a valid node address", member)
-		}
-		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Address: net.JoinHostPort(host, port), Zone: zone})
-	}
-	return g, nil
-}
-
-// makeCluster makes all keys and writes the whole folder, or nothing of it.
-func makeCluster(dir string, g *client.Genesis) error {
-	return genesisUsage(node.CreateCluster(dir, g))
-}
-
-// genesisUsage makes an invalid cluster configuration a usage error.
-func genesisUsage(err error) error {
-	var e *client.Error
-	if errors.Is(err, node.ErrInvalidGenesis) && errors.As(err, &e) {
-		return usage(e.Next, "%s", e.Cause)
-	}
-	return err
-}
-
-func nodeFolder(id int) string { return "node-" + strconv.Itoa(id) }
-
 func (a *app) tellCluster(dir string, g *client.Genesis) error {
-	n := foundingSize(g)
+	n := founding.GroupSize(g)
 	if a.format == "json" {
 		return writeJSON(a.out, reportInit(dir, g))
 	}
-	fmt.Fprintf(a.out, "created cluster %q (%s) in %s: %d nodes, %s\n", g.Name, g.ID(), dir, len(g.Nodes), describeTolerance(g))
+	fmt.Fprintf(a.out, "created cluster %q (%s) in %s: %d nodes, %s\n", g.Name, g.ID(), dir, len(g.Nodes), founding.DescribeTolerance(g))
 	for _, member := range g.Nodes {
-		folder := filepath.Join(dir, nodeFolder(member.ID))
+		folder := filepath.Join(dir, founding.NodeDir(member.ID))
 		machine, err := machineid.Read(folder)
 		if err != nil {
 			return err
@@ -155,7 +111,7 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 			fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, startAdvice(machine, folder))
 			continue
 		}
-		fmt.Fprintf(a.out, "  node %d at %s: copy %s to its host and %s\n", member.ID, member.Address, folder, startAdvice(machine, nodeFolder(member.ID)))
+		fmt.Fprintf(a.out, "  node %d at %s: copy %s to its host and %s\n", member.ID, member.Address, folder, startAdvice(machine, founding.NodeDir(member.ID)))
 	}
 	fmt.Fprintf(a.out, "applications use %s; keep %s offline\n", filepath.Join(dir, "client"), filepath.Join(dir, "operator"))
 	a.warnSmall(n)

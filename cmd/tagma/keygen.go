@@ -1,20 +1,13 @@
 package main
 
 import (
-	"crypto/ed25519"
-	"encoding/hex"
-	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 )
 
 func (a *app) keygenCmd() *cobra.Command {
@@ -53,7 +46,7 @@ Then install the cluster's genesis with tagma adopt.`,
 			if role == directory.NodeKey && part.Address == "" {
 				return usage("give the HOST:PORT at which others reach the node", "--address is missing")
 			}
-			if err := generateIdentity(given[0], &part); err != nil {
+			if err := founding.NewIdentity(given[0], &part); err != nil {
 				return err
 			}
 			r := reportIdentity(given[0], &part)
@@ -73,51 +66,4 @@ func identityFlags(cmd *cobra.Command, n *directory.Identity, note string) {
 	f.StringVar(&n.Address, "address", "", "`HOST:PORT` of the new node"+note)
 	f.StringVar(&n.Zone, "zone", "", "`zone` of the new node"+note)
 	f.StringVar(&n.Organisation, "organisation", "", "`name` of the organisation that runs the new node"+note)
-}
-
-// checkUnused refuses a directory that exists and is not empty.
-func checkUnused(dir string) error {
-	if entries, _ := os.ReadDir(dir); len(entries) > 0 && !files.IsEmptyVolume(dir) {
-		return advice.Refuse("choose another directory", "%s exists and is not empty", dir)
-	}
-	return nil
-}
-
-// generateIdentity creates dir with a new key, which signs part. The part is written
-// last, so that an incomplete directory cannot be registered.
-func generateIdentity(dir string, part *files.Part) error {
-	if err := part.Check(); err != nil {
-		return usage("correct the flag", "%v", err)
-	}
-	if err := checkUnused(dir); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	generate := generateKey
-	if part.Role == directory.NodeKey {
-		generate = node.Generate
-	}
-	signer, err := generate(dir)
-	if err != nil {
-		return err
-	}
-	if err := storage.SyncDir(storage.Disk(), filepath.Dir(filepath.Clean(dir))); err != nil {
-		return err
-	}
-	return files.WriteFile(filepath.Join(dir, files.PartFile), part.Sign(signer), 0o644)
-}
-
-func generateKey(dir string) (auth.Signer, error) {
-	_, key, err := ed25519.GenerateKey(nil)
-	if err != nil {
-		return nil, err
-	}
-	return auth.NewSigner(key), files.WriteKey(filepath.Join(dir, files.KeyFile), key)
-}
-
-func clusterID(g *client.Genesis) string {
-	id := g.ID()
-	return hex.EncodeToString(id[:])
 }

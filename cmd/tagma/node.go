@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
 )
@@ -119,7 +120,11 @@ cluster gives them replicas. Adding several at once copies less data.`,
 		}
 		for i, address := range addresses {
 			labels.Address = address
-			n, err := c.localNode(cmp.Or(inTurn(dirs, i), filepath.Join(a.dir, nodeFolder(c.before.Head.NextNode+i))), -1, labels)
+			dir := filepath.Join(a.dir, founding.NodeDir(c.before.Head.NextNode+i))
+			if len(dirs) > 0 {
+				dir = cmp.Or(dirs[i], dir)
+			}
+			n, err := c.localNode(dir, -1, labels)
 			if err != nil {
 				return nil, err
 			}

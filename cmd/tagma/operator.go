@@ -13,12 +13,13 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 )
 
 func (a *app) operatorCmd() *cobra.Command {
 	var threshold int
 	add := a.changeCmd(&cobra.Command{
-		Use: "add PART...", Short: "Add operators from their public parts", Args: args(1, maxClients, "public parts"),
+		Use: "add PART...", Short: "Add operators from their public parts", Args: args(1, founding.MaxClients, "public parts"),
 		Example: "  tagma operator add elm.txt --threshold 2",
 	}, func(c *change, paths []string) (directory.Command, error) {
 		x := &directory.ChangeOperators{Threshold: cmp.Or(threshold, c.before.Head.Threshold)}

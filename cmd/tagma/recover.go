@@ -13,6 +13,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -78,7 +79,7 @@ func (a *app) tellSuccessor(r *recovery, s *node.Salvaged) error {
 	case len(r.proposals) == 0 && len(g.Identities) == 0:
 		return a.tellCluster(r.dir, g)
 	}
-	text, err := describeGenesis(s.Created)
+	text, err := founding.Describe(s.Created)
 	if err != nil {
 		return err
 	}
@@ -138,7 +139,7 @@ func (a *app) recoverQuorum(r *recovery) error {
 	}
 	s, err := node.Recover(nil, r.from, to)
 	if err != nil {
-		return genesisUsage(err)
+		return founding.AsUsage(err)
 	}
 	a.noteBump(s)
 	return a.tellRecovery(r, s, s.Created)
@@ -156,7 +157,7 @@ func (r *recovery) target() (to node.NewCluster, err error) {
 		return to, usage("name the directory to create with --dir", "--dir is missing")
 	}
 	if len(r.members) > 0 {
-		g, err := plan("", false, r.members)
+		g, err := founding.Plan("", false, r.members)
 		if err != nil {
 			return to, err
 		}

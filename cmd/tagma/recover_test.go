@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -61,7 +62,7 @@ func TestRecoverQuorum(t *testing.T) {
 // Of two folders that are left one is of a node that was replaced, or both missed the
 // last change of members: then nobody is told that no write is lost.
 func TestLossIsTold(t *testing.T) {
-	g, err := plan("lost", false, []string{"a", "b", "c", "d"})
+	g, err := founding.Plan("lost", false, []string{"a", "b", "c", "d"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 )
 
 func (a *app) nodeReplaceCmd() *cobra.Command {
@@ -75,7 +76,7 @@ func successor(s *directory.Snapshot, id int, n directory.Identity) (directory.I
 // a node outside group 0 is replaced, so names that are taken are skipped.
 func (c *change) replacementDir(id int) string {
 	for epoch := c.conn.Group(0).Members().Epoch + 1; ; epoch++ {
-		if name := fmt.Sprintf("%s-%d", nodeFolder(id), epoch); !hasFile(c.dir, name) {
+		if name := fmt.Sprintf("%s-%d", founding.NodeDir(id), epoch); !hasFile(c.dir, name) {
 			return filepath.Join(c.dir, name)
 		}
 	}
@@ -116,7 +117,7 @@ func (c *change) awaitReplacement(ctx context.Context, x *directory.ReplaceNode)
 			return notSubmitted(c.report.Dirs, err)
 		}
 	}
-	c.report.replacement = &replacement{c.conn.Group(0).Members().Epoch, x.ID, inTurn(c.report.Dirs, 0), x.With.Address}
+	c.report.replacement = &replacement{c.conn.Group(0).Members().Epoch, x.ID, cmp.Or(c.report.Dirs...), x.With.Address}
 	if c.format == "json" {
 		return nil
 	}
