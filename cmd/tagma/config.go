@@ -13,6 +13,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
@@ -104,49 +105,39 @@ func settings(p client.GenesisParams) []setting {
 		{"view_timeout_max_ticks", ticks(p.ViewMaxTicks), true, "upper limit of the view-change timeout's back-off"},
 		{"window_slots", number(p.WindowSlots), true, "W: maximum slots (batches) in flight"},
 		{"checkpoint_interval_slots", number(p.IntervalSlots), true, "K: maximum slots between checkpoints; one is also due after 2 s"},
-		{"checkpoint_interval_bytes", size(p.IntervalBytes), true, "request bytes that trigger a checkpoint"},
+		{"checkpoint_interval_bytes", input.Size(p.IntervalBytes), true, "request bytes that trigger a checkpoint"},
 		{"log_slots", number(p.LogSlots), true, "L: slots kept above the stable checkpoint"},
-		{"batch_bytes", size(p.BatchBytes), true, "maximum batch size; a larger request gets its own batch"},
+		{"batch_bytes", input.Size(p.BatchBytes), true, "maximum batch size; a larger request gets its own batch"},
 		{"batch_requests", number(p.BatchRequests), true, "maximum requests per batch"},
 		{"quiet_ticks", ticks(p.QuietTicks), true, "idle time before the last slot is checkpointed"},
 		{"status_min_ticks", ticks(p.StatusMinTicks), true, "initial interval between status messages"},
 		{"status_max_ticks", ticks(p.StatusMaxTicks), true, "maximum interval between status messages"},
 		{"time_bound_ms", millis(p.TimeBoundMillis), true, "maximum clock skew between a batch's timestamp and a replica"},
 		{"pending_requests", number(p.PendingRequests), true, "P: maximum pending requests per replica"},
-		{"pending_bytes", size(p.PendingBytes), true, "maximum pending bytes per replica"},
+		{"pending_bytes", input.Size(p.PendingBytes), true, "maximum pending bytes per replica"},
 		{"client_pending_requests", number(p.ClientRequests), true, "maximum pending requests per client"},
-		{"client_pending_bytes", size(p.ClientBytes), true, "maximum pending bytes per client"},
-		{"key", size(kv.MaxKey), false, "longest key"},
-		{"operation", size(pbft.MaxOperation), false, "largest operation, value included"},
+		{"client_pending_bytes", input.Size(p.ClientBytes), true, "maximum pending bytes per client"},
+		{"key", input.Size(kv.MaxKey), false, "longest key"},
+		{"operation", input.Size(pbft.MaxOperation), false, "largest operation, value included"},
 		{"transaction", number(kv.MaxTxnOps), false, "operations in a branch of a transaction"},
-		{"answer", size(kv.MaxPayload), false, "maximum key-value data per response; larger ranges are paginated"},
-		{"request", fmt.Sprintf("%s, %d", size(pbft.MaxRequest), pbft.MaxOperations), false, "maximum bytes and operations per signed request"},
-		{"frame", size(transport.MaxFrame), false, "largest message"},
+		{"answer", input.Size(kv.MaxPayload), false, "maximum key-value data per response; larger ranges are paginated"},
+		{"request", fmt.Sprintf("%s, %d", input.Size(pbft.MaxRequest), pbft.MaxOperations), false, "maximum bytes and operations per signed request"},
+		{"frame", input.Size(transport.MaxFrame), false, "largest message"},
 		{"session_expiry", millis(s.Expiry), false, "idle time before a session expires"},
 		{"session_window", number(int(s.Window)), false, "maximum unacknowledged requests per session"},
 		{"session_records", number(s.Records), false, "maximum sessions per client and keyspace"},
-		{"session_results", size(int(s.Cached)), false, "cached results per session"},
-		{"client_flight", fmt.Sprintf("%d, %s", c.InFlight, size(c.InFlightSize)), false, "maximum requests and bytes in flight per client"},
+		{"session_results", input.Size(int(s.Cached)), false, "cached results per session"},
+		{"client_flight", fmt.Sprintf("%d, %s", c.InFlight, input.Size(c.InFlightSize)), false, "maximum requests and bytes in flight per client"},
 		{"client_retry", clientTicks(c.Retry) + " to " + clientTicks(c.RetryMax), false, "client retransmission interval, with exponential back-off"},
 		{"client_timeout", client.DefaultTimeout.String(), false, "default of --timeout"},
-		{"load_record", size(records.MaxRecord), false, "largest input record for load"},
-		{"txn_input", size(maxTxnText), false, "largest input for txn"},
-		{"password", size(passwordLimit - 1), false, "longest password"},
-		{"certificate_file", size(maxSmallFile), false, "largest TLS certificate, key or CA file"},
-		{"evidence_file", size(pbft.MaxEvidence), false, "largest evidence file"},
-		{"replay_file", size(maxReplayFile), false, "largest file for sim --replay"},
-		{"log_segment", size(storage.DefaultSegmentBytes), false, "size of a WAL segment, preallocated and recycled"},
+		{"load_record", input.Size(records.MaxRecord), false, "largest input record for load"},
+		{"txn_input", input.Size(maxTxnText), false, "largest input for txn"},
+		{"password", input.Size(passwordLimit - 1), false, "longest password"},
+		{"certificate_file", input.Size(maxSmallFile), false, "largest TLS certificate, key or CA file"},
+		{"evidence_file", input.Size(pbft.MaxEvidence), false, "largest evidence file"},
+		{"replay_file", input.Size(maxReplayFile), false, "largest file for sim --replay"},
+		{"log_segment", input.Size(storage.DefaultSegmentBytes), false, "size of a WAL segment, preallocated and recycled"},
 	}
-}
-
-func size(n int) string {
-	switch {
-	case n >= 1<<20 && n%(1<<19) == 0:
-		return fmt.Sprintf("%g MiB", float64(n)/(1<<20))
-	case n >= 1<<10 && n%(1<<10) == 0:
-		return fmt.Sprintf("%d KiB", n>>10)
-	}
-	return fmt.Sprintf("%d B", n)
 }
 
 func (a *app) configCheckCmd() *cobra.Command {

@@ -10,7 +10,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/console"
-	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
 const defaultConsole = "127.0.0.1:7380"
@@ -52,7 +51,7 @@ reach it. From another host, use an SSH tunnel.`,
 
 // consoleOptions opens a connection once, to report bad flags here and not in the browser.
 func (a *app) consoleOptions() (console.Options, error) {
-	o := console.Options{Client: a.routing.apply(client.Options{Dir: a.dir, Keyspace: a.keyspace, Timeout: a.timeout}), User: a.user, Explain: explainExhibit}
+	o := console.Options{Client: a.routing.apply(client.Options{Dir: a.dir, Keyspace: a.keyspace, Timeout: a.timeout}), User: a.user}
 	if !a.lacksClientKey() {
 		return o, a.with(func(*client.Client) error { return nil })
 	}
@@ -81,10 +80,3 @@ func listenConsole(cmd *cobra.Command, name string) (net.Listener, error) {
 }
 
 func consoleURL(l net.Listener) string { return "http://" + l.Addr().String() }
-
-func explainExhibit(x *health.Exhibit) (why, messages []string) {
-	for _, f := range frames(x.Roster, x.Item) {
-		messages = append(messages, f.line())
-	}
-	return reasons(x.Roster, x.Item), messages
-}

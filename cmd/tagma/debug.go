@@ -89,9 +89,9 @@ func (a *app) bundleCluster(ctx context.Context, b *doctor.Bundle, v clusterView
 	if err != nil {
 		return err
 	}
-	evidence := []itemText{}
+	evidence := []health.ExhibitText{}
 	for _, x := range health.GatherEvidence(ctx, v.conn, v.Snapshot, a.timeout).Items {
-		evidence = append(evidence, summary(&x))
+		evidence = append(evidence, x.Summary())
 	}
 	b.AddJSON("version.json", readVersions())
 	b.AddJSON("genesis.json", v.conn.Genesis())

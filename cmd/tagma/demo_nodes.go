@@ -160,7 +160,7 @@ func (d demoButtons) serve(ctx context.Context) (_ <-chan func(), stop func()) {
 		}
 	}
 	options := client.Options{Dir: d.dir, Keyspace: client.DefaultKeyspace, Timeout: client.DefaultTimeout}
-	return calls, console.Serve(d.console, console.Options{Client: options, Explain: explainExhibit, Demo: press})
+	return calls, console.Serve(d.console, console.Options{Client: options, Demo: press})
 }
 
 func (d demoButtons) act(ctx context.Context, action console.Action, id int) error {

@@ -1,25 +1,18 @@
 package main
 
 import (
-	"bufio"
 	"context"
-	"encoding/hex"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
-	"github.com/tagma-db/tagma/pbft"
 )
 
 func (a *app) evidenceCmd() *cobra.Command {
@@ -79,7 +72,7 @@ for tagma evidence verify.`,
 		if err != nil {
 			return err
 		}
-		x, err := pick(found, strings.ToLower(args[0]))
+		x, err := health.PickExhibit(found, strings.ToLower(args[0]))
 		if err != nil {
 			return err
 		}
@@ -111,9 +104,9 @@ faulty, and with code 4 otherwise.`,
 			if err != nil {
 				return err
 			}
-			var all []itemText
+			var all []health.ExhibitText
 			for _, name := range names {
-				t, err := verifyFile(genesis, known, name)
+				t, err := health.VerifyEvidenceFile(genesis, known, name)
 				if err != nil {
 					return err
 				}
@@ -141,28 +134,10 @@ func (a *app) gather(ctx context.Context, v clusterView) ([]health.Exhibit, erro
 	return e.Items, nil
 }
 
-// pick finds the one item whose id begins with the given digits.
-func pick(found []health.Exhibit, digits string) (*health.Exhibit, error) {
-	var hit *health.Exhibit
-	for i := range found {
-		if !strings.HasPrefix(hex.EncodeToString(found[i].ID[:]), digits) {
-			continue
-		}
-		if hit != nil {
-			return nil, advice.Refuse("give more digits", "several items begin with %q", digits)
-		}
-		hit = &found[i]
-	}
-	if hit == nil || digits == "" {
-		return nil, advice.Refuse("see `tagma evidence ls`", "evidence item %q was not found on any replica", digits)
-	}
-	return hit, nil
-}
-
 func (a *app) printEvidence(found []health.Exhibit) error {
-	list := []itemText{}
+	list := []health.ExhibitText{}
 	for i := range found {
-		list = append(list, summary(&found[i]))
+		list = append(list, found[i].Summary())
 	}
 	if a.format == "json" {
 		return writeJSON(a.out, map[string]any{"format": 1, "evidence": list})
@@ -174,21 +149,20 @@ func (a *app) printEvidence(found []health.Exhibit) error {
 	w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "ID\tACCUSED\tKIND\tCLASS\tMESSAGE\tVIEW\tSLOT\tSEEN BY\tGROUP")
 	for _, t := range list {
-		view, slot := place(t.Message, t.View, t.Seq)
+		view, slot := health.Place(t.Message, t.View, t.Seq)
 		fmt.Fprintf(w, "%.16s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\n", t.ID, t.Accused, t.Kind, t.Class, t.Message, view, slot, numbers(t.Seen), t.Group)
 	}
 	return w.Flush()
 }
 
 func (a *app) printExhibit(x *health.Exhibit, out string) error {
-	t := summary(x)
-	t.Why, t.Frames = reasons(x.Roster, x.Item), frames(x.Roster, x.Item)
+	t := x.Explain()
 	if a.format == "json" {
 		return writeJSON(a.out, t)
 	}
 	fmt.Fprintf(a.out, "%s against replica %d, %s, held by replicas %s of group %d\n%s\n\n", t.Kind, t.Accused, t.Class, numbers(t.Seen), t.Group, t.ID)
 	for _, f := range t.Frames {
-		fmt.Fprintf(a.out, "  %s\n", f.line())
+		fmt.Fprintf(a.out, "  %s\n", f.String())
 	}
 	fmt.Fprintf(a.out, "\n%s\n", strings.Join(t.Why, "\n"))
 	if out != "" {
@@ -197,7 +171,7 @@ func (a *app) printExhibit(x *health.Exhibit, out string) error {
 	return nil
 }
 
-func (a *app) printVerified(all []itemText) error {
+func (a *app) printVerified(all []health.ExhibitText) error {
 	bad := false
 	for _, t := range all {
 		bad = bad || !t.Proven
@@ -218,36 +192,4 @@ func (a *app) printVerified(all []itemText) error {
 		return errBad
 	}
 	return nil
-}
-
-// verifyFile judges one file by the members' keys alone.
-func verifyFile(genesis *client.Genesis, known *directory.Copy, name string) (t itemText, err error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return t, err
-	}
-	defer f.Close()
-	r, limit := bufio.NewReader(f), pbft.MaxEvidence
-	if head, _ := r.Peek(64); admin.IsBundle(head) {
-		limit = admin.MaxEvidenceFile
-	}
-	raw, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
-	if err != nil {
-		return t, err
-	}
-	if len(raw) > limit {
-		return itemText{File: name, Problem: "it is larger than the limit of " + size(limit) + " for an evidence file"}, nil
-	}
-	e, roster, err := admin.OpenEvidence(genesis, known, raw)
-	if err != nil {
-		return itemText{File: name, Problem: err.Error()}, nil
-	}
-	t = summary(&health.Exhibit{Exhibit: client.Exhibit{EvidenceRef: e.Ref(), Item: e}, Roster: roster})
-	t.File = name
-	if err := pbft.NewOpener(roster.Config, auth.Ed25519{}).Verify(e); err != nil {
-		t.Proven, t.Problem = false, err.Error()
-		return t, nil
-	}
-	t.Why, t.Frames = reasons(roster, e), frames(roster, e)
-	return t, nil
 }

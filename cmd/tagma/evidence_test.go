@@ -92,17 +92,6 @@ func TestVerifyNeedsNoCluster(t *testing.T) {
 	}
 }
 
-func TestPick(t *testing.T) {
-	found := make([]health.Exhibit, 2)
-	found[0].ID, found[1].ID = wire.Digest{0xab, 1}, wire.Digest{0xab, 2}
-	for digits, want := range map[string]string{"ab01": "", "ab02": "", "ab": "give more digits", "": "several", "cd": "see `tagma evidence ls`"} {
-		x, err := pick(found, digits)
-		if want == "" && (err != nil || hex.EncodeToString(x.ID[:2]) != digits) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
-			t.Errorf("%q: %v, %v", digits, x, err)
-		}
-	}
-}
-
 // TestEvidenceOutlivesARestart: an equivocator is on record, its item explains
 // itself and verifies while nothing runs, and a restart of all, in which it
 // behaves, forgets nothing.
@@ -111,7 +100,7 @@ func TestEvidenceOutlivesARestart(t *testing.T) {
 	c := startDemo(t, "--byzantine", "2=equivocate")
 	views := map[string]uint64{} // by item: a busy machine may change the view
 	list := func() (signed []string) {
-		var found struct{ Evidence []itemText }
+		var found struct{ Evidence []health.ExhibitText }
 		if err := json.Unmarshal([]byte(c.ok("", "evidence", "ls", "-w", "json")), &found); err != nil {
 			t.Fatal(err)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 
@@ -263,4 +264,16 @@ func (p *printer) rows(w io.Writer, reply kv.Reply) {
 func printLine(w io.Writer, format string, args ...any) error {
 	_, err := io.WriteString(w, escapeControls(fmt.Sprintf(format+"\n", args...)))
 	return err
+}
+
+// numbers are replicas in words.
+func numbers(ids []int) string {
+	if len(ids) == 0 {
+		return "none"
+	}
+	text := make([]string, len(ids))
+	for i, id := range ids {
+		text[i] = strconv.Itoa(id)
+	}
+	return strings.Join(text, ",")
 }

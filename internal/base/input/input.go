@@ -102,3 +102,14 @@ func (l *Lines) Next() ([]byte, error) {
 		}
 	}
 }
+
+// Size writes a limit in the largest binary unit that shows it exactly.
+func Size(n int) string {
+	switch {
+	case n >= 1<<20 && n%(1<<19) == 0:
+		return fmt.Sprintf("%g MiB", float64(n)/(1<<20))
+	case n >= 1<<10 && n%(1<<10) == 0:
+		return fmt.Sprintf("%d KiB", n>>10)
+	}
+	return fmt.Sprintf("%d B", n)
+}

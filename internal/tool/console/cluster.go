@@ -1,7 +1,6 @@
 package console
 
 import (
-	"encoding/hex"
 	"net/http"
 	"slices"
 	"time"
@@ -119,15 +118,15 @@ func (c *connection) evidence(*http.Request) (evidence, error) {
 		found := health.GatherEvidence(c.ctx, c.admin, v.Snapshot, c.options.Client.Timeout)
 		e := evidence{[]charge{}, found.Asked, found.Answered}
 		for _, x := range found.Items {
-			k := charge{Node: x.Roster.Node(x.Culprit), Kind: x.Charge.String(), Proven: x.Proven(), Items: 1, ID: hex.EncodeToString(x.ID[:8]), Group: x.Roster.Config.Group}
+			t := x.Explain()
+			k := charge{Node: t.Accused, Kind: t.Kind, Proven: t.Proven, Items: 1, ID: t.ID[:16], Group: t.Group, HeldBy: t.Seen, Why: t.Why}
 			if i := slices.IndexFunc(e.Charges, func(o charge) bool { return o.Node == k.Node && o.Kind == k.Kind && o.Proven == k.Proven }); i >= 0 {
 				e.Charges[i].Items++
 				continue
 			}
-			for _, seat := range x.Seen {
-				k.HeldBy = append(k.HeldBy, x.Roster.Node(seat))
+			for _, f := range t.Frames {
+				k.Messages = append(k.Messages, f.String())
 			}
-			k.Why, k.Messages = c.options.Explain(&x)
 			e.Charges = append(e.Charges, k)
 		}
 		return e

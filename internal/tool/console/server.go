@@ -29,8 +29,6 @@ type Options struct {
 	Client client.Options // needs a Timeout; the key browser starts in its Keyspace
 	User   string         // for whom keys are read; may be empty
 	NoData bool           // the key is an operator's or a node's, which cannot read keyspaces
-	// Explain says in sentences why an item of evidence convicts, and describes its messages.
-	Explain func(*health.Exhibit) (why, messages []string)
 	// Demo carries out a demo's buttons. If it is nil, the console is read-only.
 	Demo func(ctx context.Context, action Action, node int) error
 }

@@ -1,20 +1,27 @@
-package main
+package health
 
 import (
+	"bufio"
 	"encoding/hex"
 	"fmt"
+	"io"
+	"os"
 	"strconv"
 	"strings"
 
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// itemText is an item of evidence in words and numbers. Every text in it is made
+// ExhibitText is an item of evidence in words and numbers. Every text in it is made
 // here, none by a replica.
-type itemText struct {
+type ExhibitText struct {
 	File    string      `json:"file,omitempty"`
 	ID      string      `json:"id"`
 	Accused int         `json:"accused"` // a node ID
@@ -27,12 +34,12 @@ type itemText struct {
 	Seq     uint64      `json:"seq"`
 	Group   uint64      `json:"group"`
 	Seen    []int       `json:"seen,omitempty"` // replicas that hold it
-	Frames  []frameText `json:"frames,omitempty"`
+	Frames  []FrameText `json:"frames,omitempty"`
 	Why     []string    `json:"why,omitempty"`
 }
 
-// frameText is one message of an item.
-type frameText struct {
+// FrameText is one message of an item.
+type FrameText struct {
 	Message string `json:"message"`
 	Author  int    `json:"author"` // -1: none, its digest is its name
 	View    uint64 `json:"view"`
@@ -42,13 +49,14 @@ type frameText struct {
 	Bytes   int    `json:"bytes"`
 }
 
-func (f *frameText) line() string {
+// String describes the message in one line.
+func (f *FrameText) String() string {
 	who := ""
 	if f.Author >= 0 {
 		who = fmt.Sprintf(" by replica %d", f.Author)
 	}
 	where := ""
-	if view, slot := place(f.Message, f.View, f.Seq); view != "-" {
+	if view, slot := Place(f.Message, f.View, f.Seq); view != "-" {
 		where = ", view " + view
 		if slot != "-" {
 			where += ", slot " + slot
@@ -59,9 +67,9 @@ func (f *frameText) line() string {
 	return fmt.Sprintf("%s%s%s: %s (%d bytes, digest %.16s)", f.Message, who, where, f.Says, f.Bytes, f.Digest)
 }
 
-// place is the view and the slot that a message speaks of; "-" where its kind
+// Place is the view and the slot that a message speaks of; "-" where its kind
 // names none.
-func place(message string, view, seq uint64) (string, string) {
+func Place(message string, view, seq uint64) (string, string) {
 	v, s := strconv.FormatUint(view, 10), strconv.FormatUint(seq, 10)
 	switch message {
 	case "pre-prepare", "prepare", "commit":
@@ -74,9 +82,17 @@ func place(message string, view, seq uint64) (string, string) {
 	return "-", "-"
 }
 
-func summary(x *health.Exhibit) itemText {
+// Explain is Summary with the item's messages, and with why they convict.
+func (x *Exhibit) Explain() ExhibitText {
+	t := x.Summary()
+	t.Why, t.Frames = reasons(x.Roster, x.Item), frames(x.Roster, x.Item)
+	return t
+}
+
+// Summary says whom an item accuses, and of what.
+func (x *Exhibit) Summary() ExhibitText {
 	view, seq := x.Item.Place()
-	t := itemText{ID: hex.EncodeToString(x.ID[:]), Accused: x.Roster.Node(x.Culprit), Kind: x.Charge.String(), Class: "witnessed", Proven: x.Proven(),
+	t := ExhibitText{ID: hex.EncodeToString(x.ID[:]), Accused: x.Roster.Node(x.Culprit), Kind: x.Charge.String(), Class: "witnessed", Proven: x.Proven(),
 		Message: pbft.Kind(x.Item.Frames[0].Kind).String(), View: uint64(view), Seq: uint64(seq), Group: x.Roster.Config.Group}
 	for _, seat := range x.Seen {
 		t.Seen = append(t.Seen, x.Roster.Node(seat))
@@ -123,12 +139,12 @@ func reasons(r admin.Roster, e *pbft.Evidence) []string {
 // maxFrameTexts is how many messages of an item are described.
 const maxFrameTexts = 16
 
-func frames(r admin.Roster, e *pbft.Evidence) (out []frameText) {
+func frames(r admin.Roster, e *pbft.Evidence) (out []FrameText) {
 	for _, f := range e.Frames[:min(len(e.Frames), maxFrameTexts)] {
 		one := pbft.Evidence{Frames: []*wire.Frame{f}}
 		view, seq := one.Place()
 		d := f.Digest()
-		t := frameText{Message: pbft.Kind(f.Kind).String(), Author: r.Node(int(f.Author)), View: uint64(view), Seq: uint64(seq),
+		t := FrameText{Message: pbft.Kind(f.Kind).String(), Author: r.Node(int(f.Author)), View: uint64(view), Seq: uint64(seq),
 			Says: says(r.Config, f), Digest: hex.EncodeToString(d[:]), Bytes: len(f.Raw())}
 		out = append(out, t)
 	}
@@ -159,14 +175,53 @@ func says(cfg *pbft.Config, f *wire.Frame) string {
 	return "decodes"
 }
 
-// numbers are replicas in words.
-func numbers(ids []int) string {
-	if len(ids) == 0 {
-		return "none"
+// PickExhibit finds the one item whose id begins with the given digits.
+func PickExhibit(found []Exhibit, digits string) (*Exhibit, error) {
+	var hit *Exhibit
+	for i := range found {
+		if !strings.HasPrefix(hex.EncodeToString(found[i].ID[:]), digits) {
+			continue
+		}
+		if hit != nil {
+			return nil, advice.Refuse("give more digits", "several items begin with %q", digits)
+		}
+		hit = &found[i]
 	}
-	text := make([]string, len(ids))
-	for i, id := range ids {
-		text[i] = strconv.Itoa(id)
+	if hit == nil || digits == "" {
+		return nil, advice.Refuse("see `tagma evidence ls`", "evidence item %q was not found on any replica", digits)
 	}
-	return strings.Join(text, ",")
+	return hit, nil
+}
+
+// VerifyEvidenceFile judges one file by the members' keys alone.
+func VerifyEvidenceFile(genesis *client.Genesis, known *directory.Copy, name string) (t ExhibitText, err error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return t, err
+	}
+	defer func() { _ = f.Close() }() // it was only read
+	r, limit := bufio.NewReader(f), pbft.MaxEvidence
+	if head, _ := r.Peek(64); admin.IsBundle(head) {
+		limit = admin.MaxEvidenceFile
+	}
+	raw, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
+	if err != nil {
+		return t, err
+	}
+	if len(raw) > limit {
+		return ExhibitText{File: name, Problem: "it is larger than the limit of " + input.Size(limit) + " for an evidence file"}, nil
+	}
+	e, roster, err := admin.OpenEvidence(genesis, known, raw)
+	if err != nil {
+		return ExhibitText{File: name, Problem: err.Error()}, nil
+	}
+	x := Exhibit{Exhibit: client.Exhibit{EvidenceRef: e.Ref(), Item: e}, Roster: roster}
+	t = x.Summary()
+	t.File = name
+	if err := pbft.NewOpener(roster.Config, auth.Ed25519{}).Verify(e); err != nil {
+		t.Proven, t.Problem = false, err.Error()
+		return t, nil
+	}
+	t.Why, t.Frames = reasons(roster, e), frames(roster, e)
+	return t, nil
 }

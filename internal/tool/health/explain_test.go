@@ -1,0 +1,20 @@
+package health
+
+import (
+	"encoding/hex"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/wire"
+)
+
+func TestPick(t *testing.T) {
+	found := make([]Exhibit, 2)
+	found[0].ID, found[1].ID = wire.Digest{0xab, 1}, wire.Digest{0xab, 2}
+	for digits, want := range map[string]string{"ab01": "", "ab02": "", "ab": "give more digits", "": "several", "cd": "see `tagma evidence ls`"} {
+		x, err := PickExhibit(found, digits)
+		if want == "" && (err != nil || hex.EncodeToString(x.ID[:2]) != digits) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+			t.Errorf("%q: %v, %v", digits, x, err)
+		}
+	}
+}
