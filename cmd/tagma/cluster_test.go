@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/server/frontend"
 	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/storage"
@@ -245,11 +246,11 @@ func TestDemo(t *testing.T) {
 
 // TestDemoElsewhere: who types etcdctl without an address is told where it would go.
 func TestDemoElsewhere(t *testing.T) {
-	for gateway, told := range map[string]bool{defaultListen: false, "127.0.0.1:4711": true} {
+	for gateway, told := range map[string]bool{frontend.DefaultListen: false, "127.0.0.1:4711": true} {
 		var out bytes.Buffer
-		d := &demo{app: &app{out: &out}, genesis: &client.Genesis{}, listen: defaultListen, anyPort: true}
+		d := &demo{app: &app{out: &out}, genesis: &client.Genesis{}, listen: frontend.DefaultListen, anyPort: true}
 		d.tell(&demoFile{Gateway: gateway, Nodes: []demoNode{{Dir: nodeFolder(0)}}})
-		if strings.Contains(out.String(), defaultListen+" is in use: without --endpoints "+gateway) != told {
+		if strings.Contains(out.String(), frontend.DefaultListen+" is in use: without --endpoints "+gateway) != told {
 			t.Errorf("%s: %s", gateway, out.String())
 		}
 	}

@@ -133,7 +133,7 @@ func settings(p client.GenesisParams) []setting {
 		{"load_record", input.Size(records.MaxRecord), false, "largest input record for load"},
 		{"txn_input", input.Size(maxTxnText), false, "largest input for txn"},
 		{"password", input.Size(passwordLimit - 1), false, "longest password"},
-		{"certificate_file", input.Size(maxSmallFile), false, "largest TLS certificate, key or CA file"},
+		{"certificate_file", input.Size(files.MaxCertificate), false, "largest TLS certificate, key or CA file"},
 		{"evidence_file", input.Size(pbft.MaxEvidence), false, "largest evidence file"},
 		{"replay_file", input.Size(maxReplayFile), false, "largest file for sim --replay"},
 		{"log_segment", input.Size(storage.DefaultSegmentBytes), false, "size of a WAL segment, preallocated and recycled"},

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/server/frontend"
 )
 
 func writeConfigFile(t *testing.T, text string) string {
@@ -81,4 +83,18 @@ func FuzzConfigFile(f *testing.F) {
 			t.Errorf("the file overrode a flag (error: %v)", err)
 		}
 	})
+}
+
+func TestListenFlagAddsUp(t *testing.T) {
+	for want, flags := range map[string][]string{
+		frontend.DefaultListen: nil,
+		"a:1,b:2,c:3":          {"--listen=a:1,b:2", "--listen=c:3"},
+		"b:2":                  {"--listen=a:1", "--listen=", "--listen=b:2"},
+		"d:4,e:5":              {"--config", writeConfigFile(t, "listen: [d:4, e:5]")},
+	} {
+		cmd := new(app).gatewayCmd()
+		if err := errors.Join(cmd.ParseFlags(flags), fromConfigFile(cmd)); err != nil || cmd.Flag("listen").Value.String() != want {
+			t.Errorf("%q: %s, %v", flags, cmd.Flag("listen").Value, err)
+		}
+	}
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/server/frontend"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/quorum"
@@ -109,7 +110,7 @@ buttons of its web console.`,
 	consoleFlag(cmd, "console")
 	f := cmd.Flags()
 	f.StringVar(&dir, "dir", defaultDir, "`directory` of the cluster")
-	f.StringVar(&listen, "listen", defaultListen, "listen `address` of the etcd gateway; a free port is used if the default is busy")
+	f.StringVar(&listen, "listen", frontend.DefaultListen, "listen `address` of the etcd gateway; a free port is used if the default is busy")
 	f.IntVar(&count, "nodes", 4, "`number` of nodes of a new cluster")
 	f.StringArrayVar(&byzantine, "byzantine", nil, "`ID=BEHAVIOUR` of a node that misbehaves: "+behaviourList()+"; may be repeated")
 	f.BoolVar(&fresh, "fresh", false, "delete the existing demo cluster and create a new one")
@@ -324,25 +325,23 @@ func (d *demo) openGateway(file *demoFile) (end func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	at := address{listen: d.listen}
-	if !at.here() {
+	o := frontend.Options{Listen: d.listen}
+	if !o.Local() {
 		c.Close()
 		return nil, usage("listen on 127.0.0.1", "--listen %s: a demo listens only on loopback", d.listen)
 	}
-	g, l, err := newGateway(c, at)
+	s, err := frontend.Open(context.Background(), c, o)
 	if errors.Is(err, syscall.EADDRINUSE) && d.anyPort {
-		g, l, err = newGateway(c, address{listen: "127.0.0.1:0"})
+		s, err = frontend.Open(context.Background(), c, frontend.Options{Listen: "127.0.0.1:0"})
 	}
 	if err != nil {
 		c.Close()
 		return nil, err
 	}
-	served := make(chan error, 1)
-	go func() { served <- g.ServeAll(l...) }()
-	file.Gateway = l.String()
+	stop := s.Start()
+	file.Gateway = s.Addresses()
 	return func() {
-		g.Close()
-		<-served
+		stop()
 		c.Close()
 	}, d.write(file)
 }

@@ -151,3 +151,34 @@ func parseRevision(text string) (int64, error) {
 	}
 	return n, nil
 }
+
+// listFlag is a string flag with comma-separated items. Repeating it adds to them, and an
+// empty value clears them.
+type listFlag struct {
+	text *string
+	set  bool // the default is replaced
+}
+
+func (f *listFlag) String() string { return *f.text }
+
+func (*listFlag) Type() string { return "string" }
+
+func (f *listFlag) Set(text string) error {
+	if f.set && *f.text != "" && text != "" {
+		text = *f.text + "," + text
+	}
+	*f.text, f.set = text, true
+	return nil
+}
+
+// Append implements pflag.SliceValue, by which a configuration file may give a list.
+func (f *listFlag) Append(text string) error { return f.Set(text) }
+
+// Replace implements pflag.SliceValue.
+func (f *listFlag) Replace(items []string) error {
+	*f.text, f.set = strings.Join(items, ","), true
+	return nil
+}
+
+// GetSlice implements pflag.SliceValue.
+func (f *listFlag) GetSlice() []string { return strings.Split(*f.text, ",") }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,7 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 )
 
@@ -78,19 +77,6 @@ Only --etcd-user keeps its password; the command lists the users who need a new 
 	return cmd
 }
 
-// authority reads whose certificates are believed.
-func authority(path string) (*x509.CertPool, error) {
-	pem, err := input.ReadText(path, maxSmallFile)
-	if err != nil {
-		return nil, err
-	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(pem) {
-		return nil, usage("name a PEM file", "%s holds no certificate", path)
-	}
-	return pool, nil
-}
-
 // source is where an etcd is.
 type source struct{ endpoint, snapshot, login, cacert, cert, key string }
 
@@ -120,12 +106,12 @@ func (s *source) resolve(ctx context.Context, a *app) (*etcdmigrate.Source, erro
 		etcd.TLS = &tls.Config{}
 	}
 	if s.cacert != "" {
-		if etcd.TLS.RootCAs, err = authority(s.cacert); err != nil {
+		if etcd.TLS.RootCAs, err = files.ReadAuthority(s.cacert); err != nil {
 			return nil, err
 		}
 	}
 	if s.cert != "" {
-		pair, err := loadKeyPair(s.cert, s.key)
+		pair, err := files.ReadKeyPair(s.cert, s.key)
 		if err != nil {
 			return nil, advice.Wrap(err, "check --cert and --cert-key", "cannot load the client certificate: %v", err)
 		}

@@ -1,4 +1,4 @@
-package main
+package frontend
 
 import (
 	"errors"
@@ -14,43 +14,13 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 )
 
-// listFlag is a string flag with comma-separated items. Repeating it adds to them, and an
-// empty value clears them.
-type listFlag struct {
-	text *string
-	set  bool // the default is replaced
-}
-
-func (f *listFlag) String() string { return *f.text }
-func (*listFlag) Type() string     { return "string" }
-
-func (f *listFlag) Set(text string) error {
-	if f.set && *f.text != "" && text != "" {
-		text = *f.text + "," + text
-	}
-	*f.text, f.set = text, true
-	return nil
-}
-
-// Append implements pflag.SliceValue, by which a configuration file may give a list.
-func (f *listFlag) Append(text string) error { return f.Set(text) }
-
-// Replace implements pflag.SliceValue.
-func (f *listFlag) Replace(items []string) error {
-	*f.text, f.set = strings.Join(items, ","), true
-	return nil
-}
-
-// GetSlice implements pflag.SliceValue.
-func (f *listFlag) GetSlice() []string { return strings.Split(*f.text, ",") }
-
 // endpoint is one address to listen on.
 type endpoint struct {
 	scheme  string // http, https, unix, unixs, or empty for a bare HOST:PORT
 	address string // HOST:PORT, or a socket's path
 }
 
-// parseEndpoints reads the value of a listFlag. As in etcd, unix://NAME is a relative path.
+// parseEndpoints reads a comma-separated list. As in etcd, unix://NAME is a relative path.
 func parseEndpoints(flag, list string) (all []endpoint, err error) {
 	const next = "write HOST:PORT, http://HOST:PORT, https://HOST:PORT, unix://PATH or unixs://PATH"
 	for item := range strings.SplitSeq(list, ",") {
@@ -64,15 +34,15 @@ func parseEndpoints(flag, list string) (all []endpoint, err error) {
 		switch e.scheme {
 		case "unix", "unixs":
 			if e.address == "" {
-				return nil, usage(next, "%s %q has no path", flag, item)
+				return nil, advice.Usage(next, "%s %q has no path", flag, item)
 			}
 		case "", "http", "https":
 			e.address = strings.TrimSuffix(e.address, "/")
 			if _, port, err := net.SplitHostPort(e.address); err != nil || strings.ContainsAny(port, "/?#") {
-				return nil, usage(next, "%s %q needs a host and a port, and nothing after them", flag, item)
+				return nil, advice.Usage(next, "%s %q needs a host and a port, and nothing after them", flag, item)
 			}
 		default:
-			return nil, usage(next, "%s %q has an unknown scheme", flag, item)
+			return nil, advice.Usage(next, "%s %q has an unknown scheme", flag, item)
 		}
 		if !slices.Contains(all, e) || strings.HasSuffix(e.address, ":0") { // each port 0 is another port
 			all = append(all, e)

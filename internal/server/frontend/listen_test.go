@@ -1,4 +1,4 @@
-package main
+package frontend
 
 import (
 	"errors"
@@ -27,28 +27,14 @@ func TestListenAddresses(t *testing.T) {
 		{"unix://", "", "has no path"},
 		{"ftp://127.0.0.1:21", "", "unknown scheme"},
 	} {
-		at := address{listen: x.listen, cert: x.cert}
+		at := Options{Listen: x.listen, Cert: x.cert}
 		all, secure, err := at.endpoints()
 		if got := fmt.Sprint(all, secure); err == nil && got != x.want || err != nil && !strings.Contains(err.Error(), x.want) {
 			t.Errorf("%s: %s, %v; want %s", x.listen, got, err, x.want)
 		}
 	}
-	if at := (address{listen: "127.0.0.1:1,unix://a,gateway:2379"}); at.here() {
+	if at := (Options{Listen: "127.0.0.1:1,unix://a,gateway:2379"}); at.Local() {
 		t.Error("one remote address among local ones passes for local")
-	}
-}
-
-func TestListenFlagAddsUp(t *testing.T) {
-	for want, flags := range map[string][]string{
-		defaultListen: nil,
-		"a:1,b:2,c:3": {"--listen=a:1,b:2", "--listen=c:3"},
-		"b:2":         {"--listen=a:1", "--listen=", "--listen=b:2"},
-		"d:4,e:5":     {"--config", writeConfigFile(t, "listen: [d:4, e:5]")},
-	} {
-		cmd := new(app).gatewayCmd()
-		if err := errors.Join(cmd.ParseFlags(flags), fromConfigFile(cmd)); err != nil || cmd.Flag("listen").Value.String() != want {
-			t.Errorf("%q: %s, %v", flags, cmd.Flag("listen").Value, err)
-		}
 	}
 }
 

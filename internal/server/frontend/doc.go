@@ -1,0 +1,7 @@
+// Package frontend runs a gateway as `tagma gateway` and `tagma demo` do: it opens the
+// listen addresses, loads the certificates, serves metrics and drains on shutdown.
+//
+// A gateway acts with its own client key, and its clients cannot verify its answers. So
+// [Open] refuses to serve other hosts without TLS, and without either client certificates
+// or a keyspace with authentication. Errors about an option name its flag.
+package frontend

@@ -1,0 +1,134 @@
+package frontend
+
+import (
+	"context"
+	"crypto/tls"
+	"slices"
+	"strings"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// DefaultListen is where etcd's clients look first.
+const DefaultListen = "127.0.0.1:2379"
+
+// Options say where a gateway listens, and how it treats its clients.
+type Options struct {
+	Listen, Metrics   string          // comma-separated addresses; Metrics may be empty
+	Cert, Key, CACert string          // files
+	Advertise         []string        // client URLs, this gateway's first
+	MaxMemory         string          // a size such as 1GiB; empty for the default
+	Gateway           gateway.Options // Open sets its client, TLS and URLs
+}
+
+// checkAccess refuses to serve other hosts that need neither a certificate nor a password.
+func (o *Options) checkAccess(ctx context.Context, c *client.Client) error {
+	if o.Gateway.ClientCertAuth && o.CACert == "" {
+		return advice.Usage("add --cacert, --cert and --cert-key", "--client-cert-auth needs a CA to verify client certificates")
+	}
+	if o.Local() || o.CACert != "" || o.Cert == "" || o.Key == "" {
+		return nil
+	}
+	result, err := c.As("").Execute(ctx, kv.Access{Do: kv.AccessStatus})
+	if rules, _ := result.Reply.(kv.AccessReply); err == nil && !rules.Enabled {
+		return advice.Usage("run `tagma auth enable` first, or require client certificates with --cacert",
+			"--listen %s: authentication is disabled, so anyone who can connect would have full access", o.Listen)
+	}
+	return err
+}
+
+// limits returns the options that the flags set, after checking the limits.
+func (o *Options) limits() (g gateway.Options, err error) {
+	g = o.Gateway
+	if g.MaxConnections < 0 || g.MaxClientConnections < 0 {
+		return g, advice.Usage("give a positive number", "--max-connections and --max-client-connections cannot be negative")
+	}
+	if g.ProgressInterval != 0 && g.ProgressInterval < gateway.MinProgressInterval {
+		return g, advice.Usage("give a duration such as 10m", "--watch-progress-notify-interval must be at least %v", gateway.MinProgressInterval)
+	}
+	if o.MaxMemory != "" {
+		if g.MaxMemory, err = memory.Parse(o.MaxMemory); err != nil || g.MaxMemory < 16<<20 {
+			return g, advice.Usage("give a size such as 1GiB", "--max-memory %q is not a size of at least 16MiB", o.MaxMemory)
+		}
+	}
+	return g, nil
+}
+
+// Local reports whether only this host can connect. It leaves invalid addresses to endpoints.
+func (o *Options) Local() bool {
+	all, _ := parseEndpoints("--listen", o.Listen)
+	return !slices.ContainsFunc(all, func(e endpoint) bool { return !e.local() })
+}
+
+func (o *Options) hasCertificate() bool { return o.Cert != "" || o.Key != "" || o.CACert != "" }
+
+// endpoints checks --listen against the TLS flags, and reports whether any address uses TLS.
+func (o *Options) endpoints() (all []endpoint, secure bool, err error) {
+	if all, err = parseEndpoints("--listen", o.Listen); err != nil {
+		return nil, false, err
+	}
+	for _, e := range all {
+		if e.scheme == "http" && !e.local() {
+			return nil, false, advice.Usage("use https:// with --cert and --cert-key, or listen on 127.0.0.1: one gateway per host",
+				"--listen http://%s: others could use this gateway's key, and it could lie to them", e.address)
+		}
+		secure = secure || e.secure(o.hasCertificate())
+	}
+	if o.hasCertificate() && !secure {
+		return nil, false, advice.Usage("use https:// or unixs://, or omit the certificates", "--listen %s is without TLS, and certificates are given", o.Listen)
+	}
+	return all, secure, nil
+}
+
+// secure reads the certificates, and returns the name by which clients call the gateway.
+func (o *Options) secure() (conf *tls.Config, name string, err error) {
+	if (o.Cert == "" || o.Key == "") && o.Local() {
+		return nil, "", advice.Usage("give --cert and --cert-key", "--listen %s: TLS needs a certificate and its key", o.Listen)
+	} else if o.Cert == "" || o.Key == "" {
+		return nil, "", advice.Usage("give --cert and --cert-key, with --cacert to require client certificates, or none of them and listen on 127.0.0.1: one gateway per host",
+			"--listen %s: others could use this gateway's key, and it could lie to them", o.Listen)
+	}
+	pair, err := files.ReadKeyPair(o.Cert, o.Key)
+	if err != nil {
+		return nil, "", err
+	}
+	conf = &tls.Config{
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+			pair, err := files.ReadKeyPair(o.Cert, o.Key)
+			return &pair, err
+		}}
+	if o.CACert != "" {
+		conf.ClientAuth = tls.RequireAndVerifyClientCert
+		if conf.ClientCAs, err = files.ReadAuthority(o.CACert); err != nil {
+			return nil, "", err
+		}
+	}
+	switch leaf := pair.Leaf; {
+	case len(leaf.DNSNames) > 0 && !strings.HasPrefix(leaf.DNSNames[0], "*"):
+		name = leaf.DNSNames[0]
+	case len(leaf.IPAddresses) > 0:
+		name = leaf.IPAddresses[0].String()
+	default:
+		return nil, "", advice.Usage("name a certificate with the gateway's name or address", "%s has no usable DNS name or IP address (subject alternative name)", o.Cert)
+	}
+	return conf, name, nil
+}
+
+func (o *Options) listenForMetrics() (listeners, error) {
+	if o.Metrics == "" {
+		return nil, nil
+	}
+	all, err := parseEndpoints("--metrics", o.Metrics)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(all, func(e endpoint) bool { return e.scheme != "" && e.secure(false) }) {
+		return nil, advice.Usage("use http:// or unix://", "--metrics %s: the metrics listener has no TLS", o.Metrics)
+	}
+	return listenAll("--metrics", all, false)
+}
