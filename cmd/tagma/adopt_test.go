@@ -21,7 +21,7 @@ type installWatcher struct {
 
 func (w *installWatcher) Write(text []byte) (int, error) {
 	if strings.Contains(string(text), "cluster ID") {
-		w.shown, w.tooEarly = true, hasFile(w.dir, files.GenesisFile)
+		w.shown, w.tooEarly = true, files.Exists(w.dir, files.GenesisFile)
 	}
 	return len(text), nil
 }
@@ -39,7 +39,7 @@ func TestAdoptShowsBeforeItInstalls(t *testing.T) {
 	for _, dryRun := range []bool{true, false} {
 		out := &installWatcher{dir: dir}
 		err := (&adoption{app: &app{out: out, err: out}, join: true, dryRun: dryRun}).run(genesis, dir)
-		if installed := hasFile(dir, files.GenesisFile); err != nil || !out.shown || out.tooEarly || installed == dryRun {
+		if installed := files.Exists(dir, files.GenesisFile); err != nil || !out.shown || out.tooEarly || installed == dryRun {
 			t.Errorf("dry run %t: %v, %+v, installed: %t", dryRun, err, out, installed)
 		}
 	}

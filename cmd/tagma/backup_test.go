@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/tool/demo"
 )
 
 // TestBackup: a backup of one node is proven, and a new cluster goes on from it.
@@ -50,7 +52,7 @@ func TestBackup(t *testing.T) {
 
 // stable is the slot of the newest stable checkpoint that a node knows of.
 func (c *cluster) stable(id int) uint64 {
-	var file demoFile
+	var file demo.File
 	var s struct{ Stable uint64 }
 	text, err := os.ReadFile(filepath.Join(c.dir, "demo.json"))
 	if err == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/demo"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -33,7 +34,7 @@ Server CPU time is reported only for a local demo cluster.`,
 			if err := b.check(); err != nil {
 				return err
 			}
-			pids := demoPIDs(a.dir)
+			pids := demo.PIDs(a.dir)
 			return a.withStore(cmd.Context(), func(_ *client.Client, s store) error {
 				r, err := b.run(cmd.Context(), s, pids, newProgress(a.err, "operation", int64(b.seconds*1000)))
 				if err != nil {

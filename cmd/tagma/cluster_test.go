@@ -17,10 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/server/frontend"
 	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/tool/demo"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -63,7 +62,7 @@ func startDemo(t *testing.T, flags ...string) *cluster {
 	t.Cleanup(func() { c.stop() })
 	folders, _ := filepath.Glob(filepath.Join(c.dir, "node-*"))
 	for _, folder := range folders {
-		if nodePID(folder) == 0 {
+		if demo.NodePID(folder) == 0 {
 			t.Fatalf("the demo is ready, but %s is not running", folder)
 		}
 	}
@@ -165,7 +164,7 @@ func (c *cluster) ok(stdin string, args ...string) string {
 // kill ends a node as kill -9 does and waits until it is gone.
 func (c *cluster) kill(id int) {
 	c.t.Helper()
-	pid := readPID(filepath.Join(c.dir, nodeFolder(id)))
+	pid := demo.ReadPID(filepath.Join(c.dir, nodeFolder(id)))
 	if pid == 0 {
 		c.t.Fatalf("node %d has no process id", id)
 	}
@@ -231,7 +230,7 @@ func TestDemo(t *testing.T) {
 	if told := c.stderr.String(); !strings.Contains(told, "node 0 exited: signal: killed") || !strings.Contains(told, "stopped 3 nodes") {
 		t.Errorf("the demo told: %s", told)
 	}
-	if log, err := os.ReadFile(filepath.Join(c.dir, nodeFolder(1), logName)); err != nil || !strings.Contains(string(log), "msg=running node=1") ||
+	if log, err := os.ReadFile(filepath.Join(c.dir, nodeFolder(1), demo.LogName)); err != nil || !strings.Contains(string(log), "msg=running node=1") ||
 		!strings.HasSuffix(string(log), "msg=\"stopped cleanly\" node=1\n") {
 		t.Errorf("the log of node 1, %v: %s", err, log)
 	}
@@ -241,18 +240,6 @@ func TestDemo(t *testing.T) {
 	}
 	if a := c.run("", "demo", "--dir", c.dir); a.code != exitFailed || !strings.Contains(a.errors, "are running") {
 		t.Errorf("a second demo: %+v", a)
-	}
-}
-
-// TestDemoElsewhere: who types etcdctl without an address is told where it would go.
-func TestDemoElsewhere(t *testing.T) {
-	for gateway, told := range map[string]bool{frontend.DefaultListen: false, "127.0.0.1:4711": true} {
-		var out bytes.Buffer
-		d := &demo{app: &app{out: &out}, genesis: &client.Genesis{}, listen: frontend.DefaultListen, anyPort: true}
-		d.tell(&demoFile{Gateway: gateway, Nodes: []demoNode{{Dir: nodeFolder(0)}}})
-		if strings.Contains(out.String(), frontend.DefaultListen+" is in use: without --endpoints "+gateway) != told {
-			t.Errorf("%s: %s", gateway, out.String())
-		}
 	}
 }
 

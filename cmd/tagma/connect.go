@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"text/tabwriter"
@@ -29,11 +28,6 @@ func (a *app) adminFlags(cmd *cobra.Command, timeout time.Duration) {
 		f.Duration("timeout", timeout, "timeout for each operation")
 		a.routing.add(cmd)
 	}
-}
-
-func hasFile(dir, name string) bool {
-	_, err := os.Stat(filepath.Join(dir, name))
-	return err == nil
 }
 
 // keyUse returns the role of the key of dir. A directory that has not seen its key
@@ -79,8 +73,8 @@ func (a *app) withConn(dir string, use func(*admin.Conn) error) error {
 	if a.timeout <= 0 {
 		return usage("use a duration such as 5s", "--timeout %v is not positive", a.timeout)
 	}
-	if !hasFile(dir, client.GenesisFile) {
-		if hasFile(dir, files.PartFile) {
+	if !files.Exists(dir, client.GenesisFile) {
+		if files.Exists(dir, files.PartFile) {
 			return advice.Refuse("install it with `tagma adopt`", "%s has no genesis yet", dir)
 		}
 		return advice.Refuse("run `tagma demo`, or name the directory with --dir or TAGMA_DIR", "there is no cluster in %s", a.dir)
@@ -99,7 +93,7 @@ func (a *app) withConn(dir string, use func(*admin.Conn) error) error {
 		dirs = append(dirs, other)
 	}
 	for _, dir := range dirs {
-		if !hasFile(dir, files.FormatFile) { // a node keeps its own history
+		if !files.Exists(dir, files.FormatFile) { // a node keeps its own history
 			_ = conn.SaveHistory(dir) // the directory may be read-only
 		}
 	}

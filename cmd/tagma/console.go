@@ -37,7 +37,7 @@ reach it. From another host, use an SSH tunnel.`,
 				return errors.Join(err, l.Close())
 			}
 			defer console.Serve(l, options)()
-			if err := a.tell(map[string]any{"format": 1, "url": consoleURL(l)}, "console: %s\nready", consoleURL(l)); err != nil {
+			if err := a.tell(map[string]any{"format": 1, "url": console.URL(l)}, "console: %s\nready", console.URL(l)); err != nil {
 				return err
 			}
 			<-cmd.Context().Done()
@@ -78,5 +78,3 @@ func listenConsole(cmd *cobra.Command, name string) (net.Listener, error) {
 	}
 	return nil, advice.Refuse("choose another port with --"+name, "%v", err)
 }
-
-func consoleURL(l net.Listener) string { return "http://" + l.Addr().String() }

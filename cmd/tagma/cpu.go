@@ -1,37 +1,13 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/tagma-db/tagma/internal/base/input"
-	"github.com/tagma-db/tagma/internal/tool/founding"
 )
-
-// demoPIDs are the processes of the demo in a folder; none if it is no demo.
-// A node that was started again has its new id in its folder.
-func demoPIDs(dir string) (pids []int) {
-	text, err := input.ReadText(filepath.Join(dir, "demo.json"), maxSmallFile)
-	if err != nil {
-		return nil
-	}
-	var file demoFile
-	if json.Unmarshal(text, &file) != nil {
-		return nil
-	}
-	for _, n := range file.Nodes {
-		if pid := nodePID(filepath.Join(dir, founding.NodeDir(n.ID))); pid > 0 {
-			pids = append(pids, pid)
-		}
-	}
-	return pids
-}
 
 const clockTicks = 100 // a second, in /proc/PID/stat: fixed on Linux
 

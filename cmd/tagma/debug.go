@@ -14,6 +14,8 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/demo"
 	"github.com/tagma-db/tagma/internal/tool/doctor"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -106,16 +108,16 @@ func (a *app) bundleNodes(ctx context.Context, b *doctor.Bundle, src bundleSourc
 	names, _ := fs.Glob(os.DirFS(a.dir), "node-*") // the pattern is valid
 	for _, name := range names {
 		dir := filepath.Join(a.dir, name)
-		if b.AddListing(name+"/files.txt", dir); hasFile(dir, logName) {
-			b.AddLog(name+"/"+logName, filepath.Join(dir, logName))
+		if b.AddListing(name+"/files.txt", dir); files.Exists(dir, demo.LogName) {
+			b.AddLog(name+"/"+demo.LogName, filepath.Join(dir, demo.LogName))
 		}
 	}
-	nodes, err := readDemoNodes(a.dir)
+	file, err := demo.ReadFile(a.dir)
 	if err != nil {
 		b.Skip("the demo's monitors", err)
 	}
-	for _, n := range nodes {
-		if nodePID(filepath.Join(a.dir, n.Dir)) == n.PID { // otherwise another program may have the port
+	for _, n := range file.Nodes {
+		if demo.NodePID(filepath.Join(a.dir, n.Dir)) == n.PID { // otherwise another program may have the port
 			b.AddMonitor(ctx, n.Dir, n.Monitor, a.timeout)
 		}
 	}

@@ -108,7 +108,7 @@ func (c *cluster) checkMountedDirectory() {
 		_, err := os.Stat(filepath.Join(m.source, files.DirectoryFile))
 		return err
 	})
-	if c.must(m.install(dir, slog.New(slog.DiscardHandler))); !hasFile(dir, files.DirectoryFile) {
+	if c.must(m.install(dir, slog.New(slog.DiscardHandler))); !files.Exists(dir, files.DirectoryFile) {
 		c.t.Error("--identity did not copy the cluster directory")
 	}
 }

@@ -322,7 +322,7 @@ func operatorFlag(cmd *cobra.Command, dir *string) {
 
 // operatorDir resolves the --operator flag.
 func (a *app) operatorDir(flag string) string {
-	if nested := filepath.Join(a.dir, "operator"); flag != "" || hasFile(nested, client.KeyFile) || !hasFile(a.dir, client.KeyFile) {
+	if nested := filepath.Join(a.dir, "operator"); flag != "" || files.Exists(nested, client.KeyFile) || !files.Exists(a.dir, client.KeyFile) {
 		return cmp.Or(flag, nested)
 	}
 	return a.dir

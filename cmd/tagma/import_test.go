@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/tool/demo"
 )
 
 // TestEndpoint: an etcd is named by its address or, as for etcdctl, by a URL.
@@ -43,9 +45,9 @@ func TestImportFollows(t *testing.T) {
 	t.Parallel()
 	c := startDemo(t)
 	text, err := os.ReadFile(filepath.Join(c.dir, "demo.json"))
-	var demo demoFile
+	var file demo.File
 	if err == nil {
-		err = json.Unmarshal(text, &demo)
+		err = json.Unmarshal(text, &file)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +63,7 @@ func TestImportFollows(t *testing.T) {
 			if err != nil {
 				return
 			}
-			out, err := net.Dial("tcp", demo.Gateway)
+			out, err := net.Dial("tcp", file.Gateway)
 			if err != nil || !broken {
 				in.Close()
 				continue

@@ -4,5 +4,4 @@ package main
 const (
 	maxTxnText    = 8 << 20 // escapes make the text longer than the transaction
 	maxReplayFile = 64 << 20
-	maxSmallFile  = 1 << 20 // certificates, and the small files of a cluster's directory
 )

@@ -120,9 +120,6 @@ func TestEmptyVolumesAreAccepted(t *testing.T) {
 	expectOutput(t, exitDone, "init --dir cluster --nodes 1")
 	expectOutput(t, exitDone, "config check cluster", "node-0: ok")
 	expectOutput(t, exitFailed, "init --dir cluster --nodes 1", "not empty")
-	if err := removeCluster("cluster"); err != nil || !files.IsEmptyVolume("cluster") {
-		t.Errorf("demo --fresh does not leave an empty volume: %v", err)
-	}
 	expectOutput(t, exitFailed, "backup missing used")
 	if entries, err := os.ReadDir("used"); err != nil || len(entries) != 1 {
 		t.Errorf("a failed backup leaves %v, %v", entries, err)

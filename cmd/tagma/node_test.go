@@ -170,27 +170,3 @@ func TestKeyOfAnOpenChangeIsKept(t *testing.T) {
 		}
 	}
 }
-
-// demo --fresh deletes its cluster, and nothing that somebody has put beside it.
-func TestFreshSparesWhatIsNotItsOwn(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "demo")
-	for _, name := range []string{"node-0", "node-2-1", "client", "operator", "backup"} {
-		if err := os.MkdirAll(filepath.Join(dir, name), 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := removeCluster(dir); err == nil {
-		t.Fatal("a backup was deleted")
-	}
-	for _, name := range []string{"client", "backup"} {
-		if err := os.Remove(filepath.Join(dir, name)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := removeCluster(dir); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(dir); err == nil {
-		t.Fatal("the cluster is still there")
-	}
-}

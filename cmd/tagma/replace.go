@@ -76,7 +76,7 @@ func successor(s *directory.Snapshot, id int, n directory.Identity) (directory.I
 // a node outside group 0 is replaced, so names that are taken are skipped.
 func (c *change) replacementDir(id int) string {
 	for epoch := c.conn.Group(0).Members().Epoch + 1; ; epoch++ {
-		if name := fmt.Sprintf("%s-%d", founding.NodeDir(id), epoch); !hasFile(c.dir, name) {
+		if name := fmt.Sprintf("%s-%d", founding.NodeDir(id), epoch); !files.Exists(c.dir, name) {
 			return filepath.Join(c.dir, name)
 		}
 	}

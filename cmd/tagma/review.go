@@ -88,7 +88,7 @@ func (a *app) newestDirectory(ctx context.Context, dir string, recorded *directo
 	if err != nil { // such as a key that is not registered yet
 		return recorded, false
 	}
-	if !hasFile(dir, files.FormatFile) { // a node keeps its own history
+	if !files.Exists(dir, files.FormatFile) { // a node keeps its own history
 		_ = conn.SaveHistory(dir) // the directory may be read-only
 	}
 	return s, warning == ""

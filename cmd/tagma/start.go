@@ -184,14 +184,6 @@ func withNext(err error) error {
 	return advice.Wrap(err, `see docs/operating/troubleshoot.md`, "%s", text)
 }
 
-// replaceFile writes a file so that readers see the old or the new content.
-func replaceFile(path string, content []byte) error {
-	if err := os.WriteFile(path+".new", content, 0o644); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
-}
-
 // collectLess trades memory for time: a gateway's live heap is small, so the
 // collector may wait for more garbage, but not beyond a limit that keeps a
 // loaded one small too. GOGC and GOMEMLIMIT overrule it.

@@ -64,3 +64,9 @@ func WriteFile(path string, content []byte, mode fs.FileMode) error {
 	}
 	return ReplaceFile(path, content, mode)
 }
+
+// Exists reports whether dir has an entry of this name.
+func Exists(dir, name string) bool {
+	_, err := os.Stat(filepath.Join(dir, name))
+	return err == nil
+}

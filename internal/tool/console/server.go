@@ -131,3 +131,6 @@ func statusOf(err error) int {
 	}
 	return http.StatusServiceUnavailable
 }
+
+// URL is where a browser finds the console that serves l.
+func URL(l net.Listener) string { return "http://" + l.Addr().String() }

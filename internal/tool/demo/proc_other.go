@@ -1,6 +1,6 @@
 //go:build !unix
 
-package main
+package demo
 
 import (
 	"os"
@@ -16,6 +16,6 @@ func alive(pid int) bool {
 	if err != nil {
 		return false
 	}
-	p.Release()
+	_ = p.Release() // the process was found
 	return true
 }

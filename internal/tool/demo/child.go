@@ -1,7 +1,8 @@
-package main
+package demo
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -9,10 +10,14 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
+// LogName is the file in a node's directory that takes its output.
+const LogName = "log.txt"
+
 const (
-	logName   = "log.txt"
 	stopGrace = 10 * time.Second // for a child to stop cleanly
 
 	// rarely is a setting of Go's runtime. Each system call that finds a process idle wakes
@@ -36,7 +41,7 @@ type child struct {
 // share this computer, so each runs on its share of the processors: threads
 // that wake each other across all of them cost more than they bring.
 func (c *child) start(binary string, args []string, share int, exits chan<- *child) (err error) {
-	if c.log, err = os.OpenFile(filepath.Join(c.dir, logName), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644); err != nil {
+	if c.log, err = os.OpenFile(filepath.Join(c.dir, LogName), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644); err != nil {
 		return err
 	}
 	c.cmd = exec.Command(binary, args...)
@@ -54,12 +59,11 @@ func (c *child) start(binary string, args []string, share int, exits chan<- *chi
 	}
 	ownGroup(c.cmd)
 	if err := c.cmd.Start(); err != nil {
-		c.log.Close()
-		return err
+		return errors.Join(err, c.log.Close())
 	}
 	go func() {
 		err := c.cmd.Wait()
-		c.log.Close()
+		_ = c.log.Close() // only the child has written to it
 		c.status = "exit status 0"
 		if err != nil {
 			c.status = err.Error()
@@ -71,25 +75,25 @@ func (c *child) start(binary string, args []string, share int, exits chan<- *chi
 
 // lastLine is the last line of the node's log.
 func (c *child) lastLine() string {
-	f, err := os.Open(filepath.Join(c.dir, logName))
+	f, err := os.Open(filepath.Join(c.dir, LogName))
 	if err != nil {
 		return ""
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }() // it is only read
 	const tail = 4096
 	if size, err := f.Seek(0, io.SeekEnd); err == nil {
-		f.Seek(max(0, size-tail), io.SeekStart)
+		_, _ = f.Seek(max(0, size-tail), io.SeekStart) // otherwise nothing is read
 	}
 	text, err := io.ReadAll(io.LimitReader(f, tail))
 	if err != nil {
 		return ""
 	}
 	lines := bytes.Split(bytes.TrimSpace(text), []byte("\n"))
-	return oneLine(string(lines[len(lines)-1]))
+	return health.OneLine(string(lines[len(lines)-1]))
 }
 
 // left counts the nodes not yet reported as ended.
-func (d *demo) left() (n int) {
+func (d *Demo) left() (n int) {
 	for _, c := range d.nodes {
 		if !c.reported {
 			n++
@@ -100,12 +104,12 @@ func (d *demo) left() (n int) {
 
 // stopAll stops the nodes that run, and counts them and those that had to be
 // killed.
-func (d *demo) stopAll(exits <-chan *child) (stopped, forced int) {
+func (d *Demo) stopAll(exits <-chan *child) (stopped, forced int) {
 	left := 0
 	for _, c := range d.nodes {
 		if !c.reported {
 			left++
-			terminate(c.cmd.Process)
+			_ = terminate(c.cmd.Process) // fails only if it has exited
 		}
 	}
 	stopped = left
@@ -117,13 +121,13 @@ func (d *demo) stopAll(exits <-chan *child) (stopped, forced int) {
 			c.reported = true
 			left--
 			if c.status != "exit status 0" {
-				fmt.Fprintf(d.err, "node %d exited: %s; last log line: %s\n", c.id, c.status, c.lastLine())
+				d.options.Log("node %d exited: %s; last log line: %s", c.id, c.status, c.lastLine())
 			}
 		case <-grace.C:
 			for _, c := range d.nodes {
 				if !c.reported {
 					forced++
-					c.cmd.Process.Kill()
+					_ = c.cmd.Process.Kill()
 				}
 			}
 		}

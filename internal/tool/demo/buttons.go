@@ -1,0 +1,121 @@
+package demo
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/tool/console"
+	"github.com/tagma-db/tagma/internal/tool/founding"
+)
+
+// maxNodes bounds the processes that the console's button starts.
+const maxNodes = 32
+
+// buttons carries out the console's actions, on the goroutine that watches the nodes.
+type buttons struct {
+	*Demo
+	file  *File
+	exits chan *child
+}
+
+// serve starts the console. The caller runs what arrives in calls, until it calls stop.
+func (d buttons) serve(ctx context.Context) (_ <-chan func(), stop func()) {
+	calls := make(chan func())
+	press := func(request context.Context, action console.Action, id int) error {
+		done := make(chan error, 1)
+		select {
+		case calls <- func() { done <- errors.Join(d.act(ctx, action, id), d.write(d.file)) }:
+			return <-done
+		case <-request.Done():
+			return request.Err()
+		}
+	}
+	options := client.Options{Dir: d.dir, Keyspace: client.DefaultKeyspace, Timeout: client.DefaultTimeout}
+	return calls, console.Serve(d.options.Console, console.Options{Client: options, Demo: press})
+}
+
+func (d buttons) act(ctx context.Context, action console.Action, id int) error {
+	if action == console.Add {
+		return d.add(ctx)
+	}
+	i := slices.IndexFunc(d.file.Nodes, func(n Node) bool { return n.ID == id })
+	if i < 0 || !slices.Contains([]int{0, d.file.Nodes[i].PID}, NodePID(filepath.Join(d.dir, d.file.Nodes[i].Dir))) {
+		return advice.Refuse("control it from the terminal in which it runs", "the demo did not start node %d", id)
+	}
+	switch f := founding.GroupSize(d.genesis).F(); action {
+	case console.Corrupt:
+		if d.liars[id] == "" && len(d.liars) >= f {
+			return advice.Refuse("replace a lying node first, or start a demo with more --nodes", "no more nodes may lie: a group of this size tolerates %d", f)
+		}
+		d.liars[id] = "lie"
+	case console.Replace:
+		n, err := d.register(ctx, id, directory.Identity{})
+		if err != nil {
+			return err
+		}
+		d.file.Nodes[i] = n
+		delete(d.liars, id)
+	case console.Restart:
+		delete(d.liars, id)
+	}
+	d.options.Notice("console: %s node %d", action, id)
+	if d.stop(id, action == console.Kill); action == console.Kill {
+		return nil
+	}
+	return d.launch(d.file, i, d.exits)
+}
+
+// stop ends a node's process, if it runs, and waits for that. Signals fail only if it has exited.
+func (d buttons) stop(id int, force bool) {
+	i := slices.IndexFunc(d.nodes, func(c *child) bool { return c.id == id && !c.reported })
+	if i < 0 {
+		return
+	}
+	c, grace := d.nodes[i], time.Duration(0)
+	if !force {
+		_, grace = terminate(c.cmd.Process), stopGrace
+	}
+	defer time.AfterFunc(grace, func() { _ = c.cmd.Process.Kill() }).Stop()
+	for dead := <-d.exits; dead != c; dead = <-d.exits {
+		d.report(dead)
+	}
+	c.reported = true
+}
+
+func (d buttons) add(ctx context.Context) error {
+	count := len(d.file.Nodes)
+	if count >= maxNodes {
+		return advice.Refuse("add more with `tagma node add`", "the demo already runs %d nodes", count)
+	}
+	like := d.genesis.Nodes[count%len(d.genesis.Nodes)]
+	labels := directory.Identity{Organisation: like.Organisation}
+	labels.Zone = like.Zone
+	n, err := d.register(ctx, -1, labels)
+	if err != nil {
+		return err
+	}
+	d.options.Notice("console: add node %d", n.ID)
+	d.file.Nodes = append(d.file.Nodes, n)
+	return d.launch(d.file, count, d.exits)
+}
+
+// register has the cluster accept a new node at a free address.
+func (d buttons) register(ctx context.Context, replaces int, identity directory.Identity) (Node, error) {
+	var taken []string
+	for _, n := range d.file.Nodes {
+		taken = append(taken, n.Address)
+	}
+	addresses, err := d.ports.freeAddresses(2, taken...)
+	if err != nil {
+		return Node{}, err
+	}
+	identity.Address = addresses[0]
+	id, dir, err := d.options.Register(ctx, replaces, identity)
+	return Node{ID: id, Address: addresses[0], Monitor: addresses[1], Dir: filepath.Base(dir)}, err
+}
