@@ -13,6 +13,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/tool/demo"
+	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -201,13 +202,13 @@ func (b *bench) run(ctx context.Context, c store, pids []int, p *progress) (*ben
 
 // fill puts all keys, many at once.
 func (b *bench) fill(ctx context.Context, c store) error {
-	l := newLoader(c, loadTimeout)
+	l := records.NewLoader(c.Put, records.PutTimeout)
 	for k := range b.keys {
-		if !l.begin(ctx, &line{number: int64(k + 1), op: kv.Put{Key: b.key(k), Value: make([]byte, b.value)}}) {
+		if !l.Begin(ctx, int64(k+1), kv.Put{Key: b.key(k), Value: make([]byte, b.value)}) {
 			break
 		}
 	}
-	_, _, err := l.wait()
+	_, _, err := l.Wait()
 	return err
 }
 

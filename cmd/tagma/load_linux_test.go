@@ -116,11 +116,11 @@ func (c *cluster) loadPeakKiB(file []byte, keyspace string) (peak int) {
 // into it. Unlike resident memory, that shows growth on a small input.
 func TestLoadStreams(t *testing.T) {
 	for format, file := range inEveryFormat(t, generatedRecords(5000)) {
-		job := testLoader(nil, nil)
-		job.loader.put = func(context.Context, kv.Put) error { return nil }
+		discard := func(context.Context, kv.Put) (kv.PutReply, int64, error) { return kv.PutReply{}, 0, nil }
+		job := records.Job{Loader: records.NewLoader(discard, time.Minute), Note: t.Logf, Progress: func(int64, int) {}}
 		var heap, loaded []int64
 		measure := atRead(func() {
-			done, _, _ := job.loader.wait()
+			done, _, _ := job.Loader.Wait()
 			var m runtime.MemStats
 			runtime.GC()
 			runtime.ReadMemStats(&m)
@@ -128,7 +128,7 @@ func TestLoadStreams(t *testing.T) {
 		})
 		n := len(file) / 11
 		in := io.MultiReader(bytes.NewReader(file[:n]), measure, bytes.NewReader(file[n:10*n]), measure, bytes.NewReader(file[10*n:]))
-		if err := job.run(t.Context(), in, io.Discard); err != nil {
+		if _, err := job.Run(t.Context(), in); err != nil {
 			t.Fatal(err)
 		}
 		if loaded[0] == 0 || loaded[1] < 4000 || heap[1]-heap[0] > 1<<20 {

@@ -4,4 +4,7 @@
 // Each is detected from the content, never from a file name, and each streams, so
 // memory use depends on the largest record and not on the size of the input.
 // Where detection would be a guess, the error names the flag that settles it.
+//
+// A [Job] feeds the records of one input to a [Loader], which puts many at once. Whenever
+// it stops early, its error names the position from which the load can resume.
 package records

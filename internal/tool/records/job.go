@@ -1,0 +1,147 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/input"
+)
+
+// Job loads one input. Set the exported fields, and call Run once.
+type Job struct {
+	Loader               *Loader
+	Options              Options // Warn is set from Note
+	FromLine, FromRecord int64   // where to start, from 1
+	SkipInvalid          bool
+	Arguments            string // of the `tagma load` command that resumes
+
+	Note     func(format string, args ...any) // is told of warnings and skipped records
+	Progress func(records int64, bytes int)   // is told the records so far, and the bytes since the last call
+
+	unit     string // of positions: "line", or "record" where one line can hold many
+	position int64  // the first that was not handed to the loader
+	records  int64  // read so far
+	skipped  int64
+}
+
+// Result is the outcome of a Job that has reached the end of its input.
+type Result struct {
+	Loaded  int64  `json:"loaded"`
+	Skipped int64  `json:"skipped"`
+	Format  Format `json:"input_format"`
+	unit    string
+}
+
+// String is the result in one line.
+func (r Result) String() string {
+	if r.Skipped > 0 {
+		return fmt.Sprintf("loaded %d pairs, skipped %d invalid %ss", r.Loaded, r.Skipped, r.unit)
+	}
+	return fmt.Sprintf("loaded %d pairs", r.Loaded)
+}
+
+// Run loads everything that in has.
+func (j *Job) Run(ctx context.Context, in io.Reader) (Result, error) {
+	stop := context.AfterFunc(ctx, func() { j.Loader.fail(ctx.Err()) })
+	defer stop()
+	j.Options.Warn = func(message string) { j.Note("warning: %s", message) }
+	r, err := Open(io.TeeReader(in, bytesRead{j}), j.Options)
+	if err != nil {
+		return Result{}, advice.Refuse("nothing was loaded", "%v", err)
+	}
+	readErr := j.feed(ctx, r)
+	if ctx.Err() != nil {
+		j.Loader.fail(ctx.Err())
+	}
+	done, unacknowledged, err := j.Loader.Wait()
+	switch {
+	case err != nil:
+		return Result{}, j.stopped(err, min(unacknowledged, j.position))
+	case readErr != nil:
+		return Result{}, readErr
+	case done == 0 && j.skipped > 0:
+		return Result{}, advice.Refuse("check --format and --encoding; see `tagma load --help`", "nothing was loaded: all %d %ss are invalid", j.skipped, j.unit)
+	}
+	return Result{done, j.skipped, r.Format, j.unit}, nil
+}
+
+// feed hands out records until the input ends, is invalid, or the loader fails.
+func (j *Job) feed(ctx context.Context, r *Reader) error {
+	byLine := r.Format == JSONLines || r.Format == CSV
+	for started := false; ; {
+		record, err := r.Next()
+		if j.unit, j.position = "record", record.Number; byLine {
+			j.unit, j.position = "line", record.Line
+		}
+		early := record.Line < j.FromLine || record.Number < j.FromRecord
+		_, skippable := errors.AsType[InvalidError](err)
+		switch {
+		case err == io.EOF && !started && (early || !byLine && j.FromLine > 1):
+			return advice.Refuse("check --from-line and --from-record", "nothing was loaded: all %d records are before the starting position", record.Number-1)
+		case err == io.EOF && record.Number == 1:
+			j.Options.Warn("the input holds no records")
+			return nil
+		case err == io.EOF, ctx.Err() != nil:
+			return nil
+		case err != nil && (!skippable || !early && !j.SkipInvalid):
+			return j.unreadable(record, err, skippable)
+		case early:
+		case err != nil:
+			j.Note("%s is invalid and skipped: %v", j.where(record), err)
+			j.skipped++
+		case !j.Loader.Begin(ctx, j.position, record.Put):
+			return nil
+		}
+		started = started || !early
+		j.records = record.Number
+		j.Progress(j.records, 0)
+	}
+}
+
+func (j *Job) where(r Record) string {
+	if j.unit == "line" {
+		return fmt.Sprintf("line %d", r.Line)
+	}
+	return fmt.Sprintf("record %d (line %d)", r.Number, r.Line)
+}
+
+func (j *Job) resume(position int64) string {
+	return fmt.Sprintf("`tagma load %s --from-%s %d`", j.Arguments, j.unit, position)
+}
+
+// unreadable explains why reading stopped at a record.
+func (j *Job) unreadable(r Record, err error, skippable bool) error {
+	next := "fix it and run " + j.resume(j.position)
+	switch {
+	case errors.Is(err, ErrCorrupt):
+		return advice.Refuse("load an intact copy from its start", "stopped at %s: %v; the pairs loaded so far may be wrong too", j.where(r), err)
+	case errors.Is(err, input.ErrEncoding):
+		next = "run " + j.resume(j.position) + ` with the file's encoding, such as --encoding windows-1252, or write binary data in base64 as "key64" and "value64"`
+	case errors.Is(err, ErrUnknownFormat):
+		next = "for CSV, add --key-column and --value-column, or --no-header; otherwise " + next
+	}
+	if skippable {
+		next += ", or add --skip-invalid"
+	}
+	return advice.Refuse(next, "%s is invalid: %v; all %ss before it are loaded, none from it on", j.where(r), err, j.unit)
+}
+
+// stopped says up to which position everything is loaded, and how to resume.
+func (j *Job) stopped(err error, position int64) error {
+	cause, _ := advice.Split(err)
+	if errors.Is(err, context.Canceled) {
+		cause = "interrupted"
+	}
+	return advice.Wrap(err, "to resume, run "+j.resume(position), "%s; all %ss before %[2]s %d are acknowledged", cause, j.unit, position)
+}
+
+// bytesRead reports the bytes that are written to it as a job's progress.
+type bytesRead struct{ job *Job }
+
+func (b bytesRead) Write(p []byte) (int, error) {
+	b.job.Progress(b.job.records, len(p))
+	return len(p), nil
+}
