@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/tool/load"
 )
 
 // TestCommands compares what commands print with what etcdctl does.
@@ -82,11 +84,11 @@ func TestCommands(t *testing.T) {
 		}
 	}
 	perf := c.runWith(longTimeout, "", "check", "perf", "--seconds", "1", "-w", "json") // a busy machine may fail it
-	var r perfReport
+	var r load.PerfReport
 	if err := json.Unmarshal([]byte(perf.out), &r); err != nil || len(r.Checks) != 4 || r.Bench.Ops != 150 || r.Pass != (perf.code == exitDone) {
 		t.Errorf("check perf: %v, exit %d: %s%s", err, perf.code, perf.out, perf.errors)
 	}
-	if left := c.ok("", "get", "--prefix", perfKeys); left != "" {
+	if left := c.ok("", "get", "--prefix", load.PerfKeys); left != "" {
 		t.Errorf("check perf leaves %s", left)
 	}
 }

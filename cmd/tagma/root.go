@@ -70,6 +70,14 @@ func usage(next, cause string, args ...any) error { return advice.Usage(next, ca
 // errBad ends a command whose answer, already printed, is bad.
 var errBad = errors.New("the answer is bad")
 
+// judged ends a command that has printed a check, which gave printErr.
+func judged(passed bool, printErr error) error {
+	if printErr == nil && !passed {
+		return errBad
+	}
+	return printErr
+}
+
 // run carries out one command line and returns the exit code.
 func (a *app) run(ctx context.Context, args []string) int {
 	a.line = args

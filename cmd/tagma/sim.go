@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -22,6 +23,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/tool/load"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/sim"
 )
@@ -379,4 +381,17 @@ func (a *app) printSim(r *simReport) error {
 		fmt.Fprintf(&text, "\nseed %d violated %s\nreplay: %s", f.Seed, f.Violation, f.Replay)
 	}
 	return printLine(a.out, "%s", text.String())
+}
+
+// stopwatch measures the CPU time of this process, in seconds; where there is no
+// /proc, the time on the clock times the processors at work.
+func stopwatch() (read func() float64) {
+	began := time.Now()
+	before, ok := load.CPUSeconds([]int{os.Getpid()})
+	return func() float64 {
+		if now, still := load.CPUSeconds([]int{os.Getpid()}); ok && still {
+			return now - before
+		}
+		return time.Since(began).Seconds() * float64(min(simWorkers, runtime.NumCPU()))
+	}
 }

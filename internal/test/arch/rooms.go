@@ -22,7 +22,7 @@ var layers = [][]string{
 	{"internal/server/plumbing"},
 	{"internal/server/multihost", "internal/tool/admin", "internal/server/fingerprint", "internal/server/machineid", "internal/tool/etcdmigrate"},
 	{"node", "gateway", "sim", "internal/tool/health"},
-	{"internal/tool/console", "internal/tool/doctor", "internal/server/frontend", "internal/tool/founding"},
+	{"internal/tool/console", "internal/tool/doctor", "internal/tool/load", "internal/server/frontend", "internal/tool/founding"},
 	{"internal/tool/demo"},
 	{"cmd", "examples"},
 }

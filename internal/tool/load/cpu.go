@@ -1,19 +1,17 @@
-package main
+package load
 
 import (
 	"fmt"
 	"os"
-	"runtime"
 	"strconv"
 	"strings"
-	"time"
 )
 
 const clockTicks = 100 // a second, in /proc/PID/stat: fixed on Linux
 
-// cpuSeconds is the CPU time that processes have used so far; false if it
+// CPUSeconds is the CPU time that processes have used so far; false if it
 // cannot be read of all of them.
-func cpuSeconds(pids []int) (seconds float64, ok bool) {
+func CPUSeconds(pids []int) (seconds float64, ok bool) {
 	for _, pid := range pids {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		if err != nil {
@@ -33,17 +31,4 @@ func cpuSeconds(pids []int) (seconds float64, ok bool) {
 		}
 	}
 	return seconds, len(pids) > 0
-}
-
-// stopwatch measures the CPU time of this process, in seconds; where there is no
-// /proc, the time on the clock times the processors at work.
-func stopwatch() (read func() float64) {
-	began := time.Now()
-	before, ok := cpuSeconds([]int{os.Getpid()})
-	return func() float64 {
-		if now, still := cpuSeconds([]int{os.Getpid()}); ok && still {
-			return now - before
-		}
-		return time.Since(began).Seconds() * float64(min(simWorkers, runtime.NumCPU()))
-	}
 }

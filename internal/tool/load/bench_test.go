@@ -1,0 +1,45 @@
+package load
+
+import (
+	"errors"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// TestBenchTallies: however many callers there are, histograms are few, and
+// what callers note at once is counted.
+func TestBenchTallies(t *testing.T) {
+	tallies := newTallies(100_000)
+	if len(tallies) != maxTallies || len(newTallies(3)) != 3 {
+		t.Fatalf("%d tallies", len(tallies))
+	}
+	var group sync.WaitGroup
+	for range 100 {
+		group.Go(func() {
+			tallies[0].note(time.Millisecond, nil)
+			tallies[0].note(0, errors.New("failed"))
+			tallies[0].note(0, &client.Error{Outcome: pbft.OutcomeUnknown})
+		})
+	}
+	group.Wait()
+	if x := &tallies[0]; x.times.TotalCount() != 100 || x.failed != 100 || x.unknown != 100 || x.last == nil {
+		t.Errorf("%d done, %d failed, %d unknown, %v", x.times.TotalCount(), x.failed, x.unknown, x.last)
+	}
+}
+
+func TestCPUSeconds(t *testing.T) {
+	if _, err := os.Stat("/proc/self/stat"); err != nil {
+		return // no /proc: bench says null
+	}
+	if seconds, ok := CPUSeconds([]int{os.Getpid()}); !ok || seconds < 0 || seconds > 1e6 {
+		t.Errorf("%v, %v", seconds, ok)
+	}
+	if _, ok := CPUSeconds(nil); ok {
+		t.Error("no process, and yet a figure")
+	}
+}
