@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/tool/campaign"
 	"github.com/tagma-db/tagma/internal/tool/load"
 )
 
@@ -17,7 +18,7 @@ func TestReportsAsJSON(t *testing.T) {
 	if err != nil || string(text) != want {
 		t.Errorf("%s, %v", text, err)
 	}
-	text, err = json.Marshal(simReport{Format: 1})
+	text, err = json.Marshal(campaign.Report{Format: 1})
 	want = `{"format":1,"runs":0,"violations":0,"messages_per_s_core":0,"first_failure":null,"trace":""`
 	if err != nil || !strings.HasPrefix(string(text), want) {
 		t.Errorf("%s, %v", text, err)
@@ -30,7 +31,7 @@ func TestSim(t *testing.T) {
 	var traces []string
 	for range 2 {
 		code, stdout, stderr := tagma(t, "", "sim", "--runs", "1", "--seed", "3", "-w", "json", "--story", story)
-		var r simReport
+		var r campaign.Report
 		if err := json.Unmarshal([]byte(stdout), &r); err != nil || code != exitDone {
 			t.Fatalf("exit %d, %v: %s%s", code, err, stdout, stderr)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/campaign"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -135,7 +136,7 @@ func settings(p client.GenesisParams) []setting {
 		{"password", input.Size(passwordLimit - 1), false, "longest password"},
 		{"certificate_file", input.Size(files.MaxCertificate), false, "largest TLS certificate, key or CA file"},
 		{"evidence_file", input.Size(pbft.MaxEvidence), false, "largest evidence file"},
-		{"replay_file", input.Size(maxReplayFile), false, "largest file for sim --replay"},
+		{"replay_file", input.Size(campaign.MaxReplayFile), false, "largest file for sim --replay"},
 		{"log_segment", input.Size(storage.DefaultSegmentBytes), false, "size of a WAL segment, preallocated and recycled"},
 	}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"strconv"
@@ -19,25 +18,6 @@ const maxPlanNodes = 100_000
 type planFlags struct {
 	scalesim.Options
 	faulty, tolerance string
-}
-
-// forecast is the output of `tagma plan`.
-type forecast struct {
-	Nodes          int              `json:"nodes"`
-	GroupSize      int              `json:"group_size"`
-	Faults         int              `json:"faults_per_group"`
-	Groups         int              `json:"groups"`          // that store keyspaces
-	DirectoryGroup bool             `json:"directory_group"` // group 0 exists besides them
-	MaxOverMean    float64          `json:"max_over_mean"`
-	Faulty         float64          `json:"faulty"`
-	ExpectedBroken float64          `json:"expected_broken_groups"`
-	ChanceBroken   float64          `json:"chance_of_broken_group"`
-	Changes        []forecastChange `json:"changes"`
-}
-
-type forecastChange struct {
-	Added int `json:"nodes_added"` // negative: drained
-	scalesim.Cost
 }
 
 func (a *app) planCmd() *cobra.Command {
@@ -63,14 +43,14 @@ It assumes many keyspaces of similar size, and nodes that are faulty independent
 					return err
 				}
 			}
-			f, err := p.forecast(cmd.Context(), faulty)
+			f, err := scalesim.NewForecast(cmd.Context(), p.Options, p.tolerance, faulty)
 			if err != nil {
 				return err
 			}
 			if a.format == "json" {
 				return writeJSON(a.out, f)
 			}
-			return f.print(a.out)
+			return printForecast(a.out, f)
 		},
 	}
 	f := cmd.Flags()
@@ -107,43 +87,7 @@ func (p *planFlags) check() (float64, error) {
 	return faulty, nil
 }
 
-func (p *planFlags) forecast(ctx context.Context, faulty float64) (*forecast, error) {
-	c, err := scalesim.New(p.Options, nil)
-	if err != nil {
-		return nil, err
-	}
-	if err := c.Run(&directory.Configure{Name: "balance-tolerance", Value: p.tolerance}); err != nil {
-		return nil, err
-	}
-	if _, err := c.Settle(ctx); err != nil {
-		return nil, err
-	}
-	f := &forecast{Nodes: p.Nodes, GroupSize: p.GroupSize, Faults: quorum.Size(p.GroupSize).F(), Groups: len(c.LiveGroups()),
-		DirectoryGroup: len(c.Groups[0].Ranges) == 0, MaxOverMean: c.MaxOverMean(), Faulty: faulty}
-	if f.DirectoryGroup {
-		f.Groups--
-	}
-	f.ExpectedBroken, f.ChanceBroken = c.Risk(faulty)
-	for _, added := range []int{1, max(2, p.GroupSize), -1} {
-		if p.Nodes+added < p.GroupSize {
-			continue
-		}
-		trial := c.Clone()
-		cost, err := trial.Measure(ctx, func() error {
-			if added < 0 {
-				return trial.Drain(p.Nodes - 1)
-			}
-			return trial.Add(added)
-		})
-		if err != nil {
-			return nil, err
-		}
-		f.Changes = append(f.Changes, forecastChange{added, cost})
-	}
-	return f, nil
-}
-
-func (f *forecast) print(w io.Writer) error {
+func printForecast(w io.Writer, f *scalesim.Forecast) error {
 	var text strings.Builder
 	fmt.Fprintf(&text, "Nodes:    %d\nGroups:   %d of size %d, each tolerating %d faulty", f.Nodes, f.Groups, f.GroupSize, f.Faults)
 	if f.DirectoryGroup {

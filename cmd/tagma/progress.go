@@ -85,3 +85,19 @@ func (p *progress) clear() {
 		p.shown = false
 	}
 }
+
+// periodically calls show every few seconds until stop, for work of unknown size.
+func periodically(show func()) (stop func()) {
+	done := make(chan struct{})
+	go func() {
+		for ticks := time.Tick(linePause); ; {
+			select {
+			case <-done:
+				return
+			case <-ticks:
+				show()
+			}
+		}
+	}()
+	return func() { done <- struct{}{} }
+}

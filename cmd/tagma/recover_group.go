@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -86,7 +87,8 @@ For a cluster with a custom state machine, call node.RecoverGroup from its progr
 // recoverGroup writes the seeds, and returns the command that starts a group from them.
 func (c *change) recoverGroup(ctx context.Context, r node.GroupRecovery) (directory.Command, error) {
 	r.Revisions.BumpTo = cmp.Or(r.Revisions.BumpTo, machine.BumpTarget(time.Now().UnixMilli()))
-	defer c.showElapsed("rebuilding the state")()
+	began := time.Now()
+	defer periodically(func() { c.notice("[%v] rebuilding the state", time.Since(began).Round(time.Second)) })()
 	text, err := node.RecoverGroup(ctx, nil, c.routing.apply(client.Options{Dir: c.connectionDir(c.operator), Timeout: c.timeout}), r)
 	if err != nil {
 		return nil, err
@@ -108,20 +110,4 @@ func (c *change) recoverGroup(ctx context.Context, r node.GroupRecovery) (direct
 		}
 	}
 	return x, nil
-}
-
-// showElapsed prints a line every few seconds until stop, for work of unknown size.
-func (a *app) showElapsed(doing string) (stop func()) {
-	began, done := time.Now(), make(chan struct{})
-	go func() {
-		for {
-			select {
-			case <-done:
-				return
-			case <-time.After(linePause):
-				a.notice("[%v] %s", time.Since(began).Round(time.Second), doing)
-			}
-		}
-	}()
-	return func() { done <- struct{}{} }
 }

@@ -1,0 +1,66 @@
+package scalesim
+
+import (
+	"context"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// Forecast is the output of `tagma plan`.
+type Forecast struct {
+	Nodes          int              `json:"nodes"`
+	GroupSize      int              `json:"group_size"`
+	Faults         int              `json:"faults_per_group"`
+	Groups         int              `json:"groups"`          // that store keyspaces
+	DirectoryGroup bool             `json:"directory_group"` // group 0 exists besides them
+	MaxOverMean    float64          `json:"max_over_mean"`
+	Faulty         float64          `json:"faulty"`
+	ExpectedBroken float64          `json:"expected_broken_groups"`
+	ChanceBroken   float64          `json:"chance_of_broken_group"`
+	Changes        []ForecastChange `json:"changes"`
+}
+
+// ForecastChange is the cost of adding or draining nodes.
+type ForecastChange struct {
+	Added int `json:"nodes_added"` // negative: drained
+	Cost
+}
+
+// NewForecast models a cluster with a balance tolerance such as "10%", whose nodes are each
+// faulty with the given probability.
+func NewForecast(ctx context.Context, o Options, tolerance string, faulty float64) (*Forecast, error) {
+	c, err := New(o, nil)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Run(&directory.Configure{Name: "balance-tolerance", Value: tolerance}); err != nil {
+		return nil, err
+	}
+	if _, err := c.Settle(ctx); err != nil {
+		return nil, err
+	}
+	f := &Forecast{Nodes: o.Nodes, GroupSize: o.GroupSize, Faults: quorum.Size(o.GroupSize).F(), Groups: len(c.LiveGroups()),
+		DirectoryGroup: len(c.Groups[0].Ranges) == 0, MaxOverMean: c.MaxOverMean(), Faulty: faulty}
+	if f.DirectoryGroup {
+		f.Groups--
+	}
+	f.ExpectedBroken, f.ChanceBroken = c.Risk(faulty)
+	for _, added := range []int{1, max(2, o.GroupSize), -1} {
+		if o.Nodes+added < o.GroupSize {
+			continue
+		}
+		trial := c.Clone()
+		cost, err := trial.Measure(ctx, func() error {
+			if added < 0 {
+				return trial.Drain(o.Nodes - 1)
+			}
+			return trial.Add(added)
+		})
+		if err != nil {
+			return nil, err
+		}
+		f.Changes = append(f.Changes, ForecastChange{added, cost})
+	}
+	return f, nil
+}
