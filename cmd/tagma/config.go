@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/campaign"
 	"github.com/tagma-db/tagma/internal/tool/records"
+	"github.com/tagma-db/tagma/internal/tool/txntext"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -132,7 +133,7 @@ func settings(p client.GenesisParams) []setting {
 		{"client_retry", clientTicks(c.Retry) + " to " + clientTicks(c.RetryMax), false, "client retransmission interval, with exponential back-off"},
 		{"client_timeout", client.DefaultTimeout.String(), false, "default of --timeout"},
 		{"load_record", input.Size(records.MaxRecord), false, "largest input record for load"},
-		{"txn_input", input.Size(maxTxnText), false, "largest input for txn"},
+		{"txn_input", input.Size(txntext.MaxText), false, "largest input for txn"},
 		{"password", input.Size(passwordLimit - 1), false, "longest password"},
 		{"certificate_file", input.Size(files.MaxCertificate), false, "largest TLS certificate, key or CA file"},
 		{"evidence_file", input.Size(pbft.MaxEvidence), false, "largest evidence file"},

@@ -58,14 +58,14 @@ func TestOversizedInputIsRefused(t *testing.T) {
 
 func TestTxnAsEditorsSaveIt(t *testing.T) {
 	const text = "value(\"a\") = \"Köln\"\n\nput a x\n\nget a\n"
-	want, err := parseTxn(strings.NewReader(text), nil, nil, true)
+	want, err := parseTxn(strings.NewReader(text), true)
 	crlf := strings.ReplaceAll(text, "\n", "\r\n")
 	utf16, encodeErr := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(crlf)
 	if err := errors.Join(err, encodeErr); err != nil {
 		t.Fatal(err)
 	}
 	for _, saved := range []string{"\ufeff" + text, crlf, utf16} {
-		if got, err := parseTxn(strings.NewReader(saved), nil, nil, true); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := parseTxn(strings.NewReader(saved), true); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: %+v, %v", saved, got, err)
 		}
 	}
@@ -74,7 +74,7 @@ func TestTxnAsEditorsSaveIt(t *testing.T) {
 		strings.ReplaceAll(text, "\n", "\r"): "carriage return",
 		"\nput" + strings.Repeat(" a", 100):  "more than 64 words",
 	} {
-		if _, err := parseTxn(strings.NewReader(saved), nil, nil, true); err == nil || !strings.Contains(err.Error(), cause) {
+		if _, err := parseTxn(strings.NewReader(saved), true); err == nil || !strings.Contains(err.Error(), cause) {
 			t.Errorf("%q: %v, want %q", saved, err, cause)
 		}
 	}

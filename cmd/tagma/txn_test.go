@@ -2,15 +2,21 @@ package main
 
 import (
 	"bytes"
+	"io"
 	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/mutation"
+	"github.com/tagma-db/tagma/internal/tool/txntext"
 	"github.com/tagma-db/tagma/kv"
 )
 
 func key(s string) kv.Interval { return kv.Interval{Key: []byte(s)} }
+
+func parseTxn(in io.Reader, toEOF bool) (kv.Txn, error) {
+	return txntext.Parser{Op: parseOp, ToEOF: toEOF}.Parse(in)
+}
 
 func TestParseTxn(t *testing.T) {
 	op, err := parseTxn(strings.NewReader(`mod("key1") > "0"
@@ -24,7 +30,7 @@ get --prefix users/ --limit 3
 del a m
 
 put key1 created
-`), nil, nil, false)
+`), false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +63,7 @@ func TestParseTxnParts(t *testing.T) {
 		"mod(\"a\") = \"1\"":                  {1, 0, 0},
 		"  mod(\"a\") = \"1\"  \n \n get a\n": {1, 1, 0},
 	} {
-		op, err := parseTxn(strings.NewReader(text), nil, nil, false)
+		op, err := parseTxn(strings.NewReader(text), false)
 		if got := [3]int{len(op.Compares), len(op.Then), len(op.Else)}; err != nil || got != want {
 			t.Errorf("%q: %v, %v, want %v", text, got, err, want)
 		}
@@ -84,7 +90,7 @@ func TestParseTxnErrors(t *testing.T) {
 		"\nget \"\"\n":                  "the key is empty",
 		"\ndel --prefix --from-key a\n": "mutually exclusive",
 	} {
-		if _, err := parseTxn(strings.NewReader(text), nil, nil, false); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := parseTxn(strings.NewReader(text), false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}
@@ -96,7 +102,7 @@ func FuzzParseTxn(f *testing.F) {
 	f.Add([]byte("value(\"a\\x00\") = 'b'\ncreate(\"c\") != \"9\"\n\nget --order DESCEND --sort-by MODIFY 'a b' \"z\"\n\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		mutation.Around(t, text, func(text []byte) {
-			parseTxn(bytes.NewReader(text), nil, nil, false)
+			parseTxn(bytes.NewReader(text), false)
 		})
 	})
 }

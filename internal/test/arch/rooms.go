@@ -18,7 +18,7 @@ var layers = [][]string{
 	{"internal/base/advice", "internal/cluster/directory", "internal/state/engine"},
 	{"internal/cluster/files", "internal/cluster/control", "internal/cluster/planner"},
 	{"internal/cluster/group", "internal/tool/scalesim", "internal/cluster/route", "internal/state/proof"},
-	{"host", "client", "internal/tool/records"},
+	{"host", "client", "internal/tool/records", "internal/tool/txntext"},
 	{"internal/server/plumbing"},
 	{"internal/server/multihost", "internal/tool/admin", "internal/server/fingerprint", "internal/server/machineid", "internal/tool/etcdmigrate"},
 	{"node", "gateway", "sim", "internal/tool/health"},
