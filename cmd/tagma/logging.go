@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/tagma-db/tagma/internal/base/spool"
 )
 
 // logFlags configure the log of a node or gateway.
@@ -37,6 +39,6 @@ func (a *app) openLog(l logFlags) (log *slog.Logger, flush func(), err error) {
 	if err := level.UnmarshalText([]byte(l.level)); err != nil {
 		return nil, nil, usage("choose debug, info, warn or error", "unknown --log-level %q", l.level)
 	}
-	lines := newSpool(a.err, l.logger(a.err, slog.LevelWarn))
-	return l.logger(lines, level), lines.flush, nil
+	lines := spool.New(a.err, l.logger(a.err, slog.LevelWarn))
+	return l.logger(lines, level), lines.Flush, nil
 }

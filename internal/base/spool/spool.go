@@ -1,4 +1,4 @@
-package main
+package spool
 
 import (
 	"bytes"
@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// spool passes lines on without waiting for whoever reads them: a node whose log nobody
+// Writer passes lines on without waiting for whoever reads them: a node whose log nobody
 // reads goes on. Lines that find no room are dropped, and counted in the log.
-type spool struct {
+type Writer struct {
 	lines   chan []byte // nil asks for an answer in written
 	written chan struct{}
 	dropped atomic.Int64
@@ -18,16 +18,16 @@ type spool struct {
 
 const spoolLines = 4096 // that wait
 
-// newSpool reports dropped lines to direct, which must not write to the spool.
-func newSpool(to io.Writer, direct *slog.Logger) *spool {
-	s := &spool{lines: make(chan []byte, spoolLines), written: make(chan struct{}, 1)}
+// New reports dropped lines to direct, which must not write to the spool.
+func New(to io.Writer, direct *slog.Logger) *Writer {
+	s := &Writer{lines: make(chan []byte, spoolLines), written: make(chan struct{}, 1)}
 	go func() {
 		for line := range s.lines {
 			if n := s.dropped.Swap(0); n > 0 {
 				direct.Warn("log lines were dropped because the output was blocked", "lines", n)
 			}
 			if line != nil {
-				to.Write(line)
+				_, _ = to.Write(line) // there is nowhere to report a failure
 			} else {
 				s.written <- struct{}{}
 			}
@@ -36,7 +36,8 @@ func newSpool(to io.Writer, direct *slog.Logger) *spool {
 	return s
 }
 
-func (s *spool) Write(line []byte) (int, error) {
+// Write queues a line, or drops it. It never fails.
+func (s *Writer) Write(line []byte) (int, error) {
 	select {
 	case s.lines <- bytes.Clone(line):
 	default:
@@ -45,8 +46,8 @@ func (s *spool) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// flush gives the reader a second for what waits. The process ends then.
-func (s *spool) flush() {
+// Flush gives the reader a second for what waits. The process ends then.
+func (s *Writer) Flush() {
 	over := time.After(time.Second)
 	select {
 	case s.lines <- nil:
