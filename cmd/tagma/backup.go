@@ -13,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -63,11 +62,11 @@ of one group. For a custom state machine, call node.WriteBackup from its program
 
 func (a *app) backupCluster(ctx context.Context, to string) (*node.Salvaged, error) {
 	// Connecting once explains a wrong --dir, and notices an upgrade that admits the operator.
-	if err := a.withConn(a.connectionDir(""), func(conn *admin.Conn) error { _, err := conn.Latest(ctx); return err }); err != nil {
+	if err := a.withConn("", func(conn *admin.Conn) error { _, err := conn.Latest(ctx); return err }); err != nil {
 		return nil, err
 	}
 	shown := time.Now()
-	return node.BackupCluster(ctx, a.routing.apply(client.Options{Dir: a.connectionDir(""), Timeout: a.timeout}), to, func(p node.BackupProgress) {
+	return node.BackupCluster(ctx, a.adminOptions(""), to, func(p node.BackupProgress) {
 		switch {
 		case p.Moves == 0 && p.Copied == p.Groups:
 			a.notice("copied %.1f MB; verifying", float64(p.Bytes)/1e6)

@@ -3,20 +3,16 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
-	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 )
 
 func (a *app) clientCmd() *cobra.Command {
@@ -28,9 +24,8 @@ func (a *app) clientCmd() *cobra.Command {
 --timeout, it exits with code 3, and tagma client ls shows when all have.`,
 		Example: "  tagma client revoke billing",
 		Args:    args(1, 1, "a name or a key"),
-	}, func(c *change, given []string) (directory.Command, error) {
-		x, err := findIdentity("client", given[0], c.before.Policy.Clients, func(x directory.Client) (string, auth.PublicKey) { return x.Name, x.Key })
-		return &directory.RevokeClient{Key: x.Key, Name: x.Name}, err
+	}, func(c *governance.Change, given []string) (directory.Command, error) {
+		return c.RevokeClient(given[0])
 	})
 	cmd := groupCmd("client", "Manage the keys and rights of applications")
 	cmd.AddCommand(a.clientAddCmd(), revoke, a.viewCmd(&cobra.Command{Use: "ls", Short: "List the clients and their rights", Example: "  tagma client ls"}, a.listClients))
@@ -68,7 +63,7 @@ proofs for a client that is not confined to keyspaces.`,
 	return cmd
 }
 
-func (o *clientFlags) command(c *change, paths []string) (_ directory.Command, err error) {
+func (o *clientFlags) command(c *governance.Change, paths []string) (_ directory.Command, err error) {
 	x := directory.Client{Rights: directory.FounderRights, Keyspaces: o.keyspaces}
 	switch {
 	case (len(paths) == 0) == (o.out == ""):
@@ -91,35 +86,12 @@ func (o *clientFlags) command(c *change, paths []string) (_ directory.Command, e
 	if o.out == "" {
 		part, err = files.ReadPartOf(directory.ClientKey, paths[0])
 	} else {
-		part, err = c.localClient(o.out, cmp.Or(o.name, filepath.Base(o.out)))
+		part, err = c.NewClient(o.out, cmp.Or(o.name, filepath.Base(o.out)))
 	}
 	if err != nil {
 		return nil, err
 	}
-	if known := c.before.Policy.Client(part.Key); known != nil {
-		part.Name = known.Name
-	}
-	x.Key, x.Name = part.Key, cmp.Or(o.name, partName(part))
-	return &directory.PutClient{Client: x}, nil
-}
-
-// localClient generates a key, and arranges for its directory to be created.
-func (c *change) localClient(dir, name string) (*files.Part, error) {
-	_, key, err := ed25519.GenerateKey(nil)
-	if err != nil {
-		return nil, err
-	}
-	part := &files.Part{Role: directory.ClientKey, Name: name}
-	text := part.Sign(auth.NewSigner(key))
-	c.report.Dirs, c.notes = []string{dir}, []string{"the application uses --dir " + dir}
-	c.create = append(c.create, func(context.Context) error {
-		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return err
-		}
-		return errors.Join(files.WriteKey(filepath.Join(dir, files.KeyFile), key), files.WriteFile(filepath.Join(dir, files.PartFile), text, 0o644),
-			files.WriteFile(filepath.Join(dir, files.GenesisFile), c.conn.Genesis().Encode(), 0o644), c.conn.SaveHistory(dir))
-	})
-	return part, founding.CheckUnused(dir)
+	return c.PutClient(part, o.name, x), nil
 }
 
 type clientEntry struct {

@@ -52,12 +52,12 @@ reach it. From another host, use an SSH tunnel.`,
 // consoleOptions opens a connection once, to report bad flags here and not in the browser.
 func (a *app) consoleOptions() (console.Options, error) {
 	o := console.Options{Client: a.routing.apply(client.Options{Dir: a.dir, Keyspace: a.keyspace, Timeout: a.timeout}), User: a.user}
-	if !a.lacksClientKey() {
+	if !a.keys("").LacksClient() {
 		return o, a.with(func(*client.Client) error { return nil })
 	}
 	a.reportDataFlags()
-	o.Client.Dir, o.NoData = a.connectionDir(""), true
-	return o, a.withConn(o.Client.Dir, func(*admin.Conn) error { return nil })
+	o.Client.Dir, o.NoData = a.keys("").ConnectionDir(), true
+	return o, a.withConn("", func(*admin.Conn) error { return nil })
 }
 
 func consoleFlag(cmd *cobra.Command, name string) {

@@ -58,7 +58,7 @@ Exit code 4 means that it found a problem. Notes do not affect the exit code.`,
 
 func (a *app) collectFacts(ctx context.Context, v clusterView) (_ doctor.Facts, err error) {
 	src := doctor.Source{Conn: v.conn, Directory: v.Snapshot, User: a.user, Keyspace: a.keyspace, Timeout: a.timeout}
-	if a.lacksClientKey() {
+	if a.keys("").LacksClient() {
 		a.reportDataFlags()
 	} else {
 		if src.Client, err = a.open(); err != nil {

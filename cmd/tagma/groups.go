@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -22,7 +23,7 @@ Groups of 4 tolerate one faulty replica, and groups of 7 two. Add and start enou
 nodes first. A new replica copies the data before it gets a vote.`,
 		Example: "  tagma group resize 7 --wait\n  tagma group resize 4 --remove 4,5,6 --wait",
 		Args:    args(1, 1, "a size"),
-	}), func(_ *change, given []string) (directory.Command, error) {
+	}), func(_ *governance.Change, given []string) (directory.Command, error) {
 		size, errSize := parseNumber("group size", given[0])
 		ids, err := parseNodeIDs(remove)
 		return &directory.Resize{Size: size, Remove: ids}, cmp.Or(errSize, err)

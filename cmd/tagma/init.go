@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/quorum"
 )
 
@@ -108,10 +109,10 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 			return err
 		}
 		if host, _, _ := net.SplitHostPort(member.Address); net.ParseIP(host).IsLoopback() {
-			fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, startAdvice(machine, folder))
+			fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, governance.StartAdvice(machine, folder))
 			continue
 		}
-		fmt.Fprintf(a.out, "  node %d at %s: copy %s to its host and %s\n", member.ID, member.Address, folder, startAdvice(machine, founding.NodeDir(member.ID)))
+		fmt.Fprintf(a.out, "  node %d at %s: copy %s to its host and %s\n", member.ID, member.Address, folder, governance.StartAdvice(machine, founding.NodeDir(member.ID)))
 	}
 	fmt.Fprintf(a.out, "applications use %s; keep %s offline\n", filepath.Join(dir, "client"), filepath.Join(dir, "operator"))
 	a.warnSmall(n)

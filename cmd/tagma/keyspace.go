@@ -5,16 +5,15 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -32,21 +31,21 @@ answer, ls lists the others and exits with code 4.`,
 	move := a.changeCmd(&cobra.Command{
 		Use: "move NAME GROUP", Short: "Move a keyspace to another group while it is in use", Example: "  tagma keyspace move default 3 --wait",
 		Args: keyspaceArgs(2, "a keyspace and a group"),
-	}, func(c *change, given []string) (directory.Command, error) {
+	}, func(c *governance.Change, given []string) (directory.Command, error) {
 		target, err := parseNumber("group ID", given[1])
-		if err == nil && c.storesNothing(given[0]) {
-			c.notes = append(c.notes, fmt.Sprintf("keyspace %q stores nothing yet; if the name is mistyped, see `tagma keyspace ls`", given[0]))
+		if err != nil {
+			return nil, err
 		}
-		return &directory.MoveKeyspace{Keyspace: []byte(given[0]), Target: uint64(target)}, err
+		return c.MoveKeyspace(given[0], uint64(target)), nil
 	})
 	var yes bool
 	remove := a.changeCmd(&cobra.Command{
 		Use: "delete NAME", Short: "Delete a keyspace with its history, leases and users", Example: "  tagma keyspace delete staging --yes", Args: keyspaceArgs(1, "a keyspace"),
-	}, func(c *change, given []string) (directory.Command, error) {
-		if !yes && c.propose == "" {
+	}, func(c *governance.Change, given []string) (directory.Command, error) {
+		if !yes && !c.Proposes() {
 			return nil, usage("add --yes to confirm", "deleting keyspace %q cannot be undone", given[0])
 		}
-		return c.keyspaceTask(directory.DeleteKeyspace, given[0]), nil
+		return c.KeyspaceTask(directory.DeleteKeyspace, given[0]), nil
 	})
 	remove.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
 	reset := a.changeCmd(&cobra.Command{
@@ -54,30 +53,12 @@ answer, ls lists the others and exits with code 4.`,
 		Long: `Reset-access does what tagma auth disable does, without the root user. Data, users
 and roles stay. Set a new password for root, then run tagma auth enable.`,
 		Args: keyspaceArgs(1, "a keyspace"),
-	}, func(c *change, given []string) (directory.Command, error) {
-		return c.keyspaceTask(directory.ResetAccess, given[0]), nil
+	}, func(c *governance.Change, given []string) (directory.Command, error) {
+		return c.KeyspaceTask(directory.ResetAccess, given[0]), nil
 	})
 	cmd := groupCmd("keyspace", "List, move and delete keyspaces")
 	cmd.AddCommand(ls, describe, move, remove, reset)
 	return cmd
-}
-
-// storesNothing reports whether the owner says that a keyspace is empty. If it does not
-// answer, the command goes on, because it may be what the group needs.
-func (c *change) storesNothing(name string) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), min(c.timeout, client.DefaultTimeout))
-	defer cancel()
-	k, err := c.conn.Keyspace(ctx, c.before.Owner([]byte(name)).ID, []byte(name))
-	return err == nil && k.Counted && k.Bytes == 0 && !k.Deleting
-}
-
-// keyspaceTask points out what is probably a mistyped name. The task runs all the same,
-// because scripts repeat deletions.
-func (c *change) keyspaceTask(kind directory.TaskKind, name string) directory.Command {
-	if c.storesNothing(name) {
-		c.report.Warning = fmt.Sprintf("keyspace %q stored nothing; if the name is mistyped, see `tagma keyspace ls`", name)
-	}
-	return &directory.RunTask{Kind: kind, Keyspace: []byte(name)}
 }
 
 // keyspaceArgs checks arguments that begin with the name of a keyspace.

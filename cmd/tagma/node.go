@@ -3,22 +3,18 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
-	"errors"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
-	"github.com/tagma-db/tagma/node"
 )
 
 // maxNodeArgs bounds the nodes that one command names.
@@ -44,7 +40,7 @@ one. Keep the nodes running until that is complete. Drain refuses to leave fewer
 active nodes than a group has replicas.`,
 		Example: "  tagma node drain 4 5 --wait\n  tagma node drain 4 --undo",
 		Args:    args(1, maxNodeArgs, "node IDs"),
-	}), func(_ *change, given []string) (directory.Command, error) {
+	}), func(_ *governance.Change, given []string) (directory.Command, error) {
 		ids, err := parseNodeIDs(given)
 		if undo {
 			return &directory.SetNodeState{Nodes: ids, State: directory.Active}, err
@@ -57,7 +53,7 @@ active nodes than a group has replicas.`,
 		Short:   "Drain nodes, then remove them and retire their keys",
 		Example: "  tagma node remove 4 5 --wait",
 		Args:    args(1, maxNodeArgs, "node IDs"),
-	}), func(_ *change, given []string) (directory.Command, error) {
+	}), func(_ *governance.Change, given []string) (directory.Command, error) {
 		ids, err := parseNodeIDs(given)
 		return &directory.SetNodeState{Nodes: ids, State: directory.Leaving}, err
 	})
@@ -102,7 +98,7 @@ cluster gives them replicas. Adding several at once copies less data.`,
 		Example: `  tagma node add e.txt f.txt g.txt h.txt --wait
   tagma node add --address e.example.org:7400 --zone east --out node-e`,
 		Args: args(0, maxNodeArgs, "public parts"),
-	}), func(c *change, paths []string) (directory.Command, error) {
+	}), func(c *governance.Change, paths []string) (directory.Command, error) {
 		switch {
 		case (len(paths) == 0) == (len(addresses) == 0):
 			return nil, usage("give one of them", "either public parts or --address is required")
@@ -120,11 +116,11 @@ cluster gives them replicas. Adding several at once copies less data.`,
 		}
 		for i, address := range addresses {
 			labels.Address = address
-			dir := filepath.Join(a.dir, founding.NodeDir(c.before.Head.NextNode+i))
+			dir := filepath.Join(a.dir, founding.NodeDir(c.Before.Head.NextNode+i))
 			if len(dirs) > 0 {
 				dir = cmp.Or(dirs[i], dir)
 			}
-			n, err := c.localNode(dir, -1, labels)
+			n, err := c.NewNode(dir, -1, labels)
 			if err != nil {
 				return nil, err
 			}
@@ -139,29 +135,4 @@ cluster gives them replicas. Adding several at once copies less data.`,
 	f.StringVar(&labels.Organisation, "organisation", "", "`name` of the organisation that runs the nodes created here")
 	f.BoolVar(&x.Eligible, "eligible", true, "let the nodes join group 0, which keeps the directory")
 	return cmd
-}
-
-// localNode gives n a new key, and arranges for its directory to be created. With the
-// id -1, the node learns its ID from the cluster.
-func (c *change) localNode(dir string, id int, n directory.Identity) (directory.Identity, error) {
-	if err := (&files.Part{Role: directory.NodeKey, Identity: n}).Check(); err != nil {
-		return n, usage("write --address HOST:PORT", "%v", err)
-	}
-	_, key, err := ed25519.GenerateKey(nil)
-	if err != nil {
-		return n, err
-	}
-	n.Key, c.report.Dirs = auth.NewSigner(key).Public(), append(c.report.Dirs, dir)
-	c.create = append(c.create, func(ctx context.Context) error {
-		machine, err := c.clusterMachine(ctx)
-		if err != nil {
-			return err
-		}
-		if err := node.Create(dir, c.conn.Genesis(), id, key); err != nil {
-			return err
-		}
-		c.notes = append(c.notes, fmt.Sprintf("copy %s to the host of %s and %s", dir, n.Address, startAdvice(machine, dir)))
-		return errors.Join(c.conn.SaveHistory(dir), machine.Write(dir), requireActiveVersion(ctx, c.conn.Group(0), dir))
-	})
-	return n, nil
 }

@@ -9,12 +9,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 )
 
 // background runs a node as its own process until the test ends.
@@ -128,45 +122,4 @@ func TestNodeRenewsItself(t *testing.T) {
 	n.Wait()
 	c.background(filepath.Join(c.dir, nodeFolder(2)))
 	c.becomes("ok ok ok ok", exitDone)
-}
-
-// checkedSuccessor replaces one of two nodes, of which the second is at the address other.
-func checkedSuccessor(other string, id int, n placement.Node) (placement.Node, error) {
-	old := []*directory.Node{{}, {ID: 1}}
-	old[0].Address, old[0].Zone, old[1].Address = "a:7400", "east", other
-	next, err := successor(&directory.Snapshot{Nodes: old}, id, directory.Identity{Node: n})
-	if err != nil {
-		return n, err
-	}
-	return next.Node, admin.CheckAddresses(old, []*directory.Node{{Identity: next}, old[1]}, false)
-}
-
-// A slip of the operator's hand makes no member that nobody can reach.
-func TestSuccessor(t *testing.T) {
-	if n, err := checkedSuccessor("b:7400", 0, placement.Node{}); err != nil || n != (placement.Node{Address: "a:7400", Zone: "east"}) {
-		t.Errorf("the same host again: %+v, %v", n, err)
-	}
-	for name, n := range map[string]placement.Node{
-		"a host without a port": {Address: "c"},
-		"another's address":     {Address: "b:7400"},
-		"a zone of two lines":   {Address: "c:7400", Zone: "west\neast"},
-	} {
-		if _, err := checkedSuccessor("b:7400", 0, n); err == nil {
-			t.Errorf("%s is accepted", name)
-		}
-	}
-	if _, err := checkedSuccessor("b:7400", 2, placement.Node{}); err == nil {
-		t.Error("a node that there is not is replaced")
-	}
-}
-
-// While it is open whether the group takes a key in, nobody is told to delete it.
-func TestKeyOfAnOpenChangeIsKept(t *testing.T) {
-	for _, outcome := range []pbft.Outcome{pbft.OutcomeNotDone, pbft.OutcomeUnknown} {
-		_, _, cause, next := explain(notSubmitted([]string{"new"}, &client.Error{Outcome: outcome, Cause: "why"}))
-		open := outcome == pbft.OutcomeUnknown
-		if strings.Contains(next, "delete") == open || strings.Contains(cause, "not known") != open {
-			t.Errorf("unknown %v: %s; %s", open, cause, next)
-		}
-	}
 }

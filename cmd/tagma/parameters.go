@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 )
 
 func (a *app) configSetCmd() *cobra.Command {
@@ -23,8 +24,8 @@ func (a *app) configSetCmd() *cobra.Command {
 		Args: cobra.MatchAll(args(2, 2, "a name and a value"), func(_ *cobra.Command, given []string) error {
 			return defaults.Set(given[0], given[1])
 		}),
-	}, func(c *change, given []string) (directory.Command, error) {
-		if given[0] == directory.CopyRateName && c.before.Protocol() < protocol.V3 {
+	}, func(c *governance.Change, given []string) (directory.Command, error) {
+		if given[0] == directory.CopyRateName && c.Before.Protocol() < protocol.V3 {
 			return nil, advice.Refuse("run `tagma upgrade`", "copy-rate needs protocol version 3, which the cluster does not run yet")
 		}
 		return &directory.Configure{Name: given[0], Value: given[1]}, nil

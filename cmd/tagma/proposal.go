@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,12 +8,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 )
+
+// reviewTimeout is short, because a signer may have no network.
+const reviewTimeout = 3 * time.Second
 
 func (a *app) proposalCmd() *cobra.Command {
 	cmd := groupCmd("proposal", "Review, sign and submit commands that need several operators")
@@ -23,6 +25,16 @@ holds no secret and can travel by e-mail. It is valid for one cluster and one us
 until it expires or any other operator command is submitted.`
 	cmd.AddCommand(a.proposalShowCmd(), a.proposalSignCmd(), a.proposalSubmitCmd())
 	return cmd
+}
+
+func (a *app) reviewFlags(cmd *cobra.Command) {
+	a.adminFlags(cmd, reviewTimeout)
+	cmd.Flags().Bool("offline", false, "do not ask the cluster; use the state last recorded in the directory")
+}
+
+func (a *app) reviewer(cmd *cobra.Command) governance.Reviewer {
+	offline, _ := cmd.Flags().GetBool("offline") // reviewFlags adds it
+	return governance.Reviewer{Client: a.routing.apply(client.Options{Timeout: a.timeout}), Offline: offline}
 }
 
 func (a *app) proposalShowCmd() *cobra.Command {
@@ -40,8 +52,8 @@ does not answer, it uses the state last recorded in --dir.`,
 			if err != nil {
 				return err
 			}
-			dir := a.connectionDir("")
-			r, err := a.reviewProposal(cmd, p, dir)
+			dir := a.keys("").ConnectionDir()
+			r, err := a.reviewer(cmd).Review(cmd.Context(), p, dir)
 			if err != nil {
 				return err
 			}
@@ -52,8 +64,15 @@ does not answer, it uses the state last recorded in --dir.`,
 	return cmd
 }
 
+var standingText = map[string]string{
+	governance.Current:   "current: no command was submitted since it was written",
+	governance.Outdated:  "OUTDATED: a command was submitted after it was written",
+	governance.Submitted: "ALREADY SUBMITTED",
+	governance.Unchecked: "not confirmed by the cluster",
+}
+
 // printProposal takes the names of the cluster and the signers from dir, if it has them.
-func (a *app) printProposal(p *directory.Proposal, r review, dir string) error {
+func (a *app) printProposal(p *directory.Proposal, r governance.Review, dir string) error {
 	s, names, needed := admin.Summarize(p, time.Now()), map[string]string{}, ""
 	if g, known, err := files.ReadKnown(dir); err == nil && g.ID() == p.Cluster {
 		names[s.Cluster], needed = fmt.Sprintf(" (%s)", g.Name), fmt.Sprintf("; %d needed, as last recorded in %s", known.Head.Threshold, dir)
@@ -69,7 +88,7 @@ func (a *app) printProposal(p *directory.Proposal, r review, dir string) error {
 		expiry += " (EXPIRED)"
 	}
 	var text listing
-	text.line("%s\n\nproposal\t%s\ncluster\t%s%s\nexpires\t%s\nstanding\t%s", strings.Join(slices.Concat(s.Command, effectLines(r.FaultTolerance), warningLines(r.FaultTolerance)), "\n"),
+	text.line("%s\n\nproposal\t%s\ncluster\t%s%s\nexpires\t%s\nstanding\t%s", strings.Join(slices.Concat(s.Command, r.FaultTolerance.EffectLines(), r.FaultTolerance.WarningLines()), "\n"),
 		s.ID, s.Cluster, names[s.Cluster], expiry, standingText[r.Standing])
 	valid := 0
 	for _, x := range s.Signatures {
@@ -83,7 +102,7 @@ func (a *app) printProposal(p *directory.Proposal, r review, dir string) error {
 	text.line("signatures\t%d%s", valid, needed)
 	return a.printListing(&text, struct {
 		admin.ProposalSummary
-		review
+		governance.Review
 	}{s, r})
 }
 
@@ -97,49 +116,24 @@ tolerance. Read that first with tagma proposal show. Sign refuses a proposal tha
 knows to be outdated. It also works if the cluster does not answer.`,
 		Example: "  tagma proposal sign add-billing.txt --dir acme/operator",
 		Args:    args(1, 1, "a proposal file"),
-		RunE:    func(cmd *cobra.Command, names []string) error { return a.signProposal(cmd, names[0], operator) },
+		RunE: func(cmd *cobra.Command, names []string) error {
+			p, err := admin.ReadProposal(names[0])
+			if err != nil {
+				return err
+			}
+			r, err := a.reviewer(cmd).Sign(cmd.Context(), p, a.keys(operator))
+			if err == nil {
+				err = files.ReplaceFile(names[0], admin.ProposalText(p), 0o644)
+			}
+			if err != nil {
+				return err
+			}
+			return a.printProposal(p, r, a.keys(operator).OperatorDir())
+		},
 	}
 	a.reviewFlags(cmd)
 	operatorFlag(cmd, &operator)
 	return cmd
-}
-
-func (a *app) signProposal(cmd *cobra.Command, path, operator string) error {
-	p, err := admin.ReadProposal(path)
-	if err != nil {
-		return err
-	}
-	signer, err := a.operatorSigner(nil, operator) // an offline directory may not know that its key was added
-	if err != nil {
-		return err
-	}
-	dir := a.operatorDir(operator)
-	g, known, err := files.ReadKnown(dir)
-	if err != nil {
-		return advice.Refuse("install the cluster's genesis with `tagma adopt`", "%v", err)
-	}
-	switch use := keyUse(dir, known, signer.Public()); {
-	case g.ID() != p.Cluster:
-		return advice.Refuse("sign with an operator of that cluster", "the proposal is for cluster %s, and %s belongs to cluster %s", p.Cluster, dir, g.ID())
-	case use.Role != directory.OperatorKey || use.Retired:
-		return advice.Refuse("name the operator directory with --operator", "the key in %s is not an operator key of this cluster", dir)
-	case time.Now().UnixMilli() > p.Expires:
-		return advice.Refuse("propose it again", "the proposal has expired")
-	}
-	r, err := a.reviewProposal(cmd, p, dir)
-	switch {
-	case err != nil:
-		return err
-	case r.Standing == proposalSubmitted:
-		return advice.Refuse("", "the proposal was already submitted, and needs no more signatures")
-	case r.Standing == proposalOutdated:
-		return advice.Refuse("propose it again", "the proposal is outdated: a command was submitted after it was written")
-	}
-	p.Sign(signer)
-	if err := files.ReplaceFile(path, admin.ProposalText(p), 0o644); err != nil {
-		return err
-	}
-	return a.printProposal(p, r, dir)
 }
 
 func (a *app) proposalSubmitCmd() *cobra.Command {
@@ -151,21 +145,13 @@ If the operators signed separate copies, name them all.`,
 		Example: "  tagma proposal submit add-billing.txt --dir acme/operator\n  tagma proposal submit drain-*.txt --wait",
 		Args:    args(1, directory.MaxPrincipals, "a proposal file, or several copies of one"),
 	})
-	c := a.newChange(cmd)
+	o := a.changeFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		p, err := admin.ReadProposal(names...)
 		if err != nil {
 			return err
 		}
-		return c.connect(cmd, func(ctx context.Context, legacy error) error {
-			if legacy != nil {
-				return legacy
-			}
-			if err := p.Check(c.conn.Genesis().ID(), c.before.Head, time.Now().UnixMilli(), auth.Ed25519{}); err != nil {
-				return err
-			}
-			return c.submit(ctx, p)
-		})
+		return a.change(cmd, *o, func(c *governance.Change) error { return c.Submit(cmd.Context(), p) })
 	}
 	return cmd
 }

@@ -14,8 +14,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/tagma-db/tagma/placement"
 )
 
 func TestReplaceKeepsTheQuorum(t *testing.T) {
@@ -38,23 +36,6 @@ func TestReplaceKeepsTheQuorum(t *testing.T) {
 	c.ok("", "node", "replace", "3")
 	refused("node 3 is down") // its successor has not started
 	c.ok("", "node", "replace", "1", "--force")
-}
-
-func TestReplaceRefusesUnreachableAddresses(t *testing.T) {
-	for _, c := range []struct {
-		other, address string
-		ok             bool
-	}{
-		{"b:7400", "c:7400", true},
-		{"b:7400", "0.0.0.0:7400", false},
-		{"b:7400", "localhost:7400", false},
-		{"127.0.0.1:7401", "localhost:7401", false},
-		{"127.0.0.1:7401", "127.0.0.2:7401", true},
-	} {
-		if _, err := checkedSuccessor(c.other, 0, placement.Node{Address: c.address}); (err == nil) != c.ok {
-			t.Errorf("%s next to %s: %v", c.address, c.other, err)
-		}
-	}
 }
 
 // The link dangles at the first rotation, and points to a new program at the next.

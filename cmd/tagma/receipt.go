@@ -70,7 +70,7 @@ you have resized the groups or replaced nodes.`,
 		Example: "  tagma receipt anchor anchor.json",
 		Args:    args(1, 1, "a new file"),
 		RunE: func(cmd *cobra.Command, given []string) error {
-			return a.withConn(a.connectionDir(""), func(conn *admin.Conn) error { return a.writeAnchor(cmd.Context(), conn, given[0]) })
+			return a.withConn("", func(conn *admin.Conn) error { return a.writeAnchor(cmd.Context(), conn, given[0]) })
 		},
 	}
 	a.adminFlags(cmd, client.DefaultTimeout)

@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -69,12 +70,12 @@ func (a *app) noteBump(s *node.Salvaged) {
 func (a *app) tellSuccessor(r *recovery, s *node.Salvaged) error {
 	switch g := s.Created; {
 	case g == nil:
-		impact, err := rebuildImpact(r.propose, r.operator, s.Genesis)
+		impact, err := governance.RebuildImpact(r.propose, r.operator, s.Genesis)
 		if err != nil {
 			return err
 		}
-		lines := append(slices.Concat(effectLines(impact), warningLines(impact)), "wrote "+r.propose)
-		return a.tell(changeReport{Format: 1, State: "proposed", Command: "Found a new cluster.", Proposal: r.propose, FaultTolerance: impact},
+		lines := append(slices.Concat(impact.EffectLines(), impact.WarningLines()), "wrote "+r.propose)
+		return a.tell(governance.Report{Format: 1, State: governance.Proposed, Command: "Found a new cluster.", Proposal: r.propose, FaultTolerance: impact},
 			"%s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %s", strings.Join(lines, "\n"), s.Threshold, r.propose)
 	case len(r.proposals) == 0 && len(g.Identities) == 0:
 		return a.tellCluster(r.dir, g)

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -16,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
 )
@@ -37,7 +37,7 @@ group, keep its data, and sign that they will never vote in it again. Continue w
 tagma recover group. This cannot be undone, so first try to start the missing nodes.`,
 		Example: "  tagma recover condemn 3",
 		Args:    args(1, 1, "a group ID"),
-	}, func(_ *change, given []string) (directory.Command, error) {
+	}, func(_ *governance.Change, given []string) (directory.Command, error) {
 		id, err := parseGroupID(given[0])
 		return &directory.Condemn{Group: id}, err
 	}))
@@ -73,23 +73,24 @@ For a cluster with a custom state machine, call node.RecoverGroup from its progr
 	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "continue even if acknowledged writes may be lost")
 	f.BoolVar(&r.AcceptEmpty, "accept-empty", false, "give up the keyspaces of which there is no copy at all")
 	bump.register(cmd)
-	return a.changeCmd(cmd, func(c *change, given []string) (_ directory.Command, err error) {
+	return a.changeCmd(cmd, func(c *governance.Change, given []string) (_ directory.Command, err error) {
 		if r.Group, err = parseGroupID(given[0]); err != nil {
 			return nil, err
 		}
 		if r.Revisions, err = bump.revisions(); err != nil {
 			return nil, err
 		}
-		return c.recoverGroup(cmd.Context(), r)
+		operator, _ := f.GetString("operator") // changeCmd adds the flag
+		return a.recoverGroup(cmd.Context(), c, a.adminOptions(operator), r)
 	})
 }
 
 // recoverGroup writes the seeds, and returns the command that starts a group from them.
-func (c *change) recoverGroup(ctx context.Context, r node.GroupRecovery) (directory.Command, error) {
+func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.Options, r node.GroupRecovery) (directory.Command, error) {
 	r.Revisions.BumpTo = cmp.Or(r.Revisions.BumpTo, machine.BumpTarget(time.Now().UnixMilli()))
 	began := time.Now()
-	defer periodically(func() { c.notice("[%v] rebuilding the state", time.Since(began).Round(time.Second)) })()
-	text, err := node.RecoverGroup(ctx, nil, c.routing.apply(client.Options{Dir: c.connectionDir(c.operator), Timeout: c.timeout}), r)
+	defer periodically(func() { a.notice("[%v] rebuilding the state", time.Since(began).Round(time.Second)) })()
+	text, err := node.RecoverGroup(ctx, nil, o, r)
 	if err != nil {
 		return nil, err
 	}
@@ -99,14 +100,14 @@ func (c *change) recoverGroup(ctx context.Context, r node.GroupRecovery) (direct
 	}
 	x := p.Command.(*directory.Refound)
 	if b := r.Revisions.Bump(x.Lossy, time.Now()); describeBump(b) != "" {
-		if c.notes = append(c.notes, describeBump(b)); c.before.Protocol() < protocol.V3 && !b.Compact {
-			c.notes = append(c.notes, unreportedGap)
+		if c.Note("%s", describeBump(b)); c.Before.Protocol() < protocol.V3 && !b.Compact {
+			c.Note("%s", unreportedGap)
 		}
 	}
 	for _, dir := range r.Seeds {
 		if f, err := files.ReadFormat(dir); err != nil || f.Cluster != p.Cluster || !slices.Contains(x.Nodes, f.Node) {
-			c.notes = append(c.notes, fmt.Sprintf("copy %s into the directory of one of nodes %v: the new group serves only once a member has it; restart that node if the command is submitted first",
-				filepath.Join(dir, "seeds"), x.Nodes))
+			c.Note("copy %s into the directory of one of nodes %v: the new group serves only once a member has it; restart that node if the command is submitted first",
+				filepath.Join(dir, "seeds"), x.Nodes)
 		}
 	}
 	return x, nil

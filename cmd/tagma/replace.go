@@ -2,17 +2,12 @@ package main
 
 import (
 	"cmp"
-	"context"
-	"fmt"
-	"path/filepath"
-	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 )
 
 func (a *app) nodeReplaceCmd() *cobra.Command {
@@ -42,14 +37,14 @@ cluster allows key rotation (tagma init --renewal): start it, and it rejoins.`,
 	a.clusterFlags(cmd, operatorTimeout)
 	identityFlags(cmd, &flags, " (default: that of the old one)")
 	cmd.Flags().StringVar(&out, "out", "", "new `directory` for the node (default: node-ID-EPOCH in --dir)")
-	return a.changeCmd(cmd, func(c *change, given []string) (directory.Command, error) {
+	return a.changeCmd(cmd, func(c *governance.Change, given []string) (directory.Command, error) {
 		id, _ := parseNumber("node ID", given[0]) // checked with the arguments
-		n, err := successor(c.before, id, flags)
+		n, err := governance.Successor(c.Before, id, flags)
 		switch {
 		case err != nil:
 			return nil, err
 		case len(given) == 1:
-			n, err = c.localNode(cmp.Or(out, c.replacementDir(id)), id, n)
+			n, err = c.NewNode(cmp.Or(out, c.ReplacementDir(id)), id, n)
 			return &directory.ReplaceNode{ID: id, With: n}, err
 		case out != "" || flags != directory.Identity{}:
 			return nil, usage("leave them out", "--address, --zone, --organisation and --out cannot be used with a public part")
@@ -60,66 +55,4 @@ cluster allows key rotation (tagma init --renewal): start it, and it rejoins.`,
 		}
 		return &directory.ReplaceNode{ID: id, With: p.Identity}, nil
 	})
-}
-
-// successor completes a new node's identity from the node that it replaces.
-func successor(s *directory.Snapshot, id int, n directory.Identity) (directory.Identity, error) {
-	old := s.Node(id)
-	if old == nil {
-		return n, usage("give the number that `tagma status` shows", "there are nodes 0 to %d, no node %d", len(s.Nodes)-1, id)
-	}
-	n.Address, n.Zone, n.Organisation = cmp.Or(n.Address, old.Address), cmp.Or(n.Zone, old.Zone), cmp.Or(n.Organisation, old.Organisation)
-	return n, nil
-}
-
-// replacementDir is named after group 0's next epoch. That epoch does not advance when
-// a node outside group 0 is replaced, so names that are taken are skipped.
-func (c *change) replacementDir(id int) string {
-	for epoch := c.conn.Group(0).Members().Epoch + 1; ; epoch++ {
-		if name := fmt.Sprintf("%s-%d", founding.NodeDir(id), epoch); !files.Exists(c.dir, name) {
-			return filepath.Join(c.dir, name)
-		}
-	}
-}
-
-// replaceDirectly replaces a node under protocol version 1, which has no proposals.
-func (c *change) replaceDirectly(ctx context.Context, x *directory.ReplaceNode) error {
-	if c.create == nil {
-		return advice.Refuse("run `tagma upgrade`", "replacing a node from a public part needs protocol version 2")
-	}
-	signer, err := c.operatorSigner(c.before.Head, c.operator)
-	if err != nil {
-		return err
-	}
-	if err := c.prepare(ctx, x); err != nil {
-		return err
-	}
-	changing, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
-	if err := c.conn.Group(0).Change(changing, c.before.Groups[0].Seats.Members.Replace(x.ID, x.With.Node), signer, nil); err != nil {
-		return notSubmitted(c.report.Dirs, err)
-	}
-	return c.finish(ctx, x)
-}
-
-// replacement holds the JSON fields that only node replace prints.
-type replacement struct {
-	Epoch   uint64 `json:"epoch"` // of group 0
-	Node    int    `json:"node"`
-	Dir     string `json:"dir"`
-	Address string `json:"address"`
-}
-
-// awaitReplacement waits until group 0 has shut out the old key, if it had a seat there.
-func (c *change) awaitReplacement(ctx context.Context, x *directory.ReplaceNode) error {
-	if slices.Contains(c.before.Groups[0].Seats.Nodes, x.ID) {
-		if err := c.conn.AwaitMember(ctx, 0, x.With.Node); err != nil {
-			return notSubmitted(c.report.Dirs, err)
-		}
-	}
-	c.report.replacement = &replacement{c.conn.Group(0).Members().Epoch, x.ID, cmp.Or(c.report.Dirs...), x.With.Address}
-	if c.format == "json" {
-		return nil
-	}
-	return printLine(c.out, "epoch %d: node %d at %s is replaced", c.report.Epoch, x.ID, x.With.Address)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -327,7 +328,7 @@ func (a *app) open() (*client.Client, error) {
 		return nil, err
 	}
 	if _, err := client.FindFolder(a.dir); errors.Is(err, fs.ErrNotExist) {
-		return nil, advice.Refuse("run `tagma demo`, or name the directory with --dir or TAGMA_DIR", "there is no cluster in %s", a.dir)
+		return nil, admin.NoCluster(a.dir)
 	}
 	c, err := client.Open(a.routing.apply(client.Options{Dir: a.dir, Keyspace: a.keyspace, Timeout: a.timeout}))
 	if err != nil {

@@ -118,7 +118,7 @@ func (a *app) tableDescribeCmd() *cobra.Command {
 		}
 		layout := t.Layout()
 		report := tableReport{Format: 1, Name: given[0], TableLayout: &layout}
-		return a.withConn(a.connectionDir(""), func(conn *admin.Conn) error {
+		return a.withConn("", func(conn *admin.Conn) error {
 			view, _, err := conn.View(ctx)
 			if err != nil {
 				return err

@@ -23,7 +23,7 @@ var layers = [][]string{
 	{"internal/server/multihost", "internal/tool/admin", "internal/server/fingerprint", "internal/server/machineid", "internal/tool/etcdmigrate"},
 	{"node", "gateway", "sim", "internal/tool/health"},
 	{"internal/tool/console", "internal/tool/doctor", "internal/tool/load", "internal/server/frontend", "internal/tool/founding"},
-	{"internal/tool/demo", "internal/tool/campaign"},
+	{"internal/tool/demo", "internal/tool/governance", "internal/tool/campaign"},
 	{"cmd", "examples"},
 }
 

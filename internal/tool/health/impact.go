@@ -146,3 +146,19 @@ func (i *Impact) compareGroups(before, after []seating) {
 func smallest(groups []seating) quorum.Size {
 	return slices.MinFunc(groups, func(a, b seating) int { return len(a.nodes) - len(b.nodes) }).size()
 }
+
+// EffectLines returns the effects as lines for an operator.
+func (i Impact) EffectLines() (lines []string) {
+	for _, text := range i.Effects {
+		lines = append(lines, "fault tolerance: "+text)
+	}
+	return lines
+}
+
+// WarningLines returns the warnings as lines for an operator.
+func (i Impact) WarningLines() (lines []string) {
+	for _, text := range i.Warnings {
+		lines = append(lines, "WARNING: "+text)
+	}
+	return lines
+}

@@ -1,0 +1,305 @@
+package governance
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// directExpiry is the lifetime of a proposal that is submitted at once. It allows for
+// an operator's clock that is behind the cluster's.
+const directExpiry = 10 * time.Minute
+
+const retireKeysAdvice = `the keys of the smaller groups can still forge receipts, and mislead a client that knows only the genesis; once the resize is complete:
+  1. give each of those nodes a new key (tagma start --renew, or tagma node replace), and destroy the old keys
+  2. run tagma receipt anchor FILE, and have verifiers use tagma receipt verify --anchor FILE
+  3. copy a current epochs file to the older client directories`
+
+// Options say how a command is carried out.
+type Options struct {
+	Keys    admin.Keys
+	Timeout time.Duration // of each step, and of waiting without Wait
+	Propose string        // write a proposal to this new file, and change nothing
+	Expires time.Duration // of that proposal
+	Wait    bool          // until the change is complete, however long that takes
+	Force   bool          // skip the quorum and reachability checks
+
+	// Announce is told what the cluster has accepted, and Notice of warnings and progress.
+	// Both may be nil.
+	Announce func(text string) error
+	Notice   func(text string)
+}
+
+// Change is one operator command.
+type Change struct {
+	Before *directory.Snapshot // the directory that the command follows
+	Report Report
+
+	options Options
+	conn    *admin.Conn
+	key     ed25519.PrivateKey // of conn
+	legacy  error              // says that the cluster has no directory yet; Before then follows from the genesis
+	// create makes local directories for new keys, once the command has passed its checks.
+	create []func(context.Context) error
+	notes  []string // next steps for the operator
+}
+
+// The values of Report.State.
+const (
+	Proposed = "proposed"
+	Accepted = "accepted"
+	Complete = "complete"
+)
+
+// Report is the JSON output of an operator command.
+type Report struct {
+	Format   int      `json:"format"`
+	State    string   `json:"state"` // proposed, accepted or complete
+	Command  string   `json:"command"`
+	Proposal string   `json:"proposal,omitempty"` // the file
+	Nodes    []int    `json:"nodes,omitempty"`    // IDs of added nodes
+	Dirs     []string `json:"dirs,omitempty"`     // that were created
+	Warning  string   `json:"warning,omitempty"`  // why the command may not be what was meant
+	*Replacement
+
+	FaultTolerance health.Impact `json:"fault_tolerance,omitzero"`
+}
+
+// Begin reads the current directory.
+func Begin(ctx context.Context, conn *admin.Conn, o Options) (_ *Change, err error) {
+	c := &Change{Report: Report{Format: 1}, options: o, conn: conn}
+	if c.key, err = client.ReadKey(filepath.Join(o.Keys.ConnectionDir(), client.KeyFile)); err != nil {
+		return nil, err
+	}
+	if c.Before, err = conn.Directory(ctx); errors.Is(err, admin.ErrNoDirectory) {
+		c.legacy = err
+		c.Before, _, err = conn.View(ctx)
+	}
+	return c, err
+}
+
+// Proposes reports whether the command is only written to a file.
+func (c *Change) Proposes() bool { return c.options.Propose != "" }
+
+// Note adds a next step for the operator to the summary.
+func (c *Change) Note(format string, args ...any) {
+	c.notes = append(c.notes, fmt.Sprintf(format, args...))
+}
+
+func (c *Change) announce(text string) error {
+	if c.options.Announce == nil {
+		return nil
+	}
+	return c.options.Announce(text)
+}
+
+// Execute writes a proposal for the command, or signs, submits and follows it.
+func (c *Change) Execute(ctx context.Context, command directory.Command) error {
+	if c.legacy == nil {
+		return c.execute(ctx, command)
+	}
+	if replace, ok := command.(*directory.ReplaceNode); ok && c.options.Propose == "" {
+		return c.replaceDirectly(ctx, replace)
+	}
+	return c.legacy
+}
+
+// Submit checks a signed proposal, has the cluster execute it, and follows it.
+func (c *Change) Submit(ctx context.Context, p *directory.Proposal) error {
+	if c.legacy != nil {
+		return c.legacy
+	}
+	if err := p.Check(c.conn.Genesis().ID(), c.Before.Head, time.Now().UnixMilli(), auth.Ed25519{}); err != nil {
+		return err
+	}
+	return c.submit(ctx, p)
+}
+
+func (c *Change) execute(ctx context.Context, command directory.Command) error {
+	head := c.Before.Head
+	p := &directory.Proposal{Cluster: c.conn.Genesis().ID(), Previous: head.LastCommand, Command: command}
+	if c.options.Propose != "" {
+		p.Expires = time.Now().Add(c.options.Expires).UnixMilli()
+		return c.writeProposal(ctx, p)
+	}
+	signer, err := c.soleOperator(head)
+	if err != nil {
+		return err
+	}
+	p.Expires = time.Now().Add(directExpiry).UnixMilli()
+	p.Sign(signer)
+	return c.submit(ctx, p)
+}
+
+// soleOperator returns the operator's key if its signature alone is enough.
+func (c *Change) soleOperator(head *directory.Head) (auth.Signer, error) {
+	if head.Threshold > 1 {
+		return nil, advice.Refuse("run the command with --propose FILE, then `tagma proposal sign` and `tagma proposal submit`",
+			"this cluster needs the signatures of %d operators", head.Threshold)
+	}
+	return c.options.Keys.OperatorSigner(head)
+}
+
+// prepare refuses a command that the cluster would refuse or that would harm it, and
+// otherwise creates the command's local directories.
+func (c *Change) prepare(ctx context.Context, command directory.Command) error {
+	after, err := c.Before.Preview(command, time.Now().UnixMilli())
+	if err != nil {
+		return err
+	}
+	if err := admin.CheckAddresses(c.Before.Nodes, after.Nodes, c.options.Force); err != nil {
+		return advice.Usage("give the HOST:PORT at which the other nodes reach the new one", "%v", err)
+	}
+	if size := quorum.Size(after.Head.GroupSize); int(size) != c.Before.Head.GroupSize {
+		if err := files.CheckGroupSize(c.conn.Genesis(), size); err != nil {
+			return err
+		}
+		if size.F() > quorum.Size(c.Before.Head.GroupSize).F() {
+			c.notes = append(c.notes, retireKeysAdvice)
+		}
+	}
+	if !c.options.Force && c.options.Propose == "" { // a proposal is checked when it is submitted
+		if err := health.CheckQuorum(ctx, c.conn, after, command, c.options.Timeout); err != nil {
+			return err
+		}
+	}
+	if c.Report.FaultTolerance, err = health.ImpactOf(ctx, c.Before, command); err != nil {
+		return err
+	}
+	if err := admin.Interrupted(ctx); err != nil {
+		return err
+	}
+	if c.options.Notice != nil {
+		for _, line := range c.Report.FaultTolerance.WarningLines() {
+			c.options.Notice(line)
+		}
+	}
+	for _, n := range after.Nodes[len(c.Before.Nodes):] {
+		c.Report.Nodes, c.notes = append(c.Report.Nodes, n.ID), append(c.notes, fmt.Sprintf("%s gets the node ID %d", n.Address, n.ID))
+	}
+	if c.Report.Nodes != nil && after.Policy.Settings.Rebalance == 0 {
+		c.notes = append(c.notes, "rebalancing is off: new nodes stay spares until `tagma group resize` or `tagma config set rebalance on`")
+	}
+	c.Report.Command = command.String()
+	for _, create := range c.create {
+		if err := create(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Change) writeProposal(ctx context.Context, p *directory.Proposal) error {
+	if err := c.prepare(ctx, p.Command); err != nil {
+		return err
+	}
+	if err := files.WriteFile(c.options.Propose, admin.ProposalText(p), 0o644); err != nil {
+		return notSubmitted(c.Report.Dirs, advice.Refuse("name a new file with --propose", "%v", err))
+	}
+	if c.Report.Warning != "" {
+		c.notes = append(c.notes, c.Report.Warning)
+	}
+	c.Report.State, c.Report.Proposal = Proposed, c.options.Propose
+	return nil
+}
+
+// Summary says what the command does, and what is left for the operator to do.
+func (c *Change) Summary() string {
+	return strings.Join(slices.Concat([]string{c.Report.Command}, c.Report.FaultTolerance.EffectLines(), c.notes), "\n")
+}
+
+func (c *Change) submit(ctx context.Context, p *directory.Proposal) error {
+	if err := c.prepare(ctx, p.Command); err != nil {
+		return err
+	}
+	if err := c.conn.Submit(ctx, p); err != nil {
+		return notSubmitted(c.Report.Dirs, err)
+	}
+	return c.finish(ctx, p.Command)
+}
+
+// notSubmitted says what a failed command means for the directories that it created.
+// While the cluster may still register their keys, they must be kept.
+func notSubmitted(dirs []string, err error) error {
+	switch list := strings.Join(dirs, ", "); {
+	case len(dirs) == 0:
+		return err
+	case client.Unknown(err):
+		return advice.Wrap(err, "keep "+list+", and look for its key in `tagma node ls` or `tagma client ls`; if it does not appear, try again with another --out",
+			"whether the new key was registered is not known: %v", err)
+	default:
+		return advice.Wrap(err, "delete "+list+" and try again", "%v", err)
+	}
+}
+
+// finish reports an accepted command. Without --wait it waits, until the timeout,
+// only for commands that copy no data.
+func (c *Change) finish(ctx context.Context, command directory.Command) (err error) {
+	err = c.announce(c.Summary())
+	if !c.options.Wait {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.options.Timeout)
+		defer cancel()
+	}
+	wait := c.options.Wait
+	switch x := command.(type) {
+	case *directory.ReplaceNode:
+		err = cmp.Or(err, c.awaitReplacement(ctx, x))
+	case *directory.RevokeClient:
+		wait = x.Key != auth.NewSigner(c.key).Public() // a retired key cannot follow the change
+	case *directory.ChangeOperators:
+		wait = !slices.ContainsFunc(x.Remove, func(o directory.Operator) bool { return o.Key == auth.NewSigner(c.key).Public() })
+	case *directory.PutClient, *directory.Configure, *directory.RunTask, *directory.Condemn, *directory.Upgrade, *directory.AbortMove:
+		wait = true
+	}
+	if err != nil {
+		return err
+	}
+	if c.Report.State = Accepted; !wait {
+		return nil
+	}
+	if err := c.conn.Wait(ctx, command, c.showProgress(ctx)); err != nil {
+		return err
+	}
+	c.Report.State = Complete
+	return nil
+}
+
+// showProgress returns a function that prints what remains, at most every two seconds.
+func (c *Change) showProgress(ctx context.Context) func(*directory.Snapshot, string) {
+	const interval, maxDetails = 2 * time.Second, 4
+	began, shown := time.Now(), time.Now()
+	return func(s *directory.Snapshot, remaining string) {
+		if time.Since(shown) < interval || c.options.Notice == nil {
+			return
+		}
+		lines := []string{fmt.Sprintf("[%v] %s", time.Since(began).Round(time.Second), remaining)}
+		for _, m := range health.Moves(ctx, c.conn, s, time.Second) {
+			lines = append(lines, m.String())
+		}
+		for _, g := range s.LiveGroups() {
+			if (g.Resizing() || g.Status.Number == 0) && len(lines) <= maxDetails {
+				lines = append(lines, fmt.Sprintf("group %d on nodes %v: %s%s", g.ID, g.Seats.Nodes, health.PlacementOf(s, g).Changes[0], health.Learner(ctx, c.conn, g)))
+			}
+		}
+		if ctx.Err() == nil { // otherwise the queries were cut short
+			c.options.Notice(strings.Join(lines[:min(len(lines), 1+maxDetails)], "\n  "))
+		}
+		shown = time.Now()
+	}
+}

@@ -1,0 +1,141 @@
+package governance
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/transport"
+)
+
+// NewNode gives n a new key, and arranges for its directory to be created. With the
+// id -1, the node learns its ID from the cluster.
+func (c *Change) NewNode(dir string, id int, n directory.Identity) (directory.Identity, error) {
+	if err := (&files.Part{Role: directory.NodeKey, Identity: n}).Check(); err != nil {
+		return n, advice.Usage("write --address HOST:PORT", "%v", err)
+	}
+	_, key, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		return n, err
+	}
+	n.Key, c.Report.Dirs = auth.NewSigner(key).Public(), append(c.Report.Dirs, dir)
+	c.create = append(c.create, func(ctx context.Context) error {
+		machine, err := c.clusterMachine(ctx)
+		if err != nil {
+			return err
+		}
+		if err := node.Create(dir, c.conn.Genesis(), id, key); err != nil {
+			return err
+		}
+		c.Note("copy %s to the host of %s and %s", dir, n.Address, StartAdvice(machine, dir))
+		return errors.Join(c.conn.SaveHistory(dir), machine.Write(dir), requireActiveVersion(ctx, c.conn.Group(0), dir))
+	})
+	return n, nil
+}
+
+// clusterMachine asks the nodes which state machine they run. It returns the zero
+// ID if they do not say.
+func (c *Change) clusterMachine(ctx context.Context) (machineid.ID, error) {
+	identity, err := transport.NewIdentity(c.key)
+	if err != nil {
+		return machineid.ID{}, err
+	}
+	asking, cancel := context.WithTimeout(ctx, min(c.options.Timeout, client.DefaultTimeout))
+	defer cancel()
+	root := c.conn.Roster(0)
+	return machineid.Group{Config: root.Config, Members: root.Members, Identity: identity}.Ask(asking), nil
+}
+
+// requireActiveVersion keeps builds that differ from the cluster's off a new member's
+// directory. If too few members answer, the node records the version when it joins.
+func requireActiveVersion(ctx context.Context, c *client.Client, dir string) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	versions := c.Versions(ctx)
+	fingerprint, agreed := versions.Fingerprint(versions.Active())
+	if !agreed {
+		return nil
+	}
+	return files.Require(dir, protocol.Upgrade{Version: versions.Active(), Fingerprint: fingerprint})
+}
+
+// Successor completes a new node's identity from the node that it replaces.
+func Successor(s *directory.Snapshot, id int, n directory.Identity) (directory.Identity, error) {
+	old := s.Node(id)
+	if old == nil {
+		return n, advice.Usage("give the number that `tagma status` shows", "there are nodes 0 to %d, no node %d", len(s.Nodes)-1, id)
+	}
+	n.Address, n.Zone, n.Organisation = cmp.Or(n.Address, old.Address), cmp.Or(n.Zone, old.Zone), cmp.Or(n.Organisation, old.Organisation)
+	return n, nil
+}
+
+// ReplacementDir is the default directory of a new node. It is named after group 0's next epoch. That epoch does not advance when
+// a node outside group 0 is replaced, so names that are taken are skipped.
+func (c *Change) ReplacementDir(id int) string {
+	for epoch := c.conn.Group(0).Members().Epoch + 1; ; epoch++ {
+		if name := fmt.Sprintf("%s-%d", founding.NodeDir(id), epoch); !files.Exists(c.options.Keys.Dir, name) {
+			return filepath.Join(c.options.Keys.Dir, name)
+		}
+	}
+}
+
+// replaceDirectly replaces a node under protocol version 1, which has no proposals.
+func (c *Change) replaceDirectly(ctx context.Context, x *directory.ReplaceNode) error {
+	if c.create == nil {
+		return advice.Refuse("run `tagma upgrade`", "replacing a node from a public part needs protocol version 2")
+	}
+	signer, err := c.options.Keys.OperatorSigner(c.Before.Head)
+	if err != nil {
+		return err
+	}
+	if err := c.prepare(ctx, x); err != nil {
+		return err
+	}
+	changing, cancel := context.WithTimeout(ctx, c.options.Timeout)
+	defer cancel()
+	if err := c.conn.Group(0).Change(changing, c.Before.Groups[0].Seats.Members.Replace(x.ID, x.With.Node), signer, nil); err != nil {
+		return notSubmitted(c.Report.Dirs, err)
+	}
+	return c.finish(ctx, x)
+}
+
+// Replacement holds the JSON fields that only node replace prints.
+type Replacement struct {
+	Epoch   uint64 `json:"epoch"` // of group 0
+	Node    int    `json:"node"`
+	Dir     string `json:"dir"`
+	Address string `json:"address"`
+}
+
+// awaitReplacement waits until group 0 has shut out the old key, if it had a seat there.
+func (c *Change) awaitReplacement(ctx context.Context, x *directory.ReplaceNode) error {
+	if slices.Contains(c.Before.Groups[0].Seats.Nodes, x.ID) {
+		if err := c.conn.AwaitMember(ctx, 0, x.With.Node); err != nil {
+			return notSubmitted(c.Report.Dirs, err)
+		}
+	}
+	c.Report.Replacement = &Replacement{c.conn.Group(0).Members().Epoch, x.ID, cmp.Or(c.Report.Dirs...), x.With.Address}
+	return c.announce(fmt.Sprintf("epoch %d: node %d at %s is replaced", c.Report.Epoch, x.ID, x.With.Address))
+}
+
+// StartAdvice says how to start the node in dir.
+func StartAdvice(id machineid.ID, dir string) string {
+	if id.Accepts(machineid.ID{Kind: machineid.KeyValue}) {
+		return "run `tagma start " + dir + "`"
+	}
+	return "start " + dir + " with its own program, which runs " + id.Describe()
+}

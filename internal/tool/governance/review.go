@@ -1,0 +1,139 @@
+package governance
+
+import (
+	"context"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Whether a proposal can still be submitted.
+const (
+	Current   = "current"
+	Outdated  = "outdated"
+	Submitted = "submitted"
+	Unchecked = "unchecked" // the cluster was not asked, or has not answered
+)
+
+// Review is what a proposal means for the cluster as it is now.
+type Review struct {
+	Standing       string        `json:"standing"`
+	FaultTolerance health.Impact `json:"fault_tolerance"`
+}
+
+// Reviewer says how a proposal is compared with its cluster.
+type Reviewer struct {
+	Client  client.Options // without its Dir; it needs a Timeout
+	Offline bool           // do not ask the cluster
+}
+
+// Review compares a proposal with the cluster of the identity in dir: with its
+// current directory if it answers, and otherwise with the one that dir has recorded.
+func (v Reviewer) Review(ctx context.Context, p *directory.Proposal, dir string) (Review, error) {
+	r := Review{Unchecked, health.Impact{Effects: []string{}, Warnings: []string{}}}
+	if v.Client.Timeout <= 0 {
+		return r, advice.Usage("use a duration such as 5s, or --offline", "--timeout %v is not positive", v.Client.Timeout)
+	}
+	g, known, err := files.ReadKnown(dir)
+	if err != nil || g.ID() != p.Cluster {
+		r.FaultTolerance.Warnings = []string{"The effect on fault tolerance is unknown; name a directory of the proposal's cluster with --dir."}
+		return r, nil
+	}
+	_, founds := p.Command.(*directory.Rebuild) // it follows no command, and its cluster is lost
+	s, current := known.Snapshot, false
+	if !v.Offline && !founds {
+		s, current = v.newestDirectory(ctx, dir, s)
+	}
+	doubt := ""
+	switch last := s.Head.LastCommand; {
+	case founds:
+	case last == p.Digest():
+		r.Standing = Submitted
+		return r, nil
+	case last != p.Previous && (current || p.Previous == wire.Digest{}):
+		r.Standing = Outdated
+		return r, nil
+	case last != p.Previous:
+		doubt = "The proposal does not follow the last command recorded in " + dir + ": it is outdated, or that record is, and then these effects may be wrong. Run `tagma status` with that directory when the cluster is reachable."
+	case current:
+		r.Standing = Current
+	}
+	if r.FaultTolerance, err = health.ImpactOf(ctx, s, p.Command); err != nil {
+		r.FaultTolerance.Warnings = []string{"The effect on fault tolerance is unknown, because the command would be refused: " + health.OneLine(err.Error())}
+	}
+	if doubt != "" {
+		r.FaultTolerance.Warnings = append(r.FaultTolerance.Warnings, doubt)
+	}
+	return r, admin.Interrupted(ctx)
+}
+
+// newestDirectory returns the best directory that it can get within the timeout, and
+// whether a quorum has confirmed that it is the current one.
+func (v Reviewer) newestDirectory(ctx context.Context, dir string, recorded *directory.Snapshot) (_ *directory.Snapshot, current bool) {
+	v.Client.Dir = dir
+	conn, err := admin.Open(v.Client)
+	if err != nil {
+		return recorded, false
+	}
+	defer conn.Close()
+	s, warning, err := conn.View(ctx)
+	if err != nil { // such as a key that is not registered yet
+		return recorded, false
+	}
+	conn.Remember(dir)
+	return s, warning == ""
+}
+
+// RebuildImpact compares the new cluster in a proposal file with the old one, as an
+// operator's directory has recorded it, or else as it was founded.
+func RebuildImpact(path, operator string, old *client.Genesis) (health.Impact, error) {
+	p, err := admin.ReadProposal(path)
+	if err != nil {
+		return health.Impact{}, err
+	}
+	g, known, err := files.ReadKnown(operator)
+	if err != nil || g.ID() != old.ID() {
+		if known, err = files.FirstDirectory(old, nil); err != nil {
+			return health.Impact{}, err
+		}
+	}
+	return health.ImpactOf(context.Background(), known.Snapshot, p.Command)
+}
+
+// Sign adds the operator's signature to p, unless it knows that p cannot be submitted.
+func (v Reviewer) Sign(ctx context.Context, p *directory.Proposal, keys admin.Keys) (Review, error) {
+	signer, err := keys.OperatorSigner(nil) // an offline directory may not know that its key was added
+	if err != nil {
+		return Review{}, err
+	}
+	dir := keys.OperatorDir()
+	g, known, err := files.ReadKnown(dir)
+	if err != nil {
+		return Review{}, advice.Refuse("install the cluster's genesis with `tagma adopt`", "%v", err)
+	}
+	switch use := admin.KeyUse(dir, known, signer.Public()); {
+	case g.ID() != p.Cluster:
+		return Review{}, advice.Refuse("sign with an operator of that cluster", "the proposal is for cluster %s, and %s belongs to cluster %s", p.Cluster, dir, g.ID())
+	case use.Role != directory.OperatorKey || use.Retired:
+		return Review{}, advice.Refuse("name the operator directory with --operator", "the key in %s is not an operator key of this cluster", dir)
+	case time.Now().UnixMilli() > p.Expires:
+		return Review{}, advice.Refuse("propose it again", "the proposal has expired")
+	}
+	r, err := v.Review(ctx, p, dir)
+	switch {
+	case err != nil:
+		return Review{}, err
+	case r.Standing == Submitted:
+		return Review{}, advice.Refuse("", "the proposal was already submitted, and needs no more signatures")
+	case r.Standing == Outdated:
+		return Review{}, advice.Refuse("propose it again", "the proposal is outdated: a command was submitted after it was written")
+	}
+	p.Sign(signer)
+	return r, nil
+}

@@ -1,0 +1,164 @@
+package governance
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/health"
+)
+
+// Upgrade is one run of `tagma upgrade`.
+type Upgrade struct {
+	*Change
+	Enable bool // otherwise it only reports, or writes a proposal
+	To     int  // the version; 0 for the newest that all nodes support
+}
+
+// NewUpgrade starts from a view of the directory, so that it can report without a quorum.
+func NewUpgrade(conn *admin.Conn, view *directory.Snapshot, o Options) *Upgrade {
+	return &Upgrade{Change: &Change{Before: view, Report: Report{Format: 1}, options: o, conn: conn}}
+}
+
+// UpgradeReport is the output of `upgrade -w json`. A version of 0 is unknown.
+type UpgradeReport struct {
+	Format    int           `json:"format"`
+	Protocol  int           `json:"protocol"`  // in force
+	Supported int           `json:"supported"` // by all nodes
+	Upgraded  bool          `json:"upgraded"`  // by this command
+	Nodes     []UpgradeNode `json:"nodes"`     // by id
+	// Pending is the version of an upgrade that has started and is not in force, or 0.
+	Pending  int   `json:"pending"`
+	WaitsFor []int `json:"waits_for,omitempty"` // the nodes that hold it up
+
+	Conclusion string `json:"-"` // for people
+}
+
+// UpgradeNode is what one node's binary supports.
+type UpgradeNode struct {
+	ID        int    `json:"id"`
+	Address   string `json:"address"`
+	Supported int    `json:"supported"`
+	Build     string `json:"build"`
+}
+
+// surveyVersions asks the members of all groups, and also returns their answers by node.
+func surveyVersions(ctx context.Context, conn *admin.Conn, v *directory.Snapshot) (*UpgradeReport, map[int]client.MemberVersion) {
+	groups, byNode := v.LiveGroups(), map[int]client.MemberVersion{}
+	answers := health.EachGroup(groups, func(g *directory.Group) client.Versions { return conn.Group(g.ID).Versions(ctx) })
+	report := &UpgradeReport{Format: 1, Supported: client.NewestProtocol()}
+	for i, versions := range answers {
+		if active := versions.Active(); active != 0 {
+			report.Protocol = min(cmp.Or(report.Protocol, active), active)
+		}
+		roster := conn.Roster(groups[i].ID)
+		for seat, m := range versions {
+			if id := roster.Node(seat); byNode[id].Supported == 0 {
+				byNode[id] = m
+			}
+		}
+	}
+	for _, n := range health.Nodes(v) {
+		m, seated := byNode[n.ID]
+		if report.Nodes = append(report.Nodes, UpgradeNode{n.ID, n.Address, m.Supported, m.Build}); seated {
+			report.Supported = min(report.Supported, m.Supported)
+		}
+	}
+	if v.Upgrading() {
+		report.Pending, report.WaitsFor = v.Upgrade.Version, v.UpgradeBlockers()
+	}
+	return report, byNode
+}
+
+// Run reports the versions, and takes the next step that the options ask for. If it has
+// written a proposal, the report is nil and the Change has the result.
+func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
+	report, byNode := surveyVersions(ctx, u.conn, u.Before)
+	if report.Protocol == 0 {
+		return nil, advice.Refuse("start the nodes, or see `tagma status`", "too few nodes answer to tell the protocol version")
+	}
+	last := u.Before.Upgrade
+	started := last != nil && report.Protocol < last.Version || u.Before.Upgrading()
+	target := cmp.Or(u.To, max(report.Supported, report.Protocol+1))
+	switch {
+	case u.options.Propose != "" && started:
+		return nil, advice.Refuse("follow it with `tagma upgrade`", "the upgrade to version %d has already started, so no proposal was written", last.Version)
+	case u.options.Propose != "" && (target > client.NewestProtocol() || target <= report.Protocol):
+		return nil, advice.Refuse("see `tagma upgrade`", "protocol version %d is already in force, so no proposal was written", report.Protocol)
+	case started:
+		return u.resume(ctx, report, last)
+	case target > client.NewestProtocol():
+		return report.concluding("this binary knows no newer version"), nil
+	case target <= report.Protocol:
+		return report.concluding("there is nothing to enable"), nil
+	}
+	plane := plumbing.ControlPlane{Client: u.conn.Group(0)}
+	order, err := plane.CheckUpgrade(byNode, target)
+	switch next := "tagma upgrade --yes"; {
+	case err != nil && (u.Enable || u.options.Propose != ""):
+		return nil, err
+	case err != nil:
+		return report.concluding(fmt.Sprintf("version %d cannot be enabled yet: %v", target, err)), nil
+	case u.options.Propose != "" && report.Protocol == protocol.Oldest:
+		return nil, advice.Refuse("one operator upgrades it with `tagma upgrade --yes`", "a cluster of protocol version 1 takes no proposals")
+	case u.options.Propose != "":
+		return nil, u.execute(ctx, &directory.Upgrade{Upgrade: order})
+	case !u.Enable:
+		if u.Before.Head.Threshold > 1 {
+			next = "tagma upgrade --propose FILE"
+		}
+		if u.To != 0 {
+			next += fmt.Sprint(" --to ", u.To)
+		}
+		return report.concluding(fmt.Sprintf("next: enable version %d with `%s`; this cannot be undone", target, next)), nil
+	}
+	signer, err := u.soleOperator(u.Before.Head)
+	if err != nil {
+		return nil, err
+	}
+	if err := plane.StartUpgrade(ctx, target, signer); err != nil {
+		return nil, err
+	}
+	return u.await(ctx, report, &directory.Upgrade{Upgrade: order})
+}
+
+// resume reports on an upgrade that has started, and with --yes waits for it.
+func (u *Upgrade) resume(ctx context.Context, report *UpgradeReport, started *directory.Upgrade) (*UpgradeReport, error) {
+	if u.Enable {
+		return u.await(ctx, report, started)
+	}
+	remaining, err := admin.Remaining(u.Before, started)
+	if err != nil {
+		return nil, err
+	}
+	conclusion := fmt.Sprintf("the upgrade to version %d has started, and %s", started.Version, cmp.Or(remaining, "is about to finish"))
+	if len(report.WaitsFor) > 0 {
+		conclusion += "\nnext: start those nodes with this release, or replace or drain them"
+	}
+	return report.concluding(conclusion), nil
+}
+
+// await waits, until the timeout, for every group to run the version.
+func (u *Upgrade) await(ctx context.Context, report *UpgradeReport, started *directory.Upgrade) (*UpgradeReport, error) {
+	ctx, cancel := context.WithTimeout(ctx, u.options.Timeout)
+	defer cancel()
+	if started.Version > protocol.V2 {
+		if err := u.conn.Wait(ctx, started, u.showProgress(ctx)); err != nil {
+			return nil, err
+		}
+	}
+	conclusion := fmt.Sprintf("upgraded from version %d", report.Protocol)
+	report.Protocol, report.Upgraded, report.Pending, report.WaitsFor = started.Version, true, 0, nil
+	return report.concluding(conclusion), nil
+}
+
+func (r *UpgradeReport) concluding(text string) *UpgradeReport {
+	r.Conclusion = text
+	return r
+}
