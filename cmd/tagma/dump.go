@@ -2,11 +2,8 @@ package main
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
-	"slices"
-	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -68,7 +65,12 @@ func (a *app) dump(ctx context.Context, c *client.Client, s store, op kv.Range) 
 	var err error
 	next := "dump a later revision, or omit --rev"
 	if op.Revision == 0 {
-		err, next = a.copyAndDump(ctx, c, s, op.Interval, write), "set TMPDIR to a writable directory with space for the keys, and run dump again"
+		if t, ok := s.(*client.Table); ok {
+			err = etcdmigrate.Scratch{}.TablePages(ctx, c, t, string(a.table), a.user, op.Interval, write)
+		} else {
+			err = etcdmigrate.Scratch{}.Pages(ctx, []*client.Client{c}, op.Interval, write)
+		}
+		next = "set TMPDIR to a writable directory with space for the keys, and run dump again"
 	}
 	if op.Revision > 0 || errors.Is(err, etcdmigrate.ErrScratch) { // nothing is written yet
 		err = s.Pages(ctx, op, write)
@@ -77,38 +79,4 @@ func (a *app) dump(ctx context.Context, c *client.Client, s store, op kv.Range) 
 		return advice.Refuse(next, "the revision was compacted before all of it was read: the output is incomplete")
 	}
 	return errors.Join(err, out.Flush())
-}
-
-// copyAndDump reads through a temporary file.
-func (a *app) copyAndDump(ctx context.Context, c *client.Client, s store, keys kv.Interval, write func(kv.RangeReply, int64) error) error {
-	t, ok := s.(*client.Table)
-	if !ok {
-		return etcdmigrate.Scratch{}.Pages(ctx, []*client.Client{c}, keys, write)
-	}
-	var shards []*client.Client
-	if one, err := t.Route(keys); err == nil {
-		shards = append(shards, one)
-	} else {
-		for _, name := range t.Keyspaces() {
-			shards = append(shards, c.Keyspace(name).As(a.user))
-		}
-	}
-	// A shard by itself does not tell that its table was deleted, and may just be empty.
-	stillExists := sync.OnceValue(func() error {
-		now, err := c.Table(ctx, string(a.table))
-		if err == nil && !slices.Equal(now.Keyspaces(), t.Keyspaces()) {
-			return advice.Refuse("run dump again", "the table was deleted and created again during the dump")
-		}
-		return err
-	})
-	err := etcdmigrate.Scratch{}.Pages(ctx, shards, keys, func(page kv.RangeReply, revision int64) error {
-		if err := stillExists(); err != nil {
-			return err
-		}
-		return write(page, revision)
-	})
-	if errors.As(err, new(kv.Code)) {
-		return cmp.Or(stillExists(), err)
-	}
-	return err
 }

@@ -2,17 +2,14 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 )
 
@@ -44,7 +41,7 @@ Only --etcd-user keeps its password; the command lists the users who need a new 
   tagma import etcd --snapshot backup.db --keyspace registry`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if (from.endpoint == "") == (from.snapshot == "") {
+			if (from.URL == "") == (from.snapshot == "") {
 				return usage("choose one", "exactly one of --endpoint and --snapshot is required")
 			}
 			if follow && from.snapshot != "" {
@@ -64,74 +61,38 @@ Only --etcd-user keeps its password; the command lists the users who need a new 
 	}
 	a.clusterFlags(cmd, importTimeout)
 	f := cmd.Flags()
-	f.StringVar(&from.endpoint, "endpoint", "", "`address` or URL of a running etcd")
+	f.StringVar(&from.URL, "endpoint", "", "`address` or URL of a running etcd")
 	f.StringVar(&from.snapshot, "snapshot", "", "`file` written by etcdctl snapshot save")
 	f.BoolVar(&follow, "follow", false, "keep copying changes until Ctrl-C")
 	f.BoolVar(&flags.skipHistory, "skip-history", false, skipHistoryUsage)
 	f.BoolVar(&flags.withAuth, "with-auth", false, withAuthUsage)
 	f.BoolVar(&flags.finish, "finish", false, finishUsage+"; --follow implies it")
 	f.StringVar(&from.login, "etcd-user", "", "`name` of an etcd user with the root role; the password is read from standard input")
-	f.StringVar(&from.cacert, "cacert", "", "CA `file` for verifying etcd's certificate")
-	f.StringVar(&from.cert, "cert", "", "TLS client certificate `file`")
-	f.StringVar(&from.key, "cert-key", "", "private key `file` of --cert")
+	f.StringVar(&from.CACert, "cacert", "", "CA `file` for verifying etcd's certificate")
+	f.StringVar(&from.Cert, "cert", "", "TLS client certificate `file`")
+	f.StringVar(&from.Key, "cert-key", "", "private key `file` of --cert")
 	return cmd
 }
 
 // source is where an etcd is.
-type source struct{ endpoint, snapshot, login, cacert, cert, key string }
-
-// address reads the endpoint, which may be a URL as etcdctl takes it.
-func (s *source) address() (address string, encrypted bool, err error) {
-	scheme, address, found := strings.Cut(s.endpoint, "://")
-	wanted := s.cacert != "" || s.cert != ""
-	switch {
-	case !found:
-		return s.endpoint, wanted, nil
-	case scheme == "http" && wanted:
-		return "", false, usage("use https://, or omit the certificates", "--endpoint %s is without TLS, and certificates are given", s.endpoint)
-	case scheme == "http" || scheme == "https":
-		return strings.TrimSuffix(address, "/"), scheme == "https", nil
-	}
-	return "", false, usage("give one like http://10.0.0.5:2379", "--endpoint %s is neither an address nor an http URL", s.endpoint)
-}
-
-// resolve reads the certificates and the password that the flags name.
-func (s *source) resolve(ctx context.Context, a *app) (*etcdmigrate.Source, error) {
-	address, encrypted, err := s.address()
-	if err != nil {
-		return nil, err
-	}
-	etcd := &etcdmigrate.Source{Address: address, User: s.login}
-	if encrypted {
-		etcd.TLS = &tls.Config{}
-	}
-	if s.cacert != "" {
-		if etcd.TLS.RootCAs, err = files.ReadAuthority(s.cacert); err != nil {
-			return nil, err
-		}
-	}
-	if s.cert != "" {
-		pair, err := files.ReadKeyPair(s.cert, s.key)
-		if err != nil {
-			return nil, advice.Wrap(err, "check --cert and --cert-key", "cannot load the client certificate: %v", err)
-		}
-		etcd.TLS.Certificates = []tls.Certificate{pair}
-	}
-	if s.login != "" {
-		etcd.Password, err = a.password(ctx, fmt.Sprintf("etcd password of %s: ", s.login))
-	}
-	return etcd, err
+type source struct {
+	etcdmigrate.Endpoint
+	snapshot, login string
 }
 
 // importLive imports a snapshot of a running etcd and, with follow, its later changes.
 func (a *app) importLive(ctx context.Context, c *client.Client, from *source, follow bool, flags importFlags) error {
-	etcd, err := from.resolve(ctx, a)
+	etcd, err := from.Source()
+	if err == nil && from.login != "" {
+		etcd.User = from.login
+		etcd.Password, err = a.password(ctx, fmt.Sprintf("etcd password of %s: ", from.login))
+	}
 	if err != nil {
 		return err
 	}
 	if follow {
 		etcd.OnRetry = func(err error) {
-			fmt.Fprintf(a.err, "\nreconnecting to %s: %s\n", from.endpoint, oneLine(err.Error()))
+			fmt.Fprintf(a.err, "\nreconnecting to %s: %s\n", from.URL, oneLine(err.Error()))
 		}
 	}
 	dir, err := os.MkdirTemp("", "tagma-import-")

@@ -16,28 +16,6 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/demo"
 )
 
-// TestEndpoint: an etcd is named by its address or, as for etcdctl, by a URL.
-func TestEndpoint(t *testing.T) {
-	for _, x := range []struct {
-		from      source
-		address   string
-		encrypted bool
-		err       string
-	}{
-		{source{endpoint: "a:2379"}, "a:2379", false, ""},
-		{source{endpoint: "a:2379", cacert: "ca"}, "a:2379", true, ""},
-		{source{endpoint: "http://a:2379/"}, "a:2379", false, ""},
-		{source{endpoint: "https://a:2379"}, "a:2379", true, ""},
-		{source{endpoint: "http://a:2379", cert: "c"}, "", false, "without TLS"},
-		{source{endpoint: "unix://a"}, "", false, "neither an address"},
-	} {
-		address, encrypted, err := x.from.address()
-		if address != x.address || encrypted != x.encrypted || (err == nil) != (x.err == "") || err != nil && !strings.Contains(err.Error(), x.err) {
-			t.Errorf("%+v: %q, %v, %v", x.from, address, encrypted, err)
-		}
-	}
-}
-
 // TestImportFollows takes over one keyspace from the gateway of another, which answers
 // as an etcd does: leases without keys too, made before and during the import, and though
 // the first connection breaks.
