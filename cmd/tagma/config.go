@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strconv"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,13 +27,8 @@ func (a *app) configCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
 		Short: "List, set and explain the parameters of a cluster, or check its directories",
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return usage("run `tagma config explain` or `tagma config check DIR`", "unknown command %q", "config "+args[0])
-			}
-			return nil
-		},
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Args:  noSubcommand("run `tagma config explain` or `tagma config check DIR`", "config "),
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(a.explainCmd(), a.configCheckCmd(), a.configSetCmd(), a.configLsCmd())
 	return cmd
@@ -77,19 +71,16 @@ type setting struct {
 }
 
 func (a *app) printSettings(all []setting, source string) error {
-	if a.format == "json" {
-		return writeJSON(a.out, map[string]any{"format": 1, "source": source, "settings": all})
-	}
-	w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "parameters of %s\t\t\n", source)
+	var text listing
+	text.line("parameters of %s\t\t", source)
 	for _, s := range all {
 		where := ""
 		if !s.Genesis {
 			where = "built in; "
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s%s\n", s.Name, s.Value, where, s.Meaning)
+		text.line("%s\t%s\t%s%s", s.Name, s.Value, where, s.Meaning)
 	}
-	return w.Flush()
+	return a.printListing(&text, map[string]any{"format": 1, "source": source, "settings": all})
 }
 
 // settings is the table of docs/reference/configuration-and-limits.md.
@@ -171,10 +162,7 @@ cluster. It exits with code 4 if it finds a problem.`,
 					fmt.Fprintf(a.out, "%s: %s\n", escapeName(f.Folder), escapeName(text))
 				}
 			}
-			if err == nil && bad {
-				err = errBad
-			}
-			return err
+			return judged(!bad, err)
 		},
 	}
 }

@@ -22,7 +22,7 @@ func (a *app) delCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.execute(cmd, op, nil)
+			return a.execute(cmd, op)
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)

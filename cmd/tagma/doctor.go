@@ -49,10 +49,7 @@ Exit code 4 means that it found a problem. Notes do not affect the exit code.`,
 			dir = ""
 		}
 		report := doctor.Diagnose(facts, limits, dir)
-		if err := a.printListing(doctorText(report), report); err != nil || report.Problems == 0 {
-			return err
-		}
-		return errBad
+		return judged(report.Problems == 0, a.printListing(doctorText(report), report))
 	})
 }
 

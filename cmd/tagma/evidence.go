@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -22,12 +21,7 @@ func (a *app) evidenceCmd() *cobra.Command {
 		Long: `Replicas record evidence when another replica violates the protocol. Signed evidence
 can be exported and verified offline with the members' public keys. Witnessed
 evidence is a replica's own observation, which others cannot verify.`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return usage("run `tagma evidence ls`, `tagma evidence show ID` or `tagma evidence verify FILE`", "unknown command %q", "evidence "+args[0])
-			}
-			return nil
-		},
+		Args: noSubcommand("run `tagma evidence ls`, `tagma evidence show ID` or `tagma evidence verify FILE`", "evidence "),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(a.evidenceLsCmd(), a.evidenceShowCmd(), a.evidenceVerifyCmd())
@@ -139,20 +133,17 @@ func (a *app) printEvidence(found []health.Exhibit) error {
 	for i := range found {
 		list = append(list, found[i].Summary())
 	}
-	if a.format == "json" {
-		return writeJSON(a.out, map[string]any{"format": 1, "evidence": list})
-	}
+	var text listing
 	if len(list) == 0 {
-		fmt.Fprintln(a.out, "no evidence against any replica")
-		return nil
+		text.line("no evidence against any replica")
+	} else {
+		text.line("ID\tACCUSED\tKIND\tCLASS\tMESSAGE\tVIEW\tSLOT\tSEEN BY\tGROUP")
 	}
-	w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "ID\tACCUSED\tKIND\tCLASS\tMESSAGE\tVIEW\tSLOT\tSEEN BY\tGROUP")
 	for _, t := range list {
 		view, slot := health.Place(t.Message, t.View, t.Seq)
-		fmt.Fprintf(w, "%.16s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\n", t.ID, t.Accused, t.Kind, t.Class, t.Message, view, slot, numbers(t.Seen), t.Group)
+		text.line("%.16s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d", t.ID, t.Accused, t.Kind, t.Class, t.Message, view, slot, numbers(t.Seen), t.Group)
 	}
-	return w.Flush()
+	return a.printListing(&text, map[string]any{"format": 1, "evidence": list})
 }
 
 func (a *app) printExhibit(x *health.Exhibit, out string) error {
@@ -184,12 +175,7 @@ func (a *app) printVerified(all []health.ExhibitText) error {
 		}
 	}
 	if a.format == "json" {
-		if err := writeJSON(a.out, map[string]any{"format": 1, "files": all}); err != nil {
-			return err
-		}
+		return judged(!bad, writeJSON(a.out, map[string]any{"format": 1, "files": all}))
 	}
-	if bad {
-		return errBad
-	}
-	return nil
+	return judged(!bad, nil)
 }

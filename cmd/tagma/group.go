@@ -64,3 +64,13 @@ func (a *app) list(shape any, names []string) error {
 	}
 	return a.tell(shape, "%s", strings.Join(escapeNames(names), "\n"))
 }
+
+// noSubcommand refuses arguments to a command that only has others below it.
+func noSubcommand(next, prefix string) cobra.PositionalArgs {
+	return func(_ *cobra.Command, given []string) error {
+		if len(given) > 0 {
+			return usage(next, "unknown command %q", prefix+given[0])
+		}
+		return nil
+	}
+}

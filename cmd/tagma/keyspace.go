@@ -110,25 +110,17 @@ type keyspaceList struct {
 }
 
 func (a *app) listKeyspaces(ctx context.Context, v clusterView, _ []string) error {
-	type answer struct {
-		group     uint64
-		keyspaces []control.KeyspaceUsage
-		err       error
-	}
 	list := keyspaceList{1, []keyspaceEntry{}, []uint64{}}
 	var incomplete error
-	for _, x := range health.EachGroup(v.LiveGroups(), func(g *directory.Group) answer {
-		keyspaces, err := v.conn.Keyspaces(ctx, g.ID, g.Ranges)
-		return answer{g.ID, keyspaces, err}
-	}) {
-		if errors.Is(x.err, admin.ErrNoDirectory) {
-			return x.err
-		} else if x.err != nil {
-			a.notice("group %d is not listed: %s", x.group, oneLine(x.err.Error()))
-			list.Unavailable, incomplete = append(list.Unavailable, x.group), errBad
+	for _, x := range health.ListKeyspaces(ctx, v.conn, v.Snapshot) {
+		if errors.Is(x.Err, admin.ErrNoDirectory) {
+			return x.Err
+		} else if x.Err != nil {
+			a.notice("group %d is not listed: %s", x.Group, oneLine(x.Err.Error()))
+			list.Unavailable, incomplete = append(list.Unavailable, x.Group), errBad
 		}
-		for _, k := range x.keyspaces {
-			list.Keyspaces = append(list.Keyspaces, newKeyspaceEntry(x.group, k))
+		for _, k := range x.Keyspaces {
+			list.Keyspaces = append(list.Keyspaces, newKeyspaceEntry(x.Group, k))
 		}
 	}
 	slices.SortStableFunc(list.Keyspaces, func(a, b keyspaceEntry) int { return cmp.Compare(a.Name, b.Name) })

@@ -3,7 +3,8 @@
 // flags and exit codes that scripts rely on.
 //
 // It is not a library: every subcommand is a file that reads flags, calls
-// client, node or sim, and prints. root.go has what they share.
+// client, node or a package under internal, and prints. root.go has what they
+// share.
 //
 // The one rule: whatever goes wrong ends in one line on standard error that
 // names the cause and the next step (with -w json in one object), and in an

@@ -46,7 +46,7 @@ func (a *app) putCmd() *cobra.Command {
 				}
 				op.Value = value
 			}
-			return a.execute(cmd, op, nil)
+			return a.execute(cmd, op)
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
@@ -54,18 +54,13 @@ func (a *app) putCmd() *cobra.Command {
 	return cmd
 }
 
-// execute has one operation executed and prints the reply; adjust may change
-// how.
-func (a *app) execute(cmd *cobra.Command, op kv.Op, adjust func(*printer)) error {
+// execute has one operation executed and prints the reply.
+func (a *app) execute(cmd *cobra.Command, op kv.Op) error {
 	return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
 		result, err := s.ExecuteAll(cmd.Context(), op, nil)
 		if err != nil {
 			return err
 		}
-		p := a.printer(c.Config().Cluster)
-		if adjust != nil {
-			adjust(p)
-		}
-		return p.answer(result.Reply, result.Revision)
+		return a.printer(c.Config().Cluster).answer(result.Reply, result.Revision)
 	})
 }

@@ -168,10 +168,7 @@ func (a *app) verifyReceipt(path, genesis, anchor string) error {
 	} else {
 		_, err = io.WriteString(a.out, verdict.text(g.Name))
 	}
-	if err == nil && !verdict.Valid {
-		return errBad
-	}
-	return err
+	return judged(verdict.Valid, err)
 }
 
 // text quotes every key and value, because the receipt's author may have chosen them.

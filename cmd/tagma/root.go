@@ -188,12 +188,7 @@ Exit codes:
   tagma status`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return usage("see `tagma --help` for the list of commands", "unknown command %q", args[0])
-			}
-			return nil
-		},
+		Args:          noSubcommand("see `tagma --help` for the list of commands", ""),
 		PersistentPreRunE: func(cmd *cobra.Command, given []string) error {
 			if err := fromEnvironment(cmd); err != nil {
 				return err

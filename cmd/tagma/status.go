@@ -59,10 +59,7 @@ SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`,
 			}
 		}
 		s := health.SurveyOf(ctx, v.conn, v.Snapshot, groups, a.timeout)
-		if err := a.printListing(statusText(v.conn.Genesis(), s, all), s); err != nil || s.Healthy {
-			return err
-		}
-		return errBad
+		return judged(s.Healthy, a.printListing(statusText(v.conn.Genesis(), s, all), s))
 	})
 }
 

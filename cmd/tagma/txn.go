@@ -51,7 +51,7 @@ max-request-bytes change the last two.`,
 			if err != nil {
 				return usage("see `tagma txn --help` for the syntax", "%v", err)
 			}
-			return a.execute(cmd, op, nil)
+			return a.execute(cmd, op)
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)

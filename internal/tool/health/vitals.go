@@ -102,24 +102,32 @@ type Keyspace struct {
 	Position uint64 `json:"position"` // in the hash space
 }
 
+// GroupKeyspaces is one group's answer to ListKeyspaces.
+type GroupKeyspaces struct {
+	Group     uint64
+	Keyspaces []control.KeyspaceUsage // by ascending hash
+	Err       error
+}
+
+// ListKeyspaces asks all groups for the keyspaces that conn may see.
+func ListKeyspaces(ctx context.Context, conn *admin.Conn, s *directory.Snapshot) []GroupKeyspaces {
+	return EachGroup(s.LiveGroups(), func(g *directory.Group) GroupKeyspaces {
+		keyspaces, err := conn.Keyspaces(ctx, g.ID, g.Ranges)
+		return GroupKeyspaces{g.ID, keyspaces, err}
+	})
+}
+
 // LargestKeyspaces returns up to limit keyspaces that conn may see, by descending size.
 // The list is not complete if it was cut, or if a group did not supply its names.
 func LargestKeyspaces(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, limit int) (list []Keyspace, complete bool) {
-	type listing struct {
-		keyspaces []control.KeyspaceUsage
-		err       error
-	}
-	groups, complete := s.LiveGroups(), true
-	for i, l := range EachGroup(groups, func(g *directory.Group) listing {
-		keyspaces, err := conn.Keyspaces(ctx, g.ID, g.Ranges)
-		return listing{keyspaces, err}
-	}) {
-		complete = complete && l.err == nil
-		for _, k := range l.keyspaces {
+	complete = true
+	for _, l := range ListKeyspaces(ctx, conn, s) {
+		complete = complete && l.Err == nil
+		for _, k := range l.Keyspaces {
 			if k.Name == "" {
 				complete = false
 			} else if !k.Deleting {
-				list = append(list, Keyspace{k.Name, groups[i].ID, k.Bytes, directory.Position([]byte(k.Name))})
+				list = append(list, Keyspace{k.Name, l.Group, k.Bytes, directory.Position([]byte(k.Name))})
 			}
 		}
 	}
