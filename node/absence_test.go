@@ -149,14 +149,14 @@ func TestKeyRevokedDuringItsHandshakeIsDisconnected(t *testing.T) {
 	c := newCluster(t, 1)
 	f, err := openFolder(c.dirs[0])
 	noError(t, err)
-	identity, err := transport.NewIdentity(f.key)
+	identity, err := transport.NewIdentity(f.Key)
 	noError(t, err)
 	p, inbox := &peers{accepted: map[transport.Key][]*transport.Link{}}, transport.NewInbox(0)
 	var closed atomic.Bool
 	server, err := listen(Options{Log: slog.New(slog.DiscardHandler)}, f, transport.ServerOptions{Identity: identity, Inbox: inbox,
 		Allow: func(transport.Key) bool { return true }, Opened: p.opened, Closed: func(*transport.Link) { closed.Store(true) }})
 	noError(t, err)
-	defer transport.Dial(transport.DialOptions{Address: f.address, Want: identity.Key(), Identity: identity, Inbox: inbox}).Close()
+	defer transport.Dial(transport.DialOptions{Address: f.Address, Want: identity.Key(), Identity: identity, Inbox: inbox}).Close()
 	pollUntil(t, "the link is closed", closed.Load)
 	noError(t, server.Close())
 }

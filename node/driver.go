@@ -31,9 +31,9 @@ func (n driver) Reply(to auth.PublicKey, f *wire.Frame) {
 }
 
 func (n driver) Open(first *pbft.Config) (multihost.Resources, error) {
-	dir := n.folder.directory
+	dir := n.folder.Directory
 	r := &replica{node: n.Node, first: first, log: n.o.Log, shares: 1}
-	if self := dir.Node(n.folder.id); self != nil && len(dir.Groups) > 1 {
+	if self := dir.Node(n.folder.ID); self != nil && len(dir.Groups) > 1 {
 		r.shares, r.log = max(usualSeats, len(self.Groups)), n.o.Log.With("group", first.Group)
 	}
 	size := first.Size()
@@ -60,14 +60,14 @@ func (n *Node) peer(to placement.Node) *peer {
 		return x
 	}
 	id := -1
-	if node := n.folder.directory.NodeOf(to.Key); node != nil {
-		if id = node.ID; node.Key == to.Key && n.folder.directory.Version > 0 {
+	if node := n.folder.Directory.NodeOf(to.Key); node != nil {
+		if id = node.ID; node.Key == to.Key && n.folder.Directory.Version > 0 {
 			to = node.Node // its groups learn of a new address one after the other
 		}
-	} else if r := n.replica(0); r != nil && r.cfg != nil && n.folder.directory.Version == 0 {
+	} else if r := n.replica(0); r != nil && r.cfg != nil && n.folder.Directory.Version == 0 {
 		id = slices.Index(r.cfg.Members, to.Key)
 	}
-	return n.peers.link(to, id, n.folder.id)
+	return n.peers.link(to, id, n.folder.ID)
 }
 
 // replica returns the open replica or learner of a group, or nil.
@@ -116,7 +116,7 @@ func (n *Node) relink() {
 			members, keys = append(members, r.members...), append(keys, r.cfg.Members...)
 		}
 	}
-	dir := n.folder.directory
+	dir := n.folder.Directory
 	n.peers.update(members, dir.Snapshot)
 	if dir.Version > 0 {
 		n.peers.hello.Store(control.Packet{Body: &control.Hello{Version: dir.Version}}.Frame(dir.Epoch.Config.Cluster))

@@ -20,7 +20,7 @@ const probeTimeout = 5 * time.Second
 // it has the node's key. A copy would contradict the original's votes, and then
 // evict it by rotating their key. The caller must not be listening yet.
 func (f *folder) refuseDuplicate(ctx context.Context) error {
-	identity, err := transport.NewIdentity(f.key)
+	identity, err := transport.NewIdentity(f.Key)
 	if err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func (f *folder) refuseDuplicate(ctx context.Context) error {
 	defer time.AfterFunc(probeTimeout, func() { decide(nil) }).Stop()
 	inbox := transport.NewInbox(0)
 	defer inbox.Close()
-	link := transport.Dial(transport.DialOptions{Address: f.address, Want: identity.Key(), Identity: identity, Inbox: inbox,
+	link := transport.Dial(transport.DialOptions{Address: f.Address, Want: identity.Key(), Identity: identity, Inbox: inbox,
 		Up:    func(*transport.Link) { decide(ErrDuplicate) },
 		Event: func(transport.Event) { decide(nil) },
 	})
@@ -38,5 +38,5 @@ func (f *folder) refuseDuplicate(ctx context.Context) error {
 		return nil
 	}
 	return advice.Refuse("do not start copies of a node; to move one, use `tagma node replace --address`",
-		"%s: %w: node %d answers at %s", f.dir, ErrDuplicate, f.id, f.address)
+		"%s: %w: node %d answers at %s", f.Path, ErrDuplicate, f.ID, f.Address)
 }

@@ -89,15 +89,15 @@ func TestLoopbackListenerWarns(t *testing.T) {
 	t.Parallel()
 	f, err := openFolder(newCluster(t, 1).dirs[0])
 	noError(t, err)
-	identity, err := transport.NewIdentity(f.key)
+	identity, err := transport.NewIdentity(f.Key)
 	noError(t, err)
-	f.address = "127.0.0.1:0" // what the member's name resolves to
+	f.Address = "127.0.0.1:0" // what the member's name resolves to
 	for _, c := range []struct {
 		member, listen string
 		warnings       int
 	}{{"db-1.example:7400", "", 1}, {"db-1.example:7400", "127.0.0.1:0", 0}, {"localhost:7400", "", 0}, {"[::1]:7400", "", 0}} {
 		var log capturedLog
-		f.genesis.Nodes[0].Address = c.member
+		f.Genesis.Nodes[0].Address = c.member
 		s, err := listen(Options{Listen: c.listen, Log: log.logger()}, f, transport.ServerOptions{Identity: identity, Inbox: transport.NewInbox(0)})
 		noError(t, err)
 		noError(t, s.Close())

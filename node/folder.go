@@ -42,7 +42,7 @@ func genesisRecord(g *client.Genesis, key ed25519.PrivateKey) []byte {
 	return append(append([]byte{recordGenesis}, id[:]...), public[:]...)
 }
 
-func (f *folder) genesisRecord() []byte { return genesisRecord(f.genesis, f.key) }
+func (f *folder) genesisRecord() []byte { return genesisRecord(f.Genesis, f.Key) }
 
 func formatText(g *client.Genesis, id int) []byte {
 	f := files.Format{Layout: files.FirstLayout, Cluster: g.ID(), Node: id}
@@ -89,16 +89,16 @@ func createLog(dir string, g *client.Genesis, key ed25519.PrivateKey) error {
 
 // folder is an opened node folder.
 type folder struct {
-	dir       string
-	id        int
-	requires  int // protocol version that FORMAT required at the start
-	genesis   *client.Genesis
-	key       ed25519.PrivateKey
-	address   string          // where the node listens; empty if its key is retired and has no seat left
-	directory *directory.Copy // the loop lock guards it once the node runs
-	founding  *directory.Founding
-	rules     placement.Rules
-	epochs    []*pbft.Closing // that led to the one in which its key became a member's; none: the genesis did
+	Path      string
+	ID        int
+	Requires  int // protocol version that FORMAT required at the start
+	Genesis   *client.Genesis
+	Key       ed25519.PrivateKey
+	Address   string          // where the node listens; empty if its key is retired and has no seat left
+	Directory *directory.Copy // the loop lock guards it once the node runs
+	Founding  *directory.Founding
+	Rules     placement.Rules
+	Epochs    []*pbft.Closing // that led to the one in which its key became a member's; none: the genesis did
 }
 
 // ownFiles is what to do about a folder with files of another.
@@ -124,26 +124,26 @@ func openFolder(dir string) (*folder, error) {
 	if err := checkBuild(dir, format.Requires); err != nil {
 		return nil, err
 	}
-	f := &folder{dir: dir, id: format.Node, requires: max(protocol.Oldest, format.Requires.Version)}
-	if f.genesis, err = files.ReadGenesis(filepath.Join(dir, fileGenesis)); err != nil {
+	f := &folder{Path: dir, ID: format.Node, Requires: max(protocol.Oldest, format.Requires.Version)}
+	if f.Genesis, err = files.ReadGenesis(filepath.Join(dir, fileGenesis)); err != nil {
 		return nil, err
 	}
-	if format.Cluster != f.genesis.ID() {
+	if format.Cluster != f.Genesis.ID() {
 		return nil, advice.Refuse(ownFiles, "%s: %s and %s belong to different clusters or nodes", dir, fileFormat, fileGenesis)
 	}
-	if f.key, err = files.ReadKey(filepath.Join(dir, fileKey)); err != nil {
+	if f.Key, err = files.ReadKey(filepath.Join(dir, fileKey)); err != nil {
 		return nil, err
 	}
-	if f.directory, err = files.ReadDirectory(dir, f.genesis); err != nil {
+	if f.Directory, err = files.ReadDirectory(dir, f.Genesis); err != nil {
 		return nil, err
 	}
-	if f.founding, err = files.Founding(f.genesis); err != nil {
+	if f.Founding, err = files.Founding(f.Genesis); err != nil {
 		return nil, err
 	}
-	if f.rules, err = f.genesis.Rules(); err != nil {
+	if f.Rules, err = f.Genesis.Rules(); err != nil {
 		return nil, err
 	}
-	f.epochs = slices.Clone(f.directory.Epoch.Chain)
+	f.Epochs = slices.Clone(f.Directory.Epoch.Chain)
 	if err = f.identify(); err != nil && !errors.Is(err, ErrNewcomer) {
 		return nil, err
 	}
@@ -152,36 +152,36 @@ func openFolder(dir string) (*folder, error) {
 
 // identify finds the node's ID and address by its key.
 func (f *folder) identify() error {
-	dir, public := f.directory, auth.NewSigner(f.key).Public()
+	dir, public := f.Directory, auth.NewSigner(f.Key).Public()
 	node, seat := dir.NodeOf(public), slices.Index(dir.Epoch.Config.Members, public)
-	id, founder := f.id, slices.ContainsFunc(f.founding.Nodes, func(x directory.Identity) bool { return x.Key == public })
+	id, founder := f.ID, slices.ContainsFunc(f.Founding.Nodes, func(x directory.Identity) bool { return x.Key == public })
 	switch {
-	case node != nil && (dir.Version > 0 || seat < 0 && (f.hasDirectory() || len(f.epochs) == 0)):
+	case node != nil && (dir.Version > 0 || seat < 0 && (f.hasDirectory() || len(f.Epochs) == 0)):
 		if id = node.ID; !dir.Key(public).Retired {
-			f.address = node.Address
+			f.Address = node.Address
 		}
 		for _, group := range node.Groups {
-			if seats := dir.Groups[group].Seats; f.address == "" && seats.Of(public) >= 0 {
-				f.address = seats.Members.Nodes[seats.Of(public)].Address
+			if seats := dir.Groups[group].Seats; f.Address == "" && seats.Of(public) >= 0 {
+				f.Address = seats.Members.Nodes[seats.Of(public)].Address
 			}
 		}
-	case seat >= 0 && (f.id >= 0 || founder):
-		if f.address = dir.Epoch.Members.Nodes[seat].Address; node != nil {
+	case seat >= 0 && (f.ID >= 0 || founder):
+		if f.Address = dir.Epoch.Members.Nodes[seat].Address; node != nil {
 			id = node.ID
 		}
 	default:
-		if node = dir.Node(f.id); node != nil {
-			f.address = node.Address
+		if node = dir.Node(f.ID); node != nil {
+			f.Address = node.Address
 		}
-		return fmt.Errorf("%s: %w", f.dir, ErrNewcomer)
+		return fmt.Errorf("%s: %w", f.Path, ErrNewcomer)
 	}
 	switch {
-	case dir.Node(f.id) == nil && founder:
-		return advice.Refuse(ownFiles, "%s: %s names node %d, and the genesis has no such node", f.dir, fileFormat, f.id)
-	case f.id != -1 && id != f.id:
-		return advice.Refuse("restore the right key", "%s/%s is not the key that the genesis names for node %d, but that of node %d", f.dir, fileKey, f.id, id)
+	case dir.Node(f.ID) == nil && founder:
+		return advice.Refuse(ownFiles, "%s: %s names node %d, and the genesis has no such node", f.Path, fileFormat, f.ID)
+	case f.ID != -1 && id != f.ID:
+		return advice.Refuse("restore the right key", "%s/%s is not the key that the genesis names for node %d, but that of node %d", f.Path, fileKey, f.ID, id)
 	}
-	f.id = id
+	f.ID = id
 	return nil
 }
 
@@ -212,24 +212,24 @@ var (
 func (f *folder) openLog(fsys storage.FS, replay func(record []byte) error) (log *storage.Log, fresh bool, err error) {
 	records, genesis, unbound := 0, f.genesisRecord(), f.genesisRecord()
 	clear(unbound[1:][:len(wire.Digest{})]) // Generate does not know the cluster
-	log, err = storage.OpenLog(storage.LogOptions{FS: fsys, Dir: filepath.Join(f.dir, dirLog)}, false, func(_ uint64, record []byte) error {
+	log, err = storage.OpenLog(storage.LogOptions{FS: fsys, Dir: filepath.Join(f.Path, dirLog)}, false, func(_ uint64, record []byte) error {
 		records++
 		if records == 1 {
 			if !bytes.Equal(record, genesis) && !bytes.Equal(record, unbound) {
-				return fmt.Errorf("%s: %w", f.dir, errForeignLog)
+				return fmt.Errorf("%s: %w", f.Path, errForeignLog)
 			}
 			return nil
 		}
 		return replay(record)
 	})
 	if errors.Is(err, storage.ErrNoLog) || errors.Is(err, storage.ErrCorrupt) {
-		return nil, false, fmt.Errorf("%s: %w: %w", f.dir, err, ErrAmnesia)
+		return nil, false, fmt.Errorf("%s: %w: %w", f.Path, err, ErrAmnesia)
 	}
 	if err != nil {
 		return nil, false, err
 	}
 	if records == 0 {
-		return nil, false, errors.Join(fmt.Errorf("%s: the WAL has no genesis record: %w", f.dir, ErrAmnesia), log.Close(false))
+		return nil, false, errors.Join(fmt.Errorf("%s: the WAL has no genesis record: %w", f.Path, ErrAmnesia), log.Close(false))
 	}
 	return log, records == 1, nil
 }

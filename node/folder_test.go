@@ -50,11 +50,11 @@ func TestFolderRefusals(t *testing.T) {
 func flipFolder(t *testing.T, dir string) {
 	t.Helper()
 	want, err := openFolder(dir)
-	if err != nil || len(want.epochs) == 0 {
+	if err != nil || len(want.Epochs) == 0 {
 		t.Fatal("a folder that knows later epochs is wanted", err)
 	}
 	copied := filepath.Join(t.TempDir(), "copy")
-	files := []string{fileFormat, fileKey, fileGenesis, membersFile(want.genesis)}
+	files := []string{fileFormat, fileKey, fileGenesis, membersFile(want.Genesis)}
 	for _, name := range files {
 		raw, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
@@ -85,7 +85,7 @@ func flipFolder(t *testing.T, dir string) {
 				refused++
 				continue
 			}
-			if f.id != want.id || !f.key.Equal(want.key) || f.address != want.address || !bytes.Equal(f.genesis.Encode(), want.genesis.Encode()) {
+			if f.ID != want.ID || !f.Key.Equal(want.Key) || f.Address != want.Address || !bytes.Equal(f.Genesis.Encode(), want.Genesis.Encode()) {
 				t.Errorf("%s, byte %d of %d: another folder was opened", name, at, len(raw))
 			}
 		}

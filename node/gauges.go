@@ -37,7 +37,7 @@ type replicaSnapshot struct {
 
 // snapshot needs the loop lock.
 func (n *Node) snapshot() nodeSnapshot {
-	s := nodeSnapshot{walBytes: n.disk.wal.Size(), diskFull: n.disk.full, connected: map[int]bool{}, directory: n.folder.directory.Snapshot}
+	s := nodeSnapshot{walBytes: n.disk.wal.Size(), diskFull: n.disk.full, connected: map[int]bool{}, directory: n.folder.Directory.Snapshot}
 	for r := range n.core.Replicas {
 		s.replicas = append(s.replicas, n.replica(r.Group).snapshot())
 	}

@@ -33,7 +33,7 @@ type machineGuard struct {
 // preflight runs the checks that ask other processes. It comes before the node
 // listens, so that nodes that start together do not wait for each other.
 func preflight(o Options, f *folder, identity *transport.Identity) (*machineGuard, error) {
-	if o.Listen != "" || o.Addresses[f.id] != "" { // otherwise a copy cannot bind the original's address
+	if o.Listen != "" || o.Addresses[f.ID] != "" { // otherwise a copy cannot bind the original's address
 		if err := f.refuseDuplicate(context.Background()); err != nil {
 			return nil, err
 		}
@@ -44,7 +44,7 @@ func preflight(o Options, f *folder, identity *transport.Identity) (*machineGuar
 	}
 	g := &machineGuard{check: check, answer: []byte(check.own.String())}
 	g.group = machineid.Group{Addresses: f.addressesBySeat(o), Identity: identity}
-	g.group.Config, g.group.Members = f.directory.Epoch.Config, f.directory.Epoch.Members
+	g.group.Config, g.group.Members = f.Directory.Epoch.Config, f.Directory.Epoch.Members
 	if check.recorded != check.own {
 		ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
 		defer cancel()
@@ -55,12 +55,12 @@ func preflight(o Options, f *folder, identity *transport.Identity) (*machineGuar
 
 // addressesBySeat returns the overridden addresses of group 0's members.
 func (f *folder) addressesBySeat(o Options) map[int]string {
-	if f.directory.Version == 0 {
+	if f.Directory.Version == 0 {
 		return o.Addresses
 	}
 	addresses := map[int]string{}
-	for seat, key := range f.directory.Epoch.Config.Members {
-		if node := f.directory.NodeOf(key); node != nil {
+	for seat, key := range f.Directory.Epoch.Config.Members {
+		if node := f.Directory.NodeOf(key); node != nil {
 			addresses[seat] = o.Addresses[node.ID]
 		}
 	}

@@ -65,11 +65,11 @@ func Join(ctx context.Context, o Options) error {
 		if err != nil && !errors.Is(err, ErrAmnesia) { // of that the start tells
 			return err
 		}
-		o.Log.Info("waiting until this node is a member", "node", f.id)
-		return f.await(ctx, f.key, o)
+		o.Log.Info("waiting until this node is a member", "node", f.ID)
+		return f.await(ctx, f.Key, o)
 	case err != nil:
 		return err
-	case !f.genesis.Renewal:
+	case !f.Genesis.Renewal:
 		return fmt.Errorf("%s: %w", o.Dir, ErrAmnesia)
 	}
 	if err := f.refuseDuplicate(ctx); err != nil {
@@ -79,7 +79,7 @@ func Join(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	o.Log.Info("this node comes back under a new key", "node", f.id)
+	o.Log.Info("this node comes back under a new key", "node", f.ID)
 	if begun == nil { // the group may have done it, and may not know the old key any more
 		asking, cancel := context.WithTimeout(ctx, 2*time.Second)
 		err = f.await(asking, next, o)
@@ -100,26 +100,26 @@ func (f *folder) adoptKey(next ed25519.PrivateKey) error {
 	// log names the new key, so that a crash before the last step begins anew.
 	// The rows are compared with what the group certifies.
 	for _, dir := range []string{dirLog, dirForgetful} {
-		if err := os.RemoveAll(filepath.Join(f.dir, dir)); err != nil {
+		if err := os.RemoveAll(filepath.Join(f.Path, dir)); err != nil {
 			return err
 		}
 	}
-	if err := createLog(f.dir, f.genesis, next); err != nil {
+	if err := createLog(f.Path, f.Genesis, next); err != nil {
 		return err
 	}
-	if err := os.Rename(filepath.Join(f.dir, fileNextKey), filepath.Join(f.dir, fileKey)); err != nil {
+	if err := os.Rename(filepath.Join(f.Path, fileNextKey), filepath.Join(f.Path, fileKey)); err != nil {
 		return err
 	}
 	// Before it votes: else a power loss brings the last step back, which would
 	// begin anew and forget the votes.
-	return storage.SyncDir(storage.Disk(), f.dir)
+	return storage.SyncDir(storage.Disk(), f.Path)
 }
 
 // learn adds the epochs that the rows know of, if they can be read: the others may all
 // have new keys since this node got its own.
 func (f *folder) learn() {
-	cfg, err := f.genesis.Config()
-	dir := filepath.Join(f.dir, dirRows)
+	cfg, err := f.Genesis.Config()
+	dir := filepath.Join(f.Path, dirRows)
 	if _, none := os.Stat(dir); err != nil || none != nil {
 		return
 	}
@@ -135,16 +135,16 @@ func (f *folder) learn() {
 // reports whether there are any. A client verifies each.
 func (f *folder) extend(first *pbft.Config, rows host.Store, last uint64) bool {
 	next := *first
-	next.Epoch += uint64(len(f.epochs))
+	next.Epoch += uint64(len(f.Epochs))
 	later := host.ReadClosings(&next, rows)
 	later = later[:min(uint64(len(later)), max(last, next.Epoch)-next.Epoch)]
-	f.epochs = append(f.epochs, later...)
+	f.Epochs = append(f.Epochs, later...)
 	return len(later) > 0
 }
 
 // nextKey is the key that this node wants; it is made once.
 func (f *folder) nextKey() (ed25519.PrivateKey, error) {
-	path := filepath.Join(f.dir, fileNextKey)
+	path := filepath.Join(f.Path, fileNextKey)
 	key, err := files.ReadKey(path)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return key, err
@@ -161,12 +161,12 @@ func (f *folder) open(key ed25519.PrivateKey, o Options) (*client.Client, error)
 }
 
 func (f *folder) clientOptions(key ed25519.PrivateKey, o Options) client.Options {
-	return client.Options{Genesis: f.genesis, Epochs: f.epochs, Addresses: o.Addresses, Key: key, Keyspace: string(pbft.ClusterKeyspace)}
+	return client.Options{Genesis: f.Genesis, Epochs: f.Epochs, Addresses: o.Addresses, Key: key, Keyspace: string(pbft.ClusterKeyspace)}
 }
 
 // renew has the group put the key next in the place of this node's.
 func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options) error {
-	c, err := f.open(f.key, o)
+	c, err := f.open(f.Key, o)
 	if err != nil {
 		return err
 	}
@@ -178,11 +178,11 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options) 
 		cancel()
 		switch {
 		case slices.Contains(c.Config().Members, wanted.Public()) && !f.hasDirectory():
-			return files.WriteEpochs(f.dir, plumbing.Closings(c))
+			return files.WriteEpochs(f.Path, plumbing.Closings(c))
 		case err == nil:
 			return f.await(ctx, next, o)
 		case errors.Is(err, ErrReplaced) || f.retired(ctx, wanted.Public(), o):
-			return fmt.Errorf("%s: %w", f.dir, ErrReplaced)
+			return fmt.Errorf("%s: %w", f.Path, ErrReplaced)
 		}
 		if text := err.Error(); text != told {
 			told = text
@@ -227,31 +227,31 @@ func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) e
 		return err
 	}
 	if !in(chain[len(chain)-1]) { // no key comes back
-		return fmt.Errorf("%s: %w", f.dir, ErrReplaced)
+		return fmt.Errorf("%s: %w", f.Path, ErrReplaced)
 	}
-	return files.WriteEpochs(f.dir, chain)
+	return files.WriteEpochs(f.Path, chain)
 }
 
 // chain is what the host of a newcomer needs to know of the epochs before its first. One
 // with a fresh log goes on to the newest at once: the others may have new keys since. Later
 // it has those in its log, as a member since the genesis has all.
 func (f *folder) chain(fresh bool) []*pbft.Closing {
-	key := auth.NewSigner(f.key).Public()
-	if first, err := f.genesis.First(); err == nil && slices.Contains(first.Keys(), key) {
+	key := auth.NewSigner(f.Key).Public()
+	if first, err := f.Genesis.First(); err == nil && slices.Contains(first.Keys(), key) {
 		return nil
 	}
-	for i, x := range f.epochs {
+	for i, x := range f.Epochs {
 		if conf, err := placement.Decode(x.Next); err == nil && !fresh && slices.Contains(conf.Keys(), key) {
-			return f.epochs[:i+1]
+			return f.Epochs[:i+1]
 		}
 	}
-	return f.epochs
+	return f.Epochs
 }
 
 // inFirstGroup reports whether the key is or was a member of group 0.
 func (f *folder) inFirstGroup() bool {
-	key := auth.NewSigner(f.key).Public()
-	for cfg := f.directory.Epoch.Config; cfg != nil; cfg = cfg.Before {
+	key := auth.NewSigner(f.Key).Public()
+	for cfg := f.Directory.Epoch.Config; cfg != nil; cfg = cfg.Before {
 		if slices.Contains(cfg.Members, key) {
 			return true
 		}

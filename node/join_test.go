@@ -312,7 +312,7 @@ func knowsUpTo(t *testing.T, dir string, last uint64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first, err := f.genesis.Config()
+	first, err := f.Genesis.Config()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -321,9 +321,9 @@ func knowsUpTo(t *testing.T, dir string, last uint64) {
 		t.Fatal(err)
 	}
 	defer rows.Close()
-	f.epochs = nil
-	if !f.extend(first, rows, first.Epoch+last) || uint64(len(f.epochs)) != last || f.extend(first, rows, first.Epoch+1) {
-		t.Fatalf("%d epochs, want %d", len(f.epochs), last)
+	f.Epochs = nil
+	if !f.extend(first, rows, first.Epoch+last) || uint64(len(f.Epochs)) != last || f.extend(first, rows, first.Epoch+1) {
+		t.Fatalf("%d epochs, want %d", len(f.Epochs), last)
 	}
 	if !f.extend(first, rows, math.MaxUint64) {
 		t.Fatal("the rows know of no later epoch")
@@ -338,8 +338,8 @@ func TestNewcomerKnowsTheNewest(t *testing.T) {
 		c := placement.Configuration{Epoch: n, Nodes: []placement.Node{{Key: auth.NewSigner(own).Public()}, {Key: auth.NewSigner(key).Public()}}}
 		return &pbft.Closing{Next: c.Encode()}
 	}
-	f := folder{key: own, epochs: []*pbft.Closing{epoch(1, old), epoch(2, other)},
-		genesis: &client.Genesis{Nodes: []client.GenesisNode{{Key: auth.NewSigner(old).Public().String()}}}}
+	f := folder{Key: own, Epochs: []*pbft.Closing{epoch(1, old), epoch(2, other)},
+		Genesis: &client.Genesis{Nodes: []client.GenesisNode{{Key: auth.NewSigner(old).Public().String()}}}}
 	if fresh, later := len(f.chain(true)), len(f.chain(false)); fresh != 2 || later != 1 {
 		t.Fatalf("%d epochs with a fresh log, %d with another", fresh, later)
 	}
@@ -361,7 +361,7 @@ func TestProactiveRecovery(t *testing.T) {
 	if err := n.Wait(); !errors.Is(err, ErrRenewed) {
 		t.Fatal(err)
 	}
-	old := n.folder.key
+	old := n.folder.Key
 	if n, err = Start(Options{Dir: c.dirs[2]}); err == nil { // it tells the others what it knows, and goes again
 		err = n.Wait()
 	}
@@ -374,7 +374,7 @@ func TestProactiveRecovery(t *testing.T) {
 	c.start(2)
 	c.write(a, "k", "after")
 	c.settled(2, 0)
-	if key := c.nodes[2].folder.key; key.Equal(old) {
+	if key := c.nodes[2].folder.Key; key.Equal(old) {
 		t.Fatal("the key is the old one")
 	}
 	c.stop(0)

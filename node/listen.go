@@ -28,17 +28,17 @@ func checkSystem(goos string, log *slog.Logger) error {
 // listen starts the node's server. It warns if that ends up on loopback although the
 // cluster is not local: Debian, for one, resolves the host's own name to 127.0.1.1.
 func listen(o Options, f *folder, server transport.ServerOptions) (*transport.Server, error) {
-	conf, err := lastMembers(f.genesis, f.epochs)
+	conf, err := lastMembers(f.Genesis, f.Epochs)
 	if err != nil {
 		return nil, err
 	}
-	server.Listen = cmp.Or(o.Listen, o.Addresses[f.id], f.address)
+	server.Listen = cmp.Or(o.Listen, o.Addresses[f.ID], f.Address)
 	s, err := transport.Serve(server)
 	if err != nil {
-		return nil, fmt.Errorf("cannot listen for node %d: %w; free the address, or choose another with --listen", f.id, err)
+		return nil, fmt.Errorf("cannot listen for node %d: %w; free the address, or choose another with --listen", f.ID, err)
 	}
 	remote := func(member placement.Node) bool { return !isLoopback(member.Address) }
-	intended := isLoopback(cmp.Or(o.Listen, o.Addresses[f.id]))
+	intended := isLoopback(cmp.Or(o.Listen, o.Addresses[f.ID]))
 	if isLoopback(s.Addr().String()) && !intended && slices.ContainsFunc(conf.Nodes, remote) {
 		o.Log.Warn("listening on loopback only, so other hosts cannot reach this node; use --listen or correct /etc/hosts",
 			"address", server.Listen, "resolved", s.Addr().String())

@@ -179,7 +179,7 @@ func (n *Node) round(ended *syncResult) error {
 			return d.failed(err)
 		}
 	}
-	if dir := n.folder.directory; dir.Version != n.saved.version {
+	if dir := n.folder.Directory; dir.Version != n.saved.version {
 		n.saved.save(&n.o, dir)
 		n.relink()
 	}

@@ -142,12 +142,12 @@ func (n *Node) state(ctx context.Context) (state, bool) {
 	call := func() {
 		x := n.leastReady()
 		if x == nil {
-			id := n.folder.genesis.ID()
-			s = state{Cluster: fmt.Sprintf("%x", id[:]), Node: n.folder.id, Active: true, LogBytes: n.disk.wal.Size(), Accused: []int{}}
+			id := n.folder.Genesis.ID()
+			s = state{Cluster: fmt.Sprintf("%x", id[:]), Node: n.folder.ID, Active: true, LogBytes: n.disk.wal.Size(), Accused: []int{}}
 			return
 		}
 		r, cfg := x.Host.Report(), x.Config
-		s = state{Cluster: fmt.Sprintf("%x", cfg.Cluster[:]), Node: n.folder.id, Group: cfg.Group, Epoch: cfg.Epoch, View: uint64(r.View),
+		s = state{Cluster: fmt.Sprintf("%x", cfg.Cluster[:]), Node: n.folder.ID, Group: cfg.Group, Epoch: cfg.Epoch, View: uint64(r.View),
 			Active: r.Active, Primary: cfg.Primary(r.View), Stable: uint64(r.Stable), Executed: uint64(r.Executed),
 			State: r.State, LogBytes: n.disk.wal.Size(), Waiting: x.Host.Waiting(), Fetched: x.Host.Transfers().Bytes, Accused: []int{}}
 		for _, ref := range r.Held {

@@ -132,18 +132,18 @@ func Start(o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if f.address == "" {
+	if f.Address == "" {
 		return nil, fmt.Errorf("%s: %w", o.Dir, f.replaced(nil))
 	}
-	if o.Behave != nil && !f.genesis.Demo {
+	if o.Behave != nil && !f.Genesis.Demo {
 		return nil, errors.New("only the replicas of a demo cluster can be told to misbehave")
 	}
-	if o.Renew > 0 && (!f.genesis.Renewal || f.directory.Head.GroupSize < 4) {
+	if o.Renew > 0 && (!f.Genesis.Renewal || f.Directory.Head.GroupSize < 4) {
 		return nil, advice.Refuse("omit --renew", "key rotation is not available: the cluster was created with --renewal=false or has fewer than four nodes")
 	}
 	for id := range o.Addresses {
-		if id < 0 || id >= len(f.directory.Nodes) {
-			return nil, advice.Refuse("name one of its nodes", "an address is given for node %d, and this cluster has %d nodes", id, len(f.directory.Nodes))
+		if id < 0 || id >= len(f.Directory.Nodes) {
+			return nil, advice.Refuse("name one of its nodes", "an address is given for node %d, and this cluster has %d nodes", id, len(f.Directory.Nodes))
 		}
 	}
 	confirmed := f.confirmedAt()
@@ -173,7 +173,7 @@ func Start(o Options) (*Node, error) {
 
 // newNode connects the parts of a node. It opens no file and no socket.
 func newNode(o Options, f *folder) (*Node, error) {
-	first, err := f.genesis.Config()
+	first, err := f.Genesis.Config()
 	if err != nil {
 		return nil, err
 	}
@@ -193,7 +193,7 @@ func newNode(o Options, f *folder) (*Node, error) {
 		return nil, err
 	}
 	n.peers.admit(first.Members)
-	n.saved.version = f.directory.Version
+	n.saved.version = f.Directory.Version
 	n.peers.inbox.OnArrival(n.arrived)
 	n.scheduler = newScheduler(n.peers.inbox)
 	n.scheduler.answered = n.answered
@@ -235,11 +235,11 @@ func (n *Node) recover() error {
 	if err != nil {
 		return err
 	}
-	o := multihost.Options{Driver: driver{n}, Log: d.wal, Signer: auth.NewSigner(f.key), Verifier: n.verifier, Protocol: f.genesis.Protocol,
-		Founding: f.founding, Directory: f.directory, Plan: plan, Vitals: n.reportVitals, Links: n.reportLinks, Background: n.background, Fenced: n.exportFenced}
+	o := multihost.Options{Driver: driver{n}, Log: d.wal, Signer: auth.NewSigner(f.Key), Verifier: n.verifier, Protocol: f.Genesis.Protocol,
+		Founding: f.Founding, Directory: f.Directory, Plan: plan, Vitals: n.reportVitals, Links: n.reportLinks, Background: n.background, Fenced: n.exportFenced}
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: replayOf(records), Clean: clean(d.wal, fresh), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(fresh), f.inFirstGroup()
-	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.rules.Operators, log: n.o.Log, required: f.requires}
+	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.Rules.Operators, log: n.o.Log, required: f.Requires}
 	o.Require = n.versions.support
 	if err = d.guard(func() (err error) { n.core, err = multihost.Open(o, rec); return err }); err == nil && len(n.replicas) == 0 {
 		err = n.machine.admitEmpty()
@@ -256,7 +256,7 @@ func (n *Node) recover() error {
 // loses both still knows whom to ask. A replaced node leaves that to its WAL.
 func (n *Node) keepEpochs(r *replica) {
 	grown := n.folder.extend(r.first, r.store.rows, r.cfg.Epoch)
-	for _, x := range n.folder.epochs {
+	for _, x := range n.folder.Epochs {
 		if conf, err := placement.Decode(x.Next); err == nil {
 			n.peers.admit(conf.Keys())
 		}
@@ -264,13 +264,13 @@ func (n *Node) keepEpochs(r *replica) {
 	if !grown || r.seat < 0 {
 		return
 	}
-	if err := files.WriteEpochs(n.o.Dir, n.folder.epochs); err != nil {
+	if err := files.WriteEpochs(n.o.Dir, n.folder.Epochs); err != nil {
 		n.o.Log.Warn("cannot record the new membership", "error", err)
 	}
 }
 
 // ID is the node's ID. In a group that was never resized it is also the replica's index.
-func (n *Node) ID() int { return n.folder.id }
+func (n *Node) ID() int { return n.folder.ID }
 
 // Stop begins a clean stop: a primary abdicates, everything is synced.
 func (n *Node) Stop() { n.once.Do(func() { close(n.stop) }) }

@@ -19,7 +19,7 @@ import (
 // with the cause. It signs nothing and accepts no other replica.
 func reportLostWAL(o Options, cause error) (stop func()) {
 	f, err := openFolder(o.Dir)
-	if err != nil || !errors.Is(cause, ErrAmnesia) || !f.genesis.Renewal {
+	if err != nil || !errors.Is(cause, ErrAmnesia) || !f.Genesis.Renewal {
 		return func() {} // Join does not wait, or not for this reason
 	}
 	problem, path := "missing or outdated", dirLog
@@ -38,12 +38,12 @@ func reportLostWAL(o Options, cause error) (stop func()) {
 
 // serveState answers every probe of a client with state, until stop is called.
 func serveState(o Options, f *folder, state string) (stop func(), err error) {
-	cfg, cfgErr := f.genesis.Config()
+	cfg, cfgErr := f.Genesis.Config()
 	p, err := newPeers(o, f, newMonitor(nil), func() {})
 	if err := errors.Join(cfgErr, err); err != nil {
 		return nil, err
 	}
-	p.update(nil, &directory.Snapshot{Head: f.directory.Head, Policy: f.directory.Policy}) // no node is admitted
+	p.update(nil, &directory.Snapshot{Head: f.Directory.Head, Policy: f.Directory.Policy}) // no node is admitted
 	if err := p.serve(o, f); err != nil {
 		return nil, err
 	}
@@ -72,11 +72,11 @@ func answerProbe(r transport.Received, cfg pbft.Config, node *folder, state stri
 	if err != nil || pbft.Kind(f.Kind) != pbft.KindProbe {
 		return
 	}
-	g := node.directory.Group(f.Group)
-	if g == nil || !slices.Contains(g.Seats.Nodes, node.id) {
+	g := node.Directory.Group(f.Group)
+	if g == nil || !slices.Contains(g.Seats.Nodes, node.ID) {
 		return
 	}
-	id := slices.Index(g.Seats.Nodes, node.id)
+	id := slices.Index(g.Seats.Nodes, node.ID)
 	cfg.Group, cfg.Epoch = f.Group, f.Epoch
 	if m, err := pbft.Decode(&cfg, f); err == nil {
 		probe, _ := m.Probe()

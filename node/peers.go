@@ -80,9 +80,9 @@ type peer struct {
 func newPeers(o Options, f *folder, m *monitor, wake func()) (*peers, error) {
 	p := &peers{addresses: o.Addresses, inbox: transport.NewInbox(0), log: o.Log, monitor: m, wake: wake, mismatch: make(chan struct{}, 1),
 		nodes: map[transport.Key]*peer{}, accepted: map[transport.Key][]*transport.Link{}, known: map[int][]transport.Key{}}
-	p.update(nil, f.directory.Snapshot)
+	p.update(nil, f.Directory.Snapshot)
 	var err error
-	p.identity, err = transport.NewIdentity(f.key)
+	p.identity, err = transport.NewIdentity(f.Key)
 	return p, err
 }
 

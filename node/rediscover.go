@@ -64,17 +64,17 @@ func (n *Node) refreshDirectory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	before := f.directory.Version
+	before := f.Directory.Version
 	f.fetchDirectory(ctx, n.peers.identity, n.o)
-	if next, err := files.ReadKey(filepath.Join(f.dir, fileNextKey)); err == nil && f.directory.Version == before {
+	if next, err := files.ReadKey(filepath.Join(f.Path, fileNextKey)); err == nil && f.Directory.Version == before {
 		identity, err := transport.NewIdentity(next) // it may have stopped during a key rotation
 		if err != nil {
 			return err
 		}
 		f.fetchDirectory(ctx, identity, n.o)
 	}
-	if f.directory.Version > before {
-		u := f.directory.Export()
+	if f.Directory.Version > before {
+		u := f.Directory.Export()
 		n.inRound(func() { _ = n.core.Learn(u) }) // it is refused only if the node knows later epochs by now
 	}
 	return nil

@@ -30,7 +30,7 @@ const (
 
 // hasDirectory reports whether the cluster is known to run protocol 2 or later.
 func (f *folder) hasDirectory() bool {
-	return f.genesis.Protocol > protocol.Oldest || f.directory.Version > 0 || f.id < 0 || f.id >= len(f.genesis.Nodes)
+	return f.Genesis.Protocol > protocol.Oldest || f.Directory.Version > 0 || f.ID < 0 || f.ID >= len(f.Genesis.Nodes)
 }
 
 // awaitListed fetches the directory until it lists a key, and saves it. Nodes refuse the
@@ -41,23 +41,23 @@ func (f *folder) awaitListed(ctx context.Context, key ed25519.PrivateKey, o Opti
 		return err
 	}
 	public := auth.NewSigner(key).Public()
-	for f.directory.Key(public).Role != directory.NodeKey {
+	for f.Directory.Key(public).Role != directory.NodeKey {
 		if ctx.Err() != nil {
 			return advice.Refuse("register it with `tagma node add` or `tagma node replace`, and see `tagma status`",
 				"no reachable node lists the key %.16s: %w", public, ctx.Err())
 		}
 		f.fetchDirectory(ctx, identity, o)
 	}
-	if f.directory.Key(public).Retired {
-		return fmt.Errorf("%s: %w", f.dir, ErrReplaced)
+	if f.Directory.Key(public).Retired {
+		return fmt.Errorf("%s: %w", f.Path, ErrReplaced)
 	}
-	return files.WriteDirectory(f.dir, f.directory.Export())
+	return files.WriteDirectory(f.Path, f.Directory.Export())
 }
 
 // fetchDirectory asks some known addresses for a newer directory, for one round. Whoever
 // answers there need not have a known key, because the directory is certified.
 func (f *folder) fetchDirectory(ctx context.Context, identity *transport.Identity, o Options) {
-	dir, inbox, downloads := f.directory, transport.NewInbox(0), map[*transport.Link]*directory.Download{}
+	dir, inbox, downloads := f.Directory, transport.NewInbox(0), map[*transport.Link]*directory.Download{}
 	defer inbox.Close()
 	for _, address := range f.someAddresses(o) {
 		link := transport.Dial(transport.DialOptions{Address: address, AnyKey: true, Identity: identity, Inbox: inbox})
@@ -108,7 +108,7 @@ func directoryPage(cluster wire.Digest, raw []byte) *directory.Update {
 }
 
 func (f *folder) someAddresses(o Options) (addresses []string) {
-	dir := f.directory
+	dir := f.Directory
 	for _, member := range dir.Epoch.Members.Nodes {
 		if node := dir.NodeOf(member.Key); node == nil || o.Addresses[node.ID] == "" {
 			addresses = append(addresses, member.Address)
@@ -125,12 +125,12 @@ func (f *folder) someAddresses(o Options) (addresses []string) {
 
 // rotate asks the cluster once to put the key next in the place of this node's.
 func (f *folder) rotate(ctx context.Context, c *client.Client, next auth.Signer) error {
-	old := auth.NewSigner(f.key)
+	old := auth.NewSigner(f.Key)
 	if !f.hasDirectory() {
 		m := c.Members()
 		seat := slices.Index(m.Keys(), old.Public())
 		if seat < 0 {
-			return fmt.Errorf("%s: %w", f.dir, ErrReplaced)
+			return fmt.Errorf("%s: %w", f.Path, ErrReplaced)
 		}
 		member := m.Nodes[seat]
 		member.Key = next.Public()
@@ -149,12 +149,12 @@ func (f *folder) rotate(ctx context.Context, c *client.Client, next auth.Signer)
 
 // retired asks whether the directory has retired this node's key in favour of another than next.
 func (f *folder) retired(ctx context.Context, next auth.PublicKey, o Options) bool {
-	identity, err := transport.NewIdentity(f.key)
+	identity, err := transport.NewIdentity(f.Key)
 	if err != nil || !f.hasDirectory() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	f.fetchDirectory(ctx, identity, o)
-	return f.directory.Key(identity.Key()).Retired && f.directory.NodeOf(next) == nil
+	return f.Directory.Key(identity.Key()).Retired && f.Directory.NodeOf(next) == nil
 }

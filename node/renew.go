@@ -43,14 +43,14 @@ func renewal(since time.Time, period time.Duration, id, n int) time.Time {
 
 // renewalDue is when this node next rotates its key.
 func (f *folder) renewalDue(period time.Duration) time.Time {
-	cfg := f.directory.Epoch.Config
-	since := f.genesis.KeySince(cfg.At(0), 0)
-	if node := f.directory.Node(f.id); node != nil && node.KeySince != 0 {
+	cfg := f.Directory.Epoch.Config
+	since := f.Genesis.KeySince(cfg.At(0), 0)
+	if node := f.Directory.Node(f.ID); node != nil && node.KeySince != 0 {
 		since = time.UnixMilli(node.KeySince)
-	} else if seat := slices.Index(cfg.Members, auth.NewSigner(f.key).Public()); seat >= 0 {
-		since = f.genesis.KeySince(cfg, seat)
+	} else if seat := slices.Index(cfg.Members, auth.NewSigner(f.Key).Public()); seat >= 0 {
+		since = f.Genesis.KeySince(cfg, seat)
 	}
-	return renewal(since, period, f.id, len(f.directory.Nodes))
+	return renewal(since, period, f.ID, len(f.Directory.Nodes))
 }
 
 // renewer asks for a new key when the time has come, and again until the group
@@ -85,20 +85,20 @@ func othersReady(o Options) error {
 	if err != nil {
 		return err
 	}
-	c, err := admin.Open(f.clientOptions(f.key, o))
+	c, err := admin.Open(f.clientOptions(f.Key, o))
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
-	dir := f.directory.Snapshot
+	dir := f.Directory.Snapshot
 	if f.hasDirectory() {
 		if dir, err = c.Latest(ctx); err != nil {
 			return err
 		}
 	}
-	for _, group := range cmp.Or(dir.Node(f.id), &directory.Node{}).Groups {
+	for _, group := range cmp.Or(dir.Node(f.ID), &directory.Node{}).Groups {
 		g := dir.Groups[group]
 		probes := c.Group(group).Probe(ctx)
 		if g.Resizing() || len(probes) != len(g.Seats.Nodes) {
@@ -106,7 +106,7 @@ func othersReady(o Options) error {
 		}
 		for seat, p := range probes {
 			switch id := g.Seats.Nodes[seat]; {
-			case id == f.id:
+			case id == f.ID:
 			case p.Report == nil:
 				return fmt.Errorf("node %d does not answer", id)
 			case p.Report.State != "":
@@ -127,7 +127,7 @@ func (n *Node) renew(key ed25519.PrivateKey) {
 		}
 	}
 	n.o.Log.Info("requesting key rotation")
-	r, own, renewed := n.replica(0), auth.NewSigner(n.folder.key), auth.NewSigner(key)
+	r, own, renewed := n.replica(0), auth.NewSigner(n.folder.Key), auth.NewSigner(key)
 	if r == nil || n.folder.hasDirectory() {
 		n.core.Renew(renewed)
 		return
@@ -144,8 +144,8 @@ func (n *Node) renew(key ed25519.PrivateKey) {
 // replaced says why this node's key is no member's any more: it was renewed, or
 // somebody else's came in its place.
 func (f *folder) replaced(members []auth.PublicKey) error {
-	key, err := files.ReadKey(filepath.Join(f.dir, fileNextKey))
-	if err == nil && (slices.Contains(members, auth.NewSigner(key).Public()) || f.directory.NodeOf(auth.NewSigner(key).Public()) != nil) {
+	key, err := files.ReadKey(filepath.Join(f.Path, fileNextKey))
+	if err == nil && (slices.Contains(members, auth.NewSigner(key).Public()) || f.Directory.NodeOf(auth.NewSigner(key).Public()) != nil) {
 		return ErrRenewed
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

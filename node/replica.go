@@ -37,8 +37,8 @@ type replica struct {
 
 func (r *replica) Options() host.Options {
 	n := r.node
-	founder := func(key auth.PublicKey) bool { return n.folder.founding.Policy.Client(key) != nil }
-	return host.Options{Rules: n.folder.rules, Allowed: founder, Machine: n.o.Machine, Sessions: host.DefaultSessions(), Query: r.query,
+	founder := func(key auth.PublicKey) bool { return n.folder.Founding.Policy.Client(key) != nil }
+	return host.Options{Rules: n.folder.Rules, Allowed: founder, Machine: n.o.Machine, Sessions: host.DefaultSessions(), Query: r.query,
 		Store: r.store.rows, Journal: n.disk.memory.WriteBuffers(r.shares), Migrate: n.o.migrate, Event: r.event, Beside: r.worker.do,
 		InTurn: func(work func()) func() { return r.worker.inTurn(work, max(r.seat, 0), cmp.Or(r.cfg, r.first).Size()) }}
 }
@@ -47,7 +47,7 @@ func (r *replica) Options() host.Options {
 func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 	n := r.node
 	if r.first.Group == 0 {
-		host.KeepClosings(r.first, o.Store, n.folder.epochs)
+		host.KeepClosings(r.first, o.Store, n.folder.Epochs)
 	}
 	var records [][]byte
 	err := rec.Records(func(record []byte) error { records = append(records, record); return nil })
@@ -88,7 +88,7 @@ func replayOf(records [][]byte) func(yield func([]byte) error) error {
 // Enter follows the host into an epoch.
 func (r *replica) Enter(cfg *pbft.Config, conf *placement.Configuration, out host.Outbox) host.Outbox {
 	n, starting := r.node, r.cfg == nil
-	signer := auth.NewSigner(n.folder.key)
+	signer := auth.NewSigner(n.folder.Key)
 	r.cfg, r.conf, r.seat, r.store.replicated = cfg, conf, slices.Index(cfg.Members, signer.Public()), cfg.Size() > 1
 	if !starting {
 		r.log.Info("membership changed", "epoch", cfg.Epoch, "after_seq", uint64(cfg.Base.Seq))

@@ -177,18 +177,18 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 	if err != nil && (f == nil || !errors.Is(err, ErrNewcomer)) { // which one is that lost the small file of epochs
 		return nil, err
 	}
-	if len(f.directory.LiveGroups()) > 1 {
+	if len(f.Directory.LiveGroups()) > 1 {
 		return nil, s.refusePart(dir)
 	}
 	if s.Genesis == nil {
-		s.Genesis = f.genesis
+		s.Genesis = f.Genesis
 	}
-	if !bytes.Equal(s.Genesis.Encode(), f.genesis.Encode()) {
+	if !bytes.Equal(s.Genesis.Encode(), f.Genesis.Encode()) {
 		return nil, advice.Refuse(leaveOut, "%s belongs to another cluster", dir)
 	}
 	for _, x := range s.Survivors {
-		if x.Node == f.id {
-			return nil, advice.Refuse("give the newer one", "%s and %s are both of node %d", x.Dir, dir, f.id)
+		if x.Node == f.ID {
+			return nil, advice.Refuse("give the newer one", "%s and %s are both of node %d", x.Dir, dir, f.ID)
 		}
 	}
 	lock, err := storage.LockDir(storage.Disk(), dir)
@@ -210,8 +210,8 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 	if err = errors.Join(err, lock.Close()); err != nil {
 		return nil, err
 	}
-	f.dir = work
-	x := &Survivor{Dir: dir, Node: f.id, copied: work, key: auth.NewSigner(f.key).Public()}
+	f.Path = work
+	x := &Survivor{Dir: dir, Node: f.ID, copied: work, key: auth.NewSigner(f.Key).Public()}
 	if x.check, err = newMachineCheck(dir, s.machine); err != nil {
 		return nil, err
 	}

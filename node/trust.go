@@ -13,7 +13,7 @@ import (
 )
 
 func (f *folder) confirmedAt() time.Time {
-	return files.ReadConfirmation(f.dir, f.genesis, f.directory.Epoch.Config).Time
+	return files.ReadConfirmation(f.Path, f.Genesis, f.Directory.Epoch.Config).Time
 }
 
 // checkTrust enforces Options.TrustAge.
@@ -57,7 +57,7 @@ func confirm(ctx context.Context, o Options, asked time.Time, timeout time.Durat
 	if err != nil {
 		return err
 	}
-	c, err := f.open(f.key, o)
+	c, err := f.open(f.Key, o)
 	if err != nil {
 		return err
 	}
@@ -67,9 +67,9 @@ func confirm(ctx context.Context, o Options, asked time.Time, timeout time.Durat
 	if _, err := (plumbing.ControlPlane{Client: c}).Read(ctx, control.EncodeOp(0, &control.Version{})); err != nil {
 		return err
 	}
-	saved := f.directory.Epoch.Config
+	saved := f.Directory.Epoch.Config
 	if c.Config().Epoch != saved.Epoch {
 		return errors.New("this node has not caught up with the current members")
 	}
-	return files.WriteConfirmation(o.Dir, saved, asked, f.directory.Version)
+	return files.WriteConfirmation(o.Dir, saved, asked, f.Directory.Version)
 }
