@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/transport"
@@ -174,7 +175,7 @@ func (s slowDeletion) RemoveAll(dir string) error {
 func TestStoreIsDeletedInTheBackground(t *testing.T) {
 	fsys := slowDeletion{storage.Disk(), make(chan struct{})}
 	d := &disk{fsys: fsys, dir: t.TempDir(), log: slog.New(slog.DiscardHandler)}
-	noError(t, os.MkdirAll(groupDir(d.dir, 1), 0o700))
+	noError(t, os.MkdirAll(datadir.GroupDir(d.dir, 1), 0o700))
 	noError(t, d.removeStore(1))
 	close(fsys.proceed)
 	noError(t, d.close())

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -48,13 +49,13 @@ func (s *Salvaged) backup(dir, to string) error {
 	if err := os.RemoveAll(filepath.Join(to, dirLog)); err != nil {
 		return err
 	}
-	if err := files.WriteFile(filepath.Join(to, fileGenesis), s.Genesis.Encode(), 0o644); err != nil {
+	if err := files.WriteFile(filepath.Join(to, files.GenesisFile), s.Genesis.Encode(), 0o644); err != nil {
 		return err
 	}
 	if err := files.WriteEpochs(to, chain); err != nil {
 		return err
 	}
-	if err := x.check.owner.Write(to); err != nil {
+	if err := x.check.Owner.Write(to); err != nil {
 		return err
 	}
 	proof := x.stable.Encode()
@@ -90,7 +91,7 @@ func OpenBackup(dir, work string) (*Salvaged, error) {
 }
 
 func (s *Salvaged) openBackup(dir, work string) error {
-	g, err := files.ReadGenesis(filepath.Join(dir, fileGenesis))
+	g, err := files.ReadGenesis(filepath.Join(dir, files.GenesisFile))
 	if err != nil {
 		return err
 	}
@@ -116,14 +117,14 @@ func (s *Salvaged) openBackup(dir, work string) error {
 	if x.stable, err = cfg.Certified(raw, auth.Ed25519{}); err != nil {
 		return advice.Refuse("take another backup", "%s: %w", dir, err)
 	}
-	if s.Members, err = lastMembers(g, chain); err != nil {
+	if s.Members, err = datadir.LastMembers(g, chain); err != nil {
 		return err
 	}
 	rows := filepath.Join(work, dirRows)
-	if err := copyFolder(rows, filepath.Join(dir, dirRows)); err != nil {
+	if err := datadir.CopyDir(rows, filepath.Join(dir, dirRows)); err != nil {
 		return err
 	}
-	if x.check, err = newMachineCheck(dir, s.machine); err != nil {
+	if x.check, err = datadir.NewMachineCheck(dir, s.machine); err != nil {
 		return err
 	}
 	o, err := x.openStore(g)
@@ -137,8 +138,8 @@ func (s *Salvaged) openBackup(dir, work string) error {
 	if err := s.takeWhole(x); err != nil {
 		return err
 	}
-	if err := x.check.inspect(o, noLog()); err != nil || s.machine == nil {
+	if err := x.check.Inspect(o, noLog()); err != nil || s.machine == nil {
 		return err
 	}
-	return x.check.refusal()
+	return x.check.Refusal()
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -80,7 +81,7 @@ func TestBackup(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			if err := copyFolder(filepath.Join(dir, "b"), to); err != nil {
+			if err := datadir.CopyDir(filepath.Join(dir, "b"), to); err != nil {
 				t.Fatal(err)
 			}
 			if err := change(filepath.Join(dir, "b")); err != nil {

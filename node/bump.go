@@ -44,7 +44,7 @@ func (r Revisions) bumper(m machine.Machine, survivors []*Survivor) (machine.Bum
 		return nil, advice.Refuse("use a smaller number", "revisions can be bumped by at most %d", uint64(machine.MaxBump))
 	}
 	foreign := m == nil && slices.ContainsFunc(survivors, func(x *Survivor) bool {
-		return x.check.owner.Kind != machineid.KeyValue && !x.check.empty
+		return x.check.Owner.Kind != machineid.KeyValue && !x.check.Empty
 	})
 	if bumper, ok := orKeyValue(m).(machine.Bumper); ok && !foreign {
 		return bumper, nil

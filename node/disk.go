@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -105,17 +105,13 @@ func (d *disk) acquire() (err error) {
 	return d.checkSpace() // may release the reserve for a new WAL segment
 }
 
-// open opens the WAL and the stores' caches and returns the WAL's records; fresh means that there are none.
-func (d *disk) open(f *folder) (records [][]byte, fresh bool, err error) {
-	d.wal, fresh, err = f.openLog(d.fsys, func(record []byte) error {
-		records = append(records, bytes.Clone(record))
-		return nil
-	})
-	if err != nil {
-		return nil, false, d.openFailed(err)
+// open opens the WAL and the stores' caches and returns the WAL's records.
+func (d *disk) open(f *folder) (records datadir.Records, err error) {
+	if d.wal, records, err = f.OpenWAL(d.fsys); err != nil {
+		return nil, d.openFailed(err)
 	}
 	d.cache = storage.NewCache(d.memory.BlockCache(), d.memory.NodeCache())
-	return records, fresh, nil
+	return records, nil
 }
 
 // start starts the background goroutines. The scrubber calls wake when it finds corruption.
@@ -192,7 +188,7 @@ func (d *disk) startFlush(stores []*store) {
 // replay yields the records of the WAL after its genesis record.
 func (d *disk) replay(yield func(record []byte) error) error {
 	return d.wal.Replay(func(record []byte) error {
-		if record[0] == recordGenesis {
+		if record[0] == datadir.RecordGenesis {
 			return nil
 		}
 		return yield(record)

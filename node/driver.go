@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/transport"
@@ -40,7 +41,7 @@ func (n driver) Open(first *pbft.Config) (multihost.Resources, error) {
 	if g := dir.Group(first.Group); g != nil {
 		size = g.Seats.Size()
 	}
-	err := adoptSeed(n.o.Dir, first.Group, first.Base)
+	err := datadir.AdoptSeed(n.o.Dir, first.Group, first.Base)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 )
 
 // TestFolderRefusals: what FORMAT says is checked before it is used, and every
@@ -16,16 +18,16 @@ import (
 func TestFolderRefusals(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
-	format := string(formatText(c.genesis, 0))
+	format := string(datadir.FormatText(c.genesis, 0))
 	for text, want := range map[string]string{
-		string(formatText(c.genesis, -1)):        "no such node",
-		string(formatText(c.genesis, 1)):         "no such node",
-		"tagma 9" + format[len("tagma 9"):]:      "format 9",
-		format + "more":                          "is damaged",
-		string(formatText(&client.Genesis{}, 0)): "different clusters or nodes",
-		"x":                                      "is damaged",
+		string(datadir.FormatText(c.genesis, -1)):        "no such node",
+		string(datadir.FormatText(c.genesis, 1)):         "no such node",
+		"tagma 9" + format[len("tagma 9"):]:              "format 9",
+		format + "more":                                  "is damaged",
+		string(datadir.FormatText(&client.Genesis{}, 0)): "different clusters or nodes",
+		"x": "is damaged",
 	} {
-		if err := os.WriteFile(filepath.Join(c.dirs[0], fileFormat), []byte(text), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(c.dirs[0], files.FormatFile), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		_, err := Start(Options{Dir: c.dirs[0]})
@@ -35,7 +37,7 @@ func TestFolderRefusals(t *testing.T) {
 		}
 	}
 	os.Remove(filepath.Join(c.dirs[0], dirLog, "manifest"))
-	if err := os.WriteFile(filepath.Join(c.dirs[0], fileFormat), []byte(format), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(c.dirs[0], files.FormatFile), []byte(format), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	_, err := Start(Options{Dir: c.dirs[0]})
@@ -54,8 +56,8 @@ func flipFolder(t *testing.T, dir string) {
 		t.Fatal("a folder that knows later epochs is wanted", err)
 	}
 	copied := filepath.Join(t.TempDir(), "copy")
-	files := []string{fileFormat, fileKey, fileGenesis, membersFile(want.Genesis)}
-	for _, name := range files {
+	names := []string{files.FormatFile, fileKey, files.GenesisFile, membersFile(want.Genesis)}
+	for _, name := range names {
 		raw, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			t.Fatal(err)
@@ -68,7 +70,7 @@ func flipFolder(t *testing.T, dir string) {
 			if err := errors.Join(os.RemoveAll(copied), os.MkdirAll(copied, 0o700)); err != nil {
 				t.Fatal(err)
 			}
-			for _, other := range files {
+			for _, other := range names {
 				text, err := os.ReadFile(filepath.Join(dir, other))
 				if err != nil {
 					t.Fatal(err)
@@ -107,7 +109,7 @@ func TestDamagedKey(t *testing.T) {
 	if _, err := Start(Options{Dir: c.dirs[0]}); !errors.Is(err, ErrNewcomer) {
 		t.Fatal(err)
 	}
-	if err := Join(t.Context(), Options{Dir: c.dirs[0]}); !errors.Is(err, errForeignLog) || !strings.HasSuffix(err.Error(), "own key.pem and log") {
+	if err := Join(t.Context(), Options{Dir: c.dirs[0]}); !errors.Is(err, datadir.ErrForeignWAL) || !strings.HasSuffix(err.Error(), "own key.pem and log") {
 		t.Fatal(err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 )
 
 // twoGroups is five nodes under Run. Group 0 is on nodes 0 to 3 and owns everything at
@@ -114,7 +115,7 @@ func TestNodeInTwoGroupsIsWipedRotatedAndDrained(t *testing.T) {
 	}
 
 	c.halt[2]()
-	for _, name := range []string{dirLog, dirRows, dirGroups, files.DirectoryFile} {
+	for _, name := range []string{dirLog, dirRows, datadir.GroupsDir, files.DirectoryFile} {
 		noError(t, os.RemoveAll(filepath.Join(c.dirs[2], name)))
 	}
 	c.run(2, Options{})
@@ -134,7 +135,7 @@ func TestNodeInTwoGroupsIsWipedRotatedAndDrained(t *testing.T) {
 	c.command(&directory.SetNodeState{Nodes: []int{1}, State: directory.Draining})
 	pollUntil(t, "node 1 has deleted its replicas", func() bool {
 		_, first := os.Stat(filepath.Join(c.dirs[1], dirRows))
-		_, second := os.Stat(groupDir(c.dirs[1], 1))
+		_, second := os.Stat(datadir.GroupDir(c.dirs[1], 1))
 		return os.IsNotExist(first) && os.IsNotExist(second)
 	})
 	c.halt[1]()

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/transport"
 )
@@ -21,7 +22,7 @@ const askTimeout = 2 * time.Second
 // directory decides by its contents. An empty one follows its peers, or, if they
 // are too old to answer, the first state that it fetches from them.
 type machineGuard struct {
-	check     *machineCheck
+	check     *datadir.MachineCheck
 	group     machineid.Group
 	answer    []byte                       // to machineid.Query
 	peers     machineid.ID                 // what f+1 of them ran before the start
@@ -38,14 +39,14 @@ func preflight(o Options, f *folder, identity *transport.Identity) (*machineGuar
 			return nil, err
 		}
 	}
-	check, err := newMachineCheck(o.Dir, o.Machine)
+	check, err := datadir.NewMachineCheck(o.Dir, o.Machine)
 	if err != nil {
 		return nil, err
 	}
-	g := &machineGuard{check: check, answer: []byte(check.own.String())}
+	g := &machineGuard{check: check, answer: []byte(check.Own.String())}
 	g.group = machineid.Group{Addresses: f.addressesBySeat(o), Identity: identity}
 	g.group.Config, g.group.Members = f.Directory.Epoch.Config, f.Directory.Epoch.Members
-	if check.recorded != check.own {
+	if check.Recorded != check.Own {
 		ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
 		defer cancel()
 		g.peers = g.group.Ask(ctx)
@@ -70,21 +71,21 @@ func (f *folder) addressesBySeat(o Options) map[int]string {
 // admit replays the log against the signed roots, unless the machine is refused first.
 func (g *machineGuard) admit(o host.Options, rec host.Recovery) error {
 	c, newcomer := g.check, len(rec.Epochs) > 0
-	c.owner, c.certain = c.recorded, true // an empty group says nothing about the next
-	if err := c.inspect(o, rec); err != nil {
+	c.Owner, c.Certain = c.Recorded, true // an empty group says nothing about the next
+	if err := c.Inspect(o, rec); err != nil {
 		return err
 	}
-	if c.empty && (g.peers.Kind != "" || !newcomer) { // a founding member is bound only once it is used
-		c.owner, c.certain = g.peers, true
+	if c.Empty && (g.peers.Kind != "" || !newcomer) { // a founding member is bound only once it is used
+		c.Owner, c.Certain = g.peers, true
 	}
-	g.fetching = c.empty && c.owner.Kind == "" && (newcomer || c.own.Kind == machineid.KeyValue)
-	if c.recorded != c.own && o.Store.Applied() == 0 {
+	g.fetching = c.Empty && c.Owner.Kind == "" && (newcomer || c.Own.Kind == machineid.KeyValue)
+	if c.Recorded != c.Own && o.Store.Applied() == 0 {
 		// Opening the real store would change its layout, and so lock out a right program
 		// that is still built on the previous release.
 		o.Store, o.Migrate = storage.NewMemRows(), nil
 	}
-	err := c.replay(func() (int, error) { return host.Replay(o, rec) })
-	g.undecided = !c.override && g.peers.Kind == "" && o.Store.Applied() == 0
+	err := c.Replay(func() (int, error) { return host.Replay(o, rec) })
+	g.undecided = !c.Override && g.peers.Kind == "" && o.Store.Applied() == 0
 	return err
 }
 
@@ -95,7 +96,7 @@ func (g *machineGuard) fetched(rows machine.Rows) error {
 	}
 	var history machineid.History
 	host.SampleResults(rows, history.AddResult)
-	g.fetching = !history.Used && g.check.own.Kind == machineid.KeyValue // another group may have data
+	g.fetching = !history.Used && g.check.Own.Kind == machineid.KeyValue // another group may have data
 	writer, _ := history.Writer()
 	return g.follow(writer)
 }
@@ -103,9 +104,9 @@ func (g *machineGuard) fetched(rows machine.Rows) error {
 // follow fails if a running node's machine is not its cluster's, and then removes the record.
 func (g *machineGuard) follow(cluster machineid.ID) error {
 	c := *g.check
-	c.owner, c.certain = cluster, true
-	if err := c.refusal(); err != nil {
-		return errors.Join(err, machineid.ID{}.Write(c.dir))
+	c.Owner, c.Certain = cluster, true
+	if err := c.Refusal(); err != nil {
+		return errors.Join(err, machineid.ID{}.Write(c.Dir))
 	}
 	return nil
 }
@@ -145,20 +146,20 @@ func (g *machineGuard) openHost(d *disk, o host.Options, rec host.Recovery) (*ho
 
 // admitEmpty checks a node that has no group yet against its record and its peers.
 func (g *machineGuard) admitEmpty() error {
-	if c := g.check; c.recorded != c.own {
-		if err := g.follow(cmp.Or(g.peers, c.recorded)); err != nil {
+	if c := g.check; c.Recorded != c.Own {
+		if err := g.follow(cmp.Or(g.peers, c.Recorded)); err != nil {
 			return err
 		}
 		g.undecided = g.peers.Kind == ""
-		g.fetching = g.undecided && c.own.Kind == machineid.KeyValue
+		g.fetching = g.undecided && c.Own.Kind == machineid.KeyValue
 	}
 	return nil
 }
 
 // record binds the directory to the machine, once all groups have admitted it.
 func (g *machineGuard) record(d *disk) {
-	if c := g.check; c.recorded != c.own {
-		if err := c.own.Write(c.dir); err != nil {
+	if c := g.check; c.Recorded != c.Own {
+		if err := c.Own.Write(c.Dir); err != nil {
 			d.log.Warn("cannot record the state machine", "error", err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -60,7 +61,7 @@ func (x *installation) complete(dir string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	_, unused := os.Stat(filepath.Join(dir, fileGenesis))
+	_, unused := os.Stat(filepath.Join(dir, files.GenesisFile))
 	switch part, id := files.Listed(x.genesis, auth.NewSigner(key).Public().String()); {
 	case id >= 0:
 		return true, x.completeNode(dir, id)
@@ -75,7 +76,7 @@ func (x *installation) complete(dir string) (bool, error) {
 const linkAbove = 64
 
 func (x *installation) writeGenesis(dir string) error {
-	path := filepath.Join(dir, fileGenesis)
+	path := filepath.Join(dir, files.GenesisFile)
 	if len(x.genesis.Clients) > linkAbove && x.written != "" && os.Link(x.written, path) == nil {
 		return storage.SyncDir(storage.Disk(), dir)
 	}
@@ -93,7 +94,7 @@ func (x *installation) completeNode(dir string, id int) error {
 	}
 	groups := slices.DeleteFunc(slices.Clone(x.founding.Groups), func(g directory.FoundingGroup) bool { return g.Base.Seq == 0 || !slices.Contains(g.Nodes, id) })
 	for _, g := range groups {
-		if err := writeSeed(dir, g.ID, g.Base, x.first.group(g.ID).rows); err != nil {
+		if err := datadir.WriteSeed(dir, g.ID, g.Base, x.first.group(g.ID).rows); err != nil {
 			return err
 		}
 	}
@@ -102,7 +103,7 @@ func (x *installation) completeNode(dir string, id int) error {
 		return advice.Refuse("stop it, and repeat the command", "the node in %s is running: %w", dir, err)
 	}
 	for _, g := range groups {
-		err = cmp.Or(err, adoptSeed(dir, g.ID, g.Base))
+		err = cmp.Or(err, datadir.AdoptSeed(dir, g.ID, g.Base))
 	}
 	return errors.Join(err, lock.Close())
 }

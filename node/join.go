@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -55,12 +56,12 @@ func Join(ctx context.Context, o Options) error {
 	case begun == nil && f != nil: // it was interrupted
 	case errors.Is(err, ErrNewcomer):
 		// Or a member whose key file is damaged: its log knows the true key.
-		log, fresh, err := f.openLog(storage.Disk(), func([]byte) error { return nil })
-		if errors.Is(err, errForeignLog) {
+		log, records, err := f.OpenWAL(storage.Disk())
+		if errors.Is(err, datadir.ErrForeignWAL) {
 			return err
 		}
 		if err == nil {
-			err = log.Close(clean(log, fresh)) // nothing is signed here
+			err = log.Close(datadir.Clean(log, records)) // nothing is signed here
 		}
 		if err != nil && !errors.Is(err, ErrAmnesia) { // of that the start tells
 			return err
@@ -104,7 +105,7 @@ func (f *folder) adoptKey(next ed25519.PrivateKey) error {
 			return err
 		}
 	}
-	if err := createLog(f.Path, f.Genesis, next); err != nil {
+	if err := datadir.CreateWAL(f.Path, f.Genesis.ID(), next); err != nil {
 		return err
 	}
 	if err := os.Rename(filepath.Join(f.Path, fileNextKey), filepath.Join(f.Path, fileKey)); err != nil {
@@ -177,7 +178,7 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options) 
 		err := f.rotate(trying, c, wanted)
 		cancel()
 		switch {
-		case slices.Contains(c.Config().Members, wanted.Public()) && !f.hasDirectory():
+		case slices.Contains(c.Config().Members, wanted.Public()) && !f.HasDirectory():
 			return files.WriteEpochs(f.Path, plumbing.Closings(c))
 		case err == nil:
 			return f.await(ctx, next, o)
@@ -207,7 +208,7 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options) 
 
 // await waits until the group has taken a key in.
 func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) error {
-	if f.hasDirectory() {
+	if f.HasDirectory() {
 		return f.awaitListed(ctx, key, o)
 	}
 	c, err := f.open(key, o)

@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -193,8 +194,8 @@ func TestReplaceNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	log, first, err := f.openLog(storage.Disk(), func([]byte) error { return nil })
-	if err != nil || !clean(log, first) {
+	log, records, err := f.OpenWAL(storage.Disk())
+	if err != nil || !datadir.Clean(log, records) {
 		t.Fatalf("a key that has signed nothing would have to abstain: %v", err)
 	}
 	if err := log.Close(true); err != nil {
@@ -338,8 +339,8 @@ func TestNewcomerKnowsTheNewest(t *testing.T) {
 		c := placement.Configuration{Epoch: n, Nodes: []placement.Node{{Key: auth.NewSigner(own).Public()}, {Key: auth.NewSigner(key).Public()}}}
 		return &pbft.Closing{Next: c.Encode()}
 	}
-	f := folder{Key: own, Epochs: []*pbft.Closing{epoch(1, old), epoch(2, other)},
-		Genesis: &client.Genesis{Nodes: []client.GenesisNode{{Key: auth.NewSigner(old).Public().String()}}}}
+	f := folder{&datadir.Dir{Key: own, Epochs: []*pbft.Closing{epoch(1, old), epoch(2, other)},
+		Genesis: &client.Genesis{Nodes: []client.GenesisNode{{Key: auth.NewSigner(old).Public().String()}}}}}
 	if fresh, later := len(f.chain(true)), len(f.chain(false)); fresh != 2 || later != 1 {
 		t.Fatalf("%d epochs with a fresh log, %d with another", fresh, later)
 	}

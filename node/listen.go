@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/transport"
 )
@@ -28,7 +29,7 @@ func checkSystem(goos string, log *slog.Logger) error {
 // listen starts the node's server. It warns if that ends up on loopback although the
 // cluster is not local: Debian, for one, resolves the host's own name to 127.0.1.1.
 func listen(o Options, f *folder, server transport.ServerOptions) (*transport.Server, error) {
-	conf, err := lastMembers(f.Genesis, f.Epochs)
+	conf, err := datadir.LastMembers(f.Genesis, f.Epochs)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"
@@ -187,7 +188,7 @@ func (n *Node) round(ended *syncResult) error {
 		n.startFlush()
 	}
 	if err := n.core.Err(); errors.Is(err, ErrOtherVersion) {
-		return fmt.Errorf("%w; %s", err, useClusterBuild)
+		return fmt.Errorf("%w; %s", err, datadir.UseClusterBuild)
 	} else if err != nil {
 		return d.failed(err)
 	}
@@ -322,7 +323,7 @@ func (n *Node) flushed(result flushResult) error {
 	} else if retained == nil {
 		return nil // too much was executed meanwhile; a later round flushes again
 	}
-	if err := d.truncate(append([][]byte{n.folder.genesisRecord()}, retained...)); err != nil {
+	if err := d.truncate(append([][]byte{n.folder.GenesisRecord()}, retained...)); err != nil {
 		return err
 	}
 	n.core.Carried(d.wal.Durable())

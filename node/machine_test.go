@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -50,8 +51,8 @@ func (c *cluster) crashCopy(id int) string {
 	c.t.Helper()
 	c.stop(id)
 	dir := filepath.Join(c.t.TempDir(), "copy")
-	c.check(copyFolder(filepath.Join(dir, dirLog), filepath.Join(c.dirs[id], dirLog)))
-	for _, name := range []string{fileFormat, fileKey, fileGenesis, machineid.File} {
+	c.check(datadir.CopyDir(filepath.Join(dir, dirLog), filepath.Join(c.dirs[id], dirLog)))
+	for _, name := range []string{files.FormatFile, fileKey, files.GenesisFile, machineid.File} {
 		content, err := os.ReadFile(filepath.Join(c.dirs[id], name))
 		c.check(errors.Join(err, os.WriteFile(filepath.Join(dir, name), content, 0o600)))
 	}
@@ -207,7 +208,7 @@ func TestRefusalAfterAReplayKeepsTheFormat(t *testing.T) {
 	dir := c.crashCopy(0)
 	released, err := files.ReadFormat(dir)
 	released.Layout = files.FirstLayout
-	c.check(errors.Join(err, os.Remove(filepath.Join(dir, machineid.File)), os.WriteFile(filepath.Join(dir, fileFormat), released.Encode(), 0o600)))
+	c.check(errors.Join(err, os.Remove(filepath.Join(dir, machineid.File)), os.WriteFile(filepath.Join(dir, files.FormatFile), released.Encode(), 0o600)))
 	c.refusesMachine(kv.Machine{}, dir)
 	if got, err := files.ReadFormat(dir); err != nil || got.Layout != released.Layout {
 		t.Errorf("the previous release cannot open the directory any more: %+v, %v", got, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -68,7 +69,9 @@ func (s *Salvaged) refusePart(dir string) error {
 	return advice.Refuse(next, "%s belongs to a cluster of several groups, and holds only a part of it", dir)
 }
 
-func noLog() host.Recovery { return host.Recovery{Next: 1, Boot: 1, Records: replayOf(nil)} }
+func noLog() host.Recovery {
+	return host.Recovery{Next: 1, Boot: 1, Records: datadir.Records(nil).Replay}
+}
 
 // openStore opens x's store, which has no log. The caller closes x.
 func (x *Survivor) openStore(g *client.Genesis) (o host.Options, err error) {
@@ -98,13 +101,13 @@ func (s *Salvaged) openManifest(dir, work string) error {
 	if err != nil {
 		return err
 	}
-	check, err := newMachineCheck(dir, s.machine)
+	check, err := datadir.NewMachineCheck(dir, s.machine)
 	if err != nil {
 		return err
 	}
 	s.directory, s.Members = first.Snapshot, first.Epoch.Members
 	for _, saved := range m { // group 0 comes first, and its directory vouches for the others
-		x := &Survivor{Dir: groupDir(dir, saved.Group), copied: groupDir(work, saved.Group), check: check, group: s.directory.Group(saved.Group)}
+		x := &Survivor{Dir: datadir.GroupDir(dir, saved.Group), copied: datadir.GroupDir(work, saved.Group), check: check, group: s.directory.Group(saved.Group)}
 		if err = directory.ErrUnproven; x.group != nil {
 			x.stable, err = saved.Verify(first.Epoch.Config, x.group, auth.Ed25519{})
 		}
@@ -119,7 +122,7 @@ func (s *Salvaged) openManifest(dir, work string) error {
 	if s.Newest, s.State = s.Survivors[0], s.Groups[0].State; s.machine == nil {
 		return nil
 	}
-	return check.refusal()
+	return check.Refusal()
 }
 
 // errMoving reports a state with rows that its group does not serve. After a restore they
@@ -128,7 +131,7 @@ var errMoving = errors.New("keyspaces were moving")
 
 func (s *Salvaged) verifyGroup(x *Survivor) error {
 	if x.copied != x.Dir {
-		if err := copyFolder(filepath.Join(x.copied, dirRows), filepath.Join(x.Dir, dirRows)); err != nil {
+		if err := datadir.CopyDir(filepath.Join(x.copied, dirRows), filepath.Join(x.Dir, dirRows)); err != nil {
 			return err
 		}
 	}
@@ -143,8 +146,8 @@ func (s *Salvaged) verifyGroup(x *Survivor) error {
 		return advice.Refuse("take another backup", "%s: %w", x.Dir, errMoving)
 	}
 	s.protocol = max(s.protocol, x.remains.Protocol()) // an upgrade may have come between two groups
-	if x.check.owner.Kind == "" {
-		err = x.check.inspect(o, noLog())
+	if x.check.Owner.Kind == "" {
+		err = x.check.Inspect(o, noLog())
 	}
 	if err != nil || x.group.ID != 0 {
 		return err

@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -231,14 +232,14 @@ func (n *Node) recover() error {
 	if err != nil {
 		return d.failed(err)
 	}
-	records, fresh, err := d.open(f)
+	records, err := d.open(f)
 	if err != nil {
 		return err
 	}
 	o := multihost.Options{Driver: driver{n}, Log: d.wal, Signer: auth.NewSigner(f.Key), Verifier: n.verifier, Protocol: f.Genesis.Protocol,
 		Founding: f.Founding, Directory: f.Directory, Plan: plan, Vitals: n.reportVitals, Links: n.reportLinks, Background: n.background, Fenced: n.exportFenced}
-	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: replayOf(records), Clean: clean(d.wal, fresh), Boot: d.wal.Boot(), Next: d.wal.Next()}}
-	rec.Epochs, rec.Member = f.chain(fresh), f.inFirstGroup()
+	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: records.Replay, Clean: datadir.Clean(d.wal, records), Boot: d.wal.Boot(), Next: d.wal.Next()}}
+	rec.Epochs, rec.Member = f.chain(len(records) == 0), f.inFirstGroup()
 	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.Rules.Operators, log: n.o.Log, required: f.Requires}
 	o.Require = n.versions.support
 	if err = d.guard(func() (err error) { n.core, err = multihost.Open(o, rec); return err }); err == nil && len(n.replicas) == 0 {

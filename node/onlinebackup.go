@@ -17,6 +17,8 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/transport"
@@ -68,7 +70,7 @@ func BackupCluster(ctx context.Context, o client.Options, to string, progress fu
 	}
 	for range backupAttempts {
 		s = &Salvaged{Genesis: b.conn.Genesis()}
-		err = createDir(to, func(work string) error {
+		err = scratch.CreateDir(to, func(work string) error {
 			if err := b.copyAll(ctx, work); err != nil {
 				return err
 			}
@@ -153,7 +155,7 @@ func (b *onlineBackup) copyAll(ctx context.Context, dir string) error {
 	var m directory.Manifest
 	b.progress.Groups = len(groups)
 	for _, g := range groups {
-		saved, err := b.copyGroup(ctx, g.ID, groupDir(dir, g.ID))
+		saved, err := b.copyGroup(ctx, g.ID, datadir.GroupDir(dir, g.ID))
 		if err != nil {
 			return err
 		}
@@ -163,7 +165,7 @@ func (b *onlineBackup) copyAll(ctx context.Context, dir string) error {
 		m, b.progress.Copied = append(m, saved), len(m)+1
 		b.report()
 	}
-	return cmp.Or(b.machine(ctx).Write(dir), files.WriteFile(filepath.Join(dir, fileGenesis), b.conn.Genesis().Encode(), 0o644),
+	return cmp.Or(b.machine(ctx).Write(dir), files.WriteFile(filepath.Join(dir, files.GenesisFile), b.conn.Genesis().Encode(), 0o644),
 		files.WriteFile(filepath.Join(dir, fileManifest), codec.Encode(&m), 0o644))
 }
 

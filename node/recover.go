@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/quorum"
 )
 
@@ -48,7 +49,7 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, e
 		return nil, errNoSurvivors
 	}
 	s := &Salvaged{machine: m}
-	return s.unless(withScratch(cmp.Or(to.Dir, survivors[0]), func(work string) error {
+	return s.unless(scratch.With(cmp.Or(to.Dir, survivors[0]), func(work string) error {
 		if err := s.salvage(work, survivors); err != nil {
 			return err
 		}
@@ -70,7 +71,7 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, e
 // every replayed slot.
 func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
 	s := &Salvaged{machine: m, certified: true}
-	return s.unless(createDir(to, func(work string) error { return s.backup(dir, work) }))
+	return s.unless(scratch.CreateDir(to, func(work string) error { return s.backup(dir, work) }))
 }
 
 // Restore verifies every row of a backup and builds a new cluster from it, as
@@ -79,7 +80,7 @@ func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
 // new nodes still refuse to start with the wrong one.
 func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
 	s := &Salvaged{machine: m}
-	return s.unless(withScratch(cmp.Or(to.Dir, backup), func(work string) error {
+	return s.unless(scratch.With(cmp.Or(to.Dir, backup), func(work string) error {
 		if err := s.openBackup(backup, work); err != nil {
 			return err
 		}

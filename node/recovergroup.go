@@ -22,6 +22,8 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/scratch"
 )
 
 // GroupRecovery describes the recovery of a group that `tagma recover condemn` has stopped.
@@ -76,7 +78,7 @@ func RecoverGroup(ctx context.Context, m machine.Machine, o client.Options, r Gr
 	}
 	x := &refounding{GroupRecovery: r, group: g, state: &Salvaged{Genesis: conn.Genesis(), machine: m, directory: s}, homes: map[int]string{},
 		command: &directory.Refound{Group: g.ID, Successor: g.Successor, Destroyed: r.Destroyed, Lossy: true}}
-	if err := withScratch(filepath.Join(places[0], dirSeeds), x.run); err != nil {
+	if err := scratch.With(filepath.Join(places[0], datadir.SeedsDir), x.run); err != nil {
 		return nil, err
 	}
 	return admin.ProposalText(&directory.Proposal{Cluster: conn.Genesis().ID(), Previous: s.Head.LastCommand,
@@ -129,7 +131,7 @@ func (r *refounding) run(work string) error {
 	_, err = r.state.directory.Preview(x, time.Now().UnixMilli())
 	for _, dir := range seeds {
 		if err == nil {
-			err = writeSeed(dir, x.Successor, x.Base, filepath.Join(work, dirRows))
+			err = datadir.WriteSeed(dir, x.Successor, x.Base, filepath.Join(work, dirRows))
 		}
 	}
 	return err
@@ -139,18 +141,18 @@ func (r *refounding) run(work string) error {
 func (r *refounding) openSurvivor(dir, work string) error {
 	g, home := r.group, ""
 	if _, err := files.ReadFormat(dir); err == nil {
-		home, dir = dir, groupDir(dir, g.ID)
+		home, dir = dir, datadir.GroupDir(dir, g.ID)
 	}
-	export, id, err := readFence(filepath.Join(dir, fileFence), g)
-	if errors.Is(err, errBadFence) {
-		return advice.Refuse("copy it again, or "+leaveOut, "%s is corrupt, or not from a member of group %d", filepath.Join(dir, fileFence), g.ID)
+	export, id, err := datadir.ReadFence(filepath.Join(dir, datadir.FenceFile), g)
+	if errors.Is(err, datadir.ErrBadFence) {
+		return advice.Refuse("copy it again, or "+leaveOut, "%s is corrupt, or not from a member of group %d", filepath.Join(dir, datadir.FenceFile), g.ID)
 	} else if err != nil {
 		return advice.Refuse(fmt.Sprintf("if it is one of nodes %v, keep it running until it has, and try again", g.Seats.Nodes), "this node has not stopped group %d: %w", g.ID, err)
 	}
-	if next, _, err := readFence(filepath.Join(dir, fileNextFence), g); err == nil {
+	if next, _, err := datadir.ReadFence(filepath.Join(dir, datadir.NextFenceFile), g); err == nil {
 		r.command.Fences = append(r.command.Fences, next.Fence)
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return advice.Refuse("copy it again, or "+leaveOut, "%s: %w", filepath.Join(dir, fileNextFence), err)
+		return advice.Refuse("copy it again, or "+leaveOut, "%s: %w", filepath.Join(dir, datadir.NextFenceFile), err)
 	}
 	x := &Survivor{Dir: dir, Node: id, copied: work, key: export.Fence.Key, group: g}
 	if _, twice := r.homes[x.Node]; twice {
@@ -160,10 +162,10 @@ func (r *refounding) openSurvivor(dir, work string) error {
 	if len(export.Records) == 0 && !slices.Contains(g.Origin.Members.Keys(), x.key) {
 		return nil // it had not joined
 	}
-	if x.check, err = newMachineCheck(dir, r.state.machine); err != nil {
+	if x.check, err = datadir.NewMachineCheck(dir, r.state.machine); err != nil {
 		return err
 	}
-	if err := copyFolder(filepath.Join(work, dirRows), filepath.Join(dir, dirRows)); err != nil {
+	if err := datadir.CopyDir(filepath.Join(work, dirRows), filepath.Join(dir, dirRows)); err != nil {
 		return err
 	}
 	r.state.Survivors = append(r.state.Survivors, x)
@@ -259,7 +261,7 @@ func (r *refounding) newestState() (*group.State, error) {
 
 // build writes the new group's store.
 func (r *refounding) build(work string) (err error) {
-	x := &Survivor{Dir: work, copied: work, check: &machineCheck{}, group: &directory.Group{ID: r.group.Successor, Origin: directory.Origin{Members: r.group.Seats.Members}}}
+	x := &Survivor{Dir: work, copied: work, check: &datadir.MachineCheck{}, group: &directory.Group{ID: r.group.Successor, Origin: directory.Origin{Members: r.group.Seats.Members}}}
 	defer func() { err = errors.Join(err, x.close()) }()
 	if _, err := x.openStore(r.state.Genesis); err != nil {
 		return err

@@ -46,7 +46,7 @@ func (n *Node) rediscover(ctx context.Context) {
 func (n *Node) isolated() bool {
 	n.turn.Lock()
 	defer n.turn.Unlock()
-	if n.over || !n.folder.hasDirectory() {
+	if n.over || !n.folder.HasDirectory() {
 		return false
 	}
 	down, mismatched := 0, false

@@ -17,7 +17,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -27,11 +26,6 @@ const (
 	askEvery = 200 * time.Millisecond
 	askRound = 5 * time.Second // after which other nodes are tried
 )
-
-// hasDirectory reports whether the cluster is known to run protocol 2 or later.
-func (f *folder) hasDirectory() bool {
-	return f.Genesis.Protocol > protocol.Oldest || f.Directory.Version > 0 || f.ID < 0 || f.ID >= len(f.Genesis.Nodes)
-}
 
 // awaitListed fetches the directory until it lists a key, and saves it. Nodes refuse the
 // connection until then.
@@ -126,7 +120,7 @@ func (f *folder) someAddresses(o Options) (addresses []string) {
 // rotate asks the cluster once to put the key next in the place of this node's.
 func (f *folder) rotate(ctx context.Context, c *client.Client, next auth.Signer) error {
 	old := auth.NewSigner(f.Key)
-	if !f.hasDirectory() {
+	if !f.HasDirectory() {
 		m := c.Members()
 		seat := slices.Index(m.Keys(), old.Public())
 		if seat < 0 {
@@ -150,7 +144,7 @@ func (f *folder) rotate(ctx context.Context, c *client.Client, next auth.Signer)
 // retired asks whether the directory has retired this node's key in favour of another than next.
 func (f *folder) retired(ctx context.Context, next auth.PublicKey, o Options) bool {
 	identity, err := transport.NewIdentity(f.Key)
-	if err != nil || !f.hasDirectory() {
+	if err != nil || !f.HasDirectory() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)

@@ -93,7 +93,7 @@ func othersReady(o Options) error {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
 	dir := f.Directory.Snapshot
-	if f.hasDirectory() {
+	if f.HasDirectory() {
 		if dir, err = c.Latest(ctx); err != nil {
 			return err
 		}
@@ -128,7 +128,7 @@ func (n *Node) renew(key ed25519.PrivateKey) {
 	}
 	n.o.Log.Info("requesting key rotation")
 	r, own, renewed := n.replica(0), auth.NewSigner(n.folder.Key), auth.NewSigner(key)
-	if r == nil || n.folder.hasDirectory() {
+	if r == nil || n.folder.HasDirectory() {
 		n.core.Renew(renewed)
 		return
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -55,7 +56,7 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 		return nil, err
 	}
 	newest := host.Newest(r.first, o.Store, records)
-	if r.filer, o.Evidence, err = openFiler(n.o.FS, groupDir(n.o.Dir, r.first.Group), pbft.NewOpener(newest, auth.Ed25519{}), newest, r.log); err != nil {
+	if r.filer, o.Evidence, err = openFiler(n.o.FS, datadir.GroupDir(n.o.Dir, r.first.Group), pbft.NewOpener(newest, auth.Ed25519{}), newest, r.log); err != nil {
 		r.log.Warn("evidence is kept in memory only", "error", err)
 	} else {
 		o.Record = r.filer.record
@@ -73,16 +74,6 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 		r.failure = errors.Join(err, o.Store.Err())
 	}
 	return r.host, r.failure
-}
-
-// replayOf returns a host.Recovery's Records for records that are in memory.
-func replayOf(records [][]byte) func(yield func([]byte) error) error {
-	return func(yield func([]byte) error) (err error) {
-		for i := 0; i < len(records) && err == nil; i++ {
-			err = yield(records[i])
-		}
-		return err
-	}
 }
 
 // Enter follows the host into an epoch.

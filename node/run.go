@@ -11,15 +11,13 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/storage"
 )
 
-const (
-	filePID = "pid"
-	// repairInterval is the least time between two automatic repairs. A disk that
-	// fails more often needs an operator.
-	repairInterval = time.Hour
-)
+// repairInterval is the least time between two automatic repairs. A disk that
+// fails more often needs an operator.
+const repairInterval = time.Hour
 
 // Run runs a node until ctx ends, then stops it cleanly and returns nil. It is
 // what `tagma start` runs. In addition to Start, it
@@ -80,11 +78,11 @@ func startOrJoin(ctx context.Context, o Options) (*Node, error) {
 // joinAfter is Join after Start has failed. The wrong program is refused first, so
 // that it does not change the membership.
 func joinAfter(ctx context.Context, o Options, failure error) error {
-	check, err := newMachineCheck(o.Dir, o.Machine)
+	check, err := datadir.NewMachineCheck(o.Dir, o.Machine)
 	if err != nil {
 		return err
 	}
-	if err := check.refusal(); err != nil {
+	if err := check.Refusal(); err != nil {
 		return err
 	}
 	defer reportLostWAL(o, failure)()
@@ -93,7 +91,7 @@ func joinAfter(ctx context.Context, o Options, failure error) error {
 
 // runUntil waits until a node has stopped, and stops it when ctx ends.
 func runUntil(ctx context.Context, n *Node, o Options) error {
-	pid := filepath.Join(o.Dir, filePID)
+	pid := filepath.Join(o.Dir, datadir.PIDFile)
 	if err := errors.Join(os.RemoveAll(pid), files.WriteFile(pid, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644)); err != nil {
 		o.Log.Warn("cannot write the pid file", "file", pid, "error", err)
 	}

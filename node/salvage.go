@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -34,7 +34,7 @@ type Survivor struct {
 	Replaced bool     // another node has its place in Salvaged.Members
 	Damaged  bool     // its log is, and may have told of more
 
-	check   *machineCheck
+	check   *datadir.MachineCheck
 	remains *host.Remains
 	stable  *pbft.Stable // certificate of the state, if one was wanted
 	rows    *storage.PebbleRows
@@ -142,10 +142,10 @@ func (s *Salvaged) merge() error {
 
 // replay calls run, which executes a survivor's log, under its machine check.
 func (s *Salvaged) replay(x *Survivor, run func() error) error {
-	if refusal := x.check.refusal(); refusal != nil && s.machine == nil && x.check.owner.Name == "" && x.check.certain {
+	if refusal := x.check.Refusal(); refusal != nil && s.machine == nil && x.check.Owner.Name == "" && x.check.Certain {
 		return x.withoutMachine(run, refusal)
 	}
-	return x.check.replay(func() (int, error) {
+	return x.check.Replay(func() (int, error) {
 		if err := run(); err != nil {
 			return 0, err
 		}
@@ -198,12 +198,12 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 	if err != nil {
 		next := "stop all nodes first"
 		if s.certified {
-			next = fmt.Sprintf("stop this node, with `kill $(cat %s)`; the others keep serving", filepath.Join(dir, filePID))
+			next = fmt.Sprintf("stop this node, with `kill $(cat %s)`; the others keep serving", filepath.Join(dir, datadir.PIDFile))
 		}
 		return nil, advice.Refuse(next, "the node is running: %w", err)
 	}
 	for _, part := range []string{dirLog, dirRows} {
-		if err = copyFolder(filepath.Join(work, part), filepath.Join(dir, part)); err != nil {
+		if err = datadir.CopyDir(filepath.Join(work, part), filepath.Join(dir, part)); err != nil {
 			break
 		}
 	}
@@ -212,7 +212,7 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 	}
 	f.Path = work
 	x := &Survivor{Dir: dir, Node: f.ID, copied: work, key: auth.NewSigner(f.Key).Public()}
-	if x.check, err = newMachineCheck(dir, s.machine); err != nil {
+	if x.check, err = datadir.NewMachineCheck(dir, s.machine); err != nil {
 		return nil, err
 	}
 	if err := s.read(x, f); errors.Is(err, ErrWrongMachine) {
@@ -227,18 +227,9 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 	return x, nil
 }
 
-// copyFolder copies a folder's files; one that is missing is an empty one.
-func copyFolder(to, from string) error {
-	err := os.CopyFS(to, os.DirFS(from))
-	if _, missing := os.Stat(from); errors.Is(missing, fs.ErrNotExist) {
-		return nil
-	}
-	return err
-}
-
 // remainsOptions are those of a replica that takes part in nothing.
 func (x *Survivor) remainsOptions(g *client.Genesis) (o host.Options, err error) {
-	o = host.Options{Verifier: auth.Ed25519{}, Machine: x.check.machine, Protocol: g.Protocol, Store: x.rows, Migrate: x.migrate, Sessions: host.DefaultSessions()}
+	o = host.Options{Verifier: auth.Ed25519{}, Machine: x.check.Machine, Protocol: g.Protocol, Store: x.rows, Migrate: x.migrate, Sessions: host.DefaultSessions()}
 	if o.Config, err = g.Config(); err != nil {
 		return o, err
 	}
@@ -262,18 +253,14 @@ func (x *Survivor) remainsOptions(g *client.Genesis) (o host.Options, err error)
 
 // read opens the copies as a start would, but makes no replica.
 func (s *Salvaged) read(x *Survivor, f *folder) error {
-	var records [][]byte
-	log, _, err := f.openLog(storage.Disk(), func(record []byte) error {
-		records = append(records, bytes.Clone(record))
-		return nil
-	})
+	log, records, err := f.OpenWAL(storage.Disk())
 	if err == nil {
 		err = log.Close(false)
 	}
 	if x.Damaged = errors.Is(err, storage.ErrCorrupt); err != nil && !x.Damaged { // what came before the damage, and the rows, tell too
 		return err
 	}
-	groups, err := multihost.ReadLog(replayOf(records))
+	groups, err := multihost.ReadLog(records.Replay)
 	if err != nil {
 		return err
 	}
@@ -281,7 +268,7 @@ func (s *Salvaged) read(x *Survivor, f *folder) error {
 }
 
 // replayCopy opens the copy of a survivor's store, and replays its group's records.
-func (s *Salvaged) replayCopy(x *Survivor, records [][]byte) (err error) {
+func (s *Salvaged) replayCopy(x *Survivor, records datadir.Records) (err error) {
 	dir := filepath.Join(x.copied, dirRows)
 	if x.rows, err = openWhole(dir); errors.Is(err, storage.ErrDamaged) { // the log may prove what others lack
 		if err = os.RemoveAll(dir); err == nil {
@@ -296,8 +283,8 @@ func (s *Salvaged) replayCopy(x *Survivor, records [][]byte) (err error) {
 		return err
 	}
 	newest := host.Newest(o.Config, x.rows, nil).Epoch
-	recovery := host.Recovery{Next: 1, Boot: 1, Records: replayOf(records)}
-	if err := x.check.inspect(o, recovery); err != nil {
+	recovery := host.Recovery{Next: 1, Boot: 1, Records: records.Replay}
+	if err := x.check.Inspect(o, recovery); err != nil {
 		return err
 	}
 	err = s.replay(x, func() (err error) {
@@ -360,7 +347,7 @@ func (s *Salvaged) Give(dir string) error {
 	if err := s.stamp(dir); err != nil {
 		return err
 	}
-	return copyStore(filepath.Join(dir, dirRows), filepath.Join(s.Newest.copied, dirRows))
+	return datadir.CopyStore(filepath.Join(dir, dirRows), filepath.Join(s.Newest.copied, dirRows))
 }
 
 // stamp records in a node's directory which builds and which machine may open the state.
@@ -368,5 +355,5 @@ func (s *Salvaged) stamp(dir string) error {
 	if err := files.RaiseLayout(dir); err != nil {
 		return err
 	}
-	return errors.Join(s.Newest.check.owner.Write(dir), files.Require(dir, thisBuild(s.protocol)))
+	return errors.Join(s.Newest.check.Owner.Write(dir), files.Require(dir, datadir.ThisBuild(s.protocol)))
 }

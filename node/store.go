@@ -9,21 +9,12 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/storage"
 )
 
-const (
-	dirGroups  = "groups"  // has a directory for each group but group 0, whose files are in the node's own
-	dirRemoved = "removed" // files that are being deleted
-)
-
-// groupDir returns the directory with a group's rows and evidence.
-func groupDir(node string, group uint64) string {
-	if group == 0 {
-		return node
-	}
-	return filepath.Join(node, dirGroups, strconv.FormatUint(group, 10))
-}
+// dirRemoved has the files that are being deleted.
+const dirRemoved = "removed"
 
 // store is the rows of one group. All stores share the disk's caches.
 type store struct {
@@ -58,7 +49,7 @@ func (d *disk) stores() []*store {
 
 // openStore opens a group's store with one of so many shares of the memory budget.
 func (d *disk) openStore(group uint64, shares int, replicated bool) (_ *store, err error) {
-	s, parent := &store{group: group, replicated: replicated}, groupDir(d.dir, group)
+	s, parent := &store{group: group, replicated: replicated}, datadir.GroupDir(d.dir, group)
 	if group != 0 {
 		if err := errors.Join(d.fsys.MkdirAll(parent, 0o700), storage.SyncDir(d.fsys, filepath.Dir(parent)), storage.SyncDir(d.fsys, d.dir)); err != nil {
 			return nil, d.failed(err)
@@ -89,12 +80,12 @@ func (d *disk) closeStore(s *store, cause error) {
 // discardStore sets a closed store aside if err says that it is corrupt and peers can
 // replace it. The WAL stays, so the key may go on voting.
 func (d *disk) discardStore(s *store, err error) (done bool) {
-	return errors.Is(err, storage.ErrDamaged) && s.replicated && d.setAside(groupDir(d.dir, s.group), dirRows, dirDamaged)
+	return errors.Is(err, storage.ErrDamaged) && s.replicated && d.setAside(datadir.GroupDir(d.dir, s.group), dirRows, dirDamaged)
 }
 
 // removeStore deletes a closed store. It is renamed first, so that a crash leaves all of it or nothing.
 func (d *disk) removeStore(group uint64) error {
-	dir, trash := groupDir(d.dir, group), filepath.Join(d.dir, dirRemoved)
+	dir, trash := datadir.GroupDir(d.dir, group), filepath.Join(d.dir, dirRemoved)
 	if group == 0 {
 		dir = filepath.Join(dir, dirRows)
 	}
@@ -115,7 +106,7 @@ func (d *disk) removeStore(group uint64) error {
 
 // storedGroups returns the groups that may have a store, and finishes an interrupted removal.
 func (d *disk) storedGroups() ([]uint64, error) {
-	names, err := d.fsys.List(filepath.Join(d.dir, dirGroups))
+	names, err := d.fsys.List(filepath.Join(d.dir, datadir.GroupsDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

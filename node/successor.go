@@ -20,6 +20,8 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/quorum"
 )
 
@@ -47,7 +49,7 @@ func (s *Salvaged) create(to NewCluster) error {
 	case len(to.Parts) > 0:
 		return s.propose(to, "")
 	case to.Propose != "":
-		return createDir(to.Dir, func(work string) error { return s.propose(to, work) })
+		return scratch.CreateDir(to.Dir, func(work string) error { return s.propose(to, work) })
 	case s.Threshold > 1:
 		return advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE",
 			"a new cluster needs the signatures of %d operators", s.Threshold)
@@ -69,21 +71,17 @@ func (s *Salvaged) createAlone(to NewCluster) error {
 	if at < 0 {
 		return advice.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
 	}
-	return createDir(to.Dir, func(work string) error {
+	return scratch.CreateDir(to.Dir, func(work string) error {
 		g, first, err := s.successor(to, work, slices.Concat(all[at:at+1], all[:at], all[at+1:]))
 		if err != nil {
 			return err
 		}
 		g.Sign(signer)
 		if _, err := g.Config(); err != nil {
-			return invalidGenesis(err)
+			return datadir.InvalidGenesis(err)
 		}
-		return cmp.Or(s.install(work, g, first), writeIdentity(filepath.Join(work, "operator"), g, key))
+		return cmp.Or(s.install(work, g, first), datadir.WriteIdentity(filepath.Join(work, "operator"), g, key))
 	})
-}
-
-func invalidGenesis(err error) error {
-	return advice.Refuse("see `tagma init --help`", "%w: %v", ErrInvalidGenesis, err)
 }
 
 func (s *Salvaged) propose(to NewCluster, keys string) error {
@@ -93,7 +91,7 @@ func (s *Salvaged) propose(to NewCluster, keys string) error {
 	}
 	p, err := files.ProposeGenesis(g, time.Now().Add(proposalLifetime).UnixMilli())
 	if err != nil {
-		return invalidGenesis(err)
+		return datadir.InvalidGenesis(err)
 	}
 	if earlier, err := admin.ReadProposal(to.Propose); err == nil && keys != "" && len(earlier.Signatures) == 0 && earlier.Cluster == p.Cluster && earlier.Command.Tag() == p.Command.Tag() {
 		return files.ReplaceFile(to.Propose, admin.ProposalText(p), 0o644) // a run that was killed before it kept its keys

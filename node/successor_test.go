@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -84,7 +85,7 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 
 // A backup copies group 0 first, and the other groups may have been upgraded since.
 func TestUpgradeDuringABackupReachesTheNewDirectory(t *testing.T) {
-	started := &directory.Upgrade{Upgrade: thisBuild(protocol.Newest)}
+	started := &directory.Upgrade{Upgrade: datadir.ThisBuild(protocol.Newest)}
 	for inherited, want := range map[*directory.Upgrade]int{nil: protocol.Newest, started: protocol.V2} {
 		s, policy := largeState(t, numberedKey("operator", 0), 8, nil), directory.FirstPolicy(protocol.V2)
 		s.directory.Policy, s.directory.Upgrade = &policy, inherited
@@ -105,14 +106,14 @@ func TestClientsOfOneNameGetTheirOwnDirectories(t *testing.T) {
 
 func TestManyClientsShareOneGenesisFile(t *testing.T) {
 	x := &installation{genesis: &client.Genesis{Clients: make([]string, linkAbove+1)}}
-	var files []os.FileInfo
+	var infos []os.FileInfo
 	for _, dir := range []string{t.TempDir(), t.TempDir()} {
 		noError(t, x.writeGenesis(dir))
-		info, err := os.Stat(filepath.Join(dir, fileGenesis))
+		info, err := os.Stat(filepath.Join(dir, files.GenesisFile))
 		noError(t, err)
-		files = append(files, info)
+		infos = append(infos, info)
 	}
-	if !os.SameFile(files[0], files[1]) || files[1].Size() != int64(len(x.genesis.Encode())) {
+	if !os.SameFile(infos[0], infos[1]) || infos[1].Size() != int64(len(x.genesis.Encode())) {
 		t.Error("each client has a copy of its own")
 	}
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,12 +10,12 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/fingerprint"
 	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -24,27 +23,6 @@ import (
 // ErrOtherVersion is wrapped by the error of a node whose data directory, or
 // whose group, needs another build of Tagma.
 var ErrOtherVersion = protocol.ErrOtherVersion
-
-const useClusterBuild = "run the release that the cluster's other nodes run; `tagma upgrade` lists them"
-
-// thisBuild returns a protocol version with this build's fingerprint.
-func thisBuild(version int) protocol.Upgrade {
-	return protocol.Upgrade{Version: version, Fingerprint: fingerprint.Of(version)}
-}
-
-// checkBuild refuses to open a directory if this build computes other state
-// roots than the builds that wrote it, before the node can sign one.
-func checkBuild(dir string, requires protocol.Upgrade) error {
-	version, first := protocol.Oldest, fingerprint.Of(protocol.Oldest)
-	same := hex.EncodeToString(first[:]) == protocol.Fingerprint1
-	if same && requires.Version > version {
-		version, same = requires.Version, thisBuild(requires.Version) == requires
-	}
-	if same {
-		return nil
-	}
-	return advice.Refuse(useClusterBuild, "%s: %w: this build computes different state roots for protocol version %d", dir, ErrOtherVersion, version)
-}
 
 // versions is a node's part in an upgrade: it reports what the build supports,
 // consents to an operator's order, and keeps FORMAT from falling behind the state.
@@ -73,7 +51,7 @@ func (v *versions) require(version int) error {
 	if version <= v.required {
 		return nil
 	}
-	if err := files.Require(v.dir, thisBuild(version)); err != nil {
+	if err := files.Require(v.dir, datadir.ThisBuild(version)); err != nil {
 		return fmt.Errorf("cannot record protocol version %d: %w", version, err)
 	}
 	v.required = version
@@ -86,7 +64,7 @@ func (v *versions) prepare(u protocol.Upgrade) error {
 	if u.Version <= protocol.Oldest || u.Version > protocol.Newest {
 		return fmt.Errorf("its build supports only protocol version %d", protocol.Newest)
 	}
-	if u != thisBuild(u.Version) {
+	if u != datadir.ThisBuild(u.Version) {
 		return fmt.Errorf("its build computes different state roots for protocol version %d", u.Version)
 	}
 	return v.require(u.Version)

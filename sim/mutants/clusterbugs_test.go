@@ -8,7 +8,7 @@ var clusterBugs = []switched{
 	{"first directory takes members from the genesis",
 		never("internal/cluster/directory/founding.go", "id < len(current.Members.Nodes)"), "upgrade", "governance: the first directory"},
 	{"adopting a genesis creates a WAL",
-		before("node/adopt.go", "if _, err := os.Stat(filepath.Join(dir, dirLog))", "if _, err := os.Stat(dir + \"/\" + dirLog); err != nil { _ = createLog(dir, g, key) }"),
+		before("node/internal/datadir/adopt.go", "if _, err := os.Stat(filepath.Join(dir, WALDir))", "if _, err := os.Stat(dir + \"/\" + WALDir); err != nil { _ = CreateWAL(dir, g.ID(), key) }"),
 		"./cmd/tagma TestAdoptChecksTheGenesis", "exit 0, want .*lacks the WAL"},
 	{"one operator changes members at threshold 2",
 		never("internal/cluster/directory/keys.go", "h.Threshold > 1"), "proposals", "governance: one operator"},

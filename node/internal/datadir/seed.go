@@ -1,4 +1,4 @@
-package node
+package datadir
 
 import (
 	"cmp"
@@ -9,28 +9,39 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 )
 
-// dirSeeds holds recovered states until the node opens the groups that start from them.
-const dirSeeds = "seeds"
+// SeedsDir holds recovered states until the node opens the groups that start from them.
+const SeedsDir = "seeds"
 
 func seedDir(node string, group uint64, base pbft.Checkpoint) string {
-	return filepath.Join(node, dirSeeds, fmt.Sprintf("%d-%x", group, base.Root[:8]))
+	return filepath.Join(node, SeedsDir, fmt.Sprintf("%d-%x", group, base.Root[:8]))
 }
 
-// writeSeed copies a group's first state into the directory of a node, which may be running.
-func writeSeed(node string, group uint64, base pbft.Checkpoint, rows string) error {
+// WriteSeed copies a group's first state into the directory of a node, which may be running.
+func WriteSeed(node string, group uint64, base pbft.Checkpoint, rows string) error {
 	dir := seedDir(node, group, base)
 	if _, err := os.Stat(dir); err == nil {
 		return nil
 	}
-	return cmp.Or(createDir(dir, func(work string) error { return copyStore(work, rows) }), storage.SyncDir(storage.Disk(), node))
+	return cmp.Or(scratch.CreateDir(dir, func(work string) error { return CopyStore(work, rows) }), storage.SyncDir(storage.Disk(), node))
 }
 
-func copyStore(to, from string) error {
-	if err := copyFolder(to, from); err != nil {
+// CopyDir copies a folder's files; one that is missing is an empty one.
+func CopyDir(to, from string) error {
+	err := os.CopyFS(to, os.DirFS(from))
+	if _, missing := os.Stat(from); errors.Is(missing, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// CopyStore copies a closed store durably.
+func CopyStore(to, from string) error {
+	if err := CopyDir(to, from); err != nil {
 		return err
 	}
 	store, err := storage.OpenPebble(storage.Disk(), to, storage.PebbleOptions{}) // which syncs every file
@@ -40,10 +51,10 @@ func copyStore(to, from string) error {
 	return store.Close()
 }
 
-// adoptSeed makes a seed, if there is one, the closed store of its group. A store that
+// AdoptSeed makes a seed, if there is one, the closed store of its group. A store that
 // already has a state stays.
-func adoptSeed(node string, group uint64, base pbft.Checkpoint) error {
-	seed, parent := seedDir(node, group, base), groupDir(node, group)
+func AdoptSeed(node string, group uint64, base pbft.Checkpoint) error {
+	seed, parent := seedDir(node, group, base), GroupDir(node, group)
 	if base.Seq == 0 {
 		return nil
 	}
@@ -53,7 +64,7 @@ func adoptSeed(node string, group uint64, base pbft.Checkpoint) error {
 	} else if err != nil {
 		return err
 	}
-	rows := filepath.Join(parent, dirRows)
+	rows := filepath.Join(parent, RowsDir)
 	if has, err := hasState(rows); err != nil {
 		return err
 	} else if has {

@@ -1,4 +1,4 @@
-package node
+package scratch
 
 import (
 	"errors"
@@ -18,9 +18,9 @@ const (
 	scratchWork = "work"
 )
 
-// withScratch calls use with a temporary directory near path, on its file system. It first
+// With calls use with a temporary directory near path, on its file system. It first
 // removes what killed processes have left there, which may hold keys and much data.
-func withScratch(path string, use func(work string) error) error {
+func With(path string, use func(work string) error) error {
 	parent := filepath.Dir(filepath.Clean(path))
 	if files.IsEmptyVolume(path) {
 		parent = path
@@ -46,12 +46,12 @@ func withScratch(path string, use func(work string) error) error {
 	if err := os.Mkdir(work, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(explainFull(use(work), parent), os.RemoveAll(work))
+	return errors.Join(ExplainFull(use(work), parent), os.RemoveAll(work))
 }
 
-// explainFull replaces an error that comes from a lack of space in a directory. It may blame
+// ExplainFull replaces an error that comes from a lack of space in a directory. It may blame
 // the data that was being copied, and name files that are gone.
-func explainFull(err error, dir string) error {
+func ExplainFull(err error, dir string) error {
 	for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG} {
 		if errors.Is(err, errno) {
 			return advice.Refuse("free some space or use another disk, and repeat the command", "cannot write in %s: %w (%v)", dir, storage.ErrFull, errno)
