@@ -62,7 +62,7 @@ func TestBackup(t *testing.T) {
 		"a row more":    inRow(func(rows *storage.PebbleRows, key, value []byte) { rows.Set(append(key, 0), value) }),
 		"a row less":    inRow(func(rows *storage.PebbleRows, key, _ []byte) { rows.Delete(key) }),
 		"a certificate cut short": func(dir string) error {
-			path := filepath.Join(dir, fileStable)
+			path := filepath.Join(dir, "stable")
 			raw, err := os.ReadFile(path)
 			if err != nil {
 				return err
@@ -70,7 +70,7 @@ func TestBackup(t *testing.T) {
 			return os.WriteFile(path, raw[:len(raw)-1], 0o644)
 		},
 		"another signature": func(dir string) error {
-			path := filepath.Join(dir, fileStable)
+			path := filepath.Join(dir, "stable")
 			raw, err := os.ReadFile(path)
 			if err != nil {
 				return err

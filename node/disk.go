@@ -30,9 +30,6 @@ const (
 // dirDamaged is where a corrupt store is kept for inspection.
 const dirDamaged = "rows-damaged"
 
-// rowsMemory bounds the memory of a store that is opened for a backup or a recovery.
-var rowsMemory = storage.PebbleOptions{MemTableBytes: 32 << 20, CacheBytes: 128 << 20}
-
 // disk is the durable storage of the process: the locked data directory with its WAL,
 // stores and disk reserve. It syncs, flushes and scrubs in the background, and knows
 // nothing of replicas: the loop receives from synced and flushed and tells them.

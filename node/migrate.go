@@ -5,7 +5,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // migrate is host.Options.Migrate for a node. FORMAT changes before the store does, so a
@@ -21,9 +20,4 @@ func (o *Options) migrate(need uint64) (progress func(done, total uint64), err e
 			o.Log.Info("migrating to the new storage layout", "percent", 100*done/total)
 		}
 	}, files.RaiseLayout(o.Dir)
-}
-
-// migrate is host.Options.Migrate for the working copy of a backup or a recovery.
-func (x *Survivor) migrate(need uint64) (progress func(done, total uint64), err error) {
-	return nil, datadir.CheckMigrationSpace(storage.Disk(), x.copied, need)
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,7 +12,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
 )
 
 // damage turns a bit of a file, at an offset.
@@ -68,7 +71,9 @@ func TestSalvageOfDamagedRows(t *testing.T) {
 // logs tell of a write.
 func TestSalvageOfAYoungCluster(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 4)
+	operator, key := t.TempDir(), newKey(t)
+	noError(t, client.WriteKey(filepath.Join(operator, fileKey), key))
+	c := newCluster(t, 4, func(g *client.Genesis) { g.Operators = []string{auth.NewSigner(key).Public().String()} })
 	c.start(0, 1, 2, 3)
 	c.write(c.app("default"), "k", "acknowledged")
 	c.settled(1, 0, 2, 3)
@@ -83,7 +88,7 @@ func TestSalvageOfAYoungCluster(t *testing.T) {
 	if err != nil || s.State.Seq == 0 || s.State.Seq < s.Known() {
 		t.Errorf("an acknowledged write is lost: %+v, %v", s, err)
 	}
-	requireBumpAfterLoss(t, dirs)
+	requireBumpAfterLoss(t, dirs, operator)
 }
 
 // runningDir hides the temporary files with which a running node replaces the small files beside its stores.
@@ -97,12 +102,11 @@ func (d runningDir) ReadDir(name string) ([]fs.DirEntry, error) {
 var temporaryName = regexp.MustCompile(`\.\d+$`)
 
 // requireBumpAfterLoss takes two survivors of four, which have every write only together.
-func requireBumpAfterLoss(t *testing.T, dirs []string) {
+func requireBumpAfterLoss(t *testing.T, dirs []string, operator string) {
 	for count, lossy := range map[int]bool{1: true, 2: false} {
-		s, err := Salvage(t.TempDir(), dirs[:count])
+		s, err := Recover(nil, dirs[:count], NewCluster{Dir: filepath.Join(t.TempDir(), "new"), Operator: operator})
 		noError(t, err)
-		first, err := s.bumped(Revisions{}, time.Now())
-		if noError(t, err); (first.State.Root != s.State.Root) != lossy || (s.Bump.To != 0) != lossy {
+		if (s.Created.Recovered.Root != hex.EncodeToString(s.State.Root[:])) != lossy || (s.Bump.To != 0) != lossy {
 			t.Errorf("with %d survivors, the revisions change by %+v", count, s.Bump)
 		}
 	}

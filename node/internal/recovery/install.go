@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"cmp"
@@ -54,10 +54,10 @@ func (s *Salvaged) install(parent string, g *client.Genesis, first *Salvaged) er
 
 // complete reports whether a directory is one of the new cluster's.
 func (x *installation) complete(dir string) (bool, error) {
-	if _, err := os.Stat(filepath.Join(dir, fileKey)); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, files.KeyFile)); err != nil {
 		return false, nil
 	}
-	key, err := files.ReadKey(filepath.Join(dir, fileKey))
+	key, err := files.ReadKey(filepath.Join(dir, files.KeyFile))
 	if err != nil {
 		return false, err
 	}
@@ -86,7 +86,7 @@ func (x *installation) writeGenesis(dir string) error {
 
 // completeNode gives a node the genesis and the states of its groups. It overwrites no store.
 func (x *installation) completeNode(dir string, id int) error {
-	if err := Adopt(dir, x.genesis); err != nil {
+	if err := datadir.Adopt(dir, x.genesis); err != nil {
 		return err
 	}
 	if err := x.first.stamp(dir); err != nil {

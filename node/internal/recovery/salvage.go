@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"bytes"
@@ -173,8 +173,8 @@ func (x *Survivor) withoutMachine(run func() error, refusal error) (err error) {
 
 // open copies and reads one folder.
 func (s *Salvaged) open(dir, work string) (*Survivor, error) {
-	f, err := openFolder(dir)
-	if err != nil && (f == nil || !errors.Is(err, ErrNewcomer)) { // which one is that lost the small file of epochs
+	f, err := datadir.Open(dir)
+	if err != nil && (f == nil || !errors.Is(err, datadir.ErrNewcomer)) { // which one is that lost the small file of epochs
 		return nil, err
 	}
 	if len(f.Directory.LiveGroups()) > 1 {
@@ -202,7 +202,7 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 		}
 		return nil, advice.Refuse(next, "the node is running: %w", err)
 	}
-	for _, part := range []string{dirLog, dirRows} {
+	for _, part := range []string{datadir.WALDir, datadir.RowsDir} {
 		if err = datadir.CopyDir(filepath.Join(work, part), filepath.Join(dir, part)); err != nil {
 			break
 		}
@@ -215,7 +215,7 @@ func (s *Salvaged) open(dir, work string) (*Survivor, error) {
 	if x.check, err = datadir.NewMachineCheck(dir, s.machine); err != nil {
 		return nil, err
 	}
-	if err := s.read(x, f); errors.Is(err, ErrWrongMachine) {
+	if err := s.read(x, f); errors.Is(err, datadir.ErrWrongMachine) {
 		return nil, errors.Join(err, x.close())
 	} else if err != nil {
 		next := leaveOut
@@ -252,7 +252,7 @@ func (x *Survivor) remainsOptions(g *client.Genesis) (o host.Options, err error)
 }
 
 // read opens the copies as a start would, but makes no replica.
-func (s *Salvaged) read(x *Survivor, f *folder) error {
+func (s *Salvaged) read(x *Survivor, f *datadir.Dir) error {
 	log, records, err := f.OpenWAL(storage.Disk())
 	if err == nil {
 		err = log.Close(false)
@@ -269,7 +269,7 @@ func (s *Salvaged) read(x *Survivor, f *folder) error {
 
 // replayCopy opens the copy of a survivor's store, and replays its group's records.
 func (s *Salvaged) replayCopy(x *Survivor, records datadir.Records) (err error) {
-	dir := filepath.Join(x.copied, dirRows)
+	dir := filepath.Join(x.copied, datadir.RowsDir)
 	if x.rows, err = openWhole(dir); errors.Is(err, storage.ErrDamaged) { // the log may prove what others lack
 		if err = os.RemoveAll(dir); err == nil {
 			x.rows, err = openWhole(dir)
@@ -347,7 +347,7 @@ func (s *Salvaged) Give(dir string) error {
 	if err := s.stamp(dir); err != nil {
 		return err
 	}
-	return datadir.CopyStore(filepath.Join(dir, dirRows), filepath.Join(s.Newest.copied, dirRows))
+	return datadir.CopyStore(filepath.Join(dir, datadir.RowsDir), filepath.Join(s.Newest.copied, datadir.RowsDir))
 }
 
 // stamp records in a node's directory which builds and which machine may open the state.
@@ -356,4 +356,12 @@ func (s *Salvaged) stamp(dir string) error {
 		return err
 	}
 	return errors.Join(s.Newest.check.Owner.Write(dir), files.Require(dir, datadir.ThisBuild(s.protocol)))
+}
+
+// rowsMemory bounds the memory of a store that is opened for a backup or a recovery.
+var rowsMemory = storage.PebbleOptions{MemTableBytes: 32 << 20, CacheBytes: 128 << 20}
+
+// migrate is host.Options.Migrate for the working copy of a backup or a recovery.
+func (x *Survivor) migrate(need uint64) (progress func(done, total uint64), err error) {
+	return nil, datadir.CheckMigrationSpace(storage.Disk(), x.copied, need)
 }

@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"crypto/ed25519"
@@ -21,6 +21,13 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
 
 func numberedKey(role string, i int) auth.PublicKey {
 	seed := sha256.Sum256(fmt.Append(nil, role, i))
@@ -53,7 +60,7 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 	for i := range clients {
 		clients[i] = directory.Client{Key: numberedKey("client", i), Keyspaces: []string{strings.Repeat("\x01", 209)}}
 	}
-	operator := auth.NewSigner(newKey(t))
+	operator := auth.NewSigner(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)))
 	s := largeState(t, operator.Public(), 2000, clients)
 	g, err := s.genesis(NewCluster{}, "", s.directory.Head.Operators, time.Now())
 	noError(t, err)

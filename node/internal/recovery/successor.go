@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"cmp"
@@ -60,7 +60,7 @@ func (s *Salvaged) create(to NewCluster) error {
 // createAlone creates the whole cluster with one operator's key.
 func (s *Salvaged) createAlone(to NewCluster) error {
 	const next = "name the old cluster's operator directory (--operator)"
-	key, err := files.ReadKey(filepath.Join(to.Operator, fileKey))
+	key, err := files.ReadKey(filepath.Join(to.Operator, files.KeyFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return advice.Refuse(next, "there is no operator key in %s", to.Operator)
 	} else if err != nil {
@@ -248,7 +248,7 @@ func generateKeys(parent string, nodes []client.GenesisNode, clients []directory
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			return err
 		}
-		signer, err := Generate(dir)
+		signer, err := datadir.Generate(dir)
 		if err != nil {
 			return err
 		}
@@ -263,7 +263,7 @@ func generateKeys(parent string, nodes []client.GenesisNode, clients []directory
 		if err != nil {
 			return err
 		}
-		if err := cmp.Or(os.Mkdir(dir, 0o700), files.WriteKey(filepath.Join(dir, fileKey), key)); err != nil {
+		if err := cmp.Or(os.Mkdir(dir, 0o700), files.WriteKey(filepath.Join(dir, files.KeyFile), key)); err != nil {
 			return err
 		}
 		clients[i].Key = auth.NewSigner(key).Public()

@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -65,7 +66,7 @@ func (s *Salvaged) bumped(r Revisions, created time.Time) (*Salvaged, error) {
 	next := *s
 	next.Groups = slices.Clone(s.Groups)
 	for i, g := range next.Groups {
-		at := slices.IndexFunc(s.Survivors, func(x *Survivor) bool { return filepath.Join(x.copied, dirRows) == g.rows })
+		at := slices.IndexFunc(s.Survivors, func(x *Survivor) bool { return filepath.Join(x.copied, datadir.RowsDir) == g.rows })
 		if next.Groups[i].State, err = s.bumpStore(s.Survivors[at], m, b); err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"cmp"
@@ -131,7 +131,7 @@ func (r *refounding) run(work string) error {
 	_, err = r.state.directory.Preview(x, time.Now().UnixMilli())
 	for _, dir := range seeds {
 		if err == nil {
-			err = datadir.WriteSeed(dir, x.Successor, x.Base, filepath.Join(work, dirRows))
+			err = datadir.WriteSeed(dir, x.Successor, x.Base, filepath.Join(work, datadir.RowsDir))
 		}
 	}
 	return err
@@ -165,11 +165,11 @@ func (r *refounding) openSurvivor(dir, work string) error {
 	if x.check, err = datadir.NewMachineCheck(dir, r.state.machine); err != nil {
 		return err
 	}
-	if err := datadir.CopyDir(filepath.Join(work, dirRows), filepath.Join(dir, dirRows)); err != nil {
+	if err := datadir.CopyDir(filepath.Join(work, datadir.RowsDir), filepath.Join(dir, datadir.RowsDir)); err != nil {
 		return err
 	}
 	r.state.Survivors = append(r.state.Survivors, x)
-	if err = r.state.replayCopy(x, export.Records); err != nil && !errors.Is(err, ErrWrongMachine) {
+	if err = r.state.replayCopy(x, export.Records); err != nil && !errors.Is(err, datadir.ErrWrongMachine) {
 		return advice.Refuse(leaveOut, "%s is unusable: %w", dir, err)
 	}
 	return err

@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"bytes"
@@ -14,11 +14,17 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"
+)
+
+const (
+	tick          = files.TickMillis * time.Millisecond
+	copyingGroups = 4 // that usually share a member's copy rate
 )
 
 // download copies one group's certified state with a host.Learner, and follows the group
@@ -110,7 +116,7 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 // patience returns how long the transfer may pause. Under a copy rate, members pay for one
 // answer before they send the next, and their other groups may be copying too.
 func (d *download) patience() time.Duration {
-	return d.backup.timeout + time.Duration(d.directory.Policy.CopyTime(usualSeats*wire.MaxFrame))*time.Millisecond
+	return d.backup.timeout + time.Duration(d.directory.Policy.CopyTime(copyingGroups*wire.MaxFrame))*time.Millisecond
 }
 
 // receive polls the members, and handles what arrives within a tick. learner may be nil.

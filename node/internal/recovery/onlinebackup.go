@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"cmp"
@@ -197,5 +197,5 @@ func (b *onlineBackup) copyGroup(ctx context.Context, id uint64, dir string) (sa
 	if err := cmp.Or(os.MkdirAll(dir, 0o700), storage.SyncDir(storage.Disk(), filepath.Dir(dir))); err != nil {
 		return saved, err
 	}
-	return d.run(ctx, filepath.Join(dir, dirRows))
+	return d.run(ctx, filepath.Join(dir, datadir.RowsDir))
 }

@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"os"
@@ -46,7 +46,7 @@ func (s *Salvaged) backup(dir, to string) error {
 	if err := s.takeWhole(x); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(filepath.Join(to, dirLog)); err != nil {
+	if err := os.RemoveAll(filepath.Join(to, datadir.WALDir)); err != nil {
 		return err
 	}
 	if err := files.WriteFile(filepath.Join(to, files.GenesisFile), s.Genesis.Encode(), 0o644); err != nil {
@@ -120,8 +120,8 @@ func (s *Salvaged) openBackup(dir, work string) error {
 	if s.Members, err = datadir.LastMembers(g, chain); err != nil {
 		return err
 	}
-	rows := filepath.Join(work, dirRows)
-	if err := datadir.CopyDir(rows, filepath.Join(dir, dirRows)); err != nil {
+	rows := filepath.Join(work, datadir.RowsDir)
+	if err := datadir.CopyDir(rows, filepath.Join(dir, datadir.RowsDir)); err != nil {
 		return err
 	}
 	if x.check, err = datadir.NewMachineCheck(dir, s.machine); err != nil {

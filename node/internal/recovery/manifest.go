@@ -1,4 +1,4 @@
-package node
+package recovery
 
 import (
 	"errors"
@@ -57,7 +57,7 @@ func (s *Salvaged) takeWhole(x *Survivor) error {
 	if len(s.directory.LiveGroups()) > 1 {
 		return s.refusePart(x.Dir)
 	}
-	s.Groups = []GroupState{{0, s.State, directory.Everything(), filepath.Join(x.copied, dirRows)}}
+	s.Groups = []GroupState{{0, s.State, directory.Everything(), filepath.Join(x.copied, datadir.RowsDir)}}
 	return nil
 }
 
@@ -75,7 +75,7 @@ func noLog() host.Recovery {
 
 // openStore opens x's store, which has no log. The caller closes x.
 func (x *Survivor) openStore(g *client.Genesis) (o host.Options, err error) {
-	if x.rows, err = openWhole(filepath.Join(x.copied, dirRows)); err != nil {
+	if x.rows, err = openWhole(filepath.Join(x.copied, datadir.RowsDir)); err != nil {
 		return o, advice.Refuse("take another backup", "%s: %w", x.Dir, err)
 	}
 	if o, err = x.remainsOptions(g); err == nil {
@@ -117,7 +117,7 @@ func (s *Salvaged) openManifest(dir, work string) error {
 		if err := errors.Join(s.verifyGroup(x), x.close()); err != nil {
 			return err
 		}
-		s.Survivors, s.Groups = append(s.Survivors, x), append(s.Groups, GroupState{saved.Group, x.stable.Checkpoint, saved.Ranges, filepath.Join(x.copied, dirRows)})
+		s.Survivors, s.Groups = append(s.Survivors, x), append(s.Groups, GroupState{saved.Group, x.stable.Checkpoint, saved.Ranges, filepath.Join(x.copied, datadir.RowsDir)})
 	}
 	if s.Newest, s.State = s.Survivors[0], s.Groups[0].State; s.machine == nil {
 		return nil
@@ -131,7 +131,7 @@ var errMoving = errors.New("keyspaces were moving")
 
 func (s *Salvaged) verifyGroup(x *Survivor) error {
 	if x.copied != x.Dir {
-		if err := datadir.CopyDir(filepath.Join(x.copied, dirRows), filepath.Join(x.Dir, dirRows)); err != nil {
+		if err := datadir.CopyDir(filepath.Join(x.copied, datadir.RowsDir), filepath.Join(x.Dir, datadir.RowsDir)); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,168 @@
+package node
+
+import (
+	"context"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/recovery"
+)
+
+// NewCluster describes the cluster that [Recover] or [Restore] creates. It has a new
+// identity and new node and client keys, so it refuses the old cluster's nodes and
+// clients. Its operators, threshold, settings and client rights are those of the
+// recovered state. The fields are:
+//
+//	Dir       string                // to create, laid out as by CreateCluster; working copies are kept next to it
+//	DryRun    bool                  // only check and report the state
+//	Operator  string                // directory with an operator key of the old cluster
+//	Nodes     []client.GenesisNode  // address and zone of each new node; nil keeps the old ones
+//	Revisions Revisions             // how far they jump; the same with Propose and with Proposals
+//	Propose   string                // proposal file to create; Dir then gets only the new keys
+//	Parts     []string              // public parts of the new nodes, for Propose; no key is generated
+//	Proposals []string              // signed copies of that file, whose cluster is installed in Dir
+//
+// If the operators' threshold is above 1, call once with Propose, have them run
+// `tagma proposal sign`, and call again with Proposals.
+type NewCluster = recovery.NewCluster
+
+// GroupRecovery describes the recovery of a group that `tagma recover condemn` has
+// stopped. The fields are:
+//
+//	Group       uint64
+//	Survivors   []string   // directories of its remaining nodes, which may be running, or copies of their groups/ID
+//	Destroyed   []int      // nodes whose keys in the group are gone for good
+//	Backup      string     // optional backup that supplies what the survivors lack
+//	Nodes       []int      // the new members; nil chooses the survivors, and then nodes with few groups
+//	Seeds       []string   // directories that get the state, besides those of survivors that are new members
+//	AcceptLoss  bool       // allow a state that may lack acknowledged writes
+//	AcceptEmpty bool       // allow parts of the hash space of which there is no copy
+//	Revisions   Revisions  // how far those of the group's keyspaces jump
+type GroupRecovery = recovery.GroupRecovery
+
+// Revisions says how a recovery keeps the revisions of lost writes from being used again,
+// which would make a resumed watch miss events. With the zero value, every keyspace of a
+// [machine.Bumper] jumps to [machine.BumpTarget] of the present time if writes may have
+// been lost. The method Bump returns the resulting change. The fields are:
+//
+//	Keep          bool    // continue from the recovered revisions
+//	BumpBy        uint64  // add this instead, whether or not writes were lost
+//	BumpTo        uint64  // replaces the target that follows from the time, to repeat a recovery exactly
+//	MarkCompacted bool    // also compact the history before the new revision
+type Revisions = recovery.Revisions
+
+// Salvaged is the result of a backup, a restore or a recovery. The fields are:
+//
+//	Genesis   *client.Genesis           // of the old cluster
+//	Members   *placement.Configuration  // that its group 0 had last
+//	Survivors []*Survivor               // in the order in which their directories were given
+//	Newest    *Survivor                 // whose state was continued
+//	State     pbft.Checkpoint           // of group 0
+//	Groups    []GroupState              // ascending, without those that own nothing
+//	Over      bool                      // members that no survivor knows came after Members
+//	Threshold int                       // of operators that must approve a new cluster
+//	Created   *client.Genesis           // of the new cluster, if one was created
+//	Installed []string                  // directories that got that genesis, relative to NewCluster.Dir
+//	Bump      machine.Bump              // what was done to the revisions for the new cluster
+//
+// Its methods are:
+//
+//	Complete() bool         // the survivors had every acknowledged write, unless one was faulty
+//	Intact() int            // survivors that are still members and have an undamaged WAL
+//	Known() pbft.Seq        // highest slot that a survivor knows of; those above State are lost
+//	Protocol() int          // protocol version of the state
+//	Give(dir string) error  // copies a state from Salvage or OpenBackup into a directory from Create
+type Salvaged = recovery.Salvaged
+
+// Survivor describes what the directory of a stopped node holds. The fields are:
+//
+//	Dir      string
+//	Node     int
+//	Epoch    uint64
+//	Executed pbft.Seq  // slot of its state; 0 if it has none
+//	Known    pbft.Seq  // highest slot in its WAL
+//	Replaced bool      // another node has its place in Salvaged.Members
+//	Damaged  bool      // its WAL is corrupt, and may have had more
+type Survivor = recovery.Survivor
+
+// GroupState is the state of one group in a backup or a recovery. Its fields are the
+// group's ID, Group, and the [pbft.Checkpoint] State.
+type GroupState = recovery.GroupState
+
+// BackupProgress says how far [BackupCluster] has come. The fields are:
+//
+//	Moves  int     // that must finish before the copying starts
+//	Groups int     // to copy
+//	Copied int     // groups so far; the copies are verified after the last
+//	Bytes  uint64  // received so far
+type BackupProgress = recovery.BackupProgress
+
+// BackupCluster creates the directory to with a backup of a running cluster, as
+// `tagma backup DIR` does. It works for any machine, and needs protocol version 2. The key
+// in o must have the backup right, or be an operator's while the threshold is 1.
+//
+// The backup has every write that was acknowledged before the call. Each keyspace is a
+// snapshot, but groups are copied at different times. No move starts meanwhile.
+// o.Timeout bounds each step, and each pause of a transfer or of a move that it waits for.
+// progress may be nil.
+func BackupCluster(ctx context.Context, o client.Options, to string, progress func(BackupProgress)) (*Salvaged, error) {
+	return recovery.BackupCluster(ctx, o, to, progress)
+}
+
+// WriteBackup creates the directory to with a backup of the stopped node in dir,
+// as `tagma backup` does. It replays the log up to the newest stable checkpoint
+// with m, and fails with ErrWrongMachine if m did not write it. The node's
+// directory is not changed.
+//
+// A nil m is the key-value machine. It also accepts the directory of any machine
+// without a name if there is nothing to replay, or if signed state roots confirm
+// every replayed slot.
+func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
+	return recovery.WriteBackup(m, dir, to)
+}
+
+// Restore verifies every row of a backup and builds a new cluster from it, as
+// `tagma restore` does. It fails with ErrWrongMachine if the backup is not one of
+// m. Restoring executes nothing, so a nil m accepts a backup of any machine; the
+// new nodes still refuse to start with the wrong one.
+func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
+	return recovery.Restore(m, backup, to)
+}
+
+// Recover builds a new cluster from the directories of the surviving nodes after
+// permanent loss of quorum, as `tagma recover quorum` does. The nodes must be
+// stopped; their directories are not changed. It replays their logs with m, and
+// fails with ErrWrongMachine if m did not write them; see WriteBackup for a nil m.
+// Check Complete on the result: acknowledged writes may be lost.
+func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, error) {
+	return recovery.Recover(m, survivors, to)
+}
+
+// RecoverGroup builds the first state of a condemned group's replacement, as
+// `tagma recover group` does. It replays the survivors' logs with m; nil is the key-value
+// machine. It returns the content of a proposal file for `tagma proposal sign` and
+// `tagma proposal submit`, and does not change the cluster. o may have any registered key.
+func RecoverGroup(ctx context.Context, m machine.Machine, o client.Options, r GroupRecovery) (proposal []byte, err error) {
+	return recovery.RecoverGroup(ctx, m, o, r)
+}
+
+// Backup writes a backup into the folder to, which is there and empty, from the folder of a node
+// that is stopped. It changes nothing there. One node is enough: what a quorum did not
+// certify is left out, so that a faulty one cannot lie in it.
+// It can replay only the key-value machine's log; WriteBackup takes any machine.
+func Backup(dir, to string) (*Salvaged, error) {
+	return recovery.Backup(dir, to)
+}
+
+// OpenBackup verifies a backup, all of it, and changes nothing there: it works on a copy in
+// the folder work, which must outlive the result.
+func OpenBackup(dir, work string) (*Salvaged, error) {
+	return recovery.OpenBackup(dir, work)
+}
+
+// Salvage reads the folders of nodes that do not run, and changes nothing in
+// them: it works on copies in the folder work, which must outlive the result.
+// It can replay only the key-value machine's log; Recover takes any machine.
+func Salvage(work string, dirs []string) (*Salvaged, error) {
+	return recovery.Salvage(work, dirs)
+}
