@@ -118,7 +118,7 @@ func BackupCluster(ctx context.Context, o client.Options, to string, progress fu
 // without a name if there is nothing to replay, or if signed state roots confirm
 // every replayed slot.
 func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
-	return recovery.WriteBackup(m, dir, to)
+	return recovery.WriteBackup(recovery.StoppedNode(m, dir), to)
 }
 
 // Restore verifies every row of a backup and builds a new cluster from it, as
@@ -126,7 +126,7 @@ func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
 // m. Restoring executes nothing, so a nil m accepts a backup of any machine; the
 // new nodes still refuse to start with the wrong one.
 func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
-	return recovery.Restore(m, backup, to)
+	return recovery.WriteCluster(recovery.Backup(m, backup), backup, to)
 }
 
 // Recover builds a new cluster from the directories of the surviving nodes after
@@ -151,18 +151,18 @@ func RecoverGroup(ctx context.Context, m machine.Machine, o client.Options, r Gr
 // certify is left out, so that a faulty one cannot lie in it.
 // It can replay only the key-value machine's log; WriteBackup takes any machine.
 func Backup(dir, to string) (*Salvaged, error) {
-	return recovery.Backup(dir, to)
+	return recovery.FillBackup(recovery.StoppedNode(nil, dir), to)
 }
 
 // OpenBackup verifies a backup, all of it, and changes nothing there: it works on a copy in
 // the folder work, which must outlive the result.
 func OpenBackup(dir, work string) (*Salvaged, error) {
-	return recovery.OpenBackup(dir, work)
+	return recovery.Inspect(recovery.Backup(nil, dir), work)
 }
 
 // Salvage reads the folders of nodes that do not run, and changes nothing in
 // them: it works on copies in the folder work, which must outlive the result.
 // It can replay only the key-value machine's log; Recover takes any machine.
 func Salvage(work string, dirs []string) (*Salvaged, error) {
-	return recovery.Salvage(work, dirs)
+	return recovery.Inspect(recovery.Survivors(nil, dirs), work)
 }

@@ -41,10 +41,10 @@ func (w *moveWatch) stalled(progress uint64, now time.Time, limit time.Duration)
 }
 
 // awaitMoves returns the first directory in which no saved group is moving.
-func (b *onlineBackup) awaitMoves(ctx context.Context) (*directory.Snapshot, error) {
+func (c *runningCluster) awaitMoves(ctx context.Context) (*directory.Snapshot, error) {
 	watches := map[uint64]*moveWatch{} // by group
 	for checked := time.Now(); ; {
-		s, err := b.conn.Directory(ctx)
+		s, err := c.conn.Directory(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -52,15 +52,15 @@ func (b *onlineBackup) awaitMoves(ctx context.Context) (*directory.Snapshot, err
 		for _, g := range moving {
 			numbers[g.Orders.Move.Number] = true
 		}
-		if b.progress = (BackupProgress{Moves: len(numbers)}); len(moving) == 0 {
+		if c.progress = (BackupProgress{Moves: len(numbers)}); len(moving) == 0 {
 			return s, nil
 		}
-		if b.report(); time.Since(checked) > moveCheck {
+		if c.report(); time.Since(checked) > moveCheck {
 			for _, g := range moving {
 				if watches[g.ID] == nil {
 					watches[g.ID] = &moveWatch{}
 				}
-				if err := b.checkMove(ctx, s, g, watches[g.ID]); err != nil {
+				if err := c.checkMove(ctx, s, g, watches[g.ID]); err != nil {
 					return nil, err
 				}
 			}
@@ -74,20 +74,20 @@ func (b *onlineBackup) awaitMoves(ctx context.Context) (*directory.Snapshot, err
 
 // checkMove allows a move the timeout, and the time in which the cluster notices a failed
 // node and cancels the move by itself.
-func (b *onlineBackup) checkMove(ctx context.Context, s *directory.Snapshot, g *directory.Group, w *moveWatch) error {
+func (c *runningCluster) checkMove(ctx context.Context, s *directory.Snapshot, g *directory.Group, w *moveWatch) error {
 	const probesToNotice, longestNotice = 5, time.Minute
-	m, limit := g.Orders.Move, b.timeout+min(probesToNotice*time.Duration(s.Policy.Settings.ProbeInterval)*time.Millisecond, longestNotice)
+	m, limit := g.Orders.Move, c.timeout+min(probesToNotice*time.Duration(s.Policy.Settings.ProbeInterval)*time.Millisecond, longestNotice)
 	limit += time.Duration(s.Policy.PagePause()) * time.Millisecond
 	progress := s.Group(m.Source).Status.Number + s.Group(m.Target).Status.Number
 	if m.Undecided() {
-		progress += b.copiedPages(ctx, s.Group(m.Source), m.Number)
+		progress += c.copiedPages(ctx, s.Group(m.Source), m.Number)
 	}
 	if !w.stalled(progress, time.Now(), limit) {
 		return nil
 	}
 	if g.Status.Phase == directory.Cleaning { // it shows no progress, but each slot deletes a part
 		w.since = time.Now()
-		_, err := b.checkpoint(ctx, g.ID, directory.MaxHold)
+		_, err := c.checkpoint(ctx, g.ID, directory.MaxHold)
 		return err
 	}
 	return advice.Refuse("see `tagma status`; repair those groups, use `tagma move cancel`, or raise --timeout",
@@ -95,12 +95,12 @@ func (b *onlineBackup) checkMove(ctx context.Context, s *directory.Snapshot, g *
 }
 
 // copiedPages returns a number of pages that at least one correct member of the source has reached.
-func (b *onlineBackup) copiedPages(ctx context.Context, source *directory.Group, move uint64) uint64 {
-	ctx, cancel := context.WithTimeout(ctx, b.timeout)
+func (c *runningCluster) copiedPages(ctx context.Context, source *directory.Group, move uint64) uint64 {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	weak := source.Seats.Size().Weak()
 	pages := make([]uint64, weak)
-	for id, p := range b.conn.Progress(ctx, source.ID) {
+	for id, p := range c.conn.Progress(ctx, source.ID) {
 		if p.Status.Move == move && slices.Contains(source.Seats.Nodes, id) {
 			pages = append(pages, p.Pages)
 		}

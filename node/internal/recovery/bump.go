@@ -3,14 +3,13 @@ package recovery
 import (
 	"cmp"
 	"errors"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -38,58 +37,49 @@ func (r Revisions) Bump(lossy bool, now time.Time) machine.Bump {
 	return b
 }
 
-// bumper returns the machine that can bump the survivors' rows. If there is none, it
-// fails only when the caller has asked for more than the default.
-func (r Revisions) bumper(m machine.Machine, survivors []*Survivor) (machine.Bumper, error) {
+// bumper returns the machine that can bump the stores' rows; a nil m is the key-value
+// machine. If there is none, it fails only when the caller has asked for more than the default.
+func (r Revisions) bumper(m machine.Machine, stores ...*store) (machine.Bumper, error) {
 	if max(r.BumpBy, r.BumpTo) > machine.MaxBump {
 		return nil, advice.Refuse("use a smaller number", "revisions can be bumped by at most %d", uint64(machine.MaxBump))
 	}
-	foreign := m == nil && slices.ContainsFunc(survivors, func(x *Survivor) bool {
-		return x.check.Owner.Kind != machineid.KeyValue && !x.check.Empty
-	})
-	if bumper, ok := orKeyValue(m).(machine.Bumper); ok && !foreign {
+	foreign := func(x *store) bool { return x.check.Owner.Kind != machineid.KeyValue && !x.check.Empty }
+	if m == nil && !slices.ContainsFunc(stores, foreign) {
+		m = kv.Machine{}
+	}
+	if bumper, ok := m.(machine.Bumper); ok || r.BumpBy == 0 && !r.MarkCompacted {
 		return bumper, nil
-	} else if r.BumpBy == 0 && !r.MarkCompacted {
-		return nil, nil
 	}
 	return nil, advice.Refuse("leave out --bump-revision and --mark-compacted, or recover from the machine's own program", "this state machine has no revisions that could be bumped here")
 }
 
-// bumped returns the state that a new cluster created at a time starts from. It changes
-// the working copies of the stores.
-func (s *Salvaged) bumped(r Revisions, created time.Time) (*Salvaged, error) {
-	m, err := r.bumper(s.machine, []*Survivor{s.Newest})
-	b := r.Bump(s.Newest.stable != nil || !s.Complete(), created) // only backups have a certificate
-	if m == nil || b == (machine.Bump{}) {
-		return s, err
+// bump changes the state to the one that a new cluster created at a time starts from,
+// and returns what it did.
+func (s *State) bump(r Revisions, created time.Time) (machine.Bump, error) {
+	var named machine.Machine
+	if check := s.machineCheck(); !check.Implicit {
+		named = check.Machine
 	}
-	next := *s
-	next.Groups = slices.Clone(s.Groups)
-	for i, g := range next.Groups {
-		at := slices.IndexFunc(s.Survivors, func(x *Survivor) bool { return filepath.Join(x.copied, datadir.RowsDir) == g.rows })
-		if next.Groups[i].State, err = s.bumpStore(s.Survivors[at], m, b); err != nil {
-			return nil, err
+	m, err := r.bumper(named, s.parts[0].store)
+	b := r.Bump(!s.complete, created)
+	if m == nil || b == (machine.Bump{}) {
+		return machine.Bump{}, err
+	}
+	for i, p := range s.parts {
+		if s.parts[i].State, err = p.store.bump(m, b, s.protocol); err != nil {
+			return machine.Bump{}, err
 		}
 	}
-	next.State, s.Bump = next.Groups[0].State, b
-	return &next, nil
+	return b, nil
 }
 
-func (s *Salvaged) bumpStore(x *Survivor, m machine.Bumper, b machine.Bump) (state pbft.Checkpoint, err error) {
+func (x *store) bump(m machine.Bumper, b machine.Bump, protocol int) (state pbft.Checkpoint, err error) {
 	defer func() { err = errors.Join(err, x.close()) }()
-	if _, err := x.openStore(s.Genesis); err != nil {
+	if err := x.open(); err != nil {
 		return state, err
 	}
-	if err := x.remains.Plane().Bump(m, b, s.protocol); err != nil {
+	if err := x.remains.Plane().Bump(m, b, protocol); err != nil {
 		return state, err
 	}
-	return x.flushSealed()
-}
-
-// flushSealed makes the open store the durable first state of a group.
-func (x *Survivor) flushSealed() (state pbft.Checkpoint, err error) {
-	if state, err = x.remains.Seal(); err == nil {
-		_, err = x.rows.Flush()
-	}
-	return state, err
+	return x.seal()
 }

@@ -1,3 +1,19 @@
 // Package recovery backs a cluster up, and rebuilds a cluster or a group that has lost
 // its quorum. Package node exports it; a running node does not use it.
+//
+// A [Source] copies data into a working directory, verifies it and yields a [State]:
+//
+//   - [StoppedNode] reads one node's newest certified checkpoint;
+//   - [Survivors] merges the logs of stopped nodes, and fenced those of a condemned group;
+//   - runningCluster downloads a certified checkpoint of every group;
+//   - [Backup] reads a backup of either format.
+//
+// A writer consumes a State, whatever its source:
+//
+//   - [WriteBackup] keeps it with its proof;
+//   - [WriteCluster] founds a new cluster on it;
+//   - refounding builds a condemned group's replacement from its survivors and a backup.
+//
+// A source never changes what it reads, and only a state that quorums have certified
+// becomes a backup.
 package recovery

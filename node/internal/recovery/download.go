@@ -30,7 +30,7 @@ const (
 // download copies one group's certified state with a host.Learner, and follows the group
 // through changes of its members.
 type download struct {
-	backup          *onlineBackup
+	cluster         *runningCluster
 	directory       *directory.Snapshot
 	group           *directory.Group
 	least           pbft.Seq // the oldest checkpoint that will do
@@ -54,7 +54,7 @@ func (d *download) run(ctx context.Context, dir string) (saved directory.Saved, 
 			link.Close()
 		}
 	}()
-	for d.dial(d.group.Origin.Epoch(d.backup.conn.Group(0).Config(), d.group.ID), d.group.Seats.Members); d.epoch == nil && err == nil; {
+	for d.dial(d.group.Origin.Epoch(d.cluster.conn.Group(0).Config(), d.group.ID), d.group.Seats.Members); d.epoch == nil && err == nil; {
 		err = d.receive(ctx, nil)
 	}
 	for saved.Certificate.Stable == nil && err == nil {
@@ -68,7 +68,7 @@ func (d *download) dial(known *directory.Epoch, members *placement.Configuration
 	for _, member := range members.Nodes {
 		if d.chains[member.Key] = known; d.links[member.Key] == nil {
 			id := slices.IndexFunc(d.directory.Nodes, func(n *directory.Node) bool { return n.Key == member.Key })
-			d.links[member.Key] = transport.Dial(transport.DialOptions{Address: cmp.Or(d.backup.addresses[id], member.Address), Want: member.Key, Identity: d.backup.identity, Inbox: d.inbox})
+			d.links[member.Key] = transport.Dial(transport.DialOptions{Address: cmp.Or(d.cluster.addresses[id], member.Address), Want: member.Key, Identity: d.cluster.identity, Inbox: d.inbox})
 		}
 	}
 }
@@ -91,7 +91,7 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 		return held, err
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
-	cfg, before := d.epoch.Config, d.backup.progress.Bytes
+	cfg, before := d.epoch.Config, d.cluster.progress.Bytes
 	learner, err := host.OpenLearner(host.Options{Config: cfg, Store: rows, Outbox: d}, 1)
 	if err != nil {
 		return held, err
@@ -106,8 +106,8 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 			learner.Flushed(seq)
 		}
 		if t := learner.Transfers(); t.Nodes+t.Rows+t.Looked > work {
-			work, d.advanced, d.backup.progress.Bytes = t.Nodes+t.Rows+t.Looked, time.Now(), before+t.Bytes
-			d.backup.report()
+			work, d.advanced, d.cluster.progress.Bytes = t.Nodes+t.Rows+t.Looked, time.Now(), before+t.Bytes
+			d.cluster.report()
 		}
 	}
 	return d.certificates[learner.Held().Seq], err
@@ -116,7 +116,7 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 // patience returns how long the transfer may pause. Under a copy rate, members pay for one
 // answer before they send the next, and their other groups may be copying too.
 func (d *download) patience() time.Duration {
-	return d.backup.timeout + time.Duration(d.directory.Policy.CopyTime(copyingGroups*wire.MaxFrame))*time.Millisecond
+	return d.cluster.timeout + time.Duration(d.directory.Policy.CopyTime(copyingGroups*wire.MaxFrame))*time.Millisecond
 }
 
 // receive polls the members, and handles what arrives within a tick. learner may be nil.

@@ -18,7 +18,7 @@ import (
 
 // installation gives the directories of a recovered cluster their genesis and first state.
 type installation struct {
-	first    *Salvaged
+	first    *State
 	genesis  *client.Genesis
 	founding *directory.Founding
 	written  string // the genesis file of a client or an operator, if there is one yet
@@ -26,12 +26,12 @@ type installation struct {
 
 // install completes parent and the directories in it, as far as the genesis lists their
 // keys and they belong to no other cluster. It can be repeated after a failure.
-func (s *Salvaged) install(parent string, g *client.Genesis, first *Salvaged) error {
+func (w *clusterWriter) install(parent string, g *client.Genesis) error {
 	entries, err := os.ReadDir(parent)
 	if err != nil {
 		return err
 	}
-	x := &installation{first: first, genesis: g}
+	x := &installation{first: w.state, genesis: g}
 	if x.founding, err = files.Founding(g); err != nil {
 		return err
 	}
@@ -43,10 +43,11 @@ func (s *Salvaged) install(parent string, g *client.Genesis, first *Salvaged) er
 		if done, err := x.complete(filepath.Join(parent, name)); err != nil {
 			return err
 		} else if done {
-			s.Installed = append(s.Installed, name)
+			w.result.Installed = append(w.result.Installed, name)
 		}
 	}
-	if s.Created = g; s.Installed == nil {
+	w.result.Created = g
+	if w.result.Installed == nil {
 		return advice.Refuse("name the directory from --propose, or a node's from `tagma keygen`", "%s has none of the new cluster's nodes", parent)
 	}
 	return nil
@@ -94,7 +95,7 @@ func (x *installation) completeNode(dir string, id int) error {
 	}
 	groups := slices.DeleteFunc(slices.Clone(x.founding.Groups), func(g directory.FoundingGroup) bool { return g.Base.Seq == 0 || !slices.Contains(g.Nodes, id) })
 	for _, g := range groups {
-		if err := datadir.WriteSeed(dir, g.ID, g.Base, x.first.group(g.ID).rows); err != nil {
+		if err := datadir.WriteSeed(dir, g.ID, g.Base, x.first.part(g.ID).store.path()); err != nil {
 			return err
 		}
 	}

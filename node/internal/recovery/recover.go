@@ -2,11 +2,20 @@ package recovery
 
 import (
 	"cmp"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"time"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -39,84 +48,151 @@ type NewCluster struct {
 	Proposals []string
 }
 
-// Recover builds a new cluster from the directories of the surviving nodes after
-// permanent loss of quorum, as `tagma recover quorum` does. The nodes must be
-// stopped; their directories are not changed. It replays their logs with m, and
-// fails with ErrWrongMachine if m did not write them; see WriteBackup for a nil m.
-// Check Complete on the result: acknowledged writes may be lost.
+// Recover builds a new cluster from survivors that are too few to continue the old one.
 func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, error) {
 	if len(survivors) == 0 {
 		return nil, errNoSurvivors
 	}
-	s := &Salvaged{machine: m}
-	return s.unless(scratch.With(cmp.Or(to.Dir, survivors[0]), func(work string) error {
-		if err := s.salvage(work, survivors); err != nil {
+	return WriteCluster(func(work string) (*State, error) {
+		s, err := Survivors(m, survivors)(work)
+		if err != nil {
+			return nil, err
+		}
+		if intact, n := s.result().Intact(), quorum.Size(len(s.members.Nodes)); intact >= n.Quorum() && !s.over {
+			return nil, advice.Refuse("start them, and replace the others with `tagma node replace`",
+				"%d of %d nodes survive, which is a quorum: the cluster needs no recovery", intact, n)
+		}
+		return s, nil
+	}, survivors[0], to)
+}
+
+// WriteCluster takes the step towards a new cluster that to asks for. The working copies
+// are kept next to to.Dir, or without one next to the path near.
+func WriteCluster(from Source, near string, to NewCluster) (*Salvaged, error) {
+	w := &clusterWriter{to: to}
+	err := scratch.With(cmp.Or(to.Dir, near), func(work string) (err error) {
+		if w.state, err = from(work); err != nil {
 			return err
 		}
-		if n := quorum.Size(len(s.Members.Nodes)); s.Intact() >= n.Quorum() && !s.Over {
-			return advice.Refuse("start them, and replace the others with `tagma node replace`",
-				"%d of %d nodes survive, which is a quorum: the cluster needs no recovery", s.Intact(), n)
-		}
-		return s.create(to)
-	}))
-}
-
-// WriteBackup creates the directory to with a backup of the stopped node in dir,
-// as `tagma backup` does. It replays the log up to the newest stable checkpoint
-// with m, and fails with ErrWrongMachine if m did not write it. The node's
-// directory is not changed.
-//
-// A nil m is the key-value machine. It also accepts the directory of any machine
-// without a name if there is nothing to replay, or if signed state roots confirm
-// every replayed slot.
-func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
-	s := &Salvaged{machine: m, certified: true}
-	return s.unless(scratch.CreateDir(to, func(work string) error { return s.backup(dir, work) }))
-}
-
-// Restore verifies every row of a backup and builds a new cluster from it, as
-// `tagma restore` does. It fails with ErrWrongMachine if the backup is not one of
-// m. Restoring executes nothing, so a nil m accepts a backup of any machine; the
-// new nodes still refuse to start with the wrong one.
-func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
-	s := &Salvaged{machine: m}
-	return s.unless(scratch.With(cmp.Or(to.Dir, backup), func(work string) error {
-		if err := s.openBackup(backup, work); err != nil {
-			return err
-		}
-		return s.create(to)
-	}))
-}
-
-func orKeyValue(m machine.Machine) machine.Machine {
-	if m == nil {
-		return kv.Machine{}
-	}
-	return m
-}
-
-// unless returns s, or nil with err.
-func (s *Salvaged) unless(err error) (*Salvaged, error) {
+		w.result = w.state.result()
+		return w.create()
+	})
 	if err != nil {
 		return nil, err
 	}
-	return s, nil
+	return w.result, nil
 }
 
-// Intact counts the survivors that are still members and have an undamaged log.
-// Only they can know the last acknowledged writes.
-func (s *Salvaged) Intact() (count int) {
-	for _, x := range s.Survivors {
-		if !x.Replaced && !x.Damaged {
-			count++
+// clusterWriter is one run of WriteCluster.
+type clusterWriter struct {
+	to     NewCluster
+	state  *State
+	result *Salvaged // describes the state before its revisions were bumped
+}
+
+// proposalLifetime is how long the proposal of a recovery can collect signatures.
+const proposalLifetime = 7 * 24 * time.Hour
+
+func (w *clusterWriter) create() error {
+	switch to := w.to; {
+	case to.DryRun:
+		return nil
+	case len(to.Proposals) > 0 && (to.Propose != "" || len(to.Parts)+len(to.Nodes) > 0):
+		return advice.Refuse("leave out --propose, --part and --node", "a signed proposal already defines the new cluster")
+	case len(to.Proposals) > 0:
+		return w.createApproved()
+	case len(to.Parts) > 0 && (to.Propose == "" || len(to.Nodes) > 0):
+		return advice.Refuse("add --propose FILE, and leave out --node", "public parts name the nodes of a proposal")
+	case len(to.Parts) > 0:
+		return w.propose("")
+	case to.Propose != "":
+		return scratch.CreateDir(to.Dir, func(work string) error { return w.propose(work) })
+	case w.result.Threshold > 1:
+		return advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE",
+			"a new cluster needs the signatures of %d operators", w.result.Threshold)
+	}
+	return w.createAlone()
+}
+
+// createAlone creates the whole cluster with one operator's key.
+func (w *clusterWriter) createAlone() error {
+	s, to := w.state, w.to
+	const next = "name the old cluster's operator directory (--operator)"
+	key, err := files.ReadKey(filepath.Join(to.Operator, files.KeyFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return advice.Refuse(next, "there is no operator key in %s", to.Operator)
+	} else if err != nil {
+		return err
+	}
+	signer, all := auth.NewSigner(key), s.directory.Head.Operators
+	at := slices.IndexFunc(all, func(o directory.Operator) bool { return o.Key == signer.Public() })
+	if at < 0 {
+		return advice.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
+	}
+	return scratch.CreateDir(to.Dir, func(work string) error {
+		g, err := w.successor(work, slices.Concat(all[at:at+1], all[:at], all[at+1:]))
+		if err != nil {
+			return err
+		}
+		g.Sign(signer)
+		if _, err := g.Config(); err != nil {
+			return datadir.InvalidGenesis(err)
+		}
+		return cmp.Or(w.install(work, g), datadir.WriteIdentity(filepath.Join(work, "operator"), g, key))
+	})
+}
+
+func (w *clusterWriter) propose(keys string) error {
+	g, err := w.successor(keys, w.state.directory.Head.Operators)
+	if err != nil {
+		return err
+	}
+	p, err := files.ProposeGenesis(g, time.Now().Add(proposalLifetime).UnixMilli())
+	if err != nil {
+		return datadir.InvalidGenesis(err)
+	}
+	if earlier, err := admin.ReadProposal(w.to.Propose); err == nil && keys != "" && len(earlier.Signatures) == 0 && earlier.Cluster == p.Cluster && earlier.Command.Tag() == p.Command.Tag() {
+		return files.ReplaceFile(w.to.Propose, admin.ProposalText(p), 0o644) // a run that was killed before it kept its keys
+	}
+	return files.WriteFile(w.to.Propose, admin.ProposalText(p), 0o644)
+}
+
+// createApproved installs the genesis of a signed proposal, if it continues from this state.
+func (w *clusterWriter) createApproved() error {
+	s, to := w.state, w.to
+	p, err := admin.ReadProposal(to.Proposals...)
+	if err != nil {
+		return err
+	}
+	x, ok := p.Command.(*directory.Rebuild)
+	if !ok {
+		return advice.Refuse("use `tagma proposal submit`", "%s does not found a cluster", to.Proposals[0])
+	}
+	head := &directory.Head{Operators: s.directory.Head.Operators, Threshold: w.result.Threshold}
+	if err := p.Check(s.genesis.ID(), head, time.Now().UnixMilli(), auth.Ed25519{}); err != nil {
+		return err
+	}
+	g, err := files.ApprovedGenesis(p)
+	if err != nil {
+		return err
+	}
+	if !s.startsAs(x) { // a proposal that keeps the revisions needs no flag
+		created, _ := time.Parse(time.RFC3339, g.Created) // checked with the genesis
+		if w.result.Bump, err = s.bump(to.Revisions, created); err != nil {
+			return err
 		}
 	}
-	return count
+	if !s.startsAs(x) || g.Params != s.genesis.Params || g.Demo != s.genesis.Demo || g.Renewal != s.genesis.Renewal {
+		return advice.Refuse("name the same backup or survivors and the same --bump flags as with --propose, or propose again", "%s was written for another state", to.Proposals[0])
+	}
+	return w.install(to.Dir, g)
 }
 
-// Complete reports whether a state from Recover or Salvage holds every
-// acknowledged write, provided that no survivor was faulty.
-func (s *Salvaged) Complete() bool {
-	n := quorum.Size(len(s.Members.Nodes))
-	return s.Intact() > int(n)-n.Quorum() && s.Known() <= s.State.Seq && !s.Over
+// successor returns the unsigned genesis of the new cluster, and bumps the state for it.
+func (w *clusterWriter) successor(keys string, operators []directory.Operator) (g *client.Genesis, err error) {
+	created := time.Now().Truncate(time.Second)
+	if w.result.Bump, err = w.state.bump(w.to.Revisions, created); err != nil {
+		return nil, err
+	}
+	return w.state.successor(w.to, keys, operators, created)
 }

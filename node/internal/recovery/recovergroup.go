@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,10 +13,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -49,10 +46,8 @@ type GroupRecovery struct {
 	Revisions Revisions
 }
 
-// RecoverGroup builds the first state of a condemned group's replacement, as
-// `tagma recover group` does. It replays the survivors' logs with m; nil is the key-value
-// machine. It returns the content of a proposal file for `tagma proposal sign` and
-// `tagma proposal submit`, and does not change the cluster. o may have any registered key.
+// RecoverGroup writes the first state of a condemned group's replacement as seeds, and
+// returns the proposal that founds the group on it.
 func RecoverGroup(ctx context.Context, m machine.Machine, o client.Options, r GroupRecovery) (proposal []byte, err error) {
 	conn, err := admin.Open(o)
 	if err != nil {
@@ -76,7 +71,7 @@ func RecoverGroup(ctx context.Context, m machine.Machine, o client.Options, r Gr
 			return nil, advice.Refuse("check the path", "cannot read a survivor's directory: %w", err)
 		}
 	}
-	x := &refounding{GroupRecovery: r, group: g, state: &Salvaged{Genesis: conn.Genesis(), machine: m, directory: s}, homes: map[int]string{},
+	x := &refounding{GroupRecovery: r, genesis: conn.Genesis(), machine: m, directory: s, group: g,
 		command: &directory.Refound{Group: g.ID, Successor: g.Successor, Destroyed: r.Destroyed, Lossy: true}}
 	if err := scratch.With(filepath.Join(places[0], datadir.SeedsDir), x.run); err != nil {
 		return nil, err
@@ -85,25 +80,36 @@ func RecoverGroup(ctx context.Context, m machine.Machine, o client.Options, r Gr
 		Expires: time.Now().Add(proposalLifetime).UnixMilli(), Command: x.command}), nil
 }
 
-// refounding is one run of RecoverGroup.
+// refounding is the writer of a condemned group's replacement.
 type refounding struct {
 	GroupRecovery
-	group   *directory.Group
-	state   *Salvaged      // of the survivors, with the cluster's current directory
-	saved   []*Survivor    // the open groups of the backup
-	homes   map[int]string // by surviving node: its directory, or "" for a copy
-	base    *group.Base
-	command *directory.Refound
+	genesis   *client.Genesis
+	machine   machine.Machine
+	directory *directory.Snapshot // the cluster's current one
+	group     *directory.Group
+	survivors *fenced
+	saved     []*store // the open stores of the backup
+	base      *group.Base
+	command   *directory.Refound
 }
 
+// sources returns the open stores that the new one is filled from.
+func (r *refounding) sources() []*store { return append(r.survivors.stores(), r.saved...) }
+
 func (r *refounding) run(work string) error {
-	defer func() { (&Salvaged{Survivors: slices.Concat(r.state.Survivors, r.saved)}).close() }()
+	r.survivors = &fenced{genesis: r.genesis, group: r.group, machine: r.machine, homes: map[int]string{}}
+	defer func() {
+		for _, x := range r.sources() {
+			x.release()
+		}
+	}()
 	for i, dir := range r.Survivors {
-		if err := r.openSurvivor(dir, filepath.Join(work, strconv.Itoa(i))); err != nil {
+		if err := r.survivors.add(dir, filepath.Join(work, strconv.Itoa(i))); err != nil {
 			return err
 		}
 	}
 	x := r.command
+	x.Fences = r.survivors.fences
 	if err := x.CheckFenced(r.group, auth.Ed25519{}); err != nil {
 		return err
 	}
@@ -128,7 +134,7 @@ func (r *refounding) run(work string) error {
 	if err := r.build(work); err != nil {
 		return err
 	}
-	_, err = r.state.directory.Preview(x, time.Now().UnixMilli())
+	_, err = r.directory.Preview(x, time.Now().UnixMilli())
 	for _, dir := range seeds {
 		if err == nil {
 			err = datadir.WriteSeed(dir, x.Successor, x.Base, filepath.Join(work, datadir.RowsDir))
@@ -137,50 +143,12 @@ func (r *refounding) run(work string) error {
 	return err
 }
 
-// openSurvivor takes a node's fence, and replays a copy of its replica if it had one.
-func (r *refounding) openSurvivor(dir, work string) error {
-	g, home := r.group, ""
-	if _, err := files.ReadFormat(dir); err == nil {
-		home, dir = dir, datadir.GroupDir(dir, g.ID)
-	}
-	export, id, err := datadir.ReadFence(filepath.Join(dir, datadir.FenceFile), g)
-	if errors.Is(err, datadir.ErrBadFence) {
-		return advice.Refuse("copy it again, or "+leaveOut, "%s is corrupt, or not from a member of group %d", filepath.Join(dir, datadir.FenceFile), g.ID)
-	} else if err != nil {
-		return advice.Refuse(fmt.Sprintf("if it is one of nodes %v, keep it running until it has, and try again", g.Seats.Nodes), "this node has not stopped group %d: %w", g.ID, err)
-	}
-	if next, _, err := datadir.ReadFence(filepath.Join(dir, datadir.NextFenceFile), g); err == nil {
-		r.command.Fences = append(r.command.Fences, next.Fence)
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return advice.Refuse("copy it again, or "+leaveOut, "%s: %w", filepath.Join(dir, datadir.NextFenceFile), err)
-	}
-	x := &Survivor{Dir: dir, Node: id, copied: work, key: export.Fence.Key, group: g}
-	if _, twice := r.homes[x.Node]; twice {
-		return advice.Refuse("name each survivor once", "%s is another directory of node %d", dir, x.Node)
-	}
-	r.homes[x.Node], r.command.Fences = home, append(r.command.Fences, export.Fence)
-	if len(export.Records) == 0 && !slices.Contains(g.Origin.Members.Keys(), x.key) {
-		return nil // it had not joined
-	}
-	if x.check, err = datadir.NewMachineCheck(dir, r.state.machine); err != nil {
-		return err
-	}
-	if err := datadir.CopyDir(filepath.Join(work, datadir.RowsDir), filepath.Join(dir, datadir.RowsDir)); err != nil {
-		return err
-	}
-	r.state.Survivors = append(r.state.Survivors, x)
-	if err = r.state.replayCopy(x, export.Records); err != nil && !errors.Is(err, datadir.ErrWrongMachine) {
-		return advice.Refuse(leaveOut, "%s is unusable: %w", dir, err)
-	}
-	return err
-}
-
 // chooseMembers sets the new members, and returns the directories that get the state.
 func (r *refounding) chooseMembers() (seeds []string, err error) {
-	s, x := r.state.directory, r.command
+	s, x := r.directory, r.command
 	if x.Nodes = r.Nodes; len(x.Nodes) == 0 {
 		cost := func(n *directory.Node) int {
-			switch _, survives := r.homes[n.ID]; {
+			switch _, survives := r.survivors.homes[n.ID]; {
 			case survives:
 				return -1
 			case n.DownSince != 0:
@@ -201,8 +169,8 @@ func (r *refounding) chooseMembers() (seeds []string, err error) {
 		}
 	}
 	for _, id := range x.Nodes {
-		if r.homes[id] != "" {
-			seeds = append(seeds, r.homes[id])
+		if r.survivors.homes[id] != "" {
+			seeds = append(seeds, r.survivors.homes[id])
 		}
 	}
 	return append(seeds, r.Seeds...), x.CheckSeats(r.group, s.Node)
@@ -210,76 +178,61 @@ func (r *refounding) chooseMembers() (seeds []string, err error) {
 
 // collect decides where each of the group's ranges comes from.
 func (r *refounding) collect(work string) error {
-	s, g, x := r.state, r.group, r.command
-	newest, err := r.newestState()
+	g, x := r.group, r.command
+	merged, err := r.survivors.state()
 	if err != nil {
 		return err
 	}
-	backup := &Salvaged{machine: s.machine}
+	backup := &State{}
 	if r.Backup != "" {
-		if err := backup.openBackup(r.Backup, work); err != nil {
+		if backup, err = Backup(r.machine, r.Backup)(work); err != nil {
 			return err
-		} else if backup.Genesis.ID() != s.Genesis.ID() || backup.protocol == protocol.Oldest {
+		} else if backup.genesis.ID() != r.genesis.ID() || backup.protocol == protocol.Oldest {
 			return advice.Refuse("name a later backup of this cluster", "%s is of another cluster, or from before its upgrade", r.Backup)
 		}
 	}
-	if r.base = group.NewBase(g, nil, nil); newest != nil && s.State.Seq >= backup.group(g.ID).State.Seq {
-		r.base = group.NewBase(g, newest, s.Newest.remains.Plane().Env())
-		x.Lossy = !s.Complete() || newest.Status.Number < g.Status.Number || len(r.base.Missing) > 0
+	r.base = group.NewBase(g, nil, nil)
+	if merged != nil && merged.part(g.ID).State.Seq >= backup.part(g.ID).State.Seq {
+		plane := merged.part(g.ID).store.remains.Plane()
+		r.base = group.NewBase(g, plane.State(), plane.Env())
+		x.Lossy = !merged.complete || plane.State().Status.Number < g.Status.Number || len(r.base.Missing) > 0
 	}
-	for i, saved := range backup.Survivors {
-		if slices.Equal(r.base.Missing.Without(backup.Groups[i].ranges), r.base.Missing) {
+	for _, p := range backup.parts {
+		if slices.Equal(r.base.Missing.Without(p.ranges), r.base.Missing) {
 			continue
 		}
-		r.saved = append(r.saved, saved)
-		if _, err := saved.openStore(s.Genesis); err != nil {
+		r.saved = append(r.saved, p.store)
+		if err := p.store.open(); err != nil {
 			return err
 		}
-		x.Restored = x.Restored.Union(r.base.Take(saved.remains.Plane().State(), saved.remains.Plane().Env()))
+		plane := p.store.remains.Plane()
+		x.Restored = x.Restored.Union(r.base.Take(plane.State(), plane.Env()))
 	}
 	x.Ranges, x.Opened, x.Empty = r.base.Ranges, r.base.Opened, r.base.Missing
 	return nil
 }
 
-// newestState merges the survivors' logs, and returns nil if they give no state.
-func (r *refounding) newestState() (*group.State, error) {
-	s := r.state
-	if len(s.Survivors) == 0 {
-		return nil, nil
-	}
-	err := s.merge()
-	if errors.Is(err, host.ErrNoState) || err == nil && s.State.Seq == 0 && !s.Complete() {
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
-	if err := s.Newest.remains.Check(); err != nil {
-		return nil, advice.Refuse(leaveOut, "the rows of %s are corrupt: %w", s.Newest.Dir, err)
-	}
-	return s.Newest.remains.Plane().State(), nil
-}
-
 // build writes the new group's store.
 func (r *refounding) build(work string) (err error) {
-	x := &Survivor{Dir: work, copied: work, check: &datadir.MachineCheck{}, group: &directory.Group{ID: r.group.Successor, Origin: directory.Origin{Members: r.group.Seats.Members}}}
+	x := &store{origin: work, dir: work, genesis: r.genesis, check: &datadir.MachineCheck{},
+		group: &directory.Group{ID: r.group.Successor, Origin: directory.Origin{Members: r.group.Seats.Members}}}
 	defer func() { err = errors.Join(err, x.close()) }()
-	if _, err := x.openStore(r.state.Genesis); err != nil {
+	if err := x.open(); err != nil {
 		return err
 	}
-	sources := slices.Concat(r.state.Survivors, r.saved)
-	m, err := r.Revisions.bumper(r.state.machine, sources)
+	m, err := r.Revisions.bumper(r.machine, r.sources()...)
 	if err != nil {
 		return err
 	}
-	err = x.remains.Plane().Fill(r.base, r.state.directory.Policy, r.command.Lossy)
-	for _, source := range sources {
+	err = x.remains.Plane().Fill(r.base, r.directory.Policy, r.command.Lossy)
+	for _, source := range r.sources() {
 		err = cmp.Or(err, source.rows.Err()) // a failed read ends a scan silently
 	}
 	if b := r.Revisions.Bump(r.command.Lossy, time.Now()); err == nil && m != nil && b != (machine.Bump{}) {
-		err = x.remains.Plane().Bump(m, b, r.state.directory.Protocol())
+		err = x.remains.Plane().Bump(m, b, r.directory.Protocol())
 	}
 	if err == nil {
-		r.command.Base, err = x.flushSealed()
+		r.command.Base, err = x.seal()
 	}
 	return err
 }

@@ -3,9 +3,7 @@ package recovery
 import (
 	"cmp"
 	"crypto/ed25519"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -19,138 +17,25 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/quorum"
 )
-
-// proposalLifetime is how long the proposal of a recovery can collect signatures.
-const proposalLifetime = 7 * 24 * time.Hour
 
 // maxRestoredSeats bounds the average seats of a new node, so that rounding gives none too many.
 const maxRestoredSeats = directory.MaxSeats - quorum.MaxN
 
-// Protocol returns the protocol version of the recovered state, which a new cluster runs.
-// That of its genesis may be older.
-func (s *Salvaged) Protocol() int { return s.protocol }
-
-// create takes the step towards a new cluster that to asks for.
-func (s *Salvaged) create(to NewCluster) error {
-	switch {
-	case to.DryRun:
-		return nil
-	case len(to.Proposals) > 0 && (to.Propose != "" || len(to.Parts)+len(to.Nodes) > 0):
-		return advice.Refuse("leave out --propose, --part and --node", "a signed proposal already defines the new cluster")
-	case len(to.Proposals) > 0:
-		return s.createApproved(to)
-	case len(to.Parts) > 0 && (to.Propose == "" || len(to.Nodes) > 0):
-		return advice.Refuse("add --propose FILE, and leave out --node", "public parts name the nodes of a proposal")
-	case len(to.Parts) > 0:
-		return s.propose(to, "")
-	case to.Propose != "":
-		return scratch.CreateDir(to.Dir, func(work string) error { return s.propose(to, work) })
-	case s.Threshold > 1:
-		return advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE",
-			"a new cluster needs the signatures of %d operators", s.Threshold)
-	}
-	return s.createAlone(to)
-}
-
-// createAlone creates the whole cluster with one operator's key.
-func (s *Salvaged) createAlone(to NewCluster) error {
-	const next = "name the old cluster's operator directory (--operator)"
-	key, err := files.ReadKey(filepath.Join(to.Operator, files.KeyFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return advice.Refuse(next, "there is no operator key in %s", to.Operator)
-	} else if err != nil {
-		return err
-	}
-	signer, all := auth.NewSigner(key), s.directory.Head.Operators
-	at := slices.IndexFunc(all, func(o directory.Operator) bool { return o.Key == signer.Public() })
-	if at < 0 {
-		return advice.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
-	}
-	return scratch.CreateDir(to.Dir, func(work string) error {
-		g, first, err := s.successor(to, work, slices.Concat(all[at:at+1], all[:at], all[at+1:]))
-		if err != nil {
-			return err
-		}
-		g.Sign(signer)
-		if _, err := g.Config(); err != nil {
-			return datadir.InvalidGenesis(err)
-		}
-		return cmp.Or(s.install(work, g, first), datadir.WriteIdentity(filepath.Join(work, "operator"), g, key))
-	})
-}
-
-func (s *Salvaged) propose(to NewCluster, keys string) error {
-	g, _, err := s.successor(to, keys, s.directory.Head.Operators)
-	if err != nil {
-		return err
-	}
-	p, err := files.ProposeGenesis(g, time.Now().Add(proposalLifetime).UnixMilli())
-	if err != nil {
-		return datadir.InvalidGenesis(err)
-	}
-	if earlier, err := admin.ReadProposal(to.Propose); err == nil && keys != "" && len(earlier.Signatures) == 0 && earlier.Cluster == p.Cluster && earlier.Command.Tag() == p.Command.Tag() {
-		return files.ReplaceFile(to.Propose, admin.ProposalText(p), 0o644) // a run that was killed before it kept its keys
-	}
-	return files.WriteFile(to.Propose, admin.ProposalText(p), 0o644)
-}
-
-// createApproved installs the genesis of a signed proposal, if it continues from this state.
-func (s *Salvaged) createApproved(to NewCluster) error {
-	p, err := admin.ReadProposal(to.Proposals...)
-	if err != nil {
-		return err
-	}
-	x, ok := p.Command.(*directory.Rebuild)
-	if !ok {
-		return advice.Refuse("use `tagma proposal submit`", "%s does not found a cluster", to.Proposals[0])
-	}
-	head := &directory.Head{Operators: s.directory.Head.Operators, Threshold: s.Threshold}
-	if err := p.Check(s.Genesis.ID(), head, time.Now().UnixMilli(), auth.Ed25519{}); err != nil {
-		return err
-	}
-	g, err := files.ApprovedGenesis(p)
-	if err != nil {
-		return err
-	}
-	first := s
-	if !s.startsAs(x) { // a proposal that keeps the revisions needs no flag
-		created, _ := time.Parse(time.RFC3339, g.Created) // checked with the genesis
-		if first, err = s.bumped(to.Revisions, created); err != nil {
-			return err
-		}
-	}
-	if !first.startsAs(x) || g.Params != s.Genesis.Params || g.Demo != s.Genesis.Demo || g.Renewal != s.Genesis.Renewal {
-		return advice.Refuse("name the same backup or survivors and the same --bump flags as with --propose, or propose again", "%s was written for another state", to.Proposals[0])
-	}
-	return s.install(to.Dir, g, first)
-}
-
 // startsAs reports whether every group of a proposal starts from this state.
-func (s *Salvaged) startsAs(x *directory.Rebuild) bool {
+func (s *State) startsAs(x *directory.Rebuild) bool {
 	return !slices.ContainsFunc(x.Groups, func(g directory.FoundingGroup) bool {
-		have := s.group(g.ID)
+		have := s.part(g.ID)
 		return g.Base.Root != have.State.Root || !slices.Equal(g.Ranges, have.ranges)
 	})
 }
 
-// successor returns the unsigned genesis of the new cluster, and the state that it starts from.
-func (s *Salvaged) successor(to NewCluster, keys string, operators []directory.Operator) (g *client.Genesis, first *Salvaged, err error) {
-	created := time.Now().Truncate(time.Second)
-	if first, err = s.bumped(to.Revisions, created); err == nil {
-		g, err = first.genesis(to, keys, operators, created)
-	}
-	return g, first, err
-}
-
-// genesis returns the unsigned genesis that starts from s. It generates node and client
+// successor returns the unsigned genesis that starts from s. It generates node and client
 // keys in the directory keys. If that is "", the nodes are to.Parts and clients keep their keys.
-func (s *Salvaged) genesis(to NewCluster, keys string, operators []directory.Operator, created time.Time) (g *client.Genesis, err error) {
-	old := s.Genesis
+func (s *State) successor(to NewCluster, keys string, operators []directory.Operator, created time.Time) (g *client.Genesis, err error) {
+	old := s.genesis
 	g = &client.Genesis{Format: client.GenesisFormat, Name: old.Name, Created: created.UTC().Format(time.RFC3339), Demo: old.Demo,
 		Protocol: old.Protocol, Renewal: old.Renewal, Params: old.Params, Nodes: slices.Clone(to.Nodes)}
 	for _, path := range to.Parts {
@@ -175,12 +60,12 @@ func (s *Salvaged) genesis(to NewCluster, keys string, operators []directory.Ope
 			return nil, err
 		}
 	}
-	g.Recover(old.ID(), s.State)
+	g.Recover(old.ID(), s.parts[0].State)
 	return g, files.Inherit(g, s.directory, operators, clients, s.protocol)
 }
 
 // seat places the old groups on g's nodes, or on the old addresses if it has none.
-func (s *Salvaged) seat(g *client.Genesis) error {
+func (s *State) seat(g *client.Genesis) error {
 	groups, size := s.directory.LiveGroups(), s.directory.Head.GroupSize
 	var former []int // the old ID of each node
 	if len(g.Nodes) == 0 {
@@ -203,7 +88,7 @@ func (s *Salvaged) seat(g *client.Genesis) error {
 		newID[old] = id
 	}
 	for i, old := range groups {
-		saved := s.group(old.ID)
+		saved := s.part(old.ID)
 		x := files.GenesisGroup{ID: old.ID, Ranges: saved.ranges}
 		if old.ID != 0 && saved.State.Seq != 0 {
 			x.Base = files.NewGenesisBase(saved.State)
@@ -223,7 +108,7 @@ func (s *Salvaged) seat(g *client.Genesis) error {
 }
 
 // formerNodes returns the old cluster's nodes and their IDs, with those of group 0 first.
-func (s *Salvaged) formerNodes() (nodes []client.GenesisNode, ids []int) {
+func (s *State) formerNodes() (nodes []client.GenesisNode, ids []int) {
 	first := s.directory.Groups[0].Seats.Nodes
 	ids = slices.Clone(first)
 	for _, n := range s.directory.Nodes {
@@ -234,7 +119,7 @@ func (s *Salvaged) formerNodes() (nodes []client.GenesisNode, ids []int) {
 	for _, id := range ids {
 		n := *s.directory.Nodes[id]
 		if s.protocol == protocol.Oldest { // the directory only repeats the genesis
-			n.Node = s.Members.Nodes[id]
+			n.Node = s.members.Nodes[id]
 		}
 		nodes = append(nodes, client.GenesisNode{Address: n.Address, Zone: n.Zone, Organisation: n.Organisation, Ineligible: !n.Eligible})
 	}

@@ -35,7 +35,7 @@ func numberedKey(role string, i int) auth.PublicKey {
 }
 
 // largeState is the state of a cluster of that size, without its rows.
-func largeState(t *testing.T, operator auth.PublicKey, nodes int, clients []directory.Client) *Salvaged {
+func largeState(t *testing.T, operator auth.PublicKey, nodes int, clients []directory.Client) *State {
 	f := &directory.Founding{Threshold: 1, Operators: []directory.Operator{{Key: operator, Name: "operator"}}, Policy: directory.FirstPolicy(protocol.Newest)}
 	for id := range nodes {
 		f.Nodes = append(f.Nodes, directory.Identity{Node: placement.Node{Key: numberedKey("node", id), Address: fmt.Sprintf("node-%d.example.org:7400", id), Zone: fmt.Sprint("zone-", id%10)}})
@@ -45,10 +45,11 @@ func largeState(t *testing.T, operator auth.PublicKey, nodes int, clients []dire
 	}
 	f.Groups = planner.Layout(f.Nodes, 4)
 	noError(t, f.Check())
-	s := &Salvaged{Genesis: &client.Genesis{Name: "test", Protocol: protocol.V2, Params: client.NewGenesisParams(pbft.Defaults())},
-		directory: directory.NewCopy(f, nil, nil).Snapshot, protocol: protocol.Newest, State: pbft.Checkpoint{Seq: 1 << 20, Time: time.Now().UnixMilli(), Root: sha256.Sum256(nil)}}
+	s := &State{genesis: &client.Genesis{Name: "test", Protocol: protocol.V2, Params: client.NewGenesisParams(pbft.Defaults())},
+		directory: directory.NewCopy(f, nil, nil).Snapshot, protocol: protocol.Newest}
+	state := pbft.Checkpoint{Seq: 1 << 20, Time: time.Now().UnixMilli(), Root: sha256.Sum256(nil)}
 	for _, g := range f.Groups {
-		s.Groups = append(s.Groups, GroupState{Group: g.ID, State: s.State, ranges: g.Ranges})
+		s.parts = append(s.parts, part{GroupState: GroupState{g.ID, state}, ranges: g.Ranges})
 	}
 	return s
 }
@@ -62,7 +63,7 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 	}
 	operator := auth.NewSigner(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)))
 	s := largeState(t, operator.Public(), 2000, clients)
-	g, err := s.genesis(NewCluster{}, "", s.directory.Head.Operators, time.Now())
+	g, err := s.successor(NewCluster{}, "", s.directory.Head.Operators, time.Now())
 	noError(t, err)
 	for id := range g.Nodes {
 		g.Nodes[id].Key = s.directory.Nodes[id].Key.String()
@@ -81,7 +82,7 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 	if noError(t, err); read.Protocol != protocol.V2 || len(read.Clients) != len(clients) || len(read.Nodes) != 2000 {
 		t.Errorf("the genesis has protocol %d, %d clients and %d nodes", read.Protocol, len(read.Clients), len(read.Nodes))
 	}
-	if _, err := s.genesis(NewCluster{Nodes: g.Nodes[:4]}, "", nil, time.Now()); err == nil || !strings.Contains(err.Error(), "need at least") {
+	if _, err := s.successor(NewCluster{Nodes: g.Nodes[:4]}, "", nil, time.Now()); err == nil || !strings.Contains(err.Error(), "need at least") {
 		t.Errorf("onto four nodes: %v", err)
 	}
 	noError(t, os.WriteFile(path, make([]byte, 2<<20), 0o600))
@@ -96,7 +97,7 @@ func TestUpgradeDuringABackupReachesTheNewDirectory(t *testing.T) {
 	for inherited, want := range map[*directory.Upgrade]int{nil: protocol.Newest, started: protocol.V2} {
 		s, policy := largeState(t, numberedKey("operator", 0), 8, nil), directory.FirstPolicy(protocol.V2)
 		s.directory.Policy, s.directory.Upgrade = &policy, inherited
-		g, err := s.genesis(NewCluster{}, "", s.directory.Head.Operators, time.Now())
+		g, err := s.successor(NewCluster{}, "", s.directory.Head.Operators, time.Now())
 		if noError(t, err); g.Protocol != want {
 			t.Errorf("with the upgrade %v in group 0, the genesis has protocol %d", inherited, g.Protocol)
 		}

@@ -1,0 +1,123 @@
+package recovery
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// replica is the working copy of one member's store, with its log replayed.
+type replica struct {
+	store  *store
+	key    auth.PublicKey
+	report *Survivor
+}
+
+// An opener brings a store to some slot of its log, as host.OpenRemains does.
+type opener func(host.Options, host.Recovery) (*host.Remains, error)
+
+// replay opens the store and executes its group's records. The caller closes the store.
+func (r *replica) replay(records datadir.Records, open opener) error {
+	x := r.store
+	err := x.openRows()
+	if errors.Is(err, storage.ErrDamaged) { // the log may prove what others lack
+		if err = os.RemoveAll(x.path()); err == nil {
+			err = x.openRows()
+		}
+	}
+	if err != nil {
+		return err
+	}
+	newest := host.Newest(x.options.Config, x.rows, nil).Epoch
+	if err := x.check.Inspect(x.options, replayOf(records)); err != nil {
+		return err
+	}
+	err = r.execute(func() (err error) {
+		x.remains, err = open(x.options, replayOf(records))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if r.report.Epoch, _ = x.remains.Epoch(); r.report.Epoch < newest {
+		return errors.New("its WAL is corrupt and lacks the membership that its store belongs to")
+	}
+	r.report.Executed, r.report.Known = x.remains.Executed(), x.remains.Known()
+	return nil
+}
+
+// unusable adds the operator's next step to an error of replay, which may be nil.
+func (r *replica) unusable(err error, next string) error {
+	if err == nil || errors.Is(err, datadir.ErrWrongMachine) {
+		return err
+	}
+	return advice.Refuse(next, "%s is unusable: %w", r.store.origin, err)
+}
+
+// execute calls run, which executes a log on the store, under its machine check.
+func (r *replica) execute(run func() error) error {
+	check := r.store.check
+	if refusal := check.Refusal(); refusal != nil && check.Implicit && check.Owner.Name == "" && check.Certain {
+		return r.withoutMachine(run, refusal)
+	}
+	return check.Replay(func() (int, error) {
+		if err := run(); err != nil {
+			return 0, err
+		}
+		_, verified := r.store.remains.Replayed()
+		return verified, nil
+	})
+}
+
+// withoutMachine accepts run only if signed roots confirm every slot that it executes.
+// A cleanly stopped node has none to execute, and a wrapper of the key-value machine
+// may compute the same roots.
+func (r *replica) withoutMachine(run func() error, refusal error) (err error) {
+	defer func() {
+		if recover() != nil { // the key-value machine may panic on another's rows
+			err = refusal
+		}
+	}()
+	if err = run(); r.store.remains != nil {
+		if slots, verified := r.store.remains.Replayed(); slots > verified {
+			return refusal
+		}
+	}
+	return err
+}
+
+// merge continues the newest replica's state with what all their logs prove. The result has
+// one part and no directory. It fails with host.ErrNoState if no replica has a state.
+func merge(group uint64, replicas []*replica) (*State, error) {
+	newest := slices.MaxFunc(replicas, func(a, b *replica) int { return cmp.Compare(a.report.Executed, b.report.Executed) })
+	from := newest.store.remains
+	var all []*host.Remains
+	for _, r := range replicas {
+		if slot := r.store.remains.Contradicts(from); slot != 0 {
+			return nil, advice.Refuse("find out which one, and leave it out", "%s and %s executed different things in slot %d: one of these nodes was faulty", r.report.Dir, newest.report.Dir, slot)
+		}
+		all = append(all, r.store.remains)
+	}
+	if err := newest.execute(func() error { return from.Complete(all) }); err != nil {
+		return nil, err
+	}
+	state, err := newest.store.seal()
+	if err != nil {
+		return nil, err
+	}
+	s := &State{genesis: newest.store.genesis, parts: []part{{GroupState: GroupState{group, state}, store: newest.store}}, newest: newest.report, over: from.Over()}
+	_, s.members = from.Epoch()
+	for _, r := range replicas {
+		r.report.Replaced = !slices.Contains(s.members.Keys(), r.key)
+		s.survivors = append(s.survivors, r.report)
+	}
+	s.complete = (&Salvaged{Members: s.members, Survivors: s.survivors, State: state, Over: s.over}).Complete()
+	return s, nil
+}

@@ -1,0 +1,111 @@
+package recovery
+
+import (
+	"path/filepath"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// Salvaged is the result of a backup, a restore or a recovery. Package node repeats the
+// fields of this package's exported types in its documentation.
+type Salvaged struct {
+	Genesis   *client.Genesis          // of their cluster
+	Members   *placement.Configuration // that it had last
+	Survivors []*Survivor              // as the folders were given
+	Newest    *Survivor                // from whose state it goes on
+	State     pbft.Checkpoint          // with the slots that the others prove above it
+	Over      bool                     // members that none of the folders knows came after Members
+	Created   *client.Genesis          // of the cluster that Recover or Restore created, if any
+	Installed []string                 // the directories that got that genesis, relative to NewCluster.Dir
+	Threshold int                      // of operators that must approve a new cluster
+	Groups    []GroupState             // ascending from group 0, whose state is State; those that own nothing are left out
+	Bump      machine.Bump             // what Recover or Restore did to the revisions of that state, for the new cluster
+
+	protocol int
+	state    *State // for Give
+}
+
+// Survivor is what the folder of a node holds that was stopped for good.
+type Survivor struct {
+	Dir      string
+	Node     int
+	Epoch    uint64
+	Executed pbft.Seq // whose state it has; 0: none
+	Known    pbft.Seq // highest slot that its log speaks of
+	Replaced bool     // another node has its place in Salvaged.Members
+	Damaged  bool     // its log is, and may have told of more
+}
+
+// GroupState is the state of one group in a backup or a recovery.
+type GroupState struct {
+	Group uint64
+	State pbft.Checkpoint
+}
+
+// Inspect describes the state that a source yields.
+func Inspect(from Source, work string) (*Salvaged, error) {
+	s, err := from(work)
+	if err != nil {
+		return nil, err
+	}
+	return s.result(), nil
+}
+
+// result describes the state of a cluster as it is now. A writer may bump it later.
+func (s *State) result() *Salvaged {
+	r := &Salvaged{Genesis: s.genesis, Members: s.members, Survivors: s.survivors, Newest: s.newest, State: s.parts[0].State,
+		Over: s.over, Threshold: s.directory.Head.Threshold, protocol: s.protocol, state: s}
+	for _, p := range s.parts {
+		r.Groups = append(r.Groups, p.GroupState)
+	}
+	return r
+}
+
+// Protocol returns the protocol version of the recovered state, which a new cluster runs.
+// That of its genesis may be older.
+func (s *Salvaged) Protocol() int { return s.protocol }
+
+// Known is the highest slot that any survivor speaks of. If the state is of an
+// earlier one, what was ordered between them is lost.
+func (s *Salvaged) Known() (known pbft.Seq) {
+	for _, x := range s.Survivors {
+		known = max(known, x.Known)
+	}
+	return known
+}
+
+// Intact counts the survivors that are still members and have an undamaged log.
+// Only they can know the last acknowledged writes.
+func (s *Salvaged) Intact() (count int) {
+	for _, x := range s.Survivors {
+		if !x.Replaced && !x.Damaged {
+			count++
+		}
+	}
+	return count
+}
+
+// Complete reports whether a state from Recover or Salvage holds every
+// acknowledged write, provided that no survivor was faulty.
+func (s *Salvaged) Complete() bool {
+	n := quorum.Size(len(s.Members.Nodes))
+	return s.Intact() > int(n)-n.Quorum() && s.Known() <= s.State.Seq && !s.Over
+}
+
+// Give puts the state into the folder of a node of the new cluster, made by
+// Create. A backup of several groups needs Restore.
+func (s *Salvaged) Give(dir string) error {
+	if len(s.Groups) > 1 {
+		return advice.Refuse("use node.Restore", "the backup has %d groups", len(s.Groups))
+	}
+	if err := s.state.stamp(dir); err != nil {
+		return err
+	}
+	return datadir.CopyStore(filepath.Join(dir, datadir.RowsDir), s.state.parts[0].store.path())
+}
