@@ -105,7 +105,8 @@ linters:
         # scripts/released-files.sh writes the rest of this file.
         path: "^(\
           auth/(auth|auth_test|doc)|\
-          client/(client|client_test|doc|error|evidence|evidence_test|key_test|kv|kv_test|lock|login|loop|loop_test|members|members_test|pages|pages_test|survey|survey_test|watch|watch_test)|\
+          client/(client|client_test|doc|error|evidence|evidence_test|key_test|kv|kv_test|lock|login|pages|pages_test|survey|survey_test|watch|watch_test)|\
+          client/internal/conn/(loop|loop_test|members|members_test|questions_test)|\
           cmd/tagma/(access|access_linux_test|backup|backup_test|bench|bench_test|byzantine|check|child|cluster_test|commands_test|compaction|config|cpu|del|demo|dump|evidence|evidence_test|evidence_text|flags|formats_test|gateway|get|group|import|import_test|init|lease|load|load_test|lock|main|node|node_test|print|print_test|proc_linux|proc_notlinux|proc_other|proc_unix|progress|put|recover|recover_test|refuse_test|root|root_test|sim|snapshot|spool|spool_test|start|status|txn|txn_test|version|watch)|\
           cmd/tagma-live/(attackers|attacks|cluster|flips|history|kills|ledger|live_test|load|main|plot|proc_linux|proc_other|process|profiles|proxy|soak)|\
           examples/(examples_test)|\
