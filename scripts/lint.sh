@@ -12,6 +12,8 @@ released=$(scripts/released-files.sh)
 version=2.12.2
 prefix=${XDG_CACHE_HOME:-$HOME/.cache}/tagma-tools/golangci-lint-$version
 lint=$prefix/bin/golangci-lint
+# Cached findings keep the paths of the checkout that they came from, which no exclusion would match.
+export GOLANGCI_LINT_CACHE=${GOLANGCI_LINT_CACHE:-$prefix-cache/$(pwd | cksum | cut -d' ' -f1)}
 
 # The linter cannot analyse a newer standard library than the one it was built with.
 usable() { [[ -x $lint && $("$lint" version) == *"built with $(go env GOVERSION | cut -d. -f1,2)"* ]]; }

@@ -51,6 +51,7 @@ func check(tb testing.TB) { tb.SkipNow() }
 func TestLinter(t *testing.T) {
 	lint := exec.Command(os.Getenv("GOLANGCI_LINT"), "run", "--output.text.print-issued-lines=false", "--show-stats=false")
 	lint.Dir, lint.Stderr = t.TempDir(), t.Output()
+	lint.Env = append(lint.Environ(), "GOLANGCI_LINT_CACHE="+t.TempDir()) // cached findings have an earlier run's paths
 	if err := os.CopyFS(lint.Dir, tree(t, violations...).FS); err != nil {
 		t.Fatal(err)
 	}
