@@ -107,7 +107,7 @@ linters:
           auth/(auth|auth_test|doc)|\
           client/(client|client_test|doc|error|evidence|evidence_test|key_test|kv|kv_test|lock|login|pages|pages_test|survey|survey_test|watch|watch_test)|\
           client/internal/conn/(loop|loop_test|members|members_test|questions_test)|\
-          cmd/tagma/(access|access_linux_test|backup|backup_test|bench|bench_test|byzantine|check|child|cluster_test|commands_test|compaction|config|cpu|del|demo|dump|evidence|evidence_test|evidence_text|flags|formats_test|gateway|get|group|import|import_test|init|lease|load|load_test|lock|main|node|node_test|print|print_test|proc_linux|proc_notlinux|proc_other|proc_unix|progress|put|recover|recover_test|refuse_test|root|root_test|sim|snapshot|spool|spool_test|start|status|txn|txn_test|version|watch)|\
+          cmd/tagma/(access|access_linux_test|backup|backup_test|bench|bench_test|byzantine|check|cluster_test|commands_test|compaction|config|del|demo|dump|evidence|evidence_test|flags|formats_test|gateway|get|group|import|import_test|init|lease|load|load_test|lock|main|node|node_test|print|print_test|progress|put|recover|recover_test|refuse_test|root|root_test|sim|snapshot|start|status|txn|txn_test|version|watch)|\
           cmd/tagma-live/(attackers|attacks|cluster|flips|history|kills|ledger|live_test|load|main|plot|proc_linux|proc_other|process|profiles|proxy|soak)|\
           examples/(examples_test)|\
           examples/counter/(main|main_test)|\
@@ -118,13 +118,17 @@ linters:
           gateway/clients/smoke/testserver/(test_server)|\
           host/(attacks_test|behind_test|bench_test|carry|certificates_test|checkpoint|checkpoint_test|cost_test|diskerror_test|doc|due|epoch|epoch_test|evidence|evidence_test|execute|flood_test|full|fuzz_test|handover_test|held|host|host_test|install|keys_test|late_test|read|read_test|receive|remains|remains_test|retire|serve|serve_test|session|starve_test|transfer|trees_test|wanted_test|watch)|\
           internal/base/edverify/(verify|verify_test)|\
+          internal/base/spool/(spool|spool_test)|\
           internal/cluster/files/(genesis|genesis_test|key|recovered|recovered_test)|\
           internal/test/arch/(arch_test|attacks|doc|docs|hygiene|maps|pure|rooms|rules_test|texts_test|tree)|\
           internal/test/modules/(doc|modules_test)|\
           internal/test/mutation/(doc|mutation)|\
+          internal/tool/demo/(child|proc_linux|proc_notlinux|proc_other|proc_unix)|\
           internal/tool/etcdmigrate/(snapshot_test)|\
-          internal/tool/health/(verdict|verdict_test)|\
-          internal/tool/records/(jsonl_test)|\
+          internal/tool/health/(explain|verdict|verdict_test)|\
+          internal/tool/load/(bench|cpu)|\
+          internal/tool/records/(job_test|jsonl_test)|\
+          internal/tool/txntext/(parse)|\
           kv/(access|access_test|bench_test|change|clash|code|compact|compact_test|doc|execute|execute_test|fuzz_test|generate_test|golden_test|layout_test|lease|lease_test|limits_test|model_test|op|opcodec|pebble_test|range|replay|replay_test|result|rows|rows_test|store|users)|\
           machine/(doc|machine)|\
           merkle/(adversary_test|apply|bench_test|diff|diff_test|doc|fuzz_test|golden_test|hash|keeper_test|list|list_test|model_test|node|proof|proof_test|shape|stand|stand_test|store_test|transfer|transfer_test|tree|verify)|\
