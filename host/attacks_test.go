@@ -3,13 +3,8 @@ package host
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
-	"slices"
-	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/state/engine"
-	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -18,7 +13,7 @@ import (
 // batch executes requests as one batch, as a hostile primary orders them.
 func (l *lone) batch(requests ...*pbft.Request) {
 	l.replies = nil
-	l.host.execute(&pbft.Ordered{Seq: pbft.Seq(l.host.state.seq + 1), Time: l.wall, Requests: requests})
+	l.host.execute(&pbft.Ordered{Seq: pbft.Seq(l.host.state.Seq + 1), Time: l.wall, Requests: requests})
 }
 
 func (l *lone) ordered(session byte, number uint64, op string) *pbft.Request {
@@ -26,102 +21,6 @@ func (l *lone) ordered(session byte, number uint64, op string) *pbft.Request {
 	binary.BigEndian.PutUint64(q.Session[:], uint64(l.wall))
 	q.Session[8] = session
 	return pbft.NewRequest(l.cfg, l.client, q, [][]byte{[]byte(op)})
-}
-
-// A request that a batch names twice, and the next one again, executes once [I3].
-func TestRepeatedInABatch(t *testing.T) {
-	l := newLone(t)
-	a, b := l.ordered(1, 1, "a"), l.ordered(1, 2, "b")
-	l.batch(a, a, b, a)
-	l.batch(b, a)
-	l.batch(l.ordered(1, 3, "c"))
-	results, err := pbft.DecodeResults(l.replies[0].Result, 1)
-	if err != nil || string(results[0]) != "abc" {
-		t.Fatalf("I3: %q", results)
-	}
-}
-
-// scanner is a machine whose operations pass a thousand rows a thousand times.
-type scanner struct{}
-
-func (scanner) Execute(rows machine.Rows, _ machine.Call) []byte {
-	for i := range uint16(1000) {
-		rows.Set(binary.BigEndian.AppendUint16(nil, i), nil)
-	}
-	for range 1000 {
-		rows.Scan(nil, nil, func(_, _ []byte) bool { return true })
-	}
-	return []byte("done")
-}
-
-// What a batch may cost is bounded, however many requests it holds, and what
-// comes too late in it may come again.
-func TestCostOfABatchIsBounded(t *testing.T) {
-	l := newLone(t)
-	l.machine = scanner{}
-	l.open(false)
-	var all []*pbft.Request
-	for session := range byte(6) {
-		all = append(all, l.ordered(session, 1, "x"))
-	}
-	l.batch(all...)
-	done := 0
-	for _, p := range l.replies {
-		if p.Status == pbft.Done {
-			done++
-		} else if p.Status != pbft.Refused {
-			t.Errorf("a request too many: %v", p.Status)
-		}
-	}
-	if done != 3 { // the third one goes beyond the bound
-		t.Fatalf("I7: %d requests of a million rows each in one batch", done)
-	}
-	l.batch(all[5])
-	if len(l.replies) != 1 || l.replies[0].Status != pbft.Done {
-		t.Fatalf("what was refused cannot come again: %v", l.replies)
-	}
-}
-
-// greedy is a machine whose operations get one large row, or write many.
-type greedy struct{ gets, writes *int }
-
-func (g greedy) Execute(rows machine.Rows, call machine.Call) []byte {
-	if string(call.Op) == "get" {
-		*g.gets++
-		rows.Get([]byte("large"))
-		return nil
-	}
-	for i := range 1 << 16 {
-		*g.writes++
-		rows.Delete([]byte{byte(i)})
-	}
-	return nil
-}
-
-// Operations of a few bytes that each get a megabyte, or delete a whole keyspace,
-// cost a batch no more than long scans do [I7].
-func TestLargeRowsCountInABatch(t *testing.T) {
-	l := newLone(t)
-	var g greedy
-	g.gets, g.writes = new(int), new(int)
-	l.machine = g
-	l.open(false)
-	prefix := (&tracked{}).scope([]byte("space"), partMachine).prefix
-	l.host.rows.Write(engine.Set, append(prefix, "large"...), make([]byte, 1<<20))
-	var gets, writes []*pbft.Request
-	for session := range byte(4) {
-		q := pbft.Request{Keyspace: []byte("space"), Number: 1}
-		binary.BigEndian.PutUint64(q.Session[:], uint64(l.wall))
-		q.Session[8] = session
-		gets = append(gets, pbft.NewRequest(l.cfg, l.client, q, slices.Repeat([][]byte{[]byte("get")}, pbft.MaxOperations)))
-		q.Number = 2
-		writes = append(writes, pbft.NewRequest(l.cfg, l.client, q, slices.Repeat([][]byte{[]byte("delete")}, 4)))
-	}
-	l.batch(gets...)
-	l.batch(writes...)
-	if *g.gets > 200 || *g.writes > 9<<16 {
-		t.Fatalf("I7: in one batch %d rows of a megabyte were got, in one %d rows written", *g.gets, *g.writes)
-	}
 }
 
 // Members choose how long their addresses are. After many changes of a large
@@ -253,11 +152,11 @@ func TestSmallRowsBringABoundary(t *testing.T) {
 	most := 0
 	for number := range uint64(100) {
 		l.batch(l.ordered(1, number+1, string(binary.BigEndian.AppendUint64(nil, number))))
-		rows, _ := l.host.rows.Buffered()
+		rows, _ := l.host.state.Rows.Buffered()
 		most = max(most, rows)
 	}
 	if most > 10_000 {
-		t.Fatalf("%d changes wait, after requests of %d bytes in all", most, l.host.state.bytes)
+		t.Fatalf("%d changes wait, after %d slots", most, l.host.state.Seq)
 	}
 }
 
@@ -317,7 +216,7 @@ func TestOneClaimIsFalse(t *testing.T) {
 	s.run(1000)
 	tell := func() {
 		for id, m := range s.all {
-			t.Logf("replica %d: executed %d, stable %d, view %d, transfers %d", id, m.host.state.seq, m.host.checkpoints.stable, m.host.replica.View(), m.host.Transfers().Installed)
+			t.Logf("replica %d: executed %d, stable %d, view %d, transfers %d", id, m.host.state.Seq, m.host.state.checkpoints.stable, m.host.replica.View(), m.host.Transfers().Installed)
 		}
 	}
 	tell()
@@ -325,37 +224,11 @@ func TestOneClaimIsFalse(t *testing.T) {
 	for i := range 600 {
 		if s.ask([]byte("space"), []byte{'c'}, s.client) < 2 {
 			for id, m := range s.all {
-				t.Logf("replica %d: executed %d, stable %d, view %d, transfers %d", id, m.host.state.seq, m.host.checkpoints.stable, m.host.replica.View(), m.host.Transfers().Installed)
+				t.Logf("replica %d: executed %d, stable %d, view %d, transfers %d", id, m.host.state.Seq, m.host.state.checkpoints.stable, m.host.replica.View(), m.host.Transfers().Installed)
 			}
-			before := s.all[0].host.state.seq
+			before := s.all[0].host.state.Seq
 			s.run(60_000)
-			t.Fatalf("put %d is not executed; ten minutes later %d more slots are", i+1, s.all[0].host.state.seq-before)
+			t.Fatalf("put %d is not executed; ten minutes later %d more slots are", i+1, s.all[0].host.state.Seq-before)
 		}
-	}
-}
-
-// TestLeasesWithManyKeysEndAtOnce: one client's leases end in the same moment, with as many
-// keys as they may have; a slot costs no more than a batch may.
-func TestLeasesWithManyKeysEndAtOnce(t *testing.T) {
-	const leases, keys = 64, 1500 // of 60,000 that a lease may have
-	x := &tracked{store: newEngine(t)}
-	rows, long := x.scope([]byte("space"), partMachine), strings.Repeat("x", 240)
-	do := func(op interface{ Encode() []byte }) {
-		r, err := kv.DecodeResult(kv.Machine{}.Execute(rows, machine.Call{Keyspace: []byte("space"), Time: 1000, Op: op.Encode()}))
-		if err != nil || r.Code != kv.CodeOK {
-			t.Fatal(err, r.Code)
-		}
-	}
-	for id := range int64(leases) {
-		do(kv.Grant{ID: id + 1, TTL: 3600})
-		for k := range keys {
-			do(kv.Put{Key: fmt.Appendf(nil, "%s%d/%d", long, id, k), Lease: id + 1})
-		}
-	}
-	x.cost = 0
-	kv.Machine{}.Expire(rows, 1000+3600_000)
-	t.Logf("one slot: %d keys, cost %d of %d", leases*keys, x.cost, maxCost)
-	if x.cost > maxCost {
-		t.Errorf("a slot costs %.1f times what a batch may; with full leases %.0f times", float64(x.cost)/maxCost, float64(x.cost)/maxCost*60000/keys)
 	}
 }

@@ -20,7 +20,7 @@ func TestLogIsCutWhileBehind(t *testing.T) {
 	for i := range 4 {
 		m := s.add(byte(i + 1))
 		m.start(true, nil)
-		m.host.o.Machine = filler(false)
+		m.host.exec.Machine = filler(false)
 	}
 	s.run(20)
 	late, number, slow := s.all[3], uint64(0), false
@@ -95,7 +95,7 @@ func TestStateIsKeptDuringASearch(t *testing.T) {
 	l.turn = func() {
 		late := l.all[3]
 		begun = late.host.Transfers().Started
-		late.host.jobs.start = func(run func()) { beside = append(beside, run) }
+		late.host.state.jobs.start = func(run func()) { beside = append(beside, run) }
 		if x := late.host.stateSync.transfer; x != nil && x.searching && len(beside) > 0 && waits < 2*askedFor {
 			waits++
 			return

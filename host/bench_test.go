@@ -42,13 +42,13 @@ func BenchmarkExecute(b *testing.B) {
 				spent += time.Since(began)
 				for ; len(queue) > 0; queue = queue[1:] {
 					queue[0]()
-					l.host.jobs.finish()
+					l.host.state.jobs.finish()
 				}
 				l.host.inputs = nil // the core knows nothing of all this
 				if o.Interval {
-					l.host.checkpoints.stable = seq
-					l.host.checkpoints.retire(l.host.now)
-					l.host.rows.SaveUpTo(uint64(seq))
+					l.host.state.checkpoints.stable = seq
+					l.host.state.checkpoints.retire(l.host.now)
+					l.host.state.Rows.SaveUpTo(uint64(seq))
 				}
 			}
 			for range 300 {

@@ -28,15 +28,15 @@ func flushMark(record []byte) (uint64, bool) {
 // again, later. The driver hands the records to the log as they are and calls
 // Carried with the position of the last.
 func (h *Host) Carry(flushed uint64) [][]byte {
-	if h.state.seq <= uint64(h.checkpoints.settled) {
-		h.saveExecuted() // a replica that is behind may not reach another checkpoint for long
+	if h.state.Seq <= uint64(h.state.checkpoints.settled) {
+		h.state.saveExecuted() // a replica that is behind may not reach another checkpoint for long
 	}
 	if h.epochs.enterAt != 0 || h.replica == nil {
 		return nil
 	}
 	var e pbft.Effects
 	if !h.replica.Carry(pbft.Seq(flushed), &e) {
-		h.flushFrom = h.o.Store.Applied() + 1 // a flush right after a save has the most time
+		h.flushFrom = h.state.store.Applied() + 1 // a flush right after a save has the most time
 		return nil
 	}
 	h.barrier.carried = len(e.Records)

@@ -24,73 +24,45 @@ type checkpoint struct {
 
 // Ran says that what was first given to Options.Beside has run.
 func (h *Host) Ran() {
-	h.jobs.finish()
+	h.state.jobs.finish()
 	h.drain()
 }
 
-// checkpoint computes the root of the state after the last executed slot. The
-// core is told of it, unless silent. At a boundary the changes go into the trees.
-func (h *Host) checkpoint(boundary, silent bool) {
-	g := &h.state
-	if c := h.checkpoints.at(g.seq); c != nil {
-		if c.silent = c.silent && silent; c.root != (wire.Digest{}) && !silent {
-			h.rooted(c)
-		}
-		return // known, or on its way
-	}
-	c := &checkpoint{seq: g.seq, time: g.time, next: g.next, version: h.rows.Freeze(g.seq, g.encode()), silent: silent}
-	h.checkpoints.points = append(h.checkpoints.points, c)
-	stagger := h.o.InTurn
-	if h.jobs.start == nil {
-		stagger = nil
-	}
-	h.rows.Hash(c.version, boundary, stagger, func(root wire.Digest) {
-		h.control.changes++
-		if c.root = root; !c.silent {
-			h.rooted(c)
-		}
-		if c.seq < uint64(h.checkpoints.stable) {
-			h.checkpoints.retire(h.now)
-		}
-	})
-}
-
-// settle lets the engine save the stable state once its certificate is durable.
-func (h *Host) settle() {
-	if !h.checkpoints.settle(h.barrier.synced) {
-		return
-	}
-	if settled := uint64(h.checkpoints.settled); settled == h.state.seq {
-		h.saveExecuted() // the others may have certified an idle state before this replica took it
-	} else {
-		h.rows.SaveUpTo(settled)
+// sign tells the core the root of the state after the last executed slot, once it is computed.
+func (h *Host) sign(boundary bool) {
+	c := h.state.checkpoint(boundary)
+	c.silent = false
+	if !c.root.IsZero() {
+		h.rooted(c)
 	}
 }
 
-// saveExecuted saves the current state, at a slot that need not have a checkpoint.
-func (h *Host) saveExecuted() {
-	if !h.state.partial && h.o.Store.Applied() != h.state.seq {
-		h.checkpoint(false, true)
+// hashed is told that a checkpoint's root is computed.
+func (h *Host) hashed(c *checkpoint) {
+	if !c.silent {
+		h.rooted(c)
 	}
-	h.rows.SaveUpTo(h.state.seq)
+	if c.seq < uint64(h.state.checkpoints.stable) {
+		h.state.checkpoints.retire(h.now)
+	}
 }
 
 // certifyBase takes the certificate out of the closing that began the epoch. The core may
 // not have seen it, and the next one may need a newcomer that waits to see this one.
 func (h *Host) certifyBase() {
-	x, have := h.epochs.present().closing, h.checkpoints.certificate
+	x, have := h.epochs.present().closing, h.state.checkpoints.certificate
 	if x == nil || h.cfg.Before == nil || have != nil && have.Seq >= h.cfg.Base.Seq {
 		return
 	}
 	r := wire.NewReader(encodeClosing(x))
 	r.Bytes(pbft.MaxConfiguration)
 	if s, err := h.cfg.Before.Certified(r.Bytes(wire.MaxFrame), nil); err == nil {
-		h.checkpoints.certificate = s
+		h.state.checkpoints.certificate = s
 	}
 }
 
 // Holds reports whether the state after a slot is here, to be served.
-func (h *Host) Holds(seq pbft.Seq) bool { return h.checkpoints.at(uint64(seq)) != nil }
+func (h *Host) Holds(seq pbft.Seq) bool { return h.state.checkpoints.at(uint64(seq)) != nil }
 
 // rooted tells the core.
 func (h *Host) rooted(c *checkpoint) {
@@ -125,6 +97,7 @@ type checkpointer struct {
 
 	certificate *pbft.Stable    // the newest that a quorum has signed
 	retaken     *engine.Version // replaces a checkpoint's version once it is hashed
+	changes     uint64          // rises with each root and certificate
 }
 
 // at returns the checkpoint after a slot, or nil.
@@ -153,11 +126,22 @@ func (k *checkpointer) pin(c *checkpoint, replica int, now pbft.Ticks) {
 	c.asked = now
 }
 
+// certified returns the checkpoint of the newest certificate, or nil if it is not here.
+func (k *checkpointer) certified() *checkpoint {
+	if s := k.certificate; s != nil {
+		if c := k.at(uint64(s.Seq)); c != nil && c.root == s.Root {
+			return c
+		}
+	}
+	return nil
+}
+
 // endPins releases outdated checkpoints when their space is needed. Otherwise the next
 // stable checkpoint does, which an idle or full group never reaches.
-func (h *Host) endPins() {
-	if h.checkpoints.full = h.full; h.full || h.defrag.busy() {
-		h.checkpoints.retire(h.now)
+func (k *checkpointer) endPins(now pbft.Ticks, full, defragmenting bool) {
+	k.full = full
+	if full || defragmenting {
+		k.retire(now)
 	}
 }
 

@@ -47,7 +47,7 @@ func TestStatesAreKept(t *testing.T) {
 			if r.IntN(3) == 0 {
 				l.root()
 			}
-			for _, c := range l.host.checkpoints.points {
+			for _, c := range l.host.state.checkpoints.points {
 				roots[c.seq] = c.root
 			}
 			if r.IntN(6) > 0 {
@@ -68,13 +68,13 @@ func TestStatesAreKept(t *testing.T) {
 			l.open(false)
 			stable, signed := restore.Kept()
 			for _, seq := range signed {
-				c := l.host.checkpoints.at(uint64(seq))
+				c := l.host.state.checkpoints.at(uint64(seq))
 				if seq > 0 && (c == nil || c.root != roots[uint64(seq)]) {
-					t.Fatalf("seed %d: the state after slot %d is lost: rows at %d, stable %d", seed, seq, l.host.state.seq, stable)
+					t.Fatalf("seed %d: the state after slot %d is lost: rows at %d, stable %d", seed, seq, l.host.state.Seq, stable)
 				}
 			}
-			if l.host.state.seq != slot+1 {
-				t.Fatalf("seed %d: executed %d slots, after a restart %d", seed, slot+1, l.host.state.seq)
+			if l.host.state.Seq != slot+1 {
+				t.Fatalf("seed %d: executed %d slots, after a restart %d", seed, slot+1, l.host.state.Seq)
 			}
 		}
 	}
@@ -119,7 +119,7 @@ func TestLaggardSavesItsTrees(t *testing.T) {
 	for i := range 4 {
 		m := s.add(byte(i + 1))
 		m.start(true, nil)
-		m.host.o.Machine = eraser{}
+		m.host.exec.Machine = eraser{}
 	}
 	s.run(20)
 	primary, late := s.all[0].signer.Public(), s.all[3]
@@ -136,8 +136,8 @@ func TestLaggardSavesItsTrees(t *testing.T) {
 		s.run(1)
 	}
 	for id, m := range s.all {
-		if saved := m.rows.Applied(); saved == 0 || m.host.state.seq > saved+2*uint64(s.cfg.Params.Log) {
-			t.Errorf("replica %d: executed %d, stable %d, saved %d", id, m.host.state.seq, m.host.Stable(), saved)
+		if saved := m.rows.Applied(); saved == 0 || m.host.state.Seq > saved+2*uint64(s.cfg.Params.Log) {
+			t.Errorf("replica %d: executed %d, stable %d, saved %d", id, m.host.state.Seq, m.host.Stable(), saved)
 		}
 	}
 }

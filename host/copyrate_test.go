@@ -14,7 +14,7 @@ func TestStateIsServedMoreSlowlyWhileAnyGroupHasClients(t *testing.T) {
 	h.Plane().ShareCopies(node)
 	for _, want := range []int{serveRate, serveRate / serveShare} {
 		h.now, h.serving.filled, h.serving.tokens = 1001, 1000, 0
-		if h.serve(); h.serving.tokens != want {
+		if h.serving.serve(); h.serving.tokens != want {
 			t.Errorf("a tick gave %d bytes, want %d", h.serving.tokens, want)
 		}
 		node.ClientServed()
@@ -28,27 +28,27 @@ func TestCopyRateHoldsBackEveryFetcher(t *testing.T) {
 		advance := func(now pbft.Ticks) (waiting int) {
 			h.now = now
 			node.Advance(uint64(now), 1<<20)
-			h.serve()
+			h.serving.serve()
 			return len(h.serving.queue)
 		}
 		advance(1000)
-		kept := &checkpoint{seq: 7, root: wire.Digest{1}, version: h.rows.Freeze(7, nil)}
-		h.checkpoints.points, h.checkpoints.stable = []*checkpoint{kept}, 8
-		h.checkpoints.pin(kept, q.from, h.now)
-		node.Charge(h.copyTo(q.from), 10<<20)
+		kept := &checkpoint{seq: 7, root: wire.Digest{1}, version: h.state.Rows.Freeze(7, nil)}
+		h.state.checkpoints.points, h.state.checkpoints.stable = []*checkpoint{kept}, 8
+		h.state.checkpoints.pin(kept, q.from, h.now)
+		node.Charge(h.serving.copyTo(q.from), 10<<20)
 		q.in, q.StateFetch = h.cfg, &pbft.StateFetch{Seq: 7, Part: pbft.StateHead}
-		if h.queueFetch(q); advance(1990) != 1 {
+		if h.serving.queueFetch(q); advance(1990) != 1 {
 			t.Errorf("%s: answered after 9.9 s with a debt of 10 s", name)
 		}
-		if h.checkpoints.retire(h.now); h.checkpoints.at(7) == nil {
+		if h.state.checkpoints.retire(h.now); h.state.checkpoints.at(7) == nil {
 			t.Errorf("%s: the state for which it waits was released", name)
 		}
 		if advance(2010) != 0 {
 			t.Errorf("%s: not answered once the debt was paid", name)
 		}
-		node.Charge(h.copyTo(q.from), 10<<20)
+		node.Charge(h.serving.copyTo(q.from), 10<<20)
 		h.serving.made = 2 * serveBytes
-		if h.queueFetch(q); advance(2011) != 0 {
+		if h.serving.queueFetch(q); advance(2011) != 0 {
 			t.Errorf("%s: it cannot keep up with writes", name)
 		}
 	}

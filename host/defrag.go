@@ -3,6 +3,7 @@ package host
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -22,13 +23,6 @@ type defragmenter struct {
 	rested  pbft.Ticks // no run starts before this, so that clients cannot keep the disk busy
 }
 
-// Defragment serves machine.Defragment.
-func (s *scoped) Defragment() {
-	if s.usage != nil {
-		s.usage.defragment = true
-	}
-}
-
 func (d *defragmenter) request(hash wire.Digest) {
 	if len(d.waiting) < maxDefrags && !slices.Contains(d.waiting, hash) {
 		d.waiting = append(d.waiting, hash)
@@ -41,36 +35,35 @@ func (d *defragmenter) includes(hash wire.Digest) bool {
 	return d.running != nil && d.current == hash || slices.Contains(d.waiting, hash)
 }
 
-// advanceDefrag takes the next step, if there is one.
-func (h *Host) advanceDefrag() {
-	d := &h.defrag
-	if !d.busy() || h.state.partial || h.stateSync.wanted != nil || h.now < d.rested {
+// advance takes the next step, if there is one.
+func (d *defragmenter) advance(now pbft.Ticks, s *localState, x *exec.Executor) {
+	if !d.busy() || s.Partial || now < d.rested {
 		return
 	}
 	if d.running == nil {
-		d.current, d.waiting, d.began = d.waiting[0], d.waiting[1:], h.now
-		k := (&tracked{store: h.rows}).describeKeyspace(d.current)
+		d.current, d.waiting, d.began = d.waiting[0], d.waiting[1:], now
+		k := x.Describe(d.current)
 		if !k.Counted {
-			k.Bytes = h.rows.DiskBytes(k.Hash)
+			k.Bytes = s.Rows.DiskBytes(k.Hash)
 		}
-		d.running = h.rows.Defragment(k.Hash, k.Bytes)
+		d.running = s.Rows.Defragment(k.Hash, k.Bytes)
 	}
 	switch d.running.Step() {
 	case engine.DefragNeedsVersion:
-		h.checkpoints.retake(&h.state)
+		s.checkpoints.retake(s.Seq)
 	case engine.DefragDone:
-		d.running, d.rested = nil, h.now+(h.now-d.began)
+		d.running, d.rested = nil, now+(now-d.began)
 	}
 }
 
 // retake replaces the only checkpoint of an idle replica by a new version of the same
 // state, which releases the files that the old version holds on to.
-func (k *checkpointer) retake(g *groupState) {
-	if len(k.points) != 1 || k.points[0].seq != g.seq || uint64(k.settled) < g.seq || len(k.jobs.pending) > 0 || k.retaken != nil {
+func (k *checkpointer) retake(seq uint64) {
+	if len(k.points) != 1 || k.points[0].seq != seq || uint64(k.settled) < seq || len(k.jobs.pending) > 0 || k.retaken != nil {
 		return
 	}
 	old := k.points[0]
-	k.retaken = k.rows.Freeze(g.seq, old.version.Head().Record)
+	k.retaken = k.rows.Freeze(seq, old.version.Head().Record)
 	k.rows.Hash(k.retaken, false, nil, func(wire.Digest) {
 		fresh := *old
 		fresh.version, k.retaken = k.retaken, nil

@@ -15,5 +15,9 @@
 // Sessions and cached results are rows like any other, under the state root:
 // a request executes at most once at every replica, also after restarts [I3].
 //
+// Package host/internal/exec executes batches and reads, and Host carries out what it
+// returns. Fetching a state, serving one, proofs and watches each have a type of
+// their own. A Learner is only the fetching part, and a Remains only the executing one.
+//
 // Sources: docs/internals/protocol.
 package host

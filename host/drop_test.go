@@ -5,16 +5,16 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 // storeAt returns a lone replica of the store, and a function that executes one operation.
 func storeAt(t *testing.T, version int) (*lone, func(kv.Op) kv.Result) {
 	l, number := newLone(t), uint64(0)
-	l.host.o.Machine, l.host.o.Protocol = kv.Machine{}, version
+	l.host.exec.Machine, l.host.exec.Founded = kv.Machine{}, version
 	return l, func(op kv.Op) kv.Result {
 		t.Helper()
 		number++
@@ -34,7 +34,7 @@ func storeAt(t *testing.T, version int) (*lone, func(kv.Op) kv.Result) {
 func TestDropFinishesWithoutRequests(t *testing.T) {
 	for _, lock := range []bool{true, false} {
 		l, run := storeAt(t, protocol.Newest)
-		for batch := range deleteRows / kv.MaxTxnOps { // two rows for each key
+		for batch := range exec.DeleteRows / kv.MaxTxnOps { // two rows for each key
 			var puts kv.Txn
 			for i := range kv.MaxTxnOps {
 				puts.Then = append(puts.Then, kv.Put{Key: fmt.Append(nil, batch, "/", i)})
@@ -43,7 +43,7 @@ func TestDropFinishesWithoutRequests(t *testing.T) {
 		}
 		before := run(kv.Access{Do: kv.UserAdd, User: "ann"}).Revision
 		read := l.request(2, 1, 0, string(kv.Range{Interval: kv.Prefix([]byte("1/"))}.Encode()))
-		if reply := l.ask(read); len(reply.Result) <= keptResult {
+		if reply := l.ask(read); len(reply.Result) <= exec.KeptResult {
 			t.Fatalf("the ordered read has %d bytes", len(reply.Result))
 		}
 		l.host.DiskFull(true)
@@ -56,9 +56,10 @@ func TestDropFinishesWithoutRequests(t *testing.T) {
 			l.round()
 			defragments = defragments || l.host.defrag.includes(hash)
 		}
-		x := &tracked{store: l.host.rows}
-		x.scopeOf(hash, partMachine).Scan(nil, nil, func(_, _ []byte) bool { rows++; return true })
-		if k := x.describeKeyspace(hash); k.Bytes != 0 || k.Deleting || rows != 1 || !defragments || l.host.Due() != 0 {
+		end := rowKey("")
+		end[len(end)-1]++
+		l.host.state.Rows.Scan(rowKey(""), end, false, func([]byte, int, func() []byte) bool { rows++; return true })
+		if k := l.host.exec.Describe(hash); k.Bytes != 0 || k.Deleting || rows != 1 || !defragments || l.host.Due() != 0 {
 			t.Fatalf("%d rows remain of %+v; defragmented: %v; due at %d", rows, k, defragments, l.host.Due())
 		}
 		l.host.DiskFull(false)
@@ -93,22 +94,6 @@ func TestDropNeedsRootAndProtocol3(t *testing.T) {
 	}
 }
 
-func TestDropIgnoresTheQuota(t *testing.T) {
-	h := &Host{rows: newEngine(t), cfg: &pbft.Config{}}
-	for _, x := range []struct {
-		op   kv.Op
-		want pbft.ReplyStatus
-	}{{kv.Put{Key: []byte("k")}, pbft.Done}, {kv.Put{Key: []byte("k")}, pbft.OverQuota}, {kv.Drop{}, pbft.Done}, {kv.Put{Key: []byte("k")}, pbft.Done}} {
-		h.inSlot(protocol.Newest, func(slot *tracked) {
-			slot.continueDeletions(kv.Machine{}, [][]byte{tenant})
-			call := machine.Call{Protocol: protocol.Newest, Op: x.op.Encode(), Limits: machine.Limits{QuotaBytes: 20}}
-			if _, status := executeLimited(kv.Machine{}, slot.metered(tenant), call); status != x.want {
-				t.Fatalf("%T: status %d, want %d", x.op, status, x.want)
-			}
-		})
-	}
-}
-
 func TestFullDiskTakesFewDropsOfEmptyKeyspaces(t *testing.T) {
 	for _, x := range []struct {
 		version, admitted int
@@ -126,29 +111,5 @@ func TestFullDiskTakesFewDropsOfEmptyKeyspaces(t *testing.T) {
 		if status := l.ask(l.request(1, 1, 0, string(x.op.Encode()))).Status; status != x.want || status == pbft.Done && l.host.emptyDrops != x.admitted+1 {
 			t.Errorf("%+v: status %d after %d drops", x, status, l.host.emptyDrops)
 		}
-	}
-}
-
-// A restore can leave a keyspace partly deleted, without the task that would finish it.
-func TestProtocol2LeavesADeletionToRequests(t *testing.T) {
-	h, m, keyspace := newLone(t).host, kv.Machine{}, []byte("space")
-	x := &tracked{store: h.rows, protocol: protocol.V2}
-	rows := x.metered(keyspace)
-	for i := range 2*deleteRows + 1 { // three steps
-		rows.Set(fmt.Append(nil, "row", i), nil)
-	}
-	x.deleteKeyspace(m, sha256.Sum256(keyspace))
-	h.saveUsage(x)
-
-	x = &tracked{store: h.rows, protocol: protocol.V2}
-	x.continueDeletions(m, [][]byte{keyspace})
-	rows = x.metered(keyspace)
-	for i, want := range []pbft.ReplyStatus{pbft.Refused, pbft.Done} {
-		if _, status := executeLimited(m, rows, machine.Call{Protocol: protocol.V2, Op: kv.Put{Key: []byte("k")}.Encode()}); status != want {
-			t.Fatalf("request %d has status %d, not %d", i+1, status, want)
-		}
-	}
-	if rows.usage.defragment {
-		t.Error("the last step asks for a defragmentation, which moves a checkpoint")
 	}
 }

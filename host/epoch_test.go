@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -246,9 +247,9 @@ func (s *squad) chain(m *seat) (list []*pbft.Closing) {
 func (s *squad) same(members ...*seat) {
 	s.t.Helper()
 	for _, m := range members {
-		want := members[0].host.state
-		if m.host.state != want || m.host.cfg.Epoch != members[0].host.cfg.Epoch {
-			s.t.Fatalf("one is at slot %d of epoch %d, another at %d of %d", want.seq, members[0].host.cfg.Epoch, m.host.state.seq, m.host.cfg.Epoch)
+		want := members[0].host.state.Record
+		if m.host.state.Record != want || m.host.cfg.Epoch != members[0].host.cfg.Epoch {
+			s.t.Fatalf("one is at slot %d of epoch %d, another at %d of %d", want.Seq, members[0].host.cfg.Epoch, m.host.state.Seq, m.host.cfg.Epoch)
 		}
 	}
 }
@@ -399,15 +400,15 @@ func TestRenewalsAreFew(t *testing.T) {
 		return s.all[0].host.cfg.Epoch
 	}
 	key := byte(3)
-	for n := range byte(mostRenewals) {
+	for n := range byte(exec.MostRenewals) {
 		renew(key, 20+n)
 		key = 20 + n
 	}
-	if e := renew(key, 40); e != mostRenewals {
-		t.Fatalf("I9: epoch %d after %d renewals in a moment", e, mostRenewals+1)
+	if e := renew(key, 40); e != exec.MostRenewals {
+		t.Fatalf("I9: epoch %d after %d renewals in a moment", e, exec.MostRenewals+1)
 	}
-	s.wall += renewEvery
-	if e := renew(key, 41); e != mostRenewals+1 {
+	s.wall += exec.RenewEvery
+	if e := renew(key, 41); e != exec.MostRenewals+1 {
 		t.Fatalf("an hour later: epoch %d", e)
 	}
 }

@@ -2,6 +2,7 @@ package host
 
 import (
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -33,6 +34,34 @@ func (c *epochChain) retained(flushed uint64) (records [][]byte) {
 		}
 	}
 	return records
+}
+
+// replayEnded calls execute for the slots above the rows in epochs that have ended, with x in
+// each slot's epoch. logs has one entry for each known epoch.
+func (c *epochChain) replayEnded(logs []*pbft.Restore, s *localState, x *exec.Executor, execute func(*pbft.Ordered)) {
+	for i, log := range logs[:len(logs)-1] {
+		x.Enter(c.known[i].forExecution())
+		if !s.Partial && s.Seq < uint64(c.known[i+1].cfg.Base.Seq) {
+			log.Repeat(s.applied(), execute)
+		}
+	}
+}
+
+// relink gives the rows the closings that only the log has, since a crash may have cost them,
+// and then links the present epoch to the earlier ones that only the rows have.
+func (c *epochChain) relink(s *localState) {
+	if len(c.known) == 1 {
+		return
+	}
+	for _, e := range c.known[1:] {
+		e.keepClosing(s)
+	}
+	present := c.present().cfg
+	for cfg := Newest(c.known[0].cfg, s.store, nil); cfg != nil; cfg = cfg.Before { // the rows may know of later ones
+		if cfg.Epoch == present.Epoch {
+			present.Before = cfg.Before
+		}
+	}
 }
 
 // noticeLimiter rate-limits the answers to senders that are in another epoch: one per

@@ -2,8 +2,10 @@ package host
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -65,21 +67,30 @@ func (h *Host) onProbe(key auth.PublicKey, p *pbft.Probe) bool {
 		p = &pbft.Probe{Nonce: p.Nonce}
 	}
 	r := h.report(p)
-	r.Shown = h.visibleEvidence(key, r.Shown)
+	r.Shown = visibleEvidence(h.exec, key, r.Shown)
 	if h.full && r.State == "" {
 		r.State = control.DiskFull
 	}
 	f := r.Frame(h.cfg, h.self)
 	h.shown[key] += len(f.Raw())
-	h.o.Outbox.ToClient(key, f)
+	h.outbox.ToClient(key, f)
 	return worth
+}
+
+// visibleEvidence removes the items that could show a key the data of keyspaces that it
+// may not read. Signed items hold digests, but the others are whatever a replica has sent.
+func visibleEvidence(x *exec.Executor, key auth.PublicKey, items []*pbft.Evidence) []*pbft.Evidence {
+	if x.SeesAllData(key) {
+		return items
+	}
+	return slices.DeleteFunc(items, func(e *pbft.Evidence) bool { return !e.Charge.Signed() })
 }
 
 // report is where the replica stands and what evidence it holds. p is what was
 // asked.
 func (h *Host) report(p *pbft.Probe) *pbft.Report {
 	if h.replica == nil {
-		return &pbft.Report{Nonce: p.Nonce, Executed: pbft.Seq(h.state.seq), Stable: h.checkpoints.stable, State: "replaced: another node has its place"}
+		return &pbft.Report{Nonce: p.Nonce, Executed: pbft.Seq(h.state.Seq), Stable: h.state.checkpoints.stable, State: "replaced: another node has its place"}
 	}
 	r := h.replica.Report(p.Nonce)
 	h.book.Answer(p, r)

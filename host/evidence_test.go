@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -172,5 +173,19 @@ func TestOnlyWhatHoldsIsFiled(t *testing.T) {
 	last := m.events[len(m.events)-1]
 	if len(m.recorded) != 0 || last.Reason != pbft.ReasonUnproven || last.Peer != 3 {
 		t.Errorf("I6: recorded %v, last event %+v", m.recorded, last)
+	}
+}
+
+func TestConfinedKeysSeeOnlySignedEvidence(t *testing.T) {
+	const free, confined, operator, member, retired = 1, 2, 3, 4, 5
+	l := newLone(t)
+	l.cfg.Members = []auth.PublicKey{{member}}
+	l.host.exec.Control().Policy = &directory.Policy{Operators: []auth.PublicKey{{operator}},
+		Clients: []directory.Client{{Key: auth.PublicKey{free}}, {Key: auth.PublicKey{confined}, Keyspaces: []string{"a"}}}}
+	for key, want := range map[byte]int{free: 2, confined: 1, operator: 2, member: 2, retired: 1} {
+		got := visibleEvidence(l.host.exec, auth.PublicKey{key}, []*pbft.Evidence{{Charge: pbft.ChargeEquivocation}, {Charge: pbft.ChargeJunk}})
+		if len(got) != want || !got[0].Charge.Signed() {
+			t.Errorf("key %d sees %v", key, got)
+		}
 	}
 }

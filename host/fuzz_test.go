@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -16,9 +17,9 @@ var records = []struct {
 	sample []byte
 	again  func(b []byte) ([]byte, error)
 }{
-	{(&groupState{seq: 9, time: 8, history: wire.Digest{7}, bytes: 6, boundary: 5, partial: true}).encode(), func(b []byte) ([]byte, error) {
-		g, err := decodeState(b)
-		return g.encode(), err
+	{(&exec.Record{Seq: 9, Time: 8, History: wire.Digest{7}, Next: wire.Digest{6}, Partial: true}).Encode(), func(b []byte) ([]byte, error) {
+		g, err := exec.DecodeRecord(b)
+		return g.Encode(), err
 	}},
 	{flushedMark(7), func(b []byte) ([]byte, error) {
 		seq, ok := flushMark(b)

@@ -11,8 +11,8 @@ func (h *Host) Lag() pbft.Seq {
 }
 
 // EstimateRows estimates the number of rows in the state, without reading the disk.
-func (h *Host) EstimateRows() uint64 { return h.rows.EstimateRows() }
+func (h *Host) EstimateRows() uint64 { return h.state.Rows.EstimateRows() }
 
 // Operations counts the state machine operations that this replica has run since it
 // started: those that were ordered, and reads that were not.
-func (h *Host) Operations() (ordered, reads uint64) { return h.orderedOps, h.readOps }
+func (h *Host) Operations() (ordered, reads uint64) { return h.exec.Operations() }

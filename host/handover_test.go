@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -90,8 +91,8 @@ func TestReturnIsComparedThroughACrash(t *testing.T) {
 	newcomer := s.replace(1, 11, s.client)
 	old.cut = true
 	var key, value []byte
-	old.rows.Scan([]byte{spacePartition}, []byte{spacePartition + 1}, func(k, v []byte) bool {
-		if k[33] == partMachine && bytes.Equal(v, []byte("ab")) {
+	old.rows.Scan([]byte{engine.SpaceRows}, []byte{engine.SpaceRows + 1}, func(k, v []byte) bool {
+		if bytes.HasPrefix(k, rowKey("")) && bytes.Equal(v, []byte("ab")) {
 			key, value = bytes.Clone(k), bytes.Clone(v)
 		}
 		return true
@@ -112,7 +113,7 @@ func TestReturnIsComparedThroughACrash(t *testing.T) {
 		t.Errorf("it votes and answers with %q where %q is certified", got, value)
 	}
 	newcomer.start(false, chain) // and then not again
-	if newcomer.host.state.partial {
+	if newcomer.host.state.Partial {
 		t.Error("rows that were compared are fetched again")
 	}
 }
@@ -165,8 +166,8 @@ func TestLastWordOfASilentPrimary(t *testing.T) {
 	ask()
 	s.run(3)
 	silent = true
-	before := s.all[2].host.state.seq
-	if s.all[1].host.state.seq != before+1 {
+	before := s.all[2].host.state.Seq
+	if s.all[1].host.state.Seq != before+1 {
 		t.Fatal("the attack did not get so far")
 	}
 	var w wire.Writer // a status without questions or claims
@@ -185,7 +186,7 @@ func TestLastWordOfASilentPrimary(t *testing.T) {
 			m.round(func() { m.host.Receive(Source{Replica: 0}, word) })
 		}
 		ask()
-		if s.run(10); s.all[2].host.state.seq > before && s.all[3].host.state.seq > before {
+		if s.run(10); s.all[2].host.state.Seq > before && s.all[3].host.state.Seq > before {
 			return
 		}
 	}

@@ -17,8 +17,8 @@ func (h *Host) Held(tell func(what string, have, most int)) {
 	}
 	tell("steps whose messages wait for a sync", len(h.barrier.gates), mostGates)
 	// L slots above the last root; after a start all that the log repeated.
-	tell("checkpoints", len(h.checkpoints.points), int(h.cfg.Params.Log)+len(h.cfg.Members)+guests+2+h.checkpoints.repeated)
-	tell("watchers", len(h.watchers), pbft.MaxWatches)
+	tell("checkpoints", len(h.state.checkpoints.points), int(h.cfg.Params.Log)+len(h.cfg.Members)+guests+2+h.state.checkpoints.repeated)
+	tell("watchers", len(h.watchers.list), pbft.MaxWatches)
 	tell("questions for a state", len(h.serving.queue), servePerPeer*(len(h.cfg.Members)+guests))
 }
 

@@ -4,10 +4,9 @@ import (
 	"errors"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -93,57 +92,53 @@ type Options struct {
 
 // Host is one replica of one group. It is not safe for concurrent use.
 type Host struct {
+	endpoint
 	o       Options
-	cfg     *pbft.Config             // of the present epoch
-	conf    *placement.Configuration // likewise
-	self    int                      // in it
-	replica *pbft.Replica
+	replica *pbft.Replica // nil while Open repeats earlier epochs, and once retired
 	opener  *pbft.Opener
 	book    *pbft.Book
 	eff     pbft.Effects
 	inputs  []pbft.Input // made while effects are applied, at most a few
-	state   groupState
 	halt    pbft.Reason
 	full    bool // the disk is
 
 	emptyDrops int // admitted since full changed; see maxEmptyDrops
-	now        pbft.Ticks
 	wall       int64
 	boot       uint64
-	compared   bool // the log names a state of this key's own that was durable
 
-	orderedOps, readOps uint64 // see Operations
+	state     *localState
+	exec      *exec.Executor
+	barrier   syncBarrier
+	epochs    epochChain
+	notices   noticeLimiter
+	bye       farewell // once retired
+	flushFrom uint64   // the log waits for a flush of this slot or a later one; 0: it does not
+	stopping  bool
+	parked    uint64 // the last slot that a clean stop has copied to the Store
+	serving   serving
+	prover    prover
+	watchers  watchers
+	stateSync stateSync
+	defrag    defragmenter
 
-	control     controlState
-	barrier     syncBarrier
-	epochs      epochChain
-	notices     noticeLimiter
-	bye         *farewell // nil: this replica is a member
-	jobs        background
-	rows        *engine.Engine
-	flushFrom   uint64 // the log waits for a flush of this slot or a later one; 0: it does not
-	stopping    bool
-	parked      uint64 // the last slot that a clean stop has copied to the Store
-	checkpoints checkpointer
-	serving     serving
-	proofs      proofQueue
-	stateSync   stateSync
-	defrag      defragmenter
-
-	shown     map[auth.PublicKey]int // bytes of reports since shownAt, by client
-	shownAt   pbft.Ticks
-	watchers  []watcher // by arrival, at most pbft.MaxWatches
-	readsLeft int       // what reads may still cost in this round
-	due       int64     // see Due, as of the slot before dueAfter
-	dueAfter  uint64
-	looked    struct { // by look
-		request *pbft.Request
-		seq     uint64
-		session *session
-	}
+	shown   map[auth.PublicKey]int // bytes of reports since shownAt, by client
+	shownAt pbft.Ticks
 
 	minViewTimeout pbft.Ticks
-	sharedCopies   *flow.Copies // see copies
+}
+
+// SessionLimits bound what one client can make every replica keep. They are
+// the same at every replica: they decide results.
+type SessionLimits struct {
+	Expiry  int64  // E: milliseconds without use after which a session is over
+	Window  uint64 // numbers above acked that may execute
+	Records int    // session records of one client in one keyspace
+	Cached  uint64 // bytes of results kept of one session
+}
+
+// DefaultSessions are the limits of docs/reference/configuration-and-limits.md.
+func DefaultSessions() SessionLimits {
+	return SessionLimits{Expiry: 3_600_000, Window: 64, Records: 256, Cached: 4 << 20}
 }
 
 // Recovery is what the driver read before it opens a Host.
@@ -161,25 +156,26 @@ var ErrRowsLost = errors.New("the store is older than the WAL requires, and ther
 // Open restores a host from its log and rows. It may append to the log and
 // send; the first sync that the driver makes covers it.
 func Open(o Options, rec Recovery) (*Host, error) {
-	h, logs, err := load(o, rec)
-	if errors.Is(err, ErrRowsLost) && len(h.epochs.present().cfg.Members) > 1 {
-		h.lost()
+	disk, err := load(o, rec, (*pbft.Restore).Record)
+	if errors.Is(err, ErrRowsLost) && len(disk.epochs.present().cfg.Members) > 1 {
+		disk.state.lost()
 	} else if err != nil {
 		return nil, err
 	}
-	if len(rec.Epochs) > 0 && !h.compared && h.o.Store.Applied() > 0 { // its rows are compared with what the others certify
-		h.state = groupState{}
-		h.lost()
+	h, logs := newHost(o, rec, disk), disk.logs
+	if len(rec.Epochs) > 0 && !disk.compared && o.Store.Applied() > 0 { // its rows are compared with what the others certify
+		h.state.Record = exec.Record{}
+		h.state.lost()
 	}
-	h.checkpoints.stable, h.checkpoints.signed = logs[len(logs)-1].Kept()
-	if err := h.openRows(h.checkpoints.stable); err != nil {
+	h.state.checkpoints.stable, h.state.checkpoints.signed = logs[len(logs)-1].Kept()
+	if err := h.state.open(&o, h.state.checkpoints.stable); err != nil {
 		return nil, err
 	}
-	defer h.rows.EndReads()
-	defer func() { h.jobs.start = o.Beside }() // the replay waits for its jobs, which bounds its memory
-	h.settle()
-	if h.state.seq > 0 && !h.state.partial {
-		h.checkpoint(false, true)
+	defer h.state.Rows.EndReads()
+	defer h.state.runBeside(&o) // the replay waits for its jobs, which bounds its memory
+	h.state.settle(h.barrier.synced)
+	if h.state.Seq > 0 && !h.state.Partial {
+		h.state.checkpoint(false)
 	}
 	if err := h.repeat(logs, rec.Epochs); err != nil {
 		return nil, err
@@ -189,41 +185,64 @@ func Open(o Options, rec Recovery) (*Host, error) {
 			h.Close()
 			return nil, ErrNotMember
 		}
-		h.checkpoints.repeated = len(h.checkpoints.points)
+		h.state.checkpoints.repeated = len(h.state.checkpoints.points)
 		h.leave()
 		return h, h.Err()
 	}
 	for _, e := range o.Evidence {
 		h.book.Add(e)
 	}
-	h.checkpoints.signed = nil
-	h.rows.DropParked()
+	h.state.checkpoints.signed = nil
+	h.state.Rows.DropParked()
 	return h, h.Err()
+}
+
+// newHost joins the parts of a Host.
+func newHost(o Options, rec Recovery, disk *onDisk) *Host {
+	h := &Host{o: o, boot: rec.Boot, state: disk.state, exec: disk.executor(&o), epochs: disk.epochs,
+		endpoint: endpoint{cfg: o.Config, outbox: o.Outbox, onEvent: o.Event},
+		barrier:  syncBarrier{log: o.Log, synced: rec.Next - 1, last: rec.Next - 1}}
+	h.state.hashed = h.hashed
+	h.stateSync = stateSync{at: &h.endpoint, state: h.state, boot: rec.Boot, preempt: h.enter}
+	h.serving = serving{at: &h.endpoint, state: h.state, sync: &h.stateSync, copies: new(flow.Copies)}
+	h.prover = prover{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec}
+	h.watchers = watchers{at: &h.endpoint, state: h.state, exec: h.exec}
+	return h
 }
 
 // Begin opens a round.
 func (h *Host) Begin(now pbft.Ticks, wall int64) {
 	h.now, h.wall = now, wall
-	h.readsLeft = maxReadCost
-	if s := h.controlled(); s != nil && h.replica != nil {
+	h.exec.BeginRound()
+	if s := h.exec.Control(); s != nil && h.replica != nil {
 		h.replica.SetViewTimeout(max(pbft.Ticks(s.Policy.Settings.ViewTimeout/10), h.minViewTimeout))
-		if h.Protocol() >= protocol.V3 {
+		if h.exec.Rules().Announcements {
 			h.replica.EnableAnnouncements()
 		}
 	}
 	h.step(pbft.Clock{Now: now, Wall: wall})
 	h.tellAll()
-	h.serve()
-	h.serveProofs()
-	h.advanceTransfer()
-	h.advanceDefrag()
+	if h.serving.refill() {
+		h.state.checkpoints.endPins(now, h.full, h.defrag.busy())
+	}
+	h.serving.serve()
+	h.prover.serve()
+	h.stateSync.advance()
+	if h.stateSync.wanted == nil {
+		h.defrag.advance(now, h.state, h.exec)
+	}
 	h.drain()
 }
 
 // End closes a round: what came in it is proposed.
 func (h *Host) End() {
 	h.step(pbft.Flush{})
-	h.rows.EndReads()
+	h.state.Rows.EndReads()
+}
+
+// Wakes reports whether a Begin is wanted at the next tick.
+func (h *Host) Wakes() bool {
+	return h.eff.Wake || h.retired || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.prover.queue.waiting > 0 || h.defrag.busy()
 }
 
 // LinkUp says that a link to another replica was made or has drained.
@@ -241,9 +260,9 @@ func (h *Host) Stop() {
 
 // park gives the Store a copy of the slots that only the log holds, during a clean stop.
 func (h *Host) park() {
-	if h.stopping && h.parked != h.state.seq {
-		h.parked = h.state.seq
-		h.rows.Park(h.state.seq, h.state.encode())
+	if h.stopping && h.parked != h.state.Seq {
+		h.parked = h.state.Seq
+		h.state.Rows.Park(h.state.Seq, h.state.Encode())
 	}
 }
 
@@ -265,7 +284,7 @@ func (h *Host) Synced(position uint64) {
 		return
 	}
 	h.barrier.release(h.sendAll)
-	h.settle()
+	h.state.settle(h.barrier.synced)
 	h.step(pbft.Synced{Records: h.barrier.durable})
 	h.park()
 	h.installed(position)
@@ -279,21 +298,16 @@ func (h *Host) Halted() pbft.Reason { return h.halt }
 func (h *Host) Report() *pbft.Report { return h.report(&pbft.Probe{}) }
 
 // Err is the first error of the state; the driver ends the process.
-func (h *Host) Err() error { return errors.Join(h.jobs.err, h.rows.Err()) }
+func (h *Host) Err() error { return h.state.Err() }
 
 // Close lets go of the store. Nothing runs beside any more.
 func (h *Host) Close() {
-	if t := h.stateSync.transfer; t != nil && t.into != nil {
-		t.into.Close()
-	}
-	if h.rows != nil { // else it was never opened
-		h.rows.EndReads()
-	}
-	h.checkpoints.releaseAll()
+	h.stateSync.close()
+	h.state.close()
 }
 
 // Stable is the newest stable checkpoint's slot.
-func (h *Host) Stable() pbft.Seq { return h.checkpoints.stable }
+func (h *Host) Stable() pbft.Seq { return h.state.checkpoints.stable }
 
 // step runs the core on one input and on all that follow from it here.
 func (h *Host) step(in pbft.Input) {
@@ -327,7 +341,7 @@ func (h *Host) apply() {
 		h.execute(&e.Execute[i])
 	}
 	for range e.Roots {
-		h.checkpoint(false, false)
+		h.sign(false)
 	}
 	for _, r := range e.Refused {
 		h.reply(r.Request, pbft.Reply{Status: r.Status})
@@ -339,17 +353,17 @@ func (h *Host) apply() {
 		h.accuse(x)
 	}
 	if e.Stable != nil {
-		h.checkpoints.stable, h.checkpoints.stableAt = e.Stable.Seq, h.barrier.last
-		if uint64(e.Stable.Seq) >= h.state.seq { // idle or behind: no other sync may come to settle it
+		h.state.checkpoints.stable, h.state.checkpoints.stableAt = e.Stable.Seq, h.barrier.last
+		if uint64(e.Stable.Seq) >= h.state.Seq { // idle or behind: no other sync may come to settle it
 			h.barrier.needSync = true
 		}
-		h.checkpoints.retire(h.now)
+		h.state.checkpoints.retire(h.now)
 		if len(e.Stable.Frames()) >= h.cfg.Size().Quorum() {
-			h.checkpoints.certificate = e.Stable
-			h.control.changes++
+			h.state.checkpoints.certificate = e.Stable
+			h.state.checkpoints.changes++
 		}
 		h.closed(e.Stable)
-		h.settle()
+		h.state.settle(h.barrier.synced)
 	}
 	if e.Transfer != nil {
 		h.stateSync.wanted = e.Transfer
@@ -368,19 +382,13 @@ func (h *Host) apply() {
 func (h *Host) sendAll(sends []pbft.Send) {
 	for _, s := range sends {
 		if s.To != pbft.ToAll {
-			h.o.Outbox.ToReplica(s.To, s.Frame)
+			h.outbox.ToReplica(s.To, s.Frame)
 			continue
 		}
 		for id := range h.cfg.Members {
 			if id != h.self {
-				h.o.Outbox.ToReplica(id, s.Frame)
+				h.outbox.ToReplica(id, s.Frame)
 			}
 		}
-	}
-}
-
-func (h *Host) event(e pbft.Event) {
-	if h.o.Event != nil {
-		h.o.Event(e)
 	}
 }

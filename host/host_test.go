@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -151,10 +151,7 @@ func (l *lone) round(frames ...*wire.Frame) {
 }
 
 // root is the state root after the last executed slot.
-func (l *lone) root() wire.Digest {
-	l.host.checkpoint(false, true)
-	return l.host.checkpoints.points[len(l.host.checkpoints.points)-1].root
-}
+func (l *lone) root() wire.Digest { return l.host.state.checkpoint(false).root }
 
 func (l *lone) request(session byte, number, acked uint64, ops ...string) *wire.Frame {
 	q := pbft.Request{Keyspace: []byte("space"), Number: number, Acked: acked}
@@ -268,99 +265,6 @@ func TestExpiry(t *testing.T) {
 	}
 }
 
-func TestSessionRecordsAreBounded(t *testing.T) {
-	l := newLone(t)
-	l.limits.Records = 3
-	l.open(false)
-	for i := byte(1); i <= 3; i++ {
-		if p := l.ask(l.request(i, 1, 0, "x")); p.Status != pbft.Done {
-			t.Fatalf("session %d: %v", i, p.Status)
-		}
-	}
-	l.wall++ // sessions 1 to 3 were opened a millisecond earlier
-	first := l.old(1, 2)
-	l.round(first) // session 1 is used again, so session 2 is the oldest
-	if p := l.ask(l.request(4, 1, 0, "x")); p.Status != pbft.Done {
-		t.Fatalf("a session too many: %v", p.Status)
-	}
-	if p := l.ask(l.old(1, 3)); p.Status != pbft.Done {
-		t.Fatalf("a session in use was dropped: %v", p.Status)
-	}
-	if p := l.ask(l.old(2, 1)); p.Status != pbft.Expired { // not executed again [I3]
-		t.Fatalf("a request of the dropped session: %v", p.Status)
-	}
-	l.wall += l.limits.Expiry + 2
-	if p := l.ask(l.request(5, 1, 0, "y")); p.Status != pbft.Done {
-		t.Fatalf("a session after the others expired: %v", p.Status)
-	}
-	rows := 0
-	l.host.rows.Scan([]byte{spacePartition}, []byte{spacePartition + 1}, false, func(key []byte, _ int, _ func() []byte) bool {
-		if len(key) > 34 && key[33] == partSessions && !bytes.Equal(key[34:], usageKey) {
-			rows++
-		}
-		return true
-	})
-	if rows != 3 { // a session, a result, the floor
-		t.Fatalf("%d session rows are kept of one live session", rows)
-	}
-}
-
-// scanned counts scans.
-type scanned struct {
-	machine.Rows
-	scans int
-}
-
-func (s *scanned) Scan(lo, hi []byte, yield func(key, value []byte) bool) {
-	s.scans++
-	s.Rows.Scan(lo, hi, yield)
-}
-
-// A client that opens a session for each request makes few of them look at its
-// other sessions, and loses none that it has just used.
-func TestManySessionsCostLittle(t *testing.T) {
-	l := newLone(t)
-	l.limits.Records = 64
-	l.open(false)
-	space := &scanned{Rows: (&tracked{store: newEngine(t)}).scope([]byte("space"), partSessions)}
-	ask := func(i int) *pbft.Request {
-		q := pbft.Request{Keyspace: []byte("space"), Number: 1}
-		binary.BigEndian.PutUint64(q.Session[:], uint64(l.wall+int64(i)))
-		binary.BigEndian.PutUint64(q.Session[8:], uint64(i))
-		return pbft.NewRequest(l.cfg, l.client, q, nil)
-	}
-	looked, kept := 0, 0
-	for i := range 1000 {
-		q := ask(i)
-		before := space.scans
-		s := l.host.openSession(space, q, l.wall+int64(i)-5)
-		if s.verdict != verdictRun {
-			t.Fatalf("session %d: verdict %d", i, s.verdict)
-		}
-		s.save(space, q, &pbft.Reply{Status: pbft.Done}, l.wall+int64(i)-5, l.wall+int64(i)-5)
-		if space.scans > before {
-			looked++
-		}
-		if c := clientOf(space, q); c.sessions > l.limits.Records {
-			t.Fatalf("%d sessions are kept", c.sessions)
-		}
-	}
-	for i := 999; !l.host.openSession(space, ask(i), l.wall).fresh; i-- {
-		kept++
-	}
-	if looked > 1000/sweepEvery+1 || kept < l.limits.Records/2 {
-		t.Fatalf("%d of 1000 requests looked at other sessions; %d are kept", looked, kept)
-	}
-}
-
-// old is a request of a session that was opened a millisecond ago.
-func (l *lone) old(session byte, number uint64) *wire.Frame {
-	q := pbft.Request{Keyspace: []byte("space"), Number: number}
-	binary.BigEndian.PutUint64(q.Session[:], uint64(l.wall-1))
-	q.Session[8] = session
-	return l.frame(q, "x")
-}
-
 func TestCachedResultsAreBounded(t *testing.T) {
 	l := newLone(t)
 	l.limits.Cached = 100
@@ -419,10 +323,5 @@ func TestRowsLost(t *testing.T) {
 	}
 }
 
-func newEngine(t *testing.T) *engine.Engine {
-	e, err := engine.Open(engine.Options{Store: storage.NewMemRows()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return e
-}
+// rowKey is the engine's key of a machine row in the keyspace that the tests use.
+func rowKey(key string) []byte { return append(exec.MachinePrefix([]byte("space")), key...) }

@@ -12,24 +12,35 @@ import (
 
 // fetchRows searches for rows that differ and asks for them. When none is left it installs
 // the state; the core hears of that once it is durable.
-func (h *Host) fetchRows(t *transfer) {
-	if !t.searching && !t.searched && len(t.missing) < rowWindow && h.now >= t.rested {
+func (s *stateSync) fetchRows(t *transfer) {
+	if !t.searching && !t.searched && len(t.missing) < rowWindow && s.at.now >= t.rested {
 		t.searching = true
 		t.into.Search(func(f engine.Found) {
-			t.searching, t.searched, t.rested = false, f.Over, h.now+pbft.Ticks(f.Cost/searchRate)
+			t.searching, t.searched, t.rested = false, f.Over, s.at.now+pbft.Ticks(f.Cost/searchRate)
 			t.stats.Looked += f.Looked
 			t.miss(f.Missing)
-			if !h.enter() { // else this transfer is over
-				h.advanceTransfer()
+			if s.preempt == nil || !s.preempt() { // else this transfer is over
+				s.advance()
 			}
 		})
 	}
-	if t == h.stateSync.transfer && !t.done && t.askRows() {
-		h.state = t.record
-		h.control.reset()
-		t.into.Install(h.state.seq, h.state.encode())
-		t.done, h.stateSync.needFlush = true, true
+	if t == s.transfer && !t.done && t.askRows() {
+		s.state.Replace(t.record)
+		t.into.Install(s.state.Seq, s.state.Encode())
+		t.done, s.needFlush = true, true
 	}
+}
+
+// takeFlush reports whether an installed state waits for a flush, and forgets it.
+func (s *stateSync) takeFlush() bool {
+	need := s.needFlush
+	s.needFlush = false
+	return need
+}
+
+// durable reports whether a flush up to a slot covers the state that was installed.
+func (s *stateSync) durable(flushed uint64) bool {
+	return s.transfer != nil && s.transfer.done && flushed == s.state.Seq
 }
 
 // askRows asks for missing rows and reports whether all rows are as they should be.
@@ -70,9 +81,8 @@ func (t *transfer) takeRows(a *ask, items [][]byte) bool {
 // NeedsFlush reports whether the rows must become durable soon, and forgets
 // it: the driver flushes them and calls Flushed.
 func (h *Host) NeedsFlush() bool {
-	need := h.stateSync.needFlush
-	h.stateSync.needFlush = false
-	if h.flushFrom != 0 && h.o.Store.Applied() >= h.flushFrom {
+	need := h.stateSync.takeFlush()
+	if h.flushFrom != 0 && h.state.store.Applied() >= h.flushFrom {
 		need, h.flushFrom = true, 0
 	}
 	return need
@@ -81,7 +91,7 @@ func (h *Host) NeedsFlush() bool {
 // Flushed says that the rows are durable up to the step of a slot. A state that
 // was installed counts once the log says so too (D4).
 func (h *Host) Flushed(seq uint64) {
-	if h.stateSync.transfer == nil || !h.stateSync.transfer.done || seq != h.state.seq {
+	if !h.stateSync.durable(seq) {
 		return
 	}
 	h.stateSync.installedAt = h.barrier.appendOwn(flushedMark(seq))
@@ -94,12 +104,9 @@ func (h *Host) installed(position uint64) {
 	}
 	h.stateSync.end()
 	h.stateSync.fetched.Installed++
-	h.step(pbft.Installed{Seq: pbft.Seq(h.state.seq), Time: h.state.time, History: h.state.history, Over: h.over()})
+	h.step(pbft.Installed{Seq: pbft.Seq(h.state.Seq), Time: h.state.Time, History: h.state.History, Over: h.exec.Over()})
 	h.closed(h.epochs.closing)
-	h.dropRefusedWatchers()
-	for _, w := range slices.Clone(h.watchers) {
-		h.tellWatchers([][]byte{w.Keyspace})
-	}
-	h.checkpoint(false, false)
+	h.watchers.review()
+	h.sign(false)
 	h.drain()
 }

@@ -95,7 +95,7 @@ func (b *bulk) ToClient(_ auth.PublicKey, f *wire.Frame) { b.bytes += len(f.Raw(
 func TestOldEpochsAreNoLever(t *testing.T) {
 	m := newMember(t)
 	out := &bulk{member: m}
-	m.host.o.Outbox = out
+	m.host.outbox = out
 	closing := &pbft.Closing{Next: make([]byte, 2<<10)} // four members, one of them hostile
 	for epoch := range uint64(tellSize) {
 		m.host.o.Store.Set(closingKey(m.cfg.Group, epoch+1), encodeClosing(closing))

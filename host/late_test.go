@@ -15,7 +15,7 @@ import (
 func lateOne(t *testing.T) *squad {
 	s := newSquad(t)
 	for _, m := range s.all {
-		m.host.o.Machine = scribbler{}
+		m.host.exec.Machine = scribbler{}
 	}
 	s.all[3].cut = true
 	for i := range uint64(33) {
@@ -34,7 +34,7 @@ func lateOne(t *testing.T) *squad {
 		}
 		m.log.records = m.host.Carry(flushed)
 		m.start(false, nil)
-		m.host.o.Machine = scribbler{}
+		m.host.exec.Machine = scribbler{}
 	}
 	s.run(300)
 	return s
@@ -79,8 +79,8 @@ func TestNodesOutOfOrder(t *testing.T) {
 	late.cut = false
 	late.host.LinkUp(pbft.ToAll)
 	s.run(3000)
-	if !lied || late.host.state.seq < s.all[0].host.state.seq {
-		t.Fatalf("I9: the late one is at slot %d, the others at %d", late.host.state.seq, s.all[0].host.state.seq)
+	if !lied || late.host.state.Seq < s.all[0].host.state.Seq {
+		t.Fatalf("I9: the late one is at slot %d, the others at %d", late.host.state.Seq, s.all[0].host.state.Seq)
 	}
 }
 
@@ -128,8 +128,8 @@ func TestNodesOfOthers(t *testing.T) {
 	}
 	late.cut = false
 	late.host.LinkUp(pbft.ToAll)
-	if s.run(3000); !lied || late.host.state.seq < s.all[0].host.state.seq {
-		t.Fatalf("I9: the late one is at slot %d, the others at %d", late.host.state.seq, s.all[0].host.state.seq)
+	if s.run(3000); !lied || late.host.state.Seq < s.all[0].host.state.Seq {
+		t.Fatalf("I9: the late one is at slot %d, the others at %d", late.host.state.Seq, s.all[0].host.state.Seq)
 	}
 }
 
@@ -162,7 +162,7 @@ func TestForgedViewChangesCostTheirSender(t *testing.T) {
 				}
 			}
 		}
-		if s.run(1); s.all[1].host.state.seq > 1 && s.all[2].host.state.seq > 1 {
+		if s.run(1); s.all[1].host.state.Seq > 1 && s.all[2].host.state.Seq > 1 {
 			return
 		}
 	}
@@ -194,9 +194,9 @@ func TestOneWordForcesNoTransfer(t *testing.T) {
 	}
 	late.cut = false
 	late.host.LinkUp(pbft.ToAll)
-	if s.run(300); late.host.state.seq < s.all[0].host.state.seq || late.host.Transfers().Started > 0 {
+	if s.run(300); late.host.state.Seq < s.all[0].host.state.Seq || late.host.Transfers().Started > 0 {
 		t.Errorf("%d transfers for three slots that two correct replicas have; it is at slot %d of %d",
-			late.host.Transfers().Started, late.host.state.seq, s.all[0].host.state.seq)
+			late.host.Transfers().Started, late.host.state.Seq, s.all[0].host.state.Seq)
 	}
 }
 
@@ -242,7 +242,7 @@ func (l *loaded) run(t *testing.T, most int) int {
 	for i := range 4 {
 		m := s.add(byte(i + 1))
 		m.start(true, nil)
-		m.host.o.Machine = filler(l.heavy)
+		m.host.exec.Machine = filler(l.heavy)
 	}
 	s.run(20)
 	late := s.all[3]
@@ -309,7 +309,7 @@ func TestTransferEnds(t *testing.T) {
 	l := &loaded{every: 16, heavy: true}
 	var last pbft.Seq
 	l.turn = func() {
-		if now := l.all[0].host.checkpoints.stable; now > last {
+		if now := l.all[0].host.state.checkpoints.stable; now > last {
 			last = now
 			l.question(0, 1, pbft.StateFetch{Seq: now, Part: pbft.StateHead})
 			l.question(2, 1, pbft.StateFetch{Seq: now, Part: pbft.StateHead})
@@ -328,8 +328,8 @@ func TestLiarTakesNotTheWholeRate(t *testing.T) {
 	l.turn = func() {
 		for _, to := range []int{0, 2} {
 			h := l.all[to].host
-			for _, c := range h.checkpoints.points {
-				if key := (&tracked{}).scope([]byte("space"), partMachine).key([]byte("large")); c.root != (wire.Digest{}) && len(h.serving.queue) < 2*servePerPeer {
+			for _, c := range h.state.checkpoints.points {
+				if key := rowKey("large"); c.root != (wire.Digest{}) && len(h.serving.queue) < 2*servePerPeer {
 					for range servePerPeer {
 						l.question(to, 1, pbft.StateFetch{Seq: pbft.Seq(c.seq), Part: pbft.StateRows, Items: []pbft.StateItem{{Key: key}}})
 					}
@@ -357,18 +357,18 @@ func TestEmptyAnswersAreNotFirst(t *testing.T) {
 	m := newMember(t)
 	out := &sink{member: m}
 	h := m.host
-	h.o.Outbox = out
+	h.outbox = out
 	var work []func()
-	h.jobs.start = func(run func()) { work = append(work, run) }
-	h.rows.Write(engine.Set, []byte{spacePartition, 'r'}, make([]byte, 200_000))
-	h.checkpoints.points = []*checkpoint{{seq: 8, root: wire.Digest{1}, version: h.rows.Freeze(8, nil)}}
+	h.state.jobs.start = func(run func()) { work = append(work, run) }
+	h.state.Rows.Write(engine.Set, []byte{engine.SpaceRows, 'r'}, make([]byte, 200_000))
+	h.state.checkpoints.points = []*checkpoint{{seq: 8, root: wire.Digest{1}, version: h.state.Rows.Freeze(8, nil)}}
 	id := uint64(0)
 	for i := range 5000 {
 		h.Begin(2+pbft.Ticks(i/10), 1000) // an answer takes a millisecond
 		for by, key := range map[int]byte{2: 'x', 3: 'r'} {
 			for range servePerPeer {
 				id++
-				m.give(by, (&pbft.StateFetch{ID: id, Seq: 8, Part: pbft.StateRows, Items: []pbft.StateItem{{Key: []byte{spacePartition, key}}}}).Frame(m.cfg, by))
+				m.give(by, (&pbft.StateFetch{ID: id, Seq: 8, Part: pbft.StateRows, Items: []pbft.StateItem{{Key: []byte{engine.SpaceRows, key}}}}).Frame(m.cfg, by))
 			}
 		}
 		if len(work) > 0 {

@@ -9,7 +9,11 @@ func (p Plane) Leads() bool { return !p.Retired() && p.h.replica.Leads() }
 func (p Plane) UpToDate(seat int, since pbft.Ticks) bool { return p.h.replica.UpToDate(seat, since) }
 
 // Handover makes a primary abdicate.
-func (p Plane) Handover() { p.h.step(pbft.Handover{}) }
+func (p Plane) Handover() {
+	if !p.Retired() {
+		p.h.step(pbft.Handover{})
+	}
+}
 
 // SetMinViewTimeout sets a lower bound on the policy's view timeout, from the next round on.
 func (p Plane) SetMinViewTimeout(timeout pbft.Ticks) { p.h.minViewTimeout = timeout }

@@ -13,11 +13,11 @@ func pinned(t *testing.T) (l *lone, first pbft.Seq) {
 	l.cfg.Params.Interval, l.cfg.Params.Log, l.cfg.Params.Window = 1, 2, 1
 	l.open(true)
 	l.done(l.request(1, 1, 0, "a"), "a")
-	first = l.host.checkpoints.stable
-	l.host.queueFetch(fetch{from: 0, in: l.cfg, StateFetch: &pbft.StateFetch{Seq: first, Part: pbft.StateHead}})
+	first = l.host.state.checkpoints.stable
+	l.host.serving.queueFetch(fetch{from: 0, in: l.cfg, StateFetch: &pbft.StateFetch{Seq: first, Part: pbft.StateHead}})
 	l.done(l.request(1, 2, 0, "b"), "ab")
-	if l.round(); first == l.host.checkpoints.stable || !l.host.Holds(first) {
-		t.Fatalf("checkpoint %d is not kept for its fetch after checkpoint %d", first, l.host.checkpoints.stable)
+	if l.round(); first == l.host.state.checkpoints.stable || !l.host.Holds(first) {
+		t.Fatalf("checkpoint %d is not kept for its fetch after checkpoint %d", first, l.host.state.checkpoints.stable)
 	}
 	return l, first
 }
@@ -25,8 +25,8 @@ func pinned(t *testing.T) (l *lone, first pbft.Seq) {
 func TestPinsEndOnAFullDisk(t *testing.T) {
 	l, first := pinned(t)
 	l.host.DiskFull(true)
-	if l.round(); l.host.Holds(first) || !l.host.Holds(l.host.checkpoints.stable) {
-		t.Fatalf("a full disk holds %d checkpoints, want only the stable one", len(l.host.checkpoints.points))
+	if l.round(); l.host.Holds(first) || !l.host.Holds(l.host.state.checkpoints.stable) {
+		t.Fatalf("a full disk holds %d checkpoints, want only the stable one", len(l.host.state.checkpoints.points))
 	}
 }
 
@@ -40,7 +40,7 @@ func TestPinDoesNotBlockDefragmentation(t *testing.T) {
 				t.Fatalf("%s: the defragmentation still waits after %d ticks", name, l.now)
 			}
 			if l.round(); fetching {
-				l.host.queueFetch(fetch{from: 0, in: l.cfg, StateFetch: &pbft.StateFetch{Seq: first, Part: pbft.StateHead}})
+				l.host.serving.queueFetch(fetch{from: 0, in: l.cfg, StateFetch: &pbft.StateFetch{Seq: first, Part: pbft.StateHead}})
 			}
 		}
 	}

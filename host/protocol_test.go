@@ -3,12 +3,10 @@ package host
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"strconv"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -27,7 +25,7 @@ func (versionEcho) Execute(_ machine.Rows, call machine.Call) []byte {
 func upgradable(t *testing.T) (*lone, []byte) {
 	l := newLoneAt(t, protocol.Oldest)
 	operators := []auth.PublicKey{l.client.Public()}
-	l.host.o.Machine, l.host.o.Rules.Operators = versionEcho{}, operators
+	l.host.exec.Machine, l.host.exec.Membership.Operators = versionEcho{}, operators
 	g := protocol.Group{Cluster: l.cfg.Cluster, ID: l.cfg.Group, Epoch: l.cfg.Epoch, Members: l.cfg.Members, Operators: operators}
 	u := protocol.Upgrade{Version: 2}
 	return l, protocol.Enable(g.Order(u, l.client), [][]byte{g.Consent(u, l.replica)})
@@ -67,29 +65,5 @@ func TestEnableIsRefusedOnceTheEpochEnds(t *testing.T) {
 	results, err := pbft.DecodeResults(reply.Result, 2)
 	if err != nil || !bytes.Equal(results[0], placement.Result(nil)) || l.host.Protocol() != 1 {
 		t.Fatalf("results %q, %v; version %d", results, err, l.host.Protocol())
-	}
-}
-
-func TestGroupRecordOfAnotherVersionIsRefused(t *testing.T) {
-	for name, record := range map[string][]byte{
-		"a later version":           (&groupState{protocol: protocol.Newest + 1}).encode(),
-		"a build without one field": (&groupState{}).encode()[8:],
-	} {
-		if _, err := decodeState(record); !errors.Is(err, protocol.ErrOtherVersion) {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
-}
-
-// Builds of protocol 2 accept no bytes after their own, so they refuse this record.
-func TestGroupRecordShowsAStartedUpgrade(t *testing.T) {
-	before := groupState{protocol: protocol.V2, summary: directory.Summary{Served: wire.Digest{1}}}
-	during := before
-	during.preparing = protocol.V3
-	if tail, ok := bytes.CutPrefix(during.encode(), before.encode()); !ok || len(tail) == 0 {
-		t.Error("an older build would accept the state of a group that has started an upgrade")
-	}
-	if got, err := decodeState(during.encode()); err != nil || got != during {
-		t.Errorf("the record decodes as %+v, %v", got, err)
 	}
 }

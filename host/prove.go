@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
@@ -70,111 +71,111 @@ func (q *proofQueue) pop(now pbft.Ticks) (r proofRequest, ok bool) {
 // Prove answers a verified read, now or later. known is the policy in the node's
 // directory, which may be ahead of the group's.
 func (p Plane) Prove(client auth.PublicKey, nonce uint64, q *control.Query, known *directory.Policy) {
-	h, status := p.h, control.ProofNoCheckpoint
-	if s := h.controlled(); s != nil {
+	p.h.prover.ask(client, nonce, q, known)
+}
+
+// prover answers verified reads from the newest certified checkpoint.
+type prover struct {
+	at    *endpoint
+	state *localState
+	sync  *stateSync
+	exec  *exec.Executor
+	queue proofQueue
+}
+
+func (p *prover) ask(client auth.PublicKey, nonce uint64, q *control.Query, known *directory.Policy) {
+	status := control.ProofNoCheckpoint
+	if s := p.exec.Control(); s != nil {
 		if status = q.Permit(s.Policy, client); known.Number > s.Policy.Number && q.Permit(known, client) == control.ProofDenied {
 			status = control.ProofDenied
 		}
-	} else if !h.state.partial {
+	} else if !p.state.Partial {
 		status = control.ProofUnsupported
 	}
-	if status == control.Proven && !h.proofs.push(proofRequest{q, nonce}) {
+	if status == control.Proven && !p.queue.push(proofRequest{q, nonce}) {
 		status = control.ProofBusy
 	}
 	if status != control.Proven {
-		h.sendProof(client, nonce, &control.Proof{Status: status})
+		p.send(client, nonce, &control.Proof{Status: status})
 	}
-	h.serveProofs()
+	p.serve()
 }
 
-func (h *Host) sendProof(client auth.PublicKey, nonce uint64, answer *control.Proof) {
-	if h.rows.Err() == nil {
-		h.o.Outbox.ToClient(client, control.Packet{Group: h.cfg.Group, Nonce: nonce, Body: answer}.Frame(h.cfg.Cluster))
+func (p *prover) send(client auth.PublicKey, nonce uint64, answer *control.Proof) {
+	if p.state.Rows.Err() == nil {
+		p.at.outbox.ToClient(client, control.Packet{Group: p.at.cfg.Group, Nonce: nonce, Body: answer}.Frame(p.at.cfg.Cluster))
 	}
 }
 
-// serveProofs starts the next verified read. Only a machine.ProofGuard may be called from
+// serve starts the next verified read. Only a machine.ProofGuard may be called from
 // a job. Any other machine reads the checkpoint here, while no job is using it.
-func (h *Host) serveProofs() {
-	_, concurrent := h.o.Machine.(machine.ProofGuard)
-	for h.proofs.waiting > 0 && (concurrent || len(h.jobs.pending) == 0) {
-		if c := h.checkpoints.at(uint64(h.checkpoints.stable)); c != nil && c.root.IsZero() {
+func (p *prover) serve() {
+	_, concurrent := p.exec.Machine.(machine.ProofGuard)
+	for p.queue.waiting > 0 && (concurrent || len(p.state.jobs.pending) == 0) {
+		if c := p.state.checkpoints.at(uint64(p.state.checkpoints.stable)); c != nil && c.root.IsZero() {
 			return // the others have hashed it first
 		}
-		r, ok := h.proofs.pop(h.now)
+		r, ok := p.queue.pop(p.at.now)
 		if !ok {
 			return
 		}
-		if refusal := h.refuseProof(r.Query); refusal != nil {
-			h.sendProof(r.Principal, r.nonce, refusal)
+		if refusal := p.refusal(r.Query); refusal != nil {
+			p.send(r.Principal, r.nonce, refusal)
 		} else {
-			h.startProof(r, concurrent)
+			p.start(r, concurrent)
 		}
 	}
 }
 
 // certified returns the newest stable checkpoint if it can be served.
-func (h *Host) certified() *checkpoint {
-	if s := h.checkpoints.certificate; s != nil && h.stateSync.wanted == nil {
-		if c := h.checkpoints.at(uint64(s.Seq)); c != nil && c.root == s.Root {
-			return c
-		}
+func (p *prover) certified() *checkpoint {
+	if p.sync.wanted != nil {
+		return nil
 	}
-	return nil
+	return p.state.checkpoints.certified()
 }
 
-// refuseProof applies the placement, policy and access rules of the newest executed state.
-func (h *Host) refuseProof(q *control.Query) *control.Proof {
-	s, t := h.controlled(), &tracked{store: h.rows, protocol: h.Protocol()}
-	_, reads := h.o.Machine.(machine.Reader)
-	switch _, served := h.serves(q.Keyspace); {
+// refusal applies the placement, policy and access rules of the newest executed state.
+func (p *prover) refusal(q *control.Query) *control.Proof {
+	s := p.exec.Control()
+	_, reads := p.exec.Machine.(machine.Reader)
+	switch {
 	case !reads:
 		return &control.Proof{Status: control.ProofUnsupported}
-	case !served || h.replica == nil:
+	case !p.exec.Serves(q.Keyspace) || p.at.retired:
 		return &control.Proof{Status: control.ProofNotServed}
-	case s == nil || h.certified() == nil || t.deleting(q.Keyspace):
+	case s == nil || p.certified() == nil || p.exec.Deleting(q.Keyspace):
 		return &control.Proof{Status: control.ProofNoCheckpoint}
 	}
 	if status := q.Permit(s.Policy, q.Principal); status != control.Proven {
 		return &control.Proof{Status: status}
 	}
-	guard, ok := h.o.Machine.(machine.ProofGuard)
-	if !ok {
-		return nil
-	}
-	rows, left := &readOnly{scoped: t.scope(q.Keyspace, partMachine)}, maxReadCost
-	rows.budget = &left
-	refusal, ok := guard.MayProve(rows, q.Call(t.protocol))
-	switch h.proofs.debt += 64 * (maxReadCost - left); {
-	case left < 0:
-		return &control.Proof{Status: control.ProofTooLarge}
-	case !ok:
-		return &control.Proof{Status: control.ProofRefused, Body: refusal[:min(len(refusal), control.MaxProofRefusal)]}
-	}
-	return nil
+	refusal, cost := p.exec.GuardProof(q)
+	p.queue.debt += cost
+	return refusal
 }
 
-func (h *Host) startProof(r proofRequest, concurrent bool) {
-	m, v, stable := h.o.Machine.(machine.Reader), h.certified().version, h.checkpoints.certificate
+func (p *prover) start(r proofRequest, concurrent bool) {
+	m, v, stable := p.exec.Machine.(machine.Reader), p.certified().version, p.state.checkpoints.certificate
 	x := directory.Certificate{Epoch: stable.Frames()[0].Epoch, Stable: stable.Encode()}
-	controlRows := new(tracked).scope(pbft.ClusterKeyspace, partMachine).prefix
-	newest := m.Version((&tracked{store: h.rows, protocol: h.Protocol()}).scope(r.Keyspace, partMachine))
+	controlRows := exec.MachinePrefix(pbft.ClusterKeyspace)
+	newest := p.exec.Version(r.Keyspace)
 	var read *proof.Recording
 	var answer *control.Proof
 	record := func() { read = proof.Record(m, v, x, group.ServedAt(v.Get, controlRows), r.Query) }
 	if !concurrent {
 		record()
 	}
-	h.proofs.running = true
-	h.jobs.run(func() {
+	p.queue.running = true
+	p.state.jobs.run(func() {
 		if concurrent {
 			record()
 		}
 		answer = read.Prove()
 		answer.Newest = newest
 	}, func() {
-		h.proofs.running, h.proofs.debt = false, h.proofs.debt+read.Cost()
-		h.sendProof(r.Principal, r.nonce, answer)
-		h.serveProofs()
+		p.queue.running, p.queue.debt = false, p.queue.debt+read.Cost()
+		p.send(r.Principal, r.nonce, answer)
+		p.serve()
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/engine"
@@ -103,7 +104,7 @@ func TestReadIsRefused(t *testing.T) {
 		t.Errorf("a key that the policy lacks: %+v, %v", a, l.refusals)
 	}
 	l = newLoneAt(t, protocol.Oldest)
-	l.host.o.Machine, l.host.o.Allowed = peeker{}, func(auth.PublicKey) bool { return false }
+	l.host.exec.Machine, l.host.exec.Allowed = peeker{}, func(auth.PublicKey) bool { return false }
 	if a := l.peek("get")[0]; a.Kind != pbft.ReadRefused {
 		t.Errorf("a stranger: %+v", a)
 	}
@@ -131,9 +132,9 @@ func TestReadsOfARoundAreBounded(t *testing.T) {
 	l := newLone(t)
 	l.machine = peeker{}
 	l.open(false)
-	prefix := (&tracked{}).scope([]byte("space"), partMachine).prefix
-	for i := range maxReadCost/2 + 1 {
-		l.host.rows.Write(engine.Set, fmt.Appendf(bytes.Clone(prefix), "%08d", i), nil)
+	prefix := rowKey("")
+	for i := range exec.MaxReadCost/2 + 1 {
+		l.host.state.Rows.Write(engine.Set, fmt.Appendf(bytes.Clone(prefix), "%08d", i), nil)
 	}
 	for _, op := range []string{"scan", "back"} {
 		a := l.peek(op, op, "get")
@@ -144,7 +145,7 @@ func TestReadsOfARoundAreBounded(t *testing.T) {
 			t.Fatalf("the next round: %+v", a)
 		}
 	}
-	l.host.rows.Write(engine.Set, append(bytes.Clone(prefix), "large"...), make([]byte, 64*maxReadCost/2))
+	l.host.state.Rows.Write(engine.Set, append(bytes.Clone(prefix), "large"...), make([]byte, 64*exec.MaxReadCost/2))
 	if a := l.peek("scan", "get"); a[0].Kind != pbft.ReadRefused || a[1].Kind != pbft.ReadRetry {
 		t.Fatalf("I7: %v %v", a[0].Kind, a[1].Kind)
 	}

@@ -21,7 +21,7 @@ func (h *Host) Receive(from Source, f *wire.Frame) (worth bool) {
 	if kind := pbft.Kind(f.Kind); from.Replica != pbft.FromClient && (kind == pbft.KindProbe || kind == pbft.KindRead || kind == pbft.KindWatch) {
 		from = Source{Replica: pbft.FromClient, Client: h.cfg.Members[from.Replica]} // a member may be a client too
 	}
-	if h.bye != nil {
+	if h.retired {
 		return h.receiveRetired(from, f)
 	}
 	m, verdict, err := h.replica.AdmitFrame(from.Replica, f)
@@ -36,7 +36,7 @@ func (h *Host) Receive(from Source, f *wire.Frame) (worth bool) {
 	if e, ok := m.Epochs(); ok {
 		return h.onEpochs(from, e)
 	}
-	if q, ok := m.Request(); ok && h.Protocol() < 2 && q.Oversized() {
+	if q, ok := m.Request(); ok && !h.exec.Rules().Oversized && q.Oversized() {
 		// Nobody is blamed: this replica may lag behind the upgrade, and then fetches it again.
 		h.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonUnwanted, Peer: from.Replica, Of: pbft.KindRequest})
 		return false
@@ -67,11 +67,12 @@ func (h *Host) receiveRetired(from Source, f *wire.Frame) (worth bool) {
 // fromReplica handles state transfer here and passes everything else to the core.
 func (h *Host) fromReplica(from Source, m *pbft.Message) (worth bool) {
 	if f, ok := m.StateFetch(); ok {
-		return m.Author() != from.Replica || h.queueFetch(fetch{from.Replica, h.cfg, f, nil})
+		return m.Author() != from.Replica || h.serving.queueFetch(fetch{from.Replica, h.cfg, f, nil})
 	}
 	if b, ok := m.StateBlob(); ok {
 		if m.Author() == from.Replica {
-			h.onStateBlob(from.Replica, m.Frame, b)
+			h.stateSync.receive(from.Replica, m.Frame, b, h.accuse)
+			h.drain()
 		}
 		return true
 	}
@@ -99,11 +100,11 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 		}
 		return true
 	}
-	if f, ok := m.StateFetch(); ok && h.controlled() != nil {
-		return h.onGuestFetch(from.Client, f)
+	if f, ok := m.StateFetch(); ok && h.exec.Control() != nil {
+		return h.serving.queueGuest(h.exec.Control(), from.Client, f)
 	}
 	if q, ok := m.Watch(); ok {
-		return h.onWatch(from.Client, q)
+		return h.watchers.add(from.Client, q)
 	}
 	q, ok := m.Request()
 	if !ok || q.Client != from.Client {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 
+	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -13,9 +14,12 @@ import (
 // are left: its rows and its log, read without taking part in anything. Another
 // cluster can go on from its state (docs/operating/disaster-recovery.md).
 type Remains struct {
-	keep pbft.Seq // no later state is saved
-	h    *Host
-	logs []*pbft.Restore // by epoch, oldest first
+	keep     pbft.Seq // no later state is saved
+	state    *localState
+	exec     *exec.Executor
+	epochs   epochChain
+	logs     []*pbft.Restore // by epoch, oldest first
+	compared bool            // see onDisk
 
 	signed             signedRoots
 	replayed, verified int   // slots; see Replayed
@@ -35,12 +39,12 @@ var ErrNoCertificate = errors.New("no checkpoint has become stable since the las
 func OpenRemains(o Options, rec Recovery) (*Remains, error) {
 	r, err := loadRemains(o, rec)
 	if errors.Is(err, ErrRowsLost) {
-		r.h.state = groupState{}
-		r.h.lost() // the log may prove what others lack
+		r.state.Record = exec.Record{}
+		r.state.lost() // the log may prove what others lack
 	} else if err != nil {
 		return nil, err
 	}
-	return r, r.bringTo(everySlot)
+	return r, r.bringTo(&o, everySlot)
 }
 
 // OpenCertified brings the rows to the slot of the newest stable certificate that the log
@@ -55,7 +59,7 @@ func OpenCertified(o Options, rec Recovery) (*Remains, *pbft.Stable, error) {
 	if s == nil {
 		return r, nil, ErrNoCertificate
 	}
-	err = r.bringTo(s.Seq)
+	err = r.bringTo(&o, s.Seq)
 	if err == nil && r.Executed() != s.Seq {
 		err = ErrNoState
 	}
@@ -66,26 +70,25 @@ const everySlot = 1<<64 - 1
 
 // unpark advances to the slot at which the replica stopped cleanly, without the log.
 func (r *Remains) unpark() {
-	for h := r.h; !h.state.partial && r.err() == nil; r.compare() {
-		record, boundary := h.rows.Unpark(h.state.seq)
+	for ; !r.state.Partial && r.err() == nil; r.compare() {
+		record, boundary := r.state.Rows.Unpark(r.state.Seq)
 		if record == nil {
 			return
 		}
-		g, err := decodeState(record)
-		if err != nil || g.seq <= h.state.seq || g.partial {
-			h.jobs.fail(cmp.Or(err, engine.ErrMismatch))
+		g, err := exec.DecodeRecord(record)
+		if err != nil || g.Seq <= r.state.Seq || g.Partial {
+			r.state.jobs.fail(cmp.Or(err, engine.ErrMismatch))
 			return
 		}
-		h.state = g
-		h.control.reset()
-		h.checkpoint(boundary, true)
+		r.state.Replace(g)
+		r.state.checkpoint(boundary)
 	}
 }
 
 // bringTo makes the rows those of a slot, or of the last one executed before it.
-func (r *Remains) bringTo(last pbft.Seq) error {
+func (r *Remains) bringTo(o *Options, last pbft.Seq) error {
 	r.keep = last
-	if err := r.executeTo(last); err != nil {
+	if err := r.executeTo(o, last); err != nil {
 		return err
 	}
 	return r.save()
@@ -93,54 +96,51 @@ func (r *Remains) bringTo(last pbft.Seq) error {
 
 func (r *Remains) save() error {
 	if r.err() == nil {
-		r.h.saveExecuted()
+		r.state.saveExecuted()
 	}
 	return r.err()
 }
 
 // executeTo repeats what the log says was executed, up to a slot.
-func (r *Remains) executeTo(last pbft.Seq) error {
-	h := r.h
-	err := h.openRows(r.keep)
-	if err == nil {
-		r.compare()
-		if last == everySlot {
-			r.unpark()
-		}
-		h.replayEnded(r.logs, r.execute)
-		err = r.err()
-	}
-	if err == nil {
-		err = h.repeat(r.logs, nil)
-	}
-	if err != nil {
+func (r *Remains) executeTo(o *Options, last pbft.Seq) error {
+	if err := r.state.open(o, r.keep); err != nil {
 		return err
 	}
-	h.use(h.epochs.present())
-	if !h.state.partial {
-		r.logs[len(r.logs)-1].Repeat(r.applied(), func(o *pbft.Ordered) {
+	r.compare()
+	if last == everySlot {
+		r.unpark()
+	}
+	r.epochs.replayEnded(r.logs, r.state, r.exec, r.execute)
+	if err := r.err(); err != nil {
+		return err
+	}
+	r.epochs.relink(r.state)
+	r.exec.Enter(r.epochs.present().forExecution())
+	if !r.state.Partial {
+		r.logs[len(r.logs)-1].Repeat(r.state.applied(), func(o *pbft.Ordered) {
 			if o.Seq <= last {
 				r.execute(o)
 			}
 		})
 	}
-	h.inputs = nil // there is no core
 	return r.err()
 }
 
-func (r *Remains) applied() pbft.Applied {
-	return pbft.Applied{Seq: pbft.Seq(r.h.state.seq), History: r.h.state.history}
+// Epoch is the newest that the replica knows, and its members.
+func (r *Remains) Epoch() (uint64, *placement.Configuration) {
+	e := r.exec.Epoch()
+	return e.Config.Epoch, e.Members
 }
 
-// Epoch is the newest that the replica knows, and its members.
-func (r *Remains) Epoch() (uint64, *placement.Configuration) { return r.h.Epoch() }
+// Protocol returns the protocol version of the replica's state.
+func (r *Remains) Protocol() int { return r.exec.Protocol() }
 
 // Executed is the slot whose state the rows have, 0 if they are of no one slot.
 func (r *Remains) Executed() pbft.Seq {
-	if r.h.state.partial {
+	if r.state.Partial {
 		return 0
 	}
-	return pbft.Seq(r.h.state.seq)
+	return pbft.Seq(r.state.Seq)
 }
 
 // Contradicts is a slot in which another replica executed something else, 0 if
@@ -158,7 +158,7 @@ func (r *Remains) Contradicts(other *Remains) pbft.Seq {
 
 // Over reports whether the state is that with which its epoch ended, and no later
 // one is known here: members that came after may have gone on from it.
-func (r *Remains) Over() bool { return r.h.over() }
+func (r *Remains) Over() bool { return r.exec.Over() }
 
 // Known is the highest slot of which the log knows anything.
 func (r *Remains) Known() pbft.Seq {
@@ -168,14 +168,13 @@ func (r *Remains) Known() pbft.Seq {
 // Complete executes what this replica and others prove to have been ordered
 // above what it has executed.
 func (r *Remains) Complete(others []*Remains) error {
-	h := r.h
-	if h.state.partial {
+	if r.state.Partial {
 		return ErrNoState
 	}
 	logs := []*pbft.Restore{r.logs[len(r.logs)-1]}
 	for _, other := range others {
 		for _, log := range other.logs {
-			if other != r && log.Config.Epoch == h.cfg.Epoch {
+			if other != r && log.Config.Epoch == r.exec.Epoch().Config.Epoch {
 				logs = append(logs, log)
 				if s := log.Stable(); s != nil {
 					r.signed.add(s.Checkpoint)
@@ -184,34 +183,31 @@ func (r *Remains) Complete(others []*Remains) error {
 		}
 	}
 	r.compare()
-	if !h.over() && h.state.seq >= uint64(h.cfg.Base.Seq) {
-		pbft.Rest(logs, r.applied(), h.o.Verifier, func(o *pbft.Ordered) bool {
+	if !r.exec.Over() && r.state.Seq >= uint64(r.exec.Epoch().Config.Base.Seq) {
+		pbft.Rest(logs, r.state.applied(), r.exec.Verifier, func(o *pbft.Ordered) bool {
 			r.execute(o)
-			return !h.over() && r.err() == nil
+			return !r.exec.Over() && r.err() == nil
 		})
 	}
-	h.inputs = nil
 	return r.save()
 }
 
 // Seal makes the rows those with which the first epoch of another cluster
 // begins, and returns the checkpoint of their state. The caller flushes them.
 func (r *Remains) Seal() (pbft.Checkpoint, error) {
-	h := r.h
-	if h.state.partial {
+	if r.state.Partial {
 		return pbft.Checkpoint{}, ErrNoState
 	}
-	h.rows.DropParked()
-	batch := h.rows.Local()
-	batch.DeleteRange(closingKey(h.cfg.Group, 0), closingKey(h.cfg.Group, 1<<64-1)) // not the new cluster's epochs
+	r.state.Rows.DropParked()
+	batch := r.state.Rows.Local()
+	batch.DeleteRange(closingKey(r.state.group, 0), closingKey(r.state.group, 1<<64-1)) // not the new cluster's epochs
 	batch.Commit()
-	h.checkpoint(false, true)
-	c := h.checkpoints.points[len(h.checkpoints.points)-1]
-	return pbft.Checkpoint{Seq: pbft.Seq(c.seq), Time: c.time, Root: c.root}, h.Err()
+	c := r.state.checkpoint(false)
+	return pbft.Checkpoint{Seq: pbft.Seq(c.seq), Time: c.time, Root: c.root}, r.state.Err()
 }
 
 // Check compares each row with the trees of the state that Seal returned the root of.
-func (r *Remains) Check() error { return r.h.rows.Verify() }
+func (r *Remains) Check() error { return r.state.Rows.Verify() }
 
 // Close lets go of the store.
-func (r *Remains) Close() { r.h.Close() }
+func (r *Remains) Close() { r.state.close() }

@@ -40,21 +40,21 @@ func TestRemains(t *testing.T) {
 	s.all[1].cut = true
 	s.put("b")
 	s.put("c")
-	last := s.all[3].host.state
+	last := s.all[3].host.state.Record
 	cut := len(s.all[3].log.records)
-	for s.all[3].remains(cut).Executed() == pbft.Seq(last.seq) {
+	for s.all[3].remains(cut).Executed() == pbft.Seq(last.Seq) {
 		cut--
 	}
 	behind, newest := s.all[1].remains(len(s.all[1].log.records)), s.all[3].remains(cut)
-	if behind.Executed() >= newest.Executed() || newest.Known() != pbft.Seq(last.seq) || behind.Contradicts(newest) != 0 {
+	if behind.Executed() >= newest.Executed() || newest.Known() != pbft.Seq(last.Seq) || behind.Contradicts(newest) != 0 {
 		t.Fatalf("one has slot %d, the other %d of %d", behind.Executed(), newest.Executed(), newest.Known())
 	}
 	if err := newest.Complete([]*Remains{behind, newest}); err != nil {
 		t.Fatal(err)
 	}
 	base, err := newest.Seal()
-	if err != nil || newest.h.state.history != last.history || base.Seq != pbft.Seq(last.seq) {
-		t.Fatalf("the state is that of slot %d, not %d: %v", base.Seq, last.seq, err)
+	if err != nil || newest.state.History != last.History || base.Seq != pbft.Seq(last.Seq) {
+		t.Fatalf("the state is that of slot %d, not %d: %v", base.Seq, last.Seq, err)
 	}
 	newest.Close()
 
@@ -75,8 +75,7 @@ func TestRemains(t *testing.T) {
 	next.all[0].cut = true
 	next.put("d")
 	next.same(next.all[1:]...)
-	rows := (&tracked{store: next.all[2].host.rows}).scope([]byte("space"), partMachine)
-	if value, _ := rows.Get([]byte("row")); string(value) != "abcd" {
+	if value, _ := next.all[2].host.state.Rows.Get(rowKey("row")); string(value) != "abcd" {
 		t.Errorf("the row is %q", value)
 	}
 	next.all[0].cut = false

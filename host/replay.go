@@ -38,9 +38,13 @@ func (s *signedRoots) restore(log *pbft.Restore, record []byte) error {
 }
 
 // loadRemains is load for a replica that is replayed offline.
-func loadRemains(o Options, rec Recovery) (r *Remains, err error) {
-	r = &Remains{signed: signedRoots{roots: map[pbft.Seq]wire.Digest{}}}
-	r.h, r.logs, err = loadWith(o, rec, r.signed.restore)
+func loadRemains(o Options, rec Recovery) (*Remains, error) {
+	r := &Remains{signed: signedRoots{roots: map[pbft.Seq]wire.Digest{}}}
+	disk, err := load(o, rec, r.signed.restore)
+	if disk == nil {
+		return nil, err
+	}
+	r.state, r.exec, r.epochs, r.logs, r.compared = disk.state, disk.executor(&o), disk.epochs, disk.logs, disk.compared
 	for _, log := range r.logs {
 		r.signed.add(log.Config.Base)
 	}
@@ -54,32 +58,36 @@ func loadRemains(o Options, rec Recovery) (r *Remains, err error) {
 
 // execute replays one slot and compares its root. It does nothing after a mismatch.
 func (r *Remains) execute(o *pbft.Ordered) {
-	if r.err() == nil {
-		r.h.execute(o)
-		r.replayed++
-		r.compare()
+	if r.err() != nil {
+		return
 	}
+	out := r.exec.Execute(o) // its clients were answered long ago
+	r.exec.EndSlot()
+	if out.Boundary {
+		r.state.checkpoint(true)
+	}
+	r.replayed++
+	r.compare()
 }
 
 // compare checks the root of the current state, if one was signed for its slot.
 func (r *Remains) compare() {
-	h, seq := r.h, r.Executed()
+	seq := r.Executed()
 	want, signed := r.signed.roots[seq]
 	if !signed {
 		return
 	}
-	h.checkpoint(false, true)
-	if got := h.checkpoints.points[len(h.checkpoints.points)-1].root; got != want {
+	if got := r.state.checkpoint(false).root; got != want {
 		r.mismatch = fmt.Errorf("%w (slot %d: %s, signed %s)", ErrRootMismatch, seq, got, want)
 		return
 	}
-	r.verified, h.checkpoints.stable = r.replayed, seq
-	h.checkpoints.retire(h.now)
-	h.rows.SaveUpTo(uint64(min(seq, r.keep)))
+	r.verified, r.state.checkpoints.stable = r.replayed, seq
+	r.state.checkpoints.retire(0)
+	r.state.Rows.SaveUpTo(uint64(min(seq, r.keep)))
 }
 
 // err prefers a disk error, which also causes a wrong root.
-func (r *Remains) err() error { return cmp.Or(r.h.Err(), r.mismatch) }
+func (r *Remains) err() error { return cmp.Or(r.state.Err(), r.mismatch) }
 
 // Replayed returns how many slots were executed since the rows were opened, and
 // how many of them a signed root has confirmed.
@@ -93,7 +101,7 @@ func (r *Remains) Replayed() (slots, verified int) { return r.replayed, r.verifi
 // Only slots that are confirmed and stable reach the Store.
 func Replay(o Options, rec Recovery) (verified int, err error) {
 	r, err := loadRemains(o, rec)
-	if errors.Is(err, ErrRowsLost) || err == nil && len(rec.Epochs) > 0 && !r.h.compared {
+	if errors.Is(err, ErrRowsLost) || err == nil && len(rec.Epochs) > 0 && !r.compared {
 		return 0, nil // Open fetches the state from the other replicas
 	}
 	if err != nil {
@@ -101,6 +109,6 @@ func Replay(o Options, rec Recovery) (verified int, err error) {
 	}
 	defer r.Close()
 	r.keep, _ = r.logs[len(r.logs)-1].Kept()
-	err = r.executeTo(r.signed.last)
+	err = r.executeTo(&o, r.signed.last)
 	return r.verified, err
 }

@@ -32,28 +32,29 @@ func (h *Host) Unanimous() bool {
 
 // leave makes this replica one that was replaced: it votes no more.
 func (h *Host) leave() {
-	h.replica, h.bye = nil, &farewell{}
-	h.barrier.positions, h.inputs, h.serving = nil, nil, serving{}
+	h.replica, h.retired, h.bye = nil, true, farewell{}
+	h.barrier.positions, h.inputs = nil, nil
+	h.serving.reset()
 	h.event(pbft.Event{Kind: pbft.EventLeft, Reason: pbft.ReasonReplaced, Peer: -1})
 	h.tellAll()
 }
 
 // tellAll sends all members what ended the epoch before theirs.
 func (h *Host) tellAll() {
-	if h.bye == nil || h.bye.toldAt != 0 && h.now < h.bye.toldAt+farewellEvery {
+	if !h.retired || h.bye.toldAt != 0 && h.now < h.bye.toldAt+farewellEvery {
 		return
 	}
 	h.bye.toldAt = max(h.now, 1)
 	m := &pbft.Epochs{First: h.cfg.Epoch - 1, Closings: []*pbft.Closing{h.epochs.present().closing}}
 	f := m.Frame(h.cfg)
 	for id := range h.cfg.Members {
-		h.o.Outbox.ToReplica(id, f)
+		h.outbox.ToReplica(id, f)
 	}
 }
 
 // known hears from a member that it is in an epoch.
 func (h *Host) known(from int, epoch uint64) {
-	if h.bye == nil || from < 0 || epoch < h.cfg.Epoch || h.cfg.Before == nil || !slices.Contains(h.cfg.Before.Members, h.cfg.Members[from]) {
+	if !h.retired || from < 0 || epoch < h.cfg.Epoch || h.cfg.Before == nil || !slices.Contains(h.cfg.Before.Members, h.cfg.Members[from]) {
 		return // a newcomer's key is unknown to those that have not heard: it cannot tell them
 	}
 	h.bye.heard.Add(from)
@@ -66,8 +67,8 @@ func (h *Host) known(from int, epoch uint64) {
 // tell answers a source.
 func (h *Host) tell(to Source, f *wire.Frame) {
 	if to.Replica == pbft.FromClient {
-		h.o.Outbox.ToClient(to.Client, f)
+		h.outbox.ToClient(to.Client, f)
 	} else {
-		h.o.Outbox.ToReplica(to.Replica, f)
+		h.outbox.ToReplica(to.Replica, f)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -23,6 +24,11 @@ const (
 
 // serving is the fetches of a state that wait here.
 type serving struct {
+	at     *endpoint
+	state  *localState
+	sync   *stateSync
+	copies *flow.Copies // the node's limit; a host that runs alone has its own
+
 	queue  []fetch          // at most servePerPeer of each replica
 	sent   [quorum.MaxN]int // bytes by replica: who has had least is next
 	busy   bool             // one is being answered
@@ -42,25 +48,44 @@ type fetch struct {
 	guest *auth.PublicKey // of a Learner; nil for a member
 }
 
+// Those who fetch without being members are queued and rate-limited as these replicas.
+const (
+	learnerSeat = quorum.MaxN - 1
+	backupSeat  = quorum.MaxN - 2
+)
+
+// reset forgets all fetches and rates.
+func (s *serving) reset() { *s = serving{at: s.at, state: s.state, sync: s.sync, copies: s.copies} }
+
+// queueGuest serves a Learner, if it is entitled to the whole state.
+func (s *serving) queueGuest(rights *group.State, key auth.PublicKey, f *pbft.StateFetch) (queued bool) {
+	switch {
+	case rights.Learner(key):
+		return s.queueFetch(fetch{learnerSeat, s.at.cfg, f, &key})
+	case rights.Policy.MayBackUp(key):
+		return s.queueFetch(fetch{backupSeat, s.at.cfg, f, &key})
+	}
+	return false
+}
+
 // queueFetch queues a question for parts of a state, unless the peer's queue is full.
-func (h *Host) queueFetch(f fetch) (queued bool) {
+func (s *serving) queueFetch(f fetch) (queued bool) {
 	from, waiting := f.from, 0
-	for _, q := range h.serving.queue {
+	for _, q := range s.queue {
 		if q.from == from {
 			waiting++
 		}
 	}
 	if waiting == servePerPeer {
-		h.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonRate, Peer: from, Of: pbft.KindStateFetch})
+		s.at.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonRate, Peer: from, Of: pbft.KindStateFetch})
 		return false
 	}
-	s := &h.serving
 	if waiting == 0 && len(s.queue) > 0 { // what it had, or did not have, long ago does not count
 		least := s.sent[s.queue[s.next(func(fetch) bool { return true })].from]
 		s.sent[from] = min(max(s.sent[from], least), least+serveBurst)
 	}
-	s.queue, s.wanted = append(s.queue, f), h.now+askedFor
-	h.serve()
+	s.queue, s.wanted = append(s.queue, f), s.at.now+askedFor
+	s.serve()
 	return true
 }
 
@@ -77,54 +102,45 @@ func (s *serving) next(ready func(fetch) bool) (at int) {
 }
 
 // ShareCopies makes the host one of those that share a node's limit on background copies.
-func (p Plane) ShareCopies(c *flow.Copies) { p.h.sharedCopies = c }
+func (p Plane) ShareCopies(c *flow.Copies) { p.h.serving.copies = c }
 
-// copies returns the node's limit. A host that runs alone has its own.
-func (h *Host) copies() *flow.Copies {
-	if h.sharedCopies == nil {
-		h.sharedCopies = new(flow.Copies)
+func (s *serving) copyTo(seat int) flow.Copy {
+	return flow.Copy{Group: s.at.cfg.Group, Kind: flow.State, To: seat}
+}
+
+// refill adds the tokens of the ticks that have passed, and reports whether any have.
+func (s *serving) refill() bool {
+	if s.at.now <= s.filled {
+		return false
 	}
-	return h.sharedCopies
-}
-
-func (h *Host) copyTo(seat int) flow.Copy {
-	return flow.Copy{Group: h.cfg.Group, Kind: flow.State, To: seat}
-}
-
-// refillServing adds the tokens of the ticks that have passed.
-func (h *Host) refillServing() {
-	s := &h.serving
 	for _, q := range s.queue { // it is not the asker's fault if the copy rate makes it wait
-		if c := h.checkpoints.at(uint64(q.Seq)); c != nil && c.by.Has(q.from) {
-			c.asked = h.now
+		if c := s.state.checkpoints.at(uint64(q.Seq)); c != nil && c.by.Has(q.from) {
+			c.asked = s.at.now
 		}
 	}
-	h.endPins()
-	if h.state.seq > s.slot {
-		s.slot, s.shared = h.state.seq, h.now+serveAfter
+	if s.state.Seq > s.slot {
+		s.slot, s.shared = s.state.Seq, s.at.now+serveAfter
 	}
 	rate := serveRate
-	if h.now < s.shared || h.copies().Yielding() {
+	if s.at.now < s.shared || s.copies.Yielding() {
 		rate /= serveShare
 	}
-	more := int(min(h.now-s.filled, 100)) * rate
+	more := int(min(s.at.now-s.filled, 100)) * rate
 	s.tokens = min(s.tokens+max(more, s.made/2), serveBurst) // who fetches is quicker than the group, however quick that is
-	if s.exempt = min(s.exempt+s.made/2, serveBurst); h.now >= s.wanted {
+	if s.exempt = min(s.exempt+s.made/2, serveBurst); s.at.now >= s.wanted {
 		s.exempt = 0
 	}
-	s.filled, s.made = h.now, 0
+	s.filled, s.made = s.at.now, 0
+	return true
 }
 
 // serve answers the next fetch if the rates allow, reading beside the host.
-func (h *Host) serve() {
-	s := &h.serving
-	if h.now > s.filled {
-		h.refillServing()
-	}
+func (s *serving) serve() {
+	s.refill()
 	if s.busy || s.tokens <= 0 || len(s.queue) == 0 {
 		return
 	}
-	at := s.next(func(q fetch) bool { return s.exempt >= serveBytes || h.copies().Wait(h.copyTo(q.from), 0) == 0 })
+	at := s.next(func(q fetch) bool { return s.exempt >= serveBytes || s.copies.Wait(s.copyTo(q.from), 0) == 0 })
 	if at < 0 {
 		return
 	}
@@ -133,35 +149,35 @@ func (h *Host) serve() {
 	blob := &pbft.StateBlob{ID: q.ID}
 	skipped := 0
 	send := func() {
-		if h.bye != nil {
+		if s.at.retired {
 			return // it speaks for no member any more
 		}
-		if q.in == h.cfg { // else whoever has the place now would take the answer for one to a question of its own
-			f := blob.Frame(h.cfg, h.self)
+		if q.in == s.at.cfg { // else whoever has the place now would take the answer for one to a question of its own
+			f := blob.Frame(s.at.cfg, s.at.self)
 			cost := max(len(f.Raw()), serveLeast) + skipped
 			s.tokens -= cost
 			s.sent[q.from] += cost
 			free := min(s.exempt, len(f.Raw()))
 			s.exempt -= free
-			h.copies().Charge(h.copyTo(q.from), len(f.Raw())-free)
+			s.copies.Charge(s.copyTo(q.from), len(f.Raw())-free)
 			if q.guest != nil {
-				h.o.Outbox.ToClient(*q.guest, f)
+				s.at.outbox.ToClient(*q.guest, f)
 			} else {
-				h.o.Outbox.ToReplica(q.from, f)
+				s.at.outbox.ToReplica(q.from, f)
 			}
 		}
 		s.busy = false
-		h.serve()
+		s.serve()
 	}
-	c := h.checkpoints.at(uint64(q.Seq))
+	c := s.state.checkpoints.at(uint64(q.Seq))
 	s.busy = true
-	if c == nil || c.root.IsZero() || h.stateSync.wanted != nil { // a replica that is behind serves nothing
+	if c == nil || c.root.IsZero() || s.sync.wanted != nil { // a replica that is behind serves nothing
 		send()
 		return
 	}
-	h.checkpoints.pin(c, q.from, h.now)
+	s.state.checkpoints.pin(c, q.from, s.at.now)
 	blob.Held = true
-	h.jobs.run(func() { blob.Items, skipped = c.items(q.StateFetch) }, send)
+	s.state.jobs.run(func() { blob.Items, skipped = c.items(q.StateFetch) }, send)
 }
 
 // items is the first of what f asks for, as much as goes into one answer, and the bytes of

@@ -23,7 +23,7 @@ func (c *counted) ToReplica(_ int, f *wire.Frame) { c.bytes += len(f.Raw()) }
 func TestFetchStormIsBounded(t *testing.T) {
 	m := newMember(t)
 	out := &counted{member: m}
-	m.host.o.Outbox = out
+	m.host.outbox = out
 	const asked, ticks = 40_000, 3
 	for tick := range pbft.Ticks(ticks) {
 		m.host.Begin(2+tick, 1000)
@@ -55,9 +55,9 @@ func TestStateIsServedAsFastAsItGrows(t *testing.T) {
 	h.now, h.serving.tokens = 1000, -written/2*ticks
 	for range ticks {
 		h.now++
-		h.state.seq++
+		h.state.Seq++
 		h.serving.made += written
-		h.serve()
+		h.serving.serve()
 	}
 	if h.serving.tokens < 0 {
 		t.Errorf("of %d bytes written in %d ticks it may send half less %d", written*ticks, ticks, -h.serving.tokens)
@@ -69,15 +69,15 @@ func TestStateIsServedAsFastAsItGrows(t *testing.T) {
 func TestStateThatIsFetchedIsKept(t *testing.T) {
 	l := newLone(t)
 	h := l.host
-	h.now, h.checkpoints.stable, h.checkpoints.points = 1000, 20, nil
+	h.now, h.state.checkpoints.stable, h.state.checkpoints.points = 1000, 20, nil
 	for _, seq := range []uint64{4, 8, 12, 16, 20} {
-		h.checkpoints.points = append(h.checkpoints.points, &checkpoint{seq: seq, root: wire.Digest{1}, version: h.rows.Freeze(seq, nil)})
+		h.state.checkpoints.points = append(h.state.checkpoints.points, &checkpoint{seq: seq, root: wire.Digest{1}, version: h.state.Rows.Freeze(seq, nil)})
 	}
-	h.checkpoints.points[0].asked = h.now - 1
-	h.checkpoints.points[0].by.Add(2)
-	h.checkpoints.retire(h.now)
-	if len(h.checkpoints.points) != 2 || h.checkpoints.points[0].seq != 4 || h.checkpoints.points[1].seq != 20 {
-		t.Fatalf("%d states are kept, the first is that of slot %d", len(h.checkpoints.points), h.checkpoints.points[0].seq)
+	h.state.checkpoints.points[0].asked = h.now - 1
+	h.state.checkpoints.points[0].by.Add(2)
+	h.state.checkpoints.retire(h.now)
+	if len(h.state.checkpoints.points) != 2 || h.state.checkpoints.points[0].seq != 4 || h.state.checkpoints.points[1].seq != 20 {
+		t.Fatalf("%d states are kept, the first is that of slot %d", len(h.state.checkpoints.points), h.state.checkpoints.points[0].seq)
 	}
 }
 
@@ -87,20 +87,20 @@ func TestStateThatIsFetchedIsKept(t *testing.T) {
 // thousand times would hold up the roots for seconds [I9].
 func TestRowsAreServedInOrder(t *testing.T) {
 	h, random := newLone(t).host, rand.New(rand.NewPCG(1, 2))
-	key := func(i int) []byte { return []byte{spacePartition, byte(i >> 8), byte(i)} }
+	key := func(i int) []byte { return []byte{engine.SpaceRows, byte(i >> 8), byte(i)} }
 	for i := range 600 {
 		if i%3 > 0 {
-			h.rows.Write(engine.Set, key(i), key(i))
+			h.state.Rows.Write(engine.Set, key(i), key(i))
 		}
 	}
-	h.rows.Write(engine.Set, key(300), nil)
-	h.state.seq++
-	h.saveExecuted()
-	h.rows.Write(engine.Delete, key(300), nil)
+	h.state.Rows.Write(engine.Set, key(300), nil)
+	h.state.Seq++
+	h.state.saveExecuted()
+	h.state.Rows.Write(engine.Delete, key(300), nil)
 	for i := 1; i < 600; i += 12 { // these come from the write buffer
-		h.rows.Write(engine.Set, key(i), key(i))
+		h.state.Rows.Write(engine.Set, key(i), key(i))
 	}
-	c := &checkpoint{version: h.rows.Freeze(2, nil)}
+	c := &checkpoint{version: h.state.Rows.Freeze(2, nil)}
 	for range 2000 {
 		var wanted []pbft.StateItem
 		var want, got int

@@ -42,8 +42,8 @@ type costly struct {
 func newCostly(t *testing.T) *costly {
 	c := &costly{newSquad(t), seeded(101), 0}
 	for _, m := range c.all {
-		m.host.o.Machine = dear{}
-		m.host.o.Allowed = func(auth.PublicKey) bool { return true }
+		m.host.exec.Machine = dear{}
+		m.host.exec.Allowed = func(auth.PublicKey) bool { return true }
 	}
 	c.put("fill")
 	c.run(5)
@@ -83,7 +83,7 @@ func (c *costly) propose(list ...*wire.Frame) (batch, proposal *wire.Frame) {
 	batch = wire.Encode(h, w.B)
 	d := batch.Digest()
 	v.U64(0)
-	v.U64(c.all[1].host.state.seq + 1)
+	v.U64(c.all[1].host.state.Seq + 1)
 	v.Raw(d[:])
 	h.Kind, h.Author = uint8(pbft.KindPrePrepare), 0
 	return batch, wire.EncodeSigned(h, v.B, c.all[0].signer.Sign)
@@ -133,7 +133,7 @@ func TestBehindAStrangerAndADearOne(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newCostly(t)
 			for _, m := range c.all {
-				m.host.o.Allowed = func(k auth.PublicKey) bool { return k == c.friend.Public() || k == c.client.Public() }
+				m.host.exec.Allowed = func(k auth.PublicKey) bool { return k == c.friend.Public() || k == c.client.Public() }
 			}
 			c.all[0].cut = true
 			tick := c.late(10) // a slot takes a tenth of a second
@@ -151,7 +151,7 @@ func TestBehindAStrangerAndADearOne(t *testing.T) {
 					})
 					m.round(func() { m.host.Receive(Source{Replica: 0}, head) }) // its body is wanted
 				}
-				for seq := one.state.seq; one.state.seq == seq && one.replica.View() == 0; {
+				for seq := one.state.Seq; one.state.Seq == seq && one.replica.View() == 0; {
 					tick()
 				}
 				if one.replica.View() > 0 {
@@ -356,7 +356,7 @@ func (c chores) Expire(rows machine.Rows, now int64) {
 func TestDueTakesNoRequestsRoom(t *testing.T) {
 	s := newSquad(t)
 	for _, m := range s.all {
-		m.host.o.Machine = chores{}
+		m.host.exec.Machine = chores{}
 	}
 	for _, space := range []string{"p", "q", "r"} {
 		if s.ask([]byte(space), []byte{200, 0}, s.client) < 3 {
@@ -366,9 +366,9 @@ func TestDueTakesNoRequestsRoom(t *testing.T) {
 	q := pbft.Request{Keyspace: []byte("victim"), Number: 77, Acked: 76}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(s.wall))
 	f := pbft.NewRequest(s.cfg, s.client, q, [][]byte{[]byte("x")}).Frame()
-	begin, first, done := s.all[1].host.state.seq, uint64(0), uint64(0)
+	begin, first, done := s.all[1].host.state.Seq, uint64(0), uint64(0)
 	s.lost = func(letter) bool {
-		seq := s.all[1].host.state.seq
+		seq := s.all[1].host.state.Seq
 		if first == 0 && seq >= begin+3 { // they are ending
 			first = seq
 			for _, m := range s.all {
@@ -392,10 +392,10 @@ func TestDueTakesNoRequestsRoom(t *testing.T) {
 func TestDearRequestsTakeTurns(t *testing.T) {
 	c := newCostly(t)
 	const many = 60 // of 64
-	victim, begin, done := c.request(c.client, "mine", 777, "victim"), c.all[1].host.state.seq, uint64(0)
+	victim, begin, done := c.request(c.client, "mine", 777, "victim"), c.all[1].host.state.Seq, uint64(0)
 	c.lost = func(letter) bool {
 		if done == 0 && len(c.all[1].results[777]) > 0 {
-			done = c.all[1].host.state.seq
+			done = c.all[1].host.state.Seq
 		}
 		return false
 	}
@@ -416,7 +416,7 @@ func TestDearRequestsTakeTurns(t *testing.T) {
 	}
 	c.run(300)
 	if done == 0 || done > begin+5 {
-		t.Errorf("asked for at slot %d, executed at slot %d of %d; each slot between costs a third of a second", begin, done, c.all[1].host.state.seq)
+		t.Errorf("asked for at slot %d, executed at slot %d of %d; each slot between costs a third of a second", begin, done, c.all[1].host.state.Seq)
 	}
 }
 
@@ -432,7 +432,7 @@ func TestLeftOutIsTold(t *testing.T) {
 	if err != nil || string(results[0]) != "ok" || results[1] != nil || results[2] != nil {
 		t.Fatalf("%v: %q, %v", p.Status, results, err)
 	}
-	if _, ok := l.host.rows.Get((&tracked{}).scope([]byte("space"), partMachine).key([]byte("one"))); ok {
+	if _, ok := l.host.state.Rows.Get(rowKey("one")); ok {
 		t.Error("what was left out was executed")
 	}
 }

@@ -3,6 +3,7 @@ package host
 import (
 	"fmt"
 
+	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/packed"
@@ -26,6 +27,13 @@ const (
 // stateSync follows a replica that is behind, from the core's request for a newer state
 // through one or more transfers until the installed state is durable.
 type stateSync struct {
+	at    *endpoint
+	state *localState
+	boot  uint64 // see Recovery.Boot
+	// preempt is called after each step of the search for rows, which cannot be abandoned,
+	// and reports whether it has ended the transfer. It may be nil.
+	preempt func() bool
+
 	wanted      *pbft.Stable // newest; nil: none
 	transfer    *transfer
 	fetched     TransferStats // by transfers that are over
@@ -51,6 +59,13 @@ func (s *stateSync) end() {
 	s.wanted, s.installedAt = nil, 0
 }
 
+// close lets go of what the transfer holds of the store.
+func (s *stateSync) close() {
+	if t := s.transfer; t != nil && t.into != nil {
+		t.into.Close()
+	}
+}
+
 // transfer fetches the state of a stable checkpoint and puts it in the place
 // of the one that is here: first what the root is made of, then the trees, then
 // the rows that differ. Every piece is checked by its digest, so a source can
@@ -71,7 +86,7 @@ type transfer struct {
 	asked   pbft.Ticks // when a question was last sent
 	lacking quorum.Set // sources whose last answer was "not held"
 
-	record    groupState
+	record    exec.Record
 	into      *engine.Import // nil until the head has arrived
 	hasTrees  bool
 	searching bool         // a step of the search for rows is running
@@ -132,20 +147,19 @@ type ask struct {
 // long reports whether the answer takes a slow link some time. Others overtake it.
 func (a *ask) long() bool { return a.size > flow.MinWindow }
 
-// advanceTransfer takes the transfer as far as it goes without an answer.
-func (h *Host) advanceTransfer() {
-	s := &h.stateSync
-	if s.wanted != nil && s.transfer == nil && h.quiesce() {
-		h.begin()
+// advance takes the transfer as far as it goes without an answer.
+func (s *stateSync) advance() {
+	if s.wanted != nil && s.transfer == nil && s.state.quiesce() {
+		s.begin()
 	}
 	t := s.transfer
 	if t == nil || t.done {
 		return
 	}
-	t.now = h.now
+	t.now = s.at.now
 	t.expire()
-	if t.lacking.Len() > h.cfg.Size().F() && s.wanted.Seq > t.target.Seq && !t.searching {
-		h.begin() // nobody correct need have the old one: what is equal stays
+	if t.lacking.Len() > s.at.cfg.Size().F() && s.wanted.Seq > t.target.Seq && !t.searching {
+		s.begin() // nobody correct need have the old one: what is equal stays
 		t = s.transfer
 	}
 	if t.into == nil && len(t.asks) == 0 || t.now-t.asked >= holdTime {
@@ -154,31 +168,20 @@ func (h *Host) advanceTransfer() {
 		}
 	}
 	if t.into != nil && !t.hasTrees && t.fetchTrees() {
-		t.hasTrees, h.state.partial, h.dueAfter = true, true, 0
-		t.into.BeginRows(h.state.seq, h.state.encode())
+		t.hasTrees, s.state.Partial = true, true
+		t.into.BeginRows(s.state.Seq, s.state.Encode())
 	}
 	if t.hasTrees {
-		h.fetchRows(t)
+		s.fetchRows(t)
 	}
 }
 
-// quiesce saves what was executed and reports whether the engine is idle. The certificate
-// that makes older states needless has to be durable first.
-func (h *Host) quiesce() bool {
-	if h.state.seq > uint64(h.checkpoints.settled) {
-		return false
-	}
-	h.saveExecuted()
-	return len(h.jobs.pending) == 0
-}
-
-func (h *Host) begin() {
-	s := &h.stateSync
+func (s *stateSync) begin() {
 	s.stop()
 	s.fetched.Started++
-	h.checkpoints.releaseAll() // nothing is served from here on: rows and trees change
-	s.transfer = &transfer{cfg: h.cfg, self: h.self, outbox: h.o.Outbox, rows: h.rows, now: h.now, target: s.wanted,
-		sources: make([]source, len(h.cfg.Members)), stats: s.fetched, lastID: h.boot<<40 + s.fetched.Started<<20}
+	s.state.checkpoints.releaseAll() // nothing is served from here on: rows and trees change
+	s.transfer = &transfer{cfg: s.at.cfg, self: s.at.self, outbox: s.at.outbox, rows: s.state.Rows, now: s.at.now, target: s.wanted,
+		sources: make([]source, len(s.at.cfg.Members)), stats: s.fetched, lastID: s.boot<<40 + s.fetched.Started<<20}
 	for _, f := range s.wanted.Frames() {
 		s.transfer.sources[f.Author].signed = true
 	}
@@ -279,9 +282,9 @@ func (t *transfer) askNodes(tree uint16, wanted []packed.Want) {
 	}
 }
 
-// onStateBlob takes an answer.
-func (h *Host) onStateBlob(from int, f *wire.Frame, b *pbft.StateBlob) {
-	t := h.stateSync.transfer
+// receive takes an answer, and passes on the evidence if it is false.
+func (s *stateSync) receive(from int, f *wire.Frame, b *pbft.StateBlob, accuse func(*pbft.Evidence)) {
+	t := s.transfer
 	if t == nil || t.done {
 		return
 	}
@@ -290,22 +293,21 @@ func (h *Host) onStateBlob(from int, f *wire.Frame, b *pbft.StateBlob) {
 			continue
 		}
 		t.asks = append(t.asks[:i], t.asks[i+1:]...)
-		s := &t.sources[from]
-		if s.ended(a); a.long() && len(b.Items) > 0 {
-			s.window.Delivered(a.sample, uint64(t.now-a.sent))
-			s.timer.Answered(uint64(t.now - a.sent))
+		source := &t.sources[from]
+		if source.ended(a); a.long() && len(b.Items) > 0 {
+			source.window.Delivered(a.sample, uint64(t.now-a.sent))
+			source.timer.Answered(uint64(t.now - a.sent))
 		}
 		t.stats.Bytes += uint64(len(f.Raw()))
 		t.take(a, b)
-		h.jobs.fail(t.err)
-		if s.lied {
-			h.accuse(pbft.Junk(from, f))
+		s.state.jobs.fail(t.err)
+		if source.lied {
+			accuse(pbft.Junk(from, f))
 		}
-		h.advanceTransfer()
-		h.drain()
+		s.advance()
 		return
 	}
-	h.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonUnwanted, Peer: from, Of: pbft.KindStateBlob})
+	s.at.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonUnwanted, Peer: from, Of: pbft.KindStateBlob})
 }
 
 // take uses what an answer brings. Whoever sends what was not asked for lies.
@@ -333,12 +335,12 @@ func (t *transfer) takeHead(items [][]byte) bool {
 	if err != nil || len(items) != 1 || h.Root() != t.target.Root {
 		return false
 	}
-	g, err := decodeState(h.Record)
+	g, err := exec.DecodeRecord(h.Record)
 	if err != nil {
 		t.err = err
 		return true
 	}
-	if g.seq != uint64(t.target.Seq) || g.time != t.target.Time {
+	if g.Seq != uint64(t.target.Seq) || g.Time != t.target.Time {
 		t.err = fmt.Errorf("the certified state after slot %d has a record of another slot or time: %w", t.target.Seq, wire.ErrMalformed)
 		return true
 	}
@@ -359,9 +361,11 @@ func (t *transfer) takeNodes(a *ask, items [][]byte) bool {
 }
 
 // Transfers is what fetching states has cost since the start.
-func (h *Host) Transfers() TransferStats {
-	if h.stateSync.transfer != nil {
-		return h.stateSync.transfer.stats
+func (h *Host) Transfers() TransferStats { return h.stateSync.stats() }
+
+func (s *stateSync) stats() TransferStats {
+	if s.transfer != nil {
+		return s.transfer.stats
 	}
-	return h.stateSync.fetched
+	return s.fetched
 }

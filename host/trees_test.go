@@ -74,7 +74,7 @@ func TestLongKeysSaveTheTrees(t *testing.T) {
 			l.round()
 		}
 	}
-	if _, size := l.host.rows.Buffered(); size > l.cfg.Params.IntervalSize {
+	if _, size := l.host.state.Rows.Buffered(); size > l.cfg.Params.IntervalSize {
 		t.Errorf("%d kB stay in memory", size>>10)
 	}
 }

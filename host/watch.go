@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -15,66 +16,79 @@ type watcher struct {
 	*pbft.Watch
 }
 
-// onWatch answers at once, or when the time has come. It leaves no trace in the state.
-func (h *Host) onWatch(client auth.PublicKey, q *pbft.Watch) (worth bool) {
-	reader, ok := h.o.Machine.(machine.Reader)
-	if !ok || !h.listed(client) || bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+// watchers are the watches that wait at a replica.
+type watchers struct {
+	at    *endpoint
+	state *localState
+	exec  *exec.Executor
+	list  []watcher // by arrival, at most pbft.MaxWatches
+}
+
+// add answers at once, or when the time has come. It leaves no trace in the state.
+func (ws *watchers) add(client auth.PublicKey, q *pbft.Watch) (worth bool) {
+	_, ok := ws.exec.Machine.(machine.Reader)
+	if !ok || !ws.exec.Listed(client) || bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
 		return false
 	}
-	if h.refuse(client, q.Nonce, q.Keyspace, h.fenceRead(client, q.Keyspace)) {
+	if ws.refuse(watcher{client, q}) {
 		return true
 	}
 	excess := 1 - pbft.MaxClientWatches
-	for _, w := range h.watchers {
+	for _, w := range ws.list {
 		if w.client == client {
 			excess++
 		}
 	}
-	h.watchers = slices.DeleteFunc(h.watchers, func(w watcher) bool {
+	ws.list = slices.DeleteFunc(ws.list, func(w watcher) bool {
 		if w.client != client || w.Nonce != q.Nonce && excess <= 0 {
 			return false
 		}
 		excess--
 		return true
 	})
-	if len(h.watchers) == pbft.MaxWatches {
-		h.watchers = h.watchers[1:] // it asks again after a while
+	if len(ws.list) == pbft.MaxWatches {
+		ws.list = ws.list[1:] // it asks again after a while
 	}
-	h.watchers = append(h.watchers, watcher{client, q})
-	h.tellOf(reader, q.Keyspace)
+	ws.list = append(ws.list, watcher{client, q})
+	ws.tell(q.Keyspace)
 	return true
 }
 
-// tellWatchers looks at keyspaces that may have changed.
-func (h *Host) tellWatchers(changed [][]byte) {
-	if len(h.watchers) == 0 {
-		return
-	}
-	reader := h.o.Machine.(machine.Reader) // else nobody watches
-	for _, keyspace := range changed {
-		h.tellOf(reader, keyspace)
-	}
-}
-
-// tellOf answers those who wait for a keyspace that is beyond their version.
-func (h *Host) tellOf(reader machine.Reader, keyspace []byte) {
-	if h.state.partial || !slices.ContainsFunc(h.watchers, func(w watcher) bool { return bytes.Equal(w.Keyspace, keyspace) }) {
+// tell answers those who wait for a keyspace that is beyond their version.
+func (ws *watchers) tell(keyspace []byte) {
+	if ws.state.Partial || !slices.ContainsFunc(ws.list, func(w watcher) bool { return bytes.Equal(w.Keyspace, keyspace) }) {
 		return
 	}
 	var version uint64
-	if t := (&tracked{store: h.rows, protocol: h.Protocol()}); !t.deleting(keyspace) {
-		version = reader.Version(t.scope(keyspace, partMachine))
+	if !ws.exec.Deleting(keyspace) {
+		version = ws.exec.Version(keyspace)
 	}
-	h.watchers = slices.DeleteFunc(h.watchers, func(w watcher) bool {
+	ws.list = slices.DeleteFunc(ws.list, func(w watcher) bool {
 		if !bytes.Equal(w.Keyspace, keyspace) || version <= w.After {
 			return false
 		}
 		// A state transfer may have brought the policy only after the watch was registered.
-		if h.refuse(w.client, w.Nonce, keyspace, h.fenceRead(w.client, keyspace)) {
+		if ws.refuse(w) {
 			return true
 		}
 		news := pbft.News{Nonce: w.Nonce, Version: version}
-		h.o.Outbox.ToClient(w.client, news.Frame(h.cfg, h.self))
+		ws.at.outbox.ToClient(w.client, news.Frame(ws.at.cfg, ws.at.self))
 		return true
 	})
+}
+
+// refuse tells a watcher why it may not watch, and reports whether that is so.
+func (ws *watchers) refuse(w watcher) bool {
+	return ws.at.refuse(w.client, w.Nonce, w.Keyspace, ws.exec.FenceRead(w.client, w.Keyspace))
+}
+
+// dropRefused ends the watches that placement or policy has ruled out.
+func (ws *watchers) dropRefused() { ws.list = slices.DeleteFunc(ws.list, ws.refuse) }
+
+// review looks at every watch, after the state was replaced.
+func (ws *watchers) review() {
+	ws.dropRefused()
+	for _, w := range slices.Clone(ws.list) {
+		ws.tell(w.Keyspace)
+	}
 }

@@ -16,7 +16,7 @@ const (
 )
 
 // Two keyspaces belong to the group itself. The cluster keyspace never moves. The rows
-// of the due index (host/due.go) each move with the keyspace that they name.
+// of the due index (host/internal/exec/due.go) each move with the keyspace that they name.
 var clusterHash, dueHash = sha256.Sum256(pbft.ClusterKeyspace), sha256.Sum256(nil)
 
 // RowPosition returns the position of the keyspace with which a row of Env.All moves.

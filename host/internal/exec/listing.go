@@ -1,4 +1,4 @@
-package host
+package exec
 
 import (
 	"encoding/binary"
@@ -10,16 +10,15 @@ import (
 
 // answerListing answers a control.ListKeyspaces, and anything else with nil. It writes
 // no row, and adds its cost to t.
-func (h *Host) answerListing(t *tracked, principal auth.PublicKey, raw []byte) []byte {
+func (c *controlled) answerListing(t *tracked, principal auth.PublicKey, raw []byte) []byte {
 	if _, tag := control.PeekOp(raw); tag != control.TagListKeyspaces {
 		return nil
 	}
-	op, err := control.DecodeOp(h.cfg.Group, raw)
+	op, err := control.DecodeOp(c.x.epoch.Config.Group, raw)
 	if err != nil {
 		return nil
 	}
-	s := h.controlled()
-	served, client := s.Served(), s.Policy.Client(principal)
+	served, client := c.state.Served(), c.state.Policy.Client(principal)
 	visible := func(k control.KeyspaceUsage) bool {
 		return served.Has(uint64(binary.BigEndian.Uint32(k.Hash[:]))) && (client == nil || client.May([]byte(k.Name), 0))
 	}
@@ -36,13 +35,14 @@ func (h *Host) answerListing(t *tracked, principal auth.PublicKey, raw []byte) [
 
 // readListing is answerListing within the budget for unordered reads. Only the first
 // operation of a read may list, so that the answer fits in a frame.
-func (h *Host) readListing(d *pbft.DueRead) pbft.ReadItem {
-	if h.readsLeft < 0 {
+func (c *controlled) readListing(d *pbft.DueRead) pbft.ReadItem {
+	if c.x.readsLeft < 0 {
 		return pbft.ReadItem{Kind: pbft.ReadRetry}
 	}
-	t := &tracked{store: h.rows, protocol: h.Protocol()}
-	result := h.answerListing(t, d.Client, d.Read.Ops[0])
-	if h.readsLeft -= seekCost + t.cost; result == nil {
+	t := c.x.track()
+	result := c.answerListing(t, d.Client, d.Read.Ops[0])
+	c.x.readsLeft -= seekCost + t.cost
+	if result == nil {
 		return pbft.ReadItem{Kind: pbft.ReadRefused}
 	}
 	return pbft.ReadItem{Digest: pbft.ResultDigest(result), Full: true, Result: result}

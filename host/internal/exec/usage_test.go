@@ -1,4 +1,4 @@
-package host
+package exec
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -18,16 +19,16 @@ import (
 var tenant, tenantHash = []byte("tenant"), sha256.Sum256([]byte("tenant"))
 
 // inSlot runs do as one slot of a protocol version.
-func (h *Host) inSlot(version int, do func(*tracked)) {
-	x := &tracked{store: h.rows, protocol: version}
+func (h *solo) inSlot(version int, do func(*tracked)) {
+	x := &tracked{store: h.state.Rows, rules: rulesOf(version)}
 	do(x)
 	h.saveUsage(x)
-	h.rows.EndSlot(0, nil)
+	h.state.Rows.EndSlot(0, nil)
 }
 
 // tenantBytes returns the tenant's usage row and the true size of its rows.
-func (h *Host) tenantBytes() (u *usage, size int64) {
-	x := &tracked{store: h.rows}
+func (h *solo) tenantBytes() (u *usage, size int64) {
+	x := &tracked{store: h.state.Rows}
 	x.scope(tenant, partMachine).Scan(nil, nil, func(key, value []byte) bool {
 		size += int64(len(key) + len(value))
 		return true
@@ -35,8 +36,8 @@ func (h *Host) tenantBytes() (u *usage, size int64) {
 	return x.readUsage(tenantHash), size
 }
 
-func hostWithOldRows(t *testing.T, count int) *Host {
-	h := &Host{rows: newEngine(t)}
+func soloWithOldRows(t *testing.T, count int) *solo {
+	h := newSolo(t, nil)
 	h.inSlot(1, func(x *tracked) {
 		rows := x.metered(tenant)
 		for i := range count {
@@ -50,7 +51,7 @@ func hostWithOldRows(t *testing.T, count int) *Host {
 }
 
 func TestUsageCountsOldRowsUnderWrites(t *testing.T) {
-	h, random := hostWithOldRows(t, 3*countRows), rand.New(rand.NewPCG(1, 2))
+	h, random := soloWithOldRows(t, 3*countRows), rand.New(rand.NewPCG(1, 2))
 	for slot := range 6 {
 		h.inSlot(2, func(x *tracked) {
 			rows := x.metered(tenant)
@@ -71,7 +72,7 @@ func TestUsageCountsOldRowsUnderWrites(t *testing.T) {
 }
 
 func TestKeyspaceIsDeletedInSteps(t *testing.T) {
-	h := hostWithOldRows(t, 2*deleteRows+1)
+	h := soloWithOldRows(t, 2*DeleteRows+1)
 	h.inSlot(2, func(x *tracked) { x.deleteKeyspace(setter{}, tenantHash) })
 	for _, want := range []pbft.ReplyStatus{pbft.Refused, pbft.Done} {
 		h.inSlot(2, func(x *tracked) {
@@ -89,7 +90,7 @@ func TestKeyspaceIsDeletedInSteps(t *testing.T) {
 }
 
 func TestListKeyspaces(t *testing.T) {
-	h := hostWithOldRows(t, 2)
+	h := soloWithOldRows(t, 2)
 	want := []control.KeyspaceUsage{{Hash: tenantHash, Bytes: 3, Counted: true}}
 	h.inSlot(2, func(x *tracked) {
 		x.metered([]byte("empty"))
@@ -104,7 +105,7 @@ func TestListKeyspaces(t *testing.T) {
 	var got []control.KeyspaceUsage
 	for page := (control.KeyspacePage{More: true}); page.More; got = append(got, page.Keyspaces...) {
 		var err error
-		if page, err = control.DecodeKeyspacePage((&tracked{store: h.rows}).listKeyspaces(page.Next, func(control.KeyspaceUsage) bool { return true }).Encode()); err != nil {
+		if page, err = control.DecodeKeyspacePage((&tracked{store: h.state.Rows}).listKeyspaces(page.Next, func(control.KeyspaceUsage) bool { return true }).Encode()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -116,7 +117,7 @@ func TestListKeyspaces(t *testing.T) {
 func TestListingCursorHidesOtherKeyspaces(t *testing.T) {
 	const count = 3000
 	for _, oneBucket := range []bool{false, true} {
-		h, hashes := &Host{rows: newEngine(t)}, map[wire.Digest]bool{} // true if visible
+		h, hashes := newSolo(t, nil), map[wire.Digest]bool{} // true if visible
 		h.inSlot(1, func(x *tracked) {
 			for i := range count {
 				hash := sha256.Sum256(fmt.Append(nil, i))
@@ -128,7 +129,7 @@ func TestListingCursorHidesOtherKeyspaces(t *testing.T) {
 			}
 		})
 		list := func(from wire.Digest) control.KeyspacePage {
-			return (&tracked{store: h.rows}).listKeyspaces(from, func(k control.KeyspaceUsage) bool { return hashes[k.Hash] })
+			return (&tracked{store: h.state.Rows}).listKeyspaces(from, func(k control.KeyspaceUsage) bool { return hashes[k.Hash] })
 		}
 		listed, pages := 0, 0
 		for page := (control.KeyspacePage{More: true}); page.More && pages < count; pages++ {
@@ -159,7 +160,7 @@ func (setter) Execute(rows machine.Rows, call machine.Call) []byte {
 }
 
 func TestLimitsOfAnyMachine(t *testing.T) {
-	h := &Host{rows: newEngine(t)}
+	h := newSolo(t, nil)
 	for _, step := range []struct {
 		op     string
 		status pbft.ReplyStatus
@@ -180,7 +181,7 @@ func TestLimitsOfAnyMachine(t *testing.T) {
 
 // Deleting everything and compacting at that revision frees the quota without another request.
 func TestCompactionFreesTheQuota(t *testing.T) {
-	h, m := &Host{rows: newEngine(t)}, kv.Machine{}
+	h, m := newSolo(t, nil), kv.Machine{}
 	run := func(op kv.Op) (status pbft.ReplyStatus) {
 		h.inSlot(2, func(x *tracked) {
 			_, status = executeLimited(m, x.metered(tenant), machine.Call{Protocol: 2, Time: 1, Op: op.Encode(), Limits: machine.Limits{QuotaBytes: 3 << 20}})
@@ -211,5 +212,45 @@ func TestCompactionFreesTheQuota(t *testing.T) {
 		if u, size := h.tenantBytes(); size > step.left || u.bytes != size {
 			t.Errorf("after %T: %d bytes stored, %d accounted", step.op, size, u.bytes)
 		}
+	}
+}
+
+func TestDropIgnoresTheQuota(t *testing.T) {
+	h := newSolo(t, nil)
+	for _, x := range []struct {
+		op   kv.Op
+		want pbft.ReplyStatus
+	}{{kv.Put{Key: []byte("k")}, pbft.Done}, {kv.Put{Key: []byte("k")}, pbft.OverQuota}, {kv.Drop{}, pbft.Done}, {kv.Put{Key: []byte("k")}, pbft.Done}} {
+		h.inSlot(protocol.Newest, func(slot *tracked) {
+			slot.continueDeletions(kv.Machine{}, [][]byte{tenant})
+			call := machine.Call{Protocol: protocol.Newest, Op: x.op.Encode(), Limits: machine.Limits{QuotaBytes: 20}}
+			if _, status := executeLimited(kv.Machine{}, slot.metered(tenant), call); status != x.want {
+				t.Fatalf("%T: status %d, want %d", x.op, status, x.want)
+			}
+		})
+	}
+}
+
+// A restore can leave a keyspace partly deleted, without the task that would finish it.
+func TestProtocol2LeavesADeletionToRequests(t *testing.T) {
+	h, m, keyspace := newSolo(t, nil), kv.Machine{}, []byte("space")
+	x := &tracked{store: h.state.Rows, rules: rulesOf(protocol.V2)}
+	rows := x.metered(keyspace)
+	for i := range 2*DeleteRows + 1 { // three steps
+		rows.Set(fmt.Append(nil, "row", i), nil)
+	}
+	x.deleteKeyspace(m, sha256.Sum256(keyspace))
+	h.saveUsage(x)
+
+	x = &tracked{store: h.state.Rows, rules: rulesOf(protocol.V2)}
+	x.continueDeletions(m, [][]byte{keyspace})
+	rows = x.metered(keyspace)
+	for i, want := range []pbft.ReplyStatus{pbft.Refused, pbft.Done} {
+		if _, status := executeLimited(m, rows, machine.Call{Protocol: protocol.V2, Op: kv.Put{Key: []byte("k")}.Encode()}); status != want {
+			t.Fatalf("request %d has status %d, not %d", i+1, status, want)
+		}
+	}
+	if rows.usage.defragment {
+		t.Error("the last step asks for a defragmentation, which moves a checkpoint")
 	}
 }

@@ -1,11 +1,10 @@
-package host
+package exec
 
 import (
 	"bytes"
 	"crypto/sha256"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -59,7 +58,7 @@ func (t *tracked) readUsage(hash wire.Digest) *usage {
 		r := wire.NewReader(u.stored)
 		u.name, u.bytes, u.counted, u.cursor, u.deleting = r.Bytes(pbft.MaxKeyspace), r.I64(), r.Bool(), r.Bytes(maxRowKey), r.Bool()
 		if r.Done() != nil {
-			panic("host: usage row does not decode")
+			panic("exec: usage row does not decode")
 		}
 	}
 	return u
@@ -78,7 +77,7 @@ func (t *tracked) usageOf(hash wire.Digest) *usage {
 // metered returns the rows on which the machine may write to a keyspace.
 func (t *tracked) metered(keyspace []byte) *scoped {
 	rows := t.scope(keyspace, partMachine)
-	if t.protocol > protocol.Oldest && !bytes.Equal(keyspace, pbft.ClusterKeyspace) {
+	if t.rules.metering && !bytes.Equal(keyspace, pbft.ClusterKeyspace) {
 		rows.usage = t.usageOf(wire.Digest(rows.prefix[1:]))
 		rows.usage.name = keyspace
 	}
@@ -127,24 +126,33 @@ func growth(op engine.Op, key, value []byte, old int) (n int64) {
 	return n
 }
 
-// saveUsage writes the usage rows that the slot has changed.
-func (h *Host) saveUsage(t *tracked) {
+// saveUsage writes the usage rows that the slot has changed, and returns the keyspaces for
+// which it has asked for a defragmentation.
+func (x *Executor) saveUsage(t *tracked) (defragment []wire.Digest) {
 	for _, u := range t.usages {
 		if row := u.encode(); !bytes.Equal(row, u.stored) {
 			t.scopeOf(u.hash, partSessions).Set(usageKey, row)
 		}
 		if u.defragment {
-			h.state.bytes += uint64(h.cfg.Params.IntervalSize) // deletions reach the trees only at a boundary
-			h.defrag.request(u.hash)
+			x.state.bytes += uint64(x.epoch.Config.Params.IntervalSize) // deletions reach the trees only at a boundary
+			defragment = append(defragment, u.hash)
 		}
 	}
 	t.usages = nil
+	return defragment
+}
+
+// Defragment serves machine.Defragment.
+func (s *scoped) Defragment() {
+	if s.usage != nil {
+		s.usage.defragment = true
+	}
 }
 
 // deleting reports whether a keyspace is partly deleted. It does not see this slot's
 // deletions before saveUsage.
 func (t *tracked) deleting(keyspace []byte) bool {
-	return t.protocol > protocol.Oldest && t.readUsage(sha256.Sum256(keyspace)).deleting
+	return t.rules.metering && t.readUsage(sha256.Sum256(keyspace)).deleting
 }
 
 // ValueLength is the length of what Get returns. It costs the same, but reads only the trees.

@@ -1,4 +1,4 @@
-package host
+package exec
 
 import (
 	"bytes"
@@ -7,24 +7,17 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// SessionLimits bound what one client can make every replica keep. They are
-// the same at every replica: they decide results.
+// SessionLimits is host.SessionLimits, which documents the fields.
 type SessionLimits struct {
-	Expiry  int64  // E: milliseconds without use after which a session is over
-	Window  uint64 // numbers above acked that may execute
-	Records int    // session records of one client in one keyspace
-	Cached  uint64 // bytes of results kept of one session
-}
-
-// DefaultSessions are the limits of docs/reference/configuration-and-limits.md.
-func DefaultSessions() SessionLimits {
-	return SessionLimits{Expiry: 3_600_000, Window: 64, Records: 256, Cached: 4 << 20}
+	Expiry  int64
+	Window  uint64
+	Records int
+	Cached  uint64
 }
 
 // Rows of a keyspace's session part:
@@ -91,11 +84,12 @@ func resultKey(q *pbft.Request, number uint64) []byte {
 // agreed time. Whether one may begin is a matter of the present, the time that the
 // batch itself has: agreed time never goes back, so after all clocks were ahead for
 // a moment no new session would be of its time for as long.
-func (h *Host) openSession(rows machine.Rows, q *pbft.Request, present int64) *session {
-	if h.fence(q) != control.Allowed {
+func (x *Executor) openSession(rows machine.Rows, q *pbft.Request, present int64) *session {
+	a := x.authority()
+	if a.fence(q) != control.Allowed {
 		return &session{verdict: verdictLater}
 	}
-	limits := &h.o.Sessions
+	limits := &x.Sessions
 	s := &session{}
 	value, ok := rows.Get(sessionKey(rowSession, q))
 	if ok {
@@ -103,19 +97,19 @@ func (h *Host) openSession(rows machine.Rows, q *pbft.Request, present int64) *s
 	}
 	s.limits, s.fresh = limits, !ok
 	switch {
-	case !h.allowed(q):
+	case !x.allowed(q):
 		s.verdict, s.status = verdictError, pbft.Denied
 	case s.fresh:
-		h.judgeFresh(rows, s, q, present)
+		x.judgeFresh(rows, s, q, present)
 	case q.Number <= s.acked:
 		s.verdict, s.status = verdictError, pbft.TooOld
-	case h.findResult(rows, s, q):
-	case h.state.time > s.used+limits.Expiry:
+	case x.findResult(rows, s, q):
+	case x.state.Time > s.used+limits.Expiry:
 		s.verdict, s.status = verdictError, pbft.Expired
 	case q.Number > max(s.acked, q.Acked)+limits.Window:
 		s.verdict = verdictLater
 	}
-	if s.verdict == verdictRun && h.throttled(q) {
+	if s.verdict == verdictRun && a.throttled(q) {
 		s.verdict = verdictLater
 	}
 	return s
@@ -125,13 +119,13 @@ func decodeSession(value []byte) session {
 	r := wire.NewReader(value)
 	s := session{used: r.I64(), acked: r.U64(), top: r.U64(), cached: r.U64()}
 	if r.Done() != nil {
-		panic("host: session record does not decode")
+		panic("exec: session record does not decode")
 	}
 	return s
 }
 
 // judgeFresh decides whether a first request may open its session.
-func (h *Host) judgeFresh(rows machine.Rows, s *session, q *pbft.Request, now int64) {
+func (x *Executor) judgeFresh(rows machine.Rows, s *session, q *pbft.Request, now int64) {
 	opened, all := q.Session.Opened(), clientOf(rows, q)
 	switch {
 	case opened < now-s.limits.Expiry, all.floor.covers(opened):
@@ -173,7 +167,7 @@ func clientOf(rows machine.Rows, q *pbft.Request) (c clientRecord) {
 			c.floor.gaps = append(c.floor.gaps, gap{r.I64(), r.I64()})
 		}
 		if r.Done() != nil {
-			panic("host: client record does not decode")
+			panic("exec: client record does not decode")
 		}
 	}
 	return c
@@ -182,13 +176,13 @@ func clientOf(rows machine.Rows, q *pbft.Request) (c clientRecord) {
 // shut makes it true for ever that a session without a record is over.
 func shut(rows machine.Rows, q *pbft.Request, present int64) {
 	if c, opened := clientOf(rows, q), q.Session.Opened(); !c.floor.covers(opened) {
-		c.floor.cover(opened, present, machine.ProtocolOf(rows) >= protocol.V3)
+		c.floor.cover(opened, present, rulesFor(rows).floorGaps)
 		rows.Set(clientKey(q), c.encode())
 	}
 }
 
 // findResult looks for the number's result and reports whether it executed.
-func (h *Host) findResult(rows machine.Rows, s *session, q *pbft.Request) bool {
+func (x *Executor) findResult(rows machine.Rows, s *session, q *pbft.Request) bool {
 	if q.Number > s.top {
 		return false // spares the search for a row that is not there
 	}
@@ -202,7 +196,7 @@ func (h *Host) findResult(rows machine.Rows, s *session, q *pbft.Request) bool {
 	p.Digest = r.Digest()
 	p.Result = append([]byte(nil), r.Bytes(pbft.MaxResult)...)
 	if r.Done() != nil {
-		panic("host: result does not decode")
+		panic("exec: result does not decode")
 	}
 	s.verdict, s.cache = verdictDone, p
 	if digest != q.Frame().Digest() {
@@ -319,7 +313,7 @@ func livedOf(rows machine.Rows, q *pbft.Request, now, present, expiry int64) (ov
 		switch {
 		case now > s.used+expiry && present > opened+expiry:
 			over = append(over, x)
-		case opened <= present+futureBound, opened <= now+futureBound && machine.ProtocolOf(rows) >= protocol.V3:
+		case opened <= present+futureBound, opened <= now+futureBound && rulesFor(rows).evictsAhead:
 			live = append(live, x)
 		}
 		return true
@@ -330,7 +324,7 @@ func livedOf(rows machine.Rows, q *pbft.Request, now, present, expiry int64) (ov
 
 // drop deletes a session's record and its results. It cannot be opened again.
 func (c *clientRecord) drop(rows machine.Rows, key []byte, present int64) {
-	c.floor.cover(sessionOf(key).Opened(), present, machine.ProtocolOf(rows) >= protocol.V3)
+	c.floor.cover(sessionOf(key).Opened(), present, rulesFor(rows).floorGaps)
 	c.sessions--
 	rows.Delete(key)
 	lo := append([]byte{rowResult}, key[1:]...)
@@ -356,31 +350,31 @@ func sessionOf(key []byte) (id pbft.SessionID) {
 }
 
 // read gives the session rows of a request's keyspace, read only.
-func (h *Host) read(q *pbft.Request) *scoped {
-	t := &tracked{store: h.rows}
-	return t.scope(q.Keyspace, partSessions)
+func (x *Executor) read(q *pbft.Request) *scoped {
+	return x.track().scope(q.Keyspace, partSessions)
 }
 
 // look judges a request against the executed state. The last answer is kept:
 // a new request is asked for twice in a row, and most of its rows are not there.
-func (h *Host) look(q *pbft.Request) *session {
-	if h.looked.request != q || h.looked.seq != h.state.seq {
-		h.looked.request, h.looked.seq = q, h.state.seq
-		h.looked.session = h.openSession(h.read(q), q, 0) // the present is for the order to say
+func (x *Executor) look(q *pbft.Request) *session {
+	looked := &x.state.derived.looked
+	if looked.request != q || looked.seq != x.state.Seq {
+		looked.request, looked.seq = q, x.state.Seq
+		looked.session = x.openSession(x.read(q), q, 0) // the present is for the order to say
 	}
-	return h.looked.session
+	return looked.session
 }
 
-// Judge implements pbft.Judge from the executed state.
-func (h *Host) Judge(q *pbft.Request, now int64) pbft.Admission {
-	if h.state.partial {
+// Judge serves pbft.Judge from the executed state.
+func (x *Executor) Judge(q *pbft.Request, now int64) pbft.Admission {
+	if x.state.Partial {
 		return pbft.NotNow
 	}
-	switch h.look(q).verdict {
+	switch x.look(q).verdict {
 	case verdictRun:
 		return pbft.Admissible
 	case verdictLater: // a new session, or too early
-		if h.openSession(h.read(q), q, now).verdict == verdictLater {
+		if x.openSession(x.read(q), q, now).verdict == verdictLater {
 			return pbft.NotNow
 		}
 		return pbft.Admissible // if it has expired, the order will say so
@@ -388,23 +382,21 @@ func (h *Host) Judge(q *pbft.Request, now int64) pbft.Admission {
 	return pbft.Executed
 }
 
-// answered answers a request that has executed or never can, with the full
-// result, and reports whether it did. Only the executed state decides: what
+// Answer returns the answer to a request that has executed or never can, with the full
+// result, and reports whether there is one. Only the executed state decides: what
 // this replica's clock says is no outcome.
-func (h *Host) answered(q *pbft.Request) bool {
-	if h.state.partial {
-		return false
+func (x *Executor) Answer(q *pbft.Request) (p pbft.Reply, ok bool) {
+	if x.state.Partial {
+		return p, false
 	}
-	s := h.look(q)
+	s := x.look(q)
 	switch s.verdict {
 	case verdictDone:
-		p := *s.cache
+		p = *s.cache
 		p.Full = p.Status == pbft.Done
-		h.reply(q, p)
-		return true
+		return p, true
 	case verdictError:
-		h.reply(q, pbft.Reply{Status: s.status})
-		return true
+		return pbft.Reply{Status: s.status}, true
 	}
-	return false
+	return p, false
 }

@@ -1,4 +1,4 @@
-package host
+package exec
 
 import (
 	"testing"
@@ -10,7 +10,7 @@ import (
 
 func TestLoginsAreSharedOverTheQuota(t *testing.T) {
 	const quota = 1 << 20
-	h, share := &Host{rows: newEngine(t)}, kv.As{User: kv.Root, Op: kv.ShareLogin{}}
+	h, share := newSolo(t, nil), kv.As{User: kv.Root, Op: kv.ShareLogin{}}
 	for _, c := range []struct {
 		op   kv.Op
 		used int64

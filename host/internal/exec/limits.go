@@ -1,10 +1,9 @@
-package host
+package exec
 
 import (
 	"bytes"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -25,7 +24,7 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 	}
 	// A step may change the request's own session, so it is left to continueDeletions where that runs.
 	_, timed := m.(machine.Timed)
-	if u.deleting && (timed && rows.t.protocol >= protocol.V3 || !rows.t.deleteKeyspace(m, u.hash)) {
+	if u.deleting && (timed && rows.t.rules.endsDeletions || !rows.t.deleteKeyspace(m, u.hash)) {
 		return nil, pbft.Refused
 	}
 	if limits.OperationBytes > 0 && len(call.Op) > limits.OperationBytes {

@@ -1,12 +1,13 @@
-package host
+package exec
 
 import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"slices"
+	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -29,7 +30,7 @@ func (p *priced) do(ops ...kv.Op) int {
 	p.Helper()
 	for _, op := range ops {
 		p.cost = 0
-		call := machine.Call{Keyspace: []byte("space"), Principal: seeded(7).Public(), Time: 1000, Op: op.Encode()}
+		call := machine.Call{Keyspace: []byte("space"), Principal: directorytest.Signer(7).Public(), Time: 1000, Op: op.Encode()}
 		if r, err := kv.DecodeResult(kv.Machine{}.Execute(p.rows, call)); err != nil || r.Code != kv.CodeOK {
 			p.Fatalf("%T: %v, %v", op, err, r.Code)
 		}
@@ -65,7 +66,7 @@ func TestCostOfALease(t *testing.T) {
 	for i := range held {
 		p.do(kv.Put{Key: fmt.Appendf(nil, "%c%d", 'a'+2*(i%2), i), Lease: 1})
 	}
-	me := kv.Secret{Key: seeded(7).Public()}
+	me := kv.Secret{Key: directorytest.Signer(7).Public()}
 	p.do(kv.Access{Do: kv.UserAdd, User: kv.Root, Secret: me}, kv.Access{Do: kv.RoleAdd, Role: kv.Root}, kv.Access{Do: kv.UserGrant, User: kv.Root, Role: kv.Root},
 		kv.Access{Do: kv.RoleAdd, Role: "r"}, kv.Access{Do: kv.UserAdd, User: "u", Secret: me}, kv.Access{Do: kv.UserGrant, User: "u", Role: "r"})
 	for _, k := range []string{"a", "c"} { // with a gap between them: each key is looked at
@@ -82,24 +83,22 @@ func TestCostOfALease(t *testing.T) {
 	}
 }
 
+// verbose is a machine whose results take a MiB.
+type verbose struct{}
+
+func (verbose) Execute(machine.Rows, machine.Call) []byte { return make([]byte, 1<<20) }
+
 // TestResultsInAnyOrder: a session's numbers come in descending order; results are forgotten
 // all the same [I7].
 func TestResultsInAnyOrder(t *testing.T) {
-	l := newLone(t)
-	l.machine, l.limits = reciter{}, DefaultSessions()
-	l.open(false)
-	request := func(number uint64, op string) *pbft.Request {
-		q := pbft.Request{Keyspace: []byte("space"), Number: number}
-		binary.BigEndian.PutUint64(q.Session[:], uint64(l.wall))
-		return pbft.NewRequest(l.cfg, l.client, q, [][]byte{[]byte(op)})
-	}
+	l := newSolo(t, verbose{})
 	for number := uint64(12); number > 0; number-- {
-		if l.batch(request(number, "long")); l.replies[0].Status != pbft.Done { // a MiB
-			t.Fatal(l.replies[0].Status)
+		if p := l.ask(l.request(0, number, "long")); p.Status != pbft.Done {
+			t.Fatal(p.Status)
 		}
 	}
-	q := request(1, "long")
-	if s := l.host.openSession(l.host.read(q), q, l.wall); s.cached > l.limits.Cached {
+	q := l.request(0, 1, "long")
+	if s := l.openSession(l.read(q), q, l.wall); s.cached > l.Sessions.Cached {
 		t.Errorf("%d MiB are kept", s.cached>>20)
 	}
 }
@@ -107,14 +106,14 @@ func TestResultsInAnyOrder(t *testing.T) {
 // TestOldSessionsGoInParts: a client's old sessions hold as many results as they may, and a
 // new one has them forgotten: some of them, and the others later [I7].
 func TestOldSessionsGoInParts(t *testing.T) {
-	p, limits := newPriced(t), DefaultSessions()
+	p, limits := newPriced(t), testSessions
 	cfg := &pbft.Config{Params: pbft.Defaults()}
 	save := func(n int, now int64, result int) {
 		q := pbft.Request{Keyspace: []byte("space"), Number: 1}
 		binary.BigEndian.PutUint64(q.Session[:], uint64(now))
 		binary.BigEndian.PutUint16(q.Session[8:], uint16(n))
 		s := &session{limits: &limits, fresh: true}
-		s.save(p.scope([]byte("space"), partSessions), pbft.NewRequest(cfg, seeded(100), q, [][]byte{{'x'}}), &pbft.Reply{Status: pbft.Done, Result: make([]byte, result)}, now, now)
+		s.save(p.scope([]byte("space"), partSessions), pbft.NewRequest(cfg, directorytest.Signer(100), q, [][]byte{{'x'}}), &pbft.Reply{Status: pbft.Done, Result: make([]byte, result)}, now, now)
 	}
 	now := int64(1_000_000_000)
 	for n := range limits.Records {
@@ -140,37 +139,6 @@ func TestOldSessionsGoInParts(t *testing.T) {
 	}
 }
 
-// TestLargestAnswerFindsRoom: what is answered alone is answered behind another caller's large
-// range too, or left out: it is not executed without an answer.
-func TestLargestAnswerFindsRoom(t *testing.T) {
-	l := newLone(t)
-	l.machine = kv.Machine{}
-	l.open(false)
-	number := uint64(0)
-	ask := func(ops ...kv.Op) [][]byte {
-		var raw []string
-		for _, op := range ops {
-			raw = append(raw, string(op.Encode()))
-		}
-		number++
-		p := l.ask(l.request(0, number, number-1, raw...))
-		results, err := pbft.DecodeResults(p.Result, len(ops))
-		if err != nil || p.Status != pbft.Done {
-			t.Fatal(p.Status, err)
-		}
-		return results
-	}
-	long := func(b byte) []byte { return append([]byte{'k', b}, make([]byte, kv.MaxKey-2)...) }
-	ask(kv.Put{Key: []byte("big"), Value: make([]byte, 500<<10)})
-	ask(kv.Put{Key: long('a'), Value: make([]byte, 7000)})
-	ask(kv.Put{Key: long('b')})
-	txn := kv.Txn{Then: slices.Repeat([]kv.Op{kv.Range{Interval: kv.Prefix([]byte("k")), Limit: 1}}, kv.MaxTxnOps)}
-	alone := ask(txn)[0]
-	if behind := ask(kv.Range{Interval: kv.Prefix([]byte("big"))}, txn)[1]; behind != nil && len(behind) != len(alone) || len(alone) < 2<<20 {
-		t.Errorf("an answer of %d bytes has %d behind another", len(alone), len(behind))
-	}
-}
-
 // TestCostWithoutRows: what takes time without a row to show for it costs as much: scans
 // that find none, long keys, permissions that are sorted, signatures [I9].
 func TestCostWithoutRows(t *testing.T) {
@@ -182,7 +150,7 @@ func TestCostWithoutRows(t *testing.T) {
 	if cost := p.do(kv.Range{Interval: kv.Prefix([]byte("k")), CountOnly: true}); cost < count*kv.MaxKey/64 {
 		t.Errorf("to pass %d keys of %d bytes costs %d", count, kv.MaxKey, cost)
 	}
-	me := kv.Secret{Key: seeded(7).Public()}
+	me := kv.Secret{Key: directorytest.Signer(7).Public()}
 	p.do(kv.Access{Do: kv.UserAdd, User: kv.Root, Secret: me}, kv.Access{Do: kv.RoleAdd, Role: kv.Root}, kv.Access{Do: kv.UserGrant, User: kv.Root, Role: kv.Root},
 		kv.Access{Do: kv.RoleAdd, Role: "r"}, kv.Access{Do: kv.UserAdd, User: "u", Secret: me}, kv.Access{Do: kv.UserGrant, User: "u", Role: "r"},
 		kv.Access{Do: kv.AccessEnable})
@@ -196,5 +164,31 @@ func TestCostWithoutRows(t *testing.T) {
 	}
 	if cost := p.do(get) - before; cost < 4*count {
 		t.Errorf("to sort %d permissions costs %d", count, cost)
+	}
+}
+
+// TestLeasesWithManyKeysEndAtOnce: one client's leases end in the same moment, with as many
+// keys as they may have; a slot costs no more than a batch may.
+func TestLeasesWithManyKeysEndAtOnce(t *testing.T) {
+	const leases, keys = 64, 1500 // of 60,000 that a lease may have
+	x := &tracked{store: newEngine(t)}
+	rows, long := x.scope([]byte("space"), partMachine), strings.Repeat("x", 240)
+	do := func(op interface{ Encode() []byte }) {
+		r, err := kv.DecodeResult(kv.Machine{}.Execute(rows, machine.Call{Keyspace: []byte("space"), Time: 1000, Op: op.Encode()}))
+		if err != nil || r.Code != kv.CodeOK {
+			t.Fatal(err, r.Code)
+		}
+	}
+	for id := range int64(leases) {
+		do(kv.Grant{ID: id + 1, TTL: 3600})
+		for k := range keys {
+			do(kv.Put{Key: fmt.Appendf(nil, "%s%d/%d", long, id, k), Lease: id + 1})
+		}
+	}
+	x.cost = 0
+	kv.Machine{}.Expire(rows, 1000+3600_000)
+	t.Logf("one slot: %d keys, cost %d of %d", leases*keys, x.cost, maxCost)
+	if x.cost > maxCost {
+		t.Errorf("a slot costs %.1f times what a batch may; with full leases %.0f times", float64(x.cost)/maxCost, float64(x.cost)/maxCost*60000/keys)
 	}
 }

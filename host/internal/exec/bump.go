@@ -1,33 +1,32 @@
-package host
+package exec
 
 import (
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// Bump advances the versions of all keyspaces in the state of a Remains, in slots that no
+// Bump advances the versions of all keyspaces of an offline state, in slots that no
 // group has ordered. The state will run under a protocol version, which an upgrade may not
 // have brought to this group yet. Equal states and arguments give an equal root.
-func (p Plane) Bump(m machine.Bumper, b machine.Bump, version int) error {
-	if g := &p.h.state; version >= protocol.V3 && version > g.protocol {
+// It calls save after each slot.
+func (x *Executor) Bump(m machine.Bumper, b machine.Bump, version int, save func()) {
+	if g := x.state; rulesOf(version).bumpSetsRecord && version > g.protocol {
 		g.protocol, g.preparing = version, 0
 	}
-	h, t := p.h, &tracked{store: p.h.rows, protocol: p.h.Protocol()}
+	t := x.track()
 	for hash, found := t.nextKeyspace([]byte{spacePartition}); found; {
 		if !isInternal(hash) {
 			t.bump(m, hash, b)
 		}
-		if int(t.changed)+t.values >= fillBytes {
-			p.endSlot(t)
+		if t.written() >= fillBytes {
+			x.endOfflineSlot(t, save)
 		}
 		_, after := t.scopeOf(hash, partMachine).bounds(nil, nil)
 		hash, found = t.nextKeyspace(after)
 	}
-	group.BumpFloor(h.env(t), b)
-	p.endSlot(t)
-	return h.Err()
+	group.BumpFloor(x.env(t), b)
+	x.endOfflineSlot(t, save)
 }
 
 // nextKeyspace returns the first keyspace that has a row from a key on.
@@ -48,7 +47,7 @@ func (t *tracked) bump(m machine.Bumper, hash wire.Digest, b machine.Bump) {
 	if empty {
 		return
 	}
-	if t.protocol > protocol.Oldest {
+	if t.rules.metering {
 		switch u := t.usageOf(hash); {
 		case u.deleting: // a compaction would look for rows that are gone
 			rows.usage, b.Compact = u, false

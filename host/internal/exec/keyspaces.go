@@ -1,4 +1,4 @@
-package host
+package exec
 
 import (
 	"bytes"
@@ -8,7 +8,6 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -16,7 +15,7 @@ import (
 
 // One step of deleting a keyspace ends at whichever of these it reaches first.
 const (
-	deleteRows  = 8192
+	DeleteRows  = 8192
 	deleteBytes = 8 << 20
 )
 
@@ -42,7 +41,7 @@ func bucketOf(hash wire.Digest) wire.Digest { return wire.Digest{hash[0], hash[1
 // unless one bucket fills it. The first bucket has a budget of its own, so that a caller who
 // varies from within it cannot find a hash by the page's end.
 func (t *tracked) listKeyspaces(from wire.Digest, visible func(control.KeyspaceUsage) bool) (page control.KeyspacePage) {
-	const budget = maxReadCost / 4
+	const budget = MaxReadCost / 4
 	lo, _ := t.scopeOf(from, partSessions).bounds(nil, nil)
 	for last, limit := from, t.cost+budget; ; t.cost += seekCost {
 		next, found := wire.Digest{}, false
@@ -98,7 +97,7 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 	size := 0
 	from, to := rows.bounds(nil, nil)
 	t.store.Scan(from, to, false, func(key []byte, length int, _ func() []byte) bool {
-		if done = len(keys) < deleteRows && size < deleteBytes; done {
+		if done = len(keys) < DeleteRows && size < deleteBytes; done {
 			keys, size = append(keys, bytes.Clone(key[len(rows.prefix):])), size+len(key)+length
 		}
 		return done
@@ -108,7 +107,7 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 			rows.Delete(key)
 		}
 	}
-	if done && t.protocol >= protocol.V3 {
+	if done && t.rules.freesDeleted {
 		done = t.purgeResults(hash)
 	}
 	if done && kept != nil {
@@ -116,7 +115,7 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 		rows.usage.bytes, rows.usage.counted, rows.usage.cursor = 0, true, nil
 	}
 	rows.usage.deleting = !done
-	if done && t.protocol >= protocol.V3 {
+	if done && t.rules.freesDeleted {
 		rows.Defragment()
 	}
 	return done
@@ -124,7 +123,7 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 
 // Bounds of purgeResults.
 const (
-	keptResult  = 256     // bytes: a shorter result may be that of a write whose client still waits
+	KeptResult  = 256     // bytes: a shorter result may be that of a write whose client still waits
 	purgedRange = 1 << 16 // results that it looks at
 )
 
@@ -136,7 +135,7 @@ func (t *tracked) purgeResults(hash wire.Digest) (done bool) {
 	size, passed := 0, 0
 	from, to := rows.bounds([]byte{rowResult}, []byte{rowResult + 1})
 	t.store.Scan(from, to, false, func(key []byte, length int, _ func() []byte) bool {
-		if passed++; length > resultHead+keptResult {
+		if passed++; length > resultHead+KeptResult {
 			long, size = append(long, bytes.Clone(key[len(rows.prefix):])), size+length
 		}
 		return size < deleteBytes && passed < purgedRange
@@ -167,21 +166,29 @@ func (s *scoped) DeleteKeyspace() {
 // a deletion ends without further requests. It precedes the slot's requests.
 func (t *tracked) continueDeletions(m machine.Machine, keyspaces [][]byte) {
 	for _, keyspace := range keyspaces {
-		if t.protocol >= protocol.V3 && !t.spent() && t.deleting(keyspace) {
+		if t.rules.endsDeletions && !t.spent() && t.deleting(keyspace) {
 			t.deleteKeyspace(m, sha256.Sum256(keyspace))
 		}
 	}
 }
 
-// spaceReport answers a control.UsageQuery from this replica's state, and anything else with nil.
-func (h *Host) spaceReport(client auth.PublicKey, op []byte) []byte {
-	keyspace, ok := bytes.CutPrefix(op, []byte(control.UsageQuery))
-	if !ok || h.replica == nil || h.state.partial || h.readsLeft < 0 || !h.listed(client) || h.fenceRead(client, keyspace) != control.Allowed {
-		return nil
+// Describe returns the size of the keyspace with a hash.
+func (x *Executor) Describe(hash wire.Digest) control.KeyspaceUsage {
+	return x.track().describeKeyspace(hash)
+}
+
+// Deleting reports whether a keyspace is partly deleted, so that the machine must not see it.
+func (x *Executor) Deleting(keyspace []byte) bool { return x.track().deleting(keyspace) }
+
+// Usage answers a client's control.UsageQuery as far as the state tells, within the budget
+// for unordered reads. It reports false if the client gets no answer.
+func (x *Executor) Usage(client auth.PublicKey, keyspace []byte) (control.UsageReport, bool) {
+	if x.state.Partial || x.readsLeft < 0 || !x.Listed(client) || x.FenceRead(client, keyspace) != control.Allowed {
+		return control.UsageReport{}, false
 	}
-	t := &tracked{store: h.rows}
+	t := x.track()
 	k := t.describeKeyspace(sha256.Sum256(keyspace))
-	h.readsLeft -= seekCost + t.cost
-	return control.UsageReport{Bytes: k.Bytes, DiskBytes: h.rows.DiskBytes(k.Hash), Defragmenting: h.defrag.includes(k.Hash),
-		QuotaBytes: h.newCall(keyspace, client, h.Protocol()).Limits.QuotaBytes, Executed: int64(h.state.seq), View: int64(h.replica.View())}.Encode()
+	x.readsLeft -= seekCost + t.cost
+	return control.UsageReport{Bytes: k.Bytes, DiskBytes: x.state.Rows.DiskBytes(k.Hash),
+		QuotaBytes: x.authority().newCall(keyspace, client, t.rules).Limits.QuotaBytes, Executed: int64(x.state.Seq)}, true
 }

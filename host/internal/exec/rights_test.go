@@ -1,12 +1,9 @@
-package host
+package exec
 
 import (
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
-	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -36,19 +33,6 @@ func TestOperationsOfReadOnlyKeys(t *testing.T) {
 		q := pbft.NewRequest(&pbft.Config{}, directorytest.Signer(1), pbft.Request{Keyspace: tenant, Number: 1}, [][]byte{c.op.Encode(), login.Encode()})
 		if got := onlyReads(c.m, machine.Call{Protocol: 2}, q); got != c.want {
 			t.Errorf("%T, %+v: allowed is %v", c.m, c.op, got)
-		}
-	}
-}
-
-func TestConfinedKeysSeeOnlySignedEvidence(t *testing.T) {
-	const free, confined, operator, member, retired = 1, 2, 3, 4, 5
-	h := &Host{cfg: &pbft.Config{Members: []auth.PublicKey{{member}}}}
-	h.control.state = &group.State{Policy: &directory.Policy{Operators: []auth.PublicKey{{operator}},
-		Clients: []directory.Client{{Key: auth.PublicKey{free}}, {Key: auth.PublicKey{confined}, Keyspaces: []string{"a"}}}}}
-	for key, want := range map[byte]int{free: 2, confined: 1, operator: 2, member: 2, retired: 1} {
-		got := h.visibleEvidence(auth.PublicKey{key}, []*pbft.Evidence{{Charge: pbft.ChargeEquivocation}, {Charge: pbft.ChargeJunk}})
-		if len(got) != want || !got[0].Charge.Signed() {
-			t.Errorf("key %d sees %v", key, got)
 		}
 	}
 }

@@ -1,9 +1,8 @@
-package host
+package exec
 
 import (
 	"bytes"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -29,48 +28,50 @@ const (
 	partMachine    = 1
 )
 
-// groupState is the group's own record: where execution stands.
-type groupState struct {
-	seq      uint64
-	time     int64 // agreed time
-	history  wire.Digest
+// Record is the group's own record: where execution stands.
+type Record struct {
+	Seq      uint64
+	Time     int64 // agreed time
+	History  wire.Digest
 	bytes    uint64            // of request bodies, of rows replaced and of changes, since the last boundary
 	boundary uint64            // the last slot at which the order asked for a checkpoint
 	since    int64             // agreed time of that, or of the first slot
-	next     wire.Digest       // of the configuration that ended the epoch with this slot, else zero
+	Next     wire.Digest       // of the configuration that ended the epoch with this slot, else zero
 	protocol int               // version of the next slot; stored from version 2 on
 	summary  directory.Summary // stored once the group has a control state
-	partial  bool              // a state is being installed: rows are of no one slot
+	Partial  bool              // a state is being installed: rows are of no one slot
 	// preparing is group.State.Preparing. It is stored unless 0, so that an older build
 	// refuses the state instead of computing other roots from it.
 	preparing int
 }
 
-func (g *groupState) encode() []byte {
+// Encode returns the record as it is stored and hashed.
+func (g *Record) Encode() []byte {
 	var w wire.Writer
-	w.U64(g.seq)
-	w.I64(g.time)
-	w.Raw(g.history[:])
+	w.U64(g.Seq)
+	w.I64(g.Time)
+	w.Raw(g.History[:])
 	w.U64(g.bytes)
 	w.U64(g.boundary)
 	w.I64(g.since)
-	w.Raw(g.next[:])
+	w.Raw(g.Next[:])
 	if g.protocol > protocol.Oldest {
 		w.U16(uint16(g.protocol))
 	}
 	if g.summary != (directory.Summary{}) {
 		w.Raw(codec.Encode(&g.summary))
 	}
-	w.Bool(g.partial)
+	w.Bool(g.Partial)
 	if g.preparing != 0 {
 		w.U16(uint16(g.preparing))
 	}
 	return w.B
 }
 
-func decodeState(b []byte) (g groupState, err error) {
+// DecodeRecord fails with protocol.ErrOtherVersion on a record that this build cannot execute from.
+func DecodeRecord(b []byte) (g Record, err error) {
 	r := wire.NewReader(b)
-	g = groupState{seq: r.U64(), time: r.I64(), history: r.Digest(), bytes: r.U64(), boundary: r.U64(), since: r.I64(), next: r.Digest()}
+	g = Record{Seq: r.U64(), Time: r.I64(), History: r.Digest(), bytes: r.U64(), boundary: r.U64(), since: r.I64(), Next: r.Digest()}
 	if g.protocol = protocol.Oldest; r.Left() > 1 {
 		if g.protocol = int(r.U16()); g.protocol <= protocol.Oldest || g.protocol > protocol.Newest {
 			r.Fail()
@@ -79,7 +80,7 @@ func decodeState(b []byte) (g groupState, err error) {
 	if r.Left() > directory.SummarySize {
 		codec.MustDecode(r.Raw(directory.SummarySize), &g.summary)
 	}
-	g.partial = r.Bool()
+	g.Partial = r.Bool()
 	if r.Left() > 0 {
 		if g.preparing = int(r.U16()); g.preparing <= g.protocol || g.preparing > protocol.Newest {
 			r.Fail()
@@ -91,38 +92,6 @@ func decodeState(b []byte) (g groupState, err error) {
 	return g, nil
 }
 
-func (h *Host) loadState() (err error) {
-	value, ok := h.o.Store.Get(engine.RecordKey(h.cfg.Group))
-	if !ok {
-		if h.o.Store.Applied() != 0 {
-			return errors.New("the store has data but no record of this group: it belongs to another group")
-		}
-		return nil
-	}
-	h.state, err = decodeState(value)
-	return err
-}
-
-// lost gives up rows that are older than the log goes back. The log still knows
-// every vote, so this replica votes on; the state is fetched from the others as
-// if one had been being installed. It precedes openRows.
-func (h *Host) lost() {
-	h.state.partial = true
-	h.o.Store.Set(engine.RecordKey(h.cfg.Group), h.state.encode())
-	h.o.Store.Commit(h.state.seq)
-}
-
-// openRows opens the engine. A migration undoes the slots above stable.
-func (h *Host) openRows(stable pbft.Seq) error {
-	rows, err := engine.Open(engine.Options{Store: h.o.Store, Group: h.cfg.Group, BufferBytes: h.o.Journal, Run: h.jobs.run,
-		Partial: h.state.partial, Stable: uint64(stable), Migrate: h.o.Migrate})
-	if err != nil {
-		return err
-	}
-	h.rows, h.checkpoints.rows = rows, rows
-	return h.loadState()
-}
-
 // intervalTime is the agreed time, in milliseconds, after which the next slot is a boundary:
 // where little is ordered, but all the time, checkpoints would come too rarely to halve a
 // time-out that a view change has doubled.
@@ -132,75 +101,80 @@ const intervalTime = 2000
 // boundary, until which it is held in memory.
 const changeBytes = 128
 
-// execute runs one committed batch.
-func (h *Host) execute(o *pbft.Ordered) {
-	g := &h.state
-	if uint64(o.Seq) != g.seq+1 || g.partial {
-		panic("host: slots out of order")
+// Execute runs one committed batch, which must be that of the next slot. The caller
+// takes the replies from the Outcome, and then calls EndSlot.
+func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
+	g, out := &x.state.Record, &x.out
+	if uint64(o.Seq) != g.Seq+1 || g.Partial {
+		panic("exec: slots out of order")
 	}
-	next := h.nextDue()
-	g.seq, g.history = uint64(o.Seq), o.History
-	g.time, g.next = max(g.time, o.Time), wire.Digest{}
-	g.protocol = h.Protocol()
-	t := &tracked{store: h.rows, protocol: g.protocol, present: o.Time}
-	h.beginControl(t)
-	changed := h.expire(t, next)
+	next := x.nextDue()
+	g.Seq, g.History = uint64(o.Seq), o.History
+	g.Time, g.Next = max(g.Time, o.Time), wire.Digest{}
+	g.protocol = x.Protocol()
+	t := x.track()
+	t.present = o.Time
+	x.authority().beginSlot(t)
+	changed := x.expire(t, next)
 	g.bytes += t.replaced
 	t.cost, t.replaced = 0, 0 // what falls due takes the room of no request
 	for _, q := range o.Requests {
 		g.bytes += uint64(len(q.Frame().Raw()))
-		h.billed(t, q, func() { h.executeRequest(t, q) })
+		x.authority().executeRequest(t, q)
 		if !slices.ContainsFunc(changed, func(keyspace []byte) bool { return bytes.Equal(keyspace, q.Keyspace) }) {
 			changed = append(changed, q.Keyspace)
 		}
 	}
-	changed = append(changed, h.runTask(t)...)
-	h.saveUsage(t)
-	h.noteDue(t, changed)
-	published := h.endControl(t, o.MayEnd)
-	if o.MayEnd {
-		h.inputs = append(h.inputs, pbft.Ended{Seq: o.Seq, Over: !g.next.IsZero()})
-	}
+	changed = append(changed, x.authority().runTask(t)...)
+	out.Defragment = x.saveUsage(t)
+	x.noteDue(t, changed)
+	out.Published = x.authority().endSlot(t, o.MayEnd)
 	g.bytes += t.replaced + t.changed
-	h.serving.made += int(t.changed) + t.values
 	if g.since == 0 {
-		g.since = g.time
+		g.since = g.Time
 	}
-	boundary := published || o.Interval || g.bytes >= uint64(h.cfg.Params.IntervalSize) || g.time-g.since >= intervalTime || !g.next.IsZero()
-	if boundary {
-		g.bytes, g.boundary, g.since = 0, g.seq, g.time
+	out.Changed, out.Written = changed, t.written()
+	out.Boundary = out.Published || o.Interval || g.bytes >= uint64(x.epoch.Config.Params.IntervalSize) || g.Time-g.since >= intervalTime || !g.Next.IsZero()
+	if out.Boundary {
+		g.bytes, g.boundary, g.since = 0, g.Seq, g.Time
 	}
-	h.rows.EndSlot(g.seq, g.encode())
-	h.tellWatchers(changed)
-	if boundary || slices.Contains(h.checkpoints.signed, o.Seq) {
-		h.checkpoint(boundary, false)
-	}
+	return out
+}
+
+// EndSlot closes the executed slot in the rows, so that a checkpoint or the next slot may
+// follow, and lets go of its requests and results.
+func (x *Executor) EndSlot() {
+	out := &x.out
+	clear(out.Replies)
+	clear(out.Postponed)
+	out.Replies, out.Postponed = out.Replies[:0], out.Postponed[:0]
+	x.state.Rows.EndSlot(x.state.Seq, x.state.Encode())
 }
 
 // executeRequest runs one request at most once and answers its client.
-func (h *Host) executeRequest(t *tracked, q *pbft.Request) {
+func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 	space := t.scope(q.Keyspace, partSessions)
-	s := h.openSession(space, q, t.present)
+	s := x.openSession(space, q, t.present)
 	if t.spent() && s.verdict == verdictRun {
 		s.verdict = verdictLater // this batch has cost enough
-		h.inputs = append(h.inputs, pbft.Postponed{Request: q})
+		x.out.Postponed = append(x.out.Postponed, q)
 	}
 	switch s.verdict {
 	case verdictRun:
 	case verdictDone: // executed before, this number or this very request: skipped
 		return
 	case verdictLater:
-		h.reply(q, pbft.Reply{Status: pbft.Refused})
+		x.reply(q, pbft.Reply{Status: pbft.Refused})
 		return
 	default:
 		if s.fresh && s.status == pbft.Expired {
 			shut(space, q, t.present) // a later batch may have an earlier time
 		}
-		h.reply(q, pbft.Reply{Status: s.status, Seq: pbft.Seq(h.state.seq)})
+		x.reply(q, pbft.Reply{Status: s.status, Seq: pbft.Seq(x.state.Seq)})
 		return
 	}
 	rows := t.metered(q.Keyspace)
-	call := h.orderedCall(t, q)
+	call := x.authority().orderedCall(t, q)
 	var w wire.Writer
 	left, first := pbft.MaxResult-4*q.Count, true
 	cost, replaced := t.cost, t.replaced // what stands before it in the batch cuts no request short
@@ -214,12 +188,12 @@ func (h *Host) executeRequest(t *tracked, q *pbft.Request) {
 		var result []byte
 		var status pbft.ReplyStatus
 		if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
-			result = h.executeCluster(t, q.Client, op)
-		} else if result, status = executeLimited(h.o.Machine, rows, call); status != pbft.Done {
+			result = x.authority().executeCluster(t, q.Client, op)
+		} else if result, status = executeLimited(x.Machine, rows, call); status != pbft.Done {
 			pbft.EncodeRejected(&w, status)
 			return
 		} else {
-			h.orderedOps++
+			x.orderedOps++
 		}
 		if len(result) > left {
 			result = nil // too large: an empty result says so
@@ -227,37 +201,16 @@ func (h *Host) executeRequest(t *tracked, q *pbft.Request) {
 		left -= len(result)
 		pbft.EncodeResults(&w, result)
 	})
-	result := pbft.Reply{Status: pbft.Done, Seq: pbft.Seq(h.state.seq), Digest: pbft.ResultDigest(w.B), Result: w.B}
-	s.save(space, q, &result, h.state.time, t.present)
-	result.Full = h.designated(q) == h.self || len(result.Result) <= pbft.ShortResult
-	if !result.Full {
-		result.Result = nil
-	}
-	h.reply(q, result)
+	result := pbft.Reply{Status: pbft.Done, Seq: pbft.Seq(x.state.Seq), Digest: pbft.ResultDigest(w.B), Full: true, Result: w.B}
+	s.save(space, q, &result, x.state.Time, t.present)
+	x.reply(q, result)
 }
 
-// designated is the replica that sends a request's result if it is long; the others
-// send its digest.
-func (h *Host) designated(q *pbft.Request) int {
-	return pbft.Designated(q.Session, q.Number, len(h.cfg.Members))
-}
-
-// reply answers the client of q.
-func (h *Host) reply(q *pbft.Request, p pbft.Reply) {
-	if h.rows.Err() != nil || h.replica == nil { // made from rows that could not be read (D6), or long ago
-		return
+// reply adds an answer to the outcome of the slot.
+func (x *Executor) reply(q *pbft.Request, p pbft.Reply) {
+	if r := (Reply{Request: q, Reply: p}); x.Address(&r) {
+		x.out.Replies = append(x.out.Replies, r)
 	}
-	if h.isWitness(q) {
-		return
-	}
-	if p.Status == pbft.Denied && h.o.Founding != nil {
-		p.Status = pbft.Refused // the others may be past an upgrade, and have added this client
-	}
-	if p.Status == pbft.Refused {
-		h.explainRefusal(q)
-	}
-	p.Session, p.Number, p.View = q.Session, q.Number, h.replica.View()
-	h.o.Outbox.ToClient(q.Client, p.Frame(h.cfg, h.self))
 }
 
 // maxCost is how many rows the scans of one batch may pass: about a third of
@@ -280,7 +233,7 @@ const maxReplaced = 16 << 20
 // of the protocol and must not depend on where a row happens to be stored.
 type tracked struct {
 	store    *engine.Engine
-	protocol int    // version under which the batch executes
+	rules    Rules  // under which the batch executes
 	present  int64  // time that the batch has, which agreed time may be ahead of
 	cost     int    // of what was read and written, in rows that a scan passes
 	replaced uint64 // bytes of rows that were replaced
@@ -295,14 +248,24 @@ type tracked struct {
 // spent reports whether the batch has cost enough.
 func (t *tracked) spent() bool { return t.cost > maxCost || t.replaced > maxReplaced }
 
+// written is about how many bytes the batch has written.
+func (t *tracked) written() int { return int(t.changed) + t.values }
+
 // scope gives the rows of one part of one keyspace.
 func (t *tracked) scope(keyspace []byte, part byte) *scoped {
+	return &scoped{t: t, store: t.store, prefix: prefixOf(keyspace, part)}
+}
+
+func prefixOf(keyspace []byte, part byte) []byte {
 	sum := sha256.Sum256(keyspace)
 	prefix := make([]byte, 0, 34)
 	prefix = append(prefix, spacePartition)
 	prefix = append(prefix, sum[:]...)
-	return &scoped{t: t, store: t.store, prefix: append(prefix, part)}
+	return append(prefix, part)
 }
+
+// MachinePrefix returns what the engine's keys of a keyspace's machine rows begin with.
+func MachinePrefix(keyspace []byte) []byte { return prefixOf(keyspace, partMachine) }
 
 // scoped is the rows under one prefix.
 type scoped struct {
@@ -362,7 +325,7 @@ func (t *tracked) write(op engine.Op, key, value []byte) int {
 func passCost(key []byte, length int) int { return 1 + len(key)/64 + length/64 }
 
 // Protocol serves machine.ProtocolOf.
-func (s *scoped) Protocol() int { return max(protocol.Oldest, s.t.protocol) }
+func (s *scoped) Protocol() int { return max(protocol.Oldest, s.t.rules.version) }
 
 // Pay implements machine.Payer.
 func (s *scoped) Pay(rows int) { s.t.cost += rows }

@@ -1,0 +1,39 @@
+package host
+
+import (
+	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// DiskFull says whether the disk is. While it is, or f+1 disks are, requests of clients
+// that would write are not taken in here; what the others order is executed all the same,
+// since the state follows from the order alone. A primary hands over. It
+// reports whether that is new.
+func (h *Host) DiskFull(full bool) (changed bool) {
+	changed, h.full = full != h.full, full
+	if changed && full {
+		h.step(pbft.DiskStall{})
+	}
+	if changed {
+		h.emptyDrops = 0
+		h.step(pbft.LinkUp{Peer: pbft.ToAll}) // tells them
+	}
+	return changed
+}
+
+// Full implements pbft.Judge.
+func (h *Host) Full() bool { return h.full }
+
+// maxEmptyDrops bounds the requests to drop an empty keyspace that a replica takes while
+// disks are full. Each leaves a session and a tombstone, about 500 bytes.
+const maxEmptyDrops = 4096
+
+// grows reports whether a request must be turned away while disks are full.
+func (h *Host) grows(q *pbft.Request) bool {
+	growth := h.exec.Growth(q)
+	if growth == exec.EmptyDrop && h.emptyDrops < maxEmptyDrops {
+		h.emptyDrops++
+		return false
+	}
+	return growth != exec.NoGrowth
+}

@@ -1,0 +1,142 @@
+package exec
+
+import (
+	"cmp"
+	"crypto/sha256"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+)
+
+// controlled is the authority of a group's replicated control state, which exists from
+// protocol 2 on. Its checks of clients are in fence.go.
+type controlled struct {
+	x     *Executor
+	state *group.State
+}
+
+// leased reports whether the machine's deadlines are on the lease clock, so that the due
+// index is in the group's running time instead of agreed time.
+func (c *controlled) leased() bool {
+	_, leased := c.x.Machine.(machine.Leased)
+	return leased
+}
+
+func (c *controlled) serves(keyspace []byte) (group.Clock, bool) {
+	clock, served := c.state.Serves(keyspace)
+	if !c.leased() {
+		clock = group.Clock{}
+	}
+	return clock, served
+}
+
+func (c *controlled) deadlineTime(keyspace []byte) int64 {
+	if !c.leased() {
+		return c.state.CallTime(keyspace, c.x.state.Time)
+	}
+	clock, _ := c.state.Serves(keyspace)
+	return clock.At(c.state.Running(c.x.state.Time))
+}
+
+func (c *controlled) indexTime() int64 {
+	if c.leased() {
+		return c.state.Running(c.x.state.Time)
+	}
+	return c.x.state.Time
+}
+
+func (c *controlled) wakeTime(due int64) int64 {
+	own := c.state.Due()
+	if c.leased() {
+		due = c.state.WallTime(due)
+	}
+	return min(cmp.Or(due, own), cmp.Or(own, due))
+}
+
+func (c *controlled) newCall(keyspace []byte, client auth.PublicKey, rules Rules) machine.Call {
+	call := machine.Call{Keyspace: keyspace, Principal: client, Protocol: rules.version}
+	if s := c.state; rules.controlPlane { // else this slot has upgraded the group
+		call.Limits, call.Delegate = s.Policy.Settings.Limits(), s.Policy.Client(client).Has(directory.Delegate)
+		call.Floor = s.Floor()
+	}
+	return call
+}
+
+func (c *controlled) orderedCall(t *tracked, q *pbft.Request) machine.Call {
+	call := c.newCall(q.Keyspace, q.Client, t.rules)
+	call.Seq, call.Time = c.x.state.Seq+c.state.SeqOffset, c.state.CallTime(q.Keyspace, c.x.state.Time)
+	call.LeaseLag = call.Time - c.deadlineTime(q.Keyspace)
+	return call
+}
+
+func (c *controlled) readCluster(d *pbft.DueRead, items []pbft.ReadItem) {
+	for i, op := range d.Read.Ops {
+		items[i].Kind = pbft.ReadRefused
+		if result := c.state.Read(op); result != nil {
+			items[i] = pbft.ReadItem{Digest: pbft.ResultDigest(result), Full: true, Result: result}
+		} else if i == 0 {
+			items[i] = c.readListing(d)
+		}
+	}
+}
+
+func (c *controlled) beginSlot(t *tracked) {
+	t.control, t.env = c.state, c.x.env(t)
+	c.state.Begin(t.env)
+}
+
+// executeRequest has a move charge the client for the request's writes.
+func (c *controlled) executeRequest(t *tracked, q *pbft.Request) {
+	if c.state.Copies(q.Keyspace) && c.pays(q) {
+		c.state.Bill(q.Keyspace, q.Client, func() { c.x.executeRequest(t, q) })
+	} else {
+		c.x.executeRequest(t, q)
+	}
+}
+
+func (c *controlled) executeCluster(t *tracked, client auth.PublicKey, op []byte) []byte {
+	if _, tag := control.PeekOp(op); tag != 0 {
+		if page := c.answerListing(t, client, op); page != nil {
+			return page
+		}
+		return c.state.Execute(t.env, client, op)
+	}
+	if result, ok := c.x.enable(t, op); ok {
+		return result
+	}
+	return placement.Result(c.state.Change(t.env, op))
+}
+
+func (c *controlled) runTask(t *tracked) (changed [][]byte) {
+	task, pending := c.state.Task()
+	if !pending {
+		return nil
+	}
+	if m, ok := c.x.Machine.(machine.AccessResetter); ok && task.Kind == directory.ResetAccess {
+		m.ResetAccess(t.metered(task.Keyspace))
+	}
+	c.state.Worked(task.Kind != directory.DeleteKeyspace || t.deleteKeyspace(c.x.Machine, sha256.Sum256(task.Keyspace)))
+	return [][]byte{task.Keyspace}
+}
+
+func (c *controlled) endSlot(t *tracked, mayEnd bool) (boundary bool) {
+	g, out := c.x.state, c.state.End(t.env, mayEnd)
+	g.summary = c.state.Summary
+	if out.Touched {
+		g.changes++
+		g.protocol, g.preparing = max(g.protocol, c.state.Policy.Protocol), c.state.Preparing(t.env)
+	}
+	if out.Next != nil {
+		t.env.Control.Set([]byte{rowConfiguration}, out.Next.Encode())
+		g.Next = out.Next.Digest()
+	}
+	if out.Boundary {
+		g.derived.dueAfter = 0
+	}
+	return out.Boundary
+}

@@ -1,0 +1,39 @@
+// Package exec turns a group's ordered batches into its replicated state.
+//
+// An [Executor] takes a batch and returns an [Outcome]: the replies, the keyspaces that
+// changed, and whether the state needs a checkpoint. It also answers questions about the
+// executed state, such as unordered reads and whether a request may be ordered. It has no
+// replica, log, outbox or clock, and does not hash, save or transfer the [State]. Package
+// host does that, for a running replica and for one that is replayed offline.
+//
+// # A slot
+//
+// [Executor.Execute] takes these steps in this order:
+//
+//  1. The control state begins its slot.
+//  2. The machine expires what is due (due.go).
+//  3. Each request passes the fence (fence.go) and its session (session.go). Its operations
+//     then run on metered rows (usage.go), within the keyspace's limits (limits.go).
+//  4. An operator's task, such as deleting a keyspace, takes one step (keyspaces.go).
+//  5. The usage rows and the due index are brought up to date.
+//  6. The control state ends its slot. It comes last because a move copies rows here.
+//
+// The caller then sends the replies, calls [Executor.EndSlot], and takes a checkpoint if one is due.
+//
+// # Protocol versions
+//
+// Two functions choose between versions. rulesOf turns a version into named [Rules], so a new
+// behaviour is a new field there. Executor.authority picks who decides on clients, placement
+// and time: the control state, or the static options of a group that has none.
+//
+// # Invariants
+//
+//   - The rows, the [Record] and the results follow from the batches and the [Options] alone [I4].
+//     So does the cost of a batch, which decides what is postponed: it never depends on a cache
+//     or on where a row is stored.
+//   - A request executes at most once, because its session and its result are rows under the
+//     state root [I3]. A refusal that another replica or group might not share is never definite.
+//   - Only Execute writes, apart from Fill and Bump on an offline state.
+//   - The work of a batch, and of the unordered reads of a round, is bounded [I9].
+//   - A released version never changes. Its results, costs and refusal texts are all replicated.
+package exec

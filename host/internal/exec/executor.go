@@ -1,0 +1,143 @@
+package exec
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Options decide what execution does, so they are the same at every replica of a group.
+// They are those of host.Options.
+type Options struct {
+	Machine    machine.Machine
+	Verifier   auth.Verifier
+	Sessions   SessionLimits
+	Founded    int                       // protocol version of the first slot; 0 means 1
+	Founding   *directory.Founding       // nil: the group never has a control state
+	Allowed    func(auth.PublicKey) bool // the clients of a group without a control state
+	Membership placement.Rules           // for changes of members in such a group
+}
+
+// State is a group's replicated state at one replica. Whoever owns the Executor opens,
+// saves and transfers it.
+type State struct {
+	Record
+	Rows *engine.Engine
+
+	derived derived
+	changes uint64 // see Changes
+	err     error  // the first control state that did not fit the Founding
+}
+
+// derived is what an Executor caches of the rows.
+type derived struct {
+	control  *controlled // nil: it is not loaded, or the group has none
+	due      int64       // see nextDue, as of the slot before dueAfter
+	dueAfter uint64
+	looked   struct { // by look
+		request *pbft.Request
+		seq     uint64
+		session *session
+	}
+}
+
+// Replace says that the rows have jumped to the slot of a record, other than by execution.
+func (s *State) Replace(r Record) { s.Record, s.derived, s.changes = r, derived{}, s.changes+1 }
+
+// Changes rises whenever the control state may have changed.
+func (s *State) Changes() uint64 { return s.changes }
+
+// Err is the first error of the rows or of their content. The replica must stop.
+func (s *State) Err() error { return errors.Join(s.err, s.Rows.Err()) }
+
+// Executor applies committed batches to a State, and answers questions about it.
+// It is not safe for concurrent use.
+type Executor struct {
+	Options
+	state *State
+	epoch directory.Epoch
+	out   Outcome // its slices are reused
+
+	readsLeft           int    // what reads may still cost in this round
+	orderedOps, readOps uint64 // see Operations
+}
+
+// New returns the Executor of a state. Only Protocol, Epoch and Over may be called before the
+// state has its Rows.
+func New(o Options, s *State, first directory.Epoch) *Executor {
+	return &Executor{Options: o, state: s, epoch: first}
+}
+
+// Enter names the epoch of the slots that follow.
+func (x *Executor) Enter(e directory.Epoch) { x.epoch = e }
+
+// Epoch returns the epoch that was entered last.
+func (x *Executor) Epoch() directory.Epoch { return x.epoch }
+
+// Over reports whether the last executed slot was the last of the epoch.
+func (x *Executor) Over() bool {
+	return !x.state.Next.IsZero() && x.state.Seq != uint64(x.epoch.Config.Base.Seq)
+}
+
+// Operations counts the operations that the machine has run: those that were ordered, and
+// reads that were not.
+func (x *Executor) Operations() (ordered, reads uint64) { return x.orderedOps, x.readOps }
+
+// track returns the executed state, with no cost counted yet.
+func (x *Executor) track() *tracked { return &tracked{store: x.state.Rows, rules: x.Rules()} }
+
+// Outcome is what the execution of a batch leaves for the caller to do. Replies and
+// Postponed are valid until EndSlot, and the rest until the next Execute.
+type Outcome struct {
+	Replies    []Reply         // in the order of the batch, at most one for each request
+	Postponed  []*pbft.Request // for which the batch had no room, in its order
+	Changed    [][]byte        // keyspaces that may have changed; the last may repeat another
+	Defragment []wire.Digest   // hashes of keyspaces whose disk space is to be returned, ascending
+	Written    int             // bytes, roughly
+	Boundary   bool            // the state needs a checkpoint that puts the changes into the trees
+	Published  bool            // the control state asked for it: rights or placement may have changed
+}
+
+// Reply is the answer to a request, without the view.
+type Reply struct {
+	pbft.Reply
+	Request *pbft.Request
+	Reason  control.Reason // of a refusal whose cause is placement or policy; else Allowed
+}
+
+// Address completes a reply from its Request and the current state, and reports whether the
+// client awaits it. The replies of an Outcome are complete.
+func (x *Executor) Address(r *Reply) bool {
+	q := r.Request
+	if x.isWitness(q) {
+		return false
+	}
+	if r.Status == pbft.Denied && x.Founding != nil {
+		r.Status = pbft.Refused // the others may be past an upgrade, and have added this client
+	}
+	if r.Status == pbft.Refused {
+		a := x.authority()
+		if r.Reason = a.fence(q); r.Reason == control.Allowed && a.throttled(q) {
+			r.Reason = control.Throttled
+		}
+	}
+	r.Session, r.Number = q.Session, q.Number
+	return true
+}
+
+// isWitness reports whether a request is a member's statement, which awaits no reply.
+func (x *Executor) isWitness(q *pbft.Request) bool {
+	if !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) || !x.Rules().controlPlane {
+		return false
+	}
+	_, tag := control.PeekRequest(q)
+	return tag == control.TagWitness
+}

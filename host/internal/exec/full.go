@@ -1,0 +1,67 @@
+package exec
+
+import (
+	"bytes"
+
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// Growth is what a request asks of a full disk.
+type Growth uint8
+
+// The values of Growth.
+const (
+	NoGrowth  Growth = iota
+	EmptyDrop        // it drops an empty keyspace, which leaves a session and a tombstone
+	Grows
+)
+
+// Growth says whether a request needs room: for what it writes, for its answer,
+// or for its session where there is nothing to delete.
+func (x *Executor) Growth(q *pbft.Request) Growth {
+	if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+		return NoGrowth // it may be what brings a node with room
+	}
+	m, ok := x.Machine.(machine.Saver)
+	grows, tells := false, false
+	q.Each(func(op []byte) {
+		grows = grows || !ok || m.Grows(op)
+		tells = tells || ok && m.Tells(op)
+	})
+	if grows || tells && x.hoards(q) {
+		return Grows
+	}
+	empty := true
+	x.track().scope(q.Keyspace, partMachine).Scan(nil, nil, func(_, _ []byte) bool {
+		empty = false
+		return false
+	})
+	switch {
+	case !empty:
+		return NoGrowth
+	case x.isDrop(q):
+		return EmptyDrop
+	}
+	return Grows
+}
+
+// isDrop lets a table's empty shards be locked when the table is deleted to make room.
+func (x *Executor) isDrop(q *pbft.Request) bool {
+	m, drops := x.Machine.(interface{ Drops(op []byte) bool })
+	drops = drops && q.Count == 1 && x.Rules().emptyDrops
+	q.Each(func(op []byte) { drops = drops && m.Drops(op) })
+	return drops
+}
+
+// hoards reports whether the client's sessions in a keyspace keep more answers
+// than one of them may.
+func (x *Executor) hoards(q *pbft.Request) bool {
+	kept := uint64(0)
+	lo := append([]byte{rowSession}, q.Client[:]...)
+	x.read(q).Scan(lo, after(lo), func(_, value []byte) bool {
+		kept += decodeSession(value).cached
+		return true
+	})
+	return kept > x.Sessions.Cached
+}

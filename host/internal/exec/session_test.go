@@ -1,0 +1,121 @@
+package exec
+
+import (
+	"bytes"
+	"encoding/binary"
+	"testing"
+
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
+)
+
+func TestSessionRecordsAreBounded(t *testing.T) {
+	l := newSolo(t, counter{})
+	l.Sessions.Records = 3
+	for i := byte(1); i <= 3; i++ {
+		if p := l.ask(l.request(i, 1, "x")); p.Status != pbft.Done {
+			t.Fatalf("session %d: %v", i, p.Status)
+		}
+	}
+	l.wall++ // sessions 1 to 3 were opened a millisecond earlier
+	first := l.old(1, 2)
+	l.batch(first) // session 1 is used again, so session 2 is the oldest
+	if p := l.ask(l.request(4, 1, "x")); p.Status != pbft.Done {
+		t.Fatalf("a session too many: %v", p.Status)
+	}
+	if p := l.ask(l.old(1, 3)); p.Status != pbft.Done {
+		t.Fatalf("a session in use was dropped: %v", p.Status)
+	}
+	if p := l.ask(l.old(2, 1)); p.Status != pbft.Expired { // not executed again [I3]
+		t.Fatalf("a request of the dropped session: %v", p.Status)
+	}
+	l.wall += l.Sessions.Expiry + 2
+	if p := l.ask(l.request(5, 1, "y")); p.Status != pbft.Done {
+		t.Fatalf("a session after the others expired: %v", p.Status)
+	}
+	rows := 0
+	l.state.Rows.Scan([]byte{spacePartition}, []byte{spacePartition + 1}, false, func(key []byte, _ int, _ func() []byte) bool {
+		if len(key) > 34 && key[33] == partSessions && !bytes.Equal(key[34:], usageKey) {
+			rows++
+		}
+		return true
+	})
+	if rows != 3 { // a session, a result, the floor
+		t.Fatalf("%d session rows are kept of one live session", rows)
+	}
+}
+
+// scanned counts scans.
+type scanned struct {
+	machine.Rows
+	scans int
+}
+
+func (s *scanned) Scan(lo, hi []byte, yield func(key, value []byte) bool) {
+	s.scans++
+	s.Rows.Scan(lo, hi, yield)
+}
+
+// A client that opens a session for each request makes few of them look at its
+// other sessions, and loses none that it has just used.
+func TestManySessionsCostLittle(t *testing.T) {
+	l := newSolo(t, counter{})
+	l.Sessions.Records = 64
+	space := &scanned{Rows: (&tracked{store: newEngine(t)}).scope([]byte("space"), partSessions)}
+	ask := func(i int) *pbft.Request {
+		q := pbft.Request{Keyspace: []byte("space"), Number: 1}
+		binary.BigEndian.PutUint64(q.Session[:], uint64(l.wall+int64(i)))
+		binary.BigEndian.PutUint64(q.Session[8:], uint64(i))
+		return pbft.NewRequest(l.epoch.Config, l.client, q, nil)
+	}
+	looked, kept := 0, 0
+	for i := range 1000 {
+		q := ask(i)
+		before := space.scans
+		s := l.openSession(space, q, l.wall+int64(i)-5)
+		if s.verdict != verdictRun {
+			t.Fatalf("session %d: verdict %d", i, s.verdict)
+		}
+		s.save(space, q, &pbft.Reply{Status: pbft.Done}, l.wall+int64(i)-5, l.wall+int64(i)-5)
+		if space.scans > before {
+			looked++
+		}
+		if c := clientOf(space, q); c.sessions > l.Sessions.Records {
+			t.Fatalf("%d sessions are kept", c.sessions)
+		}
+	}
+	for i := 999; !l.openSession(space, ask(i), l.wall).fresh; i-- {
+		kept++
+	}
+	if looked > 1000/sweepEvery+1 || kept < l.Sessions.Records/2 {
+		t.Fatalf("%d of 1000 requests looked at other sessions; %d are kept", looked, kept)
+	}
+}
+
+// old is a request of a session that was opened a millisecond ago.
+func (l *solo) old(session byte, number uint64) *pbft.Request {
+	return l.sign(pbft.Request{Session: sessionAt(l.wall-1, session), Number: number}, "x")
+}
+
+// counting is rows that give up on whoever reads without end.
+type counting struct {
+	machine.Rows
+	gets int
+}
+
+func (c *counting) Get(key []byte) ([]byte, bool) {
+	if c.gets++; c.gets > 1000 {
+		panic("I9: one request with acked 2^60 holds every replica for ever, and again at every replay")
+	}
+	return c.Rows.Get(key)
+}
+
+// TestAckedIsNoLoop: acked may lie far above what was ever used.
+func TestAckedIsNoLoop(t *testing.T) {
+	l := newSolo(t, counter{})
+	l.done(l.request(1, 1, "a"), "a")
+	rows, q := &counting{Rows: storage.NewMemRows()}, &pbft.Request{Keyspace: []byte("space"), Number: 1<<60 + 1, Acked: 1 << 60}
+	(&session{limits: &l.Sessions, top: 1}).save(rows, pbft.NewRequest(l.epoch.Config, l.client, *q, nil), &pbft.Reply{}, l.wall, l.wall)
+	l.done(l.sign(pbft.Request{Session: sessionAt(l.wall, 1), Number: 1<<60 + 1, Acked: 1 << 60}, "b"), "ab")
+}

@@ -1,0 +1,110 @@
+package host
+
+import (
+	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Plane is the interface between a Host and the control plane of its node. It is made
+// of internal types and is not meant for applications.
+//
+// The Plane of a Remains is Retired, and has no part in serving: do not call Prove,
+// ShareCopies or SetMinViewTimeout on it.
+type Plane struct {
+	state *localState
+	exec  *exec.Executor
+	h     *Host // nil for a Remains
+}
+
+// Plane returns the host's Plane.
+func (h *Host) Plane() Plane { return Plane{h.state, h.exec, h} }
+
+// Plane gives Tagma's recovery tools access to the state. It is not meant for applications.
+func (r *Remains) Plane() Plane { return Plane{state: r.state, exec: r.exec} }
+
+// State returns the executed control state, or nil.
+func (p Plane) State() *group.State { return p.exec.Control() }
+
+// Env returns read access to the executed rows, until the end of the round.
+func (p Plane) Env() *group.Env {
+	e := p.exec.Env()
+	if p.h != nil {
+		e.Time, e.Present = max(e.Time, p.h.wall), p.h.wall
+	}
+	return e
+}
+
+// Changes rises when State, the epoch or the stable checkpoint may have changed.
+func (p Plane) Changes() uint64 {
+	return p.state.Changes() + p.state.checkpoints.changes + p.exec.Epoch().Config.Epoch
+}
+
+// Retired reports whether the replica knows that it is no longer a member.
+func (p Plane) Retired() bool { return p.h == nil || p.h.replica == nil }
+
+// SetJournal changes Options.Journal and returns its previous value.
+func (p Plane) SetJournal(size int) (previous int) {
+	previous, p.state.journal = p.state.journal, size
+	p.state.Rows.SetBufferBytes(size)
+	return previous
+}
+
+// Turn returns the replica's distance from the primary in seats. It must not be Retired.
+func (p Plane) Turn() int {
+	h, n := p.h, len(p.h.cfg.Members)
+	return (h.self + n - h.cfg.Primary(h.replica.View())) % n
+}
+
+// Wants reports whether a request is for this group, or a batch here waits for it.
+func (p Plane) Wants(q *pbft.Request) bool {
+	return p.exec.Owns(q) || !p.Retired() && p.h.replica.Awaits(q)
+}
+
+// Misses reports whether the replica would fetch the request with this digest from a peer.
+func (p Plane) Misses(digest wire.Digest) bool {
+	return !p.Retired() && p.h.replica.Misses(digest)
+}
+
+// Holds reports whether a request is pending here.
+func (p Plane) Holds(q *pbft.Request) bool { return !p.Retired() && p.h.replica.Holds(q) }
+
+// Checkpoint returns the closings from an epoch on, and the newest certificate.
+func (p Plane) Checkpoint(epoch uint64) *control.Checkpoint {
+	x := &control.Checkpoint{Closings: directory.Closings{First: epoch}}
+	if cfg := p.exec.Epoch().Config; epoch < cfg.Epoch {
+		x.Closings.List = readClosings(p.state.store, cfg.Group, epoch, cfg.Epoch, tellSize, tellBytes)
+	}
+	if c := p.state.checkpoints.certified(); c != nil {
+		s, head := p.state.checkpoints.certificate, c.version.Head()
+		x.Certificate = directory.Certificate{Epoch: s.Frames()[0].Epoch, Stable: s.Encode(), Record: head.Record, Path: head.ProveRecord()}
+	}
+	return x
+}
+
+// Fill turns the empty state of a Remains into the first state of a group that replaces
+// a lost one. Equal arguments give an equal root. If writes may have been lost, the
+// recorded client sessions expire.
+func (p Plane) Fill(base *group.Base, policy *directory.Policy, lossy bool) error {
+	p.exec.Fill(base, policy, lossy, p.saveSlot)
+	return p.state.Err()
+}
+
+// Bump advances the versions of all keyspaces in the state of a Remains, in slots that no
+// group has ordered. The state will run under a protocol version, which an upgrade may not
+// have brought to this group yet. Equal states and arguments give an equal root.
+func (p Plane) Bump(m machine.Bumper, b machine.Bump, version int) error {
+	p.exec.Bump(m, b, version, p.saveSlot)
+	return p.state.Err()
+}
+
+// saveSlot saves a slot that Fill or Bump has written.
+func (p Plane) saveSlot() {
+	p.state.checkpoint(true)
+	p.state.Rows.SaveUpTo(p.state.Seq)
+	p.state.checkpoints.releaseAll()
+}

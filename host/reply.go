@@ -1,0 +1,127 @@
+package host
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// Protocol returns the protocol version under which the next slot executes.
+func (h *Host) Protocol() int { return h.exec.Protocol() }
+
+// Judge implements pbft.Judge from the executed state.
+func (h *Host) Judge(q *pbft.Request, now int64) pbft.Admission { return h.exec.Judge(q, now) }
+
+// Due implements pbft.Judge: it is the time of the clocks at which something falls due
+// next, 0 if nothing does. Drivers begin a round then, though nobody asks for one.
+func (h *Host) Due() int64 {
+	if h.replica == nil {
+		return 0
+	}
+	return h.exec.Due()
+}
+
+// execute runs one committed batch, and carries out its outcome.
+func (h *Host) execute(o *pbft.Ordered) {
+	out := h.exec.Execute(o)
+	for i := range out.Replies {
+		r := &out.Replies[i]
+		if q := r.Request; len(r.Result) > pbft.ShortResult && pbft.Designated(q.Session, q.Number, len(h.cfg.Members)) != h.self {
+			r.Full, r.Result = false, nil // only one replica sends a long result; the others send its digest
+		}
+		h.send(r)
+	}
+	for _, q := range out.Postponed {
+		h.inputs = append(h.inputs, pbft.Postponed{Request: q})
+	}
+	if o.MayEnd {
+		h.inputs = append(h.inputs, pbft.Ended{Seq: o.Seq, Over: !h.state.Next.IsZero()})
+	}
+	for _, hash := range out.Defragment {
+		h.defrag.request(hash)
+	}
+	h.serving.made += out.Written
+	if out.Published {
+		h.watchers.dropRefused()
+	}
+	h.exec.EndSlot()
+	for _, keyspace := range out.Changed {
+		h.watchers.tell(keyspace)
+	}
+	if out.Boundary || slices.Contains(h.state.checkpoints.signed, o.Seq) {
+		h.sign(out.Boundary)
+	}
+}
+
+// reply answers the client of q outside a slot.
+func (h *Host) reply(q *pbft.Request, p pbft.Reply) {
+	if r := (exec.Reply{Request: q, Reply: p}); h.exec.Address(&r) {
+		h.send(&r)
+	}
+}
+
+func (h *Host) send(r *exec.Reply) {
+	if h.state.Rows.Err() != nil || h.replica == nil { // made from rows that could not be read (D6), or long ago
+		return
+	}
+	h.refuse(r.Request.Client, 0, r.Request.Keyspace, r.Reason)
+	r.View = h.replica.View()
+	h.outbox.ToClient(r.Request.Client, r.Frame(h.cfg, h.self))
+}
+
+// answered answers a request that has executed or never can, and reports whether it did.
+func (h *Host) answered(q *pbft.Request) bool {
+	p, ok := h.exec.Answer(q)
+	if ok {
+		h.reply(q, p)
+	}
+	return ok
+}
+
+// answerRead answers a read that has passed the read barrier.
+func (h *Host) answerRead(d *pbft.DueRead) {
+	a, reason := h.exec.Read(d, h.self)
+	h.refuse(d.Client, d.Read.Nonce, d.Read.Keyspace, reason)
+	if h.state.Rows.Err() != nil {
+		return // made from rows that could not be read (D6)
+	}
+	h.outbox.ToClient(d.Client, a.Frame(h.cfg, h.self))
+}
+
+// answerQuery answers a read that is meant for Options.Query, and reports whether
+// it was one. It bypasses the read barrier: the answer describes this process,
+// and is most needed when the replica lags or the group has no quorum.
+func (h *Host) answerQuery(client auth.PublicKey, q *pbft.Read) bool {
+	if h.o.Query == nil || len(q.Ops) != 1 || !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+		return false
+	}
+	result := h.spaceReport(client, q.Ops[0])
+	if result == nil {
+		result = h.o.Query(q.Ops[0])
+	}
+	if result == nil {
+		return false
+	}
+	answer := pbft.ReadAnswer{Nonce: q.Nonce, Items: []pbft.ReadItem{{Digest: pbft.ResultDigest(result), Full: true, Result: result}}}
+	h.outbox.ToClient(client, answer.Frame(h.cfg, h.self))
+	return true
+}
+
+// spaceReport answers a control.UsageQuery from this replica's state, and anything else with nil.
+func (h *Host) spaceReport(client auth.PublicKey, op []byte) []byte {
+	keyspace, ok := bytes.CutPrefix(op, []byte(control.UsageQuery))
+	if !ok || h.replica == nil {
+		return nil
+	}
+	report, ok := h.exec.Usage(client, keyspace)
+	if !ok {
+		return nil
+	}
+	report.Defragmenting, report.View = h.defrag.includes(sha256.Sum256(keyspace)), int64(h.replica.View())
+	return report.Encode()
+}
