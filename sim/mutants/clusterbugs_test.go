@@ -108,7 +108,7 @@ var clusterBugs = []switched{
 		slices.Concat(replace("host/internal/exec/execute.go", "x.noteDue(t, changed)", "if !BUG { x.noteDue(t, changed) }"),
 			before("host/internal/exec/execute.go", "g.bytes += t.replaced + t.changed", "x.noteDue(t, changed)")), "busy-move", "lease: the due index|I10:"},
 	{"deletions are not dirty",
-		replace("host/internal/exec/execute.go", "t.control.Wrote(key[1:], value)", "if !BUG || op != engine.Delete { t.control.Wrote(key[1:], value) }"), "busy-move", "I12: the rows"},
+		replace("host/internal/exec/rows.go", "t.control.Wrote(key[1:], value)", "if !BUG || op != engine.Delete { t.control.Wrote(key[1:], value) }"), "busy-move", "I12: the rows"},
 	{"long row is cut at the page size",
 		before("internal/cluster/group/source.go", "k.last, k.seal, k.skipped = ", "for i, x := range k.rows { k.rows[i].value = x.value[:min(len(x.value), int(size))] }"), "without-directory", "I12: the rows"},
 	{"pages are imported with Add",

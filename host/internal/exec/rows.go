@@ -1,0 +1,200 @@
+package exec
+
+import (
+	"crypto/sha256"
+
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/engine"
+)
+
+// Row keys. The group's own record stands alone; all else under the root stands
+// under the hash of its keyspace, so that a partition is one range of rows:
+//
+//	0 | group 8                              the group's own record
+//	1 | SHA-256(keyspace) 32 | 0 | …         sessions and results (session.go)
+//	1 | SHA-256(keyspace) 32 | 1 | …         the machine's rows
+//	2 to 10                                  not under the root (package engine)
+const (
+	spacePartition = engine.SpaceRows
+	partSessions   = 0
+	partMachine    = 1
+)
+
+// maxCost is how many rows the scans of one batch may pass: about a third of
+// a second. Every 64 bytes that are got, passed or written count as much, a scan that
+// begins as seekCost, and a row that is written as writeCost more. What comes after it in the batch is put off. A request that
+// has begun may cost as much by itself, and answer maxAnswers bytes; then its other operations
+// are left out.
+const (
+	maxCost    = 2 << 20
+	writeCost  = 4       // a whole request of the smallest puts fits
+	seekCost   = 32      // also where no row is found
+	maxAnswers = 1 << 19 // so that the largest answer finds room after them
+)
+
+// maxReplaced is how many bytes of old rows one batch may replace before what
+// comes after in it is refused, as for maxCost. They also bring the next boundary nearer.
+const maxReplaced = 16 << 20
+
+// changeBytes is what a change counts for beside its key on the way to the next
+// boundary, until which it is held in memory.
+const changeBytes = 128
+
+// tracked is the state as a batch sees it. It counts what the batch costs, which is part
+// of the protocol and must not depend on where a row happens to be stored.
+type tracked struct {
+	store    *engine.Engine
+	rules    Rules  // under which the batch executes
+	present  int64  // time that the batch has, which agreed time may be ahead of
+	cost     int    // of what was read and written, in rows that a scan passes
+	replaced uint64 // bytes of rows that were replaced
+	changed  uint64 // changeBytes and the key's length, for each row written
+	values   int    // bytes first written to those rows
+
+	control *group.State // nil outside a slot, or if the group has none
+	env     *group.Env
+	usages  []*usage // of the keyspaces that the slot has used, ascending by hash
+}
+
+// spent reports whether the batch has cost enough.
+func (t *tracked) spent() bool { return t.cost > maxCost || t.replaced > maxReplaced }
+
+// written is about how many bytes the batch has written.
+func (t *tracked) written() int { return int(t.changed) + t.values }
+
+// scope gives the rows of one part of one keyspace.
+func (t *tracked) scope(keyspace []byte, part byte) *scoped {
+	return &scoped{t: t, store: t.store, prefix: prefixOf(keyspace, part)}
+}
+
+func prefixOf(keyspace []byte, part byte) []byte {
+	sum := sha256.Sum256(keyspace)
+	prefix := make([]byte, 0, 34)
+	prefix = append(prefix, spacePartition)
+	prefix = append(prefix, sum[:]...)
+	return append(prefix, part)
+}
+
+// MachinePrefix returns what the engine's keys of a keyspace's machine rows begin with.
+func MachinePrefix(keyspace []byte) []byte { return prefixOf(keyspace, partMachine) }
+
+// scoped is the rows under one prefix.
+type scoped struct {
+	t      *tracked
+	store  *engine.Engine
+	prefix []byte
+	buffer []byte
+	budget *int // if not nil, scans also draw on it and end when it is used up
+
+	usage *usage // if not nil, it accounts for the writes
+}
+
+func (s *scoped) key(key []byte) []byte {
+	s.buffer = append(append(s.buffer[:0], s.prefix...), key...)
+	return s.buffer
+}
+
+func (s *scoped) Get(key []byte) ([]byte, bool) {
+	value, ok := s.store.Get(s.key(key))
+	s.t.cost += 1 + len(value)/64
+	return value, ok
+}
+
+// Peek is Get at no cost, for package directory.
+func (s *scoped) Peek(key []byte) ([]byte, bool) { return s.store.Get(s.key(key)) }
+
+// length is the size of a row. It costs what reading the row does.
+func (s *scoped) length(key []byte) (length int, known bool) {
+	if length, known = s.store.Length(s.key(key)); known {
+		s.t.cost += 1 + length/64
+	}
+	return length, known
+}
+
+func (s *scoped) Set(key, value []byte) { s.write(engine.Set, key, value) }
+
+func (s *scoped) Add(key, value []byte) { s.write(engine.Add, key, value) }
+
+func (s *scoped) Delete(key []byte) { s.write(engine.Delete, key, nil) }
+
+// write returns the length of the value that it replaced, or engine.Absent.
+func (t *tracked) write(op engine.Op, key, value []byte) int {
+	t.cost += writeCost + (len(key)+len(value))/64
+	if t.control != nil {
+		t.control.Wrote(key[1:], value)
+	}
+	first, old := t.store.Write(op, key, value)
+	if first {
+		t.replaced += uint64(max(old, 0))
+		t.changed += changeBytes + uint64(len(key))
+		t.values += len(value)
+	}
+	return old
+}
+
+// passCost is what a scan costs for a row.
+func passCost(key []byte, length int) int { return 1 + len(key)/64 + length/64 }
+
+// Protocol serves machine.ProtocolOf.
+func (s *scoped) Protocol() int { return max(protocol.Oldest, s.t.rules.version) }
+
+// Pay implements machine.Payer.
+func (s *scoped) Pay(rows int) { s.t.cost += rows }
+
+func (s *scoped) bounds(lo, hi []byte) (from, to []byte) {
+	from = append(append([]byte(nil), s.prefix...), lo...)
+	if hi != nil {
+		return from, append(append([]byte(nil), s.prefix...), hi...)
+	}
+	to = append([]byte(nil), s.prefix...)
+	to[len(to)-1]++ // the part byte is 0 or 1
+	return from, to
+}
+
+func (s *scoped) First(prefix []byte, rest int) (key, value []byte, ok bool) {
+	key, value, ok = s.store.First(s.key(prefix), rest)
+	if s.t.cost += 1 + len(value)/64; ok {
+		key = key[len(s.prefix):]
+	}
+	return key, value, ok
+}
+
+func (s *scoped) Scan(lo, hi []byte, yield func(key, value []byte) bool) {
+	s.scan(lo, hi, false, s.eager(yield))
+}
+
+func (s *scoped) ScanBack(lo, hi []byte, yield func(key, value []byte) bool) {
+	s.scan(lo, hi, true, s.eager(yield))
+}
+
+// ScanLazy is Scan that reads a value only if yield asks for it. It costs the same.
+func (s *scoped) ScanLazy(lo, hi []byte, yield func(key []byte, value func() []byte) bool) {
+	s.scan(lo, hi, false, yield)
+}
+
+// eager reads every value, and ends the scan at one that cannot be read.
+func (s *scoped) eager(yield func(key, value []byte) bool) func([]byte, func() []byte) bool {
+	return func(key []byte, read func() []byte) bool {
+		value := read()
+		return (value != nil || s.store.Err() == nil) && yield(key, value)
+	}
+}
+
+func (s *scoped) scan(lo, hi []byte, back bool, yield func(key []byte, value func() []byte) bool) {
+	from, to := s.bounds(lo, hi)
+	s.charge(seekCost)
+	s.store.Scan(from, to, back, func(key []byte, length int, value func() []byte) bool {
+		key = key[len(s.prefix):]
+		return s.charge(passCost(key, length)) && yield(key, value)
+	})
+}
+
+// charge pays for a step of a scan and reports whether the scan may continue.
+func (s *scoped) charge(cost int) bool {
+	if s.t.cost += cost; s.budget == nil {
+		return true
+	}
+	*s.budget -= cost
+	return *s.budget >= 0
+}
