@@ -95,7 +95,7 @@ var clusterBugs = []switched{
 		slices.Concat(before("host/internal/exec/read.go", "switch {\n\tcase reason != control.Allowed:", "reason = control.Allowed"),
 			before("host/receive.go", "h.step(pbft.Reading{", "if h.refuse(from.Client, q.Nonce, q.Keyspace, h.exec.FenceRead(from.Client, q.Keyspace)) { return true }")), "busy-move", "I12:.*read"},
 	{"fenced watches are dropped silently",
-		before("host/watch.go", "return ws.at.refuse(w.client,", "return ws.exec.FenceRead(w.client, w.Keyspace) != control.Allowed"), "old-session", "I9:.*watch"},
+		before("host/watch.go", "return ws.at.refuse(w.client,", "return ws.exec.FenceRead(w.client, w.Keyspace) != 0"), "old-session", "I9:.*watch"},
 	{"unserved keyspaces expire",
 		before("host/internal/exec/due.go", "return !served || yield(", "served = true"), "long-pause", "I12:"},
 	{"unserved keyspaces count as due",
