@@ -54,6 +54,7 @@ linters:
             github.com/tagma-db/tagma/]
     forbidigo:
       analyze-types: true
+      exclude-godoc-examples: false
       forbid:
         - pattern: ^time\.Sleep$
           msg: tests do not sleep; wait for the condition, or use testing/synctest

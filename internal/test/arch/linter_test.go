@@ -37,6 +37,7 @@ func TestA(t *testing.T) {
 	// time.Sleep(1)
 }
 func check(tb testing.TB) { tb.SkipNow() }
+func Example() { time.Sleep(1) }
 `,
 	"node/doc.go", "// Package node.\npackage node\nimport (\"testing\"; \"time\")\nfunc f() { time.Sleep(1) }\nfunc helper(t testing.TB) { t.Skip() }\n",
 	"pbft/doc.go", "// Package pbft.\npackage pbft\nimport (\n_ \"bytes\"\n_ \"math/rand/v2\"\n_ \"time\"\n_ \"unsafe\"\n_ \"example.org/m\"\n_ \"sync\"\n)\n",
@@ -68,6 +69,7 @@ func TestLinter(t *testing.T) {
 		"kv/compact.go:501: file-length-limit",
 		`kv/doc.go:4: Line contains TODO/FIXME/XXX`,
 		"kv/execute_test.go:11: use of `tb.SkipNow` forbidden",
+		"kv/execute_test.go:12: use of `time.Sleep` forbidden",
 		"kv/execute_test.go:6: use of `time.Sleep` forbidden",
 		"kv/execute_test.go:7: use of `t.Skip` forbidden",
 		"node/doc.go:5: use of `t.Skip` forbidden",
