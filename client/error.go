@@ -22,10 +22,7 @@ type Error = advice.Error
 // Unknown reports whether err leaves the outcome of an operation open. Such an
 // operation may have taken effect, or may still take effect, even after a read
 // that did not see it and after newer writes. Retry it only if it is idempotent.
-func Unknown(err error) bool {
-	var e *Error
-	return errors.As(err, &e) && e.Outcome == pbft.OutcomeUnknown
-}
+func Unknown(err error) bool { return advice.Unknown(err) }
 
 // Refuse is an Error of outcome not done, about a file or a setting. cause is a
 // format that may wrap an error with %w.
