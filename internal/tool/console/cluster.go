@@ -118,12 +118,14 @@ func (c *connection) evidence(*http.Request) (evidence, error) {
 		found := health.GatherEvidence(c.ctx, c.admin, v.Snapshot, c.options.Client.Timeout)
 		e := evidence{[]charge{}, found.Asked, found.Answered}
 		for _, x := range found.Items {
-			t := x.Explain()
-			k := charge{Node: t.Accused, Kind: t.Kind, Proven: t.Proven, Items: 1, ID: t.ID[:16], Group: t.Group, HeldBy: t.Seen, Why: t.Why}
+			t := x.Summary()
+			k := charge{Node: t.Accused, Kind: t.Kind, Proven: t.Proven, Items: 1, ID: t.ID[:16], Group: t.Group, HeldBy: t.Seen}
 			if i := slices.IndexFunc(e.Charges, func(o charge) bool { return o.Node == k.Node && o.Kind == k.Kind && o.Proven == k.Proven }); i >= 0 {
 				e.Charges[i].Items++
 				continue
 			}
+			t = x.Explain()
+			k.Why = t.Why
 			for _, f := range t.Frames {
 				k.Messages = append(k.Messages, f.String())
 			}
