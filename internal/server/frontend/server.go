@@ -49,7 +49,8 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Server, error) {
 	if s.clients, err = listenAll("--listen", all, o.hasCertificate()); err != nil {
 		return nil, err
 	}
-	if g.Advertise = s.clients.advertised(name); len(o.Advertise) > 0 {
+	g.Advertise = s.clients.advertised(name)
+	if len(o.Advertise) > 0 {
 		g.Advertise, g.Others = o.Advertise[0], o.Advertise[1:]
 	}
 	if s.gateway, err = gateway.New(g); err != nil {

@@ -65,7 +65,8 @@ func (d buttons) act(ctx context.Context, action console.Action, id int) error {
 		delete(d.liars, id)
 	}
 	d.options.Notice("console: %s node %d", action, id)
-	if d.stop(id, action == console.Kill); action == console.Kill {
+	d.stop(id, action == console.Kill)
+	if action == console.Kill {
 		return nil
 	}
 	return d.launch(d.file, i, d.exits)

@@ -52,7 +52,7 @@ type Change struct {
 
 	options Options
 	conn    *admin.Conn
-	key     ed25519.PrivateKey // of conn
+	key     ed25519.PrivateKey // of Keys.ConnectionDir
 	legacy  error              // says that the cluster has no directory yet; Before then follows from the genesis
 	// create makes local directories for new keys, once the command has passed its checks.
 	create []func(context.Context) error
@@ -113,7 +113,7 @@ func (c *Change) Execute(ctx context.Context, command directory.Command) error {
 	if c.legacy == nil {
 		return c.execute(ctx, command)
 	}
-	if replace, ok := command.(*directory.ReplaceNode); ok && c.options.Propose == "" {
+	if replace, ok := command.(*directory.ReplaceNode); ok && !c.Proposes() {
 		return c.replaceDirectly(ctx, replace)
 	}
 	return c.legacy
@@ -133,7 +133,7 @@ func (c *Change) Submit(ctx context.Context, p *directory.Proposal) error {
 func (c *Change) execute(ctx context.Context, command directory.Command) error {
 	head := c.Before.Head
 	p := &directory.Proposal{Cluster: c.conn.Genesis().ID(), Previous: head.LastCommand, Command: command}
-	if c.options.Propose != "" {
+	if c.Proposes() {
 		p.Expires = time.Now().Add(c.options.Expires).UnixMilli()
 		return c.writeProposal(ctx, p)
 	}
@@ -170,10 +170,10 @@ func (c *Change) prepare(ctx context.Context, command directory.Command) error {
 			return err
 		}
 		if size.F() > quorum.Size(c.Before.Head.GroupSize).F() {
-			c.notes = append(c.notes, retireKeysAdvice)
+			c.Note(retireKeysAdvice)
 		}
 	}
-	if !c.options.Force && c.options.Propose == "" { // a proposal is checked when it is submitted
+	if !c.options.Force && !c.Proposes() { // a proposal is checked when it is submitted
 		if err := health.CheckQuorum(ctx, c.conn, after, command, c.options.Timeout); err != nil {
 			return err
 		}
@@ -190,10 +190,11 @@ func (c *Change) prepare(ctx context.Context, command directory.Command) error {
 		}
 	}
 	for _, n := range after.Nodes[len(c.Before.Nodes):] {
-		c.Report.Nodes, c.notes = append(c.Report.Nodes, n.ID), append(c.notes, fmt.Sprintf("%s gets the node ID %d", n.Address, n.ID))
+		c.Report.Nodes = append(c.Report.Nodes, n.ID)
+		c.Note("%s gets the node ID %d", n.Address, n.ID)
 	}
 	if c.Report.Nodes != nil && after.Policy.Settings.Rebalance == 0 {
-		c.notes = append(c.notes, "rebalancing is off: new nodes stay spares until `tagma group resize` or `tagma config set rebalance on`")
+		c.Note("rebalancing is off: new nodes stay spares until `tagma group resize` or `tagma config set rebalance on`")
 	}
 	c.Report.Command = command.String()
 	for _, create := range c.create {
@@ -212,7 +213,7 @@ func (c *Change) writeProposal(ctx context.Context, p *directory.Proposal) error
 		return notSubmitted(c.Report.Dirs, advice.Refuse("name a new file with --propose", "%v", err))
 	}
 	if c.Report.Warning != "" {
-		c.notes = append(c.notes, c.Report.Warning)
+		c.Note("%s", c.Report.Warning)
 	}
 	c.Report.State, c.Report.Proposal = Proposed, c.options.Propose
 	return nil
@@ -270,7 +271,8 @@ func (c *Change) finish(ctx context.Context, command directory.Command) (err err
 	if err != nil {
 		return err
 	}
-	if c.Report.State = Accepted; !wait {
+	c.Report.State = Accepted
+	if !wait {
 		return nil
 	}
 	if err := c.conn.Wait(ctx, command, c.showProgress(ctx)); err != nil {

@@ -83,8 +83,9 @@ func Successor(s *directory.Snapshot, id int, n directory.Identity) (directory.I
 	return n, nil
 }
 
-// ReplacementDir is the default directory of a new node. It is named after group 0's next epoch. That epoch does not advance when
-// a node outside group 0 is replaced, so names that are taken are skipped.
+// ReplacementDir is the default directory of a new node. It is named after group 0's next
+// epoch. That epoch does not advance when a node outside group 0 is replaced, so names that
+// are taken are skipped.
 func (c *Change) ReplacementDir(id int) string {
 	for epoch := c.conn.Group(0).Members().Epoch + 1; ; epoch++ {
 		if name := fmt.Sprintf("%s-%d", founding.NodeDir(id), epoch); !files.Exists(c.options.Keys.Dir, name) {

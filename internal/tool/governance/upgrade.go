@@ -66,7 +66,8 @@ func surveyVersions(ctx context.Context, conn *admin.Conn, v *directory.Snapshot
 	}
 	for _, n := range health.Nodes(v) {
 		m, seated := byNode[n.ID]
-		if report.Nodes = append(report.Nodes, UpgradeNode{n.ID, n.Address, m.Supported, m.Build}); seated {
+		report.Nodes = append(report.Nodes, UpgradeNode{n.ID, n.Address, m.Supported, m.Build})
+		if seated {
 			report.Supported = min(report.Supported, m.Supported)
 		}
 	}
@@ -87,9 +88,9 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 	started := last != nil && report.Protocol < last.Version || u.Before.Upgrading()
 	target := cmp.Or(u.To, max(report.Supported, report.Protocol+1))
 	switch {
-	case u.options.Propose != "" && started:
+	case u.Proposes() && started:
 		return nil, advice.Refuse("follow it with `tagma upgrade`", "the upgrade to version %d has already started, so no proposal was written", last.Version)
-	case u.options.Propose != "" && (target > client.NewestProtocol() || target <= report.Protocol):
+	case u.Proposes() && (target > client.NewestProtocol() || target <= report.Protocol):
 		return nil, advice.Refuse("see `tagma upgrade`", "protocol version %d is already in force, so no proposal was written", report.Protocol)
 	case started:
 		return u.resume(ctx, report, last)
@@ -101,13 +102,13 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 	plane := plumbing.ControlPlane{Client: u.conn.Group(0)}
 	order, err := plane.CheckUpgrade(byNode, target)
 	switch next := "tagma upgrade --yes"; {
-	case err != nil && (u.Enable || u.options.Propose != ""):
+	case err != nil && (u.Enable || u.Proposes()):
 		return nil, err
 	case err != nil:
 		return report.concluding(fmt.Sprintf("version %d cannot be enabled yet: %v", target, err)), nil
-	case u.options.Propose != "" && report.Protocol == protocol.Oldest:
+	case u.Proposes() && report.Protocol == protocol.Oldest:
 		return nil, advice.Refuse("one operator upgrades it with `tagma upgrade --yes`", "a cluster of protocol version 1 takes no proposals")
-	case u.options.Propose != "":
+	case u.Proposes():
 		return nil, u.execute(ctx, &directory.Upgrade{Upgrade: order})
 	case !u.Enable:
 		if u.Before.Head.Threshold > 1 {
