@@ -448,7 +448,7 @@ func TestInterruptedInput(t *testing.T) {
 		cancel()
 		var out, err bytes.Buffer
 		a := &app{in: silent, out: &out, err: &err}
-		if code := a.run(ctx, args); code != exitFailed || !strings.Contains(err.String(), "interrupted before anything was sent") {
+		if code := a.run(ctx, args); code != exitFailed || err.String() != "tagma "+args[0]+": interrupted before anything was sent\n" {
 			t.Errorf("%v: exit %d: %s", args, code, err.String())
 		}
 	}
