@@ -2,6 +2,7 @@ package main
 
 import (
 	"crypto/ed25519"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -73,4 +74,30 @@ func TestOfflineSignersAreTold(t *testing.T) {
 		expectOutput(t, exitDone, step+"refused", "would be refused: too few nodes")
 	}
 	expectOutput(t, exitDone, "proposal show seat", "The effect on fault tolerance is unknown")
+}
+
+// A signer who asks for --offline makes no connection.
+func TestOfflineReviewDialsNoNode(t *testing.T) {
+	t.Chdir(t.TempDir())
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = l.Close() }()
+	expectOutput(t, exitDone, "init --dir c --node "+l.Addr().String())
+	writeProposalFile(t, "p", "c", &directory.Proposal{Command: &directory.Resize{Size: 1}})
+	expectOutput(t, exitDone, "proposal sign --offline --dir c p")
+	own, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = own.Close() }()
+	first, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = first.Close() }()
+	if first.RemoteAddr().String() != own.LocalAddr().String() {
+		t.Error("the command has connected to the node")
+	}
 }
