@@ -6,13 +6,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/tool/launch"
 )
 
 // TestWorkloads runs every workload against the real servers, at a tiny size.
 func TestWorkloads(t *testing.T) {
 	dir := t.TempDir()
 	tagma := filepath.Join(dir, "tagma")
-	if err := command(t.Context(), "go", "build", "-C", "..", "-o", tagma, "./cmd/tagma"); err != nil {
+	if err := launch.Run(t.Context(), "go", "build", "-C", "..", "-o", tagma, "./cmd/tagma"); err != nil {
 		t.Fatal(err)
 	}
 	o, err := parseOptions(append(strings.Fields("-turns 1 -step 1000 -keys 2000 -max-keys 3000 -rounds 2"), "-tagma", tagma, "-out", dir))

@@ -60,10 +60,10 @@ func insertUpTo(ctx context.Context, keys, step int, writers []*bulkWriter, r *r
 
 func (l *lab) crashAndVerify(ctx context.Context, w *bulkWriter, r *report) error {
 	killed := w.servers[0]
-	_ = stop(killed, syscall.SIGKILL) // the error reports the signal
+	killed.Kill()
 	w.servers = nil
 	if err := r.timed("Tagma: restart after kill -9, until a put succeeds", func() error {
-		if err := l.start(w.system, killed.Args...); err != nil {
+		if err := l.start(w.system, killed.Cmd.Args...); err != nil {
 			return err
 		}
 		return w.store.put(ctx, 0, pair{key: []byte("restarted")})
@@ -73,7 +73,7 @@ func (l *lab) crashAndVerify(ctx context.Context, w *bulkWriter, r *report) erro
 	if err := r.timed(fmt.Sprintf("Tagma: read and check all %d keys", w.written), func() error { return verify(ctx, w.dir, w.written) }); err != nil {
 		return err
 	}
-	return r.timed("Tagma: stop on SIGTERM", func() error { return stop(w.servers[0], syscall.SIGTERM) })
+	return r.timed("Tagma: stop on SIGTERM", func() error { return w.servers[0].Stop(syscall.SIGTERM) })
 }
 
 // verify requires exactly want distinct keys, each with the value that follows from it.

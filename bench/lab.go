@@ -9,9 +9,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/netns"
 )
 
@@ -19,10 +19,10 @@ import (
 type lab struct {
 	dir                    string
 	etcdBinary, raftBinary string
-	dirs, ports            int            // handed out so far
-	servers                []*exec.Cmd    // in the order of their start
-	clients                []func()       // closes one
-	network                *netns.Network // nil: everything runs on loopback
+	dirs, ports            int               // handed out so far
+	servers                []*launch.Process // in the order of their start
+	clients                []func()          // closes one
+	network                *netns.Network    // nil: everything runs on loopback
 }
 
 func (l *lab) newDir() string {
@@ -51,8 +51,6 @@ func (l *lab) addresses(n int) (addresses []string, err error) {
 	return addresses, nil
 }
 
-func (l *lab) logPath(server int) string { return filepath.Join(l.dir, fmt.Sprint(server, ".log")) }
-
 // start runs one more server of a system. With a network, the i-th runs on the i-th host.
 func (l *lab) start(s *system, args ...string) error {
 	var host *netns.Host
@@ -62,25 +60,18 @@ func (l *lab) start(s *system, args ...string) error {
 	if err := os.MkdirAll(l.dir, 0o755); err != nil {
 		return err
 	}
-	output, err := os.Create(l.logPath(len(l.servers)))
+	server, err := launch.Start(exec.Command(args[0], args[1:]...), filepath.Join(l.dir, fmt.Sprint(len(l.servers), ".log")), host.Start)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = output.Close() }() // the server has its own descriptor
-	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stderr = output
-	if err := host.Start(cmd); err != nil {
-		return err
-	}
-	l.servers, s.servers = append(l.servers, cmd), append(s.servers, cmd)
+	l.servers, s.servers = append(l.servers, server), append(s.servers, server)
 	return nil
 }
 
 func (l *lab) printLogs() {
-	for i, server := range l.servers {
-		if text, err := os.ReadFile(l.logPath(i)); err == nil {
-			log.Printf("%s:\n%s", server, text[max(0, len(text)-2000):])
-		}
+	for _, server := range l.servers {
+		text := server.Log()
+		log.Printf("%s:\n%s", server.Cmd, text[max(0, len(text)-2000):])
 	}
 }
 
@@ -89,20 +80,13 @@ func (l *lab) close() error {
 		closeClient()
 	}
 	for _, server := range l.servers {
-		_ = stop(server, syscall.SIGKILL) // it may have stopped already
+		server.Kill()
 	}
 	err := os.RemoveAll(l.dir)
 	if l.network != nil {
 		err = errors.Join(err, l.network.Close())
 	}
 	return err
-}
-
-func stop(server *exec.Cmd, signal syscall.Signal) error {
-	if err := server.Process.Signal(signal); err != nil {
-		return err
-	}
-	return server.Wait()
 }
 
 // patience bounds every wait for a server.
@@ -112,15 +96,5 @@ const patience = 5 * time.Minute
 func await(ctx context.Context, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	for {
-		err := try(ctx)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
+	return launch.Await(ctx, func() error { return try(ctx) })
 }

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/netns"
 )
 
@@ -32,11 +32,11 @@ func run(ctx context.Context, o options) (err error) {
 	log.Print("building the servers")
 	etcd, raft := filepath.Join(dir, "etcd"), filepath.Join(dir, "raftkv")
 	err = errors.Join(os.MkdirAll(o.out, 0o755),
-		command(ctx, "go", "build", "-o", etcd, "go.etcd.io/etcd/server/v3"),
-		command(ctx, "go", "build", "-o", raft, "./raftkv"))
+		launch.Run(ctx, "go", "build", "-o", etcd, "go.etcd.io/etcd/server/v3"),
+		launch.Run(ctx, "go", "build", "-o", raft, "./raftkv"))
 	if err == nil && o.tagma == "" {
 		o.tagma = "../bin/tagma"
-		err = command(ctx, "make", "-C", "..", "build")
+		err = launch.Run(ctx, "make", "-C", "..", "build")
 	}
 	if err != nil {
 		return err
@@ -55,13 +55,5 @@ func run(ctx context.Context, o options) (err error) {
 		}
 	}
 	log.Printf("tables and plots are in %s", o.out)
-	return nil
-}
-
-func command(ctx context.Context, program string, args ...string) error {
-	cmd := exec.CommandContext(ctx, program, args...)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
-	}
 	return nil
 }

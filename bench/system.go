@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"os/exec"
 	"path/filepath"
 	"syscall"
 
 	"github.com/prometheus/procfs"
+
+	"github.com/tagma-db/tagma/internal/tool/launch"
 )
 
 type pair struct{ key, value []byte }
@@ -30,7 +31,7 @@ type bulkStore interface {
 type system struct {
 	name    string
 	dir     string
-	servers []*exec.Cmd
+	servers []*launch.Process
 	store   store
 	bulk    bulkStore // nil for hashicorp/raft
 }
@@ -40,7 +41,7 @@ type usage struct{ cpuSeconds, residentMiB, diskMiB float64 }
 
 func (s *system) usage() (u usage, err error) {
 	for _, server := range s.servers {
-		process, err := procfs.NewProc(server.Process.Pid)
+		process, err := procfs.NewProc(server.Pid())
 		if err != nil {
 			return u, err
 		}

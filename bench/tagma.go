@@ -2,11 +2,11 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -44,15 +44,11 @@ func (l *lab) launchTagma(ctx context.Context, s *system, binary string, nodes i
 	if err != nil {
 		return err
 	}
-	args := append([]string{"init", "--dir", s.dir}, flags...)
-	for _, address := range addresses {
-		args = append(args, "--node", address)
-	}
-	if err := command(ctx, binary, args...); err != nil {
+	if err := launch.Init(ctx, binary, s.dir, addresses, flags...); err != nil {
 		return err
 	}
 	for id := range nodes {
-		if err := l.start(s, binary, "start", filepath.Join(s.dir, fmt.Sprint("node-", id))); err != nil {
+		if err := l.start(s, binary, "start", launch.NodeDir(s.dir, id)); err != nil {
 			return err
 		}
 	}
@@ -77,7 +73,7 @@ func (l *lab) startGateway(cluster *system) (*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.start(s, cluster.servers[0].Path, "gateway", "--dir", s.dir, "--listen", address[0]); err != nil {
+	if err := l.start(s, cluster.servers[0].Cmd.Path, "gateway", "--dir", s.dir, "--listen", address[0]); err != nil {
 		return nil, err
 	}
 	return s, l.connectEtcd(s, address[0])

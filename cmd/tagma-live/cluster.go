@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/netns"
 )
 
@@ -56,22 +57,18 @@ func initCluster(ctx context.Context, binary, dir string, addresses, flags []str
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s exists, or cannot be seen: %v; name a new folder", dir, err)
 	}
-	args := append([]string{"init", "--demo", "--dir", dir}, flags...)
-	for _, address := range addresses {
-		args = append(args, "--node", address)
-	}
-	if out, err := exec.CommandContext(ctx, binary, args...).CombinedOutput(); len(out) > 0 && err != nil {
-		return nil, fmt.Errorf("%s: %w", lastLine(string(out)), err)
+	err := launch.Init(ctx, binary, dir, addresses, append([]string{"--demo"}, flags...)...)
+	if _, ran := errors.AsType[*exec.ExitError](err); ran {
+		return nil, errors.New(lastLine(err.Error()))
 	} else if err != nil {
-		return nil, fmt.Errorf("%s init: %w; build it with `make build`, or name it with --tagma", binary, err)
+		return nil, fmt.Errorf("%w; build it with `make build`, or name it with --tagma", err)
 	}
 	c := &cluster{binary: binary, dir: dir}
-	var err error
 	if c.genesis, err = client.ReadGenesis(filepath.Join(dir, "client", client.GenesisFile)); err != nil {
 		return nil, err
 	}
 	for id := range addresses {
-		c.nodes = append(c.nodes, &process{id: id, folder: filepath.Join(dir, fmt.Sprint("node-", id))})
+		c.nodes = append(c.nodes, &process{id: id, folder: launch.NodeDir(dir, id)})
 		c.links = append(c.links, make([]*proxy, len(addresses)))
 	}
 	return c, nil
@@ -132,7 +129,7 @@ func (c *cluster) all() (ids []int) {
 // close ends all that runs.
 func (c *cluster) close() {
 	for _, p := range c.nodes {
-		if p.cmd != nil {
+		if p.run != nil {
 			p.strike()
 			<-p.gone
 		}

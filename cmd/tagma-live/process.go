@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/netns"
 )
 
@@ -27,73 +28,47 @@ type process struct {
 	host   *netns.Host  // nil: this machine
 	web    *http.Client // reaches its monitor; nil: http.DefaultClient
 
-	cmd     *exec.Cmd     // nil before the first
-	gone    chan struct{} // closed when the present one has ended
-	from    int64         // where its log begins
-	monitor string        // its address, once known
+	run     *launch.Process // the present incarnation; nil before the first
+	gone    <-chan struct{} // closed when it has ended
+	monitor string          // its address, once known
 }
 
 // start runs the node. Its standard error goes to log.txt in its folder.
 func (p *process) start(args []string) error {
-	log, err := os.OpenFile(filepath.Join(p.folder, "log.txt"), os.O_CREATE|os.O_APPEND|os.O_RDWR, 0o644)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	if p.from, err = log.Seek(0, io.SeekEnd); err != nil {
-		return err
-	}
-	cmd, gone := exec.Command(args[0], args[1:]...), make(chan struct{})
-	cmd.Stderr = log
+	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=2") // they share this computer
 	cmd.Env = append(cmd.Env, "GOTRACEBACK=crash") // keeps /proc/PID/fd and /proc/PID/io readable
 	ownGroup(cmd)
-	if err := p.host.Start(cmd); err != nil {
+	run, err := launch.Start(cmd, filepath.Join(p.folder, "log.txt"), p.host.Start)
+	if err != nil {
 		return err
 	}
-	p.cmd, p.gone, p.monitor = cmd, gone, ""
-	go func() {
-		cmd.Wait()
-		close(gone)
-	}()
+	p.run, p.gone, p.monitor = run, run.Done(), ""
 	return nil
 }
 
 // pid is the node's own process, which may be a child of what was started.
 func (p *process) pid() int {
 	text, err := os.ReadFile(filepath.Join(p.folder, "pid"))
-	if pid, bad := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && bad == nil && pid != p.cmd.Process.Pid {
-		if parent, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)); err == nil && strings.Contains(string(parent), fmt.Sprintf(") S %d ", p.cmd.Process.Pid)) {
+	if pid, bad := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && bad == nil && pid != p.run.Pid() {
+		if parent, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)); err == nil && strings.Contains(string(parent), fmt.Sprintf(") S %d ", p.run.Pid())) {
 			return pid
 		}
 	}
-	return p.cmd.Process.Pid
+	return p.run.Pid()
 }
 
 // strike is kill -9; gone tells when the process has ended.
 func (p *process) strike() { kill(p.pid()) }
 
-func (p *process) ended() bool {
-	select {
-	case <-p.gone:
-		return true
-	default:
-		return false
-	}
-}
+func (p *process) ended() bool { return p.run != nil && p.run.Exited() }
 
 // log is what the present incarnation has written.
 func (p *process) log() string {
-	f, err := os.Open(filepath.Join(p.folder, "log.txt"))
-	if err != nil {
+	if p.run == nil {
 		return ""
 	}
-	defer f.Close()
-	text, err := io.ReadAll(io.NewSectionReader(f, p.from, 64<<20))
-	if err != nil {
-		return ""
-	}
-	return string(text)
+	return p.run.Log()
 }
 
 // phases are what a replica can be in the middle of when a fault hits it.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 )
 
@@ -94,8 +95,11 @@ func (p *Process) Log() string {
 // Run runs a program to its end. The error includes the program's output.
 func Run(ctx context.Context, program string, args ...string) error {
 	cmd := exec.CommandContext(ctx, program, args...)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
+	out, err := cmd.CombinedOutput()
+	if err != nil && len(out) > 0 {
+		return fmt.Errorf("%s:\n%s: %w", cmd, strings.TrimSpace(string(out)), err)
+	} else if err != nil {
+		return fmt.Errorf("%s: %w", cmd, err)
 	}
 	return nil
 }
