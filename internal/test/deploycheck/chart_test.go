@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
@@ -43,14 +44,14 @@ func TestComposeFile(t *testing.T) {
 func startKubernetes(t *testing.T) {
 	dir, token := t.TempDir(), rand.Text()
 	etcd, port := "http://"+testport.Address(t), strconv.Itoa(testport.Range(t, 1))
-	start(t, exec.Command("etcd", "--data-dir", dir+"/etcd", "--listen-client-urls", etcd, "--advertise-client-urls", etcd,
+	testcluster.Background(t, exec.Command("etcd", "--data-dir", dir+"/etcd", "--listen-client-urls", etcd, "--advertise-client-urls", etcd,
 		"--listen-peer-urls", "http://"+testport.Address(t)))
 	key := write(t, dir+"/accounts.pem", run(t, "openssl", "ecparam", "-genkey", "-noout", "-name", "prime256v1"), 0o600)
-	server := start(t, exec.Command("kube-apiserver", "--etcd-servers", etcd, "--cert-dir", dir, "--secure-port", port,
+	server := testcluster.Background(t, exec.Command("kube-apiserver", "--etcd-servers", etcd, "--cert-dir", dir, "--secure-port", port,
 		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24",
 		"--service-account-issuer=test", "--service-account-key-file", key, "--service-account-signing-key-file", key,
 		"--disable-admission-plugins=ServiceAccount", "--token-auth-file", write(t, dir+"/tokens", token+",admin,1,system:masters", 0o600)))
-	t.Cleanup(func() { server.stop(syscall.SIGKILL) })
+	t.Cleanup(server.Kill)
 	t.Setenv("KUBECACHEDIR", dir+"/cache")
 	t.Setenv("KUBECONFIG", write(t, dir+"/kubeconfig", fmt.Sprintf(`
 clusters: [{name: test, cluster: {server: "https://127.0.0.1:%s", certificate-authority: apiserver.crt}}]
@@ -119,7 +120,7 @@ func TestChartFormsCluster(t *testing.T) {
 		awaitSuccess(t, tagma, "status", "--timeout=5s")
 	}
 	loseVolume := func(p *localPod) {
-		p.stop(syscall.SIGKILL)
+		p.Kill()
 		check(t, os.RemoveAll(p.dir+"/data"))
 	}
 	startPods(pods...)
@@ -127,7 +128,7 @@ func TestChartFormsCluster(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		run(t, tagma, "put", "key", signal.String())
 		for _, p := range pods {
-			p.stop(signal)
+			_ = p.Stop(signal) // the error reports the signal
 		}
 		startPods(pods...)
 		if got := run(t, tagma, "get", "key", "--print-value-only"); got != signal.String() {

@@ -10,10 +10,10 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
@@ -59,7 +59,7 @@ func dashboardQueries(t *testing.T) (queries []string) {
 func awaitData(t *testing.T, prometheus string, queries ...string) {
 	t.Helper()
 	for _, query := range queries {
-		eventually(t, func() error { return hasData(prometheus, query) })
+		testcluster.Await(t, func() error { return hasData(prometheus, query) })
 	}
 }
 
@@ -74,22 +74,23 @@ func hasData(prometheus, query string) error {
 func TestMonitoringLiveCluster(t *testing.T) {
 	tagma, dir, prometheus := buildTagma(t), t.TempDir(), testport.Address(t)
 	t.Setenv("TAGMA_DIR", dir+"/cluster")
-	run(t, tagma, "init", "--demo", "--nodes=4", "--base-port", strconv.Itoa(testport.Range(t, 4)))
+	cli := testcluster.NewCLI(t, tagma)
+	cluster := cli.Init(dir+"/cluster", 4, "--demo")
 	config := strings.ReplaceAll(read(t, rulesDir+"prometheus.yml"), "15s", "1s")
-	serve := func(target, file string, args ...string) *process {
+	serve := func(target, file string, args ...string) *testcluster.Process {
 		address := testport.Address(t)
 		config = strings.Replace(config, target, address, 1)
-		return start(t, exec.Command(tagma, append(args, "--metrics", address, "--config", root+"/deploy/systemd/"+file)...))
+		return cli.Start(append(args, "--metrics", address, "--config", root+"/deploy/systemd/"+file)...)
 	}
-	var nodes []*process
+	var nodes []*testcluster.Process
 	for id, behaviour := range []string{"", "", "lie", ""} {
 		name := "node-" + strconv.Itoa(id)
-		nodes = append(nodes, serve(name+":7401", "node.yaml", "start", dir+"/cluster/"+name, "--byzantine="+behaviour))
+		nodes = append(nodes, serve(name+":7401", "node.yaml", "start", cluster.NodeDir(id), "--byzantine="+behaviour))
 	}
 	serve("gateway:2381", "gateway.yaml", "gateway", "--listen=127.0.0.1:0")
 	rules := read(t, rulesDir+"alerts.yml")
 	write(t, dir+"/alerts.yml", rules, 0o600)
-	start(t, exec.Command("prometheus", "--config.file", write(t, dir+"/prometheus.yml", config, 0o600),
+	testcluster.Background(t, exec.Command("prometheus", "--config.file", write(t, dir+"/prometheus.yml", config, 0o600),
 		"--storage.tsdb.path", dir+"/tsdb", "--web.listen-address", prometheus))
 	awaitData(t, prometheus, "sum(up) == 5", "sum(tagma_ready) >= 3")
 	for range 5 {
@@ -101,7 +102,7 @@ func TestMonitoringLiveCluster(t *testing.T) {
 	awaitData(t, prometheus, regexp.MustCompile(`tagma_\w+`).FindAllString(rules, -1)...)
 
 	var written time.Time
-	eventually(t, func() error {
+	testcluster.Await(t, func() error {
 		// A liar that is late for a checkpoint never signs it. Each write, with a pause after it, causes another.
 		if time.Since(written) > 3*time.Second {
 			run(t, tagma, "put", "key", "value", "--timeout=1m")
@@ -109,8 +110,8 @@ func TestMonitoringLiveCluster(t *testing.T) {
 		}
 		return hasData(prometheus, `ALERTS{alertname="TagmaReplicaLying",peer="2"}`)
 	})
-	nodes[2].stop(syscall.SIGKILL)
+	nodes[2].Kill()
 	awaitData(t, prometheus, `ALERTS{alertname="TagmaNodeDown"}`, `ALERTS{alertname="TagmaPeerUnreachable",peer="2"}`, `absent(ALERTS{alertname="TagmaQuorumLost"})`)
-	nodes[3].stop(syscall.SIGKILL)
+	nodes[3].Kill()
 	awaitData(t, prometheus, `ALERTS{alertname="TagmaQuorumLost"}`)
 }

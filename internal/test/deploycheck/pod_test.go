@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 // podSpec is the part of Kubernetes' PodSpec that a localPod implements.
@@ -61,7 +63,7 @@ type volume struct {
 // localPod runs a pod's init containers and its first lasting container as local processes, with its volumes under dir.
 // If the test runs as root, the process has the pod's user, so that file modes apply.
 type localPod struct {
-	*process
+	*testcluster.Process
 	binary, name, ip, dir string
 }
 
@@ -127,7 +129,7 @@ func (p *localPod) initialize(t *testing.T, spec podSpec) error {
 
 func (p *localPod) start(t *testing.T, spec podSpec) {
 	check(t, p.initialize(t, spec))
-	p.process = start(t, p.command(t, spec, spec.first()))
+	p.Process = testcluster.Background(t, p.command(t, spec, spec.first()))
 }
 
 func (p *localPod) command(t *testing.T, spec podSpec, c container) *exec.Cmd {
@@ -167,10 +169,10 @@ func (p *localPod) awaitProbes(t *testing.T, spec podSpec) {
 	for _, probe := range []*probe{c.StartupProbe, c.LivenessProbe, c.ReadinessProbe} {
 		if probe != nil {
 			url := fmt.Sprintf("http://%s:%d%s", p.ip, ports[probe.HTTPGet.Port], probe.HTTPGet.Path)
-			eventually(t, func() error { _, err := get(url); return err })
+			testcluster.Await(t, func() error { _, err := get(url); return err })
 		}
 	}
-	for line := range strings.Lines(read(t, p.log)) {
+	for line := range strings.Lines(p.Stdout.String() + p.Log()) {
 		if strings.HasSuffix(line, "\n") && !json.Valid([]byte(line)) {
 			t.Errorf("%s logged a line that is not JSON: %s", p.name, line)
 		}

@@ -12,10 +12,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 const root = "../../.."
@@ -50,7 +51,7 @@ func sharedDir(t *testing.T) string {
 
 func buildTagma(t *testing.T) string {
 	binary := filepath.Join(sharedDir(t), "tagma")
-	run(t, "go", "build", "-o", binary, root+"/cmd/tagma")
+	check(t, testenv.Build(root, binary, "./cmd/tagma"))
 	return binary
 }
 
@@ -73,21 +74,9 @@ func run(t *testing.T, program string, args ...string) string {
 	return out
 }
 
-func eventually(t *testing.T, condition func() error) {
-	t.Helper()
-	deadline := time.After(2 * time.Minute)
-	for err := condition(); err != nil; err = condition() {
-		select {
-		case <-time.After(500 * time.Millisecond):
-		case <-deadline:
-			t.Fatal(err)
-		}
-	}
-}
-
 func awaitSuccess(t *testing.T, program string, args ...string) {
 	t.Helper()
-	eventually(t, func() error { _, err := try(program, args...); return err })
+	testcluster.Await(t, func() error { _, err := try(program, args...); return err })
 }
 
 func get(url string) ([]byte, error) {
@@ -101,34 +90,4 @@ func get(url string) ([]byte, error) {
 		err = fmt.Errorf("%s: %s: %s", url, response.Status, body)
 	}
 	return body, errors.Join(err, response.Body.Close())
-}
-
-// process is a server that runs until it is stopped or the test ends.
-type process struct {
-	cmd  *exec.Cmd
-	log  string // path of its output
-	once sync.Once
-}
-
-func start(t *testing.T, cmd *exec.Cmd) *process {
-	t.Helper()
-	p := &process{cmd: cmd, log: filepath.Join(t.TempDir(), "log")}
-	log, err := os.Create(p.log)
-	check(t, err)
-	cmd.Stdout, cmd.Stderr = log, log
-	check(t, errors.Join(cmd.Start(), log.Close()))
-	t.Cleanup(func() {
-		if p.stop(syscall.SIGTERM); t.Failed() {
-			text := read(t, p.log)
-			t.Logf("%s:\n%s", cmd, text[max(0, len(text)-1500):])
-		}
-	})
-	return p
-}
-
-func (p *process) stop(signal syscall.Signal) {
-	p.once.Do(func() {
-		_ = p.cmd.Process.Signal(signal) // it may have exited
-		_ = p.cmd.Wait()                 // reports the signal
-	})
 }

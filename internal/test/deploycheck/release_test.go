@@ -14,6 +14,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 const module = "github.com/tagma-db/tagma"
@@ -29,13 +31,7 @@ func cloneHead(t *testing.T) (dir, commit string) {
 // checkDemo runs the demo of an installed binary in an empty directory.
 func checkDemo(t *testing.T, tagma string) {
 	t.Chdir(t.TempDir())
-	demo := start(t, exec.Command(tagma, "demo", "--listen=127.0.0.1:0"))
-	eventually(t, func() error {
-		if !strings.Contains(read(t, demo.log), "\nready\n") {
-			return errors.New("the demo is not ready")
-		}
-		return nil
-	})
+	testcluster.NewCLI(t, tagma).Demo("tagma-demo")
 	run(t, tagma, "put", "greeting", "hello", "--timeout=1m")
 	if got := run(t, tagma, "get", "greeting", "--print-value-only", "--timeout=1m"); got != "hello" {
 		t.Errorf("read %q, want hello", got)
@@ -43,7 +39,7 @@ func checkDemo(t *testing.T, tagma string) {
 	var file struct{ Console string }
 	check(t, json.Unmarshal([]byte(read(t, "tagma-demo/demo.json")), &file))
 	for path, want := range map[string]string{"/": "Tagma console", "/main.js": "render", "/api/keys": "greeting"} {
-		eventually(t, func() error {
+		testcluster.Await(t, func() error {
 			response, err := http.Get(file.Console + path)
 			check(t, err)
 			body, err := io.ReadAll(response.Body)

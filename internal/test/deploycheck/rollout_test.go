@@ -7,19 +7,20 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 // TestChartUpgradeDeletesNoPod runs the StatefulSet controller. Without a kubelet no pod is
 // ready, so restarting any of them would be unsafe.
 func TestChartUpgradeDeletesNoPod(t *testing.T) {
 	startKubernetes(t)
-	controller := start(t, exec.Command("kube-controller-manager", "--kubeconfig", os.Getenv("KUBECONFIG"),
+	controller := testcluster.Background(t, exec.Command("kube-controller-manager", "--kubeconfig", os.Getenv("KUBECONFIG"),
 		"--controllers=statefulset", "--leader-elect=false", "--secure-port=0"))
-	t.Cleanup(func() { controller.stop(syscall.SIGKILL) })
+	t.Cleanup(controller.Kill)
 	settledPods := func(replicas int) []string {
-		eventually(t, func() error {
+		testcluster.Await(t, func() error {
 			set := object[struct {
 				Metadata struct{ Generation int }
 				Status   struct{ ObservedGeneration, Replicas int }
