@@ -8,7 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 func markup(source string) string {
@@ -99,9 +102,9 @@ func loseTheQuorum(d *demo, p *page) {
 	p.view("overview")
 	p.press("#kill3")
 	p.see("#banner", "Node 3 is down")
-	stop := d.start(d.command("faultynode", filepath.Join(d.dir, "node-3"), markup("state")))
+	faulty := testcluster.NewCLI(d, testcluster.Program(d, "internal/tool/console/testdata/faultynode")).Start(filepath.Join(d.dir, "node-3"), markup("state"))
 	p.seeAsText("#node3", markup("state"))
-	stop()
+	_ = faulty.Stop(syscall.SIGTERM) // the error reports the signal
 	p.press("#kill1")
 	p.see("#banner", "No quorum")
 	p.view("groups")

@@ -3,11 +3,8 @@
 package browsertest
 
 import (
-	"bufio"
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -17,6 +14,8 @@ import (
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 const patience = 2 * time.Minute // for one condition, on a loaded machine
@@ -28,59 +27,31 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// demo is a cluster directory and the programs that use it.
+func TestMain(m *testing.M) { testcluster.Main(m) }
+
+// demo is a cluster directory and the commands that use it.
 type demo struct {
 	*testing.T
-	bin, dir string
+	dir string
+	cli testcluster.CLI
 }
 
 func newDemo(t *testing.T) *demo {
-	d := &demo{t, t.TempDir(), filepath.Join(t.TempDir(), "demo")}
-	build := exec.Command("go", "build", "-C", "../../../..", "-buildvcs=false", "-ldflags=-w", "-o", d.bin, "./cmd/tagma", "./internal/tool/console/testdata/faultynode")
-	build.Stderr = t.Output()
-	check(t, build.Run())
-	return d
-}
-
-func (d *demo) command(program string, args ...string) *exec.Cmd {
-	cmd := exec.Command(filepath.Join(d.bin, program), args...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), "TAGMA_DIR="+d.dir), d.Output()
-	return cmd
+	dir := filepath.Join(t.TempDir(), "demo")
+	return &demo{t, dir, testcluster.NewCLI(t, testcluster.Tagma(t), "TAGMA_DIR="+dir, "TAGMA_CONSOLE=127.0.0.1:0")}
 }
 
 func (d *demo) tagma(args ...string) string {
 	d.Helper()
-	cmd := d.command("tagma", args...)
-	cmd.Env = append(cmd.Env, "TAGMA_TIMEOUT="+patience.String())
-	out, err := cmd.Output()
-	check(d.T, err)
-	return string(out)
-}
-
-// start runs a process until stop is called or the test ends.
-func (d *demo) start(cmd *exec.Cmd) (stop func()) {
-	check(d.T, cmd.Start())
-	stop = func() { _, _ = cmd.Process.Signal(syscall.SIGTERM), cmd.Wait() } // it may have ended already
-	d.Cleanup(stop)
-	return stop
+	return d.cli.Env("TAGMA_TIMEOUT=" + patience.String()).Output(args...)
 }
 
 // serve starts `tagma demo` or `tagma console`, and returns the URL that it prints.
 func (d *demo) serve(args ...string) (url string, stop func()) {
-	cmd := d.command("tagma", append(args, "--listen=127.0.0.1:0")...)
-	cmd.Env = append(cmd.Env, "TAGMA_CONSOLE=127.0.0.1:0")
-	out, err := cmd.StdoutPipe()
-	check(d.T, err)
-	stop = d.start(cmd)
-	for lines := bufio.NewScanner(out); lines.Scan() && lines.Text() != "ready"; {
-		if rest, ok := strings.CutPrefix(lines.Text(), "console: "); ok {
-			url = rest
-		}
-	}
-	if url == "" {
-		d.Fatalf("tagma %v printed no console", args)
-	}
-	return url, stop
+	p := d.cli.Start(append(args, "--listen=127.0.0.1:0")...)
+	url = p.Stdout.Find("console: ")
+	p.Stdout.Find("ready")
+	return url, func() { _ = p.Stop(syscall.SIGTERM) }
 }
 
 // page is a browser tab. A script error, or a request beyond loopback, fails the test.
@@ -130,16 +101,15 @@ func (p *page) eval(script string) string {
 func (p *page) await(format string, args ...any) {
 	p.Helper()
 	condition := fmt.Sprintf(format, args...)
-	for began, tick := time.Now(), time.Tick(100*time.Millisecond); ; <-tick {
-		holds, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool]("Boolean("+condition+")"))
-		if holds {
-			p.Logf("%.1f s: %s", time.Since(began).Seconds(), condition)
-			return
+	began := time.Now()
+	testcluster.Await(p, func() error {
+		if holds, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool]("Boolean("+condition+")")); !holds {
+			text, _ := chromedp.Run(p.ctx, chromedp.Evaluate[string]("document.body.innerText")) // it only helps to explain a failure
+			return fmt.Errorf("never true: %s (error: %v)\nthe page says:\n%s", condition, err, text)
 		}
-		if time.Since(began) > patience {
-			p.Fatalf("never true: %s (error: %v)\nthe page says:\n%s", condition, err, p.eval("document.body.innerText"))
-		}
-	}
+		return nil
+	})
+	p.Logf("%.1f s: %s", time.Since(began).Seconds(), condition)
 }
 
 // see waits until an element shows a text.
