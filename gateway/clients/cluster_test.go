@@ -1,15 +1,9 @@
 package clients
 
 import (
-	"encoding/json"
-	"fmt"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strconv"
-	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -17,7 +11,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/tool/launch"
 )
 
 // binary is the tagma that is tried.
@@ -81,53 +77,19 @@ func startForBulkWork(t testing.TB) string {
 var liar = []string{"--byzantine", "2=lie"}
 
 func startTagmaIn(t testing.TB, dir string, flags ...string) string {
-	var out strings.Builder
-	demo := exec.Command(binary, append([]string{"demo", "--dir", dir, "--listen", "127.0.0.1:0"}, flags...)...)
-	demo.Stderr = &out
-	ready, err := demo.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := demo.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		demo.Process.Signal(syscall.SIGINT)
-		demo.Wait()
-		if t.Failed() {
-			t.Log(out.String())
-		}
-	})
-	text := make([]byte, 4096)
-	for told := ""; !strings.Contains(told, "\nready"); {
-		n, err := ready.Read(text)
-		if err != nil {
-			t.Fatalf("the demo ended: %v\n%s%s", err, told, out.String())
-		}
-		told += string(text[:n])
-	}
-	raw, err := os.ReadFile(filepath.Join(dir, "demo.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var file struct{ Gateway string }
-	if err := json.Unmarshal(raw, &file); err != nil {
-		t.Fatal(err)
-	}
-	return file.Gateway
+	return testcluster.NewCLI(t, binary).Demo(dir, flags...).Gateway
+}
+
+// commands runs the binary against the cluster in dir.
+func commands(t testing.TB, dir string) testcluster.CLI {
+	return testcluster.NewCLI(t, binary, "TAGMA_DIR="+dir, "TAGMA_TIMEOUT=1m")
 }
 
 // nodePID is the process of a demo's node.
 func nodePID(t testing.TB, dir string, id int) int {
-	text, err := os.ReadFile(filepath.Join(dir, fmt.Sprintf("node-%d", id), "pid"))
-	if err == nil {
-		var pid int
-		if pid, err = strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
-			return pid
-		}
-	}
-	t.Fatal(err)
-	return 0
+	pid, err := testcluster.NodePID(launch.NodeDir(dir, id))
+	check(t, err)
+	return pid
 }
 
 // startEtcd runs an etcd server in this process and returns its address.

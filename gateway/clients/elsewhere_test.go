@@ -1,20 +1,19 @@
 package clients
 
 import (
-	"bufio"
 	"crypto/x509"
 	"io"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 // TestElsewhere has a gateway serve all addresses: clients with a certificate may call, as
@@ -24,17 +23,8 @@ func TestElsewhere(t *testing.T) {
 	startTagmaIn(t, dir)
 	own, err := transport.SelfCert(zap.NewNop(), t.TempDir(), []string{"127.0.0.1:0"}, 1, x509.ExtKeyUsageClientAuth)
 	check(t, err)
-	g := exec.Command(binary, "gateway", "--dir", dir, "--listen", "0.0.0.0:0", "--cert", own.CertFile, "--cert-key", own.KeyFile, "--cacert", own.CertFile)
-	said, err := g.StderrPipe()
-	check(t, err)
-	check(t, g.Start())
-	t.Cleanup(func() {
-		g.Process.Signal(syscall.SIGINT)
-		g.Wait()
-	})
-	line, err := bufio.NewReader(said).ReadString('\n')
-	check(t, err)
-	_, port, _ := strings.Cut(line, "[::]:")
+	g := testcluster.NewCLI(t, binary).Start("gateway", "--dir", dir, "--listen", "0.0.0.0:0", "--cert", own.CertFile, "--cert-key", own.KeyFile, "--cacert", own.CertFile)
+	_, port, _ := strings.Cut(g.Stderr.Next(), "[::]:")
 	address := "127.0.0.1:" + strings.SplitN(port, ";", 2)[0]
 
 	own.TrustedCAFile = own.CertFile

@@ -4,7 +4,6 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -25,12 +25,7 @@ type cli struct{ dir string }
 // expect runs a command, and checks its exit code and that its output contains want.
 func (c cli) expect(t *testing.T, stdin string, code int, want string, args ...string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), binary, append(args, "--dir", c.dir, "--timeout", "1m")...)
-	cmd.Stdin = strings.NewReader(stdin)
-	out, err := cmd.CombinedOutput()
-	if cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), want) {
-		t.Fatalf("tagma %v: %v\n%s\nwant exit code %d and %q", args, err, out, code, want)
-	}
+	check(t, testcluster.NewCLI(t, binary).Stdin(stdin).Run(append(args, "--dir", c.dir, "--timeout", "1m")...).Check(code, want))
 }
 
 func wantError(t *testing.T, err error, text string) {

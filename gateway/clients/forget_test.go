@@ -42,7 +42,7 @@ func TestForget(t *testing.T) {
 	check(t, err)
 	_, err = c.AuthEnable(ctx)
 	check(t, err)
-	if line, err := said.ReadString('\n'); err != nil || !strings.Contains(line, "auto-compaction failed: ") || !strings.Contains(line, "--user") {
-		t.Errorf("the gateway says %q: %v", line, err)
+	if line := said.Next(); !strings.Contains(line, "auto-compaction failed: ") || !strings.Contains(line, "--user") {
+		t.Errorf("the gateway says %q", line)
 	}
 }

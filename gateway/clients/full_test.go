@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -19,7 +18,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
-	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -61,25 +60,8 @@ func (d *smallDisk) setFree(t *testing.T, conn *grpc.ClientConn, free uint64) {
 
 // startOn runs a cluster and its gateway within this process, all on one disk.
 func startOn(t *testing.T, disk storage.FS) (address string) {
-	dir := filepath.Join(t.TempDir(), "cluster")
-	args := []string{"init", "--dir", dir}
-	for range 4 {
-		args = append(args, "--node", testport.Address(t))
-	}
-	if out, err := exec.Command(binary, args...).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	for i := range 4 {
-		n, err := node.Start(node.Options{Dir: filepath.Join(dir, "node-"+string(rune('0'+i))), FS: disk})
-		check(t, err)
-		t.Cleanup(func() {
-			n.Stop()
-			n.Wait()
-		})
-	}
-	c, err := client.Open(client.Options{Dir: dir, Timeout: gateway.Timeout})
-	check(t, err)
-	t.Cleanup(func() { c.Close() })
+	cluster := testcluster.Start(t, testcluster.Genesis(4), node.Options{FS: disk})
+	c := testcluster.Connect(t, client.Options{Dir: cluster.Dir, Timeout: gateway.Timeout})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	g, err := gateway.New(gateway.Options{Client: c, Advertise: "http://" + l.Addr().String()})

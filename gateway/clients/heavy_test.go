@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -16,6 +15,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 // heavyPercent is the size of the TestHeavy tests in percent of the full size. `make heavy-etcd`
@@ -120,10 +121,10 @@ func (s *heavyServer) connect(t *testing.T) *clientv3.Client {
 }
 
 func (s *heavyServer) view(t *testing.T) uint64 {
-	out, err := exec.Command(binary, "status", "--dir", s.dir, "-w", "json").Output()
+	status := testcluster.NewCLI(t, binary).Run("status", "--dir", s.dir, "-w", "json")
 	var report struct{ Groups []struct{ View uint64 } }
-	if json.Unmarshal(out, &report) != nil || len(report.Groups) == 0 {
-		t.Fatalf("tagma status: %v\n%s", err, out)
+	if json.Unmarshal([]byte(status.Stdout), &report) != nil || len(report.Groups) == 0 {
+		t.Fatal(status)
 	}
 	return report.Groups[0].View
 }

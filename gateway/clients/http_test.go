@@ -4,10 +4,8 @@ import (
 	"bufio"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"io"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -89,10 +87,8 @@ func TestListensHere(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "demo")
 	startTagmaIn(t, dir)
 	for _, address := range []string{"0.0.0.0:0", ":0", "[::]:0", "192.0.2.1:0"} {
-		out, err := exec.CommandContext(t.Context(), binary, "gateway", "--dir", dir, "--listen", address).CombinedOutput()
-		var exit *exec.ExitError
-		if !errors.As(err, &exit) || exit.ExitCode() != 2 || !strings.Contains(string(out), "could lie to them") {
-			t.Errorf("--listen %s: %v\n%s", address, err, out)
+		if err := commands(t, dir).Run("gateway", "--listen", address).Check(2, "could lie to them"); err != nil {
+			t.Error(err)
 		}
 	}
 }

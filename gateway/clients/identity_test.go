@@ -3,7 +3,6 @@ package clients
 import (
 	"context"
 	"crypto/tls"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"testing"
@@ -15,15 +14,12 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
 
-	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 // initTwoClients creates a demo cluster with the client directories client and client-1.
 func initTwoClients(t *testing.T, dir string) {
-	port := strconv.Itoa(testport.Range(t, 4))
-	if out, err := exec.Command(binary, "init", "--dir", dir, "--demo", "--nodes", "4", "--clients", "2", "--base-port", port).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	testcluster.NewCLI(t, binary).Init(dir, 4, "--demo", "--clients", "2")
 }
 
 func connectWith(t *testing.T, cfg clientv3.Config) *clientv3.Client {

@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os/exec"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -74,11 +74,8 @@ func TestImportLogsInAgain(t *testing.T) {
 	defer there.Close()
 	dir := filepath.Join(t.TempDir(), "demo")
 	here := connectWith(t, clientv3.Config{Endpoints: []string{startTagmaIn(t, dir)}, Username: "root", Password: "root"})
-	run := exec.CommandContext(ctx, binary, "import", "etcd", "--dir", dir, "--timeout", "1m", "--endpoint", from, "--follow", "--etcd-user", "root", "--with-auth")
-	run.Stdin = strings.NewReader("root\n")
-	check(t, run.Start())
-	defer run.Wait()
-	defer run.Process.Signal(syscall.SIGINT)
+	run := commands(t, dir).Stdin("root\n").Start("import", "etcd", "--endpoint", from, "--follow", "--etcd-user", "root", "--with-auth")
+	defer run.Stop(os.Interrupt)
 	arrives := func(key string) {
 		_, err := there.Put(ctx, key, "")
 		check(t, err)
@@ -117,10 +114,8 @@ func TestImport(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "demo")
 	here := open(t, startTagmaIn(t, dir))
 	address, cut := forward(t, etcd)
-	run := exec.Command(binary, "import", "etcd", "--dir", dir, "--timeout", "1m", "--endpoint", address, "--follow")
-	run.Stderr, run.Stdout = t.Output(), t.Output()
-	check(t, run.Start())
-	t.Cleanup(func() { run.Process.Kill() })
+	tagma := commands(t, dir)
+	t.Cleanup(tagma.Start("import", "etcd", "--endpoint", address, "--follow").Kill)
 	reach := func() (revision int64) {
 		last, err := there.Get(ctx, "x")
 		check(t, err)
@@ -155,23 +150,15 @@ func TestImport(t *testing.T) {
 		}
 	}
 	file := filepath.Join(t.TempDir(), "db")
-	for _, line := range []string{"snapshot save " + file, "restore --bump-revision 0 --keyspace other " + file} {
-		out, err := exec.Command(binary, append(strings.Fields(line), "--dir", dir, "--timeout", "1m")...).CombinedOutput()
-		t.Logf("%s: %s", line, out)
-		check(t, err)
-	}
-	out, err := exec.Command(binary, "get", "--prefix", "", "-w", "json", "--keyspace", "other", "--dir", dir, "--timeout", "1m").Output()
-	check(t, err)
-	want, err := exec.Command(binary, "get", "--prefix", "", "-w", "json", "--dir", dir, "--timeout", "1m").Output()
-	check(t, err)
-	if string(out) != string(want) {
+	tagma.Expect(0, "", "snapshot", "save", file)
+	tagma.Expect(0, "", "restore", "--bump-revision", "0", "--keyspace", "other", file)
+	out, want := tagma.Output("get", "--prefix", "", "-w", "json", "--keyspace", "other"), tagma.Output("get", "--prefix", "", "-w", "json")
+	if out != want {
 		t.Errorf("after a restore\n%s\nnot\n%s", out, want)
 	}
 
 	data := filepath.Join(t.TempDir(), "etcd")
-	if out, err := exec.Command(etcdTool(t, "etcdutl"), "snapshot", "restore", file, "--data-dir", data).CombinedOutput(); err != nil {
-		t.Fatalf("etcdutl: %v\n%s", err, out)
-	}
+	testcluster.NewCLI(t, etcdTool(t, "etcdutl")).Output("snapshot", "restore", file, "--data-dir", data)
 	back, err := open(t, startEtcdIn(t, data)).Get(ctx, "", clientv3.WithPrefix())
 	check(t, err)
 	now, err := here.Get(ctx, "", clientv3.WithPrefix())
@@ -224,9 +211,6 @@ func TestRestoreOfLargeValues(t *testing.T) {
 		check(t, err)
 	}
 	file := filepath.Join(t.TempDir(), "file")
-	for _, args := range [][]string{{"snapshot", "save", file}, {"restore", "--keyspace", "other", file}} {
-		if out, err := exec.CommandContext(t.Context(), binary, append(args, "--dir", dir, "--timeout", "1m")...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v: %s", args, err, out)
-		}
-	}
+	commands(t, dir).Output("snapshot", "save", file)
+	commands(t, dir).Output("restore", "--keyspace", "other", file)
 }

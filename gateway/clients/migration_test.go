@@ -4,11 +4,9 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -20,6 +18,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -74,20 +73,16 @@ func (m *migration) runImport(code int, want string, flags ...string) {
 
 // follow runs an import with --follow until the test ends. If it stops earlier, m.ctx ends.
 func (m *migration) follow() {
-	cmd := exec.Command(binary, m.importArgs("--follow", "--dir", m.cli.dir, "--timeout", "1m")...)
-	var out strings.Builder
-	cmd.Stderr = &out
-	check(m.T, cmd.Start())
+	p := commands(m, m.cli.dir).Start(m.importArgs("--follow")...)
 	ctx, cancel := context.WithCancel(m.ctx)
-	ended := make(chan error, 1)
 	go func() {
-		ended <- cmd.Wait()
+		<-p.Done()
 		cancel()
 	}()
 	m.ctx = ctx
 	m.Cleanup(func() {
-		if early, err := cmd.Process.Signal(syscall.SIGINT), <-ended; early != nil || err != nil {
-			m.Errorf("the import ended with %v:\n%s", err, out.String())
+		if err := p.Stop(os.Interrupt); err != nil {
+			m.Errorf("the import ended with %v", err)
 		}
 	})
 	for range 2 { // the first write may be part of the snapshot
@@ -121,15 +116,8 @@ func (m *migration) revision(c *clientv3.Client) int64 {
 	return r.Header.Revision
 }
 
-// until polls a condition whose calls fail the test when m.ctx ends.
-func (m *migration) until(holds func() bool) {
-	for poll := time.Tick(50 * time.Millisecond); !holds(); {
-		<-poll
-	}
-}
-
 func (m *migration) catchUp() {
-	m.until(func() bool { return m.revision(m.target) == m.revision(m.source) })
+	testcluster.Until(m, "the target has caught up", func() bool { return m.revision(m.target) == m.revision(m.source) })
 }
 
 // compare checks that both sides are at one revision, with the same keys there and at older ones.
@@ -249,7 +237,7 @@ func (m *migration) expiredLeases() {
 	check(m.T, err)
 	for _, c := range []*clientv3.Client{m.source, m.target} {
 		for _, id := range []clientv3.LeaseID{revoked, withKey, withoutKey} {
-			m.until(func() bool { return m.lease(c, id).GrantedTTL == 0 })
+			testcluster.Until(m, "the lease has ended", func() bool { return m.lease(c, id).GrantedTTL == 0 })
 		}
 	}
 	m.write(clientv3.OpPut("after", ""))
@@ -264,7 +252,7 @@ func (m *migration) exportedLeases() {
 	id := m.grant(m.target, ttl)
 	_, err := m.target.Put(m.ctx, "held", "", clientv3.WithLease(id))
 	check(m.T, err)
-	m.until(func() bool { return m.lease(m.target, id).TTL < ttl-2 })
+	testcluster.Until(m, "the lease's TTL has run down", func() bool { return m.lease(m.target, id).TTL < ttl-2 })
 	file := filepath.Join(m.TempDir(), "db")
 	m.cli.expect(m.T, "", 0, "saved", "snapshot", "save", file, "--keyspace", m.keyspace)
 	m.source = m.restoreEtcd(file, 0)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -47,7 +46,7 @@ func TestMoveUnderEtcdClients(t *testing.T) {
 	events := c.Watch(watching, "", clientv3.WithPrefix(), clientv3.WithRev(first.Header.Revision))
 
 	moved := make(chan error, 1)
-	go func() { moved <- moveAwayAndBack(t.Context(), dir, amount("ROUND_TRIPS", 1)) }()
+	go func() { moved <- moveAwayAndBack(t, dir, amount("ROUND_TRIPS", 1)) }()
 	for n := 0; len(moved) == 0 && !t.Failed(); n++ {
 		checkHistory(t, slices.Repeat([]*clientv3.Client{c}, historyCallers), n)
 	}
@@ -72,7 +71,8 @@ func TestMoveUnderEtcdClients(t *testing.T) {
 	t.Logf("%d revisions", last.Header.Revision)
 }
 
-func moveAwayAndBack(ctx context.Context, dir string, times int) error {
+func moveAwayAndBack(t *testing.T, dir string, times int) error {
+	ctx := t.Context()
 	conn, err := admin.Open(client.Options{Dir: dir, Timeout: time.Minute})
 	if err != nil {
 		return err
@@ -84,9 +84,8 @@ func moveAwayAndBack(ctx context.Context, dir string, times int) error {
 	}
 	home := s.Owner([]byte(client.DefaultKeyspace)).ID
 	for _, target := range slices.Repeat([]uint64{(home + 1) % s.Head.NextGroup, home}, times) {
-		move := exec.CommandContext(ctx, binary, "keyspace", "move", client.DefaultKeyspace, fmt.Sprint(target), "--wait", "--dir", dir, "--timeout", "1m")
-		if out, err := move.CombinedOutput(); err != nil {
-			return fmt.Errorf("%w: %s", err, out)
+		if err := commands(t, dir).Run("keyspace", "move", client.DefaultKeyspace, fmt.Sprint(target), "--wait").Err(); err != nil {
+			return err
 		}
 		if s, err = conn.Directory(ctx); err != nil || s.Owner([]byte(client.DefaultKeyspace)).ID != target {
 			return errors.Join(fmt.Errorf("the keyspace is not in group %d", target), err)

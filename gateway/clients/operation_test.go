@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -27,6 +26,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -75,13 +75,6 @@ func (o *operation) gateway(flags ...string) (address string, pid int) {
 func (o *operation) must(_ any, err error) {
 	o.Helper()
 	check(o.T, err)
-}
-
-// until polls a condition whose calls fail the test when o.ctx ends.
-func (o *operation) until(holds func() bool) {
-	for poll := time.Tick(50 * time.Millisecond); !holds(); {
-		<-poll
-	}
 }
 
 func (o *operation) request(method, url, token string, body io.Reader) *http.Response {
@@ -184,7 +177,7 @@ func (o *operation) readOnlyKey() {
 	dir := filepath.Join(o.TempDir(), "reader")
 	o.cli.expect(o.T, "", 0, "", "client", "add", "--out", dir, "--read-only")
 	address, _ := startGateway(o.T, dir, "--keyspace", o.keyspace, "--timeout", "1m")
-	o.until(func() bool { return strings.HasPrefix(o.text(o.request("GET", address+"/readyz", "", nil)), "200") })
+	testcluster.Until(o, "the gateway is ready", func() bool { return strings.HasPrefix(o.text(o.request("GET", address+"/readyz", "", nil)), "200") })
 	for path, want := range map[string]string{
 		"/health": `200 {"health":"true"`, "/health?serializable=true": "200", "/livez/serializable_read": "200 ok\n",
 		"/readyz/data_corruption": "200 ok\n", "/readyz/non_learner": "200 ok\n", "/readyz/other": "404",
@@ -308,7 +301,7 @@ func (o *operation) waitForLock(ctx context.Context, conn *grpc.ClientConn) <-ch
 		_, err := v3lockpb.NewLockClient(conn).Lock(ctx, &v3lockpb.LockRequest{Name: k})
 		ended <- err
 	}()
-	o.until(func() bool {
+	testcluster.Until(o, "the caller waits for the lock", func() bool {
 		r, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("k/"), RangeEnd: []byte("k0")})
 		check(o.T, err)
 		return r.Count == 2
@@ -340,9 +333,7 @@ func (o *operation) exportsBesideCompaction() {
 		}
 	})
 
-	dump, err := exec.CommandContext(o.ctx, binary, "dump", "--dir", o.cli.dir, "--keyspace", o.keyspace, "--timeout", "1m").Output()
-	check(o.T, err)
-	lines := strings.Fields(string(dump))
+	lines := strings.Fields(commands(o, o.cli.dir).Output("dump", "--keyspace", o.keyspace))
 	if len(lines) != items+2 || strings.Replace(lines[0], `"a"`, `"z"`, 1) != lines[items+1] {
 		o.Errorf("the dump has %d lines, from %.40s to %.40s", len(lines), lines[0], lines[len(lines)-1])
 	}
@@ -376,7 +367,7 @@ func (o *operation) leaderFailsOver() {
 	}
 	for range 2 {
 		var leaders []string
-		o.until(func() bool {
+		testcluster.Until(o, "one gateway leads", func() bool {
 			leaders = nil
 			named := map[uint64]bool{}
 			for address := range pids {

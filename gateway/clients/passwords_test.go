@@ -2,7 +2,6 @@ package clients
 
 import (
 	"context"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -20,11 +19,7 @@ func renew(t *testing.T, dir string, root context.Context, rules pb.AuthClient, 
 	t.Helper()
 	_, err := rules.UserChangePassword(root, &pb.AuthUserChangePasswordRequest{Name: user, Password: "new"})
 	check(t, err)
-	in := exec.CommandContext(t.Context(), binary, "user", "login", user, "--dir", dir, "--timeout", "1m")
-	in.Stdin = strings.NewReader("new\n")
-	if out, err := in.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	commands(t, dir).Stdin("new\n").Output("user", "login", user)
 }
 
 // TestEarlierPassword: a token of a password that the user had is worth nothing, whoever

@@ -59,8 +59,8 @@ func TestLiarIsNamed(t *testing.T) {
 			c.Put(t.Context(), "a", "1")
 		}
 	}()
-	if line, err := said.ReadString('\n'); err != nil || !strings.Contains(line, "replica 2 contradicted") {
-		t.Errorf("the gateway says %q: %v", line, err)
+	if line := said.Next(); !strings.Contains(line, "replica 2 contradicted") {
+		t.Errorf("the gateway says %q", line)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -17,7 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -38,7 +37,7 @@ type resumption struct {
 func TestImportContinues(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	r := &resumption{T: t, ctx: ctx, cli: cli{filepath.Join(t.TempDir(), "cluster")}, disk: &smallDisk{FS: storage.Disk(), free: 900}}
+	r := &resumption{T: t, ctx: ctx, disk: &smallDisk{FS: storage.Disk(), free: 900}}
 	r.start()
 	r.saveSnapshot()
 	steps, err := r.restore(r.keys[0].Keyspace("whole"), true, 0)
@@ -98,19 +97,11 @@ func TestImportContinues(t *testing.T) {
 }
 
 func (r *resumption) start() {
-	if out, err := exec.Command(binary, "init", "--dir", r.cli.dir, "--clients", "2", "--node", testport.Address(r.T)).CombinedOutput(); err != nil {
-		r.Fatalf("%v\n%s", err, out)
-	}
-	n, err := node.Start(node.Options{Dir: filepath.Join(r.cli.dir, "node-0"), FS: r.disk})
-	check(r.T, err)
-	r.Cleanup(func() {
-		n.Stop()
-		check(r.T, n.Wait())
-	})
+	g := testcluster.Genesis(1)
+	g.Clients = make([]string, 2)
+	r.cli.dir = testcluster.Start(r, g, node.Options{FS: r.disk}).Dir
 	for i, name := range []string{"client", "client-1"} {
-		r.keys[i], err = client.Open(client.Options{Dir: filepath.Join(r.cli.dir, name), Timeout: time.Minute})
-		check(r.T, err)
-		r.Cleanup(r.keys[i].Close)
+		r.keys[i] = testcluster.Connect(r, client.Options{Dir: filepath.Join(r.cli.dir, name)})
 	}
 }
 
@@ -118,12 +109,10 @@ func (r *resumption) setFree(mebibytes uint64, want error) {
 	r.disk.mu.Lock()
 	r.disk.free = mebibytes
 	r.disk.mu.Unlock()
-	for poll := time.Tick(50 * time.Millisecond); ; <-poll {
-		if _, err := r.keys[0].Execute(r.ctx, kv.Put{Key: k}); errors.Is(err, want) {
-			return
-		}
-		check(r.T, r.ctx.Err())
-	}
+	testcluster.Until(r, fmt.Sprint("a put returns ", want), func() bool {
+		_, err := r.keys[0].Execute(r.ctx, kv.Put{Key: k})
+		return errors.Is(err, want)
+	})
 }
 
 // saveSnapshot takes one from an etcd with accounts, leases, a compaction and several batches of history.
