@@ -27,9 +27,7 @@ func exampleClient(m machine.Machine) (*client.Client, func()) {
 }
 
 func TestWatchAndGrant(t *testing.T) {
-	g, keys := newGenesis(t, 4)
-	startNodes(t, g, keys, map[int]string{2: "lie"})
-	c := open(t, g, keys[4], time.Minute)
+	c := open(t, startNodes(t, 4, map[int]string{2: "lie"}), time.Minute)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	execute := func(op kv.Op) {
@@ -143,7 +141,7 @@ func TestErrorPointsAtEditedGenesis(t *testing.T) {
 	edited := *cluster.Genesis
 	edited.Name = "renamed"
 	cluster.Client.Close()
-	cluster.Client = open(t, &edited, cluster.Options.Key, 300*time.Millisecond)
+	cluster.Client = testcluster.Connect(t, client.Options{Genesis: &edited, Key: cluster.Options.Key, Timeout: 300 * time.Millisecond})
 	testcluster.AwaitLinks(t, cluster.Client, 4)
 	if _, _, err := cluster.Client.Get(t.Context(), []byte("k")); err == nil || !strings.Contains(err.Error(), client.GenesisFile) {
 		t.Error(err)

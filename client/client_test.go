@@ -3,11 +3,8 @@ package client_test
 import (
 	"bytes"
 	"context"
-	"crypto/ed25519"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"sync"
@@ -17,79 +14,39 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/test/compat"
-	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim"
 )
 
-func newKey(t *testing.T) (ed25519.PrivateKey, string) {
+// startNodes runs a cluster of n in this process; bad names what nodes do wrong.
+func startNodes(t *testing.T, n int, bad map[int]string) *testcluster.Cluster {
 	t.Helper()
-	public, key, err := ed25519.GenerateKey(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return key, hex.EncodeToString(public)
-}
-
-// newGenesis makes a cluster of n on free ports, and the keys of its nodes and
-// of its client, the last.
-func newGenesis(t *testing.T, n int) (*client.Genesis, []ed25519.PrivateKey) {
-	t.Helper()
-	g := &client.Genesis{Format: client.GenesisFormat, Name: "test", Created: "2026-11-24T10:00:00Z", Demo: true,
-		Protocol: client.NewestProtocol(), Params: client.NewGenesisParams(pbft.Defaults())}
-	keys := make([]ed25519.PrivateKey, n+1)
+	g := testcluster.Genesis(n)
+	g.Demo = true
+	cluster := testcluster.Create(t, g)
 	for i := range n {
-		key, public := newKey(t)
-		keys[i] = key
-		g.Nodes = append(g.Nodes, client.GenesisNode{ID: i, Key: public, Address: testport.Address(t)})
-	}
-	key, public := newKey(t)
-	keys[n], g.Clients = key, []string{public}
-	return g, keys
-}
-
-// startNodes runs a cluster in this process; bad names what nodes do wrong.
-func startNodes(t *testing.T, g *client.Genesis, keys []ed25519.PrivateKey, bad map[int]string) []*node.Node {
-	t.Helper()
-	var nodes []*node.Node
-	for i := range g.Nodes {
-		o := node.Options{Dir: filepath.Join(t.TempDir(), fmt.Sprint("node-", i))}
-		if err := node.Create(o.Dir, g, i, keys[i]); err != nil {
-			t.Fatal(err)
-		}
+		var o node.Options
 		if name := bad[i]; name != "" {
 			o.Behave = func(cfg *pbft.Config, self int, signer auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error) {
 				return sim.Behaviour(name, cfg, self, signer, next, after)
 			}
 		}
-		n, err := node.Start(o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		nodes = append(nodes, n)
-		t.Cleanup(func() { n.Stop(); n.Wait() })
+		cluster.Start(i, o)
 	}
-	return nodes
+	return cluster
 }
 
-func open(t *testing.T, g *client.Genesis, key ed25519.PrivateKey, timeout time.Duration) *client.Client {
+func open(t *testing.T, cluster *testcluster.Cluster, timeout time.Duration) *client.Client {
 	t.Helper()
-	c, err := client.Open(client.Options{Genesis: g, Key: key, Timeout: timeout})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
+	return testcluster.Connect(t, client.Options{Genesis: cluster.Genesis, Key: cluster.Options.Key, Timeout: timeout})
 }
 
 func TestCluster(t *testing.T) {
 	t.Parallel()
-	g, keys := newGenesis(t, 4)
-	startNodes(t, g, keys, map[int]string{2: "lie"})
-	c := open(t, g, keys[4], 30*time.Second)
+	c := open(t, startNodes(t, 4, map[int]string{2: "lie"}), 30*time.Second)
 	ctx := context.Background()
 	if _, revision, err := c.Put(ctx, kv.Put{Key: []byte("k"), Value: []byte("v")}); err != nil || revision != 2 {
 		t.Fatalf("put: revision %d, %v", revision, err)
@@ -138,8 +95,7 @@ func TestCluster(t *testing.T) {
 // TestUnreachable: what was never sent is definitely not done.
 func TestUnreachable(t *testing.T) {
 	t.Parallel()
-	g, keys := newGenesis(t, 4)
-	c := open(t, g, keys[4], 200*time.Millisecond)
+	c := open(t, testcluster.Create(t, testcluster.Genesis(4)), 200*time.Millisecond)
 	_, err := c.Do(context.Background(), []byte("op"))
 	var e *client.Error
 	if !errors.As(err, &e) || e.Outcome != pbft.OutcomeNotDone || !strings.Contains(e.Cause, "0 of 4 replicas are connected") || e.Next == "" {
@@ -171,8 +127,7 @@ func TestUnreachable(t *testing.T) {
 }
 
 func TestLimitsAreCheckedBeforeSending(t *testing.T) {
-	g, keys := newGenesis(t, 1)
-	c := open(t, g, keys[1], time.Minute) // nobody answers: an operation that waited would hang
+	c := open(t, testcluster.Create(t, testcluster.Genesis(1)), time.Minute) // nobody answers: an operation that waited would hang
 	for want, op := range map[error]kv.Op{
 		kv.CodeEmptyKey:     kv.Put{},
 		kv.CodeKeyTooLarge:  kv.Put{Key: bytes.Repeat([]byte("k"), kv.MaxKey+1)},
@@ -191,38 +146,23 @@ func TestLimitsAreCheckedBeforeSending(t *testing.T) {
 
 // TestUnknownWhenLost: an operation that was sent and not answered is unknown.
 func TestUnknownWhenLost(t *testing.T) {
-	g, keys := newGenesis(t, 4)
-	startNodes(t, g, keys, map[int]string{0: "mute", 1: "mute", 2: "mute", 3: "mute"})
-	c := open(t, g, keys[4], 500*time.Millisecond)
-	compat.Eventually(t, func() error { // nothing is sent until the handshakes are over
-		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-		defer cancel()
-		for _, p := range c.Probe(ctx) {
-			if !p.Connected {
-				return fmt.Errorf("replica %d is not connected: %s", p.ID, p.Failure)
-			}
-		}
-		return nil
-	})
+	c := open(t, startNodes(t, 4, map[int]string{0: "mute", 1: "mute", 2: "mute", 3: "mute"}), 500*time.Millisecond)
+	testcluster.AwaitLinks(t, c, 4) // nothing is sent until the handshakes are over
 	if _, _, err := c.Put(context.Background(), kv.Put{Key: []byte("k")}); !client.Unknown(err) {
 		t.Errorf("%v", err)
 	}
 }
 
 func TestCloseLeavesNoGoroutine(t *testing.T) {
-	g, keys := newGenesis(t, 4)
-	nodes := startNodes(t, g, keys, nil)
+	cluster := startNodes(t, 4, nil)
 	before := runtime.NumGoroutine()
-	c := open(t, g, keys[4], 30*time.Second)
+	c := open(t, cluster, 30*time.Second)
 	if _, _, err := c.Put(context.Background(), kv.Put{Key: []byte("k")}); err != nil {
 		t.Fatal(err)
 	}
 	c.Close()
-	for _, n := range nodes {
-		n.Stop()
-		n.Wait()
-	}
-	compat.Eventually(t, func() error { // a goroutine signals its end just before it returns
+	cluster.StopAll()
+	testcluster.Await(t, func() error { // a goroutine signals its end just before it returns
 		stacks := make([]byte, 1<<20)
 		stacks = stacks[:runtime.Stack(stacks, true)]
 		for _, name := range []string{"client.(*loop)", "transport.(*dialer)"} {

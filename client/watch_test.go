@@ -11,9 +11,7 @@ import (
 
 // TestPreviousPairsAreComplete: one revision deletes much more than an answer holds.
 func TestPreviousPairsAreComplete(t *testing.T) {
-	g, keys := newGenesis(t, 1)
-	startNodes(t, g, keys, nil)
-	c := open(t, g, keys[1], time.Minute)
+	c := open(t, startNodes(t, 1, nil), time.Minute)
 	const count, size = 20, 1 << 20 // each in an answer of its own
 	for i := range count {
 		if _, _, err := c.Put(t.Context(), kv.Put{Key: []byte{'k', byte(i)}, Value: make([]byte, size)}); err != nil {
@@ -44,9 +42,7 @@ func TestPreviousPairsAreComplete(t *testing.T) {
 }
 
 func TestReceivedEndsALongRevision(t *testing.T) {
-	g, keys := newGenesis(t, 1)
-	startNodes(t, g, keys, nil)
-	c := open(t, g, keys[1], time.Minute)
+	c := open(t, startNodes(t, 1, nil), time.Minute)
 	for i := range 2 {
 		if _, _, err := c.Put(t.Context(), kv.Put{Key: []byte{'k', byte(i)}, Value: make([]byte, 1<<20)}); err != nil {
 			t.Fatal(err)
