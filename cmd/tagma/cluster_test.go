@@ -3,54 +3,24 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
-	"context"
 	"encoding/json"
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
-	"time"
 
-	"github.com/tagma-db/tagma/internal/test/compat"
-	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/tool/demo"
-	"github.com/tagma-db/tagma/storage"
 )
 
-// built is the path of the built command; it is built when a test first needs it.
-var built = sync.OnceValues(func() (string, error) {
-	path := filepath.Join(scratch, "tagma")
-	return path, testenv.Build(".", path, ".")
-})
-
-var scratch string // folder of this test run
-
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "tagma-test-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	scratch = dir
-	testenv.RaiseParallelism()
-	code := m.Run()
-	os.RemoveAll(dir)
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testcluster.Main(m) }
 
 // cluster is a running demo.
 type cluster struct {
-	t      *testing.T
-	dir    string
-	demo   *exec.Cmd
-	stderr bytes.Buffer
-	exited chan error
+	t    *testing.T
+	dir  string
+	demo *testcluster.Demo
 }
 
 // startDemo runs `tagma demo` with the given flags until the test ends. It
@@ -59,7 +29,6 @@ func startDemo(t *testing.T, flags ...string) *cluster {
 	t.Helper()
 	c := &cluster{t: t, dir: filepath.Join(t.TempDir(), "demo")}
 	c.start(flags...)
-	t.Cleanup(func() { c.stop() })
 	folders, _ := filepath.Glob(filepath.Join(c.dir, "node-*"))
 	for _, folder := range folders {
 		if demo.NodePID(folder) == 0 {
@@ -72,48 +41,15 @@ func startDemo(t *testing.T, flags ...string) *cluster {
 // start runs the demo in c's folder.
 func (c *cluster) start(flags ...string) {
 	c.t.Helper()
-	path, err := built()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.demo = exec.Command(path, append([]string{"demo", "--dir", c.dir, "--listen", "127.0.0.1:0"}, flags...)...)
-	c.stderr.Reset()
-	c.demo.Stderr = &c.stderr
-	stdout, err := c.demo.StdoutPipe()
-	if err == nil {
-		err = c.demo.Start()
-	}
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	exited := make(chan error, 1)
-	c.exited = exited
-	ready := make(chan bool, 1)
-	go func() {
-		lines := bufio.NewScanner(stdout)
-		last := ""
-		for lines.Scan() {
-			if last = lines.Text(); last == "ready" {
-				ready <- true
-			}
-		}
-		ready <- false // if it never was
-		exited <- c.demo.Wait()
-	}()
-	if !<-ready {
-		c.t.Fatalf("the demo ended before it was ready: %v\n%s", <-exited, c.stderr.String())
-	}
+	c.demo = testcluster.NewCLI(c.t, testcluster.Tagma(c.t)).Demo(c.dir, flags...)
 }
 
 // stop ends the demo as Ctrl-C does, and reports how it ended.
-func (c *cluster) stop() error {
-	if c.exited == nil {
-		return nil
-	}
-	c.demo.Process.Signal(syscall.SIGTERM)
-	err := <-c.exited
-	c.exited = nil
-	return err
+func (c *cluster) stop() error { return c.demo.Stop(syscall.SIGTERM) }
+
+// cli runs commands against the cluster.
+func (c *cluster) cli() testcluster.CLI {
+	return testcluster.NewCLI(c.t, testcluster.Tagma(c.t), "TAGMA_DIR="+c.dir)
 }
 
 // answer is what one command printed, and how it ended.
@@ -128,24 +64,11 @@ func (c *cluster) run(stdin string, args ...string) answer {
 	return c.runWith(nil, stdin, args...)
 }
 
-// runWith is run with defaults for environment variables.
+// runWith is run with more environment variables.
 func (c *cluster) runWith(env []string, stdin string, args ...string) answer {
 	c.t.Helper()
-	path, err := built()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, path, args...)
-	cmd.Env = append(append(env, os.Environ()...), "TAGMA_DIR="+c.dir)
-	cmd.Stdin = strings.NewReader(stdin)
-	var out, errors bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errors
-	if err := cmd.Run(); cmd.ProcessState == nil {
-		c.t.Fatal(err)
-	}
-	return answer{cmd.ProcessState.ExitCode(), out.String(), errors.String()}
+	r := c.cli().Env(env...).Stdin(stdin).Run(args...)
+	return answer{r.Code, r.Stdout, r.Stderr}
 }
 
 // longTimeout replaces the default timeout, which may be too short on a busy machine.
@@ -154,30 +77,15 @@ var longTimeout = []string{"TAGMA_TIMEOUT=1m"}
 // ok runs a command that must succeed and returns what it printed.
 func (c *cluster) ok(stdin string, args ...string) string {
 	c.t.Helper()
-	a := c.runWith(longTimeout, stdin, args...)
-	if a.code != exitDone {
-		c.t.Fatalf("tagma %s: exit %d\n%s%s", strings.Join(args, " "), a.code, a.out, a.errors)
-	}
-	return a.out
+	return c.cli().Env(longTimeout...).Stdin(stdin).Output(args...)
 }
 
 // kill ends a node as kill -9 does and waits until it is gone.
 func (c *cluster) kill(id int) {
 	c.t.Helper()
-	pid := demo.ReadPID(filepath.Join(c.dir, nodeFolder(id)))
-	if pid == 0 {
-		c.t.Fatalf("node %d has no process id", id)
-	}
-	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+	if err := testcluster.KillNode(filepath.Join(c.dir, nodeFolder(id))); err != nil {
 		c.t.Fatal(err)
 	}
-	compat.Eventually(c.t, func() error { // the lock is released when the process has ended
-		lock, err := storage.LockDir(storage.Disk(), filepath.Join(c.dir, nodeFolder(id)))
-		if err != nil {
-			return err
-		}
-		return lock.Close()
-	})
 }
 
 // verdicts are those of status by replica, and its exit code.
@@ -227,7 +135,7 @@ func TestDemo(t *testing.T) {
 	if err := c.stop(); err != nil {
 		t.Errorf("the demo ended with %v", err)
 	}
-	if told := c.stderr.String(); !strings.Contains(told, "node 0 exited: signal: killed") || !strings.Contains(told, "stopped 3 nodes") {
+	if told := c.demo.Log(); !strings.Contains(told, "node 0 exited: signal: killed") || !strings.Contains(told, "stopped 3 nodes") {
 		t.Errorf("the demo told: %s", told)
 	}
 	if log, err := os.ReadFile(filepath.Join(c.dir, nodeFolder(1), demo.LogName)); err != nil || !strings.Contains(string(log), "msg=running node=1") ||

@@ -3,15 +3,13 @@
 package main
 
 import (
-	"bufio"
 	"encoding/json"
-	"os"
-	"os/exec"
 	"regexp"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/tool/load"
 )
 
@@ -97,75 +95,44 @@ func TestCommands(t *testing.T) {
 func TestWaiting(t *testing.T) {
 	t.Parallel()
 	c := startDemo(t)
-	watch, events := c.begin("watch", "--prefix", "a", "--rev", "2")
+	watch := c.cli().Start("watch", "--prefix", "a", "--rev", "2")
 	c.ok("", "put", "a", "1")
 	c.ok("", "put", "b", "2")
 	c.ok("", "del", "a")
 	for _, want := range []string{"PUT", "a", "1", "DELETE", "a", ""} {
-		if got := <-events; got != want {
+		if got := watch.Stdout.Next(); got != want {
 			t.Fatalf("the watch prints %q, not %q", got, want)
 		}
 	}
-	_, each := c.begin("watch", "a", "--rev", "2", "--", "sh", "-c", "echo $ETCD_WATCH_REVISION $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY $ETCD_WATCH_VALUE")
+	each := c.cli().Start("watch", "a", "--rev", "2", "--", "sh", "-c", "echo $ETCD_WATCH_REVISION $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY $ETCD_WATCH_VALUE").Stdout
 	for _, want := range []string{"PUT", "a", "1", `2 "PUT" "a" "1"`, "DELETE", "a", "", `4 "DELETE" "a" ""`} {
-		if got := <-each; got != want {
+		if got := each.Next(); got != want {
 			t.Fatalf("the watch with a command prints %q, not %q", got, want)
 		}
 	}
 	lease := strings.Fields(c.ok("", "lease", "grant", "9"))[1]
-	_, kept := c.begin("lease", "keep-alive", lease)
+	kept := c.cli().Start("lease", "keep-alive", lease).Stdout
 	for range 3 {
-		if got := <-kept; got != "lease "+lease+" keepalived with TTL(9)" {
+		if got := kept.Next(); got != "lease "+lease+" keepalived with TTL(9)" {
 			t.Fatalf("keep-alive prints %q", got)
 		}
 	}
 	c.ok("", "lease", "revoke", lease)
-	for got := ""; got != "lease "+lease+" expired or revoked."; {
-		var ok bool
-		if got, ok = <-kept; !ok {
-			t.Fatal("keep-alive does not tell that the lease has ended")
-		}
+	for kept.Next() != "lease "+lease+" expired or revoked." {
 	}
-	first, held := c.begin("lock", "nightly")
-	key := <-held
-	_, later := c.begin("elect", "nightly", "me")
-	_, heard := c.begin("elect", "--listen", "nightly")
-	if got := <-heard; got != key {
+	first := c.cli().Start("lock", "nightly")
+	key := first.Stdout.Next()
+	later := c.cli().Start("elect", "nightly", "me").Stdout
+	heard := c.cli().Start("elect", "--listen", "nightly").Stdout
+	if got := heard.Next(); got != key {
 		t.Errorf("%q is elected, not %q", got, key)
 	}
-	for _, cmd := range []*exec.Cmd{watch, first} {
-		cmd.Process.Signal(syscall.SIGINT)
-		if err := cmd.Wait(); err != nil {
-			t.Errorf("%v ends with %v", cmd.Args, err)
+	for _, p := range []*testcluster.Process{watch, first} {
+		if err := p.Stop(syscall.SIGINT); err != nil {
+			t.Errorf("%v ends with %v", p.Cmd.Args, err)
 		}
 	}
-	if next := <-later; next == key || !strings.HasPrefix(next, "nightly/") || <-later != "me" {
+	if next := later.Next(); next == key || !strings.HasPrefix(next, "nightly/") || later.Next() != "me" {
 		t.Errorf("%q was elected after %q", next, key)
 	}
-}
-
-// begin starts a command that does not end by itself, and passes on its lines.
-func (c *cluster) begin(args ...string) (*exec.Cmd, <-chan string) {
-	path, err := built()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	cmd := exec.Command(path, args...)
-	cmd.Env = append(os.Environ(), "TAGMA_DIR="+c.dir)
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(func() { cmd.Process.Kill() })
-	printed := make(chan string, 100)
-	go func() {
-		defer close(printed)
-		for lines := bufio.NewScanner(out); lines.Scan(); {
-			printed <- lines.Text()
-		}
-	}()
-	return cmd, printed
 }

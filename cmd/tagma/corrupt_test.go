@@ -3,14 +3,14 @@
 package main
 
 import (
-	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 // flipWALBit corrupts the first record of a stopped node's WAL and returns the file's
@@ -32,22 +32,6 @@ func flipWALBit(t *testing.T, dir string) string {
 	return filepath.Join("log", filepath.Base(segments[0]))
 }
 
-// startLogged runs `tagma start`. The function that it returns stops the node and returns its log.
-func startLogged(t *testing.T, dir string) (stop func() string) {
-	t.Helper()
-	var log strings.Builder
-	binary, err := built()
-	cmd := exec.CommandContext(t.Context(), binary, "start", dir)
-	cmd.Stderr = &log
-	if err := errors.Join(err, cmd.Start()); err != nil {
-		t.Fatal(err)
-	}
-	return func() string {
-		_ = errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()) // a node that could not rejoin exits with 1
-		return log.String()
-	}
-}
-
 // With the WALs of two of four nodes corrupt, neither can rejoin. Their logs and status
 // name the files and the command that helps, and that command keeps the data.
 func TestTwoCorruptWALs(t *testing.T) {
@@ -59,14 +43,14 @@ func TestTwoCorruptWALs(t *testing.T) {
 	}
 	next := filepath.Join(t.TempDir(), "next")
 	recovery := []string{"recover", "quorum", "--dir", next, "--yes"}
-	var stops [4]func() string
+	var nodes [4]*testcluster.Process
 	files := map[int]string{}
-	for id := range stops {
+	for id := range nodes {
 		dir := filepath.Join(c.dir, nodeFolder(id))
 		if id >= 2 {
 			files[id] = flipWALBit(t, dir)
 		}
-		stops[id], recovery = startLogged(t, dir), append(recovery, "--from", dir)
+		nodes[id], recovery = c.background(dir), append(recovery, "--from", dir)
 	}
 	const advice = "2 of 4 replicas are available and 3 are needed"
 	var status answer
@@ -75,8 +59,9 @@ func TestTwoCorruptWALs(t *testing.T) {
 			t.Fatalf("status: %+v", status)
 		}
 	}
-	for id, stop := range stops {
-		for _, text := range []string{status.out, stop()} {
+	for id, n := range nodes {
+		_ = n.Stop(syscall.SIGTERM) // a node that could not rejoin exits with 1
+		for _, text := range []string{status.out, n.Log()} {
 			if file, corrupt := files[id]; corrupt && (!strings.Contains(text, file) || !strings.Contains(text, "tagma recover quorum")) {
 				t.Errorf("node %d: %s or the next step is missing from:\n%s", id, file, text)
 			}

@@ -23,7 +23,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 const secretKey, secretValue = "confidential-key", "confidential-value"
@@ -104,7 +104,7 @@ func (c *cluster) checkBundle(want ...string) {
 
 func (c *cluster) checkMountedDirectory() {
 	m, dir := mountedIdentity{source: filepath.Join(c.dir, "node-0")}, filepath.Join(c.t.TempDir(), "node")
-	compat.Eventually(c.t, func() error {
+	testcluster.Await(c.t, func() error {
 		_, err := os.Stat(filepath.Join(m.source, files.DirectoryFile))
 		return err
 	})
@@ -140,7 +140,7 @@ func (c *cluster) checkConsoleAccess() {
 		app + "/api/keys": http.StatusForbidden, app + "/api/history" + secret: http.StatusForbidden,
 		app + "/api/receipt" + secret: http.StatusForbidden, anonymous + "/api/receipt" + secret: http.StatusForbidden,
 	} {
-		compat.Eventually(c.t, func() error {
+		testcluster.Await(c.t, func() error {
 			response, err := http.Get(url)
 			c.must(err)
 			body, err := io.ReadAll(response.Body)

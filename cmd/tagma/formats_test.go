@@ -57,9 +57,9 @@ func TestFormats(t *testing.T) {
 		"json":   `{"Header":{"cluster_id":ID,"revision":4},"Events":[{"type":1,"prev_kv":{"key":"YS8x","create_revision":2,"mod_revision":3,"version":2,"value":"dHdv"},"kv":{"key":"YS8x","mod_revision":4}}]}`,
 		"fields": "\"ClusterID\" : ID\n\"Revision\" : 4\n\"Type\" : DELETE\n\"PrevKey\" : \"a/1\"\n\"PrevCreateRevision\" : 2\n",
 	} {
-		_, printed := c.begin("watch", "a/1", "--rev", "4", "--prev-kv", "-w", format)
+		printed := c.cli().Start("watch", "a/1", "--rev", "4", "--prev-kv", "-w", format).Stdout
 		for line := range strings.Lines(want) {
-			if got := ids.ReplaceAllString(<-printed, "ID"); got != strings.TrimSuffix(line, "\n") {
+			if got := ids.ReplaceAllString(printed.Next(), "ID"); got != strings.TrimSuffix(line, "\n") {
 				t.Errorf("watch -w %s: %s, not %s", format, got, line)
 			}
 		}

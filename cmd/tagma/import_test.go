@@ -61,11 +61,10 @@ func TestImportFollows(t *testing.T) {
 	}
 	lease := grant()
 	c.ok("", "put", "a", "1")
-	run, _ := c.begin("import", "etcd", "--endpoint", "http://"+l.Addr().String(), "--keyspace", "other", "--follow")
+	run := c.cli().Start("import", "etcd", "--endpoint", "http://"+l.Addr().String(), "--keyspace", "other", "--follow")
 	arrives(lease)
 	arrives(grant())
-	run.Process.Signal(syscall.SIGINT)
-	if err := run.Wait(); err != nil {
+	if err := run.Stop(syscall.SIGINT); err != nil {
 		t.Errorf("the import ends with %v", err)
 	}
 	if got := c.ok("", "get", "a", "--keyspace", "other"); got != "a\n1\n" {

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"runtime"
 	"strings"
 	"testing"
@@ -90,14 +89,9 @@ func TestLoadFormatsWithALiar(t *testing.T) {
 // samples /proc, because a child's rusage includes the memory of its parent.
 func (c *cluster) loadPeakKiB(file []byte, keyspace string) (peak int) {
 	c.t.Helper()
-	cmd := exec.CommandContext(c.t.Context(), c.demo.Path, "load", "-", "--dir", c.dir, "--keyspace", keyspace)
-	var stderr bytes.Buffer
-	cmd.Stdin, cmd.Stderr = bytes.NewReader(file), &stderr
-	if err := cmd.Start(); err != nil {
-		c.t.Fatal(err)
-	}
+	load := c.cli().Stdin(string(file)).Start("load", "-", "--keyspace", keyspace)
 	for ticks := time.Tick(2 * time.Millisecond); ; <-ticks {
-		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", cmd.Process.Pid))
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", load.Pid()))
 		_, value, running := strings.Cut(string(status), "VmHWM:")
 		if err != nil || !running {
 			break
@@ -106,8 +100,8 @@ func (c *cluster) loadPeakKiB(file []byte, keyspace string) (peak int) {
 			c.t.Error(err)
 		}
 	}
-	if err := cmd.Wait(); err != nil {
-		c.t.Fatalf("load into %s: %v\n%s", keyspace, err, &stderr)
+	if err := load.Wait(); err != nil {
+		c.t.Fatalf("load into %s: %v", keyspace, err)
 	}
 	return peak
 }

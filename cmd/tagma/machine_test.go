@@ -3,16 +3,13 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"net"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
 )
@@ -52,29 +49,15 @@ func statusBeforeStart(c *cluster, address string) <-chan answer {
 }
 
 func TestStatusDoesNotCallACustomMachine(t *testing.T) {
-	c := &cluster{t: t, dir: filepath.Join(t.TempDir(), "cluster")}
-	address := testport.Address(t)
-	c.ok("", "init", "--node", address)
-	early := statusBeforeStart(c, address)
-	n, err := node.Start(node.Options{Dir: filepath.Join(c.dir, nodeFolder(0)), Machine: tallyMarks{}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	context.AfterFunc(t.Context(), n.Stop)
-	t.Cleanup(func() {
-		if err := n.Wait(); err != nil {
-			t.Error(err)
-		}
-	})
+	nodes := testcluster.Create(t, testcluster.Genesis(1))
+	c := &cluster{t: t, dir: nodes.Dir}
+	early := statusBeforeStart(c, nodes.Genesis.Nodes[0].Address)
+	nodes.Start(0, node.Options{Machine: tallyMarks{}})
 	if a := <-early; strings.Contains(a.out, "unknown") || !strings.Contains(a.out, "protocol") {
 		t.Errorf("status that began before the node: %+v", a)
 	}
 	c.becomes("ok", exitDone)
-	app, err := client.Open(client.Options{Dir: c.dir, Timeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer app.Close()
+	app := testcluster.Connect(t, client.Options{Dir: c.dir})
 	if marks, err := app.Do(t.Context(), []byte("first")); err != nil || string(marks) != "|" {
 		t.Errorf("the machine has counted %q: %v", marks, err)
 	}

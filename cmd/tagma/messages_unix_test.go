@@ -10,13 +10,13 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 // checkOperatorKey diagnoses the cluster as a consortium must before it has a client.
 func (c *cluster) checkOperatorKey() {
 	operator := &cluster{t: c.t, dir: filepath.Join(c.dir, "operator")}
-	compat.Eventually(c.t, func() error { // the first checkpoint may not be stable yet
+	testcluster.Await(c.t, func() error { // the first checkpoint may not be stable yet
 		got := operator.runWith(longTimeout, "", "doctor", "--max-sync-time=1m", "--max-link-wait=1m", "--min-free-percent=0")
 		if got.code != exitDone || !strings.Contains(got.out, "it needs a client key") || !strings.Contains(got.out, "0 of 1 checked groups are ahead") {
 			return fmt.Errorf("doctor: %+v", got)
@@ -26,7 +26,7 @@ func (c *cluster) checkOperatorKey() {
 	operator.ok("", "debug", "zip", filepath.Join(c.t.TempDir(), "report.zip"))
 	url := operator.console("")
 	for path, want := range map[string]string{"/api/health": `"verdict"`, "/api/keys": "start the console with a client directory"} {
-		compat.Eventually(c.t, func() error { // the console gives the nodes only its default timeout
+		testcluster.Await(c.t, func() error { // the console gives the nodes only its default timeout
 			response, err := http.Get(url + path)
 			c.must(err)
 			body, err := io.ReadAll(response.Body)

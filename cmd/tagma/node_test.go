@@ -1,32 +1,20 @@
 package main
 
 import (
+	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 // background runs a node as its own process until the test ends.
-func (c *cluster) background(folder string, flags ...string) *exec.Cmd {
+func (c *cluster) background(folder string, flags ...string) *testcluster.Process {
 	c.t.Helper()
-	path, err := built()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	cmd := exec.Command(path, append([]string{"start", folder}, flags...)...)
-	if err := cmd.Start(); err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(func() {
-		cmd.Process.Signal(syscall.SIGTERM)
-		cmd.Wait()
-	})
-	return cmd
+	return testcluster.NewCLI(c.t, testcluster.Tagma(c.t)).Start(append([]string{"start", folder}, flags...)...)
 }
 
 // becomes asks for the status until it is as wanted: a computer may be busy.
@@ -38,17 +26,14 @@ func (c *cluster) becomes(want string, wantCode int) {
 // becomesWhile is becomes with some work after each status that differs.
 func (c *cluster) becomesWhile(work func(), want string, wantCode int) {
 	c.t.Helper()
-	pause := time.NewTicker(200 * time.Millisecond)
-	defer pause.Stop()
-	var got []string
-	var code int
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); <-pause.C {
-		if got, code = c.verdicts(); strings.Join(got, " ") == want && code == wantCode {
-			return
+	testcluster.Await(c.t, func() error {
+		got, code := c.verdicts()
+		if strings.Join(got, " ") == want && code == wantCode {
+			return nil
 		}
 		work()
-	}
-	c.t.Errorf("status: %v, exit %d; want %s, exit %d", got, code, want, wantCode)
+		return fmt.Errorf("status: %v, exit %d; want %s, exit %d", got, code, want, wantCode)
+	})
 }
 
 // TestNodesComeBack: a node whose log is gone comes back by itself; one that is
@@ -95,8 +80,8 @@ func TestNodesComeBack(t *testing.T) {
 		t.Errorf("dump has %d bytes", len(got))
 	}
 	c.stop()
-	again, pid := c.run("", "demo", "--dir", c.dir, "--fresh"), strconv.Itoa(byHand.Process.Pid)
-	for _, told := range []string{c.stderr.String(), again.errors} {
+	again, pid := c.run("", "demo", "--dir", c.dir, "--fresh"), strconv.Itoa(byHand.Pid())
+	for _, told := range []string{c.demo.Log(), again.errors} {
 		if _, kill, _ := strings.Cut(told, "`kill "); again.code != exitFailed || !strings.Contains(kill, pid) {
 			t.Errorf("of a node that was started by hand, process %s: exit %d, %s", pid, again.code, told)
 		}
@@ -111,15 +96,8 @@ func TestNodeRenewsItself(t *testing.T) {
 	c.ok(lines(100), "load", "-")
 	c.kill(2)
 	n := c.background(filepath.Join(c.dir, nodeFolder(2)), "--renew", "6s")
-	pause := time.NewTicker(200 * time.Millisecond)
-	defer pause.Stop()
-	for end := time.Now().Add(2 * time.Minute); strings.Contains("epoch 0 epoch 1", c.ok("", "node", "ls")[:7]); <-pause.C {
-		if time.Now().After(end) {
-			t.Fatal("the key was not renewed twice in two minutes")
-		}
-	}
-	n.Process.Kill() // perhaps while it comes back
-	n.Wait()
+	testcluster.Until(t, "the key is renewed twice", func() bool { return !strings.Contains("epoch 0 epoch 1", c.ok("", "node", "ls")[:7]) })
+	n.Kill() // perhaps while it comes back
 	c.background(filepath.Join(c.dir, nodeFolder(2)))
 	c.becomes("ok ok ok ok", exitDone)
 }

@@ -3,17 +3,14 @@
 package main
 
 import (
-	"bufio"
-	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
-	"time"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 func TestReplaceKeepsTheQuorum(t *testing.T) {
@@ -44,29 +41,19 @@ func TestRenewRunsTheInstalledBinary(t *testing.T) {
 	c := startDemo(t)
 	c.kill(2)
 	c.becomes("ok ok down ok", exitBad)
-	binary, err := built()
 	dir := t.TempDir()
 	link, next := filepath.Join(dir, "tagma"), filepath.Join(dir, "next")
-	if err := errors.Join(err, os.Symlink(binary, link), os.WriteFile(next, []byte("#!/bin/sh\necho next \"$@\"\n"), 0o755)); err != nil {
+	if err := errors.Join(os.Symlink(testcluster.Tagma(t), link), os.WriteFile(next, []byte("#!/bin/sh\necho next \"$@\"\n"), 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, link, "start", filepath.Join(c.dir, nodeFolder(2)), "--renew", "2s")
-	var out strings.Builder
-	cmd.Stdout = &out
-	log, err := cmd.StderrPipe()
-	if err := errors.Join(err, cmd.Start()); err != nil {
-		t.Fatal(err)
-	}
-	remove, install := sync.OnceValue(func() error { return os.Remove(link) }), sync.OnceValue(func() error { return os.Symlink(next, link) })
-	for lines := bufio.NewScanner(log); lines.Scan(); {
-		if strings.Contains(lines.Text(), "cannot run the installed binary") {
-			err = errors.Join(err, install())
-		}
-		err = errors.Join(err, remove())
-	}
-	if err := errors.Join(err, cmd.Wait()); err != nil || out.String() != fmt.Sprintln("next", strings.Join(cmd.Args[1:], " ")) {
-		t.Errorf("the new program printed %q: %v", out.String(), err)
+	args := []string{"start", filepath.Join(c.dir, nodeFolder(2)), "--renew", "2s"}
+	n := testcluster.NewCLI(t, link).Start(args...)
+	n.Stderr.Next() // the program has started
+	c.must(os.Remove(link))
+	n.Stderr.Find("cannot run the installed binary")
+	c.must(os.Symlink(next, link))
+	testcluster.Until(t, "the new program has run", n.Exited)
+	if err, out := n.Wait(), n.Stdout.String(); err != nil || out != fmt.Sprintln("next", strings.Join(args, " ")) {
+		t.Errorf("the new program printed %q: %v", out, err)
 	}
 }

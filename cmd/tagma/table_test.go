@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -75,7 +75,7 @@ func (c tableCluster) checkDeletionAtTheQuota() {
 	c.expect("", "put a/2 v --table q", exitFailed, "quota")
 	c.expect("", "table delete q --yes", exitDone, "deleted table q")
 	c.expect("", "get a/1 --table q", exitFailed, "it was deleted")
-	compat.Eventually(c.t, func() error {
+	testcluster.Await(c.t, func() error {
 		if a := c.runWith(longTimeout, "", "keyspace", "ls"); a.code != exitDone || strings.Contains(a.out, "tables/q/") {
 			return fmt.Errorf("keyspace ls: %+v", a)
 		}
@@ -247,11 +247,9 @@ func TestTableSurvivesMovesAndALiar(t *testing.T) {
 		records = fmt.Appendf(records, `{"key":"record/%08d","value":"%064x"}`+"\n", i, uint64(i)*0x9e3779b97f4a7c15)
 	}
 	c.ok("", "table", "create", "big")
-	binary, err := built()
-	c.must(err)
 	for shard, command := range []string{"load -", "dump"} {
 		began := time.Now()
-		cmd := exec.CommandContext(t.Context(), binary, append(strings.Fields(command), "--table", "big", "--dir", c.dir, "--timeout", "2m")...)
+		cmd := exec.CommandContext(t.Context(), testcluster.Tagma(t), append(strings.Fields(command), "--table", "big", "--dir", c.dir, "--timeout", "2m")...)
 		var dump strings.Builder
 		var from io.Reader = strings.NewReader(string(records))
 		in, err := cmd.StdinPipe()
@@ -270,7 +268,7 @@ func TestTableSurvivesMovesAndALiar(t *testing.T) {
 		moved := c.moveShard("big", shard)
 		_, err = io.CopyN(to, from, int64(len(records)/4))
 		c.must(err)
-		compat.Eventually(t, moved)
+		testcluster.Await(t, moved)
 		_, err = io.Copy(to, from)
 		c.must(cmp.Or(err, in.Close(), cmd.Wait()))
 		if command == "dump" && dump.String() != string(records) {
@@ -280,7 +278,7 @@ func TestTableSurvivesMovesAndALiar(t *testing.T) {
 	}
 	table, err := c.client.Table(t.Context(), "big")
 	c.must(err)
-	compat.Eventually(t, func() error { // a lie is noticed only if it arrives among the first replies
+	testcluster.Await(t, func() error { // a lie is noticed only if it arrives among the first replies
 		_, _, err := table.Delete(t.Context(), kv.DeleteRange{Interval: kv.Prefix([]byte("absent"))})
 		if c.must(err); !slices.Equal(c.client.Suspects(), []int{2}) {
 			return fmt.Errorf("the suspects are %v", c.client.Suspects())
@@ -299,7 +297,7 @@ func (c tableCluster) moveShard(table string, nth int) (moved func() error) {
 	all := describe()
 	s := slices.DeleteFunc(slices.Clone(all), func(s shardEntry) bool { return !slices.Contains(s.Nodes, 2) })[nth]
 	target := all[slices.IndexFunc(all, func(other shardEntry) bool { return other.Group != s.Group })].Group
-	compat.Eventually(c.t, func() error { // until both groups have finished their previous change
+	testcluster.Await(c.t, func() error { // until both groups have finished their previous change
 		if a := c.runWith(longTimeout, "", "keyspace", "move", s.Name, fmt.Sprint(target)); a.code != exitDone {
 			return errors.New(a.errors)
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/test/compat"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 // The long view timeout keeps a busy machine from changing the view by itself.
@@ -22,7 +22,7 @@ func TestPrimaryMovesToThePreferredZone(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	compat.Eventually(t, func() error {
+	testcluster.Await(t, func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		for _, p := range c.Probe(ctx) {

@@ -90,6 +90,3 @@ func move(t testing.TB, c *testcluster.Processes, genesis *client.Genesis, cfg *
 	})
 	return chain
 }
-
-// Eventually is testcluster.Await.
-func Eventually(t testing.TB, condition func() error) { testcluster.Await(t, condition) }
