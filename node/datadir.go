@@ -16,7 +16,7 @@ const (
 	dirLog       = datadir.WALDir
 	dirRows      = datadir.RowsDir
 	dirForgetful = "log-forgetful" // a log that others know more than: kept to be looked at
-	fileNextKey  = "next.pem"      // the key that is to take the place of key.pem
+	fileNextKey  = datadir.NextKeyFile
 )
 
 // Create writes a node folder durably: who it is, whom it trusts, and a log with

@@ -25,10 +25,11 @@ import (
 
 // Names in a data directory, besides those of package files.
 const (
-	WALDir    = "log"
-	RowsDir   = "rows"
-	GroupsDir = "groups" // has a directory for each group but group 0, whose files are in the node's own
-	PIDFile   = "pid"
+	WALDir      = "log"
+	RowsDir     = "rows"
+	GroupsDir   = "groups" // has a directory for each group but group 0, whose files are in the node's own
+	PIDFile     = "pid"
+	NextKeyFile = "next.pem" // the key that is to take the place of key.pem
 )
 
 // GroupDir returns the directory with a group's rows and evidence.
@@ -238,6 +239,9 @@ func (f *Dir) OpenWAL(fsys storage.FS) (log *storage.Log, records Records, err e
 		if begun {
 			records = append(records, bytes.Clone(record))
 		} else if !bytes.Equal(record, genesis) && !bytes.Equal(record, unbound) {
+			if next, err := files.ReadKey(filepath.Join(f.Path, NextKeyFile)); err == nil && bytes.Equal(record, genesisRecord(f.Genesis.ID(), next)) {
+				return fmt.Errorf("%s: a key rotation was interrupted: %w", f.Path, ErrAmnesia)
+			}
 			return fmt.Errorf("%s: %w", f.Path, ErrForeignWAL)
 		}
 		begun = true

@@ -1,0 +1,45 @@
+package node
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/node/internal/datadir"
+)
+
+// A crash may come between the last two steps of a rotation: the log names the new key,
+// and key.pem is still the old one.
+func TestRotationContinuesAfterTheNewLog(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 4)
+	c.genesis.Renewal, c.genesis.Created = true, time.Now().Add(-time.Hour).Format(time.RFC3339)
+	c.found()
+	c.start(0, 1, 3)
+	dir := c.dirs[2]
+	o := Options{Dir: dir, Log: slog.New(slog.DiscardHandler)}
+	n, err := Start(Options{Dir: dir, Renew: time.Minute})
+	noError(t, err)
+	if err := n.Wait(); !errors.Is(err, ErrRenewed) {
+		t.Fatal(err)
+	}
+	next, err := files.ReadKey(filepath.Join(dir, fileNextKey))
+	noError(t, err)
+
+	noError(t, errors.Join(os.RemoveAll(filepath.Join(dir, dirLog)), datadir.CreateWAL(dir, c.genesis.ID(), newKey(t))))
+	if _, err := startOrJoin(t.Context(), o); !errors.Is(err, datadir.ErrForeignWAL) {
+		t.Fatalf("with the log of a third key: %v", err)
+	}
+
+	noError(t, errors.Join(os.RemoveAll(filepath.Join(dir, dirLog)), datadir.CreateWAL(dir, c.genesis.ID(), next)))
+	n, err = startOrJoin(t.Context(), o)
+	noError(t, err)
+	n.Stop()
+	if noError(t, n.Wait()); !n.folder.Key.Equal(next) {
+		t.Error("the node runs with another key than the group accepted")
+	}
+}
