@@ -117,7 +117,8 @@ linters:
           gateway/clients/(authority_test|cluster_test|differences_test|doc|elsewhere_test|etcdctl_test|events_test|forget_test|full_test|generate_test|guides_test|histories_test|http_test|import_test|leases_test|locks_test|members_test|neighbours_test|pages_test|passwords_test|ranges_test|recipes_test|restarts_test|room_test|rules_test|speed_test|streams_test|watches_test)|\
           gateway/clients/smoke/coredns/(main)|\
           gateway/clients/smoke/testserver/(test_server)|\
-          host/(attacks_test|behind_test|bench_test|carry|certificates_test|checkpoint|checkpoint_test|cost_test|diskerror_test|doc|due|epoch|epoch_test|evidence|evidence_test|execute|flood_test|full|fuzz_test|handover_test|held|host|host_test|install|keys_test|late_test|read|read_test|receive|remains|remains_test|retire|serve|serve_test|session|starve_test|transfer|trees_test|wanted_test|watch)|\
+          host/(attacks_test|behind_test|bench_test|carry|certificates_test|checkpoint|checkpoint_test|diskerror_test|doc|epoch|epoch_test|evidence|evidence_test|flood_test|fuzz_test|handover_test|held|host|host_test|install|keys_test|late_test|read_test|receive|remains|remains_test|retire|serve|serve_test|starve_test|transfer|trees_test|wanted_test|watch)|\
+          host/internal/exec/(cost_test|due|execute|read|rows|session)|\
           internal/base/edverify/(verify|verify_test)|\
           internal/base/spool/(spool|spool_test)|\
           internal/cluster/files/(genesis|genesis_test|key|recovered|recovered_test)|\
@@ -133,7 +134,9 @@ linters:
           kv/(access|access_test|bench_test|change|clash|code|compact|compact_test|doc|execute|execute_test|fuzz_test|generate_test|golden_test|layout_test|lease|lease_test|limits_test|model_test|op|opcodec|pebble_test|range|replay|replay_test|result|rows|rows_test|store|users)|\
           machine/(doc|machine)|\
           merkle/(adversary_test|apply|bench_test|diff|diff_test|doc|fuzz_test|golden_test|hash|keeper_test|list|list_test|model_test|node|proof|proof_test|shape|stand|stand_test|store_test|transfer|transfer_test|tree|verify)|\
-          node/(address_test|askers|backup|backup_test|bench_test|disk_test|doc|evidence|evidence_test|flood_test|folder|folder_test|full_test|join|join_test|keys_test|loop|monitor|monitor_test|node|node_test|renew|salvage|salvage_test|scrub|scrub_test|transfer_test|worker)|\
+          node/(address_test|askers|backup_test|bench_test|disk_test|doc|evidence|evidence_test|flood_test|folder_test|full_test|join|join_test|keys_test|loop|monitor|monitor_test|node|node_test|renew|salvage_test|scrub|scrub_test|transfer_test|worker)|\
+          node/internal/datadir/(dir)|\
+          node/internal/recovery/(backup|salvage)|\
           pbft/(admission_test|ahead_test|attacks_test|bodies|catchup_test|checkpoint|client|doc|early_test|effects|event|evidence|group_test|held|hide_test|inactive_test|latency_test|message|newview|normal|pool_test|reach_test|read|read_test|record|record_test|replica|rest|restore|state|status|timed_test|timer|viewchange|views_test)|\
           pbft/internal/content/(archive)|\
           pbft/internal/message/(book|book_test|charge|charge_test|codec_test|compound|config|convict|convict_test|epoch|epoch_test|message|open|read|state|thread|thread_test|watch)|\
