@@ -2,7 +2,7 @@ package conn
 
 import "time"
 
-// StandIn is Open for the tests of package conn. No link is made: answer takes the place of
+// StandIn is Open for the tests of package client. No link is made: answer takes the place of
 // the cluster, and gets one call at a time.
 func StandIn(o Options, answer func(keyspace []byte, k *Call) Outcome) (*Keyspace, error) {
 	r, err := newRouter(o)

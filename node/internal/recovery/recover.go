@@ -106,7 +106,7 @@ func (w *clusterWriter) create() error {
 	case len(to.Parts) > 0:
 		return w.propose("")
 	case to.Propose != "":
-		return scratch.CreateDir(to.Dir, func(work string) error { return w.propose(work) })
+		return scratch.CreateDir(to.Dir, w.propose)
 	case w.result.Threshold > 1:
 		return advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE",
 			"a new cluster needs the signatures of %d operators", w.result.Threshold)
@@ -142,6 +142,7 @@ func (w *clusterWriter) createAlone() error {
 	})
 }
 
+// propose writes the proposal file. keys is the directory for the new keys, or "" with Parts.
 func (w *clusterWriter) propose(keys string) error {
 	g, err := w.successor(keys, w.state.directory.Head.Operators)
 	if err != nil {
