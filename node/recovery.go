@@ -23,7 +23,10 @@ import (
 //	Proposals []string              // signed copies of that file, whose cluster is installed in Dir
 //
 // If the operators' threshold is above 1, call once with Propose, have them run
-// `tagma proposal sign`, and call again with Proposals.
+// `tagma proposal sign`, and call again with Proposals. Neither call uses Operator. With
+// Parts, the first call does not create Dir, and clients keep their keys. For the second,
+// Dir is the one from the first call or a node's from `tagma keygen`. A dry run without Dir
+// keeps its working copies next to the source.
 type NewCluster = recovery.NewCluster
 
 // GroupRecovery describes the recovery of a group that `tagma recover condemn` has
@@ -38,6 +41,9 @@ type NewCluster = recovery.NewCluster
 //	AcceptLoss  bool       // allow a state that may lack acknowledged writes
 //	AcceptEmpty bool       // allow parts of the hash space of which there is no copy
 //	Revisions   Revisions  // how far those of the group's keyspaces jump
+//
+// The state goes into the subdirectory seeds of each such directory. At least one new
+// member needs it.
 type GroupRecovery = recovery.GroupRecovery
 
 // Revisions says how a recovery keeps the revisions of lost writes from being used again,
