@@ -52,6 +52,9 @@ func TestBackup(t *testing.T) {
 	if _, err := Backup(c.dirs[2], to); err != nil {
 		t.Fatal(err)
 	}
+	if _, err := os.Stat(filepath.Join(to, dirLog)); !os.IsNotExist(err) {
+		t.Errorf("the backup has the WAL, which nobody has certified: %v", err)
+	}
 	made, err := OpenBackup(to, t.TempDir())
 	if err != nil || made.State.Seq < 128 {
 		t.Fatalf("slot %d: %v", made.State.Seq, err)

@@ -38,6 +38,17 @@ func (c *cluster) files(id int, pattern string) []string {
 	return names
 }
 
+// Either would count as a second intact log, and so hide a loss of writes.
+func TestSalvageRefusesAStrangerAndADuplicate(t *testing.T) {
+	t.Parallel()
+	c, other := newCluster(t, 4), newCluster(t, 4)
+	for second, want := range map[string]string{other.dirs[1]: "belongs to another cluster", c.dirs[0]: "are both of node 0"} {
+		if _, err := Salvage(t.TempDir(), []string{c.dirs[0], second}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
+	}
+}
+
 // TestSalvageOfDamagedRows: the log of a node whose rows are damaged proves a write that
 // another node, whose state is sound, has missed.
 func TestSalvageOfDamagedRows(t *testing.T) {
