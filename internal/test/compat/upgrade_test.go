@@ -87,7 +87,7 @@ func TestRollingUpgrade(t *testing.T) {
 func TestBuildWithOtherRootsIsRefused(t *testing.T) {
 	t.Parallel()
 	source, work := testcluster.Source(t), t.TempDir()
-	original := filepath.Join(source, "host", "execute.go")
+	original := filepath.Join(source, "host", "internal", "exec", "execute.go")
 	text, err := os.ReadFile(original)
 	if check(t, err); !strings.Contains(string(text), "intervalTime = 2000") {
 		t.Fatalf("%s no longer defines intervalTime; update this test", original)
