@@ -29,22 +29,9 @@ func (x *Executor) Bump(m machine.Bumper, b machine.Bump, version int, save func
 	x.endOfflineSlot(t, save)
 }
 
-// nextKeyspace returns the first keyspace that has a row from a key on.
-func (t *tracked) nextKeyspace(from []byte) (hash wire.Digest, found bool) {
-	t.store.Scan(from, []byte{spacePartition + 1}, false, func(key []byte, _ int, _ func() []byte) bool {
-		hash, found = wire.Digest(key[1:]), true
-		return false
-	})
-	return hash, found
-}
-
 func (t *tracked) bump(m machine.Bumper, hash wire.Digest, b machine.Bump) {
-	rows, empty := t.scopeOf(hash, partMachine), true
-	rows.ScanLazy(nil, nil, func([]byte, func() []byte) bool {
-		empty = false
-		return false
-	})
-	if empty {
+	rows := t.scopeOf(hash, partMachine)
+	if rows.empty() {
 		return
 	}
 	if t.rules.metering {

@@ -32,13 +32,8 @@ func (x *Executor) Growth(q *pbft.Request) Growth {
 	if grows || tells && x.hoards(q) {
 		return Grows
 	}
-	empty := true
-	x.track().scope(q.Keyspace, partMachine).Scan(nil, nil, func(_, _ []byte) bool {
-		empty = false
-		return false
-	})
 	switch {
-	case !empty:
+	case !x.track().scope(q.Keyspace, partMachine).empty():
 		return NoGrowth
 	case x.isDrop(q):
 		return EmptyDrop

@@ -31,6 +31,15 @@ func (t *tracked) describeKeyspace(hash wire.Digest) control.KeyspaceUsage {
 	return control.KeyspaceUsage{Hash: hash, Name: string(u.name), Bytes: u.bytes, Counted: u.counted, Deleting: u.deleting}
 }
 
+// nextKeyspace returns the first keyspace that has a row from a key on.
+func (t *tracked) nextKeyspace(from []byte) (hash wire.Digest, found bool) {
+	t.store.Scan(from, []byte{spacePartition + 1}, false, func(key []byte, _ int, _ func() []byte) bool {
+		hash, found = wire.Digest(key[1:]), true
+		return false
+	})
+	return hash, found
+}
+
 // bucketOf returns the first hash with the same 16 leading bits.
 func bucketOf(hash wire.Digest) wire.Digest { return wire.Digest{hash[0], hash[1]} }
 
@@ -44,11 +53,7 @@ func (t *tracked) listKeyspaces(from wire.Digest, visible func(control.KeyspaceU
 	const budget = MaxReadCost / 4
 	lo, _ := t.scopeOf(from, partSessions).bounds(nil, nil)
 	for last, limit := from, t.cost+budget; ; t.cost += seekCost {
-		next, found := wire.Digest{}, false
-		t.store.Scan(lo, []byte{spacePartition + 1}, false, func(key []byte, _ int, _ func() []byte) bool {
-			next, found = wire.Digest(key[1:]), true
-			return false
-		})
+		next, found := t.nextKeyspace(lo)
 		if !found {
 			return page
 		}

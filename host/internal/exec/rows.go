@@ -2,10 +2,12 @@ package exec
 
 import (
 	"crypto/sha256"
+	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // Row keys. The group's own record stands alone; all else under the root stands
@@ -63,21 +65,22 @@ func (t *tracked) spent() bool { return t.cost > maxCost || t.replaced > maxRepl
 // written is about how many bytes the batch has written.
 func (t *tracked) written() int { return int(t.changed) + t.values }
 
-// scope gives the rows of one part of one keyspace.
+// scope gives the rows of one part of one keyspace. Its writes are not accounted for; see metered.
 func (t *tracked) scope(keyspace []byte, part byte) *scoped {
-	return &scoped{t: t, store: t.store, prefix: prefixOf(keyspace, part)}
+	return t.scopeOf(sha256.Sum256(keyspace), part)
 }
 
-func prefixOf(keyspace []byte, part byte) []byte {
-	sum := sha256.Sum256(keyspace)
-	prefix := make([]byte, 0, 34)
-	prefix = append(prefix, spacePartition)
-	prefix = append(prefix, sum[:]...)
-	return append(prefix, part)
+// scopeOf is scope for a keyspace of which only the hash is known.
+func (t *tracked) scopeOf(hash wire.Digest, part byte) *scoped {
+	return &scoped{t: t, store: t.store, prefix: prefixOf(hash, part)}
+}
+
+func prefixOf(hash wire.Digest, part byte) []byte {
+	return slices.Clip(slices.Concat([]byte{spacePartition}, hash[:], []byte{part})) // callers may append to it
 }
 
 // MachinePrefix returns what the engine's keys of a keyspace's machine rows begin with.
-func MachinePrefix(keyspace []byte) []byte { return prefixOf(keyspace, partMachine) }
+func MachinePrefix(keyspace []byte) []byte { return prefixOf(sha256.Sum256(keyspace), partMachine) }
 
 // scoped is the rows under one prefix.
 type scoped struct {
@@ -171,6 +174,16 @@ func (s *scoped) ScanBack(lo, hi []byte, yield func(key, value []byte) bool) {
 // ScanLazy is Scan that reads a value only if yield asks for it. It costs the same.
 func (s *scoped) ScanLazy(lo, hi []byte, yield func(key []byte, value func() []byte) bool) {
 	s.scan(lo, hi, false, yield)
+}
+
+// empty reports whether there is no row. It reads no value.
+func (s *scoped) empty() bool {
+	empty := true
+	s.ScanLazy(nil, nil, func([]byte, func() []byte) bool {
+		empty = false
+		return false
+	})
+	return empty
 }
 
 // eager reads every value, and ends the scan at one that cannot be read.

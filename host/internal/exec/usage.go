@@ -45,11 +45,6 @@ func (u *usage) encode() []byte {
 	return w.B
 }
 
-// scopeOf is scope for a keyspace of which only the hash is known. Its writes are not accounted for.
-func (t *tracked) scopeOf(hash wire.Digest, part byte) *scoped {
-	return &scoped{t: t, store: t.store, prefix: slices.Concat([]byte{spacePartition}, hash[:], []byte{part})}
-}
-
 // readUsage returns a copy of a keyspace's usage row.
 func (t *tracked) readUsage(hash wire.Digest) *usage {
 	u := &usage{hash: hash}
