@@ -189,3 +189,14 @@ func TestConfinedKeysSeeOnlySignedEvidence(t *testing.T) {
 		}
 	}
 }
+
+// During a state transfer the policy is unknown, so every key counts as confined.
+func TestPartialRowsShowOnlySignedEvidence(t *testing.T) {
+	for version, want := range map[int]int{protocol.Oldest: 1, protocol.Newest: 0} {
+		l := newLoneAt(t, version)
+		l.host.state.Partial = true
+		if got := visibleEvidence(l.host.exec, l.client.Public(), []*pbft.Evidence{{Charge: pbft.ChargeJunk}}); len(got) != want {
+			t.Errorf("at protocol %d a client sees %d unsigned items, want %d", version, len(got), want)
+		}
+	}
+}

@@ -200,3 +200,16 @@ func TestBriefReadGetsResultsOfUpToFourKiB(t *testing.T) {
 		t.Error("a longer result must come only if the read is not brief")
 	}
 }
+
+func TestOperationsAreCounted(t *testing.T) {
+	l := newLone(t)
+	l.machine = peeker{}
+	l.open(false)
+	write := l.request(1, 1, 0, "a", "b", "c")
+	l.ask(write)
+	l.ask(write) // answered from the session
+	l.peek("get", "get", "refuse")
+	if ordered, reads := l.host.Operations(); ordered != 3 || reads != 2 {
+		t.Errorf("%d ordered operations and %d reads, want 3 and 2", ordered, reads)
+	}
+}
