@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -83,15 +84,19 @@ func (r Result) Check(code int, want string) error {
 // Err returns an error unless the command succeeded.
 func (r Result) Err() error { return r.Check(0, "") }
 
-// Run runs a command to its end. It never fails the test, so any goroutine may call it.
+// Run runs a command to its end, or until the test ends. It never fails the test, so any
+// goroutine may call it.
 func (c CLI) Run(args ...string) Result {
 	var stdout, stderr strings.Builder
+	ctx, cancel := context.WithTimeout(context.Background(), commandLimit)
+	defer cancel()
+	c.t.Cleanup(cancel) // not the test's context, which has ended when a cleanup runs a command
 	cmd := c.Command(args...)
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Start(); err != nil {
 		return Result{Code: -1, Stderr: err.Error(), command: cmd.String()}
 	}
-	defer time.AfterFunc(commandLimit, func() { _ = cmd.Process.Signal(os.Kill) }).Stop()
+	defer context.AfterFunc(ctx, func() { _ = cmd.Process.Signal(os.Kill) })()
 	_ = cmd.Wait() // the exit code tells
 	return Result{cmd.ProcessState.ExitCode(), stdout.String(), stderr.String(), cmd.String()}
 }

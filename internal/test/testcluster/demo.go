@@ -98,7 +98,11 @@ func KillNode(nodeDir string) error {
 func (c CLI) Gateway(flags ...string) (address string, p *Process) {
 	c.t.Helper()
 	p = c.Start(append([]string{"gateway", "--listen", "127.0.0.1:0"}, flags...)...)
-	_, address, _ = strings.Cut(p.Stderr.Next(), " at ")
+	line := p.Stderr.Next()
+	_, address, found := strings.Cut(line, " at ")
+	if !found {
+		c.t.Fatalf("the gateway names no address: %s", line)
+	}
 	address, _, _ = strings.Cut(address, ";")
 	return address, p
 }
