@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/storage"
 )
 
 // A crash may come between the last two steps of a rotation: the log names the new key,
@@ -33,6 +34,16 @@ func TestRotationContinuesAfterTheNewLog(t *testing.T) {
 	noError(t, errors.Join(os.RemoveAll(filepath.Join(dir, dirLog)), datadir.CreateWAL(dir, c.genesis.ID(), newKey(t))))
 	if _, err := startOrJoin(t.Context(), o); !errors.Is(err, datadir.ErrForeignWAL) {
 		t.Fatalf("with the log of a third key: %v", err)
+	}
+
+	// Key files from an older copy of the directory must not cost the next key its votes.
+	noError(t, errors.Join(os.RemoveAll(filepath.Join(dir, dirLog)), datadir.CreateWAL(dir, c.genesis.ID(), next)))
+	log, err := storage.OpenLog(storage.LogOptions{Dir: filepath.Join(dir, dirLog)}, false, func(uint64, []byte) error { return nil })
+	noError(t, err)
+	log.Append([]byte("a vote"))
+	noError(t, log.Close(true))
+	if _, err := startOrJoin(t.Context(), o); !errors.Is(err, datadir.ErrForeignWAL) {
+		t.Fatalf("with a log that the next key has used: %v", err)
 	}
 
 	noError(t, errors.Join(os.RemoveAll(filepath.Join(dir, dirLog)), datadir.CreateWAL(dir, c.genesis.ID(), next)))

@@ -235,13 +235,17 @@ func (r Records) Replay(yield func([]byte) error) (err error) {
 // the records before the damage.
 func (f *Dir) OpenWAL(fsys storage.FS) (log *storage.Log, records Records, err error) {
 	begun, genesis, unbound := false, f.GenesisRecord(), genesisRecord(wire.Digest{}, f.Key) // Generate does not know the cluster
+	rotating := false
 	log, err = storage.OpenLog(storage.LogOptions{FS: fsys, Dir: filepath.Join(f.Path, WALDir)}, false, func(_ uint64, record []byte) error {
-		if begun {
+		switch {
+		case rotating: // the next key may have voted, and finishing the rotation would delete its log
+			return fmt.Errorf("%s: %w", f.Path, ErrForeignWAL)
+		case begun:
 			records = append(records, bytes.Clone(record))
-		} else if !bytes.Equal(record, genesis) && !bytes.Equal(record, unbound) {
-			if next, err := files.ReadKey(filepath.Join(f.Path, NextKeyFile)); err == nil && bytes.Equal(record, genesisRecord(f.Genesis.ID(), next)) {
-				return fmt.Errorf("%s: a key rotation was interrupted: %w", f.Path, ErrAmnesia)
-			}
+		case bytes.Equal(record, genesis), bytes.Equal(record, unbound):
+		case f.namesNextKey(record):
+			rotating = true
+		default:
 			return fmt.Errorf("%s: %w", f.Path, ErrForeignWAL)
 		}
 		begun = true
@@ -256,7 +260,16 @@ func (f *Dir) OpenWAL(fsys storage.FS) (log *storage.Log, records Records, err e
 	if !begun {
 		return nil, nil, errors.Join(fmt.Errorf("%s: the WAL has no genesis record: %w", f.Path, ErrAmnesia), log.Close(false))
 	}
+	if rotating {
+		return nil, nil, errors.Join(fmt.Errorf("%s: a key rotation was interrupted: %w", f.Path, ErrAmnesia), log.Close(false))
+	}
 	return log, records, nil
+}
+
+// namesNextKey reports whether a record is the genesis record of the key in NextKeyFile.
+func (f *Dir) namesNextKey(record []byte) bool {
+	next, err := files.ReadKey(filepath.Join(f.Path, NextKeyFile))
+	return err == nil && bytes.Equal(record, genesisRecord(f.Genesis.ID(), next))
 }
 
 // Clean reports whether a log that was opened tells all that its key has signed: it was
