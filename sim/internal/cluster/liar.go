@@ -48,6 +48,9 @@ func (a *liar) distort(f *wire.Frame) *wire.Frame {
 	case *control.Hello:
 		m.Version += pick[uint64](w, 0, 1, 1<<40)
 	case *control.Progress:
+		if w.seed%3 == 0 { // only a member that has announced the true digest is asked for a page
+			return f
+		}
 		m.Status, m.Pages = pick(w, m.Status, forgedStatus(m.Status)), m.Pages+pick[uint64](w, 0, 1, 1<<33)
 		for i := range m.Digests {
 			m.Digests[i] = sha256.Sum256(forgedPage)
