@@ -23,11 +23,11 @@ const parkBatch = 1 << 20
 // Park copies all unsaved writes to the store. The current state is that after slot seq.
 func (e *Engine) Park(seq uint64, record []byte) {
 	from := e.o.Store.Applied()
-	for _, v := range append(slices.Clip(e.unsaved), &Version{seq: seq, record: record, buffers: []*buffer{e.active}}) {
+	for _, v := range append(slices.Clip(e.unsaved), &Version{seq: seq, record: record, own: e.active}) {
 		if v.seq <= from {
 			continue
 		}
-		b, prefix := v.buffers[0], SlotKey(spaceParked, e.o.Group, v.seq)
+		b, prefix := v.own, SlotKey(spaceParked, e.o.Group, v.seq)
 		batch, size := e.backend.NewBatch(0), 0
 		for key, c := range b.cells {
 			op := Delete

@@ -101,7 +101,7 @@ func (e *Engine) iterator() *iterator {
 	if e.scans == len(e.iterators) {
 		tiers := []cursor{&bufferCursor{buffer: e.active}}
 		for _, v := range slices.Backward(e.unsaved) {
-			tiers = append(tiers, &bufferCursor{buffer: v.buffers[0]})
+			tiers = append(tiers, &bufferCursor{buffer: v.own})
 		}
 		if !e.partial {
 			tiers = append(tiers, e.saved.cursors(e.backend)...)

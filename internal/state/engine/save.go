@@ -4,15 +4,17 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/wire"
 )
 
 // Freeze returns the current state, which is that after slot seq, as a Version. The
 // caller passes it to Hash at once and to Release eventually.
 func (e *Engine) Freeze(seq uint64, record []byte) *Version {
-	v := &Version{seq: seq, record: record, number: e.garbage.pin(), backend: e.backend, rows: e.backend.Snapshot(), buffers: []*buffer{e.active}}
+	v := &Version{seq: seq, record: record, number: e.garbage.pin(), backend: e.backend, own: e.active,
+		view: rowstore.NewView(e.backend), buffers: []*buffer{e.active}}
 	for _, older := range slices.Backward(e.unsaved) {
-		v.buffers = append(v.buffers, older.buffers[0])
+		v.buffers = append(v.buffers, older.own)
 	}
 	e.unsaved, e.frozenSize = append(e.unsaved, v), e.frozenSize+e.active.size
 	e.fetched = nil // cleaning would not see these
@@ -28,9 +30,9 @@ func (e *Engine) Hash(v *Version, boundary bool, stagger func(func()) func(), do
 	var root wire.Digest
 	var lastSegment uint32
 	work := func() {
-		b.apply(v.buffers[0].changes(), boundary)
+		b.apply(v.own.changes(), boundary)
 		check(e.backend, b.editor.Err)
-		v.trees, v.replaced, b.editor.Replaced = b.trees, b.editor.Replaced, nil
+		v.trees, v.replaced = b.trees, b.editor.Finish()
 		root, lastSegment = v.Head().Root(), b.lastSegment()
 	}
 	if stagger != nil {
@@ -58,7 +60,7 @@ func (e *Engine) clean() {
 
 // Release ends the use of v. No job may still be reading it.
 func (e *Engine) Release(v *Version) {
-	check(e.backend, v.rows.Close())
+	check(e.backend, v.view.Close())
 	e.garbage.unpin(v.number)
 }
 
@@ -81,20 +83,23 @@ func (e *Engine) save(v *Version) {
 	e.o.Run(func() {
 		if e.native {
 			e.store(v, drop)
+			v.buffers = nil // the rows are now the version's own
+			check(e.backend, v.view.Renew())
 		}
 	}, func() {
 		if !e.native {
 			e.store(v, drop)
 		}
-		e.unsaved, e.frozenSize = slices.Delete(e.unsaved, 0, 1), e.frozenSize-v.buffers[0].size
+		e.unsaved, e.frozenSize = slices.Delete(e.unsaved, 0, 1), e.frozenSize-v.own.size
 		e.saved, e.garbage.saved, e.gaps.list = v.trees, v.number, nil
 		e.backend.Evict(v.replaced)
+		v.own, v.replaced = nil, nil
 		e.tiersChanged()
 	})
 }
 
 func (e *Engine) store(v *Version, drop []uint32) {
-	b := v.buffers[0]
+	b := v.own
 	batch := e.backend.NewBatch(b.size)
 	for key, c := range b.cells {
 		switch c.kind {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/state/packed"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
-	"github.com/tagma-db/tagma/machine"
 )
 
 // Version is the immutable state after one slot. Once it is hashed, jobs may read it.
@@ -14,8 +13,11 @@ type Version struct {
 	number  uint64
 	record  []byte
 	backend rowstore.Backend
-	rows    machine.Snapshot
-	buffers []*buffer // what rows may lack, newest first; the first is the version's own
+	own     *buffer // the writes since the previous version; nil once they are saved
+
+	// Only jobs read these two, so the job that saves the version can replace them.
+	view    *rowstore.View
+	buffers []*buffer // what view may lack, newest first
 
 	trees    trees
 	replaced []rowstore.Address // inner nodes that only older versions use
@@ -49,15 +51,16 @@ func (v *Version) Values(keys [][]byte, yield func(value []byte) bool) (skipped 
 			break
 		}
 	}
+	rows := v.view.Rows()
 	for more := true; more && len(keys) > 0 && skipped <= maxSkipBytes; {
 		if b, c := v.buffered(keys[0]); c != nil {
-			value, ok := b.value(c, v.rows.Get)
+			value, ok := b.value(c, rows.Get)
 			more, keys = ok && yield(value), keys[1:]
 			continue
 		}
 		passed := 0
 		more = false
-		v.rows.Scan(keys[0], rowEnd, func(key, value []byte) bool {
+		rows.Scan(keys[0], rowEnd, func(key, value []byte) bool {
 			if order := bytes.Compare(key, keys[0]); order != 0 {
 				passed, skipped = passed+1, skipped+len(value)
 				return order < 0 && passed < maxSkipRows && skipped <= maxSkipBytes

@@ -14,13 +14,19 @@ import (
 type Editor struct {
 	Nodes rowstore.Nodes
 	Err   error
-	// Replaced collects the inner nodes that newer trees no longer use, and Churn counts
-	// the bytes of all nodes written or replaced. The caller resets both.
-	Replaced []rowstore.Address
-	Churn    int64
+	// Churn counts the bytes of all nodes written or replaced. The caller resets it.
+	Churn int64
 
-	packer packer
-	levels []*workspace // by level
+	replaced []rowstore.Address // inner nodes, since the last Finish
+	packer   packer
+	levels   []*workspace // by level
+}
+
+// Finish ends a series of edits and returns the inner nodes that they replaced. It frees
+// the workspaces, which are as large as the largest edit and refer to its keys.
+func (e *Editor) Finish() (replaced []rowstore.Address) {
+	replaced, e.replaced, e.levels = e.replaced, nil, nil
+	return replaced
 }
 
 // workspace is the memory for editing one node.
@@ -57,7 +63,7 @@ func (e *Editor) store(r Ref, raw []byte) Ref {
 
 func (e *Editor) replace(r Ref) {
 	if e.Churn += int64(r.Address.Size); r.Level > 0 {
-		e.Replaced = append(e.Replaced, r.Address)
+		e.replaced = append(e.replaced, r.Address)
 	}
 }
 
@@ -125,6 +131,7 @@ func (e *Editor) apply(out []entry, at entry, changes []Row) (_ []entry, changed
 }
 
 func editRows(out, rows []entry, changes []Row) (_ []entry, changed bool) {
+	out = slices.Grow(out, len(rows)+len(changes))
 	for i := range changes {
 		c := &changes[i]
 		n, found := sort.Find(len(rows), func(j int) int { return bytes.Compare(c.Key, rows[j].key) })
