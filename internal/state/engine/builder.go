@@ -64,8 +64,9 @@ func (b *builder) withEarlierChanges(rows []packed.Row) []packed.Row {
 // maxCleanInterval bounds the churn between two cleanings, and so the length of each.
 const maxCleanInterval = 512 << 20
 
-// clean returns the segments that the trees have stopped using. While more than half of
-// all bytes are garbage, it first moves the live nodes out of the emptiest segments.
+// clean returns the segments that the trees have stopped using. It first moves the live
+// nodes out of the emptiest segments: those that are three quarters garbage, which are
+// cheap to empty, and more while a quarter of all bytes are garbage.
 //
 // Live bytes are counted by walking the inner nodes. That is cheap next to the churn
 // between two walks, and leaves no counters to keep consistent across crashes.
@@ -88,7 +89,7 @@ func (b *builder) clean() (unused []uint32) {
 		return cmp.Compare(live[x.Number]*int64(y.Size), live[y.Number]*int64(x.Size))
 	})
 	for _, s := range candidates {
-		if live[s.Number] > 0 && garbage <= total {
+		if live[s.Number] > int64(s.Size)/4 && garbage <= total/3 {
 			break
 		}
 		garbage -= int64(s.Size) - live[s.Number]
@@ -100,7 +101,7 @@ func (b *builder) clean() (unused []uint32) {
 			*root = b.editor.Relocate(*root, func(a rowstore.Address) bool { return b.unused[a.Segment] })
 		}
 	}
-	b.editor.Churn, b.cleanAfter = 0, max(2*int64(b.minSegment), min(total/2, maxCleanInterval))
+	b.editor.Churn, b.cleanAfter = 0, max(2*int64(b.minSegment), min(total/4, maxCleanInterval))
 	return unused
 }
 

@@ -9,7 +9,7 @@ import (
 
 // defragVersions is how many versions in turn must become the oldest in use. The first
 // has the cleaned trees. The second is frozen after the deletions were saved, so its
-// snapshot pins none of the deleted rows, and saving it drops the unused segments.
+// snapshot pins none of the deleted rows, and saving it drops the remaining unused segments.
 const defragVersions = 2
 
 // Defrag frees the disk space of a keyspace's deleted rows and of unused tree nodes.
@@ -41,9 +41,7 @@ func (e *Engine) DiskBytes(keyspace wire.Digest) int64 {
 
 // Defragment starts on a keyspace that stores about live bytes. The caller calls Step until it is done.
 func (e *Engine) Defragment(keyspace wire.Digest, live int64) *Defrag {
-	e.fetched = nil // cleaning would not see these
 	e.o.Run(e.builder.forceClean, func() {})
-	e.clean()
 	return &Defrag{e: e, prefix: keyspacePrefix(keyspace), live: live, versions: defragVersions, after: e.garbage.newest}
 }
 

@@ -62,9 +62,9 @@ type Engine struct {
 	slot       uint32     // counts EndSlot
 	unsaved    []*Version // oldest first
 	frozenSize int        // bytes of their buffers
-	saved      trees
-	partial    bool // rows and trees may disagree, and reads find nothing
-	suspect    bool // the trees were not verified by this process, and are partial
+	saved      trees      // of the newest version whose save has begun
+	partial    bool       // rows and trees may disagree, and reads find nothing
+	suspect    bool       // the trees were not verified by this process, and are partial
 
 	iterators []*iterator // one for each depth of nested scans
 	scans     int         // in progress

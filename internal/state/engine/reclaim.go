@@ -53,10 +53,10 @@ func (r *reclaimer) oldest() uint64 {
 	return r.saved
 }
 
-// collect returns the segments that may be dropped now, and forgets them.
-func (r *reclaimer) collect() (drop []uint32) {
+// collect returns the segments that may be dropped once a version is saved, and forgets them.
+func (r *reclaimer) collect(saved uint64) (drop []uint32) {
 	r.unused = slices.DeleteFunc(r.unused, func(s unusedSegment) bool {
-		if s.after >= r.saved || slices.ContainsFunc(r.pinned, func(p pin) bool { return p.version <= s.after && s.number <= p.lastSegment }) {
+		if s.after >= saved || slices.ContainsFunc(r.pinned, func(p pin) bool { return p.version <= s.after && s.number <= p.lastSegment }) {
 			return false
 		}
 		drop = append(drop, s.number)
@@ -71,7 +71,7 @@ func (e *Engine) Reclaim() {
 	if len(e.unsaved) > 0 || e.partial {
 		return
 	}
-	if drop := e.garbage.collect(); len(drop) > 0 {
+	if drop := e.garbage.collect(e.garbage.saved); len(drop) > 0 {
 		batch := e.backend.NewBatch(0)
 		batch.SetApplied(e.o.Store.Applied(), drop)
 		batch.Commit()

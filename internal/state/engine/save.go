@@ -24,13 +24,17 @@ func (e *Engine) Freeze(seq uint64, record []byte) *Version {
 
 // Hash computes v's trees in the background and calls done with the state root, unless
 // the engine fails. stagger, if not nil, wraps the work.
+//
+// The same job cleans the segments, so that v needs none of those that it empties.
 func (e *Engine) Hash(v *Version, boundary bool, stagger func(func()) func(), done func(root wire.Digest)) {
 	b := &e.builder
 	v.boundary = boundary
 	var root wire.Digest
 	var lastSegment uint32
+	var unused []uint32
 	work := func() {
 		b.apply(v.own.changes(), boundary)
+		unused = b.clean()
 		check(e.backend, b.editor.Err)
 		v.trees, v.replaced = b.trees, b.editor.Finish()
 		root, lastSegment = v.Head().Root(), b.lastSegment()
@@ -41,21 +45,11 @@ func (e *Engine) Hash(v *Version, boundary bool, stagger func(func()) func(), do
 	e.o.Run(work, func() {
 		if v.hashed = e.Err() == nil; v.hashed {
 			e.garbage.built(v.number, lastSegment)
+			e.garbage.unusedAfter(v.number-1, unused)
 			done(root)
 			e.SaveUpTo(0)
-			e.clean()
 		}
 	})
-}
-
-// clean queues a cleaning. Versions frozen so far are hashed before it and keep their addresses.
-func (e *Engine) clean() {
-	b, after := &e.builder, e.garbage.newest
-	var unused []uint32
-	e.o.Run(func() {
-		unused = b.clean()
-		check(e.backend, b.editor.Err)
-	}, func() { e.garbage.unusedAfter(after, unused) })
 }
 
 // Release ends the use of v. No job may still be reading it.
@@ -70,16 +64,21 @@ func (e *Engine) SaveUpTo(seq uint64) {
 	e.saveUpTo = max(e.saveUpTo, seq)
 	for _, v := range slices.Clone(e.unsaved) {
 		if v.hashed && !v.saving && v.seq <= e.saveUpTo {
-			e.save(v)
+			// The release of the previous version may be waiting for the jobs that read it.
+			// Queueing behind them lets this save drop that version's segments.
+			v.saving = true
+			e.o.Run(func() {}, func() { e.save(v) })
 		}
 	}
 }
 
 // save writes v's buffer to the backend. Reads may see the batch at any moment, because
-// the buffer hides the rows that it changes until the job has finished.
+// the buffer hides the rows that it changes until the job has finished. For the same
+// reason they can use v's trees at once, and they must: the batch drops older segments.
 func (e *Engine) save(v *Version) {
-	v.saving = true
-	drop := e.garbage.collect()
+	e.saved = v.trees
+	e.tiersChanged()
+	drop := e.garbage.collect(v.number)
 	e.o.Run(func() {
 		if e.native {
 			e.store(v, drop)
@@ -91,7 +90,7 @@ func (e *Engine) save(v *Version) {
 			e.store(v, drop)
 		}
 		e.unsaved, e.frozenSize = slices.Delete(e.unsaved, 0, 1), e.frozenSize-v.own.size
-		e.saved, e.garbage.saved, e.gaps.list = v.trees, v.number, nil
+		e.garbage.saved, e.gaps.list = v.number, nil
 		e.backend.Evict(v.replaced)
 		v.own, v.replaced = nil, nil
 		e.tiersChanged()
