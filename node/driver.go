@@ -102,11 +102,12 @@ func (n *Node) inRound(do func()) {
 	}
 }
 
-// relink brings links, admission, write buffers and signature tables in line with the groups and the directory.
+// relink brings links, admission, memory shares and signature tables in line with the groups and the directory.
 func (n *Node) relink() {
 	var members []*peer
 	var keys []auth.PublicKey
 	for _, r := range n.replicas {
+		r.store.rows.LimitMemTable(n.disk.memory.MemTable(len(n.replicas)))
 		if r.host != nil {
 			r.host.Plane().SetJournal(n.disk.memory.WriteBuffers(len(n.replicas)))
 		}

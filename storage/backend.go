@@ -68,14 +68,18 @@ func (s *seeker) Close() {
 	}
 }
 
-// NewBatch implements rowstore.Backend.
-func (b backend) NewBatch(size int) rowstore.Batch {
-	return &rowBatch{r: b.PebbleRows, batch: b.db.NewBatchWithSize(size)}
+// sink takes the keys of one atomic change. It is a *pebble.Batch or an *ingestion.
+type sink interface {
+	Set(key, value []byte, _ *pebble.WriteOptions) error
+	Delete(key []byte, _ *pebble.WriteOptions) error
+	Commit(*pebble.WriteOptions) error
+	Close() error
 }
 
+// rowBatch is what both kinds of batch share.
 type rowBatch struct {
 	r       *PebbleRows
-	batch   *pebble.Batch
+	sink    sink
 	key     []byte
 	applied *uint64
 }
@@ -85,46 +89,87 @@ func (b *rowBatch) rowKey(key []byte) []byte {
 	return b.key
 }
 
-// Set implements rowstore.Batch.
-func (b *rowBatch) Set(key, value []byte) { b.r.check(b.batch.Set(b.rowKey(key), value, nil)) }
+// Set implements rowstore.SortedBatch.
+func (b *rowBatch) Set(key, value []byte) { b.r.check(b.sink.Set(b.rowKey(key), value, nil)) }
 
-// Delete implements rowstore.Batch.
-func (b *rowBatch) Delete(key []byte) { b.r.check(b.batch.Delete(b.rowKey(key), nil)) }
+// Delete implements rowstore.SortedBatch.
+func (b *rowBatch) Delete(key []byte) { b.r.check(b.sink.Delete(b.rowKey(key), nil)) }
 
-// DeleteRange implements rowstore.Batch.
-func (b *rowBatch) DeleteRange(lo, hi []byte) {
-	b.r.check(b.batch.DeleteRange(bytes.Clone(b.rowKey(lo)), b.rowKey(hi), nil))
-}
-
-// SetApplied implements rowstore.Batch.
+// SetApplied implements rowstore.SortedBatch. Its keys ascend, and sort before all rows.
 func (b *rowBatch) SetApplied(seq uint64, drop []uint32) {
 	table, err := b.r.trees.nextTable(drop)
 	b.applied = &seq
-	b.r.check(errors.Join(err, b.batch.Set(treesKey, table, nil), b.batch.Set(layoutKey, []byte{treeLayout}, nil),
-		b.batch.Set(appliedKey, binary.BigEndian.AppendUint64(nil, seq), nil)))
+	b.r.check(errors.Join(err, b.sink.Set(appliedKey, binary.BigEndian.AppendUint64(nil, seq), nil),
+		b.sink.Set(layoutKey, []byte{treeLayout}, nil), b.sink.Set(treesKey, table, nil)))
 }
 
-// minDroppedBytes is how much garbage may wait for Pebble's next flush in a small store.
-const minDroppedBytes = 128 << 20
-
-// Commit implements rowstore.Batch.
+// Commit implements rowstore.SortedBatch.
 func (b *rowBatch) Commit() {
 	r := b.r
 	if r.Err() == nil {
-		r.check(b.batch.Commit(pebble.NoSync))
+		r.check(b.sink.Commit(pebble.NoSync))
 	}
-	if r.check(b.batch.Close()); b.applied == nil || r.Err() != nil {
+	if r.check(b.sink.Close()); b.applied == nil || r.Err() != nil {
 		return
 	}
 	r.applied.Store(*b.applied)
-	if !r.trees.syncing.TryLock() { // a later commit reclaims
-		return
+	if r.trees.syncing.TryLock() { // else a later commit reclaims
+		r.reclaim()
+		r.trees.syncing.Unlock()
 	}
-	r.reclaim()
-	r.trees.syncing.Unlock()
-	if live, dropped := r.trees.sizes(); dropped > max(live, minDroppedBytes) {
-		_, err := r.db.AsyncFlush()
-		r.check(err)
+}
+
+// NewBatch implements rowstore.Backend.
+func (b backend) NewBatch(size int) rowstore.Batch {
+	batch := b.db.NewBatchWithSize(size)
+	return &memTableBatch{rowBatch{r: b.PebbleRows, sink: batch}, batch}
+}
+
+// memTableBatch is a batch that goes into Pebble's memtable.
+type memTableBatch struct {
+	rowBatch
+	batch *pebble.Batch
+}
+
+// DeleteRange implements rowstore.Batch.
+func (b *memTableBatch) DeleteRange(lo, hi []byte) {
+	b.r.check(b.batch.DeleteRange(bytes.Clone(b.rowKey(lo)), b.rowKey(hi), nil))
+}
+
+// Commit implements rowstore.Batch.
+func (b *memTableBatch) Commit() {
+	size := b.batch.Len()
+	b.rowBatch.Commit()
+	b.r.buffered(size)
+}
+
+// NewSortedBatch implements rowstore.Backend. One that is half of a flush by itself
+// bypasses the memtable.
+func (b backend) NewSortedBatch(size int) rowstore.SortedBatch {
+	if int64(size) < b.growth.flushBytes()/2 {
+		return reclaimingBatch{b.NewBatch(size), b.PebbleRows}
+	}
+	return reclaimingBatch{&rowBatch{r: b.PebbleRows, sink: newIngestion(b.PebbleRows)}, b.PebbleRows}
+}
+
+// reclaimingBatch is a batch whose caller can wait for the disk.
+type reclaimingBatch struct {
+	rowstore.SortedBatch
+	r *PebbleRows
+}
+
+// Dropped tree files may wait for the next flush while they are below both of these.
+const (
+	minDroppedBytes = 16 << 20
+	droppedShare    = 4 // part of the tree files in use
+)
+
+// Commit implements rowstore.SortedBatch. It flushes if that frees much space.
+func (b reclaimingBatch) Commit() {
+	b.SortedBatch.Commit()
+	if live, dropped := b.r.trees.sizes(); dropped > max(live/droppedShare, minDroppedBytes) {
+		_, err := b.r.Flush()
+		b.r.check(err)
 	}
 }
 

@@ -13,6 +13,10 @@ import (
 type Cache struct {
 	blocks *pebble.Cache
 
+	growing sync.Mutex
+	stored  int64  // bytes of the tables of all stores
+	release func() // ends the reservation of the part of blocks that they do not need yet
+
 	mu          sync.Mutex
 	nodes       map[nodeKey][]byte
 	size, limit int64 // bytes of nodes
@@ -24,9 +28,25 @@ type nodeKey struct {
 }
 
 // NewCache returns a cache with the given limits. Pebble counts the memtables of all
-// stores against blockBytes.
+// stores against blockBytes, of which small stores use only a part.
 func NewCache(blockBytes, nodeBytes int64) *Cache {
-	return &Cache{blocks: pebble.NewCache(blockBytes), nodes: map[nodeKey][]byte{}, limit: nodeBytes}
+	return &Cache{blocks: pebble.NewCache(blockBytes), release: func() {}, nodes: map[nodeKey][]byte{}, limit: nodeBytes}
+}
+
+// The block cache may use minBlockBytes and a part of what is stored. The page cache has
+// the same blocks, so a scan of a small store should not copy all of it.
+const (
+	minBlockBytes = 16 << 20
+	cachedShare   = 4
+)
+
+// grow notes that the stores' tables have grown by so many bytes, or shrunk.
+func (c *Cache) grow(bytes int64) {
+	c.growing.Lock()
+	defer c.growing.Unlock()
+	c.stored += bytes
+	c.release()
+	c.release = c.blocks.Reserve(int(max(c.blocks.MaxSize()-minBlockBytes-c.stored/cachedShare, 0)))
 }
 
 // Close releases the cache once the stores that use it are closed too.

@@ -109,10 +109,9 @@ func (g gate) Rename(oldname, newname string) error {
 	return g.do(func() error { return g.FS.Rename(oldname, newname) })
 }
 
-// Link implements vfs.FS.
-func (g gate) Link(oldname, newname string) error {
-	return g.do(func() error { return g.FS.Link(oldname, newname) })
-}
+// Link implements vfs.FS. Pebble links only the tables that it ingests, and then removes
+// their old names. A rename does both, also on file systems without hard links.
+func (g gate) Link(oldname, newname string) error { return g.Rename(oldname, newname) }
 
 // MkdirAll implements vfs.FS.
 func (g gate) MkdirAll(dir string, perm os.FileMode) error {

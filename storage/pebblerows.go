@@ -34,7 +34,7 @@ func damaged(err error) error {
 	return err
 }
 
-// PebbleOptions bound the memory of PebbleRows, in bytes.
+// PebbleOptions bound the memory of PebbleRows, in bytes. A small store uses less.
 type PebbleOptions struct {
 	MemTableBytes uint64 // written rows held until a flush; 0: DefaultMemTableBytes
 	CacheBytes    int64  // blocks read from disk; 0: DefaultCacheBytes
@@ -76,6 +76,7 @@ type PebbleRows struct {
 	values   arena  // of reads since the last write
 	trees    treeFiles
 	scrubbed treeScrub
+	growth   growth
 
 	compaction compaction
 
@@ -134,6 +135,8 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	if err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
+	r.LimitMemTable(int64(o.MemTableBytes))
+	r.measure()
 	return r, nil
 }
 
@@ -348,7 +351,7 @@ func (r *PebbleRows) Flush() (applied uint64, err error) {
 		return 0, err
 	}
 	applied = r.applied.Load()
-	done, err := r.db.AsyncFlush()
+	done, err := r.startFlush()
 	if err != nil {
 		r.fail(err)
 		return 0, r.Err()
@@ -370,6 +373,7 @@ func (r *PebbleRows) Snapshot() machine.Snapshot { return &pebbleReader{r: r, at
 func (r *PebbleRows) Close() error {
 	r.compaction.stop()
 	r.closing.Store(true)
+	r.setStored(0)
 	failed := r.Err()
 	err := errors.Join(r.batch.Close(), r.db.Close(), r.trees.close())
 	if failed != nil {

@@ -72,10 +72,11 @@ func readBackFile(fsys FS, path string) error {
 // though it is told to write none: for one that it finds it flushes an empty table
 // before it opens, and if the disk fails at that it tries for ever. The other
 // repeats its options, and can only be damaged: ours are fixed by rowsFormat.
+// It also removes the tables of an ingestion that was interrupted.
 func dropNeedless(fsys FS, dir string) error {
 	names, err := fsys.List(dir)
 	for _, name := range names {
-		if err == nil && (strings.HasSuffix(name, ".log") || strings.HasPrefix(name, "OPTIONS-")) {
+		if err == nil && (strings.HasSuffix(name, ".log") || strings.HasPrefix(name, "OPTIONS-") || strings.HasPrefix(name, ingestPrefix)) {
 			err = fsys.Remove(fsys.PathJoin(dir, name))
 		}
 	}

@@ -138,18 +138,26 @@ func (e *Engine) Buffered() (rows, size int) { return e.active.rows, e.active.si
 // Local starts a batch for rows that are not replicated. The caller commits it at once.
 func (e *Engine) Local() rowstore.Batch { return e.backend.NewBatch(0) }
 
-// commit ends a batch with the record and the trees of a slot.
-func (e *Engine) commit(batch rowstore.Batch, seq uint64, record []byte, t trees, drop []uint32) {
-	batch.Set(RecordKey(e.o.Group), record)
-	batch.Set(groupKey(spaceTrees, e.o.Group), t.encode(e.native))
-	batch.SetApplied(seq, drop)
+// commit stores v's record, its own rows that did not spill, and its trees, in key order.
+func (e *Engine) commit(batch rowstore.SortedBatch, v *Version, drop []uint32) {
+	batch.SetApplied(v.seq, drop)
+	batch.Set(RecordKey(e.o.Group), v.record)
+	for key, c := range v.own.cells {
+		switch c.kind {
+		case inline:
+			batch.Set(key, v.own.bytes(c.value))
+		case deleted:
+			batch.Delete(key)
+		}
+	}
+	batch.Set(groupKey(spaceTrees, e.o.Group), v.trees.encode(e.native))
 	batch.Commit()
 }
 
 // reset makes the builder's trees the saved ones. Nothing may be buffered.
 func (e *Engine) reset(seq uint64, record []byte, how Transition) {
 	e.saved, e.partial, e.caches, e.gaps.list = e.builder.trees, how == Invalidated, nil, nil
-	e.commit(e.backend.NewBatch(0), seq, record, e.saved, nil)
+	e.commit(e.backend.NewBatch(0), &Version{seq: seq, record: record, own: &buffer{}, trees: e.saved}, nil)
 	if e.startBuffer(seq); e.observer != nil {
 		e.observer.Reached(seq, record, how)
 	}

@@ -99,16 +99,7 @@ func (e *Engine) save(v *Version) {
 
 func (e *Engine) store(v *Version, drop []uint32) {
 	b := v.own
-	batch := e.backend.NewBatch(b.size)
-	for key, c := range b.cells {
-		switch c.kind {
-		case inline:
-			batch.Set(key, b.bytes(c.value))
-		case deleted:
-			batch.Delete(key)
-		}
-	}
-	e.commit(batch, v.seq, v.record, v.trees, drop)
+	e.commit(e.backend.NewSortedBatch(b.size), v, drop)
 	for key, c := range b.cells {
 		if c.kind != spilled {
 			continue

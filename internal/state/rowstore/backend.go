@@ -78,6 +78,9 @@ type Backend interface {
 	Snapshot() machine.Snapshot
 	// NewBatch starts a batch of roughly size bytes.
 	NewBatch(size int) Batch
+	// NewSortedBatch is NewBatch for a caller that calls SetApplied first, writes strictly
+	// ascending keys, and can wait for the disk. A large one then needs no memory.
+	NewSortedBatch(size int) SortedBatch
 	// Fail stops the backend: it commits nothing afterwards.
 	Fail(err error)
 	// Err returns the first failure.
@@ -90,15 +93,20 @@ type Reader interface {
 	Close()
 }
 
-// Batch is an atomic change. It copies its arguments.
+// Batch is an atomic change in any order, whose Commit does not wait for the disk.
 type Batch interface {
+	SortedBatch
+	DeleteRange(lo, hi []byte)
+}
+
+// SortedBatch is an atomic change. It copies its arguments.
+type SortedBatch interface {
 	Set(key, value []byte)
 	Delete(key []byte)
-	DeleteRange(lo, hi []byte)
 	// SetApplied records the slot of the stored state, and deletes segments that neither
 	// this state nor any reader needs.
 	SetApplied(seq uint64, drop []uint32)
-	// Commit applies the batch without waiting for the disk.
+	// Commit applies the batch. It need not be durable afterwards.
 	Commit()
 }
 

@@ -108,6 +108,9 @@ func (peeker) Close() {}
 // NewBatch implements Backend.
 func (e *emulated) NewBatch(int) Batch { return &emulatedBatch{e, e.Applied()} }
 
+// NewSortedBatch implements Backend.
+func (e *emulated) NewSortedBatch(size int) SortedBatch { return e.NewBatch(size) }
+
 // emulatedBatch is the Store's open step.
 type emulatedBatch struct {
 	*emulated

@@ -1,0 +1,52 @@
+package storage
+
+import "sync/atomic"
+
+// growth makes a store's memory follow its size. Pebble doubles a memtable whenever it
+// fills, up to a limit that is fixed when the store opens, and never shrinks it. So a small
+// store flushes before its memtable fills. That is cheap, because what a flush costs later
+// is the tables that it is merged into.
+type growth struct {
+	limit    atomic.Int64 // bytes of a memtable
+	stored   atomic.Int64 // bytes of tables, when they were last measured
+	buffered atomic.Int64 // bytes committed since the last flush that was asked for
+}
+
+const (
+	minFlushBytes = 1 << 20
+	flushShare    = 32 // a flush is this part of the store, which bounds the write amplification
+)
+
+// flushBytes returns how many bytes of batches are worth a flush.
+func (g *growth) flushBytes() int64 {
+	return min(max(g.stored.Load()/flushShare, minFlushBytes), g.limit.Load()/2)
+}
+
+// LimitMemTable changes the size up to which memtables grow, when the store's share of
+// memory changes. It cannot exceed PebbleOptions.MemTableBytes, and a memtable that is
+// larger already keeps its size.
+func (r *PebbleRows) LimitMemTable(bytes int64) { r.growth.limit.Store(bytes) }
+
+// buffered counts a batch that went into the memtable, and starts a flush if one is due.
+func (r *PebbleRows) buffered(bytes int) {
+	if g := &r.growth; g.buffered.Add(int64(bytes)) >= g.flushBytes() && r.Err() == nil {
+		_, err := r.startFlush()
+		r.check(err)
+	}
+}
+
+// startFlush returns a channel that is closed once all batches so far are durable.
+func (r *PebbleRows) startFlush() (done <-chan struct{}, err error) {
+	r.growth.buffered.Store(0)
+	r.measure()
+	return r.db.AsyncFlush()
+}
+
+// measure notes the size of the store's tables.
+func (r *PebbleRows) measure() {
+	size, err := r.db.EstimateDiskUsage([]byte{ownPrefix}, []byte{endPrefix})
+	r.check(err)
+	r.setStored(int64(size))
+}
+
+func (r *PebbleRows) setStored(size int64) { r.trees.cache.grow(size - r.growth.stored.Swap(size)) }
