@@ -10,12 +10,12 @@ import (
 
 // A shrunk log has no spares, grows out of its small segment, and replays whole.
 func TestShrunkLog(t *testing.T) {
-	o := LogOptions{Dir: t.TempDir(), SegmentBytes: 1 << 20}
+	o := LogOptions{Dir: t.TempDir(), SegmentBytes: shrunkShare * BlockSize}
 	l, err := OpenLog(o, true, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.Append(make([]byte, 700_000))
+	l.Append(make([]byte, o.SegmentBytes*2/3))
 	_, err = l.Sync()
 	want := [][]byte{[]byte("retained")}
 	l.Shrink()

@@ -12,7 +12,7 @@ import (
 )
 
 // DefaultSegmentBytes is the size of a log segment if LogOptions names none.
-const DefaultSegmentBytes = 64 << 20
+const DefaultSegmentBytes = 16 << 20
 
 // Errors of the node log.
 var (
@@ -152,8 +152,8 @@ func (l *Log) ahead(end int64) (zeros int64) {
 	return zeros
 }
 
-// zeroedShare is the part of a segment that is written ahead: 1/256.
-const zeroedShare = 256
+// zeroedShare is the part of a segment that is written ahead: 1/64.
+const zeroedShare = 64
 
 // write puts whole blocks, which end with position last, behind the log (L5)
 // and makes them durable (L1).

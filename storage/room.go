@@ -12,10 +12,10 @@ import (
 
 // Bounds of a Room, in bytes.
 const (
-	reserveBytes = DefaultSegmentBytes // of the reserve: a new log segment always finds room
-	leastBytes   = 2 * reserveBytes    // free below which a small disk is full
-	lastBytes    = 32 << 20            // free below which nothing more may be written
-	fullShare    = 20                  // a larger disk is full when less than one part of so many is free
+	reserveBytes = 64 << 20         // of the reserve: a new log segment always finds room
+	leastBytes   = 2 * reserveBytes // free below which a small disk is full
+	lastBytes    = 32 << 20         // free below which nothing more may be written
+	fullShare    = 20               // a larger disk is full when less than one part of so many is free
 )
 
 // ErrFull says that the reserve is used up.

@@ -40,7 +40,7 @@ const (
 	spareName    = "%016x.spare"
 
 	maxSegments = 1<<16 - 1
-	maxSpares   = 2
+	maxSpares   = 8
 	entrySize   = 3 * 8
 )
 
