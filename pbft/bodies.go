@@ -138,7 +138,7 @@ func (r *Replica) runDeferred() {
 // checkpoint and new view; wants that still matter are made again, here or by
 // the next input that needs them.
 func (r *Replica) sweep() {
-	r.store.Trim(r.log.low)
+	r.trimArchive()
 	r.store.Sweep(func(keep func(wire.Digest)) {
 		r.log.compact(r.exec.ordered, r.history.keep, keep)
 		r.views.batches(keep)

@@ -5,6 +5,17 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
+// trimArchive keeps executed slots below the stable checkpoint only while a peer lags,
+// or while Carry needs them. A peer that lies about its progress can at worst make
+// the archive grow to its bounds.
+func (r *Replica) trimArchive() {
+	var needless Seq
+	if !r.wal.carryFailed {
+		needless = r.catchUp.slowest(r.log.low)
+	}
+	r.store.Trim(r.log.low, needless)
+}
+
 // Carry appends to out the records that must stand in a log from which all
 // older ones are dropped (D4): D, the view with its view-change and NewView,
 // the stable certificate, own checkpoints above it, own votes of this view,
@@ -14,8 +25,10 @@ import (
 func (r *Replica) Carry(flushed Seq, out *Effects) bool {
 	from := min(r.checkpoints.stableSeq(), flushed, r.log.low) + 1
 	if r.exec.ordered > flushed && r.store.Executed(flushed+1) == nil || r.exec.ordered > r.log.low && r.store.Executed(r.log.low+1) == nil {
+		r.wal.carryFailed = true
 		return false
 	}
+	r.wal.carryFailed = false
 	r.wal.carryMark(out)
 	if r.view > 0 {
 		var f *wire.Frame

@@ -93,6 +93,16 @@ func (c *catchUp) finishJoining() bool {
 	return done
 }
 
+// slowest is the highest slot up to limit that all peers say they executed.
+func (c *catchUp) slowest(limit Seq) Seq {
+	for id := range c.peers {
+		if id != c.self {
+			limit = min(limit, c.peers[id].executed)
+		}
+	}
+	return limit
+}
+
 // witnessed is the highest slot that f+1 peers say they executed.
 func (c *catchUp) witnessed() Seq {
 	return vouched(c.n, c.self, func(id int) Seq { return c.peers[id].executed })

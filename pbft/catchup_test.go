@@ -153,3 +153,41 @@ func TestOneSlotLateIsNotLost(t *testing.T) {
 		t.Fatalf("slot 64 is forgotten in the moment in which checkpoint 64 becomes stable, with 20 slots of 1 MiB executed above it: a replica that still lacks one body of slot 64 can never catch up")
 	}
 }
+
+// The archive reaches below the stable checkpoint only while somebody may need it.
+func TestArchiveFollowsTheSlowestPeer(t *testing.T) {
+	w := newWorld(4)
+	r := w.replica(1, nil)
+	r.eff = &Effects{}
+	late := 2 * r.p.Window
+	advance := func(to Seq, peers ...int) {
+		for seq := r.exec.ordered + 1; seq <= to; seq++ {
+			r.deliver(seq, wire.Digest{}, r.store.Batch(wire.Digest{}))
+		}
+		for _, id := range peers {
+			r.catchUp.reached(id, to)
+		}
+		r.adopt(w.stable(to))
+	}
+	oldest := func(want Seq, why string) {
+		t.Helper()
+		if r.store.Executed(want) == nil || r.store.Executed(want-1) != nil {
+			t.Fatalf("%s: the archive does not begin at slot %d", why, want)
+		}
+	}
+	advance(2*late, 0, 2, 3)
+	oldest(late+1, "no peer lags")
+	advance(4*late, 0, 2)
+	oldest(2*late+1, "a peer lags")
+	advance(6*late, 0, 2, 3)
+	oldest(5*late+1, "the peer has caught up")
+	if r.Carry(4*late, &Effects{}) {
+		t.Fatal("D4: the log may be truncated although only it has slots that the rows lack")
+	}
+	advance(8*late, 0, 2, 3)
+	if !r.Carry(6*late, &Effects{}) {
+		t.Fatal("a flush that always takes a checkpoint interval never lets the log be truncated")
+	}
+	advance(10*late, 0, 2, 3)
+	oldest(9*late+1, "the log was truncated")
+}

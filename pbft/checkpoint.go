@@ -146,6 +146,7 @@ func (r *Replica) onCheckpoint(m *Message, k *Checkpoint) {
 		return
 	}
 	r.catchUp.reached(m.Author(), k.Seq)
+	r.trimArchive() // the last vote may come after the checkpoint is stable
 	r.tally(k.Seq)
 	r.transfer()
 }

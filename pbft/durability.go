@@ -19,6 +19,8 @@ type durability struct {
 
 	abstainIn View // in this view,
 	abstain   Seq  // up to this slot, only votes found in the log may be sent
+
+	carryFailed bool // the last Carry lacked executed slots that the rows did not have yet
 }
 
 // await is what becomes true once a record is durable.

@@ -122,7 +122,7 @@ func (r *Replica) deliver(seq Seq, d wire.Digest, b *content.Batch) {
 	r.eff.Execute = append(r.eff.Execute, r.exec.advance(&r.p, seq, d, b, r.now))
 	r.catchUp.executed(seq, r.checkpoints.stableSeq())
 	r.store.Archive(seq, d, b)
-	r.store.Trim(r.log.low) // one who catches up would keep all that others did
+	r.trimArchive() // one who catches up would keep all that others did
 	r.log.proposeAbove(seq)
 	r.pool.executed(seq, b.Bodies, r.judgeNow, r.monitor.requestExecuted)
 	s := r.log.peek(seq)

@@ -334,7 +334,7 @@ func (s *Restore) replay(r *Replica) {
 		}
 		r.deliver(seq, s.executed[seq], b)
 	}
-	r.store.Trim(r.log.low)
+	r.trimArchive()
 }
 
 // batch returns the whole batch that the log says was executed at seq, or nil.

@@ -47,9 +47,10 @@ func (t *Store) Archive(seq message.Seq, digest wire.Digest, b *Batch) {
 
 // Trim drops the oldest slots beyond the bounds, but none above low, whose
 // bodies the log must carry, and not the 2 W below it, for who is a little late.
-func (t *Store) Trim(low message.Seq) {
+// It drops those up to needless even within the bounds.
+func (t *Store) Trim(low, needless message.Seq) {
 	a := &t.archive
-	for len(a.slots) > 0 && a.slots[0].seq+2*t.p.Window <= low && (message.Seq(len(a.slots)) > t.kept || a.size > archiveSize) {
+	for len(a.slots) > 0 && a.slots[0].seq+2*t.p.Window <= low && (a.slots[0].seq <= needless || message.Seq(len(a.slots)) > t.kept || a.size > archiveSize) {
 		a.drop()
 	}
 }
