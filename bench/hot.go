@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -36,7 +37,7 @@ func hot(ctx context.Context, o options, l *lab) (*report, error) {
 		}
 	}
 	r := &report{xLabel: "callers", yLabel: "puts per second"}
-	r.table("Workload", "Callers", "System", "Ops/s", "× etcd", "p50 ms", "p99 ms", "Server CPU µs/op", "Memory MiB")
+	r.table("Workload", "Callers", "System", "Ops/s", "× etcd", "p50 ms", "p99 ms", "Server CPU µs/op", "Memory MiB", "MiB per server")
 	for _, m := range []mix{{name: "put", putPercent: 100}, {name: "get"}, {name: "mixed", putPercent: 50}} {
 		for _, m.callers = range []int{1, 64, maxCallers} {
 			if err := m.compare(ctx, o, systems, r); err != nil {
@@ -44,7 +45,29 @@ func hot(ctx context.Context, o options, l *lab) (*report, error) {
 			}
 		}
 	}
-	return r, nil
+	return r, reportIdle(ctx, idleTurns*o.turn, systems, r)
+}
+
+// idleTurns is how many turns without load pass before memory counts as idle.
+const idleTurns = 2
+
+func reportIdle(ctx context.Context, rest time.Duration, systems []*system, r *report) error {
+	select {
+	case <-time.After(rest):
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	r.table("System", "Idle MiB per server", "× etcd")
+	var etcd float64
+	for _, s := range systems {
+		u, err := s.usage()
+		if err != nil {
+			return fmt.Errorf("%s: %w", s.name, err)
+		}
+		etcd = cmp.Or(etcd, u.serverMiB)
+		r.row([]string{s.name}, u.serverMiB, u.serverMiB/etcd)
+	}
+	return nil
 }
 
 // startClusters returns etcd first.
@@ -74,8 +97,8 @@ func (l *lab) startClusters(ctx context.Context, o options) ([]*system, error) {
 
 // sample accumulates the turns of one system.
 type sample struct {
-	latencies                        []time.Duration
-	seconds, cpuSeconds, residentMiB float64
+	latencies                                   []time.Duration
+	seconds, cpuSeconds, residentMiB, serverMiB float64
 }
 
 func (s *sample) rate() float64 { return float64(len(s.latencies)) / s.seconds }
@@ -102,7 +125,7 @@ func (m mix) compare(ctx context.Context, o options, systems []*system, r *repor
 			continue
 		}
 		r.row([]string{m.name, fmt.Sprint(m.callers), systems[i].name}, x.rate(), x.rate()/samples[0].rate(),
-			x.percentileMillis(50), x.percentileMillis(99), 1e6*x.cpuSeconds/float64(len(x.latencies)), x.residentMiB)
+			x.percentileMillis(50), x.percentileMillis(99), 1e6*x.cpuSeconds/float64(len(x.latencies)), x.residentMiB, x.serverMiB)
 		if m.putPercent == 100 {
 			r.point(systems[i].name, float64(m.callers), x.rate())
 		}
@@ -132,7 +155,7 @@ func (m mix) turn(ctx context.Context, s *system, duration time.Duration, into *
 	after, err := s.usage()
 	into.latencies = append(into.latencies, slices.Concat(latencies...)...)
 	into.cpuSeconds += after.cpuSeconds - before.cpuSeconds
-	into.residentMiB = max(into.residentMiB, after.residentMiB)
+	into.residentMiB, into.serverMiB = max(into.residentMiB, after.residentMiB), max(into.serverMiB, after.serverMiB)
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/prometheus/procfs"
@@ -36,10 +37,11 @@ type system struct {
 	bulk    bulkStore // nil for hashicorp/raft
 }
 
-// usage is the sum over a system's servers.
-type usage struct{ cpuSeconds, residentMiB, diskMiB float64 }
+// usage is the sum over a system's servers. serverMiB is the resident memory of the median one.
+type usage struct{ cpuSeconds, residentMiB, serverMiB, diskMiB float64 }
 
 func (s *system) usage() (u usage, err error) {
+	var resident []float64
 	for _, server := range s.servers {
 		process, err := procfs.NewProc(server.Pid())
 		if err != nil {
@@ -50,7 +52,11 @@ func (s *system) usage() (u usage, err error) {
 			return u, err
 		}
 		u.cpuSeconds += stat.CPUTime()
-		u.residentMiB += float64(stat.ResidentMemory()) / (1 << 20)
+		mib := float64(stat.ResidentMemory()) / (1 << 20)
+		u.residentMiB, resident = u.residentMiB+mib, append(resident, mib)
+	}
+	if slices.Sort(resident); len(resident) > 0 {
+		u.serverMiB = resident[len(resident)/2]
 	}
 	err = filepath.WalkDir(s.dir, func(path string, _ fs.DirEntry, err error) error {
 		var stat syscall.Stat_t
