@@ -41,8 +41,14 @@ func crashAtEveryStep(t *testing.T, disk *storage.CrashFS, work func(*storage.Pe
 }
 
 func TestPowerLossAtEveryStep(t *testing.T) {
+	t.Run("memtable", func(t *testing.T) { losePower(t, 1<<20) })
+	t.Run("ingestion", func(t *testing.T) { losePower(t, 16<<10) }) // of the larger checkpoints
+}
+
+func losePower(t *testing.T, memTableBytes int64) {
 	slots, flushed := history(2, 20, 160), uint64(0)
 	crashAtEveryStep(t, newDisk(1), func(store *storage.PebbleRows) error {
+		store.LimitMemTable(memTableBytes)
 		r := must(start(t, slots, Options{Store: store, BufferBytes: 4000}))
 		defer r.stop()
 		for flushed = 0; r.seq < 20; flushed = store.Applied() {

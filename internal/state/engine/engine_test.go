@@ -21,7 +21,9 @@ func TestEngineMatchesModel(t *testing.T) {
 		slots, random := history(seed, 80, 900), rand.New(rand.NewPCG(seed, 3))
 		var store storage.Store = storage.NewMemRows()
 		if seed%2 == 0 {
-			store = must(openPebble(newDisk(seed)))
+			rows := must(openPebble(newDisk(seed)))
+			rows.LimitMemTable(64 << 10) // so that the larger checkpoints are ingested
+			store = rows
 		}
 		o := Options{Store: store, BufferBytes: []int{1, 40_000, 0}[seed%3]}
 		r := must(start(t, slots, o))

@@ -1,0 +1,108 @@
+package storage
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/state/rowstore"
+)
+
+// setRandom writes ascending keys with so many KiB that do not compress.
+func setRandom(batch rowstore.SortedBatch, prefix string, kib int) {
+	value := make([]byte, 1<<10)
+	for i := range kib {
+		_, _ = rand.Read(value) // it never fails
+		batch.Set(fmt.Appendf(nil, "%s%05d", prefix, i), value)
+	}
+}
+
+// An ingestion is all or nothing, and never durable before an earlier batch whose keys it
+// does not overlap. It leaves no files behind.
+func TestIngestionIsOneStep(t *testing.T) {
+	for step, done := 1, false; !done; step++ {
+		fsys := NewCrashFS(func(int) int { return 0 })
+		r := mustOpenRows(t, fsys)
+		b := r.Backend(r, 1)
+		fsys.CutPower(step)
+		earlier := b.NewBatch(0)
+		earlier.Set([]byte("z"), nil)
+		earlier.Commit()
+		batch := b.NewSortedBatch(1 << 20)
+		batch.SetApplied(1, nil)
+		setRandom(batch, "a", 2)
+		batch.Commit()
+		if err := r.Close(); err != nil && !errors.Is(err, ErrPowerCut) {
+			t.Fatalf("step %d: %v", step, err)
+		} else {
+			done = err == nil
+		}
+		for loss := LossNone; loss <= LossTorn; loss++ {
+			left := fsys.Lose(loss)
+			r := mustOpenRows(t, left)
+			_, z := r.Peek([]byte("z"))
+			_, a := r.Peek([]byte("a00001"))
+			if a != (r.Applied() == 1) || a && !z || done && !a {
+				t.Fatalf("step %d, loss %d: applied %d, ingested row %v, earlier row %v", step, loss, r.Applied(), a, z)
+			}
+			names, err := left.List(rowsDir)
+			if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, ingestPrefix) }) {
+				t.Fatalf("step %d, loss %d: files %v", step, loss, names)
+			}
+			must(t, errors.Join(err, r.Close()))
+		}
+	}
+}
+
+// Writes on both sides of cold rows do not make a compaction rewrite those.
+func TestIngestionAvoidsColdTables(t *testing.T) {
+	r, err := OpenPebble(Disk(), t.TempDir(), PebbleOptions{})
+	must(t, err)
+	b := r.Backend(r, 1)
+	cold := b.NewSortedBatch(2 << 20)
+	setRandom(cold, "m", 2<<10)
+	cold.Commit()
+	hot := b.NewSortedBatch(2 << 20)
+	setRandom(hot, "a", 2)
+	setRandom(hot, "z", 2)
+	hot.Commit()
+	for _, table := range r.tables() {
+		if first, last := table.Smallest.UserKey, table.Largest.UserKey; first[1] != last[1] {
+			t.Errorf("a table reaches from %q to %q", first, last)
+		}
+	}
+	if _, ok := r.Peek([]byte("z00001")); !ok {
+		t.Error("the last table is missing")
+	}
+	must(t, r.Close())
+}
+
+func TestMemoryFollowsTheStore(t *testing.T) {
+	const written = 40 << 20
+	r, err := OpenPebble(Disk(), t.TempDir(), PebbleOptions{CacheBytes: 192 << 20})
+	must(t, err)
+	b := r.Backend(r, 1)
+	for i := range written >> 16 {
+		batch := b.NewBatch(0)
+		setRandom(batch, fmt.Sprintf("%04d", i), 64)
+		batch.Commit()
+	}
+	_, err = r.Flush()
+	must(t, err)
+	r.Scan(nil, nil, func(_, _ []byte) bool { return true })
+	m := r.db.Metrics()
+	if m.MemTable.Size > 4<<20 || m.BlockCache.Size > minBlockBytes+written/cachedShare {
+		t.Errorf("%d bytes of rows use a memtable of %d bytes and %d bytes of cache", written, m.MemTable.Size, m.BlockCache.Size)
+	}
+	r.setStored(64 << 30)
+	if got := r.growth.flushBytes(); got != DefaultMemTableBytes/2 {
+		t.Errorf("a large store flushes after %d bytes", got)
+	}
+	if r.LimitMemTable(4 << 20); r.growth.flushBytes() != 2<<20 {
+		t.Errorf("a large store with a small share flushes after %d bytes", r.growth.flushBytes())
+	}
+	must(t, r.Close())
+}
