@@ -12,7 +12,7 @@ func TestScrubPacesTreeFiles(t *testing.T) {
 	must(t, err)
 	b := r.Backend(r, 1)
 	addFile := func() {
-		_, err := b.Append(make([]byte, finishBytes), false)
+		_, err := b.Append(make([]byte, finishBytes), nil)
 		batch := b.NewBatch(0)
 		batch.Set([]byte("row"), nil)
 		batch.SetApplied(1, nil)

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -132,7 +131,7 @@ func (t *treeFiles) open(table []byte) error {
 }
 
 // Append implements rowstore.Nodes.
-func (t *treeFiles) Append(raw []byte, cache bool) (a rowstore.Address, err error) {
+func (t *treeFiles) Append(raw, cached []byte) (a rowstore.Address, err error) {
 	t.writing.Lock()
 	defer t.writing.Unlock()
 	if t.tail == nil || t.tail.size >= t.limit {
@@ -146,8 +145,8 @@ func (t *treeFiles) Append(raw []byte, cache bool) (a rowstore.Address, err erro
 	f := t.tail
 	a = rowstore.Address{Segment: f.number, Offset: f.size, Size: uint32(len(raw)), CRC: rowstore.Checksum(raw)}
 	f.size, f.crc = f.size+a.Size, crc32.Update(f.crc, castagnoli, raw)
-	if t.unwritten = append(t.unwritten, raw...); cache {
-		t.cache.addNode(nodeKey{t, a}, bytes.Clone(raw))
+	if t.unwritten = append(t.unwritten, raw...); cached != nil {
+		t.cache.addNode(nodeKey{t, a}, cached)
 	}
 	return a, nil
 }

@@ -95,8 +95,10 @@ type replica struct {
 	versions []*Version
 }
 
-func openPebble(fsys storage.FS) (*storage.PebbleRows, error) {
-	return storage.OpenPebble(fsys, "rows", storage.PebbleOptions{MemTableBytes: 1 << 20, CacheBytes: 8 << 10})
+func openPebble(fsys storage.FS) (*storage.PebbleRows, error) { return openCached(fsys, 8<<10) }
+
+func openCached(fsys storage.FS, cacheBytes int64) (*storage.PebbleRows, error) {
+	return storage.OpenPebble(fsys, "rows", storage.PebbleOptions{MemTableBytes: 1 << 20, CacheBytes: cacheBytes})
 }
 
 func newDisk(seed uint64) *storage.CrashFS {

@@ -40,6 +40,9 @@ func RecordKey(group uint64) []byte { return groupKey(spaceRecord, group) }
 // partitionBits is how many bits of SHA-256(keyspace) name its partition.
 const partitionBits = 12
 
+// partitionPrefix is how many bytes of a row's key determine its partition.
+const partitionPrefix = 3
+
 // partitionOf returns the partition of a row. It is monotonic from rowStart to rowEnd.
 func partitionOf(key []byte) uint16 {
 	var b [4]byte

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/tagma-db/tagma/internal/state/packed"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
@@ -37,6 +38,12 @@ func (c *forestCursor) seek(key []byte, back bool) []byte {
 	c.at, _ = c.forest[:len(c.forest)-1].search(partitionOf(key))
 	c.Seek(c.forest[c.at].tree, key, back)
 	return c.cross(back)
+}
+
+// lacks is packed.Cursor.Lacks for the tree that would hold the key.
+func (c *forestCursor) lacks(prefix []byte, rest int) bool {
+	at, _ := c.forest[:len(c.forest)-1].search(partitionOf(prefix))
+	return len(prefix) >= partitionPrefix && c.Lacks(c.forest[at].tree, prefix, rest)
 }
 
 func (c *forestCursor) step(back bool) []byte {
@@ -116,6 +123,21 @@ func (m *merger) find(key []byte, from int) bool {
 		}
 	}
 	return false
+}
+
+// lacks reports whether it can tell, without reading a leaf, that no tier has a key that
+// continues prefix with rest bytes. A seek must follow.
+func (m *merger) lacks(prefix []byte, rest int) bool {
+	for _, tier := range slices.Backward(m.tiers) {
+		if trees, ok := tier.(*forestCursor); ok {
+			if !trees.lacks(prefix, rest) {
+				return false
+			}
+		} else if bytes.HasPrefix(tier.seek(prefix, false), prefix) {
+			return false
+		}
+	}
+	return true
 }
 
 func (m *merger) length() uint64 { return m.tiers[m.top].length() }

@@ -191,6 +191,9 @@ func (e *Engine) first(it *iterator, prefix []byte, rest int) bool {
 	if rest == 0 {
 		return it.find(prefix, 0)
 	}
+	if it.lacks(prefix, rest) { // the common case of an insert
+		return false
+	}
 	it.end = prefixEnd(append(it.end[:0], prefix...))
 	for it.seek(prefix, false); e.gaps.skip(&it.merger, prefix, it.end); it.step() {
 		if len(it.key) == len(prefix)+rest {

@@ -26,6 +26,13 @@ type frame struct {
 	at int
 }
 
+// start prepares a descent from the root r.
+func (c *Cursor) start(r Ref) {
+	for c.valid, c.top = false, int(r.Level); len(c.path) <= c.top; {
+		c.path = append(c.path, frame{})
+	}
+}
+
 func (c *Cursor) enter(r Ref) *frame {
 	f := &c.path[r.Level]
 	if c.Err == nil && (f.ref.Rows == 0 || f.ref.Address != r.Address) {
@@ -39,11 +46,8 @@ func (c *Cursor) enter(r Ref) *frame {
 
 // Seek moves to the first row at or after key, or with back to the last row before it.
 func (c *Cursor) Seek(r Ref, key []byte, back bool) {
-	if c.valid, c.top = false, int(r.Level); r.Rows == 0 {
+	if c.start(r); r.Rows == 0 {
 		return
-	}
-	for len(c.path) <= c.top {
-		c.path = append(c.path, frame{})
 	}
 	for f := c.enter(r); f != nil; f = c.enter(f.child(f.at)) {
 		if f.at = f.search(key); f.ref.Level == 0 {

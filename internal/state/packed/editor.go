@@ -19,6 +19,7 @@ type Editor struct {
 
 	replaced []rowstore.Address // inner nodes, since the last Finish
 	packer   packer
+	filters  []byte       // scratch
 	levels   []*workspace // by level
 }
 
@@ -53,9 +54,14 @@ func (e *Editor) read(u *unpacked, at entry) bool {
 	return e.Err == nil
 }
 
-func (e *Editor) store(r Ref, raw []byte) Ref {
+// store appends a node. An inner one is cached, followed by its children's filters.
+func (e *Editor) store(r Ref, raw, filters []byte) Ref {
 	if e.Err == nil {
-		r.Address, e.Err = e.Nodes.Append(raw, r.Level > 0)
+		var cached []byte
+		if r.Level > 0 {
+			cached = slices.Concat(raw, filters)
+		}
+		r.Address, e.Err = e.Nodes.Append(raw, cached)
 		e.Churn += int64(len(raw))
 	}
 	return r
@@ -218,8 +224,14 @@ func (e *Editor) split(out []entry, level uint8, lo []byte, entries []entry, gro
 			lo = shape.Separator(entries[from-1].key, part[0].key)
 		}
 		ref := e.packer.pack(level, part, groups)
-		out = append(out, entry{Ref: e.store(ref, e.packer.raw), key: lo, thin: shape.Thin(len(part), weight(level, part))})
-		from = end
+		made := entry{key: lo, thin: shape.Thin(len(part), weight(level, part))}
+		if e.filters = e.filters[:0]; level == 0 {
+			made.filter = newFilter(part)
+		} else if level == 1 {
+			e.filters = appendFilters(e.filters, part)
+		}
+		made.Ref = e.store(ref, e.packer.raw, e.filters)
+		out, from = append(out, made), end
 	}
 	return out
 }
@@ -259,5 +271,5 @@ func (e *Editor) Relocate(r Ref, move func(rowstore.Address) bool) Ref {
 		return r
 	}
 	e.replace(r)
-	return e.store(r, n.raw)
+	return e.store(r, n.raw, n.filters)
 }

@@ -199,7 +199,7 @@ func (f *Fetch) accept(w Want, raw []byte) bool {
 
 // store appends the node that was packed last.
 func (f *Fetch) store(w Want, r Ref) {
-	if r = f.Editor.store(r, f.Editor.packer.raw); f.Stored != nil {
+	if r = f.Editor.store(r, f.Editor.packer.raw, nil); f.Stored != nil {
 		f.Stored[r.Digest] = r
 	}
 	f.resolve(w, r)

@@ -61,6 +61,7 @@ type node struct {
 	ref                                                      Ref
 	count                                                    int
 	raw, prefix, words, digests, addresses, groups, suffixes []byte
+	filters                                                  []byte // of all children, or empty
 }
 
 // load reads the node of r. A leaf may be read into scratch; inner nodes are cached.
@@ -75,10 +76,10 @@ func (n *node) load(nodes rowstore.Nodes, r Ref, scratch *[]byte) error {
 	if err != nil {
 		return err
 	}
-	if !n.parse(raw, r.Level) {
+	if !n.parse(raw[:r.Address.Size], r.Level) {
 		return malformed(r)
 	}
-	n.ref = r
+	n.ref, n.filters = r, raw[r.Address.Size:]
 	return nil
 }
 
@@ -154,8 +155,9 @@ func (n *node) search(key []byte) int {
 type entry struct {
 	Ref
 	key    []byte
-	origin int8 // index + 1 in the node being replaced, or 0 if the entry is new or changed
-	thin   bool // a changed child that must be joined with a neighbour
+	filter *filter // of a leaf, if it is known
+	origin int8    // index + 1 in the node being replaced, or 0 if the entry is new or changed
+	thin   bool    // a changed child that must be joined with a neighbour
 }
 
 // unpacked is the entries of a node, in memory that can be reused.
@@ -177,7 +179,7 @@ func (u *unpacked) read(nodes rowstore.Nodes, r Ref, lo []byte) error {
 	for i := range u.entries {
 		e := &u.entries[i]
 		keys = u.appendKey(keys[len(keys):], i)
-		e.key, e.origin, e.thin = slices.Clip(keys), int8(i+1), false
+		e.key, e.filter, e.origin, e.thin = slices.Clip(keys), u.childFilter(i), int8(i+1), false
 		if r.Level > 0 {
 			e.Ref = u.child(i)
 		} else {

@@ -164,13 +164,13 @@ func FuzzNodes(f *testing.F) {
 		mutation.Around(t, raw, func(raw []byte) {
 			if level, entries := decode(raw); entries != nil {
 				r := e.packer.pack(level, entries, nil)
-				if r.Rows = 1; !bytes.Equal(must(Encode(e.Nodes, e.store(r, e.packer.raw), level, nil)), raw) {
+				if r.Rows = 1; !bytes.Equal(must(Encode(e.Nodes, e.store(r, e.packer.raw, nil), level, nil)), raw) {
 					t.Fatalf("%x is not canonical", raw)
 				}
 			}
 			for level := range uint8(2) {
 				genuine := must(Locate(e.Nodes, tree, level, nil))
-				forged := e.store(genuine, raw)
+				forged := e.store(genuine, raw, nil)
 				c := Cursor{Nodes: e.Nodes}
 				for c.Seek(forged, nil, false); c.Key() != nil; c.Step(false) {
 					c.Row()

@@ -55,10 +55,11 @@ func SegmentLimit(total int64, least int) uint32 {
 
 // Nodes stores the nodes of trees. One goroutine at a time appends; any may read.
 type Nodes interface {
-	// Append stores a copy of raw, and keeps it in the cache if asked to.
-	Append(raw []byte, cache bool) (Address, error)
+	// Append stores a copy of raw. Unless cached is nil, the cache may keep that in the
+	// node's place. It begins with raw, and is not modified afterwards.
+	Append(raw, cached []byte) (Address, error)
 	// Read returns a verified node, which must not be modified. It may use and grow
-	// scratch; if scratch is nil, it goes through the cache.
+	// scratch; if scratch is nil, it goes through the cache, and may return what Append was given as cached.
 	Read(a Address, scratch *[]byte) ([]byte, error)
 	// Evict removes nodes from the cache.
 	Evict(nodes []Address)

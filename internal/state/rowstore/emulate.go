@@ -41,7 +41,7 @@ func (e *emulated) key(segment, offset uint32) []byte {
 }
 
 // Append implements Nodes.
-func (e *emulated) Append(raw []byte, _ bool) (Address, error) {
+func (e *emulated) Append(raw, _ []byte) (Address, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if n := len(e.segments); n == 0 || e.segments[n-1].Size >= e.limit {
