@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"bufio"
+	"errors"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -63,15 +65,47 @@ func (g gate) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 			return nil, err
 		}
 	}
-	if strings.HasSuffix(name, ".sst") { // it may make tree roots durable
+	table := strings.HasSuffix(name, ".sst")
+	if table { // it may make tree roots durable
 		g.r.check(g.r.trees.sync())
 	}
 	f, err := g.file(func() (vfs.File, error) { return g.FS.Create(name, c) })
+	if err == nil && table {
+		f = bufferedFile{f, bufio.NewWriterSize(f, tableWriteSize)}
+	}
 	if err == nil && c == "pebble-compaction" {
 		f = compactionFile{f, &g.r.closing}
 	}
 	return f, err
 }
+
+const tableWriteSize = 128 << 10
+
+// bufferedFile joins the writes of a table. Pebble makes a system call for each block of 4 KiB.
+type bufferedFile struct {
+	vfs.File
+	buffer *bufio.Writer
+}
+
+// Write implements vfs.File.
+func (f bufferedFile) Write(p []byte) (int, error) { return f.buffer.Write(p) }
+
+// Sync implements vfs.File.
+func (f bufferedFile) Sync() error { return errors.Join(f.buffer.Flush(), f.File.Sync()) }
+
+// SyncData implements vfs.File.
+func (f bufferedFile) SyncData() error { return errors.Join(f.buffer.Flush(), f.File.SyncData()) }
+
+// SyncTo implements vfs.File.
+func (f bufferedFile) SyncTo(length int64) (full bool, err error) {
+	if err := f.buffer.Flush(); err != nil {
+		return false, err
+	}
+	return f.File.SyncTo(length)
+}
+
+// Close implements vfs.File.
+func (f bufferedFile) Close() error { return errors.Join(f.buffer.Flush(), f.File.Close()) }
 
 // compactionFile cancels its compaction when the store closes. Pebble would wait for it,
 // which takes many seconds in a large store.
