@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// The scrubber reads scrubSize bytes of rows, and the files that hold them, every
-// scrubEvery. After the last row it reads the WAL and rests. It uses no network.
+// The scrubber reads scrubSize bytes of the stores' files every
+// scrubEvery. After the last one it reads the WAL and rests. It uses no network.
 const (
 	scrubEvery = time.Second
 	scrubSize  = 512 << 10
@@ -32,18 +32,15 @@ func (d *disk) scrubber(closing <-chan struct{}, wake func()) {
 }
 
 // scrubCursor is what is left of a pass.
-type scrubCursor struct {
-	stores []*store
-	key    []byte // in the first of them
-}
+type scrubCursor struct{ stores []*store }
 
 // scrub continues a pass, or starts one. A corrupt store stops the node, as any failed
 // read does. A corrupt WAL is rewritten from memory.
 func (d *disk) scrub(from *scrubCursor, size int) (next *scrubCursor) {
 	if next = cmp.Or(from, &scrubCursor{stores: d.stores()}); len(next.stores) > 0 {
-		var key []byte
-		next.stores[0].use(func() { key = next.stores[0].rows.Scrub(next.key, size) })
-		if next.key = key; key == nil {
+		over := true
+		next.stores[0].use(func() { over = next.stores[0].rows.ScrubFiles(size) })
+		if over {
 			next.stores = next.stores[1:]
 		}
 	}

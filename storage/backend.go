@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"math"
-	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -205,24 +203,24 @@ const finishBytes = 8 << 20
 // scrubTrees verifies tree files in turn, size bytes per call on average, and reports whether
 // the pass is over. It ends with the file that was the newest when finish was first set.
 func (r *PebbleRows) scrubTrees(size int, finish bool) (over bool) {
-	s := &r.scrubbed
+	s := &r.scrubbedTrees
 	s.Lock()
 	defer s.Unlock()
 	table, _ := r.get(r.db, treesKey, nil)
 	_, files, err := decodeTreeTable(table)
 	r.check(err)
 	if finish && len(files) > 0 {
-		size, s.end = max(size, finishBytes), cmp.Or(s.end, files[len(files)-1].number)
+		size, s.end = max(size, finishBytes), cmp.Or(s.end, uint64(files[len(files)-1].number))
 	}
-	s.credit += min(int64(size), math.MaxInt64-s.credit)
+	s.earn(size)
 	for _, f := range files {
-		if f.number <= s.last || finish && f.number > s.end {
+		number := uint64(f.number)
+		if number <= s.last || finish && number > s.end {
 			continue
 		}
-		if s.credit < int64(f.size) {
+		if !s.spend(number, int64(f.size)) {
 			return false
 		}
-		s.last, s.credit = f.number, s.credit-int64(f.size)
 		// Cleaning may have dropped the file in the meantime.
 		if err := r.trees.verify(r.fsys, f); err != nil && r.trees.file(f.number) != nil {
 			r.fail(err)
@@ -232,12 +230,4 @@ func (r *PebbleRows) scrubTrees(size int, finish bool) (over bool) {
 		s.last, s.end = 0, 0
 	}
 	return finish
-}
-
-// treeScrub is the position of the scrub among the tree files.
-type treeScrub struct {
-	sync.Mutex
-	last   uint32 // number of the file verified last
-	end    uint32 // number of the last file of this pass; 0 while rows remain
-	credit int64  // bytes
 }

@@ -53,6 +53,18 @@ func edit(change func([]byte)) func(path string) error {
 }
 
 func TestScrubBypassesCaches(t *testing.T) {
+	t.Run("rows", func(t *testing.T) { scrubDamage(t, scrubAll) })
+	t.Run("files", func(t *testing.T) {
+		scrubDamage(t, func(r *PebbleRows) error {
+			for over := false; !over; {
+				over = r.ScrubFiles(4 << 10)
+			}
+			return r.Err()
+		})
+	})
+}
+
+func scrubDamage(t *testing.T, scrub func(*PebbleRows) error) {
 	for _, c := range []struct {
 		name, files string
 		damage      func(path string) error
@@ -79,7 +91,7 @@ func TestScrubBypassesCaches(t *testing.T) {
 			for _, path := range files {
 				must(t, c.damage(path))
 			}
-			if err := scrubAll(r); !errors.Is(err, ErrDamaged) {
+			if err := scrub(r); !errors.Is(err, ErrDamaged) {
 				t.Errorf("one pass found: %v", err)
 			}
 			must(t, snapshot.Close())
@@ -88,6 +100,24 @@ func TestScrubBypassesCaches(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestScrubFilesIsPacedAndCachesNothing(t *testing.T) {
+	r, err := OpenPebble(Disk(), t.TempDir(), PebbleOptions{})
+	must(t, err)
+	batch := r.Backend(r, 1).NewSortedBatch(4 << 20)
+	setRandom(batch, "a", 4<<10)
+	batch.Commit()
+	for range 2 {
+		calls := 1
+		for !r.ScrubFiles(1 << 20) {
+			calls++
+		}
+		if cached := r.db.Metrics().BlockCache.Size; calls != 5 || cached > 256<<10 {
+			t.Errorf("a pass over 4 MiB took %d calls and cached %d bytes", calls, cached)
+		}
+	}
+	must(t, r.Close())
 }
 
 func TestScrubDuringCompactions(t *testing.T) {

@@ -66,17 +66,18 @@ var (
 // is that. Pebble writes its memory tables to disk in order and whole batches
 // only, so what a crash leaves is a prefix of the steps.
 type PebbleRows struct {
-	fsys     FS
-	dir      string
-	db       *pebble.DB
-	cache    *pebble.Cache
-	batch    *pebble.Batch // the step being built; indexed
-	applied  atomic.Uint64
-	key      []byte // scratch
-	values   arena  // of reads since the last write
-	trees    treeFiles
-	scrubbed treeScrub
-	growth   growth
+	fsys    FS
+	dir     string
+	db      *pebble.DB
+	cache   *pebble.Cache
+	batch   *pebble.Batch // the step being built; indexed
+	applied atomic.Uint64
+	key     []byte // scratch
+	values  arena  // of reads since the last write
+	trees   treeFiles
+	growth  growth
+
+	scrubbedTables, scrubbedTrees fileScrub
 
 	compaction compaction
 

@@ -2,10 +2,13 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
@@ -36,12 +39,7 @@ func (r *PebbleRows) Scrub(from []byte, size int) (next []byte) {
 			next != nil && bytes.Compare(first, append([]byte{rowPrefix}, next...)) >= 0 {
 			continue
 		}
-		path := r.fsys.PathJoin(r.dir, t.BackingSSTNum.String()+".sst")
-		same := func(x pebble.SSTableInfo) bool { return x.BackingSSTNum == t.BackingSSTNum }
-		// A compaction may have removed the table in the meantime.
-		if err := r.verifyTable(path); err != nil && slices.ContainsFunc(r.tables(), same) {
-			r.fail(fmt.Errorf("%s: %w", path, unreadable(err)))
-		}
+		r.scrubTable(t)
 	}
 	if r.scrubTrees(budget, next == nil) {
 		r.check(checkManifest(r.fsys, r.dir))
@@ -49,6 +47,63 @@ func (r *PebbleRows) Scrub(from []byte, size int) (next []byte) {
 		return beyond
 	}
 	return next
+}
+
+// ScrubFiles verifies on disk the files that Scrub does, size bytes of tables per call on
+// average, and reports whether that ended a pass. It reads nothing through the block cache,
+// which a background scrub would fill with rows that nobody asks for.
+func (r *PebbleRows) ScrubFiles(size int) (over bool) {
+	s := &r.scrubbedTables
+	s.Lock()
+	defer s.Unlock()
+	tables := r.tables()
+	slices.SortFunc(tables, func(x, y pebble.SSTableInfo) int { return cmp.Compare(x.BackingSSTNum, y.BackingSSTNum) })
+	if len(tables) > 0 {
+		s.end = cmp.Or(s.end, uint64(tables[len(tables)-1].BackingSSTNum))
+	}
+	s.earn(size)
+	for _, t := range tables {
+		if number := uint64(t.BackingSSTNum); number > s.last && number <= s.end {
+			if !s.spend(number, int64(t.Size)) {
+				return r.scrubTrees(size, false)
+			}
+			r.scrubTable(t)
+		}
+	}
+	if s.credit = 0; !r.scrubTrees(size, true) {
+		return false
+	}
+	s.last, s.end = 0, 0
+	r.check(checkManifest(r.fsys, r.dir))
+	return true
+}
+
+// fileScrub is the position of a scrub among numbered files.
+type fileScrub struct {
+	sync.Mutex
+	last   uint64 // number of the file verified last
+	end    uint64 // number of the last file of this pass; 0 until that is known
+	credit int64  // bytes
+}
+
+func (s *fileScrub) earn(size int) { s.credit += min(int64(size), math.MaxInt64-s.credit) }
+
+// spend moves on to a file, if the credit covers it.
+func (s *fileScrub) spend(number uint64, size int64) bool {
+	if s.credit < size {
+		return false
+	}
+	s.last, s.credit = number, s.credit-size
+	return true
+}
+
+func (r *PebbleRows) scrubTable(t pebble.SSTableInfo) {
+	path := r.fsys.PathJoin(r.dir, t.BackingSSTNum.String()+".sst")
+	same := func(x pebble.SSTableInfo) bool { return x.BackingSSTNum == t.BackingSSTNum }
+	// A compaction may have removed the table in the meantime.
+	if err := r.verifyTable(path); err != nil && slices.ContainsFunc(r.tables(), same) {
+		r.fail(fmt.Errorf("%s: %w", path, unreadable(err)))
+	}
 }
 
 // tables lists the table files in use.
