@@ -215,3 +215,29 @@ func TestDiskWithoutSizeIsNotFull(t *testing.T) {
 		t.Errorf("full %v, %v", full, err)
 	}
 }
+
+// The first flush after a start moves Pebble's marker to a new manifest. Whichever of the
+// directory's changes survive a power loss, the store keeps what was durable before.
+func TestTornMarkerMoveLosesNothing(t *testing.T) {
+	disk := NewCrashFS(seeded(1))
+	r := mustOpenRows(t, disk)
+	r.Commit(1)
+	_, err := r.Flush()
+	must(t, errors.Join(err, r.Close()))
+	for step, done := 1, false; !done; step++ {
+		fsys := disk.Lose(LossNone)
+		fsys.CutPower(step)
+		if r, err := OpenPebble(fsys, rowsDir, small); err == nil {
+			r.Commit(2)
+			_, err = r.Flush()
+			done = errors.Join(err, r.Close()) == nil
+		}
+		for range 12 {
+			r := mustOpenRows(t, fsys.Lose(LossTorn))
+			if r.Applied() == 0 {
+				t.Fatalf("D4: step %d: the store is empty", step)
+			}
+			must(t, r.Close())
+		}
+	}
+}

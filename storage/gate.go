@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"os"
 	"strings"
@@ -58,12 +59,20 @@ func (g gate) file(open func() (vfs.File, error)) (f vfs.File, err error) {
 	return gateFile{f, g}, nil
 }
 
+// orderMarker syncs the directory before one of Pebble's markers is created or removed. A new
+// marker must not be durable before the file that it names. Nor may the old one's removal
+// be durable before the new one: a store without a marker would open as an empty one.
+func (g gate) orderMarker(name string) error {
+	if !strings.HasPrefix(g.PathBase(name), "marker.") {
+		return nil
+	}
+	return g.do(func() error { return SyncDir(g.FS, g.PathDir(name)) })
+}
+
 // Create implements vfs.FS.
 func (g gate) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	if strings.HasPrefix(g.PathBase(name), "marker.") { // it names a new file, whose own name must not be lost
-		if err := g.do(func() error { return SyncDir(g.FS, g.PathDir(name)) }); err != nil {
-			return nil, err
-		}
+	if err := g.orderMarker(name); err != nil {
+		return nil, err
 	}
 	table := strings.HasSuffix(name, ".sst")
 	if table { // it may make tree roots durable
@@ -155,7 +164,7 @@ func (g gate) MkdirAll(dir string, perm os.FileMode) error {
 // Remove implements vfs.FS. That it fails is no error of the store's: Pebble
 // removes what it no longer needs, and looks for files that are not there.
 func (g gate) Remove(name string) error {
-	if err := g.r.Err(); err != nil {
+	if err := cmp.Or(g.r.Err(), g.orderMarker(name)); err != nil {
 		return err
 	}
 	return g.FS.Remove(name)
