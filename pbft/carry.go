@@ -10,7 +10,7 @@ import (
 // the archive grow to its bounds.
 func (r *Replica) trimArchive() {
 	var needless Seq
-	if !r.wal.carryFailed {
+	if r.offers.enabled && !r.wal.carryFailed { // the frozen versions, which lack offers, keep all
 		needless = r.catchUp.slowest(r.log.low)
 	}
 	r.store.Trim(r.log.low, needless)

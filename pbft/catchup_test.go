@@ -158,7 +158,7 @@ func TestOneSlotLateIsNotLost(t *testing.T) {
 func TestArchiveFollowsTheSlowestPeer(t *testing.T) {
 	w := newWorld(4)
 	r := w.replica(1, nil)
-	r.eff = &Effects{}
+	r.eff, r.offers.enabled = &Effects{}, true
 	late := 2 * r.p.Window
 	advance := func(to Seq, peers ...int) {
 		for seq := r.exec.ordered + 1; seq <= to; seq++ {
