@@ -162,6 +162,7 @@ func (k *checkpointer) retire(now pbft.Ticks) {
 
 func (k *checkpointer) release(c *checkpoint) {
 	k.leaving = append(k.leaving, c)
+	k.rows.Retire(c.version)
 	k.jobs.run(func() {}, func() { // whoever reads it is done by now
 		k.rows.Release(c.version)
 		if k.leaving = k.leaving[1:]; k.full {

@@ -14,6 +14,7 @@ type reclaimer struct {
 type pin struct {
 	version     uint64
 	lastSegment uint32
+	retired     bool // only jobs that are queued already read it
 }
 
 type unusedSegment struct {
@@ -24,14 +25,14 @@ type unusedSegment struct {
 // pin numbers a new version. Until its trees are built, they may come to lie in any segment.
 func (r *reclaimer) pin() uint64 {
 	r.newest++
-	r.pinned = append(r.pinned, pin{r.newest, ^uint32(0)})
+	r.pinned = append(r.pinned, pin{version: r.newest, lastSegment: ^uint32(0)})
 	return r.newest
 }
 
-// built notes the newest segment that existed once a version's trees were complete.
-func (r *reclaimer) built(version uint64, lastSegment uint32) {
+// update changes the pin of a version, unless it was released.
+func (r *reclaimer) update(version uint64, change func(*pin)) {
 	if i := slices.IndexFunc(r.pinned, func(p pin) bool { return p.version == version }); i >= 0 {
-		r.pinned[i].lastSegment = lastSegment
+		change(&r.pinned[i])
 	}
 }
 
@@ -54,9 +55,11 @@ func (r *reclaimer) oldest() uint64 {
 }
 
 // collect returns the segments that may be dropped once a version is saved, and forgets them.
-func (r *reclaimer) collect(saved uint64) (drop []uint32) {
+// queued says that they are dropped only after all jobs queued so far.
+func (r *reclaimer) collect(saved uint64, queued bool) (drop []uint32) {
 	r.unused = slices.DeleteFunc(r.unused, func(s unusedSegment) bool {
-		if s.after >= saved || slices.ContainsFunc(r.pinned, func(p pin) bool { return p.version <= s.after && s.number <= p.lastSegment }) {
+		needs := func(p pin) bool { return p.version <= s.after && s.number <= p.lastSegment && (!queued || !p.retired) }
+		if s.after >= saved || slices.ContainsFunc(r.pinned, needs) {
 			return false
 		}
 		drop = append(drop, s.number)
@@ -71,7 +74,7 @@ func (e *Engine) Reclaim() {
 	if len(e.unsaved) > 0 || e.partial {
 		return
 	}
-	if drop := e.garbage.collect(e.garbage.saved); len(drop) > 0 {
+	if drop := e.garbage.collect(e.garbage.saved, false); len(drop) > 0 {
 		batch := e.backend.NewBatch(0)
 		batch.SetApplied(e.o.Store.Applied(), drop)
 		batch.Commit()

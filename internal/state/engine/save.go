@@ -44,13 +44,18 @@ func (e *Engine) Hash(v *Version, boundary bool, stagger func(func()) func(), do
 	}
 	e.o.Run(work, func() {
 		if v.hashed = e.Err() == nil; v.hashed {
-			e.garbage.built(v.number, lastSegment)
+			e.garbage.update(v.number, func(p *pin) { p.lastSegment = lastSegment })
 			e.garbage.unusedAfter(v.number-1, unused)
 			done(root)
 			e.SaveUpTo(0)
+			e.o.Run(func() {}, func() {}) // the simulator's saved runs draw a delay for a job here
 		}
 	})
 }
+
+// Retire promises that no job that reads v is queued any more. A later save runs after
+// those that are, so it need not wait for Release to drop v's segments.
+func (e *Engine) Retire(v *Version) { e.garbage.update(v.number, func(p *pin) { p.retired = true }) }
 
 // Release ends the use of v. No job may still be reading it.
 func (e *Engine) Release(v *Version) {
@@ -64,10 +69,7 @@ func (e *Engine) SaveUpTo(seq uint64) {
 	e.saveUpTo = max(e.saveUpTo, seq)
 	for _, v := range slices.Clone(e.unsaved) {
 		if v.hashed && !v.saving && v.seq <= e.saveUpTo {
-			// The release of the previous version may be waiting for the jobs that read it.
-			// Queueing behind them lets this save drop that version's segments.
-			v.saving = true
-			e.o.Run(func() {}, func() { e.save(v) })
+			e.save(v)
 		}
 	}
 }
@@ -76,9 +78,9 @@ func (e *Engine) SaveUpTo(seq uint64) {
 // the buffer hides the rows that it changes until the job has finished. For the same
 // reason they can use v's trees at once, and they must: the batch drops older segments.
 func (e *Engine) save(v *Version) {
-	e.saved = v.trees
+	v.saving, e.saved = true, v.trees
 	e.tiersChanged()
-	drop := e.garbage.collect(v.number)
+	drop := e.garbage.collect(v.number, true)
 	e.o.Run(func() {
 		if e.native {
 			e.store(v, drop)

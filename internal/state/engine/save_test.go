@@ -48,7 +48,10 @@ func TestSaveDeletesDeadSegments(t *testing.T) {
 		v := r.Freeze(seq+1, nil)
 		r.versions = append(r.versions, v)
 		r.Hash(v, true, nil, func(wire.Digest) {
-			r.o.Run(func() {}, func() { r.releaseBelow(seq + 1) }) // as the host does
+			if old := r.versions[0]; old != v { // as the host does
+				r.Retire(old)
+				r.o.Run(func() { old.Node(0, 0, testKey(0)) }, func() { r.releaseBelow(seq + 1) })
+			}
 			r.SaveUpTo(seq + 1)
 		})
 		for len(r.jobs) > 0 {
