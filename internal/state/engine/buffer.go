@@ -23,6 +23,10 @@ type buffer struct {
 	rows   int
 	size   int    // bytes of chunks and cells
 	spill  []byte // key prefix of the rows that hold spilled values
+
+	// Many kinds of rows are written in key order, or again and again, and kinds differ in the
+	// length of their keys. Only upsert uses the hints, because jobs share a frozen buffer.
+	hints [64]int32 // by key length: the page of the last write
 }
 
 const (
@@ -84,16 +88,32 @@ func (b *buffer) search(key []byte) (n, at int, found bool) {
 	if len(b.pages) == 0 {
 		return 0, 0, false
 	}
-	n = sort.Search(len(b.bounds), func(i int) bool { return bytes.Compare(b.bounds[i], key) > 0 })
-	p := b.pages[n]
+	n = b.pageOf(key)
+	at, found = b.searchPage(b.pages[n], key)
+	return n, at, found
+}
+
+func (b *buffer) pageOf(key []byte) int {
+	return sort.Search(len(b.bounds), func(i int) bool { return bytes.Compare(b.bounds[i], key) > 0 })
+}
+
+// hintedPageOf is pageOf that first tries the page of the last key of this length.
+func (b *buffer) hintedPageOf(key []byte) int {
+	hint := &b.hints[len(key)%len(b.hints)]
+	if n := int(*hint); n > 0 && bytes.Compare(key, b.bounds[n-1]) < 0 || n < len(b.bounds) && bytes.Compare(key, b.bounds[n]) >= 0 {
+		*hint = int32(b.pageOf(key))
+	}
+	return int(*hint)
+}
+
+func (b *buffer) searchPage(p *page, key []byte) (at int, found bool) {
 	head := p.head(key)
-	at, found = sort.Find(p.count, func(i int) int {
+	return sort.Find(p.count, func(i int) int {
 		if head != p.heads[i] {
 			return cmp.Compare(head, p.heads[i])
 		}
 		return bytes.Compare(key, b.bytes(p.cells[i].key))
 	})
-	return n, at, found
 }
 
 // upsert returns the cell of key, valid until the next call, and whether it existed.
@@ -101,8 +121,9 @@ func (b *buffer) upsert(key []byte) (c *cell, existed bool) {
 	if len(b.pages) == 0 {
 		b.pages = append(b.pages, &page{})
 	}
-	n, at, existed := b.search(key)
+	n := b.hintedPageOf(key)
 	p := b.pages[n]
+	at, existed := b.searchPage(p, key)
 	if existed {
 		return &p.cells[at], true
 	}

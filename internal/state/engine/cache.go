@@ -13,6 +13,14 @@ type rowCache struct {
 	young, old map[string]*cachedRow // by prefix
 	size       int                   // bytes of young
 	limit      int
+
+	// Kinds of rows differ in the length of their keys, so most writes need no lookup in a
+	// cache that serves another kind.
+	lengths [256]bool // of every prefix that was ever added, modulo 256
+
+	// A row is usually written right after it was read.
+	lastPrefix []byte
+	last       *cachedRow // the entry of lastPrefix in young, or nil
 }
 
 // cachedRow is a key followed by its value, or nil if there is no row. Readers may still
@@ -25,13 +33,23 @@ const (
 )
 
 func (c *rowCache) get(prefix []byte) *cachedRow {
+	if !c.lengths[uint8(len(prefix))] {
+		return nil
+	}
+	if c.last != nil && bytes.Equal(prefix, c.lastPrefix) {
+		return c.last
+	}
 	entry := c.young[string(prefix)]
-	if entry == nil {
-		if entry = c.old[string(prefix)]; entry != nil {
-			c.add(prefix, entry)
-		}
+	if entry != nil {
+		c.remember(prefix, entry)
+	} else if entry = c.old[string(prefix)]; entry != nil {
+		c.add(prefix, entry)
 	}
 	return entry
+}
+
+func (c *rowCache) remember(prefix []byte, entry *cachedRow) {
+	c.lastPrefix, c.last = append(c.lastPrefix[:0], prefix...), entry
 }
 
 // admits reports whether a row is small enough to be cached.
@@ -41,14 +59,15 @@ func (c *rowCache) add(prefix []byte, entry *cachedRow) {
 	if c.young == nil {
 		c.young = map[string]*cachedRow{}
 	}
-	c.young[string(prefix)] = entry
+	c.young[string(prefix)], c.lengths[uint8(len(prefix))] = entry, true
+	c.remember(prefix, entry)
 	c.grow(len(prefix) + len(entry.row) + entryOverhead)
 }
 
 func (c *rowCache) grow(size int) {
 	if c.size += size; c.size > c.limit {
 		clear(c.old)
-		c.young, c.old, c.size = c.old, c.young, 0
+		c.young, c.old, c.size, c.last = c.old, c.young, 0, nil
 	}
 }
 
@@ -63,6 +82,7 @@ func (c *rowCache) wrote(key, value []byte, op Op) {
 	case op == Delete || !c.admits(len(key)+len(value)):
 		delete(c.young, string(prefix))
 		delete(c.old, string(prefix))
+		c.last = nil
 	default:
 		before := len(entry.row)
 		entry.row = slices.Concat(key, value)
