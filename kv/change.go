@@ -118,13 +118,23 @@ func (s *store) event(at Position, value []byte, prev bool) Event {
 		e.KV.Value = bytes.Clone(far)
 	}
 	if prev && at.Revision > s.compacted && (e.Deleted || e.KV.Version > 1) {
-		s.visit(Interval{Key: e.KV.Key}, at.Revision-1, func(r row) bool {
-			kv := s.pair(r, false)
-			e.Prev = &kv
-			return false
-		})
+		e.Prev = s.pairAt(e.KV.Key, at.Revision-1)
 	}
 	return e
+}
+
+// pairAt returns a key's pair as of a revision, or nil. A far value is not copied, because
+// nothing is written before the answer is encoded.
+func (s *store) pairAt(key []byte, revision int64) (pair *KV) {
+	s.visit(Interval{Key: key}, revision, func(r row) bool {
+		kv := s.pair(r, isFar(r.kind))
+		if isFar(r.kind) {
+			kv.Value = s.value(r)
+		}
+		pair = &kv
+		return false
+	})
+	return pair
 }
 
 const (
@@ -164,6 +174,11 @@ func (r ChangesReply) encode(w *wire.Writer) {
 
 func encodeEvents(w *wire.Writer, events []Event) {
 	w.U16(uint16(len(events)))
+	size := 16 // for what follows them
+	for i := range events {
+		size += events[i].size()
+	}
+	w.B = slices.Grow(w.B, size)
 	for i := range events {
 		e := &events[i]
 		var flags uint8

@@ -8,6 +8,10 @@ const sweepStep = 1024
 // replica keeps what a slot removes until the next checkpoint.
 const sweepBytes = 4 << 20
 
+// sweepBatch is the revisions whose writes share one step, from protocol version 3 on. Starting
+// a step costs more than sweeping the two changes that a single put owes.
+const sweepBatch = 64
+
 // compact moves the compacted revision and begins to sweep. What is left is
 // swept by the writes that follow, two changes for each that they make, so
 // that the backlog shrinks faster than history grows; an operation's work
@@ -25,7 +29,19 @@ func (s *store) compact(op Compact) (Reply, Code) {
 	}
 	s.compacted = op.Revision
 	s.sweep(sweepStep)
+	s.startKeyPass()
 	return CompactReply{}, CodeOK
+}
+
+// sweepShare is the number of changes to sweep for the revision that the operation has made.
+func (s *store) sweepShare() int {
+	changes := int(s.changes)
+	if s.protocol >= 3 {
+		if changes--; s.revision%sweepBatch == 0 {
+			changes += sweepBatch // the first change of each of these revisions
+		}
+	}
+	return min(2*changes, sweepStep)
 }
 
 // sweep goes over at most n changes below the compacted revision, the oldest
@@ -39,10 +55,16 @@ func (s *store) sweep(n int) {
 		s.scheduleSweep() // it would miss the tombstones that are still to come
 		return
 	}
+	pass := s.readKeyPass()
+	if pass.credit > 0 {
+		pass.step(s, n)
+		s.scheduleSweep()
+		return
+	}
 	changes, all := s.unswept(n)
 	removed := 0
 	for i, c := range changes {
-		if removed += s.sweepOne(c); removed > sweepBytes {
+		if removed += s.sweepOne(c, &pass); removed > sweepBytes {
 			changes, all = changes[:i+1], false
 			break
 		}
@@ -50,6 +72,9 @@ func (s *store) sweep(n int) {
 	if s.swept = s.sweepEnd(); !all {
 		_, revision, sub, _ := splitVersion(changes[len(changes)-1].version)
 		s.swept = position{revision, sub + 1}
+	}
+	if pass.revision != 0 && (all || s.swept.revision > pass.revision) {
+		s.rows.Delete(keyPassKey)
 	}
 	s.scheduleSweep()
 }
@@ -63,12 +88,20 @@ func (s *store) unswept(n int) (changes []retired, all bool) {
 	lo, hi := changeKey(s.swept.revision, s.swept.sub), changeKey(s.compacted, s.sweepEnd().sub)
 	passed := 0
 	all = true
+	var keys []byte // holds those of all changes
+	keep := func(key []byte, end suffix) []byte {
+		start := len(keys)
+		keys = append(appendStem(keys, key), end[:]...)
+		return keys[start:]
+	}
 	s.rows.Scan(lo, hi, func(row, value []byte) bool {
 		revision, sub := splitChangeKey(row)
 		kind, replaced, key, far := splitChange(value)
-		c := retired{version: versionKey(stem(key), revision, sub, kind)}
+		var own suffix
+		versionKey(own[:0], revision, sub, kind) // in place
+		c := retired{version: keep(key, own)}
 		if replaced != (suffix{}) {
-			c.replaced = append(stem(key), replaced[:]...)
+			c.replaced = keep(key, replaced)
 		}
 		changes = append(changes, c)
 		passed += len(far)
@@ -81,13 +114,16 @@ func (s *store) unswept(n int) (changes []retired, all bool) {
 // sweepOne removes the version that a change replaced; the change's own if it is
 // a tombstone; and the change row, unless the value stands there: then it goes
 // with the version. It returns the bytes of far values removed.
-func (s *store) sweepOne(c retired) (removed int) {
+func (s *store) sweepOne(c retired, pass *keyPass) (removed int) {
 	if c.replaced != nil {
 		_, revision, sub, kind := splitVersion(c.replaced)
 		if revision == s.compacted {
 			return 0
 		}
-		if s.rows.Delete(c.replaced); isFar(kind) {
+		if !pass.removed(c) {
+			s.rows.Delete(c.replaced)
+		}
+		if isFar(kind) {
 			removed = valueLength(s.rows, changeKey(revision, sub))
 			s.rows.Delete(changeKey(revision, sub))
 		}
@@ -100,7 +136,7 @@ func (s *store) sweepOne(c retired) (removed int) {
 		s.rows.Delete(c.version)
 	}
 	if !isFar(kind) {
-		s.rows.Delete(changeKey(revision, sub))
+		s.rows.Delete(appendChangeKey(s.scratch(changeSize), revision, sub))
 	}
 	return removed
 }

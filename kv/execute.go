@@ -194,14 +194,14 @@ func (s *store) run(op Op) (Reply, Code) {
 		if len(p.ops) > MaxTxnOps {
 			s.room /= 2 // each reply may also name a key to go on with
 		}
-		var code Code
-		if p.replies, code = s.apply(p.ops); code != CodeOK {
+		p.replies = make([]Reply, len(p.ops))
+		if code := s.apply(p.ops, p.replies); code != CodeOK {
 			return nil, code
 		}
 		return p.reply(op), CodeOK
 	}
-	replies, code := s.apply([]Op{op})
-	if code != CodeOK {
+	var replies [1]Reply
+	if code := s.apply([]Op{op}, replies[:]); code != CodeOK {
 		return nil, code
 	}
 	return replies[0], CodeOK
@@ -249,19 +249,18 @@ func (p *path) reply(op Txn) TxnReply {
 	return reply
 }
 
-// apply runs the operations in order, all or, if one cannot succeed, none.
-func (s *store) apply(ops []Op) ([]Reply, Code) {
+// apply runs the operations in order, all or, if one cannot succeed, none. It fills in their replies.
+func (s *store) apply(ops []Op, replies []Reply) Code {
 	if code := s.check(ops); code != CodeOK {
-		return nil, code
+		return code
 	}
 	if slices.ContainsFunc(ops, func(op Op) bool { _, reads := op.(Range); return !reads }) {
 		if s.tryRanges(ops); s.left < 0 {
-			return nil, CodeTooManyRows
+			return CodeTooManyRows
 		}
 		s.left = boundless // what follows passes the same rows, and must not end half way
 		s.skipToFloor(ops)
 	}
-	replies := make([]Reply, len(ops))
 	for i, op := range ops {
 		switch op := op.(type) {
 		case Put:
@@ -273,9 +272,9 @@ func (s *store) apply(ops []Op) ([]Reply, Code) {
 		}
 	}
 	if s.left < 0 {
-		return nil, CodeTooManyRows
+		return CodeTooManyRows
 	}
-	return replies, CodeOK
+	return CodeOK
 }
 
 // tryRanges passes the rows that the branch is going to read, before anything is
@@ -319,14 +318,7 @@ func (s *store) check(ops []Op) Code {
 			}
 			prev = Interval{Key: op.Key}
 		case DeleteRange:
-			s.visit(op.Interval, s.revision, func(r row) bool {
-				if s.mayDefer {
-					return ranges > 1 // several could pass the same rows again and again
-				}
-				deletes += 1 + len(r.stem)/longKey
-				return deletes <= maxDeletes
-			})
-			if deletes > maxDeletes {
+			if deletes = s.countDeletes(op, deletes, ranges); deletes > maxDeletes {
 				return CodeTooManyKeys
 			}
 			if !op.PrevKV {
@@ -348,6 +340,18 @@ func (s *store) check(ops []Op) Code {
 		}
 	}
 	return CodeOK
+}
+
+// countDeletes adds the keys that a delete must remove directly to those of earlier ones.
+func (s *store) countDeletes(op DeleteRange, deletes, ranges int) int {
+	s.visit(op.Interval, s.revision, func(r row) bool {
+		if s.mayDefer {
+			return ranges > 1 // several could pass the same rows again and again
+		}
+		deletes += 1 + len(r.stem)/longKey
+		return deletes <= maxDeletes
+	})
+	return deletes
 }
 
 // rangeDeletes counts the deletes of more than one key.

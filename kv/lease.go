@@ -77,7 +77,8 @@ func dueKey(held bool, end, id int64) []byte {
 }
 
 func heldKey(id int64, key []byte) []byte {
-	return append(binary.BigEndian.AppendUint64([]byte{tagHeld}, uint64(id)), key...)
+	b := append(make([]byte, 0, 1+8+len(key)), tagHeld)
+	return append(binary.BigEndian.AppendUint64(b, uint64(id)), key...)
 }
 
 // lease is a lease's row.

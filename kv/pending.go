@@ -25,6 +25,8 @@ const (
 	tombstoneRows = 64   // what deleting a key costs besides its rows, mostly for hashing them
 )
 
+var pendingPrefix = []byte{tagPending}
+
 // pendingDelete deletes the versions in an interval that are older than next.
 type pendingDelete struct {
 	serial uint64   // ascends in the order of creation
@@ -91,7 +93,7 @@ func (list pendingDeletes) affecting(keys Interval, revision int64) (some pendin
 
 func hasPendingDeletes(rows machine.Rows, protocol int) (has bool) {
 	if protocol >= 2 {
-		_, _, has = rows.First([]byte{tagPending}, 8+8)
+		_, _, has = rows.First(pendingPrefix, 8+8)
 	}
 	return has
 }
@@ -159,7 +161,7 @@ func (s *store) deleteLeased(l lease) lease {
 				l, _ = readLease(s.rows, l.id)
 				continue
 			}
-			s.change(key, kindTombstone, s.before(key).version, nil, nil)
+			s.change(&KV{Key: key}, kindTombstone, s.before(key).version)
 			s.rows.Delete(heldKey(l.id, key))
 		}
 	}
@@ -184,7 +186,7 @@ func (s *store) finishDelete(key []byte) bool {
 
 // writeTombstone makes the next change of a pending delete. The caller stores p.
 func (s *store) writeTombstone(p *pendingDelete, key []byte, was before) {
-	s.writeChange(p.next, key, kindTombstone, was.version, nil, nil)
+	s.writeChange(p.next, &KV{Key: key}, kindTombstone, was.version)
 	p.next.sub++
 	if was.lease == 0 {
 		return
@@ -195,6 +197,28 @@ func (s *store) writeTombstone(p *pendingDelete, key []byte, was before) {
 	} else {
 		s.move(key, was.lease, 0)
 	}
+}
+
+// visitHeld yields the newest stored versions of a lease's keys in an interval. Scans in
+// ascending order continue where the last one ended, while First would look each key up in
+// the store and fill the cache with it.
+func (s *store) visitHeld(id int64, keys Interval, yield func(row) bool) {
+	var lo, hi []byte
+	more := true
+	first := func(key []byte, value func() []byte) bool {
+		stem, mod, sub, kind := splitVersion(key)
+		more = yield(row{stem, mod, sub, kind, value(), nil})
+		return false
+	}
+	s.eachHeld(id, keys.Key, func(key []byte) bool {
+		if !keys.Contains(key) {
+			return false
+		}
+		lo = appendStem(lo[:0], key)
+		hi = past(append(hi[:0], lo...))
+		s.scan(lo, hi, first)
+		return more
+	})
 }
 
 // continueDelete writes the next tombstones of the oldest pending delete.
@@ -218,9 +242,13 @@ func continueDelete(rows machine.Rows) {
 		}
 		return true
 	}
-	if s.left, s.rest = partRows, nil; p.lease == 0 {
+	s.left, s.rest = partRows, nil
+	switch {
+	case p.lease == 0:
 		s.visitStored(p.keys, s.revision, nil, take)
-	} else {
+	case protocol >= 3:
+		s.visitHeld(p.lease, p.keys, take)
+	default:
 		s.eachHeld(p.lease, p.keys.Key, func(key []byte) bool {
 			r, _ := s.newestStored(key)
 			return p.keys.Contains(key) && take(r)

@@ -111,9 +111,9 @@ func (g longKeys) ops(revision int64) []kv.Op {
 
 // Protocol version 1 deletes in one step, so it defines what every observer must see.
 func TestPendingDeletesLookImmediate(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range uint64(6) {
 		g := longKeys{rand.New(rand.NewPCG(seed, 1))}
-		direct, stepped := &versioned{protocol: 1}, &versioned{protocol: 2}
+		direct, stepped := &versioned{protocol: 1}, &versioned{protocol: 2 + int(seed/4)}
 		revision, floor, steps := int64(1), int64(1), 0
 		both := func(ops ...kv.Op) {
 			for _, op := range ops {

@@ -26,5 +26,5 @@ func (Machine) Tombstone(rows machine.Rows) (key, value []byte) {
 	if last.locked() {
 		h.rules, h.enabled = lockedRules, true
 	}
-	return []byte{tagHead}, h.encode()
+	return []byte{tagHead}, h.appendTo(nil)
 }

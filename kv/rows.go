@@ -22,7 +22,8 @@ import (
 // A change knows which version it replaced by the end of that one's key; zeros are none, or
 // a tombstone. So the sweep need not look for it.
 //
-// Leases have rows of their own (lease.go), and so have access rules (users.go).
+// Leases have rows of their own (lease.go), and so have access rules (users.go) and a
+// large sweep (keypass.go).
 const (
 	tagHead    = 1
 	tagVersion = 2
@@ -66,8 +67,12 @@ func appendEscaped(b, key []byte) []byte {
 }
 
 // stem is the part that the version rows of a key have in common.
-func stem(key []byte) []byte {
-	b := make([]byte, 0, 1+len(key)+2+suffixSize+8)
+func stem(key []byte) []byte { return appendStem(make([]byte, 0, stemRoom(key)), key) }
+
+// stemRoom is enough for the key of a version row, unless the key has many zero bytes.
+func stemRoom(key []byte) int { return 1 + len(key) + 2 + suffixSize + 8 }
+
+func appendStem(b, key []byte) []byte {
 	return append(appendEscaped(append(b, tagVersion), key), 0, escEnd)
 }
 
@@ -109,8 +114,11 @@ func splitVersion(row []byte) (stem []byte, revision int64, sub uint32, kind byt
 
 // changeKey is the key of a change row.
 func changeKey(revision int64, sub uint32) []byte {
-	b := append(make([]byte, 0, changeSize), tagChange)
-	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, uint64(revision)), sub)
+	return appendChangeKey(make([]byte, 0, changeSize), revision, sub)
+}
+
+func appendChangeKey(b []byte, revision int64, sub uint32) []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(append(b, tagChange), uint64(revision)), sub)
 }
 
 // splitChangeKey takes a change row's key apart.
@@ -121,9 +129,9 @@ func splitChangeKey(row []byte) (revision int64, sub uint32) {
 // suffix is how the key of a version row ends.
 type suffix [suffixSize]byte
 
-// changeValue is the value of a change row; value is empty unless far.
-func changeValue(kind byte, replaced suffix, key, value []byte) []byte {
-	w := wire.Writer{B: make([]byte, 0, 1+suffixSize+4+len(key)+len(value))}
+// appendChangeValue appends the value of a change row; value is empty unless far.
+func appendChangeValue(b []byte, kind byte, replaced suffix, key, value []byte) []byte {
+	w := wire.Writer{B: b}
 	w.U8(kind)
 	w.Raw(replaced[:])
 	w.Bytes(key)
@@ -203,10 +211,10 @@ func readHead(rows machine.Rows) head {
 	return h
 }
 
-func (h head) write(rows machine.Rows) { rows.Set(headKey, h.encode()) }
+const maxHead = 4*8 + 4 + 1 // bytes
 
-func (h head) encode() []byte {
-	w := wire.Writer{B: make([]byte, 0, 4*8+4+1)}
+func (h head) appendTo(b []byte) []byte {
+	w := wire.Writer{B: b}
 	w.I64(h.revision)
 	w.I64(h.compacted)
 	w.I64(h.swept.revision)

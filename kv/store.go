@@ -2,10 +2,10 @@ package kv
 
 import (
 	"bytes"
+	"encoding/binary"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // patience is the number of rows a scan steps over before it seeks: a step is
@@ -41,6 +41,7 @@ type store struct {
 	left    int    // rows that the operation may still pass; negative: what was seen is void
 	whole   bool   // the answer takes its first pair even if that exceeds room
 	rest    []byte // the first key that visit did not yield, if it ended because left is negative
+	buffer  []byte // see scratch
 
 	deletes     pendingDeletes // see pending
 	deletesRead bool
@@ -55,6 +56,14 @@ type store struct {
 	floor    int64 // see belowFloor
 	limits   machine.Limits
 	delegate bool // the client may act for any user
+}
+
+// scratch returns an empty buffer for the arguments of one call of rows, which keep none of them.
+func (s *store) scratch(size int) []byte {
+	if cap(s.buffer) < size {
+		s.buffer = make([]byte, 0, size)
+	}
+	return s.buffer
 }
 
 // present is the newest revision that a read inside the operation sees.
@@ -143,7 +152,9 @@ func (s *store) pair(r row, keyOnly bool) KV {
 // Nothing may be written meanwhile.
 func (s *store) visit(i Interval, revision int64, yield func(row) bool) {
 	if i.single() && revision == s.present() {
-		s.newest(i.Key, yield)
+		if r, ok := s.newest(i.Key); ok {
+			yield(r)
+		}
 		return
 	}
 	s.visitStored(i, revision, s.pending().affecting(i, revision), yield)
@@ -188,19 +199,18 @@ func (s *store) visitStored(i Interval, revision int64, pending pendingDeletes, 
 	}
 }
 
-// newest yields the version of a key that exists now, if there is one.
-func (s *store) newest(key []byte, yield func(row) bool) {
+// newest returns the version of a key that exists now, if there is one.
+func (s *store) newest(key []byte) (r row, ok bool) {
 	if s.left--; s.left < 0 {
-		return
+		return r, false
 	}
-	if r, ok := s.newestStored(key); ok && s.pending().covering(r) == nil {
-		yield(r)
-	}
+	r, ok = s.newestStored(key)
+	return r, ok && s.pending().covering(r) == nil
 }
 
 // newestStored returns the newest version row of a key, unless that is a tombstone.
 func (s *store) newestStored(key []byte) (r row, ok bool) {
-	name, value, ok := s.rows.First(stem(key), suffixSize)
+	name, value, ok := s.rows.First(appendStem(s.scratch(stemRoom(key)), key), suffixSize)
 	if !ok {
 		return r, false
 	}
@@ -222,23 +232,38 @@ func (r row) before() (b before) {
 
 // before is the version of a key that exists now.
 func (s *store) before(key []byte) (b before) {
-	s.newest(key, func(r row) bool {
+	if r, ok := s.newest(key); ok {
 		b = r.before()
-		return false
-	})
+	}
 	return b
 }
 
-// change writes the two rows of one change. stored is what its version row
-// holds, far the value that its change row holds.
-func (s *store) change(key []byte, kind byte, replaced suffix, stored, far []byte) {
-	s.writeChange(position{s.revision + 1, s.changes}, key, kind, replaced, stored, far)
+// change writes the two rows of one change. Of a tombstone, only the key counts.
+func (s *store) change(kv *KV, kind byte, replaced suffix) {
+	s.writeChange(position{s.revision + 1, s.changes}, kv, kind, replaced)
 	s.changes++
 }
 
-func (s *store) writeChange(at position, key []byte, kind byte, replaced suffix, stored, far []byte) {
-	s.rows.Add(versionKey(stem(key), at.revision, at.sub, kind), stored)
-	s.rows.Add(changeKey(at.revision, at.sub), changeValue(kind, replaced, key, far))
+// changeRoom is enough for the key and value of either row of a change.
+func changeRoom(key, value []byte) int { return stemRoom(key) + 3*8 + len(value) }
+
+func (s *store) writeChange(at position, kv *KV, kind byte, replaced suffix) {
+	near, far := kv.Value, []byte(nil)
+	if isFar(kind) {
+		near, far = nil, kv.Value
+	}
+	b := versionKey(appendStem(s.scratch(changeRoom(kv.Key, kv.Value)), kv.Key), at.revision, at.sub, kind)
+	n := len(b)
+	if kind != kindTombstone {
+		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(kv.Create)), uint64(kv.Version))
+		if isLeased(kind) {
+			b = binary.BigEndian.AppendUint64(b, uint64(kv.Lease))
+		}
+		b = append(b, near...)
+	}
+	s.rows.Add(b[:n:n], b[n:])
+	b = appendChangeValue(appendChangeKey(b[:0], at.revision, at.sub), kind, replaced, kv.Key, far)
+	s.rows.Add(b[:changeSize:changeSize], b[changeSize:])
 	if kind == kindTombstone && s.protocol >= 2 {
 		machine.Pay(s.rows, tombstoneRows)
 	}
@@ -246,9 +271,10 @@ func (s *store) writeChange(at position, key []byte, kind byte, replaced suffix,
 
 func (s *store) put(op Put) PutReply {
 	var reply PutReply
+	s.scratch(changeRoom(op.Key, op.Value)) // so that one buffer serves the whole put
 	s.finishDelete(op.Key)
 	create, version, was := s.revision+1, int64(1), before{}
-	s.visit(Interval{Key: op.Key}, s.present(), func(r row) bool {
+	if r, ok := s.newest(op.Key); ok {
 		was = r.before()
 		create, version, _, _ = meta(r.kind, r.record())
 		version++
@@ -262,8 +288,7 @@ func (s *store) put(op Put) PutReply {
 		if op.IgnoreLease {
 			op.Lease = was.lease
 		}
-		return false
-	})
+	}
 	s.write(&KV{Key: op.Key, Value: op.Value, Create: create, Version: version, Lease: op.Lease}, was)
 	return reply
 }
@@ -279,18 +304,7 @@ func (s *store) write(kv *KV, was before) {
 	case kv.Lease != 0:
 		kind = kindNearLeased
 	}
-	w := wire.Writer{B: make([]byte, 0, 3*8+min(len(kv.Value), nearMax))}
-	w.I64(kv.Create)
-	w.I64(kv.Version)
-	if kv.Lease != 0 {
-		w.I64(kv.Lease)
-	}
-	if far {
-		s.change(kv.Key, kind, was.version, w.B, kv.Value)
-	} else {
-		w.Raw(kv.Value)
-		s.change(kv.Key, kind, was.version, w.B, nil)
-	}
+	s.change(kv, kind, was.version)
 	s.move(kv.Key, was.lease, kv.Lease)
 }
 
@@ -326,7 +340,7 @@ func (s *store) deleteRange(op DeleteRange) DeleteReply {
 
 // remove deletes a key that exists as the next change of the operation.
 func (s *store) remove(key []byte, was before) {
-	s.change(key, kindTombstone, was.version, nil, nil)
+	s.change(&KV{Key: key}, kindTombstone, was.version)
 	s.move(key, was.lease, 0)
 }
 
@@ -334,9 +348,11 @@ func (s *store) remove(key []byte, was before) {
 func (s *store) commit(before head) {
 	if s.changes > 0 {
 		s.revision++
-		s.sweep(min(2*int(s.changes), sweepStep))
+		if n := s.sweepShare(); n > 0 {
+			s.sweep(n)
+		}
 	}
 	if s.head != before {
-		s.head.write(s.rows)
+		s.rows.Set(headKey, s.head.appendTo(s.scratch(maxHead)))
 	}
 }

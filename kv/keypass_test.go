@@ -1,0 +1,147 @@
+package kv_test
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"testing"
+
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+)
+
+// countedDeletes is a keyspace that counts the deletes of rows that do not exist, which cost as
+// much as others.
+type countedDeletes struct {
+	versioned
+	needless int
+}
+
+const tagVersion, tagKeyPass = 2, 63
+
+func (p *countedDeletes) Delete(key []byte) {
+	if _, ok := p.find(key); !ok && key[0] == tagVersion {
+		p.needless++
+	}
+	p.versioned.Delete(key)
+}
+
+func (v *versioned) hasPass() bool {
+	_, ok := v.find([]byte{tagKeyPass})
+	return ok
+}
+
+// churn draws a revision of many changes to a few keys, with near and far values.
+func churn(random *rand.Rand) kv.Op {
+	var txn kv.Txn
+	for _, i := range random.Perm(40)[:20] {
+		var op kv.Op = kv.Put{Key: numbered(i), Value: bytes.Repeat([]byte{byte(random.Uint32())}, 510+random.IntN(4))}
+		if random.IntN(4) == 0 {
+			op = kv.DeleteRange{Interval: kv.Key(numbered(i))}
+		}
+		txn.Then = append(txn.Then, op)
+	}
+	return txn
+}
+
+// Protocol version 2 has no key pass, so it defines what readers see during a sweep and which
+// rows remain after it. In odd runs the keyspace moves to a group of that version and back.
+func TestKeyPassChangesNoOutcome(t *testing.T) {
+	for seed := range uint64(4) {
+		random := rand.New(rand.NewPCG(seed, 2))
+		plain, keyed := &versioned{protocol: 2}, &versioned{protocol: 3}
+		var revision int64
+		both := func(op kv.Op) {
+			want, got := plain.do(t, op), keyed.do(t, op)
+			if revision = want.Revision; !reflect.DeepEqual(got, want) {
+				t.Fatalf("seed %d, revision %d: %T is answered differently", seed, revision, op)
+			}
+		}
+		passes := 0
+		for round := range 3 {
+			for range 100 {
+				both(churn(random))
+			}
+			keyed.protocol = 3
+			floor := revision - random.Int64N(3)
+			if both(kv.Compact{Revision: floor}); keyed.hasPass() {
+				passes++
+			}
+			for i := range 8 {
+				both(churn(random))
+				both(kv.Range{Interval: everything, Revision: floor})
+				both(kv.Changes{From: kv.Position{Revision: floor}, To: floor + 1, PrevKV: true})
+				if i == 3 && round == 1 {
+					floor += 3
+					both(kv.Compact{Revision: floor})
+				}
+				if i == 5 && round < 2 && seed%2 == 1 {
+					keyed.protocol = 2
+				}
+			}
+		}
+		for plain.step() || keyed.step() {
+		}
+		if passes == 0 || !bytes.Equal(keyed.dump(), plain.dump()) {
+			t.Errorf("seed %d: after %d passes, %d rows differ from the %d of a plain sweep", seed, passes, len(keyed.rows), len(plain.rows))
+		}
+	}
+}
+
+// Among many keys without history, the pass gives up before it reaches the hot ones.
+// Either way, each replaced version is deleted exactly once, in bounded steps.
+func TestKeyPassFollowsTheHistory(t *testing.T) {
+	const hot, history = 50, 4000
+	for _, cold := range []int{0, 5000} {
+		p := &countedDeletes{versioned: versioned{protocol: 3, limits: machine.Limits{TxnOps: 5000}}}
+		do := func(op kv.Op) int64 {
+			r, err := kv.DecodeResult(kv.Machine{}.Execute(p, machine.Call{Op: op.Encode(), Time: 1, Protocol: 3, Limits: p.limits}))
+			if err != nil || r.Code != kv.CodeOK {
+				t.Fatal(r.Code, err)
+			}
+			return r.Revision
+		}
+		putAll := func(prefix string, count int) int64 {
+			var txn kv.Txn
+			for i := range count {
+				txn.Then = append(txn.Then, kv.Put{Key: fmt.Appendf(nil, "%s%05d", prefix, i)})
+			}
+			return do(txn)
+		}
+		versions := func() int { return len(p.between([]byte{tagVersion}, []byte{tagVersion + 1})) }
+		putAll("cold", cold)
+		for range history / hot {
+			putAll("hot", hot)
+		}
+		do(kv.Compact{Revision: putAll("last", 1)})
+		before := versions()
+		kv.Machine{}.Expire(p, 1)
+		if deleted := before - versions(); !p.hasPass() || (deleted == 0) != (cold > 0) {
+			t.Errorf("%d cold keys: the first step of the pass deleted %d versions", cold, deleted)
+		}
+		for p.writes = 0; (kv.Machine{}).Due(p) != 0; p.writes = 0 {
+			if (kv.Machine{}).Expire(p, 1); p.writes > 2*1024+3 {
+				t.Fatalf("%d cold keys: a step wrote %d rows", cold, p.writes)
+			}
+		}
+		if versions() != cold+hot+1 || p.needless > 0 || p.hasPass() {
+			t.Errorf("%d cold keys: %d versions remain, and %d were deleted twice", cold, versions(), p.needless)
+		}
+	}
+}
+
+// Single puts share their steps, and still sweep faster than they write.
+func TestSinglePutsFinishASweep(t *testing.T) {
+	const history = 3000
+	v := &versioned{protocol: 3}
+	for i := range history {
+		v.do(t, kv.Put{Key: numbered(i % 10)})
+	}
+	v.do(t, kv.Compact{Revision: history})
+	for puts := 0; (kv.Machine{}).Due(v) != 0; puts++ {
+		if v.do(t, kv.Put{Key: numbered(puts % 10)}); puts > history*3/4 {
+			t.Fatalf("the sweep is not over after %d puts", puts)
+		}
+	}
+}
