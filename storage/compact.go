@@ -96,9 +96,6 @@ func (b backend) compactSpan(ctx context.Context, span rowstore.Span) error {
 	return b.db.Compact(ctx, lo, hi, false)
 }
 
-// shrunkShare is the part of a segment's usual size with which a shrunk log begins: 1/64.
-const shrunkShare = 64
-
 // Shrink makes the next Cut start a small segment and delete the spare ones. The log
 // returns to full-size segments once that one is full.
 func (l *Log) Shrink() { l.shrink.Store(true) }

@@ -10,7 +10,7 @@ import (
 
 // A shrunk log has no spares, grows out of its small segment, and replays whole.
 func TestShrunkLog(t *testing.T) {
-	o := LogOptions{Dir: t.TempDir(), SegmentBytes: shrunkShare * BlockSize}
+	o := LogOptions{Dir: t.TempDir(), SegmentBytes: strideShare * BlockSize}
 	l, err := OpenLog(o, true, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,11 @@ import (
 )
 
 // DefaultSegmentBytes is the size of a log segment if LogOptions names none.
-const DefaultSegmentBytes = 16 << 20
+const DefaultSegmentBytes = 64 << 20
+
+// NodeSegmentBytes is the size of the segments of a node's log. A log may be opened with
+// another size than it was written with.
+const NodeSegmentBytes = 16 << 20
 
 // Errors of the node log.
 var (
@@ -147,13 +151,21 @@ func (l *Log) ahead(end int64) (zeros int64) {
 	if end <= l.zeroed {
 		return 0
 	}
-	zeros = min(l.o.SegmentBytes/zeroedShare/BlockSize*BlockSize, l.capacity-end)
+	zeros = min(l.stride(), l.capacity-end)
 	l.zeroed = end + zeros
 	return zeros
 }
 
-// zeroedShare is the part of a segment that is written ahead: 1/64.
-const zeroedShare = 64
+// A stride is 1/64 of a segment, but at most 256 KiB.
+const (
+	strideShare    = 64
+	maxStrideBytes = 256 << 10
+)
+
+// stride is how many zeros are written ahead, and the free space with which a shrunk log begins.
+func (l *Log) stride() int64 {
+	return min(l.o.SegmentBytes/strideShare/BlockSize*BlockSize, maxStrideBytes)
+}
 
 // write puts whole blocks, which end with position last, behind the log (L5)
 // and makes them durable (L1).

@@ -40,8 +40,11 @@ const (
 	spareName    = "%016x.spare"
 
 	maxSegments = 1<<16 - 1
-	maxSpares   = 8
 	entrySize   = 3 * 8
+
+	// A log keeps as many spare segments as fit in spareBytes, within these bounds.
+	minSpares, maxSpares = 2, 8
+	spareBytes           = 128 << 20
 )
 
 var manifestMagic = [8]byte{'T', 'G', 'M', 'L', 'O', 'G', 0, 1}
@@ -99,7 +102,7 @@ func (l *Log) begin(first, last uint64, body []byte, keep []segment) error {
 	next := segment{number: l.number + 1, first: first, boot: l.boot, used: int64(len(body))}
 	size := max(l.o.SegmentBytes, next.used)
 	if shrink {
-		size = next.used + l.o.SegmentBytes/shrunkShare/BlockSize*BlockSize
+		size = next.used + l.stride()
 	}
 	spare := len(l.spares) > 0 && size == l.o.SegmentBytes
 	f, err := l.newFile(next.number, size)
@@ -188,11 +191,12 @@ func (l *Log) writeManifest(m manifest) error {
 // recycle keeps a few files of segments that left the log as spares, and
 // removes the others.
 func (l *Log) recycle(gone []segment) error {
+	spares := int(min(max(spareBytes/l.o.SegmentBytes, minSpares), maxSpares))
 	for _, s := range gone {
 		name := l.path(segmentName, s.number)
 		info, err := l.o.FS.Stat(name)
 		if err == nil {
-			if len(l.spares) < maxSpares && info.Size() >= l.o.SegmentBytes/2 && info.Size() <= l.o.SegmentBytes {
+			if len(l.spares) < spares && info.Size() >= l.o.SegmentBytes/2 && info.Size() <= l.o.SegmentBytes {
 				l.spares = append(l.spares, s.number)
 				err = l.o.FS.Rename(name, l.path(spareName, s.number))
 			} else {

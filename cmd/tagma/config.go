@@ -129,7 +129,7 @@ func settings(p client.GenesisParams) []setting {
 		{"certificate_file", input.Size(files.MaxCertificate), false, "largest TLS certificate, key or CA file"},
 		{"evidence_file", input.Size(pbft.MaxEvidence), false, "largest evidence file"},
 		{"replay_file", input.Size(campaign.MaxReplayFile), false, "largest file for sim --replay"},
-		{"log_segment", input.Size(storage.DefaultSegmentBytes), false, "size of a WAL segment, preallocated and recycled"},
+		{"log_segment", input.Size(storage.NodeSegmentBytes), false, "size of a WAL segment, preallocated and recycled"},
 	}
 }
 
