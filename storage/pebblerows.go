@@ -167,7 +167,7 @@ func unreadable(err error) error {
 
 func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 	options := &pebble.Options{
-		FS:                 gate{fsys, r},
+		FS:                 &gate{fsys, r}, // an ingestion compares it with ==, which fsys need not allow
 		Cache:              r.cache,
 		DisableWAL:         true,
 		FormatMajorVersion: rowsFormat,
