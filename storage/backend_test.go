@@ -30,3 +30,21 @@ func TestScrubPacesTreeFiles(t *testing.T) {
 		t.Errorf("the next pass found: %v", err)
 	}
 }
+
+func TestScrubFilesFindsDamagedTreeFile(t *testing.T) {
+	r, err := OpenPebble(Disk(), t.TempDir(), small)
+	must(t, err)
+	b := r.Backend(r, 1)
+	_, err = b.Append(make([]byte, 64<<10), nil)
+	must(t, err)
+	batch := b.NewSortedBatch(1 << 20)
+	batch.SetApplied(1, nil)
+	batch.Commit()
+	must(t, edit(func(b []byte) { b[len(b)-1] ^= 1 })(r.trees.path(1)))
+	for over := false; !over; {
+		over = r.ScrubFiles(4 << 10)
+	}
+	if err := r.Close(); !errors.Is(err, ErrDamaged) {
+		t.Errorf("one pass found: %v", err)
+	}
+}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 )
 
@@ -105,4 +107,59 @@ func TestMemoryFollowsTheStore(t *testing.T) {
 		t.Errorf("a large store with a small share flushes after %d bytes", r.growth.flushBytes())
 	}
 	must(t, r.Close())
+}
+
+// beforeRename calls hook before a file is renamed.
+type beforeRename struct {
+	FS
+	hook func(oldname string)
+}
+
+func (f beforeRename) Rename(oldname, newname string) error {
+	f.hook(oldname)
+	return f.FS.Rename(oldname, newname)
+}
+
+// A defragmentation may write among the keys of an ingestion that has flushed already.
+// Pebble then queues the tables behind its memtable, so they are not durable at once,
+// and the tree files that they drop must stay until they are.
+func TestIngestionBehindTheMemTable(t *testing.T) {
+	for step, done := 1, false; !done; step++ {
+		var r *PebbleRows
+		fsys := NewCrashFS(seeded(uint64(step)))
+		r, err := OpenPebble(beforeRename{fsys, func(name string) {
+			if strings.Contains(name, ingestPrefix) {
+				r.check(r.db.Delete([]byte{rowPrefix, 'a'}, pebble.NoSync))
+			}
+		}}, rowsDir, small)
+		must(t, err)
+		b := r.Backend(r, 1)
+		save := func(seq uint64, drop ...uint32) {
+			_, err := b.Append([]byte("node"), nil)
+			r.check(err)
+			batch := b.NewSortedBatch(1 << 20)
+			batch.SetApplied(seq, drop)
+			setRandom(batch, "a", int(seq))
+			batch.Commit()
+			_, err = r.Flush()
+			r.check(err)
+		}
+		save(1)
+		b.StartSegment()
+		fsys.CutPower(step)
+		save(2, 1)
+		if done = r.Err() == nil; done && r.db.Metrics().Flush.AsIngestCount != 2 {
+			t.Error("the tables were not queued")
+		}
+		if err := r.Close(); err != nil && !errors.Is(err, ErrPowerCut) {
+			t.Fatalf("step %d: %v", step, err)
+		}
+		for loss := LossNone; loss <= LossTorn; loss++ {
+			r := mustOpenRows(t, fsys.Lose(loss))
+			if _, second := r.Peek([]byte("a00001")); r.Applied() == 0 || second != (r.Applied() == 2) || done && !second {
+				t.Fatalf("step %d, loss %d: applied %d, second row %v", step, loss, r.Applied(), second)
+			}
+			must(t, r.Close())
+		}
+	}
 }

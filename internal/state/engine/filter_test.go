@@ -59,3 +59,25 @@ func TestFiltersHideNoRow(t *testing.T) {
 	}
 	closeStore(t, store)
 }
+
+// A row is found wherever its key is divided into a prefix and a rest, also if the rest is
+// longer than the part that filters leave out.
+func TestFiltersAllowAnyRest(t *testing.T) {
+	store := must(openCached(newDisk(1), 16<<20))
+	e := must(Open(Options{Store: store, Run: func(work, done func()) { work(); done() }}))
+	key := func(i int) []byte { return fmt.Appendf([]byte{SpaceRows, 0, 0}, "%05d/%024d", i, i) }
+	for i := range 500 {
+		e.Write(Set, key(i), nil)
+	}
+	v := e.Freeze(1, nil)
+	e.Hash(v, true, nil, func(wire.Digest) { e.SaveUpTo(1) })
+	e.Release(v)
+	for i := range 500 {
+		for key, n := key(i), 1; n <= len(key); n++ {
+			if _, _, ok := e.First(bytes.Clone(key[:n]), len(key)-n); !ok {
+				t.Fatalf("%q is not found by its first %d bytes", key, n)
+			}
+		}
+	}
+	closeStore(t, store)
+}

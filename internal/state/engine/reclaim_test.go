@@ -51,3 +51,20 @@ func TestPinnedVersionKeepsOnlyItsOwnSegments(t *testing.T) {
 		})
 	}
 }
+
+// Reclaim does not wait in the queue of jobs, so it must spare a retired version that one of them reads.
+func TestReclaimSparesRetiredVersion(t *testing.T) {
+	r := must(start(t, history(1, 100, 400), Options{Store: storage.NewMemRows(), BufferBytes: 128 << 10}))
+	r.advance(20)
+	retired := r.versions[0]
+	r.versions = nil
+	r.advance(100)
+	r.Retire(retired)
+	r.Reclaim()
+	r.compareVersion(retired)
+	held := r.treeBytes()
+	r.Release(retired)
+	if r.Reclaim(); r.treeBytes() >= held {
+		t.Error("the version held no segment of its own")
+	}
+}
