@@ -14,7 +14,8 @@ type Cache struct {
 	blocks *pebble.Cache
 
 	growing sync.Mutex
-	stored  int64  // bytes of the tables of all stores
+	stores  int64  // that are open
+	stored  int64  // bytes of their tables
 	release func() // ends the reservation of the part of blocks that they do not need yet
 
 	mu          sync.Mutex
@@ -33,20 +34,21 @@ func NewCache(blockBytes, nodeBytes int64) *Cache {
 	return &Cache{blocks: pebble.NewCache(blockBytes), release: func() {}, nodes: map[nodeKey][]byte{}, limit: nodeBytes}
 }
 
-// The block cache may use minBlockBytes and a part of what is stored. The page cache has
-// the same blocks, so a scan of a small store should not copy all of it.
+// The block cache may use minBlockBytes, storeBytes for each store, and a part of what is stored.
+// The page cache has the same blocks, so a scan of a small store should not copy all of it.
 const (
-	minBlockBytes = 16 << 20
+	minBlockBytes = 8 << 20
+	storeBytes    = 8 << 20 // the two memtables of a small store
 	cachedShare   = 4
 )
 
-// grow notes that the stores' tables have grown by so many bytes, or shrunk.
-func (c *Cache) grow(bytes int64) {
+// grow adds to the number of stores and to the bytes of their tables. Either may be negative.
+func (c *Cache) grow(stores, bytes int64) {
 	c.growing.Lock()
 	defer c.growing.Unlock()
-	c.stored += bytes
+	c.stores, c.stored = c.stores+stores, c.stored+bytes
 	c.release()
-	c.release = c.blocks.Reserve(int(max(c.blocks.MaxSize()-minBlockBytes-c.stored/cachedShare, 0)))
+	c.release = c.blocks.Reserve(int(max(c.blocks.MaxSize()-minBlockBytes-c.stores*storeBytes-c.stored/cachedShare, 0)))
 }
 
 // Close releases the cache once the stores that use it are closed too.

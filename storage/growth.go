@@ -49,4 +49,4 @@ func (r *PebbleRows) measure() {
 	r.setStored(int64(size))
 }
 
-func (r *PebbleRows) setStored(size int64) { r.trees.cache.grow(size - r.growth.stored.Swap(size)) }
+func (r *PebbleRows) setStored(size int64) { r.trees.cache.grow(0, size-r.growth.stored.Swap(size)) }

@@ -96,7 +96,7 @@ func TestMemoryFollowsTheStore(t *testing.T) {
 	must(t, err)
 	r.Scan(nil, nil, func(_, _ []byte) bool { return true })
 	m := r.db.Metrics()
-	if m.MemTable.Size > 4<<20 || m.BlockCache.Size > minBlockBytes+written/cachedShare {
+	if m.MemTable.Size > 4<<20 || m.BlockCache.Size > minBlockBytes+storeBytes+written/cachedShare {
 		t.Errorf("%d bytes of rows use a memtable of %d bytes and %d bytes of cache", written, m.MemTable.Size, m.BlockCache.Size)
 	}
 	r.setStored(64 << 30)
@@ -109,7 +109,7 @@ func TestMemoryFollowsTheStore(t *testing.T) {
 	must(t, r.Close())
 }
 
-// beforeRename calls hook before a file is renamed.
+// beforeRename calls hook before a file is renamed. Comparing two of them panics.
 type beforeRename struct {
 	FS
 	hook func(oldname string)
@@ -161,5 +161,34 @@ func TestIngestionBehindTheMemTable(t *testing.T) {
 			}
 			must(t, r.Close())
 		}
+	}
+}
+
+// Pebble counts memtables against the block cache. Those of many small stores must leave room for blocks.
+func TestManySmallStoresCacheBlocks(t *testing.T) {
+	cache := NewCache(192<<20, 0)
+	defer cache.Close()
+	var stores []*PebbleRows
+	for range 6 {
+		r, err := OpenPebble(Disk(), t.TempDir(), PebbleOptions{Cache: cache})
+		must(t, err)
+		stores = append(stores, r)
+		for i := range 96 {
+			batch := r.Backend(r, 1).NewBatch(0)
+			setRandom(batch, fmt.Sprintf("%04d", i), 64)
+			batch.Commit()
+		}
+		_, err = r.Flush()
+		must(t, err)
+	}
+	stores[0].Scan(nil, nil, func(_, _ []byte) bool { return true })
+	if cached := cache.blocks.Size(); cached < 4<<20 {
+		t.Errorf("%d bytes are cached after a scan of 6 MiB", cached)
+	}
+	for _, r := range stores {
+		must(t, r.Close())
+	}
+	if cache.stores != 0 || cache.stored != 0 {
+		t.Errorf("%d stores and %d bytes still count after the last store was closed", cache.stores, cache.stored)
 	}
 }

@@ -126,6 +126,7 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	if err != nil {
 		return nil, fmt.Errorf("storage: store: %w", cmp.Or(r.Err(), unreadable(err)))
 	}
+	o.Cache.grow(1, 0)
 	r.batch = r.db.NewIndexedBatch()
 	if err = r.checkFormat(); err == nil {
 		table, _ := r.get(r.db, treesKey, nil)
@@ -374,7 +375,7 @@ func (r *PebbleRows) Snapshot() machine.Snapshot { return &pebbleReader{r: r, at
 func (r *PebbleRows) Close() error {
 	r.compaction.stop()
 	r.closing.Store(true)
-	r.setStored(0)
+	r.trees.cache.grow(-1, -r.growth.stored.Swap(0))
 	failed := r.Err()
 	err := errors.Join(r.batch.Close(), r.db.Close(), r.trees.close())
 	if failed != nil {
