@@ -32,6 +32,8 @@ func (v *versioned) hasPass() bool {
 	return ok
 }
 
+func (v *versioned) versions() int { return len(v.between([]byte{tagVersion}, []byte{tagVersion + 1})) }
+
 // churn draws a revision of many changes to a few keys, with near and far values.
 func churn(random *rand.Rand) kv.Op {
 	var txn kv.Txn
@@ -109,15 +111,14 @@ func TestKeyPassFollowsTheHistory(t *testing.T) {
 			}
 			return do(txn)
 		}
-		versions := func() int { return len(p.between([]byte{tagVersion}, []byte{tagVersion + 1})) }
 		putAll("cold", cold)
 		for range history / hot {
 			putAll("hot", hot)
 		}
 		do(kv.Compact{Revision: putAll("last", 1)})
-		before := versions()
+		before := p.versions()
 		kv.Machine{}.Expire(p, 1)
-		if deleted := before - versions(); !p.hasPass() || (deleted == 0) != (cold > 0) {
+		if deleted := before - p.versions(); !p.hasPass() || (deleted == 0) != (cold > 0) {
 			t.Errorf("%d cold keys: the first step of the pass deleted %d versions", cold, deleted)
 		}
 		for p.writes = 0; (kv.Machine{}).Due(p) != 0; p.writes = 0 {
@@ -125,8 +126,8 @@ func TestKeyPassFollowsTheHistory(t *testing.T) {
 				t.Fatalf("%d cold keys: a step wrote %d rows", cold, p.writes)
 			}
 		}
-		if versions() != cold+hot+1 || p.needless > 0 || p.hasPass() {
-			t.Errorf("%d cold keys: %d versions remain, and %d were deleted twice", cold, versions(), p.needless)
+		if p.versions() != cold+hot+1 || p.needless > 0 || p.hasPass() {
+			t.Errorf("%d cold keys: %d versions remain, and %d were deleted twice", cold, p.versions(), p.needless)
 		}
 	}
 }
@@ -143,5 +144,67 @@ func TestSinglePutsFinishASweep(t *testing.T) {
 		if v.do(t, kv.Put{Key: numbered(puts % 10)}); puts > history*3/4 {
 			t.Fatalf("the sweep is not over after %d puts", puts)
 		}
+	}
+}
+
+// sweptAlike runs a scenario and its background work with and without a key pass, and compares the rows.
+func sweptAlike(t *testing.T, scenario func(v *versioned)) {
+	t.Helper()
+	plain, keyed := &versioned{protocol: 2}, &versioned{protocol: 3}
+	scenario(plain)
+	if scenario(keyed); !keyed.hasPass() {
+		t.Fatal("the scenario starts no pass")
+	}
+	for plain.step() || keyed.step() {
+	}
+	if !bytes.Equal(keyed.dump(), plain.dump()) {
+		t.Errorf("%d rows differ from the %d of a plain sweep", len(keyed.rows), len(plain.rows))
+	}
+}
+
+// A pass that ran ahead of the tombstones would keep their keys' last versions. The sweep
+// would then remove only the tombstones, and the keys would exist again.
+func TestKeyPassWaitsForPendingDeletes(t *testing.T) {
+	sweptAlike(t, func(v *versioned) {
+		v.do(t, kv.Grant{ID: 1, TTL: 60})
+		for i := range 2100 {
+			v.do(t, kv.Put{Key: numbered(i), Lease: 1})
+		}
+		v.do(t, kv.Compact{Revision: v.do(t, kv.Revoke{ID: 1}).Revision})
+	})
+}
+
+// The pass keeps all versions of its own revision, and those that later revisions replace.
+// After a further compaction the sweep must delete them itself.
+func TestKeyPassLeavesLaterHistoryToTheSweep(t *testing.T) {
+	sweptAlike(t, func(v *versioned) {
+		for i := range 2500 {
+			v.do(t, kv.Put{Key: numbered(i % 10)})
+		}
+		last := kv.Interval{Key: []byte{0xff}, End: []byte{0}}
+		twice := v.do(t, kv.Txn{Then: []kv.Op{kv.Put{Key: last.Key}, kv.DeleteRange{Interval: last}}}).Revision
+		v.do(t, kv.Compact{Revision: twice})
+		v.step() // the whole pass
+		if events := v.events(t, last, twice, twice); len(events) != 2 {
+			t.Fatalf("the compacted revision has %d events", len(events))
+		}
+		v.do(t, kv.Compact{Revision: v.do(t, kv.DeleteRange{Interval: kv.Key(numbered(0))}).Revision})
+	})
+}
+
+// A step ends after 16,384 rows even if it finds nothing to delete.
+func TestKeyPassVisitsBoundedRows(t *testing.T) {
+	const rowsPerKey = 1 + 8000/64
+	v := &versioned{protocol: 3}
+	for i := range longKeyCount {
+		v.do(t, kv.Put{Key: longKeys{}.key(i)})
+	}
+	for range 1100 {
+		v.do(t, kv.Put{Key: []byte{0xff}})
+	}
+	v.do(t, kv.Compact{Revision: longKeyCount + 1100})
+	before := v.versions()
+	if v.step(); !v.hasPass() || v.versions() != before {
+		t.Errorf("one step passed keys that count as %d rows", longKeyCount*rowsPerKey)
 	}
 }
