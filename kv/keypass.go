@@ -13,7 +13,8 @@ import (
 //	key pass  63 → revision 8, credit 8, superseded 1, next 4+n
 //
 // The pass only saves the sweep work. It leaves all change rows and tombstones, so it may stop
-// anywhere, and a sweep that knows nothing of it is still correct.
+// anywhere, and a sweep that knows nothing of it is still correct. But the sweep trusts it: a
+// replaced version that the pass has overlooked is visible again once its tombstone is swept.
 const (
 	tagKeyPass = 63
 
