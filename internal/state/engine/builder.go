@@ -17,7 +17,8 @@ type builder struct {
 	backend    rowstore.Backend
 	editor     packed.Editor
 	minSegment int
-	cleanAfter int64           // bytes of churn after which clean looks again
+	cleanAfter int64           // bytes of churn after which clean looks again; negative if it is forced
+	maxMoved   int64           // live bytes after which a cleaning that is not forced stops
 	unused     map[uint32]bool // segments that clean has reported and that still exist
 }
 
@@ -64,6 +65,10 @@ func (b *builder) withEarlierChanges(rows []packed.Row) []packed.Row {
 // maxCleanInterval bounds the churn between two cleanings, and so the length of each.
 const maxCleanInterval = 512 << 20
 
+// maxMovedBytes bounds the delay and the disk space of a cleaning that finds more garbage
+// than that churn leaves, as it may in the store of a release that tolerates more.
+const maxMovedBytes = 512 << 20
+
 // clean returns the segments that the trees have stopped using. It first moves the live
 // nodes out of the emptiest segments: those that are three quarters garbage, which are
 // cheap to empty, and more while a quarter of all bytes are garbage.
@@ -81,7 +86,8 @@ func (b *builder) clean() (unused []uint32) {
 			total += int64(a.Size)
 		})
 	}
-	candidates, garbage, moves := b.candidates(), int64(0), false
+	candidates, garbage, moved := b.candidates(), int64(0), int64(0)
+	next := max(2*int64(b.minSegment), min(total/4, maxCleanInterval))
 	for _, s := range candidates {
 		garbage += int64(s.Size) - live[s.Number]
 	}
@@ -92,16 +98,20 @@ func (b *builder) clean() (unused []uint32) {
 		if live[s.Number] > int64(s.Size)/4 && garbage <= total/3 {
 			break
 		}
+		if moved >= b.maxMoved && b.cleanAfter >= 0 {
+			next = 0 // the next checkpoint continues
+			break
+		}
 		garbage -= int64(s.Size) - live[s.Number]
-		unused, b.unused[s.Number], moves = append(unused, s.Number), true, moves || live[s.Number] > 0
+		unused, b.unused[s.Number], moved = append(unused, s.Number), true, moved+live[s.Number]
 	}
-	if moves {
+	if moved > 0 {
 		b.partitions = slices.Clone(b.partitions)
 		for _, root := range b.roots() {
 			*root = b.editor.Relocate(*root, func(a rowstore.Address) bool { return b.unused[a.Segment] })
 		}
 	}
-	b.editor.Churn, b.cleanAfter = 0, max(2*int64(b.minSegment), min(total/4, maxCleanInterval))
+	b.editor.Churn, b.cleanAfter = 0, next
 	return unused
 }
 

@@ -107,7 +107,7 @@ func Open(o Options) (*Engine, error) {
 		}
 		e.backend, e.native = rowstore.Emulate(o.Store, groupKey(spaceNodes, o.Group), minSegment), false
 	}
-	e.builder = builder{trees: e.saved, backend: e.backend, editor: packed.Editor{Nodes: e.backend}, minSegment: minSegment}
+	e.builder = builder{trees: e.saved, backend: e.backend, editor: packed.Editor{Nodes: e.backend}, minSegment: minSegment, maxMoved: maxMovedBytes}
 	if old {
 		check(e.backend, e.migrate(progress))
 	}

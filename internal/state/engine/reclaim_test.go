@@ -1,10 +1,14 @@
 package engine
 
 import (
+	"fmt"
+	"math"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/packed"
 	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
 )
 
 func (r *replica) treeBytes() (size int) {
@@ -66,5 +70,39 @@ func TestReclaimSparesRetiredVersion(t *testing.T) {
 	r.Release(retired)
 	if r.Reclaim(); r.treeBytes() >= held {
 		t.Error("the version held no segment of its own")
+	}
+}
+
+// A backlog of garbage is cleaned over several checkpoints, so that none of them copies most of the trees.
+func TestCleaningABacklogIsPaced(t *testing.T) {
+	const keys = 15_000
+	r, random := must(start(t, nil, Options{Store: storage.NewMemRows(), BufferBytes: 1 << 20})), rand.New(rand.NewPCG(1, 1))
+	checkpoint := func(overwrites int) (written int) {
+		for range overwrites {
+			r.Write(Set, testKey(random.IntN(keys)), fmt.Append(nil, r.seq))
+		}
+		r.seq++
+		before, v := r.treeBytes(), r.Freeze(r.seq, nil)
+		r.Hash(v, true, nil, func(wire.Digest) { written = r.treeBytes() - before; r.SaveUpTo(r.seq) })
+		r.work(-1)
+		r.Release(v)
+		return written
+	}
+	for i := range keys {
+		r.Write(Set, testKey(i), nil)
+	}
+	live := checkpoint(0)
+	r.builder.cleanAfter = math.MaxInt64
+	for r.treeBytes() < 2*live {
+		checkpoint(20)
+	}
+	r.builder.cleanAfter, r.builder.maxMoved = 0, int64(live/16)
+	for range 16 {
+		if written := checkpoint(1); written > live/4 {
+			t.Fatalf("one checkpoint wrote %d bytes for %d live ones", written, live)
+		}
+	}
+	if size, err := r.treeBytes(), r.Verify(); err != nil || size > live*3/2 {
+		t.Errorf("%d bytes remain for %d live ones: %v", size, live, err)
 	}
 }
