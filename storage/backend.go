@@ -13,7 +13,7 @@ import (
 
 // Backend is how package host reaches the store's tree files and writes to it in the
 // background. It is of no use to other callers.
-func (r *PebbleRows) Backend(outer rowstore.Store, minSegment int) rowstore.Backend {
+func (r *PebbleRows) Backend(outer rowstore.Store, minSegment int) rowstore.Released {
 	if same, _ := outer.(*PebbleRows); same != r {
 		return nil
 	}
@@ -25,6 +25,8 @@ type backend struct {
 	*PebbleRows
 	*treeFiles
 }
+
+var _ rowstore.Backend = backend{}
 
 // Fail implements rowstore.Backend.
 func (b backend) Fail(err error) { b.fail(err) }

@@ -10,9 +10,9 @@ import (
 func TestScrubPacesTreeFiles(t *testing.T) {
 	r, err := OpenPebble(Disk(), t.TempDir(), small)
 	must(t, err)
-	b := r.Backend(r, 1)
+	b := r.Backend(r, 1).(backend)
 	addFile := func() {
-		_, err := b.Append(make([]byte, finishBytes), nil)
+		_, err := b.Append(make([]byte, finishBytes), false)
 		batch := b.NewBatch(0)
 		batch.Set([]byte("row"), nil)
 		batch.SetApplied(1, nil)
@@ -34,8 +34,8 @@ func TestScrubPacesTreeFiles(t *testing.T) {
 func TestScrubFilesFindsDamagedTreeFile(t *testing.T) {
 	r, err := OpenPebble(Disk(), t.TempDir(), small)
 	must(t, err)
-	b := r.Backend(r, 1)
-	_, err = b.Append(make([]byte, 64<<10), nil)
+	b := r.Backend(r, 1).(backend)
+	_, err = b.Append(make([]byte, 64<<10), false)
 	must(t, err)
 	batch := b.NewSortedBatch(1 << 20)
 	batch.SetApplied(1, nil)

@@ -105,7 +105,7 @@ func scrubDamage(t *testing.T, scrub func(*PebbleRows) error) {
 func TestScrubFilesIsPacedAndCachesNothing(t *testing.T) {
 	r, err := OpenPebble(Disk(), t.TempDir(), PebbleOptions{})
 	must(t, err)
-	batch := r.Backend(r, 1).NewSortedBatch(4 << 20)
+	batch := r.Backend(r, 1).(backend).NewSortedBatch(4 << 20)
 	setRandom(batch, "a", 4<<10)
 	batch.Commit()
 	for range 2 {

@@ -28,7 +28,7 @@ func TestIngestionIsOneStep(t *testing.T) {
 	for step, done := 1, false; !done; step++ {
 		fsys := NewCrashFS(func(int) int { return 0 })
 		r := mustOpenRows(t, fsys)
-		b := r.Backend(r, 1)
+		b := r.Backend(r, 1).(backend)
 		fsys.CutPower(step)
 		earlier := b.NewBatch(0)
 		earlier.Set([]byte("z"), nil)
@@ -63,7 +63,7 @@ func TestIngestionIsOneStep(t *testing.T) {
 func TestIngestionAvoidsColdTables(t *testing.T) {
 	r, err := OpenPebble(Disk(), t.TempDir(), PebbleOptions{})
 	must(t, err)
-	b := r.Backend(r, 1)
+	b := r.Backend(r, 1).(backend)
 	cold := b.NewSortedBatch(2 << 20)
 	setRandom(cold, "m", 2<<10)
 	cold.Commit()
@@ -86,7 +86,7 @@ func TestMemoryFollowsTheStore(t *testing.T) {
 	const written = 40 << 20
 	r, err := OpenPebble(Disk(), t.TempDir(), PebbleOptions{CacheBytes: 192 << 20})
 	must(t, err)
-	b := r.Backend(r, 1)
+	b := r.Backend(r, 1).(backend)
 	for i := range written >> 16 {
 		batch := b.NewBatch(0)
 		setRandom(batch, fmt.Sprintf("%04d", i), 64)
@@ -133,9 +133,9 @@ func TestIngestionBehindTheMemTable(t *testing.T) {
 			}
 		}}, rowsDir, small)
 		must(t, err)
-		b := r.Backend(r, 1)
+		b := r.Backend(r, 1).(backend)
 		save := func(seq uint64, drop ...uint32) {
-			_, err := b.Append([]byte("node"), nil)
+			_, err := b.Append([]byte("node"), false)
 			r.check(err)
 			batch := b.NewSortedBatch(1 << 20)
 			batch.SetApplied(seq, drop)

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -130,8 +131,16 @@ func (t *treeFiles) open(table []byte) error {
 	return err
 }
 
-// Append implements rowstore.Nodes.
-func (t *treeFiles) Append(raw, cached []byte) (a rowstore.Address, err error) {
+// Append implements rowstore.Released.
+func (t *treeFiles) Append(raw []byte, cache bool) (rowstore.Address, error) {
+	if cache {
+		return t.AppendCached(raw, bytes.Clone(raw))
+	}
+	return t.AppendCached(raw, nil)
+}
+
+// AppendCached implements rowstore.Nodes.
+func (t *treeFiles) AppendCached(raw, cached []byte) (a rowstore.Address, err error) {
 	t.writing.Lock()
 	defer t.writing.Unlock()
 	if t.tail == nil || t.tail.size >= t.limit {

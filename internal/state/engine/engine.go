@@ -99,7 +99,7 @@ func Open(o Options) (*Engine, error) {
 	}
 	minSegment := max(o.BufferBytes/32, 1<<10)
 	if p, ok := o.Store.(rowstore.Provider); ok && e.native {
-		e.backend = p.Backend(o.Store, minSegment)
+		e.backend, _ = p.Backend(o.Store, minSegment).(rowstore.Backend)
 	}
 	if e.backend == nil {
 		if exists && e.native {

@@ -61,7 +61,7 @@ func (e *Editor) store(r Ref, raw, filters []byte) Ref {
 		if r.Level > 0 {
 			cached = slices.Concat(raw, filters)
 		}
-		r.Address, e.Err = e.Nodes.Append(raw, cached)
+		r.Address, e.Err = e.Nodes.AppendCached(raw, cached)
 		e.Churn += int64(len(raw))
 	}
 	return r

@@ -55,11 +55,15 @@ func SegmentLimit(total int64, least int) uint32 {
 
 // Nodes stores the nodes of trees. One goroutine at a time appends; any may read.
 type Nodes interface {
-	// Append stores a copy of raw. Unless cached is nil, the cache may keep that in the
+	nodeReader
+	// AppendCached stores a copy of raw. Unless cached is nil, the cache may keep that in the
 	// node's place. It begins with raw, and is not modified afterwards.
-	Append(raw, cached []byte) (Address, error)
+	AppendCached(raw, cached []byte) (Address, error)
+}
+
+type nodeReader interface {
 	// Read returns a verified node, which must not be modified. It may use and grow
-	// scratch; if scratch is nil, it goes through the cache, and may return what Append was given as cached.
+	// scratch; if scratch is nil, it goes through the cache, and may return what AppendCached was given as cached.
 	Read(a Address, scratch *[]byte) ([]byte, error)
 	// Evict removes nodes from the cache.
 	Evict(nodes []Address)
@@ -68,7 +72,23 @@ type Nodes interface {
 // Backend is the durable part of one replica's state. Peek, Fail, Segments and the
 // methods of Nodes may run on any goroutine.
 type Backend interface {
+	backendBase
 	Nodes
+	// NewSortedBatch is NewBatch for a caller that calls SetApplied first, writes strictly
+	// ascending keys, and can wait for the disk. A large one then needs no memory.
+	NewSortedBatch(size int) SortedBatch
+}
+
+// Released is a Backend as package storage exports it. Its methods are part of the released
+// API and must not change; new ones go into Backend.
+type Released interface {
+	backendBase
+	// Append stores a copy of raw, and keeps it in the cache if asked to.
+	Append(raw []byte, cache bool) (Address, error)
+}
+
+type backendBase interface {
+	nodeReader
 	Compactor
 	// Segments lists the segments in ascending order. The last one may still grow.
 	Segments() []Segment
@@ -79,9 +99,6 @@ type Backend interface {
 	Snapshot() machine.Snapshot
 	// NewBatch starts a batch of roughly size bytes.
 	NewBatch(size int) Batch
-	// NewSortedBatch is NewBatch for a caller that calls SetApplied first, writes strictly
-	// ascending keys, and can wait for the disk. A large one then needs no memory.
-	NewSortedBatch(size int) SortedBatch
 	// Fail stops the backend: it commits nothing afterwards.
 	Fail(err error)
 	// Err returns the first failure.
@@ -125,5 +142,6 @@ type Store interface {
 type Provider interface {
 	// Backend returns nil unless outer is the provider itself. A type that embeds a
 	// provider inherits this method, and its own methods must not be bypassed.
-	Backend(outer Store, minSegment int) Backend
+	// Any other result also implements Backend.
+	Backend(outer Store, minSegment int) Released
 }

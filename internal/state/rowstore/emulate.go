@@ -40,8 +40,8 @@ func (e *emulated) key(segment, offset uint32) []byte {
 	return binary.BigEndian.AppendUint64(e.prefix, uint64(segment)<<32|uint64(offset))
 }
 
-// Append implements Nodes.
-func (e *emulated) Append(raw, _ []byte) (Address, error) {
+// AppendCached implements Nodes.
+func (e *emulated) AppendCached(raw, _ []byte) (Address, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if n := len(e.segments); n == 0 || e.segments[n-1].Size >= e.limit {
