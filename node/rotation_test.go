@@ -30,6 +30,8 @@ func TestRotationContinuesAfterTheNewLog(t *testing.T) {
 	}
 	next, err := files.ReadKey(filepath.Join(dir, fileNextKey))
 	noError(t, err)
+	// The node may or may not have saved the new members. With them, it would not look at its log.
+	noError(t, errors.Join(os.RemoveAll(filepath.Join(dir, files.DirectoryFile)), os.RemoveAll(filepath.Join(dir, files.EpochsFile))))
 
 	noError(t, errors.Join(os.RemoveAll(filepath.Join(dir, dirLog)), datadir.CreateWAL(dir, c.genesis.ID(), newKey(t))))
 	if _, err := startOrJoin(t.Context(), o); !errors.Is(err, datadir.ErrForeignWAL) {
