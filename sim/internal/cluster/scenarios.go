@@ -118,6 +118,18 @@ func restarts(w *world) {
 	for range 4 {
 		w.user(w.truth.spaces[0]).run(increment, 100, 10)
 	}
+	for range 8 {
+		var primary *node
+		w.net.drop = func(from, _ *node, f *wire.Frame) bool {
+			if f.Group == 1 && pbft.Kind(f.Kind) == pbft.KindPrePrepare {
+				primary = from
+			}
+			return false
+		}
+		w.await("a proposal", func() bool { return primary != nil })
+		w.hold(primary.id)
+		w.release()
+	}
 	for i := range 8 {
 		w.sleep(w.between(50, 150))
 		w.hold(1 + i%4)
