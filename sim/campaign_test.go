@@ -6,8 +6,10 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"sort"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -140,13 +142,21 @@ func TestSeed(t *testing.T) {
 }
 
 // TestHunt searches SIM_HUNT seeds for a violation and fails with the first
-// one found: package mutants runs it on code with a planted bug.
+// one found: package mutants runs it on code with a planted bug. A bug can break
+// several invariants, so the search goes on until one of SIM_INVARIANTS is named.
 func TestHunt(t *testing.T) {
-	o := options()
+	o, wanted := options(), strings.Fields(os.Getenv("SIM_INVARIANTS"))
+	var other *Result
 	for seed := 1; seed <= env("SIM_HUNT", 8); seed++ {
-		if r := Run(uint64(seed), o); r.Violation != "" {
+		r := Run(uint64(seed), o)
+		if name, _, found := strings.Cut(r.Violation, ":"); found && (len(wanted) == 0 || slices.Contains(wanted, name)) {
 			t.Fatalf("HUNT %d %s", r.Seed, r.Violation)
+		} else if r.Violation != "" && other == nil {
+			other = &r
 		}
+	}
+	if other != nil {
+		t.Fatalf("HUNT %d %s", other.Seed, other.Violation)
 	}
 }
 

@@ -70,7 +70,8 @@ func run(t *testing.T, binary string, m Mutant) string {
 	if runs == 0 {
 		runs = 300
 	}
-	cmd.Env = append(os.Environ(), "SIM_HUNT="+strconv.Itoa(runs), "SIM_N="+strconv.Itoa(m.Hunt.N), "SIM_BYZANTINE="+m.Hunt.Byzantine)
+	cmd.Env = append(os.Environ(), "SIM_HUNT="+strconv.Itoa(runs), "SIM_N="+strconv.Itoa(m.Hunt.N), "SIM_BYZANTINE="+m.Hunt.Byzantine,
+		"SIM_INVARIANTS="+strings.Join(m.Invariants, " "))
 	if m.Hunt.Primary {
 		cmd.Env = append(cmd.Env, "SIM_PRIMARY=1")
 	}
