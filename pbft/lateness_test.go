@@ -67,3 +67,50 @@ func TestClientThatWasLateIsNotSlowedDownWhileItSendsLittle(t *testing.T) {
 		}
 	}
 }
+
+// Replica 3 gets each long request 4 ticks after the others, and meanwhile another client's short
+// ones are ordered behind it, or in its batch. That delay is not the primary's.
+func TestLastToGetTheBodiesDoesNotBlameThePrimary(t *testing.T) {
+	for _, sameBatch := range []bool{false, true} {
+		g, number := newAnnouncing(t), uint64(0)
+		short := func() *Request {
+			number++
+			return NewRequest(g.w.cfg, g.w.signers[1], Request{Keyspace: []byte("k"), Session: SessionID{7: 3}, Number: number}, [][]byte{{1}})
+		}
+		for round := range uint64(40) {
+			long := NewRequest(g.w.cfg, g.w.client, Request{Keyspace: []byte("k"), Session: SessionID{7: 2}, Number: round + 1}, [][]byte{make([]byte, 2*largeBytes)})
+			since := g.now
+			g.deliver(long, 1, 2)
+			g.receiving(1, since, 0, 3)
+			q := short()
+			if sameBatch {
+				g.step(0, Received{FromClient, Verified{Message: message.New(q.Frame(), q)}})
+			}
+			g.deliver(long, 0)
+			g.deliver(q, 0, 1, 2, 3)
+			g.receiving(4, since, 3)
+			g.deliver(long, 3)
+		}
+		g.run(1)
+		g.expect("after the last copy", 0, 0, 80, 80, 80, 80)
+	}
+}
+
+// A body that one backup lacks does not hide from it that the primary delays other requests.
+func TestMissingBodyDoesNotExcuseThePrimary(t *testing.T) {
+	g := newAnnouncing(t)
+	g.mute = func(_, to int, kind Kind) bool { return to == 0 && kind == KindRequest }
+	for round := uint64(1); g.all[3].view == 0; round++ {
+		if g.now > 5*g.w.cfg.Params.ViewTimeout {
+			t.Fatalf("I9: replica 3 still follows the primary after %d ticks", g.now)
+		}
+		long := NewRequest(g.w.cfg, g.w.client, Request{Keyspace: []byte("k"), Session: SessionID{7: 2}, Number: round}, [][]byte{make([]byte, 2*largeBytes)})
+		q := NewRequest(g.w.cfg, g.w.signers[1], Request{Keyspace: []byte("k"), Session: SessionID{7: 3}, Number: round}, [][]byte{{1}})
+		since := g.now
+		g.deliver(long, 0, 1, 2)
+		g.deliver(q, 3)
+		g.receiving(4, since, 3)
+		g.deliver(q, 0, 1, 2)
+		g.deliver(long, 3)
+	}
+}
