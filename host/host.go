@@ -216,6 +216,7 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 	h.exec.BeginRound()
 	if s := h.exec.Control(); s != nil && h.replica != nil {
 		h.replica.SetViewTimeout(max(pbft.Ticks(s.Policy.Settings.ViewTimeout/10), h.minViewTimeout))
+		h.replica.SetCopying(s.Status.Phase.Copies())
 		if h.exec.Rules().Announcements {
 			h.replica.EnableAnnouncements()
 		}

@@ -39,6 +39,7 @@ type period struct {
 	samples  Ticks
 	outliers Ticks // samples with an outlier; at the primary, those in which its disk held the group up
 	bytes    int   // of the pending requests, summed over the samples
+	copying  bool  // in some sample the group was copying data in bulk
 	all      tally
 	each     map[auth.PublicKey]*tally // by sampled client: serving one quickly does not excuse delaying another
 
@@ -67,6 +68,9 @@ func (p *period) of(client auth.PublicKey) *tally {
 
 // queueing returns the ticks of delay that a saturated link of the primary would explain.
 func (p *period) queueing() int {
+	if p.copying {
+		return maxQueueTicks
+	}
 	return min(max(p.bytes/int(max(p.samples, 1))-queueFree, 0)/queueRate, maxQueueTicks)
 }
 
@@ -94,6 +98,7 @@ func (m *primaryMonitor) requestExecuted(client auth.PublicKey) {
 // unvoted. It returns the requests to forward to the primary.
 func (m *primaryMonitor) sample(now Ticks, pending []*entry, busy map[auth.PublicKey]bool, unvoted Seq) (forward []*Request) {
 	p := &m.period
+	p.copying = p.copying || m.copying
 	limit := outlierTicks + outlierFactor*Ticks((p.all.waits+p.all.open)/max(p.all.done, 1)) + Ticks(p.queueing())
 	outlier, seenBusy := false, false
 	for _, e := range pending {

@@ -151,3 +151,25 @@ func TestUnfairPrimaryIsLeft(t *testing.T) {
 		t.Errorf("I9: view %d after 5 s", g.all[1].view)
 	}
 }
+
+// While the group copies in bulk, proposals may queue on the primary's link for 250 ms, but not for
+// longer, and not after the copy [I9].
+func TestCopyingExcusesBoundedQueueing(t *testing.T) {
+	for _, c := range []struct{ ms, viewWhileCopying int }{{150, 0}, {400, 1}} {
+		g := newTimed(t)
+		g.link = func(from, _ int, kind Kind) int {
+			if from == 0 && proposes(kind) {
+				return 10 * c.ms
+			}
+			return 2
+		}
+		for want, copying := range []bool{true, false} {
+			for _, r := range g.all {
+				r.SetCopying(copying)
+			}
+			if g.run(3, 5); g.all[1].view != View(max(want, c.viewWhileCopying)) {
+				t.Errorf("I9: proposals take %d ms, copying %t: view %d after 5 s", c.ms, copying, g.all[1].view)
+			}
+		}
+	}
+}

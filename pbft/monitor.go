@@ -54,6 +54,7 @@ type primaryMonitor struct {
 	graceUsed Ticks // times graceRefill
 
 	period   period
+	copying  bool    // see Replica.SetCopying
 	backoff  int     // each step doubles the period; at most maxBackoff
 	answered []Ticks // by replica: its first status answer since the last probe; 0: none
 }

@@ -249,3 +249,8 @@ func (r *Replica) SetViewTimeout(timeout Ticks) {
 	}
 	r.p.ViewTimeout, r.p.ViewMax = timeout, max(r.cfg.Params.ViewMax, timeout)
 }
+
+// SetCopying says whether the members are copying bulk data other than requests, which can queue
+// on the primary's link. The latency monitor allows 250 ms for that; the request timer does not
+// change. It must follow from agreed state, or a slow primary could cause it.
+func (r *Replica) SetCopying(copying bool) { r.monitor.copying = copying }

@@ -194,6 +194,9 @@ func (p Phase) String() string {
 	return [...]string{"clean", "sending", "sealed", "aborted", "receiving", "arrived", "open", "cleaning"}[p]
 }
 
+// Copies reports whether a group in this phase sends or receives the pages of a move.
+func (p Phase) Copies() bool { return p == Sending || p == Sealed || p == Receiving }
+
 // Task is an operator's change to one keyspace. It never overlaps with a move of that keyspace.
 type Task struct {
 	Number   uint64
