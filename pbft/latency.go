@@ -52,7 +52,7 @@ type period struct {
 
 type tally struct {
 	waits int // summed over the samples: requests that wait for the primary
-	open  int // likewise: requests in slots that this replica voted for
+	open  int // likewise: requests in slots that this replica voted for, or that others prepared
 	done  int // requests executed
 }
 
@@ -94,8 +94,8 @@ func (m *primaryMonitor) requestExecuted(client auth.PublicKey) {
 	}
 }
 
-// sample observes the pending requests at a backup that has voted for all slots below
-// unvoted. It returns the requests to forward to the primary.
+// sample observes the pending requests at a backup. Each slot below unvoted has its vote or is
+// prepared without it. It returns the requests to forward to the primary.
 func (m *primaryMonitor) sample(now Ticks, pending []*entry, busy map[auth.PublicKey]bool, unvoted Seq) (forward []*Request) {
 	p := &m.period
 	p.copying = p.copying || m.copying

@@ -173,3 +173,14 @@ func TestCopyingExcusesBoundedQueueing(t *testing.T) {
 		}
 	}
 }
+
+// Delays that were sampled during a copy are still excused when their period ends after it.
+func TestCopyingExcusesItsWholePeriod(t *testing.T) {
+	m := newPrimaryMonitor(&Params{ViewTimeout: 50}, 4)
+	for _, m.copying = range []bool{true, false} {
+		m.sample(1, nil, nil, 1)
+		if got := m.period.queueing(); got != maxQueueTicks {
+			t.Errorf("copying %t: %d ticks are allowed, want %d", m.copying, got, maxQueueTicks)
+		}
+	}
+}

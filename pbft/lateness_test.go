@@ -114,3 +114,23 @@ func TestMissingBodyDoesNotExcuseThePrimary(t *testing.T) {
 		g.deliver(long, 3)
 	}
 }
+
+// Requests behind a slot whose body is missing wait for the primary until a quorum has prepared it.
+func TestOnlyAQuorumExcusesAMissingBody(t *testing.T) {
+	for _, prepares := range []int{1, 2} {
+		g := newAnnouncing(t)
+		g.mute = func(from, to int, kind Kind) bool {
+			return to == 3 && !proposes(kind) && (kind != KindPrepare || from > prepares)
+		}
+		g.deliver(g.long(), 0, 1, 2)
+		g.run(2)
+		g.deliver(NewRequest(g.w.cfg, g.w.signers[1], Request{Keyspace: []byte("k"), Session: SessionID{7: 3}, Number: 1}, [][]byte{{1}}), 0, 1, 2, 3)
+		g.run(1) // the short request is proposed
+		g.all[3].monitor.period = period{}
+		g.run(1)
+		g.expect("without the body", 0, -1, 2, 2, 2, 0)
+		if got := g.all[3].monitor.period.all; (got.waits > 0) != (prepares == 1) || (got.open > 0) != (prepares == 2) {
+			t.Errorf("I9: with %d prepares the samples are %+v", prepares, got)
+		}
+	}
+}

@@ -27,7 +27,7 @@ type entry struct {
 	gone     bool       // removed from the pool, but still in requestPool.order
 	fit      Seq        // admissible after this slot, plus 1: not judged again until another executes
 	proposed bool       // in a batch of the present view
-	at       Seq        // if proposed: the first slot voted for that has it
+	at       Seq        // if proposed: the first slot that has it, of those voted for or prepared
 	by       quorum.Set // the replicas that relayed it here
 	guest    int        // the replica whose reserved place it takes, plus 1; 0: within the quota
 

@@ -112,10 +112,10 @@ func (r *Replica) sampleRequests() {
 		return // seekProposals is fetching it
 	}
 	for ; s != nil && (s.voted || r.preparedByOthers(s)); s = r.log.peek(next) {
-		if !s.voted {
+		if !s.voted { // a vote would have marked them
 			r.pool.markProposed(r.store.Held(message.VoteOf(s.proposal).Digest), s.seq, r.now)
 		}
-		next++ // what lies behind a slot that cannot be voted for waits for the primary too
+		next++ // what lies behind any other slot waits for the primary too
 	}
 	for _, q := range r.monitor.sample(r.now, r.pool.order, r.pool.busy, next) {
 		r.handOver(q, r.cfg.Primary(r.view), r.repair)
@@ -123,8 +123,8 @@ func (r *Replica) sampleRequests() {
 }
 
 // preparedByOthers reports whether a slot is prepared without this replica's vote. If it still
-// lacks a body then, its own link is to blame: the primary has served a quorum, and the f+1
-// correct replicas in it go on judging the primary.
+// cannot vote then, its own link, disk or clock is to blame: the primary has served a quorum, and
+// the f+1 correct backups in it go on judging the primary.
 func (r *Replica) preparedByOthers(s *slot) bool {
 	need := r.n.Quorum() - 1
 	return s.proposal != nil && len(s.preparesFor(*message.VoteOf(s.proposal), need)) == need

@@ -122,3 +122,13 @@ func FuzzDecode(f *testing.F) {
 		})
 	})
 }
+
+// A primary is allowed more delay in these phases, so none in which a group rests may be among them.
+func TestPhasesThatCopy(t *testing.T) {
+	copying := []directory.Phase{directory.Sending, directory.Sealed, directory.Receiving}
+	for p := directory.Clean; p <= directory.Cleaning; p++ {
+		if want := slices.Contains(copying, p); p.Copies() != want {
+			t.Errorf("%v: Copies() = %t, want %t", p, p.Copies(), want)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -123,4 +124,45 @@ func TestMoveYieldsToClients(t *testing.T) {
 			}
 		})
 	}
+}
+
+// With this seed, proposals queue behind pages on the link of the source's primary for so long
+// that a backup would leave the view if it did not allow for the move.
+func TestPagesOnItsLinkDoNotDeposeThePrimary(t *testing.T) {
+	runScriptAt(t, "3", func(w *world) {
+		w.copyingCluster(turnsStored)
+		w.limit(20*turnsMbit, 0)
+		for _, n := range w.nodes[:4] {
+			w.scarcity.host(n.key).Mbit = turnsMbit
+		}
+		w.timeMove(nil, nil)
+	})
+}
+
+// The allowance for a move's pages ends with the move [I9].
+func TestSlowPrimaryIsReplacedAfterAMove(t *testing.T) {
+	runScript(t, func(w *world) {
+		w.copyingCluster(16 << 10)
+		k := w.truth.spaces[0]
+		w.move(k, 3)
+		w.await("the move", func() bool { return k.owner != nil && k.owner.id == 3 })
+		w.settle()
+		writer, views, resending := w.user(k), w.Coverage["view left"], false
+		w.net.drop = func(from, to *node, f *wire.Frame) bool {
+			if resending || from == nil || to == nil || from.id < 4 || pbft.Kind(f.Kind) != pbft.KindPrePrepare {
+				return false
+			}
+			w.after(150, func() {
+				resending = true
+				w.net.send(from.key, to.key, f)
+				resending = false
+			})
+			return true
+		}
+		for began := w.now; w.Coverage["view left"] == views && w.now-began < 10*second; {
+			writer.do(increment)
+		}
+		w.net.drop = nil
+		w.require(w.Coverage["view left"] > views, "I9: a primary that delays each proposal by 150 ms was not suspected")
+	})
 }
