@@ -38,6 +38,9 @@ func (s store) Wrote(op engine.Op, key, value []byte, existed bool) {
 	s.n.digest.Write(value)
 }
 
+// Hashed implements engine.Observer. The runs that releases have saved draw a delay for a job here.
+func (store) Hashed(run func(work, done func())) { run(func() {}, func() {}) }
+
 // Reached implements engine.Observer.
 func (s store) Reached(seq uint64, record []byte, how engine.Transition) {
 	n := s.n

@@ -38,6 +38,8 @@ type Options struct {
 type Observer interface {
 	Wrote(op Op, key, value []byte, existed bool)
 	Reached(seq uint64, record []byte, how Transition)
+	// Hashed follows the job that hashes a version. run is Options.Run.
+	Hashed(run func(work, done func()))
 }
 
 // Transition says how an Engine came to a record.

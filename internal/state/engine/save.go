@@ -48,7 +48,9 @@ func (e *Engine) Hash(v *Version, boundary bool, stagger func(func()) func(), do
 			e.garbage.unusedAfter(v.number-1, unused)
 			done(root)
 			e.SaveUpTo(0)
-			e.o.Run(func() {}, func() {}) // the simulator's saved runs draw a delay for a job here
+			if e.observer != nil {
+				e.observer.Hashed(e.o.Run)
+			}
 		}
 	})
 }

@@ -142,6 +142,9 @@ func (r *replica) Wrote(op engine.Op, key, value []byte, existed bool) {
 	r.slot.last = wire.Digest(key[1:])
 }
 
+// Hashed implements engine.Observer. An empty job delays the later ones.
+func (*replica) Hashed(run func(work, done func())) { run(func() {}, func() {}) }
+
 // Reached implements engine.Observer.
 func (r *replica) Reached(seq uint64, record []byte, how engine.Transition) {
 	switch w := r.n.w; {
