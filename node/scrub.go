@@ -39,7 +39,7 @@ type scrubCursor struct{ stores []*store }
 func (d *disk) scrub(from *scrubCursor, size int) (next *scrubCursor) {
 	if next = cmp.Or(from, &scrubCursor{stores: d.stores()}); len(next.stores) > 0 {
 		over := true
-		next.stores[0].use(func() { over = next.stores[0].rows.ScrubFiles(size) })
+		next.stores[0].use(func() { over = next.stores[0].upkeep.ScrubFiles(size) })
 		if over {
 			next.stores = next.stores[1:]
 		}

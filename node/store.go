@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -18,8 +19,9 @@ const dirRemoved = "removed"
 
 // store is the rows of one group. All stores share the disk's caches.
 type store struct {
-	group uint64
-	rows  *storage.PebbleRows
+	group  uint64
+	rows   *storage.PebbleRows
+	upkeep rowstore.Upkeep // of rows
 
 	// The loop lock guards these.
 	replicated    bool   // other nodes have the state, so a corrupt store can be discarded
@@ -63,6 +65,7 @@ func (d *disk) openStore(group uint64, shares int, replicated bool) (_ *store, e
 	if err != nil {
 		return nil, d.failed(err)
 	}
+	s.upkeep = rowstore.UpkeepOf(s.rows)
 	d.opened.Store(new(append(slices.Clone(d.stores()), s)))
 	return s, nil
 }

@@ -17,7 +17,9 @@ func (r *PebbleRows) Backend(outer rowstore.Store, minSegment int) rowstore.Rele
 	if same, _ := outer.(*PebbleRows); same != r {
 		return nil
 	}
-	r.trees.minSegment = minSegment
+	if minSegment > 0 {
+		r.trees.minSegment = minSegment
+	}
 	return backend{r, &r.trees}
 }
 
@@ -26,7 +28,10 @@ type backend struct {
 	*treeFiles
 }
 
-var _ rowstore.Backend = backend{}
+var (
+	_ rowstore.Backend = backend{}
+	_ rowstore.Upkeep  = backend{}
+)
 
 // Fail implements rowstore.Backend.
 func (b backend) Fail(err error) { b.fail(err) }

@@ -42,7 +42,7 @@ func TestScrubFilesFindsDamagedTreeFile(t *testing.T) {
 	batch.Commit()
 	must(t, edit(func(b []byte) { b[len(b)-1] ^= 1 })(r.trees.path(1)))
 	for over := false; !over; {
-		over = r.ScrubFiles(4 << 10)
+		over = b.ScrubFiles(4 << 10)
 	}
 	if err := r.Close(); !errors.Is(err, ErrDamaged) {
 		t.Errorf("one pass found: %v", err)

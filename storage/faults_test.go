@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 )
 
 func must(t testing.TB, err error) {
@@ -57,7 +59,7 @@ func TestScrubBypassesCaches(t *testing.T) {
 	t.Run("files", func(t *testing.T) {
 		scrubDamage(t, func(r *PebbleRows) error {
 			for over := false; !over; {
-				over = r.ScrubFiles(4 << 10)
+				over = rowstore.UpkeepOf(r).ScrubFiles(4 << 10)
 			}
 			return r.Err()
 		})
@@ -110,7 +112,7 @@ func TestScrubFilesIsPacedAndCachesNothing(t *testing.T) {
 	batch.Commit()
 	for range 2 {
 		calls := 1
-		for !r.ScrubFiles(1 << 20) {
+		for !rowstore.UpkeepOf(r).ScrubFiles(1 << 20) {
 			calls++
 		}
 		if cached := r.db.Metrics().BlockCache.Size; calls != 5 || cached > 256<<10 {

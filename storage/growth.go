@@ -22,10 +22,8 @@ func (g *growth) flushBytes() int64 {
 	return min(max(g.stored.Load()/flushShare, minFlushBytes), g.limit.Load()/2)
 }
 
-// LimitMemTable changes the size up to which memtables grow, when the store's share of
-// memory changes. It cannot exceed PebbleOptions.MemTableBytes, and a memtable that is
-// larger already keeps its size.
-func (r *PebbleRows) LimitMemTable(bytes int64) { r.growth.limit.Store(bytes) }
+// LimitMemTable implements rowstore.Upkeep.
+func (b backend) LimitMemTable(bytes int64) { b.growth.limit.Store(bytes) }
 
 // buffered counts a batch that went into the memtable, and starts a flush if one is due.
 func (r *PebbleRows) buffered(bytes int) {

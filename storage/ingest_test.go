@@ -103,7 +103,7 @@ func TestMemoryFollowsTheStore(t *testing.T) {
 	if got := r.growth.flushBytes(); got != DefaultMemTableBytes/2 {
 		t.Errorf("a large store flushes after %d bytes", got)
 	}
-	if r.LimitMemTable(4 << 20); r.growth.flushBytes() != 2<<20 {
+	if b.LimitMemTable(4 << 20); r.growth.flushBytes() != 2<<20 {
 		t.Errorf("a large store with a small share flushes after %d bytes", r.growth.flushBytes())
 	}
 	must(t, r.Close())

@@ -14,10 +14,6 @@ import (
 // DefaultSegmentBytes is the size of a log segment if LogOptions names none.
 const DefaultSegmentBytes = 64 << 20
 
-// NodeSegmentBytes is the size of the segments of a node's log. A log may be opened with
-// another size than it was written with.
-const NodeSegmentBytes = 16 << 20
-
 // Errors of the node log.
 var (
 	// ErrNoLog says that there is no log to open: amnesia, unless the node is new.

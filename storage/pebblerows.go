@@ -137,7 +137,7 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	if err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
-	r.LimitMemTable(int64(o.MemTableBytes))
+	r.growth.limit.Store(int64(o.MemTableBytes))
 	r.measure()
 	return r, nil
 }

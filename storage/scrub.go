@@ -49,11 +49,10 @@ func (r *PebbleRows) Scrub(from []byte, size int) (next []byte) {
 	return next
 }
 
-// ScrubFiles verifies on disk the files that Scrub does, size bytes of tables per call on
-// average, and reports whether that ended a pass. It reads nothing through the block cache,
-// which a background scrub would fill with rows that nobody asks for.
-func (r *PebbleRows) ScrubFiles(size int) (over bool) {
-	s := &r.scrubbedTables
+// ScrubFiles implements rowstore.Upkeep. It verifies the files that Scrub does, but reads nothing
+// through the block cache, which a background scrub would fill with rows that nobody asks for.
+func (b backend) ScrubFiles(size int) (over bool) {
+	r, s := b.PebbleRows, &b.scrubbedTables
 	s.Lock()
 	defer s.Unlock()
 	tables := r.tables()

@@ -41,7 +41,7 @@ func TestLogOpensWithAnotherSegmentSize(t *testing.T) {
 }
 
 func TestStrideIsTheSameForBothSegmentSizes(t *testing.T) {
-	for _, size := range []int64{NodeSegmentBytes, DefaultSegmentBytes} {
+	for _, size := range []int64{16 << 20, DefaultSegmentBytes} {
 		if got := (&Log{o: LogOptions{SegmentBytes: size}}).stride(); got != 256<<10 {
 			t.Errorf("segments of %d bytes have a stride of %d", size, got)
 		}

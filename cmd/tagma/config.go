@@ -19,7 +19,6 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/txntext"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/transport"
 )
 
@@ -129,7 +128,7 @@ func settings(p client.GenesisParams) []setting {
 		{"certificate_file", input.Size(files.MaxCertificate), false, "largest TLS certificate, key or CA file"},
 		{"evidence_file", input.Size(pbft.MaxEvidence), false, "largest evidence file"},
 		{"replay_file", input.Size(campaign.MaxReplayFile), false, "largest file for sim --replay"},
-		{"log_segment", input.Size(storage.NodeSegmentBytes), false, "size of a WAL segment, preallocated and recycled"},
+		{"log_segment", input.Size(files.WALSegmentBytes), false, "size of a WAL segment, preallocated and recycled"},
 	}
 }
 

@@ -11,3 +11,7 @@ func RaiseLayout(dir string) error {
 	f.Layout = NewestLayout
 	return ReplaceFile(filepath.Join(dir, FormatFile), f.Encode(), 0o644)
 }
+
+// WALSegmentBytes is the size of the segments of a node's WAL. A WAL may be opened with
+// another size than it was written with.
+const WALSegmentBytes = 16 << 20

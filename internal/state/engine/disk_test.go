@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -48,7 +49,7 @@ func TestPowerLossAtEveryStep(t *testing.T) {
 func losePower(t *testing.T, memTableBytes int64) {
 	slots, flushed := history(2, 20, 160), uint64(0)
 	crashAtEveryStep(t, newDisk(1), func(store *storage.PebbleRows) error {
-		store.LimitMemTable(memTableBytes)
+		rowstore.UpkeepOf(store).LimitMemTable(memTableBytes)
 		r := must(start(t, slots, Options{Store: store, BufferBytes: 4000}))
 		defer r.stop()
 		for flushed = 0; r.seq < 20; flushed = store.Applied() {

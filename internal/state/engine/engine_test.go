@@ -22,7 +22,7 @@ func TestEngineMatchesModel(t *testing.T) {
 		var store storage.Store = storage.NewMemRows()
 		if seed%2 == 0 {
 			rows := must(openPebble(newDisk(seed)))
-			rows.LimitMemTable(64 << 10) // so that the larger checkpoints are ingested
+			rowstore.UpkeepOf(rows).LimitMemTable(64 << 10) // so that the larger checkpoints are ingested
 			store = rows
 		}
 		o := Options{Store: store, BufferBytes: []int{1, 40_000, 0}[seed%3]}

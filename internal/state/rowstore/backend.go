@@ -142,6 +142,19 @@ type Store interface {
 type Provider interface {
 	// Backend returns nil unless outer is the provider itself. A type that embeds a
 	// provider inherits this method, and its own methods must not be bypassed.
-	// Any other result also implements Backend.
+	// Any other result also implements Backend. A minSegment of 0 changes nothing.
 	Backend(outer Store, minSegment int) Released
 }
+
+// Upkeep is what a node does for a *storage.PebbleRows apart from its engine, on any goroutine.
+type Upkeep interface {
+	// LimitMemTable changes the size up to which memtables grow. They never exceed the size that
+	// the store was opened with, and one that is larger already keeps its size.
+	LimitMemTable(bytes int64)
+	// ScrubFiles verifies the store's files on disk, size bytes of tables per call on average,
+	// and reports whether that ended a pass.
+	ScrubFiles(size int) (over bool)
+}
+
+// UpkeepOf returns the Upkeep of a *storage.PebbleRows. It panics for any other store.
+func UpkeepOf(store Store) Upkeep { return store.(Provider).Backend(store, 0).(Upkeep) }

@@ -88,7 +88,7 @@ func Create(dir string, g *client.Genesis, id int, key ed25519.PrivateKey) error
 
 // CreateWAL creates the empty WAL of a key that has never voted. cluster is zero if it is not known yet.
 func CreateWAL(dir string, cluster wire.Digest, key ed25519.PrivateKey) error {
-	log, err := storage.OpenLog(storage.LogOptions{Dir: filepath.Join(dir, WALDir), SegmentBytes: storage.NodeSegmentBytes}, true, nil)
+	log, err := storage.OpenLog(storage.LogOptions{Dir: filepath.Join(dir, WALDir), SegmentBytes: files.WALSegmentBytes}, true, nil)
 	if err != nil {
 		return err
 	}
@@ -236,7 +236,7 @@ func (r Records) Replay(yield func([]byte) error) (err error) {
 func (f *Dir) OpenWAL(fsys storage.FS) (log *storage.Log, records Records, err error) {
 	begun, genesis, unbound := false, f.GenesisRecord(), genesisRecord(wire.Digest{}, f.Key) // Generate does not know the cluster
 	rotating := false
-	log, err = storage.OpenLog(storage.LogOptions{FS: fsys, Dir: filepath.Join(f.Path, WALDir), SegmentBytes: storage.NodeSegmentBytes}, false, func(_ uint64, record []byte) error {
+	log, err = storage.OpenLog(storage.LogOptions{FS: fsys, Dir: filepath.Join(f.Path, WALDir), SegmentBytes: files.WALSegmentBytes}, false, func(_ uint64, record []byte) error {
 		switch {
 		case rotating: // the next key may have voted, and finishing the rotation would delete its log
 			return fmt.Errorf("%s: %w", f.Path, ErrForeignWAL)
