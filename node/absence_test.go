@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/placement"
@@ -57,6 +58,29 @@ func TestAbsentNodeFindsPeersWithNewKeys(t *testing.T) {
 	}
 }
 
+// memTableLimits records the limits that a store is given.
+type memTableLimits struct {
+	rowstore.Upkeep
+	given []int64
+}
+
+func (m *memTableLimits) LimitMemTable(bytes int64) { m.given = append(m.given, bytes) }
+
+// wantJitteredMemTable checks that relink does not give every replica the same limit. The
+// caller holds the loop lock.
+func wantJitteredMemTable(t *testing.T, n *Node) {
+	s, share := n.replica(0).store, n.disk.memory.MemTable(len(n.replicas))
+	limits := &memTableLimits{Upkeep: s.upkeep}
+	s.upkeep = limits
+	for range 4 {
+		n.relink()
+	}
+	s.upkeep = limits.Upkeep
+	if low, high := slices.Min(limits.given), slices.Max(limits.given); low == high || low < share*3/4 || high > share {
+		t.Errorf("a share of %d bytes gave memtables of %v", share, limits.given)
+	}
+}
+
 func TestGroupsShareMemoryAndARemovedNodeStops(t *testing.T) {
 	t.Parallel()
 	c := newTwoGroups(t)
@@ -72,6 +96,7 @@ func TestGroupsShareMemoryAndARemovedNodeStops(t *testing.T) {
 			if got := n.replica(0).host.Plane().SetJournal(want); got != want {
 				t.Errorf("one of %d groups has %d bytes of write buffers, want %d", shares, got, want)
 			}
+			wantJitteredMemTable(t, n)
 			return true
 		})
 	}

@@ -85,6 +85,9 @@ func newDisk(o Options) *disk {
 // so with equal thresholds they would all flush at once and stall the group.
 func jitter(size int64) int64 { return size - rand.Int64N(size/4) }
 
+// memTable returns the size of a memtable that has one of so many shares of the budget.
+func (d *disk) memTable(shares int) int64 { return jitter(d.memory.MemTable(shares)) }
+
 // acquire locks the directory and checks its format and free space before the WAL is written.
 func (d *disk) acquire() (err error) {
 	if d.lock, err = storage.LockDir(d.fsys, d.dir); err != nil {

@@ -107,7 +107,7 @@ func (n *Node) relink() {
 	var members []*peer
 	var keys []auth.PublicKey
 	for _, r := range n.replicas {
-		r.store.upkeep.LimitMemTable(n.disk.memory.MemTable(len(n.replicas)))
+		r.store.upkeep.LimitMemTable(n.disk.memTable(len(n.replicas)))
 		if r.host != nil {
 			r.host.Plane().SetJournal(n.disk.memory.WriteBuffers(len(n.replicas)))
 		}
