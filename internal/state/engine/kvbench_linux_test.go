@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
@@ -36,10 +37,14 @@ type keyspace struct {
 	random *rand.ChaCha8
 }
 
-func openKeyspace(b *testing.B) *keyspace {
-	store := must(storage.OpenPebble(storage.Disk(), b.TempDir(), storage.PebbleOptions{MemTableBytes: 16 << 20}))
-	k := &keyspace{b: b, random: rand.NewChaCha8([32]byte{})}
-	k.e = must(Open(Options{Store: store, Run: func(work, done func()) { k.jobs = append(k.jobs, work, done) }}))
+// openKeyspace opens the store in dir with a node's default memory budget.
+func openKeyspace(b *testing.B, dir string) *keyspace {
+	const budget = memory.Default
+	cache := storage.NewCache(budget.BlockCache(), budget.NodeCache())
+	defer cache.Close()
+	store := must(storage.OpenPebble(storage.Disk(), dir, storage.PebbleOptions{Cache: cache, MemTableBytes: uint64(budget.MemTable(1))}))
+	k := &keyspace{b: b, seq: store.Applied(), random: rand.NewChaCha8([32]byte{})}
+	k.e = must(Open(Options{Store: store, BufferBytes: budget.WriteBuffers(1), Run: func(work, done func()) { k.jobs = append(k.jobs, work, done) }}))
 	k.checkpoint()
 	b.Cleanup(func() {
 		k.e.EndReads()
@@ -154,10 +159,10 @@ func (k *keyspace) repeat(times int, ops [][]byte) {
 func (k *keyspace) measure(name string, count int, work func()) {
 	used := func() (nanoseconds int64, allocations uint64) {
 		var usage syscall.Rusage
-		var memory runtime.MemStats
+		var stats runtime.MemStats
 		check(k.e.backend, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
-		runtime.ReadMemStats(&memory)
-		return usage.Utime.Nano() + usage.Stime.Nano(), memory.Mallocs
+		runtime.ReadMemStats(&stats)
+		return usage.Utime.Nano() + usage.Stime.Nano(), stats.Mallocs
 	}
 	cpuBefore, before := used()
 	work()
@@ -169,17 +174,33 @@ func (k *keyspace) measure(name string, count int, work func()) {
 // BenchmarkPuts leaves out checkpoints.
 func BenchmarkPuts(b *testing.B) {
 	for b.Loop() {
-		k := openKeyspace(b)
+		k := openKeyspace(b, b.TempDir())
 		ops := k.puts(10_000, 128, 0)
 		k.measure("insert", len(ops), func() { k.repeat(1, ops) })
 		k.measure("overwrite", 5*len(ops), func() { k.repeat(5, ops) })
 	}
 }
 
+// BenchmarkHotPuts overwrites few keys without compacting, and has as many puts between two
+// checkpoints as a busy cluster has in two seconds.
+func BenchmarkHotPuts(b *testing.B) {
+	const checkpoints, times = 10, 3
+	for b.Loop() {
+		k := openKeyspace(b, b.TempDir())
+		ops := k.puts(10_000, 128, 0)
+		k.measure("all", checkpoints*times*len(ops), func() {
+			for range checkpoints {
+				k.repeat(times, ops)
+				k.checkpoint()
+			}
+		})
+	}
+}
+
 func BenchmarkOverwriteWithCompaction(b *testing.B) {
 	const rounds, times = 2, 20
 	for b.Loop() {
-		k := openKeyspace(b)
+		k := openKeyspace(b, b.TempDir())
 		ops := k.puts(10_000, 128, 0)
 		k.repeat(times, ops)
 		k.measure("all", rounds*times*len(ops), func() {
@@ -207,7 +228,7 @@ func BenchmarkLargeDelete(b *testing.B) {
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			for b.Loop() {
-				k := openKeyspace(b)
+				k := openKeyspace(b, b.TempDir())
 				k.do(kv.Grant{ID: 1, TTL: 3600}.Encode())
 				k.repeat(1, k.puts(c.count, c.size, c.lease))
 				k.checkpoint()
