@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"fmt"
 	"math/rand/v2"
 	"testing"
 
@@ -37,5 +38,23 @@ func TestCachesFollowWrites(t *testing.T) {
 				t.Fatalf("step %d: First(%x, %d) finds %x = %x, want %x = %x", i, prefix, rest, gotKey, got, wantKey, want)
 			}
 		}
+	}
+}
+
+// An insert looks for its key and then writes it. Many of them leave a cached row in place.
+func TestInsertsEvictNoCachedRow(t *testing.T) {
+	const rest = 13
+	r := must(start(t, nil, Options{Store: storage.NewMemRows(), BufferBytes: 128 << 10}))
+	stem := func(i int) []byte { return fmt.Appendf([]byte{SpaceRows, 0, 0}, "%05d", i) }
+	for i := range 1000 {
+		if _, _, ok := r.First(stem(i), rest); ok {
+			t.Fatalf("key %d exists before it is written", i)
+		}
+		if r.Write(Add, append(stem(i), make([]byte, rest)...), []byte("value")); i == 0 {
+			r.First(stem(0), rest)
+		}
+	}
+	if entry := r.cache(rest).get(stem(0)); entry == nil || !bytes.HasSuffix(entry.row, []byte("value")) {
+		t.Errorf("the cache has %v for the one row that was read", entry)
 	}
 }

@@ -45,10 +45,11 @@ func TestFiltersHideNoRow(t *testing.T) {
 		for i, keys := range rows {
 			slices.SortFunc(keys, bytes.Compare)
 			at := slices.IndexFunc(keys, func(key []byte) bool { return len(key) == len(stem(i))+rest })
-			if it := e.iterator(); e.first(it, stem(i), rest) != (at >= 0) || at >= 0 && !bytes.Equal(it.key, keys[at]) {
-				t.Fatalf("checkpoint %d: found %q among %q", seq, it.key, keys)
+			e.caches = nil
+			if key, _, ok := e.First(stem(i), rest); ok != (at >= 0) || ok && !bytes.Equal(key, keys[at]) {
+				t.Fatalf("checkpoint %d: found %q among %q", seq, key, keys)
 			} else if len(keys) == 0 {
-				if absent++; it.lacks(stem(i), rest) {
+				if absent++; e.iterator().lacks(stem(i), rest) {
 					spared++
 				}
 			}

@@ -170,8 +170,11 @@ func (e *Engine) First(prefix []byte, rest int) (key, value []byte, ok bool) {
 	cache := e.cache(rest)
 	entry, n := cache.get(prefix), len(prefix)+rest
 	if entry == nil {
-		entry = &cachedRow{}
-		if it := e.iterator(); e.first(it, prefix, rest) {
+		it := e.iterator()
+		if rest != 0 && it.lacks(prefix, rest) {
+			return nil, nil, false // not cached, so that inserts do not evict the rows in use
+		}
+		if entry = new(cachedRow); e.first(it, prefix, rest) {
 			if value = it.value(e.backend.Peek); e.Err() != nil {
 				return nil, nil, false
 			} else if !cache.admits(n + len(value)) {
@@ -190,9 +193,6 @@ func (e *Engine) First(prefix []byte, rest int) (key, value []byte, ok bool) {
 func (e *Engine) first(it *iterator, prefix []byte, rest int) bool {
 	if rest == 0 {
 		return it.find(prefix, 0)
-	}
-	if it.lacks(prefix, rest) { // the common case of an insert
-		return false
 	}
 	it.end = prefixEnd(append(it.end[:0], prefix...))
 	for it.seek(prefix, false); e.gaps.skip(&it.merger, prefix, it.end); it.step() {
