@@ -124,10 +124,11 @@ func (r *Replica) sampleRequests() {
 
 // preparedByOthers reports whether a slot is prepared without this replica's vote. If it still
 // cannot vote then, its own link, disk or clock is to blame: the primary has served a quorum, and
-// the f+1 correct backups in it go on judging the primary.
+// the f+1 correct backups in it go on judging the primary. Groups without announcements keep the
+// behaviour of their protocol version.
 func (r *Replica) preparedByOthers(s *slot) bool {
 	need := r.n.Quorum() - 1
-	return s.proposal != nil && len(s.preparesFor(*message.VoteOf(s.proposal), need)) == need
+	return r.offers.enabled && s.proposal != nil && len(s.preparesFor(*message.VoteOf(s.proposal), need)) == need
 }
 
 // outrun reports whether the others do without this replica's syncs, and most of
