@@ -146,6 +146,7 @@ func (b *memTableBatch) Commit() {
 	size := b.batch.Len()
 	b.rowBatch.Commit()
 	b.r.buffered(size)
+	b.r.throttle(size)
 }
 
 // NewSortedBatch implements rowstore.Backend. One that is half of a flush by itself

@@ -79,7 +79,8 @@ type PebbleRows struct {
 
 	scrubbedTables, scrubbedTrees fileScrub
 
-	compaction compaction
+	compaction   compaction
+	backpressure backpressure
 
 	closing atomic.Bool
 	failed  chan struct{} // closed with the first error
@@ -118,6 +119,7 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 		defer o.Cache.Close() // Pebble holds its own reference
 	}
 	r := &PebbleRows{fsys: fsys, dir: dir, failed: make(chan struct{}), cache: o.Cache.blocks}
+	r.backpressure.step = 2 * int64(o.MemTableBytes)
 	r.trees = treeFiles{fsys: gate{fsys, r}, dir: dir, cache: o.Cache}
 	err := r.create(fsys, dir, o)
 	if err == nil {
@@ -175,8 +177,8 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 		MemTableSize:       o.MemTableBytes,
 		// Whoever commits must not wait for seconds until the disk has caught up: votes do.
 		L0StopWritesThreshold:       200,
-		MemTableStopWritesThreshold: 4,
 		L0CompactionThreshold:       32,        // a flush spans all keys, and so does what it is merged into
+		MemTableStopWritesThreshold: neverStall,
 		LBaseMaxBytes:               512 << 20, // fewer levels: each rewrites random keys several times
 		Logger:                      rowsLogger{r},
 		EventListener: &pebble.EventListener{
@@ -337,10 +339,12 @@ func (r *PebbleRows) Commit(applied uint64) {
 		return
 	}
 	r.check(r.batch.Set(appliedKey, binary.BigEndian.AppendUint64(r.key[:0], applied), nil))
+	size := r.batch.Len()
 	r.check(r.batch.Commit(pebble.NoSync))
 	r.check(r.batch.Close())
 	r.batch = r.db.NewIndexedBatch()
 	r.applied.Store(applied)
+	r.throttle(size)
 }
 
 // Applied implements Store.
