@@ -60,7 +60,7 @@ type Frame struct {
 	Body      []byte
 	Signature []byte // SignatureSize bytes, or nil
 	raw       []byte
-	digest    Digest
+	digest    Digest // zero if it is computed on demand
 }
 
 // Statement is the byte string that a frame's signature covers: everything
@@ -71,30 +71,52 @@ func (f *Frame) Statement() []byte { return f.raw[:headerSize+4+len(f.Body)] }
 func (f *Frame) Raw() []byte { return f.raw }
 
 // Digest is the SHA-256 of the whole frame, trailer included.
-func (f *Frame) Digest() Digest { return f.digest }
+func (f *Frame) Digest() Digest {
+	if f.digest.IsZero() {
+		return sha256.Sum256(f.raw)
+	}
+	return f.digest
+}
+
+func (f *Frame) hashed() *Frame {
+	f.digest = sha256.Sum256(f.raw)
+	return f
+}
 
 // Encode makes an unsigned frame.
 func Encode(h Header, body []byte) *Frame {
-	return seal(begin(h, body, 0), nil)
+	w := begin(h, len(body), 0)
+	w.Raw(body)
+	return seal(w.B, nil).hashed()
+}
+
+// EncodeUnhashed is Encode for a frame whose digest is rarely needed, such as an answer to
+// a client: each call of Digest computes it. body appends exactly size bytes.
+func EncodeUnhashed(h Header, size int, body func(*Writer)) *Frame {
+	w := begin(h, size, 0)
+	body(&w)
+	return seal(w.B, nil)
 }
 
 // EncodeSigned makes a frame signed by sign, which gets the statement and
 // returns SignatureSize bytes.
 func EncodeSigned(h Header, body []byte, sign func(statement []byte) []byte) *Frame {
-	raw := begin(h, body, trailerSize)
-	return seal(raw, sign(raw))
+	w := begin(h, len(body), trailerSize)
+	w.Raw(body)
+	return seal(w.B, sign(w.B)).hashed()
 }
 
-func begin(h Header, body []byte, trailer int) []byte {
-	w := Writer{B: make([]byte, 0, Overhead+len(body)+trailer)}
+// begin writes all that precedes a body of so many bytes.
+func begin(h Header, body, trailer int) Writer {
+	w := Writer{B: make([]byte, 0, Overhead+body+trailer)}
 	w.Raw(magic[:])
 	w.U8(h.Kind)
 	w.Raw(h.Cluster[:])
 	w.U64(h.Group)
 	w.U64(h.Epoch)
 	w.U16(h.Author)
-	w.Bytes(body)
-	return w.B
+	w.U32(uint32(body))
+	return w
 }
 
 func seal(raw []byte, signature []byte) *Frame {
@@ -106,7 +128,7 @@ func seal(raw []byte, signature []byte) *Frame {
 		w.Raw(signature)
 		w.U8(0)
 	}
-	f, err := Decode(w.B)
+	f, err := DecodeUnhashed(w.B)
 	if err != nil {
 		panic("wire: a frame of " + strconv.Itoa(len(w.B)) + " bytes does not decode: the caller broke a bound")
 	}
@@ -116,6 +138,16 @@ func seal(raw []byte, signature []byte) *Frame {
 // Decode reads one whole frame. The frame keeps raw, which must not be
 // changed afterwards. The error is ErrMalformed.
 func Decode(raw []byte) (*Frame, error) {
+	f, err := DecodeUnhashed(raw)
+	if err != nil {
+		return nil, err
+	}
+	return f.hashed(), nil
+}
+
+// DecodeUnhashed is Decode for a frame whose digest is rarely needed: each call of Digest
+// computes it.
+func DecodeUnhashed(raw []byte) (*Frame, error) {
 	if len(raw) > MaxFrame {
 		return nil, ErrMalformed
 	}
@@ -143,6 +175,5 @@ func Decode(raw []byte) (*Frame, error) {
 	if err := r.Done(); err != nil {
 		return nil, err
 	}
-	f.digest = sha256.Sum256(raw)
 	return f, nil
 }

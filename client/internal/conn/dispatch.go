@@ -19,7 +19,7 @@ func (r *Router) dispatch(received []transport.Received) {
 		return // the known keys may have been compromised since
 	}
 	for _, x := range received {
-		if f, err := wire.Decode(x.Frame); err == nil {
+		if f, err := wire.DecodeUnhashed(x.Frame); err == nil {
 			r.receive(x.From, x.From.Key(), f)
 		}
 	}

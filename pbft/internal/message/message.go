@@ -249,7 +249,11 @@ func ResultDigest(result []byte) wire.Digest { return sha256.Sum256(result) }
 
 // Frame encodes the reply as replica author.
 func (p *Reply) Frame(c *Config, author int) *wire.Frame {
-	var w wire.Writer
+	size := len(p.Session) + 3*8 + 1 + len(p.Digest) + 1 + 4 + len(p.Result)
+	return wire.EncodeUnhashed(Header(c, KindReply, author), size, p.encode)
+}
+
+func (p *Reply) encode(w *wire.Writer) {
 	w.Raw(p.Session[:])
 	w.U64(p.Number)
 	w.U64(uint64(p.Seq))
@@ -258,7 +262,6 @@ func (p *Reply) Frame(c *Config, author int) *wire.Frame {
 	w.Raw(p.Digest[:])
 	w.Bool(p.Full)
 	w.Bytes(p.Result)
-	return wire.Encode(Header(c, KindReply, author), w.B)
 }
 
 func decodeReply(r *wire.Reader) *Reply {

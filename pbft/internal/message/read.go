@@ -100,7 +100,10 @@ func (a *ReadAnswer) Frame(c *Config, author int) *wire.Frame {
 	for i := range a.Items {
 		size += minReadItem + len(a.Items[i].Result)
 	}
-	w := wire.Writer{B: make([]byte, 0, size)}
+	return wire.EncodeUnhashed(Header(c, KindReadAnswer, author), size, a.encode)
+}
+
+func (a *ReadAnswer) encode(w *wire.Writer) {
 	w.U64(a.Nonce)
 	w.U64(uint64(a.Seq))
 	w.U16(uint16(len(a.Items)))
@@ -112,7 +115,6 @@ func (a *ReadAnswer) Frame(c *Config, author int) *wire.Frame {
 		w.Bool(x.Full)
 		w.Bytes(x.Result)
 	}
-	return wire.Encode(Header(c, KindReadAnswer, author), w.B)
 }
 
 func decodeReadAnswer(r *wire.Reader) *ReadAnswer {
