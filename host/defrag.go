@@ -35,18 +35,24 @@ func (d *defragmenter) includes(hash wire.Digest) bool {
 	return d.running != nil && d.current == hash || slices.Contains(d.waiting, hash)
 }
 
-// advance takes the next step, if there is one.
-func (d *defragmenter) advance(now pbft.Ticks, s *localState, x *exec.Executor) {
-	if !d.busy() || s.Partial || now < d.rested {
+// start begins the next run if one is due. Between a slot and its checkpoint, that checkpoint
+// serves the run, which then need not wait for another.
+func (d *defragmenter) start(now pbft.Ticks, s *localState, x *exec.Executor) {
+	if d.running != nil || len(d.waiting) == 0 || s.Partial || now < d.rested {
 		return
 	}
-	if d.running == nil {
-		d.current, d.waiting, d.began = d.waiting[0], d.waiting[1:], now
-		k := x.Describe(d.current)
-		if !k.Counted {
-			k.Bytes = s.Rows.DiskBytes(k.Hash)
-		}
-		d.running = s.Rows.Defragment(k.Hash, k.Bytes)
+	d.current, d.waiting, d.began = d.waiting[0], d.waiting[1:], now
+	k := x.Describe(d.current)
+	if !k.Counted {
+		k.Bytes = s.Rows.DiskBytes(k.Hash)
+	}
+	d.running = s.Rows.Defragment(k.Hash, k.Bytes)
+}
+
+// advance takes the next step, if there is one.
+func (d *defragmenter) advance(now pbft.Ticks, s *localState, x *exec.Executor) {
+	if d.start(now, s, x); d.running == nil || s.Partial {
+		return
 	}
 	switch d.running.Step() {
 	case engine.DefragNeedsVersion:

@@ -53,6 +53,9 @@ func (h *Host) execute(o *pbft.Ordered) {
 	for _, keyspace := range out.Changed {
 		h.watchers.tell(keyspace)
 	}
+	if len(out.Defragment) > 0 && h.replica != nil && h.stateSync.wanted == nil {
+		h.defrag.start(h.now, h.state, h.exec)
+	}
 	if out.Boundary || slices.Contains(h.state.checkpoints.signed, o.Seq) {
 		h.sign(out.Boundary)
 	}

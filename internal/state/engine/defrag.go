@@ -7,18 +7,13 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// defragVersions is how many versions in turn must become the oldest in use. The first
-// has the cleaned trees. The second is frozen after the deletions were saved, so its
-// snapshot pins none of the deleted rows, and saving it drops the remaining unused segments.
-const defragVersions = 2
-
 // Defrag frees the disk space of a keyspace's deleted rows and of unused tree nodes.
 type Defrag struct {
 	e          *Engine
 	prefix     []byte
 	live       int64
-	versions   int    // still to wait for
-	after      uint64 // the awaited version is newer than this one
+	awaited    uint64 // the version that must become the oldest in use
+	cleaned    bool   // a version with the cleaned trees has become that
 	compacting bool
 }
 
@@ -39,26 +34,30 @@ func (e *Engine) DiskBytes(keyspace wire.Digest) int64 {
 	return e.backend.DiskBytes(keyspacePrefix(keyspace))
 }
 
-// Defragment starts on a keyspace that stores about live bytes. The caller calls Step until it is done.
+// Defragment starts on a keyspace that stores about live bytes. The next version gets cleaned
+// trees. The caller calls Step until it is done.
 func (e *Engine) Defragment(keyspace wire.Digest, live int64) *Defrag {
 	e.o.Run(e.builder.forceClean, func() {})
-	return &Defrag{e: e, prefix: keyspacePrefix(keyspace), live: live, versions: defragVersions, after: e.garbage.newest}
+	return &Defrag{e: e, prefix: keyspacePrefix(keyspace), live: live, awaited: e.garbage.newest + 1}
 }
 
 // Step does what is possible without waiting.
 func (d *Defrag) Step() DefragState {
 	e := d.e
-	if d.versions > 0 && e.garbage.oldest() > d.after {
-		d.versions, d.after = d.versions-1, e.garbage.newest
+	if !d.cleaned && e.garbage.oldest() >= d.awaited {
+		// The deletions are saved. A version frozen before that pins the deleted rows in its
+		// snapshot, until it is saved itself.
+		d.cleaned, d.awaited = true, e.garbage.newest
 	}
 	switch {
-	case d.versions > 0:
+	case e.garbage.oldest() < d.awaited:
 		return DefragNeedsVersion
 	case e.backend.Compacting():
 	case d.compacting:
 		return DefragDone
 	default:
 		d.compacting = true
+		e.Reclaim()
 		e.backend.Compact(rowstore.Span{Prefix: groupKey(spaceSpill, e.o.Group)}, rowstore.Span{Prefix: d.prefix, LiveBytes: d.live})
 	}
 	return DefragCompacting
