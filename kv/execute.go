@@ -268,7 +268,7 @@ func (s *store) apply(ops []Op, replies []Reply) Code {
 		case DeleteRange:
 			replies[i] = s.deleteRange(op)
 		case Range:
-			replies[i] = s.rangeKeys(op)
+			replies[i] = s.answerRange(op)
 		}
 	}
 	if s.left < 0 {

@@ -207,7 +207,7 @@ func (s *store) visitHeld(id int64, keys Interval, yield func(row) bool) {
 	more := true
 	first := func(key []byte, value func() []byte) bool {
 		stem, mod, sub, kind := splitVersion(key)
-		more = yield(row{stem, mod, sub, kind, value(), nil})
+		more = yield(row{stem, mod, sub, kind, nil, value, id})
 		return false
 	}
 	s.eachHeld(id, keys.Key, func(key []byte) bool {

@@ -15,29 +15,42 @@ const partRows = 1 << 14
 // writes such a read is often ordered, and then every replica stores its answer.
 const firstPartBytes = 256 << 10
 
-// rangeKeys answers a Range whose revision has been checked.
+// answerRange answers a Range whose revision has been checked.
+func (s *store) answerRange(op Range) Reply {
+	if s.whole && s.protocol >= 2 && op.SortBy == TargetKey && !op.Descending {
+		return s.readPage(op)
+	}
+	return s.rangeKeys(op)
+}
+
+// rangeKeys is answerRange in any order, also within a transaction.
 func (s *store) rangeKeys(op Range) RangeReply {
-	revision := op.Revision
-	if revision <= 0 {
-		revision = s.present()
-	}
 	p := picker{store: s, op: op}
-	over := 0 // rows that only later parts may pass
-	if op.Part {
-		over = max(s.left-s.limitPart(), 0)
-	}
-	s.left, s.rest = s.left-over, nil
-	s.visit(op.Interval, revision, func(r row) bool {
+	s.visitRange(op, func(r row) bool {
 		p.count++
 		if !op.CountOnly {
 			p.offer(r)
 		}
 		return !p.full()
 	})
-	s.left += over
 	p.fetch()
 	s.room -= p.size
 	return p.reply()
+}
+
+// visitRange yields the keys that a Range looks at.
+func (s *store) visitRange(op Range, yield func(row) bool) {
+	revision := op.Revision
+	if revision <= 0 {
+		revision = s.present()
+	}
+	over := 0 // rows that only later parts may pass
+	if op.Part {
+		over = max(s.left-s.limitPart(), 0)
+	}
+	s.left, s.rest = s.left-over, nil
+	s.visit(op.Interval, revision, yield)
+	s.left += over
 }
 
 // picker keeps the first pairs in the order of the answer that limit and room
@@ -84,10 +97,6 @@ func (p *picker) offer(r row) {
 	if p.op.Excludes(create, r.mod) {
 		return
 	}
-	if p.ascending() && p.store.whole && p.store.protocol >= 2 {
-		p.take(r)
-		return
-	}
 	later := isFar(r.kind) && p.op.SortBy != TargetValue
 	one := picked{at: p.count, KV: p.store.pair(r, later || p.op.KeysOnly && p.op.SortBy != TargetValue)}
 	if p.bound != nil && p.op.compare(&one.KV, p.bound) > 0 {
@@ -100,24 +109,6 @@ func (p *picker) offer(r row) {
 	heap.Fix(p, len(p.kept)-1) // spares the copy that heap.Push takes
 	for p.exceeds(p.size, len(p.kept)) || p.op.Limit > 0 && int64(len(p.kept)) > p.op.Limit {
 		p.leave(heap.Pop(p).(*picked))
-	}
-}
-
-// take is offer for a Range by itself whose pairs come in the order of the answer. It needs no
-// heap, and no copy of a far value, because nothing is written before the answer is encoded.
-func (p *picker) take(r row) {
-	over := p.op.Limit > 0 && int64(len(p.kept)) == p.op.Limit
-	bare := over || p.op.KeysOnly
-	one := picked{at: p.count, KV: p.store.pair(r, bare || isFar(r.kind))}
-	if !bare && isFar(r.kind) {
-		left := p.store.left // room bounds these lookups
-		one.Value = p.store.value(r)
-		p.store.left = left
-	}
-	if over || p.exceeds(p.size+one.size(), len(p.kept)+1) {
-		p.leave(&picked{at: one.at, KV: one.KV})
-	} else {
-		p.keep(one)
 	}
 }
 

@@ -135,6 +135,11 @@ func (r PutReply) encode(w *wire.Writer) {
 func (r RangeReply) encode(w *wire.Writer) {
 	w.U8(opRange)
 	encodeKVs(w, r.KVs)
+	r.encodeTail(w)
+}
+
+// encodeTail writes what follows the pairs.
+func (r RangeReply) encodeTail(w *wire.Writer) {
 	w.I64(r.Count)
 	w.Bool(r.More)
 	if r.More {

@@ -82,6 +82,7 @@ type row struct {
 	kind   byte
 	stored []byte        // meta
 	load   func() []byte // if not nil, reads it instead
+	heldBy int64         // if not 0, its lease, which is known without reading it
 }
 
 func (r *row) record() []byte {
@@ -113,6 +114,9 @@ func (r row) lease() int64 {
 	if !isLeased(r.kind) {
 		return 0
 	}
+	if r.heldBy != 0 {
+		return r.heldBy
+	}
 	_, _, lease, _ := meta(r.kind, r.record())
 	return lease
 }
@@ -129,10 +133,14 @@ func (s *store) value(r row) []byte {
 // far is the value that a change row holds.
 func (s *store) far(change []byte) []byte {
 	stored, ok := s.rows.Get(change)
+	s.left -= len(stored) / 64
+	return farValue(stored, ok)
+}
+
+func farValue(stored []byte, ok bool) []byte {
 	if !ok {
 		panic("kv: a far value is missing")
 	}
-	s.left -= len(stored) / 64
 	_, _, _, value := splitChange(stored)
 	return value
 }
@@ -193,7 +201,7 @@ func (s *store) visitStored(i Interval, revision int64, pending pendingDeletes, 
 			}
 			idle = 0
 			decided = append(decided[:0], stem...)
-			r := row{stem, mod, sub, kind, nil, value}
+			r := row{stem, mod, sub, kind, nil, value, 0}
 			return (kind == kindTombstone || pending.covering(r) != nil || yield(r)) && !i.single()
 		})
 	}
@@ -215,7 +223,7 @@ func (s *store) newestStored(key []byte) (r row, ok bool) {
 		return r, false
 	}
 	stem, mod, sub, kind := splitVersion(name)
-	return row{stem, mod, sub, kind, value, nil}, kind != kindTombstone
+	return row{stem, mod, sub, kind, value, nil, 0}, kind != kindTombstone
 }
 
 // before is what a change must know of the version that it replaces; zero if there is none.

@@ -131,6 +131,13 @@ func (r *readOnly) Get(key []byte) ([]byte, bool) {
 	return value, ok
 }
 
+// Borrow is scoped.Borrow within the budget.
+func (r *readOnly) Borrow(key []byte) ([]byte, bool) {
+	value, ok := r.scoped.Borrow(key)
+	r.pay(value)
+	return value, ok
+}
+
 // Set implements machine.Rows: it only notes that it was called.
 func (r *readOnly) Set(_, _ []byte) { r.wrote = true }
 

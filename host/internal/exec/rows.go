@@ -104,6 +104,13 @@ func (s *scoped) Get(key []byte) ([]byte, bool) {
 	return value, ok
 }
 
+// Borrow is Get for a value that is needed once, and only until the next call. It costs the same.
+func (s *scoped) Borrow(key []byte) ([]byte, bool) {
+	value, ok := s.store.Borrow(s.key(key))
+	s.t.cost += 1 + len(value)/64
+	return value, ok
+}
+
 // Peek is Get at no cost, for package directory.
 func (s *scoped) Peek(key []byte) ([]byte, bool) { return s.store.Get(s.key(key)) }
 

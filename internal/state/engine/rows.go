@@ -165,6 +165,17 @@ func (e *Engine) Get(key []byte) (value []byte, ok bool) {
 	return value, ok
 }
 
+// Borrow is Get that neither copies nor caches the value, which is valid until the next call
+// of the Engine. It is fastest for keys that ascend.
+func (e *Engine) Borrow(key []byte) (value []byte, ok bool) {
+	it := e.iterator()
+	if !it.find(key, 0) {
+		return nil, false
+	}
+	value = it.scanned()
+	return value, e.Err() == nil
+}
+
 // First is machine.Rows.First for replicated rows.
 func (e *Engine) First(prefix []byte, rest int) (key, value []byte, ok bool) {
 	cache := e.cache(rest)

@@ -1,0 +1,120 @@
+package kv
+
+import (
+	"encoding/binary"
+
+	"github.com/tagma-db/tagma/wire"
+)
+
+const (
+	pageHead = 1 + 8 + 1 + 2 // bytes of a result before its first pair: code, revision, kind and count
+	pageTail = 8 + 1 + 4     // and at least after its last
+
+	// cachedPageBytes is the start of a page whose values may enter the row cache. A long
+	// list would only flush it.
+	cachedPageBytes = 64 << 10
+)
+
+// page answers a Range by itself in ascending key order, from protocol version 2 on. It
+// encodes each pair as it comes, so a value is copied once, from the store into the result.
+// Its encoding is that of a RangeReply.
+type page struct {
+	store   *store // its room is the answer's
+	op      Range
+	encoded wire.Writer // pageHead bytes that encode fills in, and the pairs
+	pairs   int
+	tail    RangeReply // without pairs
+}
+
+// borrowingRows can read a value without copying or caching it. The value is valid until the next call.
+type borrowingRows interface {
+	Borrow(key []byte) (value []byte, ok bool)
+}
+
+// readPage answers a Range whose revision has been checked.
+func (s *store) readPage(op Range) *page {
+	p := &page{store: s, op: op}
+	s.visitRange(op, func(r row) bool {
+		if !op.CountOnly && !p.tail.More {
+			p.offer(r)
+		}
+		if p.full() {
+			return false
+		}
+		p.tail.Count++
+		return true
+	})
+	if p.full() {
+		p.tail.Rest = p.tail.Next
+	} else if op.Part {
+		p.tail.Rest = s.rest
+	}
+	return p
+}
+
+// full reports whether a part has all pairs that there is room for: the next begins behind them.
+func (p *page) full() bool { return p.op.Part && p.tail.More && !p.atLimit() }
+
+func (p *page) atLimit() bool { return p.op.Limit > 0 && int64(p.pairs) == p.op.Limit }
+
+// size is the bytes of the pairs so far.
+func (p *page) size() int { return max(len(p.encoded.B)-pageHead, 0) }
+
+func (p *page) offer(r row) {
+	create, version, lease, near := meta(r.kind, r.record())
+	if p.op.Excludes(create, r.mod) {
+		return
+	}
+	pair := KV{Key: keyOf(r.stem), Create: create, Mod: r.mod, Version: version}
+	if !p.op.KeysOnly && !p.atLimit() {
+		if pair.Value, pair.Lease = near, lease; isFar(r.kind) {
+			pair.Value = p.farValue(r)
+		}
+	}
+	if p.atLimit() || p.pairs > 0 && p.size()+pair.size() > p.store.room {
+		p.tail.More, p.tail.Next = true, pair.Key
+		return
+	}
+	p.reserve(pair.size())
+	pair.encode(&p.encoded)
+	p.pairs++
+}
+
+// farValue does not count as rows passed, because the room bounds these lookups.
+func (p *page) farValue(r row) []byte {
+	s := p.store
+	get := s.rows.Get
+	if rows, ok := s.rows.(borrowingRows); ok && p.size() >= cachedPageBytes {
+		get = rows.Borrow
+	}
+	return farValue(get(appendChangeKey(s.scratch(changeSize), r.mod, r.sub)))
+}
+
+// reserve makes room for more bytes. The buffer grows in steps of 8 that end at a full page,
+// so that little of a long one is copied twice.
+func (p *page) reserve(bytes int) {
+	used := p.encoded.B
+	need := pageHead + p.size() + bytes + pageTail
+	if need <= cap(used) {
+		return
+	}
+	size := need
+	if p.pairs > 0 {
+		size = max(need, pageHead+p.store.room+pageTail+4+2*MaxKey)
+		for size/8 >= need {
+			size /= 8
+		}
+	}
+	p.encoded.B = make([]byte, pageHead+p.size(), size)
+	copy(p.encoded.B, used)
+}
+
+// encode hands its buffer to w, which holds only the result's code and revision.
+func (p *page) encode(w *wire.Writer) {
+	w.U8(opRange)
+	if w.B = binary.BigEndian.AppendUint16(w.B, uint16(p.pairs)); p.pairs > 0 {
+		copy(p.encoded.B[:pageHead], w.B)
+		w.B = p.encoded.B
+	}
+	p.tail.encodeTail(w)
+}
