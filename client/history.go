@@ -23,8 +23,12 @@ const upgradePoll = 10 * time.Second
 // RevisionsOf is [Client.Revisions] for a selection. From protocol version 2 on the replicas
 // select the keys, so the changes of other keys cost little or nothing.
 func (c *Client) RevisionsOf(ctx context.Context, from, to int64, s Selection) (list []Revision, next int64, err error) {
+	var pages pager
 	for op := (kv.Changes{From: kv.Position{Revision: from}, To: to, PrevKV: s.PrevKV}); ; {
-		reply, err := c.changes(ctx, op, s.Keys)
+		if op.From.Sub == 0 { // only the rest of a revision is fixed
+			pages = pager{c: c}
+		}
+		reply, err := pages.changes(ctx, op, s.Keys)
 		if err != nil {
 			return nil, from, err
 		}
@@ -59,16 +63,17 @@ func (c *Client) RevisionsOf(ctx context.Context, from, to int64, s Selection) (
 }
 
 // changes reads one page, which may include the events of other keys.
-func (c *Client) changes(ctx context.Context, op kv.Changes, keys kv.Interval) (kv.ChangesReply, error) {
+func (p *pager) changes(ctx context.Context, op kv.Changes, keys kv.Interval) (kv.ChangesReply, error) {
+	c := p.c
 	var ask kv.Op = op
 	selective := len(keys.Key) > 0 && max(len(keys.Key), len(keys.End)) <= kv.MaxKey && c.conn.Router.After(0) >= c.conn.Version1Until.Load()
 	if selective {
 		ask = kv.KeyChanges{Changes: op, Keys: keys}
 	}
-	reply, _, err := replyOf[kv.ChangesReply](c.readPage(ctx, ask, op.From.Sub > 0))
+	reply, _, err := replyOf[kv.ChangesReply](p.read(ctx, ask, op.From.Sub > 0))
 	if selective && errors.Is(err, kv.CodeMalformed) {
 		c.conn.Version1Until.Store(c.conn.Router.After(upgradePoll))
-		return c.changes(ctx, op, kv.Interval{})
+		return p.changes(ctx, op, kv.Interval{})
 	}
 	if op.PrevKV && len(reply.Events) == 1 {
 		err = c.completePrev(ctx, &reply.Events[0])

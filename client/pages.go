@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // Pages reads a range that may be longer than one answer, all at one revision, and calls
@@ -32,9 +33,22 @@ const pagesInFlight = 2
 
 var errReadsPending = Refuse("read again, with a longer timeout", "not sent in time: other long reads are still pending")
 
-// readPage reads what does not depend on the present revision, and may be long. If long is
-// set, it is expected to be.
+// pager reads the pages of one read at a fixed revision. The first needs a quorum, which makes
+// the whole read linearizable, and the others f+1 replicas that are no older than that one.
+type pager struct {
+	c       *Client
+	horizon pbft.Horizon // zero: the next page needs a quorum
+}
+
+// readPage reads a single page from a quorum.
 func (c *Client) readPage(ctx context.Context, op kv.Op, long bool) (kv.Result, error) {
+	return (&pager{c: c}).read(ctx, op, long)
+}
+
+// read reads what does not depend on the present revision, and may be long. If long is
+// set, it is expected to be.
+func (p *pager) read(ctx context.Context, op kv.Op, long bool) (kv.Result, error) {
+	c := p.c
 	raw, err := c.encode(ctx, op)
 	if err != nil {
 		return kv.Result{}, err
@@ -47,22 +61,34 @@ func (c *Client) readPage(ctx context.Context, op kv.Op, long bool) (kv.Result, 
 			return kv.Result{}, errReadsPending
 		}
 	}
-	return c.result(c.Soon(ctx), &conn.Call{Op: raw, Read: true, Page: true})
+	return p.call(ctx, &conn.Call{Op: raw, Read: true, Page: true, Horizon: p.horizon})
+}
+
+func (p *pager) call(ctx context.Context, k *conn.Call) (kv.Result, error) {
+	result, err := p.c.result(p.c.Soon(ctx), k)
+	if err == nil {
+		p.horizon = k.Horizon
+	}
+	return result, err
 }
 
 // pages is Pages given the store's revision; if that is 0, the first part reports it.
 func (c *Client) pages(ctx context.Context, op kv.Range, at int64, yield func(kv.RangeReply, int64) error) error {
-	return pageReader(c.quorumPage).pages(ctx, op, at, yield)
+	return pageReader((&pager{c: c}).readRange).pages(ctx, op, at, yield)
 }
 
 // pageReader reads one part of a range. With exact, it also returns the store's revision.
 type pageReader func(ctx context.Context, op kv.Range, exact, long bool) (kv.RangeReply, int64, error)
 
-func (c *Client) quorumPage(ctx context.Context, op kv.Range, exact, long bool) (kv.RangeReply, int64, error) {
-	if exact {
-		return c.Range(c.Soon(ctx), op)
+func (p *pager) readRange(ctx context.Context, op kv.Range, exact, long bool) (kv.RangeReply, int64, error) {
+	if !exact {
+		return replyOf[kv.RangeReply](p.read(ctx, op, long))
 	}
-	return replyOf[kv.RangeReply](c.readPage(ctx, op, long))
+	raw, err := p.c.encode(p.c.Soon(ctx), op)
+	if err != nil {
+		return kv.RangeReply{}, 0, err
+	}
+	return replyOf[kv.RangeReply](p.call(ctx, &conn.Call{Op: raw, Read: true, Exact: true}))
 }
 
 func (read pageReader) pages(ctx context.Context, op kv.Range, at int64, yield func(kv.RangeReply, int64) error) (err error) {

@@ -119,7 +119,7 @@ func (c *Client) newVerifiedRead(m machine.Reader, o VerifyOptions) *verifiedRea
 
 func (r *verifiedRead) page(ctx context.Context, op kv.Range, exact, long bool) (kv.RangeReply, int64, error) {
 	if r.pages > 0 && !r.report.Proven {
-		return r.c.quorumPage(ctx, op, exact, long)
+		return (&pager{c: r.c}).readRange(ctx, op, exact, long)
 	}
 	raw, err := r.c.encode(ctx, op)
 	if err != nil {

@@ -12,6 +12,7 @@ type (
 	ClientParams  = session.ClientParams  // its limits on requests in flight, and its retry intervals
 	ClientEffects = session.ClientEffects // what the driver must do after a call
 	Completion    = session.Completion    // the end of one operation
+	Horizon       = session.Horizon       // how recent a state must be to continue a read
 	Outcome       = session.Outcome       // done, not done, or unknown
 	Accusation    = session.Accusation    // names a replica that contradicted f+1 others
 )

@@ -54,6 +54,10 @@ type Call struct {
 	Exact    bool // of a read: at one version
 	Checked  bool // against the limits of the store
 
+	// Horizon, unless zero, makes a Page continue the read that gave it. A call that is done
+	// has the one for the next page here.
+	Horizon pbft.Horizon
+
 	locate   bool // only wait until the route is checked
 	leave    bool // only end the call that waits
 	again    bool // sent anew after its session had expired

@@ -203,7 +203,7 @@ func (l *loop) start(k *Call) {
 	case l.via != nil && k.Short: // its result needs no window
 		l.core.Submit(l.token, k.Op, k.deadline)
 	case k.Page:
-		l.core.ReadPage(l.token, k.Op, k.deadline)
+		l.core.ReadLaterPage(l.token, k.Op, k.Horizon, k.deadline)
 	case k.Read:
 		l.core.Read(l.token, k.Op, k.Exact, k.deadline)
 	default:
@@ -332,6 +332,7 @@ func (l *loop) complete(d pbft.Completion) {
 		} else if k.Read {
 			l.s.ordered.Add(1)
 		}
+		k.Horizon = d.Horizon
 		k.done <- Outcome{Result: d.Result, Read: d.Read, Version: d.Version}
 		return
 	}

@@ -88,9 +88,14 @@ func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
 			wait *= pageRetries
 		}
 		d.asked, d.retryAt = c.now, c.now+wait
+		d.first = c.chooseFirst(d)
 		c.reads = append(c.reads, d)
 	}
-	out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: frame})
+	if reads[0].first.until != 0 { // a page has its question to itself
+		c.askFirst(reads[0], out)
+	} else {
+		out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: frame})
+	}
 	return len(q.Ops)
 }
 

@@ -121,6 +121,8 @@ type Completion struct {
 	Result  []byte // of OutcomeDone
 	Read    bool   // the operation was read and not ordered: Seq is 0, and Result is as machine.Reader has it
 	Version uint64 // if Read: of the keyspace, exact if that was asked for, else one that it has had
+
+	Horizon Horizon // if Read: for ReadLaterPage
 }
 
 // Accusation says that a replica contradicted f+1 others.
@@ -483,6 +485,7 @@ func (c *Client) Follow(next *message.Config) {
 	}
 	for _, d := range c.reads {
 		d.answers, d.retryAt, d.question, d.teller = make([]*readVote, n), c.now, nil, message.FullFromAll
+		d.first = firstRound{}
 	}
 	c.watch.said, c.watch.askAt = make([]uint64, n), c.now
 }

@@ -37,6 +37,10 @@ type reading struct {
 
 	agreed  wire.Digest // on which q answers to some question agreed; zero: none
 	version uint64      // that these answers give
+	horizon Horizon     // likewise
+
+	after Horizon // see ReadLaterPage
+	first firstRound
 
 	question      *wire.Frame // nil if it was for other members
 	retransmitted bool
@@ -163,6 +167,8 @@ func (c *Client) clockReads(out *ClientEffects) {
 		switch {
 		case over(d):
 			c.endRead(d)
+		case d.first.until != 0 && c.now >= d.first.until:
+			c.askOthers(d, out)
 		case c.now < d.retryAt:
 		case c.answerArriving(d):
 			c.downloads.arriving(d.token)
@@ -249,13 +255,16 @@ func (c *Client) shareResult(x *message.ReadItem, out *ClientEffects) {
 }
 
 func (d *reading) done(result []byte) Completion {
-	return Completion{Token: d.token, Outcome: OutcomeDone, Status: message.Done, Result: result, Read: true, Version: d.version}
+	return Completion{Token: d.token, Outcome: OutcomeDone, Status: message.Done, Result: result, Read: true, Version: d.version, Horizon: d.horizon}
 }
 
 // decideRead counts answers with equal results: q of them are needed, for f+1
 // could all be of replicas that a write, answered by f+1 others, has not
 // reached. Once q cannot agree any more there is nothing to wait for.
 func (c *Client) decideRead(d *reading, out *ClientEffects) {
+	if c.decideLater(d, out) {
+		return
+	}
 	most, alike, open, refused := 0, 0, 0, 0
 	for id, a := range d.answers {
 		switch {
@@ -272,7 +281,7 @@ func (c *Client) decideRead(d *reading, out *ClientEffects) {
 		}
 		votes, rows := c.countRead(d, a)
 		if votes >= c.cfg.Size().Quorum() {
-			d.agreed, d.version = a.Digest, c.reached(d, a)
+			d.agreed, d.version, d.horizon = a.Digest, c.reached(d, a), c.horizon(d, a)
 			c.downloads.contended = c.downloads.contended && !d.exact
 			c.acceptRead(d, out)
 			return
