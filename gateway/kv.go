@@ -35,6 +35,7 @@ const maxRestarts = 4
 
 func (s *kvServer) gather(ctx context.Context, op kv.Range, serializable bool) (*pb.RangeResponse, error) {
 	var whole pb.RangeResponse
+	long := restartLongRange(ctx)
 	gathered := 0 // bytes, until the client reads them
 	err := s.g.rangePages(ctx, op, serializable, func(h *pb.ResponseHeader, page kv.RangeReply) error {
 		part := 0
@@ -45,9 +46,11 @@ func (s *kvServer) gather(ctx context.Context, op kv.Range, serializable bool) (
 			holds(ctx, part)
 			gathered += part
 		}
-		whole.Header = h
-		whole.Count += page.Count
-		whole.Kvs, whole.More = append(whole.Kvs, pairsOf(page.KVs)...), page.More
+		whole.Header, whole.Count, whole.More = h, whole.Count+page.Count, page.More
+		if long != nil && len(page.Rest) > 0 {
+			return long.add(page.KVs)
+		}
+		whole.Kvs = append(whole.Kvs, pairsOf(page.KVs)...)
 		return nil
 	})
 	if err != nil {

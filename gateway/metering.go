@@ -33,7 +33,7 @@ func (b meteredBody) Read(p []byte) (int, error) {
 func meterUnary(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	ctx, call := reserveForCall(ctx)
 	defer call.release()
-	response, err := handle(ctx, request)
+	response, err := handleLongRange(ctx, request, handle)
 	if err != nil {
 		return nil, err
 	}
@@ -94,14 +94,30 @@ func (c meteredCodec) Marshal(v any) (mem.BufferSlice, error) {
 	if !ok {
 		return c.CodecV2.Marshal(v)
 	}
-	encoded, err := proto.Marshal(m.message.(proto.Message))
-	if err != nil || len(encoded) <= smallAnswer {
-		return mem.BufferSlice{mem.SliceBuffer(encoded)}, err
+	var pages [][]byte
+	if long, ok := m.message.(*longRange); ok {
+		pages, m.message = long.pages, long.rest
 	}
-	r := &reservation{parent: m.call.parent}
-	r.add(int64(len(encoded)))
-	runtime.AddCleanup(&encoded[0], (*reservation).release, r) // gRPC need not free the buffers of an aborted stream
-	return mem.BufferSlice{mem.NewBuffer(&encoded, releasingPool{response: r})}, nil
+	encoded, err := proto.Marshal(m.message.(proto.Message))
+	if err != nil {
+		return nil, err
+	}
+	buffers := make(mem.BufferSlice, 0, len(pages)+1)
+	for _, page := range pages {
+		buffers = append(buffers, m.reserve(page))
+	}
+	return append(buffers, m.reserve(encoded)), nil
+}
+
+// reserve counts a part of the response against the call's connection.
+func (m meteredMessage) reserve(encoded []byte) mem.Buffer {
+	if len(encoded) <= smallAnswer {
+		return mem.SliceBuffer(encoded)
+	}
+	r, held := &reservation{parent: m.call.parent}, encoded
+	r.add(int64(len(held)))
+	runtime.AddCleanup(&held[0], (*reservation).release, r) // gRPC need not free the buffers of an aborted stream
+	return mem.NewBuffer(&held, releasingPool{response: r})
 }
 
 type releasingPool struct {
