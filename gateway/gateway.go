@@ -109,14 +109,14 @@ func New(o Options) (*Gateway, error) {
 	g.grpc = grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxRequest), grpc.MaxSendMsgSize(1<<31-1), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeader),
 		grpc.ConnectionTimeout(5*time.Second), grpc.InTapHandle(g.admission.admitStream),
-		grpc.UnaryInterceptor(meterUnary), grpc.StreamInterceptor(meterStream), grpc.ForceServerCodecV2(meteredCodec{encoding.GetCodecV2("proto")}),
-		grpc.ChainUnaryInterceptor(g.quorum.guardUnary), grpc.ChainStreamInterceptor(g.endAtShutdown, g.quorum.guardStream),
+		grpc.ForceServerCodecV2(countedCodec{meteredCodec{encoding.GetCodecV2("proto")}, &g.rpcs}),
+		grpc.ChainUnaryInterceptor(meterUnary, g.quorum.guardUnary),
+		grpc.ChainStreamInterceptor(g.rpcs.countStream, meterStream, g.endAtShutdown, g.quorum.guardStream),
 		grpc.NumStreamWorkers(workers), grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(64*window),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second}), // clients ask every 10 s
-		grpc.StatsHandler(&g.rpcs),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 2 * time.Hour, Timeout: 20 * time.Second, MaxConnectionIdle: maxIdle}),
 	)
-	services := g.admission.guard(g.grpc)
+	services := g.rpcs.count(g.admission.guard(g.grpc))
 	pb.RegisterKVServer(services, &kvServer{g: g})
 	pb.RegisterLeaseServer(services, &leaseServer{g: g})
 	pb.RegisterWatchServer(services, &watchServer{g: g})

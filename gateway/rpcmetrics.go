@@ -2,18 +2,22 @@ package gateway
 
 import (
 	"context"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/stats"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 )
 
-// rpcMetrics is a stats.Handler that counts gRPC calls and their bytes under etcd's
-// metric names. Only registered methods get series, so clients cannot add any.
+// rpcMetrics counts gRPC calls and their bytes under etcd's metric names. Only registered
+// methods get series, so clients cannot add any. It is no stats.Handler, because gRPC copies
+// the metadata of each call for one and allocates every event.
 type rpcMetrics struct {
 	methods        map[string]*methodMetrics // by full name; constant after register
 	received, sent prometheus.Counter
@@ -24,8 +28,6 @@ type methodMetrics struct {
 	handled                 [codes.Unauthenticated + 1]prometheus.Counter
 	latency                 func() prometheus.Observer // creates its series on first use
 }
-
-type methodMetricsKey struct{}
 
 // register creates the series of a server's methods, before it serves.
 func (m *rpcMetrics) register(r prometheus.Registerer, server *grpc.Server) {
@@ -66,34 +68,93 @@ func rpcType(m grpc.MethodInfo) string {
 	return "unary"
 }
 
-// TagRPC implements stats.Handler.
-func (m *rpcMetrics) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
-	return context.WithValue(ctx, methodMetricsKey{}, m.methods[info.FullMethodName])
+// count returns a registrar whose unary methods are counted. An interceptor would miss the
+// calls whose request is refused or cannot be decoded.
+func (m *rpcMetrics) count(next grpc.ServiceRegistrar) grpc.ServiceRegistrar { return counted{m, next} }
+
+type counted struct {
+	metrics *rpcMetrics
+	next    grpc.ServiceRegistrar
 }
 
-// HandleRPC implements stats.Handler.
-func (m *rpcMetrics) HandleRPC(ctx context.Context, event stats.RPCStats) {
-	method, _ := ctx.Value(methodMetricsKey{}).(*methodMetrics)
-	if method == nil {
-		return
+// RegisterService implements grpc.ServiceRegistrar.
+func (c counted) RegisterService(given *grpc.ServiceDesc, implementation any) {
+	service := *given
+	service.Methods = slices.Clone(given.Methods)
+	for i, m := range given.Methods {
+		name := "/" + service.ServiceName + "/" + m.MethodName
+		service.Methods[i].Handler = func(server any, ctx context.Context, decode func(any) error, next grpc.UnaryServerInterceptor) (any, error) {
+			method := c.metrics.methods[name]
+			began := method.begin()
+			response, err := m.Handler(server, ctx, func(request any) error { return countIfDone(method.received, decode(request)) }, next)
+			method.end(began, err)
+			return response, countIfDone(method.sent, err)
+		}
 	}
-	switch e := event.(type) {
-	case *stats.Begin:
-		method.started.Inc()
-	case *stats.InPayload:
-		method.received.Inc()
-		m.received.Add(float64(e.Length))
-	case *stats.OutPayload:
-		method.sent.Inc()
-		m.sent.Add(float64(e.Length))
-	case *stats.End:
-		method.latency().Observe(e.EndTime.Sub(e.BeginTime).Seconds())
-		method.handled[min(status.Code(e.Error), codes.Unauthenticated)].Inc()
-	}
+	c.next.RegisterService(&service, implementation)
 }
 
-// TagConn implements stats.Handler.
-func (*rpcMetrics) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
+// countStream must be the outermost interceptor, so that it sees the final status.
+func (m *rpcMetrics) countStream(server any, stream grpc.ServerStream, call *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	method := m.methods[call.FullMethod]
+	began := method.begin()
+	err := handle(server, countedStream{stream, method})
+	method.end(began, err)
+	return err
+}
 
-// HandleConn implements stats.Handler.
-func (*rpcMetrics) HandleConn(context.Context, stats.ConnStats) {}
+type countedStream struct {
+	grpc.ServerStream
+	method *methodMetrics
+}
+
+// SendMsg implements grpc.ServerStream.
+func (s countedStream) SendMsg(m any) error {
+	return countIfDone(s.method.sent, s.ServerStream.SendMsg(m))
+}
+
+// RecvMsg implements grpc.ServerStream.
+func (s countedStream) RecvMsg(m any) error {
+	return countIfDone(s.method.received, s.ServerStream.RecvMsg(m))
+}
+
+func countIfDone(messages prometheus.Counter, err error) error {
+	if err == nil {
+		messages.Inc()
+	}
+	return err
+}
+
+func (m *methodMetrics) begin() time.Time {
+	m.started.Inc()
+	return time.Now()
+}
+
+// end counts a call under the status that gRPC makes of its error.
+func (m *methodMetrics) end(began time.Time, err error) {
+	m.latency().Observe(time.Since(began).Seconds())
+	s, ok := status.FromError(err)
+	if !ok {
+		s = status.FromContextError(err)
+	}
+	m.handled[min(s.Code(), codes.Unauthenticated)].Inc()
+}
+
+// countedCodec counts the bytes of all messages.
+type countedCodec struct {
+	encoding.CodecV2
+	metrics *rpcMetrics
+}
+
+// Unmarshal implements encoding.CodecV2.
+func (c countedCodec) Unmarshal(data mem.BufferSlice, v any) error {
+	c.metrics.received.Add(float64(data.Len()))
+	return c.CodecV2.Unmarshal(data, v)
+}
+
+// Marshal implements encoding.CodecV2.
+func (c countedCodec) Marshal(v any) (mem.BufferSlice, error) {
+	data, err := c.CodecV2.Marshal(v)
+	c.metrics.sent.Add(float64(data.Len()))
+	return data, err
+}
