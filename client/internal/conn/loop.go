@@ -104,15 +104,24 @@ func (l *loop) round(now pbft.Ticks) bool {
 	steering := l.steer(now)
 	if l.s.IsShard {
 		l.flushReads() // flushShards sends the writes
-	} else if l.linger = l.batcher.linger(time.Now(), l.core.Queued()); l.linger > 0 {
+	} else if l.flushUnlessLingering() {
 		return true
-	} else {
-		l.flush(l.core)
 	}
 	if l.eff.Ended {
 		l.renew()
 	}
 	return steering || l.eff.Wake || len(l.over) > 0 || len(l.held) > 0
+}
+
+// flushUnlessLingering sends what the batcher does not hold, and reports whether it holds anything.
+func (l *loop) flushUnlessLingering() (lingering bool) {
+	wait, reads := l.batcher.linger(time.Now(), l.core.Queued())
+	if l.linger = wait; wait == 0 {
+		l.flush(l.core)
+	} else if !reads {
+		l.flushReads()
+	}
+	return wait > 0
 }
 
 // postpone restarts the timeout of calls that wait behind others, as long as those are being
@@ -148,7 +157,7 @@ type newsFrom struct {
 // connected to answer them; before that their deadlines are kept here.
 func (l *loop) take(now pbft.Ticks) {
 	l.r.mu.Lock()
-	l.batcher.arrived(len(l.s.queue))
+	l.batcher.arrived(time.Now(), len(l.s.queue))
 	l.held = append(l.held, l.s.queue...)
 	clear(l.s.queue) // what is done needs no room
 	l.s.queue = l.s.queue[:0]

@@ -10,7 +10,7 @@ import (
 const (
 	// spreadOver is how many operations a request has at least before others are left
 	// for the next: one huge request at a time would keep replicas idle, and others waiting.
-	spreadOver = 128
+	spreadOver = 256
 	// smallBytes is the size up to which a request is repeated on a short timer, and may
 	// pass large operations that wait for the window.
 	smallBytes = 4 << 10
