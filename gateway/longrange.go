@@ -42,11 +42,17 @@ func restartLongRange(ctx context.Context) *longRange {
 	return long
 }
 
+// add encodes a page. It joins small ones, because a small buffer does not count against the
+// memory budget while it waits to be sent.
 func (l *longRange) add(pairs []kv.KV) error {
 	if len(pairs) == 0 {
 		return nil
 	}
-	encoded, err := proto.Marshal(&pb.RangeResponse{Kvs: pairsOf(pairs)})
+	var small []byte
+	if last := len(l.pages) - 1; last >= 0 && len(l.pages[last]) <= smallAnswer {
+		l.pages, small = l.pages[:last], l.pages[last]
+	}
+	encoded, err := proto.MarshalOptions{}.MarshalAppend(small, &pb.RangeResponse{Kvs: pairsOf(pairs)})
 	l.pages = append(l.pages, encoded)
 	return err
 }

@@ -57,3 +57,27 @@ func TestLongRangeIsOneResponse(t *testing.T) {
 		}
 	}
 }
+
+// A range whose filters leave few pairs in each page can still be long.
+func TestSmallPagesCountAgainstTheBudget(t *testing.T) {
+	long, memory := &longRange{rest: &pb.RangeResponse{}}, newBudget(0)
+	var pairs []kv.KV
+	for i := range byte(100) {
+		pairs = append(pairs, kv.KV{Key: []byte{i}, Value: make([]byte, smallAnswer/3)})
+		if err := long.add(pairs[i:]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	buffers, err := meteredCodec{}.Marshal(meteredMessage{long, &reservation{parent: memory}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer buffers.Free()
+	if held := int(memory.used.Load()); held < buffers.Len()-smallAnswer {
+		t.Errorf("%d of %d bytes are reserved", held, buffers.Len())
+	}
+	var got pb.RangeResponse
+	if err := proto.Unmarshal(buffers.Materialize(), &got); err != nil || !proto.Equal(&got, &pb.RangeResponse{Kvs: pairsOf(pairs)}) {
+		t.Errorf("%d pairs, %v", len(got.Kvs), err)
+	}
+}
