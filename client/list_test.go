@@ -193,3 +193,48 @@ func TestListEndsAtACompactionOrRevocation(t *testing.T) {
 		}
 	}
 }
+
+// skipCounter is the outbox of a replica. It counts the gaps in the nonces of its answers, which
+// are questions that the client has put only to others.
+type skipCounter struct {
+	host.Outbox
+	cfg     *pbft.Config
+	last    uint64 // nonce of the previous answer
+	skipped *atomic.Int32
+}
+
+func (o *skipCounter) ToClient(key auth.PublicKey, f *wire.Frame) {
+	if m, err := pbft.Decode(o.cfg, f); err == nil {
+		if a, ok := m.ReadAnswer(); ok && len(a.Items) == 1 && a.Items[0].Kind == pbft.ReadRows {
+			if a.Nonce == o.last+2 || a.Nonce == o.last+3 {
+				o.skipped.Add(1)
+			}
+			o.last = a.Nonce
+		}
+	}
+	o.Outbox.ToClient(key, f)
+}
+
+func TestLaterPagesSpareReplicas(t *testing.T) {
+	t.Parallel()
+	g := testcluster.Genesis(4)
+	g.Demo = true
+	var skipped atomic.Int32
+	l := &forgedList{T: t, cluster: testcluster.Start(t, g, node.Options{
+		Behave: func(cfg *pbft.Config, _ int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+			return &skipCounter{Outbox: next, cfg: cfg, skipped: &skipped}, nil
+		}})}
+	c := l.connect()
+	for i := range 3 {
+		l.must(c, kv.Put{Key: fmt.Appendf(nil, "list/%d", i), Value: make([]byte, 600<<10)})
+	}
+	testcluster.Await(t, func() error {
+		if err := c.Pages(t.Context(), listed, func(kv.RangeReply, int64) error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		if skipped.Load() < 8 {
+			return errors.New("all replicas are asked for every page")
+		}
+		return nil
+	})
+}

@@ -195,3 +195,16 @@ func TestLaterPageNeedsAQuorumAfterAMove(t *testing.T) {
 		}
 	}
 }
+
+// A stale replica can agree with the first page by chance, and a liar can claim its slot.
+// Neither lowers the horizon, wherever they stand among the answers.
+func TestHorizonIsNotLoweredByStaleAnswers(t *testing.T) {
+	for run := range 4 * 2 {
+		l, stale, liar := newLister(t, 4, 0), run%4, (run+1)%4
+		l.replicas[stale].seq, l.replicas[liar].seq = listSeq-1, listSeq-1
+		l.horizon, l.reverse = Horizon{}, run >= 4
+		if l.page(); l.horizon.seq != listSeq {
+			t.Errorf("I8: replicas %d and %d lower the horizon to %d", stale, liar, l.horizon.seq)
+		}
+	}
+}
