@@ -192,3 +192,21 @@ func TestLeasesWithManyKeysEndAtOnce(t *testing.T) {
 		t.Errorf("a slot costs %.1f times what a batch may; with full leases %.0f times", float64(x.cost)/maxCost, float64(x.cost)/maxCost*60000/keys)
 	}
 }
+
+// Costs decide replicated results and bound reads, so borrowing must not change them.
+func TestBorrowCostsWhatGetDoes(t *testing.T) {
+	p, value := newPriced(t), bytes.Repeat([]byte("v"), 1000)
+	p.rows.Set([]byte("row"), value)
+	rows, budget := &readOnly{scoped: p.rows}, 0
+	rows.budget = &budget
+	for key, want := range map[string][]byte{"row": value, "absent": nil} {
+		p.cost, budget = 0, 0
+		rows.Get([]byte(key))
+		cost, paid := p.cost, budget
+		p.cost, budget = 0, 0
+		got, ok := rows.Borrow([]byte(key))
+		if !bytes.Equal(got, want) || ok != (want != nil) || p.cost != cost || budget != paid {
+			t.Errorf("%s: %d bytes cost %d and leave a budget of %d, want %d and %d", key, len(got), p.cost, budget, cost, paid)
+		}
+	}
+}
