@@ -41,3 +41,27 @@ func TestPowerLossWhileDefragmenting(t *testing.T) {
 		r.stop()
 	})
 }
+
+// A version that was frozen before the deletions were saved keeps the deleted rows on disk.
+func TestDefragmentationWaitsForVersionsFrozenMeanwhile(t *testing.T) {
+	r := must(start(t, nil, Options{Store: storage.NewMemRows()}))
+	r.stop()
+	d := r.Defragment(wire.Digest{}, 0)
+	var versions []*Version
+	for seq := range uint64(2) {
+		v := r.Freeze(seq+1, []byte("record"))
+		r.Hash(v, false, nil, func(wire.Digest) {})
+		versions = append(versions, v)
+	}
+	for _, v := range versions {
+		if r.work(-1); d.Step() != DefragNeedsVersion {
+			t.Fatalf("the rows are compacted before slot %d is saved", v.seq)
+		}
+		r.SaveUpTo(v.seq)
+		r.work(-1)
+		r.Release(v)
+	}
+	if d.Step() == DefragNeedsVersion {
+		t.Error("a third version is awaited")
+	}
+}
