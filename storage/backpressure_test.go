@@ -51,6 +51,23 @@ func (f stuckTables) Create(name string, c vfs.DiskWriteCategory) (vfs.File, err
 }
 
 func TestWritesWaitForFlushesUntilTheDiskFails(t *testing.T) {
+	t.Run("rows", func(t *testing.T) {
+		waitForFlushes(t, func(r *PebbleRows, step uint64, value []byte) {
+			r.Set([]byte{byte(step)}, value)
+			r.Commit(step + 1)
+		})
+	})
+	t.Run("backend", func(t *testing.T) {
+		waitForFlushes(t, func(r *PebbleRows, step uint64, value []byte) {
+			batch := r.Backend(r, 0).(backend).NewBatch(len(value))
+			batch.Set([]byte{byte(step)}, value)
+			batch.SetApplied(step+1, nil)
+			batch.Commit()
+		})
+	})
+}
+
+func waitForFlushes(t *testing.T, commit func(r *PebbleRows, step uint64, value []byte)) {
 	synctest.Test(t, func(t *testing.T) {
 		const memTable, steps = 256 << 10, 100
 		fsys := stuckTables{NewCrashFS(seeded(1)), make(chan struct{})}
@@ -60,8 +77,7 @@ func TestWritesWaitForFlushesUntilTheDiskFails(t *testing.T) {
 		go func() {
 			defer close(ended)
 			for step := range uint64(steps) {
-				r.Set([]byte{byte(step)}, make([]byte, memTable/8))
-				r.Commit(step + 1)
+				commit(r, step, make([]byte, memTable/8))
 			}
 		}()
 		synctest.Wait()

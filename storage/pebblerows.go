@@ -177,7 +177,7 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 		MemTableSize:       o.MemTableBytes,
 		// Whoever commits must not wait for seconds until the disk has caught up: votes do.
 		L0StopWritesThreshold:       200,
-		L0CompactionThreshold:       32,        // a flush spans all keys, and so does what it is merged into
+		L0CompactionThreshold:       32, // a flush spans all keys, and so does what it is merged into
 		MemTableStopWritesThreshold: neverStall,
 		LBaseMaxBytes:               512 << 20, // fewer levels: each rewrites random keys several times
 		Logger:                      rowsLogger{r},
