@@ -87,6 +87,9 @@ func (c counted) RegisterService(given *grpc.ServiceDesc, implementation any) {
 			method := c.metrics.methods[name]
 			began := method.begin()
 			response, err := m.Handler(server, ctx, func(request any) error { return countIfDone(method.received, decode(request)) }, next)
+			if err == nil {
+				err = ctx.Err() // gRPC cannot send the response of a call that has ended
+			}
 			method.end(began, err)
 			return response, countIfDone(method.sent, err)
 		}
@@ -140,7 +143,7 @@ func (m *methodMetrics) end(began time.Time, err error) {
 	m.handled[min(s.Code(), codes.Unauthenticated)].Inc()
 }
 
-// countedCodec counts the bytes of all messages.
+// countedCodec counts the bytes of the messages that it encodes or decodes.
 type countedCodec struct {
 	encoding.CodecV2
 	metrics *rpcMetrics
@@ -148,8 +151,12 @@ type countedCodec struct {
 
 // Unmarshal implements encoding.CodecV2.
 func (c countedCodec) Unmarshal(data mem.BufferSlice, v any) error {
-	c.metrics.received.Add(float64(data.Len()))
-	return c.CodecV2.Unmarshal(data, v)
+	size := data.Len()
+	err := c.CodecV2.Unmarshal(data, v)
+	if err == nil {
+		c.metrics.received.Add(float64(size))
+	}
+	return err
 }
 
 // Marshal implements encoding.CodecV2.
