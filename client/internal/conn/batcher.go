@@ -19,7 +19,7 @@ const (
 // Callers behind a gateway return slowly, so the linger can be longer for them. Waiting is of
 // no use if calls arrive whether or not others were answered. The longer linger therefore
 // counts only the answered calls in excess of those that arrived since the last linger, and exceeds
-// shortLinger by at most the time that the answer has taken since then.
+// shortLinger by at most the time since then, which under load is one latency.
 type batcher struct {
 	expected int // calls still to wait for; 0: no linger is running
 

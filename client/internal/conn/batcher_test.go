@@ -26,11 +26,12 @@ func TestBatcher(t *testing.T) {
 		{name: "distance does not lift the cap", answered: 200, arrived: 50, writes: 50, latency: time.Second, elapsed: shortLinger, want: maxLinger - shortLinger},
 		{name: "the router wakes when reads are due", answered: 200, writes: 1, latency: time.Second, want: shortLinger, reads: true},
 		{name: "reads wait for each other", answered: 64, arrived: 40, latency: 2 * ms, elapsed: shortLinger, want: 2 * ms, reads: true},
-		{name: "a call after a burst gets no long linger", early: 200, answered: 200, arrived: 1, writes: 1, latency: time.Second, elapsed: shortLinger},
+		{name: "a call after a burst in one request gets no long linger", early: 200, answered: 200, arrived: 1, writes: 1, latency: time.Second, elapsed: shortLinger},
 		{name: "independent calls get no long linger", early: 200, answered: 200, arrived: 50, writes: 250, latency: time.Second, elapsed: shortLinger},
 	} {
 		b := batcher{ended: start.Add(-c.latency)}
 		b.arrived(start, c.early)
+		b.answered(start, 0) // as in every round without an answer
 		b.answered(start, c.answered)
 		b.arrived(start, c.arrived)
 		if got, reads := b.linger(start.Add(c.elapsed), c.writes); got != c.want || reads != c.reads {
