@@ -221,7 +221,10 @@ func (n *Node) open() (err error) {
 		return err
 	}
 	n.timer, n.alarm, n.over = time.NewTimer(tick), time.Now().Add(tick), false
-	n.idle = time.AfterFunc(idleTime, n.o.Idle)
+	n.idle = time.AfterFunc(idleTime, func() {
+		n.disk.cache.DropNodes()
+		n.o.Idle()
+	})
 	return nil
 }
 

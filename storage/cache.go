@@ -54,6 +54,14 @@ func (c *Cache) grow(stores, bytes int64) {
 // Close releases the cache once the stores that use it are closed too.
 func (c *Cache) Close() { c.blocks.Unref() }
 
+// DropNodes frees the cached tree nodes. Only writes need many of them, and each is one
+// read from the page cache away.
+func (c *Cache) DropNodes() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.nodes, c.size = map[nodeKey][]byte{}, 0
+}
+
 func (c *Cache) node(key nodeKey) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
