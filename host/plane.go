@@ -44,6 +44,13 @@ func (p Plane) Changes() uint64 {
 	return p.state.Changes() + p.state.checkpoints.changes + p.exec.Epoch().Config.Epoch
 }
 
+// TakeTraffic returns how many operations the replica has run since the last call, in all and
+// by the position of their keyspace. Expensive ones count as several.
+func (p Plane) TakeTraffic() (total int64, byPosition map[uint64]int64) {
+	t := p.exec.TakeTraffic()
+	return t.Total, t.ByPosition
+}
+
 // Retired reports whether the replica knows that it is no longer a member.
 func (p Plane) Retired() bool { return p.h == nil || p.h.replica == nil }
 

@@ -29,11 +29,12 @@ type Room struct {
 	name string // of the reserve
 	full bool
 	held bool
+	left int64 // see Left; -1: unknown
 }
 
 // NewRoom watches the file system of a folder; the reserve stands in it.
 func NewRoom(fsys FS, dir string) (*Room, error) {
-	r := &Room{fsys: fsys, name: fsys.PathJoin(dir, "reserve")}
+	r := &Room{fsys: fsys, name: fsys.PathJoin(dir, "reserve"), left: -1}
 	info, err := fsys.Stat(r.name)
 	if r.held = err == nil && allocated(info) >= reserveBytes; err == nil && !r.held {
 		err = fsys.Remove(r.name) // a copy of the file does not have its space
@@ -55,6 +56,7 @@ func (r *Room) Look() (full bool, err error) {
 		return false, nil
 	}
 	free, low := usage.AvailBytes, max(usage.TotalBytes/fullShare, leastBytes)
+	r.left = int64(free - min(free, low))
 	if r.full = free < low || r.full && free < low+low/4; r.held && free < reserveBytes {
 		if err := r.fsys.Remove(r.name); err != nil {
 			return r.full, fmt.Errorf("storage: disk reserve: %w", err)
@@ -69,6 +71,14 @@ func (r *Room) Look() (full bool, err error) {
 		return r.full, r.hold()
 	}
 	return r.full, nil
+}
+
+// Left returns how many more bytes the disk took at the last Look before it would be full, if that is known.
+func (r *Room) Left() (bytes int64, known bool) {
+	if r.full {
+		return 0, true
+	}
+	return max(r.left, 0), r.left >= 0
 }
 
 func (r *Room) hold() error {

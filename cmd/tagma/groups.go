@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +31,7 @@ nodes first. A new replica copies the data before it gets a vote.`,
 	})
 	resize.Flags().StringSliceVar(&remove, "remove", nil, "comma-separated `IDs` of nodes to remove from the cluster as the groups shrink")
 	cmd := groupCmd("group", "List the replica groups, and change their size")
-	cmd.AddCommand(resize, a.viewCmd(&cobra.Command{Use: "ls", Short: "List the groups, their nodes and the changes under way", Example: "  tagma group ls"}, a.listGroups))
+	cmd.AddCommand(resize, a.viewCmd(&cobra.Command{Use: "ls", Short: "List the groups, their nodes, data and load, and the changes under way", Example: "  tagma group ls"}, a.listGroups))
 	return cmd
 }
 
@@ -41,19 +42,32 @@ type groupList struct {
 	Settled bool               `json:"settled"` // no change is under way or planned
 	Groups  []health.Placement `json:"groups"`
 	Moves   []health.Move      `json:"moves"`
+	Planner string             `json:"planner"` // what it is doing, or why it does nothing
 }
 
 func (a *app) listGroups(ctx context.Context, v clusterView, _ []string) error {
 	list := groupList{Format: 1, Size: v.Head.GroupSize, Settled: planner.Settled(v.Snapshot), Moves: health.Moves(ctx, v.conn, v.Snapshot, a.timeout)}
+	sizes := health.AskSizes(ctx, v.conn, v.Snapshot, a.timeout)
+	list.Planner = planner.Verdict(v.Snapshot, time.Now().UnixMilli())
 	var text listing
-	text.line("GROUP\tEPOCH\tNODES\tSHARE\tCHANGE")
+	text.line("GROUP\tEPOCH\tNODES\tSHARE\tBYTES\tLOAD\tCHANGE")
 	for _, g := range v.LiveGroups() {
-		p := health.PlacementOf(v.Snapshot, g)
+		p := sizes.PlacementOf(v.Snapshot, g)
 		list.Groups = append(list.Groups, p)
-		text.line("%d\t%d\t%s\t%.2f%%\t%s", p.Group, p.Epoch, numbers(p.Nodes), 100*p.Share, cmp.Or(strings.Join(p.Changes, "; "), "-"))
+		text.line("%d\t%d\t%s\t%.2f%%\t%s\t%s", p.Group, p.Epoch, numbers(p.Nodes), 100*p.Share, p.Columns(), changesText(p.Changes, p.Reason))
 	}
 	for _, m := range list.Moves {
 		text.line("%s", m)
 	}
+	text.line("planner: %s", list.Planner)
 	return a.printListing(&text, list)
+}
+
+// changesText lists a group's changes, with the reason for that of its members.
+func changesText(changes []string, reason string) string {
+	text := cmp.Or(strings.Join(changes, "; "), "-")
+	if reason != "" {
+		text += " (" + reason + ")"
+	}
+	return text
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/founding"
@@ -25,9 +26,13 @@ func (a *app) nodeCmd() *cobra.Command {
 		Use:   "ls",
 		Short: "List the nodes",
 		Long: `Ls lists each node with its state, the number of its groups, and the share of the
-hash space that they own. The epoch is the membership version of group 0. A draining
-node is drained once it has no replica left. For a node that is down, the state says
-when it will be evicted, which rebuilds its replicas on other nodes.`,
+hash space that they own. BYTES is their keys and values with history, and LOAD their
+operations per second over about two minutes. DISK is roomy, fair, tight (the node
+takes no more replicas) or full (it gives them up).
+
+The epoch is the membership version of group 0. A draining node is drained once it has
+no replica left. For a node that is down, the state says when it will be evicted,
+which rebuilds its replicas on other nodes.`,
 		Example: "  tagma node ls\n  tagma node ls -w json",
 	}
 	a.clusterFlags(ls, client.DefaultTimeout)
@@ -57,9 +62,36 @@ active nodes than a group has replicas.`,
 		ids, err := parseNodeIDs(given)
 		return &directory.SetNodeState{Nodes: ids, State: directory.Leaving}, err
 	})
-	cmd := groupCmd("node", "Add, drain, remove, replace and list nodes")
+	cmd := groupCmd("node", "Add, drain, remove, replace, weight and list nodes")
 	cmd.Aliases = []string{"member"} // as etcdctl
-	cmd.AddCommand(a.viewCmd(ls, a.listNodes), a.nodeAddCmd(), drain, remove, a.nodeReplaceCmd())
+	cmd.AddCommand(a.viewCmd(ls, a.listNodes), a.nodeAddCmd(), drain, remove, a.nodeReplaceCmd(), a.nodeSetCmd())
+	return cmd
+}
+
+func (a *app) nodeSetCmd() *cobra.Command {
+	var x directory.SetCapacity
+	cmd := a.changeCmd(&cobra.Command{
+		Use:   "set ID --capacity N",
+		Short: "Set how much of the data and load a node takes",
+		Long: `A node of capacity 2 is a member of twice as many groups as one of the default
+capacity, 1, and takes twice the data and load. No node holds more than one replica
+of a group, which limits the effect in a small cluster. Setting the capacity also lets
+a node whose disk was full take replicas again at once.`,
+		Example: "  tagma node set 7 --capacity 2 --wait",
+		Args: cobra.MatchAll(args(1, 1, "a node ID"), func(*cobra.Command, []string) error {
+			if x.Units < 1 || x.Units > directory.MaxUnits {
+				return usage("see `tagma node set --help`", "--capacity must be given, and be from 1 to %d", directory.MaxUnits)
+			}
+			return nil
+		}),
+	}, func(c *governance.Change, given []string) (_ directory.Command, err error) {
+		if c.Before.Protocol() < directory.Since(&x) {
+			return nil, advice.Refuse("run `tagma upgrade`", "capacities need protocol version 3, which the cluster does not run yet")
+		}
+		x.Node, err = parseNumber("node ID", given[0])
+		return &x, err
+	})
+	cmd.Flags().IntVar(&x.Units, "capacity", 0, "`number` of shares that the node takes (required)")
 	return cmd
 }
 
@@ -75,12 +107,13 @@ func parseNodeIDs(given []string) (ids []int, err error) {
 	return slices.Compact(ids), nil
 }
 
-func (a *app) listNodes(_ context.Context, v clusterView, _ []string) error {
-	nodes, epoch := health.Nodes(v.Snapshot), max(v.Groups[0].Seats.Members.Epoch, v.conn.Group(0).Members().Epoch)
+func (a *app) listNodes(ctx context.Context, v clusterView, _ []string) error {
+	nodes, epoch := health.AskSizes(ctx, v.conn, v.Snapshot, a.timeout).Nodes(v.Snapshot), max(v.Groups[0].Seats.Members.Epoch, v.conn.Group(0).Members().Epoch)
 	var text listing
-	text.line("epoch %d\nNODE\tADDRESS\tZONE\tKEY\tORGANISATION\tSTATE\tGROUPS\tSHARE", epoch)
+	text.line("epoch %d\nNODE\tADDRESS\tZONE\tKEY\tORGANISATION\tSTATE\tGROUPS\tSHARE\tCAPACITY\tDISK\tBYTES\tLOAD", epoch)
 	for _, n := range nodes {
-		text.line("%d\t%s\t%s\t%s\t%s\t%s\t%d\t%.1f%%", n.ID, n.Address, n.Zone, n.Key, n.Organisation, n.Condition(time.Now()), len(n.Groups), 100*n.Share)
+		text.line("%d\t%s\t%s\t%s\t%s\t%s\t%d\t%.1f%%\t%d\t%s\t%s", n.ID, n.Address, n.Zone, n.Key, n.Organisation, n.Condition(time.Now()), len(n.Groups), 100*n.Share,
+			n.Capacity, n.Disk, n.Columns())
 	}
 	return a.printListing(&text, map[string]any{"format": 1, "epoch": epoch, "nodes": nodes})
 }

@@ -94,11 +94,12 @@ func printForecast(w io.Writer, f *scalesim.Forecast) error {
 		text.WriteString(", and one more for the directory")
 	}
 	fmt.Fprintf(&text, "\nBalance:  the fullest node stores %.2f times the mean\n", f.MaxOverMean)
+	fmt.Fprintf(&text, "Planner:  %s\n", f.Planner)
 	fmt.Fprintf(&text, "Risk:     if each node is faulty with probability %.3g%%, the chance that some group has\n", 100*f.Faulty)
 	fmt.Fprintf(&text, "          more than %d faulty is at most %.3g%% (expected number of such groups: %.3g)\n", f.Faults, 100*f.ChanceBroken, f.ExpectedBroken)
-	text.WriteString("\nNODES  STORED BYTES COPIED  OVER IDEAL  MAX/MEAN AFTER")
+	text.WriteString("\nNODES  STORED BYTES COPIED  OVER IDEAL  MAX/MEAN AFTER  REASONS")
 	for _, x := range f.Changes {
-		fmt.Fprintf(&text, "\n%+5d  %18.3g%%  %10.2f  %14.2f", x.Added, 100*x.Copied, x.OverIdeal, x.MaxOverMean)
+		fmt.Fprintf(&text, "\n%+5d  %18.3g%%  %10.2f  %14.2f  %s", x.Added, 100*x.Copied, x.OverIdeal, x.MaxOverMean, strings.Join(x.Reasons, "; "))
 	}
 	return printLine(w, "%s", text.String())
 }

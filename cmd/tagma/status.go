@@ -84,6 +84,9 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	}
 	text.abridged(nodes, "nodes; see `tagma node ls`")
 	text.abridged(moves, "moves; see `tagma group ls`")
+	if len(s.Groups) > 0 && len(s.Nodes) > s.Groups[0].N { // otherwise the planner has no choice
+		text.line("planner: %s", s.Planner)
+	}
 	return text
 }
 
@@ -134,7 +137,7 @@ func describeGroup(text *listing, g health.Group) {
 		text.line("%d\t%s\t%s\t%s\t%d\t%.10s\t%s\t%s", r.ID, r.Address, r.Role, r.Verdict, r.Lag, r.KeySince, versionText(r.Supported), r.Reason)
 	}
 	if len(g.Changes) > 0 {
-		text.line("under way: %s", strings.Join(g.Changes, "; "))
+		text.line("under way: %s", changesText(g.Changes, g.Reason))
 	}
 	if g.Advice != "" {
 		text.line("next: %s", g.Advice)
@@ -163,7 +166,7 @@ func summarizeGroups(text *listing, s statusReport) {
 		} else if !g.Serving() {
 			stopped++
 		}
-		rows = append(rows, fmt.Sprintf("%d\t%s\t%s\t%s\t%d\t%.1f%%\t%s", g.Group, groupState(g), numbers(ids), primaryText(g), g.CanLose, 100*g.Share, cmp.Or(strings.Join(g.Changes, "; "), "-")))
+		rows = append(rows, fmt.Sprintf("%d\t%s\t%s\t%s\t%d\t%.1f%%\t%s", g.Group, groupState(g), numbers(ids), primaryText(g), g.CanLose, 100*g.Share, changesText(g.Changes, g.Reason)))
 	}
 	for _, id := range slices.Sorted(maps.Keys(problems)) {
 		r := problems[id][max(0, slices.IndexFunc(problems[id], func(r health.Replica) bool { return r.Verdict == health.Lying }))]

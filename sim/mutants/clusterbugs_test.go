@@ -140,6 +140,16 @@ var clusterBugs = []switched{
 			"case BUG && !source && m.Stage == directory.Cancelling: s.move = transfer{}; s.setPhase(directory.Cleaning)\n"+
 				"case m.Stage == directory.Cancelled || m.Stage == directory.Moved:"), "long-pause", "I15:"},
 
+	// Measured placement.
+	{"a group reports the mean of its members' loads",
+		before("internal/cluster/group/survey.go", "slices.Sort(figures)", "var sum int64; for _, x := range figures { sum += x }; return sum / int64(len(figures))"), "uneven-load", "I18:"},
+	{"one member's report is recorded",
+		always("internal/server/multihost/reports.go", "equal >= g.Seats.Size().Weak()"), "uneven-load", "I18:"},
+	{"planner uses an outdated report",
+		replace("internal/cluster/planner/measured.go", "g.report.Covers(g.row)", "g.report.Covers(g.row) || BUG && g.report != nil"), "late-report", "balance: .*outdated"},
+	{"one full member is believed",
+		before("internal/cluster/planner/capacity.go", "return count(g.members, match) >=", "return count(g.members, match) > 0"), "false-full-disk", "balance:|I9:"},
+
 	// Backup and recovery.
 	{"backup has no coverage check",
 		never("internal/cluster/directory/backup.go", "!tile(all)"), "backup-coverage", "backup: a manifest"},

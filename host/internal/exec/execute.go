@@ -88,7 +88,7 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 	rows := t.metered(q.Keyspace)
 	call := x.authority().orderedCall(t, q)
 	var w wire.Writer
-	left, first := pbft.MaxResult-4*q.Count, true
+	left, first, ops := pbft.MaxResult-4*q.Count, true, x.orderedOps
 	cost, replaced := t.cost, t.replaced // what stands before it in the batch cuts no request short
 	q.Each(func(op []byte) {
 		if !first && (t.cost-cost > maxCost || t.replaced-replaced > maxReplaced || len(w.B) > maxAnswers) {
@@ -113,6 +113,9 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 		left -= len(result)
 		pbft.EncodeResults(&w, result)
 	})
+	if x.orderedOps > ops {
+		x.traffic.count(rows, x.orderedOps-ops, t.cost-cost)
+	}
 	result := pbft.Reply{Status: pbft.Done, Seq: pbft.Seq(x.state.Seq), Digest: pbft.ResultDigest(w.B), Full: true, Result: w.B}
 	s.save(space, q, &result, x.state.Time, t.present)
 	x.reply(q, result)

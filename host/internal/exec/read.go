@@ -56,7 +56,7 @@ func (x *Executor) readAll(d *pbft.DueRead, items []pbft.ReadItem, self int) {
 	rows := &readOnly{scoped: t.scope(d.Read.Keyspace, partMachine)}
 	rows.budget = &x.readsLeft
 	call := x.authority().newCall(d.Read.Keyspace, d.Client, t.rules)
-	longest, room := d.Read.Longest(self), pbft.MaxResult
+	longest, room, ops := d.Read.Longest(self), pbft.MaxResult, x.readOps
 	for i, op := range d.Read.Ops {
 		item := &items[i]
 		call.Op = op
@@ -70,6 +70,9 @@ func (x *Executor) readAll(d *pbft.DueRead, items []pbft.ReadItem, self int) {
 			item.Result = result
 			room -= len(result)
 		}
+	}
+	if x.readOps > ops {
+		x.traffic.count(rows.scoped, x.readOps-ops, t.cost)
 	}
 }
 

@@ -27,6 +27,10 @@ func sampleMessages() []Message {
 		&Checkpoint{Certificate: certificate},
 		&Vitals{Build: "v1", DiskFull: true, ClockMillis: 1, SyncMicros: 2, Groups: []GroupLoad{{3, 4, 5}}},
 		&Links{UptimeMillis: 1, CPUDelayMillis: 2, Peers: []PeerTraffic{{Peer: Clients, Out: Flow{1, 2, 3}, In: Flow{4, 5, 6}, RetransmittedBytes: 7, DroppedFrames: 8, QueuedBytes: 9}}},
+		&Report{directory.LoadReport{Number: 1, Total: directory.Usage{Bytes: 2, Load: 3}, Pieces: []directory.Piece{{Range: directory.Range{Hi: 2}, Keyspaces: 1}}}},
+		&Recorded{Number: 1},
+		&Disk{Disk: directory.Disk{Level: directory.Full, Bytes: 2}},
+		&Sizes{Groups: []GroupSize{{1, directory.Usage{Bytes: 2, Load: 3}}}},
 		&Relay{Request: text},
 		&Progress{Status: directory.Status{Number: 1, Phase: directory.Sealed}, Pages: 2, Digests: []wire.Digest{{3}}, Bytes: 4},
 		&GetPage{Number: PageNumber(1, 2)},
@@ -51,6 +55,7 @@ func TestPackets(t *testing.T) {
 		}
 	}
 	for _, m := range []Message{&Refusal{Reason: reasonEnd}, &Links{Peers: make([]PeerTraffic, MaxPeers+1)}, &Links{Peers: []PeerTraffic{{Peer: -3}}},
+		&Report{directory.LoadReport{Total: directory.Usage{Bytes: -1}}}, &Report{directory.LoadReport{Pieces: make([]directory.Piece, 1)}}, &Disk{Disk: directory.Disk{Level: 4}},
 		&Progress{Digests: make([]wire.Digest, Window+1)}, &Page{Bytes: make([]byte, 2*directory.MaxPageBytes)}} {
 		if _, err := Decode(cluster, Packet{Body: m}.Frame(cluster)); err == nil {
 			t.Errorf("a %T beyond its bounds was accepted", m)
@@ -81,9 +86,10 @@ func FuzzDecode(f *testing.F) {
 		f.Add(EncodeOp(7, op))
 	}
 	f.Add(codec.Encode(&Result{Refusal: "no", Version: 1}))
+	f.Add(codec.Encode(&Traffic{Total: 3, Busiest: []KeyspaceLoad{{1, 2}, {3, 1}}}))
 	f.Fuzz(func(t *testing.T, seed []byte) {
 		mutation.Around(t, seed, func(raw []byte) {
-			for _, v := range []codec.Value{&Packet{}, &Result{}} {
+			for _, v := range []codec.Value{&Packet{}, &Result{}, &Traffic{}} {
 				if codec.Decode(raw, v) == nil && !bytes.Equal(codec.Encode(v), raw) {
 					t.Errorf("%x is a second encoding of %+v", raw, v)
 				}

@@ -16,7 +16,8 @@ type Message interface{ codec.Tagged }
 func messages() []Message {
 	return []Message{&Hello{}, &GetDirectory{}, &DirectoryPage{}, &GetRoute{}, &Route{}, &Refusal{}, &GetCheckpoint{}, &Checkpoint{},
 		&GetVitals{}, &Vitals{}, &GetLinks{}, &Links{},
-		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}, &Support{}}
+		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}, &Support{},
+		&Report{}, &Recorded{}, &Disk{}, &GetSizes{}, &Sizes{}}
 }
 
 // Packet is a message with its addressing.

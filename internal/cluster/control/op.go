@@ -132,6 +132,9 @@ const (
 	TopicSupport  // group 0. ID: a node; Number: the version that it supports; Value: its key
 	TopicActivate // group 0. Number: a version that every node with a seat supports
 	TopicClock    // Number: the corrections so far, plus 1. The author's clock is far behind the group's time
+	TopicTraffic  // Number: that of the group's next report; Value: the author's own Traffic
+	TopicReport   // group 0. ID: a group; its directory.LoadReport and number
+	TopicDisk     // group 0. ID: a node; Number: its Capacity.Changes+1; Value: a directory.Disk
 	topicEnd
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
-// CopyRateName names the one setting that protocol 2 does not have.
+// CopyRateName names a setting that protocol 2 does not have.
 const CopyRateName = "copy-rate"
 
 // Rates of copies, in bytes per second.
@@ -27,8 +27,11 @@ func (p *Policy) Set(name, value string) error {
 	if p.Protocol < protocol.V3 {
 		return p.Settings.Set(name, value)
 	}
+	if name == BalanceFloorName {
+		return p.balanceFloor().set(value)
+	}
 	if name != CopyRateName {
-		return p.Settings.set(name, value, CopyRateName)
+		return p.Settings.set(name, value, BalanceFloorName, CopyRateName)
 	}
 	unlimited := p.copyRate()
 	if unlimited.min, unlimited.max = 0, 0; unlimited.set(value) == nil {
@@ -45,8 +48,8 @@ func (p *Policy) List() []Setting {
 	if p.Protocol < protocol.V3 {
 		return p.Settings.List()
 	}
-	rate := p.copyRate()
-	return append(p.Settings.List(), Setting{rate.name, rate.format(p.CopyRate), rate.help})
+	floor, rate := p.balanceFloor(), p.copyRate()
+	return append(p.Settings.List(), Setting{floor.name, floor.format(p.Floor().Bytes), floor.help}, Setting{rate.name, rate.format(p.CopyRate), rate.help})
 }
 
 // CopyTime returns the milliseconds that so many bytes take at the copy rate: 0 without a limit.

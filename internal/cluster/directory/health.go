@@ -46,4 +46,5 @@ func (d *Directory) SetHealth(id int, opinion Health) {
 		}
 	}
 	d.updateNode(n)
+	d.unsettle()
 }

@@ -25,7 +25,7 @@ type Action interface {
 }
 
 func actions() []Action {
-	return []Action{&CreateGroup{}, &SetMembers{}, &StartMove{}, &CancelMove{}, &RetireGroup{}, &MergeGroup{}, &LateLearner{}}
+	return []Action{&CreateGroup{}, &SetMembers{}, &StartMove{}, &CancelMove{}, &RetireGroup{}, &MergeGroup{}, &LateLearner{}, &Balance{}}
 }
 
 // Code implements codec.Value.

@@ -111,16 +111,18 @@ type Policy struct {
 // policyTail is the part of a Policy that clients of protocol 2 must not meet. The
 // directory keeps it in a row of its own, and groups get it appended to the rest.
 type policyTail struct {
-	Protocol int   // in force, if that is 3 or higher; otherwise 0, and there is no tail
-	CopyRate int64 // bytes per second that a node may send for background copies; 0: no limit
-	Spare    codec.Spare
+	Protocol     int   // in force, if that is 3 or higher; otherwise 0, and there is no tail
+	CopyRate     int64 // bytes per second that a node may send for background copies; 0: no limit
+	BalanceFloor int64 // bytes; 0: the default. See Policy.Floor
+	Spare        codec.Spare
 }
 
 func (t *policyTail) Code(c *codec.Coder) {
 	codec.Numbers(c, &t.Protocol)
-	codec.Numbers(c, &t.CopyRate)
+	codec.Numbers(c, &t.CopyRate, &t.BalanceFloor)
 	t.Spare.Code(c)
 	c.Require(t.Protocol >= protocol.V3)
+	c.Require(t.BalanceFloor == 0 || t.BalanceFloor >= minFloorBytes && t.BalanceFloor <= maxFloorBytes)
 	c.Require(t.CopyRate == 0 || t.CopyRate >= minCopyRate && t.CopyRate <= maxCopyRate)
 }
 

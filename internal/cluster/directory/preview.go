@@ -21,6 +21,11 @@ func (s *Snapshot) edit(store Memory, now int64) *Directory {
 			d.put(supportRow(id), x)
 		}
 	}
+	for id, x := range s.capacities {
+		if x != nil {
+			d.put(capacityRow(id), x)
+		}
+	}
 	for _, o := range s.Head.Operators {
 		d.put(KeyRow(o.Key), &KeyUse{Role: OperatorKey})
 	}

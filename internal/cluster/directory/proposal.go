@@ -106,7 +106,10 @@ func (d *Directory) Run(c Command) error {
 	if err := d.checkVersion(c); err != nil {
 		return err
 	}
-	return d.atomically(func() error { return c.run(d) })
+	return d.atomically(func() error {
+		d.unsettle()
+		return c.run(d)
+	})
 }
 
 // Command is a change that needs the threshold of operators.
@@ -120,5 +123,5 @@ type Command interface {
 func commands() []Command {
 	return []Command{&AddNodes{}, &ReplaceNode{}, &SetNodeState{}, &Resize{}, &MoveKeyspace{}, &RunTask{},
 		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{},
-		&Upgrade{}, &AbortMove{}}
+		&Upgrade{}, &AbortMove{}, &SetCapacity{}}
 }

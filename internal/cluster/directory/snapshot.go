@@ -18,6 +18,10 @@ type Snapshot struct {
 	Nodes   []*Node  // by ID
 	Groups  []*Group // by ID; nil for a retired group
 	Upgrade *Upgrade // see Directory.Upgrade
+	Balance *Balance // nil until a group has outgrown the floor
+	Loads   Loads    // no part of the directory; nil except for the planner in group 0
+
+	capacities []*Capacity // by node ID; may be short, and has nil for no row
 
 	support []*Support       // by node ID; may be short, and has nil for no row
 	retries map[string]Retry // by row key
@@ -27,7 +31,7 @@ type Snapshot struct {
 // With returns the snapshot after trusted rows have changed.
 func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 	s.Version, s.Nodes, s.Groups = version, slices.Clone(s.Nodes), slices.Clone(s.Groups)
-	s.support = slices.Clone(s.support)
+	s.support, s.capacities = slices.Clone(s.support), slices.Clone(s.capacities)
 	retries := map[string]Retry{}
 	maps.Copy(retries, s.retries)
 	s.retries = retries
@@ -55,6 +59,10 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			if delete(retries, r.Key); r.Value != nil {
 				retries[r.Key] = *decodeRow[Retry](r.Value)
 			}
+		case balanceRow[0]:
+			s.Balance = decodeRow[Balance](r.Value)
+		case capacityPrefix:
+			s.capacities = setByID(s.capacities, r.Key, decodeRow[Capacity](r.Value))
 		case supportPrefix:
 			s.support = setByID(s.support, r.Key, decodeRow[Support](r.Value))
 		}
@@ -65,7 +73,7 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 	return &s
 }
 
-func setByID[T Node | Group | Support](list []*T, key string, v *T) []*T {
+func setByID[T Node | Group | Support | Capacity](list []*T, key string, v *T) []*T {
 	id := int(binary.BigEndian.Uint64([]byte(key[1:])))
 	list = append(list, make([]*T, max(0, id+1-len(list)))...)
 	list[id] = v

@@ -120,6 +120,7 @@ func (d *Directory) Supports(n *Node) bool {
 // SetSupport records that a node supports the last upgrade.
 func (d *Directory) SetSupport(n *Node) {
 	d.put(supportRow(n.ID), &Support{Key: n.Key, Version: d.Upgrade().Version})
+	d.unsettle()
 }
 
 // Activate puts the version of the last upgrade in force. It raises the policy's number,

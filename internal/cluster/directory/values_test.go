@@ -65,7 +65,9 @@ func (f *fixture) sampleValues() []codec.Value {
 	values := []codec.Value{f.Head(), f.Policy(), f.Node(1), f.Group(0), &proof, f.addNodes(1), &directory.Plan{
 		&directory.CreateGroup{Nodes: []int{2, 3, 4, 5}}, &directory.SetMembers{Nodes: []int{0, 1, 4, 5}},
 		&directory.StartMove{Target: 1, Ranges: rangesOf(5)}, &directory.CancelMove{Number: 1},
-		&directory.MergeGroup{Group: 2}, &directory.RetireGroup{Group: 2}, &directory.LateLearner{Group: 1, Step: 1}}}
+		&directory.MergeGroup{Group: 2}, &directory.RetireGroup{Group: 2}, &directory.LateLearner{Group: 1, Step: 1},
+		&directory.Balance{Round: 1, Moves: []directory.Reason{{Finding: directory.TooManyBytes, Source: 1, Node: 2, Percent: 130}}}},
+		&directory.Capacity{Units: 2, Disk: directory.Disk{Level: directory.Full, Bytes: 1}, Limited: true, Limit: 3}}
 	for _, c := range []directory.Command{
 		&directory.AddNodes{Nodes: []directory.Identity{identity(7)}}, &directory.ReplaceNode{ID: 1, With: identity(7)},
 		&directory.SetNodeState{Nodes: []int{5}, State: directory.Leaving}, &directory.Resize{Size: 5, Remove: []int{1}},
@@ -73,6 +75,7 @@ func (f *fixture) sampleValues() []codec.Value {
 		&directory.PutClient{Client: directory.Client{Key: key(7), Keyspaces: []string{"a*"}}}, &directory.RevokeClient{Key: key(7)},
 		&directory.ChangeOperators{Add: []directory.Operator{{Key: key(7)}}, Threshold: 4}, &directory.Configure{Name: "evict-after", Value: "5m"},
 		&directory.AbortMove{Number: 1, Target: 1, Ranges: rangesOf(5)},
+		&directory.SetCapacity{Node: 1, Units: 2},
 		&directory.Condemn{Group: 1}, &directory.Refound{Group: 1, Successor: 2, Nodes: []int{0, 1, 2, 3}, Destroyed: []int{4}, Lossy: true},
 		&directory.Rebuild{Genesis: name, Nodes: f.founding.Nodes, Groups: f.founding.Groups, Operators: f.founding.Operators},
 	} {

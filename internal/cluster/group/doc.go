@@ -13,6 +13,7 @@
 //	I13  There is one directory per version, and a correct member checked every applied fact.
 //	I14  A keyspace's revision, time, lease clock, policy number and Call.Seq never decrease.
 //	I15  A source deletes only after the open, and a target only after a cancellation.
+//	I18  Every figure in a report lies within those of the group's correct members.
 //
 // Sources: docs/internals/protocol/directory.md and moves.md.
 package group

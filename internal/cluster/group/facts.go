@@ -124,6 +124,12 @@ func (s *State) open(e *Env, d *directory.Directory, st *control.Statement) bool
 		return st.ID == 0 && st.Number == s.timeline.corrections+1 && s.setBack(e)
 	case control.TopicSupport, control.TopicActivate:
 		return keeper && upgradeOpen(d, st)
+	case control.TopicTraffic:
+		return s.v3() && st.ID == 0 && st.Number == s.Report.Number+1 && !s.survey.scanning
+	case control.TopicReport:
+		return s.v3() && keeper && d.Group(st.ID) != nil && st.Number > Recorded(e, st.ID)
+	case control.TopicDisk:
+		return s.v3() && keeper && s.diskOpen(e, d, st)
 	default:
 		return keeper && st.ID == 0 && st.Number == d.Head().Plans+1
 	}
@@ -153,6 +159,10 @@ func (s *State) witness(e *Env, d *directory.Directory, author auth.PublicKey, w
 			entitled = s.Learner(author)
 		}
 		if !entitled || w.Epoch != e.Epoch.Config.Epoch || !s.open(e, d, st) {
+			continue
+		}
+		if st.Topic == control.TopicTraffic { // members do not state equal values
+			s.noteTraffic(e, author, st)
 			continue
 		}
 		b := readBallot(e, st.Subject)
@@ -218,9 +228,16 @@ func (s *State) apply(e *Env, d *directory.Directory, st *control.Statement) {
 		d.Activate()
 	case control.TopicClock:
 		s.correctClock(e, d)
+	case control.TopicReport:
+		s.recordReport(e, st)
+	case control.TopicDisk:
+		var disk directory.Disk
+		codec.MustDecode(st.Value, &disk)
+		d.SetDisk(int(st.ID), disk)
 	case control.TopicPlan:
 		var p directory.Plan
 		codec.MustDecode(st.Value, &p)
 		_ = d.Apply(p) // outdated actions are skipped, and planned again if they are still needed
+		s.dropReports(e, d, p)
 	}
 }

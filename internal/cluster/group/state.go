@@ -19,6 +19,10 @@ const (
 	rowSpans      = 0x11
 	rowPolicy     = 0x12
 	rowStatements = 0x13 // subject
+	rowSurvey     = 0x14 // this and the next three exist from protocol 3 on
+	rowReport     = 0x15
+	rowLoads      = 0x16 // group 8: its last report, in group 0
+	rowRecorded   = 0x17 // group 8: the number of that report; alone: State.Recordings
 	rowTimeline   = 0x18 // this and the next two exist from protocol 3 on
 	rowFloors     = 0x19
 	rowPace       = 0x1a
@@ -33,6 +37,7 @@ const (
 type Env struct {
 	Control  machine.Rows // of the cluster keyspace
 	All      machine.Rows // of all keyspaces; a key begins with the keyspace's SHA-256
+	Sizes    Sizer
 	Epoch    directory.Epoch
 	Seq      uint64
 	Time     int64 // agreed time
@@ -69,6 +74,10 @@ func (r *record) Code(c *codec.Coder) {
 type State struct {
 	record
 	Policy *directory.Policy
+	Report directory.LoadReport // its last; Number 0: none
+
+	survey     survey
+	recordings counter
 
 	spans    spans
 	floors   spans // of Call.Time, in ranges that came from a group whose agreed time was ahead
@@ -103,6 +112,9 @@ func Load(e *Env, f *directory.Founding) *State {
 	read(e, rowVersionFloor, &s.skipped)
 	if read(e, rowRecord, &s.record) && read(e, rowSpans, &s.spans) && s.cluster == cfg.Cluster && s.Group == cfg.Group && read(e, rowPolicy, s.Policy) {
 		read(e, rowPace, &s.pace)
+		read(e, rowSurvey, &s.survey)
+		read(e, rowReport, &s.Report)
+		read(e, rowRecorded, &s.recordings)
 		s.findEarlyPages(e)
 		return s
 	}
@@ -184,6 +196,7 @@ func (s *State) End(e *Env, mayEnd bool) Outcome {
 	if s.slot.Boundary {
 		s.syncDirectory(e, s.edit(e))
 	}
+	s.advanceSurvey(e)
 	if step := s.Step(); mayEnd && step != nil && step.Urgent {
 		s.closeEpoch()
 	}
@@ -201,7 +214,7 @@ func (s *State) Due() int64 {
 	_, working := s.Task()
 	switch phase := s.Status.Phase; {
 	case working, s.closing != 0, phase == directory.Cleaning, phase == directory.Sending && len(s.move.pages) == 0,
-		phase == directory.Sending && s.v3() && s.mayCut(), s.mayImport():
+		phase == directory.Sending && s.v3() && s.mayCut(), s.mayImport(), s.survey.scanning:
 		return max(s.savedAt, 1)
 	case phase == directory.Sending:
 		return s.WallTime(s.deadline())

@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -15,6 +16,15 @@ type node struct {
 	primaries int      // groups that it leads in their first view
 	record    record   // as a learner
 	outdated  bool     // it is not known to support the last upgrade, so it gets no new seat
+
+	capacity directory.Capacity
+	quota    int // seats that it should have
+	handicap int // see level
+
+	// Only with reports.
+	share     int64   // in seats
+	amounts   amounts // of its seats
+	uncertain bool    // one of its groups has no current report
 }
 
 func (n *node) up() bool     { return n.DownSince == 0 }
@@ -50,19 +60,29 @@ type group struct {
 	paused    bool   // its last move failed recently
 	late      *node  // its learner, if that has missed a deadline
 	limit     record // the worst that a new member may have
+
+	// Only with reports.
+	report   *directory.LoadReport // may be nil or outdated
+	usage    directory.Usage
+	amounts  amounts
+	pressure amounts // see rank
+	misfit   int64   // see readReports
+	pieces   []piece // nil until they are needed
+	moving   bool    // this plan moves its pieces, or others to it
 }
 
 func (g *group) seated(n *node) bool { return g.row != nil && slices.Contains(g.row.Seats.Nodes, n.ID) }
 
 // admits reports whether a node may become a member.
 func (g *group) admits(n *node) bool {
-	return !n.unfit() && n.record <= g.limit && (n.Eligible || !g.first) && len(n.Groups)+n.joined < directory.MaxSeats
+	return !n.unfit() && n.record <= g.limit && (n.Eligible || !g.first) && len(n.Groups)+n.joined < directory.MaxSeats && n.takesSeat(g.usage.Bytes)
 }
 
 // cluster is the projected cluster, with the plan that has been applied to it so far.
 type cluster struct {
 	size      int
 	rebalance bool
+	measured  bool     // reports decide on moves between counted groups
 	anyLate   bool     // some node has been late as a learner
 	nodes     []*node  // by ID
 	groups    []*group // ascending by ID, then new ones
@@ -80,7 +100,7 @@ func project(s *directory.Snapshot, rebalance bool) *cluster {
 	c := &cluster{size: s.Head.GroupSize, rebalance: rebalance, limit: directory.MaxActions, nodes: make([]*node, len(s.Nodes))}
 	nodes, seats := make([]node, len(s.Nodes)), make([][seatsPerNode]*group, len(s.Nodes))
 	for id, row := range s.Nodes {
-		nodes[id] = node{Node: row, seats: seats[id][:0], outdated: !s.Supports(row)}
+		nodes[id] = node{Node: row, seats: seats[id][:0], outdated: !s.Supports(row), capacity: s.Capacity(id), quota: seatsPerNode}
 		c.nodes[id] = &nodes[id]
 	}
 	rows := s.LiveGroups()
@@ -130,7 +150,8 @@ func (c *cluster) lookup(list []int) []*node {
 func (c *cluster) survey(settings *directory.Settings) {
 	present := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return !n.active() || n.unfit() && len(n.Groups) == 0 })
 	spread := newSpread(present, c.size)
-	c.goal = newGoal(len(present), c.size, settings.Tolerance, spread)
+	seats, raised := c.setQuotas(present)
+	c.goal = newGoal(len(present), seats, raised, c.size, settings.Tolerance, spread)
 	for _, g := range c.groups {
 		if g.first {
 			g.counted = len(present) <= dedicatedAbove || c.goal.groups == 1
@@ -142,6 +163,9 @@ func (c *cluster) survey(settings *directory.Settings) {
 				n.seats = append(n.seats, g)
 			}
 		}
+	}
+	if c.measured { // the members of a new group give up another seat, which relieves them
+		slices.SortStableFunc(present, func(a, b *node) int { return cmp.Compare(b.bytes()/int64(b.quota), a.bytes()/int64(a.quota)) })
 	}
 	c.pool = newPool(present, spread)
 }

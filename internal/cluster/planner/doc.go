@@ -9,5 +9,8 @@
 // order, the number of members that share a fault domain, the variance of seats per
 // node, or the variance of weights, and raises no earlier one. It therefore converges.
 //
+// Once a group has outgrown the floor, the groups' reports of bytes and load take the
+// place of weights. Each move then lowers one score, so moves end while the figures hold.
+//
 // Sources: docs/internals/planner.md.
 package planner

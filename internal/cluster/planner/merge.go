@@ -84,7 +84,7 @@ func (c *cluster) priceMerge(g *group, open []vacancy) merge {
 		if !n.active() && n.up() {
 			m.cost -= g.weight
 		}
-		if n.unfit() || len(n.seats) > c.goal.seats {
+		if n.unfit() || n.level() > c.goal.seats {
 			continue
 		}
 		at := slices.IndexFunc(open, func(v vacancy) bool {

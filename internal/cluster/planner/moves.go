@@ -24,7 +24,7 @@ func (c *cluster) cancelMoves() {
 }
 
 func (c *cluster) canReceive(g *group) bool {
-	return g.counted && g.available && g.weight <= c.goal.weight && (g.row == nil || len(g.row.Ranges) < directory.MaxRanges)
+	return g.counted && g.available && g.weight <= c.goal.weight && g.hasRoom(0) && (g.row == nil || len(g.row.Ranges) < directory.MaxRanges)
 }
 
 // imbalance says what some group needs, even if it is busy now. Waiting for such a
@@ -49,7 +49,7 @@ func (c *cluster) startMoves() {
 		if !g.available || g.row == nil || g.row.Busy() || g.paused {
 			continue
 		}
-		if c.surplus(g) > 0 && (need.shortage || !g.counted || g.weight > c.goal.maxWeight) {
+		if c.surplus(g) > 0 && (!c.measured || !g.counted) && (need.shortage || !g.counted || g.weight > c.goal.maxWeight) {
 			sources = append(sources, g)
 		} else if c.canReceive(g) {
 			targets = append(targets, g)

@@ -13,6 +13,10 @@ const never = 1<<63 - 1
 // matters only against Head.HoldUntil and the directory.Retry rows. The directory of s accepts every action.
 func Next(s *directory.Snapshot, now int64) directory.Plan {
 	c := project(s, s.Policy.Settings.Rebalance != 0 && now >= s.Head.HoldUntil)
+	if c.measured = s.Balance != nil || s.Loads != nil; c.measured {
+		c.limit-- // for the Balance
+		c.readReports(s.Loads)
+	}
 	c.backOff(s, now)
 	c.cancelMoves()
 	c.retireGroups()
@@ -22,10 +26,14 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 	}
 	c.repairGroups()
 	if c.rebalance {
+		c.relieveDisks()
 		c.createGroups()
 		c.spreadGroups()
 		c.balanceSeats()
 		c.startMoves()
+	}
+	if s.Loads != nil {
+		c.balanceMeasured(s)
 	}
 	for _, g := range c.edited {
 		if g.row == nil {
@@ -38,10 +46,14 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 }
 
 // Settled reports whether no change is under way and none is left to plan,
-// including those that wait for a backup or for another attempt.
+// including those that wait for a backup or for another attempt. Without reports, it relies
+// on what the planner has recorded about them.
 func Settled(s *directory.Snapshot) bool {
 	changing := func(g *directory.Group) bool { return g != nil && (g.Busy() || g.Resizing()) }
-	return !slices.ContainsFunc(s.Groups, changing) && len(Next(s, never)) == 0
+	if slices.ContainsFunc(s.Groups, changing) || s.Balance != nil && s.Balance.State.Finding == directory.Waiting {
+		return false
+	}
+	return s.Balance != nil && s.Loads == nil || len(Next(s, never)) == 0
 }
 
 // Layout returns balanced groups for a new cluster, or nil unless 1 ≤ size ≤ len(nodes).

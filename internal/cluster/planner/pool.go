@@ -3,8 +3,6 @@ package planner
 import (
 	"iter"
 	"slices"
-
-	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
 // maxSearch bounds the candidates that one pass examines for optional changes,
@@ -14,7 +12,7 @@ const maxSearch = 1 << 22
 // pool finds the emptiest node for a seat.
 type pool struct {
 	*spread
-	bySeats  [][]*node // queues; an entry is stale once its node has another number of seats
+	bySeats  [][]*node // queues by node.level; an entry is stale once its node has another
 	searched int
 }
 
@@ -42,10 +40,10 @@ func (p *pool) enqueue(n *node) {
 	if n.unfit() {
 		return
 	}
-	for len(p.bySeats) <= len(n.seats) {
+	for len(p.bySeats) <= n.level() {
 		p.bySeats = append(p.bySeats, nil)
 	}
-	p.bySeats[len(n.seats)] = append(p.bySeats[len(n.seats)], n)
+	p.bySeats[n.level()] = append(p.bySeats[n.level()], n)
 }
 
 func (p *pool) assign(n *node, g *group) {
@@ -68,11 +66,11 @@ func (p *pool) emptiest(maxSeats int) iter.Seq[*node] {
 	return func(yield func(*node) bool) {
 		for seats := range min(maxSeats+1, len(p.bySeats)) {
 			queue := &p.bySeats[seats]
-			for len(*queue) > 0 && len((*queue)[0].seats) != seats {
+			for len(*queue) > 0 && (*queue)[0].level() != seats {
 				*queue = (*queue)[1:]
 			}
 			for _, n := range *queue {
-				if p.searched++; len(n.seats) == seats && !yield(n) {
+				if p.searched++; n.level() == seats && !yield(n) {
 					return
 				}
 			}
@@ -83,7 +81,7 @@ func (p *pool) emptiest(maxSeats int) iter.Seq[*node] {
 // best returns the node with the least conflict and then the fewest seats to join some members, or nil.
 func (p *pool) best(g *group, members []*node) (best *node) {
 	least := worstConflict
-	for n := range p.emptiest(directory.MaxSeats) {
+	for n := range p.emptiest(len(p.bySeats)) {
 		if rating := p.conflict(n, members); rating < least && g.admits(n) && !slices.Contains(members, n) {
 			if best, least = n, rating; rating == 0 {
 				break

@@ -44,7 +44,7 @@ func (c *cluster) choose(g *group, size int) []*node {
 	for len(members) > size {
 		members = without(members, slices.MaxFunc(members, func(a, b *node) int {
 			return cmp.Or(trueFirst(a.up(), b.up()), trueFirst(g.seated(a), g.seated(b)),
-				cmp.Compare(c.pool.conflict(a, members), c.pool.conflict(b, members)), cmp.Compare(len(a.seats), len(b.seats)), cmp.Compare(a.ID, b.ID))
+				cmp.Compare(c.pool.conflict(a, members), c.pool.conflict(b, members)), cmp.Compare(a.level(), b.level()), cmp.Compare(a.ID, b.ID))
 		}))
 	}
 	current := c.lookup(g.row.Seats.Nodes)

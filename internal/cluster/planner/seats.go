@@ -27,7 +27,7 @@ func (c *cluster) spreadGroups() {
 }
 
 func fullestFirst(a, b *node) int {
-	return cmp.Or(cmp.Compare(len(b.seats), len(a.seats)), cmp.Compare(b.ID, a.ID))
+	return cmp.Or(cmp.Compare(b.level(), a.level()), cmp.Compare(b.ID, a.ID))
 }
 
 // maxFailures is how many nodes of one domain, with equally many seats, may fail
@@ -47,7 +47,7 @@ func (c *cluster) balanceSeats() {
 			if !c.mayStart(2) || c.pool.searched > maxSearch {
 				return
 			}
-			if len(n.seats) != seats || failures[n.domain] >= maxFailures {
+			if n.level() != seats || failures[n.domain] >= maxFailures {
 				continue
 			}
 			if !c.hasNodeWith(seats - 2) {
@@ -75,7 +75,8 @@ func (c *cluster) hasNodeWith(maxSeats int) bool {
 func (n *node) movableSeats() []*group {
 	seats := slices.DeleteFunc(slices.Clone(n.seats), func(g *group) bool { return !g.flexible })
 	slices.SortStableFunc(seats, func(a, b *group) int {
-		return cmp.Or(trueFirst(!a.seated(n), !b.seated(n)), trueFirst(!a.first, !b.first), trueFirst(!a.edited, !b.edited), cmp.Compare(a.weight, b.weight))
+		return cmp.Or(trueFirst(!a.seated(n), !b.seated(n)), trueFirst(!a.first, !b.first), trueFirst(!a.edited, !b.edited),
+			cmp.Compare(a.misfit, b.misfit), cmp.Compare(a.weight, b.weight))
 	})
 	return seats
 }
@@ -94,15 +95,15 @@ func (c *cluster) transferSeat(n *node, maxSeats int) bool {
 // relaySeat gives a seat to a node that passes on one of its own, for when
 // fault domains keep the emptiest nodes out of all the groups of n.
 func (c *cluster) relaySeat(n *node) bool {
-	domains := c.pool.domains(len(n.seats) - 2)
+	domains := c.pool.domains(n.level() - 2)
 	budget := c.pool.searched + maxSearch/256
 	for _, g := range n.movableSeats() {
 		others := without(g.members, n)
-		for relay := range c.pool.emptiest(len(n.seats) - 1) {
+		for relay := range c.pool.emptiest(n.level() - 1) {
 			if c.pool.searched > budget {
 				return false
 			}
-			if c.pool.succeeds(g, others, n, relay) && c.pool.hasSeatFor(relay, domains) && c.transferSeat(relay, len(n.seats)-2) {
+			if c.pool.succeeds(g, others, n, relay) && c.pool.hasSeatFor(relay, domains) && c.transferSeat(relay, n.level()-2) {
 				c.replace(g, n, relay)
 				return true
 			}

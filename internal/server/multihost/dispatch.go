@@ -135,6 +135,14 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		}
 	case *control.Support:
 		n.onSupport(from, m)
+	case *control.Report:
+		n.onReport(from, p.Group, m)
+	case *control.Recorded:
+		if r != nil {
+			r.courier.onRecorded(n.dir.Epoch.Config, from, m)
+		}
+	case *control.Disk:
+		n.onDisk(from, m)
 	case *control.Page:
 		if r != nil && r.pages.take(m.Bytes, n.clock.now) {
 			n.clock.soon()
@@ -159,6 +167,8 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 		if n.o.Vitals != nil {
 			return n.o.Vitals()
 		}
+	case *control.GetSizes:
+		return n.sizes()
 	case *control.GetLinks:
 		if n.o.Links != nil {
 			return n.o.Links()

@@ -51,6 +51,9 @@ type Options struct {
 	// Require durably marks the node's data, so that only builds that support an upgrade
 	// open it. It reports whether this build is one of them and the mark was made.
 	Require func(protocol.Upgrade) bool
+	// Room returns how many more bytes the disk takes before the node rejects writes, if that
+	// is known. It may be nil.
+	Room func() (bytes int64, known bool)
 	// Vitals answers control.GetVitals. It may be nil.
 	Vitals func() *control.Vitals
 	// Links answers control.GetLinks. It may be nil.

@@ -47,6 +47,9 @@ type Node struct {
 	planning planning
 	upgrader upgrader
 
+	registrar registrar
+	disks     disks
+
 	forwarder  forwarder
 	roundTrips roundTrips
 }
@@ -137,6 +140,7 @@ func (n *Node) End() {
 		if ordered, reads := r.Host.Operations(); ordered+reads != r.served {
 			r.served = ordered + reads
 			n.copies.ClientServed()
+			r.meter.wake(&n.clock)
 		}
 	}
 }
@@ -168,9 +172,12 @@ func (n *Node) runControl() {
 			n.preferZone(r, s.Policy.Settings.PreferredZone)
 			n.foundDirectory(r, s)
 			n.report(r, s)
+			n.measure(r, s)
+			n.deliverReport(r, s)
 			n.witness(r, s)
 		}
 	}
+	n.declareDisk()
 	n.claims.prune(n.dir.Snapshot, n.Replica(0) != nil)
 }
 

@@ -36,6 +36,9 @@ type Replica struct {
 	report  reporter
 	speaker speaker
 	pages   pageCache
+	meter   meter
+	census  census
+	courier courier
 
 	handover handover
 }

@@ -47,7 +47,7 @@ func (n *Node) witness(r *Replica, s *group.State) {
 // knowledge returns the statements that this member could truthfully make.
 func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []control.Statement) {
 	if g := n.dir.Group(r.Group); r.Group == 0 {
-		all = slices.Concat(n.statuses(), n.opinions(), n.upgradeFacts(), n.plan())
+		all = slices.Concat(n.statuses(), n.opinions(), n.upgradeFacts(), n.diskFacts(), n.reports(e), n.plan(s, e))
 	} else if g != nil {
 		if p := n.dir.Policy; p.Number > s.Policy.Number {
 			all = append(all, control.NewStatement(control.TopicPolicy, 0, p.Number, codec.Encode(p)))
@@ -67,6 +67,7 @@ func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []contro
 	if m := s.Orders.Move; m.Number != 0 && m.Source == r.Group && n.dir.Group(m.Target) != nil {
 		all = append(all, control.NewStatement(control.TopicAck, 0, control.PageNumber(m.Number, n.claims.pages(n.dir.Group(m.Target), m.Number)), nil))
 	}
+	all = append(all, n.trafficStatement(r, s, e)...)
 	return append(append(all, s.ClockStatement()), n.knownPages(s)...)
 }
 
@@ -84,24 +85,26 @@ func (n *Node) statuses() (all []control.Statement) {
 
 // planning is the last run of the planner.
 type planning struct {
-	version uint64 // of the directory
-	running bool
-	again   pbft.Ticks
-	result  []control.Statement
+	version    uint64 // of the directory
+	recordings uint64 // of reports
+	running    bool
+	again      pbft.Ticks
+	result     []control.Statement
 }
 
-// plan returns the plan for the newest directory, and has it computed if need be.
-func (n *Node) plan() []control.Statement {
+// plan returns the plan for the newest directory and reports, and has it computed if need be.
+func (n *Node) plan(s *group.State, e *group.Env) []control.Statement {
 	p, snapshot, wall := &n.planning, n.dir.Snapshot, n.clock.wall
 	if snapshot.Version == 0 {
 		return nil
 	}
-	if !p.running && (p.version != snapshot.Version || n.clock.reached(p.again)) {
+	if !p.running && (p.version != snapshot.Version || p.recordings != s.Recordings() || n.clock.reached(p.again)) {
+		snapshot, recordings := n.registrar.withLoads(snapshot, s, e), s.Recordings()
 		var plan directory.Plan
 		var settled bool
 		work := func() { plan, settled = n.o.Plan(snapshot, wall) }
 		done := func() {
-			if *p = (planning{version: snapshot.Version, again: n.clock.now + 2*second}); settled {
+			if *p = (planning{version: snapshot.Version, recordings: recordings, again: n.clock.now + 2*second}); settled {
 				p.again = never
 			}
 			if len(plan) > 0 {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -51,6 +52,7 @@ type activity struct {
 	Measured     bool                `json:"measured"` // the groups have a load
 	MovesStarted uint64              `json:"moves_started"`
 	Moves        []health.Move       `json:"moves"`
+	Planner      string              `json:"planner"` // what it is doing, or why it does nothing
 }
 
 type groupActivity struct {
@@ -64,11 +66,13 @@ func (c *connection) activity(*http.Request) (activity, error) {
 		o, genesis := c.options, c.admin.Genesis()
 		timeout := min(o.Client.Timeout, 2*time.Second)
 		a := activity{Name: genesis.Name, Cluster: genesis.ID().String(), Demo: o.Demo != nil, Keyspace: o.Client.Keyspace, User: o.User,
-			Time: time.Now().UnixMilli(), Warning: v.warning, Nodes: health.Nodes(v.Snapshot), MovesStarted: v.Head.Moves}
+			Time: time.Now().UnixMilli(), Warning: v.warning, MovesStarted: v.Head.Moves}
+		sizes := health.AskSizes(c.ctx, c.admin, v.Snapshot, timeout)
+		a.Nodes, a.Planner = sizes.Nodes(v.Snapshot), planner.Verdict(v.Snapshot, a.Time)
 		a.Vitals, a.Moves = health.AskVitals(c.ctx, c.admin, v.Snapshot, timeout), health.Moves(c.ctx, c.admin, v.Snapshot, timeout)
 		a.Measured = len(previous.Vitals) > 0 && len(a.Vitals) > 0
 		for _, g := range v.LiveGroups() {
-			a.Groups = append(a.Groups, groupActivity{health.PlacementOf(v.Snapshot, g), health.LoadOf(g, previous.Vitals, a.Vitals), g.Ranges})
+			a.Groups = append(a.Groups, groupActivity{sizes.PlacementOf(v.Snapshot, g), health.LoadOf(g, previous.Vitals, a.Vitals), g.Ranges})
 		}
 		return a
 	})

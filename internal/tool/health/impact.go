@@ -50,7 +50,7 @@ func ImpactOf(ctx context.Context, before *directory.Snapshot, command directory
 	case *directory.AddNodes:
 		i.forecast(ctx, before, after)
 		i.checkLabels(before, x.Nodes...)
-	case *directory.SetNodeState, *directory.Resize:
+	case *directory.SetNodeState, *directory.Resize, *directory.SetCapacity:
 		i.forecast(ctx, before, after)
 	case *directory.Configure:
 		if was, is := before.Policy.Settings, after.Policy.Settings; is.Rebalance > was.Rebalance || is.Tolerance != was.Tolerance {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -19,11 +20,13 @@ type Placement struct {
 	Share   float64  `json:"share"`   // of the hash space, from 0 to 1
 	Policy  uint64   `json:"policy"`  // number of the policy that it has confirmed
 	Changes []string `json:"changes"` // under way
+	Reason  string   `json:"reason"`  // why it is starting or changing its members; empty if it is not
+	Size
 }
 
 // PlacementOf describes one group of a snapshot.
 func PlacementOf(s *directory.Snapshot, g *directory.Group) Placement {
-	p := Placement{g.ID, g.Seats.Members.Epoch, g.Seats.Nodes, share(g.Ranges), g.Status.Policy, []string{}}
+	p := Placement{g.ID, g.Seats.Members.Epoch, g.Seats.Nodes, share(g.Ranges), g.Status.Policy, []string{}, planner.WhyMembers(s, g), unknownSize}
 	note := func(applies bool, text string) {
 		if applies {
 			p.Changes = append(p.Changes, text)
@@ -58,13 +61,18 @@ type Node struct {
 
 	Drained  bool      `json:"drained"`  // it is draining, and has no seat left
 	Eviction *Eviction `json:"eviction"` // nil unless it is active and down
+
+	Capacity int    `json:"capacity"`
+	Disk     string `json:"disk"` // as the directory records it: roomy, fair, tight or full
+	Size
 }
 
 // Nodes lists the nodes that are not removed, by ascending ID.
 func Nodes(s *directory.Snapshot) (nodes []Node) {
 	for _, n := range s.Nodes {
 		x := Node{n.ID, n.Address, n.Zone, n.Key.String(), n.Organisation, n.State.String(), n.DownSince != 0, n.Eligible, append([]uint64{}, n.Groups...), 0,
-			n.State == directory.Draining && len(n.Groups) == 0, evictionOf(s, n)}
+			n.State == directory.Draining && len(n.Groups) == 0, evictionOf(s, n),
+			s.Capacity(n.ID).Seats() / directory.SeatsPerUnit, s.Capacity(n.ID).Disk.Level.String(), unknownSize}
 		for _, id := range n.Groups {
 			x.Share += share(s.Groups[id].Ranges)
 		}
@@ -85,6 +93,7 @@ type Move struct {
 	CopiedBytes int64   `json:"copied_bytes"`
 	TotalBytes  int64   `json:"total_bytes"`  // -1: unknown
 	SecondsLeft int64   `json:"seconds_left"` // -1: unknown
+	Reason      string  `json:"reason"`
 }
 
 // Moves asks the source of every move how far it is. The timeout applies to each query.
@@ -92,7 +101,7 @@ func Moves(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeout
 	sources := slices.DeleteFunc(s.LiveGroups(), func(g *directory.Group) bool { return g.Orders.Move.Number == 0 || g.Orders.Move.Source != g.ID })
 	return EachGroup(sources, func(g *directory.Group) Move {
 		x := g.Orders.Move
-		m := Move{x.Number, x.Source, x.Target, share(x.Ranges), x.Stage.String(), 0, -1, -1}
+		m := Move{x.Number, x.Source, x.Target, share(x.Ranges), x.Stage.String(), 0, -1, -1, planner.WhyMove(s, &x)}
 		if x.Stage != directory.Copying {
 			return m
 		}
@@ -135,6 +144,9 @@ func (m Move) String() string {
 	}
 	if m.SecondsLeft >= 0 {
 		text += fmt.Sprintf(", about %v left", time.Duration(m.SecondsLeft)*time.Second)
+	}
+	if m.Reason != "" {
+		text += " (" + m.Reason + ")"
 	}
 	return text
 }

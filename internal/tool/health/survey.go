@@ -27,10 +27,13 @@ func Survey(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeou
 // SurveyOf is Survey for some of the groups.
 func SurveyOf(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, groups []*directory.Group, timeout time.Duration) Report {
 	id := conn.Genesis().ID()
-	r := Report{Format: 1, Cluster: hex.EncodeToString(id[:]), Directory: s.Version, Settled: planner.Settled(s), Nodes: Nodes(s)}
+	r := Report{Format: 1, Cluster: hex.EncodeToString(id[:]), Directory: s.Version, Settled: planner.Settled(s), Planner: planner.Verdict(s, time.Now().UnixMilli())}
+	sizes := make(chan Sizes, 1)
+	go func() { sizes <- AskSizes(ctx, conn, s, timeout) }()
 	r.Groups = EachGroup(groups, func(g *directory.Group) Group { return surveyGroup(ctx, conn, s, g, timeout) })
 	r.Epoch, r.Moves = conn.Group(0).Config().Epoch, Moves(ctx, conn, s, min(timeout, client.DefaultTimeout))
 	r.Healthy = !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Healthy })
+	r.Nodes = (<-sizes).Nodes(s)
 	adviseAll(s, r.Groups)
 	return r
 }
@@ -59,7 +62,7 @@ func surveyGroup(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, r
 		versions = askVersions(min(timeout, client.DefaultTimeout)) // a node has started during the survey
 	}
 	p := PlacementOf(s, row)
-	g.Protocol, g.Epoch, g.Share, g.Changes = versions.Active(), now.Config.Epoch, p.Share, p.Changes
+	g.Protocol, g.Epoch, g.Share, g.Changes, g.Reason = versions.Active(), now.Config.Epoch, p.Share, p.Changes, p.Reason
 	for seat := range g.Replicas {
 		r := &g.Replicas[seat]
 		if seat < len(versions) {

@@ -50,6 +50,7 @@ type Report struct {
 	Directory uint64 `json:"directory"` // its version
 	Nodes     []Node `json:"nodes"`
 	Moves     []Move `json:"moves"`
+	Planner   string `json:"planner"` // what it is doing, or why it does nothing
 }
 
 // Group is the health of one replica group.
@@ -71,6 +72,7 @@ type Group struct {
 	Epoch   uint64   `json:"epoch"`
 	Share   float64  `json:"share"`   // of the hash space, from 0 to 1
 	Changes []string `json:"changes"` // under way
+	Reason  string   `json:"reason"`  // for a change of its members
 	State   string   `json:"state"`
 }
 

@@ -26,9 +26,13 @@ type Cluster struct {
 	Now      int64  // milliseconds
 	Copied   uint64 // positions of the hash space that replicas have received
 
-	options Options
-	store   directory.Memory
-	observe func(directory.Stamp, []directory.Row)
+	// CopiedBytes is Copied for the bytes of the keyspaces given to Store.
+	CopiedBytes int64
+
+	keyspaces []Keyspace // ascending by position
+	options   Options
+	store     directory.Memory
+	observe   func(directory.Stamp, []directory.Row)
 }
 
 // New returns a cluster as `tagma init` lays it out. observe, which may be nil, sees every version.
@@ -107,6 +111,7 @@ func (c *Cluster) Plan() (plan directory.Plan, err error) {
 	for id := range c.Head.NextGroup {
 		c.Now = max(c.Now, c.Retry(directory.GroupMoves, id).After)
 	}
+	c.report()
 	if plan = planner.Next(c.Snapshot, c.Now); len(plan) > 0 {
 		c.Edit(func(d *directory.Directory) { err = d.Apply(plan) })
 	}

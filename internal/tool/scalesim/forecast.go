@@ -2,8 +2,10 @@ package scalesim
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/quorum"
 )
 
@@ -19,13 +21,17 @@ type Forecast struct {
 	ExpectedBroken float64          `json:"expected_broken_groups"`
 	ChanceBroken   float64          `json:"chance_of_broken_group"`
 	Changes        []ForecastChange `json:"changes"`
+	Planner        string           `json:"planner"` // why it leaves the cluster as it is
 }
 
 // ForecastChange is the cost of adding or draining nodes.
 type ForecastChange struct {
 	Added int `json:"nodes_added"` // negative: drained
 	Cost
+	Reasons []string `json:"reasons"` // the planner's first, at most maxReasons
 }
+
+const maxReasons = 3
 
 // NewForecast models a cluster with a balance tolerance such as "10%", whose nodes are each
 // faulty with the given probability.
@@ -41,7 +47,7 @@ func NewForecast(ctx context.Context, o Options, tolerance string, faulty float6
 		return nil, err
 	}
 	f := &Forecast{Nodes: o.Nodes, GroupSize: o.GroupSize, Faults: quorum.Size(o.GroupSize).F(), Groups: len(c.LiveGroups()),
-		DirectoryGroup: len(c.Groups[0].Ranges) == 0, MaxOverMean: c.MaxOverMean(), Faulty: faulty}
+		DirectoryGroup: len(c.Groups[0].Ranges) == 0, MaxOverMean: c.MaxOverMean(), Faulty: faulty, Planner: planner.Verdict(c.Snapshot, c.Now)}
 	if f.DirectoryGroup {
 		f.Groups--
 	}
@@ -50,7 +56,8 @@ func NewForecast(ctx context.Context, o Options, tolerance string, faulty float6
 		if o.Nodes+added < o.GroupSize {
 			continue
 		}
-		trial := c.Clone()
+		trial, reasons := c.Clone(), []string{}
+		trial.observe = func(directory.Stamp, []directory.Row) { reasons = addReasons(reasons, trial.Snapshot) }
 		cost, err := trial.Measure(ctx, func() error {
 			if added < 0 {
 				return trial.Drain(o.Nodes - 1)
@@ -60,7 +67,22 @@ func NewForecast(ctx context.Context, o Options, tolerance string, faulty float6
 		if err != nil {
 			return nil, err
 		}
-		f.Changes = append(f.Changes, ForecastChange{added, cost})
+		f.Changes = append(f.Changes, ForecastChange{added, cost, reasons})
 	}
 	return f, nil
+}
+
+// addReasons adds the distinct reasons for the changes under way.
+func addReasons(reasons []string, s *directory.Snapshot) []string {
+	add := func(reason string) {
+		if reason != "" && len(reasons) < maxReasons && !slices.Contains(reasons, reason) {
+			reasons = append(reasons, reason)
+		}
+	}
+	for _, g := range s.LiveGroups() {
+		if add(planner.WhyMembers(s, g)); g.Orders.Move.Number != 0 {
+			add(planner.WhyMove(s, &g.Orders.Move))
+		}
+	}
+	return reasons
 }

@@ -47,6 +47,7 @@ func (c *Cluster) changeSeat(g *directory.Group, status *directory.Status) {
 	case c.hasQuorum(step.Next) && (step.Urgent || !slices.ContainsFunc(learners, c.down)):
 		status.Step, status.Epoch = step.Number, step.Next.Members.Epoch
 		c.Copied += uint64(len(learners)) * g.Ranges.Size()
+		c.CopiedBytes += int64(len(learners)) * c.usage(g.Ranges).Bytes
 	}
 }
 
@@ -67,6 +68,7 @@ func (c *Cluster) move(g *directory.Group, status *directory.Status) {
 	case g == target && sealed && c.hasQuorum(source.Seats):
 		status.Phase = directory.Open
 		c.Copied += uint64(c.up(g.Seats)) * m.Ranges.Size()
+		c.CopiedBytes += int64(c.up(g.Seats)) * c.usage(m.Ranges).Bytes
 	default:
 		return
 	}

@@ -310,6 +310,11 @@ func (w *world) falseWitness(id, epoch uint64) *control.Witness {
 	if s.Policy.Protocol >= protocol.V3 {
 		x.Statements = append(x.Statements, s.ClockStatement())
 	}
+	if dir.Balance != nil {
+		state(control.TopicTraffic, 0, s.Report.Number+1, w.falseTraffic())
+		state(control.TopicReport, 1, 1000, codec.Encode(&directory.LoadReport{Number: 1000}))
+		state(control.TopicDisk, 0, dir.Capacity(0).Changes+1, codec.Encode(&directory.Disk{Level: directory.Full}))
+	}
 	victim, opinion := dir.Nodes[len(dir.Nodes)-1], directory.Down
 	if victim.DownSince != 0 {
 		opinion = directory.Evict

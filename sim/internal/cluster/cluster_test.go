@@ -27,6 +27,7 @@ var campaigns = map[string]struct{ steps, others []string }{
 	"governance": {governanceSteps, []string{"upgrades", "keys rotated", "nodes wiped", "resizes 4-7-4", "partitions", "silent endings"}},
 	"upgrades":   {upgradeSteps, []string{"operators removed", "keyspaces moved", "group created", "full disks"}},
 	"recovery":   {nil, []string{"crashes after a recovery", "older directories", "silent endings"}},
+	"balance":    {balanceSteps, []string{"keyspaces moved", "false *control.Report"}},
 	"churn":      {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
 	"moves": {moveSteps, []string{"hostile page fetches", "older directories", "liar at source sealed", "liar at target open", "liar at directory moved", "partitions", "silent endings",
 		"false *control.Witness", "false *control.Progress", "false *control.Page", "false *control.Hello", "false *control.DirectoryPage", "false *control.Route"}},

@@ -23,6 +23,9 @@ func unfinished(s *directory.Snapshot) string {
 			return fmt.Sprintf("group %d could have other members than %v", g.ID, g.Seats.Nodes)
 		}
 	}
+	if s.Balance != nil && s.Balance.State.Finding == directory.Waiting {
+		return "the planner waits"
+	}
 	if s.Policy.Settings.Rebalance != 0 && allFit(s) {
 		return imbalance(s)
 	}
@@ -66,6 +69,9 @@ func imbalance(s *directory.Snapshot) string {
 	}
 	if got := uint64(len(s.LiveGroups())); got != groups {
 		return fmt.Sprintf("%d nodes have %d groups, not %d", nodes, got, groups)
+	}
+	if s.Balance != nil || slices.ContainsFunc(s.Nodes, func(n *directory.Node) bool { return s.Capacity(n.ID) != directory.Capacity{} }) {
+		return "" // the scenario judges bytes, load and disks
 	}
 	mostSeats := (groups*size + nodes - 1) / nodes
 	limit := max(directory.Space*size/nodes*uint64(100+s.Policy.Settings.Tolerance)/100, mostSeats*directory.Space/groups)

@@ -112,6 +112,7 @@ func (l *ledger) checkControl(n *node, before, s *group.State) {
 	if version := s.Summary.Directory.Version; version > t.dir.Version {
 		t.publish(n, version, directory.Changes(l.own, t.dir.Version))
 	}
+	l.checkReports(n, before, s)
 	if s.Orders.Number != before.Orders.Number {
 		t.verify("orders", l.id, codec.Encode(&s.Orders))
 	}

@@ -23,6 +23,9 @@ type liar struct {
 // neverReady is the behaviour of a learner that stalls for good. It never takes a seat.
 const neverReady = "never ready"
 
+// alwaysFull is the behaviour of a node that tells group 0 that its disk is full.
+const alwaysFull = "always full"
+
 // liarSteps show that a liar sat in a move's source, its target and group 0.
 var liarSteps = []string{"source sealed", "target open", "directory moved"}
 
@@ -55,6 +58,10 @@ func (a *liar) distort(f *wire.Frame) *wire.Frame {
 		for i := range m.Digests {
 			m.Digests[i] = sha256.Sum256(forgedPage)
 		}
+	case *control.Report:
+		m.Number, m.Total.Bytes, m.Total.Load = m.Number+pick[uint64](w, 0, 1), 1<<40, 1<<40
+	case *control.Recorded:
+		m.Number = 1 << 40
 	case *control.Page:
 		m.Bytes = pick(w, forgedPage, flip(m.Bytes))
 	case *control.DirectoryPage:

@@ -41,6 +41,7 @@ type node struct {
 	truncations int
 	logLimit    int     // new records after which it truncates
 	full        bool    // its disk
+	disk        int64   // bytes of keyspaces that it can hold; 0: any
 	peers       []*node // that it has sent to
 	build
 	process
@@ -98,7 +99,7 @@ func (n *node) start() {
 	n.process = process{started: w.now - w.now%tick, dialled: map[auth.PublicKey]bool{}}
 	core, err := multihost.Open(
 		multihost.Options{Driver: n, Log: &n.log, Signer: n.signer(), Verifier: idealsig.Verifier{}, Protocol: w.version, Founding: w.founding, Directory: dir, Plan: w.plan,
-			Require: n.require, Fenced: n.export},
+			Require: n.require, Room: n.room, Fenced: n.export},
 		multihost.Recovery{Member: slices.Contains(known.Config.Members, n.key), Stored: slices.Sorted(maps.Keys(n.stores)),
 			Recovery: host.Recovery{Records: n.log.replay, Clean: n.log.clean, Boot: n.boots, Next: n.log.end() + 1, Epochs: known.Chain}})
 	w.check(err)
@@ -291,6 +292,7 @@ func (n *node) Reply(to auth.PublicKey, f *wire.Frame) {
 		n.w.net.lastSent, n.w.net.lastKind = n.w.now, f.Kind
 		n.w.truth.votes.check(n, f)
 		n.w.truth.checkKind(n, f)
+		n.w.truth.noteTraffic(f)
 	}
 	if f != nil {
 		n.w.net.send(n.key, to, f)

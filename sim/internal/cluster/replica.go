@@ -72,7 +72,7 @@ func (r *replica) Enter(cfg *pbft.Config, members *placement.Configuration, out 
 		return out
 	}
 	n.w.truth.enter(n, r.id, members)
-	if n.liar == nil || n.liar.behaviour == "" {
+	if n.liar == nil || n.liar.behaviour == "" || n.liar.behaviour == alwaysFull {
 		return out
 	}
 	out, err := sim.Behaviour(n.liar.behaviour, cfg, seat, n.signer(), out, nil)

@@ -19,6 +19,13 @@ var scenarios = map[string]func(*world){
 	"recovery":   withHostileClient(withCrashesAfterRecovery(lostGroup)),
 	"upgrades":   withHostileClient(upgrades),
 
+	"balance": withHostileClient(unevenBytes),
+
+	"late-report":     lateReport,
+	"uneven-load":     unevenLoad,
+	"false-full-disk": falseFullDisk,
+	"small-disks":     smallDisks,
+
 	"scarce-moves":  withScarcity(withHostileClient(moves)),
 	"scarce-copies": scarceCopy,
 

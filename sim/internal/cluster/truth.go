@@ -24,6 +24,9 @@ type truth struct {
 	facts    map[fact]bool
 	plans    map[uint64][]directory.Plan // that planners have made, by number
 
+	stated map[reportID][]int64 // the loads that correct members have stated
+	loads  directory.Loads      // that group 0 has recorded
+
 	votes     votes
 	entered   map[seat]uint64 // the newest epoch, plus 1
 	forgotten map[seat]uint64 // entered when the store was removed
@@ -44,7 +47,7 @@ type seat struct {
 func newTruth(w *world) truth {
 	return truth{w: w, dir: directory.NewCopy(w.founding, w.first, idealsig.Verifier{}).Snapshot, settled: true, ops: map[string]*operation{},
 		versions: map[uint64]*directory.Snapshot{}, facts: map[fact]bool{}, plans: map[uint64][]directory.Plan{}, votes: newVotes(),
-		entered: map[seat]uint64{}, forgotten: map[seat]uint64{}}
+		stated: map[reportID][]int64{}, entered: map[seat]uint64{}, forgotten: map[seat]uint64{}}
 }
 
 func (t *truth) ledger(id uint64) *ledger {

@@ -109,6 +109,9 @@ func (w *world) dump() {
 	for _, g := range w.truth.dir.LiveGroups() {
 		w.logf("directory %d: group %d on %v, wants %v, %+v, %+v", w.truth.dir.Version, g.ID, g.Seats.Nodes, g.Want, g.Status, g.Orders)
 	}
+	for _, id := range slices.Sorted(maps.Keys(w.truth.loads)) {
+		w.logf("report of group %d: %+v in %+v", id, w.truth.loads[id].Total, w.truth.loads[id].Pieces)
+	}
 	for _, n := range w.running() {
 		w.logf("node %d: directory %d, liar %+v", n.id, n.core.Directory().Version, n.liar)
 		for r := range n.core.Replicas {

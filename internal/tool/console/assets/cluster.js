@@ -36,6 +36,7 @@ function nodeCard(n, label) {
     h("div.heading", h("h4", `Node ${n.id}`), n.state !== "active" && badge("plain", n.drained ? "drained" : n.state), badge(tone(verdict), verdict === "unknown" ? "waiting" : verdict)),
     h("p.muted", n.address, label && ` · ${label}`),
     h("dl", n.eviction && fact("Eviction", n.eviction.blocked ? `none: ${n.eviction.blocked}` : new Date(n.eviction.at).toLocaleString()), fact("Groups", `${n.groups.length}${leads ? `, primary of ${leads}` : ""}`), fact("Stores", `${percent(n.share)} of hash space`),
+      fact("Data", n.bytes >= 0 && `${bytes(n.bytes)}, ${number(n.load)} ops/s`), n.capacity > 1 && fact("Capacity", n.capacity),
       fact("Disk free", vitals?.disk_bytes && bytes(vitals.disk_free_bytes)), fact("WAL sync", vitals?.sync_us && `${number(vitals.sync_us / 1000)} ms`)),
     h("p.reason", verdict !== "lying" ? reason && sentence(reason)
       : [vitals ? "It sent false messages. " : "It sent false messages, and no longer answers. ", h("a", { href: "#evidence", title: reason }, "Evidence")]),
@@ -48,7 +49,7 @@ export function groups() {
   const all = state.activity.groups.toSorted((a, b) => margin(surveyed.get(a.group)) - margin(surveyed.get(b.group)));
   const worst = surveyed.get(all[0].group);
   return card("Replica groups", "weakest first · ★ marks the primary",
-    table(["Group", "State", "Tolerates", "Nodes", "Hash space", "Writes/s", "Reads/s", "View", "Under way"], all.slice(0, maxRows).map((g) => groupRow(g, surveyed.get(g.group)))),
+    table(["Group", "State", "Tolerates", "Nodes", "Hash space", "Data", "Writes/s", "Reads/s", "View", "Under way"], all.slice(0, maxRows).map((g) => groupRow(g, surveyed.get(g.group)))),
     omitted(all.length, "tagma group ls"),
     worst?.advice && h("p.advice", h("b", `Group ${worst.group}: `), prose(worst.advice), "."));
 }
@@ -58,7 +59,7 @@ function groupRow(g, survey) {
   const [kind, text] = !survey ? ["plain", "checking"] : !working ? ["bad", "no quorum"] : survey.healthy ? ["good", "healthy"] : ["warn", "degraded"];
   const seat = (r) => h(`span.seat.${tone(r.verdict)}`, { title: r.reason }, working && r.role === "primary" && "★ ", r.id, ["bad", "warn"].includes(tone(r.verdict)) && ` ${r.verdict}`);
   return [groupName(g.group), badge(kind, text), !working ? "–" : survey.can_lose ? count(survey.can_lose, "more fault") : "no more faults",
-    (survey?.replicas ?? g.nodes.map((id) => ({ id }))).map(seat), percent(g.share), number(g.writes), number(g.reads), survey?.view ?? "–", g.changes.join("; ") || "–"];
+    (survey?.replicas ?? g.nodes.map((id) => ({ id }))).map(seat), percent(g.share), g.bytes >= 0 ? bytes(g.bytes) : "–", number(g.writes), number(g.reads), survey?.view ?? "–", g.changes.join("; ") || "–"];
 }
 
 export function moves() {
@@ -75,10 +76,11 @@ export function moves() {
   return [
     card("Ownership", "a keyspace belongs to the group that owns the hash of its name", h("div.ownership", ranges.map(segment))),
     card("Under way", `${count(a.moves_started, "move")} started since the cluster was created`,
-      a.moves.length > 0 && table(["Move", "From", "To", "Hash space", "Stage", "Copied"],
-        a.moves.map((m) => [m.move, groupName(m.source), groupName(m.target), percent(m.share), badge("warn", m.stage), progress(m) || "–"])),
-      changing.length + a.moves.length ? changing.map((g) => h("p.muted", `Group ${g.group} is ${g.changes.join(" and ")}.`))
-        : empty("Nothing is moving", "Data moves when you add or drain a node, or run ", h("code", "tagma keyspace move"), ".")),
+      a.moves.length > 0 && table(["Move", "From", "To", "Hash space", "Stage", "Copied", "Reason"],
+        a.moves.map((m) => [m.move, groupName(m.source), groupName(m.target), percent(m.share), badge("warn", m.stage), progress(m) || "–", m.reason])),
+      changing.length + a.moves.length ? changing.map((g) => h("p.muted", `Group ${g.group} is ${g.changes.join(" and ")}${g.reason && `, because ${g.reason}`}.`))
+        : empty("Nothing is moving", "Data moves when you add or drain a node, or run ", h("code", "tagma keyspace move"), "."),
+      h("p.muted", `Planner: ${a.planner}.`)),
     h("div.halves",
       card("Keyspaces", "largest first", loaded(query("keyspaces"), ({ list, complete }) => [
         list && table(["Keyspace", "Owner", "Size"], list.map((k) => [h("a", { href: link("keys", { keyspace: k.name }) }, k.name), groupName(owner(k)), bytes(k.bytes)])),

@@ -1,0 +1,46 @@
+package multihost
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+)
+
+func TestMeterAveragesAndForgetsLoadThatHasEnded(t *testing.T) {
+	const floor, perSample = 200 * directory.OpsPerSecond, 5000
+	var m meter
+	for range busySamples {
+		m.add(perSample, map[uint64]int64{7: perSample - 5, 9: 5}, sampleLength, floor)
+	}
+	if got := m.traffic(); got.Total != 1000*directory.OpsPerSecond || len(got.Busiest) != 2 || got.Busiest[1].Load != directory.OpsPerSecond || m.busy != busySamples {
+		t.Errorf("under steady load: %+v, busy for %d samples", got, m.busy)
+	}
+	for i := range quietSamples {
+		if m.total < 500*directory.OpsPerSecond {
+			t.Errorf("after %d idle samples the load is %d", i, m.total)
+		}
+		m.add(0, nil, sampleLength, floor)
+	}
+	if m.total != 0 || len(m.loads) != 0 {
+		t.Errorf("the load has ended, and is still %+v", m.traffic())
+	}
+}
+
+func TestDescribeDisk(t *testing.T) {
+	const gib = 1 << 30
+	for _, x := range []struct {
+		stored, room   int64
+		recorded, want directory.Disk
+	}{
+		{0, 10 * gib, directory.Disk{}, directory.Disk{Bytes: 10 * gib}},
+		{1 * gib, 8 * gib, directory.Disk{Bytes: 10 * gib}, directory.Disk{Bytes: 10 * gib}},
+		{0, 0, directory.Disk{Bytes: 10 * gib}, directory.Disk{Level: directory.Full, Bytes: 1}},
+		{87 * gib, 13 * gib, directory.Disk{}, directory.Disk{Level: directory.Tight, Bytes: 96 * gib}},
+		{87 * gib, 13 * gib, directory.Disk{Level: directory.Full}, directory.Disk{Level: directory.Full, Bytes: 96 * gib}},
+		{70 * gib, 30 * gib, directory.Disk{Level: directory.Full}, directory.Disk{Level: directory.Fair, Bytes: 96 * gib}},
+	} {
+		if got := describeDisk(x.stored, x.room, x.recorded, true); got != x.want {
+			t.Errorf("%+v: got %+v", x, got)
+		}
+	}
+}
