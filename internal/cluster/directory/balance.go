@@ -20,6 +20,7 @@ const (
 	maxFloorBytes     = 1 << 40
 	minFloorLoad      = 10 * OpsPerSecond
 	maxFloorLoad      = 200 * OpsPerSecond
+	maxLoadPatience   = 300_000 // ms
 )
 
 func (t *policyTail) balanceFloor() numericSetting {
@@ -32,6 +33,10 @@ func (p *Policy) Floor() Usage {
 	bytes := cmp.Or(p.BalanceFloor, defaultFloorBytes)
 	return Usage{bytes, min(max(bytes*maxFloorLoad/defaultFloorBytes, minFloorLoad), maxFloorLoad)}
 }
+
+// LoadPatience returns for how many milliseconds load must call for a move before it causes one.
+// That outlasts a burst and the averages that remember it. It falls with the floor of load.
+func (p *Policy) LoadPatience() int64 { return maxLoadPatience * p.Floor().Load / maxFloorLoad }
 
 // Finding is what the planner has found in the reports.
 type Finding uint8
@@ -68,8 +73,13 @@ func (r *Reason) Code(c *codec.Coder) {
 // It is also the action that writes the row.
 type Balance struct {
 	Round uint64   // rises whenever a command or a node's state may give the planner work
-	State Reason   // Balanced, Waiting, or an imbalance that no move improves
+	State Reason   // Balanced, Waiting, or an imbalance that no move improves yet
 	Moves []Reason // for the planner's moves under way, at most MaxActions
+
+	// LoadSince is the agreed time since which load has called for moves, or 0. In the action,
+	// it only says whether load does.
+	LoadSince int64
+
 	Spare codec.Spare
 }
 
@@ -81,6 +91,7 @@ func (b *Balance) Code(c *codec.Coder) {
 	codec.Numbers(c, &b.Round)
 	b.State.Code(c)
 	codec.List(c, &b.Moves, MaxActions, (*Reason).Code)
+	codec.Numbers(c, &b.LoadSince)
 	b.Spare.Code(c)
 }
 
@@ -88,9 +99,12 @@ func (b *Balance) apply(d *Directory) error {
 	if d.Protocol() < protocol.V3 {
 		return errors.New("the planner's findings need protocol version 3")
 	}
-	row := *b
-	if old := decodeRow[Balance](d.peek(balanceRow)); old != nil && old.Round != b.Round {
+	row, old := *b, cmp.Or(decodeRow[Balance](d.peek(balanceRow)), &Balance{Round: b.Round})
+	if old.Round != b.Round {
 		row.Round, row.State = old.Round, Reason{Finding: Waiting}
+	}
+	if b.LoadSince != 0 {
+		row.LoadSince = cmp.Or(old.LoadSince, d.now, 1)
 	}
 	d.put(balanceRow, &row)
 	return nil

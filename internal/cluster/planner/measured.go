@@ -15,31 +15,44 @@ const (
 
 // need is a group that should give or take pieces.
 type need struct {
-	complaint
-	group *group
-	gives bool
+	group   *group
+	gives   bool
+	counted figures
+	excess  int64 // of its worst complaint
+}
+
+// findings are what one plan makes of the reports.
+type findings struct {
+	state directory.Reason
+	moves []directory.Reason // for those that it starts
+	watch bool               // load calls for moves
 }
 
 // balanceMeasured plans the moves that the reports call for, and records why.
-func (c *cluster) balanceMeasured(s *directory.Snapshot) {
+func (c *cluster) balanceMeasured(s *directory.Snapshot, now int64) {
 	row := *cmp.Or(s.Balance, &directory.Balance{})
-	state, reasons := directory.Reason{}, []directory.Reason(nil)
+	var found findings
+	watched := row.LoadSince != 0
 	if c.rebalance {
-		state, reasons = c.movePieces(c.weigh(s.Policy))
+		age := max(now-row.LoadSince, row.LoadSince-now) // the group's time may have been set back
+		found = c.movePieces(c.weigh(s.Policy), watched, watched && age >= s.Policy.LoadPatience())
 	} else if s.Policy.Settings.Rebalance != 0 {
-		state = row.State // a backup holds off moves
+		found.state = row.State // a backup holds off moves
 	}
 	if len(c.plan)+len(c.edited) > 0 {
-		state = directory.Reason{Finding: directory.Waiting}
+		found.state = directory.Reason{Finding: directory.Waiting}
 	}
-	drift := max(state.Percent-row.State.Percent, row.State.Percent-state.Percent)
-	if s.Balance != nil && len(reasons) == 0 && state.Finding == row.State.Finding && drift <= row.State.Percent/10 {
+	drift := max(found.state.Percent-row.State.Percent, row.State.Percent-found.state.Percent)
+	if s.Balance != nil && len(found.moves) == 0 && found.watch == watched && found.state.Finding == row.State.Finding && drift <= row.State.Percent/10 {
 		return // every change of the row is sent to all nodes
 	}
-	row.State, row.Moves = state, append(reasons, slices.DeleteFunc(slices.Clone(row.Moves), func(r directory.Reason) bool {
+	row.State, row.Moves = found.state, append(found.moves, slices.DeleteFunc(slices.Clone(row.Moves), func(r directory.Reason) bool {
 		return s.Group(r.Source) == nil || s.Group(r.Source).Orders.Move.Number == 0
 	})...)
-	row.Moves = row.Moves[:min(len(row.Moves), directory.MaxActions)]
+	row.Moves, row.LoadSince = row.Moves[:min(len(row.Moves), directory.MaxActions)], 0
+	if found.watch {
+		row.LoadSince = 1 // the directory notes the time, because members plan at different ones
+	}
 	c.plan = append(c.plan, &row)
 }
 
@@ -71,49 +84,58 @@ func (c *cluster) idleGroups() (idle []*group, waiting bool) {
 	return idle, waiting
 }
 
-// complaintOf says why a group should give or take pieces, at a tolerance. It takes some until
-// it has so many positions.
-func complaintOf(g *group, gives bool, tolerance, positions int64) complaint {
-	worst := judge(g.members, gives, tolerance)
-	if !gives && g.weight < positions {
+// complaintOf says why a group should give or take pieces for the sake of some of its members,
+// at a tolerance. It takes some until it has so many positions.
+func (x need) complaintOf(members []*node, tolerance, positions int64) complaint {
+	worst := judge(members, x.gives, tolerance, x.counted)
+	if !x.gives && x.group.weight < positions {
 		worst = worst.worse(complaint{directory.Reason{Finding: directory.TooFewRanges}, 1})
 	}
 	return worst
 }
 
-// movePieces starts a move for each group with a node outside the tolerance, the worst first,
-// if one lowers the score. It returns the state of the cluster and the reasons for the moves.
-func (c *cluster) movePieces(s *scale) (state directory.Reason, reasons []directory.Reason) {
-	idle, waiting := c.idleGroups()
-	var needs []need
+// needs returns the groups with a node outside the tolerance, the worst first.
+func (c *cluster) needs(idle []*group, s *scale, counted figures) (needs []need) {
 	for _, g := range idle {
 		for _, gives := range []bool{true, false} {
-			if x := complaintOf(g, gives, s.tolerance, c.goal.weight/minSpace); x.excess > 0 {
-				needs = append(needs, need{x, g, gives})
+			x := need{group: g, gives: gives, counted: counted}
+			if x.excess = x.complaintOf(g.members, s.tolerance, c.goal.weight/minSpace).excess; x.excess > 0 {
+				needs = append(needs, x)
 			}
 		}
 	}
 	slices.SortStableFunc(needs, func(a, b need) int { return cmp.Compare(b.excess, a.excess) })
-	ranked := rank(idle)
-	for _, x := range needs[:min(len(needs), maxAttempts)] {
+	return needs[:min(len(needs), maxAttempts)]
+}
+
+// movePieces starts a move for each group in need, if one lowers the score. Load is a need only
+// once it has lasted, so that a burst moves nothing.
+func (c *cluster) movePieces(s *scale, watched, lasted bool) (found findings) {
+	idle, waiting := c.idleGroups()
+	ranked, loadOnly := rank(idle), figures{false, true}
+	uneven := judge(c.nodes, true, s.tolerance, loadOnly).excess > 0 || judge(c.nodes, false, s.tolerance, loadOnly).excess > 0
+	for _, x := range c.needs(idle, s, figures{true, lasted}) {
 		if !c.mayStart(1) {
 			waiting = true
 			break
 		}
-		if x.complaint = complaintOf(x.group, x.gives, s.tolerance, c.goal.weight/minSpace); x.excess <= 0 || x.group.moving {
-			continue
-		}
 		if t := c.bestTransfer(x, ranked, s); t != nil {
 			t.shift(t.moved, int64(t.ranges.Size()), t.bytes, 1)
-			t.source.moving, t.target.moving, x.Source = true, true, t.source.row.ID
-			c.plan, reasons = append(c.plan, &directory.StartMove{Source: t.source.row.ID, Target: t.target.row.ID, Ranges: t.ranges}), append(reasons, x.Reason)
+			t.source.moving, t.target.moving, t.reason.Source = true, true, t.source.row.ID
+			c.plan = append(c.plan, &directory.StartMove{Source: t.source.row.ID, Target: t.target.row.ID, Ranges: t.ranges})
+			found.moves = append(found.moves, t.reason)
 			c.running++
 		}
 	}
-	if waiting {
-		return directory.Reason{Finding: directory.Waiting}, reasons
+	found.watch = uneven && watched && (waiting || len(found.moves) > 0)
+	if uneven && !lasted && !found.watch {
+		found.watch = slices.ContainsFunc(c.needs(idle, s, bytesAndLoad), func(x need) bool { return c.bestTransfer(x, ranked, s) != nil })
 	}
-	return cmp.Or(judge(c.nodes, true, s.tolerance), judge(c.nodes, false, s.tolerance)).Reason, reasons
+	found.state = directory.Reason{Finding: directory.Waiting}
+	if !waiting {
+		found.state = cmp.Or(judge(c.nodes, true, s.tolerance, bytesAndLoad), judge(c.nodes, false, s.tolerance, bytesAndLoad)).Reason
+	}
+	return found
 }
 
 // rank orders groups by the bytes and by the load of their nodes and themselves, and by their
@@ -133,11 +155,8 @@ func rank(groups []*group) (ranked [3][]*group) {
 }
 
 // bestTransfer returns the move that lowers the score most for its size, among those with the emptiest or
-// fullest groups, or nil. A move goes a little further than it must, so that noise does not start the next.
+// fullest groups, or nil.
 func (c *cluster) bestTransfer(x need, ranked [3][]*group, s *scale) (best *transfer) {
-	needed := func(tolerance int64) bool {
-		return complaintOf(x.group, x.gives, tolerance, c.goal.weight/4).excess > 0
-	}
 	for _, groups := range ranked {
 		for i, tried := 0, 0; i < len(groups) && tried < maxPartners; i++ {
 			source, target := x.group, groups[i]
@@ -148,12 +167,30 @@ func (c *cluster) bestTransfer(x need, ranked [3][]*group, s *scale) (best *tran
 				continue
 			}
 			tried++
-			t := c.newTransfer(source, target)
-			t.forSpace = x.Finding == directory.TooFewRanges
-			if c.fillTransfer(t, s, needed) && (best == nil || t.yield() > best.yield()) {
+			if t := c.newTransfer(source, target); c.meets(t, x, s) && (best == nil || t.yield() > best.yield()) {
 				best = t
 			}
 		}
 	}
 	return best
+}
+
+// meets fills a transfer, and reports whether it is worth a move and helps the node that its reason
+// names. It cannot help the members of both groups. A move goes a little further than it must, so that
+// noise does not start the next.
+func (c *cluster) meets(t *transfer, x need, s *scale) bool {
+	helped := t.takers
+	if x.gives {
+		helped = t.givers
+	}
+	before := x.complaintOf(helped, s.tolerance, c.goal.weight/minSpace)
+	t.forSpace = before.Finding == directory.TooFewRanges
+	needed := func(tolerance int64) bool { return x.complaintOf(helped, tolerance, c.goal.weight/4).excess > 0 }
+	if before.excess <= 0 || !c.fillTransfer(t, s, needed) {
+		return false
+	}
+	x.counted = figures{x.counted[0] && t.moved[0] > 0, x.counted[1] && t.moved[1] > 0}
+	met := x.complaintOf(helped, s.tolerance, c.goal.weight/minSpace)
+	t.reason = met.Reason
+	return met.excess > 0
 }

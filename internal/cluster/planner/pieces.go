@@ -54,6 +54,7 @@ type transfer struct {
 	slope          amounts
 	curvature      int64 // in 256ths
 	forSpace       bool  // the target lacks hash space, and takes unused pieces whatever the score
+	reason         directory.Reason
 
 	ranges directory.Ranges
 	moved  amounts
@@ -111,8 +112,19 @@ func (c *cluster) allows(t *transfer, p *piece, s *scale) bool {
 	if size := int64(p.ranges.Size()); size > 2 && t.source.weight-size < c.goal.weight/minSpace || !t.target.hasRoom(p.usage.Bytes) {
 		return false
 	}
+	if touchesPlaced(p.ranges, t.target.row.Ranges) {
+		return false
+	}
 	count := len(t.ranges.Union(p.ranges))
 	return count <= directory.MaxMoveRanges && max(len(t.source.row.Ranges), len(t.target.row.Ranges))+count <= directory.MaxRanges
+}
+
+// touchesPlaced reports whether ranges border on a keyspace that an operator has placed among
+// others. They would become one range, and the planner could then move that keyspace away.
+func touchesPlaced(ranges, others directory.Ranges) bool {
+	return slices.ContainsFunc(others, func(placed directory.Range) bool {
+		return placed.Hi-placed.Lo == 1 && slices.ContainsFunc(ranges, func(r directory.Range) bool { return r.Hi == placed.Lo || r.Lo == placed.Hi })
+	})
 }
 
 // fillTransfer adds the most beneficial pieces while they are needed. It leaves the cluster as

@@ -10,7 +10,8 @@ import (
 const never = 1<<63 - 1
 
 // Next returns the actions to take at a time, in milliseconds since 1970. The time
-// matters only against Head.HoldUntil and the directory.Retry rows. The directory of s accepts every action.
+// matters only against Head.HoldUntil, Balance.LoadSince and the directory.Retry rows.
+// The directory of s accepts every action.
 func Next(s *directory.Snapshot, now int64) directory.Plan {
 	c := project(s, s.Policy.Settings.Rebalance != 0 && now >= s.Head.HoldUntil)
 	if c.measured = s.Balance != nil || s.Loads != nil; c.measured {
@@ -33,7 +34,7 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 		c.startMoves()
 	}
 	if s.Loads != nil {
-		c.balanceMeasured(s)
+		c.balanceMeasured(s, now)
 	}
 	for _, g := range c.edited {
 		if g.row == nil {
@@ -47,7 +48,7 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 
 // Settled reports whether no change is under way and none is left to plan,
 // including those that wait for a backup or for another attempt. Without reports, it relies
-// on what the planner has recorded about them.
+// on what the planner has recorded about them, and does not wait to see whether load lasts.
 func Settled(s *directory.Snapshot) bool {
 	changing := func(g *directory.Group) bool { return g != nil && (g.Busy() || g.Resizing()) }
 	if slices.ContainsFunc(s.Groups, changing) || s.Balance != nil && s.Balance.State.Finding == directory.Waiting {

@@ -30,6 +30,8 @@ func Verdict(s *directory.Snapshot, now int64) string {
 		return "the hash space is spread as evenly as the nodes allow, and no group has reported enough data or load to count"
 	case s.Balance.State.Finding == directory.Balanced:
 		return fmt.Sprintf("no node has more than %d%% of its share of bytes or load", 100+tolerance)
+	case s.Balance.LoadSince != 0:
+		return fmt.Sprintf("%s; keyspaces move if the load lasts for %d s", describe(s.Balance.State), s.Policy.LoadPatience()/1000)
 	}
 	return describe(s.Balance.State) + ", and no move would help: keyspaces are too large or were placed by hand, or other disks lack room"
 }

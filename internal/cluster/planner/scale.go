@@ -18,6 +18,11 @@ func (a amounts) plus(b amounts, sign int64) amounts {
 	return amounts{a[0] + sign*b[0], a[1] + sign*b[1]}
 }
 
+// figures says whether bytes count, and whether load does.
+type figures [2]bool
+
+var bytesAndLoad = figures{true, true}
+
 // scale turns reports into amounts, and judges those.
 //
 // The floor of bytes follows the hash space, so that an empty cluster balances by that. The
@@ -106,7 +111,7 @@ func (a complaint) worse(b complaint) complaint {
 }
 
 // judge returns the worst of some nodes that is above or below what a tolerance allows.
-func judge(nodes []*node, above bool, tolerance int64) (worst complaint) {
+func judge(nodes []*node, above bool, tolerance int64, counted figures) (worst complaint) {
 	for _, n := range nodes {
 		if n.share == 0 || !n.active() {
 			continue
@@ -116,7 +121,9 @@ func judge(nodes []*node, above bool, tolerance int64) (worst complaint) {
 			if x.Finding = directory.TooFewBytes + directory.Finding(i); above {
 				x.Finding, x.excess = directory.TooManyBytes+directory.Finding(i), amount-unit*(100+tolerance)/100
 			}
-			worst = worst.worse(x)
+			if counted[i] {
+				worst = worst.worse(x)
+			}
 		}
 	}
 	return worst

@@ -15,7 +15,7 @@ const (
 	sampleLength = 5 * second
 	meanSamples  = 24   // over which load is averaged
 	firstSamples = 3    // that a new average needs before it is stated, unless there is little load
-	quietSamples = 6    // far below the average, after which the load has ended
+	quietSamples = 6    // below half of the average, after which a burst has ended
 	busySamples  = 12   // above the floor, after which load alone starts the reports
 	maxMetered   = 1024 // keyspaces
 
@@ -71,7 +71,7 @@ func (m *meter) add(total int64, byPosition map[uint64]int64, took pbft.Ticks, f
 	rate := func(operations int64) int64 {
 		return min(operations*directory.OpsPerSecond*int64(second)/int64(took), directory.MaxFigure)
 	}
-	m.quiet, m.busy = streak(m.quiet, rate(total) < m.total/8), streak(m.busy, rate(total) >= floor)
+	m.quiet, m.busy = streak(m.quiet, rate(total) < m.total/2), streak(m.busy, rate(total) >= floor)
 	if m.samples = min(m.samples+1, meanSamples); m.quiet == quietSamples {
 		m.samples = 1
 	}

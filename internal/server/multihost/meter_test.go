@@ -1,6 +1,7 @@
 package multihost
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -23,6 +24,17 @@ func TestMeterAveragesAndForgetsLoadThatHasEnded(t *testing.T) {
 	}
 	if m.total != 0 || len(m.loads) != 0 {
 		t.Errorf("the load has ended, and is still %+v", m.traffic())
+	}
+}
+
+func TestMeterForgetsABurstAboveSteadyLoad(t *testing.T) {
+	const floor, steady = 200 * directory.OpsPerSecond, 1000 * directory.OpsPerSecond
+	m := meter{samples: meanSamples, total: steady}
+	for _, operations := range slices.Concat(slices.Repeat([]int64{50_000}, 12), slices.Repeat([]int64{5000}, quietSamples)) {
+		m.add(operations, nil, sampleLength, floor)
+	}
+	if m.total != steady {
+		t.Errorf("30 s after the burst, the load is %d, want %d", m.total, steady)
 	}
 }
 

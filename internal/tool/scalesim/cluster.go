@@ -112,7 +112,11 @@ func (c *Cluster) Plan() (plan directory.Plan, err error) {
 		c.Now = max(c.Now, c.Retry(directory.GroupMoves, id).After)
 	}
 	c.report()
-	if plan = planner.Next(c.Snapshot, c.Now); len(plan) > 0 {
+	if plan = planner.Next(c.Snapshot, c.Now); len(plan) == 0 && c.Balance != nil && c.Balance.LoadSince != 0 {
+		c.Now = max(c.Now, c.Balance.LoadSince+c.Policy.LoadPatience()) // modelled load lasts
+		plan = planner.Next(c.Snapshot, c.Now)
+	}
+	if len(plan) > 0 {
 		c.Edit(func(d *directory.Directory) { err = d.Apply(plan) })
 	}
 	return plan, err

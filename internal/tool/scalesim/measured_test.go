@@ -48,14 +48,14 @@ func TestUnequalKeyspacesAreBalanced(t *testing.T) {
 		{"ten sizes from 1 to 10 GiB", 12, 10, func(r int64) directory.Usage { return directory.Usage{Bytes: r << 30} }, 1.10, 1.15},
 		{"ten Zipf sizes", 12, 10, func(r int64) directory.Usage { return directory.Usage{Bytes: 20 << 30 / r} }, 1.10, 1.15},
 		{"ten Zipf loads", 12, 10, func(r int64) directory.Usage { return directory.Usage{Load: 20_000 * ops / r} }, 1.10, 1.2},
-		// No placement of these is better than 1.24 in both figures.
+		// Some node holds four of these, which is 1.2 in bytes, and one that has the busiest among three has 1.24 in load.
 		{"ten Zipf loads of one size", 12, 10, func(r int64) directory.Usage { return directory.Usage{Bytes: 1 << 30, Load: 20_000 * ops / r} }, 1.35, 1.45},
 		{"100 Zipf loads", 12, 100, func(r int64) directory.Usage { return directory.Usage{Bytes: 1 << 30, Load: 20_000 * ops / r} }, 1.15, 1.2},
 		{"5000 Zipf sizes", 24, 5000, func(r int64) directory.Usage { return directory.Usage{Bytes: 100 << 30 / r} }, 1.15, 1.2},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			const seeds = 10
-			var before, mean, worst, moves float64
+			var before, mean, worst, moves, meanLoad float64
 			for seed := range seeds {
 				c := filled(t, x.nodes, keyspaces(seed, x.count, x.usage))
 				fullest := func() float64 {
@@ -68,8 +68,10 @@ func TestUnequalKeyspacesAreBalanced(t *testing.T) {
 				before += fullest() / seeds
 				settle(t, c)
 				mean, worst, moves = mean+fullest()/seeds, max(worst, fullest()), moves+float64(c.Head.Moves)/seeds
+				_, load := c.Fullest()
+				meanLoad += load / seeds
 			}
-			t.Logf("fullest node over the mean: %.2f by hash space, %.2f measured, at worst %.2f, after %.1f moves", before, mean, worst, moves)
+			t.Logf("fullest node over the mean: %.2f by hash space, %.2f measured (in load %.2f), at worst %.2f, after %.1f moves", before, mean, meanLoad, worst, moves)
 			if mean > x.mean || worst > x.worst {
 				t.Errorf("want at most %.2f, and at worst %.2f", x.mean, x.worst)
 			}
