@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 const (
@@ -17,13 +18,21 @@ const (
 	logBytes = 64 << 20
 	// levelMargin is how many percent a disk must fall below a level to leave it.
 	levelMargin = 5
+	// declarationHold is how long a declaration stands before one of no higher level replaces it.
+	// Each costs group 0 a statement, and a faulty node could send each member ever new ones.
+	declarationHold = 10 * second
 )
 
 // disks is a node's part in telling the directory how full disks are.
 type disks struct {
 	declare backoff
 	// In group 0: what nodes have declared and the directory lacks. One entry per node ID.
-	declared map[int]directory.Disk
+	declared map[int]declaration
+}
+
+type declaration struct {
+	disk  directory.Disk
+	until pbft.Ticks
 }
 
 // describeDisk returns the account of a disk that holds so much data and has room for so much
@@ -78,16 +87,18 @@ func (n *Node) onDisk(from auth.PublicKey, m *control.Disk) {
 		return
 	}
 	if n.disks.declared == nil {
-		n.disks.declared = map[int]directory.Disk{}
+		n.disks.declared = map[int]declaration{}
 	}
-	n.disks.declared[node.ID] = m.Disk
-	n.clock.soon()
+	if old := n.disks.declared[node.ID]; n.clock.now >= old.until || m.Disk.Level > old.disk.Level {
+		n.disks.declared[node.ID] = declaration{m.Disk, n.clock.now + declarationHold}
+		n.clock.soon()
+	}
 }
 
 // diskFacts returns the declarations that would change the directory.
 func (n *Node) diskFacts() (all []control.Statement) {
 	for _, id := range slices.Sorted(maps.Keys(n.disks.declared)) {
-		disk := n.disks.declared[id]
+		disk := n.disks.declared[id].disk
 		if row, changes := n.dir.Capacity(id).After(disk, n.dir.Node(id), &n.dir.Policy.Settings, n.clock.wall); changes {
 			all = append(all, control.NewStatement(control.TopicDisk, uint64(id), row.Changes, codec.Encode(&disk)))
 		} else {

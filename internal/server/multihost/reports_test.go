@@ -1,0 +1,37 @@
+package multihost
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+func TestNodeCannotKeepGroupZeroBusyWithItsDisk(t *testing.T) {
+	r := runningRig(t, 0)
+	declare := func(from int, level directory.DiskLevel, bytes int64, want directory.Disk) {
+		t.Helper()
+		r.onDisk(keyOf(from), &control.Disk{Disk: directory.Disk{Level: level, Bytes: bytes}})
+		if got := r.disks.declared[5].disk; got != want || len(r.disks.declared) != 1 {
+			t.Errorf("the declarations are %+v, want only %+v", r.disks.declared, want)
+		}
+	}
+	declare(5, directory.Fair, 1, directory.Disk{Level: directory.Fair, Bytes: 1})
+	declare(5, directory.Fair, 2, directory.Disk{Level: directory.Fair, Bytes: 1})
+	declare(clientID, directory.Full, 2, directory.Disk{Level: directory.Fair, Bytes: 1})
+	declare(5, directory.Full, 3, directory.Disk{Level: directory.Full, Bytes: 3})
+	r.clock.now += declarationHold
+	declare(5, directory.Roomy, 4, directory.Disk{Bytes: 4})
+}
+
+func TestOneKeeperCannotEndTheDeliveryOfAReport(t *testing.T) {
+	keepers, x := &pbft.Config{Members: []auth.PublicKey{keyOf(0), keyOf(1), keyOf(2), keyOf(3)}}, courier{number: 2}
+	for _, from := range []int{0, 0, 4, strangerID} {
+		x.onRecorded(keepers, keyOf(from), &control.Recorded{Number: 2})
+	}
+	if x.onRecorded(keepers, keyOf(1), &control.Recorded{Number: 1}); len(x.recorded) != 1 {
+		t.Errorf("%d members count as having recorded it, want 1", len(x.recorded))
+	}
+}
