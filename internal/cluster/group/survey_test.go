@@ -1,0 +1,57 @@
+package group
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/wire"
+)
+
+type noKeyspaces struct{}
+
+func (noKeyspaces) KeyspaceAfter(wire.Digest) (wire.Digest, int64, bool) {
+	return wire.Digest{}, 0, false
+}
+
+func (h *harness) stateLoad(load int64, by ...int) {
+	h.e.Sizes = noKeyspaces{}
+	h.say(control.NewStatement(control.TopicTraffic, 0, 1, codec.Encode(&control.Traffic{Total: load})), by...)
+}
+
+func TestReportNeedsTheLoadsOfAQuorum(t *testing.T) {
+	for name, x := range map[string]struct {
+		third func(*harness) // after node 4 has stated 100, and node 5 has stated 200
+		want  int64          // 0: no report
+	}{
+		"nobody":                    {func(*harness) {}, 0},
+		"a member in between":       {func(h *harness) { h.stateLoad(150, 6) }, 150},
+		"a member that overstates":  {func(h *harness) { h.stateLoad(1<<40, 6) }, 200},
+		"a member that understates": {func(h *harness) { h.stateLoad(0, 6) }, 100},
+		"the same member":           {func(h *harness) { h.stateLoad(1<<40, 5, 5) }, 0},
+		"others than members":       {func(h *harness) { h.stateLoad(150, 0, clientID, operatorID) }, 0},
+		"a member in a later epoch": {func(h *harness) { h.e.Epoch.Config.Epoch++; h.stateLoad(150, 6) }, 0},
+		"a member much later":       {func(h *harness) { h.wait(opinionFor + 1); h.stateLoad(150, 6) }, 0},
+		"a member after a restart":  {func(h *harness) { h.State = Load(h.e, h.genesis); h.stateLoad(150, 6) }, 150},
+	} {
+		h := founded(t, 1)
+		h.stateLoad(100, 4)
+		h.stateLoad(200, 5)
+		x.third(h)
+		h.expect(h.Report.Total.Load == x.want && (h.Report.Number == 0) == (x.want == 0), "I18: %s: %+v, want a load of %d", name, h.Report, x.want)
+	}
+}
+
+func TestReportsEndWithTheirClusterAndNeedProtocol3(t *testing.T) {
+	h := founded(t, 1)
+	h.stateLoad(100, 4, 5, 6)
+	restored := h.reborn(otherCluster)
+	restored.runSlot(func() {})
+	h.expect(h.Report.Number == 1 && Load(restored.e, h.genesis).Report.Number == 0, "a restored group has kept its report")
+
+	old := foundedAt(t, 1, protocol.V2)
+	old.stateLoad(100, 4, 5, 6)
+	_, stored := old.e.Control.Get([]byte{rowSurvey})
+	old.expect(!stored && old.Report.Number == 0, "protocol 2 takes statements on load")
+}
