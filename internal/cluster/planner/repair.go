@@ -34,8 +34,10 @@ func (c *cluster) repairGroups() {
 	}
 }
 
-// mustLose reports whether a wanted member has to be replaced.
-func (g *group) mustLose(n *node) bool { return !n.active() || !n.up() && !g.seated(n) || n == g.late }
+// mustLose reports whether a wanted member has to be replaced. A learner with a full disk fetches nothing.
+func (g *group) mustLose(n *node) bool {
+	return !n.active() || (!n.up() || n.full()) && !g.seated(n) || n == g.late
+}
 
 // choose returns up to size members, with as few changes as possible. A member
 // that should leave stays while no node can replace it.

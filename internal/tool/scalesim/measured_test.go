@@ -149,6 +149,25 @@ func TestSmallDiskGetsNoSeatThatWouldFillIt(t *testing.T) {
 	}
 }
 
+func TestLearnerWhoseDiskFillsIsDropped(t *testing.T) {
+	c := filled(t, 8, keyspaces(1, 128, equal))
+	settle(t, c)
+	must(t, c.Add(1))
+	awaited := func() bool {
+		_, err := c.Plan()
+		must(t, err)
+		return slices.ContainsFunc(c.LiveGroups(), func(g *directory.Group) bool { return slices.Contains(g.Want, 8) && !slices.Contains(g.Seats.Nodes, 8) })
+	}
+	if !awaited() {
+		t.Fatal("the new node is no learner")
+	}
+	c.Edit(func(d *directory.Directory) { d.SetDisk(8, directory.Disk{Level: directory.Full}) })
+	if awaited() {
+		t.Error("a group waits for a learner that has no room")
+	}
+	settle(t, c)
+}
+
 func TestPlacedAndIndivisibleKeyspacesStay(t *testing.T) {
 	name := []byte("placed")
 	c := filled(t, 12, []Keyspace{{directory.Position(name), directory.Usage{Bytes: 50 << 30}}})

@@ -157,7 +157,12 @@ func smallDisks(w *world) {
 		w.sleep(second / 4)
 		return !slices.ContainsFunc(puts, func(o *operation) bool { return o.refused })
 	}
-	for range 24 {
+	// The small disks fill one after another, and each may refuse writes until its replicas have left.
+	atRisk := func(g *directory.Group) bool {
+		return len(slices.DeleteFunc(slices.Clone(g.Seats.Nodes), func(id int) bool { return w.nodes[id].disk == 0 })) >= g.Seats.Size().Weak()
+	}
+	for round := 0; round < 24 || slices.ContainsFunc(w.truth.dir.LiveGroups(), atRisk); round++ {
+		w.require(round < 100, "balance: full disks keep their replicas")
 		write()
 	}
 	w.settle()
