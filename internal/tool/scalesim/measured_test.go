@@ -28,6 +28,9 @@ func settle(t *testing.T, c *Cluster) {
 	if !planner.Settled(c.Snapshot) || !planner.Settled(c.WithLoads(nil)) {
 		t.Fatalf("the cluster is not settled: %s", planner.Verdict(c.Snapshot, c.Now))
 	}
+	if c.Balance != nil && c.Balance.LoadSince != 0 {
+		t.Fatal("load calls for no move, and yet the next burst would cause one at once")
+	}
 }
 
 func filled(t *testing.T, nodes int, data []Keyspace) *Cluster {

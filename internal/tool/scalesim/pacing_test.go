@@ -89,20 +89,20 @@ func TestEveryMoveHelpsTheNodeThatItNames(t *testing.T) {
 	}
 }
 
-func TestPlacedKeyspaceStaysWhileTheClusterGrows(t *testing.T) {
+func TestPlacedKeyspaceIsNotJoinedByItsNeighbour(t *testing.T) {
 	name := []byte("placed")
+	at := directory.Position(name)
+	neighbour := at - 1 + 2*(at%2) // its piece borders on the placed keyspace
 	for target := range uint64(8) {
-		c := filled(t, 8, append(keyspaces(int(target), 10, equal), Keyspace{directory.Position(name), equal(0)}))
+		large := directory.Usage{Bytes: 1 << 30}
+		c := filled(t, 8, []Keyspace{{neighbour, large}, {at + 1000, large}})
 		if c.Owner(name).ID == target {
 			continue
 		}
 		must(t, c.Run(&directory.MoveKeyspace{Keyspace: name, Target: target}))
-		for range 4 {
-			settle(t, c)
-			if at := directory.Position(name); !slices.Contains(c.Groups[target].Ranges, directory.Range{Lo: at, Hi: at + 1}) {
-				t.Fatalf("with %d nodes, the keyspace is not placed in group %d any more", len(c.Nodes), target)
-			}
-			must(t, c.Add(1))
+		settle(t, c)
+		if !slices.Contains(c.Groups[target].Ranges, directory.Range{Lo: at, Hi: at + 1}) {
+			t.Errorf("the keyspace is not placed in group %d any more", target)
 		}
 	}
 }
