@@ -113,7 +113,7 @@ var Mutants = []Mutant{
 		Invariants: []string{"D2", "halt"}},
 	{Name: "an executed number executes again", File: "host/internal/exec/execute.go",
 		Old: "case verdictDone: // executed before, this number or this very request: skipped\n\t\treturn", New: "case verdictDone:",
-		Invariants: []string{"I3"}, Hunt: Hunt{Runs: 1500}},
+		Invariants: []string{"I3"}, Directed: "./host/internal/exec TestRepeatedInABatch"},
 	{Name: "the request timer never fires", File: "pbft/monitor.go",
 		Old: "if idle >= m.timeout+min(b.work, maxWork*m.p.ViewTimeout) ||", New: "if idle >= m.timeout && false ||",
 		Invariants: []string{"I9"}, Hunt: Hunt{Byzantine: "mute", Primary: true}},
