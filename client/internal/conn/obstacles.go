@@ -47,7 +47,7 @@ func (o *obstacles) explain(e *Error, size quorum.Size, direct bool) {
 	switch weak := size.Weak(); {
 	case full >= weak:
 		e.Cause = DisksFull
-		e.Next = "free disk space, or delete keys and compact; see `tagma status`, and try again if it shows replicas moving to nodes with room"
+		e.Next = "free disk space, or delete keys and compact; see `tagma status`, which shows whether nodes with room are taking over"
 	case o.explainPlacement(e, size):
 	case refused >= weak && !o.sessionOpen && direct:
 		e.Cause = fmt.Sprintf("%d replicas refuse to open a session, as they do if this computer's clock is ahead of theirs", refused)
