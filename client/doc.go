@@ -32,8 +32,9 @@
 //
 // A [Client] works in one keyspace and reconnects by itself. Share it between
 // goroutines: concurrent operations are batched into one signed request, with a
-// linger of at most 25 ms. A single caller is never delayed. An operation ends at
-// its context's deadline or, if there is none, after [Options].Timeout.
+// linger of at most 25 ms. A single caller is delayed only right after a burst of
+// concurrent calls. An operation ends at its context's deadline or, if there is none,
+// after [Options].Timeout.
 //
 // The client finds the group that owns its keyspace and follows it when it moves.
 // [Client.Keyspace] returns a client of another keyspace on the same connections.

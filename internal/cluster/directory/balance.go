@@ -24,7 +24,7 @@ const (
 )
 
 func (t *policyTail) balanceFloor() numericSetting {
-	return numericSetting{BalanceFloorName, "bytes that each group's share of the hash space counts as; less data moves nothing", &t.BalanceFloor, sizeUnits, minFloorBytes, maxFloorBytes}
+	return numericSetting{BalanceFloorName, "data per group below which rebalancing mostly follows hash space instead of bytes", &t.BalanceFloor, sizeUnits, minFloorBytes, maxFloorBytes}
 }
 
 // Floor returns what an equal share of the hash space counts as, beside what it holds.
