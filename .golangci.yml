@@ -27,6 +27,7 @@ linters:
             - ${config-path}/host/**
             - ${config-path}/internal/base/codec/**
             - ${config-path}/internal/base/flow/**
+            - ${config-path}/internal/base/shard/**
             - ${config-path}/internal/cluster/control/**
             - ${config-path}/internal/cluster/directory/**
             - ${config-path}/internal/cluster/group/**

@@ -107,7 +107,8 @@ func (s *store) judge(op Op) (Op, Code) {
 	}
 	access, ok := op.(Access)
 	_, limits := op.(GetLimits)
-	open := limits || ok && access.Do.open()
+	_, header := op.(GetShard)
+	open := limits || header || ok && access.Do.open()
 	switch {
 	case !s.enabled || open && name == "":
 		return op, CodeOK

@@ -44,7 +44,12 @@ const (
 	CodeTooManyRules    Code = 32 // names above MaxName, users or roles above 4,096, too many roles of a user, or permissions
 	CodeOldRevision     Code = 33 // a Replay of what the keyspace has passed
 
-	codes = 34
+	CodeSplit      Code = 34 // the shard has split and did nothing; the Reply is a ShardReply
+	CodeNoShard    Code = 35 // an InShard in a keyspace without a shard header
+	CodeForeignKey Code = 36 // a key of another shard
+	CodeWrongShard Code = 37 // an InitShard whose header is not the keyspace's
+
+	codes = 38
 )
 
 // texts are for people; gateways that imitate etcd have texts of their own.
@@ -84,6 +89,11 @@ var texts = [codes]string{
 	CodeNeedsRoot:       "kv: root cannot be removed while authentication is enabled, and a permission needs a non-empty key range",
 	CodeOldRevision:     "kv: the keyspace has reached this revision already",
 	CodeTooManyRules:    "kv: a name is longer than 128 bytes, or there are too many users, roles or permissions",
+
+	CodeSplit:      "kv: the keyspace is a shard of a table, and has split",
+	CodeNoShard:    "kv: the keyspace is not a shard of a growing table",
+	CodeForeignKey: "kv: the key belongs to another shard of the table",
+	CodeWrongShard: "kv: the shard header does not match the keyspace",
 }
 
 // Error is the code's text in English.

@@ -34,9 +34,7 @@ func (op Drop) encode(w *wire.Writer) {
 }
 
 func (d *decoder) drop() Op {
-	if d.callProtocol != 0 && d.callProtocol < 3 {
-		d.Fail()
-	}
+	d.needsProtocol3()
 	return Drop{Revision: d.I64(), Lock: d.Bool()}
 }
 
@@ -59,7 +57,7 @@ func (s *store) drop(op Drop) (Reply, Code) {
 		return nil, CodeMalformed
 	}
 	if rows.DeleteKeyspace(); op.Lock {
-		s.rules, s.enabled = lockedRules, true
+		s.rules, s.enabled, s.shard = lockedRules, true, notAShard
 	}
 	return TxnReply{Succeeded: true}, CodeOK
 }

@@ -75,7 +75,7 @@ var _ machine.Saver = Machine{}
 func (Machine) Grows(b []byte) bool {
 	return anyOf(b, func(o Op) bool {
 		switch o := o.(type) {
-		case Put, Grant, Replay, ShareLogin:
+		case Put, Grant, Replay, ShareLogin, InitShard:
 			return true
 		case Access:
 			return o.Do == UserAdd || o.Do == UserGrant || o.Do == RoleAdd || o.Do == RoleGrant
@@ -115,9 +115,7 @@ func anyOf(b []byte, is func(Op) bool) bool {
 
 // contains looks at an operation, whoever it is for, and at all that a transaction holds.
 func contains(op Op, is func(Op) bool) bool {
-	if as, ok := op.(As); ok {
-		op = as.Op
-	}
+	op = bare(op)
 	txn, ok := op.(Txn)
 	if !ok {
 		return is(op)
@@ -131,7 +129,7 @@ func contains(op Op, is func(Op) bool) bool {
 func ReadOnly(op Op) bool {
 	return !contains(op, func(o Op) bool {
 		switch o := o.(type) {
-		case Range, Changes, KeyChanges, LeaseKeys, GetLimits:
+		case Range, Changes, KeyChanges, LeaseKeys, GetLimits, GetShard:
 			return false
 		case Access:
 			return !o.Do.asks()
@@ -140,8 +138,19 @@ func ReadOnly(op Op) bool {
 	})
 }
 
-// run does what the rules allow.
+// run does what the shard header and the rules allow.
 func (s *store) run(op Op) (Reply, Code) {
+	switch op, code := s.enterShard(op); code {
+	case CodeOK:
+		return s.runAllowed(op)
+	case CodeSplit:
+		return s.shardReply(), code
+	default:
+		return nil, code
+	}
+}
+
+func (s *store) runAllowed(op Op) (Reply, Code) {
 	if s.protocol < 2 && contains(op, isSweep) {
 		return nil, CodeMalformed
 	}
@@ -179,6 +188,10 @@ func (s *store) run(op Op) (Reply, Code) {
 		return s.leaseKeys(op, pageItems), CodeOK
 	case GetLimits:
 		return LimitsAt(s.protocol, s.limits), CodeOK
+	case GetShard:
+		return s.shardReply(), CodeOK
+	case InitShard:
+		return s.initShard(op)
 	case Range:
 		if s.whole = true; s.protocol >= 2 && op.Part && op.Revision <= 0 {
 			s.room = firstPartBytes
@@ -188,23 +201,27 @@ func (s *store) run(op Op) (Reply, Code) {
 	case Skip:
 		return s.runSkip(op)
 	case Txn:
-		s.left = max(maxTxnRows, rowsPerOp*LimitsAt(s.protocol, s.limits).TxnOps)
-		p := &path{}
-		s.choose(op, p)
-		if len(p.ops) > MaxTxnOps {
-			s.room /= 2 // each reply may also name a key to go on with
-		}
-		p.replies = make([]Reply, len(p.ops))
-		if code := s.apply(p.ops, p.replies); code != CodeOK {
-			return nil, code
-		}
-		return p.reply(op), CodeOK
+		return s.txn(op)
 	}
 	var replies [1]Reply
 	if code := s.apply([]Op{op}, replies[:]); code != CodeOK {
 		return nil, code
 	}
 	return replies[0], CodeOK
+}
+
+func (s *store) txn(op Txn) (Reply, Code) {
+	s.left = max(maxTxnRows, rowsPerOp*LimitsAt(s.protocol, s.limits).TxnOps)
+	p := &path{}
+	s.choose(op, p)
+	if len(p.ops) > MaxTxnOps {
+		s.room /= 2 // each reply may also name a key to go on with
+	}
+	p.replies = make([]Reply, len(p.ops))
+	if code := s.apply(p.ops, p.replies); code != CodeOK {
+		return nil, code
+	}
+	return p.reply(op), CodeOK
 }
 
 // path is what a transaction does, with those within it, in order.

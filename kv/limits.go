@@ -69,6 +69,9 @@ func decodeCall(rows machine.Rows, call machine.Call) (Op, error) {
 
 // allowsSize reports whether an operation whose encoding has size bytes is small enough.
 func (l Limits) allowsSize(op Op, size int) bool {
+	if in, ok := op.(InShard); ok {
+		op, size = in.Op, size-inShardBytes
+	}
 	if as, ok := op.(As); ok && l.Protocol >= 2 {
 		size -= 1 + len(as.Salt) + 4 + len(as.User)
 	}

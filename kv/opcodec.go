@@ -182,10 +182,7 @@ func (d *decoder) decode(b []byte) (Op, error) {
 const replayRoom = 8 << 10
 
 func isReplay(op Op) bool {
-	if as, ok := op.(As); ok {
-		op = as.Op
-	}
-	_, ok := op.(Replay)
+	_, ok := bare(op).(Replay)
 	return ok
 }
 
@@ -215,6 +212,14 @@ func (d *decoder) refuse(c Code) {
 
 func (d *decoder) op() Op {
 	code := d.U8()
+	if code == opInShard {
+		return d.inShard()
+	}
+	return d.forUser(code)
+}
+
+// forUser reads an operation that may be an As.
+func (d *decoder) forUser(code uint8) Op {
 	if code == opAs || code == opAsOf {
 		return d.as(code == opAsOf)
 	}
@@ -234,6 +239,8 @@ func (d *decoder) opOf(code uint8) Op {
 		return Sweep{Defragment: d.Bool()}
 	case opDrop:
 		return d.drop()
+	case opInitShard, opGetShard:
+		return d.shardOp(code)
 	case opGrant:
 		return Grant{ID: d.I64(), TTL: d.I64()}
 	case opRevoke:

@@ -13,14 +13,16 @@ const (
 var _ machine.ProofGuard = Machine{}
 
 // MayProve implements machine.ProofGuard. It allows the ranges and read-only transactions
-// that the access rules allow. Other reads look at rows that they do not return, such as
+// that the access rules allow, and GetShard. Other reads look at rows that they do not return, such as
 // other users' credentials. The refusal is an encoded Result.
 func (Machine) MayProve(rows machine.Rows, call machine.Call) (refusal []byte, ok bool) {
 	code := CodeMalformed
 	notRange := func(op Op) bool { _, isRange := op.(Range); return !isRange }
-	if op, err := decodeCall(rows, call); err == nil && !contains(op, notRange) {
+	if op, err := decodeCall(rows, call); err == nil && (op == GetShard{} || !contains(op, notRange)) {
 		s := newStore(rows, readHead(rows), call)
-		_, code = s.judge(op)
+		if op, code = s.enterShard(op); code == CodeOK {
+			_, code = s.judge(op)
+		}
 	}
 	if code == CodeOK {
 		return nil, true

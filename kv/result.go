@@ -3,6 +3,7 @@ package kv
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -29,7 +30,7 @@ type Result struct {
 	Code      Code
 	Revision  int64 // of the store, after the operation
 	Compacted int64 // with CodeCompacted: the lowest revision that can be read, else 0
-	Reply     Reply // with CodeOK, else nil
+	Reply     Reply // with CodeOK or CodeSplit, else nil
 }
 
 // Reply is what an operation that is done has to say: PutReply, RangeReply,
@@ -120,6 +121,9 @@ func (r Result) Encode() []byte {
 		r.Reply.encode(&w)
 	case CodeCompacted:
 		w.I64(r.Compacted)
+	case CodeSplit:
+		pointer, _ := r.Reply.(ShardReply)
+		w.Bytes(pointer.Header)
 	}
 	return w.B
 }
@@ -201,6 +205,8 @@ func DecodeResult(b []byte) (Result, error) {
 		res.Reply = d.reply()
 	case CodeCompacted:
 		res.Compacted = d.I64()
+	case CodeSplit:
+		res.Reply = ShardReply{Header: d.Bytes(shard.MaxHeader)}
 	}
 	if err := d.Done(); err != nil {
 		return Result{}, err
@@ -217,6 +223,8 @@ func (d *decoder) reply() Reply {
 		return CompactReply{}
 	case opSweep:
 		return SweepReply{Done: d.Bool()}
+	case opGetShard:
+		return ShardReply{Header: d.Bytes(shard.MaxHeader)}
 	case opGrant:
 		return d.leaseReply()
 	case opLeases:

@@ -23,7 +23,7 @@ import (
 // a tombstone. So the sweep need not look for it.
 //
 // Leases have rows of their own (lease.go), and so have access rules (users.go) and a
-// large sweep (keypass.go).
+// large sweep (keypass.go). A shard of a table has a header (shard.go).
 const (
 	tagHead    = 1
 	tagVersion = 2
@@ -185,6 +185,7 @@ type head struct {
 	swept     position
 	rules     int64 // changes of the access rules
 	enabled   bool  // they are in force
+	shard     shardState
 }
 
 // position is where the sweep goes on: changes before it have been swept.
@@ -203,7 +204,7 @@ func readHead(rows machine.Rows) head {
 	r := wire.NewReader(value)
 	h := head{revision: r.I64(), compacted: r.I64(), swept: position{r.I64(), r.U32()}}
 	if r.Left() > 0 {
-		h.rules, h.enabled = r.I64(), r.Bool()
+		h.loadRules(r.I64(), r.Bool())
 	}
 	if r.Done() != nil {
 		panic("kv: the head row is damaged")
@@ -219,9 +220,9 @@ func (h head) appendTo(b []byte) []byte {
 	w.I64(h.compacted)
 	w.I64(h.swept.revision)
 	w.U32(h.swept.sub)
-	if h.rules > 0 {
-		w.I64(h.rules)
-		w.Bool(h.enabled)
+	if rules, enabled := h.storedRules(); rules > 0 {
+		w.I64(rules)
+		w.Bool(enabled)
 	}
 	return w.B
 }

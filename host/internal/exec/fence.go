@@ -62,7 +62,7 @@ func (c *controlled) pays(q *pbft.Request) (grows bool) {
 	}
 	grows = c.x.Rules().billsReadOnly && c.readOnlyClient(q.Client)
 	m, ok := c.x.Machine.(machine.Saver)
-	q.Each(func(op []byte) { grows = grows || !ok || m.Grows(op) })
+	q.Each(func(op []byte) { grows = grows || !ok || m.Grows(op) && known(m, c.x.Protocol(), op) })
 	return grows
 }
 

@@ -42,10 +42,17 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 	if !ok {
 		return executeUnlessGrows(m, rows, call)
 	}
-	if saver.Grows(call.Op) {
+	if saver.Grows(call.Op) && known(m, call.Protocol, call.Op) {
 		return nil, pbft.OverQuota
 	}
 	return m.Execute(rows, call), pbft.Done
+}
+
+// known reports whether an operation exists in a protocol version. One that does not is
+// malformed, as it is for the replicas of that version's release.
+func known(m machine.Machine, protocol int, op []byte) bool {
+	versioned, ok := m.(interface{ FirstProtocol(op []byte) int })
+	return !ok || protocol >= 3 || versioned.FirstProtocol(op) <= max(protocol, 1)
 }
 
 // executeUnlessGrows exempts the deletions of a machine that cannot point them out:

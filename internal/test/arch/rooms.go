@@ -12,7 +12,7 @@ import (
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
 	{"wire", "internal/base/flow", "internal/base/input", "quorum", "internal/base/monitorhttp", "internal/base/spool", "internal/tool/netns", "internal/tool/launch"},
-	{"machine", "internal/base/codec", "internal/state/shape", "internal/base/memory"},
+	{"machine", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/base/memory"},
 	{"auth", "merkle", "internal/state/rowstore"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/cluster/protocol", "internal/base/edverify", "internal/state/packed"},
 	{"internal/base/advice", "internal/cluster/directory", "internal/state/engine"},
