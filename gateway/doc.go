@@ -24,6 +24,8 @@
 // Options.MaxMemory. Above half of it the gateway refuses the calls of the connections that hold
 // the most, and above all of it closes them.
 //
+// [NewSet] serves several keyspaces from one process, each on its own address, within one such budget.
+//
 // Departures from etcd stand in docs/reference/etcd-compatibility.md. Sources: etcd's
 // server/etcdserver/api/v3rpc and api/v3 (v3.7) for texts and order of checks.
 package gateway

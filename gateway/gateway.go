@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	election "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	lock "go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
@@ -80,8 +81,12 @@ type Gateway struct {
 	leader  *leaderMonitor
 	vitals  *vitals
 
-	admission *admission
-	logins    *fairQueue
+	process   *process
+	admission *admission // the process's
+	logins    *fairQueue // the process's
+
+	keyspace string               // its name in a Set, and otherwise empty
+	series   prometheus.Collector // the metrics of this keyspace
 
 	running context.Context // ends at Shutdown or Close
 	stop    context.CancelFunc
@@ -91,20 +96,25 @@ type Gateway struct {
 
 // New makes a gateway. Serve runs it.
 func New(o Options) (*Gateway, error) {
-	if o.MaxMemory < 0 || o.MaxConnections < 0 || o.MaxClientConnections < 0 {
-		return nil, errors.New("gateway: a memory or connection limit is negative; use 0 for the default")
+	p, err := newProcess(o)
+	if err != nil {
+		return nil, err
 	}
+	return p.newGateway(o, "")
+}
+
+func (p *process) newGateway(o Options, keyspace string) (*Gateway, error) {
 	if o.ProgressInterval = cmp.Or(o.ProgressInterval, progressEvery); o.ProgressInterval < MinProgressInterval {
 		return nil, errors.New("gateway: the progress interval is below 100 ms; use 0 for the default")
 	}
 	o.Client = o.Client.As("") // who calls says for whom
 	cfg := o.Client.Config()
-	g := &Gateway{o: o, members: members(o), users: newUsers(o), quorum: newQuorumMonitor(), logins: newFairQueue(loginsAtOnce, maxWaitingLogins)}
+	g := &Gateway{o: o, members: members(o), users: newUsers(o), quorum: newQuorumMonitor(),
+		process: p, admission: p.admission, logins: p.logins, keyspace: keyspace}
 	g.header.ClusterId = binary.BigEndian.Uint64(cfg.Cluster[:])
 	g.header.MemberId = memberID(o.Advertise)
 	g.header.RaftTerm = 1
-	g.ports, g.vitals, g.leader = newSplitter(o), newVitals(o.Client), newLeaderMonitor(g.members, g.header.MemberId, o.TLS)
-	g.admission = newAdmission(g.ports.connectionTable)
+	g.ports, g.vitals, g.leader = newSplitter(p.table), newVitals(o.Client), newLeaderMonitor(g.members, g.header.MemberId, o.TLS)
 	g.running, g.stop = context.WithCancel(context.Background())
 	g.grpc = grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxRequest), grpc.MaxSendMsgSize(1<<31-1), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeader),
@@ -127,6 +137,7 @@ func New(o Options) (*Gateway, error) {
 	election.RegisterElectionServer(services, &electionServer{g: g})
 	grpc_health_v1.RegisterHealthServer(services, health.NewServer())
 	reflection.Register(g.grpc)
+	g.series = g.newSeries()
 	var err error
 	g.http, err = g.newHTTP()
 	return g, err

@@ -18,10 +18,10 @@ type healthCheck struct {
 }
 
 // handleHealth adds /health, /livez, /readyz and the checks below the latter two.
-func (g *Gateway) handleHealth(mux *http.ServeMux) {
+func handleHealth(mux *http.ServeMux, health func(ctx context.Context, serializable, alarms bool) error) {
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
 		query := r.URL.Query()
-		err := g.health(r.Context(), query.Get("serializable") == "true", !slices.Contains(query["exclude"], pb.AlarmType_NOSPACE.String()))
+		err := health(r.Context(), query.Get("serializable") == "true", !slices.Contains(query["exclude"], pb.AlarmType_NOSPACE.String()))
 		if err != nil {
 			tell(w, http.StatusServiceUnavailable, map[string]string{"health": "false", "reason": err.Error()})
 			return
@@ -31,8 +31,8 @@ func (g *Gateway) handleHealth(mux *http.ServeMux) {
 	// A gateway stores no data and is never a learner, and a restart would not repair its reads.
 	handleChecks(mux, "/livez", healthCheck{name: "serializable_read"})
 	handleChecks(mux, "/readyz", healthCheck{name: "data_corruption"}, healthCheck{name: "non_learner"},
-		healthCheck{"serializable_read", func(ctx context.Context) error { return g.health(ctx, true, false) }},
-		healthCheck{"linearizable_read", func(ctx context.Context) error { return g.health(ctx, false, false) }})
+		healthCheck{"serializable_read", func(ctx context.Context) error { return health(ctx, true, false) }},
+		healthCheck{"linearizable_read", func(ctx context.Context) error { return health(ctx, false, false) }})
 }
 
 func handleChecks(mux *http.ServeMux, path string, checks ...healthCheck) {

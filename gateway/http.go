@@ -55,8 +55,8 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
 		tell(w, http.StatusOK, map[string]string{"etcdserver": version.Version, "etcdcluster": format, "storage": format})
 	})
-	mux.Handle("GET /metrics", g.metrics())
-	g.handleHealth(mux)
+	mux.Handle("GET /metrics", g.process.metrics(g.series))
+	handleHealth(mux, g.health)
 	handler := ownHost(literal(http.MaxBytesHandler(mux, 2*maxRequest)))
 	handler = http.NewCrossOriginProtection().Handler(handler)
 	return &http.Server{Handler: handler, ConnContext: withConnection, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader}, nil

@@ -8,28 +8,38 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// metrics are where those of an etcd are.
-func (g *Gateway) metrics() http.Handler {
+// newSeries returns the metrics of the gateway's keyspace.
+func (g *Gateway) newSeries() prometheus.Collector {
 	reads := func(how string, count func() uint64) prometheus.Collector {
 		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "tagma_gateway_reads_total",
 			Help: "Reads, by whether a quorum agreed at once or the read went through consensus.", ConstLabels: prometheus.Labels{"how": how},
 		}, func() float64 { return float64(count()) })
 	}
+	r := prometheus.NewRegistry()
+	r.MustRegister(clusterMetrics{g.vitals},
+		reads("agreed", func() uint64 { agreed, _ := g.o.Client.Reads(); return agreed }),
+		reads("ordered", func() uint64 { _, ordered := g.o.Client.Reads(); return ordered }))
+	g.rpcs.register(r, g.grpc)
+	if g.keyspace == "" {
+		return r
+	}
+	return prometheus.WrapCollectorWith(prometheus.Labels{"keyspace": g.keyspace}, r)
+}
+
+// metrics serves the process's metrics and those of some keyspaces, which it collects concurrently.
+func (p *process) metrics(keyspaces ...prometheus.Collector) http.Handler {
 	gauge := func(name, help string, count func() int) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(count()) })
 	}
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		reads("agreed", func() uint64 { agreed, _ := g.o.Client.Reads(); return agreed }),
-		reads("ordered", func() uint64 { _, ordered := g.o.Client.Reads(); return ordered }),
-		gauge("tagma_gateway_connections", "Open client connections.", g.ports.connections),
-		gauge("tagma_gateway_lying_replicas", "Replicas that contradicted f+1 others.", func() int { return len(g.o.Client.Suspects()) }))
+		gauge("tagma_gateway_connections", "Open client connections.", p.table.connections),
+		gauge("tagma_gateway_lying_replicas", "Replicas that contradicted f+1 others.", func() int { return len(p.client.Suspects()) }))
 	for l := range limits {
 		r.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "tagma_gateway_refused_total",
 			Help: "Calls and connections that were refused, by the limit that they met.", ConstLabels: prometheus.Labels{"limit": limitNames[l].label},
-		}, func() float64 { return float64(g.ports.refused[l].Load()) }))
+		}, func() float64 { return float64(p.table.refused[l].Load()) }))
 	}
-	r.MustRegister(clusterMetrics{g.vitals})
-	g.rpcs.register(r, g.grpc)
+	r.MustRegister(keyspaces...)
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})
 }

@@ -27,7 +27,7 @@ func (g *Gateway) ServeAll(listeners ...Listener) error {
 	defer cancel()
 	go g.quorum.run(ctx, g.o.Client)
 	go g.leader.run(ctx)
-	go g.ports.enforce(g.ports.over)
+	defer g.process.enforce()()
 	ended := make(chan error, 2+len(listeners))
 	go func() { ended <- g.grpc.Serve(g.ports.grpc) }()
 	go func() { ended <- g.http.Serve(g.ports.http) }()

@@ -47,8 +47,8 @@ func newQueue(s *splitter) *queue {
 	return q
 }
 
-func newSplitter(o Options) *splitter {
-	s := &splitter{connectionTable: newConnectionTable(o), over: make(chan struct{}), refusing: make(chan struct{}, maxRefusing)}
+func newSplitter(t *connectionTable) *splitter {
+	s := &splitter{connectionTable: t, over: make(chan struct{}), refusing: make(chan struct{}, maxRefusing)}
 	s.grpc, s.http = newQueue(s), newQueue(s)
 	return s
 }

@@ -1,0 +1,47 @@
+package gateway
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/tagma-db/tagma/client"
+)
+
+// process is what the gateways of a Set share: the limits on their clients, and the links
+// to the cluster. A gateway from New has its own.
+type process struct {
+	client    *client.Client
+	table     *connectionTable
+	admission *admission
+	logins    *fairQueue
+
+	mu      sync.Mutex
+	serving int           // gateways
+	idle    chan struct{} // closed when serving returns to 0
+}
+
+func newProcess(o Options) (*process, error) {
+	if o.MaxMemory < 0 || o.MaxConnections < 0 || o.MaxClientConnections < 0 {
+		return nil, errors.New("gateway: a memory or connection limit is negative; use 0 for the default")
+	}
+	table := newConnectionTable(o)
+	return &process{client: o.Client, table: table, admission: newAdmission(table), logins: newFairQueue(loginsAtOnce, maxWaitingLogins)}, nil
+}
+
+// enforce keeps the limits until every caller has called stop. One loop does so for
+// all gateways, because its ticks measure time.
+func (p *process) enforce() (stop func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.serving++; p.serving == 1 {
+		p.idle = make(chan struct{})
+		go p.table.enforce(p.idle)
+	}
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.serving--; p.serving == 0 {
+			close(p.idle)
+		}
+	}
+}
