@@ -127,6 +127,7 @@ func TestDemo(t *testing.T) {
 	if again := c.ok("", "dump", "--keyspace", "third"); again != dumped || len(dumped) != len(text) {
 		t.Errorf("dump, load, dump: %d, %d and %d bytes", len(text), len(dumped), len(again))
 	}
+	c.checkSeveralKeyspaces()
 	c.kill(0)
 	if got := c.ok("", "del", "greeting", "--timeout", "30s"); got != "1\n" {
 		t.Errorf("del: %q", got)

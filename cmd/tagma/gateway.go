@@ -20,19 +20,24 @@ func (a *app) gatewayCmd() *cobra.Command {
 	var compaction autoCompaction
 	cmd := &cobra.Command{
 		Use:   "gateway",
-		Short: "Serve etcd's v3 API for a keyspace",
+		Short: "Serve etcd's v3 API for one or more keyspaces",
 		Long: `Serve etcd's v3 API, gRPC and JSON on one port, returning only answers that enough
 replicas agree on. Applications trust their gateway, so run one on each application host.
 It listens on loopback by default. Any other address requires TLS, and either client
 certificates (--cacert) or a keyspace with authentication enabled. A compromised gateway
 could lie to all its clients. SIGTERM and Ctrl-C let the calls in flight finish first.
 
+With --serve, one process serves several keyspaces, each on its own addresses. They share
+the links to the cluster, the certificates and the limits. The keyspace of --keyspace is
+then served only if that flag or --listen is set.
+
 History uses disk space until it is compacted. With --auto-compaction-retention the
-gateway periodically compacts the whole keyspace. If authentication is enabled, that
+gateway periodically compacts each keyspace. If authentication is enabled, that
 needs --user with a user who has the root role.`,
 		Example: `  tagma gateway
   etcdctl --endpoints 127.0.0.1:2379 put greeting hello
   tagma gateway --dir /etc/tagma/client --keyspace registry --listen 127.0.0.1:12379
+  tagma gateway --serve k8s=127.0.0.1:2379 --serve k8s-events=127.0.0.1:2479
   tagma gateway --listen http://127.0.0.1:2379,unix:///run/tagma/etcd.sock
   tagma gateway --listen 10.0.0.7:2379 --cert gateway.pem --cert-key gateway.key --cacert clients.pem
   tagma gateway --auto-compaction-retention 24h
@@ -41,6 +46,10 @@ needs --user with a user who has the root role.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := compaction.resolve(); err != nil {
 				return err
+			}
+			o.Keyspace = a.keyspace
+			if len(o.Serve) > 0 && !cmd.Flags().Changed("listen") && !cmd.Flags().Changed("keyspace") {
+				o.Listen = ""
 			}
 			collectLess()
 			return a.serveGateway(cmd.Context(), o, compaction, logs)
@@ -52,9 +61,10 @@ needs --user with a user who has the root role.`,
 	logs.bind(f)
 	f.Var(&listFlag{text: &o.Metrics}, "metrics", "`addresses` for metrics and health checks only, as for --listen but without TLS or authentication; may be remote")
 	f.Var(&listFlag{text: &o.Listen}, "listen", "`addresses` to listen on: HOST:PORT, or http, https, unix or unixs URLs; separate by commas or repeat; port 0 picks a free port")
+	f.StringArrayVar(&o.Serve, "serve", nil, "`KEYSPACE=ADDRESSES` to serve, with addresses as for --listen; may be repeated")
 	f.DurationVar(&o.Gateway.ProgressInterval, "watch-progress-notify-interval", 10*time.Second, "`interval` of progress notifications for idle watchers; etcd's default is 10m")
 	compaction.addFlags(cmd)
-	f.StringArrayVar(&o.Advertise, "advertise", nil, "client `URL` of this gateway (default: the listen address); repeat to list the keyspace's other gateways")
+	f.StringArrayVar(&o.Advertise, "advertise", nil, "client `URL` of this gateway (default: the listen address); repeat to list the keyspace's other gateways; KEYSPACE=URL with --serve")
 	f.StringVar(&o.Cert, "cert", "", "TLS certificate `file`; reloaded for each connection")
 	f.StringVar(&o.Key, "cert-key", "", "private key `file` of --cert")
 	f.StringVar(&o.CACert, "cacert", "", "CA `file` for verifying client certificates")
@@ -79,15 +89,19 @@ func (a *app) serveGateway(ctx context.Context, o frontend.Options, compaction a
 		if err != nil {
 			return err
 		}
-		if logs.format == "json" {
-			log.Info("serving etcd's API", "keyspace", a.keyspace, "address", s.Addresses())
-		} else { // scripts read the port from this line
-			_, _ = fmt.Fprintf(a.err, "serving etcd's API for keyspace %q at %s; Ctrl-C stops\n", a.keyspace, s.Addresses())
+		for keyspace, addresses := range s.Keyspaces {
+			if logs.format == "json" {
+				log.Info("serving etcd's API", "keyspace", keyspace, "address", addresses)
+			} else { // scripts read the port from this line
+				_, _ = fmt.Fprintf(a.err, "serving etcd's API for keyspace %q at %s; Ctrl-C stops\n", keyspace, addresses)
+			}
+			go compaction.run(ctx, c.Keyspace(keyspace).As(a.user), func(err error) {
+				log.Error("auto-compaction failed: "+err.Error(), "keyspace", keyspace)
+			})
 		}
 		if !o.Local() {
 			log.Warn("this gateway serves other hosts and could lie to all of them if compromised; one gateway per host is safer")
 		}
-		go compaction.run(ctx, c, func(err error) { log.Error("auto-compaction failed: " + err.Error()) })
 		return s.Run(ctx, log, a.timeout+time.Second)
 	})
 }

@@ -1,5 +1,5 @@
 // Package frontend runs a gateway as `tagma gateway` and `tagma demo` do: it opens the
-// listen addresses, loads the certificates, serves metrics and drains on shutdown.
+// addresses of its keyspaces, loads the certificates, serves metrics and drains on shutdown.
 //
 // A gateway acts with its own client key, and its clients cannot verify its answers. So
 // [Open] refuses to serve other hosts without TLS, and without either client certificates

@@ -44,7 +44,7 @@ func parseEndpoints(flag, list string) (all []endpoint, err error) {
 		default:
 			return nil, advice.Usage(next, "%s %q has an unknown scheme", flag, item)
 		}
-		if !slices.Contains(all, e) || strings.HasSuffix(e.address, ":0") { // each port 0 is another port
+		if !slices.Contains(all, e) || e.anyPort() {
 			all = append(all, e)
 		}
 	}
@@ -52,6 +52,14 @@ func parseEndpoints(flag, list string) (all []endpoint, err error) {
 }
 
 func (e endpoint) socket() bool { return strings.HasPrefix(e.scheme, "unix") }
+
+// anyPort reports whether the system picks the port, which is another one each time.
+func (e endpoint) anyPort() bool { return strings.HasSuffix(e.address, ":0") }
+
+// collides reports whether two endpoints name the same port or socket.
+func (e endpoint) collides(other endpoint) bool {
+	return e.address == other.address && e.socket() == other.socket() && !e.anyPort()
+}
 
 // local reports whether only this host can connect.
 func (e endpoint) local() bool {

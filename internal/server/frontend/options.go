@@ -3,6 +3,7 @@ package frontend
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"slices"
 	"strings"
 
@@ -19,25 +20,31 @@ const DefaultListen = "127.0.0.1:2379"
 
 // Options say where a gateway listens, and how it treats its clients.
 type Options struct {
-	Listen, Metrics   string          // comma-separated addresses; Metrics may be empty
+	Keyspace          string          // the name of the client's keyspace; needed only with Serve
+	Listen, Metrics   string          // comma-separated addresses; Metrics may be empty, and Listen with Serve
+	Serve             []string        // further keyspaces, each as KEYSPACE=ADDRESSES
 	Cert, Key, CACert string          // files
-	Advertise         []string        // client URLs, this gateway's first
+	Advertise         []string        // client URLs, this gateway's first; KEYSPACE=URL for those of Serve
 	MaxMemory         string          // a size such as 1GiB; empty for the default
 	Gateway           gateway.Options // Open sets its client, TLS and URLs
 }
 
-// checkAccess refuses to serve other hosts that need neither a certificate nor a password.
-func (o *Options) checkAccess(ctx context.Context, c *client.Client) error {
-	if o.Gateway.ClientCertAuth && o.CACert == "" {
-		return advice.Usage("add --cacert, --cert and --cert-key", "--client-cert-auth needs a CA to verify client certificates")
-	}
-	if o.Local() || o.CACert != "" || o.Cert == "" || o.Key == "" {
+// checkAccess refuses to serve other hosts that need neither a certificate nor a password. With
+// Serve it also refuses a keyspace that the key may not use, unless the cluster does not answer.
+func (o *Options) checkAccess(ctx context.Context, c *client.Client, s site) error {
+	needsAuth := !allLocal(s.endpoints) && o.CACert == "" && o.Cert != "" && o.Key != ""
+	if len(o.Serve) > 0 {
+		c = c.Keyspace(s.keyspace)
+	} else if !needsAuth {
 		return nil
 	}
 	result, err := c.As("").Execute(ctx, kv.Access{Do: kv.AccessStatus})
+	if !needsAuth && !errors.Is(err, client.ErrDenied) {
+		return nil
+	}
 	if rules, _ := result.Reply.(kv.AccessReply); err == nil && !rules.Enabled {
 		return advice.Usage("run `tagma auth enable` first, or require client certificates with --cacert",
-			"--listen %s: authentication is disabled, so anyone who can connect would have full access", o.Listen)
+			"%s: authentication is disabled, so anyone who can connect would have full access", s.given)
 	}
 	return err
 }
@@ -45,6 +52,9 @@ func (o *Options) checkAccess(ctx context.Context, c *client.Client) error {
 // limits returns the options that the flags set, after checking the limits.
 func (o *Options) limits() (g gateway.Options, err error) {
 	g = o.Gateway
+	if g.ClientCertAuth && o.CACert == "" {
+		return g, advice.Usage("add --cacert, --cert and --cert-key", "--client-cert-auth needs a CA to verify client certificates")
+	}
 	if g.MaxConnections < 0 || g.MaxClientConnections < 0 {
 		return g, advice.Usage("give a positive number", "--max-connections and --max-client-connections cannot be negative")
 	}
@@ -61,37 +71,59 @@ func (o *Options) limits() (g gateway.Options, err error) {
 
 // Local reports whether only this host can connect. It leaves invalid addresses to endpoints.
 func (o *Options) Local() bool {
-	all, _ := parseEndpoints("--listen", o.Listen)
+	all, _ := parseEndpoints(o.addresses())
+	return allLocal(all)
+}
+
+func allLocal(all []endpoint) bool {
 	return !slices.ContainsFunc(all, func(e endpoint) bool { return !e.local() })
+}
+
+// addresses lists those of all keyspaces, and says what errors call them.
+func (o *Options) addresses() (flag, list string) {
+	if len(o.Serve) == 0 {
+		return "--listen", o.Listen
+	}
+	flag, list = "--serve", o.Listen
+	if o.Listen != "" {
+		flag = "--listen or --serve"
+	}
+	for _, text := range o.Serve {
+		_, addresses, _ := strings.Cut(text, "=")
+		list += "," + addresses
+	}
+	return flag, strings.TrimPrefix(list, ",")
 }
 
 func (o *Options) hasCertificate() bool { return o.Cert != "" || o.Key != "" || o.CACert != "" }
 
-// endpoints checks --listen against the TLS flags, and reports whether any address uses TLS.
+// endpoints checks the addresses against the TLS flags, and reports whether any address uses TLS.
 func (o *Options) endpoints() (all []endpoint, secure bool, err error) {
-	if all, err = parseEndpoints("--listen", o.Listen); err != nil {
+	flag, list := o.addresses()
+	if all, err = parseEndpoints(flag, list); err != nil {
 		return nil, false, err
 	}
 	for _, e := range all {
 		if e.scheme == "http" && !e.local() {
 			return nil, false, advice.Usage("use https:// with --cert and --cert-key, or listen on 127.0.0.1: one gateway per host",
-				"--listen http://%s: others could use this gateway's key, and it could lie to them", e.address)
+				"%s http://%s: others could use this gateway's key, and it could lie to them", flag, e.address)
 		}
 		secure = secure || e.secure(o.hasCertificate())
 	}
 	if o.hasCertificate() && !secure {
-		return nil, false, advice.Usage("use https:// or unixs://, or omit the certificates", "--listen %s is without TLS, and certificates are given", o.Listen)
+		return nil, false, advice.Usage("use https:// or unixs://, or omit the certificates", "%s %s is without TLS, and certificates are given", flag, list)
 	}
 	return all, secure, nil
 }
 
 // secure reads the certificates, and returns the name by which clients call the gateway.
 func (o *Options) secure() (conf *tls.Config, name string, err error) {
+	flag, list := o.addresses()
 	if (o.Cert == "" || o.Key == "") && o.Local() {
-		return nil, "", advice.Usage("give --cert and --cert-key", "--listen %s: TLS needs a certificate and its key", o.Listen)
+		return nil, "", advice.Usage("give --cert and --cert-key", "%s %s: TLS needs a certificate and its key", flag, list)
 	} else if o.Cert == "" || o.Key == "" {
 		return nil, "", advice.Usage("give --cert and --cert-key, with --cacert to require client certificates, or none of them and listen on 127.0.0.1: one gateway per host",
-			"--listen %s: others could use this gateway's key, and it could lie to them", o.Listen)
+			"%s %s: others could use this gateway's key, and it could lie to them", flag, list)
 	}
 	pair, err := files.ReadKeyPair(o.Cert, o.Key)
 	if err != nil {

@@ -1,10 +1,13 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
@@ -13,29 +16,29 @@ import (
 	"github.com/tagma-db/tagma/internal/base/monitorhttp"
 )
 
-// Server is a gateway whose addresses are open.
+// Server is a gateway process whose addresses are open.
 type Server struct {
-	client            *client.Client
-	gateway           *gateway.Gateway
-	clients, monitors listeners
+	client   *client.Client
+	sites    []site
+	gateways gateway.Set // in the order of sites
+	monitors listeners
 }
 
 // Open checks the options and binds their addresses. The caller then calls Run or Start.
 func Open(ctx context.Context, c *client.Client, o Options) (*Server, error) {
-	if err := o.checkAccess(ctx, c); err != nil {
-		return nil, err
-	}
-	all, secure, err := o.endpoints()
-	if err != nil {
-		return nil, err
-	}
-	for _, at := range o.Advertise {
-		if !isClientURL(at) {
-			return nil, advice.Usage("write https://HOST:PORT, or http, and repeat the flag for each gateway", "--advertise %s is not a client URL", at)
-		}
-	}
 	g, err := o.limits()
 	if err != nil {
+		return nil, err
+	}
+	s := &Server{client: c}
+	if s.sites, err = o.sites(); err != nil {
+		return nil, err
+	}
+	_, secure, err := o.endpoints()
+	if err != nil {
+		return nil, err
+	}
+	if err := s.eachSite(func(i int) error { return o.checkAccess(ctx, c, s.sites[i]) }); err != nil {
 		return nil, err
 	}
 	g.Client = c
@@ -45,50 +48,102 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Server, error) {
 			return nil, err
 		}
 	}
-	s := &Server{client: c}
-	if s.clients, err = listenAll("--listen", all, o.hasCertificate()); err != nil {
-		return nil, err
-	}
-	g.Advertise = s.clients.advertised(name)
-	if len(o.Advertise) > 0 {
-		g.Advertise, g.Others = o.Advertise[0], o.Advertise[1:]
-	}
-	if s.gateway, err = gateway.New(g); err != nil {
-		s.clients.close()
-		return nil, err
-	}
-	if s.monitors, err = o.listenForMetrics(); err != nil {
-		s.gateway.Close()
-		s.clients.close()
+	if err := s.bind(&o, g, name); err != nil {
+		s.gateways.Close()
+		for _, site := range s.sites {
+			site.listeners.close()
+		}
 		return nil, err
 	}
 	return s, nil
 }
 
-// Addresses lists where clients connect, separated by commas.
-func (s *Server) Addresses() string { return s.clients.String() }
+// bind opens the addresses and makes their gateways.
+func (s *Server) bind(o *Options, g gateway.Options, certificateName string) (err error) {
+	var keyspaces []gateway.Keyspace
+	for i := range s.sites {
+		site := &s.sites[i]
+		if site.listeners, err = listenAll(site.flag, site.endpoints, o.hasCertificate()); err != nil {
+			return err
+		}
+		k := gateway.Keyspace{Name: site.keyspace, Advertise: site.listeners.advertised(certificateName)}
+		if len(site.advertise) > 0 {
+			k.Advertise, k.Others = site.advertise[0], site.advertise[1:]
+		}
+		keyspaces = append(keyspaces, k)
+	}
+	if len(o.Serve) > 0 {
+		if s.gateways, err = gateway.NewSet(g, keyspaces...); err != nil {
+			cause, next, _ := strings.Cut(strings.TrimPrefix(err.Error(), "gateway: "), "; ")
+			return advice.Usage(next, "%s", cause)
+		}
+	} else { // its metrics have no keyspace label
+		g.Advertise, g.Others = keyspaces[0].Advertise, keyspaces[0].Others
+		only, err := gateway.New(g)
+		if err != nil {
+			return err
+		}
+		s.gateways = gateway.Set{only}
+	}
+	s.monitors, err = o.listenForMetrics()
+	return err
+}
+
+// eachSite calls do for all sites at once, and returns the error of the first that has one.
+func (s *Server) eachSite(do func(i int) error) error {
+	failures := make([]error, len(s.sites))
+	var all sync.WaitGroup
+	for i := range s.sites {
+		all.Go(func() { failures[i] = do(i) })
+	}
+	all.Wait()
+	return cmp.Or(failures...)
+}
+
+// Addresses lists where the clients of the first keyspace connect, separated by commas.
+func (s *Server) Addresses() string { return s.sites[0].listeners.String() }
+
+// Keyspaces yields the name and the addresses of each keyspace, in the order of the options.
+func (s *Server) Keyspaces(yield func(name, addresses string) bool) {
+	for _, site := range s.sites {
+		if !yield(site.keyspace, site.listeners.String()) {
+			return
+		}
+	}
+}
 
 // Run serves clients and metrics until ctx ends, and then gives the calls in flight the
 // time drain to finish.
 func (s *Server) Run(ctx context.Context, log *slog.Logger, drain time.Duration) error {
 	for _, monitor := range s.monitors {
-		defer monitorhttp.Serve(monitor, s.gateway.Monitor(), log)()
+		defer monitorhttp.Serve(monitor, s.gateways.Monitor(), log)()
 	}
 	defer context.AfterFunc(ctx, func() {
 		draining, cancel := context.WithTimeout(context.Background(), drain)
 		defer cancel()
-		s.gateway.Shutdown(draining)
+		s.gateways.Shutdown(draining)
 	})()
 	go accuse(ctx, s.client, log)
-	return s.gateway.ServeAll(s.clients...)
+	return s.serve()
+}
+
+// serve returns when all gateways have ended. One that fails ends the others.
+func (s *Server) serve() error {
+	return s.eachSite(func(i int) error {
+		err := s.gateways[i].ServeAll(s.sites[i].listeners...)
+		if err != nil {
+			s.gateways.Close()
+		}
+		return err
+	})
 }
 
 // Start serves only clients, in the background. stop ends their calls at once.
 func (s *Server) Start() (stop func()) {
 	served := make(chan error, 1)
-	go func() { served <- s.gateway.ServeAll(s.clients...) }()
+	go func() { served <- s.serve() }()
 	return func() {
-		s.gateway.Close()
+		s.gateways.Close()
 		<-served
 	}
 }
