@@ -94,6 +94,9 @@ cluster-sim: ## simulated clusters: 1,000 seeds of governance and 2,000 of moves
 	$(MAKE) cluster-campaign SCENARIO=governance RUNS=1000
 	$(MAKE) cluster-campaign SCENARIO=moves RUNS=2000
 
+cluster-large: ## one simulated cluster of 1,000 nodes (NODES) with a liar, writes, a new client, a join and a failure
+	CLUSTER_NODES=$(or $(NODES),1000) $(CLUSTER_SIM) -tags scaleout -run TestLargeCluster
+
 cluster-interruptions: ## every interruption at every step of moves, seat changes and keyspace changes
 	CLUSTER_ALL=1 $(CLUSTER_SIM) -run TestInterruptionAtEveryStep
 
@@ -104,7 +107,7 @@ cluster-replay: ## print the events of one SEED of a SCENARIO
 	$(CLUSTER_SIM) -run Replay
 
 scale: ## the planner, directory and dissemination with modelled groups (SCALE: numbers of nodes)
-	GOGC=400 SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -v -run 'Scale|Dynamo' ./internal/tool/scalesim
+	GOGC=400 SCALE_MEASURED="100 1000" SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -v -run 'Scale|Dynamo|JoinsCopyLittle|UnequalKeyspaces' ./internal/tool/scalesim
 
 ##@ Planted bugs
 

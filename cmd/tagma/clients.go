@@ -100,8 +100,8 @@ type clientEntry struct {
 	Keyspaces []string `json:"keyspaces"` // empty: all
 }
 
-func (a *app) listClients(_ context.Context, v clusterView, _ []string) error {
-	pending, err := admin.Remaining(v.Snapshot, &directory.RevokeClient{})
+func (a *app) listClients(ctx context.Context, v clusterView, _ []string) error {
+	pending, err := admin.Remaining(v.conn.WithPolicies(ctx, v.Snapshot), &directory.RevokeClient{})
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func (a *app) listGroups(ctx context.Context, v clusterView, _ []string) error {
 	list.Planner = planner.Verdict(v.Snapshot, time.Now().UnixMilli())
 	var text listing
 	text.line("GROUP\tEPOCH\tNODES\tSHARE\tBYTES\tLOAD\tCHANGE")
-	for _, g := range v.LiveGroups() {
+	for _, g := range v.conn.WithPolicies(ctx, v.Snapshot).LiveGroups() {
 		p := sizes.PlacementOf(v.Snapshot, g)
 		list.Groups = append(list.Groups, p)
 		text.line("%d\t%d\t%s\t%.2f%%\t%s\t%s", p.Group, p.Epoch, numbers(p.Nodes), 100*p.Share, p.Columns(), changesText(p.Changes, p.Reason))

@@ -59,6 +59,16 @@ var clusterBugs = []switched{
 		before("internal/cluster/group/facts.go", "return append([]byte{rowStatements}", "if subject.Topic == control.TopicPage { subject.ID = 0 }"), "without-directory", "I9:"},
 	{"statements outlive their epoch",
 		never("internal/cluster/group/facts.go", "b.epoch != e.Epoch.Config.Epoch"), "successive-liars", "I13:"},
+	{"every policy is confirmed in the directory",
+		never("internal/cluster/directory/policychange.go", "p.Confirm <= before"), "new-client", "cost:.*row"},
+	{"no policy is confirmed in the directory",
+		before("internal/cluster/group/ops.go", "d.RequireConfirmations()", "break"), "old-tools", "I9:.*revocation"},
+	{"a policy change keeps revoked clients",
+		never("internal/cluster/directory/policychange.go", "next.Client(c.Key) == nil"), "old-tools", "I9:|I13:"},
+	{"every member states a policy at once",
+		always("internal/server/multihost/policy.go", "s.Policy.Protocol < protocol.V3"), "new-client", "cost:.*bytes"},
+	{"one liar holds the only download",
+		before("internal/server/multihost/download.go", "if wait {", "wait = slots[0].running()"), "endless-download", "I9:.*endless"},
 
 	// Members and health.
 	{"group changes members ahead of the directory",

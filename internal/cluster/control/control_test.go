@@ -19,6 +19,7 @@ func sampleMessages() []Message {
 	return append(messages(),
 		&Hello{Version: 3, Probe: true},
 		&GetDirectory{directory.Cursor{Epoch: 1, Version: 2, Key: "p"}},
+		&GetDirectory{directory.Cursor{Policy: 3}},
 		&DirectoryPage{directory.Update{Rows: []directory.Row{row}, More: true, Certificate: certificate}},
 		&GetRoute{Epoch: 1, Keyspace: text},
 		&Route{Certificate: certificate, Rows: []directory.Proof{{Row: row}}},
@@ -39,7 +40,8 @@ func sampleMessages() []Message {
 
 func sampleOps() []Op {
 	return []Op{&Version{}, &Renew{directory.Renewal{New: directory.Signature{Bytes: []byte{1}}}},
-		&Submit{directory.Proposal{Expires: 5, Command: &directory.Resize{Size: 7}}},
+		&Submit{Proposal: directory.Proposal{Expires: 5, Command: &directory.Resize{Size: 7}}},
+		&Submit{Proposal: directory.Proposal{Command: &directory.PutClient{}}, Quiet: true}, &GetPolicy{},
 		&Witness{Epoch: 2, Statements: []Statement{NewStatement(TopicPlan, 1, 2, []byte("plan"))}}}
 }
 

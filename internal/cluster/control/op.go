@@ -17,7 +17,8 @@ const opMagic = 0xc7
 type Op interface{ codec.Tagged }
 
 func ops() []Op {
-	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}, &Enable{}}
+	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}, &Enable{},
+		&GetPolicy{}}
 }
 
 type envelope struct {
@@ -85,7 +86,12 @@ func (*Version) Tag() uint8        { return 1 }
 func (*Version) Code(*codec.Coder) {}
 
 // Submit hands group 0 a signed proposal.
-type Submit struct{ directory.Proposal }
+type Submit struct {
+	directory.Proposal
+	// Quiet says that the sender asks the groups themselves whether they have a new policy.
+	// Senders that predate protocol 3 wait until the directory says so.
+	Quiet bool
+}
 
 func (*Submit) Tag() uint8 { return 2 }
 
@@ -135,6 +141,8 @@ const (
 	TopicTraffic  // Number: that of the group's next report; Value: the author's own Traffic
 	TopicReport   // group 0. ID: a group; its directory.LoadReport and number
 	TopicDisk     // group 0. ID: a node; Number: its Capacity.Changes+1; Value: a directory.Disk
+
+	TopicPolicyChange // Number: that of a policy; Value: the directory.PolicyChange to it from the group's
 	topicEnd
 )
 

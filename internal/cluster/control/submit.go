@@ -14,4 +14,8 @@ func (s *Submit) Code(c *codec.Coder) {
 	s.Proposal.Code(c)
 	x, rebuild := s.Command.(*directory.Rebuild)
 	c.Require(!rebuild || len(x.Genesis) <= maxOrderedGenesis)
+	if c.Optional(s.Quiet) {
+		c.Bools(&s.Quiet)
+		c.Require(s.Quiet)
+	}
 }

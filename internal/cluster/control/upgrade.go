@@ -51,7 +51,9 @@ func Since(op Op) int {
 	case *Enable:
 		version = protocol.V3
 	case *Submit:
-		version = directory.Since(op.Command)
+		if version = directory.Since(op.Command); op.Quiet {
+			version = max(version, protocol.V3)
+		}
 	case *Witness:
 		for i := range op.Statements {
 			if op.Statements[i].Topic >= TopicSupport {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 const (
@@ -20,12 +21,16 @@ type Cursor struct {
 	Epoch   uint64
 	Version uint64 // it wants the rows after this version and key
 	Key     string
+	Policy  uint64 // the number of the one that it has, from protocol 3 on; otherwise 0
 }
 
 // Code implements codec.Value.
 func (x *Cursor) Code(c *codec.Coder) {
 	codec.Numbers(c, &x.Epoch, &x.Version)
-	c.String(&x.Key, maxRowKey)
+	if c.String(&x.Key, maxRowKey); c.Optional(x.Policy != 0) {
+		codec.Numbers(c, &x.Policy)
+		c.Require(x.Policy != 0)
+	}
 }
 
 // Update carries closings of group 0 and changed rows. Nothing in it is trusted.
@@ -58,7 +63,8 @@ type Copy struct {
 	rows     map[string]Row
 	recent   []Row // in the order of an Update; up to half are superseded
 	tree     Memory
-	owners   []ownedRange // ascending; may be outdated
+	owners   ownerIndex
+	policies []*Policy // earlier ones, oldest first; at most keptPolicies
 }
 
 // NewCopy returns version 0: what follows from the genesis and a known epoch of group 0.
@@ -71,6 +77,14 @@ func NewCopy(f *Founding, known *Epoch, v auth.Verifier) *Copy {
 		c.rows[r.Key] = r
 	}
 	return c
+}
+
+// Clone returns an independent copy that shares the decoded rows.
+func (c *Copy) Clone() *Copy {
+	clone := *c
+	clone.rows, clone.tree, clone.owners = maps.Clone(c.rows), maps.Clone(c.tree), ownerIndex{}
+	clone.recent, clone.policies = slices.Clone(c.recent), slices.Clone(c.policies)
+	return &clone
 }
 
 // Key returns what a key is or was used for.
@@ -126,7 +140,14 @@ func (c *Copy) adopt(stamp Stamp, u *Update) error {
 	var rows []Row
 	tree, seen := overlay{Memory{}, c.tree}, map[string]bool{}
 	for _, r := range slices.Backward(u.Rows) { // the root covers only the last row of each key
+		short := r.Key == policyChangeRow
+		if short {
+			r.Key = PolicyRow
+		}
 		if r.Version > c.Version && !seen[r.Key] {
+			if short {
+				r = c.expand(r)
+			}
 			seen[r.Key], rows = true, append(rows, r)
 		}
 	}
@@ -141,7 +162,12 @@ func (c *Copy) adopt(stamp Stamp, u *Update) error {
 		c.rows[r.Key] = r
 	}
 	maps.Copy(c.tree, tree.Memory)
+	old := c.Snapshot
 	c.Snapshot, c.Certificate = c.With(stamp.Version, rows), u.Certificate
+	c.owners.note(old, c.Snapshot, rows)
+	if old.Version > 0 && old.Policy.Number != c.Policy.Number {
+		c.policies = append(slices.Delete(c.policies, 0, len(c.policies)/keptPolicies), old.Policy)
+	}
 	if c.recent = append(c.recent, rows...); len(c.recent) > 2*len(c.rows) {
 		c.recent = slices.DeleteFunc(c.recent, c.superseded)
 	}
@@ -151,8 +177,12 @@ func (c *Copy) adopt(stamp Stamp, u *Update) error {
 func (c *Copy) superseded(r Row) bool { return c.rows[r.Key].Version != r.Version }
 
 // Export returns the whole copy, for a file.
-func (c *Copy) Export() *Update {
-	return &Update{Closings: Closings{List: c.Epoch.Chain}, Rows: slices.DeleteFunc(slices.Clone(c.recent), c.superseded), Certificate: c.Certificate}
+func (c *Copy) Export() *Update { return c.Since(0, 0) }
+
+// Since returns what has changed since the copy had a version and an epoch.
+func (c *Copy) Since(version, epoch uint64) *Update {
+	at, _ := slices.BinarySearchFunc(c.recent, Row{Version: version + 1}, Row.compare)
+	return &Update{Closings: Closings{epoch, c.Epoch.Chain[epoch:]}, Rows: slices.DeleteFunc(slices.Clone(c.recent[at:]), c.superseded), Certificate: c.Certificate}
 }
 
 // Page returns the next page for somebody who is behind.
@@ -167,6 +197,7 @@ func (c *Copy) Page(after Cursor) *Update {
 	}
 	for size := 0; at < len(c.recent) && size < pageBytes; at++ {
 		if r := c.recent[at]; !c.superseded(r) {
+			r = c.shorten(r, after.Policy)
 			u.Rows, size = append(u.Rows, r), size+r.size()
 		}
 	}
@@ -197,11 +228,15 @@ type Download struct {
 
 // Cursor returns what to ask the source for.
 func (d *Download) Cursor(c *Copy) Cursor {
-	if len(d.rows) == 0 {
-		return Cursor{Epoch: c.Epoch.Config.Epoch, Version: c.Version + 1}
+	x := Cursor{Epoch: c.Epoch.Config.Epoch, Version: c.Version + 1}
+	if len(d.rows) > 0 {
+		last := d.rows[len(d.rows)-1]
+		x.Version, x.Key = last.Version, last.Key
 	}
-	last := d.rows[len(d.rows)-1]
-	return Cursor{c.Epoch.Config.Epoch, last.Version, last.Key}
+	if c.Version > 0 && c.Protocol() >= protocol.V3 {
+		x.Policy = c.Policy.Number
+	}
+	return x
 }
 
 // Generous estimates of a directory's size. Versions count because retired keys stay.

@@ -214,7 +214,8 @@ const (
 	taskKindEnd
 )
 
-// Status is what a group reports to the directory. Its Number fixes the rest.
+// Status is what a group reports to the directory. Its Number fixes the rest, except that
+// a quiet policy raises only Policy. See Policy.Quiet.
 type Status struct {
 	Number uint64
 	Epoch  uint64 // in which it has ordered a slot

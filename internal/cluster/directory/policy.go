@@ -114,12 +114,15 @@ type policyTail struct {
 	Protocol     int   // in force, if that is 3 or higher; otherwise 0, and there is no tail
 	CopyRate     int64 // bytes per second that a node may send for background copies; 0: no limit
 	BalanceFloor int64 // bytes; 0: the default. See Policy.Floor
-	Spare        codec.Spare
+	// Confirm is the number of the last policy that groups must confirm in their rows. See Policy.Quiet.
+	Confirm uint64
+	Spare   codec.Spare
 }
 
 func (t *policyTail) Code(c *codec.Coder) {
 	codec.Numbers(c, &t.Protocol)
 	codec.Numbers(c, &t.CopyRate, &t.BalanceFloor)
+	codec.Numbers(c, &t.Confirm)
 	t.Spare.Code(c)
 	c.Require(t.Protocol >= protocol.V3)
 	c.Require(t.BalanceFloor == 0 || t.BalanceFloor >= minFloorBytes && t.BalanceFloor <= maxFloorBytes)

@@ -107,7 +107,11 @@ func (d *Directory) Run(c Command) error {
 		return err
 	}
 	return d.atomically(func() error {
-		d.unsettle()
+		switch c.(type) {
+		case *PutClient, *RevokeClient, *ChangeOperators: // the planner does not read keys
+		default:
+			d.unsettle()
+		}
 		return c.run(d)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -28,12 +29,19 @@ type Snapshot struct {
 	tasks   *taskQueue       // may be nil
 }
 
-// With returns the snapshot after trusted rows have changed.
+// With returns the snapshot after trusted rows have changed. Both share the lists in which none has.
 func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
-	s.Version, s.Nodes, s.Groups = version, slices.Clone(s.Nodes), slices.Clone(s.Groups)
-	s.support, s.capacities = slices.Clone(s.support), slices.Clone(s.capacities)
-	retries := map[string]Retry{}
-	maps.Copy(retries, s.retries)
+	var touched [256]bool
+	for _, r := range rows {
+		touched[r.Key[0]] = true
+	}
+	s.Version, s.Nodes, s.Groups = version, cloneIf(touched['n'], s.Nodes), cloneIf(touched['g'], s.Groups)
+	s.support, s.capacities = cloneIf(touched[supportPrefix], s.support), cloneIf(touched[capacityPrefix], s.capacities)
+	retries := s.retries
+	if touched[retryPrefix] || retries == nil {
+		retries = map[string]Retry{}
+		maps.Copy(retries, s.retries)
+	}
 	s.retries = retries
 	var tail policyTail
 	if s.Policy != nil {
@@ -73,6 +81,13 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 	return &s
 }
 
+func cloneIf[T Node | Group | Support | Capacity](changes bool, list []*T) []*T {
+	if changes {
+		return slices.Clone(list)
+	}
+	return list
+}
+
 func setByID[T Node | Group | Support | Capacity](list []*T, key string, v *T) []*T {
 	id := int(binary.BigEndian.Uint64([]byte(key[1:])))
 	list = append(list, make([]*T, max(0, id+1-len(list)))...)
@@ -110,8 +125,12 @@ func (s *Snapshot) Owner(keyspace []byte) *Group {
 	return s.Groups[slices.IndexFunc(s.Groups, func(g *Group) bool { return g != nil && g.Ranges.Has(position) })]
 }
 
-// spreadFanout is how many nodes outside its groups a node tells of a new version.
-const spreadFanout = 8
+// A node tells spreadFanout nodes outside its groups of a new version. Each costs a new link,
+// so from protocol 3 on a node that has as many peers tells only shortFanout.
+const (
+	spreadFanout = 8
+	shortFanout  = 3
+)
 
 // Audience returns the nodes that one node tells of this version, ascending: its group
 // peers, and some chosen by hash, so that no set of liars can keep cutting a node off.
@@ -121,8 +140,14 @@ func (s *Snapshot) Audience(self int) (ids []int) {
 			ids = append(ids, s.Groups[group].Involved()...)
 		}
 	}
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	fanout := spreadFanout
+	if len(ids) > spreadFanout && s.Protocol() >= protocol.V3 {
+		fanout = shortFanout
+	}
 	seed := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(NodeRow(self)), s.Version))
-	for i := range spreadFanout {
+	for i := range fanout {
 		id := int(binary.BigEndian.Uint32(seed[4*i:]) % uint32(len(s.Nodes)))
 		for tries := 0; tries < 64 && (s.Nodes[id].State == Removed || slices.Contains(ids, id)); tries++ {
 			id = (id + 1) % len(s.Nodes)

@@ -128,6 +128,7 @@ func (d *Directory) SetSupport(n *Node) {
 func (d *Directory) Activate() {
 	p := d.Policy()
 	p.Number, p.Protocol = p.Number+1, d.Upgrade().Version
+	p.Confirm = p.Number
 	d.putPolicy(p)
 }
 

@@ -101,7 +101,7 @@ func (s *State) open(e *Env, d *directory.Directory, st *control.Statement) bool
 	phase, done := s.Status.Phase, control.PageNumber(s.Status.Move, s.move.acked)
 	keeper := s.Group == 0 && s.founding == nil
 	switch st.Topic {
-	case control.TopicPolicy:
+	case control.TopicPolicy, control.TopicPolicyChange:
 		return st.ID == 0 && s.Group != 0 && st.Number > s.Policy.Number
 	case control.TopicOrders:
 		return st.ID == 0 && s.Group != 0 && st.Number > s.Orders.Number
@@ -204,6 +204,8 @@ func (s *State) apply(e *Env, d *directory.Directory, st *control.Statement) {
 	switch st.Topic {
 	case control.TopicPolicy:
 		s.setPolicy(e, st.Value)
+	case control.TopicPolicyChange:
+		s.changePolicy(e, st.Value)
 	case control.TopicOrders:
 		var o directory.Orders
 		codec.MustDecode(st.Value, &o)

@@ -15,6 +15,9 @@ import (
 // Execute runs a control.Op of a principal that Admits has accepted.
 func (s *State) Execute(e *Env, principal auth.PublicKey, raw []byte) []byte {
 	op, err := s.decode(e, raw)
+	if _, ok := op.(*control.GetPolicy); ok {
+		return codec.Encode(&control.Result{Version: s.Policy.Number, Slot: e.Seq})
+	}
 	d := s.edit(e)
 	if w, ok := op.(*control.Witness); ok {
 		s.witness(e, d, principal, w)
@@ -25,7 +28,9 @@ func (s *State) Execute(e *Env, principal auth.PublicKey, raw []byte) []byte {
 	} else {
 		switch op := op.(type) {
 		case *control.Submit:
-			err = s.submit(e, d, &op.Proposal)
+			if err = s.submit(e, d, &op.Proposal); !op.Quiet {
+				d.RequireConfirmations()
+			}
 		case *control.Enable:
 			err = s.enable(e, d, op)
 		case *control.Renew:

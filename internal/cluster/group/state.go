@@ -242,8 +242,19 @@ func (s *State) setPolicy(e *Env, raw []byte) {
 	s.Policy = &directory.Policy{}
 	codec.MustDecode(raw, s.Policy)
 	e.Control.Set([]byte{rowPolicy}, raw)
-	s.Status.Policy = s.Policy.Number
-	s.report()
+	quiet := s.Group != 0 && s.Status.Number != 0 && s.Policy.Quiet(s.Status.Policy)
+	s.Status.Policy, s.slot.Touched = s.Policy.Number, true
+	if !quiet {
+		s.report()
+	}
+}
+
+// changePolicy ignores a change of another policy than the group's. The members then state a new one.
+func (s *State) changePolicy(e *Env, raw []byte) {
+	var x directory.PolicyChange
+	if codec.MustDecode(raw, &x); x.Base == s.Policy.Number {
+		s.setPolicy(e, codec.Encode(s.Policy.After(&x)))
+	}
 }
 
 func (s *State) setOrders(e *Env, o directory.Orders) {

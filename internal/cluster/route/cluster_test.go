@@ -88,7 +88,7 @@ func (c *cluster) command(x directory.Command) (s *directory.Snapshot) {
 		if s, err = c.admin.Directory(c.t.Context()); err != nil {
 			return err
 		}
-		for _, g := range s.LiveGroups() {
+		for _, g := range c.admin.WithPolicies(c.t.Context(), s).LiveGroups() {
 			if g.Busy() || g.Resizing() || g.Status.Policy < s.Policy.Number {
 				return fmt.Errorf("after %+v: group %+v", x, g)
 			}

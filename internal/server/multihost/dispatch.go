@@ -126,6 +126,9 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 			return false
 		}
 		if r != nil {
+			if from != n.key {
+				r.policy.onRelay(&n.clock)
+			}
 			r.pages.alone = r.pages.alone && (from == n.key || len(m.Request) <= flow.MinWindow)
 			r.Host.Receive(host.Source{Replica: pbft.FromClient, Client: from}, f)
 		}

@@ -13,21 +13,18 @@ import (
 )
 
 const (
-	pageTimeout        = second / 2
-	directoryPageBytes = 512 << 10 // roughly
-	maxHints           = 256
-	maxExecuted        = 64
+	maxHints    = 256
+	maxExecuted = 64
+	// Above smallCluster nodes, all polls but one in peerPolls go to a node's own peers.
+	smallCluster = 64
+	peerPolls    = 9
 )
 
 // follower keeps the node's copy of the directory current, and tells others of it.
 type follower struct {
 	ahead []hint // at most one for each key, by arrival, so that a liar only takes its turn
 
-	download directory.Download
-	source   auth.PublicKey // of the download
-	nonce    uint64
-	timeout  pbft.Ticks // of the page that was asked for; 0: there is no download
-	deadline pbft.Ticks // of the whole download
+	downloads downloads
 
 	poll   backoff
 	polled int // how often, to ask each node in turn
@@ -55,14 +52,8 @@ func (n *Node) followDirectory() {
 		n.copyFromHost(r.Host.Plane())
 	}
 	f.ahead = slices.DeleteFunc(f.ahead, func(h hint) bool { return h.version <= n.dir.Version })
-	if end := min(f.timeout, f.deadline); f.timeout != 0 && n.clock.reached(end) && !n.stillArriving(end, directoryPageBytes) {
-		f.timeout = 0
-	}
-	switch longest := n.pollInterval(); {
-	case f.timeout != 0:
-	case len(f.ahead) > 0:
-		n.reply(f.ahead[0].key, n.startDownload(f.ahead[0].key))
-		f.ahead = f.ahead[1:]
+	switch free, longest := n.freeDownload(), n.pollInterval(); {
+	case free == nil, n.startDownload(free):
 	case longest == 0:
 		f.poll = backoff{}
 	case f.poll.due(&n.clock, longest):
@@ -123,31 +114,19 @@ func (n *Node) pollInterval() pbft.Ticks {
 	return 0
 }
 
-// nextSource alternates between the members of group 0 and all nodes.
+// nextSource alternates between the members of group 0 and all nodes. In a large cluster it
+// mostly returns peers, so that a change of many groups does not send their nodes to group 0.
 func (n *Node) nextSource() placement.Node {
 	n.follower.polled++
+	if self, turn := n.dir.NodeOf(n.key), n.follower.polled; len(n.dir.Nodes) > smallCluster && turn%peerPolls != 0 && self != nil && len(self.Groups) > 0 {
+		peers := n.dir.Groups[self.Groups[turn%len(self.Groups)]].Seats.Members.Nodes
+		return peers[turn/len(self.Groups)%len(peers)]
+	}
 	turn, members := n.follower.polled/2+int(binary.BigEndian.Uint16(n.key[:])), n.dir.Epoch.Members.Nodes
 	if node := n.dir.Nodes[turn%len(n.dir.Nodes)]; n.follower.polled%2 == 0 && node.State != directory.Removed {
 		return node.Node
 	}
 	return members[turn%len(members)]
-}
-
-func (n *Node) startDownload(source auth.PublicKey) control.Packet {
-	f, limit := &n.follower, 2*second+pbft.Ticks(len(n.dir.Nodes)/5)
-	if n.dir.Version == 0 {
-		limit = 120 * second // the size is not known yet
-	}
-	f.download, f.source, f.deadline = directory.Download{}, source, n.clock.now+limit
-	return n.askPage(pageTimeout)
-}
-
-func (n *Node) askPage(patience pbft.Ticks) control.Packet {
-	f := &n.follower
-	f.nonce++
-	f.timeout = n.clock.now + patience
-	n.clock.reached(f.timeout)
-	return control.Packet{Nonce: f.nonce, Body: &control.GetDirectory{Cursor: f.download.Cursor(n.dir)}}
 }
 
 func (n *Node) onHello(from auth.PublicKey, nonce uint64, m *control.Hello) {
@@ -179,17 +158,4 @@ func (n *Node) removed(key auth.PublicKey) bool {
 func (n *Node) Learn(u *directory.Update) error {
 	n.clock.soon()
 	return n.dir.Apply(u)
-}
-
-func (n *Node) onDirectoryPage(from auth.PublicKey, nonce uint64, u *directory.Update) (worth bool) {
-	f := &n.follower
-	n.clock.soon()
-	if from != f.source || nonce != f.nonce {
-		return u.More || n.dir.Apply(u) == nil // late, but it proves itself
-	}
-	more, err := f.download.Take(n.dir, u)
-	if f.timeout = 0; more && n.clock.now < f.deadline {
-		n.reply(from, n.askPage(4*pageTimeout))
-	}
-	return err == nil
 }

@@ -35,6 +35,7 @@ type Replica struct {
 	catchUp backoff
 	report  reporter
 	speaker speaker
+	policy  policyTurn
 	pages   pageCache
 	meter   meter
 	census  census

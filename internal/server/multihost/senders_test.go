@@ -185,13 +185,14 @@ func TestOnlyNodesAnnounceADirectory(t *testing.T) {
 func TestOnlyItsSourceEndsADownload(t *testing.T) {
 	r := runningRig(t, 4)
 	r.tell(8, 0, &control.Hello{Version: 99})
+	d := &r.follower.downloads.slots[0]
 	for _, x := range []struct {
 		from  int
 		nonce uint64
 		ends  bool
-	}{{9, r.follower.nonce, false}, {8, r.follower.nonce + 1, false}, {8, r.follower.nonce, true}} {
+	}{{9, d.nonce, false}, {8, d.nonce + 1, false}, {8, d.nonce, true}} {
 		r.deliver(x.from, control.Packet{Nonce: x.nonce, Body: &control.DirectoryPage{}}.Frame(rigCluster))
-		r.expect((r.follower.timeout == 0) == x.ends, "%+v: wrong decision", x)
+		r.expect(d.running() != x.ends, "%+v: wrong decision", x)
 	}
 }
 

@@ -26,6 +26,7 @@ func (n *Node) witness(r *Replica, s *group.State) {
 		}
 		switch {
 		case !standing.Open:
+		case !standing.Agreed && n.holdsBack(r, s, &st, turn):
 		// Members that take turns state every page, which shows the others that they are up.
 		case standing.Agreed && (len(st.Value) > shortValue || st.Topic == control.TopicPage && !s.KeepsEarlyPages()):
 			if st.Topic != control.TopicPage && n.stepsIn(r, &st, turn, len(st.Value), 0) && n.valueDue(r, &st) {
@@ -50,7 +51,7 @@ func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []contro
 		all = slices.Concat(n.statuses(), n.opinions(), n.upgradeFacts(), n.diskFacts(), n.reports(e), n.plan(s, e))
 	} else if g != nil {
 		if p := n.dir.Policy; p.Number > s.Policy.Number {
-			all = append(all, control.NewStatement(control.TopicPolicy, 0, p.Number, codec.Encode(p)))
+			all = append(all, policyStatement(s.Policy, p))
 		}
 		// A group that still ran an older version could refuse the last page of a sealed move.
 		if g.Orders.Number > s.Orders.Number && e.Protocol >= n.dir.Policy.Protocol {

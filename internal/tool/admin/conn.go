@@ -33,8 +33,9 @@ type Conn struct {
 	plane   plumbing.ControlPlane
 	timeout time.Duration
 
-	mu   sync.Mutex
-	copy *directory.Copy
+	mu       sync.Mutex
+	copy     *directory.Copy
+	policies map[uint64]uint64 // by group: the newest policy that it has confirmed to this Conn
 }
 
 // Open connects with a client, operator or node key. It ignores o.Keyspace.
@@ -44,7 +45,7 @@ func Open(o client.Options) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{root: root, plane: plumbing.ControlPlane{Client: root}, timeout: cmp.Or(max(o.Timeout, 0), client.DefaultTimeout)}
+	c := &Conn{root: root, plane: plumbing.ControlPlane{Client: root}, timeout: cmp.Or(max(o.Timeout, 0), client.DefaultTimeout), policies: map[uint64]uint64{}}
 	if dir, missing := files.FindClient(o.Dir); o.Dir != "" && missing == nil {
 		c.copy, err = files.ReadDirectory(dir, root.Genesis())
 	} else {
@@ -216,7 +217,7 @@ func (c *Conn) Submit(ctx context.Context, p *directory.Proposal) error {
 	if _, upgrade := p.Command.(*directory.Upgrade); upgrade {
 		return c.plane.Enable(ctx, p)
 	}
-	_, err := c.Do(ctx, 0, &control.Submit{Proposal: *p})
+	_, err := c.Do(ctx, 0, &control.Submit{Proposal: *p, Quiet: c.share().Protocol() >= protocol.V3})
 	return err
 }
 

@@ -11,11 +11,15 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
 
-const waitInterval = 200 * time.Millisecond
+const (
+	waitInterval   = 200 * time.Millisecond
+	maxPolicyPause = 2 * time.Second
+)
 
 // Wait returns once an accepted command has taken full effect, and tells progress
 // what remains. If ctx ends first, the error's outcome is unknown.
@@ -23,7 +27,7 @@ func (c *Conn) Wait(ctx context.Context, command directory.Command, progress fun
 	ticker := time.NewTicker(waitInterval)
 	defer ticker.Stop()
 	read, remaining := c.Directory, "the directory does not answer" // the first read must include the command
-	for {
+	for pause := waitInterval; ; {
 		s, err := read(ctx)
 		if errors.Is(err, client.ErrDenied) {
 			return incomplete(ctx, followStatus, "this key is no longer admitted")
@@ -31,6 +35,11 @@ func (c *Conn) Wait(ctx context.Context, command directory.Command, progress fun
 			s, _, err = c.View(ctx)
 		} else if err == nil {
 			read = c.Latest
+		}
+		if err == nil && waitsForPolicy(command) && s.Protocol() >= protocol.V3 {
+			s = c.WithPolicies(ctx, s)
+			ticker.Reset(pause)
+			pause = min(pause*3/2, maxPolicyPause)
 		}
 		if err == nil {
 			remaining, err = Remaining(s, command)
@@ -93,7 +102,8 @@ func (c *Conn) catchingUp(ctx context.Context, s *directory.Snapshot, id int) st
 	return ""
 }
 
-// Remaining says what an accepted command still waits for, or "" if it is over.
+// Remaining says what an accepted command still waits for, or "" if it is over. For one that
+// changes the policy, the snapshot must come from WithPolicies.
 func Remaining(s *directory.Snapshot, command directory.Command) (string, error) {
 	groups := func(what string, pending func(*directory.Group) bool) (string, error) {
 		all := s.LiveGroups()

@@ -71,7 +71,7 @@ func (c *connection) activity(*http.Request) (activity, error) {
 		a.Nodes, a.Planner = sizes.Nodes(v.Snapshot), planner.Verdict(v.Snapshot, a.Time)
 		a.Vitals, a.Moves = health.AskVitals(c.ctx, c.admin, v.Snapshot, timeout), health.Moves(c.ctx, c.admin, v.Snapshot, timeout)
 		a.Measured = len(previous.Vitals) > 0 && len(a.Vitals) > 0
-		for _, g := range v.LiveGroups() {
+		for _, g := range c.admin.WithPolicies(c.ctx, v.Snapshot).LiveGroups() {
 			a.Groups = append(a.Groups, groupActivity{sizes.PlacementOf(v.Snapshot, g), health.LoadOf(g, previous.Vitals, a.Vitals), g.Ranges})
 		}
 		return a

@@ -134,7 +134,7 @@ func (u *Upgrade) resume(ctx context.Context, report *UpgradeReport, started *di
 	if u.Enable {
 		return u.await(ctx, report, started)
 	}
-	remaining, err := admin.Remaining(u.Before, started)
+	remaining, err := admin.Remaining(u.conn.WithPolicies(ctx, u.Before), started)
 	if err != nil {
 		return nil, err
 	}

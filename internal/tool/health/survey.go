@@ -61,6 +61,9 @@ func surveyGroup(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, r
 	if now.Config.Epoch != roster.Config.Epoch || slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Verdict == OK && versions[r.Seat].Supported == 0 }) {
 		versions = askVersions(min(timeout, client.DefaultTimeout)) // a node has started during the survey
 	}
+	if versions.Active() != 0 { // otherwise too few members answer
+		row = conn.WithPolicy(ctx, s, row)
+	}
 	p := PlacementOf(s, row)
 	g.Protocol, g.Epoch, g.Share, g.Changes, g.Reason = versions.Active(), now.Config.Epoch, p.Share, p.Changes, p.Reason
 	for seat := range g.Replicas {

@@ -309,6 +309,7 @@ func (w *world) falseWitness(id, epoch uint64) *control.Witness {
 	}
 	if s.Policy.Protocol >= protocol.V3 {
 		x.Statements = append(x.Statements, s.ClockStatement())
+		state(control.TopicPolicyChange, 0, 1000, codec.Encode(s.Policy.ChangeTo(&directory.Policy{Number: 1000, Settings: directory.DefaultSettings()})))
 	}
 	if dir.Balance != nil {
 		state(control.TopicTraffic, 0, s.Report.Number+1, w.falseTraffic())

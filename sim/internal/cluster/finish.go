@@ -3,6 +3,8 @@ package cluster
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -31,7 +33,8 @@ func (w *world) finish() {
 	w.await("leases to expire", func() bool {
 		return !slices.ContainsFunc(w.truth.spaces, func(k *keyspace) bool { return kv.Machine{}.Due(k.rows) != 0 })
 	})
-	w.await("correct nodes to catch up", func() bool { return w.truth.settled && !slices.ContainsFunc(w.nodes, w.lags) })
+	caughtUp := w.caughtUp()
+	w.await("correct nodes to catch up", func() bool { return w.truth.settled && caughtUp() })
 	w.hostile.checkRivals()
 	for _, k := range w.truth.spaces {
 		k.checkAtRest()
@@ -58,6 +61,15 @@ func (w *world) lags(n *node) bool {
 	}
 	return slices.ContainsFunc(dir.Nodes[n.id].Groups, func(id uint64) bool {
 		r, want := n.core.Replica(id), dir.Groups[id].Status
+		want.Policy = w.confirmedPolicy(dir.Groups[id])
 		return r == nil || r.Host.Plane().State() == nil || r.Host.Plane().State().Status != want || want.Policy != dir.Policy.Number
 	})
+}
+
+// confirmedPolicy returns the number of a group's policy, as the operators' tools learn it.
+func (w *world) confirmedPolicy(g *directory.Group) uint64 {
+	if w.oldTools || w.truth.dir.Protocol() < protocol.V3 {
+		return g.Status.Policy
+	}
+	return w.truth.ledger(g.ID).state().Status.Policy
 }

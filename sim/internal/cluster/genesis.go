@@ -17,6 +17,7 @@ import (
 type setup struct {
 	nodes     int
 	groups    [][]int // their nodes; they own equal shares
+	large     bool    // it has the planner's groups, and only the nodes of group 0 start before release
 	keyspaces int
 	settings  []string // names and values, alternating
 	legacy    bool     // founded with protocol 1
@@ -63,6 +64,9 @@ func (w *world) found(s setup) {
 		id, count := uint64(i), uint64(len(s.groups))
 		f.Groups = append(f.Groups, directory.FoundingGroup{ID: id, Nodes: nodes, Ranges: directory.Ranges{{Lo: id * directory.Space / count, Hi: (id + 1) * directory.Space / count}}})
 	}
+	if s.large {
+		f.Groups = planner.Layout(f.Nodes, len(firstFour))
+	}
 	w.check(f.Check())
 	params := pbft.Defaults()
 	params.Window, params.Interval, params.Log = 8, 16, 32
@@ -74,6 +78,7 @@ func (w *world) found(s setup) {
 	}
 	w.admin = w.newClient(&keyspace{name: pbft.ClusterKeyspace}, w.operators[0])
 	for _, n := range w.nodes {
+		n.held = s.large && n.id >= len(firstFour)
 		w.after(0, n.start)
 	}
 }

@@ -10,6 +10,9 @@ import (
 // seatsPerNode is how many groups a node is in once a cluster is balanced.
 const seatsPerNode = 4
 
+// dedicatedAbove is the number of nodes above which group 0 keeps only the directory.
+const dedicatedAbove = 64
+
 // unfinished says what a cluster has yet to do by itself, or nothing. It restates the goal
 // of docs/internals/planner.md without the planner's code, so one that gives up fails I9.
 func unfinished(s *directory.Snapshot) string {
@@ -46,18 +49,22 @@ func allFit(s *directory.Snapshot) bool {
 // needsRepair reports whether a group with a quorum could reach its size or replace a member that must go.
 func needsRepair(s *directory.Snapshot, g *directory.Group) bool {
 	var up, staying, spare int
-	for _, n := range s.Nodes {
-		member := slices.Contains(g.Seats.Nodes, n.ID)
-		if member && n.DownSince == 0 {
+	for _, id := range g.Seats.Nodes {
+		if s.Nodes[id].DownSince == 0 {
 			up++
 		}
-		if member && n.State == directory.Active {
+		if s.Nodes[id].State == directory.Active {
 			staying++
-		} else if !member && fit(s, n) && (n.Eligible || g.ID != 0) {
-			spare++
 		}
 	}
 	size, want := len(g.Seats.Nodes), s.Head.GroupSize
+	for _, n := range s.Nodes {
+		if !slices.Contains(g.Seats.Nodes, n.ID) && fit(s, n) && (n.Eligible || g.ID != 0) {
+			if spare++; spare >= want {
+				break
+			}
+		}
+	}
 	return (g.ID == 0 || up >= g.Seats.Size().Quorum()) && (size > want || size < want && size+spare >= want || staying < size && spare > 0)
 }
 
@@ -67,7 +74,11 @@ func imbalance(s *directory.Snapshot) string {
 	if nodes > size {
 		groups = seatsPerNode * nodes / size
 	}
-	if got := uint64(len(s.LiveGroups())); got != groups {
+	got := uint64(len(s.LiveGroups()))
+	if nodes > dedicatedAbove && len(s.Groups[0].Ranges) == 0 {
+		got--
+	}
+	if got != groups {
 		return fmt.Sprintf("%d nodes have %d groups, not %d", nodes, got, groups)
 	}
 	if s.Balance != nil || slices.ContainsFunc(s.Nodes, func(n *directory.Node) bool { return s.Capacity(n.ID) != directory.Capacity{} }) {

@@ -131,7 +131,7 @@ func (w *world) changeClients() {
 	c.do(longRow)
 	c.run(mixed, 20, 20)
 	w.command(&directory.RevokeClient{Key: c.key})
-	w.await("the revocation", func() bool { return w.truth.dir.Owner(c.space.name).Status.Policy == w.truth.dir.Policy.Number })
+	w.await("the revocation", func() bool { return w.confirmedPolicy(w.truth.dir.Owner(c.space.name)) == w.truth.dir.Policy.Number })
 	read, write := c.begin(readAll), c.begin(increment)
 	w.sleep(second / 2)
 	w.require(!read.done && write.executed == nil, "policy: a revoked client was served")

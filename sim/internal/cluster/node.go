@@ -59,6 +59,7 @@ type process struct {
 	wantSync  bool
 	dying     bool // the power has failed during this round
 	version   uint64
+	checked   *directory.Snapshot // of that version
 	fence     directory.Signature // the last that it has signed
 	dialled   map[auth.PublicKey]bool
 }
@@ -91,7 +92,12 @@ func (n *node) start() {
 	}
 	w.logf("node %d starts", n.id)
 	known := cmp.Or(n.joined, w.first)
-	dir := directory.NewCopy(w.founding, known, idealsig.Verifier{})
+	var dir *directory.Copy
+	if w.shared != nil {
+		dir = w.shared.Clone()
+	} else {
+		dir = directory.NewCopy(w.founding, known, idealsig.Verifier{})
+	}
 	if n.saved != nil {
 		w.check(dir.Load(n.saved))
 	}
@@ -230,7 +236,7 @@ func (n *node) persist() {
 	}
 	if dir := n.core.Directory(); dir.Version != n.version {
 		w.truth.checkCopy(n, dir)
-		if n.version = dir.Version; w.oneIn(2) {
+		if n.version = dir.Version; w.shared == nil && w.oneIn(2) {
 			n.earlier, n.saved = append(n.earlier, n.saved), dir.Export()
 		}
 	}

@@ -51,6 +51,10 @@ var scenarios = map[string]func(*world){
 	"foreign-request":   foreignRequest,
 	"without-directory": withoutDirectory,
 
+	"new-client":       func(w *world) { newClientCost(w, 16) },
+	"old-tools":        oldTools,
+	"endless-download": endlessDownload,
+
 	"backup-coverage": backupCoverage,
 	"lost-group":      lostGroup,
 

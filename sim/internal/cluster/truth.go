@@ -3,7 +3,6 @@ package cluster
 import (
 	"bytes"
 	"cmp"
-	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -21,6 +20,7 @@ type truth struct {
 	dir      *directory.Snapshot // the newest that group 0 has executed
 	settled  bool                // nothing in it is unfinished
 	versions map[uint64]*directory.Snapshot
+	checked  *directory.Snapshot // the last copy that was found true
 	facts    map[fact]bool
 	plans    map[uint64][]directory.Plan // that planners have made, by number
 
@@ -132,10 +132,32 @@ func (t *truth) publishGroup(n *node, old, g *directory.Group) {
 
 // checkCopy compares a node's directory with the true one of that version.
 func (t *truth) checkCopy(n *node, c *directory.Copy) {
-	want := t.versions[c.Version]
+	want, known := t.versions[c.Version], cmp.Or(n.checked, t.checked, &directory.Snapshot{})
+	was := cmp.Or(t.versions[known.Version], known)
 	t.w.require(c.Version > n.version && want != nil && same(c.Head, want.Head) && same(c.Policy, want.Policy) &&
-		slices.EqualFunc(c.Nodes, want.Nodes, same) && slices.EqualFunc(c.LiveGroups(), want.LiveGroups(), same),
+		sameRows(c.Nodes, want.Nodes, known.Nodes, was.Nodes) && sameRows(c.Groups, want.Groups, known.Groups, was.Groups),
 		"I13: node %d holds a false directory of version %d", n.id, c.Version)
+	n.checked, t.checked = c.Snapshot, c.Snapshot
+}
+
+// sameRows compares two lists by ID. It skips the pairs that it has compared in two earlier lists.
+func sameRows[T directory.Node | directory.Group, P interface {
+	*T
+	codec.Value
+}](got, want, gotBefore, wantBefore []P) bool {
+	at := func(list []P, id int) P {
+		if id < len(list) {
+			return list[id]
+		}
+		return nil
+	}
+	for id := range max(len(got), len(want)) {
+		a, b := at(got, id), at(want, id)
+		if (a != at(gotBefore, id) || b != at(wantBefore, id)) && a != b && (a == nil || b == nil || !same(a, b)) {
+			return false
+		}
+	}
+	return true
 }
 
 func same[V codec.Value](a, b V) bool { return bytes.Equal(codec.Encode(a), codec.Encode(b)) }

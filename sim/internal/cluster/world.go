@@ -53,6 +53,11 @@ type world struct {
 	faults   faults
 	truth    truth
 
+	// shared, if not nil, is the directory file of every node. They then share its rows, and save no others.
+	shared *directory.Copy
+
+	oldTools bool // the operators wait for the directory to show that groups have a policy
+
 	// intent, if it returns a plan, takes the place of the planner.
 	intent func(*directory.Snapshot) directory.Plan
 }
@@ -67,7 +72,7 @@ func Run(scenario string, seed uint64, log func(string)) Result {
 
 // play runs a script, and then the checks that end every run.
 func play(script func(*world), seed uint64, log func(string)) (result Result) {
-	w := &world{Result: Result{Coverage: map[string]int{}}, seed: seed, random: rand.New(rand.NewPCG(seed, 0x7a67)), log: log}
+	w := &world{Result: Result{Coverage: map[string]int{}}, seed: seed, random: rand.New(rand.NewPCG(seed, 0x7a67)), log: log, oldTools: seed%4 == 3}
 	defer func() {
 		switch v := recover().(type) {
 		case nil:

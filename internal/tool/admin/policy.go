@@ -1,0 +1,103 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/cluster/route"
+)
+
+const (
+	policyQueries = 32 // groups at a time
+	policyTimeout = 2 * time.Second
+)
+
+// WithPolicies returns the snapshot with every group as WithPolicy returns it.
+func (c *Conn) WithPolicies(ctx context.Context, s *directory.Snapshot) *directory.Snapshot {
+	next, slots := *s, make(chan struct{}, policyQueries)
+	next.Groups = slices.Clone(s.Groups)
+	var running sync.WaitGroup
+	for _, g := range s.LiveGroups() {
+		slots <- struct{}{}
+		running.Go(func() {
+			next.Groups[g.ID] = c.WithPolicy(ctx, s, g)
+			<-slots
+		})
+	}
+	running.Wait()
+	return &next
+}
+
+// WithPolicy returns a group's row with the newest policy that f+1 of its members confirm.
+// From protocol 3 on, the directory's record of that number may lag for good.
+func (c *Conn) WithPolicy(ctx context.Context, s *directory.Snapshot, g *directory.Group) *directory.Group {
+	if s.Protocol() < protocol.V3 || g.Status.Number == 0 || g.Condemned() || g.Status.Policy >= s.Policy.Number {
+		return g
+	}
+	c.mu.Lock()
+	number := c.policies[g.ID]
+	c.mu.Unlock()
+	if number < s.Policy.Number {
+		number = max(number, c.askPolicy(ctx, g, s.Policy.Number))
+		c.mu.Lock()
+		c.policies[g.ID] = max(c.policies[g.ID], number)
+		c.mu.Unlock()
+	}
+	row := *g
+	row.Status.Policy = max(row.Status.Policy, number)
+	return &row
+}
+
+// askPolicy returns the number of a group's policy, or 0. It stops asking once that is as high as wanted.
+func (c *Conn) askPolicy(ctx context.Context, g *directory.Group, wanted uint64) uint64 {
+	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, policyTimeout))
+	defer cancel()
+	var nodes []route.Node
+	for seat, id := range g.Seats.Nodes {
+		nodes = append(nodes, route.Node{ID: id, Node: g.Seats.Members.Nodes[seat]})
+	}
+	var mu sync.Mutex
+	var claims []uint64
+	weak := g.Seats.Size().Weak()
+	direct, stop := context.WithTimeout(ctx, min(c.timeout, policyTimeout)/2)
+	defer stop()
+	askAll(direct, nodes, weak, func(ctx context.Context, n route.Node) bool {
+		answer, _ := c.Ask(ctx, n, g.ID, &control.GetProgress{})
+		p, ok := answer.(*control.Progress)
+		if ok {
+			mu.Lock()
+			defer mu.Unlock()
+			if claims = append(claims, p.Status.Policy); confirmedPolicy(claims, weak) >= wanted {
+				stop()
+			}
+		}
+		return ok
+	})
+	if len(claims) >= weak {
+		return confirmedPolicy(claims, weak)
+	}
+	r, _ := c.Do(ctx, g.ID, &control.GetPolicy{}) // a coordinator may reach the group
+	return r.Version
+}
+
+// confirmedPolicy returns the highest number that at least weak members have reached.
+func confirmedPolicy(claims []uint64, weak int) uint64 {
+	if len(claims) < weak {
+		return 0
+	}
+	return slices.Sorted(slices.Values(claims))[len(claims)-weak]
+}
+
+// waitsForPolicy reports whether a command is complete only once all groups have the policy.
+func waitsForPolicy(command directory.Command) bool {
+	switch command.(type) {
+	case *directory.PutClient, *directory.RevokeClient, *directory.Configure, *directory.ChangeOperators, *directory.Upgrade:
+		return true
+	}
+	return false
+}
