@@ -3,7 +3,6 @@ package node
 import (
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -133,20 +132,23 @@ func (n *Node) relink() {
 // lose the newest versions, which is safe: the WAL decides where the node may vote.
 type directoryFile struct {
 	version uint64 // the last that was given to save
-	newest  atomic.Pointer[directory.Update]
-	mu      sync.Mutex // held while writing
+	log     files.DirectoryLog
 	writing sync.WaitGroup
 }
 
 func (f *directoryFile) save(o *Options, c *directory.Copy) {
-	if f.version = c.Version; f.newest.Swap(c.Export()) != nil {
-		return // a writer is already waiting
+	if f.version = c.Version; f.log.Stage(c) { // otherwise a writer is already waiting
+		f.writing.Go(func() { warnUnsaved(o, f.log.Flush()) })
 	}
-	f.writing.Go(func() {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		if err := files.WriteDirectory(o.Dir, f.newest.Swap(nil)); err != nil {
-			o.Log.Warn("cannot save the cluster directory", "error", err)
-		}
-	})
+}
+
+func (f *directoryFile) close(o *Options, c *directory.Copy) {
+	f.writing.Wait()
+	warnUnsaved(o, f.log.Compact(c))
+}
+
+func warnUnsaved(o *Options, err error) {
+	if err != nil {
+		o.Log.Warn("cannot save the cluster directory", "error", err)
+	}
 }

@@ -194,7 +194,7 @@ func newNode(o Options, f *folder) (*Node, error) {
 		return nil, err
 	}
 	n.peers.admit(first.Members)
-	n.saved.version = f.Directory.Version
+	n.saved.version, n.saved.log.Dir = f.Directory.Version, o.Dir
 	n.peers.inbox.OnArrival(n.arrived)
 	n.scheduler = newScheduler(n.peers.inbox)
 	n.scheduler.answered = n.answered
@@ -293,7 +293,7 @@ func (n *Node) close() error {
 	if n.core != nil {
 		n.core.Close()
 	}
-	n.saved.writing.Wait()
+	n.saved.close(&n.o, n.folder.Directory)
 	return errors.Join(err, n.disk.close())
 }
 

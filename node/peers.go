@@ -46,7 +46,7 @@ type peers struct {
 	mu       sync.Mutex
 	accepted map[transport.Key][]*transport.Link // oldest first; the server bounds them
 	known    map[int][]transport.Key             // by seat of group 0: at most formerKeys, oldest first
-	listed   map[transport.Key]bool              // by the directory; false overrides known
+	listed   admission                           // by the directory, which overrides known
 
 	// The loop lock guards these.
 	sends     transport.Batch
@@ -127,7 +127,7 @@ func (p *peers) drop(x *peer) {
 
 // update sets the members and who else may connect, and disconnects everybody else.
 func (p *peers) update(list []*peer, dir *directory.Snapshot) {
-	members, listed := map[transport.Key]*peer{}, map[transport.Key]bool{}
+	members := map[transport.Key]*peer{}
 	for _, x := range list {
 		members[x.key] = x
 	}
@@ -139,23 +139,8 @@ func (p *peers) update(list []*peer, dir *directory.Snapshot) {
 		}
 	}
 	p.transient = len(p.nodes) > len(members)
-	for _, node := range dir.Nodes {
-		recent := time.Since(time.UnixMilli(node.KeySince)) < retiredKeyGrace
-		if dir.Version > 0 || !slices.Contains(node.Groups, 0) { // else admit decides
-			listed[node.Key] = recent || node.State != directory.Removed
-		}
-		for _, key := range node.Former {
-			listed[key] = recent || slices.ContainsFunc(node.Groups, func(id uint64) bool { return dir.Groups[id].Seats.Of(key) >= 0 })
-		}
-	}
-	for _, x := range dir.Policy.Clients {
-		listed[x.Key] = true
-	}
-	for _, x := range dir.Head.Operators {
-		listed[x.Key] = true
-	}
 	p.mu.Lock()
-	p.listed = listed
+	p.listed.set(dir)
 	accepted := slices.Concat(slices.Collect(maps.Values(p.accepted))...)
 	p.mu.Unlock()
 	for _, l := range accepted {
@@ -308,7 +293,7 @@ func (p *peers) allow(key transport.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	member := p.current()[key] != nil
-	if allowed, ok := p.listed[key]; ok || member {
+	if allowed, ok := p.listed.check(key); ok || member {
 		return allowed || member
 	}
 	for _, keys := range p.known {

@@ -29,7 +29,8 @@ type countedLink interface {
 // for concurrent use, and classify must be called first.
 type trafficMeter struct {
 	mu        sync.Mutex
-	peerOf    map[transport.Key]int             // for the keys of nodes
+	peerOf    map[transport.Key]int // for the keys of members
+	nodes     nodeIndex
 	totals    map[int]*peerTotal                // by peer
 	counted   map[countedLink]transport.Traffic // of each connected link: what is in the totals
 	sampledAt time.Time
@@ -75,9 +76,7 @@ func (m *trafficMeter) classify(members []*peer, dir *directory.Snapshot) {
 	}
 	keep(control.Clients)
 	keep(control.OtherNodes)
-	for _, node := range dir.Nodes {
-		m.peerOf[node.Key] = control.OtherNodes
-	}
+	m.nodes.set(dir.Nodes)
 	for _, x := range members {
 		if x.dialed != nil && x.id >= 0 {
 			m.peerOf[x.key] = x.id
@@ -109,9 +108,12 @@ func (m *trafficMeter) ended(l countedLink) {
 
 // count adds what a link has carried since it was last counted. The caller holds m.mu.
 func (m *trafficMeter) count(l countedLink) {
-	id, isNode := m.peerOf[l.Key()]
-	if !isNode {
+	id, member := m.peerOf[l.Key()]
+	if !member {
 		id = control.Clients
+		if node := m.nodes.find(l.Key()); node != nil && node.Key == l.Key() {
+			id = control.OtherNodes
+		}
 	}
 	t, was, is := m.totals[id], m.counted[l], l.Traffic()
 	m.counted[l] = is

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strconv"
 
@@ -139,18 +137,9 @@ func ReadDirectory(dir string, g *Genesis) (*directory.Copy, error) {
 	if err != nil {
 		return nil, err
 	}
-	raw, err := ReadBounded(filepath.Join(dir, DirectoryFile), directory.MaxBytes)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	c := directory.NewCopy(f, known, auth.Ed25519{})
+	if err := loadDirectory(dir, c); err != nil {
 		return nil, err
 	}
-	c := directory.NewCopy(f, known, auth.Ed25519{})
-	if saved := new(directory.Update); codec.Decode(raw, saved) == nil {
-		_ = c.Load(saved) // rows that do not verify are not adopted
-	}
 	return c, nil
-}
-
-// WriteDirectory replaces the recorded directory with the Export of a copy.
-func WriteDirectory(dir string, export *directory.Update) error {
-	return ReplaceFile(filepath.Join(dir, DirectoryFile), codec.Encode(export), 0o600)
 }
