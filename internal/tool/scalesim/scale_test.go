@@ -13,6 +13,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
@@ -28,7 +29,11 @@ func must(t *testing.T, err error) {
 
 // eachSize runs a test for the numbers of nodes in SCALE.
 func eachSize(t *testing.T, test func(t *testing.T, nodes int)) {
-	for _, text := range strings.Fields(cmp.Or(os.Getenv("SCALE"), "100 1000")) {
+	eachSizeOf(t, cmp.Or(os.Getenv("SCALE"), "100 1000"), test)
+}
+
+func eachSizeOf(t *testing.T, sizes string, test func(t *testing.T, nodes int)) {
+	for _, text := range strings.Fields(sizes) {
 		nodes, err := strconv.Atoi(text)
 		must(t, err)
 		t.Run(text, func(t *testing.T) { test(t, nodes) })
@@ -72,7 +77,7 @@ func (w *world) download() (size int) {
 		var err error
 		more, err = d.Take(w.behind, &page)
 		must(w.t, err)
-		size += len(raw)
+		size += len(raw) + w.frameBytes(&control.GetProgress{}) // which has only a header
 	}
 	if w.behind.Version != w.Version {
 		w.t.Fatalf("the copy has version %d, want %d", w.behind.Version, w.Version)
@@ -153,12 +158,15 @@ func (w *world) event(name string, maxTraffic float64, change func() error) {
 	}
 }
 
+// Bounds of the bytes copied over the ideal, for several nodes at once and for one.
+const together, single = 1.0 * 1.2, 1.75 * 1.2
+
 func TestScale(t *testing.T) {
-	const together, single = 1.0 * 1.2, 1.75 * 1.2
 	const zone = 2.2 // some seats are then relayed, which copies them twice
 	eachSize(t, func(t *testing.T, nodes int) {
 		w := newWorld(t, nodes)
 		t.Logf("%-14s max/mean %.3f  directory %d kB", "founded", w.MaxOverMean(), w.download()/1000)
+		w.checkClientAdd()
 		w.event("join 1", single, func() error {
 			err, start := w.Add(1), time.Now()
 			plan := planner.Next(w.Snapshot, w.Now)
