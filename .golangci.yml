@@ -38,6 +38,7 @@ linters:
             - ${config-path}/internal/state/engine/**
             - ${config-path}/internal/state/packed/**
             - ${config-path}/internal/state/proof/**
+            - ${config-path}/internal/state/split/**
             - ${config-path}/internal/state/rowstore/**
             - ${config-path}/internal/state/shape/**
             - ${config-path}/kv/**

@@ -65,7 +65,9 @@ func (Machine) Bump(rows machine.Rows, b machine.Bump) {
 	if s.revision == 1 && s.protocol >= 3 {
 		return // Call.Floor covers it, and it can still take an import
 	}
-	if next := int64(b.Next(uint64(s.revision))); b.Compact {
+	if next := int64(b.Next(uint64(s.revision))); s.shard == splitShard {
+		s.revision = next // a pointer has no history
+	} else if b.Compact {
 		s.revision = next
 		_, _ = s.compact(Compact{Revision: next}) // refused only if it is compacted that far already
 	} else {

@@ -292,15 +292,30 @@ func (Machine) UsesLeaseClock() {}
 // Due implements machine.Timed: it is the end of the lease that ends next, of those
 // that have keys. From protocol 2 all leases count, and so do checks for outages.
 func (Machine) Due(rows machine.Rows) (time int64) {
+	shard := shardStateOf(rows)
+	if shard == splitShard {
+		return purgeDue(rows)
+	}
 	if hasPendingDeletes(rows, machine.ProtocolOf(rows)) {
 		return 1 // at once
 	}
-	return orSweepDue(rows, readLeaseChecks(rows, machine.ProtocolOf(rows)).due(rows))
+	time = orSweepDue(rows, readLeaseChecks(rows, machine.ProtocolOf(rows)).due(rows))
+	if shard == servingShard {
+		return orCompactionDue(rows, time)
+	}
+	return time
 }
 
 // Expire implements machine.Timed: it ends leases whose time has come, each in a
 // revision of its own.
 func (Machine) Expire(rows machine.Rows, time int64) {
+	switch shardStateOf(rows) {
+	case splitShard:
+		continuePurge(rows)
+		return
+	case servingShard:
+		compactHistory(rows, time)
+	}
 	continueSweep(rows, time)
 	keys := 0
 	continueDelete(rows)

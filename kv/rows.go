@@ -23,7 +23,8 @@ import (
 // a tombstone. So the sweep need not look for it.
 //
 // Leases have rows of their own (lease.go), and so have access rules (users.go) and a
-// large sweep (keypass.go). A shard of a table has a header (shard.go).
+// large sweep (keypass.go). A shard of a table has a header (shard.go), and rows for its
+// next compaction (history.go) and for the end of its split (split.go).
 const (
 	tagHead    = 1
 	tagVersion = 2

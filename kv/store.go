@@ -360,6 +360,9 @@ func (s *store) commit(before head) {
 			s.sweep(n)
 		}
 	}
+	if s.shard == servingShard && s.revision != before.revision {
+		s.noteRevision()
+	}
 	if s.head != before {
 		s.rows.Set(headKey, s.head.appendTo(s.scratch(maxHead)))
 	}

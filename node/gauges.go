@@ -33,6 +33,9 @@ type replicaSnapshot struct {
 	primary                   bool
 	move                      control.Progress
 	accused                   map[int]bool // by node ID of the members
+
+	splitting                           bool
+	splits, abandonedSplits, splitBytes uint64
 }
 
 // snapshot needs the loop lock.
@@ -56,7 +59,9 @@ func (r *replica) snapshot() replicaSnapshot {
 		fetched: h.Transfers().Bytes, protocol: h.Protocol(), size: len(r.cfg.Members), quorum: r.cfg.Size().Quorum(), accused: map[int]bool{}}
 	if state := h.Plane().State(); state != nil {
 		s.move = *state.Progress()
+		_, _, s.splitting = state.Split()
 	}
+	s.splits, s.abandonedSplits, s.splitBytes = h.Splits()
 	for seat, x := range r.members {
 		s.accused[x.id] = slices.ContainsFunc(s.report.Held, func(e pbft.EvidenceRef) bool { return e.Culprit == seat })
 		if !x.down() {
@@ -122,6 +127,10 @@ func (r replicaSnapshot) collect(s series) {
 	s.gauge("tagma_storage_keys", "Estimated keys in the storage engine, including history, leases and sessions.", float64(r.rows))
 	s.flag("tagma_move_active", "Whether the group is the source or the target of a move.", r.move.Status.Phase != directory.Clean)
 	s.gauge("tagma_move_bytes", "Bytes copied in the group's current or last move.", float64(r.move.Bytes))
+	s.flag("tagma_split_active", "Whether the group is splitting shards.", r.splitting)
+	s.emit("tagma_splits_total", "Shards that this replica has split.", prometheus.CounterValue, float64(r.splits))
+	s.emit("tagma_splits_abandoned_total", "Splits whose copies this replica has deleted instead.", prometheus.CounterValue, float64(r.abandonedSplits))
+	s.emit("tagma_split_bytes_total", "Bytes that this replica has copied for splits.", prometheus.CounterValue, float64(r.splitBytes))
 	s.emit("tagma_state_transfer_bytes_total", "Bytes of state fetched from peers.", prometheus.CounterValue, float64(r.fetched))
 	for id, accused := range r.accused {
 		s.with("peer", strconv.Itoa(id)).flag("tagma_peer_accused", "Whether this replica holds evidence against a member.", accused)

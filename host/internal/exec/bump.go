@@ -25,6 +25,11 @@ func (x *Executor) Bump(m machine.Bumper, b machine.Bump, version int, save func
 		_, after := t.scopeOf(hash, partMachine).bounds(nil, nil)
 		hash, found = t.nextKeyspace(after)
 	}
+	if control := x.env(t).Control; t.rules.splits {
+		if _, splitting := control.Get(splitKey); splitting { // its copies have missed the bump
+			control.Delete(splitKey)
+		}
+	}
 	group.BumpFloor(x.env(t), b)
 	x.endOfflineSlot(t, save)
 }

@@ -88,6 +88,7 @@ func (c *controlled) readCluster(d *pbft.DueRead, items []pbft.ReadItem) {
 func (c *controlled) beginSlot(t *tracked) {
 	t.control, t.env = c.state, c.x.env(t)
 	c.state.Begin(t.env)
+	c.resumeSplit(t)
 }
 
 // executeRequest has a move charge the client for the request's writes.
@@ -113,6 +114,9 @@ func (c *controlled) executeCluster(t *tracked, client auth.PublicKey, op []byte
 }
 
 func (c *controlled) runTask(t *tracked) (changed [][]byte) {
+	if order, number, ok := c.state.Split(); ok {
+		return c.runSplit(t, order, number)
+	}
 	task, pending := c.state.Task()
 	if !pending {
 		return nil

@@ -25,7 +25,7 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 	g.Time, g.Next = max(g.Time, o.Time), wire.Digest{}
 	g.protocol = x.Protocol()
 	t := x.track()
-	t.present = o.Time
+	t.present, t.history = o.Time, o.History
 	x.authority().beginSlot(t)
 	changed := x.expire(t, next)
 	g.bytes += t.replaced

@@ -69,6 +69,7 @@ type Executor struct {
 	readsLeft           int    // what reads may still cost in this round
 	orderedOps, readOps uint64 // see Operations
 	traffic             Traffic
+	splits              SplitCounts
 }
 
 // New returns the Executor of a state. Only Protocol, Epoch and Over may be called before the

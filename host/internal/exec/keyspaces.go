@@ -66,12 +66,17 @@ func (t *tracked) listKeyspaces(from wire.Digest, visible func(control.KeyspaceU
 			return page
 		}
 		if last = next; !isInternal(next) {
-			if k := t.describeKeyspace(next); (k.Bytes > 0 || k.Deleting) && visible(k) {
+			if k := t.describeKeyspace(next); (k.Bytes > 0 || k.Deleting) && visible(k) && !t.unborn(k) {
 				page.Keyspaces = append(page.Keyspaces, k)
 			}
 		}
 		_, lo = t.scopeOf(next, partMachine).bounds(nil, nil)
 	}
+}
+
+// unborn reports whether a keyspace is the unfinished copy of a shard.
+func (t *tracked) unborn(k control.KeyspaceUsage) bool {
+	return t.rules.splits && k.Deleting && t.readUsage(k.Hash).unborn
 }
 
 // listingCursor returns a short prefix of next that is above from, given from ≤ last < next.
@@ -95,7 +100,7 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 	rows := t.scopeOf(hash, partMachine)
 	rows.usage, done = t.usageOf(hash), true
 	var kept, tombstone []byte
-	if m, ok := m.(machine.Tombstoner); ok {
+	if m, ok := m.(machine.Tombstoner); ok && !rows.usage.unborn {
 		kept, tombstone = m.Tombstone(rows)
 	}
 	var keys [][]byte
@@ -118,6 +123,9 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 	if done && kept != nil {
 		rows.Set(kept, tombstone)
 		rows.usage.bytes, rows.usage.counted, rows.usage.cursor = 0, true, nil
+	}
+	if done && rows.usage.unborn {
+		rows.usage.unborn, rows.usage.discarded = false, true
 	}
 	rows.usage.deleting = !done
 	if done && t.rules.freesDeleted {
@@ -168,11 +176,18 @@ func (s *scoped) DeleteKeyspace() {
 }
 
 // continueDeletions takes a step in each of these keyspaces that is partly deleted, so that
-// a deletion ends without further requests. It precedes the slot's requests.
+// a deletion ends without further requests. It precedes the slot's requests. The many copies of
+// an abandoned split take turns, so that it does not pause the shard's writes.
 func (t *tracked) continueDeletions(m machine.Machine, keyspaces [][]byte) {
+	discarding := false
 	for _, keyspace := range keyspaces {
-		if t.rules.endsDeletions && !t.spent() && t.deleting(keyspace) {
-			t.deleteKeyspace(m, sha256.Sum256(keyspace))
+		if t.rules.endsDeletions && !t.spent() && !t.split.builds(keyspace) && t.deleting(keyspace) {
+			u := t.usageOf(sha256.Sum256(keyspace))
+			if u.unborn && discarding {
+				continue
+			}
+			discarding = discarding || u.unborn
+			t.deleteKeyspace(m, u.hash)
 		}
 	}
 }

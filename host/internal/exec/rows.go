@@ -47,16 +47,18 @@ const changeBytes = 128
 // of the protocol and must not depend on where a row happens to be stored.
 type tracked struct {
 	store    *engine.Engine
-	rules    Rules  // under which the batch executes
-	present  int64  // time that the batch has, which agreed time may be ahead of
-	cost     int    // of what was read and written, in rows that a scan passes
-	replaced uint64 // bytes of rows that were replaced
-	changed  uint64 // changeBytes and the key's length, for each row written
-	values   int    // bytes first written to those rows
+	rules    Rules       // under which the batch executes
+	present  int64       // time that the batch has, which agreed time may be ahead of
+	history  wire.Digest // of the order up to the batch
+	cost     int         // of what was read and written, in rows that a scan passes
+	replaced uint64      // bytes of rows that were replaced
+	changed  uint64      // changeBytes and the key's length, for each row written
+	values   int         // bytes first written to those rows
 
 	control *group.State // nil outside a slot, or if the group has none
 	env     *group.Env
-	usages  []*usage // of the keyspaces that the slot has used, ascending by hash
+	usages  []*usage   // of the keyspaces that the slot has used, ascending by hash
+	split   *splitting // nil unless the group is splitting shards
 }
 
 // spent reports whether the batch has cost enough.

@@ -24,6 +24,7 @@ type Rules struct {
 	emptyDrops     bool // a full disk admits requests to drop an empty keyspace
 	billsReadOnly  bool // a move holds back read-only keys too
 	bumpSetsRecord bool // Bump raises the record to this version
+	splits         bool // shards split and compact themselves
 }
 
 // rulesOf is the only function that compares versions, apart from the encoding of the Record.
@@ -34,7 +35,7 @@ func rulesOf(version int) Rules {
 		Oversized: v2, controlPlane: v2, metering: v2,
 
 		Announcements: v3, noEnable: v3, floorGaps: v3, evictsAhead: v3, endsDeletions: v3,
-		freesDeleted: v3, emptyDrops: v3, billsReadOnly: v3, bumpSetsRecord: v3,
+		freesDeleted: v3, emptyDrops: v3, billsReadOnly: v3, bumpSetsRecord: v3, splits: v3,
 	}
 }
 

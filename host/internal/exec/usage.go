@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/split"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -29,10 +30,17 @@ type usage struct {
 	cursor   []byte // until then, the rows below this key are
 	deleting bool   // some rows are deleted; the machine must not see the others
 
+	// From protocol version 3 on, and stored only if one is set.
+	unborn    bool  // it is the unfinished copy of a shard, and deleting; see splitting
+	heldBelow int64 // see hold
+
 	hash       wire.Digest
-	stored     []byte   // the row as it was loaded
-	undo       *undoLog // set while an operation runs that may be rolled back
-	defragment bool     // this slot asked for a defragmentation
+	stored     []byte      // the row as it was loaded
+	undo       *undoLog    // set while an operation runs that may be rolled back
+	defragment bool        // this slot asked for a defragmentation
+	copy       *split.Copy // set while a split copies the keyspace
+	purging    bool        // it has split, and its bytes are about to be deleted
+	discarded  bool        // it was unborn, and this slot has deleted its last row
 }
 
 func (u *usage) encode() []byte {
@@ -41,7 +49,11 @@ func (u *usage) encode() []byte {
 	w.I64(u.bytes)
 	w.Bool(u.counted)
 	w.Bytes(u.cursor)
-	w.Bool(u.deleting)
+	if u.unborn || u.heldBelow != 0 {
+		w.Bool(u.unborn)
+		w.I64(u.heldBelow)
+	}
+	w.Bool(u.deleting) // proofs look for it in the last byte
 	return w.B
 }
 
@@ -51,8 +63,11 @@ func (t *tracked) readUsage(hash wire.Digest) *usage {
 	if value, ok := t.scopeOf(hash, partSessions).Get(usageKey); ok {
 		u.stored = bytes.Clone(value)
 		r := wire.NewReader(u.stored)
-		u.name, u.bytes, u.counted, u.cursor, u.deleting = r.Bytes(pbft.MaxKeyspace), r.I64(), r.Bool(), r.Bytes(maxRowKey), r.Bool()
-		if r.Done() != nil {
+		u.name, u.bytes, u.counted, u.cursor = r.Bytes(pbft.MaxKeyspace), r.I64(), r.Bool(), r.Bytes(maxRowKey)
+		if r.Left() > 1 {
+			u.unborn, u.heldBelow = r.Bool(), r.I64()
+		}
+		if u.deleting = r.Bool(); r.Done() != nil {
 			panic("exec: usage row does not decode")
 		}
 	}
@@ -104,6 +119,11 @@ func (s *scoped) write(op engine.Op, key, value []byte) {
 	if u != nil && u.undo != nil {
 		u.undo.record(s, op, key, value)
 	}
+	if u != nil && u.copy != nil && op == engine.Delete {
+		u.copy.Delete(s, key)
+	} else if u != nil && u.copy != nil {
+		u.copy.Set(key, value)
+	}
 	old := s.t.write(op, s.key(key), value)
 	if u != nil && (u.counted || bytes.Compare(key, u.cursor) < 0) {
 		u.bytes += growth(op, key, value, old)
@@ -125,7 +145,10 @@ func growth(op engine.Op, key, value []byte, old int) (n int64) {
 // which it has asked for a defragmentation.
 func (x *Executor) saveUsage(t *tracked) (defragment []wire.Digest) {
 	for _, u := range t.usages {
-		if row := u.encode(); !bytes.Equal(row, u.stored) {
+		u.heldBelow = min(u.heldBelow, max(0, 2*u.bytes))
+		if u.discarded && u.bytes == 0 {
+			t.scopeOf(u.hash, partSessions).Delete(usageKey)
+		} else if row := u.encode(); !bytes.Equal(row, u.stored) {
 			t.scopeOf(u.hash, partSessions).Set(usageKey, row)
 		}
 		if u.defragment {

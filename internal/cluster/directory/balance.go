@@ -50,6 +50,7 @@ const (
 	TooFewBytes           // on a node
 	TooLittleLoad         // on a node
 	TooFewRanges          // the target of a move owns almost none of the hash space
+	ShardTooLarge         // see Policy.ShardLimit
 )
 
 // Reason is a Finding with its subject.

@@ -27,11 +27,16 @@ func (p *Policy) Set(name, value string) error {
 	if p.Protocol < protocol.V3 {
 		return p.Settings.Set(name, value)
 	}
-	if name == BalanceFloorName {
+	switch name {
+	case BalanceFloorName:
 		return p.balanceFloor().set(value)
+	case ShardBytesName:
+		return p.sizeSetting().set(value)
+	case HistoryName:
+		return p.setHistory(value)
 	}
 	if name != CopyRateName {
-		return p.Settings.set(name, value, BalanceFloorName, CopyRateName)
+		return p.Settings.set(name, value, BalanceFloorName, ShardBytesName, HistoryName, CopyRateName)
 	}
 	unlimited := p.copyRate()
 	if unlimited.min, unlimited.max = 0, 0; unlimited.set(value) == nil {
@@ -49,7 +54,8 @@ func (p *Policy) List() []Setting {
 		return p.Settings.List()
 	}
 	floor, rate := p.balanceFloor(), p.copyRate()
-	return append(p.Settings.List(), Setting{floor.name, floor.format(p.Floor().Bytes), floor.help}, Setting{rate.name, rate.format(p.CopyRate), rate.help})
+	list := append(p.Settings.List(), Setting{floor.name, floor.format(p.Floor().Bytes), floor.help})
+	return append(append(list, p.listShards()...), Setting{rate.name, rate.format(p.CopyRate), rate.help})
 }
 
 // CopyTime returns the milliseconds that so many bytes take at the copy rate: 0 without a limit.

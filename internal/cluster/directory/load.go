@@ -82,6 +82,7 @@ type LoadReport struct {
 	Basis  Basis
 	Total  Usage
 	Pieces []Piece // ascending and disjoint, at most MaxPieces; positions between them store nothing
+	Shards []Shard // see AddShard; at most twice MaxSplitShards
 	Spare  codec.Spare
 }
 
@@ -94,6 +95,7 @@ func (r *LoadReport) Code(c *codec.Coder) {
 	for i := 1; i < len(r.Pieces); i++ {
 		c.Require(r.Pieces[i-1].Hi <= r.Pieces[i].Lo)
 	}
+	codec.List(c, &r.Shards, 2*MaxSplitShards, (*Shard).Code)
 	r.Spare.Code(c)
 }
 

@@ -25,7 +25,7 @@ type Action interface {
 }
 
 func actions() []Action {
-	return []Action{&CreateGroup{}, &SetMembers{}, &StartMove{}, &CancelMove{}, &RetireGroup{}, &MergeGroup{}, &LateLearner{}, &Balance{}}
+	return []Action{&CreateGroup{}, &SetMembers{}, &StartMove{}, &CancelMove{}, &RetireGroup{}, &MergeGroup{}, &LateLearner{}, &Balance{}, &StartSplit{}, &CancelSplit{}}
 }
 
 // Code implements codec.Value.

@@ -116,13 +116,15 @@ type policyTail struct {
 	BalanceFloor int64 // bytes; 0: the default. See Policy.Floor
 	// Confirm is the number of the last policy that groups must confirm in their rows. See Policy.Quiet.
 	Confirm uint64
-	Spare   codec.Spare
+	shardSettings
+	Spare codec.Spare
 }
 
 func (t *policyTail) Code(c *codec.Coder) {
 	codec.Numbers(c, &t.Protocol)
 	codec.Numbers(c, &t.CopyRate, &t.BalanceFloor)
 	codec.Numbers(c, &t.Confirm)
+	t.codeShards(c)
 	t.Spare.Code(c)
 	c.Require(t.Protocol >= protocol.V3)
 	c.Require(t.BalanceFloor == 0 || t.BalanceFloor >= minFloorBytes && t.BalanceFloor <= maxFloorBytes)

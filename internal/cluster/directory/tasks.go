@@ -42,8 +42,11 @@ func (d *Directory) taskQueue() (q taskQueue) {
 }
 
 // queueTask accepts a task whatever its group is doing. A move of that very keyspace is
-// cancelled, because it might take hours, or wait for the space that a deletion frees.
+// cancelled, and so is a split, because it might take hours, or wait for the space that a deletion frees.
 func (d *Directory) queueTask(x RunTask, owner *Group) error {
+	if _, split := (&Task{Kind: x.Kind, Keyspace: x.Keyspace}).Split(); split {
+		return fmt.Errorf("the name %q is reserved; such a keyspace can only be deleted", x.Keyspace)
+	}
 	q := d.taskQueue()
 	if !slices.ContainsFunc(q.tasks, func(y RunTask) bool { return y.Kind == x.Kind && bytes.Equal(y.Keyspace, x.Keyspace) }) {
 		if len(q.tasks) == maxTasks {
@@ -55,6 +58,7 @@ func (d *Directory) queueTask(x RunTask, owner *Group) error {
 	if m := owner.Orders.Move; m.Stage == Copying && m.Ranges.Has(Position(x.Keyspace)) {
 		d.askToCancel(m)
 	}
+	d.cancelSplit(d.Group(owner.ID), &x)
 	d.startTask(owner.ID)
 	return nil
 }
@@ -79,8 +83,12 @@ func (d *Directory) startTask(id uint64) {
 	d.put(tasksRow, &q)
 }
 
-// requeueTask keeps the unfinished task of a condemned group for its successor.
+// requeueTask keeps the unfinished task of a condemned group for its successor. The planner
+// orders a split again if it is still needed.
 func (d *Directory) requeueTask(g *Group) error {
+	if _, split := g.Splitting(); split {
+		return nil
+	}
 	if task := g.Orders.Task; task.Number > g.Status.Task && d.Protocol() >= protocol.V3 {
 		return d.queueTask(RunTask{task.Kind, task.Keyspace}, g)
 	}

@@ -21,6 +21,8 @@ const scanKeyspaces = 256
 type Sizer interface {
 	// KeyspaceAfter returns the first keyspace whose hash is above another, and its bytes.
 	KeyspaceAfter(wire.Digest) (hash wire.Digest, bytes int64, found bool)
+	// Shard describes a keyspace that can split, without its usage.
+	Shard(wire.Digest) (directory.Shard, bool)
 }
 
 // ScanSizes takes one bounded step over the served keyspaces, and advances a cursor that starts at zero.
@@ -164,6 +166,10 @@ func (s *State) advanceSurvey(e *Env) {
 		}
 		if previous = position; u != (directory.Usage{}) {
 			x.next.Add(position, u)
+			if shard, ok := e.Sizes.Shard(x.cursor); ok {
+				shard.Usage = u
+				x.next.AddShard(shard)
+			}
 		}
 	}
 	if x.next.Basis != s.Basis() {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -14,6 +15,8 @@ type noKeyspaces struct{}
 func (noKeyspaces) KeyspaceAfter(wire.Digest) (wire.Digest, int64, bool) {
 	return wire.Digest{}, 0, false
 }
+
+func (noKeyspaces) Shard(wire.Digest) (directory.Shard, bool) { return directory.Shard{}, false }
 
 func (h *harness) stateLoad(load int64, by ...int) {
 	h.e.Sizes = noKeyspaces{}

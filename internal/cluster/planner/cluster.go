@@ -68,7 +68,7 @@ type group struct {
 	pressure amounts // see rank
 	misfit   int64   // see readReports
 	pieces   []piece // nil until they are needed
-	moving   bool    // this plan moves its pieces, or others to it
+	moving   bool    // this plan moves its pieces, or others to it, or splits its shards
 }
 
 func (g *group) seated(n *node) bool { return g.row != nil && slices.Contains(g.row.Seats.Nodes, n.ID) }

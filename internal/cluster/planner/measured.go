@@ -61,23 +61,30 @@ func (g *group) known() bool {
 	return g.row != nil && !g.row.Busy() && (len(g.row.Ranges) == 0 || g.report.Covers(g.row))
 }
 
+// landing reports whether the keyspaces of a group that is to own none have yet to arrive elsewhere.
+func (c *cluster) landing() bool {
+	return slices.ContainsFunc(c.groups, func(g *group) bool {
+		return g.available && !g.counted && (g.row.Busy() || g.weight != int64(g.row.Ranges.Size()))
+	})
+}
+
 // idleGroups returns the groups that may start a move, and whether others are waited for.
 // The amounts of a node are uncertain while those of any of its groups are.
 func (c *cluster) idleGroups() (idle []*group, waiting bool) {
+	if c.landing() {
+		return nil, true
+	}
 	for _, g := range c.groups {
-		if g.available && !g.counted && (g.row.Busy() || g.weight != int64(g.row.Ranges.Size())) {
-			return nil, true // its keyspaces have yet to land
-		}
 		if g.available && g.counted && !g.known() {
 			waiting = true
 			for _, n := range g.members {
-				n.uncertain = true
+				n.uncertain = n.uncertain || !g.onlySplits()
 			}
 		}
 	}
 	for _, g := range c.groups {
 		waiting = waiting || g.paused
-		if g.available && g.counted && !g.paused && !slices.ContainsFunc(g.members, func(n *node) bool { return n.uncertain }) {
+		if g.available && g.counted && !g.paused && g.known() && !slices.ContainsFunc(g.members, func(n *node) bool { return n.uncertain }) {
 			idle = append(idle, g)
 		}
 	}
@@ -109,33 +116,53 @@ func (c *cluster) needs(idle []*group, s *scale, counted figures) (needs []need)
 }
 
 // movePieces starts a move for each group in need, if one lowers the score. Load is a need only
-// once it has lasted, so that a burst moves nothing.
+// once it has lasted, so that a burst moves nothing. Shards split where moves are not enough.
 func (c *cluster) movePieces(s *scale, watched, lasted bool) (found findings) {
 	idle, waiting := c.idleGroups()
-	ranked, loadOnly := rank(idle), figures{false, true}
+	loadOnly, counted, planned := figures{false, true}, figures{true, lasted}, len(c.plan)
 	uneven := judge(c.nodes, true, s.tolerance, loadOnly).excess > 0 || judge(c.nodes, false, s.tolerance, loadOnly).excess > 0
-	for _, x := range c.needs(idle, s, figures{true, lasted}) {
+	c.splitOversized(s, s.shardLimit*3/2)
+	var fanning bool
+	found.moves, fanning = c.runAhead(s, counted)
+	ranked, needs := rank(idle), c.needs(idle, s, counted)
+	if fanning {
+		needs = slices.DeleteFunc(needs, func(x need) bool { return !x.gives })
+	}
+	for _, x := range needs {
 		if !c.mayStart(1) {
 			waiting = true
 			break
 		}
 		if t := c.bestTransfer(x, ranked, s); t != nil {
-			t.shift(t.moved, int64(t.ranges.Size()), t.bytes, 1)
-			t.source.moving, t.target.moving, t.reason.Source = true, true, t.source.row.ID
-			c.plan = append(c.plan, &directory.StartMove{Source: t.source.row.ID, Target: t.target.row.ID, Ranges: t.ranges})
-			found.moves = append(found.moves, t.reason)
-			c.running++
+			found.moves = append(found.moves, c.startTransfer(t))
 		}
 	}
-	found.watch = uneven && watched && (waiting || len(found.moves) > 0)
+	if len(found.moves) == 0 && 2*len(idle) >= c.goal.groups { // no move helps, and not for lack of partners
+		for _, x := range needs {
+			c.startSplit(x.group, c.reliefOf(x, s))
+		}
+	}
+	c.splitOversized(s, s.shardLimit)
+	found.watch = uneven && watched && (waiting || len(c.plan) > planned)
 	if uneven && !lasted && !found.watch {
-		found.watch = slices.ContainsFunc(c.needs(idle, s, bytesAndLoad), func(x need) bool { return c.bestTransfer(x, ranked, s) != nil })
+		found.watch = slices.ContainsFunc(c.needs(idle, s, bytesAndLoad), func(x need) bool {
+			return c.bestTransfer(x, ranked, s) != nil || len(c.reliefOf(x, s)) > 0
+		})
 	}
 	found.state = directory.Reason{Finding: directory.Waiting}
 	if !waiting {
 		found.state = cmp.Or(judge(c.nodes, true, s.tolerance, bytesAndLoad), judge(c.nodes, false, s.tolerance, bytesAndLoad)).Reason
 	}
 	return found
+}
+
+// startTransfer plans a move, and returns its reason.
+func (c *cluster) startTransfer(t *transfer) directory.Reason {
+	t.shift(t.moved, int64(t.ranges.Size()), t.bytes, 1)
+	t.source.moving, t.target.moving, t.reason.Source = true, true, t.source.row.ID
+	c.plan = append(c.plan, &directory.StartMove{Source: t.source.row.ID, Target: t.target.row.ID, Ranges: t.ranges})
+	c.running++
+	return t.reason
 }
 
 // rank orders groups by the bytes and by the load of their nodes and themselves, and by their

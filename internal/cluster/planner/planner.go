@@ -20,6 +20,7 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 	}
 	c.backOff(s, now)
 	c.cancelMoves()
+	c.cancelSplits()
 	c.retireGroups()
 	c.survey(&s.Policy.Settings)
 	if c.rebalance {

@@ -32,6 +32,10 @@ type scale struct {
 	mean      [2]int64 // that one unit stands for
 	group     int64    // amount of a mean group
 	tolerance int64    // percent
+
+	perGroup   [2]int64 // the mean of the groups' bytes and load, without the floor; at least 1
+	shardLimit int64
+	splitFloor directory.Usage
 }
 
 func (s *scale) of(u directory.Usage, positions int64) (a amounts) {
@@ -63,7 +67,8 @@ func (c *cluster) readReports(loads directory.Loads) {
 // follows from its quota, unless it cannot have that many seats.
 func (c *cluster) weigh(p *directory.Policy) *scale {
 	floor, groups := p.Floor(), int64(c.goal.groups)
-	s := &scale{floor: [2]int64{floor.Bytes * groups, floor.Load * groups}, tolerance: p.Settings.Tolerance}
+	s := &scale{floor: [2]int64{floor.Bytes * groups, floor.Load * groups}, tolerance: p.Settings.Tolerance,
+		shardLimit: p.ShardLimit(), splitFloor: p.SplitFloor()}
 	total, shares := s.floor, int64(0)
 	for _, g := range c.groups {
 		total[0], total[1] = total[0]+g.usage.Bytes, total[1]+g.usage.Load
@@ -77,6 +82,7 @@ func (c *cluster) weigh(p *directory.Policy) *scale {
 	shares = max(shares, 1)
 	for i := range total {
 		s.mean[i] = max(1, directory.Scale(total[i], int64(c.size)*seatsPerNode, shares))
+		s.perGroup[i] = max(1, (total[i]-s.floor[i])/groups)
 	}
 	s.group = unit * shares / (int64(c.size) * seatsPerNode * groups)
 	for _, n := range c.nodes {

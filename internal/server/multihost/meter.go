@@ -27,6 +27,7 @@ const (
 type meter struct {
 	on      bool
 	served  wire.Digest // the ranges that the average is about
+	split   uint64      // the last task that has split shards among them
 	samples int64       // in the average, at most meanSamples
 	total   int64
 	loads   map[uint64]int64 // by position, at most maxMetered
@@ -44,11 +45,15 @@ func (m *meter) wake(c *clock) {
 }
 
 // step ends the sample if that is due. The average restarts with the replica and after each
-// move. Keyspaces would otherwise arrive without load, and attract more.
+// move or split. Keyspaces would otherwise arrive without load, and attract more.
 func (m *meter) step(c *clock, r *Replica, s *group.State, measured bool) {
-	if !m.on || m.served != s.Summary.Served {
+	split := m.split
+	if _, ok := s.Orders.Task.Split(); ok && s.Orders.Task.Number == s.Status.Task {
+		split = s.Status.Task
+	}
+	if !m.on || m.served != s.Summary.Served || m.split != split {
 		r.Host.Plane().TakeTraffic()
-		*m = meter{on: true, served: s.Summary.Served, samples: meanSamples}
+		*m = meter{on: true, served: s.Summary.Served, split: split, samples: meanSamples}
 		if measured {
 			m.samples = 0
 			m.wake(c)
@@ -116,6 +121,7 @@ func (m *meter) traffic() *control.Traffic {
 type census struct {
 	bytes  int64  // by the last complete count
 	report uint64 // the group's last when that count began
+	large  bool   // that count has found a shard that should split for its size
 
 	next    pbft.Ticks
 	slot    uint64 // plus 1: at which the last count began
@@ -126,6 +132,7 @@ type count struct {
 	cursor           wire.Digest
 	bytes, keyspaces int64
 	report           uint64
+	large            bool
 }
 
 // step counts some keyspaces, if slots have been executed since the last count began.
@@ -139,9 +146,13 @@ func (x *census) step(c *clock, s *group.State, e *group.Env) {
 	k := x.running
 	done := s.ScanSizes(e, &k.cursor, func(_ uint64, bytes int64) {
 		k.bytes, k.keyspaces = min(k.bytes+bytes, directory.MaxFigure), k.keyspaces+1
+		if bytes > s.Policy.ShardLimit() {
+			shard, ok := e.Sizes.Shard(k.cursor)
+			k.large = k.large || ok && !shard.Held
+		}
 	})
 	if x.next = c.now + countStep; done {
-		x.bytes, x.report, x.running = k.bytes, k.report, nil
+		x.bytes, x.report, x.large, x.running = k.bytes, k.report, k.large, nil
 		x.next = c.now + second + pbft.Ticks(k.keyspaces)*second/countedPerSecond
 	}
 	c.reached(x.next) // later slots need not wake the control plane

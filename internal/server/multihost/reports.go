@@ -46,17 +46,22 @@ func (n *Node) trafficStatement(r *Replica, s *group.State, e *group.Env) []cont
 }
 
 // wantsReport reports whether the group's last report is missing or outdated. Until one
-// group has outgrown the floor, none reports.
+// group has outgrown the floor or has a shard to split, none reports.
 func (n *Node) wantsReport(r *Replica, s *group.State) bool {
 	last, floor := &s.Report, s.Policy.Floor()
 	differs := func(now, reported, floor int64) bool {
 		return max(now-reported, reported-now) > (reported+floor)*s.Policy.Settings.Tolerance/400
 	}
-	switch {
+	large := func(x directory.Shard) bool { return x.SplitBytes() > s.Policy.ShardLimit() }
+	switch _, _, splitting := s.Split(); {
+	case splitting: // it would count the shard twice
+		return false
 	case last.Number == 0:
-		return n.dir.Balance != nil && len(s.Served()) > 0 || r.census.bytes >= floor.Bytes || r.meter.busy >= busySamples
+		return n.dir.Balance != nil && len(s.Served()) > 0 || r.census.large || r.census.bytes >= floor.Bytes || r.meter.busy >= busySamples
 	case last.Basis != s.Basis():
 		return true
+	case r.census.report == last.Number && r.census.large && !slices.ContainsFunc(last.Shards, large):
+		return n.clock.reached(r.courier.since + max(sampleLength, pbft.Ticks(len(n.dir.Groups))*second/reportsPerSecond))
 	case r.census.report == last.Number && differs(r.census.bytes, last.Total.Bytes, floor.Bytes), differs(r.meter.total, last.Total.Load, floor.Load):
 		return n.clock.reached(r.courier.since + max(minReportPause, pbft.Ticks(len(n.dir.Groups))*second/reportsPerSecond))
 	}

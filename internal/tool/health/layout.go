@@ -39,7 +39,7 @@ func PlacementOf(s *directory.Snapshot, g *directory.Group) Placement {
 	note(g.Want == nil && g.Resizing(), "replacing a member")
 	note(m.Number != 0 && m.Source == g.ID, fmt.Sprint("sending to group ", m.Target))
 	note(m.Number != 0 && m.Target == g.ID, fmt.Sprint("receiving from group ", m.Source))
-	note(g.Orders.Task.Number > g.Status.Task, fmt.Sprintf("changing keyspace %q", g.Orders.Task.Keyspace))
+	note(g.Orders.Task.Number > g.Status.Task, g.Orders.Task.String())
 	note(g.Status.Number != 0 && g.Status.Policy < s.Policy.Number, fmt.Sprint("applying policy ", s.Policy.Number))
 	return p
 }

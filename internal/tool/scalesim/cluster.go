@@ -28,8 +28,11 @@ type Cluster struct {
 
 	// CopiedBytes is Copied for the bytes of the keyspaces given to Store.
 	CopiedBytes int64
+	// SplitBytes is what replicas have copied within themselves, to split shards.
+	SplitBytes int64
 
-	keyspaces []Keyspace // ascending by position
+	keyspaces []Keyspace            // ascending by position
+	shards    map[uint64]shardModel // by position
 	options   Options
 	store     directory.Memory
 	observe   func(directory.Stamp, []directory.Row)

@@ -15,6 +15,7 @@ func (c *Cluster) Answer(groups ...*directory.Group) bool {
 				continue
 			}
 			status := g.Status
+			c.split(g)
 			status.Task = g.Orders.Task.Number
 			c.changeSeat(g, &status)
 			c.move(g, &status)

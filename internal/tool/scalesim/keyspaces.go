@@ -22,7 +22,7 @@ func (c *Cluster) Store(keyspaces []Keyspace) {
 
 func (c *Cluster) each(ranges directory.Ranges, visit func(Keyspace)) {
 	for _, r := range ranges {
-		at, _ := slices.BinarySearchFunc(c.keyspaces, r.Lo, func(k Keyspace, lo uint64) int { return cmp.Compare(k.Position, lo) })
+		at, _ := c.find(r.Lo)
 		for ; at < len(c.keyspaces) && c.keyspaces[at].Position < r.Hi; at++ {
 			visit(c.keyspaces[at])
 		}
@@ -43,7 +43,10 @@ func (c *Cluster) report() {
 	for _, g := range c.LiveGroups() {
 		if !loads[g.ID].Covers(g) && c.hasQuorum(g.Seats) {
 			r := &directory.LoadReport{Basis: directory.Basis{Served: g.Ranges.Digest(), Task: g.Status.Task}}
-			c.each(g.Ranges, func(k Keyspace) { r.Add(k.Position, k.Usage) })
+			c.each(g.Ranges, func(k Keyspace) {
+				r.Add(k.Position, k.Usage)
+				c.reportShard(r, k)
+			})
 			loads[g.ID] = r
 		}
 	}

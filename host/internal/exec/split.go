@@ -1,0 +1,324 @@
+package exec
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/state/split"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+const (
+	namesPerSlot = 4096 // that are tried
+	// copySlack is by how many bytes the copies of a shard may exceed twice its size.
+	copySlack = 64 << 10
+)
+
+var splitKey = []byte{group.RowSplit}
+
+// splitStage is where the split of one shard stands.
+type splitStage uint8
+
+const (
+	stageChoosing splitStage = iota // the next shard of the order
+	stageNaming
+	stageCopying
+	stageCleaning // the due index deletes the shard's data after the switch, or else the copies
+	stageEnd
+)
+
+// splitting is a group's progress in a directory.Split (docs/internals/protocol/splits.md).
+//
+// Until the switch, the new keyspaces are marked as being deleted. That hides them from clients and
+// proofs, and only this row keeps the deletion from running. However a split ends early, even by
+// a recovery that drops the row, nothing is left of them.
+type splitting struct {
+	task    uint64
+	next    int // the shard of the order to choose next
+	stage   splitStage
+	narrow  bool // that shard is to be halved only once
+	levels  int
+	names   [][]byte // by node of machine.Splitter; fewer than all while naming
+	attempt uint64   // at a name
+	copy    split.Copy
+}
+
+func (s *splitting) Code(c *codec.Coder) {
+	codec.Numbers(c, &s.task, &s.attempt)
+	codec.Numbers(c, &s.next, &s.levels)
+	codec.Enum(c, &s.stage, stageEnd)
+	c.Bools(&s.narrow)
+	codec.List(c, &s.names, split.Nodes(directory.MaxSplitLevels), func(name *[]byte, c *codec.Coder) { c.Bytes(name, pbft.MaxKeyspace) })
+	c.Bytes(&s.copy.Cursor, maxRowKey)
+}
+
+// builds reports whether a keyspace is a copy that is still needed. s may be nil.
+func (s *splitting) builds(keyspace []byte) bool {
+	return s != nil && (s.stage == stageNaming || s.stage == stageCopying) &&
+		slices.ContainsFunc(s.names[1:], func(name []byte) bool { return bytes.Equal(name, keyspace) })
+}
+
+// SplitCounts is what a replica has done since it started. No result depends on it.
+type SplitCounts struct {
+	Switched    uint64 // shards that have split
+	Abandoned   uint64 // splits whose copies were deleted instead
+	CopiedBytes uint64
+}
+
+// Splits returns the counts.
+func (x *Executor) Splits() SplitCounts { return x.splits }
+
+// resumeSplit begins a slot. It has the writes to a shard that is being copied noted.
+func (c *controlled) resumeSplit(t *tracked) {
+	if _, _, ok := c.state.Split(); !ok {
+		return
+	}
+	t.split = &splitting{}
+	if raw, ok := t.env.Control.Get(splitKey); ok {
+		codec.MustDecode(raw, t.split)
+	}
+	if s := t.split; len(s.names) > 0 {
+		u := t.usageOf(sha256.Sum256(s.names[0]))
+		if u.purging = s.stage == stageCleaning && len(c.x.Machine.(machine.Splitter).Children(t.scope(s.names[0], partMachine))) > 0; s.stage == stageCopying {
+			u.copy = &s.copy
+		}
+	}
+}
+
+// splitStep is one slot's work on a split.
+type splitStep struct {
+	*splitting
+	t       *tracked
+	state   *group.State
+	machine machine.Splitter
+	counts  *SplitCounts
+	changed [][]byte
+}
+
+// runSplit takes one step, and returns the keyspaces whose versions or due times it has changed.
+func (c *controlled) runSplit(t *tracked, order directory.Split, task uint64) (changed [][]byte) {
+	m, ok := c.x.Machine.(machine.Splitter)
+	if !ok {
+		c.state.Worked(true)
+		return nil
+	}
+	if t.split == nil {
+		t.split = &splitting{}
+	}
+	s := splitStep{splitting: t.split, t: t, state: c.state, machine: m, counts: &c.x.splits}
+	if s.task != task { // it is new, and cancels any split before it
+		s.abandon()
+		s.task, s.next, s.narrow = task, 0, false
+	}
+	if s.stage == stageCleaning && s.cleaned() {
+		s.stage, s.names = stageChoosing, nil
+	}
+	done := s.stage == stageChoosing && s.next == len(order)
+	switch {
+	case done:
+		t.env.Control.Delete(splitKey)
+	case s.stage == stageChoosing:
+		s.choose(order[s.next])
+	case s.stage != stageCleaning:
+		s.advance()
+	}
+	if c.state.Worked(done); !done {
+		t.env.Control.Set(splitKey, codec.Encode(s.splitting))
+	}
+	return s.changed
+}
+
+// choose starts on a shard, or skips it if it cannot split.
+func (s *splitStep) choose(order directory.SplitShard) {
+	narrow := s.narrow
+	s.next, s.narrow = s.next+1, false
+	hash, found := s.t.nextKeyspace(binary.BigEndian.AppendUint64([]byte{spacePartition}, uint64(order.Key)))
+	if !found || directory.ShardKey(binary.BigEndian.Uint64(hash[:])) != order.Key || isInternal(hash) {
+		return
+	}
+	u := s.t.usageOf(hash)
+	if _, served := s.state.Serves(u.name); !served || u.deleting {
+		return
+	}
+	if order.Levels == 0 {
+		s.passOn(order, u.name)
+		return
+	}
+	shard, ok := shardOf(s.machine, s.t.scopeOf(hash, partMachine))
+	if !ok || !s.state.MaySplit() {
+		return
+	}
+	if s.levels = min(int(order.Levels), shard.Levels()); narrow {
+		s.levels = 1
+	}
+	// Clients could otherwise know the names in advance, and occupy one after another.
+	s.stage, s.names, s.attempt = stageNaming, [][]byte{u.name}, binary.BigEndian.Uint64(s.t.history[:])
+}
+
+// shardOf is machine.Splitter.Shard for the keyspaces whose children can have names.
+func shardOf(m machine.Splitter, rows machine.Rows) (machine.Shard, bool) {
+	shard, ok := m.Shard(rows)
+	return shard, ok && len(shard.Name(1, 0)) <= pbft.MaxKeyspace
+}
+
+// passOn applies to the descendants of a shard what operators have ordered for it in mid-split.
+// They are those of one split, because the group has had no other task or move since.
+func (s *splitStep) passOn(order directory.SplitShard, shard []byte) {
+	s.stage, s.names = stageCleaning, [][]byte{shard}
+	for i := 0; i < len(s.names) && len(s.names) < split.Nodes(directory.MaxSplitLevels); i++ {
+		if rows := s.t.metered(s.names[i]); !rows.usage.deleting {
+			s.names = append(s.names, s.machine.Children(rows)...)
+		}
+	}
+	resetter, resets := s.machine.(machine.AccessResetter)
+	for _, name := range s.names[1:] {
+		switch rows := s.t.metered(name); {
+		case order.Delete:
+			rows.DeleteKeyspace()
+		case order.Reset && resets && !rows.usage.deleting:
+			resetter.ResetAccess(rows)
+		}
+	}
+	s.changed = s.names[1:]
+}
+
+// advance names the new keyspaces, or copies rows to them.
+func (s *splitStep) advance() {
+	parent := s.t.metered(s.names[0])
+	parent.usage.copy = nil
+	if parent.usage.deleting { // a client has dropped it
+		s.abandon()
+		return
+	}
+	switch shard, ok := s.machine.Shard(parent); {
+	case !ok:
+		s.abandon()
+	case s.stage == stageNaming:
+		s.findNames(shard)
+	default:
+		s.copyRows(shard)
+	}
+}
+
+func (s *splitStep) abandon() {
+	if s.stage == stageNaming || s.stage == stageCopying {
+		s.stage, s.copy = stageCleaning, split.Copy{}
+		s.counts.Abandoned++
+	}
+}
+
+// findNames reserves names that hash into the group's ranges, at positions that no keyspace uses.
+func (s *splitStep) findNames(shard machine.Shard) {
+	for range namesPerSlot {
+		s.attempt++
+		name := shard.Name(len(s.names), s.attempt)
+		if _, served := s.state.Serves(name); !served || s.occupied(directory.Position(name)) {
+			continue
+		}
+		u := s.t.metered(name).usage
+		u.deleting, u.unborn = true, true
+		s.state.Inherit(s.t.env, name, s.names[0])
+		s.names, s.changed = append(s.names, name), append(s.changed, name)
+		if len(s.names) == split.Nodes(s.levels) {
+			s.stage = stageCopying
+			return
+		}
+	}
+}
+
+func (s *splitStep) occupied(position uint64) bool {
+	at := func(hash wire.Digest) bool { return uint64(binary.BigEndian.Uint32(hash[:])) == position }
+	hash, found := s.t.nextKeyspace(binary.BigEndian.AppendUint32([]byte{spacePartition}, uint32(position)))
+	return found && at(hash) || slices.ContainsFunc(s.t.usages, func(u *usage) bool { return at(u.hash) })
+}
+
+func (s *splitStep) copyRows(shard machine.Shard) {
+	tree, usages := make([]machine.Rows, len(s.names)), make([]*usage, len(s.names))
+	for node, name := range s.names {
+		rows := s.t.metered(name)
+		tree[node], usages[node] = rows, rows.usage
+	}
+	copied, done := s.copy.Step(shard, tree, s.state.Policy.Settings.PageBytes/2)
+	s.counts.CopiedBytes += uint64(copied)
+	var total int64
+	for _, u := range usages[1:] {
+		total += u.bytes
+	}
+	if s.levels > 1 && total > 2*usages[0].bytes+copySlack { // most rows, such as leases, go to every leaf
+		s.abandon()
+		s.next, s.narrow = s.next-1, true
+	} else if done {
+		s.switchOver(shard, tree, usages)
+	}
+}
+
+// switchOver hands all routes of the shard to the leaves in one slot [I19]. Its sessions stay, so
+// that a repeated request gets its first result and is not sent on to a leaf [I3].
+func (s *splitStep) switchOver(shard machine.Shard, tree []machine.Rows, usages []*usage) {
+	whole, quota := usages[0].bytes, s.state.Policy.Settings.QuotaBytes
+	shard.Switch(tree, s.names)
+	for _, u := range usages[1:] {
+		if u.deleting, u.unborn = false, false; u.bytes >= whole-whole/8 {
+			u.hold(quota)
+		}
+	}
+	s.stage, s.copy, s.changed = stageCleaning, split.Copy{}, s.names
+	s.state.Switched()
+	s.counts.Switched++
+}
+
+// cleaned reports whether the rows that the split has made useless are gone, so that the
+// group's next report will not count them.
+func (s *splitStep) cleaned() bool {
+	if slices.ContainsFunc(s.names[1:], s.t.deleting) {
+		return false
+	}
+	shard := s.t.metered(s.names[0])
+	return shard.usage.deleting || len(s.machine.Children(shard)) == 0 || s.machine.Due(shard) == 0
+}
+
+// hold keeps a shard that its split has hardly made smaller from splitting for its size again until
+// it has doubled. One route cannot be divided, and would otherwise be copied again and again.
+func (u *usage) hold(quota int64) {
+	if u.heldBelow = 2 * u.bytes; u.bytes < quota-quota/8 {
+		u.heldBelow = min(u.heldBelow, quota)
+	}
+}
+
+// History serves machine.HistoryOf.
+func (s *scoped) History() int64 {
+	if s.t.control == nil || !s.t.rules.splits {
+		return 0
+	}
+	return s.t.control.Policy.History()
+}
+
+// sizer implements group.Sizer.
+type sizer struct {
+	*tracked
+	machine machine.Machine
+}
+
+// Shard implements group.Sizer.
+func (z sizer) Shard(hash wire.Digest) (directory.Shard, bool) {
+	m, splits := z.machine.(machine.Splitter)
+	if !splits || !z.rules.splits {
+		return directory.Shard{}, false
+	}
+	u := z.readUsage(hash)
+	if u.deleting || len(u.name) == 0 {
+		return directory.Shard{}, false
+	}
+	shard, ok := shardOf(m, z.scopeOf(hash, partMachine))
+	if !ok {
+		return directory.Shard{}, false
+	}
+	return directory.Shard{Key: directory.KeyOf(u.name), Parts: max(1, shard.Parts()), Held: u.bytes < u.heldBelow}, true
+}

@@ -1,0 +1,105 @@
+package split
+
+import (
+	"bytes"
+	"math/bits"
+
+	"github.com/tagma-db/tagma/machine"
+)
+
+// rowOverhead is what a row counts for beside its key and value, because writing and hashing a
+// small row take longer than its bytes suggest.
+const rowOverhead = 128
+
+func weight(key, value []byte) int64 { return int64(rowOverhead + len(key) + len(value)) }
+
+// Nodes returns the keyspaces in a split of so many levels, including the shard itself.
+func Nodes(levels int) int { return 2<<levels - 1 }
+
+// Copy is the progress of a split. The zero value is its beginning.
+type Copy struct {
+	Cursor []byte // the first row that is not copied
+
+	// Since the last Step.
+	behind  []row // writes behind the cursor, in order
+	written int64 // weight of the rows that were set anywhere
+}
+
+type row struct {
+	key, value []byte // of a deleted row, its last value
+	deleted    bool
+}
+
+// Set must be told of each row that is set in the shard.
+func (c *Copy) Set(key, value []byte) {
+	if c.written += weight(key, value); bytes.Compare(key, c.Cursor) < 0 {
+		c.behind = append(c.behind, row{key: bytes.Clone(key), value: bytes.Clone(value)})
+	}
+}
+
+// Delete must precede each deletion in the shard's rows.
+func (c *Copy) Delete(shard machine.Rows, key []byte) {
+	if bytes.Compare(key, c.Cursor) >= 0 {
+		return
+	}
+	if value, ok := shard.Get(key); ok {
+		c.behind = append(c.behind, row{bytes.Clone(key), bytes.Clone(value), true})
+	}
+}
+
+// Step repeats the writes behind the cursor, and then copies a budget of bytes plus twice what was
+// written, so that it outruns any writer. tree has the rows of each node. It returns the bytes
+// that it has passed, and whether the copy is complete; the switch must then follow at once.
+func (c *Copy) Step(shard machine.Shard, tree []machine.Rows, budget int64) (copied int64, done bool) {
+	for _, r := range c.behind {
+		for _, to := range recipients(shard.Assign(r.key, r.value), tree) {
+			if r.deleted {
+				to.Delete(r.key)
+			} else {
+				to.Set(r.key, r.value)
+			}
+		}
+	}
+	owed := 2 * c.written
+	type addition struct {
+		row
+		to []machine.Rows
+	}
+	var next []addition
+	c.behind, c.written, done = nil, 0, true
+	tree[0].Scan(c.Cursor, nil, func(key, value []byte) bool {
+		if done = budget > 0; !done {
+			c.Cursor = bytes.Clone(key)
+			return false
+		}
+		to := recipients(shard.Assign(key, value), tree)
+		next = append(next, addition{row{key: bytes.Clone(key), value: bytes.Clone(value)}, to})
+		if owed > 0 {
+			owed -= weight(key, value)
+		} else {
+			budget -= weight(key, value) * int64(max(1, len(to)))
+		}
+		return true
+	})
+	for _, r := range next {
+		copied += int64(len(r.key) + len(r.value))
+		for _, to := range r.to {
+			to.Add(r.key, r.value)
+		}
+	}
+	return copied, done
+}
+
+func recipients(a machine.Assignment, tree []machine.Rows) []machine.Rows {
+	leaves := tree[len(tree)/2:]
+	switch a.To {
+	case machine.OneLeaf:
+		leaf := a.Path >> (64 - bits.TrailingZeros(uint(len(leaves))))
+		return leaves[leaf : leaf+1]
+	case machine.AllLeaves:
+		return leaves
+	case machine.AllNodes:
+		return tree[1:]
+	}
+	return nil
+}

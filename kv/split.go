@@ -1,0 +1,143 @@
+package kv
+
+import (
+	"bytes"
+
+	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/machine"
+)
+
+// A shard that has split deletes its data in steps. It keeps its head, header and access rules.
+//
+//	purge  66 → the row at which the deletion goes on
+const (
+	tagPurge = 66
+
+	purgeRows  = 4096    // that one step passes
+	purgeBytes = 4 << 20 // a replica keeps what a slot deletes until the next checkpoint
+)
+
+var purgeKey = []byte{tagPurge}
+
+var _ machine.Splitter = Machine{}
+
+// Shard implements machine.Splitter.
+func (Machine) Shard(rows machine.Rows) (machine.Shard, bool) {
+	s := store{rows: rows, head: readHead(rows)}
+	h, ok := s.header()
+	if !ok || h.IsPointer() || h.Depth == shard.MaxDepth {
+		return nil, false
+	}
+	return splittable{&h}, true
+}
+
+// Children implements machine.Splitter.
+func (Machine) Children(rows machine.Rows) [][]byte {
+	s := store{rows: rows, head: readHead(rows)}
+	if h, ok := s.header(); ok && h.IsPointer() {
+		return [][]byte{[]byte(h.Children[0]), []byte(h.Children[1])}
+	}
+	return nil
+}
+
+// splittable implements machine.Shard.
+type splittable struct{ header *shard.Header }
+
+func (x splittable) Parts() int64 { return int64(x.header.Roots) << min(x.header.Depth, 48) }
+
+func (x splittable) Levels() int { return shard.MaxDepth - x.header.Depth }
+
+func (x splittable) place(node int) shard.Place {
+	if node == 0 {
+		return x.header.Place
+	}
+	return x.place((node - 1) / 2).Child((node - 1) % 2)
+}
+
+func (x splittable) Name(node int, attempt uint64) []byte {
+	return []byte(x.header.ChildName(x.place(node), attempt))
+}
+
+// Assign lets versions, changes and lease attachments follow their key. Every leaf gets the state
+// of leases, sweeps and pending deletes, which holds for any subset of the keys. A lease's weight is
+// then too high, which at worst makes the deletion of its keys a pending one.
+func (x splittable) Assign(row, value []byte) machine.Assignment {
+	var key []byte
+	switch row[0] {
+	case tagVersion:
+		stem, _, _, _ := splitVersion(row)
+		key = keyOf(stem)
+	case tagChange:
+		_, _, key, _ = splitChange(value)
+	case tagHeld:
+		key = row[1+8:]
+	case tagHead, shard.RowTag: // Switch writes them
+		return machine.Assignment{To: machine.NoNode}
+	case tagRules, tagLogin:
+		return machine.Assignment{To: machine.AllNodes}
+	default:
+		return machine.Assignment{To: machine.AllLeaves}
+	}
+	return machine.Assignment{To: machine.OneLeaf, Path: x.header.Locate(key).Bits << x.header.Depth}
+}
+
+// Switch lets the leaves continue from the shard's revision [I19]. Pointers are at the next.
+func (x splittable) Switch(tree []machine.Rows, names [][]byte) {
+	last := readHead(tree[0])
+	for node, rows := range tree {
+		s, h := store{rows: rows, head: last}, *x.header
+		if h.Place = x.place(node); 2*node+1 < len(tree) {
+			h.Children = [2]string{string(names[2*node+1]), string(names[2*node+2])}
+			s.revision++
+		}
+		s.setHeader(&h)
+		rows.Set(headKey, s.appendTo(nil))
+	}
+	tree[0].Set(purgeKey, []byte{tagVersion})
+}
+
+// shardStateOf is for methods that get only rows. It reads none before protocol version 3.
+func shardStateOf(rows machine.Rows) shardState {
+	if machine.ProtocolOf(rows) < 3 {
+		return notAShard
+	}
+	return readHead(rows).shard
+}
+
+// purgeDue is Due of a pointer.
+func purgeDue(rows machine.Rows) int64 {
+	if _, ok := rows.Get(purgeKey); ok {
+		return 1 // at once
+	}
+	return 0
+}
+
+// continuePurge is Expire of a pointer.
+func continuePurge(rows machine.Rows) {
+	from, ok := rows.Get(purgeKey)
+	if !ok {
+		return
+	}
+	var dead [][]byte
+	var next []byte
+	passed, size := 0, 0
+	rows.Scan(bytes.Clone(from), purgeKey, func(key, value []byte) bool {
+		if passed == purgeRows || size >= purgeBytes {
+			next = bytes.Clone(key)
+			return false
+		}
+		if passed, size = passed+1, size+len(key)+len(value); key[0] != tagRules && key[0] != tagLogin && key[0] != shard.RowTag {
+			dead = append(dead, bytes.Clone(key))
+		}
+		return true
+	})
+	for _, key := range dead {
+		rows.Delete(key)
+	}
+	if next != nil {
+		rows.Set(purgeKey, next)
+		return
+	}
+	rows.Delete(purgeKey)
+	machine.Defragment(rows)
+}
