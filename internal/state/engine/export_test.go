@@ -1,0 +1,83 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
+)
+
+func emptyEngine() *Engine {
+	return must(Open(Options{Store: storage.NewMemRows(), Run: func(work, done func()) { work(); done() }}))
+}
+
+func exported(e *Engine) (entries []Entry) {
+	for x := range e.Export {
+		entries = append(entries, Entry{bytes.Clone(x.Key), x.Kind, bytes.Clone(x.Value)})
+	}
+	return entries
+}
+
+// savedStates yields an engine at each checkpoint of a history.
+func savedStates(slots []slot, visit func(e *Engine, seq uint64, s *slot)) {
+	e := emptyEngine()
+	for seq := uint64(1); seq < uint64(len(slots)); seq++ {
+		s := &slots[seq]
+		for _, w := range s.writes {
+			e.Write(w.op, w.key, w.value)
+		}
+		if e.EndSlot(seq, s.head.Record); s.checkpoint {
+			v := e.Freeze(seq, s.head.Record)
+			e.Hash(v, s.boundary, nil, func(wire.Digest) {})
+			e.SaveUpTo(seq)
+			e.Release(v)
+			visit(e, seq, s)
+		}
+	}
+}
+
+func TestLoadOfAnExportHasTheSameRootAndRows(t *testing.T) {
+	kinds, levels := map[EntryKind]bool{}, map[byte]bool{}
+	savedStates(history(1, 18, 12_000), func(e *Engine, seq uint64, s *slot) {
+		entries, loaded := exported(e), emptyEngine()
+		root, err := loaded.Load(seq, s.head.Record, slices.Values(entries))
+		if err != nil || e.Err() != nil || root != s.head.Root() {
+			t.Fatalf("slot %d: the root is %v, want %v: %v, %v", seq, root, s.head.Root(), err, e.Err())
+		}
+		if err := loaded.Verify(); err != nil {
+			t.Fatalf("slot %d: %v", seq, err)
+		}
+		for _, x := range entries {
+			if kinds[x.Kind] = true; x.Kind == EntrySeparator {
+				levels[x.Value[0]] = true
+			}
+		}
+	})
+	if len(kinds) != int(EntryKinds) || len(levels) < 2 {
+		t.Errorf("the history has only the kinds %v and the levels %v", kinds, levels)
+	}
+}
+
+// FuzzLoad changes, drops or repeats one entry. The result is refused or has another root.
+func FuzzLoad(f *testing.F) {
+	var entries []Entry
+	var head *Head
+	savedStates(history(2, 10, 600), func(e *Engine, _ uint64, s *slot) { entries, head = exported(e), &s.head })
+	for at, x := range entries {
+		if x.Kind == EntrySeparator || at%100 == 0 {
+			f.Add(uint16(at), x.Key, byte(x.Kind), []byte{byte(at % 4)}, byte(at%3))
+		}
+	}
+	f.Fuzz(func(t *testing.T, place uint16, key []byte, kind byte, value []byte, replaced byte) {
+		at := int(place) % len(entries)
+		edited := slices.Replace(slices.Clone(entries), at, min(at+int(replaced%3), len(entries)), Entry{key, EntryKind(kind), value})
+		e := emptyEngine()
+		root, err := e.Load(10, head.Record, slices.Values(edited))
+		same := slices.EqualFunc(entries, edited, func(a, b Entry) bool { return a.Compare(&b) == 0 && bytes.Equal(a.Value, b.Value) })
+		if accepted := err == nil && root == head.Root() && e.Verify() == nil; accepted != same {
+			t.Errorf("accepted: %t; unchanged: %t; %v", accepted, same, err)
+		}
+	})
+}
