@@ -1,0 +1,119 @@
+package series
+
+import (
+	"bytes"
+	"cmp"
+	"io"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/state/engine"
+)
+
+const (
+	// rewriteShare is the inverse of the share of a state that a layer repeats at least. A chain
+	// has about so many layers.
+	rewriteShare = 40
+	// maxLayers bounds a chain whose state grows as fast as it is repeated.
+	maxLayers = 100
+)
+
+// An Export yields the entries of a state in ascending order, each time that it is called.
+type Export func(yield func(engine.Entry) bool) error
+
+// Extend stages a layer with what a state has changed since the chain of an earlier backup,
+// which may be empty, and returns the state's chain. It is safe for concurrent use.
+//
+// The layer repeats at least as much as has changed, so that the outdated entries of a chain
+// stay in proportion to the state.
+func (w *Writer) Extend(layers []Layer, state Export) ([]Layer, error) {
+	var total, changed int64
+	if len(layers) > 0 {
+		err := w.compare(layers, state, func(x *engine.Entry, d difference) bool {
+			if d != removed {
+				total += size(x)
+			}
+			if d != unchanged {
+				changed += size(x)
+			}
+			return true
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	l, budget := Layer{}, max(total/rewriteShare, changed, 1)
+	if len(layers) >= maxLayers || 2*changed >= total {
+		layers, budget = nil, 1<<62
+	} else {
+		l.From = layers[len(layers)-1].To
+	}
+	var err error
+	l.Part, err = w.stage(func(to io.Writer) (err error) {
+		l.To, err = w.writeLayer(to, layers, state, l.From, budget)
+		return err
+	})
+	return needed(append(slices.Clip(layers), l)), err
+}
+
+// writeLayer writes the changes, and about budget bytes of the state from a key on. It returns
+// the key at which those end, or nil at the end of the state.
+func (w *Writer) writeLayer(to io.Writer, layers []Layer, state Export, from []byte, budget int64) (end []byte, err error) {
+	out, err := newLayerWriter(to)
+	if err != nil {
+		return nil, err
+	}
+	err = w.compare(layers, state, func(x *engine.Entry, d difference) bool {
+		if budget <= 0 && end == nil && !bytes.Equal(x.Key, out.last) {
+			end = bytes.Clone(x.Key)
+		}
+		repeats := end == nil && bytes.Compare(x.Key, from) >= 0
+		if repeats && d != removed {
+			budget -= size(x)
+		}
+		return !repeats && d == unchanged || out.add(x, d == removed)
+	})
+	return end, cmp.Or(out.close(), err)
+}
+
+// needed returns the newest layers that together have repeated every key.
+func needed(layers []Layer) []Layer {
+	wrapped, newest := false, layers[len(layers)-1]
+	for i, l := range slices.Backward(layers) {
+		if wrapped = wrapped || len(l.To) == 0; wrapped && bytes.Compare(l.From, newest.To) <= 0 {
+			return layers[i:]
+		}
+	}
+	return layers
+}
+
+type difference uint8
+
+const (
+	unchanged difference = iota
+	written
+	removed
+)
+
+// compare visits the entries of a state and those that only the layers have, until visit returns false.
+func (s Series) compare(layers []Layer, state Export, visit func(*engine.Entry, difference) bool) error {
+	m := s.merge(layers)
+	old, more := m.next(), true
+	err := state(func(x engine.Entry) bool {
+		for ; more && old != nil && old.Compare(&x) < 0; old = m.next() {
+			more = visit(old, removed)
+		}
+		d := written
+		if old != nil && old.Compare(&x) == 0 {
+			if bytes.Equal(old.Value, x.Value) {
+				d = unchanged
+			}
+			old = m.next()
+		}
+		more = more && visit(&x, d)
+		return more
+	})
+	for ; err == nil && more && old != nil; old = m.next() {
+		more = visit(old, removed)
+	}
+	return cmp.Or(m.close(), err)
+}

@@ -1,0 +1,123 @@
+package series
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/wire"
+)
+
+const (
+	indexMagic    = "tagma backup index 1\n"
+	maxIndexBytes = 2 * directory.MaxBytes
+	maxRecord     = 1 << 10 // bytes
+)
+
+// Index describes one backup.
+type Index struct {
+	Cluster  wire.Digest
+	Time     int64  // of the oldest group's state, in milliseconds since 1970
+	Written  int64  // bytes of the parts that this backup has added
+	Machine  string // a machineid.ID
+	Genesis  Part
+	Manifest []byte  // an encoded directory.Manifest
+	Chains   []Chain // ascending by group
+	spare    codec.Spare
+}
+
+// Part is a file, which is named after its digest.
+type Part struct {
+	Digest wire.Digest
+	Size   int64
+}
+
+// Chain is the state of one group.
+type Chain struct {
+	Group, Seq uint64
+	Root       wire.Digest
+	Record     []byte  // the group's record after slot Seq
+	Layers     []Layer // oldest first, 1 to maxLayers
+}
+
+// Layer has the changes since the layer before it, and every entry with From ≤ key < To.
+// An empty bound is none.
+type Layer struct {
+	Part
+	From, To []byte
+}
+
+// Code implements codec.Value.
+func (x *Index) Code(c *codec.Coder) {
+	codec.Hash(&x.Cluster, c)
+	codec.Numbers(c, &x.Time, &x.Written)
+	c.Text(&x.Machine)
+	x.Genesis.code(c)
+	c.Bytes(&x.Manifest, directory.MaxBytes)
+	codec.List(c, &x.Chains, directory.MaxNodes, (*Chain).code)
+	for i := 1; i < len(x.Chains); i++ {
+		c.Require(x.Chains[i-1].Group < x.Chains[i].Group)
+	}
+	x.spare.Code(c)
+}
+
+func (p *Part) code(c *codec.Coder) {
+	codec.Hash(&p.Digest, c)
+	codec.Numbers(c, &p.Size)
+	c.Require(p.Size >= 0)
+}
+
+func (x *Chain) code(c *codec.Coder) {
+	codec.Numbers(c, &x.Group, &x.Seq)
+	codec.Hash(&x.Root, c)
+	c.Bytes(&x.Record, maxRecord)
+	codec.List(c, &x.Layers, maxLayers, func(l *Layer, c *codec.Coder) {
+		l.code(c)
+		c.Bytes(&l.From, engine.MaxEntryKey)
+		c.Bytes(&l.To, engine.MaxEntryKey)
+	})
+	c.Require(len(x.Layers) > 0)
+}
+
+// Parts returns the files that the backup needs besides its index.
+func (x *Index) Parts() []Part {
+	parts := []Part{x.Genesis}
+	for i := range x.Chains {
+		parts = append(parts, x.Chains[i].Parts()...)
+	}
+	return parts
+}
+
+// Parts returns the files of the layers.
+func (x *Chain) Parts() (parts []Part) {
+	for _, l := range x.Layers {
+		parts = append(parts, l.Part)
+	}
+	return parts
+}
+
+func (x *Index) encode() []byte {
+	raw := codec.Append([]byte(indexMagic), x)
+	sum := sha256.Sum256(raw)
+	return append(raw, sum[:]...)
+}
+
+var (
+	errChecksum = errors.New("does not match its checksum")
+	errFormat   = errors.New("has a format that this build does not know")
+)
+
+func decodeIndex(raw []byte) (*Index, error) {
+	end := len(raw) - sha256.Size
+	if end < 0 || sha256.Sum256(raw[:end]) != [sha256.Size]byte(raw[end:]) {
+		return nil, errChecksum
+	}
+	x := &Index{}
+	if body, ok := bytes.CutPrefix(raw[:end], []byte(indexMagic)); !ok || codec.Decode(body, x) != nil {
+		return nil, errFormat
+	}
+	return x, nil
+}

@@ -1,0 +1,127 @@
+package series
+
+import (
+	"bufio"
+	"compress/flate"
+	"encoding/binary"
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/shape"
+)
+
+// A layer is layerMagic and a DEFLATE stream of changes in ascending order. Each is:
+//
+//	kind, plus removedBit | bytes shared with the previous key | length, rest of the key | length, value
+//
+// The first is one byte, and the other numbers are varints.
+const (
+	layerMagic = "tagma backup layer 1\n"
+	removedBit = 0x80
+
+	maxValue    = 1 << 30
+	bufferBytes = 64 << 10
+)
+
+// change sets or removes an entry.
+type change struct {
+	engine.Entry
+	removed bool
+}
+
+// size is roughly the bytes that an entry takes before compression.
+func size(x *engine.Entry) int64 { return int64(4 + len(x.Key) + len(x.Value)) }
+
+// layerWriter encodes a layer. close returns its first error.
+type layerWriter struct {
+	deflate   *flate.Writer
+	out       *bufio.Writer
+	last, buf []byte
+}
+
+func newLayerWriter(to io.Writer) (*layerWriter, error) {
+	if _, err := io.WriteString(to, layerMagic); err != nil {
+		return nil, err
+	}
+	deflate, err := flate.NewWriter(to, flate.BestSpeed)
+	return &layerWriter{deflate: deflate, out: bufio.NewWriterSize(deflate, bufferBytes)}, err
+}
+
+// add reports whether all writes so far have succeeded.
+func (w *layerWriter) add(x *engine.Entry, removed bool) bool {
+	shared, kind, value := shape.Shared(w.last, x.Key), byte(x.Kind), x.Value
+	if removed {
+		kind, value = kind|removedBit, nil
+	}
+	w.buf = binary.AppendUvarint(append(w.buf[:0], kind), uint64(shared))
+	w.buf = append(binary.AppendUvarint(w.buf, uint64(len(x.Key)-shared)), x.Key[shared:]...)
+	w.buf = binary.AppendUvarint(w.buf, uint64(len(value)))
+	w.last = append(w.last[:0], x.Key...)
+	_, errKey := w.out.Write(w.buf)
+	_, errValue := w.out.Write(value)
+	return errKey == nil && errValue == nil
+}
+
+func (w *layerWriter) close() error {
+	if err := w.out.Flush(); err != nil {
+		return err
+	}
+	return w.deflate.Close()
+}
+
+var errLayer = errors.New("is not a valid layer")
+
+// layerReader decodes a layer that need not be trusted.
+type layerReader struct {
+	change        // the current one
+	spare  []byte // memory for the next key
+	in     *bufio.Reader
+}
+
+func newLayerReader(from io.Reader) (*layerReader, error) {
+	buffered, magic := bufio.NewReaderSize(from, bufferBytes), make([]byte, len(layerMagic))
+	if _, err := io.ReadFull(buffered, magic); err != nil || string(magic) != layerMagic {
+		return nil, errFormat
+	}
+	return &layerReader{in: bufio.NewReader(flate.NewReader(buffered))}, nil
+}
+
+// next reads a change, and reports whether there was one.
+func (r *layerReader) next() (bool, error) {
+	kind, err := r.in.ReadByte()
+	if errors.Is(err, io.EOF) {
+		return false, nil
+	}
+	x := change{engine.Entry{Kind: engine.EntryKind(kind &^ removedBit)}, kind&removedBit != 0}
+	shared, ok := r.number(len(r.Key))
+	if ok = ok && err == nil && x.Kind < engine.EntryKinds; ok {
+		x.Key, ok = r.appendBytes(append(r.spare[:0], r.Key[:shared]...), engine.MaxEntryKey-shared)
+	}
+	if ok {
+		x.Value, ok = r.appendBytes(r.Value[:0], maxValue)
+	}
+	if !ok || len(x.Key) == 0 || x.Compare(&r.Entry) <= 0 || x.removed && len(x.Value) > 0 {
+		return false, errLayer
+	}
+	r.spare, r.change = r.Key, x
+	return true, nil
+}
+
+func (r *layerReader) number(limit int) (int, bool) {
+	n, err := binary.ReadUvarint(r.in)
+	return int(min(n, uint64(limit))), err == nil && n <= uint64(limit)
+}
+
+// appendBytes reads a length and so many bytes. Memory grows with the bytes read, not with the length.
+func (r *layerReader) appendBytes(to []byte, limit int) ([]byte, bool) {
+	left, ok := r.number(limit)
+	for ok && left > 0 {
+		step := min(left, bufferBytes)
+		to = slices.Grow(to, step)[:len(to)+step]
+		_, err := io.ReadFull(r.in, to[len(to)-step:])
+		ok, left = err == nil, left-step
+	}
+	return to, ok
+}

@@ -1,0 +1,125 @@
+package series
+
+import (
+	"crypto/sha256"
+	"slices"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// Retention selects the backups that a prune deletes. The zero value selects none.
+type Retention struct {
+	Keep      int      // the newest so many stay
+	KeepDaily int      // so does the last backup of each of so many days in UTC that have one
+	Delete    []string // these go in any case
+}
+
+// expired returns those of a series' names that go.
+func (r Retention) expired(names []string) (expired []string) {
+	days := map[string]bool{}
+	kept := 0
+	for _, name := range slices.Backward(names) {
+		_, stamp, _ := strings.Cut(name, "-")
+		day, _, _ := strings.Cut(stamp, "T")
+		daily := !days[day] && len(days) < r.KeepDaily
+		if slices.Contains(r.Delete, name) || r.Keep+r.KeepDaily > 0 && kept >= r.Keep && !daily {
+			expired = append(expired, name)
+			continue
+		}
+		if kept++; daily {
+			days[day] = true
+		}
+	}
+	slices.Reverse(expired)
+	return expired
+}
+
+// Pruned is the result of a prune.
+type Pruned struct {
+	Deleted []string // names of backups, oldest first
+	Kept    int
+	Freed   int64 // bytes
+}
+
+// Prune deletes backups, and then every part that no remaining backup needs. It deletes
+// nothing unless at least one backup remains, and all that remain have their files.
+func (w *Writer) Prune(r Retention, dryRun bool) (Pruned, error) {
+	names, err := w.Names()
+	if err != nil {
+		return Pruned{}, err
+	}
+	for _, name := range r.Delete {
+		if !slices.Contains(names, name) {
+			return Pruned{}, advice.Refuse("see `tagma backup ls`", "%s has no backup %q", w.Dir, name)
+		}
+	}
+	p := Pruned{Deleted: r.expired(names)}
+	if p.Kept = len(names) - len(p.Deleted); p.Kept == 0 {
+		return Pruned{}, advice.Refuse("take a backup first, or delete the whole directory", "no backup would remain in %s", w.Dir)
+	}
+	unused, err := w.unusedParts(slices.DeleteFunc(names, func(name string) bool { return slices.Contains(p.Deleted, name) }))
+	if err != nil {
+		return Pruned{}, err
+	}
+	for _, path := range unused {
+		if info, err := w.FS.Stat(path); err == nil {
+			p.Freed += info.Size()
+		}
+	}
+	if dryRun {
+		return p, nil
+	}
+	return p, w.delete(p.Deleted, unused)
+}
+
+// unusedParts returns the paths of the parts that none of these backups needs.
+func (w *Writer) unusedParts(kept []string) (paths []string, err error) {
+	used := map[string]bool{}
+	for _, name := range kept {
+		x, err := w.Index(name)
+		if err == nil {
+			for _, p := range x.Parts() {
+				if !used[p.name()] && err == nil {
+					used[p.name()], err = true, w.Present(p)
+				}
+			}
+		}
+		if err != nil {
+			return nil, advice.Refuse("copy the file back, or name the backups that `tagma backup ls` shows as damaged, to delete them", "nothing was deleted, because backup %s is damaged: %w", name, err)
+		}
+	}
+	dir := w.FS.PathJoin(w.Dir, partsDir)
+	all, err := w.FS.List(dir)
+	for _, name := range all {
+		if len(name) == 2*sha256.Size && partName.MatchString(name) && !used[name] {
+			paths = append(paths, w.FS.PathJoin(dir, name))
+		}
+	}
+	return paths, err
+}
+
+// delete first renames each backup, which is atomic and needs no free space.
+func (w *Writer) delete(names, parts []string) error {
+	for _, name := range names {
+		if err := w.FS.Rename(w.FS.PathJoin(w.Dir, name), w.staging()); err != nil {
+			return err
+		}
+		if err := storage.SyncDir(w.FS, w.Dir); err != nil {
+			return err
+		}
+		if err := w.FS.RemoveAll(w.staging()); err != nil {
+			return err
+		}
+	}
+	if err := storage.SyncDir(w.FS, w.Dir); err != nil { // an interrupted prune may have renamed one
+		return err
+	}
+	for _, path := range parts {
+		if err := w.FS.Remove(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
