@@ -39,6 +39,7 @@ nfpms:
       - {src: bin/completions/tagma.zsh, dst: /usr/share/zsh/vendor-completions/_tagma}
       - {src: bin/completions/tagma.fish, dst: /usr/share/fish/vendor_completions.d/tagma.fish}
       - {src: deploy/systemd/*.service, dst: /usr/lib/systemd/system/}
+      - {src: deploy/systemd/*.timer, dst: /usr/lib/systemd/system/}
       - {src: deploy/systemd/sysusers.conf, dst: /usr/lib/sysusers.d/tagma.conf}
       - {src: deploy/systemd/*.yaml, dst: /etc/tagma/, type: config}
       - {src: deploy/debian/needrestart.conf, dst: /etc/needrestart/conf.d/tagma.conf, type: config}

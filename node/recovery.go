@@ -71,6 +71,8 @@ type Revisions = recovery.Revisions
 //	Installed []string                  // directories that got that genesis, relative to NewCluster.Dir
 //	Bump      machine.Bump              // what was done to the revisions for the new cluster
 //
+//	Unrecorded error // why the cluster has no record of an online backup, which is complete all the same
+//
 // Its methods are:
 //
 //	Complete() bool         // the survivors had every acknowledged write, unless one was faulty

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -22,6 +23,7 @@ import (
 )
 
 func (a *app) backupCmd() *cobra.Command {
+	var incremental bool
 	cmd := &cobra.Command{
 		Use:   "backup [NODE-DIR] BACKUP-DIR",
 		Short: "Write a verifiable backup of a running cluster, or from a stopped node",
@@ -32,16 +34,25 @@ With one argument it backs up the running cluster in --dir, whatever its state m
 That needs a key with the backup right, or an operator's while the threshold is 1.
 The backup has every write that was acknowledged before it began.
 
+With --incremental, BACKUP-DIR holds a series of backups that share unchanged data. Its
+files never change, so any tool can copy them to object storage. Commands that take a
+backup take BACKUP-DIR for the newest, or BACKUP-DIR/NAME.
+
 With two arguments it copies the newest stable checkpoint of a stopped node, in a cluster
 of one group. For a custom state machine, call node.WriteBackup from its program.`,
 		Example: `  tagma backup backup-monday --dir shop
+  tagma backup backups --incremental --dir shop
   tagma backup shop/node-2 backup-tuesday
   tagma verify backup-monday
   tagma restore backup-monday --dir shop2 --operator shop/operator   # a new cluster with that state`,
 		Args: args(1, 2, "a directory to create, optionally after that of a stopped node"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			to := filepath.Clean(args[len(args)-1])
-			if _, err := os.Lstat(to); err == nil && !files.IsEmptyVolume(to) {
+			if incremental {
+				return a.backupIncremental(cmd.Context(), to)
+			} else if node.IsBackupSeries(to) {
+				return usage("add --incremental, or name a new directory", "%s holds a series of backups", to)
+			} else if _, err := os.Lstat(to); err == nil && !files.IsEmptyVolume(to) {
 				return usage("name a new one", "%s exists", to)
 			}
 			var s *node.Salvaged
@@ -53,20 +64,38 @@ of one group. For a custom state machine, call node.WriteBackup from its program
 			if err != nil {
 				return err
 			}
+			a.noteUnrecorded(s)
 			return a.tellBackup(to, s)
 		},
 	}
 	a.adminFlags(cmd, operatorTimeout)
+	cmd.Flags().BoolVar(&incremental, "incremental", false, "add the backup to the series in BACKUP-DIR, and write only what has changed")
+	cmd.AddCommand(a.backupListCmd(), a.backupPruneCmd())
 	return cmd
 }
 
 func (a *app) backupCluster(ctx context.Context, to string) (*node.Salvaged, error) {
+	progress, err := a.beginBackup(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return node.BackupCluster(ctx, a.adminOptions(""), to, progress)
+}
+
+func (a *app) noteUnrecorded(s *node.Salvaged) {
+	if s.Unrecorded != nil {
+		a.notice("warning: the backup is complete, but `tagma doctor` and the alert may not count it: %s", oneLine(s.Unrecorded.Error()))
+	}
+}
+
+// beginBackup returns the function that shows the progress of an online backup.
+func (a *app) beginBackup(ctx context.Context) (func(node.BackupProgress), error) {
 	// Connecting once explains a wrong --dir, and notices an upgrade that admits the operator.
 	if err := a.withConn("", func(conn *admin.Conn) error { _, err := conn.Latest(ctx); return err }); err != nil {
 		return nil, err
 	}
 	shown := time.Now()
-	return node.BackupCluster(ctx, a.adminOptions(""), to, func(p node.BackupProgress) {
+	return func(p node.BackupProgress) {
 		switch {
 		case p.Moves == 0 && p.Copied == p.Groups:
 			a.notice("copied %.1f MB; verifying", float64(p.Bytes)/1e6)
@@ -78,7 +107,7 @@ func (a *app) backupCluster(ctx context.Context, to string) (*node.Salvaged, err
 			a.notice("%d of %d groups copied, %.1f MB", p.Copied, p.Groups, float64(p.Bytes)/1e6)
 		}
 		shown = time.Now()
-	})
+	}, nil
 }
 
 // savedGroup is a group in the JSON output of backup and verify.
@@ -106,18 +135,27 @@ func (a *app) verifyCmd() *cobra.Command {
 		Use:   "verify BACKUP-DIR",
 		Short: "Verify a backup against its quorum certificate",
 		Long: `Verify trusts nothing in a backup but the cluster's identity, which it prints: compare
-it with that of tagma status. Exit code 4 means that the backup is corrupt or forged.`,
-		Example: "  tagma verify backup-monday",
+it with that of tagma status. Exit code 4 means that the backup is corrupt or forged.
+
+Given a series of incremental backups, it checks the files of all of them, names those that
+are missing or damaged, and verifies the newest. Name BACKUP-DIR/NAME to verify another.`,
+		Example: "  tagma verify backup-monday\n  tagma verify backups",
 		Args:    args(1, 1, "a backup directory"),
 		RunE:    func(_ *cobra.Command, args []string) error { return a.verifyBackup(args[0]) },
 	}
 }
 
-func (a *app) verifyBackup(dir string) error {
+func (a *app) verifyBackup(dir string) (err error) {
 	if _, err := os.Stat(dir); err != nil {
 		return err
 	}
-	s, err := node.Restore(nil, dir, node.NewCluster{DryRun: true})
+	if node.IsBackupSeries(dir) {
+		dir, err = a.checkSeries(dir)
+	}
+	var s *node.Salvaged
+	if err == nil {
+		s, err = node.Restore(nil, dir, node.NewCluster{DryRun: true})
+	}
 	if errors.Is(err, storage.ErrFull) {
 		return err
 	} else if errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) {
@@ -133,21 +171,41 @@ func (a *app) verifyBackup(dir string) error {
 	return a.tellBackup(dir, s)
 }
 
+// backupReport is the JSON output of backup and verify.
+type backupReport struct {
+	Format  int          `json:"format"`
+	Proven  bool         `json:"proven"`
+	Cluster string       `json:"cluster"`
+	Slot    uint64       `json:"slot"`
+	Root    string       `json:"root"`
+	Time    int64        `json:"time_ms"`
+	Groups  []savedGroup `json:"groups"`
+	Backup  string       `json:"backup,omitempty"`        // the path of a new incremental backup
+	Written int64        `json:"written_bytes,omitempty"` // by that backup
+}
+
+func newBackupReport(s *node.Salvaged) *backupReport {
+	id := s.Genesis.ID()
+	r := &backupReport{Format: 1, Proven: true, Cluster: hex.EncodeToString(id[:]), Slot: uint64(s.State.Seq), Root: hex.EncodeToString(s.State.Root[:]), Time: s.State.Time}
+	for _, g := range s.Groups {
+		r.Groups = append(r.Groups, savedGroup{g.Group, files.NewGenesisBase(g.State)})
+	}
+	return r
+}
+
 // tellBackup says whose state a backup is, which was verified.
 func (a *app) tellBackup(dir string, s *node.Salvaged) error {
-	id, oldest := s.Genesis.ID(), s.State.Time
-	var groups []savedGroup
+	return a.tell(newBackupReport(s), "%s", describeBackup(dir, s))
+}
+
+func describeBackup(dir string, s *node.Salvaged) string {
+	oldest := s.State.Time
 	for _, g := range s.Groups {
-		groups, oldest = append(groups, savedGroup{g.Group, files.NewGenesisBase(g.State)}), min(oldest, g.State.Time)
+		oldest = min(oldest, g.State.Time)
 	}
-	if a.format == "json" {
-		return writeJSON(a.out, map[string]any{"format": 1, "proven": true, "cluster": hex.EncodeToString(id[:]), "slot": uint64(s.State.Seq),
-			"root": hex.EncodeToString(s.State.Root[:]), "time_ms": s.State.Time, "groups": groups})
+	when := time.UnixMilli(oldest).UTC().Format(time.RFC3339)
+	if len(s.Groups) > 1 {
+		return fmt.Sprintf("%s holds every keyspace of cluster %q (%s) in %d groups, as of %s or later; a quorum of each signed it", dir, s.Genesis.Name, s.Genesis.ID(), len(s.Groups), when)
 	}
-	if len(groups) > 1 {
-		return printLine(a.out, "%s holds every keyspace of cluster %q (%s) in %d groups, as of %s or later; a quorum of each signed it",
-			dir, s.Genesis.Name, id, len(groups), time.UnixMilli(oldest).UTC().Format(time.RFC3339))
-	}
-	return printLine(a.out, "%s holds the state of cluster %q (%s) after slot %d, of %s; a quorum signed it",
-		dir, s.Genesis.Name, id, s.State.Seq, time.UnixMilli(s.State.Time).UTC().Format(time.RFC3339))
+	return fmt.Sprintf("%s holds the state of cluster %q (%s) after slot %d, of %s; a quorum signed it", dir, s.Genesis.Name, s.Genesis.ID(), s.State.Seq, when)
 }

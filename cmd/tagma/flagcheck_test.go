@@ -21,7 +21,7 @@ import (
 func leaves(cmd *cobra.Command) map[string]*cobra.Command {
 	all := map[string]*cobra.Command{}
 	for _, sub := range cmd.Commands() {
-		if !sub.HasSubCommands() {
+		if !sub.HasSubCommands() || sub.Use != sub.Name() { // backup has arguments as well
 			all[strings.TrimPrefix(sub.CommandPath(), "tagma ")] = sub
 		}
 		for path, leaf := range leaves(sub) {

@@ -61,7 +61,7 @@ func referenceSection(page *strings.Builder, cmd *cobra.Command, heading string)
 			parts = append(parts, title+strings.TrimRight(text, "\n"))
 		}
 	}
-	if !cmd.HasSubCommands() {
+	if !cmd.HasSubCommands() || cmd.Use != cmd.Name() {
 		add("", cmd.UseLine())
 	}
 	add("", cmd.Long)

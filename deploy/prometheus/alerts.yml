@@ -96,3 +96,10 @@ groups:
         annotations:
           summary: Group {{ $labels.group }} keeps changing its primary.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmafrequentviewchanges
+      - alert: TagmaBackupOld
+        expr: time() - max by (job) (tagma_last_backup_timestamp_seconds) > 26 * 3600
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Cluster {{ $labels.job }} has no backup of the last 26 hours.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmabackupold

@@ -125,3 +125,15 @@ tests:
         eval_time: 25m
         exp_samples:
           - {labels: '{alertname="TagmaTargetsMissing"}', value: 1}
+  - name: one cluster's backups stop, and one node of another is behind
+    interval: 5m
+    input_series:
+      - {series: 'tagma_last_backup_timestamp_seconds{job="tagma-shop",instance="a"}', values: '60+0x340'}
+      - {series: 'tagma_last_backup_timestamp_seconds{job="tagma-bank",instance="b"}', values: '0+300x340'}
+      - {series: 'tagma_last_backup_timestamp_seconds{job="tagma-bank",instance="c"}', values: '0+0x340'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="TagmaBackupOld"}', eval_time: 25h, exp_samples: []}
+      - expr: sum by (alertname, job) (ALERTS{alertname="TagmaBackupOld",alertstate="firing"})
+        eval_time: 28h
+        exp_samples:
+          - {labels: '{alertname="TagmaBackupOld",job="tagma-shop"}', value: 1}

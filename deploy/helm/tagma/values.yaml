@@ -38,3 +38,18 @@ onePodPerHost: true
 zoneSpread: ScheduleAnyway
 nodeSelector: {}
 tolerations: []
+
+# Incremental backups on a volume of their own; see docs/operating/backup.md.
+backup:
+  enabled: false
+  schedule: "17 * * * *"
+  # Holds the files of a client directory with the backup right. The default is RELEASE-backup.
+  secretName: ""
+  keep: 24
+  keepDaily: 14
+  storage:
+    size: 100Gi
+    className: ""
+  resources:
+    requests: {cpu: 500m, memory: 1Gi}
+    limits: {memory: 2Gi}

@@ -22,6 +22,8 @@ type Snapshot struct {
 	Balance *Balance // nil until a group has outgrown the floor
 	Loads   Loads    // no part of the directory; nil except for the planner in group 0
 
+	LastBackup *BackupRecord // nil until one is recorded
+
 	capacities []*Capacity // by node ID; may be short, and has nil for no row
 
 	support []*Support       // by node ID; may be short, and has nil for no row
@@ -67,6 +69,8 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			if delete(retries, r.Key); r.Value != nil {
 				retries[r.Key] = *decodeRow[Retry](r.Value)
 			}
+		case lastBackupRow[0]:
+			s.LastBackup = decodeRow[BackupRecord](r.Value)
 		case balanceRow[0]:
 			s.Balance = decodeRow[Balance](r.Value)
 		case capacityPrefix:

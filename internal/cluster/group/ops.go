@@ -33,6 +33,8 @@ func (s *State) Execute(e *Env, principal auth.PublicKey, raw []byte) []byte {
 			}
 		case *control.Enable:
 			err = s.enable(e, d, op)
+		case *control.BackedUp:
+			err = s.recordBackup(e, d, principal, op)
 		case *control.Renew:
 			err = d.Renew(s.cluster, &op.Renewal, e.Verifier)
 		}

@@ -10,14 +10,27 @@ import (
 	"github.com/tagma-db/tagma/machine"
 )
 
+var errBackupRight = errors.New("this key does not have the backup right")
+
 // backUp makes the slot a checkpoint, so that a backup has every earlier write.
 func (s *State) backUp(d *directory.Directory, principal auth.PublicKey, op *control.Backup) error {
 	if !s.Policy.MayBackUp(principal) {
-		return errors.New("this key does not have the backup right")
+		return errBackupRight
 	}
 	if s.publish(); s.Group == 0 {
 		d.Hold(op.HoldMillis)
 	}
+	return nil
+}
+
+func (s *State) recordBackup(e *Env, d *directory.Directory, key auth.PublicKey, op *control.BackedUp) error {
+	if !s.v3() { // the upgrade has begun, but is not in force
+		return errors.New("the cluster records backups once its upgrade is complete")
+	}
+	if !s.Policy.MayBackUp(key) {
+		return errBackupRight
+	}
+	d.RecordBackup(op.BackupRecord, e.Present)
 	return nil
 }
 

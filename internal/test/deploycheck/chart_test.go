@@ -35,6 +35,19 @@ func TestChartLint(t *testing.T) {
 	}
 }
 
+func TestChartSchedulesBackups(t *testing.T) {
+	run(t, "helm", "lint", "--strict", chart, "--set", "backup.enabled=true")
+	if strings.Contains(run(t, "helm", "template", chart), "CronJob") {
+		t.Error("backups are scheduled without a Secret for them")
+	}
+	out := run(t, "helm", "template", "shop", chart, "--set", "backup.enabled=true,backup.keep=3")
+	for _, want := range []string{"kind: CronJob", "concurrencyPolicy: Forbid", "--incremental", "--keep=3, --keep-daily=14", `secretName: "shop-backup"`} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the chart lacks %s", want)
+		}
+	}
+}
+
 func TestComposeFile(t *testing.T) {
 	run(t, "docker-compose", "--file", root+"/deploy/compose.yaml", "--profile=init", "config", "--quiet")
 }

@@ -31,6 +31,9 @@ type Facts struct {
 	AgreedTimes  []health.AgreedTime `json:"agreed_times"`
 	TimesRead    time.Time           `json:"times_read"` // local time after reading AgreedTimes
 
+	RecordsBackups bool      `json:"records_backups"`
+	LastBackup     time.Time `json:"last_backup,omitzero"`
+
 	Traffic map[int]health.Traffic `json:"traffic"` // by the node that reports it
 }
 
@@ -56,6 +59,9 @@ type Source struct {
 func Collect(ctx context.Context, src Source) Facts {
 	s := src.Directory
 	f := Facts{Time: time.Now(), Demo: src.Conn.Genesis().Demo, Renewal: s.Head.Renewal, Rebalance: s.Policy.Settings.Rebalance != 0}
+	if f.RecordsBackups = s.RecordsBackups(); s.LastBackup != nil {
+		f.LastBackup = time.UnixMilli(s.LastBackup.Time)
+	}
 	keyspaces := []health.Keyspace{{Name: src.Keyspace}}
 	var listing sync.WaitGroup
 	if s.Version > 0 {

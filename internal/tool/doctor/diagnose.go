@@ -13,6 +13,7 @@ type Limits struct {
 	SyncTime    time.Duration
 	LinkWait    time.Duration
 	KeyAge      time.Duration
+	BackupAge   time.Duration
 	FreePercent int
 	Revisions   int64
 }
@@ -21,7 +22,7 @@ type Limits struct {
 // report a stall after a sync of 400 ms, and reject writes below 5% of free space.
 func DefaultLimits() Limits {
 	return Limits{ClockSkew: 500 * time.Millisecond, SyncTime: 100 * time.Millisecond, LinkWait: 50 * time.Millisecond,
-		KeyAge: 90 * 24 * time.Hour, FreePercent: 10, Revisions: 100_000}
+		KeyAge: 90 * 24 * time.Hour, BackupAge: 26 * time.Hour, FreePercent: 10, Revisions: 100_000}
 }
 
 // Severity says whether a finding needs action.
@@ -84,7 +85,7 @@ func Diagnose(f Facts, limits Limits, dir string) Report {
 		run  func() (summary string)
 	}{
 		{"reachability", e.reachability}, {"replicas", e.replicas}, {"clock skew", e.clocks}, {"disk space", e.diskSpace}, {"sync time", e.syncTime},
-		{"versions", e.versions}, {"key age", e.keyAge}, {"history", e.history}, {"placement", e.placement}, {"agreed time", e.agreedTime},
+		{"versions", e.versions}, {"key age", e.keyAge}, {"backup", e.backup}, {"history", e.history}, {"placement", e.placement}, {"agreed time", e.agreedTime},
 		{"links", e.links}, {"cpu", e.cpu},
 	} {
 		e.findings = []Finding{}

@@ -9,6 +9,8 @@ import (
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/scratch"
+	"github.com/tagma-db/tagma/node/internal/series"
+	"github.com/tagma-db/tagma/storage"
 )
 
 // A backup is a folder with the state after a stable checkpoint, and what proves it to who
@@ -29,9 +31,13 @@ func readProof(dir string, g *client.Genesis) (proof, error) {
 	return readCertificate(dir, g)
 }
 
-// Backup yields the state in a backup. It executes nothing, so a nil m accepts any machine's.
+// Backup yields the state in a backup, or in the newest of a series. It executes nothing, so a
+// nil m accepts any machine's.
 func Backup(m machine.Machine, dir string) Source {
 	return func(work string) (*State, error) {
+		if s, name, ok := series.Locate(storage.Disk(), dir); ok && !files.Exists(dir, files.GenesisFile) {
+			return loadSeries(m, s, name, work)
+		}
 		g, err := files.ReadGenesis(filepath.Join(dir, files.GenesisFile))
 		if err != nil {
 			return nil, err

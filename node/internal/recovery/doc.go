@@ -6,11 +6,11 @@
 //   - [StoppedNode] reads one node's newest certified checkpoint;
 //   - [Survivors] merges the logs of stopped nodes, and fenced those of a condemned group;
 //   - runningCluster downloads a certified checkpoint of every group;
-//   - [Backup] reads a backup of either format.
+//   - [Backup] reads a backup of any format, also one of a series.
 //
 // A writer consumes a State, whatever its source:
 //
-//   - [WriteBackup] keeps it with its proof;
+//   - [WriteBackup] keeps it with its proof, and [BackupIncremental] adds it to a series;
 //   - [WriteCluster] founds a new cluster on it;
 //   - refounding builds a condemned group's replacement from its survivors and a backup.
 //

@@ -91,7 +91,7 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 		return held, err
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
-	cfg, before := d.epoch.Config, d.cluster.progress.Bytes
+	cfg, received := d.epoch.Config, uint64(0)
 	learner, err := host.OpenLearner(host.Options{Config: cfg, Store: rows, Outbox: d}, 1)
 	if err != nil {
 		return held, err
@@ -106,17 +106,19 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 			learner.Flushed(seq)
 		}
 		if t := learner.Transfers(); t.Nodes+t.Rows+t.Looked > work {
-			work, d.advanced, d.cluster.progress.Bytes = t.Nodes+t.Rows+t.Looked, time.Now(), before+t.Bytes
-			d.cluster.report()
+			d.cluster.advance(0, t.Bytes-received)
+			work, d.advanced, received = t.Nodes+t.Rows+t.Looked, time.Now(), t.Bytes
 		}
 	}
 	return d.certificates[learner.Held().Seq], err
 }
 
 // patience returns how long the transfer may pause. Under a copy rate, members pay for one
-// answer before they send the next, and their other groups may be copying too.
+// answer before they send the next, and their other groups may be copying too. Checking
+// the tree of a previous backup shows no progress either.
 func (d *download) patience() time.Duration {
-	return d.cluster.timeout + time.Duration(d.directory.Policy.CopyTime(copyingGroups*wire.MaxFrame))*time.Millisecond
+	const perSeededRow = 10 * time.Microsecond
+	return d.cluster.timeout + time.Duration(d.cluster.seeded[d.group.ID])*perSeededRow + time.Duration(d.directory.Policy.CopyTime(copyingGroups*wire.MaxFrame))*time.Millisecond
 }
 
 // receive polls the members, and handles what arrives within a tick. learner may be nil.

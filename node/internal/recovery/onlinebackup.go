@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
@@ -38,37 +39,31 @@ type BackupProgress struct {
 
 // BackupCluster creates the directory to with a backup of a running cluster.
 func BackupCluster(ctx context.Context, o client.Options, to string, progress func(BackupProgress)) (s *Salvaged, err error) {
-	c := &runningCluster{addresses: o.Addresses, timeout: cmp.Or(max(o.Timeout, 0), 30*time.Second), tell: progress}
-	o.Timeout = c.timeout
-	if c.conn, err = admin.Open(o); err != nil {
+	c, err := connect(ctx, o, progress)
+	if err != nil {
 		return nil, err
 	}
 	defer c.conn.Close()
-	if o.Key == nil {
-		if _, _, o.Key, err = files.ReadClient(o.Dir); err != nil {
-			return nil, err
-		}
-	}
-	if c.identity, err = transport.NewIdentity(o.Key); err != nil {
-		return nil, err
-	}
-	if known, err := c.conn.Directory(ctx); errors.Is(err, admin.ErrNoDirectory) {
-		return nil, advice.Refuse("run `tagma upgrade`, or back up a stopped node with `tagma backup NODE-DIR BACKUP-DIR`", "%w", admin.ErrNoDirectory)
-	} else if err != nil {
-		return nil, err
-	} else if !known.Policy.MayBackUp(c.identity.Key()) {
-		return nil, advice.Refuse("create a key with `tagma client add --out DIR --rights backup`, and name DIR with --dir", "this key does not have the backup right")
-	}
-	for range backupAttempts {
+	err = c.attempt(ctx, func() (err error) {
 		s, err = WriteBackup(func(work string) (*State, error) { return c.state(ctx, work) }, to)
-		if !errors.Is(err, errMoving) && !errors.Is(err, directory.ErrCoverage) {
-			break
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.record(ctx, s, directory.BackupRecord{Bytes: bytesIn(to)})
+	return s, nil
+}
+
+// bytesIn returns the size of the files that it can find in a directory.
+func bytesIn(dir string) (size int64) {
+	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error { // the function never fails
+		if err == nil && info.Mode().IsRegular() {
+			size += info.Size()
 		}
-	}
-	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
-		err = advice.Refuse("", "interrupted; no backup was written (%w)", ctx.Err())
-	}
-	return s, err
+		return nil
+	})
+	return size
 }
 
 // runningCluster is the source that downloads from a cluster's members.
@@ -77,11 +72,85 @@ type runningCluster struct {
 	identity  *transport.Identity
 	addresses map[int]string
 	timeout   time.Duration
-	progress  BackupProgress
-	tell      func(BackupProgress)
+	seeded    map[uint64]int // by group: about how many rows its store has before the download
+
+	mu       sync.Mutex // while groups are copied
+	progress BackupProgress
+	tell     func(BackupProgress)
 }
 
-func (c *runningCluster) report() {
+// dial connects to a cluster. The caller closes conn.
+func dial(o client.Options) (c *runningCluster, err error) {
+	c = &runningCluster{addresses: o.Addresses, timeout: cmp.Or(max(o.Timeout, 0), 30*time.Second)}
+	o.Timeout = c.timeout
+	if c.conn, err = admin.Open(o); err != nil {
+		return nil, err
+	}
+	if o.Key == nil {
+		_, _, o.Key, err = files.ReadClient(o.Dir)
+	}
+	if err == nil {
+		c.identity, err = transport.NewIdentity(o.Key)
+	}
+	if err != nil {
+		c.conn.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// connect is dial for a key that may take backups.
+func connect(ctx context.Context, o client.Options, progress func(BackupProgress)) (*runningCluster, error) {
+	c, err := dial(o)
+	if err != nil {
+		return nil, err
+	}
+	known, err := c.conn.Directory(ctx)
+	if errors.Is(err, admin.ErrNoDirectory) {
+		err = advice.Refuse("run `tagma upgrade`, or back up a stopped node with `tagma backup NODE-DIR BACKUP-DIR`", "%w", admin.ErrNoDirectory)
+	} else if err == nil && !known.Policy.MayBackUp(c.identity.Key()) {
+		err = advice.Refuse("create a key with `tagma client add --out DIR --rights backup`, and name DIR with --dir", "this key does not have the backup right")
+	}
+	if err != nil {
+		c.conn.Close()
+		return nil, err
+	}
+	c.tell = progress
+	return c, nil
+}
+
+// attempt repeats a backup that a move has spoilt.
+func (c *runningCluster) attempt(ctx context.Context, backUp func() error) (err error) {
+	for range backupAttempts {
+		if err = backUp(); !errors.Is(err, errMoving) && !errors.Is(err, directory.ErrCoverage) {
+			break
+		}
+	}
+	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
+		err = advice.Refuse("", "interrupted; no backup was written (%w)", ctx.Err())
+	}
+	return err
+}
+
+// record tells group 0 of a backup that is durable, if its protocol keeps that.
+func (c *runningCluster) record(ctx context.Context, s *Salvaged, r directory.BackupRecord) {
+	if !s.state.directory.RecordsBackups() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	r.Time, r.Groups = s.oldest(), len(s.Groups)
+	_, s.Unrecorded = c.conn.Do(ctx, 0, &control.BackedUp{BackupRecord: r})
+}
+
+func (c *runningCluster) report() { c.advance(0, 0) }
+
+// advance reports that more groups and bytes were copied.
+func (c *runningCluster) advance(groups int, bytes uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.progress.Copied += groups
+	c.progress.Bytes += bytes
 	if c.tell != nil {
 		c.tell(c.progress)
 	}
@@ -152,20 +221,19 @@ func (c *runningCluster) copyAll(ctx context.Context, dir string) (*manifest, er
 		return nil, err
 	}
 	groups := savedGroups(s)
-	var m directory.Manifest
+	m := make(directory.Manifest, len(groups))
 	c.progress.Groups = len(groups)
-	for _, g := range groups {
-		saved, err := c.copyGroup(ctx, g.ID, datadir.GroupDir(dir, g.ID))
-		if err != nil {
-			return nil, err
+	return &manifest{m}, inParallel(ctx, len(groups), func(ctx context.Context, i int) (err error) {
+		g := groups[i]
+		if m[i], err = c.copyGroup(ctx, g.ID, datadir.GroupDir(dir, g.ID)); err != nil {
+			return err
 		}
-		if saved.Ranges = g.Ranges; saved.Certificate.Summary().Served != g.Ranges.Digest() {
-			return nil, errMoving
+		if m[i].Ranges = g.Ranges; m[i].Certificate.Summary().Served != g.Ranges.Digest() {
+			return errMoving
 		}
-		m, c.progress.Copied = append(m, saved), len(m)+1
-		c.report()
-	}
-	return &manifest{m}, nil
+		c.advance(1, 0)
+		return nil
+	})
 }
 
 // machine asks group 0 which machine it runs. Without an answer, a restore infers it from the rows.

@@ -27,6 +27,8 @@ type Salvaged struct {
 	Groups    []GroupState             // ascending from group 0, whose state is State; those that own nothing are left out
 	Bump      machine.Bump             // what Recover or Restore did to the revisions of that state, for the new cluster
 
+	Unrecorded error // why the cluster has no record of this online backup, which is complete all the same
+
 	protocol int
 	state    *State // for Give
 }
@@ -108,4 +110,13 @@ func (s *Salvaged) Give(dir string) error {
 		return err
 	}
 	return datadir.CopyStore(filepath.Join(dir, datadir.RowsDir), s.state.parts[0].store.path())
+}
+
+// oldest returns the earliest agreed time of the groups' states.
+func (s *Salvaged) oldest() int64 {
+	oldest := s.State.Time
+	for _, g := range s.Groups {
+		oldest = min(oldest, g.State.Time)
+	}
+	return oldest
 }

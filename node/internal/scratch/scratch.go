@@ -32,7 +32,7 @@ func With(path string, use func(work string) error) error {
 	if err != nil {
 		return err
 	}
-	removeAbandonedScratch(parent)
+	RemoveAbandoned(parent)
 	scratch, err := os.MkdirTemp(parent, files.ScratchPrefix)
 	if err != nil {
 		return err
@@ -68,8 +68,10 @@ func canonical(dir string) (string, error) {
 	return filepath.EvalSymlinks(dir)
 }
 
-// removeAbandonedScratch ignores errors: it must not fail a command for another one's files.
-func removeAbandonedScratch(parent string) {
+// RemoveAbandoned removes what killed processes have left in a directory. It ignores errors:
+// it must not fail a command for another one's files.
+func RemoveAbandoned(parent string) {
+	parent, _ = canonical(parent)
 	entries, _ := os.ReadDir(parent)
 	for _, e := range entries {
 		if !e.IsDir() || !strings.HasPrefix(e.Name(), files.ScratchPrefix) {

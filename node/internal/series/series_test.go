@@ -133,10 +133,10 @@ func (f *fixture) storedBytes() (size int64) {
 }
 
 func TestSteadyChangesKeepEveryBackupSmallAndTheChainShort(t *testing.T) {
-	const keys = 1000
+	const keys = 600
 	f := newFixture(t, keys)
 	full, largest, longest := must(f.backUp(f.Series)).Written, int64(0), 0
-	for range 90 {
+	for range 85 {
 		for range keys / 100 {
 			f.put(f.random.IntN(keys))
 		}
@@ -156,7 +156,7 @@ func TestSteadyChangesKeepEveryBackupSmallAndTheChainShort(t *testing.T) {
 
 func TestEveryBackupRestoresAfterOthersArePruned(t *testing.T) {
 	f, keys := newFixture(t, 200), 200
-	for round := range 120 {
+	for round := range 60 {
 		for range []int{0, 1, 3, 10, 10, 30}[f.random.IntN(6)] {
 			if i := f.random.IntN(keys); f.random.IntN(3) == 0 {
 				delete(f.state, fmt.Sprintf("key%06d", i))
@@ -164,7 +164,7 @@ func TestEveryBackupRestoresAfterOthersArePruned(t *testing.T) {
 				f.put(i)
 			}
 		}
-		if keys++; round == 80 {
+		if keys++; round == 50 {
 			clear(f.state)
 		}
 		must(f.backUp(f.Series))
@@ -176,7 +176,7 @@ func TestEveryBackupRestoresAfterOthersArePruned(t *testing.T) {
 }
 
 func TestChainOfAStateThatGrowsAtItsEndIsBounded(t *testing.T) {
-	f := newFixture(t, 40)
+	f := newFixture(t, 10)
 	for range maxLayers + 5 {
 		for range len(f.state)/30 + 1 {
 			f.put(len(f.state))

@@ -1,0 +1,178 @@
+package main
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/node"
+)
+
+func (a *app) backupIncremental(ctx context.Context, dir string) error {
+	progress, err := a.beginBackup(ctx)
+	if err != nil {
+		return err
+	}
+	x, err := node.BackupIncremental(ctx, a.adminOptions(""), dir, progress)
+	if err != nil {
+		return err
+	}
+	for _, damage := range x.Damage {
+		a.notice("warning: an earlier backup is damaged, and the new one does not depend on it: %s", oneLine(damage.Error()))
+	}
+	a.noteUnrecorded(x.Salvaged)
+	path := filepath.Join(dir, x.Name)
+	report := newBackupReport(x.Salvaged)
+	report.Backup, report.Written = path, x.Written
+	return a.tell(report, "%s\nwrote %s", describeBackup(path, x.Salvaged), health.Bytes(x.Written))
+}
+
+// listedBackup is a backup in `backup ls -w json`.
+type listedBackup struct {
+	Name    string `json:"name"`
+	Cluster string `json:"cluster"`
+	Time    int64  `json:"time_ms"`
+	Groups  int    `json:"groups"`
+	Bytes   int64  `json:"bytes"`
+	Written int64  `json:"written_bytes"`
+	Damage  string `json:"damage,omitempty"`
+}
+
+func (a *app) backupListCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "ls DIR",
+		Short: "List the backups of a series",
+		Long: `Ls lists the backups that tagma backup --incremental has written to DIR, oldest first.
+SIZE counts all files that a backup needs, and ADDED those that it has written.
+Exit code 4 means that a file is missing or has the wrong size. tagma verify also reads them.`,
+		Example: "  tagma backup ls backups",
+		Args:    args(1, 1, "the directory of a series"),
+		RunE:    func(_ *cobra.Command, args []string) error { return a.listBackups(args[0]) },
+	}
+}
+
+func (a *app) listBackups(dir string) error {
+	backups, err := node.ListBackups(dir, false)
+	if err != nil {
+		return err
+	}
+	report := struct {
+		Format  int            `json:"format"`
+		Backups []listedBackup `json:"backups"`
+	}{1, []listedBackup{}}
+	var text listing
+	text.line("NAME\tTIME\tGROUPS\tSIZE\tADDED\tFILES")
+	intact := true
+	for _, b := range backups {
+		x := listedBackup{b.Name, hex.EncodeToString(b.Cluster[:]), b.Time, b.Groups, b.Bytes, b.Written, ""}
+		when, state := "-", "present"
+		if b.Time != 0 {
+			when = time.UnixMilli(b.Time).UTC().Format(time.RFC3339)
+		}
+		if b.Damage != nil {
+			x.Damage, state, intact = b.Damage.Error(), "DAMAGED: "+oneLine(b.Damage.Error()), false
+		}
+		report.Backups = append(report.Backups, x)
+		text.line("%s\t%s\t%d\t%s\t%s\t%s", b.Name, when, b.Groups, health.Bytes(b.Bytes), health.Bytes(b.Written), state)
+	}
+	return judged(intact, a.printListing(&text, report))
+}
+
+func (a *app) backupPruneCmd() *cobra.Command {
+	var r node.Retention
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use:   "prune DIR [NAME...]",
+		Short: "Delete old backups of a series, and free their space",
+		Long: `Prune deletes the named backups, and with --keep or --keep-daily all that neither flag
+keeps. It then deletes every file that no remaining backup needs, also those that an
+interrupted command has left. Each remaining backup can still be restored.
+
+It deletes nothing while a backup is running in DIR, if no backup would remain, or if one
+that remains lacks a file.`,
+		Example: `  tagma backup prune backups --keep 24 --keep-daily 14
+  tagma backup prune backups 000007-20260301T020000Z`,
+		Args: args(1, 1<<20, "the directory of a series, and optionally names of its backups"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if f := cmd.Flags(); min(r.Keep, r.KeepDaily) < 0 || max(r.Keep, r.KeepDaily) == 0 && (f.Changed("keep") || f.Changed("keep-daily")) {
+				return usage("keep at least one backup", "--keep is %d and --keep-daily is %d", r.Keep, r.KeepDaily)
+			}
+			for _, name := range args[1:] {
+				r.Delete = append(r.Delete, filepath.Base(name))
+			}
+			return a.pruneBackups(args[0], r, dryRun)
+		},
+	}
+	f := cmd.Flags()
+	f.IntVar(&r.Keep, "keep", 0, "keep this `number` of the newest backups")
+	f.IntVar(&r.KeepDaily, "keep-daily", 0, "keep the last backup of this `number` of days in UTC, counting only days that have one")
+	f.BoolVar(&dryRun, "dry-run", false, "only print what would be deleted")
+	return cmd
+}
+
+func (a *app) pruneBackups(dir string, r node.Retention, dryRun bool) error {
+	p, err := node.PruneBackups(dir, r, dryRun)
+	if err != nil {
+		return err
+	}
+	if max(r.Keep, r.KeepDaily, len(r.Delete)) == 0 {
+		a.notice("no backup was selected; use --keep or --keep-daily, or name some")
+	}
+	deleted, freed := "deleted", "freed"
+	if dryRun {
+		deleted, freed = "would delete", "would free"
+	}
+	var text strings.Builder
+	for _, name := range p.Deleted {
+		fmt.Fprintf(&text, "%s %s\n", deleted, name)
+	}
+	return a.tell(&struct {
+		Format  int      `json:"format"`
+		Deleted []string `json:"deleted"`
+		Kept    int      `json:"kept"`
+		Freed   int64    `json:"freed_bytes"`
+		DryRun  bool     `json:"dry_run"`
+	}{1, append([]string{}, p.Deleted...), p.Kept, p.Freed, dryRun}, "%s%s %s; backups left: %d", text.String(), freed, health.Bytes(p.Freed), p.Kept)
+}
+
+// checkSeries reads every file of a series. It returns the path of the newest backup, or an
+// error that names each damaged file once.
+func (a *app) checkSeries(dir string) (newest string, err error) {
+	backups, err := node.ListBackups(dir, true)
+	if err != nil || len(backups) == 0 {
+		return dir, err
+	}
+	var names, causes []string
+	seen := map[string]bool{}
+	for _, b := range backups {
+		if b.Damage == nil {
+			continue
+		} else if errors.Is(b.Damage, fs.ErrPermission) {
+			return "", b.Damage
+		}
+		names = append(names, b.Name)
+		each := []error{b.Damage}
+		if several, ok := b.Damage.(interface{ Unwrap() []error }); ok {
+			each = several.Unwrap()
+		}
+		for _, err := range each {
+			if !seen[err.Error()] {
+				seen[err.Error()], causes = true, append(causes, err.Error())
+			}
+		}
+	}
+	if names != nil {
+		return "", fmt.Errorf("%s; this affects %d of %d backups: %s; copy the files back, or delete those backups with `tagma backup prune`",
+			strings.Join(causes, ", "), len(names), len(backups), strings.Join(names, " "))
+	}
+	a.notice("every file of the series matches its checksum; verifying the newest backup")
+	return filepath.Join(dir, backups[len(backups)-1].Name), nil
+}

@@ -1,0 +1,22 @@
+package doctor
+
+import (
+	"fmt"
+	"time"
+)
+
+func (e *examination) backup() string {
+	fix := e.command("backup DIR --incremental")
+	switch {
+	case !e.RecordsBackups:
+		return "the cluster records backups only after `tagma upgrade`"
+	case e.LastBackup.IsZero():
+		e.found(Note, fix, "the cluster has no record of a backup")
+		return "none is recorded"
+	}
+	age := max(0, e.Time.Sub(e.LastBackup)).Round(time.Second)
+	if age > e.limits.BackupAge {
+		e.found(Problem, fix, "the last backup is of %s; check its schedule", e.LastBackup.UTC().Format(time.RFC3339))
+	}
+	return fmt.Sprintf("the last backup is %v old", age)
+}

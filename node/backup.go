@@ -1,0 +1,67 @@
+package node
+
+import (
+	"context"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/node/internal/recovery"
+	backups "github.com/tagma-db/tagma/node/internal/series"
+)
+
+// Increment is the result of [BackupIncremental]. The fields are:
+//
+//	*Salvaged
+//	Name    string   // of the backup's directory in the series
+//	Written int64    // bytes of new files, without the index
+//	Damage  []error  // in the previous backup, whose affected groups were copied in full
+type Increment = recovery.Increment
+
+// BackupIncremental is [BackupCluster] for a series of backups that share unchanged data, as
+// `tagma backup DIR --incremental` is. It creates dir if necessary, and needs room there for a
+// temporary copy of the state. Whatever takes a backup also takes dir, which stands for the
+// newest, or the directory of one backup in it.
+func BackupIncremental(ctx context.Context, o client.Options, dir string, progress func(BackupProgress)) (*Increment, error) {
+	return recovery.BackupIncremental(ctx, o, dir, progress)
+}
+
+// IsBackupSeries reports whether dir holds a series that [BackupIncremental] has written.
+func IsBackupSeries(dir string) bool { return recovery.IsSeries(dir) }
+
+// ListedBackup describes one backup of a series. The fields are:
+//
+//	Name    string
+//	Cluster wire.Digest
+//	Time    int64  // of its oldest group's state, in milliseconds since 1970
+//	Groups  int
+//	Bytes   int64  // of all the files that it needs
+//	Written int64  // bytes of those that it has added
+//	Damage  error  // names its missing or damaged files
+type ListedBackup = recovery.ListedBackup
+
+// ListBackups describes the backups of a series, oldest first. It looks at the size of every
+// file, and with checksums also reads it. It verifies no certificate; [Restore] does.
+func ListBackups(dir string, checksums bool) ([]ListedBackup, error) {
+	return recovery.ListBackups(dir, checksums)
+}
+
+// Retention selects the backups that [PruneBackups] deletes. The zero value selects none.
+// The fields are:
+//
+//	Keep      int       // the newest so many stay
+//	KeepDaily int       // so does the last backup of each of so many days in UTC that have one
+//	Delete    []string  // these go in any case
+type Retention = backups.Retention
+
+// Pruned is the result of [PruneBackups]. The fields are:
+//
+//	Deleted []string  // names of backups, oldest first
+//	Kept    int
+//	Freed   int64     // bytes
+type Pruned = backups.Pruned
+
+// PruneBackups deletes backups of a series, and every file that no remaining backup needs. It
+// deletes nothing while a backup is being added, if none would remain, or if one that remains
+// lacks a file.
+func PruneBackups(dir string, r Retention, dryRun bool) (Pruned, error) {
+	return recovery.PruneBackups(dir, r, dryRun)
+}

@@ -1,0 +1,179 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/scratch"
+	"github.com/tagma-db/tagma/node/internal/series"
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
+)
+
+const (
+	maxGenesisBytes = 64 << 20
+	repairSeries    = "copy the files back, or use another backup of `tagma backup ls`"
+)
+
+// loadSeries yields the state of one backup of a series, or of the newest if name is empty.
+func loadSeries(m machine.Machine, s series.Series, name, work string) (*State, error) {
+	if name == "" {
+		names, err := s.Names()
+		if err != nil {
+			return nil, err
+		} else if len(names) == 0 {
+			return nil, advice.Refuse(takeAnotherBackup, "%s has no complete backup", s.Dir)
+		}
+		name = names[len(names)-1]
+	}
+	path := filepath.Join(s.Dir, name)
+	index, err := s.Index(name)
+	if err == nil {
+		err = checkParts(s, index.Parts())
+	}
+	if err != nil {
+		return nil, advice.Refuse(repairSeries, "backup %s is damaged: %w", path, err)
+	}
+	proof := &manifest{}
+	if err := codec.Decode(index.Manifest, &proof.groups); err != nil {
+		return nil, invalidManifest(path, err)
+	}
+	if err := unpackAll(s, index, work); err != nil {
+		return nil, err
+	}
+	g, err := files.ReadGenesis(filepath.Join(work, files.GenesisFile))
+	if err != nil {
+		return nil, err
+	}
+	check, err := datadir.NewMachineCheck(work, m)
+	if err != nil {
+		return nil, err
+	}
+	check.Dir = path
+	state, err := proof.load(g, check, work, work)
+	if err != nil {
+		return nil, advice.Wrap(err, takeAnotherBackup, "backup %s is invalid: %v", path, err)
+	}
+	for _, x := range state.survivors {
+		x.Dir = path
+	}
+	if m != nil {
+		err = check.Refusal()
+	}
+	return state, err
+}
+
+// unpackAll writes the genesis, the machine's name and the stores of a backup.
+func unpackAll(s series.Series, index *series.Index, to string) error {
+	genesis, err := s.Content(index.Genesis, maxGenesisBytes)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(files.WriteFile(filepath.Join(to, files.GenesisFile), genesis, 0o644), machineid.Parse(index.Machine).Write(to)); err != nil {
+		return err
+	}
+	return inParallel(context.Background(), len(index.Chains), func(ctx context.Context, i int) error {
+		_, err := unpack(ctx, s, &index.Chains[i], datadir.GroupDir(to, index.Chains[i].Group))
+		return err
+	})
+}
+
+// checkParts names every part that is missing or damaged.
+func checkParts(s series.Series, parts []series.Part) error {
+	return eachPart(parts, s.Check)
+}
+
+// eachPart returns the errors of check on one line.
+func eachPart(parts []series.Part, check func(series.Part) error) error {
+	var errs []any
+	for _, p := range parts {
+		if err := check(p); err != nil {
+			errs = append(errs, err)
+		}
+	}
+	if errs == nil {
+		return nil
+	}
+	return fmt.Errorf("%w"+strings.Repeat(", %w", len(errs)-1), errs...)
+}
+
+// ListedBackup describes one backup of a series.
+type ListedBackup struct {
+	Name    string
+	Cluster wire.Digest
+	Time    int64 // of its oldest group's state, in milliseconds since 1970
+	Groups  int
+	Bytes   int64 // of all the files that it needs
+	Written int64 // bytes of those that it has added
+	Damage  error // names its missing or damaged files
+}
+
+// IsSeries reports whether dir holds a series of incremental backups.
+func IsSeries(dir string) bool { return series.Series{FS: storage.Disk(), Dir: dir}.Exists() }
+
+func existingSeries(dir string) (series.Series, error) {
+	s := series.Series{FS: storage.Disk(), Dir: filepath.Clean(dir)}
+	if _, err := s.Names(); err != nil {
+		return s, advice.Wrap(err, "name a directory that `tagma backup --incremental` has written", "cannot read the series: %v", err)
+	} else if !s.Exists() {
+		return s, advice.Refuse("name a directory that `tagma backup --incremental` has written", "%s is not a series of incremental backups", dir)
+	}
+	return s, nil
+}
+
+// ListBackups describes the backups of a series, oldest first. It looks at the size of every
+// file, and with checksums also reads it.
+func ListBackups(dir string, checksums bool) (list []ListedBackup, err error) {
+	s, err := existingSeries(dir)
+	if err != nil {
+		return nil, err
+	}
+	check, checked := s.Present, map[series.Part]error{}
+	if checksums {
+		check = s.Check
+	}
+	names, err := s.Names()
+	for _, name := range names {
+		index, err := s.Index(name)
+		if err != nil {
+			list = append(list, ListedBackup{Name: name, Damage: err})
+			continue
+		}
+		b := ListedBackup{Name: name, Cluster: index.Cluster, Time: index.Time, Groups: len(index.Chains), Written: index.Written}
+		b.Damage = eachPart(index.Parts(), func(p series.Part) error {
+			if _, ok := checked[p]; !ok {
+				checked[p] = check(p)
+			}
+			b.Bytes += p.Size
+			return checked[p]
+		})
+		list = append(list, b)
+	}
+	return list, err
+}
+
+// PruneBackups deletes backups of a series, and the files that only they need.
+func PruneBackups(dir string, r series.Retention, dryRun bool) (p series.Pruned, err error) {
+	s, err := existingSeries(dir)
+	if err != nil {
+		return p, err
+	}
+	w, err := s.Lock()
+	if err != nil {
+		return p, err
+	}
+	if !dryRun {
+		scratch.RemoveAbandoned(s.Dir)
+	}
+	p, err = w.Prune(r, dryRun)
+	return p, errors.Join(err, w.Close())
+}
