@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/ed25519"
+	"sync/atomic"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/kv"
@@ -56,8 +58,10 @@ type Options struct {
 type Client struct {
 	conn     *conn.Keyspace
 	reads    *readLimits // shared by the clients of all keyspaces
-	as       kv.As       // without an operation; see As
-	borrowed bool        // Close does nothing
+	shards   *shardCache // likewise
+	part     tablePart
+	as       kv.As // without an operation; see As
+	borrowed bool  // Close does nothing
 }
 
 // Open makes a client and begins to connect to all replicas; it does not wait
@@ -75,7 +79,8 @@ func Open(o Options) (*Client, error) {
 }
 
 func newClient(keyspace *conn.Keyspace) *Client {
-	return &Client{conn: keyspace, reads: &readLimits{pages: make(chan struct{}, pagesInFlight)}}
+	return &Client{conn: keyspace, reads: &readLimits{pages: make(chan struct{}, pagesInFlight)},
+		shards: &shardCache{trees: map[shard.Table]*atomic.Pointer[shardTree]{}}}
 }
 
 // load reads the client directory, unless the options have a genesis and a key, and fills in the defaults.
@@ -115,14 +120,14 @@ func (c *Client) Keyspace(name string) *Client {
 
 // bind returns a client of another session on the same connection. It acts for no user.
 func (c *Client) bind(b conn.Binding) *Client {
-	return &Client{conn: c.conn.Router.Bind(b), reads: c.reads, borrowed: true}
+	return &Client{conn: c.conn.Router.Bind(b), reads: c.reads, shards: c.shards, borrowed: true}
 }
 
 // Genesis is the cluster's genesis.
 func (c *Client) Genesis() *Genesis { return c.conn.Router.Genesis }
 
 // Config is the configuration of the group that owns the keyspace, as far as the client knows.
-func (c *Client) Config() *pbft.Config { return c.conn.Members().Config }
+func (c *Client) Config() *pbft.Config { return c.current().conn.Members().Config }
 
 // Do has one operation of the machine executed and returns its result. The
 // error is an *Error. The operation's bytes must not change until Do returns.
@@ -130,7 +135,7 @@ func (c *Client) Config() *pbft.Config { return c.conn.Members().Config }
 // latest one tick after it; when ctx is cancelled, at once. After an error that is
 // [Unknown] the operation may still take effect.
 func (c *Client) Do(ctx context.Context, op []byte) ([]byte, error) {
-	out := c.conn.Do(ctx, &conn.Call{Op: op})
+	out := c.current().conn.Do(ctx, &conn.Call{Op: op})
 	return out.Result, out.Err
 }
 
@@ -142,13 +147,13 @@ func (c *Client) Do(ctx context.Context, op []byte) ([]byte, error) {
 // the read, the operation is ordered as by [Client.Do]. The machine's Execute
 // must therefore answer it as its Read does. Deadlines and errors are those of Do.
 func (c *Client) Read(ctx context.Context, op []byte) ([]byte, error) {
-	out := c.conn.Do(ctx, &conn.Call{Op: op, Read: true, MayWrite: true})
+	out := c.current().conn.Do(ctx, &conn.Call{Op: op, Read: true, MayWrite: true})
 	return out.Result, out.Err
 }
 
 // Reads counts the operations that wrote nothing: those that a quorum answered alike, and
 // those that had to be ordered because it did not.
-func (c *Client) Reads() (agreed, ordered uint64) { return c.conn.Reads() }
+func (c *Client) Reads() (agreed, ordered uint64) { return c.current().conn.Reads() }
 
 // Suspects lists the IDs of the nodes that contradicted f+1 others in their replies to
 // this client, in any keyspace, ascending.

@@ -154,10 +154,15 @@ func applyWrite(pairs []kv.KV, write kv.Op, revision int64) []kv.KV {
 }
 
 func (x *completion) gather(ctx context.Context, op kv.Range) (whole kv.RangeReply, err error) {
-	err = x.c.pages(ctx, op, x.before, func(page kv.RangeReply, _ int64) error {
+	add := func(page kv.RangeReply) error {
 		whole.KVs, whole.Count, whole.More = append(whole.KVs, page.KVs...), whole.Count+page.Count, page.More
 		return x.count(page.KVs)
-	})
+	}
+	if part := x.c.part; part.node != nil { // what a delete across routes has removed from one shard
+		err = part.table.mergeScans(ctx, op, []*shardScan{{pager: pager{c: x.c}, revision: op.Revision, rest: op.Key}}, add)
+	} else {
+		err = x.c.pages(ctx, op, x.before, func(page kv.RangeReply, _ int64) error { return add(page) })
+	}
 	return whole, err
 }
 

@@ -50,7 +50,7 @@
 // Where access control is enabled, call [Client.Login] and then [Client.As].
 //
 // [Client.GetVerified] reads from one replica with a proof, and may be stale.
-// A [Table] spreads one dataset over several groups.
+// A [Table] spreads one dataset over all groups, and splits its shards as it grows.
 //
 // # Your own state machine
 //

@@ -53,6 +53,9 @@ var codeNext = map[kv.Code]string{
 	kv.CodeRoleNotFound:    "see `tagma role list`",
 	kv.CodeNoRoot:          "run `tagma user add root`",
 	kv.CodeRootWithoutRole: "run `tagma user grant-role root root`",
+	kv.CodeSplit:           "use the table, with --table or Client.Table, and not its keyspaces",
+	kv.CodeForeignKey:      "use the table, or the client that Table.Route returns for this key",
+	kv.CodeWrongShard:      "copy the table to a new one with `tagma dump` and `tagma load`",
 }
 
 func refusedBy(code kv.Code) *Error {

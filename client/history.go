@@ -23,6 +23,14 @@ const upgradePoll = 10 * time.Second
 // RevisionsOf is [Client.Revisions] for a selection. From protocol version 2 on the replicas
 // select the keys, so the changes of other keys cost little or nothing.
 func (c *Client) RevisionsOf(ctx context.Context, from, to int64, s Selection) (list []Revision, next int64, err error) {
+	list, err = follow(c, func(c *Client) (list []Revision, err error) { // a revision comes whole from one shard
+		list, next, err = c.revisionsOf(ctx, from, to, s)
+		return list, err
+	})
+	return list, next, err
+}
+
+func (c *Client) revisionsOf(ctx context.Context, from, to int64, s Selection) (list []Revision, next int64, err error) {
 	var pages pager
 	for op := (kv.Changes{From: kv.Position{Revision: from}, To: to, PrevKV: s.PrevKV}); ; {
 		if op.From.Sub == 0 { // only the rest of a revision is fixed

@@ -13,6 +13,11 @@ import (
 // guarantee. An operation that the store refuses is an *Error around its kv.Code, and so is one that breaks the
 // limits, which is not sent.
 func (c *Client) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
+	return follow(c, func(c *Client) (kv.Result, error) { return c.send(ctx, op) })
+}
+
+// send is Execute in the client's own keyspace.
+func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 	raw, err := c.encode(ctx, op)
 	if err != nil {
 		return kv.Result{}, err
@@ -22,7 +27,9 @@ func (c *Client) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
 		return c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short})
 	}
 	if _, ok := op.(kv.KeepAlive); ok {
+		part := c.part
 		c = c.bind(conn.Binding{Keyspace: string(c.conn.Name), KeepAlives: true})
+		c.part = part
 	}
 	return c.result(ctx, &conn.Call{Op: raw})
 }
@@ -33,7 +40,7 @@ func (c *Client) encode(ctx context.Context, op kv.Op) ([]byte, error) {
 		as.Op = op
 		op = as
 	}
-	raw := op.Encode()
+	raw := c.part.wrap(op).Encode()
 	return raw, c.checkLimits(ctx, raw)
 }
 
@@ -50,7 +57,7 @@ func (c *Client) result(ctx context.Context, k *conn.Call) (kv.Result, error) {
 	mark := c.conn.Fresh.Mark()
 	out := c.conn.Do(ctx, k)
 	if out.Err != nil {
-		return kv.Result{}, out.Err
+		return kv.Result{}, c.explainRefusal(ctx, nil, out.Err)
 	}
 	result, err := decodeAnswer(out.Result)
 	if out.Read {
@@ -59,7 +66,7 @@ func (c *Client) result(ctx context.Context, k *conn.Call) (kv.Result, error) {
 	if err == nil {
 		c.conn.Fresh.Agreed(mark, uint64(result.Revision), k.Exact)
 	}
-	return result, deletionOf(c).explain(ctx, err)
+	return result, c.explainRefusal(ctx, result.Reply, err)
 }
 
 // decodeAnswer reads what the replicas answered. An answer without a byte stands for
@@ -102,11 +109,13 @@ func (c *Client) Put(ctx context.Context, op kv.Put) (kv.PutReply, int64, error)
 
 // Get reads one key; ok is false if it does not exist.
 func (c *Client) Get(ctx context.Context, key []byte) (pair kv.KV, ok bool, err error) {
-	op, err := c.encode(ctx, kv.Range{Interval: kv.Interval{Key: key}})
-	if err != nil {
-		return pair, false, err
-	}
-	reply, _, err := replyOf[kv.RangeReply](c.read(ctx, op, false))
+	reply, _, err := replyOf[kv.RangeReply](follow(c, func(c *Client) (kv.Result, error) {
+		op, err := c.encode(ctx, kv.Range{Interval: kv.Interval{Key: key}})
+		if err != nil {
+			return kv.Result{}, err
+		}
+		return c.read(ctx, op, false)
+	}))
 	if err != nil || len(reply.KVs) == 0 {
 		return pair, false, err
 	}

@@ -11,6 +11,7 @@ import (
 // Limits reads the cluster's size limits. If no replica can be reached,
 // it returns the limits last read, or those of protocol version 1.
 func (c *Client) Limits(ctx context.Context) (kv.Limits, error) {
+	c = c.current()
 	if c.conn.Unreachable(ctx) {
 		return c.knownLimits(), nil
 	}

@@ -31,7 +31,9 @@ func (c *Client) As(user string) *Client { return c.AsLogin(user, [16]byte{}) }
 // AsLogin is As for who logged in with one password, whose salt Login returned: with
 // another password the user is refused, also if somebody else logs in here with that.
 func (c *Client) AsLogin(user string, salt [16]byte) *Client {
-	return &Client{conn: c.conn, reads: c.reads, borrowed: c.borrowed, as: kv.As{User: user, Salt: salt}}
+	as := *c
+	as.as = kv.As{User: user, Salt: salt}
+	return &as
 }
 
 // Login lets this client act for a user: its key, in this keyspace, until Logout or until
@@ -41,6 +43,13 @@ func (c *Client) AsLogin(user string, salt [16]byte) *Client {
 // The salt that it returns tells this password from the user's earlier and later ones:
 // see AsLogin. The empty password always fails with kv.CodeLoginFailed.
 func (c *Client) Login(ctx context.Context, user, password string) (salt [16]byte, err error) {
+	return c.login(ctx, user, password, keyOf)
+}
+
+// keyDerivation is keyOf, or a cache of it.
+type keyDerivation func(ctx context.Context, user, password string, salt [16]byte) (ed25519.PrivateKey, error)
+
+func (c *Client) login(ctx context.Context, user, password string, derive keyDerivation) (salt [16]byte, err error) {
 	reply, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.LoginSalt, User: user})
 	if err != nil {
 		return salt, err
@@ -48,23 +57,25 @@ func (c *Client) Login(ctx context.Context, user, password string) (salt [16]byt
 	if password == "" {
 		return salt, refusedBy(kv.CodeLoginFailed)
 	}
-	return reply.Salt, c.provePassword(ctx, user, password, reply.Salt)
+	return reply.Salt, c.provePassword(ctx, user, password, reply.Salt, derive)
 }
 
 // provePassword sends the replicas a login signed with the key derived from a password. A read
 // tries the signature first, so that a wrong password is neither ordered nor logged.
-func (c *Client) provePassword(ctx context.Context, user, password string, salt [16]byte) error {
-	key, err := keyOf(ctx, user, password, salt)
+func (c *Client) provePassword(ctx context.Context, user, password string, salt [16]byte, derive keyDerivation) error {
+	key, err := derive(ctx, user, password, salt)
 	if err != nil {
 		return err
 	}
-	op := kv.Access{Do: kv.LoginSalt, User: user}
-	copy(op.Signature[:], ed25519.Sign(key, kv.LoginStatement(c.conn.Name, c.conn.Router.Signer.Public(), user)))
-	if _, err = c.Execute(ctx, op); err != nil {
-		return err
-	}
-	op.Do = kv.Login
-	_, err = c.Execute(ctx, op)
+	_, err = follow(c, func(c *Client) (kv.Result, error) { // the statement names the keyspace
+		op := kv.Access{Do: kv.LoginSalt, User: user}
+		copy(op.Signature[:], ed25519.Sign(key, kv.LoginStatement(c.conn.Name, c.conn.Router.Signer.Public(), user)))
+		if result, err := c.Execute(ctx, op); err != nil {
+			return result, err
+		}
+		op.Do = kv.Login
+		return c.Execute(ctx, op)
+	})
 	return err
 }
 
@@ -81,7 +92,7 @@ func (c *Client) HasEmptyPassword(ctx context.Context, user string) (bool, error
 	}
 	reply, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.LoginSalt, User: user})
 	if err == nil {
-		err = c.provePassword(ctx, user, "", reply.Salt)
+		err = c.provePassword(ctx, user, "", reply.Salt, keyOf)
 	}
 	if errors.Is(err, kv.CodeLoginFailed) {
 		return false, nil

@@ -38,6 +38,7 @@ var errReadsPending = Refuse("read again, with a longer timeout", "not sent in t
 type pager struct {
 	c       *Client
 	horizon pbft.Horizon // zero: the next page needs a quorum
+	of      []byte       // the keyspace that gave it; that of a route changes with a split
 }
 
 // readPage reads a single page from a quorum.
@@ -48,7 +49,13 @@ func (c *Client) readPage(ctx context.Context, op kv.Op, long bool) (kv.Result, 
 // read reads what does not depend on the present revision, and may be long. If long is
 // set, it is expected to be.
 func (p *pager) read(ctx context.Context, op kv.Op, long bool) (kv.Result, error) {
-	c := p.c
+	return follow(p.c, func(c *Client) (kv.Result, error) { return p.readFrom(ctx, c, op, long) })
+}
+
+func (p *pager) readFrom(ctx context.Context, c *Client, op kv.Op, long bool) (kv.Result, error) {
+	if !bytes.Equal(p.of, c.conn.Name) {
+		p.horizon = pbft.Horizon{}
+	}
 	raw, err := c.encode(ctx, op)
 	if err != nil {
 		return kv.Result{}, err
@@ -61,13 +68,13 @@ func (p *pager) read(ctx context.Context, op kv.Op, long bool) (kv.Result, error
 			return kv.Result{}, errReadsPending
 		}
 	}
-	return p.call(ctx, &conn.Call{Op: raw, Read: true, Page: true, Horizon: p.horizon})
+	return p.call(ctx, c, &conn.Call{Op: raw, Read: true, Page: true, Horizon: p.horizon})
 }
 
-func (p *pager) call(ctx context.Context, k *conn.Call) (kv.Result, error) {
-	result, err := p.c.result(p.c.Soon(ctx), k)
+func (p *pager) call(ctx context.Context, c *Client, k *conn.Call) (kv.Result, error) {
+	result, err := c.result(c.Soon(ctx), k)
 	if err == nil {
-		p.horizon = k.Horizon
+		p.horizon, p.of = k.Horizon, c.conn.Name
 	}
 	return result, err
 }
@@ -84,11 +91,13 @@ func (p *pager) readRange(ctx context.Context, op kv.Range, exact, long bool) (k
 	if !exact {
 		return replyOf[kv.RangeReply](p.read(ctx, op, long))
 	}
-	raw, err := p.c.encode(p.c.Soon(ctx), op)
-	if err != nil {
-		return kv.RangeReply{}, 0, err
-	}
-	return replyOf[kv.RangeReply](p.call(ctx, &conn.Call{Op: raw, Read: true, Exact: true}))
+	return replyOf[kv.RangeReply](follow(p.c, func(c *Client) (kv.Result, error) {
+		raw, err := c.encode(c.Soon(ctx), op)
+		if err != nil {
+			return kv.Result{}, err
+		}
+		return p.call(ctx, c, &conn.Call{Op: raw, Read: true, Exact: true})
+	}))
 }
 
 func (read pageReader) pages(ctx context.Context, op kv.Range, at int64, yield func(kv.RangeReply, int64) error) (err error) {
@@ -159,8 +168,13 @@ func best(op kv.Range, pairs []kv.KV) []kv.KV {
 		return pairs
 	}
 	op.Limit, op.KeysOnly = op.Limit+1, false
-	pairs = slices.Clone(op.Arrange(pairs).KVs)
-	for i := range pairs { // they would hold the whole answers in which they came
+	return detach(op.Arrange(pairs).KVs)
+}
+
+// detach copies pairs, which would hold the whole answers in which they came.
+func detach(pairs []kv.KV) []kv.KV {
+	pairs = slices.Clone(pairs)
+	for i := range pairs {
 		pairs[i].Key, pairs[i].Value = bytes.Clone(pairs[i].Key), bytes.Clone(pairs[i].Value)
 	}
 	return pairs

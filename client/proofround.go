@@ -25,11 +25,13 @@ const (
 
 var (
 	errInvalidProof = errors.New("its proof is invalid")
+	errNoHeaderYet  = errors.New("its checkpoint is older than the shard")
 	errSilent       = errors.New("it has not answered in time")
 )
 
 // guardCodes are the refusals of kv.Machine.MayProve. Any other code needs a proof.
-var guardCodes = []kv.Code{kv.CodeMalformed, kv.CodeNoUser, kv.CodeNotLoggedIn, kv.CodeDenied, kv.CodeTooManyRules, kv.CodeTooManyRows}
+var guardCodes = []kv.Code{kv.CodeMalformed, kv.CodeNoUser, kv.CodeNotLoggedIn, kv.CodeDenied, kv.CodeTooManyRules, kv.CodeTooManyRows,
+	kv.CodeSplit, kv.CodeNoShard, kv.CodeForeignKey}
 
 // proofRound asks each member at most once for the proof of one query.
 type proofRound struct {
@@ -165,7 +167,9 @@ func (r *proofRound) judge(ctx context.Context, a *proofAnswer) error {
 		return control.ProofNotServed
 	}
 	if r.paged { // a newer state may know the user or the revision
-		if result, err := kv.DecodeResult(a.read.Result); err == nil && result.Code != kv.CodeOK && result.Code != kv.CodeCompacted {
+		if result, err := kv.DecodeResult(a.read.Result); result.Code == kv.CodeNoShard {
+			return errNoHeaderYet
+		} else if err == nil && result.Code != kv.CodeOK && result.Code != kv.CodeCompacted {
 			return result.Code
 		}
 	}
@@ -175,7 +179,7 @@ func (r *proofRound) judge(ctx context.Context, a *proofAnswer) error {
 // skip records why a replica's answer is not used.
 func (r *proofRound) skip(seat int, err error) {
 	status, _ := errors.AsType[control.ProofStatus](err)
-	r.temporary = r.temporary || status.Temporary() || errors.Is(err, errSilent) || errors.Is(err, proof.ErrEpoch) || errors.Is(err, proof.ErrLineage) || errors.Is(err, proof.ErrUnprovenOwner)
+	r.temporary = r.temporary || status.Temporary() || errors.Is(err, errSilent) || errors.Is(err, errNoHeaderYet) || errors.Is(err, proof.ErrEpoch) || errors.Is(err, proof.ErrLineage) || errors.Is(err, proof.ErrUnprovenOwner)
 	r.stale = r.stale || errors.Is(err, proof.ErrStale)
 	if code, ok := errors.AsType[kv.Code](err); ok {
 		r.refusals = append(r.refusals, code)

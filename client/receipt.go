@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -40,6 +41,8 @@ type Receipt struct {
 
 	Range *kv.Range // nil for a receipt from ReadVerified
 	Reply kv.RangeReply
+
+	Table *ReceiptTable // nil unless Range was read from a table that grows
 
 	Call   machine.Call // of ReadVerified, as the receipt's author chose it
 	Result []byte
@@ -72,8 +75,9 @@ func (r *Receipt) warn(b proof.Basis) {
 	}
 }
 
-// InTable reports whether the keyspace is named like a part of a table. The receipt does
-// not prove that the table routes the keys there, so it cannot show that the table lacks one.
+// InTable reports whether the keyspace is named like a part of a table. Unless Table
+// is set, the receipt does not prove that the table routes the keys there, so it cannot show
+// that the table lacks one.
 func (r *Receipt) InTable() bool { return strings.Contains(r.Keyspace, tableIndexSuffix+"/") }
 
 // ReceiptOptions are the settings of [VerifyReceiptWith].
@@ -130,21 +134,18 @@ func (o ReceiptOptions) trust(g *Genesis) (*proof.Trust, error) {
 
 func checkReceipt(trusted *proof.Trust, text []byte, m machine.Reader) (*Receipt, error) {
 	var file receiptEnvelope
-	var evidence proof.Receipt
 	if len(text) > MaxReceipt {
 		return nil, fmt.Errorf("it exceeds %d MiB", MaxReceipt>>20)
 	}
 	switch err := json.Unmarshal(text, &file); {
 	case err != nil:
 		return nil, fmt.Errorf("it is not a receipt in JSON: %w", err)
-	case file.Format != receiptFormat:
+	case file.Format != receiptFormat && file.Format != tableReceiptFormat:
 		return nil, fmt.Errorf("its format is %.40q, not %q", file.Format, receiptFormat)
 	case file.Cluster != hex.EncodeToString(trusted.Genesis.Epoch.Config.Cluster[:]):
 		return nil, errors.New("it is from a cluster with another genesis")
-	case codec.Decode(file.Proof, &evidence) != nil:
-		return nil, errors.New("its proof is malformed")
 	}
-	r, err := replayReceipt(trusted, &evidence, m)
+	r, err := file.replay(trusted, m)
 	if err != nil {
 		return nil, err
 	}
@@ -155,8 +156,22 @@ func checkReceipt(trusted *proof.Trust, text []byte, m machine.Reader) (*Receipt
 	return r, sameDocument(text, want)
 }
 
-// replayReceipt derives what a receipt proves from its evidence alone.
-func replayReceipt(trusted *proof.Trust, e *proof.Receipt, m machine.Reader) (r *Receipt, err error) {
+// replay decodes the evidence that the file's format calls for, and derives what it proves.
+func (file *receiptEnvelope) replay(trusted *proof.Trust, m machine.Reader) (*Receipt, error) {
+	var ofKeyspace proof.Receipt
+	var ofTable tableEvidence
+	switch {
+	case file.Format == receiptFormat && codec.Decode(file.Proof, &ofKeyspace) == nil:
+		return replayReceipt(trusted, &ofKeyspace, m, nil)
+	case file.Format == tableReceiptFormat && codec.Decode(file.Proof, &ofTable) == nil:
+		return ofTable.replay(trusted)
+	}
+	return nil, errors.New("its proof is malformed")
+}
+
+// replayReceipt derives what a receipt proves from its evidence alone. shards is nil unless the
+// pages are from those of a table.
+func replayReceipt(trusted *proof.Trust, e *proof.Receipt, m machine.Reader, shards *shardProofs) (r *Receipt, err error) {
 	r = &Receipt{Cluster: hex.EncodeToString(trusted.Genesis.Epoch.Config.Cluster[:]), Keyspace: string(e.Query.Keyspace)}
 	var chain *proof.Chain
 	used := 0
@@ -170,6 +185,9 @@ func replayReceipt(trusted *proof.Trust, e *proof.Receipt, m machine.Reader) (r 
 			return read, errors.New("a page is missing")
 		}
 		page, q := &e.Pages[used], e.Query
+		if shards != nil {
+			q.Keyspace = shards.keyspaces[used]
+		}
 		if q.Op = op; page.Lineage != nil {
 			if chain, err = page.Lineage.Open(trusted.Genesis, auth.Ed25519{}); err != nil {
 				return read, err
@@ -203,6 +221,9 @@ func replayReceipt(trusted *proof.Trust, e *proof.Receipt, m machine.Reader) (r 
 		return nil, errors.New("its range names a reader or limits")
 	}
 	read := func(_ context.Context, op kv.Range, _, _ bool) (kv.RangeReply, int64, error) {
+		if shards != nil {
+			return pageOf(next(kv.InShard{Op: op}.Encode()))
+		}
 		return pageOf(next(op.Encode()))
 	}
 	return r, pageReader(read).pages(context.Background(), op, 0, func(page kv.RangeReply, _ int64) error {
@@ -219,35 +240,48 @@ type signers struct {
 
 // receiptWriter collects the evidence of a read.
 type receiptWriter struct {
-	evidence proof.Receipt
-	signers  signers // of the last page
+	evidence  proof.Receipt
+	keyspaces [][]byte // by page
+	signers   signers  // of the last page
 }
 
 var errReceiptTooLarge = Refuse("read a smaller range", "the receipt would exceed %d MiB", MaxReceipt>>20)
 
 func (w *receiptWriter) add(q *control.Query, group uint64, page proof.Page) {
 	w.evidence.Query, w.evidence.Pages = *q, append(w.evidence.Pages, page)
-	w.signers = signers{true, group, page.Proof.Certificate.Epoch}
+	w.keyspaces, w.signers = append(w.keyspaces, q.Keyspace), signers{true, group, page.Proof.Certificate.Epoch}
+}
+
+// finish returns the evidence for the operation whose pages were added.
+func (w *receiptWriter) finish(op []byte, paged bool) *proof.Receipt {
+	e := &w.evidence
+	if e.Query.Op, e.Paged = op, paged; paged { // a range does not depend on who reads it
+		e.Query = control.Query{Keyspace: w.keyspaces[0], Op: op, Receipt: true}
+	}
+	return e
 }
 
 // encode returns the receipt. Its statements come from verifying it as a third party would.
 func (w *receiptWriter) encode(g *Genesis, m machine.Reader, op []byte, paged bool) ([]byte, error) {
-	e := &w.evidence
-	if e.Query.Op, e.Paged = op, paged; paged { // a range does not depend on who reads it
-		e.Query = control.Query{Keyspace: e.Query.Keyspace, Op: op, Receipt: true}
-	}
+	e := w.finish(op, paged)
 	trusted, err := ReceiptOptions{}.trust(g)
 	if err != nil {
 		return nil, err
 	}
-	r, err := replayReceipt(trusted, e, m)
+	r, err := replayReceipt(trusted, e, m, nil)
 	if err != nil {
 		return nil, err
 	}
-	if r.Range != nil && r.Reply.Count == 0 && shardName.MatchString(r.Keyspace) {
-		return nil, tableError(ErrTableArgument, "use a verified read without a receipt", "nothing was found, and a receipt cannot prove absence from a table")
+	if home, ok := shard.HomeOf(r.Keyspace); ok && home != r.Keyspace && r.Range != nil && r.Reply.Count == 0 {
+		return nil, tableError(ErrTableArgument, "read it through a table that grows (see `tagma table upgrade`), or without a receipt",
+			"nothing was found, and the receipt of one shard cannot prove absence from a table")
 	}
-	text, err := r.document(codec.Encode(e))
+	return r.file(codec.Encode(e))
+}
+
+// file is document for a receipt that must be within the limit.
+func (r *Receipt) file(evidence []byte) ([]byte, error) {
+	text, err := r.document(evidence)
 	if len(text) > MaxReceipt {
 		return nil, errReceiptTooLarge
 	}

@@ -15,7 +15,10 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-const receiptFormat = "tagma receipt 1"
+const (
+	receiptFormat      = "tagma receipt 1"
+	tableReceiptFormat = "tagma table receipt 1"
+)
 
 // receiptEnvelope is the part of a receipt file that a verifier parses. The rest restates
 // the proof for readers, and is only compared.
@@ -27,6 +30,7 @@ type receiptEnvelope struct {
 
 type receiptFile struct {
 	receiptEnvelope
+	Table     *receiptTable `json:"table,omitempty"`
 	Keyspace  receiptBytes  `json:"keyspace"`
 	Revision  int64         `json:"revision"`
 	Time      time.Time     `json:"time"`
@@ -39,6 +43,14 @@ type receiptFile struct {
 	Operation receiptBytes  `json:"operation,omitempty"`
 	Result    receiptBytes  `json:"result,omitempty"`
 	Proof     []byte        `json:"proof,omitempty"` // hides the envelope's, to come last
+}
+
+// receiptTable has no time, so that tools which rewrite times need no exception for it.
+type receiptTable struct {
+	Keyspace receiptBytes `json:"keyspace"`
+	Name     receiptBytes `json:"name"`
+	ID       string       `json:"id"`
+	Shard    string       `json:"shard"`
 }
 
 type receiptRange struct {
@@ -81,6 +93,9 @@ func (r *Receipt) MarshalJSON() ([]byte, error) { return r.document(nil) }
 func (r *Receipt) document(proof []byte) ([]byte, error) {
 	f := receiptFile{receiptEnvelope: receiptEnvelope{Format: receiptFormat, Cluster: r.Cluster}, Keyspace: receiptBytes(r.Keyspace), Revision: r.Revision,
 		Time: r.Time, Group: r.Group, Epoch: r.Epoch, Count: r.Reply.Count, More: r.Reply.More, Operation: r.Call.Op, Result: r.Result, Proof: proof}
+	if t := r.Table; t != nil {
+		f.Format, f.Table = tableReceiptFormat, &receiptTable{receiptBytes(t.Keyspace), receiptBytes(t.Name), t.ID, t.Shard}
+	}
 	if op := r.Range; op != nil {
 		f.Range = &receiptRange{op.Key, op.End, op.Revision, op.Limit, op.SortBy, op.Descending, op.KeysOnly, op.CountOnly, op.MinMod, op.MaxMod, op.MinCreate, op.MaxCreate}
 	}

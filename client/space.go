@@ -46,6 +46,7 @@ func (c *Client) Usage(ctx context.Context) (Usage, error) {
 }
 
 func (c *Client) spaceReports(ctx context.Context) (u Usage, reports []control.UsageReport, err error) {
+	c = c.current()
 	c.conn.Settle(ctx)
 	for _, a := range c.conn.Query(ctx, append([]byte(control.UsageQuery), c.conn.Name...), reportGrace) {
 		if a.Read != nil && len(a.Read.Items) == 1 {

@@ -20,6 +20,7 @@ type Probe struct {
 // Probe asks every replica for a report and waits until all that are connected
 // have answered or ctx ends. Nobody should believe a report alone.
 func (c *Client) Probe(ctx context.Context) []Probe {
+	c = c.current()
 	c.conn.Settle(ctx)
 	return probesOf(c.conn.Probe(ctx, nil))
 }
@@ -44,6 +45,7 @@ type Answer struct {
 // For each it waits until all connected replicas have answered, or for a
 // second after f+1 have said the same, at most until ctx ends.
 func (c *Client) Survey(ctx context.Context, ops ...[]byte) [][]Answer {
+	c = c.current()
 	c.conn.Settle(ctx)
 	out := make([][]Answer, len(ops))
 	for i, answers := range c.conn.Survey(ctx, ops) {

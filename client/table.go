@@ -7,7 +7,10 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -17,46 +20,108 @@ import (
 // guarantees of a keyspace. Other ranges are read, deleted and watched shard by shard.
 // Each shard has its own revisions; results from several shards report revision 0.
 //
+// The shards of a table that grows split by themselves. A Table follows them, and remembers
+// each split for all Tables of its Client.
+//
 // A Table is safe for concurrent use, needs no closing, and ends with its Client.
 type Table struct {
 	name   string
 	layout descriptor
 	home   *Client // of the keyspace that holds the descriptor
-	shards []*Client
+	tree   *atomic.Pointer[shardTree]
 }
 
 // Layout returns how the table spreads its keys.
 func (t *Table) Layout() TableLayout { return t.layout.TableLayout }
 
-// Keyspaces returns the names of the shards' keyspaces, by shard number.
-func (t *Table) Keyspaces() []string { return t.layout.keyspaces(string(t.home.conn.Name)) }
+// ID tells the table from earlier and later ones of the same name.
+func (t *Table) ID() string { return t.layout.ID }
 
-// ShardOf returns the number of the shard that holds a key.
-func (t *Table) ShardOf(key []byte) int { return t.layout.shardOf(key) }
+// Grows reports whether the table's shards split by themselves, as of when it was opened.
+func (t *Table) Grows() bool { return t.layout.grows() }
+
+// Keyspaces returns the keyspaces of the shards known so far, by shard number. When the client
+// meets a split, one half takes its shard's number, and the other the next free one.
+// [Table.Shards] finds all shards.
+func (t *Table) Keyspaces() []string {
+	tree := t.tree.Load()
+	tree.mu.Lock()
+	defer tree.mu.Unlock()
+	return slices.Clone(tree.keyspaces)
+}
+
+// ShardOf returns the number of the shard that holds a key, among those known so far.
+func (t *Table) ShardOf(key []byte) int {
+	tree := t.tree.Load()
+	return tree.leaf(tree.table.Locate(key)).number
+}
+
+// TableShard is a shard that holds keys.
+type TableShard struct {
+	// Place is the number of the shard that the table started with and, if that has split,
+	// a slash and the half, 0 or 1, of each split since: "3/01" is a half of "3/0".
+	Place    string
+	Keyspace string
+}
+
+// Shards asks the cluster for the table's present shards. They are in the order of their places.
+// After an error the list includes those that did not answer, which may have split.
+func (t *Table) Shards(ctx context.Context) ([]TableShard, error) {
+	var mu sync.Mutex
+	var nodes []*shardNode
+	err := cmp.Or(t.eachShard(func(c *Client) error {
+		_, err := c.currentRevision(ctx)
+		mu.Lock()
+		defer mu.Unlock()
+		if !isSplit(err) {
+			nodes = append(nodes, c.part.node)
+		}
+		return err
+	})...)
+	slices.SortFunc(nodes, func(a, b *shardNode) int { return comparePlaces(a.Place, b.Place) })
+	shards := make([]TableShard, len(nodes))
+	for i, n := range nodes {
+		shards[i] = TableShard{n.String(), n.keyspace}
+	}
+	return shards, t.explain(ctx, err)
+}
+
+func comparePlaces(a, b shard.Place) int {
+	return cmp.Or(cmp.Compare(a.Root, b.Root), cmp.Compare(a.Prefix, b.Prefix))
+}
 
 // Route returns the client of the shard that holds some keys, for example to grant a
-// lease for them. They must have one route. Do not write other routes' keys through it.
+// lease for them. They must have one route. The client follows that route through splits,
+// with its leases, locks and watches. Do not use other routes' keys through it.
 func (t *Table) Route(keys kv.Interval) (*Client, error) {
 	if !t.layout.inOneRoute(keys) {
 		return nil, t.layout.crossRoute("the range from %.64q to %.64q spans several routes", keys.Key, keys.End)
 	}
-	return t.shard(keys.Key), nil
+	c := t.route(keys.Key)
+	// Client.Secret depends on the keyspace's name, which must not change with a split.
+	c.conn = c.conn.Router.Bind(conn.Binding{Keyspace: t.tree.Load().roots[c.part.point.Root].keyspace, Shard: true})
+	return c, nil
 }
 
-func (t *Table) shard(key []byte) *Client { return t.shards[t.ShardOf(key)] }
+// route returns the client of a key's route.
+func (t *Table) route(key []byte) *Client {
+	c := *t.home
+	c.part = tablePart{table: t, point: t.tree.Load().table.Locate(key)}
+	return &c
+}
 
 // Limits is [Client.Limits].
 func (t *Table) Limits(ctx context.Context) (kv.Limits, error) { return t.home.Limits(ctx) }
 
 // Get is [Client.Get] on the key's shard.
 func (t *Table) Get(ctx context.Context, key []byte) (pair kv.KV, ok bool, err error) {
-	pair, ok, err = t.shard(key).Get(ctx, key)
+	pair, ok, err = t.route(key).Get(ctx, key)
 	return pair, ok, t.explain(ctx, err)
 }
 
 // Put is [Client.Put] on the key's shard.
 func (t *Table) Put(ctx context.Context, op kv.Put) (kv.PutReply, int64, error) {
-	reply, revision, err := t.shard(op.Key).Put(ctx, op)
+	reply, revision, err := t.route(op.Key).Put(ctx, op)
 	return reply, revision, t.explain(ctx, err)
 }
 
@@ -93,27 +158,27 @@ func (t *Table) ExecuteAll(ctx context.Context, op kv.Op, received func(bytes in
 func (t *Table) dispatch(ctx context.Context, op kv.Op, send func(*Client) (kv.Result, error)) (kv.Result, error) {
 	switch op := op.(type) {
 	case kv.Put:
-		return send(t.shard(op.Key))
+		return send(t.route(op.Key))
 	case kv.Txn:
 		route, err := t.layout.routeOf(op)
 		if err != nil {
 			return kv.Result{}, err
 		}
-		return send(t.shard(route))
+		return send(t.route(route))
 	case kv.Range:
 		if t.layout.inOneRoute(op.Interval) {
-			return send(t.shard(op.Key))
+			return send(t.route(op.Key))
 		}
 		reply, err := t.firstPage(ctx, op)
 		return kv.Result{Reply: reply}, err
 	case kv.DeleteRange:
 		if t.layout.inOneRoute(op.Interval) {
-			return send(t.shard(op.Key))
+			return send(t.route(op.Key))
 		}
 		return t.deleteEverywhere(send)
 	case kv.Access:
 		if kv.ReadOnly(op) {
-			return send(t.shards[0])
+			return send(t.route(nil))
 		}
 		return kv.Result{Reply: kv.AccessReply{}}, t.changeAccess(ctx, op)
 	}
@@ -121,22 +186,23 @@ func (t *Table) dispatch(ctx context.Context, op kv.Op, send func(*Client) (kv.R
 }
 
 func (t *Table) deleteEverywhere(send func(*Client) (kv.Result, error)) (kv.Result, error) {
-	replies := make([]kv.DeleteReply, len(t.shards))
-	err := partialFailure(eachShard(t.shards, func(i int, c *Client) (err error) {
-		replies[i], _, err = replyOf[kv.DeleteReply](send(c))
+	var mu sync.Mutex
+	var sum kv.DeleteReply
+	err := partialFailure(t.eachShard(func(c *Client) error {
+		r, _, err := replyOf[kv.DeleteReply](send(c))
+		mu.Lock()
+		defer mu.Unlock()
+		sum.Deleted, sum.Prev = sum.Deleted+r.Deleted, append(sum.Prev, r.Prev...)
 		return err
 	}))
-	var sum kv.DeleteReply
-	for _, r := range replies {
-		sum.Deleted, sum.Prev = sum.Deleted+r.Deleted, append(sum.Prev, r.Prev...)
-	}
 	slices.SortFunc(sum.Prev, byKey)
 	return kv.Result{Reply: sum}, err
 }
 
 // Compact discards the history of each shard, except for its newest keep revisions.
+// The shards of a table that grows also compact themselves.
 func (t *Table) Compact(ctx context.Context, keep int64) error {
-	return t.explain(ctx, partialFailure(eachShard(t.shards, func(_ int, c *Client) error { return compactAllBut(ctx, c, keep) })))
+	return t.explain(ctx, partialFailure(t.eachShard(func(c *Client) error { return compactAllBut(ctx, c, keep) })))
 }
 
 func compactAllBut(ctx context.Context, c *Client, keep int64) error {
@@ -158,17 +224,6 @@ func except(err error, codes ...kv.Code) error {
 		return nil
 	}
 	return err
-}
-
-// eachShard calls do for all shards concurrently, and returns the errors by shard.
-func eachShard(shards []*Client, do func(i int, c *Client) error) []error {
-	errs := make([]error, len(shards))
-	var running sync.WaitGroup
-	for i, c := range shards {
-		running.Go(func() { errs[i] = do(i, c) })
-	}
-	running.Wait()
-	return errs
 }
 
 // partialFailure combines the errors of a write to several shards. Its outcome is

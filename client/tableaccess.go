@@ -3,13 +3,16 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/tagma-db/tagma/kv"
 )
 
-// A table's users and roles are copied to each shard and to its home. In the home, every
+// A table's users and roles are copied to each shard and to its home. A shard that has split
+// keeps its copy, which protects the pointer to its children. In the home, every
 // role may read the descriptor and nothing else, so only root can replace it.
 
 // alreadyApplied are the answers of a keyspace to a repeated change of its access rules.
@@ -28,7 +31,8 @@ func (c *Client) LoginTable(ctx context.Context, name, user, password string) (*
 	if err != nil {
 		return nil, err
 	}
-	_, refused := home.Login(ctx, user, password)
+	derive := keyOncePerSalt()
+	_, refused := home.login(ctx, user, password, derive)
 	t, err := openTable(ctx, name, home.As(user))
 	if errors.Is(err, ErrNoTable) {
 		return nil, err
@@ -36,15 +40,17 @@ func (c *Client) LoginTable(ctx context.Context, name, user, password string) (*
 		return nil, cmp.Or(refused, err)
 	}
 	// After an interrupted change the keyspaces differ, and finishing it needs these logins.
-	errs := append(eachShard(t.shards, func(_ int, c *Client) error {
-		_, err := c.As("").Login(ctx, user, password)
-		if errors.Is(err, kv.CodeLoginFailed) {
-			if state, _ := deletionOf(c).state(ctx); state >= shardLocked {
+	login := func(c *Client) error {
+		_, err := c.As("").login(ctx, user, password, derive)
+		if errors.Is(err, kv.CodeLoginFailed) || errors.Is(err, kv.CodeNoShard) {
+			if state, _ := deletionOf(c.Keyspace(string(c.conn.Name))).state(ctx); state >= shardLocked {
 				return refusedBy(kv.CodeAccessDisabled) // its deletion needs no login
 			}
 		}
 		return err
-	}), refused)
+	}
+	everywhere := shardWalk{table: uncachedTable(name, t.home, t.layout), mode: asKeyspace, leaf: login, pointer: func(c *Client, _ []error) error { return login(c) }}
+	errs := append(everywhere.all(), refused)
 	if !slices.Contains(errs, nil) {
 		return nil, cmp.Or(except(refused, kv.CodeAccessDisabled), errs[0])
 	}
@@ -59,10 +65,26 @@ func (c *Client) LoginTable(ctx context.Context, name, user, password string) (*
 	return t, nil
 }
 
+// keyOncePerSalt returns keyOf for one user and password. The shards of a table have the same
+// salt, and deriving a key for each of a thousand would take half a minute.
+func keyOncePerSalt() keyDerivation {
+	var mu sync.Mutex
+	keys := map[[16]byte]ed25519.PrivateKey{}
+	return func(ctx context.Context, user, password string, salt [16]byte) (key ed25519.PrivateKey, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if keys[salt] == nil {
+			keys[salt], err = keyOf(ctx, user, password, salt)
+		}
+		return keys[salt], err
+	}
+}
+
 // changeAccess changes the home last. Until the change is complete, whoever has started it
 // can thus open the table as before, and repeat it.
 func (t *Table) changeAccess(ctx context.Context, op kv.Access) error {
-	errs := eachShard(t.shards, func(_ int, c *Client) error { return rulesOf(c).change(ctx, op) })
+	change := func(c *Client) error { return rulesOf(c).change(ctx, op) }
+	errs := shardWalk{table: t, leaf: change, pointer: func(c *Client, _ []error) error { return change(c) }}.all()
 	applied := func(err error) bool { return err == nil || repeated(op, err) }
 	if op.Do != kv.RoleGrant && op.Do != kv.RoleRevoke && !slices.ContainsFunc(errs, func(err error) bool { return !applied(err) }) {
 		err := rulesOf(t.home).change(ctx, op)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"unicode/utf8"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
@@ -17,10 +18,11 @@ import (
 //
 //	K/tables          the index: one key for each table, used only for listing
 //	K/tables/T/       the table's home, which holds its descriptor
-//	K/tables/T/ID-N   a shard
+//	K/tables/T/ID-N   a shard with which it started
+//	K/tables/T/ID.X   a shard from a split
 const (
 	tableIndexSuffix = "/tables"
-	maxShardSuffix   = 20 // bytes of ID-N
+	maxShardSuffix   = 20 // bytes of ID-N or ID.X
 	maxTableName     = 64 // characters
 )
 
@@ -79,7 +81,7 @@ func openTable(ctx context.Context, name string, home *Client) (*Table, error) {
 	}
 	d, ok := decodeDescriptor(pair.Value)
 	if !ok {
-		return nil, Refuse("use a newer release, or restore the key's earlier value", "key %q in keyspace %q is not a table descriptor of format %d", descriptorKey.Key, home.conn.Name, descriptorFormat)
+		return nil, Refuse("use a newer release, or restore the key's earlier value", "key %q in keyspace %q is not a table descriptor of format %d or %d", descriptorKey.Key, home.conn.Name, fixedFormat, growingFormat)
 	}
 	return newTable(name, home, d), nil
 }
@@ -99,10 +101,13 @@ func missingTable(ctx context.Context, name string, home *Client) error {
 }
 
 func newTable(name string, home *Client, d descriptor) *Table {
-	t := &Table{name: name, layout: d, home: home}
-	for _, keyspace := range t.Keyspaces() {
-		t.shards = append(t.shards, home.bind(conn.Binding{Keyspace: keyspace, Shard: true}).AsLogin(home.as.User, home.as.Salt))
-	}
+	return &Table{name: name, layout: d, home: home, tree: home.shards.of(d.table(string(home.conn.Name)), d.grows())}
+}
+
+// uncachedTable returns a table that knows only its roots, and shares nothing that it learns.
+func uncachedTable(name string, home *Client, d descriptor) *Table {
+	t := &Table{name: name, layout: d, home: home, tree: new(atomic.Pointer[shardTree])}
+	t.tree.Store(newShardTree(d.table(string(home.conn.Name)), d.grows()))
 	return t
 }
 
@@ -123,7 +128,7 @@ func (c *Client) Tables(ctx context.Context) (names []string, err error) {
 }
 
 // explain replaces a refusal with ErrNoTable if the descriptor is gone. It covers the shards
-// that an earlier release has locked, which shardDeletion.explain does not recognize.
+// that an earlier release has locked, which Client.explainRefusal does not recognize.
 func (t *Table) explain(ctx context.Context, err error) error {
 	if !needsUser(err) || Unknown(err) {
 		return err

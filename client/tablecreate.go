@@ -14,11 +14,12 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// A table exists once its descriptor is stored. A protected table first gets its root user
-// in every shard. So that this can be rolled back, its creator notes in the home:
+// A table exists once its descriptor is stored. Before that, its shards get their headers if it
+// grows, and their root user if it is protected. So that this can be rolled back, its creator
+// notes in the home:
 //
 //	creating/ID   the descriptor, until it is published or its shards are deleted
-//	creator       the ID that may still be published; a rollback deletes this key first
+//	creator       the ID of the last creation; a rollback deletes this key first, and so stops all
 var (
 	creationKeys = kv.Prefix([]byte("creating/"))
 	creatorKey   = kv.Interval{Key: []byte("creator")}
@@ -41,15 +42,21 @@ type TableOptions struct {
 	// RootPassword, if not empty, adds the user root and enables authentication on all
 	// shards before the table becomes visible. The new Table then acts for root.
 	RootPassword string
+	// Fixed makes a table whose shards never split, which programs built before protocol
+	// version 3 can open. Before that version is enabled, every table is fixed.
+	Fixed bool
 }
 
 // CreateTable creates a table that belongs to the client's keyspace. It shares no keys or
 // users with that keyspace. If the name is taken, the error wraps [ErrTableExists].
 //
+// Unless the layout gives a number, a table that grows starts with one shard for each group,
+// at most [DefaultShards], and a fixed table has DefaultShards.
+//
 // If it is interrupted, repeat it with the same password, or roll it back with
 // [Client.DeleteTable]. Any key that may create the table can do either.
 func (c *Client) CreateTable(ctx context.Context, name string, o TableOptions) (*Table, error) {
-	d := descriptor{descriptorFormat, strings.ToLower(rand.Text()[:12]), o.TableLayout}
+	d := descriptor{fixedFormat, strings.ToLower(rand.Text()[:12]), o.TableLayout}
 	if d.Shards = cmp.Or(d.Shards, DefaultShards); d.RouteSeparator != "" {
 		d.RouteDepth = cmp.Or(d.RouteDepth, 1)
 	}
@@ -57,35 +64,61 @@ func (c *Client) CreateTable(ctx context.Context, name string, o TableOptions) (
 	if err = cmp.Or(err, d.check()); err != nil {
 		return nil, err
 	}
-	switch existing, err := openTable(ctx, name, home); {
+	existing, opening := openTable(ctx, name, home)
+	switch err := opening; {
 	case err == nil:
-		if err := existing.finishCreation(ctx, d.TableLayout, o.RootPassword); err != nil {
+		if err := existing.finishCreation(ctx, d.TableLayout, o); err != nil {
 			return nil, err
 		}
 		return c.LoginTable(ctx, name, kv.Root, o.RootPassword)
 	case needsUser(err):
 		return nil, tableExists(name)
-	case errors.Is(err, errUnfinishedTable):
+	case errors.Is(err, errUnfinishedTable) && (o.RootPassword != "" || o.Fixed):
 		if err := abandonCreations(ctx, home, o.RootPassword); err != nil {
 			return nil, err
 		}
 	case !errors.Is(err, ErrNoTable):
 		return nil, err
 	}
+	if !o.Fixed {
+		if err := d.growIfPossible(ctx, home, o.Shards); err != nil {
+			return nil, err
+		}
+	}
 	if _, _, err := c.tableIndex().Put(ctx, kv.Put{Key: []byte(name)}); err != nil {
 		return nil, err
 	}
 	t := newTable(name, home, d)
-	if o.RootPassword != "" {
+	switch {
+	case o.RootPassword != "":
 		if err := t.publishProtected(ctx, o.RootPassword); err != nil {
 			return nil, err
 		}
 		return c.LoginTable(ctx, name, kv.Root, o.RootPassword)
+	case d.grows():
+		err = t.publishGrowing(ctx)
+	default:
+		err = t.publish(ctx, nil)
 	}
-	if err := t.publish(ctx, nil); err != nil {
+	if err != nil {
 		return nil, err
 	}
+	if errors.Is(opening, errUnfinishedTable) {
+		_ = abandonCreations(ctx, home, "") // otherwise the table's deletion does it
+	}
 	return t, nil
+}
+
+// growIfPossible chooses the format and, unless it is given, the number of shards.
+func (d *descriptor) growIfPossible(ctx context.Context, home *Client, shards int) error {
+	ok, err := home.shardsCanGrow(ctx)
+	if !ok {
+		return err
+	}
+	if d.Format = growingFormat; shards == 0 {
+		d.Shards = home.conn.Router.CountGroups(ctx, string(home.conn.Name), DefaultShards)
+	}
+	return nil
 }
 
 func tableExists(name string) error {
@@ -93,8 +126,14 @@ func tableExists(name string) error {
 }
 
 // finishCreation protects the home of a table whose creator has stopped just before that.
-func (t *Table) finishCreation(ctx context.Context, want TableLayout, password string) error {
-	switch state, err := deletionOf(t.shards[0]).state(ctx); {
+func (t *Table) finishCreation(ctx context.Context, want TableLayout, o TableOptions) error {
+	if o.Shards == 0 && t.Grows() {
+		want.Shards = t.layout.Shards
+	}
+	first, password := t.home.Keyspace(t.tree.Load().roots[0].keyspace), o.RootPassword
+	switch state, err := deletionOf(first).state(ctx); {
+	case errors.Is(err, kv.CodeSplit):
+		return tableExists(t.name)
 	case err != nil:
 		return err
 	case state >= shardLocked:
@@ -105,7 +144,7 @@ func (t *Table) finishCreation(ctx context.Context, want TableLayout, password s
 	if state, err := deletionOf(t.home).state(ctx); err != nil || state != shardOpen {
 		return cmp.Or(err, tableExists(t.name))
 	}
-	if _, err := t.shards[0].As("").Login(ctx, kv.Root, password); err != nil {
+	if _, err := first.Login(ctx, kv.Root, password); err != nil {
 		return cmp.Or(except(err, kv.CodeLoginFailed), tableExists(t.name))
 	}
 	secret, err := NewSecret(ctx, password)
@@ -121,20 +160,55 @@ func (t *Table) publish(ctx context.Context, conditions []kv.Compare, also ...kv
 	if err != nil {
 		return err
 	}
-	return t.unlessExists(ctx, conditions, append(also, kv.Put{Key: descriptorKey.Key, Value: raw})...)
+	_, err = t.unlessExists(ctx, conditions, append(also, kv.Put{Key: descriptorKey.Key, Value: raw})...)
+	return err
 }
 
-func (t *Table) unlessExists(ctx context.Context, conditions []kv.Compare, then ...kv.Op) error {
+func (t *Table) unlessExists(ctx context.Context, conditions []kv.Compare, then ...kv.Op) (kv.TxnReply, error) {
 	reply, _, err := t.home.Txn(ctx, kv.Txn{Compares: append(conditions, noDescriptor), Then: then, Else: []kv.Op{kv.Range{Interval: descriptorKey}}})
 	switch {
 	case needsUser(err):
-		return tableExists(t.name)
+		return reply, tableExists(t.name)
 	case err != nil || reply.Succeeded:
-		return err
+		return reply, err
 	case reply.Replies[0].(kv.RangeReply).Count > 0:
-		return tableExists(t.name)
+		return reply, tableExists(t.name)
 	}
-	return tableError(ErrTableExists, "see `tagma table ls`, and try again", "another client has created or deleted table %q at the same time", t.name)
+	return reply, tableError(ErrTableExists, "see `tagma table ls`, and try again", "another client has created or deleted table %q at the same time", t.name)
+}
+
+// noteCreation returns the condition that no rollback has begun since.
+func (t *Table) noteCreation(ctx context.Context) (undisturbed []kv.Compare, _ error) {
+	raw, err := json.Marshal(t.layout)
+	if err != nil {
+		return nil, err
+	}
+	reply, err := t.unlessExists(ctx, nil, kv.Put{Key: t.layout.creationKey().Key, Value: raw}, kv.Put{Key: creatorKey.Key, Value: []byte(t.layout.ID)}, kv.Range{Interval: creatorKey})
+	if err != nil {
+		return nil, err
+	}
+	return []kv.Compare{{Interval: creatorKey, Target: kv.TargetCreate, Number: reply.Replies[2].(kv.RangeReply).KVs[0].Create}}, nil
+}
+
+// publishNoted ends a noted creation, whose shards were prepared with the error err.
+func (t *Table) publishNoted(ctx context.Context, err error, conditions []kv.Compare, password string) error {
+	if err == nil {
+		err = t.publish(ctx, conditions, kv.DeleteRange{Interval: t.layout.creationKey()}, kv.DeleteRange{Interval: creatorKey})
+	}
+	if err != nil && !Unknown(err) {
+		_ = abandonCreation(ctx, t.home, t.layout, password) // otherwise the next creation or deletion does it
+	}
+	return err
+}
+
+// publishGrowing does not stop concurrent creations, so that one of them succeeds, and the
+// others find its table.
+func (t *Table) publishGrowing(ctx context.Context) error {
+	undisturbed, err := t.noteCreation(ctx)
+	if err != nil {
+		return err
+	}
+	return t.publishNoted(ctx, t.initRoots(ctx), undisturbed, "")
 }
 
 // publishProtected protects the home last, because until the descriptor is published a
@@ -144,21 +218,16 @@ func (t *Table) publishProtected(ctx context.Context, password string) error {
 	if err != nil {
 		return err
 	}
-	raw, err := json.Marshal(t.layout)
-	if err != nil {
+	if _, err := t.noteCreation(ctx); err != nil {
 		return err
 	}
-	id, note := []byte(t.layout.ID), t.layout.creationKey()
-	if err := t.unlessExists(ctx, nil, kv.Put{Key: note.Key, Value: raw}, kv.Put{Key: creatorKey.Key, Value: id}); err != nil {
-		return err
+	if t.Grows() {
+		err = t.initRoots(ctx)
 	}
-	if err = cmp.Or(eachShard(t.shards, func(_ int, c *Client) error { return rulesOf(c).enable(ctx, secret) })...); err == nil {
-		err = t.publish(ctx, t.layout.isCreator(), kv.DeleteRange{Interval: note}, kv.DeleteRange{Interval: creatorKey})
+	if err == nil {
+		err = cmp.Or(shardWalk{table: t, mode: asKeyspace, leaf: func(c *Client) error { return rulesOf(c).enable(ctx, secret) }}.all()...)
 	}
-	if err != nil && !Unknown(err) {
-		_ = abandonCreation(ctx, t.home, t.layout, password) // otherwise the next creation or deletion does it
-	}
-	if err != nil {
+	if err := t.publishNoted(ctx, err, t.layout.isCreator(), password); err != nil {
 		return err
 	}
 	if err := rulesOf(t.home).enable(ctx, secret); err != nil {
@@ -191,10 +260,15 @@ func abandonCreations(ctx context.Context, home *Client, password string) error 
 // abandonCreation deletes the shards of a descriptor that can no longer be published. They
 // were never visible, so those that another password protects hold no keys, and are left.
 func abandonCreation(ctx context.Context, home *Client, d descriptor, password string) error {
-	err := cmp.Or(eachShard(d.clients(home), func(_ int, c *Client) error {
+	err := cmp.Or(shardWalk{table: uncachedTable("", home, d), mode: asKeyspace, leaf: func(c *Client) error {
 		status, _, err := execute[kv.AccessReply](ctx, c.As(""), kv.Access{Do: kv.AccessStatus})
-		if err != nil || status.Rules == noRules {
+		if err != nil {
 			return err
+		}
+		if status.Rules == noRules {
+			if header, err := c.shardHeader(ctx); len(header) == 0 {
+				return err
+			}
 		}
 		if status.Enabled && password != "" {
 			if _, err := c.As("").Login(ctx, kv.Root, password); err != nil {
@@ -209,7 +283,7 @@ func abandonCreation(ctx context.Context, home *Client, d descriptor, password s
 			return nil
 		}
 		return err
-	})...)
+	}}.all()...)
 	if err == nil {
 		note := kv.DeleteRange{Interval: d.creationKey()}
 		_, _, err = home.Txn(ctx, kv.Txn{Compares: d.isCreator(), Then: []kv.Op{note, kv.DeleteRange{Interval: creatorKey}}, Else: []kv.Op{note}})

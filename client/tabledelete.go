@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"errors"
-	"path"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
@@ -32,6 +31,8 @@ func (c *Client) DeleteTable(ctx context.Context, name string) error {
 		t = &Table{name: name, home: home}
 	} else if err != nil {
 		return err
+	} else {
+		t = uncachedTable(name, home, t.layout)
 	}
 	if _, err := home.Execute(ctx, kv.Access{Do: kv.AccessCheck, Role: kv.Root}); err != nil {
 		return err
@@ -68,9 +69,7 @@ func (t *Table) destroy(ctx context.Context, index *Client, entry kv.KV) error {
 	if err := abandonCreations(ctx, t.home, ""); err != nil {
 		return err
 	}
-	if err := cmp.Or(eachShard(t.layout.clients(t.home), func(_ int, c *Client) error {
-		return whileDisksAreFull(ctx, func() error { return deletionOf(c).run(ctx) })
-	})...); err != nil {
+	if err := t.deleteShards(ctx); err != nil {
 		return err
 	}
 	if name := (kv.Interval{Key: entry.Key}); entry.Mod != 0 {
@@ -85,6 +84,23 @@ func (t *Table) destroy(ctx context.Context, index *Client, entry kv.KV) error {
 		}
 	}
 	return errHomeChanged
+}
+
+// deleteShards deletes a shard that has split after its descendants, whose names only it has.
+// A shard that splits meanwhile refuses the deletion, and names its children.
+func (t *Table) deleteShards(ctx context.Context) error {
+	if t.tree == nil { // its creation is unfinished
+		return nil
+	}
+	return cmp.Or(shardWalk{table: t, mode: asKeyspace,
+		leaf: func(c *Client) error { return whileDisksAreFull(ctx, func() error { return deletionOf(c).run(ctx) }) },
+		pointer: func(c *Client, below []error) error {
+			if err := cmp.Or(below...); err != nil {
+				return err
+			}
+			return except(deletionOf(c).drop(ctx), kv.CodeNoShard) // a concurrent deletion is ahead
+		},
+	}.all()...)
 }
 
 // homeAttempts is how often a deletion starts its last step, which any write to the home fails.
@@ -119,15 +135,6 @@ func (t *Table) deleteHome(ctx context.Context) error {
 	_, _, err = t.home.Txn(ctx, kv.Txn{Compares: []kv.Compare{{Interval: descriptorKey, Target: kv.TargetMod, Number: current.Mod}},
 		Then: []kv.Op{kv.DeleteRange{Interval: allKeys}}})
 	return err
-}
-
-// clients returns those of the shards for home's user. Unlike a Table's, they report
-// the refusals of a locked shard as they are.
-func (d *descriptor) clients(home *Client) (shards []*Client) {
-	for _, name := range d.keyspaces(string(home.conn.Name)) {
-		shards = append(shards, home.Keyspace(name).AsLogin(home.as.User, home.as.Salt))
-	}
-	return shards
 }
 
 // spaceWait is how long a deletion waits for the disk space that it has freed.
@@ -217,10 +224,7 @@ func (d shardDeletion) runFrom(ctx context.Context, state shardState) (err error
 			return err
 		}
 	}
-	if _, err = d.c.Execute(ctx, kv.Drop{Lock: true}); err == nil {
-		_, _ = d.c.As("").currentRevision(ctx) // waits for the replicas, which also finish without that
-		return nil
-	} else if !errors.Is(err, kv.CodeMalformed) {
+	if err = d.drop(ctx); !errors.Is(err, kv.CodeMalformed) {
 		return err
 	}
 	if state != shardLocked {
@@ -239,6 +243,14 @@ func (d shardDeletion) runFrom(ctx context.Context, state shardState) (err error
 	}
 	nobody := ed25519.NewKeyFromSeed([]byte(rand.Text() + rand.Text())[:ed25519.SeedSize])
 	return rulesOf(d.c).ensure(ctx, kv.Access{Do: kv.UserKey, User: kv.Root, Secret: kv.Secret{Key: auth.NewSigner(nobody).Public(), Salt: deletedSalt}})
+}
+
+func (d shardDeletion) drop(ctx context.Context) error {
+	_, err := d.c.Execute(ctx, kv.Drop{Lock: true})
+	if err == nil {
+		_, _ = d.c.As("").currentRevision(ctx) // waits for the replicas, which also finish without that
+	}
+	return err
 }
 
 // deleterKey is root's key in a locked shard. It is no secret, so that any client can finish
@@ -306,16 +318,4 @@ func (d shardDeletion) empty(ctx context.Context) error {
 		return err
 	}
 	return nil
-}
-
-// explain replaces the refusal of a deleted table's shard with ErrNoTable.
-func (d shardDeletion) explain(ctx context.Context, err error) error {
-	if !d.c.conn.IsShard || !needsUser(err) {
-		return err
-	}
-	if state, _ := deletionOf(d.c.Keyspace(string(d.c.conn.Name))).state(ctx); state < shardLocked {
-		return err
-	}
-	name := path.Base(path.Dir(string(d.c.conn.Name)))
-	return tableError(ErrNoTable, "open it again if it was recreated; if `tagma table ls` still shows the old one, repeat its deletion", "table %q was deleted", name)
 }

@@ -2,8 +2,6 @@ package client
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,21 +9,23 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// The number of a table's shards.
+// The number of shards with which a table starts. DefaultShards is that of a fixed table, and
+// the most that one gets by default which grows.
 const (
 	DefaultShards = 16
-	MaxShards     = 256
+	MaxShards     = shard.MaxRoots
 )
 
 const (
-	descriptorFormat = 1
-	maxDescriptor    = 1024 // bytes
-	maxSeparator     = 16   // bytes
+	fixedFormat   = 1
+	growingFormat = 2    // every root has a header, and may split
+	maxDescriptor = 1024 // bytes
+	maxSeparator  = shard.MaxSeparator
 )
 
 // Errors within the Error of an operation on a table.
@@ -46,7 +46,7 @@ func tableError(kind error, next, cause string, args ...any) *Error {
 // A key's route is its prefix up to and including the RouteDepth-th RouteSeparator, or
 // the whole key if it has no such prefix. Keys with the same route are in the same shard.
 type TableLayout struct {
-	Shards         int    `json:"shards"`          // DefaultShards if 0
+	Shards         int    `json:"shards"`          // at the start; for 0, see Client.CreateTable
 	RouteSeparator string `json:"route_separator"` // empty: each key is its own route
 	RouteDepth     int    `json:"route_depth"`     // with a separator, 1 if 0
 }
@@ -63,30 +63,20 @@ func (l TableLayout) check() error {
 	return nil
 }
 
-// route returns a key's route, and whether all keys with that prefix share it.
-func (l TableLayout) route(key []byte) (route []byte, isPrefix bool) {
-	rest := key
-	for range l.RouteDepth {
-		if _, rest, isPrefix = bytes.Cut(rest, []byte(l.RouteSeparator)); !isPrefix {
-			break
-		}
-	}
-	if !isPrefix {
-		return key, false
-	}
-	return key[:len(key)-len(rest)], true
+// routing returns the part of a shard.Table that finds routes.
+func (l TableLayout) routing() *shard.Table {
+	return &shard.Table{Roots: l.Shards, Separator: l.RouteSeparator, RouteDepth: l.RouteDepth}
 }
 
 // inOneRoute reports whether all keys of an interval have the route of its first.
 func (l TableLayout) inOneRoute(keys kv.Interval) bool {
-	route, isPrefix := l.route(keys.Key)
-	return len(keys.End) == 0 || isPrefix && string(keys.End) != "\x00" && bytes.Compare(keys.End, kv.Prefix(route).End) <= 0
+	return l.routing().InOneRoute(keys.Key, keys.End)
 }
 
 // routeOf returns the route that all keys of a transaction share.
 func (l TableLayout) routeOf(txn kv.Txn) (first []byte, _ error) {
 	for i, keys := range appendIntervals(nil, txn) {
-		switch route, _ := l.route(keys.Key); {
+		switch route, _ := l.routing().Route(keys.Key); {
 		case !l.inOneRoute(keys):
 			return nil, l.crossRoute("the transaction's range from %.64q to %.64q spans several routes", keys.Key, keys.End)
 		case i == 0:
@@ -137,31 +127,19 @@ type descriptor struct {
 
 var (
 	tableName = regexp.MustCompile(`^[\pL\pM\pN_.-]+$`) // a counted repetition takes milliseconds to compile, at every start
-	shardName = regexp.MustCompile(tableIndexSuffix + `/[^/]+/[a-z2-7]{12}-\d+$`)
 	tableID   = regexp.MustCompile(`^[a-z2-7]{12}$`)
 )
 
 func decodeDescriptor(raw []byte) (d descriptor, ok bool) {
 	ok = len(raw) <= maxDescriptor && json.Unmarshal(raw, &d) == nil
-	return d, ok && d.Format == descriptorFormat && tableID.MatchString(d.ID) && d.check() == nil
+	return d, ok && (d.Format == fixedFormat || d.grows()) && tableID.MatchString(d.ID) && d.check() == nil
 }
 
-func (d *descriptor) shardOf(key []byte) int {
-	route, _ := d.route(key)
-	var buffer [128]byte
-	sum := sha256.Sum256(append(append(buffer[:0], d.ID...), route...))
-	return int(binary.BigEndian.Uint64(sum[:]) % uint64(d.Shards))
-}
+func (d *descriptor) grows() bool { return d.Format == growingFormat }
 
-// keyspaces names the shards. Shard i gets the first numbered name that hashes into the
-// i-th of equal parts of the hash space, which spreads even a few shards over the groups.
-func (d *descriptor) keyspaces(prefix string) []string {
-	names := make([]string, d.Shards)
-	for number, missing := 0, d.Shards; missing > 0; number++ {
-		name := fmt.Sprintf("%s%s-%d", prefix, d.ID, number)
-		if i := directory.Position([]byte(name)) * uint64(d.Shards) >> 32; names[i] == "" {
-			names[i], missing = name, missing-1
-		}
-	}
-	return names
+// table returns what the headers of its shards have in common.
+func (d *descriptor) table(home string) shard.Table {
+	t := d.routing()
+	t.Home, t.ID = home, d.ID
+	return *t
 }

@@ -11,14 +11,15 @@ import (
 // Stored tables depend on these values, which were computed independently with Python's hashlib.
 func TestTablePlacementIsStable(t *testing.T) {
 	d := descriptor{1, "abcdefghijkl", TableLayout{4, "/", 1}}
+	table := d.table("t/")
 	var shards []int
 	for _, key := range []string{"a", "a/", "a/b/c", "b/1", "c/1", "d/1", "e"} {
-		shards = append(shards, d.shardOf([]byte(key)))
+		shards = append(shards, table.Locate([]byte(key)).Root)
 	}
 	if want := []int{2, 1, 1, 2, 2, 2, 1}; !slices.Equal(shards, want) {
 		t.Errorf("shards %v, want %v", shards, want)
 	}
-	if got, want := d.keyspaces("t/"), []string{"t/abcdefghijkl-3", "t/abcdefghijkl-0", "t/abcdefghijkl-1", "t/abcdefghijkl-13"}; !slices.Equal(got, want) {
+	if got, want := table.RootNames(), []string{"t/abcdefghijkl-3", "t/abcdefghijkl-0", "t/abcdefghijkl-1", "t/abcdefghijkl-13"}; !slices.Equal(got, want) {
 		t.Errorf("keyspaces %q, want %q", got, want)
 	}
 }
@@ -63,15 +64,17 @@ func TestTablePageEndsBeforeOmittedKeys(t *testing.T) {
 
 func FuzzTableDescriptor(f *testing.F) {
 	f.Add([]byte(`{"format":1,"id":"abcdefghijkl","shards":2,"route_separator":"/","route_depth":1}`), "abcdefghijkl.7.0")
+	f.Add([]byte(`{"format":2,"id":"abcdefghijkl","shards":2,"route_separator":"","route_depth":0}`), "abcdefghijkl.--7.8.-0.3.9")
 	f.Fuzz(func(t *testing.T, raw []byte, text string) {
 		d, ok := decodeDescriptor(raw)
 		if !ok {
 			return
 		}
-		if route, _ := d.route([]byte(text)); d.shardOf(route) != d.shardOf([]byte(text)) {
+		table := d.table("t/")
+		if route, _ := table.Route([]byte(text)); table.Locate(route) != table.Locate([]byte(text)) {
 			t.Errorf("key %q is not in the shard of its route", text)
 		}
-		if next := d.decodeCursor(text); next != nil && !slices.Equal(next, d.decodeCursor(d.encodeCursor(next))) {
+		if next := d.decodeCursor(text); next != nil && !slices.Equal(next, d.decodeCursor(next.encode(d.ID))) {
 			t.Errorf("cursor %q changes when it is encoded", text)
 		}
 	})

@@ -27,6 +27,9 @@ type model struct {
 	before   func(keyspace string, op kv.Op) // if not nil, precedes each write; it may use another client
 
 	mu        sync.Mutex
+	calls     int                   // with an operation
+	arrive    func(keyspace string) // if not nil, precedes each such call, with mu held
+	watches   map[string][]*conn.Call
 	keyspaces map[string]*modelRows
 	quota     int // bytes of a keyspace; 0: none
 	capacity  int // bytes of all keyspaces at which the disk is full; 0: never
@@ -51,7 +54,7 @@ func (r *modelRows) bytes() (size int) {
 }
 
 func newModel(t *testing.T, version int) *model {
-	return &model{t: t, protocol: version, keyspaces: map[string]*modelRows{}}
+	return &model{t: t, protocol: version, keyspaces: map[string]*modelRows{}, watches: map[string][]*conn.Call{}}
 }
 
 // unlimited is a number of writes that no test reaches.
@@ -62,6 +65,9 @@ const unlimited = 1 << 30
 func (m *model) client(key, writes int) *Client {
 	public := auth.NewSigner(testKey(key)).Public()
 	return standIn(m.t, key, func(keyspace []byte, k *conn.Call) conn.Outcome {
+		if k.Op == nil {
+			return m.watch(string(keyspace), k)
+		}
 		if writes > 0 {
 			answer := m.execute(public, keyspace, k)
 			if !k.Read {
@@ -86,12 +92,11 @@ func (m *model) execute(key auth.PublicKey, keyspace []byte, k *conn.Call) conn.
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	store, rows := kv.Machine{}, m.keyspaces[string(keyspace)]
-	if rows == nil {
-		rows = &modelRows{Rows: storage.NewMemRows()}
-		m.keyspaces[string(keyspace)] = rows
+	defer m.wake(string(keyspace))
+	if m.calls++; m.arrive != nil {
+		m.arrive(string(keyspace))
 	}
-	rows.protocol = m.protocol
+	store, rows := kv.Machine{}, m.rows(string(keyspace))
 	call := machine.Call{Keyspace: keyspace, Principal: key, Protocol: m.protocol, Op: k.Op, Time: 1}
 	if k.Read {
 		result, version, _ := store.Read(rows, call)
@@ -113,6 +118,37 @@ func (m *model) execute(key auth.PublicKey, keyspace []byte, k *conn.Call) conn.
 		}
 	}
 	return conn.Outcome{Result: result}
+}
+
+func (m *model) rows(keyspace string) *modelRows {
+	rows := m.keyspaces[keyspace]
+	if rows == nil {
+		rows = &modelRows{Rows: storage.NewMemRows()}
+		m.keyspaces[keyspace] = rows
+	}
+	rows.protocol = m.protocol
+	return rows
+}
+
+// watch answers a call without an operation, which may wait for a keyspace's next revision.
+func (m *model) watch(keyspace string, k *conn.Call) conn.Outcome {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if k.Watches() {
+		m.watches[keyspace] = append(m.watches[keyspace], k)
+		m.wake(keyspace)
+	}
+	return conn.Outcome{}
+}
+
+func (m *model) wake(keyspace string) {
+	m.watches[keyspace] = slices.DeleteFunc(m.watches[keyspace], func(k *conn.Call) bool {
+		version := kv.Machine{}.Version(m.rows(keyspace))
+		if version > k.After() {
+			k.Finish(conn.Outcome{Version: version})
+		}
+		return version > k.After()
+	})
 }
 
 // bytes returns the size of the keyspaces with a prefix.

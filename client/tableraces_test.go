@@ -68,7 +68,7 @@ func TestRaceOfCreationWithItsRollback(t *testing.T) {
 	}
 	m.beforeHomeWrite(publishes, func(other *Client) error { return abandonCreations(ctx, other.Keyspace(homeOfT), "secret") })
 	c := m.client(firstKey, unlimited)
-	_, creating := c.CreateTable(ctx, "t", TableOptions{TableLayout{Shards: 1}, "secret"})
+	_, creating := c.CreateTable(ctx, "t", TableOptions{TableLayout: TableLayout{Shards: 1}, RootPassword: "secret"})
 	if _, err := c.Table(ctx, "t"); creating == nil || !errors.Is(err, ErrNoTable) {
 		t.Errorf("the creation ends with %v, and opening the table with %v", creating, err)
 	}
@@ -81,13 +81,50 @@ func TestRaceForTheHomeNeedsThePassword(t *testing.T) {
 		return ok && access.Do == kv.UserAdd
 	}
 	m.beforeHomeWrite(addsUser, func(other *Client) error {
-		if _, err := other.CreateTable(ctx, "t", TableOptions{TableLayout{Shards: 1}, "guess"}); !errors.Is(err, ErrTableExists) {
+		if _, err := other.CreateTable(ctx, "t", TableOptions{TableLayout: TableLayout{Shards: 1}, RootPassword: "guess"}); !errors.Is(err, ErrTableExists) {
 			t.Errorf("a creation with another password: %v", err)
 		}
 		return nil
 	})
-	_, err := m.client(firstKey, unlimited).CreateTable(ctx, "t", TableOptions{TableLayout{Shards: 1}, "secret"})
+	_, err := m.client(firstKey, unlimited).CreateTable(ctx, "t", TableOptions{TableLayout: TableLayout{Shards: 1}, RootPassword: "secret"})
 	m.must(err)
+}
+
+func TestRaceOfTwoCreationsHasOneWinner(t *testing.T) {
+	ctx := t.Context()
+	for step, done := 1, false; !done && !t.Failed(); step++ {
+		m, writes := newModel(t, protocol.Newest), 0
+		var second error
+		m.beforeHomeWrite(func(kv.Op) bool { writes++; return writes == step }, func(other *Client) error {
+			_, second = other.CreateTable(ctx, "t", TableOptions{})
+			return nil
+		})
+		c := m.client(firstKey, unlimited)
+		_, first := c.CreateTable(ctx, "t", TableOptions{})
+		if done = m.before != nil; !done && (second != nil || !errors.Is(first, ErrTableExists)) {
+			t.Errorf("at step %d, the creations end with %v and %v", step, first, second)
+		}
+		table, err := c.Table(ctx, "t")
+		m.must(err)
+		_, _, err = table.Put(ctx, kv.Put{Key: []byte("k")})
+		if stored := m.stored(homeOfT); err != nil || len(stored) != 2 {
+			t.Errorf("at step %d, the table has the keyspaces %v (%v)", step, stored, err)
+		}
+	}
+}
+
+func TestRaceOfAGrowingCreationWithItsRollback(t *testing.T) {
+	m, ctx, writes := newModel(t, protocol.Newest), t.Context(), 0
+	m.beforeHomeWrite(func(kv.Op) bool { writes++; return writes == 2 }, func(other *Client) error {
+		rolledBack := other.DeleteTable(ctx, "t")
+		_, err := newTable("t", other.Keyspace(homeOfT), descriptor{growingFormat, "abcdefghijkl", TableLayout{Shards: 1}}).noteCreation(ctx)
+		return errors.Join(rolledBack, err)
+	})
+	c := m.client(firstKey, unlimited)
+	_, creating := c.CreateTable(ctx, "t", TableOptions{})
+	if _, err := c.Table(ctx, "t"); creating == nil || !errors.Is(err, ErrNoTable) {
+		t.Errorf("the creation ends with %v, and opening the table with %v", creating, err)
+	}
 }
 
 // Anybody can log in as the deleter, so a protected shard must be empty by then.

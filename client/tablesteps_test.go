@@ -43,6 +43,14 @@ func (m *model) filledTable(rules ...kv.Access) *Table {
 	return table
 }
 
+// shardsOf returns the clients of a table's known shards.
+func shardsOf(t *Table) (shards []*Client) {
+	for _, name := range t.Keyspaces() {
+		shards = append(shards, t.home.Keyspace(name).AsLogin(t.home.as.User, t.home.as.Salt))
+	}
+	return shards
+}
+
 // expectDeleted checks what is left of a table, and what its users are told.
 func (m *model) expectDeleted(table *Table) {
 	m.t.Helper()
@@ -52,7 +60,7 @@ func (m *model) expectDeleted(table *Table) {
 	}
 	m.quota, m.capacity = 0, 0
 	_, opening := c.Table(ctx, "t")
-	errs := append(eachShard(table.shards, func(_ int, c *Client) error {
+	errs := append(table.eachShard(func(c *Client) error {
 		_, _, err := c.Put(ctx, kv.Put{Key: []byte("late")})
 		return err
 	}), opening)
@@ -124,7 +132,7 @@ func TestDeletionThatAnEarlierReleaseHasBegun(t *testing.T) {
 		for _, key := range []int{firstKey, otherKey} {
 			m := newModel(t, version)
 			table := m.filledTable()
-			shard := table.shard([]byte("a/"))
+			shard := table.route([]byte("a/"))
 			m.must(rulesOf(shard).ensure(t.Context(), rootUser(formerDeleter, secretOf(firstKey))...))
 			m.must(rulesOf(shard).enable(t.Context(), secretOf(1)))
 			m.must(m.client(key, unlimited).DeleteTable(t.Context(), "t"))
@@ -152,7 +160,7 @@ func TestOnlyRootDeletesATable(t *testing.T) {
 
 func TestTableCreationIsInterruptedAtEveryStep(t *testing.T) {
 	t.Parallel()
-	ctx, o := t.Context(), TableOptions{TableLayout{Shards: 1}, "secret"}
+	ctx, o := t.Context(), TableOptions{TableLayout: TableLayout{Shards: 1}, RootPassword: "secret"}
 	for _, version := range []int{protocol.V3 - 1, protocol.Newest} {
 		for writes, done := 1, false; !done && !t.Failed(); writes++ {
 			m := newModel(t, version)
@@ -176,9 +184,46 @@ func TestTableCreationIsInterruptedAtEveryStep(t *testing.T) {
 	}
 }
 
+func TestGrowingCreationIsInterruptedAtEveryStep(t *testing.T) {
+	ctx, o := t.Context(), TableOptions{TableLayout: TableLayout{Shards: 2}}
+	for _, repeat := range []bool{false, true} {
+		for writes, done := 2, false; !done && !t.Failed(); writes++ {
+			m := newModel(t, protocol.Newest)
+			_, err := m.client(firstKey, writes).CreateTable(ctx, "t", o)
+			done = err == nil
+			c, want := m.client(otherKey, unlimited), 0
+			if !repeat {
+				m.must(c.DeleteTable(ctx, "t"))
+			} else if _, err := c.CreateTable(ctx, "t", o); err == nil || errors.Is(err, ErrTableExists) {
+				want = 3
+			}
+			if stored := m.stored(homeOfT); len(stored) != want {
+				t.Errorf("after %d writes, the table has the keyspaces %v", writes, stored)
+			}
+		}
+	}
+}
+
+func TestTableGrowsUnlessFixedOrTooOld(t *testing.T) {
+	for _, x := range []struct {
+		protocol int
+		fixed    bool
+		shards   int // the model has one group
+	}{{protocol.V3, false, 1}, {protocol.V3, true, DefaultShards}, {protocol.V3 - 1, false, DefaultShards}} {
+		c := newModel(t, x.protocol).client(firstKey, unlimited)
+		table, err := c.CreateTable(t.Context(), "t", TableOptions{Fixed: x.fixed})
+		if err != nil || table.Layout().Shards != x.shards || table.Grows() != (x.shards == 1) {
+			t.Fatalf("%+v: %+v, %v", x, table, err)
+		}
+		if _, err := c.UpgradeTable(t.Context(), "t"); x.protocol < protocol.V3 != errors.Is(err, errors.ErrUnsupported) {
+			t.Errorf("%+v: the upgrade ends with %v", x, err)
+		}
+	}
+}
+
 func TestTableCreationRollsBackWithoutSpace(t *testing.T) {
 	t.Parallel()
-	ctx, o := t.Context(), TableOptions{TableLayout{Shards: 1}, "secret"}
+	ctx, o := t.Context(), TableOptions{TableLayout: TableLayout{Shards: 1}, RootPassword: "secret"}
 	for writes, done := 2, false; !done && !t.Failed(); writes++ {
 		m := newModel(t, protocol.Newest)
 		_, err := m.client(firstKey, writes).CreateTable(ctx, "t", o)
@@ -216,7 +261,7 @@ func TestTableCreationRollsBackWithoutSpace(t *testing.T) {
 
 // rules describes the access rules of each shard and of the home.
 func (m *model) rules(table *Table) (all []string) {
-	for _, c := range append(slices.Clip(table.shards), table.home) {
+	for _, c := range append(shardsOf(table), table.home) {
 		var text strings.Builder
 		for _, op := range []kv.Access{{Do: kv.AccessStatus}, {Do: kv.UserList}, {Do: kv.RoleList}, {Do: kv.UserGet, User: "admin"}, {Do: kv.RoleGet, Role: "clerk"}} {
 			reply, _, err := execute[kv.AccessReply](m.t.Context(), c, op)
@@ -280,7 +325,7 @@ func TestAccessChangesAreInterruptedAtEveryStep(t *testing.T) {
 func TestAccessChangeIsUndoneWhereAShardIsEmptyAndTheDiskFull(t *testing.T) {
 	m := newModel(t, protocol.Newest)
 	table := m.filledTable()
-	m.must(rulesOf(table.shard([]byte("a/"))).ensure(t.Context(), kv.Access{Do: kv.UserAdd, User: "ann"}))
+	m.must(rulesOf(table.route([]byte("a/"))).ensure(t.Context(), kv.Access{Do: kv.UserAdd, User: "ann"}))
 	m.capacity = 1
 	_, err := table.Execute(t.Context(), kv.Access{Do: kv.UserDelete, User: "ann"})
 	m.must(err)
@@ -289,12 +334,12 @@ func TestAccessChangeIsUndoneWhereAShardIsEmptyAndTheDiskFull(t *testing.T) {
 func TestInterruptedPasswordChangeCanBeFinished(t *testing.T) {
 	t.Parallel()
 	ctx, m := t.Context(), newModel(t, protocol.Newest)
-	table, err := m.client(firstKey, unlimited).CreateTable(ctx, "t", TableOptions{TableLayout{Shards: 2}, "old"})
+	table, err := m.client(firstKey, unlimited).CreateTable(ctx, "t", TableOptions{TableLayout: TableLayout{Shards: 2}, RootPassword: "old"})
 	m.must(err)
 	secret, err := NewSecret(ctx, "new")
 	m.must(err)
 	change := kv.Access{Do: kv.UserKey, User: kv.Root, Secret: secret}
-	m.must(rulesOf(table.shards[0]).ensure(ctx, change))
+	m.must(rulesOf(shardsOf(table)[0]).ensure(ctx, change))
 	c := m.client(otherKey, unlimited)
 	for _, password := range []string{"old", "new"} {
 		if _, err := c.LoginTable(ctx, "t", kv.Root, password); !errors.Is(err, kv.CodeLoginFailed) || !strings.Contains(err.Error(), "other password") {

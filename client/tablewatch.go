@@ -5,8 +5,7 @@ import (
 	"context"
 	"iter"
 	"slices"
-	"strconv"
-	"strings"
+	"sync"
 
 	"github.com/tagma-db/tagma/kv"
 )
@@ -24,14 +23,14 @@ type TableWatchOptions struct {
 // TableRevision is one revision of one shard.
 type TableRevision struct {
 	Revision
-	Shard  int
-	Cursor string // the position of the watch in all shards
+	Shard  int    // its number in Table.Keyspaces
+	Cursor string // the position of the watch in all shards; it takes a few bytes for each
 }
 
 // Watch is [Client.Watch] for a table. It reports each change once, and those of one
-// shard in order. There is no order between shards.
+// route in order, however often shards split. There is no order between shards.
 func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions) iter.Seq2[TableRevision, error] {
-	start, startErr := t.watchStart(ctx, keys, o)
+	start, shards, startErr := t.watchStart(ctx, keys, o)
 	return func(yield func(TableRevision, error) bool) {
 		if startErr != nil {
 			yield(TableRevision{}, t.explain(ctx, startErr))
@@ -39,21 +38,19 @@ func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions
 		}
 		following, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
-		changes := make(chan TableRevision)
-		for shard, from := range start {
-			if from > 0 {
-				go func() { cancel(t.follow(following, shard, from, Selection{Keys: keys, PrevKV: o.PrevKV}, changes)) }()
-			}
+		w := tableWatch{t, Selection{Keys: keys, PrevKV: o.PrevKV}, make(chan shardRevision), make(chan struct{}, watchPages), cancel}
+		for _, n := range shards {
+			go w.follow(following, n, start.next(n.Place))
 		}
-		var r TableRevision
-		for next := slices.Clone(start); ; next[r.Shard] = r.Number + 1 {
+		for r, cursor := (TableRevision{}), slices.Clone(start); ; {
 			if len(r.Events) > 0 || o.Progress {
-				if r.Cursor = t.layout.encodeCursor(next); !yield(r, nil) {
+				if r.Cursor = cursor.encode(t.layout.ID); !yield(r, nil) {
 					return
 				}
 			}
 			select {
-			case r = <-changes:
+			case change := <-w.changes:
+				r, cursor = TableRevision{Revision: change.Revision, Shard: change.node.number}, cursor.with(change.node.Place, change.Number+1)
 			case <-following.Done():
 				yield(TableRevision{}, cmp.Or(ctx.Err(), t.explain(ctx, context.Cause(following))))
 				return
@@ -62,72 +59,90 @@ func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions
 	}
 }
 
-func (t *Table) follow(ctx context.Context, shard int, from int64, s Selection, changes chan<- TableRevision) error {
-	return t.shards[shard].FollowOf(ctx, from, s, func(list []Revision, upTo int64) error {
+// watchPages bounds the shards whose changes a watch is reading or holding at once.
+const watchPages = 32
+
+// tableWatch collects the changes of a table's shards.
+type tableWatch struct {
+	table     *Table
+	selection Selection
+	changes   chan shardRevision
+	turns     chan struct{} // see watchPages
+	fail      context.CancelCauseFunc
+}
+
+type shardRevision struct {
+	Revision
+	node *shardNode
+}
+
+// follow sends a shard's changes, and then has its children go on at the first revision that it has not sent.
+func (w *tableWatch) follow(ctx context.Context, n *shardNode, from int64) {
+	err := w.table.home.shardClient(w.table, n, withHeader).followInTurns(ctx, from, w.selection, w.turns, func(list []Revision, upTo int64) error {
 		if len(list) == 0 || list[len(list)-1].Number < upTo {
 			list = append(list, Revision{Number: upTo})
 		}
 		for _, r := range list {
 			select {
-			case changes <- TableRevision{Revision: r, Shard: shard}:
+			case w.changes <- shardRevision{r, n}:
 			case <-ctx.Done():
 				return ctx.Err()
 			}
 		}
+		from = upTo + 1
 		return nil
 	})
+	if !isSplit(err) {
+		w.fail(err)
+		return
+	}
+	table, keys := &n.tree.table, w.selection.Keys
+	for _, child := range n.children.Load() {
+		if !table.InOneRoute(keys.Key, keys.End) || child.Covers(table.Locate(keys.Key)) {
+			go w.follow(ctx, child, from)
+		}
+	}
 }
 
-// watchStart returns the first revision to report by shard, and 0 for shards without the keys.
-func (t *Table) watchStart(ctx context.Context, keys kv.Interval, o TableWatchOptions) ([]int64, error) {
+// watchStart returns the shards that hold the keys, and their first revisions to report.
+func (t *Table) watchStart(ctx context.Context, keys kv.Interval, o TableWatchOptions) (start tableCursor, shards []*shardNode, _ error) {
 	invalid := tableError(ErrTableArgument, "read the keys again and start a new watch", "the cursor is not from a watch of these keys in table %q", t.name)
-	start, single := slices.Repeat([]int64{o.From}, len(t.shards)), t.layout.inOneRoute(keys)
+	given, single := newCursor(t.layout.Shards, o.From), t.layout.inOneRoute(keys)
 	switch {
 	case len(keys.Key) == 0 && len(keys.End) == 0:
-		return nil, refusedBy(kv.CodeEmptyKey)
+		return nil, nil, refusedBy(kv.CodeEmptyKey)
 	case o.Cursor != "":
-		if start = t.layout.decodeCursor(o.Cursor); start == nil {
-			return nil, invalid
+		if given = t.layout.decodeCursor(o.Cursor); given == nil {
+			return nil, nil, invalid
 		}
 	case o.From > 1 && !single:
-		return nil, t.layout.crossRoute("each shard has its own revisions, so a watch across routes resumes from a cursor, not from revision %d", o.From)
+		return nil, nil, t.layout.crossRoute("each shard has its own revisions, so a watch across routes resumes from a cursor, not from revision %d", o.From)
 	}
-	return start, cmp.Or(eachShard(t.shards, func(i int, c *Client) error {
-		if single && i != t.ShardOf(keys.Key) {
-			start[i] = 0
-			return nil
-		} else if start[i] <= 0 && o.Cursor != "" {
-			return invalid
-		}
+	var mu sync.Mutex
+	start = newCursor(t.layout.Shards, 0)
+	add := func(c *Client) (kv.Result, error) {
 		now, err := c.Execute(c.Soon(ctx), kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
-		if start[i] <= 0 {
-			start[i] = now.Revision + 1
+		from := given.next(c.part.node.Place)
+		switch {
+		case err != nil:
+			return now, err
+		case from <= 0 && o.Cursor != "":
+			return now, invalid
+		case from <= 0:
+			from = now.Revision + 1
 		}
+		mu.Lock()
+		defer mu.Unlock()
+		start, shards = start.with(c.part.node.Place, from), append(shards, c.part.node)
+		return now, nil
+	}
+	if single {
+		_, err := follow(t.route(keys.Key), add)
+		return start, shards, err
+	}
+	err := cmp.Or(t.eachShard(func(c *Client) error {
+		_, err := add(c)
 		return err
 	})...)
-}
-
-// encodeCursor joins the table's ID and each shard's next revision with dots.
-func (d *descriptor) encodeCursor(next []int64) string {
-	text := []byte(d.ID)
-	for _, revision := range next {
-		text = strconv.AppendInt(append(text, '.'), revision, 10)
-	}
-	return string(text)
-}
-
-// decodeCursor returns nil unless the text is a cursor of this table.
-func (d *descriptor) decodeCursor(text string) (next []int64) {
-	parts := strings.SplitN(text, ".", d.Shards+1)
-	if len(parts) != d.Shards+1 || parts[0] != d.ID {
-		return nil
-	}
-	for _, part := range parts[1:] {
-		revision, err := strconv.ParseUint(part, 10, 62)
-		if err != nil {
-			return nil
-		}
-		next = append(next, int64(revision))
-	}
-	return next
+	return start, shards, err
 }

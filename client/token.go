@@ -22,8 +22,10 @@ func (c *Client) ShareLogin(ctx context.Context, token string) error {
 func (c *Client) LoginWithToken(ctx context.Context, token string) (user string, salt [16]byte, err error) {
 	key := tokenKey(token)
 	op := kv.TokenLogin{Key: auth.NewSigner(key).Public()}
-	copy(op.Signature[:], ed25519.Sign(key, kv.LoginStatement(c.conn.Name, c.conn.Router.Signer.Public(), "")))
-	reply, _, err := execute[kv.AccessReply](ctx, c, op)
+	reply, _, err := replyOf[kv.AccessReply](follow(c, func(c *Client) (kv.Result, error) { // the statement names the keyspace
+		copy(op.Signature[:], ed25519.Sign(key, kv.LoginStatement(c.conn.Name, c.conn.Router.Signer.Public(), "")))
+		return c.Execute(ctx, op)
+	}))
 	if err != nil {
 		return "", salt, err
 	}

@@ -1,9 +1,11 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -79,16 +81,21 @@ func (c *Client) PagesVerified(ctx context.Context, op kv.Range, o VerifyOptions
 	r := c.newVerifiedRead(kv.Machine{}, o)
 	r.paged = true
 	err := pageReader(r.page).pages(ctx, op, 0, yield)
-	if err == nil && o.Receipt {
+	switch {
+	case err != nil || !o.Receipt:
+	case r.inShard:
+		r.report.Receipt, err = r.tableReceipt(ctx, c.part.table, op)
+	default:
 		r.report.Receipt, err = r.receipt.encode(c.conn.Router.Genesis, r.machine, op.Encode(), true)
 	}
-	return r.report, deletionOf(c).explain(ctx, err)
+	return r.report, err
 }
 
 // ReadVerified is Read with the guarantees of GetVerified. The client repeats the read on
 // the proven rows, so m must be the machine that the cluster runs. Do and Read report no
 // version, so only earlier verified reads count as seen.
 func (c *Client) ReadVerified(ctx context.Context, m machine.Reader, op []byte, o VerifyOptions) ([]byte, Verification, error) {
+	c = c.current()
 	c.conn.Fresh.Keep()
 	r := c.newVerifiedRead(m, o)
 	read, err := r.read(ctx, op)
@@ -100,9 +107,12 @@ func (c *Client) ReadVerified(ctx context.Context, m machine.Reader, op []byte, 
 
 // verifiedRead is one verified read, of one page or many.
 type verifiedRead struct {
-	c       *Client
+	origin  *Client // whose method was called
+	c       *Client // origin or, for a route, the client of its shard
 	machine machine.Reader
-	options VerifyOptions
+	given   VerifyOptions
+	options VerifyOptions // for the next page
+	inShard bool          // the pages prove the header of a table's shard
 	mark    proof.Mark
 	paged   bool // results are of the store
 	pages   int  // read so far
@@ -114,18 +124,39 @@ type verifiedRead struct {
 }
 
 func (c *Client) newVerifiedRead(m machine.Reader, o VerifyOptions) *verifiedRead {
-	return &verifiedRead{c: c, machine: m, options: o, mark: c.conn.Fresh.Mark(), report: Verification{Node: -1}}
+	return &verifiedRead{origin: c, c: c, machine: m, given: o, options: o, mark: c.conn.Fresh.Mark(), report: Verification{Node: -1}}
 }
 
 func (r *verifiedRead) page(ctx context.Context, op kv.Range, exact, long bool) (kv.RangeReply, int64, error) {
 	if r.pages > 0 && !r.report.Proven {
-		return (&pager{c: r.c}).readRange(ctx, op, exact, long)
+		return (&pager{c: r.origin}).readRange(ctx, op, exact, long)
 	}
-	raw, err := r.c.encode(ctx, op)
-	if err != nil {
-		return kv.RangeReply{}, 0, err
+	return pageOf(follow(r.origin, func(c *Client) (proof.Read, error) {
+		if err := r.moveTo(c, op); err != nil {
+			return proof.Read{}, err
+		}
+		raw, err := c.encode(ctx, op)
+		if err != nil {
+			return proof.Read{}, err
+		}
+		return r.read(ctx, raw)
+	}))
+}
+
+// moveTo prepares to read a page through c.
+func (r *verifiedRead) moveTo(c *Client, op kv.Range) error {
+	if !bytes.Equal(c.conn.Name, r.c.conn.Name) {
+		r.mark, r.awaited, r.receipt.signers = c.conn.Fresh.Mark(), 0, signers{} // its group proves anew that it is the owner
 	}
-	return pageOf(r.read(ctx, raw))
+	switch inShard := c.part.wraps(); {
+	case r.options.Receipt && r.pages > 0 && inShard != r.inShard:
+		return Refuse("read again", "the table was upgraded during the read")
+	case r.options.Receipt && inShard && !c.part.table.layout.inOneRoute(op.Interval):
+		return c.part.table.layout.crossRoute("a receipt cannot cover the range from %.64q to %.64q, which spans several routes", op.Key, op.End)
+	default:
+		r.c, r.inShard = c, inShard
+		return nil
+	}
 }
 
 func pageOf(read proof.Read, err error) (kv.RangeReply, int64, error) {
@@ -148,7 +179,12 @@ func (r *verifiedRead) read(ctx context.Context, op []byte) (read proof.Read, er
 	defer r.c.reads.proofs.leave(turn, 0)
 	ctx, cancel := context.WithTimeout(ctx, r.c.conn.Router.Timeout)
 	defer cancel()
+	skipped := len(r.report.Skipped)
 	read, err = r.byProof(ctx, op, turn)
+	if r.c.part.node != nil && errors.Is(err, kv.CodeSplit) && r.provePointer(ctx) {
+		r.dropRefusals(skipped)
+		return read, errSplit
+	}
 	if errors.Is(err, ErrNoProof) && r.mayFallBack() {
 		unproven := err.(*Error)
 		r.report.Proven = false
@@ -157,10 +193,28 @@ func (r *verifiedRead) read(ctx context.Context, op []byte) (read proof.Read, er
 			err = unproven
 		}
 	}
+	if r.paged && r.c.part.node != nil {
+		var refusal kv.Result
+		if err == nil && len(read.Result) > 0 && kv.Code(read.Result[0]) != kv.CodeOK {
+			refusal, err = decodeAnswer(read.Result)
+		}
+		if err = r.c.explainRefusal(ctx, refusal.Reply, err); err != nil {
+			r.dropRefusals(skipped)
+			return read, err
+		}
+	}
 	if r.pages++; r.pages == 1 {
 		r.report.Revision, r.options.MaxAge = int64(read.Version), 0 // later pages name this revision
 	}
 	return read, err
+}
+
+// dropRefusals forgets the replicas that were skipped since there were so many, unless they
+// lied. They had no proof because they were asked for the wrong shard.
+func (r *verifiedRead) dropRefusals(since int) {
+	since = min(since, len(r.report.Skipped))
+	later := slices.DeleteFunc(r.report.Skipped[since:], func(s SkippedReplica) bool { return !s.Invalid })
+	r.report.Skipped = r.report.Skipped[:since+len(later)]
 }
 
 func (r *verifiedRead) mayFallBack() bool { return !r.options.ProofOnly && !r.options.Receipt }

@@ -14,7 +14,18 @@ import (
 //
 // Deprecated: Use [Client.Watch], which also says what has changed.
 func (c *Client) Beyond(ctx context.Context, after int64) (revision int64, err error) {
-	return c.conn.Beyond(ctx, after, c.conn.Rollbacks())
+	if !c.part.isRoute() {
+		return c.conn.Beyond(ctx, after, c.conn.Rollbacks())
+	}
+	return follow(c, func(c *Client) (revision int64, err error) {
+		// A split raises the revision to one that the children lack, so every rise is checked.
+		for rollbacks := c.conn.Rollbacks(); err == nil && revision <= after; {
+			if revision, err = c.conn.Beyond(ctx, revision, rollbacks); err == nil {
+				_, err = c.currentRevision(ctx)
+			}
+		}
+		return revision, err
+	})
 }
 
 // Revision is all that happened in one revision, in order.
@@ -40,26 +51,51 @@ func (c *Client) Follow(ctx context.Context, from int64, prev bool, yield func(l
 
 // FollowOf is [Client.Follow] for a selection.
 func (c *Client) FollowOf(ctx context.Context, from int64, s Selection, yield func(list []Revision, upTo int64) error) error {
+	_, err := follow(c, func(c *Client) (struct{}, error) {
+		return struct{}{}, c.followInTurns(ctx, from, s, make(chan struct{}, 1), func(list []Revision, upTo int64) error {
+			from = upTo + 1
+			return yield(list, upTo)
+		})
+	})
+	return err
+}
+
+// followInTurns is FollowOf in the client's own keyspace. It holds one of the turns from the
+// start of each read until yield returns.
+func (c *Client) followInTurns(ctx context.Context, from int64, s Selection, turns chan struct{}, yield func(list []Revision, upTo int64) error) error {
 	defer c.conn.Subscribe()()
 	reached, rollbacks := from-1, c.conn.Rollbacks()
-	for {
-		for next := from; next <= reached; {
-			list, after, err := c.RevisionsOf(ctx, next, reached, s)
-			if err = cmp.Or(c.conn.RolledBack(rollbacks), err); err != nil {
-				if e, ok := err.(*Error); ctx.Err() == nil && ok && e.Err == nil && c.conn.Router.Rest(ctx) {
-					continue // no answer in time
-				}
-				return err
-			}
-			if err := yield(list, after-1); err != nil {
-				return err
-			}
-			next = after
+	step := func() (retry bool, _ error) {
+		select {
+		case turns <- struct{}{}:
+			defer func() { <-turns }()
+		case <-ctx.Done():
+			return false, ctx.Err()
 		}
-		from = reached + 1
+		list, after, err := c.RevisionsOf(ctx, from, reached, s)
+		if err = cmp.Or(c.conn.RolledBack(rollbacks), err); err != nil {
+			e, ok := err.(*Error)
+			return ok && e.Err == nil, err // no answer in time
+		}
+		if from > reached {
+			return false, nil
+		}
+		from = after
+		return false, yield(list, after-1)
+	}
+	if c.part.node != nil {
+		// A shard that has split never reaches its children's revisions, so it is asked after every rise.
+		reached = min(reached, 0)
+	}
+	for {
 		var err error
 		if reached, err = c.conn.Beyond(ctx, reached, rollbacks); err != nil {
 			return err
+		}
+		for retry := true; retry || from <= reached; {
+			if retry, err = step(); err != nil && (!retry || ctx.Err() != nil || !c.conn.Router.Rest(ctx)) {
+				return err
+			}
 		}
 	}
 }

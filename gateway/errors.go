@@ -53,6 +53,10 @@ func asStatus(ctx context.Context, err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, kv.CodeNoShard), errors.Is(err, kv.CodeSplit):
+		return status.Error(codes.Unavailable, err.Error())
+	case errors.Is(err, kv.CodeForeignKey):
+		return status.Error(codes.InvalidArgument, err.Error())
 	case errors.As(err, &code):
 		if told := refusals[code]; told != nil {
 			return told

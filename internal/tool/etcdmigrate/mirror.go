@@ -25,18 +25,26 @@ const (
 // Pages is client.Client.Pages for the present keys of one or more keyspaces, merged in key
 // order, which a compaction does not interrupt. It first copies each keyspace at one revision
 // to a temporary file. yield gets the revision of the last one, and is called at least once.
-func (s Scratch) Pages(ctx context.Context, from []*client.Client, keys kv.Interval, yield func(kv.RangeReply, int64) error) (err error) {
+func (s Scratch) Pages(ctx context.Context, from []*client.Client, keys kv.Interval, yield func(kv.RangeReply, int64) error) error {
+	return s.merged(ctx, yield, func(db *database) (revision int64, err error) {
+		for i := 0; i < len(from) && err == nil; i++ {
+			m := mirror{source: from[i], keys: keys, db: db, bucket: []byte(strconv.Itoa(i))}
+			revision, err = m.fill(ctx)
+		}
+		return revision, err
+	})
+}
+
+// merged yields in key order what fill has copied into the buckets of a temporary file.
+func (s Scratch) merged(ctx context.Context, yield func(kv.RangeReply, int64) error, fill func(*database) (revision int64, _ error)) (err error) {
 	db, err := s.open()
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(err, db.Close()) }()
-	var revision int64
-	for i, c := range from {
-		m := mirror{source: c, keys: keys, db: db, bucket: []byte(strconv.Itoa(i))}
-		if revision, err = m.fill(ctx); err != nil {
-			return err
-		}
+	revision, err := fill(db)
+	if err != nil {
+		return err
 	}
 	return db.View(func(tx *bbolt.Tx) error {
 		return mergeBuckets(tx, func(pairs []kv.KV) error {
@@ -57,21 +65,31 @@ func mergeBuckets(tx *bbolt.Tx, yield func([]kv.KV) error) error {
 	buckets := tx.Cursor()
 	for name, _ := buckets.First(); name != nil; name, _ = buckets.Next() {
 		h := &head{cursor: tx.Bucket(name).Cursor()}
-		h.key, h.value = h.cursor.First()
-		heads = append(heads, h)
+		if h.key, h.value = h.cursor.First(); h.key != nil {
+			heads = append(heads, h)
+		}
 	}
+	byKey := func(a, b *head) int { return bytes.Compare(a.key, b.key) }
+	slices.SortFunc(heads, byKey)
 	var page []kv.KV
 	for size := 0; ; {
-		if heads = slices.DeleteFunc(heads, func(h *head) bool { return h.key == nil }); len(heads) == 0 {
+		if len(heads) == 0 {
 			return yield(page)
 		}
-		h := slices.MinFunc(heads, func(a, b *head) int { return bytes.Compare(a.key, b.key) })
+		h := heads[0]
 		var record mvccpb.KeyValue
 		if err := proto.Unmarshal(h.value, &record); err != nil {
 			return err
 		}
 		page, size = append(page, eventOf(&record, false).KV), size+len(h.value)
-		if h.key, h.value = h.cursor.Next(); size >= mirrorPageBytes {
+		if h.key, h.value = h.cursor.Next(); h.key == nil {
+			heads = heads[1:]
+		} else {
+			i, _ := slices.BinarySearchFunc(heads[1:], h, byKey)
+			copy(heads, heads[1:i+1])
+			heads[i] = h
+		}
+		if size >= mirrorPageBytes {
 			if err := yield(page); err != nil {
 				return err
 			}

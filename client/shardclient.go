@@ -1,0 +1,207 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// tablePart makes a Client that of a part of a table. The client of a route has no node, and
+// sends each operation through the client of the shard that holds the route at the time. The
+// client of a shard stays with its node, and fails with errSplit once that has split.
+type tablePart struct {
+	table *Table // nil for the client of a keyspace
+	point shard.Point
+	node  *shardNode
+	mode  shardMode
+}
+
+// shardMode says how the client of a shard sends its operations.
+type shardMode uint8
+
+const (
+	withHeader shardMode = iota // in a kv.InShard, if the shard has a header
+	asKeyspace                  // as they are, which also works where a deletion has removed the header
+	asPointer                   // for the access rules of a shard that has split
+)
+
+var (
+	// errSplit says that a shard has done nothing, and that its children are known.
+	errSplit = &Error{Outcome: pbft.OutcomeNotDone, Err: kv.CodeSplit, Cause: "the table's shard has split", Next: "try again"}
+	// errShardGone says that a shard of an existing table has done nothing, because it has no header.
+	errShardGone = &Error{Outcome: pbft.OutcomeNotDone, Err: kv.CodeNoShard, Cause: "a shard of the table is missing: its keyspace was deleted, or lost in a recovery",
+		Next: "try again; if it stays missing, restore the table from a backup"}
+)
+
+func isSplit(err error) bool { return errors.Is(err, errSplit) }
+
+func (p *tablePart) isRoute() bool { return p.table != nil && p.node == nil }
+
+// wrap returns what is sent for an operation.
+func (p *tablePart) wrap(op kv.Op) kv.Op {
+	if !p.wraps() {
+		return op
+	}
+	return kv.InShard{Op: op, EvenIfSplit: p.mode == asPointer}
+}
+
+func (p *tablePart) wraps() bool {
+	return p.node != nil && (p.mode == asPointer || p.mode == withHeader && p.node.hasHeader())
+}
+
+// shardClient returns the client of one of a table's shards. It acts for c's user.
+func (c *Client) shardClient(t *Table, n *shardNode, mode shardMode) *Client {
+	s := c.bind(conn.Binding{Keyspace: n.keyspace, Shard: mode == withHeader})
+	s.as, s.part = c.as, tablePart{table: t, node: n, mode: mode}
+	return s
+}
+
+// current returns the client of the shard that holds c's route as far as is known, or c if it has none.
+func (c *Client) current() *Client {
+	if !c.part.isRoute() {
+		return c
+	}
+	return c.shardClient(c.part.table, c.part.table.tree.Load().leaf(c.part.point), withHeader)
+}
+
+// follow calls do with c or, for the client of a route, with that of the route's shard. It calls
+// again only after a definite refusal: after a timeout the operation may have run, and a child
+// would run it a second time, because sessions stay with the parent.
+func follow[R any](c *Client, do func(*Client) (R, error)) (R, error) {
+	if !c.part.isRoute() {
+		return do(c)
+	}
+	for restarted := false; ; {
+		s := c.current()
+		result, err := do(s)
+		switch {
+		case err == nil:
+			return result, nil
+		case isSplit(err) && s.part.node.children.Load() != nil:
+		case errors.Is(err, errShardGone) && !restarted:
+			restarted = true
+		default:
+			return result, err
+		}
+	}
+}
+
+// explainRefusal turns what a shard of a table has refused into errSplit, errShardGone or
+// ErrNoTable where one of them is the cause. reply came with the refusal.
+func (c *Client) explainRefusal(ctx context.Context, reply kv.Reply, err error) error {
+	p := &c.part
+	if err == nil || p.node == nil || Unknown(err) {
+		return err
+	}
+	switch pointer, _ := reply.(kv.ShardReply); {
+	case p.node.learn(pointer.Header):
+		return errSplit
+	case p.mode != withHeader:
+	case errors.Is(err, kv.CodeNoShard):
+		return p.table.missingShard(ctx, p.node, err)
+	case needsUser(err):
+		if state, _ := deletionOf(c.Keyspace(p.node.keyspace)).state(ctx); state >= shardLocked {
+			return p.table.deleted()
+		}
+	case lacksSpace(err), errors.Is(err, kv.CodeCompacted) && !p.wraps():
+		// A pointer may refuse in these ways too, while its children have room and history.
+		if header, _ := c.shardHeader(ctx); p.node.learn(header) {
+			return errSplit
+		}
+	}
+	return err
+}
+
+// shardHeader reads the encoded header of c's keyspace. It is empty if there is none.
+func (c *Client) shardHeader(ctx context.Context) ([]byte, error) {
+	reply, _, err := execute[kv.ShardReply](c.Soon(ctx), c.Keyspace(string(c.conn.Name)), kv.GetShard{})
+	return reply.Header, except(err, kv.CodeMalformed) // before protocol version 3
+}
+
+// missingShard finds out why a shard has no header. If the table still exists, a recovery may
+// have undone splits or the upgrade, so all that is known of its shards is forgotten.
+func (t *Table) missingShard(ctx context.Context, n *shardNode, refusal error) error {
+	if state, err := deletionOf(t.home.Keyspace(n.keyspace)).state(ctx); err != nil {
+		return refusal
+	} else if state >= shardLocked {
+		return t.deleted()
+	}
+	switch now, err := openTable(ctx, t.name, t.home); {
+	case errors.Is(err, ErrNoTable), err == nil && now.layout.ID != t.layout.ID:
+		return t.deleted()
+	case err != nil:
+		return refusal
+	default:
+		t.tree.CompareAndSwap(n.tree, newShardTree(n.tree.table, now.layout.grows()))
+		return errShardGone
+	}
+}
+
+func (t *Table) deleted() error {
+	return tableError(ErrNoTable, "open it again if it was recreated; if `tagma table ls` still shows the old one, repeat its deletion", "table %q was deleted", t.name)
+}
+
+// shardsAtOnce bounds the shards on which one operation on a table works concurrently.
+const shardsAtOnce = 64
+
+// shardWalk visits shards and, where they turn out to have split, their descendants.
+type shardWalk struct {
+	table *Table
+	mode  shardMode
+	limit int // of concurrent calls; shardsAtOnce if 0
+
+	// leaf is called for each shard that is not known to have split. If it fails with errSplit,
+	// the walk goes on to the children.
+	leaf func(c *Client) error
+	// pointer, unless nil, is called for each shard that has split, after its descendants.
+	pointer func(c *Client, below []error) error
+}
+
+// all walks the whole table. It returns one error, or nil, for each call that counts.
+func (w shardWalk) all() []error { return w.from(w.table.tree.Load().roots...) }
+
+func (w shardWalk) from(nodes ...*shardNode) []error {
+	if w.limit == 0 {
+		w.limit = shardsAtOnce
+	}
+	return w.each(nodes, make(chan struct{}, w.limit))
+}
+
+func (w *shardWalk) each(nodes []*shardNode, turns chan struct{}) []error {
+	errs := make([][]error, len(nodes))
+	var running sync.WaitGroup
+	for i, n := range nodes {
+		running.Go(func() { errs[i] = w.visit(n, turns) })
+	}
+	running.Wait()
+	return slices.Concat(errs...)
+}
+
+func (w *shardWalk) visit(n *shardNode, turns chan struct{}) []error {
+	inTurn := func(mode shardMode, do func(*Client) error) error {
+		turns <- struct{}{}
+		defer func() { <-turns }()
+		return do(w.table.home.shardClient(w.table, n, mode))
+	}
+	if n.children.Load() == nil {
+		if err := inTurn(w.mode, w.leaf); !isSplit(err) || Unknown(err) {
+			return []error{err}
+		}
+	}
+	below := w.each(n.children.Load()[:], turns)
+	if w.pointer == nil {
+		return below
+	}
+	return append(below, inTurn(asPointer, func(c *Client) error { return w.pointer(c, below) }))
+}
+
+// eachShard calls do for all shards that hold keys.
+func (t *Table) eachShard(do func(c *Client) error) []error {
+	return shardWalk{table: t, leaf: do}.all()
+}

@@ -1,0 +1,227 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	// scanBytes is what one page of each shard may take together. A scan holds at most two.
+	scanBytes  = 128 << 20
+	shardReads = 4 // full pages that one scan requests at once; of smaller ones, more
+)
+
+// shardScan is one shard's part of a merged scan.
+type shardScan struct {
+	pager    pager
+	revision int64
+	rest     []byte        // the first key that is not in pairs or merged; nil: there is none
+	pairs    []kv.KV       // received and not yet merged
+	next     chan scanPage // the page that begins at rest
+}
+
+type scanPage struct {
+	pairs []kv.KV
+	rest  []byte
+	err   error
+}
+
+// tableMerge reads an interval from several shards in key order, each at a fixed revision. If
+// a shard splits meanwhile, its children have that revision too, and take its place.
+type tableMerge struct {
+	table *Table
+	op    kv.Range
+	scans []*shardScan // that have pairs, by their first key
+
+	received  int64        // pairs
+	pageBytes int          // of one shard
+	pairBytes atomic.Int64 // the mean in a recent page
+	turns     chan struct{}
+}
+
+// merge yields pages in key order. The last has no pairs, and carries Count and More.
+func (t *Table) merge(ctx context.Context, op kv.Range, yield func(kv.RangeReply) error) error {
+	var mu sync.Mutex
+	var scans []*shardScan
+	err := cmp.Or(t.eachShard(func(c *Client) error {
+		revision, err := c.currentRevision(ctx)
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil {
+			scans = append(scans, &shardScan{pager: pager{c: c}, revision: revision, rest: op.Key})
+		}
+		return err
+	})...)
+	if err != nil {
+		return err
+	}
+	return t.mergeScans(ctx, op, scans, yield)
+}
+
+func (t *Table) mergeScans(ctx context.Context, op kv.Range, scans []*shardScan, yield func(kv.RangeReply) error) error {
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
+	m := tableMerge{table: t, op: op, scans: scans, pageBytes: min(max(scanBytes/len(scans), 1), kv.MaxPayload)}
+	m.turns = make(chan struct{}, min(shardReads*kv.MaxPayload/m.pageBytes, shardsAtOnce))
+	var sent int64
+	if !op.CountOnly {
+		var err error
+		if sent, err = m.yieldPairs(reading, yield); err != nil {
+			return cmp.Or(ctx.Err(), err)
+		}
+	}
+	stop()
+	unread, err := m.countRest(ctx)
+	if err != nil {
+		return err
+	}
+	count := m.received + unread
+	return yield(kv.RangeReply{Count: count, More: !op.CountOnly && count > sent})
+}
+
+// yieldPairs ends at the limit, or with the last key.
+func (m *tableMerge) yieldPairs(ctx context.Context, yield func(kv.RangeReply) error) (sent int64, err error) {
+	empty := m.scans
+	m.scans = nil
+	for _, s := range empty {
+		m.request(ctx, s)
+	}
+	for {
+		if err := m.refill(ctx, empty); err != nil || len(m.scans) == 0 {
+			return sent, err
+		}
+		var pairs []kv.KV
+		for empty = nil; empty == nil && (m.op.Limit <= 0 || sent < m.op.Limit); sent++ {
+			s := m.scans[0]
+			if pairs, s.pairs = append(pairs, s.pairs[0]), s.pairs[1:]; len(s.pairs) > 0 {
+				m.moveBack()
+			} else {
+				empty, m.scans = []*shardScan{s}, m.scans[1:]
+			}
+		}
+		if err := yield(kv.RangeReply{KVs: pairs}); err != nil {
+			return sent, err
+		}
+		if sent == m.op.Limit {
+			m.scans = append(m.scans, empty...)
+			return sent, nil
+		}
+	}
+}
+
+// moveBack puts the first scan where it belongs among the others.
+func (m *tableMerge) moveBack() {
+	s := m.scans[0]
+	i, _ := slices.BinarySearchFunc(m.scans[1:], s, func(a, b *shardScan) int { return byKey(a.pairs[0], b.pairs[0]) })
+	copy(m.scans, m.scans[1:i+1])
+	m.scans[i] = s
+}
+
+// refill waits until each of the scans has pairs again, or has ended.
+func (m *tableMerge) refill(ctx context.Context, empty []*shardScan) error {
+	for len(empty) > 0 {
+		s := empty[0]
+		if empty = empty[1:]; s.rest == nil {
+			continue
+		}
+		switch page := <-s.next; {
+		case isSplit(page.err):
+			for _, n := range s.pager.c.part.node.children.Load() {
+				child := &shardScan{pager: pager{c: s.pager.c.shardClient(m.table, n, withHeader)}, revision: s.revision, rest: s.rest}
+				m.request(ctx, child)
+				empty = append(empty, child)
+			}
+		case page.err != nil:
+			return page.err
+		default:
+			s.pairs, s.rest, m.received = page.pairs, page.rest, m.received+int64(len(page.pairs))
+			if m.op.Limit <= 0 || int64(len(s.pairs)) < m.op.Limit { // otherwise these pairs suffice
+				m.request(ctx, s)
+			}
+			if len(s.pairs) == 0 {
+				empty = append(empty, s)
+			} else {
+				m.scans = slices.Insert(m.scans, 0, s)
+				m.moveBack()
+			}
+		}
+	}
+	return nil
+}
+
+// request starts to read a scan's next page, if it has one.
+func (m *tableMerge) request(ctx context.Context, s *shardScan) {
+	if s.rest == nil {
+		return
+	}
+	op := kv.Range{Interval: kv.Interval{Key: s.rest, End: m.op.End}, Revision: s.revision, Limit: m.op.Limit, KeysOnly: m.op.KeysOnly, Part: true}
+	later, next := s.next != nil, make(chan scanPage, 1)
+	s.next = next
+	go func() {
+		select {
+		case m.turns <- struct{}{}:
+			defer func() { <-m.turns }()
+			next <- m.read(ctx, &s.pager, op, later)
+		case <-ctx.Done():
+			next <- scanPage{err: errReadsPending}
+		}
+	}()
+}
+
+// read returns a page of at most pageBytes, or of one pair.
+func (m *tableMerge) read(ctx context.Context, p *pager, op kv.Range, later bool) scanPage {
+	small := m.pageBytes < kv.MaxPayload
+	if fit := 1 + int64(m.pageBytes)/max(m.pairBytes.Load(), int64(pairSize(&kv.KV{}))); small && (op.Limit <= 0 || fit < op.Limit) {
+		op.Limit = fit
+	}
+	reply, _, err := p.readRange(ctx, op, false, later && !small)
+	page := scanPage{reply.KVs, reply.Rest, err}
+	if reply.More {
+		page.rest = reply.Next
+	}
+	if page.rest = bytes.Clone(page.rest); !small || len(page.pairs) == 0 {
+		return page
+	}
+	size, kept := 0, 0
+	for ; kept < len(page.pairs) && size < m.pageBytes; kept++ {
+		size += pairSize(&page.pairs[kept])
+	}
+	if m.pairBytes.Store(int64(size / kept)); kept < len(page.pairs) {
+		page.pairs, page.rest = detach(page.pairs[:kept]), bytes.Clone(page.pairs[kept].Key)
+	}
+	return page
+}
+
+// countRest counts the keys that the scans have not received.
+func (m *tableMerge) countRest(ctx context.Context) (int64, error) {
+	var count atomic.Int64
+	turns := make(chan struct{}, shardsAtOnce)
+	errs := make([]error, len(m.scans))
+	var running sync.WaitGroup
+	for i, s := range m.scans {
+		if s.rest == nil {
+			continue
+		}
+		op := kv.Range{Interval: kv.Interval{Key: s.rest, End: m.op.End}, Revision: s.revision, CountOnly: true}
+		w := shardWalk{table: m.table, leaf: func(c *Client) error {
+			var keys int64 // count only if the shard does not split before the end
+			err := c.pages(ctx, op, op.Revision, func(page kv.RangeReply, _ int64) error {
+				keys += page.Count
+				return nil
+			})
+			if err == nil {
+				count.Add(keys)
+			}
+			return err
+		}}
+		running.Go(func() { errs[i] = cmp.Or(w.visit(s.pager.c.part.node, turns)...) })
+	}
+	running.Wait()
+	return count.Load(), cmp.Or(errs...)
+}
