@@ -5,11 +5,13 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -19,12 +21,17 @@ import (
 )
 
 func (a *app) keyspaceCmd() *cobra.Command {
+	var all bool
 	ls := a.viewCmd(&cobra.Command{
 		Use: "ls", Short: "List the keyspaces that store data", Example: "  tagma keyspace ls",
 		Long: `Ls lists the keyspaces of all groups. After an upgrade, one may appear under the hash
 of its name until it is next written. If a group does not
-answer, ls lists the others and exits with code 4.`,
-	}, a.listKeyspaces)
+answer, ls lists the others and exits with code 4.
+
+The keyspaces of a table share one line, under the name that they all begin with. With
+-w json, "keyspaces" lists each of them, and "tables" their sums.`,
+	}, func(ctx context.Context, v clusterView, _ []string) error { return a.listKeyspaces(ctx, v, all) })
+	ls.Flags().BoolVar(&all, "all", false, "list the keyspaces of tables one by one")
 	describe := a.viewCmd(&cobra.Command{
 		Use: "describe NAME", Short: "Show where a keyspace lives and how large it is", Example: "  tagma keyspace describe default", Args: keyspaceArgs(1, "a keyspace"),
 	}, a.describeKeyspace)
@@ -107,10 +114,49 @@ type keyspaceList struct {
 	Format      int             `json:"format"`
 	Keyspaces   []keyspaceEntry `json:"keyspaces"`
 	Unavailable []uint64        `json:"unavailable_groups"`
+	Tables      []tableEntry    `json:"tables"`
 }
 
-func (a *app) listKeyspaces(ctx context.Context, v clusterView, _ []string) error {
-	list := keyspaceList{1, []keyspaceEntry{}, []uint64{}}
+// tableEntry is the sum of a table's keyspaces.
+type tableEntry struct {
+	Name      string   `json:"name"` // with which they begin
+	Bytes     int64    `json:"bytes"`
+	Keyspaces int      `json:"keyspaces"`
+	Groups    []uint64 `json:"groups"`
+}
+
+// fold fills in Tables, and returns the text in which each table has one line unless all is set.
+func (l *keyspaceList) fold(all bool) *listing {
+	var ofTables []health.Keyspace
+	for _, k := range l.Keyspaces {
+		if _, ok := shard.HomeOf(k.Name); ok {
+			ofTables = append(ofTables, health.Keyspace{Name: k.Name, Group: k.Group, Bytes: k.Bytes})
+		}
+	}
+	lines := map[string]string{} // by the table's name, until it is printed
+	for _, t := range health.FoldTables(ofTables) {
+		l.Tables = append(l.Tables, tableEntry{t.Name, t.Bytes, t.Keyspaces, t.Groups})
+		groups := strconv.FormatUint(t.Groups[0], 10)
+		if len(t.Groups) > 1 {
+			groups = "several"
+		}
+		lines[t.Name] = fmt.Sprintf("%s\t%s, a table of %d keyspaces", groups, health.Bytes(t.Bytes), t.Keyspaces)
+	}
+	text := new(listing)
+	text.line("KEYSPACE\tGROUP\tSIZE")
+	for _, k := range l.Keyspaces {
+		if home, ok := shard.HomeOf(k.Name); all || !ok {
+			text.line("%s\t%d\t%s", cmp.Or(displayName(k.Name), "(hash "+k.Hash[:16]+")"), k.Group, k.size())
+		} else if line := lines[home]; line != "" {
+			text.line("%s\t%s", displayName(home), line)
+			delete(lines, home)
+		}
+	}
+	return text
+}
+
+func (a *app) listKeyspaces(ctx context.Context, v clusterView, all bool) error {
+	list := keyspaceList{1, []keyspaceEntry{}, []uint64{}, []tableEntry{}}
 	var incomplete error
 	for _, x := range health.ListKeyspaces(ctx, v.conn, v.Snapshot) {
 		if errors.Is(x.Err, admin.ErrNoDirectory) {
@@ -124,12 +170,8 @@ func (a *app) listKeyspaces(ctx context.Context, v clusterView, _ []string) erro
 		}
 	}
 	slices.SortStableFunc(list.Keyspaces, func(a, b keyspaceEntry) int { return cmp.Compare(a.Name, b.Name) })
-	var text listing
-	text.line("KEYSPACE\tGROUP\tSIZE")
-	for _, k := range list.Keyspaces {
-		text.line("%s\t%d\t%s", cmp.Or(displayName(k.Name), "(hash "+k.Hash[:16]+")"), k.Group, k.size())
-	}
-	return cmp.Or(a.printListing(&text, list), incomplete)
+	text := list.fold(all)
+	return cmp.Or(a.printListing(text, list), incomplete)
 }
 
 func (a *app) describeKeyspace(ctx context.Context, v clusterView, given []string) error {

@@ -158,7 +158,7 @@ func (a *app) verifyReceipt(path, genesis, anchor string) error {
 		return advice.Refuse("check it with client.VerifyReceipt and the cluster's state machine", "%s is not the receipt of a key or range", path)
 	default:
 		verdict.Valid, verdict.Warnings, verdict.DirectoryVersion = true, verdict.Receipt.Warnings, verdict.Receipt.DirectoryVersion
-		if verdict.Receipt.InTable() {
+		if verdict.Receipt.InTable() && verdict.Receipt.Table == nil {
 			verdict.Warnings = append(verdict.Warnings, tableReceiptWarning)
 		}
 		verdict.Warning = strings.Join(verdict.Warnings, ". ")
@@ -179,6 +179,9 @@ func (v receiptVerdict) text(cluster string) string {
 	var b strings.Builder
 	r, op := v.Receipt, *v.Receipt.Range
 	fmt.Fprintf(&b, "valid: cluster %q, keyspace %q, revision %d, certified at %s by group %d in epoch %d\n", cluster, r.Keyspace, r.Revision, r.Time.Format(time.RFC3339), r.Group, r.Epoch)
+	if t := r.Table; t != nil {
+		fmt.Fprintf(&b, "table %q of keyspace %q, as of %s: only its shard %s holds these keys\n", t.Name, t.Keyspace, t.Time.Format(time.RFC3339), t.Shard)
+	}
 	for _, warning := range v.Warnings {
 		fmt.Fprintf(&b, "warning: %s\n", warning)
 	}

@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -117,8 +118,25 @@ func (c tableCluster) checkCommands() {
 		{"table compact t --keep 0", exitDone, "compacted table t"},
 		{"get a/ --prefix --table t --rev 1", exitFailed, "compacted"},
 		{"table ls", exitDone, "t"},
+		{"table upgrade t", exitDone, "table t grows by itself"},
+		{"table upgrade u", exitFailed, "does not exist"},
+		{"table create u --shards 0", exitUsage, "not 0"},
+		{"table create u", exitDone, "created table u with 1 shards"},
+		{"table delete u --yes", exitDone, "deleted table u"},
 	} {
 		c.expect("", x.command, x.code, x.want)
+	}
+	for command, want := range map[string]string{
+		"table ls --long":             `\nt +[\d.]+ \w+ +3 +4 +1 +yes\n$`,
+		"table ls -w json":            `"tables":\["t"\],"details":\[\{"format":1,"name":"t","shards":4,.*"grows":true,"current_shards":4,"bytes":[1-9]\d*,"keys":3,"groups":\[0\],"complete":true\}\]`,
+		"table describe t":            `\ngrows +yes\nsize .*\nkeys +3\ngroups +1\n\n.*\n(\d +default/tables/t/.*\n){4}$`,
+		"table describe t --key a/77": `KEYS\n\d .* [23]\n$`,
+		"keyspace ls":                 `\ndefault/tables/t/ +0 .*, a table of 5 keyspaces\n`,
+		"keyspace ls --all":           `(\ndefault/tables/t/.*){5}`,
+	} {
+		if out := c.ok("", strings.Fields(command)...); !regexp.MustCompile(want).MatchString(out) {
+			c.t.Errorf("%s printed\n%s", command, out)
+		}
 	}
 }
 
@@ -246,7 +264,7 @@ func TestTableSurvivesMovesAndALiar(t *testing.T) {
 	for i := range count {
 		records = fmt.Appendf(records, `{"key":"record/%08d","value":"%064x"}`+"\n", i, uint64(i)*0x9e3779b97f4a7c15)
 	}
-	c.ok("", "table", "create", "big")
+	c.ok("", "table", "create", "big", "--shards", "16")
 	for shard, command := range []string{"load -", "dump"} {
 		began := time.Now()
 		cmd := exec.CommandContext(t.Context(), testcluster.Tagma(t), append(strings.Fields(command), "--table", "big", "--dir", c.dir, "--timeout", "2m")...)

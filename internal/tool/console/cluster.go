@@ -93,7 +93,7 @@ type keyspaces struct {
 
 func (c *connection) keyspaces(*http.Request) (keyspaces, error) {
 	return shared(c, &c.lastKeyspaces, func(v view, _ keyspaces) (k keyspaces) {
-		k.List, k.Complete = health.LargestKeyspaces(c.ctx, c.admin, v.Snapshot, maxKeyspaces)
+		k.List, k.Complete = health.LargestDatasets(c.ctx, c.admin, v.Snapshot, maxKeyspaces)
 		return k
 	})
 }

@@ -83,7 +83,9 @@ func Collect(ctx context.Context, src Source) Facts {
 	f.Histories = health.Each(keyspaces, func(k health.Keyspace) History {
 		first := kv.Range{Interval: kv.Interval{Key: []byte{0}}, Revision: 1, CountOnly: true}
 		result, err := src.Client.Keyspace(k.Name).As(src.User).Execute(ctx, first)
-		if err != nil && !errors.Is(err, kv.CodeCompacted) {
+		if errors.Is(err, kv.CodeSplit) { // its history went to its children
+			return History{Keyspace: k}
+		} else if err != nil && !errors.Is(err, kv.CodeCompacted) {
 			return History{Keyspace: k, Error: health.OneLine(err.Error())}
 		}
 		return History{Keyspace: k, Revision: result.Revision, Compacted: result.Compacted}

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -100,6 +99,10 @@ type Keyspace struct {
 	Group    uint64 `json:"group"`
 	Bytes    int64  `json:"bytes"`
 	Position uint64 `json:"position"` // in the hash space
+
+	// Only the entry of a table has these; see FoldTables.
+	Keyspaces int      `json:"keyspaces,omitempty"`
+	Groups    []uint64 `json:"groups,omitempty"` // ascending
 }
 
 // GroupKeyspaces is one group's answer to ListKeyspaces.
@@ -120,6 +123,11 @@ func ListKeyspaces(ctx context.Context, conn *admin.Conn, s *directory.Snapshot)
 // LargestKeyspaces returns up to limit keyspaces that conn may see, by descending size.
 // The list is not complete if it was cut, or if a group did not supply its names.
 func LargestKeyspaces(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, limit int) (list []Keyspace, complete bool) {
+	list, complete = namedKeyspaces(ctx, conn, s)
+	return largest(list, limit, complete)
+}
+
+func namedKeyspaces(ctx context.Context, conn *admin.Conn, s *directory.Snapshot) (list []Keyspace, complete bool) {
 	complete = true
 	for _, l := range ListKeyspaces(ctx, conn, s) {
 		complete = complete && l.Err == nil
@@ -127,10 +135,9 @@ func LargestKeyspaces(ctx context.Context, conn *admin.Conn, s *directory.Snapsh
 			if k.Name == "" {
 				complete = false
 			} else if !k.Deleting {
-				list = append(list, Keyspace{k.Name, l.Group, k.Bytes, directory.Position([]byte(k.Name))})
+				list = append(list, Keyspace{Name: k.Name, Group: l.Group, Bytes: k.Bytes, Position: directory.Position([]byte(k.Name))})
 			}
 		}
 	}
-	slices.SortStableFunc(list, func(a, b Keyspace) int { return cmp.Compare(b.Bytes, a.Bytes) })
-	return list[:min(len(list), limit)], complete && len(list) <= limit
+	return list, complete
 }

@@ -83,7 +83,7 @@ export function moves() {
       h("p.muted", `Planner: ${a.planner}.`)),
     h("div.halves",
       card("Keyspaces", "largest first", loaded(query("keyspaces"), ({ list, complete }) => [
-        list && table(["Keyspace", "Owner", "Size"], list.map((k) => [h("a", { href: link("keys", { keyspace: k.name }) }, k.name), groupName(owner(k)), bytes(k.bytes)])),
+        list && table(["Keyspace", "Owner", "Size"], list.map((k) => [h("a", { href: link("keys", { keyspace: k.name }) }, k.name), k.groups ? `a table in ${count(k.groups.length, "group")}` : groupName(owner(k)), bytes(k.bytes)])),
         complete ? !list && h("p.muted", "No keyspace holds data yet.") : h("p.muted", "Keyspaces may be missing: this list has the 200 largest, from groups with a quorum."),
       ])),
       card("Moved", "since this page was opened", state.transfers.length
