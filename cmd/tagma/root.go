@@ -219,7 +219,7 @@ Exit codes:
 	addSection(root, "Governance", a.keygenCmd(), a.adoptCmd(), a.proposalCmd(), a.operatorCmd(), a.clientCmd())
 	addSection(root, "Authentication", a.authCmd(), a.userCmd(), a.roleCmd())
 	addSection(root, "Backup and migration", a.loadCmd(), a.dumpCmd(), a.importCmd(), a.snapshotCmd(), a.backupCmd(), a.verifyCmd(), a.restoreCmd(), a.recoverCmd())
-	addSection(root, "Diagnosis", a.consoleCmd(), a.doctorCmd(), a.debugCmd())
+	addSection(root, "Diagnosis", a.consoleCmd(), a.doctorCmd(), a.eventsCmd(), a.debugCmd())
 	addSection(root, "Testing", a.benchCmd(), a.checkCmd(), a.simCmd())
 	root.AddCommand(a.versionCmd())
 	a.addTableFlags(root)

@@ -5,6 +5,7 @@ package recoverytest
 import (
 	"errors"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -145,6 +146,10 @@ func TestVerifyAndRestoreOnOtherNodes(t *testing.T) {
 	c.requireCounter(x, inSecond, 1, 1)
 	if listed := c.exits(0, "", "keyspace ls --dir new"); strings.Contains(listed, deleted) {
 		t.Errorf("a deleted keyspace is back: %s", listed)
+	}
+	history := c.exits(0, "", "events --dir new --kind command,recovery,move --since 1h")
+	if !regexp.MustCompile(`(?s)Delete keyspace "deleted".*founded again.*Move keyspace.*Move 1 finished`).MatchString(history) {
+		t.Errorf("the history does not go on across the restore:\n%s", history)
 	}
 	for keyspace, revision := range lost {
 		c.requireGap(x, keyspace, revision)

@@ -8,10 +8,12 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// answerListing answers a control.ListKeyspaces, and anything else with nil. It writes
-// no row, and adds its cost to t.
+// answerListing answers a control.ListKeyspaces or ListEvents, and anything else with nil.
+// It writes no row, and adds its cost to t.
 func (c *controlled) answerListing(t *tracked, principal auth.PublicKey, raw []byte) []byte {
-	if _, tag := control.PeekOp(raw); tag != control.TagListKeyspaces {
+	if _, tag := control.PeekOp(raw); tag == control.TagListEvents {
+		return c.state.ListEvents(c.x.env(t), principal, raw)
+	} else if tag != control.TagListKeyspaces {
 		return nil
 	}
 	op, err := control.DecodeOp(c.x.epoch.Config.Group, raw)

@@ -18,7 +18,7 @@ type Op interface{ codec.Tagged }
 
 func ops() []Op {
 	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}, &BackedUp{}, &Enable{},
-		&GetPolicy{}}
+		&GetPolicy{}, &ListEvents{}}
 }
 
 type envelope struct {

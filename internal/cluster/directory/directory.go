@@ -35,6 +35,9 @@ type Directory struct {
 	changed map[string][]byte // by row key, until Commit
 
 	verifier auth.Verifier // of signatures inside commands
+
+	keepsHistory bool
+	notes        []Event // oldest first, until Commit
 }
 
 // Edit opens the directory in a store at an agreed time.
@@ -91,10 +94,11 @@ func (d *Directory) put(key string, v codec.Value) { d.changed[key] = codec.Enco
 
 // atomically undoes the changes of do if it fails.
 func (d *Directory) atomically(do func() error) error {
-	before := maps.Clone(d.changed)
+	before, noted := maps.Clone(d.changed), len(d.notes)
 	err := do()
 	if err != nil {
 		d.changed = before
+		d.notes = d.notes[:noted]
 	}
 	return err
 }
@@ -104,6 +108,7 @@ func (d *Directory) Commit() (stamp Stamp, rows []Row) {
 	if raw, ok := d.store.Get([]byte{spaceStamp}); ok {
 		codec.MustDecode(raw, &stamp)
 	}
+	d.recordHistory(stamp.Version == 0)
 	for _, key := range slices.Sorted(maps.Keys(d.changed)) {
 		old, row := storedRow(d.store, key), Row{key, stamp.Version + 1, d.changed[key]}
 		if bytes.Equal(old.Value, row.Value) {

@@ -10,5 +10,8 @@
 // in its own order (package group), and the directory records the outcome before
 // it asks for anything that depends on it. There is one directory per version [I13].
 //
+// Beside the directory, group 0 keeps a bounded history of [Event]s, which Commit derives
+// from the signed commands and the changed rows.
+//
 // Sources: docs/internals/protocol/directory.md.
 package directory

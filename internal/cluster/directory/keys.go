@@ -127,6 +127,7 @@ func (d *Directory) Change(c *placement.Change) error {
 		return errors.New("the key that signed the change was retired")
 	}
 	return d.atomically(func() error {
+		d.noteDirectChange(h, c.By)
 		for seat, next := range c.Next.Nodes {
 			old := g.Seats.Members.Nodes[seat]
 			if next == old {

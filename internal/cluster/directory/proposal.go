@@ -98,7 +98,7 @@ func (d *Directory) Submit(cluster wire.Digest, p *Proposal, now int64, v auth.V
 	}
 	d.editHead(func(h *Head) { h.LastCommand = p.Digest() })
 	d.verifier = v
-	return d.Run(p.Command)
+	return d.runSigned(p)
 }
 
 // Run executes a command that is already authorized.

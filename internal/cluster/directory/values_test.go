@@ -81,6 +81,8 @@ func (f *fixture) sampleValues() []codec.Value {
 	} {
 		values = append(values, f.propose(c))
 	}
+	values = append(values, &directory.EventPage{More: true, Expired: 1, Events: []directory.Event{
+		{ID: 2, Time: 3, Kind: directory.EventMove, Text: "a", Command: name, Refusal: "b", Signed: 3, Signers: f.founding.Operators}}})
 	return append(values, &directory.Manifest{{Ranges: directory.Everything(), Certificate: f.source.Certificate}})
 }
 

@@ -137,6 +137,9 @@ func (s *State) found(e *Env) {
 	var stale [][]byte
 	retired, upgrade, copyRate := directory.RetiredKeys(e.Control), s.edit(e).Upgrade(), s.edit(e).CopyRate()
 	e.Control.Scan([]byte{rowRetired}, nil, func(key, _ []byte) bool {
+		if s.Group == 0 && directory.InHistory(key) { // it outlives a restore
+			return true
+		}
 		if stale = append(stale, bytes.Clone(key)); key[0] == rowRetired {
 			retired = append(retired, auth.PublicKey(key[1:]))
 		}

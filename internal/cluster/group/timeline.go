@@ -55,7 +55,9 @@ func (s *State) running(e *Env) int64 { return max(s.Running(e.Time), e.Present+
 func (s *State) now(e *Env) int64 { return s.running(e) - s.timeline.skew }
 
 // edit opens the directory.
-func (s *State) edit(e *Env) *directory.Directory { return directory.Edit(e.Control, s.now(e)) }
+func (s *State) edit(e *Env) *directory.Directory {
+	return directory.Edit(e.Control, s.now(e)).WithHistory()
+}
 
 func (s *State) setRunning(e *Env, running int64) {
 	s.timeline.running = running

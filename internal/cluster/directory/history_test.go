@@ -1,0 +1,165 @@
+package directory_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// chronicle is a fixture that keeps a history.
+type chronicle struct {
+	*fixture
+	rows machine.Rows
+	seen uint64 // the last ID that shows has checked
+}
+
+func newChronicle(t *testing.T, version int) *chronicle {
+	c := &chronicle{fixture: newFixture(t), rows: struct{ machine.Rows }{storage.NewMemRows()}} // without Peek
+	c.founding.Policy, c.founding.Operators[0].Name = directory.FirstPolicy(version), "ash"
+	c.Directory = directory.Edit(c.rows, now).WithHistory()
+	c.Found(c.founding, c.founding.FirstEpoch(), nil)
+	c.Commit()
+	return c
+}
+
+// events returns the whole history of some kinds, oldest first.
+func (c *chronicle) events(kinds directory.EventKinds) (all []directory.Event, expired uint64) {
+	c.Commit()
+	for q := (directory.EventQuery{Kinds: kinds, Limit: directory.MaxEventsListed}); ; q.Before = all[len(all)-1].ID {
+		page := directory.ReadEvents(c.rows, q)
+		if all = append(all, page.Events...); !page.More {
+			slices.Reverse(all)
+			return all, page.Expired
+		}
+	}
+}
+
+// shows checks the events since its last call. Their wording is replicated state.
+func (c *chronicle) shows(want ...string) {
+	c.t.Helper()
+	var got []string
+	all, _ := c.events(0)
+	for _, e := range all[c.seen:] {
+		if c.seen++; e.ID != c.seen {
+			c.t.Errorf("event %d has the ID %d", c.seen, e.ID)
+		}
+		got = append(got, fmt.Sprint(e.Kind, ": ", e.Describe()))
+	}
+	if !slices.Equal(got, want) {
+		c.t.Errorf("the history has\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+func (c *chronicle) sign(x directory.Command) error {
+	return c.submit(c.propose(x, operatorA, operatorC))()
+}
+
+func TestHistoryFollowsTheDirectory(t *testing.T) {
+	c := newChronicle(t, protocol.V3)
+	c.shows("node: The cluster was founded on 6 nodes.")
+	add := &directory.AddNodes{Nodes: []directory.Identity{identity(6)}}
+	c.must(c.sign(add))
+	c.shows("command: "+add.String(), `node: Node 6 was added at "node-6:7400".`)
+	c.must(c.Run(&directory.ReplaceNode{ID: 6, With: identity(7)}))
+	c.shows(fmt.Sprintf("node: Node 6 got the new key %.16s.", key(7)), `node: Node 6 changed its address from "node-6:7400" to "node-7:7400".`)
+	c.must(c.Run(&directory.SetNodeState{Nodes: []int{6}, State: directory.Leaving}))
+	c.shows("node: Node 6 was removed.")
+
+	c.SetHealth(5, directory.Down)
+	c.shows("health: Node 5 stopped answering.")
+	c.Directory = directory.Edit(c.rows, now+c.Policy().Settings.EvictAfter).WithHistory()
+	c.SetHealth(5, directory.Evict)
+	c.shows("eviction: Node 5 was evicted, so other nodes take over its replicas.")
+	c.SetHealth(5, directory.Up)
+	c.shows("health: Node 5 answered again.", "eviction: Node 5 became active again after its eviction.")
+	c.SetDisk(5, directory.Disk{Level: directory.Tight})
+	c.shows("health: Node 5 reported that its disk is at least 80% full.")
+
+	c.plans(&directory.StartMove{Target: 1, Ranges: directory.Ranges{{Hi: directory.Space / 4}}})
+	c.shows("move: Move 1 started: 25.00% of the hash space from group 0 to group 1.")
+	c.reaches(0, 1, directory.Sealed)
+	c.shows()
+	c.reaches(1, 1, directory.Open)
+	c.shows("move: Move 1 finished: 25.00% of the hash space from group 0 to group 1.")
+	c.reaches(0, 1, directory.Clean)
+	c.reaches(1, 1, directory.Clean)
+	c.plans(&directory.CreateGroup{Nodes: []int{2, 3, 4, 5}})
+	c.shows("group: Group 2 was created on nodes [2 3 4 5].")
+	c.plans(&directory.SetMembers{Group: 2, Nodes: []int{0, 3, 4, 5}})
+	c.report(2, func(s *directory.Status) { s.Epoch, s.Step = 1, 1 })
+	c.shows("group: Group 2 changed from nodes [2 3 4 5] to nodes [0 3 4 5].")
+	c.plans(&directory.RetireGroup{Group: 2})
+	c.shows("group: Group 2 was retired.")
+
+	refound := c.condemnGroupOne()
+	c.shows("recovery: Group 1 was condemned, to be replaced by group 3.")
+	refound.Lossy = true
+	c.must(c.Run(refound))
+	c.shows("recovery: Group 3 replaced the lost group 1, on nodes [0 1 2 3]. Acknowledged writes may be missing.")
+}
+
+func TestHistoryNamesSignersAndRefusals(t *testing.T) {
+	c := newChronicle(t, protocol.V3)
+	signers := []directory.Operator{c.founding.Operators[0], c.founding.Operators[2]}
+	if c.submit(c.propose(&directory.Resize{Size: 5}, operatorA))() == nil || c.sign(&directory.Resize{Size: 7}) == nil {
+		t.Fatal("a bad proposal was accepted")
+	}
+	long := &directory.AddNodes{}
+	for id := range 200 {
+		long.Nodes = append(long.Nodes, identity(100+id))
+	}
+	c.must(c.sign(long))
+	c.must(c.sign(&directory.ChangeOperators{Remove: signers[:1], Threshold: 1}))
+	all, _ := c.events(1 << directory.EventCommand)
+	if len(all) != 3 || !strings.Contains(all[0].Refusal, "too few nodes") || !strings.Contains(all[1].Describe(), "too long to keep") || all[2].Refusal != "" {
+		t.Fatalf("%+v", all)
+	}
+	for _, e := range all {
+		if e.Signed != 2 || !slices.Equal(e.Signers, signers) || e.Time != now {
+			t.Errorf("%+v", e)
+		}
+	}
+}
+
+func TestAFloodExpiresOnlyItsOwnKind(t *testing.T) {
+	c, kept := newChronicle(t, protocol.V3), int(directory.EventHealth.Kept())
+	c.must(c.sign(&directory.Resize{Size: 5}))
+	before, _ := c.Commit()
+	for i := range 3*kept + 1 {
+		c.Note(directory.EventHealth, "%d %s", i, strings.Repeat("é", i))
+	}
+	all, expired := c.events(0)
+	if after, _ := c.Commit(); after != before {
+		t.Error("events have changed the directory")
+	}
+	if len(all) != 2+kept || all[1].Kind != directory.EventCommand || !strings.HasPrefix(all[2].Text, fmt.Sprint(2*kept+1, " é")) || expired != uint64(2*kept+1) {
+		t.Errorf("%d events and %d expired, beginning with %+v", len(all), expired, all[:3])
+	}
+	rows := 0
+	c.rows.Scan(nil, nil, func(key, _ []byte) bool {
+		if directory.InHistory(key) {
+			rows++
+		}
+		return true
+	})
+	if rows != 2*len(all)+1 {
+		t.Errorf("%d events take %d rows", len(all), rows)
+	}
+}
+
+func TestHistoryStartsWithTheUpgrade(t *testing.T) {
+	c := newChronicle(t, protocol.V2)
+	c.must(c.sign(&directory.Resize{Size: 5}))
+	c.shows()
+	upgrade := &directory.Upgrade{Upgrade: protocol.Upgrade{Version: protocol.V3}}
+	c.must(c.sign(upgrade))
+	c.shows("command: " + upgrade.String())
+	c.Activate()
+	c.shows("upgrade: Protocol version 3 came into force.")
+}

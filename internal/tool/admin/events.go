@@ -1,0 +1,30 @@
+package admin
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+)
+
+// ErrConfined is within the error of Events for a client that is confined to keyspaces.
+var ErrConfined = errors.New("a client key that is confined to keyspaces cannot read the cluster's history")
+
+// Events returns a page of the history of the cluster with directory s. It needs a quorum of group 0.
+func (c *Conn) Events(ctx context.Context, s *directory.Snapshot, q directory.EventQuery) (page directory.EventPage, _ error) {
+	if s.Protocol() < protocol.V3 && s.Upgrade == nil {
+		return page, client.Refuse("run `tagma upgrade`", "this cluster's protocol version keeps no history")
+	}
+	raw, err := c.plane.Read(ctx, control.EncodeOp(0, &control.ListEvents{EventQuery: q}))
+	if err == nil {
+		err = codec.Decode(raw, &page)
+	}
+	if err == nil && page.Denied {
+		err = client.Refuse("use the directory of an operator, or of a client without --keyspaces", "%w", ErrConfined)
+	}
+	return page, err
+}
