@@ -197,7 +197,7 @@ func (m *monitor) listen(o Options) error {
 		if err != nil {
 			return fmt.Errorf("cannot listen for metrics: %w; choose another HOST:PORT with --metrics", err)
 		}
-		m.stops = append(m.stops, monitorhttp.Serve(listener, m.publicRoutes(), o.Log))
+		m.stops = append(m.stops, monitorhttp.ServeTLS(listener, o.MetricsTLS, m.publicRoutes(), o.Log))
 	}
 	if o.Monitor != "" {
 		return m.serve(o.Monitor, o.Log)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -66,6 +67,8 @@ type Options struct {
 	// Metrics is an address for only /metrics, /livez and /readyz, without
 	// authentication. It may be reachable from other hosts; empty for none.
 	Metrics string
+	// MetricsTLS, if set, makes the listener at Metrics use TLS. It may require client certificates.
+	MetricsTLS *tls.Config
 }
 
 // Node is a running node. Start returns one; Run manages one.
@@ -240,7 +243,7 @@ func (n *Node) recover() error {
 		return err
 	}
 	o := multihost.Options{Driver: driver{n}, Log: d.wal, Signer: auth.NewSigner(f.Key), Verifier: n.verifier, Protocol: f.Genesis.Protocol,
-		Founding: f.Founding, Directory: f.Directory, Plan: plan, Room: n.disk.reserve.Left, Vitals: n.reportVitals, Links: n.reportLinks, Background: n.background, Fenced: n.exportFenced}
+		Founding: f.Founding, Directory: f.Directory, Plan: plan, Room: n.disk.reserve.Left, Vitals: n.reportVitals, Latency: n.reportLatency, Links: n.reportLinks, Background: n.background, Fenced: n.exportFenced}
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: records.Replay, Clean: datadir.Clean(d.wal, records), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(len(records) == 0), f.inFirstGroup()
 	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.Rules.Operators, log: n.o.Log, required: f.Requires}

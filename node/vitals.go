@@ -16,6 +16,7 @@ type vitals struct {
 	syncs         [15]time.Duration // a ring of the latest
 	syncCount     int
 	diskCheckedAt time.Time
+	latencies     latencies
 }
 
 func (v *vitals) synced(took time.Duration) {
@@ -32,6 +33,7 @@ func (v *vitals) medianSync() time.Duration {
 // answered records the latency of an ordered request.
 func (n *Node) answered(took time.Duration) {
 	n.monitor.answered(took)
+	n.vitals.latencies.add(time.Now(), took)
 	n.vitals.report.Requests++
 	n.vitals.report.RequestMicros += uint64(took.Microseconds())
 }

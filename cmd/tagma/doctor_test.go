@@ -46,6 +46,7 @@ func TestDiagnosis(t *testing.T) {
 	c.checkBundle("cluster.json", "node-0/log.txt", "node-1/metrics.txt", "node-2/goroutines.txt", "node-3/heap.pprof")
 	c.checkMountedDirectory()
 	c.checkOperatorKey()
+	c.checkMetricsTLS()
 
 	c.kill(3)
 	got := c.runWith(longTimeout, "", "doctor", "--max-revisions=0")

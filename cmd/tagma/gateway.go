@@ -18,6 +18,7 @@ func (a *app) gatewayCmd() *cobra.Command {
 	o := frontend.Options{Listen: frontend.DefaultListen}
 	var logs logFlags
 	var compaction autoCompaction
+	var metricsTLS tlsFlags
 	cmd := &cobra.Command{
 		Use:   "gateway",
 		Short: "Serve etcd's v3 API for one or more keyspaces",
@@ -43,8 +44,11 @@ needs --user with a user who has the root role.`,
   tagma gateway --auto-compaction-retention 24h
   tagma gateway --auto-compaction-mode revision --auto-compaction-retention 10000`,
 		Args: args(0, 0, "no arguments"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := compaction.resolve(); err != nil {
+				return err
+			}
+			if o.MetricsTLS, err = metricsTLS.config(); err != nil {
 				return err
 			}
 			o.Keyspace = a.keyspace
@@ -59,7 +63,8 @@ needs --user with a user who has the root role.`,
 	addConfigFlag(cmd)
 	f := cmd.Flags()
 	logs.bind(f)
-	f.Var(&listFlag{text: &o.Metrics}, "metrics", "`addresses` for metrics and health checks only, as for --listen but without TLS or authentication; may be remote")
+	f.Var(&listFlag{text: &o.Metrics}, "metrics", "`addresses` for metrics and health checks only, written as for --listen; may be remote")
+	metricsTLS.bind(f, "metrics-", "--metrics")
 	f.Var(&listFlag{text: &o.Listen}, "listen", "`addresses` to listen on: HOST:PORT, or http, https, unix or unixs URLs; separate by commas or repeat; port 0 picks a free port")
 	f.StringArrayVar(&o.Serve, "serve", nil, "`KEYSPACE=ADDRESSES` to serve, with addresses as for --listen; may be repeated")
 	f.DurationVar(&o.Gateway.ProgressInterval, "watch-progress-notify-interval", 10*time.Second, "`interval` of progress notifications for idle watchers; etcd's default is 10m")

@@ -29,6 +29,7 @@ type startFlags struct {
 	addresses         []string
 	logs              logFlags
 	identity          mountedIdentity
+	metricsTLS        tlsFlags
 }
 
 func (a *app) startCmd() *cobra.Command {
@@ -63,7 +64,8 @@ machine: start that one with its own program.`,
 	s.logs.bind(cmd.Flags())
 	s.identity.bind(cmd.Flags())
 	cmd.Flags().StringVar(&s.options.Dir, "data-dir", "", "the node's `directory`, if NODE-DIR is omitted")
-	cmd.Flags().StringVar(&s.options.Metrics, "metrics", "", "`HOST:PORT` for metrics and health checks only, without authentication; may be remote")
+	cmd.Flags().StringVar(&s.options.Metrics, "metrics", "", "`HOST:PORT` for metrics and health checks only; may be remote")
+	s.metricsTLS.bind(cmd.Flags(), "metrics-", "--metrics")
 	cmd.Flags().StringVar(&s.byzantine, "byzantine", "", "misbehave: "+behaviourList())
 	cmd.Flags().StringArrayVar(&s.addresses, "address", nil, "override a node's registered address with `ID=HOST:PORT`; for this node, listen there; may be repeated")
 	cmd.Flags().StringVar(&s.options.Listen, "listen", "", "`HOST:PORT` to bind, such as :7400 for all interfaces (default: the node's address)")
@@ -84,6 +86,9 @@ func (a *app) startNode(ctx context.Context, s startFlags) error {
 	o := s.options
 	o.Dir, o.Log, o.Idle = filepath.Clean(o.Dir), log, debug.FreeOSMemory
 	if o.Addresses, err = parseAddresses(s.addresses); err != nil {
+		return err
+	}
+	if o.MetricsTLS, err = s.metricsTLS.config(); err != nil {
 		return err
 	}
 	if err := s.identity.install(o.Dir, log); err != nil || s.identity.installOnly {

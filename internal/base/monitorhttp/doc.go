@@ -1,4 +1,4 @@
-// Package monitorhttp runs the unauthenticated HTTP servers for metrics and health
-// checks. It bounds connections, header sizes and waiting times, so that their
+// Package monitorhttp runs the HTTP servers for metrics, health checks and the console,
+// with or without TLS. It bounds connections, header sizes and waiting times, so that their
 // clients cannot exhaust the file descriptors or memory of a node or gateway.
 package monitorhttp

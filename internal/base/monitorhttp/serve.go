@@ -1,6 +1,7 @@
 package monitorhttp
 
 import (
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
@@ -15,12 +16,21 @@ const maxConnections = 256
 // Serve serves handler in the background. stop closes the listener and all
 // connections; the address is free when it returns.
 func Serve(l net.Listener, handler http.Handler, log *slog.Logger) (stop func()) {
+	return ServeTLS(l, nil, handler, log)
+}
+
+// ServeTLS is Serve over TLS, unless conf is nil.
+func ServeTLS(l net.Listener, conf *tls.Config, handler http.Handler, log *slog.Logger) (stop func()) {
+	l = netutil.LimitListener(l, maxConnections)
+	if conf != nil {
+		l = tls.NewListener(l, conf)
+	}
 	server := &http.Server{Handler: handler, MaxHeaderBytes: 16 << 10, ReadTimeout: 5 * time.Second, WriteTimeout: time.Minute,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn)}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if err := server.Serve(netutil.LimitListener(l, maxConnections)); !errors.Is(err, http.ErrServerClosed) {
+		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			log.Error("monitoring stopped", "address", l.Addr().String(), "error", err)
 		}
 	}()

@@ -29,6 +29,7 @@ func sampleMessages() []Message {
 		&Vitals{Build: "v1", DiskFull: true, ClockMillis: 1, SyncMicros: 2, Groups: []GroupLoad{{3, 4, 5}}},
 		&Links{UptimeMillis: 1, CPUDelayMillis: 2, Peers: []PeerTraffic{{Peer: Clients, Out: Flow{1, 2, 3}, In: Flow{4, 5, 6}, RetransmittedBytes: 7, DroppedFrames: 8, QueuedBytes: 9}}},
 		&Report{directory.LoadReport{Number: 1, Total: directory.Usage{Bytes: 2, Load: 3}, Pieces: []directory.Piece{{Range: directory.Range{Hi: 2}, Keyspaces: 1}}}},
+		&Latency{P50Micros: 1, P90Micros: 2, P99Micros: 3},
 		&Recorded{Number: 1},
 		&Disk{Disk: directory.Disk{Level: directory.Full, Bytes: 2}},
 		&Sizes{Groups: []GroupSize{{1, directory.Usage{Bytes: 2, Load: 3}}}},
@@ -42,6 +43,7 @@ func sampleOps() []Op {
 	return []Op{&Version{}, &Renew{directory.Renewal{New: directory.Signature{Bytes: []byte{1}}}},
 		&Submit{Proposal: directory.Proposal{Expires: 5, Command: &directory.Resize{Size: 7}}},
 		&Submit{Proposal: directory.Proposal{Command: &directory.PutClient{}}, Quiet: true}, &GetPolicy{},
+		&ListEvents{directory.EventQuery{Kinds: 5, Before: 6, Limit: 7}},
 		&Witness{Epoch: 2, Statements: []Statement{NewStatement(TopicPlan, 1, 2, []byte("plan"))}}}
 }
 

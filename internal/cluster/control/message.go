@@ -15,7 +15,7 @@ type Message interface{ codec.Tagged }
 
 func messages() []Message {
 	return []Message{&Hello{}, &GetDirectory{}, &DirectoryPage{}, &GetRoute{}, &Route{}, &Refusal{}, &GetCheckpoint{}, &Checkpoint{},
-		&GetVitals{}, &Vitals{}, &GetLinks{}, &Links{},
+		&GetVitals{}, &Vitals{}, &GetLinks{}, &Links{}, &GetLatency{}, &Latency{},
 		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}, &Support{},
 		&Report{}, &Recorded{}, &Disk{}, &GetSizes{}, &Sizes{}}
 }

@@ -24,6 +24,7 @@ type Options struct {
 	Listen, Metrics   string          // comma-separated addresses; Metrics may be empty, and Listen with Serve
 	Serve             []string        // further keyspaces, each as KEYSPACE=ADDRESSES
 	Cert, Key, CACert string          // files
+	MetricsTLS        *tls.Config     // for all of Metrics; nil for none
 	Advertise         []string        // client URLs, this gateway's first; KEYSPACE=URL for those of Serve
 	MaxMemory         string          // a size such as 1GiB; empty for the default
 	Gateway           gateway.Options // Open sets its client, TLS and URLs
@@ -125,20 +126,12 @@ func (o *Options) secure() (conf *tls.Config, name string, err error) {
 		return nil, "", advice.Usage("give --cert and --cert-key, with --cacert to require client certificates, or none of them and listen on 127.0.0.1: one gateway per host",
 			"%s %s: others could use this gateway's key, and it could lie to them", flag, list)
 	}
-	pair, err := files.ReadKeyPair(o.Cert, o.Key)
-	if err != nil {
+	if conf, err = files.ServerTLS(o.Cert, o.Key, o.CACert); err != nil {
 		return nil, "", err
 	}
-	conf = &tls.Config{
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			pair, err := files.ReadKeyPair(o.Cert, o.Key)
-			return &pair, err
-		}}
-	if o.CACert != "" {
-		conf.ClientAuth = tls.RequireAndVerifyClientCert
-		if conf.ClientCAs, err = files.ReadAuthority(o.CACert); err != nil {
-			return nil, "", err
-		}
+	pair, err := conf.GetCertificate(nil)
+	if err != nil {
+		return nil, "", err
 	}
 	switch leaf := pair.Leaf; {
 	case len(leaf.DNSNames) > 0 && !strings.HasPrefix(leaf.DNSNames[0], "*"):
@@ -159,8 +152,8 @@ func (o *Options) listenForMetrics() (listeners, error) {
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(all, func(e endpoint) bool { return e.scheme != "" && e.secure(false) }) {
-		return nil, advice.Usage("use http:// or unix://", "--metrics %s: the metrics listener has no TLS", o.Metrics)
+	if slices.ContainsFunc(all, func(e endpoint) bool { return e.scheme != "" && e.secure(false) != (o.MetricsTLS != nil) }) {
+		return nil, advice.Usage("use https:// or unixs:// with --metrics-cert, and http:// or unix:// without it", "--metrics %s: the scheme does not match the TLS flags", o.Metrics)
 	}
 	return listenAll("--metrics", all, false)
 }

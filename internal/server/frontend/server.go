@@ -3,6 +3,7 @@ package frontend
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -22,6 +23,8 @@ type Server struct {
 	sites    []site
 	gateways gateway.Set // in the order of sites
 	monitors listeners
+
+	metricsTLS *tls.Config
 }
 
 // Open checks the options and binds their addresses. The caller then calls Run or Start.
@@ -30,7 +33,7 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{client: c}
+	s := &Server{client: c, metricsTLS: o.MetricsTLS}
 	if s.sites, err = o.sites(); err != nil {
 		return nil, err
 	}
@@ -116,7 +119,7 @@ func (s *Server) Keyspaces(yield func(name, addresses string) bool) {
 // time drain to finish.
 func (s *Server) Run(ctx context.Context, log *slog.Logger, drain time.Duration) error {
 	for _, monitor := range s.monitors {
-		defer monitorhttp.Serve(monitor, s.gateways.Monitor(), log)()
+		defer monitorhttp.ServeTLS(monitor, s.metricsTLS, s.gateways.Monitor(), log)()
 	}
 	defer context.AfterFunc(ctx, func() {
 		draining, cancel := context.WithTimeout(context.Background(), drain)

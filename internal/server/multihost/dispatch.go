@@ -170,6 +170,10 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 		if n.o.Vitals != nil {
 			return n.o.Vitals()
 		}
+	case *control.GetLatency:
+		if n.o.Latency != nil {
+			return n.o.Latency()
+		}
 	case *control.GetSizes:
 		return n.sizes()
 	case *control.GetLinks:

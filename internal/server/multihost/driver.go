@@ -56,6 +56,8 @@ type Options struct {
 	Room func() (bytes int64, known bool)
 	// Vitals answers control.GetVitals. It may be nil.
 	Vitals func() *control.Vitals
+	// Latency answers control.GetLatency. It may be nil.
+	Latency func() *control.Latency
 	// Links answers control.GetLinks. It may be nil.
 	Links func() *control.Links
 	// Background runs work on another goroutine, then done in a round. Nil runs both at once.
