@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/frontend"
+	"github.com/tagma-db/tagma/internal/tool/console"
 	"github.com/tagma-db/tagma/internal/tool/demo"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/quorum"
@@ -62,7 +63,7 @@ buttons of its web console.`,
 			if o.Liars, err = parseByzantine(byzantine, count, n); err != nil {
 				return err
 			}
-			if o.Console, err = listenConsole(cmd, "console"); err != nil {
+			if o.Console, err = listenConsole(cmd, "console", console.Options{}); err != nil {
 				return err
 			}
 			defer o.Console.Close()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -24,12 +25,16 @@ type view struct {
 	warning string
 }
 
-// shared answers from a cache, which it refreshes by a query on the newest directory.
-func shared[T any](c *connection, cache *cached[T], query func(v view, previous T) T) (none T, _ error) {
-	v, err := c.lastView.get(reuseTime, func(view) (view, error) {
+func (c *connection) view() (view, error) {
+	return c.lastView.get(reuseTime, func(view) (view, error) {
 		s, warning, err := c.admin.View(c.ctx)
 		return view{s, warning}, err
 	})
+}
+
+// shared answers from a cache, which it refreshes by a query on the newest directory.
+func shared[T any](c *connection, cache *cached[T], query func(v view, previous T) T) (none T, _ error) {
+	v, err := c.view()
 	if err != nil {
 		return none, err
 	}
@@ -38,16 +43,21 @@ func shared[T any](c *connection, cache *cached[T], query func(v view, previous 
 
 // activity is the part of the cluster's state that needs no survey.
 type activity struct {
-	Name     string `json:"name"`
-	Cluster  string `json:"cluster"`
-	Demo     bool   `json:"demo"`
-	Keyspace string `json:"keyspace"`
-	User     string `json:"user"`
+	Name    string `json:"name"`
+	Cluster string `json:"cluster"`
+	Demo    bool   `json:"demo"`
+
+	Protocol  int             `json:"protocol"`
+	Upgrade   int             `json:"upgrade"`  // the version that is about to come into force, or 0
+	Blockers  []int           `json:"blockers"` // nodes that it waits for
+	Operators []health.Signer `json:"operators"`
+	Threshold int             `json:"threshold"`
 
 	Time         int64               `json:"time"` // Unix milliseconds
 	Warning      string              `json:"warning"`
 	Nodes        []health.Node       `json:"nodes"`
 	Vitals       health.VitalsByNode `json:"vitals"`
+	Latencies    health.Latencies    `json:"latencies"`
 	Groups       []groupActivity     `json:"groups"`
 	Measured     bool                `json:"measured"` // the groups have a load
 	MovesStarted uint64              `json:"moves_started"`
@@ -58,6 +68,7 @@ type activity struct {
 type groupActivity struct {
 	health.Placement
 	health.Load
+	control.Latency
 	Ranges directory.Ranges `json:"ranges"`
 }
 
@@ -65,14 +76,19 @@ func (c *connection) activity(*http.Request) (activity, error) {
 	return shared(c, &c.lastActivity, func(v view, previous activity) activity {
 		o, genesis := c.options, c.admin.Genesis()
 		timeout := min(o.Client.Timeout, 2*time.Second)
-		a := activity{Name: genesis.Name, Cluster: genesis.ID().String(), Demo: o.Demo != nil, Keyspace: o.Client.Keyspace, User: o.User,
+		a := activity{Name: genesis.Name, Cluster: genesis.ID().String(), Demo: o.Demo != nil,
+			Protocol: v.Protocol(), Operators: health.Signers(v.Head.Operators), Threshold: v.Head.Threshold,
 			Time: time.Now().UnixMilli(), Warning: v.warning, MovesStarted: v.Head.Moves}
 		sizes := health.AskSizes(c.ctx, c.admin, v.Snapshot, timeout)
 		a.Nodes, a.Planner = sizes.Nodes(v.Snapshot), planner.Verdict(v.Snapshot, a.Time)
 		a.Vitals, a.Moves = health.AskVitals(c.ctx, c.admin, v.Snapshot, timeout), health.Moves(c.ctx, c.admin, v.Snapshot, timeout)
+		a.Latencies = health.AskLatencies(c.ctx, c.admin, v.Snapshot, a.Vitals, timeout)
+		if v.Upgrading() {
+			a.Upgrade, a.Blockers = v.Upgrade.Version, v.UpgradeBlockers()
+		}
 		a.Measured = len(previous.Vitals) > 0 && len(a.Vitals) > 0
 		for _, g := range c.admin.WithPolicies(c.ctx, v.Snapshot).LiveGroups() {
-			a.Groups = append(a.Groups, groupActivity{sizes.PlacementOf(v.Snapshot, g), health.LoadOf(g, previous.Vitals, a.Vitals), g.Ranges})
+			a.Groups = append(a.Groups, groupActivity{sizes.PlacementOf(v.Snapshot, g), health.LoadOf(g, previous.Vitals, a.Vitals), a.Latencies.Of(g), g.Ranges})
 		}
 		return a
 	})

@@ -80,6 +80,16 @@ func (d *dialer) release() {
 	d.expiry.Reset(d.idleTime)
 }
 
+// with calls use with the connection.
+func (d *dialer) with(use func(*connection) error) error {
+	c, err := d.acquire()
+	if err != nil {
+		return err
+	}
+	defer d.release()
+	return use(c)
+}
+
 // disconnect closes the connection if it is unused or the dialer is closed.
 func (d *dialer) disconnect() {
 	d.mu.Lock()

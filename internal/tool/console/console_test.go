@@ -1,6 +1,7 @@
 package console
 
 import (
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ func check(t *testing.T, err error) {
 
 func send(d *dialer, r *http.Request) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
-	routes(d).ServeHTTP(w, r)
+	new(origin).guard(routes(d, newGate(d))).ServeHTTP(w, r)
 	return w
 }
 
@@ -63,8 +64,10 @@ func TestOnlyItsOwnOriginIsServed(t *testing.T) {
 		}
 	}
 	for _, address := range []string{"", ":0", "0.0.0.0:0", "[::]:0", "7380"} {
-		if _, err := Listen(address); !errors.Is(err, ErrAddress) {
-			t.Errorf("listening on %q: %v", address, err)
+		for _, o := range []Options{{}, {Login: true}, {TLS: &tls.Config{}}} {
+			if _, err := o.Listen(address); !errors.Is(err, ErrAddress) {
+				t.Errorf("listening on %q with %+v: %v", address, o, err)
+			}
 		}
 	}
 }

@@ -3,8 +3,11 @@
 //
 // The console is an ordinary verifying client with one client key. It connects when a
 // browser asks for something and disconnects when idle, and it has no background work.
-// It has no login, so it serves only loopback and only pages of its own origin. It
-// changes nothing unless [Options.Demo] is set.
+// It changes nothing unless [Options.Demo] is set, and it serves only pages of its own origin.
+//
+// It listens beyond loopback only with TLS and [Options.Login]. Every JSON route then needs a
+// session, and the static files say nothing about the cluster. The replicas check passwords
+// and permissions; the console stores neither.
 //
 // Keys, values and messages of nodes are untrusted. The scripts create only text nodes
 // from them, and the content security policy forbids parsing any string as HTML.

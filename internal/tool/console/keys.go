@@ -2,9 +2,11 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"net/http"
 	"strconv"
 	"time"
@@ -51,11 +53,11 @@ func show(b []byte) shown {
 	return s
 }
 
-var errNoData = errors.New("the keys of operators and nodes cannot read data; to browse keys, start the console with a client directory")
+const errNoData = forbidden("the keys of operators and nodes cannot read data; to browse keys, start the console with a client directory")
 
 // reader returns the client of a request's keyspace, and its parameter "key".
 func (c *connection) reader(r *http.Request) (*client.Client, []byte, error) {
-	name := r.FormValue("keyspace")
+	name, v := r.FormValue("keyspace"), viewerOf(r, c.options)
 	key, err := keyID.DecodeString(r.FormValue("key"))
 	switch {
 	case c.client == nil:
@@ -64,20 +66,27 @@ func (c *connection) reader(r *http.Request) (*client.Client, []byte, error) {
 		return nil, nil, badRequest("the key in this URL is damaged; choose it from the list again")
 	case len(name) > pbft.MaxKeyspace || name == string(pbft.ClusterKeyspace):
 		return nil, nil, badRequest("that is not a valid keyspace name")
-	case !c.keyValue.Load():
-		a, err := c.activity(r)
-		if err != nil {
-			return nil, nil, err
-		}
-		if len(a.Vitals) == 0 {
-			return nil, nil, errors.New("no node answers, or all run a release without console support; see `tagma doctor`")
-		}
-		if a.Vitals.CustomMachine() {
-			return nil, nil, badRequest("this cluster runs a custom state machine, which has no keys to browse")
-		}
-		c.keyValue.Store(true)
+	case v.Login && name != "" && name != v.Keyspace: // elsewhere the same name is another user
+		return nil, nil, forbidden(fmt.Sprintf("users belong to a keyspace, so this login opens only %q", v.Keyspace))
 	}
-	return c.client.Keyspace(name).As(c.options.User), key, nil
+	return c.client.Keyspace(cmp.Or(name, v.Keyspace)).AsLogin(v.User, v.salt), key, c.requireKeyValue()
+}
+
+// requireKeyValue must succeed before an operation of the store is sent.
+func (c *connection) requireKeyValue() error {
+	if c.keyValue.Load() {
+		return nil
+	}
+	switch a, err := c.activity(nil); {
+	case err != nil:
+		return err
+	case len(a.Vitals) == 0:
+		return errors.New("no node answers, or all run a release without console support; see `tagma doctor`")
+	case a.Vitals.CustomMachine():
+		return badRequest("this cluster runs a custom state machine, which has no keys or users")
+	}
+	c.keyValue.Store(true)
+	return nil
 }
 
 type keyPage struct {

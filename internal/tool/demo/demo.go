@@ -134,7 +134,7 @@ func (d *Demo) Run(ctx context.Context, o Options) error {
 }
 
 func (d *Demo) startAll(exits chan<- *child) (*File, error) {
-	file := &File{Format: 1, Cluster: founding.ClusterID(d.genesis), Client: filepath.Join(d.dir, "client"), Nodes: d.members(), Console: console.URL(d.options.Console)}
+	file := &File{Format: 1, Cluster: founding.ClusterID(d.genesis), Client: filepath.Join(d.dir, "client"), Nodes: d.members(), Console: console.Options{}.URL(d.options.Console)}
 	var members []string
 	for _, member := range file.Nodes {
 		members = append(members, member.Address)

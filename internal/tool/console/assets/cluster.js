@@ -1,46 +1,22 @@
-// The views of nodes, groups, moves and evidence.
-import { nodeButtons } from "./demo.js";
+// The overview, and the views of groups, moves and evidence.
 import { h } from "./dom.js";
-import { hashSpace, ownership, query, route, severity, state, unavailable } from "./state.js";
+import { nodeMap } from "./nodes.js";
+import { hashSpace, ownership, query, state, unavailable } from "./state.js";
 import {
-  badge, bytes, card, chart, count, empty, groupColour, groupName, heading, link, loaded, maxRows, meter, number, omitted, percent, prose, sentence, table, tone,
+  badge, bytes, card, chart, count, empty, groupColour, groupName, heading, link, loaded, maxRows, meter, millis, number, omitted, percent, prose, sentence, table, tone,
 } from "./widgets.js";
 
 export function overview() {
-  const by = route().by === "organisation" ? "organisation" : "zone";
-  const { nodes } = state.activity;
-  const rank = (n) => severity(state.verdicts.get(n.id));
-  const shown = nodes.toSorted((a, b) => rank(b) - rank(a)).slice(0, maxRows).sort((a, b) => a.id - b.id);
-  const domains = [...Map.groupBy(shown, (n) => n[by])];
-  const choice = (name) => h("a", { href: link("overview", { by: name }), "aria-current": name === by }, `By ${name}`);
+  const last = state.samples.at(-1);
+  const percentiles = last?.latency ? `ms p99 · p90 ${number(last.p90)} · p50 ${number(last.p50)}` : "ms p99";
   return [
     h("div.charts", chart("Writes", "per second", state.samples, "writes"), chart("Reads", "per second", state.samples, "reads"),
-      chart("Write latency", "ms, mean", state.samples, "latency")),
-    heading("Nodes", "", nodes.some((n) => n.zone || n.organisation) && h("div.switch", choice("zone"), choice("organisation"))),
-    h("div.domains", domains.map(([name, members]) =>
-      h("section", (name || domains.length > 1) && h("h3", name || `No ${by}`, h("span.muted", ` · ${count(members.length, "node")}`)),
-        h("div.nodes", members.map((n) => nodeCard(n, by === "zone" ? n.organisation : n.zone)))))),
-    omitted(nodes.length, "tagma node ls"),
-    card("Events", "since this page was opened", state.events.length
+      chart(state.activity.groups.length > 1 ? "Worst write latency" : "Write latency", percentiles, state.samples, "latency")),
+    nodeMap(),
+    card("Seen by this page", ["the cluster's own history is under ", h("a", { href: "#events" }, "Events")], state.events.length
       ? h("ul.events", state.events.map((e) => h(`li.${tone(e.verdict)}`, h("time", e.time), h("i"), e.text)))
       : h("p.muted", "Faults, changes of primary and moves will appear here.")),
   ];
-}
-
-function nodeCard(n, label) {
-  const vitals = state.activity.vitals[n.id];
-  const { verdict, reason } = state.verdicts.get(n.id) ?? { verdict: n.groups.length ? "checking" : vitals ? "spare" : "down" };
-  const leads = state.health?.groups.filter((g) => g.primary === n.id && !unavailable(g)).length;
-  const fact = (name, value) => [h("dt", name), h("dd", value || "–")];
-  return h(`article.card.node.${tone(verdict)}`, { id: `node${n.id}` },
-    h("div.heading", h("h4", `Node ${n.id}`), n.state !== "active" && badge("plain", n.drained ? "drained" : n.state), badge(tone(verdict), verdict === "unknown" ? "waiting" : verdict)),
-    h("p.muted", n.address, label && ` · ${label}`),
-    h("dl", n.eviction && fact("Eviction", n.eviction.blocked ? `none: ${n.eviction.blocked}` : new Date(n.eviction.at).toLocaleString()), fact("Groups", `${n.groups.length}${leads ? `, primary of ${leads}` : ""}`), fact("Stores", `${percent(n.share)} of hash space`),
-      fact("Data", n.bytes >= 0 && `${bytes(n.bytes)}, ${number(n.load)} ops/s`), n.capacity > 1 && fact("Capacity", n.capacity),
-      fact("Disk free", vitals?.disk_bytes && bytes(vitals.disk_free_bytes)), fact("WAL sync", vitals?.sync_us && `${number(vitals.sync_us / 1000)} ms`)),
-    h("p.reason", verdict !== "lying" ? reason && sentence(reason)
-      : [vitals ? "It sent false messages. " : "It sent false messages, and no longer answers. ", h("a", { href: "#evidence", title: reason }, "Evidence")]),
-    nodeButtons(n.id, verdict));
 }
 
 export function groups() {
@@ -48,8 +24,8 @@ export function groups() {
   const margin = (g) => (!g ? 0 : unavailable(g) ? -1 : g.can_lose);
   const all = state.activity.groups.toSorted((a, b) => margin(surveyed.get(a.group)) - margin(surveyed.get(b.group)));
   const worst = surveyed.get(all[0].group);
-  return card("Replica groups", "weakest first · ★ marks the primary",
-    table(["Group", "State", "Tolerates", "Nodes", "Hash space", "Data", "Writes/s", "Reads/s", "View", "Under way"], all.slice(0, maxRows).map((g) => groupRow(g, surveyed.get(g.group)))),
+  return card("Replica groups", "weakest first · ★ marks the primary · the latency is the p99 of writes",
+    table(["Group", "State", "Tolerates", "Nodes", "Hash space", "Data", "Writes/s", "Reads/s", "Latency", "View", "Under way"], all.slice(0, maxRows).map((g) => groupRow(g, surveyed.get(g.group)))),
     omitted(all.length, "tagma group ls"),
     worst?.advice && h("p.advice", h("b", `Group ${worst.group}: `), prose(worst.advice), "."));
 }
@@ -59,7 +35,8 @@ function groupRow(g, survey) {
   const [kind, text] = !survey ? ["plain", "checking"] : !working ? ["bad", "no quorum"] : survey.healthy ? ["good", "healthy"] : ["warn", "degraded"];
   const seat = (r) => h(`span.seat.${tone(r.verdict)}`, { title: r.reason }, working && r.role === "primary" && "★ ", r.id, ["bad", "warn"].includes(tone(r.verdict)) && ` ${r.verdict}`);
   return [groupName(g.group), badge(kind, text), !working ? "–" : survey.can_lose ? count(survey.can_lose, "more fault") : "no more faults",
-    (survey?.replicas ?? g.nodes.map((id) => ({ id }))).map(seat), percent(g.share), g.bytes >= 0 ? bytes(g.bytes) : "–", number(g.writes), number(g.reads), survey?.view ?? "–", g.changes.join("; ") || "–"];
+    (survey?.replicas ?? g.nodes.map((id) => ({ id }))).map(seat), percent(g.share), g.bytes >= 0 ? bytes(g.bytes) : "–", number(g.writes), number(g.reads),
+    h("span.figure", { title: `p50 ${millis(g.p50_us)}, p90 ${millis(g.p90_us)}, mean of the last second ${millis(g.latency_us)}` }, millis(g.p99_us)), survey?.view ?? "–", g.changes.join("; ") || "–"];
 }
 
 export function moves() {

@@ -7,30 +7,32 @@ let receipt = {}; // the last that was asked for
 
 export function keys() {
   const { prefix = "", from = "", key, revision = "" } = route();
-  const keyspace = route().keyspace || state.activity.keyspace;
+  const keyspace = route().keyspace || state.viewer.keyspace;
+  const { login } = state.viewer;
   const here = (changes) => link("keys", { keyspace, prefix, from, ...changes });
   const onsubmit = (event) => {
     event.preventDefault();
     location.hash = link("keys", new FormData(event.target));
   };
-  const largest = query("keyspaces")?.value?.list ?? [];
+  const largest = (!login && query("keyspaces")?.value?.list) || [];
+  const listed = query("keys", { keyspace, prefix, key: from });
   return [
     h("form.card", { onsubmit },
-      h("label", "Keyspace", h("input", { name: "keyspace", value: keyspace, list: "keyspaces", autocomplete: "off" })),
+      h("label", "Keyspace", h("input", { name: "keyspace", value: keyspace, list: "keyspaces", readonly: login, autocomplete: "off" })),
       h("label.wide", "Key prefix", h("input", { name: "prefix", value: prefix, placeholder: "all keys", autocomplete: "off" })),
       h("button.primary", "Browse"),
       h("datalist", { id: "keyspaces" }, largest.map((k) => k.name).sort().map((value) => h("option", { value }))),
       h("p.shortcuts", largest.slice(0, 12).map((k) => k.name).sort().map((name) => h("a", { href: link("keys", { keyspace: name }) }, name)))),
     h("div.halves",
-      h("section.card", { id: "key-list" }, loaded(query("keys", { keyspace, prefix, key: from }), (page) => [
+      h("section.card", { id: "key-list" }, loaded(listed, (page) => [
         heading("Keys", `at revision ${page.revision}, confirmed by a quorum`),
         page.keys.length
           ? table(["Key", "Revision"], page.keys.map((k) => [h("a.key", { href: here({ key: k.id }), "aria-current": k.id === key }, k.key.text), k.revision]))
           : empty(page.next ? "No keys on this page" : "No keys", prefix ? "Try a shorter prefix." : ["Write one with ", h("code", "tagma put"), ", or choose another keyspace."]),
         h("p.shortcuts", from && h("a", { href: here({ from: "" }) }, "First page"), page.next && h("a", { href: here({ from: page.next }) }, "Next page")),
-      ])),
+      ]), listed?.status === 403 && state.viewer.user && h("p.muted", "If you may read only some keys, enter their prefix.")),
       h("section.card", { id: "key-history" }, !key ? empty("Select a key", "Its value and its earlier versions appear here.") : [
-        heading("History", "newest first", h("button", { id: "receipt", onclick: () => fetchReceipt(keyspace, key) }, "Get a receipt")),
+        heading("History", "newest first", !login && h("button", { id: "receipt", onclick: () => fetchReceipt(keyspace, key) }, "Get a receipt")),
         receipt.keyspace === keyspace && receipt.key === key && loaded(receipt.result, receiptBlock),
         loaded(query("history", { keyspace, key, revision }), (history) => [
           h("p.key", h("b", history.key.text)),

@@ -3,10 +3,13 @@ import { evidence, groups, moves, overview } from "./cluster.js";
 import { clusterButtons, toast } from "./demo.js";
 import { h, patch } from "./dom.js";
 import { keys } from "./keys.js";
+import { loginForm, logoutButton } from "./login.js";
+import { nodes } from "./nodes.js";
+import { cluster, events } from "./records.js";
 import { route, startPolling, state, unavailable } from "./state.js";
 import { count, prose, sentence } from "./widgets.js";
 
-const views = { overview, groups, moves, evidence, keys };
+const clusterViews = { overview, nodes, groups, moves, events, cluster, evidence, keys };
 
 const nodesThatAre = (verdict) => [...state.verdicts.values()].filter((r) => r.verdict === verdict).map((r) => r.id).sort((a, b) => a - b);
 
@@ -40,17 +43,25 @@ function summary() {
 
 function render() {
   const fill = (id, ...children) => patch(document.getElementById(id), children);
-  const current = Object.hasOwn(views, route().view) ? route().view : "overview";
-  const a = state.activity;
+  if (state.needsLogin) {
+    document.title = "Log in · Tagma";
+    fill("banner");
+    return fill("view", loginForm());
+  }
+  const { viewer, activity: a } = state;
+  const keysOnly = viewer && !viewer.cluster;
+  const views = !viewer ? {} : keysOnly ? { keys } : clusterViews;
+  const current = Object.hasOwn(views, route().view) ? route().view : Object.keys(views)[0];
   const counts = { evidence: nodesThatAre("lying").length, moves: a?.moves.length };
   const [tone, title, text] = summary();
-  document.title = `${title} · Tagma`;
+  const banner = !keysOnly || state.failure;
+  document.title = `${banner ? title : "Keys"} · Tagma`;
   document.body.classList.toggle("outdated", !!state.failure);
   fill("nav", Object.keys(views).map((name) =>
     h("a", { href: `#${name}`, "aria-current": name === current && "page" }, sentence(name), counts[name] > 0 && h("b", counts[name]))));
-  fill("identity", a && [h("b", a.name), h("code", a.cluster), !a.demo && h("span", "read-only"), a.user && h("span", `user ${a.user}`)]);
-  fill("banner", h(`div.${tone}`, h("div", h("h1", title), h("p", prose(text)), a?.warning && h("p.muted", sentence(a.warning), ".")), clusterButtons()));
-  fill("view", a && views[current]());
+  fill("identity", a && [h("b", a.name), h("code", a.cluster), !a.demo && !viewer.login && h("span", "read-only")], viewer && [viewer.user && h("span", `user ${viewer.user}`), logoutButton()]);
+  fill("banner", banner && h(`div.${tone}`, h("div", h("h1", title), h("p", prose(text)), a?.warning && h("p.muted", sentence(a.warning), ".")), clusterButtons()));
+  fill("view", (a || keysOnly) && views[current]());
   fill("toast", toast());
 }
 

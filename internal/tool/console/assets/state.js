@@ -6,6 +6,8 @@ const chartMillis = 120_000;
 const maxEvents = 100;
 
 export const state = {
+  viewer: null, // who is logged in, and what they may see
+  needsLogin: false,
   activity: null,
   health: null,
   failure: "", // why the two above are outdated
@@ -23,11 +25,14 @@ export function route() {
   return { ...Object.fromEntries(new URLSearchParams(query)), view };
 }
 
-// request resolves to {value} or {error}.
-export async function request(path, parameters = {}, method = "GET") {
+// request resolves to {value} or {error, status}. When a session ends, it reloads the page, which
+// then holds nothing of the cluster.
+export async function request(path, parameters = {}, method = "GET", body = undefined) {
   try {
-    const response = await fetch(`api/${path}?${new URLSearchParams(parameters)}`, { method });
-    return response.ok ? { value: await response.json() } : { error: await response.text() };
+    const response = await fetch(`api/${path}?${new URLSearchParams(parameters)}`, { method, body });
+    if (response.status === 401 && state.viewer) location.reload();
+    else if (response.status === 401) state.needsLogin = true;
+    return response.ok ? { value: await response.json() } : { error: (await response.text()).trim(), status: response.status };
   } catch {
     return { error: "the console's process does not answer; check that `tagma console` or `tagma demo` still runs" };
   }
@@ -64,7 +69,16 @@ async function poll(path, interval, take) {
   }
 }
 
-export function startPolling() {
+export async function startPolling() {
+  for (; ; await pause(1000)) {
+    const { value, error } = await request("session");
+    Object.assign(state, { viewer: value, failure: error });
+    changed();
+    if (state.needsLogin) return;
+    if (value) break;
+  }
+  if (state.viewer.login) poll("session", 5000, (now) => now.cluster !== state.viewer.cluster && location.reload());
+  if (!state.viewer.cluster) return;
   poll("activity", 1000, takeActivity);
   poll("health", 2000, takeHealth);
 }
@@ -82,12 +96,9 @@ function takeActivity(now) {
   state.activity = now;
   if ((now.measured || state.samples.length) && now.time !== state.samples.at(-1)?.time) {
     const total = (field) => (now.measured ? sum(now.groups, (g) => g[field]) : null);
-    const timed = now.groups.filter((g) => g.latency_us > 0).length;
-    const last = state.samples.at(-1);
-    // An idle cluster orders nothing between two health checks.
-    const latency = timed ? total("latency_us") / timed / 1000 : last?.timed ? last.latency : null;
+    const slowest = (field) => Math.max(...now.groups.map((g) => g[field])) / 1000 || null;
     state.samples = state.samples.filter((s) => s.time > now.time - chartMillis);
-    state.samples.push({ time: now.time, writes: total("writes"), reads: total("reads"), latency, timed });
+    state.samples.push({ time: now.time, writes: total("writes"), reads: total("reads"), latency: slowest("p99_us"), p90: slowest("p90_us"), p50: slowest("p50_us") });
   }
   const known = new Map(before.nodes.map((n) => [n.id, n]));
   for (const n of now.nodes) {

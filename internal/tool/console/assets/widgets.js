@@ -3,6 +3,7 @@ import { h } from "./dom.js";
 
 export const number = (n) => n.toLocaleString("en", { maximumFractionDigits: n < 100 ? 1 : 0 });
 export const percent = (share) => (share > 0 && share < 0.001 ? "< 0.1%" : `${number(100 * share)}%`);
+export const millis = (micros) => (micros ? `${number(micros / 1000)} ms` : "–");
 export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
 export const sum = (list, of) => list.reduce((total, x) => total + of(x), 0);
 export const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1);
@@ -14,6 +15,10 @@ export function bytes(n) {
   const power = Math.min(4, Math.floor(Math.log2(Math.max(1, n)) / 10));
   return `${number(n / 1024 ** power)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
 }
+
+// nodeList writes ascending IDs with their runs joined, as in "0–11, 13".
+export const nodeList = (ids) =>
+  ids.map((id, i) => (ids[i - 1] !== id - 1 ? `${i ? ", " : ""}${id}` : ids[i + 1] !== id + 1 ? `–${id}` : "")).join("");
 
 export const tone = (verdict) => ({ ok: "good", lying: "bad", down: "bad", silent: "bad", slow: "warn", repairing: "warn" })[verdict] ?? "plain";
 export const badge = (kind, text) => h(`span.badge.${kind}`, text);

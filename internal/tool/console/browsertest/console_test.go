@@ -47,6 +47,7 @@ func TestConsole(t *testing.T) {
 	loseTheQuorum(d, p)
 	catchALiar(p)
 	addANode(p)
+	readTheRecords(d, p)
 
 	stop()
 	p.see("#banner", "Not connected")
@@ -135,4 +136,18 @@ func addANode(p *page) {
 	p.await("document.querySelector('h1').innerText === 'Healthy' && document.querySelector('#banner').innerText.includes('5 groups')")
 	p.click("a[href*='keyspace=tagma-sample-']")
 	p.see("#key-list", "orders/")
+}
+
+func readTheRecords(d *demo, p *page) {
+	d.tagma("keyspace", "delete", "<img class=injected src=x>", "--yes")
+	p.view("events")
+	p.seeAsText("#history", `Delete keyspace "<img class=injected src=x>"`)
+	p.click("a[href$='kind=move']")
+	p.await("/finished/.test(document.querySelector('#history')?.innerText) && !/Delete/.test(document.querySelector('#history').innerText)")
+	p.view("cluster")
+	p.see("#cluster", "a command needs 1 of 1 signature")
+	p.see("#cluster", "0–4")
+	p.view("nodes")
+	p.seeAsText("#view table", "<b class=injected>d")
+	p.await(`[...document.querySelectorAll('tbody tr')].filter(r => /\d (Ki)?B\s+[\d.]+\s+[\d.,]+ ms\s+[\d.,]+ ms/.test(r.innerText)).length === 5`)
 }

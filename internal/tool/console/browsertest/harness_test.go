@@ -4,8 +4,11 @@ package browsertest
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -63,10 +66,22 @@ type page struct {
 // otherHost resolves to loopback in the browser, as after DNS rebinding.
 const otherHost = "other.test"
 
-func newPage(t *testing.T) *page {
+// consoleHost also resolves to loopback, and is in the certificate of a remote console.
+const consoleHost = "console.test"
+
+var ownURL = regexp.MustCompile(`^https?://(127\.0\.0\.1|` + otherHost + `|` + consoleHost + `):`)
+
+// newPage starts a browser that trusts the given certificates.
+func newPage(t *testing.T, trusted ...testcluster.Certificate) *page {
+	var keys []string
+	for _, c := range trusted {
+		hash := sha256.Sum256(c.Pair.Leaf.RawSubjectPublicKeyInfo)
+		keys = append(keys, base64.StdEncoding.EncodeToString(hash[:]))
+	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.DisableGPU, chromedp.WSURLReadTimeout(patience),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("no-proxy-server", true),
-		chromedp.Flag("host-resolver-rules", "MAP "+otherHost+" 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))
+		chromedp.Flag("ignore-certificate-errors-spki-list", strings.Join(keys, ",")),
+		chromedp.Flag("host-resolver-rules", "MAP "+otherHost+" 127.0.0.1, MAP "+consoleHost+" 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))
 	ctx, stopBrowser := chromedp.NewExecAllocator(context.Background(), options...)
 	t.Cleanup(stopBrowser)
 	ctx, closeTab := chromedp.NewContext(ctx)
@@ -77,7 +92,7 @@ func newPage(t *testing.T) *page {
 		case *runtime.EventExceptionThrown:
 			t.Errorf("script error: %+v", e.ExceptionDetails.Exception)
 		case *network.EventRequestWillBeSent:
-			if url := e.Request.URL; strings.HasPrefix(url, "http") && !strings.HasPrefix(url, "http://127.0.0.1:") && !strings.HasPrefix(url, "http://"+otherHost) {
+			if url := e.Request.URL; strings.HasPrefix(url, "http") && !ownURL.MatchString(url) {
 				t.Errorf("the page requested %s", url)
 			}
 		}

@@ -3,11 +3,15 @@
 package browsertest
 
 import (
+	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 func (p *page) save(name string) {
@@ -18,7 +22,7 @@ func (p *page) save(name string) {
 }
 
 func (p *page) saveViews(prefix string) {
-	for _, view := range []string{"moves", "groups", "evidence", "keys", "overview"} {
+	for _, view := range []string{"nodes", "moves", "groups", "events", "cluster", "evidence", "keys", "overview"} {
 		if p.view(view); view == "keys" {
 			p.eval("location.hash = 'keys?key=Y29uZmln'") // "config"
 			p.see("#key-history", "History")
@@ -27,36 +31,72 @@ func (p *page) saveViews(prefix string) {
 	}
 }
 
-// TestScreenshots saves every view for review, with a liar and without a quorum.
-func TestScreenshots(t *testing.T) {
-	for _, nodes := range []string{"4", "12"} {
-		t.Run(nodes, func(t *testing.T) {
-			d := newDemo(t)
-			url, _ := d.serve("demo", "--nodes", nodes, "--group-size=4", "--zones=frankfurt,dublin,paris,stockholm", "--organisations=bank,insurer,exchange,auditor")
-			d.tagma("put", "config", `{"limit": 100}`)
-			d.tagma("put", "config", `{"limit": 250, "currency": "EUR"}`)
-			d.tagma("put", "greeting", "hello")
-			p := newPage(t)
-			p.open(url)
-			p.click("#traffic")
-			p.see("#banner", "Healthy")
-			p.save(nodes + "-healthy")
-			p.press("#corrupt2")
-			p.view("evidence")
-			p.see("#view", "proven by its signature")
-			p.view("overview")
-			p.await("/last [2-9]\\d s/.test(document.querySelector('#writes').innerText)")
-			p.saveViews(nodes)
-			p.click("#traffic")
-			p.view("moves")
-			p.press("#add")
-			p.see("#moved", "Group")
-			p.save(nodes + "-moving")
-			p.view("overview")
-			p.press("#kill1")
-			p.press("#kill3")
-			p.see("#banner", "No quorum")
-			p.saveViews(nodes + "-no-quorum")
-		})
+// newZonedDemo starts a demo with some keys, and returns the URL of its console.
+func newZonedDemo(t *testing.T, nodes string) (*demo, string) {
+	d := newDemo(t)
+	url, _ := d.serve("demo", "--nodes", nodes, "--group-size=4", "--zones=frankfurt,dublin,paris,stockholm", "--organisations=bank,insurer,exchange,auditor")
+	d.tagma("put", "config", `{"limit": 100}`)
+	d.tagma("put", "config", `{"limit": 250, "currency": "EUR"}`)
+	d.tagma("put", "greeting", "hello")
+	d.tagma("config", "set", "evict-after", "1h")
+	return d, url
+}
+
+// TestScreenshotsOfFourNodes saves every view for review, with a liar and without a quorum.
+func TestScreenshotsOfFourNodes(t *testing.T) {
+	d, url := newZonedDemo(t, "4")
+	certificate := testcluster.NewCertificate(t, consoleHost)
+	p := newPage(t, certificate)
+	p.open(url)
+	p.click("#traffic")
+	p.see("#banner", "Healthy")
+	p.save("4-healthy")
+	p.press("#corrupt2")
+	p.view("evidence")
+	p.see("#view", "proven by its signature")
+	p.view("overview")
+	p.await("/last [2-9]\\d s/.test(document.querySelector('#writes').innerText)")
+	p.click("#traffic")
+	p.saveViews("4")
+	p.view("moves")
+	p.press("#add")
+	p.see("#moved", "Group")
+	p.save("4-moving")
+
+	p.open(d.serveRemote(certificate))
+	p.see("form.login", "Log in")
+	p.save("4-login")
+	p.logIn("app", password)
+	p.see("#key-list", "prefix")
+	p.save("4-login-limited")
+	p.click("#logout")
+	p.logIn("root", password)
+	p.see("#banner", "lying")
+	p.saveViews("4-login")
+
+	p.open(url)
+	p.press("#kill1")
+	p.press("#kill3")
+	p.see("#banner", "No quorum")
+	p.saveViews("4-no-quorum")
+}
+
+// TestScreenshotsOfManyNodes saves every view of 64 nodes, before and after a group loses its quorum.
+func TestScreenshotsOfManyNodes(t *testing.T) {
+	d, url := newZonedDemo(t, "64")
+	p := newPage(t)
+	p.open(url)
+	p.click("#traffic")
+	p.see("#banner", "tolerates")
+	p.await("/last [1-9]\\d s/.test(document.querySelector('#writes').innerText) && parseFloat(document.querySelector('#writes b').innerText) > 0")
+	p.click("#traffic")
+	p.saveViews("64")
+	var groups struct{ Groups []struct{ Nodes []int } }
+	check(t, json.Unmarshal([]byte(d.tagma("group", "ls", "-w", "json")), &groups))
+	p.view("nodes")
+	for _, id := range groups.Groups[20].Nodes[:2] {
+		p.press(fmt.Sprint("#kill", id))
 	}
+	p.see("#banner", "No quorum")
+	p.saveViews("64-no-quorum")
 }

@@ -1,0 +1,51 @@
+// The views of the cluster's history, and of its versions, backups and operators.
+import { h } from "./dom.js";
+import { query, route, state } from "./state.js";
+import { badge, card, count, empty, link, loaded, nodeList, number, table } from "./widgets.js";
+
+const tones = { command: "accent", health: "warn", eviction: "bad", recovery: "warn" };
+const when = (time) => h("time", { title: time }, new Date(time).toLocaleString("sv"));
+const signer = ({ name, key }) => h("span", { title: key }, name || h("code", key.slice(0, 16)));
+
+const eventRow = (e) => [
+  h("span.muted", e.id), when(e.time), badge(tones[e.kind] ?? "plain", e.kind),
+  [h("p.lines", { title: e.text }, e.text.replace(/(key [0-9a-f]{16})[0-9a-f]{48}\b\.?/g, "$1…")), e.refusal && h("p.bad.refusal", h("b", "Refused: "), e.refusal)],
+  e.signed ? [e.signers.map((s, i) => [i > 0 && ", ", signer(s)]), e.signed > e.signers.length && ` and ${e.signed - e.signers.length} more`] : h("span.muted", "–"),
+];
+
+export function events() {
+  const { kind = "", before = "" } = route();
+  const choice = (name) => h("a", { href: link("events", { kind: name }), "aria-current": name === kind }, name || "all");
+  return card("History", "newest first · needs a quorum of group 0 · in your time zone", loaded(query("events", { kind, before }), (page) => [
+    h("div.switch", ["", ...page.kinds].map(choice)),
+    page.events.length ? h("div", { id: "history" }, table(["ID", "Time", "Kind", "Event", "Signed by"], page.events.toReversed().map(eventRow)))
+      : empty(kind ? "No events of this kind" : "No events yet"),
+    h("p.shortcuts", before && h("a", { href: link("events", { kind }) }, "Newest events"),
+      page.more ? h("a", { href: link("events", { kind, before: page.events[0].id }) }, "Older events")
+        : page.expired > 0 && h("span.muted", `${count(page.expired, "older event")} expired.`)),
+  ]));
+}
+
+function versions() {
+  const { protocol, upgrade, blockers, nodes, vitals } = state.activity;
+  const supported = (n) => state.verdicts.get(n.id)?.supported;
+  const answering = nodes.filter((n) => vitals[n.id]);
+  const builds = Map.groupBy(answering, (n) => vitals[n.id].build);
+  const newest = Math.min(...nodes.filter((n) => n.groups.length).map((n) => supported(n) ?? 0));
+  return card("Versions", `protocol version ${protocol} is in force`,
+    table(["Build", "Newest protocol", "Nodes"], [
+      ...[...builds].map(([build, members]) => [h("code", build || "unnamed"), Math.max(...members.map((n) => supported(n) ?? 0)) || "–", nodeList(members.map((n) => n.id))]),
+      ...(answering.length < nodes.length ? [[h("span.muted", "no answer"), "–", nodeList(nodes.filter((n) => !vitals[n.id]).map((n) => n.id))]] : []),
+    ]),
+    upgrade > 0 ? h("p.advice.warn", `The upgrade to version ${upgrade} is under way.`, blockers && ` It waits for nodes ${nodeList(blockers)}.`)
+      : newest > protocol && h("p.advice", `Every node supports version ${newest}. Enable it with `, h("code", "tagma upgrade"), "."));
+}
+
+function operators() {
+  const { operators, threshold } = state.activity;
+  return card("Operators", `a command needs ${number(threshold)} of ${count(operators.length, "signature")}`,
+    table(["Name", "Key"], operators.map((o) => [o.name || h("span.muted", "unnamed"), h("code", { title: o.key }, `${o.key.slice(0, 16)}…`)])),
+    h("p.shortcuts", h("a", { href: link("events", { kind: "command" }) }, "Their commands")));
+}
+
+export const cluster = () => h("div.halves", { id: "cluster" }, versions(), operators());
