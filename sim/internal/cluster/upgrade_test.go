@@ -71,6 +71,7 @@ func TestOperationsOfProtocol3AreMalformedBeforeTheUpgrade(t *testing.T) {
 			at(protocol.V2),
 			at(protocol.Newest + 1),
 			&control.Submit{Proposal: *w.upgradeProposal()},
+			&control.ListEvents{EventQuery: directory.EventQuery{Limit: 1}},
 		} {
 			last := w.truth.dir.Head.LastCommand
 			refusal := w.refusalOf(op)
