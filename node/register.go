@@ -63,7 +63,7 @@ func (f *folder) fetchDirectory(ctx context.Context, identity *transport.Identit
 	ask := func(l *transport.Link) {
 		l.Send(control.Packet{Body: &control.GetDirectory{Cursor: downloads[l].Cursor(dir)}}.Frame(cluster).Raw())
 	}
-	paging := map[*transport.Link]bool{}
+	paging, pause := map[*transport.Link]bool{}, askEvery
 	for before := dir.Version; dir.Version == before; {
 		select {
 		case <-ctx.Done():
@@ -71,6 +71,10 @@ func (f *folder) fetchDirectory(ctx context.Context, identity *transport.Identit
 		case <-over.C:
 			return
 		case <-ticker.C:
+			if len(paging) > 0 { // a node has answered without news
+				pause = min(2*pause, askRound/4)
+				ticker.Reset(pause)
+			}
 			for l := range downloads {
 				if !paging[l] {
 					ask(l)
