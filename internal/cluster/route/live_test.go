@@ -24,6 +24,20 @@ func oneGroup(protocol int) *client.Genesis {
 	return g
 }
 
+// A new policy changes no row of group 1. Tools hear of it from the members, if need be through a coordinator.
+func TestToolsAskGroupsForTheirPolicy(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, twoGroups())
+	s := c.command(&directory.Configure{Name: "max-txn-ops", Value: "100"})
+	if s.Groups[1].Status.Policy >= s.Policy.Number {
+		t.Errorf("the directory records policy %d for group 1", s.Groups[1].Status.Policy)
+	}
+	o := c.Options
+	o.Addresses = c.only(5)
+	remote := testcluster.Admin(t, o)
+	check(t, remote.Wait(deadline(t), &directory.Configure{}, func(*directory.Snapshot, string) {}))
+}
+
 // Direct and coordinated clients write and watch while their keyspace moves.
 func TestClientsFollowMoves(t *testing.T) {
 	t.Parallel()
