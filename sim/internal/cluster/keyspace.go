@@ -45,8 +45,8 @@ type referenceRows struct {
 func (r referenceRows) Protocol() int { return r.version }
 
 func (t *truth) addKeyspace(g directory.FoundingGroup) {
-	for {
-		if name := fmt.Appendf(nil, "space-%d-%d", len(t.spaces), t.w.random.IntN(1000)); g.Ranges.Has(directory.Position(name)) {
+	for names := max(1000, 50*len(t.w.founding.Groups)); ; {
+		if name := fmt.Appendf(nil, "space-%d-%d", len(t.spaces), t.w.random.IntN(names)); g.Ranges.Has(directory.Position(name)) {
 			t.spaces = append(t.spaces, &keyspace{w: t.w, name: name, hash: sha256.Sum256(name), rows: referenceRows{storage.NewMemRows(), t.w.version}, owner: t.ledger(g.ID)})
 			return
 		}

@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"runtime/debug"
+	"strings"
 	"testing"
 )
 
@@ -11,7 +12,11 @@ import (
 func TestLargeCluster(t *testing.T) {
 	nodes, seed := int(number(t, "CLUSTER_NODES", "1000")), number(t, "CLUSTER_SEED", "1")
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1<<30 + int64(nodes)*5<<20))
-	r := play(func(w *world) { largeCluster(w, nodes) }, seed, nil)
+	r := play(func(w *world) { largeCluster(w, nodes) }, seed, func(line string) {
+		if strings.Contains(line, "waiting for") {
+			t.Log(line)
+		}
+	})
 	for _, what := range []string{"client add: median bytes", "client add: most bytes", "client add: most bytes in group 0",
 		"directory versions", "simulated seconds", "slots", "operations", "directory moved", "step recorded", "false *control.Hello"} {
 		if t.Logf("%8d  %s", r.Coverage[what], what); r.Coverage[what] == 0 && r.Violation == "" {
