@@ -38,6 +38,7 @@ type Options struct {
 	// the folder has it.
 	Epochs []*pbft.Closing
 	// Addresses overrides, by node ID, the registered address at which a node is reached.
+	// One entry suffices to find a cluster that has moved, or was restored at other addresses.
 	Addresses map[int]string
 	// Coordinators lists the IDs of nodes, best first, through which all operations go.
 	// A coordinator sees them and can delay them, but the members sign their answers.
@@ -123,8 +124,8 @@ func (c *Client) bind(b conn.Binding) *Client {
 	return &Client{conn: c.conn.Router.Bind(b), reads: c.reads, shards: c.shards, borrowed: true}
 }
 
-// Genesis is the cluster's genesis.
-func (c *Client) Genesis() *Genesis { return c.conn.Router.Genesis }
+// Genesis is the cluster's genesis. It changes when the client follows a restore or a recovery.
+func (c *Client) Genesis() *Genesis { return c.conn.Router.Genesis() }
 
 // Config is the configuration of the group that owns the keyspace, as far as the client knows.
 func (c *Client) Config() *pbft.Config { return c.current().conn.Members().Config }

@@ -71,8 +71,8 @@ var ErrDenied = conn.ErrDenied
 // membership within Options.TrustAge.
 var ErrTrustExpired = conn.ErrTrustExpired
 
-// ErrRolledBack ends a watch when the keyspace's group was recovered with a possible loss
-// of writes. Revisions may then be used again, so read the keys again before you watch.
+// ErrRolledBack ends a watch when the keyspace's group or the cluster was recovered or restored
+// with a possible loss of writes. Revisions may then be used again, so read the keys again before you watch.
 var ErrRolledBack = conn.ErrRolledBack
 
 // lacksSpace reports whether a quota or full disks have stopped an operation.

@@ -291,7 +291,7 @@ func (r *Receipt) file(evidence []byte) ([]byte, error) {
 // fetchLineage fetches from one member what leads from the genesis to a verified certificate,
 // and shows that its group owns the keyspace.
 func fetchLineage(ctx context.Context, s *conn.Keyspace, from *conn.Peer, group uint64, x *directory.Certificate) (*proof.Lineage, error) {
-	genesis, err := files.FirstDirectory(s.Router.Genesis, nil)
+	genesis, err := files.FirstDirectory(s.Router.Genesis(), nil)
 	if err != nil {
 		return nil, err
 	}

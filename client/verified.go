@@ -86,7 +86,7 @@ func (c *Client) PagesVerified(ctx context.Context, op kv.Range, o VerifyOptions
 	case r.inShard:
 		r.report.Receipt, err = r.tableReceipt(ctx, c.part.table, op)
 	default:
-		r.report.Receipt, err = r.receipt.encode(c.conn.Router.Genesis, r.machine, op.Encode(), true)
+		r.report.Receipt, err = r.receipt.encode(c.conn.Router.Genesis(), r.machine, op.Encode(), true)
 	}
 	return r.report, err
 }
@@ -100,7 +100,7 @@ func (c *Client) ReadVerified(ctx context.Context, m machine.Reader, op []byte, 
 	r := c.newVerifiedRead(m, o)
 	read, err := r.read(ctx, op)
 	if err == nil && o.Receipt {
-		r.report.Receipt, err = r.receipt.encode(c.conn.Router.Genesis, m, op, false)
+		r.report.Receipt, err = r.receipt.encode(c.conn.Router.Genesis(), m, op, false)
 	}
 	return read.Result, r.report, err
 }

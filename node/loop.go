@@ -234,6 +234,10 @@ func (n *Node) deliver(r transport.Received, f *wire.Frame) bool {
 		n.monitor.junk()
 		return false
 	}
+	if f.Cluster == control.AnyCluster {
+		n.answerLineage(r.From, f)
+		return false // the answer may be long, so a connection that keeps asking is slowed down
+	}
 	if r := n.replica(f.Group); n.o.Behave != nil && r != nil && r.host != nil && int(f.Author) == r.seat {
 		return true // a replica that lies on purpose does not stop for its own lies
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/edverify"
 	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/kv"
@@ -89,6 +90,8 @@ type Node struct {
 	machine *machineGuard
 	saved   directoryFile
 	tasks   sync.WaitGroup // see spawn
+
+	lineage *control.Lineage
 
 	core     *multihost.Node // nil until every joined group is restored
 	replicas []*replica      // one for each group with an open store
@@ -191,6 +194,7 @@ func newNode(o Options, f *folder) (*Node, error) {
 	o.Memory = int64(budget)
 	n := &Node{o: o, folder: f, began: time.Now(), over: true, disk: newDisk(o), verifier: edverify.New(),
 		poke: make(chan struct{}, 1), calls: make(chan func()), stop: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
+	n.lineage = f.lineage()
 	n.monitor = newMonitor(n.state)
 	n.monitor.registry.MustRegister(gauges{n})
 	if n.peers, err = newPeers(o, f, n.monitor, n.wake); err != nil {

@@ -9,13 +9,14 @@ import (
 )
 
 // NewCluster describes the cluster that [Recover] or [Restore] creates. It has a new
-// identity and new node and client keys, so it refuses the old cluster's nodes and
-// clients. Its operators, threshold, settings and client rights are those of the
-// recovered state. The fields are:
+// identity and new node keys, so it refuses the old cluster's nodes. Its operators,
+// threshold, settings and clients are those of the recovered state. Clients keep their keys
+// and follow to it, and each also gets a new directory with a second key. The fields are:
 //
 //	Dir       string                // to create, laid out as by CreateCluster; working copies are kept next to it
 //	DryRun    bool                  // only check and report the state
-//	Operator  string                // directory with an operator key of the old cluster
+//	Operator  string                // directory with an operator key of the old cluster; the revocations that it records apply
+//	Rehearsal bool                  // no client follows to the new cluster
 //	Nodes     []client.GenesisNode  // address and zone of each new node; nil keeps the old ones
 //	Revisions Revisions             // how far they jump; the same with Propose and with Proposals
 //	Propose   string                // proposal file to create; Dir then gets only the new keys
@@ -23,8 +24,8 @@ import (
 //	Proposals []string              // signed copies of that file, whose cluster is installed in Dir
 //
 // If the operators' threshold is above 1, call once with Propose, have them run
-// `tagma proposal sign`, and call again with Proposals. Neither call uses Operator. With
-// Parts, the first call does not create Dir, and clients keep their keys. For the second,
+// `tagma proposal sign`, and call again with Proposals. Neither call needs Operator. With
+// Parts, the first call does not create Dir, and clients get no second key. For the second,
 // Dir is the one from the first call or a node's from `tagma keygen`. A dry run without Dir
 // keeps its working copies next to the source.
 type NewCluster = recovery.NewCluster
@@ -69,6 +70,7 @@ type Revisions = recovery.Revisions
 //	Threshold int                       // of operators that must approve a new cluster
 //	Created   *client.Genesis           // of the new cluster, if one was created
 //	Installed []string                  // directories that got that genesis, relative to NewCluster.Dir
+//	KeptKeys  int                       // client keys of the old cluster that Created admits
 //	Bump      machine.Bump              // what was done to the revisions for the new cluster
 //
 //	Unrecorded error // why the cluster has no record of an online backup, which is complete all the same

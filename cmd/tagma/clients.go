@@ -16,16 +16,20 @@ import (
 )
 
 func (a *app) clientCmd() *cobra.Command {
-	revoke := a.changeCmd(&cobra.Command{
+	var revoke *cobra.Command
+	revoke = a.changeCmd(&cobra.Command{
 		Use:   "revoke NAME|KEY",
 		Short: "Revoke a client's key for good",
 		Long: `Revoke ends a client's access, also on open connections and watches. It prints
 "complete" once every group has confirmed the new policy. If that takes longer than
---timeout, it exits with code 3, and tagma client ls shows when all have.`,
+--timeout, it exits with code 3, and tagma client ls shows when all have.
+
+After a restore, a name has several keys. Revoke ends them all; with --propose, name
+each key in a proposal of its own.`,
 		Example: "  tagma client revoke billing",
 		Args:    args(1, 1, "a name or a key"),
 	}, func(c *governance.Change, given []string) (directory.Command, error) {
-		return c.RevokeClient(given[0])
+		return c.RevokeClient(revoke.Context(), given[0])
 	})
 	cmd := groupCmd("client", "Manage the keys and rights of applications")
 	cmd.AddCommand(a.clientAddCmd(), revoke, a.viewCmd(&cobra.Command{Use: "ls", Short: "List the clients and their rights", Example: "  tagma client ls"}, a.listClients))

@@ -39,12 +39,15 @@ type recovery struct {
 	yes      bool
 	bump     bumpFlags
 
+	rehearsal bool
+
 	propose          string
 	parts, proposals []string
 }
 
 // approvalHelp explains the flags of approvalFlags.
-const approvalHelp = `Operators, threshold, settings and client rights are those of the recovered state.
+const approvalHelp = `Operators, threshold, settings and clients are those of the recovered state. Applications
+keep their keys, and follow to the new cluster unless it is made with --rehearsal.
 If the threshold is above 1, add --propose FILE, have the operators run tagma proposal
 sign, and repeat the command with --proposal FILE. With --part, the new nodes are made
 with tagma keygen node, and each owner names its own with --proposal FILE --dir NODE-DIR.`
@@ -52,6 +55,7 @@ with tagma keygen node, and each owner names its own with --proposal FILE --dir 
 func (r *recovery) approvalFlags(cmd *cobra.Command) {
 	r.bump.register(cmd)
 	f := cmd.Flags()
+	f.BoolVar(&r.rehearsal, "rehearsal", false, "make a cluster to which no client of the old one follows, for a test or a copy")
 	f.StringVar(&r.propose, "propose", "", "write the new cluster's unsigned proposal to this new `file`")
 	f.StringArrayVar(&r.parts, "part", nil, "with --propose, the `file` with a new node's public part; repeat for each")
 	f.StringArrayVar(&r.proposals, "proposal", nil, "install the cluster of this signed proposal `file` in --dir; repeat for separately signed copies")
@@ -77,8 +81,11 @@ func (a *app) tellSuccessor(r *recovery, s *node.Salvaged) error {
 		lines := append(slices.Concat(impact.EffectLines(), impact.WarningLines()), "wrote "+r.propose)
 		return a.tell(governance.Report{Format: 1, State: governance.Proposed, Command: "Found a new cluster.", Proposal: r.propose, FaultTolerance: impact},
 			"%s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %s", strings.Join(lines, "\n"), s.Threshold, r.propose)
-	case len(r.proposals) == 0 && len(g.Identities) == 0:
-		return a.tellCluster(r.dir, g)
+	case len(r.proposals) == 0 && len(g.Identities) <= s.KeptKeys: // only the second key of each client needs a name
+		if err := a.tellCluster(r.dir, g); err != nil || a.format == "json" {
+			return err
+		}
+		return printLine(a.out, "%s", founding.DescribeSuccession(s))
 	}
 	text, err := founding.Describe(s.Created)
 	if err != nil {
@@ -87,7 +94,7 @@ func (a *app) tellSuccessor(r *recovery, s *node.Salvaged) error {
 	for _, name := range s.Installed {
 		text += "installed in " + filepath.Join(r.dir, name) + "\n"
 	}
-	return a.tell(reportInit(r.dir, s.Created), "%sstart the nodes; whoever keeps an old key copies it and the new genesis.json into a new directory", text)
+	return a.tell(reportInit(r.dir, s.Created), "%sstart the nodes; %s", text, founding.DescribeSuccession(s))
 }
 
 func (a *app) recoverQuorumCmd() *cobra.Command {
@@ -100,7 +107,7 @@ quorum. Without --yes, only report the recoverable state and what may be lost.
 Stop all nodes first and give every surviving directory; none is changed.
 
 The new cluster in --dir keeps all keyspaces, revisions and sessions. It has a new
-identity and new keys, so it refuses the old nodes and clients. Creating it needs
+identity and new node keys, so it refuses the old nodes. Creating it needs
 the operator directory from tagma init. It is for a cluster of one group; otherwise
 see tagma recover group.
 
@@ -148,7 +155,7 @@ func (a *app) recoverQuorum(r *recovery) error {
 
 // target is the new cluster that the flags describe.
 func (r *recovery) target() (to node.NewCluster, err error) {
-	to = node.NewCluster{Dir: r.dir, Operator: r.operator, Propose: r.propose, Parts: r.parts, Proposals: r.proposals}
+	to = node.NewCluster{Dir: r.dir, Operator: r.operator, Rehearsal: r.rehearsal, Propose: r.propose, Parts: r.parts, Proposals: r.proposals}
 	if to.Revisions, err = r.bump.revisions(); err != nil {
 		return to, err
 	}
@@ -217,7 +224,7 @@ func (a *app) tellRecovery(r *recovery, s *node.Salvaged, made *client.Genesis) 
 		}
 		return printLine(a.out, "dry run; to create a cluster from this state, add --dir NEW %s", flag)
 	}
-	fmt.Fprintln(a.out, "never start the old nodes again; clients need the new client directories")
+	fmt.Fprintln(a.out, "never start the old nodes again")
 	return a.tellSuccessor(r, s)
 }
 

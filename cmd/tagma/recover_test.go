@@ -3,11 +3,14 @@
 package main
 
 import (
+	"crypto/ed25519"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/placement"
@@ -25,7 +28,8 @@ func TestRecoverQuorum(t *testing.T) {
 		c.kill(id)
 	}
 	c.stop()
-	folder := func(id int) string { return filepath.Join(c.dir, nodeFolder(id)) }
+	old := c.dir
+	folder := func(id int) string { return filepath.Join(old, nodeFolder(id)) }
 	if a := c.run("", "recover", "quorum", "--from", folder(0), "--from", folder(1), "--from", folder(3)); a.code != exitFailed || !strings.Contains(a.errors, "start them") {
 		t.Errorf("with a quorum: %+v", a)
 	}
@@ -37,7 +41,7 @@ func TestRecoverQuorum(t *testing.T) {
 	if a := c.run("", "recover", "quorum", "--from", folder(1)); a.code != exitDone || !strings.Contains(a.errors, "LOST") || !strings.Contains(a.out, "dry run") {
 		t.Errorf("of one node: %+v", a)
 	}
-	old, next := c.dir, filepath.Join(t.TempDir(), "next")
+	next := filepath.Join(t.TempDir(), "next")
 	a := c.run("", "recover", "quorum", "--from", folder(1), "--from", folder(3), "--dir", next, "--yes")
 	if a.code != exitDone || a.errors != "" || !strings.Contains(a.out, "every acknowledged write is in it") {
 		t.Fatalf("recover: %+v", a)
@@ -53,8 +57,16 @@ func TestRecoverQuorum(t *testing.T) {
 	}
 	c.becomes("ok ok ok ok", exitDone)
 	c.dir = old
+	if again := c.ok("", "dump"); again != dumped {
+		t.Errorf("a client of the lost cluster reads %d bytes, not %d", len(again), len(dumped))
+	}
+	c.dir = t.TempDir()
+	_, key, err := ed25519.GenerateKey(nil)
+	if err := errors.Join(err, client.WriteKey(filepath.Join(c.dir, client.KeyFile), key), os.Link(filepath.Join(folder(1), client.GenesisFile), filepath.Join(c.dir, client.GenesisFile))); err != nil {
+		t.Fatal(err)
+	}
 	if a := c.run("", "get", "last"); a.code != exitFailed || !strings.Contains(a.errors, "ask its operator for the new client directory") {
-		t.Errorf("a client of the lost cluster: %+v", a)
+		t.Errorf("a client of the lost cluster whose key was not kept: %+v", a)
 	}
 	c.dir = next
 }

@@ -50,7 +50,7 @@ member/snap/db of a stopped etcd. It is checked before anything is written. If t
 restore is interrupted, run it again: it continues where it stopped.
 
 Given a directory written by tagma backup, create a new cluster in --dir from that state.
-The new cluster has new keys and refuses the old one's nodes and clients. This needs the
+The new cluster has new node keys and refuses the old one's nodes. This needs the
 old cluster's operator directory.
 
 ` + bumpHelp + `

@@ -118,11 +118,11 @@ func (l *loop) notSent() *Error {
 	switch refusal := l.unwelcome(0); {
 	case refusal != nil:
 		return refusal
-	case len(l.r.pool.up()) > 0 && !l.s.path.Known():
+	case len(l.r.pool.up()) > 0 && !l.s.path.Known() && l.r.search.refusal == "":
 		return notDone("see `tagma status`", "not sent: no node has sent a current route in time")
-	case len(l.r.coordinators) > 0:
+	case len(l.r.coordinators) > 0 && l.r.search.refusal == "":
 		return notDone("check the node IDs, and give the address of a node that was added later; coordinators need protocol version 2; see `tagma status`",
 			fmt.Sprintf("not sent: none of the coordinators %v has relayed answers from a quorum of group %d", l.r.coordinators, l.m.Config.Group))
 	}
-	return notDone(l.m.unreached(), "not sent: "+l.m.Reachable())
+	return notDone(l.r.unreached(l.m), "not sent: "+l.m.Reachable())
 }

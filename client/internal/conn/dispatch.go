@@ -43,6 +43,12 @@ func (r *Router) arriving(from transport.Key, took time.Duration) {
 
 // receive takes a frame whose sender is authenticated. A scout's key is zero, and has no seat.
 func (r *Router) receive(link *transport.Link, from auth.PublicKey, f *wire.Frame) {
+	if f.Cluster == control.AnyCluster {
+		p, err := control.Decode(f.Cluster, f)
+		if _, ok := p.Body.(*control.Lineage); ok && err == nil {
+			r.questions.deliver(questionID{kind: control.Kind, link: link, nonce: p.Nonce}, 0, Answer{control: p.Body})
+		}
+	}
 	if f.Cluster != r.table.Group(0).Config.Cluster {
 		return
 	}
@@ -126,6 +132,7 @@ func (r *Router) receiveControl(link *transport.Link, from auth.PublicKey, p con
 	switch m := p.Body.(type) {
 	case *control.Hello:
 		r.table.HasDirectory = r.table.HasDirectory || m.Version > 0
+		r.noteVersion(link, m.Version)
 	case *control.Refusal:
 		for _, l := range r.loops {
 			if len(m.Keyspace) == 0 || slices.Equal(m.Keyspace, l.s.Name) {
@@ -142,6 +149,8 @@ func (r *Router) receiveControl(link *transport.Link, from auth.PublicKey, p con
 	case *control.Route:
 		if asker >= 0 {
 			r.loops[asker].receiveRoute(link, m)
+		} else if p.Nonce == r.operators.nonce {
+			r.receivePolicy(link, m)
 		}
 	}
 }

@@ -11,6 +11,9 @@
 // [Keyspace.Probe], [Keyspace.Query] and [Keyspace.Survey], or to one node by
 // [Keyspace.Exchange]. Their answers are not verified here.
 //
+// While a group is out of reach, the router searches for a cluster that has succeeded its own.
+// It follows one only on the signatures of the threshold of the operators that it has verified.
+//
 // Answers count together only if they come from the members of one epoch [I11].
 // Locks are taken in this order: Router.routing, Router.mu, and then any other.
 package conn

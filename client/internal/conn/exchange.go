@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // Ask is Exchange with a node that may have no link yet. It fails at once if the node cannot be reached.
@@ -29,21 +30,25 @@ func (s *Keyspace) Ask(ctx context.Context, n route.Node, group uint64, m contro
 // Exchange repeats a control message until the node answers, the link fails, ctx ends or
 // the router's timeout has passed.
 func (s *Keyspace) Exchange(ctx context.Context, link *transport.Link, group uint64, m control.Message) (control.Message, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.Router.Timeout)
+	return s.Router.exchange(ctx, link, s.Members().Config.Cluster, group, m)
+}
+
+func (r *Router) exchange(ctx context.Context, link *transport.Link, cluster wire.Digest, group uint64, m control.Message) (control.Message, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	id := questionID{kind: control.Kind, link: link, nonce: rand.Uint64()}
-	q := s.Router.questions.open(id, 1)
-	defer s.Router.questions.close(id)
-	frame := control.Packet{Group: group, Nonce: id.nonce, Body: m}.Frame(s.Members().Config.Cluster).Raw()
+	q := r.questions.open(id, 1)
+	defer r.questions.close(id)
+	frame := control.Packet{Group: group, Nonce: id.nonce, Body: m}.Frame(cluster).Raw()
 	for pause := 3 * repeatPause; link.Send(frame); pause *= 2 {
-		for sent, waiting := time.Now(), true; waiting; waiting = s.Router.Expects(ctx, link, sent) {
+		for sent, waiting := time.Now(), true; waiting; waiting = r.Expects(ctx, link, sent) {
 			select {
 			case <-q.news:
-				return s.Router.questions.answers(q)[0].control, nil
+				return r.questions.answers(q)[0].control, nil
 			case <-time.After(pause):
 			case <-ctx.Done():
 				return nil, notDone("see `tagma status`", "the node did not answer in time")
-			case <-s.Router.stop:
+			case <-r.stop:
 				return nil, ErrClosed
 			}
 		}

@@ -22,6 +22,15 @@ type floor struct {
 	custom bool // its versions may be those of a custom machine, whose lowest is not known
 }
 
+// reset forgets all versions, because the cluster has gone back to an older state.
+func (f *floors) reset() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, x := range f.byName {
+		x.Freshness = proof.Freshness{}
+	}
+}
+
 // Freshness is one keyspace's floor on the wall clock, safe for concurrent use.
 type Freshness struct {
 	all      *floors

@@ -57,5 +57,8 @@ func (s *Keyspace) CatchUp(ctx context.Context, from *Peer, cfg *pbft.Config) *p
 		s.Router.table.Follow(cfg.Group, x.Closings)
 		s.Router.publish()
 	}
-	return s.Router.table.Group(cfg.Group).Config
+	if g := s.Router.table.Group(cfg.Group); g != nil && g.Config.Cluster == cfg.Cluster {
+		return g.Config
+	}
+	return cfg
 }

@@ -8,12 +8,15 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// Adopt adds a verified directory and epoch of group 0 to the routes.
+// Adopt adds a verified directory and epoch of group 0 to the routes, unless they are of a
+// cluster that the client has left.
 func (r *Router) Adopt(s *directory.Snapshot, root *directory.Epoch) {
 	r.routing.Lock()
 	defer r.routing.Unlock()
-	r.table.Adopt(s, root)
-	r.publish()
+	if root.Config.Cluster == r.table.Group(0).Config.Cluster {
+		r.table.Adopt(s, root)
+		r.publish()
+	}
 }
 
 // Closings returns what ended the epochs of group 0 since the genesis.

@@ -38,7 +38,9 @@ func (l *loop) follow() {
 	if l.m = l.s.resolve(); l.m.Config == old.Config {
 		return
 	}
-	if l.s.path.Group().RolledBack(old.Config.Group) {
+	if l.m.Config.Cluster != old.Config.Cluster {
+		l.restart()
+	} else if l.s.path.Group().RolledBack(old.Config.Group) {
 		l.s.rollBack()
 	}
 	for _, core := range append(l.over, l.core) {
@@ -65,6 +67,9 @@ func (l *loop) steer(now pbft.Ticks) bool {
 	a := l.s.path.Step(now, s)
 	if a.Explore {
 		l.r.pool.explore(l.r.table)
+	}
+	if s.Lost {
+		l.r.startSearch()
 	}
 	if a.Refresh != nil {
 		if up := l.r.pool.up(); len(up) > 0 {
@@ -122,10 +127,7 @@ func (l *loop) receiveRoute(link *transport.Link, answer *control.Route) {
 	}
 	delete(k.asked, link)
 	epoch := r.table.Group(0).Config.Epoch
-	changed, err := r.table.Learn(answer)
-	if r.publish(); changed {
-		r.cache.saveRoute(answer)
-	}
+	err := r.learnRoute(answer)
 	if len(answer.Rows) == 0 && r.table.Group(0).Config.Epoch > epoch {
 		l.s.path.Doubt() // more closings may follow
 	} else if err == nil && k.giveUpAt != 0 && !slices.Contains(k.heard, link) {

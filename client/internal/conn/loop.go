@@ -38,6 +38,7 @@ type loop struct {
 	obstacles obstacles
 	lookup    lookup
 	policy    *directory.Policy // against which calls was last checked
+	losses    uint64            // Router.losses as last seen
 	joining   bool              // m is new, and its links may not be made yet
 	connects  []uint64          // by seat: peer.connects as last seen
 	missed    bool              // frames were sent while they were not
@@ -53,7 +54,7 @@ type loop struct {
 }
 
 func newLoop(s *Keyspace) *loop {
-	l := &loop{r: s.Router, s: s, m: s.resolve(), calls: map[uint64]*Call{}, obstacles: newObstacles(), lookup: newLookup()}
+	l := &loop{r: s.Router, s: s, m: s.resolve(), calls: map[uint64]*Call{}, obstacles: newObstacles(), lookup: newLookup(), losses: s.Router.losses}
 	l.core, l.coordinator = l.session(), route.NewCoordinator(l.r.Signer, auth.Ed25519{}, l.lookup.nonce)
 	return l
 }
@@ -333,6 +334,7 @@ func (l *loop) complete(d pbft.Completion) {
 	}
 	if d.Outcome == pbft.OutcomeDone {
 		l.obstacles.clear()
+		l.r.search.refusal = ""
 		if l.s.path.Answered(); !d.Read {
 			l.orderedAt, l.obstacles.sessionOpen = time.Now().UnixMilli(), true
 		}

@@ -118,7 +118,7 @@ func (m *Members) Reachable() string {
 // unreached is what to do if fewer than f+1 replicas are connected.
 func (m *Members) unreached() string {
 	if m.failing(transport.RefusedKey, 0) >= m.Config.Size().Weak() {
-		return "their keys do not match this client directory: copy the file " + files.EpochsFile + " from an up-to-date client directory or, if the cluster was rebuilt (tagma recover quorum), ask its operator for the new client directory"
+		return "their keys do not match this client directory: copy the file " + files.EpochsFile + " from an up-to-date client directory or, if the cluster was rebuilt (tagma restore or recover quorum) without this key, ask its operator for the new client directory"
 	}
 	return "start the nodes, or see `tagma status`"
 }

@@ -3,6 +3,7 @@ package conn
 import (
 	"crypto/ed25519"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -27,6 +28,8 @@ type Options struct {
 	Keyspace     string
 	Timeout      time.Duration
 	Event        func(transport.Event)
+
+	visiting bool // the router only checks a successor, and follows no further
 }
 
 // Open starts a router, and returns the session of o.Keyspace. It begins to connect to
@@ -54,12 +57,16 @@ func newRouter(o Options) (*Router, error) {
 		return nil, err
 	}
 	r := &Router{
-		Genesis: o.Genesis, Signer: auth.NewSigner(o.Key), Timeout: o.Timeout, coordinators: slices.Clone(o.Coordinators),
+		options: o, Signer: auth.NewSigner(o.Key), Timeout: o.Timeout, coordinators: slices.Clone(o.Coordinators),
 		began: time.Now(), inbox: transport.NewInbox(0), table: route.NewTable(o.Known, auth.Ed25519{}),
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
 		groups: map[uint64]*Members{}, suspects: map[auth.PublicKey]bool{}, keyspaces: map[Binding]*Keyspace{},
 	}
 	r.pool = pool{identity: identity, inbox: r.inbox, override: maps.Clone(o.Addresses), event: o.Event, changed: r.linkChanged}
+	r.options.Known, r.options.Addresses, r.options.Coordinators = nil, r.pool.override, r.coordinators
+	r.genesis.Store(o.Genesis)
+	r.family, r.search.disabled = files.ReadLineage(o.Genesis, o.Dir).Clusters(), o.visiting
+	r.operators = operatorWatch{nonce: rand.Uint64(), polledAt: r.began, asked: map[*transport.Link]uint64{}}
 	r.table.HasDirectory = r.table.HasDirectory || o.Genesis.Protocol > files.ProtocolVersion
 	r.cache.load(o.Dir, r.table)
 	if err := r.loadTrust(o.TrustAge); err != nil {
@@ -74,6 +81,7 @@ func newRouter(o Options) (*Router, error) {
 func (r *Router) Close() {
 	r.once.Do(func() { r.trust.finish(); close(r.stop) })
 	<-r.done
+	r.search.attempts.Wait()
 	r.routing.Lock()
 	r.pool.closed = true
 	r.pool.drop(func(*Peer) bool { return true })

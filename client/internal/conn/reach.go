@@ -76,7 +76,9 @@ func (s *Keyspace) ExplainSilence() error {
 	if len(refusing) >= m.Config.Size().Weak() {
 		return Denied("the nodes refuse key %.16s: it was revoked or never added", s.Router.Signer.Public())
 	}
-	return notDone(m.unreached(), "no node has answered: "+m.Reachable())
+	s.Router.routing.Lock()
+	defer s.Router.routing.Unlock()
+	return notDone(s.Router.unreached(m), "no node has answered: "+m.Reachable())
 }
 
 // Isolated reports whether the router reaches fewer than a quorum of the members, and

@@ -16,6 +16,7 @@ import (
 
 const (
 	routesFile     = "routes"
+	operatorsFile  = "operators" // the certified policy in which the operators or their threshold last changed
 	maxSavedRoutes = 8
 	maxRoutesBytes = 16 << 20
 )
@@ -45,6 +46,25 @@ func (s *routeCache) load(dir string, t *route.Table) {
 	var saved savedRoutes
 	if raw, err := files.ReadBounded(filepath.Join(dir, routesFile), maxRoutesBytes); err == nil && codec.Decode(raw, &saved) == nil {
 		s.routes = slices.DeleteFunc(saved, func(r control.Route) bool { return t.Load(&r) != nil })
+	}
+	var policy control.Route
+	if raw, err := files.ReadBounded(filepath.Join(dir, operatorsFile), maxRoutesBytes); err == nil && codec.Decode(raw, &policy) == nil {
+		_ = t.Load(&policy) // it may be of a cluster that the client has left
+	}
+}
+
+func (s *routeCache) saveOperators(policy *control.Route) {
+	if s.dir != "" {
+		_ = files.ReplaceFile(filepath.Join(s.dir, operatorsFile), codec.Encode(policy), 0o600) // the directory may be read-only
+	}
+}
+
+// succeed moves the directory to a successor cluster. If it cannot, it stays the old
+// cluster's, and the next client that opens it follows again.
+func (s *routeCache) succeed(from *files.Genesis, to files.Lineage) {
+	s.writing.Wait()
+	if s.epochs, s.routes = 0, nil; s.dir != "" && files.Succeed(s.dir, from, to) != nil {
+		s.dir = ""
 	}
 }
 

@@ -19,14 +19,14 @@ func FuzzCacheFiles(f *testing.F) {
 	f.Add(codec.Encode(&savedRoutes{{Rows: []directory.Proof{{Row: directory.Row{Key: directory.GroupRow(1)}}}}}))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		r, dir := testLoop(t).r, t.TempDir()
-		r.Genesis.Created = "2000-01-01T00:00:00Z"
-		for _, name := range []string{routesFile, files.ConfirmedFile} {
+		r.Genesis().Created = "2000-01-01T00:00:00Z"
+		for _, name := range []string{routesFile, operatorsFile, files.ConfirmedFile} {
 			if err := os.WriteFile(filepath.Join(dir, name), raw, 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
 		r.cache.load(dir, r.table)
-		if err := r.loadTrust(time.Hour); len(r.cache.routes) > 0 || !errors.Is(err, ErrTrustExpired) {
+		if err := r.loadTrust(time.Hour); len(r.cache.routes) > 0 || r.table.Policy().Number > 1 || !errors.Is(err, ErrTrustExpired) {
 			t.Fatalf("%d routes; trust: %v", len(r.cache.routes), err)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // Tick is the unit of the protocol's clock.
@@ -25,9 +26,11 @@ const (
 // Router is what the clients of all keyspaces share: the routes, the links, and the one
 // goroutine that runs their loops.
 type Router struct {
-	Genesis *files.Genesis
 	Signer  auth.Signer
 	Timeout time.Duration // of a call whose context has no deadline
+
+	options Options // without Known
+	genesis atomic.Pointer[files.Genesis]
 
 	began time.Time
 	inbox *transport.Inbox
@@ -60,6 +63,12 @@ type Router struct {
 	heard     bool // a node has sent a message for this cluster
 
 	shardBatcher shardBatcher // guarded by routing
+
+	// For following a restore or a recovery; guarded by routing.
+	operators operatorWatch
+	search    search
+	family    []wire.Digest // the cluster, and those known to precede it
+	losses    uint64        // successors that may lack acknowledged writes
 
 	mu        sync.Mutex
 	closed    bool
@@ -116,6 +125,7 @@ func (r *Router) run() {
 		case <-linger.C:
 		case now := <-sweep.C:
 			r.evict(now)
+			r.pollOperators(now)
 		case <-r.stop:
 			r.fail()
 			return

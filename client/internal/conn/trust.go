@@ -40,7 +40,7 @@ func (r *Router) loadTrust(age time.Duration) error {
 	} else if age == 0 {
 		return nil
 	}
-	last := files.ReadConfirmation(r.cache.dir, r.Genesis, r.table.Group(0).Config)
+	last := files.ReadConfirmation(r.cache.dir, r.Genesis(), r.table.Group(0).Config)
 	r.table.Floor = last.Version
 	r.trust.age, r.trust.tried = age, make(chan struct{})
 	r.trust.confirmed.Store(last.Time.UnixMilli())
@@ -69,7 +69,7 @@ func (r *Router) keepTrust() {
 }
 
 func (r *Router) confirm() {
-	root, began := r.Bind(Binding{Keyspace: string(pbft.ClusterKeyspace)}), time.Now()
+	root, began, g := r.root(), time.Now(), r.Genesis()
 	out := root.Do(context.Background(), &Call{Op: control.EncodeOp(0, &control.Version{}), Read: true})
 	if out.Err != nil || r.trust.check() != nil {
 		return
@@ -78,12 +78,19 @@ func (r *Router) confirm() {
 	if codec.Decode(out.Result, &result) != nil {
 		result.Version = 0 // protocol 1 has no directory, but its current members have answered
 	}
+	cfg := root.Members().Config
 	r.routing.Lock()
-	r.table.Floor = max(r.table.Floor, result.Version)
+	dir, same := r.cache.dir, r.Genesis() == g
+	if same {
+		r.table.Floor = max(r.table.Floor, result.Version)
+	}
 	r.routing.Unlock()
+	if !same { // the version may be that of the predecessor
+		return
+	}
 	r.trust.confirmed.Store(began.UnixMilli())
-	if r.cache.dir != "" {
-		_ = files.WriteConfirmation(r.cache.dir, root.Members().Config, began, result.Version) // the directory may be read-only
+	if dir != "" {
+		_ = files.WriteConfirmation(dir, cfg, began, result.Version) // the directory may be read-only
 	}
 }
 

@@ -34,6 +34,7 @@ func sampleMessages() []Message {
 		&Disk{Disk: directory.Disk{Level: directory.Full, Bytes: 2}},
 		&Sizes{Groups: []GroupSize{{1, directory.Usage{Bytes: 2, Load: 3}}}},
 		&Relay{Request: text},
+		&Lineage{Files: [][]byte{text, text}},
 		&Progress{Status: directory.Status{Number: 1, Phase: directory.Sealed}, Pages: 2, Digests: []wire.Digest{{3}}, Bytes: 4},
 		&GetPage{Number: PageNumber(1, 2)},
 		&Page{Bytes: text})

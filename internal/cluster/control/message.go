@@ -17,6 +17,7 @@ func messages() []Message {
 	return []Message{&Hello{}, &GetDirectory{}, &DirectoryPage{}, &GetRoute{}, &Route{}, &Refusal{}, &GetCheckpoint{}, &Checkpoint{},
 		&GetVitals{}, &Vitals{}, &GetLinks{}, &Links{}, &GetLatency{}, &Latency{},
 		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}, &Support{},
+		&GetLineage{}, &Lineage{},
 		&Report{}, &Recorded{}, &Disk{}, &GetSizes{}, &Sizes{}}
 }
 

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -49,6 +50,11 @@ func (x *Rebuild) Code(c *codec.Coder) {
 
 func (x *Rebuild) String() string {
 	lines := []string{"Found a new cluster from this cluster's recovered state. Later writes are lost, and the old cluster must never run again."}
+	if bytes.Contains(x.Genesis, []byte(`"rehearsal": true`)) { // signatures count only for the canonical text, whose strings escape quotes
+		lines[0] = "Found a rehearsal cluster from this cluster's recovered state. No client follows to it."
+	} else {
+		lines = append(lines, "Clients that lose the old cluster follow to the new one on these signatures.")
+	}
 	for _, g := range x.Groups {
 		lines = append(lines, fmt.Sprintf("Start group %d on nodes %v, with %s, from slot %d with the state root %x.", g.ID, g.Nodes, g.Ranges.describe(), g.Base.Seq, g.Base.Root[:]))
 	}

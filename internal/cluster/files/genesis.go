@@ -420,8 +420,7 @@ func (g *Genesis) KeySince(c *pbft.Config, id int) time.Time {
 	if ms := c.Since(id); ms != 0 {
 		return time.UnixMilli(ms).UTC()
 	}
-	created, _ := time.Parse(time.RFC3339, g.Created) // checked with the genesis
-	return created
+	return g.CreatedAt()
 }
 
 // Rules returns the authorization rules for membership changes.

@@ -22,6 +22,10 @@ type Recovered struct {
 	Signature  string `json:"signature"` // by the first operator, who also operated the old cluster; hex
 
 	Approval *Approval `json:"approval,omitempty"` // takes the place of Signature
+
+	// Builds that support only protocol 2 refuse a genesis with either of these.
+	Rehearsal bool `json:"rehearsal,omitempty"` // no client of the old cluster follows to this one
+	Complete  bool `json:"complete,omitempty"`  // the state has every write that the old cluster has acknowledged
 }
 
 // kindRecovery separates the domain of recovery signatures from those of protocol

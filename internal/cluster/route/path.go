@@ -69,7 +69,7 @@ func (p *Path) Group() *Group {
 	p.generation = t.generation
 	last, position := t.groups[0], directory.Position(p.keyspace)
 	if p.group != nil {
-		last = t.groups[p.group.Config.Group]
+		last = cmp.Or(t.groups[p.group.Config.Group], last) // a successor cluster may lack the group
 	}
 	var target *Group
 	if p.IsPinned() {

@@ -68,6 +68,19 @@ func NewTable(c *directory.Copy, v auth.Verifier) *Table {
 	return t
 }
 
+// Clone returns a table that changes independently.
+func (t *Table) Clone() *Table {
+	c := *t
+	c.groups, c.nodes = maps.Clone(t.groups), maps.Clone(t.nodes)
+	return &c
+}
+
+// Replace takes over the table of a successor cluster. Existing paths lead there from then on.
+func (t *Table) Replace(next *Table) {
+	next.generation = t.generation + 1
+	*t = *next
+}
+
 // Generation rises whenever a group changes.
 func (t *Table) Generation() uint64 { return t.generation }
 

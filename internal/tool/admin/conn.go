@@ -80,6 +80,11 @@ func (c *Conn) Export() *directory.Update {
 func (c *Conn) share() *directory.Snapshot {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.root.Config().Cluster != c.copy.Epoch.Config.Cluster { // the client has followed a restore or a recovery
+		if first, err := files.FirstDirectory(c.root.Genesis(), nil); err == nil { // it has accepted that genesis
+			c.copy = first
+		}
+	}
 	c.copy.Epoch = c.copy.Epoch.After(0, plumbing.Closings(c.root))
 	c.plane.Adopt(c.copy.Snapshot, c.copy.Epoch)
 	return c.copy.Snapshot
@@ -156,6 +161,7 @@ func (c *Conn) fetch(ctx context.Context, wanted uint64) (s *directory.Snapshot,
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	nodes, size := c.plane.Reachable(ctx), c.root.Config().Size()
+	c.share() // the search for nodes may have led to a successor cluster
 	answers = askAll(ctx, nodes[:min(len(nodes), 2*int(size))], size.Weak(), func(ctx context.Context, n route.Node) bool {
 		version, ok := c.download(ctx, n)
 		if version >= wanted {

@@ -114,10 +114,10 @@ func (k Keys) Connect(o client.Options, use func(*Conn) error) error {
 	return err
 }
 
-// Remember is SaveHistory for a directory that may be read-only, or that of a node,
-// which keeps its own history.
+// Remember is SaveHistory for a directory that may be read-only, that of another cluster, or
+// that of a node, which keeps its own history.
 func (c *Conn) Remember(dir string) {
-	if !files.Exists(dir, files.FormatFile) {
+	if g, err := files.ReadGenesis(filepath.Join(dir, files.GenesisFile)); err == nil && g.ID() == c.Genesis().ID() && !files.Exists(dir, files.FormatFile) {
 		_ = c.SaveHistory(dir)
 	}
 }

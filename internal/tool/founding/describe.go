@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/quorum"
 )
 
@@ -64,6 +65,17 @@ func Describe(g *client.Genesis) (string, error) {
 		text.WriteString("WARNING: this is a demo cluster, whose nodes may be told to misbehave\n")
 	}
 	return text.String() + concentrationWarning(f) + "cluster ID " + ClusterID(g) + "\n", nil
+}
+
+// DescribeSuccession says what a restored or recovered cluster means for applications.
+func DescribeSuccession(s *node.Salvaged) string {
+	switch {
+	case s.Created.Recovered.Rehearsal:
+		return "this is a rehearsal, so no client of the old cluster follows to it"
+	case s.KeptKeys == 0:
+		return "no client key of the old cluster is kept, so applications need new client directories"
+	}
+	return fmt.Sprintf("applications with the %d kept client keys follow to the new cluster; check with `tagma client ls` that none was revoked later", s.KeptKeys)
 }
 
 // concentrationWarning names an organisation that could break a group on its own.

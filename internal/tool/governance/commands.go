@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/tagma-db/tagma/auth"
@@ -56,8 +57,24 @@ func (c *Change) PutClient(part *files.Part, name string, x directory.Client) di
 	return &directory.PutClient{Client: x}
 }
 
-// RevokeClient returns the command that revokes the client with a name or key.
-func (c *Change) RevokeClient(text string) (directory.Command, error) {
+// RevokeClient returns the command that revokes the client with a name or key. A restore
+// gives one name to several keys, so it first revokes all but the last of those.
+func (c *Change) RevokeClient(ctx context.Context, text string) (directory.Command, error) {
+	own := auth.NewSigner(c.key).Public()
+	for c.legacy == nil && c.conn.Genesis().Recovered != nil && !c.Proposes() {
+		named := slices.DeleteFunc(slices.Clone(c.Before.Policy.Clients), func(x directory.Client) bool { return x.Name != text })
+		if len(named) < 2 || text == "" {
+			break
+		}
+		other := named[slices.IndexFunc(named, func(x directory.Client) bool { return x.Key != own })]
+		err := c.execute(ctx, &directory.RevokeClient{Key: other.Key, Name: other.Name})
+		if err == nil {
+			c.Before, err = c.conn.Directory(ctx)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
 	x, err := findIdentity("client", text, c.Before.Policy.Clients, func(x directory.Client) (string, auth.PublicKey) { return x.Name, x.Key })
 	return &directory.RevokeClient{Key: x.Key, Name: x.Name}, err
 }

@@ -2,6 +2,7 @@ package governance
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
@@ -117,8 +118,9 @@ func (v Reviewer) Sign(ctx context.Context, p *directory.Proposal, keys admin.Ke
 	if err != nil {
 		return Review{}, advice.Refuse("install the cluster's genesis with `tagma adopt`", "%v", err)
 	}
+	_, founds := p.Command.(*directory.Rebuild) // its backup may be older than the last restore
 	switch use := admin.KeyUse(dir, known, signer.Public()); {
-	case g.ID() != p.Cluster:
+	case g.ID() != p.Cluster && (!founds || !slices.Contains(files.ReadLineage(g, dir).Clusters(), p.Cluster)):
 		return Review{}, advice.Refuse("sign with an operator of that cluster", "the proposal is for cluster %s, and %s belongs to cluster %s", p.Cluster, dir, g.ID())
 	case use.Role != directory.OperatorKey || use.Retired:
 		return Review{}, advice.Refuse("name the operator directory with --operator", "the key in %s is not an operator key of this cluster", dir)

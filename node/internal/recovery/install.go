@@ -21,6 +21,7 @@ type installation struct {
 	first    *State
 	genesis  *client.Genesis
 	founding *directory.Founding
+	lineage  files.Lineage
 	written  string // the genesis file of a client or an operator, if there is one yet
 }
 
@@ -31,7 +32,7 @@ func (w *clusterWriter) install(parent string, g *client.Genesis) error {
 	if err != nil {
 		return err
 	}
-	x := &installation{first: w.state, genesis: g}
+	x := &installation{first: w.state, genesis: g, lineage: w.lineage(g)}
 	if x.founding, err = files.Founding(g); err != nil {
 		return err
 	}
@@ -46,7 +47,7 @@ func (w *clusterWriter) install(parent string, g *client.Genesis) error {
 			w.result.Installed = append(w.result.Installed, name)
 		}
 	}
-	w.result.Created = g
+	w.result.Created, w.result.KeptKeys = g, w.state.keptKeys(g)
 	if w.result.Installed == nil {
 		return advice.Refuse("name the directory from --propose, or a node's from `tagma keygen`", "%s has none of the new cluster's nodes", parent)
 	}
@@ -90,7 +91,7 @@ func (x *installation) completeNode(dir string, id int) error {
 	if err := datadir.Adopt(dir, x.genesis); err != nil {
 		return err
 	}
-	if err := x.first.stamp(dir); err != nil {
+	if err := errors.Join(x.first.stamp(dir), files.WritePredecessors(dir, x.lineage)); err != nil {
 		return err
 	}
 	groups := slices.DeleteFunc(slices.Clone(x.founding.Groups), func(g directory.FoundingGroup) bool { return g.Base.Seq == 0 || !slices.Contains(g.Nodes, id) })

@@ -21,24 +21,26 @@ import (
 )
 
 // NewCluster describes the cluster that Recover or Restore creates. It has a new
-// identity and new node and client keys, so it refuses the old cluster's nodes
-// and clients. Its operators, threshold, settings and client rights are those of the
-// recovered state.
+// identity and new node keys, so it refuses the old cluster's nodes. Its operators,
+// threshold, settings and clients are those of the recovered state.
 type NewCluster struct {
 	// Dir is the directory to create, laid out as by CreateCluster. Working
 	// copies are kept next to it, or next to the source in a dry run without Dir.
 	Dir string
 	// DryRun only checks and reports the state.
 	DryRun bool
-	// Operator is the directory with an operator key of the old cluster.
+	// Operator is the directory with an operator key of the old cluster. Client keys whose
+	// revocation it has recorded stay out, even if the state is older.
 	Operator string
+	// Rehearsal makes a cluster to which no client follows. Except with Parts, it admits only new client keys.
+	Rehearsal bool
 	// Nodes gives the address and zone of each new node. Nil keeps the old ones.
 	Nodes []client.GenesisNode
 	// Revisions says how far they jump. With Proposals, it must be what it was with Propose.
 	Revisions Revisions
 
 	// Propose names a proposal file to create, for `tagma proposal sign`. It is required if
-	// the threshold is above 1. Dir then gets only the new keys, and Operator is not used.
+	// the threshold is above 1. Dir then gets only the new keys, and Operator need not exist.
 	Propose string
 	// Parts are the public parts of the new nodes, for Propose. No key is generated then,
 	// Dir is not created, and clients keep their keys.
@@ -138,7 +140,8 @@ func (w *clusterWriter) createAlone() error {
 		if _, err := g.Config(); err != nil {
 			return datadir.InvalidGenesis(err)
 		}
-		return cmp.Or(w.install(work, g), datadir.WriteIdentity(filepath.Join(work, "operator"), g, key))
+		operator := filepath.Join(work, "operator")
+		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, key), files.WritePredecessors(operator, w.lineage(g)))
 	})
 }
 
@@ -177,13 +180,16 @@ func (w *clusterWriter) createApproved() error {
 	if err != nil {
 		return err
 	}
+	if to.Rehearsal && !g.Recovered.Rehearsal {
+		return advice.Refuse("propose again with --rehearsal", "%s is not the proposal of a rehearsal, so clients would follow it", to.Proposals[0])
+	}
 	if !s.startsAs(x) { // a proposal that keeps the revisions needs no flag
 		created, _ := time.Parse(time.RFC3339, g.Created) // checked with the genesis
 		if w.result.Bump, err = s.bump(to.Revisions, created); err != nil {
 			return err
 		}
 	}
-	if !s.startsAs(x) || g.Params != s.genesis.Params || g.Demo != s.genesis.Demo || g.Renewal != s.genesis.Renewal {
+	if !s.startsAs(x) || g.Params != s.genesis.Params || g.Demo != s.genesis.Demo || g.Renewal != s.genesis.Renewal || g.Recovered.Complete && !s.complete {
 		return advice.Refuse("name the same backup or survivors and the same --bump flags as with --propose, or propose again", "%s was written for another state", to.Proposals[0])
 	}
 	return w.install(to.Dir, g)
@@ -192,6 +198,9 @@ func (w *clusterWriter) createApproved() error {
 // successor returns the unsigned genesis of the new cluster, and bumps the state for it.
 func (w *clusterWriter) successor(keys string, operators []directory.Operator) (g *client.Genesis, err error) {
 	created := time.Now().Truncate(time.Second)
+	if old := w.state.genesis.CreatedAt(); !created.After(old) { // clients follow only to a later genesis
+		created = old.Truncate(time.Second).Add(time.Second)
+	}
 	if w.result.Bump, err = w.state.bump(w.to.Revisions, created); err != nil {
 		return nil, err
 	}

@@ -23,6 +23,7 @@ type Salvaged struct {
 	Over      bool                     // members that none of the folders knows came after Members
 	Created   *client.Genesis          // of the cluster that Recover or Restore created, if any
 	Installed []string                 // the directories that got that genesis, relative to NewCluster.Dir
+	KeptKeys  int                      // client keys of the old cluster that Created admits
 	Threshold int                      // of operators that must approve a new cluster
 	Groups    []GroupState             // ascending from group 0, whose state is State; those that own nothing are left out
 	Bump      machine.Bump             // what Recover or Restore did to the revisions of that state, for the new cluster

@@ -32,8 +32,8 @@ func (s *State) startsAs(x *directory.Rebuild) bool {
 	})
 }
 
-// successor returns the unsigned genesis that starts from s. It generates node and client
-// keys in the directory keys. If that is "", the nodes are to.Parts and clients keep their keys.
+// successor returns the unsigned genesis that starts from s. It generates node keys and a
+// second key for each client in the directory keys. If that is "", the nodes are to.Parts.
 func (s *State) successor(to NewCluster, keys string, operators []directory.Operator, created time.Time) (g *client.Genesis, err error) {
 	old := s.genesis
 	g = &client.Genesis{Format: client.GenesisFormat, Name: old.Name, Created: created.UTC().Format(time.RFC3339), Demo: old.Demo,
@@ -55,13 +55,21 @@ func (s *State) successor(to NewCluster, keys string, operators []directory.Oper
 	slices.SortStableFunc(clients, func(a, b directory.Client) int { // in the order of `tagma init`
 		return cmp.Or(cmp.Compare(len(a.Name), len(b.Name)), cmp.Compare(a.Name, b.Name))
 	})
-	if keys != "" {
-		if err := generateKeys(keys, g.Nodes, clients); err != nil {
-			return nil, err
-		}
-	}
 	g.Recover(old.ID(), s.parts[0].State)
-	return g, files.Inherit(g, s.directory, operators, clients, s.protocol)
+	g.Recovered.Rehearsal = to.Rehearsal
+	g.Recovered.Complete = s.complete && old.Protocol >= protocol.V3 // released clients must be able to read an older genesis
+	kept := s.currentClients(clients, to.Operator)
+	if keys == "" {
+		return g, s.inherit(g, operators, kept, nil)
+	}
+	fresh := s.distinctClients(clients)
+	if err := generateKeys(keys, g.Nodes, fresh); err != nil {
+		return nil, err
+	}
+	if to.Rehearsal {
+		kept = nil
+	}
+	return g, s.inherit(g, operators, fresh, kept)
 }
 
 // seat places the old groups on g's nodes, or on the old addresses if it has none.
