@@ -118,6 +118,7 @@ func (n *Node) relink() {
 		}
 	}
 	dir := n.folder.Directory
+	n.noteAddress(dir.Snapshot)
 	n.peers.update(members, dir.Snapshot)
 	if dir.Version > 0 {
 		n.peers.hello.Store(control.Packet{Body: &control.Hello{Version: dir.Version}}.Frame(dir.Epoch.Config.Cluster))

@@ -37,6 +37,6 @@ func (f *folder) refuseDuplicate(ctx context.Context) error {
 	if <-ctx.Done(); !errors.Is(context.Cause(ctx), ErrDuplicate) {
 		return nil
 	}
-	return advice.Refuse("do not start copies of a node; to move one, use `tagma node replace --address`",
+	return advice.Refuse("do not start copies of a node; to move one, use `tagma node set --address`",
 		"%s: %w: node %d answers at %s", f.Path, ErrDuplicate, f.ID, f.Address)
 }

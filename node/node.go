@@ -91,7 +91,8 @@ type Node struct {
 	saved   directoryFile
 	tasks   sync.WaitGroup // see spawn
 
-	lineage *control.Lineage
+	lineage    *control.Lineage
+	registered chan string // the node's newest address; capacity 1
 
 	core     *multihost.Node // nil until every joined group is restored
 	replicas []*replica      // one for each group with an open store
@@ -171,6 +172,9 @@ func Start(o Options) (*Node, error) {
 	if o.TrustAge > 0 {
 		n.spawn(func(ctx context.Context) { n.keepTrust(ctx, confirmed) })
 	}
+	if f.listensAsRegistered(o) {
+		n.spawn(n.followAddress)
+	}
 	n.spawn(n.rediscover)
 	go n.machine.awaitPeers(n.closing, n.wake)
 	n.disk.start(n.closing, n.wake)
@@ -194,7 +198,7 @@ func newNode(o Options, f *folder) (*Node, error) {
 	o.Memory = int64(budget)
 	n := &Node{o: o, folder: f, began: time.Now(), over: true, disk: newDisk(o), verifier: edverify.New(),
 		poke: make(chan struct{}, 1), calls: make(chan func()), stop: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
-	n.lineage = f.lineage()
+	n.lineage, n.registered = f.lineage(), make(chan string, 1)
 	n.monitor = newMonitor(n.state)
 	n.monitor.registry.MustRegister(gauges{n})
 	if n.peers, err = newPeers(o, f, n.monitor, n.wake); err != nil {

@@ -89,11 +89,15 @@ func newPeers(o Options, f *folder, m *monitor, wake func()) (*peers, error) {
 // serve starts accepting connections.
 func (p *peers) serve(o Options, f *folder) (err error) {
 	p.inbox.Prefer(func(key transport.Key) bool { return p.current()[key] != nil })
-	p.server, err = listen(o, f, transport.ServerOptions{Identity: p.identity, Inbox: p.inbox,
+	p.server, err = listen(o, f, p.serverOptions())
+	return err
+}
+
+func (p *peers) serverOptions() transport.ServerOptions {
+	return transport.ServerOptions{Identity: p.identity, Inbox: p.inbox,
 		Allow: p.allow, Opened: p.opened, Closed: p.closed, Event: p.event,
 		Drained: func(l *transport.Link) { p.linkUp(p.current()[l.Key()]) },
-	})
-	return err
+	}
 }
 
 func (p *peers) current() map[transport.Key]*peer {
@@ -103,15 +107,21 @@ func (p *peers) current() map[transport.Key]*peer {
 	return nil
 }
 
-// link returns the peer for a node, and dials it if it is new or has changed.
+// link returns the peer for a node, and dials it if it is new. A new address applies from
+// the next connection on, because the node may not have moved yet.
 func (p *peers) link(node placement.Node, id, self int) *peer {
 	key := transport.Key(node.Key)
 	x := p.nodes[key]
-	if x == nil || x.address != node.Address || p.addresses[x.id] != p.addresses[id] {
+	if x == nil || p.addresses[x.id] != p.addresses[id] {
 		p.drop(x)
 		x = &peer{id: id, key: key, address: node.Address}
 		if p.nodes[key], p.transient = x, true; key != p.identity.Key() {
 			p.dial(x, key)
+		}
+	} else if x.address != node.Address {
+		if x.address = node.Address; x.dialed != nil && p.addresses[id] == "" {
+			x.dialed.Redirect(node.Address)
+			p.log.Info("peer has a new address", "peer", id, "address", node.Address)
 		}
 	}
 	x.id, x.lower = id, id >= 0 && id < self

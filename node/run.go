@@ -25,6 +25,7 @@ const repairInterval = time.Hour
 //   - joins the group from a directory made by `tagma node replace`;
 //   - rejoins under a new key if the log is lost, where the genesis allows that;
 //   - fetches the state again if the rows are corrupt;
+//   - asks the other nodes for its new address if it cannot listen at the old one;
 //   - restarts the node after each key rotation (see Options.Renew);
 //   - keeps the process ID in the file "pid" of the directory.
 //
@@ -63,6 +64,9 @@ func Run(ctx context.Context, o Options) error {
 // startOrJoin starts a node, after Join if its directory needs that.
 func startOrJoin(ctx context.Context, o Options) (*Node, error) {
 	n, err := Start(o)
+	if relocated(ctx, o, err) {
+		n, err = Start(o)
+	}
 	for range 2 { // a directory that has lost its log and its member list joins once for each
 		if !errors.Is(err, ErrAmnesia) && !errors.Is(err, ErrNewcomer) {
 			break

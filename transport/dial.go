@@ -99,6 +99,17 @@ func dial(options DialOptions, connect func(context.Context, string) (net.Conn, 
 	return d.link
 }
 
+// Redirect has a link from Dial make its next connections to another address. It keeps
+// the present one, whose key is proven.
+func (l *Link) Redirect(address string) { l.moved.Store(&address) }
+
+func (l *Link) address() string {
+	if moved := l.moved.Load(); moved != nil {
+		return *moved
+	}
+	return l.addr
+}
+
 func (d *dialer) run() {
 	defer close(d.done)
 	pause := minPause
@@ -117,7 +128,7 @@ func (d *dialer) run() {
 // attempt makes one connection and, if it comes up, carries it to its end.
 func (d *dialer) attempt() (wasUp bool) {
 	ctx, cancel := context.WithTimeout(d.ctx, handshakeTimeout)
-	raw, err := d.connect(ctx, d.link.addr)
+	raw, err := d.connect(ctx, d.link.address())
 	cancel()
 	if err != nil {
 		d.failed(Unreachable, err)

@@ -16,6 +16,8 @@ type Link struct {
 	key  Key
 	addr string
 
+	moved atomic.Pointer[string] // see Redirect
+
 	conn   atomic.Pointer[conn] // nil while not connected
 	missed atomic.Int64         // frames refused for want of a connection
 
@@ -145,11 +147,11 @@ func (l *Link) run(c *conn) {
 }
 
 func (l *Link) report(kind Kind, reason string) {
-	l.event(newEvent(kind, l.key, l.addr, reason))
+	l.event(newEvent(kind, l.key, l.address(), reason))
 }
 
 func (l *Link) reportDropped(count int, reason string) {
-	e := newEvent(DroppedFrames, l.key, l.addr, reason)
+	e := newEvent(DroppedFrames, l.key, l.address(), reason)
 	e.Count = count
 	l.event(e)
 }

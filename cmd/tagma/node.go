@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/founding"
@@ -62,36 +61,9 @@ active nodes than a group has replicas.`,
 		ids, err := parseNodeIDs(given)
 		return &directory.SetNodeState{Nodes: ids, State: directory.Leaving}, err
 	})
-	cmd := groupCmd("node", "Add, drain, remove, replace, weight and list nodes")
+	cmd := groupCmd("node", "Add, drain, remove, replace, change and list nodes")
 	cmd.Aliases = []string{"member"} // as etcdctl
 	cmd.AddCommand(a.viewCmd(ls, a.listNodes), a.nodeAddCmd(), drain, remove, a.nodeReplaceCmd(), a.nodeSetCmd())
-	return cmd
-}
-
-func (a *app) nodeSetCmd() *cobra.Command {
-	var x directory.SetCapacity
-	cmd := a.changeCmd(&cobra.Command{
-		Use:   "set ID --capacity N",
-		Short: "Set how much of the data and load a node takes",
-		Long: `A node of capacity 2 is a member of twice as many groups as one of the default
-capacity, 1, and takes twice the data and load. No node holds more than one replica
-of a group, which limits the effect in a small cluster. Setting the capacity also lets
-a node whose disk was full take replicas again at once.`,
-		Example: "  tagma node set 7 --capacity 2 --wait",
-		Args: cobra.MatchAll(args(1, 1, "a node ID"), func(*cobra.Command, []string) error {
-			if x.Units < 1 || x.Units > directory.MaxUnits {
-				return usage("see `tagma node set --help`", "--capacity must be given, and be from 1 to %d", directory.MaxUnits)
-			}
-			return nil
-		}),
-	}, func(c *governance.Change, given []string) (_ directory.Command, err error) {
-		if c.Before.Protocol() < directory.Since(&x) {
-			return nil, advice.Refuse("run `tagma upgrade`", "capacities need protocol version 3, which the cluster does not run yet")
-		}
-		x.Node, err = parseNumber("node ID", given[0])
-		return &x, err
-	})
-	cmd.Flags().IntVar(&x.Units, "capacity", 0, "`number` of shares that the node takes (required)")
 	return cmd
 }
 

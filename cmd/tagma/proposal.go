@@ -151,6 +151,9 @@ If the operators signed separate copies, name them all.`,
 		if err != nil {
 			return err
 		}
+		if x, ok := p.Command.(*directory.SetAddresses); ok {
+			a.locate(cmd, x.Nodes)
+		}
 		return a.change(cmd, *o, func(c *governance.Change) error { return c.Submit(cmd.Context(), p) })
 	}
 	return cmd

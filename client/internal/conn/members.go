@@ -35,7 +35,7 @@ type Members struct {
 // membersOf returns a group's members, and dials those that have no link yet.
 func (r *Router) membersOf(g *route.Group) *Members {
 	m := r.groups[g.Config.Group]
-	if m == nil || m.Config != g.Config || !slices.Equal(m.IDs, g.Nodes) {
+	if m == nil || m.Config != g.Config || !slices.Equal(m.IDs, g.Nodes) || r.pool.outdated(m) {
 		m = &Members{Config: g.Config, Placement: g.Members, chain: g.Chain, IDs: g.Nodes, used: time.Now()}
 		for seat, n := range g.Members.Nodes {
 			p := r.pool.node(route.Node{ID: g.Nodes[seat], Node: n})

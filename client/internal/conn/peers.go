@@ -1,7 +1,6 @@
 package conn
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -82,8 +81,28 @@ type pool struct {
 }
 
 // node returns the link to a node, and dials it if necessary.
-func (s *pool) node(n route.Node) *Peer {
-	return s.get(n.ID, endpoint{n.Key, cmp.Or(s.override[n.ID], n.Address)})
+func (s *pool) node(n route.Node) *Peer { return s.get(n.ID, s.endpointOf(n)) }
+
+// endpointOf says where to reach a node. A registered address is only a hint, so a connection
+// to the node's key is used for as long as it lasts: the node may not have moved yet.
+func (s *pool) endpointOf(n route.Node) endpoint {
+	if given := s.override[n.ID]; given != "" {
+		return endpoint{n.Key, given}
+	}
+	if at := slices.IndexFunc(s.peers, func(p *Peer) bool { return p.key == n.Key && p.Connected() }); at >= 0 {
+		return s.peers[at].endpoint
+	}
+	return endpoint{n.Key, n.Address}
+}
+
+// outdated reports whether a member that is not connected should be reached at another address.
+func (s *pool) outdated(m *Members) bool {
+	for seat, p := range m.Peers {
+		if !s.closed && !p.Connected() && p.endpoint != s.endpointOf(route.Node{ID: m.IDs[seat], Node: m.Placement.Nodes[seat]}) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *pool) get(id int, e endpoint) *Peer {

@@ -249,6 +249,7 @@ func (r *Router) linkChanged(failure transport.Kind) {
 	if failure == transport.RefusedKey {
 		r.strange.Store(true)
 	}
+	r.generation.Add(1) // see pool.outdated
 	r.notify()
 }
 

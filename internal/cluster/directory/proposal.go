@@ -125,7 +125,7 @@ type Command interface {
 }
 
 func commands() []Command {
-	return []Command{&AddNodes{}, &ReplaceNode{}, &SetNodeState{}, &Resize{}, &MoveKeyspace{}, &RunTask{},
+	return []Command{&AddNodes{}, &ReplaceNode{}, &SetNodeState{}, &SetAddresses{}, &Resize{}, &MoveKeyspace{}, &RunTask{},
 		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{},
 		&Upgrade{}, &AbortMove{}, &SetCapacity{}}
 }

@@ -75,6 +75,7 @@ func (f *fixture) sampleValues() []codec.Value {
 		&directory.PutClient{Client: directory.Client{Key: key(7), Keyspaces: []string{"a*"}}}, &directory.RevokeClient{Key: key(7)},
 		&directory.ChangeOperators{Add: []directory.Operator{{Key: key(7)}}, Threshold: 4}, &directory.Configure{Name: "evict-after", Value: "5m"},
 		&directory.AbortMove{Number: 1, Target: 1, Ranges: rangesOf(5)},
+		&directory.SetAddresses{Nodes: []directory.NodeAddress{{Node: 1, Address: "a:1"}}},
 		&directory.SetCapacity{Node: 1, Units: 2},
 		&directory.Condemn{Group: 1}, &directory.Refound{Group: 1, Successor: 2, Nodes: []int{0, 1, 2, 3}, Destroyed: []int{4}, Lossy: true},
 		&directory.Rebuild{Genesis: name, Nodes: f.founding.Nodes, Groups: f.founding.Groups, Operators: f.founding.Operators},

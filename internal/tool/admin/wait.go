@@ -147,6 +147,13 @@ func Remaining(s *directory.Snapshot, command directory.Command) (string, error)
 			seat := slices.Index(g.Seats.Nodes, x.ID)
 			return seat >= 0 && g.Seats.Members.Nodes[seat] != s.Nodes[x.ID].Node
 		})
+	case *directory.SetAddresses:
+		return groups("still have an old address", func(g *directory.Group) bool {
+			return !g.Condemned() && slices.ContainsFunc(x.Nodes, func(n directory.NodeAddress) bool {
+				seat := slices.Index(g.Seats.Nodes, n.Node)
+				return seat >= 0 && g.Seats.Members.Nodes[seat].Address != s.Nodes[n.Node].Address
+			})
+		})
 	case *directory.Resize:
 		return groups("still change their members", func(g *directory.Group) bool {
 			return g.Resizing() || len(g.Seats.Nodes) != s.Head.GroupSize || involves(g, x.Remove...)

@@ -261,6 +261,8 @@ func (c *Change) finish(ctx context.Context, command directory.Command) (err err
 	switch x := command.(type) {
 	case *directory.ReplaceNode:
 		err = cmp.Or(err, c.awaitReplacement(ctx, x))
+	case *directory.SetAddresses:
+		wait = true
 	case *directory.RevokeClient:
 		wait = x.Key != auth.NewSigner(c.key).Public() // a retired key cannot follow the change
 	case *directory.ChangeOperators:

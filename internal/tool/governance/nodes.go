@@ -130,6 +130,9 @@ func (c *Change) awaitReplacement(ctx context.Context, x *directory.ReplaceNode)
 		}
 	}
 	c.Report.Replacement = &Replacement{c.conn.Group(0).Members().Epoch, x.ID, cmp.Or(c.Report.Dirs...), x.With.Address}
+	if c.Before.Node(x.ID).Key == x.With.Key {
+		return nil
+	}
 	return c.announce(fmt.Sprintf("epoch %d: node %d at %s is replaced", c.Report.Epoch, x.ID, x.With.Address))
 }
 

@@ -94,7 +94,7 @@ func (i *Impact) describeReplacement(before *directory.Snapshot, x *directory.Re
 	if old.Zone != x.With.Zone {
 		i.effect("Node %d moves from zone %q to %q.", x.ID, old.Zone, x.With.Zone)
 	}
-	if len(old.Groups) > 0 {
+	if len(old.Groups) > 0 && old.Key != x.With.Key {
 		i.effect("Until the new node has caught up, it counts as a faulty replica in each of its groups.")
 	}
 	i.checkLabels(before, x.With)
