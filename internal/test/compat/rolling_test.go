@@ -90,12 +90,13 @@ func TestRollingUpgradeOfGroups(t *testing.T) {
 	}
 }
 
-// TestUpgradeOfAFixture starts the upgrade while the fixture's move is under way.
+// TestUpgradeOfAFixture starts the upgrade while the fixture's move is under way. It then upgrades the table.
 func TestUpgradeOfAFixture(t *testing.T) {
 	c, move := startGroups(t, GroupsClean)
 	c.awaitHealth(2)
 	c.upgrade()
 	checkFixture(t, c, move, client.NewestProtocol())
+	checkTableUpgrade(t, c)
 }
 
 func foundRelease2(t *testing.T, nodes int) *operated {

@@ -1,0 +1,77 @@
+//go:build scaleout
+
+package compat
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const tableProgram = "internal/test/compat/testdata/tableprogram"
+
+// releasedProgram builds tableProgram with the packages of Release2.
+func releasedProgram(t *testing.T) string {
+	source, dir := Release2.Source(t), t.TempDir()
+	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {
+		filepath.Join(source, "cmd", "tableprogram", "main.go"): filepath.Join(testcluster.Source(t), tableProgram, "main.go")}})
+	check(t, err)
+	check(t, os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o600))
+	output(t, source, "go", "build", "-overlay", filepath.Join(dir, "overlay.json"), "-o", dir, "./cmd/tableprogram")
+	return filepath.Join(dir, "tableprogram")
+}
+
+// checkTableUpgrade checks the fixture's table, cursor and receipt, and a program for its release:
+// before `table upgrade`, after it, and after the shards have split.
+func checkTableUpgrade(t *testing.T, c *operated) {
+	released, rebuilt := releasedProgram(t), testcluster.Program(t, tableProgram)
+	cursor, err := os.ReadFile(filepath.Join(c.Dir, "cursor"))
+	check(t, err)
+	args := []string{c.Dir, strings.TrimSpace(string(cursor))}
+	receipt := filepath.Join(t.TempDir(), "receipt.json")
+	output(t, "", Release2.Binary(t), "get", "user10/total", "--table", "orders", "--verified", "--receipt", receipt, "--dir", c.Dir, "--timeout", "1m")
+	open := openOrders(t, c.Dir)
+	works := func(programs ...string) {
+		t.Helper()
+		_, _, err := open.Delete(t.Context(), kv.DeleteRange{Interval: kv.Key([]byte("note/4"))}) // checkCursor has put it
+		check(t, err)
+		checkGroupContents(t, c.Dir, "")
+		checkCursor(t, c.Dir)
+		checkReceipt(t, c.Dir)
+		output(t, c.Dir, c.tagma, "receipt", "verify", receipt, "--genesis", "client/genesis.json")
+		for _, program := range programs {
+			equal(t, strings.Split(output(t, "", program, args...), "\n"), "resumed at note/2", "40 users in 4 shards", "true book book true", "false", "")
+		}
+	}
+	works(released, rebuilt)
+	c.run("table", "upgrade", "orders")
+	commandFails(t, "use a newer release", released, args...)
+	works(rebuilt)
+
+	for i := range 64 { // their history stays
+		key := fmt.Append(nil, "ballast", i)
+		_, _, err := open.Put(t.Context(), kv.Put{Key: key, Value: make([]byte, 8<<10)})
+		check(t, err)
+	}
+	_, _, err = open.Delete(t.Context(), kv.DeleteRange{Interval: kv.Prefix([]byte("ballast"))})
+	check(t, err)
+	c.govern("config", "set", "shard-bytes", "48KiB")
+	c.govern("config", "set", "rebalance", "on")
+	observer := openOrders(t, c.Dir)
+	testcluster.Await(t, func() error {
+		shards, err := observer.Shards(t.Context())
+		for _, s := range shards {
+			if !strings.Contains(s.Place, "/") {
+				return fmt.Errorf("the shards are %v", shards)
+			}
+		}
+		return err
+	})
+	works(rebuilt)
+}
