@@ -113,11 +113,23 @@ func (d *Directory) noteRow(key string) {
 		if old, now := rowChange[Capacity](d, key); now != nil && now.Disk.Level != cmp.Or(old, &Capacity{}).Disk.Level {
 			d.noteDisk(binary.BigEndian.Uint64([]byte(key[1:])), now.Disk.Level)
 		}
+	case lastBackupRow[0]:
+		if _, now := rowChange[BackupRecord](d, key); now != nil {
+			d.noteBackup(now)
+		}
 	case policyTailRow[0]:
 		if old, now := rowChange[policyTail](d, key); now.Protocol != cmp.Or(old, &policyTail{}).Protocol {
 			d.Note(EventUpgrade, "Protocol version %d came into force.", now.Protocol)
 		}
 	}
+}
+
+func (d *Directory) noteBackup(r *BackupRecord) {
+	kind := "A full"
+	if r.Incremental {
+		kind = "An incremental"
+	}
+	d.Note(EventBackup, "%s backup finished, and wrote %d KiB.", kind, r.Bytes>>10+min(1, r.Bytes&1023))
 }
 
 func (d *Directory) noteDisk(node uint64, level DiskLevel) {
@@ -177,6 +189,16 @@ func (d *Directory) noteGroup(old, g *Group) {
 	}
 	if m := g.Orders.Move; m.Number != 0 && m.Source == g.ID {
 		d.noteMove(cmp.Or(old, &Group{}).Orders.Move, m)
+	}
+	d.noteSplit(cmp.Or(old, &Group{}), g)
+}
+
+func (d *Directory) noteSplit(old, g *Group) {
+	if s, running := old.Splitting(); running && !s.Cancelled() && g.Status.Task == old.Orders.Task.Number {
+		d.Note(EventSplit, "Group %d finished its split.", g.ID)
+	}
+	if _, running := g.Splitting(); running && g.Orders.Task.Number != old.Orders.Task.Number {
+		d.Note(EventSplit, "Group %d started %s.", g.ID, &g.Orders.Task)
 	}
 }
 

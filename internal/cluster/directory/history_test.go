@@ -104,6 +104,25 @@ func TestHistoryFollowsTheDirectory(t *testing.T) {
 	c.shows("recovery: Group 3 replaced the lost group 1, on nodes [0 1 2 3]. Acknowledged writes may be missing.")
 }
 
+func TestHistoryHasSplitsAndBackups(t *testing.T) {
+	c := newChronicle(t, protocol.V3)
+	c.shows("node: The cluster was founded on 6 nodes.")
+	split := directory.Split{{Key: 1, Levels: 2, Finding: directory.ShardTooLarge}}
+	const started = "split: Group 0 started splitting a shard into 4 (larger than shard-bytes or half the quota)."
+	c.plans(&directory.StartSplit{Split: split})
+	c.shows(started)
+	c.report(0, func(s *directory.Status) { s.Task = 1 })
+	c.shows("split: Group 0 finished its split.")
+	c.plans(&directory.StartSplit{After: 1, Split: split})
+	c.shows(started)
+	c.plans(&directory.CancelSplit{Task: 2})
+	c.shows("split: Group 0 started cancelling a split.")
+	c.report(0, func(s *directory.Status) { s.Task = 3 })
+	c.shows()
+	c.RecordBackup(directory.BackupRecord{Time: 1, Bytes: 1025, Groups: 2, Incremental: true}, now)
+	c.shows("backup: An incremental backup finished, and wrote 2 KiB.")
+}
+
 func TestHistoryNamesSignersAndRefusals(t *testing.T) {
 	c := newChronicle(t, protocol.V3)
 	signers := []directory.Operator{c.founding.Operators[0], c.founding.Operators[2]}

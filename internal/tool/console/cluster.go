@@ -52,6 +52,7 @@ type activity struct {
 	Blockers  []int           `json:"blockers"` // nodes that it waits for
 	Operators []health.Signer `json:"operators"`
 	Threshold int             `json:"threshold"`
+	Backup    *lastBackup     `json:"backup"` // nil if none is recorded
 
 	Time         int64               `json:"time"` // Unix milliseconds
 	Warning      string              `json:"warning"`
@@ -63,6 +64,12 @@ type activity struct {
 	MovesStarted uint64              `json:"moves_started"`
 	Moves        []health.Move       `json:"moves"`
 	Planner      string              `json:"planner"` // what it is doing, or why it does nothing
+}
+
+type lastBackup struct {
+	Time        int64 `json:"time"` // Unix milliseconds
+	Bytes       int64 `json:"bytes"`
+	Incremental bool  `json:"incremental"`
 }
 
 type groupActivity struct {
@@ -83,6 +90,9 @@ func (c *connection) activity(*http.Request) (activity, error) {
 		a.Nodes, a.Planner = sizes.Nodes(v.Snapshot), planner.Verdict(v.Snapshot, a.Time)
 		a.Vitals, a.Moves = health.AskVitals(c.ctx, c.admin, v.Snapshot, timeout), health.Moves(c.ctx, c.admin, v.Snapshot, timeout)
 		a.Latencies = health.AskLatencies(c.ctx, c.admin, v.Snapshot, a.Vitals, timeout)
+		if b := v.LastBackup; b != nil {
+			a.Backup = &lastBackup{b.Time, b.Bytes, b.Incremental}
+		}
 		if v.Upgrading() {
 			a.Upgrade, a.Blockers = v.Upgrade.Version, v.UpgradeBlockers()
 		}

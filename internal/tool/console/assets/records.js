@@ -1,7 +1,7 @@
 // The views of the cluster's history, and of its versions, backups and operators.
 import { h } from "./dom.js";
 import { query, route, state } from "./state.js";
-import { badge, card, count, empty, link, loaded, nodeList, number, table } from "./widgets.js";
+import { badge, bytes, card, count, empty, link, loaded, nodeList, number, table } from "./widgets.js";
 
 const tones = { command: "accent", health: "warn", eviction: "bad", recovery: "warn" };
 const when = (time) => h("time", { title: time }, new Date(time).toLocaleString("sv"));
@@ -48,4 +48,21 @@ function operators() {
     h("p.shortcuts", h("a", { href: link("events", { kind: "command" }) }, "Their commands")));
 }
 
-export const cluster = () => h("div.halves", { id: "cluster" }, versions(), operators());
+const backupAgeMillis = 26 * 3_600_000; // the default of `tagma doctor`
+
+function age(millis) {
+  const [size, unit] = [[86_400_000, "day"], [3_600_000, "hour"]].find(([size]) => millis >= 2 * size) ?? [60_000, "minute"];
+  return millis < 60_000 ? "less than a minute" : count(Math.floor(millis / size), unit);
+}
+
+function backups() {
+  const { backup, time } = state.activity;
+  if (!backup) return card("Backups", "", h("p.advice.warn", "The cluster has no record of a backup. Take one with ", h("code", "tagma backup"), "."));
+  const recent = query("events", { kind: "backup" })?.value?.events.toReversed().slice(0, 5) ?? [];
+  return card("Backups", "as reported by the keys that took them",
+    h(`p.advice.${time - backup.time > backupAgeMillis ? "bad" : "good"}`,
+      `The last backup is ${age(time - backup.time)} old. It is ${backup.incremental ? "incremental" : "a full copy"}, and wrote ${bytes(backup.bytes)}.`),
+    recent.length > 0 && [table(["Time", "Backup"], recent.map((e) => [when(e.time), e.text])), h("p.shortcuts", h("a", { href: link("events", { kind: "backup" }) }, "All backups"))]);
+}
+
+export const cluster = () => h("div.halves", { id: "cluster" }, backups(), versions(), operators());

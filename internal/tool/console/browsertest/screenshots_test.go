@@ -3,10 +3,9 @@
 package browsertest
 
 import (
-	"encoding/json"
-	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -39,12 +38,14 @@ func newZonedDemo(t *testing.T, nodes string) (*demo, string) {
 	d.tagma("put", "config", `{"limit": 250, "currency": "EUR"}`)
 	d.tagma("put", "greeting", "hello")
 	d.tagma("config", "set", "evict-after", "1h")
+	d.tagma("table", "create", "orders")
 	return d, url
 }
 
 // TestScreenshotsOfFourNodes saves every view for review, with a liar and without a quorum.
 func TestScreenshotsOfFourNodes(t *testing.T) {
 	d, url := newZonedDemo(t, "4")
+	d.tagma("backup", filepath.Join(t.TempDir(), "backup"))
 	certificate := testcluster.NewCertificate(t, consoleHost)
 	p := newPage(t, certificate)
 	p.open(url)
@@ -91,11 +92,10 @@ func TestScreenshotsOfManyNodes(t *testing.T) {
 	p.await("/last [1-9]\\d s/.test(document.querySelector('#writes').innerText) && parseFloat(document.querySelector('#writes b').innerText) > 0")
 	p.click("#traffic")
 	p.saveViews("64")
-	var groups struct{ Groups []struct{ Nodes []int } }
-	check(t, json.Unmarshal([]byte(d.tagma("group", "ls", "-w", "json")), &groups))
-	p.view("nodes")
-	for _, id := range groups.Groups[20].Nodes[:2] {
-		p.press(fmt.Sprint("#kill", id))
+	get := "(path => (r => (r.open('GET', path, false), r.send(), JSON.parse(r.responseText)))(new XMLHttpRequest))"
+	owner := p.eval(get + "('api/keyspaces').list.find(k => k.name === 'tagma-sample-0').group")
+	for id := range strings.SplitSeq(p.eval(get+"('api/activity').groups.find(g => g.group === "+owner+").nodes.slice(2)"), ",") {
+		check(t, testcluster.KillNode(filepath.Join(d.dir, "node-"+id)))
 	}
 	p.see("#banner", "No quorum")
 	p.saveViews("64-no-quorum")
