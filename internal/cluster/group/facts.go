@@ -127,7 +127,10 @@ func (s *State) open(e *Env, d *directory.Directory, st *control.Statement) bool
 	case control.TopicTraffic:
 		return s.v3() && st.ID == 0 && st.Number == s.Report.Number+1 && !s.survey.scanning
 	case control.TopicReport:
-		return s.v3() && keeper && d.Group(st.ID) != nil && st.Number > Recorded(e, st.ID)
+		if !keeper {
+			return s.v3() && s.Group == 0 // as for TopicHealth
+		}
+		return s.v3() && d.Group(st.ID) != nil && st.Number > Recorded(e, st.ID)
 	case control.TopicDisk:
 		return s.v3() && keeper && s.diskOpen(e, d, st)
 	default:
