@@ -90,14 +90,15 @@ divisions: ## every run of a small group that is divided three times
 
 SCENARIO    ?= moves
 CLUSTER_SIM  = CLUSTER_SCENARIO=$(SCENARIO) CLUSTER_SEED=$(SEED) $(GO) test -count=1 -timeout 5h -v ./sim/internal/cluster
-cluster-sim: ## simulated clusters: 1,000 seeds of governance and 2,000 of moves, from SEED on
+cluster-sim: ## simulated clusters: 1,000 seeds of governance and 2,000 each of moves and splits, from SEED on
 	$(MAKE) cluster-campaign SCENARIO=governance RUNS=1000
 	$(MAKE) cluster-campaign SCENARIO=moves RUNS=2000
+	$(MAKE) cluster-campaign SCENARIO=splits RUNS=2000
 
 cluster-large: ## one simulated cluster of 1,000 nodes (NODES) with a liar, writes, a new client, a join and a failure
 	CLUSTER_NODES=$(or $(NODES),1000) $(CLUSTER_SIM) -tags scaleout -run TestLargeCluster
 
-cluster-interruptions: ## every interruption at every step of moves, seat changes and keyspace changes
+cluster-interruptions: ## every interruption at every step of moves, splits, seat changes and keyspace changes
 	CLUSTER_ALL=1 $(CLUSTER_SIM) -run TestInterruptionAtEveryStep
 
 cluster-campaign: ## RUNS seeds of one SCENARIO of that simulation

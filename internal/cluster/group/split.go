@@ -30,10 +30,10 @@ func (s *State) Inherit(e *Env, heir, from []byte) {
 	only := directory.Ranges{{Lo: at, Hi: at + 1}}
 	inherit := func(list spans) (_ spans, changed bool) {
 		clock, _ := list.at(directory.Position(from))
-		if own, _ := list.at(at); own == clock {
-			return list, false
+		if own, _ := list.at(at); own != clock {
+			return list.without(only).with(spans{{only[0], clock}}), true
 		}
-		return list.without(only).with(spans{{only[0], clock}}), true
+		return list, false
 	}
 	if served, changed := inherit(s.spans); changed {
 		s.setSpans(e, served)

@@ -297,12 +297,18 @@ func (w *world) falseWitness(id, epoch uint64) *control.Witness {
 	}
 	orders := s.Orders
 	orders.Number, orders.Move.Stage = orders.Number+1, directory.Moved
+	plan := directory.Plan{&directory.MergeGroup{Group: 1}}
+	if shards := w.truth.shards; shards != nil {
+		owner := dir.Owner(shards.root().name)
+		orders.Task = shards.falseSplit().Task(orders.Task.Number + 1)
+		plan = directory.Plan{&directory.StartSplit{Group: owner.ID, After: owner.Status.Task, Split: shards.falseSplit()}}
+	}
 	state(control.TopicPolicy, 0, 1000, codec.Encode(&directory.Policy{Number: 1000, Settings: directory.DefaultSettings()}))
 	state(control.TopicOrders, 0, orders.Number, codec.Encode(&orders))
 	state(control.TopicReady, 0, orders.Step.Number, nil)
 	state(control.TopicPage, page%control.Window, page, forgedPage)
 	state(control.TopicAck, 0, page, nil)
-	state(control.TopicPlan, 0, dir.Head.Plans+1, codec.Encode(&directory.Plan{&directory.MergeGroup{Group: 1}}))
+	state(control.TopicPlan, 0, dir.Head.Plans+1, codec.Encode(&plan))
 	for _, g := range dir.LiveGroups() {
 		status := forgedStatus(g.Status)
 		state(control.TopicStatus, g.ID, status.Number, codec.Encode(&status))

@@ -8,7 +8,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -27,23 +26,12 @@ func (k *keyspace) deletion() *directory.RunTask {
 }
 
 // machineRows returns what the owner stores for the machine.
-func (k *keyspace) machineRows() map[string]string {
-	rows := map[string]string{}
-	for key, value := range k.owner.rows[k] {
-		if rest, ok := strings.CutPrefix(key, string(append(k.hash[:], partMachine))); ok {
-			rows[rest] = value
-		}
-	}
-	return rows
-}
+func (k *keyspace) machineRows() map[string]string { return k.machineRowsIn(k.owner) }
 
 // awaitDeletion waits until only the tombstone is left, and restarts the reference from that.
 func (k *keyspace) awaitDeletion() {
 	k.w.await("a deletion", func() bool { return k.owner != nil && len(k.machineRows()) == 1 })
-	k.rows.MemRows = storage.NewMemRows()
-	for key, value := range k.machineRows() {
-		k.rows.Set([]byte(key), []byte(value))
-	}
+	k.restartFrom(k.owner)
 }
 
 func TestMoveIntoFullDisksCancelsItself(t *testing.T) {

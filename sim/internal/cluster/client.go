@@ -30,6 +30,7 @@ type client struct {
 	ticking bool
 
 	watching bool
+	news     func() // if not nil, it is called when the watch has reported
 	seen     uint64 // the revision that the watch has reported
 	load     uint64 // counts workloads; a change ends the running one
 	lease    int64  // the last that it asked for
@@ -98,6 +99,12 @@ func (c *client) submit(raw []byte, needs directory.Rights) *operation {
 	}
 	c.step()
 	return o
+}
+
+func (c *client) tellNews() {
+	if c.news != nil {
+		c.news()
+	}
 }
 
 func (c *client) watch() {
@@ -198,7 +205,9 @@ func (c *client) complete(done pbft.Completion) {
 	if c.path.Answered(); done.Token == watchToken {
 		w.require(done.Version <= k.revision(), "I8: a watch of %s reports a revision that does not exist", k.name)
 		c.seen = done.Version
-		c.core.Watch(watchToken, c.seen)
+		if c.core.Watch(watchToken, c.seen); c.news != nil {
+			w.after(0, c.tellNews)
+		}
 		return
 	}
 	w.Coverage["operations"]++

@@ -36,6 +36,7 @@ func (w *world) finish() {
 	caughtUp := w.caughtUp()
 	w.await("correct nodes to catch up", func() bool { return w.truth.settled && caughtUp() })
 	w.hostile.checkRivals()
+	w.truth.shards.checkAtRest()
 	for _, k := range w.truth.spaces {
 		k.checkAtRest()
 	}

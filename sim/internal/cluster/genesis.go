@@ -19,6 +19,7 @@ type setup struct {
 	groups    [][]int // their nodes; they own equal shares
 	large     bool    // it has the planner's groups, and only the nodes of group 0 start before release
 	keyspaces int
+	clients   int      // keys; 0: founderClients
 	settings  []string // names and values, alternating
 	legacy    bool     // founded with protocol 1
 	version   int      // of the protocol, unless legacy; 0: the newest
@@ -52,7 +53,7 @@ func (w *world) found(s setup) {
 	for pair := range slices.Chunk(append([]string{"rebalance", "off", "move-page-bytes", "1KiB"}, s.settings...), 2) {
 		w.check(f.Policy.Set(pair[0], pair[1]))
 	}
-	for i := range founderClients {
+	for i := range cmp.Or(s.clients, founderClients) {
 		w.users = append(w.users, w.newKey())
 		f.Policy.Put(directory.Client{Key: w.users[i].Public(), Rights: directory.Write})
 	}

@@ -18,6 +18,7 @@ type trial struct {
 	target []int // the nodes that the operation copies to
 	signer int   // the operator who cancels
 	stored int   // rows of the keyspace before a deletion
+	table  *table
 }
 
 // procedure is an operation of several steps. A step is an event of the simulator, unless
@@ -69,6 +70,38 @@ func (x *trial) startMove(string) {
 func (x *trial) settled() {
 	x.await("earlier commands", x.admin.idle)
 	x.within(460*second, "the operation to end", func() bool { return x.truth.settled })
+}
+
+// startSplit is table.order without waiting.
+func (x *trial) startSplit() {
+	x.configure("table-history", "3s")
+	x.await("the policy", func() bool { return x.truth.ledger(1).state().Policy.History() == 3*second })
+	x.table = x.newTable(1, 1, nil)
+	x.table.fill(24, 600)
+	plans := x.truth.dir.Head.Plans
+	x.intent = func(s *directory.Snapshot) directory.Plan {
+		if s.Head.Plans != plans {
+			return nil
+		}
+		return directory.Plan{&directory.StartSplit{Group: 1, Split: directory.Split{{Key: directory.KeyOf(x.table.root().name), Levels: 1}}}}
+	}
+	x.send(&directory.Configure{Name: "max-txn-ops", Value: "100"})
+}
+
+func (x *trial) deleteShard() {
+	x.table.deleted = true
+	x.require(x.try(x.table.root().deletion()) == "", "deleting a shard in mid-split was refused")
+}
+
+// splitEnded requires that the shard has split or been deleted. A deletion that the directory has
+// accepted in mid-split must leave no more than tombstones.
+func (x *trial) splitEnded() {
+	x.settled()
+	cancelled := x.Coverage["split cancelled"] > 0
+	x.require(cancelled || x.Coverage["shards split"] == 1, "the shard has not split")
+	for _, k := range x.table.all {
+		x.require(!cancelled || !x.table.deleted || len(k.machineRows()) <= 1, "%s is left of a deleted shard", k.name)
+	}
 }
 
 var procedures = []procedure{
@@ -137,6 +170,19 @@ var procedures = []procedure{
 		}, func(x *trial) {
 			x.settled()
 			x.k.awaitDeletion()
+		}},
+
+	{"split", []string{"split ordered", "split named", "split copying", "shard switched", "split cleaned", "split recorded"},
+		func(x *trial, _ string) { x.startSplit() }, (*trial).deleteShard, (*trial).splitEnded},
+
+	{"cancelled split", []string{"split cancelled", "copy deleted"},
+		func(x *trial, _ string) {
+			x.startSplit()
+			x.await("some copies", func() bool { return x.admin.idle() && x.Coverage["split copying"] > 0 })
+			x.send(x.k.deletion()) // another keyspace of the group
+		}, (*trial).deleteShard, func(x *trial) {
+			x.splitEnded()
+			x.require(x.Coverage["shards split"] == 0, "a cancelled split has completed")
 		}},
 }
 

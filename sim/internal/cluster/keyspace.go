@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"maps"
@@ -39,7 +38,11 @@ type counters struct {
 type referenceRows struct {
 	*storage.MemRows
 	version int
+	history int64
 }
+
+// History serves machine.HistoryOf.
+func (r referenceRows) History() int64 { return r.history }
 
 // Protocol serves machine.ProtocolOf.
 func (r referenceRows) Protocol() int { return r.version }
@@ -47,7 +50,7 @@ func (r referenceRows) Protocol() int { return r.version }
 func (t *truth) addKeyspace(g directory.FoundingGroup) {
 	for names := max(1000, 50*len(t.w.founding.Groups)); ; {
 		if name := fmt.Appendf(nil, "space-%d-%d", len(t.spaces), t.w.random.IntN(names)); g.Ranges.Has(directory.Position(name)) {
-			t.spaces = append(t.spaces, &keyspace{w: t.w, name: name, hash: sha256.Sum256(name), rows: referenceRows{storage.NewMemRows(), t.w.version}, owner: t.ledger(g.ID)})
+			t.addNamed(name, t.ledger(g.ID))
 			return
 		}
 	}
@@ -73,7 +76,7 @@ func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 	w := k.w
 	w.require(k.owner == l, "I12: group %d executed on %s, which it does not serve", l.id, k.name)
 	w.require(x.Protocol >= k.rows.version, "I14: the protocol version of %s fell to %d", k.name, x.Protocol)
-	if k.rows.version = x.Protocol; x.Op == nil {
+	if k.rows.version, k.rows.history = x.Protocol, x.history; x.Op == nil {
 		kv.Machine{}.Expire(k.rows, x.Time)
 	} else {
 		o := w.truth.ops[string(x.Op)]

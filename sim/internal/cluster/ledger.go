@@ -70,6 +70,7 @@ func (l *ledger) executed(n *node, seq uint64, record []byte, s *slot) {
 	for _, x := range s.calls {
 		w.truth.space(x.space).repeat(l, before, x)
 	}
+	w.truth.shards.check(n, l, before, touched, s.calls)
 	for _, k := range w.truth.spaces {
 		if slices.Contains(touched, k) {
 			l.checkWrite(k, before)
@@ -88,6 +89,7 @@ func (l *ledger) apply(writes []byte) (touched []*keyspace) {
 		}
 		switch {
 		case hash != clusterHash:
+			l.w.truth.shards.discover(l, key, value)
 			k := l.w.truth.space(hash)
 			if touched = append(touched, k); l.rows[k] == nil {
 				l.rows[k] = map[string]string{}

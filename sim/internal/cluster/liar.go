@@ -60,6 +60,9 @@ func (a *liar) distort(f *wire.Frame) *wire.Frame {
 		}
 	case *control.Report:
 		m.Number, m.Total.Bytes, m.Total.Load = m.Number+pick[uint64](w, 0, 1), 1<<40, 1<<40
+		for i := range m.Shards {
+			m.Shards[i].Usage = m.Total
+		}
 	case *control.Recorded:
 		m.Number = 1 << 40
 	case *control.Page:

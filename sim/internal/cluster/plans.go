@@ -45,6 +45,9 @@ func actionsBetween(old, now *directory.Snapshot) (taken directory.Plan) {
 			if g.Merging && !was.Merging {
 				taken = append(taken, &directory.MergeGroup{Group: id})
 			}
+			if s, ok := g.Splitting(); ok && !s.Cancelled() && g.Orders.Task.Number > was.Orders.Task.Number {
+				taken = append(taken, &directory.StartSplit{Group: id, After: g.Orders.Task.Number - 1, Split: s})
+			}
 			if m := g.Orders.Move; m.Number > was.Orders.Move.Number && !commanded {
 				taken = append(taken, &directory.StartMove{Source: m.Source, Target: m.Target, Ranges: m.Ranges})
 			}

@@ -38,8 +38,9 @@ type slot struct {
 // execution is a call of the machine; one without an operation is Expire.
 type execution struct {
 	machine.Call
-	space  wire.Digest
-	result []byte
+	space   wire.Digest
+	result  []byte
+	history int64 // see machine.HistoryOf
 }
 
 // Options implements multihost.Resources.
@@ -168,7 +169,7 @@ type recorder struct {
 // Execute implements machine.Machine.
 func (m recorder) Execute(rows machine.Rows, call machine.Call) []byte {
 	result := m.Machine.Execute(rows, call)
-	m.slot.calls = append(m.slot.calls, execution{call, sha256.Sum256(call.Keyspace), result})
+	m.slot.calls = append(m.slot.calls, execution{call, sha256.Sum256(call.Keyspace), result, machine.HistoryOf(rows)})
 	return result
 }
 
@@ -176,6 +177,6 @@ func (m recorder) Execute(rows machine.Rows, call machine.Call) []byte {
 func (m recorder) Expire(rows machine.Rows, time int64) {
 	before := len(m.slot.writes.B)
 	if m.Machine.Expire(rows, time); len(m.slot.writes.B) > before {
-		m.slot.calls = append(m.slot.calls, execution{Call: machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)}, space: m.slot.last})
+		m.slot.calls = append(m.slot.calls, execution{Call: machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)}, space: m.slot.last, history: machine.HistoryOf(rows)})
 	}
 }

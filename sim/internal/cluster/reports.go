@@ -54,6 +54,7 @@ func (l *ledger) checkReports(n *node, before, s *group.State) {
 		w.require(len(stated) > 0 && r.Total.Load >= slices.Min(stated) && r.Total.Load <= slices.Max(stated),
 			"I18: group %d reports a load of %d, and its correct members have stated %v", l.id, r.Total.Load, stated)
 		w.require(r.Total.Bytes <= stored && r.Total.Bytes >= stored-tombstoneBytes*int64(len(t.spaces)), "I18: group %d reports %d bytes, and stores %d", l.id, r.Total.Bytes, stored)
+		t.shards.checkReported(l, r, slices.Max(stated))
 		t.establish("report", l.id, codec.Encode(r))
 		w.reach("report made", n, l.id)
 	}

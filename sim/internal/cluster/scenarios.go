@@ -21,6 +21,12 @@ var scenarios = map[string]func(*world){
 
 	"balance": withHostileClient(unevenBytes),
 
+	"splits":        withHostileClient(splits),
+	"busy-split":    busySplit,
+	"lost-split":    lostSplit,
+	"growing-table": growingTable,
+	"hot-key":       hotKey,
+
 	"late-report":     lateReport,
 	"uneven-load":     unevenLoad,
 	"false-full-disk": falseFullDisk,

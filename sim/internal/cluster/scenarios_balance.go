@@ -16,8 +16,7 @@ var (
 // unevenCluster has a balanced layout of two sets of four nodes. All its keyspaces are on the
 // first set, and each has a client that has stored so many KiB.
 func (w *world) unevenCluster(kibs ...int) (users []*client) {
-	w.found(setup{nodes: 8, groups: [][]int{firstFour, firstFour, firstFour, firstFour, lastFour, lastFour, lastFour, lastFour},
-		settings: []string{"probe-interval", "1h", "rebalance", "on", "balance-floor", "1KiB", "move-page-bytes", "8KiB"}})
+	w.found(twoSets())
 	for i := range kibs {
 		w.truth.addKeyspace(w.founding.Groups[i%4])
 		users = append(users, w.user(w.truth.spaces[i]))
@@ -57,9 +56,9 @@ func (w *world) awaitBalance(what string, figure func(i int, k *keyspace) int64)
 
 func storedIn(_ int, k *keyspace) int64 { return k.owner.bytesOf(k) }
 
-// requireRest requires that no move starts, while liars keep stating false loads and reports.
+// requireRest requires that no move or split starts, while liars keep stating false loads and reports.
 func (w *world) requireRest(d millis, why string) {
-	moves := w.truth.dir.Head.Moves
+	moves, splits := w.truth.dir.Head.Moves, w.Coverage["split ordered"]
 	for end := w.now + d; w.now < end; w.sleep(2 * second) {
 		for _, n := range w.running() {
 			for _, r := range n.open {
@@ -69,6 +68,7 @@ func (w *world) requireRest(d millis, why string) {
 			}
 		}
 	}
+	w.require(w.Coverage["split ordered"] == splits, "balance: a split started %s", why)
 	w.require(w.truth.dir.Head.Moves == moves && w.truth.settled, "balance: %d moves started %s", w.truth.dir.Head.Moves-moves, why)
 }
 

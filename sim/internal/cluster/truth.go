@@ -15,6 +15,7 @@ type truth struct {
 	w       *world
 	ledgers []*ledger // by group
 	spaces  []*keyspace
+	shards  *shardTree            // nil unless the scenario has a table
 	ops     map[string]*operation // by their bytes, which are unique
 
 	dir      *directory.Snapshot // the newest that group 0 has executed
@@ -112,6 +113,7 @@ func (t *truth) publishGroup(n *node, old, g *directory.Group) {
 	if g.Status.Number > 1 && g.ID != 0 {
 		t.verify("status", g.ID, codec.Encode(&g.Status))
 	}
+	t.publishTask(n, old, g)
 	if step.Pending() {
 		next := step.Next.Members.Digest()
 		t.establish("next members", g.ID, next[:])
