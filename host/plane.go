@@ -39,6 +39,11 @@ func (p Plane) Env() *group.Env {
 	return e
 }
 
+// Keyspace returns the machine's rows of a keyspace in a Remains, for reading, and its size.
+func (p Plane) Keyspace(name []byte) (machine.Rows, control.KeyspaceUsage) {
+	return p.exec.Keyspace(name)
+}
+
 // Changes rises when State, the epoch or the stable checkpoint may have changed.
 func (p Plane) Changes() uint64 {
 	return p.state.Changes() + p.state.checkpoints.changes + p.exec.Epoch().Config.Epoch

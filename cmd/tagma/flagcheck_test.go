@@ -54,7 +54,11 @@ func TestIgnoredFlags(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ line, warning, refusal string }{
-		{line: "restore . --keyspace shop", refusal: "--keyspace has no effect on a backup"},
+		{line: "restore . --keyspace shop --timeout 1s --proposal p --operator o"},
+		{line: "restore . --as shop", refusal: "--as has no effect on a backup"},
+		{line: "restore . --table orders --bump-revision 5", refusal: "--bump-revision has no effect with --keyspace or --table"},
+		{line: "restore file --table orders", refusal: "--table has no effect on a snapshot file"},
+		{line: "backup a b --incremental", refusal: "--incremental has no effect"},
 		{line: "restore . --skip-history", refusal: "--skip-history has no effect on a backup"},
 		{line: "restore . --timeout 1s", warning: "--timeout has no effect on a backup"},
 		{line: "restore file --propose p", refusal: "--propose has no effect on a snapshot file"},
@@ -90,7 +94,7 @@ func TestIgnoredFlags(t *testing.T) {
 			t.Errorf("%s fails with %v, want %q", c.line, err, c.refusal)
 		}
 	}
-	if code, _, stderr := tagma(t, "", "restore", ".", "--keyspace", "shop"); code != exitUsage {
+	if code, _, stderr := tagma(t, "", "restore", ".", "--as", "shop"); code != exitUsage {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
 	for _, line := range []string{"status --user ann -w json", "start a --data-dir b --log-format json"} {

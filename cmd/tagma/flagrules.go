@@ -30,14 +30,17 @@ var flagRules = []flagRule{
 	{commands: "proposal sign", flags: "dir", when: withFlag("operator"), reason: "with --operator"},
 	{commands: "client add", flags: "rights", when: readOnlyWriter, reason: "on the write right, which --read-only withholds"},
 
-	{commands: "restore", flags: "keyspace skip-history", when: namesDirectory, reason: "on a backup, which is restored whole into a new cluster",
-		instead: "leave it out; to copy one keyspace, restore the backup and then use `tagma snapshot save` and `tagma restore FILE`"},
-	{commands: "restore", flags: "with-auth finish user via trust-age timeout", when: namesDirectory, reason: "on a backup, which is restored offline with all its users"},
+	{commands: "restore", flags: "skip-history", when: namesDirectory, reason: "on a backup", instead: "leave it out"},
+	{commands: "restore", flags: "with-auth finish user", when: namesDirectory, reason: "on a backup, which is restored with all its users"},
+	{commands: "restore", flags: "via trust-age timeout", when: restoresCluster, reason: "on a backup that is restored offline, into a new cluster"},
+	{commands: "restore", flags: "as yes cancel", when: restoresCluster, reason: "on a backup that is restored whole, into a new cluster", instead: "add --keyspace or --table, or leave it out"},
+	{commands: "restore", flags: "node rehearsal part bump-revision bump-to mark-compacted", when: restoresKeyspace, reason: "with --keyspace or --table, which restore into the running cluster", instead: "leave it out"},
+	{commands: "restore", flags: "table as yes cancel", when: namesFile, reason: "on a snapshot file, which is restored into an empty keyspace", instead: "leave it out, or name a directory that `tagma backup` wrote"},
 	{commands: "restore", flags: "node rehearsal propose part proposal", when: namesFile, reason: "on a snapshot file, which is restored into the running cluster at once",
 		instead: "leave it out, or name a directory that `tagma backup` wrote"},
 	{commands: "restore", flags: "operator", when: namesFile, reason: "on a snapshot file, which is restored with the client key"},
 	{commands: "restore, recover quorum", flags: "dir", when: withFlag("part"), reason: "with --part, which creates no directory"},
-	{commands: "restore, recover quorum", flags: "operator", when: withFlag("proposal"), reason: "with --proposal, which has the signatures"},
+	{commands: "restore, recover quorum", flags: "operator", when: installsProposal, reason: "with --proposal, which has the signatures"},
 	{commands: "backup", flags: "incremental", when: withArgs(2), reason: "on the backup of a stopped node", instead: "leave it out, or back up the running cluster"},
 	{commands: "backup", flags: "dir timeout via trust-age", when: withArgs(2), reason: "on the backup of a stopped node"},
 	{commands: "recover quorum", flags: "dir node operator rehearsal bump-revision bump-to mark-compacted", when: withoutFlag("yes", "propose", "part", "proposal"), reason: "in a dry run"},
@@ -65,6 +68,11 @@ func withFlag(name string) func(invocation) bool {
 // withoutFlag holds if none of the flags is set.
 func withoutFlag(names ...string) func(invocation) bool {
 	return func(in invocation) bool { return !slices.ContainsFunc(names, in.has) }
+}
+
+// installsProposal holds if a signed proposal founds a new cluster, which needs no operator's key.
+func installsProposal(in invocation) bool {
+	return in.has("proposal") && (len(in.args) == 0 || !restoresKeyspace(in))
 }
 
 func withArgs(count int) func(invocation) bool {

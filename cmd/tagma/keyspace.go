@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -79,20 +80,32 @@ func keyspaceArgs(count int, what string) cobra.PositionalArgs {
 }
 
 type keyspaceEntry struct {
-	Name     string `json:"name"` // empty if only the hash is stored
-	Hash     string `json:"hash"`
-	Group    uint64 `json:"group"`
-	Bytes    int64  `json:"bytes"`
-	Counted  bool   `json:"counted"` // false: bytes is a lower bound
-	Deleting bool   `json:"deleting"`
+	Name      string `json:"name"` // empty if only the hash is stored
+	Hash      string `json:"hash"`
+	Group     uint64 `json:"group"`
+	Bytes     int64  `json:"bytes"`
+	Counted   bool   `json:"counted"` // false: bytes is a lower bound
+	Deleting  bool   `json:"deleting"`
+	Restoring bool   `json:"restoring"` // it is hidden as if it were being deleted
 }
 
 func newKeyspaceEntry(group uint64, k control.KeyspaceUsage) keyspaceEntry {
-	return keyspaceEntry{k.Name, hex.EncodeToString(k.Hash[:]), group, k.Bytes, k.Counted, k.Deleting}
+	return keyspaceEntry{Name: k.Name, Hash: hex.EncodeToString(k.Hash[:]), Group: group, Bytes: k.Bytes, Counted: k.Counted, Deleting: k.Deleting}
+}
+
+// withRestore asks why a keyspace is hidden.
+func (k keyspaceEntry) withRestore(ctx context.Context, v clusterView) keyspaceEntry {
+	if k.Deleting && k.Name != "" && v.Protocol() >= protocol.V3 {
+		r, err := v.conn.Restore(ctx, k.Group, &control.Restore{Keyspace: []byte(k.Name)})
+		k.Restoring = err == nil && r.Unfinished()
+	}
+	return k
 }
 
 func (k keyspaceEntry) size() string {
 	switch {
+	case k.Restoring:
+		return health.Bytes(k.Bytes) + ", being restored"
 	case k.Deleting:
 		return health.Bytes(k.Bytes) + ", being deleted"
 	case !k.Counted:
@@ -166,7 +179,7 @@ func (a *app) listKeyspaces(ctx context.Context, v clusterView, all bool) error 
 			list.Unavailable, incomplete = append(list.Unavailable, x.Group), errBad
 		}
 		for _, k := range x.Keyspaces {
-			list.Keyspaces = append(list.Keyspaces, newKeyspaceEntry(x.Group, k))
+			list.Keyspaces = append(list.Keyspaces, newKeyspaceEntry(x.Group, k).withRestore(ctx, v))
 		}
 	}
 	slices.SortStableFunc(list.Keyspaces, func(a, b keyspaceEntry) int { return cmp.Compare(a.Name, b.Name) })
@@ -187,7 +200,7 @@ func (a *app) describeKeyspace(ctx context.Context, v clusterView, given []strin
 		Nodes []int        `json:"nodes"`
 		Quota int64        `json:"quota_bytes"` // 0: none
 		Move  *health.Move `json:"move"`
-	}{1, newKeyspaceEntry(g.ID, k), g.Seats.Nodes, v.Policy.Settings.QuotaBytes, nil}
+	}{1, newKeyspaceEntry(g.ID, k).withRestore(ctx, v), g.Seats.Nodes, v.Policy.Settings.QuotaBytes, nil}
 	var text listing
 	text.line("keyspace\t%s\nhash\t%s\ngroup\t%d\nnodes\t%s\nsize\t%s", displayName(k.Name), report.Hash, g.ID, numbers(report.Nodes), report.size())
 	if report.Quota > 0 {

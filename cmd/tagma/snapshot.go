@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node"
 )
 
 const (
@@ -41,9 +42,10 @@ func (a *app) snapshotCmd() *cobra.Command {
 func (a *app) restoreCmd() *cobra.Command {
 	var r recovery
 	var flags importFlags
+	var part node.KeyspaceRestore
 	cmd := &cobra.Command{
 		Use:   "restore FILE|BACKUP",
-		Short: "Restore a snapshot into an empty keyspace, or a backup into a new cluster",
+		Short: "Restore a snapshot, a keyspace or table of a backup, or a whole backup",
 		Long: `Given a file, restore its keys, revisions, history and leases into an
 empty keyspace. The file comes from tagma snapshot save or etcdctl snapshot save, or is
 member/snap/db of a stopped etcd. It is checked before anything is written. If the
@@ -53,6 +55,8 @@ Given a directory written by tagma backup, create a new cluster in --dir from th
 The new cluster has new node keys and refuses the old one's nodes. This needs the
 old cluster's operator directory.
 
+` + keyspaceRestoreHelp + `
+
 ` + bumpHelp + `
 A restore always counts as such a loss; tagma import etcd keeps the revision.
 
@@ -60,9 +64,15 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 		Example: `  tagma restore shop.db
   tagma restore shop.db --keyspace shop
   tagma restore shop.db --bump-revision 1000000000 --mark-compacted
-  tagma restore backup-monday --dir shop2 --operator shop/operator`,
+  tagma restore backup-monday --dir shop2 --operator shop/operator
+  tagma restore backup-monday --keyspace billing --dir shop
+  tagma restore backups --table orders --as orders-monday --dir shop`,
 		Args: args(1, 1, "a file or a directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if in, err := newInvocation(cmd, a.line, args); err == nil && restoresKeyspace(in) {
+				part.Backup, part.Propose, part.Proposals = args[0], r.propose, r.proposals
+				return a.restoreKeyspace(cmd.Context(), in, part)
+			}
 			if info, err := os.Stat(args[0]); err == nil && info.IsDir() {
 				r.from, r.dir = args, a.dir
 				return a.restoreBackup(&r)
@@ -83,6 +93,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 	cmd.Flags().BoolVar(&flags.finish, "finish", false, finishUsage+"; for a snapshot")
 	cmd.Flags().StringVar(&r.operator, "operator", "operator", "`directory` with the operator's key, for a backup")
 	cmd.Flags().StringArrayVar(&r.members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node, for a backup; repeat for each (default: the old addresses)")
+	keyspaceRestoreFlags(cmd, &part)
 	r.approvalFlags(cmd)
 	return cmd
 }

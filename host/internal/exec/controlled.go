@@ -105,6 +105,9 @@ func (c *controlled) executeCluster(t *tracked, client auth.PublicKey, op []byte
 		if page := c.answerListing(t, client, op); page != nil {
 			return page
 		}
+		if result := c.answerRestore(t, client, op); result != nil {
+			return result
+		}
 		return c.state.Execute(t.env, client, op)
 	}
 	if result, ok := c.x.enable(t, op); ok {
@@ -123,6 +126,9 @@ func (c *controlled) runTask(t *tracked) (changed [][]byte) {
 	}
 	if m, ok := c.x.Machine.(machine.AccessResetter); ok && task.Kind == directory.ResetAccess {
 		m.ResetAccess(t.metered(task.Keyspace))
+	}
+	if task.Kind == directory.DeleteKeyspace {
+		t.cancelRestore(sha256.Sum256(task.Keyspace))
 	}
 	c.state.Worked(task.Kind != directory.DeleteKeyspace || t.deleteKeyspace(c.x.Machine, sha256.Sum256(task.Keyspace)))
 	return [][]byte{task.Keyspace}

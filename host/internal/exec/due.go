@@ -2,6 +2,7 @@ package exec
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/binary"
 	"slices"
 
@@ -99,7 +100,7 @@ func noteDue(t *tracked, m machine.Timed, keyspace []byte, clock group.Clock) bo
 	var at int64
 	if !t.deleting(keyspace) {
 		at = clock.When(m.Due(t.scope(keyspace, partMachine)))
-	} else if t.rules.endsDeletions {
+	} else if t.rules.endsDeletions && !t.loading(sha256.Sum256(keyspace)) {
 		at = 1 // at once, for continueDeletions
 	}
 	rows, of := t.scope(nil, partMachine), append([]byte{rowDueOf}, keyspace...)

@@ -37,6 +37,7 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 			changed = append(changed, q.Keyspace)
 		}
 	}
+	changed = append(changed, t.restored...)
 	changed = append(changed, x.authority().runTask(t)...)
 	out.Defragment = x.saveUsage(t)
 	x.noteDue(t, changed)

@@ -21,6 +21,9 @@ const (
 // or for its session where there is nothing to delete.
 func (x *Executor) Growth(q *pbft.Request) Growth {
 	if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+		if x.loadsPage(q) {
+			return Grows
+		}
 		return NoGrowth // it may be what brings a node with room
 	}
 	m, ok := x.Machine.(machine.Saver)

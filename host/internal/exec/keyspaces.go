@@ -96,6 +96,8 @@ func listingCursor(from, last, next wire.Digest) wire.Digest {
 func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool) {
 	if isInternal(hash) {
 		return true
+	} else if t.loading(hash) {
+		return false
 	}
 	rows := t.scopeOf(hash, partMachine)
 	rows.usage, done = t.usageOf(hash), true
@@ -130,6 +132,9 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 	rows.usage.deleting = !done
 	if done && t.rules.freesDeleted {
 		rows.Defragment()
+	}
+	if done && t.startLoading(hash) {
+		rows.usage.deleting, done = true, false
 	}
 	return done
 }

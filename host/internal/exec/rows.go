@@ -55,6 +55,8 @@ type tracked struct {
 	changed  uint64      // changeBytes and the key's length, for each row written
 	values   int         // bytes first written to those rows
 
+	restored [][]byte // keyspaces in which a restore has taken a step
+
 	control *group.State // nil outside a slot, or if the group has none
 	env     *group.Env
 	usages  []*usage   // of the keyspaces that the slot has used, ascending by hash

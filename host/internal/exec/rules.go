@@ -23,6 +23,7 @@ type Rules struct {
 	freesDeleted   bool // it ends by purging cached results and asking for a defragmentation
 	emptyDrops     bool // a full disk admits requests to drop an empty keyspace
 	billsReadOnly  bool // a move holds back read-only keys too
+	restores       bool // single keyspaces can be restored from a backup
 	bumpSetsRecord bool // Bump raises the record to this version
 	splits         bool // shards split and compact themselves
 }
@@ -34,7 +35,7 @@ func rulesOf(version int) Rules {
 		version:   version,
 		Oversized: v2, controlPlane: v2, metering: v2,
 
-		Announcements: v3, noEnable: v3, floorGaps: v3, evictsAhead: v3, endsDeletions: v3,
+		Announcements: v3, noEnable: v3, floorGaps: v3, evictsAhead: v3, endsDeletions: v3, restores: v3,
 		freesDeleted: v3, emptyDrops: v3, billsReadOnly: v3, bumpSetsRecord: v3, splits: v3,
 	}
 }

@@ -111,7 +111,8 @@ type Policy struct {
 // policyTail is the part of a Policy that clients of protocol 2 must not meet. The
 // directory keeps it in a row of its own, and groups get it appended to the rest.
 type policyTail struct {
-	Protocol     int   // in force, if that is 3 or higher; otherwise 0, and there is no tail
+	Protocol     int // in force, if that is 3 or higher; otherwise 0, and there is no tail
+	Restore      RestoreGrant
 	CopyRate     int64 // bytes per second that a node may send for background copies; 0: no limit
 	BalanceFloor int64 // bytes; 0: the default. See Policy.Floor
 	// Confirm is the number of the last policy that groups must confirm in their rows. See Policy.Quiet.
@@ -122,6 +123,7 @@ type policyTail struct {
 
 func (t *policyTail) Code(c *codec.Coder) {
 	codec.Numbers(c, &t.Protocol)
+	t.Restore.code(c)
 	codec.Numbers(c, &t.CopyRate, &t.BalanceFloor)
 	codec.Numbers(c, &t.Confirm)
 	t.codeShards(c)

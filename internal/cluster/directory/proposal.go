@@ -127,5 +127,6 @@ type Command interface {
 func commands() []Command {
 	return []Command{&AddNodes{}, &ReplaceNode{}, &SetNodeState{}, &SetAddresses{}, &Resize{}, &MoveKeyspace{}, &RunTask{},
 		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{},
+		&RestoreKeyspaces{},
 		&Upgrade{}, &AbortMove{}, &SetCapacity{}}
 }

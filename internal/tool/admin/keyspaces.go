@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
@@ -58,4 +59,16 @@ func (c *Conn) Keyspace(ctx context.Context, group uint64, name []byte) (control
 	}
 	page.Keyspaces[0].Name = string(name)
 	return page.Keyspaces[0], nil
+}
+
+// Restore has a group take a step in restoring a keyspace. A refusal is only in the result.
+func (c *Conn) Restore(ctx context.Context, group uint64, op *control.Restore) (r control.RestoreResult, _ error) {
+	raw, err := c.Group(group).Do(ctx, control.EncodeOp(group, op))
+	if err != nil {
+		return r, err
+	}
+	if codec.Decode(raw, &r) != nil {
+		return control.RestoreResult{}, client.Refuse("wait until `tagma upgrade` is complete", "group %d cannot restore single keyspaces yet", group)
+	}
+	return r, nil
 }

@@ -12,6 +12,7 @@
 //
 //   - [WriteBackup] keeps it with its proof, and [BackupIncremental] adds it to a series;
 //   - [WriteCluster] founds a new cluster on it;
+//   - [RestoreKeyspace] sends one of its keyspaces or tables to a running cluster;
 //   - refounding builds a condemned group's replacement from its survivors and a backup.
 //
 // A source never changes what it reads, and only a state that quorums have certified

@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"io/fs"
 	"os"
@@ -69,6 +70,7 @@ func bytesIn(dir string) (size int64) {
 // runningCluster is the source that downloads from a cluster's members.
 type runningCluster struct {
 	conn      *admin.Conn
+	key       ed25519.PrivateKey
 	identity  *transport.Identity
 	addresses map[int]string
 	timeout   time.Duration
@@ -90,6 +92,7 @@ func dial(o client.Options) (c *runningCluster, err error) {
 		_, _, o.Key, err = files.ReadClient(o.Dir)
 	}
 	if err == nil {
+		c.key = o.Key
 		c.identity, err = transport.NewIdentity(o.Key)
 	}
 	if err != nil {

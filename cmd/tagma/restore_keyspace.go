@@ -1,0 +1,112 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/governance"
+	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/node"
+)
+
+const keyspaceRestoreHelp = `Given a backup and --keyspace or --table, restore only that, with its users and leases,
+into the running cluster in --dir. This needs the approval of the operators, and --yes if
+the target has data. The target refuses requests until the restore has ended; then its
+revision has jumped, and its watchers get an error. If the restore is interrupted, run it
+again to finish it, or add --cancel to leave the target empty.`
+
+// keyspaceRestoreFlags registers the flags that only the restore of a keyspace or table has.
+func keyspaceRestoreFlags(cmd *cobra.Command, r *node.KeyspaceRestore) {
+	f := cmd.Flags()
+	f.Var((*tableFlag)(&r.Table), "table", "restore the table of this `name` from a backup into the running cluster")
+	f.StringVar(&r.As, "as", "", "restore the keyspace or table of a backup under this `name`")
+	f.BoolVar(&r.Replace, "yes", false, "replace a keyspace or table that has data, or accept a backup of another cluster")
+	f.BoolVar(&r.Cancel, "cancel", false, "end the interrupted restore of a keyspace or table, and leave it empty")
+}
+
+// restoresKeyspace holds for a restore of part of a backup. A keyspace or table in a variable or
+// a configuration file is meant for other commands.
+func restoresKeyspace(in invocation) bool {
+	return namesDirectory(in) && (in.typed["keyspace"] != nil || in.typed["table"] != nil)
+}
+
+func restoresCluster(in invocation) bool { return namesDirectory(in) && !restoresKeyspace(in) }
+
+// keyspaceRestoreReport is the JSON output of the restore of a keyspace or table.
+type keyspaceRestoreReport struct {
+	Format    int    `json:"format"`
+	State     string `json:"state"` // proposed, complete or cancelled
+	Command   string `json:"command"`
+	Proposal  string `json:"proposal,omitempty"`
+	Keyspaces int    `json:"keyspaces"`
+	Bytes     int64  `json:"bytes"`
+	Time      int64  `json:"time_ms"`
+	Resumed   bool   `json:"resumed"`
+}
+
+func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.KeyspaceRestore) error {
+	operator := ""
+	if in.has("operator") {
+		operator = in.cmd.Flags().Lookup("operator").Value.String()
+	}
+	if r.Keyspace = a.keyspace; in.typed["table"] == nil {
+		r.Table = ""
+	}
+	if in.typed["as"] != nil && r.As == "" || in.typed["propose"] != nil && r.Propose == "" {
+		return usage("give it a value, or leave it out", "--as or --propose is empty")
+	}
+	// Connecting once explains a wrong --dir, and notices an upgrade that admits the operator.
+	if err := a.withConn(operator, func(conn *admin.Conn) error { _, err := conn.Latest(ctx); return err }); err != nil {
+		return err
+	}
+	keys, o, shown := a.keys(operator), a.adminOptions(operator), time.Now()
+	if _, err := keys.OperatorSigner(nil); err != nil {
+		return err
+	}
+	r.Progress = func(sent, total int64) {
+		if time.Since(shown) >= 2*time.Second {
+			a.notice("%s of %s restored", health.Bytes(sent), health.Bytes(total))
+			shown = time.Now()
+		}
+	}
+	o.Dir = keys.OperatorDir()
+	x, err := node.RestoreKeyspace(ctx, o, r)
+	if err != nil {
+		return err
+	}
+	report := &keyspaceRestoreReport{1, governance.Complete, x.Command, r.Propose, x.Keyspaces, x.Bytes, x.Time, x.Resumed}
+	what := fmt.Sprintf("keyspace %q", cmp.Or(r.As, r.Keyspace))
+	if r.Table != "" {
+		what = fmt.Sprintf("table %q", cmp.Or(r.As, r.Table))
+	}
+	switch {
+	case r.Propose != "":
+		report.State = governance.Proposed
+		return a.tell(report, "%s\nwrote %s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %[2]s", x.Command, r.Propose, x.Threshold)
+	case r.Cancel:
+		report.State = "cancelled"
+		return a.tell(report, "cancelled the restore of %s", what)
+	case r.Table != "":
+		a.listRestoredTable(ctx, in.cmd, cmp.Or(r.As, r.Table))
+	}
+	return a.tell(report, "restored %s as of %s (%s); its watchers must read it again", what, time.UnixMilli(x.Time).UTC().Format(time.RFC3339), health.Bytes(x.Bytes))
+}
+
+// listRestoredTable adds a table to its keyspace's index, which only a client's key can write.
+func (a *app) listRestoredTable(ctx context.Context, cmd *cobra.Command, name string) {
+	index := a.keyspace + "/tables"
+	err := a.with(func(c *client.Client) error {
+		_, _, err := c.Keyspace(index).Put(ctx, kv.Put{Key: []byte(name)})
+		return err
+	})
+	if err != nil {
+		a.warn(cmd, fmt.Sprintf("the table works, but `tagma table ls` may not list it (%s); with a client's key, run: tagma put %s '' --keyspace %q", oneLine(err.Error()), name, index))
+	}
+}

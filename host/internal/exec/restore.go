@@ -1,0 +1,193 @@
+package exec
+
+import (
+	"crypto/sha256"
+	"errors"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/merkle"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// A keyspace that is being restored is marked as being deleted, which hides it from clients,
+// proofs and splits. Once its old rows are gone, only its restore row keeps the deletion from
+// running. Both keys are in the session part, so they move with the keyspace.
+var (
+	restoreKey   = []byte{0xf0} // a control.RestoreState
+	continuedKey = []byte{0xf1} // the start of a value that takes several pages
+)
+
+func (t *tracked) restoreState(hash wire.Digest) (s control.RestoreState) {
+	if t.rules.restores {
+		if raw, ok := t.scopeOf(hash, partSessions).Peek(restoreKey); ok {
+			codec.MustDecode(raw, &s)
+		}
+	}
+	return s
+}
+
+func (t *tracked) setRestoreState(hash wire.Digest, s control.RestoreState) {
+	rows := t.scopeOf(hash, partSessions)
+	if rows.Set(restoreKey, codec.Encode(&s)); s.Stage != control.Loading {
+		if _, ok := rows.Peek(continuedKey); ok {
+			rows.Delete(continuedKey)
+		}
+	}
+}
+
+// loading reports whether a keyspace that is marked as being deleted holds restored rows instead.
+func (t *tracked) loading(hash wire.Digest) bool {
+	return t.restoreState(hash).Stage == control.Loading
+}
+
+// startLoading follows the deletion of a keyspace, and reports whether a restore has waited for it.
+func (t *tracked) startLoading(hash wire.Digest) bool {
+	s := t.restoreState(hash)
+	if s.Stage != control.Clearing {
+		return false
+	}
+	s.Stage = control.Loading
+	t.setRestoreState(hash, s)
+	return true
+}
+
+// cancelRestore lets the deletion of a keyspace run, if a restore is unfinished.
+func (t *tracked) cancelRestore(hash wire.Digest) {
+	if s := t.restoreState(hash); s.Unfinished() {
+		s.Stage = control.RestoreCancelled
+		t.setRestoreState(hash, s)
+	}
+}
+
+// answerRestore executes a control.Restore, and returns nil for anything else.
+func (c *controlled) answerRestore(t *tracked, principal auth.PublicKey, raw []byte) []byte {
+	if _, tag := control.PeekOp(raw); tag != control.TagRestore || !t.rules.restores {
+		return nil
+	}
+	decoded, err := control.DecodeOp(c.x.epoch.Config.Group, raw)
+	if err != nil {
+		return nil
+	}
+	op, policy := decoded.(*control.Restore), c.state.Policy
+	var result control.RestoreResult
+	if !slices.Contains(policy.Operators, principal) && (op.Step != control.RestoreQuery || !policy.Client(principal).May(op.Keyspace, 0)) {
+		result.Refusal = "a restore needs an operator's key"
+	} else if _, result.Served = c.state.Serves(op.Keyspace); result.Served {
+		r := restoreStep{c, t, op, sha256.Sum256(op.Keyspace), principal}
+		if err := r.run(); err != nil {
+			result.Refusal = err.Error()
+		}
+		result.Policy, result.RestoreState = policy.Number, t.restoreState(r.hash)
+	}
+	return codec.Encode(&result)
+}
+
+// restoreStep is the execution of one control.Restore.
+type restoreStep struct {
+	c         *controlled
+	t         *tracked
+	op        *control.Restore
+	hash      wire.Digest
+	principal auth.PublicKey
+}
+
+func (r restoreStep) run() error {
+	m, ok := r.c.x.Machine.(machine.Restorer)
+	if !ok {
+		return errors.New("this cluster's state machine cannot restore single keyspaces: it is no machine.Restorer")
+	}
+	s := r.t.restoreState(r.hash)
+	switch step := r.op.Step; {
+	case step == control.RestoreQuery:
+		return nil
+	case s.Stage != control.NeverRestored && s.ID == r.op.ID:
+	case step != control.RestoreBegin:
+		return errors.New("another restore of the keyspace has taken the place of this one")
+	default:
+		if err := r.begin(); err != nil {
+			return err
+		}
+		s = r.t.restoreState(r.hash)
+	}
+	r.t.restored = append(r.t.restored, r.op.Keyspace)
+	switch step := r.op.Step; {
+	case !s.Unfinished():
+	case step == control.RestoreCancel:
+		r.t.cancelRestore(r.hash)
+		r.t.deleteKeyspace(m, r.hash)
+	case s.Stage == control.Clearing:
+		r.t.metered(r.op.Keyspace) // for its name
+		r.t.deleteKeyspace(m, r.hash)
+	case step == control.RestoreLoad:
+		return r.load(m, s)
+	case step == control.RestoreFinish:
+		return r.finish(m, s)
+	}
+	return nil
+}
+
+func (r restoreStep) begin() error {
+	grant := r.c.state.Policy.Restore
+	_, err := merkle.VerifyItem(grant.Plan, merkle.Item{Name: r.op.Keyspace, Digest: r.op.Link}, r.op.Proof)
+	if err != nil || grant.ID != r.op.ID || !grant.Covers(r.op.Keyspace, r.t.present) {
+		return errors.New("the operators have not approved this restore, or their approval has expired or was replaced by another")
+	}
+	r.t.setRestoreState(r.hash, control.RestoreState{ID: grant.ID, Plan: grant.Plan, Stage: control.Clearing, Link: r.op.Link})
+	return nil
+}
+
+func (r restoreStep) load(m machine.Restorer, s control.RestoreState) error {
+	var page control.RestorePage
+	if control.PageLink(sha256.Sum256(r.op.Page), r.op.Link) != s.Link || codec.Decode(r.op.Page, &page) != nil {
+		return errors.New("this is not the next page of the approved restore")
+	}
+	rows, own := r.t.metered(r.op.Keyspace), r.t.scopeOf(r.hash, partSessions)
+	for i, row := range page {
+		if i == 0 {
+			if start, ok := own.Get(continuedKey); ok {
+				row.Value = slices.Concat(start, row.Value)
+				own.Delete(continuedKey)
+			}
+		}
+		if row.Continued {
+			own.Set(continuedKey, row.Value)
+		} else {
+			m.RestoreRow(rows, row.Key, row.Value)
+		}
+	}
+	s.Pages, s.Link = s.Pages+1, r.op.Link
+	r.t.setRestoreState(r.hash, s)
+	return nil
+}
+
+func (r restoreStep) finish(m machine.Restorer, s control.RestoreState) error {
+	if !s.Link.IsZero() {
+		return errors.New("pages of the restore are missing")
+	}
+	rows := r.t.metered(r.op.Keyspace)
+	m.FinishRestore(rows, r.c.orderedCall(r.t, &pbft.Request{Keyspace: r.op.Keyspace, Client: r.principal}))
+	rows.usage.deleting, s.Stage = false, control.Restored
+	r.t.setRestoreState(r.hash, s)
+	return nil
+}
+
+// loadsPage reports whether a request to the cluster keyspace adds restored rows.
+func (x *Executor) loadsPage(q *pbft.Request) (loads bool) {
+	q.Each(func(raw []byte) {
+		if group, tag := control.PeekOp(raw); tag == control.TagRestore && x.Rules().restores {
+			op, err := control.DecodeOp(group, raw)
+			loads = loads || err == nil && op.(*control.Restore).Step == control.RestoreLoad
+		}
+	})
+	return loads
+}
+
+// Keyspace returns the machine's rows of a keyspace, which must not be written, and its size.
+func (x *Executor) Keyspace(name []byte) (machine.Rows, control.KeyspaceUsage) {
+	return x.track().scope(name, partMachine), x.Describe(sha256.Sum256(name))
+}

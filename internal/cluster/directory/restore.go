@@ -1,0 +1,88 @@
+package directory
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// grantLifetime is how long after its approval a restore may begin, in milliseconds.
+const grantLifetime = 3_600_000
+
+// RestoreKeyspaces approves that the rows of a backup replace a keyspace, or those of a table.
+// An operator then sends the rows to their groups, which check them against Plan.
+type RestoreKeyspaces struct {
+	Target []byte      // the keyspace, or the table's home
+	Table  bool        // Plan may name any keyspace that begins with Target
+	Plan   wire.Digest // the root of a merkle.List of the keyspaces, each with its first page's link
+
+	// These describe the rows to the signers, who can check them by computing Plan again.
+	Source  []byte      // Target's name in the backup
+	Cluster wire.Digest // of the backup
+	Taken   string      // the backup's time
+	Bytes   int64
+	Spare   codec.Spare
+}
+
+// Tag implements Command.
+func (*RestoreKeyspaces) Tag() uint8 { return 45 }
+
+// Since implements Versioned.
+func (*RestoreKeyspaces) Since() int { return protocol.V3 }
+
+// Code implements codec.Value.
+func (x *RestoreKeyspaces) Code(c *codec.Coder) {
+	codeKeyspace(&x.Target, c)
+	c.Bools(&x.Table)
+	codec.Hash(&x.Plan, c)
+	codeKeyspace(&x.Source, c)
+	codec.Hash(&x.Cluster, c)
+	c.Text(&x.Taken)
+	codec.Numbers(c, &x.Bytes)
+	x.Spare.Code(c)
+}
+
+func (x *RestoreKeyspaces) String() string {
+	what := "keyspace %q"
+	if x.Table {
+		what = "the table in the keyspaces that begin with %q"
+	}
+	return fmt.Sprintf("Replace "+what+", with all its keys, history, leases and users, by %q from the backup of cluster %s of %s (%d bytes, digest %x). This cannot be undone.",
+		x.Target, x.Source, x.Cluster, x.Taken, x.Bytes, x.Plan[:])
+}
+
+func (x *RestoreKeyspaces) run(d *Directory) error {
+	grant := RestoreGrant{ID: d.Head().LastCommand, Plan: x.Plan, Target: string(x.Target), Table: x.Table, Expires: d.now + grantLifetime}
+	return d.editPolicy(func(p *Policy) error {
+		p.Restore = grant
+		return nil
+	})
+}
+
+// RestoreGrant is the last RestoreKeyspaces, as the policy brings it to the groups. The zero
+// value allows nothing.
+type RestoreGrant struct {
+	ID      wire.Digest // of the proposal. A keyspace remembers it, and so takes each restore once
+	Plan    wire.Digest
+	Target  string
+	Table   bool
+	Expires int64 // milliseconds since 1970
+}
+
+func (g *RestoreGrant) code(c *codec.Coder) {
+	if c.String(&g.Target, pbft.MaxKeyspace); g.Target != "" {
+		codec.Hash(&g.ID, c)
+		codec.Hash(&g.Plan, c)
+		c.Bools(&g.Table)
+		codec.Numbers(c, &g.Expires)
+	}
+}
+
+// Covers reports whether the restore of a keyspace may begin at a time.
+func (g *RestoreGrant) Covers(keyspace []byte, now int64) bool {
+	return now <= g.Expires && g.Target != "" && (string(keyspace) == g.Target || g.Table && bytes.HasPrefix(keyspace, []byte(g.Target)))
+}

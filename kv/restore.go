@@ -1,0 +1,61 @@
+package kv
+
+import (
+	"encoding/binary"
+
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// While a keyspace is restored, its head is the tombstone of what it replaces.
+//
+//	restored head  59 → the head in the backup
+const tagRestoredHead = 59
+
+var restoredHeadKey = []byte{tagRestoredHead}
+
+var _ machine.Restorer = Machine{}
+
+// RestoreRow implements machine.Restorer. Times in the backup are of another lease clock, so
+// each lease is stored as overdue, and FinishRestore records an outage that extends them all.
+func (Machine) RestoreRow(rows machine.Rows, key, value []byte) {
+	switch {
+	case len(key) == 0, key[0] == tagDue, key[0] == tagChecks, key[0] == tagGaps, key[0] == tagNote:
+	case key[0] == tagHead:
+		rows.Set(restoredHeadKey, value)
+	case key[0] == tagLease && len(key) == 1+8:
+		l := decodeLease(int64(binary.BigEndian.Uint64(key[1:])), value)
+		l.end, l.extended = 1, false
+		l.write(rows, nil)
+	default:
+		rows.Set(key, value)
+	}
+}
+
+// FinishRestore implements machine.Restorer. The revision jumps as in a recovery, and so also
+// passes those of a table's other shards, from which a watch may come. The history is compacted,
+// because a watcher may have seen another one.
+func (Machine) FinishRestore(rows machine.Rows, call machine.Call) {
+	replaced := readHead(rows)
+	rows.Delete(headKey)
+	if value, ok := rows.Get(restoredHeadKey); ok {
+		rows.Set(headKey, append([]byte(nil), value...))
+		rows.Delete(restoredHeadKey)
+	}
+	saved := readHead(rows)
+	s := newStore(rows, saved, call)
+	s.revision = max(max(replaced.revision, saved.revision, s.floor)+2, int64(machine.BumpTarget(call.Time)))
+	if s.shard == splitShard { // it deletes its history by itself
+		s.compacted, s.swept = s.revision, position{s.revision, sweptAll}
+	} else {
+		_, _ = s.compact(Compact{Revision: s.revision}) // it cannot be compacted that far already
+	}
+	if s.shard != splitShard && earliestEnd(rows) != 0 {
+		var w wire.Writer
+		w.I64(s.now)
+		w.I64(0)
+		w.I64(s.now)
+		rows.Set(leaseChecksKey, w.B)
+	}
+	s.commit(saved)
+}

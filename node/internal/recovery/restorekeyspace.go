@@ -1,0 +1,276 @@
+package recovery
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/node/internal/scratch"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// KeyspaceRestore describes what RestoreKeyspace takes from a backup.
+type KeyspaceRestore struct {
+	Backup   string // its directory
+	Keyspace string
+	Table    string // if not empty, this table of Keyspace is restored instead
+	As       string // the new name of the keyspace or the table; empty keeps it
+
+	Replace   bool     // allow a target that has data, or a backup of another cluster
+	Cancel    bool     // end an interrupted restore, and leave the target empty
+	Propose   string   // write a proposal to this new file, and change nothing
+	Proposals []string // signed copies of that file
+
+	Progress func(sent, total int64) // is told of bytes; it may be nil
+}
+
+// RestoredKeyspace is the result of RestoreKeyspace.
+type RestoredKeyspace struct {
+	Command   string // what the operators approve
+	Threshold int    // of operators that must do so
+	Keyspaces int
+	Bytes     int64
+	Time      int64 // of the backup's oldest group, in milliseconds since 1970
+	Resumed   bool  // it has continued a restore that was approved before
+}
+
+var tableName = regexp.MustCompile(`^[\pL\pM\pN_.-]+$`)
+
+// names returns the keyspace or the table's home in the backup, and in the cluster.
+func (r *KeyspaceRestore) names() (source, target string, err error) {
+	const maxTableName, maxShardSuffix = 64, 20 // as in package client
+	source, target = r.Keyspace, cmp.Or(r.As, r.Keyspace)
+	if r.Table != "" {
+		as := cmp.Or(r.As, r.Table)
+		source, target = r.Keyspace+"/tables/"+r.Table+"/", r.Keyspace+"/tables/"+as+"/"
+		if !tableName.MatchString(r.Table) || !tableName.MatchString(as) || len([]rune(as)) > maxTableName || max(len(source), len(target))+maxShardSuffix > pbft.MaxKeyspace {
+			return "", "", advice.Usage("use 1 to 64 letters, digits, dots, hyphens and underscores", "%.80q or %.80q is not a valid name for a table of this keyspace", r.Table, as)
+		}
+		return source, target, nil
+	}
+	for _, name := range []string{source, target} {
+		if name == "" || len(name) > pbft.MaxKeyspace || name == string(pbft.ClusterKeyspace) {
+			return "", "", advice.Usage("see `tagma keyspace ls`", "a keyspace's name has 1 to %d bytes, and is not the reserved %q", pbft.MaxKeyspace, pbft.ClusterKeyspace)
+		} else if _, ok := shard.HomeOf(name); ok {
+			return "", "", advice.Usage("restore the whole table with --table", "keyspace %q belongs to a table", name)
+		}
+	}
+	return source, target, nil
+}
+
+// RestoreKeyspace restores a keyspace or a table of a backup into the running cluster, or
+// continues an interrupted restore of it. o has an operator's key.
+func RestoreKeyspace(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKeyspace, error) {
+	source, target, err := r.names()
+	if err != nil {
+		return nil, err
+	}
+	if r.Propose != "" && len(r.Proposals) > 0 || r.Cancel && (r.Propose != "" || len(r.Proposals) > 0) {
+		return nil, advice.Usage("give only one of them", "--propose, --proposal and --cancel exclude each other")
+	}
+	c, err := dial(o)
+	if err != nil {
+		return nil, err
+	}
+	defer c.conn.Close()
+	x := &keyspaceRestore{KeyspaceRestore: r, cluster: c, command: &directory.RestoreKeyspaces{Source: []byte(source), Target: []byte(target), Table: r.Table != ""}}
+	if err := x.checkCluster(ctx); err != nil {
+		return nil, err
+	}
+	started := false
+	run := func(work string) error { started = true; return x.run(ctx, work) }
+	if err = scratch.With(r.Backup, run); !started && (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) {
+		err = scratch.With(filepath.Join(os.TempDir(), "restore"), run)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &x.result, nil
+}
+
+// keyspaceRestore is one run of RestoreKeyspace.
+type keyspaceRestore struct {
+	KeyspaceRestore
+	cluster *runningCluster
+	command *directory.RestoreKeyspaces
+	plan    restorePlan
+	result  RestoredKeyspace
+}
+
+// checkCluster fails early, before a large backup is read.
+func (x *keyspaceRestore) checkCluster(ctx context.Context) error {
+	s, err := x.cluster.conn.Directory(ctx)
+	switch {
+	case errors.Is(err, admin.ErrNoDirectory), err == nil && s.Protocol() < protocol.V3:
+		return advice.Refuse("run `tagma upgrade`", "the cluster's protocol version cannot restore single keyspaces")
+	case err != nil:
+		return err
+	case !s.Head.IsOperator(x.cluster.identity.Key()):
+		return advice.Refuse("name the operator directory with --operator", "a restore needs an operator's key")
+	}
+	return nil
+}
+
+func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
+	if x.plan.spool, err = os.Create(filepath.Join(work, "pages")); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, x.plan.spool.Close()) }()
+	if err := x.readBackup(ctx, filepath.Join(work, "backup")); err != nil {
+		return err
+	}
+	u := &upload{cluster: x.cluster, plan: &x.plan, progress: x.Progress}
+	if err := u.query(ctx); err != nil {
+		return err
+	}
+	s, err := x.cluster.conn.Directory(ctx)
+	if err != nil {
+		return err
+	}
+	x.result.Threshold = s.Head.Threshold
+	if x.Cancel {
+		return u.cancel(ctx, x.command.Plan)
+	}
+	if u.id, x.result.Resumed = x.approved(s); !x.result.Resumed || x.Propose != "" {
+		if u.id, err = x.approve(ctx, s); err != nil || x.Propose != "" {
+			return err
+		}
+	}
+	if err := u.run(ctx); err != nil {
+		cause, _ := advice.Split(err)
+		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target may refuse requests (" + cause + ")",
+			Next: "repeat the command to finish it, or add --cancel to leave the target empty"}
+	}
+	return nil
+}
+
+// readBackup verifies the backup, and completes the plan and the command.
+func (x *keyspaceRestore) readBackup(ctx context.Context, work string) error {
+	if err := os.Mkdir(work, 0o700); err != nil {
+		return err
+	}
+	s, err := Backup(nil, x.Backup)(work)
+	if err != nil {
+		return err
+	}
+	saved, running := s.machineCheck().Owner, x.cluster.machine(ctx)
+	if running.Kind != "" && !saved.Accepts(running) || x.Table != "" && saved.Kind == machineid.Custom {
+		return advice.Refuse("name a backup of this cluster", "the backup belongs to %s, and the cluster runs %s", saved.Describe(), running.Describe())
+	}
+	keyspaces, c := &savedKeyspaces{state: s}, x.command
+	plan := x.plan.addKeyspace
+	if c.Table {
+		plan = x.plan.addTable
+	}
+	err = plan(ctx, keyspaces.rows, string(c.Source), string(c.Target))
+	if err = cmp.Or(keyspaces.close(), err); err != nil {
+		return err
+	}
+	taken := s.result().oldest()
+	c.Plan, c.Cluster, c.Taken, c.Bytes = x.plan.list().Root(), s.genesis.ID(), time.UnixMilli(taken).UTC().Format(time.RFC3339), x.plan.bytes
+	x.result = RestoredKeyspace{Command: c.String(), Keyspaces: len(x.plan.keyspaces), Bytes: c.Bytes, Time: taken}
+	return os.RemoveAll(work)
+}
+
+// approved returns the ID of an approval under which the plan can still be completed.
+func (x *keyspaceRestore) approved(s *directory.Snapshot) (id wire.Digest, ok bool) {
+	grant := s.Policy.Restore
+	begins := func(k *plannedKeyspace) bool {
+		return grant.Plan == x.command.Plan && grant.Covers([]byte(k.name), time.Now().UnixMilli())
+	}
+	if home := x.plan.keyspaces[0]; begins(home) && home.state.ID != grant.ID {
+		id = grant.ID
+	} else if home.state.Unfinished() && home.state.Plan == x.command.Plan { // it begins first and ends last
+		id = home.state.ID
+	} else {
+		return id, false
+	}
+	return id, !slices.ContainsFunc(x.plan.keyspaces, func(k *plannedKeyspace) bool {
+		if k.state.ID == id {
+			return k.state.Stage == control.RestoreCancelled
+		}
+		return id != grant.ID || !begins(k)
+	})
+}
+
+// approve writes a proposal, or submits one and returns its ID.
+func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot) (id wire.Digest, err error) {
+	conn := x.cluster.conn
+	hasData, err := x.inspectTarget(ctx, s)
+	if err != nil {
+		return id, err
+	}
+	const directLifetime = 10 * time.Minute
+	p := &directory.Proposal{Cluster: conn.Genesis().ID(), Previous: s.Head.LastCommand, Expires: time.Now().Add(directLifetime).UnixMilli(), Command: x.command}
+	switch {
+	case x.Propose != "":
+		p.Expires = time.Now().Add(proposalLifetime).UnixMilli()
+		return id, files.WriteFile(x.Propose, admin.ProposalText(p), 0o644)
+	case len(x.Proposals) > 0:
+		if p, err = admin.ReadProposal(x.Proposals...); err != nil {
+			return id, err
+		}
+		if signed, ok := p.Command.(*directory.RestoreKeyspaces); !ok || signed.Plan != x.command.Plan || !bytes.Equal(signed.Target, x.command.Target) {
+			return id, advice.Refuse("give the same backup and names as with --propose; in a series, name the backup itself", "%s was written for another restore", x.Proposals[0])
+		}
+	case s.Head.Threshold > 1:
+		return id, advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE", "a restore needs the signatures of %d operators", s.Head.Threshold)
+	case hasData && !x.Replace:
+		return id, advice.Usage("add --yes to replace it, which cannot be undone, or choose another name with --as", "%q has data", x.command.Target)
+	case x.command.Cluster != p.Cluster && !x.Replace:
+		return id, advice.Usage("compare that with the cluster that you expect, and add --yes", "the backup is of cluster %s, and this is %s", x.command.Cluster, p.Cluster)
+	default:
+		p.Sign(auth.NewSigner(x.cluster.key))
+	}
+	if err := p.Check(conn.Genesis().ID(), s.Head, time.Now().UnixMilli(), auth.Ed25519{}); err != nil {
+		return id, err
+	}
+	return p.Digest(), conn.Submit(ctx, p)
+}
+
+// inspectTarget reports whether the target stores anything. It refuses a table with shards that
+// the plan would not replace, because nothing would refer to them afterwards.
+func (x *keyspaceRestore) inspectTarget(ctx context.Context, s *directory.Snapshot) (hasData bool, _ error) {
+	conn, target := x.cluster.conn, x.command.Target
+	if k, err := conn.Keyspace(ctx, s.Owner(target).ID, target); err != nil || !x.command.Table {
+		return k.Bytes > 0, err
+	}
+	for _, g := range s.LiveGroups() {
+		list, err := conn.Keyspaces(ctx, g.ID, g.Ranges)
+		if err != nil {
+			return false, err
+		}
+		for _, k := range list {
+			if !strings.HasPrefix(k.Name, string(target)) {
+				continue
+			}
+			hasData = true
+			_, isShard := shard.HomeOf(k.Name)
+			if isShard && !k.Deleting && !slices.ContainsFunc(x.plan.keyspaces, func(p *plannedKeyspace) bool { return p.name == k.Name }) {
+				return false, advice.Refuse("delete it first with `tagma table delete`, or choose another name with --as",
+					"the table in %q was created again or has split since the backup, which lacks its shard %q", target, k.Name)
+			}
+		}
+	}
+	return hasData, nil
+}

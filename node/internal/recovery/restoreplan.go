@@ -1,0 +1,158 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"os"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/merkle"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// restorePlan is the pages that some keyspaces of a verified backup become.
+type restorePlan struct {
+	keyspaces []*plannedKeyspace // a table's home is the first
+	spool     *os.File           // has the pages
+	bytes     int64              // of all pages
+}
+
+// plannedKeyspace is one keyspace of a restorePlan, under the name that it will have.
+type plannedKeyspace struct {
+	name  string
+	pages []plannedPage
+	state control.RestoreState // in the cluster, as last seen
+}
+
+type plannedPage struct {
+	offset int64
+	size   int
+	link   wire.Digest
+}
+
+// link returns that of a page, or zero after the last.
+func (k *plannedKeyspace) link(page uint64) wire.Digest {
+	if page >= uint64(len(k.pages)) {
+		return wire.Digest{}
+	}
+	return k.pages[page].link
+}
+
+// list returns what the operators approve the root of.
+func (p *restorePlan) list() (list merkle.List) {
+	for _, k := range p.keyspaces {
+		list = append(list, merkle.Item{Name: []byte(k.name), Digest: k.link(0)})
+	}
+	return list
+}
+
+func (p *restorePlan) read(page plannedPage) ([]byte, error) {
+	raw := make([]byte, page.size)
+	_, err := p.spool.ReadAt(raw, page.offset)
+	return raw, err
+}
+
+// add plans a keyspace with some rows. edit, unless it is nil, returns the value for each.
+func (p *restorePlan) add(ctx context.Context, name string, rows machine.Rows, edit func(key, value []byte) []byte) error {
+	w := &pageWriter{plan: p, keyspace: &plannedKeyspace{name: name}}
+	rows.Scan(nil, nil, func(key, value []byte) bool {
+		if edit != nil {
+			value = edit(key, value)
+		}
+		w.add(key, value)
+		return w.err == nil && ctx.Err() == nil
+	})
+	w.endPage()
+	pages := w.keyspace.pages
+	for i := range slices.Backward(pages) {
+		pages[i].link = control.PageLink(pages[i].link, w.keyspace.link(uint64(i+1)))
+	}
+	p.keyspaces = append(p.keyspaces, w.keyspace)
+	return cmp.Or(w.err, ctx.Err())
+}
+
+// pageWriter cuts rows into pages. It leaves the SHA-256 of each in the place of its link.
+type pageWriter struct {
+	plan     *restorePlan
+	keyspace *plannedKeyspace
+	page     control.RestorePage
+	size     int
+	err      error
+}
+
+func (w *pageWriter) add(key, value []byte) {
+	const rowBytes = 16 // besides its key and value
+	for more := true; more; {
+		part := value[:min(len(value), control.RestorePageBytes)]
+		value = value[len(part):]
+		more = len(value) > 0
+		w.page = append(w.page, control.RestoreRow{Key: slices.Clone(key), Value: slices.Clone(part), Continued: more})
+		if w.size += rowBytes + len(key) + len(part); w.size >= control.RestorePageBytes {
+			w.endPage()
+		}
+	}
+}
+
+func (w *pageWriter) endPage() {
+	if len(w.page) == 0 || w.err != nil {
+		return
+	}
+	raw := codec.Encode(&w.page)
+	w.keyspace.pages = append(w.keyspace.pages, plannedPage{w.plan.bytes, len(raw), sha256.Sum256(raw)})
+	_, w.err = w.plan.spool.Write(raw)
+	w.plan.bytes, w.page, w.size = w.plan.bytes+int64(len(raw)), w.page[:0], 0
+}
+
+// savedKeyspaces reads single keyspaces of a state, and opens the stores that have them.
+type savedKeyspaces struct {
+	state *State
+	open  []*store
+}
+
+// rows returns those of a keyspace, and reports whether it stores anything.
+func (s *savedKeyspaces) rows(name string) (_ machine.Rows, exists bool, _ error) {
+	at := slices.IndexFunc(s.state.parts, func(p part) bool { return p.ranges.Has(directory.Position([]byte(name))) })
+	x := s.state.parts[at].store // a backup covers every position
+	if !slices.Contains(s.open, x) {
+		s.open = append(s.open, x)
+		if err := x.open(); err != nil {
+			return nil, false, err
+		}
+	}
+	rows, usage := x.remains.Plane().Keyspace([]byte(name))
+	if usage.Deleting {
+		return nil, false, advice.Refuse("use another backup", "keyspace %q was being deleted or restored when the backup was taken", name)
+	}
+	return rows, usage.Bytes > 0, nil
+}
+
+// close returns the first error of reading, which ends a scan silently.
+func (s *savedKeyspaces) close() (err error) {
+	for _, x := range s.open {
+		if x.rows != nil {
+			err = cmp.Or(err, x.rows.Err())
+		}
+		x.release()
+	}
+	return err
+}
+
+// A keyspaceSource is savedKeyspaces.rows.
+type keyspaceSource func(name string) (_ machine.Rows, exists bool, _ error)
+
+// addKeyspace plans one keyspace that is no part of a table.
+func (p *restorePlan) addKeyspace(ctx context.Context, saved keyspaceSource, source, target string) error {
+	rows, exists, err := saved(source)
+	if err != nil {
+		return err
+	} else if !exists {
+		return advice.Refuse("check the name, or use another backup", "the backup has no keyspace %q", source)
+	}
+	return p.add(ctx, target, rows, nil)
+}

@@ -1,0 +1,102 @@
+package recovery
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+)
+
+// addTable plans the home of a table, its root shards and all their descendants. Under
+// another home the table keeps its ID, on which the shard of each key depends.
+func (p *restorePlan) addTable(ctx context.Context, saved keyspaceSource, home, newHome string) error {
+	rows, _, err := saved(home)
+	if err != nil {
+		return err
+	}
+	table, ok := readDescriptor(rows, home)
+	if !ok {
+		return advice.Refuse("check the names of the table and its keyspace, or use another backup", "the backup has no table in %q", home)
+	}
+	if err := p.add(ctx, newHome, rows, nil); err != nil {
+		return err
+	}
+	renamed := table
+	renamed.Home = newHome
+	sources, targets, seen := table.RootNames(), renamed.RootNames(), map[string]bool{}
+	for i := 0; i < len(sources); i++ {
+		if seen[sources[i]] {
+			return advice.Refuse("use another backup", "two shards of the table point to keyspace %q", sources[i])
+		}
+		seen[sources[i]] = true
+		if rows, _, err = saved(sources[i]); err != nil {
+			return err
+		}
+		raw, _ := rows.Get(headerKey)
+		h, grows := shard.Decode(raw)
+		if grows && h.IsPointer() {
+			for side, child := range h.Children {
+				h.Children[side] = newHome + strings.TrimPrefix(child, h.Home)
+				sources, targets = append(sources, child), append(targets, h.Children[side])
+			}
+		}
+		h.Home = newHome
+		err := p.add(ctx, targets[i], rows, func(key, value []byte) []byte {
+			if grows && bytes.Equal(key, headerKey) {
+				return h.Encode()
+			}
+			return value
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var headerKey = []byte{shard.RowTag}
+
+// readDescriptor returns the table in a home, whatever its access rules say.
+func readDescriptor(home machine.Rows, name string) (shard.Table, bool) {
+	rows := &overlay{home, map[string][]byte{}}
+	kv.Machine{}.ResetAccess(rows)
+	call := machine.Call{Keyspace: []byte(name), Protocol: rows.Protocol(), Op: kv.Range{Interval: kv.Interval{Key: []byte("descriptor")}}.Encode()}
+	raw, _, _ := kv.Machine{}.Read(rows, call)
+	result, err := kv.DecodeResult(raw)
+	found, _ := result.Reply.(kv.RangeReply)
+	var d struct {
+		Format    int    `json:"format"`
+		ID        string `json:"id"`
+		Shards    int    `json:"shards"`
+		Separator string `json:"route_separator"`
+		Depth     int    `json:"route_depth"`
+	}
+	if err != nil || len(found.KVs) != 1 || json.Unmarshal(found.KVs[0].Value, &d) != nil {
+		return shard.Table{}, false
+	}
+	t := shard.Table{Home: name, ID: d.ID, Roots: d.Shards, Separator: d.Separator, RouteDepth: d.Depth}
+	return t, (d.Format == 1 || d.Format == 2) && t.Valid()
+}
+
+// overlay keeps what is set apart from the rows. Only Get sees it.
+type overlay struct {
+	machine.Rows
+	set map[string][]byte
+}
+
+func (o *overlay) Set(key, value []byte) { o.set[string(key)] = bytes.Clone(value) }
+
+func (o *overlay) Get(key []byte) ([]byte, bool) {
+	if value, ok := o.set[string(key)]; ok {
+		return value, true
+	}
+	return o.Rows.Get(key)
+}
+
+// Protocol serves machine.ProtocolOf.
+func (o *overlay) Protocol() int { return machine.ProtocolOf(o.Rows) }

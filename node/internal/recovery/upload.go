@@ -1,0 +1,175 @@
+package recovery
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/wire"
+)
+
+const (
+	firstRestorePause = 20 * time.Millisecond
+	lastRestorePause  = time.Second
+)
+
+// upload takes the keyspaces of a plan through the steps of a restore. Each continues from
+// the state that its group reports, so that a repetition resumes it.
+type upload struct {
+	cluster  *runningCluster
+	plan     *restorePlan
+	id       wire.Digest // of the approval
+	progress func(sent, total int64)
+
+	mu        sync.Mutex
+	directory *directory.Snapshot
+	sent      int64
+}
+
+func (u *upload) refresh(ctx context.Context) error {
+	s, err := u.cluster.conn.Directory(ctx)
+	if err == nil {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		u.directory = s
+	}
+	return err
+}
+
+// step has the keyspace's group execute op, and notes the state that follows. It waits while the
+// keyspace moves, and for a group that has not heard of the approval yet.
+func (u *upload) step(ctx context.Context, k *plannedKeyspace, op control.Restore) error {
+	ctx, cancel := context.WithTimeout(ctx, u.cluster.timeout)
+	defer cancel()
+	op.Keyspace = []byte(k.name)
+	for wait := firstRestorePause; ; wait = min(2*wait, lastRestorePause) {
+		u.mu.Lock()
+		s := u.directory
+		u.mu.Unlock()
+		group := s.Owner(op.Keyspace).ID
+		r, err := u.cluster.conn.Restore(ctx, group, &op)
+		switch {
+		case err != nil:
+			return err
+		case r.Served && r.Refusal == "":
+			k.state = r.RestoreState
+			return nil
+		case r.Served && op.Step == control.RestoreLoad && r.ID == op.ID && r.Pages > k.state.Pages: // another run is ahead
+			k.state = r.RestoreState
+			return nil
+		case r.Refusal != "" && (!r.Served || r.Policy >= s.Policy.Number):
+			return advice.Refuse("", "keyspace %q: %s", k.name, r.Refusal)
+		case pause(ctx, wait) != nil:
+			return advice.Wrap(ctx.Err(), "see `tagma status`", "group %d does not serve keyspace %q, or lacks the newest policy", group, k.name)
+		}
+		if err := u.refresh(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (u *upload) each(ctx context.Context, list []*plannedKeyspace, do func(context.Context, *plannedKeyspace) error) error {
+	return inParallel(ctx, len(list), func(ctx context.Context, i int) error { return do(ctx, list[i]) })
+}
+
+// query reads the state of every keyspace.
+func (u *upload) query(ctx context.Context) error {
+	if err := u.refresh(ctx); err != nil {
+		return err
+	}
+	return u.each(ctx, u.plan.keyspaces, func(ctx context.Context, k *plannedKeyspace) error {
+		return u.step(ctx, k, control.Restore{Step: control.RestoreQuery})
+	})
+}
+
+// run begins with a table's home and ends with it, so that nobody opens a table that is not
+// whole. No shard shows before all have their rows, so until then a cancellation leaves nothing.
+func (u *upload) run(ctx context.Context) error {
+	if err := u.refresh(ctx); err != nil {
+		return err
+	}
+	all, list := u.plan.keyspaces, u.plan.list()
+	begin := func(ctx context.Context, k *plannedKeyspace) error {
+		return u.step(ctx, k, control.Restore{Step: control.RestoreBegin, ID: u.id, Link: k.link(0), Proof: list.Prove(slices.Index(all, k))})
+	}
+	for _, phase := range []struct {
+		keyspaces []*plannedKeyspace
+		do        func(context.Context, *plannedKeyspace) error
+	}{{all[:1], begin}, {all[1:], begin}, {all, u.load}, {all[1:], u.finish}, {all[:1], u.finish}} {
+		if err := u.each(ctx, phase.keyspaces, phase.do); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (u *upload) load(ctx context.Context, k *plannedKeyspace) error {
+	for wait := firstRestorePause; k.state.Stage == control.Clearing; wait = min(2*wait, lastRestorePause) {
+		if err := pause(ctx, wait); err != nil {
+			return err
+		}
+		if err := u.step(ctx, k, control.Restore{Step: control.RestoreBegin, ID: u.id}); err != nil {
+			return err
+		}
+	}
+	for number, page := range k.pages {
+		if k.state.Stage == control.Loading && k.state.Pages == uint64(number) {
+			raw, err := u.plan.read(page)
+			if err != nil {
+				return err
+			}
+			if err := u.step(ctx, k, control.Restore{Step: control.RestoreLoad, ID: u.id, Link: k.link(uint64(number + 1)), Page: raw}); err != nil {
+				return err
+			}
+		}
+		u.count(page.size)
+	}
+	return cancelled(k)
+}
+
+func (u *upload) count(bytes int) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.sent += int64(bytes); u.progress != nil {
+		u.progress(u.sent, u.plan.bytes)
+	}
+}
+
+func (u *upload) finish(ctx context.Context, k *plannedKeyspace) error {
+	if err := u.step(ctx, k, control.Restore{Step: control.RestoreFinish, ID: u.id}); err != nil {
+		return err
+	}
+	return cancelled(k)
+}
+
+func cancelled(k *plannedKeyspace) error {
+	if k.state.Stage == control.RestoreCancelled {
+		return advice.Refuse("", "the restore of keyspace %q was cancelled", k.name)
+	}
+	return nil
+}
+
+// cancel deletes what an unfinished restore of the plan has loaded.
+func (u *upload) cancel(ctx context.Context, plan wire.Digest) error {
+	all, home := u.plan.keyspaces, u.plan.keyspaces[0].state
+	if !home.Unfinished() || home.Plan != plan {
+		return advice.Refuse("give the backup and the names of the interrupted command; `tagma keyspace delete` cancels any restore of a keyspace", "%q has no unfinished restore of this backup", all[0].name)
+	}
+	if slices.ContainsFunc(all, func(k *plannedKeyspace) bool { return k.state.ID == home.ID && k.state.Stage == control.Restored }) {
+		return advice.Refuse("repeat the command without --cancel", "all rows have arrived, and some shards already serve them")
+	}
+	cancel := func(ctx context.Context, k *plannedKeyspace) error {
+		if k.state.ID != home.ID {
+			return nil
+		}
+		return u.step(ctx, k, control.Restore{Step: control.RestoreCancel, ID: home.ID})
+	}
+	if err := u.each(ctx, all[1:], cancel); err != nil {
+		return err
+	}
+	return cancel(ctx, all[0])
+}

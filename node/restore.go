@@ -1,0 +1,43 @@
+package node
+
+import (
+	"context"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/node/internal/recovery"
+)
+
+// KeyspaceRestore describes what [RestoreKeyspace] takes from a backup. The fields are:
+//
+//	Backup    string                   // its directory
+//	Keyspace  string
+//	Table     string                   // if not empty, this table of Keyspace is restored instead
+//	As        string                   // the new name of the keyspace or the table; empty keeps it
+//	Replace   bool                     // allow a target that has data, or a backup of another cluster
+//	Cancel    bool                     // end an interrupted restore, and leave the target empty
+//	Propose   string                   // write a proposal to this new file, and change nothing
+//	Proposals []string                 // signed copies of that file
+//	Progress  func(sent, total int64)  // is told of bytes; it may be nil
+type KeyspaceRestore = recovery.KeyspaceRestore
+
+// RestoredKeyspace is the result of [RestoreKeyspace]. The fields are:
+//
+//	Command   string  // what the operators approve
+//	Threshold int     // of operators that must do so
+//	Keyspaces int
+//	Bytes     int64
+//	Time      int64   // of the backup's oldest group, in milliseconds since 1970
+//	Resumed   bool    // it has continued a restore that was approved before
+type RestoredKeyspace = recovery.RestoredKeyspace
+
+// RestoreKeyspace verifies a backup and restores one keyspace or table of it into the running
+// cluster, as `tagma restore BACKUP --keyspace NAME` does. The key in o must be an operator's,
+// and the cluster's machine a [machine.Restorer]. If the operators' threshold is above 1, call
+// once with Propose, have them run `tagma proposal sign`, and call again with Proposals.
+//
+// If the error's outcome is unknown (see [client.Unknown]), the target refuses requests until
+// the same call is repeated, with or without Cancel. A table that was deleted, or has a new name,
+// is listed by client.Tables only once its name is a key in the keyspace "KEYSPACE/tables".
+func RestoreKeyspace(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKeyspace, error) {
+	return recovery.RestoreKeyspace(ctx, o, r)
+}
