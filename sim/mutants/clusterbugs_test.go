@@ -200,6 +200,32 @@ var clusterBugs = []switched{
 	{"two view-changes ask for one view",
 		before("pbft/viewchange.go", "r.wal.logView(r.eff, to, f)", "r.send(ToAll, r.signed(KindViewChange, message.Encode(&ViewChange{View: to})))"), "churn", "I16:.*view-change"},
 
+	// Splits.
+	{"split for load has no depth limit",
+		never("internal/cluster/planner/splits.go", "x.Parts > hottestParts*int64(c.goal.groups)>>levels"), simulator + " TestDirectedScenarios/hot-key", "balance: a split started|I9:.*all changes"},
+	{"split skips mirrored deletions",
+		always("internal/state/split/split.go", "bytes.Compare(key, c.Cursor) >= 0"), "busy-split", "I19:.*a row that its shard had not"},
+	{"split copies a fixed amount",
+		before("internal/state/split/split.go", "c.behind, c.written, done =", "owed = 0"), "busy-split", "I9:.*the switch"},
+	{"split omits due entries",
+		before("host/internal/exec/split.go", "return s.changed", "return nil"), "splits", "lease: the due index"},
+	{"split leaves the version of its shard",
+		replace("kv/split.go", "s.revision++", "if !BUG { s.revision++ }"), "splits", "I9:.*watch"},
+	{"split leaves its children another lease clock",
+		never("internal/cluster/group/split.go", "own != clock"), "splits", "lease:.*another clock"},
+	{"split deletes the sessions of its shard",
+		before("host/internal/exec/split.go", "s.state.Switched()",
+			`rows, keys := s.t.scope(s.names[0], partSessions), [][]byte{}
+			rows.Scan([]byte{rowSession}, nil, func(key, _ []byte) bool { keys = append(keys, bytes.Clone(key)); return true })
+			for _, key := range keys { rows.Delete(key) }`), "splits", "I3:"},
+	{"split is followed after a timeout",
+		before("sim/internal/cluster/table.go", "t.send(t.shardOf(key), next,",
+			`k, answered, first := t.shardOf(key), false, then
+			then = func(r kv.Result) { if !answered { answered = true; first(r) } }
+			t.w.after(second/4, func() {
+				if h, _ := k.header(); !answered && h.IsPointer() { t.pointers[k] = h; t.route(key, next, then) }
+			})`), "splits", "I3: the counters"},
+
 	// Verified reads.
 	{"proof ignores ownership",
 		never("internal/state/proof/verify.go", "!p.serves(q.Keyspace)"), "./internal/state/proof TestOnlyTheOwnerIsBelieved", "I17:"},

@@ -78,7 +78,7 @@ func (t *table) disturb(aim string) {
 }
 
 // busySplit: a split outruns writers that add far more in each slot than its fixed share, and
-// hardly delays them.
+// hardly delays them. Compactions meanwhile delete rows that it has copied.
 func busySplit(w *world) {
 	w.found(withTable(overlapping()))
 	t, longest := w.newTable(1, 1, nil), millis(0)
@@ -92,6 +92,12 @@ func busySplit(w *world) {
 			})
 		})
 	}
+	key := []byte("key")
+	t.run(1<<30, 0, func(then func(kv.Result)) {
+		t.put(key, 0, 0, func(put kv.Result) {
+			t.route(key, func(*client, int64) kv.Op { return kv.Compact{Revision: put.Revision} }, then)
+		})
+	})
 	t.order(t.root(), 3)
 	w.within(2*second, "the switch", func() bool { return w.Coverage["shards split"] > 0 })
 	w.sleep(second / 4)
