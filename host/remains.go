@@ -168,17 +168,28 @@ func (r *Remains) Known() pbft.Seq {
 // Complete executes what this replica and others prove to have been ordered
 // above what it has executed.
 func (r *Remains) Complete(others []*Remains) error {
-	if r.state.Partial {
-		return ErrNoState
-	}
 	logs := []*pbft.Restore{r.logs[len(r.logs)-1]}
 	for _, other := range others {
 		for _, log := range other.logs {
 			if other != r && log.Config.Epoch == r.exec.Epoch().Config.Epoch {
 				logs = append(logs, log)
-				if s := log.Stable(); s != nil {
-					r.signed.add(s.Checkpoint)
-				}
+			}
+		}
+	}
+	return r.Continue(logs)
+}
+
+// Continue executes what the prepared certificates in logs of its epoch prove to have been
+// ordered above its state, and compares the roots of their stable certificates on the way.
+// It believes nothing else in them. The first log's Config is the epoch.
+func (r *Remains) Continue(logs []*pbft.Restore) error {
+	if r.state.Partial {
+		return ErrNoState
+	}
+	for _, log := range logs {
+		if s := log.Stable(); s != nil {
+			if _, err := logs[0].Config.Certified(s.Encode(), r.exec.Verifier); err == nil {
+				r.signed.add(s.Checkpoint)
 			}
 		}
 	}

@@ -80,7 +80,7 @@ func (c *controlled) readCluster(d *pbft.DueRead, items []pbft.ReadItem) {
 		if result := c.state.Read(op); result != nil {
 			items[i] = pbft.ReadItem{Digest: pbft.ResultDigest(result), Full: true, Result: result}
 		} else if i == 0 {
-			items[i] = c.readListing(d)
+			items[i] = c.readListing(d.Client, op)
 		}
 	}
 }

@@ -2,10 +2,12 @@ package exec
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // answerListing answers a control.ListKeyspaces or ListEvents, and anything else with nil.
@@ -37,15 +39,27 @@ func (c *controlled) answerListing(t *tracked, principal auth.PublicKey, raw []b
 
 // readListing is answerListing within the budget for unordered reads. Only the first
 // operation of a read may list, so that the answer fits in a frame.
-func (c *controlled) readListing(d *pbft.DueRead) pbft.ReadItem {
+func (c *controlled) readListing(client auth.PublicKey, op []byte) pbft.ReadItem {
 	if c.x.readsLeft < 0 {
 		return pbft.ReadItem{Kind: pbft.ReadRetry}
 	}
 	t := c.x.track()
-	result := c.answerListing(t, d.Client, d.Read.Ops[0])
+	result := c.answerListing(t, client, op)
 	c.x.readsLeft -= seekCost + t.cost
 	if result == nil {
 		return pbft.ReadItem{Kind: pbft.ReadRefused}
 	}
 	return pbft.ReadItem{Digest: pbft.ResultDigest(result), Full: true, Result: result}
+}
+
+// ListKeyspaces answers an operator or a client from the executed state alone, within the
+// budget for unordered reads. The page is nil for other keys, and without a state.
+func (x *Executor) ListKeyspaces(asker auth.PublicKey, from wire.Digest) (page []byte, busy bool) {
+	s := x.Control()
+	if s == nil || x.state.Partial || s.Policy.Client(asker) == nil && !slices.Contains(s.Policy.Operators, asker) {
+		return nil, false
+	}
+	op := control.EncodeOp(x.epoch.Config.Group, &control.ListKeyspaces{From: from})
+	item := (&controlled{x, s}).readListing(asker, op)
+	return item.Result, item.Kind == pbft.ReadRetry
 }

@@ -33,6 +33,13 @@ func sampleMessages() []Message {
 		&Recorded{Number: 1},
 		&Disk{Disk: directory.Disk{Level: directory.Full, Bytes: 2}},
 		&Sizes{Groups: []GroupSize{{1, directory.Usage{Bytes: 2, Load: 3}}}},
+		&GetExport{Offset: 1},
+		&Export{Size: 9, Digest: wire.Digest{1}, Offset: 5, Bytes: text, Problem: "none"},
+		&GetState{Fetch: text},
+		&State{Blob: text},
+		&Rebuild{Attempt: 1, Stage: RebuildLossy, Bytes: 2, Problem: "none"},
+		&GetKeyspaces{From: wire.Digest{1}},
+		&Keyspaces{Page: text},
 		&Relay{Request: text},
 		&Lineage{Files: [][]byte{text, text}},
 		&Progress{Status: directory.Status{Number: 1, Phase: directory.Sealed}, Pages: 2, Digests: []wire.Digest{{3}}, Bytes: 4},
@@ -45,6 +52,8 @@ func sampleOps() []Op {
 		&Submit{Proposal: directory.Proposal{Expires: 5, Command: &directory.Resize{Size: 7}}},
 		&Submit{Proposal: directory.Proposal{Command: &directory.PutClient{}}, Quiet: true}, &GetPolicy{},
 		&ListEvents{directory.EventQuery{Kinds: 5, Before: 6, Limit: 7}},
+		&Submit{Proposal: directory.Proposal{Command: &directory.Recover{Groups: []directory.Replacement{{Group: 1, Survivors: []int{2}, Members: []int{3}}}}}},
+		&Attest{directory.Attestation{Group: 1, Ranges: directory.Everything(), Lossy: true, Fences: []directory.Signature{{Bytes: []byte{1}}}}},
 		&Witness{Epoch: 2, Statements: []Statement{NewStatement(TopicPlan, 1, 2, []byte("plan"))}}}
 }
 
@@ -61,6 +70,7 @@ func TestPackets(t *testing.T) {
 	}
 	for _, m := range []Message{&Refusal{Reason: reasonEnd}, &Links{Peers: make([]PeerTraffic, MaxPeers+1)}, &Links{Peers: []PeerTraffic{{Peer: -3}}},
 		&Report{directory.LoadReport{Total: directory.Usage{Bytes: -1}}}, &Report{directory.LoadReport{Pieces: make([]directory.Piece, 1)}}, &Disk{Disk: directory.Disk{Level: 4}},
+		&Export{Size: MaxExport + 1}, &Export{Size: 1, Offset: 2}, &Export{Size: 2, Offset: 1, Bytes: []byte{1, 2}}, &Rebuild{Stage: rebuildStageEnd},
 		&Progress{Digests: make([]wire.Digest, Window+1)}, &Page{Bytes: make([]byte, 2*directory.MaxPageBytes)}} {
 		if _, err := Decode(cluster, Packet{Body: m}.Frame(cluster)); err == nil {
 			t.Errorf("a %T beyond its bounds was accepted", m)

@@ -18,7 +18,7 @@ type Op interface{ codec.Tagged }
 
 func ops() []Op {
 	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}, &BackedUp{}, &Restore{}, &Enable{},
-		&GetPolicy{}, &ListEvents{}}
+		&GetPolicy{}, &ListEvents{}, &Attest{}}
 }
 
 type envelope struct {

@@ -26,6 +26,9 @@ func (s *Snapshot) edit(store Memory, now int64) *Directory {
 			d.put(capacityRow(id), x)
 		}
 	}
+	for _, r := range s.Recoveries {
+		d.put(recoveryRow(r.Group), r)
+	}
 	for _, o := range s.Head.Operators {
 		d.put(KeyRow(o.Key), &KeyUse{Role: OperatorKey})
 	}

@@ -126,7 +126,7 @@ type Command interface {
 
 func commands() []Command {
 	return []Command{&AddNodes{}, &ReplaceNode{}, &SetNodeState{}, &SetAddresses{}, &Resize{}, &MoveKeyspace{}, &RunTask{},
-		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{},
+		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{}, &Recover{},
 		&RestoreKeyspaces{},
 		&Upgrade{}, &AbortMove{}, &SetCapacity{}}
 }

@@ -178,8 +178,7 @@ func (x *Refound) run(d *Directory) error {
 	if !old.Condemned() || old.Successor != x.Successor {
 		return fmt.Errorf("group %d is not condemned; see `tagma group ls`", x.Group)
 	}
-	g, first := &Group{ID: old.Successor, Ranges: old.Ranges}, &placement.Configuration{}
-	if err := cmp.Or(x.CheckFenced(old, d.verifier), d.checkMembers(g, x.Nodes)); err != nil {
+	if err := cmp.Or(x.CheckFenced(old, d.verifier), d.checkMembers(&Group{ID: old.Successor}, x.Nodes)); err != nil {
 		return err
 	}
 	if d.Protocol() >= protocol.V3 {
@@ -188,6 +187,12 @@ func (x *Refound) run(d *Directory) error {
 		}
 		x.evictGone(d, old)
 	}
+	return x.found(d, old)
+}
+
+// found puts the successor in the place of a group that is fenced.
+func (x *Refound) found(d *Directory, old *Group) error {
+	g, first := &Group{ID: old.Successor, Ranges: old.Ranges}, &placement.Configuration{}
 	for _, id := range x.Nodes {
 		first.Nodes = append(first.Nodes, d.Node(id).Node)
 	}
@@ -204,6 +209,7 @@ func (x *Refound) run(d *Directory) error {
 	}
 	d.changed[GroupRow(old.ID)] = nil
 	d.involve(old.ID, old.Involved(), nil)
+	d.endRecovery(old.ID)
 	return nil
 }
 

@@ -23,6 +23,7 @@ type Snapshot struct {
 	Loads   Loads    // no part of the directory; nil except for the planner in group 0
 
 	LastBackup *BackupRecord // nil until one is recorded
+	Recoveries []*Recovery   // ascending by group
 
 	capacities []*Capacity // by node ID; may be short, and has nil for no row
 
@@ -71,6 +72,8 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			}
 		case lastBackupRow[0]:
 			s.LastBackup = decodeRow[BackupRecord](r.Value)
+		case recoveryPrefix:
+			s.Recoveries = withRecovery(s.Recoveries, r)
 		case balanceRow[0]:
 			s.Balance = decodeRow[Balance](r.Value)
 		case capacityPrefix:

@@ -72,6 +72,8 @@ type Base struct {
 	skipped versionFloor // and the highest floor
 	spans   spans
 	sources []source
+
+	directory machine.Rows // the cluster keyspace of the old group 0, if this is the new one
 }
 
 type source struct {
@@ -129,6 +131,7 @@ func (b *Base) Write(e *Env, policy *directory.Policy) directory.Summary {
 	s := &State{record: record{cluster: e.Epoch.Config.Cluster, Group: e.Epoch.Config.Group, SeqOffset: b.seq}}
 	s.setSpans(e, b.spans.cover(b.spans.ranges().Union(b.Missing)))
 	b.skipped.write(e)
+	copyDirectory(e.Control, b.directory)
 	s.setPolicy(e, codec.Encode(policy))
 	if b.running > b.Time { // the members then state that their clocks are behind it
 		s.setRunning(e, b.running)

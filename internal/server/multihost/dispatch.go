@@ -136,6 +136,8 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		if n.claims.add(n.dir.Group(p.Group), from, m) {
 			n.clock.soon()
 		}
+	case *control.GetExport, *control.Export, *control.GetState, *control.State:
+		return n.onRecoveryPacket(from, p)
 	case *control.Support:
 		n.onSupport(from, m)
 	case *control.Report:
@@ -176,6 +178,10 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 		}
 	case *control.GetSizes:
 		return n.sizes()
+	case *control.GetRebuild:
+		return n.describeRebuild(p.Group)
+	case *control.GetKeyspaces:
+		return listKeyspaces(r, from, m)
 	case *control.GetLinks:
 		if n.o.Links != nil {
 			return n.o.Links()

@@ -66,6 +66,8 @@ type Options struct {
 	// left, and again after an error. The group's store is closed, and stays until the group
 	// is replaced. It may be nil.
 	Fenced func(group uint64, fence directory.Signature) error
+	// Recoverer may be nil, and then the node rebuilds no group and hands over no data.
+	Recoverer Recoverer
 }
 
 // Recovery is what the driver read before it opens a Node.

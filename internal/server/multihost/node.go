@@ -36,6 +36,7 @@ type Node struct {
 
 	confirmation confirmation
 	founder      founder
+	rebuilds     []*rebuild // of the groups that it is to replace, ascending
 
 	load     load
 	inflow   flow.Inflow // from other nodes
@@ -165,6 +166,7 @@ func (n *Node) runControl() {
 	n.followDirectory()
 	n.declareSupport()
 	n.fenceCondemned()
+	n.rebuildGroups()
 	n.placeReplicas()
 	for r := range n.Replicas {
 		if s := r.Host.Plane().State(); s != nil && !r.Host.Plane().Retired() {

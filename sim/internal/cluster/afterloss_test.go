@@ -125,7 +125,7 @@ func TestRotatingSurvivorExportsFirst(t *testing.T) {
 func (w *world) refoundEmptyHanded(g *directory.Group) {
 	w.sleep(5 * second)
 	x := &directory.Refound{Group: g.ID, Successor: g.Successor, Nodes: []int{0, 1, 2, 3}, Ranges: g.Ranges, Destroyed: []int{4, 5},
-		Fences: []directory.Signature{w.nodes[7].fence}}
+		Fences: []directory.Signature{w.nodes[7].fences[1]}}
 	x.Base.Seq = 1000
 	w.command(x)
 	w.sleep(5 * second)

@@ -29,10 +29,12 @@ type node struct {
 	// On its disk.
 	log     wal
 	stores  map[uint64]*storage.MemRows
-	saved   *directory.Update           // may be old, or nil
-	earlier []*directory.Update         // what saved has been, oldest first
-	joined  *directory.Epoch            // of group 0 when the key was added
-	seeds   map[uint64]*storage.MemRows // recovered states, until their groups start
+	saved   *directory.Update                // may be old, or nil
+	earlier []*directory.Update              // what saved has been, oldest first
+	joined  *directory.Epoch                 // of group 0 when the key was added
+	seeds   map[uint64]*storage.MemRows      // recovered states, until their groups start
+	fetched map[uint64]*storage.MemRows      // by condemned group: what its builder has flushed
+	built   map[wire.Digest]*storage.MemRows // by root: the seeds that it has built itself
 	boots   uint64
 	nextKey auth.Signer // to which it is rotating
 
@@ -59,13 +61,14 @@ type process struct {
 	wantSync  bool
 	dying     bool // the power has failed during this round
 	version   uint64
-	checked   *directory.Snapshot // of that version
-	fence     directory.Signature // the last that it has signed
+	checked   *directory.Snapshot            // of that version
+	fences    map[uint64]directory.Signature // that it has signed, by group
 	dialled   map[auth.PublicKey]bool
 }
 
 func (w *world) newNode(id int, s auth.Signer) *node {
-	n := &node{w: w, id: id, key: s.Public(), offset: w.between(0, w.skew), log: wal{clean: true}, logLimit: pick(w, 50, 200), stores: map[uint64]*storage.MemRows{}, seeds: map[uint64]*storage.MemRows{}}
+	n := &node{w: w, id: id, key: s.Public(), offset: w.between(0, w.skew), log: wal{clean: true}, logLimit: pick(w, 50, 200), stores: map[uint64]*storage.MemRows{},
+		seeds: map[uint64]*storage.MemRows{}, fetched: map[uint64]*storage.MemRows{}, built: map[wire.Digest]*storage.MemRows{}}
 	if w.net.endpoints[n.key] = n; id == len(w.nodes) {
 		w.nodes = append(w.nodes, nil)
 	}
@@ -102,10 +105,10 @@ func (n *node) start() {
 		w.check(dir.Load(n.saved))
 	}
 	n.boots++
-	n.process = process{started: w.now - w.now%tick, dialled: map[auth.PublicKey]bool{}}
+	n.process = process{started: w.now - w.now%tick, dialled: map[auth.PublicKey]bool{}, fences: map[uint64]directory.Signature{}}
 	core, err := multihost.Open(
 		multihost.Options{Driver: n, Log: &n.log, Signer: n.signer(), Verifier: idealsig.Verifier{}, Protocol: w.version, Founding: w.founding, Directory: dir, Plan: w.plan,
-			Require: n.require, Room: n.room, Fenced: n.export},
+			Require: n.require, Room: n.room, Fenced: n.export, Recoverer: n.newRecoverer()},
 		multihost.Recovery{Member: slices.Contains(known.Config.Members, n.key), Stored: slices.Sorted(maps.Keys(n.stores)),
 			Recovery: host.Recovery{Records: n.log.replay, Clean: n.log.clean, Boot: n.boots, Next: n.log.end() + 1, Epochs: known.Chain}})
 	w.check(err)
@@ -312,7 +315,8 @@ func (n *node) Open(first *pbft.Config) (multihost.Resources, error) {
 		return nil, fmt.Errorf("node %d opened the store of group %d twice", n.id, id)
 	}
 	if n.stores[id] == nil {
-		n.stores[id] = cmp.Or(n.seeds[id], storage.NewMemRows())
+		n.stores[id] = cmp.Or(n.seeds[id], n.built[first.Base.Root], storage.NewMemRows())
+		delete(n.built, first.Base.Root)
 		delete(n.seeds, id)
 	}
 	n.open = append(n.open, &replica{MemRows: n.stores[id], n: n, id: id})

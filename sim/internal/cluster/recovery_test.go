@@ -1,9 +1,35 @@
 package cluster
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 func TestLostGroupAtEveryStep(t *testing.T) {
 	for seed := range 3 * len(lossSteps) {
 		run(t, "recovery", uint64(seed), nil)
+	}
+}
+
+// The seeds lose the source of a move, its target and both, at each of its steps.
+func TestNodesRebuildLostGroups(t *testing.T) {
+	t.Parallel()
+	reached := map[string]int{}
+	for seed := range number(t, "CLUSTER_RUNS", fmt.Sprint(3*len(lossSteps))) {
+		for what, count := range run(t, "rebuilt-groups", seed, nil).Coverage {
+			reached[what] += count
+		}
+	}
+	for _, what := range append([]string{"crashes during a recovery", "forged states", "forged attestations"}, rebuildSteps[1:]...) {
+		if reached[what] == 0 {
+			t.Errorf("no run has reached %q", what)
+		}
+	}
+}
+
+func TestClusterIsRebuiltAtEveryStepOfAMove(t *testing.T) {
+	t.Parallel()
+	for seed := range number(t, "CLUSTER_RUNS", fmt.Sprint(2*len(lossSteps))) {
+		run(t, "rebuilt-cluster", seed, nil)
 	}
 }

@@ -63,6 +63,8 @@ var scenarios = map[string]func(*world){
 
 	"backup-coverage": backupCoverage,
 	"lost-group":      lostGroup,
+	"rebuilt-groups":  rebuiltGroups,
+	"rebuilt-cluster": rebuiltCluster,
 
 	"busy-move":        busyMove,
 	"one-link":         oneLink,

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
@@ -44,21 +46,7 @@ var lossSteps = []string{"source sealed", "target page", "target open", "target 
 
 // lostGroup recovers groups during a move. Two of four logs survive, so no write may be lost.
 func lostGroup(w *world) {
-	s := apart()
-	s.skew = pick[millis](w, 0, 300)
-	w.found(s)
-	k := w.truth.spaces[0]
-	w.user(k).watch()
-	w.user(k).do(increment, longRow, mixed, mixed)
-	w.user(k).run(increment, 20, 30)
-	w.move(k, 2)
-	w.awaitStep(w.aimOf(lossSteps))
-	lost := [][]uint64{{1}, {2}, {2, 1}}[w.seed/uint64(len(lossSteps))%3]
-	for _, id := range lost {
-		for _, seat := range w.random.Perm(4)[:2] {
-			w.destroy(4*int(id) + seat)
-		}
-	}
+	lost := w.loseDuringMove()
 	for _, id := range lost {
 		w.command(&directory.Condemn{Group: id})
 	}
@@ -69,12 +57,146 @@ func lostGroup(w *world) {
 	w.settle()
 }
 
+// loseDuringMove destroys two members each of a move's source, its target or both, and
+// returns those groups, the target first.
+func (w *world) loseDuringMove() (lost []uint64) {
+	s := apart()
+	s.skew = pick[millis](w, 0, 300)
+	w.found(s)
+	k := w.truth.spaces[0]
+	w.user(k).watch()
+	w.user(k).do(increment, longRow, mixed, mixed)
+	w.user(k).run(increment, 20, 30)
+	w.move(k, 2)
+	w.awaitStep(w.aimOf(lossSteps))
+	lost = [][]uint64{{1}, {2}, {2, 1}}[w.seed/uint64(len(lossSteps))%3]
+	for _, id := range lost {
+		for _, seat := range w.random.Perm(4)[:2] {
+			w.destroy(4*int(id) + seat)
+		}
+	}
+	return lost
+}
+
+// rebuildSteps are those of a recovery at which nodes crash.
+var rebuildSteps = []string{"no step", "recovery approved", "export asked", "export answered", "state answered", "group rebuilt"}
+
+// rebuiltGroups is lostGroup with one command, after which the nodes do the rest. They crash at
+// one step of that. In some runs a survivor forges its state, and a new member its result.
+func rebuiltGroups(w *world) {
+	lost := w.loseDuringMove()
+	x := &directory.Recover{}
+	for _, id := range slices.Sorted(slices.Values(lost)) {
+		terms := directory.Replacement{Group: id}
+		for _, member := range w.truth.dir.Groups[id].Seats.Nodes {
+			if w.nodes[member].gone {
+				x.Destroyed = append(x.Destroyed, member)
+			} else {
+				terms.Survivors = append(terms.Survivors, member)
+			}
+		}
+		terms.Members = append([]int{0, 1}, terms.Survivors...)
+		x.Groups = append(x.Groups, terms)
+	}
+	undeclared := &directory.Recover{Groups: x.Groups}
+	w.require(w.submit(w.propose(undeclared)) != "", "I12: a group is rebuilt although two members and a liar could go on")
+	w.rebuilds.crashAt = pick(w, rebuildSteps...)
+	if w.oneIn(2) {
+		w.rebuilds.forger = w.nodes[x.Groups[0].Survivors[w.random.IntN(2)]]
+	}
+	w.command(x)
+	w.rebuilds.reach("recovery approved", w.nodes[pick(w, x.Groups[0].Members...)])
+	if w.oneIn(3) { // the members start again, with the new policy
+		w.sleep(w.between(0, 100))
+		w.configure("max-txn-ops", "100")
+	}
+	w.await("the successors", func() bool { return len(w.truth.dir.Recoveries) == 0 && !w.truth.dir.Recovering() })
+	w.settle()
+}
+
+// rebuiltCluster destroys two members of every group, group 0 included, at one step of a move,
+// and divides the hash space as `tagma recover quorum` does. Two of four logs survive, so each
+// keyspace must come out once, with its newest rows. The old cluster then resumes.
+func rebuiltCluster(w *world) {
+	w.found(apart())
+	k, target := w.truth.spaces[0], pick[uint64](w, 0, 2)
+	w.user(k).do(increment, longRow, mixed, mixed)
+	w.user(k).run(increment, 20, 30)
+	w.move(k, target)
+	w.awaitStep(w.aimOf(lossSteps))
+	w.sleep(w.between(0, 10))
+	for id := range w.nodes {
+		w.hold(id)
+	}
+	merged, states := map[uint64]*host.Remains{}, []*group.State{}
+	for _, g := range w.truth.dir.LiveGroups() {
+		merged[g.ID] = w.mergeLogs(g, w.random.Perm(4)[:2])
+		states = append(states, merged[g.ID].Plane().State())
+	}
+	root, owners := merged[0].Plane(), map[*keyspace]int{}
+	var covered directory.Ranges
+	for _, share := range group.Divide(root.State().Directory(root.Env()), states) {
+		w.require(len(share.Missing) == 0, "I12: no state has some ranges of group %d", share.Group)
+		covered = append(covered, share.Ranges...)
+		base, err := share.Base(func(id uint64) (*group.State, *group.Env, error) {
+			return merged[id].Plane().State(), merged[id].Plane().Env(), nil
+		})
+		w.check(err)
+		rows := base.Rows
+		if share.AsIs {
+			rows = func(yield func(key, value []byte) bool) { merged[share.Group].Plane().Env().All.Scan(nil, nil, yield) }
+			w.Coverage["states kept"]++
+		}
+		w.checkShare(share, rows, owners)
+	}
+	w.require(covered.Size() == directory.Space && covered.Union(nil).Size() == directory.Space, "I12: the shares do not cover each position once")
+	w.require(owners[k] == 1, "I12: %d shares have the rows of %s", owners[k], k.name)
+}
+
+// mergeLogs returns the newest state that some seats of a stopped group prove.
+func (w *world) mergeLogs(g *directory.Group, seats []int) *host.Remains {
+	var survivors []*host.Remains
+	for _, seat := range seats {
+		n := w.nodes[g.Seats.Nodes[seat]]
+		log, err := multihost.ReadLog(n.log.replay)
+		w.check(err)
+		survivors = append(survivors, w.openRemains(host.Options{Store: n.stores[g.ID].Crash(w.random.IntN), Machine: kv.Machine{}, Sessions: w.sessions}, g.Origin, g.ID, log[g.ID]))
+	}
+	newest := slices.MaxFunc(survivors, func(a, b *host.Remains) int { return cmp.Compare(a.Executed(), b.Executed()) })
+	w.check(newest.Complete(survivors))
+	w.require(int(newest.Executed()) >= len(w.truth.ledger(g.ID).slots), "I1: two logs of group %d lack an executed slot", g.ID)
+	return newest
+}
+
+// checkShare requires that a share has rows only in its ranges, and counts it as the owner of
+// their keyspaces. Each must have the revision that any replica has reached.
+func (w *world) checkShare(share group.Share, rows iter.Seq2[[]byte, []byte], owners map[*keyspace]int) {
+	copies := map[*keyspace]*storage.MemRows{}
+	for key, value := range rows {
+		position, moves := group.RowPosition(key)
+		w.require(!moves || share.Ranges.Has(position), "I12: group %d starts with rows outside its ranges", share.Group)
+		if hash := wire.Digest(key); moves && hash != dueHash && key[keyHead-1] == partMachine {
+			k := w.truth.space(hash)
+			if copies[k] == nil {
+				copies[k] = storage.NewMemRows()
+			}
+			copies[k].Set(key[keyHead:], value)
+		}
+	}
+	for _, k := range w.truth.spaces {
+		if rows := copies[k]; rows != nil {
+			owners[k]++
+			w.require(kv.Machine{}.Version(rows) >= k.revision(), "I12: the recovered rows of %s lack a write", k.name)
+		}
+	}
+}
+
 // export is multihost.Options.Fenced. It needs space on the disk.
-func (n *node) export(_ uint64, fence directory.Signature) error {
+func (n *node) export(group uint64, fence directory.Signature) error {
 	if n.full {
 		return storage.ErrFull
 	}
-	n.fence = fence
+	n.fences[group] = fence
 	n.w.Coverage["fences exported"]++
 	return nil
 }
@@ -89,8 +211,8 @@ func (w *world) refound(g *directory.Group) {
 			x.Destroyed = append(x.Destroyed, id)
 			continue
 		}
-		w.await("a fence", func() bool { return n.fence.Bytes != nil })
-		x.Nodes, x.Fences, n.saved = append(x.Nodes, id), append(x.Fences, n.fence), nil
+		w.await("a fence", func() bool { return n.fences[g.ID].Bytes != nil })
+		x.Nodes, x.Fences, n.saved = append(x.Nodes, id), append(x.Fences, n.fences[g.ID]), nil
 		w.hold(id)
 		w.release()
 		w.require(n.core.Replica(g.ID) == nil, "I16: node %d is back in a group that it has fenced", id)

@@ -52,6 +52,7 @@ type world struct {
 	scarcity scarcity
 	faults   faults
 	truth    truth
+	rebuilds rebuilds
 
 	// shared, if not nil, is the directory file of every node. They then share its rows, and save no others.
 	shared *directory.Copy

@@ -1,0 +1,61 @@
+package host
+
+import (
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// KnownClosings returns the unverified ends of the epochs that a replica's rows and log name,
+// oldest first.
+func KnownClosings(first *pbft.Config, store Store, records [][]byte) []*pbft.Closing {
+	chain := ReadClosings(first, store)
+	for _, record := range records {
+		if e, ok, err := readEpoch(first, record); ok && err == nil && e.cfg.Epoch == uint64(len(chain))+1 {
+			chain = append(chain, e.closing)
+		}
+	}
+	return chain
+}
+
+// OpenAt is OpenRemains that executes no slot after the given one. The rows are of another
+// slot if they were beyond it, or if the log does not lead there.
+func OpenAt(o Options, rec Recovery, slot pbft.Seq) (*Remains, error) {
+	r, err := loadRemains(o, rec)
+	if err != nil {
+		return nil, err
+	}
+	return r, r.bringTo(&o, slot)
+}
+
+// Root returns the root of the state of a Remains, or zero if it has none.
+func (p Plane) Root() wire.Digest {
+	if p.state.Partial {
+		return wire.Digest{}
+	}
+	return p.state.checkpoint(false).root
+}
+
+// Serve answers a frame with a pbft.StateFetch from the state of a Remains, in the name of
+// a seat. It returns nil for anything else.
+func (p Plane) Serve(cfg *pbft.Config, seat int, f *wire.Frame) *wire.Frame {
+	if pbft.Kind(f.Kind) != pbft.KindStateFetch || seat < 0 || seat >= len(cfg.Members) {
+		return nil
+	}
+	m, err := pbft.Decode(cfg, f)
+	if err != nil {
+		return nil
+	}
+	fetch, _ := m.StateFetch()
+	blob := &pbft.StateBlob{ID: fetch.ID, Held: uint64(fetch.Seq) == p.state.Seq && !p.state.Partial}
+	if blob.Held {
+		blob.Items, _ = p.state.checkpoint(false).items(fetch)
+	}
+	return blob.Frame(cfg, seat)
+}
+
+// ListKeyspaces returns an encoded control.KeyspacePage of the executed state, or nil if the
+// key gets none. busy says that reads have used up this round.
+func (p Plane) ListKeyspaces(asker auth.PublicKey, from wire.Digest) (page []byte, busy bool) {
+	return p.exec.ListKeyspaces(asker, from)
+}

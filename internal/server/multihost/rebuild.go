@@ -1,0 +1,176 @@
+package multihost
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Recoverer does the slow work of a directory.Recovery with package salvage, outside the
+// node's rounds. None of its methods blocks. It sends with Node.SendRecovery.
+type Recoverer interface {
+	// Build starts a salvage.Builder. Unless it is stopped, it ends with Node.Rebuilt.
+	Build(s *directory.Snapshot, group uint64)
+	// Answered passes a survivor's packet to the group's builder, if there is one.
+	Answered(survivor int, p control.Packet)
+	// Asked passes a new member's packet to the group's salvage.Donor, which it starts if need be.
+	Asked(g *directory.Group, member placement.Node, p control.Packet)
+	// Fetched returns the bytes that the group's builder has received.
+	Fetched(group uint64) uint64
+	// Stop ends the group's builder. What it has fetched stays for the next.
+	Stop(group uint64)
+	// Groups returns those for which it has work or files.
+	Groups() []uint64
+	// Drop ends all work for a group and deletes its files, except a finished state.
+	Drop(group uint64)
+}
+
+// maxBuilders bounds the groups that a node rebuilds at a time.
+const maxBuilders = 2
+
+// rebuild is the node's work as a new member of one condemned group.
+type rebuild struct {
+	group   uint64
+	basis   wire.Digest
+	report  control.Rebuild
+	result  *directory.Attestation
+	retry   backoff // of building, and then of attesting
+	speaker speaker
+}
+
+var errDiskFull = errors.New("its disk is too full for the group's data")
+
+// rebuildGroups does this node's part in the recoveries that the directory lists. It precedes
+// placeReplicas, so that no builder delivers a state after its group has started.
+func (n *Node) rebuildGroups() {
+	worker, self := n.o.Recoverer, n.dir.NodeOf(n.key)
+	if worker == nil || self == nil {
+		return
+	}
+	for _, id := range worker.Groups() {
+		if r := n.dir.Recovery(id); n.dir.Retired(id) || r != nil && !slices.Contains(r.Members, self.ID) && !slices.Contains(r.Survivors, self.ID) {
+			worker.Drop(id)
+		}
+	}
+	var current []*rebuild
+	for _, r := range n.dir.Recoveries {
+		if self.Key == n.key && slices.Contains(r.Members, self.ID) {
+			x, basis := n.rebuild(r.Group), r.Basis(n.dir.Group(r.Group), n.dir.Policy)
+			if x == nil || x.basis != basis {
+				x = &rebuild{group: r.Group, basis: basis, report: control.Rebuild{Attempt: r.Attempt}}
+			}
+			current = append(current, x)
+		}
+	}
+	for _, x := range n.rebuilds {
+		if !slices.Contains(current, x) {
+			worker.Stop(x.group)
+		}
+	}
+	n.rebuilds = current
+	for _, x := range n.rebuilds {
+		n.advanceRebuild(x)
+	}
+}
+
+func (n *Node) rebuild(group uint64) *rebuild {
+	if at := slices.IndexFunc(n.rebuilds, func(x *rebuild) bool { return x.group == group }); at >= 0 {
+		return n.rebuilds[at]
+	}
+	return nil
+}
+
+func (n *Node) advanceRebuild(x *rebuild) {
+	switch stage := x.report.Stage; {
+	case stage == control.RebuildAttested:
+		if x.retry.due(&n.clock, 5*second) {
+			n.request(&x.speaker, n.dir.Epoch, &control.Attest{Attestation: *x.result})
+		}
+	case stage == control.RebuildFetching && n.full: // the node's other groups need the space
+		n.o.Recoverer.Drop(x.group)
+		n.Rebuilt(x.group, nil, errDiskFull)
+	case stage == control.RebuildFetching:
+	case n.full:
+		x.report.Problem = control.Problem(errDiskFull)
+	case n.dir.Group(x.group).Buildable() && n.builders() < maxBuilders && n.clock.reached(x.retry.next):
+		x.report.Stage = control.RebuildFetching
+		n.o.Recoverer.Build(n.dir.Snapshot, x.group)
+	}
+}
+
+func (n *Node) builders() (count int) {
+	for _, x := range n.rebuilds {
+		if x.report.Stage == control.RebuildFetching {
+			count++
+		}
+	}
+	return count
+}
+
+// Rebuilt reports the end of a Recoverer.Build, inside a round. Without an error, the
+// state must be durable, and be the one with which the driver opens the successor.
+func (n *Node) Rebuilt(group uint64, a *directory.Attestation, err error) {
+	x := n.rebuild(group)
+	if n.clock.soon(); err == nil {
+		x.report.Stage, x.report.Problem, x.result, x.retry = control.RebuildAttested, "", a, backoff{}
+		return
+	}
+	pause := min(max(2*x.retry.pause, second), 60*second)
+	switch x.report.Stage, x.report.Problem = control.RebuildWaiting, control.Problem(err); {
+	case errors.Is(err, directory.ErrLossy):
+		x.report.Stage, pause = control.RebuildLossy, 600*second // only new terms are likely to help
+	case errors.Is(err, directory.ErrEmpty):
+		x.report.Stage, pause = control.RebuildEmpty, 600*second
+	}
+	x.retry = backoff{next: n.clock.now + pause, pause: pause}
+}
+
+// SendRecovery sends a packet of the Recoverer, inside a round.
+func (n *Node) SendRecovery(to placement.Node, p control.Packet) { n.send(to, p) }
+
+// onRecoveryPacket gives a condemned group's data only to the nodes that the operators have
+// chosen to replace it, and takes it only from the survivors that they have named.
+func (n *Node) onRecoveryPacket(from auth.PublicKey, p control.Packet) (worth bool) {
+	r, sender, self := n.dir.Recovery(p.Group), n.dir.NodeOf(from), n.dir.NodeOf(n.key)
+	if r == nil || sender == nil || self == nil || n.o.Recoverer == nil {
+		return sender != nil // its directory may be newer or older
+	}
+	switch g := n.dir.Group(p.Group); p.Body.(type) {
+	case *control.Export, *control.State:
+		if slices.Contains(r.Survivors, sender.ID) {
+			n.o.Recoverer.Answered(sender.ID, p)
+		}
+	default:
+		exporting := slices.ContainsFunc(n.replicas, func(x *Replica) bool { return x.Group == g.ID && !x.exported })
+		if sender.Key == from && slices.Contains(r.Members, sender.ID) && !r.Gone(g, sender) && slices.Contains(r.Survivors, self.ID) && !exporting {
+			n.o.Recoverer.Asked(g, sender.Node, p)
+		}
+	}
+	return true
+}
+
+func (n *Node) describeRebuild(group uint64) *control.Rebuild {
+	x := n.rebuild(group)
+	if x == nil {
+		return &control.Rebuild{}
+	}
+	report := x.report
+	report.Bytes = n.o.Recoverer.Fetched(group)
+	return &report
+}
+
+// listKeyspaces answers from a replica, which may be nil. A busy one lets the sender ask again.
+func listKeyspaces(r *Replica, from auth.PublicKey, m *control.GetKeyspaces) control.Message {
+	if r == nil {
+		return &control.Keyspaces{}
+	}
+	if page, busy := r.Host.Plane().ListKeyspaces(from, m.From); !busy {
+		return &control.Keyspaces{Page: page}
+	}
+	return nil
+}

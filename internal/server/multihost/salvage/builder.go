@@ -1,0 +1,312 @@
+package salvage
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
+)
+
+const (
+	second   pbft.Ticks = 100
+	patience            = 30 * second // without progress
+
+	maxBoot = 1 << 18 // a learner puts its boot into the high bits of numbers that must stay positive
+)
+
+// Store is a host.Store that can be made durable.
+type Store interface {
+	host.Store
+	Flush() (applied uint64, err error)
+}
+
+// Job is what a Builder needs of its node.
+type Job struct {
+	Directory *directory.Snapshot // which lists the group's Recovery
+	Group     uint64
+	// Options are those that decide execution, with the Config and First of the group's first epoch.
+	Options host.Options
+	// Send sends a packet to a survivor. It may drop it.
+	Send func(to placement.Node, p control.Packet)
+	// Store returns the store for the state of a slot, in place of the last that it returned.
+	// It may have rows from an earlier attempt, but of no later slot.
+	Store func(slot pbft.Seq) (Store, error)
+	// Boot must differ, in its low 18 bits, from that of the node's recent builders, whose answers may still arrive.
+	Boot uint64
+}
+
+// Builder rebuilds a condemned group on one of its new members. The driver passes it the
+// survivors' packets and the time until Tick says that all is fetched, and then calls Finish.
+type Builder struct {
+	job   Job
+	old   *directory.Group
+	terms *directory.Recovery
+
+	now, advanced pbft.Ticks
+	bytes         uint64
+	downloads     []*download // by survivor
+
+	// These are set once all offers are here.
+	logs    *Logs
+	fences  []directory.Signature
+	intact  int      // logs of members of the last epoch
+	sources []source // the first is being fetched
+
+	store   Store
+	learner *host.Learner
+	work    uint64 // that the learner had done when it last advanced
+}
+
+// source is a certified state and the survivors that offer it.
+type source struct {
+	Point
+	holders []int
+}
+
+// NewBuilder starts at tick 0. The caller closes the result.
+func NewBuilder(job Job) *Builder {
+	b := &Builder{job: job, old: job.Directory.Group(job.Group), terms: job.Directory.Recovery(job.Group)}
+	for _, id := range b.terms.Survivors {
+		b.downloads = append(b.downloads, &download{node: id})
+	}
+	return b
+}
+
+// Bytes returns how much has been received.
+func (b *Builder) Bytes() uint64 { return b.bytes }
+
+// send addresses every key that a survivor may be running with.
+func (b *Builder) send(node int, p control.Packet) {
+	to := []placement.Node{b.job.Directory.Node(node).Node}
+	for _, seats := range []directory.Seats{b.old.Seats, b.old.Orders.Step.Next} {
+		if seat := slices.Index(seats.Nodes, node); seat >= 0 && !slices.ContainsFunc(to, func(x placement.Node) bool { return x.Key == seats.Members.Nodes[seat].Key }) {
+			to = append(to, seats.Members.Nodes[seat])
+		}
+	}
+	for _, x := range to {
+		p.Group = b.old.ID
+		b.job.Send(x, p)
+	}
+}
+
+// holder returns the survivor that answers for a seat, so that no question waits for a lost node.
+func (b *Builder) holder(seat int) int {
+	holders := b.sources[0].holders
+	return holders[seat%len(holders)]
+}
+
+// ToReplica implements host.Outbox.
+func (b *Builder) ToReplica(seat int, f *wire.Frame) {
+	b.send(b.holder(seat), control.Packet{Nonce: uint64(seat), Body: &control.GetState{Fetch: f.Raw()}})
+}
+
+// ToClient implements host.Outbox. A learner has no clients.
+func (*Builder) ToClient(auth.PublicKey, *wire.Frame) {}
+
+// Receive takes a survivor's packet.
+func (b *Builder) Receive(survivor int, p control.Packet) {
+	switch m := p.Body.(type) {
+	case *control.Export:
+		if at := slices.Index(b.terms.Survivors, survivor); at >= 0 && b.downloads[at].take(m) {
+			b.advanced, b.bytes = b.now, b.bytes+uint64(len(m.Bytes))
+		}
+	case *control.State:
+		f, err := wire.Decode(m.Blob)
+		if err == nil && b.learner != nil && b.holder(int(f.Author)) == survivor && b.learner.Receive(int(f.Author), f) {
+			b.bytes += uint64(len(m.Blob))
+		}
+	}
+}
+
+// Tick does what is due, and reports whether all is fetched. After an error the builder is spent.
+func (b *Builder) Tick(now pbft.Ticks) (fetched bool, err error) {
+	if b.now = now; b.logs == nil {
+		if err := b.fetchOffers(); err != nil || b.logs == nil {
+			return false, err
+		}
+	}
+	if len(b.sources) == 0 || b.sources[0].Seq == 0 {
+		return true, nil
+	}
+	return b.fetchState()
+}
+
+func (b *Builder) fetchOffers() error {
+	done := true
+	for _, d := range b.downloads {
+		if done = done && d.done; !d.done && b.now > b.advanced+patience {
+			return fmt.Errorf("node %d does not hand over its log: %s", d.node, cmp.Or(d.problem, "it does not answer"))
+		}
+		if d.due(b.now) {
+			b.send(d.node, control.Packet{Body: &control.GetExport{Offset: uint64(len(d.raw))}})
+		}
+	}
+	if !done {
+		return nil
+	}
+	return b.readOffers()
+}
+
+// readOffers decides which states to try, and fails early if none of them could do.
+func (b *Builder) readOffers() error {
+	o := b.job.Options
+	valid := slices.DeleteFunc(slices.Clone(b.downloads), func(d *download) bool {
+		return d.offer == nil || !signedBy(d.offer.Fence, d.node, b.old, o.Verifier)
+	})
+	var logs []Log
+	for _, d := range valid {
+		logs, b.fences = append(logs, d.offer.Log()), append(b.fences, d.offer.Fence)
+		if next := d.offer.NextFence; len(next) > 0 && next[0].Key != d.offer.Fence.Key && signedBy(next[0], d.node, b.old, o.Verifier) {
+			b.fences = append(b.fences, next[0])
+		}
+	}
+	if (&directory.Refound{Fences: b.fences, Destroyed: b.terms.Destroyed}).CheckFenced(b.old, o.Verifier) != nil {
+		return fmt.Errorf("too few of nodes %v have sent a valid promise to stop", b.terms.Survivors)
+	}
+	b.logs = Read(&directory.Epoch{Config: o.Config, Members: o.First}, b.old, logs, o.Verifier)
+	for i, d := range valid {
+		if !b.logs.Malformed(i) && slices.Contains(b.logs.Last().Config.Members, d.offer.Fence.Key) {
+			b.intact++
+		}
+	}
+	for _, p := range b.logs.Points() {
+		s := source{Point: p}
+		for _, d := range valid {
+			if d.offer.Holds == uint64(p.Seq) {
+				s.holders = append(s.holders, d.node)
+			}
+		}
+		if s.holders != nil {
+			b.sources = append(b.sources, s)
+		}
+	}
+	if start, ok := b.logs.Start(); ok && b.sources == nil {
+		b.sources = []source{{Point: start}}
+	}
+	if b.sources != nil && !b.enoughLogs() && len(b.old.Ranges) > 0 {
+		return b.terms.Allow(&directory.Attestation{Lossy: true})
+	}
+	return nil
+}
+
+// enoughLogs reports whether the intact logs share a member with every quorum.
+func (b *Builder) enoughLogs() bool {
+	n := quorum.Size(len(b.logs.Last().Config.Members))
+	return b.intact > int(n)-n.Quorum()
+}
+
+// fetchState goes on to an older state if the holders of one stall. The logs may bridge the gap.
+func (b *Builder) fetchState() (fetched bool, err error) {
+	if b.learner != nil && b.now > b.advanced+patience {
+		if len(b.sources) == 1 {
+			return false, fmt.Errorf("nodes %v do not hand over the state", b.sources[0].holders)
+		}
+		b.Close()
+		b.sources = b.sources[1:]
+	}
+	if s := b.sources[0]; b.learner == nil {
+		if b.store, err = b.job.Store(s.Seq); err != nil {
+			return false, err
+		}
+		if b.learner, err = host.OpenLearner(host.Options{Config: s.Epoch.Config, Store: b.store, Outbox: b}, b.job.Boot%maxBoot<<4+uint64(len(b.sources)%16)); err != nil {
+			return false, err
+		}
+		b.advanced, b.work = b.now, 0
+		b.learner.Fetch(&pbft.Stable{Checkpoint: s.Checkpoint})
+	}
+	if b.learner.Tick(b.now); b.learner.NeedsFlush() {
+		applied, err := b.store.Flush()
+		if err != nil {
+			return false, err
+		}
+		b.learner.Flushed(applied)
+	}
+	if t := b.learner.Transfers(); t.Nodes+t.Rows+t.Looked > b.work {
+		b.advanced, b.work = b.now, t.Nodes+t.Rows+t.Looked
+	}
+	return b.learner.Held().Seq != 0, b.learner.Err()
+}
+
+// Close lets go of the store.
+func (b *Builder) Close() {
+	if b.learner != nil {
+		b.learner.Close()
+		b.learner = nil
+	}
+}
+
+// Finish executes what the logs prove, and writes the successor's first state durably into an
+// empty store. Every member gets the same result from the same offers. It fails with
+// directory.ErrLossy or ErrEmpty if that loses more than the operators have accepted.
+func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
+	b.Close()
+	base, lossy := group.NewBase(b.old, nil, nil), true
+	if len(b.sources) > 0 {
+		r, err := b.newestState()
+		if r != nil {
+			defer r.Close()
+		}
+		if err != nil {
+			return nil, err
+		}
+		complete := b.enoughLogs() && b.logs.Known() <= r.Executed() && !r.Over() && b.old.Precedes(b.logs.Last())
+		if s := r.Plane().State(); s != nil && (complete || r.Executed() > 0) {
+			base = group.NewBase(b.old, s, r.Plane().Env())
+			lossy = !complete || s.Status.Number < b.old.Status.Number || len(base.Missing) > 0
+		}
+	}
+	a := &directory.Attestation{Group: b.old.ID, Basis: b.terms.Basis(b.old, b.job.Directory.Policy), Fences: b.fences,
+		Ranges: base.Ranges, Empty: base.Missing, Opened: base.Opened, Lossy: lossy && (len(base.Ranges) > 0 || b.old.Orders.Move.Undecided())}
+	err := b.terms.Allow(a)
+	if err == nil {
+		a.Base, err = b.fill(into, base, a.Lossy)
+	}
+	if b.store != nil {
+		err = cmp.Or(err, b.store.Err()) // a failed read ends a scan silently
+	}
+	return a, err
+}
+
+func (b *Builder) newestState() (_ *host.Remains, err error) {
+	if b.sources[0].Seq == 0 {
+		if b.store, err = b.job.Store(0); err != nil {
+			return nil, err
+		}
+	}
+	o := b.job.Options
+	o.Store = b.store
+	return b.logs.Continue(b.sources[0].Point, o)
+}
+
+func (b *Builder) fill(into Store, base *group.Base, lossy bool) (state pbft.Checkpoint, err error) {
+	o, s := b.job.Options, b.job.Directory
+	first := directory.Origin{Members: b.old.Seats.Members}.Epoch(o.Config, b.old.Successor)
+	o.Config, o.First, o.Store = first.Config, first.Members, into
+	r, err := Open(o)
+	if r != nil {
+		defer r.Close()
+	}
+	if err == nil {
+		err = r.Plane().Fill(base, s.Policy, lossy)
+	}
+	if m, ok := o.Machine.(machine.Bumper); ok && lossy && err == nil {
+		err = r.Plane().Bump(m, machine.Bump{To: machine.BumpTarget(b.terms.Started)}, s.Protocol())
+	}
+	if err == nil {
+		state, err = r.Seal()
+	}
+	if err == nil {
+		_, err = into.Flush()
+	}
+	return state, err
+}

@@ -1,0 +1,12 @@
+// Package salvage finds the newest state of a stopped group that its survivors can prove,
+// and moves it between nodes. It is pure, so package node and the simulator run the same code.
+//
+// [Logs] says what signatures prove: a chain of epochs, certified checkpoints, and the
+// prepared slots above them. A [Donor] serves one survivor's log and certified state, and a
+// [Builder] fetches those, and turns them into the first state of the group's successor.
+//
+// Its one rule: nothing enters a state on a survivor's word. A liar can withhold what only
+// it knows, or claim to know of more, which makes the result count as lossy.
+//
+// Sources: docs/adr/0019-backup-and-recovery.md.
+package salvage

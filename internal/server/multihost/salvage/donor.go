@@ -1,0 +1,79 @@
+package salvage
+
+import (
+	"crypto/sha256"
+	"fmt"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Offer is what a survivor hands over besides its state.
+type Offer struct {
+	multihost.Export                       // of the key that had the seat
+	NextFence        []directory.Signature // of its next key, if it was rotating; at most one
+	Closings         directory.Closings    // from the first epoch on
+	Holds            uint64                // the slot of the Point whose state it serves; 0: none
+	Spare            codec.Spare
+}
+
+// Code implements codec.Value.
+func (x *Offer) Code(c *codec.Coder) {
+	x.Export.Code(c)
+	codec.List(c, &x.NextFence, 1, (*directory.Signature).Code)
+	x.Closings.Code(c)
+	codec.Numbers(c, &x.Holds)
+	x.Spare.Code(c)
+	c.Require(x.Closings.First == 0)
+}
+
+// Log returns the part that Read takes.
+func (x *Offer) Log() Log { return Log{x.Closings.List, x.Records} }
+
+// Donor answers the new members of a condemned group from one survivor's data.
+type Donor struct {
+	offer  []byte
+	digest wire.Digest
+	state  *host.Remains
+}
+
+// NewDonor serves an offer and, unless it is nil, the state of a Point.
+func NewDonor(offer Offer, state *host.Remains) (*Donor, error) {
+	d := &Donor{state: state}
+	if state != nil {
+		offer.Holds = uint64(state.Executed())
+	}
+	if d.offer = codec.Encode(&offer); len(d.offer) > control.MaxExport {
+		return nil, fmt.Errorf("the log has %d bytes, and at most %d are sent; use `tagma recover group`", len(d.offer), control.MaxExport)
+	}
+	d.digest = sha256.Sum256(d.offer)
+	return d, nil
+}
+
+// Answer returns the answer to a packet, or nil.
+func (d *Donor) Answer(p control.Packet) control.Message {
+	switch m := p.Body.(type) {
+	case *control.GetExport:
+		size := uint64(len(d.offer))
+		from := min(m.Offset, size)
+		return &control.Export{Size: size, Digest: d.digest, Offset: from, Bytes: d.offer[from:min(from+control.ExportChunk, size)]}
+	case *control.GetState:
+		f, err := wire.Decode(m.Fetch)
+		if err != nil || d.state == nil {
+			return nil
+		}
+		// The asker may know this state as the start of the next epoch, with other seats.
+		epoch := &pbft.Config{Cluster: f.Cluster, Group: f.Group, Epoch: f.Epoch, Members: make([]auth.PublicKey, quorum.MaxN)}
+		if blob := d.state.Plane().Serve(epoch, int(p.Nonce%quorum.MaxN), f); blob != nil && len(blob.Raw()) <= control.MaxBlob {
+			return &control.State{Blob: blob.Raw()}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,201 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/sim/internal/idealsig"
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// rebuilds is what the world knows of the groups that nodes rebuild, and does to those nodes.
+type rebuilds struct {
+	crashAt string                           // the step at which the first node that reaches it crashes
+	forger  *node                            // serves a forged state, and attests a forged result
+	built   map[wire.Digest]*storage.MemRows // by root: the states that correct nodes have built
+}
+
+func (r *rebuilds) reach(step string, n *node) {
+	if n.w.Coverage[step]++; step == r.crashAt {
+		r.crashAt = ""
+		n.w.Coverage["crashes during a recovery"]++
+		n.w.after(1, n.crash)
+		n.w.after(n.w.between(2, second), n.start)
+	}
+}
+
+// founded checks the state of a successor that members have attested, and starts its ledger.
+func (r *rebuilds) founded(w *world, old uint64, g *directory.Group) {
+	if len(w.truth.ledger(g.ID).slots) > 0 { // the scenario has built it
+		return
+	}
+	rows := r.built[g.Origin.Base.Root]
+	w.require(rows != nil, "I13: group %d starts from a state that no correct node has built", g.ID)
+	w.require(g.LostFrom == 0, "I12: group %d counts as lossy, although enough logs survive", g.ID)
+	state := w.openRemains(host.Options{Store: rows}, g.Origin, g.ID, multihost.History{})
+	w.truth.ledger(g.ID).succeed(w.truth.ledger(old), state.Plane().Env())
+}
+
+// recoverer is a process's multihost.Recoverer.
+type recoverer struct {
+	n        *node
+	donors   map[uint64]*salvage.Donor
+	builders map[uint64]*salvage.Builder
+	started  uint64
+}
+
+func (n *node) newRecoverer() *recoverer {
+	return &recoverer{n: n, donors: map[uint64]*salvage.Donor{}, builders: map[uint64]*salvage.Builder{}}
+}
+
+func (r *recoverer) options(g *directory.Group) host.Options {
+	w := r.n.w
+	first := g.Origin.Epoch(w.first.Config, g.ID)
+	return host.Options{Config: first.Config, First: first.Members, Machine: kv.Machine{}, Sessions: w.sessions, Founding: w.founding, Protocol: w.version, Verifier: idealsig.Verifier{}}
+}
+
+func (r *recoverer) send(to placement.Node, p control.Packet) {
+	r.n.later(1, func() { r.n.core.SendRecovery(to, p) })
+}
+
+// Build implements multihost.Recoverer. Slots that only it executes are reported to the ledger.
+func (r *recoverer) Build(s *directory.Snapshot, id uint64) {
+	n, began := r.n, r.n.w.now
+	r.started++
+	b := salvage.NewBuilder(salvage.Job{Directory: s, Group: id, Options: r.options(s.Group(id)), Send: r.send, Boot: ^(n.boots<<8 + r.started),
+		Store: func(slot pbft.Seq) (salvage.Store, error) {
+			if old := n.fetched[id]; old == nil || slot == 0 || old.Applied() > uint64(slot) {
+				n.fetched[id] = storage.NewMemRows()
+			}
+			n.fetched[id] = n.fetched[id].Crash(n.w.random.IntN)
+			return n.fetched[id], nil
+		}})
+	r.builders[id] = b
+	var step func()
+	step = func() {
+		if r.builders[id] != b {
+			return
+		}
+		if fetched, err := b.Tick(pbft.Ticks((n.w.now - began) / tick)); !fetched && err == nil {
+			n.later(tick, step)
+		} else {
+			r.finish(s.Group(id), b, err)
+		}
+	}
+	n.later(1, step)
+}
+
+func (r *recoverer) finish(g *directory.Group, b *salvage.Builder, err error) {
+	n, w, seed := r.n, r.n.w, storage.NewMemRows()
+	var a *directory.Attestation
+	if delete(r.builders, g.ID); err == nil {
+		a, err = b.Finish(seed)
+	}
+	w.require(!errors.Is(err, directory.ErrLossy) && !errors.Is(err, directory.ErrEmpty), "I12: node %d cannot rebuild group %d: %v", n.id, g.ID, err)
+	w.logf("node %d has rebuilt group %d: %v", n.id, g.ID, err)
+	if err == nil {
+		w.executePrepared(g)
+		if w.rebuilds.built == nil {
+			w.rebuilds.built = map[wire.Digest]*storage.MemRows{}
+		}
+		n.built[a.Base.Root], w.rebuilds.built[a.Base.Root] = seed, seed.Crash(w.random.IntN)
+		if n == w.rebuilds.forger {
+			a.Base.Root[0]++
+			w.Coverage["forged attestations"]++
+		}
+		w.rebuilds.reach("group rebuilt", n)
+	}
+	n.core.Rebuilt(g.ID, a, err)
+}
+
+// executePrepared has the ledger of a condemned group execute the slots that were only prepared.
+func (w *world) executePrepared(g *directory.Group) {
+	var survivors []*host.Remains
+	for _, id := range g.Seats.Nodes {
+		if n := w.nodes[id]; !n.gone && n.stores[g.ID] != nil {
+			log, err := multihost.ReadLog(n.log.replay)
+			w.check(err)
+			copied := &replica{MemRows: n.stores[g.ID].Crash(w.random.IntN), n: n, id: g.ID}
+			survivors = append(survivors, w.openRemains(copied.Options(), g.Origin, g.ID, log[g.ID]))
+		}
+	}
+	w.check(slices.MaxFunc(survivors, func(a, b *host.Remains) int { return cmp.Compare(a.Executed(), b.Executed()) }).Complete(survivors))
+}
+
+// Answered implements multihost.Recoverer.
+func (r *recoverer) Answered(survivor int, p control.Packet) {
+	if b := r.builders[p.Group]; b != nil {
+		b.Receive(survivor, p)
+		if _, state := p.Body.(*control.State); state {
+			r.n.w.rebuilds.reach("state answered", r.n)
+		} else {
+			r.n.w.rebuilds.reach("export answered", r.n)
+		}
+	}
+}
+
+// Asked implements multihost.Recoverer.
+func (r *recoverer) Asked(g *directory.Group, member placement.Node, p control.Packet) {
+	if r.donors[g.ID] == nil {
+		r.donors[g.ID] = r.newDonor(g)
+		r.n.w.rebuilds.reach("export asked", r.n)
+	}
+	p.Body = r.donors[g.ID].Answer(p)
+	if m, ok := p.Body.(*control.State); ok && r.n == r.n.w.rebuilds.forger && r.n.w.oneIn(2) {
+		m.Blob[len(m.Blob)-8]++ // within the last item
+		r.n.w.Coverage["forged states"]++
+	}
+	if p.Body != nil {
+		r.send(member, p)
+	}
+}
+
+func (r *recoverer) newDonor(g *directory.Group) *salvage.Donor {
+	n, w, o := r.n, r.n.w, r.options(g)
+	log, err := multihost.ReadLog(n.log.replay)
+	w.check(err)
+	offer := salvage.Offer{Export: multihost.Export{Fence: n.fences[g.ID], Records: log[g.ID].Records}}
+	offer.Closings.List = host.KnownClosings(o.Config, n.stores[g.ID], offer.Records)
+	var state *host.Remains
+	_, err = salvage.Read(&directory.Epoch{Config: o.Config, Members: o.First}, g, []salvage.Log{offer.Log()}, o.Verifier).Reach(func(slot pbft.Seq) (_ *host.Remains, err error) {
+		o.Store = n.stores[g.ID].Crash(w.random.IntN)
+		state, err = host.OpenAt(o, host.Recovery{Records: log[g.ID].Replay, Next: 1, Boot: 1}, slot)
+		return state, err
+	})
+	if errors.Is(err, host.ErrNoState) {
+		state, err = nil, nil
+	}
+	w.check(err)
+	d, err := salvage.NewDonor(offer, state)
+	w.check(err)
+	return d
+}
+
+// Fetched implements multihost.Recoverer.
+func (*recoverer) Fetched(uint64) uint64 { return 0 }
+
+// Stop implements multihost.Recoverer.
+func (r *recoverer) Stop(id uint64) { delete(r.builders, id) }
+
+// Groups implements multihost.Recoverer.
+func (r *recoverer) Groups() []uint64 {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(slices.Sorted(maps.Keys(r.donors)), slices.Sorted(maps.Keys(r.n.fetched))))))
+}
+
+// Drop implements multihost.Recoverer.
+func (r *recoverer) Drop(id uint64) {
+	r.Stop(id)
+	delete(r.donors, id)
+	delete(r.n.fetched, id)
+}
