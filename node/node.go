@@ -21,6 +21,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/recovery"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -89,7 +90,8 @@ type Node struct {
 
 	machine *machineGuard
 	saved   directoryFile
-	tasks   sync.WaitGroup // see spawn
+	agent   *recovery.Agent // nil until the WAL is open
+	tasks   sync.WaitGroup  // see spawn
 
 	lineage    *control.Lineage
 	registered chan string // the node's newest address; capacity 1
@@ -255,7 +257,9 @@ func (n *Node) recover() error {
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: records.Replay, Clean: datadir.Clean(d.wal, records), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(len(records) == 0), f.inFirstGroup()
 	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.Rules.Operators, log: n.o.Log, required: f.Requires}
-	o.Require = n.versions.support
+	n.agent = recovery.NewAgent(recovery.AgentOptions{Dir: n.o.Dir, Genesis: f.Genesis, Machine: n.o.Machine, Log: n.o.Log,
+		InRound: func(do func(*multihost.Node)) { n.inRound(func() { do(n.core) }) }})
+	o.Require, o.Recoverer = n.versions.support, n.agent
 	if err = d.guard(func() (err error) { n.core, err = multihost.Open(o, rec); return err }); err == nil && len(n.replicas) == 0 {
 		err = n.machine.admitEmpty()
 	}
@@ -299,6 +303,9 @@ func (n *Node) Wait() error {
 // close releases whatever open got.
 func (n *Node) close() error {
 	n.tasks.Wait()
+	if n.agent != nil {
+		n.agent.Close()
+	}
 	n.monitor.close()
 	err := n.peers.close()
 	if n.core != nil {

@@ -19,6 +19,7 @@ import (
 //	Rehearsal bool                  // no client follows to the new cluster
 //	Nodes     []client.GenesisNode  // address and zone of each new node; nil keeps the old ones
 //	Revisions Revisions             // how far they jump; the same with Propose and with Proposals
+//	AcceptEmpty bool                // let Recover give up the keyspaces of which no survivor has a copy
 //	Propose   string                // proposal file to create; Dir then gets only the new keys
 //	Parts     []string              // public parts of the new nodes, for Propose; no key is generated
 //	Proposals []string              // signed copies of that file, whose cluster is installed in Dir
@@ -67,6 +68,7 @@ type Revisions = recovery.Revisions
 //	State     pbft.Checkpoint           // of group 0
 //	Groups    []GroupState              // ascending, without those that own nothing
 //	Over      bool                      // members that no survivor knows came after Members
+//	Lossy     []uint64                  // the groups other than group 0 that may lack acknowledged writes
 //	Threshold int                       // of operators that must approve a new cluster
 //	Created   *client.Genesis           // of the new cluster, if one was created
 //	Installed []string                  // directories that got that genesis, relative to NewCluster.Dir
@@ -140,7 +142,7 @@ func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error)
 }
 
 // Recover builds a new cluster from the directories of the surviving nodes after
-// permanent loss of quorum, as `tagma recover quorum` does. The nodes must be
+// group 0 has lost its quorum for good, as `tagma recover quorum` does. The nodes must be
 // stopped; their directories are not changed. It replays their logs with m, and
 // fails with ErrWrongMachine if m did not write them; see WriteBackup for a nil m.
 // Check Complete on the result: acknowledged writes may be lost.

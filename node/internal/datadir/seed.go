@@ -17,6 +17,9 @@ import (
 // SeedsDir holds recovered states until the node opens the groups that start from them.
 const SeedsDir = "seeds"
 
+// RecoveryDir has a directory of working copies for each group that the node helps to rebuild.
+const RecoveryDir = "recovery"
+
 func seedDir(node string, group uint64, base pbft.Checkpoint) string {
 	return filepath.Join(node, SeedsDir, fmt.Sprintf("%d-%x", group, base.Root[:8]))
 }
@@ -28,6 +31,17 @@ func WriteSeed(node string, group uint64, base pbft.Checkpoint, rows string) err
 		return nil
 	}
 	return cmp.Or(scratch.CreateDir(dir, func(work string) error { return CopyStore(work, rows) }), storage.SyncDir(storage.Disk(), node))
+}
+
+// PlaceSeed is WriteSeed for a closed and flushed store in the node's own directory, which it moves.
+func PlaceSeed(node string, group uint64, base pbft.Checkpoint, rows string) error {
+	dir, disk := seedDir(node, group, base), storage.Disk()
+	if _, err := os.Stat(dir); err != nil {
+		if err := cmp.Or(os.MkdirAll(filepath.Dir(dir), 0o700), os.Rename(rows, dir)); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(storage.SyncDir(disk, dir), storage.SyncDir(disk, filepath.Dir(dir)), storage.SyncDir(disk, node))
 }
 
 // CopyDir copies a folder's files; one that is missing is an empty one.

@@ -1,5 +1,6 @@
 // Package recovery backs a cluster up, and rebuilds a cluster or a group that has lost
-// its quorum. Package node exports it; a running node does not use it.
+// its quorum. Package node exports it. A running node uses only the [Agent], with which
+// it does its part in `tagma recover`.
 //
 // A [Source] copies data into a working directory, verifies it and yields a [State]:
 //

@@ -39,6 +39,9 @@ type NewCluster struct {
 	// Revisions says how far they jump. With Proposals, it must be what it was with Propose.
 	Revisions Revisions
 
+	// AcceptEmpty lets Recover give up the keyspaces of which no survivor has a copy.
+	AcceptEmpty bool
+
 	// Propose names a proposal file to create, for `tagma proposal sign`. It is required if
 	// the threshold is above 1. Dir then gets only the new keys, and Operator need not exist.
 	Propose string
@@ -60,9 +63,17 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, e
 		if err != nil {
 			return nil, err
 		}
-		if intact, n := s.result().Intact(), quorum.Size(len(s.members.Nodes)); intact >= n.Quorum() && !s.over {
+		intact, n := s.result().Intact(), quorum.Size(len(s.members.Nodes))
+		switch hasQuorum := intact >= n.Quorum() && !s.over; {
+		case hasQuorum && len(s.directory.LiveGroups()) > 1:
+			return nil, advice.Refuse("start them, and run `tagma recover` for the other groups",
+				"%d of group 0's %d members survive, which is a quorum: no new cluster is needed", intact, n)
+		case hasQuorum:
 			return nil, advice.Refuse("start them, and replace the others with `tagma node replace`",
 				"%d of %d nodes survive, which is a quorum: the cluster needs no recovery", intact, n)
+		case len(s.empty) > 0 && !to.AcceptEmpty:
+			return nil, advice.Refuse("give the directories of their members, or give those keyspaces up with --accept-empty and restore them from a backup afterwards",
+				"none of these nodes has a copy of all that groups %v own", s.empty)
 		}
 		return s, nil
 	}, survivors[0], to)

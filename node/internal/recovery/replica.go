@@ -3,14 +3,14 @@ package recovery
 import (
 	"cmp"
 	"errors"
-	"os"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // replica is the working copy of one member's store, with its log replayed.
@@ -18,6 +18,11 @@ type replica struct {
 	store  *store
 	key    auth.PublicKey
 	report *Survivor
+
+	// replay sets these.
+	records  datadir.Records
+	closings []*pbft.Closing // unverified
+	root     wire.Digest     // of the executed state
 }
 
 // An opener brings a store to some slot of its log, as host.OpenRemains does.
@@ -26,14 +31,13 @@ type opener func(host.Options, host.Recovery) (*host.Remains, error)
 // replay opens the store and executes its group's records. The caller closes the store.
 func (r *replica) replay(records datadir.Records, open opener) error {
 	x := r.store
-	err := x.openRows()
-	if errors.Is(err, storage.ErrDamaged) { // the log may prove what others lack
-		if err = os.RemoveAll(x.path()); err == nil {
-			err = x.openRows()
-		}
-	}
+	err := x.openOrReset()
 	if err != nil {
 		return err
+	}
+	r.records = records
+	if known := host.KnownClosings(x.options.Config, x.rows, records); len(known) > len(r.closings) {
+		r.closings = known
 	}
 	newest := host.Newest(x.options.Config, x.rows, nil).Epoch
 	if err := x.check.Inspect(x.options, replayOf(records)); err != nil {
@@ -50,6 +54,7 @@ func (r *replica) replay(records datadir.Records, open opener) error {
 		return errors.New("its WAL is corrupt and lacks the membership that its store belongs to")
 	}
 	r.report.Executed, r.report.Known = x.remains.Executed(), x.remains.Known()
+	r.root = x.remains.Plane().Root()
 	return nil
 }
 
@@ -93,7 +98,7 @@ func (r *replica) withoutMachine(run func() error, refusal error) (err error) {
 	return err
 }
 
-// merge continues the newest replica's state with what all their logs prove. The result has
+// merge continues the newest trustworthy state with what all the logs prove. The result has
 // one part and no directory. It fails with host.ErrNoState if no replica has a state.
 func merge(group uint64, replicas []*replica) (*State, error) {
 	newest := slices.MaxFunc(replicas, func(a, b *replica) int { return cmp.Compare(a.report.Executed, b.report.Executed) })
@@ -105,9 +110,16 @@ func merge(group uint64, replicas []*replica) (*State, error) {
 		}
 		all = append(all, r.store.remains)
 	}
-	if err := newest.execute(func() error { return from.Complete(all) }); err != nil {
+	var err error
+	if r := vouchedFor(newest, replicas); r != nil {
+		newest, err = r, r.execute(func() error { return r.store.remains.Complete(all) })
+	} else {
+		newest, err = certify(replicas)
+	}
+	if err != nil {
 		return nil, err
 	}
+	from = newest.store.remains
 	state, err := newest.store.seal()
 	if err != nil {
 		return nil, err

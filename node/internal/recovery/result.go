@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"path/filepath"
 
 	"github.com/tagma-db/tagma/client"
@@ -25,10 +26,13 @@ type Salvaged struct {
 	Installed []string                 // the directories that got that genesis, relative to NewCluster.Dir
 	KeptKeys  int                      // client keys of the old cluster that Created admits
 	Threshold int                      // of operators that must approve a new cluster
-	Groups    []GroupState             // ascending from group 0, whose state is State; those that own nothing are left out
+	Groups    []GroupState             // ascending from group 0; those that own nothing are left out
 	Bump      machine.Bump             // what Recover or Restore did to the revisions of that state, for the new cluster
 
 	Unrecorded error // why the cluster has no record of this online backup, which is complete all the same
+
+	// Lossy lists the groups other than group 0 that may lack acknowledged writes, ascending.
+	Lossy []uint64
 
 	protocol int
 	state    *State // for Give
@@ -62,8 +66,8 @@ func Inspect(from Source, work string) (*Salvaged, error) {
 
 // result describes the state of a cluster as it is now. A writer may bump it later.
 func (s *State) result() *Salvaged {
-	r := &Salvaged{Genesis: s.genesis, Members: s.members, Survivors: s.survivors, Newest: s.newest, State: s.parts[0].State,
-		Over: s.over, Threshold: s.directory.Head.Threshold, protocol: s.protocol, state: s}
+	r := &Salvaged{Genesis: s.genesis, Members: s.members, Survivors: s.survivors, Newest: s.newest, State: cmp.Or(s.merged, s.parts[0].State),
+		Over: s.over, Lossy: s.lossy, Threshold: s.directory.Head.Threshold, protocol: s.protocol, state: s}
 	for _, p := range s.parts {
 		r.Groups = append(r.Groups, p.GroupState)
 	}
@@ -98,7 +102,7 @@ func (s *Salvaged) Intact() (count int) {
 // acknowledged write, provided that no survivor was faulty.
 func (s *Salvaged) Complete() bool {
 	n := quorum.Size(len(s.Members.Nodes))
-	return s.Intact() > int(n)-n.Quorum() && s.Known() <= s.State.Seq && !s.Over
+	return s.Intact() > int(n)-n.Quorum() && s.Known() <= s.State.Seq && !s.Over && len(s.Lossy) == 0
 }
 
 // Give puts the state into the folder of a node of the new cluster, made by

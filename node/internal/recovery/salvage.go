@@ -26,17 +26,18 @@ const (
 
 var errNoSurvivors = advice.Refuse("give the directories of other nodes", "none of the given nodes has a state")
 
-// Survivors yields the newest state that the stopped nodes of a cluster of one group tell
-// together. It replays their logs with m.
+// Survivors yields the newest state that the stopped nodes of a cluster tell together. It
+// replays their logs with m.
 func Survivors(m machine.Machine, dirs []string) Source {
 	return func(work string) (*State, error) {
 		if len(dirs) == 0 {
 			return nil, errNoSurvivors
 		}
 		var replicas []*replica
+		c := &stoppedCluster{machine: m, work: work}
 		for i, dir := range dirs {
-			d, err := openNode(dir, recoverByGroup)
-			if err != nil {
+			d, err := datadir.Open(dir)
+			if d == nil { // ErrNewcomer comes with the directory: a member may have lost its file of epochs
 				return nil, err
 			}
 			if err := checkFellows(d, replicas); err != nil {
@@ -47,18 +48,22 @@ func Survivors(m machine.Machine, dirs []string) Source {
 				return nil, err
 			}
 			defer r.store.release()
-			if err := r.replayWAL(d, host.OpenRemains); err != nil {
+			logs, err := r.readWAL(d)
+			if err == nil {
+				err = c.add(d, r, logs)
+			}
+			if err != nil {
 				return nil, r.unusable(err, leaveOut)
 			}
 			replicas = append(replicas, r)
 		}
 		s, err := merge(0, replicas)
-		if errors.Is(err, host.ErrNoState) || err == nil && s.parts[0].State.Seq == 0 { // the logs prove nothing either
+		if errors.Is(err, host.ErrNoState) || err == nil && s.parts[0].State.Seq == 0 && len(c.newest.LiveGroups()) == 1 { // the logs prove nothing either
 			return nil, errNoSurvivors
 		} else if err != nil {
 			return nil, err
 		}
-		return s, s.takeWhole(recoverByGroup)
+		return s, c.complete(s)
 	}
 }
 
@@ -89,10 +94,13 @@ func StoppedNode(m machine.Machine, dir string) Source {
 		}
 		defer r.store.release()
 		var stable *pbft.Stable
-		err = r.replayWAL(d, func(o host.Options, rec host.Recovery) (remains *host.Remains, err error) {
-			remains, stable, err = host.OpenCertified(o, rec)
-			return remains, err
-		})
+		logs, err := r.readWAL(d)
+		if err == nil {
+			err = r.replay(logs[0].Records, func(o host.Options, rec host.Recovery) (remains *host.Remains, err error) {
+				remains, stable, err = host.OpenCertified(o, rec)
+				return remains, err
+			})
+		}
 		if err != nil {
 			return nil, r.unusable(err, takeAnother)
 		}
@@ -114,7 +122,7 @@ func openNode(dir, next string) (*datadir.Dir, error) {
 	return d, requireOneGroup(d.Directory.Snapshot, dir, next)
 }
 
-// copyNode copies a node's WAL and rows. If the node is running, next is the operator's next step.
+// copyNode copies a node's WAL and stores. If the node is running, next is the operator's next step.
 func copyNode(m machine.Machine, d *datadir.Dir, work, next string) (*replica, error) {
 	lock, err := storage.LockDir(storage.Disk(), d.Path)
 	if errno := syscall.Errno(0); errors.As(err, &errno) && errno != syscall.EAGAIN {
@@ -125,7 +133,7 @@ func copyNode(m machine.Machine, d *datadir.Dir, work, next string) (*replica, e
 	}
 	x := &store{origin: d.Path, dir: work, genesis: d.Genesis}
 	if err = datadir.CopyDir(filepath.Join(work, datadir.WALDir), filepath.Join(d.Path, datadir.WALDir)); err == nil {
-		err = x.copyRows()
+		err = errors.Join(x.copyRows(), datadir.CopyDir(filepath.Join(work, datadir.GroupsDir), filepath.Join(d.Path, datadir.GroupsDir)))
 	}
 	if err = errors.Join(err, lock.Close()); err != nil {
 		return nil, err
@@ -134,8 +142,8 @@ func copyNode(m machine.Machine, d *datadir.Dir, work, next string) (*replica, e
 	return &replica{store: x, key: auth.NewSigner(d.Key).Public(), report: &Survivor{Dir: d.Path, Node: d.ID}}, err
 }
 
-// replayWAL reads the copy of a node's WAL as a start would, deletes it, and replays group 0.
-func (r *replica) replayWAL(d *datadir.Dir, open opener) error {
+// readWAL reads the copy of a node's WAL as a start would, and deletes it.
+func (r *replica) readWAL(d *datadir.Dir) (map[uint64]multihost.History, error) {
 	copied := *d
 	copied.Path = r.store.dir
 	log, records, err := copied.OpenWAL(storage.Disk())
@@ -144,14 +152,10 @@ func (r *replica) replayWAL(d *datadir.Dir, open opener) error {
 	}
 	r.report.Damaged = errors.Is(err, storage.ErrCorrupt)
 	if err != nil && !r.report.Damaged { // what came before the damage, and the rows, tell too
-		return err
+		return nil, err
 	}
 	if err := os.RemoveAll(filepath.Join(copied.Path, datadir.WALDir)); err != nil {
-		return err
+		return nil, err
 	}
-	groups, err := multihost.ReadLog(records.Replay)
-	if err != nil {
-		return err
-	}
-	return r.replay(groups[0].Records, open)
+	return multihost.ReadLog(records.Replay)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
 
@@ -31,6 +32,9 @@ type State struct {
 	survivors []*Survivor
 	newest    *Survivor
 	over      bool
+	lossy     []uint64
+	empty     []uint64        // the groups in which ranges start without their data
+	merged    pbft.Checkpoint // of group 0 before its part was rebuilt; zero if it was not
 }
 
 // part is the state of one group.
@@ -74,7 +78,7 @@ func (s *State) takeWhole(next string) error {
 
 // What to do instead of reading a cluster of several groups from the directory of one node.
 const (
-	recoverByGroup = "use `tagma recover group` while group 0 has its quorum, and otherwise `tagma restore` with an online backup"
+	recoverByGroup = "restore an online backup, or use `tagma recover` with the surviving nodes"
 	backUpOnline   = "back up the running cluster with `tagma backup BACKUP-DIR --dir CLUSTER` (in Go: node.BackupCluster)"
 )
 

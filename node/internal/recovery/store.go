@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"path/filepath"
 
 	"github.com/tagma-db/tagma/auth"
@@ -25,6 +26,8 @@ type store struct {
 	genesis *client.Genesis
 	group   *directory.Group // nil: group 0
 	check   *datadir.MachineCheck
+	memory  *storage.PebbleOptions // nil: rowsMemory
+	founded int                    // if not 0, the protocol version of an empty store
 
 	// These are set while it is open.
 	rows    *storage.PebbleRows
@@ -40,7 +43,7 @@ func (x *store) copyRows() error {
 
 // openRows opens the rows and reads them all, because damage shows only then.
 func (x *store) openRows() (err error) {
-	rows, err := storage.OpenPebble(storage.Disk(), x.path(), rowsMemory)
+	rows, err := storage.OpenPebble(storage.Disk(), x.path(), *cmp.Or(x.memory, &rowsMemory))
 	if err != nil {
 		return err
 	}
@@ -70,6 +73,7 @@ func (x *store) hostOptions() (o host.Options, err error) {
 		first := x.group.Origin.Epoch(o.Config, x.group.ID)
 		o.Config, o.First, o.Protocol = first.Config, first.Members, multihost.Protocol(g.Protocol, x.group.ID)
 	}
+	o.Protocol = cmp.Or(x.founded, o.Protocol)
 	if o.Rules, err = g.Rules(); err != nil {
 		return o, err
 	}

@@ -1,0 +1,108 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
+	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// failurePause is how long a donor repeats why it has failed, before a question starts another.
+const failurePause = 10 * time.Second
+
+// donorMemory is small, because a node may be the donor of all its groups at once.
+var donorMemory = storage.PebbleOptions{MemTableBytes: 4 << 20, CacheBytes: 8 << 20}
+
+// donation is a survivor's task: it serves a working copy of its condemned replica, so
+// that the replica itself stays as it is.
+type donation struct {
+	agent *Agent
+	old   *directory.Group
+	store *store
+}
+
+func (d *donation) run(ctx context.Context, t *task) {
+	a := d.agent
+	d.store = &store{origin: datadir.GroupDir(a.o.Dir, d.old.ID), dir: filepath.Join(a.dir(d.old.ID), "offered"), genesis: a.o.Genesis, group: d.old, memory: &donorMemory}
+	defer d.store.release()
+	var donor *salvage.Donor
+	var err error
+	preparing, prepared := context.WithCancel(context.Background())
+	go func() {
+		defer prepared()
+		select {
+		case a.preparing <- struct{}{}:
+			err = contained(func() (err error) { donor, err = d.prepare(); return err })
+			<-a.preparing
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}()
+	d.answer(preparing, t, func(control.Packet) control.Message { return &control.Export{} })
+	if err == nil {
+		d.answer(ctx, t, donor.Answer)
+	} else if ctx.Err() == nil {
+		a.o.Log.Error("cannot hand over a condemned group; retrying", "group", d.old.ID, "error", err)
+		failing, cancel := context.WithTimeout(ctx, failurePause)
+		defer cancel()
+		d.answer(failing, t, func(control.Packet) control.Message { return &control.Export{Problem: control.Problem(err)} })
+	}
+}
+
+// answer answers the task's packets until ctx ends.
+func (d *donation) answer(ctx context.Context, t *task, with func(control.Packet) control.Message) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case x := <-t.inbox:
+			if x.packet.Body = with(x.packet); x.packet.Body != nil {
+				d.agent.send(x.member, x.packet)
+			}
+		}
+	}
+}
+
+// prepare offers the log alone if the rows are corrupt or lag behind it. Any other failure
+// may pass, and must not make the operators give up data.
+func (d *donation) prepare() (*salvage.Donor, error) {
+	x := d.store
+	export, _, err := datadir.ReadFence(filepath.Join(x.origin, datadir.FenceFile), d.old)
+	if err != nil {
+		return nil, err
+	}
+	offer := salvage.Offer{Export: *export}
+	if next, _, err := datadir.ReadFence(filepath.Join(x.origin, datadir.NextFenceFile), d.old); err == nil {
+		offer.NextFence = []directory.Signature{next.Fence}
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	x.check = &datadir.MachineCheck{Machine: d.agent.o.Machine}
+	if err = errors.Join(os.RemoveAll(x.dir), x.copyRows()); err == nil {
+		err = x.openOrReset()
+	}
+	if err != nil {
+		return nil, err
+	}
+	offer.Closings.List = host.KnownClosings(x.options.Config, x.rows, export.Records)
+	logs := salvage.Read(x.firstEpoch(), d.old, []salvage.Log{offer.Log()}, auth.Ed25519{})
+	err = contained(func() error { _, err := x.reach(logs, export.Records, true); return err })
+	switch {
+	case err == nil:
+		return salvage.NewDonor(offer, x.remains)
+	case unsound(err):
+		d.agent.o.Log.Info("handing over the log of a condemned group without a state", "group", d.old.ID, "cause", err)
+		return salvage.NewDonor(offer, nil)
+	}
+	return nil, err
+}

@@ -1,0 +1,81 @@
+package recovery_test
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/recovery"
+	"github.com/tagma-db/tagma/storage"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// forgeRows changes a value in place, and leaves the trees and so the root as they are.
+func forgeRows(t *testing.T, dir string) {
+	rows, err := storage.OpenPebble(storage.Disk(), filepath.Join(dir, datadir.RowsDir), storage.PebbleOptions{})
+	check(t, err)
+	forged := map[string][]byte{}
+	rows.Scan(nil, nil, func(key, value []byte) bool {
+		if bytes.Contains(value, []byte("honest")) {
+			forged[string(key)] = bytes.ReplaceAll(value, []byte("honest"), []byte("forged"))
+		}
+		return true
+	})
+	if len(forged) == 0 {
+		t.Fatal("the store does not have the value")
+	}
+	for key, value := range forged {
+		rows.Set([]byte(key), value)
+	}
+	rows.Commit(rows.Applied())
+	_, err = rows.Flush()
+	check(t, err)
+	check(t, rows.Close())
+}
+
+func TestLiarIsNeverPreferredToACertificate(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Genesis(4), node.Options{})
+	x := testcluster.Connect(t, c.Options)
+	_, _, err := x.Put(t.Context(), kv.Put{Key: []byte("k"), Value: []byte("honest")})
+	check(t, err)
+	testcluster.Until(t, "a stable checkpoint of the write", func() bool {
+		probes := x.Probe(t.Context())
+		for _, p := range probes {
+			if p.Report == nil || p.Report.Executed == 0 || p.Report.Stable != p.Report.Executed || p.Report.Stable != probes[0].Report.Stable {
+				return false
+			}
+		}
+		return true
+	})
+	c.StopAll()
+	honest := c.NodeDir(0)
+	want, err := node.Salvage(t.TempDir(), []string{honest})
+	check(t, err)
+	check(t, recovery.ForgeNewerState(c.NodeDir(1), c.Genesis))
+	forgeRows(t, c.NodeDir(2))
+	for _, liar := range []string{c.NodeDir(1), c.NodeDir(2)} {
+		for _, dirs := range [][]string{{liar, honest}, {honest, liar}} {
+			s, err := node.Salvage(t.TempDir(), dirs)
+			if check(t, err); s.State != want.State || s.Newest != s.Survivors[slices.Index(dirs, honest)] {
+				t.Errorf("of %v, the state of %s is taken: %+v, want %+v", dirs, s.Newest.Dir, s.State, want.State)
+			}
+		}
+	}
+	check(t, os.RemoveAll(filepath.Join(honest, datadir.RowsDir)))
+	if s, err := node.Salvage(t.TempDir(), []string{c.NodeDir(1), honest}); err == nil && s.State != want.State {
+		t.Errorf("without a sound state, the liar's is taken: %+v", s.State)
+	}
+}
