@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/internal/tool/recovercmd"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -117,17 +118,17 @@ type savedGroup struct {
 }
 
 // restoreBackup makes a new cluster that goes on from a backup.
-func (a *app) restoreBackup(r *recovery) error {
-	to, err := r.target()
+func (a *app) restoreBackup(r *recovercmd.NewCluster) error {
+	to, err := r.Target()
 	if err != nil {
 		return err
 	}
-	s, err := node.Restore(nil, r.from[0], to)
+	s, err := node.Restore(nil, r.From[0], to)
 	if err != nil {
 		return founding.AsUsage(err)
 	}
-	a.noteBump(s)
-	return a.tellSuccessor(r, s)
+	a.program().NoteBump(s)
+	return a.program().TellSuccessor(r, s)
 }
 
 func (a *app) verifyCmd() *cobra.Command {

@@ -24,7 +24,7 @@ var flagRules = []flagRule{
 	{commands: "node drain, node remove, group resize, recover condemn", flags: "force", when: withFlag("propose"), reason: "with --propose; give it to `tagma proposal submit`"},
 	{commands: "node set", flags: "force", when: withFlag("capacity"), reason: "with --capacity"},
 	{commands: "node drain", flags: "force", when: withFlag("undo"), reason: "with --undo"},
-	{commands: "keyspace delete, recover quorum", flags: "yes", when: withFlag("propose"), reason: "with --propose, which changes nothing"},
+	{commands: "keyspace delete, recover, recover quorum", flags: "yes", when: withFlag("propose"), reason: "with --propose, which changes nothing"},
 	{commands: "upgrade", flags: "operator", when: withoutFlag("yes", "propose"), reason: "without --yes"},
 	{commands: "proposal show, proposal sign", flags: "timeout via trust-age", when: withFlag("offline"), reason: "with --offline"},
 	{commands: "proposal sign", flags: "dir", when: withFlag("operator"), reason: "with --operator"},

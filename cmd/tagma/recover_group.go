@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
+	"github.com/tagma-db/tagma/internal/tool/recovercmd"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
 )
@@ -34,7 +35,8 @@ func (a *app) recoverCondemnCmd() *cobra.Command {
 		Short: "Stop a group that has lost its quorum, so that it can be recovered",
 		Long: `Condemn stops one group for good. Its surviving nodes keep running: they leave the
 group, keep its data, and sign that they will never vote in it again. Continue with
-tagma recover group. This cannot be undone, so first try to start the missing nodes.`,
+tagma recover group. This cannot be undone, so first try to start the missing nodes.
+tagma recover does both steps by itself, unless it takes a backup.`,
 		Example: "  tagma recover condemn 3",
 		Args:    args(1, 1, "a group ID"),
 	}, func(_ *governance.Change, given []string) (directory.Command, error) {
@@ -45,7 +47,7 @@ tagma recover group. This cannot be undone, so first try to start the missing no
 
 func (a *app) recoverGroupCmd() *cobra.Command {
 	var r node.GroupRecovery
-	var bump bumpFlags
+	var bump recovercmd.BumpFlags
 	cmd := &cobra.Command{
 		Use:   "group GROUP --from NODE-DIR ... --destroyed IDS",
 		Short: "Replace a condemned group, from its survivors or a backup",
@@ -57,7 +59,7 @@ At least one new member needs the state in its directory; the others fetch it. N
 directories in --from get it. For a node on another host, use --seed DIR --propose FILE,
 copy DIR/seeds into the node's directory, and then sign and submit the proposal.
 
-` + bumpHelp + `
+` + recovercmd.BumpHelp + `
 
 For a cluster with a custom state machine, call node.RecoverGroup from its program.`,
 		Example: `  tagma recover group 3 --from shop/node-1 --from shop/node-6 --destroyed 4,5 --wait
@@ -72,12 +74,12 @@ For a cluster with a custom state machine, call node.RecoverGroup from its progr
 	f.StringArrayVar(&r.Seeds, "seed", nil, "also write the state into this `directory`, usually a new member's; may be repeated")
 	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "continue even if acknowledged writes may be lost")
 	f.BoolVar(&r.AcceptEmpty, "accept-empty", false, "give up the keyspaces of which there is no copy at all")
-	bump.register(cmd)
+	bump.Register(cmd)
 	return a.changeCmd(cmd, func(c *governance.Change, given []string) (_ directory.Command, err error) {
 		if r.Group, err = parseGroupID(given[0]); err != nil {
 			return nil, err
 		}
-		if r.Revisions, err = bump.revisions(); err != nil {
+		if r.Revisions, err = bump.Revisions(); err != nil {
 			return nil, err
 		}
 		operator, _ := f.GetString("operator") // changeCmd adds the flag
@@ -99,9 +101,9 @@ func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.O
 		return nil, err
 	}
 	x := p.Command.(*directory.Refound)
-	if b := r.Revisions.Bump(x.Lossy, time.Now()); describeBump(b) != "" {
-		if c.Note("%s", describeBump(b)); c.Before.Protocol() < protocol.V3 && !b.Compact {
-			c.Note("%s", unreportedGap)
+	if b := r.Revisions.Bump(x.Lossy, time.Now()); recovercmd.DescribeBump(b) != "" {
+		if c.Note("%s", recovercmd.DescribeBump(b)); c.Before.Protocol() < protocol.V3 && !b.Compact {
+			c.Note("%s", recovercmd.UnreportedGap)
 		}
 	}
 	for _, dir := range r.Seeds {

@@ -11,9 +11,6 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/tool/founding"
-	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/placement"
 )
 
 // TestRecoverQuorum: kill -9 of all four under load, two are lost for good.
@@ -69,27 +66,4 @@ func TestRecoverQuorum(t *testing.T) {
 		t.Errorf("a client of the lost cluster whose key was not kept: %+v", a)
 	}
 	c.dir = next
-}
-
-// Of two folders that are left one is of a node that was replaced, or both missed the
-// last change of members: then nobody is told that no write is lost.
-func TestLossIsTold(t *testing.T) {
-	g, err := founding.Plan("lost", false, []string{"a", "b", "c", "d"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := &placement.Configuration{Nodes: make([]placement.Node, 4)}
-	for name, c := range map[string]struct {
-		replaced, over bool
-	}{"": {}, "a replaced node": {replaced: true}, "members that came later": {over: true}} {
-		left := []*node.Survivor{{Dir: "0"}, {Dir: "2", Node: 2, Replaced: c.replaced}}
-		s := &node.Salvaged{Genesis: g, Members: m, Survivors: left, Newest: left[0], Over: c.over}
-		var out, errors strings.Builder
-		if err := (&app{out: &out, err: &errors}).tellRecovery(&recovery{}, s, nil); err != nil {
-			t.Fatal(err)
-		}
-		if lost := name != ""; strings.Contains(errors.String(), "LOST") != lost || strings.Contains(out.String(), "every acknowledged write is in it") == lost {
-			t.Errorf("%q: %s%s", name, out.String(), errors.String())
-		}
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/recovercmd"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -52,7 +53,7 @@ func TestProposerOfANewClusterIsTold(t *testing.T) {
 	}
 	for _, operator := range []string{"c/operator", "missing"} {
 		var text strings.Builder
-		err := (&app{out: &text}).tellSuccessor(&recovery{propose: "p", operator: operator}, &node.Salvaged{Genesis: old})
+		err := (&app{out: &text}).program().TellSuccessor(&recovercmd.NewCluster{Propose: "p", Operator: operator}, &node.Salvaged{Genesis: old})
 		if err != nil || !strings.Contains(text.String(), "WARNING: A group tolerates 0 faulty of 1 replicas, down from 1 of 4.\nwrote p;") {
 			t.Errorf("%v: %s", err, &text)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
+	"github.com/tagma-db/tagma/internal/tool/recovercmd"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
 )
@@ -40,7 +41,7 @@ func (a *app) snapshotCmd() *cobra.Command {
 }
 
 func (a *app) restoreCmd() *cobra.Command {
-	var r recovery
+	var r recovercmd.NewCluster
 	var flags importFlags
 	var part node.KeyspaceRestore
 	cmd := &cobra.Command{
@@ -57,10 +58,10 @@ old cluster's operator directory.
 
 ` + keyspaceRestoreHelp + `
 
-` + bumpHelp + `
+` + recovercmd.BumpHelp + `
 A restore always counts as such a loss; tagma import etcd keeps the revision.
 
-` + approvalHelp,
+` + recovercmd.ApprovalHelp,
 		Example: `  tagma restore shop.db
   tagma restore shop.db --keyspace shop
   tagma restore shop.db --bump-revision 1000000000 --mark-compacted
@@ -70,16 +71,16 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 		Args: args(1, 1, "a file or a directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if in, err := newInvocation(cmd, a.line, args); err == nil && restoresKeyspace(in) {
-				part.Backup, part.Propose, part.Proposals = args[0], r.propose, r.proposals
+				part.Backup, part.Propose, part.Proposals = args[0], r.Propose, r.Proposals
 				return a.restoreKeyspace(cmd.Context(), in, part)
 			}
 			if info, err := os.Stat(args[0]); err == nil && info.IsDir() {
-				r.from, r.dir = args, a.dir
+				r.From, r.Dir = args, a.dir
 				return a.restoreBackup(&r)
 			} else if errors.Is(err, fs.ErrNotExist) {
 				return advice.Wrap(err, "name a snapshot file or the directory of a backup", "%s does not exist", args[0])
 			}
-			revisions, err := r.bump.revisions()
+			revisions, err := r.Bump.Revisions()
 			if err != nil {
 				return err
 			}
@@ -91,10 +92,10 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 	cmd.Flags().BoolVar(&flags.skipHistory, "skip-history", false, skipHistoryUsage+"; for a snapshot")
 	cmd.Flags().BoolVar(&flags.withAuth, "with-auth", false, withAuthUsage+"; for a snapshot")
 	cmd.Flags().BoolVar(&flags.finish, "finish", false, finishUsage+"; for a snapshot")
-	cmd.Flags().StringVar(&r.operator, "operator", "operator", "`directory` with the operator's key, for a backup")
-	cmd.Flags().StringArrayVar(&r.members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node, for a backup; repeat for each (default: the old addresses)")
+	cmd.Flags().StringVar(&r.Operator, "operator", "operator", "`directory` with the operator's key, for a backup")
+	cmd.Flags().StringArrayVar(&r.Members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node, for a backup; repeat for each (default: the old addresses)")
 	keyspaceRestoreFlags(cmd, &part)
-	r.approvalFlags(cmd)
+	r.ApprovalFlags(cmd)
 	return cmd
 }
 
@@ -131,7 +132,7 @@ func (a *app) fill(ctx context.Context, c *client.Client, im *etcdmigrate.Import
 	}
 	if revision != s.Revision {
 		if a.notice("revisions continue after %d", revision); !reported {
-			a.notice("%s", unreportedGap)
+			a.notice("%s", recovercmd.UnreportedGap)
 		}
 	}
 	return a.tell(&struct {

@@ -20,6 +20,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/recovercli"
 )
 
 const (
@@ -135,8 +136,10 @@ func main() {
 		must(0, node.Run(ctx, node.Options{Dir: args[1], Machine: ledger{}}))
 	case len(args) >= 3 && args[0] == "do":
 		fmt.Println(must(do(client.Options{Dir: args[1]}, args[2:])))
+	case len(args) >= 1 && args[0] == "recover":
+		os.Exit(recovercli.Run(ledger{}, args[1:]))
 	default:
-		log.Fatal("usage: ledger node DIR/node-N | ledger do DIR pay FROM TO AMOUNT [ID] | ledger do DIR balances [FIRST]")
+		log.Fatal("usage: ledger node DIR/node-N | ledger recover --help | ledger do DIR pay FROM TO AMOUNT [ID] | ledger do DIR balances [FIRST]")
 	}
 }
 

@@ -24,6 +24,8 @@ var layers = [][]string{
 	{"node", "gateway", "sim", "internal/tool/health"},
 	{"internal/tool/console", "internal/tool/doctor", "internal/tool/load", "internal/server/frontend", "internal/tool/founding"},
 	{"internal/tool/demo", "internal/tool/governance", "internal/tool/campaign"},
+	{"internal/tool/recovercmd"},
+	{"recovercli"},
 	{"cmd", "examples"},
 }
 

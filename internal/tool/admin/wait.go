@@ -47,6 +47,8 @@ func (c *Conn) Wait(ctx context.Context, command directory.Command, progress fun
 				remaining = c.catchingUp(ctx, s, x.ID)
 			} else if x, ok := command.(*directory.Refound); ok && remaining == "" {
 				remaining = c.notServing(ctx, s, x.Successor)
+			} else if x, ok := command.(*directory.Recover); ok {
+				remaining, err = c.recovering(ctx, s, x)
 			}
 			if remaining == "" {
 				return err
@@ -60,6 +62,8 @@ func (c *Conn) Wait(ctx context.Context, command directory.Command, progress fun
 		case <-ctx.Done():
 			if _, upgrade := command.(*directory.Upgrade); upgrade {
 				return incomplete(ctx, followUpgrade, remaining)
+			} else if _, recovery := command.(*directory.Recover); recovery {
+				return incomplete(ctx, followRecovery, remaining)
 			}
 			return incomplete(ctx, followStatus, remaining)
 		}
@@ -70,6 +74,8 @@ func (c *Conn) Wait(ctx context.Context, command directory.Command, progress fun
 const (
 	followStatus  = "do not repeat it; follow it with `tagma status`"
 	followUpgrade = "run `tagma upgrade --yes` to keep waiting, or `tagma upgrade` to see what it waits for"
+
+	followRecovery = "the nodes go on by themselves; run `tagma recover --yes` to keep waiting"
 )
 
 func incomplete(ctx context.Context, next, remaining string) error {

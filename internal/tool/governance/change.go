@@ -177,6 +177,11 @@ func (c *Change) prepare(ctx context.Context, command directory.Command) error {
 		if err := health.CheckQuorum(ctx, c.conn, after, command, c.options.Timeout); err != nil {
 			return err
 		}
+		if x, ok := command.(*directory.Recover); ok {
+			if err := health.CheckRecovery(ctx, c.conn, c.Before, x, c.options.Timeout); err != nil {
+				return err
+			}
+		}
 	}
 	if c.Report.FaultTolerance, err = health.ImpactOf(ctx, c.Before, command); err != nil {
 		return err
@@ -277,6 +282,11 @@ func (c *Change) finish(ctx context.Context, command directory.Command) (err err
 	if !wait {
 		return nil
 	}
+	return c.Follow(ctx, command)
+}
+
+// Follow shows the progress of an accepted command until it is complete.
+func (c *Change) Follow(ctx context.Context, command directory.Command) error {
 	if err := c.conn.Wait(ctx, command, c.showProgress(ctx)); err != nil {
 		return err
 	}

@@ -64,6 +64,8 @@ func ImpactOf(ctx context.Context, before *directory.Snapshot, command directory
 		i.compareGroups(membersOf(before, before.Owner(x.Keyspace)), membersOf(after, after.Group(x.Target)))
 	case *directory.Refound:
 		i.compareGroups(membersOf(before, before.Group(x.Group)), membersOf(after, after.Group(x.Successor)))
+	case *directory.Recover:
+		i.compareReplacements(before, x)
 	case *directory.ChangeOperators:
 		i.compareOperators(before.Head, after.Head)
 	}

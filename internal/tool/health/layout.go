@@ -33,7 +33,7 @@ func PlacementOf(s *directory.Snapshot, g *directory.Group) Placement {
 		}
 	}
 	m := g.Orders.Move
-	note(g.Condemned(), "condemned; run `tagma recover group`")
+	note(g.Condemned(), "condemned; see `tagma recover`")
 	note(g.Status.Number == 0, "starting")
 	note(g.Want != nil, fmt.Sprint("changing to nodes ", g.Want))
 	note(g.Want == nil && g.Resizing(), "replacing a member")

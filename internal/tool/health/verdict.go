@@ -304,13 +304,13 @@ type surroundings struct {
 func (s surroundings) recovery(group uint64) string {
 	switch {
 	case group == 0 && s.severalGroups:
-		return "create a new cluster from a backup with `tagma restore`; until then leave the other nodes running, because groups with a quorum still serve"
+		return "`tagma recover` names the command that rebuilds the cluster from the surviving nodes; until then leave the other nodes running, because groups with a quorum still serve"
 	case group == 0:
 		return "stop all nodes and run `tagma recover quorum` or `tagma restore`"
 	case s.rootLost:
 		return "bring back group 0 first: recovering this group needs its quorum"
 	}
-	return "use `tagma recover condemn` and then `tagma recover group`"
+	return "run `tagma recover`"
 }
 
 // advise returns the operator's next step for a group that is not healthy.
@@ -323,7 +323,7 @@ func advise(g Group, s surroundings) string {
 	lost, lying := count[Down]+count[Silent], count[Lying]
 	switch {
 	case s.condemned:
-		return "the group is condemned and never serves again; replace it with `tagma recover group`"
+		return "the group is condemned and never serves again; `tagma recover` replaces it, or shows how far that is"
 	case g.Healthy:
 		return ""
 	case available < g.Quorum:

@@ -1,26 +1,28 @@
-package main
+package recovercmd
 
 import (
 	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
 )
 
-// bumpHelp explains the flags of bumpFlags.
-const bumpHelp = `If writes may have been lost, the next revision of each keyspace jumps far ahead, so that
+// BumpHelp explains the flags of BumpFlags.
+const BumpHelp = `If writes may have been lost, the next revision of each keyspace jumps far ahead, so that
 no revision is used twice. Stored revisions and history stay. A read or a watch inside the
 gap fails as compacted.`
 
-// bumpFlags say what a recovery does to the revisions.
-type bumpFlags struct {
+// BumpFlags say what a recovery does to the revisions.
+type BumpFlags struct {
 	cmd   *cobra.Command
 	given node.Revisions
 }
 
-func (b *bumpFlags) register(cmd *cobra.Command) {
+// Register adds the flags to a command.
+func (b *BumpFlags) Register(cmd *cobra.Command) {
 	b.cmd = cmd
 	f := cmd.Flags()
 	f.Uint64Var(&b.given.BumpBy, "bump-revision", 0, "add this `number` to each keyspace's revision in place of the default jump; 0 keeps the revisions")
@@ -28,20 +30,21 @@ func (b *bumpFlags) register(cmd *cobra.Command) {
 	f.BoolVar(&b.given.MarkCompacted, "mark-compacted", false, "also compact all history before the new revision")
 }
 
-func (b *bumpFlags) revisions() (node.Revisions, error) {
+// Revisions returns what the flags say.
+func (b *BumpFlags) Revisions() (node.Revisions, error) {
 	r := b.given
 	typed := b.cmd != nil && b.cmd.Flags().Changed("bump-revision")
 	switch r.Keep = typed && r.BumpBy == 0; {
 	case typed && r.BumpTo != 0:
-		return r, usage("give only one of them", "--bump-revision and --bump-to contradict each other")
+		return r, advice.Usage("give only one of them", "--bump-revision and --bump-to contradict each other")
 	case max(r.BumpBy, r.BumpTo) > machine.MaxBump:
-		return r, usage("use a smaller number", "revisions can be bumped by at most %d", uint64(machine.MaxBump))
+		return r, advice.Usage("use a smaller number", "revisions can be bumped by at most %d", uint64(machine.MaxBump))
 	}
 	return r, nil
 }
 
-// describeBump tells the operator where the revisions continue. It is "" if they just go on.
-func describeBump(b machine.Bump) string {
+// DescribeBump tells the operator where the revisions continue. It is "" if they just go on.
+func DescribeBump(b machine.Bump) string {
 	switch {
 	case b.By != 0:
 		return fmt.Sprintf("each keyspace's revision advances by %d", b.By)
@@ -51,5 +54,5 @@ func describeBump(b machine.Bump) string {
 	return ""
 }
 
-// unreportedGap is the warning for a bump that the cluster's protocol version cannot enforce.
-const unreportedGap = "before protocol version 3, a watch that resumes from a lost revision gets all new events but no error: restart the watchers, or repeat this with --mark-compacted"
+// UnreportedGap is the warning for a bump that the cluster's protocol version cannot enforce.
+const UnreportedGap = "before protocol version 3, a watch that resumes from a lost revision gets all new events but no error: restart the watchers, or repeat this with --mark-compacted"

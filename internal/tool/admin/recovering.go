@@ -1,0 +1,99 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// watchedRebuilds bounds the groups whose new members one poll asks.
+const watchedRebuilds = 8
+
+// recovering says what a recovery waits for, or "" once all successors order operations. It
+// fails if a correct new member needs more concessions from the operators.
+func (c *Conn) recovering(ctx context.Context, s *directory.Snapshot, x *directory.Recover) (remaining string, _ error) {
+	var left []*directory.Recovery
+	for _, terms := range x.Groups {
+		if r := s.Recovery(terms.Group); r != nil {
+			left = append(left, r)
+		}
+	}
+	for _, r := range left[:min(len(left), watchedRebuilds)] {
+		text, err := describeRebuilds(s, r, c.rebuilds(ctx, s, r))
+		if err != nil {
+			return "", err
+		}
+		remaining += "\n  " + text
+	}
+	if left != nil {
+		return fmt.Sprintf("%d of %d groups are being rebuilt%s", len(left), len(x.Groups), remaining), nil
+	}
+	for _, g := range s.LiveGroups() {
+		switch successor := slices.ContainsFunc(x.Groups, func(terms directory.Replacement) bool {
+			return terms.Group < g.ID && slices.Equal(terms.Members, g.Seats.Nodes)
+		}); {
+		case g.Origin.Base.Seq == 0 || g.Condemned():
+		case g.Status.Number == 0:
+			return fmt.Sprintf("the members of group %d still fetch the recovered state", g.ID), nil
+		case successor:
+			if remaining = c.notServing(ctx, s, g.ID); remaining != "" {
+				return remaining, nil
+			}
+		}
+	}
+	return "", nil
+}
+
+// rebuilds returns the unverified accounts of a group's new members, by seat. Those of members
+// that do not answer, or know other terms, are nil.
+func (c *Conn) rebuilds(ctx context.Context, s *directory.Snapshot, r *directory.Recovery) []*control.Rebuild {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	reports := make([]*control.Rebuild, len(r.Members))
+	var asking sync.WaitGroup
+	for seat, id := range r.Members {
+		if !r.Gone(s.Group(r.Group), s.Node(id)) {
+			asking.Go(func() {
+				answer, _ := c.Ask(ctx, route.Node{ID: id, Node: s.Node(id).Node}, r.Group, &control.GetRebuild{})
+				if m, ok := answer.(*control.Rebuild); ok && m.Attempt == r.Attempt {
+					reports[seat] = m
+				}
+			})
+		}
+	}
+	asking.Wait()
+	return reports
+}
+
+func describeRebuilds(s *directory.Snapshot, r *directory.Recovery, reports []*control.Rebuild) (string, error) {
+	count, fetched, problem := map[control.RebuildStage]int{}, uint64(0), ""
+	for seat, m := range reports {
+		if m == nil {
+			continue
+		}
+		if count[m.Stage], fetched = count[m.Stage]+1, max(fetched, m.Bytes); m.Problem != "" {
+			problem = fmt.Sprintf("; node %d reports: %s", r.Members[seat], strings.Join(strings.Fields(m.Problem), " "))
+		}
+	}
+	g, weak := s.Group(r.Group), quorum.Size(len(r.Members)).Weak()
+	switch {
+	case count[control.RebuildEmpty] >= weak:
+		return "", advice.Refuse(fmt.Sprintf("use a backup with `tagma recover group %d --backup`, or repeat the command with --accept-empty --accept-loss", r.Group),
+			"group %d stays condemned, because %v", r.Group, directory.ErrEmpty)
+	case count[control.RebuildLossy] >= weak:
+		return "", advice.Refuse("start any other member that is left and repeat the command, or repeat it with --accept-loss",
+			"group %d stays condemned, because the logs of nodes %v do not rule out that %v", r.Group, r.Survivors, directory.ErrLossy)
+	case !g.Buildable():
+		return fmt.Sprintf("group %d waits for the outcome of its move to group %d", r.Group, g.Orders.Move.Target), nil
+	}
+	return fmt.Sprintf("group %d: %d members have rebuilt it, and %d must agree; %.1f MB fetched%s", r.Group, count[control.RebuildAttested], weak, float64(fetched)/1e6, problem), nil
+}

@@ -1,0 +1,205 @@
+package recovercmd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// What a recovery can lose of a group.
+const (
+	lossNone   = "none"
+	lossRecent = "recent writes"
+	lossAll    = "everything"
+)
+
+// groupPlan is what becomes of one broken group. Its lists are never nil.
+type groupPlan struct {
+	Group     uint64          `json:"group"`
+	Share     float64         `json:"share"` // of the hash space, from 0 to 1
+	Nodes     []int           `json:"nodes"`
+	Missing   []int           `json:"missing"`   // present or next members that do not answer
+	Survivors []int           `json:"survivors"` // those whose data is used
+	Members   []int           `json:"members"`   // of the new group
+	Loss      string          `json:"loss"`
+	UnderWay  bool            `json:"under_way"` // the cluster is rebuilding it on these terms
+	Holds     health.Holdings `json:"holds"`
+}
+
+// plan is the repair of all broken groups.
+type plan struct {
+	groups []groupPlan // ascending
+	// needs is what the operator has given, and what else the repair takes.
+	needs      directory.Concessions
+	undeclared []int // those of needs.Destroyed that the operator has not named
+}
+
+// planner decides from a directory and from the nodes that answer. Equal inputs give an equal
+// plan, so that a repeated command finds its earlier plan under way.
+type planner struct {
+	directory *directory.Snapshot
+	present   health.Presence
+	given     directory.Concessions
+	without   []int
+
+	seats map[int]int // by node: the new seats so far
+}
+
+func (p *planner) plan(broken []*directory.Group) (*plan, error) {
+	result := &plan{needs: p.given}
+	declared := slices.Clone(p.given.Destroyed)
+	for _, g := range broken {
+		if r := p.directory.Recovery(g.ID); r != nil { // the operators have signed that, and a node that is back is not gone
+			declared = append(declared, slices.DeleteFunc(slices.Clone(r.Destroyed), func(id int) bool { return slices.Contains(p.answering(g), id) })...)
+		}
+	}
+	for _, g := range broken {
+		x, err := p.survey(g, declared)
+		if err != nil {
+			return nil, err
+		}
+		if !g.FencedBy(slices.Concat(x.Survivors, declared)) {
+			result.undeclared = append(result.undeclared, without(x.Missing, declared)...)
+			if !g.FencedBy(slices.Concat(x.Survivors, x.Missing)) {
+				return nil, advice.Refuse("leave fewer nodes out, or stop them for good and name them with --destroyed", "group %d could still form a quorum with the nodes of --without", g.ID)
+			}
+		}
+		result.groups = append(result.groups, x)
+	}
+	result.undeclared, result.needs.Destroyed = ascending(result.undeclared), ascending(append(declared, result.undeclared...))
+	p.seats = map[int]int{}
+	for i, g := range broken {
+		if err := p.place(g, &result.groups[i], &result.needs); err != nil {
+			return nil, err
+		}
+	}
+	return result, nil
+}
+
+// answering returns the members that answer with a key that they have in the group.
+func (p *planner) answering(g *directory.Group) []int {
+	return ascending(slices.Concat(p.present.Of(g.Seats), p.present.Of(g.Orders.Step.Next)))
+}
+
+// survey says who is left of a group, and what that means for its data.
+func (p *planner) survey(g *directory.Group, destroyed []int) (groupPlan, error) {
+	left := p.answering(g)
+	if at := slices.IndexFunc(left, func(id int) bool { return slices.Contains(destroyed, id) }); at >= 0 {
+		return groupPlan{}, advice.Usage("take it out of --destroyed", "node %d answers, so it is not destroyed", left[at])
+	}
+	if r := p.directory.Recovery(g.ID); r != nil { // a survivor keeps its data when it rotates its key
+		left = ascending(append(left, slices.DeleteFunc(without(r.Survivors, destroyed), func(id int) bool { return !p.present[p.directory.Node(id).Key] })...))
+	}
+	x := groupPlan{Group: g.ID, Share: float64(g.Ranges.Size()) / directory.Space, Nodes: g.Seats.Nodes, Missing: without(g.Voters(), left), Survivors: without(left, p.without)}
+	x.Loss = lossOf(g, x.Survivors)
+	return x, nil
+}
+
+// lossOf says what a group can lose if the survivors' logs are intact.
+func lossOf(g *directory.Group, survivors []int) string {
+	switch gone := len(without(g.Seats.Nodes, survivors)); {
+	case gone < g.Seats.Size().Quorum(), g.ID != 0 && len(g.Ranges) == 0 && !g.Orders.Move.Undecided():
+		return lossNone
+	case len(survivors) > 0:
+		return lossRecent
+	}
+	return lossAll
+}
+
+// place chooses the new members, and adds what the group needs of the operator.
+func (p *planner) place(g *directory.Group, x *groupPlan, needs *directory.Concessions) error {
+	s, size := p.directory, quorum.Size(p.directory.Head.GroupSize)
+	usable := func(n *directory.Node) bool {
+		return n.State == directory.Active && p.present[n.Key] && s.Supports(n) && !needs.Gone(g, n) && !slices.Contains(p.without, n.ID) && len(n.Groups)+p.seats[n.ID] < directory.MaxSeats
+	}
+	candidates := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool { return !usable(n) })
+	running := min(len(candidates), int(size))
+	if running < size.Quorum() {
+		return advice.Refuse("add nodes with `tagma node add`, or replace the lost ones with `tagma node replace --force`, and start them",
+			"a new group needs %d running members, and only %d nodes can be", size.Quorum(), running)
+	}
+	r := s.Recovery(g.ID)
+	if r != nil && len(r.Members) == int(size) && len(slices.DeleteFunc(slices.Clone(r.Members), func(id int) bool { return !usable(s.Node(id)) })) == running {
+		x.Members = r.Members // they keep what they have fetched
+	}
+	for len(x.Members) < running {
+		best := slices.MinFunc(candidates, func(a, b *directory.Node) int { return slices.Compare(p.cost(a, x), p.cost(b, x)) })
+		x.Members, candidates = append(x.Members, best.ID), slices.DeleteFunc(candidates, func(n *directory.Node) bool { return n == best })
+	}
+	for _, id := range slices.Concat(x.Missing, needs.Destroyed) {
+		if n := s.Node(id); len(x.Members) < int(size) && !slices.Contains(x.Members, id) && (n.State == directory.Active || n.State != directory.Removed && needs.Gone(g, n)) {
+			x.Members = append(x.Members, id)
+		}
+	}
+	if len(x.Members) < int(size) {
+		return advice.Refuse("add nodes with `tagma node add`, and start them", "a new group needs %d members, and only %d nodes can be", size, len(x.Members))
+	}
+	for _, id := range x.Members {
+		p.seats[id]++
+	}
+	x.UnderWay = r != nil && slices.Equal(r.Survivors, x.Survivors) && slices.Equal(r.Members, x.Members) &&
+		(r.AcceptLoss || !p.given.AcceptLoss) && (r.AcceptEmpty || !p.given.AcceptEmpty)
+	if !x.UnderWay {
+		needs.AcceptLoss, needs.AcceptEmpty = needs.AcceptLoss || x.Loss != lossNone, needs.AcceptEmpty || x.Loss == lossAll
+	}
+	return nil
+}
+
+// cost prefers survivors, then nodes that share no organisation and no zone with the members so
+// far, and then those with few groups. The planner of the cluster evens out the rest later.
+func (p *planner) cost(n *directory.Node, x *groupPlan) []int {
+	cost := []int{1, 0, 0, len(n.Groups) + p.seats[n.ID]}
+	if slices.Contains(x.Survivors, n.ID) {
+		cost[0] = 0
+	}
+	for _, id := range x.Members {
+		other := p.directory.Node(id)
+		if n.Organisation != "" && n.Organisation == other.Organisation {
+			cost[1]++
+		}
+		if n.Zone != "" && n.Zone == other.Zone {
+			cost[2]++
+		}
+	}
+	return cost
+}
+
+// command returns the command for those groups of the plan that pass a test.
+func (p *plan) command(include func(groupPlan) bool) *directory.Recover {
+	x := &directory.Recover{Concessions: p.needs}
+	for _, g := range p.groups {
+		if include(g) {
+			x.Groups = append(x.Groups, directory.Replacement{Group: g.Group, Survivors: g.Survivors, Members: g.Members})
+		}
+	}
+	return x
+}
+
+// consent refuses a plan that takes more than the operator has given.
+func (p *plan) consent(given directory.Concessions, next string) error {
+	first := func(loss ...string) uint64 {
+		return p.groups[slices.IndexFunc(p.groups, func(g groupPlan) bool { return !g.UnderWay && slices.Contains(loss, g.Loss) })].Group
+	}
+	switch {
+	case len(p.undeclared) > 0:
+		return advice.Refuse(fmt.Sprintf("start them if you can; if their keys can never be used again, run `%s`", next), "%s do not answer, and are not declared destroyed", nodeList(p.undeclared))
+	case p.needs.AcceptEmpty && !given.AcceptEmpty:
+		return advice.Refuse(fmt.Sprintf("to give its keyspaces up, run `%s`, and then restore them from a backup", next), "no member of group %d survives", first(lossAll))
+	case p.needs.AcceptLoss && !given.AcceptLoss:
+		return advice.Refuse(fmt.Sprintf("to accept that, run `%s`", next), "group %d may lose acknowledged writes", first(lossRecent, lossAll))
+	}
+	return nil
+}
+
+func without(ids, others []int) []int {
+	return slices.DeleteFunc(append([]int{}, ids...), func(id int) bool { return slices.Contains(others, id) })
+}
+
+func ascending[T cmp.Ordered](list []T) []T {
+	return slices.Compact(slices.Sorted(slices.Values(list)))
+}

@@ -1,0 +1,103 @@
+package recovercmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/placement"
+)
+
+// cluster has group 0 on nodes 0 to 3, and group 1 on the last four. Nodes 0 and 1 share a zone.
+func cluster(nodes int) *directory.Snapshot {
+	half := directory.Ranges{{Hi: directory.Space / 2}}
+	f := &directory.Founding{Threshold: 1, Policy: directory.FirstPolicy(protocol.Newest), Groups: []directory.FoundingGroup{
+		{Nodes: []int{0, 1, 2, 3}, Ranges: half}, {ID: 1, Nodes: []int{nodes - 4, nodes - 3, nodes - 2, nodes - 1}, Ranges: directory.Everything().Without(half)}}}
+	for id := range nodes {
+		f.Nodes = append(f.Nodes, directory.Identity{Node: placement.Node{Key: directorytest.Signer(id).Public(), Address: fmt.Sprint("node:", id+1), Zone: fmt.Sprint("z", max(id, 1))}})
+	}
+	return directory.NewCopy(f, nil, nil).Snapshot
+}
+
+func planFor(s *directory.Snapshot, down []int, given directory.Concessions, leftOut ...int) (*plan, error) {
+	present := health.Presence{}
+	for _, n := range s.Nodes {
+		present[n.Key] = !slices.Contains(down, n.ID)
+	}
+	return (&planner{directory: s, present: present, given: given, without: leftOut}).plan([]*directory.Group{s.Group(1)})
+}
+
+func destroyed(ids ...int) directory.Concessions { return directory.Concessions{Destroyed: ids} }
+
+func everyGroup(groupPlan) bool { return true }
+
+func TestPlanTakesNothingThatWasNotGiven(t *testing.T) {
+	for _, c := range []struct {
+		nodes         int
+		down, leftOut []int
+		given         directory.Concessions
+		members       []int
+		refusal       string
+	}{
+		{nodes: 8, down: []int{6, 7}, members: []int{4, 5, 0, 2}, refusal: "nodes 6,7 do not answer, and are not declared destroyed"},
+		{nodes: 8, down: []int{6, 7}, given: destroyed(6, 7), members: []int{4, 5, 0, 2}},
+		{nodes: 8, down: []int{6, 7}, given: destroyed(7), members: []int{4, 5, 0, 2}},
+		{nodes: 8, down: []int{6, 7}, given: destroyed(6, 7), leftOut: []int{4}, members: []int{5, 0, 2, 3}, refusal: "may lose acknowledged writes"},
+		{nodes: 8, down: []int{4, 5, 6, 7}, given: directory.Concessions{Destroyed: []int{4, 5, 6, 7}, AcceptLoss: true}, members: []int{0, 2, 3, 1}, refusal: "no member of group 1 survives"},
+		{nodes: 5, down: []int{3, 4}, given: destroyed(3, 4), members: []int{1, 2, 0, 3}},
+	} {
+		s := cluster(c.nodes)
+		p, err := planFor(s, c.down, c.given, c.leftOut...)
+		if err != nil {
+			t.Fatalf("%+v: %v", c, err)
+		}
+		if err := p.consent(c.given, "next"); (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+			t.Errorf("%+v: %v", c, err)
+		}
+		x := p.command(everyGroup)
+		if _, err := s.Preview(x, 1); err != nil || !slices.Equal(x.Groups[0].Members, c.members) || c.refusal == "" && !slices.Equal(x.Destroyed, c.given.Destroyed) {
+			t.Errorf("%+v: the command is %v: %v", c, x, err)
+		}
+	}
+}
+
+func TestPlanRefusesWhatCannotWork(t *testing.T) {
+	if _, err := planFor(cluster(8), []int{6, 7}, destroyed(5, 6, 7)); err == nil || !strings.Contains(err.Error(), "node 5 answers") {
+		t.Errorf("a running node is declared destroyed: %v", err)
+	}
+	if _, err := planFor(cluster(8), []int{6, 7}, destroyed(6, 7), 4, 5); err == nil || !strings.Contains(err.Error(), "could still form a quorum") {
+		t.Errorf("no survivor stops: %v", err)
+	}
+	if _, err := planFor(cluster(5), []int{3, 4}, destroyed(3, 4), 0); err == nil || !strings.Contains(err.Error(), "tagma node add") {
+		t.Errorf("too few nodes are left: %v", err)
+	}
+}
+
+func TestRepeatedPlanIsUnderWay(t *testing.T) {
+	for _, nodes := range []int{5, 8} {
+		s, down := cluster(nodes), []int{nodes - 2, nodes - 1}
+		p, err := planFor(s, down, destroyed(down...))
+		if err == nil {
+			s, err = s.Preview(p.command(everyGroup), 1)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, given := range []directory.Concessions{destroyed(down...), {}, {AcceptLoss: true}} {
+			if p, err = planFor(s, down, given); err != nil || p.groups[0].UnderWay == given.AcceptLoss || p.consent(given, "") != nil {
+				t.Errorf("%d nodes, with %+v: %+v, %v", nodes, given, p, err)
+			}
+		}
+	}
+}
+
+func TestCommandLineSurvivesAShell(t *testing.T) {
+	if got := commandLine("tagma", "--dir", "ann's shop", "", "4,5"); got != `tagma --dir 'ann'\''s shop' '' 4,5` {
+		t.Error(got)
+	}
+}

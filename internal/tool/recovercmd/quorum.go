@@ -1,0 +1,259 @@
+package recovercmd
+
+import (
+	"encoding/hex"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/internal/tool/governance"
+	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// NewCluster is what `recover quorum` or `restore` was told.
+type NewCluster struct {
+	From     []string
+	Dir      string
+	Operator string
+	Members  []string
+	yes      bool
+	empty    bool
+	Bump     BumpFlags
+
+	rehearsal bool
+
+	Propose          string
+	Parts, Proposals []string
+}
+
+// ApprovalHelp explains the flags of ApprovalFlags.
+const ApprovalHelp = `Operators, threshold, settings and clients are those of the recovered state. Applications
+keep their keys, and follow to the new cluster unless it is made with --rehearsal.
+If the threshold is above 1, add --propose FILE, have the operators run tagma proposal
+sign, and repeat the command with --proposal FILE. With --part, the new nodes are made
+with tagma keygen node, and each owner names its own with --proposal FILE --dir NODE-DIR.`
+
+// ApprovalFlags adds the flags that both commands have.
+func (r *NewCluster) ApprovalFlags(cmd *cobra.Command) {
+	r.Bump.Register(cmd)
+	f := cmd.Flags()
+	f.BoolVar(&r.rehearsal, "rehearsal", false, "make a cluster to which no client of the old one follows, for a test or a copy")
+	f.StringVar(&r.Propose, "propose", "", "write the new cluster's unsigned proposal to this new `file`")
+	f.StringArrayVar(&r.Parts, "part", nil, "with --propose, the `file` with a new node's public part; repeat for each")
+	f.StringArrayVar(&r.Proposals, "proposal", nil, "install the cluster of this signed proposal `file` in --dir; repeat for separately signed copies")
+}
+
+// NoteBump says what has become of the revisions in a new cluster.
+func (p *Program) NoteBump(s *node.Salvaged) {
+	if text := DescribeBump(s.Bump); text != "" {
+		if p.Notice("%s", text); s.Created != nil && s.Protocol() < protocol.V3 && !s.Bump.Compact {
+			p.Notice("%s", UnreportedGap)
+		}
+	}
+}
+
+// TellSuccessor reports the step that was taken towards a new cluster.
+func (p *Program) TellSuccessor(r *NewCluster, s *node.Salvaged) error {
+	switch g := s.Created; {
+	case g == nil:
+		impact, err := governance.RebuildImpact(r.Propose, r.Operator, s.Genesis)
+		if err != nil {
+			return err
+		}
+		lines := append(slices.Concat(impact.EffectLines(), impact.WarningLines()), "wrote "+r.Propose)
+		return p.Tell(governance.Report{Format: 1, State: governance.Proposed, Command: "Found a new cluster.", Proposal: r.Propose, FaultTolerance: impact},
+			"%s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %s", strings.Join(lines, "\n"), s.Threshold, r.Propose)
+	case len(r.Proposals) == 0 && len(g.Identities) <= s.KeptKeys: // only the second key of each client needs a name
+		if err := p.TellCluster(r.Dir, g); err != nil {
+			return err
+		}
+		return p.say(founding.DescribeSuccession(s))
+	}
+	text, err := founding.Describe(s.Created)
+	if err != nil {
+		return err
+	}
+	for _, name := range s.Installed {
+		text += "installed in " + filepath.Join(r.Dir, name) + "\n"
+	}
+	return p.Tell(p.ReportCluster(r.Dir, s.Created), "%sstart the nodes; %s", text, founding.DescribeSuccession(s))
+}
+
+func (p *Program) quorumCmd() *cobra.Command {
+	var r NewCluster
+	cmd := &cobra.Command{
+		Use:   "quorum --from NODE-DIR ... [--dir NEW --yes]",
+		Short: "Build a new cluster from the surviving nodes after loss of quorum",
+		Long: `Build a new cluster from the surviving data directories after permanent loss of
+quorum. Without --yes, only report the recoverable state and what may be lost.
+Stop all nodes first and give every surviving directory; none is changed.
+
+The new cluster in --dir keeps all keyspaces, revisions and sessions. It has a new
+identity and new node keys, so it refuses the old nodes. Creating it needs
+the operator directory from tagma init. It is for the loss of group 0, in a cluster
+of any size; tagma recover repairs other groups within the running cluster.
+
+` + BumpHelp + `
+
+` + ApprovalHelp + `
+
+A cluster with a custom state machine needs this command from its own program; see package recovercli.`,
+		Example: `  tagma recover quorum --from shop/node-1 --from shop/node-3                       # dry run
+  tagma recover quorum --from shop/node-1 --from shop/node-3 --dir shop2 --yes     # create the cluster`,
+		Args: noArguments,
+		RunE: func(*cobra.Command, []string) error { return p.recoverQuorum(&r) },
+	}
+	f := cmd.Flags()
+	f.StringArrayVar(&r.From, "from", nil, "`directory` of a surviving node; repeat for each")
+	f.StringVar(&r.Dir, "dir", "", "`directory` to create for the new cluster")
+	f.StringVar(&r.Operator, "operator", "", "`directory` with the operator key (default: operator beside the first --from)")
+	f.StringArrayVar(&r.Members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node; repeat for each (default: the old addresses)")
+	f.BoolVar(&r.empty, "accept-empty", false, "give up the keyspaces of which no survivor has a copy")
+	f.BoolVar(&r.yes, "yes", false, "make the new cluster; the old one must never run again")
+	r.ApprovalFlags(cmd)
+	return cmd
+}
+
+func (p *Program) recoverQuorum(r *NewCluster) error {
+	if len(r.From) == 0 {
+		return advice.Usage("give the directory of each surviving node with --from", "--from is missing")
+	}
+	if r.Operator == "" {
+		r.Operator = filepath.Join(filepath.Dir(filepath.Clean(r.From[0])), "operator")
+	}
+	to := node.NewCluster{Dir: r.Dir, DryRun: true}
+	if r.yes || r.Propose != "" || len(r.Parts)+len(r.Proposals) > 0 {
+		var err error
+		if to, err = r.Target(); err != nil {
+			return err
+		}
+	}
+	to.AcceptEmpty = r.empty
+	s, err := node.Recover(p.Machine, r.From, to)
+	if err != nil {
+		return founding.AsUsage(err)
+	}
+	p.NoteBump(s)
+	return p.tellRecovery(r, s, s.Created)
+}
+
+// Target is the new cluster that the flags describe.
+func (r *NewCluster) Target() (to node.NewCluster, err error) {
+	to = node.NewCluster{Dir: r.Dir, Operator: r.Operator, Rehearsal: r.rehearsal, Propose: r.Propose, Parts: r.Parts, Proposals: r.Proposals}
+	if to.Revisions, err = r.Bump.Revisions(); err != nil {
+		return to, err
+	}
+	if len(r.Parts) > 0 {
+		to.Dir = ""
+	} else if r.Dir == "" {
+		return to, advice.Usage("name the directory to create with --dir", "--dir is missing")
+	}
+	if len(r.Members) > 0 {
+		g, err := founding.Plan("", false, r.Members)
+		if err != nil {
+			return to, err
+		}
+		to.Nodes = g.Nodes
+	}
+	return to, nil
+}
+
+// survivorEntry is a folder in `recover quorum -w json`.
+type survivorEntry struct {
+	Folder   string `json:"folder"`
+	Node     int    `json:"node"`
+	Epoch    uint64 `json:"epoch"`
+	Executed uint64 `json:"executed"`
+	Known    uint64 `json:"known"`
+}
+
+func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Genesis) error {
+	list := make([]survivorEntry, len(s.Survivors))
+	for i, x := range s.Survivors {
+		list[i] = survivorEntry{x.Dir, x.Node, x.Epoch, uint64(x.Executed), uint64(x.Known)}
+	}
+	n := quorum.Size(len(s.Members.Nodes))
+	enough := int(n) - n.Quorum() + 1 // any so many share a node with every quorum
+	lost := s.Genesis.ID()
+	if p.JSON() {
+		answer := map[string]any{"format": 1, "lost_cluster": hex.EncodeToString(lost[:]), "survivors": list, "slot": uint64(s.State.Seq),
+			"root": hex.EncodeToString(s.State.Root[:]), "time_ms": s.State.Time, "complete": s.Complete(), "made": made != nil, "threshold": s.Threshold,
+			"lossy_groups": append([]uint64{}, s.Lossy...)}
+		if r.Propose != "" {
+			answer["proposal"] = r.Propose
+		}
+		if made != nil {
+			id := made.ID()
+			answer["dir"], answer["cluster"] = r.Dir, hex.EncodeToString(id[:])
+		}
+		return p.Tell(answer, "")
+	}
+	var text strings.Builder
+	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	_, _ = fmt.Fprintln(w, "DIRECTORY\tNODE\tEPOCH\tEXECUTED\tKNOWN")
+	for _, x := range list {
+		_, _ = fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\n", x.Folder, x.Node, x.Epoch, x.Executed, x.Known)
+	}
+	_ = w.Flush() // a Builder does not fail
+	subject := "the latest recoverable state"
+	if len(s.Groups) > 1 {
+		subject = fmt.Sprintf("%d groups own keyspaces; the latest recoverable state of group 0", len(s.Groups))
+	}
+	if err := p.Tell(nil, "%s%s is at slot %d (%s), from %s and the other nodes' certificates",
+		&text, subject, s.State.Seq, time.UnixMilli(s.State.Time).UTC().Format(time.RFC3339), s.Newest.Dir); err != nil {
+		return err
+	}
+	if err := p.tellLoss(s, s.Intact(), enough); err != nil {
+		return err
+	}
+	if r.Propose != "" {
+		return p.TellSuccessor(r, s)
+	}
+	if made == nil {
+		flag := "--yes"
+		if s.Threshold > 1 {
+			flag = "--propose FILE"
+		}
+		return p.Tell(nil, "dry run; to create a cluster from this state, add --dir NEW %s", flag)
+	}
+	if err := p.say("never start the old nodes again"); err != nil {
+		return err
+	}
+	return p.TellSuccessor(r, s)
+}
+
+// tellLoss says loudly which acknowledged writes may be lost.
+func (p *Program) tellLoss(s *node.Salvaged, given, enough int) error {
+	if known := s.Known(); known > s.State.Seq {
+		p.Notice("WARNING: these nodes saw slots up to %d but cannot recover those above %d: writes acknowledged there are LOST", known, s.State.Seq)
+	}
+	if s.Over {
+		p.Notice("WARNING: the members changed after slot %d, and none of these nodes knows the new ones: writes that they acknowledged are LOST; give their directories", s.State.Seq)
+	}
+	if len(s.Lossy) > 0 {
+		p.Notice("WARNING: too few logs of groups %v are here to rule out that their last acknowledged writes are LOST; give the directories of their other members", s.Lossy)
+	}
+	if given < enough {
+		p.Notice("WARNING: %d of %d nodes may lack the last writes that the others acknowledged: these are LOST; with %d directories none would be", given, len(s.Members.Nodes), enough)
+	} else if s.Complete() {
+		return p.say("every acknowledged write is in it, unless one of the nodes was faulty while it ran")
+	}
+	return nil
+}
+
+func noArguments(cmd *cobra.Command, given []string) error {
+	if len(given) > 0 {
+		return advice.Usage(fmt.Sprintf("see `%s --help`", cmd.CommandPath()), "%s takes no arguments, not %d arguments", cmd.CommandPath(), len(given))
+	}
+	return nil
+}
