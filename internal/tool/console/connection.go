@@ -22,12 +22,13 @@ type connection struct {
 	admin   *admin.Conn
 	client  *client.Client // nil with Options.NoData
 
-	lastView      cached[view]
-	lastActivity  cached[activity]
-	lastHealth    cached[health.Report]
-	lastEvidence  cached[evidence]
-	lastKeyspaces cached[keyspaces]
-	keyValue      atomic.Bool // the cluster is known to be a key-value store
+	lastView        cached[view]
+	lastActivity    cached[activity]
+	lastHealth      cached[health.Report]
+	lastEvidence    cached[evidence]
+	lastKeyspaces   cached[keyspaces]
+	lastUnavailable cached[[]lostGroup]
+	keyValue        atomic.Bool // the cluster is known to be a key-value store
 }
 
 func connect(o Options) (_ *connection, err error) {

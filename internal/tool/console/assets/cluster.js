@@ -10,6 +10,7 @@ export function overview() {
   const last = state.samples.at(-1);
   const percentiles = last?.latency ? `ms p99 · p90 ${number(last.p90)} · p50 ${number(last.p50)}` : "ms p99";
   return [
+    unavailableData(),
     h("div.charts", chart("Writes", "per second", state.samples, "writes"), chart("Reads", "per second", state.samples, "reads"),
       chart(state.activity.groups.length > 1 ? "Worst write latency" : "Write latency", percentiles, state.samples, "latency")),
     nodeMap(),
@@ -17,6 +18,23 @@ export function overview() {
       ? h("ul.events", state.events.map((e) => h(`li.${tone(e.verdict)}`, h("time", e.time), h("i"), e.text)))
       : h("p.muted", "Faults, changes of primary and moves will appear here.")),
   ];
+}
+
+// unavailableData names the keyspaces and tables of the groups that have no quorum.
+function unavailableData() {
+  const lost = state.health?.groups.filter(unavailable) ?? [];
+  const names = (list) => list.map((name) => h("code.name", name));
+  const row = (g) => [groupName(g.group), percent(lost.find((x) => x.group === g.group)?.share ?? 0),
+    [names(g.keyspaces), g.others > 0 && h("span.muted", `and ${number(g.others)} more `),
+      !g.known ? h("span.muted", "no member has sent a full list") : g.keyspaces.length + g.others === 0 && "–"],
+    g.tables.length ? names(g.tables) : "–"];
+  return lost.length > 0 && h("section.card", { id: "unavailable" },
+    heading("Unavailable data", "as the remaining members list it · a table loses only its shards in these groups"),
+    loaded(query("unavailable"), (list) => [
+      table(["Group", "Hash space", "Keyspaces", "Tables"], list.map(row)),
+      h("p.muted", lost.length > list.length && `${count(lost.length - list.length, "more group")} without a quorum. `,
+        "Start the missing nodes. If they are lost for good, run ", h("code", "tagma recover"), "."),
+    ]));
 }
 
 export function groups() {

@@ -101,6 +101,7 @@ func browseKeys(d *demo, p *page) {
 
 func loseTheQuorum(d *demo, p *page) {
 	p.view("overview")
+	d.tagma("table", "create", "growing")
 	p.press("#kill3")
 	p.see("#banner", "Node 3 is down")
 	faulty := testcluster.NewCLI(d, testcluster.Program(d, "internal/tool/console/testdata/faultynode")).Start(filepath.Join(d.dir, "node-3"), markup("state"))
@@ -108,6 +109,8 @@ func loseTheQuorum(d *demo, p *page) {
 	_ = faulty.Stop(syscall.SIGTERM) // the error reports the signal
 	p.press("#kill1")
 	p.see("#banner", "No quorum")
+	p.seeAsText("#unavailable", "<i class=injected>?&#")
+	p.see("#unavailable", "default/growing")
 	p.view("groups")
 	p.see("#view table", "no quorum")
 	p.view("overview")
@@ -144,7 +147,6 @@ func readTheRecords(d *demo, p *page) {
 	p.seeAsText("#history", `Delete keyspace "<img class=injected src=x>"`)
 	p.click("a[href$='kind=move']")
 	p.await("/finished/.test(document.querySelector('#history')?.innerText) && !/Delete/.test(document.querySelector('#history').innerText)")
-	d.tagma("table", "create", "growing")
 	d.tagma("config", "set", "shard-bytes", "4KiB")
 	for i := range 40 {
 		d.tagma("put", "--table", "growing", fmt.Sprint(i), strings.Repeat("x", 1000))
