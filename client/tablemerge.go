@@ -47,6 +47,9 @@ type tableMerge struct {
 
 // merge yields pages in key order. The last has no pairs, and carries Count and More.
 func (t *Table) merge(ctx context.Context, op kv.Range, yield func(kv.RangeReply) error) error {
+	if len(op.Key) == 0 { // it would count as the end of each shard's scan
+		return refusedBy(kv.CodeEmptyKey)
+	}
 	var mu sync.Mutex
 	var scans []*shardScan
 	err := cmp.Or(t.eachShard(func(c *Client) error {

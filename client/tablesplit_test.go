@@ -375,3 +375,13 @@ func TestTableForgetsSplitsThatARecoveryHasUndone(t *testing.T) {
 		t.Errorf("a put into a shard that an operator has deleted: %v", err)
 	}
 }
+
+func TestScanFromTheEmptyKeyIsRefused(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	table := m.create(byFirstPart)
+	m.fill(table, 1, 1)
+	err := table.Pages(t.Context(), kv.Range{Interval: kv.Interval{End: allKeys.End}}, func(kv.RangeReply, int64) error { return nil })
+	if !errors.Is(err, kv.CodeEmptyKey) {
+		t.Errorf("the scan ends with %v", err)
+	}
+}
