@@ -58,6 +58,9 @@ func (c *Client) Lock(ctx context.Context, name string, lease int64, value []byt
 		}
 	}
 	all := kv.Prefix([]byte(name + "/"))
+	if err := c.part.staysWhole(all); err != nil {
+		return Held{}, err
+	}
 	held.Key = fmt.Appendf(nil, "%s/%x", name, lease)
 	one := kv.Interval{Key: held.Key}
 	first := kv.Range{Interval: all, SortBy: kv.TargetCreate, Limit: 1, KeysOnly: true} // values could find no room

@@ -43,6 +43,18 @@ func isSplit(err error) bool { return errors.Is(err, errSplit) }
 
 func (p *tablePart) isRoute() bool { return p.table != nil && p.node == nil }
 
+// staysWhole fails if a split could take some of a lock's keys away from the client of a route.
+// The lock would work until then, and afterwards have two holders.
+func (p *tablePart) staysWhole(keys kv.Interval) error {
+	if !p.isRoute() {
+		return nil
+	}
+	if tree := p.table.tree.Load(); !tree.grows.Load() || tree.table.InOneRoute(keys.Key, keys.End) && tree.table.Locate(keys.Key) == p.point {
+		return nil
+	}
+	return p.table.layout.crossRoute("the lock's keys begin with %.64q, and are not all in the client's route", keys.Key)
+}
+
 // wrap returns what is sent for an operation.
 func (p *tablePart) wrap(op kv.Op) kv.Op {
 	if !p.wraps() {

@@ -385,3 +385,20 @@ func TestScanFromTheEmptyKeyIsRefused(t *testing.T) {
 		t.Errorf("the scan ends with %v", err)
 	}
 }
+
+func TestLockMustLieWithinItsRoute(t *testing.T) {
+	for _, x := range []struct {
+		separator, name string
+		fixed           bool
+		want            error
+	}{{"/", "ann", false, nil}, {"/", "bob", false, ErrCrossRoute}, {"", "ann", false, ErrCrossRoute}, {"", "ann", true, nil}} {
+		m := newModel(t, protocol.Newest)
+		route, err := m.create(TableOptions{TableLayout: TableLayout{Shards: 1, RouteSeparator: x.separator}, Fixed: x.fixed}).Route(kv.Key([]byte("ann/")))
+		m.must(err)
+		lease, err := route.Grant(t.Context(), 60)
+		m.must(err)
+		if _, err := route.Lock(t.Context(), x.name, lease.ID, nil, nil); !errors.Is(err, x.want) {
+			t.Errorf("%+v: %v", x, err)
+		}
+	}
+}
