@@ -353,17 +353,22 @@ func TestPointerOutlivesAChildThatRefusesItsDeletion(t *testing.T) {
 	m.expectDeleted(table)
 }
 
-func TestTableForgetsSplitsThatARecoveryHasUndone(t *testing.T) {
-	m := newModel(t, protocol.Newest)
-	table := m.create(TableOptions{})
-	key, backup := []byte(m.fill(table, 1, 1)[0]), maps.Clone(m.keyspaces)
-	for name, rows := range backup {
+func (m *model) backup() map[string]*modelRows {
+	backup := maps.Clone(m.keyspaces)
+	for name, rows := range m.keyspaces {
 		backup[name] = &modelRows{Rows: storage.NewMemRows()}
 		rows.Scan(nil, nil, func(key, value []byte) bool {
 			backup[name].Set(bytes.Clone(key), bytes.Clone(value))
 			return true
 		})
 	}
+	return backup
+}
+
+func TestTableForgetsSplitsThatARecoveryHasUndone(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	table := m.create(TableOptions{})
+	key, backup := []byte(m.fill(table, 1, 1)[0]), m.backup()
 	m.splitAll(2)
 	m.fill(table, 1, 1)
 	m.keyspaces = backup

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
@@ -137,6 +138,24 @@ func TestTableUpgradeIsInterruptedAtEveryStep(t *testing.T) {
 			if m.expectScan(old, kv.Range{Interval: allKeys}, keys, len(keys), func() {}); changesIn(items) != fmt.Sprint(want) {
 				t.Errorf("after %d writes, an earlier watch sees %s", writes, changesIn(items))
 			}
+		}
+	})
+}
+
+// The restored root would use the revisions up to the watch's again, for changes that it would skip.
+func TestRouteWatchEndsIfItsShardIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(t, protocol.Newest)
+		table := m.create(byFirstPart)
+		backup := m.backup()
+		m.splitAll(1)
+		route, err := table.Route(kv.Key([]byte(m.fill(table, 1, 1)[0])))
+		m.must(err)
+		m.keyspaces = backup
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := route.Follow(ctx, 3, false, func([]Revision, int64) error { return nil }); !errors.Is(err, kv.CodeNoShard) {
+			t.Errorf("the watch ends with %v", err)
 		}
 	})
 }

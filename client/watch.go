@@ -51,13 +51,16 @@ func (c *Client) Follow(ctx context.Context, from int64, prev bool, yield func(l
 
 // FollowOf is [Client.Follow] for a selection.
 func (c *Client) FollowOf(ctx context.Context, from int64, s Selection, yield func(list []Revision, upTo int64) error) error {
-	_, err := follow(c, func(c *Client) (struct{}, error) {
-		return struct{}{}, c.followInTurns(ctx, from, s, make(chan struct{}, 1), func(list []Revision, upTo int64) error {
+	// Unlike follow, it does not start again above a missing shard, whose revisions no ancestor has.
+	for {
+		err := c.current().followInTurns(ctx, from, s, make(chan struct{}, 1), func(list []Revision, upTo int64) error {
 			from = upTo + 1
 			return yield(list, upTo)
 		})
-	})
-	return err
+		if !c.part.isRoute() || !isSplit(err) {
+			return err
+		}
+	}
 }
 
 // followInTurns is FollowOf in the client's own keyspace. It holds one of the turns from the
