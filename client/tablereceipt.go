@@ -116,6 +116,11 @@ func (s *shardProofs) check(table *shard.Table, keys kv.Interval) error {
 			return errors.New("a page is not from the shard of the page before, or from a descendant")
 		}
 	}
+	for _, name := range s.keyspaces { // a copy of a shard under another name has its header too
+		if home, ok := shard.HomeOf(string(name)); !ok || home != table.Home {
+			return errors.New("its keyspace is not named as a shard of the table")
+		}
+	}
 	return nil
 }
 

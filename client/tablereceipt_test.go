@@ -59,6 +59,18 @@ func TestReceiptNeedsTheShardOfTheKey(t *testing.T) {
 	}
 }
 
+func TestReceiptNeedsAKeyspaceOfTheTable(t *testing.T) {
+	table, keys := receiptDescriptor.table(homeOfT), kv.Prefix([]byte("a/"))
+	root := shard.Header{Table: table, Place: shard.Place{Root: table.Locate(keys.Key).Root}}
+	own := table.RootNames()[root.Root]
+	for name, valid := range map[string]bool{own: true, table.ChildName(root.Child(0), 0): true, "copy": false, "other" + own: false, homeOfT + "copy": false} {
+		s := shardProofs{keyspaces: [][]byte{[]byte(own), []byte(name)}, headers: []shard.Header{root, root}}
+		if err := s.check(&table, keys); (err == nil) != valid {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 func FuzzTableEvidence(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(make([]byte, 200))
