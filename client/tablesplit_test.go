@@ -407,3 +407,13 @@ func TestLockMustLieWithinItsRoute(t *testing.T) {
 		}
 	}
 }
+
+func TestFullTableCanBeUpgraded(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	old := m.create(TableOptions{TableLayout: TableLayout{Shards: 1}, Fixed: true})
+	m.fill(old, 1, 2000)
+	m.quota = 2000
+	if table, err := m.client(firstKey, unlimited).UpgradeTable(t.Context(), "t"); err != nil || !table.Grows() {
+		t.Errorf("the upgrade ends with %v", err)
+	}
+}

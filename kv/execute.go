@@ -75,7 +75,7 @@ var _ machine.Saver = Machine{}
 func (Machine) Grows(b []byte) bool {
 	return anyOf(b, func(o Op) bool {
 		switch o := o.(type) {
-		case Put, Grant, Replay, ShareLogin, InitShard:
+		case Put, Grant, Replay, ShareLogin:
 			return true
 		case Access:
 			return o.Do == UserAdd || o.Do == UserGrant || o.Do == RoleAdd || o.Do == RoleGrant

@@ -35,7 +35,8 @@ type InShard struct {
 
 // InitShard makes a keyspace a root shard of a growing table. It fails with CodeWrongShard
 // unless the keyspace's name follows from the header and it has no other header. It needs
-// protocol version 3, and the root role if authentication is enabled.
+// protocol version 3, and the root role if authentication is enabled. It works at the quota, so
+// that a full shard can come to split.
 type InitShard struct{ Header []byte }
 
 // GetShard reads a keyspace's shard header, also after a split. It needs protocol version 3,
@@ -109,16 +110,14 @@ func (d *decoder) shardOp(code uint8) Op {
 	return InitShard{Header: d.Bytes(shard.MaxHeader)}
 }
 
-// FirstProtocol returns the protocol version before which replicas must treat an operation as
-// malformed, whatever Grows and IsLogin say of it.
+// FirstProtocol returns the protocol version before which replicas must treat an operation that
+// Grows as malformed instead.
 func (Machine) FirstProtocol(op []byte) int {
-	if len(op) > 0 && op[0] == opInShard || len(op) <= 2*shard.MaxHeader && bytes.IndexByte(op, opInitShard) >= 0 && anyOf(op, isInitShard) {
+	if len(op) > 0 && op[0] == opInShard {
 		return 3
 	}
 	return 1
 }
-
-func isInitShard(op Op) bool { _, ok := op.(InitShard); return ok }
 
 // shardState is what the head says about the header, so that other keyspaces never look for one.
 type shardState uint8

@@ -115,11 +115,14 @@ func TestPointerNamesItsChildren(t *testing.T) {
 func TestShardsNeedProtocol3(t *testing.T) {
 	k, own, _ := newRoot(t, 2)
 	init := kv.InitShard{Header: firstRoot.Encode()}
-	growing := []kv.Op{init, kv.As{User: "u", Op: init}, kv.InShard{Op: kv.Put{Key: own}}}
-	k.answers(kv.CodeMalformed, append(growing, kv.GetShard{}, kv.InShard{Op: kv.Put{}})...)
-	for _, op := range growing {
-		if m := (kv.Machine{}); !m.Grows(op.Encode()) || m.FirstProtocol(op.Encode()) != 3 {
-			t.Errorf("%+v needs no room, or no new protocol", op)
+	m, put, free := kv.Machine{}, kv.InShard{Op: kv.Put{Key: own}}, []kv.Op{init, kv.As{User: "u", Op: init}, kv.GetShard{}}
+	k.answers(kv.CodeMalformed, append(free, put, kv.InShard{Op: kv.Put{}})...)
+	if !m.Grows(put.Encode()) || m.FirstProtocol(put.Encode()) != 3 {
+		t.Errorf("%+v needs no room, or no new protocol", put)
+	}
+	for _, op := range free {
+		if m.Grows(op.Encode()) {
+			t.Errorf("%+v is refused at the quota, where earlier releases call it malformed", op)
 		}
 	}
 }
