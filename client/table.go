@@ -50,7 +50,8 @@ func (t *Table) Keyspaces() []string {
 	return slices.Clone(tree.keyspaces)
 }
 
-// ShardOf returns the number of the shard that holds a key, among those known so far.
+// ShardOf returns the number of the shard that holds a key, among those known so far. Any other
+// call may meet a split, so use the number only with the result of a later call of Keyspaces.
 func (t *Table) ShardOf(key []byte) int {
 	tree := t.tree.Load()
 	return tree.leaf(tree.table.Locate(key)).number
