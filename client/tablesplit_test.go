@@ -417,3 +417,15 @@ func TestFullTableCanBeUpgraded(t *testing.T) {
 		t.Errorf("the upgrade ends with %v", err)
 	}
 }
+
+func TestOnlyItsOwnPointerSplitsAShard(t *testing.T) {
+	table := receiptDescriptor.table(homeOfT)
+	own := shard.Header{Table: table, Children: [2]string{homeOfT + "a", homeOfT + "b"}}
+	otherTable, otherRoot, child, serving := own, own, own, shard.Header{Table: table}
+	otherTable.ID, otherRoot.Root, child.Depth = "bbcdefghijkl", 1, 1
+	for _, h := range []shard.Header{otherTable, otherRoot, child, serving, own} {
+		if got := newShardTree(table, true).roots[0].learn(h.Encode()); got != bytes.Equal(h.Encode(), own.Encode()) {
+			t.Errorf("%+v counts as its pointer: %v", h, got)
+		}
+	}
+}

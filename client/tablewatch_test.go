@@ -159,3 +159,14 @@ func TestRouteWatchEndsIfItsShardIsLost(t *testing.T) {
 		}
 	})
 }
+
+// Such a cursor is from before a recovery, and the shard's revisions are not its children's.
+func TestCursorCannotClaimASplit(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	table := m.create(TableOptions{})
+	for _, err := range table.Watch(t.Context(), allKeys, TableWatchOptions{Cursor: table.ID() + ".-5.7", Progress: true}) {
+		if !errors.Is(err, ErrTableArgument) {
+			t.Fatalf("the watch starts with %v", err)
+		}
+	}
+}
