@@ -28,7 +28,7 @@ func (s *State) Execute(e *Env, principal auth.PublicKey, raw []byte) []byte {
 	} else {
 		switch op := op.(type) {
 		case *control.Submit:
-			if err = s.submit(e, d, &op.Proposal); !op.Quiet {
+			if err = s.submit(e, d, &op.Proposal); err == nil && s.needsConfirmations(e, op) {
 				d.RequireConfirmations()
 			}
 		case *control.Enable:

@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
@@ -43,4 +44,21 @@ func TestAPolicyChangeAppliesOnlyToItsBase(t *testing.T) {
 	h.expect(h.Policy.Number == 2 && len(h.Policy.Clients) == 0, "I13: a change of another policy took effect: %+v", h.Policy)
 	change(&second, &third)
 	h.expect(h.Policy.Number == 3 && len(h.Policy.Clients) == 2, "the policy is %+v", h.Policy)
+}
+
+func TestAQuietPolicyDoesNotStrandAToolThatReadsRows(t *testing.T) {
+	h := founded(t, 0)
+	for i, x := range []struct {
+		pause                    int64
+		quiet, forged, confirmed bool
+	}{{0, true, false, false}, {0, false, true, false}, {0, true, false, false}, {0, false, false, true},
+		{loudFor - 1, true, false, true}, {1, true, false, false}} {
+		h.wait(x.pause)
+		op := h.proposal(&directory.PutClient{Client: directory.Client{Key: testKeys[clientID]}})
+		if op.Quiet, op.Previous = x.quiet, h.dir().Head().LastCommand; !x.forged {
+			op.Sign(directorytest.Signer(operatorID))
+		}
+		r := h.submit(operatorID, op)
+		h.expect((r.Refusal != "") == x.forged && (h.Policy.Confirm == h.Policy.Number) == x.confirmed, "command %d: %+v; policy %+v", i, r, h.Policy)
+	}
 }
