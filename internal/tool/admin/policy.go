@@ -57,32 +57,46 @@ func (c *Conn) WithPolicy(ctx context.Context, s *directory.Snapshot, g *directo
 func (c *Conn) askPolicy(ctx context.Context, g *directory.Group, wanted uint64) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, policyTimeout))
 	defer cancel()
+	direct, stop := context.WithTimeout(ctx, min(c.timeout, policyTimeout)/2)
+	defer stop()
+	number, final := claimedPolicy(direct, g.Seats, wanted, func(ctx context.Context, n route.Node) (control.Message, error) {
+		return c.Ask(ctx, n, g.ID, &control.GetProgress{})
+	})
+	if final {
+		return number
+	}
+	if r, err := c.Do(ctx, g.ID, &control.GetPolicy{}); err == nil { // a coordinator may reach the group
+		return max(number, r.Version)
+	}
+	return number
+}
+
+// claimedPolicy asks the members for their progress, and returns the policy that f+1 of them have reached. That is
+// final if it is the wanted one, or if a quorum has answered. Among fewer answers, a quick liar could keep it low for ever.
+func claimedPolicy(ctx context.Context, seats directory.Seats, wanted uint64, ask func(context.Context, route.Node) (control.Message, error)) (number uint64, final bool) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
 	var nodes []route.Node
-	for seat, id := range g.Seats.Nodes {
-		nodes = append(nodes, route.Node{ID: id, Node: g.Seats.Members.Nodes[seat]})
+	for seat, id := range seats.Nodes {
+		nodes = append(nodes, route.Node{ID: id, Node: seats.Members.Nodes[seat]})
 	}
 	var mu sync.Mutex
 	var claims []uint64
-	weak := g.Seats.Size().Weak()
-	direct, stop := context.WithTimeout(ctx, min(c.timeout, policyTimeout)/2)
-	defer stop()
-	askAll(direct, nodes, weak, func(ctx context.Context, n route.Node) bool {
-		answer, _ := c.Ask(ctx, n, g.ID, &control.GetProgress{})
+	size := seats.Size()
+	answers := askAll(ctx, nodes, size.Quorum(), func(ctx context.Context, n route.Node) bool {
+		answer, _ := ask(ctx, n)
 		p, ok := answer.(*control.Progress)
 		if ok {
 			mu.Lock()
 			defer mu.Unlock()
-			if claims = append(claims, p.Status.Policy); confirmedPolicy(claims, weak) >= wanted {
+			claims = append(claims, p.Status.Policy)
+			if number = confirmedPolicy(claims, size.Weak()); number >= wanted {
 				stop()
 			}
 		}
 		return ok
 	})
-	if len(claims) >= weak {
-		return confirmedPolicy(claims, weak)
-	}
-	r, _ := c.Do(ctx, g.ID, &control.GetPolicy{}) // a coordinator may reach the group
-	return r.Version
+	return number, number >= wanted || answers >= size.Quorum()
 }
 
 // confirmedPolicy returns the highest number that at least weak members have reached.
