@@ -85,7 +85,7 @@ func (l *DirectoryLog) Flush() error {
 	if err != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.room, l.appended = 0, true
+		l.room, l.appended, l.changes = 0, true, nil // changes after a gap would invalidate the whole log
 	}
 	return err
 }
@@ -93,7 +93,7 @@ func (l *DirectoryLog) Flush() error {
 // Compact folds the log into the DirectoryFile, so that a stopped node leaves one complete file.
 func (l *DirectoryLog) Compact(c *directory.Copy) error {
 	l.mu.Lock()
-	if l.appended {
+	if l.appended || c.Version > 0 && Exists(l.Dir, DirectoryLogFile) { // a crash may have left one
 		l.stageWhole(c)
 	}
 	l.mu.Unlock()

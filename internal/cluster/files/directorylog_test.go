@@ -127,6 +127,16 @@ func TestDirectoryLogAfterACrash(t *testing.T) {
 	n.wantCurrent("with a log that has outlived its compaction")
 }
 
+func TestACleanStopFoldsInTheLogOfACrash(t *testing.T) {
+	n := newSavedNode(t)
+	n.save()
+	n.DirectoryLog = DirectoryLog{Dir: n.Dir}
+	n.must(n.Compact(n.load()))
+	if n.wantCurrent("after the stop"); Exists(n.Dir, DirectoryLogFile) {
+		t.Error("the log is left")
+	}
+}
+
 func TestDirectoryLogRecoversFromAFailedWrite(t *testing.T) {
 	n := newSavedNode(t)
 	path := filepath.Join(n.Dir, DirectoryLogFile)
