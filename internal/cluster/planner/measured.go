@@ -21,6 +21,15 @@ type need struct {
 	excess  int64 // of its worst complaint
 }
 
+// held orders the groups of a node that has too little, so that the smallest takes first. After a join that is
+// the new group. Any other would overload its remaining members, which would pass the pieces on.
+func (x need) held() int64 {
+	if x.gives {
+		return 0
+	}
+	return x.group.amounts[0] + x.group.amounts[1]
+}
+
 // findings are what one plan makes of the reports.
 type findings struct {
 	state directory.Reason
@@ -111,7 +120,7 @@ func (c *cluster) needs(idle []*group, s *scale, counted figures) (needs []need)
 			}
 		}
 	}
-	slices.SortStableFunc(needs, func(a, b need) int { return cmp.Compare(b.excess, a.excess) })
+	slices.SortStableFunc(needs, func(a, b need) int { return cmp.Or(cmp.Compare(b.excess, a.excess), cmp.Compare(a.held(), b.held())) })
 	return needs[:min(len(needs), maxAttempts)]
 }
 

@@ -135,8 +135,8 @@ func TestScaleOfMeasuredJoins(t *testing.T) {
 		}
 		fullest, _ := c.Fullest()
 		over := float64(c.CopiedBytes-copied) / float64(joins*4*perNode*equal(0).Bytes)
-		if t.Logf("fullest %.2f by hash space, %.2f measured; copied/ideal %.2f for each join", before, fullest, over); fullest > 1.15 || over > single {
-			t.Errorf("want at most 1.15 and %.2f", single)
+		if t.Logf("fullest %.2f by hash space, %.2f measured; copied/ideal %.2f for each join", before, fullest, over); fullest > 1.15 || over > 1.5 {
+			t.Error("want at most 1.15 and 1.5")
 		}
 	})
 }
