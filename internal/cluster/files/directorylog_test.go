@@ -112,10 +112,11 @@ func TestDirectoryLogAfterACrash(t *testing.T) {
 	intact := len(n.file(DirectoryLogFile))
 	n.save()
 	log := n.file(DirectoryLogFile)
-	flipped := bytes.Clone(log)
+	flipped, altered := bytes.Clone(log), bytes.Clone(log)
 	flipped[intact+40] ^= 1
+	altered[bytes.LastIndex(log, n.current.Since(2, 0).Rows[0].Value)] ^= 1 // it still decodes
 	for name, raw := range map[string][]byte{"a torn head": log[:intact+3], "a torn record": log[:len(log)-1], "a flipped bit": flipped,
-		"zeros": append(log[:intact:intact], make([]byte, 64)...)} {
+		"an altered row": altered, "zeros": append(log[:intact:intact], make([]byte, 64)...)} {
 		if n.setLog(raw); n.load().Version != 2 {
 			t.Errorf("%s: version %d, want 2", name, n.load().Version)
 		}
