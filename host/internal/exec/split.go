@@ -275,9 +275,10 @@ func (s *splitStep) switchOver(shard machine.Shard, tree []machine.Rows, usages 
 }
 
 // cleaned reports whether the rows that the split has made useless are gone, so that the
-// group's next report will not count them.
+// group's next report will not count them. It waits for no deletion of a shard that has served:
+// a client could drop one in every slot, and an interrupted restore looks like a deletion for ever.
 func (s *splitStep) cleaned() bool {
-	if slices.ContainsFunc(s.names[1:], s.t.deleting) {
+	if slices.ContainsFunc(s.names[1:], func(name []byte) bool { return s.t.readUsage(sha256.Sum256(name)).unborn }) {
 		return false
 	}
 	shard := s.t.metered(s.names[0])
