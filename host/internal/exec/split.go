@@ -251,7 +251,7 @@ func (s *splitStep) copyRows(shard machine.Shard) {
 	for _, u := range usages[1:] {
 		total += u.bytes
 	}
-	if s.levels > 1 && total > 2*usages[0].bytes+copySlack { // most rows, such as leases, go to every leaf
+	if s.copy.Overrun() || s.levels > 1 && total > 2*usages[0].bytes+copySlack { // most rows, such as leases, go to every leaf
 		s.abandon()
 		s.next, s.narrow = s.next-1, true
 	} else if done {

@@ -1,7 +1,10 @@
 package exec
 
 import (
+	"bytes"
 	"crypto/sha256"
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -18,10 +21,10 @@ func TestLeavesCannotKeepASplitFromEnding(t *testing.T) {
 	for name, slot := range map[string]func(x *table, leaf []byte){
 		"dropped in every slot": func(x *table, leaf []byte) { x.try(leaf, kv.Drop{}) },
 		"being restored": func(x *table, leaf []byte) {
-			x.inSlot(3, func(t *tracked) {
-				t.metered(leaf).DeleteKeyspace()
-				t.setRestoreState(sha256.Sum256(leaf), control.RestoreState{Stage: control.Loading})
-			})
+			t := x.track()
+			t.metered(leaf).DeleteKeyspace()
+			t.setRestoreState(sha256.Sum256(leaf), control.RestoreState{Stage: control.Loading})
+			x.saveUsage(t)
 			x.batch()
 		},
 	} {
@@ -37,5 +40,22 @@ func TestLeavesCannotKeepASplitFromEnding(t *testing.T) {
 				slot(x, leaf)
 			}
 		})
+	}
+}
+
+func TestRewritesOfALargeRoleNarrowASplit(t *testing.T) {
+	x := newTable(t, 3, 1<<20)
+	x.expect(kv.CodeOK, x.root, kv.Access{Do: kv.RoleAdd, Role: "large"})
+	grant := func(key []byte) kv.Op {
+		return kv.Access{Do: kv.RoleGrant, Role: "large", Permission: kv.Permission{Interval: kv.Key(key), Read: true}}
+	}
+	for i := range 30 {
+		x.expect(kv.CodeOK, x.root, grant(fmt.Append(bytes.Repeat([]byte("k"), 8000), i)))
+	}
+	x.order(directory.SplitShard{Levels: 2})
+	x.until("the rows after the role", func() bool { return bytes.Compare(x.progress().copy.Cursor, []byte{9}) > 0 })
+	x.ask(x.next(x.root, 2, slices.Repeat([][]byte{grant([]byte("k")).Encode()}, 32)...))
+	if x.finish(); len(x.leaves(x.root)) != 2 || x.keyspaces() != 3 {
+		t.Errorf("the split has made %d leaves, and left %d keyspaces", len(x.leaves(x.root)), x.keyspaces())
 	}
 }

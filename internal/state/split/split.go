@@ -11,6 +11,10 @@ import (
 // small row take longer than its bytes suggest.
 const rowOverhead = 128
 
+// maxShared bounds the weight that one step writes for rows that go to more than two nodes. A slot
+// that rewrites large roles would otherwise be repeated for each of up to 30 nodes.
+const maxShared = 32 << 20
+
 func weight(key, value []byte) int64 { return int64(rowOverhead + len(key) + len(value)) }
 
 // Nodes returns the keyspaces in a split of so many levels, including the shard itself.
@@ -23,6 +27,21 @@ type Copy struct {
 	// Since the last Step.
 	behind  []row // writes behind the cursor, in order
 	written int64 // weight of the rows that were set anywhere
+
+	shared int64 // see maxShared; of the last Step
+}
+
+// Overrun reports whether the last Step has given up, because too many rows went to every leaf.
+// The copies are then useless. It never happens in a split into two.
+func (c *Copy) Overrun() bool { return c.shared > maxShared }
+
+// recipients returns the nodes that get a row, and accounts for it.
+func (c *Copy) recipients(shard machine.Shard, tree []machine.Rows, key, value []byte) []machine.Rows {
+	to := assigned(shard.Assign(key, value), tree)
+	if len(to) > 2 {
+		c.shared += weight(key, value) * int64(len(to))
+	}
+	return to
 }
 
 type row struct {
@@ -51,8 +70,13 @@ func (c *Copy) Delete(shard machine.Rows, key []byte) {
 // written, so that it outruns any writer. tree has the rows of each node. It returns the bytes
 // that it has passed, and whether the copy is complete; the switch must then follow at once.
 func (c *Copy) Step(shard machine.Shard, tree []machine.Rows, budget int64) (copied int64, done bool) {
+	c.shared = 0
 	for _, r := range c.behind {
-		for _, to := range recipients(shard.Assign(r.key, r.value), tree) {
+		nodes := c.recipients(shard, tree, r.key, r.value)
+		if c.Overrun() {
+			return 0, false
+		}
+		for _, to := range nodes {
 			if r.deleted {
 				to.Delete(r.key)
 			} else {
@@ -72,15 +96,18 @@ func (c *Copy) Step(shard machine.Shard, tree []machine.Rows, budget int64) (cop
 			c.Cursor = bytes.Clone(key)
 			return false
 		}
-		to := recipients(shard.Assign(key, value), tree)
+		to := c.recipients(shard, tree, key, value)
 		next = append(next, addition{row{key: bytes.Clone(key), value: bytes.Clone(value)}, to})
 		if owed > 0 {
 			owed -= weight(key, value)
 		} else {
 			budget -= weight(key, value) * int64(max(1, len(to)))
 		}
-		return true
+		return !c.Overrun()
 	})
+	if c.Overrun() {
+		return 0, false
+	}
 	for _, r := range next {
 		copied += int64(len(r.key) + len(r.value))
 		for _, to := range r.to {
@@ -90,7 +117,7 @@ func (c *Copy) Step(shard machine.Shard, tree []machine.Rows, budget int64) (cop
 	return copied, done
 }
 
-func recipients(a machine.Assignment, tree []machine.Rows) []machine.Rows {
+func assigned(a machine.Assignment, tree []machine.Rows) []machine.Rows {
 	leaves := tree[len(tree)/2:]
 	switch a.To {
 	case machine.OneLeaf:

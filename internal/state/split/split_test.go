@@ -1,0 +1,46 @@
+package split
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// everywhere assigns each row to all nodes.
+type everywhere struct{ machine.Shard }
+
+func (everywhere) Assign(_, _ []byte) machine.Assignment {
+	return machine.Assignment{To: machine.AllNodes}
+}
+
+// tally is the rows of a node that only counts the bytes written to it.
+type tally struct {
+	machine.Rows
+	bytes *int
+}
+
+func (r tally) Set(_, value []byte) { *r.bytes += len(value) }
+func (r tally) Add(_, value []byte) { *r.bytes += len(value) }
+
+func TestWritesAreNotMultipliedWithoutBound(t *testing.T) {
+	value, rows := make([]byte, 256<<10), storage.NewMemRows()
+	for i := range byte(80) {
+		rows.Set([]byte{1, i}, value)
+	}
+	for _, key := range [][]byte{{0}, {2}} { // behind the cursor, and ahead of it
+		for _, levels := range []int{1, 4} {
+			written, tree, c := 0, []machine.Rows{rows}, Copy{Cursor: []byte{1}}
+			for len(tree) < Nodes(levels) {
+				tree = append(tree, tally{bytes: &written})
+			}
+			for range 40 {
+				c.Set(key, value)
+			}
+			_, done := c.Step(everywhere{}, tree, 1)
+			if wide := levels > 1; c.Overrun() != wide || done == wide || wide && written > maxShared {
+				t.Errorf("row %d, %d levels: %d bytes written, done %t, overrun %t", key[0], levels, written, done, c.Overrun())
+			}
+		}
+	}
+}
