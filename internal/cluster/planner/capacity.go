@@ -44,10 +44,10 @@ func (n *node) hasRoom(bytes int64) bool {
 	return n.bytes()+bytes <= disk.Bytes*directory.Tight.Percent()/100
 }
 
-// bytes is what the node will store, as far as its groups have reported.
+// bytes is what the node will store, as far as its groups have reported, with the copies of their splits.
 func (n *node) bytes() (sum int64) {
 	for _, g := range n.seats {
-		sum += g.usage.Bytes
+		sum += g.usage.Bytes + g.copies
 	}
 	return sum
 }

@@ -64,6 +64,7 @@ type group struct {
 	// Only with reports.
 	report   *directory.LoadReport // may be nil or outdated
 	usage    directory.Usage
+	copies   int64 // bytes that its split needs beside usage
 	amounts  amounts
 	pressure amounts // see rank
 	misfit   int64   // see readReports

@@ -53,7 +53,8 @@ func (c *cluster) readReports(loads directory.Loads) {
 	var total int64
 	for _, g := range c.groups {
 		if g.report = loads[g.row.ID]; g.report != nil && len(g.row.Ranges) > 0 {
-			g.usage = g.report.Total
+			running, _ := g.row.Splitting()
+			g.usage, g.copies = g.report.Total, g.roomFor(running)
 		}
 		total += g.usage.Bytes
 	}

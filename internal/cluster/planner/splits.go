@@ -90,12 +90,22 @@ func (c *cluster) splitsOf(g *group, s *scale, counted figures, bound [2]int64) 
 	return split
 }
 
+// roomFor returns the bytes of the largest shard of a split, because they are copied one after another.
+func (g *group) roomFor(split directory.Split) (bytes int64) {
+	for _, x := range g.report.Shards {
+		if slices.ContainsFunc(split, func(order directory.SplitShard) bool { return order.Key == x.Key }) {
+			bytes = max(bytes, x.Bytes)
+		}
+	}
+	return bytes
+}
+
 func (c *cluster) startSplit(g *group, split directory.Split) {
 	if len(split) == 0 || !c.mayStart(1) {
 		return
 	}
 	c.plan = append(c.plan, &directory.StartSplit{Group: g.row.ID, After: g.row.Status.Task, Split: split})
-	g.moving = true
+	g.moving, g.copies = true, g.roomFor(split)
 	c.running++
 }
 
