@@ -226,3 +226,25 @@ func TestChildrenHaveTheHistoryOfTheirShard(t *testing.T) {
 		t.Errorf("only %d splits switched while a delete was pending", pending)
 	}
 }
+
+func TestLoginsReachEveryNodeAndOutliveThePurge(t *testing.T) {
+	x := &splitTrial{T: t, now: 1, header: shard.Header{Table: shard.Table{Home: "k/tables/t/", ID: "abcdefghijkl", Roots: 1}}}
+	root, login := newShardRows(), []byte("\x09\x01u-client")
+	x.ask(root, kv.InitShard{Header: x.header.Encode()})
+	root.Set(login, nil)
+	s, _ := kv.Machine{}.Shard(root)
+	tree, names := []machine.Rows{root}, [][]byte{nil}
+	for node := 1; node < split.Nodes(2); node++ {
+		tree, names = append(tree, newShardRows()), append(names, s.Name(node, 0))
+	}
+	(&split.Copy{}).Step(s, tree, 1<<20)
+	s.Switch(tree, names)
+	if !x.expire(root) || x.expire(root) {
+		t.Fatal("the purge does not take one step")
+	}
+	for node, rows := range tree {
+		if _, ok := rows.Get(login); !ok {
+			t.Errorf("node %d lacks the login", node)
+		}
+	}
+}

@@ -59,3 +59,40 @@ func TestRewritesOfALargeRoleNarrowASplit(t *testing.T) {
 		t.Errorf("the split has made %d leaves, and left %d keyspaces", len(x.leaves(x.root)), x.keyspaces())
 	}
 }
+
+// Without Lock, the shard keeps its header until its rows are deleted.
+func TestDroppedShardDoesNotReturnInItsLeaves(t *testing.T) {
+	x := newTable(t, 5, 100)
+	x.order(directory.SplitShard{Levels: 1})
+	x.until("the names", func() bool { return x.progress().stage == stageCopying })
+	x.expect(kv.CodeOK, x.root, kv.Drop{})
+	if x.finish(); x.keyspaces() != 1 || x.Splits().Switched != 0 {
+		t.Errorf("%d keyspaces are left after %+v", x.keyspaces(), x.Splits())
+	}
+}
+
+func TestOrderForAMissingShardSplitsNoOther(t *testing.T) {
+	x := newTable(t, 5, 100)
+	o := x.Control().Orders
+	o.Number, o.Task = o.Number+1, directory.Split{{Key: directory.KeyOf(x.root) - 1, Levels: 1}}.Task(1)
+	x.witness(control.TopicOrders, o.Number, &o)
+	if x.finish(); x.splitting() || x.keyspaces() != 1 {
+		t.Errorf("the order has left %d keyspaces", x.keyspaces())
+	}
+}
+
+func TestNewShardsAreInTheRangesOfTheirGroup(t *testing.T) {
+	x := &table{solo: newSolo(t, kv.Machine{}), header: newTable(t, 0, 0).header, numbers: map[string]uint64{}}
+	x.root = []byte(x.header.RootNames()[0])
+	const share = directory.Space / 64
+	lo := directory.Position(x.root) / share * share
+	x.Founding.Groups[0].Ranges = directory.Ranges{{Lo: lo, Hi: lo + share}}
+	x.expect(kv.CodeOK, x.root, kv.InitShard{Header: x.header.Encode()})
+	x.order(directory.SplitShard{Levels: 2})
+	x.until("the switch", func() bool { return x.progress().stage == stageCleaning })
+	for _, name := range x.progress().names {
+		if _, served := x.Control().Serves(name); !served {
+			t.Errorf("I19: the group does not serve %s", name)
+		}
+	}
+}
