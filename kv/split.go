@@ -13,8 +13,8 @@ import (
 const (
 	tagPurge = 66
 
-	purgeRows  = 4096    // that one step passes
-	purgeBytes = 4 << 20 // a replica keeps what a slot deletes until the next checkpoint
+	purgeRows  = 1024    // that one step passes
+	purgeBytes = 1 << 20 // a replica keeps what a slot deletes until the next checkpoint
 )
 
 var purgeKey = []byte{tagPurge}

@@ -20,12 +20,13 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 	if uint64(o.Seq) != g.Seq+1 || g.Partial {
 		panic("exec: slots out of order")
 	}
-	next := x.nextDue()
+	next, previous := x.nextDue(), g.Time
 	g.Seq, g.History = uint64(o.Seq), o.History
 	g.Time, g.Next = max(g.Time, o.Time), wire.Digest{}
 	g.protocol = x.Protocol()
 	t := x.track()
 	t.present, t.history = o.Time, o.History
+	t.yields = len(o.Requests) > 0 && g.Time/splitInterval == previous/splitInterval
 	x.authority().beginSlot(t)
 	changed := x.expire(t, next)
 	g.bytes += t.replaced

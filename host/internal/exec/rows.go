@@ -61,6 +61,7 @@ type tracked struct {
 	env     *group.Env
 	usages  []*usage   // of the keyspaces that the slot has used, ascending by hash
 	split   *splitting // nil unless the group is splitting shards
+	yields  bool       // the split leaves this slot to its requests
 }
 
 // spent reports whether the batch has cost enough.

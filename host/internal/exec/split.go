@@ -19,6 +19,9 @@ const (
 	namesPerSlot = 4096 // that are tried
 	// copySlack is by how many bytes the copies of a shard may exceed twice its size.
 	copySlack = 64 << 10
+	// splitInterval is the agreed time, in milliseconds, in which one slot with requests takes a full
+	// step. If each did, a request would wait for as many steps as there are slots ahead of it.
+	splitInterval = 250
 )
 
 var splitKey = []byte{group.RowSplit}
@@ -63,6 +66,11 @@ func (s *splitting) Code(c *codec.Coder) {
 func (s *splitting) builds(keyspace []byte) bool {
 	return s != nil && (s.stage == stageNaming || s.stage == stageCopying) &&
 		slices.ContainsFunc(s.names[1:], func(name []byte) bool { return bytes.Equal(name, keyspace) })
+}
+
+// cleans reports whether a keyspace is the shard whose split has ended. s may be nil.
+func (s *splitting) cleans(keyspace []byte) bool {
+	return s != nil && s.stage == stageCleaning && bytes.Equal(s.names[0], keyspace)
 }
 
 // SplitCounts is what a replica has done since it started. No result depends on it.
@@ -245,7 +253,11 @@ func (s *splitStep) copyRows(shard machine.Shard) {
 		rows := s.t.metered(name)
 		tree[node], usages[node] = rows, rows.usage
 	}
-	copied, done := s.copy.Step(shard, tree, s.state.Policy.Settings.PageBytes/2)
+	budget := s.state.Policy.Settings.PageBytes / 4
+	if s.t.yields {
+		budget = 1 // the copy still outruns the slot's writes
+	}
+	copied, done := s.copy.Step(shard, tree, budget)
 	s.counts.CopiedBytes += uint64(copied)
 	var total int64
 	for _, u := range usages[1:] {

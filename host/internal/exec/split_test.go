@@ -159,6 +159,31 @@ func TestSplitOutrunsWritesInBoundedSteps(t *testing.T) {
 	}
 }
 
+func TestSplitYieldsToRequestsButDoesNotStarve(t *testing.T) {
+	x := newTable(t, 600, 10)
+	x.order(directory.SplitShard{Levels: 1})
+	x.midCopy()
+	written := func() (size int64) {
+		for _, name := range x.progress().names {
+			size += x.bytes(name)
+		}
+		return size
+	}
+	// step returns by how much a slot with a request to another keyspace changes the shard and its copies.
+	step := func(after int64) int64 {
+		before := written()
+		x.wall += after
+		x.expect(kv.CodeOK, []byte("other"), kv.Put{Key: []byte("k")})
+		return max(written()-before, before-written())
+	}
+	for _, stage := range []splitStage{stageCopying, stageCleaning} {
+		x.until("the stage", func() bool { return x.progress().stage == stage })
+		if full, small := step(splitInterval-x.wall%splitInterval), step(0); small > 100 || full < 300 {
+			t.Errorf("stage %d: the first slot of an interval changes %d bytes, and the second %d", stage, full, small)
+		}
+	}
+}
+
 func TestClientsCannotTouchUnfinishedChildren(t *testing.T) {
 	x := newTable(t, 200, 100)
 	x.order(directory.SplitShard{Levels: 1})
