@@ -96,6 +96,7 @@ func (x gauge) relayed(source *group) int64 {
 // fillShare gives a transfer the highest positions of its source, with about what it should hand over
 // and a matching part of its hash space. It reports whether that lowers the score.
 func (c *cluster) fillShare(t *transfer, s *scale, x gauge) bool {
+	t.relays = true
 	want := x.relayed(t.source)
 	space := directory.Scale(t.source.weight, want, x.group(t.source))
 	amount := func(p piece) int64 { return x.of(p.usage, int64(p.ranges.Size())) }

@@ -54,6 +54,7 @@ type transfer struct {
 	slope          amounts
 	curvature      int64 // in 256ths
 	forSpace       bool  // the target lacks hash space, and takes unused pieces whatever the score
+	relays         bool  // the source fans out, and keeps only enough hash space to split
 	reason         directory.Reason
 
 	ranges directory.Ranges
@@ -109,7 +110,11 @@ func (c *cluster) allows(t *transfer, p *piece, s *scale) bool {
 	if t.ranges != nil && (!t.forSpace || p.usage != directory.Usage{}) && t.target.amounts[main]+p.amounts[main] > s.group*(100+s.tolerance)/100 {
 		return false
 	}
-	if size := int64(p.ranges.Size()); size > 2 && t.source.weight-size < c.goal.weight/minSpace || !t.target.hasRoom(p.usage.Bytes) {
+	keeps := c.goal.weight / minSpace
+	if t.relays {
+		keeps = min(keeps, directory.MinSplitSpace)
+	}
+	if size := int64(p.ranges.Size()); size > 2 && t.source.weight-size < keeps || !t.target.hasRoom(p.usage.Bytes) {
 		return false
 	}
 	if touchesPlaced(p.ranges, t.target.row.Ranges) {

@@ -14,6 +14,9 @@ const (
 	hottestParts  = 16 // load splits no table into more equal parts than so many for each group
 )
 
+// ampleSpace is the positions with which a group finds the name of a new shard in about four slots.
+const ampleSpace = directory.Space >> 14
+
 // figure returns bytes for 0 and load for 1.
 func figure(u directory.Usage, i int) int64 { return [...]int64{u.Bytes, u.Load}[i] }
 
@@ -79,7 +82,7 @@ func (c *cluster) splitOf(x *directory.Shard, s *scale, counted figures, bound [
 
 // splitsOf returns the splits that a group has room for. A shard needs its size again until it has split.
 func (c *cluster) splitsOf(g *group, s *scale, counted figures, bound [2]int64) (split directory.Split) {
-	if !g.hasShards() || !g.free() || g.weight < max(directory.MinSplitSpace, c.goal.weight/(4*minSpace)) {
+	if !g.hasShards() || !g.free() || g.weight < max(directory.MinSplitSpace, min(c.goal.weight/(4*minSpace), ampleSpace)) {
 		return nil
 	}
 	for _, x := range slices.SortedStableFunc(slices.Values(g.report.Shards), func(a, b directory.Shard) int { return cmp.Compare(b.Bytes, a.Bytes) }) {

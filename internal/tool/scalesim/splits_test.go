@@ -3,6 +3,7 @@ package scalesim
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -48,6 +49,26 @@ func TestOneShardSpreadsAtScale(t *testing.T) {
 				t.Errorf("want at most 1.15, %d shards, %.0f plans and %.1f times", 16*x.nodes, x.plans, x.moved)
 			}
 		})
+	}
+}
+
+// A group that stores a table's only shard gives its unused hash space to the others first.
+func TestShardSpreadsFromAGroupWithLittleHashSpace(t *testing.T) {
+	c := oneTable(t, 4, directory.Usage{}, directory.Usage{}, "balance-floor", "512KiB")
+	c.Store([]Keyspace{{12345, directory.Usage{Bytes: 4 << 20}}})
+	c.shards = nil
+	must(t, c.Add(28))
+	settle(t, c)
+	owner := c.Groups[slices.IndexFunc(c.Groups, func(g *directory.Group) bool { return g.Ranges.Has(12345) })]
+	if size := owner.Ranges.Size(); size > directory.Space/32/8 {
+		t.Fatalf("the group has kept %d positions", size)
+	}
+	c.StoreShards(Shard{Keyspace: Keyspace{12345, directory.Usage{Bytes: 256 << 20}}, Parts: 1})
+	before := c.Head.Plans
+	settle(t, c)
+	fullest, _ := c.Fullest()
+	if t.Logf("fullest node %.3f of the mean, with %d shards, after %d plans", fullest, c.Shards(), c.Head.Plans-before); fullest > 1.15 || c.Head.Plans-before > 40 {
+		t.Error("want at most 1.15 and 40 plans")
 	}
 }
 
