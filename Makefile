@@ -188,6 +188,21 @@ table-splits: ## a shard splits twice on four nodes in one process, under writer
 show-table: ## a million records through a table on eight nodes, with moves and a liar (TABLE_RECORDS)
 	TABLE_RECORDS=$(or $(TABLE_RECORDS),1000000) $(GO) test -count=1 -v -run TestTableSurvives ./cmd/tagma
 
+bin/fields.jsonl:
+	mkdir -p bin && scripts/records.sh fields >$@
+
+scale-grow: build bin/fields.jsonl ## a million real records into a table while four nodes grow to 32, with a liar and kills (ARGS)
+	$(LIVE) scale grow $(ARGS)
+
+scale-balance: build ## how evenly up to 64 nodes share one table's CPU time, bytes and load (ARGS)
+	$(LIVE) scale balance $(ARGS)
+
+scale-split: build ## the longest write while a shard splits under 2,000 writes/s (ARGS)
+	$(LIVE) scale split $(ARGS)
+
+scale-nodes: build ## 128 node processes: growth, writes, a new client, and idle memory and CPU time (ARGS)
+	$(LIVE) scale nodes $(ARGS)
+
 show-steady: build ## ten minutes of saturating load without a view change
 	$(LIVE) show steady --time 10m
 

@@ -20,6 +20,7 @@ import (
 // show holds the settings of the short demonstrations, each of one property.
 type show struct {
 	binary, file  string
+	profiles      string
 	nodes, rounds int
 	time          time.Duration
 	byzantine     map[string]string // behaviour by node id
@@ -41,6 +42,7 @@ func showCmd() *cobra.Command {
 	flags.IntVar(&s.rounds, "rounds", 20, "`number` of kills")
 	flags.DurationVar(&s.time, "time", time.Minute, "`duration` of the measurement")
 	flags.StringToStringVar(&s.byzantine, "byzantine", nil, "`ID=BEHAVIOUR` of a faulty node")
+	flags.StringVar(&s.profiles, "profiles", "", "`directory` for CPU profiles of the nodes, taken after the measurement")
 	flags.BoolVar(&s.kill, "kill", false, "kill node 0, the first primary, halfway through")
 	add := func(name, short string, run func(context.Context) (string, error), uses ...string) {
 		cmd := &cobra.Command{Use: name, Short: short, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
@@ -61,7 +63,7 @@ func showCmd() *cobra.Command {
 	add("primary", "Measure the outage after the primary is killed", s.primary, "rounds")
 	add("idle", "Measure what an idle cluster sends, writes and uses", s.on(s.idle), "file", "time")
 	add("steady", "Saturating load causes no view change", s.on(s.steady), "time")
-	add("table", "Compare puts into a table with puts into a keyspace", s.on(s.table), "time")
+	add("table", "Compare puts into a table with puts into a keyspace", s.on(s.table), "time", "profiles")
 	add("zones", "Measure latency across four zones; distance causes no view change", s.zones, "time")
 	add("sync", "No write is acknowledged before it is synced (needs strace)", s.on(showSync))
 	add("full", "A full disk refuses writes and recovers (needs root, for a tmpfs)", s.full)

@@ -35,6 +35,15 @@ func (m *mirror) apply(r client.Revision) error {
 	if last := m.revision.Load(); r.Number != last+1 {
 		return fmt.Errorf("a watch went from revision %d to %d", last, r.Number)
 	}
+	if err := m.applyEvents(r); err != nil {
+		return err
+	}
+	m.revision.Store(r.Number)
+	return nil
+}
+
+// applyEvents fails if an event of a key is missing or repeated.
+func (m *mirror) applyEvents(r client.Revision) error {
 	for _, e := range r.Events {
 		before, existed := m.keys[string(e.KV.Key)]
 		if e.Deleted && !existed || !e.Deleted && e.KV.Version != before.version+1 {
@@ -44,7 +53,6 @@ func (m *mirror) apply(r client.Revision) error {
 			delete(m.keys, string(e.KV.Key))
 		}
 	}
-	m.revision.Store(r.Number)
 	return nil
 }
 
