@@ -17,7 +17,7 @@ import (
 
 const (
 	growLiar     = 2
-	killInterval = 20 * time.Second
+	killInterval = 30 * time.Second
 	downTime     = 2 * time.Second
 )
 
@@ -26,7 +26,7 @@ type growth struct {
 	file              string
 	nodes, records    int
 	floor, shardBytes string
-	slow              time.Duration
+	viewTimeout, slow time.Duration
 
 	kills int
 }
@@ -38,7 +38,7 @@ func growCmd(s *scale) *cobra.Command {
 		Short: "Load real records into a table while the cluster grows, with a liar and kills",
 		Long: `Grow runs tagma load, and doubles the cluster several times meanwhile. The first eighth of
 the records takes the time --slow, and the rest follows as fast as the cluster takes it.
-Node 2 lies. Every 20 seconds until the load ends, a node is killed and restarted, if
+Node 2 lies. Every 30 seconds until the load ends, a node is killed and restarted, if
 possible one whose group is splitting a shard, moving one or changing its members.
 Callers increment counters in the same table, and a watch follows all of it.
 
@@ -54,7 +54,7 @@ once, and that all replicas but the liar's are healthy in the end.`,
 			if err = cmp.Or(checkNodes(x.nodes), err); err != nil {
 				return err
 			}
-			return s.on(cmd.Context(), growLiar, []string{"balance-floor=" + x.floor, "shard-bytes=" + x.shardBytes}, func(e *elastic) error {
+			return s.on(cmd.Context(), growLiar, []string{"balance-floor=" + x.floor, "shard-bytes=" + x.shardBytes, "view-timeout=" + x.viewTimeout.String()}, func(e *elastic) error {
 				return x.run(cmd.Context(), e, records)
 			})
 		},
@@ -63,9 +63,10 @@ once, and that all replicas but the liar's are healthy in the end.`,
 	f.StringVar(&x.file, "file", "bin/fields.jsonl", "`file` of records, as tagma dump writes them")
 	f.IntVar(&x.records, "records", 1_000_000, "`number` of records to take from it")
 	f.IntVar(&x.nodes, "nodes", 32, "`number` of nodes in the end")
-	f.DurationVar(&x.slow, "slow", 4*time.Minute, "`duration` of the first eighth of the load")
+	f.DurationVar(&x.slow, "slow", 2*time.Minute, "`duration` of the first eighth of the load")
+	f.DurationVar(&x.viewTimeout, "view-timeout", 2*time.Second, "the cluster's setting, a `duration`; the nodes share this machine's CPUs")
 	f.StringVar(&x.floor, "balance-floor", "512KiB", "the cluster's setting, a `size`")
-	f.StringVar(&x.shardBytes, "shard-bytes", "8MiB", "the cluster's setting, a `size`")
+	f.StringVar(&x.shardBytes, "shard-bytes", "16MiB", "the cluster's setting, a `size`")
 	return cmd
 }
 
