@@ -72,7 +72,7 @@ func (x *Executor) expire(t *tracked, next int64) (due [][]byte) {
 		}
 	}
 	for _, keyspace := range due {
-		if !t.spent() && !t.deleting(keyspace) && !(t.yields && t.split.cleans(keyspace)) {
+		if !t.spent() && !t.deleting(keyspace) && !(t.yields && t.purges(keyspace)) {
 			m.Expire(t.metered(keyspace), x.authority().deadlineTime(keyspace))
 		}
 	}

@@ -182,13 +182,13 @@ func (s *scoped) DeleteKeyspace() {
 
 // continueDeletions takes a step in each of these keyspaces that is partly deleted, so that
 // a deletion ends without further requests. It precedes the slot's requests. The many copies of
-// an abandoned split take turns, so that it does not pause the shard's writes.
+// an abandoned split take turns and yield to requests, so that it does not pause the shard's writes.
 func (t *tracked) continueDeletions(m machine.Machine, keyspaces [][]byte) {
 	discarding := false
 	for _, keyspace := range keyspaces {
 		if t.rules.endsDeletions && !t.spent() && !t.split.builds(keyspace) && t.deleting(keyspace) {
 			u := t.usageOf(sha256.Sum256(keyspace))
-			if u.unborn && discarding {
+			if u.unborn && (discarding || t.yields) {
 				continue
 			}
 			discarding = discarding || u.unborn

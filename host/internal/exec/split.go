@@ -68,9 +68,11 @@ func (s *splitting) builds(keyspace []byte) bool {
 		slices.ContainsFunc(s.names[1:], func(name []byte) bool { return bytes.Equal(name, keyspace) })
 }
 
-// cleans reports whether a keyspace is the shard whose split has ended. s may be nil.
-func (s *splitting) cleans(keyspace []byte) bool {
-	return s != nil && s.stage == stageCleaning && bytes.Equal(s.names[0], keyspace)
+// purges reports whether a keyspace is the shard that has just split. One whose split was
+// abandoned still serves, and its leases must not wait.
+func (t *tracked) purges(keyspace []byte) bool {
+	s := t.split
+	return s != nil && s.stage == stageCleaning && bytes.Equal(s.names[0], keyspace) && t.usageOf(sha256.Sum256(keyspace)).purging
 }
 
 // SplitCounts is what a replica has done since it started. No result depends on it.

@@ -96,3 +96,19 @@ func TestNewShardsAreInTheRangesOfTheirGroup(t *testing.T) {
 		}
 	}
 }
+
+func TestAbandonedSplitYieldsToItsShard(t *testing.T) {
+	x := newTable(t, 200, 100)
+	x.wall++ // so that the lease ends within an interval
+	x.expect(kv.CodeOK, x.root, kv.Grant{ID: 1, TTL: kv.MinTTL})
+	x.expect(kv.CodeOK, x.root, kv.Put{Key: []byte("key-leased"), Lease: 1})
+	x.wall += 1000*kv.MinTTL - 1
+	x.order(directory.SplitShard{Levels: 2})
+	x.midCopy()
+	x.order(directory.SplitShard{})
+	before := x.keyspaces()
+	x.wall++
+	if keys := x.expect(kv.CodeOK, x.root, countAll).Reply.(kv.RangeReply).Count; keys != 200 || x.keyspaces() != before {
+		t.Errorf("a slot with requests has deleted %d copies, and left %d keys", before-x.keyspaces(), keys)
+	}
+}
