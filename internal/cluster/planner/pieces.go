@@ -112,7 +112,7 @@ func (c *cluster) allows(t *transfer, p *piece, s *scale) bool {
 	}
 	keeps := c.goal.weight / minSpace
 	if t.relays {
-		keeps = min(keeps, directory.MinSplitSpace)
+		keeps = min(keeps, ampleSpace)
 	}
 	if size := int64(p.ranges.Size()); size > 2 && t.source.weight-size < keeps || !t.target.hasRoom(p.usage.Bytes) {
 		return false
