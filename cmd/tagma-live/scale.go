@@ -30,6 +30,7 @@ type scale struct {
 	binary, profiles string
 	settle           time.Duration
 	keep             bool
+	settings         []string // NAME=VALUE
 	out, progress    io.Writer
 }
 
@@ -54,6 +55,7 @@ A figure that misses its target does not affect the exit code.`,
 	f.StringVar(&s.binary, "tagma", "bin/tagma", "the `binary` to test")
 	f.StringVar(&s.profiles, "profiles", "", "`directory` for CPU profiles of the nodes, taken after a measurement under the same load")
 	f.DurationVar(&s.settle, "settle", 30*time.Minute, "`time` in which the cluster must come to rest after it has grown")
+	f.StringArrayVar(&s.settings, "set", nil, "`NAME=VALUE` of a further cluster setting; may be repeated")
 	f.BoolVar(&s.keep, "keep", false, "keep the cluster's directory, with the nodes' logs")
 	cmd.AddCommand(growCmd(s), evenCmd(s), splitCmd(s), manyCmd(s))
 	return cmd
@@ -86,7 +88,7 @@ func (s *scale) on(ctx context.Context, liar int, settings []string, test func(*
 		defer func() { err = remove(err) }()
 	}
 	flags := []string{"--renewal=false"}
-	for _, setting := range settings {
+	for _, setting := range slices.Concat(settings, s.settings) {
 		flags = append(flags, "--set", setting)
 	}
 	e := &elastic{options: s, began: time.Now()}

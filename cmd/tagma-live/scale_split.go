@@ -65,7 +65,9 @@ func (x *splitPause) split(ctx context.Context, e *elastic) (shards int, took ti
 		return 0, 0, err
 	}
 	for shards < 2 {
-		if time.Since(began) > e.options.settle || !sleep(ctx, time.Second) {
+		if !sleep(ctx, time.Second) {
+			return 0, 0, ctx.Err()
+		} else if time.Since(began) > e.options.settle {
 			return 0, 0, e.require(false, "the shard has not split in %v", e.options.settle)
 		}
 		all, err := e.table.Shards(ctx)
