@@ -15,9 +15,9 @@
 // Probes, surveys, evidence, versions and the functions for genesis and key files serve
 // tools that operate a cluster.
 //
-// Four more packages are for users: node embeds a server, gateway serves etcd's API,
-// machine defines a state machine of your own, and sim tests it. The module's other
-// packages are building blocks.
+// Five more packages are for users: node embeds a server, gateway serves etcd's API,
+// machine defines a state machine of your own, sim tests it, and recovercli recovers it.
+// The module's other packages are building blocks.
 //
 // # Connecting
 //

@@ -1,7 +1,7 @@
 // Package machine defines the interface of a replicated state machine. Implement
 // [Machine] to replicate your own service with Tagma.
 //
-// It is one of the six packages for users: client, kv, node, gateway, machine and sim.
+// It is one of the seven packages for users: client, kv, node, gateway, machine, sim and recovercli.
 //
 // Every replica calls Execute with the same operations in the same order. A [Call]
 // carries the operation, the client's authenticated public key and an agreed

@@ -2,7 +2,7 @@
 // the nodes of one group in one goroutine, in virtual time, while injecting crashes,
 // power failures, network partitions, Byzantine replicas and a hostile client.
 //
-// It is one of the six packages for users: client, kv, node, gateway, machine and sim.
+// It is one of the seven packages for users: client, kv, node, gateway, machine, sim and recovercli.
 //
 // Call [Check] from a test to verify that the replicas of your own state machine
 // never diverge. Call [Run] to simulate the key-value store from a seed, as the
