@@ -132,6 +132,7 @@ linters:
           internal/tool/health/(explain|verdict|verdict_test)|\
           internal/tool/load/(bench|cpu)|\
           internal/tool/records/(job_test|jsonl_test)|\
+          internal/tool/recovercmd/(quorum)|\
           internal/tool/txntext/(parse)|\
           kv/(access|access_test|bench_test|change|clash|code|compact|compact_test|doc|execute|execute_test|fuzz_test|generate_test|golden_test|layout_test|lease|lease_test|limits_test|model_test|op|opcodec|pebble_test|range|replay|replay_test|result|rows|rows_test|store|users)|\
           machine/(doc|machine)|\
