@@ -37,9 +37,6 @@ func (r *rebuilds) reach(step string, n *node) {
 
 // founded checks the state of a successor that members have attested, and starts its ledger.
 func (r *rebuilds) founded(w *world, old uint64, g *directory.Group) {
-	if len(w.truth.ledger(g.ID).slots) > 0 { // the scenario has built it
-		return
-	}
 	rows := r.built[g.Origin.Base.Root]
 	w.require(rows != nil, "I13: group %d starts from a state that no correct node has built", g.ID)
 	w.require(g.LostFrom == 0, "I12: group %d counts as lossy, although enough logs survive", g.ID)

@@ -102,7 +102,9 @@ func (t *truth) publish(n *node, version uint64, rows []directory.Row) {
 	}
 	for _, g := range old.LiveGroups() {
 		if g.Condemned() && t.dir.Group(g.Successor) != nil {
-			w.rebuilds.founded(w, g.ID, t.dir.Group(g.Successor))
+			if old.Recovery(g.ID) != nil { // else the operators have signed its state
+				w.rebuilds.founded(w, g.ID, t.dir.Group(g.Successor))
+			}
 			w.recovered(t.dir.Group(g.Successor))
 		}
 	}
