@@ -63,7 +63,7 @@ func (e *tableEvidence) replay(trusted *proof.Trust) (*Receipt, error) {
 	}
 	path := strings.TrimSuffix(table.Home, "/")
 	at := strings.LastIndexByte(path, '/')
-	r.Table = &ReceiptTable{strings.TrimSuffix(path[:at], tableIndexSuffix), path[at+1:], table.ID, shards.headers[0].Place.String(), home.Time}
+	r.Table = &ReceiptTable{strings.TrimSuffix(path[:at], tableIndexSuffix), path[at+1:], table.ID, shards.headers[0].String(), home.Time}
 	r.Warnings = append(r.Warnings, slices.DeleteFunc(home.Warnings, func(w string) bool { return slices.Contains(r.Warnings, w) })...)
 	return r, nil
 }

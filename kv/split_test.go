@@ -138,7 +138,7 @@ func (x *splitTrial) run(levels int, during ...kv.Op) (leaves []*shardRows) {
 func (x *splitTrial) history(rows *shardRows, revisions []int64, holds func([]byte) bool) (facts []string) {
 	note := func(at int64, kind string, pair kv.KV, prev *kv.KV) {
 		if holds(pair.Key) {
-			facts = append(facts, fmt.Sprint(at, kind, pair.Key[max(0, len(pair.Key)-4):], pair.Value, pair.Create, pair.Mod, pair.Version, pair.Lease, prev != nil))
+			facts = append(facts, fmt.Sprintf("%v %v %q %q %v %v %v %v %v", at, kind, pair.Key[max(0, len(pair.Key)-4):], pair.Value, pair.Create, pair.Mod, pair.Version, pair.Lease, prev != nil))
 		}
 	}
 	for _, revision := range revisions {

@@ -41,7 +41,7 @@ func TestHeaderEncodingIsFixed(t *testing.T) {
 		t.Errorf("the encoding is %s", got)
 	}
 	h.Extra = []byte("a later field")
-	if back, ok := Decode(h.Encode()); !ok || !reflect.DeepEqual(back, h) || h.Place.String() != "2/1" {
+	if back, ok := Decode(h.Encode()); !ok || !reflect.DeepEqual(back, h) || h.String() != "2/1" {
 		t.Errorf("%+v decodes as %+v", h, back)
 	}
 }

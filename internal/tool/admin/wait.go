@@ -169,18 +169,25 @@ func Remaining(s *directory.Snapshot, command directory.Command) (string, error)
 			return groups("still use the nodes", func(g *directory.Group) bool { return involves(g, x.Nodes...) })
 		}
 	case *directory.AddNodes:
-		for _, n := range s.Nodes {
-			if n.DownSince != 0 && n.State != directory.Removed && slices.Contains(x.Nodes, n.Identity) {
-				return fmt.Sprintf("node %d is not running", n.ID), nil
-			} else if n.State == directory.Active && !s.Supports(n) && slices.Contains(x.Nodes, n.Identity) {
-				return fmt.Sprintf("node %d has not shown that it supports protocol version %d", n.ID, s.Upgrade.Version), nil
-			}
+		if left := remainingJoin(s, x); left != "" {
+			return left, nil
 		}
 	}
 	if !planner.Settled(s) {
 		return "the cluster is rebalancing", nil
 	}
 	return "", nil
+}
+
+func remainingJoin(s *directory.Snapshot, x *directory.AddNodes) string {
+	for _, n := range s.Nodes {
+		if n.DownSince != 0 && n.State != directory.Removed && slices.Contains(x.Nodes, n.Identity) {
+			return fmt.Sprintf("node %d is not running", n.ID)
+		} else if n.State == directory.Active && !s.Supports(n) && slices.Contains(x.Nodes, n.Identity) {
+			return fmt.Sprintf("node %d has not shown that it supports protocol version %d", n.ID, s.Upgrade.Version)
+		}
+	}
+	return ""
 }
 
 func remainingAbort(s *directory.Snapshot, x *directory.AbortMove) (string, error) {

@@ -92,7 +92,7 @@ func TestRenamedTableKeepsTheTreeOfItsShards(t *testing.T) {
 			grow(h.Children[side], h.Half(side))
 		}
 		b.keyspace(name).Set(headerKey, h.Encode())
-		b.keyspace(name).Set([]byte("place"), []byte(h.Place.String()))
+		b.keyspace(name).Set([]byte("place"), []byte(h.String()))
 	}
 	for root, name := range table.RootNames() {
 		grow(name, shard.Header{Table: table, Place: shard.Place{Root: root}})
@@ -104,7 +104,7 @@ func TestRenamedTableKeepsTheTreeOfItsShards(t *testing.T) {
 	got, reached := loaded(t, p), table.RootNames()
 	for i := 0; i < len(reached); i++ {
 		h, ok := shard.Decode(got[reached[i]][string(headerKey)])
-		if !ok || h.Table != table || string(got[reached[i]]["place"]) != h.Place.String() || i < table.Roots && h.Root != i {
+		if !ok || h.Table != table || string(got[reached[i]]["place"]) != h.String() || i < table.Roots && h.Root != i {
 			t.Fatalf("%s has the header %+v", reached[i], h)
 		}
 		if h.IsPointer() {

@@ -36,8 +36,10 @@ func TestDownloadResumesAndNeverMixesOffers(t *testing.T) {
 	if short.Bytes = short.Bytes[:1]; d.take(short) {
 		t.Error("a survivor can keep a download alive a byte at a time")
 	}
-	if d.take(chunk(second, d)) || d.take(chunk(second, d)) {
-		t.Error("starting again counts as progress")
+	for range 2 {
+		if d.take(chunk(second, d)) {
+			t.Error("starting again counts as progress")
+		}
 	}
 	for range 3 {
 		d.take(chunk(second, d))
