@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"runtime"
 	"testing"
 	"time"
 
@@ -38,9 +39,13 @@ func TestEmbeddedBudget(t *testing.T) {
 	must(err)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
+	collect := false
 	await := func(least, most int64) {
 		t.Helper()
 		for poll := time.Tick(time.Millisecond); ; <-poll {
+			if collect {
+				runtime.GC()
+			}
 			if used := g.ports.budget.used.Load(); used >= least && used <= most {
 				return
 			} else if ctx.Err() != nil {
@@ -50,6 +55,8 @@ func TestEmbeddedBudget(t *testing.T) {
 	}
 	store, get := pb.NewKVClient(conn), &pb.RangeRequest{Key: []byte("k")}
 	_, err = store.Put(ctx, &pb.PutRequest{Key: get.Key, Value: make([]byte, 1<<20)})
+	must(err)
+	_, err = store.Range(ctx, get)
 	must(err)
 	await(connectionBytes, connectionBytes)
 
@@ -66,7 +73,9 @@ func TestEmbeddedBudget(t *testing.T) {
 		t.Errorf("with 4 MiB of unread responses: %v", err)
 	}
 	abandon()
+	collect = true // gRPC leaves a response to the garbage collector if its stream is aborted first
 	await(connectionBytes, connectionBytes)
+	collect = false
 
 	watch, err := pb.NewWatchClient(conn).Watch(ctx)
 	must(err)
