@@ -73,7 +73,7 @@ func TestBackupUnderLoadDuringRebalancing(t *testing.T) {
 	writers.Wait()
 	c.stop("old/node-*")
 	c.exits(1, "tagma backup BACKUP-DIR", "backup old/node-0 part")
-	c.exits(0, "every acknowledged write is in it", "recover quorum --from old/node-0 --from old/node-1 --from old/node-2 --from old/node-3 --from old/node-4")
+	c.exits(1, "no new cluster is needed", "recover quorum --from old/node-0 --from old/node-1 --from old/node-2 --from old/node-3 --from old/node-4")
 
 	c.tagma("restore monday --dir new --operator old/operator --bump-revision 0")
 	c.start("new/node-*")
