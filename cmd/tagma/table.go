@@ -111,6 +111,6 @@ func (a *app) tableUpgradeCmd() *cobra.Command {
 and the table stays in use. If it is interrupted, repeat it. It cannot be undone.
 
 Programs and gateways built with an earlier release cannot use the table afterwards, so
-replace them first. Their source code needs no change.`
+replace them first. Their source code needs no change unless it relies on the number of shards.`
 	return cmd
 }
