@@ -9,8 +9,6 @@ import (
 const (
 	maxShardLinger = 25 * time.Millisecond
 	fullShardBatch = 512 // operations, over all shards
-	busyRequests   = 16  // in flight, over all shards
-	fullRequest    = 256 // operations
 )
 
 // shardBatcher decides when the shards of tables send their queued writes.
@@ -69,10 +67,8 @@ func (r *Router) flushShards() time.Duration {
 func (r *Router) sendShards() {
 	requests := map[uint64]int{} // in flight, by group
 	var waiting []*loop
-	total := 0
 	for _, l := range r.loops {
 		if l.s.IsShard {
-			total += l.core.InFlight()
 			if requests[l.m.Config.Group] += l.core.InFlight(); l.core.Queued() > 0 {
 				waiting = append(waiting, l)
 			}
@@ -81,19 +77,12 @@ func (r *Router) sendShards() {
 	slices.SortFunc(waiting, func(a, b *loop) int { return cmp.Compare(a.shardTurn, b.shardTurn) })
 	r.shardBatcher.turn++
 	for _, l := range waiting {
-		if cfg, before := l.m.Config, l.core.InFlight(); requests[cfg.Group] <= cfg.Params.ClientCount/2 && !awaitsAnswer(l.core.Queued(), before, total) {
+		if cfg, before := l.m.Config, l.core.InFlight(); requests[cfg.Group] <= cfg.Params.ClientCount/2 {
 			l.flush(l.core)
 			requests[cfg.Group] += l.core.InFlight() - before
 			l.shardTurn = r.shardBatcher.turn
 		}
 	}
-}
-
-// awaitsAnswer reports whether a shard holds its queued writes until its requests in flight are
-// answered. When answers take longer than maxShardLinger, callers return a few at a time. Each
-// would get a request of its own, which makes a busy cluster slower still.
-func awaitsAnswer(queued, inFlight, inFlightOfAll int) bool {
-	return inFlight > 0 && inFlightOfAll >= busyRequests && queued < fullRequest
 }
 
 // flushReads is flush without the writes.

@@ -17,14 +17,3 @@ func TestShardBatcher(t *testing.T) {
 		}
 	}
 }
-
-func TestShardsHoldWritesOnlyWhileManyRequestsAreInFlight(t *testing.T) {
-	for _, x := range []struct {
-		queued, inFlight, ofAll int
-		holds                   bool
-	}{{1, 1, 16, true}, {255, 3, 100, true}, {256, 1, 100, false}, {1, 0, 100, false}, {1, 15, 15, false}} {
-		if awaitsAnswer(x.queued, x.inFlight, x.ofAll) != x.holds {
-			t.Errorf("%+v does not hold", x)
-		}
-	}
-}
