@@ -90,6 +90,9 @@ func (a *app) loadCmd() *cobra.Command {
 func (a *app) load(ctx context.Context, job *records.Job, s store, in io.Reader, size int64) error {
 	bar := newProgress(a.err, "record", size)
 	job.Loader, job.Note, job.Progress = records.NewLoader(s.Put, a.timeout), bar.note, bar.add
+	if t, ok := s.(*client.Table); ok {
+		job.Loader = records.NewTableLoader(t.Put, t.ShardOf, a.timeout)
+	}
 	job.Options.Limits = func() (kv.Limits, error) { return s.Limits(ctx) }
 	result, err := job.Run(ctx, in)
 	bar.end()

@@ -14,8 +14,14 @@ import (
 const PutTimeout = time.Minute
 
 const (
-	loadOps   = 1024    // puts under way at once
-	loadBytes = 2 << 20 // and their bytes
+	lineOverhead        = 192      // bytes that a buffered line needs besides its key and value
+	keyspaceBufferBytes = 3 << 20  // of the lines that are not acknowledged
+	tableBufferBytes    = 64 << 20 // likewise; it lets the other shards run ahead of a slow one
+
+	// A batch that is not full is sent after a linger. While the buffer is full, the input is not
+	// what keeps a batch from filling, and small requests would only slow the cluster further.
+	inputLinger        = 250 * time.Millisecond
+	backpressureLinger = 2 * time.Second
 )
 
 // PutFunc is the Put method of a client or a table.
@@ -24,69 +30,114 @@ type PutFunc func(context.Context, kv.Put) (kv.PutReply, int64, error)
 // Loader puts lines, many at once. Lines of one key are put one after the
 // other, so that the last one counts.
 type Loader struct {
-	put     PutFunc
-	timeout time.Duration
+	put         PutFunc
+	timeout     time.Duration
+	bufferBytes int
 
-	mu      sync.Mutex
-	changed sync.Cond
-	count   int             // puts under way
-	bytes   int             // and their bytes
-	keys    map[string]bool // and their keys
-	open    []*line         // by number, from the first that is not acknowledged; at most loadOps and those done after it
-	done    int64           // puts acknowledged
-	err     error           // the first failure
+	mu       sync.Mutex
+	changed  sync.Cond
+	queues   shardQueues
+	latest   map[string]*line // by key, the last line in the buffer
+	buffered int              // bytes, at most bufferBytes or one line
+	full     bool             // Begin has found the buffer full since the last linger ended
+	linger   *time.Timer      // nil unless it runs
+	done     int64            // puts acknowledged
+	failed   int64            // the lowest number of a put that has failed
+	err      error            // the first failure
 }
 
-// line is one put under way.
+// line is one put that is not acknowledged.
 type line struct {
+	ctx    context.Context
 	number int64
 	op     kv.Put
-	done   bool
+	queue  *shardQueue // nil while an earlier line of its key is not acknowledged
+	next   *line       // of the same key
 }
 
-// NewLoader returns a Loader that gives each put the time timeout.
+func (x *line) bytes() int { return 2*len(x.op.Key) + len(x.op.Value) + lineOverhead }
+
+// NewLoader returns a Loader for a keyspace that gives each put the time timeout.
 func NewLoader(put PutFunc, timeout time.Duration) *Loader {
-	l := &Loader{put: put, timeout: timeout, keys: map[string]bool{}}
+	return newLoader(put, timeout, keyspaceBufferBytes, newShardQueues(func([]byte) int { return 0 }, minCost))
+}
+
+// NewTableLoader returns a Loader that sends each shard its lines in batches, whatever the pace
+// of the others. The number that shardOf returns for a key may change at any time.
+func NewTableLoader(put PutFunc, shardOf func(key []byte) int, timeout time.Duration) *Loader {
+	return newLoader(put, timeout, tableBufferBytes, newShardQueues(shardOf, tableBatchCost))
+}
+
+func newLoader(put PutFunc, timeout time.Duration, bufferBytes int, queues shardQueues) *Loader {
+	l := &Loader{put: put, timeout: timeout, bufferBytes: bufferBytes, queues: queues, latest: map[string]*line{}, failed: math.MaxInt64}
 	l.changed.L = &l.mu
 	return l
 }
 
-// Wait returns, once no put is in flight, how many were acknowledged, the number of
-// the first that was not (math.MaxInt64 if all were), and the first failure.
+// Wait sends what is buffered, unless a put fails. It returns, once no put is in flight, how many
+// were acknowledged, the number of the first that was not (math.MaxInt64 if all were), and the first failure.
 func (l *Loader) Wait() (done, unacknowledged int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.count > 0 {
+	l.queues.flush()
+	for l.send(); l.queues.inFlight > 0; {
 		l.changed.Wait()
 	}
-	if len(l.open) > 0 {
-		return l.done, l.open[0].number, l.err
-	}
-	return l.done, math.MaxInt64, l.err
+	return l.done, min(l.failed, l.queues.firstQueued()), l.err
 }
 
-// Begin starts a put as soon as there is room, and returns false after a failure. The
+// Begin accepts a put as soon as the buffer has room, and returns false after a failure. The
 // numbers must ascend.
 func (l *Loader) Begin(ctx context.Context, number int64, op kv.Put) bool {
-	x := &line{number: number, op: op}
-	size, key := len(x.op.Key)+len(x.op.Value), string(x.op.Key)
+	x := &line{ctx: ctx, number: number, op: op}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.err == nil && (l.count >= loadOps || l.count > 0 && l.bytes+size > loadBytes || l.keys[key] || len(l.open) >= 16*loadOps) {
+	for l.err == nil && l.buffered > 0 && l.buffered+x.bytes() > l.bufferBytes {
 		l.changed.Wait()
+		l.full = true
 	}
 	if l.err != nil {
 		return false
 	}
-	l.count++
-	l.bytes += size
-	l.keys[key] = true
-	l.open = append(l.open, x)
-	go func() {
-		err := l.try(ctx, x.op)
-		l.end(x, size, key, err)
-	}()
+	l.buffered += x.bytes()
+	if earlier := l.latest[string(op.Key)]; earlier != nil {
+		earlier.next = x
+	} else {
+		l.queues.add(x, false)
+	}
+	l.latest[string(op.Key)] = x
+	l.send()
+	if l.linger == nil {
+		l.startLinger()
+	}
 	return true
+}
+
+func (l *Loader) startLinger() {
+	wait := inputLinger
+	if l.full {
+		wait = backpressureLinger
+	}
+	l.linger = time.AfterFunc(wait, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.linger, l.full = nil, false
+		l.queues.flush()
+		l.send()
+	})
+}
+
+// send starts the puts whose turn it is.
+func (l *Loader) send() {
+	for l.err == nil {
+		batch := l.queues.take()
+		if len(batch) == 0 {
+			return
+		}
+		for _, x := range batch {
+			go func() { l.end(x, l.try(x.ctx, x.op)) }()
+		}
+	}
 }
 
 // try puts until the outcome is known or the time is up. To put the same pair
@@ -102,23 +153,26 @@ func (l *Loader) try(ctx context.Context, op kv.Put) error {
 	}
 }
 
-func (l *Loader) end(x *line, size int, key string, err error) {
+func (l *Loader) end(x *line, err error) {
 	if err != nil {
 		l.fail(err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.count--
-	l.bytes -= size
-	delete(l.keys, key)
-	if err == nil {
-		x.done, x.op = true, kv.Put{} // it may stay in open for long
-		l.done++
-		for len(l.open) > 0 && l.open[0].done {
-			l.open = l.open[1:]
-		}
+	defer l.changed.Broadcast()
+	l.buffered -= x.bytes()
+	l.queues.ended(x)
+	if err != nil {
+		l.failed = min(l.failed, x.number)
+		return
 	}
-	l.changed.Broadcast()
+	l.done++
+	if x.next != nil {
+		l.queues.add(x.next, true) // a linger for each line of one key would add up
+	} else {
+		delete(l.latest, string(x.op.Key))
+	}
+	l.send()
 }
 
 // fail keeps the first failure: nothing more is begun. One that leaves an
