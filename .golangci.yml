@@ -36,6 +36,7 @@ linters:
             - ${config-path}/internal/cluster/route/**
             - ${config-path}/internal/server/multihost/**
             - ${config-path}/internal/state/engine/**
+            - ${config-path}/internal/state/keyscan/**
             - ${config-path}/internal/state/packed/**
             - ${config-path}/internal/state/proof/**
             - ${config-path}/internal/state/split/**

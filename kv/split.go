@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/state/keyscan"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -121,12 +122,12 @@ func continuePurge(rows machine.Rows) {
 	var dead [][]byte
 	var next []byte
 	passed, size := 0, 0
-	rows.Scan(bytes.Clone(from), purgeKey, func(key, value []byte) bool {
+	keyscan.Scan(rows, bytes.Clone(from), purgeKey, func(key []byte, length int) bool {
 		if passed == purgeRows || size >= purgeBytes {
 			next = bytes.Clone(key)
 			return false
 		}
-		if passed, size = passed+1, size+len(key)+len(value); key[0] != tagRules && key[0] != tagLogin && key[0] != shard.RowTag {
+		if passed, size = passed+1, size+len(key)+length; key[0] != tagRules && key[0] != tagLogin && key[0] != shard.RowTag {
 			dead = append(dead, bytes.Clone(key))
 		}
 		return true

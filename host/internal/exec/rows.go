@@ -188,6 +188,16 @@ func (s *scoped) ScanLazy(lo, hi []byte, yield func(key []byte, value func() []b
 	s.scan(lo, hi, false, yield)
 }
 
+// ScanKeys implements keyscan.Scanner. It costs as much as Scan.
+func (s *scoped) ScanKeys(lo, hi []byte, yield func(key []byte, length int) bool) {
+	from, to := s.bounds(lo, hi)
+	s.charge(seekCost)
+	s.store.Scan(from, to, false, func(key []byte, length int, _ func() []byte) bool {
+		key = key[len(s.prefix):]
+		return s.charge(passCost(key, length)) && yield(key, length)
+	})
+}
+
 // empty reports whether there is no row. It reads no value.
 func (s *scoped) empty() bool {
 	empty := true

@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/state/keyscan"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -156,11 +157,13 @@ func (s *State) clean(e *Env) {
 	s.slot.Touched = true
 	var own, moved [][]byte
 	budget := min(cleanBytes, 4*s.Policy.Settings.PageBytes)
-	e.Control.Scan([]byte{rowPage}, []byte{rowMoveEnd}, func(key, value []byte) bool {
-		own, budget = append(own, bytes.Clone(key)), budget-rowSize(key, value)
+	keyscan.Scan(e.Control, []byte{rowPage}, []byte{rowMoveEnd}, func(key []byte, length int) bool {
+		if own, budget = append(own, bytes.Clone(key)), budget-rowSize(key, nil)-int64(length); len(own) == s.stepRows() {
+			budget = 0
+		}
 		return budget > 0
 	})
-	s.scan(e, budget, func(key, _ []byte) { moved = append(moved, bytes.Clone(key)) })
+	s.scan(e, budget, false, func(key, _ []byte) { moved = append(moved, bytes.Clone(key)) })
 	for _, key := range own {
 		e.Control.Delete(key)
 	}

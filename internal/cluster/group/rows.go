@@ -7,12 +7,15 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/state/keyscan"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 const (
 	maxKey   = 64 << 10
 	maxValue = 1 << 30
+
+	maxStepRows = 2048
 )
 
 // Two keyspaces belong to the group itself. The cluster keyspace never moves. The rows
@@ -49,29 +52,42 @@ func firstKey(position uint64) []byte {
 	return binary.BigEndian.AppendUint32(nil, uint32(position))
 }
 
-// scan advances the cursor over about budget bytes and visits the moving rows among them.
-func (s *State) scan(e *Env, budget int64, visit func(key, value []byte)) {
+// stepRows bounds the rows that a move copies or deletes in one step. A row takes about as long
+// as 500 bytes do, and a slot that outlasts the view timeout on a busy CPU deposes a correct primary.
+func (s *State) stepRows() int {
+	if !s.v3() {
+		return directory.MaxPageBytes // more than any budget admits
+	}
+	return maxStepRows
+}
+
+// scan advances the cursor over about budget bytes, and at most stepRows rows. It visits the moving
+// rows among them. Their values are nil unless they are wanted.
+func (s *State) scan(e *Env, budget int64, values bool, visit func(key, value []byte)) {
 	t, due := &s.move, directory.Position(nil)
 	if t.scanned || budget <= 0 {
 		return
 	}
-	from, left := string(t.cursor), budget
+	from, left, rows := string(t.cursor), budget, s.stepRows()
 	t.cursor, t.scanned = nil, true
-	between := func(lo, hi string) {
-		if lo = max(lo, from); lo >= hi || !t.scanned {
-			return
+	pass := func(key, value []byte, size int64) bool {
+		if size > left && left < budget || rows == 0 {
+			t.cursor, t.scanned = bytes.Clone(key), false
+			return false
 		}
-		e.All.Scan([]byte(lo), []byte(hi), func(key, value []byte) bool {
-			size := rowSize(key, value)
-			if size > left && left < budget {
-				t.cursor, t.scanned = bytes.Clone(key), false
-				return false
-			}
-			if left -= size; s.moving(key) {
-				visit(key, value)
-			}
-			return true
-		})
+		if left, rows = left-size, rows-1; s.moving(key) {
+			visit(key, value)
+		}
+		return true
+	}
+	between := func(lo, hi string) {
+		switch lo = max(lo, from); {
+		case lo >= hi || !t.scanned:
+		case values:
+			e.All.Scan([]byte(lo), []byte(hi), func(key, value []byte) bool { return pass(key, value, rowSize(key, value)) })
+		default:
+			keyscan.Scan(e.All, []byte(lo), []byte(hi), func(key []byte, length int) bool { return pass(key, nil, rowSize(key, nil)+int64(length)) })
+		}
 	}
 	for _, r := range s.Orders.Move.Ranges.Union(directory.Ranges{{Lo: due, Hi: due + 1}}) {
 		lo, hi, cluster := string(firstKey(r.Lo)), string(firstKey(r.Hi)), string(clusterHash[:])

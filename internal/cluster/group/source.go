@@ -155,7 +155,7 @@ func (s *State) cut(e *Env) {
 	if t.scanned {
 		k.rows = s.takeDirty(e, size)
 	} else {
-		s.scan(e, size, func(key, value []byte) { k.rows = append(k.rows, change{bytes.Clone(key), bytes.Clone(value), true}) })
+		s.scan(e, size, true, func(key, value []byte) { k.rows = append(k.rows, change{bytes.Clone(key), bytes.Clone(value), true}) })
 	}
 	t.complete, s.slot.Touched = s.Status.Phase == directory.Sealed && t.dirty == 0, true
 	k.last, k.seal, k.skipped = t.complete, t.seal, s.skipped
@@ -172,7 +172,7 @@ func (s *State) cut(e *Env) {
 func (s *State) takeDirty(e *Env, budget int64) (rows []change) {
 	e.Control.Scan([]byte{rowDirty}, []byte{rowDirty + 1}, func(key, value []byte) bool {
 		size := int64(binary.BigEndian.Uint64(value))
-		if budget -= size; budget < 0 && rows != nil {
+		if budget -= size; budget < 0 && rows != nil || len(rows) == s.stepRows() {
 			return false
 		}
 		rows, s.move.dirty = append(rows, change{key: bytes.Clone(key[1:])}), s.move.dirty-size
