@@ -206,7 +206,7 @@ var clusterBugs = []switched{
 	{"split skips mirrored deletions",
 		always("internal/state/split/split.go", "bytes.Compare(key, c.Cursor) >= 0"), "busy-split", "I19:.*a row that its shard had not"},
 	{"split copies a fixed amount",
-		before("internal/state/split/split.go", "c.behind, c.written, done =", "owed = 0"), "busy-split", "I9:.*the switch"},
+		before("internal/state/split/split.go", "c.behind, c.owed, done =", "owed = 0"), "busy-split", "I9:.*the switch"},
 	{"split omits due entries",
 		before("host/internal/exec/split.go", "return s.changed", "return nil"), "splits", "lease: the due index"},
 	{"split leaves the version of its shard",

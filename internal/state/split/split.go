@@ -25,8 +25,8 @@ type Copy struct {
 	Cursor []byte // the first row that is not copied
 
 	// Since the last Step.
-	behind  []row // writes behind the cursor, in order
-	written int64 // weight of the rows that were set anywhere
+	behind []row // writes behind the cursor, in order
+	owed   int64 // weight that must be copied, so that what remains shrinks by as much as was set
 
 	shared int64 // see maxShared; of the last Step
 }
@@ -51,8 +51,10 @@ type row struct {
 
 // Set must be told of each row that is set in the shard.
 func (c *Copy) Set(key, value []byte) {
-	if c.written += weight(key, value); bytes.Compare(key, c.Cursor) < 0 {
+	if c.owed += weight(key, value); bytes.Compare(key, c.Cursor) < 0 {
 		c.behind = append(c.behind, row{key: bytes.Clone(key), value: bytes.Clone(value)})
+	} else {
+		c.owed += weight(key, value) // the row itself remains to be copied
 	}
 }
 
@@ -66,9 +68,10 @@ func (c *Copy) Delete(shard machine.Rows, key []byte) {
 	}
 }
 
-// Step repeats the writes behind the cursor, and then copies a budget of bytes plus twice what was
-// written, so that it outruns any writer. tree has the rows of each node. It returns the bytes
-// that it has passed, and whether the copy is complete; the switch must then follow at once.
+// Step repeats the writes behind the cursor, and then copies a budget of bytes, or more if that is
+// needed to outrun the writers: the shard then at most doubles during the copy. tree has the rows of
+// each node. It returns the bytes that it has passed, and whether the copy is complete; the switch
+// must then follow at once.
 func (c *Copy) Step(shard machine.Shard, tree []machine.Rows, budget int64) (copied int64, done bool) {
 	c.shared = 0
 	for _, r := range c.behind {
@@ -84,25 +87,22 @@ func (c *Copy) Step(shard machine.Shard, tree []machine.Rows, budget int64) (cop
 			}
 		}
 	}
-	owed := 2 * c.written
+	owed := c.owed
 	type addition struct {
 		row
 		to []machine.Rows
 	}
 	var next []addition
-	c.behind, c.written, done = nil, 0, true
+	c.behind, c.owed, done = nil, 0, true
 	tree[0].Scan(c.Cursor, nil, func(key, value []byte) bool {
-		if done = budget > 0; !done {
+		if done = budget > 0 || owed > 0; !done {
 			c.Cursor = bytes.Clone(key)
 			return false
 		}
 		to := c.recipients(shard, tree, key, value)
 		next = append(next, addition{row{key: bytes.Clone(key), value: bytes.Clone(value)}, to})
-		if owed > 0 {
-			owed -= weight(key, value)
-		} else {
-			budget -= weight(key, value) * int64(max(1, len(to)))
-		}
+		owed -= weight(key, value)
+		budget -= weight(key, value) * int64(max(1, len(to)))
 		return !c.Overrun()
 	})
 	if c.Overrun() {
