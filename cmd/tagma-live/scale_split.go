@@ -9,6 +9,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// slowWrite is the latency from which the log says when it occurred.
+const slowWrite = 250 * time.Millisecond
+
 // splitPause measures what one split does to the writes of its shard.
 type splitPause struct {
 	mebibytes int
@@ -51,6 +54,11 @@ func (x *splitPause) run(ctx context.Context, e *elastic) error {
 	timings, failure := stop()
 	if err = errors.Join(failure, err); err != nil {
 		return err
+	}
+	for from := began; from.Before(time.Now()); from = from.Add(time.Second) {
+		if longest, _ := pauses(timings, from, from.Add(time.Second)); longest > slowWrite {
+			e.logf("a write that ended at %s took %v", logTime(from), longest.Round(time.Millisecond))
+		}
 	}
 	before, _ := pauses(timings, began, asked)
 	longest, gap := pauses(timings, asked, time.Now())
