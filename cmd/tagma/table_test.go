@@ -63,10 +63,30 @@ func TestTables(t *testing.T) {
 	c.checkCommands()
 	c.expect("", "get a/1 --table t --verified --max-age 1ms", exitDone, "a/1 5")
 	c.expect("", "get a z --table t --verified", exitFailed, "spans several routes")
+	c.checkCompactionAdvice()
 	c.checkHTTP()
 	c.checkWatchAndDeletion()
 	c.checkDeletionAtTheQuota()
 	c.checkAccess()
+}
+
+// checkCompactionAdvice has doctor judge the growing table t and a fixed one.
+func (c tableCluster) checkCompactionAdvice() {
+	c.ok("", "table", "create", "f", "--fixed", "--shards", "1")
+	c.ok("", "put", "a/1", "5", "--table", "f")
+	c.ok("", "put", "a/1", "5", "--table", "t")
+	for _, x := range []struct{ history, want string }{{"0", "f t"}, {"1h", "f"}} {
+		c.ok("", "config", "set", "table-history", x.history)
+		out := c.runWith(longTimeout, "", "doctor", "--max-revisions=0", "-w", "json").out
+		var tables []string
+		for _, match := range regexp.MustCompile(`compaction \d+ --keyspace=default/tables/(\w)/\w`).FindAllStringSubmatch(out, -1) {
+			tables = append(tables, match[1])
+		}
+		if slices.Sort(tables); strings.Join(slices.Compact(tables), " ") != x.want {
+			c.t.Errorf("with table-history %s, doctor advises to compact %q:\n%s", x.history, tables, out)
+		}
+	}
+	c.ok("", "table", "delete", "f", "--yes")
 }
 
 func (c tableCluster) checkDeletionAtTheQuota() {

@@ -145,7 +145,7 @@ func (e *examination) history() string {
 		retained := h.Revision - max(1, h.Compacted)
 		if longest = max(longest, retained); h.Error != "" {
 			e.found(Note, e.command("doctor --user root")+"  # if it needs a login", "keyspace %q was not checked: %s", h.Name, h.Error)
-		} else if retained > e.limits.Revisions {
+		} else if retained > e.limits.Revisions && !h.Automatic {
 			e.found(Problem, e.command("compaction %d --keyspace=%s", h.Revision-e.limits.Revisions/10, shellWord(h.Name))+"  # deletes older revisions",
 				"keyspace %q has %d uncompacted revisions", h.Name, retained)
 		}

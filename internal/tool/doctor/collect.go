@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -42,6 +43,7 @@ type History struct {
 	health.Keyspace
 	Revision  int64  `json:"revision"`
 	Compacted int64  `json:"compacted"`
+	Automatic bool   `json:"automatic,omitempty"` // it is a shard that compacts itself
 	Error     string `json:"error,omitempty"`
 }
 
@@ -88,7 +90,18 @@ func Collect(ctx context.Context, src Source) Facts {
 		} else if err != nil && !errors.Is(err, kv.CodeCompacted) {
 			return History{Keyspace: k, Error: health.OneLine(err.Error())}
 		}
-		return History{Keyspace: k, Revision: result.Revision, Compacted: result.Compacted}
+		return History{Keyspace: k, Revision: result.Revision, Compacted: result.Compacted, Automatic: src.compactsItself(ctx, k.Name)}
 	})
 	return f
+}
+
+// compactsItself reports whether a keyspace is known to be a shard of a growing table, in a
+// cluster that does not keep such tables' history for ever.
+func (src Source) compactsItself(ctx context.Context, keyspace string) bool {
+	if _, inTable := shard.HomeOf(keyspace); !inTable || src.Directory.Policy.History() == 0 {
+		return false
+	}
+	result, err := src.Client.Keyspace(keyspace).Execute(ctx, kv.GetShard{})
+	reply, _ := result.Reply.(kv.ShardReply)
+	return err == nil && len(reply.Header) > 0
 }
