@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -36,13 +37,14 @@ type tableMeter struct {
 	counting context.Context // ends when keys are no longer counted
 }
 
-func (a *app) withTableMeter(ctx context.Context, c *client.Client, use func(tableMeter) error) error {
+// withTableMeter calls use with a meter that counts keys for at most countFor.
+func (a *app) withTableMeter(ctx context.Context, c *client.Client, countFor time.Duration, use func(tableMeter) error) error {
 	return a.withConn("", func(conn *admin.Conn) error {
 		view, _, err := conn.View(ctx)
 		if err != nil {
 			return err
 		}
-		counting, cancel := context.WithTimeout(ctx, a.timeout)
+		counting, cancel := context.WithTimeout(ctx, countFor)
 		defer cancel()
 		return use(tableMeter{a, c, conn, view, counting})
 	})
@@ -95,7 +97,11 @@ func (a *app) tableLsCmd() *cobra.Command {
 		for _, name := range names {
 			list.Details = append(list.Details, tableReport{Format: 1, Name: name})
 		}
-		err = a.withTableMeter(ctx, c, func(m tableMeter) error {
+		countFor := a.timeout
+		if a.format == "json" && !long { // scripts poll this, and a count visits every key
+			countFor = 0
+		}
+		err = a.withTableMeter(ctx, c, countFor, func(m tableMeter) error {
 			list.Details = health.Each(list.Details, func(r tableReport) tableReport {
 				if t, err := c.Table(ctx, r.Name); err == nil { // otherwise it needs a login, or was just deleted
 					r, _ = m.measure(ctx, r.Name, t, "")
@@ -112,10 +118,11 @@ func (a *app) tableLsCmd() *cobra.Command {
 	})
 	cmd.Aliases = []string{"list"}
 	cmd.Long = `Ls lists the names of the tables. On a terminal, with --long and with -w json, it also shows
-the size, keys, shards and groups of each table that the user may open.
+the size, keys, shards and groups of each table that the user may open. With -w json,
+keys are counted only if --long is given too.
 
 ` + countingHelp
-	cmd.Flags().BoolVar(&long, "long", false, "show sizes also if the output is not a terminal")
+	cmd.Flags().BoolVar(&long, "long", false, "show sizes also if the output is not a terminal, and count keys also with -w json")
 	return cmd
 }
 
@@ -140,7 +147,7 @@ func (a *app) tableDescribeCmd() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.withTableMeter(ctx, c, func(m tableMeter) error {
+		return a.withTableMeter(ctx, c, a.timeout, func(m tableMeter) error {
 			report, problems := m.measure(ctx, given[0], t, key)
 			var incomplete error
 			for _, problem := range problems {
