@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +21,7 @@ type Keyspace struct {
 	Name    []byte
 	IsShard bool // of a table
 	Fresh   Freshness
+	bulk    bool // see Binding
 
 	// What the callers have learned about the store, and share for as long as the session lasts.
 	Limits        atomic.Pointer[kv.Limits] // last read; nil: none
@@ -109,28 +111,56 @@ func (s *Keyspace) Do(ctx context.Context, k *Call) Outcome {
 		return out
 	case <-ctx.Done():
 	}
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return <-k.done // the core keeps the deadline, and knows whether it was sent
-	}
-	s.Router.mu.Lock()
-	s.left = append(s.left, k)
-	s.schedule()
-	s.Router.mu.Unlock()
-	return <-k.done // the loop knows whether it was sent, and keeps it no longer
+	s.giveUp(ctx, k)
+	return <-k.done
 }
 
-// hand gives a call to the loop, unless the client is closed.
-func (s *Keyspace) hand(k *Call) bool {
+// DoAll is Do for calls that are Checked. The loop gets them at once, so they share requests.
+func (s *Keyspace) DoAll(ctx context.Context, calls []*Call) []Outcome {
+	deadline, limit := s.Router.deadlines(ctx)
+	for _, k := range calls {
+		k.deadline, k.limit, k.done = deadline, limit, make(chan Outcome, 1)
+	}
+	if !s.hand(calls...) {
+		return slices.Repeat([]Outcome{{Err: ErrClosed}}, len(calls))
+	}
+	outcomes, ended := make([]Outcome, len(calls)), ctx.Done()
+	for i, k := range calls {
+		select {
+		case outcomes[i] = <-k.done:
+		case <-ended:
+			s.giveUp(ctx, calls[i:]...)
+			outcomes[i], ended = <-k.done, nil
+		}
+	}
+	return outcomes
+}
+
+// giveUp has the loop end calls whose context is done, because only it knows whether they were sent.
+func (s *Keyspace) giveUp(ctx context.Context, calls ...*Call) {
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return // the core keeps the deadline
+	}
+	s.Router.mu.Lock()
+	defer s.Router.mu.Unlock()
+	s.left = append(s.left, calls...)
+	s.schedule()
+}
+
+// hand gives calls to the loop, unless the client is closed.
+func (s *Keyspace) hand(calls ...*Call) bool {
 	s.Router.mu.Lock()
 	defer s.Router.mu.Unlock()
 	if s.Router.closed {
 		return false
 	}
 	if err := checkKeyspace(s.Name); err != nil {
-		k.done <- Outcome{Err: err}
+		for _, k := range calls {
+			k.done <- Outcome{Err: err}
+		}
 		return true
 	}
-	s.queue = append(s.queue, k)
+	s.queue = append(s.queue, calls...)
 	s.schedule()
 	return true
 }

@@ -65,6 +65,9 @@ func (l *loop) session() *pbft.Client {
 	l.orderedAt, l.obstacles.sessionOpen = id.Opened(), false
 	core := pbft.NewClient(l.m.Config, pbft.ClientDefaults(), l.r.Signer, l.s.Name, id)
 	core.Relay(l.via != nil)
+	if l.s.bulk {
+		core.Bulk()
+	}
 	return core
 }
 

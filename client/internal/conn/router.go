@@ -81,6 +81,7 @@ type Binding struct {
 	Keyspace   string
 	Group      uint64 // of the cluster keyspace
 	Shard      bool   // of a table
+	Bulk       bool   // it favours throughput over latency
 	KeepAlives bool   // they must not wait behind writes that a move throttles
 }
 
@@ -90,7 +91,7 @@ func (r *Router) Bind(b Binding) *Keyspace {
 	defer r.mu.Unlock()
 	s := r.keyspaces[b]
 	if s == nil {
-		s = &Keyspace{Router: r, Name: []byte(b.Keyspace), IsShard: b.Shard, used: time.Now(), Fresh: Freshness{&r.floors, b.Keyspace}}
+		s = &Keyspace{Router: r, Name: []byte(b.Keyspace), IsShard: b.Shard, bulk: b.Bulk, used: time.Now(), Fresh: Freshness{&r.floors, b.Keyspace}}
 		if s.path = r.table.Path(s.Name); s.path.IsPinned() {
 			s.path = r.table.Pinned(b.Group)
 		}

@@ -22,6 +22,7 @@ type Window struct {
 	size     int    // 0: initialWindow
 	base     uint64 // latency without own queueing, in ticks; 0: unknown
 	inFlight int
+	floor    int // see SetFloor
 }
 
 // Sample is what a Window must know of a message when that is delivered.
@@ -34,10 +35,13 @@ type Sample struct {
 // Size returns the present limit.
 func (w *Window) Size() int {
 	if w.size == 0 {
-		return initialWindow
+		return max(initialWindow, w.floor)
 	}
-	return w.size
+	return max(w.size, w.floor)
 }
+
+// SetFloor keeps the limit at or above size bytes, whatever the latency.
+func (w *Window) SetFloor(size int) { w.floor = size }
 
 // InFlight returns the bytes that were sent and have not ended.
 func (w *Window) InFlight() int { return w.inFlight }

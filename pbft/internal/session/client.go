@@ -58,6 +58,7 @@ type Client struct {
 	tardy   []message.Ticks // by replica: until then others are to send results
 	senders []sender        // by replica
 	ended   bool
+	bulk    bool // see Bulk
 	relay
 
 	// Unordered reads (reading.go).

@@ -14,10 +14,23 @@ const (
 	// smallBytes is the size up to which a request is repeated on a short timer, and may
 	// pass large operations that wait for the window.
 	smallBytes = 4 << 10
+	// bulkWindow is the least window of a bulk session, in bytes.
+	bulkWindow = 512 << 10
 )
+
+// Bulk makes the session favour throughput over latency: its requests are as large as the limits
+// allow, and its window stays at 512 KiB or more. Replicas that lack CPU time answer late and
+// unevenly, and smaller requests would only cost them more. The caller bounds what it submits.
+func (c *Client) Bulk() {
+	c.bulk = true
+	c.window.SetFloor(bulkWindow)
+}
 
 // fill is how many operations the next request may have.
 func (c *Client) fill() int {
+	if c.bulk {
+		return message.MaxOperations
+	}
 	return min(max(spreadOver, c.Pending()/c.p.InFlight), message.MaxOperations)
 }
 

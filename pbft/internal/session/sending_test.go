@@ -159,3 +159,19 @@ func TestRefusalOfARepeatedLargeRequestIsNotDefinite(t *testing.T) {
 		}
 	}
 }
+
+func TestBulkRequestsStayLargeWhenAnswersAreLate(t *testing.T) {
+	c := newDriven()
+	c.Bulk()
+	for round := range 5 {
+		for i := range 3 * message.MaxOperations {
+			c.Submit(uint64(round<<16+i+1), make([]byte, 120), 100_000)
+		}
+		if c.wait(message.Ticks(1 + 100*round)); len(c.flight) != 3 || c.Queued() != 0 {
+			t.Fatalf("round %d: %d requests are in flight, and %d operations wait", round, len(c.flight), c.Queued())
+		}
+		for len(c.flight) > 0 {
+			c.answer(c.flight[0])
+		}
+	}
+}
