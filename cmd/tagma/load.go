@@ -91,7 +91,7 @@ func (a *app) load(ctx context.Context, job *records.Job, s store, in io.Reader,
 	bar := newProgress(a.err, "record", size)
 	job.Loader, job.Note, job.Progress = records.NewLoader(s.Put, a.timeout), bar.note, bar.add
 	if t, ok := s.(*client.Table); ok {
-		job.Loader = records.NewTableLoader(t.Put, t.ShardOf, a.timeout)
+		job.Loader = records.NewTableLoader(t.PutAll, t.ShardOf, a.timeout)
 	}
 	job.Options.Limits = func() (kv.Limits, error) { return s.Limits(ctx) }
 	result, err := job.Run(ctx, in)

@@ -14,7 +14,7 @@ import (
 const PutTimeout = time.Minute
 
 const (
-	lineOverhead        = 192      // bytes that a buffered line needs besides its key and value
+	lineOverhead        = 200      // bytes that a buffered line needs besides its key and value
 	keyspaceBufferBytes = 3 << 20  // of the lines that are not acknowledged
 	tableBufferBytes    = 64 << 20 // likewise; it lets the other shards run ahead of a slow one
 
@@ -27,10 +27,13 @@ const (
 // PutFunc is the Put method of a client or a table.
 type PutFunc func(context.Context, kv.Put) (kv.PutReply, int64, error)
 
+// PutAllFunc is the PutAll method of a table.
+type PutAllFunc func(context.Context, []kv.Put) []error
+
 // Loader puts lines, many at once. Lines of one key are put one after the
 // other, so that the last one counts.
 type Loader struct {
-	put         PutFunc
+	putAll      PutAllFunc
 	timeout     time.Duration
 	bufferBytes int
 
@@ -52,6 +55,8 @@ type line struct {
 	number int64
 	op     kv.Put
 	queue  *shardQueue // nil while an earlier line of its key is not acknowledged
+	cost   int         // in its queue
+	err    error       // of its last attempt
 	next   *line       // of the same key
 }
 
@@ -59,17 +64,21 @@ func (x *line) bytes() int { return 2*len(x.op.Key) + len(x.op.Value) + lineOver
 
 // NewLoader returns a Loader for a keyspace that gives each put the time timeout.
 func NewLoader(put PutFunc, timeout time.Duration) *Loader {
-	return newLoader(put, timeout, keyspaceBufferBytes, newShardQueues(func([]byte) int { return 0 }, minCost))
+	putOne := func(ctx context.Context, ops []kv.Put) []error {
+		_, _, err := put(ctx, ops[0])
+		return []error{err}
+	}
+	return newLoader(putOne, timeout, keyspaceBufferBytes, shardQueues{shardOf: func([]byte) int { return 0 }, putCost: keyspacePutCost, batchCost: keyspacePutCost})
 }
 
 // NewTableLoader returns a Loader that sends each shard its lines in batches, whatever the pace
 // of the others. The number that shardOf returns for a key may change at any time.
-func NewTableLoader(put PutFunc, shardOf func(key []byte) int, timeout time.Duration) *Loader {
-	return newLoader(put, timeout, tableBufferBytes, newShardQueues(shardOf, tableBatchCost))
+func NewTableLoader(putAll PutAllFunc, shardOf func(key []byte) int, timeout time.Duration) *Loader {
+	return newLoader(putAll, timeout, tableBufferBytes, shardQueues{shardOf: shardOf, putCost: tablePutCost, batchCost: tableBatchCost})
 }
 
-func newLoader(put PutFunc, timeout time.Duration, bufferBytes int, queues shardQueues) *Loader {
-	l := &Loader{put: put, timeout: timeout, bufferBytes: bufferBytes, queues: queues, latest: map[string]*line{}, failed: math.MaxInt64}
+func newLoader(putAll PutAllFunc, timeout time.Duration, bufferBytes int, queues shardQueues) *Loader {
+	l := &Loader{putAll: putAll, timeout: timeout, bufferBytes: bufferBytes, queues: queues, latest: map[string]*line{}, failed: math.MaxInt64}
 	l.changed.L = &l.mu
 	return l
 }
@@ -134,45 +143,53 @@ func (l *Loader) send() {
 		if len(batch) == 0 {
 			return
 		}
-		for _, x := range batch {
-			go func() { l.end(x, l.try(x.ctx, x.op)) }()
-		}
+		go func() {
+			l.try(batch)
+			l.end(batch)
+		}()
 	}
 }
 
-// try puts until the outcome is known or the time is up. To put the same pair
+// try puts until each outcome is known or the time is up. To put the same pair
 // twice does no harm.
-func (l *Loader) try(ctx context.Context, op kv.Put) error {
-	ctx, cancel := context.WithTimeout(ctx, l.timeout)
+func (l *Loader) try(batch []*line) {
+	ctx, cancel := context.WithTimeout(batch[0].ctx, l.timeout)
 	defer cancel()
-	for {
-		_, _, err := l.put(ctx, op)
-		if !advice.Unknown(err) || ctx.Err() != nil {
-			return err
+	for len(batch) > 0 {
+		ops := make([]kv.Put, len(batch))
+		for i, x := range batch {
+			ops[i] = x.op
 		}
+		var unknown []*line
+		for i, err := range l.putAll(ctx, ops) {
+			if batch[i].err = err; advice.Unknown(err) && ctx.Err() == nil {
+				unknown = append(unknown, batch[i])
+			} else if err != nil {
+				l.fail(err)
+			}
+		}
+		batch = unknown
 	}
 }
 
-func (l *Loader) end(x *line, err error) {
-	if err != nil {
-		l.fail(err)
-	}
+func (l *Loader) end(batch []*line) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	defer l.changed.Broadcast()
-	l.buffered -= x.bytes()
-	l.queues.ended(x)
-	if err != nil {
-		l.failed = min(l.failed, x.number)
-		return
-	}
-	l.done++
-	if x.next != nil {
-		l.queues.add(x.next, true) // a linger for each line of one key would add up
-	} else {
-		delete(l.latest, string(x.op.Key))
+	l.queues.ended(batch)
+	for _, x := range batch {
+		l.buffered -= x.bytes()
+		if x.err != nil {
+			l.failed = min(l.failed, x.number)
+			continue
+		}
+		if l.done++; x.next != nil {
+			l.queues.add(x.next, true) // a linger for each line of one key would add up
+		} else {
+			delete(l.latest, string(x.op.Key))
+		}
 	}
 	l.send()
+	l.changed.Broadcast()
 }
 
 // fail keeps the first failure: nothing more is begun. One that leaves an

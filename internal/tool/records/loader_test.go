@@ -6,62 +6,56 @@ import (
 	"errors"
 	"hash/crc32"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
 )
 
-// fakeTable answers each put after its shard's latency. It counts the puts that reach a shard
-// at the same instant as one request.
+// fakeTable answers each request after its shard's latency.
 type fakeTable struct {
 	shards atomic.Int64
 	delay  func(shard int) time.Duration
 
 	mu           sync.Mutex
-	requests     map[fakeRequest]bool
-	stored       map[string]uint64 // by key, the number of its line
+	requests     int
+	stored       map[uint32]uint64 // by key, the number of its line
 	puts         int
 	active, peak int
 	overtaken    bool // a line was stored after a later one of its key
 }
 
-type fakeRequest struct {
-	shard int
-	at    time.Time
-}
-
 func newFakeTable(shards int64, delay func(shard int) time.Duration) (*fakeTable, *Loader) {
-	f := &fakeTable{delay: delay, requests: map[fakeRequest]bool{}, stored: map[string]uint64{}}
+	f := &fakeTable{delay: delay, stored: map[uint32]uint64{}}
 	f.shards.Store(shards)
-	return f, NewTableLoader(f.put, f.shardOf, time.Hour)
+	return f, NewTableLoader(f.putAll, f.shardOf, time.Hour)
 }
 
 func (f *fakeTable) shardOf(key []byte) int {
 	return int(int64(crc32.ChecksumIEEE(key)) % f.shards.Load())
 }
 
-func (f *fakeTable) put(ctx context.Context, op kv.Put) (kv.PutReply, int64, error) {
-	shard := f.shardOf(op.Key)
+func (f *fakeTable) putAll(_ context.Context, ops []kv.Put) []error {
 	f.mu.Lock()
-	f.requests[fakeRequest{shard, time.Now()}] = true
-	f.active++
+	f.requests, f.active = f.requests+1, f.active+len(ops)
 	f.peak = max(f.peak, f.active)
 	f.mu.Unlock()
-	select {
-	case <-time.After(f.delay(shard)):
-	case <-ctx.Done():
-		return kv.PutReply{}, 0, ctx.Err()
-	}
+	<-time.After(f.delay(f.shardOf(ops[0].Key)))
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	number := binary.BigEndian.Uint64(op.Value)
-	f.overtaken = f.overtaken || number < f.stored[string(op.Key)]
-	f.stored[string(op.Key)], f.puts, f.active = number, f.puts+1, f.active-1
-	return kv.PutReply{}, 0, nil
+	for _, op := range ops {
+		key, number := binary.BigEndian.Uint32(op.Key), binary.BigEndian.Uint64(op.Value)
+		f.overtaken = f.overtaken || number < f.stored[key]
+		f.stored[key] = number
+	}
+	f.puts, f.active = f.puts+len(ops), f.active-len(ops)
+	return make([]error, len(ops))
 }
 
 func (f *fakeTable) count() int {
@@ -99,13 +93,13 @@ func pausedShard(shard int) time.Duration {
 }
 
 func TestTableLoadSendsLargeRequests(t *testing.T) {
-	for shards, lines := range map[int64]int{16: 20_000, 64: 60_000} {
+	for shards, lines := range map[int64]int{16: 100_000, 64: 180_000} {
 		synctest.Test(t, func(t *testing.T) {
-			f, l := newFakeTable(shards, func(shard int) time.Duration { return time.Duration(20+3*shard) * time.Millisecond })
-			l.bufferBytes = int(shards) << 17 // so that the input is longer
+			f, l := newFakeTable(shards, func(shard int) time.Duration { return time.Duration(5000+80*shard) * time.Millisecond })
+			l.bufferBytes = min(int(shards)*3<<19, 48<<20) // so that the input is longer
 			feed(t.Context(), l, 1, lines, math.MaxInt)
 			mustFinish(t, l, int64(lines))
-			if mean := lines / len(f.requests); mean < 200 || f.peak > totalCost/minCost {
+			if mean := lines / f.requests; mean < 700 || f.peak < 48<<10 || f.peak > 64<<10 {
 				t.Errorf("%d shards: %d puts in a request, and %d in flight", shards, mean, f.peak)
 			}
 		})
@@ -114,14 +108,14 @@ func TestTableLoadSendsLargeRequests(t *testing.T) {
 
 func TestTableLoadPassesAPausedShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, l := newFakeTable(16, pausedShard)
-		const buffered, lines = 2000, 40_000
+		f, l := newFakeTable(4, pausedShard)
+		const buffered, lines = 6000, 30_000
 		l.bufferBytes = buffered * (104 + lineOverhead)
 		var reading sync.WaitGroup
 		reading.Go(func() { feed(t.Context(), l, 1, lines, math.MaxInt) })
 		<-time.After(59 * time.Second)
-		// The reader stops when the paused shard's lines, a sixteenth of all, fill the buffer.
-		if got := f.count(); got < 10*buffered || got > 16*buffered {
+		// The reader stops when the paused shard's lines, a quarter of all, fill the buffer.
+		if got := f.count(); got < 5*buffered/2 || got > 7*buffered/2 {
 			t.Errorf("the other shards got %d puts during the pause", got)
 		}
 		reading.Wait()
@@ -132,11 +126,11 @@ func TestTableLoadPassesAPausedShard(t *testing.T) {
 func TestTableLoadKeepsTheOrderOfAKeyThroughASplit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, l := newFakeTable(1, pausedShard)
-		feed(t.Context(), l, 1, 3000, 1500)
+		feed(t.Context(), l, 1, 5000, 4000)
 		synctest.Wait()
 		f.shards.Store(2)
-		feed(t.Context(), l, 3001, 6000, 1500)
-		if mustFinish(t, l, 6000); f.overtaken {
+		feed(t.Context(), l, 5001, 12_000, 4000)
+		if mustFinish(t, l, 12_000); f.overtaken {
 			t.Error("a line has overtaken an earlier one of its key")
 		}
 	})
@@ -158,12 +152,29 @@ func TestTableLoadSendsTheLinesOfASlowInput(t *testing.T) {
 func TestTableLoadResumesAtAnUnsentLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refused := errors.New("refused")
-		l := NewTableLoader(func(context.Context, kv.Put) (kv.PutReply, int64, error) { return kv.PutReply{}, 0, refused },
+		l := NewTableLoader(func(_ context.Context, ops []kv.Put) []error { return slices.Repeat([]error{refused}, len(ops)) },
 			func(key []byte) int { return min(int(binary.BigEndian.Uint32(key))-1, 1) }, time.Hour)
-		feed(t.Context(), l, 1, 300, math.MaxInt)
+		feed(t.Context(), l, 1, 1100, math.MaxInt)
 		synctest.Wait()
 		if done, first, err := l.Wait(); done != 0 || first != 1 || !errors.Is(err, refused) {
 			t.Errorf("%d lines are done, and line %d is not: %v", done, first, err)
+		}
+	})
+}
+
+func TestTableLoadRepeatsOnlyUnknownPuts(t *testing.T) {
+	var sizes []int
+	l := NewTableLoader(func(_ context.Context, ops []kv.Put) []error {
+		errs := make([]error, len(ops))
+		if sizes = append(sizes, len(ops)); len(sizes) == 1 {
+			errs[3] = &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: "no answer"}
+		}
+		return errs
+	}, func([]byte) int { return 0 }, time.Hour)
+	synctest.Test(t, func(t *testing.T) {
+		feed(t.Context(), l, 1, 10, math.MaxInt)
+		if mustFinish(t, l, 10); !slices.Equal(sizes, []int{10, 1}) {
+			t.Errorf("the requests have %v puts", sizes)
 		}
 	})
 }

@@ -5,21 +5,22 @@ import (
 	"slices"
 )
 
-// The cost of a put is its bytes, and at least minCost, so one limit bounds both bytes and puts.
+// The cost of a put is its bytes, but has a minimum, so one limit bounds both bytes and puts.
 const (
-	minCost        = 2 << 10
-	tableBatchCost = 256 * minCost  // the client packs so many puts into one request
-	shardCost      = 1024 * minCost // in flight for one shard
-	busyCost       = 2048 * minCost // in flight for all, from which on a shard gets one batch at a time
-	totalCost      = 8192 * minCost // in flight for all
-)
+	keyspacePutCost = 2 << 10             // each put is a batch, and 1,024 are in flight
+	tablePutCost    = 256                 // so 65,536 are in flight at most
+	tableBatchCost  = 1024 * tablePutCost // the puts that fit into one request
 
-func (x *line) cost() int { return max(len(x.op.Key)+len(x.op.Value), minCost) }
+	shardCost = 3 * tableBatchCost // in flight for one shard,
+	quietCost = 2 << 20            // or more, as long as all together stay within this
+	totalCost = 16 << 20           // in flight for all
+)
 
 // shardQueues decides which lines to send. Each request costs a round of consensus, so a shard
 // gets its lines in batches. A shard that does not answer holds only its own share of totalCost.
 type shardQueues struct {
 	shardOf   func(key []byte) int
+	putCost   int // the least
 	batchCost int
 	shards    []*shardQueue // by number
 	ready     []*shardQueue // those that wait only for totalCost, in the order of their turns
@@ -34,10 +35,6 @@ type shardQueue struct {
 	ready            bool    // it is in shardQueues.ready
 }
 
-func newShardQueues(shardOf func(key []byte) int, batchCost int) shardQueues {
-	return shardQueues{shardOf: shardOf, batchCost: batchCost}
-}
-
 // add queues a line. If it is due, it does not wait for a full batch.
 func (s *shardQueues) add(x *line, due bool) {
 	number := s.shardOf(x.op.Key)
@@ -45,8 +42,8 @@ func (s *shardQueues) add(x *line, due bool) {
 		s.shards = append(s.shards, new(shardQueue))
 	}
 	q := s.shards[number]
-	x.queue, q.lines = q, append(q.lines, x)
-	q.queued += x.cost()
+	x.queue, x.cost = q, max(len(x.op.Key)+len(x.op.Value), s.putCost)
+	q.lines, q.queued = append(q.lines, x), q.queued+x.cost
 	q.due = q.due || due
 	s.schedule(q)
 }
@@ -61,10 +58,11 @@ func (s *shardQueues) flush() {
 
 // schedule gives a shard a turn if it may send a batch.
 func (s *shardQueues) schedule(q *shardQueue) {
-	switch full := q.queued >= s.batchCost; {
-	case q.ready:
-	case q.inFlight == 0 && (full || q.due),
-		full && s.inFlight < busyCost && q.inFlight+max(s.batchCost, q.lines[0].cost()) <= shardCost:
+	if q.ready || len(q.lines) == 0 {
+		return
+	}
+	full, next := q.queued >= s.batchCost, max(s.batchCost, q.lines[0].cost)
+	if q.inFlight == 0 && (full || q.due) || full && (q.inFlight+next <= shardCost || s.inFlight+next <= quietCost) {
 		q.ready, s.ready = true, append(s.ready, q)
 	}
 }
@@ -76,7 +74,7 @@ func (s *shardQueues) take() []*line {
 	}
 	q, n, cost := s.ready[0], 0, 0
 	for ; n < len(q.lines) && cost < s.batchCost; n++ {
-		cost += q.lines[n].cost()
+		cost += q.lines[n].cost
 	}
 	batch := slices.Clone(q.lines[:n])
 	clear(q.lines[:n]) // or acknowledged lines would stay in memory
@@ -87,11 +85,13 @@ func (s *shardQueues) take() []*line {
 	return batch
 }
 
-// ended notes that a line is no longer in flight.
-func (s *shardQueues) ended(x *line) {
-	x.queue.inFlight -= x.cost()
-	s.inFlight -= x.cost()
-	s.schedule(x.queue)
+// ended notes that a batch is no longer in flight.
+func (s *shardQueues) ended(batch []*line) {
+	q := batch[0].queue
+	for _, x := range batch {
+		q.inFlight, s.inFlight = q.inFlight-x.cost, s.inFlight-x.cost
+	}
+	s.schedule(q)
 }
 
 // firstQueued returns the lowest number of a queued line, or math.MaxInt64.
