@@ -69,6 +69,7 @@ type Revisions = recovery.Revisions
 //	Groups    []GroupState              // ascending, without those that own nothing
 //	Over      bool                      // members that no survivor knows came after Members
 //	Lossy     []uint64                  // the groups other than group 0 that may lack acknowledged writes
+//	Unproven  []uint64                  // the groups whose state has no certificate and at most f witnesses
 //	Threshold int                       // of operators that must approve a new cluster
 //	Created   *client.Genesis           // of the new cluster, if one was created
 //	Installed []string                  // directories that got that genesis, relative to NewCluster.Dir

@@ -106,6 +106,9 @@ func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.O
 			c.Note("%s", recovercmd.UnreportedGap)
 		}
 	}
+	if g := c.Before.Group(x.Group); g != nil && len(r.Survivors) > 0 && len(r.Survivors) < g.Seats.Size().Weak() {
+		c.Note("WARNING: confirming a state takes %d survivors; with fewer, it may be false if they were faulty", g.Seats.Size().Weak())
+	}
 	for _, dir := range r.Seeds {
 		if f, err := files.ReadFormat(dir); err != nil || f.Cluster != p.Cluster || !slices.Contains(x.Nodes, f.Node) {
 			c.Note("copy %s into the directory of one of nodes %v: the new group serves only once a member has it; restart that node if the command is submitted first",

@@ -188,7 +188,7 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 	if p.JSON() {
 		answer := map[string]any{"format": 1, "lost_cluster": hex.EncodeToString(lost[:]), "survivors": list, "slot": uint64(s.State.Seq),
 			"root": hex.EncodeToString(s.State.Root[:]), "time_ms": s.State.Time, "complete": s.Complete(), "made": made != nil, "threshold": s.Threshold,
-			"lossy_groups": append([]uint64{}, s.Lossy...)}
+			"lossy_groups": append([]uint64{}, s.Lossy...), "unproven_groups": append([]uint64{}, s.Unproven...)}
 		if r.Propose != "" {
 			answer["proposal"] = r.Propose
 		}
@@ -242,6 +242,9 @@ func (p *Program) tellLoss(s *node.Salvaged, given, enough int) error {
 	}
 	if len(s.Lossy) > 0 {
 		p.Notice("WARNING: too few logs of groups %v are here to rule out that their last acknowledged writes are LOST; give the directories of their other members", s.Lossy)
+	}
+	if len(s.Unproven) > 0 {
+		p.Notice("WARNING: no certificate covers the state of groups %v, and too few directories confirm it: it may be false if those nodes were faulty", s.Unproven)
 	}
 	if given < enough {
 		p.Notice("WARNING: %d of %d nodes may lack the last writes that the others acknowledged: these are LOST; with %d directories none would be", given, len(s.Members.Nodes), enough)

@@ -15,7 +15,6 @@ import (
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -69,33 +68,40 @@ func unsound(err error) bool {
 		func(cause error) bool { return errors.Is(err, cause) })
 }
 
-// vouchedFor returns a replica with the newest one's state and sound rows, if that state needs
-// no certificate: f+1 replicas have it, or all that were given. Otherwise it returns nil.
-func vouchedFor(newest *replica, replicas []*replica) *replica {
-	_, members := newest.store.remains.Epoch()
-	equal := slices.DeleteFunc(slices.Clone(replicas), func(r *replica) bool {
-		_, others := r.store.remains.Epoch()
-		return r.report.Executed != newest.report.Executed || r.root != newest.root || others.Digest() != members.Digest()
-	})
-	if len(equal) < min(len(replicas), quorum.Size(len(members.Nodes)).Weak()) {
-		return nil
-	}
-	if at := slices.IndexFunc(equal, func(r *replica) bool { return contained(r.store.remains.Check) == nil }); at >= 0 {
-		return equal[at]
-	}
-	return nil
-}
-
-// certify continues the newest certified state that a replica has with the slots that
-// certificates prove, and returns that replica. What the replicas merely claim to have
-// executed has no part in it.
-func certify(replicas []*replica) (*replica, error) {
+// readLogs returns what signatures prove in the logs of one group's replicas.
+func readLogs(replicas []*replica) *salvage.Logs {
 	var claims []salvage.Log
 	for _, r := range replicas {
 		claims = append(claims, salvage.Log{Closings: r.closings, Records: r.records})
 	}
 	first := replicas[0].store
-	logs := salvage.Read(first.firstEpoch(), first.group, claims, auth.Ed25519{})
+	return salvage.Read(first.firstEpoch(), first.group, claims, auth.Ed25519{})
+}
+
+// vouchedFor returns a replica with the newest one's state and sound rows, if f+1 replicas have
+// that state, or all that were given. Otherwise it returns nil. f is that of the certified members,
+// because a liar's log may name fewer. proven is false if only the word of f supports the state.
+func vouchedFor(newest *replica, replicas []*replica, logs *salvage.Logs) (_ *replica, proven bool) {
+	_, members := newest.store.remains.Epoch()
+	equal := slices.DeleteFunc(slices.Clone(replicas), func(r *replica) bool {
+		_, others := r.store.remains.Epoch()
+		return r.report.Executed != newest.report.Executed || r.root != newest.root || others.Digest() != members.Digest()
+	})
+	weak := logs.Last().Config.Size().Weak()
+	if len(equal) < min(len(replicas), weak) {
+		return nil, false
+	}
+	certified := slices.ContainsFunc(logs.Points(), func(p salvage.Point) bool { return p.Seq == newest.report.Executed && p.Root == newest.root })
+	if at := slices.IndexFunc(equal, func(r *replica) bool { return contained(r.store.remains.Check) == nil }); at >= 0 {
+		return equal[at], len(equal) >= weak || certified || newest.report.Executed == 0
+	}
+	return nil, false
+}
+
+// certify continues the newest certified state that a replica has with the slots that
+// certificates prove, and returns that replica. What the replicas merely claim to have
+// executed has no part in it.
+func certify(replicas []*replica, logs *salvage.Logs) (*replica, error) {
 	reachable := func(r *replica) pbft.Seq {
 		if at := slices.IndexFunc(logs.Points(), func(p salvage.Point) bool { return p.Seq <= r.report.Executed }); at >= 0 {
 			return logs.Points()[at].Seq

@@ -8,6 +8,9 @@ import (
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // ForgeNewerState takes the store of a stopped node's group 0 to a slot that no group has
@@ -21,4 +24,32 @@ func ForgeNewerState(dir string, g *client.Genesis) (err error) {
 	err = x.remains.Plane().Bump(kv.Machine{}, machine.Bump{By: 1000}, g.Protocol)
 	_, errSeal := x.seal()
 	return cmp.Or(err, errSeal)
+}
+
+// ForgeLoneEpoch logs that a stopped node has become the only member of group 0 at a checkpoint.
+// Nobody has signed that.
+func ForgeLoneEpoch(dir string, at pbft.Checkpoint) error {
+	d, err := datadir.Open(dir)
+	if err != nil {
+		return err
+	}
+	members, err := d.Genesis.First()
+	if err != nil {
+		return err
+	}
+	members.Epoch, members.Nodes = 1, members.Nodes[d.ID:][:1]
+	const recordEpoch = 0xfe
+	var w wire.Writer
+	w.U8(recordEpoch)
+	w.U64(0)
+	(&pbft.Config{Epoch: 1, Base: at}).EncodeEpoch(&w)
+	w.Bytes(members.Encode())
+	w.Bytes([]byte{0, 0})
+	log, _, err := d.OpenWAL(storage.Disk())
+	if err != nil {
+		return err
+	}
+	log.Append(w.B)
+	_, err = log.Sync()
+	return errors.Join(err, log.Close(true))
 }

@@ -66,7 +66,12 @@ func TestLiarIsNeverPreferredToACertificate(t *testing.T) {
 	check(t, err)
 	check(t, recovery.ForgeNewerState(c.NodeDir(1), c.Genesis))
 	forgeRows(t, c.NodeDir(2))
-	for _, liar := range []string{c.NodeDir(1), c.NodeDir(2)} {
+	check(t, recovery.ForgeNewerState(c.NodeDir(3), c.Genesis))
+	check(t, recovery.ForgeLoneEpoch(c.NodeDir(3), want.State))
+	if s, err := node.Salvage(t.TempDir(), []string{c.NodeDir(1)}); err != nil || len(s.Unproven) != 1 || len(want.Unproven) != 0 {
+		t.Errorf("of sole directories, exactly the liar's must count as unproven: %+v, %+v, %v", s, want, err)
+	}
+	for _, liar := range []string{c.NodeDir(1), c.NodeDir(2), c.NodeDir(3)} {
 		for _, dirs := range [][]string{{liar, honest}, {honest, liar}} {
 			s, err := node.Salvage(t.TempDir(), dirs)
 			if check(t, err); s.State != want.State || s.Newest != s.Survivors[slices.Index(dirs, honest)] {

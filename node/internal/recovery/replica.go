@@ -111,10 +111,12 @@ func merge(group uint64, replicas []*replica) (*State, error) {
 		all = append(all, r.store.remains)
 	}
 	var err error
-	if r := vouchedFor(newest, replicas); r != nil {
-		newest, err = r, r.execute(func() error { return r.store.remains.Complete(all) })
+	logs := readLogs(replicas)
+	vouched, proven := vouchedFor(newest, replicas, logs)
+	if vouched != nil {
+		newest, err = vouched, vouched.execute(func() error { return vouched.store.remains.Complete(all) })
 	} else {
-		newest, err = certify(replicas)
+		newest, err = certify(replicas, logs)
 	}
 	if err != nil {
 		return nil, err
@@ -126,6 +128,9 @@ func merge(group uint64, replicas []*replica) (*State, error) {
 	}
 	s := &State{genesis: newest.store.genesis, parts: []part{{GroupState: GroupState{group, state}, store: newest.store}}, newest: newest.report, over: from.Over()}
 	_, s.members = from.Epoch()
+	if vouched != nil && !proven {
+		s.unproven = []uint64{group}
+	}
 	for _, r := range replicas {
 		r.report.Replaced = !slices.Contains(s.members.Keys(), r.key)
 		s.survivors = append(s.survivors, r.report)

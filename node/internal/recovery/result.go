@@ -33,6 +33,8 @@ type Salvaged struct {
 
 	// Lossy lists the groups other than group 0 that may lack acknowledged writes, ascending.
 	Lossy []uint64
+	// Unproven lists the groups whose state has no certificate and at most f witnesses, ascending.
+	Unproven []uint64
 
 	protocol int
 	state    *State // for Give
@@ -67,7 +69,7 @@ func Inspect(from Source, work string) (*Salvaged, error) {
 // result describes the state of a cluster as it is now. A writer may bump it later.
 func (s *State) result() *Salvaged {
 	r := &Salvaged{Genesis: s.genesis, Members: s.members, Survivors: s.survivors, Newest: s.newest, State: cmp.Or(s.merged, s.parts[0].State),
-		Over: s.over, Lossy: s.lossy, Threshold: s.directory.Head.Threshold, protocol: s.protocol, state: s}
+		Over: s.over, Lossy: s.lossy, Unproven: s.unproven, Threshold: s.directory.Head.Threshold, protocol: s.protocol, state: s}
 	for _, p := range s.parts {
 		r.Groups = append(r.Groups, p.GroupState)
 	}

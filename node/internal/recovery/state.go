@@ -33,6 +33,7 @@ type State struct {
 	newest    *Survivor
 	over      bool
 	lossy     []uint64
+	unproven  []uint64
 	empty     []uint64        // the groups in which ranges start without their data
 	merged    pbft.Checkpoint // of group 0 before its part was rebuilt; zero if it was not
 }

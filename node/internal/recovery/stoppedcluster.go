@@ -113,6 +113,7 @@ func (c *stoppedCluster) mergeGroup(s *State, g *directory.Group) error {
 		p := merged.parts[0]
 		state := p.store.remains.Plane().State()
 		c.parts[g.ID], c.states, s.protocol = p, append(c.states, state), max(s.protocol, p.store.remains.Protocol())
+		s.unproven = append(s.unproven, merged.unproven...)
 		complete = merged.complete && state.Status.Number >= g.Status.Number
 	}
 	if !complete && (len(g.Ranges) > 0 || g.Orders.Move.Undecided()) {
