@@ -257,7 +257,7 @@ func (n *Node) recover() error {
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: records.Replay, Clean: datadir.Clean(d.wal, records), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(len(records) == 0), f.inFirstGroup()
 	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.Rules.Operators, log: n.o.Log, required: f.Requires}
-	n.agent = recovery.NewAgent(recovery.AgentOptions{Dir: n.o.Dir, Genesis: f.Genesis, Machine: n.o.Machine, Log: n.o.Log,
+	n.agent = recovery.NewAgent(recovery.AgentOptions{Dir: n.o.Dir, Genesis: f.Genesis, Machine: n.o.Machine, Log: n.o.Log, FS: d.fsys, Memory: d.memory,
 		InRound: func(do func(*multihost.Node)) { n.inRound(func() { do(n.core) }) }})
 	o.Require, o.Recoverer = n.versions.support, n.agent
 	if err = d.guard(func() (err error) { n.core, err = multihost.Open(o, rec); return err }); err == nil && len(n.replicas) == 0 {

@@ -37,7 +37,7 @@ func sampleMessages() []Message {
 		&Export{Size: 9, Digest: wire.Digest{1}, Offset: 5, Bytes: text, Problem: "none"},
 		&GetState{Fetch: text},
 		&State{Blob: text},
-		&Rebuild{Attempt: 1, Stage: RebuildLossy, Bytes: 2, Problem: "none"},
+		&Rebuild{Attempt: 1, Stage: RebuildLossy, Bytes: 2, Problem: "none", Awaited: []int{3}, Root: wire.Digest{4}},
 		&GetKeyspaces{From: wire.Digest{1}},
 		&Keyspaces{Page: text},
 		&Relay{Request: text},

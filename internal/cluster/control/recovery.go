@@ -4,6 +4,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -101,6 +102,9 @@ type Rebuild struct {
 	Stage   RebuildStage
 	Bytes   uint64 // fetched so far
 	Problem string // the last failure, if it has not been overcome
+
+	Awaited []int       // the survivors that hold it up
+	Root    wire.Digest // of the state that it attests
 }
 
 // Tag implements Message.
@@ -111,6 +115,8 @@ func (m *Rebuild) Code(c *codec.Coder) {
 	codec.Numbers(c, &m.Attempt, &m.Bytes)
 	codec.Enum(c, &m.Stage, rebuildStageEnd)
 	c.String(&m.Problem, MaxProblem)
+	codec.List(c, &m.Awaited, 2*quorum.MaxN, codec.Number)
+	codec.Hash(&m.Root, c)
 }
 
 // Problem shortens the text of an error to fit a message.

@@ -20,8 +20,8 @@ type Recoverer interface {
 	Answered(survivor int, p control.Packet)
 	// Asked passes a new member's packet to the group's salvage.Donor, which it starts if need be.
 	Asked(g *directory.Group, member placement.Node, p control.Packet)
-	// Fetched returns the bytes that the group's builder has received.
-	Fetched(group uint64) uint64
+	// Progress returns what the group's last builder has received, and the survivors that hold it up.
+	Progress(group uint64) (bytes uint64, awaited []int)
 	// Stop ends the group's builder. What it has fetched stays for the next.
 	Stop(group uint64)
 	// Groups returns those for which it has work or files.
@@ -118,6 +118,7 @@ func (n *Node) Rebuilt(group uint64, a *directory.Attestation, err error) {
 	x := n.rebuild(group)
 	if n.clock.soon(); err == nil {
 		x.report.Stage, x.report.Problem, x.result, x.retry = control.RebuildAttested, "", a, backoff{}
+		x.report.Root = a.Base.Root
 		return
 	}
 	pause := min(max(2*x.retry.pause, second), 60*second)
@@ -160,7 +161,7 @@ func (n *Node) describeRebuild(group uint64) *control.Rebuild {
 		return &control.Rebuild{}
 	}
 	report := x.report
-	report.Bytes = n.o.Recoverer.Fetched(group)
+	report.Bytes, report.Awaited = n.o.Recoverer.Progress(group)
 	return &report
 }
 

@@ -95,5 +95,28 @@ func describeRebuilds(s *directory.Snapshot, r *directory.Recovery, reports []*c
 	case !g.Buildable():
 		return fmt.Sprintf("group %d waits for the outcome of its move to group %d", r.Group, g.Orders.Move.Target), nil
 	}
-	return fmt.Sprintf("group %d: %d members have rebuilt it, and %d must agree; %.1f MB fetched%s", r.Group, count[control.RebuildAttested], weak, float64(fetched)/1e6, problem), nil
+	return fmt.Sprintf("group %d: %d members have rebuilt it, and %d must agree; %.1f MB fetched%s%s",
+		r.Group, count[control.RebuildAttested], weak, float64(fetched)/1e6, problem, holdUp(r, reports)), nil
+}
+
+// holdUp names the next step if survivors keep a group from being rebuilt, or returns "". It
+// blames a node only on the word of f+1 members, so that a liar cannot have a correct one left out.
+func holdUp(r *directory.Recovery, reports []*control.Rebuild) string {
+	n := quorum.Size(len(r.Members))
+	confirmed := func(says func(*control.Rebuild) bool) bool {
+		return len(slices.DeleteFunc(slices.Clone(reports), func(m *control.Rebuild) bool { return m == nil || !says(m) })) >= n.Weak()
+	}
+	for _, id := range r.Survivors {
+		if confirmed(func(m *control.Rebuild) bool { return slices.Contains(m.Awaited, id) }) {
+			return fmt.Sprintf("\n    it waits for node %d; if that node is faulty and not just slow, run `tagma recover --without %[1]d`", id)
+		}
+	}
+	results := slices.DeleteFunc(slices.Clone(reports), func(m *control.Rebuild) bool { return m == nil || m.Stage != control.RebuildAttested })
+	agreed := slices.ContainsFunc(results, func(a *control.Rebuild) bool {
+		return confirmed(func(m *control.Rebuild) bool { return m.Root == a.Root })
+	})
+	if len(results) >= n.Quorum() && !agreed {
+		return fmt.Sprintf("\n    their results differ, so the machine is not deterministic or one of nodes %v lies; leave that one out with `tagma recover --without ID`", r.Survivors)
+	}
+	return ""
 }

@@ -12,12 +12,14 @@ import (
 	"sync/atomic"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/storage"
 )
 
 // AgentOptions describe the node of an Agent.
@@ -26,6 +28,8 @@ type AgentOptions struct {
 	Genesis *client.Genesis
 	Machine machine.Machine
 	Log     *slog.Logger
+	FS      storage.FS // tells the free space
+	Memory  memory.Budget
 	// InRound has the node's next round call do, if the node still runs. It may block.
 	InRound func(do func(*multihost.Node))
 }
@@ -49,7 +53,13 @@ type task struct {
 	stop    context.CancelFunc
 	stopped <-chan struct{}
 	done    chan struct{}
-	bytes   atomic.Uint64 // that a builder has received
+
+	progress atomic.Pointer[progress] // of a builder; nil at first
+}
+
+type progress struct {
+	bytes   uint64
+	awaited []int
 }
 
 // delivery is a packet from a survivor, which has an ID, or from a new member.
@@ -158,12 +168,14 @@ func (a *Agent) Asked(g *directory.Group, member placement.Node, p control.Packe
 	x.donor.deliver(delivery{member: member, packet: p})
 }
 
-// Fetched implements multihost.Recoverer.
-func (a *Agent) Fetched(group uint64) uint64 {
+// Progress implements multihost.Recoverer.
+func (a *Agent) Progress(group uint64) (bytes uint64, awaited []int) {
 	if x := a.groups[group]; x != nil && x.builder != nil {
-		return x.builder.bytes.Load()
+		if p := x.builder.progress.Load(); p != nil {
+			return p.bytes, p.awaited
+		}
 	}
-	return 0
+	return 0, nil
 }
 
 // Stop implements multihost.Recoverer.

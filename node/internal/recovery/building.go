@@ -21,6 +21,9 @@ import (
 // builderMemory leaves most of the node's memory to its other groups.
 var builderMemory = storage.PebbleOptions{MemTableBytes: 16 << 20, CacheBytes: 16 << 20}
 
+// usualLog is more than a WAL holds, in bytes, unless it must retain many large batches.
+const usualLog = 160 << 20
+
 // building is a new member's task: it runs a salvage.Builder, and makes the result a seed.
 type building struct {
 	agent     *Agent
@@ -63,7 +66,8 @@ func (b *building) run(ctx context.Context, t *task) {
 func (b *building) build(ctx context.Context, t *task, built string) (_ *directory.Attestation, err error) {
 	a := b.agent
 	x := &store{genesis: a.o.Genesis, group: b.old, check: &datadir.MachineCheck{Machine: a.o.Machine}}
-	job := salvage.Job{Directory: b.directory, Group: b.old.ID, Send: a.send, Store: b.openFetched, Boot: uint64(time.Now().Unix())<<6 + b.number%(1<<6)}
+	job := salvage.Job{Directory: b.directory, Group: b.old.ID, Send: a.send, Store: b.openFetched, Boot: uint64(time.Now().Unix())<<6 + b.number%(1<<6),
+		MaxOffer: max(usualLog, uint64(a.o.Memory)/8)}
 	if job.Options, err = x.hostOptions(); err != nil {
 		return nil, err
 	}
@@ -91,8 +95,9 @@ func (b *building) build(ctx context.Context, t *task, built string) (_ *directo
 func fetch(ctx context.Context, t *task, builder *salvage.Builder) error {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
-	for began := time.Now(); ; t.bytes.Store(builder.Bytes()) {
-		if fetched, err := builder.Tick(pbft.Ticks(time.Since(began) / tick)); fetched || err != nil {
+	for began := time.Now(); ; {
+		fetched, err := builder.Tick(pbft.Ticks(time.Since(began) / tick))
+		if t.progress.Store(&progress{builder.Bytes(), builder.Awaited()}); fetched || err != nil {
 			return err
 		}
 		select {

@@ -70,7 +70,7 @@ func (r *recoverer) send(to placement.Node, p control.Packet) {
 func (r *recoverer) Build(s *directory.Snapshot, id uint64) {
 	n, began := r.n, r.n.w.now
 	r.started++
-	b := salvage.NewBuilder(salvage.Job{Directory: s, Group: id, Options: r.options(s.Group(id)), Send: r.send, Boot: ^(n.boots<<8 + r.started),
+	b := salvage.NewBuilder(salvage.Job{Directory: s, Group: id, Options: r.options(s.Group(id)), Send: r.send, MaxOffer: control.MaxExport, Boot: ^(n.boots<<8 + r.started),
 		Store: func(slot pbft.Seq) (salvage.Store, error) {
 			if old := n.fetched[id]; old == nil || slot == 0 || old.Applied() > uint64(slot) {
 				n.fetched[id] = storage.NewMemRows()
@@ -179,8 +179,8 @@ func (r *recoverer) newDonor(g *directory.Group) *salvage.Donor {
 	return d
 }
 
-// Fetched implements multihost.Recoverer.
-func (*recoverer) Fetched(uint64) uint64 { return 0 }
+// Progress implements multihost.Recoverer.
+func (*recoverer) Progress(uint64) (bytes uint64, awaited []int) { return 0, nil }
 
 // Stop implements multihost.Recoverer.
 func (r *recoverer) Stop(id uint64) { delete(r.builders, id) }

@@ -20,6 +20,7 @@ import (
 const (
 	second   pbft.Ticks = 100
 	patience            = 30 * second // without progress
+	overdue             = 10 * second // after which Awaited names a survivor
 
 	maxBoot = 1 << 18 // a learner puts its boot into the high bits of numbers that must stay positive
 )
@@ -41,6 +42,8 @@ type Job struct {
 	// Store returns the store for the state of a slot, in place of the last that it returned.
 	// It may have rows from an earlier attempt, but of no later slot.
 	Store func(slot pbft.Seq) (Store, error)
+	// MaxOffer bounds the bytes of each survivor's Offer, which the builder keeps in memory.
+	MaxOffer uint64
 	// Boot must differ, in its low 18 bits, from that of the node's recent builders, whose answers may still arrive.
 	Boot uint64
 }
@@ -77,13 +80,31 @@ type source struct {
 func NewBuilder(job Job) *Builder {
 	b := &Builder{job: job, old: job.Directory.Group(job.Group), terms: job.Directory.Recovery(job.Group)}
 	for _, id := range b.terms.Survivors {
-		b.downloads = append(b.downloads, &download{node: id})
+		b.downloads = append(b.downloads, &download{node: id, limit: job.MaxOffer})
 	}
 	return b
 }
 
 // Bytes returns how much has been received.
 func (b *Builder) Bytes() uint64 { return b.bytes }
+
+// Awaited returns the survivors whose offers are late or useless, or whose state has stopped
+// arriving. The builder passes none over for being slow: the logs that are left might be a
+// liar's, and other members might choose differently.
+func (b *Builder) Awaited() (nodes []int) {
+	if b.logs != nil {
+		if b.learner != nil && b.now > b.advanced+overdue {
+			return b.sources[0].holders
+		}
+		return nil
+	}
+	for _, d := range b.downloads {
+		if d.offer == nil && (d.done || b.now > overdue) {
+			nodes = append(nodes, d.node)
+		}
+	}
+	return nodes
+}
 
 // send addresses every key that a survivor may be running with.
 func (b *Builder) send(node int, p control.Packet) {
@@ -117,8 +138,16 @@ func (*Builder) ToClient(auth.PublicKey, *wire.Frame) {}
 func (b *Builder) Receive(survivor int, p control.Packet) {
 	switch m := p.Body.(type) {
 	case *control.Export:
-		if at := slices.Index(b.terms.Survivors, survivor); at >= 0 && b.downloads[at].take(m) {
+		at := slices.Index(b.terms.Survivors, survivor)
+		if at < 0 || b.downloads[at].done {
+			return
+		}
+		d := b.downloads[at]
+		if d.take(m) {
 			b.advanced, b.bytes = b.now, b.bytes+uint64(len(m.Bytes))
+		}
+		if d.offer != nil && !signedBy(d.offer.Fence, d.node, b.old, b.job.Options.Verifier) {
+			d.offer = nil
 		}
 	case *control.State:
 		f, err := wire.Decode(m.Blob)
@@ -160,9 +189,7 @@ func (b *Builder) fetchOffers() error {
 // readOffers decides which states to try, and fails early if none of them could do.
 func (b *Builder) readOffers() error {
 	o := b.job.Options
-	valid := slices.DeleteFunc(slices.Clone(b.downloads), func(d *download) bool {
-		return d.offer == nil || !signedBy(d.offer.Fence, d.node, b.old, o.Verifier)
-	})
+	valid := slices.DeleteFunc(slices.Clone(b.downloads), func(d *download) bool { return d.offer == nil })
 	var logs []Log
 	for _, d := range valid {
 		logs, b.fences = append(logs, d.offer.Log()), append(b.fences, d.offer.Fence)

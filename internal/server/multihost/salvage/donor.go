@@ -24,9 +24,14 @@ type Offer struct {
 	Spare            codec.Spare
 }
 
+// maxRecords keeps tiny records from taking many times their size in memory. Those of a correct
+// replica average more than 64 bytes.
+const maxRecords = control.MaxExport / 64
+
 // Code implements codec.Value.
 func (x *Offer) Code(c *codec.Coder) {
-	x.Export.Code(c)
+	x.Fence.Code(c)
+	codec.List(c, &x.Records, maxRecords, func(record *[]byte, c *codec.Coder) { c.Bytes(record, control.MaxExport) })
 	codec.List(c, &x.NextFence, 1, (*directory.Signature).Code)
 	x.Closings.Code(c)
 	codec.Numbers(c, &x.Holds)

@@ -2,6 +2,7 @@ package salvage
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -16,7 +17,8 @@ import (
 type download struct {
 	node    int
 	digest  wire.Digest
-	raw     []byte // at most control.MaxExport
+	limit   uint64
+	raw     []byte // at most limit
 	most    int    // of raw so far: starting again is no progress
 	problem string // that the survivor has named
 
@@ -39,6 +41,10 @@ func (d *download) due(now pbft.Ticks) bool {
 func (d *download) take(m *control.Export) (progress bool) {
 	if d.problem = m.Problem; d.done || m.Size == 0 {
 		return !d.done && m.Problem == ""
+	}
+	if m.Size > d.limit {
+		d.problem = fmt.Sprintf("it offers %d MiB, and the memory budget of this node allows %d MiB", m.Size>>20, d.limit>>20)
+		return false
 	}
 	if m.Digest != d.digest { // the survivor has restarted with another log
 		d.digest, d.raw = m.Digest, nil

@@ -27,7 +27,7 @@ func chunk(from *Donor, to *download) *control.Export {
 }
 
 func TestDownloadResumesAndNeverMixesOffers(t *testing.T) {
-	first, second, d := longDonor(t, 1), longDonor(t, 2), &download{}
+	first, second, d := longDonor(t, 1), longDonor(t, 2), &download{limit: control.MaxExport}
 	m := chunk(first, d)
 	if !d.take(m) || d.take(m) || len(d.raw) != control.ExportChunk {
 		t.Fatalf("a chunk and its repetition give %d bytes", len(d.raw))
@@ -50,7 +50,7 @@ func TestDownloadResumesAndNeverMixesOffers(t *testing.T) {
 }
 
 func TestDownloadRefusesAnotherDigest(t *testing.T) {
-	from, d := longDonor(t, 1), &download{}
+	from, d := longDonor(t, 1), &download{limit: control.MaxExport}
 	for !d.done {
 		m := chunk(from, d)
 		m.Digest = wire.Digest{1}
@@ -58,6 +58,13 @@ func TestDownloadRefusesAnotherDigest(t *testing.T) {
 	}
 	if d.offer != nil {
 		t.Error("an offer with a wrong digest was accepted")
+	}
+}
+
+func TestDownloadKeepsNothingOfAnOversizedOffer(t *testing.T) {
+	d := &download{limit: 2 * control.ExportChunk}
+	if d.take(chunk(longDonor(t, 1), d)) || d.raw != nil || d.problem == "" {
+		t.Errorf("it has %d bytes, and the problem %q", len(d.raw), d.problem)
 	}
 }
 
