@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -52,6 +53,8 @@ func (d *donation) run(ctx context.Context, t *task) {
 	if err == nil {
 		d.answer(ctx, t, donor.Answer)
 	} else if ctx.Err() == nil {
+		d.store.release()
+		err = errors.Join(err, os.RemoveAll(d.store.dir)) // half a copy may have filled the disk
 		a.o.Log.Error("cannot hand over a condemned group; retrying", "group", d.old.ID, "error", err)
 		failing, cancel := context.WithTimeout(ctx, failurePause)
 		defer cancel()
@@ -73,6 +76,25 @@ func (d *donation) answer(ctx context.Context, t *task, with func(control.Packet
 	}
 }
 
+// donorHeadroom is what the working copy must leave free, in bytes: a node stops when its disk runs out.
+const donorHeadroom = 128 << 20
+
+// checkSpace refuses a copy of the rows that would take the space of the node's other groups.
+func (d *donation) checkSpace() error {
+	need := uint64(donorHeadroom)
+	entries, _ := os.ReadDir(filepath.Join(d.store.origin, datadir.RowsDir)) // copyRows reports what matters
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil {
+			need += uint64(info.Size())
+		}
+	}
+	usage, err := d.agent.o.FS.GetDiskUsage(d.agent.o.Dir)
+	if err != nil || usage.TotalBytes == 0 || usage.AvailBytes >= need { // some file systems report no size
+		return err
+	}
+	return fmt.Errorf("it needs %d MiB of free disk space for a copy of the group, and has %d MiB", need>>20+1, usage.AvailBytes>>20)
+}
+
 // prepare offers the log alone if the rows are corrupt or lag behind it. Any other failure
 // may pass, and must not make the operators give up data.
 func (d *donation) prepare() (*salvage.Donor, error) {
@@ -88,7 +110,13 @@ func (d *donation) prepare() (*salvage.Donor, error) {
 		return nil, err
 	}
 	x.check = &datadir.MachineCheck{Machine: d.agent.o.Machine}
-	if err = errors.Join(os.RemoveAll(x.dir), x.copyRows()); err == nil {
+	if err := os.RemoveAll(x.dir); err != nil {
+		return nil, err
+	}
+	if err := d.checkSpace(); err != nil {
+		return nil, err
+	}
+	if err = x.copyRows(); err == nil {
 		err = x.openOrReset()
 	}
 	if err != nil {

@@ -26,6 +26,11 @@ func ForgeNewerState(dir string, g *client.Genesis) (err error) {
 	return cmp.Or(err, errSeal)
 }
 
+// CheckDonorSpace says whether a node may copy the rows in its directory.
+func CheckDonorSpace(dir string, disk storage.FS) error {
+	return (&donation{agent: NewAgent(AgentOptions{Dir: dir, FS: disk}), store: &store{origin: dir}}).checkSpace()
+}
+
 // ForgeLoneEpoch logs that a stopped node has become the only member of group 0 at a checkpoint.
 // Nobody has signed that.
 func ForgeLoneEpoch(dir string, at pbft.Checkpoint) error {
