@@ -86,6 +86,16 @@ func (p *planner) answering(g *directory.Group) []int {
 	return ascending(slices.Concat(p.present.Of(g.Seats), p.present.Of(g.Orders.Step.Next)))
 }
 
+// leftOut returns the running nodes that a group's plan does without. A command that names no nodes
+// keeps the choice of a recovery that can still succeed, so waiting does not bring a liar back.
+func (p *planner) leftOut(g *directory.Group) []int {
+	r := p.directory.Recovery(g.ID)
+	if r == nil || len(p.without)+len(p.given.Destroyed) > 0 || slices.ContainsFunc(r.Survivors, func(id int) bool { return !p.present[p.directory.Node(id).Key] }) {
+		return p.without
+	}
+	return without(p.answering(g), slices.Concat(r.Survivors, r.Destroyed))
+}
+
 // survey says who is left of a group, and what that means for its data.
 func (p *planner) survey(g *directory.Group, destroyed []int) (groupPlan, error) {
 	left := p.answering(g)
@@ -95,7 +105,7 @@ func (p *planner) survey(g *directory.Group, destroyed []int) (groupPlan, error)
 	if r := p.directory.Recovery(g.ID); r != nil { // a survivor keeps its data when it rotates its key
 		left = ascending(append(left, slices.DeleteFunc(without(r.Survivors, destroyed), func(id int) bool { return !p.present[p.directory.Node(id).Key] })...))
 	}
-	x := groupPlan{Group: g.ID, Share: float64(g.Ranges.Size()) / directory.Space, Nodes: g.Seats.Nodes, Missing: without(g.Voters(), left), Survivors: without(left, p.without)}
+	x := groupPlan{Group: g.ID, Share: float64(g.Ranges.Size()) / directory.Space, Nodes: g.Seats.Nodes, Missing: without(g.Voters(), left), Survivors: without(left, p.leftOut(g))}
 	x.Loss = lossOf(g, x.Survivors)
 	return x, nil
 }
@@ -114,8 +124,9 @@ func lossOf(g *directory.Group, survivors []int) string {
 // place chooses the new members, and adds what the group needs of the operator.
 func (p *planner) place(g *directory.Group, x *groupPlan, needs *directory.Concessions) error {
 	s, size := p.directory, quorum.Size(p.directory.Head.GroupSize)
+	leftOut := p.leftOut(g)
 	usable := func(n *directory.Node) bool {
-		return n.State == directory.Active && p.present[n.Key] && s.Supports(n) && !needs.Gone(g, n) && !slices.Contains(p.without, n.ID) && len(n.Groups)+p.seats[n.ID] < directory.MaxSeats
+		return n.State == directory.Active && p.present[n.Key] && s.Supports(n) && !needs.Gone(g, n) && !slices.Contains(leftOut, n.ID) && len(n.Groups)+p.seats[n.ID] < directory.MaxSeats
 	}
 	candidates := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool { return !usable(n) })
 	running := min(len(candidates), int(size))

@@ -96,6 +96,25 @@ func TestRepeatedPlanIsUnderWay(t *testing.T) {
 	}
 }
 
+func TestWaitingKeepsALiarOut(t *testing.T) {
+	for _, nodes := range []int{6, 8} {
+		s, down := cluster(nodes), []int{nodes - 2, nodes - 1}
+		p, err := planFor(s, down, destroyed(down...), nodes-3)
+		if err == nil {
+			s, err = s.Preview(p.command(everyGroup), 1)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p, err = planFor(s, down, directory.Concessions{}); err != nil || !p.groups[0].UnderWay {
+			t.Errorf("%d nodes, without flags: %+v, %v", nodes, p, err)
+		}
+		if p, err = planFor(s, down, destroyed(down...)); err != nil || p.groups[0].UnderWay || len(p.groups[0].Survivors) != 2 {
+			t.Errorf("%d nodes, with new terms: %+v, %v", nodes, p, err)
+		}
+	}
+}
+
 func TestCommandLineSurvivesAShell(t *testing.T) {
 	if got := commandLine("tagma", "--dir", "ann's shop", "", "4,5"); got != `tagma --dir 'ann'\''s shop' '' 4,5` {
 		t.Error(got)

@@ -217,6 +217,9 @@ func (r *repair) sharedFlags() (words []string) {
 // nextRepair returns the command line that carries out a plan.
 func (r *repair) nextRepair(s *directory.Snapshot, p *plan) string {
 	words := append([]string{r.Name, "recover"}, r.sharedFlags()...)
+	if r.options.Propose == "" && !slices.ContainsFunc(p.groups, func(g groupPlan) bool { return !g.UnderWay }) {
+		return commandLine(append(words, "--yes")...)
+	}
 	if len(p.needs.Destroyed) > 0 {
 		words = append(words, "--destroyed", commas(p.needs.Destroyed))
 	}
@@ -229,7 +232,7 @@ func (r *repair) nextRepair(s *directory.Snapshot, p *plan) string {
 	if p.needs.AcceptLoss {
 		words = append(words, "--accept-loss")
 	}
-	if r.options.Propose != "" || s.Head.Threshold > 1 && slices.ContainsFunc(p.groups, func(g groupPlan) bool { return !g.UnderWay }) {
+	if r.options.Propose != "" || s.Head.Threshold > 1 {
 		return commandLine(append(words, "--propose", cmp.Or(r.options.Propose, "recover.txt"))...)
 	}
 	return commandLine(append(words, "--yes")...)
