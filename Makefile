@@ -149,7 +149,7 @@ scale-out: ## real processes grow to 12 nodes, drain and evict under load; moves
 	CALL_SECONDS=5 ROUND_TRIPS=10 $(ETCD) MoveUnderEtcdClients
 
 recovery-matrix: ## five and eight real nodes lose each kind of pair under load, and recover through interruptions (ONLY: subtests)
-	$(GO) test -count=1 -timeout 15m -v -tags scaleout -run 'EveryKindOfPair/$(ONLY)' ./cmd/tagma/recoverytest
+	$(GO) test -count=1 -timeout 15m -v -tags scaleout -run '(EveryKindOfPair|QuorumDuringASplit)/$(ONLY)' ./cmd/tagma/recoverytest
 
 RECORDS ?= bin/records.jsonl
 bin/records.jsonl:

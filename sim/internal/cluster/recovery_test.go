@@ -33,3 +33,10 @@ func TestClusterIsRebuiltAtEveryStepOfAMove(t *testing.T) {
 		run(t, "rebuilt-cluster", seed, nil)
 	}
 }
+
+func TestNodesRebuildAGroupAtEveryStepOfASplit(t *testing.T) {
+	t.Parallel()
+	for seed := range number(t, "CLUSTER_RUNS", fmt.Sprint(len(lostSplitSteps))) {
+		run(t, "rebuilt-split", seed, nil)
+	}
+}

@@ -24,6 +24,7 @@ var scenarios = map[string]func(*world){
 	"splits":        withHostileClient(splits),
 	"busy-split":    busySplit,
 	"lost-split":    lostSplit,
+	"rebuilt-split": rebuiltSplit,
 	"growing-table": growingTable,
 	"hot-key":       hotKey,
 

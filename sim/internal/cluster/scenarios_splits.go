@@ -105,21 +105,42 @@ func busySplit(w *world) {
 	w.require(longest < second/2, "overload: a write took %d ms", longest)
 }
 
-// lostSplit recovers a group at a step of a split, and splits again.
+// lostSplit recovers a group by hand during a split.
 func lostSplit(w *world) {
+	w.recoverDuringSplit(func([]int) {
+		w.command(&directory.Condemn{Group: 1})
+		w.refound(w.truth.dir.Groups[1])
+	})
+}
+
+// rebuiltSplit has the nodes rebuild a group during a split.
+func rebuiltSplit(w *world) {
+	w.recoverDuringSplit(func(lost []int) {
+		left := slices.DeleteFunc(slices.Clone(lastFour), func(id int) bool { return slices.Contains(lost, id) })
+		w.command(&directory.Recover{Groups: []directory.Replacement{{Group: 1, Survivors: left, Members: append([]int{0, 1}, left...)}}, Concessions: directory.Concessions{Destroyed: lost}})
+		w.await("the successor", func() bool { return len(w.truth.dir.Recoveries) == 0 && !w.truth.dir.Recovering() })
+	})
+}
+
+// lostSplitSteps are the steps of a split at which its group loses its quorum.
+var lostSplitSteps = []string{"split named", "split copying", "shard switched"}
+
+// recoverDuringSplit destroys two members of group 1 at a step of a split, repairs it, and splits again.
+func (w *world) recoverDuringSplit(repair func(lost []int)) {
 	w.found(withTable(apart()))
 	t := w.newTable(1, 1, nil)
 	t.watch(t.root(), 1)
 	t.fill(12, 600)
 	t.order(t.root(), 2)
 	t.run(10, 30, t.step)
-	step := w.aimOf([]string{"split named", "split copying", "shard switched"})
+	step := w.aimOf(lostSplitSteps)
 	w.await(step, func() bool { return w.Coverage[step] > 0 })
+	var lost []int
 	for _, seat := range w.random.Perm(4)[:2] {
+		lost = append(lost, 4+seat)
 		w.destroy(4 + seat)
 	}
-	w.command(&directory.Condemn{Group: 1})
-	w.refound(w.truth.dir.Groups[1])
+	repair(lost)
 	w.settle()
 	w.await("the deletion of the copies", func() bool { return len(t.copies) == 0 })
 	count := w.Coverage["shards split"]
