@@ -112,6 +112,18 @@ func TestSuccessorNeedsEqualAttestationsOfItsMembers(t *testing.T) {
 	}
 }
 
+func TestSuccessorNeedsEqualVotesOfTheLastBasisOnly(t *testing.T) {
+	f := newestFixture(t)
+	f.must(f.Run(lostTwo()))
+	f.must(f.attest(1, f.attestation())())
+	f.must(f.Run(&directory.Configure{Name: "max-txn-ops", Value: "7"}))
+	a := f.attestation()
+	f.must(f.attest(1, a)())
+	if f.must(f.attest(2, a)()); f.Group(1) != nil {
+		t.Error("a member cannot vote again after the policy has changed")
+	}
+}
+
 func TestRefoundEndsARecovery(t *testing.T) {
 	f, x := newestFixture(t), lostTwo()
 	x.AcceptLoss, x.AcceptEmpty = true, true
