@@ -15,7 +15,7 @@ const shownNames = 12
 var lossText = map[string]string{
 	lossNone:   "nothing: enough logs survive to hold every acknowledged write",
 	lossRecent: "THE LAST ACKNOWLEDGED WRITES: too few logs survive to rule that out",
-	lossAll:    "ALL ITS DATA: no member survives; a backup can bring it back",
+	lossAll:    "ALL ITS DATA: no member survives; `tagma recover group --backup` can bring it back",
 }
 
 // text describes every group of the plan.
