@@ -83,15 +83,15 @@ func (r *Replica) onFetch(from int, f *Fetch) {
 		if b := r.store.Find(d); b != nil {
 			held = true
 			r.showProposal(from, d)
-			r.repair(from, b.Frame)
+			r.paced(r.repair)(from, b.Frame)
 		} else if q := r.store.Request(d); q != nil {
 			held = true
-			r.repair(from, q.Frame())
+			r.paced(r.repair)(from, q.Frame())
 			r.pool.late[q.Client] = true
 			r.offers.notePush(r.now, len(q.Frame().Raw()))
 		} else if c := r.views.find(d); c != nil {
 			held = true
-			r.repairSynced(from, c.frame)
+			r.paced(r.repairSynced)(from, c.frame)
 		}
 	}
 	if !held {
@@ -105,7 +105,7 @@ func (r *Replica) onFetch(from int, f *Fetch) {
 func (r *Replica) showProposal(to int, d wire.Digest) {
 	for seq := max(r.log.low, r.exec.ordered-min(r.exec.ordered, r.p.Window)) + 1; seq <= r.log.top && r.canVote(); seq++ {
 		if s := r.log.peek(seq); s != nil && s.proposal != nil && message.VoteOf(s.proposal).Digest == d {
-			r.repair(to, s.proposal.Frame) // more than one may name it
+			r.paced(r.repair)(to, s.proposal.Frame) // more than one may name it
 		}
 	}
 }

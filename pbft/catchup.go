@@ -109,7 +109,7 @@ func (c *catchUp) witnessed() Seq {
 }
 
 // vouched returns the highest value that f+1 replicas other than self have reached.
-func vouched[T Seq | View](n quorum.Size, self int, of func(id int) T) T {
+func vouched[T Seq | View | Ticks](n quorum.Size, self int, of func(id int) T) T {
 	values := make([]T, n) // 0 for self
 	for id := range values {
 		if id != self {

@@ -205,7 +205,9 @@ func (r *Replica) adopt(s *Stable) {
 	r.wal.logStable(r.eff, s)
 	r.eff.Stable = s
 	r.event(Event{Kind: EventStable, Peer: -1, Seq: s.Seq, Digest: s.Root})
-	r.monitor.checkpointStable()
+	if r.viewHasLasted() {
+		r.monitor.checkpointStable()
+	}
 	r.catchUp.resetBackoff()
 	r.sweep()
 	r.transfer()

@@ -20,8 +20,9 @@ type Arriving struct {
 func (Arriving) input() {}
 
 // EnableAnnouncements has the replica announce large requests, and wait with them until a
-// quorum holds them. Every correct member must run a build that knows KindHave.
-func (r *Replica) EnableAnnouncements() { r.offers.enabled = true }
+// quorum holds them. Every correct member must run a build that knows KindHave. It also
+// turns on the other rules for slow links, such as the pacing of retransmissions.
+func (r *Replica) EnableAnnouncements() { r.offers.enabled, r.pacer.enabled = true, true }
 
 func (r *Replica) onArriving(in Arriving) {
 	if in.From >= 0 {
@@ -207,7 +208,7 @@ func (r *Replica) pull(x *offer) bool {
 // needs this replica does not wait long for a client, which could trickle its bytes.
 func (r *Replica) stillArriving(digest wire.Digest, asked int, at Ticks) bool {
 	if asked >= 0 {
-		return r.offers.from(r.cfg.Members[asked]).Expects(uint64(r.now), uint64(at), fetchedBytes)
+		return r.now < at+r.pacer.usualRoundTrip(r.now) || r.offers.from(r.cfg.Members[asked]).Expects(uint64(r.now), uint64(at), fetchedBytes)
 	}
 	if !r.offers.onItsWay(digest, r.now) {
 		return false

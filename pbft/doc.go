@@ -77,6 +77,7 @@
 //	primaryMonitor  monitor.go        when to relay, suspect or abdicate
 //	viewChange      views.go          view-changes, new-views, their timers
 //	catchUp         catchup.go        where the peers stand
+//	pacer           pacing.go         what was lately sent to each peer
 //
 // Messages and evidence live in internal/message and the client in internal/session.
 // This package exports them through aliases.

@@ -29,6 +29,7 @@ func (r *Replica) tryNewView() {
 	m := message.New(r.signed(KindNewView, message.EncodeNewView(r.view, v.Changes, frames)), v)
 	r.enter(m, v, used, stable)
 	r.send(ToAll, m.Frame)
+	r.noteBroadcast(m.Frame)
 }
 
 // onNewView fetches the view-changes that a NewView names, checks it against

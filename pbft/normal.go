@@ -1,6 +1,9 @@
 package pbft
 
 import (
+	"slices"
+
+	"github.com/tagma-db/tagma/pbft/internal/content"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -39,7 +42,7 @@ func (r *Replica) onRequest(from int, q *Request) {
 		r.eff.Refused = append(r.eff.Refused, Refusal{q, Busy})
 		return
 	}
-	e.fit, e.proposed, e.at = r.exec.ordered+1, wanted, ^Seq(0)
+	e.fit, e.proposed, e.at, e.wall = r.exec.ordered+1, wanted, ^Seq(0), r.wall
 	if from >= 0 {
 		e.by.Add(from)
 	}
@@ -152,7 +155,7 @@ func (r *Replica) onPrePrepare(m *Message, v *Vote) {
 		}
 		return
 	}
-	r.log.accept(m, r.now)
+	r.log.accept(m, r.now).wall = r.wall
 	r.store.Named(v.Digest)
 	for _, p := range s.prepares {
 		if p != nil {
@@ -245,7 +248,7 @@ func (r *Replica) tryVote(s *slot) {
 	if b == nil || r.abstains(s.seq) {
 		return
 	}
-	if s.seq > r.log.fixed && (b.Time > r.wall+r.p.TimeBound || b.Time < r.wall-r.p.TimeBound) {
+	if s.seq > r.log.fixed && (b.Time > r.wall+r.p.TimeBound || b.Time < r.wall-r.p.TimeBound && !r.onlyLate(s, b)) {
 		if r.log.offClock != s.seq {
 			r.log.offClock = s.seq
 			r.event(Event{Kind: EventIgnored, Reason: ReasonTime, Peer: s.proposal.Author(), Seq: s.seq, Of: KindPrePrepare})
@@ -262,6 +265,17 @@ func (r *Replica) tryVote(s *slot) {
 	r.wal.logBatch(r.eff, b)
 	r.wal.logVote(r.eff, m, s.seq)
 	r.eager(ToAll, m.Frame)
+}
+
+// onlyLate reports whether a batch's time was within the bound when all its requests were known
+// to exist. It may then have waited in a queue, and still dates no request more than the bound
+// before it was sent, which is what leases rely on.
+func (r *Replica) onlyLate(s *slot, b *content.Batch) bool {
+	tooOld := func(wall int64) bool { return b.Time < wall-r.p.TimeBound }
+	return r.pacer.enabled && (!tooOld(s.wall) || len(b.Bodies) > 0 && !slices.ContainsFunc(b.Bodies, func(q *Request) bool {
+		e := r.pool.find(q)
+		return e == nil || e.request.Frame().Digest() != q.Frame().Digest() || tooOld(e.wall)
+	}))
 }
 
 // tryPrepare forms the prepared certificate of the present view: the

@@ -24,6 +24,7 @@ func keyOf(q *Request) requestKey {
 type entry struct {
 	request  *Request
 	arrived  Ticks
+	wall     int64      // this replica's clock when it arrived
 	gone     bool       // removed from the pool, but still in requestPool.order
 	fit      Seq        // admissible after this slot, plus 1: not judged again until another executes
 	proposed bool       // in a batch of the present view

@@ -46,6 +46,7 @@ type Replica struct {
 	monitor     primaryMonitor
 	views       viewChange
 	catchUp     catchUp
+	pacer       pacer
 }
 
 // Options of a new Replica.
@@ -80,6 +81,7 @@ func newReplica(o Options) *Replica {
 	r.monitor = newPrimaryMonitor(&r.p, r.n)
 	r.views = newViewChange(&r.p, r.n, r.self)
 	r.catchUp = newCatchUp(&r.p, r.n, r.self, o.Counter)
+	r.pacer = newPacer(&r.p, r.n, r.self)
 	return r
 }
 
@@ -110,6 +112,7 @@ func (r *Replica) Step(in Input, out *Effects) {
 	case Ended:
 		r.onEnded(in)
 	case LinkUp:
+		r.pacer.linkUp(in.Peer)
 		r.ask(in.Peer)
 		r.exposeAgain(in.Peer)
 	case Arriving:

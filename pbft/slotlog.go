@@ -168,6 +168,7 @@ type slot struct {
 	proposal  *Message // accepted pre-prepare of the present view
 	future    *Message // newest pre-prepare of a higher view
 	arrived   Ticks
+	wall      int64      // this replica's clock when the primary's pre-prepare arrived
 	ripe      Ticks      // when it came within reach of execution: in the window, bodies held
 	prepares  []*Message // by author, the newest view
 	spares    []*Message // by author: beyond a quorum, kept with its signature unchecked

@@ -7,6 +7,7 @@ import (
 
 // ask sends a Status that wants an answer.
 func (r *Replica) ask(to int) {
+	r.pacer.asked(r.now, to)
 	s := r.standing()
 	s.Ask, s.Base = true, r.exec.ordered
 	if r.catchUp.joining {
@@ -45,6 +46,7 @@ func (r *Replica) onStatus(from int, s *Status) {
 		r.recheck = true // what is so far ahead may be voted for now
 	}
 	r.views.observe(from, s.View)
+	r.pacer.observe(r.now, from, s)
 	if !s.Ask {
 		r.monitor.statusAnswered(r.now, from)
 		r.noteUpToDate(from, s)
@@ -97,16 +99,16 @@ func (r *Replica) answer(to int, s *Status) {
 	}
 	switch {
 	case r.active && r.views.newView != nil && (s.View < r.view || s.View == r.view && !s.Active):
-		r.repairSynced(to, r.views.newView.Frame)
+		r.paced(r.repairSynced)(to, r.views.newView.Frame)
 	case !r.active && r.views.own != nil && s.View <= r.view:
-		r.repairSynced(to, r.views.own.frame)
+		r.paced(r.repairSynced)(to, r.views.own.frame)
 	}
 	if r.checkpoints.stableSeq() > s.Stable {
-		for _, f := range r.checkpoints.stable.Frames() { // one may be this replica's own
+		for _, f := range r.allDue(to, r.checkpoints.stable.Frames()...) { // one may be this replica's own
 			r.send(to, f)
 		}
 	}
-	if seq, own := r.checkpoints.newest(r.self); seq > s.Stable {
+	if seq, own := r.checkpoints.newest(r.self); seq > s.Stable && r.due(to, own) {
 		r.send(to, own)
 	}
 	a := r.standing()
@@ -142,28 +144,29 @@ func (r *Replica) remind(to int) {
 // the slots above what it executed: the proposal, the certificate or one's own
 // vote, and one's own durable commit.
 func (r *Replica) resend(to int, s *Status) {
+	repair, roundTrip := r.paced(r.repair), r.pacer.roundTrip(r.now, to)
 	for seq := s.Executed + 1; seq <= s.Executed+r.p.Window; seq++ {
 		x := r.log.peek(seq)
-		if x == nil || seq > r.log.high() {
+		if x == nil || seq > r.log.high() || r.now < x.arrived+roundTrip { // the last: the request has crossed the originals
 			continue
 		}
 		if r.active && r.wal.viewDurable() && s.View == r.view && x.proposal != nil && seq > r.log.low {
 			if b := r.store.Find(message.VoteOf(x.proposal).Digest); b != nil && r.isPrimary() {
-				r.repair(to, b.Frame)
+				repair(to, b.Frame)
 			}
-			r.repair(to, x.proposal.Frame)
+			repair(to, x.proposal.Frame)
 			if x.certain {
 				for _, f := range message.PreparesOf(x.cert) {
 					if int(f.Author) != to {
-						r.repair(to, f)
+						repair(to, f)
 					}
 				}
 			} else if x.own != nil && !r.isPrimary() {
-				r.repair(to, x.own.Frame)
+				repair(to, x.own.Frame)
 			}
 		}
 		if c := x.commits[r.self]; c.ok {
-			r.repair(to, wire.Encode(message.Header(r.cfg, KindCommit, r.self), message.Encode(c.vote)))
+			repair(to, wire.Encode(message.Header(r.cfg, KindCommit, r.self), message.Encode(c.vote)))
 		}
 	}
 }

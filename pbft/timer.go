@@ -1,6 +1,9 @@
 package pbft
 
-import "github.com/tagma-db/tagma/pbft/internal/message"
+import (
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
 
 // clock moves time and fires what is due. Wall time only proposes and judges
 // batch times.
@@ -37,7 +40,7 @@ func (r *Replica) clock(c Clock) {
 // act does what the monitor asks for; why is the reason for a suspicion.
 func (r *Replica) act(do action, why Reason) {
 	if do&actRelay != 0 {
-		r.relay(r.pool.oldest())
+		r.relay(r.pool.oldest(), r.eager)
 	}
 	switch do &^ actRelay {
 	case actProbe:
@@ -155,10 +158,10 @@ func (r *Replica) seekProposals() {
 }
 
 // relay sends a pending request to all that may lack it.
-func (r *Replica) relay(e *entry) {
+func (r *Replica) relay(e *entry, send func(to int, f *wire.Frame)) {
 	e.relayed = r.now
-	r.handOver(e.request, ToAll, r.eager)
-	r.ask(ToAll)
+	r.handOver(e.request, ToAll, send)
+	r.askAgain()
 	r.event(Event{Kind: EventRelayed, Peer: -1, View: r.view})
 }
 
@@ -195,11 +198,17 @@ func (r *Replica) viewTimer() {
 		return
 	}
 	if r.views.resendDue(r.now) {
-		r.send(ToAll, r.views.own.frame)
+		r.paced(r.send)(ToAll, r.views.own.frame)
 		if e := r.oldestAdmissible(); e != nil {
-			r.relay(e) // the others may be well in their view, and not know it
+			r.relay(e, r.paced(r.eager)) // the others may be well in their view, and not know it
 		}
 	}
+}
+
+// viewHasLasted reports whether the present view shows that the timeout may shrink. A checkpoint that
+// becomes stable during a view change or just after it is the work of an earlier view.
+func (r *Replica) viewHasLasted() bool {
+	return !r.pacer.enabled || r.view == 0 || r.active && r.now >= r.views.entered+2*r.monitor.timeout
 }
 
 // needed reports whether a view change under way has a purpose: something
@@ -230,7 +239,7 @@ func (r *Replica) statusDue() {
 	case r.exec.progress+r.p.StatusMin > r.now && !r.catchUp.joining && r.active:
 		r.catchUp.askAfter(r.exec.progress)
 	case r.catchUp.askDue(r.now):
-		r.ask(ToAll)
+		r.askAgain()
 	}
 }
 

@@ -28,6 +28,7 @@ func (r *Replica) leave(to View, why Reason) {
 	r.wal.logView(r.eff, to, f)
 	r.eff.Sync = true
 	r.send(ToAll, f)
+	r.noteBroadcast(f)
 	r.sweep()
 	r.countChanges()
 }

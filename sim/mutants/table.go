@@ -281,6 +281,6 @@ var Mutants = []Mutant{
 		Old: "<= smallBytes || c.now >= f.blindAt)", New: "> 0)",
 		Invariants: []string{"overload"}, Directed: "./sim TestOverloadSlowsDownAndNothingElse"},
 	{Name: "large requests are ordered before they are spread", File: "pbft/dissemination.go",
-		Old: "{ r.offers.enabled = true }", New: "{}",
+		Old: "{ r.offers.enabled, r.pacer.enabled = true, true }", New: "{}",
 		Invariants: []string{"overload"}, Directed: "./sim TestOverloadSlowsDownAndNothingElse"},
 }

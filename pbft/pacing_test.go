@@ -1,0 +1,184 @@
+package pbft
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// congested is replica 1 at protocol 3. What it sends stays in a queue, so no peer reacts.
+type congested struct {
+	*world
+	t    *testing.T
+	r    *Replica
+	now  Ticks
+	wall int64
+	sent map[Kind]int // to replica 2; of statuses, only requests
+}
+
+func newCongested(t *testing.T) *congested {
+	c := &congested{world: newWorld(4), t: t, wall: 100_000, sent: map[Kind]int{}}
+	c.r = c.replica(1, nil)
+	c.r.EnableAnnouncements()
+	c.wait(1)
+	return c
+}
+
+func (c *congested) step(in Input) {
+	var e Effects
+	c.r.Step(in, &e)
+	c.r.Step(Flush{}, &e)
+	c.r.Step(Synced{c.r.wal.appended}, &e)
+	for _, s := range append(e.Eager, e.Sends...) {
+		status, isStatus := message.Body(c.msg(c.t, s.Frame).Message).(*Status)
+		if (s.To == 2 || s.To == ToAll) && (!isStatus || status.Ask) {
+			c.sent[Kind(s.Frame.Kind)]++
+		}
+	}
+}
+
+func (c *congested) wait(ticks Ticks) {
+	for range ticks {
+		c.now, c.wall = c.now+1, c.wall+10
+		c.step(Clock{c.now, c.wall})
+	}
+}
+
+func (c *congested) give(from int, f *wire.Frame) { c.step(Received{from, c.msg(c.t, f)}) }
+
+func (c *congested) status(from int, s Status) {
+	c.give(from, c.plain(KindStatus, from, message.Encode(&s)))
+}
+
+// propose has the primary of view 0 order requests in slot 1.
+func (c *congested) propose(time int64, requests ...*Request) {
+	b := &Batch{Time: time}
+	for _, q := range requests {
+		b.Requests = append(b.Requests, q.Frame().Digest())
+	}
+	f := c.plain(KindBatch, wire.NoAuthor, message.Encode(b))
+	c.give(0, f)
+	c.give(0, c.signed(KindPrePrepare, 0, message.Encode(Vote{Seq: 1, Digest: f.Digest()})))
+}
+
+func TestViewChangeIsRepeatedWithBackOffHoweverOftenItIsAskedFor(t *testing.T) {
+	c := newCongested(t)
+	c.give(0, c.signed(KindViewChange, 0, message.Encode(&ViewChange{View: 1})))
+	for range 200 {
+		c.status(2, Status{Ask: true, View: 1})
+		c.wait(1)
+	}
+	if got := c.sent[KindViewChange]; got != 4 { // the original, and after 25, 75 and 175 ticks
+		t.Errorf("the view-change was sent %d times in 200 ticks", got)
+	}
+}
+
+func TestFramesAreRepeatedAtOnceOnlyIfTheyMayBeLost(t *testing.T) {
+	c := newCongested(t)
+	q := c.request(1, 1)
+	c.give(FromClient, q.Frame())
+	c.propose(c.wall, q)
+	expect := func(when string, counter uint64, want int) {
+		t.Helper()
+		clear(c.sent)
+		for range 2 {
+			c.status(2, Status{Ask: true, Counter: counter})
+			c.give(2, c.plain(KindFetch, 2, message.Encode(&Fetch{Digests: []wire.Digest{q.Frame().Digest()}})))
+		}
+		if c.sent[KindPrepare] != want || c.sent[KindRequest] != want {
+			t.Errorf("%s: sent %v, want %d of each", when, c.sent, want)
+		}
+		c.wait(1)
+	}
+	expect("at first", 0, 1)
+	expect("a tick later", 0, 0)
+	c.step(LinkUp{2})
+	expect("on a new link", 0, 1)
+	expect("after the peer's restart", 7, 1)
+	expect("while it joins", 7, 0)
+}
+
+func TestStatusRequestsAndFetchesFollowTheRoundTrip(t *testing.T) {
+	for _, slowPeers := range [][]int{{2}, {2, 3}} {
+		c := newCongested(t)
+		c.r.SetViewTimeout(1000)
+		c.step(LinkUp{ToAll})
+		c.wait(100)
+		for _, id := range slowPeers {
+			c.status(id, Status{})
+		}
+		clear(c.sent)
+		c.propose(c.wall, c.request(1, 1)) // without its body
+		c.wait(90)
+		if got := c.sent[KindStatus]; got != 1 {
+			t.Errorf("%d status requests within one round trip", got)
+		}
+		// Replica 0 is asked first. One slow peer, which may be faulty, must not keep others from being asked.
+		if got := c.sent[KindFetch]; (got == 0) != (len(slowPeers) == 2) {
+			t.Errorf("with slow peers %v, replica 2 got %d fetches", slowPeers, got)
+		}
+	}
+}
+
+func TestTimeoutShrinksOnlyInAViewThatHasLasted(t *testing.T) {
+	c := newCongested(t)
+	doubled := 2 * c.cfg.Params.ViewTimeout
+	c.r.eff = &Effects{}
+	c.r.leave(1, ReasonTimeout)
+	expect := func(when string, stable Seq, want Ticks) {
+		t.Helper()
+		for _, f := range c.stable(stable).Frames() {
+			if f.Author != 1 {
+				c.give(int(f.Author), f)
+			}
+		}
+		c.give(3, c.signed(KindCheckpoint, 3, message.Encode(c.stable(stable).Checkpoint)))
+		if c.r.checkpoints.stableSeq() != stable || c.r.monitor.timeout != want {
+			t.Fatalf("%s: slot %d is stable, and the timeout is %d", when, c.r.checkpoints.stableSeq(), c.r.monitor.timeout)
+		}
+	}
+	expect("during the view change", 1, doubled)
+	for _, id := range []int{2, 3} {
+		c.give(id, c.signed(KindViewChange, id, message.Encode(&ViewChange{View: 1})))
+	}
+	expect("just after it", 2, doubled)
+	c.wait(2 * doubled)
+	expect("two timeouts later", 3, doubled/2)
+}
+
+func TestBatchThatWasOnlyLateGetsAVote(t *testing.T) {
+	// The steps are: q, the request arrives; p, the proposal; +, more than the bound passes; t, the batch is made.
+	for steps, want := range map[string]int{"qt+p": 1, "tp+q": 1, "t+qp": 0, "t+pq": 0} {
+		c := newCongested(t)
+		q, made := c.request(1, 1), int64(0)
+		for _, step := range steps {
+			switch step {
+			case 'q':
+				c.give(FromClient, q.Frame())
+			case 'p':
+				c.propose(made, q)
+			case 't':
+				made = c.wall
+			default:
+				c.wall += c.cfg.Params.TimeBound
+				c.wait(1)
+			}
+		}
+		if got := c.sent[KindPrepare]; got != want {
+			t.Errorf("%s: %d votes, want %d", steps, got, want)
+		}
+	}
+}
+
+func TestOldRequestDoesNotExcuseBackdatingANewOne(t *testing.T) {
+	c := newCongested(t)
+	old, fresh, made := c.request(1, 1), c.request(2, 1), c.wall
+	c.give(FromClient, old.Frame())
+	c.wall += c.cfg.Params.TimeBound
+	c.wait(1)
+	c.give(FromClient, fresh.Frame())
+	if c.propose(made, old, fresh); c.sent[KindPrepare] != 0 {
+		t.Error("the batch got a vote")
+	}
+}
