@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -33,6 +34,7 @@ type utterance struct {
 	digest   wire.Digest
 	next     [2]pbft.Ticks // when it may be sent again without and with its value
 	request  *pbft.Request // the last that carried a long value
+	carrier  *pbft.Request // the last that carried the statement
 	agreedAt pbft.Ticks    // plus 1; 0: not yet
 }
 
@@ -66,7 +68,18 @@ func (n *Node) valueDue(r *Replica, st *control.Statement) bool {
 		return false
 	}
 	u.request = nil
-	return r.speaker.due(&n.clock, st)
+	return n.statementDue(r, st)
+}
+
+// statementDue is speaker.due, but from protocol 3 on it does not repeat a statement whose request
+// is pending here. The replica relays that one, and more would only add to a group's backlog.
+func (n *Node) statementDue(r *Replica, st *control.Statement) bool {
+	u := r.speaker.utterance(st)
+	repeated := u.next[min(1, len(st.Value))] != 0
+	if !r.speaker.due(&n.clock, st) {
+		return false
+	}
+	return !repeated || r.Host.Protocol() < protocol.V3 || u.carrier == nil || !r.Host.Plane().Holds(u.carrier)
 }
 
 // stepsIn reports whether this member should submit the value of an agreed statement. Each
@@ -88,8 +101,12 @@ func (n *Node) stillArriving(since pbft.Ticks, size int) bool {
 func (n *Node) submit(s *speaker, to *directory.Epoch, statements ...control.Statement) {
 	q := n.request(s, to, &control.Witness{Epoch: to.Config.Epoch, Statements: statements})
 	for i := range statements {
-		if st := &statements[i]; len(st.Value) > flow.MinWindow {
+		st := &statements[i]
+		if len(st.Value) > flow.MinWindow {
 			s.utterance(st).request = q
+		}
+		if u := s.said[st.Subject]; u != nil && u.number == st.Number && u.digest == st.Digest {
+			u.carrier = q
 		}
 	}
 }

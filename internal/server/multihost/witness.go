@@ -32,7 +32,7 @@ func (n *Node) witness(r *Replica, s *group.State) {
 			if st.Topic != control.TopicPage && n.stepsIn(r, &st, turn, len(st.Value), 0) && n.valueDue(r, &st) {
 				long = append(long, st)
 			}
-		case !slices.Contains(standing.Authors, n.key) && r.speaker.due(&n.clock, &own):
+		case !slices.Contains(standing.Authors, n.key) && n.statementDue(r, &own):
 			short = append(short, own)
 		}
 	}
