@@ -162,7 +162,7 @@ func growingTable(w *world) {
 	t := w.newTable(1, 1, nil)
 	w.nodes[2].liar, w.nodes[6].liar = &liar{n: w.nodes[2]}, &liar{n: w.nodes[6]}
 	t.watch(t.root(), 1)
-	t.fill(64, 300)
+	t.fill(64, 1500) // with less, the floor lets the planner rest outside the bounds of awaitBalance
 	t.run(8, second, t.step)
 	w.awaitBalance("even bytes", storedIn)
 	t.audit()
