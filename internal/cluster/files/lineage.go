@@ -106,10 +106,14 @@ func DecodeLineage(texts [][]byte) (l Lineage, err error) {
 	return l, nil
 }
 
-// Clusters returns the IDs of the lineage's clusters and of their predecessors.
+// Clusters returns the IDs of the lineage's clusters and of their predecessors. It ends at
+// a rehearsal, because a copy and its restores are no successors of the original.
 func (l Lineage) Clusters() (ids []wire.Digest) {
 	for _, g := range l {
 		ids = append(ids, g.ID())
+		if g.Recovered != nil && g.Recovered.Rehearsal {
+			return ids
+		}
 	}
 	if id, ok := l[len(l)-1].predecessor(); ok {
 		ids = append(ids, id)
@@ -128,11 +132,11 @@ func (l Lineage) CheckSuccession(current *Genesis, family []wire.Digest, policy 
 	if g.Recovered == nil || !g.CreatedAt().After(current.CreatedAt()) {
 		return ErrNotLater
 	}
-	if !slices.ContainsFunc(l.Clusters(), func(id wire.Digest) bool { return slices.Contains(family, id) }) {
-		return errors.New("it is not known to descend from this client's cluster")
-	}
 	if g.Recovered.Rehearsal {
 		return errors.New("it is a rehearsal")
+	}
+	if !slices.ContainsFunc(l.Clusters(), func(id wire.Digest) bool { return slices.Contains(family, id) }) {
+		return errors.New("it is not known to descend from this client's cluster")
 	}
 	signers, err := g.Recovered.signers(g)
 	if err != nil {

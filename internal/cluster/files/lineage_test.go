@@ -53,6 +53,8 @@ func TestSuccessionNeedsTheKnownThreshold(t *testing.T) {
 	}
 	second := restored(t, first, 2, false, 101, 102)
 	third := restored(t, second, 2, false, 102, 103)
+	copied := restored(t, first, 1, true, 101, 102)
+	copyRestored := Lineage{restored(t, copied, 1, false, 101, 102), copied}
 	for name, c := range map[string]struct {
 		from    *Genesis
 		to      Lineage
@@ -65,6 +67,9 @@ func TestSuccessionNeedsTheKnownThreshold(t *testing.T) {
 		"an operator and an outsider": {first, Lineage{restored(t, first, 2, false, 101, 104)}, "and has 1"},
 		"one after the threshold":     {first, Lineage{restored(t, second, 2, false, 101), second}, "signatures of 2"},
 		"a rehearsal":                 {first, Lineage{restored(t, first, 2, true, 101, 102)}, "rehearsal"},
+		"a restore of a rehearsal":    {first, copyRestored, "descend"},
+		"that, for its own clients":   {copied, copyRestored, ""},
+		"a rehearsal's original":      {copied, Lineage{second}, "descend"},
 		"a missing link":              {first, Lineage{third}, "descend"},
 		"another cluster":             {first, Lineage{restored(t, stranger, 2, false, 101, 102)}, "descend"},
 		"itself":                      {second, Lineage{second}, "not founded after"},
