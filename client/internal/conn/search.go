@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -133,10 +134,14 @@ func (r *Router) askScouts(scouts []*Peer, patience time.Duration) {
 // vouched reports whether the addresses at which a cluster answers show that it has replaced
 // this one. A signed genesis alone does not: a faulty node can replay that of a trial restore,
 // and forward its own port to it. So the cluster must have taken the addresses of f+1 members
-// of a group, or be at one that both its genesis and the caller name. The caller holds routing.
+// of a group, or be at a new one that both its genesis and the caller name. The caller holds routing.
 func (r *Router) vouched(x sighting) bool {
+	known := r.table.Nodes()
 	for _, given := range r.pool.override {
-		if slices.Contains(x.addresses, given) && slices.ContainsFunc(x.lineage[0].Nodes, func(n files.GenesisNode) bool { return n.Address == given }) {
+		if slices.ContainsFunc(known, func(n route.Node) bool { return n.Address == given }) {
+			continue // it was given for the node that is registered there
+		}
+		if slices.Contains(x.addresses, given) && slices.ContainsFunc(x.lineage[0].Nodes, func(to files.GenesisNode) bool { return to.Address == given }) {
 			return true
 		}
 	}

@@ -20,7 +20,7 @@ const visitTime = 5 * time.Second
 
 // Why a client does not follow a successor whose signatures suffice.
 var (
-	errNotVouched = errors.New("it answers at too few of the known addresses, and none of its own was given")
+	errNotVouched = errors.New("it answers at too few of the known addresses, and no new address of it was given")
 	errStillAlive = errors.New("a quorum of this client's own cluster is still running")
 	errNotServing = errors.New("it does not serve this client")
 )

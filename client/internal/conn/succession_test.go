@@ -32,6 +32,7 @@ func TestOneAddressDoesNotVouchForASuccessor(t *testing.T) {
 		{"", []string{old0, old1}, true},
 		{moved, []string{moved}, true},
 		{moved, []string{old0}, false},
+		{old0, []string{old0}, false},
 		{forwarded, []string{forwarded}, false},
 	} {
 		r := testLoop(t).r
