@@ -49,7 +49,6 @@ func (r *Router) receivePolicy(link *transport.Link, answer *control.Route) {
 
 // learnRoute verifies a node's answer to GetRoute, and records what is new in it.
 func (r *Router) learnRoute(answer *control.Route) error {
-	before := r.table.Policy()
 	changed, err := r.table.Learn(answer)
 	if r.publish(); changed {
 		r.cache.saveRoute(answer)
@@ -59,9 +58,7 @@ func (r *Router) learnRoute(answer *control.Route) error {
 		return err
 	}
 	r.operators.version = max(r.operators.version, answer.Certificate.Summary().Directory.Version)
-	if now := r.table.Policy(); now.Threshold != before.Threshold || !slices.Equal(now.Operators, before.Operators) {
-		r.cache.saveOperators(&control.Route{Certificate: answer.Certificate, Rows: answer.Rows[at : at+1]})
-	}
+	r.cache.saveOperators(r.table.Policy(), answer.Certificate, answer.Rows[at])
 	return nil
 }
 

@@ -33,6 +33,7 @@ type routeCache struct {
 	dir    string // empty: nothing is kept
 	epochs int    // closings in the epochs file
 	routes savedRoutes
+	policy *directory.Policy // has the operators that the next client would trust; nil if that is unknown
 
 	unsaved atomic.Pointer[[]byte]
 	file    sync.Mutex // held while the routes file is replaced
@@ -51,11 +52,22 @@ func (s *routeCache) load(dir string, t *route.Table) {
 	if raw, err := files.ReadBounded(filepath.Join(dir, operatorsFile), maxRoutesBytes); err == nil && codec.Decode(raw, &policy) == nil {
 		_ = t.Load(&policy) // it may be of a cluster that the client has left
 	}
+	s.policy = t.Policy()
 }
 
-func (s *routeCache) saveOperators(policy *control.Route) {
-	if s.dir != "" {
-		_ = files.ReplaceFile(filepath.Join(s.dir, operatorsFile), codec.Encode(policy), 0o600) // the directory may be read-only
+// saveOperators records the newest known policy if its operators differ from the recorded
+// ones, and if the verified row is that policy. A write that fails is repeated with the next row.
+func (s *routeCache) saveOperators(newest *directory.Policy, c directory.Certificate, row directory.Proof) {
+	if s.dir == "" || s.policy != nil && s.policy.Threshold == newest.Threshold && slices.Equal(s.policy.Operators, newest.Operators) {
+		return
+	}
+	var sent directory.Policy
+	if codec.Decode(row.Row.Value, &sent) != nil || sent.Number != newest.Number {
+		return
+	}
+	raw := codec.Encode(&control.Route{Certificate: c, Rows: []directory.Proof{row}})
+	if files.ReplaceFile(filepath.Join(s.dir, operatorsFile), raw, 0o600) == nil {
+		s.policy = newest
 	}
 }
 
@@ -63,7 +75,8 @@ func (s *routeCache) saveOperators(policy *control.Route) {
 // cluster's, and the next client that opens it follows again.
 func (s *routeCache) succeed(from *files.Genesis, to files.Lineage) {
 	s.writing.Wait()
-	if s.epochs, s.routes = 0, nil; s.dir != "" && files.Succeed(s.dir, from, to) != nil {
+	s.epochs, s.routes, s.policy = 0, nil, nil
+	if s.dir != "" && files.Succeed(s.dir, from, to) != nil {
 		s.dir = ""
 	}
 }

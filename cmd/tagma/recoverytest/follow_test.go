@@ -138,7 +138,15 @@ func TestTooFewOperatorsCannotRedirect(t *testing.T) {
 	c.exits(1, "not the proposal of a rehearsal", "restore monday --dir new --proposal restore.txt --rehearsal")
 	c.tagma("restore monday --dir new --proposal restore.txt")
 	c.start("new/node-*")
+	c.tagma("operator threshold 2 --dir old/operator-1") // the new cluster has the backup's
+	recorded := func() string {
+		text, err := os.ReadFile(c.path("old/client-1/operators"))
+		c.check(err)
+		return string(text)
+	}
+	before := recorded()
 	c.requireCounter(c.client("old/client-1"), "shop", 1, 1)
+	testcluster.Until(c, "the client has not recorded the new cluster's operators", func() bool { return recorded() != before })
 }
 
 func TestTrialRestoreCapturesNoClient(t *testing.T) {
