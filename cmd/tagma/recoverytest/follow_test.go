@@ -154,7 +154,7 @@ func TestTrialRestoreCapturesNoClient(t *testing.T) {
 	c.check(c.increment(c.client("old"), client.DefaultKeyspace))
 	c.tagma("backup monday")
 	elsewhere, first := testport.Address(t), c.nodes.Genesis.Nodes[0].Address
-	c.tagma("restore monday --dir trial --operator old/operator --node " + elsewhere)
+	c.exits(0, "repeat the command with --rehearsal", "restore monday --dir trial --operator old/operator --node "+elsewhere)
 	c.start("trial/node-*")
 	copied := func(name string) string {
 		c.check(errors.Join(os.CopyFS(c.path(name), os.DirFS(c.path("old/client"))), os.Chmod(c.path(name+"/key.pem"), 0o600)))

@@ -75,7 +75,8 @@ func DescribeSuccession(s *node.Salvaged) string {
 	case s.KeptKeys == 0:
 		return "no client key of the old cluster is kept, so applications need new client directories"
 	}
-	return fmt.Sprintf("applications with the %d kept client keys follow to the new cluster; check with `tagma client ls` that none was revoked later", s.KeptKeys)
+	return fmt.Sprintf("applications with the %d kept client keys follow to the new cluster; check with `tagma client ls` that none was revoked later\n"+
+		"if this is only a test or a copy, delete it and repeat the command with --rehearsal, or it may capture applications during an outage", s.KeptKeys)
 }
 
 // concentrationWarning names an organisation that could break a group on its own.
