@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"net"
 	"syscall"
 	"time"
 
@@ -35,7 +36,7 @@ func (n *Node) noteAddress(dir *directory.Snapshot) {
 // this host has it. The earlier ones stay open for those who do not know of the change.
 func (n *Node) followAddress(ctx context.Context) {
 	wanted, warned := n.folder.Address, ""
-	open := map[string]bool{wanted: true}
+	open := map[string]bool{wanted: true, n.peers.server.Addr().String(): true}
 	var retry <-chan time.Time
 	for pause := time.Second; ; {
 		select {
@@ -51,12 +52,16 @@ func (n *Node) followAddress(ctx context.Context) {
 		if open[wanted] {
 			continue
 		}
+		if at, err := net.ResolveTCPAddr("tcp", wanted); err == nil && open[at.String()] {
+			n.o.Log.Info("already listening at the node's new address", "address", wanted)
+			continue
+		}
 		options := n.peers.serverOptions()
 		options.Listen = wanted
 		server, err := transport.Serve(options)
 		if err == nil {
 			defer func() { _ = server.Close() }() // the node is stopping
-			open[wanted] = true
+			open[wanted], open[server.Addr().String()] = true, true
 			n.o.Log.Info("listening at the node's new address", "address", wanted)
 			continue
 		}

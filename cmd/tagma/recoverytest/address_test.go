@@ -6,7 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
@@ -92,11 +95,21 @@ func TestNodeLearnsItsAddressAfterAnAbsence(t *testing.T) {
 
 	old, err := net.Listen("tcp", c.nodes.Genesis.Nodes[3].Address) // the new host does not have that address
 	c.check(err)
+	log, err := os.Create(c.path("node-3.log"))
+	c.check(err)
 	ctx, cancel := context.WithCancel(c.Context())
 	stopped := make(chan error)
-	go func() { stopped <- node.Run(ctx, node.Options{Dir: c.path("old/node-3")}) }()
-	defer func() { cancel(); c.check(errors.Join(<-stopped, old.Close())) }()
+	go func() {
+		stopped <- node.Run(ctx, node.Options{Dir: c.path("old/node-3"), Log: slog.New(slog.NewTextHandler(log, nil))})
+	}()
+	defer func() { cancel(); c.check(errors.Join(<-stopped, old.Close(), log.Close())) }()
 	testcluster.AwaitLinks(c, x, 4)
 	c.stop("old/node-0")
 	c.check(c.increment(x, "shop"))
+
+	c.tagma("node set 3 --force --address " + strings.Replace(address, "127.0.0.1", "localhost", 1))
+	testcluster.Until(c, "the node does not recognise another name of its address", func() bool {
+		text, err := os.ReadFile(log.Name())
+		return err == nil && strings.Contains(string(text), "already listening")
+	})
 }
