@@ -3,6 +3,7 @@ package monitorhttp
 import (
 	"crypto/tls"
 	"errors"
+	stdlog "log"
 	"log/slog"
 	"net"
 	"net/http"
@@ -26,7 +27,7 @@ func ServeTLS(l net.Listener, conf *tls.Config, handler http.Handler, log *slog.
 		l = tls.NewListener(l, conf)
 	}
 	server := &http.Server{Handler: handler, MaxHeaderBytes: 16 << 10, ReadTimeout: 5 * time.Second, WriteTimeout: time.Minute,
-		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn)}
+		ErrorLog: stdlog.New(&errorLog{log: log}, "", 0)}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
