@@ -36,6 +36,7 @@ var (
 	errWrongLogin    = errors.New("the user name or the password is wrong")
 	errTooManyLogins = errors.New("too many logins have failed")
 	errCannotLogIn   = errors.New("the cluster cannot check the login now; the console's log has the reason")
+	errNoAnswer      = errors.New("the cluster does not answer; try again later")
 )
 
 // need is what a route requires of a session.
@@ -145,8 +146,10 @@ func (g *gate) identify(token string, n need) (viewer, error) {
 		case errors.Is(err, errNoSession):
 			g.sessions.end(token)
 			s.confirmed = time.Time{} // for requests that wait for the lock
-		case err != nil && n == storedData:
+		case err != nil && n == storedData && s.seesCluster:
 			return viewer{}, err
+		case err != nil && n == storedData: // the cause names nodes and their addresses
+			return viewer{}, errNoAnswer
 		}
 	}
 	if g.now().Sub(s.confirmed) > outageGrace {

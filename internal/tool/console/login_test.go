@@ -91,6 +91,17 @@ func (c *remote) logIn(user string) *http.Cookie {
 	return cookies[0]
 }
 
+// logInInsteadOf logs in from a browser that has a session, which must end.
+func (c *remote) logInInsteadOf(old *http.Cookie, user string) *http.Cookie {
+	c.Helper()
+	w := c.send(old, "POST", "login", fmt.Sprintf(`{"user": %q, "password": %q}`, user, passwordOf(user)))
+	if w.Code != http.StatusOK {
+		c.Fatalf("%s cannot log in: %s", user, w.Body)
+	}
+	c.gets(old, http.StatusUnauthorized, "session")
+	return w.Result().Cookies()[0]
+}
+
 // gets expects one status from several routes.
 func (c *remote) gets(session *http.Cookie, want int, paths string) {
 	c.Helper()
@@ -142,8 +153,12 @@ func TestLogin(t *testing.T) {
 	}
 
 	c.gets(root, http.StatusOK, "keys")
+	app = c.logInInsteadOf(c.logIn("watcher"), "app")
 	c.cluster.StopAll()
 	c.gate.timeout = time.Millisecond
+	if w := c.send(app, "GET", "keys?prefix=public/", ""); w.Body.String() != errNoAnswer.Error()+"\n" {
+		t.Errorf("a user who may not see the cluster reads %q", w.Body)
+	}
 	c.gets(root, http.StatusServiceUnavailable, "keys")
 	c.ahead += sessionIdleTime - time.Minute
 	c.gets(root, http.StatusOK, "session")
