@@ -3,11 +3,15 @@ package conn
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // successorOf returns the genesis of a restore of the router's cluster, and its routes.
@@ -99,5 +103,49 @@ func TestFollowingNeedsSignaturesAndAddresses(t *testing.T) {
 	}
 	if vouched = false; !errors.Is(try(), errNotVouched) {
 		t.Error("a signed genesis alone suffices")
+	}
+}
+
+func TestClientStaysUntilTheSuccessorAnswers(t *testing.T) {
+	r := testLoop(t).r
+	own := r.Genesis()
+	l, _ := successorOf(t, r, false)
+	for id := range l[0].Nodes {
+		l[0].Nodes[id].Address = testport.Address(t)
+	}
+	l[0].Sign(auth.NewSigner(testKey(101)))
+	r.table.Policy().Operators = []auth.PublicKey{auth.NewSigner(testKey(101)).Public()}
+	close(r.stop) // instead of the timeout
+	if err := r.follow(l, func() bool { return true }); !errors.Is(err, errNotServing) || r.Genesis() != own {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestRunningClientAsksForChangedOperators(t *testing.T) {
+	g := newSilentGroup(t)
+	r := g.Router
+	r.routing.Lock()
+	r.table.HasDirectory = true
+	r.routing.Unlock()
+	r.pollOperators(time.Now().Add(operatorsPoll))
+	for asked := 0; asked < 2; { // f+1
+		select {
+		case <-g.inbox.Ready():
+		case <-g.ctx.Done():
+			t.Fatalf("%d nodes were asked for the policy", asked)
+		}
+		for _, x := range g.inbox.Drain(nil, 100) {
+			f, err := wire.Decode(x.Frame)
+			if err != nil {
+				t.Fatal(err)
+			}
+			switch p, _ := control.Decode(f.Cluster, f); p.Body.(type) { // other frames have no body
+			case *control.Hello:
+				p.Body = &control.Hello{Version: 9}
+				x.From.Send(p.Frame(f.Cluster).Raw())
+			case *control.GetRoute:
+				asked++
+			}
+		}
 	}
 }

@@ -64,6 +64,10 @@ func TestAllAddressesChangeAtOnce(t *testing.T) {
 	}
 	write(testcluster.Connect(c, client.Options{Dir: c.path("old")})) // it knows only the new addresses
 	c.stop("old/node-*")
+	c.start("old/node-*")
+	write(x)
+	testcluster.AwaitLinks(c, x, 4) // it has left the old addresses, and needs no coordinator
+	c.stop("old/node-*")
 
 	// The nodes move first, and nobody is left at the registered addresses.
 	moved, args := c.newAddresses()

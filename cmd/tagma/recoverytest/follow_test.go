@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -199,4 +201,21 @@ func TestClientsFollowSeveralRestoresAndNeverReturn(t *testing.T) {
 	c.stop("fourth/node-*")
 	c.start("third/node-*")
 	c.requireStays(c.client("old/client-1"), "unexpected peer key")
+}
+
+func TestRightsWithdrawnAfterABackupStayWithdrawn(t *testing.T) {
+	c := newCluster(t, 1, func(*client.Genesis) {})
+	c.tagma("keygen client billing --name billing")
+	c.tagma("client add billing/public.txt")
+	c.tagma("put greeting hello")
+	c.tagma("backup monday")
+	c.tagma("client add billing/public.txt --read-only")
+	c.tagma("restore monday --dir new --operator old/operator")
+	key, err := files.ReadKey(c.path("billing/" + files.KeyFile))
+	c.check(err)
+	f, err := files.Founding(c.genesis("new/operator"))
+	c.check(err)
+	if x := f.Policy.Client(auth.NewSigner(key).Public()); x == nil || slices.Contains(x.Rights.Names(), "write") {
+		t.Errorf("the client is restored as %+v", x)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -146,6 +147,23 @@ func TestHistoryNamesSignersAndRefusals(t *testing.T) {
 	}
 }
 
+func TestARefusedDirectChangeLeavesNoEvent(t *testing.T) {
+	c := newChronicle(t, protocol.V3)
+	c.must(c.Run(&directory.ChangeOperators{Threshold: 1}))
+	c.shows("node: The cluster was founded on 6 nodes.")
+	change := func(to int) error {
+		next := identity(1).Node
+		next.Key = key(to)
+		return c.Change(&placement.Change{Next: c.Group(0).Seats.Members.Replace(1, next), By: key(operatorA)})
+	}
+	if change(5) == nil {
+		t.Fatal("a node has got the key of another")
+	}
+	c.shows()
+	c.must(change(7))
+	c.shows("command: Change a member of group 0 directly.", fmt.Sprintf("node: Node 1 got the new key %.16s.", key(7)))
+}
+
 func TestAFloodExpiresOnlyItsOwnKind(t *testing.T) {
 	c, kept := newChronicle(t, protocol.V3), int(directory.EventHealth.Kept())
 	c.must(c.sign(&directory.Resize{Size: 5}))
@@ -159,6 +177,13 @@ func TestAFloodExpiresOnlyItsOwnKind(t *testing.T) {
 	}
 	if len(all) != 2+kept || all[1].Kind != directory.EventCommand || !strings.HasPrefix(all[2].Text, fmt.Sprint(2*kept+1, " é")) || expired != uint64(2*kept+1) {
 		t.Errorf("%d events and %d expired, beginning with %+v", len(all), expired, all[:3])
+	}
+	if alone, _ := c.events(1 << directory.EventHealth); len(alone) != kept {
+		t.Errorf("the pages of one kind have %d events", len(alone))
+	}
+	short := directory.ReadEvents(c.rows, directory.EventQuery{Kinds: 1 << directory.EventHealth, Limit: 1})
+	if len(short.Events) != 1 || !short.More {
+		t.Errorf("a page of one event has %d, and more is %t", len(short.Events), short.More)
 	}
 	rows := 0
 	c.rows.Scan(nil, nil, func(key, _ []byte) bool {

@@ -235,6 +235,18 @@ func TestSessionsAreBounded(t *testing.T) {
 	}
 }
 
+func TestSessionsOfManyUsersAreBounded(t *testing.T) {
+	all, now := &newGate(nil).sessions, time.Now()
+	oldest := all.add(&session{user: "ann", began: now})
+	for i := 1; i < maxSessions; i++ {
+		all.byToken[[32]byte{1, byte(i), byte(i >> 8)}] = &session{user: fmt.Sprint(i), began: now, used: now.Add(time.Second)}
+	}
+	newest := all.add(&session{user: "bob", began: now})
+	if len(all.byToken) != maxSessions || all.use(oldest, now) != nil || all.use(newest, now) == nil {
+		t.Errorf("%d sessions", len(all.byToken))
+	}
+}
+
 func TestOriginsWithTLS(t *testing.T) {
 	pair, o := testcluster.NewCertificate(t, "console.test").Pair, new(origin)
 	_, err := o.watch(&tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &pair, nil }}).GetCertificate(nil)
