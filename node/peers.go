@@ -75,6 +75,8 @@ type peer struct {
 	reconnected atomic.Bool     // frames to it may have been lost since the replica was last told
 	mismatched  atomic.Bool     // its address answers with another key, or refuses this node's
 	retired     atomic.Bool     // dialed is closed on purpose
+
+	target atomic.Pointer[string] // the address of dialed's next connection
 }
 
 func newPeers(o Options, f *folder, m *monitor, wake func()) (*peers, error) {
@@ -120,6 +122,7 @@ func (p *peers) link(node placement.Node, id, self int) *peer {
 		}
 	} else if x.address != node.Address {
 		if x.address = node.Address; x.dialed != nil && p.addresses[id] == "" {
+			x.target.Store(new(node.Address))
 			x.dialed.Redirect(node.Address)
 			p.log.Info("peer has a new address", "peer", id, "address", node.Address)
 		}
@@ -188,21 +191,22 @@ func (p *peers) poll(linkUp func(auth.PublicKey)) {
 // dial makes the link to a peer. It logs each outage, and its end, once.
 func (p *peers) dial(x *peer, key transport.Key) {
 	address := cmp.Or(p.addresses[x.id], x.address)
-	log, connected := p.log.With("peer", x.id, "address", address), false
+	x.target.Store(&address)
+	log, connected, connectedAt := p.log.With("peer", x.id), false, ""
 	x.dialed = transport.Dial(transport.DialOptions{
 		Address: address, Want: key, Identity: p.identity, Inbox: p.inbox,
 		Up: func(l *transport.Link) {
 			p.traffic.began(l)
 			if x.mismatched.Store(false); !connected {
-				connected = true
-				log.Info("peer connected")
+				connected, connectedAt = true, *x.target.Load()
+				log.Info("peer connected", "address", connectedAt)
 			}
 			p.linkUp(x)
 		},
 		Down: func(l *transport.Link) {
 			p.traffic.ended(l)
 			if connected = false; !x.retired.Load() {
-				log.Warn("peer connection lost")
+				log.Warn("peer connection lost", "address", connectedAt)
 			}
 		},
 		Event: func(e transport.Event) {
@@ -214,7 +218,7 @@ func (p *peers) dial(x *peer, key transport.Key) {
 				}
 			}
 			if p.event(e); !connected && e.Kind != transport.DroppedFrames {
-				log.Warn("cannot connect to peer", "kind", e.Kind.String(), "error", e.Reason)
+				log.Warn("cannot connect to peer", "address", e.Addr, "kind", e.Kind.String(), "error", e.Reason)
 			}
 		},
 	})

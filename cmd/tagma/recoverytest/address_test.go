@@ -91,7 +91,17 @@ func TestNodeLearnsItsAddressAfterAnAbsence(t *testing.T) {
 	c := newCluster(t, 4, func(g *client.Genesis) { g.Protocol = 2 })
 	x, address := c.client("old"), testport.Address(t)
 	c.check(c.increment(x, "shop"))
-	c.stop("old/node-3")
+	file, err := os.Create(c.path("nodes.log"))
+	c.check(err)
+	log := slog.New(slog.NewTextHandler(file, nil))
+	awaitLog := func(line string) {
+		testcluster.Until(c, "the log lacks "+line, func() bool {
+			text, err := os.ReadFile(file.Name())
+			return err == nil && strings.Contains(string(text), line)
+		})
+	}
+	c.stop("old/node-[03]")
+	c.nodes.Start(0, node.Options{Log: log})
 	c.exits(2, "node 0 is at", "node set 3 --address "+c.nodes.Genesis.Nodes[0].Address)
 	c.exits(2, "one for each --address", "node set 2 3 --address "+address)
 	c.exits(1, "one node at a time", "node set 2 3 --address "+address+" --address "+testport.Address(t))
@@ -99,21 +109,15 @@ func TestNodeLearnsItsAddressAfterAnAbsence(t *testing.T) {
 
 	old, err := net.Listen("tcp", c.nodes.Genesis.Nodes[3].Address) // the new host does not have that address
 	c.check(err)
-	log, err := os.Create(c.path("node-3.log"))
-	c.check(err)
 	ctx, cancel := context.WithCancel(c.Context())
 	stopped := make(chan error)
-	go func() {
-		stopped <- node.Run(ctx, node.Options{Dir: c.path("old/node-3"), Log: slog.New(slog.NewTextHandler(log, nil))})
-	}()
-	defer func() { cancel(); c.check(errors.Join(<-stopped, old.Close(), log.Close())) }()
+	go func() { stopped <- node.Run(ctx, node.Options{Dir: c.path("old/node-3"), Log: log}) }()
+	defer func() { cancel(); c.check(errors.Join(<-stopped, old.Close(), file.Close())) }()
 	testcluster.AwaitLinks(c, x, 4)
+	awaitLog(`"peer connected" peer=3 address=` + address) // node 0 has called it there
 	c.stop("old/node-0")
 	c.check(c.increment(x, "shop"))
 
 	c.tagma("node set 3 --force --address " + strings.Replace(address, "127.0.0.1", "localhost", 1))
-	testcluster.Until(c, "the node does not recognise another name of its address", func() bool {
-		text, err := os.ReadFile(log.Name())
-		return err == nil && strings.Contains(string(text), "already listening")
-	})
+	awaitLog("already listening")
 }
