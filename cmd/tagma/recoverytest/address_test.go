@@ -105,7 +105,7 @@ func TestNodeLearnsItsAddressAfterAnAbsence(t *testing.T) {
 	c.exits(2, "node 0 is at", "node set 3 --address "+c.nodes.Genesis.Nodes[0].Address)
 	c.exits(2, "one for each --address", "node set 2 3 --address "+address)
 	c.exits(1, "one node at a time", "node set 2 3 --address "+address+" --address "+testport.Address(t))
-	c.tagma("node set 3 --address " + address)
+	c.exits(0, "complete", "node set 3 --address "+address)
 
 	old, err := net.Listen("tcp", c.nodes.Genesis.Nodes[3].Address) // the new host does not have that address
 	c.check(err)

@@ -266,6 +266,9 @@ func (c *Change) finish(ctx context.Context, command directory.Command) (err err
 	switch x := command.(type) {
 	case *directory.ReplaceNode:
 		err = cmp.Or(err, c.awaitReplacement(ctx, x))
+		if !wait && c.Before.Node(x.ID).Key == x.With.Key { // the node need not run at its new address yet
+			command, wait = &directory.SetAddresses{Nodes: []directory.NodeAddress{{Node: x.ID, Address: x.With.Address}}}, true
+		}
 	case *directory.SetAddresses:
 		wait = true
 	case *directory.RevokeClient:
