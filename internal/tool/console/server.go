@@ -139,7 +139,7 @@ func reply[T any](w http.ResponseWriter, value T) {
 }
 
 func fail(w http.ResponseWriter, err error) {
-	http.Error(w, health.OneLine(err.Error()), statusOf(err))
+	http.Error(w, strings.TrimPrefix(health.OneLine(err.Error()), "kv: "), statusOf(err))
 }
 
 func statusOf(err error) int {

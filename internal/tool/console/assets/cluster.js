@@ -61,6 +61,7 @@ export function moves() {
   const a = state.activity;
   const ranges = ownership(a);
   const owner = (k) => (ranges.find((r) => k.position < r.hi) ?? k).group; // the list may be older than the ranges
+  const browsable = (k) => !k.groups && (!state.viewer.login || k.name === state.viewer.keyspace);
   const segment = ({ lo, hi, group }) => {
     const share = (hi - lo) / hashSpace;
     return h("div", { title: `Group ${group}: ${percent(share)}`, style: `flex: ${share}; background: ${groupColour(group)}` },
@@ -78,7 +79,7 @@ export function moves() {
       h("p.muted", `Planner: ${a.planner}.`)),
     h("div.halves",
       card("Keyspaces", "largest first", loaded(query("keyspaces"), ({ list, complete }) => [
-        list && table(["Keyspace", "Owner", "Size"], list.map((k) => [h("a", { href: link("keys", { keyspace: k.name }) }, k.name), k.groups ? `a table in ${count(k.groups.length, "group")}` : groupName(owner(k)), bytes(k.bytes)])),
+        list && table(["Keyspace", "Owner", "Size"], list.map((k) => [browsable(k) ? h("a", { href: link("keys", { keyspace: k.name }) }, k.name) : k.name, k.groups ? `a table in ${count(k.groups.length, "group")}` : groupName(owner(k)), bytes(k.bytes)])),
         complete ? !list && h("p.muted", "No keyspace holds data yet.") : h("p.muted", "Keyspaces may be missing: this list has the 200 largest, from groups with a quorum."),
       ])),
       card("Moved", "since this page was opened", state.transfers.length

@@ -3,6 +3,8 @@ import { h } from "./dom.js";
 import { changed, query, request, route, state } from "./state.js";
 import { badge, bytes, empty, heading, link, loaded, table } from "./widgets.js";
 
+const prefixHint = "If you may read only some keys, enter their prefix.";
+
 let receipt = {}; // the last that was asked for
 
 export function keys() {
@@ -14,8 +16,10 @@ export function keys() {
     event.preventDefault();
     location.hash = link("keys", new FormData(event.target));
   };
-  const largest = (!login && query("keyspaces")?.value?.list) || [];
+  const largest = ((!login && query("keyspaces")?.value?.list) || []).filter((k) => !k.groups); // a table is no keyspace
   const listed = query("keys", { keyspace, prefix, key: from });
+  const denied = listed?.status === 403 && state.viewer.user;
+  const needsPrefix = denied && login && !prefix && keyspace === state.viewer.keyspace;
   return [
     h("form.card", { onsubmit },
       h("label", "Keyspace", h("input", { name: "keyspace", value: keyspace, list: "keyspaces", readonly: login, autocomplete: "off" })),
@@ -24,13 +28,13 @@ export function keys() {
       h("datalist", { id: "keyspaces" }, largest.map((k) => k.name).sort().map((value) => h("option", { value }))),
       h("p.shortcuts", largest.slice(0, 12).map((k) => k.name).sort().map((name) => h("a", { href: link("keys", { keyspace: name }) }, name)))),
     h("div.halves",
-      h("section.card", { id: "key-list" }, loaded(listed, (page) => [
+      h("section.card", { id: "key-list" }, needsPrefix ? empty("You may not list all keys", prefixHint) : loaded(listed, (page) => [
         heading("Keys", `at revision ${page.revision}, confirmed by a quorum`),
         page.keys.length
           ? table(["Key", "Revision"], page.keys.map((k) => [h("a.key", { href: here({ key: k.id }), "aria-current": k.id === key }, k.key.text), k.revision]))
           : empty(page.next ? "No keys on this page" : "No keys", prefix ? "Try a shorter prefix." : ["Write one with ", h("code", "tagma put"), ", or choose another keyspace."]),
         h("p.shortcuts", from && h("a", { href: here({ from: "" }) }, "First page"), page.next && h("a", { href: here({ from: page.next }) }, "Next page")),
-      ]), listed?.status === 403 && state.viewer.user && h("p.muted", "If you may read only some keys, enter their prefix.")),
+      ]), denied && !needsPrefix && h("p.muted", prefixHint)),
       h("section.card", { id: "key-history" }, !key ? empty("Select a key", "Its value and its earlier versions appear here.") : [
         heading("History", "newest first", !login && h("button", { id: "receipt", onclick: () => fetchReceipt(keyspace, key) }, "Get a receipt")),
         receipt.keyspace === keyspace && receipt.key === key && loaded(receipt.result, receiptBlock),

@@ -12,7 +12,8 @@ function describe(n) {
   const vitals = state.activity.vitals[n.id];
   const { verdict, reason } = state.verdicts.get(n.id) ?? { verdict: n.groups.length ? "checking" : vitals ? "spare" : "down" };
   const trouble = tone(verdict) === "bad" || tone(verdict) === "warn" ? 1 + severity({ verdict }) : Number(n.state !== "active");
-  return { ...n, vitals, verdict, reason, trouble, latency: state.activity.latencies[n.id] };
+  const load = verdict === "down" ? -1 : n.load; // the figure is that of its groups
+  return { ...n, load, vitals, verdict, reason, trouble, latency: state.activity.latencies[n.id] };
 }
 
 const worstFirst = () => state.activity.nodes.map(describe).sort((a, b) => b.trouble - a.trouble);
@@ -46,7 +47,7 @@ function nodeCard(n, label) {
     h("p.muted", n.address, label && ` · ${label}`),
     h("dl", n.eviction && fact("Eviction", n.eviction.blocked ? `none: ${n.eviction.blocked}` : new Date(n.eviction.at).toLocaleString("sv")),
       fact("Groups", `${n.groups.length}${leads ? `, primary of ${leads}` : ""}`), fact("Stores", `${percent(n.share)} of hash space`),
-      fact("Data", n.bytes >= 0 && `${bytes(n.bytes)}, ${number(n.load)} ops/s`), n.capacity > 1 && fact("Capacity", n.capacity),
+      fact("Data", n.bytes >= 0 && bytes(n.bytes) + (n.load >= 0 ? `, ${number(n.load)} ops/s` : "")), n.capacity > 1 && fact("Capacity", n.capacity),
       fact("Disk free", vitals?.disk_bytes && bytes(vitals.disk_free_bytes)), fact("WAL sync", millis(vitals?.sync_us))),
     h("p.reason", verdict !== "lying" ? reason && sentence(reason)
       : [vitals ? "It sent false messages. " : "It sent false messages, and no longer answers. ", h("a", { href: "#evidence", title: reason }, "Evidence")]),

@@ -63,6 +63,7 @@ func TestRemoteConsole(t *testing.T) {
 	p.see("form.login", "The user name or the password is wrong")
 
 	p.logIn("app", password)
+	p.see("#key-list", "You may not list all keys")
 	p.see("#key-list", "enter their prefix")
 	p.await("document.querySelector('nav').innerText === 'Keys' && document.cookie === ''")
 	p.fetches(http.StatusForbidden, "activity", "health", "unavailable", "events", "evidence", "keyspaces", "history?key=cHJpdmF0ZQ", "keys?keyspace=other")

@@ -57,6 +57,7 @@ func TestScreenshotsOfFourNodes(t *testing.T) {
 	p.see("#view", "proven by its signature")
 	p.view("overview")
 	p.await("/last [2-9]\\d s/.test(document.querySelector('#writes').innerText)")
+	p.save("4-lying") // docs/operating/console.png
 	p.click("#traffic")
 	p.saveViews("4")
 	p.view("moves")
