@@ -43,9 +43,9 @@ export function groups() {
   const all = state.activity.groups.toSorted((a, b) => margin(surveyed.get(a.group)) - margin(surveyed.get(b.group)));
   const worst = surveyed.get(all[0].group);
   return card("Replica groups", "weakest first · ★ marks the primary · the latency is the p99 of writes",
+    worst?.advice && h("p.advice", h("b", `Group ${worst.group}: `), prose(worst.advice), "."),
     table(["Group", "State", "Tolerates", "Nodes", "Hash space", "Data", "Writes/s", "Reads/s", "Latency", "View", "Under way"], all.slice(0, maxRows).map((g) => groupRow(g, surveyed.get(g.group)))),
-    omitted(all.length, "tagma group ls"),
-    worst?.advice && h("p.advice", h("b", `Group ${worst.group}: `), prose(worst.advice), "."));
+    omitted(all.length, "tagma group ls"));
 }
 
 function groupRow(g, survey) {

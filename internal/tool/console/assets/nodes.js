@@ -57,7 +57,7 @@ function nodeCard(n, label) {
 // orders are the columns by which the table can be sorted, the highest value first.
 const orders = {
   Node: (n) => -n.id,
-  State: (n) => n.trouble,
+  State: (n) => 2 * n.trouble + (n.verdict === "unknown"),
   Data: (n) => n.bytes,
   "Ops/s": (n) => n.load,
   p99: (n) => n.latency?.p99_us ?? 0,
