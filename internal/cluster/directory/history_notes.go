@@ -129,7 +129,13 @@ func (d *Directory) noteBackup(r *BackupRecord) {
 	if r.Incremental {
 		kind = "An incremental"
 	}
-	d.Note(EventBackup, "%s backup finished, and wrote %d KiB.", kind, r.Bytes>>10+min(1, r.Bytes&1023))
+	size, unit := r.Bytes, ""
+	for _, unit = range []string{"KiB", "MiB", "GiB"} {
+		if size = size>>10 + min(1, size&1023); size < 10_000 {
+			break
+		}
+	}
+	d.Note(EventBackup, "%s backup finished, and wrote %d %s.", kind, size, unit)
 }
 
 func (d *Directory) noteDisk(node uint64, level DiskLevel) {

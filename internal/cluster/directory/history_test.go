@@ -122,6 +122,8 @@ func TestHistoryHasSplitsAndBackups(t *testing.T) {
 	c.shows()
 	c.RecordBackup(directory.BackupRecord{Time: 1, Bytes: 1025, Groups: 2, Incremental: true}, now)
 	c.shows("backup: An incremental backup finished, and wrote 2 KiB.")
+	c.RecordBackup(directory.BackupRecord{Time: 2, Bytes: 100 << 30, Groups: 2}, now)
+	c.shows("backup: A full backup finished, and wrote 100 GiB.")
 }
 
 func TestHistoryNamesSignersAndRefusals(t *testing.T) {
