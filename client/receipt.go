@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -78,7 +79,7 @@ func (r *Receipt) warn(b proof.Basis) {
 // InTable reports whether the keyspace is named like a part of a table. Unless Table
 // is set, the receipt does not prove that the table routes the keys there, so it cannot show
 // that the table lacks one.
-func (r *Receipt) InTable() bool { return strings.Contains(r.Keyspace, tableIndexSuffix+"/") }
+func (r *Receipt) InTable() bool { return strings.Contains(r.Keyspace, catalog.IndexSuffix+"/") }
 
 // ReceiptOptions are the settings of [VerifyReceiptWith].
 type ReceiptOptions struct {

@@ -6,37 +6,20 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
-	"unicode/utf8"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 )
 
-// Table T of keyspace K uses these keyspaces, so a key confined to "K/tables/T/*" can use
-// that table and no other:
-//
-//	K/tables          the index: one key for each table, used only for listing
-//	K/tables/T/       the table's home, which holds its descriptor
-//	K/tables/T/ID-N   a shard with which it started
-//	K/tables/T/ID.X   a shard from a split
-const (
-	tableIndexSuffix = "/tables"
-	maxShardSuffix   = 20 // bytes of ID-N or ID.X
-	maxTableName     = 64 // characters
-)
+var descriptorKey = kv.Interval{Key: []byte(catalog.DescriptorKey)}
 
-var descriptorKey = kv.Interval{Key: []byte("descriptor")}
-
-func (c *Client) tableIndex() *Client { return c.Keyspace(string(c.conn.Name) + tableIndexSuffix) }
+func (c *Client) tableIndex() *Client { return c.Keyspace(string(c.conn.Name) + catalog.IndexSuffix) }
 
 func (c *Client) tableHome(name string) (*Client, error) {
-	if utf8.RuneCountInString(name) > maxTableName || !tableName.MatchString(name) {
-		return nil, tableError(ErrTableArgument, "use 1 to 64 letters, digits, dots, hyphens and underscores", "%.80q is not a valid table name", name)
-	}
-	home := string(c.conn.Name) + tableIndexSuffix + "/" + name + "/"
-	if excess := len(home) + maxShardSuffix - pbft.MaxKeyspace; excess > 0 {
-		return nil, tableError(ErrTableArgument, "shorten one of them", "the names of the keyspace and the table are %d bytes too long", excess)
+	home, bad := catalog.Home(string(c.conn.Name), name)
+	if bad != nil {
+		return nil, tableError(ErrTableArgument, bad.Next, "%s", bad.Cause)
 	}
 	return c.Keyspace(home).AsLogin(c.as.User, c.as.Salt), nil
 }

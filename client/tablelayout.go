@@ -2,13 +2,12 @@ package client
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"unicode/utf8"
 
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -22,9 +21,8 @@ const (
 )
 
 const (
-	fixedFormat   = 1
-	growingFormat = 2    // every root has a header, and may split
-	maxDescriptor = 1024 // bytes
+	fixedFormat   = catalog.Fixed
+	growingFormat = catalog.Growing
 	maxSeparator  = shard.MaxSeparator
 )
 
@@ -118,21 +116,16 @@ func (l TableLayout) crossRoute(cause string, args ...any) error {
 	return tableError(ErrCrossRoute, "a route is the part of a key that selects its shard, and "+next, cause, args...)
 }
 
-// descriptor is the stored description of a table.
+// descriptor is a catalog.Descriptor with the exported layout.
 type descriptor struct {
 	Format int    `json:"format"`
 	ID     string `json:"id"` // random, so that a table never inherits the shards of a deleted one
 	TableLayout
 }
 
-var (
-	tableName = regexp.MustCompile(`^[\pL\pM\pN_.-]+$`) // a counted repetition takes milliseconds to compile, at every start
-	tableID   = regexp.MustCompile(`^[a-z2-7]{12}$`)
-)
-
-func decodeDescriptor(raw []byte) (d descriptor, ok bool) {
-	ok = len(raw) <= maxDescriptor && json.Unmarshal(raw, &d) == nil
-	return d, ok && (d.Format == fixedFormat || d.grows()) && tableID.MatchString(d.ID) && d.check() == nil
+func decodeDescriptor(raw []byte) (descriptor, bool) {
+	d, ok := catalog.Decode(raw)
+	return descriptor{d.Format, d.ID, TableLayout{d.Roots, d.Separator, d.RouteDepth}}, ok
 }
 
 func (d *descriptor) grows() bool { return d.Format == growingFormat }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/state/proof"
@@ -63,7 +64,7 @@ func (e *tableEvidence) replay(trusted *proof.Trust) (*Receipt, error) {
 	}
 	path := strings.TrimSuffix(table.Home, "/")
 	at := strings.LastIndexByte(path, '/')
-	r.Table = &ReceiptTable{strings.TrimSuffix(path[:at], tableIndexSuffix), path[at+1:], table.ID, shards.headers[0].String(), home.Time}
+	r.Table = &ReceiptTable{strings.TrimSuffix(path[:at], catalog.IndexSuffix), path[at+1:], table.ID, shards.headers[0].String(), home.Time}
 	r.Warnings = append(r.Warnings, slices.DeleteFunc(home.Warnings, func(w string) bool { return slices.Contains(r.Warnings, w) })...)
 	return r, nil
 }

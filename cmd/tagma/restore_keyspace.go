@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -101,7 +102,7 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 
 // listRestoredTable adds a table to its keyspace's index, which only a client's key can write.
 func (a *app) listRestoredTable(ctx context.Context, cmd *cobra.Command, name string) {
-	index := a.keyspace + "/tables"
+	index := a.keyspace + catalog.IndexSuffix
 	err := a.with(func(c *client.Client) error {
 		_, _, err := c.Keyspace(index).Put(ctx, kv.Put{Key: []byte(name)})
 		return err

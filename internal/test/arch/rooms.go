@@ -15,7 +15,7 @@ var layers = [][]string{
 	{"machine", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/base/memory"},
 	{"auth", "merkle", "internal/state/split", "internal/state/keyscan", "internal/state/rowstore"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/cluster/protocol", "internal/base/edverify", "internal/state/packed"},
-	{"internal/base/advice", "internal/cluster/directory", "internal/state/engine"},
+	{"internal/base/advice", "internal/base/catalog", "internal/cluster/directory", "internal/state/engine"},
 	{"internal/cluster/files", "internal/cluster/control", "internal/cluster/planner"},
 	{"internal/cluster/group", "internal/tool/scalesim", "internal/cluster/route", "internal/state/proof"},
 	{"host", "client", "internal/tool/records", "internal/tool/txntext"},

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -17,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -54,20 +54,17 @@ type RestoredKeyspace struct {
 	Resumed   bool  // it has continued a restore that was approved before
 }
 
-var tableName = regexp.MustCompile(`^[\pL\pM\pN_.-]+$`)
-
 // names returns the keyspace or the table's home in the backup, and in the cluster.
 func (r *KeyspaceRestore) names() (source, target string, err error) {
-	const maxTableName, maxShardSuffix = 64, 20 // as in package client
-	source, target = r.Keyspace, cmp.Or(r.As, r.Keyspace)
 	if r.Table != "" {
-		as := cmp.Or(r.As, r.Table)
-		source, target = r.Keyspace+"/tables/"+r.Table+"/", r.Keyspace+"/tables/"+as+"/"
-		if !tableName.MatchString(r.Table) || !tableName.MatchString(as) || len([]rune(as)) > maxTableName || max(len(source), len(target))+maxShardSuffix > pbft.MaxKeyspace {
-			return "", "", advice.Usage("use 1 to 64 letters, digits, dots, hyphens and underscores", "%.80q or %.80q is not a valid name for a table of this keyspace", r.Table, as)
+		source, badSource := catalog.Home(r.Keyspace, r.Table)
+		target, badTarget := catalog.Home(r.Keyspace, cmp.Or(r.As, r.Table))
+		if bad := cmp.Or(badSource, badTarget); bad != nil {
+			return "", "", advice.Usage(bad.Next, "%s", bad.Cause)
 		}
 		return source, target, nil
 	}
+	source, target = r.Keyspace, cmp.Or(r.As, r.Keyspace)
 	for _, name := range []string{source, target} {
 		if name == "" || len(name) > pbft.MaxKeyspace || name == string(pbft.ClusterKeyspace) {
 			return "", "", advice.Usage("see `tagma keyspace ls`", "a keyspace's name has 1 to %d bytes, and is not the reserved %q", pbft.MaxKeyspace, pbft.ClusterKeyspace)

@@ -3,10 +3,10 @@ package recovery
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -65,22 +65,15 @@ var headerKey = []byte{shard.RowTag}
 func readDescriptor(home machine.Rows, name string) (shard.Table, bool) {
 	rows := &overlay{home, map[string][]byte{}}
 	kv.Machine{}.ResetAccess(rows)
-	call := machine.Call{Keyspace: []byte(name), Protocol: rows.Protocol(), Op: kv.Range{Interval: kv.Interval{Key: []byte("descriptor")}}.Encode()}
+	call := machine.Call{Keyspace: []byte(name), Protocol: rows.Protocol(), Op: kv.Range{Interval: kv.Interval{Key: []byte(catalog.DescriptorKey)}}.Encode()}
 	raw, _, _ := kv.Machine{}.Read(rows, call)
 	result, err := kv.DecodeResult(raw)
 	found, _ := result.Reply.(kv.RangeReply)
-	var d struct {
-		Format    int    `json:"format"`
-		ID        string `json:"id"`
-		Shards    int    `json:"shards"`
-		Separator string `json:"route_separator"`
-		Depth     int    `json:"route_depth"`
-	}
-	if err != nil || len(found.KVs) != 1 || json.Unmarshal(found.KVs[0].Value, &d) != nil {
+	if err != nil || len(found.KVs) != 1 {
 		return shard.Table{}, false
 	}
-	t := shard.Table{Home: name, ID: d.ID, Roots: d.Shards, Separator: d.Separator, RouteDepth: d.Depth}
-	return t, (d.Format == 1 || d.Format == 2) && t.Valid()
+	d, ok := catalog.Decode(found.KVs[0].Value)
+	return d.Table(name), ok
 }
 
 // overlay keeps what is set apart from the rows. Only Get sees it.

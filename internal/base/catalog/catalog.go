@@ -1,0 +1,66 @@
+package catalog
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"unicode/utf8"
+
+	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+const (
+	// IndexSuffix turns the name of a keyspace into that of the index of its tables.
+	IndexSuffix = "/tables"
+	// DescriptorKey is the key of the descriptor in a table's home.
+	DescriptorKey = "descriptor"
+
+	maxShardSuffix = 20   // bytes of ID-N or ID.X
+	maxName        = 64   // characters
+	maxDescriptor  = 1024 // bytes
+)
+
+// The formats of a descriptor.
+const (
+	Fixed   = 1
+	Growing = 2 // every root has a header, and may split
+)
+
+var validName = regexp.MustCompile(`^[\pL\pM\pN_.-]+$`) // a counted repetition takes milliseconds to compile, at every start
+
+// BadName says why a table cannot have a name, and what to do.
+type BadName struct{ Cause, Next string }
+
+// Home returns the keyspace that holds the descriptor of a table.
+func Home(keyspace, table string) (string, *BadName) {
+	if utf8.RuneCountInString(table) > maxName || !validName.MatchString(table) {
+		return "", &BadName{fmt.Sprintf("%.80q is not a valid table name", table), "use 1 to 64 letters, digits, dots, hyphens and underscores"}
+	}
+	home := keyspace + IndexSuffix + "/" + table + "/"
+	if excess := len(home) + maxShardSuffix - pbft.MaxKeyspace; excess > 0 {
+		return "", &BadName{fmt.Sprintf("the names of the keyspace and the table are %d bytes too long", excess), "shorten one of them"}
+	}
+	return home, nil
+}
+
+// Descriptor is the stored description of a table.
+type Descriptor struct {
+	Format     int    `json:"format"`
+	ID         string `json:"id"`
+	Roots      int    `json:"shards"`
+	Separator  string `json:"route_separator"`
+	RouteDepth int    `json:"route_depth"`
+}
+
+// Decode reads a descriptor, and reports whether it is valid and of a known format.
+func Decode(raw []byte) (d Descriptor, ok bool) {
+	ok = len(raw) <= maxDescriptor && json.Unmarshal(raw, &d) == nil
+	table := d.Table("/")
+	return d, ok && (d.Format == Fixed || d.Format == Growing) && table.Valid()
+}
+
+// Table returns what the headers of the shards have in common.
+func (d Descriptor) Table(home string) shard.Table {
+	return shard.Table{Home: home, ID: d.ID, Roots: d.Roots, Separator: d.Separator, RouteDepth: d.RouteDepth}
+}
