@@ -28,6 +28,8 @@ type KeyspaceRestore = recovery.KeyspaceRestore
 //	Bytes     int64
 //	Time      int64   // of the backup's oldest group, in milliseconds since 1970
 //	Resumed   bool    // it has continued a restore that was approved before
+//
+//	Unrecorded error // why the cluster's history may lack the end of the restore
 type RestoredKeyspace = recovery.RestoredKeyspace
 
 // RestoreKeyspace verifies a backup and restores one keyspace or table of it into the running

@@ -82,6 +82,9 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 	if err != nil {
 		return err
 	}
+	if x.Unrecorded != nil {
+		a.notice("warning: the restore has ended, but `tagma events` may not show that: %s", oneLine(x.Unrecorded.Error()))
+	}
 	report := &keyspaceRestoreReport{1, governance.Complete, x.Command, r.Propose, x.Keyspaces, x.Bytes, x.Time, x.Resumed}
 	what := fmt.Sprintf("keyspace %q", cmp.Or(r.As, r.Keyspace))
 	if r.Table != "" {

@@ -93,6 +93,8 @@ func TestRestoreOfKeyspacesAndTables(t *testing.T) {
 	c.requireSavedTable(x, "orders")
 	c.exits(1, "only once", line+" --proposal restore.txt")
 	c.exits(0, "copy\norders", "table ls")
+	c.exits(0, `copy/" was cancelled`, "events --kind recovery")
+	c.exits(0, `orders/" finished`, "events --kind recovery")
 }
 
 // requireSavedTable requires the table's keys, and that they are still protected.

@@ -17,7 +17,7 @@ const opMagic = 0xc7
 type Op interface{ codec.Tagged }
 
 func ops() []Op {
-	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}, &BackedUp{}, &Restore{}, &Enable{},
+	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}, &BackedUp{}, &Restore{}, &RestoreEnded{}, &Enable{},
 		&GetPolicy{}, &ListEvents{}, &Attest{}}
 }
 

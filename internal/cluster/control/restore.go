@@ -61,6 +61,24 @@ func (x *Restore) Code(c *codec.Coder) {
 	c.Require(len(x.Keyspace) > 0 && !slices.Equal(x.Keyspace, pbft.ClusterKeyspace))
 }
 
+// RestoreEnded tells group 0 how a restore has ended, for the history. It needs an operator's key.
+type RestoreEnded struct {
+	ID        wire.Digest // of the directory.RestoreGrant
+	Cancelled bool
+}
+
+// Tag implements Op.
+func (*RestoreEnded) Tag() uint8 { return 27 }
+
+// Since implements directory.Versioned.
+func (*RestoreEnded) Since() int { return protocol.V3 }
+
+// Code implements codec.Value.
+func (x *RestoreEnded) Code(c *codec.Coder) {
+	codec.Hash(&x.ID, c)
+	c.Bools(&x.Cancelled)
+}
+
 // PageLink commits to a page, given its SHA-256, and to all that follow it. So each page can be
 // checked when it arrives. The link after the last page is zero.
 func PageLink(page, next wire.Digest) wire.Digest {

@@ -193,6 +193,7 @@ func (d *Directory) editHead(edit func(*Head)) {
 
 func (d *Directory) editPolicy(edit func(*Policy) error) error {
 	p := d.Policy()
+	d.dropSpentGrant(p)
 	if err := edit(p); err != nil {
 		return err
 	}

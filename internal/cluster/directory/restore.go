@@ -2,8 +2,11 @@ package directory
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
@@ -57,14 +60,17 @@ func (x *RestoreKeyspaces) String() string {
 
 func (x *RestoreKeyspaces) run(d *Directory) error {
 	grant := RestoreGrant{ID: d.Head().LastCommand, Plan: x.Plan, Target: string(x.Target), Table: x.Table, Expires: d.now + grantLifetime}
+	open := append(d.openRestores(), grant)
+	open = open[max(0, len(open)-maxOpenRestores):]
+	d.put(openRestoresRow, &open)
 	return d.editPolicy(func(p *Policy) error {
 		p.Restore = grant
 		return nil
 	})
 }
 
-// RestoreGrant is the last RestoreKeyspaces, as the policy brings it to the groups. The zero
-// value allows nothing.
+// RestoreGrant is the last RestoreKeyspaces, as the policy brings it to the groups. It leaves
+// with the first change of the policy after it has ended or expired. The zero value allows nothing.
 type RestoreGrant struct {
 	ID      wire.Digest // of the proposal. A keyspace remembers it, and so takes each restore once
 	Plan    wire.Digest
@@ -85,4 +91,58 @@ func (g *RestoreGrant) code(c *codec.Coder) {
 // Covers reports whether the restore of a keyspace may begin at a time.
 func (g *RestoreGrant) Covers(keyspace []byte, now int64) bool {
 	return now <= g.Expires && g.Target != "" && (string(keyspace) == g.Target || g.Table && bytes.HasPrefix(keyspace, []byte(g.Target)))
+}
+
+const (
+	openRestoresRow = "o" // from protocol 3 on
+	maxOpenRestores = 8
+)
+
+// openRestores are the newest approved restores whose end nobody has reported, oldest first.
+// A restore may outlast its grant in the policy.
+type openRestores []RestoreGrant
+
+func (o *openRestores) Code(c *codec.Coder) { codec.List(c, o, maxOpenRestores, (*RestoreGrant).code) }
+
+func (o openRestores) index(id wire.Digest) int {
+	return slices.IndexFunc(o, func(g RestoreGrant) bool { return g.ID == id })
+}
+
+func (d *Directory) openRestores() openRestores {
+	if open := decodeRow[openRestores](d.get(openRestoresRow)); open != nil {
+		return *open
+	}
+	return nil
+}
+
+// dropSpentGrant keeps a grant that nobody needs from travelling with every later policy.
+func (d *Directory) dropSpentGrant(p *Policy) {
+	if g := p.Restore; g.Target != "" && (d.now > g.Expires || d.openRestores().index(g.ID) < 0) {
+		p.Restore = RestoreGrant{}
+	}
+}
+
+// EndRestore records an operator's word that an approved restore has finished or was cancelled.
+// It does so once for each approval, so that one operator cannot expire other events.
+func (d *Directory) EndRestore(by auth.PublicKey, id wire.Digest, cancelled bool) error {
+	h, open := d.Head(), d.openRestores()
+	if !h.IsOperator(by) {
+		return errors.New("only an operator can report the end of a restore")
+	}
+	at := open.index(id)
+	if at < 0 {
+		return nil
+	}
+	what, outcome := "keyspace", "finished"
+	if open[at].Table {
+		what = "the table in"
+	}
+	if cancelled {
+		outcome = "was cancelled, and left it empty"
+	}
+	d.Note(EventRecovery, "An operator reported that the restore of %s %+q %s.", what, open[at].Target, outcome)
+	d.signLastNote(h.Operators, by)
+	open = slices.Delete(open, at, at+1)
+	d.put(openRestoresRow, &open)
+	return nil
 }

@@ -35,6 +35,8 @@ func (s *State) Execute(e *Env, principal auth.PublicKey, raw []byte) []byte {
 			err = s.enable(e, d, op)
 		case *control.BackedUp:
 			err = s.recordBackup(e, d, principal, op)
+		case *control.RestoreEnded:
+			err = d.EndRestore(principal, op.ID, op.Cancelled)
 		case *control.Attest:
 			err = d.Attest(principal, &op.Attestation, e.Verifier)
 		case *control.Renew:

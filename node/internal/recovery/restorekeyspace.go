@@ -52,6 +52,8 @@ type RestoredKeyspace struct {
 	Bytes     int64
 	Time      int64 // of the backup's oldest group, in milliseconds since 1970
 	Resumed   bool  // it has continued a restore that was approved before
+
+	Unrecorded error // why the cluster's history may lack the end of the restore
 }
 
 // names returns the keyspace or the table's home in the backup, and in the cluster.
@@ -146,7 +148,12 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 	}
 	x.result.Threshold = s.Head.Threshold
 	if x.Cancel {
-		return u.cancel(ctx, x.command.Plan)
+		u.id = x.plan.keyspaces[0].state.ID
+		if err := u.cancel(ctx, x.command.Plan); err != nil {
+			return err
+		}
+		x.record(ctx, u.id)
+		return nil
 	}
 	if u.id, x.result.Resumed = x.approved(s); !x.result.Resumed || x.Propose != "" {
 		if u.id, err = x.approve(ctx, s); err != nil || x.Propose != "" {
@@ -158,7 +165,15 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target may refuse requests (" + cause + ")",
 			Next: "repeat the command to finish it, or add --cancel to leave the target empty"}
 	}
+	x.record(ctx, u.id)
 	return nil
+}
+
+// record tells group 0 that the restore has ended.
+func (x *keyspaceRestore) record(ctx context.Context, id wire.Digest) {
+	ctx, cancel := context.WithTimeout(ctx, x.cluster.timeout)
+	defer cancel()
+	_, x.result.Unrecorded = x.cluster.conn.Do(ctx, 0, &control.RestoreEnded{ID: id, Cancelled: x.Cancel})
 }
 
 // readBackup verifies the backup, and completes the plan and the command.
