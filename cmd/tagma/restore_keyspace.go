@@ -19,9 +19,10 @@ import (
 
 const keyspaceRestoreHelp = `Given a backup and --keyspace or --table, restore only that, with its users and leases,
 into the running cluster in --dir. This needs the approval of the operators, and --yes if
-the target has data. The target refuses requests until the restore has ended; then its
-revision has jumped, and its watchers get an error. If the restore is interrupted, run it
-again to finish it, or add --cancel to leave the target empty.`
+the target has data, which is deleted first. The target refuses requests until the restore
+has ended; then its revision has jumped, and its watchers get an error. If the restore is
+interrupted, run it again to finish it. --cancel leaves the target empty instead, and does
+not bring its earlier data back. To keep that, restore under another name with --as.`
 
 // keyspaceRestoreFlags registers the flags that only the restore of a keyspace or table has.
 func keyspaceRestoreFlags(cmd *cobra.Command, r *node.KeyspaceRestore) {
@@ -96,7 +97,7 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 		return a.tell(report, "%s\nwrote %s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %[2]s", x.Command, r.Propose, x.Threshold)
 	case r.Cancel:
 		report.State = "cancelled"
-		return a.tell(report, "cancelled the restore of %s", what)
+		return a.tell(report, "cancelled the restore of %s, which is empty, because a restore deletes its target first; to fill it, repeat the command without --cancel, or restore another backup", what)
 	case r.Table != "":
 		a.listRestoredTable(ctx, in.cmd, cmp.Or(r.As, r.Table))
 	}

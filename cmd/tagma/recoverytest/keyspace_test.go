@@ -51,7 +51,7 @@ func TestRestoreOfKeyspacesAndTables(t *testing.T) {
 			}
 		}
 	}()
-	c.exits(2, "--yes", "restore series --keyspace "+inSecond)
+	c.exits(2, "even if you cancel it; choose another name with --as, or add --yes", "restore series --keyspace "+inSecond)
 	c.exits(1, "has no keyspace", "restore series --keyspace absent")
 	c.interruptRestore(node.KeyspaceRestore{Backup: "series", Keyspace: inSecond})
 	c.exits(0, "being restored", "keyspace ls")
@@ -72,7 +72,7 @@ func TestRestoreOfKeyspacesAndTables(t *testing.T) {
 	c.requireValues(x.Keyspace(inFirst), nil)
 
 	c.interruptRestore(node.KeyspaceRestore{Backup: "series", Keyspace: client.DefaultKeyspace, Table: "orders", As: "copy"})
-	c.exits(0, "cancelled", "restore series --table orders --as copy --cancel")
+	c.exits(0, `cancelled the restore of table "copy", which is empty`, "restore series --table orders --as copy --cancel")
 	c.exits(1, "no unfinished restore", "restore series --table orders --as copy --cancel")
 	if _, err := x.Table(t.Context(), "copy"); !errors.Is(err, client.ErrNoTable) {
 		t.Errorf("a cancelled table opens with %v", err)

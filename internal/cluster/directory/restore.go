@@ -54,7 +54,7 @@ func (x *RestoreKeyspaces) String() string {
 	if x.Table {
 		what = "the table in the keyspaces that begin with %q"
 	}
-	return fmt.Sprintf("Replace "+what+", with all its keys, history, leases and users, by %q from the backup of cluster %s of %s (%d bytes, digest %x). This cannot be undone.",
+	return fmt.Sprintf("Replace "+what+", with all its keys, history, leases and users, by %q from the backup of cluster %s of %s (%d bytes, digest %x). What it holds is deleted first, even if the restore is cancelled. This cannot be undone.",
 		x.Target, x.Source, x.Cluster, x.Taken, x.Bytes, x.Plan[:])
 }
 

@@ -163,7 +163,7 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 	if err := u.run(ctx); err != nil {
 		cause, _ := advice.Split(err)
 		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target may refuse requests (" + cause + ")",
-			Next: "repeat the command to finish it, or add --cancel to leave the target empty"}
+			Next: "repeat the command to finish it; with --cancel the target is left empty, and its earlier data does not return"}
 	}
 	x.record(ctx, u.id)
 	return nil
@@ -248,7 +248,7 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot) (i
 	case s.Head.Threshold > 1:
 		return id, advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE", "a restore needs the signatures of %d operators", s.Head.Threshold)
 	case hasData && !x.Replace:
-		return id, advice.Usage("add --yes to replace it, which cannot be undone, or choose another name with --as", "%q has data", x.command.Target)
+		return id, advice.Usage("choose another name with --as, or add --yes", "%q has data, which the restore deletes for good before it loads the backup, even if you cancel it", x.command.Target)
 	case x.command.Cluster != p.Cluster && !x.Replace:
 		return id, advice.Usage("compare that with the cluster that you expect, and add --yes", "the backup is of cluster %s, and this is %s", x.command.Cluster, p.Cluster)
 	default:
