@@ -15,11 +15,17 @@ import (
 )
 
 // interruptRestore stops a restore after its first page.
-func (c *cluster) interruptRestore(r node.KeyspaceRestore) {
+func (c *cluster) interruptRestore(r node.KeyspaceRestore) { c.Helper(); c.interruptRestoreAt(1, r) }
+
+func (c *cluster) interruptRestoreAt(bytes int64, r node.KeyspaceRestore) {
 	c.Helper()
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
-	r.Backup, r.Replace, r.Progress = c.path(r.Backup), true, func(_, _ int64) { cancel() }
+	r.Backup, r.Replace, r.Progress = c.path(r.Backup), true, func(sent, _ int64) {
+		if sent >= bytes {
+			cancel()
+		}
+	}
 	if _, err := node.RestoreKeyspace(ctx, client.Options{Dir: c.path("old/operator"), Timeout: patience}, r); !client.Unknown(err) {
 		c.Fatalf("an interrupted restore gives %v", err)
 	}
@@ -95,6 +101,39 @@ func TestRestoreOfKeyspacesAndTables(t *testing.T) {
 	c.exits(0, "copy\norders", "table ls")
 	c.exits(0, `copy/" was cancelled`, "events --kind recovery")
 	c.exits(0, `orders/" finished`, "events --kind recovery")
+	c.cancelAfterTheHome()
+	c.recreateAfterTheApproval(x)
+}
+
+// approveRestore has both operators approve a restore, and does not run it.
+func (c *cluster) approveRestore(line, file string) {
+	c.tagma(line + " --propose " + file)
+	c.tagma("proposal sign " + file + " --dir old/operator")
+	c.tagma("proposal sign " + file + " --dir old/operator-1")
+	c.tagma("proposal submit " + file)
+}
+
+// cancelAfterTheHome cancels a restore that has deleted a table's home, and none of its shards.
+func (c *cluster) cancelAfterTheHome() {
+	const line = "restore series --table orders --as copy"
+	c.approveRestore(line, "copy.txt")
+	c.interruptRestoreAt(0, node.KeyspaceRestore{Backup: "series", Keyspace: client.DefaultKeyspace, Table: "orders", As: "copy"})
+	c.exits(0, "cancelled", line+" --cancel")
+	if listed := c.exits(0, "", "keyspace ls --all"); strings.Contains(listed, "/copy/") {
+		c.Errorf("a cancelled table has left shards:\n%s", listed)
+	}
+}
+
+// recreateAfterTheApproval requires that a restore leaves no shards without a table.
+func (c *cluster) recreateAfterTheApproval(x *client.Client) {
+	const line = "restore series --table orders --as later"
+	c.approveRestore(line, "later.txt")
+	_, err := x.CreateTable(c.Context(), "later", client.TableOptions{})
+	c.check(err)
+	c.exits(1, "was created again or has split", line)
+	c.check(x.DeleteTable(c.Context(), "later"))
+	c.tagma(line)
+	c.requireSavedTable(x, "later")
 }
 
 // requireSavedTable requires the table's keys, and that they are still protected.

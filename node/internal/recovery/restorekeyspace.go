@@ -159,6 +159,10 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 		if u.id, err = x.approve(ctx, s); err != nil || x.Propose != "" {
 			return err
 		}
+	} else if x.plan.keyspaces[0].state.ID != u.id { // the table may have changed since the proposal was written
+		if _, err := x.inspectTarget(ctx, s); err != nil {
+			return err
+		}
 	}
 	if err := u.run(ctx); err != nil {
 		cause, _ := advice.Split(err)

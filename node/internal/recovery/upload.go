@@ -92,10 +92,7 @@ func (u *upload) run(ctx context.Context) error {
 	if err := u.refresh(ctx); err != nil {
 		return err
 	}
-	all, list := u.plan.keyspaces, u.plan.list()
-	begin := func(ctx context.Context, k *plannedKeyspace) error {
-		return u.step(ctx, k, control.Restore{Step: control.RestoreBegin, ID: u.id, Link: k.link(0), Proof: list.Prove(slices.Index(all, k))})
-	}
+	all, begin := u.plan.keyspaces, u.beginner()
 	for _, phase := range []struct {
 		keyspaces []*plannedKeyspace
 		do        func(context.Context, *plannedKeyspace) error
@@ -103,8 +100,17 @@ func (u *upload) run(ctx context.Context) error {
 		if err := u.each(ctx, phase.keyspaces, phase.do); err != nil {
 			return err
 		}
+		u.count(0)
 	}
 	return nil
+}
+
+// beginner returns the step that hides and deletes a keyspace.
+func (u *upload) beginner() func(context.Context, *plannedKeyspace) error {
+	list := u.plan.list()
+	return func(ctx context.Context, k *plannedKeyspace) error {
+		return u.step(ctx, k, control.Restore{Step: control.RestoreBegin, ID: u.id, Link: k.link(0), Proof: list.Prove(slices.Index(u.plan.keyspaces, k))})
+	}
 }
 
 func (u *upload) load(ctx context.Context, k *plannedKeyspace) error {
@@ -153,7 +159,8 @@ func cancelled(k *plannedKeyspace) error {
 	return nil
 }
 
-// cancel deletes what an unfinished restore of the plan has loaded.
+// cancel deletes what an unfinished restore of the plan has loaded. While the approval lasts, it
+// also deletes the shards that the restore has not reached, because their table's home is gone.
 func (u *upload) cancel(ctx context.Context, plan wire.Digest) error {
 	all, home := u.plan.keyspaces, u.plan.keyspaces[0].state
 	if !home.Unfinished() || home.Plan != plan {
@@ -162,9 +169,14 @@ func (u *upload) cancel(ctx context.Context, plan wire.Digest) error {
 	if slices.ContainsFunc(all, func(k *plannedKeyspace) bool { return k.state.ID == home.ID && k.state.Stage == control.Restored }) {
 		return advice.Refuse("repeat the command without --cancel", "all rows have arrived, and some shards already serve them")
 	}
+	grant, begin := u.directory.Policy.Restore, u.beginner()
 	cancel := func(ctx context.Context, k *plannedKeyspace) error {
 		if k.state.ID != home.ID {
-			return nil
+			if grant.ID != home.ID || !grant.Covers([]byte(k.name), time.Now().UnixMilli()) {
+				return nil
+			} else if err := begin(ctx, k); err != nil {
+				return err
+			}
 		}
 		return u.step(ctx, k, control.Restore{Step: control.RestoreCancel, ID: home.ID})
 	}
