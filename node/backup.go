@@ -60,8 +60,8 @@ type Retention = backups.Retention
 type Pruned = backups.Pruned
 
 // PruneBackups deletes backups of a series, and every file that no remaining backup needs. It
-// deletes nothing while a backup is being added, if none would remain, or if one that remains
-// lacks a file.
+// deletes nothing while a backup is being added, if none would remain, if one that remains
+// lacks a file, or if a file of the newest that remains is corrupt.
 func PruneBackups(dir string, r Retention, dryRun bool) (Pruned, error) {
 	return recovery.PruneBackups(dir, r, dryRun)
 }

@@ -96,8 +96,8 @@ func (a *app) backupPruneCmd() *cobra.Command {
 keeps. It then deletes every file that no remaining backup needs, also those that an
 interrupted command has left. Each remaining backup can still be restored.
 
-It deletes nothing while a backup is running in DIR, if no backup would remain, or if one
-that remains lacks a file.`,
+It deletes nothing while a backup is running in DIR, if no backup would remain, if one that
+remains lacks a file, or if a file of the newest that remains is corrupt.`,
 		Example: `  tagma backup prune backups --keep 24 --keep-daily 14
   tagma backup prune backups 000007-20260301T020000Z`,
 		Args: args(1, 1<<20, "the directory of a series, and optionally names of its backups"),

@@ -44,7 +44,8 @@ type Pruned struct {
 }
 
 // Prune deletes backups, and then every part that no remaining backup needs. It deletes
-// nothing unless at least one backup remains, and all that remain have their files.
+// nothing unless at least one backup remains, all that remain have their files, and those of
+// the newest match their checksums.
 func (w *Writer) Prune(r Retention, dryRun bool) (Pruned, error) {
 	names, err := w.Names()
 	if err != nil {
@@ -76,19 +77,20 @@ func (w *Writer) Prune(r Retention, dryRun bool) (Pruned, error) {
 
 // unusedParts returns the paths of the parts that none of these backups needs.
 func (w *Writer) unusedParts(kept []string) (paths []string, err error) {
-	used := map[string]bool{}
-	for _, name := range kept {
+	used, check := map[string]bool{}, w.Check
+	for _, name := range slices.Backward(kept) {
 		x, err := w.Index(name)
 		if err == nil {
 			for _, p := range x.Parts() {
 				if !used[p.name()] && err == nil {
-					used[p.name()], err = true, w.Present(p)
+					used[p.name()], err = true, check(p)
 				}
 			}
 		}
 		if err != nil {
-			return nil, advice.Refuse("copy the file back, or name the backups that `tagma backup ls` shows as damaged, to delete them", "nothing was deleted, because backup %s is damaged: %w", name, err)
+			return nil, advice.Refuse("copy the file back, or name the backups that `tagma verify` reports as damaged, to delete them", "nothing was deleted, because backup %s is damaged: %w", name, err)
 		}
+		check = w.Present
 	}
 	dir := w.FS.PathJoin(w.Dir, partsDir)
 	all, err := w.FS.List(dir)

@@ -253,9 +253,11 @@ func TestDamageIsNamedAndStopsAPrune(t *testing.T) {
 	}
 	overwrite(path, layer.Size)
 	requireError(f.Check(layer), path+" does not match its checksum")
+	_, err := prune(f.Series, Retention{Keep: 1})
+	requireError(err, path+" does not match its checksum")
 	must(0, f.FS.Remove(path))
 	requireError(f.Check(layer), path+" is missing")
-	_, err := prune(f.Series, Retention{Keep: 1})
+	_, err = prune(f.Series, Retention{Keep: 1})
 	requireError(err, path+" is missing")
 	overwrite("/backups/"+names[1]+"/index", 100)
 	_, err = prune(f.Series, Retention{Keep: 1})
@@ -265,6 +267,21 @@ func TestDamageIsNamedAndStopsAPrune(t *testing.T) {
 	must(prune(f.Series, Retention{Delete: names[1:]}))
 	if left := f.requireRestorable(f.Series); !slices.Equal(left, names[:1]) {
 		t.Errorf("%v remain", left)
+	}
+}
+
+func TestPruneNeedsTheFilesOfEveryBackupThatRemains(t *testing.T) {
+	f := newFixture(t, 10)
+	var layers []Part
+	for range 3 { // each is a full copy
+		for key := range 10 {
+			f.put(key)
+		}
+		layers = append(layers, must(f.backUp(f.Series)).Chains[0].Layers[0].Part)
+	}
+	must(0, f.FS.Remove(f.partPath(layers[1])))
+	if _, err := prune(f.Series, Retention{Keep: 2}); err == nil || len(must(f.Names())) != 3 {
+		t.Errorf("%v remain: %v", must(f.Names()), err)
 	}
 }
 
