@@ -89,9 +89,10 @@ func TestReleasePackages(t *testing.T) {
 			t.Errorf("%s does not mention tagma", file)
 		}
 	}
-	for _, unit := range []string{"tagma-node.service", "tagma-gateway.service"} {
-		text := strings.Replace(read(t, "usr/lib/systemd/system/"+unit), "ExecStart=", "ExecStart="+system, 1)
-		run(t, "systemd-analyze", "verify", "--recursive-errors=no", write(t, t.TempDir()+"/"+unit, text, 0o644))
+	units := t.TempDir() // a timer needs its service beside it
+	for _, unit := range []string{"tagma-node.service", "tagma-gateway.service", "tagma-backup.service", "tagma-backup.timer"} {
+		text := strings.ReplaceAll(read(t, "usr/lib/systemd/system/"+unit), "ExecStart=", "ExecStart="+system)
+		run(t, "systemd-analyze", "verify", "--recursive-errors=no", write(t, units+"/"+unit, text, 0o644))
 	}
 	checkDemo(t, system+"/usr/bin/tagma")
 	run(t, "dpkg", append(dpkg, "--purge", "tagma")...)
