@@ -182,8 +182,9 @@ show-sync: build ## no acknowledgement before the sync (needs strace)
 show-full: build ## a small disk fills up and is freed again (needs root, for a tmpfs)
 	$(LIVE) show full
 
-table-splits: ## a shard splits twice on four nodes in one process, under writers, counters, scans, a lease and a watch
+table-splits: ## a shard splits twice on four nodes in one process, under writers, counters, scans, a lease and a watch; a backup in mid-split is restored
 	$(GO) test -count=1 -v -tags scaleout -run TestShardSplitsUnderLoad ./client
+	$(GO) test -count=1 -v -tags scaleout -run TestBackupInTheMiddleOfASplit ./cmd/tagma/recoverytest
 
 show-table: ## a million records through a table on eight nodes, with moves and a liar (TABLE_RECORDS)
 	TABLE_RECORDS=$(or $(TABLE_RECORDS),1000000) $(GO) test -count=1 -v -run TestTableSurvives ./cmd/tagma
