@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/merkle"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -81,8 +82,12 @@ func (l *restoring) require(key, want string) {
 }
 
 // newRestoring cuts each saved row across two pages. The plan also lists a keyspace that the grant does not.
-func newRestoring(t *testing.T) *restoring {
+func newRestoring(t *testing.T) *restoring { return newRestoringAfter(t, 3_600_000) }
+
+// newRestoringAfter takes the age of the backup by the group's clock, in milliseconds.
+func newRestoringAfter(t *testing.T, age int64) *restoring {
 	saved := &restoring{solo: newSolo(t, kv.Machine{})}
+	saved.wall += 3_600_000 - age
 	saved.kv(kv.Grant{ID: 1, TTL: 10})
 	saved.kv(kv.Put{Key: []byte("key"), Value: []byte("saved")})
 	saved.kv(kv.Put{Key: []byte("leased"), Value: []byte("saved"), Lease: 1})
@@ -94,6 +99,9 @@ func newRestoring(t *testing.T) *restoring {
 		key, value = bytes.Clone(key), bytes.Clone(value)
 		pages[len(pages)-1] = append(pages[len(pages)-1], control.RestoreRow{Key: key, Value: value[:len(value)/2], Continued: true})
 		pages = append(pages, control.RestorePage{{Key: key, Value: value[len(value)/2:]}})
+		if len(pages)%3 == 0 { // the next page continues nothing
+			pages = append(pages, nil)
+		}
 		return true
 	})
 	var link wire.Digest
@@ -123,6 +131,7 @@ func (l *restoring) load(pages []control.Restore) {
 func TestRestoreNeedsTheApprovalOfExactlyItsRows(t *testing.T) {
 	l := newRestoring(t)
 	l.step(l.client, l.begin, "operator's key")
+	l.step(l.client, control.Restore{}, "")
 	for _, edit := range []func(*control.Restore){
 		func(op *control.Restore) { op.ID[0]++ }, func(op *control.Restore) { op.Link[0]++ }, func(op *control.Restore) { op.Proof = nil },
 	} {
@@ -135,6 +144,7 @@ func TestRestoreNeedsTheApprovalOfExactlyItsRows(t *testing.T) {
 	l.require("key", "newer")
 
 	l.step(l.operator, l.begin, "")
+	l.step(l.operator, control.Restore{Step: control.RestoreCancel, ID: wire.Digest{8}}, "another restore")
 	l.step(l.operator, l.pages[1], "not the next page")
 	forged := l.pages[0]
 	forged.Page = codec.Encode(&control.RestorePage{{Key: []byte{2}, Value: []byte("forged")}})
@@ -180,6 +190,19 @@ func TestRestoredKeyspaceIsHiddenUntilItIsWhole(t *testing.T) {
 	}
 }
 
+func TestRestoredLeaseOfAClockThatWasAheadExpires(t *testing.T) {
+	l := newRestoringAfter(t, -3_600_000)
+	l.step(l.operator, l.begin, "")
+	l.load(l.pages)
+	l.do(control.RestoreFinish, "")
+	l.require("leased", "saved")
+	for range 14 {
+		l.wall += 1000
+		l.require("key", "saved")
+	}
+	l.require("leased", "")
+}
+
 func TestCancelledRestoreLeavesAnEmptyKeyspaceWhoseRevisionRises(t *testing.T) {
 	l := newRestoring(t)
 	before, _ := l.kv(kv.Put{Key: []byte("extra")})
@@ -195,6 +218,40 @@ func TestCancelledRestoreLeavesAnEmptyKeyspaceWhoseRevisionRises(t *testing.T) {
 		t.Errorf("%+v is left", u)
 	}
 	if after, _ := l.kv(kv.Put{Key: []byte("extra")}); after.Revision <= before.Revision+1 {
+		t.Errorf("revision %d follows %d", after.Revision, before.Revision)
+	}
+}
+
+func TestRestoreHidesItsStateFromAConfinedKey(t *testing.T) {
+	l := newRestoring(t)
+	p := *l.Control().Policy
+	p.Number, p.Clients = p.Number+1, []directory.Client{{Key: l.client.Public(), Keyspaces: []string{"own"}}}
+	stated := control.NewStatement(control.TopicPolicy, 0, p.Number, codec.Encode(&p))
+	witness := control.EncodeOp(1, &control.Witness{Epoch: 1, Statements: []control.Statement{stated}})
+	l.batch(pbft.NewRequest(l.epoch.Config, directorytest.Signer(1), pbft.Request{Session: sessionAt(l.wall, 1), Number: 1, Keyspace: pbft.ClusterKeyspace}, [][]byte{witness}))
+	l.step(l.client, control.Restore{Keyspace: []byte("own")}, "")
+	l.step(l.client, control.Restore{}, "operator's key")
+}
+
+func TestRestoredPagesNeedRoomOnTheDisk(t *testing.T) {
+	l := newRestoring(t)
+	for want, op := range map[Growth]control.Restore{Grows: l.pages[0], NoGrowth: {Step: control.RestoreCancel}} {
+		op.Keyspace = []byte("space")
+		q := pbft.NewRequest(l.epoch.Config, l.operator, pbft.Request{Number: 1, Keyspace: pbft.ClusterKeyspace}, [][]byte{control.EncodeOp(1, &op)})
+		if got := l.Growth(q); got != want {
+			t.Errorf("step %d has the growth %v, want %v", op.Step, got, want)
+		}
+	}
+}
+
+func TestRestoreOverARevisionThatHasJumpedFurther(t *testing.T) {
+	l := newRestoring(t)
+	l.Bump(kv.Machine{}, machine.Bump{By: 1 << 60}, 3, func() {})
+	before, _ := l.kv(kv.Put{Key: []byte("extra")})
+	l.step(l.operator, l.begin, "")
+	l.load(l.pages)
+	l.do(control.RestoreFinish, "")
+	if after, _ := l.kv(kv.Put{Key: []byte("extra")}); before.Revision < 1<<60 || after.Revision <= before.Revision {
 		t.Errorf("revision %d follows %d", after.Revision, before.Revision)
 	}
 }

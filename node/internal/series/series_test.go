@@ -187,6 +187,18 @@ func TestChainOfAStateThatGrowsAtItsEndIsBounded(t *testing.T) {
 	f.requireRestorable(f.Series)
 }
 
+func TestChainOfTheGreatestLengthStartsAgain(t *testing.T) {
+	f := newFixture(t, 100)
+	must(f.backUp(f.Series))
+	layers := must(f.backUp(f.Series)).Chains[0].Layers
+	layers = append(layers, slices.Repeat(layers[1:], maxLayers-2)...)
+	w := must(f.Lock())
+	if next := must(w.Extend(layers, f.state.export())); len(next) != 1 {
+		t.Errorf("the chain has %d layers", len(next))
+	}
+	must(0, w.Close())
+}
+
 // TestFailureAtEveryWriteLosesNothing fills the disk from each operation on, and also cuts the power there.
 func TestFailureAtEveryWriteLosesNothing(t *testing.T) {
 	for _, what := range []string{"backup", "prune"} {
