@@ -135,11 +135,13 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, x.plan.spool.Close()) }()
-	if err := x.readBackup(ctx, filepath.Join(work, "backup")); err != nil {
-		return err
-	}
 	u := &upload{cluster: x.cluster, plan: &x.plan, progress: x.Progress}
-	if err := u.query(ctx); err != nil {
+	if err = x.readBackup(ctx, filepath.Join(work, "backup")); err == nil {
+		err = u.query(ctx)
+	}
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return advice.Refuse("repeat the command to go on", "interrupted; this run has changed nothing (%w)", ctx.Err())
+	} else if err != nil {
 		return err
 	}
 	s, err := x.cluster.conn.Directory(ctx)
