@@ -119,7 +119,7 @@ func (c *Client) explainRefusal(ctx context.Context, reply kv.Reply, err error) 
 		return p.table.missingShard(ctx, p.node, err)
 	case needsUser(err):
 		if state, _ := deletionOf(c.Keyspace(p.node.keyspace)).state(ctx); state >= shardLocked {
-			return p.table.deleted()
+			return p.table.lockedShard(ctx, p.node)
 		}
 	case lacksSpace(err), errors.Is(err, kv.CodeCompacted) && !p.wraps():
 		// A pointer may refuse in these ways too, while its children have room and history.
@@ -142,7 +142,7 @@ func (t *Table) missingShard(ctx context.Context, n *shardNode, refusal error) e
 	if state, err := deletionOf(t.home.Keyspace(n.keyspace)).state(ctx); err != nil {
 		return refusal
 	} else if state >= shardLocked {
-		return t.deleted()
+		return t.lockedShard(ctx, n)
 	}
 	switch now, err := openTable(ctx, t.name, t.home); {
 	case errors.Is(err, ErrNoTable), err == nil && now.layout.ID != t.layout.ID:
@@ -153,6 +153,24 @@ func (t *Table) missingShard(ctx context.Context, n *shardNode, refusal error) e
 		t.tree.CompareAndSwap(n.tree, newShardTree(n.tree.table, now.layout.grows()))
 		return errShardGone
 	}
+}
+
+// lockedShard explains a shard that a deletion of the table has locked. The table may since have
+// been restored from a backup that predates the shard. An ancestor then does not point to it.
+func (t *Table) lockedShard(ctx context.Context, n *shardNode) error {
+	for ancestor := n.tree.roots[n.Root]; ancestor != n; {
+		side := shard.Point{Bits: n.Prefix}.Bit(ancestor.Depth)
+		raw, _ := t.home.Keyspace(ancestor.keyspace).shardHeader(ctx) // without one, it is deleted too
+		h, ok := shard.Decode(raw)
+		if !ok {
+			break
+		}
+		if ancestor = ancestor.children.Load()[side]; h.Children[side] != ancestor.keyspace {
+			t.tree.CompareAndSwap(n.tree, newShardTree(n.tree.table, true))
+			return errShardGone
+		}
+	}
+	return t.deleted()
 }
 
 func (t *Table) deleted() error {

@@ -381,6 +381,28 @@ func TestTableForgetsSplitsThatARecoveryHasUndone(t *testing.T) {
 	}
 }
 
+func TestTableForgetsSplitsAfterADeletionAndARestore(t *testing.T) {
+	for splits := range 2 { // before the backup
+		m := newModel(t, protocol.Newest)
+		table := m.create(TableOptions{})
+		key := []byte(m.fill(table, 1, 1)[0])
+		for range splits {
+			m.splitAll(1)
+		}
+		backup := m.backup()
+		m.splitAll(1)
+		m.fill(table, 1, 1)
+		m.must(m.client(firstKey, unlimited).DeleteTable(t.Context(), "t"))
+		if _, _, err := table.Get(t.Context(), key); !errors.Is(err, ErrNoTable) {
+			t.Errorf("a read of the deleted table: %v", err)
+		}
+		maps.Copy(m.keyspaces, backup)
+		if pair, _, err := table.Get(t.Context(), key); pair.Version != 1 {
+			t.Errorf("after %d splits the key is %+v (%v) in %v", splits, pair, err, table.Keyspaces())
+		}
+	}
+}
+
 func TestScanFromTheEmptyKeyIsRefused(t *testing.T) {
 	m := newModel(t, protocol.Newest)
 	table := m.create(byFirstPart)
