@@ -123,6 +123,7 @@ func (c *cluster) runAhead(s *scale, counted figures) (reasons []directory.Reaso
 	if c.landing() {
 		return nil, false
 	}
+	reasons = c.giveSpaceToSplit(s)
 	for i := range counted {
 		if counted[i] {
 			reasons = append(reasons, c.fanOut(s, c.gauge(s, i))...)

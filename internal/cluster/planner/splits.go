@@ -80,9 +80,49 @@ func (c *cluster) splitOf(x *directory.Shard, s *scale, counted figures, bound [
 	return best
 }
 
+// splitSpace returns the positions that a group must own to split a shard.
+func (c *cluster) splitSpace() int64 {
+	return max(directory.MinSplitSpace, min(c.goal.weight/(4*minSpace), ampleSpace))
+}
+
+// giveSpaceToSplit moves unused hash space to each group that has received shards without enough of
+// it. It waits for no other move, because such a shard would grow meanwhile and could not split.
+func (c *cluster) giveSpaceToSplit(s *scale) (reasons []directory.Reason) {
+	ready := func(g *group) bool { return g.free() && !g.paused }
+	var sources []*group
+	for _, g := range c.groups {
+		if !g.hasShards() || !ready(g) || g.weight >= c.splitSpace() {
+			continue
+		}
+		if sources == nil {
+			sources = slices.SortedStableFunc(slices.Values(c.groups), func(a, b *group) int { return cmp.Compare(b.weight, a.weight) })
+		}
+		sources = slices.DeleteFunc(sources, func(source *group) bool { return !ready(source) })
+		for _, source := range sources[:min(len(sources), maxPartners)] {
+			if t := c.newTransfer(source, g); source != g && c.mayStart(1) && c.fillSpace(t, s) {
+				reasons = append(reasons, c.startTransfer(t))
+				break
+			}
+		}
+	}
+	return reasons
+}
+
+// fillSpace gives a transfer the largest unused piece of its source, if that lets the target split.
+func (c *cluster) fillSpace(t *transfer, s *scale) bool {
+	var best piece
+	for _, p := range c.pieces(t.source, s) {
+		if p.usage == (directory.Usage{}) && p.ranges.Size() > best.ranges.Size() && c.allows(t, &p, s) {
+			best = p
+		}
+	}
+	t.ranges, t.moved, t.reason = best.ranges, best.amounts, directory.Reason{Finding: directory.TooFewRanges}
+	return t.target.weight+int64(best.ranges.Size()) >= c.splitSpace()
+}
+
 // splitsOf returns the splits that a group has room for. A shard needs its size again until it has split.
 func (c *cluster) splitsOf(g *group, s *scale, counted figures, bound [2]int64) (split directory.Split) {
-	if !g.hasShards() || !g.free() || g.weight < max(directory.MinSplitSpace, min(c.goal.weight/(4*minSpace), ampleSpace)) {
+	if !g.hasShards() || !g.free() || g.weight < c.splitSpace() {
 		return nil
 	}
 	for _, x := range slices.SortedStableFunc(slices.Values(g.report.Shards), func(a, b directory.Shard) int { return cmp.Compare(b.Bytes, a.Bytes) }) {

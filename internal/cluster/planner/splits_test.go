@@ -48,3 +48,39 @@ func TestSplitsOnOneNodeShareItsRoom(t *testing.T) {
 		}
 	}
 }
+
+// A shard can arrive with two positions of hash space. Its split must not wait until the
+// other groups have come to rest, which a growing table prevents.
+func TestGroupGetsSpaceToSplitWhileOthersAreBusy(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c, err := scalesim.New(scalesim.Options{Nodes: 16, GroupSize: 4}, nil)
+	check(err)
+	finish := func() { // all but group 0, which stays in its split
+		for c.Answer(c.Groups[1:]...) {
+		}
+	}
+	shardIn := func(id uint64) scalesim.Shard {
+		return scalesim.Shard{Keyspace: scalesim.Keyspace{Position: c.Group(id).Ranges[0].Lo, Usage: directory.Usage{Bytes: 4 << 30}}, Parts: 2}
+	}
+	cramped := shardIn(1)
+	c.StoreShards(shardIn(0), cramped)
+	rest := c.Group(1).Ranges.Without(directory.Ranges{{Lo: cramped.Position, Hi: cramped.Position + 2}})
+	c.Edit(func(d *directory.Directory) {
+		err = d.Apply(directory.Plan{&directory.StartMove{Source: 1, Target: 2, Ranges: rest}})
+	})
+	check(err)
+	for range 2 {
+		finish()
+		_, err := c.Plan()
+		check(err)
+	}
+	_, busy := c.Group(0).Splitting()
+	if _, splits := c.Group(1).Splitting(); !busy || !splits {
+		t.Errorf("group 0 splits: %t; group 1 splits: %t, with %d positions", busy, splits, c.Group(1).Ranges.Size())
+	}
+}
