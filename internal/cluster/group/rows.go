@@ -15,7 +15,7 @@ const (
 	maxKey   = 64 << 10
 	maxValue = 1 << 30
 
-	maxStepRows = 2048
+	maxStepRows = 4096
 )
 
 // Two keyspaces belong to the group itself. The cluster keyspace never moves. The rows

@@ -9,7 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
-const smallRows = 3*maxStepRows + 1 // they fit a page of 1 MiB
+const smallRows = 2*maxStepRows + 1 // they fit a page of 1 MiB
 
 // writeSmallRows fills the outgoing ranges in one slot.
 func (h *harness) writeSmallRows() {
