@@ -63,7 +63,7 @@ once, and that all replicas but the liar's are healthy in the end.`,
 	f.StringVar(&x.file, "file", "bin/fields.jsonl", "`file` of records, as tagma dump writes them")
 	f.IntVar(&x.records, "records", 1_000_000, "`number` of records to take from it")
 	f.IntVar(&x.nodes, "nodes", 32, "`number` of nodes in the end")
-	f.DurationVar(&x.slow, "slow", 2*time.Minute, "`duration` of the first eighth of the load")
+	f.DurationVar(&x.slow, "slow", 6*time.Minute, "`duration` of the first eighth of the load")
 	f.DurationVar(&x.viewTimeout, "view-timeout", 2*time.Second, "the cluster's setting, a `duration`; the nodes share this machine's CPUs")
 	f.StringVar(&x.floor, "balance-floor", "512KiB", "the cluster's setting, a `size`")
 	f.StringVar(&x.shardBytes, "shard-bytes", "16MiB", "the cluster's setting, a `size`")
