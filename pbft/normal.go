@@ -267,12 +267,17 @@ func (r *Replica) tryVote(s *slot) {
 	r.eager(ToAll, m.Frame)
 }
 
+// maxBodyDelay is for how many timeouts a pre-prepare excuses its batch's time. Otherwise a primary
+// could propose a whole log of batches at once, and hold agreed time back by releasing them slowly.
+const maxBodyDelay = 8
+
 // onlyLate reports whether a batch's time was within the bound when all its requests were known
 // to exist. It may then have waited in a queue, and still dates no request more than the bound
 // before it was sent, which is what leases rely on.
 func (r *Replica) onlyLate(s *slot, b *content.Batch) bool {
 	tooOld := func(wall int64) bool { return b.Time < wall-r.p.TimeBound }
-	return r.pacer.enabled && (!tooOld(s.wall) || len(b.Bodies) > 0 && !slices.ContainsFunc(b.Bodies, func(q *Request) bool {
+	proposedInTime := !tooOld(s.wall) && r.now <= s.arrived+maxBodyDelay*r.monitor.timeout
+	return r.pacer.enabled && (proposedInTime || len(b.Bodies) > 0 && !slices.ContainsFunc(b.Bodies, func(q *Request) bool {
 		e := r.pool.find(q)
 		return e == nil || e.request.Frame().Digest() != q.Frame().Digest() || tooOld(e.wall)
 	}))

@@ -182,3 +182,24 @@ func TestOldRequestDoesNotExcuseBackdatingANewOne(t *testing.T) {
 		t.Error("the batch got a vote")
 	}
 }
+
+// No request waits and slots keep executing, so the monitor sees no fault in this primary.
+func TestEarlyProposalsHoldTimeBackOnlyBriefly(t *testing.T) {
+	c := newCongested(t)
+	var batches []*wire.Frame
+	for i := range 20 {
+		f := c.plain(KindBatch, wire.NoAuthor, message.Encode(&Batch{Time: c.wall + int64(i)}))
+		c.give(0, c.signed(KindPrePrepare, 0, message.Encode(Vote{Seq: Seq(i + 1), Digest: f.Digest()})))
+		batches = append(batches, f)
+	}
+	for i, f := range batches {
+		c.wait(c.cfg.Params.ViewTimeout * 4 / 5)
+		c.give(0, f)
+		for _, id := range []int{0, 2, 3} {
+			c.give(id, c.plain(KindCommit, id, message.Encode(Vote{Seq: Seq(i + 1), Digest: f.Digest()})))
+		}
+	}
+	if got := c.sent[KindPrepare]; got != maxBodyDelay*5/4 {
+		t.Errorf("%d of %d batches got a vote, in view %d", got, len(batches), c.r.view)
+	}
+}
