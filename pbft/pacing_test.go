@@ -203,3 +203,25 @@ func TestEarlyProposalsHoldTimeBackOnlyBriefly(t *testing.T) {
 		t.Errorf("%d of %d batches got a vote, in view %d", got, len(batches), c.r.view)
 	}
 }
+
+// The replica of a new epoch starts in the middle of its host's round.
+func TestArrivalBeforeTheFirstClockExcusesNothing(t *testing.T) {
+	for _, proposalFirst := range []bool{false, true} {
+		c := newCongested(t)
+		c.r = c.replica(1, nil)
+		c.r.EnableAnnouncements()
+		q, old := c.request(1, 1), c.wall-5*c.cfg.Params.TimeBound
+		if proposalFirst {
+			c.propose(old, q)
+			c.wait(1)
+			c.give(FromClient, q.Frame())
+		} else {
+			c.give(FromClient, q.Frame())
+			c.wait(1)
+			c.propose(old, q)
+		}
+		if c.sent[KindPrepare] != 0 {
+			t.Errorf("proposal first %t: a backdated batch got a vote", proposalFirst)
+		}
+	}
+}
