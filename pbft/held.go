@@ -25,6 +25,9 @@ func (r *Replica) Held(tell func(what string, have, most int)) {
 	// and of those that the window takes in behind them, L executions, and of each
 	// interval a checkpoint and its certificate.
 	tell("records whose sync matters", len(r.wal.awaits), 3*log+2*int(r.p.Window)+2*(log/int(r.p.Interval)+2))
+	for i := range r.pacer.paths {
+		tell("frames repeated to one replica", len(r.pacer.paths[i].repeats), maxRepeats)
+	}
 	for _, list := range r.checkpoints.votes {
 		tell("checkpoints of one replica", len(list), log/int(r.p.Interval)+2)
 	}

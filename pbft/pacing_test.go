@@ -225,3 +225,53 @@ func TestArrivalBeforeTheFirstClockExcusesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestOldRequestDoesNotExcuseARivalWithItsNumber(t *testing.T) {
+	c := newCongested(t)
+	old, made := c.request(1, 1), c.wall
+	rival := NewRequest(c.cfg, c.client, Request{Keyspace: old.Keyspace, Session: old.Session, Number: old.Number}, [][]byte{[]byte("rival")})
+	c.give(FromClient, old.Frame())
+	c.wall += c.cfg.Params.TimeBound
+	c.wait(1)
+	c.propose(made, rival)
+	if c.give(0, rival.Frame()); c.sent[KindPrepare] != 0 {
+		t.Error("the batch got a vote")
+	}
+}
+
+func TestFrozenProtocolsRefuseALateBatch(t *testing.T) {
+	c := newCongested(t)
+	c.r = c.replica(1, nil)
+	c.wait(1)
+	q, made := c.request(1, 1), c.wall
+	c.give(FromClient, q.Frame())
+	c.wall += c.cfg.Params.TimeBound
+	c.wait(1)
+	if c.propose(made, q); c.sent[KindPrepare] != 0 {
+		t.Error("the batch got a vote")
+	}
+}
+
+func TestPacingIsBounded(t *testing.T) {
+	c := newCongested(t)
+	p, longest := &c.r.pacer, c.cfg.Params.StatusMax
+	frame := func(seq int) *wire.Frame { return c.plain(KindCommit, 1, message.Encode(Vote{Seq: Seq(seq)})) }
+	for round := range Ticks(10) {
+		if !p.due(round*longest, 2, frame(0), c.cfg.Params.ViewMax) {
+			t.Fatalf("I9: repeat %d is held back for more than %d ticks", round, longest)
+		}
+	}
+	for seq := range 2 * maxRepeats {
+		p.due(0, 2, frame(seq), 0)
+	}
+	c.r.Held(func(what string, have, most int) {
+		if have > most {
+			t.Errorf("I7: %s: %d, where %d are allowed", what, have, most)
+		}
+	})
+	p.asked(0, 3)
+	p.observe(100*longest, 3, &Status{})
+	if soon, later := p.roundTrip(100*longest, 3), p.roundTrip((100+roundTripMemory)*longest, 3); soon != longest || later != 0 {
+		t.Errorf("after a long outage the round trip is %d ticks, and later %d", soon, later)
+	}
+}
