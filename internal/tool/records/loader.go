@@ -40,6 +40,7 @@ type Loader struct {
 	mu       sync.Mutex
 	changed  sync.Cond
 	queues   shardQueues
+	limit    flightLimit
 	latest   map[string]*line // by key, the last line in the buffer
 	buffered int              // bytes, at most bufferBytes or one line
 	full     bool             // Begin has found the buffer full since the last linger ended
@@ -78,7 +79,8 @@ func NewTableLoader(putAll PutAllFunc, shardOf func(key []byte) int, timeout tim
 }
 
 func newLoader(putAll PutAllFunc, timeout time.Duration, bufferBytes int, queues shardQueues) *Loader {
-	l := &Loader{putAll: putAll, timeout: timeout, bufferBytes: bufferBytes, queues: queues, latest: map[string]*line{}, failed: math.MaxInt64}
+	l := &Loader{putAll: putAll, timeout: timeout, bufferBytes: bufferBytes, queues: queues, limit: newFlightLimit(timeout),
+		latest: map[string]*line{}, failed: math.MaxInt64}
 	l.changed.L = &l.mu
 	return l
 }
@@ -139,13 +141,14 @@ func (l *Loader) startLinger() {
 // send starts the puts whose turn it is.
 func (l *Loader) send() {
 	for l.err == nil {
-		batch := l.queues.take()
+		batch := l.queues.take(l.limit.cost)
 		if len(batch) == 0 {
 			return
 		}
+		sent := l.limit.sent()
 		go func() {
 			l.try(batch)
-			l.end(batch)
+			l.end(batch, sent)
 		}()
 	}
 }
@@ -172,10 +175,10 @@ func (l *Loader) try(batch []*line) {
 	}
 }
 
-func (l *Loader) end(batch []*line) {
+func (l *Loader) end(batch []*line, sent departure) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.queues.ended(batch)
+	l.limit.ended(sent, l.queues.ended(batch))
 	for _, x := range batch {
 		l.buffered -= x.bytes()
 		if x.err != nil {

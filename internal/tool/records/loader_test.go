@@ -178,3 +178,19 @@ func TestTableLoadRepeatsOnlyUnknownPuts(t *testing.T) {
 		}
 	})
 }
+
+// The link takes two seconds for a batch, so three for each shard would outlast the timeout.
+func TestTableLoadKeepsWithinItsTimeoutOnASlowLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, _ := newFakeTable(16, nil)
+		link := make(chan struct{}, 1)
+		l := NewTableLoader(func(ctx context.Context, ops []kv.Put) []error {
+			link <- struct{}{}
+			<-time.After(2 * time.Second * time.Duration(len(ops)) / 1024)
+			<-link
+			return slices.Repeat([]error{ctx.Err()}, len(ops))
+		}, f.shardOf, PutTimeout)
+		feed(t.Context(), l, 1, 80_000, math.MaxInt)
+		mustFinish(t, l, 80_000)
+	})
+}

@@ -13,17 +13,16 @@ const (
 
 	shardCost = 3 * tableBatchCost // in flight for one shard,
 	quietCost = 2 << 20            // or more, as long as all together stay within this
-	totalCost = 16 << 20           // in flight for all
 )
 
 // shardQueues decides which lines to send. Each request costs a round of consensus, so a shard
-// gets its lines in batches. A shard that does not answer holds only its own share of totalCost.
+// gets its lines in batches. A shard that does not answer holds only its own share of the limit.
 type shardQueues struct {
 	shardOf   func(key []byte) int
 	putCost   int // the least
 	batchCost int
 	shards    []*shardQueue // by number
-	ready     []*shardQueue // those that wait only for totalCost, in the order of their turns
+	ready     []*shardQueue // those that wait only for the limit, in the order of their turns
 	inFlight  int           // cost
 }
 
@@ -67,9 +66,9 @@ func (s *shardQueues) schedule(q *shardQueue) {
 	}
 }
 
-// take returns the next batch, which is then in flight, or nothing.
-func (s *shardQueues) take() []*line {
-	if len(s.ready) == 0 || s.inFlight+s.batchCost > totalCost {
+// take returns the next batch, which is then in flight, or nothing. limit bounds the cost in flight.
+func (s *shardQueues) take(limit int) []*line {
+	if len(s.ready) == 0 || s.inFlight+s.batchCost > limit {
 		return nil
 	}
 	q, n, cost := s.ready[0], 0, 0
@@ -85,13 +84,15 @@ func (s *shardQueues) take() []*line {
 	return batch
 }
 
-// ended notes that a batch is no longer in flight.
-func (s *shardQueues) ended(batch []*line) {
-	q := batch[0].queue
+// ended notes that a batch is no longer in flight, and returns its cost.
+func (s *shardQueues) ended(batch []*line) (cost int) {
 	for _, x := range batch {
-		q.inFlight, s.inFlight = q.inFlight-x.cost, s.inFlight-x.cost
+		cost += x.cost
 	}
+	q := batch[0].queue
+	q.inFlight, s.inFlight = q.inFlight-cost, s.inFlight-cost
 	s.schedule(q)
+	return cost
 }
 
 // firstQueued returns the lowest number of a queued line, or math.MaxInt64.
