@@ -53,3 +53,12 @@ func TestPutAllReportsEachOutcome(t *testing.T) {
 		t.Errorf("puts into a shard that an operator has deleted: %v", errs)
 	}
 }
+
+func TestPutAllRaisesTheFloor(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	table := m.create(TableOptions{TableLayout: TableLayout{Shards: 1}})
+	m.must(errors.Join(table.PutAll(t.Context(), numberedPuts(20))...))
+	if !refusesProof(table.home.Keyspace(table.Keyspaces()[0]), 20) {
+		t.Error("the client accepts a proof that lacks some of its puts")
+	}
+}

@@ -76,3 +76,23 @@ func TestMoveStepsHaveBoundedRows(t *testing.T) {
 		h.expect(h.storedRows() == 0 && most == x.most, "%s: %d rows are left, after up to %d were deleted in a slot", x.name, h.storedRows(), most)
 	}
 }
+
+func TestCancelledMoveDeletesItsMarksInBoundedSteps(t *testing.T) {
+	h := foundedAt(t, 1, protocol.Newest)
+	h.Policy.Settings.PageBytes = directory.MaxPageBytes
+	h.startSending()
+	h.writeSmallRows()
+	marks := func() (count int) {
+		h.e.Control.Scan([]byte{rowDirty}, []byte{rowDirty + 1}, func(_, _ []byte) bool { count++; return true })
+		return count
+	}
+	left := marks()
+	h.expect(left == smallRows, "%d rows are dirty", left)
+	h.order(func(o *directory.Orders) { o.Move.Stage = directory.Cancelled })
+	for slots := 0; left > 0 && slots < 100; slots++ {
+		h.expect(left-marks() <= maxStepRows, "a slot has deleted %d marks", left-marks())
+		left = marks()
+		h.runSlot(func() {})
+	}
+	h.expect(left == 0 && h.storedRows() == smallRows, "%d marks and %d rows are left", left, h.storedRows())
+}
