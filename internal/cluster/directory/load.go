@@ -81,6 +81,7 @@ type LoadReport struct {
 	Number uint64 // fixes the rest
 	Basis  Basis
 	Total  Usage
+	Drift  int64   // by how many bytes Total differs from the previous report's; 0 after a move or a task
 	Pieces []Piece // ascending and disjoint, at most MaxPieces; positions between them store nothing
 	Shards []Shard // see AddShard; at most twice MaxSplitShards
 	Spare  codec.Spare
@@ -91,6 +92,8 @@ func (r *LoadReport) Code(c *codec.Coder) {
 	codec.Numbers(c, &r.Number)
 	r.Basis.Code(c)
 	r.Total.Code(c)
+	codec.Numbers(c, &r.Drift)
+	c.Require(r.Drift >= 0 && r.Drift <= MaxFigure)
 	codec.List(c, &r.Pieces, MaxPieces, (*Piece).Code)
 	for i := 1; i < len(r.Pieces); i++ {
 		c.Require(r.Pieces[i-1].Hi <= r.Pieces[i].Lo)
@@ -150,6 +153,13 @@ func (r *LoadReport) Finish(load int64) {
 		r.Pieces[i].Load += Scale(rest, r.Pieces[i].Keyspaces, keyspaces)
 	}
 	r.Total.Load = load
+}
+
+// Follow sets the Drift of a finished report.
+func (r *LoadReport) Follow(previous *LoadReport) {
+	if previous.Number != 0 && previous.Basis == r.Basis {
+		r.Drift = max(r.Total.Bytes-previous.Total.Bytes, previous.Total.Bytes-r.Total.Bytes)
+	}
 }
 
 // Loads are the last reports that group 0 has recorded, by group.

@@ -176,6 +176,7 @@ func (s *State) advanceSurvey(e *Env) {
 		*x = survey{}
 	} else if s.ScanSizes(e, &x.cursor, visit) {
 		x.next.Finish(x.traffic.Total)
+		x.next.Follow(&s.Report)
 		s.Report, *x = x.next, survey{}
 		e.Control.Set([]byte{rowReport}, codec.Encode(&s.Report))
 	}

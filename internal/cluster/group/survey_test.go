@@ -1,6 +1,7 @@
 package group
 
 import (
+	"crypto/sha256"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
@@ -57,4 +58,28 @@ func TestReportsEndWithTheirClusterAndNeedProtocol3(t *testing.T) {
 	old.stateLoad(100, 4, 5, 6)
 	_, stored := old.e.Control.Get([]byte{rowSurvey})
 	old.expect(!stored && old.Report.Number == 0, "protocol 2 takes statements on load")
+}
+
+// oneKeyspace is a group's only keyspace, with so many bytes.
+type oneKeyspace struct {
+	noKeyspaces
+	bytes int64
+}
+
+func (k oneKeyspace) KeyspaceAfter(after wire.Digest) (wire.Digest, int64, bool) {
+	return sha256.Sum256(nameIn(staying)), k.bytes, after == wire.Digest{}
+}
+
+func TestReportTellsTheDriftOfItsBytes(t *testing.T) {
+	h := founded(t, 1)
+	for _, x := range []struct {
+		bytes int64
+		task  uint64
+		drift int64
+	}{{1000, 0, 0}, {1600, 0, 600}, {1500, 0, 100}, {1500, 0, 0}, {700, 1, 0}} {
+		h.e.Sizes, h.Status.Task = oneKeyspace{bytes: x.bytes}, x.task
+		h.say(control.NewStatement(control.TopicTraffic, 0, h.Report.Number+1, codec.Encode(&control.Traffic{})), 4, 5, 6)
+		got := Load(h.e, h.genesis).Report
+		h.expect(got.Total.Bytes == x.bytes && got.Drift == x.drift, "%+v: the report is %+v", x, got)
+	}
 }

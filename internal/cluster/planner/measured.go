@@ -158,9 +158,9 @@ func (c *cluster) movePieces(s *scale, watched, lasted bool) (found findings) {
 			return c.bestTransfer(x, ranked, s) != nil || len(c.reliefOf(x, s)) > 0
 		})
 	}
-	found.state = directory.Reason{Finding: directory.Waiting}
-	if !waiting {
-		found.state = cmp.Or(judge(c.nodes, true, s.tolerance, bytesAndLoad), judge(c.nodes, false, s.tolerance, bytesAndLoad)).Reason
+	worst := cmp.Or(judge(c.nodes, true, s.setting, bytesAndLoad), judge(c.nodes, false, s.setting, bytesAndLoad))
+	if found.state = worst.Reason; waiting || worst.excess > 0 && s.tolerance > s.setting {
+		found.state = directory.Reason{Finding: directory.Waiting}
 	}
 	return found
 }

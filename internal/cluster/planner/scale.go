@@ -9,6 +9,11 @@ const (
 	unit = 1 << 16
 	// maxAmount keeps the score from overflowing.
 	maxAmount = 256 * unit
+
+	// The tolerance is at least so many times the drift of all bytes, up to a bound in percent.
+	// Groups stop reporting at a drift of a quarter of the setting, so the factor must not be larger.
+	driftFactor       = 4
+	maxDriftTolerance = 100
 )
 
 // amounts are bytes and load, with the floor, in units.
@@ -31,7 +36,8 @@ type scale struct {
 	floor     [2]int64 // of the whole cluster
 	mean      [2]int64 // that one unit stands for
 	group     int64    // amount of a mean group
-	tolerance int64    // percent
+	setting   int64    // balance-tolerance, in percent
+	tolerance int64    // in force; see allowForDrift
 
 	perGroup   [2]int64 // the mean of the groups' bytes and load, without the floor; at least 1
 	shardLimit int64
@@ -68,12 +74,13 @@ func (c *cluster) readReports(loads directory.Loads) {
 // follows from its quota, unless it cannot have that many seats.
 func (c *cluster) weigh(p *directory.Policy) *scale {
 	floor, groups := p.Floor(), int64(c.goal.groups)
-	s := &scale{floor: [2]int64{floor.Bytes * groups, floor.Load * groups}, tolerance: p.Settings.Tolerance,
+	s := &scale{floor: [2]int64{floor.Bytes * groups, floor.Load * groups}, setting: p.Settings.Tolerance,
 		shardLimit: p.ShardLimit(), splitFloor: p.SplitFloor()}
 	total, shares := s.floor, int64(0)
 	for _, g := range c.groups {
 		total[0], total[1] = total[0]+g.usage.Bytes, total[1]+g.usage.Load
 	}
+	c.allowForDrift(s, total[0])
 	for _, n := range c.nodes {
 		if n.share = int64(n.quota); len(n.seats) == 0 || len(n.seats) < n.quota && (!n.active() || !n.takesSeat(0)) {
 			n.share = int64(len(n.seats))
@@ -97,6 +104,18 @@ func (c *cluster) weigh(p *directory.Policy) *scale {
 		}
 	}
 	return s
+}
+
+// allowForDrift sets the tolerance, which is wider while the data changes quickly. Reports differ in age, so
+// during a bulk load whichever groups have reported last seem to be the fullest.
+func (c *cluster) allowForDrift(s *scale, bytes int64) {
+	var drift int64
+	for _, g := range c.groups {
+		if g.available && g.report != nil && len(g.row.Ranges) > 0 {
+			drift = min(drift+g.report.Drift, bytes)
+		}
+	}
+	s.tolerance = max(s.setting, min(directory.Scale(drift, 100*driftFactor, max(bytes, 1)), maxDriftTolerance))
 }
 
 // relative returns a node's amounts over its share. It must have a seat.

@@ -62,7 +62,8 @@ func (n *Node) wantsReport(r *Replica, s *group.State) bool {
 		return true
 	case r.census.report == last.Number && r.census.large && !slices.ContainsFunc(last.Shards, large):
 		return n.clock.reached(r.courier.since + max(sampleLength, pbft.Ticks(len(n.dir.Groups))*second/reportsPerSecond))
-	case r.census.report == last.Number && differs(r.census.bytes, last.Total.Bytes, floor.Bytes), differs(r.meter.total, last.Total.Load, floor.Load):
+	case r.census.report == last.Number && differs(r.census.bytes, last.Total.Bytes, floor.Bytes), differs(r.meter.total, last.Total.Load, floor.Load),
+		differs(last.Total.Bytes+last.Drift, last.Total.Bytes, floor.Bytes): // the planner waits for the drift to end
 		return n.clock.reached(r.courier.since + max(minReportPause, pbft.Ticks(len(n.dir.Groups))*second/reportsPerSecond))
 	}
 	return false

@@ -35,3 +35,17 @@ func TestOneKeeperCannotEndTheDeliveryOfAReport(t *testing.T) {
 		t.Errorf("%d members count as having recorded it, want 1", len(x.recorded))
 	}
 }
+
+// The planner's tolerance stays wide until a report says that the drift has ended.
+func TestGroupReportsAgainAfterADrift(t *testing.T) {
+	r := runningRig(t, 0)
+	replica := r.Replica(0)
+	s := *replica.Host.Plane().State()
+	s.Report = directory.LoadReport{Number: 2, Basis: s.Basis(), Total: directory.Usage{Bytes: 1 << 30, Load: replica.meter.total}}
+	replica.census.report, replica.census.bytes = 2, 1<<30
+	r.clock.now += minReportPause
+	for drift, want := range map[int64]bool{0: false, 1 << 20: false, 1 << 27: true} {
+		s.Report.Drift = drift
+		r.expect(r.wantsReport(replica, &s) == want, "after a drift of %d bytes, a report is wanted: %t", drift, !want)
+	}
+}
