@@ -88,19 +88,20 @@ func (c *cluster) splitSpace() int64 {
 // giveSpaceToSplit moves unused hash space to each group that has received shards without enough of
 // it. It waits for no other move, because such a shard would grow meanwhile and could not split.
 func (c *cluster) giveSpaceToSplit(s *scale) (reasons []directory.Reason) {
-	ready := func(g *group) bool { return g.free() && !g.paused }
-	var sources []*group
+	unready := func(g *group) bool { return g.paused || !g.free() }
+	var sources []*group // ready, with the most positions first
 	for _, g := range c.groups {
-		if !g.hasShards() || !ready(g) || g.weight >= c.splitSpace() {
+		if !g.hasShards() || g.weight >= c.splitSpace() || !c.mayStart(1) || unready(g) {
 			continue
 		}
-		if sources == nil {
-			sources = slices.SortedStableFunc(slices.Values(c.groups), func(a, b *group) int { return cmp.Compare(b.weight, a.weight) })
+		if sources == nil { // only once, because free hashes a group's ranges
+			sources = slices.DeleteFunc(slices.Clone(c.groups), unready)
+			slices.SortStableFunc(sources, func(a, b *group) int { return cmp.Compare(b.weight, a.weight) })
 		}
-		sources = slices.DeleteFunc(sources, func(source *group) bool { return !ready(source) })
 		for _, source := range sources[:min(len(sources), maxPartners)] {
-			if t := c.newTransfer(source, g); source != g && c.mayStart(1) && c.fillSpace(t, s) {
+			if t := c.newTransfer(source, g); source != g && c.fillSpace(t, s) {
 				reasons = append(reasons, c.startTransfer(t))
+				sources = slices.DeleteFunc(sources, func(x *group) bool { return x == source || x == g })
 				break
 			}
 		}
