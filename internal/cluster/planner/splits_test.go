@@ -1,9 +1,11 @@
 package planner_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
 )
 
@@ -82,5 +84,46 @@ func TestGroupGetsSpaceToSplitWhileOthersAreBusy(t *testing.T) {
 	_, busy := c.Group(0).Splitting()
 	if _, splits := c.Group(1).Splitting(); !busy || !splits {
 		t.Errorf("group 0 splits: %t; group 1 splits: %t, with %d positions", busy, splits, c.Group(1).Ranges.Size())
+	}
+}
+
+// Group 2 has the most positions, and so many keyspaces that its largest pieces are in use.
+func TestSpaceToSplitIsUnusedAndWaitsAfterAFailure(t *testing.T) {
+	c := start(t, scalesim.Options{Nodes: 16})
+	first := c.Group(1).Ranges[0].Lo
+	rest := c.Group(1).Ranges.Without(directory.Ranges{{Lo: first, Hi: first + 2}})
+	c.Edit(func(d *directory.Directory) {
+		c.must(d.Apply(directory.Plan{&directory.StartMove{Source: 1, Target: 2, Ranges: rest}}))
+	})
+	for c.Answer(c.Groups...) {
+	}
+	var shards []scalesim.Shard
+	for at := first; at < c.Group(2).Ranges[0].Hi; at += 1 << 20 {
+		shards = append(shards, scalesim.Shard{Keyspace: scalesim.Keyspace{Position: at, Usage: directory.Usage{Bytes: 1 << 10}}, Parts: 512})
+	}
+	c.StoreShards(shards...)
+	_, err := c.Plan()
+	c.must(err)
+	move := c.Group(1).Orders.Move
+	carries := slices.ContainsFunc(shards, func(x scalesim.Shard) bool {
+		return move.Ranges.Without(directory.Ranges{{Lo: x.Position, Hi: x.Position + 1}}).Size() < move.Ranges.Size()
+	})
+	if move.Source != 2 || carries {
+		t.Fatalf("the move of group 1 is %+v, and carries data: %t", move, carries)
+	}
+
+	c.Edit(func(d *directory.Directory) {
+		c.must(d.Apply(directory.Plan{&directory.CancelMove{Group: move.Source, Number: move.Number}}))
+	})
+	for c.Answer(c.Groups...) {
+	}
+	givesSpace := func(now int64) bool {
+		return slices.ContainsFunc(planner.Next(c.Snapshot, now), func(a directory.Action) bool {
+			m, ok := a.(*directory.StartMove)
+			return ok && m.Target == 1
+		})
+	}
+	if end := c.Retry(directory.GroupMoves, 1).After; givesSpace(end-1) || !givesSpace(end) {
+		t.Errorf("group 1 gets space during its pause: %t, and after it: %t", givesSpace(end-1), givesSpace(end))
 	}
 }
