@@ -243,7 +243,19 @@ func (h *Host) End() {
 
 // Wakes reports whether a Begin is wanted at the next tick.
 func (h *Host) Wakes() bool {
-	return h.eff.Wake || h.retired || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.prover.queue.waiting > 0 || h.defrag.busy()
+	return h.eff.Wake || h.needsTicks()
+}
+
+// BeginDue returns in how many ticks the Begin that Wakes asks for is needed at the latest.
+func (h *Host) BeginDue() pbft.Ticks {
+	if h.replica == nil || h.needsTicks() {
+		return 1
+	}
+	return h.replica.ClockDue()
+}
+
+func (h *Host) needsTicks() bool {
+	return h.retired || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.prover.queue.waiting > 0 || h.defrag.busy()
 }
 
 // LinkUp says that a link to another replica was made or has drained.

@@ -17,7 +17,7 @@ const (
 	tick      = 10 * time.Millisecond
 	quickSync = time.Millisecond       // a shorter sync may block the loop
 	graceTime = 100 * time.Millisecond // for the last frames of a clean stop to leave
-	idleTime  = time.Second            // without work, after which Options.Idle is called
+	idleTime  = 2 * time.Second        // without work, after which Options.Idle is called
 )
 
 func (n *Node) wake() {

@@ -57,7 +57,7 @@ type Options struct {
 	// a quorum of group 0; after that it fails with client.ErrTrustExpired. 0 means no limit.
 	TrustAge time.Duration
 	// Idle, if set, is called on its own goroutine once the node has had no work for
-	// a second. `tagma start` passes debug.FreeOSMemory.
+	// two seconds. `tagma start` passes debug.FreeOSMemory.
 	Idle func()
 	// Memory is the budget in bytes from which caches and write buffers are sized: at
 	// least 128 MiB, and 1 GiB if 0. It is lowered to three quarters of a cgroup limit.

@@ -275,3 +275,27 @@ func TestPacingIsBounded(t *testing.T) {
 		t.Errorf("after a long outage the round trip is %d ticks, and later %d", soon, later)
 	}
 }
+
+// A node with many groups would otherwise wake at every tick for a second after each lone write.
+func TestReplicaSleepsUntilItsQuietCheckpoint(t *testing.T) {
+	c := newCongested(t)
+	q := c.request(1, 1)
+	c.give(FromClient, q.Frame())
+	c.propose(c.wall, q)
+	if got := c.r.ClockDue(); got != 1 {
+		t.Errorf("with an open slot, the next clock is due in %d ticks", got)
+	}
+	vote := message.Encode(*message.VoteOf(c.r.log.peek(1).proposal))
+	c.give(2, c.signed(KindPrepare, 2, vote))
+	c.give(0, c.plain(KindCommit, 0, vote))
+	c.give(2, c.plain(KindCommit, 2, vote))
+	c.wait(10)
+	sleep := c.r.ClockDue()
+	if c.r.exec.ordered != 1 || sleep != c.r.p.Quiet-10 {
+		t.Fatalf("after slot %d, the next clock is due in %d ticks", c.r.exec.ordered, sleep)
+	}
+	var e Effects
+	if c.r.Step(Clock{c.now + sleep, c.wall + 10*int64(sleep)}, &e); len(e.Roots) != 1 || c.r.ClockDue() != 1 {
+		t.Errorf("after its sleep the replica asks for the roots of %v, and for a clock in %d ticks", e.Roots, c.r.ClockDue())
+	}
+}

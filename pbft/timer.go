@@ -248,7 +248,22 @@ func (r *Replica) armed() bool {
 	if r.halted || r.stopped {
 		return false
 	}
-	return r.working() || r.isDue() || r.missing() || r.store.Usage().Wants > 0 || len(r.offers.order) > 0 || len(r.reads.waiting) > 0 || r.unsettled()
+	return r.needsTicks() || r.unsettled()
+}
+
+// needsTicks reports whether a timer other than that of the quiet checkpoint runs.
+func (r *Replica) needsTicks() bool {
+	return r.working() || r.isDue() || r.missing() || r.store.Usage().Wants > 0 || len(r.offers.order) > 0 || len(r.reads.waiting) > 0
+}
+
+// ClockDue returns in how many ticks the Clock that Effects.Wake asks for is needed, unless other
+// input comes first. That is more than one if the replica only waits to checkpoint its last slot.
+// It is always one before EnableAnnouncements.
+func (r *Replica) ClockDue() Ticks {
+	if quiet := r.exec.progress + r.p.Quiet; r.pacer.enabled && quiet > r.now && !r.needsTicks() {
+		return quiet - r.now
+	}
+	return 1
 }
 
 // SetViewTimeout replaces Params.ViewTimeout. Replicas need not do so at the same moment.

@@ -199,8 +199,11 @@ func (n *Node) Wake() (after pbft.Ticks, needed bool) {
 	}
 	for r := range n.Replicas {
 		if r.Host.Wakes() {
-			return 1, true
-		} else if due := r.Host.Due(); due != 0 {
+			if after = min(after, r.Host.BeginDue()); after <= 1 {
+				return 1, true
+			}
+		}
+		if due := r.Host.Due(); due != 0 {
 			after = min(after, pbft.Ticks(max(0, due-n.clock.wall)/tickMillis+1))
 		}
 	}
