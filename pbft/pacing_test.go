@@ -62,6 +62,14 @@ func (c *congested) propose(time int64, requests ...*Request) {
 	c.give(0, c.signed(KindPrePrepare, 0, message.Encode(Vote{Seq: 1, Digest: f.Digest()})))
 }
 
+// commit has replicas 0 and 2 vote for what was proposed in slot 1.
+func (c *congested) commit() {
+	vote := message.Encode(*message.VoteOf(c.r.log.peek(1).proposal))
+	c.give(2, c.signed(KindPrepare, 2, vote))
+	c.give(0, c.plain(KindCommit, 0, vote))
+	c.give(2, c.plain(KindCommit, 2, vote))
+}
+
 func TestViewChangeIsRepeatedWithBackOffHoweverOftenItIsAskedFor(t *testing.T) {
 	c := newCongested(t)
 	c.give(0, c.signed(KindViewChange, 0, message.Encode(&ViewChange{View: 1})))
@@ -285,10 +293,7 @@ func TestReplicaSleepsUntilItsQuietCheckpoint(t *testing.T) {
 	if got := c.r.ClockDue(); got != 1 {
 		t.Errorf("with an open slot, the next clock is due in %d ticks", got)
 	}
-	vote := message.Encode(*message.VoteOf(c.r.log.peek(1).proposal))
-	c.give(2, c.signed(KindPrepare, 2, vote))
-	c.give(0, c.plain(KindCommit, 0, vote))
-	c.give(2, c.plain(KindCommit, 2, vote))
+	c.commit()
 	c.wait(10)
 	sleep := c.r.ClockDue()
 	if c.r.exec.ordered != 1 || sleep != c.r.p.Quiet-10 {
@@ -297,5 +302,27 @@ func TestReplicaSleepsUntilItsQuietCheckpoint(t *testing.T) {
 	var e Effects
 	if c.r.Step(Clock{c.now + sleep, c.wall + 10*int64(sleep)}, &e); len(e.Roots) != 1 || c.r.ClockDue() != 1 {
 		t.Errorf("after its sleep the replica asks for the roots of %v, and for a clock in %d ticks", e.Roots, c.r.ClockDue())
+	}
+}
+
+func TestReplicaWakesToFetchAWithheldProposal(t *testing.T) {
+	c := newCongested(t)
+	q := c.request(1, 1)
+	c.give(FromClient, q.Frame())
+	c.propose(c.wall, q)
+	c.commit()
+	c.wait(10)
+	vote := message.Encode(Vote{Seq: 2, Digest: wire.Digest{2}})
+	c.give(2, c.signed(KindPrepare, 2, vote))
+	if c.r.ClockDue() == 1 {
+		t.Error("one vote, which may be a lie, ends the sleep")
+	}
+	c.give(3, c.signed(KindPrepare, 3, vote))
+	if got := c.r.ClockDue(); got != 1 {
+		t.Errorf("f+1 have voted for a missing proposal, and the next clock is due in %d ticks", got)
+	}
+	c.wait(1)
+	if got := c.r.store.Usage().Wants; got != 1 {
+		t.Errorf("a tick later the replica fetches %d items", got)
 	}
 }

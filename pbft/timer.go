@@ -145,13 +145,20 @@ func (r *Replica) outrun() bool {
 // one of them. A primary that keeps its slots from one replica after the other, and its
 // own vote to itself, would make each take as long as it likes, and nobody to blame.
 func (r *Replica) seekProposals() {
+	for m := range r.votesWithoutProposal {
+		r.store.Want(message.VoteOf(m).Digest, m.Author(), r.now-1)
+	}
+}
+
+// votesWithoutProposal yields one prepare for each proposal that this backup lacks and f+1 others have voted for.
+func (r *Replica) votesWithoutProposal(yield func(*Message) bool) {
 	if r.isPrimary() || !r.canVote() {
 		return
 	}
 	for seq := r.exec.ordered + 1; seq <= min(r.exec.ordered+r.p.Window, r.log.high()); seq++ {
 		if s := r.log.peek(seq); s != nil && s.proposal == nil {
-			if m := s.vouched(r.view, r.n.Weak(), r.now); m != nil {
-				r.store.Want(message.VoteOf(m).Digest, m.Author(), r.now-1)
+			if m := s.vouched(r.view, r.n.Weak(), r.now); m != nil && !yield(m) {
+				return
 			}
 		}
 	}
@@ -260,10 +267,14 @@ func (r *Replica) needsTicks() bool {
 // input comes first. That is more than one if the replica only waits to checkpoint its last slot.
 // It is always one before EnableAnnouncements.
 func (r *Replica) ClockDue() Ticks {
-	if quiet := r.exec.progress + r.p.Quiet; r.pacer.enabled && quiet > r.now && !r.needsTicks() {
-		return quiet - r.now
+	quiet := r.exec.progress + r.p.Quiet
+	if !r.pacer.enabled || quiet <= r.now || r.needsTicks() {
+		return 1
 	}
-	return 1
+	for range r.votesWithoutProposal {
+		return 1 // for seekProposals
+	}
+	return quiet - r.now
 }
 
 // SetViewTimeout replaces Params.ViewTimeout. Replicas need not do so at the same moment.
