@@ -241,7 +241,7 @@ func (h *Host) End() {
 	h.state.Rows.EndReads()
 }
 
-// Wakes reports whether a Begin is wanted at the next tick.
+// Wakes reports whether a Begin is wanted at the next tick, or by BeginDue.
 func (h *Host) Wakes() bool {
 	return h.eff.Wake || h.needsTicks()
 }

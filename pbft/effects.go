@@ -112,7 +112,7 @@ type Effects struct {
 	// fetch it, install it and say so. One of an earlier Step may do instead.
 	Transfer *Stable
 	Events   []Event
-	Wake     bool   // a Clock is wanted at the next tick; false: silence
+	Wake     bool   // a Clock is wanted at the next tick, or by Replica.ClockDue; false: silence
 	Halt     Reason // the replica has stopped for good: end the process
 	// Verdict is set by a Step of Received: VerdictThrottled if a rate limit cut the
 	// answer short, VerdictDuplicate for a fetch of which nothing is held here.

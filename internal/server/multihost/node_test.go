@@ -1,0 +1,36 @@
+package multihost
+
+import (
+	"encoding/binary"
+	"testing"
+
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+func TestNodeSleepsUntilTheFirstDeadline(t *testing.T) {
+	r := runningRig(t, 4, 4)
+	h, q := r.Replica(1).Host, pbft.Request{Keyspace: []byte("k")}
+	binary.BigEndian.PutUint64(q.Session[:], uint64(r.clock.wall))
+	write := func(op kv.Op) {
+		q.Number++
+		r.deliver(clientID, pbft.NewRequest(r.keeper.Epoch.Config, rigSigners[clientID], q, [][]byte{op.Encode()}).Frame())
+		r.settle()
+	}
+	expectSleep := func(until string, alarm, want pbft.Ticks) {
+		t.Helper()
+		r.clock.alarm = r.now + alarm
+		after, needed := r.Wake()
+		r.expect(h.Wakes() && needed && after == want && want > 1, "the node sleeps for %d ticks, and %s is due in %d", after, until, want)
+	}
+	write(kv.Put{Key: []byte("first")}) // its slot has a checkpoint at once
+	write(kv.Put{Key: []byte("second")})
+	expectSleep("the idle checkpoint", 10*second, h.BeginDue())
+	expectSleep("the control plane", 5, 5)
+
+	write(kv.Grant{ID: 7, TTL: 2})
+	write(kv.Put{Key: []byte("leased"), Lease: 7})
+	lease := pbft.Ticks(h.Due()-r.clock.wall)/tickMillis + 1
+	r.expect(lease < h.BeginDue(), "the lease is due in %d ticks, which is not before the idle checkpoint", lease)
+	expectSleep("the lease", 10*second, lease)
+}
