@@ -87,6 +87,16 @@ func TestRestoreOfKeyspacesAndTables(t *testing.T) {
 	c.requireSavedTable(x, "copy")
 
 	c.check(x.As(kv.Root).DeleteTable(t.Context(), "orders"))
+	c.restoreWithTwoOperators(x)
+	c.exits(0, "copy\norders", "table ls")
+	c.exits(0, `copy/" was cancelled`, "events --kind recovery")
+	c.exits(0, `orders/" finished`, "events --kind recovery")
+	c.cancelAfterTheHome()
+	c.recreateAfterTheApproval(x)
+}
+
+// restoreWithTwoOperators raises the threshold, and restores the table orders.
+func (c *cluster) restoreWithTwoOperators(x *client.Client) {
 	c.tagma("operator threshold 2")
 	line := "restore series --table orders"
 	c.exits(1, "signatures of 2 operators", line+" --yes")
@@ -98,11 +108,6 @@ func TestRestoreOfKeyspacesAndTables(t *testing.T) {
 	c.tagma(line + " --proposal restore.txt")
 	c.requireSavedTable(x, "orders")
 	c.exits(1, "only once", line+" --proposal restore.txt")
-	c.exits(0, "copy\norders", "table ls")
-	c.exits(0, `copy/" was cancelled`, "events --kind recovery")
-	c.exits(0, `orders/" finished`, "events --kind recovery")
-	c.cancelAfterTheHome()
-	c.recreateAfterTheApproval(x)
 }
 
 // approveRestore has both operators approve a restore, and does not run it.
