@@ -158,7 +158,9 @@ func twoSets() setup {
 // growingTable: one shard spreads over all nodes with no command, and then nothing splits or moves,
 // although each group has a liar and the load goes on.
 func growingTable(w *world) {
-	w.found(withTable(twoSets()))
+	s := withTable(twoSets())
+	s.clients *= 2 // each shard and each pointer takes a key
+	w.found(s)
 	t := w.newTable(1, 1, nil)
 	w.nodes[2].liar, w.nodes[6].liar = &liar{n: w.nodes[2]}, &liar{n: w.nodes[6]}
 	t.watch(t.root(), 1)
