@@ -52,8 +52,8 @@ func firstKey(position uint64) []byte {
 	return binary.BigEndian.AppendUint32(nil, uint32(position))
 }
 
-// stepRows bounds the rows that a move copies or deletes in one step. A row takes about as long
-// as 500 bytes do, and a slot that outlasts the view timeout on a busy CPU deposes a correct primary.
+// stepRows bounds the rows that a move copies or deletes in one step. Each row costs time whatever
+// its size, and a slot that outlasts the view timeout on a busy CPU deposes a correct primary.
 func (s *State) stepRows() int {
 	if !s.v3() {
 		return directory.MaxPageBytes // more than any budget admits
