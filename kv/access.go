@@ -166,6 +166,12 @@ func (s *store) allows(u user, op Op) bool {
 		}
 		may := func(o Op) bool { return !s.allows(u, o) }
 		return !slices.ContainsFunc(op.Then, may) && !slices.ContainsFunc(op.Else, may)
+	case Prepare:
+		return s.allows(u, op.Part)
+	case Barrier:
+		return s.rights.read.cover(op.Keys)
+	case Pause:
+		return s.rights.read.cover(allKeys)
 	case Grant, Changes, KeyChanges, Leases: // of the last three rights leave out, or refuse, what they find
 		return true
 	case Revoke:

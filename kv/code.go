@@ -49,7 +49,16 @@ const (
 	CodeForeignKey Code = 36 // a key of another shard
 	CodeWrongShard Code = 37 // an InitShard whose header is not the keyspace's
 
-	codes = 38
+	// Of a Prepare, which has then done nothing.
+	CodeConflict      Code = 38 // it met another transaction, a waiting operation, a snapshot, a split or a backup
+	CodeTooManyLocks  Code = 39 // 1,024 prepared parts in the keyspace, or 256 of the client key
+	CodeDeadline      Code = 40 // it came after its deadline, or more than 10 s before
+	CodeNotFlat       Code = 41 // see Prepare.Part
+	CodeLeasedKey     Code = 42 // it names a key that has a lease
+	CodeNotInManifest Code = 43 // the manifest names another client, keyspace or part
+	CodeRepeatedPart  Code = 44 // the keyspace has prepared or cancelled the transaction before
+
+	codes = 45
 )
 
 // texts are for people; gateways that imitate etcd have texts of their own.
@@ -94,6 +103,14 @@ var texts = [codes]string{
 	CodeNoShard:    "kv: the keyspace is not a shard of a growing table",
 	CodeForeignKey: "kv: the key belongs to another shard of the table",
 	CodeWrongShard: "kv: the shard header does not match the keyspace",
+
+	CodeConflict:      "kv: the transaction met another one, or a snapshot, split or backup",
+	CodeTooManyLocks:  "kv: the keyspace has 1,024 unfinished transactions, or 256 of this client key",
+	CodeDeadline:      "kv: the transaction arrived after its deadline, or more than 10 s before it",
+	CodeNotFlat:       "kv: a transaction across routes or keyspaces may name only single keys, without leases, revisions or nested transactions",
+	CodeLeasedKey:     "kv: a transaction across routes or keyspaces names a key that has a lease",
+	CodeNotInManifest: "kv: the transaction's manifest names another client, keyspace or part",
+	CodeRepeatedPart:  "kv: the transaction was already prepared or cancelled in this keyspace",
 }
 
 // Error is the code's text in English.

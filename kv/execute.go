@@ -72,16 +72,18 @@ var _ machine.Saver = Machine{}
 
 // Grows implements machine.Saver: a Put does, a Txn that may put, a Grant, and access
 // rules.
-func (Machine) Grows(b []byte) bool {
-	return anyOf(b, func(o Op) bool {
-		switch o := o.(type) {
-		case Put, Grant, Replay, ShareLogin:
-			return true
-		case Access:
-			return o.Do == UserAdd || o.Do == UserGrant || o.Do == RoleAdd || o.Do == RoleGrant
-		}
-		return false
-	})
+func (Machine) Grows(b []byte) bool { return anyOf(b, grows) }
+
+func grows(o Op) bool {
+	switch o := o.(type) {
+	case Put, Grant, Replay, ShareLogin:
+		return true
+	case Prepare:
+		return contains(o.Part, grows)
+	case Access:
+		return o.Do == UserAdd || o.Do == UserGrant || o.Do == RoleAdd || o.Do == RoleGrant
+	}
+	return false
 }
 
 // Tells implements machine.Saver: with pairs, present or previous, an answer is
@@ -97,7 +99,7 @@ func (Machine) Tells(b []byte) bool {
 			return o.PrevKV
 		case TimeToLive:
 			return o.Keys
-		case Changes, KeyChanges, Leases, LeaseKeys:
+		case Changes, KeyChanges, Leases, LeaseKeys, Prepare:
 			return true
 		case Access:
 			return o.Do.asks()
@@ -129,7 +131,7 @@ func contains(op Op, is func(Op) bool) bool {
 func ReadOnly(op Op) bool {
 	return !contains(op, func(o Op) bool {
 		switch o := o.(type) {
-		case Range, Changes, KeyChanges, LeaseKeys, GetLimits, GetShard:
+		case Range, Changes, KeyChanges, LeaseKeys, GetLimits, GetShard, Barrier:
 			return false
 		case Access:
 			return !o.Do.asks()
@@ -140,6 +142,9 @@ func ReadOnly(op Op) bool {
 
 // run does what the shard header and the rules allow.
 func (s *store) run(op Op) (Reply, Code) {
+	if op, ok := bare(op).(Cancel); ok {
+		return s.cancel(op)
+	}
 	switch op, code := s.enterShard(op); code {
 	case CodeOK:
 		return s.runAllowed(op)
@@ -160,8 +165,20 @@ func (s *store) runAllowed(op Op) (Reply, Code) {
 	op, code := s.judge(op)
 	if code != CodeOK {
 		return nil, code
+	} else if s.waits(op) {
+		return nil, CodeConflict
 	}
+	return s.dispatch(op)
+}
+
+func (s *store) dispatch(op Op) (Reply, Code) {
 	switch op := op.(type) {
+	case Prepare:
+		return s.prepare(op)
+	case Pause:
+		return s.pause(op)
+	case Barrier:
+		return CompactReply{}, CodeOK
 	case Access:
 		return s.access(op)
 	case Compact:
@@ -210,8 +227,13 @@ func (s *store) runAllowed(op Op) (Reply, Code) {
 	return replies[0], CodeOK
 }
 
+// txnRows is how many rows a transaction may pass.
+func (s *store) txnRows() int {
+	return max(maxTxnRows, rowsPerOp*LimitsAt(s.protocol, s.limits).TxnOps)
+}
+
 func (s *store) txn(op Txn) (Reply, Code) {
-	s.left = max(maxTxnRows, rowsPerOp*LimitsAt(s.protocol, s.limits).TxnOps)
+	s.left = s.txnRows()
 	p := &path{}
 	s.choose(op, p)
 	if len(p.ops) > MaxTxnOps {

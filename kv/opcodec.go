@@ -241,6 +241,8 @@ func (d *decoder) opOf(code uint8) Op {
 		return d.drop()
 	case opInitShard, opGetShard:
 		return d.shardOp(code)
+	case opPrepare, opCancel, opBarrier, opPause:
+		return d.partOp(code)
 	case opGrant:
 		return Grant{ID: d.I64(), TTL: d.I64()}
 	case opRevoke:

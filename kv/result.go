@@ -225,6 +225,8 @@ func (d *decoder) reply() Reply {
 		return SweepReply{Done: d.Bool()}
 	case opGetShard:
 		return ShardReply{Header: d.Bytes(shard.MaxHeader)}
+	case opPrepare, opCancel, opPause:
+		return d.partReply(code)
 	case opGrant:
 		return d.leaseReply()
 	case opLeases:

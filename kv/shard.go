@@ -113,7 +113,7 @@ func (d *decoder) shardOp(code uint8) Op {
 // FirstProtocol returns the protocol version before which replicas must treat an operation that
 // Grows as malformed instead.
 func (Machine) FirstProtocol(op []byte) int {
-	if len(op) > 0 && op[0] == opInShard {
+	if len(op) > 0 && op[0] == opInShard || anyOf(op, func(o Op) bool { _, ok := o.(Prepare); return ok }) {
 		return 3
 	}
 	return 1
@@ -244,6 +244,8 @@ func namesForeignKey(h *shard.Header, op Op, strict bool) bool {
 		return foreign(op.Interval)
 	case KeyChanges:
 		return foreign(op.Keys)
+	case Prepare:
+		return namesForeignKey(h, op.Part, strict)
 	case Replay:
 		for i := range op.Events {
 			if !h.Holds(op.Events[i].KV.Key) {

@@ -51,12 +51,14 @@ func (c *controlled) indexTime() int64 {
 }
 
 func (c *controlled) wakeTime(due int64) int64 {
-	own := c.state.Due()
 	if c.leased() {
 		due = c.state.WallTime(due)
 	}
-	return min(cmp.Or(due, own), cmp.Or(own, due))
+	return earlier(earlier(due, c.state.Due()), c.x.state.derived.ledgersDue)
 }
+
+// earlier returns the earlier of two times, of which 0 is never.
+func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 func (c *controlled) newCall(keyspace []byte, client auth.PublicKey, rules Rules) machine.Call {
 	call := machine.Call{Keyspace: keyspace, Principal: client, Protocol: rules.version}
@@ -89,6 +91,7 @@ func (c *controlled) beginSlot(t *tracked) {
 	t.control, t.env = c.state, c.x.env(t)
 	c.state.Begin(t.env)
 	c.resumeSplit(t)
+	t.commits = c.beginCommits(t)
 }
 
 // executeRequest has a move charge the client for the request's writes.
@@ -107,6 +110,9 @@ func (c *controlled) executeCluster(t *tracked, client auth.PublicKey, op []byte
 		}
 		if result := c.answerRestore(t, client, op); result != nil {
 			return result
+		}
+		if tag == control.TagNotify && t.commits != nil {
+			return t.commits.witness(client, op)
 		}
 		return c.state.Execute(t.env, client, op)
 	}

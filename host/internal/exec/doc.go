@@ -14,7 +14,8 @@
 //  2. The machine expires what is due (due.go).
 //  3. Each request passes the fence (fence.go) and its session (session.go). Its operations
 //     then run on metered rows (usage.go), within the keyspace's limits (limits.go).
-//     Those of the cluster keyspace may restore another keyspace (restore.go).
+//     Those of the cluster keyspace may restore another keyspace (restore.go), or decide
+//     transactions (commits.go).
 //  4. An operator's task, such as deleting a keyspace, takes one step (keyspaces.go), or
 //     else a split does (split.go).
 //  5. The usage rows and the due index are brought up to date.

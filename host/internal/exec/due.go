@@ -16,9 +16,16 @@ import (
 //
 //	0 | keyspace        → time 8
 //	1 | time 8 keyspace → nothing
+//
+// So is the twophase.Agenda of each ledger. Its times are agreed time.
+//
+//	2 | time 8 keyspace → nothing: its outcomes expire then
+//	3 | zero 8 keyspace → nothing: it has open transactions
 const (
-	rowDueOf = 0
-	rowDueAt = 1
+	rowDueOf      = 0
+	rowDueAt      = 1
+	rowLedgerDue  = 2
+	rowLedgerOpen = 3
 
 	mostDue = 64 // keyspaces in which something expires in one slot
 )
@@ -39,19 +46,26 @@ func (x *Executor) Due() int64 {
 func (x *Executor) nextDue() int64 {
 	d := &x.state.derived
 	if d.dueAfter != x.state.Seq+1 {
-		d.dueAfter, d.due = x.state.Seq+1, 0
-		for at := range x.dueRows(x.track().scope(nil, partMachine), 1<<62) {
-			d.due = at
-			break
-		}
+		d.dueAfter, d.due, d.ledgersDue = x.state.Seq+1, x.firstDue(rowDueAt), x.firstDue(rowLedgerDue)
 	}
 	return d.due
 }
 
+func (x *Executor) firstDue(index byte) int64 {
+	for at := range x.dueRows(x.track().scope(nil, partMachine), index, 1<<62) {
+		return at
+	}
+	return 0
+}
+
+func indexKey(index byte, at int64, keyspace []byte) []byte {
+	return append(binary.BigEndian.AppendUint64([]byte{index}, uint64(at)), keyspace...)
+}
+
 // dueRows yields keyspaces in which something falls due, the first first.
-func (x *Executor) dueRows(rows *scoped, until int64) func(yield func(at int64, keyspace []byte) bool) {
+func (x *Executor) dueRows(rows *scoped, index byte, until int64) func(yield func(at int64, keyspace []byte) bool) {
 	return func(yield func(int64, []byte) bool) {
-		rows.Scan([]byte{rowDueAt}, binary.BigEndian.AppendUint64([]byte{rowDueAt}, uint64(until+1)), func(key, _ []byte) bool {
+		rows.Scan([]byte{index}, indexKey(index, until+1, nil), func(key, _ []byte) bool {
 			_, served := x.authority().serves(key[9:])
 			return !served || yield(int64(binary.BigEndian.Uint64(key[1:])), key[9:])
 		})
@@ -66,13 +80,13 @@ func (x *Executor) expire(t *tracked, next int64) (due [][]byte) {
 	if !ok || next == 0 || next > now {
 		return nil
 	}
-	for _, keyspace := range x.dueRows(t.scope(nil, partMachine), now) {
+	for _, keyspace := range x.dueRows(t.scope(nil, partMachine), rowDueAt, now) {
 		if due = append(due, slices.Clone(keyspace)); len(due) == mostDue {
 			break
 		}
 	}
 	for _, keyspace := range due {
-		if !t.spent() && !t.deleting(keyspace) && !(t.yields && t.purges(keyspace)) {
+		if !t.spent() && !t.deleting(keyspace) && !(t.yields && t.purges(keyspace)) && !t.commits.paused(keyspace) {
 			m.Expire(t.metered(keyspace), x.authority().deadlineTime(keyspace))
 		}
 	}
@@ -82,7 +96,7 @@ func (x *Executor) expire(t *tracked, next int64) (due [][]byte) {
 
 // noteDue looks at keyspaces that may have changed for when something falls due.
 func (x *Executor) noteDue(t *tracked, changed [][]byte) {
-	same := true
+	same := t.commits == nil || !t.commits.rescheduled
 	if m, ok := x.Machine.(machine.Timed); ok {
 		for _, keyspace := range changed {
 			if clock, served := x.authority().serves(keyspace); served && !bytes.Equal(keyspace, pbft.ClusterKeyspace) {
@@ -111,17 +125,14 @@ func noteDue(t *tracked, m machine.Timed, keyspace []byte, clock group.Clock) bo
 	if at == old {
 		return false
 	}
-	row := func(at int64) []byte {
-		return append(binary.BigEndian.AppendUint64([]byte{rowDueAt}, uint64(at)), keyspace...)
-	}
 	if old != 0 {
-		rows.Delete(row(old))
+		rows.Delete(indexKey(rowDueAt, old, keyspace))
 	}
 	if at == 0 {
 		rows.Delete(of)
 		return true
 	}
-	rows.Set(row(at), nil)
+	rows.Set(indexKey(rowDueAt, at, keyspace), nil)
 	rows.Set(of, binary.BigEndian.AppendUint64(nil, uint64(at)))
 	return true
 }

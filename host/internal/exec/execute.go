@@ -28,6 +28,7 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 	t.present, t.history = o.Time, o.History
 	t.yields = len(o.Requests) > 0 && g.Time/splitInterval == previous/splitInterval
 	x.authority().beginSlot(t)
+	t.commits.expire()
 	changed := x.expire(t, next)
 	g.bytes += t.replaced
 	t.cost, t.replaced = 0, 0 // what falls due takes the room of no request
@@ -38,7 +39,8 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 			changed = append(changed, q.Keyspace)
 		}
 	}
-	changed = append(changed, t.restored...)
+	t.commits.endSlot()
+	changed = append(changed, t.alsoChanged...)
 	changed = append(changed, x.authority().runTask(t)...)
 	out.Defragment = x.saveUsage(t)
 	x.noteDue(t, changed)
@@ -105,6 +107,9 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 			result = x.authority().executeCluster(t, q.Client, op)
 		} else if result, status = executeLimited(x.Machine, rows, call); status != pbft.Done {
 			pbft.EncodeRejected(&w, status)
+			return
+		} else if rows.waited() {
+			pbft.EncodeLeftOut(&w)
 			return
 		} else {
 			x.orderedOps++

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -42,7 +43,9 @@ type derived struct {
 	control  *controlled // nil: it is not loaded, or the group has none
 	due      int64       // see nextDue, as of the slot before dueAfter
 	dueAfter uint64
-	looked   struct { // by look
+	// ledgersDue is likewise the agreed time at which a ledger's outcomes expire next.
+	ledgersDue int64
+	looked     struct { // by look
 		request *pbft.Request
 		seq     uint64
 		session *session
@@ -70,6 +73,9 @@ type Executor struct {
 	orderedOps, readOps uint64 // see Operations
 	traffic             Traffic
 	splits              SplitCounts
+	transactions        twophase.Counts
+	notices             []twophase.Notice // see TakeNotices; at most maxNotices
+	opened              bool              // see HasNotices
 }
 
 // New returns the Executor of a state. Only Protocol, Epoch and Over may be called before the
@@ -141,5 +147,5 @@ func (x *Executor) isWitness(q *pbft.Request) bool {
 		return false
 	}
 	_, tag := control.PeekRequest(q)
-	return tag == control.TagWitness
+	return tag == control.TagWitness || tag == control.TagNotify && x.Rules().transactions
 }

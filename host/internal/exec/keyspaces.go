@@ -101,6 +101,9 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 	}
 	rows := t.scopeOf(hash, partMachine)
 	rows.usage, done = t.usageOf(hash), true
+	if l := rows.Ledger(false); l != nil {
+		l.Void()
+	}
 	var kept, tombstone []byte
 	if m, ok := m.(machine.Tombstoner); ok && !rows.usage.unborn {
 		kept, tombstone = m.Tombstone(rows)

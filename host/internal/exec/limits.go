@@ -32,7 +32,7 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 			return nil, pbft.TooLarge
 		}
 	}
-	if limits.QuotaBytes == 0 || u.purging || u.bytes < limits.QuotaBytes && int64(len(call.Op)) <= limits.QuotaBytes {
+	if limits.QuotaBytes == 0 || u.purging || u.bytes+rows.preparedBytes() < limits.QuotaBytes && int64(len(call.Op)) <= limits.QuotaBytes {
 		return m.Execute(rows, call), pbft.Done
 	}
 	if logins, ok := m.(machine.Authenticator); ok && u.bytes-limits.QuotaBytes < loginAllowance && logins.IsLogin(call.Op) {

@@ -2,8 +2,10 @@ package exec
 
 import (
 	"bytes"
+	"crypto/sha256"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -49,12 +51,19 @@ func markAll(items []pbft.ReadItem, kind pbft.ReadKind) {
 func (x *Executor) readAll(d *pbft.DueRead, items []pbft.ReadItem, self int) {
 	t := x.track()
 	reader, ok := x.Machine.(machine.Reader)
-	if !ok || !x.Listed(d.Client) || t.deleting(d.Read.Keyspace) { // the order says why
+	u := &usage{}
+	if t.rules.metering {
+		u = t.readUsage(sha256.Sum256(d.Read.Keyspace))
+	}
+	if !ok || !x.Listed(d.Client) || u.deleting { // the order says why
 		markAll(items, pbft.ReadRefused)
 		return
 	}
 	rows := &readOnly{scoped: t.scope(d.Read.Keyspace, partMachine)}
 	rows.budget = &x.readsLeft
+	if u.transacts {
+		rows.ledger = x.Ledger(d.Read.Keyspace)
+	}
 	call := x.authority().newCall(d.Read.Keyspace, d.Client, t.rules)
 	longest, room, ops := d.Read.Longest(self), pbft.MaxResult, x.readOps
 	for i, op := range d.Read.Ops {
@@ -83,6 +92,8 @@ func (x *Executor) readOne(reader machine.Reader, rows *readOnly, call machine.C
 	alone := x.readsLeft == MaxReadCost
 	result, version, ok := reader.Read(rows, call)
 	switch {
+	case rows.ledger.Waited():
+		return nil, 0, pbft.ReadRetry
 	case !ok, rows.wrote, len(result) > pbft.MaxResult-4, x.readsLeft < 0 && alone:
 		return nil, 0, pbft.ReadRefused
 	case x.readsLeft < 0:
@@ -119,8 +130,12 @@ func (x *Executor) GuardProof(q *control.Query) (refusal *control.Proof, cost in
 // than budget allows: what is made of them once budget is negative is void.
 type readOnly struct {
 	*scoped
-	wrote bool
+	wrote  bool
+	ledger *twophase.Ledger // nil if it is empty, or is to be ignored
 }
+
+// Ledger serves twophase.Of.
+func (r *readOnly) Ledger(bool) *twophase.Ledger { return r.ledger }
 
 func (r *readOnly) pay(value []byte) { *r.budget -= 1 + len(value)/64 }
 

@@ -114,7 +114,7 @@ func (r restoreStep) run() error {
 		}
 		s = r.t.restoreState(r.hash)
 	}
-	r.t.restored = append(r.t.restored, r.op.Keyspace)
+	r.t.alsoChanged = append(r.t.alsoChanged, r.op.Keyspace)
 	switch step := r.op.Step; {
 	case !s.Unfinished():
 	case step == control.RestoreCancel:

@@ -55,13 +55,14 @@ type tracked struct {
 	changed  uint64      // changeBytes and the key's length, for each row written
 	values   int         // bytes first written to those rows
 
-	restored [][]byte // keyspaces in which a restore has taken a step
+	alsoChanged [][]byte // keyspaces in which a restore has taken a step, or a transaction has committed
 
 	control *group.State // nil outside a slot, or if the group has none
 	env     *group.Env
 	usages  []*usage   // of the keyspaces that the slot has used, ascending by hash
 	split   *splitting // nil unless the group is splitting shards
 	yields  bool       // the split leaves this slot to its requests
+	commits *commits   // nil outside a slot, and unless the group runs transactions
 }
 
 // spent reports whether the batch has cost enough.

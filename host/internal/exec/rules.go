@@ -26,6 +26,7 @@ type Rules struct {
 	restores       bool // single keyspaces can be restored from a backup
 	bumpSetsRecord bool // Bump raises the record to this version
 	splits         bool // shards split and compact themselves
+	transactions   bool // keyspaces take part in transactions across keyspaces, and pause for snapshots
 }
 
 // rulesOf is the only function that compares versions, apart from the encoding of the Record.
@@ -36,7 +37,7 @@ func rulesOf(version int) Rules {
 		Oversized: v2, controlPlane: v2, metering: v2,
 
 		Announcements: v3, noEnable: v3, floorGaps: v3, evictsAhead: v3, endsDeletions: v3, restores: v3,
-		freesDeleted: v3, emptyDrops: v3, billsReadOnly: v3, bumpSetsRecord: v3, splits: v3,
+		freesDeleted: v3, emptyDrops: v3, billsReadOnly: v3, bumpSetsRecord: v3, splits: v3, transactions: v3,
 	}
 }
 

@@ -22,6 +22,8 @@ const (
 	// splitInterval is the agreed time, in milliseconds, in which one slot with requests takes a full
 	// step. If each did, a request would wait for as many steps as there are slots ahead of it.
 	splitInterval = 250
+	// drainLimit is the running time, in milliseconds, for which a copied shard waits for its locks to end.
+	drainLimit = 30_000
 )
 
 var splitKey = []byte{group.RowSplit}
@@ -51,6 +53,7 @@ type splitting struct {
 	names   [][]byte // by node of machine.Splitter; fewer than all while naming
 	attempt uint64   // at a name
 	copy    split.Copy
+	drainBy int64 // not 0 once the copy is complete and the shard has locks: the running time at which to give up
 }
 
 func (s *splitting) Code(c *codec.Coder) {
@@ -60,6 +63,7 @@ func (s *splitting) Code(c *codec.Coder) {
 	c.Bools(&s.narrow)
 	codec.List(c, &s.names, split.Nodes(directory.MaxSplitLevels), func(name *[]byte, c *codec.Coder) { c.Bytes(name, pbft.MaxKeyspace) })
 	c.Bytes(&s.copy.Cursor, maxRowKey)
+	codec.Numbers(c, &s.drainBy)
 }
 
 // builds reports whether a keyspace is a copy that is still needed. s may be nil.
@@ -97,7 +101,7 @@ func (c *controlled) resumeSplit(t *tracked) {
 	if s := t.split; len(s.names) > 0 {
 		u := t.usageOf(sha256.Sum256(s.names[0]))
 		if u.purging = s.stage == stageCleaning && len(c.x.Machine.(machine.Splitter).Children(t.scope(s.names[0], partMachine))) > 0; s.stage == stageCopying {
-			u.copy = &s.copy
+			u.copy, u.draining = &s.copy, s.drainBy != 0
 		}
 	}
 }
@@ -219,7 +223,7 @@ func (s *splitStep) advance() {
 
 func (s *splitStep) abandon() {
 	if s.stage == stageNaming || s.stage == stageCopying {
-		s.stage, s.copy = stageCleaning, split.Copy{}
+		s.stage, s.copy, s.drainBy = stageCleaning, split.Copy{}, 0
 		s.counts.Abandoned++
 	}
 }
@@ -268,8 +272,20 @@ func (s *splitStep) copyRows(shard machine.Shard) {
 	if s.copy.Overrun() || s.levels > 1 && total > 2*usages[0].bytes+copySlack { // most rows, such as leases, go to every leaf
 		s.abandon()
 		s.next, s.narrow = s.next-1, true
+	} else if l := s.t.commits.ledger(usages[0], false); done && l != nil && l.Locked() {
+		s.drain()
 	} else if done {
 		s.switchOver(shard, tree, usages)
+	}
+}
+
+// drain keeps new transactions from a shard until the prepared ones have ended, whose writes
+// would otherwise go to the pointer [I20].
+func (s *splitStep) drain() {
+	if now := s.state.Running(s.t.env.Time); s.drainBy == 0 {
+		s.drainBy = now + drainLimit
+	} else if now >= s.drainBy {
+		s.abandon()
 	}
 }
 
@@ -283,7 +299,7 @@ func (s *splitStep) switchOver(shard machine.Shard, tree []machine.Rows, usages 
 			u.hold(quota)
 		}
 	}
-	s.stage, s.copy, s.changed = stageCleaning, split.Copy{}, s.names
+	s.stage, s.copy, s.drainBy, s.changed = stageCleaning, split.Copy{}, 0, s.names
 	s.state.Switched()
 	s.counts.Switched++
 }

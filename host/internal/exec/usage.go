@@ -33,6 +33,7 @@ type usage struct {
 	// From protocol version 3 on, and stored only if one is set.
 	unborn    bool  // it is the unfinished copy of a shard, and deleting; see splitting
 	heldBelow int64 // see hold
+	transacts bool  // its twophase.Ledger is not empty
 
 	hash       wire.Digest
 	stored     []byte      // the row as it was loaded
@@ -41,6 +42,8 @@ type usage struct {
 	copy       *split.Copy // set while a split copies the keyspace
 	purging    bool        // it has split, and its bytes are about to be deleted
 	discarded  bool        // it was unborn, and this slot has deleted its last row
+	ledger     *ledger     // nil until the slot needs it
+	draining   bool        // a split has copied it, and waits for its locks to end
 }
 
 func (u *usage) encode() []byte {
@@ -49,9 +52,12 @@ func (u *usage) encode() []byte {
 	w.I64(u.bytes)
 	w.Bool(u.counted)
 	w.Bytes(u.cursor)
-	if u.unborn || u.heldBelow != 0 {
+	if u.unborn || u.heldBelow != 0 || u.transacts {
 		w.Bool(u.unborn)
 		w.I64(u.heldBelow)
+	}
+	if u.transacts {
+		w.Bool(true)
 	}
 	w.Bool(u.deleting) // proofs look for it in the last byte
 	return w.B
@@ -67,6 +73,7 @@ func (t *tracked) readUsage(hash wire.Digest) *usage {
 		if r.Left() > 1 {
 			u.unborn, u.heldBelow = r.Bool(), r.I64()
 		}
+		u.transacts = r.Left() > 1 && r.Bool()
 		if u.deleting = r.Bool(); r.Done() != nil {
 			panic("exec: usage row does not decode")
 		}
@@ -76,12 +83,16 @@ func (t *tracked) readUsage(hash wire.Digest) *usage {
 
 // usageOf returns the slot's account of a keyspace, which saveUsage writes back.
 func (t *tracked) usageOf(hash wire.Digest) *usage {
-	i, loaded := slices.BinarySearchFunc(t.usages, hash, func(u *usage, hash wire.Digest) int { return bytes.Compare(u.hash[:], hash[:]) })
+	i, loaded := t.findUsage(hash)
 	if !loaded {
 		t.usages = slices.Insert(t.usages, i, t.readUsage(hash))
 		t.usages[i].count(t)
 	}
 	return t.usages[i]
+}
+
+func (t *tracked) findUsage(hash wire.Digest) (at int, loaded bool) {
+	return slices.BinarySearchFunc(t.usages, hash, func(u *usage, hash wire.Digest) int { return bytes.Compare(u.hash[:], hash[:]) })
 }
 
 // metered returns the rows on which the machine may write to a keyspace.
@@ -145,6 +156,9 @@ func growth(op engine.Op, key, value []byte, old int) (n int64) {
 // which it has asked for a defragmentation.
 func (x *Executor) saveUsage(t *tracked) (defragment []wire.Digest) {
 	for _, u := range t.usages {
+		if u.ledger != nil {
+			t.saveLedger(u)
+		}
 		u.heldBelow = min(u.heldBelow, max(0, 2*u.bytes))
 		if u.discarded && u.bytes == 0 {
 			t.scopeOf(u.hash, partSessions).Delete(usageKey)

@@ -148,6 +148,10 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		}
 	case *control.Disk:
 		n.onDisk(from, m)
+	case *control.Notices:
+		if r != nil {
+			n.onNotices(r, from, m)
+		}
 	case *control.Page:
 		if r != nil && r.pages.take(m.Bytes, n.clock.now) {
 			n.clock.soon()

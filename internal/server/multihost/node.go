@@ -53,6 +53,7 @@ type Node struct {
 
 	forwarder  forwarder
 	roundTrips roundTrips
+	owners     owners
 }
 
 // Open restores every group that the log says the node has joined.
@@ -136,6 +137,7 @@ func (n *Node) End() {
 	if n.controlDue() {
 		n.runControl()
 	}
+	n.exchangeNotices()
 	for r := range n.Replicas {
 		r.Host.End()
 		if ordered, reads := r.Host.Operations(); ordered+reads != r.served {
@@ -177,6 +179,7 @@ func (n *Node) runControl() {
 			n.measure(r, s)
 			n.deliverReport(r, s)
 			n.witness(r, s)
+			r.outgoing.repeater.wake(n.clock.now) // a restart, a transfer or a move may have brought open transactions
 		}
 	}
 	n.declareDisk()
@@ -198,6 +201,9 @@ func (n *Node) Wake() (after pbft.Ticks, needed bool) {
 		after = n.clock.alarm - n.clock.now
 	}
 	for r := range n.Replicas {
+		if at := n.noticesDue(r); at != never {
+			after = min(after, at-min(at, n.clock.now))
+		}
 		if r.Host.Wakes() {
 			if after = min(after, r.Host.BeginDue()); after <= 1 {
 				return 1, true

@@ -70,8 +70,8 @@ func (c *Copy) Delete(shard machine.Rows, key []byte) {
 
 // Step repeats the writes behind the cursor, and then copies a budget of bytes, or more if that is
 // needed to outrun the writers: the shard then at most doubles during the copy. tree has the rows of
-// each node. It returns the bytes that it has passed, and whether the copy is complete; the switch
-// must then follow at once.
+// each node. It returns the bytes that it has passed, and whether the copy is complete. It is so
+// only until the shard's next write, so the switch must follow a Step that reports it.
 func (c *Copy) Step(shard machine.Shard, tree []machine.Rows, budget int64) (copied int64, done bool) {
 	c.shared = 0
 	for _, r := range c.behind {
@@ -107,6 +107,9 @@ func (c *Copy) Step(shard machine.Shard, tree []machine.Rows, budget int64) (cop
 	})
 	if c.Overrun() {
 		return 0, false
+	}
+	if done && len(next) > 0 {
+		c.Cursor = append(bytes.Clone(next[len(next)-1].key), 0)
 	}
 	for _, r := range next {
 		copied += int64(len(r.key) + len(r.value))

@@ -13,7 +13,7 @@ import (
 var layers = [][]string{
 	{"wire", "internal/base/flow", "internal/base/input", "quorum", "internal/base/monitorhttp", "internal/base/spool", "internal/tool/netns", "internal/tool/launch"},
 	{"machine", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/base/memory"},
-	{"auth", "merkle", "internal/state/split", "internal/state/keyscan", "internal/state/rowstore"},
+	{"auth", "merkle", "internal/state/split", "internal/state/twophase", "internal/state/keyscan", "internal/state/rowstore"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/cluster/protocol", "internal/base/edverify", "internal/state/packed"},
 	{"internal/base/advice", "internal/base/catalog", "internal/cluster/directory", "internal/state/engine"},
 	{"internal/cluster/files", "internal/cluster/control", "internal/cluster/planner"},

@@ -1,0 +1,68 @@
+package twophase
+
+import "github.com/tagma-db/tagma/internal/base/codec"
+
+// Standing is what a notice means to a member of the group that serves its recipient.
+type Standing uint8
+
+// The standings.
+const (
+	Useless Standing = iota // it would change nothing, or the member has stated it already
+	Wanted                  // the member should state it, once f+1 senders agree
+	Early                   // the keyspace's own part may still arrive
+)
+
+// Standing judges a notice for one member. It writes nothing.
+func (l *Ledger) Standing(n Notice, member Seat) Standing {
+	if r := l.record(n.ID); r != nil {
+		if peer, wanted := r.wants(n); wanted && !r.witnesses(peer, n.Kind, member).Has(member.Index) {
+			return Wanted
+		}
+	} else if !l.over(n.ID) {
+		return Early
+	}
+	return Useless
+}
+
+// over reports whether a transaction that has no open record will never get one. Only executed
+// agreed time can show that: by a member's own clock, the part could still be in a batch [I20].
+func (l *Ledger) over(id ID) bool { return l.Time > id.Deadline || l.outcome(id) != Unknown }
+
+// Answer returns the fact that the sender of a notice is waiting for, if there is one yet.
+// It writes nothing. Only a group that serves the keyspace may call it.
+func (l *Ledger) Answer(n Notice) (answer Notice, ok bool) {
+	answer.Link = n.Reverse()
+	switch r := l.record(n.ID); {
+	case n.Kind == Finished || n.Kind == Abort: // their senders wait for nothing
+	case r != nil:
+		answer.Kind = r.says()
+		ok = r.stage == voting && n.Kind == Ask || r.stage == announcing && n.Kind.ToCoordinator()
+	case n.Kind.ToCoordinator():
+		answer.Kind, ok = l.outcome(n.ID).decision(), l.over(n.ID)
+	default:
+		answer.Kind, ok = Finished, l.over(n.ID)
+	}
+	return answer, ok
+}
+
+// Pending is an open transaction of a keyspace.
+type Pending struct {
+	Since   int64    // the clocks when it began to wait
+	Locked  bool     // it holds locks here
+	Notices []Notice // to the keyspaces that it waits for; at least one
+}
+
+// Pending yields the open transactions, earliest deadline first.
+func (l *Ledger) Pending(yield func(Pending) bool) {
+	l.Rows.Scan([]byte{rowRecord}, []byte{rowRecord + 1}, func(key, value []byte) bool {
+		r := record{id: idOf(key)}
+		codec.MustDecode(value, &r)
+		p := Pending{Since: r.since, Locked: r.stage != announcing}
+		for i, peer := range r.peers {
+			if !r.heard.Has(i) {
+				p.Notices = append(p.Notices, Notice{Link{r.id, l.Keyspace, peer}, r.says()})
+			}
+		}
+		return yield(p)
+	})
+}

@@ -1,0 +1,112 @@
+package twophase
+
+import "github.com/tagma-db/tagma/internal/base/codec"
+
+// Witness counts a member's statement that f+1 members of the sender's group have sent a notice.
+// With f+1 statements, a correct member has seen that, and the notice takes effect [I13].
+func (l *Ledger) Witness(n Notice, by Seat) {
+	r := l.record(n.ID)
+	if r == nil {
+		return
+	}
+	peer, wanted := r.wants(n)
+	if !wanted {
+		return
+	}
+	seats := r.witnesses(peer, n.Kind, by)
+	if seats.Add(by.Index); seats.Len() >= by.Size.Weak() {
+		l.deliver(r, peer, n.Kind)
+	} else {
+		l.write(r)
+	}
+}
+
+// Deliver applies a notice of a keyspace that the same group serves, which needs no witnesses.
+// It reports whether the notice has had an effect.
+func (l *Ledger) Deliver(n Notice) bool {
+	r := l.record(n.ID)
+	if r == nil {
+		return false
+	}
+	peer, wanted := r.wants(n)
+	if wanted {
+		l.deliver(r, peer, n.Kind)
+	}
+	return wanted
+}
+
+func (l *Ledger) deliver(r *record, peer int, kind Kind) {
+	switch {
+	case r.stage == voting:
+		l.resolve(r, kind.outcome())
+	case r.stage == announcing:
+		l.finish(r, peer)
+	case kind == Finished: // it has missed the deadline
+		l.abort(r)
+	default:
+		l.count(r, peer, kind == VoteThen)
+	}
+}
+
+// count takes a vote at the coordinator. No timeout competes with it, so a client that has seen
+// every part accepted, and does not cancel, knows that the transaction commits.
+func (l *Ledger) count(r *record, peer int, holds bool) {
+	r.holds = r.holds && holds
+	if r.hear(peer) {
+		l.commit(r)
+	}
+	l.write(r)
+}
+
+// commit decides at the coordinator. The record stays open until every participant has finished,
+// because its absence would mean an abort [I20].
+func (l *Ledger) commit(r *record) {
+	l.release(r, committed(r.holds))
+	r.stage, r.since, r.heard = announcing, l.Present, 0
+	l.Counts.Commits++
+	l.tell(r.id, r.peers, r.says())
+}
+
+// abort decides at the coordinator.
+func (l *Ledger) abort(r *record) {
+	l.release(r, Aborted)
+	l.close(r, Aborted)
+	l.Counts.Aborts++
+	l.tell(r.id, r.peers, Abort)
+}
+
+// resolve applies the decision at a participant.
+func (l *Ledger) resolve(r *record, o Outcome) {
+	l.release(r, o)
+	l.close(r, o)
+	if o != Aborted {
+		l.tell(r.id, r.peers, Finished)
+	}
+}
+
+// finish notes at the coordinator that a participant has applied the commit.
+func (l *Ledger) finish(r *record, peer int) {
+	if r.hear(peer) {
+		l.close(r, committed(r.holds))
+	} else {
+		l.write(r)
+	}
+}
+
+// release applies the branch that an outcome names, and ends the part's locks.
+func (l *Ledger) release(r *record, o Outcome) {
+	var p storedPart
+	raw, _ := l.Rows.Get(r.id.key(rowPart))
+	size := len(raw)
+	codec.MustDecode(raw, &p)
+	writes := p.Else
+	if o == CommittedThen {
+		writes = p.Then
+	}
+	if o != Aborted && len(writes) > 0 && p.generation == l.generation {
+		l.Apply(writes)
+	}
+	l.unlock(p.Keys)
+	l.account(p.client, size, -1)
+	l.Rows.Delete(r.id.key(rowPart))
+}

@@ -1,0 +1,217 @@
+package twophase
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/machine"
+)
+
+// The rows of a Ledger. They lie beside the keyspace's sessions, so they move with it, stay with
+// the parent in a split, and outlive its deletion.
+//
+//	0xe0                        head
+//	0xe1 | deadline 8 | hash 32 record
+//	0xe2 | deadline 8 | hash 32 storedPart, until the part is applied or aborted
+//	0xe3 | deadline 8 | hash 32 Outcome, from the end of the record until Retention has passed
+//	0xe4 | key                  write lock
+//	0xe5 | key                  read lock
+//	0xe6 | client 32            its prepared parts 8
+const (
+	rowHead      = 0xe0
+	rowRecord    = 0xe1
+	rowPart      = 0xe2
+	rowOutcome   = 0xe3
+	rowWriteLock = 0xe4
+	rowReadLock  = 0xe5
+	rowClient    = 0xe6
+
+	expireStep = 2048 // outcomes that one slot deletes
+	expireTick = 1000 // ms to which expiries are rounded, so that they share slots
+)
+
+// Machine is a machine whose keyspaces take part in transactions.
+type Machine interface {
+	// CommitPart applies call.Op, which is Part.Then or Part.Else. It must not fail.
+	CommitPart(rows machine.Rows, call machine.Call)
+}
+
+// Of returns the ledger of the keyspace that a machine's rows belong to. It is nil for the rows
+// of a proof and before protocol 3, and unless create also if the ledger is empty.
+func Of(rows machine.Rows, create bool) *Ledger {
+	if r, ok := rows.(interface{ Ledger(create bool) *Ledger }); ok {
+		return r.Ledger(create)
+	}
+	return nil
+}
+
+// Counts are what the ledgers of a replica have done since it started. No result depends on them.
+type Counts struct {
+	Commits, Aborts uint64 // that its keyspaces have decided as coordinators
+	Conflicts       uint64 // parts that met a lock, a waiting operation, a pause or a hold
+	Waits           uint64 // times that an ordered operation had to wait
+}
+
+// Env is what a Ledger sees of its replica.
+type Env struct {
+	Rows     machine.Rows // the keyspace's session part
+	Keyspace string
+	Time     int64 // machine.Call.Time of the last slot that began; it never goes back [I14]
+	Present  int64 // the time of that batch itself, which goes on after the clocks were set back
+	Held     bool  // a split or a backup waits for the locks to end, so no part is accepted
+
+	// Only a ledger that is changed needs these.
+	Counts *Counts
+	Send   func(Notice)        // gets each notice as it becomes true
+	Apply  func(writes []byte) // calls Machine.CommitPart
+}
+
+// Ledger is the transactions of one keyspace during one slot, or during one look at the state.
+type Ledger struct {
+	Env
+	head
+	stored []byte // the head's row as it was loaded
+	waited bool
+}
+
+type head struct {
+	open, prepared int64 // records, and those of them that hold locks
+	bytes          int64 // of the prepared parts
+	locks          lockCounts
+	expiry         int64 // agreed time at which outcomes are to be deleted next; 0: there are none
+	generation     uint64
+	waiting        reservations
+	pause          pause
+	spare          codec.Spare
+}
+
+func (h *head) Code(c *codec.Coder) {
+	codec.Numbers(c, &h.open, &h.prepared, &h.bytes, &h.locks.writes, &h.locks.reads, &h.expiry)
+	codec.Numbers(c, &h.generation)
+	h.waiting.Code(c)
+	h.pause.Code(c)
+	h.spare.Code(c)
+}
+
+// Open reads a keyspace's ledger, which may be empty.
+func Open(e Env) *Ledger {
+	l := &Ledger{Env: e}
+	if raw, ok := e.Rows.Get([]byte{rowHead}); ok {
+		l.stored = bytes.Clone(raw)
+		codec.MustDecode(l.stored, &l.head)
+	}
+	return l
+}
+
+// Agenda is what a ledger asks of its group. The zero value is that of an empty ledger.
+type Agenda struct {
+	Due  int64 // agreed time at which Expire is wanted; 0: it is not
+	Open bool  // its members have notices to repeat
+}
+
+// Agenda returns the present one.
+func (l *Ledger) Agenda() Agenda { return Agenda{l.expiry, l.open > 0} }
+
+// Save ends a slot.
+func (l *Ledger) Save() {
+	switch raw := codec.Encode(&l.head); {
+	case l.Agenda() != Agenda{}:
+		if !bytes.Equal(raw, l.stored) {
+			l.Rows.Set([]byte{rowHead}, raw)
+		}
+	case l.stored != nil:
+		l.Rows.Delete([]byte{rowHead})
+	}
+}
+
+// Locked reports whether any part is prepared.
+func (l *Ledger) Locked() bool { return l.prepared > 0 }
+
+// Bytes is the size of the prepared parts. They count against the quota, because they must commit.
+func (l *Ledger) Bytes() int64 { return l.bytes }
+
+// Void drops the writes of the parts that are prepared now, because the keyspace is being deleted.
+// Such a transaction counts as earlier than the deletion, so neither has to wait for the other.
+func (l *Ledger) Void() { l.generation++ }
+
+// expireBy has Expire called once a time has passed.
+func (l *Ledger) expireBy(time int64) {
+	if due := (time/expireTick + 1) * expireTick; l.expiry == 0 || due < l.expiry {
+		l.expiry = due
+	}
+}
+
+// Expire deletes some of the outcomes whose Retention has passed. Open records never expire [I20].
+func (l *Ledger) Expire() {
+	var expired [][]byte
+	l.expiry = 0
+	l.Rows.Scan([]byte{rowOutcome}, []byte{rowOutcome + 1}, func(key, _ []byte) bool {
+		if end := idOf(key).Deadline + Retention; end >= l.Time || len(expired) == expireStep {
+			l.expireBy(end)
+			return false
+		}
+		expired = append(expired, bytes.Clone(key))
+		return true
+	})
+	for _, key := range expired {
+		l.Rows.Delete(key)
+	}
+	if l.pause.rest(l.Present) > 0 {
+		l.expireBy(l.Time + pauseCycle)
+	}
+}
+
+func (l *Ledger) record(id ID) *record {
+	if l.open == 0 {
+		return nil
+	}
+	raw, ok := l.Rows.Get(id.key(rowRecord))
+	if !ok {
+		return nil
+	}
+	r := &record{id: id}
+	codec.MustDecode(raw, r)
+	return r
+}
+
+func (l *Ledger) write(r *record) { l.Rows.Set(r.id.key(rowRecord), codec.Encode(r)) }
+
+// outcome returns that of a transaction that has no open record, or Unknown if none is kept.
+func (l *Ledger) outcome(id ID) Outcome {
+	if raw, ok := l.Rows.Get(id.key(rowOutcome)); ok {
+		return Outcome(raw[0])
+	}
+	return Unknown
+}
+
+func (l *Ledger) keepOutcome(id ID, o Outcome) {
+	l.Rows.Set(id.key(rowOutcome), []byte{byte(o)})
+	l.expireBy(id.Deadline + Retention)
+}
+
+// close replaces a record by its outcome.
+func (l *Ledger) close(r *record, o Outcome) {
+	l.Rows.Delete(r.id.key(rowRecord))
+	l.open--
+	l.keepOutcome(r.id, o)
+}
+
+func clientKey(client [32]byte) []byte { return append([]byte{rowClient}, client[:]...) }
+
+func (l *Ledger) preparedBy(client [32]byte) int64 {
+	if raw, ok := l.Rows.Get(clientKey(client)); ok {
+		return int64(binary.BigEndian.Uint64(raw))
+	}
+	return 0
+}
+
+// account adds a stored part of some size to the counts, or with sign -1 removes it.
+func (l *Ledger) account(client [32]byte, size int, sign int64) {
+	l.prepared, l.bytes = l.prepared+sign, l.bytes+sign*int64(size)
+	if count := l.preparedBy(client) + sign; count > 0 {
+		l.Rows.Set(clientKey(client), binary.BigEndian.AppendUint64(nil, uint64(count)))
+	} else {
+		l.Rows.Delete(clientKey(client))
+	}
+}

@@ -1,0 +1,101 @@
+package twophase
+
+import (
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Refusal says why a keyspace does not accept a part. Nothing is recorded of it.
+type Refusal uint8
+
+// The refusals.
+const (
+	Accepted      Refusal = iota
+	NotInManifest         // the signer, the keyspace or the part is not the manifest's
+	Repeated              // the transaction was prepared or cancelled here before
+	OutsideWindow         // its deadline has passed, or is too far ahead
+	TooMany               // see MaxPrepared and MaxClientPrepared
+	Conflict              // it met a lock, a waiting operation, a pause or a hold
+)
+
+// inWindow reports whether a transaction may get a record now. After the deadline it may not,
+// because members then answer from the absence of one [I20]. The deadline must also be near by
+// the clocks, since agreed time stands still for as long as it is ahead of them [I22].
+func (l *Ledger) inWindow(id ID) bool {
+	return l.Time <= id.Deadline && id.Deadline <= min(l.Time, l.Present)+Window
+}
+
+// Refuses judges a part that a client has signed. It must precede Prepare.
+func (l *Ledger) Refuses(m *Manifest, signer [32]byte, part wire.Digest, keys []Key) Refusal {
+	id, at := m.ID(), m.Index(l.Keyspace)
+	switch {
+	case signer != m.Client || at < 0 || m.Parts[at].Digest != part:
+		return NotInManifest
+	case !l.inWindow(id):
+		return OutsideWindow
+	case l.record(id) != nil || l.outcome(id) != Unknown:
+		return Repeated
+	case l.prepared >= MaxPrepared || l.preparedBy(signer) >= MaxClientPrepared:
+		return TooMany
+	case l.Held || l.Paused() || l.conflicts(keys):
+		l.Counts.Conflicts++
+		return Conflict
+	}
+	return Accepted
+}
+
+// Prepare locks the keys of an accepted part, stores its writes and votes. The keyspace can then
+// no longer abort by itself. holds says whether the part's compares hold.
+func (l *Ledger) Prepare(m *Manifest, p Part, holds bool) {
+	r := &record{id: m.ID(), stage: voting, since: l.Present, holds: holds, peers: []string{m.Parts[0].Keyspace}}
+	if r.peers[0] == l.Keyspace {
+		r.stage, r.peers = collecting, m.participants()
+	}
+	raw := codec.Encode(&storedPart{Part: p, client: m.Client, generation: l.generation})
+	l.Rows.Add(r.id.key(rowPart), raw)
+	l.account(m.Client, len(raw), 1)
+	l.lock(p.Keys, r.id.Deadline)
+	l.open++
+	l.write(r)
+	l.tell(r.id, r.peers, r.says())
+}
+
+func (m *Manifest) participants() (names []string) {
+	for _, p := range m.Parts[1:] {
+		names = append(names, p.Keyspace)
+	}
+	return names
+}
+
+// Cancel aborts a transaction at its coordinator, unless that has decided, and returns the outcome.
+// It reports false unless this is the coordinator and the signer is the transaction's client.
+func (l *Ledger) Cancel(m *Manifest, signer [32]byte) (o Outcome, allowed bool) {
+	if signer != m.Client || m.Index(l.Keyspace) != 0 {
+		return Unknown, false
+	}
+	id := m.ID()
+	if r := l.record(id); r != nil && r.stage == announcing {
+		return committed(r.holds), true
+	} else if r != nil {
+		l.abort(r)
+		return Aborted, true
+	}
+	switch o := l.outcome(id); {
+	case o != Unknown:
+		return o, true
+	case l.inWindow(id): // its own part may still arrive
+		l.keepOutcome(id, Aborted)
+		l.Counts.Aborts++
+		l.tell(id, m.participants(), Abort)
+		return Aborted, true
+	case id.Deadline < l.Time && l.Time <= id.Deadline+Retention: // a commit would still be on record
+		return Aborted, true
+	}
+	return Unknown, true
+}
+
+func (l *Ledger) tell(id ID, peers []string, kind Kind) {
+	for _, peer := range peers {
+		l.Send(Notice{Link{id, l.Keyspace, peer}, kind})
+	}
+}

@@ -1,0 +1,142 @@
+package twophase
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// stage is where an open transaction stands in one keyspace.
+type stage uint8
+
+const (
+	voting     stage = iota // a participant holds its locks, and waits for the decision
+	collecting              // the coordinator holds its locks, and waits for the votes
+	announcing              // the coordinator has committed, and waits for the participants to finish
+	stages
+)
+
+// record is an open transaction.
+type record struct {
+	id    ID // in the row's key
+	stage stage
+	since int64      // the clocks when the stage began
+	holds bool       // the own compares hold and, at the coordinator, those of all votes so far
+	peers []string   // of the coordinator, the participants; of a participant, the coordinator
+	heard quorum.Set // the peers whose notice has been applied in this stage
+
+	group, epoch uint64  // in which the tallies were made
+	tallies      []tally // at most three for each peer
+	spare        codec.Spare
+}
+
+// tally is the members that have stated one notice.
+type tally struct {
+	peer  uint8
+	kind  Kind
+	seats quorum.Set
+}
+
+func (r *record) Code(c *codec.Coder) {
+	codec.Enum(c, &r.stage, stages)
+	codec.Numbers(c, &r.since)
+	c.Bools(&r.holds)
+	codec.List(c, &r.peers, MaxParts-1, codeKeyspace)
+	codec.Numbers(c, &r.heard)
+	codec.Numbers(c, &r.group, &r.epoch)
+	codec.List(c, &r.tallies, 3*MaxParts, func(t *tally, c *codec.Coder) {
+		codec.Enum(c, &t.peer, MaxParts)
+		codec.Enum(c, &t.kind, kinds)
+		codec.Numbers(c, &t.seats)
+	})
+	r.spare.Code(c)
+}
+
+// wants returns the peer that sent a notice, and whether the notice would change the record.
+func (r *record) wants(n Notice) (peer int, wanted bool) {
+	peer = slices.Index(r.peers, n.From)
+	if peer < 0 || r.heard.Has(peer) {
+		return peer, false
+	}
+	switch r.stage {
+	case voting:
+		return peer, !n.Kind.ToCoordinator() && n.Kind != Ask
+	case collecting:
+		return peer, n.Kind.ToCoordinator()
+	}
+	return peer, n.Kind == Finished
+}
+
+// says returns what the keyspace tells the peers that it waits for.
+func (r *record) says() Kind {
+	switch {
+	case r.stage == collecting:
+		return Ask
+	case r.stage == announcing:
+		return committed(r.holds).decision()
+	case r.holds:
+		return VoteThen
+	}
+	return VoteElse
+}
+
+// Seat is a member of a group in one epoch.
+type Seat struct {
+	Group, Epoch uint64
+	Size         quorum.Size
+	Index        int
+}
+
+// witnesses returns the members that have stated a notice of a peer. It forgets other groups and
+// epochs, in which other members may have been the faulty ones.
+func (r *record) witnesses(peer int, kind Kind, in Seat) *quorum.Set {
+	if r.group != in.Group || r.epoch != in.Epoch {
+		r.group, r.epoch, r.tallies = in.Group, in.Epoch, nil
+	}
+	at := slices.IndexFunc(r.tallies, func(t tally) bool { return int(t.peer) == peer && t.kind == kind })
+	if at < 0 {
+		at, r.tallies = len(r.tallies), append(r.tallies, tally{peer: uint8(peer), kind: kind})
+	}
+	return &r.tallies[at].seats
+}
+
+// hear notes that a peer's notice has been applied, and reports whether it was the last.
+func (r *record) hear(peer int) (all bool) {
+	r.heard.Add(peer)
+	r.tallies = slices.DeleteFunc(r.tallies, func(t tally) bool { return int(t.peer) == peer })
+	return r.heard.Len() == len(r.peers)
+}
+
+// Key is one that a part locks.
+type Key struct {
+	Name  []byte
+	Write bool // else other parts may lock it for reading too
+}
+
+// Part is what a keyspace has checked of a transaction.
+type Part struct {
+	Keys       []Key  // all different
+	Then, Else []byte // the writes of each branch, for Machine.CommitPart; empty: none
+}
+
+// storedPart is a row of its own, so that statements do not rewrite it.
+type storedPart struct {
+	Part
+	client     [32]byte
+	generation uint64 // see Ledger.Void
+	spare      codec.Spare
+}
+
+func (p *storedPart) Code(c *codec.Coder) {
+	codec.Hash(&p.client, c)
+	codec.Numbers(c, &p.generation)
+	codec.List(c, &p.Keys, wire.MaxFrame, func(k *Key, c *codec.Coder) {
+		c.Bytes(&k.Name, wire.MaxFrame)
+		c.Bools(&k.Write)
+	})
+	c.Bytes(&p.Then, wire.MaxFrame)
+	c.Bytes(&p.Else, wire.MaxFrame)
+	p.spare.Code(c)
+}

@@ -1,0 +1,79 @@
+package twophase
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+)
+
+const (
+	maxReservations = 32
+	reservedFor     = 1000 // ms after the operation's last attempt
+	maxBound        = 128  // bytes of a reservation's bounds; a longer range is widened
+)
+
+// reservation keeps new parts away from the keys for which an ordinary operation waits. A scan
+// would otherwise never find all its keys unlocked.
+type reservation struct {
+	lo, hi []byte // hi is excluded; empty: no bound
+	until  int64
+}
+
+// reservations are oldest first, and at most maxReservations.
+type reservations []reservation
+
+func (list *reservations) Code(c *codec.Coder) {
+	codec.List(c, list, maxReservations, func(r *reservation, c *codec.Coder) {
+		c.Bytes(&r.lo, maxBound)
+		c.Bytes(&r.hi, maxBound)
+		codec.Numbers(c, &r.until)
+	})
+}
+
+// remaining returns how long it is until a time of the clocks. A time that is far ahead
+// dates from before they were set back, and counts as past.
+func remaining(now, until int64) int64 {
+	if left := until - now; left > 0 && left <= 2*pauseCycle {
+		return left
+	}
+	return 0
+}
+
+func (list reservations) covers(key []byte, now int64) bool {
+	return slices.ContainsFunc(list, func(r reservation) bool {
+		return remaining(now, r.until) > 0 && bytes.Compare(r.lo, key) <= 0 && (len(r.hi) == 0 || bytes.Compare(key, r.hi) < 0)
+	})
+}
+
+// bounds returns short ones that include a claim.
+func bounds(c Claim) (lo, hi []byte) {
+	lo, hi = c.Lo[:min(len(c.Lo), maxBound)], c.Hi
+	if len(hi) > maxBound {
+		for hi = bytes.Clone(hi[:maxBound]); len(hi) > 0 && hi[len(hi)-1] == 0xff; {
+			hi = hi[:len(hi)-1]
+		}
+		if len(hi) > 0 {
+			hi[len(hi)-1]++
+		}
+	}
+	return lo, hi
+}
+
+func (list *reservations) add(c Claim, now int64) {
+	if list.remove(c, now); len(*list) < maxReservations {
+		lo, hi := bounds(c)
+		*list = append(*list, reservation{bytes.Clone(lo), bytes.Clone(hi), now + reservedFor})
+	}
+}
+
+// remove ends the reservation of a claim, and those that have expired.
+func (list *reservations) remove(c Claim, now int64) {
+	if len(*list) == 0 {
+		return
+	}
+	lo, hi := bounds(c)
+	*list = slices.DeleteFunc(*list, func(r reservation) bool {
+		return remaining(now, r.until) == 0 || bytes.Equal(r.lo, lo) && bytes.Equal(r.hi, hi)
+	})
+}

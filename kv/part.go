@@ -1,0 +1,180 @@
+package kv
+
+import (
+	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// The operations of transactions across keyspaces and of snapshots. They need protocol version 3.
+// Programs use them through Client.Transact, Table.Txn and Table.Snapshot of package client.
+const (
+	opPrepare = 67
+	opCancel  = 68
+	opBarrier = 69
+	opPause   = 70
+)
+
+// Prepare is one keyspace's part of a transaction across keyspaces. It locks the part's keys
+// and changes none. The replicas apply a branch once all keyspaces have accepted their parts.
+type Prepare struct {
+	Manifest []byte // opaque; it names the client, the deadline and all parts
+	// Part holds compares, puts, ranges and deletes of single keys. It has no leases, no nested
+	// transactions, and no ranges at or filtered by a revision.
+	Part Txn
+}
+
+// PrepareReply answers Prepare with the replies of both branches, because the other parts decide
+// which one runs. In them, the revision of the transaction's own writes is 0.
+type PrepareReply struct {
+	Holds      bool    // the part's compares hold
+	Then, Else []Reply // Then is empty unless they do
+}
+
+// Cancel aborts a transaction at the first keyspace of its manifest, unless it has been decided.
+// Only the transaction's client may send it. It needs no user, and works on a shard that has split.
+type Cancel struct{ Manifest []byte }
+
+// CancelReply answers Cancel. If neither flag is set, the keyspace does not know the outcome.
+type CancelReply struct {
+	Aborted, Committed bool
+	Succeeded          bool  // of a committed transaction: Then ran
+	Time               int64 // the keyspace's agreed time, in milliseconds since 1970
+}
+
+// Barrier is a read that returns only the revision, once no transaction is about to write to
+// Keys. It needs the permission to read them, and is answered with a CompactReply.
+type Barrier struct{ Keys Interval }
+
+// Pause stops the keyspace's writes for up to 2 s, and for at most a fifth of the time, so that
+// a snapshot can find all shards of a table unchanged. It needs the permission to read all keys.
+type Pause struct {
+	Token  uint64 // random; a pause ends early once all its tokens have resumed
+	Resume bool
+}
+
+// PauseReply answers Pause.
+type PauseReply struct {
+	Paused bool
+	Millis int64 // for which the pause lasts or, if there is none, until one may begin
+}
+
+// Encode implements Op.
+func (op Prepare) Encode() []byte { return encoded(op) }
+
+// Encode implements Op.
+func (op Cancel) Encode() []byte { return encoded(op) }
+
+// Encode implements Op.
+func (op Barrier) Encode() []byte { return encoded(op) }
+
+// Encode implements Op.
+func (op Pause) Encode() []byte { return encoded(op) }
+
+func (op Prepare) encode(w *wire.Writer) {
+	w.U8(opPrepare)
+	w.Bytes(op.Manifest)
+	op.Part.encode(w)
+}
+
+func (op Cancel) encode(w *wire.Writer) {
+	w.U8(opCancel)
+	w.Bytes(op.Manifest)
+}
+
+func (op Barrier) encode(w *wire.Writer) {
+	w.U8(opBarrier)
+	op.Keys.encode(w)
+}
+
+func (op Pause) encode(w *wire.Writer) {
+	w.U8(opPause)
+	w.U64(op.Token)
+	w.Bool(op.Resume)
+}
+
+func (r PrepareReply) encode(w *wire.Writer) {
+	w.U8(opPrepare)
+	w.Bool(r.Holds)
+	for _, replies := range [][]Reply{r.Then, r.Else} {
+		w.U16(uint16(len(replies)))
+		for _, reply := range replies {
+			reply.encode(w)
+		}
+	}
+}
+
+func (r CancelReply) encode(w *wire.Writer) {
+	w.U8(opCancel)
+	w.Bool(r.Aborted)
+	w.Bool(r.Committed)
+	w.Bool(r.Succeeded)
+	w.I64(r.Time)
+}
+
+func (r PauseReply) encode(w *wire.Writer) {
+	w.U8(opPause)
+	w.Bool(r.Paused)
+	w.I64(r.Millis)
+}
+
+func (d *decoder) partOp(code uint8) Op {
+	switch d.needsProtocol3(); code {
+	case opCancel:
+		return Cancel{Manifest: d.Bytes(twophase.MaxManifest)}
+	case opBarrier:
+		return Barrier{Keys: d.interval()}
+	case opPause:
+		return Pause{Token: d.U64(), Resume: d.Bool()}
+	}
+	op := Prepare{Manifest: d.Bytes(twophase.MaxManifest)}
+	if d.U8() != opTxn {
+		d.Fail()
+	}
+	if op.Part = d.txn().(Txn); !isFlat(op.Part) {
+		d.refuse(CodeNotFlat)
+	}
+	return op
+}
+
+// isFlat reports whether a transaction can be the part of a larger one: all that it depends on
+// can be locked, and does not expire.
+func isFlat(op Txn) bool {
+	for _, c := range op.Compares {
+		if !c.single() {
+			return false
+		}
+	}
+	for _, branch := range [][]Op{op.Then, op.Else} {
+		for _, o := range branch {
+			flat := false
+			switch o := o.(type) {
+			case Put:
+				flat = o.Lease == 0
+			case DeleteRange:
+				flat = o.single()
+			case Range:
+				flat = o.single() && !o.Part && o.Revision <= 0 && o.MinMod|o.MaxMod|o.MinCreate|o.MaxCreate == 0
+			}
+			if !flat {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (d *decoder) partReply(code uint8) Reply {
+	switch code {
+	case opCancel:
+		return CancelReply{Aborted: d.Bool(), Committed: d.Bool(), Succeeded: d.Bool(), Time: d.I64()}
+	case opPause:
+		return PauseReply{Paused: d.Bool(), Millis: d.I64()}
+	}
+	branch := func() (replies []Reply) {
+		for n := d.Count(TxnOpsCeiling, 2); n > 0 && d.Err() == nil; n-- {
+			replies = append(replies, d.simpleReply(d.U8()))
+		}
+		return replies
+	}
+	return PrepareReply{Holds: d.Bool(), Then: branch(), Else: branch()}
+}

@@ -1,0 +1,188 @@
+package kv
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/machine"
+)
+
+var refusalCodes = [...]Code{
+	twophase.NotInManifest: CodeNotInManifest,
+	twophase.Repeated:      CodeRepeatedPart,
+	twophase.OutsideWindow: CodeDeadline,
+	twophase.TooMany:       CodeTooManyLocks,
+	twophase.Conflict:      CodeConflict,
+}
+
+// prepare finds whatever could make either branch fail, and then has the part's keys locked.
+// They cannot change until the decision, so the replies hold and the commit cannot fail [I20].
+func (s *store) prepare(op Prepare) (Reply, Code) {
+	m, ok := twophase.DecodeManifest(op.Manifest)
+	ledger := twophase.Of(s.rows, true)
+	if !ok || ledger == nil {
+		return nil, CodeMalformed
+	}
+	part := twophase.Part{Keys: lockedKeys(op.Part), Else: encodeWrites(op.Part.Else)}
+	if refusal := ledger.Refuses(m, s.client, sha256.Sum256(op.Part.Encode()), part.Keys); refusal != twophase.Accepted {
+		return nil, refusalCodes[refusal]
+	}
+	s.left = s.txnRows()
+	if slices.ContainsFunc(part.Keys, func(k twophase.Key) bool { return s.before(k.Name).lease != 0 }) {
+		return nil, CodeLeasedKey // no lock would keep it from expiring
+	}
+	reply, code := PrepareReply{Holds: s.holdAll(op.Part.Compares)}, CodeOK
+	if reply.Holds {
+		part.Then = encodeWrites(op.Part.Then)
+		reply.Then, code = s.preview(op.Part.Then)
+	}
+	if code == CodeOK {
+		reply.Else, code = s.preview(op.Part.Else)
+	}
+	if s.left < 0 {
+		return nil, CodeTooManyRows
+	} else if code != CodeOK {
+		return nil, code
+	}
+	ledger.Prepare(m, part, reply.Holds)
+	return reply, CodeOK
+}
+
+// lockedKeys returns each key of a flat transaction once, ascending.
+func lockedKeys(op Txn) (keys []twophase.Key) {
+	for _, c := range appendClaims(nil, op) {
+		keys = append(keys, twophase.Key{Name: c.Lo, Write: c.Write})
+	}
+	slices.SortFunc(keys, func(a, b twophase.Key) int {
+		if order := bytes.Compare(a.Name, b.Name); order != 0 || a.Write == b.Write {
+			return order
+		} else if a.Write {
+			return -1
+		}
+		return 1
+	})
+	return slices.CompactFunc(keys, func(a, b twophase.Key) bool { return bytes.Equal(a.Name, b.Name) })
+}
+
+// encodeWrites returns the puts and deletes of a branch for CommitPart, or nil if it has none.
+func encodeWrites(branch []Op) []byte {
+	var writes Txn
+	for _, op := range branch {
+		switch op := op.(type) {
+		case Put:
+			op.PrevKV = false
+			writes.Then = append(writes.Then, op)
+		case DeleteRange:
+			writes.Then = append(writes.Then, DeleteRange{Interval: op.Interval})
+		}
+	}
+	if writes.Then == nil {
+		return nil
+	}
+	return writes.Encode()
+}
+
+// preview returns the replies that a flat branch would give, and writes nothing.
+func (s *store) preview(branch []Op) (replies []Reply, _ Code) {
+	if code := s.check(branch); code != CodeOK {
+		return nil, code
+	}
+	written := map[string]Op{} // the first write of each key; any later one is another delete
+	for _, op := range branch {
+		switch op := op.(type) {
+		case Put:
+			var reply PutReply
+			if op.PrevKV {
+				reply.Prev = s.storedPair(op.Key, false)
+			}
+			replies, written[string(op.Key)] = append(replies, reply), op
+		case DeleteRange:
+			var reply DeleteReply
+			if written[string(op.Key)] == nil {
+				reply = s.previewDelete(op)
+			}
+			replies, written[string(op.Key)] = append(replies, reply), op
+		case Range:
+			reply := s.previewRange(op, written[string(op.Key)])
+			if reply.More || s.room < 0 {
+				return nil, CodeAnswerTooLarge
+			}
+			replies = append(replies, reply)
+		}
+	}
+	return replies, CodeOK
+}
+
+// storedPair returns a copy of a key's present pair, or nil.
+func (s *store) storedPair(key []byte, keyOnly bool) *KV {
+	r, ok := s.newest(key)
+	if !ok {
+		return nil
+	}
+	pair := s.pair(r, keyOnly)
+	return &pair
+}
+
+func (s *store) previewDelete(op DeleteRange) (reply DeleteReply) {
+	if pair := s.storedPair(op.Key, !op.PrevKV); pair != nil && op.PrevKV {
+		reply = DeleteReply{Deleted: 1, Prev: []KV{*pair}}
+	} else if pair != nil {
+		reply.Deleted = 1
+	}
+	return reply
+}
+
+// previewRange answers a range of one key after an earlier write to it, which may be nil.
+func (s *store) previewRange(op Range, earlier Op) RangeReply {
+	put, isPut := earlier.(Put)
+	switch {
+	case earlier == nil:
+		return s.rangeKeys(op)
+	case !isPut:
+		return RangeReply{}
+	case op.CountOnly:
+		return RangeReply{Count: 1}
+	}
+	pair := KV{Key: put.Key, Value: put.Value, Version: 1}
+	if old := s.storedPair(put.Key, !put.IgnoreValue); old != nil {
+		pair.Create, pair.Version = old.Create, old.Version+1
+		if put.IgnoreValue {
+			pair.Value = old.Value
+		}
+	}
+	reply := op.Arrange([]KV{pair})
+	s.room -= reply.KVs[0].size()
+	return reply
+}
+
+var _ twophase.Machine = Machine{}
+
+// CommitPart applies the writes that a Prepare has checked and stored, as one revision. Only
+// replicas call it, once the transaction has committed. No access rule or limit applies any more.
+func (Machine) CommitPart(rows machine.Rows, call machine.Call) {
+	before := readHead(rows)
+	s := newStore(rows, before, call)
+	d := decoder{limits: Limits{2, TxnOpsCeiling, OpCeiling}, ignoreClashes: true}
+	op, _ := d.decode(call.Op)
+	writes, ok := op.(Txn)
+	if !ok || s.apply(writes.Then, make([]Reply, len(writes.Then))) != CodeOK {
+		panic("kv: a prepared part cannot be applied")
+	}
+	s.commit(before)
+}
+
+func (s *store) cancel(op Cancel) (Reply, Code) {
+	m, ok := twophase.DecodeManifest(op.Manifest)
+	ledger := twophase.Of(s.rows, true)
+	if !ok || ledger == nil {
+		return nil, CodeMalformed
+	}
+	outcome, allowed := ledger.Cancel(m, s.client)
+	if !allowed {
+		return nil, CodeNotInManifest
+	}
+	then := outcome == twophase.CommittedThen
+	return CancelReply{Aborted: outcome == twophase.Aborted, Committed: then || outcome == twophase.CommittedElse, Succeeded: then, Time: ledger.Time}, CodeOK
+}
