@@ -159,6 +159,17 @@ func TestTraffic(t *testing.T) {
 	}
 }
 
+func TestGroupZeroGivesEachNewGroupItsShareInOneMove(t *testing.T) {
+	c := start(t, scalesim.Options{Nodes: 4})
+	c.must(c.Add(66))
+	c.expect(71, 1.001)
+	for _, g := range c.LiveGroups() {
+		if len(g.Ranges) > 2 {
+			t.Errorf("group %d has collected %d ranges", g.ID, len(g.Ranges))
+		}
+	}
+}
+
 func TestOneNodeAtATime(t *testing.T) {
 	c := start(t, scalesim.Options{Nodes: 8})
 	const steps = 60
