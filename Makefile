@@ -201,7 +201,7 @@ scale-balance: build ## how evenly up to 64 nodes share one table's CPU time, by
 scale-split: build ## the longest write while a shard splits under 2,000 writes/s (ARGS)
 	$(LIVE) scale split $(ARGS)
 
-scale-nodes: build ## 128 node processes: growth, writes, a new client, and idle memory and CPU time (ARGS)
+scale-nodes: build ## 128 node processes: a join, writes, a new client, and idle memory and CPU time (ARGS)
 	$(LIVE) scale nodes $(ARGS)
 
 show-steady: build ## ten minutes of saturating load without a view change

@@ -30,16 +30,17 @@ type scale struct {
 	binary, profiles string
 	settle           time.Duration
 	keep             bool
+	founders         int      // nodes of the genesis
 	settings         []string // NAME=VALUE
 	out, progress    io.Writer
 }
 
 func scaleCmd() *cobra.Command {
-	s := &scale{}
+	s := &scale{founders: replicas}
 	cmd := &cobra.Command{
 		Use:   "scale",
-		Short: "Test and measure a table on a cluster that grows from four nodes",
-		Long: `These commands start four nodes and a table with default flags, and add nodes as processes
+		Short: "Test and measure a table on a cluster that grows",
+		Long: `These commands start a cluster and a table with default flags, and add nodes as processes
 on this machine. They log their progress to standard error and print lines of figures.
 
 Exit code 4 means that a requirement does not hold, and the cluster's directory is kept.
@@ -78,7 +79,7 @@ type elastic struct {
 	began, logged time.Time
 }
 
-// on runs a test on four new nodes, of which the liar lies unless it is -1. Settings are NAME=VALUE.
+// on runs a test on a new cluster, of which the liar lies unless it is -1. Settings are NAME=VALUE.
 func (s *scale) on(ctx context.Context, liar int, settings []string, test func(*elastic) error) (err error) {
 	dir, remove, err := scratch()
 	if err != nil {
@@ -92,7 +93,7 @@ func (s *scale) on(ctx context.Context, liar int, settings []string, test func(*
 		flags = append(flags, "--set", setting)
 	}
 	e := &elastic{options: s, began: time.Now()}
-	if e.cluster, err = newCluster(ctx, s.binary, dir, replicas, false, flags...); err != nil {
+	if e.cluster, err = newCluster(ctx, s.binary, dir, s.founders, false, flags...); err != nil {
 		return err
 	}
 	defer e.close()

@@ -20,8 +20,8 @@ import (
 
 // manyNodes runs a large cluster with default settings.
 type manyNodes struct {
-	nodes int
-	time  time.Duration
+	nodes, joiners int
+	time           time.Duration
 }
 
 func manyCmd(s *scale) *cobra.Command {
@@ -29,8 +29,8 @@ func manyCmd(s *scale) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "nodes",
 		Short: "Grow to many nodes, use them all, and measure what an idle one costs",
-		Long: `Nodes writes to eight keyspaces for each node that the cluster will have, grows it with
-one command, and writes to them again. It then adds a client, which must read both values
+		Long: `Nodes writes to eight keyspaces for each node that the cluster will have, adds the
+--joiners with one command, and writes to them again. It then adds a client, which must read both values
 from all keyspaces. At last it measures each node's memory and CPU time without load.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -40,10 +40,14 @@ from all keyspaces. At last it measures each node's memory and CPU time without 
 			if err := checkNodes(x.nodes); err != nil {
 				return err
 			}
+			if s.founders = x.nodes - x.joiners; x.joiners < 1 || s.founders < replicas {
+				return fmt.Errorf("--joiners must be from 1 to %d", x.nodes-replicas)
+			}
 			return s.on(cmd.Context(), -1, nil, func(e *elastic) error { return x.run(cmd.Context(), e) })
 		},
 	}
 	cmd.Flags().IntVar(&x.nodes, "nodes", 128, "`number` of nodes")
+	cmd.Flags().IntVar(&x.joiners, "joiners", 1, "`number` of those nodes that join the running cluster")
 	cmd.Flags().DurationVar(&x.time, "time", 30*time.Second, "`duration` of the idle measurement")
 	return cmd
 }
