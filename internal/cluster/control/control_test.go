@@ -3,10 +3,12 @@ package control
 import (
 	"bytes"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -44,13 +46,17 @@ func sampleMessages() []Message {
 		&Lineage{Files: [][]byte{text, text}},
 		&Progress{Status: directory.Status{Number: 1, Phase: directory.Sealed}, Pages: 2, Digests: []wire.Digest{{3}}, Bytes: 4},
 		&GetPage{Number: PageNumber(1, 2)},
+		&Notices{Sender: 1, Repeat: true, List: []twophase.Notice{sampleNotice}},
 		&Page{Bytes: text})
 }
+
+var sampleNotice = twophase.Notice{Link: twophase.Link{ID: twophase.ID{Deadline: 1, Hash: wire.Digest{2}}, From: "a", To: "b"}, Kind: twophase.Abort}
 
 func sampleOps() []Op {
 	return []Op{&Version{}, &Renew{directory.Renewal{New: directory.Signature{Bytes: []byte{1}}}},
 		&Submit{Proposal: directory.Proposal{Expires: 5, Command: &directory.Resize{Size: 7}}},
 		&Submit{Proposal: directory.Proposal{Command: &directory.PutClient{}}, Quiet: true}, &GetPolicy{},
+		&Notify{List: []twophase.Notice{sampleNotice}},
 		&ListEvents{directory.EventQuery{Kinds: 5, Before: 6, Limit: 7}},
 		&Submit{Proposal: directory.Proposal{Command: &directory.Recover{Groups: []directory.Replacement{{Group: 1, Survivors: []int{2}, Members: []int{3}}}}}},
 		&Attest{directory.Attestation{Group: 1, Ranges: directory.Everything(), Lossy: true, Fences: []directory.Signature{{Bytes: []byte{1}}}}},
@@ -71,6 +77,7 @@ func TestPackets(t *testing.T) {
 	for _, m := range []Message{&Refusal{Reason: reasonEnd}, &Links{Peers: make([]PeerTraffic, MaxPeers+1)}, &Links{Peers: []PeerTraffic{{Peer: -3}}},
 		&Report{directory.LoadReport{Total: directory.Usage{Bytes: -1}}}, &Report{directory.LoadReport{Pieces: make([]directory.Piece, 1)}}, &Disk{Disk: directory.Disk{Level: 4}},
 		&Export{Size: MaxExport + 1}, &Export{Size: 1, Offset: 2}, &Export{Size: 2, Offset: 1, Bytes: []byte{1, 2}}, &Rebuild{Stage: rebuildStageEnd},
+		&Notices{List: make([]twophase.Notice, 1)}, &Notices{List: slices.Repeat([]twophase.Notice{sampleNotice}, MaxNotices+1)},
 		&Progress{Digests: make([]wire.Digest, Window+1)}, &Page{Bytes: make([]byte, 2*directory.MaxPageBytes)}} {
 		if _, err := Decode(cluster, Packet{Body: m}.Frame(cluster)); err == nil {
 			t.Errorf("a %T beyond its bounds was accepted", m)

@@ -1,0 +1,45 @@
+package kv_test
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/mutation"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+)
+
+func partOps() []kv.Op {
+	key := []byte("k")
+	part := kv.Txn{Compares: []kv.Compare{kv.Absent(key)}, Then: []kv.Op{kv.Put{Key: key}}, Else: []kv.Op{kv.Range{Interval: kv.Key(key)}}}
+	return []kv.Op{kv.Prepare{Manifest: key, Part: part}, kv.As{User: "u", Op: kv.Prepare{Part: part}}, kv.Cancel{Manifest: key}, kv.Barrier{Keys: kv.Prefix(key)}, kv.Pause{Token: 1}}
+}
+
+func TestTransactionsAcrossKeyspacesAreMalformedBeforeProtocol3(t *testing.T) {
+	m := kv.Machine{}
+	for _, op := range partOps() {
+		r, err := kv.DecodeResult(m.Execute(&memRows{}, machine.Call{Protocol: 2, Op: op.Encode()}))
+		if err != nil || r.Code != kv.CodeMalformed || m.Grows(op.Encode()) && m.FirstProtocol(op.Encode()) != 3 {
+			t.Errorf("under protocol 2, %T gives %v, %v, or meets the quota", op, r.Code, err)
+		}
+	}
+}
+
+func FuzzPartEncodings(f *testing.F) {
+	for _, op := range partOps() {
+		f.Add(op.Encode())
+	}
+	for _, reply := range []kv.Reply{kv.PrepareReply{Holds: true, Then: []kv.Reply{kv.PutReply{}}, Else: []kv.Reply{kv.RangeReply{}}}, kv.CancelReply{Aborted: true}, kv.PauseReply{Millis: 1}} {
+		f.Add(kv.Result{Reply: reply}.Encode())
+	}
+	f.Fuzz(func(t *testing.T, seed []byte) {
+		mutation.Around(t, seed, func(raw []byte) {
+			if op, err := kv.DecodeOp(raw); err == nil && !bytes.Equal(op.Encode(), raw) {
+				t.Errorf("%x is a second encoding of %+v", raw, op)
+			}
+			if r, err := kv.DecodeResult(raw); err == nil && !bytes.Equal(r.Encode(), raw) {
+				t.Errorf("%x is a second encoding of %+v", raw, r)
+			}
+		})
+	})
+}
