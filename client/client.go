@@ -60,6 +60,7 @@ type Client struct {
 	conn     *conn.Keyspace
 	reads    *readLimits // shared by the clients of all keyspaces
 	shards   *shardCache // likewise
+	txns     *txnState   // likewise
 	part     tablePart
 	as       kv.As // without an operation; see As
 	borrowed bool  // Close does nothing
@@ -81,7 +82,7 @@ func Open(o Options) (*Client, error) {
 
 func newClient(keyspace *conn.Keyspace) *Client {
 	return &Client{conn: keyspace, reads: &readLimits{pages: make(chan struct{}, pagesInFlight)},
-		shards: &shardCache{trees: map[shard.Table]*atomic.Pointer[shardTree]{}}}
+		shards: &shardCache{trees: map[shard.Table]*atomic.Pointer[shardTree]{}}, txns: new(txnState)}
 }
 
 // load reads the client directory, unless the options have a genesis and a key, and fills in the defaults.
@@ -121,7 +122,7 @@ func (c *Client) Keyspace(name string) *Client {
 
 // bind returns a client of another session on the same connection. It acts for no user.
 func (c *Client) bind(b conn.Binding) *Client {
-	return &Client{conn: c.conn.Router.Bind(b), reads: c.reads, shards: c.shards, borrowed: true}
+	return &Client{conn: c.conn.Router.Bind(b), reads: c.reads, shards: c.shards, txns: c.txns, borrowed: true}
 }
 
 // Genesis is the cluster's genesis. It changes when the client follows a restore or a recovery.

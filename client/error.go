@@ -56,6 +56,13 @@ var codeNext = map[kv.Code]string{
 	kv.CodeSplit:           "use the table, with --table or Client.Table, and not its keyspaces",
 	kv.CodeForeignKey:      "use the table, or the client that Table.Route returns for this key",
 	kv.CodeWrongShard:      "copy the table to a new one with `tagma dump` and `tagma load`",
+	kv.CodeConflict:        "try again",
+	kv.CodeTooManyLocks:    "try again, with fewer concurrent transactions",
+	kv.CodeNotFlat:         "name each key, or stay within one route",
+	kv.CodeNotInManifest:   "use Client.Transact",
+	kv.CodeRepeatedPart:    "use Client.Transact",
+	kv.CodeDeadline:        "check the clocks of this computer and of the nodes; see `tagma doctor`",
+	kv.CodeLeasedKey:       "change that key in a transaction within its route or keyspace",
 }
 
 func refusedBy(code kv.Code) *Error {

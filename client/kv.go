@@ -24,7 +24,8 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 	}
 	if kv.ReadOnly(op) {
 		_, short := op.(kv.Access)
-		return c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short})
+		_, barrier := op.(kv.Barrier)
+		return c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || barrier})
 	}
 	if _, ok := op.(kv.KeepAlive); ok {
 		part := c.part
@@ -36,12 +37,17 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 
 // encode checks the limits of an operation, and says for whom it is.
 func (c *Client) encode(ctx context.Context, op kv.Op) ([]byte, error) {
+	raw := c.envelope(op).Encode()
+	return raw, c.checkLimits(ctx, raw)
+}
+
+// envelope wraps an operation for the client's user and shard.
+func (c *Client) envelope(op kv.Op) kv.Op {
 	if as := c.as; as.User != "" {
 		as.Op = op
 		op = as
 	}
-	raw := c.part.wrap(op).Encode()
-	return raw, c.checkLimits(ctx, raw)
+	return c.part.wrap(op)
 }
 
 // read reads. With exact the result's revision is the one that was read; else

@@ -17,7 +17,8 @@ import (
 
 // Table is a set of keys that is hashed over several keyspaces, its shards, and so over
 // the cluster's groups. Operations within one route (see [TableLayout]) have all the
-// guarantees of a keyspace. Other ranges are read, deleted and watched shard by shard.
+// guarantees of a keyspace. Transactions and snapshots are atomic across routes too.
+// Other ranges are read, deleted and watched shard by shard.
 // Each shard has its own revisions; results from several shards report revision 0.
 //
 // The shards of a table that grows split by themselves. A Table follows them, and remembers
@@ -137,10 +138,14 @@ func (t *Table) Delete(ctx context.Context, op kv.DeleteRange) (kv.DeleteReply, 
 	return replyOf[kv.DeleteReply](t.Execute(ctx, op))
 }
 
-// Txn runs a transaction, such as a compare-and-swap. Unless all its keys have one route,
-// it fails with [ErrCrossRoute] before it is sent, even if they happen to share a shard.
+// Txn runs a transaction, such as a compare-and-swap. Unless all its keys have one route, it
+// follows the rules of [Client.Transact] and reports revision 0, even if they happen to share a shard.
 func (t *Table) Txn(ctx context.Context, op kv.Txn) (kv.TxnReply, int64, error) {
-	return replyOf[kv.TxnReply](t.Execute(ctx, op))
+	result, err := t.Execute(ctx, op)
+	if reply, ok := result.Reply.(kv.TxnReply); ok { // also with ErrIncomplete
+		return reply, result.Revision, err
+	}
+	return replyOf[kv.TxnReply](result, err)
 }
 
 // Execute runs a kv.Put, kv.Range, kv.DeleteRange, kv.Txn or kv.Access. A change to the
@@ -161,9 +166,9 @@ func (t *Table) dispatch(ctx context.Context, op kv.Op, send func(*Client) (kv.R
 	case kv.Put:
 		return send(t.route(op.Key))
 	case kv.Txn:
-		route, err := t.layout.routeOf(op)
-		if err != nil {
-			return kv.Result{}, err
+		route, spans := t.layout.routeOf(op)
+		if spans != nil {
+			return t.acrossRoutes(ctx, op, spans)
 		}
 		return send(t.route(route))
 	case kv.Range:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -46,25 +47,31 @@ type tableMerge struct {
 }
 
 // merge yields pages in key order. The last has no pairs, and carries Count and More.
-func (t *Table) merge(ctx context.Context, op kv.Range, yield func(kv.RangeReply) error) error {
+// If at is nil, it reads at the present revisions.
+func (t *Table) merge(ctx context.Context, op kv.Range, at shardRevisions, yield func(kv.RangeReply) error) (err error) {
 	if len(op.Key) == 0 { // it would count as the end of each shard's scan
 		return refusedBy(kv.CodeEmptyKey)
 	}
-	var mu sync.Mutex
-	var scans []*shardScan
-	err := cmp.Or(t.eachShard(func(c *Client) error {
-		revision, err := c.currentRevision(ctx)
-		mu.Lock()
-		defer mu.Unlock()
-		if err == nil {
-			scans = append(scans, &shardScan{pager: pager{c: c}, revision: revision, rest: op.Key})
+	if at == nil {
+		if at, err = t.revisions(func(c *Client) (int64, error) { return c.settledRevision(ctx, op.Interval) }); err != nil {
+			return err
 		}
-		return err
-	})...)
-	if err != nil {
-		return err
+	}
+	var scans []*shardScan
+	for n, revision := range at {
+		scans = append(scans, &shardScan{pager: pager{c: t.home.shardClient(t, n, withHeader)}, revision: revision, rest: op.Key})
 	}
 	return t.mergeScans(ctx, op, scans, yield)
+}
+
+// settledRevision returns a revision that has every acknowledged write to some keys. That of a
+// transaction across keyspaces may still be a lock, which a read at a revision would ignore.
+func (c *Client) settledRevision(ctx context.Context, keys kv.Interval) (int64, error) {
+	revision, err := c.barrier(c.Soon(ctx), keys)
+	if errors.Is(err, kv.CodeMalformed) { // there are no locks before protocol version 3
+		return c.currentRevision(ctx)
+	}
+	return revision, err
 }
 
 func (t *Table) mergeScans(ctx context.Context, op kv.Range, scans []*shardScan, yield func(kv.RangeReply) error) error {

@@ -27,28 +27,36 @@ func (t *Table) checkScan(op kv.Range) error {
 // Pages is [Client.Pages] over all shards, merged in key order. Each shard is read at one
 // revision, fixed at the start. It buffers two pages for each shard, and about 256 MiB at
 // most; for any other order it holds the whole result.
+//
+// It sees every transaction that was acknowledged before, but may see only a part of a
+// concurrent one. To prevent that, read a [Table.Snapshot].
 func (t *Table) Pages(ctx context.Context, op kv.Range, yield func(page kv.RangeReply, revision int64) error) error {
 	if t.layout.inOneRoute(op.Interval) {
 		return t.explain(ctx, t.route(op.Key).Pages(ctx, op, yield))
 	}
+	return t.explain(ctx, t.scan(ctx, op, nil, yield))
+}
+
+// scan is Pages across routes, at the given revisions or, if they are nil, at the present ones.
+func (t *Table) scan(ctx context.Context, op kv.Range, at shardRevisions, yield func(kv.RangeReply, int64) error) error {
 	if err := t.checkScan(op); err != nil {
 		return err
 	}
 	if inKeyOrder(op) {
-		return t.explain(ctx, t.merge(ctx, op, func(page kv.RangeReply) error { return yield(page, 0) }))
+		return t.merge(ctx, op, at, func(page kv.RangeReply) error { return yield(page, 0) })
 	}
-	whole, err := t.sorted(ctx, op)
+	whole, err := t.sorted(ctx, op, at)
 	if err != nil {
-		return t.explain(ctx, err)
+		return err
 	}
 	return yield(whole, 0)
 }
 
-func (t *Table) sorted(ctx context.Context, op kv.Range) (kv.RangeReply, error) {
+func (t *Table) sorted(ctx context.Context, op kv.Range, at shardRevisions) (kv.RangeReply, error) {
 	var pairs []kv.KV
 	var count int64
 	all := kv.Range{Interval: op.Interval, CountOnly: op.CountOnly, KeysOnly: op.KeysOnly && op.SortBy != kv.TargetValue}
-	err := t.merge(ctx, all, func(page kv.RangeReply) error {
+	err := t.merge(ctx, all, at, func(page kv.RangeReply) error {
 		count, pairs = count+page.Count, best(op, append(pairs, page.KVs...))
 		return nil
 	})
@@ -62,7 +70,7 @@ func (t *Table) firstPage(ctx context.Context, op kv.Range) (page kv.RangeReply,
 	if err := t.checkScan(op); err != nil {
 		return page, err
 	} else if !inKeyOrder(op) {
-		return t.sorted(ctx, op)
+		return t.sorted(ctx, op, nil)
 	}
 	limit := cmp.Or(max(op.Limit, 0), tablePageKeys)
 	if op.Part = false; op.Limit <= 0 { // each of many shards has only a few of the first keys

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 )
 
@@ -67,6 +68,24 @@ func (s *Keyspace) Unreachable(ctx context.Context) bool {
 	s.Router.routing.Lock()
 	defer s.Router.routing.Unlock()
 	return !slices.ContainsFunc(s.Router.pool.peers, func(p *Peer) bool { return p.Connected() || p.failed().text == "" })
+}
+
+// MayRefuseWrites reports whether a write will probably fail, because the known policy forbids it
+// or the links to too many members have failed. It is a hint, and does not wait for the network.
+func (s *Keyspace) MayRefuseWrites() bool {
+	policy := s.Router.policy.Load()
+	if policy == nil {
+		return false
+	} else if x := policy.Client(s.Router.Signer.Public()); x == nil || !x.May(s.Name, directory.Write) {
+		return true
+	}
+	m, down := s.Members(), 0
+	for _, p := range m.Peers {
+		if !p.Connected() && !p.onFirstAttempt() {
+			down++
+		}
+	}
+	return len(s.Router.coordinators) == 0 && len(m.Peers)-down < m.Config.Size().Quorum()
 }
 
 // ExplainSilence returns the error that explains why no node answers.

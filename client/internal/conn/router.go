@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/transport"
@@ -39,8 +40,9 @@ type Router struct {
 	coordinators []int // Options.Coordinators
 	trust        trust
 
-	strange    atomic.Bool   // a node has shown an unexpected key
-	generation atomic.Uint64 // rises when the members of any keyspace may be outdated
+	strange    atomic.Bool                      // a node has shown an unexpected key
+	generation atomic.Uint64                    // rises when the members of any keyspace may be outdated
+	policy     atomic.Pointer[directory.Policy] // the table's, for callers that do not hold routing; nil before the first round
 	questions  questions
 	floors     floors
 
@@ -145,6 +147,7 @@ func (r *Router) round() (wake bool, linger time.Duration) {
 	r.received = r.inbox.Drain(r.received[:0], perRound)
 	r.dispatch(r.received)
 	clear(r.received)
+	r.policy.Store(r.table.Policy())
 	r.inbox.Arriving(r.arriving)
 	if r.strange.Swap(false) {
 		for _, m := range r.groups {

@@ -1,0 +1,174 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// Snapshot is a table as it was at one moment: it has all of each transaction or none of it.
+// It is only a revision for each shard, so it holds nothing in the cluster and needs no closing.
+// It stays readable through splits and moves, until a shard compacts its revision. Reads then
+// fail with kv.CodeCompacted. A Snapshot is safe for concurrent use.
+type Snapshot struct {
+	table     *Table
+	revisions shardRevisions
+}
+
+// shardRevisions has a revision for each of some shards that cover a table exactly once.
+type shardRevisions map[*shardNode]int64
+
+const (
+	// unpausedAttempts is how often a client that may not pause tries to find a table unchanged.
+	unpausedAttempts = 5
+	// restFactor is how many times as long as it was paused a shard then refuses pauses.
+	restFactor = 4
+)
+
+// Snapshot returns the table's state at a moment during the call. It needs protocol version 3, and
+// otherwise fails with errors.ErrUnsupported. The table's user must be allowed to read all keys.
+//
+// If the table changes meanwhile, Snapshot pauses its writes for a few round trips, and at most 2 s.
+// A read-only client key may not do that, and fails with [ErrDenied] unless it finds the table idle.
+// A shard is paused for at most a fifth of the time, so a snapshot may have to wait up to 8 s for its
+// turn. If the deadline of ctx or else the client's timeout does not allow that, it fails with [ErrConflict].
+func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
+	var denied error
+	for retry := newBackoff(ctx, t.home); ; {
+		var rest time.Duration
+		revisions, err := t.stableRevisions(ctx)
+		if revisions == nil && err == nil && denied == nil {
+			if revisions, rest, err = t.pausedRevisions(ctx); errors.Is(err, ErrDenied) {
+				denied, err = err, nil
+			}
+		}
+		switch {
+		case errors.Is(err, kv.CodeMalformed):
+			return nil, Refuse("run `tagma upgrade`", "%w: a snapshot of a table needs protocol version 3", errors.ErrUnsupported)
+		case err != nil:
+			return nil, t.explain(ctx, err)
+		case revisions != nil:
+			return &Snapshot{t, revisions}, nil
+		case (denied == nil || retry.attempts+1 < unpausedAttempts) && retry.wait(ctx, rest):
+		case denied != nil:
+			return nil, tableError(ErrDenied, "use a client key that may write, or try again when the table is idle",
+				"table %q keeps changing, and a read-only client key may not pause it for a snapshot", t.name)
+		default:
+			return nil, tableError(ErrConflict, "try again with a timeout of at least 15 s, or take snapshots less often",
+				"table %q keeps changing, and could not be paused for a snapshot in time: a shard pauses for at most 2 s in any 10 s", t.name)
+		}
+	}
+}
+
+// stableRevisions reads the revisions of all shards twice, and returns nil unless they are the same.
+// A transaction that one shard had applied by the first round had locked its keys in all others by
+// then, so the second round has waited for it [I21].
+func (t *Table) stableRevisions(ctx context.Context) (shardRevisions, error) {
+	read := func(c *Client) (int64, error) { return c.barrier(ctx, allKeys) }
+	first, err := t.revisions(read)
+	if err != nil {
+		return nil, err
+	}
+	second, err := t.revisions(read)
+	if err != nil || !maps.Equal(first, second) {
+		return nil, err
+	}
+	return second, nil
+}
+
+// revisions reads one from each shard, following splits.
+func (t *Table) revisions(read func(c *Client) (int64, error)) (shardRevisions, error) {
+	var mu sync.Mutex
+	revisions := shardRevisions{}
+	return revisions, cmp.Or(t.eachShard(func(c *Client) error {
+		revision, err := read(c)
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil {
+			revisions[c.part.node] = revision
+		}
+		return err
+	})...)
+}
+
+// barrier returns the keyspace's revision, once no transaction is about to write to some keys.
+func (c *Client) barrier(ctx context.Context, keys kv.Interval) (int64, error) {
+	result, err := c.Execute(ctx, kv.Barrier{Keys: keys})
+	return result.Revision, err
+}
+
+// pausedRevisions is stableRevisions while all shards are paused. If it returns none, rest is
+// the time after which all shards will accept another pause.
+func (t *Table) pausedRevisions(ctx context.Context) (revisions shardRevisions, rest time.Duration, err error) {
+	began, p := time.Now(), tablePause{token: rand.Uint64()}
+	err = cmp.Or(t.eachShard(func(c *Client) error { return p.add(ctx, c) })...)
+	if err == nil && p.rest == 0 {
+		revisions, err = t.stableRevisions(ctx)
+	}
+	p.resume(ctx)
+	if len(p.paused) > 0 {
+		p.rest = max(p.rest, restFactor*min(time.Since(began), maxPause))
+	}
+	if Unknown(err) { // of a pause, which changes no data and ends by itself
+		cause, _ := advice.Split(err)
+		err = tableError(errors.Unwrap(err), "try again, with a longer timeout if the cluster is busy; see `tagma status`", "a shard of table %q could not be paused: %s", t.name, cause)
+	}
+	return revisions, p.rest, err
+}
+
+// Get is [Table.Get] at the snapshot's moment.
+func (s *Snapshot) Get(ctx context.Context, key []byte) (pair kv.KV, ok bool, err error) {
+	c := s.table.route(key)
+	reply, _, err := replyOf[kv.RangeReply](follow(c, func(holder *Client) (kv.Result, error) {
+		op, err := holder.encode(ctx, kv.Range{Interval: kv.Key(key), Revision: s.revisionAt(c.part.point)})
+		if err != nil {
+			return kv.Result{}, err
+		}
+		return holder.read(ctx, op, false)
+	}))
+	if err != nil || len(reply.KVs) == 0 {
+		return pair, false, s.explain(ctx, err)
+	}
+	return reply.KVs[0], true, nil
+}
+
+// Pages is [Table.Pages] at the snapshot's moment. op must name no revision.
+func (s *Snapshot) Pages(ctx context.Context, op kv.Range, yield func(page kv.RangeReply, revision int64) error) error {
+	if op.Revision > 0 {
+		return tableError(ErrTableArgument, "leave the revision out, or read from the table", "a snapshot cannot be read at revision %d", op.Revision)
+	}
+	if !s.table.layout.inOneRoute(op.Interval) {
+		return s.explain(ctx, s.table.scan(ctx, op, s.revisions, yield))
+	}
+	c := s.table.route(op.Key)
+	op.Revision = s.revisionAt(c.part.point)
+	return s.explain(ctx, c.pages(ctx, op, op.Revision, yield))
+}
+
+// revisionAt returns the revision of the shard that held a point. Its descendants have that revision too [I19].
+func (s *Snapshot) revisionAt(p shard.Point) int64 {
+	var n *shardNode
+	for some := range s.revisions {
+		n = some.tree.roots[p.Root]
+		break
+	}
+	for s.revisions[n] == 0 {
+		n = n.children.Load()[p.Bit(n.Depth)]
+	}
+	return s.revisions[n]
+}
+
+func (s *Snapshot) explain(ctx context.Context, err error) error {
+	if errors.Is(err, kv.CodeCompacted) {
+		return advice.Wrap(err, "take a new snapshot, and read it sooner", "the snapshot of table %q has expired, because a shard has compacted its history", s.table.name)
+	}
+	return s.table.explain(ctx, err)
+}

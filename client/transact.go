@@ -1,0 +1,225 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// ErrConflict is within the Error of a transaction, update or snapshot that has met others on
+// every attempt, until its time ran out. Nothing was done, so it is safe to try again.
+var ErrConflict = errors.New("too many conflicts")
+
+// Part is what a transaction does in one keyspace or table. See [Client.Transact].
+type Part struct {
+	client *Client // of a keyspace or a route, or the home of table
+	table  *Table  // nil unless the keys may have any routes
+	op     kv.Txn
+}
+
+// Part returns the part of a transaction that uses keys of c's keyspace, or of its route.
+// It acts for c's user.
+func (c *Client) Part(op kv.Txn) Part { return Part{client: c, op: op} }
+
+// Part returns the part of a transaction that uses keys of the table, with any routes.
+// It acts for the table's user.
+func (t *Table) Part(op kv.Txn) Part { return Part{client: t.home, table: t, op: op} }
+
+// holder returns the client of the keyspace that is known to hold a key of the part.
+func (p *Part) holder(key []byte) *Client {
+	if p.table != nil {
+		return p.table.route(key).current()
+	}
+	return p.client.current()
+}
+
+// Transact runs one atomic, strictly serializable transaction over several keyspaces and tables.
+// If the compares of all parts hold, every Then runs, and otherwise every Else. It returns one
+// reply for each part, all with the same Succeeded. The parts must come from c or from clients
+// that share its connection, and those of one keyspace must act for the same user.
+//
+// A single part within one keyspace or route is an ordinary [Client.Txn]. Any other transaction:
+//
+//   - needs protocol version 3, and otherwise fails with [ErrCrossRoute];
+//   - names only single keys, without leases, revisions or nested transactions, and otherwise
+//     fails with ErrCrossRoute and kv.CodeNotFlat, or with kv.CodeLeasedKey;
+//   - spans at most 32 keyspaces or shards, and has the limits of a kv.Txn in each part and in each
+//     keyspace. It reads at most 2 MiB from each keyspace;
+//   - needs a client key that may write, even if it only reads;
+//   - may report revision 0 for a pair that it has itself written.
+//
+// It is retried with back-off while it meets other transactions, a snapshot or a split. When the
+// deadline of ctx or else the client's timeout is near, it fails with [ErrConflict].
+//
+// If a keyspace does not answer in time, Transact aborts the transaction. That can take 1 s beyond
+// the end of ctx, and only if it fails too is the outcome [Unknown]. If the transaction turns out
+// to have committed, but results of reads or deletes are missing, the error is [ErrIncomplete].
+// The replies then come with it, and have empty results in those places.
+func (c *Client) Transact(ctx context.Context, parts ...Part) ([]kv.TxnReply, error) {
+	for i, p := range parts {
+		if p.client == nil || p.client.conn.Router != c.conn.Router {
+			return nil, Refuse("make all parts with Client.Part or Table.Part, from the client that one call of Open returned",
+				"part %d of the transaction does not belong to this client's connection", i+1)
+		}
+	}
+	if len(parts) == 0 {
+		return nil, nil
+	} else if len(parts) > 1 {
+		return transact(ctx, parts, nil)
+	}
+	execute := parts[0].client.ExecuteAll
+	if parts[0].table != nil {
+		execute = parts[0].table.ExecuteAll
+	}
+	result, err := execute(ctx, parts[0].op, nil)
+	reply, ok := result.Reply.(kv.TxnReply)
+	if !ok {
+		_, _, err = replyOf[kv.TxnReply](result, err)
+		return nil, err
+	}
+	return []kv.TxnReply{reply}, err
+}
+
+// acrossRoutes runs a transaction that routeOf has refused with the error spans.
+func (t *Table) acrossRoutes(ctx context.Context, op kv.Txn, spans error) (kv.Result, error) {
+	replies, err := transact(ctx, []Part{t.Part(op)}, spans)
+	if replies == nil {
+		return kv.Result{}, err
+	}
+	return kv.Result{Reply: replies[0]}, err
+}
+
+// transact runs a transaction across routes or keyspaces. spans, unless nil, says why it is one.
+func transact(ctx context.Context, parts []Part, spans error) ([]kv.TxnReply, error) {
+	if err := checkParts(ctx, parts, spans); err != nil {
+		return nil, err
+	}
+	retry := newBackoff(ctx, parts[0].client)
+	for restarted := false; ; {
+		p, err := newPlan(parts)
+		if err != nil {
+			return nil, err
+		}
+		replies, err := p.run(ctx, retry.end)
+		switch {
+		case err == nil || Unknown(err):
+			return replies, err
+		case errors.Is(err, errShardGone) && !restarted:
+			restarted = true
+		case !isTransient(err):
+			return nil, err
+		}
+		if !retry.wait(ctx, 0) {
+			return nil, gaveUp(err, retry.attempts)
+		}
+	}
+}
+
+// isContention reports whether a part was refused because of what others are doing.
+func isContention(err error) bool {
+	return isSplit(err) || errors.Is(err, kv.CodeConflict) || errors.Is(err, kv.CodeTooManyLocks)
+}
+
+// isTransient reports whether an attempt that has done nothing may succeed with a new ID.
+func isTransient(err error) bool {
+	return isContention(err) || errors.Is(err, kv.CodeDeadline) || errors.Is(err, errAborted)
+}
+
+// gaveUp returns the error of a transaction whose last attempt has failed with err.
+func gaveUp(err error, attempts int) error {
+	if !isContention(err) {
+		return err
+	}
+	cause, _ := advice.Split(err)
+	return tableError(ErrConflict, "try again, with a longer timeout or fewer callers on the same keys; `tagma doctor` reports locks that are stuck",
+		"the transaction did nothing, because it had a conflict on each of %d attempts: %s", attempts, cause)
+}
+
+// checkParts applies the rules that do not depend on where the keys are, so that a table accepts
+// the same transactions before and after a split.
+func checkParts(ctx context.Context, parts []Part, spans error) error {
+	var first []byte
+	if keys := appendIntervals(nil, parts[0].op); len(keys) > 0 {
+		first = keys[0].Key
+	}
+	c := parts[0].holder(first)
+	if limits, err := c.txns.limitsOf(ctx, c); err != nil {
+		return err
+	} else if limits.Protocol < protocol.V3 {
+		return needsUpgrade(spans)
+	}
+	for _, p := range parts {
+		err := c.txns.check(ctx, c, kv.Prepare{Part: p.op}.Encode())
+		if errors.Is(err, kv.CodeNotFlat) {
+			return crossesRoutes(spans, kv.CodeNotFlat, "a transaction across routes or keyspaces may name only single keys, without leases, revisions or nested transactions", "name each key, or stay within one route")
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func needsUpgrade(spans error) error {
+	return crossesRoutes(spans, errors.ErrUnsupported, "a transaction across routes or keyspaces needs protocol version 3", "run `tagma upgrade`, or stay within one route")
+}
+
+// crossesRoutes refuses a transaction that would be accepted within one route.
+func crossesRoutes(spans, reason error, cause, next string) error {
+	if spans != nil {
+		where, route := advice.Split(spans)
+		cause, next = cause+", and "+where, next+"; "+route
+	}
+	return tableError(fmt.Errorf("%w: %w", ErrCrossRoute, reason), next, "%s", cause)
+}
+
+// txnState is what the transactions of one connection have learned about the cluster.
+type txnState struct {
+	limits     atomic.Pointer[kv.Limits] // nil until protocol version 3 has been seen
+	skewMillis atomic.Int64              // by which the cluster's clock is ahead of this one
+}
+
+// limitsOf returns the cluster's limits. It asks c's keyspace unless they are known.
+func (s *txnState) limitsOf(ctx context.Context, c *Client) (kv.Limits, error) {
+	if limits := s.limits.Load(); limits != nil {
+		return *limits, nil
+	}
+	return s.readLimits(ctx, c)
+}
+
+func (s *txnState) readLimits(ctx context.Context, c *Client) (kv.Limits, error) {
+	limits, _, err := replyOf[kv.Limits](c.read(ctx, kv.GetLimits{}.Encode(), false))
+	if err == nil && limits.Protocol >= protocol.V3 {
+		s.limits.Store(&limits)
+	}
+	return limits, except(err, kv.CodeMalformed) // protocol version 1
+}
+
+// check is Client.checkLimits with limits that were read from the cluster, and so also knows
+// those that are below the defaults. A part that only the replicas refuse would cost locks elsewhere.
+func (s *txnState) check(ctx context.Context, c *Client, op []byte) error {
+	limits, err := s.limitsOf(ctx, c)
+	if err != nil {
+		return err
+	}
+	if _, err = limits.DecodeOp(op); errors.Is(err, kv.CodeTooLarge) || errors.Is(err, kv.CodeTooManyOps) {
+		if limits, err = s.readLimits(ctx, c); err != nil {
+			return err
+		}
+		_, err = limits.DecodeOp(op)
+	}
+	switch code, _ := errors.AsType[kv.Code](err); code {
+	case kv.CodeOK:
+		return nil
+	case kv.CodeTooLarge:
+		return tableError(code, codeNext[code], "a part of the transaction has %d bytes, and max-request-bytes allows %d", len(op), limits.OpBytes)
+	case kv.CodeTooManyOps:
+		return tableError(code, codeNext[code], "a part of the transaction has more compares, or operations in a branch, than the %d that max-txn-ops allows", limits.TxnOps)
+	default:
+		return refusedBy(code)
+	}
+}

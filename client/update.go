@@ -1,0 +1,187 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/tagma-db/tagma/kv"
+)
+
+// Update runs a serializable read-modify-write, like etcd's STM. It calls do, and then commits the
+// writes of tx in one transaction, provided that no key which tx has read has changed. Otherwise it
+// calls do again after a back-off, so do must have no other effects. When the deadline of ctx or else
+// the client's timeout is near, it fails with [ErrConflict]. It never retries after an [Unknown] outcome.
+//
+// The reads of a call that is going to be repeated may be inconsistent with each other. If do returns an
+// error or writes nothing, Update therefore first checks that its reads were all true at one moment.
+// After an error from do or from a read, nothing is written.
+//
+// The keys that are read, and those that are written, are each limited by max-txn-ops, 128 by default.
+func (c *Client) Update(ctx context.Context, do func(tx *Tx) error) error {
+	return update(ctx, c, c, do)
+}
+
+// Update is [Client.Update] for keys with any routes. If they have several, the rules of
+// [Client.Transact] apply.
+func (t *Table) Update(ctx context.Context, do func(tx *Tx) error) error {
+	return update(ctx, t.home, t, do)
+}
+
+// txStore is a Client or a Table.
+type txStore interface {
+	Get(ctx context.Context, key []byte) (kv.KV, bool, error)
+	Txn(ctx context.Context, op kv.Txn) (kv.TxnReply, int64, error)
+}
+
+// Tx collects the reads and writes of one call of the function given to [Client.Update].
+// It is not safe for concurrent use, and is valid only during that call.
+type Tx struct {
+	ctx    context.Context
+	store  txStore
+	reads  map[string]kv.KV // the zero KV for a missing key
+	writes map[string]kv.KV // the zero KV for a delete
+	err    error            // of the first read that failed
+}
+
+func update(ctx context.Context, c *Client, store txStore, do func(tx *Tx) error) error {
+	for retry := newBackoff(ctx, c); ; {
+		tx := &Tx{ctx: ctx, store: store, reads: map[string]kv.KV{}, writes: map[string]kv.KV{}}
+		verdict := do(tx)
+		if tx.err != nil {
+			return cmp.Or(verdict, tx.err)
+		}
+		finish := tx.commit
+		if verdict != nil || len(tx.writes) == 0 {
+			finish = tx.validate
+		}
+		if held, err := finish(); err != nil {
+			return err
+		} else if held {
+			return verdict
+		}
+		if !retry.wait(ctx, 0) {
+			return tableError(ErrConflict, "try again, with a longer timeout or fewer callers on the same keys",
+				"the update did nothing, because a key that it had read changed during each of %d attempts", retry.attempts)
+		}
+	}
+}
+
+// Get returns a key's value as of its first read by tx, or what tx has since written to it.
+// ok is false if the key does not exist.
+func (tx *Tx) Get(key []byte) (value []byte, ok bool, err error) {
+	pairs, err := tx.GetAll(key)
+	if err != nil {
+		return nil, false, err
+	}
+	return pairs[0].Value, pairs[0].Key != nil, nil
+}
+
+// GetAll is Get for several keys, which it reads concurrently. It returns a pair for each key, in
+// their order. A missing key has the zero KV, and one that tx has put has only Key and Value.
+func (tx *Tx) GetAll(keys ...[]byte) ([]kv.KV, error) {
+	var unread []string
+	for _, key := range keys {
+		if _, known := tx.known(key); !known {
+			unread = append(unread, string(key))
+		}
+	}
+	slices.Sort(unread)
+	unread = slices.Compact(unread)
+	found, err := tx.fetch(unread)
+	if err != nil {
+		tx.err = cmp.Or(tx.err, err)
+		return nil, err
+	}
+	for i, key := range unread {
+		tx.reads[key] = found[i]
+	}
+	pairs := make([]kv.KV, len(keys))
+	for i, key := range keys {
+		pairs[i], _ = tx.known(key)
+	}
+	return detach(pairs), nil
+}
+
+// Put sets a key when tx commits. It copies its arguments.
+func (tx *Tx) Put(key, value []byte) {
+	tx.writes[string(key)] = kv.KV{Key: append([]byte{}, key...), Value: bytes.Clone(value)}
+}
+
+// Delete removes a key when tx commits.
+func (tx *Tx) Delete(key []byte) { tx.writes[string(key)] = kv.KV{} }
+
+func (tx *Tx) known(key []byte) (pair kv.KV, ok bool) {
+	if pair, ok = tx.writes[string(key)]; !ok {
+		pair, ok = tx.reads[string(key)]
+	}
+	return pair, ok
+}
+
+// readsAtOnce bounds the concurrent reads of a Tx.
+const readsAtOnce = 128
+
+// fetch reads the present pairs of some keys.
+func (tx *Tx) fetch(keys []string) ([]kv.KV, error) {
+	pairs, errs := make([]kv.KV, len(keys)), make([]error, len(keys))
+	for from := 0; from < len(keys); from += readsAtOnce {
+		var reading sync.WaitGroup
+		for i := from; i < min(from+readsAtOnce, len(keys)); i++ {
+			reading.Go(func() { pairs[i], _, errs[i] = tx.store.Get(tx.ctx, []byte(keys[i])) })
+		}
+		reading.Wait()
+		if err := cmp.Or(errs[from:]...); err != nil {
+			return nil, err
+		}
+	}
+	return pairs, nil
+}
+
+// commit writes, and reports whether it did because the reads still held.
+func (tx *Tx) commit() (bool, error) {
+	var op kv.Txn
+	for _, key := range slices.Sorted(maps.Keys(tx.reads)) {
+		op.Compares = append(op.Compares, kv.ModIs([]byte(key), tx.reads[key].Mod))
+	}
+	for _, key := range slices.Sorted(maps.Keys(tx.writes)) {
+		if pair := tx.writes[key]; pair.Key != nil {
+			op.Then = append(op.Then, kv.Put{Key: pair.Key, Value: pair.Value})
+		} else {
+			op.Then = append(op.Then, kv.DeleteRange{Interval: kv.Key([]byte(key))})
+		}
+	}
+	reply, _, err := tx.store.Txn(tx.ctx, op)
+	if errors.Is(err, ErrIncomplete) { // only the counts of deleted keys are missing
+		err = nil
+	}
+	return reply.Succeeded, err
+}
+
+// validate reports whether all reads were true at one moment. A pair that has the same revision at a
+// second read has not changed in between, which takes no lock to find out. A missing key may have come
+// and gone, so one transaction checks all of those, between the two reads of the others.
+func (tx *Tx) validate() (bool, error) {
+	if len(tx.reads) <= 1 {
+		return true, nil
+	}
+	var present []string
+	var absent kv.Txn
+	for key, pair := range tx.reads {
+		if pair.Key != nil {
+			present = append(present, key)
+		} else {
+			absent.Compares = append(absent.Compares, kv.Absent([]byte(key)))
+		}
+	}
+	if len(absent.Compares) > 0 {
+		if reply, _, err := tx.store.Txn(tx.ctx, absent); err != nil || !reply.Succeeded {
+			return false, err
+		}
+	}
+	again, err := tx.fetch(present)
+	return slices.EqualFunc(present, again, func(key string, pair kv.KV) bool { return tx.reads[key].Mod == pair.Mod }), err
+}
