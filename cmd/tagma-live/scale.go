@@ -88,7 +88,7 @@ func (s *scale) on(ctx context.Context, liar int, settings []string, test func(*
 	if !s.keep {
 		defer func() { err = remove(err) }()
 	}
-	flags := []string{"--renewal=false"}
+	flags := []string{"--renewal=false", "--group-size", fmt.Sprint(replicas)}
 	for _, setting := range slices.Concat(settings, s.settings) {
 		flags = append(flags, "--set", setting)
 	}
