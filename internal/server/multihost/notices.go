@@ -99,7 +99,7 @@ func (n *Node) sendNotices(r *Replica) {
 		n.post(r, o.lazy, false)
 		o.lazy, o.flush = nil, timer{}
 	}
-	for id := range urgent { //order-free: each group's notices keep their order
+	for _, id := range slices.Sorted(maps.Keys(urgent)) {
 		urgent[id] = append(urgent[id], o.lazy[id]...)
 		delete(o.lazy, id)
 	}
