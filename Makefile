@@ -110,6 +110,9 @@ cluster-replay: ## print the events of one SEED of a SCENARIO
 scale: ## the planner, directory and dissemination with modelled groups (SCALE: numbers of nodes)
 	GOGC=400 SCALE_MEASURED="100 1000" SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -v -run 'Scale|Dynamo|JoinsCopyLittle|UnequalKeyspaces' ./internal/tool/scalesim
 
+model: ## check the model of the commit protocol and its planted bugs (needs spin and a C compiler; ONLY: pattern)
+	scripts/model.sh '$(ONLY)'
+
 ##@ Planted bugs
 
 mutants: ## every planted bug must be caught and named (about twenty minutes)

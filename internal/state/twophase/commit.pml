@@ -1,0 +1,606 @@
+/*
+ * A model of one transaction across keyspaces, for the Spin model checker. `make model` checks it,
+ * and docs/internals/protocol/transactions.md says what it leaves out.
+ *
+ * The inlines with capital initials are the rules, and follow the methods of Ledger with the same
+ * names. Each step of a keyspace is a slot of its group. Macros select a configuration:
+ *
+ *   N=2, N=3   the number of keyspaces; 0 is the coordinator
+ *   HONEST     the client follows the protocol, and must be right about the outcome; otherwise it
+ *              sends any part or Cancel at any time and any number of times
+ *   LIARS      notices need f+1 statements in a group of four with one liar; otherwise they take
+ *              effect in one step, as they do within one group
+ *   EVENT      one keyspace moves, splits, or gets a new epoch
+ *   READERS    ordinary reads and a snapshot run beside the transaction
+ *   BUG_...    plants a bug; EXPECT then names the only property that is checked
+ */
+
+mtype = { I20, Knowledge, I21Read, I21Snapshot, I22 };
+
+#ifndef EXPECT
+#define EXPECT 0
+#endif
+
+#define require(property, condition) if \
+	:: !(condition) && (EXPECT == 0 || EXPECT == property) -> printf("violates "); printf(#property); printf("\n"); assert(false) \
+	:: else \
+	fi
+
+/* Kind */
+#define VoteThen   0
+#define VoteElse   1
+#define Finished   2
+#define CommitThen 3
+#define CommitElse 4
+#define AbortKind  5
+#define Ask        6
+#define Kinds      7
+#define toCoordinator(kind) ((kind) <= Finished)
+
+/* Outcome */
+#define Unknown       0
+#define Aborted       1
+#define CommittedThen 2
+#define CommittedElse 3
+#define committed(holds) ((holds) -> CommittedThen : CommittedElse)
+#define decision(o)      ((o) == CommittedThen -> CommitThen : ((o) == CommittedElse -> CommitElse : AbortKind))
+#define outcomeOf(kind)  ((kind) == AbortKind -> Aborted : committed((kind) == CommitThen))
+
+/* stage */
+#define NoRecord   0
+#define Voting     1
+#define Collecting 2
+#define Announcing 3
+
+/* Agreed time. That of each group advances by itself. */
+#define InWindow      0
+#define PastDeadline  1
+#define PastRetention 2
+
+/* What happens to the keyspace `subject`. */
+#define Nothing  0
+#define Copying  1 /* the source serves it, and the target lacks its rows */
+#define Frozen   2 /* nobody serves it */
+#define Draining 3 /* a split waits for its locks */
+#define Switched 4 /* it is a pointer, and its keys are in a child */
+#define Ended    5
+
+typedef Ledger {
+	byte stage, heard, outcome, time;
+	bit holds;
+	bit term;              /* the group and epoch that serve it; seat `term` is the liar */
+#ifdef LIARS
+	bit tallied;           /* the term of the tallies */
+	byte seats[N * Kinds]; /* by peer and kind, those that have stated the notice */
+#endif
+	/*
+	 * By recipient, the kinds that a correct member has ever sent or could have sent. Any of them
+	 * may arrive at any later time, repeatedly or never.
+	 */
+	byte said[N];
+	byte applied;          /* the branch that its keys show, or Unknown */
+};
+
+Ledger ks[N];
+byte event, subject, targetTime;
+byte known;   /* the outcome that the client has been given or has inferred */
+byte vote[N]; /* what the client has seen of each part: its vote as an outcome, or Aborted for a refusal */
+bit cancelled;
+bit visible;  /* some read has returned the transaction's writes */
+bit settled;  /* see settle */
+
+/* Scratch variables, outside the state. Inlines get these in place of expressions, which Spin would expand twice. */
+hidden byte i, notice, ending, peer, question, reply, admitted, result, round, at, from, what, seat;
+
+#define mask(n)      (1 << (n))
+#define peers(k)     ((k) == 0 -> mask(N) - 2 : 1)
+#define isPeer(k, p) ((peers(k) & mask(p)) != 0)
+#define awaits(k, p) (ks[k].stage != NoRecord && isPeer(k, p) && !(ks[k].heard & mask(p)))
+#define locked(k)    (ks[k].stage == Voting || ks[k].stage == Collecting)
+#define is(k, e)     (subject == (k) && event == (e))
+#define served(k)    (!is(k, Frozen))
+#define hasSaid(k, p, kind) ((ks[k].said[p] & mask(kind)) != 0)
+
+#define says(k) (ks[k].stage == Collecting -> Ask : \
+	(ks[k].stage == Announcing -> decision(committed(ks[k].holds)) : (ks[k].holds -> VoteThen : VoteElse)))
+
+#define wants(k, p, kind) (awaits(k, p) && (ks[k].stage == Voting -> !toCoordinator(kind) && (kind) != Ask : \
+	(ks[k].stage == Collecting -> toCoordinator(kind) : (kind) == Finished)))
+
+#ifdef BUG_E28_OWN_CLOCK
+#define over(k) true /* a member's clock may be past the deadline at any agreed time */
+#else
+#define over(k) (ks[k].time > InWindow || ks[k].outcome != Unknown)
+#endif
+
+#ifdef BUG_E24_LATE_PREPARE
+#define inWindow(k) true
+#else
+#define inWindow(k) (ks[k].time == InWindow)
+#endif
+
+#define refuses(k) (!inWindow(k) || ks[k].stage != NoRecord || ks[k].outcome != Unknown || is(k, Draining) || is(k, Switched))
+
+#ifdef BUG_E29_EXPIRE_EARLY
+#define expired(k) true
+#else
+#define expired(k) (ks[k].time == PastRetention)
+#endif
+
+#ifdef BUG_E16_SWITCH_WITH_LOCK
+#define drained(k) true
+#else
+#define drained(k) (!locked(k))
+#endif
+
+inline say(k, p, kind) { ks[k].said[p] = ks[k].said[p] | mask(kind) }
+
+inline tell(k, kind) {
+	for (i : 0 .. N - 1) {
+		if
+		:: isPeer(k, i) && !settled -> say(k, i, kind)
+		:: else
+		fi
+	}
+}
+
+inline forgetTallies(k, first, last) {
+#ifdef LIARS
+	for (i : (first) * Kinds .. (last) * Kinds + Kinds - 1) { ks[k].seats[i] = 0 }
+#endif
+	skip
+}
+
+inline hear(k, p) {
+	ks[k].heard = ks[k].heard | mask(p);
+	forgetTallies(k, p, p)
+}
+
+inline release(k, o) {
+	if
+	:: o != Aborted && !is(k, Switched) -> /* nobody reads what is written to a pointer */
+		require(I20, ks[k].applied == Unknown);
+		ks[k].applied = o
+	:: else
+	fi
+}
+
+inline close(k, o) {
+	ks[k].outcome = o;
+	ks[k].stage = NoRecord;
+	ks[k].heard = 0;
+	ks[k].holds = 0;
+#ifdef LIARS
+	ks[k].tallied = 0;
+#endif
+	forgetTallies(k, 0, N - 1)
+}
+
+/* The rules. */
+
+inline Prepare(k, compares) {
+	printf("%d: Prepare, holds %d\n", k, compares);
+	ks[k].stage = (k == 0 -> Collecting : Voting);
+	ks[k].holds = compares;
+	notice = says(k);
+	tell(k, notice)
+}
+
+inline Commit(k) {
+	printf("%d: Commit\n", k);
+	ending = committed(ks[k].holds);
+	release(k, ending);
+	ks[k].stage = Announcing;
+	ks[k].heard = 0;
+	notice = says(k);
+	tell(k, notice);
+#ifdef BUG_E29_CLOSE_EARLY
+	close(k, ending)
+#endif
+}
+
+inline Abort(k) {
+	printf("%d: Abort\n", k);
+	close(k, Aborted);
+	tell(k, AbortKind)
+}
+
+inline Count(k, p, kind) {
+	printf("%d: Count the vote of %d\n", k, p);
+	ks[k].holds = ks[k].holds && kind == VoteThen;
+	hear(k, p);
+	if
+	:: ks[k].heard == peers(k) -> Commit(k)
+	:: else
+	fi
+}
+
+inline Resolve(k, o) {
+	printf("%d: Resolve with outcome %d\n", k, o);
+	release(k, o);
+	close(k, o);
+	if
+	:: o != Aborted -> tell(k, Finished)
+	:: else
+	fi
+}
+
+inline Finish(k, p) {
+	printf("%d: Finish %d\n", k, p);
+	hear(k, p);
+	if
+	:: ks[k].heard == peers(k) -> ending = committed(ks[k].holds); close(k, ending)
+	:: else
+	fi
+}
+
+inline deliver(k, p, kind) {
+	if
+	:: ks[k].stage == Voting -> ending = outcomeOf(kind); Resolve(k, ending)
+	:: ks[k].stage == Announcing -> Finish(k, p)
+	:: ks[k].stage == Collecting && kind == Finished -> Abort(k)
+	:: else -> Count(k, p, kind)
+	fi
+}
+
+#define tally(k, p, kind) ks[k].seats[(p) * Kinds + (kind)]
+
+inline Witness(k, p, kind, by) {
+#ifdef LIARS
+	printf("%d: Witness kind %d of %d, by seat %d\n", k, kind, p, by);
+#ifndef BUG_E26_KEEP_STATEMENTS
+	if
+	:: ks[k].tallied != ks[k].term -> ks[k].tallied = ks[k].term; forgetTallies(k, 0, N - 1)
+	:: else
+	fi;
+#endif
+	tally(k, p, kind) = tally(k, p, kind) | mask(by);
+	if
+	:: tally(k, p, kind) != mask(by) -> deliver(k, p, kind) /* two seats are f+1 */
+	:: else
+	fi
+#else
+	deliver(k, p, kind)
+#endif
+}
+
+/* Cancel sets result. */
+inline Cancel() {
+	printf("0: Cancel\n");
+	if
+	:: ks[0].stage == Announcing -> result = committed(ks[0].holds)
+	:: ks[0].stage == Collecting -> Abort(0); result = Aborted
+	:: else ->
+		if
+		:: ks[0].outcome != Unknown -> result = ks[0].outcome
+		:: ks[0].outcome == Unknown && ks[0].time == InWindow -> ks[0].outcome = Aborted; tell(0, AbortKind); result = Aborted
+		:: ks[0].outcome == Unknown && ks[0].time == PastDeadline -> result = Aborted
+		:: else -> result = Unknown
+		fi
+	fi
+}
+
+/* Answer sets reply, which is Kinds if there is none. */
+inline Answer(k, p, kind) {
+	reply = Kinds;
+	if
+	:: kind == Finished || kind == AbortKind
+	:: else ->
+		if
+		:: ks[k].stage == Voting && kind == Ask || ks[k].stage == Announcing && toCoordinator(kind) -> reply = says(k)
+		:: ks[k].stage == NoRecord && over(k) -> reply = (toCoordinator(kind) -> decision(ks[k].outcome) : Finished)
+		:: else
+		fi
+	fi;
+	if
+	:: reply != Kinds -> say(k, p, reply)
+	:: else
+	fi
+}
+
+inline Expire(k) {
+	printf("%d: Expire\n", k);
+	ks[k].outcome = Unknown
+}
+
+/* Admit sets admitted for a read. The child of a split has no locks. */
+inline Admit(k) {
+#ifdef BUG_E30_READ_PAST_LOCK
+	admitted = true
+#else
+	admitted = !locked(k) || is(k, Switched)
+#endif
+}
+
+/* The environment. */
+
+/*
+ * endSlot follows every change of a keyspace. A liar can ask any question, and a member that lags
+ * can stay at this state for any time, so every answer that the state gives may arrive from now on.
+ */
+inline endSlot(k) {
+	for (peer : 0 .. N - 1) {
+		if
+		:: isPeer(k, peer) && served(k) -> for (question : 0 .. Kinds - 1) { Answer(k, peer, question) }
+		:: else
+		fi
+	}
+	skip
+}
+
+inline learn(o) {
+	printf("client: knows outcome %d\n", o);
+	require(Knowledge, known == Unknown || known == o);
+	known = o
+}
+
+#ifdef HONEST
+/* Its session executes each part at most once. It stops when it knows the outcome, except to release locks. */
+#define mayPrepare(k) (vote[k] == Unknown)
+#define mayCancel     (known <= Aborted)
+#else
+#define mayPrepare(k) true
+#define mayCancel     true
+#endif
+
+inline takePart(k, compares) {
+	Prepare(k, compares);
+#ifdef HONEST
+	vote[k] = committed(compares);
+#endif
+	endSlot(k)
+}
+
+proctype keyspace(byte k) provided (!settled) {
+end:	do
+	:: d_step { served(k) && mayPrepare(k) && !refuses(k) -> takePart(k, true) }
+	:: d_step { served(k) && mayPrepare(k) && !refuses(k) -> takePart(k, false) }
+#ifdef HONEST
+	/* Any part can be refused, for example because another transaction holds a lock. */
+	:: d_step { served(k) && mayPrepare(k) -> printf("%d: refuses\n", k); vote[k] = Aborted; learn(Aborted) }
+#endif
+	:: d_step { ks[k].time < PastRetention -> ks[k].time++; printf("%d: time %d\n", k, ks[k].time); endSlot(k) }
+	:: d_step { served(k) && ks[k].outcome != Unknown && expired(k) -> Expire(k); endSlot(k) }
+#ifdef BUG_E27_PARTICIPANT_TIMEOUT
+	:: d_step { ks[k].stage == Voting && ks[k].time > InWindow -> Resolve(k, Aborted); endSlot(k) }
+#endif
+#ifdef BUG_COORDINATOR_TIMEOUT
+	:: d_step { ks[k].stage == Collecting && ks[k].time > InWindow -> Abort(k); endSlot(k) }
+#endif
+	od
+}
+
+proctype client() provided (!settled) {
+end:	do
+	:: d_step {
+		served(0) && mayCancel ->
+		Cancel();
+		if
+		:: result != Unknown -> learn(result)
+		:: else
+		fi;
+#ifdef HONEST
+		cancelled = true;
+#endif
+		endSlot(0)
+	}
+#ifdef HONEST
+	/* It returns once every part is accepted, unless it has sent Cancel. */
+	:: d_step {
+		known == Unknown && !cancelled && vote[0] > Aborted && vote[1] > Aborted && vote[N - 1] > Aborted ->
+		learn(committed(vote[0] == CommittedThen && vote[1] == CommittedThen && vote[N - 1] == CommittedThen))
+	}
+#endif
+	od
+}
+
+/*
+ * A correct member states a notice that f+1 members have sent, so a correct one has said it. The
+ * liar states anything. The fourth seat is left out, because it is like the third.
+ */
+proctype statement(byte k, p, kind, by) provided (!settled) {
+end:	do
+	:: d_step {
+#ifdef LIARS
+		served(k) && wants(k, p, kind) && (hasSaid(p, k, kind) || by == ks[k].term) ->
+#else
+		served(k) && wants(k, p, kind) && hasSaid(p, k, kind) ->
+#endif
+		Witness(k, p, kind, by);
+		endSlot(k)
+	}
+	od
+}
+
+/* The target's Call.Time is at least the source's. */
+inline open() {
+	printf("%d: opens at the target\n", subject);
+#ifdef BUG_MOVE_LOWERS_TIME
+	ks[subject].time = targetTime;
+#else
+	ks[subject].time = (targetTime > ks[subject].time -> targetTime : ks[subject].time);
+#endif
+	ks[subject].term = 1;
+	event = Ended;
+	targetTime = 0
+}
+
+#ifdef EVENT
+proctype operator(byte k) provided (!settled) {
+end:	do
+	:: d_step { event == Nothing -> printf("%d: new epoch\n", k); subject = k; event = Ended; ks[k].term = 1 }
+
+	:: d_step { event == Nothing -> printf("%d: a move begins\n", k); subject = k; event = Copying }
+	:: d_step { is(k, Copying) -> printf("%d: freezes\n", k); event = Frozen }
+	:: d_step { (is(k, Copying) || is(k, Frozen)) && targetTime < PastRetention -> targetTime++ }
+	:: d_step { is(k, Frozen) -> open(); endSlot(k) }
+	:: d_step { is(k, Frozen) -> printf("%d: the move aborts\n", k); event = Ended; targetTime = 0; endSlot(k) }
+#ifdef BUG_E26_ANSWER_BEFORE_OPEN
+	:: d_step {
+		is(k, Copying) && targetTime > InWindow ->
+		printf("%d: the target answers without rows\n", k);
+		notice = (k == 0 -> AbortKind : Finished);
+		tell(k, notice);
+		skip
+	}
+#endif
+
+	:: d_step { event == Nothing -> printf("%d: a split drains\n", k); subject = k; event = Draining }
+	:: d_step { is(k, Draining) && drained(k) -> printf("%d: the split switches\n", k); event = Switched }
+	:: d_step { is(k, Draining) -> printf("%d: the split is abandoned\n", k); event = Ended }
+	od
+}
+#endif
+
+#ifdef READERS
+/* Once the client or a reader has seen the commit, every later read must. */
+#define mustShow (visible || known > Aborted)
+#define shows(k) (ks[k].applied != Unknown)
+#define everyone (mask(N) - 1)
+
+byte pass, done, first; /* of the snapshot: its round from 1, the shards read in it, and those that showed the commit */
+bit due;                /* the snapshot began when it had to show the commit */
+
+inline endPass() {
+	done = 0;
+#ifdef BUG_E32_ONE_ROUND
+	pass++;
+#endif
+	pass++;
+	if
+	:: pass > 2 ->
+		printf("snapshot: ends with %d\n", first);
+		require(I21Snapshot, first == everyone || first == 0 && !due);
+		visible = visible || first != 0;
+		pass = 0; first = 0; due = 0
+	:: else
+	fi
+}
+
+proctype reader(byte k) provided (!settled) {
+end:	do
+	:: d_step {
+		served(k) ->
+		Admit(k);
+		if
+		:: admitted -> printf("%d: a read sees %d\n", k, ks[k].applied); require(I21Read, shows(k) || !mustShow); visible = visible || shows(k)
+		:: else
+		fi
+	}
+	:: d_step { k == 0 && pass == 0 -> printf("snapshot: begins\n"); pass = 1; due = mustShow }
+	:: d_step {
+		served(k) && pass > 0 && !(done & mask(k)) ->
+		Admit(k);
+		if
+		:: !admitted
+		:: admitted && pass == 2 && shows(k) != ((first & mask(k)) != 0) -> pass = 0; done = 0; first = 0; due = 0
+		:: else ->
+			printf("%d: the snapshot sees %d\n", k, ks[k].applied);
+			done = done | mask(k);
+			first = first | (shows(k) -> mask(k) : 0);
+			if
+			:: done == everyone -> endPass()
+			:: else
+			fi
+		fi
+	}
+	od
+}
+#endif
+
+/* repeat is one pass of every repeater, with the answers. */
+inline repeat() {
+	for (from : 0 .. N - 1) {
+		for (at : 0 .. N - 1) { ks[from].said[at] = 0 }
+	}
+	for (from : 0 .. N - 1) {
+		for (at : 0 .. N - 1) {
+			if
+			:: awaits(from, at) ->
+				notice = says(from);
+				say(from, at, notice);
+				Answer(at, from, notice);
+#ifndef BUG_IDLE_GROUP_ORDERS_NOTHING
+				if
+				:: reply == Kinds && ks[at].time == InWindow -> ks[at].time = PastDeadline
+				:: else
+				fi
+#endif
+			:: else
+			fi
+		}
+	}
+}
+
+/* state has the correct members state what they have received. */
+inline state() {
+	for (from : 0 .. N - 1) {
+		for (at : 0 .. N - 1) {
+			what = 0;
+			do
+			:: ks[from].said[at] >> what == 0 -> break
+			:: else ->
+				for (seat : 0 .. 2) {
+					if
+					:: seat != ks[at].term && hasSaid(from, at, what) && wants(at, from, what) -> Witness(at, from, what, seat)
+					:: else
+					fi
+				}
+				what++
+			od;
+			skip
+		}
+	}
+}
+
+/*
+ * settle can follow every state. The client and the liars stop, the clocks pass the deadline, a
+ * frozen move opens, and every notice is lost except for repetitions and their answers. Three
+ * rounds of those must end every lock and close every record, with one outcome everywhere.
+ */
+inline settle() {
+	printf("settles\n");
+	settled = true;
+	if
+	:: event == Frozen -> open()
+	:: else
+	fi;
+	for (round : 1 .. 3) { repeat(); state() }
+	for (at : 0 .. N - 1) { require(I22, ks[at].stage == NoRecord) }
+	for (at : 0 .. N - 1) {
+		require(I20, ks[at].applied == ks[0].applied);
+		require(Knowledge, known == Unknown || ks[at].applied == (known == Aborted -> Unknown : known))
+	}
+	skip
+}
+
+#ifdef LIARS
+#define Seats 3
+#else
+#define Seats 1
+#endif
+
+init {
+	byte k, n, by;
+	atomic {
+		run client();
+		for (k : 0 .. N - 1) {
+			run keyspace(k);
+#ifdef EVENT
+			run operator(k);
+#endif
+#ifdef READERS
+			run reader(k);
+#endif
+		}
+		for (k : 1 .. N - 1) {
+			for (n : 0 .. Ask - 1) {
+				for (by : 0 .. Seats - 1) {
+					run statement((toCoordinator(n) -> 0 : k), (toCoordinator(n) -> k : 0), n, by)
+				}
+			}
+		}
+		d_step { for (at : 0 .. N - 1) { endSlot(at) }; skip }
+	}
+	d_step { settle() }
+}
