@@ -13,6 +13,7 @@ type (
 	ClientEffects = session.ClientEffects // what the driver must do after a call
 	Completion    = session.Completion    // the end of one operation
 	Horizon       = session.Horizon       // how recent a state must be to continue a read
+	Timing        = session.Timing        // how quickly a group answers, which its sessions may share
 	Outcome       = session.Outcome       // done, not done, or unknown
 	Accusation    = session.Accusation    // names a replica that contradicted f+1 others
 )

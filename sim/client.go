@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -78,6 +79,9 @@ func (c *client) start() {
 	binary.BigEndian.PutUint64(id[:], uint64(epochMillis+c.w.now/millisecond))
 	binary.BigEndian.PutUint64(id[8:], uint64(c.life)<<32|uint64(c.c.Choose(1<<30)))
 	c.core = pbft.NewClient(c.w.eras[len(c.w.eras)-1].cfg, pbft.ClientDefaults(), c.signer, keyspace, id)
+	if c.w.plan.protocol < protocol.V3 {
+		c.core.DisableBackoff()
+	}
 	c.settle(c.core.Clock)
 	for range c.w.plan.depth {
 		c.think()

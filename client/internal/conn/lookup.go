@@ -36,6 +36,7 @@ func newLookup() lookup {
 func (l *loop) follow() {
 	old := l.m
 	if l.m = l.s.resolve(); l.m.Config == old.Config {
+		l.core.ShareTiming(&l.m.timing)
 		return
 	}
 	if l.m.Config.Cluster != old.Config.Cluster {
@@ -45,6 +46,7 @@ func (l *loop) follow() {
 	}
 	for _, core := range append(l.over, l.core) {
 		core.Follow(l.m.Config)
+		core.ShareTiming(&l.m.timing)
 	}
 	l.replies, l.answers, l.news, l.dirty, l.joining = nil, nil, nil, true, true
 	clear(l.obstacles.replies)

@@ -65,6 +65,7 @@ func (l *loop) session() *pbft.Client {
 	l.orderedAt, l.obstacles.sessionOpen = id.Opened(), false
 	core := pbft.NewClient(l.m.Config, pbft.ClientDefaults(), l.r.Signer, l.s.Name, id)
 	core.Relay(l.via != nil)
+	core.ShareTiming(&l.m.timing)
 	if l.s.bulk {
 		core.Bulk()
 	}
@@ -361,6 +362,9 @@ func (l *loop) complete(d pbft.Completion) {
 func (l *loop) failure(k *Call, d pbft.Completion) *Error {
 	e := &Error{Outcome: d.Outcome}
 	switch {
+	case d.Blocked:
+		e.Cause = "timed out while the replicas held the operation back: it may be waiting for a transaction's lock, or for the keyspace's deletion (" + l.m.Reachable() + ")"
+		e.Next = "see `tagma doctor`"
 	case d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Busy:
 		e.Cause = "not sent in time: earlier operations are still pending (" + l.m.Reachable() + ")"
 		e.Next = "try again, with a longer timeout if the cluster is busy; see `tagma status`"
@@ -394,6 +398,8 @@ func (l *loop) failure(k *Call, d pbft.Completion) *Error {
 	}
 	switch {
 	case e.Outcome != pbft.OutcomeUnknown:
+	case k.Read && !k.MayWrite && d.Blocked:
+		e.Outcome = pbft.OutcomeNotDone
 	case k.Read && !k.MayWrite: // ordered or not, it changes nothing
 		e.Outcome, e.Next = pbft.OutcomeNotDone, "read again, with a longer timeout if the cluster is busy; see `tagma status`"
 	case e.Next == "":

@@ -29,7 +29,8 @@ type Members struct {
 	// Guarded by Router.routing.
 	guessed bool // the directory has not confirmed IDs
 	used    time.Time
-	askedAt time.Time // for later epochs
+	askedAt time.Time   // for later epochs
+	timing  pbft.Timing // shared by the sessions, each of which may have few samples
 }
 
 // membersOf returns a group's members, and dials those that have no link yet.

@@ -49,3 +49,15 @@ func TestTimeoutNamesItsCause(t *testing.T) {
 		}
 	}
 }
+
+func TestBlockedOperationPointsToLocks(t *testing.T) {
+	for _, x := range []struct {
+		read       bool
+		core, want pbft.Outcome
+	}{{false, pbft.OutcomeNotDone, pbft.OutcomeNotDone}, {false, pbft.OutcomeUnknown, pbft.OutcomeUnknown}, {true, pbft.OutcomeUnknown, pbft.OutcomeNotDone}} {
+		e := testLoop(t).failure(&Call{Read: x.read}, pbft.Completion{Outcome: x.core, Status: pbft.Busy, Blocked: true})
+		if e.Outcome != x.want || !strings.Contains(e.Cause, "lock") || !strings.Contains(e.Next, "tagma doctor") {
+			t.Errorf("%+v: %v", x, e)
+		}
+	}
+}

@@ -56,6 +56,7 @@ func (c *Client) startReads(out *ClientEffects) {
 // number. Each question has a nonce of its own: late answers to an earlier one are no votes.
 func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
 	c.asked, c.readAt = c.asked+1, c.now
+	c.timeQuestion()
 	q := message.Read{Nonce: c.nonces() + c.asked, Keyspace: c.keyspace}
 	size, results, again, short := 0, 0, false, !brief
 	for _, d := range reads {
@@ -87,7 +88,7 @@ func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
 		if d.patient = d.page || c.downloads.long(); d.patient {
 			wait *= pageRetries
 		}
-		d.asked, d.retryAt = c.now, c.now+wait
+		d.asked, d.retryAt, d.repeatAt, d.orderAt = c.now, c.now+wait, 0, 0
 		d.first = c.chooseFirst(d)
 		c.reads = append(c.reads, d)
 	}

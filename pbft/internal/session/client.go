@@ -61,6 +61,10 @@ type Client struct {
 	bulk    bool // see Bulk
 	relay
 
+	paused      []pausedOperation // bounded by their callers
+	timing      *Timing
+	fixedTimers bool // see DisableBackoff
+
 	// Unordered reads (reading.go).
 	suspect []bool        // by replica: it contradicted f+1 others
 	unread  []*reading    // not sent yet; bounded by its callers
@@ -81,6 +85,7 @@ type operation struct {
 	queued   message.Ticks // when it was submitted
 	alone    bool          // in a request of its own
 	read     *reading      // nil unless it is an ordered read
+	blocked  int           // how many replies have left it out, other than for their request's cost
 }
 
 // flight is a request under way.
@@ -124,6 +129,7 @@ type Completion struct {
 	Version uint64 // if Read: of the keyspace, exact if that was asked for, else one that it has had
 
 	Horizon Horizon // if Read: for ReadLaterPage
+	Blocked bool    // it timed out after the replicas had held it back, as they do for a lock
 }
 
 // Accusation says that a replica contradicted f+1 others.
@@ -151,7 +157,7 @@ func (e *ClientEffects) Reset() {
 func NewClient(c *message.Config, p ClientParams, s auth.Signer, keyspace []byte, session message.SessionID) *Client {
 	return &Client{cfg: c, p: p, sign: s, keyspace: keyspace, session: session,
 		over: map[uint64]bool{}, suspect: make([]bool, len(c.Members)), heard: make([]uint64, len(c.Members)), tardy: make([]message.Ticks, len(c.Members)),
-		senders: make([]sender, len(c.Members)), downloads: downloads{open: map[uint64]download{}}}
+		senders: make([]sender, len(c.Members)), downloads: downloads{open: map[uint64]download{}}, timing: newTiming(c)}
 }
 
 // Submit queues an operation; Flush sends it, and whatever follows from what came in
@@ -180,7 +186,7 @@ func (c *Client) Pending() int {
 func (c *Client) FlushReads(out *ClientEffects) {
 	c.startReads(out)
 	c.askNews(out)
-	out.Wake = len(c.queue) > 0 || len(c.flight) > 0 || len(c.unread) > 0 || len(c.reads) > 0 || c.watch.token != 0
+	out.Wake = len(c.queue) > 0 || len(c.flight) > 0 || len(c.unread) > 0 || len(c.reads) > 0 || len(c.paused) > 0 || c.watch.token != 0
 	out.Ended = c.ended
 }
 
@@ -215,10 +221,11 @@ func (c *Client) Clock(now message.Ticks, out *ClientEffects) {
 	c.clockReads(out)
 	c.forgetAbandoned(func(a *abandoned) bool { return now >= a.until })
 	defer c.settle(out, len(out.Done))
+	c.resume()
 	c.queue = slices.DeleteFunc(c.queue, func(o operation) bool {
 		if o.deadline <= now {
-			out.Done = append(out.Done, Completion{Token: o.token, Outcome: OutcomeNotDone, Status: message.Busy})
-			c.backlog.shedding = c.backlog.held
+			out.Done = append(out.Done, o.fail(OutcomeNotDone, message.Busy))
+			c.backlog.shedding = c.backlog.held && (o.blocked == 0 || c.backlog.shedding)
 		}
 		return o.deadline <= now
 	})
@@ -227,7 +234,7 @@ func (c *Client) Clock(now message.Ticks, out *ClientEffects) {
 		for i := range f.ops {
 			o := &f.ops[i]
 			if o.token != 0 && o.deadline <= now {
-				out.Done = append(out.Done, Completion{Token: o.token, Outcome: OutcomeUnknown})
+				out.Done = append(out.Done, o.fail(OutcomeUnknown, message.Done))
 				o.token = 0
 			}
 			if o.token != 0 {
@@ -394,30 +401,7 @@ func (c *Client) complete(f *flight, p *message.Reply, result []byte, out *Clien
 		c.withdrawn(f, out)
 		return
 	}
-	results, rejections, err := message.DecodeOutcomes(result, len(f.ops))
-	var again []operation
-	for i, o := range f.ops {
-		if o.token == 0 {
-			continue
-		}
-		if why, rejected := rejections[i]; err == nil && rejected {
-			out.Done = append(out.Done, Completion{Token: o.token, Outcome: OutcomeNotDone, Status: why, Seq: p.Seq})
-			continue
-		}
-		if err == nil && results[i] == nil {
-			again = append(again, o) // the first of the next request is executed
-			continue
-		}
-		done := Completion{Token: o.token, Outcome: OutcomeDone, Status: message.Done, Seq: p.Seq}
-		if err == nil {
-			done.Result = results[i]
-		}
-		out.Done = append(out.Done, done)
-	}
-	if len(result) > message.BriefResult {
-		again = c.reclaimReads(again)
-	}
-	c.queue = slices.Insert(c.queue, 0, again...)
+	c.distribute(f, p.Seq, result, out)
 }
 
 // Cancel takes out the operations that nobody waits for, as left says, but for those in
@@ -438,6 +422,7 @@ func (c *Client) Cancel(left func(token uint64) bool) {
 		return true
 	}
 	c.queue = slices.DeleteFunc(c.queue, gone)
+	c.paused = slices.DeleteFunc(c.paused, func(p pausedOperation) bool { return gone(p.operation) })
 	c.unread, c.reads = slices.DeleteFunc(c.unread, reading), slices.DeleteFunc(c.reads, reading)
 }
 
@@ -447,13 +432,16 @@ func (c *Client) Unsent(yield func(token uint64, op []byte, deadline message.Tic
 	for _, o := range c.queue {
 		yield(o.token, o.op, o.deadline)
 	}
+	for _, p := range c.paused {
+		yield(p.token, p.op, p.deadline)
+	}
 	for _, d := range append(c.reads, c.unread...) {
 		yield(d.token, d.op, d.deadline)
 	}
 	if c.watch.token != 0 {
 		yield(c.watch.token, nil, 0)
 	}
-	c.queue, c.reads, c.unread, c.watch = nil, nil, nil, watching{}
+	c.queue, c.paused, c.reads, c.unread, c.watch = nil, nil, nil, nil, watching{}
 }
 
 // Config is the group's configuration as this client knows it.
@@ -475,7 +463,7 @@ func (c *Client) Follow(next *message.Config) {
 	c.cfg = next
 	n := len(next.Members)
 	c.suspect, c.heard, c.tardy = make([]bool, n), make([]uint64, n), make([]message.Ticks, n)
-	c.senders = make([]sender, n)
+	c.senders, c.timing = make([]sender, n), newTiming(next)
 	c.downloads.dropStray(func(strayAnswer) bool { return true })
 	for id := range c.heard {
 		c.heard[id] = c.asked

@@ -44,6 +44,8 @@ type reading struct {
 
 	question      *wire.Frame // nil if it was for other members
 	retransmitted bool
+	repeatAt      message.Ticks // not retransmitted before then
+	orderAt       message.Ticks // not ordered for lack of answers before then; 0: it is not overdue yet
 }
 
 // readVote is one replica's answer to one read.
@@ -163,21 +165,19 @@ func (c *Client) clockReads(out *ClientEffects) {
 		return true
 	}
 	c.unread = slices.DeleteFunc(c.unread, over)
+	k := c.newReadClock()
 	for _, d := range append([]*reading(nil), c.reads...) {
 		switch {
 		case over(d):
 			c.endRead(d)
+		case d.question != nil && c.mayBeOnItsWay(d, k, repeatFactor):
 		case d.first.until != 0 && c.now >= d.first.until:
 			c.askOthers(d, out)
 		case c.now < d.retryAt:
 		case c.answerArriving(d):
 			c.downloads.arriving(d.token)
-		case d.again || d.patient || d.question == nil || d.answerCount() >= c.cfg.Size().Quorum():
-			c.askAgain(d)
-		case !d.retransmitted:
-			c.retransmitRead(d, out)
 		default:
-			c.orderRead(d)
+			c.retryRead(d, k, out)
 		}
 	}
 	c.downloads.dropStray(func(s strayAnswer) bool {
@@ -194,15 +194,6 @@ func (d *reading) answerCount() (count int) {
 	return count
 }
 
-// retransmitRead keeps the nonce, so that answers still count that are only late because
-// the replicas are far away. All of them were computed after the read began.
-func (c *Client) retransmitRead(d *reading, out *ClientEffects) {
-	if n := len(out.Sends); n == 0 || out.Sends[n-1].Frame != d.question { // reads share a question
-		out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: d.question})
-	}
-	d.retransmitted, d.retryAt = true, c.now+3*c.p.Retry
-}
-
 // ReceiveRead takes an answer to reads that came over the link of replica from.
 func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects) {
 	if from < 0 || from >= len(c.cfg.Members) {
@@ -210,6 +201,7 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 	}
 	if n := a.Nonce - c.nonces(); n-1 < c.asked {
 		c.heard[from] = max(c.heard[from], n)
+		c.timeAnswer(from, n, a)
 	}
 	for _, d := range append([]*reading(nil), c.reads...) {
 		if d.nonce != a.Nonce || d.answers[from] != nil {
@@ -226,7 +218,9 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 		}
 		d.answers[from] = x
 		c.noteResult(from, x.Result)
-		c.decideRead(d, out)
+		if c.decideRead(d, out); d.answerCount() >= c.cfg.Size().Quorum() || d.agreed != (wire.Digest{}) {
+			c.timing.endSilence()
+		}
 	}
 	c.downloads.dropStray(func(s strayAnswer) bool { return s.nonce == a.Nonce && s.teller == from })
 	for i := range a.Items {
@@ -269,7 +263,7 @@ func (c *Client) decideRead(d *reading, out *ClientEffects) {
 	for id, a := range d.answers {
 		switch {
 		case a == nil:
-			if !c.isQuiet(id) {
+			if !c.isAbsent(id) {
 				open++
 			}
 			continue

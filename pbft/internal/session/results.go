@@ -10,6 +10,8 @@ type sender struct {
 	inflow flow.Inflow
 	avoid  message.Ticks // until then others are asked for the results of reads
 	silent bool          // it owed a result, and has not replied since
+
+	stopwatch stopwatch
 }
 
 // trickleTicks is for how long a replica that has trickled a result is not asked for another.

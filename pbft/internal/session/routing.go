@@ -19,10 +19,10 @@ func (c *Client) Resend() {
 }
 
 // Postpone gives each operation that has not been sent the deadline that later returns
-// for its token, unless it has a later one.
+// for its token, unless it has a later one or the replicas hold it back.
 func (c *Client) Postpone(later func(token uint64) message.Ticks) {
 	move := func(o *operation) {
-		if deadline := later(o.token); deadline > o.deadline {
+		if deadline := later(o.token); deadline > o.deadline && o.blocked <= promptResubmits {
 			o.queued, o.deadline = min(o.queued+deadline-o.deadline, c.now), deadline // or it would seem about to time out
 		}
 	}

@@ -142,6 +142,7 @@ func (c *Client) launch(operations []operation, out *ClientEffects) *flight {
 // noteLatency learns from a request that has just been answered.
 func (c *Client) noteLatency(f *flight) {
 	c.usual = max(c.now-f.began, c.usual-c.usual/4)
+	c.timing.noteExecuted(f)
 	if !f.passing {
 		c.window.Delivered(f.sample, uint64(c.now-f.began))
 		c.notePace(f)
@@ -207,6 +208,7 @@ func (c *Client) retransmit(f *flight, out *ClientEffects) {
 // Reconnected says that frames to a replica may have been lost. It gets the requests in
 // flight again when their timers run out.
 func (c *Client) Reconnected(replica int) {
+	c.senders[replica].stopwatch = stopwatch{} // an outage is no latency
 	for _, f := range c.flight {
 		f.lacking.Add(replica)
 	}

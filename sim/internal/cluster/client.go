@@ -59,6 +59,9 @@ func (w *world) newClient(k *keyspace, s auth.Signer) *client {
 	c.table.HasDirectory = w.version > protocol.Oldest
 	c.path = c.table.Path(k.name)
 	c.core = pbft.NewClient(c.path.Group().Config, pbft.ClientDefaults(), s, k.name, w.newSession())
+	if w.version < protocol.V3 {
+		c.core.DisableBackoff()
+	}
 	w.net.endpoints[c.key], w.clients = c, append(w.clients, c)
 	return c
 }
