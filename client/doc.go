@@ -10,6 +10,7 @@
 //   - [Client.Put], [Client.Get], [Client.Range], [Client.Delete] and [Client.Txn] for keys;
 //   - [Client.Watch] for changes, and [Client.Grant] and [Client.Keep] for leases;
 //   - [Client.Table] for a dataset that outgrows one group;
+//   - [Client.Update], [Table.Update] and [Client.Transact] for atomic changes to any keys;
 //   - [Error] and [Unknown] to handle failures.
 //
 // Probes, surveys, evidence, versions and the functions for genesis and key files serve
@@ -51,6 +52,13 @@
 //
 // [Client.GetVerified] reads from one replica with a proof, and may be stale.
 // A [Table] spreads one dataset over all groups, and splits its shards as it grows.
+//
+// # Transactions across shards
+//
+// [Table.Txn] is atomic whatever the routes of its keys, and [Client.Transact] combines
+// keyspaces and tables. [Table.Update] retries a read-modify-write until it commits without
+// interference, and [Table.Snapshot] reads all shards as of one moment. Across shards they need
+// protocol version 3. The replicas finish or abort a transaction whose client stops.
 //
 // # Your own state machine
 //

@@ -20,11 +20,19 @@ import (
 // fail with kv.CodeCompacted. A Snapshot is safe for concurrent use.
 type Snapshot struct {
 	table     *Table
+	tree      *shardTree // of the shards in revisions
 	revisions shardRevisions
 }
 
 // shardRevisions has a revision for each of some shards that cover a table exactly once.
 type shardRevisions map[*shardNode]int64
+
+func (r shardRevisions) tree() *shardTree {
+	for n := range r {
+		return n.tree
+	}
+	return nil
+}
 
 const (
 	// unpausedAttempts is how often a client that may not pause tries to find a table unchanged.
@@ -56,7 +64,7 @@ func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 		case err != nil:
 			return nil, t.explain(ctx, err)
 		case revisions != nil:
-			return &Snapshot{t, revisions}, nil
+			return &Snapshot{t, revisions.tree(), revisions}, nil
 		case (denied == nil || retry.attempts+1 < unpausedAttempts) && retry.wait(ctx, rest):
 		case denied != nil:
 			return nil, tableError(ErrDenied, "use a client key that may write, or try again when the table is idle",
@@ -155,11 +163,7 @@ func (s *Snapshot) Pages(ctx context.Context, op kv.Range, yield func(page kv.Ra
 
 // revisionAt returns the revision of the shard that held a point. Its descendants have that revision too [I19].
 func (s *Snapshot) revisionAt(p shard.Point) int64 {
-	var n *shardNode
-	for some := range s.revisions {
-		n = some.tree.roots[p.Root]
-		break
-	}
+	n := s.tree.roots[p.Root]
 	for s.revisions[n] == 0 {
 		n = n.children.Load()[p.Bit(n.Depth)]
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync"
@@ -151,7 +152,12 @@ func TestShardSplitsUnderLoad(t *testing.T) {
 	_, _, err = route.Put(ctx, kv.Put{Key: leased, Lease: lease.ID})
 	g.must(err)
 	renew := func() error { _, err := route.Execute(ctx, kv.KeepAlive{ID: lease.ID}); return err }
-	stops := []func(){g.repeat(g.increment), g.repeat(g.increment), g.repeat(g.scan), g.repeat(renew)}
+	payer := separately()
+	pay := func() error { return transfer(ctx, payer, accountKey(0), accountKey(1+rand.IntN(bankAccounts))) }
+	g.must(pay())
+	before, err := separately().Snapshot(ctx)
+	g.must(err)
+	stops := []func(){g.repeat(g.increment), g.repeat(g.increment), g.repeat(g.scan), g.repeat(renew), g.repeat(pay)}
 
 	observer, shards := separately(), 1
 	for round := range 2 {
@@ -173,6 +179,9 @@ func TestShardSplitsUnderLoad(t *testing.T) {
 		stop()
 	}
 	g.must(g.scan())
+	if pair, _, err := before.Get(ctx, accountKey(0)); string(pair.Value) != "-1" || sumOf(t, before.Pages) != 0 || sumOf(t, g.Pages) != 0 {
+		t.Errorf("the transfers do not add up, or a snapshot from before the splits has %q (%v)", pair.Value, err)
+	}
 	g.checkReceipt(separately(), cluster.Genesis)
 	g.checkWatch(watcher, func() { _, err = route.Revoke(ctx, lease.ID); g.must(err) })
 	g.must(c.DeleteTable(ctx, "t"))

@@ -43,7 +43,8 @@ func (p *Part) holder(key []byte) *Client {
 // reply for each part, all with the same Succeeded. The parts must come from c or from clients
 // that share its connection, and those of one keyspace must act for the same user.
 //
-// A single part within one keyspace or route is an ordinary [Client.Txn]. Any other transaction:
+// A single part within one keyspace or route is an ordinary transaction, as by [Client.ExecuteAll].
+// Any other transaction:
 //
 //   - needs protocol version 3, and otherwise fails with [ErrCrossRoute];
 //   - names only single keys, without leases, revisions or nested transactions, and otherwise
@@ -70,7 +71,7 @@ func (c *Client) Transact(ctx context.Context, parts ...Part) ([]kv.TxnReply, er
 	if len(parts) == 0 {
 		return nil, nil
 	} else if len(parts) > 1 {
-		return transact(ctx, parts, nil)
+		return transaction{parts: parts}.run(ctx)
 	}
 	execute := parts[0].client.ExecuteAll
 	if parts[0].table != nil {
@@ -85,33 +86,42 @@ func (c *Client) Transact(ctx context.Context, parts ...Part) ([]kv.TxnReply, er
 	return []kv.TxnReply{reply}, err
 }
 
-// acrossRoutes runs a transaction that routeOf has refused with the error spans.
-func (t *Table) acrossRoutes(ctx context.Context, op kv.Txn, spans error) (kv.Result, error) {
-	replies, err := transact(ctx, []Part{t.Part(op)}, spans)
+// transaction is one across routes or keyspaces, with all its attempts.
+type transaction struct {
+	parts    []Part
+	spans    error                 // says which routes a table's transaction spans; may be nil
+	received func(bytes int) error // see Client.ExecuteAll
+	// yields makes it fail with kv.CodeConflict instead of retrying, for a caller whose compares
+	// the other transaction has probably made false.
+	yields bool
+}
+
+// result is run for the single part of a table.
+func (x transaction) result(ctx context.Context) (kv.Result, error) {
+	replies, err := x.run(ctx)
 	if replies == nil {
 		return kv.Result{}, err
 	}
 	return kv.Result{Reply: replies[0]}, err
 }
 
-// transact runs a transaction across routes or keyspaces. spans, unless nil, says why it is one.
-func transact(ctx context.Context, parts []Part, spans error) ([]kv.TxnReply, error) {
-	if err := checkParts(ctx, parts, spans); err != nil {
+func (x transaction) run(ctx context.Context) ([]kv.TxnReply, error) {
+	retry := newBackoff(ctx, x.parts[0].client)
+	if err := x.check(ctx); err != nil {
 		return nil, err
 	}
-	retry := newBackoff(ctx, parts[0].client)
 	for restarted := false; ; {
-		p, err := newPlan(parts)
+		p, err := newPlan(x)
 		if err != nil {
 			return nil, err
 		}
-		replies, err := p.run(ctx, retry.end)
+		replies, err := p.try(ctx, retry.end)
 		switch {
 		case err == nil || Unknown(err):
 			return replies, err
 		case errors.Is(err, errShardGone) && !restarted:
 			restarted = true
-		case !isTransient(err):
+		case !isTransient(err), x.yields && errors.Is(err, kv.CodeConflict):
 			return nil, err
 		}
 		if !retry.wait(ctx, 0) {
@@ -140,23 +150,23 @@ func gaveUp(err error, attempts int) error {
 		"the transaction did nothing, because it had a conflict on each of %d attempts: %s", attempts, cause)
 }
 
-// checkParts applies the rules that do not depend on where the keys are, so that a table accepts
+// check applies the rules that do not depend on where the keys are, so that a table accepts
 // the same transactions before and after a split.
-func checkParts(ctx context.Context, parts []Part, spans error) error {
+func (x transaction) check(ctx context.Context) error {
 	var first []byte
-	if keys := appendIntervals(nil, parts[0].op); len(keys) > 0 {
+	if keys := appendIntervals(nil, x.parts[0].op); len(keys) > 0 {
 		first = keys[0].Key
 	}
-	c := parts[0].holder(first)
+	c := x.parts[0].holder(first)
 	if limits, err := c.txns.limitsOf(ctx, c); err != nil {
 		return err
 	} else if limits.Protocol < protocol.V3 {
-		return needsUpgrade(spans)
+		return needsUpgrade(x.spans)
 	}
-	for _, p := range parts {
+	for _, p := range x.parts {
 		err := c.txns.check(ctx, c, kv.Prepare{Part: p.op}.Encode())
 		if errors.Is(err, kv.CodeNotFlat) {
-			return crossesRoutes(spans, kv.CodeNotFlat, "a transaction across routes or keyspaces may name only single keys, without leases, revisions or nested transactions", "name each key, or stay within one route")
+			return crossesRoutes(x.spans, kv.CodeNotFlat, "a transaction across routes or keyspaces may name only single keys, without leases, revisions or nested transactions", "name each key, or stay within one route")
 		} else if err != nil {
 			return err
 		}

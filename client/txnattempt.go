@@ -24,7 +24,7 @@ const (
 	releaseTime = time.Second
 )
 
-// errAborted is within the Error of an attempt that was cancelled because a part had no answer.
+// errAborted is within the Error of an attempt that was cancelled because a part had no answer in time.
 var errAborted = errors.New("the transaction was aborted")
 
 // attempt is one run of two-phase commit, with an ID of its own. See
@@ -85,7 +85,8 @@ func (a *attempt) chooseCoordinator() int {
 // run returns which branch has committed, or an error.
 func (a *attempt) run(ctx context.Context, end time.Time) (succeeded bool, _ error) {
 	left := time.Until(end)
-	preparing, stop := context.WithTimeout(ctx, min(left-min(left/4, releaseTime), prepareTime))
+	until := time.Now().Add(min(left-min(left/4, releaseTime), prepareTime))
+	preparing, stop := context.WithDeadline(ctx, until)
 	defer stop()
 	// Doubtful parts go first, so that the others lock nothing for a transaction that cannot commit.
 	accepted := a.prepare(preparing, func(p *attemptPart) bool { return p.doubtful && p == a.coordinator }) &&
@@ -95,16 +96,16 @@ func (a *attempt) run(ctx context.Context, end time.Time) (succeeded bool, _ err
 		return !slices.ContainsFunc(a.parts, func(p attemptPart) bool { return !p.reply.Holds }), nil
 	}
 	stop()
-	failed := a.failure()
+	failed, late := a.failure(), !time.Now().Before(until)
 	if slices.ContainsFunc(a.parts, func(p attemptPart) bool { return !p.mayHoldLocks() }) {
 		a.release(ctx)
-		return false, failed.refusal(ctx)
+		return false, failed.refusal(ctx, late)
 	}
 	switch outcome, _ := a.cancel(ctx, end); {
 	case outcome.Committed:
 		return outcome.Succeeded, nil
 	case outcome.Aborted:
-		return false, failed.refusal(ctx)
+		return false, failed.refusal(ctx, late)
 	}
 	cause, next := advice.Split(failed.err)
 	return false, &Error{Outcome: pbft.OutcomeUnknown, Err: failed.err, Next: next,
@@ -167,7 +168,8 @@ func (a *attempt) failure() *attemptPart {
 }
 
 // refusal returns the error of an attempt that has done nothing because of this part.
-func (p *attemptPart) refusal(ctx context.Context) error {
+// late says that the time for the parts had run out.
+func (p *attemptPart) refusal(ctx context.Context, late bool) error {
 	err := p.explain(ctx, p.err)
 	cause, next := advice.Split(err)
 	switch {
@@ -176,6 +178,8 @@ func (p *attemptPart) refusal(ctx context.Context) error {
 	case Unknown(err):
 		return tableError(errors.Join(errAborted, errors.Unwrap(err)), "try again, with a longer timeout if the cluster is busy; see `tagma status`",
 			"the transaction was aborted and did nothing, because keyspace %q did not answer its part: %s", p.keyspace(), cause)
+	case late && errors.Unwrap(err) == nil: // it could not be sent, but the caller may have more time
+		err = errors.Join(errAborted, err)
 	}
 	return advice.Wrap(err, next, "the transaction did nothing, because its part in keyspace %q failed: %s", p.keyspace(), cause)
 }
@@ -200,6 +204,15 @@ func (a *attempt) cancel(ctx context.Context, end time.Time) (kv.CancelReply, er
 	plain.part = tablePart{}
 	reply, _, err := replyOf[kv.CancelReply](plain.result(detached, &conn.Call{Op: kv.Cancel{Manifest: a.manifest}.Encode()}))
 	return reply, err
+}
+
+// noteWrites tells verified reads which keyspaces are about to apply a committed branch.
+func (a *attempt) noteWrites(succeeded bool) {
+	for _, p := range a.parts {
+		if ops, _ := p.branch(succeeded); !kv.ReadOnly(kv.Txn{Then: ops}) {
+			p.c.conn.Fresh.Committed()
+		}
+	}
 }
 
 // results returns those of each part's branch, after a commit. Where the answer to a part was

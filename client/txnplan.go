@@ -33,13 +33,13 @@ func (s *share) branch(succeeded bool) ([]kv.Op, []origin) {
 
 // plan divides a flat transaction among the keyspaces that are known to hold its keys.
 type plan struct {
-	parts  []Part
+	transaction
 	shares []*share // of different keyspaces; at most twophase.MaxParts
 }
 
-func newPlan(parts []Part) (*plan, error) {
-	p := &plan{parts: parts}
-	for i := range parts {
+func newPlan(x transaction) (*plan, error) {
+	p := &plan{transaction: x}
+	for i := range x.parts {
 		if err := p.add(i); err != nil {
 			return nil, err
 		}
@@ -104,13 +104,13 @@ func (p *plan) shareOf(part int, key []byte) (*share, error) {
 	return p.shares[len(p.shares)-1], nil
 }
 
-// run makes one attempt, which should be over by end. It returns replies if the transaction has committed.
-func (p *plan) run(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
+// try makes one attempt, which should be over by end. It returns replies if the transaction has committed.
+func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 	switch len(p.shares) {
 	case 0:
 		return p.assemble(true, nil), nil
 	case 1:
-		return p.runInOne(ctx)
+		return p.tryInOne(ctx)
 	}
 	a, err := newAttempt(ctx, p.shares)
 	if err != nil {
@@ -120,17 +120,18 @@ func (p *plan) run(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.noteWrites(succeeded)
 	results, err := a.results(succeeded)
 	return p.assemble(succeeded, results), err
 }
 
-// runInOne sends an ordinary transaction, because one keyspace holds all keys.
-func (p *plan) runInOne(ctx context.Context) ([]kv.TxnReply, error) {
+// tryInOne sends an ordinary transaction, because one keyspace holds all keys.
+func (p *plan) tryInOne(ctx context.Context) ([]kv.TxnReply, error) {
 	s := p.shares[0]
 	if err := s.c.txns.check(ctx, s.c, s.op.Encode()); err != nil {
 		return nil, err
 	}
-	result, err := s.c.ExecuteAll(ctx, s.op, nil)
+	result, err := s.c.ExecuteAll(ctx, s.op, p.received)
 	if reply, ok := result.Reply.(kv.TxnReply); ok && (err == nil || errors.Is(err, ErrIncomplete)) {
 		return p.assemble(reply.Succeeded, [][]kv.Reply{reply.Replies}), err
 	}

@@ -35,7 +35,17 @@ func (t *Table) Update(ctx context.Context, do func(tx *Tx) error) error {
 // txStore is a Client or a Table.
 type txStore interface {
 	Get(ctx context.Context, key []byte) (kv.KV, bool, error)
-	Txn(ctx context.Context, op kv.Txn) (kv.TxnReply, int64, error)
+	// tryTxn is Txn, except that it may fail with kv.CodeConflict.
+	tryTxn(ctx context.Context, op kv.Txn) (kv.Result, error)
+}
+
+func (c *Client) tryTxn(ctx context.Context, op kv.Txn) (kv.Result, error) { return c.Execute(ctx, op) }
+
+func (t *Table) tryTxn(ctx context.Context, op kv.Txn) (kv.Result, error) {
+	if _, spans := t.layout.routeOf(op); spans != nil {
+		return transaction{parts: []Part{t.Part(op)}, spans: spans, yields: true}.result(ctx)
+	}
+	return t.Execute(ctx, op)
 }
 
 // Tx collects the reads and writes of one call of the function given to [Client.Update].
@@ -66,7 +76,7 @@ func update(ctx context.Context, c *Client, store txStore, do func(tx *Tx) error
 		}
 		if !retry.wait(ctx, 0) {
 			return tableError(ErrConflict, "try again, with a longer timeout or fewer callers on the same keys",
-				"the update did nothing, because a key that it had read changed during each of %d attempts", retry.attempts)
+				"the update did nothing, because others were changing its keys during each of %d attempts", retry.attempts)
 		}
 	}
 }
@@ -154,10 +164,19 @@ func (tx *Tx) commit() (bool, error) {
 			op.Then = append(op.Then, kv.DeleteRange{Interval: kv.Key([]byte(key))})
 		}
 	}
-	reply, _, err := tx.store.Txn(tx.ctx, op)
-	if errors.Is(err, ErrIncomplete) { // only the counts of deleted keys are missing
+	return tx.send(op)
+}
+
+// send reports whether a transaction has run its Then. After a conflict it has not, and the next
+// attempt's reads wait for the transaction that was in the way.
+func (tx *Tx) send(op kv.Txn) (succeeded bool, _ error) {
+	result, err := tx.store.tryTxn(tx.ctx, op)
+	if errors.Is(err, kv.CodeConflict) {
+		return false, nil
+	} else if errors.Is(err, ErrIncomplete) { // only the counts of deleted keys are missing
 		err = nil
 	}
+	reply, _, err := replyOf[kv.TxnReply](result, err)
 	return reply.Succeeded, err
 }
 
@@ -178,7 +197,7 @@ func (tx *Tx) validate() (bool, error) {
 		}
 	}
 	if len(absent.Compares) > 0 {
-		if reply, _, err := tx.store.Txn(tx.ctx, absent); err != nil || !reply.Succeeded {
+		if held, err := tx.send(absent); !held {
 			return false, err
 		}
 	}

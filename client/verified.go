@@ -25,6 +25,9 @@ var ErrNoProof = errors.New("no acceptable proof")
 // VerifyOptions say what a verified read accepts. With the zero value, it accepts any
 // stable checkpoint that is not below a revision that the client has seen, its own writes
 // included. If no replica proves one, the client reads by quorum.
+//
+// A client does not learn the revisions of its transactions across keyspaces. For about 10 s after
+// one, a verified read first asks a quorum for them. If none answers, it may miss those writes.
 type VerifyOptions struct {
 	// MaxAge, unless 0, also requires that the state was current at most so long ago: by its
 	// certified time, or because a quorum read has found the same revision since.
@@ -78,6 +81,7 @@ func (c *Client) GetVerified(ctx context.Context, key []byte, o VerifyOptions) (
 // PagesVerified is Pages with the guarantees of GetVerified. Each page is verified before
 // yield sees it, including that no key is missing.
 func (c *Client) PagesVerified(ctx context.Context, op kv.Range, o VerifyOptions, yield func(page kv.RangeReply, revision int64) error) (Verification, error) {
+	c.awaitOwnTransactions(ctx, op.Interval, o.AllowLag)
 	r := c.newVerifiedRead(kv.Machine{}, o)
 	r.paged = true
 	err := pageReader(r.page).pages(ctx, op, 0, yield)
@@ -89,6 +93,25 @@ func (c *Client) PagesVerified(ctx context.Context, op kv.Range, o VerifyOptions
 		r.report.Receipt, err = r.receipt.encode(c.conn.Router.Genesis(), r.machine, op.Encode(), true)
 	}
 	return r.report, err
+}
+
+// awaitOwnTransactions raises the floor to what this client's transactions across keyspaces have
+// written to some keys. Only a quorum knows that revision. Without one, the verified read goes on.
+func (c *Client) awaitOwnTransactions(ctx context.Context, keys kv.Interval, allowLag bool) {
+	holder := c.current()
+	holder.conn.Fresh.Settle(allowLag, func() bool {
+		if holder.conn.Router.Isolated(holder.conn.Members()) {
+			return false
+		}
+		wait := holder.conn.Router.Timeout
+		if end, ok := ctx.Deadline(); ok {
+			wait = min(wait, time.Until(end))
+		}
+		ctx, stop := context.WithTimeout(ctx, wait/2)
+		defer stop()
+		_, err := c.barrier(ctx, keys)
+		return err == nil
+	})
 }
 
 // ReadVerified is Read with the guarantees of GetVerified. The client repeats the read on

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/state/proof"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 )
 
 // EmptyRevision is the revision of a keyspace of the store that was never written.
@@ -19,7 +20,9 @@ type floors struct {
 
 type floor struct {
 	proof.Freshness
-	custom bool // its versions may be those of a custom machine, whose lowest is not known
+	// committed is when a transaction across keyspaces last wrote to it; zero once the floor includes that.
+	committed time.Time
+	custom    bool // its versions may be those of a custom machine, whose lowest is not known
 }
 
 // reset forgets all versions, because the cluster has gone back to an older state.
@@ -76,6 +79,35 @@ func (f *Freshness) Accept(m proof.Mark, r proof.Read, maxAge time.Duration, all
 	return err
 }
 
+// settleTxn is the time after its commit by which a transaction is applied, while its groups have quorums [I22].
+const settleTxn = twophase.Window * time.Millisecond
+
+// Committed notes a transaction across keyspaces. Its client learns the outcome before the
+// writes are applied, and so cannot raise the floor to their revision.
+func (f *Freshness) Committed() {
+	f.lock().committed = time.Now()
+	f.all.mu.Unlock()
+}
+
+// Settle calls barrier if the floor may lack a committed transaction, unless allowLag excuses
+// that. barrier must raise the floor with a read that waits for locks, and report whether it did.
+func (f *Freshness) Settle(allowLag bool, barrier func() bool) {
+	committed := f.lock().committed
+	f.all.mu.Unlock()
+	if committed.IsZero() {
+		return
+	}
+	recent := time.Since(committed) < settleTxn // keys that barrier does not read may still be locked
+	if recent && allowLag || !barrier() || recent {
+		return
+	}
+	x := f.lock()
+	defer f.all.mu.Unlock()
+	if x.committed.Equal(committed) {
+		x.committed = time.Time{}
+	}
+}
+
 // Keep precedes a read of a custom machine.
 func (f *Freshness) Keep() {
 	f.lock().custom = true
@@ -87,7 +119,7 @@ func (f *Freshness) Keep() {
 func (f *Freshness) release() {
 	x := f.lock()
 	defer f.all.mu.Unlock()
-	if x.Seen() == 0 || x.Seen() == EmptyRevision && !x.custom {
+	if x.committed.IsZero() && (x.Seen() == 0 || x.Seen() == EmptyRevision && !x.custom) {
 		delete(f.all.byName, f.keyspace)
 	}
 }

@@ -1,0 +1,105 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+)
+
+func TestSnapshotOutlivesSplitsUntilCompacted(t *testing.T) {
+	m, ctx := newModel(t, protocol.Newest), t.Context()
+	table := m.create(byFirstPart)
+	keys := m.fill(table, 20, 1)
+	m.splitAll(1)
+	snapshot, err := table.Snapshot(ctx)
+	m.must(err)
+	for i, op := range []kv.Range{{Interval: allKeys}, {Interval: allKeys, Descending: true}, {Interval: kv.Prefix([]byte("0003/"))}} {
+		m.splitAll(1)
+		_, _, err = m.reopen().Delete(ctx, kv.DeleteRange{Interval: allKeys})
+		m.must(err)
+		var got []string
+		m.must(snapshot.Pages(ctx, op, func(page kv.RangeReply, _ int64) error {
+			got = append(got, keysOf(page.KVs)...)
+			return nil
+		}))
+		if op.Descending {
+			slices.Reverse(got)
+		}
+		if want := [][]string{keys, keys, keys[3:4]}[i]; !slices.Equal(got, want) {
+			t.Errorf("%+v finds %q", op, got)
+		}
+	}
+	m.splitAll(1)
+	key := []byte(keys[7])
+	if pair, ok, err := snapshot.Get(ctx, key); !ok || len(pair.Value) != 1 {
+		t.Errorf("Get: %+v, %v", pair, err)
+	}
+	if err := snapshot.Pages(ctx, kv.Range{Interval: kv.Key(key), Revision: 1}, nil); !errors.Is(err, ErrTableArgument) {
+		t.Errorf("at a revision: %v", err)
+	}
+	m.must(table.Compact(ctx, 0))
+	if _, _, err := snapshot.Get(ctx, key); !errors.Is(err, kv.CodeCompacted) {
+		t.Errorf("after a compaction: %v", err)
+	}
+}
+
+// busyTable has two shards, each of which changes before every call unless it is paused.
+// refuse may answer a Pause in its place.
+func (s *script) busyTable(refuse func(keyspace string) (kv.Reply, error)) (_ *Table, paused map[string]bool) {
+	table, err := s.c.CreateTable(s.t.Context(), "t", TableOptions{TableLayout: TableLayout{Shards: 2}, Fixed: true})
+	s.must(err)
+	paused = map[string]bool{}
+	s.arrive = func(keyspace string) {
+		if !paused[keyspace] {
+			kv.Machine{}.Execute(s.rows(keyspace), machine.Call{Protocol: s.protocol, Op: kv.Put{Key: []byte("k")}.Encode()})
+		}
+	}
+	s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
+		if op.(kv.Pause).Resume {
+			delete(paused, keyspace)
+			return kv.PauseReply{}, nil
+		} else if reply, err := refuse(keyspace); reply != nil || err != nil {
+			return reply, err
+		}
+		paused[keyspace] = true
+		return kv.PauseReply{Paused: true, Millis: 2000}, nil
+	}
+	return table, paused
+}
+
+func TestSnapshotWaitsForItsPauseAndAlwaysResumes(t *testing.T) {
+	const rest = 8 * time.Second
+	for name, x := range map[string]struct {
+		timeout time.Duration
+		refusal error // of the second shard; nil: it rests
+		want    error
+	}{
+		"in time":   {15 * time.Second, nil, nil},
+		"too late":  {5 * time.Second, nil, ErrConflict},
+		"read-only": {time.Minute, conn.Denied("read-only"), ErrDenied},
+		"failed":    {time.Minute, Refuse("", "%w", ErrNoSpace), ErrNoSpace},
+	} {
+		scripted(t, func(s *script) {
+			var table *Table
+			began := time.Now()
+			table, paused := s.busyTable(func(keyspace string) (kv.Reply, error) {
+				if left := rest - time.Since(began); keyspace == table.Keyspaces()[1] && left > 0 {
+					return kv.PauseReply{Millis: left.Milliseconds()}, x.refusal
+				}
+				return nil, nil
+			})
+			ctx, stop := context.WithTimeout(s.t.Context(), x.timeout)
+			defer stop()
+			if _, err := table.Snapshot(ctx); !errors.Is(err, x.want) || Unknown(err) || len(paused) > 0 || len(s.sent) > 7 {
+				t.Errorf("%s: %v after %q; still paused: %v", name, err, s.sent, paused)
+			}
+		})
+	}
+}

@@ -1,0 +1,111 @@
+package client_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const bankAccounts = 12
+
+var allAccounts = kv.Range{Interval: kv.Prefix([]byte("account"))}
+
+func accountKey(i int) []byte { return fmt.Append(nil, "account", i) }
+
+func balanceOf(value []byte) int {
+	n, _ := strconv.Atoi(string(value)) // a missing account has nothing
+	return n
+}
+
+// sumOf adds up the balances that a Pages method yields.
+func sumOf(t *testing.T, pages func(context.Context, kv.Range, func(kv.RangeReply, int64) error) error) (sum int) {
+	t.Helper()
+	err := pages(t.Context(), allAccounts, func(page kv.RangeReply, _ int64) error {
+		for _, pair := range page.KVs {
+			sum += balanceOf(pair.Value)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return sum
+}
+
+func transfer(ctx context.Context, table *client.Table, from, to []byte) error {
+	return table.Update(ctx, func(tx *client.Tx) error {
+		pairs, err := tx.GetAll(from, to)
+		if err == nil {
+			tx.Put(from, fmt.Append(nil, balanceOf(pairs[0].Value)-1))
+			tx.Put(to, fmt.Append(nil, balanceOf(pairs[1].Value)+1))
+		}
+		return err
+	})
+}
+
+func (g *twoGroups) snapshotsKeepTheTotalOfTransfers() {
+	table := g.table(4, true)
+	var stopped atomic.Bool
+	var transfers atomic.Int64
+	var balances [bankAccounts]atomic.Int64
+	var callers sync.WaitGroup
+	stop := func() { stopped.Store(true); callers.Wait() }
+	defer stop()
+	for range 4 {
+		callers.Go(func() {
+			for !stopped.Load() {
+				pair := rand.Perm(bankAccounts)
+				if err := transfer(g.Context(), table, accountKey(pair[0]), accountKey(pair[1])); err != nil {
+					g.Error(err)
+					return
+				}
+				balances[pair[0]].Add(-1)
+				balances[pair[1]].Add(1)
+				transfers.Add(1)
+			}
+		})
+	}
+	for i := range int64(3) {
+		testcluster.Until(g, "more transfers", func() bool { return transfers.Load() > 8*(i+1) })
+		snapshot, err := table.Snapshot(g.Context())
+		g.must(err)
+		single := 0
+		for i := range bankAccounts {
+			pair, _, err := snapshot.Get(g.Context(), accountKey(i))
+			g.must(err)
+			single += balanceOf(pair.Value)
+		}
+		if scanned := sumOf(g.T, snapshot.Pages); scanned != 0 || single != 0 {
+			g.Errorf("a snapshot has the total %d by Pages and %d by Get", scanned, single)
+		}
+	}
+	stop()
+	for i := range balances {
+		if pair, _, err := table.Get(g.Context(), accountKey(i)); err != nil || int64(balanceOf(pair.Value)) != balances[i].Load() {
+			g.Errorf("account %d has %q (%v), want %d", i, pair.Value, err, balances[i].Load())
+		}
+	}
+}
+
+func (g *twoGroups) scanSeesAcknowledgedTransaction() {
+	table := g.table(4, false)
+	for round := range 5 {
+		var op kv.Txn
+		for i := range bankAccounts {
+			op.Then = append(op.Then, kv.Put{Key: accountKey(i), Value: fmt.Append(nil, round+1)})
+		}
+		_, _, err := table.Txn(g.Context(), op)
+		g.must(err)
+		if sum := sumOf(g.T, table.Pages); sum != bankAccounts*(round+1) {
+			g.Fatalf("a scan after transaction %d has the total %d", round+1, sum)
+		}
+	}
+}
