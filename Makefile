@@ -259,6 +259,9 @@ bench: build ## durable puts against the running demo cluster: CALLERS, SECONDS
 bench-table: build ## table puts against keyspace puts, with 256 callers on four nodes
 	$(LIVE) show table --time $(or $(DURATION),30s)
 
+bench-transactions: build ## transfers over two groups against those within a route, and beside a hostile client (ARGS; BEFORE: a binary to compare puts with)
+	$(LIVE) bank bench $(if $(BEFORE),--before $(BEFORE)) $(ARGS)
+
 bench-zones: build ## latency across four zones, and five minutes without a view change (DURATION)
 	$(LIVE) show zones --time $(or $(DURATION),5m)
 

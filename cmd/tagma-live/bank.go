@@ -1,0 +1,143 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const bankTable = "bank"
+
+// bank holds the settings that the commands on transactions across shards share.
+type bank struct {
+	binary        string
+	keep          bool
+	out, progress io.Writer
+	began         time.Time
+}
+
+func bankCmd() *cobra.Command {
+	b := &bank{}
+	cmd := &cobra.Command{
+		Use:   "bank",
+		Short: "Test and measure transactions across shards",
+		Long: `These commands transfer between the accounts of a table whose shards lie in several groups of
+four. The nodes are processes on this machine. The commands log their progress to standard
+error and print lines of figures.
+
+Exit code 4 means that a requirement does not hold, and the cluster's directory is kept.
+A figure that misses its target does not affect the exit code.`,
+		Example: "  tagma-live bank bench --phases latency,throughput",
+		Args:    cobra.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
+			b.out, b.progress, b.began = cmd.OutOrStdout(), cmd.ErrOrStderr(), time.Now()
+		},
+	}
+	cmd.PersistentFlags().StringVar(&b.binary, "tagma", "bin/tagma", "the `binary` to test")
+	cmd.PersistentFlags().BoolVar(&b.keep, "keep", false, "keep the cluster's directory, with the nodes' logs")
+	cmd.AddCommand(bankBenchCmd(b))
+	return cmd
+}
+
+// on runs a test on a new cluster in groups of four, whose nodes have not started. Flags are more of tagma init.
+func (b *bank) on(ctx context.Context, binary string, nodes int, flags []string, test func(*cluster) error) (err error) {
+	dir, remove, err := scratch()
+	if err != nil {
+		return err
+	}
+	if b.keep {
+		b.logf("the cluster is in %s", dir)
+	} else {
+		defer func() { err = remove(err) }()
+	}
+	c, err := newCluster(ctx, binary, dir, nodes, false, append([]string{"--group-size", fmt.Sprint(replicas)}, flags...)...)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	err = test(c)
+	if _, bad := errors.AsType[*violation](err); err != nil && !bad && ctx.Err() == nil {
+		return c.require(false, "%v", errors.Join(err, c.running()))
+	}
+	return err
+}
+
+func (b *bank) logf(format string, args ...any) {
+	_, _ = fmt.Fprintf(b.progress, "%s (%4.0f s) %s\n", logTime(time.Now()), time.Since(b.began).Seconds(), fmt.Sprintf(format, args...)) // only progress
+}
+
+// printf prints a line of figures.
+func (b *bank) printf(format string, args ...any) error {
+	_, err := fmt.Fprintf(b.out, format+" load_average=%.1f\n", append(args, loadAverage())...)
+	return err
+}
+
+// bankClient is a connection with the table open.
+type bankClient struct {
+	*client.Client
+	table *client.Table
+}
+
+func openBank(ctx context.Context, o client.Options) (bankClient, error) {
+	c, err := client.Open(o)
+	if err != nil {
+		return bankClient{}, err
+	}
+	t, err := c.Table(ctx, bankTable)
+	if err != nil {
+		c.Close()
+	}
+	return bankClient{c, t}, err
+}
+
+func createBank(ctx context.Context, dir string, layout client.TableLayout) (bankClient, error) {
+	c, err := client.Open(client.Options{Dir: dir, Timeout: patience})
+	if err != nil {
+		return bankClient{}, err
+	}
+	t, err := c.CreateTable(ctx, bankTable, client.TableOptions{TableLayout: layout})
+	if err != nil {
+		c.Close()
+	}
+	return bankClient{c, t}, err
+}
+
+// hostileDir is that of the second client key.
+func hostileDir(c *cluster) string { return filepath.Join(c.dir, "client-1") }
+
+// keyspaceOf returns the shard of a key, as far as the client knows.
+func (c bankClient) keyspaceOf(key []byte) string {
+	shard := c.table.ShardOf(key)
+	return c.table.Keyspaces()[shard]
+}
+
+// groupOf returns the group that last served a key's shard to this client.
+func (c bankClient) groupOf(key []byte) uint64 {
+	route, err := c.table.Route(kv.Key(key))
+	if err != nil {
+		panic(err) // one key has one route
+	}
+	return route.Config().Group
+}
+
+// awaitUnlocked returns once every shard has been without write locks on some keys.
+func (c bankClient) awaitUnlocked(ctx context.Context, keys kv.Interval) error {
+	shards, err := c.table.Shards(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = closedLoop(ctx, len(shards), func(n int) bool { return n < len(shards) }, func(n int) error {
+		_, err := c.Keyspace(shards[n].Keyspace).Execute(ctx, kv.Barrier{Keys: keys})
+		return err
+	})
+	return err
+}
