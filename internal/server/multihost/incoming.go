@@ -149,7 +149,7 @@ func (n *Node) onNotices(r *Replica, from auth.PublicKey, m *control.Notices) {
 	var answers []twophase.Notice
 	for _, notice := range m.List {
 		l := ledgers.of(notice.To)
-		if l == nil || !slices.Contains(n.owners.of(n.dir.Snapshot, notice.From), g.ID) {
+		if l == nil || !slices.Contains(n.servers(notice.From), g.ID) {
 			continue
 		}
 		if m.Repeat {

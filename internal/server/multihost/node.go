@@ -53,7 +53,6 @@ type Node struct {
 
 	forwarder  forwarder
 	roundTrips roundTrips
-	owners     owners
 }
 
 // Open restores every group that the log says the node has joined.

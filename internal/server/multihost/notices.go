@@ -62,7 +62,7 @@ func (n *Node) address(to *batches, notice twophase.Notice) {
 	if *to == nil {
 		*to = batches{}
 	}
-	for _, id := range n.owners.of(n.dir.Snapshot, notice.To) {
+	for _, id := range n.servers(notice.To) {
 		(*to)[id] = append((*to)[id], notice)
 	}
 }
@@ -111,28 +111,11 @@ func (n *Node) sendNotices(r *Replica) {
 	}
 }
 
-// maxOwners bounds the keyspaces that owners remembers.
-const maxOwners = 1 << 12
-
-// owners remembers which groups may serve a keyspace, by one version of the directory.
-type owners struct {
-	version uint64
-	groups  map[string][]uint64
-}
-
-// of returns the keyspace's owner and, during a move, the target, which serves before the directory says so.
-func (o *owners) of(dir *directory.Snapshot, keyspace string) []uint64 {
-	if o.groups == nil || o.version != dir.Version || len(o.groups) == maxOwners {
-		*o = owners{dir.Version, map[string][]uint64{}}
+// servers returns the keyspace's owner and, during a move, the target, which serves before the directory says so.
+func (n *Node) servers(keyspace string) []uint64 {
+	owner := n.dir.Owner([]byte(keyspace))
+	if m := &owner.Orders.Move; m.Undecided() && m.Source == owner.ID && m.Ranges.Has(directory.Position([]byte(keyspace))) {
+		return []uint64{owner.ID, m.Target}
 	}
-	ids := o.groups[keyspace]
-	if ids == nil {
-		owner := dir.Owner([]byte(keyspace))
-		ids = []uint64{owner.ID}
-		if m := &owner.Orders.Move; m.Undecided() && m.Source == owner.ID && m.Ranges.Has(directory.Position([]byte(keyspace))) {
-			ids = append(ids, m.Target)
-		}
-		o.groups[keyspace] = ids
-	}
-	return ids
+	return []uint64{owner.ID}
 }
