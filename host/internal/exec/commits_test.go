@@ -222,6 +222,22 @@ func TestSplitWaitsForLocks(t *testing.T) {
 	}
 }
 
+func TestPartInTheSlotThatDiscardsACopyKeepsItsLocks(t *testing.T) {
+	x := newTable(t, 200, 100)
+	x.order(directory.SplitShard{Levels: 1})
+	names := x.midCopy().names[1:]
+	x.order(directory.SplitShard{})
+	x.wall += splitInterval
+	name := slices.MinFunc(names, bytes.Compare) // the first in the due index
+	_, parts := x.transaction(name, right, puts("k", "v"), kv.Txn{})
+	x.expect(kv.CodeOK, name, parts[0])
+	if _, answered := x.try(name, get("k")); answered {
+		t.Error("I21: a read passes the lock")
+	}
+	x.expect(kv.CodeOK, right, parts[1])
+	x.requireValue(name, "k", "v")
+}
+
 func TestOnlyMembersStateNotices(t *testing.T) {
 	x := newTable(t, 0, 0)
 	m, parts := x.transaction(right, left, kv.Txn{}, puts("k", "v"))

@@ -160,7 +160,7 @@ func (x *Executor) saveUsage(t *tracked) (defragment []wire.Digest) {
 			t.saveLedger(u)
 		}
 		u.heldBelow = min(u.heldBelow, max(0, 2*u.bytes))
-		if u.discarded && u.bytes == 0 {
+		if u.discarded && u.bytes == 0 && !u.transacts {
 			t.scopeOf(u.hash, partSessions).Delete(usageKey)
 		} else if row := u.encode(); !bytes.Equal(row, u.stored) {
 			t.scopeOf(u.hash, partSessions).Set(usageKey, row)
