@@ -28,6 +28,7 @@ type incoming struct {
 	agedAt     pbft.Ticks
 	early      map[auth.PublicKey]int // by sender, in young
 	allEarly   int
+	askUntil   pbft.Ticks // until then a vote may have been dropped for lack of room
 
 	ready   []twophase.Link // that f+1 senders agree on, in that order
 	state   timer           // when to state them
@@ -86,13 +87,17 @@ func (in *incoming) age(now pbft.Ticks) {
 }
 
 // admits reports whether to keep a notice on a new link.
-func (in *incoming) admits(sender auth.PublicKey, standing twophase.Standing) bool {
-	if standing == twophase.Early && in.allEarly < maxEarly && in.early[sender] < maxEarlyOfSender {
-		in.early[sender]++
-		in.allEarly++
-		return true
+func (in *incoming) admits(sender auth.PublicKey, standing twophase.Standing, now pbft.Ticks) bool {
+	if standing != twophase.Early {
+		return standing == twophase.Wanted
 	}
-	return standing == twophase.Wanted
+	if in.allEarly == maxEarly || in.early[sender] == maxEarlyOfSender {
+		in.askUntil = now + second // a vote that waits for longer is repeated
+		return false
+	}
+	in.early[sender]++
+	in.allEarly++
+	return true
 }
 
 // review queues a link to be stated, if it is confirmed.
@@ -159,7 +164,7 @@ func (n *Node) onNotices(r *Replica, from auth.PublicKey, m *control.Notices) {
 			continue
 		}
 		e := in.find(notice.Link)
-		if e == nil && in.admits(from, l.Standing(notice, seat)) {
+		if e == nil && in.admits(from, l.Standing(notice, seat), n.clock.now) {
 			e = &evidence{}
 			in.young[notice.Link] = e
 		}

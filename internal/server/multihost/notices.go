@@ -83,11 +83,14 @@ func (n *Node) sendNotices(r *Replica) {
 	if r.Host.Plane().HasNotices() {
 		o.repeater.next.by(now + repeatPeriod)
 	}
-	var urgent batches
+	var urgent, overdue batches
 	for _, notice := range r.Host.Plane().TakeNotices() {
 		r.incoming.review(notice.Reverse(), now)
 		switch notice.Kind {
-		case twophase.Ask: // the vote is on its way, or else the repeater asks
+		case twophase.Ask: // the vote is on its way, or is kept here unless there was no room
+			if now < r.incoming.askUntil {
+				n.address(&overdue, notice)
+			}
 		case twophase.Finished:
 			n.address(&o.lazy, notice)
 			o.flush.by(now + lazyDelay)
@@ -105,10 +108,9 @@ func (n *Node) sendNotices(r *Replica) {
 	}
 	n.post(r, urgent, false)
 	if o.repeater.next.at() <= now {
-		var overdue batches
 		o.repeater.step(r.Host.Plane(), &n.clock, func(notice twophase.Notice) { n.address(&overdue, notice) })
-		n.post(r, overdue, true)
 	}
+	n.post(r, overdue, true)
 }
 
 // servers returns the keyspace's owner and, during a move, the target, which serves before the directory says so.
