@@ -66,6 +66,10 @@ type sentFrame struct {
 
 // newRig returns a node that has not started. Group 1 owns everything, and may have other members.
 func newRig(t *testing.T, id int, groupOne ...int) *rig {
+	return foundedRig(t, id, rigFounding(groupOne...))
+}
+
+func rigFounding(groupOne ...int) *directory.Founding {
 	f := &directory.Founding{Operators: []directory.Operator{{Key: keyOf(operatorID)}}, Threshold: 1,
 		Policy: directory.FirstPolicy(protocol.Newest),
 		Groups: []directory.FoundingGroup{{Nodes: []int{0, 1, 2, 3}}, {ID: 1, Nodes: []int{4, 5, 6, 7}, Ranges: directory.Everything()}, {ID: 2, Nodes: []int{8, 9, 10, 11}}}}
@@ -76,6 +80,10 @@ func newRig(t *testing.T, id int, groupOne ...int) *rig {
 	for node := range spareID + 1 {
 		f.Nodes = append(f.Nodes, directory.Identity{Node: placement.Node{Key: keyOf(node)}})
 	}
+	return f
+}
+
+func foundedRig(t *testing.T, id int, f *directory.Founding) *rig {
 	r := &rig{t: t, id: id, member: id < 4, founding: f, edit: directory.Edit(directory.Memory{}, 1), keeper: directorytest.NewGroup(rigCluster, 0),
 		stores: map[uint64]*storage.MemRows{}, open: map[uint64]bool{}}
 	r.edit.Found(f, f.FirstEpoch(), nil)
