@@ -8,6 +8,13 @@ import (
 	backups "github.com/tagma-db/tagma/node/internal/series"
 )
 
+// BackupOptions are those of an online backup. Its methods Full and Incremental are
+// [BackupCluster] and [BackupIncremental] without their last parameter. The fields are:
+//
+//	AllowPartialTransactions bool                  // hold no transaction back; the backup may have half of one
+//	Progress                 func(BackupProgress)  // may be nil
+type BackupOptions = recovery.BackupOptions
+
 // Increment is the result of [BackupIncremental]. The fields are:
 //
 //	*Salvaged
@@ -21,7 +28,7 @@ type Increment = recovery.Increment
 // temporary copy of the state. Whatever takes a backup also takes dir, which stands for the
 // newest, or the directory of one backup in it.
 func BackupIncremental(ctx context.Context, o client.Options, dir string, progress func(BackupProgress)) (*Increment, error) {
-	return recovery.BackupIncremental(ctx, o, dir, progress)
+	return BackupOptions{Progress: progress}.Incremental(ctx, o, dir)
 }
 
 // IsBackupSeries reports whether dir holds a series that [BackupIncremental] has written.
@@ -36,6 +43,8 @@ func IsBackupSeries(dir string) bool { return recovery.IsSeries(dir) }
 //	Bytes   int64  // of all the files that it needs
 //	Written int64  // bytes of those that it has added
 //	Damage  error  // names its missing or damaged files
+//
+//	PartialTransactions bool // it was taken with AllowPartialTransactions
 type ListedBackup = recovery.ListedBackup
 
 // ListBackups describes the backups of a series, oldest first. It looks at the size of every

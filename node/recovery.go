@@ -78,6 +78,8 @@ type Revisions = recovery.Revisions
 //
 //	Unrecorded error // why the cluster has no record of an online backup, which is complete all the same
 //
+//	PartialTransactions bool // an online backup may hold a transaction in only some of its keyspaces
+//
 // Its methods are:
 //
 //	Complete() bool         // the survivors had every acknowledged write, unless one was faulty
@@ -115,11 +117,12 @@ type BackupProgress = recovery.BackupProgress
 // in o must have the backup right, or be an operator's while the threshold is 1.
 //
 // The backup has every write that was acknowledged before the call. Each keyspace is a
-// snapshot, but groups are copied at different times. No move starts meanwhile.
-// o.Timeout bounds each step, and each pause of a transfer or of a move that it waits for.
+// snapshot, but groups are copied at different times. No move starts meanwhile. It has each
+// transaction across keyspaces in full or not at all, for which those wait briefly; see [BackupOptions].
+// o.Timeout bounds each step, and each pause of a transfer, or of a move or a lock that it waits for.
 // progress may be nil.
 func BackupCluster(ctx context.Context, o client.Options, to string, progress func(BackupProgress)) (*Salvaged, error) {
-	return recovery.BackupCluster(ctx, o, to, progress)
+	return BackupOptions{Progress: progress}.Full(ctx, o, to)
 }
 
 // WriteBackup creates the directory to with a backup of the stopped node in dir,

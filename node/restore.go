@@ -29,6 +29,8 @@ type KeyspaceRestore = recovery.KeyspaceRestore
 //	Time      int64   // of the backup's oldest group, in milliseconds since 1970
 //	Resumed   bool    // it has continued a restore that was approved before
 //
+//	PartialTransactions bool // the backup may hold a transaction in only some of its keyspaces
+//
 //	Unrecorded error // why the cluster's history may lack the end of the restore
 type RestoredKeyspace = recovery.RestoredKeyspace
 

@@ -25,6 +25,7 @@ import (
 
 func (a *app) backupCmd() *cobra.Command {
 	var incremental bool
+	var options node.BackupOptions
 	cmd := &cobra.Command{
 		Use:   "backup [NODE-DIR] BACKUP-DIR",
 		Short: "Write a verifiable backup of a running cluster, or from a stopped node",
@@ -33,7 +34,8 @@ quorum certificate, so a faulty node cannot forge a backup. It includes no priva
 
 With one argument it backs up the running cluster in --dir, whatever its state machine.
 That needs a key with the backup right, or an operator's while the threshold is 1.
-The backup has every write that was acknowledged before it began.
+The backup has every write that was acknowledged before it began. It has each transaction
+across keyspaces in full or not at all, so new ones wait until every group has a checkpoint.
 
 With --incremental, BACKUP-DIR holds a series of backups that share unchanged data. Its
 files never change, so any tool can copy them to object storage. Commands that take a
@@ -50,7 +52,7 @@ of one group. For a custom state machine, call node.WriteBackup from its program
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			to := filepath.Clean(args[len(args)-1])
 			if incremental {
-				return a.backupIncremental(cmd.Context(), to)
+				return a.backupIncremental(cmd.Context(), options, to)
 			} else if node.IsBackupSeries(to) {
 				return usage("add --incremental, or name a new directory", "%s holds a series of backups", to)
 			} else if _, err := os.Lstat(to); err == nil && !files.IsEmptyVolume(to) {
@@ -60,7 +62,7 @@ of one group. For a custom state machine, call node.WriteBackup from its program
 			if len(args) == 2 {
 				s, err = node.WriteBackup(nil, args[0], to)
 			} else {
-				s, err = a.backupCluster(cmd.Context(), to)
+				s, err = a.backupCluster(cmd.Context(), options, to)
 			}
 			if err != nil {
 				return err
@@ -71,21 +73,28 @@ of one group. For a custom state machine, call node.WriteBackup from its program
 	}
 	a.adminFlags(cmd, operatorTimeout)
 	cmd.Flags().BoolVar(&incremental, "incremental", false, "add the backup to the series in BACKUP-DIR, and write only what has changed")
+	cmd.Flags().BoolVar(&options.AllowPartialTransactions, "allow-partial-transactions", false, "hold no transaction across keyspaces back, although the backup may then have half of one")
 	cmd.AddCommand(a.backupListCmd(), a.backupPruneCmd())
 	return cmd
 }
 
-func (a *app) backupCluster(ctx context.Context, to string) (*node.Salvaged, error) {
-	progress, err := a.beginBackup(ctx)
-	if err != nil {
+func (a *app) backupCluster(ctx context.Context, b node.BackupOptions, to string) (_ *node.Salvaged, err error) {
+	if b.Progress, err = a.beginBackup(ctx); err != nil {
 		return nil, err
 	}
-	return node.BackupCluster(ctx, a.adminOptions(""), to, progress)
+	return b.Full(ctx, a.adminOptions(""), to)
 }
 
 func (a *app) noteUnrecorded(s *node.Salvaged) {
 	if s.Unrecorded != nil {
 		a.notice("warning: the backup is complete, but `tagma doctor` and the alert may not count it: %s", oneLine(s.Unrecorded.Error()))
+	}
+}
+
+// notePartial warns of a backup that was taken without a hold on transactions.
+func (a *app) notePartial(partial bool) {
+	if partial {
+		a.notice("warning: the backup was taken without holding transactions back, so it may have a transaction in only some of its keyspaces")
 	}
 }
 
@@ -127,6 +136,7 @@ func (a *app) restoreBackup(r *recovercmd.NewCluster) error {
 	if err != nil {
 		return founding.AsUsage(err)
 	}
+	a.notePartial(s.PartialTransactions)
 	a.program().NoteBump(s)
 	return a.program().TellSuccessor(r, s)
 }
@@ -183,11 +193,12 @@ type backupReport struct {
 	Groups  []savedGroup `json:"groups"`
 	Backup  string       `json:"backup,omitempty"`        // the path of a new incremental backup
 	Written int64        `json:"written_bytes,omitempty"` // by that backup
+	Partial bool         `json:"partial_transactions,omitempty"`
 }
 
 func newBackupReport(s *node.Salvaged) *backupReport {
 	id := s.Genesis.ID()
-	r := &backupReport{Format: 1, Proven: true, Cluster: hex.EncodeToString(id[:]), Slot: uint64(s.State.Seq), Root: hex.EncodeToString(s.State.Root[:]), Time: s.State.Time}
+	r := &backupReport{Format: 1, Proven: true, Cluster: hex.EncodeToString(id[:]), Slot: uint64(s.State.Seq), Root: hex.EncodeToString(s.State.Root[:]), Time: s.State.Time, Partial: s.PartialTransactions}
 	for _, g := range s.Groups {
 		r.Groups = append(r.Groups, savedGroup{g.Group, files.NewGenesisBase(g.State)})
 	}
@@ -196,6 +207,7 @@ func newBackupReport(s *node.Salvaged) *backupReport {
 
 // tellBackup says whose state a backup is, which was verified.
 func (a *app) tellBackup(dir string, s *node.Salvaged) error {
+	a.notePartial(s.PartialTransactions)
 	return a.tell(newBackupReport(s), "%s", describeBackup(dir, s))
 }
 

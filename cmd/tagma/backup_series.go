@@ -16,12 +16,11 @@ import (
 	"github.com/tagma-db/tagma/node"
 )
 
-func (a *app) backupIncremental(ctx context.Context, dir string) error {
-	progress, err := a.beginBackup(ctx)
-	if err != nil {
+func (a *app) backupIncremental(ctx context.Context, b node.BackupOptions, dir string) (err error) {
+	if b.Progress, err = a.beginBackup(ctx); err != nil {
 		return err
 	}
-	x, err := node.BackupIncremental(ctx, a.adminOptions(""), dir, progress)
+	x, err := b.Incremental(ctx, a.adminOptions(""), dir)
 	if err != nil {
 		return err
 	}
@@ -29,6 +28,7 @@ func (a *app) backupIncremental(ctx context.Context, dir string) error {
 		a.notice("warning: an earlier backup is damaged, and the new one does not depend on it: %s", oneLine(damage.Error()))
 	}
 	a.noteUnrecorded(x.Salvaged)
+	a.notePartial(x.PartialTransactions)
 	path := filepath.Join(dir, x.Name)
 	report := newBackupReport(x.Salvaged)
 	report.Backup, report.Written = path, x.Written
@@ -44,6 +44,7 @@ type listedBackup struct {
 	Bytes   int64  `json:"bytes"`
 	Written int64  `json:"written_bytes"`
 	Damage  string `json:"damage,omitempty"`
+	Partial bool   `json:"partial_transactions,omitempty"`
 }
 
 func (a *app) backupListCmd() *cobra.Command {
@@ -72,10 +73,13 @@ func (a *app) listBackups(dir string) error {
 	text.line("NAME\tTIME\tGROUPS\tSIZE\tADDED\tFILES")
 	intact := true
 	for _, b := range backups {
-		x := listedBackup{b.Name, hex.EncodeToString(b.Cluster[:]), b.Time, b.Groups, b.Bytes, b.Written, ""}
+		x := listedBackup{b.Name, hex.EncodeToString(b.Cluster[:]), b.Time, b.Groups, b.Bytes, b.Written, "", b.PartialTransactions}
 		when, state := "-", "present"
 		if b.Time != 0 {
 			when = time.UnixMilli(b.Time).UTC().Format(time.RFC3339)
+		}
+		if x.Partial {
+			state += ", but may have half transactions"
 		}
 		if b.Damage != nil {
 			x.Damage, state, intact = b.Damage.Error(), "DAMAGED: "+oneLine(b.Damage.Error()), false

@@ -58,6 +58,7 @@ func TestIgnoredFlags(t *testing.T) {
 		{line: "restore . --as shop", refusal: "--as has no effect on a backup"},
 		{line: "restore . --table orders --bump-revision 5", refusal: "--bump-revision has no effect with --keyspace or --table"},
 		{line: "restore file --table orders", refusal: "--table has no effect on a snapshot file"},
+		{line: "backup a b --allow-partial-transactions", refusal: "--allow-partial-transactions has no effect"},
 		{line: "backup a b --incremental", refusal: "--incremental has no effect"},
 		{line: "restore . --skip-history", refusal: "--skip-history has no effect on a backup"},
 		{line: "restore . --timeout 1s", warning: "--timeout has no effect on a backup"},

@@ -41,7 +41,7 @@ var flagRules = []flagRule{
 	{commands: "restore", flags: "operator", when: namesFile, reason: "on a snapshot file, which is restored with the client key"},
 	{commands: "restore, recover quorum", flags: "dir", when: withFlag("part"), reason: "with --part, which creates no directory"},
 	{commands: "restore, recover quorum", flags: "operator", when: installsProposal, reason: "with --proposal, which has the signatures"},
-	{commands: "backup", flags: "incremental", when: withArgs(2), reason: "on the backup of a stopped node", instead: "leave it out, or back up the running cluster"},
+	{commands: "backup", flags: "incremental allow-partial-transactions", when: withArgs(2), reason: "on the backup of a stopped node", instead: "leave it out, or back up the running cluster"},
 	{commands: "backup", flags: "dir timeout via trust-age", when: withArgs(2), reason: "on the backup of a stopped node"},
 	{commands: "recover quorum", flags: "dir node operator rehearsal bump-revision bump-to mark-compacted", when: withoutFlag("yes", "propose", "part", "proposal"), reason: "in a dry run"},
 	{commands: "import etcd", flags: "etcd-user cacert cert cert-key", when: withFlag("snapshot"), reason: "with --snapshot"},

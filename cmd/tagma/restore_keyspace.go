@@ -83,6 +83,7 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 	if err != nil {
 		return err
 	}
+	a.notePartial(x.PartialTransactions)
 	if x.Unrecorded != nil {
 		a.notice("warning: the restore has ended, but `tagma events` may not show that: %s", oneLine(x.Unrecorded.Error()))
 	}

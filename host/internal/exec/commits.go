@@ -50,7 +50,7 @@ func (s *commits) ledger(u *usage, create bool) *twophase.Ledger {
 	if s.t.present != 0 { // the null batch has no time
 		e.Present = s.t.present
 	}
-	e.Held, e.Counts = u.draining, &s.c.x.transactions
+	e.Held, e.Counts = s.held(u), &s.c.x.transactions
 	e.Send = func(n twophase.Notice) { s.sent = append(s.sent, n) }
 	e.Apply = func(writes []byte) { s.apply(u, writes) }
 	l := twophase.Open(e)
@@ -140,6 +140,7 @@ func (s *commits) endSlot() {
 	if s == nil {
 		return
 	}
+	s.noteParts()
 	x := s.c.x
 	for i := 0; i < len(s.sent); i++ {
 		n := s.sent[i]

@@ -111,6 +111,9 @@ func (c *controlled) executeCluster(t *tracked, client auth.PublicKey, op []byte
 		if result := c.answerRestore(t, client, op); result != nil {
 			return result
 		}
+		if result := c.answerHold(t, client, op); result != nil {
+			return result
+		}
 		if tag == control.TagNotify && t.commits != nil {
 			return t.commits.witness(client, op)
 		}

@@ -55,7 +55,7 @@ var sampleNotice = twophase.Notice{Link: twophase.Link{ID: twophase.ID{Deadline:
 func sampleOps() []Op {
 	return []Op{&Version{}, &Renew{directory.Renewal{New: directory.Signature{Bytes: []byte{1}}}},
 		&Submit{Proposal: directory.Proposal{Expires: 5, Command: &directory.Resize{Size: 7}}},
-		&Submit{Proposal: directory.Proposal{Command: &directory.PutClient{}}, Quiet: true}, &GetPolicy{},
+		&Submit{Proposal: directory.Proposal{Command: &directory.PutClient{}}, Quiet: true}, &GetPolicy{}, &HoldParts{Token: 1, Millis: 2},
 		&Notify{List: []twophase.Notice{sampleNotice}},
 		&ListEvents{directory.EventQuery{Kinds: 5, Before: 6, Limit: 7}},
 		&Submit{Proposal: directory.Proposal{Command: &directory.Recover{Groups: []directory.Replacement{{Group: 1, Survivors: []int{2}, Members: []int{3}}}}}},
@@ -108,10 +108,11 @@ func FuzzDecode(f *testing.F) {
 		f.Add(EncodeOp(7, op))
 	}
 	f.Add(codec.Encode(&Result{Refusal: "no", Version: 1}))
+	f.Add(codec.Encode(&Held{LastPart: 1, Locked: true, Keyspace: "a", Awaited: "b"}))
 	f.Add(codec.Encode(&Traffic{Total: 3, Busiest: []KeyspaceLoad{{1, 2}, {3, 1}}}))
 	f.Fuzz(func(t *testing.T, seed []byte) {
 		mutation.Around(t, seed, func(raw []byte) {
-			for _, v := range []codec.Value{&Packet{}, &Result{}, &Traffic{}} {
+			for _, v := range []codec.Value{&Packet{}, &Result{}, &Held{}, &Traffic{}} {
 				if codec.Decode(raw, v) == nil && !bytes.Equal(codec.Encode(v), raw) {
 					t.Errorf("%x is a second encoding of %+v", raw, v)
 				}

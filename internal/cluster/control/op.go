@@ -18,7 +18,7 @@ type Op interface{ codec.Tagged }
 
 func ops() []Op {
 	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}, &BackedUp{}, &Restore{}, &RestoreEnded{}, &Enable{},
-		&GetPolicy{}, &ListEvents{}, &Attest{}, &Notify{}}
+		&GetPolicy{}, &ListEvents{}, &Attest{}, &Notify{}, &HoldParts{}}
 }
 
 type envelope struct {

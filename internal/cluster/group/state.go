@@ -78,6 +78,8 @@ type State struct {
 
 	survey     survey
 	recordings counter
+	lastPart   counter
+	holds      holds
 
 	spans    spans
 	floors   spans // of Call.Time, in ranges that came from a group whose agreed time was ahead
@@ -115,6 +117,8 @@ func Load(e *Env, f *directory.Founding) *State {
 		read(e, rowSurvey, &s.survey)
 		read(e, rowReport, &s.Report)
 		read(e, rowRecorded, &s.recordings)
+		read(e, rowLastPart, &s.lastPart)
+		read(e, rowHolds, &s.holds)
 		s.findEarlyPages(e)
 		return s
 	}

@@ -71,8 +71,9 @@ type Env struct {
 type Ledger struct {
 	Env
 	head
-	stored []byte // the head's row as it was loaded
-	waited bool
+	stored   []byte // the head's row as it was loaded
+	waited   bool
+	accepted bool
 }
 
 type head struct {
@@ -127,6 +128,9 @@ func (l *Ledger) Save() {
 
 // Locked reports whether any part is prepared.
 func (l *Ledger) Locked() bool { return l.prepared > 0 }
+
+// Accepted reports whether Prepare has been called since Open.
+func (l *Ledger) Accepted() bool { return l.accepted }
 
 // Bytes is the size of the prepared parts. They count against the quota, because they must commit.
 func (l *Ledger) Bytes() int64 { return l.bytes }

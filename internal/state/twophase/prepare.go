@@ -56,6 +56,7 @@ func (l *Ledger) Prepare(m *Manifest, p Part, holds bool) {
 	l.account(m.Client, len(raw), 1)
 	l.lock(p.Keys, r.id.Deadline)
 	l.open++
+	l.accepted = true
 	l.write(r)
 	l.tell(r.id, r.peers, r.says())
 }

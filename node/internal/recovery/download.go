@@ -33,7 +33,8 @@ type download struct {
 	cluster         *runningCluster
 	directory       *directory.Snapshot
 	group           *directory.Group
-	least           pbft.Seq // the oldest checkpoint that will do
+	least           pbft.Seq              // the oldest checkpoint that will do
+	pinned          directory.Certificate // of that checkpoint, if the members keep it
 	began, advanced time.Time
 	inbox           *transport.Inbox
 	links           map[auth.PublicKey]*transport.Link // to every member since the recorded epoch
@@ -44,6 +45,7 @@ type download struct {
 	epoch        *directory.Epoch                   // the newest of those that count; nil: none yet
 	certificates map[pbft.Seq]directory.Certificate // of the epoch that is being copied, as polled
 	askedAt      time.Time
+	held         pbft.Seq // the checkpoint that has been stored
 }
 
 func (d *download) run(ctx context.Context, dir string) (saved directory.Saved, err error) {
@@ -67,10 +69,14 @@ func (d *download) run(ctx context.Context, dir string) (saved directory.Saved, 
 func (d *download) dial(known *directory.Epoch, members *placement.Configuration) {
 	for _, member := range members.Nodes {
 		if d.chains[member.Key] = known; d.links[member.Key] == nil {
-			id := slices.IndexFunc(d.directory.Nodes, func(n *directory.Node) bool { return n.Key == member.Key })
-			d.links[member.Key] = transport.Dial(transport.DialOptions{Address: cmp.Or(d.cluster.addresses[id], member.Address), Want: member.Key, Identity: d.cluster.identity, Inbox: d.inbox})
+			d.links[member.Key] = d.cluster.dialMember(d.directory, member, d.inbox)
 		}
 	}
+}
+
+func (c *runningCluster) dialMember(s *directory.Snapshot, member placement.Node, inbox *transport.Inbox) *transport.Link {
+	id := slices.IndexFunc(s.Nodes, func(n *directory.Node) bool { return n.Key == member.Key })
+	return transport.Dial(transport.DialOptions{Address: cmp.Or(c.addresses[id], member.Address), Want: member.Key, Identity: c.identity, Inbox: inbox})
 }
 
 // ToReplica implements host.Outbox.
@@ -92,12 +98,15 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	cfg, received := d.epoch.Config, uint64(0)
-	learner, err := host.OpenLearner(host.Options{Config: cfg, Store: rows, Outbox: d}, 1)
+	learner, err := host.OpenLearner(host.Options{Config: cfg, Store: rows, Outbox: d}, 1+rand.Uint64N(1<<20)) // it numbers the questions, and backups may share a key
 	if err != nil {
 		return held, err
 	}
 	defer learner.Close()
 	d.certificates, d.askedAt = map[pbft.Seq]directory.Certificate{}, time.Time{}
+	if d.offer(d.pinned, learner); learner.Fetching() {
+		learner.Tick(pbft.Ticks(time.Since(d.began) / tick)) // before it hears of a newer checkpoint
+	}
 	for work := uint64(0); err == nil && d.epoch.Config == cfg && learner.Held().Seq == 0; err = cmp.Or(err, learner.Err()) {
 		err = d.receive(ctx, learner)
 		if learner.Tick(pbft.Ticks(time.Since(d.began) / tick)); err == nil && learner.NeedsFlush() {
@@ -110,7 +119,8 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 			work, d.advanced, received = t.Nodes+t.Rows+t.Looked, time.Now(), t.Bytes
 		}
 	}
-	return d.certificates[learner.Held().Seq], err
+	d.held = learner.Held().Seq
+	return d.certificates[d.held], err
 }
 
 // patience returns how long the transfer may pause. Under a copy rate, members pay for one
@@ -163,11 +173,16 @@ func (d *download) takeCheckpoint(from auth.PublicKey, m *control.Checkpoint, le
 		d.dial(e, e.Members)
 		return
 	}
-	if learner == nil || m.Certificate.Epoch != d.epoch.Config.Epoch || bytes.Equal(m.Certificate.Record, d.certificates[d.least].Record) {
+	d.offer(m.Certificate, learner)
+}
+
+// offer tells the learner of a certificate, if it is valid and recent enough.
+func (d *download) offer(c directory.Certificate, learner *host.Learner) {
+	if learner == nil || c.Epoch != d.epoch.Config.Epoch || bytes.Equal(c.Record, d.certificates[d.least].Record) {
 		return
 	}
-	if s, err := m.Certificate.Verify(d.epoch.Config, auth.Ed25519{}); err == nil && s.Seq >= d.least {
-		d.certificates[s.Seq], d.least = m.Certificate, s.Seq
+	if s, err := c.Verify(d.epoch.Config, auth.Ed25519{}); err == nil && s.Seq >= d.least {
+		d.certificates[s.Seq], d.least = c, s.Seq
 		learner.Fetch(s)
 	}
 }

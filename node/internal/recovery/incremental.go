@@ -20,7 +20,7 @@ import (
 	"github.com/tagma-db/tagma/storage"
 )
 
-// Increment is the result of BackupIncremental.
+// Increment is the result of BackupOptions.Incremental.
 type Increment struct {
 	*Salvaged
 	Name    string  // of the backup's directory in the series
@@ -28,9 +28,9 @@ type Increment struct {
 	Damage  []error // in the previous backup, whose affected groups were copied in full
 }
 
-// BackupIncremental adds a backup of a running cluster to the series in dir.
-func BackupIncremental(ctx context.Context, o client.Options, dir string, progress func(BackupProgress)) (_ *Increment, err error) {
-	c, err := connect(ctx, o, progress)
+// Incremental adds a backup of a running cluster to the series in dir.
+func (b BackupOptions) Incremental(ctx context.Context, o client.Options, dir string) (_ *Increment, err error) {
+	c, err := connect(ctx, o, b)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func BackupIncremental(ctx context.Context, o client.Options, dir string, progre
 	return &x.result, nil
 }
 
-// increment is one run of BackupIncremental.
+// increment is one run of BackupOptions.Incremental.
 type increment struct {
 	cluster  *runningCluster
 	series   *series.Writer
@@ -89,7 +89,7 @@ func (x *increment) run(ctx context.Context, work string) error {
 	}
 	m := s.proof.(*manifest)
 	index := &series.Index{Cluster: s.genesis.ID(), Time: s.result().oldest(), Machine: s.machineCheck().Recorded.String(),
-		Manifest: codec.Encode(&m.groups), Chains: make([]series.Chain, len(s.parts))}
+		Manifest: codec.Encode(&m.groups), Partial: m.partial, Chains: make([]series.Chain, len(s.parts))}
 	if index.Genesis, err = x.series.Put(s.genesis.Encode()); err != nil {
 		return err
 	}

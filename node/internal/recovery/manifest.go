@@ -18,15 +18,22 @@ import (
 // An online backup has the genesis, this file, and each group's store where a node has it.
 const fileManifest = "manifest"
 
+// filePartial marks an online backup that may hold parts of transactions without the others.
+const filePartial = "partial-transactions"
+
 // manifest is the proof of an online backup, with a certificate for each group.
-type manifest struct{ groups directory.Manifest }
+type manifest struct {
+	groups  directory.Manifest
+	partial bool       // see filePartial
+	slots   []pbft.Seq // like groups; only a backup that is being written has them
+}
 
 func readManifest(dir string) (*manifest, error) {
 	raw, err := files.ReadBounded(filepath.Join(dir, fileManifest), directory.MaxBytes)
 	if err != nil {
 		return nil, err
 	}
-	m := &manifest{}
+	m := &manifest{partial: files.Exists(dir, filePartial)}
 	if err := codec.Decode(raw, &m.groups); err != nil {
 		return nil, invalidManifest(dir, err)
 	}
@@ -45,7 +52,7 @@ func (m *manifest) load(g *client.Genesis, check *datadir.MachineCheck, dir, wor
 	if err != nil {
 		return nil, err
 	}
-	s := &State{genesis: g, members: first.Epoch.Members, directory: first.Snapshot, proof: m}
+	s := &State{genesis: g, members: first.Epoch.Members, directory: first.Snapshot, proof: m, partial: m.partial}
 	for _, saved := range m.groups { // group 0 comes first, and its directory vouches for the others
 		x := &store{origin: datadir.GroupDir(dir, saved.Group), dir: datadir.GroupDir(work, saved.Group), genesis: g, group: s.directory.Group(saved.Group), check: check}
 		var stable *pbft.Stable
@@ -89,6 +96,7 @@ func (s *State) addSaved(p part) error {
 			return err
 		}
 	}
+	s.partial = s.partial || hasLocks(x.remains.Plane())
 	s.parts, s.survivors = append(s.parts, p), append(s.survivors, &Survivor{Dir: x.origin})
 	if p.Group == 0 {
 		return s.readDirectory(x.remains)
@@ -98,5 +106,10 @@ func (s *State) addSaved(p part) error {
 }
 
 func (m *manifest) write(dir string, check *datadir.MachineCheck) error {
+	if m.partial {
+		if err := files.WriteFile(filepath.Join(dir, filePartial), []byte("This backup was taken with --allow-partial-transactions.\n"), 0o644); err != nil {
+			return err
+		}
+	}
 	return cmp.Or(check.Recorded.Write(dir), files.WriteFile(filepath.Join(dir, fileManifest), codec.Encode(&m.groups), 0o644))
 }

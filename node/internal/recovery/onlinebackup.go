@@ -38,9 +38,15 @@ type BackupProgress struct {
 	Bytes  uint64 // received so far
 }
 
-// BackupCluster creates the directory to with a backup of a running cluster.
-func BackupCluster(ctx context.Context, o client.Options, to string, progress func(BackupProgress)) (s *Salvaged, err error) {
-	c, err := connect(ctx, o, progress)
+// BackupOptions are those of an online backup.
+type BackupOptions struct {
+	AllowPartialTransactions bool                 // hold no transaction back
+	Progress                 func(BackupProgress) // may be nil
+}
+
+// Full creates the directory to with a backup of a running cluster.
+func (b BackupOptions) Full(ctx context.Context, o client.Options, to string) (s *Salvaged, err error) {
+	c, err := connect(ctx, o, b)
 	if err != nil {
 		return nil, err
 	}
@@ -74,6 +80,7 @@ type runningCluster struct {
 	identity  *transport.Identity
 	addresses map[int]string
 	timeout   time.Duration
+	partial   bool           // see BackupOptions
 	seeded    map[uint64]int // by group: about how many rows its store has before the download
 
 	mu       sync.Mutex // while groups are copied
@@ -103,7 +110,7 @@ func dial(o client.Options) (c *runningCluster, err error) {
 }
 
 // connect is dial for a key that may take backups.
-func connect(ctx context.Context, o client.Options, progress func(BackupProgress)) (*runningCluster, error) {
+func connect(ctx context.Context, o client.Options, b BackupOptions) (*runningCluster, error) {
 	c, err := dial(o)
 	if err != nil {
 		return nil, err
@@ -118,7 +125,7 @@ func connect(ctx context.Context, o client.Options, progress func(BackupProgress
 		c.conn.Close()
 		return nil, err
 	}
-	c.tell = progress
+	c.tell, c.partial = b.Progress, b.AllowPartialTransactions
 	return c, nil
 }
 
@@ -223,12 +230,20 @@ func (c *runningCluster) copyAll(ctx context.Context, dir string) (*manifest, er
 	if err != nil {
 		return nil, err
 	}
+	if c.partial {
+		return c.copyGroups(ctx, s, dir, nil)
+	}
+	return c.copyWhole(ctx, s, dir)
+}
+
+// copyGroups stores the saved groups of a directory in dir. pinned may be nil.
+func (c *runningCluster) copyGroups(ctx context.Context, s *directory.Snapshot, dir string, pinned *pins) (*manifest, error) {
 	groups := savedGroups(s)
-	m := make(directory.Manifest, len(groups))
-	c.progress.Groups = len(groups)
-	return &manifest{m}, inParallel(ctx, len(groups), func(ctx context.Context, i int) (err error) {
+	m, slots := make(directory.Manifest, len(groups)), make([]pbft.Seq, len(groups))
+	c.progress.Groups, c.progress.Copied = len(groups), 0
+	return &manifest{groups: m, slots: slots, partial: c.partial}, inParallel(ctx, len(groups), func(ctx context.Context, i int) (err error) {
 		g := groups[i]
-		if m[i], err = c.copyGroup(ctx, g.ID, datadir.GroupDir(dir, g.ID)); err != nil {
+		if m[i], slots[i], err = c.copyGroup(ctx, g.ID, datadir.GroupDir(dir, g.ID), pinned.take(g.ID)); err != nil {
 			return err
 		}
 		if m[i].Ranges = g.Ranges; m[i].Certificate.Summary().Served != g.Ranges.Digest() {
@@ -251,21 +266,25 @@ func (c *runningCluster) machine(ctx context.Context) machineid.ID {
 	return g.Ask(ctx)
 }
 
-// copyGroup fetches a state that is certified after the call began.
-func (c *runningCluster) copyGroup(ctx context.Context, id uint64, dir string) (saved directory.Saved, err error) {
+// copyGroup fetches the pinned state or a later one, and returns its slot. If pinned is nil, the
+// state is certified after the call began.
+func (c *runningCluster) copyGroup(ctx context.Context, id uint64, dir string, pinned *pin) (saved directory.Saved, _ pbft.Seq, err error) {
 	s, err := c.conn.Directory(ctx)
 	if err != nil {
-		return saved, err
+		return saved, 0, err
 	}
 	d := &download{cluster: c, directory: s, group: s.Group(id), began: time.Now(), advanced: time.Now()}
 	if d.group == nil {
-		return saved, errMoving
+		return saved, 0, errMoving
 	}
-	if d.least, err = c.checkpoint(ctx, id, directory.MaxHold); err != nil {
-		return saved, err
+	if pinned != nil {
+		d.least, d.pinned = pinned.least, pinned.certificate
+	} else if d.least, err = c.checkpoint(ctx, id, directory.MaxHold); err != nil {
+		return saved, 0, err
 	}
 	if err := cmp.Or(os.MkdirAll(dir, 0o700), storage.SyncDir(storage.Disk(), filepath.Dir(dir))); err != nil {
-		return saved, err
+		return saved, 0, err
 	}
-	return d.run(ctx, filepath.Join(dir, datadir.RowsDir))
+	saved, err = d.run(ctx, filepath.Join(dir, datadir.RowsDir))
+	return saved, d.held, err
 }

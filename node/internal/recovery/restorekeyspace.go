@@ -53,6 +53,8 @@ type RestoredKeyspace struct {
 	Time      int64 // of the backup's oldest group, in milliseconds since 1970
 	Resumed   bool  // it has continued a restore that was approved before
 
+	PartialTransactions bool // see Salvaged
+
 	Unrecorded error // why the cluster's history may lack the end of the restore
 }
 
@@ -206,7 +208,7 @@ func (x *keyspaceRestore) readBackup(ctx context.Context, work string) error {
 	}
 	taken := s.result().oldest()
 	c.Plan, c.Cluster, c.Taken, c.Bytes = x.plan.list().Root(), s.genesis.ID(), time.UnixMilli(taken).UTC().Format(time.RFC3339), x.plan.bytes
-	x.result = RestoredKeyspace{Command: c.String(), Keyspaces: len(x.plan.keyspaces), Bytes: c.Bytes, Time: taken}
+	x.result = RestoredKeyspace{Command: c.String(), Keyspaces: len(x.plan.keyspaces), Bytes: c.Bytes, Time: taken, PartialTransactions: s.partial}
 	return os.RemoveAll(work)
 }
 

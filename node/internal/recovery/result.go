@@ -31,6 +31,9 @@ type Salvaged struct {
 
 	Unrecorded error // why the cluster has no record of this online backup, which is complete all the same
 
+	// PartialTransactions says that an online backup may hold a transaction in only some of its keyspaces.
+	PartialTransactions bool
+
 	// Lossy lists the groups other than group 0 that may lack acknowledged writes, ascending.
 	Lossy []uint64
 	// Unproven lists the groups whose state has no certificate and at most f witnesses, ascending.
@@ -69,7 +72,7 @@ func Inspect(from Source, work string) (*Salvaged, error) {
 // result describes the state of a cluster as it is now. A writer may bump it later.
 func (s *State) result() *Salvaged {
 	r := &Salvaged{Genesis: s.genesis, Members: s.members, Survivors: s.survivors, Newest: s.newest, State: cmp.Or(s.merged, s.parts[0].State),
-		Over: s.over, Lossy: s.lossy, Unproven: s.unproven, Threshold: s.directory.Head.Threshold, protocol: s.protocol, state: s}
+		Over: s.over, PartialTransactions: s.partial, Lossy: s.lossy, Unproven: s.unproven, Threshold: s.directory.Head.Threshold, protocol: s.protocol, state: s}
 	for _, p := range s.parts {
 		r.Groups = append(r.Groups, p.GroupState)
 	}

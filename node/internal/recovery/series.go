@@ -43,7 +43,7 @@ func loadSeries(m machine.Machine, s series.Series, name, work string) (*State, 
 	if err != nil {
 		return nil, advice.Refuse(repairSeries, "backup %s is damaged: %w", path, err)
 	}
-	proof := &manifest{}
+	proof := &manifest{partial: index.Partial}
 	if err := codec.Decode(index.Manifest, &proof.groups); err != nil {
 		return nil, invalidManifest(path, err)
 	}
@@ -115,6 +115,8 @@ type ListedBackup struct {
 	Bytes   int64 // of all the files that it needs
 	Written int64 // bytes of those that it has added
 	Damage  error // names its missing or damaged files
+
+	PartialTransactions bool // it was taken with AllowPartialTransactions
 }
 
 // IsSeries reports whether dir holds a series of incremental backups.
@@ -148,7 +150,7 @@ func ListBackups(dir string, checksums bool) (list []ListedBackup, err error) {
 			list = append(list, ListedBackup{Name: name, Damage: err})
 			continue
 		}
-		b := ListedBackup{Name: name, Cluster: index.Cluster, Time: index.Time, Groups: len(index.Chains), Written: index.Written}
+		b := ListedBackup{Name: name, Cluster: index.Cluster, Time: index.Time, Groups: len(index.Chains), Written: index.Written, PartialTransactions: index.Partial}
 		b.Damage = eachPart(index.Parts(), func(p series.Part) error {
 			if _, ok := checked[p]; !ok {
 				checked[p] = check(p)

@@ -32,6 +32,7 @@ type State struct {
 	survivors []*Survivor
 	newest    *Survivor
 	over      bool
+	partial   bool
 	lossy     []uint64
 	unproven  []uint64
 	empty     []uint64        // the groups in which ranges start without their data

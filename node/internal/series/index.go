@@ -26,6 +26,7 @@ type Index struct {
 	Genesis  Part
 	Manifest []byte  // an encoded directory.Manifest
 	Chains   []Chain // ascending by group
+	Partial  bool    // it may hold a transaction in only some of its keyspaces
 	spare    codec.Spare
 }
 
@@ -61,6 +62,7 @@ func (x *Index) Code(c *codec.Coder) {
 	for i := 1; i < len(x.Chains); i++ {
 		c.Require(x.Chains[i-1].Group < x.Chains[i].Group)
 	}
+	c.Bools(&x.Partial)
 	x.spare.Code(c)
 }
 

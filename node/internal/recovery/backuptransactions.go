@@ -1,0 +1,95 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+)
+
+// backupPasses is how often a backup copies the groups to get whole transactions. Each pass
+// fetches only what has changed since the one before.
+const backupPasses = 4
+
+// copyWhole is copyGroups for states in which no transaction is half applied.
+func (c *runningCluster) copyWhole(ctx context.Context, s *directory.Snapshot, dir string) (m *manifest, err error) {
+	for pass := 1; ; pass++ {
+		if s.Protocol() >= protocol.V3 {
+			m, err = c.copyCut(ctx, s, dir, pass == 1)
+		} else if m, err = c.copyGroups(ctx, s, dir, nil); err == nil {
+			if s, err = c.conn.Directory(ctx); err == nil && s.Protocol() >= protocol.V3 {
+				continue // transactions may have begun
+			}
+		}
+		if !errors.Is(err, errLapsed) {
+			return m, err
+		}
+		if pass >= backupPasses {
+			return nil, advice.Refuse("the hold on transactions has lapsed, so see `tagma doctor` for slow nodes and links"+orAllowPartial, "in the last of %d attempts, %w", pass, err)
+		}
+		if err := pause(ctx, backupPoll<<(2*(pass-1))); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// copyCut is one pass. If it is brief, transactions go on once the checkpoints are pinned.
+func (c *runningCluster) copyCut(ctx context.Context, s *directory.Snapshot, dir string, brief bool) (m *manifest, err error) {
+	k := &cut{ask: c.holdParts, directory: s, groups: savedGroups(s), patience: c.timeout}
+	defer k.end(ctx)
+	if err := k.begin(ctx); err != nil {
+		return nil, err
+	}
+	var pinned *pins
+	if brief = brief && k.holding(); brief {
+		if pinned, err = c.pinCheckpoints(ctx, s, k.groups); err != nil {
+			return nil, err
+		}
+		defer pinned.close()
+		if brief = pinned.await(ctx); brief {
+			err = k.confirm(ctx)
+		}
+	}
+	if err == nil {
+		m, err = c.copyGroups(ctx, s, dir, pinned)
+	}
+	if err == nil && !brief {
+		err = k.confirm(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return m, limited(ctx, parallelAsks, len(m.groups), func(ctx context.Context, i int) error { return k.covers(ctx, i, m.slots[i]) })
+}
+
+func (c *runningCluster) holdParts(ctx context.Context, group uint64, op *control.HoldParts) (r control.Held, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	raw, err := c.conn.Group(group).Do(ctx, control.EncodeOp(group, op))
+	switch {
+	case err != nil:
+	case codec.Decode(raw, &r) != nil: // the upgrade has not reached the group, so it has had no part
+		r = control.Held{}
+		err = codec.Decode(raw, &r.Result)
+	case r.Refusal != "":
+		err = errors.New(r.Refusal)
+	}
+	if err != nil {
+		return r, advice.Refuse("see `tagma status`", "group %d did not report its transactions to the backup: %v", group, err)
+	}
+	return r, nil
+}
+
+// hasLocks reports whether a transaction is under way in a group's state.
+func hasLocks(p host.Plane) bool {
+	l := p.NextOpenLedger("")
+	for l != nil && !l.Locked() {
+		l = p.NextOpenLedger(l.Keyspace)
+	}
+	return l != nil
+}
