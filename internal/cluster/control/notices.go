@@ -14,6 +14,7 @@ const MaxNotices = 1024
 type Notices struct {
 	Sender uint64 // the group that serves each notice's From
 	Repeat bool   // the sender has waited for a while, and wants answers
+	Urgent bool   // clients of the sender have lately met locks
 	List   []twophase.Notice
 	Spare  codec.Spare
 }
@@ -24,7 +25,7 @@ func (*Notices) Tag() uint8 { return 110 }
 // Code implements codec.Value.
 func (m *Notices) Code(c *codec.Coder) {
 	codec.Numbers(c, &m.Sender)
-	c.Bools(&m.Repeat)
+	c.Bools(&m.Repeat, &m.Urgent)
 	codec.List(c, &m.List, MaxNotices, (*twophase.Notice).Code)
 	m.Spare.Code(c)
 }

@@ -128,6 +128,7 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		if r != nil {
 			if from != n.key {
 				r.policy.onRelay(&n.clock)
+				r.stating.invited = r.stating.invited || slices.Contains(r.Config.Members, from)
 			}
 			r.pages.alone = r.pages.alone && (from == n.key || len(m.Request) <= flow.MinWindow)
 			r.Host.Receive(host.Source{Replica: pbft.FromClient, Client: from}, f)

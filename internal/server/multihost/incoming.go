@@ -18,8 +18,6 @@ const (
 	// Bounds on the notices of one generation that no open transaction wants yet. Those that one
 	// wants are bounded by the transactions, so a liar cannot crowd them out.
 	maxEarly, maxEarlyOfSender = 1 << 15, 1 << 13
-	// nudgePause is between two requests that only advance agreed time.
-	nudgePause = second / 4
 )
 
 // incoming collects the notices of other groups' members until this member has stated them.
@@ -29,14 +27,6 @@ type incoming struct {
 	early      map[auth.PublicKey]int // by sender, in young
 	allEarly   int
 	askUntil   pbft.Ticks // until then a vote may have been dropped for lack of room
-
-	ready   []twophase.Link // that f+1 senders agree on, in that order
-	state   timer           // when to state them
-	nudge   bool            // agreed time has to pass a deadline
-	nudgeAt pbft.Ticks      // when that may be asked for again
-
-	speaker speaker
-	carrier *pbft.Request // the last Notify; only one is pending at a time, so that they batch
 }
 
 // evidence is what senders have said on one link.
@@ -44,7 +34,7 @@ type evidence struct {
 	words     []word // the last of each sender
 	confirmed bool   // f+1 of one group agree on kind
 	kind      twophase.Kind
-	queued    bool // it is in incoming.ready
+	queued    bool // it is in stating.ready
 }
 
 type word struct {
@@ -77,13 +67,13 @@ func (in *incoming) find(l twophase.Link) *evidence {
 	return in.old[l]
 }
 
-// age forgets what has waited for too long. Senders repeat what still matters.
-func (in *incoming) age(now pbft.Ticks) {
-	if in.young == nil || now >= in.agedAt+generationLength {
+// age forgets what has waited for too long, and reports whether it has. Senders repeat what still matters.
+func (in *incoming) age(now pbft.Ticks) (aged bool) {
+	if aged = in.young == nil || now >= in.agedAt+generationLength; aged {
 		in.young, in.old, in.agedAt = map[twophase.Link]*evidence{}, in.young, now
 		in.early, in.allEarly = map[auth.PublicKey]int{}, 0
-		in.ready = slices.DeleteFunc(in.ready, func(l twophase.Link) bool { return in.old[l] == nil })
 	}
+	return aged
 }
 
 // admits reports whether to keep a notice on a new link.
@@ -100,27 +90,9 @@ func (in *incoming) admits(sender auth.PublicKey, standing twophase.Standing, no
 	return true
 }
 
-// review queues a link to be stated, if it is confirmed.
-func (in *incoming) review(l twophase.Link, now pbft.Ticks) {
-	e := in.find(l)
-	if e == nil || !e.confirmed {
-		return
-	}
-	if !e.queued {
-		e.queued, in.ready = true, append(in.ready, l)
-	}
-	if e.kind == twophase.Finished {
-		now += lazyDelay
-	}
-	in.state.by(now)
-}
-
-// due returns when the member should submit its next Notify. The execution of the last one needs no timer.
-func (in *incoming) due(p host.Plane) pbft.Ticks {
-	if at := in.state.at(); at != never && (in.carrier == nil || !p.Holds(in.carrier)) {
-		return at
-	}
-	return never
+func (in *incoming) forget(l twophase.Link) {
+	delete(in.young, l)
+	delete(in.old, l)
 }
 
 // ledgers reads each keyspace's ledger once. It is valid until the next slot.
@@ -150,7 +122,12 @@ func (n *Node) onNotices(r *Replica, from auth.PublicKey, m *control.Notices) {
 	if g == nil || g.Seats.Of(from) < 0 || r.Host.Plane().Retired() || seat.Index < 0 {
 		return
 	}
-	in.age(n.clock.now)
+	if in.age(n.clock.now) {
+		r.stating.ready = slices.DeleteFunc(r.stating.ready, func(x readyLink) bool { return in.old[x.Link] == nil })
+	}
+	if m.Urgent {
+		r.contention.anyway = n.clock.now + hurryFor
+	}
 	var answers []twophase.Notice
 	for _, notice := range m.List {
 		l := ledgers.of(notice.To)
@@ -158,7 +135,7 @@ func (n *Node) onNotices(r *Replica, from auth.PublicKey, m *control.Notices) {
 			continue
 		}
 		if m.Repeat {
-			answers = n.answerNotice(in, l, notice, answers)
+			answers = n.answerNotice(r, l, notice, answers)
 		}
 		if notice.Kind == twophase.Ask {
 			continue
@@ -170,7 +147,7 @@ func (n *Node) onNotices(r *Replica, from auth.PublicKey, m *control.Notices) {
 		}
 		if e != nil {
 			e.hear(word{from, g.ID, notice.Kind}, g)
-			in.review(notice.Link, n.clock.now)
+			r.review(notice.Link, n.clock.now)
 		}
 	}
 	if len(answers) > 0 {
@@ -180,46 +157,12 @@ func (n *Node) onNotices(r *Replica, from auth.PublicKey, m *control.Notices) {
 
 // answerNotice adds the answer to a notice. If only the group's idleness keeps the deadline from
 // passing, it has a slot ordered, and answers the next repetition.
-func (n *Node) answerNotice(in *incoming, l *twophase.Ledger, notice twophase.Notice, answers []twophase.Notice) []twophase.Notice {
+func (n *Node) answerNotice(r *Replica, l *twophase.Ledger, notice twophase.Notice, answers []twophase.Notice) []twophase.Notice {
 	if answer, ok := l.Answer(notice); ok {
 		return append(answers, answer)
 	}
 	if l.Time <= notice.Deadline && notice.Deadline < n.clock.wall {
-		in.nudge = true
-		in.state.by(max(n.clock.now, in.nudgeAt))
+		r.stating.nudge.by(max(n.clock.now, r.stating.submitted+nudgePause))
 	}
 	return answers
-}
-
-// stateNotices submits the confirmed notices that the group still wants.
-func (n *Node) stateNotices(r *Replica) {
-	in, ledgers, seat := &r.incoming, r.ledgers(), n.seat(r)
-	if in.due(r.Host.Plane()) > n.clock.now {
-		return
-	}
-	var op control.Notify
-	for ; len(in.ready) > 0 && len(op.List) < control.MaxNotices; in.ready = in.ready[1:] {
-		link := in.ready[0]
-		e, l := in.find(link), ledgers.of(link.To)
-		if e == nil || !e.confirmed || l == nil {
-			continue
-		}
-		notice := twophase.Notice{Link: link, Kind: e.kind}
-		switch e.queued = false; l.Standing(notice, seat) {
-		case twophase.Early: // it is reviewed again when the keyspace prepares its part
-			continue
-		case twophase.Wanted:
-			op.List = append(op.List, notice)
-		}
-		delete(in.young, link)
-		delete(in.old, link)
-	}
-	if in.state = (timer{}); len(in.ready) > 0 {
-		in.state.by(n.clock.now)
-	}
-	if len(op.List) > 0 || in.nudge {
-		in.nudge, in.nudgeAt = false, n.clock.now+nudgePause
-		epoch := r.Host.Plane().Env().Epoch
-		in.carrier = n.request(&in.speaker, &epoch, &op)
-	}
 }

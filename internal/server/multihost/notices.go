@@ -10,48 +10,53 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// lazyDelay is how long a notice that ends no lock waits for others to share its message or request.
-const lazyDelay = second / 10
-
 // exchangeNotices ends a round's work on transactions across keyspaces
 // (docs/internals/protocol/transactions.md). It runs far more often than the control plane, so it has its own timers.
 func (n *Node) exchangeNotices() {
 	for r := range n.Replicas {
-		if n.noticesDue(r) <= n.clock.now {
+		r.contention.observe(r.Host.Plane().Transactions(), n.clock.now)
+		if n.exchanges(r) && n.sendingDue(r) <= n.clock.now {
 			n.sendNotices(r)
 		}
 	}
 	for r := range n.Replicas { // some of those went to this node's other groups
-		if n.noticesDue(r) <= n.clock.now {
+		if n.exchanges(r) && n.statingDue(r) <= n.clock.now {
 			n.stateNotices(r)
 		}
 	}
 }
 
+func (n *Node) exchanges(r *Replica) bool { return !n.stopped && !r.Host.Plane().Retired() }
+
 // noticesDue returns the tick at which a replica next needs exchangeNotices, or never.
 func (n *Node) noticesDue(r *Replica) pbft.Ticks {
-	p := r.Host.Plane()
-	switch {
-	case n.stopped || p.Retired():
+	if !n.exchanges(r) {
 		return never
-	case p.HasNotices():
-		return 0
 	}
-	return min(r.outgoing.flush.at(), r.outgoing.repeater.next.at(), r.incoming.due(p))
+	return min(n.sendingDue(r), n.statingDue(r))
 }
 
-// timer is a tick, or none. The zero value is none.
-type timer struct{ tickPlus1 pbft.Ticks }
+func (n *Node) sendingDue(r *Replica) pbft.Ticks {
+	if r.Host.Plane().HasNotices() {
+		return 0
+	}
+	o := &r.outgoing
+	return min(n.decisiveDue(r), o.finishBy.at(), o.repeater.next.at())
+}
 
-func (t timer) at() pbft.Ticks { return t.tickPlus1 - 1 } // never for the zero value
+func (n *Node) decisiveDue(r *Replica) pbft.Ticks {
+	if len(r.outgoing.decisive) == 0 {
+		return never
+	}
+	return r.contention.allowed(r.outgoing.rate, n.clock.now)
+}
 
-// by makes the timer fire no later than a tick.
-func (t *timer) by(tick pbft.Ticks) { t.tickPlus1 = min(t.at(), tick) + 1 }
-
-// outgoing is what a replica has yet to tell other groups.
+// outgoing is what a replica has yet to tell other groups. None of it waits for longer than finishDelay.
 type outgoing struct {
-	lazy     batches // Finished only
-	flush    timer   // of lazy
+	decisive batches // votes and decisions
+	rate     batchRate
+	finished batches
+	finishBy timer
 	repeater repeater
 }
 
@@ -71,7 +76,7 @@ func (n *Node) post(r *Replica, all batches, repeat bool) {
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		if g := n.dir.Group(id); g != nil {
 			for list := range slices.Chunk(all[id], control.MaxNotices) {
-				n.multicast(g.Seats.Members, id, &control.Notices{Sender: r.Group, Repeat: repeat, List: list})
+				n.multicast(g.Seats.Members, id, &control.Notices{Sender: r.Group, Repeat: repeat, Urgent: n.clock.now < r.contention.here, List: list})
 			}
 		}
 	}
@@ -83,30 +88,34 @@ func (n *Node) sendNotices(r *Replica) {
 	if r.Host.Plane().HasNotices() {
 		o.repeater.next.by(now + repeatPeriod)
 	}
-	var urgent, overdue batches
+	var overdue batches
 	for _, notice := range r.Host.Plane().TakeNotices() {
-		r.incoming.review(notice.Reverse(), now)
+		r.review(notice.Reverse(), now)
 		switch notice.Kind {
 		case twophase.Ask: // the vote is on its way, or is kept here unless there was no room
 			if now < r.incoming.askUntil {
 				n.address(&overdue, notice)
 			}
 		case twophase.Finished:
-			n.address(&o.lazy, notice)
-			o.flush.by(now + lazyDelay)
+			n.address(&o.finished, notice)
+			o.finishBy.by(now + finishDelay)
 		default:
-			n.address(&urgent, notice)
+			n.address(&o.decisive, notice)
 		}
 	}
-	if o.flush.at() <= now {
-		n.post(r, o.lazy, false)
-		o.lazy, o.flush = nil, timer{}
+	if n.decisiveDue(r) <= now {
+		for _, id := range slices.Sorted(maps.Keys(o.decisive)) {
+			o.decisive[id] = append(o.decisive[id], o.finished[id]...)
+			delete(o.finished, id)
+		}
+		n.post(r, o.decisive, false)
+		o.decisive = nil
+		o.rate.spend(now)
 	}
-	for _, id := range slices.Sorted(maps.Keys(urgent)) {
-		urgent[id] = append(urgent[id], o.lazy[id]...)
-		delete(o.lazy, id)
+	if len(o.finished) == 0 || o.finishBy.at() <= now {
+		n.post(r, o.finished, false)
+		o.finished, o.finishBy = nil, timer{}
 	}
-	n.post(r, urgent, false)
 	if o.repeater.next.at() <= now {
 		o.repeater.step(r.Host.Plane(), &n.clock, func(notice twophase.Notice) { n.address(&overdue, notice) })
 	}

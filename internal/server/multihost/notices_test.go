@@ -181,7 +181,7 @@ func TestRepetitionsBackOffAndSurviveARestart(t *testing.T) {
 			got = append(got, r.clock.wall-began)
 		}
 	}
-	want := []int64{500, 1000, 2000, 4000, 6000, 8000, 9000, 9250, 9500, 10_000, 11_000, 13_000}
+	want := []int64{1000, 2000, 4000, 6000, 8000, 9000, 9250, 9500, 10_000, 11_000, 13_000}
 	r.expect(slices.EqualFunc(got, want, func(got, want int64) bool { return got >= want && got < want+300 }), "the vote is repeated after %v ms", got)
 
 	r.restart(r.source.Export())

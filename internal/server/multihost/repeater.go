@@ -12,7 +12,7 @@ const (
 	repeatPeriod = second / 4 // between two passes over a replica's open transactions
 	repeatStep   = 2048       // notices after which a pass goes on at the next tick
 
-	firstRepeat   = 500  // ms after a transaction began to wait
+	firstRepeat   = 1000 // ms after a transaction began to wait
 	firstOverdue  = 250  // ms after its deadline, when absence begins to mean something
 	longestRepeat = 2000 // ms
 )

@@ -41,9 +41,11 @@ type Replica struct {
 	census  census
 	courier courier
 
-	handover handover
-	outgoing outgoing
-	incoming incoming
+	handover   handover
+	outgoing   outgoing
+	incoming   incoming
+	stating    stating
+	contention contention
 }
 
 // outbox sends for one epoch of a group.
@@ -73,7 +75,7 @@ func (n *Node) start(r *Replica, clean bool) (err error) {
 	o.Config, o.First, o.Founding, o.Protocol = first.Config, first.Members, n.o.Founding, Protocol(n.o.Protocol, r.Group)
 	o.Signer, o.Verifier, o.Log, o.Outbox = n.o.Signer, n.o.Verifier, groupLog{n.o.Log, r.Group}, &r.front
 	o.Epoch = func(cfg *pbft.Config, members *placement.Configuration) {
-		r.Config, r.Members, r.speaker, r.incoming.speaker = cfg, members, speaker{}, speaker{}
+		r.Config, r.Members, r.speaker, r.stating.speaker = cfg, members, speaker{}, speaker{}
 		r.front.Outbox = r.resources.Enter(cfg, members, outbox{n.o.Driver, members.Nodes})
 	}
 	host.KeepClosings(first.Config, o.Store, chain)
