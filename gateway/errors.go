@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -102,6 +103,28 @@ var statuses = map[codes.Code]int{
 	codes.ResourceExhausted: http.StatusRequestEntityTooLarge, codes.DeadlineExceeded: http.StatusGatewayTimeout,
 }
 
+// txnStatuses are for what only a transaction across routes or keyspaces meets, and so never a
+// client of etcd. Nothing was done.
+var txnStatuses = []struct {
+	err    error
+	status int
+}{
+	{kv.CodeDeadline, http.StatusServiceUnavailable},
+	{client.ErrConflict, http.StatusConflict},
+	{kv.CodeNotFlat, http.StatusBadRequest},
+	{kv.CodeLeasedKey, http.StatusBadRequest},
+}
+
+// status is the HTTP status of an error that is not a refusal of the gateway's own.
+func (x *v1) status(err error) int {
+	for _, s := range txnStatuses {
+		if errors.Is(err, s.err) {
+			return s.status
+		}
+	}
+	return cmp.Or(statuses[status.Code(x.told(err))], http.StatusServiceUnavailable)
+}
+
 // nextOver is what to do about a refusal over HTTP, where that is something else than on the
 // command line.
 var nextOver = map[kv.Code]string{
@@ -130,9 +153,8 @@ func (x *v1) fail(err error) {
 	if errors.As(err, &refused) && nextOver[refused] != "" {
 		next = nextOver[refused]
 	}
-	code := statuses[status.Code(x.told(err))]
-	if code == 0 {
-		code = http.StatusServiceUnavailable
+	if errors.As(err, new(otherLoginError)) && nextOver[refused] != "" {
+		next = "get a token from POST /v3/auth/authenticate at that keyspace's address, and send it in tokens"
 	}
-	tell(x.w, code, map[string]string{"error": text, "outcome": outcome, "next": next})
+	tell(x.w, x.status(err), map[string]string{"error": text, "outcome": outcome, "next": next})
 }

@@ -64,6 +64,10 @@ type Options struct {
 	// ProgressInterval is the time between progress notifications for an idle watcher that
 	// asks for them: 10 s by default, and at least MinProgressInterval.
 	ProgressInterval time.Duration
+	// TxnKeyspaces names keyspaces of a Set that one transaction of the HTTP API may combine.
+	// Whoever is admitted to one of them can then reach the others, subject to their own users
+	// and roles. By default a gateway leads only to its own keyspace and that keyspace's tables.
+	TxnKeyspaces []string
 }
 
 // Gateway serves etcd's API.
@@ -86,6 +90,7 @@ type Gateway struct {
 	logins    *fairQueue // the process's
 
 	keyspace string               // its name in a Set, and otherwise empty
+	partners map[string]*Gateway  // by name, the other TxnKeyspaces if this is one of them
 	series   prometheus.Collector // the metrics of this keyspace
 
 	running context.Context // ends at Shutdown or Close
@@ -96,6 +101,9 @@ type Gateway struct {
 
 // New makes a gateway. Serve runs it.
 func New(o Options) (*Gateway, error) {
+	if len(o.TxnKeyspaces) > 0 {
+		return nil, errors.New("gateway: a single gateway has no other keyspaces for transactions; use NewSet, or leave TxnKeyspaces empty")
+	}
 	p, err := newProcess(o)
 	if err != nil {
 		return nil, err

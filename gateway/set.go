@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"unicode/utf8"
 
@@ -34,6 +35,11 @@ func NewSet(o Options, keyspaces ...Keyspace) (Set, error) {
 	if err := checkKeyspaces(keyspaces); err != nil {
 		return nil, err
 	}
+	for _, name := range o.TxnKeyspaces {
+		if !slices.ContainsFunc(keyspaces, func(k Keyspace) bool { return k.Name == name }) {
+			return nil, fmt.Errorf("gateway: keyspace %q is listed for transactions, but is not served; serve it too, or take it off the list", name)
+		}
+	}
 	p, err := newProcess(o)
 	if err != nil {
 		return nil, err
@@ -49,7 +55,21 @@ func NewSet(o Options, keyspaces ...Keyspace) (Set, error) {
 		}
 		set = append(set, g)
 	}
+	set.link(o.TxnKeyspaces)
 	return set, nil
+}
+
+// link makes the gateways of some keyspaces each other's partners.
+func (s Set) link(keyspaces []string) {
+	listed := slices.DeleteFunc(slices.Clone(s), func(g *Gateway) bool { return !slices.Contains(keyspaces, g.keyspace) })
+	for _, g := range listed {
+		g.partners = map[string]*Gateway{}
+		for _, other := range listed {
+			if other != g {
+				g.partners[other.keyspace] = other
+			}
+		}
+	}
 }
 
 func checkKeyspaces(keyspaces []Keyspace) error {

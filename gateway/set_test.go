@@ -28,6 +28,9 @@ func TestSetRefusesConfusedKeyspaces(t *testing.T) {
 			t.Errorf("%q: %v, want %s", keyspaces, err, want)
 		}
 	}
+	if _, err := NewSet(Options{TxnKeyspaces: []string{"a", "b"}}, Keyspace{Name: "a"}); err == nil || !strings.Contains(err.Error(), `"b" is listed for transactions`) {
+		t.Errorf("transactions with a keyspace that is not served: %v", err)
+	}
 }
 
 // expectHTTP sends a request to a URL, given after its method.
@@ -57,7 +60,7 @@ func expectHTTP(t *testing.T, request, body string, code int, want ...string) st
 func TestSetSeparatesKeyspacesAndSharesLimits(t *testing.T) {
 	cluster := testcluster.New(kv.Machine{})
 	defer cluster.Close()
-	set, err := NewSet(Options{Client: cluster.Client, MaxMemory: 64 << 20}, Keyspace{Name: "a"}, Keyspace{Name: "b"})
+	set, err := NewSet(Options{Client: cluster.Client, MaxMemory: 64 << 20, TxnKeyspaces: []string{"b", "c"}}, Keyspace{Name: "a"}, Keyspace{Name: "b"}, Keyspace{Name: "c"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,6 +90,8 @@ func TestSetSeparatesKeyspacesAndSharesLimits(t *testing.T) {
 	if text := expectHTTP(t, "GET "+b+"/metrics", "", 200, inB); strings.Contains(text, `keyspace="a"`) {
 		t.Error("the address of b has the metrics of a")
 	}
+
+	checkTransactionsAcross(t, cluster.Client, a, b, urls[2])
 
 	set[0].ports.budget.add(60 << 20)
 	expectHTTP(t, "GET "+b+"/v1/keys/k", "", 503, "memory limit")

@@ -19,6 +19,7 @@ type store interface {
 	Execute(ctx context.Context, op kv.Op) (kv.Result, error)
 	Range(ctx context.Context, op kv.Range) (kv.RangeReply, int64, error)
 	Txn(ctx context.Context, op kv.Txn) (kv.TxnReply, int64, error)
+	Part(op kv.Txn) client.Part
 }
 
 // openStore returns what the request addresses.
@@ -29,7 +30,7 @@ func (x *v1) openStore() (_ store, err error) {
 	if x.tableUser, err = x.vouch(x.r.Context()); err != nil {
 		return nil, err
 	}
-	return x.openTable(x.r.Context())
+	return x.openTable(x.r.Context(), x.r.URL.Query().Get("table"))
 }
 
 // vouch returns the name under which the caller may reach the keyspace's tables. That
@@ -42,8 +43,8 @@ func (x *v1) vouch(ctx context.Context) (user string, err error) {
 	return x.who.user, nil
 }
 
-func (x *v1) openTable(ctx context.Context) (*client.Table, error) {
-	return x.c.AsLogin(x.tableUser, kv.DelegatedSalt()).Table(ctx, x.r.URL.Query().Get("table"))
+func (x *v1) openTable(ctx context.Context, name string) (*client.Table, error) {
+	return x.c.AsLogin(x.tableUser, kv.DelegatedSalt()).Table(ctx, name)
 }
 
 // stillVouched fails once a new request would not reach the table as this one did.

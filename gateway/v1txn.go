@@ -7,7 +7,9 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/tagma-db/tagma/internal/base/txnparts"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // v1Op is an operation of a transaction, or one of its conditions.
@@ -18,6 +20,20 @@ type v1Op struct {
 	Value64 []byte  `json:"value64"`
 	Mod     *int64  `json:"mod"`    // a condition: the revision of the newest put, 0 for none
 	Delete  bool    `json:"delete"` // with a key alone: read it
+
+	Keyspace *string `json:"keyspace"`
+	Table    *string `json:"table"`
+}
+
+// v1Tokens has the caller's token for each other keyspace, by name.
+type v1Tokens map[string]string
+
+// UnmarshalJSON implements json.Unmarshaler. It bounds the text before it builds a map.
+func (t *v1Tokens) UnmarshalJSON(text []byte) error {
+	if len(text) > maxHeader {
+		return errors.New("tokens is longer than 64 KiB")
+	}
+	return json.Unmarshal(text, (*map[string]string)(t))
 }
 
 // v1Ops is a list of a transaction. It is left as soon as it is too long: a few megabytes of
@@ -59,7 +75,23 @@ func (o *v1Op) check() error {
 	if said > 1 || o.Key != "" && o.Key64 != nil {
 		return errors.New("a key can have one of mod, value, value64 and delete")
 	}
+	for _, name := range []*string{o.Keyspace, o.Table} {
+		if name != nil && (*name == "" || len(*name) > pbft.MaxKeyspace) {
+			return errors.New("the name of a keyspace or table has 1 to 255 bytes")
+		}
+	}
 	return nil
+}
+
+// store is the keyspace or table of the key, in a request that addresses whole.
+func (o *v1Op) store(whole txnparts.Store) (s txnparts.Store) {
+	if o.Keyspace != nil {
+		s.Keyspace = *o.Keyspace
+	}
+	if o.Table != nil {
+		s.Table = *o.Table
+	}
+	return s.Within(whole)
 }
 
 func (o *v1Op) key() []byte {
@@ -89,19 +121,14 @@ func (o *v1Op) op() (kv.Op, error) {
 	return kv.Range{Interval: key}, nil
 }
 
-func (x *v1) txn() error {
-	if err := x.unconditional(); err != nil {
-		return err
-	}
-	var in struct{ If, Then, Else v1Ops }
-	d := json.NewDecoder(http.MaxBytesReader(x.w, x.r.Body, 2*kv.OpCeiling))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&in); err != nil {
-		return bad("the transaction cannot be read: %v", err)
-	} else if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return bad("unexpected data after the transaction; send one JSON object per request")
-	}
-	var op kv.Txn
+// v1Txn is the body of a request for a transaction.
+type v1Txn struct {
+	If, Then, Else v1Ops
+	Tokens         v1Tokens
+}
+
+// parts divides the transaction of a request that addresses whole.
+func (in *v1Txn) parts(whole txnparts.Store) (txn txnparts.Txn, _ error) {
 	for i := range in.If {
 		c := kv.Compare{Interval: kv.Interval{Key: in.If[i].key()}, Relation: kv.Equal}
 		switch one := &in.If[i]; {
@@ -110,23 +137,46 @@ func (x *v1) txn() error {
 		case one.Value != nil || one.Value64 != nil:
 			c.Target, c.Value = kv.TargetValue, one.value()
 		default:
-			return bad("a condition has a mod or a value")
+			return txn, bad("a condition has a mod or a value")
 		}
-		op.Compares = append(op.Compares, c)
+		if err := txn.If(in.If[i].store(whole), c); err != nil {
+			return txn, bad("%v", err)
+		}
 	}
 	for _, branch := range []struct {
 		from v1Ops
-		to   *[]kv.Op
-	}{{in.Then, &op.Then}, {in.Else, &op.Else}} {
+		add  func(txnparts.Store, kv.Op) error
+	}{{in.Then, txn.Then}, {in.Else, txn.Else}} {
 		for i := range branch.from {
 			one, err := branch.from[i].op()
 			if err != nil {
-				return err
+				return txn, err
 			}
-			*branch.to = append(*branch.to, one)
+			if err := branch.add(branch.from[i].store(whole), one); err != nil {
+				return txn, bad("%v", err)
+			}
 		}
 	}
-	reply, revision, err := x.store.Txn(x.r.Context(), op)
+	return txn, nil
+}
+
+func (x *v1) txn() error {
+	if err := x.unconditional(); err != nil {
+		return err
+	}
+	var in v1Txn
+	d := json.NewDecoder(http.MaxBytesReader(x.w, x.r.Body, 2*kv.OpCeiling))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&in); err != nil {
+		return bad("the transaction cannot be read: %v", err)
+	} else if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return bad("unexpected data after the transaction; send one JSON object per request")
+	}
+	txn, err := in.parts(x.ownStore())
+	if err != nil {
+		return err
+	}
+	reply, revision, err := x.runParts(&txn, in.Tokens)
 	if err != nil {
 		return err
 	}

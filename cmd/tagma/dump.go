@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -17,18 +18,25 @@ import (
 func (a *app) dumpCmd() *cobra.Command {
 	var prefix string
 	var revision int64
+	var consistent bool
 	cmd := &cobra.Command{
 		Use:   "dump",
 		Short: "Export all key-value pairs as JSON lines",
 		Long: `Dump writes one {"key":...,"value":...} object per line, sorted by key, for tagma
 load. Data that is not UTF-8 is written in base64 as "key64" and "value64".
 All keys are read at one revision, so concurrent writes do not affect the output.
-With --table, that holds for each shard by itself.
+With --table, that holds for each shard by itself, and with --consistent for the whole
+table: the output then has every transaction completely or not at all. To find such a
+moment, dump may pause the writes to a busy table for up to 2 s, which a read-only
+client key cannot do. It tries for 15 s, or for --timeout if that is longer.
 
 The keys are first copied to a temporary file, so that a compaction cannot interrupt
-the dump. With --rev, or if TMPDIR has no space, they are streamed without one.`,
+the dump. With --rev, or if TMPDIR has no space, they are streamed without one.
+A consistent dump of a table does fail if a shard is compacted before it has been
+copied, so the cluster setting table-history must be longer than that takes.`,
 		Example: `  tagma dump > backup.jsonl
   tagma dump --prefix users/ | wc -l
+  tagma dump --table accounts --consistent > accounts.jsonl
   tagma dump | tagma load - --dir ./other`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -40,6 +48,9 @@ the dump. With --rev, or if TMPDIR has no space, they are streamed without one.`
 				return usage("give 0 or a positive number", "--rev must not be negative")
 			}
 			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
+				if t, ok := s.(*client.Table); ok && consistent && revision == 0 {
+					return a.dumpTable(cmd.Context(), c, t, i)
+				}
 				return a.dump(cmd.Context(), c, s, kv.Range{Interval: i, Revision: revision})
 			})
 		},
@@ -47,13 +58,14 @@ the dump. With --rev, or if TMPDIR has no space, they are streamed without one.`
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys with this `prefix`")
 	cmd.Flags().Int64Var(&revision, "rev", 0, "read at this `revision` (0: latest)")
+	cmd.Flags().BoolVar(&consistent, "consistent", false, "with --table, read all shards as of one moment")
 	return cmd
 }
 
-func (a *app) dump(ctx context.Context, c *client.Client, s store, op kv.Range) error {
-	out := bufio.NewWriterSize(a.out, 1<<16)
+// pageWriter returns a function that writes a page of keys as JSON lines.
+func pageWriter(out io.Writer) func(kv.RangeReply, int64) error {
 	var line []byte
-	write := func(page kv.RangeReply, _ int64) error {
+	return func(page kv.RangeReply, _ int64) error {
 		for i := range page.KVs {
 			line = records.AppendLine(line[:0], page.KVs[i].Key, page.KVs[i].Value)
 			if _, err := out.Write(line); err != nil {
@@ -62,6 +74,11 @@ func (a *app) dump(ctx context.Context, c *client.Client, s store, op kv.Range) 
 		}
 		return nil
 	}
+}
+
+func (a *app) dump(ctx context.Context, c *client.Client, s store, op kv.Range) error {
+	out := bufio.NewWriterSize(a.out, 1<<16)
+	write := pageWriter(out)
 	var err error
 	next := "dump a later revision, or omit --rev"
 	if op.Revision == 0 {

@@ -84,6 +84,9 @@ func TestIgnoredFlags(t *testing.T) {
 		{line: "keygen node d --organisation a --organisation b", warning: "--organisation is given more than once"},
 		{line: "get a --prefix --prefix=false", warning: "--prefix is given more than once"},
 		{line: "dump --prefix a --prefix b", warning: "--prefix is given more than once"},
+		{line: "dump --consistent", warning: "--consistent has no effect without --table"},
+		{line: "dump --consistent --table t --rev 3", warning: "--consistent has no effect with --rev"},
+		{line: "dump --consistent --table t --rev 0"},
 		{line: "init --node a:1@east --base-port 9000", warning: "--base-port has no effect with --node"},
 		{line: "lock name tool --ttl 1 --ttl 2"},
 	} {

@@ -55,6 +55,8 @@ var flagRules = []flagRule{
 
 	{commands: "get", flags: "limit order sort-by print-value-only hex", when: withFlag("count-only"), reason: "with --count-only"},
 	{commands: "get", flags: "print-value-only", when: inTransaction, reason: "in a transaction"},
+	{commands: "dump", flags: "consistent", when: withoutFlag("table"), reason: "without --table, because a keyspace is always read at one revision"},
+	{commands: "dump", flags: "consistent", when: withRevision, reason: "with --rev, which names the revision of one route"},
 	{commands: "del", flags: "range", when: withArgs(1), reason: "without a range end"},
 	{commands: "elect", flags: "ttl", when: withFlag("listen"), reason: "with --listen"},
 	{commands: "receipt verify", flags: "dir", when: withFlag("genesis"), reason: "with --genesis"},
@@ -73,6 +75,11 @@ func withoutFlag(names ...string) func(invocation) bool {
 // installsProposal holds if a signed proposal founds a new cluster, which needs no operator's key.
 func installsProposal(in invocation) bool {
 	return in.has("proposal") && (len(in.args) == 0 || !restoresKeyspace(in))
+}
+
+func withRevision(in invocation) bool {
+	revision, _ := in.cmd.Flags().GetInt64("rev") // the command has this flag
+	return revision > 0 && in.has("table")
 }
 
 func withArgs(count int) func(invocation) bool {

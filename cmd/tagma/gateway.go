@@ -30,7 +30,8 @@ could lie to all its clients. SIGTERM and Ctrl-C let the calls in flight finish 
 
 With --serve, one process serves several keyspaces, each on its own addresses. They share
 the links to the cluster, the certificates and the limits. The keyspace of --keyspace is
-then served only if that flag or --listen is set.
+then served only if that flag or --listen is set. An address leads only to its own
+keyspace, except that a transaction at /v1/txn may span those of --txn-keyspaces.
 
 History uses disk space until it is compacted. With --auto-compaction-retention the
 gateway periodically compacts each keyspace. If authentication is enabled, that
@@ -39,6 +40,7 @@ needs --user with a user who has the root role.`,
   etcdctl --endpoints 127.0.0.1:2379 put greeting hello
   tagma gateway --dir /etc/tagma/client --keyspace registry --listen 127.0.0.1:12379
   tagma gateway --serve k8s=127.0.0.1:2379 --serve k8s-events=127.0.0.1:2479
+  tagma gateway --serve orders=127.0.0.1:2379 --serve stock=127.0.0.1:2479 --txn-keyspaces orders,stock
   tagma gateway --listen http://127.0.0.1:2379,unix:///run/tagma/etcd.sock
   tagma gateway --listen 10.0.0.7:2379 --cert gateway.pem --cert-key gateway.key --cacert clients.pem
   tagma gateway --auto-compaction-retention 24h
@@ -67,6 +69,7 @@ needs --user with a user who has the root role.`,
 	metricsTLS.bind(f, "metrics-", "--metrics")
 	f.Var(&listFlag{text: &o.Listen}, "listen", "`addresses` to listen on: HOST:PORT, or http, https, unix or unixs URLs; separate by commas or repeat; port 0 picks a free port")
 	f.StringArrayVar(&o.Serve, "serve", nil, "`KEYSPACE=ADDRESSES` to serve, with addresses as for --listen; may be repeated")
+	f.StringSliceVar(&o.Gateway.TxnKeyspaces, "txn-keyspaces", nil, "`names` of served keyspaces that /v1/txn may combine; it then reaches each from the addresses of the others")
 	f.DurationVar(&o.Gateway.ProgressInterval, "watch-progress-notify-interval", 10*time.Second, "`interval` of progress notifications for idle watchers; etcd's default is 10m")
 	compaction.addFlags(cmd)
 	f.StringArrayVar(&o.Advertise, "advertise", nil, "client `URL` of this gateway (default: the listen address); repeat to list the keyspace's other gateways; KEYSPACE=URL with --serve")

@@ -16,6 +16,7 @@ type store interface {
 	Put(ctx context.Context, op kv.Put) (kv.PutReply, int64, error)
 	Limits(ctx context.Context) (kv.Limits, error)
 	Pages(ctx context.Context, op kv.Range, yield func(kv.RangeReply, int64) error) error
+	Part(op kv.Txn) client.Part
 	ExecuteAll(ctx context.Context, op kv.Op, received func(bytes int) error) (kv.Result, error)
 }
 
@@ -52,10 +53,15 @@ func (t *tableFlag) Set(name string) error {
 }
 
 func (a *app) openStore(ctx context.Context, c *client.Client) (store, error) {
-	if a.table == "" {
+	return openStore(ctx, c, string(a.table))
+}
+
+// openStore returns a table of c's keyspace or, without a name, that keyspace.
+func openStore(ctx context.Context, c *client.Client, table string) (store, error) {
+	if table == "" {
 		return c, nil
 	}
-	return c.Table(ctx, string(a.table))
+	return c.Table(ctx, table)
 }
 
 // withStore is with for commands that take --table.

@@ -63,11 +63,51 @@ func TestTables(t *testing.T) {
 	c.checkCommands()
 	c.expect("", "get a/1 --table t --verified --max-age 1ms", exitDone, "a/1 5")
 	c.expect("", "get a z --table t --verified", exitFailed, "spans several routes")
+	c.checkTransactions()
 	c.checkCompactionAdvice()
 	c.checkHTTP()
 	c.checkWatchAndDeletion()
 	c.checkDeletionAtTheQuota()
 	c.checkAccess()
+}
+
+// checkTransactions spans the routes of a new table, the table t and two keyspaces.
+func (c tableCluster) checkTransactions() {
+	c.ok("", "table", "create", "x", "--shards", "4")
+	c.expect("\nput ann 100\nput bob 20\nput eve 0\nput joe 0\n", "txn --table x", exitDone, "SUCCESS OK OK OK OK")
+	const transfer = `value("ann") = "100"
+value("a/1") = "5" --table t
+create("paid") = "0" --keyspace audit
+
+put ann 70
+put paid 30 --keyspace audit
+put bob 50 --prev-kv
+
+get paid --keyspace audit
+get bob
+get ann --keyspace default
+get ann
+`
+	c.expect(transfer, "txn --table x", exitDone, "SUCCESS OK OK OK bob 20")
+	c.expect(transfer, "txn --table x", exitDone, "FAILURE paid 30 bob 50 ann 70")
+	if out := c.ok(transfer, "txn", "--table", "x", "-w", "json"); strings.Count(out, "response_range") != 4 || strings.Contains(out, `"revision"`) {
+		c.t.Errorf("txn -w json printed %s", out)
+	}
+	c.expect("\nget paid --keyspace audit\n", "txn --table missing", exitDone, "SUCCESS paid 30")
+	c.expect("\nput ann 0\nget a --table missing\n", "txn --table x", exitFailed, "does not exist")
+	c.expect("\nput ann 0\ndel p --prefix --keyspace audit\n", "txn --table x", exitFailed, "single keys")
+	lease, err := c.client.Keyspace("audit").Grant(c.t.Context(), 600)
+	c.must(err)
+	c.ok("", "put", "leased", "1", "--keyspace", "audit", "--lease", strconv.FormatInt(lease.ID, 16))
+	c.expect("\nput ann 0\nget leased --keyspace audit\n", "txn --table x", exitFailed, "has a lease; ")
+	c.expectHTTP("POST /v1/txn?table=x", `{"then":[{"key":"eve","delete":true},{"key":"joe","delete":true},{"key":"a/1","table":"t"}]}`, nil, 200, `{"deleted":1},{"deleted":1},{"create"`)
+	c.expectHTTP("POST /v1/txn", `{"then":[{"key":"paid","keyspace":"audit"}]}`, nil, 403, "--txn-keyspaces")
+	c.expect("", "gateway --listen 127.0.0.1:0 --txn-keyspaces a,b", exitUsage, "without --serve")
+	c.expect("", "gateway --serve a=127.0.0.1:0 --txn-keyspaces a,b", exitUsage, `"b" is listed for transactions, but is not served`)
+	c.expect("", "dump --table x --consistent", exitDone, `{"key":"ann","value":"70"} {"key":"bob","value":"50"}`)
+	c.expect("", "dump --table x --consistent --prefix b", exitDone, `{"key":"bob","value":"50"}`)
+	c.expect("", "dump --table t --consistent --prefix b/", exitDone, `{"key":"b/1","value":"3"}`)
+	c.ok("", "table", "delete", "x", "--yes")
 }
 
 // checkCompactionAdvice has doctor judge the growing table t and a fixed one.
@@ -113,7 +153,7 @@ func (c tableCluster) checkCommands() {
 	c.expect("", "table create t --shards 4 --route-separator /", exitDone, "created table t with 4 shards")
 	c.expect("key,value\na/1,5\na/2,4\nb/1,3\nc/1,2\nd,1\n", "load - --table t", exitDone, "loaded 5 pairs")
 	c.expect("value(\"a/1\") = \"5\"\n\nput a/2 6\n\n\n", "txn --table t", exitDone, "SUCCESS OK")
-	c.expect("\nput a/2 7\nput b/1 7\n\n\n", "txn --table t", exitFailed, `routes "a/" and "b/"; a route is`)
+	c.expect("\nput a/2 7\ndel b/ --prefix\n\n\n", "txn --table t", exitFailed, `routes "a/" and "b/"; name each key, or stay within one route; a route is`)
 	for _, x := range []struct {
 		command string
 		code    int
@@ -205,7 +245,7 @@ func (c tableCluster) checkHTTP() {
 	c.expectHTTP("GET /v1/keys/h?table=t", "", nil, 200, "new")
 	c.expectHTTP("GET /v1/keys/h?table=u", "", nil, 404, "does not exist")
 	c.expectHTTP("GET /v1/range?table=t&limit=2", "", nil, 200, `"count":4,"next":"b/1"`)
-	c.expectHTTP("POST /v1/txn?table=t", `{"then":[{"key":"a/1"},{"key":"b/1"}]}`, nil, 400, "a route is")
+	c.expectHTTP("POST /v1/txn?table=t", `{"then":[{"key":"a/1"},{"key":"b/1"}]}`, nil, 200, `"value":"3","version":1}],"revision":0`)
 	c.expectHTTP("DELETE /v1/range?table=t", "", nil, 400, "say which keys")
 	c.expectHTTP("DELETE /v1/range?table=t&from=b", "", nil, 200, `"deleted":2`)
 }

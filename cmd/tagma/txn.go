@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,8 +11,10 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/txnparts"
 	"github.com/tagma-db/tagma/internal/tool/txntext"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 func (a *app) txnCmd() *cobra.Command {
@@ -28,6 +31,14 @@ A comparison is value("KEY"), mod("KEY"), create("KEY") or version("KEY"), then
 =, !=, < or >, then "OPERAND". An operation is put, get or del with that command's
 arguments and flags.
 
+A transaction may span the routes of a table, and several keyspaces and tables. Any
+line, also a comparison, may end with --keyspace, --table and --user. A line with
+--keyspace alone addresses that keyspace itself, and one with --table alone a table
+of the command's keyspace. All lines of one keyspace or table need the same user.
+Such a transaction is atomic too, but names only single keys without leases, in at
+most 32 keyspaces and shards, and reports no revision. If it keeps conflicting with
+others, it does nothing and exits with code 1.
+
 The input is limited to 8 MiB, each section to 128 lines, and keys and values
 together to just under 1.5 MiB. The cluster settings max-txn-ops and
 max-request-bytes change the last two.`,
@@ -37,26 +48,65 @@ max-request-bytes change the last two.`,
   put greeting "hello again"
 
   put greeting hello
+  .
+
+  tagma txn --table accounts <<'.'
+  value("ann") = "100"
+  value("bob") = "20"
+  create("transfer/17") = "0" --keyspace audit
+
+  put ann 70
+  put bob 50
+  put transfer/17 "ann bob 30" --keyspace audit
   .`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			parser := txntext.Parser{Op: parseOp, Warn: func(text string) { a.warn(cmd, text) }, ToEOF: isRegularFile(a.in)}
+			lines := newTxnLines(txnparts.Store{Keyspace: a.keyspace, Table: string(a.table)}, a.user)
+			parser := txntext.Parser{Op: lines.parseOp, Compare: lines.parseCompare, Warn: func(text string) { a.warn(cmd, text) }, ToEOF: isRegularFile(a.in)}
 			if interactive {
 				parser.Prompt = func(s string) { fmt.Fprintln(a.out, s) }
 			}
-			op, err := parser.Parse(a.input(cmd.Context()))
+			txn, err := parser.Parse(a.input(cmd.Context()))
 			if _, ok := errors.AsType[*advice.Error](err); ok {
 				return err
 			}
 			if err != nil {
 				return usage("see `tagma txn --help` for the syntax", "%v", err)
 			}
-			return a.execute(cmd, op)
+			if len(txn.Parts) == 0 {
+				return a.execute(cmd, kv.Txn{})
+			}
+			return a.with(func(c *client.Client) error { return a.runParts(cmd.Context(), c, &txn, lines.users) })
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	cmd.Flags().BoolVarP(&interactive, "interactive", "i", false, "prompt for each section")
 	return cmd
+}
+
+// runParts runs a transaction of at least one part, and prints its reply.
+func (a *app) runParts(ctx context.Context, c *client.Client, txn *txnparts.Txn, users map[txnparts.Store]string) error {
+	var parts []client.Part
+	for _, p := range txn.Parts {
+		keyspace := c.Keyspace(p.Store.Keyspace).As(users[p.Store])
+		s, err := openStore(ctx, keyspace, p.Store.Table)
+		if err != nil {
+			return err
+		}
+		if len(txn.Parts) == 1 {
+			result, err := s.ExecuteAll(ctx, p.Op, nil)
+			if err != nil {
+				return err
+			}
+			return a.printer(keyspace.Config().Cluster).answer(result.Reply, result.Revision)
+		}
+		parts = append(parts, s.Part(p.Op))
+	}
+	replies, err := c.Transact(ctx, parts...)
+	if err != nil {
+		return err
+	}
+	return a.printer(c.Config().Cluster).answer(txn.Merge(replies), 0)
 }
 
 // isRegularFile reports whether r can be read to its end without waiting for a writer.
@@ -69,8 +119,58 @@ func isRegularFile(r io.Reader) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
+// txnLines interprets the words in the lines of a transaction.
+type txnLines struct {
+	store txnparts.Store            // of the command
+	user  string                    // of the command
+	users map[txnparts.Store]string // of the lines so far; the parser bounds their stores
+}
+
+func newTxnLines(store txnparts.Store, user string) *txnLines {
+	return &txnLines{store, user, map[txnparts.Store]string{}}
+}
+
+// parseFlags adds the flags that every line has to cmd, and parses words.
+func (l *txnLines) parseFlags(cmd *cobra.Command, words []string) (txntext.Flags, error) {
+	var named txnparts.Store
+	f := cmd.Flags()
+	f.StringVar(&named.Keyspace, "keyspace", "", "")
+	f.Var((*tableFlag)(&named.Table), "table", "")
+	user := f.String("user", l.user, "")
+	if err := cmd.ParseFlags(words); err != nil {
+		return txntext.Flags{}, err
+	}
+	if n := len(named.Keyspace); f.Changed("keyspace") && (n < 1 || n > pbft.MaxKeyspace) {
+		return txntext.Flags{}, fmt.Errorf("a keyspace's name has 1 to %d bytes, not %d", pbft.MaxKeyspace, n)
+	}
+	if f.Changed("user") {
+		if err := noPassword(*user, "run `tagma user login %[1]s` once, then --user %[1]s"); err != nil {
+			return txntext.Flags{}, err
+		}
+	}
+	flags := txntext.Flags{Store: named.Within(l.store)}
+	if earlier, ok := l.users[flags.Store]; ok && earlier != *user {
+		return flags, fmt.Errorf("%v has user %.80q here and %.80q on an earlier line: give all its lines the same --user", flags.Store, *user, earlier)
+	}
+	l.users[flags.Store] = *user
+	return flags, nil
+}
+
+// parseCompare reads the words after a comparison, such as: --table accounts.
+func (l *txnLines) parseCompare(words []string) (txntext.Flags, error) {
+	cmd := &cobra.Command{Use: "compare"}
+	flags, err := l.parseFlags(cmd, words)
+	if err != nil {
+		return flags, err
+	} else if rest := cmd.Flags().Args(); len(rest) > 0 {
+		return flags, fmt.Errorf("unexpected trailing text %.80q after the comparison", rest[0])
+	}
+	flags.Warnings, err = ignoredFlags(cmd, words, nil)
+	return flags, err
+}
+
 // parseOp reads the words of a line such as: put key "some value".
-func parseOp(words []string) (op kv.Op, warnings []string, err error) {
+func (l *txnLines) parseOp(words []string) (op kv.Op, line txntext.Flags, err error) {
 	cmd := &cobra.Command{Use: words[0]}
 	var put putFlags
 	var get getFlags
@@ -84,10 +184,10 @@ func parseOp(words []string) (op kv.Op, warnings []string, err error) {
 	case "del":
 		del.bind(flags)
 	default:
-		return nil, nil, fmt.Errorf("%.80q is not put, get or del", words[0])
+		return nil, line, fmt.Errorf("%.80q is not put, get or del", words[0])
 	}
-	if err := cmd.ParseFlags(words[1:]); err != nil {
-		return nil, nil, err
+	if line, err = l.parseFlags(cmd, words[1:]); err != nil {
+		return nil, line, err
 	}
 	args := flags.Args()
 	switch {
@@ -101,7 +201,7 @@ func parseOp(words []string) (op kv.Op, warnings []string, err error) {
 		err = fmt.Errorf("%s does not take %d arguments", words[0], len(args))
 	}
 	if err == nil {
-		warnings, err = ignoredFlags(cmd, words[1:], args)
+		line.Warnings, err = ignoredFlags(cmd, words[1:], args)
 	}
-	return op, warnings, err
+	return op, line, err
 }

@@ -2,11 +2,13 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/txnparts"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/internal/tool/txntext"
 	"github.com/tagma-db/tagma/kv"
@@ -14,8 +16,60 @@ import (
 
 func key(s string) kv.Interval { return kv.Interval{Key: []byte(s)} }
 
+// parseParts parses the input of `txn --keyspace shop --table orders --user ann`.
+func parseParts(in io.Reader, toEOF bool) (txnparts.Txn, map[txnparts.Store]string, error) {
+	lines := newTxnLines(txnparts.Store{Keyspace: "shop", Table: "orders"}, "ann")
+	txn, err := txntext.Parser{Op: lines.parseOp, Compare: lines.parseCompare, ToEOF: toEOF}.Parse(in)
+	return txn, lines.users, err
+}
+
+// parseTxn returns the first part.
 func parseTxn(in io.Reader, toEOF bool) (kv.Txn, error) {
-	return txntext.Parser{Op: parseOp, ToEOF: toEOF}.Parse(in)
+	txn, _, err := parseParts(in, toEOF)
+	if len(txn.Parts) == 0 {
+		return kv.Txn{}, err
+	}
+	return txn.Parts[0].Op, err
+}
+
+func TestParseTxnOfSeveralStores(t *testing.T) {
+	txn, users, err := parseParts(strings.NewReader(`mod("a") = "0" --keyspace "the bank" --user=bob
+
+del a
+del a --keyspace shop
+del --table stock a
+del -- --table
+
+del a --user bob --keyspace 'the bank'
+`), false)
+	bank, orders := txnparts.Store{Keyspace: "the bank"}, txnparts.Store{Keyspace: "shop", Table: "orders"}
+	del := []kv.Op{kv.DeleteRange{Interval: key("a")}}
+	want := []txnparts.Part{
+		{Store: bank, Op: kv.Txn{Compares: []kv.Compare{kv.ModIs([]byte("a"), 0)}, Else: del}},
+		{Store: orders, Op: kv.Txn{Then: []kv.Op{del[0], kv.DeleteRange{Interval: key("--table")}}}},
+		{Store: txnparts.Store{Keyspace: "shop"}, Op: kv.Txn{Then: del}},
+		{Store: txnparts.Store{Keyspace: "shop", Table: "stock"}, Op: kv.Txn{Then: del}},
+	}
+	if err != nil || !reflect.DeepEqual(txn.Parts, want) || users[bank] != "bob" || users[orders] != "ann" {
+		t.Errorf("got  %+v, %v, %v\nwant %+v", txn.Parts, users, err, want)
+	}
+	many := "\n"
+	for i := range 33 {
+		many += fmt.Sprintf("get a --table t%d\n", i)
+	}
+	for text, want := range map[string]string{
+		many:                                "line 34: the transaction names more than 32 keyspaces and tables; split",
+		"\nget a\nget b --user bob":         `line 3: table "orders" of keyspace "shop" has user "bob" here and "ann" on an earlier line`,
+		"\nget a --user bob:secret":         "passwords are not accepted",
+		"\ndel a --keyspace ''":             "1 to 255 bytes, not 0",
+		"\ndel a --table=":                  "the table's name is empty",
+		`mod("a") = "1" --prefix`:           "unknown flag",
+		`mod("a") = "1" --table stock more`: `unexpected trailing text "more"`,
+	} {
+		if _, _, err := parseParts(strings.NewReader(text), false); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, want %q", text, err, want)
+		}
+	}
 }
 
 func TestParseTxn(t *testing.T) {
@@ -100,6 +154,7 @@ func TestParseTxnErrors(t *testing.T) {
 func FuzzParseTxn(f *testing.F) {
 	f.Add([]byte("mod(\"k\") > \"0\"\n\nput k v\n\nget k --prefix\ndel k\n"))
 	f.Add([]byte("value(\"a\\x00\") = 'b'\ncreate(\"c\") != \"9\"\n\nget --order DESCEND --sort-by MODIFY 'a b' \"z\"\n\n"))
+	f.Add([]byte("mod(\"k\") > \"0\" --keyspace a --user u\n\nput k v --table t\n\nget k --keyspace a --user u\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		mutation.Around(t, text, func(text []byte) {
 			parseTxn(bytes.NewReader(text), false)

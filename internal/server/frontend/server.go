@@ -80,6 +80,8 @@ func (s *Server) bind(o *Options, g gateway.Options, certificateName string) (er
 			cause, next, _ := strings.Cut(strings.TrimPrefix(err.Error(), "gateway: "), "; ")
 			return advice.Usage(next, "%s", cause)
 		}
+	} else if len(g.TxnKeyspaces) > 0 {
+		return advice.Usage("serve each of those keyspaces with --serve", "--txn-keyspaces has no effect without --serve")
 	} else { // its metrics have no keyspace label
 		g.Advertise, g.Others = keyspaces[0].Advertise, keyspaces[0].Others
 		only, err := gateway.New(g)

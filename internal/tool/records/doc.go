@@ -7,4 +7,6 @@
 //
 // A [Job] feeds the records of one input to a [Loader], which puts many at once. Whenever
 // it stops early, its error names the position from which the load can resume.
+//
+// [Stage] holds the output of a dump back until it is complete.
 package records

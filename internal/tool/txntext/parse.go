@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/base/txnparts"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -18,20 +19,29 @@ const MaxText = 8 << 20
 
 const maxWords = 64 // of one operation, with its flags
 
+// Flags is what the flags of a line say beside its comparison or operation.
+type Flags struct {
+	Store    txnparts.Store
+	Warnings []string
+}
+
 // Parser says how to read a transaction.
 type Parser struct {
 	// Op makes an operation of the words of a line, of which there is at least one.
-	Op     func(words []string) (op kv.Op, warnings []string, err error)
+	Op func(words []string) (kv.Op, Flags, error)
+	// Compare reads the words that follow a comparison, of which there may be none.
+	Compare func(words []string) (Flags, error)
+
 	Prompt func(string) // is told the title of each section; may be nil
-	Warn   func(string) // is told the warnings of Op; may be nil
+	Warn   func(string) // is told the warnings of each line; may be nil
 	ToEOF  bool         // read past the third blank line, and reject any text there
 }
 
 // Parse reads one transaction. An input that exceeds a limit gives an advice.Error.
-func (p Parser) Parse(in io.Reader) (op kv.Txn, err error) {
+func (p Parser) Parse(in io.Reader) (txn txnparts.Txn, err error) {
 	lines := input.NewLines(input.Text(input.Limit(in, MaxText), nil), MaxText)
 	number, eof := 0, false
-	part := func(title string, each func(line string) error) error {
+	part := func(title string, each func(line string) (warnings []string, _ error)) error {
 		if p.Prompt != nil && title != "" {
 			p.Prompt(title)
 		}
@@ -50,44 +60,65 @@ func (p Parser) Parse(in io.Reader) (op kv.Txn, err error) {
 			case count > kv.TxnOpsCeiling:
 				return advice.Refuse("split the transaction", "line %d: %v", number, kv.CodeTooManyOps)
 			}
-			if bad := each(text); bad != nil {
-				if strings.Contains(text, "\r") {
-					return fmt.Errorf("line %d contains a carriage return: end lines with LF or CRLF", number)
-				}
-				return fmt.Errorf("line %d: %.500s", number, bad)
-			}
-		}
-	}
-	branch := func(ops *[]kv.Op) func(line string) error {
-		return func(line string) error {
-			words, err := split(line)
-			if err != nil {
-				return err
-			}
-			o, warnings, err := p.Op(words)
-			if *ops = append(*ops, o); p.Warn != nil && len(warnings) > 0 {
+			warnings, bad := each(text)
+			if p.Warn != nil && len(warnings) > 0 {
 				p.Warn(fmt.Sprintf("line %d: %s", number, strings.Join(warnings, "; ")))
 			}
-			return err
+			if bad != nil {
+				return lineError(number, text, bad)
+			}
 		}
 	}
-	err = part("compares:", func(line string) error {
-		c, err := parseCompare(line)
-		op.Compares = append(op.Compares, c)
-		return err
-	})
+	err = part("compares:", func(line string) ([]string, error) { return p.addCompare(&txn, line) })
 	if err == nil {
-		err = part("success requests (get, put, del):", branch(&op.Then))
+		err = part("success requests (get, put, del):", func(line string) ([]string, error) { return p.addOp(txn.Then, line) })
 	}
 	if err == nil {
-		err = part("failure requests (get, put, del):", branch(&op.Else))
+		err = part("failure requests (get, put, del):", func(line string) ([]string, error) { return p.addOp(txn.Else, line) })
 	}
 	for p.ToEOF && !eof && err == nil {
-		err = part("", func(line string) error {
-			return fmt.Errorf("unexpected text %.80q after the third blank line, which ends the transaction", line)
+		err = part("", func(line string) ([]string, error) {
+			return nil, fmt.Errorf("unexpected text %.80q after the third blank line, which ends the transaction", line)
 		})
 	}
-	return op, err
+	return txn, err
+}
+
+func lineError(number int, text string, err error) error {
+	if limit, ok := errors.AsType[*advice.Error](err); ok {
+		return advice.Refuse(limit.Next, "line %d: %.500s", number, limit.Cause)
+	} else if strings.Contains(text, "\r") {
+		return fmt.Errorf("line %d contains a carriage return: end lines with LF or CRLF", number)
+	}
+	return fmt.Errorf("line %d: %.500s", number, err)
+}
+
+func (p Parser) addCompare(txn *txnparts.Txn, line string) (warnings []string, _ error) {
+	c, rest, err := parseCompare(line)
+	if err != nil {
+		return nil, err
+	}
+	words, err := split(rest)
+	if err != nil {
+		return nil, err
+	}
+	flags, err := p.Compare(words)
+	if err != nil {
+		return nil, err
+	}
+	return flags.Warnings, txn.If(flags.Store, c)
+}
+
+func (p Parser) addOp(add func(txnparts.Store, kv.Op) error, line string) (warnings []string, _ error) {
+	words, err := split(line)
+	if err != nil {
+		return nil, err
+	}
+	op, flags, err := p.Op(words)
+	if err != nil {
+		return nil, err
+	}
+	return flags.Warnings, add(flags.Store, op)
 }
 
 var compareTargets = map[string]kv.Target{
@@ -97,44 +128,44 @@ var compareTargets = map[string]kv.Target{
 
 var relations = map[string]kv.Relation{"=": kv.Equal, "!=": kv.NotEqual, "<": kv.Less, ">": kv.Greater}
 
-// parseCompare reads a line such as mod("key") > "0".
-func parseCompare(line string) (c kv.Compare, err error) {
+// parseCompare reads a line such as mod("key") > "0", and returns the flags that follow.
+func parseCompare(line string) (c kv.Compare, flags string, err error) {
 	name, rest, ok := strings.Cut(line, "(")
 	if !ok {
-		return c, fmt.Errorf("invalid comparison %.80q: missing (", line)
+		return c, "", fmt.Errorf("invalid comparison %.80q: missing (", line)
 	}
 	if c.Target, ok = compareTargets[strings.TrimSpace(name)]; !ok {
-		return c, fmt.Errorf("invalid comparison %.80q: %.80q is not value, mod, create or version", line, strings.TrimSpace(name))
+		return c, "", fmt.Errorf("invalid comparison %.80q: %.80q is not value, mod, create or version", line, strings.TrimSpace(name))
 	}
 	key, rest, err := quoted(rest)
 	if err != nil {
-		return c, fmt.Errorf("the key in %.80q: %w", line, err)
+		return c, "", fmt.Errorf("the key in %.80q: %w", line, err)
 	}
 	rest, ok = strings.CutPrefix(strings.TrimSpace(rest), ")")
 	if !ok {
-		return c, fmt.Errorf("%.80q: no ) after the key", line)
+		return c, "", fmt.Errorf("%.80q: no ) after the key", line)
 	}
 	rest = strings.TrimSpace(rest)
 	relation := rest[:min(len(rest), strings.IndexFunc(rest+" ", func(r rune) bool { return !strings.ContainsRune("=!<>", r) }))]
 	if c.Relation, ok = relations[relation]; !ok {
-		return c, fmt.Errorf("%.80q: %.80q is not =, !=, < or >", line, relation)
+		return c, "", fmt.Errorf("%.80q: %.80q is not =, !=, < or >", line, relation)
 	}
 	operand, rest, err := quoted(rest[len(relation):])
 	if err != nil {
-		return c, fmt.Errorf("the operand in %.80q: %w", line, err)
+		return c, "", fmt.Errorf("the operand in %.80q: %w", line, err)
 	}
-	if strings.TrimSpace(rest) != "" {
-		return c, fmt.Errorf("%.80q: unexpected trailing text %.80q", line, strings.TrimSpace(rest))
+	if flags = strings.TrimSpace(rest); flags != "" && !strings.HasPrefix(flags, "--") {
+		return c, "", fmt.Errorf("%.80q: unexpected trailing text %.80q", line, flags)
 	}
 	c.Key = []byte(key)
 	if c.Target == kv.TargetValue {
 		c.Value = []byte(operand)
-		return c, nil
+		return c, flags, nil
 	}
 	if c.Number, err = strconv.ParseInt(operand, 10, 64); err != nil {
-		return c, fmt.Errorf("%.80q: %.80q is not a number", line, operand)
+		return c, "", fmt.Errorf("%.80q: %.80q is not a number", line, operand)
 	}
-	return c, nil
+	return c, flags, nil
 }
 
 // quoted takes a Go string literal from the beginning of s.

@@ -1,0 +1,92 @@
+package gateway
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// checkTransactionsAcross takes the URLs of keyspaces a, b and c, of which the last two are
+// TxnKeyspaces.
+func checkTransactionsAcross(t *testing.T, direct *client.Client, a, b, c string) {
+	post := func(url, body string, code int, want ...string) {
+		t.Helper()
+		expectHTTP(t, "POST "+url+"/v1/txn", body, code, want...)
+	}
+	if _, err := direct.Keyspace("c").CreateTable(t.Context(), "t", client.TableOptions{TableLayout: client.TableLayout{Shards: 2}}); err != nil {
+		t.Fatal(err)
+	}
+	const swap = `{"if":[{"key":"x","mod":0,"keyspace":"c"}],
+		"then":[{"key":"x","value":"in b"},{"key":"x","value":"in c","keyspace":"c"},{"key":"x","value":"in t","keyspace":"c","table":"t"}],
+		"else":[{"key":"x","keyspace":"c","table":"t"},{"key":"x","delete":true,"keyspace":"b"},{"key":"absent","keyspace":"c"}]}`
+	post(b, swap, 200, `{"results":[{},{},{}],"revision":0,"succeeded":true}`)
+	expectHTTP(t, "GET "+c+"/v1/keys/x", "", 200, "in c")
+	post(b, swap, 200, `"value":"in t","version":1},{"deleted":1},null],"revision":0,"succeeded":false}`)
+	post(c, `{"then":[{"key":"x","table":"t"},{"key":"x"}]}`, 200, "in t", "in c")
+
+	for _, x := range [][2]string{{a, "b"}, {b, "a"}, {b, "unserved"}, {c, "c/tables/t/"}} {
+		post(x[0], `{"then":[{"key":"k","keyspace":"`+x[1]+`"}]}`, 403, "cannot be named at this address")
+	}
+	post(b, `{"then":[{"key":"k","table":""}]}`, 400, "1 to 255 bytes")
+	post(b, `{"then":[{"key":"k"},{"key":"k","table":"t"}]}`, 404, "does not exist")
+	post(b, `{"tokens":{"a":"token"}}`, 400, "not another keyspace")
+	post(b, `{"tokens":{"c":"`+strings.Repeat("t", maxHeader)+`"}}`, 400, "longer than 64 KiB")
+	many := `{"key":"k"}`
+	for i := range 32 {
+		many += fmt.Sprintf(`,{"key":"k","table":"t%d"}`, i)
+	}
+	post(b, `{"then":[`+many+`]}`, 400, "more than 32 keyspaces")
+
+	// Keyspace c gets users, and ann may use only the key x.
+	for _, call := range [][2]string{
+		{"user/add", `{"name":"root","password":"secret"}`}, {"user/grant", `{"user":"root","role":"root"}`},
+		{"user/add", `{"name":"ann","password":"secret"}`}, {"role/add", `{"name":"x"}`}, {"user/grant", `{"user":"ann","role":"x"}`},
+		{"role/grant", `{"name":"x","perm":{"permType":"READWRITE","key":"eA=="}}`}, {"enable", `{}`},
+	} {
+		expectHTTP(t, "POST "+c+"/v3/auth/"+call[0], call[1], 200)
+	}
+	var ann struct{ Token string }
+	if err := json.Unmarshal([]byte(expectHTTP(t, "POST "+c+"/v3/auth/authenticate", `{"name":"ann","password":"secret"}`, 200)), &ann); err != nil {
+		t.Fatal(err)
+	}
+	both := func(key, token string) string {
+		return fmt.Sprintf(`{"then":[{"key":%q,"value":"1"},{"key":%[1]q,"value":"1","keyspace":"c"}],"tokens":{"c":%q}}`, key, token)
+	}
+	post(b, both("x", ""), 400, `keyspace \"c\"`, "in tokens")
+	post(b, both("x", "expired"), 401, `keyspace \"c\"`)
+	post(b, both("y", ann.Token), 403, kv.CodeDenied.Error(), "not done")
+	expectHTTP(t, "GET "+b+"/v1/keys/y", "", 404)
+	post(b, both("x", ann.Token), 200, `"succeeded":true`)
+	post(c, `{"then":[{"key":"x","keyspace":"b"}]}`, 400, kv.CodeNoUser.Error()) // the address's own users still guard it
+}
+
+func TestStatusesOfTransactions(t *testing.T) {
+	for _, x := range []struct {
+		outcome pbft.Outcome
+		err     error
+		status  int
+	}{
+		{pbft.OutcomeNotDone, client.ErrConflict, 409},
+		{pbft.OutcomeNotDone, kv.CodeTooManyOps, 400},
+		{pbft.OutcomeNotDone, errors.Join(client.ErrCrossRoute, errors.ErrUnsupported), 400},
+		{pbft.OutcomeNotDone, kv.CodeAnswerTooLarge, 413},
+		{pbft.OutcomeNotDone, kv.CodeDeadline, 503},
+		{pbft.OutcomeNotDone, kv.CodeLeasedKey, 400},
+		{pbft.OutcomeUnknown, client.ErrIncomplete, 503},
+		{pbft.OutcomeUnknown, nil, 503},
+	} {
+		w := httptest.NewRecorder()
+		call := &v1{w: w, told: func(err error) error { return asStatus(t.Context(), err) }}
+		call.fail(&client.Error{Outcome: x.outcome, Err: x.err})
+		if unknown := strings.Contains(w.Body.String(), `"outcome":"unknown"`); w.Code != x.status || unknown != (x.outcome == pbft.OutcomeUnknown) {
+			t.Errorf("%v, %v: %d %s", x.outcome, x.err, w.Code, w.Body)
+		}
+	}
+}
