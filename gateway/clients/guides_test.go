@@ -144,6 +144,8 @@ func (b codeBlock) shell(t *testing.T) string {
 		code = fmt.Sprintf(`tail -n %d "$OUT" | diff <(printf %%s %s) -`, strings.Count(b.text, "\n"), quoted)
 	case "go file":
 		code = "printf %s " + quoted + " >" + value
+	case "go from": // a test of that program compares the text
+		return ""
 	default:
 		if kind == "go" || kind == "golang" {
 			t.Fatalf("%s: Go code must be a file of a program that the page runs, as in ```go file=main.go", b.where)

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"errors"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/node"
+)
+
+func TestBank(t *testing.T) {
+	ctx := t.Context()
+	c := testcluster.Connect(t, testcluster.Start(t, testcluster.Genesis(1), node.Options{}).Options)
+	var out strings.Builder
+	if err := run(ctx, c, &out); err != nil || out.String() != strings.Repeat("total: 1600\n", tellers) {
+		t.Fatalf("the bank printed %q, %v", out.String(), err)
+	}
+
+	bank, err := open(ctx, c) // which must keep the balances
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if err := transfer(ctx, bank, []byte("transfer/twice"), account(4), account(5), 50); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := pay(ctx, bank, account(4), account(5), 50); !errors.Is(err, errFunds) {
+		t.Errorf("an overdraft: %v", err)
+	}
+	// The tellers paid 14 from account 4, and 13 into it.
+	if pair, _, err := bank.Get(ctx, account(4)); err != nil || string(pair.Value) != "49" {
+		t.Errorf("the payer has %s, %v", pair.Value, err)
+	}
+}
+
+func TestGuideQuotesTheProgram(t *testing.T) {
+	guide, errGuide := os.ReadFile("../../docs/guides/transactions.md")
+	program, errProgram := os.ReadFile("main.go")
+	if err := errors.Join(errGuide, errProgram); err != nil {
+		t.Fatal(err)
+	}
+	blocks := regexp.MustCompile("(?ms)^```go from=examples/bank/main.go\n(.*?)^```$").FindAllSubmatch(guide, -1)
+	if len(blocks) == 0 {
+		t.Error("the guide quotes nothing")
+	}
+	for _, block := range blocks {
+		if !strings.Contains(string(program), string(block[1])) {
+			t.Errorf("main.go does not contain this block of the guide:\n%s", block[1])
+		}
+	}
+}
