@@ -238,6 +238,41 @@ func TestPartInTheSlotThatDiscardsACopyKeepsItsLocks(t *testing.T) {
 	x.requireValue(name, "k", "v")
 }
 
+func TestRowsOfTheLargestPartFitAFrame(t *testing.T) {
+	x := newTable(t, 0, 0)
+	x.Control().Policy.Settings.RequestBytes = kv.OpCeiling
+	var part kv.Txn
+	for i := range kv.MaxTxnOps {
+		key := bytes.Repeat([]byte{byte(i)}, kv.MaxKey)
+		part.Then = append(part.Then, kv.Put{Key: key, Value: make([]byte, kv.OpCeiling/kv.MaxTxnOps-kv.MaxKey-64)})
+	}
+	commit := x.lock(left, part)
+	x.track().scope(left, partSessions).ScanKeys(nil, nil, func(key []byte, length int) bool {
+		if length > pbft.MaxResult {
+			t.Errorf("no state transfer can fetch the %d bytes of row %.1x", length, key)
+		}
+		return true
+	})
+	commit()
+	last := part.Then[kv.MaxTxnOps-1].(kv.Put)
+	x.requireValue(left, string(last.Key), string(last.Value))
+	if key, _, found := x.track().scope(left, partSessions).First([]byte{0xe7}, 8+sha256.Size); found {
+		t.Errorf("I10: row %x is left", key)
+	}
+}
+
+func TestSlotWithoutRoomLeavesItsNoticesToTheMembers(t *testing.T) {
+	x := newTable(t, 0, 0)
+	_, parts := x.transaction(left, right, puts("k", "v"), kv.Txn{})
+	x.expect(kv.CodeOK, left, parts[0])
+	branch := slices.Repeat([]kv.Op{kv.Txn{Then: slices.Repeat([]kv.Op{get("k")}, kv.MaxTxnOps-1)}}, 64)
+	costly := kv.Txn{Then: branch, Else: branch}
+	x.batch(x.next(right, 2, parts[1].Encode()), x.next([]byte("other"), 2, costly.Encode()))
+	if notices := x.TakeNotices(); !x.Ledger(left).Locked() || len(notices) != 1 || notices[0].Kind != twophase.VoteThen {
+		t.Errorf("the slot has exceeded its cost, or left %+v", notices)
+	}
+}
+
 func TestOnlyMembersStateNotices(t *testing.T) {
 	x := newTable(t, 0, 0)
 	m, parts := x.transaction(right, left, kv.Txn{}, puts("k", "v"))

@@ -1,7 +1,5 @@
 package twophase
 
-import "github.com/tagma-db/tagma/internal/base/codec"
-
 // Witness counts a member's statement that f+1 members of the sender's group have sent a notice.
 // With f+1 statements, a correct member has seen that, and the notice takes effect [I13].
 func (l *Ledger) Witness(n Notice, by Seat) {
@@ -95,10 +93,7 @@ func (l *Ledger) finish(r *record, peer int) {
 
 // release applies the branch that an outcome names, and ends the part's locks.
 func (l *Ledger) release(r *record, o Outcome) {
-	var p storedPart
-	raw, _ := l.Rows.Get(r.id.key(rowPart))
-	size := len(raw)
-	codec.MustDecode(raw, &p)
+	p, size := l.takePart(r.id)
 	writes := p.Else
 	if o == CommittedThen {
 		writes = p.Then
@@ -108,5 +103,4 @@ func (l *Ledger) release(r *record, o Outcome) {
 	}
 	l.unlock(p.Keys)
 	l.account(p.client, size, -1)
-	l.Rows.Delete(r.id.key(rowPart))
 }

@@ -3,6 +3,7 @@ package twophase
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/machine"
@@ -18,6 +19,7 @@ import (
 //	0xe4 | key                  write lock
 //	0xe5 | key                  read lock
 //	0xe6 | client 32            its prepared parts 8
+//	0xe7 | deadline 8 | hash 32 the rest of a storedPart that exceeds maxPartRow
 const (
 	rowHead      = 0xe0
 	rowRecord    = 0xe1
@@ -26,6 +28,11 @@ const (
 	rowWriteLock = 0xe4
 	rowReadLock  = 0xe5
 	rowClient    = 0xe6
+	rowPartRest  = 0xe7
+
+	// maxPartRow lets a row fit the one frame in which a state transfer or a backup fetches it. A
+	// storedPart repeats its keys, so it can be twice as long as the longest operation.
+	maxPartRow = 7 << 19
 
 	expireStep = 2048 // outcomes that one slot deletes
 	expireTick = 1000 // ms to which expiries are rounded, so that they share slots
@@ -180,6 +187,27 @@ func (l *Ledger) record(id ID) *record {
 }
 
 func (l *Ledger) write(r *record) { l.Rows.Set(r.id.key(rowRecord), codec.Encode(r)) }
+
+func (l *Ledger) storePart(id ID, raw []byte) {
+	if len(raw) > maxPartRow {
+		l.Rows.Add(id.key(rowPartRest), raw[maxPartRow:])
+		raw = raw[:maxPartRow]
+	}
+	l.Rows.Add(id.key(rowPart), raw)
+}
+
+// takePart deletes a stored part, and returns it with its size.
+func (l *Ledger) takePart(id ID) (p storedPart, size int) {
+	raw, _ := l.Rows.Get(id.key(rowPart))
+	if len(raw) == maxPartRow {
+		rest, _ := l.Rows.Get(id.key(rowPartRest))
+		raw = slices.Concat(raw, rest)
+		l.Rows.Delete(id.key(rowPartRest))
+	}
+	codec.MustDecode(raw, &p)
+	l.Rows.Delete(id.key(rowPart))
+	return p, len(raw)
+}
 
 // outcome returns that of a transaction that has no open record, or Unknown if none is kept.
 func (l *Ledger) outcome(id ID) Outcome {

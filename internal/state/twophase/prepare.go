@@ -52,7 +52,7 @@ func (l *Ledger) Prepare(m *Manifest, p Part, holds bool) {
 		r.stage, r.peers = collecting, m.participants()
 	}
 	raw := codec.Encode(&storedPart{Part: p, client: m.Client, generation: l.generation})
-	l.Rows.Add(r.id.key(rowPart), raw)
+	l.storePart(r.id, raw)
 	l.account(m.Client, len(raw), 1)
 	l.lock(p.Keys, r.id.Deadline)
 	l.open++
