@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -36,6 +37,9 @@ type replicaSnapshot struct {
 
 	splitting                           bool
 	splits, abandonedSplits, splitBytes uint64
+
+	transactions     twophase.Counts
+	oldestLockMillis int64
 }
 
 // snapshot needs the loop lock.
@@ -62,6 +66,7 @@ func (r *replica) snapshot() replicaSnapshot {
 		_, _, s.splitting = state.Split()
 	}
 	s.splits, s.abandonedSplits, s.splitBytes = h.Splits()
+	s.transactions, s.oldestLockMillis = h.Plane().Transactions(), h.Plane().OldestLock(time.Now().UnixMilli())
 	for seat, x := range r.members {
 		s.accused[x.id] = slices.ContainsFunc(s.report.Held, func(e pbft.EvidenceRef) bool { return e.Culprit == seat })
 		if !x.down() {
@@ -134,6 +139,11 @@ func (r replicaSnapshot) collect(s series) {
 	s.emit("tagma_splits_total", "Shards that this replica has split.", prometheus.CounterValue, float64(r.splits))
 	s.emit("tagma_splits_abandoned_total", "Splits whose copies this replica has deleted instead.", prometheus.CounterValue, float64(r.abandonedSplits))
 	s.emit("tagma_split_bytes_total", "Bytes that this replica has copied for splits.", prometheus.CounterValue, float64(r.splitBytes))
+	s.emit("tagma_transaction_commits_total", "Transactions across keyspaces that the group has committed as their coordinator.", prometheus.CounterValue, float64(r.transactions.Commits))
+	s.emit("tagma_transaction_aborts_total", "Transactions across keyspaces that the group has aborted as their coordinator.", prometheus.CounterValue, float64(r.transactions.Aborts))
+	s.emit("tagma_transaction_conflicts_total", "Parts of transactions that the group has refused for a lock, a waiting operation, a snapshot, a split or a backup.", prometheus.CounterValue, float64(r.transactions.Conflicts))
+	s.emit("tagma_lock_waits_total", "Times that an ordered operation had to wait for a lock or a snapshot.", prometheus.CounterValue, float64(r.transactions.Waits))
+	s.gauge("tagma_oldest_lock_seconds", "Age of the oldest lock of a transaction; 0 if there is none.", float64(r.oldestLockMillis)/1000)
 	s.emit("tagma_state_transfer_bytes_total", "Bytes of state fetched from peers.", prometheus.CounterValue, float64(r.fetched))
 	for id, accused := range r.accused {
 		s.with("peer", strconv.Itoa(id)).flag("tagma_peer_accused", "Whether this replica holds evidence against a member.", accused)

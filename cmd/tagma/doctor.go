@@ -16,16 +16,16 @@ func (a *app) doctorCmd() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check the cluster for problems, and print how to fix them",
 		Long: `Doctor checks reachability, replicas, clock skew, agreed time, disk space, WAL sync
-time, links, CPU, versions, key age, backup age, uncompacted history and placement. It prints a
-command for each finding, and changes nothing itself. It works without a quorum. With
-an operator's key, which cannot read data, it skips the history check.
+time, links, CPU, versions, key age, backup age, uncompacted history, placement and the locks
+of transactions. It prints a command for each finding, and changes nothing itself. It works
+without a quorum. With an operator's key, which cannot read data, it skips the history check.
 
 Exit code 4 means that it found a problem. Notes do not affect the exit code.`,
 		Example: `  tagma doctor
   tagma doctor --max-key-age 720h --max-sync-time 10ms
   tagma doctor -w json | jq '.checks[].findings[]'`,
 		PreRunE: func(*cobra.Command, []string) error {
-			if min(limits.ClockSkew, limits.SyncTime, limits.LinkWait, limits.KeyAge, limits.BackupAge) < 0 || limits.Revisions < 0 || limits.FreePercent < 0 || limits.FreePercent > 100 {
+			if min(limits.ClockSkew, limits.SyncTime, limits.LinkWait, limits.KeyAge, limits.BackupAge, limits.LockAge) < 0 || limits.Revisions < 0 || limits.FreePercent < 0 || limits.FreePercent > 100 {
 				return usage("see `tagma doctor --help`", "limits must not be negative, and --min-free-percent is at most 100")
 			}
 			return nil
@@ -38,6 +38,7 @@ Exit code 4 means that it found a problem. Notes do not affect the exit code.`,
 	f.DurationVar(&limits.LinkWait, "max-link-wait", limits.LinkWait, "largest acceptable wait of a frame on a link that is nearly always busy")
 	f.DurationVar(&limits.KeyAge, "max-key-age", limits.KeyAge, "largest acceptable age of a node's key")
 	f.DurationVar(&limits.BackupAge, "max-backup-age", limits.BackupAge, "largest acceptable age of the last backup")
+	f.DurationVar(&limits.LockAge, "max-lock-age", limits.LockAge, "largest acceptable age of a transaction's lock")
 	f.IntVar(&limits.FreePercent, "min-free-percent", limits.FreePercent, "smallest acceptable `percentage` of free disk space")
 	f.Int64Var(&limits.Revisions, "max-revisions", limits.Revisions, "largest acceptable `number` of uncompacted revisions in a keyspace")
 	return a.viewCmd(cmd, func(ctx context.Context, v clusterView, _ []string) error {

@@ -103,3 +103,10 @@ groups:
         annotations:
           summary: Cluster {{ $labels.job }} has no backup of the last 26 hours.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmabackupold
+      - alert: TagmaLockOld
+        expr: count by (job, group) (tagma_oldest_lock_seconds > 30) * 2 > count by (job, group) (tagma_oldest_lock_seconds)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A transaction keeps keys of group {{ $labels.group }} locked.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmalockold

@@ -137,3 +137,17 @@ tests:
         eval_time: 28h
         exp_samples:
           - {labels: '{alertname="TagmaBackupOld",job="tagma-shop"}', value: 1}
+  - name: a lock stays in one group, and one replica of another is behind
+    interval: 1m
+    input_series:
+      - {series: 'tagma_oldest_lock_seconds{job="tagma",group="0",instance="a"}', values: '0+60x5'}
+      - {series: 'tagma_oldest_lock_seconds{job="tagma",group="0",instance="b"}', values: '0+60x5'}
+      - {series: 'tagma_oldest_lock_seconds{job="tagma",group="0",instance="c"}', values: '0+0x5'}
+      - {series: 'tagma_oldest_lock_seconds{job="tagma",group="1",instance="a"}', values: '0+60x5'}
+      - {series: 'tagma_oldest_lock_seconds{job="tagma",group="1",instance="b"}', values: '0+0x5'}
+      - {series: 'tagma_oldest_lock_seconds{job="tagma",group="1",instance="c"}', values: '0+0x5'}
+    promql_expr_test:
+      - expr: sum by (alertname, group) (ALERTS{alertname="TagmaLockOld",alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="TagmaLockOld",group="0"}', value: 1}

@@ -42,6 +42,7 @@ func sampleMessages() []Message {
 		&Rebuild{Attempt: 1, Stage: RebuildLossy, Bytes: 2, Problem: "none", Awaited: []int{3}, Root: wire.Digest{4}},
 		&GetKeyspaces{From: wire.Digest{1}},
 		&Keyspaces{Page: text},
+		&Locks{List: []Lock{{"a", "b", 1, 2}}},
 		&Relay{Request: text},
 		&Lineage{Files: [][]byte{text, text}},
 		&Progress{Status: directory.Status{Number: 1, Phase: directory.Sealed}, Pages: 2, Digests: []wire.Digest{{3}}, Bytes: 4},

@@ -187,6 +187,11 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 		return n.describeRebuild(p.Group)
 	case *control.GetKeyspaces:
 		return listKeyspaces(r, from, m)
+	case *control.GetLocks:
+		if s == nil {
+			return &control.Refusal{Reason: control.NotServed}
+		}
+		return r.Host.Plane().ListLocks(from, func(keyspace []byte) uint64 { return n.dir.Owner(keyspace).ID })
 	case *control.GetLinks:
 		if n.o.Links != nil {
 			return n.o.Links()

@@ -35,6 +35,8 @@ type Facts struct {
 	RecordsBackups bool      `json:"records_backups"`
 	LastBackup     time.Time `json:"last_backup,omitzero"`
 
+	Locks []GroupLocks `json:"locks"` // nil before protocol 3
+
 	Traffic map[int]health.Traffic `json:"traffic"` // by the node that reports it
 }
 
@@ -73,6 +75,7 @@ func Collect(ctx context.Context, src Source) Facts {
 	f.Vitals = health.AskVitals(ctx, src.Conn, s, src.Timeout) // after the survey, which made the nodes sync
 	f.AgreedTimes, f.NoClientKey = health.AgreedTimes(ctx, src.Conn, s, f.Vitals, min(src.Timeout, client.DefaultTimeout)), src.Client == nil
 	f.TimesRead = time.Now()
+	f.Locks = askLocks(ctx, src, f.Vitals, min(src.Timeout, client.DefaultTimeout))
 	f.Traffic = health.MeasureLinks(ctx, src.Conn, countingNodes(s, f), min(src.Timeout, client.DefaultTimeout))
 	listing.Wait()
 	if src.Keyspace != client.DefaultKeyspace && !slices.ContainsFunc(keyspaces, func(k health.Keyspace) bool { return k.Name == src.Keyspace }) {

@@ -14,6 +14,7 @@ type Limits struct {
 	LinkWait    time.Duration
 	KeyAge      time.Duration
 	BackupAge   time.Duration
+	LockAge     time.Duration
 	FreePercent int
 	Revisions   int64
 }
@@ -22,7 +23,7 @@ type Limits struct {
 // report a stall after a sync of 400 ms, and reject writes below 5% of free space.
 func DefaultLimits() Limits {
 	return Limits{ClockSkew: 500 * time.Millisecond, SyncTime: 100 * time.Millisecond, LinkWait: 50 * time.Millisecond,
-		KeyAge: 90 * 24 * time.Hour, BackupAge: 26 * time.Hour, FreePercent: 10, Revisions: 100_000}
+		KeyAge: 90 * 24 * time.Hour, BackupAge: 26 * time.Hour, LockAge: 30 * time.Second, FreePercent: 10, Revisions: 100_000}
 }
 
 // Severity says whether a finding needs action.
@@ -86,7 +87,7 @@ func Diagnose(f Facts, limits Limits, dir string) Report {
 	}{
 		{"reachability", e.reachability}, {"replicas", e.replicas}, {"clock skew", e.clocks}, {"disk space", e.diskSpace}, {"sync time", e.syncTime},
 		{"versions", e.versions}, {"key age", e.keyAge}, {"backup", e.backup}, {"history", e.history}, {"placement", e.placement}, {"agreed time", e.agreedTime},
-		{"links", e.links}, {"cpu", e.cpu},
+		{"links", e.links}, {"cpu", e.cpu}, {"locks", e.locks},
 	} {
 		e.findings = []Finding{}
 		c := Check{Name: check.name, Result: OK, Summary: check.run()}

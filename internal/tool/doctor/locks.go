@@ -1,0 +1,117 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/internal/tool/health"
+)
+
+// GroupLocks are the locks that at least one correct member of a group has reported.
+type GroupLocks struct {
+	Group   uint64         `json:"group"`
+	Checked bool           `json:"checked"` // f+1 members have answered
+	Locks   []control.Lock `json:"locks"`   // oldest first
+}
+
+// askLocks asks the nodes that are known to answer. Before protocol 3 there are no locks, and
+// nodes may drop the question.
+func askLocks(ctx context.Context, src Source, answering health.VitalsByNode, timeout time.Duration) []GroupLocks {
+	s := src.Directory
+	if s.Protocol() < protocol.V3 {
+		return nil
+	}
+	return health.EachGroup(s.LiveGroups(), func(g *directory.Group) GroupLocks {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		return agreedLocks(g.ID, g.Seats.Size().Weak(), health.Each(g.Seats.Nodes, func(id int) *control.Locks {
+			if answering[id] == nil {
+				return nil
+			}
+			answer, _ := src.Conn.Ask(ctx, route.Node{ID: id, Node: s.Node(id).Node}, g.ID, &control.GetLocks{}) // a failure is a missing answer
+			locks, _ := answer.(*control.Locks)
+			return locks
+		}))
+	})
+}
+
+// agreedLocks keeps what weak members report, with an age that all of those have reached.
+// An answer is nil if it is missing.
+func agreedLocks(group uint64, weak int, answers []*control.Locks) GroupLocks {
+	answers = slices.DeleteFunc(answers, func(a *control.Locks) bool { return a == nil })
+	ages := map[control.Lock][]int64{} // by the lock without its age
+	for _, a := range answers {
+		seen := map[control.Lock]bool{}
+		for _, l := range a.List {
+			age := l.AgeMillis
+			if l.AgeMillis = 0; !seen[l] {
+				seen[l], ages[l] = true, append(ages[l], age)
+			}
+		}
+	}
+	agreed := GroupLocks{Group: group, Checked: len(answers) >= weak}
+	for l, all := range ages {
+		if slices.Sort(all); len(all) >= weak {
+			l.AgeMillis = all[len(all)-weak]
+			agreed.Locks = append(agreed.Locks, l)
+		}
+	}
+	slices.SortFunc(agreed.Locks, func(a, b control.Lock) int {
+		return cmp.Or(cmp.Compare(b.AgeMillis, a.AgeMillis), cmp.Compare(a.Keyspace, b.Keyspace), cmp.Compare(a.Awaited, b.Awaited), cmp.Compare(a.AwaitedGroup, b.AwaitedGroup))
+	})
+	return agreed
+}
+
+func (e *examination) locks() string {
+	if e.Locks == nil {
+		return "the cluster has transactions across keyspaces only after `tagma upgrade`"
+	}
+	oldest, checked := time.Duration(-1), 0
+	for _, g := range e.Locks {
+		if g.Checked {
+			checked++
+		}
+		for _, l := range g.Locks {
+			age := (time.Duration(min(l.AgeMillis, math.MaxInt64/int64(time.Second))) * time.Millisecond).Round(100 * time.Millisecond)
+			oldest = max(oldest, age)
+			e.explainLock(g.Group, l, age)
+		}
+	}
+	summary := "no transaction holds a lock"
+	if oldest >= 0 {
+		summary = fmt.Sprintf("the oldest lock of a transaction is %v old", oldest)
+	}
+	if checked == 0 {
+		return notChecked
+	} else if checked < len(e.Locks) {
+		summary += fmt.Sprintf(", in the %d of %d groups that answer", checked, len(e.Locks))
+	}
+	return summary
+}
+
+func (e *examination) explainLock(group uint64, l control.Lock, age time.Duration) {
+	awaited := "a keyspace that this key may not read"
+	if l.Awaited != "" {
+		awaited = fmt.Sprintf("keyspace %q", l.Awaited)
+	}
+	text := fmt.Sprintf("a transaction has locked keys of keyspace %q in group %d for %v, and operations on them wait; it waits for %s in group %d", l.Keyspace, group, age, awaited, l.AwaitedGroup)
+	for _, id := range []uint64{l.AwaitedGroup, group} {
+		at := slices.IndexFunc(e.Status.Groups, func(g health.Group) bool { return g.Group == id })
+		if at >= 0 && e.Status.Groups[at].Available() < e.Status.Groups[at].Quorum {
+			e.found(Problem, fmt.Sprintf("tagma start NODE-DIR  # for each node of group %d that is down; if their data is lost, follow %s", id, e.command("status --group %d", id)),
+				"%s, and group %d has no quorum; the lock ends by itself once that group serves again or is recovered", text, id)
+			return
+		}
+	}
+	if age > e.limits.LockAge {
+		e.found(Problem, e.command("status --group %d", l.AwaitedGroup), "%s, which may itself wait for another group; otherwise check the links between both groups' nodes, and their agreed time", text)
+	}
+}
