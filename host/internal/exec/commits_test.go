@@ -198,6 +198,9 @@ func TestSplitWaitsForLocks(t *testing.T) {
 		x.expect(kv.CodeOK, x.root, parts[0])
 		x.order(directory.SplitShard{Levels: 1})
 		x.until("the end of the copy", func() bool { return x.progress().drainBy != 0 })
+		if due, want := x.Due(), x.progress().drainBy; due != want || due <= x.wall {
+			t.Fatalf("at %d, a split that waits for a lock wants a slot at %d, not at %d", x.wall, due, want)
+		}
 		_, others := x.transaction(x.root, right, puts("key4", ""), kv.Txn{})
 		x.expect(kv.CodeConflict, x.root, others[0])
 		x.expect(kv.CodeOK, x.root, puts("zz", "meanwhile"))

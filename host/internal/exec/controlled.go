@@ -51,10 +51,14 @@ func (c *controlled) indexTime() int64 {
 }
 
 func (c *controlled) wakeTime(due int64) int64 {
+	own := c.state.Due()
+	if s := c.waitingSplit(); s != nil { // locks end in slots with requests, so empty ones would do nothing
+		own, due = earlier(c.state.DueBesideTask(), c.state.WallTime(s.drainBy)), c.firstDueBeside(s)
+	}
 	if c.leased() {
 		due = c.state.WallTime(due)
 	}
-	return earlier(earlier(due, c.state.Due()), c.x.state.derived.ledgersDue)
+	return earlier(earlier(due, own), c.x.state.derived.ledgersDue)
 }
 
 // earlier returns the earlier of two times, of which 0 is never.

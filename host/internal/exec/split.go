@@ -106,6 +106,36 @@ func (c *controlled) resumeSplit(t *tracked) {
 	}
 }
 
+// waitingSplit returns the split, if it has nothing to do but wait for locks.
+func (c *controlled) waitingSplit() *splitting {
+	_, task, ok := c.state.Split()
+	if !ok {
+		return nil
+	}
+	s := &splitting{}
+	if raw, ok := c.x.env(c.x.track()).Control.Get(splitKey); ok {
+		codec.MustDecode(raw, s)
+	}
+	if s.task != task || s.drainBy == 0 {
+		return nil
+	}
+	if l := c.x.Ledger(s.names[0]); l == nil || !l.Locked() {
+		return nil
+	}
+	return s
+}
+
+// firstDueBeside is nextDue without the copies of a split, which are always due, so that they
+// are deleted if it does not finish.
+func (c *controlled) firstDueBeside(s *splitting) int64 {
+	for at, keyspace := range c.x.dueRows(c.x.track().scope(nil, partMachine), rowDueAt, 1<<62) {
+		if !s.builds(keyspace) {
+			return at
+		}
+	}
+	return 0
+}
+
 // splitStep is one slot's work on a split.
 type splitStep struct {
 	*splitting

@@ -218,9 +218,16 @@ func (s *State) End(e *Env, mayEnd bool) Outcome {
 
 // Due returns the time of the members' clocks at which a slot is needed even without a request, or 0.
 func (s *State) Due() int64 {
-	_, working := s.Task()
+	if _, working := s.Task(); working {
+		return max(s.savedAt, 1)
+	}
+	return s.DueBesideTask()
+}
+
+// DueBesideTask is Due for a group whose task has nothing to do.
+func (s *State) DueBesideTask() int64 {
 	switch phase := s.Status.Phase; {
-	case working, s.closing != 0, phase == directory.Cleaning, phase == directory.Sending && len(s.move.pages) == 0,
+	case s.closing != 0, phase == directory.Cleaning, phase == directory.Sending && len(s.move.pages) == 0,
 		phase == directory.Sending && s.v3() && s.mayCut(), s.mayImport(), s.survey.scanning:
 		return max(s.savedAt, 1)
 	case phase == directory.Sending:
