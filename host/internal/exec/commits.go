@@ -115,6 +115,15 @@ func (s *commits) paused(keyspace []byte) bool {
 	return l != nil && l.Paused()
 }
 
+// afterPause puts off an entry of the due index that a pause holds back. The group would
+// otherwise order empty slots until the pause ends.
+func (s *commits) afterPause(keyspace []byte, at int64) int64 {
+	if s == nil || at == 0 || at > s.c.indexTime() || !s.paused(keyspace) {
+		return at
+	}
+	return s.c.indexTime() + s.existing(keyspace).PausedFor()
+}
+
 // witness executes a control.Notify. Members state again what the slot has no room for.
 func (s *commits) witness(author auth.PublicKey, raw []byte) []byte {
 	cfg := s.c.x.epoch.Config

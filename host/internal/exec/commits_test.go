@@ -311,6 +311,9 @@ func TestPauseStopsEveryChangeOfTheRevision(t *testing.T) {
 			t.Errorf("%T runs during a pause, or a lease expires", op)
 		}
 	}
+	if due := x.Due(); due != x.wall+1000 {
+		t.Errorf("at %d, with 1 s of a pause left, the group wants a slot at %d", x.wall, due)
+	}
 	x.expect(kv.CodeOK, left, kv.Pause{Token: 1, Resume: true})
 	if x.finish(); x.Version(left) != uint64(revision)+1 {
 		t.Error("the lease does not expire after the pause")

@@ -113,7 +113,7 @@ func (x *Executor) noteDue(t *tracked, changed [][]byte) {
 func noteDue(t *tracked, m machine.Timed, keyspace []byte, clock group.Clock) bool {
 	var at int64
 	if !t.deleting(keyspace) {
-		at = clock.When(m.Due(t.scope(keyspace, partMachine)))
+		at = t.commits.afterPause(keyspace, clock.When(m.Due(t.scope(keyspace, partMachine))))
 	} else if t.rules.endsDeletions && !t.loading(sha256.Sum256(keyspace)) {
 		at = 1 // at once, for continueDeletions
 	}

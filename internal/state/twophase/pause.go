@@ -30,8 +30,14 @@ func (p *pause) Code(c *codec.Coder) {
 func (p *pause) rest(now int64) int64 { return remaining(now, p.began+pauseShare*(p.until-p.began)) }
 
 // Paused reports whether writes and new parts must wait. Prepared parts still commit.
-func (l *Ledger) Paused() bool {
-	return len(l.pause.holders) > 0 && remaining(l.Present, l.pause.until) > 0
+func (l *Ledger) Paused() bool { return l.PausedFor() > 0 }
+
+// PausedFor returns the milliseconds for which the pause lasts unless it is resumed, or 0.
+func (l *Ledger) PausedFor() int64 {
+	if len(l.pause.holders) == 0 {
+		return 0
+	}
+	return remaining(l.Present, l.pause.until)
 }
 
 // Pause begins a pause, or joins the one that is running. It returns for how long that
