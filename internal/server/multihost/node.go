@@ -53,6 +53,7 @@ type Node struct {
 
 	forwarder  forwarder
 	roundTrips roundTrips
+	noticePace noticePace
 }
 
 // Open restores every group that the log says the node has joined.

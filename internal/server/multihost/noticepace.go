@@ -8,16 +8,32 @@ import (
 // No client waits for a notice unless it wants a locked key. Messages, signatures and slots cost
 // far more than the notices in them, so members save them up while nobody does.
 const (
-	noticeInterval = second / 10 // between two batches of a busy replica
-	noticeBurst    = 3           // batches that a quiet replica sends without delay
-	finishDelay    = second / 5  // for which Finished, which ends no lock, waits for company
-	hurryFor       = second      // after an operation or a part has met a lock
+	minInterval, maxInterval = second / 10, 2 * second / 5
 
-	// standbyDelay is how long a member leaves a notice to the f+1 whose turn it is. If that was in
-	// vain, it states notices at once for eagerFor, so a faulty member rarely causes the delay.
-	standbyDelay = 2 * second / 5
-	eagerFor     = 10 * second
+	noticeBurst = 3      // batches that a quiet replica sends without delay
+	hurryFor    = second // after an operation or a part has met a lock
+
+	// eagerFor is how long a member does not stand by once that was in vain, so that a faulty
+	// member rarely causes the delay.
+	eagerFor = 10 * second
 )
+
+// noticePace is how long a node saves notices up. It follows the time that its Notify requests take,
+// because on a busy CPU each of them delays the clients' requests.
+type noticePace struct{ latencies pbft.Ticks } // a moving average, times 4
+
+func (p *noticePace) observe(took pbft.Ticks) {
+	p.latencies += min(took, maxInterval) - (p.latencies+3)/4
+}
+
+// interval is between two batches of a busy replica.
+func (p noticePace) interval() pbft.Ticks { return min(max(p.latencies, minInterval), maxInterval) }
+
+// finishDelay is how long Finished, which ends no lock, waits for company.
+func (p noticePace) finishDelay() pbft.Ticks { return 2 * p.interval() }
+
+// standbyDelay is how long a member leaves a notice to the f+1 whose turn it is.
+func (p noticePace) standbyDelay() pbft.Ticks { return 4 * p.interval() }
 
 // timer is a tick, or none. The zero value is none.
 type timer struct{ tickPlus1 pbft.Ticks }
@@ -28,13 +44,11 @@ func (t timer) at() pbft.Ticks { return t.tickPlus1 - 1 } // never for the zero 
 func (t *timer) by(tick pbft.Ticks) { t.tickPlus1 = min(t.at(), tick) + 1 }
 
 // batchRate is a token bucket for batches of notices.
-type batchRate struct{ full pbft.Ticks } // when it has all its tokens again
+type batchRate struct{ next, full pbft.Ticks } // when it has a token again, and when it has all
 
-// next returns the first tick at which a batch may go.
-func (b batchRate) next() pbft.Ticks { return b.full - min(b.full, (noticeBurst-1)*noticeInterval) }
-
-func (b *batchRate) spend(now pbft.Ticks) {
-	b.full = min(max(b.full, now)+noticeInterval, now+noticeBurst*noticeInterval)
+func (b *batchRate) spend(now, interval pbft.Ticks) {
+	b.full = min(max(b.full, now)+interval, now+noticeBurst*interval)
+	b.next = b.full - min(b.full, (noticeBurst-1)*interval)
 }
 
 // contention says whether somebody waits for a transaction of a replica's keyspaces.
@@ -54,5 +68,5 @@ func (c *contention) allowed(rate batchRate, now pbft.Ticks) pbft.Ticks {
 	if now < c.anyway {
 		return 0
 	}
-	return rate.next()
+	return rate.next
 }

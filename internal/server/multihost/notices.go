@@ -15,6 +15,10 @@ import (
 func (n *Node) exchangeNotices() {
 	for r := range n.Replicas {
 		r.contention.observe(r.Host.Plane().Transactions(), n.clock.now)
+		if x := &r.stating; x.carrier != nil && !r.Host.Plane().Holds(x.carrier) {
+			x.carrier = nil
+			n.noticePace.observe(n.clock.now - x.submitted)
+		}
 		if n.exchanges(r) && n.sendingDue(r) <= n.clock.now {
 			n.sendNotices(r)
 		}
@@ -51,7 +55,7 @@ func (n *Node) decisiveDue(r *Replica) pbft.Ticks {
 	return r.contention.allowed(r.outgoing.rate, n.clock.now)
 }
 
-// outgoing is what a replica has yet to tell other groups. None of it waits for longer than finishDelay.
+// outgoing is what a replica has yet to tell other groups. None of it waits for longer than noticePace.finishDelay.
 type outgoing struct {
 	decisive batches // votes and decisions
 	rate     batchRate
@@ -98,7 +102,7 @@ func (n *Node) sendNotices(r *Replica) {
 			}
 		case twophase.Finished:
 			n.address(&o.finished, notice)
-			o.finishBy.by(now + finishDelay)
+			o.finishBy.by(now + n.noticePace.finishDelay())
 		default:
 			n.address(&o.decisive, notice)
 		}
@@ -110,14 +114,14 @@ func (n *Node) sendNotices(r *Replica) {
 		}
 		n.post(r, o.decisive, false)
 		o.decisive = nil
-		o.rate.spend(now)
+		o.rate.spend(now, n.noticePace.interval())
 	}
 	if len(o.finished) == 0 || o.finishBy.at() <= now {
 		n.post(r, o.finished, false)
 		o.finished, o.finishBy = nil, timer{}
 	}
 	if o.repeater.next.at() <= now {
-		o.repeater.step(r.Host.Plane(), &n.clock, func(notice twophase.Notice) { n.address(&overdue, notice) })
+		o.repeater.step(r.Host.Plane(), &n.clock, n.noticePace, func(notice twophase.Notice) { n.address(&overdue, notice) })
 	}
 	n.post(r, overdue, true)
 }

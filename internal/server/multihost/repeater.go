@@ -12,7 +12,7 @@ const (
 	repeatPeriod = second / 4 // between two passes over a replica's open transactions
 	repeatStep   = 2048       // notices after which a pass goes on at the next tick
 
-	firstRepeat   = 1000 // ms after a transaction began to wait
+	firstRepeat   = 10   // times noticePace.interval after a transaction began to wait
 	firstOverdue  = 250  // ms after its deadline, when absence begins to mean something
 	longestRepeat = 2000 // ms
 )
@@ -34,11 +34,12 @@ func (x *repeater) wake(now pbft.Ticks) {
 }
 
 // step goes on with a pass, or begins one.
-func (x *repeater) step(p host.Plane, c *clock, repeat func(twophase.Notice)) {
+func (x *repeater) step(p host.Plane, c *clock, pace noticePace, repeat func(twophase.Notice)) {
 	if x.cursor == "" {
 		x.found, x.earlier, x.began = false, x.began, c.wall
 	}
 	x.next = timer{}
+	first := min(int64(firstRepeat*pace.interval())*tickMillis, longestRepeat)
 	for passed := 0; passed < repeatStep; {
 		l := p.NextOpenLedger(x.cursor)
 		if l == nil {
@@ -50,7 +51,7 @@ func (x *repeater) step(p host.Plane, c *clock, repeat func(twophase.Notice)) {
 		x.cursor, x.found = l.Keyspace, true
 		for pending := range l.Pending {
 			for _, notice := range pending.Notices {
-				if passed++; x.due(notice, pending.Since) {
+				if passed++; x.due(notice, pending.Since, first) {
 					repeat(notice)
 				}
 			}
@@ -60,7 +61,7 @@ func (x *repeater) step(p host.Plane, c *clock, repeat func(twophase.Notice)) {
 }
 
 // due reports whether one of the times at which a notice is repeated lies between the last two passes.
-func (x *repeater) due(n twophase.Notice, since int64) bool {
+func (x *repeater) due(n twophase.Notice, since, first int64) bool {
 	crosses := func(start, first int64) bool { return repeats(x.earlier-start, first) != repeats(x.began-start, first) }
 	switch {
 	case x.began < since-longestRepeat: // the clocks were set back
@@ -68,7 +69,7 @@ func (x *repeater) due(n twophase.Notice, since int64) bool {
 	case x.began > n.Deadline:
 		return x.earlier <= n.Deadline || crosses(n.Deadline, firstOverdue)
 	}
-	return n.Kind != twophase.Ask && crosses(since, firstRepeat)
+	return n.Kind != twophase.Ask && crosses(since, first)
 }
 
 // repeats counts the repetitions up to an age. Their intervals double up to longestRepeat.

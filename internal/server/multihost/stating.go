@@ -20,7 +20,7 @@ type stating struct {
 	nudge    timer      // agreed time has to pass a deadline
 
 	speaker   speaker
-	carrier   *pbft.Request // the last Notify; only one is pending at a time
+	carrier   *pbft.Request // the Notify that is pending, of which there is one at a time
 	submitted pbft.Ticks
 }
 
@@ -54,13 +54,13 @@ func (n *Node) statingDue(r *Replica) pbft.Ticks {
 	switch {
 	case len(x.ready) == 0:
 	case n.standsBy(r):
-		at = x.ready[0].since + standbyDelay
+		at = x.ready[0].since + n.noticePace.standbyDelay()
 	case x.invited && r.Host.Plane().Turn() == 0:
 		at = 0
 	case x.decisive:
 		at = r.contention.allowed(x.rate, n.clock.now)
 	default:
-		at = x.ready[0].since + finishDelay
+		at = x.ready[0].since + n.noticePace.finishDelay()
 	}
 	if at = min(at, x.nudge.at()); at != never && x.carrier != nil && r.Host.Plane().Holds(x.carrier) {
 		return never
@@ -74,7 +74,7 @@ func (n *Node) stateNotices(r *Replica) {
 	var op control.Notify
 	for standby := n.standsBy(r); len(x.ready) > 0 && len(op.List) < control.MaxNotices; x.ready = x.ready[1:] {
 		link := x.ready[0].Link
-		if standby && now+noticeInterval < x.ready[0].since+standbyDelay { // one look serves all that are nearly due
+		if standby && now+minInterval < x.ready[0].since+n.noticePace.standbyDelay() { // one look serves all that are nearly due
 			break
 		}
 		e, l := r.incoming.find(link), ledgers.of(link.To)
@@ -98,6 +98,6 @@ func (n *Node) stateNotices(r *Replica) {
 	if len(op.List) > 0 || x.nudge.at() <= now {
 		epoch := r.Host.Plane().Env().Epoch
 		x.carrier, x.submitted, x.nudge, x.invited = n.request(&x.speaker, &epoch, &op), now, timer{}, false
-		x.rate.spend(now)
+		x.rate.spend(now, n.noticePace.interval())
 	}
 }
