@@ -30,6 +30,9 @@ func (n *Node) Receive(from auth.PublicKey, f *wire.Frame) (worth bool) {
 		return n.onRequest(from, f)
 	}
 	if r := n.Replica(f.Group); r != nil {
+		if kind == pbft.KindBatch { // it may name what lingers here
+			r.endLinger()
+		}
 		return r.Host.Receive(r.source(from), f)
 	}
 	if j := n.joiner(f.Group); j != nil && j.learner != nil && j.learner.Receive(slices.Index(j.learning.Config.Members, from), f) {
@@ -68,7 +71,7 @@ func (n *Node) arriving(from auth.PublicKey, took pbft.Ticks) {
 // onRequest gives a request, which names no group, to every host that has a use for it.
 func (n *Node) onRequest(from auth.PublicKey, f *wire.Frame) (worth bool) {
 	if len(n.replicas) == 1 && n.replicas[0].Host != nil {
-		return n.replicas[0].Host.Receive(n.replicas[0].source(from), f)
+		return n.receiveRequest(n.replicas[0], from, f)
 	}
 	m, err := pbft.Decode(n.cluster, f)
 	if err != nil {
@@ -79,7 +82,7 @@ func (n *Node) onRequest(from auth.PublicKey, f *wire.Frame) (worth bool) {
 	for r := range n.Replicas {
 		if plane := r.Host.Plane(); plane.Wants(q) {
 			served = served || !plane.Retired()
-			worth = r.Host.Receive(r.source(from), f) || worth
+			worth = n.receiveRequest(r, from, f) || worth
 		}
 	}
 	if !served && q.Client == from {
@@ -128,10 +131,9 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		if r != nil {
 			if from != n.key {
 				r.policy.onRelay(&n.clock)
-				r.stating.invited = r.stating.invited || slices.Contains(r.Config.Members, from)
 			}
 			r.pages.alone = r.pages.alone && (from == n.key || len(m.Request) <= flow.MinWindow)
-			r.Host.Receive(host.Source{Replica: pbft.FromClient, Client: from}, f)
+			n.receiveRelayed(r, from, f)
 		}
 	case *control.Progress:
 		if n.claims.add(n.dir.Group(p.Group), from, m) {

@@ -33,7 +33,7 @@ func (p noticePace) interval() pbft.Ticks { return min(max(p.latencies, minInter
 func (p noticePace) finishDelay() pbft.Ticks { return 2 * p.interval() }
 
 // standbyDelay is how long a member leaves a notice to the f+1 whose turn it is.
-func (p noticePace) standbyDelay() pbft.Ticks { return 4 * p.interval() }
+func (p noticePace) standbyDelay() pbft.Ticks { return 4*p.interval() + lingerFor }
 
 // timer is a tick, or none. The zero value is none.
 type timer struct{ tickPlus1 pbft.Ticks }

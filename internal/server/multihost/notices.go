@@ -15,10 +15,7 @@ import (
 func (n *Node) exchangeNotices() {
 	for r := range n.Replicas {
 		r.contention.observe(r.Host.Plane().Transactions(), n.clock.now)
-		if x := &r.stating; x.carrier != nil && !r.Host.Plane().Holds(x.carrier) {
-			x.carrier = nil
-			n.noticePace.observe(n.clock.now - x.submitted)
-		}
+		n.timeCarrier(r)
 		if n.exchanges(r) && n.sendingDue(r) <= n.clock.now {
 			n.sendNotices(r)
 		}
@@ -26,6 +23,9 @@ func (n *Node) exchangeNotices() {
 	for r := range n.Replicas { // some of those went to this node's other groups
 		if n.exchanges(r) && n.statingDue(r) <= n.clock.now {
 			n.stateNotices(r)
+		}
+		if n.exchanges(r) && (r.linger.until.at() <= n.clock.now || n.clock.now < r.contention.anyway) {
+			r.endLinger()
 		}
 	}
 }
@@ -37,7 +37,7 @@ func (n *Node) noticesDue(r *Replica) pbft.Ticks {
 	if !n.exchanges(r) {
 		return never
 	}
-	return min(n.sendingDue(r), n.statingDue(r))
+	return min(n.sendingDue(r), n.statingDue(r), r.linger.until.at())
 }
 
 func (n *Node) sendingDue(r *Replica) pbft.Ticks {

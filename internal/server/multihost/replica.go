@@ -46,6 +46,7 @@ type Replica struct {
 	incoming   incoming
 	stating    stating
 	contention contention
+	linger     linger
 }
 
 // outbox sends for one epoch of a group.

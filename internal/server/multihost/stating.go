@@ -9,13 +9,12 @@ import (
 // nudgePause is the least time before a request that only advances agreed time.
 const nudgePause = second / 4
 
-// stating decides when a member submits the notices that it has confirmed. Normally f backups do, and
-// the primary adds its own request to theirs, so that a batch of notices takes one slot and f+1 signatures.
+// stating decides when a member submits the notices that it has confirmed. Normally only the
+// primary and the next f members do.
 type stating struct {
 	ready    []readyLink // oldest first; each has evidence in incoming
 	decisive bool        // one of them is a vote or a decision
 	rate     batchRate
-	invited  bool       // another member has submitted a request since this one did
 	eager    pbft.Ticks // until then it does not stand by
 	nudge    timer      // agreed time has to pass a deadline
 
@@ -43,8 +42,24 @@ func (r *Replica) review(l twophase.Link, now pbft.Ticks) {
 
 // standsBy reports whether a member leaves notices to others for now.
 func (n *Node) standsBy(r *Replica) bool {
-	turn, faults := r.Host.Plane().Turn(), r.Config.Size().F()
-	return n.clock.now >= r.stating.eager && (turn > faults || turn == 0 && faults > 0 && !r.stating.invited)
+	return n.clock.now >= r.stating.eager && r.Host.Plane().Turn() >= r.Config.Size().Weak()
+}
+
+// carrying reports whether the member's last Notify has yet to execute.
+func (n *Node) carrying(r *Replica) bool {
+	return r.stating.carrier != nil && (r.linger.holds(n.key) || r.Host.Plane().Holds(r.stating.carrier))
+}
+
+// timeCarrier measures how long the member's last Notify takes, from the end of its linger.
+func (n *Node) timeCarrier(r *Replica) {
+	switch x := &r.stating; {
+	case x.carrier == nil:
+	case r.linger.holds(n.key):
+		x.submitted = n.clock.now
+	case !n.carrying(r):
+		x.carrier = nil
+		n.noticePace.observe(n.clock.now - x.submitted)
+	}
 }
 
 // statingDue returns when a member should submit its next Notify. The execution of the last one needs no timer.
@@ -55,14 +70,12 @@ func (n *Node) statingDue(r *Replica) pbft.Ticks {
 	case len(x.ready) == 0:
 	case n.standsBy(r):
 		at = x.ready[0].since + n.noticePace.standbyDelay()
-	case x.invited && r.Host.Plane().Turn() == 0:
-		at = 0
 	case x.decisive:
 		at = r.contention.allowed(x.rate, n.clock.now)
 	default:
 		at = x.ready[0].since + n.noticePace.finishDelay()
 	}
-	if at = min(at, x.nudge.at()); at != never && x.carrier != nil && r.Host.Plane().Holds(x.carrier) {
+	if at = min(at, x.nudge.at()); at != never && n.carrying(r) {
 		return never
 	}
 	return at
@@ -97,7 +110,7 @@ func (n *Node) stateNotices(r *Replica) {
 	x.decisive = x.decisive && len(x.ready) > 0
 	if len(op.List) > 0 || x.nudge.at() <= now {
 		epoch := r.Host.Plane().Env().Epoch
-		x.carrier, x.submitted, x.nudge, x.invited = n.request(&x.speaker, &epoch, &op), now, timer{}, false
+		x.carrier, x.submitted, x.nudge = n.request(&x.speaker, &epoch, &op), now, timer{}
 		x.rate.spend(now, n.noticePace.interval())
 	}
 }
