@@ -44,7 +44,8 @@ const (
 // Snapshot returns the table's state at a moment during the call. It needs protocol version 3, and
 // otherwise fails with errors.ErrUnsupported. The table's user must be allowed to read all keys.
 //
-// If the table changes meanwhile, Snapshot pauses its writes for a few round trips, and at most 2 s.
+// If the table changes meanwhile, Snapshot keeps new transactions across shards from it until the
+// running ones have ended, which takes up to 10 s after a client has stopped. It then pauses all writes for a few round trips, and at most 2 s.
 // A read-only client key may not do that, and fails with [ErrDenied] unless it finds the table idle.
 // A shard is paused for at most a fifth of the time, so a snapshot may have to wait up to 8 s for its
 // turn. If the deadline of ctx or else the client's timeout does not allow that, it fails with [ErrConflict].
@@ -116,15 +117,17 @@ func (c *Client) barrier(ctx context.Context, keys kv.Interval) (int64, error) {
 // pausedRevisions is stableRevisions while all shards are paused. If it returns none, rest is
 // the time after which all shards will accept another pause.
 func (t *Table) pausedRevisions(ctx context.Context) (revisions shardRevisions, rest time.Duration, err error) {
-	began, p := time.Now(), tablePause{token: rand.Uint64()}
-	err = cmp.Or(t.eachShard(func(c *Client) error { return p.add(ctx, c) })...)
+	p := tablePause{token: rand.Uint64(), paused: map[*shardNode]*Client{}}
+	err = cmp.Or(t.eachShard(func(c *Client) error { return p.drain(ctx, c) })...)
+	began := time.Now()
+	if err == nil {
+		err = cmp.Or(t.eachShard(func(c *Client) error { return p.add(ctx, c, false) })...)
+	}
 	if err == nil && p.rest == 0 {
 		revisions, err = t.stableRevisions(ctx)
 	}
 	p.resume(ctx)
-	if len(p.paused) > 0 {
-		p.rest = max(p.rest, restFactor*min(time.Since(began), maxPause))
-	}
+	p.rest = max(p.rest, restFactor*min(time.Since(began), maxPause))
 	if Unknown(err) { // of a pause, which changes no data and ends by itself
 		cause, _ := advice.Split(err)
 		err = tableError(errors.Unwrap(err), "try again, with a longer timeout if the cluster is busy; see `tagma status`", "a shard of table %q could not be paused: %s", t.name, cause)

@@ -50,28 +50,35 @@ func TestSnapshotOutlivesSplitsUntilCompacted(t *testing.T) {
 	}
 }
 
-// busyTable has two shards, each of which changes before every call unless it is paused.
-// refuse may answer a Pause in its place.
-func (s *script) busyTable(refuse func(keyspace string) (kv.Reply, error)) (_ *Table, paused map[string]bool) {
+// busyTable has two shards, each of which changes before every call unless it is paused. paused
+// is false for a shard that only drains. refuse may answer a Pause in its place.
+func (s *script) busyTable(refuse func(keyspace string) (kv.Reply, error)) (_ *Table, paused map[string]bool, drains *int) {
 	table, err := s.c.CreateTable(s.t.Context(), "t", TableOptions{TableLayout: TableLayout{Shards: 2}, Fixed: true})
 	s.must(err)
-	paused = map[string]bool{}
+	paused, drains = map[string]bool{}, new(int)
 	s.arrive = func(keyspace string) {
 		if !paused[keyspace] {
 			kv.Machine{}.Execute(s.rows(keyspace), machine.Call{Protocol: s.protocol, Op: kv.Put{Key: []byte("k")}.Encode()})
 		}
 	}
 	s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
-		if op.(kv.Pause).Resume {
+		pause := op.(kv.Pause)
+		if pause.PartsOnly {
+			*drains++
+		}
+		if pause.Resume {
 			delete(paused, keyspace)
 			return kv.PauseReply{}, nil
 		} else if reply, err := refuse(keyspace); reply != nil || err != nil {
 			return reply, err
 		}
-		paused[keyspace] = true
+		if _, draining := paused[keyspace]; draining == pause.PartsOnly {
+			s.t.Errorf("%s is paused before it drains, or drains twice", keyspace)
+		}
+		paused[keyspace] = !pause.PartsOnly
 		return kv.PauseReply{Paused: true, Millis: 2000}, nil
 	}
-	return table, paused
+	return table, paused, drains
 }
 
 func TestSnapshotWaitsForItsPauseAndAlwaysResumes(t *testing.T) {
@@ -89,7 +96,7 @@ func TestSnapshotWaitsForItsPauseAndAlwaysResumes(t *testing.T) {
 		scripted(t, func(s *script) {
 			var table *Table
 			began := time.Now()
-			table, paused := s.busyTable(func(keyspace string) (kv.Reply, error) {
+			table, paused, drains := s.busyTable(func(keyspace string) (kv.Reply, error) {
 				if left := rest - time.Since(began); keyspace == table.Keyspaces()[1] && left > 0 {
 					return kv.PauseReply{Millis: left.Milliseconds()}, x.refusal
 				}
@@ -97,7 +104,7 @@ func TestSnapshotWaitsForItsPauseAndAlwaysResumes(t *testing.T) {
 			})
 			ctx, stop := context.WithTimeout(s.t.Context(), x.timeout)
 			defer stop()
-			if _, err := table.Snapshot(ctx); !errors.Is(err, x.want) || Unknown(err) || len(paused) > 0 || len(s.sent) > 7 {
+			if _, err := table.Snapshot(ctx); !errors.Is(err, x.want) || Unknown(err) || len(paused) > 0 || len(s.sent)-*drains > 7 || *drains > 4 {
 				t.Errorf("%s: %v after %q; still paused: %v", name, err, s.sent, paused)
 			}
 		})

@@ -16,24 +16,34 @@ type tablePause struct {
 	token uint64
 
 	mu     sync.Mutex
-	paused []*Client     // of the shards that are paused, or may be
-	rest   time.Duration // until the shards that have refused accept a pause; 0: none has
+	paused map[*shardNode]*Client // the shards that are paused or draining, or may be
+	rest   time.Duration          // until the shards that have refused accept a pause; 0: none has
 }
 
-// add pauses a shard. It may be called concurrently.
-func (p *tablePause) add(ctx context.Context, c *Client) error {
-	reply, _, err := execute[kv.PauseReply](ctx, c, kv.Pause{Token: p.token})
+// add pauses a shard, or only keeps new transactions from it. It may be called concurrently.
+// A snapshot can do without the latter, so only a refused pause counts.
+func (p *tablePause) add(ctx context.Context, c *Client, partsOnly bool) error {
+	reply, _, err := execute[kv.PauseReply](ctx, c, kv.Pause{Token: p.token, PartsOnly: partsOnly})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if reply.Paused || Unknown(err) {
-		p.paused = append(p.paused, c)
-	} else if err == nil {
+		p.paused[c.part.node] = c
+	} else if err == nil && !partsOnly {
 		p.rest = max(p.rest, time.Duration(reply.Millis)*time.Millisecond, time.Millisecond)
 	}
 	return err
 }
 
-// resume ends the pauses, also after ctx has ended. Where that fails, they end after maxPause.
+// drain keeps new transactions from a shard, and waits until it has no write lock.
+func (p *tablePause) drain(ctx context.Context, c *Client) error {
+	err := p.add(ctx, c, true)
+	if err == nil {
+		_, err = c.barrier(ctx, allKeys)
+	}
+	return err
+}
+
+// resume ends the pauses, also after ctx has ended. Where that fails, they end by themselves.
 func (p *tablePause) resume(ctx context.Context) {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), releaseTime)
 	defer stop()

@@ -50,6 +50,9 @@ type Barrier struct{ Keys Interval }
 type Pause struct {
 	Token  uint64 // random; a pause ends early once all its tokens have resumed
 	Resume bool
+	// PartsOnly stops only new parts of transactions, for up to 15 s, so that the locks can end before
+	// the pause proper. Resume ends both.
+	PartsOnly bool
 }
 
 // PauseReply answers Pause.
@@ -90,6 +93,7 @@ func (op Pause) encode(w *wire.Writer) {
 	w.U8(opPause)
 	w.U64(op.Token)
 	w.Bool(op.Resume)
+	w.Bool(op.PartsOnly)
 }
 
 func (r PrepareReply) encode(w *wire.Writer) {
@@ -124,7 +128,7 @@ func (d *decoder) partOp(code uint8) Op {
 	case opBarrier:
 		return Barrier{Keys: d.interval()}
 	case opPause:
-		return Pause{Token: d.U64(), Resume: d.Bool()}
+		return Pause{Token: d.U64(), Resume: d.Bool(), PartsOnly: d.Bool()}
 	}
 	op := Prepare{Manifest: d.Bytes(twophase.MaxManifest)}
 	if d.U8() != opTxn {

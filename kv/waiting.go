@@ -1,12 +1,20 @@
 package kv
 
-import "github.com/tagma-db/tagma/internal/state/twophase"
+import (
+	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/machine"
+)
 
 // waits reports whether an operation must wait for a lock or a pause. The replica then discards
 // its result, and the client sends it again. Proofs have no ledger, and so ignore locks.
 func (s *store) waits(op Op) bool {
 	ledger := twophase.Of(s.rows, false)
-	return ledger != nil && !ledger.Idle() && !ledger.Admit(appendClaims(nil, op))
+	if ledger == nil || ledger.Idle() {
+		return false
+	}
+	claims := appendClaims(nil, op)
+	machine.Pay(s.rows, patience*len(claims))
+	return !ledger.Admit(claims)
 }
 
 func claim(keys Interval, write bool) twophase.Claim {
@@ -55,6 +63,8 @@ func (s *store) pause(op Pause) (Reply, Code) {
 		return nil, CodeMalformed
 	case op.Resume:
 		ledger.Resume(op.Token)
+	case op.PartsOnly:
+		reply.Millis, reply.Paused = ledger.Drain(op.Token)
 	default:
 		reply.Millis, reply.Paused = ledger.Pause(op.Token)
 	}

@@ -90,7 +90,7 @@ type head struct {
 	expiry         int64 // agreed time at which outcomes are to be deleted next; 0: there are none
 	generation     uint64
 	waiting        reservations
-	pause          pause
+	pause, drain   pause
 	spare          codec.Spare
 }
 
@@ -99,6 +99,7 @@ func (h *head) Code(c *codec.Coder) {
 	codec.Numbers(c, &h.generation)
 	h.waiting.Code(c)
 	h.pause.Code(c)
+	h.drain.Code(c)
 	h.spare.Code(c)
 }
 
@@ -168,9 +169,7 @@ func (l *Ledger) Expire() {
 	for _, key := range expired {
 		l.Rows.Delete(key)
 	}
-	if l.pause.rest(l.Present) > 0 {
-		l.expireBy(l.Time + pauseCycle)
-	}
+	l.keepPauses()
 }
 
 func (l *Ledger) record(id ID) *record {

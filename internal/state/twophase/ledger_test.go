@@ -12,7 +12,7 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-const start = 1_000_000
+const start, pauseCycle = 1_000_000, pauseShare * MaxPause
 
 var alice, bob = [32]byte{1}, [32]byte{2}
 
@@ -322,6 +322,33 @@ func TestPausesAreSharedAndBounded(t *testing.T) {
 	if k.at(start - 10*pauseCycle); k.Paused() {
 		t.Error("a pause outlasts clocks that were set back")
 	}
+}
+
+func TestDrainStopsOnlyNewPartsAndIsBounded(t *testing.T) {
+	k := newKeyspace(t, "a")
+	fresh := func() *Manifest {
+		m := manifest(int(k.Time), "a", "b")
+		m.Deadline = k.Time
+		return m
+	}
+	k.Drain(1)
+	k.Resume(2)
+	k.at(start + MaxDrain - 1)
+	k.Expire()
+	k.at(k.Time)
+	if k.prepare(Conflict, fresh(), true); !k.Admit([]Claim{{Write: true}}) {
+		t.Error("a drain stops ordinary writes")
+	}
+	k.at(start + MaxDrain)
+	k.prepare(Accepted, fresh(), true)
+	if millis, draining := k.Drain(1); draining || millis != 4*MaxDrain {
+		t.Errorf("the next drain begins at once, or after %d ms", millis)
+	}
+	k.at(start + pauseShare*MaxDrain)
+	k.Drain(1)
+	k.prepare(Conflict, fresh(), true)
+	k.Resume(1)
+	k.prepare(Accepted, fresh(), true)
 }
 
 func TestManifestsThatCouldNeverEndAreRefused(t *testing.T) {

@@ -37,7 +37,7 @@ func (l *Ledger) Refuses(m *Manifest, signer [32]byte, part wire.Digest, keys []
 		return Repeated
 	case l.prepared >= MaxPrepared || l.preparedBy(signer) >= MaxClientPrepared:
 		return TooMany
-	case l.Held || l.Paused() || l.conflicts(keys):
+	case l.Held || l.Paused() || l.drain.left(l.Present) > 0 || l.conflicts(keys):
 		l.Counts.Conflicts++
 		return Conflict
 	}

@@ -31,18 +31,20 @@ func (list *reservations) Code(c *codec.Coder) {
 	})
 }
 
-// remaining returns how long it is until a time of the clocks. A time that is far ahead
-// dates from before they were set back, and counts as past.
-func remaining(now, until int64) int64 {
-	if left := until - now; left > 0 && left <= 2*pauseCycle {
-		return left
+// remaining returns how much is left of a period of the clocks. One that begins far ahead dates from
+// before they were set back, and counts as past.
+func remaining(now, began, until int64) int64 {
+	if now < began-Window {
+		return 0
 	}
-	return 0
+	return max(until-now, 0)
 }
+
+func (r *reservation) lasts(now int64) bool { return remaining(now, r.until-reservedFor, r.until) > 0 }
 
 func (list reservations) covers(key []byte, now int64) bool {
 	return slices.ContainsFunc(list, func(r reservation) bool {
-		return remaining(now, r.until) > 0 && bytes.Compare(r.lo, key) <= 0 && (len(r.hi) == 0 || bytes.Compare(key, r.hi) < 0)
+		return r.lasts(now) && bytes.Compare(r.lo, key) <= 0 && (len(r.hi) == 0 || bytes.Compare(key, r.hi) < 0)
 	})
 }
 
@@ -74,6 +76,6 @@ func (list *reservations) remove(c Claim, now int64) {
 	}
 	lo, hi := bounds(c)
 	*list = slices.DeleteFunc(*list, func(r reservation) bool {
-		return remaining(now, r.until) == 0 || bytes.Equal(r.lo, lo) && bytes.Equal(r.hi, hi)
+		return !r.lasts(now) || bytes.Equal(r.lo, lo) && bytes.Equal(r.hi, hi)
 	})
 }
