@@ -35,7 +35,7 @@ error and print lines of figures.
 
 Exit code 4 means that a requirement does not hold, and the cluster's directory is kept.
 A figure that misses its target does not affect the exit code.`,
-		Example: "  tagma-live bank bench --phases latency,throughput",
+		Example: "  tagma-live bank run\n  tagma-live bank bench --phases latency,throughput",
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
@@ -44,7 +44,7 @@ A figure that misses its target does not affect the exit code.`,
 	}
 	cmd.PersistentFlags().StringVar(&b.binary, "tagma", "bin/tagma", "the `binary` to test")
 	cmd.PersistentFlags().BoolVar(&b.keep, "keep", false, "keep the cluster's directory, with the nodes' logs")
-	cmd.AddCommand(bankBenchCmd(b))
+	cmd.AddCommand(bankRunCmd(b), bankBenchCmd(b))
 	return cmd
 }
 

@@ -26,6 +26,7 @@ type worker struct {
 type job struct {
 	Puts    *puts
 	Checked *checked
+	Tellers *tellers
 }
 
 // startWorker returns once the worker is connected and waits for its first step.
@@ -112,6 +113,8 @@ func workerCmd() *cobra.Command {
 				return j.Puts.work(cmd.Context(), s)
 			case j.Checked != nil:
 				return j.Checked.work(cmd.Context(), s)
+			case j.Tellers != nil:
+				return j.Tellers.work(cmd.Context(), s)
 			}
 			return fmt.Errorf("the job %s names no work", args[0])
 		}}
