@@ -19,6 +19,7 @@ import (
 // TestMoveUnderEtcdClients moves the keyspace away and back ROUND_TRIPS times. Every call
 // has a deadline of CALL_SECONDS, which is also the TTL of a lease that is kept alive.
 // `make scale-out` sets it to 5; the default allows for a machine that runs other tests.
+// The keyspace then takes part in transactions with another group.
 func TestMoveUnderEtcdClients(t *testing.T) {
 	dir, seconds := filepath.Join(t.TempDir(), "demo"), amount("CALL_SECONDS", 60)
 	startTagmaIn(t, dir, "--nodes", "5", "--group-size", "4", "--set", "rebalance=off")
@@ -69,6 +70,7 @@ func TestMoveUnderEtcdClients(t *testing.T) {
 		}
 	}
 	t.Logf("%d revisions", last.Header.Revision)
+	t.Run("transactions across groups", func(t *testing.T) { checkTransactions(t, dir, open(t, address)) })
 }
 
 func moveAwayAndBack(t *testing.T, dir string, times int) error {
