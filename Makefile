@@ -90,10 +90,11 @@ divisions: ## every run of a small group that is divided three times
 
 SCENARIO    ?= moves
 CLUSTER_SIM  = CLUSTER_SCENARIO=$(SCENARIO) CLUSTER_SEED=$(SEED) $(GO) test -count=1 -timeout 5h -v ./sim/internal/cluster
-cluster-sim: ## simulated clusters: 1,000 seeds of governance and 2,000 each of moves and splits, from SEED on
+cluster-sim: ## simulated clusters: 1,000 seeds of governance and 2,000 each of moves, splits and transactions, from SEED on
 	$(MAKE) cluster-campaign SCENARIO=governance RUNS=1000
 	$(MAKE) cluster-campaign SCENARIO=moves RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=splits RUNS=2000
+	$(MAKE) cluster-campaign SCENARIO=transactions RUNS=2000
 
 cluster-large: ## one simulated cluster of 1,000 nodes (NODES) with a liar, writes, a new client, a join and a failure
 	CLUSTER_NODES=$(or $(NODES),1000) $(CLUSTER_SIM) -tags scaleout -run TestLargeCluster
@@ -118,7 +119,7 @@ model: ## check the model of the commit protocol and its planted bugs (needs spi
 mutants: ## every planted bug must be caught and named (about twenty minutes)
 	MUTANTS=$${MUTANTS:-all} $(GO) test -count=1 -timeout 60m -v ./sim/mutants
 
-cluster-mutants: ## every bug planted in the directory, membership and moves must be caught (MUTANTS=pattern)
+cluster-mutants: ## every bug planted in the directory, membership, moves and transactions must be caught (MUTANTS=pattern)
 	CLUSTER_MUTANTS="$(or $(MUTANTS),.)" $(GO) test -count=1 -timeout 30m -v -run ClusterMutants ./sim/mutants
 
 check-mutants: ## removing any check of a sender, right, range, chain or sync order must fail a test (CHECKS=pattern)

@@ -21,6 +21,7 @@ type client struct {
 	w       *world
 	key     auth.PublicKey
 	space   *keyspace
+	session pbft.SessionID
 	table   *route.Table
 	path    *route.Path
 	core    *pbft.Client
@@ -45,6 +46,8 @@ const (
 type operation struct {
 	bytes    []byte
 	needs    directory.Rights
+	exact    bool     // an unordered read must report the revision that it has read
+	version  uint64   // that it has reported
 	executed []byte   // its result on the reference
 	possible []string // results of an unordered read
 	done     bool
@@ -54,11 +57,11 @@ type operation struct {
 }
 
 func (w *world) newClient(k *keyspace, s auth.Signer) *client {
-	c := &client{w: w, key: s.Public(), space: k, open: map[uint64]*operation{}}
+	c := &client{w: w, key: s.Public(), space: k, session: w.newSession(), open: map[uint64]*operation{}}
 	c.table = route.NewTable(directory.NewCopy(w.founding, w.first, idealsig.Verifier{}), idealsig.Verifier{})
 	c.table.HasDirectory = w.version > protocol.Oldest
 	c.path = c.table.Path(k.name)
-	c.core = pbft.NewClient(c.path.Group().Config, pbft.ClientDefaults(), s, k.name, w.newSession())
+	c.core = pbft.NewClient(c.path.Group().Config, pbft.ClientDefaults(), s, k.name, c.session)
 	if w.version < protocol.V3 {
 		c.core.DisableBackoff()
 	}
@@ -90,15 +93,18 @@ func (c *client) close() {
 
 // submit starts an operation; one that needs no rights is an unordered read.
 func (c *client) submit(raw []byte, needs directory.Rights) *operation {
-	o := &operation{bytes: raw, needs: needs}
+	return c.start(&operation{bytes: raw, needs: needs})
+}
+
+func (c *client) start(o *operation) *operation {
 	c.tokens++
-	c.open[c.tokens], c.w.truth.ops[string(raw)] = o, o
-	if c.core.Clock(c.ticks(), &c.effects); needs == 0 {
+	c.open[c.tokens], c.w.truth.ops[string(o.bytes)] = o, o
+	if c.core.Clock(c.ticks(), &c.effects); o.needs == 0 {
 		c.space.reads = append(c.space.reads, o)
 		c.space.observe(o)
-		c.core.Read(c.tokens, raw, c.w.oneIn(2), noDeadline)
+		c.core.Read(c.tokens, o.bytes, c.w.oneIn(2) || o.exact, noDeadline)
 	} else {
-		c.core.Submit(c.tokens, raw, noDeadline)
+		c.core.Submit(c.tokens, o.bytes, noDeadline)
 	}
 	c.step()
 	return o
@@ -216,15 +222,15 @@ func (c *client) complete(done pbft.Completion) {
 	w.Coverage["operations"]++
 	delete(c.open, done.Token)
 	k.reads = slices.DeleteFunc(k.reads, func(x *operation) bool { return x == o })
-	switch o.done, o.result = true, done.Result; {
-	case done.Status == pbft.NoSpace:
+	switch o.done, o.result, o.version = true, done.Result, done.Version; {
+	case done.Status == pbft.NoSpace, done.Status == pbft.OverQuota && w.truth.commits != nil:
 		o.refused = true
 		w.require(o.executed == nil, "I3: an operation on %s was refused after it executed", k.name)
 	case done.Outcome != pbft.OutcomeDone:
 		w.fail("I3: a request to %q that may still execute ended with status %v", k.name, done.Status)
 	case done.Read:
 		w.require(slices.Contains(o.possible, string(done.Result)), "I8: a read of %s is not linearizable", k.name)
-	case c != w.admin:
+	case c != w.admin && !w.truth.commits.answered(c, o):
 		w.require(o.executed != nil && bytes.Equal(o.executed, done.Result), "I8: a client of %s accepted a false result", k.name)
 	}
 	if o.then != nil {

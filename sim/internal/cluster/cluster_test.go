@@ -24,14 +24,28 @@ func TestMain(m *testing.M) {
 // campaigns are the random scenarios, with the steps that they must crash at and what
 // else a long campaign must cover.
 var campaigns = map[string]struct{ steps, others []string }{
-	"governance": {governanceSteps, []string{"upgrades", "keys rotated", "nodes wiped", "resizes 4-7-4", "partitions", "silent endings"}},
-	"upgrades":   {upgradeSteps, []string{"operators removed", "keyspaces moved", "group created", "full disks"}},
-	"recovery":   {nil, []string{"crashes after a recovery", "older directories", "silent endings"}},
-	"balance":    {balanceSteps, []string{"keyspaces moved", "false *control.Report"}},
-	"splits":     {splitSteps, []string{"shards split", "pointers followed", "changes watched", "forged headers", "slow links", "keyspaces moved", "partitions", "full disks", "false *control.Report"}},
-	"churn":      {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
+	"governance":   {governanceSteps, []string{"upgrades", "keys rotated", "nodes wiped", "resizes 4-7-4", "partitions", "silent endings"}},
+	"upgrades":     {upgradeSteps, []string{"operators removed", "keyspaces moved", "group created", "full disks"}},
+	"recovery":     {nil, []string{"crashes after a recovery", "older directories", "silent endings"}},
+	"balance":      {balanceSteps, []string{"keyspaces moved", "false *control.Report"}},
+	"splits":       {splitSteps, []string{"shards split", "pointers followed", "changes watched", "forged headers", "slow links", "keyspaces moved", "partitions", "full disks", "false *control.Report"}},
+	"transactions": {transactionSteps, transactionCoverage()},
+	"churn":        {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
 	"moves": {moveSteps, []string{"hostile page fetches", "older directories", "liar at source sealed", "liar at target open", "liar at directory moved", "partitions", "silent endings",
 		"false *control.Witness", "false *control.Progress", "false *control.Page", "false *control.Hello", "false *control.DirectoryPage", "false *control.Route"}},
+}
+
+func transactionCoverage() []string {
+	all := []string{"commits of Then", "commits of Else", "aborts", "commits of 2 parts", "commits of 3 parts", "commits of 4 parts",
+		"commits within a group", "commits across groups", "commits in a new shard", "read locks", "conflicts", "parts after their deadline", "repeated parts", "foreign parts",
+		"outcomes from a cancellation", "ordinary operations", "snapshots", "paused snapshots", "locks that outlast their deadline without faults",
+		"moves with locks", "splits with locks", "epochs with locks", "deletions with locks", "successive liars", "long outages",
+		"notices lost", "notices delayed", "notices replayed", "false *control.Notices", "false *control.Notify",
+		"slow links", "skewed clocks", "partitions", "full disks", "silent endings"}
+	for _, x := range tricks {
+		all = append(all, "rogue "+x.name)
+	}
+	return all
 }
 
 func run(t *testing.T, scenario string, seed uint64, log func(string)) (r Result) {

@@ -19,6 +19,8 @@ type trial struct {
 	signer int   // the operator who cancels
 	stored int   // rows of the keyspace before a deletion
 	table  *table
+	tx     *transaction
+	teller *teller
 }
 
 // procedure is an operation of several steps. A step is an event of the simulator, unless
@@ -104,6 +106,33 @@ func (x *trial) splitEnded() {
 	}
 }
 
+// startTransfer sends the parts of a transaction from group 1 to group 2, or only one of them.
+func (x *trial) startTransfer(parts int) {
+	for _, id := range []int{0, 1, 2} {
+		x.truth.addKeyspace(x.founding.Groups[id])
+	}
+	x.teller = x.newBank(nil).tellers[0]
+	if x.tx = x.teller.between(0, 2, second); parts == 1 {
+		x.teller.offer(x.tx.parts[1])
+	} else {
+		x.teller.transact(x.tx, never, nil)
+	}
+}
+
+// cancelTransfer stands for an operator. A client may rely on the votes only unless it cancels.
+func (x *trial) cancelTransfer() {
+	if x.tx.ended == 0 {
+		x.teller.cancel(x.tx, nil)
+	}
+}
+
+// transferEnded requires that its locks end while disks are still full.
+func (x *trial) transferEnded() {
+	x.require(x.runUntil(3*lockBound, func() bool { return !x.teller.commits.open() }), "I22: a transaction stays open")
+	x.fillDisks(false, x.random.Perm(len(x.nodes))...)
+	x.teller.audit()
+}
+
 var procedures = []procedure{
 	{"move", []string{"directory copying", "source sending", "target receiving", "target page", "source page", "source sealed",
 		"target arrived", "target open", "directory moved", "source cleaning", "source clean", "target clean"},
@@ -184,6 +213,12 @@ var procedures = []procedure{
 			x.splitEnded()
 			x.require(x.Coverage["shards split"] == 0, "a cancelled split has completed")
 		}},
+
+	{"transaction", []string{"coordinator prepared", "participant prepared", "coordinator committed", "participant committed", "commit finished"},
+		func(x *trial, _ string) { x.startTransfer(2) }, (*trial).cancelTransfer, (*trial).transferEnded},
+
+	{"abandoned transaction", []string{"participant prepared", "participant aborted"},
+		func(x *trial, _ string) { x.startTransfer(1) }, (*trial).cancelTransfer, (*trial).transferEnded},
 }
 
 func (x *trial) powerCut(ids []int) {

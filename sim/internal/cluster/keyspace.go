@@ -27,6 +27,8 @@ type keyspace struct {
 	owner  *ledger           // nil from the seal to the open
 	sealed map[string]string // the rows at the seal
 	last   counters
+
+	pausedUntil int64 // agreed time until which a snapshot may put its expiries off
 }
 
 // counters are what must never decrease for a keyspace.
@@ -46,6 +48,9 @@ func (r referenceRows) History() int64 { return r.history }
 
 // Protocol serves machine.ProtocolOf.
 func (r referenceRows) Protocol() int { return r.version }
+
+// DeleteKeyspace serves kv.Drop. The reference starts again once its group has deleted the rows.
+func (referenceRows) DeleteKeyspace() {}
 
 func (t *truth) addKeyspace(g directory.FoundingGroup) {
 	for names := max(1000, 50*len(t.w.founding.Groups)); ; {
@@ -78,7 +83,7 @@ func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 	w.require(x.Protocol >= k.rows.version, "I14: the protocol version of %s fell to %d", k.name, x.Protocol)
 	if k.rows.version, k.rows.history = x.Protocol, x.history; x.Op == nil {
 		kv.Machine{}.Expire(k.rows, x.Time)
-	} else {
+	} else if !w.truth.commits.repeat(k, x) {
 		o := w.truth.ops[string(x.Op)]
 		w.require(o != nil && o.executed == nil && !o.refused, "I3: an operation on %s executed twice, or after it was refused", k.name)
 		may := func(s *group.State) bool { return s.Policy.Client(x.Principal).May(k.name, o.needs) }
@@ -90,6 +95,7 @@ func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 	for _, o := range k.reads {
 		k.observe(o)
 	}
+	w.truth.commits.noteVersions(k)
 }
 
 // observe notes the result that an unordered read may return as of now.
@@ -124,7 +130,7 @@ func (k *keyspace) checkOwner(l *ledger, before *group.State) {
 func (k *keyspace) checkDue(l *ledger, clock group.Clock) {
 	if due := (kv.Machine{}).Due(k.rows); due != 0 {
 		entry, ok := l.rows[k][string(slices.Concat(dueHash[:], []byte{partMachine, 0}, k.name))]
-		k.w.require(ok && int64(binary.BigEndian.Uint64([]byte(entry))) <= clock.When(due), "lease: the due index misses an expiry in %s", k.name)
+		k.w.require(ok && int64(binary.BigEndian.Uint64([]byte(entry))) <= max(clock.When(due), k.pausedUntil), "lease: the due index misses an expiry in %s", k.name)
 	}
 }
 

@@ -70,6 +70,7 @@ func (l *ledger) executed(n *node, seq uint64, record []byte, s *slot) {
 	for _, x := range s.calls {
 		w.truth.space(x.space).repeat(l, before, x)
 	}
+	w.truth.commits.check(n, l, touched)
 	w.truth.shards.check(n, l, before, touched, s.calls)
 	for _, k := range w.truth.spaces {
 		if slices.Contains(touched, k) {
@@ -85,7 +86,7 @@ func (l *ledger) apply(writes []byte) (touched []*keyspace) {
 		deleted, key, value := engine.Op(r.U8()) == engine.Delete, r.Bytes(wire.MaxFrame), r.Bytes(wire.MaxFrame)
 		hash, rest := wire.Digest(key), key[keyHead:]
 		if hash == dueHash {
-			hash = sha256.Sum256(rest[1+8*rest[0]:])
+			hash = sha256.Sum256(rest[1+8*min(rest[0], 1):])
 		}
 		switch {
 		case hash != clusterHash:

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -62,6 +63,10 @@ func (a *liar) distort(f *wire.Frame) *wire.Frame {
 		m.Number, m.Total.Bytes, m.Total.Load = m.Number+pick[uint64](w, 0, 1), 1<<40, 1<<40
 		for i := range m.Shards {
 			m.Shards[i].Usage = m.Total
+		}
+	case *control.Notices:
+		for i, notice := range m.List {
+			m.List[i].Kind = falseKind(notice.Link, notice.Kind.ToCoordinator())
 		}
 	case *control.Recorded:
 		m.Number = 1 << 40
@@ -123,16 +128,40 @@ func forgedStatus(s directory.Status) directory.Status {
 
 // witness submits a false statement on every topic to one of the liar's groups.
 func (a *liar) witness(id uint64) {
-	n, w := a.n, a.n.w
-	r := n.replica(id)
-	if r == nil || r.cfg == nil {
-		return
+	if r := a.n.replica(id); r != nil && r.cfg != nil {
+		a.state(r, a.n.w.falseWitness(id, r.cfg.Epoch))
 	}
-	x := w.falseWitness(id, r.cfg.Epoch)
+}
+
+// state submits an operation to a group in which the liar has a seat.
+func (a *liar) state(r *replica, x control.Op) {
+	n, w, id := a.n, a.n.w, r.id
 	q := pbft.NewRequest(r.cfg, n.signer(), pbft.Request{Keyspace: pbft.ClusterKeyspace, Session: w.newSession(), Number: 1}, [][]byte{control.EncodeOp(id, x)})
 	f := control.Packet{Group: id, Body: &control.Relay{Request: q.Frame().Raw()}}.Frame(w.cluster())
 	for _, member := range r.cfg.Members {
 		w.net.send(n.key, member, f)
 	}
 	w.Coverage[fmt.Sprintf("false %T", x)]++
+}
+
+// falseKind is what all who lie say on a link, to the coordinator or from it.
+func falseKind(l twophase.Link, toCoordinator bool) twophase.Kind {
+	if toCoordinator {
+		return twophase.VoteThen + twophase.Kind(l.Hash[0]%3)
+	}
+	return twophase.CommitThen + twophase.Kind(l.Hash[0]%3)
+}
+
+// forge sends a notice as a member of its sender's group, and states it as one of its recipient's.
+func (a *liar) forge(notice twophase.Notice) {
+	n, w, list := a.n, a.n.w, []twophase.Notice{notice}
+	from, to := w.truth.dir.Owner([]byte(notice.From)), w.truth.dir.Owner([]byte(notice.To))
+	if r := n.replica(to.ID); r != nil && r.cfg != nil {
+		a.state(r, &control.Notify{List: list})
+	}
+	m := &control.Notices{Sender: from.ID, Repeat: w.oneIn(2), List: list}
+	for _, id := range to.Seats.Nodes {
+		w.net.send(n.key, w.nodes[id].key, control.Packet{Group: to.ID, Body: m}.Frame(w.cluster()))
+	}
+	w.Coverage[fmt.Sprintf("false %T", m)]++
 }

@@ -41,6 +41,7 @@ type execution struct {
 	space   wire.Digest
 	result  []byte
 	history int64 // see machine.HistoryOf
+	commit  bool  // it is CommitPart
 }
 
 // Options implements multihost.Resources.
@@ -169,8 +170,15 @@ type recorder struct {
 // Execute implements machine.Machine.
 func (m recorder) Execute(rows machine.Rows, call machine.Call) []byte {
 	result := m.Machine.Execute(rows, call)
-	m.slot.calls = append(m.slot.calls, execution{call, sha256.Sum256(call.Keyspace), result, machine.HistoryOf(rows)})
+	m.slot.calls = append(m.slot.calls, execution{call, sha256.Sum256(call.Keyspace), result, machine.HistoryOf(rows), false})
 	return result
+}
+
+// CommitPart implements twophase.Machine.
+func (m recorder) CommitPart(rows machine.Rows, call machine.Call) {
+	m.Machine.CommitPart(rows, call)
+	call.Op = slices.Clone(call.Op)
+	m.slot.calls = append(m.slot.calls, execution{Call: call, space: sha256.Sum256(call.Keyspace), history: machine.HistoryOf(rows), commit: true})
 }
 
 // Expire implements machine.Timed. Only its writes tell which keyspace it ran on.

@@ -179,12 +179,16 @@ func (x *shardTree) checkSwitch(l *ledger, parent *keyspace) {
 
 // pairs reads the reference.
 func (k *keyspace) pairs(keys kv.Interval) []kv.KV {
-	o := &operation{bytes: kv.Range{Interval: keys}.Encode()}
+	reply, _ := k.read(kv.Range{Interval: keys}).(kv.RangeReply)
+	return reply.KVs
+}
+
+func (k *keyspace) read(op kv.Op) kv.Reply {
+	o := &operation{bytes: op.Encode()}
 	k.observe(o)
 	r, err := kv.DecodeResult([]byte(o.possible[0]))
 	k.w.check(err)
-	reply, _ := r.Reply.(kv.RangeReply)
-	return reply.KVs
+	return r.Reply
 }
 
 // checkRoutes requires that exactly one shard serves each route of the root, once that has its header.

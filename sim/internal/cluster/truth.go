@@ -16,6 +16,7 @@ type truth struct {
 	ledgers []*ledger // by group
 	spaces  []*keyspace
 	shards  *shardTree            // nil unless the scenario has a table
+	commits *commits              // nil unless it has a bank
 	ops     map[string]*operation // by their bytes, which are unique
 
 	dir      *directory.Snapshot // the newest that group 0 has executed

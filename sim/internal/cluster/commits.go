@@ -1,0 +1,380 @@
+package cluster
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// Rows of a twophase.Ledger, which lie in a keyspace's session part.
+const (
+	rowLedger    = 0xe0 // and all above
+	rowRecord    = 0xe1
+	rowPart      = 0xe2
+	rowOutcome   = 0xe3
+	rowWriteLock = 0xe4
+	rowReadLock  = 0xe5
+)
+
+// outcomes is a set of the ways in which a transaction can end.
+type outcomes uint8
+
+const (
+	aborted       outcomes = 1 << twophase.Aborted
+	committedThen outcomes = 1 << twophase.CommittedThen
+	committedElse outcomes = 1 << twophase.CommittedElse
+	committed              = committedThen | committedElse
+)
+
+func branch(then bool) (outcomes, string) {
+	if then {
+		return committedThen, "Then"
+	}
+	return committedElse, "Else"
+}
+
+// transaction is one attempt of a client, and all that has become of it.
+type transaction struct {
+	*event
+	parts    []*part // the first is the coordinator's
+	client   auth.PublicKey
+	manifest []byte
+	id       twophase.ID
+
+	possible  outcomes // that agree with all of the evidence
+	evidence  []string
+	cancelled bool // its own client has asked for that
+}
+
+// part is a transaction's share in one keyspace.
+type part struct {
+	tx *transaction
+	k  *keyspace
+	op kv.Txn
+
+	accepted, holds bool
+	reads           []kv.KV
+	locked, applied bool
+	voided          bool   // its keyspace was deleted while it was locked
+	record          string // its row; empty once that has gone
+	kept            bool   // its outcome has a row
+}
+
+func (p *part) coordinates() bool { return p == p.tx.parts[0] }
+
+func (p *part) ops(then bool) []kv.Op {
+	if then {
+		return p.op.Then
+	}
+	return p.op.Else
+}
+
+func (p *part) writes(then bool) bool {
+	return !kv.ReadOnly(kv.Txn{Then: p.ops(then)})
+}
+
+func (p *part) row(l *ledger, tag byte) (value string, ok bool) {
+	key := binary.BigEndian.AppendUint64(append(p.k.hash[:], 0, tag), uint64(p.tx.id.Deadline))
+	value, ok = l.rows[p.k][string(append(key, p.tx.id.Hash[:]...))]
+	return value, ok
+}
+
+// answer is a result that a group has given to an operation that no reference repeats.
+type answer struct {
+	client     auth.PublicKey
+	k          *keyspace
+	op, result string
+}
+
+// commits is what has really become of transactions across keyspaces. It checks I20: whatever a
+// keyspace does, or a client is told, excludes some outcomes, and one must remain.
+type commits struct {
+	w       *world
+	history history
+	all     []*transaction
+	parts   []*part // that were accepted, in that order
+	answers map[answer]bool
+	doomed  *keyspace // it is about to be deleted; may be nil
+	steps   []string  // of the present slot
+}
+
+func (c *commits) narrow(tx *transaction, to outcomes, format string, args ...any) {
+	tx.possible, tx.evidence = tx.possible&to, append(tx.evidence, fmt.Sprintf(format, args...))
+	c.w.logf("%v: %s", tx, tx.evidence[len(tx.evidence)-1])
+	c.w.require(tx.possible != 0, "I20: %v has no outcome: %s", tx, strings.Join(tx.evidence, "; "))
+}
+
+// answered reports whether a group has given a client's result. c may be nil.
+func (c *commits) answered(by *client, o *operation) bool {
+	return c != nil && c.answers[answer{by.key, by.space, string(o.bytes), string(o.result)}]
+}
+
+// repeat follows a call that depends on locks, which references lack, and reports whether this
+// is one. c may be nil.
+func (c *commits) repeat(k *keyspace, x execution) bool {
+	if c == nil {
+		return false
+	}
+	op, _ := kv.DecodeOp(x.Op) // a damaged one is left to the reference
+	if x.commit {
+		c.apply(k, x, op.(kv.Txn))
+		return true
+	}
+	r, err := kv.DecodeResult(x.result)
+	c.w.check(err)
+	if in, ok := op.(kv.InShard); ok {
+		op = in.Op
+	}
+	switch op := op.(type) {
+	case kv.Prepare:
+		c.prepare(k, x.Principal, op, r)
+	case kv.Cancel:
+		if r.Code == kv.CodeOK {
+			c.steps = append(c.steps, "cancellation executed")
+		}
+	case kv.Pause:
+		if reply, _ := r.Reply.(kv.PauseReply); reply.Paused {
+			k.pausedUntil, c.steps = x.Time+reply.Millis+c.w.skew, append(c.steps, "keyspace paused")
+		}
+	default:
+		if r.Code == kv.CodeConflict { // the replica discards this result
+			c.steps = append(c.steps, "operation waited")
+		}
+		return r.Code == kv.CodeConflict
+	}
+	c.answers[answer{x.Principal, k, string(x.Op), string(x.result)}] = true
+	return true
+}
+
+var refusalNames = map[kv.Code]string{kv.CodeConflict: "conflicts", kv.CodeDeadline: "parts after their deadline",
+	kv.CodeRepeatedPart: "repeated parts", kv.CodeNotInManifest: "foreign parts"}
+
+func (c *commits) prepare(k *keyspace, by auth.PublicKey, op kv.Prepare, r kv.Result) {
+	w := c.w
+	if r.Code != kv.CodeOK {
+		w.Coverage[refusalNames[r.Code]]++
+		return
+	}
+	tx := c.all[slices.IndexFunc(c.all, func(tx *transaction) bool { return bytes.Equal(tx.manifest, op.Manifest) })]
+	p, reply := tx.in(k), r.Reply.(kv.PrepareReply)
+	w.require(p != nil && by == tx.client && bytes.Equal(p.op.Encode(), op.Part.Encode()), "I20: %s has accepted a part that %v does not have", k.name, tx)
+	w.require(!p.accepted, "I20: %s has accepted its part of %v twice", k.name, tx)
+	p.accepted, p.locked, p.reads = true, true, pairsOf(reply.Else)
+	p.holds, c.parts = k.read(kv.Txn{Compares: p.op.Compares}).(kv.TxnReply).Succeeded, append(c.parts, p)
+	w.require(reply.Holds == p.holds, "I20: %s has given %v a false vote", k.name, tx)
+	w.logf("%v: %s has prepared", tx, k.name)
+	if !p.holds {
+		c.narrow(tx, ^committedThen, "a compare has failed in %s", k.name)
+	} else if !slices.ContainsFunc(tx.parts, func(p *part) bool { return !p.holds }) {
+		c.narrow(tx, ^committedElse, "all compares hold")
+	}
+	if p.coordinates() {
+		c.steps = append(c.steps, "coordinator prepared")
+	} else {
+		c.steps = append(c.steps, "participant prepared")
+	}
+}
+
+func (tx *transaction) in(k *keyspace) *part {
+	if at := slices.IndexFunc(tx.parts, func(p *part) bool { return p.k == k }); at >= 0 {
+		return tx.parts[at]
+	}
+	return nil
+}
+
+func (tx *transaction) prepared() bool {
+	return !slices.ContainsFunc(tx.parts, func(p *part) bool { return !p.accepted })
+}
+
+// pairsOf returns what the ranges among some replies have read.
+func pairsOf(replies []kv.Reply) (pairs []kv.KV) {
+	for _, reply := range replies {
+		if r, ok := reply.(kv.RangeReply); ok {
+			pairs = append(pairs, r.KVs...)
+		}
+	}
+	return pairs
+}
+
+// apply runs the branch that the client has signed on the reference, as an ordinary transaction.
+func (c *commits) apply(k *keyspace, x execution, writes kv.Txn) {
+	w, first := c.w, c.history.decode(writes.Then[0].(kv.Put).Value)
+	tx := c.all[slices.IndexFunc(c.all, func(tx *transaction) bool { return tx.number == first.writer })]
+	p := tx.in(k)
+	outcome, name := branch(first.then)
+	h, _ := k.header()
+	w.require(tx.prepared(), "I20: %s has applied %v, of which not all parts are prepared", k.name, tx)
+	w.require(p.locked && !p.applied, "I20: %s has applied %v twice, or after its locks", k.name, tx)
+	w.require(!h.IsPointer(), "I20: %v is lost, because %s has split before applying it", tx, k.name)
+	w.require(!p.voided, "I20: %s has applied %v after its deletion", k.name, tx)
+	c.narrow(tx, outcome, "%s has applied %s", k.name, name)
+	p.applied, x.Op = true, kv.Txn{Then: p.ops(first.then)}.Encode()
+	kv.Machine{}.Execute(k.rows, x.Call)
+}
+
+// noteVersions follows each call on a reference. c may be nil.
+func (c *commits) noteVersions(k *keyspace) {
+	if c != nil {
+		c.history.note(k.pairs(accountKeys))
+	}
+}
+
+// check follows a slot whose calls have been repeated. c may be nil.
+func (c *commits) check(n *node, l *ledger, touched []*keyspace) {
+	if c == nil {
+		return
+	}
+	for _, p := range c.parts {
+		if p.k.owner == l && slices.Contains(touched, p.k) {
+			c.follow(l, p)
+		}
+	}
+	if k := c.doomed; k != nil && k.owner == l && len(k.machineRowsIn(l)) == 1 {
+		k.restartFrom(l)
+		c.doomed, c.steps = nil, append(c.steps, "keyspace deleted")
+		for _, p := range c.lockedIn(k) {
+			p.voided = true
+			c.w.Coverage["deletions with locks"]++
+		}
+	}
+	for _, step := range slices.Compact(c.steps) {
+		c.w.reach(step, n, l.id)
+	}
+	c.steps = nil
+	if len(c.lockedIn(nil)) > 0 {
+		c.noteChanges(l)
+	}
+}
+
+// noteChanges counts the changes of a group that meet its locks.
+func (c *commits) noteChanges(l *ledger) {
+	w, s := c.w, l.state()
+	for _, p := range c.lockedIn(nil) {
+		if p.k.owner != l {
+			continue
+		}
+		if _, served := s.Serves(p.k.name); !served {
+			w.Coverage["moves with locks"]++
+		}
+		if s.Status.Epoch != l.states[len(l.states)-2].Status.Epoch {
+			w.Coverage["epochs with locks"]++
+		}
+		if x := w.truth.shards; x != nil && len(x.copies) > 0 && p.k == x.root() {
+			w.Coverage["splits with locks"]++
+		}
+	}
+}
+
+// lockedIn returns the parts that hold locks in a keyspace or, for nil, in any.
+func (c *commits) lockedIn(k *keyspace) (parts []*part) {
+	for _, p := range c.parts {
+		if p.locked && (k == nil || p.k == k) {
+			parts = append(parts, p)
+		}
+	}
+	return parts
+}
+
+// follow looks at a part's rows after a slot.
+func (c *commits) follow(l *ledger, p *part) {
+	record, _ := p.row(l, rowRecord)
+	outcome, kept := p.row(l, rowOutcome)
+	if kept && !p.kept {
+		c.narrow(p.tx, 1<<outcome[0], "%s has recorded %s", p.k.name, [...]string{"nothing", "an abort", "Then", "Else"}[outcome[0]])
+	}
+	_, locked := p.row(l, rowPart)
+	switch {
+	case p.locked && !locked:
+		c.release(p)
+	case p.record != "" && record == "":
+		c.steps = append(c.steps, "commit finished")
+	case p.record != "" && record != p.record:
+		c.steps = append(c.steps, "notice stated")
+	case p.kept && !kept:
+		c.steps = append(c.steps, "outcome expired")
+	}
+	p.record, p.kept = record, kept
+}
+
+// release follows the end of a part's locks.
+func (c *commits) release(p *part) {
+	p.locked = false
+	for _, then := range []bool{true, false} {
+		if outcome, name := branch(then); !p.applied && !p.voided && p.writes(then) {
+			c.narrow(p.tx, ^outcome, "%s has unlocked without applying %s", p.k.name, name)
+		}
+	}
+	role, did := "participant", " committed"
+	if p.coordinates() {
+		role = "coordinator"
+	}
+	if p.tx.possible == aborted {
+		did = " aborted"
+	}
+	c.steps = append(c.steps, role+did)
+}
+
+// open reports whether any keyspace has a record of a transaction.
+func (c *commits) open() bool {
+	return slices.ContainsFunc(c.parts, func(p *part) bool { return p.locked || p.record != "" })
+}
+
+// conclude gives each transaction its outcome, once none is open. One that aborted has read nothing.
+func (c *commits) conclude() {
+	for _, tx := range c.all {
+		if !tx.prepared() {
+			c.narrow(tx, aborted, "not all parts are prepared")
+		} else if !tx.cancelled {
+			c.narrow(tx, committed, "all parts are prepared, and its client has not cancelled")
+		}
+		if tx.possible&aborted != 0 {
+			c.w.Coverage["aborts"]++
+			continue
+		}
+		_, name := branch(tx.possible == committedThen)
+		c.w.Coverage["commits of "+name]++
+		c.w.Coverage[fmt.Sprint("commits of ", len(tx.parts), " parts")]++
+		for _, p := range tx.parts {
+			tx.reads = append(tx.reads, p.reads...)
+			c.countPart(p)
+		}
+	}
+}
+
+func (c *commits) countPart(p *part) {
+	count := func(what string, is bool) {
+		if is {
+			c.w.Coverage[what]++
+		}
+	}
+	h, _ := p.k.header()
+	local := p.k.owner == p.tx.parts[0].k.owner
+	count("commits in a new shard", h.Depth > 0)
+	count("read locks", !p.writes(true) && !p.writes(false))
+	count("commits within a group", local && !p.coordinates())
+	count("commits across groups", !local)
+}
+
+// ledgerRows counts the rows of all ledgers that have one of some tags, or else any row of a
+// ledger and any entry for one in the due index.
+func (c *commits) ledgerRows(tags ...byte) (count int) {
+	for _, l := range c.w.truth.ledgers {
+		for _, k := range c.w.truth.spaces {
+			for _, key := range slices.Sorted(maps.Keys(l.rows[k])) {
+				tag, indexed := key[keyHead], strings.HasPrefix(key, string(dueHash[:]))
+				own := !indexed && key[keyHead-1] != partMachine && tag >= rowLedger
+				if own && slices.Contains(tags, tag) || len(tags) == 0 && (own || indexed && tag > 1) {
+					count++
+				}
+			}
+		}
+	}
+	return count
+}
