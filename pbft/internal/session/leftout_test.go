@@ -87,3 +87,25 @@ func TestPausedOperationsCanBeTakenBack(t *testing.T) {
 		t.Errorf("%v are handed out, and then %v are tried", unsent, tried)
 	}
 }
+
+func TestBlockedOperationKeepsItsDeadline(t *testing.T) {
+	c := newDriven()
+	c.Submit(1, []byte("L"), 100)
+	for range 101 {
+		c.execute(1)
+		c.Postpone(func(uint64) message.Ticks { return max(c.now+90, 100) })
+	}
+	if done := c.out.Done; len(done) != 1 || !done[0].Blocked {
+		t.Errorf("after its deadline, it has ended with %+v", done)
+	}
+}
+
+func TestBlockedOperationInFlightHasAnUnknownOutcome(t *testing.T) {
+	c := newDriven()
+	c.Submit(1, []byte("L"), 100)
+	c.execute(5)
+	c.wait(100)
+	if done := c.out.Done; len(done) != 1 || done[0].Outcome != OutcomeUnknown {
+		t.Errorf("its last request gets no reply, and it ends with %+v", done)
+	}
+}

@@ -202,3 +202,35 @@ func TestSessionUsesTheLatencyThatOthersMeasured(t *testing.T) {
 		}
 	}
 }
+
+func TestHighLatencyLeavesTimeToOrderARead(t *testing.T) {
+	c := newDriven()
+	for id := range c.timing.replicas {
+		c.timing.replicas[id].peak = maxLatency
+	}
+	c.Read(1, []byte("get"), false, 200)
+	if c.wait(150); c.InFlight() != 1 {
+		t.Error("an unanswered read is not ordered before its deadline")
+	}
+}
+
+func TestLatencyIsForgotten(t *testing.T) {
+	g := newBusyGroup(t, 1, true)
+	g.stalled = func(int) bool { return g.now < 30 }
+	g.run(1, 35)
+	c := g.sessions[0]
+	measured := c.latency()
+	if c.wait(peakTicks + 2*measured + forgetTicks); measured == 0 || c.latency() != 0 {
+		t.Errorf("the latency is %d ticks after a stall, and %d much later", measured, c.latency())
+	}
+}
+
+func TestChangeOfMembersDoesNotOrderARead(t *testing.T) {
+	c := newDriven()
+	c.Read(1, []byte("get"), false, 6000)
+	c.wait(1)
+	c.Follow(c.cfg)
+	if sent := c.wait(2); len(sent) == 0 || c.InFlight() != 0 {
+		t.Errorf("the new members get %d frames, and %d requests are in flight", len(sent), c.InFlight())
+	}
+}
