@@ -35,7 +35,8 @@ func (l *linger) holds(from auth.PublicKey) bool {
 func (n *Node) receiveRelayed(r *Replica, from auth.PublicKey, f *wire.Frame) {
 	l, now := &r.linger, n.clock.now
 	busy := l.requests[0] != 0 && now < l.requests[0]+3*lingerFor
-	lingers := busy && now >= r.contention.anyway && !l.holds(from) && slices.Contains(r.Config.Members, from) && n.isNotify(f)
+	lingers := busy && now >= r.contention.anyway && !l.holds(from) && slices.Contains(r.Config.Members, from) && n.isNotify(f) &&
+		!r.Host.Plane().Misses(f.Digest()) // the batch that names it may have come first
 	if l.held = append(l.held, relayed{from, f}); lingers {
 		l.until.by(now + lingerFor)
 	} else {

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 var (
@@ -38,9 +39,12 @@ type noticeRig struct {
 var noticePart = kv.Txn{Then: []kv.Op{kv.Put{Key: []byte("k")}}}
 
 func newNoticeRig(t *testing.T, coordinator, participant string) *noticeRig {
-	f := rigFounding(4)
+	return noticeMember(t, 4, rigFounding(4), coordinator, participant)
+}
+
+func noticeMember(t *testing.T, id int, f *directory.Founding, coordinator, participant string) *noticeRig {
 	f.Groups[1].Ranges, f.Groups[2].Ranges = lowerHalf, upperHalf
-	r := foundedRig(t, 4, f)
+	r := foundedRig(t, id, f)
 	r.restart(r.source.Export())
 	r.settle()
 	digest := sha256.Sum256(noticePart.Encode())
@@ -48,11 +52,15 @@ func newNoticeRig(t *testing.T, coordinator, participant string) *noticeRig {
 		Parts: []twophase.Member{{Keyspace: coordinator, Digest: digest}, {Keyspace: participant, Digest: digest}}}}
 }
 
-func (r *noticeRig) prepare() {
+// clientRequest returns the first request of a new session in the keyspace here.
+func (r *noticeRig) clientRequest(op kv.Op) *wire.Frame {
 	q := pbft.Request{Keyspace: []byte(here), Number: 1}
 	binary.BigEndian.PutUint64(q.Session[:], uint64(r.clock.wall))
-	op := kv.Prepare{Manifest: r.manifest.Encode(), Part: noticePart}
-	r.deliver(clientID, pbft.NewRequest(r.keeper.Epoch.Config, rigSigners[clientID], q, [][]byte{op.Encode()}).Frame())
+	return pbft.NewRequest(r.keeper.Epoch.Config, rigSigners[clientID], q, [][]byte{op.Encode()}).Frame()
+}
+
+func (r *noticeRig) prepare() {
+	r.deliver(clientID, r.clientRequest(kv.Prepare{Manifest: r.manifest.Encode(), Part: noticePart}))
 	r.settle()
 }
 
