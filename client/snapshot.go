@@ -53,7 +53,7 @@ func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 	var denied error
 	for retry := newBackoff(ctx, t.home); ; {
 		var rest time.Duration
-		revisions, err := t.stableRevisions(ctx)
+		revisions, err := t.idleRevisions(ctx)
 		if revisions == nil && err == nil && denied == nil {
 			if revisions, rest, err = t.pausedRevisions(ctx); errors.Is(err, ErrDenied) {
 				denied, err = err, nil
@@ -81,7 +81,22 @@ func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 // A transaction that one shard had applied by the first round had locked its keys in all others by
 // then, so the second round has waited for it [I21].
 func (t *Table) stableRevisions(ctx context.Context) (shardRevisions, error) {
-	read := func(c *Client) (int64, error) { return c.barrier(ctx, allKeys) }
+	return t.readTwice(func(c *Client) (int64, error) { return c.barrier(ctx, allKeys) })
+}
+
+// idleRevisions is stableRevisions, but does not wait for the locks of a table that is changing anyway.
+func (t *Table) idleRevisions(ctx context.Context) (shardRevisions, error) {
+	idle, err := t.readTwice(func(c *Client) (int64, error) {
+		result, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus})
+		return result.Revision, err
+	})
+	if idle == nil {
+		return nil, err
+	}
+	return t.stableRevisions(ctx)
+}
+
+func (t *Table) readTwice(read func(c *Client) (int64, error)) (shardRevisions, error) {
 	first, err := t.revisions(read)
 	if err != nil {
 		return nil, err
@@ -118,16 +133,20 @@ func (c *Client) barrier(ctx context.Context, keys kv.Interval) (int64, error) {
 // the time after which all shards will accept another pause.
 func (t *Table) pausedRevisions(ctx context.Context) (revisions shardRevisions, rest time.Duration, err error) {
 	p := tablePause{token: rand.Uint64(), paused: map[*shardNode]*Client{}}
-	err = cmp.Or(t.eachShard(func(c *Client) error { return p.drain(ctx, c) })...)
 	began := time.Now()
-	if err == nil {
-		err = cmp.Or(t.eachShard(func(c *Client) error { return p.add(ctx, c, false) })...)
+	held, err := p.hold(ctx, t, true)
+	if held {
+		_, err = t.revisions(func(c *Client) (int64, error) { return c.barrier(ctx, allKeys) })
 	}
-	if err == nil && p.rest == 0 {
+	drained := time.Now()
+	if held && err == nil {
+		held, err = p.hold(ctx, t, false)
+	}
+	if held && err == nil {
 		revisions, err = t.stableRevisions(ctx)
 	}
 	p.resume(ctx)
-	p.rest = max(p.rest, restFactor*min(time.Since(began), maxPause))
+	p.rest = max(p.rest, time.Since(began), restFactor*min(time.Since(drained), maxPause))
 	if Unknown(err) { // of a pause, which changes no data and ends by itself
 		cause, _ := advice.Split(err)
 		err = tableError(errors.Unwrap(err), "try again, with a longer timeout if the cluster is busy; see `tagma status`", "a shard of table %q could not be paused: %s", t.name, cause)

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -21,26 +22,22 @@ type tablePause struct {
 }
 
 // add pauses a shard, or only keeps new transactions from it. It may be called concurrently.
-// A snapshot can do without the latter, so only a refused pause counts.
 func (p *tablePause) add(ctx context.Context, c *Client, partsOnly bool) error {
 	reply, _, err := execute[kv.PauseReply](ctx, c, kv.Pause{Token: p.token, PartsOnly: partsOnly})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if reply.Paused || Unknown(err) {
 		p.paused[c.part.node] = c
-	} else if err == nil && !partsOnly {
+	} else if err == nil {
 		p.rest = max(p.rest, time.Duration(reply.Millis)*time.Millisecond, time.Millisecond)
 	}
 	return err
 }
 
-// drain keeps new transactions from a shard, and waits until it has no write lock.
-func (p *tablePause) drain(ctx context.Context, c *Client) error {
-	err := p.add(ctx, c, true)
-	if err == nil {
-		_, err = c.barrier(ctx, allKeys)
-	}
-	return err
+// hold calls add for all shards, and reports whether they have accepted.
+func (p *tablePause) hold(ctx context.Context, t *Table, partsOnly bool) (held bool, _ error) {
+	err := cmp.Or(t.eachShard(func(c *Client) error { return p.add(ctx, c, partsOnly) })...)
+	return err == nil && p.rest == 0, err
 }
 
 // resume ends the pauses, also after ctx has ended. Where that fails, they end by themselves.

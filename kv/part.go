@@ -50,8 +50,8 @@ type Barrier struct{ Keys Interval }
 type Pause struct {
 	Token  uint64 // random; a pause ends early once all its tokens have resumed
 	Resume bool
-	// PartsOnly stops only new parts of transactions, for up to 15 s, so that the locks can end before
-	// the pause proper. Resume ends both.
+	// PartsOnly stops only new parts of transactions, for up to 15 s and half of the time, so that the
+	// locks can end before the pause proper. Resume ends both.
 	PartsOnly bool
 }
 

@@ -290,6 +290,18 @@ func TestReservationsAreBoundedAndIncludeTheirClaims(t *testing.T) {
 	}
 }
 
+func TestReservationOutlastsTheTimeBetweenAttempts(t *testing.T) {
+	var list reservations
+	scan, key, now := Claim{Lo: []byte("a")}, []byte("k"), int64(start)
+	for _, x := range [][2]int64{{0, reservedFor}, {100, reservedFor}, {1500, 4500}, {100, 4500}, {4000, maxReservedFor}, {Window, reservedFor}} {
+		now += x[0]
+		list.remove(Claim{Lo: key}, now) // other operations come between
+		if list.add(scan, now); len(list) != 1 || !list.covers(key, now+x[1]-1) || list.covers(key, now+x[1]) {
+			t.Fatalf("an attempt after %d ms leaves %+v; want %d ms", x[0], list, x[1])
+		}
+	}
+}
+
 func TestPausesAreSharedAndBounded(t *testing.T) {
 	k := newKeyspace(t, "a")
 	pause := func(token uint64, wantMillis int64, want bool) {
@@ -341,10 +353,10 @@ func TestDrainStopsOnlyNewPartsAndIsBounded(t *testing.T) {
 	}
 	k.at(start + MaxDrain)
 	k.prepare(Accepted, fresh(), true)
-	if millis, draining := k.Drain(1); draining || millis != 4*MaxDrain {
+	if millis, draining := k.Drain(1); draining || millis != MaxDrain {
 		t.Errorf("the next drain begins at once, or after %d ms", millis)
 	}
-	k.at(start + pauseShare*MaxDrain)
+	k.at(start + 2*MaxDrain)
 	k.Drain(1)
 	k.prepare(Conflict, fresh(), true)
 	k.Resume(1)

@@ -11,8 +11,8 @@ const (
 	MaxPause = 2000   // its writes and new parts
 	MaxDrain = 15_000 // only new parts: long enough for any lock to end, and for a pause after that
 
-	pauseShare = 5 // either lasts for at most one part in so many of the time
-	maxHolders = 16
+	pauseShare, drainShare = 5, 2 // each lasts for at most one part in so many of the time
+	maxHolders             = 16
 )
 
 // pause is the last pause or drain of a keyspace, by the clocks.
@@ -35,8 +35,8 @@ func (p *pause) left(now int64) int64 {
 }
 
 // rest returns how long it is until the next may begin.
-func (p *pause) rest(now int64) int64 {
-	return remaining(now, p.began, p.began+pauseShare*(p.until-p.began))
+func (p *pause) rest(now, share int64) int64 {
+	return remaining(now, p.began, p.began+share*(p.until-p.began))
 }
 
 func (p *pause) leave(token uint64, now int64) {
@@ -57,18 +57,18 @@ func (l *Ledger) PausedFor() int64 { return l.pause.left(l.Present) }
 // Pause begins a pause, or joins the one that is running. It returns for how long that
 // lasts or, if it reports false, when to try again.
 func (l *Ledger) Pause(token uint64) (millis int64, paused bool) {
-	return l.join(&l.pause, token, MaxPause)
+	return l.join(&l.pause, token, MaxPause, pauseShare)
 }
 
 // Drain is Pause for new parts alone. The locks then end while ordinary writes go on, which on a
 // busy cluster, or after a client has stopped, takes longer than a pause may last.
 func (l *Ledger) Drain(token uint64) (millis int64, draining bool) {
-	return l.join(&l.drain, token, MaxDrain)
+	return l.join(&l.drain, token, MaxDrain, drainShare)
 }
 
-func (l *Ledger) join(p *pause, token uint64, length int64) (millis int64, joined bool) {
+func (l *Ledger) join(p *pause, token uint64, length, share int64) (millis int64, joined bool) {
 	if p.left(l.Present) == 0 {
-		if rest := p.rest(l.Present); rest > 0 {
+		if rest := p.rest(l.Present, share); rest > 0 {
 			return rest, false
 		}
 		*p = pause{began: l.Present, until: l.Present + length}
@@ -82,7 +82,7 @@ func (l *Ledger) join(p *pause, token uint64, length int64) (millis int64, joine
 
 // keepPauses keeps the ledger from being empty while a pause or a drain bars the next.
 func (l *Ledger) keepPauses() {
-	if max(l.pause.rest(l.Present), l.drain.rest(l.Present)) > 0 {
+	if max(l.pause.rest(l.Present, pauseShare), l.drain.rest(l.Present, drainShare)) > 0 {
 		l.expireBy(l.Time + pauseShare*MaxPause)
 	}
 }

@@ -9,15 +9,16 @@ import (
 
 const (
 	maxReservations = 32
-	reservedFor     = 1000 // ms after the operation's last attempt
+	reservedFor     = 1000 // ms after the operation's last attempt, at least
+	maxReservedFor  = 5000 // ms, if its attempts are far apart
 	maxBound        = 128  // bytes of a reservation's bounds; a longer range is widened
 )
 
 // reservation keeps new parts away from the keys for which an ordinary operation waits. A scan
 // would otherwise never find all its keys unlocked.
 type reservation struct {
-	lo, hi []byte // hi is excluded; empty: no bound
-	until  int64
+	lo, hi       []byte // hi is excluded; empty: no bound
+	tried, until int64  // the clocks at the operation's last attempt, and when the reservation ends
 }
 
 // reservations are oldest first, and at most maxReservations.
@@ -27,7 +28,7 @@ func (list *reservations) Code(c *codec.Coder) {
 	codec.List(c, list, maxReservations, func(r *reservation, c *codec.Coder) {
 		c.Bytes(&r.lo, maxBound)
 		c.Bytes(&r.hi, maxBound)
-		codec.Numbers(c, &r.until)
+		codec.Numbers(c, &r.tried, &r.until)
 	})
 }
 
@@ -40,7 +41,7 @@ func remaining(now, began, until int64) int64 {
 	return max(until-now, 0)
 }
 
-func (r *reservation) lasts(now int64) bool { return remaining(now, r.until-reservedFor, r.until) > 0 }
+func (r *reservation) lasts(now int64) bool { return remaining(now, r.tried, r.until) > 0 }
 
 func (list reservations) covers(key []byte, now int64) bool {
 	return slices.ContainsFunc(list, func(r reservation) bool {
@@ -62,20 +63,37 @@ func bounds(c Claim) (lo, hi []byte) {
 	return lo, hi
 }
 
+// add reserves a claim until well after the operation's next attempt should have come. On a busy
+// cluster that takes seconds, which shows in the time since the last.
 func (list *reservations) add(c Claim, now int64) {
-	if list.remove(c, now); len(*list) < maxReservations {
+	length := int64(reservedFor)
+	if last, ok := list.remove(c, now); ok {
+		length = min(max(3*(now-last.tried), last.until-last.tried), maxReservedFor)
+	}
+	if len(*list) == maxReservations {
+		*list = slices.DeleteFunc(*list, func(r reservation) bool { return !r.lasts(now) })
+	}
+	if len(*list) < maxReservations {
 		lo, hi := bounds(c)
-		*list = append(*list, reservation{bytes.Clone(lo), bytes.Clone(hi), now + reservedFor})
+		*list = append(*list, reservation{bytes.Clone(lo), bytes.Clone(hi), now, now + length})
 	}
 }
 
-// remove ends the reservation of a claim, and those that have expired.
-func (list *reservations) remove(c Claim, now int64) {
+// remove ends the reservation of a claim and returns it. It also forgets the operations that have given up.
+func (list *reservations) remove(c Claim, now int64) (last reservation, ok bool) {
 	if len(*list) == 0 {
-		return
+		return last, false
 	}
 	lo, hi := bounds(c)
 	*list = slices.DeleteFunc(*list, func(r reservation) bool {
-		return !r.lasts(now) || bytes.Equal(r.lo, lo) && bytes.Equal(r.hi, hi)
+		if remaining(now, r.tried, r.tried+Window) == 0 {
+			return true
+		}
+		if bytes.Equal(r.lo, lo) && bytes.Equal(r.hi, hi) {
+			last, ok = r, true
+			return true
+		}
+		return false
 	})
+	return last, ok
 }
