@@ -140,6 +140,7 @@ func (t *Table) Delete(ctx context.Context, op kv.DeleteRange) (kv.DeleteReply, 
 
 // Txn runs a transaction, such as a compare-and-swap. Unless all its keys have one route, it
 // follows the rules of [Client.Transact] and reports revision 0, even if they happen to share a shard.
+// If they do, reads beyond 2 MiB are cut as in [Client.Txn], and not refused.
 func (t *Table) Txn(ctx context.Context, op kv.Txn) (kv.TxnReply, int64, error) {
 	result, err := t.Execute(ctx, op)
 	if reply, ok := result.Reply.(kv.TxnReply); ok { // also with ErrIncomplete
@@ -151,24 +152,24 @@ func (t *Table) Txn(ctx context.Context, op kv.Txn) (kv.TxnReply, int64, error) 
 // Execute runs a kv.Put, kv.Range, kv.DeleteRange, kv.Txn or kv.Access. A change to the
 // access rules goes to every shard; if it fails on some, repeating it completes it.
 func (t *Table) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
-	result, err := t.dispatch(ctx, op, nil, func(c *Client) (kv.Result, error) { return c.Execute(ctx, op) })
+	result, err := t.dispatch(ctx, op, func(c *Client) (kv.Result, error) { return c.Execute(ctx, op) })
 	return result, t.explain(ctx, err)
 }
 
 // ExecuteAll is to Execute as [Client.ExecuteAll]. received may be called concurrently.
 func (t *Table) ExecuteAll(ctx context.Context, op kv.Op, received func(bytes int) error) (kv.Result, error) {
-	result, err := t.dispatch(ctx, op, received, func(c *Client) (kv.Result, error) { return c.ExecuteAll(ctx, op, received) })
+	result, err := t.dispatch(ctx, op, func(c *Client) (kv.Result, error) { return c.ExecuteAll(ctx, op, received) })
 	return result, t.explain(ctx, err)
 }
 
-func (t *Table) dispatch(ctx context.Context, op kv.Op, received func(bytes int) error, send func(*Client) (kv.Result, error)) (kv.Result, error) {
+func (t *Table) dispatch(ctx context.Context, op kv.Op, send func(*Client) (kv.Result, error)) (kv.Result, error) {
 	switch op := op.(type) {
 	case kv.Put:
 		return send(t.route(op.Key))
 	case kv.Txn:
 		route, spans := t.layout.routeOf(op)
 		if spans != nil {
-			return transaction{parts: []Part{t.Part(op)}, spans: spans, received: received}.result(ctx)
+			return transaction{parts: []Part{t.Part(op)}, spans: spans, send: send}.result(ctx)
 		}
 		return send(t.route(route))
 	case kv.Range:

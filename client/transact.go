@@ -88,9 +88,10 @@ func (c *Client) Transact(ctx context.Context, parts ...Part) ([]kv.TxnReply, er
 
 // transaction is one across routes or keyspaces, with all its attempts.
 type transaction struct {
-	parts    []Part
-	spans    error                 // says which routes a table's transaction spans; may be nil
-	received func(bytes int) error // see Client.ExecuteAll
+	parts []Part
+	spans error // says which routes a table's transaction spans; may be nil
+	// send runs the only part in a shard that holds all its keys. If it is nil, Client.ExecuteAll does.
+	send func(*Client) (kv.Result, error)
 	// yields makes it fail with kv.CodeConflict instead of retrying, for a caller whose compares
 	// the other transaction has probably made false.
 	yields bool

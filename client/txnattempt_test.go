@@ -290,3 +290,24 @@ func TestVerifiedReadAsksForTheRevisionOfATransaction(t *testing.T) {
 		}
 	})
 }
+
+// The gateway relies on Execute to bound the answer that it holds for a request.
+func TestOnlyExecuteAllCompletesAnAnswerAcrossRoutes(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	table := m.create(TableOptions{TableLayout: TableLayout{Shards: 1}})
+	var reads kv.Txn
+	for _, key := range []string{"a", "b", "c", "d"} {
+		_, _, err := table.Put(t.Context(), kv.Put{Key: []byte(key), Value: make([]byte, 1<<20)})
+		m.must(err)
+		reads.Then = append(reads.Then, kv.Range{Interval: kv.Key([]byte(key))})
+	}
+	reply, _, err := table.Txn(t.Context(), reads)
+	if m.must(err); !reply.Cut(reads) {
+		t.Error("Txn has read 4 MiB")
+	}
+	received := 0
+	reply, _, err = replyOf[kv.TxnReply](table.ExecuteAll(t.Context(), reads, func(bytes int) error { received += bytes; return nil }))
+	if m.must(err); reply.Cut(reads) || received == 0 {
+		t.Errorf("ExecuteAll has reported %d further bytes, and its answer is cut: %v", received, reply.Cut(reads))
+	}
+}

@@ -131,7 +131,11 @@ func (p *plan) tryInOne(ctx context.Context) ([]kv.TxnReply, error) {
 	if err := s.c.txns.check(ctx, s.c, s.op.Encode()); err != nil {
 		return nil, err
 	}
-	result, err := s.c.ExecuteAll(ctx, s.op, p.received)
+	send := p.send
+	if send == nil {
+		send = func(c *Client) (kv.Result, error) { return c.ExecuteAll(ctx, s.op, nil) }
+	}
+	result, err := send(s.c)
 	if reply, ok := result.Reply.(kv.TxnReply); ok && (err == nil || errors.Is(err, ErrIncomplete)) {
 		return p.assemble(reply.Succeeded, [][]kv.Reply{reply.Replies}), err
 	}
