@@ -325,7 +325,7 @@ func (g *twoGroups) storedLimitsApplyToEveryPart() {
 		reads.Then = append(reads.Then, kv.Range{Interval: big})
 	}
 	good := g.a.Part(putTxn("v"))
-	g.refused(g.c, kv.CodeAnswerTooLarge, "2 MiB", good, g.b.Part(reads))
+	g.refused(g.c, kv.CodeAnswerTooLarge, "reads more than 2 MiB", good, g.b.Part(reads))
 	g.refused(g.c, kv.CodeLeasedKey, "lease", good, g.b.Part(then(kv.Range{Interval: leased})))
 	g.refused(g.c, kv.CodeKeyNotFound, "no such key", good, g.b.Part(then(kv.Put{Key: txnKey, IgnoreValue: true})))
 	g.expect("", g.a, g.b)

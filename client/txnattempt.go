@@ -178,6 +178,8 @@ func (p *attemptPart) refusal(ctx context.Context, late bool) error {
 	case Unknown(err):
 		return tableError(errors.Join(errAborted, errors.Unwrap(err)), "try again, with a longer timeout if the cluster is busy; see `tagma status`",
 			"the transaction was aborted and did nothing, because keyspace %q did not answer its part: %s", p.keyspace(), cause)
+	case errors.Is(err, kv.CodeAnswerTooLarge):
+		cause, next = "it reads more than 2 MiB, which is the limit for each keyspace or shard", "read fewer keys in the transaction, or read a snapshot"
 	case late && errors.Unwrap(err) == nil: // it could not be sent, but the caller may have more time
 		err = errors.Join(errAborted, err)
 	}
