@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -96,15 +97,27 @@ func work(ctx context.Context, bank *client.Table, teller int) error {
 	return nil
 }
 
-// pay repeats a transfer that conflicted or whose outcome is unknown. Its ID makes that safe.
+// pay makes a transfer under a new ID, which makes it safe to repeat.
 func pay(ctx context.Context, bank *client.Table, from, to []byte, amount int) error {
 	id := []byte("transfer/" + rand.Text())
+	return repeat(func() error { return transfer(ctx, bank, id, from, to, amount) })
+}
+
+// repeat retries a transfer that conflicted or whose outcome is unknown.
+func repeat(attempt func() error) error {
+	var unknown error // of an attempt that may still take effect, even if later ones fail
 	for wait := 100 * time.Millisecond; ; wait *= 2 {
-		err := transfer(ctx, bank, id, from, to, amount)
-		if !client.Unknown(err) && !errors.Is(err, client.ErrConflict) {
+		err := attempt()
+		switch {
+		case err == nil || errors.Is(err, errFunds): // it has read the ID, and so knows the outcome
 			return err
-		} else if wait > 10*time.Second {
-			return fmt.Errorf("%s is not confirmed: %w", id, err)
+		case client.Unknown(err):
+			unknown = err
+		case unknown == nil && !errors.Is(err, client.ErrConflict):
+			return err
+		}
+		if wait > 10*time.Second {
+			return cmp.Or(unknown, err)
 		}
 		time.Sleep(wait)
 	}

@@ -6,9 +6,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestBank(t *testing.T) {
@@ -34,6 +37,30 @@ func TestBank(t *testing.T) {
 	// The tellers paid 14 from account 4, and 13 into it.
 	if pair, _, err := bank.Get(ctx, account(4)); err != nil || string(pair.Value) != "49" {
 		t.Errorf("the payer has %s, %v", pair.Value, err)
+	}
+}
+
+func TestLaterFailuresLeaveAnUnknownOutcomeOpen(t *testing.T) {
+	unknown := &client.Error{Outcome: pbft.OutcomeUnknown, Cause: "no answer"}
+	refused := client.Refuse("", "a read has timed out")
+	for _, x := range []struct {
+		attempts []error // the last is repeated
+		want     error
+	}{
+		{[]error{unknown, refused}, unknown},
+		{[]error{unknown, client.ErrConflict}, unknown},
+		{[]error{unknown, refused, nil}, nil},
+		{[]error{unknown, errFunds}, errFunds},
+		{[]error{client.ErrConflict, refused, nil}, refused},
+		{[]error{client.ErrConflict}, client.ErrConflict},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			made := 0
+			err := repeat(func() error { made++; return x.attempts[min(made, len(x.attempts))-1] })
+			if !errors.Is(err, x.want) {
+				t.Errorf("%v: got %v, want %v", x.attempts, err, x.want)
+			}
+		})
 	}
 }
 
