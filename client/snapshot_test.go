@@ -110,3 +110,24 @@ func TestSnapshotWaitsForItsPauseAndAlwaysResumes(t *testing.T) {
 		})
 	}
 }
+
+// Locks can outlast a pause, so the wait for them must come first.
+func TestSnapshotAwaitsLocksBeforeItPauses(t *testing.T) {
+	scripted(t, func(s *script) {
+		table, paused, _ := s.busyTable(func(string) (kv.Reply, error) { return nil, nil })
+		change, whileDraining := s.arrive, map[string]int{}
+		s.arrive = func(keyspace string) {
+			if fully, ok := paused[keyspace]; ok && !fully {
+				whileDraining[keyspace]++
+			}
+			change(keyspace)
+		}
+		_, err := table.Snapshot(s.t.Context())
+		s.must(err)
+		for _, keyspace := range table.Keyspaces() {
+			if n := whileDraining[keyspace]; n != 2 {
+				t.Errorf("%s got %d calls while it drained, want a barrier and the pause", keyspace, n)
+			}
+		}
+	})
+}

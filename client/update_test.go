@@ -131,3 +131,27 @@ func TestUpdateReadsAgainAfterAConflict(t *testing.T) {
 		}
 	})
 }
+
+func TestUpdateDoesNotRepeatACommitWhoseResultsWereLost(t *testing.T) {
+	scripted(t, func(s *script) {
+		table, err := s.c.CreateTable(s.t.Context(), "t", TableOptions{TableLayout: TableLayout{Shards: 4}})
+		s.must(err)
+		s.answer = func(_ string, op kv.Op) (kv.Reply, error) {
+			if _, ok := op.(kv.Cancel); ok {
+				return kv.CancelReply{Committed: true, Succeeded: true}, nil
+			}
+			return nil, errNoAnswer
+		}
+		calls := 0
+		err = table.Update(s.t.Context(), func(tx *Tx) error {
+			for i := range 16 {
+				tx.Delete(fmt.Append(nil, i))
+			}
+			calls++
+			return nil
+		})
+		if err != nil || calls != 1 {
+			t.Errorf("%v after %d calls", err, calls)
+		}
+	})
+}
