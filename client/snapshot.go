@@ -45,8 +45,10 @@ const (
 // otherwise fails with errors.ErrUnsupported. The table's user must be allowed to read all keys.
 //
 // If the table changes meanwhile, Snapshot keeps new transactions across shards from it until the
-// running ones have ended, which takes up to 10 s after a client has stopped. It then pauses all writes for a few round trips, and at most 2 s.
-// A read-only client key may not do that, and fails with [ErrDenied] unless it finds the table idle.
+// running ones have ended, which takes up to 10 s after a client has stopped. It then pauses all writes
+// for a few round trips, and at most 2 s. A read-only client key may do neither, and fails with
+// [ErrDenied] unless it finds the table idle.
+//
 // A shard is paused for at most a fifth of the time, so a snapshot may have to wait up to 8 s for its
 // turn. If the deadline of ctx or else the client's timeout does not allow that, it fails with [ErrConflict].
 func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {

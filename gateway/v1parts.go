@@ -96,7 +96,8 @@ func (x *v1) openParts(txn *txnparts.Txn, tokens v1Tokens) (stores []store, err 
 }
 
 // in returns the request as another keyspace's gateway sees it, with that keyspace's token
-// in place of Authorization. Users and tokens never carry over between keyspaces.
+// in place of Authorization. Tokens never carry over between keyspaces. Without one, the name in
+// a client certificate counts as it would at that keyspace's address.
 func (x *v1) in(g *Gateway, token string) *v1 {
 	headers := metadata.MD{}
 	if token != "" {

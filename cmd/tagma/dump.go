@@ -27,8 +27,9 @@ load. Data that is not UTF-8 is written in base64 as "key64" and "value64".
 All keys are read at one revision, so concurrent writes do not affect the output.
 With --table, that holds for each shard by itself, and with --consistent for the whole
 table: the output then has every transaction completely or not at all. To find such a
-moment, dump may pause the writes to a busy table for up to 2 s, which a read-only
-client key cannot do. It tries for 15 s, or for --timeout if that is longer.
+moment in a busy table, dump holds off new transactions across shards until the running
+ones have ended, and then pauses all writes for up to 2 s. A read-only client key can
+do neither. Dump tries for 15 s, or for --timeout if that is longer.
 
 The keys are first copied to a temporary file, so that a compaction cannot interrupt
 the dump. With --rev, or if TMPDIR has no space, they are streamed without one.
