@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // backupPasses is how often a backup copies the groups to get whole transactions. Each pass
@@ -40,31 +41,19 @@ func (c *runningCluster) copyWhole(ctx context.Context, s *directory.Snapshot, d
 
 // copyCut is one pass. If it is brief, transactions go on once the checkpoints are pinned.
 func (c *runningCluster) copyCut(ctx context.Context, s *directory.Snapshot, dir string, brief bool) (m *manifest, err error) {
-	k := &cut{ask: c.holdParts, directory: s, groups: savedGroups(s), patience: c.timeout}
-	defer k.end(ctx)
-	if err := k.begin(ctx); err != nil {
-		return nil, err
-	}
+	k := &cut{ask: c.holdParts, directory: s, groups: savedGroups(s), patience: c.timeout, brief: brief}
 	var pinned *pins
-	if brief = brief && k.holding(); brief {
-		if pinned, err = c.pinCheckpoints(ctx, s, k.groups); err != nil {
-			return nil, err
+	defer func() { pinned.close() }()
+	err = k.take(ctx, func() (err error) {
+		if pinned, err = c.pinCheckpoints(ctx, s, k.groups); err == nil {
+			pinned.await(ctx)
 		}
-		defer pinned.close()
-		if brief = pinned.await(ctx); brief {
-			err = k.confirm(ctx)
-		}
-	}
-	if err == nil {
+		return err
+	}, func() (_ []pbft.Seq, err error) {
 		m, err = c.copyGroups(ctx, s, dir, pinned)
-	}
-	if err == nil && !brief {
-		err = k.confirm(ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return m, limited(ctx, parallelAsks, len(m.groups), func(ctx context.Context, i int) error { return k.covers(ctx, i, m.slots[i]) })
+		return m.slots, err
+	})
+	return m, err
 }
 
 func (c *runningCluster) holdParts(ctx context.Context, group uint64, op *control.HoldParts) (r control.Held, _ error) {

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,18 +29,45 @@ var errLapsed = errors.New("accepted a transaction while the backup needed it to
 // cut finds a moment at which no group has a lock, and proves that the copied states have
 // exactly the transactions of that moment (docs/internals/protocol/transactions.md#backups).
 // The hold only makes it likely that the proof succeeds.
-//
-// Call begin, then confirm, then covers for each state. Always call end.
 type cut struct {
 	ask       func(ctx context.Context, group uint64, op *control.HoldParts) (control.Held, error)
 	directory *directory.Snapshot
 	groups    []*directory.Group
 	patience  time.Duration // for a lock
+	brief     bool          // the hold ends before the download
 
 	token    uint64
 	unlocked []control.Held // like groups: what each said when it had no lock
 	holders  sync.WaitGroup
 	stop     func() // ends the renewals; nil: nothing is held
+}
+
+// take calls download, which returns the slot of each group's state, and proves those whole.
+// A brief cut that holds transactions calls pin first, and releases them before the download.
+// That runs even if the proof has failed, so that the next pass holds them only for the differences.
+func (k *cut) take(ctx context.Context, pin func() error, download func() ([]pbft.Seq, error)) error {
+	defer k.end(ctx)
+	if err := k.begin(ctx); err != nil {
+		return err
+	}
+	var unproven error
+	early := k.brief && k.holding()
+	if early {
+		if err := pin(); err != nil {
+			return err
+		}
+		if unproven = k.confirm(ctx); unproven != nil && !errors.Is(unproven, errLapsed) {
+			return unproven
+		}
+	}
+	slots, err := download()
+	if err == nil && !early {
+		unproven = k.confirm(ctx)
+	}
+	if err = cmp.Or(err, unproven); err != nil {
+		return err
+	}
+	return limited(ctx, parallelAsks, len(slots), func(ctx context.Context, i int) error { return k.covers(ctx, i, slots[i]) })
 }
 
 // holding reports whether the groups refuse transactions.

@@ -98,3 +98,42 @@ func TestCutWaitsForLocksAndNamesOneThatStays(t *testing.T) {
 		}
 	})
 }
+
+func TestCutHoldsOnlyALaterPassDuringItsDownload(t *testing.T) {
+	for name, c := range map[string]struct {
+		brief, beforeRelease, duringDownload bool     // the last two: when a part gets in
+		slot                                 pbft.Seq // of the downloaded state
+		want                                 error
+	}{
+		"pinned":             {brief: true, duringDownload: true, slot: 2},
+		"dropped":            {brief: true, duringDownload: true, slot: 100, want: errLapsed},
+		"dropped, but quiet": {brief: true, slot: 100},
+		"lapsed":             {brief: true, beforeRelease: true, slot: 1, want: errLapsed},
+		"later pass":         {slot: 2},
+		"later pass, lapsed": {duringDownload: true, slot: 1, want: errLapsed},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g, downloaded := &heldGroups{state: [2]control.Held{1: {LastPart: 1}}}, false
+			accept := func(part bool) {
+				if part {
+					g.change(func(r *control.Held) { r.LastPart++ })
+				}
+			}
+			k := g.cut()
+			k.brief = c.brief
+			err := k.take(t.Context(), func() error {
+				accept(c.beforeRelease)
+				return nil
+			}, func() ([]pbft.Seq, error) {
+				if downloaded = true; g.held() == c.brief {
+					t.Errorf("%s: during the download, held is %t", name, g.held())
+				}
+				accept(c.duringDownload)
+				return []pbft.Seq{c.slot, c.slot}, nil
+			})
+			if !errors.Is(err, c.want) || !downloaded || g.held() {
+				t.Errorf("%s: downloaded is %t and held %t after %v; want %v", name, downloaded, g.held(), err, c.want)
+			}
+		})
+	}
+}

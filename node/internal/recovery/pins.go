@@ -70,15 +70,13 @@ func (c *runningCluster) pinCheckpoints(ctx context.Context, s *directory.Snapsh
 	return p, nil
 }
 
-// await reports whether all checkpoints are pinned in time.
-func (p *pins) await(ctx context.Context) bool {
+// await returns once all checkpoints are pinned, or after pinPatience.
+func (p *pins) await(ctx context.Context) {
 	select {
 	case <-p.all:
-		return true
 	case <-ctx.Done():
 	case <-time.After(pinPatience):
 	}
-	return false
 }
 
 // take leaves a group's checkpoint to its download, whose questions pin it from then on.
@@ -96,7 +94,11 @@ func (p *pins) take(group uint64) *pin {
 	return x
 }
 
+// close does nothing if p is nil.
 func (p *pins) close() {
+	if p == nil {
+		return
+	}
 	p.stop()
 	p.worker.Wait()
 	p.inbox.Close()
