@@ -120,15 +120,16 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 		}
 	}
 	d.held = learner.Held().Seq
+	d.cluster.seed(d.group.ID, int(learner.Transfers().Rows))
 	return d.certificates[d.held], err
 }
 
 // patience returns how long the transfer may pause. Under a copy rate, members pay for one
 // answer before they send the next, and their other groups may be copying too. Checking
-// the tree of a previous backup shows no progress either.
+// the tree of a previous backup or pass shows no progress either.
 func (d *download) patience() time.Duration {
 	const perSeededRow = 10 * time.Microsecond
-	return d.cluster.timeout + time.Duration(d.cluster.seeded[d.group.ID])*perSeededRow + time.Duration(d.directory.Policy.CopyTime(copyingGroups*wire.MaxFrame))*time.Millisecond
+	return d.cluster.timeout + time.Duration(d.cluster.seed(d.group.ID, 0))*perSeededRow + time.Duration(d.directory.Policy.CopyTime(copyingGroups*wire.MaxFrame))*time.Millisecond
 }
 
 // receive polls the members, and handles what arrives within a tick. learner may be nil.

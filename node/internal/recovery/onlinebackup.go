@@ -80,17 +80,17 @@ type runningCluster struct {
 	identity  *transport.Identity
 	addresses map[int]string
 	timeout   time.Duration
-	partial   bool           // see BackupOptions
-	seeded    map[uint64]int // by group: about how many rows its store has before the download
+	partial   bool // see BackupOptions
 
-	mu       sync.Mutex // while groups are copied
+	mu       sync.Mutex     // while groups are copied
+	seeded   map[uint64]int // by group: about how many rows its store has before the download
 	progress BackupProgress
 	tell     func(BackupProgress)
 }
 
 // dial connects to a cluster. The caller closes conn.
 func dial(o client.Options) (c *runningCluster, err error) {
-	c = &runningCluster{addresses: o.Addresses, timeout: cmp.Or(max(o.Timeout, 0), 30*time.Second)}
+	c = &runningCluster{addresses: o.Addresses, seeded: map[uint64]int{}, timeout: cmp.Or(max(o.Timeout, 0), 30*time.Second)}
 	o.Timeout = c.timeout
 	if c.conn, err = admin.Open(o); err != nil {
 		return nil, err
@@ -164,6 +164,14 @@ func (c *runningCluster) advance(groups int, bytes uint64) {
 	if c.tell != nil {
 		c.tell(c.progress)
 	}
+}
+
+// seed adds to the rows that the next download of a group finds in its store, and returns their number.
+func (c *runningCluster) seed(group uint64, rows int) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.seeded[group] += rows
+	return c.seeded[group]
 }
 
 // checkpoint returns a new checkpoint's slot. In group 0 it also sets the hold on moves.
