@@ -7,8 +7,10 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 func TestABackupsHoldWithinOneSlot(t *testing.T) {
@@ -52,5 +54,35 @@ func TestABackupsHoldWithinOneSlot(t *testing.T) {
 	x.lock(left, puts("a", ""))()
 	if got := x.Control().LastPart(); got != x.state.Seq {
 		t.Errorf("after the hold has lapsed, the last part is of slot %d; want %d", got, x.state.Seq)
+	}
+}
+
+func askHold(t *testing.T, version int, phase directory.Phase) []byte {
+	t.Helper()
+	x := &table{solo: newSolo(t, kv.Machine{}), numbers: map[string]uint64{}}
+	x.Founded, x.Founding.Policy = version, directory.FirstPolicy(version)
+	x.Founding.Policy.Put(directory.Client{Key: x.client.Public(), Rights: directory.Backup})
+	x.batch()
+	x.Control().Status.Phase = phase
+	results, err := pbft.DecodeResults(x.ask(x.next(pbft.ClusterKeyspace, 2, control.EncodeOp(1, &control.HoldParts{}))).Result, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return results[0]
+}
+
+func TestAMovingGroupMayHaveLocks(t *testing.T) {
+	for phase, want := range map[directory.Phase]bool{directory.Clean: false, directory.Receiving: true} {
+		var r control.Held
+		if codec.MustDecode(askHold(t, protocol.V3, phase), &r); r.Locked != want {
+			t.Errorf("a group that is %v reports %+v", phase, r)
+		}
+	}
+}
+
+func TestAHoldIsMalformedUnderProtocol2(t *testing.T) {
+	var r control.Result
+	if err := codec.Decode(askHold(t, protocol.V2, directory.Clean), &r); err != nil || r.Refusal != wire.ErrMalformed.Error() {
+		t.Errorf("got %+v, %v", r, err)
 	}
 }

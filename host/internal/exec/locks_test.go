@@ -38,3 +38,15 @@ func TestLocksNameOnlyWhatTheAskerMayRead(t *testing.T) {
 		t.Errorf("the list has %d locks, and the search %d", len(list), len(x.Locks(x.wall)))
 	}
 }
+
+func TestQuestionsForLocksShareTheBudgetOfReads(t *testing.T) {
+	x := &table{solo: newSolo(t, kv.Machine{}), numbers: map[string]uint64{}}
+	x.lock(left, puts("a", ""))
+	x.BeginRound()
+	for range MaxReadCost/seekCost + 2 {
+		if _, busy := x.ListLocks(x.client.Public(), x.wall, func([]byte) uint64 { return 7 }); busy {
+			return
+		}
+	}
+	t.Error("one round answers any number of questions")
+}
