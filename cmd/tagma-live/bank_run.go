@@ -303,6 +303,7 @@ func (t *bankTrial) judge() (violated findings) {
 	violated.unless(t.backedUp > 0, "no transfer preceded the backup")
 	violated.unless(t.snapshots >= minSnapshots, "only %d snapshots have succeeded", t.snapshots)
 	violated.unless(t.across.Load() > 0, "no history has a commit across groups")
+	violated.unless(slices.ContainsFunc(slices.Concat(t.attempts...), func(a attempt) bool { return a.committed }), "no transaction of the hostile client has committed")
 	suspects := t.client.Suspects()
 	violated.unless(slices.Equal(suspects, []int{bankLiar}), "the client suspects the nodes %v, and not just the liar", suspects)
 	for kind, x := range frauds {
