@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,7 +19,7 @@ type evenness struct {
 	nodes, items      int
 	floor, shardBytes string
 	exponents         []float64
-	rate              float64
+	readers           int
 	time, skewed      time.Duration
 }
 
@@ -35,12 +36,12 @@ func evenCmd(s *scale) *cobra.Command {
   cpu    the busiest node's CPU time for each put, on four nodes and on half of --nodes,
          with one caller and with 64
   bytes  the fullest node's bytes over the mean
-  load   the busiest node's requests over the mean, while keys are read at a fixed rate
+  load   the busiest node's requests over the mean, while --readers callers read keys
          with a Zipf distribution, once the cluster has come to rest or after --zipf-time`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if x.items < 1 || x.time < time.Second || !(x.rate >= 1 && x.rate <= 1e6) || slices.ContainsFunc(x.exponents, func(e float64) bool { return !(e >= 0) }) {
-				return errors.New("--items must be positive, --time at least 1s, --rate from 1 to 1000000, and no --zipf negative")
+			if x.items < 1 || x.time < time.Second || x.readers < 1 || x.readers > maxCalls || slices.ContainsFunc(x.exponents, func(e float64) bool { return !(e >= 0) }) {
+				return fmt.Errorf("--items must be positive, --time at least 1s, --readers from 1 to %d, and no --zipf negative", maxCalls)
 			}
 			if err := checkNodes(x.nodes); err != nil {
 				return err
@@ -54,7 +55,7 @@ func evenCmd(s *scale) *cobra.Command {
 	f.StringVar(&x.floor, "balance-floor", "16KiB", "the cluster's setting, a `size`")
 	f.StringVar(&x.shardBytes, "shard-bytes", "8GiB", "the cluster's setting, a `size`")
 	f.Float64SliceVar(&x.exponents, "zipf", []float64{0.8, 0.99}, "`exponents` of the distribution, one after the other")
-	f.Float64Var(&x.rate, "rate", 2000, "`number` of reads per second")
+	f.IntVar(&x.readers, "readers", 32, "`number` of callers that read")
 	f.DurationVar(&x.time, "time", 10*time.Second, "`duration` of each measurement of CPU time")
 	f.DurationVar(&x.skewed, "zipf-time", 10*time.Minute, "longest `duration` of the reads with each exponent")
 	return cmd
@@ -129,17 +130,10 @@ func (x *evenness) measureLoad(ctx context.Context, e *elastic, exponent float64
 	if err != nil {
 		return err
 	}
-	stop := openLoop(ctx, x.rate, func(int) error {
-		key := itemKey(z.item(rand.Float64()))
-		_, found, err := e.table.Get(ctx, key)
-		if err == nil && !found {
-			err = fmt.Errorf("key %s is lost", key)
-		}
-		return err
-	})
+	stop := x.read(ctx, e, z)
 	began := time.Now()
 	s, rested, err := x.adapt(ctx, e)
-	timings, failure := stop()
+	reads, failure := stop()
 	if err = errors.Join(failure, err); err != nil {
 		return err
 	}
@@ -149,8 +143,32 @@ func (x *evenness) measureLoad(ctx context.Context, e *elastic, exponent float64
 		return err
 	}
 	return e.printf("load nodes=%d zipf=%g hottest_key_percent=%.1f reads_per_s=%.0f seconds=%.0f at_rest=%t shards=%d before=%.3f max_over_mean=%.3f reported=%.3f bytes_max_over_mean=%.3f",
-		x.nodes, exponent, 100*z[0], float64(len(timings))/took, took, rested, len(e.table.Keyspaces()), maxOverMean(before), maxOverMean(after),
+		x.nodes, exponent, 100*z[0], float64(reads)/took, took, rested, len(e.table.Keyspaces()), maxOverMean(before), maxOverMean(after),
 		maxOverMean(s.byNode(x.nodes, groupLoad)), maxOverMean(s.byNode(x.nodes, groupBytes)))
+}
+
+// read starts the readers. Each waits for its answer, because a fixed rate above what the host can serve
+// would only fill queues. The returned function ends them, and returns their reads or the first failure.
+func (x *evenness) read(ctx context.Context, e *elastic, z zipf) (stop func() (int, error)) {
+	reading, end := context.WithCancel(ctx)
+	var readers sync.WaitGroup
+	var reads int
+	var failure error
+	readers.Go(func() {
+		reads, failure = closedLoop(ctx, x.readers, func(int) bool { return reading.Err() == nil }, func(int) error {
+			key := itemKey(z.item(rand.Float64()))
+			_, found, err := e.table.Get(ctx, key)
+			if err == nil && !found {
+				err = fmt.Errorf("key %s is lost", key)
+			}
+			return err
+		})
+	})
+	return func() (int, error) {
+		end()
+		readers.Wait()
+		return reads, failure
+	}
 }
 
 // adapt waits until the cluster has been at rest for longer than it takes to notice a load.
