@@ -40,6 +40,9 @@ type Transcript struct {
 	lines    []string
 }
 
+// Version returns the one under which the workload runs.
+func (t *Transcript) Version() Version { return t.version }
+
 // Check runs each workload as a subtest, and compares its transcript with testdata/NAME.txt.
 func (v Version) Check(t *testing.T, workloads []Workload) {
 	for _, w := range workloads {

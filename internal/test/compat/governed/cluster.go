@@ -1,4 +1,4 @@
-package protocol2
+package governed
 
 import (
 	"fmt"
@@ -53,15 +53,16 @@ type replicas struct {
 }
 
 func start(t *w.Transcript, size, groups int) *cluster {
-	return startAt(t, 2, size, quorum.Size(size).Quorum(), groups)
+	return startAt(t, t.Version().Configure, size, quorum.Size(size).Quorum(), groups)
 }
 
-func startAt(t *w.Transcript, version, size, running, groups int) *cluster {
+func startAt(t *w.Transcript, configure func(*host.Options), size, running, groups int) *cluster {
 	c := &cluster{signers: []auth.Signer{w.Operator}}
 	for id := range groups {
 		g := &replicas{sessions: map[auth.PublicKey]w.Client{}}
 		g.Group = t.StartGroup(uint64(id), id*size, size, running, func(o *host.Options) {
-			o.Protocol, o.Founding, g.keys = version, founding(size, groups), append(g.keys, o.Signer)
+			o.Founding, g.keys = founding(size, groups), append(g.keys, o.Signer)
+			configure(o)
 			notify := o.Event
 			o.Event = func(e pbft.Event) {
 				if notify(e); e.Kind == pbft.EventStable {
@@ -146,11 +147,16 @@ func (c *cluster) set(name, value string) {
 	c.run("set "+name+" "+value, &directory.Configure{Name: name, Value: value})
 }
 
-// say orders one key's statement, which gets no reply.
+// say orders one key's statement.
 func (g *replicas) say(name string, by auth.Signer, epoch uint64, st control.Statement) {
+	g.order(name, by, &control.Witness{Epoch: epoch, Statements: []control.Statement{st}})
+}
+
+// order records an operation that gets no reply.
+func (g *replicas) order(name string, by auth.Signer, op control.Op) {
 	g.as(by, func() {
 		before := g.Host().Report().Executed
-		g.Post(control.EncodeOp(g.Config.Group, &control.Witness{Epoch: epoch, Statements: []control.Statement{st}}))
+		g.Post(control.EncodeOp(g.Config.Group, op))
 		g.Until("slot for "+name, func() bool { return g.Host().Report().Executed > before })
 		g.Note("%s", name)
 	})

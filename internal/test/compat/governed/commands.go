@@ -1,4 +1,4 @@
-package protocol2
+package governed
 
 import (
 	"bytes"
@@ -166,7 +166,7 @@ func unknown(t *w.Transcript) {
 // enable upgrades a group from version 1. Its Enables for version 3 are invalid in any
 // build, which must refuse them in the words of one that does not know that version.
 func enable(t *w.Transcript) {
-	c := startAt(t, 1, 4, 4, 1)
+	c := startAt(t, foundAt(1), 4, 4, 1)
 	op := func(version int, by auth.Signer, consenting ...auth.Signer) []byte {
 		g := protocol.Group{Cluster: c.Config.Cluster, Epoch: c.Config.Epoch, Members: c.Config.Members}
 		u := protocol.Upgrade{Version: version, Fingerprint: wire.Digest{byte(version)}}

@@ -1,4 +1,4 @@
-package protocol2
+package governed
 
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"

@@ -1,0 +1,9 @@
+// Package governed holds the fixed workloads of clusters that have a directory, which is from
+// protocol version 2 on. Only tests may import it.
+//
+// A workload gives each group its batches, and itself carries the facts and notices between the
+// groups. So no root depends on when a node would have sent them.
+//
+// scripts/golden.sh compiles this package against the source of commit 357cff8, without the files
+// whose names begin with v3. The others use only names that it has.
+package governed
