@@ -36,6 +36,9 @@ func compute(version int) wire.Digest {
 	for _, ops := range workload() {
 		r.order(keyspace, ops...)
 	}
+	if version >= protocol.V3 {
+		r.transact()
+	}
 	if version > protocol.Oldest {
 		r.govern()
 	}

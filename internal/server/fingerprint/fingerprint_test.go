@@ -34,3 +34,13 @@ func TestCommandsTakeEffect(t *testing.T) {
 		t.Errorf("the group's status is %+v", s)
 	}
 }
+
+func TestTransactionsTakeEffect(t *testing.T) {
+	r := start(protocol.V3)
+	defer r.host.Close()
+	r.transact()
+	plane := r.host.Plane()
+	if counts := plane.Transactions(); counts.Commits != 1 || counts.Conflicts != 1 || counts.Waits != 1 || plane.NextOpenLedger("") == nil {
+		t.Errorf("the ledgers have counted %+v", counts)
+	}
+}
