@@ -61,7 +61,7 @@ campaign-fuzz: ## like fuzz, after MUTATED mutations of each target's seed corpu
 
 ##@ Compatibility with the releases
 
-compat: ## check data, protocols 1 and 2, Go API, commands, routes and JSON against the releases
+compat: ## check data, protocols 1 to 3, Go API, commands, routes and JSON against the releases
 	REQUIRE_RELEASES=1 $(GO) test ./internal/test/compat/...
 	$(GO) test -run '^TestReleased' ./cmd/...
 
@@ -70,6 +70,9 @@ upgrade: ## twelve nodes of the last release move to this build and its protocol
 
 golden: ## record the golden files of those checks from the source of the releases
 	scripts/golden.sh
+
+freeze: ## record protocol 3 from the working tree; replaces a recording only with OVERWRITE=1
+	scripts/freeze.sh $(if $(filter 1,$(OVERWRITE)),--overwrite)
 
 ##@ Simulation of one group
 

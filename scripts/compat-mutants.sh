@@ -54,3 +54,8 @@ mutant 'release 2: flag' '"route-depth"' '"depth"' ./cmd/tagma 'tagma table crea
 mutant 'release 2: route' '"prefix from to table"' '"prefix from to"' $at/surface 'DELETE /v1/range?prefix=b&table=orders 200'
 mutant 'release 2: JSON field' 'json:"moves"' 'json:"moves_started"' $at/surface 'group ls: .moves array'
 mutant 'release 2: stored data' 'recordJoined  = 0xfc' 'recordJoined  = 0xfa' $at 'FAIL: TestGroupFixtures/groups-killed' GroupFixtures/groups-killed
+
+three=$at/protocol3
+mutant 'protocol 3: retention' 'Retention         = 60_000' 'Retention         = 61_000' $three 'FAIL: TestGolden/Commits'
+mutant 'protocol 3: drain' 'drainLimit = 30_000' 'drainLimit = 30_001' $three 'FAIL: TestGolden/SplitWithLocks'
+mutant 'protocol 3: stored data' 'rowRecord    = 0xe1' 'rowRecord    = 0xe7' $three 'FAIL: TestFixture' TestFixture

@@ -42,6 +42,8 @@ type cluster struct {
 	*replicas
 	groups  []*replicas
 	signers []auth.Signer // of commands
+
+	transactions uint64 // begun so far
 }
 
 // replicas is one group with its control plane.

@@ -47,6 +47,7 @@ func (t *Transcript) Version() Version { return t.version }
 func (v Version) Check(t *testing.T, workloads []Workload) {
 	for _, w := range workloads {
 		t.Run(w.Name, func(t *testing.T) {
+			t.Parallel()
 			transcript := &Transcript{T: t, Wall: 1_800_000_000_000, version: v}
 			defer transcript.compare(filepath.Join("testdata", w.Name+".txt")) // also explains a workload that got stuck
 			w.Run(transcript)
