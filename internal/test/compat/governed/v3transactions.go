@@ -71,6 +71,15 @@ func commits(t *w.Transcript) {
 		c.in("d", "outcome of Else", y.cancel())
 	}
 	c.everywhere(x, "replay after the expiry", x.prepare(), all)
+
+	c.set("max-request-bytes", "3MiB")
+	var long kv.Txn // with its keys repeated, it is stored in two rows
+	for i := range kv.MaxTxnOps {
+		key := strings.Repeat("k", kv.MaxKey-2) + string(rune(i))
+		long.Then, long.Else = append(long.Then, w.Put(key+"t", "")), append(long.Else, w.Put(key+"e", ""))
+	}
+	x = c.begin(long, "e", "f")
+	c.everywhere(x, "a long part", x.prepare())
 }
 
 func aborts(t *w.Transcript) {
@@ -146,6 +155,14 @@ func waiting(t *w.Transcript) {
 		c.in("a", "a part in a reserved range", y.prepare(), y.cancel())
 	}
 	c.in("a", "afterwards", all, w.Put("read", "2"))
+
+	c.in("c", "prepare", c.begin(setIfAbsent("k"), "c", "b").prepare(), all)
+	for _, millis := range []int64{1200, 3599, 1} {
+		if c.wait(millis); millis == 1200 {
+			c.in("c", "a late attempt reserves for longer", all)
+		}
+		c.in("c", "a part in its range", c.begin(setIfAbsent("l"), "c", "b").prepare())
+	}
 }
 
 func pauses(t *w.Transcript) {
