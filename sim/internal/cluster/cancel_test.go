@@ -21,10 +21,6 @@ func abortOf(m directory.Move) *directory.AbortMove {
 	return &directory.AbortMove{Number: m.Number, Source: m.Source, Target: m.Target, Ranges: m.Ranges}
 }
 
-func (k *keyspace) deletion() *directory.RunTask {
-	return &directory.RunTask{Kind: directory.DeleteKeyspace, Keyspace: k.name}
-}
-
 // machineRows returns what the owner stores for the machine.
 func (k *keyspace) machineRows() map[string]string { return k.machineRowsIn(k.owner) }
 

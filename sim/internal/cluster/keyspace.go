@@ -69,6 +69,11 @@ func (t *truth) space(hash wire.Digest) *keyspace {
 
 func (k *keyspace) revision() uint64 { return kv.Machine{}.Version(k.rows) }
 
+// deletion returns the operators' command that deletes the keyspace.
+func (k *keyspace) deletion() *directory.RunTask {
+	return &directory.RunTask{Kind: directory.DeleteKeyspace, Keyspace: k.name}
+}
+
 func (k *keyspace) advance(to counters) {
 	was := k.last
 	if k.last = to; to.time < was.time || to.leaseClock < was.leaseClock || to.seq < was.seq || to.policy < was.policy {
