@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -190,5 +191,32 @@ func TestManySmallStoresCacheBlocks(t *testing.T) {
 	}
 	if cache.stores != 0 || cache.stored != 0 {
 		t.Errorf("%d stores and %d bytes still count after the last store was closed", cache.stores, cache.stored)
+	}
+}
+
+// Tombstones make Pebble rewrite the rows under a table at once only if they are most of that table.
+func TestOnlyMassDeletionsAreMergedAtOnce(t *testing.T) {
+	for kib, merged := range map[int]bool{256: false, 8: true} {
+		synctest.Test(t, func(t *testing.T) {
+			r, err := OpenPebble(Disk(), t.TempDir(), PebbleOptions{})
+			must(t, err)
+			b := r.Backend(r, 1).(backend)
+			old := b.NewSortedBatch(1 << 20)
+			setRandom(old, "row", 1<<10)
+			old.Commit()
+			batch := b.NewBatch(0)
+			for range 3000 {
+				batch.Delete([]byte("lock" + rand.Text()))
+			}
+			setRandom(batch, "row", kib)
+			batch.Commit()
+			_, err = r.Flush()
+			must(t, err)
+			synctest.Wait()
+			if got := r.db.Metrics().Compact.TombstoneDensityCount; (got > 0) != merged {
+				t.Errorf("3,000 tombstones beside %d KiB of rows cause %d compactions", kib, got)
+			}
+			must(t, r.Close())
+		})
 	}
 }

@@ -190,6 +190,9 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 	options.Levels[0].FilterPolicy = bloom.FilterPolicy(10)                    // and of those below
 	options.Levels[len(options.Levels)-1].FilterPolicy = pebble.NoFilterPolicy // no read would ask it
 	options.TargetFileSizes[0] = 8 << 20
+	// Pebble merges a table at once if this share of it is tombstones. The default of a tenth is for
+	// scans, which use the trees here, and short-lived rows such as locks reach it in every flush.
+	options.Experimental.TombstoneDenseCompactionThreshold = 0.5
 	options.EnsureDefaults()
 	return options
 }
