@@ -13,6 +13,10 @@ const (
 	noticeBurst = 3      // batches that a quiet replica sends without delay
 	hurryFor    = second // after an operation or a part has met a lock
 
+	// fullBatch notices do not wait for the rate limit. A participant's lock waits for four batches
+	// in turn, so larger ones would bring a busy client to its limit of prepared parts.
+	fullBatch = twophase.MaxClientPrepared / 4
+
 	// eagerFor is how long a member does not stand by once that was in vain, so that a faulty
 	// member rarely causes the delay.
 	eagerFor = 10 * second

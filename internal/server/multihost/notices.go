@@ -51,6 +51,8 @@ func (n *Node) sendingDue(r *Replica) pbft.Ticks {
 func (n *Node) decisiveDue(r *Replica) pbft.Ticks {
 	if len(r.outgoing.decisive) == 0 {
 		return never
+	} else if r.outgoing.count >= fullBatch {
+		return 0
 	}
 	return r.contention.allowed(r.outgoing.rate, n.clock.now)
 }
@@ -58,6 +60,7 @@ func (n *Node) decisiveDue(r *Replica) pbft.Ticks {
 // outgoing is what a replica has yet to tell other groups. None of it waits for longer than noticePace.finishDelay.
 type outgoing struct {
 	decisive batches // votes and decisions
+	count    int     // of those
 	rate     batchRate
 	finished batches
 	finishBy timer
@@ -105,6 +108,7 @@ func (n *Node) sendNotices(r *Replica) {
 			o.finishBy.by(now + n.noticePace.finishDelay())
 		default:
 			n.address(&o.decisive, notice)
+			o.count++
 		}
 	}
 	if n.decisiveDue(r) <= now {
@@ -113,7 +117,7 @@ func (n *Node) sendNotices(r *Replica) {
 			delete(o.finished, id)
 		}
 		n.post(r, o.decisive, false)
-		o.decisive = nil
+		o.decisive, o.count = nil, 0
 		o.rate.spend(now, n.noticePace.interval())
 	}
 	if len(o.finished) == 0 || o.finishBy.at() <= now {

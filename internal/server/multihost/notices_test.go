@@ -237,3 +237,35 @@ func TestFinishedIsSentWithoutCompany(t *testing.T) {
 	}
 	r.expect(r.noticesDue(r.Replica(1)) == never, "I10: the member still has a timer")
 }
+
+func TestFullBatchOfNoticesDoesNotWait(t *testing.T) {
+	r := newNoticeRig(t, there, here)
+	replica := r.Replica(1)
+	for batch := range 2 {
+		replica.outgoing.rate.next, replica.stating.rate.next = never-1, never-1
+		r.sent = nil
+		var manifests []twophase.Manifest
+		for i := range fullBatch {
+			r.expect(len(r.told(8, false)) == 0, "%d votes do not wait for the rate limit", i)
+			part := kv.Txn{Then: []kv.Op{kv.Put{Key: []byte{'k', byte(batch), byte(i)}}}}
+			r.manifest.Parts = []twophase.Member{{Keyspace: there}, {Keyspace: here, Digest: sha256.Sum256(part.Encode())}}
+			r.manifest.Deadline = r.clock.wall + 9000
+			manifests = append(manifests, r.manifest)
+			r.deliver(clientID, r.clientRequest(kv.Prepare{Manifest: r.manifest.Encode(), Part: part}))
+			r.settle()
+		}
+		r.expect(len(r.told(8, false)) == fullBatch, "%d votes of a full batch are sent", len(r.told(8, false)))
+		prepared := replica.Host.Plane().Ledger(here).Bytes()
+		var aborts []twophase.Notice
+		for _, m := range manifests {
+			aborts = append(aborts, twophase.Notice{Link: twophase.Link{ID: m.ID(), From: there, To: here}, Kind: twophase.Abort})
+		}
+		for list := range slices.Chunk(aborts, fullBatch-1) {
+			r.expect(replica.Host.Plane().Ledger(here).Bytes() == prepared, "less than a full batch is stated in spite of the rate limit")
+			r.tell(8, 1, &control.Notices{Sender: 2, List: list})
+			r.tell(9, 1, &control.Notices{Sender: 2, List: list})
+			r.settle()
+		}
+		r.expect(!r.locked(), "a full batch of decisions is not stated")
+	}
+}

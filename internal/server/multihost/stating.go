@@ -70,6 +70,8 @@ func (n *Node) statingDue(r *Replica) pbft.Ticks {
 	case len(x.ready) == 0:
 	case n.standsBy(r):
 		at = x.ready[0].since + n.noticePace.standbyDelay()
+	case x.decisive && len(x.ready) >= fullBatch:
+		at = 0
 	case x.decisive:
 		at = r.contention.allowed(x.rate, n.clock.now)
 	default:
