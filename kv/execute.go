@@ -70,8 +70,8 @@ func (Machine) Version(rows machine.Rows) uint64 { return uint64(readHead(rows).
 
 var _ machine.Saver = Machine{}
 
-// Grows implements machine.Saver: a Put does, a Txn that may put, a Grant, and access
-// rules.
+// Grows implements machine.Saver: a Put does, a Txn that may put, a Grant, access
+// rules, and a Prepare that may put or has long keys.
 func (Machine) Grows(b []byte) bool { return anyOf(b, grows) }
 
 func grows(o Op) bool {
@@ -79,7 +79,7 @@ func grows(o Op) bool {
 	case Put, Grant, Replay, ShareLogin:
 		return true
 	case Prepare:
-		return contains(o.Part, grows)
+		return contains(o.Part, grows) || locksMuch(o.Part)
 	case Access:
 		return o.Do == UserAdd || o.Do == UserGrant || o.Do == RoleAdd || o.Do == RoleGrant
 	}

@@ -66,6 +66,22 @@ func lockedKeys(op Txn) (keys []twophase.Key) {
 	return slices.CompactFunc(keys, func(a, b twophase.Key) bool { return bytes.Equal(a.Name, b.Name) })
 }
 
+// A part stores each key up to four times until it is decided, even if it only reads or deletes.
+// At the quota and on a full disk, its keys may therefore have only so many bytes.
+const (
+	smallPartBytes = 16 << 10
+	lockOverhead   = 32 // bytes that count for each key beside its length
+)
+
+// locksMuch reports whether a part's keys exceed smallPartBytes.
+func locksMuch(op Txn) bool {
+	size := 0
+	for _, k := range lockedKeys(op) {
+		size += lockOverhead + len(k.Name)
+	}
+	return size > smallPartBytes
+}
+
 // encodeWrites returns the puts and deletes of a branch for CommitPart, or nil if it has none.
 func encodeWrites(branch []Op) []byte {
 	var writes Txn

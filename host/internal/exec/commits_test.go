@@ -176,6 +176,23 @@ func TestPreparedPartsCountAgainstTheQuotaAndStillCommit(t *testing.T) {
 	x.requireValue(left, "b", value)
 }
 
+func TestOnlySmallPartsWithoutPutsPassTheQuotaAndAFullDisk(t *testing.T) {
+	x := newTable(t, 20, 1000)
+	x.Control().Policy.Settings.QuotaBytes = 2000
+	for keyBytes, want := range map[int]bool{96: true, 97: false} {
+		var part kv.Txn
+		for i := range kv.MaxTxnOps {
+			key := bytes.Repeat([]byte{byte(i)}, keyBytes)
+			part.Compares, part.Then = append(part.Compares, kv.Absent(key)), append(part.Then, kv.DeleteRange{Interval: kv.Key(key)})
+		}
+		_, parts := x.transaction(x.root, right, part, kv.Txn{})
+		_, answered := x.try(x.root, parts[0])
+		if admitted := x.Growth(x.next(x.root, 2, parts[0].Encode())) != Grows; answered != want || admitted != want {
+			t.Errorf("with keys of %d bytes, a part passes the quota: %t, and a full disk: %t", keyBytes, answered, admitted)
+		}
+	}
+}
+
 func TestDeletedKeyspaceGetsNoWriteOfAnEarlierPart(t *testing.T) {
 	x := newTable(t, 0, 0)
 	_, parts := x.transaction(left, right, puts("k", "v"), puts("k", "v"))
