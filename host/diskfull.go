@@ -2,6 +2,7 @@ package host
 
 import (
 	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -35,5 +36,26 @@ func (h *Host) grows(q *pbft.Request) bool {
 		h.emptyDrops++
 		return false
 	}
-	return growth != exec.NoGrowth
+	return growth != exec.NoGrowth || !h.outcomes.admit(h.exec.Outcomes(q), h.wall)
+}
+
+// maxOutcomes bounds the parts and cancellations that a replica takes in each twophase.Retention while
+// disks are full. Each leaves a row of 76 bytes. Refusing all would keep locks in other groups until their deadlines.
+const maxOutcomes = 1 << 17
+
+// outcomeLimiter enforces maxOutcomes.
+type outcomeLimiter struct {
+	period   int64 // of the local clock
+	admitted int   // in that period
+}
+
+func (l *outcomeLimiter) admit(count int, wallMillis int64) bool {
+	if period := wallMillis / twophase.Retention; period != l.period {
+		*l = outcomeLimiter{period: period}
+	}
+	if l.admitted+count > maxOutcomes {
+		return false
+	}
+	l.admitted += count
+	return true
 }

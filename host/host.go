@@ -103,6 +103,7 @@ type Host struct {
 	full    bool // the disk is
 
 	emptyDrops int // admitted since full changed; see maxEmptyDrops
+	outcomes   outcomeLimiter
 	wall       int64
 	boot       uint64
 

@@ -189,6 +189,18 @@ func (Machine) CommitPart(rows machine.Rows, call machine.Call) {
 	s.commit(before)
 }
 
+// LeavesOutcome reports whether an operation is a Prepare or a Cancel, of which replicas keep
+// the outcome for about a minute.
+func (Machine) LeavesOutcome(b []byte) bool {
+	return anyOf(b, func(op Op) bool {
+		switch op.(type) {
+		case Prepare, Cancel:
+			return true
+		}
+		return false
+	})
+}
+
 func (s *store) cancel(op Cancel) (Reply, Code) {
 	m, ok := twophase.DecodeManifest(op.Manifest)
 	ledger := twophase.Of(s.rows, true)

@@ -3,6 +3,7 @@ package exec
 import (
 	"bytes"
 
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -42,6 +43,18 @@ func (x *Executor) Growth(q *pbft.Request) Growth {
 		return EmptyDrop
 	}
 	return Grows
+}
+
+// Outcomes returns how many outcomes of transactions a request may leave. Growth does not count them.
+func (x *Executor) Outcomes(q *pbft.Request) (count int) {
+	if m, ok := x.Machine.(twophase.Machine); ok && !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+		q.Each(func(op []byte) {
+			if m.LeavesOutcome(op) {
+				count++
+			}
+		})
+	}
+	return count
 }
 
 // isDrop lets a table's empty shards be locked when the table is deleted to make room.

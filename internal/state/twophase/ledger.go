@@ -42,6 +42,8 @@ const (
 type Machine interface {
 	// CommitPart applies call.Op, which is Part.Then or Part.Else. It must not fail.
 	CommitPart(rows machine.Rows, call machine.Call)
+	// LeavesOutcome reports whether an operation may call Ledger.Prepare or Ledger.Cancel.
+	LeavesOutcome(op []byte) bool
 }
 
 // Of returns the ledger of the keyspace that a machine's rows belong to. It is nil for the rows
