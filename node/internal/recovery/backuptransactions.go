@@ -69,7 +69,7 @@ func (c *runningCluster) holdParts(ctx context.Context, group uint64, op *contro
 		err = errors.New(r.Refusal)
 	}
 	if err != nil {
-		return r, advice.Refuse("see `tagma status`", "group %d did not report its transactions to the backup: %v", group, err)
+		return r, groupFailed(group, "report its transactions to the backup", err)
 	}
 	return r, nil
 }

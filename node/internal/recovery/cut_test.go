@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
@@ -135,5 +136,12 @@ func TestCutHoldsOnlyALaterPassDuringItsDownload(t *testing.T) {
 				t.Errorf("%s: downloaded is %t and held %t after %v; want %v", name, downloaded, g.held(), err, c.want)
 			}
 		})
+	}
+}
+
+func TestATimeoutDoesNotWarnAgainstRepeatingTheBackup(t *testing.T) {
+	err := groupFailed(3, "take a checkpoint", &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: "timed out", Next: "retry only what is safe to run twice"})
+	if want := "group 3 did not take a checkpoint: timed out; see `tagma status`"; err.Error() != want || advice.Unknown(err) {
+		t.Errorf("got %q; want the definite %q", err, want)
 	}
 }

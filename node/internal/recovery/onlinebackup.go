@@ -179,10 +179,17 @@ func (c *runningCluster) checkpoint(ctx context.Context, group, holdMillis uint6
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	r, err := c.conn.Do(ctx, group, &control.Backup{HoldMillis: holdMillis})
-	if err != nil { // whatever became of the operation, there is no backup
-		return 0, advice.Refuse("see `tagma status`", "group %d did not take a checkpoint: %v", group, err)
+	if err != nil {
+		return 0, groupFailed(group, "take a checkpoint", err)
 	}
 	return pbft.Seq(r.Slot), nil
+}
+
+// groupFailed explains a failed request without its own advice: whatever became of the operation,
+// there is no backup, and the command is safe to repeat.
+func groupFailed(group uint64, step string, err error) error {
+	cause, _ := advice.Split(err)
+	return advice.Refuse("see `tagma status`", "group %d did not %s: %s", group, step, cause)
 }
 
 // keepHolding renews the hold until release. Failures only cost time: a hold expires
