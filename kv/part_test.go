@@ -25,6 +25,26 @@ func TestTransactionsAcrossKeyspacesAreMalformedBeforeProtocol3(t *testing.T) {
 	}
 }
 
+func TestPartsAndSnapshotsNeedPermissions(t *testing.T) {
+	g := newGuarded(t)
+	g.protocol = 3
+	for _, op := range []kv.Op{kv.Pause{}, kv.Pause{PartsOnly: true}, kv.Barrier{Keys: interval("a", "d")},
+		kv.Prepare{Part: kv.Txn{Compares: []kv.Compare{kv.Absent([]byte("d"))}}}, kv.Prepare{Part: kv.Txn{Else: []kv.Op{kv.Put{Key: []byte("a")}}}}} {
+		if code := g.do("reader", op).Code; code != kv.CodeDenied {
+			t.Errorf("a user who may only read some keys gets %v for %+v", code, op)
+		}
+	}
+	g.must("reader", kv.Barrier{Keys: interval("a", "c")})
+}
+
+func TestShardRefusesAPartWithAForeignKey(t *testing.T) {
+	k, _, foreign := newRoot(t, 3)
+	k.answers(kv.CodeOK, kv.InitShard{Header: firstRoot.Encode()})
+	put := kv.Prepare{Part: kv.Txn{Else: []kv.Op{kv.Put{Key: foreign}}}}
+	compare := kv.Prepare{Part: kv.Txn{Compares: []kv.Compare{kv.Absent(foreign)}}}
+	k.answers(kv.CodeForeignKey, append(inShard(put, compare), put)...)
+}
+
 func FuzzPartEncodings(f *testing.F) {
 	for _, op := range partOps() {
 		f.Add(op.Encode())

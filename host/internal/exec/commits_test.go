@@ -336,3 +336,16 @@ func TestPauseStopsEveryChangeOfTheRevision(t *testing.T) {
 		t.Error("the lease does not expire after the pause")
 	}
 }
+
+func TestPausesAndPartsFollowClocksThatWereSetBack(t *testing.T) {
+	const ahead = 600_000
+	x := newTable(t, 0, 0)
+	x.wall += ahead
+	x.batch()
+	_, parts := x.transaction(left, right, puts("k", "v"), kv.Txn{})
+	x.wall -= ahead
+	x.expect(kv.CodeDeadline, left, parts[0]) // its locks would last until the clocks have caught up [I22]
+	x.expect(kv.CodeOK, left, kv.Pause{Token: 1})
+	x.wall += twophase.MaxPause
+	x.expect(kv.CodeOK, left, puts("k", "v"))
+}
