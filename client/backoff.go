@@ -35,11 +35,14 @@ func newBackoff(ctx context.Context, c *Client) *backoff {
 // wait follows a failed attempt, and takes atLeast and a random delay. It reports false if ctx has
 // ended, or if the next attempt might be cut off by the deadline and so have an unknown outcome.
 func (b *backoff) wait(ctx context.Context, atLeast time.Duration) bool {
+	b.limit = min(max(2*b.limit, time.Since(b.began), minBackoff), maxBackoff)
+	return b.retryAfter(ctx, atLeast+b.limit/4+rand.N(b.limit*3/4))
+}
+
+// retryAfter is wait with a given delay, which does not lengthen the later ones.
+func (b *backoff) retryAfter(ctx context.Context, delay time.Duration) bool {
 	b.attempts++
-	took := time.Since(b.began)
-	b.limit = min(max(2*b.limit, took, minBackoff), maxBackoff)
-	delay := atLeast + b.limit/4 + rand.N(b.limit*3/4)
-	if time.Until(b.end) < delay+min(4*took+tick, releaseTime) || !b.router.Pause(ctx, delay) {
+	if time.Until(b.end) < delay+min(4*time.Since(b.began)+tick, releaseTime) || !b.router.Pause(ctx, delay) || ctx.Err() != nil {
 		return false
 	}
 	b.began = time.Now()

@@ -125,7 +125,11 @@ func (x transaction) run(ctx context.Context) ([]kv.TxnReply, error) {
 		case !isTransient(err), x.yields && errors.Is(err, kv.CodeConflict):
 			return nil, err
 		}
-		if !retry.wait(ctx, 0) {
+		wait := retry.wait
+		if isSplit(err) { // the client has learnt of the children, so there is nothing to wait for
+			wait = retry.retryAfter
+		}
+		if !wait(ctx, 0) {
 			return nil, gaveUp(err, retry.attempts)
 		}
 	}

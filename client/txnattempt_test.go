@@ -311,3 +311,17 @@ func TestOnlyExecuteAllCompletesAnAnswerAcrossRoutes(t *testing.T) {
 		t.Errorf("ExecuteAll has reported %d further bytes, and its answer is cut: %v", received, reply.Cut(reads))
 	}
 }
+
+// A new client takes one attempt for each level of splits.
+func TestTransactionDoesNotBackOffAfterASplit(t *testing.T) {
+	scripted(t, func(s *script) {
+		s.answer = accept
+		table, err := s.c.CreateTable(s.t.Context(), "t", TableOptions{TableLayout: TableLayout{Shards: 1}})
+		s.must(err)
+		s.splitAll(4)
+		began := time.Now()
+		if _, _, err = table.Txn(s.t.Context(), putsOf("a", "b", "c")); err != nil || time.Since(began) > 0 {
+			t.Errorf("%v after %v", err, time.Since(began))
+		}
+	})
+}
