@@ -60,7 +60,8 @@ func (p *Part) holder(key []byte) *Client {
 // If a keyspace does not answer in time, Transact aborts the transaction. That can take 1 s beyond
 // the end of ctx, and only if it fails too is the outcome [Unknown]. If the transaction turns out
 // to have committed, but results of reads or deletes are missing, the error is [ErrIncomplete].
-// The replies then come with it, and have empty results in those places.
+// The replies then come with it, and have empty results in those places. A transaction without
+// puts and deletes is retried in both cases.
 func (c *Client) Transact(ctx context.Context, parts ...Part) ([]kv.TxnReply, error) {
 	for i, p := range parts {
 		if p.client == nil || p.client.conn.Router != c.conn.Router {

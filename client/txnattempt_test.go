@@ -325,3 +325,25 @@ func TestTransactionDoesNotBackOffAfterASplit(t *testing.T) {
 		}
 	})
 }
+
+func TestTransactionThatOnlyReadsHasNoUnknownOutcome(t *testing.T) {
+	read := kv.Txn{Then: []kv.Op{kv.Range{Interval: kv.Key([]byte("k"))}}}
+	for _, outcome := range []kv.CancelReply{{}, {Committed: true, Succeeded: true}} {
+		for losses, want := range map[int]error{1: nil, unlimited: errAborted} {
+			scripted(t, func(s *script) {
+				s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
+					if _, ok := op.(kv.Cancel); ok {
+						return outcome, nil
+					} else if keyspace == "b" && s.count("kv.Cancel") < losses {
+						return nil, errNoAnswer
+					}
+					return accept(keyspace, op)
+				}
+				_, err := s.c.Transact(s.t.Context(), s.c.Keyspace("a").Part(read), s.c.Keyspace("b").Part(read))
+				if !errors.Is(err, want) || Unknown(err) {
+					t.Errorf("%+v, %d lost answers: %v", outcome, losses, err)
+				}
+			})
+		}
+	}
+}

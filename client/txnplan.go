@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/state/twophase"
@@ -116,13 +117,23 @@ func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 	if err != nil {
 		return nil, err
 	}
+	var replies []kv.TxnReply
 	succeeded, err := a.run(ctx, end)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		a.noteWrites(succeeded)
+		var results [][]kv.Reply
+		results, err = a.results(succeeded)
+		replies = p.assemble(succeeded, results)
 	}
-	a.noteWrites(succeeded)
-	results, err := a.results(succeeded)
-	return p.assemble(succeeded, results), err
+	if Unknown(err) && p.onlyReads() { // a commit is then the same as an abort
+		return nil, tableError(errAborted, "read again, with a longer timeout if the cluster is busy; see `tagma status`",
+			"the transaction only reads, and has no result because keyspace %q did not answer its part", a.failure().keyspace())
+	}
+	return replies, err
+}
+
+func (p *plan) onlyReads() bool {
+	return !slices.ContainsFunc(p.shares, func(s *share) bool { return !kv.ReadOnly(s.op) })
 }
 
 // tryInOne sends an ordinary transaction, because one keyspace holds all keys.
