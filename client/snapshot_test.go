@@ -131,3 +131,13 @@ func TestSnapshotAwaitsLocksBeforeItPauses(t *testing.T) {
 		}
 	})
 }
+
+// A pause can lapse, and prepared transactions commit during it.
+func TestSnapshotDoesNotTrustItsPause(t *testing.T) {
+	scripted(t, func(s *script) {
+		table, _, _ := s.busyTable(func(string) (kv.Reply, error) { return kv.PauseReply{Paused: true, Millis: 1}, nil })
+		if _, err := table.Snapshot(s.t.Context()); !errors.Is(err, ErrConflict) {
+			t.Errorf("the table never stops changing, and the snapshot ends with %v", err)
+		}
+	})
+}

@@ -214,6 +214,7 @@ func TestTransactionBeyondALimitIsNotSent(t *testing.T) {
 			{[]Part{s.c.Keyspace(string(pbft.ClusterKeyspace)).Part(putsOf("k"))}, nil, "reserved"},
 			{[]Part{s.c.Keyspace(strings.Repeat("n", 256)).Part(putsOf("k"))}, nil, "255"},
 			{[]Part{a.As("ann").Part(putsOf("other"))}, nil, `user "ann"`},
+			{[]Part{b.As("ann").Part(putsOf("x")), b.AsLogin("ann", kv.DelegatedSalt()).Part(putsOf("y"))}, nil, "one login"},
 			{[]Part{s.client(firstKey, unlimited).Part(putsOf("k"))}, nil, "part 2"},
 			{[]Part{{}}, nil, "part 2"},
 		} {
@@ -346,4 +347,18 @@ func TestTransactionThatOnlyReadsHasNoUnknownOutcome(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestTransactionReportsALostPreviousValue(t *testing.T) {
+	scripted(t, func(s *script) {
+		s.answer = func(_ string, op kv.Op) (kv.Reply, error) {
+			if _, ok := op.(kv.Cancel); ok {
+				return kv.CancelReply{Committed: true, Succeeded: true}, nil
+			}
+			return nil, errNoAnswer
+		}
+		if _, err := s.transact(s.t.Context(), kv.Txn{Then: []kv.Op{kv.Put{Key: []byte("k"), PrevKV: true}}}); !errors.Is(err, ErrIncomplete) {
+			t.Errorf("got %v, want ErrIncomplete", err)
+		}
+	})
 }
