@@ -1,10 +1,12 @@
 package gateway
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
@@ -88,5 +90,30 @@ func TestStatusesOfTransactions(t *testing.T) {
 		if unknown := strings.Contains(w.Body.String(), `"outcome":"unknown"`); w.Code != x.status || unknown != (x.outcome == pbft.OutcomeUnknown) {
 			t.Errorf("%v, %v: %d %s", x.outcome, x.err, w.Code, w.Body)
 		}
+	}
+}
+
+type longestWrite struct {
+	*httptest.ResponseRecorder
+	bytes int
+}
+
+func (w *longestWrite) Write(p []byte) (int, error) {
+	w.bytes = max(w.bytes, len(p))
+	return w.ResponseRecorder.Write(p)
+}
+
+func TestLongAnswerOfATransactionIsReservedAndStreamed(t *testing.T) {
+	const reads = 8
+	value := strings.Repeat("v", smallAnswer)
+	replies := slices.Repeat([]kv.Reply{kv.RangeReply{KVs: []kv.KV{{Value: []byte(value)}}}}, reads)
+	w, memory := &longestWrite{ResponseRecorder: httptest.NewRecorder()}, &reservation{parent: newBudget(1 << 30)}
+	call := &v1{w: w, r: httptest.NewRequestWithContext(context.WithValue(t.Context(), reservationKey{}, memory), "POST", "/v1/txn", nil)}
+	if err := call.tellTxn(kv.TxnReply{Replies: append(replies, kv.RangeReply{More: true})}, 7); err != nil {
+		t.Fatal(err)
+	}
+	want := `{"results":[` + strings.Repeat(`{"create":0,"key":"","mod":0,"value":"`+value+`","version":0},`, reads) + `{"cut":true}],"revision":7,"succeeded":false}` + "\n"
+	if w.Body.String() != want || w.bytes > 2*smallAnswer || memory.size() != reads*smallAnswer {
+		t.Errorf("%d bytes are reserved, and %d are written at once: %.200s", memory.size(), w.bytes, w.Body)
 	}
 }

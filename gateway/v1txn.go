@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 
@@ -180,21 +181,50 @@ func (x *v1) txn() error {
 	if err != nil {
 		return err
 	}
-	results := make([]any, len(reply.Replies))
-	for i, r := range reply.Replies {
-		switch r := r.(type) {
-		case kv.RangeReply:
-			if len(r.KVs) > 0 {
-				results[i] = v1Pair(&r.KVs[0], false)
-			} else if r.More { // it is there, and there was no room for it
-				results[i] = map[string]any{"cut": true}
-			}
-		case kv.DeleteReply:
-			results[i] = map[string]any{"deleted": r.Deleted}
-		default:
-			results[i] = map[string]any{}
+	_ = x.tellTxn(reply, revision) // fails only if the caller has gone
+	return nil
+}
+
+// tellTxn encodes one result at a time. Across shards they can have 64 MiB, and six times that as JSON.
+func (x *v1) tellTxn(reply kv.TxnReply, revision int64) error {
+	for _, r := range reply.Replies {
+		if r, ok := r.(kv.RangeReply); ok && len(r.KVs) > 0 {
+			holds(x.r.Context(), len(r.KVs[0].Key)+len(r.KVs[0].Value))
 		}
 	}
-	tell(x.w, http.StatusOK, map[string]any{"revision": revision, "succeeded": reply.Succeeded, "results": results})
-	return nil
+	x.w.Header().Set("Content-Type", "application/json")
+	text := []byte(`{"results":[`)
+	for i, r := range reply.Replies {
+		result, err := encodeResult(r)
+		if err != nil {
+			return err
+		}
+		if i > 0 {
+			text = append(text, ',')
+		}
+		if text = append(text, result...); len(text) > smallAnswer {
+			if _, err := x.w.Write(text); err != nil {
+				return err
+			}
+			text = text[:0]
+		}
+	}
+	_, err := fmt.Fprintf(x.w, `%s],"revision":%d,"succeeded":%t}`+"\n", text, revision, reply.Succeeded)
+	return err
+}
+
+// encodeResult returns the JSON for one operation of a transaction.
+func encodeResult(r kv.Reply) ([]byte, error) {
+	switch r := r.(type) {
+	case kv.RangeReply:
+		if len(r.KVs) > 0 {
+			return json.Marshal(v1Pair(&r.KVs[0], false))
+		} else if r.More { // it exists, but did not fit into the answer
+			return []byte(`{"cut":true}`), nil
+		}
+		return []byte("null"), nil
+	case kv.DeleteReply:
+		return fmt.Appendf(nil, `{"deleted":%d}`, r.Deleted), nil
+	}
+	return []byte("{}"), nil
 }
