@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bufio"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -9,7 +11,9 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -94,6 +98,17 @@ func jsonPairs(pairs []kv.KV) (out []jsonKV) {
 
 // answer prints the reply to one operation.
 func (p *printer) answer(reply kv.Reply, revision int64) error {
+	buffered, out := *p, bufio.NewWriter(p.out) // which keeps the first error
+	buffered.out = out
+	err := cmp.Or(buffered.write(reply, revision), out.Flush())
+	if err != nil && kv.Changed(reply) { // exit code 1 would say that it was not done
+		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: client.ErrIncomplete, Next: "do not repeat the operation",
+			Cause: fmt.Sprintf("the operation took effect, but its answer could not be printed (%v)", err)}
+	}
+	return err
+}
+
+func (p *printer) write(reply kv.Reply, revision int64) error {
 	switch p.format {
 	case "json":
 		return writeJSON(p.out, shape(reply, &jsonHeader{p.cluster, revision}))

@@ -2,7 +2,11 @@ package main
 
 import (
 	"bytes"
+	"strings"
+	"syscall"
 	"testing"
+
+	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/kv"
 )
@@ -41,6 +45,28 @@ func TestPrint(t *testing.T) {
 		p := &printer{out: &out, format: c.format, cluster: 7}
 		if err := p.answer(c.reply, 9); err != nil || out.String() != c.want {
 			t.Errorf("%s %+v:\ngot  %q\nwant %q", c.format, c.reply, out.String(), c.want)
+		}
+	}
+}
+
+type fullOutput struct{}
+
+func (fullOutput) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
+
+func TestPrintToAFullDisk(t *testing.T) {
+	for _, format := range []string{"simple", "json", "fields", "table"} {
+		for want, reply := range map[int]kv.Reply{
+			exitFailed:  kv.RangeReply{KVs: []kv.KV{{Key: []byte("k")}}},
+			exitUnknown: kv.TxnReply{Replies: []kv.Reply{kv.PutReply{}}},
+		} {
+			err := (&printer{out: fullOutput{}, format: format}).answer(reply, 1)
+			if err == nil {
+				t.Fatalf("%s: the loss of a %T is not reported", format, reply)
+			}
+			var text strings.Builder
+			if code := (&app{err: &text}).complain(&cobra.Command{}, err); code != want || strings.Contains(text.String(), "may have") {
+				t.Errorf("%s, %T: exit code %d, %s", format, reply, code, &text)
+			}
 		}
 	}
 }

@@ -123,7 +123,8 @@ func firstLine(s string) string {
 // complain prints an error and returns its exit code.
 func (a *app) complain(cmd *cobra.Command, err error) int {
 	code, outcome, cause, next := explain(err)
-	if code == exitUnknown && !strings.Contains(cause+next, "may still take effect") {
+	open := code == exitUnknown && !errors.Is(err, client.ErrIncomplete) // which says that it took effect
+	if open && !strings.Contains(cause+next, "may still take effect") {
 		cause += "; what was sent may have taken effect or may still take effect"
 	}
 	cause, next = oneLine(cause+configSources(cmd, cause, next)), oneLine(next)
@@ -138,7 +139,7 @@ func (a *app) complain(cmd *cobra.Command, err error) int {
 		return code
 	}
 	text := advice.Join(cause, next)
-	if code == exitUnknown {
+	if open {
 		text = "outcome unknown: " + text
 	}
 	fmt.Fprintf(a.err, "%s: %s\n", cmd.CommandPath(), text)
