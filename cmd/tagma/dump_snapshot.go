@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -28,7 +30,7 @@ func (a *app) dumpTable(ctx context.Context, c *client.Client, t *client.Table, 
 	defer stop()
 	snapshot, err := t.Snapshot(finding)
 	if err != nil {
-		return err
+		return cmp.Or(admin.Interrupted(ctx), err)
 	}
 	return a.dumpSnapshot(ctx, snapshot.Pages, keys)
 }
@@ -65,6 +67,8 @@ func (a *app) dumpSnapshot(ctx context.Context, pages pagesFunc, keys kv.Interva
 	}
 	if errors.Is(err, kv.CodeCompacted) {
 		return advice.Refuse(next, "a shard's history was compacted before all of the snapshot was read: %s", output)
+	} else if err != nil {
+		return cmp.Or(admin.Interrupted(ctx), err)
 	}
-	return err
+	return nil
 }

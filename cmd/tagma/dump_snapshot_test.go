@@ -36,3 +36,16 @@ func TestDumpOfASnapshot(t *testing.T) {
 		}
 	}
 }
+
+func TestDumpOfASnapshotSaysThatItWasInterrupted(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	var out strings.Builder
+	err := (&app{out: &out, err: &out}).dumpSnapshot(ctx, func(context.Context, kv.Range, func(kv.RangeReply, int64) error) error {
+		interrupt()
+		return ctx.Err()
+	}, kv.Interval{})
+	if err == nil || !strings.Contains(err.Error(), "interrupted") {
+		t.Error(err)
+	}
+}
