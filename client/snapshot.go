@@ -73,7 +73,7 @@ func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 			return nil, tableError(ErrDenied, "use a client key that may write, or try again when the table is idle",
 				"table %q keeps changing, and a read-only client key may not pause it for a snapshot", t.name)
 		default:
-			return nil, tableError(ErrConflict, "try again with a timeout of at least 15 s, or take snapshots less often",
+			return nil, tableError(ErrConflict, "try again with a longer timeout, such as a minute, or take snapshots less often",
 				"table %q keeps changing, and could not be paused for a snapshot in time: a shard pauses for at most 2 s in any 10 s", t.name)
 		}
 	}

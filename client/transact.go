@@ -153,7 +153,7 @@ func gaveUp(err error, attempts int) error {
 	}
 	cause, _ := advice.Split(err)
 	return tableError(ErrConflict, "try again, with a longer timeout or fewer callers on the same keys; `tagma doctor` reports locks that are stuck",
-		"the transaction did nothing, because it had a conflict on each of %d attempts: %s", attempts, cause)
+		"time ran out after %d attempts that met a conflict or a split: %s", attempts, cause)
 }
 
 // check applies the rules that do not depend on where the keys are, so that a table accepts

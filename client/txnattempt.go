@@ -99,7 +99,7 @@ func (a *attempt) run(ctx context.Context, end time.Time) (succeeded bool, _ err
 	failed, late := a.failure(), !time.Now().Before(until)
 	if slices.ContainsFunc(a.parts, func(p attemptPart) bool { return !p.mayHoldLocks() }) {
 		a.release(ctx)
-		return false, failed.refusal(ctx, late)
+		return false, a.noteSilence(failed.refusal(ctx, late))
 	}
 	switch outcome, _ := a.cancel(ctx, end); {
 	case outcome.Committed:
@@ -184,6 +184,17 @@ func (p *attemptPart) refusal(ctx context.Context, late bool) error {
 		err = errors.Join(errAborted, err)
 	}
 	return advice.Wrap(err, next, "the transaction did nothing, because its part in keyspace %q failed: %s", p.keyspace(), cause)
+}
+
+// noteSilence adds to a conflict or split that another keyspace has not answered. The wait for
+// that one uses up the caller's time, and no retry succeeds without it.
+func (a *attempt) noteSilence(err error) error {
+	i := slices.IndexFunc(a.parts, func(p attemptPart) bool { return Unknown(p.err) })
+	if i < 0 || !isContention(err) {
+		return err
+	}
+	cause, next := advice.Split(err)
+	return advice.Wrap(err, next, "%s, and keyspace %q did not answer its part (see `tagma status`)", cause, a.parts[i].keyspace())
 }
 
 // release ends the locks of an attempt that cannot commit. If that fails, they end after the deadline [I22].

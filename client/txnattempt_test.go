@@ -362,3 +362,17 @@ func TestTransactionReportsALostPreviousValue(t *testing.T) {
 		}
 	})
 }
+
+func TestTransactionNamesASilentKeyspaceBesideAConflict(t *testing.T) {
+	scripted(t, func(s *script) {
+		s.answer = func(keyspace string, _ kv.Op) (kv.Reply, error) {
+			if keyspace == "a" {
+				return nil, kv.CodeConflict
+			}
+			return nil, errNoAnswer
+		}
+		if _, err := s.transact(s.t.Context(), putsOf("k")); !errors.Is(err, ErrConflict) || Unknown(err) || !strings.Contains(err.Error(), `"b" did not answer`) {
+			t.Error(err)
+		}
+	})
+}
