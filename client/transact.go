@@ -51,6 +51,7 @@ func (p *Part) holder(key []byte) *Client {
 //     fails with ErrCrossRoute and kv.CodeNotFlat, or with kv.CodeLeasedKey;
 //   - spans at most 32 keyspaces or shards, and has the limits of a kv.Txn in each part and in each
 //     keyspace. It reads at most 2 MiB from each keyspace;
+//   - must reach the replicas of all its keyspaces within 7 s, whatever the timeout;
 //   - needs a client key that may write, even if it only reads;
 //   - may report revision 0 for a pair that it has itself written.
 //
