@@ -62,8 +62,11 @@ func (x *Index) Code(c *codec.Coder) {
 	for i := 1; i < len(x.Chains); i++ {
 		c.Require(x.Chains[i-1].Group < x.Chains[i].Group)
 	}
-	c.Bools(&x.Partial)
 	x.spare.Code(c)
+	if c.Optional(x.Partial) {
+		c.Bools(&x.Partial)
+		c.Require(x.Partial)
+	}
 }
 
 func (p *Part) code(c *codec.Coder) {
