@@ -137,6 +137,13 @@ func refusedParts(t *w.Transcript) {
 	for _, key := range []string{"first", "second", "third"} {
 		part("up to the quota", w.Put(key, strings.Repeat("v", 5000)))
 	}
+	for _, last := range []int{992, 993} { // with 32 bytes for each key, 16 KiB and one byte more
+		reads := []kv.Op{w.Get(strings.Repeat("z", last))}
+		for letter := range 15 {
+			reads = append(reads, w.Get(strings.Repeat(string(rune('a'+letter)), 992)))
+		}
+		part("long keys at the quota", reads...)
+	}
 	c.Use(w.Caller, "busy")
 	c.many("too many locks", twophase.MaxClientPrepared+1, func(int) kv.Op { return c.begin(kv.Txn{Then: []kv.Op{w.Get("k")}}, "busy", "b").prepare() })
 }
