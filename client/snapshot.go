@@ -136,15 +136,12 @@ func (c *Client) barrier(ctx context.Context, keys kv.Interval) (int64, error) {
 func (t *Table) pausedRevisions(ctx context.Context) (revisions shardRevisions, rest time.Duration, err error) {
 	p := tablePause{token: rand.Uint64(), paused: map[*shardNode]*Client{}}
 	began := time.Now()
-	held, err := p.hold(ctx, t, true)
-	if held {
-		_, err = t.revisions(func(c *Client) (int64, error) { return c.barrier(ctx, allKeys) })
-	}
+	held, err := p.drain(ctx, t)
 	drained := time.Now()
-	if held && err == nil {
-		held, err = p.hold(ctx, t, false)
+	if held {
+		held, err = p.hold(t, func(c *Client) error { return p.add(ctx, c, false) })
 	}
-	if held && err == nil {
+	if held {
 		revisions, err = t.stableRevisions(ctx)
 	}
 	p.resume(ctx)

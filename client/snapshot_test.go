@@ -53,7 +53,7 @@ func TestSnapshotOutlivesSplitsUntilCompacted(t *testing.T) {
 // busyTable has two shards, each of which changes before every call unless it is paused. paused
 // is false for a shard that only drains. refuse may answer a Pause in its place.
 func (s *script) busyTable(refuse func(keyspace string) (kv.Reply, error)) (_ *Table, paused map[string]bool, drains *int) {
-	table, err := s.c.CreateTable(s.t.Context(), "t", TableOptions{TableLayout: TableLayout{Shards: 2}, Fixed: true})
+	table, err := s.c.CreateTable(s.t.Context(), "t", TableOptions{TableLayout: TableLayout{Shards: 2}})
 	s.must(err)
 	paused, drains = map[string]bool{}, new(int)
 	s.arrive = func(keyspace string) {
@@ -125,11 +125,34 @@ func TestSnapshotAwaitsLocksBeforeItPauses(t *testing.T) {
 		_, err := table.Snapshot(s.t.Context())
 		s.must(err)
 		for _, keyspace := range table.Keyspaces() {
-			if n := whileDraining[keyspace]; n != 2 {
-				t.Errorf("%s got %d calls while it drained, want a barrier and the pause", keyspace, n)
+			if n := whileDraining[keyspace]; n != 3 {
+				t.Errorf("%s got %d calls while it drained, want two barriers and the pause", keyspace, n)
 			}
 		}
 	})
+}
+
+// A split waits for its shard's locks, so it tends to switch during a drain. busyTable fails the
+// test if a child is paused before it has drained.
+func TestSnapshotDrainsTheChildrenOfASplit(t *testing.T) {
+	for _, barrier := range []int{1, 2} {
+		scripted(t, func(s *script) {
+			table, paused, _ := s.busyTable(func(string) (kv.Reply, error) { return nil, nil })
+			change, whileDraining := s.arrive, map[string]int{}
+			s.arrive = func(keyspace string) {
+				change(keyspace)
+				if fully, ok := paused[keyspace]; ok && !fully {
+					if whileDraining[keyspace]++; whileDraining[keyspace] == barrier {
+						s.splitLocked(keyspace, 1, 2)
+					}
+				}
+			}
+			snapshot, err := table.Snapshot(s.t.Context())
+			if s.must(err); len(snapshot.revisions) != 8 {
+				t.Errorf("after two levels of splits at barrier %d, the snapshot has %d shards", barrier, len(snapshot.revisions))
+			}
+		})
+	}
 }
 
 // A pause can lapse, and prepared transactions commit during it.

@@ -34,10 +34,36 @@ func (p *tablePause) add(ctx context.Context, c *Client, partsOnly bool) error {
 	return err
 }
 
-// hold calls add for all shards, and reports whether they have accepted.
-func (p *tablePause) hold(ctx context.Context, t *Table, partsOnly bool) (held bool, _ error) {
-	err := cmp.Or(t.eachShard(func(c *Client) error { return p.add(ctx, c, partsOnly) })...)
+// hold takes a step in all shards, and reports whether none has failed or refused.
+func (p *tablePause) hold(t *Table, step func(c *Client) error) (held bool, _ error) {
+	err := cmp.Or(t.eachShard(step)...)
 	return err == nil && p.rest == 0, err
+}
+
+// drain keeps new transactions from all shards, and waits for their locks. That lets waiting splits
+// switch, and their children accept transactions again, so it repeats until it meets no new shard.
+func (p *tablePause) drain(ctx context.Context, t *Table) (held bool, err error) {
+	held, err = p.hold(t, func(c *Client) error { return p.add(ctx, c, true) })
+	for known := 0; held; known = len(p.paused) {
+		if held, err = p.hold(t, func(c *Client) error { return p.awaitLocks(ctx, c) }); len(p.paused) == known {
+			break
+		}
+	}
+	return held, err
+}
+
+// awaitLocks drains a shard unless that has been done, and waits until it has no write lock.
+func (p *tablePause) awaitLocks(ctx context.Context, c *Client) (err error) {
+	p.mu.Lock()
+	_, draining := p.paused[c.part.node]
+	p.mu.Unlock()
+	if !draining {
+		err = p.add(ctx, c, true)
+	}
+	if err == nil {
+		_, err = c.barrier(ctx, allKeys)
+	}
+	return err
 }
 
 // resume ends the pauses, also after ctx has ended. Where that fails, they end by themselves.
