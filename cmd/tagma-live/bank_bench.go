@@ -23,6 +23,10 @@ const (
 	hostileCallers = 64
 	putCallers     = 256
 	putKeys        = 10_000
+
+	// benchRest precedes each measurement. The last one has ended by waiting for locks, which
+	// is contention, so its groups stop batching notices for 1 s and their peers for up to 2 s.
+	benchRest = 2 * time.Second
 )
 
 var (
@@ -115,6 +119,7 @@ func (x *bankBench) compare(ctx context.Context, c *cluster, name string, sides 
 	var all [2][]float64
 	for round := range x.rounds {
 		for _, i := range []int{round % 2, 1 - round%2} {
+			sleep(ctx, benchRest)
 			value, err := sides[i](x.time)
 			if err != nil {
 				return means, fmt.Errorf("%s: %w", name, err)
@@ -125,6 +130,7 @@ func (x *bankBench) compare(ctx context.Context, c *cluster, name string, sides 
 	if x.logf("%s: %.1f against %.1f", name, all[0], all[1]); x.profiles == "" {
 		return means, nil
 	}
+	sleep(ctx, benchRest)
 	return means, c.profileDuring(ctx, x.profiles, name, func(d time.Duration) error {
 		_, err := sides[0](d)
 		return err
