@@ -234,10 +234,14 @@ func except(err error, codes ...kv.Code) error {
 }
 
 // partialFailure combines the errors of a write to several shards. Its outcome is
-// "not done" only if that is true of every shard.
+// "not done" only if that is true of every shard. It is ErrIncomplete only if all have taken the write.
 func partialFailure(errs []error) error {
-	first := cmp.Or(errs...)
-	if first == nil || !slices.Contains(errs, nil) && !slices.ContainsFunc(errs, Unknown) {
+	failed := slices.IndexFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, ErrIncomplete) })
+	if failed < 0 {
+		return cmp.Or(errs...)
+	}
+	first := errs[failed]
+	if !slices.Contains(errs, nil) && !slices.ContainsFunc(errs, Unknown) {
 		return first
 	}
 	next := "repeat it to complete it"

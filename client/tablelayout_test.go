@@ -3,9 +3,11 @@ package client
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // Stored tables depend on these values, which were computed independently with Python's hashlib.
@@ -47,6 +49,16 @@ func TestTablePartialFailure(t *testing.T) {
 	refused := refusedBy(kv.CodeDenied)
 	for other, want := range map[error]bool{nil: true, unknown("timeout"): true, refused: false} {
 		if err := partialFailure([]error{refused, other}); Unknown(err) != want || !errors.Is(err, kv.CodeDenied) {
+			t.Errorf("with %v: %v", other, err)
+		}
+	}
+}
+
+func TestTableWriteIsIncompleteOnlyIfEveryShardHasTakenIt(t *testing.T) {
+	lost := &Error{Outcome: pbft.OutcomeUnknown, Err: ErrIncomplete}
+	for other, want := range map[error]bool{nil: true, lost: true, unknown("timeout"): false, refusedBy(kv.CodeDenied): false} {
+		err := partialFailure([]error{lost, other})
+		if !Unknown(err) || errors.Is(err, ErrIncomplete) != want || strings.Contains(err.Error(), "only some shards") == want {
 			t.Errorf("with %v: %v", other, err)
 		}
 	}
