@@ -181,7 +181,8 @@ Exit codes:
   0  success
   1  the operation failed and did not take effect
   2  usage error
-  3  outcome unknown: the operation may still take effect, even after a later read
+  3  outcome unknown: the operation may still take effect, even after a later read;
+     or it took effect and its answer was lost, if the error says so
   4  a check ran and found a problem`,
 		Example: `  tagma demo                     # four replicas on this computer
   tagma put greeting hello       # in another terminal, in the same directory
