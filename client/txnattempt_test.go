@@ -376,3 +376,21 @@ func TestTransactionNamesASilentKeyspaceBesideAConflict(t *testing.T) {
 		}
 	})
 }
+
+// A second attempt would apply the write twice.
+func TestTransactionThatWritesInOnePartIsNotRepeatedAfterALostAnswer(t *testing.T) {
+	for _, outcome := range []kv.CancelReply{{}, {Committed: true, Succeeded: true}} {
+		scripted(t, func(s *script) {
+			s.answer = func(_ string, op kv.Op) (kv.Reply, error) {
+				if _, ok := op.(kv.Cancel); ok {
+					return outcome, nil
+				}
+				return nil, errNoAnswer
+			}
+			_, err := s.transact(s.t.Context(), kv.Txn{Then: []kv.Op{kv.Range{Interval: kv.Key([]byte("k"))}}})
+			if attempts := s.count("kv.Cancel"); !Unknown(err) || attempts != 1 {
+				t.Errorf("%+v: %v after %d attempts", outcome, err, attempts)
+			}
+		})
+	}
+}

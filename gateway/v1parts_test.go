@@ -116,4 +116,7 @@ func TestLongAnswerOfATransactionIsReservedAndStreamed(t *testing.T) {
 	if w.Body.String() != want || w.bytes > 2*smallAnswer || memory.size() != reads*smallAnswer {
 		t.Errorf("%d bytes are reserved, and %d are written at once: %.200s", memory.size(), w.bytes, w.Body)
 	}
+	if got := w.Header().Get("Content-Type"); got != "application/json" {
+		t.Errorf("the content type is %q", got)
+	}
 }

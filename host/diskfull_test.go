@@ -22,6 +22,7 @@ func TestOutcomesDoNotFillADisk(t *testing.T) {
 		want        pbft.ReplyStatus
 	}{
 		{0, []string{cancel, cancel, part}, pbft.NoSpace},
+		{0, []string{cancel, string(kv.Put{Key: []byte("k")}.Encode())}, pbft.NoSpace}, // and so does not count
 		{0, []string{cancel, part}, pbft.Done},
 		{0, []string{cancel}, pbft.NoSpace},
 		{0, []string{string(kv.DeleteRange{Interval: kv.Key([]byte("k"))}.Encode())}, pbft.Done},

@@ -206,3 +206,12 @@ func TestNotifyDoesNotLingerBehindItsBatch(t *testing.T) {
 	g.members[2].deliver(g.delayed[0].from, g.delayed[0].frame)
 	g.expect(!backup.Host.Plane().Misses(request.Digest()), "a backup holds back a request that its slot waits for")
 }
+
+func TestMemberStandsByForAFullBatchToo(t *testing.T) {
+	for turn, r := range newNoticeGroup(t).members {
+		x := &r.Replica(1).stating
+		x.ready, x.decisive = slices.Repeat([]readyLink{{since: r.clock.now}}, fullBatch), true
+		due := r.statingDue(r.Replica(1)) <= r.clock.now
+		r.expect(due == (turn < 2), "I10: a full batch is due at the member with turn %d: %t", turn, due)
+	}
+}
