@@ -54,9 +54,10 @@ func describeDisk(stored, room int64, recorded directory.Disk, measured bool) di
 }
 
 // declareDisk tells group 0 of this node's disk while that would change the directory.
-// One group without a spare node has no use for it.
+// One group without a spare node needs it only for splits, which the planner orders with or after
+// its first directory.Balance.
 func (n *Node) declareDisk() {
-	if n.o.Room == nil || n.dir.Protocol() < protocol.V3 || len(n.dir.Nodes) <= n.dir.Head.GroupSize {
+	if n.o.Room == nil || n.dir.Protocol() < protocol.V3 || len(n.dir.Nodes) <= n.dir.Head.GroupSize && n.dir.Balance == nil {
 		return
 	}
 	self := n.dir.NodeOf(n.key)

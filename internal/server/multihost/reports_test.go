@@ -49,3 +49,20 @@ func TestGroupReportsAgainAfterADrift(t *testing.T) {
 		r.expect(r.wantsReport(replica, &s) == want, "after a drift of %d bytes, a report is wanted: %t", drift, !want)
 	}
 }
+
+// Without the accounts, the planner would neither hold back nor cancel a split that fills every disk.
+func TestNodeOfASingleGroupDeclaresItsDiskForSplits(t *testing.T) {
+	f := rigFounding()
+	f.Nodes, f.Groups = f.Nodes[:4], f.Groups[:1]
+	f.Groups[0].Ranges = directory.Everything()
+	r := foundedRig(t, 0, f)
+	r.restart(r.source.Export())
+	r.o.Room = func() (int64, bool) { return 0, true }
+	r.declareDisk()
+	r.expect(sentTo[*control.Disk](r, 1) == nil, "the node declares its disk before the planner has had a report")
+
+	r.dir.Balance = &directory.Balance{}
+	r.declareDisk()
+	sent := sentTo[*control.Disk](r, 1)
+	r.expect(len(sent) == 1 && sent[0].Disk.Level == directory.Full && sent[0].Disk.Bytes > 0, "the node declares %+v, want a full disk and its size", sent)
+}
