@@ -13,6 +13,8 @@ const (
 	relayBytes = 256 << 20
 	// maxRelayed, in mean groups, keeps such a move well below maxAmount.
 	maxRelayed = 256
+	// minFanOut is the number of shares from which fanning out takes fewer rounds than one move for each.
+	minFanOut = 16
 )
 
 // gauge measures one figure as amounts do, with the floor of bytes, but without their bound.
@@ -78,6 +80,13 @@ func (c *cluster) fanOut(s *scale, x gauge) (reasons []directory.Reason) {
 		}
 	}
 	return reasons
+}
+
+// fansOutThrough reports whether group 0, which is to own nothing, should give all it has to one group
+// that then fans out. That costs one more copy of its shards, and saves a move in sequence for each share.
+func (c *cluster) fansOutThrough(first, target *group) bool {
+	shares := first.weight / c.goal.weight
+	return first.hasShards() && shares >= minFanOut && first.usage.Bytes <= shares*relayBytes && target.hasRoom(first.usage.Bytes)
 }
 
 // fanningOut reports whether a heavy group is at work. Empty groups then wait for what it has,

@@ -89,6 +89,8 @@ func (c *cluster) amount(source, target *group, need imbalance) int64 {
 	surplus, deficit := c.surplus(source), -c.surplus(target)
 	short := target.weight < c.goal.minWeight
 	switch {
+	case !source.counted && source.first && short && c.fansOutThrough(source, target):
+		return surplus
 	case !source.counted && source.first && short: // with more, the last new groups would have to collect it in slivers
 		return min(surplus, deficit)
 	case !source.counted:

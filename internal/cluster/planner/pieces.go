@@ -54,7 +54,7 @@ type transfer struct {
 	slope          amounts
 	curvature      int64 // in 256ths
 	forSpace       bool  // the target lacks hash space, and takes unused pieces whatever the score
-	relays         bool  // the source fans out, and keeps only enough hash space to split
+	relays         bool  // the source fans out, and keeps little hash space
 	reason         directory.Reason
 
 	ranges directory.Ranges
@@ -111,8 +111,8 @@ func (c *cluster) allows(t *transfer, p *piece, s *scale) bool {
 		return false
 	}
 	keeps := c.goal.weight / minSpace
-	if t.relays {
-		keeps = min(keeps, ampleSpace)
+	if t.relays { // its shards may all lie within one piece of that size, which it must be able to halve repeatedly
+		keeps = min(keeps/8, ampleSpace)
 	}
 	if size := int64(p.ranges.Size()); size > 2 && t.source.weight-size < keeps || !t.target.hasRoom(p.usage.Bytes) {
 		return false

@@ -32,7 +32,7 @@ func TestOneShardSpreadsAtScale(t *testing.T) {
 		plans, moved float64 // at most; the latter as a multiple of the data
 	}
 	sizes := []size{{5, 1 << 30, "1MiB", 20, 1.5}, {13, 1 << 30, "1MiB", 30, 2.5}, {31, 256 << 20, "256KiB", 40, 3.5},
-		{64, 256 << 20, "256KiB", 45, 4}, {16, 64 << 30, "64MiB", 40, 1.5}}
+		{64, 256 << 20, "256KiB", 45, 4}, {16, 64 << 30, "64MiB", 40, 1.5}, {128, 512 << 20, "256KiB", 64, 6.5}}
 	if strings.Contains(os.Getenv("SCALE"), "1000") {
 		sizes = append(sizes, size{64, 1 << 40, "64MiB", 120, 1.5}, size{1000, 4 << 30, "256KiB", 150, 6.5})
 	}
