@@ -34,7 +34,7 @@ func TestCloseCancelsCompactions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fsys.resume = r.closing.Load
+	fsys.resume = r.guard.closed
 	steps := 0
 	for ; !started.Load(); steps++ {
 		r.Set([]byte("key"), []byte{byte(steps)})

@@ -90,10 +90,19 @@ func (b backend) compactSpan(ctx context.Context, span rowstore.Span) error {
 		return err
 	}
 	// One compaction is the most thorough, but needs room for a second copy of the live rows.
-	if need := min(span.LiveBytes, b.DiskBytes(span.Prefix)); disk.TotalBytes > 0 && int64(disk.AvailBytes) < need+need/4+lastBytes {
+	need := min(span.LiveBytes, b.DiskBytes(span.Prefix))
+	leaves := int64(disk.AvailBytes) - need - need/4
+	if disk.TotalBytes > 0 && leaves < lastBytes {
 		return nil
 	}
-	return b.db.Compact(ctx, lo, hi, false)
+	fitting, abandon := context.WithCancel(ctx)
+	defer abandon()
+	b.guard.setDefragmentation(uint64(max(leaves, lastBytes)), abandon)
+	defer b.guard.setDefragmentation(compactionMargin, nil)
+	if err := b.db.Compact(fitting, lo, hi, false); !errors.Is(err, context.Canceled) {
+		return err
+	}
+	return ctx.Err()
 }
 
 // Shrink makes the next Cut start a small segment and delete the spare ones. The log

@@ -6,9 +6,7 @@ import (
 	"errors"
 	"os"
 	"strings"
-	"sync/atomic"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -83,7 +81,7 @@ func (g gate) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 		f = bufferedFile{f, bufio.NewWriterSize(f, tableWriteSize)}
 	}
 	if err == nil && c == "pebble-compaction" {
-		f = compactionFile{f, &g.r.closing}
+		f = &compactionFile{File: f, r: g.r}
 	}
 	return f, err
 }
@@ -115,21 +113,6 @@ func (f bufferedFile) SyncTo(length int64) (full bool, err error) {
 
 // Close implements vfs.File.
 func (f bufferedFile) Close() error { return errors.Join(f.buffer.Flush(), f.File.Close()) }
-
-// compactionFile cancels its compaction when the store closes. Pebble would wait for it,
-// which takes many seconds in a large store.
-type compactionFile struct {
-	vfs.File
-	closing *atomic.Bool
-}
-
-// Write implements vfs.File.
-func (f compactionFile) Write(p []byte) (int, error) {
-	if f.closing.Load() {
-		return 0, pebble.ErrCancelledCompaction
-	}
-	return f.File.Write(p)
-}
 
 // OpenReadWrite implements vfs.FS.
 func (g gate) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {

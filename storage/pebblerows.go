@@ -80,12 +80,12 @@ type PebbleRows struct {
 	scrubbedTables, scrubbedTrees fileScrub
 
 	compaction   compaction
+	guard        *compactionGuard
 	backpressure backpressure
 
-	closing atomic.Bool
-	failed  chan struct{} // closed with the first error
-	once    sync.Once
-	err     error // set before failed is closed
+	failed chan struct{} // closed with the first error
+	once   sync.Once
+	err    error // set before failed is closed
 }
 
 // OpenPebble opens the rows in dir, or makes an empty store there. On the way
@@ -118,7 +118,7 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 		o.Cache = NewCache(o.CacheBytes, o.CacheBytes/2)
 		defer o.Cache.Close() // Pebble holds its own reference
 	}
-	r := &PebbleRows{fsys: fsys, dir: dir, failed: make(chan struct{}), cache: o.Cache.blocks}
+	r := &PebbleRows{fsys: fsys, dir: dir, failed: make(chan struct{}), cache: o.Cache.blocks, guard: newCompactionGuard()}
 	r.backpressure.step = 2 * int64(o.MemTableBytes)
 	r.trees = treeFiles{fsys: gate{fsys, r}, dir: dir, cache: o.Cache}
 	err := r.create(fsys, dir, o)
@@ -128,6 +128,7 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	if err != nil {
 		return nil, fmt.Errorf("storage: store: %w", cmp.Or(r.Err(), unreadable(err)))
 	}
+	r.guard.opened(r.db)
 	o.Cache.grow(1, 0)
 	r.batch = r.db.NewIndexedBatch()
 	if err = r.checkFormat(); err == nil {
@@ -176,7 +177,7 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 		FormatMajorVersion: rowsFormat,
 		MemTableSize:       o.MemTableBytes,
 		// Whoever commits must not wait for seconds until the disk has caught up: votes do.
-		L0StopWritesThreshold:       200,
+		L0StopWritesThreshold:       stallSublevels,
 		L0CompactionThreshold:       32, // a flush spans all keys, and so does what it is merged into
 		MemTableStopWritesThreshold: neverStall,
 		LBaseMaxBytes:               512 << 20, // fewer levels: each rewrites random keys several times
@@ -380,8 +381,8 @@ func (r *PebbleRows) Snapshot() machine.Snapshot { return &pebbleReader{r: r, at
 
 // Close implements Store.
 func (r *PebbleRows) Close() error {
+	r.guard.close()
 	r.compaction.stop()
-	r.closing.Store(true)
 	r.trees.cache.grow(-1, -r.growth.stored.Swap(0))
 	failed := r.Err()
 	err := errors.Join(r.batch.Close(), r.db.Close(), r.trees.close())

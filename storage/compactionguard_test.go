@@ -1,0 +1,98 @@
+package storage
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/tagma-db/tagma/internal/state/rowstore"
+)
+
+// tightDisk reports as much free space as the test sets.
+type tightDisk struct {
+	FS
+	free atomic.Uint64
+}
+
+func (d *tightDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{TotalBytes: 1 << 30, AvailBytes: d.free.Load()}, nil
+}
+
+// addFlushes adds overlapping tables, of which the first has 2 MiB.
+func addFlushes(r *PebbleRows, count int) {
+	for kib := 2 << 10; count > 0; count, kib = count-1, 2 {
+		batch := r.Backend(r, 1).(backend).NewSortedBatch(2 << 20)
+		setRandom(batch, "row", kib)
+		batch.Commit()
+	}
+	synctest.Wait()
+}
+
+func TestCompactionThatWouldFillTheDiskIsPutOff(t *testing.T) {
+	for name, relieve := range map[string]func(*PebbleRows, *tightDisk){
+		"the store closes":  nil,
+		"space is freed":    func(_ *PebbleRows, d *tightDisk) { d.free.Store(compactionMargin) },
+		"a stall threatens": func(r *PebbleRows, _ *tightDisk) { addFlushes(r, stallSublevels/2) },
+		"a defragmentation fits": func(r *PebbleRows, _ *tightDisk) {
+			r.Backend(r, 1).(backend).Compact(rowstore.Span{Prefix: []byte("row"), LiveBytes: 2 << 20})
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := &tightDisk{FS: Disk()}
+			disk.free.Store(compactionMargin - 1)
+			r, err := OpenPebble(disk, t.TempDir(), PebbleOptions{})
+			must(t, err)
+			addFlushes(r, 20)
+			<-time.After(10 * time.Second) // attempts end after 0, 1, 3 and 7 s
+			if m := r.db.Metrics(); m.Compact.CancelledCount != 4 || m.Levels[0].Sublevels != 19 {
+				t.Errorf("%s: %d compactions were cancelled, and %d flushes are unmerged", name, m.Compact.CancelledCount, m.Levels[0].Sublevels)
+			}
+			if relieve != nil {
+				relieve(r, disk)
+				<-time.After(maxCompactionPause)
+				if left := r.db.Metrics().Levels[0].Sublevels; left >= 16 {
+					t.Errorf("%s, but %d flushes stay unmerged", name, left)
+				}
+			}
+			if _, ok := r.Peek([]byte("row02047")); !ok {
+				t.Errorf("%s: a row is lost", name)
+			}
+			began := time.Now()
+			if must(t, r.Close()); time.Since(began) > 0 {
+				t.Errorf("%s: Close waits for %v", name, time.Since(began))
+			}
+		})
+	}
+}
+
+// Pebble rewrites the tables that overlap a keyspace, however little that holds.
+func TestDefragmentationThatOutgrowsItsEstimateEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := &tightDisk{FS: Disk()}
+		disk.free.Store(2 * compactionMargin)
+		r, err := OpenPebble(fillingDisk{disk}, t.TempDir(), PebbleOptions{})
+		must(t, err)
+		addFlushes(r, 2)
+		b := r.Backend(r, 1).(backend)
+		b.Compact(rowstore.Span{Prefix: []byte("row00001")})
+		<-time.After(time.Minute)
+		if cancelled := r.db.Metrics().Compact.CancelledCount; b.Compacting() || cancelled == 0 {
+			t.Errorf("%d compactions were cancelled; the defragmentation still runs: %t", cancelled, b.Compacting())
+		}
+		must(t, r.Close())
+	})
+}
+
+// fillingDisk runs short of space when a compaction begins.
+type fillingDisk struct{ *tightDisk }
+
+// Create implements vfs.FS.
+func (d fillingDisk) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if c == "pebble-compaction" {
+		d.free.Store(compactionMargin - 1)
+	}
+	return d.FS.Create(name, c)
+}
