@@ -96,3 +96,33 @@ func (d fillingDisk) Create(name string, c vfs.DiskWriteCategory) (vfs.File, err
 	}
 	return d.FS.Create(name, c)
 }
+
+func TestCompactionPauseIsBoundedAndStartsOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newCompactionGuard()
+		for round := range 2 {
+			for _, seconds := range []int{1, 2, 4, 8, 16, 30, 30} {
+				began := time.Now()
+				g.backOff()
+				if g.awaitRetry(); time.Since(began) != time.Duration(seconds)*time.Second {
+					t.Fatalf("round %d: the pause is %v, want %d s", round, time.Since(began), seconds)
+				}
+			}
+			<-time.After(maxCompactionPause + time.Second)
+		}
+	})
+}
+
+func TestMarginReturnsAfterADefragmentation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := &tightDisk{FS: Disk()}
+		disk.free.Store(compactionMargin - 1)
+		r, err := OpenPebble(disk, t.TempDir(), PebbleOptions{})
+		must(t, err)
+		must(t, r.Backend(r, 1).(backend).compactSpan(t.Context(), rowstore.Span{Prefix: []byte("row")}))
+		if r.guard.allows(disk, r.dir) {
+			t.Error("a later compaction may go below the margin")
+		}
+		must(t, r.Close())
+	})
+}
