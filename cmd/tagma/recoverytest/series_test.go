@@ -69,7 +69,7 @@ func TestIncrementalBackups(t *testing.T) {
 	c.write(x, inFirst)
 	c.putRandom(x.Keyspace(inSecond), mathrand.Perm(keys), values)
 	c.exits(0, "every keyspace", "backup series --incremental")
-	full := c.bytesIn("series")
+	full, firstParts := c.bytesIn("series"), c.glob("series/parts/*")
 
 	c.putRandom(x.Keyspace(inSecond), mathrand.Perm(keys)[:keys/100], values)
 	var received uint64
@@ -93,7 +93,9 @@ func TestIncrementalBackups(t *testing.T) {
 	}
 
 	c.check(os.CopyFS(c.path("copy"), os.DirFS(c.path("series"))))
-	parts := c.glob("copy/parts/*")
+	parts := slices.DeleteFunc(c.glob("copy/parts/*"), func(part string) bool { // leaves the newest layer of each group
+		return slices.Contains(firstParts, c.path("series/parts/"+filepath.Base(part)))
+	})
 	c.check(os.Remove(parts[0]))
 	c.check(os.Truncate(parts[1], 10))
 	c.exits(4, filepath.Base(parts[0])+" is missing", "verify copy")

@@ -32,7 +32,8 @@ const (
 	NextKeyFile = "next.pem" // the key that is to take the place of key.pem
 )
 
-// GroupDir returns the directory with a group's rows and evidence.
+// GroupDir returns the directory with a group's rows and evidence. That of group 0 is the
+// node's own and contains all others, so it must not be deleted or renamed for the group.
 func GroupDir(node string, group uint64) string {
 	if group == 0 {
 		return node

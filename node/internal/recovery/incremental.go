@@ -121,7 +121,7 @@ func (x *increment) seed(ctx context.Context, work string) error {
 			return err
 		}
 		damage[i] = err
-		return os.RemoveAll(dir)
+		return os.RemoveAll(filepath.Join(dir, datadir.RowsDir))
 	})
 	var intact []series.Chain
 	x.cluster.seeded = map[uint64]int{}

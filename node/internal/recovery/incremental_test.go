@@ -1,0 +1,71 @@
+package recovery
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/series"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// emptyBackup writes a series with one backup of empty groups, and returns its chains.
+func emptyBackup(t *testing.T, groups uint64) (*series.Writer, []series.Chain) {
+	t.Helper()
+	w, err := series.Series{FS: storage.Disk(), Dir: t.TempDir()}.Create()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = w.Close() })
+	index := &series.Index{}
+	for group := range groups {
+		c := series.Chain{Group: group, Seq: 1}
+		errRoot := withEngine(t.TempDir(), group, func(e *engine.Engine) (err error) {
+			c.Root, err = e.Load(c.Seq, nil, slices.Values([]engine.Entry{}))
+			return err
+		})
+		c.Layers, err = w.Extend(nil, func(func(engine.Entry) bool) error { return nil })
+		if err = cmp.Or(errRoot, err); err != nil {
+			t.Fatal(err)
+		}
+		index.Chains = append(index.Chains, c)
+	}
+	if _, err := w.Commit(index); err != nil {
+		t.Fatal(err)
+	}
+	return w, index.Chains
+}
+
+// The directory of group 0 contains those of all other groups.
+func TestDamageInThePreviousBackupCostsOnlyItsGroup(t *testing.T) {
+	for name, damage := range map[string]func(*series.Chain){
+		"missing layer": func(c *series.Chain) { c.Layers[0].Digest[0]++ },
+		"wrong root":    func(c *series.Chain) { c.Root[0]++ },
+	} {
+		for group := range 2 {
+			t.Run(fmt.Sprint(name, " of group ", group), func(t *testing.T) {
+				w, chains := emptyBackup(t, parallelGroups+1)
+				damage(&chains[group])
+				chains[group], chains[parallelGroups] = chains[parallelGroups], chains[group] // the last starts when another is complete
+				x, work := &increment{cluster: &runningCluster{}, series: w, previous: chains}, t.TempDir()
+				if err := x.seed(t.Context(), work); err != nil || len(x.result.Damage) != 1 {
+					t.Fatalf("error: %v; damage: %v", err, x.result.Damage)
+				}
+				for i, c := range chains {
+					_, err := os.Stat(filepath.Join(datadir.GroupDir(work, c.Group), datadir.RowsDir))
+					reused := slices.ContainsFunc(x.previous, func(p series.Chain) bool { return p.Group == c.Group })
+					if intact := i < parallelGroups; reused != intact || errors.Is(err, fs.ErrNotExist) == intact {
+						t.Errorf("group %d: intact: %t; its layers are reused: %t; its store: %v", c.Group, intact, reused, err)
+					}
+				}
+			})
+		}
+	}
+}
