@@ -41,16 +41,18 @@ func (n *node) hasRoom(bytes int64) bool {
 	if disk.Level >= directory.Tight || disk.Bytes == 0 || bytes == 0 {
 		return disk.Level < directory.Tight
 	}
-	return n.bytes()+bytes <= disk.Bytes*directory.Tight.Percent()/100
+	return n.bytes()+n.outgoing+bytes <= disk.Bytes*directory.Tight.Percent()/100
 }
 
 // bytes is what the node will store, as far as its groups have reported, with the copies of their splits.
 func (n *node) bytes() (sum int64) {
 	for _, g := range n.seats {
-		sum += g.usage.Bytes + g.copies
+		sum += g.bytes()
 	}
 	return sum
 }
+
+func (g *group) bytes() int64 { return g.usage.Bytes + g.copies }
 
 // takesSeat reports whether a node's disk allows it another group of some size.
 func (n *node) takesSeat(bytes int64) bool {

@@ -22,6 +22,7 @@ type node struct {
 	handicap int // see level
 
 	// Only with reports.
+	outgoing  int64   // bytes of its groups that are not counted, which it stores until they have moved
 	share     int64   // in seats
 	amounts   amounts // of its seats
 	uncertain bool    // one of its groups has no current report
@@ -159,9 +160,11 @@ func (c *cluster) survey(settings *directory.Settings) {
 		} else {
 			g.counted = !g.row.Merging
 		}
-		if g.counted {
-			for _, n := range g.members {
+		for _, n := range g.members {
+			if g.counted {
 				n.seats = append(n.seats, g)
+			} else {
+				n.outgoing += g.bytes()
 			}
 		}
 	}

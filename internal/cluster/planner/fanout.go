@@ -86,12 +86,7 @@ func (c *cluster) fanOut(s *scale, x gauge) (reasons []directory.Reason) {
 // that then fans out. That costs one more copy of its shards, and saves a move in sequence for each share.
 func (c *cluster) fansOutThrough(first, target *group) bool {
 	shares := first.weight / c.goal.weight
-	lacksRoom := func(n *node) bool { // one member's word is enough, because a lie only costs time
-		if slices.Contains(first.members, n) { // it holds both copies, and its seats do not include group 0
-			return !n.hasRoom(2 * first.usage.Bytes)
-		}
-		return !n.hasRoom(first.usage.Bytes)
-	}
+	lacksRoom := func(n *node) bool { return !n.hasRoom(first.usage.Bytes) } // one member's word is enough, because a lie only costs time
 	return first.hasShards() && shares >= minFanOut && first.usage.Bytes <= shares*relayBytes && !slices.ContainsFunc(target.members, lacksRoom)
 }
 

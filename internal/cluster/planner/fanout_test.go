@@ -28,6 +28,7 @@ func TestGroupZeroRelaysOnlyWhatIsCheapAndFits(t *testing.T) {
 		}
 		first := group{row: &directory.Group{Ranges: directory.Everything()}, members: target.members[:1], weight: directory.Space,
 			usage: directory.Usage{Bytes: x.bytes}, report: &directory.LoadReport{Shards: make([]directory.Shard, 1)}}
+		first.members[0].outgoing = x.bytes
 		c := cluster{goal: goal{weight: directory.Space / x.shares}}
 		if got := c.fansOutThrough(&first, &target); got != x.want {
 			t.Errorf("%s: group 0 moves everything: %t, want %t", x.name, got, x.want)

@@ -51,6 +51,8 @@ func (p *pool) assign(n *node, g *group) {
 	if g.counted {
 		n.seats = append(n.seats, g)
 		p.enqueue(n)
+	} else {
+		n.outgoing += g.bytes()
 	}
 }
 
@@ -58,6 +60,8 @@ func (p *pool) release(n *node, g *group) {
 	if g.counted {
 		n.seats = without(n.seats, g)
 		p.enqueue(n)
+	} else {
+		n.outgoing -= g.bytes()
 	}
 }
 

@@ -1,0 +1,36 @@
+package planner
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+)
+
+// A group that is to own nothing still fills the disks of its members until its data has moved.
+func TestRoomCountsGroupsThatGiveUpTheirData(t *testing.T) {
+	for name, x := range map[string]struct {
+		nodes int
+		group group
+	}{
+		"an ordinary group":          {8, group{row: &directory.Group{ID: 1}}},
+		"a merging group":            {8, group{row: &directory.Group{ID: 1, Merging: true}}},
+		"group 0 of a large cluster": {dedicatedAbove + 1, group{row: &directory.Group{}, first: true}},
+	} {
+		s, settings := &directory.Snapshot{Head: &directory.Head{GroupSize: 4}}, directory.DefaultSettings()
+		for id := range x.nodes {
+			s.Nodes = append(s.Nodes, &directory.Node{ID: id})
+		}
+		c, g := project(s, true), &x.group
+		for _, n := range c.nodes {
+			n.capacity.Disk = directory.Disk{Level: directory.Roomy, Bytes: 100}
+		}
+		c.groups, g.members, g.usage.Bytes, g.copies = []*group{g}, c.nodes[:4], 50, 10
+		c.survey(&settings)
+		c.replace(g, c.nodes[1], c.nodes[4])
+		for id, room := range map[int]int64{0: 20, 1: 80, 4: 20, 5: 80} {
+			if n := c.nodes[id]; !n.hasRoom(room) || n.hasRoom(room+1) {
+				t.Errorf("%s: node %d does not have room for exactly %d bytes", name, id, room)
+			}
+		}
+	}
+}
