@@ -51,15 +51,16 @@ func (t *Table) tryTxn(ctx context.Context, op kv.Txn) (kv.Result, error) {
 // Tx collects the reads and writes of one call of the function given to [Client.Update].
 // It is not safe for concurrent use, and is valid only during that call.
 type Tx struct {
-	ctx    context.Context
-	store  txStore
-	reads  map[string]kv.KV // the zero KV for a missing key
-	writes map[string]kv.KV // the zero KV for a delete
-	err    error            // of the first read that failed
+	ctx     context.Context
+	store   txStore
+	reads   map[string]kv.KV // the zero KV for a missing key
+	writes  map[string]kv.KV // the zero KV for a delete
+	err     error            // of the first read that failed
+	refused bool             // its transaction failed with kv.CodeConflict
 }
 
 func update(ctx context.Context, c *Client, store txStore, do func(tx *Tx) error) error {
-	for retry := newBackoff(ctx, c); ; {
+	for retry, refused := newBackoff(ctx, c), 0; ; {
 		tx := &Tx{ctx: ctx, store: store, reads: map[string]kv.KV{}, writes: map[string]kv.KV{}}
 		verdict := do(tx)
 		if tx.err != nil {
@@ -74,11 +75,23 @@ func update(ctx context.Context, c *Client, store txStore, do func(tx *Tx) error
 		} else if held {
 			return verdict
 		}
+		if tx.refused {
+			refused++
+		}
 		if !retry.wait(ctx, 0) {
-			return tableError(ErrConflict, "try again, with a longer timeout or fewer callers on the same keys",
-				"the update did nothing, because others were changing its keys during each of %d attempts", retry.attempts)
+			return updateGaveUp(retry.attempts, refused)
 		}
 	}
+}
+
+// updateGaveUp explains failed attempts. Those that were not refused had read keys that then changed.
+func updateGaveUp(attempts, refused int) error {
+	if refused == 0 {
+		return tableError(ErrConflict, "try again, with a longer timeout or fewer callers on the same keys",
+			"the update did nothing, because others were changing its keys during each of %d attempts", attempts)
+	}
+	return tableError(ErrConflict, "try again with a longer timeout; `tagma doctor` reports locks that are stuck",
+		"the update did nothing, because %d of its %d attempts met another transaction, or a snapshot, split or backup", refused, attempts)
 }
 
 // Get returns a key's value as of its first read by tx, or what tx has since written to it.
@@ -171,7 +184,7 @@ func (tx *Tx) commit() (bool, error) {
 // attempt's reads wait for the transaction that was in the way.
 func (tx *Tx) send(op kv.Txn) (succeeded bool, _ error) {
 	result, err := tx.store.tryTxn(tx.ctx, op)
-	if errors.Is(err, kv.CodeConflict) {
+	if tx.refused = errors.Is(err, kv.CodeConflict); tx.refused {
 		return false, nil
 	} else if errors.Is(err, ErrIncomplete) { // only the counts of deleted keys are missing
 		err = nil

@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
@@ -80,7 +81,27 @@ func TestUpdateGivesUpInTime(t *testing.T) {
 			tx.Delete([]byte("k"))
 			return err
 		})
-		if !errors.Is(err, ErrConflict) || Unknown(err) || calls < 5 || calls > 64 {
+		if !errors.Is(err, ErrConflict) || Unknown(err) || calls < 5 || calls > 64 || !strings.Contains(err.Error(), "others were changing its keys") {
+			t.Errorf("%v after %d calls", err, calls)
+		}
+	})
+}
+
+func TestRefusedUpdateDoesNotBlameOtherWriters(t *testing.T) {
+	scripted(t, func(s *script) {
+		table, err := s.c.CreateTable(s.t.Context(), "t", TableOptions{TableLayout: TableLayout{Shards: 4}})
+		s.must(err)
+		s.answer = func(string, kv.Op) (kv.Reply, error) { return nil, kv.CodeConflict }
+		calls := 0
+		err = table.Update(s.t.Context(), func(tx *Tx) error {
+			for i := range 64 {
+				tx.Put(fmt.Append(nil, i), nil)
+			}
+			calls++
+			return nil
+		})
+		want := fmt.Sprintf("%d of its %d attempts met another transaction, or a snapshot", calls, calls)
+		if !errors.Is(err, ErrConflict) || Unknown(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v after %d calls", err, calls)
 		}
 	})
