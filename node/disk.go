@@ -129,6 +129,7 @@ func (d *disk) checkSpace() (err error) {
 	if time.Since(d.checkedAt) < spaceEvery {
 		return nil
 	}
+	d.warnOfSkippedMerges()
 	was := d.full
 	d.checkedAt = time.Now()
 	if d.full, err = d.reserve.Look(); err != nil || d.full == was {

@@ -27,6 +27,7 @@ type store struct {
 	replicated    bool   // other nodes have the state, so a corrupt store can be discarded
 	defragmented  uint64 // rows.Defragmentations at the last truncation of the WAL
 	defragFlushed uint64 // and at the last flush
+	skippedMerges uint64 // upkeep.SkippedMerges at the last warning
 
 	mu     sync.RWMutex // read-locked by background work; closing needs the loop lock too
 	closed bool
@@ -120,6 +121,16 @@ func (d *disk) storedGroups() ([]uint64, error) {
 		}
 	}
 	return groups, d.fsys.RemoveAll(filepath.Join(d.dir, dirRemoved))
+}
+
+// warnOfSkippedMerges logs the stores that have lacked the space for a merge since the last call.
+func (d *disk) warnOfSkippedMerges() {
+	for _, s := range d.stores() {
+		if n := s.upkeep.SkippedMerges(); n != s.skippedMerges {
+			s.skippedMerges = n
+			d.log.Warn("not enough disk space to merge or defragment sstables; free some, then repeat any `tagma defrag`", "group", s.group, "dir", d.dir)
+		}
+	}
 }
 
 // storeErr returns the first failure of an open store.

@@ -93,6 +93,7 @@ func (b backend) compactSpan(ctx context.Context, span rowstore.Span) error {
 	need := min(span.LiveBytes, b.DiskBytes(span.Prefix))
 	leaves := int64(disk.AvailBytes) - need - need/4
 	if disk.TotalBytes > 0 && leaves < lastBytes {
+		b.guard.skipped.Add(1)
 		return nil
 	}
 	fitting, abandon := context.WithCancel(ctx)

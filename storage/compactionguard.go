@@ -2,6 +2,7 @@ package storage
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -25,12 +26,14 @@ const (
 // frees its input, so it could fill the disk and stop the node. Only an attempt shows whether the output fits.
 type compactionGuard struct {
 	closing chan struct{}
-	close   func() // closes closing, once
+	close   func()        // closes closing, once
+	skipped atomic.Uint64 // see rowstore.Upkeep.SkippedMerges
 
 	mu      sync.Mutex
 	db      *pebble.DB    // nil until the store is open
 	pause   time.Duration // after the last cancellation for lack of space
 	retryAt time.Time     // when that pause ends
+	wroteAt time.Time     // when a compaction last asked to write more
 	margin  uint64        // free bytes that a compaction must leave
 	abandon func()        // ends the defragmentation that is running; nil: none is
 }
@@ -64,12 +67,16 @@ func (g *compactionGuard) closed() bool {
 }
 
 // allows reports whether a compaction may write more to a disk. Pebble repeats a cancelled one at once,
-// so this first waits for the end of a pause that doubles with each cancellation in a row.
+// so this first waits for the end of a pause that doubles with each cancellation, until the store is idle.
 func (g *compactionGuard) allows(fsys FS, dir string) bool {
 	if !g.awaitRetry() {
 		return false
 	}
 	g.mu.Lock()
+	if min(time.Since(g.retryAt), time.Since(g.wroteAt)) > maxCompactionPause {
+		g.pause = 0
+	}
+	g.wroteAt = time.Now()
 	db, margin := g.db, g.margin
 	g.mu.Unlock()
 	if disk, err := fsys.GetDiskUsage(dir); err != nil || disk.TotalBytes == 0 || disk.AvailBytes >= margin {
@@ -100,15 +107,16 @@ func (g *compactionGuard) awaitRetry() bool {
 func (g *compactionGuard) backOff() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if time.Since(g.retryAt) > maxCompactionPause {
-		g.pause = 0
-	}
+	g.skipped.Add(1)
 	g.pause = min(max(2*g.pause, minCompactionPause), maxCompactionPause)
 	g.retryAt = time.Now().Add(g.pause)
 	if g.abandon != nil {
 		g.abandon()
 	}
 }
+
+// SkippedMerges implements rowstore.Upkeep.
+func (b backend) SkippedMerges() uint64 { return b.guard.skipped.Load() }
 
 // compactionFile is a table that a compaction writes.
 type compactionFile struct {

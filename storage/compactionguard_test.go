@@ -98,19 +98,28 @@ func (d fillingDisk) Create(name string, c vfs.DiskWriteCategory) (vfs.File, err
 }
 
 func TestCompactionPauseIsBoundedAndStartsOver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := newCompactionGuard()
-		for round := range 2 {
-			for _, seconds := range []int{1, 2, 4, 8, 16, 30, 30} {
-				began := time.Now()
-				g.backOff()
-				if g.awaitRetry(); time.Since(began) != time.Duration(seconds)*time.Second {
-					t.Fatalf("round %d: the pause is %v, want %d s", round, time.Since(began), seconds)
+	for _, attempt := range []time.Duration{0, 2 * maxCompactionPause} {
+		synctest.Test(t, func(t *testing.T) {
+			g, disk := newCompactionGuard(), &tightDisk{}
+			for round := range 2 {
+				for _, seconds := range []int{1, 2, 4, 8, 16, 30, 30} {
+					disk.free.Store(compactionMargin + uint64(attempt/time.Second))
+					for ; g.allows(disk, ""); disk.free.Store(disk.free.Load() - 1) {
+						<-time.After(time.Second)
+					}
+					began := time.Now()
+					if g.awaitRetry(); time.Since(began) != time.Duration(seconds)*time.Second {
+						t.Fatalf("attempts of %v, round %d: the pause is %v, want %d s", attempt, round, time.Since(began), seconds)
+					}
+					<-time.After(time.Second) // until the next attempt has written something
 				}
+				<-time.After(maxCompactionPause)
 			}
-			<-time.After(maxCompactionPause + time.Second)
-		}
-	})
+			if got := g.skipped.Load(); got != 14 {
+				t.Errorf("%d of 14 cancellations are counted", got)
+			}
+		})
+	}
 }
 
 func TestMarginReturnsAfterADefragmentation(t *testing.T) {

@@ -154,6 +154,9 @@ type Upkeep interface {
 	// ScrubFiles verifies the store's files on disk, size bytes of tables per call on average,
 	// and reports whether that ended a pass.
 	ScrubFiles(size int) (over bool)
+	// SkippedMerges counts the merges of sstables, including those of a defragmentation, that
+	// were cancelled or left out for lack of disk space.
+	SkippedMerges() uint64
 }
 
 // UpkeepOf returns the Upkeep of a *storage.PebbleRows. It panics for any other store.
