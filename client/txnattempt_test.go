@@ -229,12 +229,22 @@ func TestTransactionBeyondALimitIsNotSent(t *testing.T) {
 	})
 }
 
+// keyInHalf returns a key that the first split of its shard puts into half 0 or 1. That depends on the table's random ID.
+func keyInHalf(table *Table, half int) string {
+	for i := 0; ; i++ {
+		if key := fmt.Sprint(i); table.route([]byte(key)).part.point.Bit(0) == half {
+			return key
+		}
+	}
+}
+
 func TestTransactionFollowsSplits(t *testing.T) {
 	scripted(t, func(s *script) {
 		s.answer = accept
-		ctx, op := s.t.Context(), putsOf("a", "b", "c", "d", "e", "f", "g", "h")
+		ctx := s.t.Context()
 		table, err := s.c.CreateTable(ctx, "t", TableOptions{TableLayout: TableLayout{Shards: 1}})
 		s.must(err)
+		op := putsOf("a", "b", "c", "d", "e", "f", keyInHalf(table, 0), keyInHalf(table, 1))
 		if _, _, err := table.Txn(ctx, kv.Txn{Then: append(putsOf("a").Then, kv.Put{Key: []byte("b"), Lease: 1})}); !errors.Is(err, kv.CodeNotFlat) || !errors.Is(err, ErrCrossRoute) {
 			t.Errorf("one shard accepts what two would not: %v", err)
 		}
