@@ -149,6 +149,10 @@ var splitSteps = map[string]func(m *model, table *Table, keys []string){
 		m.expectScan(table, kv.Range{Interval: allKeys}, keys[:2], 2, func() {})
 	},
 	"compaction": func(m *model, table *Table, keys []string) {
+		arrive := m.arrive
+		m.arrive = nil
+		m.fill(table, len(keys), 1) // takes even a shard with one key beyond revision 2
+		m.arrive = arrive
 		m.must(table.Compact(m.t.Context(), 0))
 		for _, key := range keys {
 			if _, _, err := table.Range(m.t.Context(), kv.Range{Interval: kv.Key([]byte(key)), Revision: 2}); !errors.Is(err, kv.CodeCompacted) {
