@@ -90,8 +90,12 @@ func updateGaveUp(attempts, refused int) error {
 		return tableError(ErrConflict, "try again, with a longer timeout or fewer callers on the same keys",
 			"the update did nothing, because others were changing its keys during each of %d attempts", attempts)
 	}
+	if refused < attempts {
+		return tableError(ErrConflict, "try again, with a longer timeout or fewer callers on the same keys",
+			"the update did nothing, because others were changing its keys during %d of %d attempts, and the rest met another transaction, or a snapshot, split or backup", attempts-refused, attempts)
+	}
 	return tableError(ErrConflict, "try again with a longer timeout; `tagma doctor` reports locks that are stuck",
-		"the update did nothing, because %d of its %d attempts met another transaction, or a snapshot, split or backup", refused, attempts)
+		"the update did nothing, because each of %d attempts met another transaction, or a snapshot, split or backup", attempts)
 }
 
 // Get returns a key's value as of its first read by tx, or what tx has since written to it.

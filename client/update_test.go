@@ -100,11 +100,20 @@ func TestRefusedUpdateDoesNotBlameOtherWriters(t *testing.T) {
 			calls++
 			return nil
 		})
-		want := fmt.Sprintf("%d of its %d attempts met another transaction, or a snapshot", calls, calls)
+		want := fmt.Sprintf("each of %d attempts met another transaction, or a snapshot", calls)
 		if !errors.Is(err, ErrConflict) || Unknown(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v after %d calls", err, calls)
 		}
 	})
+}
+
+func TestUpdateThatWasRefusedOnceStillNamesOtherWriters(t *testing.T) {
+	err := updateGaveUp(20, 1)
+	for _, want := range []string{"changing its keys during 19 of 20 attempts", "snapshot", "fewer callers"} {
+		if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v; want a conflict with %q", err, want)
+		}
+	}
 }
 
 func TestUpdateStopsAtAnUnknownOutcomeOrAFailedRead(t *testing.T) {
