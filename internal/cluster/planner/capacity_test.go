@@ -12,9 +12,10 @@ func TestRoomCountsGroupsThatGiveUpTheirData(t *testing.T) {
 		nodes int
 		group group
 	}{
-		"an ordinary group":          {8, group{row: &directory.Group{ID: 1}}},
-		"a merging group":            {8, group{row: &directory.Group{ID: 1, Merging: true}}},
-		"group 0 of a large cluster": {dedicatedAbove + 1, group{row: &directory.Group{}, first: true}},
+		"an ordinary group":             {8, group{row: &directory.Group{ID: 1}}},
+		"a merging group":               {8, group{row: &directory.Group{ID: 1, Merging: true}}},
+		"a group that this plan merges": {8, group{row: &directory.Group{ID: 1}, available: true}},
+		"group 0 of a large cluster":    {dedicatedAbove + 1, group{row: &directory.Group{}, first: true}},
 	} {
 		s, settings := &directory.Snapshot{Head: &directory.Head{GroupSize: 4}}, directory.DefaultSettings()
 		for id := range x.nodes {
@@ -26,6 +27,10 @@ func TestRoomCountsGroupsThatGiveUpTheirData(t *testing.T) {
 		}
 		c.groups, g.members, g.usage.Bytes, g.copies = []*group{g}, c.nodes[:4], 50, 10
 		c.survey(&settings)
+		c.goal.groups = 0 // every available group is surplus
+		if c.mergeGroups(); g.available && g.counted {
+			t.Fatalf("%s: it does not merge", name)
+		}
 		c.replace(g, c.nodes[1], c.nodes[4])
 		for id, room := range map[int]int64{0: 20, 1: 80, 4: 20, 5: 80} {
 			if n := c.nodes[id]; !n.hasRoom(room) || n.hasRoom(room+1) {
