@@ -21,11 +21,12 @@ func TestDefragmentationWithoutSpaceIsLoggedOnce(t *testing.T) {
 	defer d.closeStore(s, nil)
 	backend := s.upkeep.(rowstore.Compactor)
 	for _, step := range []struct {
-		freeMiB  uint64
-		warnings int
-	}{{100, 0}, {1, 1}, {100, 1}, {1, 2}} {
+		freeMiB   uint64
+		keyspaces int
+		warnings  int
+	}{{100, 1, 0}, {1, 2, 1}, {100, 1, 1}, {1, 1, 2}} {
 		fsys.free.Store(step.freeMiB)
-		backend.Compact(rowstore.Span{Prefix: []byte("row")})
+		backend.Compact([]rowstore.Span{{Prefix: []byte("a")}, {Prefix: []byte("b")}}[:step.keyspaces]...)
 		pollUntil(t, "the end of the defragmentation", func() bool { return !backend.Compacting() })
 		fsys.free.Store(100)
 		d.checkedAt = time.Time{}
