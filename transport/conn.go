@@ -62,9 +62,9 @@ func (c *conn) begin() {
 // and may be called at any time, by anyone, more than once. TLS is not closed
 // politely, as that could block on a peer that does not read.
 func (c *conn) shut() {
+	c.feed.end() // first, so that a handshake which then fails does not blame the peer
 	c.wire.Close()
 	c.queue.close()
-	c.feed.end()
 }
 
 // carry moves frames for link, in both directions, until the connection ends.
