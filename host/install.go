@@ -49,18 +49,29 @@ func (t *transfer) askRows() bool {
 		if t.pick() < 0 {
 			return false
 		}
-		a, items, size := &ask{part: pbft.StateRows}, []pbft.StateItem(nil), 0
+		b, size := &rowBatch{}, 0
 		for _, row := range t.missing {
-			if size += len(row.Key) + int(min(row.Length, askSize)); len(items) == pbft.MaxStateItems || len(items) > 0 && size > askSize {
+			if size += len(row.Key) + int(min(row.Length, askSize)); len(b.rows) == pbft.MaxStateItems || len(b.rows) > 0 && size > askSize {
 				break
 			}
-			a.rows, items = append(a.rows, row), append(items, pbft.StateItem{Key: row.Key})
-			a.size += len(row.Key) + int(min(row.Length, wire.MaxFrame))
+			b.rows = append(b.rows, row)
 		}
-		t.ask(a, items)
-		t.missing = t.missing[len(items):]
+		t.askBatch(b)
+		t.missing = t.missing[len(b.rows):]
 	}
-	return t.searched && len(t.asks) == 0
+	t.repeatRows()
+	return t.searched && !t.awaitsRows()
+}
+
+// askBatch sends a fetch of rows. There must be a source to pick.
+func (t *transfer) askBatch(b *rowBatch) {
+	a, items := &ask{part: pbft.StateRows, batch: b}, make([]pbft.StateItem, len(b.rows))
+	for i, row := range b.rows {
+		items[i].Key = row.Key
+		a.size += len(row.Key) + int(min(row.Length, wire.MaxFrame))
+	}
+	b.fetches++
+	t.ask(a, items)
 }
 
 // miss adds rows to those to ask for, which are in the order in which they are served.
@@ -72,9 +83,13 @@ func (t *transfer) miss(rows []packed.Row) {
 }
 
 func (t *transfer) takeRows(a *ask, items [][]byte) bool {
-	n := t.into.TakeRows(a.rows, items)
+	if !a.batch.open() { // another answer was first
+		return true
+	}
+	n := t.into.TakeRows(a.batch.rows, items)
 	t.stats.Rows += uint64(n)
-	t.miss(a.rows[n:])
+	t.miss(a.batch.rows[n:])
+	a.batch.rows = nil
 	return n == len(items)
 }
 

@@ -2,6 +2,7 @@ package host
 
 import (
 	"bytes"
+	"math"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -21,6 +22,10 @@ const (
 	serveBurst   = 1 << 20
 	serveLeast   = 4 << 10 // what an answer counts for at least: it takes time too
 )
+
+// keepAliveID marks a fetch that only keeps a state from being released. It takes no place in
+// the queue and gets no answer. An older release answers it, and keeps the state too.
+const keepAliveID = math.MaxUint64
 
 // serving is the fetches of a state that wait here.
 type serving struct {
@@ -70,6 +75,11 @@ func (s *serving) queueGuest(rights *group.State, key auth.PublicKey, f *pbft.St
 
 // queueFetch queues a question for parts of a state, unless the peer's queue is full.
 func (s *serving) queueFetch(f fetch) (queued bool) {
+	if f.ID == keepAliveID {
+		s.pin(f)
+		s.wanted = s.at.now + askedFor
+		return false
+	}
 	from, waiting := f.from, 0
 	for _, q := range s.queue {
 		if q.from == from {
@@ -169,15 +179,24 @@ func (s *serving) serve() {
 		s.busy = false
 		s.serve()
 	}
-	c := s.state.checkpoints.at(uint64(q.Seq))
+	c := s.pin(q)
 	s.busy = true
-	if c == nil || c.root.IsZero() || s.sync.wanted != nil { // a replica that is behind serves nothing
+	if c == nil {
 		send()
 		return
 	}
-	s.state.checkpoints.pin(c, q.from, s.at.now)
 	blob.Held = true
 	s.state.jobs.run(func() { blob.Items, skipped = c.items(q.StateFetch) }, send)
+}
+
+// pin keeps the state that a fetch names, and returns it. It returns nil if that cannot be served.
+func (s *serving) pin(q fetch) *checkpoint {
+	c := s.state.checkpoints.at(uint64(q.Seq))
+	if c == nil || c.root.IsZero() || s.sync.wanted != nil { // a replica that is behind serves nothing
+		return nil
+	}
+	s.state.checkpoints.pin(c, q.from, s.at.now)
+	return c
 }
 
 // items is the first of what f asks for, as much as goes into one answer, and the bytes of

@@ -2,6 +2,7 @@ package host
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/base/flow"
@@ -16,7 +17,7 @@ import (
 const (
 	askEach    = 3         // fetches of one source under way
 	askTime    = 100       // ticks until another is asked, at least
-	holdTime   = 200       // ticks without a question until all are asked for something: they keep a state for askedFor
+	holdTime   = 200       // ticks without a question until a source gets a keep-alive: it keeps a state for askedFor
 	askSize    = 256 << 10 // bytes of keys and values in one fetch, or one row
 	nodeBytes  = 4096      // of a tree node, roughly
 	rowWindow  = 4096      // rows known to be missing and not asked for yet
@@ -83,7 +84,6 @@ type transfer struct {
 	sources []source // by replica
 	asks    []*ask   // at most askEach of each source
 	lastID  uint64
-	asked   pbft.Ticks // when a question was last sent
 	lacking quorum.Set // sources whose last answer was "not held"
 
 	record    exec.Record
@@ -115,9 +115,13 @@ type source struct {
 	avoid  pbft.Ticks // until then: it was silent, or lacks the state
 	signed bool       // the certificate: asked first
 
+	overdue []*ask     // fetches that have timed out, oldest first
+	renewAt pbft.Ticks // when it needs a keep-alive
+
 	// Of the fetches with long answers.
 	window flow.Window
 	timer  flow.Timer
+	took   pbft.Ticks // the last latency
 }
 
 // open reports whether the source may be asked for more.
@@ -137,7 +141,7 @@ type ask struct {
 	part  pbft.StatePart
 	tree  uint16
 	nodes []wire.Digest // of which
-	rows  []packed.Row  // of which
+	batch *rowBatch     // of which
 
 	size   int // of the answer, roughly
 	sent   pbft.Ticks
@@ -162,11 +166,12 @@ func (s *stateSync) advance() {
 		s.begin() // nobody correct need have the old one: what is equal stays
 		t = s.transfer
 	}
-	if t.into == nil && len(t.asks) == 0 || t.now-t.asked >= holdTime {
+	if t.into == nil && len(t.asks) == 0 {
 		for range len(t.sources) - min(1, t.self+1) { // all: whoever is asked keeps the state
 			t.ask(&ask{part: pbft.StateHead}, nil)
 		}
 	}
+	t.keepAlive()
 	if t.into != nil && !t.hasTrees && t.fetchTrees() {
 		t.hasTrees, s.state.Partial = true, true
 		t.into.BeginRows(s.state.Seq, s.state.Encode())
@@ -187,23 +192,18 @@ func (s *stateSync) begin() {
 	}
 }
 
-// expire gives up questions that were not answered.
-func (t *transfer) expire() {
-	kept := t.asks[:0]
-	for _, a := range t.asks {
-		if a.due > t.now {
-			kept = append(kept, a)
-			continue
+// keepAlive has the sources keep the state, also those that are not asked for anything at present.
+func (t *transfer) keepAlive() {
+	for id := range t.sources {
+		if s := &t.sources[id]; id != t.self && !s.lied && t.now >= s.renewAt {
+			t.send(id, &pbft.StateFetch{ID: keepAliveID, Seq: t.target.Seq, Part: pbft.StateHead})
 		}
-		s := &t.sources[a.to]
-		if s.ended(a); a.long() {
-			s.timer.Expired()
-		}
-		s.avoid = t.now + 5*askTime
-		t.miss(a.rows)
 	}
-	clear(t.asks[len(kept):])
-	t.asks = kept
+}
+
+func (t *transfer) send(to int, f *pbft.StateFetch) {
+	t.sources[to].renewAt = t.now + holdTime
+	t.outbox.ToReplica(to, f.Frame(t.cfg, max(t.self, 0))) // the link names a learner
 }
 
 // pick is the source to ask next, −1 if none may be: the least asked, signers
@@ -233,7 +233,7 @@ func (t *transfer) ask(a *ask, items []pbft.StateItem) bool {
 		return false
 	}
 	t.lastID++
-	a.id, a.sent, a.due, t.asked = t.lastID, t.now, t.now+askTime, t.now
+	a.id, a.sent, a.due = t.lastID, t.now, t.now+askTime
 	if s := &t.sources[a.to]; a.long() {
 		a.sample = s.window.Sent(a.size, true)
 		a.due = t.now + pbft.Ticks(s.timer.Timeout(askTime, s.window.InFlight()))
@@ -241,24 +241,27 @@ func (t *transfer) ask(a *ask, items []pbft.StateItem) bool {
 	f := &pbft.StateFetch{ID: a.id, Seq: t.target.Seq, Part: a.part, Tree: a.tree, Items: items}
 	t.sources[a.to].asked++
 	t.asks = append(t.asks, a)
-	t.outbox.ToReplica(a.to, f.Frame(t.cfg, max(t.self, 0))) // the link names a learner
+	t.send(a.to, f)
 	return true
 }
 
 // fetchTrees asks for nodes that are missing and reports whether all trees are here.
 func (t *transfer) fetchTrees() bool {
 	tree, wanted, complete := t.into.Wanted(lookEach)
-	t.askNodes(tree, wanted)
+	overdue := t.overdue()
+	if t.askNodes(tree, wanted, overdue); overdue != nil {
+		t.askNodes(tree, wanted, nil)
+	}
 	return complete
 }
 
-// askNodes asks for those wanted that nobody is asked for.
-func (t *transfer) askNodes(tree uint16, wanted []packed.Want) {
+// askNodes asks for those wanted that nobody is asked for, except those of some overdue fetches.
+func (t *transfer) askNodes(tree uint16, wanted []packed.Want, except []*ask) {
 	if t.pick() < 0 {
 		return
 	}
 	asked := map[wire.Digest]bool{}
-	for _, a := range t.asks {
+	for _, a := range slices.Concat(t.asks, except) {
 		for _, d := range a.nodes {
 			asked[d] = true
 		}
@@ -288,26 +291,20 @@ func (s *stateSync) receive(from int, f *wire.Frame, b *pbft.StateBlob, accuse f
 	if t == nil || t.done {
 		return
 	}
-	for i, a := range t.asks {
-		if a.id != b.ID || a.to != from {
-			continue
-		}
-		t.asks = append(t.asks[:i], t.asks[i+1:]...)
-		source := &t.sources[from]
-		if source.ended(a); a.long() && len(b.Items) > 0 {
-			source.window.Delivered(a.sample, uint64(t.now-a.sent))
-			source.timer.Answered(uint64(t.now - a.sent))
-		}
-		t.stats.Bytes += uint64(len(f.Raw()))
-		t.take(a, b)
-		s.state.jobs.fail(t.err)
-		if source.lied {
-			accuse(pbft.Junk(from, f))
-		}
-		s.advance()
+	a := t.answered(from, b)
+	if a == nil {
+		s.at.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonUnwanted, Peer: from, Of: pbft.KindStateBlob})
 		return
 	}
-	s.at.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonUnwanted, Peer: from, Of: pbft.KindStateBlob})
+	t.stats.Bytes += uint64(len(f.Raw()))
+	if source := &t.sources[from]; !source.lied {
+		if t.take(a, b); source.lied {
+			accuse(pbft.Junk(from, f))
+		}
+	}
+	t.release(a)
+	s.state.jobs.fail(t.err)
+	s.advance()
 }
 
 // take uses what an answer brings. Whoever sends what was not asked for lies.
@@ -316,7 +313,6 @@ func (t *transfer) take(a *ask, b *pbft.StateBlob) {
 	if len(b.Items) == 0 {
 		s.avoid = t.now + askTime
 		t.lacking.Add(a.to)
-		t.miss(a.rows)
 		return
 	}
 	t.lacking.Remove(a.to)
@@ -352,6 +348,9 @@ func (t *transfer) takeHead(items [][]byte) bool {
 
 func (t *transfer) takeNodes(a *ask, items [][]byte) bool {
 	for i, raw := range items {
+		if i < len(a.nodes) && !t.into.Wants(a.nodes[i]) { // another answer has brought it
+			continue
+		}
 		if i >= len(a.nodes) || !t.into.TakeNode(a.nodes[i], raw) {
 			return false
 		}

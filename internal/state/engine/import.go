@@ -89,6 +89,11 @@ func (im *Import) TakeNode(digest wire.Digest, raw []byte) bool {
 	return im.fetch == nil || im.fetch.Take(digest, raw)
 }
 
+// Wants reports whether a node that Wanted has returned is still missing.
+func (im *Import) Wants(digest wire.Digest) bool {
+	return im.fetch != nil && slices.ContainsFunc(im.fetch.Wanted, func(w packed.Want) bool { return w.Digest == digest })
+}
+
 // BeginRows starts the second phase: it saves the new trees with a record that marks the
 // state as partial.
 func (im *Import) BeginRows(seq uint64, record []byte) {

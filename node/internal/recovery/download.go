@@ -25,6 +25,9 @@ import (
 const (
 	tick          = files.TickMillis * time.Millisecond
 	copyingGroups = 4 // that usually share a member's copy rate
+
+	// fetchingPoll replaces backupPoll during a transfer, where certificates compete with the data for the link.
+	fetchingPoll = time.Second
 )
 
 // download copies one group's certified state with a host.Learner, and follows the group
@@ -137,7 +140,11 @@ func (d *download) receive(ctx context.Context, learner *host.Learner) error {
 	if limit := d.patience(); time.Since(d.advanced) > limit {
 		return advice.Refuse("see `tagma status`, or raise --timeout", "group %d has sent nothing of its state for %v", d.group.ID, limit)
 	}
-	if time.Since(d.askedAt) >= backupPoll {
+	poll := backupPoll
+	if learner != nil && learner.Fetching() {
+		poll = fetchingPoll
+	}
+	if time.Since(d.askedAt) >= poll {
 		d.askedAt = time.Now()
 		for key, known := range d.chains {
 			d.links[key].Send(control.Packet{Group: d.group.ID, Nonce: rand.Uint64(), Body: &control.GetCheckpoint{Epoch: known.Config.Epoch}}.Frame(known.Config.Cluster).Raw())
