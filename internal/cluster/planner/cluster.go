@@ -22,7 +22,7 @@ type node struct {
 	handicap int // see level
 
 	// Only with reports.
-	outgoing  int64   // bytes of its groups that are not counted, which it stores until they have moved
+	outgoing  int64   // bytes that it still stores for group 0, if that is not counted
 	share     int64   // in seats
 	amounts   amounts // of its seats
 	uncertain bool    // one of its groups has no current report
@@ -163,7 +163,7 @@ func (c *cluster) survey(settings *directory.Settings) {
 		for _, n := range g.members {
 			if g.counted {
 				n.seats = append(n.seats, g)
-			} else {
+			} else if g.first {
 				n.outgoing += g.bytes()
 			}
 		}

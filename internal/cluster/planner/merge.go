@@ -40,7 +40,6 @@ func (c *cluster) mergeGroups() {
 		c.plan = append(c.plan, &directory.MergeGroup{Group: best.group.row.ID})
 		for _, n := range best.group.members {
 			c.pool.release(n, best.group)
-			n.outgoing += best.group.bytes()
 		}
 		best.group.counted = false
 		for _, v := range best.fills {

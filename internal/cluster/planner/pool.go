@@ -51,7 +51,7 @@ func (p *pool) assign(n *node, g *group) {
 	if g.counted {
 		n.seats = append(n.seats, g)
 		p.enqueue(n)
-	} else {
+	} else if g.first {
 		n.outgoing += g.bytes()
 	}
 }
@@ -60,7 +60,7 @@ func (p *pool) release(n *node, g *group) {
 	if g.counted {
 		n.seats = without(n.seats, g)
 		p.enqueue(n)
-	} else {
+	} else if g.first {
 		n.outgoing -= g.bytes()
 	}
 }
