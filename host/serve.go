@@ -2,7 +2,6 @@ package host
 
 import (
 	"bytes"
-	"math"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -25,7 +24,7 @@ const (
 
 // keepAliveID marks a fetch that only keeps a state from being released. It takes no place in
 // the queue and gets no answer. An older release answers it, and keeps the state too.
-const keepAliveID = math.MaxUint64
+const keepAliveID = 1<<64 - 1
 
 // serving is the fetches of a state that wait here.
 type serving struct {
