@@ -36,7 +36,7 @@ func (t *transfer) expire() {
 			s.timer.Expired()
 		}
 		s.avoid = t.now + s.rest(a)
-		if s.overdue = append(s.overdue, a); len(s.overdue) > maxOverdue {
+		if s.overdue = append(s.overdue, a); len(s.overdue) > maxOverdue || t.basic {
 			t.release(s.overdue[0])
 			s.overdue = slices.Delete(s.overdue, 0, 1)
 		}
@@ -109,5 +109,5 @@ func (t *transfer) repeatRows() {
 
 // awaitsRows reports whether any fetch has yet to bring rows.
 func (t *transfer) awaitsRows() bool {
-	return slices.ContainsFunc(append(t.overdue(), t.asks...), func(a *ask) bool { return a.batch.open() })
+	return slices.ContainsFunc(append(t.overdue(), t.asks...), func(a *ask) bool { return a.batch.open() || t.basic })
 }

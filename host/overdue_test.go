@@ -136,6 +136,13 @@ func TestTransferUsesASlowLinkWell(t *testing.T) {
 	}
 }
 
+// At 80 kbit/s, even an answer that does not count as long misses its timeout.
+func TestHostWithAFoundingAcceptsLateShortAnswers(t *testing.T) {
+	l := newSlowDownlink(t, sizedRows{1, 2000}, 100)
+	l.all[3].host.stateSync.basic = newLone(t).host.stateSync.basic
+	l.finish(2000, func(int) {})
+}
+
 func TestTransferOutlastsTheLossOfAllAnswers(t *testing.T) {
 	t.Parallel()
 	const outage = 30_000 // ticks, in which each source has more than maxOverdue timeouts

@@ -34,6 +34,9 @@ type stateSync struct {
 	// preempt is called after each step of the search for rows, which cannot be abandoned,
 	// and reports whether it has ended the transfer. It may be nil.
 	preempt func() bool
+	// basic says that the host has no Founding. Its transfers then use neither late answers nor
+	// keep-alives before their first long fetch, so that simulator runs saved by a release still replay.
+	basic bool
 
 	wanted      *pbft.Stable // newest; nil: none
 	transfer    *transfer
@@ -84,6 +87,8 @@ type transfer struct {
 	sources []source // by replica
 	asks    []*ask   // at most askEach of each source
 	lastID  uint64
+	basic   bool       // see stateSync
+	asked   pbft.Ticks // when a question was last sent
 	lacking quorum.Set // sources whose last answer was "not held"
 
 	record    exec.Record
@@ -166,12 +171,14 @@ func (s *stateSync) advance() {
 		s.begin() // nobody correct need have the old one: what is equal stays
 		t = s.transfer
 	}
-	if t.into == nil && len(t.asks) == 0 {
+	if t.into == nil && len(t.asks) == 0 || t.basic && t.now-t.asked >= holdTime {
 		for range len(t.sources) - min(1, t.self+1) { // all: whoever is asked keeps the state
 			t.ask(&ask{part: pbft.StateHead}, nil)
 		}
 	}
-	t.keepAlive()
+	if !t.basic {
+		t.keepAlive()
+	}
 	if t.into != nil && !t.hasTrees && t.fetchTrees() {
 		t.hasTrees, s.state.Partial = true, true
 		t.into.BeginRows(s.state.Seq, s.state.Encode())
@@ -185,7 +192,7 @@ func (s *stateSync) begin() {
 	s.stop()
 	s.fetched.Started++
 	s.state.checkpoints.releaseAll() // nothing is served from here on: rows and trees change
-	s.transfer = &transfer{cfg: s.at.cfg, self: s.at.self, outbox: s.at.outbox, rows: s.state.Rows, now: s.at.now, target: s.wanted,
+	s.transfer = &transfer{cfg: s.at.cfg, self: s.at.self, outbox: s.at.outbox, rows: s.state.Rows, now: s.at.now, target: s.wanted, basic: s.basic,
 		sources: make([]source, len(s.at.cfg.Members)), stats: s.fetched, lastID: s.boot<<40 + s.fetched.Started<<20}
 	for _, f := range s.wanted.Frames() {
 		s.transfer.sources[f.Author].signed = true
@@ -233,9 +240,9 @@ func (t *transfer) ask(a *ask, items []pbft.StateItem) bool {
 		return false
 	}
 	t.lastID++
-	a.id, a.sent, a.due = t.lastID, t.now, t.now+askTime
+	a.id, a.sent, a.due, t.asked = t.lastID, t.now, t.now+askTime, t.now
 	if s := &t.sources[a.to]; a.long() {
-		a.sample = s.window.Sent(a.size, true)
+		a.sample, t.basic = s.window.Sent(a.size, true), false
 		a.due = t.now + pbft.Ticks(s.timer.Timeout(askTime, s.window.InFlight()))
 	}
 	f := &pbft.StateFetch{ID: a.id, Seq: t.target.Seq, Part: a.part, Tree: a.tree, Items: items}
@@ -297,7 +304,7 @@ func (s *stateSync) receive(from int, f *wire.Frame, b *pbft.StateBlob, accuse f
 		return
 	}
 	t.stats.Bytes += uint64(len(f.Raw()))
-	if source := &t.sources[from]; !source.lied {
+	if source := &t.sources[from]; !source.lied || t.basic {
 		if t.take(a, b); source.lied {
 			accuse(pbft.Junk(from, f))
 		}
