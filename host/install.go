@@ -65,7 +65,7 @@ func (t *transfer) askRows() bool {
 
 // askBatch sends a fetch of rows. There must be a source to pick.
 func (t *transfer) askBatch(b *rowBatch) {
-	a, items := &ask{part: pbft.StateRows, batch: b}, make([]pbft.StateItem, len(b.rows))
+	a, items := &ask{part: pbft.StateRows, batch: b, rows: len(b.rows)}, make([]pbft.StateItem, len(b.rows))
 	for i, row := range b.rows {
 		items[i].Key = row.Key
 		a.size += len(row.Key) + int(min(row.Length, wire.MaxFrame))
@@ -83,13 +83,13 @@ func (t *transfer) miss(rows []packed.Row) {
 }
 
 func (t *transfer) takeRows(a *ask, items [][]byte) bool {
-	if !a.batch.open() { // another answer was first
-		return true
-	}
-	n := t.into.TakeRows(a.batch.rows, items)
+	b := a.batch
+	items = items[min(a.rows-len(b.rows), len(items)):] // other answers have brought the first ones
+	n := t.into.TakeRows(b.rows, items)
 	t.stats.Rows += uint64(n)
-	t.miss(a.batch.rows[n:])
-	a.batch.rows = nil
+	if b.rows = b.rows[n:]; !b.open() {
+		b.rows = nil // an overdue fetch may keep the batch for long
+	}
 	return n == len(items)
 }
 

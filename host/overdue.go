@@ -16,10 +16,11 @@ const (
 	minRest    = 5 * askTime // ticks for which a source is not asked after a timeout
 )
 
-// rowBatch is the rows that a fetch and its repetitions ask for. The first answer takes them.
+// rowBatch is the rows that a fetch and its repetitions ask for. An answer removes only the rows
+// that it brings, so a short or false one cannot make the other answers useless.
 type rowBatch struct {
-	rows    []packed.Row
-	fetches int // that are under way or overdue
+	rows    []packed.Row // still to come, ascending; at most pbft.MaxStateItems
+	fetches int          // that are under way or overdue
 }
 
 // open reports whether the rows are still to come. A fetch of something else has no batch.

@@ -167,3 +167,30 @@ func TestKeepAliveHoldsAStateAndTakesNoPlaceInTheQueue(t *testing.T) {
 		}
 	}
 }
+
+// A faulty source on a fast link answers with one row whenever that overtakes a correct source's answer.
+func TestPartialAnswersDoNotVoidThoseOfOtherSources(t *testing.T) {
+	t.Parallel()
+	const rate, liar = 100, 0
+	l := newSlowDownlink(t, sizedRows{50, 1000}, rate)
+	late, held := l.all[3].host, map[uint64]letter{}
+	l.drop = func(x letter) bool {
+		if x.frame.Author != liar || late.stateSync.transfer == nil || !late.stateSync.transfer.hasTrees {
+			return false
+		}
+		b := l.blob(x)
+		b.Items = b.Items[:min(1, len(b.Items))]
+		x.frame = b.Frame(late.cfg, liar)
+		held[b.ID] = x
+		return true
+	}
+	l.finish(3*12*50*1000/rate, func(int) { // three times what the rows need
+		if x := late.stateSync.transfer; x != nil {
+			for _, a := range append(x.overdue(), x.asks...) {
+				if answer, ok := held[a.id]; ok && a.batch != nil && a.batch.fetches > 1 {
+					l.give(answer)
+				}
+			}
+		}
+	})
+}

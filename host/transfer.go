@@ -147,6 +147,7 @@ type ask struct {
 	tree  uint16
 	nodes []wire.Digest // of which
 	batch *rowBatch     // of which
+	rows  int           // that the batch had left when this was sent
 
 	size   int // of the answer, roughly
 	sent   pbft.Ticks
