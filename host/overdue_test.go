@@ -194,3 +194,39 @@ func TestPartialAnswersDoNotVoidThoseOfOtherSources(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyItsSourceAnswersAFetch(t *testing.T) {
+	a := &ask{id: 7, to: 1}
+	x := &transfer{sources: make([]source, 4), asks: []*ask{a}}
+	if x.answered(2, &pbft.StateBlob{ID: a.id}) != nil {
+		t.Error("I6: one source can answer for another, which would be blamed")
+	}
+	if x.answered(1, &pbft.StateBlob{ID: a.id}) != a {
+		t.Error("the source's own answer is refused")
+	}
+}
+
+func TestLateAnswerDoesNotClearALiar(t *testing.T) {
+	t.Parallel()
+	l := newSlowDownlink(t, sizedRows{1, 10}, 1<<20)
+	late := l.all[3].host
+	for ticks := 0; len(l.queues[0]) == 0 || len(late.stateSync.transfer.sources[0].overdue) == 0; ticks++ {
+		if l.run(1); ticks == 1000 {
+			t.Fatal("no answer is overdue")
+		}
+	}
+	liar := &late.stateSync.transfer.sources[0]
+	liar.lied = true
+	if l.give(l.queues[0][0]); !liar.lied {
+		t.Error("a correct answer has made a liar a source again")
+	}
+}
+
+// An answer that a partition has delayed for an hour must not keep its source idle for two.
+func TestRestOfASourceIsBounded(t *testing.T) {
+	for took, want := range map[pbft.Ticks]pbft.Ticks{0: minRest, 1000: 2000, 360_000: 4000} {
+		if got := (&source{took: took}).rest(&ask{size: askSize}); got != want {
+			t.Errorf("after a latency of %d ticks it rests for %d, want %d", took, got, want)
+		}
+	}
+}
