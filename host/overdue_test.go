@@ -62,6 +62,7 @@ func newSlowDownlink(t *testing.T, rows sizedRows, rate int) *slowDownlink {
 		}
 		return true
 	}
+	l.all[3].host.stateSync.basic = newLone(t).host.stateSync.basic // as on a node
 	l.all[3].cut = false
 	l.all[3].host.LinkUp(pbft.ToAll)
 	return l
@@ -122,9 +123,10 @@ func TestTransferUsesASlowLinkWell(t *testing.T) {
 	for _, rows := range []sizedRows{{3000, 10}, {300, 1000}, {1, 600 << 10}} {
 		fast := newSlowDownlink(t, rows, 1<<20)
 		fast.finish(500, func(int) {})
-		for _, fault := range []string{"a silent source", "new checkpoints"} {
+		for _, fault := range []string{"a silent source", "new checkpoints", "a bare host"} {
 			t.Run(fmt.Sprint(rows.size, " bytes and ", fault), func(t *testing.T) {
 				l := newSlowDownlink(t, rows, rate)
+				l.all[3].host.stateSync.basic = fault == "a bare host"
 				l.drop = func(x letter) bool { return fault == "a silent source" && x.frame.Author == 1 }
 				l.finish(fast.carried/rate*3/2, func(tick int) {
 					if fault == "new checkpoints" && tick%400 == 0 {
@@ -139,7 +141,6 @@ func TestTransferUsesASlowLinkWell(t *testing.T) {
 // At 80 kbit/s, even an answer that does not count as long misses its timeout.
 func TestHostWithAFoundingAcceptsLateShortAnswers(t *testing.T) {
 	l := newSlowDownlink(t, sizedRows{1, 2000}, 100)
-	l.all[3].host.stateSync.basic = newLone(t).host.stateSync.basic
 	l.finish(2000, func(int) {})
 }
 
