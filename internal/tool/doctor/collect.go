@@ -66,10 +66,10 @@ func Collect(ctx context.Context, src Source) Facts {
 	if f.RecordsBackups = s.RecordsBackups(); s.LastBackup != nil {
 		f.LastBackup = time.UnixMilli(s.LastBackup.Time)
 	}
-	keyspaces := []health.Keyspace{{Name: src.Keyspace}}
+	keyspaces, complete := []health.Keyspace{{Name: src.Keyspace}}, false
 	var listing sync.WaitGroup
 	if s.Version > 0 {
-		listing.Go(func() { keyspaces, f.AllKeyspaces = health.LargestKeyspaces(ctx, src.Conn, s, maxKeyspaces) })
+		listing.Go(func() { keyspaces, complete = health.LargestKeyspaces(ctx, src.Conn, s, maxKeyspaces) })
 	}
 	f.Status = health.Survey(ctx, src.Conn, s, src.Timeout)
 	f.Vitals = health.AskVitals(ctx, src.Conn, s, src.Timeout) // after the survey, which made the nodes sync
@@ -82,9 +82,9 @@ func Collect(ctx context.Context, src Source) Facts {
 		keyspaces = append(keyspaces, health.Keyspace{Name: src.Keyspace})
 	}
 	if src.Client == nil || len(f.Vitals) == 0 || f.Vitals.CustomMachine() {
-		f.AllKeyspaces = false
 		return f
 	}
+	f.AllKeyspaces = complete
 	f.Histories = health.Each(keyspaces, func(k health.Keyspace) History {
 		first := kv.Range{Interval: kv.Interval{Key: []byte{0}}, Revision: 1, CountOnly: true}
 		result, err := src.Client.Keyspace(k.Name).As(src.User).Execute(ctx, first)
