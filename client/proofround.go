@@ -4,13 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
-	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/kv"
@@ -29,10 +26,6 @@ var (
 	errSilent       = errors.New("it has not answered in time")
 )
 
-// guardCodes are the refusals of kv.Machine.MayProve. Any other code needs a proof.
-var guardCodes = []kv.Code{kv.CodeMalformed, kv.CodeNoUser, kv.CodeNotLoggedIn, kv.CodeDenied, kv.CodeTooManyRules, kv.CodeTooManyRows,
-	kv.CodeSplit, kv.CodeNoShard, kv.CodeForeignKey}
-
 // proofRound asks each member at most once for the proof of one query.
 type proofRound struct {
 	*verifiedRead
@@ -50,16 +43,6 @@ type proofRound struct {
 	refusals  []kv.Code // of the store, each according to one replica
 }
 
-// proofAnswer is one replica's verified answer, which may still be too old.
-type proofAnswer struct {
-	seat   int
-	size   int
-	newest uint64
-	page   proof.Page
-	read   proof.Read
-	err    error
-}
-
 func (r *proofRound) isolated() bool { return r.c.conn.Router.Isolated(r.members) }
 
 // preferQuorum reports whether a correct replica has failed, and a quorum read is possible.
@@ -72,7 +55,8 @@ func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
 	defer cancel()
 	seats := r.c.conn.Nearest(ctx, r.members)
 	r.temporary = len(seats) == 0
-	answers, signers := make(chan proofAnswer, len(seats)), r.receipt.signers
+	answers := make(chan proofAnswer, len(seats))
+	fetcher := &proofFetcher{keyspace: r.c.conn, members: r.members, query: r.query, machine: r.machine, paged: r.paged, known: r.receipt.signers}
 	var asked time.Time // the last of pending
 	for over, arriving := false, false; !over && len(seats)+len(r.pending) > 0 && !r.preferQuorum(); {
 		wait, last := silenceLimit, len(seats) == 0
@@ -84,7 +68,7 @@ func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
 			wait = hedgeDelay + 2*r.members.Peers[seat].RoundTrip()
 			go func() {
 				a := proofAnswer{seat: seat}
-				a.err = r.fetch(ctx, &a, signers)
+				a.err = fetcher.fetch(ctx, &a)
 				answers <- a
 			}()
 		}
@@ -115,38 +99,6 @@ func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
 		r.skip(seat, errSilent)
 	}
 	return proof.Read{}, false
-}
-
-// fetch gets and verifies one replica's proof. It runs concurrently with the round.
-func (r *proofRound) fetch(ctx context.Context, a *proofAnswer, known signers) error {
-	from, cfg, p := r.members.Peers[a.seat], r.members.Config, &a.page.Proof
-	m, _ := r.c.conn.Exchange(ctx, from.Link, cfg.Group, &control.GetProof{Query: *r.query})
-	answer, ok := m.(*control.Proof)
-	if !ok {
-		return errSilent
-	}
-	if answer.Status != control.Proven {
-		if result, err := kv.DecodeResult(answer.Body); r.paged && err == nil && slices.Contains(guardCodes, result.Code) {
-			return result.Code
-		} else if len(answer.Body) > 0 {
-			return fmt.Errorf("%w: %.200q", answer.Status, answer.Body)
-		}
-		return answer.Status
-	}
-	if a.size, a.newest = len(answer.Body), answer.Newest; codec.Decode(answer.Body, p) != nil {
-		return fmt.Errorf("%w: it is malformed", errInvalidProof)
-	}
-	if p.Certificate.Epoch > cfg.Epoch {
-		cfg = r.c.conn.CatchUp(ctx, from, cfg)
-	}
-	var err error
-	if a.read, err = p.Verify(cfg, auth.Ed25519{}, r.machine, r.query); err != nil && !errors.Is(err, proof.ErrEpoch) {
-		return fmt.Errorf("%w: %v", errInvalidProof, err)
-	}
-	if err == nil && r.query.Receipt && known != (signers{true, cfg.Group, p.Certificate.Epoch}) {
-		a.page.Lineage, err = fetchLineage(ctx, r.c.conn, from, cfg.Group, &p.Certificate)
-	}
-	return err
 }
 
 // awaits reports whether VerifyOptions.AwaitCheckpoint puts off a valid answer.

@@ -116,7 +116,8 @@ func (c *Client) awaitOwnTransactions(ctx context.Context, keys kv.Interval, all
 
 // ReadVerified is Read with the guarantees of GetVerified. The client repeats the read on
 // the proven rows, so m must be the machine that the cluster runs. Do and Read report no
-// version, so only earlier verified reads count as seen.
+// version, so only earlier verified reads count as seen. If a replica is slow, m may be
+// used by several goroutines at once, and shortly after the call has returned.
 func (c *Client) ReadVerified(ctx context.Context, m machine.Reader, op []byte, o VerifyOptions) ([]byte, Verification, error) {
 	c = c.current()
 	c.conn.Fresh.Keep()
@@ -315,7 +316,7 @@ func (r *verifiedRead) byProof(ctx context.Context, op []byte, turn *proofTurn) 
 // query states an operation under the newest known policy.
 func (r *verifiedRead) query(op []byte) (*control.Query, error) {
 	key, policy := r.c.conn.Router.Signer.Public(), r.c.conn.Router.Policy()
-	q := &control.Query{Keyspace: r.c.conn.Name, Principal: key, Op: op, Limits: policy.Settings.Limits(),
+	q := &control.Query{Keyspace: r.c.conn.Name, Principal: key, Op: bytes.Clone(op), Limits: policy.Settings.Limits(),
 		Delegate: policy.Client(key).Has(directory.Delegate), Receipt: r.options.Receipt}
 	if q.Permit(policy, key) != control.Proven {
 		return nil, conn.Denied("key %.16s does not have the right to proofs of keyspace %q", key, r.c.conn.Name)
