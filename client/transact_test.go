@@ -214,23 +214,24 @@ func (g *twoGroups) lock() (unlock func()) {
 	return func() { g.execute(g.a, kv.Cancel{Manifest: m.Encode()}) }
 }
 
+// A patient caller outlasts a lock, while an impatient one gives up. If the machine is too slow
+// for the impatient one to meet the lock, the next round has a new lock and a longer timeout.
 func (g *twoGroups) conflictIsRetried() {
-	unlock := g.lock()
-	parts := []client.Part{g.a.Part(putTxn("v")), g.b.Part(putTxn("v"))}
-	done := make(chan error, 1)
-	go func() { _, err := g.c.Transact(g.Context(), parts...); done <- err }()
-	// The test's own attempts give the others the time to meet the lock.
+	parts, timeout := []client.Part{g.a.Part(putTxn("v")), g.b.Part(putTxn("v"))}, 500*time.Millisecond
 	testcluster.Await(g, func() error {
-		ctx, stop := context.WithTimeout(g.Context(), 500*time.Millisecond)
+		unlock, done := g.lock(), make(chan error, 1)
+		go func() { _, err := g.c.Transact(g.Context(), parts...); done <- err }()
+		ctx, stop := context.WithTimeout(g.Context(), timeout)
 		defer stop()
-		if _, err := g.c.Transact(ctx, parts...); !errors.Is(err, client.ErrConflict) || client.Unknown(err) {
+		_, err := g.c.Transact(ctx, parts...)
+		unlock()
+		g.must(<-done)
+		g.expect("v", g.a, g.b)
+		if timeout = min(2*timeout, 4*time.Second); !errors.Is(err, client.ErrConflict) || client.Unknown(err) {
 			return fmt.Errorf("beside a lock: %w", err)
 		}
 		return nil
 	})
-	unlock()
-	g.must(<-done)
-	g.expect("v", g.a, g.b)
 }
 
 func (g *twoGroups) cancelledContextLeavesNoLock() {
