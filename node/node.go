@@ -169,7 +169,7 @@ func Start(o Options) (*Node, error) {
 		return nil, err
 	}
 	if o.Renew > 0 {
-		go n.renewer(f.renewalDue(o.Renew))
+		n.spawn(n.renewer)
 	}
 	if o.TrustAge > 0 {
 		n.spawn(func(ctx context.Context) { n.keepTrust(ctx, confirmed) })

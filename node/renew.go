@@ -41,7 +41,7 @@ func renewal(since time.Time, period time.Duration, id, n int) time.Time {
 	return due
 }
 
-// renewalDue is when this node next rotates its key.
+// renewalDue is when this node next rotates its key. The caller holds the loop lock.
 func (f *folder) renewalDue(period time.Duration) time.Time {
 	cfg := f.Directory.Epoch.Config
 	since := f.Genesis.KeySince(cfg.At(0), 0)
@@ -55,17 +55,16 @@ func (f *folder) renewalDue(period time.Duration) time.Time {
 
 // renewer asks for a new key when the time has come, and again until the group
 // has taken it in: then this node stops with ErrRenewed.
-func (n *Node) renewer(due time.Time) {
+func (n *Node) renewer(ctx context.Context) {
+	var due time.Time
+	if !n.inLoop(ctx, func() { due = n.folder.renewalDue(n.o.Renew) }) {
+		return
+	}
 	n.o.Log.Info("key rotation scheduled", "at", due.Format(time.RFC3339))
-	for wait := time.Until(due); ; wait = renewRetry {
-		select {
-		case <-time.After(wait):
-		case <-n.closing:
+	for wait := time.Until(due); sleep(ctx, wait); wait = renewRetry {
+		if err := othersReady(ctx, n.o); ctx.Err() != nil {
 			return
-		case <-n.done:
-			return
-		}
-		if err := othersReady(n.o); err != nil {
+		} else if err != nil {
 			n.o.Log.Warn("key rotation postponed", "reason", err)
 			continue
 		}
@@ -80,7 +79,7 @@ func (n *Node) renewer(due time.Time) {
 
 // othersReady asks every other member whether it can vote now. An open connection
 // does not tell: an idle group sends nothing, so a frozen host stays connected.
-func othersReady(o Options) error {
+func othersReady(ctx context.Context, o Options) error {
 	f, err := openFolder(o.Dir) // the running node's copy changes with each epoch
 	if err != nil {
 		return err
@@ -90,7 +89,7 @@ func othersReady(o Options) error {
 		return err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	dir := f.Directory.Snapshot
 	if f.HasDirectory() {

@@ -2,12 +2,14 @@ package node
 
 import (
 	"errors"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/storage"
@@ -55,4 +57,30 @@ func TestRotationContinuesAfterTheNewLog(t *testing.T) {
 	if noError(t, n.Wait()); !n.folder.Key.Equal(next) {
 		t.Error("the node runs with another key than the group accepted")
 	}
+}
+
+// A rotation that went on after the stop could write a key into a directory that is no longer locked.
+func TestStopWaitsForTheRotationTask(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 4, func(g *client.Genesis) { g.Renewal = true })
+	stalled, resume := make(chan struct{}), make(chan struct{})
+	stall := func(_ []string, a slog.Attr) slog.Attr { // unlike a writer, it holds no lock of the log
+		if a.Value.String() == "key rotation scheduled" {
+			close(stalled)
+			<-resume
+		}
+		return a
+	}
+	n, err := Start(Options{Dir: c.dirs[0], Renew: time.Hour, Log: slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{ReplaceAttr: stall}))})
+	noError(t, err)
+	<-stalled
+	n.Stop()
+	<-n.closing
+	select {
+	case <-n.done:
+		t.Error("the node has stopped while its rotation task runs")
+	case <-time.After(10 * graceTime):
+	}
+	close(resume)
+	noError(t, n.Wait())
 }
