@@ -70,6 +70,8 @@ func (m *memTableLimits) LimitMemTable(bytes int64) { m.given = append(m.given, 
 // caller holds the loop lock.
 func wantJitteredMemTable(t *testing.T, n *Node) {
 	s, share := n.replica(0).store, n.disk.memory.MemTable(len(n.replicas))
+	s.mu.Lock() // keeps the scrubber out
+	defer s.mu.Unlock()
 	limits := &memTableLimits{Upkeep: s.upkeep}
 	s.upkeep = limits
 	for range 4 {

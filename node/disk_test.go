@@ -78,7 +78,11 @@ func TestOldCopyOfAFolder(t *testing.T) {
 	}
 	c.start(3)
 	for id := range 3 { // it votes from the first of them on
-		c.until(id, "linked", func(pbft.Report, host.TransferStats) bool { return !c.nodes[id].replica(0).members[3].down() })
+		c.until(id, "linked", func(pbft.Report, host.TransferStats) bool {
+			c.nodes[id].turn.Lock()
+			defer c.nodes[id].turn.Unlock()
+			return !c.nodes[id].replica(0).members[3].down()
+		})
 	}
 	c.settled(3, 0)
 	for i := range 60 { // more than what a start abstains from

@@ -83,6 +83,7 @@ func TestHeldClientGoesOn(t *testing.T) {
 	}
 	defer much.Close()
 	var callers sync.WaitGroup
+	defer callers.Wait()
 	for i := range 200 {
 		callers.Go(func() {
 			for range 3 {
@@ -96,7 +97,6 @@ func TestHeldClientGoesOn(t *testing.T) {
 	for i := range 20 {
 		s.put(fmt.Sprint("k", i), "v")
 	}
-	callers.Wait()
 }
 
 // Of two connections that share a key each gets its own answers only [I7].
