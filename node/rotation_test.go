@@ -1,11 +1,13 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -83,4 +85,35 @@ func TestStopWaitsForTheRotationTask(t *testing.T) {
 	}
 	close(resume)
 	noError(t, n.Wait())
+}
+
+// endsAtTimeout is a context that ends as soon as a timeout is derived from it.
+type endsAtTimeout struct {
+	context.Context
+	cancel context.CancelFunc
+}
+
+func (c endsAtTimeout) Deadline() (time.Time, bool) {
+	c.cancel()
+	return c.Context.Deadline()
+}
+
+// The stop waits for the rotation task, so a frozen peer must not hold that task for probeTimeout.
+func TestScheduledRotationIsCancelledDuringItsProbe(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 4, func(g *client.Genesis) { g.Renewal, g.Created = true, "2020-01-01T00:00:00Z" })
+	f, err := openFolder(c.dirs[0])
+	noError(t, err)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	want := `msg="key rotation scheduled" at=` + f.renewalDue(time.Hour).Format(time.RFC3339)
+	log := onLogLine(func(line string) {
+		if strings.Contains(line, "key rotation") && !strings.Contains(line, want) {
+			t.Errorf("the task logs %q, want only %q", line, want)
+			cancel()
+		}
+	})
+	n := &Node{o: Options{Dir: c.dirs[0], Renew: time.Hour, Log: slog.New(slog.NewTextHandler(log, nil))}, folder: f, calls: make(chan func())}
+	go func() { (<-n.calls)() }()
+	n.renewer(endsAtTimeout{ctx, cancel})
 }
