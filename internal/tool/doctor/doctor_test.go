@@ -84,6 +84,9 @@ func TestPlantedFaultsAreNamed(t *testing.T) {
 		s, _, err := conn.View(t.Context())
 		check(t, err)
 		facts := Collect(t.Context(), Source{Conn: conn, Directory: s, Client: c, Keyspace: client.DefaultKeyspace, Timeout: o.Timeout})
+		if facts.AllKeyspaces {
+			t.Fatal("the facts claim all keyspaces, which protocol 1 cannot list")
+		}
 		if v := facts.Vitals[0]; v != nil {
 			v.ClockMillis += 3000 // nodes in one process share a clock
 		}
