@@ -19,10 +19,12 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
+	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -87,9 +89,22 @@ func TestOneRestartedReplicaServesAFreshClient(t *testing.T) {
 		if check(t, err); !reflect.DeepEqual(got, want[i]) || !reflect.DeepEqual(r.Reply, got) {
 			t.Errorf("%+v differs from the quorum's answer", op)
 		}
+		wantOneLineage(t, v.Receipt)
 	}
 	if _, _, _, err := fresh.GetVerified(c.ctx, []byte("greeting"), client.VerifyOptions{ProofOnly: true, MaxAge: time.Nanosecond}); !errors.Is(err, client.ErrNoProof) {
 		t.Errorf("a state older than allowed: %v", err)
+	}
+}
+
+// wantOneLineage checks a receipt whose pages were all certified in one epoch.
+func wantOneLineage(t *testing.T, receipt []byte) {
+	t.Helper()
+	var file struct{ Proof []byte }
+	var r proof.Receipt
+	check(t, json.Unmarshal(receipt, &file))
+	check(t, codec.Decode(file.Proof, &r))
+	if slices.ContainsFunc(r.Pages[1:], func(p proof.Page) bool { return p.Lineage != nil }) {
+		t.Errorf("a receipt of %d pages repeats its lineage", len(r.Pages))
 	}
 }
 
