@@ -361,12 +361,18 @@ func (n *Node) cleanStop() error {
 	close(n.closing)
 	d.drain()
 	durable, err := d.wal.Sync()
-	if err != nil {
-		return errors.Join(err, n.close())
+	if err == nil {
+		h.Synced(durable)
+		n.peers.sends.Flush()
+		<-time.After(graceTime)
+		err = flushStores(d.stores()).err
 	}
-	h.Synced(durable)
-	n.peers.sends.Flush()
-	<-time.After(graceTime)
-	err = flushStores(d.stores()).err
-	return errors.Join(err, d.closeWAL(err == nil), n.close())
+	if err == nil {
+		err = d.closeWAL(true)
+	}
+	if err != nil {
+		_ = n.close() // a store that has failed would repeat its error
+		return d.failed(err)
+	}
+	return n.close()
 }
