@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"runtime"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -12,11 +13,13 @@ import (
 // can share one budget. It holds Pebble's blocks and the inner nodes of Merkle trees.
 type Cache struct {
 	blocks *pebble.Cache
+	shards int64 // equal parts of blocks; Pebble caches no block that is larger than one
 
 	growing sync.Mutex
 	stores  int64  // that are open
 	stored  int64  // bytes of their tables
 	release func() // ends the reservation of the part of blocks that they do not need yet
+	needs   map[*PebbleRows]cacheNeeds
 
 	mu          sync.Mutex
 	nodes       map[nodeKey][]byte
@@ -31,7 +34,16 @@ type nodeKey struct {
 // NewCache returns a cache with the given limits. Pebble counts the memtables of all
 // stores against blockBytes, of which small stores use only a part.
 func NewCache(blockBytes, nodeBytes int64) *Cache {
-	return &Cache{blocks: pebble.NewCache(blockBytes), release: func() {}, nodes: map[nodeKey][]byte{}, limit: nodeBytes}
+	return &Cache{blocks: pebble.NewCache(blockBytes), shards: cacheShards(blockBytes), release: func() {},
+		needs: map[*PebbleRows]cacheNeeds{}, nodes: map[nodeKey][]byte{}, limit: nodeBytes}
+}
+
+// cacheShards returns the number of shards that Pebble chooses, which it does not export.
+func cacheShards(blockBytes int64) int64 {
+	if shards := 4 * int64(runtime.GOMAXPROCS(0)); blockBytes/shards >= 4<<20 {
+		return shards
+	}
+	return 4
 }
 
 // The block cache may use minBlockBytes, storeBytes for each store, and a part of what is stored.
@@ -42,13 +54,37 @@ const (
 	cachedShare   = 4
 )
 
+// shardIndexes is how many of the largest index blocks each shard should hold beside the memtables.
+const shardIndexes = 4
+
 // grow adds to the number of stores and to the bytes of their tables. Either may be negative.
 func (c *Cache) grow(stores, bytes int64) {
 	c.growing.Lock()
 	defer c.growing.Unlock()
 	c.stores, c.stored = c.stores+stores, c.stored+bytes
+	c.resize()
+}
+
+// setNeeds replaces the needs of a store. The zero value removes them.
+func (c *Cache) setNeeds(r *PebbleRows, needs cacheNeeds) {
+	c.growing.Lock()
+	defer c.growing.Unlock()
+	if c.needs[r] = needs; needs == (cacheNeeds{}) {
+		delete(c.needs, r)
+	}
+	c.resize()
+}
+
+// resize reserves the part of the block cache that the stores may not use. The caller holds c.growing.
+func (c *Cache) resize() {
+	var memTables, index int64
+	for _, n := range c.needs {
+		memTables, index = memTables+n.memTables, max(index, n.index)
+	}
+	usual := minBlockBytes + c.stores*storeBytes + c.stored/cachedShare
+	needed := memTables + max(minBlockBytes, c.shards*shardIndexes*index)
 	c.release()
-	c.release = c.blocks.Reserve(int(max(c.blocks.MaxSize()-minBlockBytes-c.stores*storeBytes-c.stored/cachedShare, 0)))
+	c.release = c.blocks.Reserve(int(max(c.blocks.MaxSize()-max(usual, needed), 0)))
 }
 
 // Close releases the cache once the stores that use it are closed too.

@@ -49,6 +49,11 @@ const (
 	treeLayout = 5 // layout 4 with tree files
 )
 
+// indexBlockBytes is the size of the lower blocks of a table's index. The top block has a key for
+// each of them, so with Pebble's 4 KiB, keys of that length would put half of a table into it.
+// Larger blocks slow down the reads of a store whose indexes exceed the cache.
+const indexBlockBytes = 64 << 10
+
 // Keys of Pebble begin with a byte that says whose they are.
 const (
 	ownPrefix = 0x00 // ours
@@ -76,6 +81,7 @@ type PebbleRows struct {
 	values  arena  // of reads since the last write
 	trees   treeFiles
 	growth  growth
+	needs   needsMeter
 
 	scrubbedTables, scrubbedTrees fileScrub
 
@@ -119,6 +125,7 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 		defer o.Cache.Close() // Pebble holds its own reference
 	}
 	r := &PebbleRows{fsys: fsys, dir: dir, failed: make(chan struct{}), cache: o.Cache.blocks, guard: newCompactionGuard()}
+	r.needs.stale = make(chan struct{}, 1)
 	r.backpressure.step = 2 * int64(o.MemTableBytes)
 	r.trees = treeFiles{fsys: gate{fsys, r}, dir: dir, cache: o.Cache}
 	err := r.create(fsys, dir, o)
@@ -142,6 +149,7 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	}
 	r.growth.limit.Store(int64(o.MemTableBytes))
 	r.measure()
+	r.needs.ended.Go(func() { r.needs.run(r, o.Cache) })
 	return r, nil
 }
 
@@ -186,10 +194,14 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 			// Pebble would try again: after a failed sync nobody may.
 			BackgroundError: r.fail,
 			DataCorruption:  func(info pebble.DataCorruptionInfo) { r.fail(errors.Join(ErrDamaged, info.Details)) },
+			FlushEnd:        func(pebble.FlushInfo) { r.needs.tablesChanged() },
+			CompactionEnd:   func(pebble.CompactionInfo) { r.needs.tablesChanged() },
+			TableIngested:   func(pebble.TableIngestInfo) { r.needs.tablesChanged() },
 		},
 	}
 	options.Levels[0].FilterPolicy = bloom.FilterPolicy(10)                    // and of those below
 	options.Levels[len(options.Levels)-1].FilterPolicy = pebble.NoFilterPolicy // no read would ask it
+	options.Levels[0].IndexBlockSize = indexBlockBytes
 	options.TargetFileSizes[0] = 8 << 20
 	// Pebble merges a table at once if this share of it is tombstones. The default of a tenth is for
 	// scans, which use the trees here, and short-lived rows such as locks reach it in every flush.
@@ -383,6 +395,7 @@ func (r *PebbleRows) Snapshot() machine.Snapshot { return &pebbleReader{r: r, at
 func (r *PebbleRows) Close() error {
 	r.guard.close()
 	r.compaction.stop()
+	r.needs.ended.Wait()
 	r.trees.cache.grow(-1, -r.growth.stored.Swap(0))
 	failed := r.Err()
 	err := errors.Join(r.batch.Close(), r.db.Close(), r.trees.close())

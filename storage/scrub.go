@@ -97,7 +97,7 @@ func (s *fileScrub) spend(number uint64, size int64) bool {
 }
 
 func (r *PebbleRows) scrubTable(t pebble.SSTableInfo) {
-	path := r.fsys.PathJoin(r.dir, t.BackingSSTNum.String()+".sst")
+	path := r.tablePath(t)
 	same := func(x pebble.SSTableInfo) bool { return x.BackingSSTNum == t.BackingSSTNum }
 	// A compaction may have removed the table in the meantime.
 	if err := r.verifyTable(path); err != nil && slices.ContainsFunc(r.tables(), same) {
@@ -112,23 +112,36 @@ func (r *PebbleRows) tables() []pebble.SSTableInfo {
 	return slices.Concat(levels...)
 }
 
+func (r *PebbleRows) tablePath(t pebble.SSTableInfo) string {
+	return r.fsys.PathJoin(r.dir, t.BackingSSTNum.String()+".sst")
+}
+
+// openTable opens a table file without Pebble's caches.
+func (r *PebbleRows) openTable(path string) (*sstable.Reader, error) {
+	file, err := r.fsys.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	readable, err := sstable.NewSimpleReadable(file)
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	table, err := sstable.NewReader(context.Background(), readable, r.options(r.fsys, PebbleOptions{}).MakeReaderOptions())
+	if err != nil {
+		return nil, errors.Join(err, readable.Close())
+	}
+	return table, nil
+}
+
 // verifyTable verifies the checksums of a table file, bypassing both Pebble's block
 // cache and the page cache.
 func (r *PebbleRows) verifyTable(path string) error {
 	if err := readBackFile(r.fsys, path); err != nil {
 		return err
 	}
-	file, err := r.fsys.Open(path)
+	table, err := r.openTable(path)
 	if err != nil {
 		return err
-	}
-	readable, err := sstable.NewSimpleReadable(file)
-	if err != nil {
-		return errors.Join(err, file.Close())
-	}
-	table, err := sstable.NewReader(context.Background(), readable, r.options(r.fsys, PebbleOptions{}).MakeReaderOptions())
-	if err != nil {
-		return errors.Join(err, readable.Close())
 	}
 	if err = table.ValidateBlockChecksums(); err == nil && table.Attributes.Has(sstable.AttributeValueBlocks) {
 		err = readValues(table)
