@@ -20,6 +20,13 @@ func nodeCache(t *testing.T, cpus int) *Cache {
 	return cache
 }
 
+// cachedBytes waits for a resize to end, because the whole cache is available during one.
+func cachedBytes(c *Cache) int64 {
+	c.growing.Lock()
+	defer c.growing.Unlock()
+	return c.blocks.Size()
+}
+
 func openWithCache(t *testing.T, dir string, cache *Cache) backend {
 	r, err := OpenPebble(Disk(), dir, PebbleOptions{Cache: cache})
 	must(t, err)
@@ -121,7 +128,7 @@ func TestOrdinaryTablesKeepTheCacheSmall(t *testing.T) {
 		setRandom(batch, "row", 32<<10)
 		batch.Commit()
 		b.Scan(nil, nil, func(_, _ []byte) bool { return true })
-		if cached := cache.blocks.Size(); cached > 25<<20 {
+		if cached := cachedBytes(cache); cached > 25<<20 {
 			t.Errorf("%d CPUs: %d bytes are cached after a scan of 32 MiB", cpus, cached)
 		}
 	}

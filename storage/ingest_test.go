@@ -96,9 +96,9 @@ func TestMemoryFollowsTheStore(t *testing.T) {
 	_, err = r.Flush()
 	must(t, err)
 	r.Scan(nil, nil, func(_, _ []byte) bool { return true })
-	m := r.db.Metrics()
-	if m.MemTable.Size > 4<<20 || m.BlockCache.Size > minBlockBytes+storeBytes+written/cachedShare {
-		t.Errorf("%d bytes of rows use a memtable of %d bytes and %d bytes of cache", written, m.MemTable.Size, m.BlockCache.Size)
+	m, cached := r.db.Metrics(), cachedBytes(r.trees.cache)
+	if m.MemTable.Size > 4<<20 || cached > minBlockBytes+storeBytes+written/cachedShare {
+		t.Errorf("%d bytes of rows use a memtable of %d bytes and %d bytes of cache", written, m.MemTable.Size, cached)
 	}
 	r.setStored(64 << 30)
 	if got := r.growth.flushBytes(); got != DefaultMemTableBytes/2 {
