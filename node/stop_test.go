@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -29,6 +30,16 @@ func TestStopOnAFullDiskNamesTheCauseOnce(t *testing.T) {
 	err := c.nodes[0].Wait()
 	if !errors.Is(err, syscall.ENOSPC) || strings.Count(err.Error(), syscall.ENOSPC.Error()) != 1 || !strings.Contains(err.Error(), "make room") {
 		t.Errorf("the stop ends with: %v", err)
+	}
+	log, err := storage.OpenLog(storage.LogOptions{Dir: filepath.Join(c.nodes[0].o.Dir, dirLog)}, false, func(uint64, []byte) error { return nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if log.Closed() {
+		t.Error("the WAL records a clean stop")
+	}
+	if err := log.Close(false); err != nil {
+		t.Fatal(err)
 	}
 	c.start(0)
 	if got := c.open().get("k"); got != "v" {
