@@ -40,9 +40,6 @@ func TestWatchStream(t *testing.T) {
 		ask     proto.Message // of the store, or on the stream
 		answers int           // on the stream
 	}{
-		{together("1", "a"), 0},
-		{together("2", "a", "b"), 0},
-		{together("3", "b"), 0},
 		{progress, 0}, // of no watcher
 		{create(&pb.WatchCreateRequest{WatchId: 7, Key: []byte("a"), StartRevision: 2}), 2},
 		{create(&pb.WatchCreateRequest{WatchId: 7, Key: []byte("b")}), 1}, // the number is taken
@@ -63,6 +60,11 @@ func TestWatchStream(t *testing.T) {
 	var said [2][]*pb.WatchResponse
 	for i, address := range []string{startEtcd(t), startTagma(t)} {
 		conn := dial(t, address)
+		// A stream that was already open might not know all of this history yet, and would replay it in parts.
+		for _, history := range []*pb.TxnRequest{together("1", "a"), together("2", "a", "b"), together("3", "b")} {
+			_, err := call(t.Context(), conn, history)
+			check(t, err)
+		}
 		stream, err := pb.NewWatchClient(conn).Watch(t.Context())
 		check(t, err)
 		for _, s := range steps {
