@@ -9,7 +9,7 @@ import (
 )
 
 // cacheNeeds is what a store needs of the block cache, however few rows it has. Every read of a
-// table loads its filter and the top of its index, which takes milliseconds if they are large and not cached.
+// table loads the top of its index and perhaps its filter, which takes milliseconds if they are large and not cached.
 type cacheNeeds struct {
 	memTables int64 // bytes that Pebble takes from the cache for them
 	index     int64 // bytes of the largest index or filter block
