@@ -14,7 +14,7 @@ import (
 // of internal types and is not meant for applications.
 //
 // The Plane of a Remains is Retired, and has no part in serving: do not call Prove,
-// ShareCopies or SetMinViewTimeout on it.
+// ShareCopies, SetWall or SetMinViewTimeout on it.
 type Plane struct {
 	state *localState
 	exec  *exec.Executor
@@ -47,6 +47,12 @@ func (p Plane) Keyspace(name []byte) (machine.Rows, control.KeyspaceUsage) {
 // Changes rises when State, the epoch or the stable checkpoint may have changed.
 func (p Plane) Changes() uint64 {
 	return p.state.Changes() + p.state.checkpoints.changes + p.exec.Epoch().Config.Epoch
+}
+
+// SetWall replaces the wall-clock time that Begin gave, for the rest of the round.
+func (p Plane) SetWall(wall int64) {
+	p.h.wall = wall
+	p.h.step(pbft.Clock{Now: p.h.now, Wall: wall})
 }
 
 // TakeTraffic returns how many operations the replica has run since the last call, in all and

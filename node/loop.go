@@ -168,6 +168,7 @@ func (n *Node) round(ended *syncResult) error {
 	}
 	n.poll()
 	handled := n.scheduler.serve(n)
+	n.core.AdvanceWall(time.Now().UnixMilli())
 	n.core.End()
 	if err := n.startSync(handled); err != nil {
 		return err

@@ -132,6 +132,18 @@ func (n *Node) Begin(now pbft.Ticks, wall int64, full bool) {
 	}
 }
 
+// AdvanceWall gives the time after a round's last frame, which the batches of End then carry. The time of
+// Begin could date a request before it was sent, and its lease would expire early.
+func (n *Node) AdvanceWall(wall int64) {
+	if wall <= n.clock.wall { // the next Begin handles a clock that was set back
+		return
+	}
+	n.clock.wall = wall
+	for r := range n.Replicas {
+		r.Host.Plane().SetWall(wall)
+	}
+}
+
 // End closes a round.
 func (n *Node) End() {
 	if n.controlDue() {
