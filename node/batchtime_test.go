@@ -4,25 +4,51 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/tagma-db/tagma/kv"
 )
 
 // A busy machine can suspend a round between its start and its frames.
 func TestLeaseGrantedInAStalledRoundKeepsItsTTL(t *testing.T) {
 	t.Parallel()
+	checkGrantDuringStall(t, func(n *Node, _ *session, stall func()) { n.inRound(stall) })
+}
+
+// It can also suspend the round between two frames, so the clock must be read after the last.
+func TestLeaseGrantedBetweenTheFramesOfAStalledRoundKeepsItsTTL(t *testing.T) {
+	t.Parallel()
+	checkGrantDuringStall(t, func(n *Node, s *session, stall func()) {
+		n.turn.Lock()
+		n.monitor.junked = stallingCounter{n.monitor.junked, stall}
+		n.turn.Unlock()
+		s.links[0].Send([]byte("a malformed frame"))
+	})
+}
+
+type stallingCounter struct {
+	prometheus.Counter
+	stall func()
+}
+
+func (c stallingCounter) Inc() { c.stall() }
+
+// checkGrantDuringStall has arrange make a round call stall, which returns when the next frame arrives.
+func checkGrantDuringStall(t *testing.T, arrange func(n *Node, s *session, stall func())) {
 	c := newCluster(t, 1)
 	c.start(0)
 	n, s := c.nodes[0], c.open()
 	s.put("k", "v")
 
 	stalled := make(chan time.Time, 1)
-	n.inRound(func() {
+	arrange(n, s, func() {
 		stalled <- time.Now()
 		for poll := time.Tick(time.Millisecond); !n.scheduler.ready() && t.Context().Err() == nil; {
 			<-poll
 		}
 	})
 	began := <-stalled
+	s = c.open() // the stalled round may be on the goroutine that reads the first connection
 	pollUntil(t, "the round's time is old", func() bool { return time.Since(began) > 300*time.Millisecond })
 
 	const ttl = 600
