@@ -71,9 +71,6 @@ upgrade: ## twelve nodes of the last release move to this build and its protocol
 golden: ## record the golden files of those checks from the source of the releases
 	scripts/golden.sh
 
-freeze: ## record protocol 3 from the working tree; replaces a recording only with OVERWRITE=1
-	scripts/freeze.sh $(if $(filter 1,$(OVERWRITE)),--overwrite)
-
 ##@ Simulation of one group
 
 campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages at each protocol version, from SEED on

@@ -13,7 +13,8 @@ record() {
   case $release in
   64d84da) protocol=1 skip=/groups ;;
   357cff8) protocol=2 ;;
-  *) echo "golden: $release is not a release; name 64d84da or 357cff8" >&2 && exit 2 ;;
+  ac287e0) protocol=3 ;;
+  *) echo "golden: $release is not a release; name 64d84da, 357cff8 or ac287e0" >&2 && exit 2 ;;
   esac
   (($#)) || set -- ./internal/test/compat/protocol$protocol ./internal/test/compat/surface ./cmd/tagma ./cmd/tagma-live
 
@@ -22,12 +23,14 @@ record() {
   mkdir -p "$work"
   git archive "$release" | tar -x -C "$work" --exclude=internal/test/compat
   tar -c internal/test/{compat,testcluster,testenv,testport} cmd/*/released_test.go | tar -x -C "$work"
-  rm "$work"/internal/test/testcluster/{inprocess,connect}.go # they need more than the releases export
-  rm -f "$work"/internal/test/compat/governed/v3*.go
-  # The releases keep their internal packages side by side, without groups.
-  cp -R internal/tool/launch "$work/internal"
-  find "$work/internal/test" -name '*.go' -exec sed -i.bak -E \
-    's#"(.*/internal)/cluster/files"#files "\1/clusterdir"#; s#/internal/(base|cluster|server|state|tool)/#/internal/#' {} +
+  if ((protocol < 3)); then
+    rm "$work"/internal/test/testcluster/{inprocess,connect}.go # they need more than the releases export
+    rm -f "$work"/internal/test/compat/governed/v3*.go
+    # These releases keep their internal packages side by side, without groups.
+    cp -R internal/tool/launch "$work/internal"
+    find "$work/internal/test" -name '*.go' -exec sed -i.bak -E \
+      's#"(.*/internal)/cluster/files"#files "\1/clusterdir"#; s#/internal/(base|cluster|server|state|tool)/#/internal/#' {} +
+  fi
   ((protocol < 2)) || cp cmd/tagma-live/released2_test.go "$work/cmd/tagma-live"
   touch "$work/started"
   RECORD_RELEASE=$release go test -C "$work" -count=1 -vet=off -run '^Test(Golden|Released)' -skip "$skip" "$@"
@@ -39,4 +42,5 @@ if (($#)); then
 else
   record 64d84da
   record 357cff8
+  record ac287e0
 fi

@@ -20,6 +20,7 @@ type Release string
 const (
 	Release1 Release = "64d84da4b9dea6f1f2c13c9d49506c7ff758c46c"
 	Release2 Release = "357cff8aab7db381a4b86d19bec1f273fc66a7a6"
+	Release3 Release = "ac287e0f09f561062d55352d3d9e85a5e70a428f"
 )
 
 // requireVariable, if set, makes a missing release a failure instead of a skip.

@@ -2,6 +2,6 @@
 // released binaries, unpacks data that they wrote, and starts clusters on that data.
 // Only tests may import it.
 //
-// The fixtures in testdata come from scripts/fixtures.sh and scripts/freeze.sh. They stand for
+// The fixtures in testdata come from scripts/fixtures.sh. They stand for
 // data that users already have, so they are never rewritten by a later build.
 package compat

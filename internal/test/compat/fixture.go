@@ -38,7 +38,7 @@ const (
 	GroupsBackup Fixture = "groups-backup" // the directories backup, operator and operator-1
 )
 
-// OpenTransaction is a cluster of protocol version 3 that scripts/freeze.sh wrote. It has two nodes
+// OpenTransaction is a cluster of protocol version 3 from shortly before Release3. It has two nodes
 // with groups of one, and its table "bank" has split. Both nodes have accepted their parts of a
 // transfer, and no vote has arrived. It also holds the file receipt.json.
 const OpenTransaction Fixture = "open-transaction"

@@ -23,7 +23,7 @@ const module = "github.com/tagma-db/tagma"
 func public(path string) bool { return !strings.Contains(path+"/", "/internal/") }
 
 func TestReleasedAPI(t *testing.T) {
-	for _, release := range []compat.Release{compat.Release1, compat.Release2} {
+	for _, release := range []compat.Release{compat.Release1, compat.Release2, compat.Release3} {
 		t.Run(string(release[:7]), func(t *testing.T) { compare(t, release.Source(t)) })
 	}
 }

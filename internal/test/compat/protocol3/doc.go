@@ -1,7 +1,7 @@
-// Package protocol3 pins protocol version 3: the replies and state roots of fixed workloads, the
-// fingerprint, and a stored cluster that every later build must open. It contains only tests.
+// Package protocol3 pins protocol version 3: the replies and state roots of fixed workloads, and
+// the fingerprint, must equal those of commit ac287e0. It contains only tests.
 //
-// scripts/freeze.sh has recorded them. A difference means that this build would diverge from
-// other nodes of version 3, or lose their data: gate the change on a later protocol version
-// instead of recording again.
+// The golden files are written by running the tests against that commit's source (make golden).
+// A difference means that this build would diverge from released nodes in a mixed group: gate the
+// change on a later protocol version instead of editing the golden files.
 package protocol3
