@@ -89,8 +89,8 @@ linters:
       - {linters: [depguard], path: ^internal/state/rowstore/, text: "import '(hash/crc32|sync)'"}
 
       - {linters: [forbidigo], path-except: _test\.go$, text: tests do not sleep}
-      # A shallow clone or an archive has no releases to test against.
-      - {linters: [forbidigo], path: ^internal/test/compat/build\.go$, text: tests do not skip}
+      # testenv.FullTier leaves a test to CI.
+      - {linters: [forbidigo], path: ^internal/test/testenv/tier\.go$, text: tests do not skip}
 
       # An issue's number excuses a promise. godox shortens its text, and points at the first line of a block comment.
       - {linters: [godox], text: "#[0-9]+"}

@@ -134,7 +134,7 @@ func TestSeeds(t *testing.T) {
 	runs := int(testenv.Runs(200))
 	s := campaign(100_001, runs, min(2, runtime.NumCPU()), Options{})
 	s.report(t)
-	if testing.Short() {
+	if runs < 50 { // too few to reach every mark
 		return
 	}
 	for _, mark := range []string{"cut", "fault: all crash", "replayed", "twins", "mutate", "left: request timed out", "left: primary restarted", "outcome: unknown", "unordered read"} {

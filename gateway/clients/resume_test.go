@@ -17,6 +17,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -64,7 +65,7 @@ func TestImportContinues(t *testing.T) {
 	}
 	for step := 1; step < steps; step++ {
 		for key := range r.keys {
-			if key != step%2 && os.Getenv("FULL") == "" {
+			if key != step%2 && testenv.CurrentTier() < testenv.Long {
 				continue
 			}
 			keyspace := fmt.Sprint("step-", step, "-key-", key)

@@ -18,7 +18,7 @@ var violations = []string{
 	"m/go.mod", "module example.org/m\n",
 	"m/m.go", "package m\n",
 	"auth/auth.go", "package auth\n",
-	"internal/test/compat/build.go", "// Package compat.\npackage compat\nimport \"testing\"\nfunc Helper(t testing.TB) { t.Skip() }\n",
+	"internal/test/testenv/tier.go", "// Package testenv.\npackage testenv\nimport \"testing\"\nfunc Helper(t testing.TB) { t.Skip() }\n",
 	"kv/access_test.go", "package kv\nimport \"testing\"\nfunc TestAuthority(*testing.T) {\n" + statements(99) + "}\n",
 	"kv/change.go", "package kv\ntype R[T any] int\nfunc (r *R[T]) long() {\n// A comment counts.\n" + statements(68) + "}\n" +
 		"func short() {\n" + statements(68) + "}\n",

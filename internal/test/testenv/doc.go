@@ -1,3 +1,3 @@
-// Package testenv sets the size, parallelism and build flags of tests, so that the
+// Package testenv sets the tier, size, parallelism and build flags of tests, so that the
 // whole suite runs in minutes. Only tests may import it.
 package testenv

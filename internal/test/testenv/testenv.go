@@ -3,26 +3,12 @@ package testenv
 import (
 	"flag"
 	"fmt"
-	"os"
 	"os/exec"
 	"runtime"
 	"runtime/debug"
 	"strconv"
-	"testing"
 	"time"
 )
-
-// Runs returns how many iterations a seeded test makes: all of them if FULL is set, as in
-// `make test-full`, a quarter by default, and a sixteenth with -short, but at least two.
-func Runs(full uint64) uint64 {
-	switch {
-	case os.Getenv("FULL") != "":
-		return full
-	case testing.Short():
-		return max(2, full/16)
-	}
-	return max(2, full/4)
-}
 
 // RaiseParallelism is for the TestMain of a package whose tests mostly wait for clusters.
 // It raises the default of -parallel to at least five, except under the race detector, which

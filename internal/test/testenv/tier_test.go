@@ -1,0 +1,42 @@
+package testenv
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// skipRecorder notes a skip instead of ending the test.
+type skipRecorder struct {
+	testing.TB
+	skipped bool
+}
+
+func (r *skipRecorder) Skip(...any) { r.skipped = true }
+
+func TestTierSelectsTestsAndSeeds(t *testing.T) {
+	fullRuns := uint64(40)
+	if testing.Short() {
+		fullRuns = 10
+	}
+	for name, want := range map[string]struct {
+		skipped bool
+		runs    uint64
+	}{"": {true, 10}, "quick": {true, 10}, "full": {false, fullRuns}, "long": {false, 160}} {
+		t.Setenv("TIER", name)
+		r := &skipRecorder{TB: t}
+		FullTier(r)
+		if r.skipped != want.skipped || Runs(160) != want.runs {
+			t.Errorf("TIER=%s: skipped is %v with %d runs, want %+v", name, r.skipped, Runs(160), want)
+		}
+	}
+}
+
+func TestUnknownTierFails(t *testing.T) {
+	t.Setenv("TIER", "ful")
+	out, err := exec.Command(os.Args[0], "-test.run=^$").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "quick, full or long") {
+		t.Errorf("got %v: %s", err, out)
+	}
+}
