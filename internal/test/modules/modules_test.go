@@ -25,6 +25,7 @@ var (
 // TestClients has etcd's clients use a gateway, and compares it with an etcd server. Each
 // test runs in its own process; -v shows its CPU time.
 func TestClients(t *testing.T) {
+	testenv.FullTier(t)
 	root := testcluster.Source(t)
 	bin := t.TempDir()
 	binary := filepath.Join(bin, "clients.test")
