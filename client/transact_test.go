@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )
@@ -112,12 +113,34 @@ func putTxn(value string) kv.Txn { return then(kv.Put{Key: txnKey, Value: []byte
 func (g *twoGroups) expect(want string, keyspaces ...*client.Client) {
 	g.Helper()
 	for _, c := range keyspaces {
-		ctx, stop := context.WithTimeout(g.Context(), 5*time.Second)
+		ctx, stop := g.whileGroupsWork(5 * time.Second)
 		pair, _, err := c.Get(ctx, txnKey)
 		if stop(); err != nil || string(pair.Value) != want {
 			g.Fatalf("the key has %q (%v), want %q", pair.Value, err, want)
 		}
 	}
+}
+
+// whileGroupsWork returns a context that ends once both groups have ordered writes for so long.
+// Unlike a timeout, it does not count a stall of the machine or the view change that follows.
+func (g *twoGroups) whileGroupsWork(limit time.Duration) (context.Context, context.CancelFunc) {
+	const period = 100 * time.Millisecond
+	ctx, cancel := context.WithTimeout(g.Context(), testenv.Patience())
+	go func() {
+		defer cancel()
+		ticks := time.Tick(period)
+		for range limit / period {
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticks:
+			}
+			for group := range 2 {
+				_, _, _ = g.c.Keyspace(keyspaceIn(group, "clock")).Put(ctx, kv.Put{Key: txnKey}) // only the wait matters
+			}
+		}
+	}()
+	return ctx, cancel
 }
 
 // refused requires a definite refusal, with the failing part first and last. The coordinator is chosen at random.
