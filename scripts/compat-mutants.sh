@@ -5,7 +5,7 @@
 #   scripts/compat-mutants.sh [PATTERN]
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-export REQUIRE_RELEASES=1
+export TIER=full
 only=${1:-.} work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

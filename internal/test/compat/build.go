@@ -2,7 +2,6 @@ package compat
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,9 +22,6 @@ const (
 	Release3 Release = "ac287e0f09f561062d55352d3d9e85a5e70a428f"
 )
 
-// requireVariable, if set, makes a missing release a failure instead of a skip.
-const requireVariable = "REQUIRE_RELEASES"
-
 // Binary returns the path of the release's tagma, built from its Source.
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
@@ -38,17 +34,13 @@ func (r Release) Binary(t testing.TB) string {
 // Source returns a directory with the release's source, which must not be modified. Its
 // path is stable, so that Go's build cache applies to it.
 //
-// It skips the test if the git history lacks the release. No other test may skip.
+// It needs the git history, and so puts the test into the full tier.
 func (r Release) Source(t testing.TB) string {
 	t.Helper()
+	testenv.FullTier(t)
 	root := testcluster.Source(t)
-	_, _ = os.Stat(filepath.Join(root, ".git", "shallow")) // so that a cached skip ends with `git fetch --unshallow`
 	if out, err := exec.Command("git", "-C", root, "cat-file", "-e", string(r)+"^{commit}").CombinedOutput(); err != nil {
-		reason := fmt.Sprintf("this test needs release %.7s from the git history; use a full clone, or run `git fetch --unshallow` (%v: %s)", r, err, bytes.TrimSpace(out))
-		if os.Getenv(requireVariable) != "" {
-			t.Fatalf("%s is set, and %s", requireVariable, reason)
-		}
-		t.Skip(reason)
+		t.Fatalf("this test needs release %.7s from the git history; use a full clone, or run `git fetch --unshallow` (%v: %s)", r, err, bytes.TrimSpace(out))
 	}
 	cache, err := os.UserCacheDir()
 	check(t, err)
