@@ -116,17 +116,8 @@ model: ## check the model of the commit protocol and its planted bugs (needs spi
 
 ##@ Planted bugs
 
-mutants: ## every planted bug must be caught and named (about twenty minutes)
-	MUTANTS=$${MUTANTS:-all} $(GO) test -count=1 -timeout 60m -v ./sim/mutants
-
-cluster-mutants: ## every bug planted in the directory, membership, moves and transactions must be caught (MUTANTS=pattern)
-	CLUSTER_MUTANTS="$(or $(MUTANTS),.)" $(GO) test -count=1 -timeout 30m -v -run ClusterMutants ./sim/mutants
-
-check-mutants: ## removing any check of a sender, right, range, chain or sync order must fail a test (CHECKS=pattern)
-	CHECKS="$(or $(CHECKS),.)" $(GO) test -count=1 -timeout 30m -v -run Checks ./sim/mutants
-
-compat-mutants: ## every planted incompatibility must fail those checks
-	scripts/compat-mutants.sh
+mutants: ## every planted bug must fail a test (MUTANTS=pattern: only those)
+	MUTANTS="$${MUTANTS:-all}" $(GO) test -count=1 -timeout 0 -v -run TestMutants ./sim/mutants
 
 ##@ etcd's clients
 

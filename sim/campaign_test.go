@@ -6,10 +6,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
-	"slices"
 	"sort"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -141,22 +139,13 @@ func TestSeed(t *testing.T) {
 	}
 }
 
-// TestHunt searches SIM_HUNT seeds for a violation and fails with the first
-// one found: package mutants runs it on code with a planted bug. A bug can break
-// several invariants, so the search goes on until one of SIM_INVARIANTS is named.
+// TestHunt searches SIM_HUNT seeds from SIM_SEED on for a violation and fails with the
+// first one found: package mutants runs it on code with a planted bug.
 func TestHunt(t *testing.T) {
-	o, wanted := options(), strings.Fields(os.Getenv("SIM_INVARIANTS"))
-	var other *Result
-	for seed := 1; seed <= env("SIM_HUNT", 8); seed++ {
-		r := Run(uint64(seed), o)
-		if name, _, found := strings.Cut(r.Violation, ":"); found && (len(wanted) == 0 || slices.Contains(wanted, name)) {
+	for i := range env("SIM_HUNT", 8) {
+		if r := Run(uint64(env("SIM_SEED", 1)+i), options()); r.Violation != "" {
 			t.Fatalf("HUNT %d %s", r.Seed, r.Violation)
-		} else if r.Violation != "" && other == nil {
-			other = &r
 		}
-	}
-	if other != nil {
-		t.Fatalf("HUNT %d %s", other.Seed, other.Violation)
 	}
 }
 

@@ -1,136 +1,125 @@
 package mutants
 
 import (
-	"encoding/json"
+	"cmp"
+	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 )
 
-// hunt builds the simulator's tests with the mutant and lets them search.
-func hunt(t *testing.T, m Mutant) (found string) {
-	root, err := filepath.Abs("../..")
+func check(t *testing.T, err error) {
+	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
-	file, dir := filepath.Join(root, m.File), t.TempDir()
-	source, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	changed := filepath.Join(dir, filepath.Base(m.File))
-	if err := os.WriteFile(changed, []byte(strings.Replace(string(source), m.Old, m.New, 1)), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	overlay := filepath.Join(dir, "overlay.json")
-	text, err := json.Marshal(map[string]any{"Replace": map[string]string{file: changed}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(overlay, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if m.Directed != "" {
-		return direct(t, root, overlay, m.Directed)
-	}
-	binary := filepath.Join(dir, "sim.test")
-	build := exec.Command("go", "test", "-overlay", overlay, "-vet=off", "-c", "-o", binary, "./sim")
-	build.Dir = root
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("the mutant does not build: %v\n%s", err, out)
-	}
-	return run(t, binary, m)
 }
 
-var named = regexp.MustCompile(`\b([ID][0-9]+|overload): .*`)
-
-// direct runs a directed schedule, which must fail and name an invariant.
-func direct(t *testing.T, root, overlay, directed string) string {
-	dir, test, _ := strings.Cut(directed, " ")
-	cmd := exec.Command("go", "test", "-overlay", overlay, "-vet=off", "-run", "^"+test+"$", "-timeout", "540s", dir)
-	cmd.Dir = root
-	out, err := cmd.CombinedOutput()
-	if err == nil {
-		return ""
+// locateAll returns the mutants of checks/ and of the table. One that does not apply fails the test.
+func locateAll(t *testing.T, root string) (all []mutant) {
+	var listed []mutant
+	names, _ := filepath.Glob("checks/*.txt") // the pattern is valid
+	for _, name := range names {
+		content, err := os.ReadFile(name)
+		check(t, err)
+		listed = append(listed, parseRows(filepath.ToSlash(name), string(content))...)
 	}
-	if found := named.FindString(string(out)); found != "" {
-		return "0 " + found
-	}
-	return "panic: " + lastLines(string(out))
-}
-
-func run(t *testing.T, binary string, m Mutant) string {
-	cmd := exec.Command(binary, "-test.run", "^TestHunt$", "-test.v", "-test.timeout", "540s")
-	runs := m.Hunt.Runs
-	if runs == 0 {
-		runs = 300
-	}
-	cmd.Env = append(os.Environ(), "SIM_HUNT="+strconv.Itoa(runs), "SIM_N="+strconv.Itoa(m.Hunt.N), "SIM_BYZANTINE="+m.Hunt.Byzantine,
-		"SIM_INVARIANTS="+strings.Join(m.Invariants, " "))
-	if m.Hunt.Primary {
-		cmd.Env = append(cmd.Env, "SIM_PRIMARY=1")
-	}
-	if m.Hunt.Crash {
-		cmd.Env = append(cmd.Env, "SIM_CRASH=1")
-	}
-	out, err := cmd.CombinedOutput()
-	for line := range strings.Lines(string(out)) {
-		if _, caught, ok := strings.Cut(line, "HUNT "); ok {
-			return strings.TrimSpace(caught)
+	tree, err := readTree(root)
+	check(t, err)
+	protocol, _ := strconv.Atoi(os.Getenv("SIM_PROTOCOL"))
+	for _, m := range append(listed, tableRows(protocol)...) {
+		located, err := tree.locate(m)
+		if err != nil {
+			t.Errorf("%s %s: %v", broken, m, err)
 		}
+		all = append(all, located...)
 	}
-	if err != nil {
-		return "panic: " + lastLines(string(out))
-	}
-	t.Logf("%s", lastLines(string(out)))
-	return ""
+	return all
 }
 
-func lastLines(s string) string {
-	at := strings.Index(s, "panic:")
-	if at < 0 {
-		at = max(0, len(s)-400)
-	}
-	return s[at:min(len(s), at+400)]
-}
-
-// TestMutantsApply: each can still be planted. Hunting them is `make mutants`.
-func TestMutantsApply(t *testing.T) {
-	for _, m := range Mutants {
-		if source, err := os.ReadFile(filepath.Join("../..", m.File)); err != nil || strings.Count(string(source), m.Old) != 1 {
-			t.Errorf("%s: %s holds %d times, not once: %q (%v)", m.Name, m.File, strings.Count(string(source), m.Old), m.Old, err)
-		}
-	}
-}
-
-// TestMutants hunts those that MUTANTS names: a part of a name, or all. The simulator
-// runs the newest protocol version, or SIM_PROTOCOL.
+// TestMutants requires that all mutants apply to the source, and that those which match
+// the regular expression MUTANTS are caught.
 func TestMutants(t *testing.T) {
-	only := os.Getenv("MUTANTS")
-	for _, m := range Mutants {
-		version, err := strconv.Atoi(os.Getenv("SIM_PROTOCOL"))
-		if only == "" || only != "all" && !strings.Contains(m.Name, only) || err == nil && version < m.Hunt.Since {
-			continue
-		}
-		t.Run(m.Name, func(t *testing.T) {
-			found := hunt(t, m)
-			if found == "" {
-				t.Fatal("not caught")
-			}
-			_, text, _ := strings.Cut(found, " ") // the seed
-			name, _, _ := strings.Cut(text, ":")
-			if strings.HasPrefix(found, "panic") {
-				name = "panic"
-			}
-			if !slices.Contains(m.Invariants, name) {
-				t.Fatalf("caught as %q, want one of %v: %s", name, m.Invariants, found)
-			}
-			t.Log(found)
+	root, err := filepath.Abs("../..")
+	check(t, err)
+	all, pattern := locateAll(t, root), os.Getenv("MUTANTS")
+	t.Logf("%d mutants apply", len(all))
+	if pattern == "" {
+		return
+	}
+	only, err := regexp.Compile(pattern)
+	check(t, err)
+	chosen := slices.DeleteFunc(slices.Clone(all), func(m mutant) bool { return pattern != "all" && !only.MatchString(m.String()) })
+	if len(chosen) == 0 {
+		t.Fatalf("MUTANTS=%s matches no mutant", pattern)
+	}
+	limit, err := time.ParseDuration(cmp.Or(os.Getenv("MUTANT_TIMEOUT"), "5m"))
+	check(t, err)
+	cache, err := os.UserCacheDir()
+	check(t, err)
+	cache = filepath.Join(cache, "tagma-mutants")
+	check(t, os.MkdirAll(cache, 0o700))
+	// The build has all mutants, so that every selection finds it in Go's build cache.
+	shared, err := newBuild(root, t.TempDir(), sharedPatches(all))
+	check(t, err)
+	if out, err := shared.command(".", "go", "build", "./...").CombinedOutput(); err != nil {
+		t.Fatalf("the mutants do not compile; update the rows for these lines: %v\n%s", err, out)
+	}
+
+	slices.SortStableFunc(chosen, func(a, b mutant) int { return cmp.Compare(a.cost(), b.cost()) })
+	r, results := &runner{shared: shared, limit: limit, hints: cache}, &report{logs: cache, counts: map[status]int{}}
+	var running sync.WaitGroup
+	slots := make(chan struct{}, runtime.GOMAXPROCS(0))
+	for _, m := range chosen {
+		slots <- struct{}{}
+		running.Go(func() {
+			start := time.Now()
+			results.add(m, r.judge(m), time.Since(start))
+			<-slots
 		})
 	}
+	running.Wait()
+	t.Logf("%d mutants: %v", len(chosen), results.counts)
+	if len(results.failed) > 0 {
+		t.Errorf("not all were caught; run those again with: make mutants MUTANTS='^(%s):'", strings.Join(results.failed, "|"))
+	}
+}
+
+// cost ranks a mutant by the time that it probably takes, so that most results come early.
+func (m mutant) cost() int {
+	if m.needsOwnBuild() {
+		return 1000
+	}
+	return m.catcher.seeds
+}
+
+// report prints a line for each verdict, and keeps the output of those that need attention.
+type report struct {
+	logs   string // a directory
+	mu     sync.Mutex
+	counts map[status]int
+	failed []string // places of rows
+}
+
+func (r *report) add(m mutant, v verdict, took time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.counts[v.status]++
+	line := fmt.Sprintf("%-9s %5.1fs %s -- %.250s", v.status, took.Seconds(), m, oneLine(v.detail))
+	if v.status != caught && v.status != exempt {
+		r.failed = append(r.failed, m.where)
+		log := filepath.Join(r.logs, m.id()+".log")
+		if err := os.WriteFile(log, []byte(v.output), 0o600); err != nil {
+			log = err.Error()
+		}
+		line += " (output: " + log + ")"
+	}
+	fmt.Println(line)
 }

@@ -1,0 +1,103 @@
+package mutants
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+)
+
+// memo computes the value of each key once, also for concurrent callers.
+type memo[K comparable, V any] struct{ values sync.Map }
+
+func (m *memo[K, V]) get(key K, compute func() V) V {
+	once, _ := m.values.LoadOrStore(key, sync.OnceValue(compute))
+	return once.(func() V)()
+}
+
+// build runs the tests of a module under an overlay, and compiles each package's once.
+type build struct {
+	root, dir string
+	compiling sync.Mutex // concurrent builds would each compile the packages that they share
+	compiled  memo[string, error]
+}
+
+func newBuild(root, dir string, patches patchSet) (*build, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	b, paths := &build{root: root, dir: dir}, map[string]string{}
+	for name, source := range patches.files() {
+		paths[filepath.Join(root, name)] = b.path(name)
+		if err := os.WriteFile(b.path(name), []byte(source), 0o600); err != nil {
+			return nil, err
+		}
+	}
+	overlay, err := json.Marshal(struct{ Replace map[string]string }{paths})
+	if err != nil {
+		return nil, err
+	}
+	return b, os.WriteFile(b.path("overlay.json"), overlay, 0o600)
+}
+
+func (b *build) path(name string) string {
+	return filepath.Join(b.dir, strings.ReplaceAll(filepath.Clean(name), "/", "_"))
+}
+
+// command passes the overlay in GOFLAGS, so that it also applies to programs that a test builds.
+func (b *build) command(dir, name string, args ...string) *exec.Cmd {
+	cmd := exec.Command(name, args...)
+	cmd.Dir = filepath.Join(b.root, dir)
+	cmd.Env = append(cmd.Environ(), "TIER=full", "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+b.path("overlay.json"))
+	cmd.WaitDelay = 10 * time.Second // a child of a failed test may keep its output open
+	return cmd
+}
+
+func (b *build) compile(pkg string) error {
+	return b.compiled.get(pkg, func() error {
+		b.compiling.Lock()
+		defer b.compiling.Unlock()
+		if out, err := b.command(".", "go", "test", "-vet=off", "-ldflags=-s -w", "-c", "-o", b.path(pkg)+".test", pkg).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s does not build with the mutants: %w\n%s", pkg, err, out)
+		}
+		return nil
+	})
+}
+
+// trial is one run of a package's tests.
+type trial struct {
+	pkg, tests, env string
+	seed            string // an assignment, or empty
+	toTheEnd        bool   // the tests go on after a failure
+}
+
+func (t trial) String() string { return oneLine(t.pkg + " " + t.tests + " " + t.seed) }
+
+// outcome is how a trial ended.
+type outcome struct {
+	output      string
+	passed      bool
+	interrupted bool // by the time limit or a signal, or it did not start
+	wall, cpu   time.Duration
+}
+
+var failure = regexp.MustCompile(`--- FAIL: ([^\s/]+)|(?:panic|fatal error): .*`)
+
+// run makes a trial of a compiled package with the switch set to id.
+func (b *build) run(t trial, id string, limit time.Duration) outcome {
+	cmd := b.command(t.pkg, b.path(t.pkg)+".test", "-test.run=^"+t.tests, fmt.Sprint("-test.failfast=", !t.toTheEnd), "-test.timeout="+limit.String())
+	cmd.Env = append(cmd.Env, strings.Fields(t.env+" "+t.seed+" PLANTED_BUG="+id)...)
+	start := time.Now()
+	out, err := cmd.CombinedOutput()
+	state := cmd.ProcessState
+	if state == nil {
+		return outcome{output: err.Error(), interrupted: true}
+	}
+	return outcome{output: string(out), passed: state.Success(), wall: time.Since(start), cpu: state.UserTime(),
+		interrupted: !state.Exited() || strings.HasPrefix(failure.FindString(string(out)), "panic: test timed out")}
+}

@@ -1,0 +1,146 @@
+package mutants
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"path"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// mutant is one planted bug. The format of checks/ is in docs/internals/testing.md#mutants.
+type mutant struct {
+	where, name string // an unnamed row gets its name when it is located
+	rows        []row
+	catcher     catcher
+	exempt      string // why it is not run
+
+	changes []change // the rows, located in the source
+}
+
+func (m mutant) String() string { return m.where + ": " + m.name }
+
+// id is the value of the switch. It omits the row's line, so that Go's build cache survives new rows.
+func (m mutant) id() string { return shortHash(fmt.Sprint(m.name, m.rows, m.changes[0].start)) }
+
+func shortHash(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
+
+// row describes a change to the source.
+type row struct {
+	file, function   string
+	verb, text, with string
+	occurrence       int  // from 1; 0: the text occurs once
+	each             bool // the row stands for each operand of the text
+	exact            bool // the white space of the text counts
+}
+
+// catcher says what must fail with a mutant, and how.
+type catcher struct {
+	pkg, tests string
+	env        string // assignments, separated by spaces
+
+	seedVariable string // takes the values from 1 to seeds; empty: the tests run once
+	seeds        int
+	persistent   bool // a seed that fails with another message does not end the search
+
+	finding string // a regular expression; if it matches the output, only its first group is the message
+	want    string // a regular expression for the message; empty: any failure counts
+}
+
+const clusterFinding = `seed \d+ violates (.*)`
+
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+// parseRows reads a file of checks/.
+func parseRows(name, content string) (all []mutant) {
+	var scope row
+	var m mutant // has a name within a named block
+	for i, line := range strings.Split(content+"\n", "\n") {
+		where := fmt.Sprintf("%s:%d", name, i+1)
+		verb, rest, _ := strings.Cut(oneLine(line), " ")
+		if m.name != "" && (verb == "" || verb == "mutant") {
+			all, m, scope = append(all, m), mutant{}, row{}
+		}
+		switch {
+		case verb == "" || verb[0] == '#':
+		case verb == "mutant":
+			m, scope = mutant{where: where, name: rest}, row{}
+		case verb == "file":
+			scope = row{file: rest}
+			if m.name == "" || m.catcher.pkg == "" {
+				m.catcher = parseCatcher("by", "./"+path.Dir(rest))
+			}
+		case verb == "func":
+			scope.function = rest
+		case verb == "by" || verb == "scenario":
+			m.catcher = parseCatcher(verb, rest)
+		case m.name != "":
+			m.rows = append(m.rows, scope.parse(verb, rest))
+		default:
+			rest, reason, redundant := strings.Cut(rest, " // redundant: ")
+			if redundant {
+				reason = "redundant: " + reason
+			}
+			all = append(all, mutant{where: where, rows: []row{scope.parse(verb, rest)}, catcher: m.catcher, exempt: reason})
+		}
+	}
+	return all
+}
+
+func (r row) parse(verb, rest string) row {
+	verb, occurrence, _ := strings.Cut(verb, "#")
+	r.occurrence, _ = strconv.Atoi(occurrence)
+	rest, r.each = strings.CutPrefix(rest, "each ")
+	r.text, r.with, _ = strings.Cut(rest, " => ")
+	r.verb = verb
+	return r
+}
+
+// pattern matches the row's text in the source.
+func (r row) pattern() *regexp.Regexp {
+	if r.exact {
+		return regexp.MustCompile(regexp.QuoteMeta(r.text))
+	}
+	return regexp.MustCompile(strings.ReplaceAll(regexp.QuoteMeta(r.text), " ", `\s+`))
+}
+
+func parseCatcher(verb, rest string) catcher {
+	rest, want, _ := strings.Cut(rest, " => ")
+	if verb == "scenario" {
+		return catcher{pkg: "./sim/internal/cluster", tests: "TestCampaign$", env: "GOMAXPROCS=1 CLUSTER_RUNS=1 CLUSTER_SCENARIO=" + rest,
+			seedVariable: "CLUSTER_SEED", seeds: 40, finding: clusterFinding, want: want}
+	}
+	pkg, tests, _ := strings.Cut(rest, " ")
+	return catcher{pkg: pkg, tests: cmp.Or(tests, "Test"), finding: clusterFinding, want: want}
+}
+
+// tableRows turns each entry of the exported table into an edit row. Protocol 0 is the newest.
+func tableRows(protocol int) (all []mutant) {
+	for i, entry := range Mutants {
+		m := mutant{where: fmt.Sprint("table:", i+1), name: entry.Name, catcher: tableCatcher(entry),
+			rows: []row{{file: entry.File, verb: "edit", text: entry.Old, with: entry.New, exact: true}}}
+		if protocol != 0 && protocol < entry.Hunt.Since {
+			m.exempt = fmt.Sprint("the check exists from protocol ", entry.Hunt.Since)
+		}
+		all = append(all, m)
+	}
+	return all
+}
+
+func tableCatcher(entry Mutant) catcher {
+	want := "(?m)^(" + strings.Join(entry.Invariants, "|") + "):"
+	if pkg, test, directed := strings.Cut(entry.Directed, " "); directed {
+		return catcher{pkg: pkg, tests: test + "$", finding: `\b((?:[ID]\d+|overload): .*)`, want: want}
+	}
+	env := fmt.Sprintf("GOMAXPROCS=1 SIM_HUNT=1 SIM_N=%d SIM_BYZANTINE=%s", entry.Hunt.N, entry.Hunt.Byzantine)
+	if entry.Hunt.Primary {
+		env += " SIM_PRIMARY=1"
+	}
+	if entry.Hunt.Crash {
+		env += " SIM_CRASH=1"
+	}
+	return catcher{pkg: "./sim", tests: "TestHunt$", env: env, seedVariable: "SIM_SEED", seeds: cmp.Or(entry.Hunt.Runs, 300),
+		persistent: true, finding: `HUNT \d+ (.*)`, want: want}
+}
