@@ -38,7 +38,7 @@ type NewCluster = recovery.NewCluster
 //	Survivors   []string   // directories of its remaining nodes, which may be running, or copies of their groups/ID
 //	Destroyed   []int      // nodes whose keys in the group are gone for good
 //	Backup      string     // optional backup that supplies what the survivors lack
-//	Nodes       []int      // the new members; nil chooses the survivors, and then nodes with few groups
+//	Nodes       []int      // the new members; nil chooses the survivors, and spreads the others over organisations and zones
 //	Seeds       []string   // directories that get the state, besides those of survivors that are new members
 //	AcceptLoss  bool       // allow a state that may lack acknowledged writes
 //	AcceptEmpty bool       // allow parts of the hash space of which there is no copy

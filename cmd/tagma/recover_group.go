@@ -70,7 +70,7 @@ For a cluster with a custom state machine, call node.RecoverGroup from its progr
 	f.StringArrayVar(&r.Survivors, "from", nil, "`directory` of a surviving node, which may be running, or a copy of its groups/GROUP; repeat for each")
 	f.IntSliceVar(&r.Destroyed, "destroyed", nil, "comma-separated `IDs` of members whose keys are gone for good")
 	f.StringVar(&r.Backup, "backup", "", "`directory` of a backup that supplies what the survivors lack")
-	f.IntSliceVar(&r.Nodes, "members", nil, "comma-separated node `IDs` of the new group (default: the survivors, then nodes with few groups)")
+	f.IntSliceVar(&r.Nodes, "members", nil, "comma-separated node `IDs` of the new group (default: the survivors, then nodes with other organisations and zones)")
 	f.StringArrayVar(&r.Seeds, "seed", nil, "also write the state into this `directory`, usually a new member's; may be repeated")
 	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "continue even if acknowledged writes may be lost")
 	f.BoolVar(&r.AcceptEmpty, "accept-empty", false, "give up the keyspaces of which there is no copy at all")

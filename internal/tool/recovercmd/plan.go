@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -47,7 +48,7 @@ type planner struct {
 	given     directory.Concessions
 	without   []int
 
-	seats map[int]int // by node: the new seats so far
+	seating *salvage.Seating
 }
 
 func (p *planner) plan(broken []*directory.Group) (*plan, error) {
@@ -72,7 +73,7 @@ func (p *planner) plan(broken []*directory.Group) (*plan, error) {
 		result.groups = append(result.groups, x)
 	}
 	result.undeclared, result.needs.Destroyed = ascending(result.undeclared), ascending(append(declared, result.undeclared...))
-	p.seats = map[int]int{}
+	p.seating = salvage.NewSeating(p.directory, result.needs.Destroyed)
 	for i, g := range broken {
 		if err := p.place(g, &result.groups[i], &result.needs); err != nil {
 			return nil, err
@@ -113,7 +114,7 @@ func (p *planner) survey(g *directory.Group, destroyed []int) (groupPlan, error)
 // lossOf says what a group can lose if the survivors' logs are intact.
 func lossOf(g *directory.Group, survivors []int) string {
 	switch gone := len(without(g.Seats.Nodes, survivors)); {
-	case gone < g.Seats.Size().Quorum(), g.ID != 0 && len(g.Ranges) == 0 && !g.Orders.Move.Undecided():
+	case salvage.EnoughLogs(g.Seats.Size(), len(g.Seats.Nodes)-gone), !salvage.MayHoldData(g):
 		return lossNone
 	case len(survivors) > 0:
 		return lossRecent
@@ -125,23 +126,17 @@ func lossOf(g *directory.Group, survivors []int) string {
 func (p *planner) place(g *directory.Group, x *groupPlan, needs *directory.Concessions) error {
 	s, size := p.directory, quorum.Size(p.directory.Head.GroupSize)
 	leftOut := p.leftOut(g)
-	usable := func(n *directory.Node) bool {
-		return n.State == directory.Active && p.present[n.Key] && s.Supports(n) && !needs.Gone(g, n) && !slices.Contains(leftOut, n.ID) && len(n.Groups)+p.seats[n.ID] < directory.MaxSeats
-	}
-	candidates := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool { return !usable(n) })
+	candidates := p.seating.Candidates(g, func(n *directory.Node) bool { return p.present[n.Key] && !slices.Contains(leftOut, n.ID) })
 	running := min(len(candidates), int(size))
 	if running < size.Quorum() {
 		return advice.Refuse("add nodes with `tagma node add`, or replace the lost ones with `tagma node replace --force`, and start them",
 			"a new group needs %d running members, and only %d nodes can be", size.Quorum(), running)
 	}
 	r := s.Recovery(g.ID)
-	if r != nil && len(r.Members) == int(size) && len(slices.DeleteFunc(slices.Clone(r.Members), func(id int) bool { return !usable(s.Node(id)) })) == running {
+	if r != nil && len(r.Members) == int(size) && len(r.Members)-len(without(r.Members, candidates)) == running {
 		x.Members = r.Members // they keep what they have fetched
 	}
-	for len(x.Members) < running {
-		best := slices.MinFunc(candidates, func(a, b *directory.Node) int { return slices.Compare(p.cost(a, x), p.cost(b, x)) })
-		x.Members, candidates = append(x.Members, best.ID), slices.DeleteFunc(candidates, func(n *directory.Node) bool { return n == best })
-	}
+	x.Members = p.seating.Fill(x.Members, candidates, x.Survivors)
 	for _, id := range slices.Concat(x.Missing, needs.Destroyed) {
 		if n := s.Node(id); len(x.Members) < int(size) && !slices.Contains(x.Members, id) && (n.State == directory.Active || n.State != directory.Removed && needs.Gone(g, n)) {
 			x.Members = append(x.Members, id)
@@ -150,34 +145,13 @@ func (p *planner) place(g *directory.Group, x *groupPlan, needs *directory.Conce
 	if len(x.Members) < int(size) {
 		return advice.Refuse("add nodes with `tagma node add`, and start them", "a new group needs %d members, and only %d nodes can be", size, len(x.Members))
 	}
-	for _, id := range x.Members {
-		p.seats[id]++
-	}
+	p.seating.Take(x.Members)
 	x.UnderWay = r != nil && slices.Equal(r.Survivors, x.Survivors) && slices.Equal(r.Members, x.Members) &&
 		(r.AcceptLoss || !p.given.AcceptLoss) && (r.AcceptEmpty || !p.given.AcceptEmpty)
 	if !x.UnderWay {
 		needs.AcceptLoss, needs.AcceptEmpty = needs.AcceptLoss || x.Loss != lossNone, needs.AcceptEmpty || x.Loss == lossAll
 	}
 	return nil
-}
-
-// cost prefers survivors, then nodes that share no organisation and no zone with the members so
-// far, and then those with few groups. The planner of the cluster evens out the rest later.
-func (p *planner) cost(n *directory.Node, x *groupPlan) []int {
-	cost := []int{1, 0, 0, len(n.Groups) + p.seats[n.ID]}
-	if slices.Contains(x.Survivors, n.ID) {
-		cost[0] = 0
-	}
-	for _, id := range x.Members {
-		other := p.directory.Node(id)
-		if n.Organisation != "" && n.Organisation == other.Organisation {
-			cost[1]++
-		}
-		if n.Zone != "" && n.Zone == other.Zone {
-			cost[2]++
-		}
-	}
-	return cost
 }
 
 // command returns the command for those groups of the plan that pass a test.

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 )
@@ -63,25 +64,15 @@ func (f *fenced) add(dir, work string) error {
 	return r.unusable(r.replay(export.Records, host.OpenRemains), leaveOut)
 }
 
-// state merges the logs, and returns nil if they give no state. Its store is open.
-func (f *fenced) state() (*State, error) {
-	if len(f.replicas) == 0 {
-		return nil, nil
+// state merges the logs, and checks the rows of the result.
+func (f *fenced) state() (salvage.Recovered, error) {
+	s, own, err := mergeAny(f.group.ID, f.replicas)
+	if own.Usable() {
+		if err := own.Remains.Check(); err != nil {
+			return own, advice.Refuse(leaveOut, "the rows of %s are corrupt: %w", s.parts[0].store.origin, err)
+		}
 	}
-	s, err := merge(f.group.ID, f.replicas)
-	if errors.Is(err, host.ErrNoState) || err == nil && s.parts[0].State.Seq == 0 && !s.complete {
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
-	x := s.parts[0].store
-	if err := x.remains.Check(); err != nil {
-		return nil, advice.Refuse(leaveOut, "the rows of %s are corrupt: %w", x.origin, err)
-	}
-	if x.remains.Plane().State() == nil {
-		return nil, nil
-	}
-	return s, nil
+	return own, err
 }
 
 func (f *fenced) stores() (all []*store) {

@@ -1,10 +1,10 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,8 +15,8 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -33,7 +33,7 @@ type GroupRecovery struct {
 	Destroyed []int
 	// Backup is the directory of a backup that supplies what the survivors lack. It may be empty.
 	Backup string
-	// Nodes are the new members. Nil chooses the survivors, and then nodes with few groups.
+	// Nodes are the new members. Nil chooses the survivors, and spreads the others over organisations and zones.
 	Nodes []int
 	// Seeds are directories that get the recovered state in their subdirectory seeds. So does
 	// each node directory in Survivors whose node is a new member. At least one member needs it.
@@ -89,7 +89,7 @@ type refounding struct {
 	group     *directory.Group
 	survivors *fenced
 	saved     []*store // the open stores of the backup
-	base      *group.Base
+	successor *salvage.Successor
 	command   *directory.Refound
 }
 
@@ -122,11 +122,12 @@ func (r *refounding) run(work string) error {
 	if err := r.collect(filepath.Join(work, "backup")); err != nil {
 		return err
 	}
-	switch {
-	case len(x.Empty) > 0 && !r.AcceptEmpty:
+	accepted := directory.Concessions{AcceptLoss: r.AcceptLoss, AcceptEmpty: r.AcceptEmpty}
+	switch err := accepted.Allow(r.successor.Attestation()); {
+	case errors.Is(err, directory.ErrEmpty):
 		return advice.Refuse("name more survivors with --from or a backup with --backup, or give those keyspaces up with --accept-empty",
 			"there is no copy of %.3g%% of what group %d owns", 100*float64(x.Empty.Size())/float64(x.Ranges.Size()), x.Group)
-	case x.Lossy && !r.AcceptLoss:
+	case err != nil:
 		n := r.group.Seats.Size()
 		return advice.Refuse("name more survivors with --from, or add --accept-loss",
 			"acknowledged writes may be lost: ruling that out takes the complete logs of %d of the group's last %d members", int(n)-n.Quorum()+1, n)
@@ -147,25 +148,19 @@ func (r *refounding) run(work string) error {
 func (r *refounding) chooseMembers() (seeds []string, err error) {
 	s, x := r.directory, r.command
 	if x.Nodes = r.Nodes; len(x.Nodes) == 0 {
-		cost := func(n *directory.Node) int {
-			switch _, survives := r.survivors.homes[n.ID]; {
-			case survives:
-				return -1
-			case n.DownSince != 0:
-				return directory.MaxSeats + 2
-			case slices.Contains(r.group.Seats.Nodes, n.ID):
-				return directory.MaxSeats + 1
-			}
-			return len(n.Groups)
+		seating, survivors := salvage.NewSeating(s, x.Destroyed), slices.Collect(maps.Keys(r.survivors.homes))
+		for _, wanted := range []func(*directory.Node) bool{ // from the nodes most likely to run to the least
+			func(n *directory.Node) bool {
+				return slices.Contains(survivors, n.ID) || n.DownSince == 0 && !slices.Contains(r.group.Seats.Nodes, n.ID)
+			},
+			func(n *directory.Node) bool { return n.DownSince == 0 },
+			func(*directory.Node) bool { return true },
+		} {
+			x.Nodes = seating.Fill(x.Nodes, seating.Candidates(r.group, wanted), survivors)
 		}
-		nodes := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool { return n.State != directory.Active || x.Gone(r.group, n) })
-		if len(nodes) < s.Head.GroupSize {
+		if len(x.Nodes) < s.Head.GroupSize {
 			return nil, advice.Refuse("add nodes with `tagma node add`, or give the lost ones new keys with `tagma node replace`",
-				"the new group needs %d members, and only %d nodes are active and not destroyed", s.Head.GroupSize, len(nodes))
-		}
-		slices.SortStableFunc(nodes, func(a, b *directory.Node) int { return cost(a) - cost(b) })
-		for _, n := range nodes[:s.Head.GroupSize] {
-			x.Nodes = append(x.Nodes, n.ID)
+				"the new group needs %d members, and only %d nodes are active and not destroyed", s.Head.GroupSize, len(x.Nodes))
 		}
 	}
 	for _, id := range x.Nodes {
@@ -179,36 +174,34 @@ func (r *refounding) chooseMembers() (seeds []string, err error) {
 // collect decides where each of the group's ranges comes from.
 func (r *refounding) collect(work string) error {
 	g, x := r.group, r.command
-	merged, err := r.survivors.state()
+	own, err := r.survivors.state()
 	if err != nil {
 		return err
 	}
-	backup := &State{}
+	saved := &State{}
 	if r.Backup != "" {
-		if backup, err = Backup(r.machine, r.Backup)(work); err != nil {
+		if saved, err = Backup(r.machine, r.Backup)(work); err != nil {
 			return err
-		} else if backup.genesis.ID() != r.genesis.ID() || backup.protocol == protocol.Oldest {
+		} else if saved.genesis.ID() != r.genesis.ID() || saved.protocol == protocol.Oldest {
 			return advice.Refuse("name a later backup of this cluster", "%s is of another cluster, or from before its upgrade", r.Backup)
 		}
 	}
-	r.base = group.NewBase(g, nil, nil)
-	if merged != nil && merged.part(g.ID).State.Seq >= backup.part(g.ID).State.Seq {
-		plane := merged.part(g.ID).store.remains.Plane()
-		r.base = group.NewBase(g, plane.State(), plane.Env())
-		x.Lossy = !merged.complete || plane.State().Status.Number < g.Status.Number || len(r.base.Missing) > 0
+	if own.Usable() && own.Remains.Executed() < saved.part(g.ID).State.Seq {
+		own = salvage.Recovered{}
 	}
-	for _, p := range backup.parts {
-		if slices.Equal(r.base.Missing.Without(p.ranges), r.base.Missing) {
+	s := salvage.NewSuccessor(g, own)
+	for _, p := range saved.parts {
+		if !s.Lacks(p.ranges) {
 			continue
 		}
 		r.saved = append(r.saved, p.store)
 		if err := p.store.open(); err != nil {
 			return err
 		}
-		plane := p.store.remains.Plane()
-		x.Restored = x.Restored.Union(r.base.Take(plane.State(), plane.Env()))
+		s.Restore(p.store.remains)
 	}
-	x.Ranges, x.Opened, x.Empty = r.base.Ranges, r.base.Opened, r.base.Missing
+	r.successor = s
+	x.Ranges, x.Opened, x.Empty, x.Restored, x.Lossy = s.Ranges, s.Opened, s.Missing, s.Restored, s.Lossy
 	return nil
 }
 
@@ -220,19 +213,11 @@ func (r *refounding) build(work string) (err error) {
 	if err := x.open(); err != nil {
 		return err
 	}
-	m, err := r.Revisions.bumper(r.machine, r.sources()...)
-	if err != nil {
+	out := x.output(r.directory, r.sources())
+	if out.Bumper, err = r.Revisions.bumper(r.machine, r.sources()...); err != nil {
 		return err
 	}
-	err = x.remains.Plane().Fill(r.base, r.directory.Policy, r.command.Lossy)
-	for _, source := range r.sources() {
-		err = cmp.Or(err, source.rows.Err()) // a failed read ends a scan silently
-	}
-	if b := r.Revisions.Bump(r.command.Lossy, time.Now()); err == nil && m != nil && b != (machine.Bump{}) {
-		err = x.remains.Plane().Bump(m, b, r.directory.Protocol())
-	}
-	if err == nil {
-		r.command.Base, err = x.seal()
-	}
+	out.Bump = r.Revisions.Bump(r.successor.Lossy, time.Now())
+	r.command.Base, err = r.successor.Write(out)
 	return err
 }

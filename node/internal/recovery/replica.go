@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -126,7 +127,7 @@ func merge(group uint64, replicas []*replica) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &State{genesis: newest.store.genesis, parts: []part{{GroupState: GroupState{group, state}, store: newest.store}}, newest: newest.report, over: from.Over()}
+	s := &State{genesis: newest.store.genesis, parts: []part{{GroupState: GroupState{group, state}, store: newest.store}}, newest: newest.report, over: from.Over() || logs.Outdated()}
 	_, s.members = from.Epoch()
 	if vouched != nil && !proven {
 		s.unproven = []uint64{group}
@@ -137,4 +138,17 @@ func merge(group uint64, replicas []*replica) (*State, error) {
 	}
 	s.complete = (&Salvaged{Members: s.members, Survivors: s.survivors, State: state, Over: s.over}).Complete()
 	return s, nil
+}
+
+// mergeAny is merge for a group of which no state may be left. The State is nil then.
+func mergeAny(group uint64, replicas []*replica) (s *State, own salvage.Recovered, err error) {
+	if len(replicas) == 0 {
+		return nil, own, nil
+	}
+	if s, err = merge(group, replicas); errors.Is(err, host.ErrNoState) {
+		return nil, own, nil
+	} else if err != nil {
+		return nil, own, err
+	}
+	return s, salvage.Recovered{Remains: s.parts[0].store.remains, Complete: s.complete}, nil
 }

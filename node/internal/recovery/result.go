@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
@@ -106,8 +107,8 @@ func (s *Salvaged) Intact() (count int) {
 // Complete reports whether a state from Recover or Salvage holds every
 // acknowledged write, provided that no survivor was faulty.
 func (s *Salvaged) Complete() bool {
-	n := quorum.Size(len(s.Members.Nodes))
-	return s.Intact() > int(n)-n.Quorum() && s.Known() <= s.State.Seq && !s.Over && len(s.Lossy) == 0
+	covered := salvage.Coverage{Members: quorum.Size(len(s.Members.Nodes)), Intact: s.Intact(), Known: s.Known(), Executed: s.State.Seq, Outdated: s.Over}
+	return covered.Complete() && len(s.Lossy) == 0
 }
 
 // Give puts the state into the folder of a node of the new cluster, made by

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 )
@@ -101,22 +102,17 @@ func (c *stoppedCluster) mergeGroup(s *State, g *directory.Group) error {
 			return err
 		}
 	}
-	merged, err := &State{}, host.ErrNoState
-	if len(replicas) > 0 {
-		merged, err = merge(g.ID, replicas)
-	}
-	if err != nil && !errors.Is(err, host.ErrNoState) {
+	merged, own, err := mergeAny(g.ID, replicas)
+	if err != nil {
 		return err
 	}
-	complete := false
-	if err == nil && (merged.complete || merged.parts[0].State.Seq > 0) {
+	if own.Usable() {
 		p := merged.parts[0]
 		state := p.store.remains.Plane().State()
 		c.parts[g.ID], c.states, s.protocol = p, append(c.states, state), max(s.protocol, p.store.remains.Protocol())
 		s.unproven = append(s.unproven, merged.unproven...)
-		complete = merged.complete && state.Status.Number >= g.Status.Number
 	}
-	if !complete && (len(g.Ranges) > 0 || g.Orders.Move.Undecided()) {
+	if own.Lossy(g) {
 		s.lossy = append(s.lossy, g.ID)
 	}
 	return nil
@@ -193,14 +189,10 @@ func (c *stoppedCluster) rebuild(s *State, share group.Share) (p part, err error
 	x := &store{origin: dir, dir: dir, genesis: s.genesis, check: root.check, founded: s.directory.Protocol(),
 		group: &directory.Group{ID: share.Group, Origin: directory.Origin{Members: s.directory.Group(share.Group).Seats.Members}}}
 	defer func() { err = errors.Join(err, x.close()) }()
-	if err = cmp.Or(os.MkdirAll(dir, 0o700), x.open()); err == nil {
-		err = x.remains.Plane().Fill(base, s.directory.Policy, lossy)
+	if err := cmp.Or(os.MkdirAll(dir, 0o700), x.open()); err != nil {
+		return p, err
 	}
-	for _, source := range sources {
-		err = cmp.Or(err, source.rows.Err()) // a failed read ends a scan silently
-	}
-	if p = (part{GroupState: GroupState{Group: share.Group}, store: x}); err == nil {
-		p.State, err = x.seal()
-	}
+	p.Group, p.store = share.Group, x
+	p.State, err = (&salvage.Successor{Base: base, Lossy: lossy}).Write(x.output(s.directory, sources))
 	return p, err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -109,6 +110,15 @@ func (x *store) seal() (state pbft.Checkpoint, err error) {
 		_, err = x.rows.Flush()
 	}
 	return state, err
+}
+
+// output names the open, empty store as the place for a state that is taken from other open ones.
+func (x *store) output(s *directory.Snapshot, sources []*store) salvage.Output {
+	o := salvage.Output{Directory: s, Store: x.rows, Remains: x.remains}
+	for _, source := range sources {
+		o.Sources = append(o.Sources, source.rows)
+	}
+	return o
 }
 
 // sealCertified is seal for a store whose every row must be what a quorum has certified.

@@ -9,11 +9,9 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
-	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -220,16 +218,10 @@ func (b *Builder) readOffers() error {
 	if start, ok := b.logs.Start(); ok && b.sources == nil {
 		b.sources = []source{{Point: start}}
 	}
-	if b.sources != nil && !b.enoughLogs() && len(b.old.Ranges) > 0 {
+	if b.sources != nil && !EnoughLogs(b.logs.Last().Config.Size(), b.intact) && len(b.old.Ranges) > 0 {
 		return b.terms.Allow(&directory.Attestation{Lossy: true})
 	}
 	return nil
-}
-
-// enoughLogs reports whether the intact logs share a member with every quorum.
-func (b *Builder) enoughLogs() bool {
-	n := quorum.Size(len(b.logs.Last().Config.Members))
-	return b.intact > int(n)-n.Quorum()
 }
 
 // fetchState goes on to an older state if the holders of one stall. The logs may bridge the gap.
@@ -277,7 +269,7 @@ func (b *Builder) Close() {
 // directory.ErrLossy or ErrEmpty if that loses more than the operators have accepted.
 func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
 	b.Close()
-	base, lossy := group.NewBase(b.old, nil, nil), true
+	var own Recovered
 	if len(b.sources) > 0 {
 		r, err := b.newestState()
 		if r != nil {
@@ -286,20 +278,15 @@ func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
 		if err != nil {
 			return nil, err
 		}
-		complete := b.enoughLogs() && b.logs.Known() <= r.Executed() && !r.Over() && b.old.Precedes(b.logs.Last())
-		if s := r.Plane().State(); s != nil && (complete || r.Executed() > 0) {
-			base = group.NewBase(b.old, s, r.Plane().Env())
-			lossy = !complete || s.Status.Number < b.old.Status.Number || len(base.Missing) > 0
-		}
+		covered := Coverage{Members: b.logs.Last().Config.Size(), Intact: b.intact, Known: b.logs.Known(), Executed: r.Executed(), Outdated: r.Over() || b.logs.Outdated()}
+		own = Recovered{Remains: r, Complete: covered.Complete()}
 	}
-	a := &directory.Attestation{Group: b.old.ID, Basis: b.terms.Basis(b.old, b.job.Directory.Policy), Fences: b.fences,
-		Ranges: base.Ranges, Empty: base.Missing, Opened: base.Opened, Lossy: lossy && (len(base.Ranges) > 0 || b.old.Orders.Move.Undecided())}
+	successor := NewSuccessor(b.old, own)
+	a := successor.Attestation()
+	a.Group, a.Basis, a.Fences = b.old.ID, b.terms.Basis(b.old, b.job.Directory.Policy), b.fences
 	err := b.terms.Allow(a)
 	if err == nil {
-		a.Base, err = b.fill(into, base, a.Lossy)
-	}
-	if b.store != nil {
-		err = cmp.Or(err, b.store.Err()) // a failed read ends a scan silently
+		a.Base, err = b.fill(into, successor)
 	}
 	return a, err
 }
@@ -315,7 +302,7 @@ func (b *Builder) newestState() (_ *host.Remains, err error) {
 	return b.logs.Continue(b.sources[0].Point, o)
 }
 
-func (b *Builder) fill(into Store, base *group.Base, lossy bool) (state pbft.Checkpoint, err error) {
+func (b *Builder) fill(into Store, successor *Successor) (state pbft.Checkpoint, err error) {
 	o, s := b.job.Options, b.job.Directory
 	first := directory.Origin{Members: b.old.Seats.Members}.Epoch(o.Config, b.old.Successor)
 	o.Config, o.First, o.Store = first.Config, first.Members, into
@@ -323,17 +310,15 @@ func (b *Builder) fill(into Store, base *group.Base, lossy bool) (state pbft.Che
 	if r != nil {
 		defer r.Close()
 	}
-	if err == nil {
-		err = r.Plane().Fill(base, s.Policy, lossy)
+	if err != nil {
+		return state, err
 	}
-	if m, ok := o.Machine.(machine.Bumper); ok && lossy && err == nil {
-		err = r.Plane().Bump(m, machine.Bump{To: machine.BumpTarget(b.terms.Started)}, s.Protocol())
+	out := Output{Directory: s, Store: into, Remains: r}
+	if b.store != nil {
+		out.Sources = []host.Store{b.store}
 	}
-	if err == nil {
-		state, err = r.Seal()
+	if m, ok := o.Machine.(machine.Bumper); ok && successor.Lossy {
+		out.Bumper, out.Bump = m, machine.Bump{To: machine.BumpTarget(b.terms.Started)}
 	}
-	if err == nil {
-		_, err = into.Flush()
-	}
-	return state, err
+	return successor.Write(out)
 }

@@ -5,6 +5,10 @@
 // prepared slots above them. A [Donor] serves one survivor's log and certified state, and a
 // [Builder] fetches those, and turns them into the first state of the group's successor.
 //
+// Every kind of recovery takes its decisions here, whether its inputs come from running nodes, from
+// directories or from a backup: [Coverage] and [Recovered] say whether writes may be lost,
+// [Seating] chooses the new members, and [Successor] writes their first state.
+//
 // Its one rule: nothing enters a state on a survivor's word. A liar can withhold what only
 // it knows, or claim to know of more, which makes the result count as lossy.
 //

@@ -34,6 +34,7 @@ type Logs struct {
 	epochs    []*epoch // at most recentEpochs, oldest first
 	points    []Point  // newest first
 	malformed []bool   // by log
+	outdated  bool
 }
 
 type epoch struct {
@@ -56,7 +57,7 @@ func Read(first *directory.Epoch, recorded *directory.Group, logs []Log, v auth.
 			chain = own
 		}
 	}
-	l := &Logs{malformed: make([]bool, len(logs))}
+	l := &Logs{malformed: make([]bool, len(logs)), outdated: recorded != nil && !recorded.Precedes(chain[len(chain)-1])}
 	for _, known := range chain[max(0, len(chain)-recentEpochs):] {
 		e := &epoch{Epoch: known}
 		if l.epochs = append(l.epochs, e); known.Config.Base.Seq > 0 {
@@ -107,6 +108,9 @@ func (l *Logs) Start() (_ Point, ok bool) {
 
 // Last returns the newest epoch.
 func (l *Logs) Last() *directory.Epoch { return l.epochs[len(l.epochs)-1].Epoch }
+
+// Outdated reports whether the directory records members that the logs do not lead to.
+func (l *Logs) Outdated() bool { return l.outdated }
 
 // Malformed reports whether a log has a record that no correct replica writes.
 func (l *Logs) Malformed(log int) bool { return l.malformed[log] }

@@ -1,0 +1,73 @@
+package salvage
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// Successor is the first state of a group that replaces a lost one. The states that it is taken
+// from must stay open until Write returns.
+type Successor struct {
+	*group.Base
+	Restored directory.Ranges // those that come from a backup
+	Lossy    bool             // acknowledged writes may be missing
+}
+
+// NewSuccessor takes what the lost group's own state has.
+func NewSuccessor(lost *directory.Group, own Recovered) *Successor {
+	base := group.NewBase(lost, nil, nil)
+	if own.Usable() {
+		base = group.NewBase(lost, own.Remains.Plane().State(), own.Remains.Plane().Env())
+	}
+	return &Successor{Base: base, Lossy: own.Lossy(lost) || len(base.Missing) > 0}
+}
+
+// Lacks reports whether any of these ranges is still missing.
+func (s *Successor) Lacks(ranges directory.Ranges) bool {
+	return !slices.Equal(s.Missing.Without(ranges), s.Missing)
+}
+
+// Restore takes the missing ranges that one group of a backup has.
+func (s *Successor) Restore(saved *host.Remains) {
+	s.Restored = s.Restored.Union(s.Take(saved.Plane().State(), saved.Plane().Env()))
+}
+
+// Attestation describes the state, without its root and its fences.
+func (s *Successor) Attestation() *directory.Attestation {
+	return &directory.Attestation{Ranges: s.Ranges, Empty: s.Missing, Opened: s.Opened, Lossy: s.Lossy}
+}
+
+// Output says where and how a Successor is written.
+type Output struct {
+	Directory *directory.Snapshot
+	Store     Store         // empty
+	Remains   *host.Remains // open on Store, as the new group
+	Sources   []host.Store  // under the states that were taken
+
+	Bumper machine.Bumper // nil keeps the revisions
+	Bump   machine.Bump
+}
+
+// Write stores the state durably, and returns its checkpoint.
+func (s *Successor) Write(o Output) (state pbft.Checkpoint, err error) {
+	err = o.Remains.Plane().Fill(s.Base, o.Directory.Policy, s.Lossy)
+	for _, source := range o.Sources {
+		err = cmp.Or(err, source.Err()) // a failed read ends a scan silently
+	}
+	if err == nil && o.Bumper != nil && o.Bump != (machine.Bump{}) {
+		err = o.Remains.Plane().Bump(o.Bumper, o.Bump, o.Directory.Protocol())
+	}
+	if err == nil {
+		state, err = o.Remains.Seal()
+	}
+	if err == nil {
+		_, err = o.Store.Flush()
+	}
+	return state, err
+}
