@@ -35,7 +35,7 @@ func (b BackupOptions) Incremental(ctx context.Context, o client.Options, dir st
 		return nil, err
 	}
 	defer c.conn.Close()
-	w, err := series.Series{FS: storage.Disk(), Dir: filepath.Clean(dir)}.Create()
+	w, err := series.InDir(storage.Disk(), filepath.Clean(dir)).Create()
 	if err != nil {
 		return nil, scratch.ExplainFull(err, dir)
 	}
@@ -45,7 +45,7 @@ func (b BackupOptions) Incremental(ctx context.Context, o client.Options, dir st
 		return nil, err
 	}
 	err = c.attempt(ctx, func() error {
-		return scratch.With(filepath.Join(w.Dir, "copy"), func(work string) error { return x.run(ctx, work) })
+		return scratch.With(filepath.Join(dir, "copy"), func(work string) error { return x.run(ctx, work) })
 	})
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func (x *increment) readPrevious() error {
 			continue
 		}
 		if id := x.cluster.conn.Genesis().ID(); index.Cluster != id {
-			return advice.Refuse("name a new directory; a restored cluster starts a series of its own", "%s has backups of cluster %s, and this is %s", x.series.Dir, index.Cluster, id)
+			return advice.Refuse("name a new directory; a restored cluster starts a series of its own", "%s has backups of cluster %s, and this is %s", x.series, index.Cluster, id)
 		}
 		x.previous = index.Chains
 		break
@@ -188,7 +188,7 @@ func unpack(ctx context.Context, s series.Series, c *series.Chain, dir string) (
 			return failed
 		}
 		if err != nil || root != c.Root {
-			return errors.Join(fmt.Errorf("%s, group %d: %w", s.Dir, c.Group, errLayers), err)
+			return errors.Join(fmt.Errorf("%s, group %d: %w", s, c.Group, errLayers), err)
 		}
 		return nil
 	})

@@ -19,7 +19,7 @@ import (
 // emptyBackup writes a series with one backup of empty groups, and returns its chains.
 func emptyBackup(t *testing.T, groups uint64) (*series.Writer, []series.Chain) {
 	t.Helper()
-	w, err := series.Series{FS: storage.Disk(), Dir: t.TempDir()}.Create()
+	w, err := series.InDir(storage.Disk(), t.TempDir()).Create()
 	if err != nil {
 		t.Fatal(err)
 	}

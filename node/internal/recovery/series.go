@@ -31,11 +31,11 @@ func loadSeries(m machine.Machine, s series.Series, name, work string) (*State, 
 		if err != nil {
 			return nil, err
 		} else if len(names) == 0 {
-			return nil, advice.Refuse(takeAnotherBackup, "%s has no complete backup", s.Dir)
+			return nil, advice.Refuse(takeAnotherBackup, "%s has no complete backup", s)
 		}
 		name = names[len(names)-1]
 	}
-	path := filepath.Join(s.Dir, name)
+	path := s.Path(name)
 	index, err := s.Index(name)
 	if err == nil {
 		err = checkParts(s, index.Parts())
@@ -120,10 +120,10 @@ type ListedBackup struct {
 }
 
 // IsSeries reports whether dir holds a series of incremental backups.
-func IsSeries(dir string) bool { return series.Series{FS: storage.Disk(), Dir: dir}.Exists() }
+func IsSeries(dir string) bool { return series.InDir(storage.Disk(), dir).Exists() }
 
 func existingSeries(dir string) (series.Series, error) {
-	s := series.Series{FS: storage.Disk(), Dir: filepath.Clean(dir)}
+	s := series.InDir(storage.Disk(), filepath.Clean(dir))
 	if _, err := s.Names(); err != nil {
 		return s, advice.Wrap(err, "name a directory that `tagma backup --incremental` has written", "cannot read the series: %v", err)
 	} else if !s.Exists() {
@@ -174,7 +174,7 @@ func PruneBackups(dir string, r series.Retention, dryRun bool) (p series.Pruned,
 		return p, err
 	}
 	if !dryRun {
-		scratch.RemoveAbandoned(s.Dir)
+		scratch.RemoveAbandoned(dir)
 	}
 	p, err = w.Prune(r, dryRun)
 	return p, errors.Join(err, w.Close())

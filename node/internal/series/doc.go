@@ -1,4 +1,4 @@
-// Package series stores backups that share unchanged data, as files that never change:
+// Package series stores backups that share unchanged data, as objects of a [Store] that never change:
 //
 //	DIR/parts/SHA256                        a genesis, or a layer of one group's entries
 //	DIR/000012-20260301T020000Z/index       one backup: its proof, and the parts that it needs
@@ -9,6 +9,6 @@
 // the chain. Chains therefore stay short, and a steady workload never needs a full copy.
 //
 // An index is written after its parts are durable, and deleted before them. A [Writer] holds
-// the directory's lock, so a prune never sees the parts of an unfinished backup. Checksums
-// here only name damaged files; package recovery proves a state with its certificates.
+// the store's lock, so a prune never sees the parts of an unfinished backup. Checksums
+// here only name damaged files; package backup proves a state with its certificates.
 package series

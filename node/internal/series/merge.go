@@ -41,16 +41,16 @@ func (h *layerHeap) Pop() any {
 func (s Series) merge(layers []Layer) *merger {
 	m := &merger{}
 	for i, l := range layers {
-		path := s.partPath(l.Part)
-		f, err := s.FS.Open(path)
+		path := s.store.Path(l.object())
+		f, err := s.store.Open(l.object())
 		if err != nil {
-			m.err = fileError(path, err)
+			m.err = &FileError{path, err}
 			break
 		}
 		m.files = append(m.files, f)
 		r, err := newLayerReader(f)
 		if err != nil {
-			m.err = fileError(path, err)
+			m.err = &FileError{path, err}
 			break
 		}
 		heap.Push(&m.layers, &openLayer{r, len(layers) - 1 - i, path}) // its zero entry equals m.current
@@ -69,7 +69,7 @@ func (m *merger) next() *engine.Entry {
 			}
 		}
 		if more, err := top.next(); err != nil {
-			m.err = fileError(top.path, err)
+			m.err = &FileError{top.path, err}
 		} else if more {
 			heap.Fix(&m.layers, 0)
 		} else {

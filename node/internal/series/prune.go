@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // Retention selects the backups that a prune deletes. The zero value selects none.
@@ -53,30 +52,30 @@ func (w *Writer) Prune(r Retention, dryRun bool) (Pruned, error) {
 	}
 	for _, name := range r.Delete {
 		if !slices.Contains(names, name) {
-			return Pruned{}, advice.Refuse("see `tagma backup ls`", "%s has no backup %q", w.Dir, name)
+			return Pruned{}, advice.Refuse("see `tagma backup ls`", "%s has no backup %q", w.Series, name)
 		}
 	}
 	p := Pruned{Deleted: r.expired(names)}
 	if p.Kept = len(names) - len(p.Deleted); p.Kept == 0 {
-		return Pruned{}, advice.Refuse("take a backup first, or delete the whole directory", "no backup would remain in %s", w.Dir)
+		return Pruned{}, advice.Refuse("take a backup first, or delete the whole directory", "no backup would remain in %s", w.Series)
 	}
 	unused, err := w.unusedParts(slices.DeleteFunc(names, func(name string) bool { return slices.Contains(p.Deleted, name) }))
 	if err != nil {
 		return Pruned{}, err
 	}
-	for _, path := range unused {
-		if info, err := w.FS.Stat(path); err == nil {
-			p.Freed += info.Size()
+	for _, object := range unused {
+		if size, err := w.store.Size(object); err == nil {
+			p.Freed += size
 		}
 	}
 	if dryRun {
 		return p, nil
 	}
-	return p, w.delete(p.Deleted, unused)
+	return p, w.locked.Delete(slices.Concat(p.Deleted, unused)...)
 }
 
-// unusedParts returns the paths of the parts that none of these backups needs.
-func (w *Writer) unusedParts(kept []string) (paths []string, err error) {
+// unusedParts returns the objects of the parts that none of these backups needs.
+func (w *Writer) unusedParts(kept []string) (objects []string, err error) {
 	used, check := map[string]bool{}, w.Check
 	for _, name := range slices.Backward(kept) {
 		x, err := w.Index(name)
@@ -92,36 +91,11 @@ func (w *Writer) unusedParts(kept []string) (paths []string, err error) {
 		}
 		check = w.Present
 	}
-	dir := w.FS.PathJoin(w.Dir, partsDir)
-	all, err := w.FS.List(dir)
+	all, err := w.store.List(partsDir)
 	for _, name := range all {
 		if len(name) == 2*sha256.Size && partName.MatchString(name) && !used[name] {
-			paths = append(paths, w.FS.PathJoin(dir, name))
+			objects = append(objects, partsDir+"/"+name)
 		}
 	}
-	return paths, err
-}
-
-// delete first renames each backup, which is atomic and needs no free space.
-func (w *Writer) delete(names, parts []string) error {
-	for _, name := range names {
-		if err := w.FS.Rename(w.FS.PathJoin(w.Dir, name), w.staging()); err != nil {
-			return err
-		}
-		if err := storage.SyncDir(w.FS, w.Dir); err != nil {
-			return err
-		}
-		if err := w.FS.RemoveAll(w.staging()); err != nil {
-			return err
-		}
-	}
-	if err := storage.SyncDir(w.FS, w.Dir); err != nil { // an interrupted prune may have renamed one
-		return err
-	}
-	for _, path := range parts {
-		if err := w.FS.Remove(path); err != nil {
-			return err
-		}
-	}
-	return nil
+	return objects, err
 }

@@ -9,13 +9,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/tagma-db/tagma/storage"
 )
 
 const (
@@ -28,34 +25,24 @@ var (
 	partName   = regexp.MustCompile(`^[0-9a-f]+$`)
 )
 
-// Series is the directory of a series. Reading it takes no lock and writes nothing.
-type Series struct {
-	FS  storage.FS
-	Dir string
-}
+// Series is the backups in a Store. Reading it takes no lock and writes nothing.
+type Series struct{ store Store }
 
-// Exists reports whether the directory has a part of a series.
+// String returns where the series is.
+func (s Series) String() string { return s.store.Path("") }
+
+// Path returns where one of its backups is.
+func (s Series) Path(name string) string { return s.store.Path(name) }
+
+// Exists reports whether the store has a part of a series.
 func (s Series) Exists() bool {
-	names, _ := s.FS.List(s.Dir)
+	names, _ := s.store.List("")
 	return slices.Contains(names, partsDir) || slices.ContainsFunc(names, backupName.MatchString)
-}
-
-// Locate interprets a path as a series, for which name is empty, or as one of its backups.
-func Locate(fsys storage.FS, path string) (s Series, name string, ok bool) {
-	if s = (Series{fsys, path}); s.Exists() {
-		return s, "", true
-	}
-	if resolved, err := filepath.EvalSymlinks(path); err == nil {
-		path = resolved
-	}
-	absolute, err := filepath.Abs(path)
-	name = filepath.Base(absolute)
-	return Series{fsys, filepath.Join(path, "..")}, name, err == nil && backupName.MatchString(name)
 }
 
 // Names lists the backups, oldest first.
 func (s Series) Names() ([]string, error) {
-	names, err := s.FS.List(s.Dir)
+	names, err := s.store.List("")
 	names = slices.DeleteFunc(names, func(name string) bool { return !backupName.MatchString(name) })
 	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(numberOf(a), numberOf(b)), cmp.Compare(a, b)) })
 	return names, err
@@ -74,7 +61,7 @@ type FileError struct {
 	Err  error
 }
 
-func fileError(path string, err error) error { return &FileError{path, err} }
+func (s Series) fileError(name string, err error) error { return &FileError{s.store.Path(name), err} }
 
 func (e *FileError) Error() string {
 	if errors.Is(e.Err, fs.ErrNotExist) {
@@ -89,14 +76,14 @@ func (e *FileError) Unwrap() error { return e.Err }
 
 // Index reads the index of a backup.
 func (s Series) Index(name string) (*Index, error) {
-	path := s.FS.PathJoin(s.Dir, name, indexFile)
+	path := name + "/" + indexFile
 	var raw bytes.Buffer
 	if err := s.copyFile(&raw, path, maxIndexBytes); err != nil {
 		return nil, err
 	}
 	x, err := decodeIndex(raw.Bytes())
 	if err != nil {
-		return nil, fileError(path, err)
+		return nil, s.fileError(path, err)
 	}
 	return x, nil
 }
@@ -104,32 +91,32 @@ func (s Series) Index(name string) (*Index, error) {
 var errSize = errors.New("has the wrong size")
 
 func (s Series) copyFile(to io.Writer, path string, limit int64) error {
-	if info, err := s.FS.Stat(path); err != nil {
-		return fileError(path, err)
-	} else if info.Size() > limit || !info.Mode().IsRegular() {
-		return fileError(path, errSize)
+	if size, err := s.store.Size(path); err != nil {
+		return s.fileError(path, err)
+	} else if size > limit {
+		return s.fileError(path, errSize)
 	}
-	f, err := s.FS.Open(path)
+	f, err := s.store.Open(path)
 	if err != nil {
-		return fileError(path, err)
+		return s.fileError(path, err)
 	}
 	_, err = io.Copy(to, io.LimitReader(f, limit))
 	if err = cmp.Or(err, f.Close()); err != nil {
-		return fileError(path, err)
+		return s.fileError(path, err)
 	}
 	return nil
 }
 
 func (p Part) name() string { return hex.EncodeToString(p.Digest[:]) }
 
-func (s Series) partPath(p Part) string { return s.FS.PathJoin(s.Dir, partsDir, p.name()) }
+func (p Part) object() string { return partsDir + "/" + p.name() }
 
 // Present returns a FileError unless a part exists and has its size.
 func (s Series) Present(p Part) error {
-	if info, err := s.FS.Stat(s.partPath(p)); err != nil {
-		return fileError(s.partPath(p), err)
-	} else if info.Size() != p.Size {
-		return fileError(s.partPath(p), errSize)
+	if size, err := s.store.Size(p.object()); err != nil {
+		return s.fileError(p.object(), err)
+	} else if size != p.Size {
+		return s.fileError(p.object(), errSize)
 	}
 	return nil
 }
@@ -140,7 +127,7 @@ func (s Series) Check(p Part) error { return s.copyPart(io.Discard, p) }
 // Content returns a part of at most limit bytes.
 func (s Series) Content(p Part, limit int64) ([]byte, error) {
 	if p.Size > limit {
-		return nil, fileError(s.partPath(p), errSize)
+		return nil, s.fileError(p.object(), errSize)
 	}
 	var raw bytes.Buffer
 	err := s.copyPart(&raw, p)
@@ -149,11 +136,11 @@ func (s Series) Content(p Part, limit int64) ([]byte, error) {
 
 func (s Series) copyPart(to io.Writer, p Part) error {
 	sum := sha256.New()
-	if err := s.copyFile(io.MultiWriter(to, sum), s.partPath(p), p.Size); err != nil {
+	if err := s.copyFile(io.MultiWriter(to, sum), p.object(), p.Size); err != nil {
 		return err
 	}
 	if !bytes.Equal(sum.Sum(nil), p.Digest[:]) {
-		return fileError(s.partPath(p), errChecksum)
+		return s.fileError(p.object(), errChecksum)
 	}
 	return nil
 }

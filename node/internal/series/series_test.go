@@ -55,6 +55,7 @@ func digestOf(export Export) (string, error) {
 // fixture is a series with the state that each of its backups must have.
 type fixture struct {
 	Series
+	FS     vfs.FS
 	t      *testing.T
 	random *rand.Rand
 	state  state
@@ -63,12 +64,15 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T, keys int) *fixture {
-	f := &fixture{Series: Series{vfs.NewCrashableMem(), "/backups"}, t: t, random: rand.New(rand.NewPCG(1, 2)), state: state{}, want: map[string]string{}}
+	f := &fixture{t: t, random: rand.New(rand.NewPCG(1, 2)), state: state{}, want: map[string]string{}}
+	f.mount(vfs.NewCrashableMem())
 	for i := range keys {
 		f.put(i)
 	}
 	return f
 }
+
+func (f *fixture) mount(disk vfs.FS) { f.FS, f.Series = disk, InDir(disk, "/backups") }
 
 func (f *fixture) put(i int) {
 	value := make([]byte, 64)
@@ -211,14 +215,14 @@ func TestFailureAtEveryWriteLosesNothing(t *testing.T) {
 				must(f.backUp(f.Series))
 			}
 			keep, disk, left := must(f.Names()), f.FS.(*vfs.MemFS), limit
-			failing := Series{errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			failing := InDir(errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 				if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
 					if left--; left < 0 {
 						return syscall.ENOSPC
 					}
 				}
 				return nil
-			})), f.Dir}
+			})), f.String())
 			f.put(3)
 			f.want["000005-19700101T000000Z"] = must(digestOf(f.state.export()))
 			var err error
@@ -234,15 +238,15 @@ func TestFailureAtEveryWriteLosesNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, percent := range []int{0, 50, 100} {
-				f.FS = disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: f.random})
+				f.mount(disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: f.random}))
 				names := f.requireRestorable(f.Series)
 				if slices.ContainsFunc(keep, func(name string) bool { return !slices.Contains(names, name) }) {
 					t.Fatalf("%s with %d operations: %v remain, want %v", what, limit, names, keep)
 				}
 				x := must(f.backUp(f.Series))
 				must(prune(f.Series, Retention{Keep: 1}))
-				if f.requireRestorable(f.Series); len(must(f.FS.List("/backups/parts"))) != len(x.Parts()) || len(must(f.FS.List(f.Dir))) != 3 {
-					t.Fatalf("%s with %d operations has left files: %v", what, limit, must(f.FS.List(f.Dir)))
+				if f.requireRestorable(f.Series); len(must(f.FS.List("/backups/parts"))) != len(x.Parts()) || len(must(f.FS.List(f.String()))) != 3 {
+					t.Fatalf("%s with %d operations has left files: %v", what, limit, must(f.FS.List(f.String())))
 				}
 			}
 		}
@@ -253,9 +257,11 @@ func TestDamageIsNamedAndStopsAPrune(t *testing.T) {
 	f := newFixture(t, 100)
 	must(f.backUp(f.Series))
 	layer := must(f.backUp(f.Series)).Chains[0].Layers[1].Part
-	names, path := must(f.Names()), f.partPath(layer)
+	names, path := must(f.Names()), f.Path(layer.object())
 	overwrite := func(path string, size int64) {
-		must((&Writer{Series: f.Series}).writeFile(path, writeAll(make([]byte, size))))
+		file := must(f.FS.Create(path, "test"))
+		must(file.Write(make([]byte, size)))
+		must(0, file.Close())
 	}
 	requireError := func(err error, text string) {
 		t.Helper()
@@ -291,7 +297,7 @@ func TestPruneNeedsTheFilesOfEveryBackupThatRemains(t *testing.T) {
 		}
 		layers = append(layers, must(f.backUp(f.Series)).Chains[0].Layers[0].Part)
 	}
-	must(0, f.FS.Remove(f.partPath(layers[1])))
+	must(0, f.FS.Remove(f.Path(layers[1].object())))
 	if _, err := prune(f.Series, Retention{Keep: 2}); err == nil || len(must(f.Names())) != 3 {
 		t.Errorf("%v remain: %v", must(f.Names()), err)
 	}
