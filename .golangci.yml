@@ -140,8 +140,9 @@ linters:
           machine/(doc|machine)|\
           merkle/(adversary_test|apply|bench_test|diff|diff_test|doc|fuzz_test|golden_test|hash|keeper_test|list|list_test|model_test|node|proof|proof_test|shape|stand|stand_test|store_test|transfer|transfer_test|tree|verify)|\
           node/(address_test|askers|backup_test|bench_test|disk_test|doc|evidence|evidence_test|flood_test|folder_test|full_test|join|join_test|keys_test|loop|monitor|monitor_test|node|node_test|renew|salvage_test|scrub|scrub_test|transfer_test|worker)|\
+          node/internal/backup/(backup)|\
           node/internal/datadir/(dir)|\
-          node/internal/recovery/(backup|salvage)|\
+          node/internal/recovery/(salvage)|\
           pbft/(admission_test|ahead_test|attacks_test|bodies|catchup_test|checkpoint|client|doc|early_test|effects|event|evidence|group_test|held|hide_test|inactive_test|latency_test|message|newview|normal|pool_test|reach_test|read|read_test|record|record_test|replica|rest|restore|state|status|timed_test|timer|viewchange|views_test)|\
           pbft/internal/content/(archive)|\
           pbft/internal/message/(book|book_test|charge|charge_test|codec_test|compound|config|convict|convict_test|epoch|epoch_test|message|open|read|state|thread|thread_test|watch)|\

@@ -182,7 +182,7 @@ table-splits: ## a shard splits twice on four nodes in one process, under writer
 	$(GO) test -count=1 -v -tags scaleout -run TestBackupInTheMiddleOfASplit ./cmd/tagma/recoverytest
 
 backup-transactions: ## full and incremental backups of five groups under transfers, and the restore of one that has a lock
-	$(GO) test -count=1 -v -tags scaleout -run TestBackupsHoldWholeTransactions ./node/internal/recovery
+	$(GO) test -count=1 -v -tags scaleout -run TestBackupsHoldWholeTransactions ./node/internal/restore
 
 show-table: ## a million records through a table on eight nodes, with moves and a liar (TABLE_RECORDS)
 	TABLE_RECORDS=$(or $(TABLE_RECORDS),1000000) $(GO) test -count=1 -v -run TestTableSurvives ./cmd/tagma

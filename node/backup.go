@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/node/internal/recovery"
-	backups "github.com/tagma-db/tagma/node/internal/series"
+	backups "github.com/tagma-db/tagma/node/internal/backup"
+	stored "github.com/tagma-db/tagma/node/internal/series"
 )
 
 // BackupOptions are those of an online backup. Its methods Full and Incremental are
@@ -13,7 +13,7 @@ import (
 //
 //	AllowPartialTransactions bool                  // hold no transaction back; the backup may have half of one
 //	Progress                 func(BackupProgress)  // may be nil
-type BackupOptions = recovery.BackupOptions
+type BackupOptions = backups.Options
 
 // Increment is the result of [BackupIncremental]. The fields are:
 //
@@ -21,7 +21,7 @@ type BackupOptions = recovery.BackupOptions
 //	Name    string   // of the backup's directory in the series
 //	Written int64    // bytes of new files, without the index
 //	Damage  []error  // in the previous backup, whose affected groups were copied in full
-type Increment = recovery.Increment
+type Increment = backups.Increment
 
 // BackupIncremental is [BackupCluster] for a series of backups that share unchanged data, as
 // `tagma backup DIR --incremental` is. It creates dir if necessary, and needs room there for a
@@ -32,7 +32,7 @@ func BackupIncremental(ctx context.Context, o client.Options, dir string, progre
 }
 
 // IsBackupSeries reports whether dir holds a series that [BackupIncremental] has written.
-func IsBackupSeries(dir string) bool { return recovery.IsSeries(dir) }
+func IsBackupSeries(dir string) bool { return backups.IsSeries(dir) }
 
 // ListedBackup describes one backup of a series. The fields are:
 //
@@ -45,12 +45,12 @@ func IsBackupSeries(dir string) bool { return recovery.IsSeries(dir) }
 //	Damage  error  // names its missing or damaged files
 //
 //	PartialTransactions bool // it was taken with AllowPartialTransactions
-type ListedBackup = recovery.ListedBackup
+type ListedBackup = backups.Listed
 
 // ListBackups describes the backups of a series, oldest first. It looks at the size of every
 // file, and with checksums also reads it. It verifies no certificate; [Restore] does.
 func ListBackups(dir string, checksums bool) ([]ListedBackup, error) {
-	return recovery.ListBackups(dir, checksums)
+	return backups.List(dir, checksums)
 }
 
 // Retention selects the backups that [PruneBackups] deletes. The zero value selects none.
@@ -59,18 +59,18 @@ func ListBackups(dir string, checksums bool) ([]ListedBackup, error) {
 //	Keep      int       // the newest so many stay
 //	KeepDaily int       // so does the last backup of each of so many days in UTC that have one
 //	Delete    []string  // these go in any case
-type Retention = backups.Retention
+type Retention = stored.Retention
 
 // Pruned is the result of [PruneBackups]. The fields are:
 //
 //	Deleted []string  // names of backups, oldest first
 //	Kept    int
 //	Freed   int64     // bytes
-type Pruned = backups.Pruned
+type Pruned = stored.Pruned
 
 // PruneBackups deletes backups of a series, and every file that no remaining backup needs. It
 // deletes nothing while a backup is being added, if none would remain, if one that remains
 // lacks a file, or if a file of the newest that remains is corrupt.
 func PruneBackups(dir string, r Retention, dryRun bool) (Pruned, error) {
-	return recovery.PruneBackups(dir, r, dryRun)
+	return backups.Prune(dir, r, dryRun)
 }

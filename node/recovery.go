@@ -5,7 +5,9 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/machine"
+	backups "github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/recovery"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 )
 
 // NewCluster describes the cluster that [Recover] or [Restore] creates. It has a new
@@ -87,7 +89,7 @@ type Revisions = recovery.Revisions
 //	Known() pbft.Seq        // highest slot that a survivor knows of; those above State are lost
 //	Protocol() int          // protocol version of the state
 //	Give(dir string) error  // copies a state from Salvage or OpenBackup into a directory from Create
-type Salvaged = recovery.Salvaged
+type Salvaged = workcopy.Salvaged
 
 // Survivor describes what the directory of a stopped node holds. The fields are:
 //
@@ -98,11 +100,11 @@ type Salvaged = recovery.Salvaged
 //	Known    pbft.Seq  // highest slot in its WAL
 //	Replaced bool      // another node has its place in Salvaged.Members
 //	Damaged  bool      // its WAL is corrupt, and may have had more
-type Survivor = recovery.Survivor
+type Survivor = workcopy.Survivor
 
 // GroupState is the state of one group in a backup or a recovery. Its fields are the
 // group's ID, Group, and the [pbft.Checkpoint] State.
-type GroupState = recovery.GroupState
+type GroupState = workcopy.GroupState
 
 // BackupProgress says how far [BackupCluster] has come. The fields are:
 //
@@ -110,7 +112,7 @@ type GroupState = recovery.GroupState
 //	Groups int     // to copy
 //	Copied int     // groups so far; the copies are verified after the last
 //	Bytes  uint64  // received so far
-type BackupProgress = recovery.BackupProgress
+type BackupProgress = backups.Progress
 
 // BackupCluster creates the directory to with a backup of a running cluster, as
 // `tagma backup DIR` does. It works for any machine, and needs protocol version 2. The key
@@ -134,7 +136,7 @@ func BackupCluster(ctx context.Context, o client.Options, to string, progress fu
 // without a name if there is nothing to replay, or if signed state roots confirm
 // every replayed slot.
 func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
-	return recovery.WriteBackup(recovery.StoppedNode(m, dir), to)
+	return backups.Write(recovery.StoppedNode(m, dir), to)
 }
 
 // Restore verifies every row of a backup and builds a new cluster from it, as
@@ -142,7 +144,7 @@ func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
 // m. Restoring executes nothing, so a nil m accepts a backup of any machine; the
 // new nodes still refuse to start with the wrong one.
 func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
-	return recovery.WriteCluster(recovery.Backup(m, backup), backup, to)
+	return recovery.WriteCluster(backups.Open(m, backup), backup, to)
 }
 
 // Recover builds a new cluster from the directories of the surviving nodes after
@@ -167,18 +169,18 @@ func RecoverGroup(ctx context.Context, m machine.Machine, o client.Options, r Gr
 // certify is left out, so that a faulty one cannot lie in it.
 // It can replay only the key-value machine's log; WriteBackup takes any machine.
 func Backup(dir, to string) (*Salvaged, error) {
-	return recovery.FillBackup(recovery.StoppedNode(nil, dir), to)
+	return backups.Fill(recovery.StoppedNode(nil, dir), to)
 }
 
 // OpenBackup verifies a backup, all of it, and changes nothing there: it works on a copy in
 // the folder work, which must outlive the result.
 func OpenBackup(dir, work string) (*Salvaged, error) {
-	return recovery.Inspect(recovery.Backup(nil, dir), work)
+	return workcopy.Inspect(backups.Open(nil, dir), work)
 }
 
 // Salvage reads the folders of nodes that do not run, and changes nothing in
 // them: it works on copies in the folder work, which must outlive the result.
 // It can replay only the key-value machine's log; Recover takes any machine.
 func Salvage(work string, dirs []string) (*Salvaged, error) {
-	return recovery.Inspect(recovery.Survivors(nil, dirs), work)
+	return workcopy.Inspect(recovery.Survivors(nil, dirs), work)
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/node/internal/recovery"
+	"github.com/tagma-db/tagma/node/internal/restore"
 )
 
 // KeyspaceRestore describes what [RestoreKeyspace] takes from a backup. The fields are:
@@ -18,7 +18,7 @@ import (
 //	Propose   string                   // write a proposal to this new file, and change nothing
 //	Proposals []string                 // signed copies of that file
 //	Progress  func(sent, total int64)  // is told of bytes; it may be nil
-type KeyspaceRestore = recovery.KeyspaceRestore
+type KeyspaceRestore = restore.KeyspaceRestore
 
 // RestoredKeyspace is the result of [RestoreKeyspace]. The fields are:
 //
@@ -32,7 +32,7 @@ type KeyspaceRestore = recovery.KeyspaceRestore
 //	PartialTransactions bool // the backup may hold a transaction in only some of its keyspaces
 //
 //	Unrecorded error // why the cluster's history may lack the end of the restore
-type RestoredKeyspace = recovery.RestoredKeyspace
+type RestoredKeyspace = restore.RestoredKeyspace
 
 // RestoreKeyspace verifies a backup and restores one keyspace or table of it into the running
 // cluster, as `tagma restore BACKUP --keyspace NAME` does. The key in o must be an operator's,
@@ -43,5 +43,5 @@ type RestoredKeyspace = recovery.RestoredKeyspace
 // the same call is repeated, with or without Cancel. A table that was deleted, or has a new name,
 // is listed by client.Tables only once its name is a key in the keyspace "KEYSPACE/tables".
 func RestoreKeyspace(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKeyspace, error) {
-	return recovery.RestoreKeyspace(ctx, o, r)
+	return restore.Run(ctx, o, r)
 }

@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/scratch"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -65,10 +67,10 @@ func (b *building) run(ctx context.Context, t *task) {
 
 func (b *building) build(ctx context.Context, t *task, built string) (_ *directory.Attestation, err error) {
 	a := b.agent
-	x := &store{genesis: a.o.Genesis, group: b.old, check: &datadir.MachineCheck{Machine: a.o.Machine}}
+	x := &workcopy.Store{Genesis: a.o.Genesis, Group: b.old, Check: &datadir.MachineCheck{Machine: a.o.Machine}}
 	job := salvage.Job{Directory: b.directory, Group: b.old.ID, Send: a.send, Store: b.openFetched, Boot: uint64(time.Now().Unix())<<6 + b.number%(1<<6),
 		MaxOffer: max(usualLog, uint64(a.o.Memory)/8)}
-	if job.Options, err = x.hostOptions(); err != nil {
+	if job.Options, err = x.HostOptions(); err != nil {
 		return nil, err
 	}
 	job.Options.Migrate = nil // it opens only stores that it has written
@@ -93,6 +95,7 @@ func (b *building) build(ctx context.Context, t *task, built string) (_ *directo
 
 // fetch gives a builder its packets and the time until it has all.
 func fetch(ctx context.Context, t *task, builder *salvage.Builder) error {
+	const tick = files.TickMillis * time.Millisecond
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	for began := time.Now(); ; {

@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
@@ -10,7 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 )
 
 // Revisions says how a recovery keeps the revisions of lost writes from being used again,
@@ -39,11 +38,11 @@ func (r Revisions) Bump(lossy bool, now time.Time) machine.Bump {
 
 // bumper returns the machine that can bump the stores' rows; a nil m is the key-value
 // machine. If there is none, it fails only when the caller has asked for more than the default.
-func (r Revisions) bumper(m machine.Machine, stores ...*store) (machine.Bumper, error) {
+func (r Revisions) bumper(m machine.Machine, stores ...*workcopy.Store) (machine.Bumper, error) {
 	if max(r.BumpBy, r.BumpTo) > machine.MaxBump {
 		return nil, advice.Refuse("use a smaller number", "revisions can be bumped by at most %d", uint64(machine.MaxBump))
 	}
-	foreign := func(x *store) bool { return x.check.Owner.Kind != machineid.KeyValue && !x.check.Empty }
+	foreign := func(x *workcopy.Store) bool { return x.Check.Owner.Kind != machineid.KeyValue && !x.Check.Empty }
 	if m == nil && !slices.ContainsFunc(stores, foreign) {
 		m = kv.Machine{}
 	}
@@ -55,31 +54,20 @@ func (r Revisions) bumper(m machine.Machine, stores ...*store) (machine.Bumper, 
 
 // bump changes the state to the one that a new cluster created at a time starts from,
 // and returns what it did.
-func (s *State) bump(r Revisions, created time.Time) (machine.Bump, error) {
+func (s firstState) bump(r Revisions, created time.Time) (machine.Bump, error) {
 	var named machine.Machine
-	if check := s.machineCheck(); !check.Implicit {
+	if check := s.MachineCheck(); !check.Implicit {
 		named = check.Machine
 	}
-	m, err := r.bumper(named, s.parts[0].store)
-	b := r.Bump(!s.complete, created)
+	m, err := r.bumper(named, s.Parts[0].Store)
+	b := r.Bump(!s.Complete, created)
 	if m == nil || b == (machine.Bump{}) {
 		return machine.Bump{}, err
 	}
-	for i, p := range s.parts {
-		if s.parts[i].State, err = p.store.bump(m, b, s.protocol); err != nil {
+	for i, p := range s.Parts {
+		if s.Parts[i].State, err = p.Store.Bump(m, b, s.Protocol); err != nil {
 			return machine.Bump{}, err
 		}
 	}
 	return b, nil
-}
-
-func (x *store) bump(m machine.Bumper, b machine.Bump, protocol int) (state pbft.Checkpoint, err error) {
-	defer func() { err = errors.Join(err, x.close()) }()
-	if err := x.open(); err != nil {
-		return state, err
-	}
-	if err := x.remains.Plane().Bump(m, b, protocol); err != nil {
-		return state, err
-	}
-	return x.seal()
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -29,13 +30,13 @@ var donorMemory = storage.PebbleOptions{MemTableBytes: 4 << 20, CacheBytes: 8 <<
 type donation struct {
 	agent *Agent
 	old   *directory.Group
-	store *store
+	store *workcopy.Store
 }
 
 func (d *donation) run(ctx context.Context, t *task) {
 	a := d.agent
-	d.store = &store{origin: datadir.GroupDir(a.o.Dir, d.old.ID), dir: filepath.Join(a.dir(d.old.ID), "offered"), genesis: a.o.Genesis, group: d.old, memory: &donorMemory}
-	defer d.store.release()
+	d.store = &workcopy.Store{Origin: datadir.GroupDir(a.o.Dir, d.old.ID), Dir: filepath.Join(a.dir(d.old.ID), "offered"), Genesis: a.o.Genesis, Group: d.old, Memory: &donorMemory}
+	defer d.store.Release()
 	var donor *salvage.Donor
 	var err error
 	preparing, prepared := context.WithCancel(context.Background())
@@ -53,8 +54,8 @@ func (d *donation) run(ctx context.Context, t *task) {
 	if err == nil {
 		d.answer(ctx, t, donor.Answer)
 	} else if ctx.Err() == nil {
-		d.store.release()
-		err = errors.Join(err, os.RemoveAll(d.store.dir)) // half a copy may have filled the disk
+		d.store.Release()
+		err = errors.Join(err, os.RemoveAll(d.store.Dir)) // half a copy may have filled the disk
 		a.o.Log.Error("cannot hand over a condemned group; retrying", "group", d.old.ID, "error", err)
 		failing, cancel := context.WithTimeout(ctx, failurePause)
 		defer cancel()
@@ -82,7 +83,7 @@ const donorHeadroom = 128 << 20
 // checkSpace refuses a copy of the rows that would take the space of the node's other groups.
 func (d *donation) checkSpace() error {
 	need := uint64(donorHeadroom)
-	entries, _ := os.ReadDir(filepath.Join(d.store.origin, datadir.RowsDir)) // copyRows reports what matters
+	entries, _ := os.ReadDir(filepath.Join(d.store.Origin, datadir.RowsDir)) // copyRows reports what matters
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil {
 			need += uint64(info.Size())
@@ -99,35 +100,35 @@ func (d *donation) checkSpace() error {
 // may pass, and must not make the operators give up data.
 func (d *donation) prepare() (*salvage.Donor, error) {
 	x := d.store
-	export, _, err := datadir.ReadFence(filepath.Join(x.origin, datadir.FenceFile), d.old)
+	export, _, err := datadir.ReadFence(filepath.Join(x.Origin, datadir.FenceFile), d.old)
 	if err != nil {
 		return nil, err
 	}
 	offer := salvage.Offer{Export: *export}
-	if next, _, err := datadir.ReadFence(filepath.Join(x.origin, datadir.NextFenceFile), d.old); err == nil {
+	if next, _, err := datadir.ReadFence(filepath.Join(x.Origin, datadir.NextFenceFile), d.old); err == nil {
 		offer.NextFence = []directory.Signature{next.Fence}
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	x.check = &datadir.MachineCheck{Machine: d.agent.o.Machine}
-	if err := os.RemoveAll(x.dir); err != nil {
+	x.Check = &datadir.MachineCheck{Machine: d.agent.o.Machine}
+	if err := os.RemoveAll(x.Dir); err != nil {
 		return nil, err
 	}
 	if err := d.checkSpace(); err != nil {
 		return nil, err
 	}
-	if err = x.copyRows(); err == nil {
-		err = x.openOrReset()
+	if err = x.CopyRows(); err == nil {
+		err = x.OpenOrReset()
 	}
 	if err != nil {
 		return nil, err
 	}
-	offer.Closings.List = host.KnownClosings(x.options.Config, x.rows, export.Records)
-	logs := salvage.Read(x.firstEpoch(), d.old, []salvage.Log{offer.Log()}, auth.Ed25519{})
-	err = contained(func() error { _, err := x.reach(logs, export.Records, true); return err })
+	offer.Closings.List = host.KnownClosings(x.Options.Config, x.Rows, export.Records)
+	logs := salvage.Read(x.FirstEpoch(), d.old, []salvage.Log{offer.Log()}, auth.Ed25519{})
+	err = contained(func() error { _, err := x.Reach(logs, export.Records, true); return err })
 	switch {
 	case err == nil:
-		return salvage.NewDonor(offer, x.remains)
+		return salvage.NewDonor(offer, x.Remains)
 	case unsound(err):
 		d.agent.o.Log.Info("handing over the log of a condemned group without a state", "group", d.old.ID, "cause", err)
 		return salvage.NewDonor(offer, nil)

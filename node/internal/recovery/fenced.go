@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 )
 
 // fenced is the source that reads what the remaining members of a condemned group have exported.
@@ -52,14 +53,14 @@ func (f *fenced) add(dir, work string) error {
 	if len(export.Records) == 0 && !slices.Contains(g.Origin.Members.Keys(), export.Fence.Key) {
 		return nil // it had not joined
 	}
-	x := &store{origin: dir, dir: work, genesis: f.genesis, group: g}
-	if x.check, err = datadir.NewMachineCheck(dir, f.machine); err != nil {
+	x := &workcopy.Store{Origin: dir, Dir: work, Genesis: f.genesis, Group: g}
+	if x.Check, err = datadir.NewMachineCheck(dir, f.machine); err != nil {
 		return err
 	}
-	if err := x.copyRows(); err != nil {
+	if err := x.CopyRows(); err != nil {
 		return err
 	}
-	r := &replica{store: x, key: export.Fence.Key, report: &Survivor{Dir: dir, Node: id}}
+	r := &replica{store: x, key: export.Fence.Key, report: &workcopy.Survivor{Dir: dir, Node: id}}
 	f.replicas = append(f.replicas, r)
 	return r.unusable(r.replay(export.Records, host.OpenRemains), leaveOut)
 }
@@ -69,13 +70,13 @@ func (f *fenced) state() (salvage.Recovered, error) {
 	s, own, err := mergeAny(f.group.ID, f.replicas)
 	if own.Usable() {
 		if err := own.Remains.Check(); err != nil {
-			return own, advice.Refuse(leaveOut, "the rows of %s are corrupt: %w", s.parts[0].store.origin, err)
+			return own, advice.Refuse(leaveOut, "the rows of %s are corrupt: %w", s.Parts[0].Store.Origin, err)
 		}
 	}
 	return own, err
 }
 
-func (f *fenced) stores() (all []*store) {
+func (f *fenced) stores() (all []*workcopy.Store) {
 	for _, r := range f.replicas {
 		all = append(all, r.store)
 	}

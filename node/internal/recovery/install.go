@@ -18,7 +18,7 @@ import (
 
 // installation gives the directories of a recovered cluster their genesis and first state.
 type installation struct {
-	first    *State
+	first    firstState
 	genesis  *client.Genesis
 	founding *directory.Founding
 	lineage  files.Lineage
@@ -91,12 +91,12 @@ func (x *installation) completeNode(dir string, id int) error {
 	if err := datadir.Adopt(dir, x.genesis); err != nil {
 		return err
 	}
-	if err := errors.Join(x.first.stamp(dir), files.WritePredecessors(dir, x.lineage)); err != nil {
+	if err := errors.Join(x.first.Stamp(dir), files.WritePredecessors(dir, x.lineage)); err != nil {
 		return err
 	}
 	groups := slices.DeleteFunc(slices.Clone(x.founding.Groups), func(g directory.FoundingGroup) bool { return g.Base.Seq == 0 || !slices.Contains(g.Nodes, id) })
 	for _, g := range groups {
-		if err := datadir.WriteSeed(dir, g.ID, g.Base, x.first.part(g.ID).store.path()); err != nil {
+		if err := datadir.WriteSeed(dir, g.ID, g.Base, x.first.Part(g.ID).Store.Path()); err != nil {
 			return err
 		}
 	}

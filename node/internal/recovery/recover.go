@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/scratch"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/quorum"
 )
 
@@ -54,26 +55,26 @@ type NewCluster struct {
 }
 
 // Recover builds a new cluster from survivors that are too few to continue the old one.
-func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, error) {
+func Recover(m machine.Machine, survivors []string, to NewCluster) (*workcopy.Salvaged, error) {
 	if len(survivors) == 0 {
 		return nil, errNoSurvivors
 	}
-	return WriteCluster(func(work string) (*State, error) {
+	return WriteCluster(func(work string) (*workcopy.State, error) {
 		s, err := Survivors(m, survivors)(work)
 		if err != nil {
 			return nil, err
 		}
-		intact, n := s.result().Intact(), quorum.Size(len(s.members.Nodes))
-		switch hasQuorum := intact >= n.Quorum() && !s.over; {
-		case hasQuorum && len(s.directory.LiveGroups()) > 1:
+		intact, n := s.Result().Intact(), quorum.Size(len(s.Members.Nodes))
+		switch hasQuorum := intact >= n.Quorum() && !s.Over; {
+		case hasQuorum && len(s.Directory.LiveGroups()) > 1:
 			return nil, advice.Refuse("start them, and run `tagma recover` for the other groups",
 				"%d of group 0's %d members survive, which is a quorum: no new cluster is needed", intact, n)
 		case hasQuorum:
 			return nil, advice.Refuse("start them, and replace the others with `tagma node replace`",
 				"%d of %d nodes survive, which is a quorum: the cluster needs no recovery", intact, n)
-		case len(s.empty) > 0 && !to.AcceptEmpty:
+		case len(s.Empty) > 0 && !to.AcceptEmpty:
 			return nil, advice.Refuse("give the directories of their members, or give those keyspaces up with --accept-empty and restore them from a backup afterwards",
-				"none of these nodes has a copy of all that groups %v own", s.empty)
+				"none of these nodes has a copy of all that groups %v own", s.Empty)
 		}
 		return s, nil
 	}, survivors[0], to)
@@ -81,13 +82,13 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, e
 
 // WriteCluster takes the step towards a new cluster that to asks for. The working copies
 // are kept next to to.Dir, or without one next to the path near.
-func WriteCluster(from Source, near string, to NewCluster) (*Salvaged, error) {
+func WriteCluster(from workcopy.Source, near string, to NewCluster) (*workcopy.Salvaged, error) {
 	w := &clusterWriter{to: to}
 	err := scratch.With(cmp.Or(to.Dir, near), func(work string) (err error) {
-		if w.state, err = from(work); err != nil {
+		if w.state.State, err = from(work); err != nil {
 			return err
 		}
-		w.result = w.state.result()
+		w.result = w.state.Result()
 		return w.create()
 	})
 	if err != nil {
@@ -99,9 +100,12 @@ func WriteCluster(from Source, near string, to NewCluster) (*Salvaged, error) {
 // clusterWriter is one run of WriteCluster.
 type clusterWriter struct {
 	to     NewCluster
-	state  *State
-	result *Salvaged // describes the state before its revisions were bumped
+	state  firstState
+	result *workcopy.Salvaged // describes the state before its revisions were bumped
 }
+
+// firstState is a State from which a new cluster starts.
+type firstState struct{ *workcopy.State }
 
 // proposalLifetime is how long the proposal of a recovery can collect signatures.
 const proposalLifetime = 7 * 24 * time.Hour
@@ -137,7 +141,7 @@ func (w *clusterWriter) createAlone() error {
 	} else if err != nil {
 		return err
 	}
-	signer, all := auth.NewSigner(key), s.directory.Head.Operators
+	signer, all := auth.NewSigner(key), s.Directory.Head.Operators
 	at := slices.IndexFunc(all, func(o directory.Operator) bool { return o.Key == signer.Public() })
 	if at < 0 {
 		return advice.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
@@ -158,7 +162,7 @@ func (w *clusterWriter) createAlone() error {
 
 // propose writes the proposal file. keys is the directory for the new keys, or "" with Parts.
 func (w *clusterWriter) propose(keys string) error {
-	g, err := w.successor(keys, w.state.directory.Head.Operators)
+	g, err := w.successor(keys, w.state.Directory.Head.Operators)
 	if err != nil {
 		return err
 	}
@@ -183,8 +187,8 @@ func (w *clusterWriter) createApproved() error {
 	if !ok {
 		return advice.Refuse("use `tagma proposal submit`", "%s does not found a cluster", to.Proposals[0])
 	}
-	head := &directory.Head{Operators: s.directory.Head.Operators, Threshold: w.result.Threshold}
-	if err := p.Check(s.genesis.ID(), head, time.Now().UnixMilli(), auth.Ed25519{}); err != nil {
+	head := &directory.Head{Operators: s.Directory.Head.Operators, Threshold: w.result.Threshold}
+	if err := p.Check(s.Genesis.ID(), head, time.Now().UnixMilli(), auth.Ed25519{}); err != nil {
 		return err
 	}
 	g, err := files.ApprovedGenesis(p)
@@ -200,7 +204,7 @@ func (w *clusterWriter) createApproved() error {
 			return err
 		}
 	}
-	if !s.startsAs(x) || g.Params != s.genesis.Params || g.Demo != s.genesis.Demo || g.Renewal != s.genesis.Renewal || g.Recovered.Complete && !s.complete {
+	if !s.startsAs(x) || g.Params != s.Genesis.Params || g.Demo != s.Genesis.Demo || g.Renewal != s.Genesis.Renewal || g.Recovered.Complete && !s.Complete {
 		return advice.Refuse("name the same backup or survivors and the same --bump flags as with --propose, or propose again", "%s was written for another state", to.Proposals[0])
 	}
 	return w.install(to.Dir, g)
@@ -209,7 +213,7 @@ func (w *clusterWriter) createApproved() error {
 // successor returns the unsigned genesis of the new cluster, and bumps the state for it.
 func (w *clusterWriter) successor(keys string, operators []directory.Operator) (g *client.Genesis, err error) {
 	created := time.Now().Truncate(time.Second)
-	if old := w.state.genesis.CreatedAt(); !created.After(old) { // clients follow only to a later genesis
+	if old := w.state.Genesis.CreatedAt(); !created.After(old) { // clients follow only to a later genesis
 		created = old.Truncate(time.Second).Add(time.Second)
 	}
 	if w.result.Bump, err = w.state.bump(w.to.Revisions, created); err != nil {

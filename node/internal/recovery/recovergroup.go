@@ -19,8 +19,10 @@ import (
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/scratch"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 )
 
 // GroupRecovery describes the recovery of a group that `tagma recover condemn` has stopped.
@@ -88,19 +90,19 @@ type refounding struct {
 	directory *directory.Snapshot // the cluster's current one
 	group     *directory.Group
 	survivors *fenced
-	saved     []*store // the open stores of the backup
+	saved     []*workcopy.Store // the open stores of the backup
 	successor *salvage.Successor
 	command   *directory.Refound
 }
 
 // sources returns the open stores that the new one is filled from.
-func (r *refounding) sources() []*store { return append(r.survivors.stores(), r.saved...) }
+func (r *refounding) sources() []*workcopy.Store { return append(r.survivors.stores(), r.saved...) }
 
 func (r *refounding) run(work string) error {
 	r.survivors = &fenced{genesis: r.genesis, group: r.group, machine: r.machine, homes: map[int]string{}}
 	defer func() {
 		for _, x := range r.sources() {
-			x.release()
+			x.Release()
 		}
 	}()
 	for i, dir := range r.Survivors {
@@ -178,27 +180,27 @@ func (r *refounding) collect(work string) error {
 	if err != nil {
 		return err
 	}
-	saved := &State{}
+	saved := &workcopy.State{}
 	if r.Backup != "" {
-		if saved, err = Backup(r.machine, r.Backup)(work); err != nil {
+		if saved, err = backup.Open(r.machine, r.Backup)(work); err != nil {
 			return err
-		} else if saved.genesis.ID() != r.genesis.ID() || saved.protocol == protocol.Oldest {
+		} else if saved.Genesis.ID() != r.genesis.ID() || saved.Protocol == protocol.Oldest {
 			return advice.Refuse("name a later backup of this cluster", "%s is of another cluster, or from before its upgrade", r.Backup)
 		}
 	}
-	if own.Usable() && own.Remains.Executed() < saved.part(g.ID).State.Seq {
+	if own.Usable() && own.Remains.Executed() < saved.Part(g.ID).State.Seq {
 		own = salvage.Recovered{}
 	}
 	s := salvage.NewSuccessor(g, own)
-	for _, p := range saved.parts {
-		if !s.Lacks(p.ranges) {
+	for _, p := range saved.Parts {
+		if !s.Lacks(p.Ranges) {
 			continue
 		}
-		r.saved = append(r.saved, p.store)
-		if err := p.store.open(); err != nil {
+		r.saved = append(r.saved, p.Store)
+		if err := p.Store.Open(); err != nil {
 			return err
 		}
-		s.Restore(p.store.remains)
+		s.Restore(p.Store.Remains)
 	}
 	r.successor = s
 	x.Ranges, x.Opened, x.Empty, x.Restored, x.Lossy = s.Ranges, s.Opened, s.Missing, s.Restored, s.Lossy
@@ -207,13 +209,13 @@ func (r *refounding) collect(work string) error {
 
 // build writes the new group's store.
 func (r *refounding) build(work string) (err error) {
-	x := &store{origin: work, dir: work, genesis: r.genesis, check: &datadir.MachineCheck{},
-		group: &directory.Group{ID: r.group.Successor, Origin: directory.Origin{Members: r.group.Seats.Members}}}
-	defer func() { err = errors.Join(err, x.close()) }()
-	if err := x.open(); err != nil {
+	x := &workcopy.Store{Origin: work, Dir: work, Genesis: r.genesis, Check: &datadir.MachineCheck{},
+		Group: &directory.Group{ID: r.group.Successor, Origin: directory.Origin{Members: r.group.Seats.Members}}}
+	defer func() { err = errors.Join(err, x.Close()) }()
+	if err := x.Open(); err != nil {
 		return err
 	}
-	out := x.output(r.directory, r.sources())
+	out := x.Output(r.directory, r.sources())
 	if out.Bumper, err = r.Revisions.bumper(r.machine, r.sources()...); err != nil {
 		return err
 	}

@@ -10,15 +10,16 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
 // replica is the working copy of one member's store, with its log replayed.
 type replica struct {
-	store  *store
+	store  *workcopy.Store
 	key    auth.PublicKey
-	report *Survivor
+	report *workcopy.Survivor
 
 	// replay sets these.
 	records  datadir.Records
@@ -32,30 +33,30 @@ type opener func(host.Options, host.Recovery) (*host.Remains, error)
 // replay opens the store and executes its group's records. The caller closes the store.
 func (r *replica) replay(records datadir.Records, open opener) error {
 	x := r.store
-	err := x.openOrReset()
+	err := x.OpenOrReset()
 	if err != nil {
 		return err
 	}
 	r.records = records
-	if known := host.KnownClosings(x.options.Config, x.rows, records); len(known) > len(r.closings) {
+	if known := host.KnownClosings(x.Options.Config, x.Rows, records); len(known) > len(r.closings) {
 		r.closings = known
 	}
-	newest := host.Newest(x.options.Config, x.rows, nil).Epoch
-	if err := x.check.Inspect(x.options, replayOf(records)); err != nil {
+	newest := host.Newest(x.Options.Config, x.Rows, nil).Epoch
+	if err := x.Check.Inspect(x.Options, workcopy.ReplayOf(records)); err != nil {
 		return err
 	}
 	err = r.execute(func() (err error) {
-		x.remains, err = open(x.options, replayOf(records))
+		x.Remains, err = open(x.Options, workcopy.ReplayOf(records))
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if r.report.Epoch, _ = x.remains.Epoch(); r.report.Epoch < newest {
+	if r.report.Epoch, _ = x.Remains.Epoch(); r.report.Epoch < newest {
 		return errors.New("its WAL is corrupt and lacks the membership that its store belongs to")
 	}
-	r.report.Executed, r.report.Known = x.remains.Executed(), x.remains.Known()
-	r.root = x.remains.Plane().Root()
+	r.report.Executed, r.report.Known = x.Remains.Executed(), x.Remains.Known()
+	r.root = x.Remains.Plane().Root()
 	return nil
 }
 
@@ -64,12 +65,12 @@ func (r *replica) unusable(err error, next string) error {
 	if err == nil || errors.Is(err, datadir.ErrWrongMachine) {
 		return err
 	}
-	return advice.Refuse(next, "%s is unusable: %w", r.store.origin, err)
+	return advice.Refuse(next, "%s is unusable: %w", r.store.Origin, err)
 }
 
 // execute calls run, which executes a log on the store, under its machine check.
 func (r *replica) execute(run func() error) error {
-	check := r.store.check
+	check := r.store.Check
 	if refusal := check.Refusal(); refusal != nil && check.Implicit && check.Owner.Name == "" && check.Certain {
 		return r.withoutMachine(run, refusal)
 	}
@@ -77,7 +78,7 @@ func (r *replica) execute(run func() error) error {
 		if err := run(); err != nil {
 			return 0, err
 		}
-		_, verified := r.store.remains.Replayed()
+		_, verified := r.store.Remains.Replayed()
 		return verified, nil
 	})
 }
@@ -91,8 +92,8 @@ func (r *replica) withoutMachine(run func() error, refusal error) (err error) {
 			err = refusal
 		}
 	}()
-	if err = run(); r.store.remains != nil {
-		if slots, verified := r.store.remains.Replayed(); slots > verified {
+	if err = run(); r.store.Remains != nil {
+		if slots, verified := r.store.Remains.Replayed(); slots > verified {
 			return refusal
 		}
 	}
@@ -101,47 +102,47 @@ func (r *replica) withoutMachine(run func() error, refusal error) (err error) {
 
 // merge continues the newest trustworthy state with what all the logs prove. The result has
 // one part and no directory. It fails with host.ErrNoState if no replica has a state.
-func merge(group uint64, replicas []*replica) (*State, error) {
+func merge(group uint64, replicas []*replica) (*workcopy.State, error) {
 	newest := slices.MaxFunc(replicas, func(a, b *replica) int { return cmp.Compare(a.report.Executed, b.report.Executed) })
-	from := newest.store.remains
+	from := newest.store.Remains
 	var all []*host.Remains
 	for _, r := range replicas {
-		if slot := r.store.remains.Contradicts(from); slot != 0 {
+		if slot := r.store.Remains.Contradicts(from); slot != 0 {
 			return nil, advice.Refuse("find out which one, and leave it out", "%s and %s executed different things in slot %d: one of these nodes was faulty", r.report.Dir, newest.report.Dir, slot)
 		}
-		all = append(all, r.store.remains)
+		all = append(all, r.store.Remains)
 	}
 	var err error
 	logs := readLogs(replicas)
 	vouched, proven := vouchedFor(newest, replicas, logs)
 	if vouched != nil {
-		newest, err = vouched, vouched.execute(func() error { return vouched.store.remains.Complete(all) })
+		newest, err = vouched, vouched.execute(func() error { return vouched.store.Remains.Complete(all) })
 	} else {
 		newest, err = certify(replicas, logs)
 	}
 	if err != nil {
 		return nil, err
 	}
-	from = newest.store.remains
-	state, err := newest.store.seal()
+	from = newest.store.Remains
+	state, err := newest.store.Seal()
 	if err != nil {
 		return nil, err
 	}
-	s := &State{genesis: newest.store.genesis, parts: []part{{GroupState: GroupState{group, state}, store: newest.store}}, newest: newest.report, over: from.Over() || logs.Outdated()}
-	_, s.members = from.Epoch()
+	s := &workcopy.State{Genesis: newest.store.Genesis, Parts: []workcopy.Part{{GroupState: workcopy.GroupState{Group: group, State: state}, Store: newest.store}}, Newest: newest.report, Over: from.Over() || logs.Outdated()}
+	_, s.Members = from.Epoch()
 	if vouched != nil && !proven {
-		s.unproven = []uint64{group}
+		s.Unproven = []uint64{group}
 	}
 	for _, r := range replicas {
-		r.report.Replaced = !slices.Contains(s.members.Keys(), r.key)
-		s.survivors = append(s.survivors, r.report)
+		r.report.Replaced = !slices.Contains(s.Members.Keys(), r.key)
+		s.Survivors = append(s.Survivors, r.report)
 	}
-	s.complete = (&Salvaged{Members: s.members, Survivors: s.survivors, State: state, Over: s.over}).Complete()
+	s.Complete = (&workcopy.Salvaged{Members: s.Members, Survivors: s.Survivors, State: state, Over: s.Over}).Complete()
 	return s, nil
 }
 
 // mergeAny is merge for a group of which no state may be left. The State is nil then.
-func mergeAny(group uint64, replicas []*replica) (s *State, own salvage.Recovered, err error) {
+func mergeAny(group uint64, replicas []*replica) (s *workcopy.State, own salvage.Recovered, err error) {
 	if len(replicas) == 0 {
 		return nil, own, nil
 	}
@@ -150,5 +151,5 @@ func mergeAny(group uint64, replicas []*replica) (s *State, own salvage.Recovere
 	} else if err != nil {
 		return nil, own, err
 	}
-	return s, salvage.Recovered{Remains: s.parts[0].store.remains, Complete: s.complete}, nil
+	return s, salvage.Recovered{Remains: s.Parts[0].Store.Remains, Complete: s.Complete}, nil
 }

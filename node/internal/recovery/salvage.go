@@ -13,23 +13,22 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 )
 
 // What to do about a folder that tells nothing.
-const (
-	leaveOut    = "leave it out and give the other directories"
-	takeAnother = "take another node's directory" // for a backup
-)
+const leaveOut = "leave it out and give the other directories"
 
 var errNoSurvivors = advice.Refuse("give the directories of other nodes", "none of the given nodes has a state")
 
 // Survivors yields the newest state that the stopped nodes of a cluster tell together. It
 // replays their logs with m.
-func Survivors(m machine.Machine, dirs []string) Source {
-	return func(work string) (*State, error) {
+func Survivors(m machine.Machine, dirs []string) workcopy.Source {
+	return func(work string) (*workcopy.State, error) {
 		if len(dirs) == 0 {
 			return nil, errNoSurvivors
 		}
@@ -47,7 +46,7 @@ func Survivors(m machine.Machine, dirs []string) Source {
 			if err != nil {
 				return nil, err
 			}
-			defer r.store.release()
+			defer r.store.Release()
 			logs, err := r.readWAL(d)
 			if err == nil {
 				err = c.add(d, r, logs)
@@ -58,7 +57,7 @@ func Survivors(m machine.Machine, dirs []string) Source {
 			replicas = append(replicas, r)
 		}
 		s, err := merge(0, replicas)
-		if errors.Is(err, host.ErrNoState) || err == nil && s.parts[0].State.Seq == 0 && len(c.newest.LiveGroups()) == 1 { // the logs prove nothing either
+		if errors.Is(err, host.ErrNoState) || err == nil && s.Parts[0].State.Seq == 0 && len(c.newest.LiveGroups()) == 1 { // the logs prove nothing either
 			return nil, errNoSurvivors
 		} else if err != nil {
 			return nil, err
@@ -69,7 +68,7 @@ func Survivors(m machine.Machine, dirs []string) Source {
 
 // checkFellows refuses a node unless it is another one of the same cluster.
 func checkFellows(d *datadir.Dir, others []*replica) error {
-	if len(others) > 0 && others[0].store.genesis.ID() != d.Genesis.ID() {
+	if len(others) > 0 && others[0].store.Genesis.ID() != d.Genesis.ID() {
 		return advice.Refuse(leaveOut, "%s belongs to another cluster", d.Path)
 	}
 	for _, r := range others {
@@ -82,9 +81,9 @@ func checkFellows(d *datadir.Dir, others []*replica) error {
 
 // StoppedNode yields the newest certified state of a stopped node of a cluster of one group.
 // It replays the log up to that state with m.
-func StoppedNode(m machine.Machine, dir string) Source {
-	return func(work string) (*State, error) {
-		d, err := openNode(dir, backUpOnline)
+func StoppedNode(m machine.Machine, dir string) workcopy.Source {
+	return func(work string) (*workcopy.State, error) {
+		d, err := openNode(dir, backup.BackUpOnline)
 		if err != nil {
 			return nil, err
 		}
@@ -92,7 +91,7 @@ func StoppedNode(m machine.Machine, dir string) Source {
 		if err != nil {
 			return nil, err
 		}
-		defer r.store.release()
+		defer r.store.Release()
 		var stable *pbft.Stable
 		logs, err := r.readWAL(d)
 		if err == nil {
@@ -102,13 +101,9 @@ func StoppedNode(m machine.Machine, dir string) Source {
 			})
 		}
 		if err != nil {
-			return nil, r.unusable(err, takeAnother)
+			return nil, r.unusable(err, backup.TakeAnotherNode)
 		}
-		c := &certificate{raw: stable.Encode(), chain: host.ReadClosings(r.store.options.Config, r.store.rows)} // sealing deletes the chain
-		if err := c.verify(d.Genesis); err != nil {
-			return nil, advice.Refuse(takeAnother, "%s lacks the membership history: %w", dir, err)
-		}
-		return c.stateOf(r.store, r.report, takeAnother, backUpOnline)
+		return backup.OfNode(r.store, stable, r.report)
 	}
 }
 
@@ -119,7 +114,7 @@ func openNode(dir, next string) (*datadir.Dir, error) {
 	if d == nil { // ErrNewcomer comes with the directory: a member may have lost its file of epochs
 		return nil, err
 	}
-	return d, requireOneGroup(d.Directory.Snapshot, dir, next)
+	return d, workcopy.RequireOneGroup(d.Directory.Snapshot, dir, next)
 }
 
 // copyNode copies a node's WAL and stores. If the node is running, next is the operator's next step.
@@ -131,21 +126,21 @@ func copyNode(m machine.Machine, d *datadir.Dir, work, next string) (*replica, e
 	if err != nil {
 		return nil, advice.Refuse(next, "the node is running: %w", err)
 	}
-	x := &store{origin: d.Path, dir: work, genesis: d.Genesis}
+	x := &workcopy.Store{Origin: d.Path, Dir: work, Genesis: d.Genesis}
 	if err = datadir.CopyDir(filepath.Join(work, datadir.WALDir), filepath.Join(d.Path, datadir.WALDir)); err == nil {
-		err = errors.Join(x.copyRows(), datadir.CopyDir(filepath.Join(work, datadir.GroupsDir), filepath.Join(d.Path, datadir.GroupsDir)))
+		err = errors.Join(x.CopyRows(), datadir.CopyDir(filepath.Join(work, datadir.GroupsDir), filepath.Join(d.Path, datadir.GroupsDir)))
 	}
 	if err = errors.Join(err, lock.Close()); err != nil {
 		return nil, err
 	}
-	x.check, err = datadir.NewMachineCheck(d.Path, m)
-	return &replica{store: x, key: auth.NewSigner(d.Key).Public(), report: &Survivor{Dir: d.Path, Node: d.ID}}, err
+	x.Check, err = datadir.NewMachineCheck(d.Path, m)
+	return &replica{store: x, key: auth.NewSigner(d.Key).Public(), report: &workcopy.Survivor{Dir: d.Path, Node: d.ID}}, err
 }
 
 // readWAL reads the copy of a node's WAL as a start would, and deletes it.
 func (r *replica) readWAL(d *datadir.Dir) (map[uint64]multihost.History, error) {
 	copied := *d
-	copied.Path = r.store.dir
+	copied.Path = r.store.Dir
 	log, records, err := copied.OpenWAL(storage.Disk())
 	if err == nil {
 		err = log.Close(false)

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 )
 
 // stoppedCluster is the part of Survivors that recovers the groups other than group 0, and
@@ -25,8 +26,8 @@ type stoppedCluster struct {
 	nodes   []stoppedMember
 	newest  *directory.Snapshot // of those that the nodes have saved
 
-	parts  map[uint64]part // by group: its merged state, in a closed store
-	states []*group.State  // of those
+	parts  map[uint64]workcopy.Part // by group: its merged state, in a closed store
+	states []*group.State           // of those
 }
 
 // stoppedMember is one surviving node.
@@ -42,7 +43,7 @@ func (c *stoppedCluster) add(d *datadir.Dir, root *replica, logs map[uint64]mult
 	}
 	c.nodes = append(c.nodes, stoppedMember{root, logs})
 	if log := logs[0]; len(d.Directory.LiveGroups()) > 1 && log.Joined == nil && len(log.Records) == 0 && !root.report.Damaged {
-		if err := os.RemoveAll(root.store.path()); err != nil { // a learner's, or one that is about to be deleted
+		if err := os.RemoveAll(root.store.Path()); err != nil { // a learner's, or one that is about to be deleted
 			return err
 		}
 	} else {
@@ -52,50 +53,50 @@ func (c *stoppedCluster) add(d *datadir.Dir, root *replica, logs map[uint64]mult
 }
 
 // complete adds the other groups to a state that has only group 0, whose store is open.
-func (c *stoppedCluster) complete(s *State) error {
-	root := s.parts[0]
-	if err := s.readDirectory(root.store.remains); err != nil {
+func (c *stoppedCluster) complete(s *workcopy.State) error {
+	root := s.Parts[0]
+	if err := s.ReadDirectory(root.Store.Remains); err != nil {
 		return err
 	}
-	known := s.directory
+	known := s.Directory
 	if c.newest.Version > known.Version { // group 0 has lost slots
 		known = c.newest
 	}
-	if len(s.directory.LiveGroups()) == 1 && len(known.LiveGroups()) == 1 {
-		s.parts[0].ranges = directory.Everything()
+	if len(s.Directory.LiveGroups()) == 1 && len(known.LiveGroups()) == 1 {
+		s.Parts[0].Ranges = directory.Everything()
 		return nil
 	}
-	if root.State.Seq == 0 && !s.complete {
+	if root.State.Seq == 0 && !s.Complete {
 		return errNoSurvivors
 	}
-	c.parts, c.states = map[uint64]part{0: root}, []*group.State{root.store.remains.Plane().State()}
+	c.parts, c.states = map[uint64]workcopy.Part{0: root}, []*group.State{root.Store.Remains.Plane().State()}
 	for _, n := range c.nodes {
-		n.root.store.release()
+		n.root.store.Release()
 	}
 	for _, g := range known.LiveGroups()[1:] {
 		if err := c.mergeGroup(s, g); err != nil {
 			return err
 		}
 	}
-	s.parts = nil
-	for _, share := range group.Divide(s.directory, c.states) {
+	s.Parts = nil
+	for _, share := range group.Divide(s.Directory, c.states) {
 		if err := c.take(s, share); err != nil {
 			return err
 		}
 	}
-	slices.Sort(s.lossy)
-	s.lossy = slices.Compact(s.lossy)
-	s.complete = s.complete && len(s.lossy)+len(s.empty) == 0
+	slices.Sort(s.Lossy)
+	s.Lossy = slices.Compact(s.Lossy)
+	s.Complete = s.Complete && len(s.Lossy)+len(s.Empty) == 0
 	return nil
 }
 
 // mergeGroup finds the newest state of one group, if it has one, and notes what may be lost.
-func (c *stoppedCluster) mergeGroup(s *State, g *directory.Group) error {
+func (c *stoppedCluster) mergeGroup(s *workcopy.State, g *directory.Group) error {
 	var replicas []*replica
 	for _, n := range c.nodes {
 		r, err := c.replay(n, g)
 		if r != nil {
-			defer r.store.release()
+			defer r.store.Release()
 			replicas = append(replicas, r)
 		}
 		if err != nil {
@@ -107,13 +108,13 @@ func (c *stoppedCluster) mergeGroup(s *State, g *directory.Group) error {
 		return err
 	}
 	if own.Usable() {
-		p := merged.parts[0]
-		state := p.store.remains.Plane().State()
-		c.parts[g.ID], c.states, s.protocol = p, append(c.states, state), max(s.protocol, p.store.remains.Protocol())
-		s.unproven = append(s.unproven, merged.unproven...)
+		p := merged.Parts[0]
+		state := p.Store.Remains.Plane().State()
+		c.parts[g.ID], c.states, s.Protocol = p, append(c.states, state), max(s.Protocol, p.Store.Remains.Protocol())
+		s.Unproven = append(s.Unproven, merged.Unproven...)
 	}
 	if own.Lossy(g) {
-		s.lossy = append(s.lossy, g.ID)
+		s.Lossy = append(s.Lossy, g.ID)
 	}
 	return nil
 }
@@ -126,24 +127,24 @@ func (c *stoppedCluster) replay(n stoppedMember, g *directory.Group) (_ *replica
 	if !joined && g.Seats.Of(n.root.key) < 0 {
 		return nil, nil
 	}
-	x := &store{origin: datadir.GroupDir(node.origin, g.ID), dir: datadir.GroupDir(node.dir, g.ID), genesis: node.genesis, group: g}
-	if x.check, err = datadir.NewMachineCheck(node.origin, c.machine); err != nil {
+	x := &workcopy.Store{Origin: datadir.GroupDir(node.Origin, g.ID), Dir: datadir.GroupDir(node.Dir, g.ID), Genesis: node.Genesis, Group: g}
+	if x.Check, err = datadir.NewMachineCheck(node.Origin, c.machine); err != nil {
 		return nil, err
 	}
-	r := &replica{store: x, key: n.root.key, report: &Survivor{Dir: x.origin, Node: n.root.report.Node, Damaged: n.root.report.Damaged}}
+	r := &replica{store: x, key: n.root.key, report: &workcopy.Survivor{Dir: x.Origin, Node: n.root.report.Node, Damaged: n.root.report.Damaged}}
 	if joined {
 		r.closings = log.Joined.Closings.List
-	} else if err := os.RemoveAll(x.path()); err != nil { // a learner's, or an earlier key's
+	} else if err := os.RemoveAll(x.Path()); err != nil { // a learner's, or an earlier key's
 		return nil, err
 	}
 	return r, r.unusable(r.replay(log.Records, host.OpenRemains), leaveOut)
 }
 
 // take adds the part of one share. Its store is the group's own if that fits, and otherwise a new one.
-func (c *stoppedCluster) take(s *State, share group.Share) (err error) {
+func (c *stoppedCluster) take(s *workcopy.State, share group.Share) (err error) {
 	if len(share.Missing) > 0 {
-		if s.empty = append(s.empty, share.Group); share.Group != 0 {
-			s.lossy = append(s.lossy, share.Group)
+		if s.Empty = append(s.Empty, share.Group); share.Group != 0 {
+			s.Lossy = append(s.Lossy, share.Group)
 		}
 	}
 	if share.Group != 0 && len(share.Ranges) == 0 {
@@ -152,47 +153,47 @@ func (c *stoppedCluster) take(s *State, share group.Share) (err error) {
 	p := c.parts[share.Group]
 	if !share.AsIs || share.Group == 0 && p.State.Seq == 0 { // a genesis cannot continue from slot 0
 		if share.Group == 0 {
-			s.merged = p.State
+			s.Merged = p.State
 		}
 		if p, err = c.rebuild(s, share); err != nil {
 			return err
 		}
 	}
-	p.ranges = share.Ranges
-	s.parts = append(s.parts, p)
+	p.Ranges = share.Ranges
+	s.Parts = append(s.Parts, p)
 	return nil
 }
 
 // rebuild copies the rows of a share into a new store, without what a move has left behind.
-func (c *stoppedCluster) rebuild(s *State, share group.Share) (p part, err error) {
-	var sources []*store
+func (c *stoppedCluster) rebuild(s *workcopy.State, share group.Share) (p workcopy.Part, err error) {
+	var sources []*workcopy.Store
 	defer func() {
 		for _, x := range sources {
-			x.release()
+			x.Release()
 		}
 	}()
 	lossy := len(share.Missing) > 0
 	base, err := share.Base(func(id uint64) (*group.State, *group.Env, error) {
-		x := c.parts[id].store
-		if lossy = lossy || slices.Contains(s.lossy, id) || id == 0 && !s.complete; !slices.Contains(sources, x) {
+		x := c.parts[id].Store
+		if lossy = lossy || slices.Contains(s.Lossy, id) || id == 0 && !s.Complete; !slices.Contains(sources, x) {
 			sources = append(sources, x)
-			if err := x.open(); err != nil {
+			if err := x.Open(); err != nil {
 				return nil, nil, err
 			}
 		}
-		return x.remains.Plane().State(), x.remains.Plane().Env(), nil
+		return x.Remains.Plane().State(), x.Remains.Plane().Env(), nil
 	})
 	if err != nil {
 		return p, err
 	}
-	root, dir := c.parts[0].store, filepath.Join(c.work, "group-"+strconv.FormatUint(share.Group, 10))
-	x := &store{origin: dir, dir: dir, genesis: s.genesis, check: root.check, founded: s.directory.Protocol(),
-		group: &directory.Group{ID: share.Group, Origin: directory.Origin{Members: s.directory.Group(share.Group).Seats.Members}}}
-	defer func() { err = errors.Join(err, x.close()) }()
-	if err := cmp.Or(os.MkdirAll(dir, 0o700), x.open()); err != nil {
+	root, dir := c.parts[0].Store, filepath.Join(c.work, "group-"+strconv.FormatUint(share.Group, 10))
+	x := &workcopy.Store{Origin: dir, Dir: dir, Genesis: s.Genesis, Check: root.Check, Founded: s.Directory.Protocol(),
+		Group: &directory.Group{ID: share.Group, Origin: directory.Origin{Members: s.Directory.Group(share.Group).Seats.Members}}}
+	defer func() { err = errors.Join(err, x.Close()) }()
+	if err := cmp.Or(os.MkdirAll(dir, 0o700), x.Open()); err != nil {
 		return p, err
 	}
-	p.Group, p.store = share.Group, x
-	p.State, err = (&salvage.Successor{Base: base, Lossy: lossy}).Write(x.output(s.directory, sources))
+	p.Group, p.Store = share.Group, x
+	p.State, err = (&salvage.Successor{Base: base, Lossy: lossy}).Write(x.Output(s.Directory, sources))
 	return p, err
 }

@@ -25,17 +25,17 @@ import (
 const maxRestoredSeats = directory.MaxSeats - quorum.MaxN
 
 // startsAs reports whether every group of a proposal starts from this state.
-func (s *State) startsAs(x *directory.Rebuild) bool {
+func (s firstState) startsAs(x *directory.Rebuild) bool {
 	return !slices.ContainsFunc(x.Groups, func(g directory.FoundingGroup) bool {
-		have := s.part(g.ID)
-		return g.Base.Root != have.State.Root || !slices.Equal(g.Ranges, have.ranges)
+		have := s.Part(g.ID)
+		return g.Base.Root != have.State.Root || !slices.Equal(g.Ranges, have.Ranges)
 	})
 }
 
 // successor returns the unsigned genesis that starts from s. It generates node keys and a
 // second key for each client in the directory keys. If that is "", the nodes are to.Parts.
-func (s *State) successor(to NewCluster, keys string, operators []directory.Operator, created time.Time) (g *client.Genesis, err error) {
-	old := s.genesis
+func (s firstState) successor(to NewCluster, keys string, operators []directory.Operator, created time.Time) (g *client.Genesis, err error) {
+	old := s.Genesis
 	g = &client.Genesis{Format: client.GenesisFormat, Name: old.Name, Created: created.UTC().Format(time.RFC3339), Demo: old.Demo,
 		Protocol: old.Protocol, Renewal: old.Renewal, Params: old.Params, Nodes: slices.Clone(to.Nodes)}
 	for _, path := range to.Parts {
@@ -43,7 +43,7 @@ func (s *State) successor(to NewCluster, keys string, operators []directory.Oper
 		if err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(s.directory.Nodes, func(n *directory.Node) bool { return n.Key == p.Key || slices.Contains(n.Former, p.Key) }) {
+		if slices.ContainsFunc(s.Directory.Nodes, func(n *directory.Node) bool { return n.Key == p.Key || slices.Contains(n.Former, p.Key) }) {
 			return nil, advice.Refuse("create a new one with `tagma keygen node`", "%s is a node of the old cluster", path)
 		}
 		g.Nodes = append(g.Nodes, client.GenesisNode{Key: p.Key.String(), Address: p.Address, Zone: p.Zone, Organisation: p.Organisation})
@@ -51,13 +51,13 @@ func (s *State) successor(to NewCluster, keys string, operators []directory.Oper
 	if err := s.seat(g); err != nil {
 		return nil, err
 	}
-	clients := slices.Clone(s.directory.Policy.Clients)
+	clients := slices.Clone(s.Directory.Policy.Clients)
 	slices.SortStableFunc(clients, func(a, b directory.Client) int { // in the order of `tagma init`
 		return cmp.Or(cmp.Compare(len(a.Name), len(b.Name)), cmp.Compare(a.Name, b.Name))
 	})
-	g.Recover(old.ID(), s.parts[0].State)
+	g.Recover(old.ID(), s.Parts[0].State)
 	g.Recovered.Rehearsal = to.Rehearsal
-	g.Recovered.Complete = s.complete && old.Protocol >= protocol.V3 // released clients must be able to read an older genesis
+	g.Recovered.Complete = s.Complete && old.Protocol >= protocol.V3 // released clients must be able to read an older genesis
 	kept := s.currentClients(clients, to.Operator)
 	if keys == "" {
 		return g, s.inherit(g, operators, kept, nil)
@@ -73,8 +73,8 @@ func (s *State) successor(to NewCluster, keys string, operators []directory.Oper
 }
 
 // seat places the old groups on g's nodes, or on the old addresses if it has none.
-func (s *State) seat(g *client.Genesis) error {
-	groups, size := s.directory.LiveGroups(), s.directory.Head.GroupSize
+func (s firstState) seat(g *client.Genesis) error {
+	groups, size := s.Directory.LiveGroups(), s.Directory.Head.GroupSize
 	var former []int // the old ID of each node
 	if len(g.Nodes) == 0 {
 		g.Nodes, former = s.formerNodes()
@@ -96,8 +96,8 @@ func (s *State) seat(g *client.Genesis) error {
 		newID[old] = id
 	}
 	for i, old := range groups {
-		saved := s.part(old.ID)
-		x := files.GenesisGroup{ID: old.ID, Ranges: saved.ranges}
+		saved := s.Part(old.ID)
+		x := files.GenesisGroup{ID: old.ID, Ranges: saved.Ranges}
 		if old.ID != 0 && saved.State.Seq != 0 {
 			x.Base = files.NewGenesisBase(saved.State)
 		}
@@ -116,18 +116,18 @@ func (s *State) seat(g *client.Genesis) error {
 }
 
 // formerNodes returns the old cluster's nodes and their IDs, with those of group 0 first.
-func (s *State) formerNodes() (nodes []client.GenesisNode, ids []int) {
-	first := s.directory.Groups[0].Seats.Nodes
+func (s firstState) formerNodes() (nodes []client.GenesisNode, ids []int) {
+	first := s.Directory.Groups[0].Seats.Nodes
 	ids = slices.Clone(first)
-	for _, n := range s.directory.Nodes {
+	for _, n := range s.Directory.Nodes {
 		if !slices.Contains(first, n.ID) && (n.State == directory.Active || len(n.Groups) > 0) {
 			ids = append(ids, n.ID)
 		}
 	}
 	for _, id := range ids {
-		n := *s.directory.Nodes[id]
-		if s.protocol == protocol.Oldest { // the directory only repeats the genesis
-			n.Node = s.members.Nodes[id]
+		n := *s.Directory.Nodes[id]
+		if s.Protocol == protocol.Oldest { // the directory only repeats the genesis
+			n.Node = s.Members.Nodes[id]
 		}
 		nodes = append(nodes, client.GenesisNode{Address: n.Address, Zone: n.Zone, Organisation: n.Organisation, Ineligible: !n.Eligible})
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -35,7 +36,7 @@ func numberedKey(role string, i int) auth.PublicKey {
 }
 
 // largeState is the state of a cluster of that size, without its rows.
-func largeState(t *testing.T, operator auth.PublicKey, nodes int, clients []directory.Client) *State {
+func largeState(t *testing.T, operator auth.PublicKey, nodes int, clients []directory.Client) firstState {
 	f := &directory.Founding{Threshold: 1, Operators: []directory.Operator{{Key: operator, Name: "operator"}}, Policy: directory.FirstPolicy(protocol.Newest)}
 	for id := range nodes {
 		f.Nodes = append(f.Nodes, directory.Identity{Node: placement.Node{Key: numberedKey("node", id), Address: fmt.Sprintf("node-%d.example.org:7400", id), Zone: fmt.Sprint("zone-", id%10)}})
@@ -45,13 +46,13 @@ func largeState(t *testing.T, operator auth.PublicKey, nodes int, clients []dire
 	}
 	f.Groups = planner.Layout(f.Nodes, 4)
 	noError(t, f.Check())
-	s := &State{genesis: &client.Genesis{Name: "test", Protocol: protocol.V2, Params: client.NewGenesisParams(pbft.Defaults())},
-		directory: directory.NewCopy(f, nil, nil).Snapshot, protocol: protocol.Newest}
+	s := &workcopy.State{Genesis: &client.Genesis{Name: "test", Protocol: protocol.V2, Params: client.NewGenesisParams(pbft.Defaults())},
+		Directory: directory.NewCopy(f, nil, nil).Snapshot, Protocol: protocol.Newest}
 	state := pbft.Checkpoint{Seq: 1 << 20, Time: time.Now().UnixMilli(), Root: sha256.Sum256(nil)}
 	for _, g := range f.Groups {
-		s.parts = append(s.parts, part{GroupState: GroupState{g.ID, state}, ranges: g.Ranges})
+		s.Parts = append(s.Parts, workcopy.Part{GroupState: workcopy.GroupState{Group: g.ID, State: state}, Ranges: g.Ranges})
 	}
-	return s
+	return firstState{s}
 }
 
 // The clients have no names and fill the policy, and the genesis escapes their patterns.
@@ -63,10 +64,10 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 	}
 	operator := auth.NewSigner(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)))
 	s := largeState(t, operator.Public(), 2000, clients)
-	g, err := s.successor(NewCluster{}, "", s.directory.Head.Operators, time.Now())
+	g, err := s.successor(NewCluster{}, "", s.Directory.Head.Operators, time.Now())
 	noError(t, err)
 	for id := range g.Nodes {
-		g.Nodes[id].Key = s.directory.Nodes[id].Key.String()
+		g.Nodes[id].Key = s.Directory.Nodes[id].Key.String()
 	}
 	p, err := files.ProposeGenesis(g, 1)
 	noError(t, err)
@@ -96,8 +97,8 @@ func TestUpgradeDuringABackupReachesTheNewDirectory(t *testing.T) {
 	started := &directory.Upgrade{Upgrade: datadir.ThisBuild(protocol.Newest)}
 	for inherited, want := range map[*directory.Upgrade]int{nil: protocol.Newest, started: protocol.V2} {
 		s, policy := largeState(t, numberedKey("operator", 0), 8, nil), directory.FirstPolicy(protocol.V2)
-		s.directory.Policy, s.directory.Upgrade = &policy, inherited
-		g, err := s.successor(NewCluster{}, "", s.directory.Head.Operators, time.Now())
+		s.Directory.Policy, s.Directory.Upgrade = &policy, inherited
+		g, err := s.successor(NewCluster{}, "", s.Directory.Head.Operators, time.Now())
 		if noError(t, err); g.Protocol != want {
 			t.Errorf("with the upgrade %v in group 0, the genesis has protocol %d", inherited, g.Protocol)
 		}

@@ -1,4 +1,4 @@
-package recovery
+package backup
 
 import (
 	"os"
@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/node/internal/series"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -17,12 +18,9 @@ import (
 // knows the cluster's identity: its genesis, and a proof in one of two formats.
 type proof interface {
 	// load copies the stores of the backup in dir to work, and compares every row with the proof.
-	load(g *client.Genesis, check *datadir.MachineCheck, dir, work string) (*State, error)
-	// write adds the proof and the name of the machine to a directory that has the stores.
-	write(dir string, check *datadir.MachineCheck) error
+	load(g *client.Genesis, check *datadir.MachineCheck, dir, work string) (*workcopy.State, error)
+	workcopy.Proof
 }
-
-const takeAnotherBackup = "take another backup"
 
 func readProof(dir string, g *client.Genesis) (proof, error) {
 	if _, err := os.Stat(filepath.Join(dir, fileManifest)); err == nil {
@@ -31,10 +29,10 @@ func readProof(dir string, g *client.Genesis) (proof, error) {
 	return readCertificate(dir, g)
 }
 
-// Backup yields the state in a backup, or in the newest of a series. It executes nothing, so a
+// Open yields the state in a backup, or in the newest of a series. It executes nothing, so a
 // nil m accepts any machine's.
-func Backup(m machine.Machine, dir string) Source {
-	return func(work string) (*State, error) {
+func Open(m machine.Machine, dir string) workcopy.Source {
+	return func(work string) (*workcopy.State, error) {
 		if s, name, ok := series.Locate(storage.Disk(), dir); ok && !files.Exists(dir, files.GenesisFile) {
 			return loadSeries(m, s, name, work)
 		}
@@ -58,10 +56,10 @@ func Backup(m machine.Machine, dir string) Source {
 	}
 }
 
-// WriteBackup creates the directory to, atomically, with a backup of a certified state.
-func WriteBackup(from Source, to string) (result *Salvaged, err error) {
+// Write creates the directory to, atomically, with a backup of a certified state.
+func Write(from workcopy.Source, to string) (result *workcopy.Salvaged, err error) {
 	err = scratch.CreateDir(to, func(work string) (err error) {
-		result, err = FillBackup(from, work)
+		result, err = Fill(from, work)
 		return err
 	})
 	if err != nil {
@@ -70,21 +68,21 @@ func WriteBackup(from Source, to string) (result *Salvaged, err error) {
 	return result, nil
 }
 
-// FillBackup writes a backup into an empty directory; the working copies become its stores.
+// Fill writes a backup into an empty directory; the working copies become its stores.
 // The source must be one that yields a proof, which Survivors is not.
-func FillBackup(from Source, dir string) (*Salvaged, error) {
+func Fill(from workcopy.Source, dir string) (*workcopy.Salvaged, error) {
 	s, err := from(dir)
 	if err != nil {
 		return nil, err
 	}
-	if err := files.WriteFile(filepath.Join(dir, files.GenesisFile), s.genesis.Encode(), 0o644); err != nil {
+	if err := files.WriteFile(filepath.Join(dir, files.GenesisFile), s.Genesis.Encode(), 0o644); err != nil {
 		return nil, err
 	}
-	if err := s.proof.write(dir, s.machineCheck()); err != nil {
+	if err := s.Proof.Write(dir, s.MachineCheck()); err != nil {
 		return nil, err
 	}
-	if _, err := readProof(dir, s.genesis); err != nil { // it may exceed what a restore reads
+	if _, err := readProof(dir, s.Genesis); err != nil { // it may exceed what a restore reads
 		return nil, err
 	}
-	return s.result(), nil
+	return s.Result(), nil
 }

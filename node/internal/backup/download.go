@@ -1,4 +1,4 @@
-package recovery
+package backup
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -59,7 +60,7 @@ func (d *download) run(ctx context.Context, dir string) (saved directory.Saved, 
 			link.Close()
 		}
 	}()
-	for d.dial(d.group.Origin.Epoch(d.cluster.conn.Group(0).Config(), d.group.ID), d.group.Seats.Members); d.epoch == nil && err == nil; {
+	for d.dial(d.group.Origin.Epoch(d.cluster.Conn.Group(0).Config(), d.group.ID), d.group.Seats.Members); d.epoch == nil && err == nil; {
 		err = d.receive(ctx, nil)
 	}
 	for saved.Certificate.Stable == nil && err == nil {
@@ -72,14 +73,9 @@ func (d *download) run(ctx context.Context, dir string) (saved directory.Saved, 
 func (d *download) dial(known *directory.Epoch, members *placement.Configuration) {
 	for _, member := range members.Nodes {
 		if d.chains[member.Key] = known; d.links[member.Key] == nil {
-			d.links[member.Key] = d.cluster.dialMember(d.directory, member, d.inbox)
+			d.links[member.Key] = d.cluster.DialMember(d.directory, member, d.inbox)
 		}
 	}
-}
-
-func (c *runningCluster) dialMember(s *directory.Snapshot, member placement.Node, inbox *transport.Inbox) *transport.Link {
-	id := slices.IndexFunc(s.Nodes, func(n *directory.Node) bool { return n.Key == member.Key })
-	return transport.Dial(transport.DialOptions{Address: cmp.Or(c.addresses[id], member.Address), Want: member.Key, Identity: c.identity, Inbox: inbox})
 }
 
 // ToReplica implements host.Outbox.
@@ -95,7 +91,7 @@ func (*download) ToClient(auth.PublicKey, *wire.Frame) {}
 // copyEpoch returns the certificate of the state that it has stored, or none if the
 // epoch has ended first. The next call reuses the rows.
 func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Certificate, err error) {
-	rows, err := storage.OpenPebble(storage.Disk(), dir, rowsMemory)
+	rows, err := storage.OpenPebble(storage.Disk(), dir, workcopy.RowsMemory)
 	if err != nil {
 		return held, err
 	}
@@ -132,7 +128,7 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 // the tree of a previous backup or pass shows no progress either.
 func (d *download) patience() time.Duration {
 	const perSeededRow = 10 * time.Microsecond
-	return d.cluster.timeout + time.Duration(d.cluster.seed(d.group.ID, 0))*perSeededRow + time.Duration(d.directory.Policy.CopyTime(copyingGroups*wire.MaxFrame))*time.Millisecond
+	return d.cluster.Timeout + time.Duration(d.cluster.seed(d.group.ID, 0))*perSeededRow + time.Duration(d.directory.Policy.CopyTime(copyingGroups*wire.MaxFrame))*time.Millisecond
 }
 
 // receive polls the members, and handles what arrives within a tick. learner may be nil.

@@ -1,4 +1,4 @@
-package recovery
+package restore
 
 import (
 	"bytes"
@@ -24,12 +24,14 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/node/internal/backup"
+	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// KeyspaceRestore describes what RestoreKeyspace takes from a backup.
+// KeyspaceRestore describes what Run takes from a backup.
 type KeyspaceRestore struct {
 	Backup   string // its directory
 	Keyspace string
@@ -44,7 +46,7 @@ type KeyspaceRestore struct {
 	Progress func(sent, total int64) // is told of bytes; it may be nil
 }
 
-// RestoredKeyspace is the result of RestoreKeyspace.
+// RestoredKeyspace is the result of Run.
 type RestoredKeyspace struct {
 	Command   string // what the operators approve
 	Threshold int    // of operators that must do so
@@ -79,9 +81,9 @@ func (r *KeyspaceRestore) names() (source, target string, err error) {
 	return source, target, nil
 }
 
-// RestoreKeyspace restores a keyspace or a table of a backup into the running cluster, or
+// Run restores a keyspace or a table of a backup into the running cluster, or
 // continues an interrupted restore of it. o has an operator's key.
-func RestoreKeyspace(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKeyspace, error) {
+func Run(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKeyspace, error) {
 	source, target, err := r.names()
 	if err != nil {
 		return nil, err
@@ -89,11 +91,11 @@ func RestoreKeyspace(ctx context.Context, o client.Options, r KeyspaceRestore) (
 	if r.Propose != "" && len(r.Proposals) > 0 || r.Cancel && (r.Propose != "" || len(r.Proposals) > 0) {
 		return nil, advice.Usage("give only one of them", "--propose, --proposal and --cancel exclude each other")
 	}
-	c, err := dial(o)
+	c, err := remote.Dial(o)
 	if err != nil {
 		return nil, err
 	}
-	defer c.conn.Close()
+	defer c.Conn.Close()
 	x := &keyspaceRestore{KeyspaceRestore: r, cluster: c, command: &directory.RestoreKeyspaces{Source: []byte(source), Target: []byte(target), Table: r.Table != ""}}
 	if err := x.checkCluster(ctx); err != nil {
 		return nil, err
@@ -109,10 +111,10 @@ func RestoreKeyspace(ctx context.Context, o client.Options, r KeyspaceRestore) (
 	return &x.result, nil
 }
 
-// keyspaceRestore is one run of RestoreKeyspace.
+// keyspaceRestore is one run of Run.
 type keyspaceRestore struct {
 	KeyspaceRestore
-	cluster *runningCluster
+	cluster *remote.Cluster
 	command *directory.RestoreKeyspaces
 	plan    restorePlan
 	result  RestoredKeyspace
@@ -120,13 +122,13 @@ type keyspaceRestore struct {
 
 // checkCluster fails early, before a large backup is read.
 func (x *keyspaceRestore) checkCluster(ctx context.Context) error {
-	s, err := x.cluster.conn.Directory(ctx)
+	s, err := x.cluster.Conn.Directory(ctx)
 	switch {
 	case errors.Is(err, admin.ErrNoDirectory), err == nil && s.Protocol() < protocol.V3:
 		return advice.Refuse("run `tagma upgrade`", "the cluster's protocol version cannot restore single keyspaces")
 	case err != nil:
 		return err
-	case !s.Head.IsOperator(x.cluster.identity.Key()):
+	case !s.Head.IsOperator(x.cluster.Identity.Key()):
 		return advice.Refuse("name the operator directory with --operator", "a restore needs an operator's key")
 	}
 	return nil
@@ -146,7 +148,7 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 	} else if err != nil {
 		return err
 	}
-	s, err := x.cluster.conn.Directory(ctx)
+	s, err := x.cluster.Conn.Directory(ctx)
 	if err != nil {
 		return err
 	}
@@ -179,9 +181,9 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 
 // record tells group 0 that the restore has ended.
 func (x *keyspaceRestore) record(ctx context.Context, id wire.Digest) {
-	ctx, cancel := context.WithTimeout(ctx, x.cluster.timeout)
+	ctx, cancel := context.WithTimeout(ctx, x.cluster.Timeout)
 	defer cancel()
-	_, x.result.Unrecorded = x.cluster.conn.Do(ctx, 0, &control.RestoreEnded{ID: id, Cancelled: x.Cancel})
+	_, x.result.Unrecorded = x.cluster.Conn.Do(ctx, 0, &control.RestoreEnded{ID: id, Cancelled: x.Cancel})
 }
 
 // readBackup verifies the backup, and completes the plan and the command.
@@ -189,11 +191,11 @@ func (x *keyspaceRestore) readBackup(ctx context.Context, work string) error {
 	if err := os.Mkdir(work, 0o700); err != nil {
 		return err
 	}
-	s, err := Backup(nil, x.Backup)(work)
+	s, err := backup.Open(nil, x.Backup)(work)
 	if err != nil {
 		return err
 	}
-	saved, running := s.machineCheck().Owner, x.cluster.machine(ctx)
+	saved, running := s.MachineCheck().Owner, x.cluster.Machine(ctx)
 	if running.Kind != "" && !saved.Accepts(running) || x.Table != "" && saved.Kind == machineid.Custom {
 		return advice.Refuse("name a backup of this cluster", "the backup belongs to %s, and the cluster runs %s", saved.Describe(), running.Describe())
 	}
@@ -206,9 +208,9 @@ func (x *keyspaceRestore) readBackup(ctx context.Context, work string) error {
 	if err = cmp.Or(keyspaces.close(), err); err != nil {
 		return err
 	}
-	taken := s.result().oldest()
-	c.Plan, c.Cluster, c.Taken, c.Bytes = x.plan.list().Root(), s.genesis.ID(), time.UnixMilli(taken).UTC().Format(time.RFC3339), x.plan.bytes
-	x.result = RestoredKeyspace{Command: c.String(), Keyspaces: len(x.plan.keyspaces), Bytes: c.Bytes, Time: taken, PartialTransactions: s.partial}
+	taken := s.Oldest()
+	c.Plan, c.Cluster, c.Taken, c.Bytes = x.plan.list().Root(), s.Genesis.ID(), time.UnixMilli(taken).UTC().Format(time.RFC3339), x.plan.bytes
+	x.result = RestoredKeyspace{Command: c.String(), Keyspaces: len(x.plan.keyspaces), Bytes: c.Bytes, Time: taken, PartialTransactions: s.Partial}
 	return os.RemoveAll(work)
 }
 
@@ -235,16 +237,16 @@ func (x *keyspaceRestore) approved(s *directory.Snapshot) (id wire.Digest, ok bo
 
 // approve writes a proposal, or submits one and returns its ID.
 func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot) (id wire.Digest, err error) {
-	conn := x.cluster.conn
+	conn := x.cluster.Conn
 	hasData, err := x.inspectTarget(ctx, s)
 	if err != nil {
 		return id, err
 	}
-	const directLifetime = 10 * time.Minute
+	const directLifetime, signingTime = 10 * time.Minute, 7 * 24 * time.Hour
 	p := &directory.Proposal{Cluster: conn.Genesis().ID(), Previous: s.Head.LastCommand, Expires: time.Now().Add(directLifetime).UnixMilli(), Command: x.command}
 	switch {
 	case x.Propose != "":
-		p.Expires = time.Now().Add(proposalLifetime).UnixMilli()
+		p.Expires = time.Now().Add(signingTime).UnixMilli()
 		return id, files.WriteFile(x.Propose, admin.ProposalText(p), 0o644)
 	case len(x.Proposals) > 0:
 		if p, err = admin.ReadProposal(x.Proposals...); err != nil {
@@ -260,7 +262,7 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot) (i
 	case x.command.Cluster != p.Cluster && !x.Replace:
 		return id, advice.Usage("compare that with the cluster that you expect, and add --yes", "the backup is of cluster %s, and this is %s", x.command.Cluster, p.Cluster)
 	default:
-		p.Sign(auth.NewSigner(x.cluster.key))
+		p.Sign(auth.NewSigner(x.cluster.Key))
 	}
 	if err := p.Check(conn.Genesis().ID(), s.Head, time.Now().UnixMilli(), auth.Ed25519{}); err != nil {
 		return id, err
@@ -271,7 +273,7 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot) (i
 // inspectTarget reports whether the target stores anything. It refuses a table with shards that
 // the plan would not replace, because nothing would refer to them afterwards.
 func (x *keyspaceRestore) inspectTarget(ctx context.Context, s *directory.Snapshot) (hasData bool, _ error) {
-	conn, target := x.cluster.conn, x.command.Target
+	conn, target := x.cluster.Conn, x.command.Target
 	if k, err := conn.Keyspace(ctx, s.Owner(target).ID, target); err != nil || !x.command.Table {
 		return k.Bytes > 0, err
 	}

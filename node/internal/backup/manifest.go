@@ -1,4 +1,4 @@
-package recovery
+package backup
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -41,10 +42,10 @@ func readManifest(dir string) (*manifest, error) {
 }
 
 func invalidManifest(dir string, err error) error {
-	return advice.Refuse(takeAnotherBackup, "the manifest of %s is invalid: %w", dir, err)
+	return advice.Refuse(workcopy.TakeAnotherBackup, "the manifest of %s is invalid: %w", dir, err)
 }
 
-func (m *manifest) load(g *client.Genesis, check *datadir.MachineCheck, dir, work string) (*State, error) {
+func (m *manifest) load(g *client.Genesis, check *datadir.MachineCheck, dir, work string) (*workcopy.State, error) {
 	if err := m.groups.Check(); err != nil {
 		return nil, invalidManifest(dir, err)
 	}
@@ -52,21 +53,22 @@ func (m *manifest) load(g *client.Genesis, check *datadir.MachineCheck, dir, wor
 	if err != nil {
 		return nil, err
 	}
-	s := &State{genesis: g, members: first.Epoch.Members, directory: first.Snapshot, proof: m, partial: m.partial}
+	s := &workcopy.State{Genesis: g, Members: first.Epoch.Members, Directory: first.Snapshot, Proof: m, Partial: m.partial}
 	for _, saved := range m.groups { // group 0 comes first, and its directory vouches for the others
-		x := &store{origin: datadir.GroupDir(dir, saved.Group), dir: datadir.GroupDir(work, saved.Group), genesis: g, group: s.directory.Group(saved.Group), check: check}
+		x := &workcopy.Store{Origin: datadir.GroupDir(dir, saved.Group), Dir: datadir.GroupDir(work, saved.Group), Genesis: g, Group: s.Directory.Group(saved.Group), Check: check}
 		var stable *pbft.Stable
-		if err = directory.ErrUnproven; x.group != nil {
-			stable, err = saved.Verify(first.Epoch.Config, x.group, auth.Ed25519{})
+		if err = directory.ErrUnproven; x.Group != nil {
+			stable, err = saved.Verify(first.Epoch.Config, x.Group, auth.Ed25519{})
 		}
 		if err != nil {
-			return nil, advice.Refuse(takeAnotherBackup, "%s: group %d has no valid certificate", dir, saved.Group)
+			return nil, advice.Refuse(workcopy.TakeAnotherBackup, "%s: group %d has no valid certificate", dir, saved.Group)
 		}
-		if err := errors.Join(s.addSaved(part{GroupState{saved.Group, stable.Checkpoint}, saved.Ranges, x}), x.close()); err != nil {
+		p := workcopy.Part{GroupState: workcopy.GroupState{Group: saved.Group, State: stable.Checkpoint}, Ranges: saved.Ranges, Store: x}
+		if err := errors.Join(addSaved(s, p), x.Close()); err != nil {
 			return nil, err
 		}
 	}
-	s.newest = s.survivors[0]
+	s.Newest = s.Survivors[0]
 	return s, nil
 }
 
@@ -75,37 +77,37 @@ func (m *manifest) load(g *client.Genesis, check *datadir.MachineCheck, dir, wor
 var errMoving = errors.New("keyspaces were moving")
 
 // addSaved copies and opens the store of a part, and adds the part if the store has its state.
-func (s *State) addSaved(p part) error {
-	x := p.store
-	if x.origin != x.dir { // a download is a working copy already
-		if err := x.copyRows(); err != nil {
+func addSaved(s *workcopy.State, p workcopy.Part) error {
+	x := p.Store
+	if x.Origin != x.Dir { // a download is a working copy already
+		if err := x.CopyRows(); err != nil {
 			return err
 		}
 	}
-	if err := x.open(); err != nil {
+	if err := x.Open(); err != nil {
 		return err
 	}
-	if err := x.sealCertified(p.State, takeAnotherBackup); err != nil {
+	if err := x.SealCertified(p.State, workcopy.TakeAnotherBackup); err != nil {
 		return err
 	}
-	if x.remains.Plane().State().Status.Phase != directory.Clean {
-		return advice.Refuse(takeAnotherBackup, "%s: %w", x.origin, errMoving)
+	if x.Remains.Plane().State().Status.Phase != directory.Clean {
+		return advice.Refuse(workcopy.TakeAnotherBackup, "%s: %w", x.Origin, errMoving)
 	}
-	if x.check.Owner.Kind == "" {
-		if err := x.check.Inspect(x.options, replayOf(nil)); err != nil {
+	if x.Check.Owner.Kind == "" {
+		if err := x.Check.Inspect(x.Options, workcopy.ReplayOf(nil)); err != nil {
 			return err
 		}
 	}
-	s.partial = s.partial || hasLocks(x.remains.Plane())
-	s.parts, s.survivors = append(s.parts, p), append(s.survivors, &Survivor{Dir: x.origin})
+	s.Partial = s.Partial || hasLocks(x.Remains.Plane())
+	s.Parts, s.Survivors = append(s.Parts, p), append(s.Survivors, &workcopy.Survivor{Dir: x.Origin})
 	if p.Group == 0 {
-		return s.readDirectory(x.remains)
+		return s.ReadDirectory(x.Remains)
 	}
-	s.protocol = max(s.protocol, x.remains.Protocol()) // an upgrade may have come between two groups
+	s.Protocol = max(s.Protocol, x.Remains.Protocol()) // an upgrade may have come between two groups
 	return nil
 }
 
-func (m *manifest) write(dir string, check *datadir.MachineCheck) error {
+func (m *manifest) Write(dir string, check *datadir.MachineCheck) error {
 	if m.partial {
 		if err := files.WriteFile(filepath.Join(dir, filePartial), []byte("This backup was taken with --allow-partial-transactions.\n"), 0o644); err != nil {
 			return err

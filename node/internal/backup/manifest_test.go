@@ -1,4 +1,4 @@
-package recovery
+package backup
 
 import (
 	"testing"
@@ -9,9 +9,14 @@ import (
 func TestAManifestRemembersPartialTransactions(t *testing.T) {
 	for _, partial := range []bool{false, true} {
 		dir := t.TempDir()
-		noError(t, (&manifest{partial: partial}).write(dir, &datadir.MachineCheck{}))
+		if err := (&manifest{partial: partial}).Write(dir, &datadir.MachineCheck{}); err != nil {
+			t.Fatal(err)
+		}
 		m, err := readManifest(dir)
-		if noError(t, err); m.partial != partial {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if m.partial != partial {
 			t.Errorf("partial is %t; want %t", m.partial, partial)
 		}
 	}

@@ -1,4 +1,4 @@
-package recovery
+package backup
 
 import (
 	"context"
@@ -13,8 +13,10 @@ import (
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/node/internal/series"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -25,13 +27,13 @@ const (
 )
 
 // loadSeries yields the state of one backup of a series, or of the newest if name is empty.
-func loadSeries(m machine.Machine, s series.Series, name, work string) (*State, error) {
+func loadSeries(m machine.Machine, s series.Series, name, work string) (*workcopy.State, error) {
 	if name == "" {
 		names, err := s.Names()
 		if err != nil {
 			return nil, err
 		} else if len(names) == 0 {
-			return nil, advice.Refuse(takeAnotherBackup, "%s has no complete backup", s)
+			return nil, advice.Refuse(workcopy.TakeAnotherBackup, "%s has no complete backup", s)
 		}
 		name = names[len(names)-1]
 	}
@@ -61,9 +63,9 @@ func loadSeries(m machine.Machine, s series.Series, name, work string) (*State, 
 	check.Dir = path
 	state, err := proof.load(g, check, work, work)
 	if err != nil {
-		return nil, advice.Wrap(err, takeAnotherBackup, "backup %s is invalid: %v", path, err)
+		return nil, advice.Wrap(err, workcopy.TakeAnotherBackup, "backup %s is invalid: %v", path, err)
 	}
-	for _, x := range state.survivors {
+	for _, x := range state.Survivors {
 		x.Dir = path
 	}
 	if m != nil {
@@ -81,7 +83,7 @@ func unpackAll(s series.Series, index *series.Index, to string) error {
 	if err := errors.Join(files.WriteFile(filepath.Join(to, files.GenesisFile), genesis, 0o644), machineid.Parse(index.Machine).Write(to)); err != nil {
 		return err
 	}
-	return inParallel(context.Background(), len(index.Chains), func(ctx context.Context, i int) error {
+	return remote.InParallel(context.Background(), len(index.Chains), func(ctx context.Context, i int) error {
 		_, err := unpack(ctx, s, &index.Chains[i], datadir.GroupDir(to, index.Chains[i].Group))
 		return err
 	})
@@ -106,8 +108,8 @@ func eachPart(parts []series.Part, check func(series.Part) error) error {
 	return fmt.Errorf("%w"+strings.Repeat(", %w", len(errs)-1), errs...)
 }
 
-// ListedBackup describes one backup of a series.
-type ListedBackup struct {
+// Listed describes one backup of a series.
+type Listed struct {
 	Name    string
 	Cluster wire.Digest
 	Time    int64 // of its oldest group's state, in milliseconds since 1970
@@ -132,9 +134,9 @@ func existingSeries(dir string) (series.Series, error) {
 	return s, nil
 }
 
-// ListBackups describes the backups of a series, oldest first. It looks at the size of every
+// List describes the backups of a series, oldest first. It looks at the size of every
 // file, and with checksums also reads it.
-func ListBackups(dir string, checksums bool) (list []ListedBackup, err error) {
+func List(dir string, checksums bool) (list []Listed, err error) {
 	s, err := existingSeries(dir)
 	if err != nil {
 		return nil, err
@@ -147,10 +149,10 @@ func ListBackups(dir string, checksums bool) (list []ListedBackup, err error) {
 	for _, name := range names {
 		index, err := s.Index(name)
 		if err != nil {
-			list = append(list, ListedBackup{Name: name, Damage: err})
+			list = append(list, Listed{Name: name, Damage: err})
 			continue
 		}
-		b := ListedBackup{Name: name, Cluster: index.Cluster, Time: index.Time, Groups: len(index.Chains), Written: index.Written, PartialTransactions: index.Partial}
+		b := Listed{Name: name, Cluster: index.Cluster, Time: index.Time, Groups: len(index.Chains), Written: index.Written, PartialTransactions: index.Partial}
 		b.Damage = eachPart(index.Parts(), func(p series.Part) error {
 			if _, ok := checked[p]; !ok {
 				checked[p] = check(p)
@@ -163,8 +165,8 @@ func ListBackups(dir string, checksums bool) (list []ListedBackup, err error) {
 	return list, err
 }
 
-// PruneBackups deletes backups of a series, and the files that only they need.
-func PruneBackups(dir string, r series.Retention, dryRun bool) (p series.Pruned, err error) {
+// Prune deletes backups of a series, and the files that only they need.
+func Prune(dir string, r series.Retention, dryRun bool) (p series.Pruned, err error) {
 	s, err := existingSeries(dir)
 	if err != nil {
 		return p, err

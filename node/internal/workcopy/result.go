@@ -1,4 +1,4 @@
-package recovery
+package workcopy
 
 import (
 	"cmp"
@@ -67,14 +67,14 @@ func Inspect(from Source, work string) (*Salvaged, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.result(), nil
+	return s.Result(), nil
 }
 
-// result describes the state of a cluster as it is now. A writer may bump it later.
-func (s *State) result() *Salvaged {
-	r := &Salvaged{Genesis: s.genesis, Members: s.members, Survivors: s.survivors, Newest: s.newest, State: cmp.Or(s.merged, s.parts[0].State),
-		Over: s.over, PartialTransactions: s.partial, Lossy: s.lossy, Unproven: s.unproven, Threshold: s.directory.Head.Threshold, protocol: s.protocol, state: s}
-	for _, p := range s.parts {
+// Result describes the state of a cluster as it is now. A writer may bump it later.
+func (s *State) Result() *Salvaged {
+	r := &Salvaged{Genesis: s.Genesis, Members: s.Members, Survivors: s.Survivors, Newest: s.Newest, State: cmp.Or(s.Merged, s.Parts[0].State),
+		Over: s.Over, PartialTransactions: s.Partial, Lossy: s.Lossy, Unproven: s.Unproven, Threshold: s.Directory.Head.Threshold, protocol: s.Protocol, state: s}
+	for _, p := range s.Parts {
 		r.Groups = append(r.Groups, p.GroupState)
 	}
 	return r
@@ -117,17 +117,8 @@ func (s *Salvaged) Give(dir string) error {
 	if len(s.Groups) > 1 {
 		return advice.Refuse("use node.Restore", "the backup has %d groups", len(s.Groups))
 	}
-	if err := s.state.stamp(dir); err != nil {
+	if err := s.state.Stamp(dir); err != nil {
 		return err
 	}
-	return datadir.CopyStore(filepath.Join(dir, datadir.RowsDir), s.state.parts[0].store.path())
-}
-
-// oldest returns the earliest agreed time of the groups' states.
-func (s *Salvaged) oldest() int64 {
-	oldest := s.State.Time
-	for _, g := range s.Groups {
-		oldest = min(oldest, g.State.Time)
-	}
-	return oldest
+	return datadir.CopyStore(filepath.Join(dir, datadir.RowsDir), s.state.Parts[0].Store.Path())
 }

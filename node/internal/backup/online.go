@@ -1,9 +1,8 @@
-package recovery
+package backup
 
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
 	"errors"
 	"io/fs"
 	"os"
@@ -15,13 +14,12 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/remote"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/transport"
 )
 
 const (
@@ -30,35 +28,39 @@ const (
 	backupAttempts = 3 // if moves start all the same, because the hold has lapsed
 )
 
-// BackupProgress says how far BackupCluster has come.
-type BackupProgress struct {
+// Progress says how far an online backup has come.
+type Progress struct {
 	Moves  int    // that must finish before the copying starts
 	Groups int    // to copy
 	Copied int    // groups so far; the copies are verified after the last
 	Bytes  uint64 // received so far
 }
 
-// BackupOptions are those of an online backup.
-type BackupOptions struct {
-	AllowPartialTransactions bool                 // hold no transaction back
-	Progress                 func(BackupProgress) // may be nil
+// Options are those of an online backup.
+type Options struct {
+	AllowPartialTransactions bool           // hold no transaction back
+	Progress                 func(Progress) // may be nil
 }
 
 // Full creates the directory to with a backup of a running cluster.
-func (b BackupOptions) Full(ctx context.Context, o client.Options, to string) (s *Salvaged, err error) {
+func (b Options) Full(ctx context.Context, o client.Options, to string) (s *workcopy.Salvaged, err error) {
 	c, err := connect(ctx, o, b)
 	if err != nil {
 		return nil, err
 	}
-	defer c.conn.Close()
+	defer c.Conn.Close()
+	var saved *workcopy.State
 	err = c.attempt(ctx, func() (err error) {
-		s, err = WriteBackup(func(work string) (*State, error) { return c.state(ctx, work) }, to)
+		s, err = Write(func(work string) (_ *workcopy.State, err error) {
+			saved, err = c.state(ctx, work)
+			return saved, err
+		}, to)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	c.record(ctx, s, directory.BackupRecord{Bytes: bytesIn(to)})
+	s.Unrecorded = c.record(ctx, saved, directory.BackupRecord{Bytes: bytesIn(to)})
 	return s, nil
 }
 
@@ -75,58 +77,32 @@ func bytesIn(dir string) (size int64) {
 
 // runningCluster is the source that downloads from a cluster's members.
 type runningCluster struct {
-	conn      *admin.Conn
-	key       ed25519.PrivateKey
-	identity  *transport.Identity
-	addresses map[int]string
-	timeout   time.Duration
-	partial   bool // see BackupOptions
+	*remote.Cluster
+	partial bool // see Options
 
 	mu       sync.Mutex     // while groups are copied
 	seeded   map[uint64]int // by group: about how many rows its store has before the download
-	progress BackupProgress
-	tell     func(BackupProgress)
+	progress Progress
+	tell     func(Progress)
 }
 
-// dial connects to a cluster. The caller closes conn.
-func dial(o client.Options) (c *runningCluster, err error) {
-	c = &runningCluster{addresses: o.Addresses, seeded: map[uint64]int{}, timeout: cmp.Or(max(o.Timeout, 0), 30*time.Second)}
-	o.Timeout = c.timeout
-	if c.conn, err = admin.Open(o); err != nil {
-		return nil, err
-	}
-	if o.Key == nil {
-		_, _, o.Key, err = files.ReadClient(o.Dir)
-	}
-	if err == nil {
-		c.key = o.Key
-		c.identity, err = transport.NewIdentity(o.Key)
-	}
-	if err != nil {
-		c.conn.Close()
-		return nil, err
-	}
-	return c, nil
-}
-
-// connect is dial for a key that may take backups.
-func connect(ctx context.Context, o client.Options, b BackupOptions) (*runningCluster, error) {
-	c, err := dial(o)
+// connect is remote.Dial for a key that may take backups.
+func connect(ctx context.Context, o client.Options, b Options) (*runningCluster, error) {
+	c, err := remote.Dial(o)
 	if err != nil {
 		return nil, err
 	}
-	known, err := c.conn.Directory(ctx)
+	known, err := c.Conn.Directory(ctx)
 	if errors.Is(err, admin.ErrNoDirectory) {
 		err = advice.Refuse("run `tagma upgrade`, or back up a stopped node with `tagma backup NODE-DIR BACKUP-DIR`", "%w", admin.ErrNoDirectory)
-	} else if err == nil && !known.Policy.MayBackUp(c.identity.Key()) {
+	} else if err == nil && !known.Policy.MayBackUp(c.Identity.Key()) {
 		err = advice.Refuse("create a key with `tagma client add --out DIR --rights backup`, and name DIR with --dir", "this key does not have the backup right")
 	}
 	if err != nil {
-		c.conn.Close()
+		c.Conn.Close()
 		return nil, err
 	}
-	c.tell, c.partial = b.Progress, b.AllowPartialTransactions
-	return c, nil
+	return &runningCluster{Cluster: c, seeded: map[uint64]int{}, tell: b.Progress, partial: b.AllowPartialTransactions}, nil
 }
 
 // attempt repeats a backup that a move has spoilt.
@@ -143,14 +119,15 @@ func (c *runningCluster) attempt(ctx context.Context, backUp func() error) (err 
 }
 
 // record tells group 0 of a backup that is durable, if its protocol keeps that.
-func (c *runningCluster) record(ctx context.Context, s *Salvaged, r directory.BackupRecord) {
-	if !s.state.directory.RecordsBackups() {
-		return
+func (c *runningCluster) record(ctx context.Context, s *workcopy.State, r directory.BackupRecord) error {
+	if !s.Directory.RecordsBackups() {
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	r.Time, r.Groups = s.oldest(), len(s.Groups)
-	_, s.Unrecorded = c.conn.Do(ctx, 0, &control.BackedUp{BackupRecord: r})
+	r.Time, r.Groups = s.Oldest(), len(s.Parts)
+	_, err := c.Conn.Do(ctx, 0, &control.BackedUp{BackupRecord: r})
+	return err
 }
 
 func (c *runningCluster) report() { c.advance(0, 0) }
@@ -176,9 +153,9 @@ func (c *runningCluster) seed(group uint64, rows int) int {
 
 // checkpoint returns a new checkpoint's slot. In group 0 it also sets the hold on moves.
 func (c *runningCluster) checkpoint(ctx context.Context, group, holdMillis uint64) (pbft.Seq, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	r, err := c.conn.Do(ctx, group, &control.Backup{HoldMillis: holdMillis})
+	r, err := c.Conn.Do(ctx, group, &control.Backup{HoldMillis: holdMillis})
 	if err != nil {
 		return 0, groupFailed(group, "take a checkpoint", err)
 	}
@@ -198,7 +175,7 @@ func (c *runningCluster) keepHolding(ctx context.Context) (release func()) {
 	holding, stop := context.WithCancel(ctx)
 	var renewer sync.WaitGroup
 	renewer.Go(func() {
-		for pause(holding, holdRenewal) == nil {
+		for remote.Pause(holding, holdRenewal) == nil {
 			_, _ = c.checkpoint(ctx, 0, directory.MaxHold)
 		}
 	})
@@ -209,16 +186,8 @@ func (c *runningCluster) keepHolding(ctx context.Context) (release func()) {
 	}
 }
 
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err()
-}
-
 // state yields a state that has every write acknowledged before the call.
-func (c *runningCluster) state(ctx context.Context, work string) (*State, error) {
+func (c *runningCluster) state(ctx context.Context, work string) (*workcopy.State, error) {
 	m, err := c.copyAll(ctx, work)
 	if err != nil {
 		return nil, err
@@ -227,9 +196,9 @@ func (c *runningCluster) state(ctx context.Context, work string) (*State, error)
 	if err != nil {
 		return nil, err
 	}
-	check.Recorded = c.machine(ctx)
+	check.Recorded = c.Machine(ctx)
 	check.Owner = check.Recorded
-	return m.load(c.conn.Genesis(), check, work, work)
+	return m.load(c.Conn.Genesis(), check, work, work)
 }
 
 // copyAll stores every group in dir, while it keeps moves from starting.
@@ -256,7 +225,7 @@ func (c *runningCluster) copyGroups(ctx context.Context, s *directory.Snapshot, 
 	groups := savedGroups(s)
 	m, slots := make(directory.Manifest, len(groups)), make([]pbft.Seq, len(groups))
 	c.progress.Groups, c.progress.Copied = len(groups), 0
-	return &manifest{groups: m, slots: slots, partial: c.partial}, inParallel(ctx, len(groups), func(ctx context.Context, i int) (err error) {
+	return &manifest{groups: m, slots: slots, partial: c.partial}, remote.InParallel(ctx, len(groups), func(ctx context.Context, i int) (err error) {
 		g := groups[i]
 		if m[i], slots[i], err = c.copyGroup(ctx, g.ID, datadir.GroupDir(dir, g.ID), pinned.take(g.ID)); err != nil {
 			return err
@@ -269,22 +238,10 @@ func (c *runningCluster) copyGroups(ctx context.Context, s *directory.Snapshot, 
 	})
 }
 
-// machine asks group 0 which machine it runs. Without an answer, a restore infers it from the rows.
-func (c *runningCluster) machine(ctx context.Context) machineid.ID {
-	root := c.conn.Group(0)
-	g := machineid.Group{Config: root.Config(), Members: root.Members(), Identity: c.identity, Addresses: map[int]string{}}
-	for seat, id := range root.NodeIDs() {
-		g.Addresses[seat] = c.addresses[id]
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
-	return g.Ask(ctx)
-}
-
 // copyGroup fetches the pinned state or a later one, and returns its slot. If pinned is nil, the
 // state is certified after the call began.
 func (c *runningCluster) copyGroup(ctx context.Context, id uint64, dir string, pinned *pin) (saved directory.Saved, _ pbft.Seq, err error) {
-	s, err := c.conn.Directory(ctx)
+	s, err := c.Conn.Directory(ctx)
 	if err != nil {
 		return saved, 0, err
 	}

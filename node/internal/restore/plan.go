@@ -1,4 +1,4 @@
-package recovery
+package restore
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/merkle"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -111,21 +112,21 @@ func (w *pageWriter) endPage() {
 
 // savedKeyspaces reads single keyspaces of a state, and opens the stores that have them.
 type savedKeyspaces struct {
-	state *State
-	open  []*store
+	state *workcopy.State
+	open  []*workcopy.Store
 }
 
 // rows returns those of a keyspace, and reports whether it stores anything.
 func (s *savedKeyspaces) rows(name string) (_ machine.Rows, exists bool, _ error) {
-	at := slices.IndexFunc(s.state.parts, func(p part) bool { return p.ranges.Has(directory.Position([]byte(name))) })
-	x := s.state.parts[at].store // a backup covers every position
+	at := slices.IndexFunc(s.state.Parts, func(p workcopy.Part) bool { return p.Ranges.Has(directory.Position([]byte(name))) })
+	x := s.state.Parts[at].Store // a backup covers every position
 	if !slices.Contains(s.open, x) {
 		s.open = append(s.open, x)
-		if err := x.open(); err != nil {
+		if err := x.Open(); err != nil {
 			return nil, false, err
 		}
 	}
-	rows, usage := x.remains.Plane().Keyspace([]byte(name))
+	rows, usage := x.Remains.Plane().Keyspace([]byte(name))
 	if usage.Deleting {
 		return nil, false, advice.Refuse("use an earlier backup; to finish or cancel an interrupted restore, name the backup with which it began", "keyspace %q was being deleted or restored when the backup was taken", name)
 	}
@@ -135,10 +136,10 @@ func (s *savedKeyspaces) rows(name string) (_ machine.Rows, exists bool, _ error
 // close returns the first error of reading, which ends a scan silently.
 func (s *savedKeyspaces) close() (err error) {
 	for _, x := range s.open {
-		if x.rows != nil {
-			err = cmp.Or(err, x.rows.Err())
+		if x.Rows != nil {
+			err = cmp.Or(err, x.Rows.Err())
 		}
-		x.release()
+		x.Release()
 	}
 	return err
 }

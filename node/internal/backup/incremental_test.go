@@ -1,4 +1,4 @@
-package recovery
+package backup
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/series"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -51,9 +52,9 @@ func TestDamageInThePreviousBackupCostsOnlyItsGroup(t *testing.T) {
 	} {
 		for group := range 2 {
 			t.Run(fmt.Sprint(name, " of group ", group), func(t *testing.T) {
-				w, chains := emptyBackup(t, parallelGroups+1)
+				w, chains := emptyBackup(t, remote.ParallelGroups+1)
 				damage(&chains[group])
-				chains[group], chains[parallelGroups] = chains[parallelGroups], chains[group] // the last starts when another is complete
+				chains[group], chains[remote.ParallelGroups] = chains[remote.ParallelGroups], chains[group] // the last starts when another is complete
 				x, work := &increment{cluster: &runningCluster{}, series: w, previous: chains}, t.TempDir()
 				if err := x.seed(t.Context(), work); err != nil || len(x.result.Damage) != 1 {
 					t.Fatalf("error: %v; damage: %v", err, x.result.Damage)
@@ -61,7 +62,7 @@ func TestDamageInThePreviousBackupCostsOnlyItsGroup(t *testing.T) {
 				for i, c := range chains {
 					_, err := os.Stat(filepath.Join(datadir.GroupDir(work, c.Group), datadir.RowsDir))
 					reused := slices.ContainsFunc(x.previous, func(p series.Chain) bool { return p.Group == c.Group })
-					if intact := i < parallelGroups; reused != intact || errors.Is(err, fs.ErrNotExist) == intact {
+					if intact := i < remote.ParallelGroups; reused != intact || errors.Is(err, fs.ErrNotExist) == intact {
 						t.Errorf("group %d: intact: %t; its layers are reused: %t; its store: %v", c.Group, intact, reused, err)
 					}
 				}

@@ -1,4 +1,4 @@
-package recovery
+package backup
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -67,7 +68,7 @@ func (k *cut) take(ctx context.Context, pin func() error, download func() ([]pbf
 	if err = cmp.Or(err, unproven); err != nil {
 		return err
 	}
-	return limited(ctx, parallelAsks, len(slots), func(ctx context.Context, i int) error { return k.covers(ctx, i, slots[i]) })
+	return remote.Limited(ctx, parallelAsks, len(slots), func(ctx context.Context, i int) error { return k.covers(ctx, i, slots[i]) })
 }
 
 // holding reports whether the groups refuse transactions.
@@ -76,7 +77,7 @@ func (k *cut) holding() bool { return k.stop != nil }
 // askAll releases the hold of every group, if there is one.
 func (k *cut) askAll(ctx context.Context) ([]control.Held, error) {
 	all := make([]control.Held, len(k.groups))
-	return all, limited(ctx, parallelAsks, len(all), func(ctx context.Context, i int) (err error) {
+	return all, remote.Limited(ctx, parallelAsks, len(all), func(ctx context.Context, i int) (err error) {
 		all[i], err = k.ask(ctx, k.groups[i].ID, &control.HoldParts{Token: k.token})
 		return err
 	})
@@ -109,7 +110,7 @@ func (k *cut) hold(ctx context.Context) error {
 			}
 			var err error
 			k.unlocked[i], err = k.drain(renewing, g.ID, renew)
-			for drained <- err; pause(renewing, partsRenewal) == nil; {
+			for drained <- err; remote.Pause(renewing, partsRenewal) == nil; {
 				_, _ = renew() // confirm shows whether a failure has mattered
 			}
 		})
@@ -136,7 +137,7 @@ func (k *cut) drain(ctx context.Context, group uint64, renew func() (control.Hel
 			}
 			return r, advice.Refuse("see `tagma doctor`, or raise --timeout"+orAllowPartial, "after %v, group %d still has %s", k.patience, group, lock)
 		}
-		if err := pause(ctx, wait); err != nil {
+		if err := remote.Pause(ctx, wait); err != nil {
 			return r, err
 		}
 	}

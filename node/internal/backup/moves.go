@@ -1,4 +1,4 @@
-package recovery
+package backup
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/node/internal/remote"
 )
 
 // moveCheck is how often a backup that waits for moves looks at their progress.
@@ -44,7 +45,7 @@ func (w *moveWatch) stalled(progress uint64, now time.Time, limit time.Duration)
 func (c *runningCluster) awaitMoves(ctx context.Context) (*directory.Snapshot, error) {
 	watches := map[uint64]*moveWatch{} // by group
 	for checked := time.Now(); ; {
-		s, err := c.conn.Directory(ctx)
+		s, err := c.Conn.Directory(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -52,7 +53,7 @@ func (c *runningCluster) awaitMoves(ctx context.Context) (*directory.Snapshot, e
 		for _, g := range moving {
 			numbers[g.Orders.Move.Number] = true
 		}
-		if c.progress = (BackupProgress{Moves: len(numbers)}); len(moving) == 0 {
+		if c.progress = (Progress{Moves: len(numbers)}); len(moving) == 0 {
 			return s, nil
 		}
 		if c.report(); time.Since(checked) > moveCheck {
@@ -66,7 +67,7 @@ func (c *runningCluster) awaitMoves(ctx context.Context) (*directory.Snapshot, e
 			}
 			checked = time.Now()
 		}
-		if err := pause(ctx, backupPoll); err != nil {
+		if err := remote.Pause(ctx, backupPoll); err != nil {
 			return nil, err
 		}
 	}
@@ -76,7 +77,7 @@ func (c *runningCluster) awaitMoves(ctx context.Context) (*directory.Snapshot, e
 // node and cancels the move by itself.
 func (c *runningCluster) checkMove(ctx context.Context, s *directory.Snapshot, g *directory.Group, w *moveWatch) error {
 	const probesToNotice, longestNotice = 5, time.Minute
-	m, limit := g.Orders.Move, c.timeout+min(probesToNotice*time.Duration(s.Policy.Settings.ProbeInterval)*time.Millisecond, longestNotice)
+	m, limit := g.Orders.Move, c.Timeout+min(probesToNotice*time.Duration(s.Policy.Settings.ProbeInterval)*time.Millisecond, longestNotice)
 	limit += time.Duration(s.Policy.PagePause()) * time.Millisecond
 	progress := s.Group(m.Source).Status.Number + s.Group(m.Target).Status.Number
 	if m.Undecided() {
@@ -96,11 +97,11 @@ func (c *runningCluster) checkMove(ctx context.Context, s *directory.Snapshot, g
 
 // copiedPages returns a number of pages that at least one correct member of the source has reached.
 func (c *runningCluster) copiedPages(ctx context.Context, source *directory.Group, move uint64) uint64 {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	weak := source.Seats.Size().Weak()
 	pages := make([]uint64, weak)
-	for id, p := range c.conn.Progress(ctx, source.ID) {
+	for id, p := range c.Conn.Progress(ctx, source.ID) {
 		if p.Status.Move == move && slices.Contains(source.Seats.Nodes, id) {
 			pages = append(pages, p.Pages)
 		}

@@ -1,6 +1,6 @@
 //go:build scaleout
 
-package recovery_test
+package restore_test
 
 import (
 	"context"
@@ -22,7 +22,7 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
-	"github.com/tagma-db/tagma/node/internal/recovery"
+	"github.com/tagma-db/tagma/node/internal/restore"
 )
 
 // bank books each transfer as one key in debits and one in credits. They are in the first and
@@ -96,7 +96,7 @@ func (b *bank) backUp(o node.BackupOptions, incremental bool, dir string) {
 		s, err = o.Full(b.t.Context(), options, dir)
 		check(b.t, err)
 	}
-	counts, err := recovery.CountSaved(dir, b.t.TempDir(), b.debits, b.credits)
+	counts, err := restore.CountSaved(dir, b.t.TempDir(), b.debits, b.credits)
 	if check(b.t, err); counts[0] != counts[1] || counts[0] < before || s.PartialTransactions {
 		b.t.Fatalf("I20: %s has %v debits and credits, after %d transfers; partial: %t", filepath.Base(dir), counts, before, s.PartialTransactions)
 	}
@@ -159,4 +159,11 @@ func TestBackupsHoldWholeTransactions(t *testing.T) {
 	_, err = x.Keyspace(b.credits).Execute(t.Context(), kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, CountOnly: true})
 	check(t, err)
 	b.StopAll()
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

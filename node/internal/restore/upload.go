@@ -1,4 +1,4 @@
-package recovery
+package restore
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -20,7 +21,7 @@ const (
 // upload takes the keyspaces of a plan through the steps of a restore. Each continues from
 // the state that its group reports, so that a repetition resumes it.
 type upload struct {
-	cluster  *runningCluster
+	cluster  *remote.Cluster
 	plan     *restorePlan
 	id       wire.Digest // of the approval
 	progress func(sent, total int64)
@@ -31,7 +32,7 @@ type upload struct {
 }
 
 func (u *upload) refresh(ctx context.Context) error {
-	s, err := u.cluster.conn.Directory(ctx)
+	s, err := u.cluster.Conn.Directory(ctx)
 	if err == nil {
 		u.mu.Lock()
 		defer u.mu.Unlock()
@@ -43,7 +44,7 @@ func (u *upload) refresh(ctx context.Context) error {
 // step has the keyspace's group execute op, and notes the state that follows. It waits while the
 // keyspace moves, and for a group that has not heard of the approval yet.
 func (u *upload) step(ctx context.Context, k *plannedKeyspace, op control.Restore) error {
-	ctx, cancel := context.WithTimeout(ctx, u.cluster.timeout)
+	ctx, cancel := context.WithTimeout(ctx, u.cluster.Timeout)
 	defer cancel()
 	op.Keyspace = []byte(k.name)
 	for wait := firstRestorePause; ; wait = min(2*wait, lastRestorePause) {
@@ -51,7 +52,7 @@ func (u *upload) step(ctx context.Context, k *plannedKeyspace, op control.Restor
 		s := u.directory
 		u.mu.Unlock()
 		group := s.Owner(op.Keyspace).ID
-		r, err := u.cluster.conn.Restore(ctx, group, &op)
+		r, err := u.cluster.Conn.Restore(ctx, group, &op)
 		switch {
 		case err != nil:
 			return err
@@ -63,7 +64,7 @@ func (u *upload) step(ctx context.Context, k *plannedKeyspace, op control.Restor
 			return nil
 		case r.Refusal != "" && (!r.Served || r.Policy >= s.Policy.Number):
 			return advice.Refuse("", "keyspace %q: %s", k.name, r.Refusal)
-		case pause(ctx, wait) != nil:
+		case remote.Pause(ctx, wait) != nil:
 			return advice.Wrap(ctx.Err(), "see `tagma status`", "group %d does not serve keyspace %q, or lacks the newest policy", group, k.name)
 		}
 		if err := u.refresh(ctx); err != nil {
@@ -73,7 +74,7 @@ func (u *upload) step(ctx context.Context, k *plannedKeyspace, op control.Restor
 }
 
 func (u *upload) each(ctx context.Context, list []*plannedKeyspace, do func(context.Context, *plannedKeyspace) error) error {
-	return inParallel(ctx, len(list), func(ctx context.Context, i int) error { return do(ctx, list[i]) })
+	return remote.InParallel(ctx, len(list), func(ctx context.Context, i int) error { return do(ctx, list[i]) })
 }
 
 // query reads the state of every keyspace.
@@ -115,7 +116,7 @@ func (u *upload) beginner() func(context.Context, *plannedKeyspace) error {
 
 func (u *upload) load(ctx context.Context, k *plannedKeyspace) error {
 	for wait := firstRestorePause; k.state.Stage == control.Clearing; wait = min(2*wait, lastRestorePause) {
-		if err := pause(ctx, wait); err != nil {
+		if err := remote.Pause(ctx, wait); err != nil {
 			return err
 		}
 		if err := u.step(ctx, k, control.Restore{Step: control.RestoreBegin, ID: u.id}); err != nil {

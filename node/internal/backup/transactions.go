@@ -1,4 +1,4 @@
-package recovery
+package backup
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -23,7 +24,7 @@ func (c *runningCluster) copyWhole(ctx context.Context, s *directory.Snapshot, d
 		if s.Protocol() >= protocol.V3 {
 			m, err = c.copyCut(ctx, s, dir, pass == 1)
 		} else if m, err = c.copyGroups(ctx, s, dir, nil); err == nil {
-			if s, err = c.conn.Directory(ctx); err == nil && s.Protocol() >= protocol.V3 {
+			if s, err = c.Conn.Directory(ctx); err == nil && s.Protocol() >= protocol.V3 {
 				continue // transactions may have begun
 			}
 		}
@@ -33,7 +34,7 @@ func (c *runningCluster) copyWhole(ctx context.Context, s *directory.Snapshot, d
 		if pass >= backupPasses {
 			return nil, advice.Refuse("the hold on transactions has lapsed, so see `tagma doctor` for slow nodes and links"+orAllowPartial, "in the last of %d attempts, %w", pass, err)
 		}
-		if err := pause(ctx, backupPoll<<(2*(pass-1))); err != nil {
+		if err := remote.Pause(ctx, backupPoll<<(2*(pass-1))); err != nil {
 			return nil, err
 		}
 	}
@@ -41,7 +42,7 @@ func (c *runningCluster) copyWhole(ctx context.Context, s *directory.Snapshot, d
 
 // copyCut is one pass. If it is brief, transactions go on once the checkpoints are pinned.
 func (c *runningCluster) copyCut(ctx context.Context, s *directory.Snapshot, dir string, brief bool) (m *manifest, err error) {
-	k := &cut{ask: c.holdParts, directory: s, groups: savedGroups(s), patience: c.timeout, brief: brief}
+	k := &cut{ask: c.holdParts, directory: s, groups: savedGroups(s), patience: c.Timeout, brief: brief}
 	var pinned *pins
 	defer func() { pinned.close() }()
 	err = k.take(ctx, func() (err error) {
@@ -57,9 +58,9 @@ func (c *runningCluster) copyCut(ctx context.Context, s *directory.Snapshot, dir
 }
 
 func (c *runningCluster) holdParts(ctx context.Context, group uint64, op *control.HoldParts) (r control.Held, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	raw, err := c.conn.Group(group).Do(ctx, control.EncodeOp(group, op))
+	raw, err := c.Conn.Group(group).Do(ctx, control.EncodeOp(group, op))
 	switch {
 	case err != nil:
 	case codec.Decode(raw, &r) != nil: // the upgrade has not reached the group, so it has had no part

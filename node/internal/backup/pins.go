@@ -1,4 +1,4 @@
-package recovery
+package backup
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/transport"
@@ -50,7 +51,7 @@ func (p *pin) kept() bool { return p.keepers.Len() >= p.cfg.Size().Quorum() }
 // pinCheckpoints has each group take a checkpoint, and starts to pin it. The caller closes the result.
 func (c *runningCluster) pinCheckpoints(ctx context.Context, s *directory.Snapshot, groups []*directory.Group) (*pins, error) {
 	least := make([]pbft.Seq, len(groups))
-	if err := limited(ctx, parallelAsks, len(groups), func(ctx context.Context, i int) (err error) {
+	if err := remote.Limited(ctx, parallelAsks, len(groups), func(ctx context.Context, i int) (err error) {
 		least[i], err = c.checkpoint(ctx, groups[i].ID, directory.MaxHold)
 		return err
 	}); err != nil {
@@ -58,10 +59,10 @@ func (c *runningCluster) pinCheckpoints(ctx context.Context, s *directory.Snapsh
 	}
 	p := &pins{inbox: transport.NewInbox(0), links: map[auth.PublicKey]*transport.Link{}, all: make(chan struct{}), groups: map[uint64]*pin{}, missing: len(groups)}
 	for i, g := range groups {
-		p.groups[g.ID] = &pin{cfg: c.conn.Group(g.ID).Config(), least: least[i]}
+		p.groups[g.ID] = &pin{cfg: c.Conn.Group(g.ID).Config(), least: least[i]}
 		for _, member := range g.Seats.Members.Nodes {
 			if p.links[member.Key] == nil {
-				p.links[member.Key] = c.dialMember(s, member, p.inbox)
+				p.links[member.Key] = c.DialMember(s, member, p.inbox)
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package recovery
+package backup
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package recovery
+package backup
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -59,7 +60,7 @@ func TestCutNoticesWhatGetsPastTheHold(t *testing.T) {
 				g, ctx := &heldGroups{state: [2]control.Held{1: {LastPart: lastPart}}}, t.Context()
 				k := g.cut()
 				defer k.end(ctx)
-				if err := errors.Join(k.begin(ctx), pause(ctx, time.Minute)); err != nil || g.held() != (lastPart > 0) {
+				if err := errors.Join(k.begin(ctx), remote.Pause(ctx, time.Minute)); err != nil || g.held() != (lastPart > 0) {
 					t.Fatalf("with last part %d, held is %t: %v", lastPart, g.held(), err)
 				}
 				g.change(c.edit)

@@ -1,4 +1,4 @@
-package recovery
+package backup
 
 import (
 	"cmp"
@@ -15,26 +15,28 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/node/internal/series"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/storage"
 )
 
-// Increment is the result of BackupOptions.Incremental.
+// Increment is the result of Options.Incremental.
 type Increment struct {
-	*Salvaged
+	*workcopy.Salvaged
 	Name    string  // of the backup's directory in the series
 	Written int64   // bytes of new files, without the index
 	Damage  []error // in the previous backup, whose affected groups were copied in full
 }
 
 // Incremental adds a backup of a running cluster to the series in dir.
-func (b BackupOptions) Incremental(ctx context.Context, o client.Options, dir string) (_ *Increment, err error) {
+func (b Options) Incremental(ctx context.Context, o client.Options, dir string) (_ *Increment, err error) {
 	c, err := connect(ctx, o, b)
 	if err != nil {
 		return nil, err
 	}
-	defer c.conn.Close()
+	defer c.Conn.Close()
 	w, err := series.InDir(storage.Disk(), filepath.Clean(dir)).Create()
 	if err != nil {
 		return nil, scratch.ExplainFull(err, dir)
@@ -50,15 +52,16 @@ func (b BackupOptions) Incremental(ctx context.Context, o client.Options, dir st
 	if err != nil {
 		return nil, err
 	}
-	c.record(ctx, x.result.Salvaged, directory.BackupRecord{Bytes: x.result.Written, Incremental: true})
+	x.result.Unrecorded = c.record(ctx, x.saved, directory.BackupRecord{Bytes: x.result.Written, Incremental: true})
 	return &x.result, nil
 }
 
-// increment is one run of BackupOptions.Incremental.
+// increment is one run of Options.Incremental.
 type increment struct {
 	cluster  *runningCluster
 	series   *series.Writer
 	previous []series.Chain // of the newest backup, without the damaged ones
+	saved    *workcopy.State
 	result   Increment
 }
 
@@ -70,7 +73,7 @@ func (x *increment) readPrevious() error {
 			x.result.Damage = append(x.result.Damage, err)
 			continue
 		}
-		if id := x.cluster.conn.Genesis().ID(); index.Cluster != id {
+		if id := x.cluster.Conn.Genesis().ID(); index.Cluster != id {
 			return advice.Refuse("name a new directory; a restored cluster starts a series of its own", "%s has backups of cluster %s, and this is %s", x.series, index.Cluster, id)
 		}
 		x.previous = index.Chains
@@ -87,14 +90,14 @@ func (x *increment) run(ctx context.Context, work string) error {
 	if err != nil {
 		return err
 	}
-	m := s.proof.(*manifest)
-	index := &series.Index{Cluster: s.genesis.ID(), Time: s.result().oldest(), Machine: s.machineCheck().Recorded.String(),
-		Manifest: codec.Encode(&m.groups), Partial: m.partial, Chains: make([]series.Chain, len(s.parts))}
-	if index.Genesis, err = x.series.Put(s.genesis.Encode()); err != nil {
+	m := s.Proof.(*manifest)
+	index := &series.Index{Cluster: s.Genesis.ID(), Time: s.Oldest(), Machine: s.MachineCheck().Recorded.String(),
+		Manifest: codec.Encode(&m.groups), Partial: m.partial, Chains: make([]series.Chain, len(s.Parts))}
+	if index.Genesis, err = x.series.Put(s.Genesis.Encode()); err != nil {
 		return err
 	}
-	err = inParallel(ctx, len(s.parts), func(ctx context.Context, i int) (err error) {
-		p := s.parts[i]
+	err = remote.InParallel(ctx, len(s.Parts), func(ctx context.Context, i int) (err error) {
+		p := s.Parts[i]
 		index.Chains[i] = series.Chain{Group: p.Group, Seq: uint64(p.State.Seq), Root: p.State.Root, Record: m.groups[i].Certificate.Record}
 		index.Chains[i].Layers, err = x.extend(ctx, p)
 		return err
@@ -103,7 +106,7 @@ func (x *increment) run(ctx context.Context, work string) error {
 		return err
 	}
 	x.result.Name, err = x.series.Commit(index)
-	x.result.Salvaged, x.result.Written = s.result(), index.Written
+	x.saved, x.result.Salvaged, x.result.Written = s, s.Result(), index.Written
 	return err
 }
 
@@ -111,7 +114,7 @@ func (x *increment) run(ctx context.Context, work string) error {
 // proves that the new backup can build on those files.
 func (x *increment) seed(ctx context.Context, work string) error {
 	damage, entries := make([]error, len(x.previous)), make([]int, len(x.previous))
-	err := inParallel(ctx, len(x.previous), func(ctx context.Context, i int) (err error) {
+	err := remote.InParallel(ctx, len(x.previous), func(ctx context.Context, i int) (err error) {
 		c := &x.previous[i]
 		dir := datadir.GroupDir(work, c.Group)
 		if err = checkParts(x.series.Series, c.Parts()); err == nil {
@@ -137,11 +140,11 @@ func (x *increment) seed(ctx context.Context, work string) error {
 }
 
 // extend stages what a verified working copy has changed.
-func (x *increment) extend(ctx context.Context, p part) (layers []series.Layer, err error) {
+func (x *increment) extend(ctx context.Context, p workcopy.Part) (layers []series.Layer, err error) {
 	if at := slices.IndexFunc(x.previous, func(c series.Chain) bool { return c.Group == p.Group }); at >= 0 {
 		layers = x.previous[at].Layers
 	}
-	err = withEngine(p.store.dir, p.Group, func(e *engine.Engine) (err error) {
+	err = withEngine(p.Store.Dir, p.Group, func(e *engine.Engine) (err error) {
 		layers, err = x.series.Extend(layers, func(yield func(engine.Entry) bool) error {
 			e.Export(func(x engine.Entry) bool { return ctx.Err() == nil && yield(x) })
 			return cmp.Or(ctx.Err(), e.Err())
@@ -156,7 +159,7 @@ func withEngine(dir string, group uint64, use func(*engine.Engine) error) (err e
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	rows, err := storage.OpenPebble(storage.Disk(), filepath.Join(dir, datadir.RowsDir), rowsMemory)
+	rows, err := storage.OpenPebble(storage.Disk(), filepath.Join(dir, datadir.RowsDir), workcopy.RowsMemory)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,10 @@
+// Package backup takes, verifies, lists and prunes backups. Package node exports it.
+//
+//   - [Options.Full] downloads a certified checkpoint of every group of a running cluster, and
+//     [Options.Incremental] adds the same to a series, whose files package series keeps.
+//   - [Write] stores any certified state, such as that of a stopped node from [OfNode].
+//   - [Open] verifies a backup of any format, and yields its state.
+//
+// Only a state that quorums have certified becomes a backup, and Open compares every row with
+// those certificates.
+package backup

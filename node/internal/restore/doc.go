@@ -1,0 +1,6 @@
+// Package restore sends one keyspace or table of a backup to a running cluster. Package node
+// exports it. A whole backup becomes a new cluster through package recovery instead.
+//
+// [Run] verifies the backup, cuts the rows into a plan of pages, has the operators approve the
+// plan's root, and uploads the pages. The groups keep the progress, so a repeated run resumes.
+package restore

@@ -1,0 +1,218 @@
+package workcopy
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// RowsMemory bounds the memory of a store that is opened for a backup or a recovery.
+var RowsMemory = storage.PebbleOptions{MemTableBytes: 32 << 20, CacheBytes: 128 << 20}
+
+// TakeAnotherBackup is the next step after an error in a backup.
+const TakeAnotherBackup = "take another backup"
+
+// Store is the working copy of one group's rows.
+type Store struct {
+	Origin  string // the directory that it was copied from, which errors name
+	Dir     string // the directory that has the copy
+	Genesis *client.Genesis
+	Group   *directory.Group // nil: group 0
+	Check   *datadir.MachineCheck
+	Memory  *storage.PebbleOptions // nil: RowsMemory
+	Founded int                    // if not 0, the protocol version of an empty store
+
+	// These are set while it is open.
+	Rows    *storage.PebbleRows
+	Options host.Options
+	Remains *host.Remains
+}
+
+// Path returns the directory of the rows.
+func (x *Store) Path() string { return filepath.Join(x.Dir, datadir.RowsDir) }
+
+// CopyRows makes the working copy.
+func (x *Store) CopyRows() error {
+	return datadir.CopyDir(x.Path(), filepath.Join(x.Origin, datadir.RowsDir))
+}
+
+// openRows opens the rows and reads them all, because damage shows only then.
+func (x *Store) openRows() (err error) {
+	rows, err := storage.OpenPebble(storage.Disk(), x.Path(), *cmp.Or(x.Memory, &RowsMemory))
+	if err != nil {
+		return err
+	}
+	for from := []byte{}; from != nil; {
+		from = rows.Scrub(from, 1<<20)
+	}
+	if err := rows.Err(); err != nil {
+		_ = rows.Close() // it fails for the same reason
+		return err
+	}
+	x.Rows = rows
+	x.Options, err = x.HostOptions()
+	return err
+}
+
+// HostOptions are those of a replica that takes part in nothing.
+func (x *Store) HostOptions() (o host.Options, err error) {
+	g := x.Genesis
+	o = host.Options{Verifier: auth.Ed25519{}, Machine: x.Check.Machine, Protocol: g.Protocol, Store: x.Rows, Migrate: x.migrate, Sessions: host.DefaultSessions()}
+	if o.Config, err = g.Config(); err != nil {
+		return o, err
+	}
+	if o.First, err = g.First(); err != nil {
+		return o, err
+	}
+	if x.Group != nil {
+		first := x.Group.Origin.Epoch(o.Config, x.Group.ID)
+		o.Config, o.First, o.Protocol = first.Config, first.Members, multihost.Protocol(g.Protocol, x.Group.ID)
+	}
+	o.Protocol = cmp.Or(x.Founded, o.Protocol)
+	if o.Rules, err = g.Rules(); err != nil {
+		return o, err
+	}
+	if o.Founding, err = files.Founding(g); err != nil {
+		return o, err
+	}
+	clients, err := g.Principals()
+	o.Allowed = func(key auth.PublicKey) bool { return clients[key] }
+	return o, err
+}
+
+func (x *Store) migrate(need uint64) (progress func(done, total uint64), err error) {
+	return nil, datadir.CheckMigrationSpace(storage.Disk(), x.Dir, need)
+}
+
+// ReplayOf returns what a host recovers from if its log has these records.
+func ReplayOf(records datadir.Records) host.Recovery {
+	return host.Recovery{Next: 1, Boot: 1, Records: records.Replay}
+}
+
+// Open opens a store that needs no log. The caller closes it, also after an error.
+func (x *Store) Open() (err error) {
+	if err := x.openRows(); err != nil {
+		return advice.Refuse(TakeAnotherBackup, "%s: %w", x.Origin, err)
+	}
+	x.Remains, err = host.OpenRemains(x.Options, ReplayOf(nil))
+	return err
+}
+
+// Seal makes the open store the durable first state of a group.
+func (x *Store) Seal() (state pbft.Checkpoint, err error) {
+	if state, err = x.Remains.Seal(); err == nil {
+		_, err = x.Rows.Flush()
+	}
+	return state, err
+}
+
+// Output names the open, empty store as the place for a state that is taken from other open ones.
+func (x *Store) Output(s *directory.Snapshot, sources []*Store) salvage.Output {
+	o := salvage.Output{Directory: s, Store: x.Rows, Remains: x.Remains}
+	for _, source := range sources {
+		o.Sources = append(o.Sources, source.Rows)
+	}
+	return o
+}
+
+// SealCertified is Seal for a store whose every row must be what a quorum has certified.
+// If one is not, next is the operator's next step.
+func (x *Store) SealCertified(want pbft.Checkpoint, next string) error {
+	state, err := x.Remains.Seal()
+	if err == nil && (state.Seq != want.Seq || state.Time != want.Time || state.Root != want.Root) {
+		err = pbft.ErrUncertified
+	}
+	if err == nil {
+		err = x.Remains.Check()
+	}
+	if err != nil {
+		return advice.Refuse(next, "the rows of %s are damaged: %w", x.Origin, err)
+	}
+	_, err = x.Rows.Flush()
+	return err
+}
+
+// Close closes whatever is open. The store can be opened again.
+func (x *Store) Close() (err error) {
+	if x.Remains != nil {
+		x.Remains.Close()
+	}
+	if x.Rows != nil {
+		err = x.Rows.Close()
+	}
+	x.Remains, x.Rows, x.Options = nil, nil, host.Options{}
+	return err
+}
+
+// Release closes a store that was only read, or has been flushed. An error loses nothing then.
+func (x *Store) Release() { _ = x.Close() }
+
+// FirstEpoch returns that of an open store's group.
+func (x *Store) FirstEpoch() *directory.Epoch {
+	return &directory.Epoch{Config: x.Options.Config, Members: x.Options.First}
+}
+
+// OpenOrReset opens the rows, and empties them if they are corrupt: the log may prove what others lack.
+func (x *Store) OpenOrReset() error {
+	err := x.openRows()
+	if errors.Is(err, storage.ErrDamaged) {
+		if err = os.RemoveAll(x.Path()); err == nil {
+			err = x.openRows()
+		}
+	}
+	return err
+}
+
+// StartOver replaces the working copy by a new one, or by an empty store, and opens its rows.
+func (x *Store) StartOver(empty bool) error {
+	x.Release()
+	if err := os.RemoveAll(x.Path()); err != nil {
+		return err
+	}
+	if !empty {
+		if err := x.CopyRows(); err != nil {
+			return err
+		}
+	}
+	return x.OpenOrReset()
+}
+
+// Reach brings the store to the newest certified checkpoint that its records lead to. fresh
+// says that its rows are open, and still as they were copied.
+func (x *Store) Reach(logs *salvage.Logs, records datadir.Records, fresh bool) (salvage.Point, error) {
+	return logs.Reach(func(slot pbft.Seq) (_ *host.Remains, err error) {
+		if !fresh {
+			err = x.StartOver(false)
+		}
+		if fresh = false; err == nil {
+			x.Remains, err = host.OpenAt(x.Options, ReplayOf(records), slot)
+		}
+		return x.Remains, err
+	})
+}
+
+// Bump moves the revisions of a closed store, and returns its new state.
+func (x *Store) Bump(m machine.Bumper, b machine.Bump, protocol int) (state pbft.Checkpoint, err error) {
+	defer func() { err = errors.Join(err, x.Close()) }()
+	if err := x.Open(); err != nil {
+		return state, err
+	}
+	if err := x.Remains.Plane().Bump(m, b, protocol); err != nil {
+		return state, err
+	}
+	return x.Seal()
+}
