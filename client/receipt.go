@@ -126,7 +126,7 @@ func (o ReceiptOptions) trust(g *Genesis) (*proof.Trust, error) {
 		return nil, err
 	}
 	// No release that omits the proof of ownership can read a genesis of protocol version 3.
-	t := &proof.Trust{Genesis: genesis, History: genesis.Epoch.After(0, o.Epochs), NeedsOwner: g.Protocol >= protocol.V3}
+	t := &proof.Trust{Genesis: genesis, History: genesis.Epoch.After(0, o.Epochs), NeedsOwner: protocol.Has(g.Protocol, protocol.OwnerProofs)}
 	if o.Anchor != nil {
 		t.Anchor, err = o.Anchor.open(g)
 	}

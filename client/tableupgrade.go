@@ -62,7 +62,7 @@ var errCannotGrow = Refuse("run `tagma upgrade`, and wait until it has finished"
 // shardsCanGrow reports whether the cluster's store knows shard headers.
 func (c *Client) shardsCanGrow(ctx context.Context) (bool, error) {
 	limits, _, err := execute[kv.Limits](ctx, c.As(""), kv.GetLimits{})
-	return limits.Protocol >= protocol.V3, except(err, kv.CodeMalformed)
+	return protocol.Has(limits.Protocol, protocol.Splits), except(err, kv.CodeMalformed)
 }
 
 // initRoots gives each root its header, unless it has it.

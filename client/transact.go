@@ -167,7 +167,7 @@ func (x transaction) check(ctx context.Context) error {
 	c := x.parts[0].holder(first)
 	if limits, err := c.txns.limitsOf(ctx, c); err != nil {
 		return err
-	} else if limits.Protocol < protocol.V3 {
+	} else if !protocol.Has(limits.Protocol, protocol.Transactions) {
 		return needsUpgrade(x.spans)
 	}
 	for _, p := range x.parts {
@@ -210,7 +210,7 @@ func (s *txnState) limitsOf(ctx context.Context, c *Client) (kv.Limits, error) {
 
 func (s *txnState) readLimits(ctx context.Context, c *Client) (kv.Limits, error) {
 	limits, _, err := replyOf[kv.Limits](c.read(ctx, kv.GetLimits{}.Encode(), false))
-	if err == nil && limits.Protocol >= protocol.V3 {
+	if err == nil && protocol.Has(limits.Protocol, protocol.Transactions) {
 		s.limits.Store(&limits)
 	}
 	return limits, except(err, kv.CodeMalformed) // protocol version 1

@@ -87,8 +87,8 @@ func (p ControlPlane) StartUpgrade(ctx context.Context, version int, operator au
 	if _, err := p.CheckUpgrade(versions.byNode(c.NodeIDs()), version); err != nil {
 		return err
 	}
-	if versions.Active() < protocol.V2 {
-		if err := p.enableDirectory(ctx, versions.upgrade(protocol.V2), operator); err != nil || version == protocol.V2 {
+	if !protocol.Has(versions.Active(), protocol.Directory) {
+		if err := p.enableDirectory(ctx, versions.upgrade(protocol.Directory.Since()), operator); err != nil || !protocol.Has(version, protocol.ProposedUpgrades) {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -218,7 +219,7 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 	if s := h.exec.Control(); s != nil && h.replica != nil {
 		h.replica.SetViewTimeout(max(pbft.Ticks(s.Policy.Settings.ViewTimeout/10), h.minViewTimeout))
 		h.replica.SetCopying(s.Status.Phase.Copies())
-		if h.exec.Rules().Announcements {
+		if h.exec.Has(protocol.FlowControl) {
 			h.replica.EnableAnnouncements()
 		}
 	}

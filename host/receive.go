@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -36,7 +37,7 @@ func (h *Host) Receive(from Source, f *wire.Frame) (worth bool) {
 	if e, ok := m.Epochs(); ok {
 		return h.onEpochs(from, e)
 	}
-	if q, ok := m.Request(); ok && !h.exec.Rules().Oversized && q.Oversized() {
+	if q, ok := m.Request(); ok && !h.exec.Has(protocol.LargeOperations) && q.Oversized() {
 		// Nobody is blamed: this replica may lag behind the upgrade, and then fetches it again.
 		h.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonUnwanted, Peer: from.Replica, Of: pbft.KindRequest})
 		return false

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -101,7 +102,7 @@ func (s *store) judge(op Op) (Op, Code) {
 	if as, ok := op.(As); ok {
 		name, salt, op = as.User, as.Salt, as.Op
 	}
-	delegated := s.protocol >= 2 && (salt == DelegatedSalt() || s.delegate && salt == [16]byte{})
+	delegated := protocol.Has(s.protocol, protocol.SharedLogins) && (salt == DelegatedSalt() || s.delegate && salt == [16]byte{})
 	if delegated && !s.delegate {
 		name = ""
 	}
@@ -269,7 +270,7 @@ roles:
 	for _, name := range u.roles {
 		for _, p := range readRole(s.rows, name) {
 			size += 4 + len(p.Key) + 4 + len(p.End) + 2
-			if size > maxRightsBytes || s.protocol < 2 && len(r.read)+len(r.write) >= maxRights {
+			if size > maxRightsBytes || !protocol.Has(s.protocol, protocol.LargeOperations) && len(r.read)+len(r.write) >= maxRights {
 				break roles
 			}
 			if p.Read {

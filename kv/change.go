@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -59,7 +60,7 @@ func (s *store) changesOf(op Changes, keys Interval) (Reply, Code) {
 		}
 	}
 	most := maxCount
-	if s.protocol >= 2 {
+	if protocol.Has(s.protocol, protocol.PagedReads) {
 		most = pageItems
 		op.PrevKV = op.PrevKV || op.From.Sub&continuesPrev != 0
 		op.From.Sub &^= continuesPrev
@@ -95,7 +96,7 @@ func (s *store) changesOf(op Changes, keys Interval) (Reply, Code) {
 		reply.Events = append(reply.Events, e)
 		return true
 	})
-	if s.protocol >= 2 && op.PrevKV && reply.Next.Sub > 0 {
+	if protocol.Has(s.protocol, protocol.PagedReads) && op.PrevKV && reply.Next.Sub > 0 {
 		reply.Next.Sub |= continuesPrev
 	}
 	return reply, CodeOK

@@ -1,5 +1,7 @@
 package kv
 
+import "github.com/tagma-db/tagma/internal/cluster/protocol"
+
 // sweepStep is the number of changes that one operation sweeps at most: a few
 // milliseconds of work.
 const sweepStep = 1024
@@ -36,7 +38,7 @@ func (s *store) compact(op Compact) (Reply, Code) {
 // sweepShare is the number of changes to sweep for the revision that the operation has made.
 func (s *store) sweepShare() int {
 	changes := int(s.changes)
-	if s.protocol >= 3 {
+	if protocol.Has(s.protocol, protocol.FastSweeps) {
 		if changes--; s.revision%sweepBatch == 0 {
 			changes += sweepBatch // the first change of each of these revisions
 		}

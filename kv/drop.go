@@ -34,7 +34,6 @@ func (op Drop) encode(w *wire.Writer) {
 }
 
 func (d *decoder) drop() Op {
-	d.needsProtocol3()
 	return Drop{Revision: d.I64(), Lock: d.Bool()}
 }
 

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -110,7 +111,7 @@ func (Machine) Tells(b []byte) bool {
 
 // anyOf reports whether an operation, or one of a transaction, is as said.
 func anyOf(b []byte, is func(Op) bool) bool {
-	d := decoder{limits: Limits{2, TxnOpsCeiling, OpCeiling}, ignoreClashes: true}
+	d := lenientDecoder()
 	op, err := d.decode(b)
 	return err == nil && contains(op, is)
 }
@@ -156,7 +157,7 @@ func (s *store) run(op Op) (Reply, Code) {
 }
 
 func (s *store) runAllowed(op Op) (Reply, Code) {
-	if s.protocol < 2 && contains(op, isSweep) {
+	if !protocol.Has(s.protocol, protocol.Sweeps) && contains(op, isSweep) {
 		return nil, CodeMalformed
 	}
 	if reply, code, ok := s.runTokenOp(op); ok {
@@ -210,7 +211,7 @@ func (s *store) dispatch(op Op) (Reply, Code) {
 	case InitShard:
 		return s.initShard(op)
 	case Range:
-		if s.whole = true; s.protocol >= 2 && op.Part && op.Revision <= 0 {
+		if s.whole = true; protocol.Has(s.protocol, protocol.PagedReads) && op.Part && op.Revision <= 0 {
 			s.room = firstPartBytes
 		}
 	case Replay:
@@ -334,7 +335,7 @@ func (s *store) tryRanges(ops []Op) {
 // pair that two deletes cover is counted twice.
 func (s *store) check(ops []Op) Code {
 	deletes, ranges := 0, rangeDeletes(ops)
-	s.mayDefer = ranges > 0 && s.protocol >= 2 && len(s.pending())+ranges <= maxPending
+	s.mayDefer = ranges > 0 && protocol.Has(s.protocol, protocol.LargeOperations) && len(s.pending())+ranges <= maxPending
 	for i, op := range ops {
 		var prev Interval
 		switch op := op.(type) {
@@ -421,7 +422,7 @@ func (s *store) checkPut(op Put) Code {
 	switch l, ok := s.lease(op.Lease); {
 	case !ok:
 		return CodeLeaseNotFound
-	case s.protocol < 2 && l.weight > maxHeld:
+	case !protocol.Has(s.protocol, protocol.LargeOperations) && l.weight > maxHeld:
 		return CodeLeaseFull
 	}
 	return CodeOK

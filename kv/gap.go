@@ -3,6 +3,7 @@ package kv
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -37,14 +38,6 @@ func (op Skip) encode(w *wire.Writer) {
 	w.I64(op.Revision)
 }
 
-func isSkip(op Op) bool {
-	if as, ok := op.(As); ok {
-		op = as.Op
-	}
-	_, ok := op.(Skip)
-	return ok
-}
-
 func (s *store) runSkip(op Skip) (Reply, Code) {
 	switch {
 	case op.Revision > maxRevision:
@@ -62,7 +55,7 @@ var _ machine.Bumper = Machine{}
 func (Machine) Bump(rows machine.Rows, b machine.Bump) {
 	before := readHead(rows)
 	s := newStore(rows, before, machine.Call{Protocol: machine.ProtocolOf(rows)})
-	if s.revision == 1 && s.protocol >= 3 {
+	if s.revision == 1 && protocol.Has(s.protocol, protocol.RevisionGaps) {
 		return // Call.Floor covers it, and it can still take an import
 	}
 	if next := int64(b.Next(uint64(s.revision))); s.shard == splitShard {
@@ -105,7 +98,9 @@ func (s *store) skipTo(next int64) {
 }
 
 // belowFloor reports whether no key was ever written, unless a recovery has lost the writes.
-func (s *store) belowFloor() bool { return s.revision == 1 && s.floor > 1 && s.protocol >= 3 }
+func (s *store) belowFloor() bool {
+	return s.revision == 1 && s.floor > 1 && protocol.Has(s.protocol, protocol.RevisionGaps)
+}
 
 // skipToFloor precedes the writes of operations that can no longer fail.
 func (s *store) skipToFloor(ops []Op) {
@@ -119,7 +114,7 @@ func (s *store) skipToFloor(ops []Op) {
 func (s *store) skipped(revision int64) bool {
 	var gaps []gap
 	switch {
-	case s.protocol < 3 || revision <= 1:
+	case !protocol.Has(s.protocol, protocol.RevisionGaps) || revision <= 1:
 	case s.belowFloor():
 		gaps = []gap{{1, s.floor}}
 	case revision < s.revision:

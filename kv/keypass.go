@@ -3,6 +3,7 @@ package kv
 import (
 	"bytes"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -36,7 +37,7 @@ type keyPass struct {
 }
 
 func (s *store) readKeyPass() (p keyPass) {
-	if s.protocol < 3 {
+	if !protocol.Has(s.protocol, protocol.FastSweeps) {
 		return p
 	}
 	value, ok := s.rows.Get(keyPassKey)
@@ -63,7 +64,7 @@ func (p *keyPass) write(s *store) {
 // startKeyPass follows the first step of a sweep. While the sweep still uses an earlier pass
 // it starts none, so that frequent compactions cannot keep the sweep from advancing.
 func (s *store) startKeyPass() {
-	if s.protocol < 3 || s.sweepDone() || s.readKeyPass().revision != 0 {
+	if !protocol.Has(s.protocol, protocol.FastSweeps) || s.sweepDone() || s.readKeyPass().revision != 0 {
 		return
 	}
 	span := min(max(s.compacted-s.swept.revision, sweepStep), maxCreditedSpan)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -210,7 +211,7 @@ func (s *store) timeToLive(op TimeToLive) (Reply, Code) {
 	}
 	l.end = max(s.leaseChecks().deadline(l), s.now)
 	reply := l.reply(s.now)
-	if op.Keys && s.protocol < 2 {
+	if op.Keys && !protocol.Has(s.protocol, protocol.PagedReads) {
 		reply.Keys = s.held(l.id)
 	} else if op.Keys {
 		page := s.leaseKeys(LeaseKeys{ID: l.id}, maxCount)
@@ -323,7 +324,7 @@ func (Machine) Expire(rows machine.Rows, time int64) {
 		before := readHead(rows)
 		s := newStore(rows, before, machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)})
 		s.checkLeases()
-		if s.endDue(true, 1) == 0 && (s.protocol < 2 || s.endDue(false, 1) == 0) {
+		if s.endDue(true, 1) == 0 && (!protocol.Has(s.protocol, protocol.LeaseOutages) || s.endDue(false, 1) == 0) {
 			return
 		}
 		keys += int(s.changes)

@@ -3,6 +3,7 @@ package kv
 import (
 	"cmp"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -33,16 +34,16 @@ type Limits struct {
 }
 
 // LimitsAt returns the limits of a cluster with the given protocol version and settings.
-func LimitsAt(protocol int, set machine.Limits) Limits {
-	if protocol < 2 {
+func LimitsAt(version int, set machine.Limits) Limits {
+	if !protocol.Has(version, protocol.LargeOperations) {
 		return Limits{Protocol: 1, TxnOps: MaxTxnOps, OpBytes: MaxOp - replayRoom}
 	}
-	return Limits{protocol, min(cmp.Or(set.TxnOps, MaxTxnOps), TxnOpsCeiling), min(cmp.Or(set.OperationBytes, MaxOp), OpCeiling)}
+	return Limits{version, min(cmp.Or(set.TxnOps, MaxTxnOps), TxnOpsCeiling), min(cmp.Or(set.OperationBytes, MaxOp), OpCeiling)}
 }
 
 // ReplayBytes is the size limit of an encoded Replay.
 func (l Limits) ReplayBytes() int {
-	if l.Protocol < 2 {
+	if !protocol.Has(l.Protocol, protocol.LargeOperations) {
 		return MaxOp
 	}
 	return maxEncodedOp
@@ -56,13 +57,10 @@ func (l Limits) DecodeOp(b []byte) (Op, error) {
 
 // decodeCall also pays for the search for duplicate keys, which can be quadratic.
 func decodeCall(rows machine.Rows, call machine.Call) (Op, error) {
-	d := decoder{limits: LimitsAt(call.Protocol, call.Limits), version1: call.Protocol < 2, callProtocol: max(call.Protocol, 1)}
+	d := decoder{limits: LimitsAt(call.Protocol, call.Limits), callProtocol: max(call.Protocol, 1)}
 	op, err := d.decode(call.Op)
-	if !d.version1 {
+	if protocol.Has(call.Protocol, protocol.LargeOperations) {
 		machine.Pay(rows, d.entries*d.entries/64)
-	}
-	if call.Protocol < 3 && isSkip(op) {
-		return nil, CodeMalformed
 	}
 	return op, err
 }
@@ -72,7 +70,7 @@ func (l Limits) allowsSize(op Op, size int) bool {
 	if in, ok := op.(InShard); ok {
 		op, size = in.Op, size-inShardBytes
 	}
-	if as, ok := op.(As); ok && l.Protocol >= 2 {
+	if as, ok := op.(As); ok && protocol.Has(l.Protocol, protocol.LargeOperations) {
 		size -= 1 + len(as.Salt) + 4 + len(as.User)
 	}
 	return size <= l.OpBytes || isReplay(op)
@@ -80,7 +78,7 @@ func (l Limits) allowsSize(op Op, size int) bool {
 
 // branchOps bounds the operations of a branch with all its nested transactions.
 func (l Limits) branchOps() int {
-	if l.Protocol < 2 {
+	if !protocol.Has(l.Protocol, protocol.LargeOperations) {
 		return l.TxnOps
 	}
 	return min(nestedFactor*l.TxnOps, TxnOpsCeiling)

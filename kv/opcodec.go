@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -192,8 +193,8 @@ type decoder struct {
 	code Code
 
 	limits        Limits
-	version1      bool // later operations are malformed
-	callProtocol  int  // of the call whose operation it reads; 0 outside the machine
+	feature       protocol.Feature // the latest that the operation needs
+	callProtocol  int              // of the call whose operation it reads; 0 outside the machine
 	ignoreClashes bool
 	depth         int // of the Txn being read
 	entries       int // of all its lists so far
@@ -227,9 +228,7 @@ func (d *decoder) forUser(code uint8) Op {
 }
 
 func (d *decoder) opOf(code uint8) Op {
-	if d.version1 && code >= opKeyChanges && code <= opLimits {
-		d.Fail()
-	}
+	d.requireFeature(code)
 	switch code {
 	case opTxn:
 		return d.txn()

@@ -3,6 +3,7 @@ package kv
 import (
 	"encoding/binary"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -47,8 +48,8 @@ func earlierKey(nextStart int64) []byte {
 
 var leaseChecksKey = []byte{tagChecks}
 
-func readLeaseChecks(rows machine.Rows, protocol int) leaseChecks {
-	if protocol < 2 {
+func readLeaseChecks(rows machine.Rows, version int) leaseChecks {
+	if !protocol.Has(version, protocol.LeaseOutages) {
 		return leaseChecks{}
 	}
 	value, ok := rows.Get(leaseChecksKey)
@@ -60,7 +61,7 @@ func readLeaseChecks(rows machine.Rows, protocol int) leaseChecks {
 	if r.Done() != nil {
 		panic("kv: the row of lease checks is corrupt")
 	}
-	if protocol >= 3 {
+	if protocol.Has(version, protocol.RepeatedOutages) {
 		c.earlier = rows
 	}
 	return c
@@ -135,7 +136,7 @@ func (s *store) leaseChecks() leaseChecks { return readLeaseChecks(s.rows, s.pro
 // end of a lease, which could hide that Expire is late.
 func (s *store) checkLeases() {
 	c := s.leaseChecks()
-	if s.protocol < 2 || s.now <= c.last {
+	if !protocol.Has(s.protocol, protocol.LeaseOutages) || s.now <= c.last {
 		return
 	}
 	s.dropEarlierOutage()
@@ -165,7 +166,7 @@ func (c leaseChecks) keepLatest() {
 
 // dropEarlierOutage deletes the oldest of the earlier outages once no lease needs it.
 func (s *store) dropEarlierOutage() {
-	if s.protocol < 3 {
+	if !protocol.Has(s.protocol, protocol.RepeatedOutages) {
 		return
 	}
 	var nextStart int64

@@ -122,7 +122,7 @@ func (r PauseReply) encode(w *wire.Writer) {
 }
 
 func (d *decoder) partOp(code uint8) Op {
-	switch d.needsProtocol3(); code {
+	switch code {
 	case opCancel:
 		return Cancel{Manifest: d.Bytes(twophase.MaxManifest)}
 	case opBarrier:

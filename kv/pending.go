@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -91,8 +92,8 @@ func (list pendingDeletes) affecting(keys Interval, revision int64) (some pendin
 	return some
 }
 
-func hasPendingDeletes(rows machine.Rows, protocol int) (has bool) {
-	if protocol >= 2 {
+func hasPendingDeletes(rows machine.Rows, version int) (has bool) {
+	if protocol.Has(version, protocol.LargeOperations) {
 		_, _, has = rows.First(pendingPrefix, 8+8)
 	}
 	return has
@@ -146,7 +147,7 @@ func (s *store) deleteLeased(l lease) lease {
 	reused := slices.ContainsFunc(s.pending(), func(p *pendingDelete) bool { return p.lease == l.id })
 	switch {
 	case reused && l.weight == 0:
-	case reused || s.protocol >= 2 && l.weight > deleteStep:
+	case reused || protocol.Has(s.protocol, protocol.LargeOperations) && l.weight > deleteStep:
 		keys, count := s.leaseSpan(l.id), uint32(0)
 		s.visit(keys, s.present(), func(r row) bool {
 			if r.lease() == l.id { // without any, there is no new revision
@@ -223,11 +224,11 @@ func (s *store) visitHeld(id int64, keys Interval, yield func(row) bool) {
 
 // continueDelete writes the next tombstones of the oldest pending delete.
 func continueDelete(rows machine.Rows) {
-	protocol := machine.ProtocolOf(rows)
-	if !hasPendingDeletes(rows, protocol) {
+	version := machine.ProtocolOf(rows)
+	if !hasPendingDeletes(rows, version) {
 		return
 	}
-	s := newStore(rows, readHead(rows), machine.Call{Protocol: protocol})
+	s := newStore(rows, readHead(rows), machine.Call{Protocol: version})
 	p := s.pending()[0]
 	var keys [][]byte
 	var were []before // of keys
@@ -246,7 +247,7 @@ func continueDelete(rows machine.Rows) {
 	switch {
 	case p.lease == 0:
 		s.visitStored(p.keys, s.revision, nil, take)
-	case protocol >= 3:
+	case protocol.Has(version, protocol.FastSweeps):
 		s.visitHeld(p.lease, p.keys, take)
 	default:
 		s.eachHeld(p.lease, p.keys.Key, func(key []byte) bool {

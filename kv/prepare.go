@@ -180,7 +180,7 @@ var _ twophase.Machine = Machine{}
 func (Machine) CommitPart(rows machine.Rows, call machine.Call) {
 	before := readHead(rows)
 	s := newStore(rows, before, call)
-	d := decoder{limits: Limits{2, TxnOpsCeiling, OpCeiling}, ignoreClashes: true}
+	d := lenientDecoder()
 	op, _ := d.decode(call.Op)
 	writes, ok := op.(Txn)
 	if !ok || s.apply(writes.Then, make([]Reply, len(writes.Then))) != CodeOK {

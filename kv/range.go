@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"container/heap"
 	"slices"
+
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // partRows bounds the rows that a Part passes, and some more: then no read of many keys
@@ -17,7 +19,7 @@ const firstPartBytes = 256 << 10
 
 // answerRange answers a Range whose revision has been checked.
 func (s *store) answerRange(op Range) Reply {
-	if s.whole && s.protocol >= 2 && op.SortBy == TargetKey && !op.Descending {
+	if s.whole && protocol.Has(s.protocol, protocol.PagedReads) && op.SortBy == TargetKey && !op.Descending {
 		return s.readPage(op)
 	}
 	return s.rangeKeys(op)

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -29,7 +30,7 @@ func (s *store) checkReplay(op Replay) Code {
 			weights[e.KV.Lease] += weigh(len(e.KV.Key))
 			if l, ok := s.lease(e.KV.Lease); !ok {
 				return CodeLeaseNotFound
-			} else if s.protocol < 2 && l.weight+weights[e.KV.Lease] > maxHeld {
+			} else if !protocol.Has(s.protocol, protocol.LargeOperations) && l.weight+weights[e.KV.Lease] > maxHeld {
 				return CodeLeaseFull
 			}
 		}

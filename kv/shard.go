@@ -78,15 +78,8 @@ func (r ShardReply) encode(w *wire.Writer) {
 	w.Bytes(r.Header)
 }
 
-// needsProtocol3 fails the operation being read in a call of an earlier version.
-func (d *decoder) needsProtocol3() {
-	if d.callProtocol != 0 && d.callProtocol < 3 {
-		d.Fail()
-	}
-}
-
 func (d *decoder) inShard() Op {
-	d.needsProtocol3()
+	d.requireFeature(opInShard)
 	op := InShard{EvenIfSplit: d.Bool()}
 	op.Op = d.forUser(d.U8())
 	if op.EvenIfSplit && contains(op.Op, func(o Op) bool { return !worksOnPointer(o) }) {
@@ -104,19 +97,10 @@ func worksOnPointer(op Op) bool {
 }
 
 func (d *decoder) shardOp(code uint8) Op {
-	if d.needsProtocol3(); code == opGetShard {
+	if code == opGetShard {
 		return GetShard{}
 	}
 	return InitShard{Header: d.Bytes(shard.MaxHeader)}
-}
-
-// FirstProtocol returns the protocol version before which replicas must treat an operation that
-// Grows as malformed instead.
-func (Machine) FirstProtocol(op []byte) int {
-	if len(op) > 0 && op[0] == opInShard || anyOf(op, func(o Op) bool { _, ok := o.(Prepare); return ok }) {
-		return 3
-	}
-	return 1
 }
 
 // shardState is what the head says about the header, so that other keyspaces never look for one.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/keyscan"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -99,7 +100,7 @@ func (x splittable) Switch(tree []machine.Rows, names [][]byte) {
 
 // shardStateOf is for methods that get only rows. It reads none before protocol version 3.
 func shardStateOf(rows machine.Rows) shardState {
-	if machine.ProtocolOf(rows) < 3 {
+	if !protocol.Has(machine.ProtocolOf(rows), protocol.Splits) {
 		return notAShard
 	}
 	return readHead(rows).shard

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -272,7 +273,7 @@ func (s *store) writeChange(at position, kv *KV, kind byte, replaced suffix) {
 	s.rows.Add(b[:n:n], b[n:])
 	b = appendChangeValue(appendChangeKey(b[:0], at.revision, at.sub), kind, replaced, kv.Key, far)
 	s.rows.Add(b[:changeSize:changeSize], b[changeSize:])
-	if kind == kindTombstone && s.protocol >= 2 {
+	if kind == kindTombstone && protocol.Has(s.protocol, protocol.LargeOperations) {
 		machine.Pay(s.rows, tombstoneRows)
 	}
 }

@@ -3,6 +3,7 @@ package kv
 import (
 	"encoding/binary"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -60,7 +61,7 @@ func (s *store) runSweep(op Sweep) (Reply, Code) {
 // sweepEnd is where the sweep stops. From protocol version 2 on it includes the compacted
 // revision, so that deleting keys and compacting at that revision frees their values.
 func (s *store) sweepEnd() position {
-	if s.protocol < 2 {
+	if !protocol.Has(s.protocol, protocol.Sweeps) {
 		return position{revision: s.compacted}
 	}
 	return position{s.compacted, sweptAll}
@@ -74,7 +75,7 @@ func (s *store) sweepDone() bool {
 // scheduleSweep follows a step of the sweep, and has Expire take the next one.
 func (s *store) scheduleSweep() {
 	switch {
-	case s.protocol < 2:
+	case !protocol.Has(s.protocol, protocol.Sweeps):
 	case s.sweepDone():
 		s.rows.Delete(sweepKey)
 	default:
@@ -84,7 +85,7 @@ func (s *store) scheduleSweep() {
 
 // orSweepDue returns the earlier of a due time and that of the sweep; 0 is never.
 func orSweepDue(rows machine.Rows, due int64) int64 {
-	if machine.ProtocolOf(rows) < 2 {
+	if !protocol.Has(machine.ProtocolOf(rows), protocol.Sweeps) {
 		return due
 	}
 	if value, ok := rows.Get(sweepKey); ok {

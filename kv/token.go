@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -55,7 +56,7 @@ func (s *store) runTokenOp(op Op) (reply Reply, code Code, ok bool) {
 	switch {
 	case !isShare && !isLogin:
 		return nil, CodeOK, false
-	case s.protocol < 2:
+	case !protocol.Has(s.protocol, protocol.SharedLogins):
 		code = CodeMalformed
 	case !s.enabled:
 		code = CodeAccessDisabled

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -20,7 +21,7 @@ const (
 
 // ruleLimits returns maxRoles and maxRules, which protocol 2 raises.
 func (s *store) ruleLimits() (roles, bytes int) {
-	if s.protocol < 2 {
+	if !protocol.Has(s.protocol, protocol.LargeOperations) {
 		return maxRoles, maxRules
 	}
 	return 256, 256 << 10
@@ -204,7 +205,7 @@ func (s *store) user(op Access) (Reply, Code) {
 	}
 	switch op.Do {
 	case LoginSalt:
-		if s.protocol >= 3 && op.Signature != [auth.SignatureSize]byte{} && !s.signedLogin(u, op) {
+		if protocol.Has(s.protocol, protocol.SignedLogins) && op.Signature != [auth.SignatureSize]byte{} && !s.signedLogin(u, op) {
 			return nil, CodeLoginFailed
 		}
 		return AccessReply{Salt: u.Salt}, CodeOK

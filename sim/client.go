@@ -79,7 +79,7 @@ func (c *client) start() {
 	binary.BigEndian.PutUint64(id[:], uint64(epochMillis+c.w.now/millisecond))
 	binary.BigEndian.PutUint64(id[8:], uint64(c.life)<<32|uint64(c.c.Choose(1<<30)))
 	c.core = pbft.NewClient(c.w.eras[len(c.w.eras)-1].cfg, pbft.ClientDefaults(), c.signer, keyspace, id)
-	if c.w.plan.protocol < protocol.V3 {
+	if !protocol.Has(c.w.plan.protocol, protocol.FlowControl) {
 		c.core.DisableBackoff()
 	}
 	c.settle(c.core.Clock)

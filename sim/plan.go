@@ -159,7 +159,7 @@ func (s *source) protocol(asked int) int {
 }
 
 // hasDirectory reports whether nodes run the control plane.
-func (p *plan) hasDirectory() bool { return p.protocol > protocol.Oldest }
+func (p *plan) hasDirectory() bool { return protocol.Has(p.protocol, protocol.Directory) }
 
 func (p *plan) drawTimes(c *Chooser) {
 	p.think, p.patient = c.Between(1, 6)*c.Scale(1000, 80_000), c.Choose(9)

@@ -95,7 +95,7 @@ func newKeyspaceEntry(group uint64, k control.KeyspaceUsage) keyspaceEntry {
 
 // withRestore asks why a keyspace is hidden.
 func (k keyspaceEntry) withRestore(ctx context.Context, v clusterView) keyspaceEntry {
-	if k.Deleting && k.Name != "" && v.Protocol() >= protocol.V3 {
+	if k.Deleting && k.Name != "" && protocol.Has(v.Protocol(), protocol.Restores) {
 		r, err := v.conn.Restore(ctx, k.Group, &control.Restore{Keyspace: []byte(k.Name)})
 		k.Restoring = err == nil && r.Unfinished()
 	}

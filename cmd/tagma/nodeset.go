@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 )
@@ -41,7 +42,7 @@ tagma start --address ID=HOST:PORT for each that has moved.`,
 		if s.moved != nil {
 			return c.SetAddresses(s.moved)
 		}
-		if c.Before.Protocol() < directory.Since(&s.capacity) {
+		if !protocol.Has(c.Before.Protocol(), s.capacity.Feature()) {
 			return nil, advice.Refuse("run `tagma upgrade`", "capacities need protocol version 3, which the cluster does not run yet")
 		}
 		return &s.capacity, nil

@@ -25,7 +25,7 @@ func (a *app) configSetCmd() *cobra.Command {
 			return defaults.Set(given[0], given[1])
 		}),
 	}, func(c *governance.Change, given []string) (directory.Command, error) {
-		if directory.LaterSetting(given[0]) && c.Before.Protocol() < protocol.V3 {
+		if directory.LaterSetting(given[0]) && !protocol.Has(c.Before.Protocol(), protocol.Balancing) {
 			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 3, which the cluster does not run yet", given[0])
 		}
 		return &directory.Configure{Name: given[0], Value: given[1]}, nil

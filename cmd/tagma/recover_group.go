@@ -102,7 +102,7 @@ func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.O
 	}
 	x := p.Command.(*directory.Refound)
 	if b := r.Revisions.Bump(x.Lossy, time.Now()); recovercmd.DescribeBump(b) != "" {
-		if c.Note("%s", recovercmd.DescribeBump(b)); c.Before.Protocol() < protocol.V3 && !b.Compact {
+		if c.Note("%s", recovercmd.DescribeBump(b)); !protocol.Has(c.Before.Protocol(), protocol.RevisionGaps) && !b.Compact {
 			c.Note("%s", recovercmd.UnreportedGap)
 		}
 	}

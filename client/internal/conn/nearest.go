@@ -38,7 +38,7 @@ func (r *Router) claim(next *atomic.Int64, interval time.Duration) bool {
 func (s *Keyspace) CheckOwner(ctx context.Context, force bool) {
 	check := func(ctx context.Context) {
 		s.Router.routing.Lock()
-		s.Router.table.HasDirectory = s.Router.table.HasDirectory || s.Router.Genesis().Protocol > protocol.Oldest
+		s.Router.table.HasDirectory = s.Router.table.HasDirectory || protocol.Has(s.Router.Genesis().Protocol, protocol.Directory)
 		s.Router.routing.Unlock()
 		if s.Settle(ctx); ctx.Err() == nil {
 			s.owner.expiresAt.Store(s.Router.After(ownerExpiry))

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/transport"
 )
@@ -67,7 +68,7 @@ func newRouter(o Options) (*Router, error) {
 	r.genesis.Store(o.Genesis)
 	r.family, r.search.disabled = files.ReadLineage(o.Genesis, o.Dir).Clusters(), o.visiting
 	r.operators = operatorWatch{nonce: rand.Uint64(), polledAt: r.began, asked: map[*transport.Link]uint64{}}
-	r.table.HasDirectory = r.table.HasDirectory || o.Genesis.Protocol > files.ProtocolVersion
+	r.table.HasDirectory = r.table.HasDirectory || protocol.Has(o.Genesis.Protocol, protocol.Directory)
 	r.cache.load(o.Dir, r.table)
 	if err := r.loadTrust(o.TrustAge); err != nil {
 		return nil, err

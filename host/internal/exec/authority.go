@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -38,7 +39,7 @@ type authority interface {
 	wakeTime(due int64) int64
 
 	// newCall returns the parts of a call that reads and ordered operations share.
-	newCall(keyspace []byte, client auth.PublicKey, rules Rules) machine.Call
+	newCall(keyspace []byte, client auth.PublicKey, version int) machine.Call
 	// orderedCall returns the call of a request in the current slot.
 	orderedCall(t *tracked, q *pbft.Request) machine.Call
 	// readCluster answers a read of the cluster keyspace.
@@ -82,7 +83,7 @@ func (x *Executor) Control() *group.State {
 	return s.derived.control.state
 }
 
-func (x *Executor) hasControl() bool { return x.Founding != nil && x.Rules().controlPlane }
+func (x *Executor) hasControl() bool { return x.Founding != nil && x.Has(protocol.Directory) }
 
 // Env returns read access to the executed rows for package group.
 func (x *Executor) Env() *group.Env { return x.env(x.track()) }

@@ -2,6 +2,7 @@ package exec
 
 import (
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -11,7 +12,7 @@ import (
 // have brought to this group yet. Equal states and arguments give an equal root.
 // It calls save after each slot.
 func (x *Executor) Bump(m machine.Bumper, b machine.Bump, version int, save func()) {
-	if g := x.state; rulesOf(version).bumpSetsRecord && version > g.protocol {
+	if g := x.state; protocol.Has(version, protocol.RevisionGaps) && version > g.protocol {
 		g.protocol, g.preparing = version, 0
 	}
 	t := x.track()
@@ -25,7 +26,7 @@ func (x *Executor) Bump(m machine.Bumper, b machine.Bump, version int, save func
 		_, after := t.scopeOf(hash, partMachine).bounds(nil, nil)
 		hash, found = t.nextKeyspace(after)
 	}
-	if control := x.env(t).Control; t.rules.splits {
+	if control := x.env(t).Control; t.has(protocol.Splits) {
 		if _, splitting := control.Get(splitKey); splitting { // its copies have missed the bump
 			control.Delete(splitKey)
 		}
@@ -39,7 +40,7 @@ func (t *tracked) bump(m machine.Bumper, hash wire.Digest, b machine.Bump) {
 	if rows.empty() {
 		return
 	}
-	if t.rules.metering {
+	if t.has(protocol.Metering) {
 		switch u := t.usageOf(hash); {
 		case u.deleting: // a compaction would look for rows that are gone
 			rows.usage, b.Compact = u, false

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -25,7 +26,7 @@ type commits struct {
 }
 
 func (c *controlled) beginCommits(t *tracked) *commits {
-	if m, ok := c.x.Machine.(twophase.Machine); ok && t.rules.transactions {
+	if m, ok := c.x.Machine.(twophase.Machine); ok && t.has(protocol.Transactions) {
 		return &commits{c: c, t: t, machine: m}
 	}
 	return nil

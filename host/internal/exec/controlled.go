@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -64,9 +65,9 @@ func (c *controlled) wakeTime(due int64) int64 {
 // earlier returns the earlier of two times, of which 0 is never.
 func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-func (c *controlled) newCall(keyspace []byte, client auth.PublicKey, rules Rules) machine.Call {
-	call := machine.Call{Keyspace: keyspace, Principal: client, Protocol: rules.version}
-	if s := c.state; rules.controlPlane { // else this slot has upgraded the group
+func (c *controlled) newCall(keyspace []byte, client auth.PublicKey, version int) machine.Call {
+	call := machine.Call{Keyspace: keyspace, Principal: client, Protocol: version}
+	if s := c.state; protocol.Has(version, protocol.Directory) { // else this slot has upgraded the group
 		call.Limits, call.Delegate = s.Policy.Settings.Limits(), s.Policy.Client(client).Has(directory.Delegate)
 		call.Floor = s.Floor()
 	}
@@ -74,7 +75,7 @@ func (c *controlled) newCall(keyspace []byte, client auth.PublicKey, rules Rules
 }
 
 func (c *controlled) orderedCall(t *tracked, q *pbft.Request) machine.Call {
-	call := c.newCall(q.Keyspace, q.Client, t.rules)
+	call := c.newCall(q.Keyspace, q.Client, t.version)
 	call.Seq, call.Time = c.x.state.Seq+c.state.SeqOffset, c.state.CallTime(q.Keyspace, c.x.state.Time)
 	call.LeaseLag = call.Time - c.deadlineTime(q.Keyspace)
 	return call

@@ -25,8 +25,8 @@
 //
 // # Protocol versions
 //
-// Two functions choose between versions. rulesOf turns a version into named [Rules], so a new
-// behaviour is a new field there. Executor.authority picks who decides on clients, placement
+// [Executor.Has] says whether the next slot has a protocol.Feature, and tracked.has whether the
+// running one does. Executor.authority picks who decides on clients, placement
 // and time: the control state, or the static options of a group that has none.
 //
 // # Invariants

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -114,7 +115,7 @@ func noteDue(t *tracked, m machine.Timed, keyspace []byte, clock group.Clock) bo
 	var at int64
 	if !t.deleting(keyspace) {
 		at = t.commits.afterPause(keyspace, clock.When(m.Due(t.scope(keyspace, partMachine))))
-	} else if t.rules.endsDeletions && !t.loading(sha256.Sum256(keyspace)) {
+	} else if t.has(protocol.Drops) && !t.loading(sha256.Sum256(keyspace)) {
 		at = 1 // at once, for continueDeletions
 	}
 	rows, of := t.scope(nil, partMachine), append([]byte{rowDueOf}, keyspace...)

@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
@@ -100,7 +101,7 @@ func (x *Executor) Over() bool {
 func (x *Executor) Operations() (ordered, reads uint64) { return x.orderedOps, x.readOps }
 
 // track returns the executed state, with no cost counted yet.
-func (x *Executor) track() *tracked { return &tracked{store: x.state.Rows, rules: x.Rules()} }
+func (x *Executor) track() *tracked { return &tracked{store: x.state.Rows, version: x.Protocol()} }
 
 // Outcome is what the execution of a batch leaves for the caller to do. Replies and
 // Postponed are valid until EndSlot, and the rest until the next Execute.
@@ -143,9 +144,9 @@ func (x *Executor) Address(r *Reply) bool {
 
 // isWitness reports whether a request is a member's statement, which awaits no reply.
 func (x *Executor) isWitness(q *pbft.Request) bool {
-	if !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) || !x.Rules().controlPlane {
+	if !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) || !x.Has(protocol.Directory) {
 		return false
 	}
 	_, tag := control.PeekRequest(q)
-	return tag == control.TagWitness || tag == control.TagNotify && x.Rules().transactions
+	return tag == control.TagWitness || tag == control.TagNotify && x.Has(protocol.Transactions)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -34,7 +35,7 @@ func (c *controlled) fence(q *pbft.Request) control.Reason {
 		if !c.x.Owns(q) {
 			return control.NotServed
 		}
-	} else if c.readOnlyClient(q.Client) && !onlyReads(c.x.Machine, c.newCall(q.Keyspace, q.Client, c.x.Rules()), q) {
+	} else if c.readOnlyClient(q.Client) && !onlyReads(c.x.Machine, c.newCall(q.Keyspace, q.Client, c.x.Protocol()), q) {
 		return control.Denied
 	}
 	return c.fenceRead(q.Client, q.Keyspace)
@@ -60,7 +61,7 @@ func (c *controlled) pays(q *pbft.Request) (grows bool) {
 	if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
 		return false
 	}
-	grows = c.x.Rules().billsReadOnly && c.readOnlyClient(q.Client)
+	grows = c.x.Has(protocol.PacedMoves) && c.readOnlyClient(q.Client)
 	m, ok := c.x.Machine.(machine.Saver)
 	q.Each(func(op []byte) { grows = grows || !ok || m.Grows(op) && known(m, c.x.Protocol(), op) })
 	return grows

@@ -3,6 +3,7 @@ package exec
 import (
 	"bytes"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -60,7 +61,7 @@ func (x *Executor) Outcomes(q *pbft.Request) (count int) {
 // isDrop lets a table's empty shards be locked when the table is deleted to make room.
 func (x *Executor) isDrop(q *pbft.Request) bool {
 	m, drops := x.Machine.(interface{ Drops(op []byte) bool })
-	drops = drops && q.Count == 1 && x.Rules().emptyDrops
+	drops = drops && q.Count == 1 && x.Has(protocol.Drops)
 	q.Each(func(op []byte) { drops = drops && m.Drops(op) })
 	return drops
 }

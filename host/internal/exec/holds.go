@@ -5,11 +5,12 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // answerHold executes a control.HoldParts, and returns nil for anything else.
 func (c *controlled) answerHold(t *tracked, principal auth.PublicKey, raw []byte) []byte {
-	if _, tag := control.PeekOp(raw); tag != control.TagHoldParts || !t.rules.transactions {
+	if _, tag := control.PeekOp(raw); tag != control.TagHoldParts || !t.has(protocol.Transactions) {
 		return nil
 	}
 	op, err := control.DecodeOp(c.x.epoch.Config.Group, raw)

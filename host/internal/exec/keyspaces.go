@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -76,7 +77,7 @@ func (t *tracked) listKeyspaces(from wire.Digest, visible func(control.KeyspaceU
 
 // unborn reports whether a keyspace is the unfinished copy of a shard.
 func (t *tracked) unborn(k control.KeyspaceUsage) bool {
-	return t.rules.splits && k.Deleting && t.readUsage(k.Hash).unborn
+	return t.has(protocol.Splits) && k.Deleting && t.readUsage(k.Hash).unborn
 }
 
 // listingCursor returns a short prefix of next that is above from, given from ≤ last < next.
@@ -122,7 +123,7 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 			rows.Delete(key)
 		}
 	}
-	if done && t.rules.freesDeleted {
+	if done && t.has(protocol.Drops) {
 		done = t.purgeResults(hash)
 	}
 	if done && kept != nil {
@@ -133,7 +134,7 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 		rows.usage.unborn, rows.usage.discarded = false, true
 	}
 	rows.usage.deleting = !done
-	if done && t.rules.freesDeleted {
+	if done && t.has(protocol.Drops) {
 		rows.Defragment()
 	}
 	if done && t.startLoading(hash) {
@@ -189,7 +190,7 @@ func (s *scoped) DeleteKeyspace() {
 func (t *tracked) continueDeletions(m machine.Machine, keyspaces [][]byte) {
 	discarding := false
 	for _, keyspace := range keyspaces {
-		if t.rules.endsDeletions && !t.spent() && !t.split.builds(keyspace) && t.deleting(keyspace) {
+		if t.has(protocol.Drops) && !t.spent() && !t.split.builds(keyspace) && t.deleting(keyspace) {
 			u := t.usageOf(sha256.Sum256(keyspace))
 			if u.unborn && (discarding || t.yields) {
 				continue
@@ -218,5 +219,5 @@ func (x *Executor) Usage(client auth.PublicKey, keyspace []byte) (control.UsageR
 	k := t.describeKeyspace(sha256.Sum256(keyspace))
 	x.readsLeft -= seekCost + t.cost
 	return control.UsageReport{Bytes: k.Bytes, DiskBytes: x.state.Rows.DiskBytes(k.Hash),
-		QuotaBytes: x.authority().newCall(keyspace, client, t.rules).Limits.QuotaBytes, Executed: int64(x.state.Seq)}, true
+		QuotaBytes: x.authority().newCall(keyspace, client, t.version).Limits.QuotaBytes, Executed: int64(x.state.Seq)}, true
 }

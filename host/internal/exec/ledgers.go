@@ -3,6 +3,7 @@ package exec
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 )
 
@@ -15,7 +16,7 @@ func (c *controlled) ledgerEnv(t *tracked, keyspace []byte) twophase.Env {
 // Ledger returns the executed ledger of a keyspace, which must only be read. It is nil unless the
 // group serves the keyspace: during a move, a missing record may only be a row that has not arrived [I20].
 func (x *Executor) Ledger(keyspace []byte) *twophase.Ledger {
-	if s := x.Control(); s == nil || !x.Rules().transactions {
+	if s := x.Control(); s == nil || !x.Has(protocol.Transactions) {
 		return nil
 	} else if _, served := s.Serves(keyspace); !served {
 		return nil
@@ -26,7 +27,7 @@ func (x *Executor) Ledger(keyspace []byte) *twophase.Ledger {
 // NextOpenLedger returns the ledger of the first served keyspace after a name that has open
 // transactions, or nil. It must only be read.
 func (x *Executor) NextOpenLedger(after string) *twophase.Ledger {
-	if x.Control() == nil || !x.Rules().transactions {
+	if x.Control() == nil || !x.Has(protocol.Transactions) {
 		return nil
 	}
 	var next []byte

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -24,7 +25,7 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 	}
 	// A step may change the request's own session, so it is left to continueDeletions where that runs.
 	_, timed := m.(machine.Timed)
-	if u.deleting && (timed && rows.t.rules.endsDeletions || !rows.t.deleteKeyspace(m, u.hash)) {
+	if u.deleting && (timed && rows.t.has(protocol.Drops) || !rows.t.deleteKeyspace(m, u.hash)) {
 		return nil, pbft.Refused
 	}
 	if limits.OperationBytes > 0 && len(call.Op) > limits.OperationBytes {
@@ -50,9 +51,9 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 
 // known reports whether an operation exists in a protocol version. One that does not is
 // malformed, as it is for the replicas of that version's release.
-func known(m machine.Machine, protocol int, op []byte) bool {
+func known(m machine.Machine, version int, op []byte) bool {
 	versioned, ok := m.(interface{ FirstProtocol(op []byte) int })
-	return !ok || protocol >= 3 || versioned.FirstProtocol(op) <= max(protocol, 1)
+	return !ok || versioned.FirstProtocol(op) <= max(version, protocol.Oldest)
 }
 
 // executeUnlessGrows exempts the deletions of a machine that cannot point them out:

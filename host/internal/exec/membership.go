@@ -96,7 +96,7 @@ func (x *Executor) enable(t *tracked, op []byte) (result []byte, valid bool) {
 	cfg := x.epoch.Config
 	g := protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch, Members: cfg.Members, Operators: x.Membership.Operators}
 	upgrade, ok := g.OpenEnable(op, x.Verifier)
-	if !ok || t.rules.noEnable {
+	if !ok || t.has(protocol.ProposedUpgrades) { // the founders may have been removed since
 		return nil, false
 	}
 	if !x.state.Next.IsZero() {

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -52,7 +53,7 @@ func (x *Executor) readAll(d *pbft.DueRead, items []pbft.ReadItem, self int) {
 	t := x.track()
 	reader, ok := x.Machine.(machine.Reader)
 	u := &usage{}
-	if t.rules.metering {
+	if t.has(protocol.Metering) {
 		u = t.readUsage(sha256.Sum256(d.Read.Keyspace))
 	}
 	if !ok || !x.Listed(d.Client) || u.deleting { // the order says why
@@ -64,7 +65,7 @@ func (x *Executor) readAll(d *pbft.DueRead, items []pbft.ReadItem, self int) {
 	if u.transacts {
 		rows.ledger = x.Ledger(d.Read.Keyspace)
 	}
-	call := x.authority().newCall(d.Read.Keyspace, d.Client, t.rules)
+	call := x.authority().newCall(d.Read.Keyspace, d.Client, t.version)
 	longest, room, ops := d.Read.Longest(self), pbft.MaxResult, x.readOps
 	for i, op := range d.Read.Ops {
 		item := &items[i]

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/merkle"
 	"github.com/tagma-db/tagma/pbft"
@@ -23,7 +24,7 @@ var (
 )
 
 func (t *tracked) restoreState(hash wire.Digest) (s control.RestoreState) {
-	if t.rules.restores {
+	if t.has(protocol.Restores) {
 		if raw, ok := t.scopeOf(hash, partSessions).Peek(restoreKey); ok {
 			codec.MustDecode(raw, &s)
 		}
@@ -66,7 +67,7 @@ func (t *tracked) cancelRestore(hash wire.Digest) {
 
 // answerRestore executes a control.Restore, and returns nil for anything else.
 func (c *controlled) answerRestore(t *tracked, principal auth.PublicKey, raw []byte) []byte {
-	if _, tag := control.PeekOp(raw); tag != control.TagRestore || !t.rules.restores {
+	if _, tag := control.PeekOp(raw); tag != control.TagRestore || !t.has(protocol.Restores) {
 		return nil
 	}
 	decoded, err := control.DecodeOp(c.x.epoch.Config.Group, raw)
@@ -179,7 +180,7 @@ func (r restoreStep) finish(m machine.Restorer, s control.RestoreState) error {
 // loadsPage reports whether a request to the cluster keyspace adds restored rows.
 func (x *Executor) loadsPage(q *pbft.Request) (loads bool) {
 	q.Each(func(raw []byte) {
-		if group, tag := control.PeekOp(raw); tag == control.TagRestore && x.Rules().restores {
+		if group, tag := control.PeekOp(raw); tag == control.TagRestore && x.Has(protocol.Restores) {
 			op, err := control.DecodeOp(group, raw)
 			loads = loads || err == nil && op.(*control.Restore).Step == control.RestoreLoad
 		}

@@ -47,7 +47,7 @@ const changeBytes = 128
 // of the protocol and must not depend on where a row happens to be stored.
 type tracked struct {
 	store    *engine.Engine
-	rules    Rules       // under which the batch executes
+	version  int         // the protocol version under which the batch executes
 	present  int64       // time that the batch has, which agreed time may be ahead of
 	history  wire.Digest // of the order up to the batch
 	cost     int         // of what was read and written, in rows that a scan passes
@@ -153,7 +153,7 @@ func (t *tracked) write(op engine.Op, key, value []byte) int {
 func passCost(key []byte, length int) int { return 1 + len(key)/64 + length/64 }
 
 // Protocol serves machine.ProtocolOf.
-func (s *scoped) Protocol() int { return max(protocol.Oldest, s.t.rules.version) }
+func (s *scoped) Protocol() int { return max(protocol.Oldest, s.t.version) }
 
 // Pay implements machine.Payer.
 func (s *scoped) Pay(rows int) { s.t.cost += rows }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -176,7 +177,7 @@ func clientOf(rows machine.Rows, q *pbft.Request) (c clientRecord) {
 // shut makes it true for ever that a session without a record is over.
 func shut(rows machine.Rows, q *pbft.Request, present int64) {
 	if c, opened := clientOf(rows, q), q.Session.Opened(); !c.floor.covers(opened) {
-		c.floor.cover(opened, present, rulesFor(rows).floorGaps)
+		c.floor.cover(opened, present, protocol.Has(machine.ProtocolOf(rows), protocol.ClockRecovery))
 		rows.Set(clientKey(q), c.encode())
 	}
 }
@@ -313,7 +314,7 @@ func livedOf(rows machine.Rows, q *pbft.Request, now, present, expiry int64) (ov
 		switch {
 		case now > s.used+expiry && present > opened+expiry:
 			over = append(over, x)
-		case opened <= present+futureBound, opened <= now+futureBound && rulesFor(rows).evictsAhead:
+		case opened <= present+futureBound, opened <= now+futureBound && protocol.Has(machine.ProtocolOf(rows), protocol.ClockRecovery):
 			live = append(live, x)
 		}
 		return true
@@ -324,7 +325,7 @@ func livedOf(rows machine.Rows, q *pbft.Request, now, present, expiry int64) (ov
 
 // drop deletes a session's record and its results. It cannot be opened again.
 func (c *clientRecord) drop(rows machine.Rows, key []byte, present int64) {
-	c.floor.cover(sessionOf(key).Opened(), present, rulesFor(rows).floorGaps)
+	c.floor.cover(sessionOf(key).Opened(), present, protocol.Has(machine.ProtocolOf(rows), protocol.ClockRecovery))
 	c.sessions--
 	rows.Delete(key)
 	lo := append([]byte{rowResult}, key[1:]...)

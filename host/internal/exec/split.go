@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/split"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -355,7 +356,7 @@ func (u *usage) hold(quota int64) {
 
 // History serves machine.HistoryOf.
 func (s *scoped) History() int64 {
-	if s.t.control == nil || !s.t.rules.splits {
+	if s.t.control == nil || !s.t.has(protocol.Splits) {
 		return 0
 	}
 	return s.t.control.Policy.History()
@@ -370,7 +371,7 @@ type sizer struct {
 // Shard implements group.Sizer.
 func (z sizer) Shard(hash wire.Digest) (directory.Shard, bool) {
 	m, splits := z.machine.(machine.Splitter)
-	if !splits || !z.rules.splits {
+	if !splits || !z.has(protocol.Splits) {
 		return directory.Shard{}, false
 	}
 	u := z.readUsage(hash)

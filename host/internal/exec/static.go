@@ -25,12 +25,12 @@ func (a static) deadlineTime([]byte) int64       { return a.x.state.Time }
 func (a static) indexTime() int64                { return a.x.state.Time }
 func (static) wakeTime(due int64) int64          { return due }
 
-func (static) newCall(keyspace []byte, client auth.PublicKey, rules Rules) machine.Call {
-	return machine.Call{Keyspace: keyspace, Principal: client, Protocol: rules.version}
+func (static) newCall(keyspace []byte, client auth.PublicKey, version int) machine.Call {
+	return machine.Call{Keyspace: keyspace, Principal: client, Protocol: version}
 }
 
 func (a static) orderedCall(t *tracked, q *pbft.Request) machine.Call {
-	call := a.newCall(q.Keyspace, q.Client, t.rules)
+	call := a.newCall(q.Keyspace, q.Client, t.version)
 	call.Seq, call.Time = a.x.state.Seq, a.x.state.Time
 	return call
 }

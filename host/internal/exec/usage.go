@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/split"
 	"github.com/tagma-db/tagma/pbft"
@@ -98,7 +99,7 @@ func (t *tracked) findUsage(hash wire.Digest) (at int, loaded bool) {
 // metered returns the rows on which the machine may write to a keyspace.
 func (t *tracked) metered(keyspace []byte) *scoped {
 	rows := t.scope(keyspace, partMachine)
-	if t.rules.metering && !bytes.Equal(keyspace, pbft.ClusterKeyspace) {
+	if t.has(protocol.Metering) && !bytes.Equal(keyspace, pbft.ClusterKeyspace) {
 		rows.usage = t.usageOf(wire.Digest(rows.prefix[1:]))
 		rows.usage.name = keyspace
 	}
@@ -184,7 +185,7 @@ func (s *scoped) Defragment() {
 // deleting reports whether a keyspace is partly deleted. It does not see this slot's
 // deletions before saveUsage.
 func (t *tracked) deleting(keyspace []byte) bool {
-	return t.rules.metering && t.readUsage(sha256.Sum256(keyspace)).deleting
+	return t.has(protocol.Metering) && t.readUsage(sha256.Sum256(keyspace)).deleting
 }
 
 // ValueLength is the length of what Get returns. It costs the same, but reads only the trees.

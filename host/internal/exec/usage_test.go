@@ -20,7 +20,7 @@ var tenant, tenantHash = []byte("tenant"), sha256.Sum256([]byte("tenant"))
 
 // inSlot runs do as one slot of a protocol version.
 func (h *solo) inSlot(version int, do func(*tracked)) {
-	x := &tracked{store: h.state.Rows, rules: rulesOf(version)}
+	x := &tracked{store: h.state.Rows, version: version}
 	do(x)
 	h.saveUsage(x)
 	h.state.Rows.EndSlot(0, nil)
@@ -234,7 +234,7 @@ func TestDropIgnoresTheQuota(t *testing.T) {
 // A restore can leave a keyspace partly deleted, without the task that would finish it.
 func TestProtocol2LeavesADeletionToRequests(t *testing.T) {
 	h, m, keyspace := newSolo(t, nil), kv.Machine{}, []byte("space")
-	x := &tracked{store: h.state.Rows, rules: rulesOf(protocol.V2)}
+	x := &tracked{store: h.state.Rows, version: protocol.V2}
 	rows := x.metered(keyspace)
 	for i := range 2*DeleteRows + 1 { // three steps
 		rows.Set(fmt.Append(nil, "row", i), nil)
@@ -242,7 +242,7 @@ func TestProtocol2LeavesADeletionToRequests(t *testing.T) {
 	x.deleteKeyspace(m, sha256.Sum256(keyspace))
 	h.saveUsage(x)
 
-	x = &tracked{store: h.state.Rows, rules: rulesOf(protocol.V2)}
+	x = &tracked{store: h.state.Rows, version: protocol.V2}
 	x.continueDeletions(m, [][]byte{keyspace})
 	rows = x.metered(keyspace)
 	for i, want := range []pbft.ReplyStatus{pbft.Refused, pbft.Done} {

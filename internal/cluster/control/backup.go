@@ -3,7 +3,6 @@ package control
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -19,9 +18,6 @@ type BackedUp struct{ directory.BackupRecord }
 
 // Tag implements Op.
 func (*BackedUp) Tag() uint8 { return 25 }
-
-// Since implements directory.Versioned.
-func (*BackedUp) Since() int { return protocol.V3 }
 
 // TagHoldParts is the tag of a HoldParts, whose result is a Held.
 const TagHoldParts = 111
@@ -39,9 +35,6 @@ type HoldParts struct {
 
 // Tag implements Op.
 func (*HoldParts) Tag() uint8 { return TagHoldParts }
-
-// Since implements directory.Versioned.
-func (*HoldParts) Since() int { return protocol.V3 }
 
 // Code implements codec.Value.
 func (x *HoldParts) Code(c *codec.Coder) {

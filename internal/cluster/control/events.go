@@ -1,9 +1,6 @@
 package control
 
-import (
-	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
-)
+import "github.com/tagma-db/tagma/internal/cluster/directory"
 
 // TagListEvents is the tag of a ListEvents.
 const TagListEvents = 90
@@ -14,6 +11,3 @@ type ListEvents struct{ directory.EventQuery }
 
 // Tag implements Op.
 func (*ListEvents) Tag() uint8 { return TagListEvents }
-
-// Since implements directory.Versioned.
-func (*ListEvents) Since() int { return protocol.V3 }

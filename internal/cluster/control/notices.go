@@ -2,7 +2,6 @@ package control
 
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 )
 
@@ -42,9 +41,6 @@ type Notify struct {
 
 // Tag implements Op.
 func (*Notify) Tag() uint8 { return TagNotify }
-
-// Since implements directory.Versioned.
-func (*Notify) Since() int { return protocol.V3 }
 
 // Code implements codec.Value.
 func (m *Notify) Code(c *codec.Coder) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -14,9 +15,15 @@ import (
 const opMagic = 0xc7
 
 // Op is an operation of the cluster keyspace. Its result is a Result.
-type Op interface{ codec.Tagged }
+type Op interface {
+	codec.Tagged
+	// Feature returns the latest feature that the operation or anything in it needs. A group must
+	// refuse it as malformed while a member may run a build that lacks the feature.
+	Feature() protocol.Feature
+}
 
-func ops() []Op {
+// Ops returns an empty operation of each kind.
+func Ops() []Op {
 	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}, &BackedUp{}, &Restore{}, &RestoreEnded{}, &Enable{},
 		&GetPolicy{}, &ListEvents{}, &Attest{}, &Notify{}, &HoldParts{}}
 }
@@ -28,7 +35,7 @@ type envelope struct {
 
 func (e *envelope) Code(c *codec.Coder) {
 	codec.Numbers(c, &e.group)
-	codec.Union(c, &e.op, ops)
+	codec.Union(c, &e.op, Ops)
 }
 
 // EncodeOp returns an operation for one group. A request goes to the group of its first operation.
@@ -132,8 +139,6 @@ const (
 	TopicStatus              // group 0. ID: a group; its directory.Status and number
 	TopicHealth              // group 0. ID: a node; Number: its Verdicts+1; Value: one directory.Health
 	TopicPlan                // group 0. Number: Head.Plans+1; Value: a directory.Plan
-
-	// From protocol 3 on.
 
 	TopicSupport  // group 0. ID: a node; Number: the version that it supports; Value: its key
 	TopicActivate // group 0. Number: a version that every node with a seat supports

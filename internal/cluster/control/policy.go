@@ -1,9 +1,6 @@
 package control
 
-import (
-	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
-)
+import "github.com/tagma-db/tagma/internal/base/codec"
 
 // GetPolicy asks any group for the number of its policy, which is the Version of the Result.
 // Unlike GetProgress, it can pass through a coordinator.
@@ -14,6 +11,3 @@ func (*GetPolicy) Tag() uint8 { return 70 }
 
 // Code implements codec.Value.
 func (*GetPolicy) Code(*codec.Coder) {}
-
-// Since implements directory.Versioned.
-func (*GetPolicy) Since() int { return protocol.V3 }

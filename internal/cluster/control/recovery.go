@@ -3,7 +3,6 @@ package control
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -13,9 +12,6 @@ type Attest struct{ directory.Attestation }
 
 // Tag implements Op.
 func (*Attest) Tag() uint8 { return 72 }
-
-// Since implements directory.Versioned.
-func (*Attest) Since() int { return protocol.V3 }
 
 // Bounds of the messages of a recovery, in bytes.
 const (

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -47,9 +46,6 @@ type Restore struct {
 // Tag implements Op.
 func (*Restore) Tag() uint8 { return TagRestore }
 
-// Since implements directory.Versioned.
-func (*Restore) Since() int { return protocol.V3 }
-
 // Code implements codec.Value.
 func (x *Restore) Code(c *codec.Coder) {
 	c.Bytes(&x.Keyspace, pbft.MaxKeyspace)
@@ -69,9 +65,6 @@ type RestoreEnded struct {
 
 // Tag implements Op.
 func (*RestoreEnded) Tag() uint8 { return 27 }
-
-// Since implements directory.Versioned.
-func (*RestoreEnded) Since() int { return protocol.V3 }
 
 // Code implements codec.Value.
 func (x *RestoreEnded) Code(c *codec.Coder) {

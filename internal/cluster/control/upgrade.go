@@ -4,7 +4,6 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/quorum"
 )
 
@@ -42,26 +41,3 @@ type Support struct{ directory.Upgrade }
 
 // Tag implements Message.
 func (*Support) Tag() uint8 { return 60 }
-
-// Since returns the first protocol version that has an operation with all that it carries.
-// A group must refuse it as malformed while a member may run a build of an earlier version.
-func Since(op Op) int {
-	version := protocol.V2
-	switch op := op.(type) {
-	case *Enable:
-		version = protocol.V3
-	case *Submit:
-		if version = directory.Since(op.Command); op.Quiet {
-			version = max(version, protocol.V3)
-		}
-	case *Witness:
-		for i := range op.Statements {
-			if op.Statements[i].Topic >= TopicSupport {
-				version = protocol.V3
-			}
-		}
-	case directory.Versioned:
-		version = op.Since()
-	}
-	return version
-}

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // NodeAddress is where a node is reached.
@@ -22,9 +21,6 @@ type SetAddresses struct {
 
 // Tag implements Command.
 func (*SetAddresses) Tag() uint8 { return 60 }
-
-// Since implements Versioned.
-func (*SetAddresses) Since() int { return protocol.V3 }
 
 // Code implements codec.Value.
 func (x *SetAddresses) Code(c *codec.Coder) {

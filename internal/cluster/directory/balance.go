@@ -97,7 +97,7 @@ func (b *Balance) Code(c *codec.Coder) {
 }
 
 func (b *Balance) apply(d *Directory) error {
-	if d.Protocol() < protocol.V3 {
+	if !protocol.Has(d.Protocol(), protocol.Balancing) {
 		return errors.New("the planner's findings need protocol version 3")
 	}
 	row, old := *b, cmp.Or(decodeRow[Balance](d.peek(balanceRow)), &Balance{Round: b.Round})

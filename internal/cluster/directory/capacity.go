@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 const (
@@ -137,9 +136,6 @@ type SetCapacity struct{ Node, Units int }
 
 // Tag implements Command.
 func (*SetCapacity) Tag() uint8 { return 41 }
-
-// Since implements Versioned.
-func (*SetCapacity) Since() int { return protocol.V3 }
 
 // Code implements codec.Value.
 func (x *SetCapacity) Code(c *codec.Coder) { codec.Numbers(c, &x.Node, &x.Units) }

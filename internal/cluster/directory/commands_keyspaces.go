@@ -51,9 +51,6 @@ type AbortMove struct {
 // Tag implements Command.
 func (*AbortMove) Tag() uint8 { return 40 }
 
-// Since implements Versioned.
-func (*AbortMove) Since() int { return protocol.V3 }
-
 // Code implements codec.Value.
 func (x *AbortMove) Code(c *codec.Coder) {
 	codec.Numbers(c, &x.Number, &x.Source, &x.Target)
@@ -105,7 +102,7 @@ func (x *RunTask) String() string {
 
 func (x *RunTask) run(d *Directory) error {
 	g := d.owner(x.Keyspace)
-	if d.Protocol() >= protocol.V3 {
+	if protocol.Has(d.Protocol(), protocol.TaskQueue) {
 		return d.queueTask(*x, g)
 	}
 	if g.Busy() {

@@ -233,7 +233,7 @@ func (d *Download) Cursor(c *Copy) Cursor {
 		last := d.rows[len(d.rows)-1]
 		x.Version, x.Key = last.Version, last.Key
 	}
-	if c.Version > 0 && c.Protocol() >= protocol.V3 {
+	if c.Version > 0 && protocol.Has(c.Protocol(), protocol.PolicyChanges) {
 		x.Policy = c.Policy.Number
 	}
 	return x

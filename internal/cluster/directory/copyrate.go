@@ -24,7 +24,7 @@ func (t *policyTail) copyRate() numericSetting {
 
 // Set is Settings.Set with the settings of the protocol in force.
 func (p *Policy) Set(name, value string) error {
-	if p.Protocol < protocol.V3 {
+	if !protocol.Has(p.Protocol, protocol.Balancing) {
 		return p.Settings.Set(name, value)
 	}
 	switch name {
@@ -50,7 +50,7 @@ func (p *Policy) Set(name, value string) error {
 
 // List is Settings.List, followed by the later settings of the protocol in force.
 func (p *Policy) List() []Setting {
-	if p.Protocol < protocol.V3 {
+	if !protocol.Has(p.Protocol, protocol.Balancing) {
 		return p.Settings.List()
 	}
 	floor, rate := p.balanceFloor(), p.copyRate()

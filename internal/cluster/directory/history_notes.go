@@ -82,7 +82,7 @@ func (d *Directory) noteFounding(f *Founding) {
 // starts with the command that upgrades to protocol 3, which all of group 0 support. Until
 // then, it adds nothing to the cost of a slot.
 func (d *Directory) recordHistory(founding bool) {
-	if d.keepsHistory && len(d.changed)+len(d.notes) > 0 && (d.Protocol() >= protocol.V3 || d.Upgrade() != nil) {
+	if d.keepsHistory && len(d.changed)+len(d.notes) > 0 && (protocol.Has(d.Protocol(), protocol.History) || d.Upgrade() != nil) {
 		if !founding {
 			for _, key := range slices.Sorted(maps.Keys(d.changed)) {
 				d.noteRow(key)

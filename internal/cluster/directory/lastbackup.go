@@ -33,7 +33,7 @@ func (d *Directory) RecordBackup(r BackupRecord, present int64) {
 }
 
 // RecordsBackups reports whether the protocol in force keeps LastBackup.
-func (s *Snapshot) RecordsBackups() bool { return s.Protocol() >= protocol.V3 }
+func (s *Snapshot) RecordsBackups() bool { return protocol.Has(s.Protocol(), protocol.BackupRecords) }
 
 // LastBackupTime returns the Time of the last backup, or 0.
 func (s *Snapshot) LastBackupTime() int64 {

@@ -128,7 +128,7 @@ func (t *policyTail) Code(c *codec.Coder) {
 	codec.Numbers(c, &t.Confirm)
 	t.codeShards(c)
 	t.Spare.Code(c)
-	c.Require(t.Protocol >= protocol.V3)
+	c.Require(protocol.Has(t.Protocol, protocol.ProposedUpgrades))
 	c.Require(t.BalanceFloor == 0 || t.BalanceFloor >= minFloorBytes && t.BalanceFloor <= maxFloorBytes)
 	c.Require(t.CopyRate == 0 || t.CopyRate >= minCopyRate && t.CopyRate <= maxCopyRate)
 }
@@ -136,7 +136,7 @@ func (t *policyTail) Code(c *codec.Coder) {
 // FirstPolicy returns the default policy of a cluster that is founded with a protocol version.
 func FirstPolicy(version int) Policy {
 	p := Policy{Number: 1, Settings: DefaultSettings()}
-	if version >= protocol.V3 {
+	if protocol.Has(version, protocol.ProposedUpgrades) {
 		p.Protocol = version
 	}
 	return p

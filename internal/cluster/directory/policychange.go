@@ -55,11 +55,13 @@ func (p *Policy) After(x *PolicyChange) *Policy {
 
 // Quiet reports whether a group that had the policy of an earlier number takes this one
 // without telling the directory. If all groups told it, every node would download a row for each.
-func (p *Policy) Quiet(before uint64) bool { return p.Protocol >= protocol.V3 && p.Confirm <= before }
+func (p *Policy) Quiet(before uint64) bool {
+	return protocol.Has(p.Protocol, protocol.PolicyChanges) && p.Confirm <= before
+}
 
 // RequireConfirmations has all groups confirm in their rows a policy that this slot has changed.
 func (d *Directory) RequireConfirmations() {
-	if _, changed := d.changed[PolicyRow]; changed && d.Protocol() >= protocol.V3 {
+	if _, changed := d.changed[PolicyRow]; changed && protocol.Has(d.Protocol(), protocol.PolicyChanges) {
 		p := d.Policy()
 		p.Confirm = p.Number
 		d.putPolicy(p)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -121,6 +122,8 @@ type Command interface {
 	codec.Tagged
 	// String says in full what a signer agrees to.
 	String() string
+	// Feature returns the feature without which the command is refused.
+	Feature() protocol.Feature
 	run(*Directory) error
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
@@ -64,9 +63,6 @@ type Recover struct {
 
 // Tag implements Command.
 func (*Recover) Tag() uint8 { return 70 }
-
-// Since implements Versioned.
-func (*Recover) Since() int { return protocol.V3 }
 
 // Code implements codec.Value.
 func (x *Recover) Code(c *codec.Coder) {

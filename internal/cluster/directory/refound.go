@@ -181,7 +181,7 @@ func (x *Refound) run(d *Directory) error {
 	if err := cmp.Or(x.CheckFenced(old, d.verifier), d.checkMembers(&Group{ID: old.Successor}, x.Nodes)); err != nil {
 		return err
 	}
-	if d.Protocol() >= protocol.V3 {
+	if protocol.Has(d.Protocol(), protocol.OnlineRecovery) {
 		if err := x.CheckSeats(old, d.Node); err != nil {
 			return err
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -33,9 +32,6 @@ type RestoreKeyspaces struct {
 
 // Tag implements Command.
 func (*RestoreKeyspaces) Tag() uint8 { return 45 }
-
-// Since implements Versioned.
-func (*RestoreKeyspaces) Since() int { return protocol.V3 }
 
 // Code implements codec.Value.
 func (x *RestoreKeyspaces) Code(c *codec.Coder) {

@@ -68,7 +68,7 @@ func (s *Snapshot) Retry(a Attempt, id uint64) Retry {
 
 // editRetry changes a row, unless the protocol has none. The zero value deletes it.
 func (d *Directory) editRetry(a Attempt, id uint64, edit func(*Retry)) {
-	if d.Protocol() < protocol.V3 {
+	if !protocol.Has(d.Protocol(), protocol.StepRetries) {
 		return
 	}
 	var r Retry
@@ -112,7 +112,7 @@ func (g *Group) Learner() (id int, ok bool) {
 // LearnerDeadline returns when a group's learner is overdue, or 0 if it has no deadline.
 // A step from before protocol 3 is overdue at once, and LateLearner then starts its time.
 func (s *Snapshot) LearnerDeadline(g *Group) int64 {
-	if _, waiting := g.Learner(); !waiting || s.Protocol() < protocol.V3 {
+	if _, waiting := g.Learner(); !waiting || !protocol.Has(s.Protocol(), protocol.StepRetries) {
 		return 0
 	}
 	r := s.Retry(GroupStep, g.ID)

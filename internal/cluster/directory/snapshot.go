@@ -150,7 +150,7 @@ func (s *Snapshot) Audience(self int) (ids []int) {
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
 	fanout := spreadFanout
-	if len(ids) > spreadFanout && s.Protocol() >= protocol.V3 {
+	if len(ids) > spreadFanout && protocol.Has(s.Protocol(), protocol.TreeSpreading) {
 		fanout = shortFanout
 	}
 	seed := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(NodeRow(self)), s.Version))

@@ -199,7 +199,7 @@ func (a *StartSplit) apply(d *Directory) error {
 	switch {
 	case err != nil:
 		return err
-	case d.Protocol() < protocol.V3:
+	case !protocol.Has(d.Protocol(), protocol.Splits):
 		return errors.New("splits need protocol version 3")
 	case g.Busy() || g.Status.Task != a.After:
 		return fmt.Errorf("group %d is busy with another change, or was", g.ID)

@@ -89,7 +89,7 @@ func (d *Directory) requeueTask(g *Group) error {
 	if _, split := g.Splitting(); split {
 		return nil
 	}
-	if task := g.Orders.Task; task.Number > g.Status.Task && d.Protocol() >= protocol.V3 {
+	if task := g.Orders.Task; task.Number > g.Status.Task && protocol.Has(d.Protocol(), protocol.TaskQueue) {
 		return d.queueTask(RunTask{task.Kind, task.Keyspace}, g)
 	}
 	return nil

@@ -32,9 +32,6 @@ type Upgrade struct {
 // Tag implements Command.
 func (*Upgrade) Tag() uint8 { return 30 }
 
-// Since implements Versioned.
-func (*Upgrade) Since() int { return protocol.V3 }
-
 // Code implements codec.Value.
 func (u *Upgrade) Code(c *codec.Coder) {
 	codec.Numbers(c, &u.Version)
@@ -57,24 +54,10 @@ func (u *Upgrade) run(d *Directory) error {
 	return nil
 }
 
-// Versioned is implemented by the commands that protocol 2 does not have.
-type Versioned interface {
-	// Since returns the first protocol version that has it.
-	Since() int
-}
-
-// Since returns the first protocol version that has a command.
-func Since(c Command) int {
-	if v, ok := c.(Versioned); ok {
-		return v.Since()
-	}
-	return protocol.V2
-}
-
 // checkVersion refuses a command that the version in force does not have.
 func (d *Directory) checkVersion(c Command) error {
-	if _, upgrade := c.(*Upgrade); !upgrade && Since(c) > d.Protocol() {
-		return fmt.Errorf("this command needs protocol version %d, and the cluster runs version %d; run `tagma upgrade`", Since(c), d.Protocol())
+	if _, upgrade := c.(*Upgrade); !upgrade && !protocol.Has(d.Protocol(), c.Feature()) {
+		return fmt.Errorf("this command needs protocol version %d, and the cluster runs version %d; run `tagma upgrade`", c.Feature().Since(), d.Protocol())
 	}
 	return nil
 }
@@ -104,7 +87,7 @@ func (d *Directory) Protocol() int {
 	if tail := decodeRow[policyTail](d.peek(policyTailRow)); tail != nil {
 		return tail.Protocol
 	}
-	return protocol.V2
+	return protocol.Directory.Since()
 }
 
 // Upgrade returns the last upgrade from protocol 2 or later, finished or not. It is nil
@@ -149,7 +132,7 @@ func (d *Directory) InheritUpgrade(last *Upgrade, state int, copyRate int64) {
 }
 
 // Protocol returns the protocol version in force: 2 or higher.
-func (s *Snapshot) Protocol() int { return max(protocol.V2, s.Policy.Protocol) }
+func (s *Snapshot) Protocol() int { return max(protocol.Directory.Since(), s.Policy.Protocol) }
 
 // Upgrading reports whether the last upgrade is not in force yet.
 func (s *Snapshot) Upgrading() bool { return s.Upgrade != nil && s.Upgrade.Version > s.Protocol() }

@@ -146,7 +146,7 @@ func Inherit(g *Genesis, old *directory.Snapshot, operators []directory.Operator
 		g.Threshold = old.Head.Threshold
 	}
 	for i, o := range operators {
-		if g.Operators = append(g.Operators, o.Key.String()); o.Name != numbered("operator", i) && version > protocol.Oldest {
+		if g.Operators = append(g.Operators, o.Key.String()); o.Name != numbered("operator", i) && protocol.Has(version, protocol.Directory) {
 			g.Identities[o.Key.String()] = GenesisIdentity{Name: o.Name}
 		}
 	}
@@ -155,8 +155,8 @@ func Inherit(g *Genesis, old *directory.Snapshot, operators []directory.Operator
 			g.Identities[x.Key.String()] = GenesisIdentity{Name: x.Name, Rights: x.Rights.Names(), Keyspaces: textPatterns(x.Keyspaces)}
 		}
 	}
-	if g.Protocol < min(version, protocol.V2) && g.Threshold+len(g.Groups)+len(g.Settings)+len(g.Identities) > 0 {
-		g.Protocol = protocol.V2
+	if protocol.Has(version, protocol.Directory) && g.Threshold+len(g.Groups)+len(g.Settings)+len(g.Identities) > 0 {
+		g.Protocol = max(g.Protocol, protocol.Directory.Since())
 		return Inherit(g, old, operators, clients, version) // the default settings differ
 	}
 	g.keepUnnamed()

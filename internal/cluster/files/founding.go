@@ -41,7 +41,7 @@ func (g *Genesis) firstGroup() []GenesisNode {
 
 // Founding returns what the cluster's first directory is built from.
 func Founding(g *Genesis) (*directory.Founding, error) {
-	if g.Protocol == protocol.Oldest && (g.Threshold != 0 || len(g.Groups)+len(g.Settings)+len(g.Identities) > 0) {
+	if !protocol.Has(g.Protocol, protocol.Directory) && (g.Threshold != 0 || len(g.Groups)+len(g.Settings)+len(g.Identities) > 0) {
 		return nil, errors.New("a threshold, settings, client rights and several groups need protocol version 2")
 	}
 	f := &directory.Founding{Threshold: cmp.Or(g.Threshold, 1), Renewal: g.Renewal}
@@ -89,7 +89,7 @@ func Founding(g *Genesis) (*directory.Founding, error) {
 func (g *Genesis) policy() (directory.Policy, error) {
 	p := directory.FirstPolicy(g.Protocol)
 	p.Settings.ViewTimeout = int64(g.Params.ViewTimeoutTicks) * TickMillis
-	if g.Protocol == protocol.Oldest {
+	if !protocol.Has(g.Protocol, protocol.Directory) {
 		p.Settings.Rebalance = 0 // its clients may be too old to follow a move
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.Settings)) {

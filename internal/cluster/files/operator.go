@@ -36,5 +36,5 @@ func PreferOperator(operator, client string) bool {
 		}
 	}
 	key, err := ReadKey(filepath.Join(operator, KeyFile))
-	return err == nil && (g.Protocol > protocol.Oldest || own.Version > 0) && own.Head.IsOperator(auth.NewSigner(key).Public())
+	return err == nil && (protocol.Has(g.Protocol, protocol.Directory) || own.Version > 0) && own.Head.IsOperator(auth.NewSigner(key).Public())
 }

@@ -3,6 +3,7 @@ package group
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // rowLastLoud, in group 0 and from protocol 3 on, holds the time of the last command that was not quiet.
@@ -14,7 +15,7 @@ const loudFor = 3600_000
 // needsConfirmations reports whether groups must confirm the policy of an accepted command in their rows.
 // A tool that reads only rows waits for the newest policy, so a quiet one after its own would never let it finish.
 func (s *State) needsConfirmations(e *Env, op *control.Submit) bool {
-	if !s.v3() {
+	if !s.has(protocol.PolicyChanges) {
 		return false // every policy is confirmed
 	}
 	last := counter(e.Time)

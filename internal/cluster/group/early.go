@@ -3,11 +3,12 @@ package group
 import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // KeepsEarlyPages reports whether the target of a move stores a page of the window that is
 // ordered before its turn, so that several members can submit at once. Protocol 2 discards it.
-func (s *State) KeepsEarlyPages() bool { return s.v3() }
+func (s *State) KeepsEarlyPages() bool { return s.has(protocol.PacedMoves) }
 
 // NextPage returns the control.PageNumber of the first page that the target has not imported.
 func (s *State) NextPage() uint64 { return control.PageNumber(s.Status.Move, s.move.acked+1) }

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
@@ -125,14 +126,14 @@ func (s *State) open(e *Env, d *directory.Directory, st *control.Statement) bool
 	case control.TopicSupport, control.TopicActivate:
 		return keeper && upgradeOpen(d, st)
 	case control.TopicTraffic:
-		return s.v3() && st.ID == 0 && st.Number == s.Report.Number+1 && !s.survey.scanning
+		return s.has(protocol.Balancing) && st.ID == 0 && st.Number == s.Report.Number+1 && !s.survey.scanning
 	case control.TopicReport:
 		if !keeper {
-			return s.v3() && s.Group == 0 // as for TopicHealth
+			return s.has(protocol.Balancing) && s.Group == 0 // as for TopicHealth
 		}
-		return s.v3() && d.Group(st.ID) != nil && st.Number > Recorded(e, st.ID)
+		return s.has(protocol.Balancing) && d.Group(st.ID) != nil && st.Number > Recorded(e, st.ID)
 	case control.TopicDisk:
-		return s.v3() && keeper && s.diskOpen(e, d, st)
+		return s.has(protocol.Balancing) && keeper && s.diskOpen(e, d, st)
 	default:
 		return keeper && st.ID == 0 && st.Number == d.Head().Plans+1
 	}

@@ -37,7 +37,7 @@ func (s *State) raiseFloor(e *Env, to versionFloor) {
 // BumpFloor raises the floor in the rows of a recovered state, if their protocol has one.
 func BumpFloor(e *Env, b machine.Bump) {
 	var old versionFloor
-	if read(e, rowVersionFloor, &old); e.Protocol >= protocol.V3 {
+	if read(e, rowVersionFloor, &old); protocol.Has(e.Protocol, protocol.RevisionGaps) {
 		versionFloor(b.Next(max(1, uint64(old)))).write(e)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/keyscan"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -96,7 +97,7 @@ func (s *State) setPhase(p directory.Phase) {
 // timeAhead reports whether agreed time has run ahead of the clocks. Under protocol 2
 // a move would then never open.
 func (s *State) timeAhead(e *Env) bool {
-	return !s.v3() && e.Time > e.Present+2*e.Epoch.Config.Params.TimeBound
+	return !s.has(protocol.ClockRecovery) && e.Time > e.Present+2*e.Epoch.Config.Params.TimeBound
 }
 
 // followMove acts on new orders. Only the source decides whether a move is cancelled,

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 const (
@@ -44,7 +45,7 @@ func (p *pace) Code(c *codec.Coder) {
 }
 
 // paced reports whether s.pace is about the current move.
-func (s *State) paced() bool { return s.v3() && s.pace.move == s.Status.Move }
+func (s *State) paced() bool { return s.has(protocol.PacedMoves) && s.pace.move == s.Status.Move }
 
 func debtKey(keyspace []byte, client auth.PublicKey) []byte {
 	hash := sha256.Sum256(keyspace)
@@ -123,7 +124,7 @@ func (s *State) repay(e *Env, amount int64) int64 {
 
 // startPace begins the account, also of a move that protocol 2 has started.
 func (s *State) startPace(e *Env) {
-	if s.v3() && !s.paced() {
+	if s.has(protocol.PacedMoves) && !s.paced() {
 		s.pace, s.slot.Touched = pace{move: s.Status.Move, ackedAt: s.running(e)}, true
 		s.move.credit = max(s.move.credit, 0)
 	}

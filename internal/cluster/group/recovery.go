@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -24,7 +25,7 @@ func (s *State) backUp(d *directory.Directory, principal auth.PublicKey, op *con
 }
 
 func (s *State) recordBackup(e *Env, d *directory.Directory, key auth.PublicKey, op *control.BackedUp) error {
-	if !s.v3() { // the upgrade has begun, but is not in force
+	if !s.has(protocol.BackupRecords) { // the upgrade has begun, but is not in force
 		return errors.New("the cluster records backups once its upgrade is complete")
 	}
 	if !s.Policy.MayBackUp(key) {
@@ -104,7 +105,7 @@ func (b *Base) Take(s *State, e *Env) directory.Ranges {
 		for _, x := range s.floors {
 			b.Time = x.At(b.Time)
 		}
-		if b.running = max(b.running, s.timeline.running); s.v3() {
+		if b.running = max(b.running, s.timeline.running); s.has(protocol.ClockRecovery) {
 			b.running = max(b.running, s.move.seal.running())
 		}
 		b.skipped = max(b.skipped, s.skipped)

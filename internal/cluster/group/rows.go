@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/keyscan"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -55,7 +56,7 @@ func firstKey(position uint64) []byte {
 // stepRows bounds the rows that a move copies or deletes in one step. Each row costs time whatever
 // its size, and a slot that outlasts the view timeout on a busy CPU deposes a correct primary.
 func (s *State) stepRows() int {
-	if !s.v3() {
+	if !s.has(protocol.PacedMoves) {
 		return directory.MaxPageBytes // more than any budget admits
 	}
 	return maxStepRows

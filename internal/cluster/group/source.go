@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 const (
@@ -114,7 +115,7 @@ func (s *State) sealable() bool {
 
 // stopClocks makes the seal hold the readings of the moving clocks, and the running time.
 func (s *State) stopClocks(e *Env) {
-	if !s.v3() {
+	if !s.has(protocol.ClockRecovery) {
 		return
 	}
 	seal, ranges, running := &s.move.seal, s.Orders.Move.Ranges, s.running(e)

@@ -2,6 +2,7 @@ package group
 
 import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // RowSplit is the row of Env.Control in which package host keeps the progress of a split. A recovered
@@ -11,7 +12,7 @@ const RowSplit = 0x1b
 // Split returns the split that is to be carried out, if any, and the number of its task.
 func (s *State) Split() (split directory.Split, number uint64, ok bool) {
 	task, pending := s.Task()
-	if !pending || !s.v3() {
+	if !pending || !s.has(protocol.Splits) {
 		return nil, 0, false
 	}
 	split, ok = task.Split()

@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
@@ -228,7 +229,7 @@ func (s *State) Due() int64 {
 func (s *State) DueBesideTask() int64 {
 	switch phase := s.Status.Phase; {
 	case s.closing != 0, phase == directory.Cleaning, phase == directory.Sending && len(s.move.pages) == 0,
-		phase == directory.Sending && s.v3() && s.mayCut(), s.mayImport(), s.survey.scanning:
+		phase == directory.Sending && s.has(protocol.PacedMoves) && s.mayCut(), s.mayImport(), s.survey.scanning:
 		return max(s.savedAt, 1)
 	case phase == directory.Sending:
 		return s.WallTime(s.deadline())

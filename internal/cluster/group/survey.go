@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -73,7 +74,7 @@ func (x *survey) Code(c *codec.Coder) {
 }
 
 // Measures reports whether the protocol in force has reports.
-func (s *State) Measures() bool { return s.v3() }
+func (s *State) Measures() bool { return s.has(protocol.Balancing) }
 
 // Basis returns what a report must cover to be current.
 func (s *State) Basis() directory.Basis {

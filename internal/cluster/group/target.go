@@ -29,7 +29,7 @@ func (s *State) importPage(e *Env, raw []byte) {
 	}
 	var k chunk
 	if codec.Decode(whole, &k) != nil || slices.ContainsFunc(k.rows, func(x change) bool { return !s.moving(x.key) }) ||
-		k.skipped != 0 && e.Protocol < protocol.V3 ||
+		k.skipped != 0 && !protocol.Has(e.Protocol, protocol.RevisionGaps) ||
 		k.last && (len(k.seal.spans) > maxMoveSpans || !slices.Equal(k.seal.spans.ranges(), s.Orders.Move.Ranges)) {
 		s.setPhase(directory.Aborted)
 		return
@@ -53,11 +53,11 @@ func (s *State) importPage(e *Env, raw []byte) {
 // is too far ahead to wait for, it becomes a floor of Call.Time in the moved ranges.
 func (s *State) openRanges(e *Env) {
 	seal := &s.move.seal
-	waits := !s.v3() || s.Status.Phase == directory.Arrived && seal.time <= s.now(e)+2*e.Epoch.Config.Params.TimeBound
+	waits := !s.has(protocol.ClockRecovery) || s.Status.Phase == directory.Arrived && seal.time <= s.now(e)+2*e.Epoch.Config.Params.TimeBound
 	if waits && e.Time < seal.time || s.Policy.Number < seal.policy {
 		return
 	}
-	if s.v3() {
+	if s.has(protocol.ClockRecovery) {
 		var floors spans
 		for _, r := range seal.spans.ranges() {
 			floors = append(floors, span{r, Clock{floor: seal.time}})

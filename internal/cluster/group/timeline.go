@@ -36,9 +36,9 @@ func (t *timeline) Code(c *codec.Coder) {
 	t.spare.Code(c)
 }
 
-// v3 reports whether protocol 3 is in force. Both groups of a move then follow its rules,
+// has reports whether a feature is in force. Both groups of a move then follow its rules,
 // because a target waits for the policy of the seal.
-func (s *State) v3() bool { return s.Policy.Protocol >= protocol.V3 }
+func (s *State) has(f protocol.Feature) bool { return protocol.Has(s.Policy.Protocol, f) }
 
 // Running returns the running time of the last slot that began, given its agreed time.
 func (s *State) Running(agreed int64) int64 { return max(agreed, s.timeline.running) }
@@ -72,7 +72,7 @@ func (s *State) ClockStatement() control.Statement {
 
 // setBack reports whether e.Present is far behind the group.
 func (s *State) setBack(e *Env) bool {
-	return s.v3() && s.now(e) > e.Present+setBackBounds*e.Epoch.Config.Params.TimeBound
+	return s.has(protocol.ClockRecovery) && s.now(e) > e.Present+setBackBounds*e.Epoch.Config.Params.TimeBound
 }
 
 // correctClock lets running time go on. It waits one time bound, in case the primary has

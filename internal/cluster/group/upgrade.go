@@ -29,7 +29,7 @@ func (s *State) decode(e *Env, raw []byte) (control.Op, error) {
 	if err != nil {
 		return nil, err
 	}
-	known := control.Since(op) <= max(protocol.V2, e.Protocol, s.Policy.Protocol, s.Preparing(e))
+	known := protocol.Has(max(protocol.Directory.Since(), e.Protocol, s.Policy.Protocol, s.Preparing(e)), op.Feature())
 	if x, ok := op.(*control.Enable); ok {
 		known = s.Group == 0 && consented(e, x)
 	}
@@ -42,7 +42,7 @@ func (s *State) decode(e *Env, raw []byte) (control.Op, error) {
 // consented reports whether every member has consented to a version that this build has.
 func consented(e *Env, x *control.Enable) bool {
 	cfg, u := e.Epoch.Config, x.Upgrade().Upgrade
-	if u.Version < protocol.V3 || u.Version > protocol.Newest || len(x.Consents) != len(cfg.Members) {
+	if !protocol.Has(u.Version, protocol.ProposedUpgrades) || u.Version > protocol.Newest || len(x.Consents) != len(cfg.Members) {
 		return false
 	}
 	members := protocol.Group{Cluster: cfg.Cluster, ID: cfg.Group, Epoch: cfg.Epoch, Members: cfg.Members}

@@ -3,6 +3,9 @@
 // or the state root. The package is pure; host executes its Enable operation,
 // node answers its queries, and client drives an upgrade.
 //
+// Each [Feature] is listed here with its first version. Other packages ask [Has],
+// and compare no version with a number.
+//
 // An upgrade to version 2 has three steps:
 //
 //  1. An operator signs an Upgrade and sends this order to every member.

@@ -12,7 +12,7 @@ import (
 // The range of versions that this build can execute.
 const (
 	Oldest = 1
-	V2     = 2 // adds the directory and several groups
+	V2     = 2
 	V3     = 3
 	Newest = V3
 )

@@ -36,10 +36,10 @@ func compute(version int) wire.Digest {
 	for _, ops := range workload() {
 		r.order(keyspace, ops...)
 	}
-	if version >= protocol.V3 {
+	if protocol.Has(version, protocol.Transactions) {
 		r.transact()
 	}
-	if version > protocol.Oldest {
+	if protocol.Has(version, protocol.Directory) {
 		r.govern()
 	}
 	r.host.Begin(r.now+2*r.cfg.Params.Quiet, r.wall) // an idle group checkpoints its last slot
@@ -77,7 +77,7 @@ func start(version int) *replica {
 			}
 		},
 	}
-	if version > protocol.Oldest {
+	if protocol.Has(version, protocol.Directory) {
 		o.Founding = founding(r.Public(), version)
 		o.First = o.Founding.FirstEpoch().Members
 	}

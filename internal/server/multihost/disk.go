@@ -57,7 +57,7 @@ func describeDisk(stored, room int64, recorded directory.Disk, measured bool) di
 // One group without a spare node needs it only for splits, which the planner orders with or after
 // its first directory.Balance.
 func (n *Node) declareDisk() {
-	if n.o.Room == nil || n.dir.Protocol() < protocol.V3 || len(n.dir.Nodes) <= n.dir.Head.GroupSize && n.dir.Balance == nil {
+	if n.o.Room == nil || !protocol.Has(n.dir.Protocol(), protocol.Balancing) || len(n.dir.Nodes) <= n.dir.Head.GroupSize && n.dir.Balance == nil {
 		return
 	}
 	self := n.dir.NodeOf(n.key)
@@ -84,7 +84,7 @@ func (n *Node) declareDisk() {
 // onDisk notes what a node has declared about itself.
 func (n *Node) onDisk(from auth.PublicKey, m *control.Disk) {
 	node := n.dir.NodeOf(from)
-	if node == nil || node.Key != from || n.dir.Protocol() < protocol.V3 || n.Replica(0) == nil {
+	if node == nil || node.Key != from || !protocol.Has(n.dir.Protocol(), protocol.Balancing) || n.Replica(0) == nil {
 		return
 	}
 	if n.disks.declared == nil {

@@ -37,7 +37,7 @@ type download struct {
 func (d download) running() bool { return d.timeout != 0 }
 
 // cautious is false under protocol 2, whose nodes run one download at a time and never pause.
-func (n *Node) cautious() bool { return n.dir.Protocol() >= protocol.V3 }
+func (n *Node) cautious() bool { return protocol.Has(n.dir.Protocol(), protocol.TreeSpreading) }
 
 // freeDownload ends the downloads that are overdue or needless. It returns a slot if another may start.
 func (n *Node) freeDownload() (free *download) {

@@ -201,7 +201,7 @@ func (n *Node) runControl() {
 // hasDirectory is false under protocol 1, whose nodes know no control messages.
 func (n *Node) hasDirectory() bool {
 	r := n.Replica(0)
-	return r == nil || r.Host.Protocol() > protocol.Oldest || n.dir.Version > 0 || len(n.follower.ahead) > 0
+	return r == nil || protocol.Has(r.Host.Protocol(), protocol.Directory) || n.dir.Version > 0 || len(n.follower.ahead) > 0
 }
 
 // Wake returns after how many ticks the next round is needed, if it is; 0 means at once.

@@ -54,7 +54,7 @@ func (n *Node) pageTime(r *Replica, size int) pbft.Ticks {
 // those, and the members serve in turn. So while they have clients, half of them are at rest;
 // and if only some have, the others do the work.
 func (n *Node) pagesOffered(r *Replica, s *group.State) int {
-	if n.copies.Yielding() && s.Policy.Protocol >= protocol.V3 && s.Status.Phase == directory.Sending && s.Policy.Settings.PageBytes > flow.MinWindow {
+	if n.copies.Yielding() && protocol.Has(s.Policy.Protocol, protocol.PacedMoves) && s.Status.Phase == directory.Sending && s.Policy.Settings.PageBytes > flow.MinWindow {
 		return max(1, len(r.Config.Members)/2)
 	}
 	return control.Window

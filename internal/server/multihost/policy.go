@@ -17,7 +17,7 @@ const policyLinger = second / 10
 // policyStatement returns the shortest statement that brings a group from one policy to another.
 func policyStatement(have, next *directory.Policy) control.Statement {
 	whole := codec.Encode(next)
-	if have.Protocol >= protocol.V3 {
+	if protocol.Has(have.Protocol, protocol.PolicyChanges) {
 		if change := codec.Encode(have.ChangeTo(next)); len(change) < len(whole) {
 			return control.NewStatement(control.TopicPolicyChange, 0, next.Number, change)
 		}
@@ -45,7 +45,7 @@ func (x *policyTurn) onRelay(c *clock) {
 
 // holdsBack reports whether a statement is about the policy and not due yet.
 func (n *Node) holdsBack(r *Replica, s *group.State, st *control.Statement, turn int) bool {
-	if st.Topic != control.TopicPolicy && st.Topic != control.TopicPolicyChange || s.Policy.Protocol < protocol.V3 {
+	if st.Topic != control.TopicPolicy && st.Topic != control.TopicPolicyChange || !protocol.Has(s.Policy.Protocol, protocol.PolicyChanges) {
 		return false
 	}
 	x, faults, pause := &r.policy, r.Config.Size().F(), turnLength

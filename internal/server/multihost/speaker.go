@@ -79,7 +79,7 @@ func (n *Node) statementDue(r *Replica, st *control.Statement) bool {
 	if !r.speaker.due(&n.clock, st) {
 		return false
 	}
-	return !repeated || r.Host.Protocol() < protocol.V3 || u.carrier == nil || !r.Host.Plane().Holds(u.carrier)
+	return !repeated || !protocol.Has(r.Host.Protocol(), protocol.FlowControl) || u.carrier == nil || !r.Host.Plane().Holds(u.carrier)
 }
 
 // stepsIn reports whether this member should submit the value of an agreed statement. Each

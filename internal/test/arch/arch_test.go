@@ -27,6 +27,7 @@ func TestTree(t *testing.T) {
 		{"rooms", CheckRooms(tree)},
 		{"groups", CheckGroups(tree)},
 		{"pure", CheckPure(tree)},
+		{"versions", CheckVersions(tree)},
 		{"maps", impureMaps},
 		{"function literals", CheckFuncLiterals(tree)},
 		{"long functions", CheckLongFunctions(tree)},

@@ -99,7 +99,7 @@ func (c *Conn) bound(ctx context.Context) (context.Context, context.CancelFunc) 
 
 // predatesDirectory reports whether group 0 says that it runs protocol 1.
 func (c *Conn) predatesDirectory(ctx context.Context) bool {
-	if c.root.Genesis().Protocol > protocol.Oldest || c.share().Version > 0 {
+	if protocol.Has(c.root.Genesis().Protocol, protocol.Directory) || c.share().Version > 0 {
 		return false
 	}
 	versions := c.plane.Versions(ctx, stragglerTime)
@@ -223,7 +223,7 @@ func (c *Conn) Submit(ctx context.Context, p *directory.Proposal) error {
 	if _, upgrade := p.Command.(*directory.Upgrade); upgrade {
 		return c.plane.Enable(ctx, p)
 	}
-	_, err := c.Do(ctx, 0, &control.Submit{Proposal: *p, Quiet: c.share().Protocol() >= protocol.V3})
+	_, err := c.Do(ctx, 0, &control.Submit{Proposal: *p, Quiet: protocol.Has(c.share().Protocol(), protocol.PolicyChanges)})
 	return err
 }
 

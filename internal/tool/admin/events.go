@@ -16,7 +16,7 @@ var ErrConfined = errors.New("a client key that is confined to keyspaces cannot 
 
 // Events returns a page of the history of the cluster with directory s. It needs a quorum of group 0.
 func (c *Conn) Events(ctx context.Context, s *directory.Snapshot, q directory.EventQuery) (page directory.EventPage, _ error) {
-	if s.Protocol() < protocol.V3 && s.Upgrade == nil {
+	if !protocol.Has(s.Protocol(), protocol.History) && s.Upgrade == nil {
 		return page, client.Refuse("run `tagma upgrade`", "this cluster's protocol version keeps no history")
 	}
 	raw, err := c.plane.Read(ctx, control.EncodeOp(0, &control.ListEvents{EventQuery: q}))

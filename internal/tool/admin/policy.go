@@ -36,7 +36,7 @@ func (c *Conn) WithPolicies(ctx context.Context, s *directory.Snapshot) *directo
 // WithPolicy returns a group's row with the newest policy that f+1 of its members confirm.
 // From protocol 3 on, the directory's record of that number may lag for good.
 func (c *Conn) WithPolicy(ctx context.Context, s *directory.Snapshot, g *directory.Group) *directory.Group {
-	if s.Protocol() < protocol.V3 || g.Status.Number == 0 || g.Condemned() || g.Status.Policy >= s.Policy.Number {
+	if !protocol.Has(s.Protocol(), protocol.PolicyChanges) || g.Status.Number == 0 || g.Condemned() || g.Status.Policy >= s.Policy.Number {
 		return g
 	}
 	c.mu.Lock()

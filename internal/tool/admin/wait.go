@@ -36,7 +36,7 @@ func (c *Conn) Wait(ctx context.Context, command directory.Command, progress fun
 		} else if err == nil {
 			read = c.Latest
 		}
-		if err == nil && waitsForPolicy(command) && s.Protocol() >= protocol.V3 {
+		if err == nil && waitsForPolicy(command) && protocol.Has(s.Protocol(), protocol.PolicyChanges) {
 			s = c.WithPolicies(ctx, s)
 			ticker.Reset(pause)
 			pause = min(pause*3/2, maxPolicyPause)

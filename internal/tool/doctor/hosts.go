@@ -53,7 +53,7 @@ func (e *examination) agreedTime() string {
 	latest := slices.MaxFunc(e.AgreedTimes, func(a, b health.AgreedTime) int { return a.Time.Compare(b.Time) })
 	if ahead > 0 {
 		fix, harm := "timedatectl timesync-status  # on each host, to find what set the clocks ahead", "the times in receipts stand still, and reads with --max-age may fail"
-		if slices.ContainsFunc(e.Status.Groups, func(g health.Group) bool { return g.Protocol > 0 && g.Protocol < protocol.V3 }) {
+		if slices.ContainsFunc(e.Status.Groups, func(g health.Group) bool { return g.Protocol > 0 && !protocol.Has(g.Protocol, protocol.ClockRecovery) }) {
 			fix, harm = e.command("upgrade --yes")+"  # protocol 3 recovers from this; cannot be undone", "leases do not expire, and moves and evictions wait"
 		}
 		e.found(Problem, fix, "the agreed time of group %d is %v ahead of the nodes' clocks, and cannot go back: until %s, %s",

@@ -23,11 +23,11 @@ func countingNodes(s *directory.Snapshot, f Facts) []*directory.Node {
 	recent := map[int]bool{}
 	for _, g := range f.Status.Groups {
 		for _, r := range g.Replicas {
-			recent[r.ID] = recent[r.ID] || r.Supported >= protocol.V3
+			recent[r.ID] = recent[r.ID] || protocol.Has(r.Supported, protocol.Diagnostics)
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool {
-		return f.Vitals[n.ID] == nil || !recent[n.ID] && (s.Protocol() < protocol.V3 || !s.Supports(n))
+		return f.Vitals[n.ID] == nil || !recent[n.ID] && (!protocol.Has(s.Protocol(), protocol.Diagnostics) || !s.Supports(n))
 	})
 }
 

@@ -26,7 +26,7 @@ type GroupLocks struct {
 // nodes may drop the question.
 func askLocks(ctx context.Context, src Source, answering health.VitalsByNode, timeout time.Duration) []GroupLocks {
 	s := src.Directory
-	if s.Protocol() < protocol.V3 {
+	if !protocol.Has(s.Protocol(), protocol.Transactions) {
 		return nil
 	}
 	return health.EachGroup(s.LiveGroups(), func(g *directory.Group) GroupLocks {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -163,7 +164,7 @@ func (im *Importer) add(ctx context.Context, events []kv.Event) error {
 			return err
 		}
 		// A kv.Replay gives a lease no credit for the keys that the batch deletes or overwrites.
-		full = full || im.planner.limits.Protocol < 2 && weight+im.batchSize/eventOverhead > maxLeaseWeight
+		full = full || !protocol.Has(im.planner.limits.Protocol, protocol.LargeOperations) && weight+im.batchSize/eventOverhead > maxLeaseWeight
 	}
 	if full {
 		if err := im.flush(ctx, revision-1); err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -84,14 +85,14 @@ func (p *planner) next(events []kv.Event, ttls map[int64]int64) (step, error) {
 			continue
 		}
 		s.leases[e.Lease] = max(s.leases[e.Lease], p.weight[e.Lease]) + leaseWeight(e.Key)
-		if p.limits.Protocol < 2 && s.leases[e.Lease] > maxLeaseWeight {
+		if !protocol.Has(p.limits.Protocol, protocol.LargeOperations) && s.leases[e.Lease] > maxLeaseWeight {
 			return step{}, advice.Refuse("spread the keys over several leases in the source, then import with --skip-history",
 				"key %.256q at revision %d takes lease %x over the limit of 60,000 keys (fewer if they are long)", e.Key, e.Mod, e.Lease)
 		}
 	}
 	if !fitsReplay(p.limits, events) {
 		revoke, revokes := p.asRevoke(events)
-		if revokes && p.limits.Protocol >= 2 { // which has room for them in any case
+		if revokes && protocol.Has(p.limits.Protocol, protocol.LargeOperations) { // which has room for them in any case
 			s.ended = revoke.ID
 		}
 		if txn, ok := p.asTxn(s.events); ok {
@@ -115,7 +116,7 @@ func (p *planner) tooLarge(events []kv.Event) error {
 	if !fitsReplay(p.limits, puts) {
 		next = "write these keys again in smaller transactions in the source, then import with --skip-history"
 	}
-	if p.limits.Protocol >= 2 {
+	if protocol.Has(p.limits.Protocol, protocol.LargeOperations) {
 		return advice.Refuse("raise max-txn-ops and max-request-bytes to the source's values, or "+next,
 			"revision %d changes %d keys, starting with %.256q, and does not fit a transaction of %d operations and %d bytes", first.Mod, len(events), first.Key, p.limits.TxnOps, p.limits.OpBytes)
 	}
@@ -160,7 +161,7 @@ func (p *planner) asTxn(events []kv.Event) (txn kv.Txn, ok bool) {
 			continue
 		}
 		at, exists := slices.BinarySearch(keys, string(e.KV.Key))
-		if weight += deleteWeight(e.KV.Key); !exists || p.limits.Protocol < 2 && weight > maxDeleteWeight {
+		if weight += deleteWeight(e.KV.Key); !exists || !protocol.Has(p.limits.Protocol, protocol.LargeOperations) && weight > maxDeleteWeight {
 			return txn, false
 		}
 		if at != extends {

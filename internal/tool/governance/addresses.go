@@ -3,6 +3,7 @@ package governance
 import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // SetAddresses returns the command that gives nodes new addresses. Protocol 2 has only
@@ -13,7 +14,7 @@ func (c *Change) SetAddresses(moved []directory.NodeAddress) (directory.Command,
 		return nil, c.legacy
 	}
 	c.Note("a node that is not at its new address yet listens there if its host has it; otherwise stop it, move its directory, and start it")
-	if c.Before.Protocol() >= directory.Since(x) {
+	if protocol.Has(c.Before.Protocol(), x.Feature()) {
 		return x, nil
 	}
 	if len(moved) > 1 {

@@ -106,7 +106,7 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 		return nil, err
 	case err != nil:
 		return report.concluding(fmt.Sprintf("version %d cannot be enabled yet: %v", target, err)), nil
-	case u.Proposes() && report.Protocol == protocol.Oldest:
+	case u.Proposes() && !protocol.Has(report.Protocol, protocol.Directory):
 		return nil, advice.Refuse("one operator upgrades it with `tagma upgrade --yes`", "a cluster of protocol version 1 takes no proposals")
 	case u.Proposes():
 		return nil, u.execute(ctx, &directory.Upgrade{Upgrade: order})
@@ -149,7 +149,7 @@ func (u *Upgrade) resume(ctx context.Context, report *UpgradeReport, started *di
 func (u *Upgrade) await(ctx context.Context, report *UpgradeReport, started *directory.Upgrade) (*UpgradeReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, u.options.Timeout)
 	defer cancel()
-	if started.Version > protocol.V2 {
+	if protocol.Has(started.Version, protocol.ProposedUpgrades) {
 		if err := u.conn.Wait(ctx, started, u.showProgress(ctx)); err != nil {
 			return nil, err
 		}

@@ -17,7 +17,7 @@ type Latencies map[int]control.Latency
 // AskLatencies queries the nodes that have just reported their vitals.
 func AskLatencies(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, running VitalsByNode, timeout time.Duration) Latencies {
 	all := Latencies{}
-	if s.Protocol() < protocol.V3 {
+	if !protocol.Has(s.Protocol(), protocol.Diagnostics) {
 		return all
 	}
 	for id, m := range Each(s.Nodes, func(n *directory.Node) *control.Latency {

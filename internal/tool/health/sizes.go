@@ -35,7 +35,7 @@ type Sizes map[uint64]directory.Usage
 // AskSizes queries the nodes that have a seat. It takes each figure as the (f+1)-th highest
 // among the members, so that faulty ones cannot inflate it.
 func AskSizes(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeout time.Duration) Sizes {
-	if s.Protocol() < protocol.V3 {
+	if !protocol.Has(s.Protocol(), protocol.Balancing) {
 		return nil
 	}
 	answers := Each(s.Nodes, func(n *directory.Node) []control.GroupSize {

@@ -56,7 +56,7 @@ func (r *NewCluster) ApprovalFlags(cmd *cobra.Command) {
 // NoteBump says what has become of the revisions in a new cluster.
 func (p *Program) NoteBump(s *node.Salvaged) {
 	if text := DescribeBump(s.Bump); text != "" {
-		if p.Notice("%s", text); s.Created != nil && s.Protocol() < protocol.V3 && !s.Bump.Compact {
+		if p.Notice("%s", text); s.Created != nil && !protocol.Has(s.Protocol(), protocol.RevisionGaps) && !s.Bump.Compact {
 			p.Notice("%s", UnreportedGap)
 		}
 	}

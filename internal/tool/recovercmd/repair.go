@@ -192,7 +192,7 @@ func (r *repair) repairGroups(ctx context.Context, s *directory.Snapshot, presen
 		r.report.Next = next
 	}
 	switch {
-	case s.Protocol() < protocol.V3 && len(broken) > 0:
+	case !protocol.Has(s.Protocol(), protocol.OnlineRecovery) && len(broken) > 0:
 		return r.byHand(p.groups[0], broken[0], p.needs.Destroyed)
 	case r.acts():
 		return r.carryOut(ctx, p, change, next)

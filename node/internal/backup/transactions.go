@@ -21,10 +21,10 @@ const backupPasses = 4
 // copyWhole is copyGroups for states in which no transaction is half applied.
 func (c *runningCluster) copyWhole(ctx context.Context, s *directory.Snapshot, dir string) (m *manifest, err error) {
 	for pass := 1; ; pass++ {
-		if s.Protocol() >= protocol.V3 {
+		if protocol.Has(s.Protocol(), protocol.Transactions) {
 			m, err = c.copyCut(ctx, s, dir, pass == 1)
 		} else if m, err = c.copyGroups(ctx, s, dir, nil); err == nil {
-			if s, err = c.Conn.Directory(ctx); err == nil && s.Protocol() >= protocol.V3 {
+			if s, err = c.Conn.Directory(ctx); err == nil && protocol.Has(s.Protocol(), protocol.Transactions) {
 				continue // transactions may have begun
 			}
 		}

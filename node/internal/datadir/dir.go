@@ -199,7 +199,7 @@ func (f *Dir) identify() error {
 
 // HasDirectory reports whether the cluster is known to run protocol 2 or later.
 func (f *Dir) HasDirectory() bool {
-	return f.Genesis.Protocol > protocol.Oldest || f.Directory.Version > 0 || f.ID < 0 || f.ID >= len(f.Genesis.Nodes)
+	return protocol.Has(f.Genesis.Protocol, protocol.Directory) || f.Directory.Version > 0 || f.ID < 0 || f.ID >= len(f.Genesis.Nodes)
 }
 
 // LastMembers are those of the last epoch that a chain leads to.

@@ -50,7 +50,7 @@ func (s firstState) inherit(g *client.Genesis, operators []directory.Operator, f
 	if err := files.Inherit(g, s.Directory, operators, fresh, s.Protocol); err != nil || len(kept) == 0 {
 		return err
 	}
-	if g.Protocol == protocol.Oldest { // such a genesis numbers its clients, and cannot name them
+	if !protocol.Has(g.Protocol, protocol.Directory) { // such a genesis numbers its clients, and cannot name them
 		for i := range kept {
 			kept[i].Name = "client-" + strconv.Itoa(len(fresh)+i)
 		}

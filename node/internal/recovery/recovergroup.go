@@ -184,7 +184,7 @@ func (r *refounding) collect(work string) error {
 	if r.Backup != "" {
 		if saved, err = backup.Open(r.machine, r.Backup)(work); err != nil {
 			return err
-		} else if saved.Genesis.ID() != r.genesis.ID() || saved.Protocol == protocol.Oldest {
+		} else if saved.Genesis.ID() != r.genesis.ID() || !protocol.Has(saved.Protocol, protocol.Directory) {
 			return advice.Refuse("name a later backup of this cluster", "%s is of another cluster, or from before its upgrade", r.Backup)
 		}
 	}

@@ -57,7 +57,7 @@ func (s firstState) successor(to NewCluster, keys string, operators []directory.
 	})
 	g.Recover(old.ID(), s.Parts[0].State)
 	g.Recovered.Rehearsal = to.Rehearsal
-	g.Recovered.Complete = s.Complete && old.Protocol >= protocol.V3 // released clients must be able to read an older genesis
+	g.Recovered.Complete = s.Complete && protocol.Has(old.Protocol, protocol.OnlineRecovery) // released clients must be able to read an older genesis
 	kept := s.currentClients(clients, to.Operator)
 	if keys == "" {
 		return g, s.inherit(g, operators, kept, nil)
@@ -126,7 +126,7 @@ func (s firstState) formerNodes() (nodes []client.GenesisNode, ids []int) {
 	}
 	for _, id := range ids {
 		n := *s.Directory.Nodes[id]
-		if s.Protocol == protocol.Oldest { // the directory only repeats the genesis
+		if !protocol.Has(s.Protocol, protocol.Directory) { // the directory only repeats the genesis
 			n.Node = s.Members.Nodes[id]
 		}
 		nodes = append(nodes, client.GenesisNode{Address: n.Address, Zone: n.Zone, Organisation: n.Organisation, Ineligible: !n.Eligible})

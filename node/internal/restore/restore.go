@@ -124,7 +124,7 @@ type keyspaceRestore struct {
 func (x *keyspaceRestore) checkCluster(ctx context.Context) error {
 	s, err := x.cluster.Conn.Directory(ctx)
 	switch {
-	case errors.Is(err, admin.ErrNoDirectory), err == nil && s.Protocol() < protocol.V3:
+	case errors.Is(err, admin.ErrNoDirectory), err == nil && !protocol.Has(s.Protocol(), protocol.Restores):
 		return advice.Refuse("run `tagma upgrade`", "the cluster's protocol version cannot restore single keyspaces")
 	case err != nil:
 		return err

@@ -313,7 +313,7 @@ func (w *world) falseWitness(id, epoch uint64) *control.Witness {
 		status := forgedStatus(g.Status)
 		state(control.TopicStatus, g.ID, status.Number, codec.Encode(&status))
 	}
-	if s.Policy.Protocol >= protocol.V3 {
+	if protocol.Has(s.Policy.Protocol, protocol.PolicyChanges) {
 		x.Statements = append(x.Statements, s.ClockStatement())
 		state(control.TopicPolicyChange, 0, 1000, codec.Encode(s.Policy.ChangeTo(&directory.Policy{Number: 1000, Settings: directory.DefaultSettings()})))
 	}

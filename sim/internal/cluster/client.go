@@ -59,10 +59,10 @@ type operation struct {
 func (w *world) newClient(k *keyspace, s auth.Signer) *client {
 	c := &client{w: w, key: s.Public(), space: k, session: w.newSession(), open: map[uint64]*operation{}}
 	c.table = route.NewTable(directory.NewCopy(w.founding, w.first, idealsig.Verifier{}), idealsig.Verifier{})
-	c.table.HasDirectory = w.version > protocol.Oldest
+	c.table.HasDirectory = protocol.Has(w.version, protocol.Directory)
 	c.path = c.table.Path(k.name)
 	c.core = pbft.NewClient(c.path.Group().Config, pbft.ClientDefaults(), s, k.name, c.session)
-	if w.version < protocol.V3 {
+	if !protocol.Has(w.version, protocol.FlowControl) {
 		c.core.DisableBackoff()
 	}
 	w.net.endpoints[c.key], w.clients = c, append(w.clients, c)

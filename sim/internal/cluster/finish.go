@@ -69,7 +69,7 @@ func (w *world) lags(n *node) bool {
 
 // confirmedPolicy returns the number of a group's policy, as the operators' tools learn it.
 func (w *world) confirmedPolicy(g *directory.Group) uint64 {
-	if w.oldTools || w.truth.dir.Protocol() < protocol.V3 {
+	if w.oldTools || !protocol.Has(w.truth.dir.Protocol(), protocol.PolicyChanges) {
 		return g.Status.Policy
 	}
 	return w.truth.ledger(g.ID).state().Status.Policy

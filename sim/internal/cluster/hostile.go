@@ -86,7 +86,7 @@ func (h *hostile) keys() []auth.Signer {
 
 // outsiders returns the keys that may read no keyspace. Protocol 1 cannot confine a key.
 func (h *hostile) outsiders() []auth.Signer {
-	if h.w.version == protocol.Oldest {
+	if !protocol.Has(h.w.version, protocol.Directory) {
 		return []auth.Signer{h.stranger}
 	}
 	return []auth.Signer{h.stranger, h.confined}

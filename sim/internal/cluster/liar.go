@@ -108,7 +108,7 @@ func (a *liar) stalls() bool {
 	if dir.Retry(directory.NodeLearns, uint64(a.n.id)).Failures > 0 {
 		w.Coverage["late learners"]++
 	}
-	return a.behaviour == neverReady || w.Coverage["late learners"] == 0 && dir.Protocol() >= protocol.V3 && dir.Policy.Settings.EvictAfter <= 30*second
+	return a.behaviour == neverReady || w.Coverage["late learners"] == 0 && protocol.Has(dir.Protocol(), protocol.StepRetries) && dir.Policy.Settings.EvictAfter <= 30*second
 }
 
 // forgedPage is a valid page without rows.

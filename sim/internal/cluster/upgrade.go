@@ -158,7 +158,7 @@ func (t *truth) checkUpgrade(n *node, old *directory.Snapshot) {
 // checkKind requires that a correct node sends no frame that a member with an older release calls malformed.
 func (t *truth) checkKind(n *node, f *wire.Frame) {
 	if pbft.Kind(f.Kind) == pbft.KindHave {
-		t.w.require(t.dir.Protocol() >= protocol.V3, "upgrade: node %d announced a request under protocol %d", n.id, t.dir.Protocol())
+		t.w.require(protocol.Has(t.dir.Protocol(), protocol.FlowControl), "upgrade: node %d announced a request under protocol %d", n.id, t.dir.Protocol())
 	}
 }
 

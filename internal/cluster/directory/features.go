@@ -1,0 +1,25 @@
+package directory
+
+import "github.com/tagma-db/tagma/internal/cluster/protocol"
+
+// Each Command names the feature that it belongs to.
+
+func (*AddNodes) Feature() protocol.Feature         { return protocol.Directory }
+func (*ReplaceNode) Feature() protocol.Feature      { return protocol.Directory }
+func (*SetNodeState) Feature() protocol.Feature     { return protocol.Directory }
+func (*Resize) Feature() protocol.Feature           { return protocol.Directory }
+func (*MoveKeyspace) Feature() protocol.Feature     { return protocol.Directory }
+func (*RunTask) Feature() protocol.Feature          { return protocol.Directory }
+func (*PutClient) Feature() protocol.Feature        { return protocol.Directory }
+func (*RevokeClient) Feature() protocol.Feature     { return protocol.Directory }
+func (*ChangeOperators) Feature() protocol.Feature  { return protocol.Directory }
+func (*Configure) Feature() protocol.Feature        { return protocol.Directory }
+func (*Rebuild) Feature() protocol.Feature          { return protocol.Directory }
+func (*Condemn) Feature() protocol.Feature          { return protocol.Directory }
+func (*Refound) Feature() protocol.Feature          { return protocol.Directory }
+func (*SetAddresses) Feature() protocol.Feature     { return protocol.AddressChanges }
+func (*SetCapacity) Feature() protocol.Feature      { return protocol.Balancing }
+func (*AbortMove) Feature() protocol.Feature        { return protocol.PacedMoves }
+func (*Recover) Feature() protocol.Feature          { return protocol.OnlineRecovery }
+func (*RestoreKeyspaces) Feature() protocol.Feature { return protocol.Restores }
+func (*Upgrade) Feature() protocol.Feature          { return protocol.ProposedUpgrades }

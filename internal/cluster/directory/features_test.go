@@ -1,0 +1,32 @@
+package directory
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/storage"
+)
+
+func TestCommandsAreRefusedBeforeTheirVersion(t *testing.T) {
+	for _, c := range commands() {
+		var since int
+		switch c.(type) {
+		case *AddNodes, *ReplaceNode, *SetNodeState, *Resize, *MoveKeyspace, *RunTask, *PutClient, *RevokeClient,
+			*ChangeOperators, *Configure, *Rebuild, *Condemn, *Refound,
+			*Upgrade: // it runs under the version that it ends
+			since = protocol.V2
+		case *SetAddresses, *Recover, *RestoreKeyspaces, *AbortMove, *SetCapacity:
+			since = protocol.V3
+		default:
+			t.Errorf("add the first version of %T to this test", c)
+		}
+		for version := protocol.V2; version <= protocol.Newest; version++ {
+			d, policy := Edit(struct{ machine.Rows }{storage.NewMemRows()}, 0), FirstPolicy(version)
+			d.putPolicy(&policy)
+			if err := d.checkVersion(c); (err == nil) != (version >= since) {
+				t.Errorf("%T of version %d gives %v under version %d", c, since, err, version)
+			}
+		}
+	}
+}

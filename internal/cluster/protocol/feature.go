@@ -1,0 +1,58 @@
+package protocol
+
+// Feature is behaviour that exists from some protocol version on. The constants below are the
+// only place that says from which; all other code asks [Has]. A Feature is never stored or sent.
+type Feature uint16
+
+// versionShift places a feature's first version above its position in that version's list.
+const versionShift = 8
+
+// Base is what every version has.
+const Base Feature = 0
+
+// The features of version 2.
+const (
+	Directory       Feature = V2<<versionShift + iota // the directory, several groups and their control state
+	Metering                                          // each keyspace has a usage row, and with it a quota and deletion in steps
+	LargeOperations                                   // operators set the limits, and large deletes and leases end in steps
+	PagedReads                                        // ranges, changes and a lease's keys are read in pages
+	Sweeps                                            // compacted history is deleted without further writes
+	LeaseOutages                                      // leases are extended after an outage, and empty ones wake an idle group
+	SharedLogins                                      // a login works at every gateway
+)
+
+// The features of version 3.
+const (
+	ProposedUpgrades Feature = V3<<versionShift + iota // an upgrade is a proposal, and the policy carries the version
+	PolicyChanges                                      // policies spread as differences, and groups need not confirm them
+	TreeSpreading                                      // the directory spreads along a tree, and its downloads back off
+	FlowControl                                        // large requests are announced first, and repeated messages back off
+	PacedMoves                                         // moves keep to a copy rate, share their uploads and can be cancelled
+	StepRetries                                        // learners have a deadline, and failed steps back off
+	TaskQueue                                          // a keyspace's task waits while its group is busy
+	AddressChanges                                     // one command changes the addresses of several nodes
+	ClockRecovery                                      // sessions, leases and moves go on after all clocks were ahead
+	Balancing                                          // groups report bytes and load, and nodes their disks
+	History                                            // the directory records its changes
+	Diagnostics                                        // nodes report their latencies and their traffic
+	BackupRecords                                      // the directory records the last backup
+	Restores                                           // single keyspaces are restored into a running cluster
+	RevisionGaps                                       // a restore makes every keyspace skip revisions, and watches notice that
+	OnlineRecovery                                     // nodes rebuild lost groups, and a recovery says whether it lost writes
+	OwnerProofs                                        // a receipt proves that its group owned the keyspace
+	Drops                                              // clients drop keyspaces, and a deletion finishes and frees its space by itself
+	FastSweeps                                         // history and leased keys are deleted in batches, in key order
+	RepeatedOutages                                    // a lease keeps its extension if another outage follows
+	SignedLogins                                       // a password is checked without a write
+	Splits                                             // shards have headers, and split and compact themselves
+	Transactions                                       // transactions and snapshots span keyspaces
+)
+
+// Since returns the first version that has the feature.
+func (f Feature) Since() int { return max(Oldest, int(f>>versionShift)) }
+
+// Has reports whether a version has a feature. Version 0, which is an unset field, counts as Oldest.
+func Has(version int, f Feature) bool { return max(version, Oldest) >= f.Since() }
+
+// Later returns the feature that needs the later version.
+func Later(a, b Feature) Feature { return max(a, b) }
