@@ -91,7 +91,7 @@ func (a *app) initCmd() *cobra.Command {
 	f.StringArrayVar(&parts, "from", nil, "assemble a genesis from this public `part` and those that follow it")
 	f.BoolVar(&renewal, "renewal", true, "allow nodes to rotate their own keys, and so to rejoin after data loss")
 	f.IntVar(&clients, "clients", 1, "`number` of client directories, each with a key of its own")
-	f.IntVar(&version, "protocol", client.NewestProtocol(), "protocol `version` to start with, for older clients; see docs/operating/upgrade.md")
+	f.IntVar(&version, "protocol", client.NewestProtocol(), "protocol `version` to start with, for older clients; see docs/reference/release-notes.md")
 	f.BoolVar(&demo, "demo", false, "allow nodes to be started with --byzantine")
 	return cmd
 }

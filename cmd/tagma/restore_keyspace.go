@@ -19,7 +19,7 @@ import (
 
 const keyspaceRestoreHelp = `Given a backup and --keyspace or --table, restore only that, with its users and leases,
 into the running cluster in --dir. This needs the approval of the operators, and --yes if
-the target has data, which is deleted first. The target refuses requests until the restore
+the target has data, which is deleted first. Requests for it time out until the restore
 has ended; then its revision has jumped, and its watchers get an error. If the restore is
 interrupted, run it again to finish it. --cancel leaves the target empty instead, and does
 not bring its earlier data back. To keep that, restore under another name with --as.`

@@ -87,7 +87,7 @@ func (a *app) tableCreateCmd() *cobra.Command {
 with --table on put, get, del, txn, watch, load, dump and bench. Shards split by themselves as
 they grow, and the cluster spreads them over its groups.
 
-A key's route selects its shard, and a transaction must stay within one route. By
+A key's route selects its shard, and a transaction is cheapest within one route. By
 default each key is its own route. With --route-separator /, the keys ann/cart and
 ann/total share the route ann/. Routes cannot be changed later.`
 	f := cmd.Flags()

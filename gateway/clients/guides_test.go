@@ -29,7 +29,7 @@ var scenarios = map[string][]string{
 	"operating": {
 		"docs/operating/deploy.md", "docs/operating/troubleshoot.md", "docs/operating/upgrade.md",
 		"docs/operating/gateway.md", "docs/operating/access.md",
-		"docs/operating/replace-and-rotate.md", "docs/operating/backup.md",
+		"docs/operating/replace-and-rotate.md", "docs/operating/backup.md", "docs/operating/restore.md",
 	},
 	"governance": {"docs/operating/governance.md"},
 	"scaling":    {"docs/operating/deploy.md", "docs/reference/configuration-and-limits.md", "docs/operating/scaling.md"},
