@@ -29,7 +29,7 @@ type Hunt struct {
 var Mutants = []Mutant{
 	{Name: "quorum of 2f", File: "quorum/quorum.go",
 		Old: "return (int(n) + n.F() + 2) / 2", New: "return 2 * n.F()",
-		Invariants: []string{"I1", "I5", "I6", "I8", "I9", "halt"}, Hunt: Hunt{N: 4, Byzantine: "equivocate", Primary: true}},
+		Invariants: []string{"I1", "I5", "I6", "I8", "I9", "halt"}, Hunt: Hunt{N: 4, Byzantine: "twins", Primary: true}},
 	{Name: "quorum of 2f+1 at n = 6", File: "quorum/quorum.go",
 		Old: "return (int(n) + n.F() + 2) / 2", New: "return 2*n.F() + 1",
 		Invariants: []string{"I1"}, Directed: "./pbft TestOnlyOneSideOfAPartitionCommits"},
