@@ -113,7 +113,7 @@ func (n *Node) report(r *Replica, s *group.State) {
 		return // it has yet to fetch the recovered state
 	}
 	p, x, m := s.Progress(), &r.report, s.Orders.Move
-	p.Digests = p.Digests[:min(len(p.Digests), n.pagesOffered(r, s))]
+	p.Digests = p.Digests[:min(len(p.Digests), r.pages.pagesOffered(s))]
 	if x.status != p.Status.Number {
 		*x = reporter{status: p.Status.Number}
 	}
@@ -121,12 +121,12 @@ func (n *Node) report(r *Replica, s *group.State) {
 		x.pages, x.cut, x.partner = p.Pages, cut, backoff{}
 	}
 	if g := n.dir.Group(r.Group); r.Group != 0 && g != nil && g.Status.Number < p.Status.Number && x.keeper.due(&n.clock, second) {
-		n.multicast(n.dir.Epoch.Members, r.Group, p)
+		n.out.multicast(n.dir.Epoch.Members, r.Group, p)
 	}
 	switch p.Status.Phase {
 	case directory.Sending, directory.Sealed, directory.Receiving:
 		if partner := n.dir.Group(m.Source + m.Target - r.Group); partner != nil && x.partner.due(&n.clock, second/2) {
-			n.multicast(partner.Seats.Members, r.Group, p)
+			n.out.multicast(partner.Seats.Members, r.Group, p)
 		}
 	}
 }

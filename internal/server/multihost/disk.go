@@ -25,6 +25,8 @@ const (
 
 // disks is a node's part in telling the directory how full disks are.
 type disks struct {
+	*env
+
 	declare backoff
 	// In group 0: what nodes have declared and the directory lacks. One entry per node ID.
 	declared map[int]declaration
@@ -53,57 +55,53 @@ func describeDisk(stored, room int64, recorded directory.Disk, measured bool) di
 	return x
 }
 
-// declareDisk tells group 0 of this node's disk while that would change the directory.
+// declareDisk tells group 0 of this node's disk, which holds so many bytes of data, while that would change the directory.
 // One group without a spare node needs it only for splits, which the planner orders with or after
 // its first directory.Balance.
-func (n *Node) declareDisk() {
-	if n.o.Room == nil || !protocol.Has(n.dir.Protocol(), protocol.Balancing) || len(n.dir.Nodes) <= n.dir.Head.GroupSize && n.dir.Balance == nil {
+func (d *disks) declareDisk(stored int64) {
+	if d.o.Room == nil || !protocol.Has(d.dir.Protocol(), protocol.Balancing) || len(d.dir.Nodes) <= d.dir.Head.GroupSize && d.dir.Balance == nil {
 		return
 	}
-	self := n.dir.NodeOf(n.key)
-	room, known := n.o.Room()
-	if self == nil || self.Key != n.key || !known {
+	self := d.dir.NodeOf(d.key)
+	room, known := d.o.Room()
+	if self == nil || self.Key != d.key || !known {
 		return
 	}
-	var stored int64
-	for r := range n.Replicas {
-		stored += r.census.bytes
-	}
-	row := n.dir.Capacity(self.ID)
-	disk := describeDisk(stored, room, row.Disk, n.dir.Balance != nil)
-	if _, changes := row.After(disk, self, &n.dir.Policy.Settings, n.clock.wall); !changes {
-		n.disks.declare = backoff{}
-	} else if n.disks.declare.due(&n.clock, 2*second) {
-		n.multicast(n.dir.Epoch.Members, 0, &control.Disk{Disk: disk})
+	row := d.dir.Capacity(self.ID)
+	disk := describeDisk(stored, room, row.Disk, d.dir.Balance != nil)
+	if _, changes := row.After(disk, self, &d.dir.Policy.Settings, d.clock.wall); !changes {
+		d.declare = backoff{}
+	} else if d.declare.due(&d.clock, 2*second) {
+		d.out.multicast(d.dir.Epoch.Members, 0, &control.Disk{Disk: disk})
 	}
 	if row.Limited || row.Disk.Level != directory.Roomy || disk != row.Disk {
-		n.clock.reached(n.clock.now + sampleLength) // space returns and pauses end without any event
+		d.clock.reached(d.clock.now + sampleLength) // space returns and pauses end without any event
 	}
 }
 
-// onDisk notes what a node has declared about itself.
-func (n *Node) onDisk(from auth.PublicKey, m *control.Disk) {
-	node := n.dir.NodeOf(from)
-	if node == nil || node.Key != from || !protocol.Has(n.dir.Protocol(), protocol.Balancing) || n.Replica(0) == nil {
+// onDisk notes what a node has declared about itself. keeper says that this node is in group 0.
+func (d *disks) onDisk(from auth.PublicKey, m *control.Disk, keeper bool) {
+	node := d.dir.NodeOf(from)
+	if node == nil || node.Key != from || !protocol.Has(d.dir.Protocol(), protocol.Balancing) || !keeper {
 		return
 	}
-	if n.disks.declared == nil {
-		n.disks.declared = map[int]declaration{}
+	if d.declared == nil {
+		d.declared = map[int]declaration{}
 	}
-	if old := n.disks.declared[node.ID]; n.clock.now >= old.until || m.Disk.Level > old.disk.Level {
-		n.disks.declared[node.ID] = declaration{m.Disk, n.clock.now + declarationHold}
-		n.clock.soon()
+	if old := d.declared[node.ID]; d.clock.now >= old.until || m.Disk.Level > old.disk.Level {
+		d.declared[node.ID] = declaration{m.Disk, d.clock.now + declarationHold}
+		d.clock.soon()
 	}
 }
 
 // diskFacts returns the declarations that would change the directory.
-func (n *Node) diskFacts() (all []control.Statement) {
-	for _, id := range slices.Sorted(maps.Keys(n.disks.declared)) {
-		disk := n.disks.declared[id].disk
-		if row, changes := n.dir.Capacity(id).After(disk, n.dir.Node(id), &n.dir.Policy.Settings, n.clock.wall); changes {
+func (d *disks) diskFacts() (all []control.Statement) {
+	for _, id := range slices.Sorted(maps.Keys(d.declared)) {
+		disk := d.declared[id].disk
+		if row, changes := d.dir.Capacity(id).After(disk, d.dir.Node(id), &d.dir.Policy.Settings, d.clock.wall); changes {
 			all = append(all, control.NewStatement(control.TopicDisk, uint64(id), row.Changes, codec.Encode(&disk)))
 		} else {
-			delete(n.disks.declared, id)
+			delete(d.declared, id)
 		}
 	}
 	return all

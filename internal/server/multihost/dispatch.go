@@ -7,12 +7,10 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
-	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -21,7 +19,7 @@ func (n *Node) Receive(from auth.PublicKey, f *wire.Frame) (worth bool) {
 	kind := pbft.Kind(f.Kind)
 	switch {
 	case f.Kind == control.Kind:
-		if !n.limiter.charge(n.clock.now, from, f) {
+		if !n.out.limiter.charge(n.clock.now, from, f) {
 			return false
 		}
 		p, err := control.Decode(n.cluster.Cluster, f)
@@ -31,7 +29,7 @@ func (n *Node) Receive(from auth.PublicKey, f *wire.Frame) (worth bool) {
 	}
 	if r := n.Replica(f.Group); r != nil {
 		if kind == pbft.KindBatch { // it may name what lingers here
-			r.endLinger()
+			r.notices.endLinger()
 		}
 		return r.Host.Receive(r.source(from), f)
 	}
@@ -40,7 +38,7 @@ func (n *Node) Receive(from auth.PublicKey, f *wire.Frame) (worth bool) {
 	}
 	if kind == pbft.KindRead || kind == pbft.KindWatch || kind == pbft.KindProbe {
 		thread := pbft.ThreadOf(f)
-		n.reply(from, control.Packet{Group: f.Group, Nonce: binary.BigEndian.Uint64(thread[:]), Body: &control.Refusal{Reason: control.NotServed}})
+		n.out.reply(from, control.Packet{Group: f.Group, Nonce: binary.BigEndian.Uint64(thread[:]), Body: &control.Refusal{Reason: control.NotServed}})
 	}
 	// Peers speak of a group for a moment before this node joins it and after it leaves.
 	// Their link also carries other groups, so it must not be slowed down for that.
@@ -71,7 +69,7 @@ func (n *Node) arriving(from auth.PublicKey, took pbft.Ticks) {
 // onRequest gives a request, which names no group, to every host that has a use for it.
 func (n *Node) onRequest(from auth.PublicKey, f *wire.Frame) (worth bool) {
 	if len(n.replicas) == 1 && n.replicas[0].Host != nil {
-		return n.receiveRequest(n.replicas[0], from, f)
+		return n.replicas[0].notices.receiveRequest(from, f)
 	}
 	m, err := pbft.Decode(n.cluster, f)
 	if err != nil {
@@ -82,11 +80,11 @@ func (n *Node) onRequest(from auth.PublicKey, f *wire.Frame) (worth bool) {
 	for r := range n.Replicas {
 		if plane := r.Host.Plane(); plane.Wants(q) {
 			served = served || !plane.Retired()
-			worth = n.receiveRequest(r, from, f) || worth
+			worth = r.notices.receiveRequest(from, f) || worth
 		}
 	}
 	if !served && q.Client == from {
-		n.reply(from, control.Packet{Body: &control.Refusal{Reason: control.NotServed, Keyspace: q.Keyspace}})
+		n.out.reply(from, control.Packet{Body: &control.Refusal{Reason: control.NotServed, Keyspace: q.Keyspace}})
 	}
 	return worth || !served
 }
@@ -95,7 +93,7 @@ func (n *Node) onRequest(from auth.PublicKey, f *wire.Frame) (worth bool) {
 func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 	if answer := n.answer(from, &p); answer != nil {
 		p.Body = answer
-		n.reply(from, p)
+		n.out.reply(from, p)
 		return true
 	}
 	r := n.Replica(p.Group)
@@ -104,9 +102,10 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		if !m.Probe && n.roundTrips.answered(from, p.Nonce, n.clock.now) {
 			n.clock.soon()
 		}
-		n.onHello(from, p.Nonce, m)
+		n.prober.onHello(from)
+		n.follower.onHello(from, p.Nonce, m)
 	case *control.DirectoryPage:
-		return n.onDirectoryPage(from, p.Nonce, &m.Update)
+		return n.follower.onDirectoryPage(from, p.Nonce, &m.Update)
 	case *control.Checkpoint:
 		if j := n.joiner(p.Group); j != nil && j.take(m, n.o.Verifier) {
 			n.clock.soon()
@@ -117,7 +116,7 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		if r != nil {
 			r.Host.Plane().Prove(from, p.Nonce, &m.Query, n.dir.Policy)
 		} else {
-			n.reply(from, control.Packet{Group: p.Group, Nonce: p.Nonce, Body: &control.Proof{Status: control.ProofNotServed}})
+			n.out.reply(from, control.Packet{Group: p.Group, Nonce: p.Nonce, Body: &control.Proof{Status: control.ProofNotServed}})
 		}
 	case *control.Forward:
 		return n.forwarder.onForward(from, p, m)
@@ -131,9 +130,9 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		if r != nil {
 			if from != n.key {
 				r.policy.onRelay(&n.clock)
+				r.pages.onRelay(len(m.Request))
 			}
-			r.pages.alone = r.pages.alone && (from == n.key || len(m.Request) <= flow.MinWindow)
-			n.receiveRelayed(r, from, f)
+			r.notices.receiveRelayed(from, f)
 		}
 	case *control.Progress:
 		if n.claims.add(n.dir.Group(p.Group), from, m) {
@@ -142,22 +141,22 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 	case *control.GetExport, *control.Export, *control.GetState, *control.State:
 		return n.onRecoveryPacket(from, p)
 	case *control.Support:
-		n.onSupport(from, m)
+		n.upgrader.onSupport(from, m, n.Replica(0) != nil)
 	case *control.Report:
-		n.onReport(from, p.Group, m)
+		n.registrar.onReport(from, p.Group, m, n.Replica(0))
 	case *control.Recorded:
 		if r != nil {
 			r.courier.onRecorded(n.dir.Epoch.Config, from, m)
 		}
 	case *control.Disk:
-		n.onDisk(from, m)
+		n.disks.onDisk(from, m, n.Replica(0) != nil)
 	case *control.Notices:
 		if r != nil {
-			n.onNotices(r, from, m)
+			r.notices.onNotices(from, m)
 		}
 	case *control.Page:
-		if r != nil && r.pages.take(m.Bytes, n.clock.now) {
-			n.clock.soon()
+		if r != nil {
+			r.pages.onPage(m.Bytes)
 		}
 	}
 	return true
@@ -186,7 +185,7 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 	case *control.GetSizes:
 		return n.sizes()
 	case *control.GetRebuild:
-		return n.describeRebuild(p.Group)
+		return n.rebuilder.describeRebuild(p.Group)
 	case *control.GetKeyspaces:
 		return listKeyspaces(r, from, m)
 	case *control.GetLocks:
@@ -214,7 +213,7 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 			break
 		}
 		if target := n.dir.Group(s.Orders.Move.Target); target != nil && (target.Seats.Of(from) >= 0 || target.Orders.Step.Next.Of(from) >= 0) {
-			if page := group.Page(r.Host.Plane().Env(), m.Number); page != nil && n.mayServe(s, n.dir.NodeOf(from), len(page)) {
+			if page := group.Page(r.Host.Plane().Env(), m.Number); page != nil && r.pages.mayServe(s, n.dir.NodeOf(from), len(page)) {
 				p.Group = target.ID
 				return &control.Page{Bytes: bytes.Clone(page)}
 			}
@@ -240,55 +239,10 @@ func (n *Node) route(m *control.GetRoute) *control.Route {
 	return route
 }
 
-// reply answers over the link that asked.
-func (n *Node) reply(to auth.PublicKey, p control.Packet) {
-	f := p.Frame(n.cluster.Cluster)
-	n.limiter.charge(n.clock.now, to, f)
-	n.o.Driver.Reply(to, f)
-}
-
-// send sends to a node, which may be this one.
-func (n *Node) send(to placement.Node, p control.Packet) {
-	if to.Key != n.key {
-		n.o.Driver.Send(to, p.Frame(n.cluster.Cluster))
-		return
-	}
+// loopback handles a packet from this node. A question is replaced by its answer.
+func (n *Node) loopback(p control.Packet) {
 	if answer := n.answer(n.key, &p); answer != nil {
 		p.Body = answer
 	}
 	n.onPacket(n.key, p)
-}
-
-func (n *Node) multicast(to *placement.Configuration, about uint64, m control.Message) {
-	p := control.Packet{Group: about, Body: m}
-	f := p.Frame(n.cluster.Cluster)
-	for _, member := range to.Nodes {
-		if member.Key == n.key {
-			n.send(member, p)
-		} else {
-			n.o.Driver.Send(member, f)
-		}
-	}
-}
-
-// Each key may cause limitBytes of control traffic a second. A message counts for at
-// least limitFloor, because a short one can ask for a signature check or a scan.
-const (
-	limitBytes = 128 << 20
-	limitFloor = 16 << 10
-)
-
-// limiter is the rate limit on control messages.
-type limiter struct {
-	since pbft.Ticks
-	spent map[auth.PublicKey]int // by the keys that were heard since then
-}
-
-func (l *limiter) charge(now pbft.Ticks, key auth.PublicKey, f *wire.Frame) (allowed bool) {
-	if l.spent == nil || now >= l.since+second {
-		l.since, l.spent = now, map[auth.PublicKey]int{}
-	}
-	allowed = l.spent[key] < limitBytes
-	l.spent[key] = min(l.spent[key]+max(len(f.Raw()), limitFloor), limitBytes)
-	return allowed
 }

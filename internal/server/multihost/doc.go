@@ -7,6 +7,10 @@
 // durable progress of its own: each duty is derived from replicated state and repeated
 // until that shows its effect. Execution never consults the node's copy.
 //
+// The Node itself keeps the log and the set of replicas, and calls the types that own the other
+// duties: follower, rebuilder, upgrader, disks, prober and registrar, and for each replica a
+// pageScheduler and a noticeExchange. Those see the node only through env.
+//
 // Invariant:
 //
 //	I16  A key takes part in a (group, epoch) with one unbroken log.

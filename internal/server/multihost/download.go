@@ -37,21 +37,21 @@ type download struct {
 func (d download) running() bool { return d.timeout != 0 }
 
 // cautious is false under protocol 2, whose nodes run one download at a time and never pause.
-func (n *Node) cautious() bool { return protocol.Has(n.dir.Protocol(), protocol.TreeSpreading) }
+func (f *follower) cautious() bool { return protocol.Has(f.dir.Protocol(), protocol.TreeSpreading) }
 
 // freeDownload ends the downloads that are overdue or needless. It returns a slot if another may start.
-func (n *Node) freeDownload() (free *download) {
-	slots, wait := n.follower.downloads.slots[:], false
+func (f *follower) freeDownload() (free *download) {
+	slots, wait := f.downloads.slots[:], false
 	for i := range slots {
 		d := &slots[i]
-		if end := min(d.timeout, d.deadline); d.running() && n.clock.reached(end) && !n.stillArriving(end, directoryPageBytes) {
-			n.endDownload(d)
+		if end := min(d.timeout, d.deadline); d.running() && f.clock.reached(end) && !f.stillArriving(end, directoryPageBytes) {
+			f.endDownload(d)
 		}
-		if n.cautious() && d.source.version <= n.dir.Version {
+		if f.cautious() && d.source.version <= f.dir.Version {
 			*d = download{}
 		}
 		if d.running() {
-			wait = wait || !n.cautious() || !n.clock.reached(d.began+pageTimeout)
+			wait = wait || !f.cautious() || !f.clock.reached(d.began+pageTimeout)
 		} else if free == nil {
 			free = d
 		}
@@ -63,58 +63,57 @@ func (n *Node) freeDownload() (free *download) {
 }
 
 // startDownload takes up the oldest hint whose sender is neither in use nor paused, if there is one.
-func (n *Node) startDownload(d *download) bool {
-	f := &n.follower
+func (f *follower) startDownload(d *download) bool {
 	at := slices.IndexFunc(f.ahead, func(h hint) bool {
 		pause, _ := f.downloads.failed.get(h.key)
-		return !slices.ContainsFunc(f.downloads.slots[:], func(x download) bool { return x.running() && x.source.key == h.key }) && n.clock.reached(pause.next)
+		return !slices.ContainsFunc(f.downloads.slots[:], func(x download) bool { return x.running() && x.source.key == h.key }) && f.clock.reached(pause.next)
 	})
 	if at < 0 {
 		return false
 	}
-	limit := 2*second + pbft.Ticks(len(n.dir.Nodes)/5)
-	if n.dir.Version == 0 {
+	limit := 2*second + pbft.Ticks(len(f.dir.Nodes)/5)
+	if f.dir.Version == 0 {
 		limit = 120 * second // the size is not known yet
 	}
-	*d = download{source: f.ahead[at], began: n.clock.now, deadline: n.clock.now + limit}
+	*d = download{source: f.ahead[at], began: f.clock.now, deadline: f.clock.now + limit}
 	f.ahead = slices.Delete(f.ahead, at, at+1)
-	n.askPage(d, pageTimeout)
+	f.askPage(d, pageTimeout)
 	return true
 }
 
-func (n *Node) askPage(d *download, patience pbft.Ticks) {
-	n.follower.downloads.nonce++
-	d.nonce, d.timeout = n.follower.downloads.nonce, n.clock.now+patience
-	n.clock.reached(d.timeout)
-	n.reply(d.source.key, control.Packet{Nonce: d.nonce, Body: &control.GetDirectory{Cursor: d.Cursor(n.dir)}})
+func (f *follower) askPage(d *download, patience pbft.Ticks) {
+	f.downloads.nonce++
+	d.nonce, d.timeout = f.downloads.nonce, f.clock.now+patience
+	f.clock.reached(d.timeout)
+	f.out.reply(d.source.key, control.Packet{Nonce: d.nonce, Body: &control.GetDirectory{Cursor: d.Cursor(f.dir)}})
 }
 
 // endDownload frees a slot. Until that is used again, a late page still continues the download.
-func (n *Node) endDownload(d *download) {
-	failed := &n.follower.downloads.failed
+func (f *follower) endDownload(d *download) {
+	failed := &f.downloads.failed
 	d.timeout = 0
-	if d.source.version <= n.dir.Version {
+	if d.source.version <= f.dir.Version {
 		failed.delete(d.source.key)
-	} else if n.cautious() {
+	} else if f.cautious() {
 		pause, _ := failed.get(d.source.key)
-		pause.due(&n.clock, maxSourcePause)
+		pause.due(&f.clock, maxSourcePause)
 		failed.put(d.source.key, pause)
 	}
 }
 
-func (n *Node) onDirectoryPage(from auth.PublicKey, nonce uint64, u *directory.Update) (worth bool) {
-	slots := n.follower.downloads.slots[:]
-	n.clock.soon()
+func (f *follower) onDirectoryPage(from auth.PublicKey, nonce uint64, u *directory.Update) (worth bool) {
+	slots := f.downloads.slots[:]
+	f.clock.soon()
 	at := slices.IndexFunc(slots, func(d download) bool { return from == d.source.key && nonce == d.nonce })
 	if at < 0 {
-		return u.More || n.dir.Apply(u) == nil // late, but it proves itself
+		return u.More || f.dir.Apply(u) == nil // late, but it proves itself
 	}
 	d := &slots[at]
-	more, err := d.Take(n.dir, u)
-	if more && n.clock.now < d.deadline {
-		n.askPage(d, 4*pageTimeout)
+	more, err := d.Take(f.dir, u)
+	if more && f.clock.now < d.deadline {
+		f.askPage(d, 4*pageTimeout)
 	} else {
-		n.endDownload(d)
+		f.endDownload(d)
 	}
 	return err == nil
 }

@@ -48,7 +48,7 @@ func TestNodesOfALargeClusterMostlyPollTheirPeers(t *testing.T) {
 	r.announce()
 	peers, keepers := 0, 0
 	for range 10 * peerPolls {
-		if key := r.nextSource().Key; r.source.Groups[1].Seats.Of(key) >= 0 {
+		if key := r.follower.nextSource().Key; r.source.Groups[1].Seats.Of(key) >= 0 {
 			peers++
 		} else if slices.Contains(r.source.Epoch.Config.Members, key) {
 			keepers++

@@ -22,9 +22,12 @@ const (
 
 // follower keeps the node's copy of the directory current, and tells others of it.
 type follower struct {
+	*env
+
 	ahead []hint // at most one for each key, by arrival, so that a liar only takes its turn
 
-	downloads downloads
+	downloads    downloads
+	confirmation confirmation
 
 	poll   backoff
 	polled int // how often, to ask each node in turn
@@ -46,99 +49,75 @@ type executed struct {
 	rows    []directory.Row // since the version before
 }
 
-func (n *Node) followDirectory() {
-	f := &n.follower
-	if r := n.Replica(0); r != nil {
-		n.copyFromHost(r.Host.Plane())
-	}
-	f.ahead = slices.DeleteFunc(f.ahead, func(h hint) bool { return h.version <= n.dir.Version })
-	switch free, longest := n.freeDownload(), n.pollInterval(); {
-	case free == nil, n.startDownload(free):
+// step fetches a newer directory and announces the present one. Without a hint, it polls other
+// nodes with pauses of up to longest, or not at all if that is 0.
+func (f *follower) step(longest pbft.Ticks) {
+	f.ahead = slices.DeleteFunc(f.ahead, func(h hint) bool { return h.version <= f.dir.Version })
+	switch free := f.freeDownload(); {
+	case free == nil, f.startDownload(free):
 	case longest == 0:
 		f.poll = backoff{}
-	case f.poll.due(&n.clock, longest):
-		if to := n.nextSource(); to.Key != n.key {
-			n.send(to, control.Packet{Body: &control.Hello{Version: n.dir.Version, Probe: true}})
+	case f.poll.due(&f.clock, longest):
+		if to := f.nextSource(); to.Key != f.key {
+			f.out.send(to, control.Packet{Body: &control.Hello{Version: f.dir.Version, Probe: true}})
 		}
 	}
-	if self := n.dir.NodeOf(n.key); self != nil && f.told < n.dir.Version && n.clock.reached(f.tellAt) {
-		f.told, f.tellAt = n.dir.Version, n.clock.now+min(second, 2+pbft.Ticks(len(n.dir.Nodes)/10))
-		for _, id := range n.dir.Audience(self.ID) {
-			n.send(n.dir.Nodes[id].Node, control.Packet{Body: &control.Hello{Version: n.dir.Version}})
+	if self := f.dir.NodeOf(f.key); self != nil && f.told < f.dir.Version && f.clock.reached(f.tellAt) {
+		f.told, f.tellAt = f.dir.Version, f.clock.now+min(second, 2+pbft.Ticks(len(f.dir.Nodes)/10))
+		for _, id := range f.dir.Audience(self.ID) {
+			f.out.send(f.dir.Nodes[id].Node, control.Packet{Body: &control.Hello{Version: f.dir.Version}})
 		}
 	}
 }
 
 // copyFromHost takes the directory from group 0's rows. Those may be ahead of the stable
 // checkpoint, so each version waits here for its certificate.
-func (n *Node) copyFromHost(p host.Plane) {
-	f, s := &n.follower, p.State()
-	f.executed = slices.DeleteFunc(f.executed, func(x executed) bool { return x.version <= n.dir.Version })
-	have := n.dir.Version
+func (f *follower) copyFromHost(p host.Plane) {
+	s := p.State()
+	f.executed = slices.DeleteFunc(f.executed, func(x executed) bool { return x.version <= f.dir.Version })
+	have := f.dir.Version
 	if len(f.executed) > 0 {
 		have = f.executed[len(f.executed)-1].version
 	}
 	if s != nil && s.Summary.Directory.Version > have {
 		if len(f.executed) == maxExecuted {
-			f.executed, have = nil, n.dir.Version
+			f.executed, have = nil, f.dir.Version
 		}
 		f.executed = append(f.executed, executed{s.Summary.Directory.Version, directory.Changes(p.Env().Control, have)})
 	}
 	if len(f.executed) == 0 {
 		return
 	}
-	x := p.Checkpoint(n.dir.Epoch.Config.Epoch)
+	x := p.Checkpoint(f.dir.Epoch.Config.Epoch)
 	u := directory.Update{Closings: x.Closings, Certificate: x.Certificate}
 	for _, e := range f.executed {
-		if u.Rows = append(u.Rows, e.rows...); e.version == x.Certificate.Summary().Directory.Version && n.dir.Apply(&u) != nil {
-			n.clock.reached(n.clock.now + second/10) // the chain of closings takes several steps
+		if u.Rows = append(u.Rows, e.rows...); e.version == x.Certificate.Summary().Directory.Version && f.dir.Apply(&u) != nil {
+			f.clock.reached(f.clock.now + second/10) // the chain of closings takes several steps
 		}
 	}
 }
 
-// pollInterval says how often to ask for news in case a hint was lost; 0 if none is expected.
-func (n *Node) pollInterval() pbft.Ticks {
-	self := n.dir.NodeOf(n.key)
-	expected := self == nil || len(n.joiners) > 0 || self.State == directory.Leaving // nobody tells a removed node
-	for r := range n.Replicas {
-		g, s := n.dir.Group(r.Group), r.Host.Plane().State()
-		expected = expected || g == nil || r.Host.Plane().Retired() || g.Busy() || g.Resizing() ||
-			s != nil && (s.Status.Number > g.Status.Number || s.Summary.Directory.Version > n.dir.Version)
-	}
-	switch {
-	case expected:
-		return second
-	case len(n.replicas) == 0, slices.ContainsFunc(n.replicas, (*Replica).fenced):
-		return 10 * second
-	}
-	return 0
-}
-
 // nextSource alternates between the members of group 0 and all nodes. In a large cluster it
 // mostly returns peers, so that a change of many groups does not send their nodes to group 0.
-func (n *Node) nextSource() placement.Node {
-	n.follower.polled++
-	if self, turn := n.dir.NodeOf(n.key), n.follower.polled; len(n.dir.Nodes) > smallCluster && turn%peerPolls != 0 && self != nil && len(self.Groups) > 0 {
-		peers := n.dir.Groups[self.Groups[turn%len(self.Groups)]].Seats.Members.Nodes
+func (f *follower) nextSource() placement.Node {
+	f.polled++
+	if self, turn := f.dir.NodeOf(f.key), f.polled; len(f.dir.Nodes) > smallCluster && turn%peerPolls != 0 && self != nil && len(self.Groups) > 0 {
+		peers := f.dir.Groups[self.Groups[turn%len(self.Groups)]].Seats.Members.Nodes
 		return peers[turn/len(self.Groups)%len(peers)]
 	}
-	turn, members := n.follower.polled/2+int(binary.BigEndian.Uint16(n.key[:])), n.dir.Epoch.Members.Nodes
-	if node := n.dir.Nodes[turn%len(n.dir.Nodes)]; n.follower.polled%2 == 0 && node.State != directory.Removed {
+	turn, members := f.polled/2+int(binary.BigEndian.Uint16(f.key[:])), f.dir.Epoch.Members.Nodes
+	if node := f.dir.Nodes[turn%len(f.dir.Nodes)]; f.polled%2 == 0 && node.State != directory.Removed {
 		return node.Node
 	}
 	return members[turn%len(members)]
 }
 
-func (n *Node) onHello(from auth.PublicKey, nonce uint64, m *control.Hello) {
-	if m.Probe || m.Version < n.dir.Version {
-		n.reply(from, control.Packet{Nonce: nonce, Body: &control.Hello{Version: n.dir.Version}})
+func (f *follower) onHello(from auth.PublicKey, nonce uint64, m *control.Hello) {
+	if m.Probe || m.Version < f.dir.Version {
+		f.out.reply(from, control.Packet{Nonce: nonce, Body: &control.Hello{Version: f.dir.Version}})
 	}
-	if node := n.dir.NodeOf(from); node != nil && node.Key == from && n.prober.heard(node) {
-		n.clock.soon()
-	}
-	n.noteVersion(from, m.Version)
-	f := &n.follower
-	if use := n.dir.Key(from); m.Version <= n.dir.Version || use.Role == directory.ClientKey || use.Role == directory.OperatorKey || n.removed(from) {
+	f.noteVersion(from, m.Version)
+	if use := f.dir.Key(from); m.Version <= f.dir.Version || use.Role == directory.ClientKey || use.Role == directory.OperatorKey || f.removed(from) {
 		return
 	}
 	if at := slices.IndexFunc(f.ahead, func(h hint) bool { return h.key == from }); at >= 0 {
@@ -146,16 +125,37 @@ func (n *Node) onHello(from auth.PublicKey, nonce uint64, m *control.Hello) {
 	} else if len(f.ahead) < maxHints {
 		f.ahead = append(f.ahead, hint{from, m.Version})
 	}
-	n.clock.soon()
+	f.clock.soon()
 }
 
-func (n *Node) removed(key auth.PublicKey) bool {
-	node := n.dir.NodeOf(key)
+func (f *follower) removed(key auth.PublicKey) bool {
+	node := f.dir.NodeOf(key)
 	return node != nil && node.State == directory.Removed
 }
 
-// Learn verifies and adopts a directory that the driver has fetched, inside a round.
-func (n *Node) Learn(u *directory.Update) error {
-	n.clock.soon()
-	return n.dir.Apply(u)
+// confirmation shows that the node's directory is no older than it was before a restart.
+// Until then, a seat that the directory does not list may only be newer than the file.
+type confirmation struct {
+	by   []auth.PublicKey // members of group 0 that had no newer version; at most a quorum
+	done bool
+	poll backoff
+}
+
+// noteVersion takes the version that another node has announced.
+func (f *follower) noteVersion(from auth.PublicKey, version uint64) {
+	c, keepers := &f.confirmation, f.dir.Epoch.Config
+	if !c.done && version > 0 && version <= f.dir.Version && slices.Contains(keepers.Members, from) && !slices.Contains(c.by, from) {
+		c.by = append(c.by, from)
+		if c.done = len(c.by) >= keepers.Size().Quorum(); c.done {
+			f.clock.soon()
+		}
+	}
+}
+
+// directoryConfirmed asks group 0 until it can report true.
+func (f *follower) directoryConfirmed() bool {
+	if c := &f.confirmation; !c.done && f.dir.Version > 0 && c.poll.due(&f.clock, 10*second) {
+		f.out.multicast(f.dir.Epoch.Members, 0, &control.Hello{Version: f.dir.Version, Probe: true})
+	}
+	return f.confirmation.done
 }

@@ -22,6 +22,6 @@ func (n *Node) foundDirectory(r *Replica, s *group.State) {
 		f.asked = true
 	}
 	if !f.settled && f.retry.due(&n.clock, 10*second) {
-		n.submit(&r.speaker, &r.Host.Plane().Env().Epoch)
+		n.out.submit(&r.speaker, &r.Host.Plane().Env().Epoch)
 	}
 }

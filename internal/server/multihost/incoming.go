@@ -110,59 +110,61 @@ func (c *ledgers) of(keyspace string) *twophase.Ledger {
 	return l
 }
 
-func (r *Replica) ledgers() ledgers { return ledgers{r.Host.Plane(), map[string]*twophase.Ledger{}} }
+func (ex *noticeExchange) ledgers() ledgers {
+	return ledgers{ex.Host.Plane(), map[string]*twophase.Ledger{}}
+}
 
-func (n *Node) seat(r *Replica) twophase.Seat {
-	return twophase.Seat{Group: r.Group, Epoch: r.Config.Epoch, Size: r.Config.Size(), Index: slices.Index(r.Config.Members, n.key)}
+func (ex *noticeExchange) seat() twophase.Seat {
+	return twophase.Seat{Group: ex.Group, Epoch: ex.Config.Epoch, Size: ex.Config.Size(), Index: slices.Index(ex.Config.Members, ex.key)}
 }
 
 // onNotices takes notices from a member of the group that owns their keyspaces, and answers repeated ones.
-func (n *Node) onNotices(r *Replica, from auth.PublicKey, m *control.Notices) {
-	g, in, ledgers, seat := n.dir.Group(m.Sender), &r.incoming, r.ledgers(), n.seat(r)
-	if g == nil || g.Seats.Of(from) < 0 || r.Host.Plane().Retired() || seat.Index < 0 {
+func (ex *noticeExchange) onNotices(from auth.PublicKey, m *control.Notices) {
+	g, in, ledgers, seat := ex.dir.Group(m.Sender), &ex.incoming, ex.ledgers(), ex.seat()
+	if g == nil || g.Seats.Of(from) < 0 || ex.Host.Plane().Retired() || seat.Index < 0 {
 		return
 	}
-	if in.age(n.clock.now) {
-		r.stating.ready = slices.DeleteFunc(r.stating.ready, func(x readyLink) bool { return in.old[x.Link] == nil })
+	if in.age(ex.clock.now) {
+		ex.stating.ready = slices.DeleteFunc(ex.stating.ready, func(x readyLink) bool { return in.old[x.Link] == nil })
 	}
 	if m.Urgent {
-		r.contention.anyway = n.clock.now + hurryFor
+		ex.contention.anyway = ex.clock.now + hurryFor
 	}
 	var answers []twophase.Notice
 	for _, notice := range m.List {
 		l := ledgers.of(notice.To)
-		if l == nil || !slices.Contains(n.servers(notice.From), g.ID) {
+		if l == nil || !slices.Contains(ex.servers(notice.From), g.ID) {
 			continue
 		}
 		if m.Repeat {
-			answers = n.answerNotice(r, l, notice, answers)
+			answers = ex.answerNotice(l, notice, answers)
 		}
 		if notice.Kind == twophase.Ask {
 			continue
 		}
 		e := in.find(notice.Link)
-		if e == nil && in.admits(from, l.Standing(notice, seat), n.clock.now) {
+		if e == nil && in.admits(from, l.Standing(notice, seat), ex.clock.now) {
 			e = &evidence{}
 			in.young[notice.Link] = e
 		}
 		if e != nil {
 			e.hear(word{from, g.ID, notice.Kind}, g)
-			r.review(notice.Link, n.clock.now)
+			ex.review(notice.Link, ex.clock.now)
 		}
 	}
 	if len(answers) > 0 {
-		n.send(g.Seats.Members.Nodes[g.Seats.Of(from)], control.Packet{Group: g.ID, Body: &control.Notices{Sender: r.Group, List: answers}})
+		ex.out.send(g.Seats.Members.Nodes[g.Seats.Of(from)], control.Packet{Group: g.ID, Body: &control.Notices{Sender: ex.Group, List: answers}})
 	}
 }
 
 // answerNotice adds the answer to a notice. If only the group's idleness keeps the deadline from
 // passing, it has a slot ordered, and answers the next repetition.
-func (n *Node) answerNotice(r *Replica, l *twophase.Ledger, notice twophase.Notice, answers []twophase.Notice) []twophase.Notice {
+func (ex *noticeExchange) answerNotice(l *twophase.Ledger, notice twophase.Notice, answers []twophase.Notice) []twophase.Notice {
 	if answer, ok := l.Answer(notice); ok {
 		return append(answers, answer)
 	}
-	if l.Time <= notice.Deadline && notice.Deadline < n.clock.wall {
-		r.stating.nudge.by(max(n.clock.now, r.stating.submitted+nudgePause))
+	if l.Time <= notice.Deadline && notice.Deadline < ex.clock.wall {
+		ex.stating.nudge.by(max(ex.clock.now, ex.stating.submitted+nudgePause))
 	}
 	return answers
 }

@@ -63,7 +63,7 @@ func (n *Node) advanceJoiner(j *joiner) bool {
 		n.learn(j, g.Orders.Step.Number)
 	}
 	if j.poll.due(&n.clock, second/10) {
-		n.multicast(g.Seats.Members, g.ID, &control.GetCheckpoint{Epoch: j.epoch.Config.Epoch})
+		n.out.multicast(g.Seats.Members, g.ID, &control.GetCheckpoint{Epoch: j.epoch.Config.Epoch})
 	}
 	return true
 }
@@ -100,7 +100,7 @@ func (n *Node) learn(j *joiner, step uint64) {
 		j.learner.Tick(n.clock.now)
 		n.clock.reached(n.clock.now + 1)
 	} else if ready := control.NewStatement(control.TopicReady, 0, step, nil); j.speaker.due(&n.clock, &ready) {
-		n.submit(&j.speaker, j.epoch, ready)
+		n.out.submit(&j.speaker, j.epoch, ready)
 	}
 }
 

@@ -32,20 +32,20 @@ func (l *linger) holds(from auth.PublicKey) bool {
 }
 
 // receiveRelayed takes another node's own request, or this one's.
-func (n *Node) receiveRelayed(r *Replica, from auth.PublicKey, f *wire.Frame) {
-	l, now := &r.linger, n.clock.now
+func (ex *noticeExchange) receiveRelayed(from auth.PublicKey, f *wire.Frame) {
+	l, now := &ex.linger, ex.clock.now
 	busy := l.requests[0] != 0 && now < l.requests[0]+3*lingerFor
-	lingers := busy && now >= r.contention.anyway && !l.holds(from) && slices.Contains(r.Config.Members, from) && n.isNotify(f) &&
-		!r.Host.Plane().Misses(f.Digest()) // the batch that names it may have come first
+	lingers := busy && now >= ex.contention.anyway && !l.holds(from) && slices.Contains(ex.Config.Members, from) && ex.isNotify(f) &&
+		!ex.Host.Plane().Misses(f.Digest()) // the batch that names it may have come first
 	if l.held = append(l.held, relayed{from, f}); lingers {
 		l.until.by(now + lingerFor)
 	} else {
-		r.endLinger()
+		ex.endLinger()
 	}
 }
 
-func (n *Node) isNotify(f *wire.Frame) bool {
-	m, err := pbft.Decode(n.cluster, f)
+func (ex *noticeExchange) isNotify(f *wire.Frame) bool {
+	m, err := pbft.Decode(ex.cluster, f)
 	if err != nil {
 		return false
 	}
@@ -55,16 +55,16 @@ func (n *Node) isNotify(f *wire.Frame) bool {
 }
 
 // receiveRequest takes a request that the replica wants.
-func (n *Node) receiveRequest(r *Replica, from auth.PublicKey, f *wire.Frame) (worth bool) {
-	r.linger.requests = [2]pbft.Ticks{r.linger.requests[1], n.clock.now}
-	r.endLinger()
-	return r.Host.Receive(r.source(from), f)
+func (ex *noticeExchange) receiveRequest(from auth.PublicKey, f *wire.Frame) (worth bool) {
+	ex.linger.requests = [2]pbft.Ticks{ex.linger.requests[1], ex.clock.now}
+	ex.endLinger()
+	return ex.Host.Receive(ex.source(from), f)
 }
 
-func (r *Replica) endLinger() {
-	held := r.linger.held
-	r.linger.held, r.linger.until = nil, timer{}
+func (ex *noticeExchange) endLinger() {
+	held := ex.linger.held
+	ex.linger.held, ex.linger.until = nil, timer{}
 	for _, x := range held {
-		r.Host.Receive(host.Source{Replica: pbft.FromClient, Client: x.from}, x.frame)
+		ex.Host.Receive(host.Source{Replica: pbft.FromClient, Client: x.from}, x.frame)
 	}
 }

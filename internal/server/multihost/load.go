@@ -43,6 +43,9 @@ func (l *load) waited(now, wait pbft.Ticks) (raised bool) {
 // bound returns the bound, which expires unless long steps or waits keep coming.
 func (l *load) bound(c *clock) pbft.Ticks { return max(l.steps.value(c), l.waits.value(c)) }
 
+// cpuDelay returns the part of the bound that is due to waits for the CPU.
+func (l *load) cpuDelay(c *clock) pbft.Ticks { return l.waits.value(c) }
+
 // peak is the longest timeout that was asked for within loadMemory.
 type peak struct {
 	current grant
@@ -87,4 +90,4 @@ func (n *Node) Waited(ticks pbft.Ticks) {
 
 // CPUDelay returns how long a write may take only because this node waits for the CPU. It is
 // 0 on a machine that keeps up.
-func (n *Node) CPUDelay() pbft.Ticks { return n.load.waits.value(&n.clock) }
+func (n *Node) CPUDelay() pbft.Ticks { return n.load.cpuDelay(&n.clock) }

@@ -175,3 +175,11 @@ func (n *Node) sizes() *control.Sizes {
 	}
 	return m
 }
+
+// storedBytes returns the size of all replicas' data, as last counted.
+func (n *Node) storedBytes() (stored int64) {
+	for r := range n.Replicas {
+		stored += r.census.bytes
+	}
+	return stored
+}

@@ -16,15 +16,9 @@ import (
 
 // Node is the pure part of a node. It is not safe for concurrent use.
 type Node struct {
-	o       Options
-	key     auth.PublicKey
-	dir     *directory.Copy
-	cluster *pbft.Config // for the cluster's identity and parameters
-	boot    uint64
-	clock   clock
-	full    bool
-	stopped bool
-	err     error
+	env
+	boot uint64
+	err  error
 
 	synced   uint64 // position up to which the log is durable
 	needSync bool
@@ -34,33 +28,42 @@ type Node struct {
 	floors   map[uint64]uint64 // History.Floor of every group that it has left
 	unused   map[uint64]uint64 // stores without a host: the log position after which each may go
 
-	confirmation confirmation
-	founder      founder
-	rebuilds     []*rebuild // of the groups that it is to replace, ascending
-
-	load     load
-	inflow   flow.Inflow // from other nodes
-	copies   flow.Copies
-	limiter  limiter
-	follower follower
-	claims   claims
-	prober   prober
-	planning planning
-	upgrader upgrader
-
-	registrar registrar
+	follower  follower
+	rebuilder rebuilder
+	upgrader  upgrader
 	disks     disks
+	forwarder forwarder
 
-	forwarder  forwarder
+	// Only a member of group 0 uses these.
+	founder   founder
+	prober    prober
+	registrar registrar
+	planning  planning
+
+	// All replicas share these.
+	copies     flow.Copies
+	claims     claims
 	roundTrips roundTrips
 	noticePace noticePace
 }
 
-// Open restores every group that the log says the node has joined.
-func Open(o Options, rec Recovery) (*Node, error) {
-	n := &Node{o: o, key: o.Signer.Public(), dir: o.Directory, cluster: o.Directory.Epoch.Config, boot: rec.Boot, synced: rec.Next - 1,
+func newNode(o Options, rec Recovery) *Node {
+	n := &Node{env: env{o: o, key: o.Signer.Public(), dir: o.Directory, cluster: o.Directory.Epoch.Config}, boot: rec.Boot, synced: rec.Next - 1,
 		floors: map[uint64]uint64{}, unused: map[uint64]uint64{}, claims: claims{}, roundTrips: roundTrips{}}
 	n.forwarder, n.o.Driver = forwarder{Driver: o.Driver, node: n}, &n.forwarder
+	n.out = messenger{driver: n.o.Driver, signer: o.Signer, key: n.key, cluster: n.cluster, boot: n.boot, clock: &n.clock, loopback: n.loopback}
+	n.follower = follower{env: &n.env}
+	n.rebuilder = rebuilder{env: &n.env}
+	n.upgrader = upgrader{env: &n.env}
+	n.disks = disks{env: &n.env}
+	n.prober = prober{env: &n.env}
+	n.registrar = registrar{env: &n.env}
+	return n
+}
+
+// Open restores every group that the log says the node has joined.
+func Open(o Options, rec Recovery) (*Node, error) {
+	n := newNode(o, rec)
 	for _, id := range rec.Stored {
 		n.unused[id] = 0
 	}
@@ -99,6 +102,12 @@ func Open(o Options, rec Recovery) (*Node, error) {
 
 // Directory returns the node's copy, which only the Node may change.
 func (n *Node) Directory() *directory.Copy { return n.dir }
+
+// Learn verifies and adopts a directory that the driver has fetched, inside a round.
+func (n *Node) Learn(u *directory.Update) error {
+	n.clock.soon()
+	return n.dir.Apply(u)
+}
 
 // Replicas yields the groups that have a host, ascending.
 func (n *Node) Replicas(yield func(*Replica) bool) {
@@ -149,7 +158,12 @@ func (n *Node) End() {
 	if n.controlDue() {
 		n.runControl()
 	}
-	n.exchangeNotices()
+	for r := range n.Replicas {
+		r.notices.send()
+	}
+	for r := range n.Replicas { // some of those notices went to this node's other groups
+		r.notices.submit()
+	}
 	for r := range n.Replicas {
 		r.Host.End()
 		if ordered, reads := r.Host.Operations(); ordered+reads != r.served {
@@ -177,10 +191,13 @@ func (n *Node) runControl() {
 	if n.Err() != nil || !n.hasDirectory() {
 		return
 	}
-	n.followDirectory()
-	n.declareSupport()
+	if r := n.Replica(0); r != nil {
+		n.follower.copyFromHost(r.Host.Plane())
+	}
+	n.follower.step(n.pollInterval())
+	n.upgrader.declareSupport()
 	n.fenceCondemned()
-	n.rebuildGroups()
+	n.rebuilder.rebuildGroups()
 	n.placeReplicas()
 	for r := range n.Replicas {
 		if s := r.Host.Plane().State(); s != nil && !r.Host.Plane().Retired() {
@@ -191,11 +208,29 @@ func (n *Node) runControl() {
 			n.measure(r, s)
 			n.deliverReport(r, s)
 			n.witness(r, s)
-			r.outgoing.repeater.wake(n.clock.now) // a restart, a transfer or a move may have brought open transactions
+			r.notices.rescan() // a restart, a transfer or a move may have brought open transactions
 		}
 	}
-	n.declareDisk()
+	n.disks.declareDisk(n.storedBytes())
 	n.claims.prune(n.dir.Snapshot, n.Replica(0) != nil)
+}
+
+// pollInterval says how often to ask for a newer directory in case a hint was lost; 0 if none is expected.
+func (n *Node) pollInterval() pbft.Ticks {
+	self := n.dir.NodeOf(n.key)
+	expected := self == nil || len(n.joiners) > 0 || self.State == directory.Leaving // nobody tells a removed node
+	for r := range n.Replicas {
+		g, s := n.dir.Group(r.Group), r.Host.Plane().State()
+		expected = expected || g == nil || r.Host.Plane().Retired() || g.Busy() || g.Resizing() ||
+			s != nil && (s.Status.Number > g.Status.Number || s.Summary.Directory.Version > n.dir.Version)
+	}
+	switch {
+	case expected:
+		return second
+	case len(n.replicas) == 0, slices.ContainsFunc(n.replicas, (*Replica).fenced):
+		return 10 * second
+	}
+	return 0
 }
 
 // hasDirectory is false under protocol 1, whose nodes know no control messages.
@@ -213,7 +248,7 @@ func (n *Node) Wake() (after pbft.Ticks, needed bool) {
 		after = n.clock.alarm - n.clock.now
 	}
 	for r := range n.Replicas {
-		if at := n.noticesDue(r); at != never {
+		if at := r.notices.due(); at != never {
 			after = min(after, at-min(at, n.clock.now))
 		}
 		if r.Host.Wakes() {
@@ -239,7 +274,7 @@ func (n *Node) LinkUp(key auth.PublicKey) {
 		}
 	}
 	if n.dir.Version > 0 {
-		n.reply(key, control.Packet{Body: &control.Hello{Version: n.dir.Version}})
+		n.out.reply(key, control.Packet{Body: &control.Hello{Version: n.dir.Version}})
 	}
 }
 

@@ -10,51 +10,68 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// exchangeNotices ends a round's work on transactions across keyspaces
-// (docs/internals/protocol/transactions.md). It runs far more often than the control plane, so it has its own timers.
-func (n *Node) exchangeNotices() {
-	for r := range n.Replicas {
-		r.contention.observe(r.Host.Plane().Transactions(), n.clock.now)
-		n.timeCarrier(r)
-		if n.exchanges(r) && n.sendingDue(r) <= n.clock.now {
-			n.sendNotices(r)
-		}
-	}
-	for r := range n.Replicas { // some of those went to this node's other groups
-		if n.exchanges(r) && n.statingDue(r) <= n.clock.now {
-			n.stateNotices(r)
-		}
-		if n.exchanges(r) && (r.linger.until.at() <= n.clock.now || n.clock.now < r.contention.anyway) {
-			r.endLinger()
-		}
+// noticeExchange carries the votes and decisions of transactions across keyspaces between one replica
+// and other groups (docs/internals/protocol/transactions.md). It runs far more often than the control
+// plane, so it has its own timers.
+type noticeExchange struct {
+	*env
+	*groupSeat
+	pace *noticePace // of the node
+
+	outgoing   outgoing
+	incoming   incoming
+	stating    stating
+	contention contention
+	linger     linger
+}
+
+// send tells other groups what is due, at the end of a round.
+func (ex *noticeExchange) send() {
+	ex.contention.observe(ex.Host.Plane().Transactions(), ex.clock.now)
+	ex.timeCarrier()
+	if ex.active() && ex.sendingDue() <= ex.clock.now {
+		ex.sendNotices()
 	}
 }
 
-func (n *Node) exchanges(r *Replica) bool { return !n.stopped && !r.Host.Plane().Retired() }
+// submit gives the replica's own group what is due, after send.
+func (ex *noticeExchange) submit() {
+	if ex.active() && ex.statingDue() <= ex.clock.now {
+		ex.stateNotices()
+	}
+	if ex.active() && (ex.linger.until.at() <= ex.clock.now || ex.clock.now < ex.contention.anyway) {
+		ex.endLinger()
+	}
+}
 
-// noticesDue returns the tick at which a replica next needs exchangeNotices, or never.
-func (n *Node) noticesDue(r *Replica) pbft.Ticks {
-	if !n.exchanges(r) {
+// rescan has the next send look for open transactions in the rows, unless that is planned.
+func (ex *noticeExchange) rescan() { ex.outgoing.repeater.wake(ex.clock.now) }
+
+func (ex *noticeExchange) active() bool { return !ex.stopped && !ex.Host.Plane().Retired() }
+
+// due returns the tick at which a replica next needs send or submit, or never.
+func (ex *noticeExchange) due() pbft.Ticks {
+	if !ex.active() {
 		return never
 	}
-	return min(n.sendingDue(r), n.statingDue(r), r.linger.until.at())
+	return min(ex.sendingDue(), ex.statingDue(), ex.linger.until.at())
 }
 
-func (n *Node) sendingDue(r *Replica) pbft.Ticks {
-	if r.Host.Plane().HasNotices() {
+func (ex *noticeExchange) sendingDue() pbft.Ticks {
+	if ex.Host.Plane().HasNotices() {
 		return 0
 	}
-	o := &r.outgoing
-	return min(n.decisiveDue(r), o.finishBy.at(), o.repeater.next.at())
+	o := &ex.outgoing
+	return min(ex.decisiveDue(), o.finishBy.at(), o.repeater.next.at())
 }
 
-func (n *Node) decisiveDue(r *Replica) pbft.Ticks {
-	if len(r.outgoing.decisive) == 0 {
+func (ex *noticeExchange) decisiveDue() pbft.Ticks {
+	if len(ex.outgoing.decisive) == 0 {
 		return never
-	} else if r.outgoing.count >= fullBatch {
+	} else if ex.outgoing.count >= fullBatch {
 		return 0
 	}
-	return r.contention.allowed(r.outgoing.rate, n.clock.now)
+	return ex.contention.allowed(ex.outgoing.rate, ex.clock.now)
 }
 
 // outgoing is what a replica has yet to tell other groups. None of it waits for longer than noticePace.finishDelay.
@@ -70,69 +87,69 @@ type outgoing struct {
 // batches are notices by the group that gets them, each in order.
 type batches map[uint64][]twophase.Notice
 
-func (n *Node) address(to *batches, notice twophase.Notice) {
+func (ex *noticeExchange) address(to *batches, notice twophase.Notice) {
 	if *to == nil {
 		*to = batches{}
 	}
-	for _, id := range n.servers(notice.To) {
+	for _, id := range ex.servers(notice.To) {
 		(*to)[id] = append((*to)[id], notice)
 	}
 }
 
-func (n *Node) post(r *Replica, all batches, repeat bool) {
+func (ex *noticeExchange) post(all batches, repeat bool) {
 	for _, id := range slices.Sorted(maps.Keys(all)) {
-		if g := n.dir.Group(id); g != nil {
+		if g := ex.dir.Group(id); g != nil {
 			for list := range slices.Chunk(all[id], control.MaxNotices) {
-				n.multicast(g.Seats.Members, id, &control.Notices{Sender: r.Group, Repeat: repeat, Urgent: n.clock.now < r.contention.here, List: list})
+				ex.out.multicast(g.Seats.Members, id, &control.Notices{Sender: ex.Group, Repeat: repeat, Urgent: ex.clock.now < ex.contention.here, List: list})
 			}
 		}
 	}
 }
 
 // sendNotices sends what the replica's slots have made true, and repeats what has had no effect.
-func (n *Node) sendNotices(r *Replica) {
-	o, now := &r.outgoing, n.clock.now
-	if r.Host.Plane().HasNotices() {
+func (ex *noticeExchange) sendNotices() {
+	o, now := &ex.outgoing, ex.clock.now
+	if ex.Host.Plane().HasNotices() {
 		o.repeater.next.by(now + repeatPeriod)
 	}
 	var overdue batches
-	for _, notice := range r.Host.Plane().TakeNotices() {
-		r.review(notice.Reverse(), now)
+	for _, notice := range ex.Host.Plane().TakeNotices() {
+		ex.review(notice.Reverse(), now)
 		switch notice.Kind {
 		case twophase.Ask: // the vote is on its way, or is kept here unless there was no room
-			if now < r.incoming.askUntil {
-				n.address(&overdue, notice)
+			if now < ex.incoming.askUntil {
+				ex.address(&overdue, notice)
 			}
 		case twophase.Finished:
-			n.address(&o.finished, notice)
-			o.finishBy.by(now + n.noticePace.finishDelay())
+			ex.address(&o.finished, notice)
+			o.finishBy.by(now + ex.pace.finishDelay())
 		default:
-			n.address(&o.decisive, notice)
+			ex.address(&o.decisive, notice)
 			o.count++
 		}
 	}
-	if n.decisiveDue(r) <= now {
+	if ex.decisiveDue() <= now {
 		for _, id := range slices.Sorted(maps.Keys(o.decisive)) {
 			o.decisive[id] = append(o.decisive[id], o.finished[id]...)
 			delete(o.finished, id)
 		}
-		n.post(r, o.decisive, false)
+		ex.post(o.decisive, false)
 		o.decisive, o.count = nil, 0
-		o.rate.spend(now, n.noticePace.interval())
+		o.rate.spend(now, ex.pace.interval())
 	}
 	if len(o.finished) == 0 || o.finishBy.at() <= now {
-		n.post(r, o.finished, false)
+		ex.post(o.finished, false)
 		o.finished, o.finishBy = nil, timer{}
 	}
 	if o.repeater.next.at() <= now {
-		o.repeater.step(r.Host.Plane(), &n.clock, n.noticePace, func(notice twophase.Notice) { n.address(&overdue, notice) })
+		o.repeater.step(ex.Host.Plane(), &ex.clock, *ex.pace, func(notice twophase.Notice) { ex.address(&overdue, notice) })
 	}
-	n.post(r, overdue, true)
+	ex.post(overdue, true)
 }
 
 // servers returns the keyspace's owner and, during a move, the target, which serves before the directory says so.
-func (n *Node) servers(keyspace string) []uint64 {
-	owner := n.dir.Owner([]byte(keyspace))
+func (ex *noticeExchange) servers(keyspace string) []uint64 {
+	owner := ex.dir.Owner([]byte(keyspace))
 	if m := &owner.Orders.Move; m.Undecided() && m.Source == owner.ID && m.Ranges.Has(directory.Position([]byte(keyspace))) {
 		return []uint64{owner.ID, m.Target}
 	}

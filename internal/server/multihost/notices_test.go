@@ -155,7 +155,7 @@ func TestEarlyVoteNeedsNoRepetition(t *testing.T) {
 
 func TestEarlyNoticesAreBoundedAndDelayNoTransaction(t *testing.T) {
 	r := newNoticeRig(t, here, there)
-	in := &r.Replica(1).incoming
+	in := &r.Replica(1).notices.incoming
 	r.flood(8, maxEarlyOfSender+1)
 	r.expect(len(in.young) == maxEarlyOfSender, "%d notices of one sender are kept", len(in.young))
 	for from := 9; from <= 11; from++ {
@@ -235,14 +235,14 @@ func TestFinishedIsSentWithoutCompany(t *testing.T) {
 	for end := r.now + second; r.now < end; {
 		r.settle()
 	}
-	r.expect(r.noticesDue(r.Replica(1)) == never, "I10: the member still has a timer")
+	r.expect(r.Replica(1).notices.due() == never, "I10: the member still has a timer")
 }
 
 func TestFullBatchOfNoticesDoesNotWait(t *testing.T) {
 	r := newNoticeRig(t, there, here)
 	replica := r.Replica(1)
 	for batch := range 2 {
-		replica.outgoing.rate.next, replica.stating.rate.next = never-1, never-1
+		replica.notices.outgoing.rate.next, replica.notices.stating.rate.next = never-1, never-1
 		r.sent = nil
 		var manifests []twophase.Manifest
 		for i := range fullBatch {

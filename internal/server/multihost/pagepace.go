@@ -27,52 +27,52 @@ func (p *pageRest) advance(now pbft.Ticks, next uint64, size int) {
 
 // maySubmit reports whether the copy rate and the node's clients leave room for a page that
 // has so many others before it. Once the source is sealed, the clients wait for the move itself.
-func (n *Node) maySubmit(r *Replica, s *group.State, ahead, size int) bool {
-	if n.claims.status(n.dir.Group(s.Orders.Move.Source)).Phase == directory.Sealed {
+func (p *pageScheduler) maySubmit(s *group.State, ahead, size int) bool {
+	if p.claims.status(p.dir.Group(s.Orders.Move.Source)).Phase == directory.Sealed {
 		return true
 	}
-	if n.copies.Yielding() && size > flow.MinWindow && (ahead > 0 || !n.clock.reached(r.pages.rest.until)) {
+	if p.copies.Yielding() && size > flow.MinWindow && (ahead > 0 || !p.clock.reached(p.cache.rest.until)) {
 		return false
 	}
-	return n.clock.reached(n.clock.now + pbft.Ticks(n.copies.Wait(flow.Copy{Group: r.Group, Kind: flow.SubmittedPages}, 0)))
+	return p.clock.reached(p.clock.now + pbft.Ticks(p.copies.Wait(flow.Copy{Group: p.Group, Kind: flow.SubmittedPages}, 0)))
 }
 
 // submitted accounts for a page that goes to all other members.
-func (n *Node) submitted(r *Replica, number uint64, size int) {
-	n.copies.Charge(flow.Copy{Group: r.Group, Kind: flow.SubmittedPages}, size*(len(r.Config.Members)-1))
+func (p *pageScheduler) submitted(number uint64, size int) {
+	p.copies.Charge(flow.Copy{Group: p.Group, Kind: flow.SubmittedPages}, size*(len(p.Config.Members)-1))
 	if size > flow.MinWindow {
-		r.pages.rest.number, r.pages.rest.sentAt = number, n.clock.now
+		p.cache.rest.number, p.cache.rest.sentAt = number, p.clock.now
 	}
 }
 
 // pageTime returns how long the copy rate makes a member wait between two pages.
-func (n *Node) pageTime(r *Replica, size int) pbft.Ticks {
-	return pbft.Ticks(n.dir.Policy.CopyTime(int64(size*(len(r.Config.Members)-1))) / tickMillis)
+func (p *pageScheduler) pageTime(size int) pbft.Ticks {
+	return pbft.Ticks(p.dir.Policy.CopyTime(int64(size*(len(p.Config.Members)-1))) / tickMillis)
 }
 
 // pagesOffered returns how many pages a member of the source announces. It is asked only for
 // those, and the members serve in turn. So while they have clients, half of them are at rest;
 // and if only some have, the others do the work.
-func (n *Node) pagesOffered(r *Replica, s *group.State) int {
-	if n.copies.Yielding() && protocol.Has(s.Policy.Protocol, protocol.PacedMoves) && s.Status.Phase == directory.Sending && s.Policy.Settings.PageBytes > flow.MinWindow {
-		return max(1, len(r.Config.Members)/2)
+func (p *pageScheduler) pagesOffered(s *group.State) int {
+	if p.copies.Yielding() && protocol.Has(s.Policy.Protocol, protocol.PacedMoves) && s.Status.Phase == directory.Sending && s.Policy.Settings.PageBytes > flow.MinWindow {
+		return max(1, len(p.Config.Members)/2)
 	}
 	return control.Window
 }
 
 // mayServe reports whether the copy rate lets a member of the source send a page to a node,
 // and assumes that it does. A node that gets no answer asks the next member.
-func (n *Node) mayServe(s *group.State, to *directory.Node, size int) bool {
-	if to != nil && to.Key == n.key {
+func (p *pageScheduler) mayServe(s *group.State, to *directory.Node, size int) bool {
+	if to != nil && to.Key == p.key {
 		return true
 	}
 	x := flow.Copy{Group: s.Group, Kind: flow.ServedPages, To: -1}
 	if to != nil {
 		x.To = to.ID
 	}
-	if s.Status.Phase != directory.Sealed && n.copies.Wait(x, pagesAhead*int(s.Policy.Settings.PageBytes)) > 0 {
+	if s.Status.Phase != directory.Sealed && p.copies.Wait(x, pagesAhead*int(s.Policy.Settings.PageBytes)) > 0 {
 		return false
 	}
-	n.copies.Charge(x, size)
+	p.copies.Charge(x, size)
 	return true
 }

@@ -18,6 +18,28 @@ import (
 // pagesAhead is how many pages a member of a move's target fetches and submits at a time.
 const pagesAhead = 3
 
+// pageScheduler is one replica's part in a move. In the source it decides which pages to offer and
+// serve. In the target it decides which to fetch, from whom, and when to submit them.
+type pageScheduler struct {
+	*env
+	*groupSeat
+	speaker *speaker     // of the replica
+	claims  claims       // of the node
+	copies  *flow.Copies // of the node
+
+	cache pageCache
+}
+
+// onPage takes a page that a member of the source has sent.
+func (p *pageScheduler) onPage(page []byte) {
+	if p.cache.take(page, p.clock.now) {
+		p.clock.soon()
+	}
+}
+
+// onRelay notes another node's request of so many bytes. A long one probably carries a page.
+func (p *pageScheduler) onRelay(size int) { p.cache.alone = p.cache.alone && size <= flow.MinWindow }
+
 // pageCache holds the pages that a member of a move's target is about to submit.
 type pageCache struct {
 	pages  map[wire.Digest]*wantedPage // of the window; at most control.Window
@@ -54,14 +76,14 @@ func (c *pageCache) take(page []byte, now pbft.Ticks) bool {
 
 // knownPages returns the pages of the window whose digests f+1 members of the source confirm.
 // A node that is short of disk stops a move here, unless the source has stopped serving.
-func (n *Node) knownPages(s *group.State) (all []control.Statement) {
+func (p *pageScheduler) knownPages(s *group.State) (all []control.Statement) {
 	m := s.Orders.Move
-	source := n.dir.Group(m.Source)
-	if s.Status.Phase != directory.Receiving || source == nil || n.full && n.claims.status(source).Phase != directory.Sealed {
+	source := p.dir.Group(m.Source)
+	if s.Status.Phase != directory.Receiving || source == nil || p.full && p.claims.status(source).Phase != directory.Sealed {
 		return nil
 	}
 	for page, done := s.Progress().Pages+1, s.Progress().Pages; page <= done+control.Window; page++ {
-		number, digest := control.PageNumber(m.Number, page), n.claims.digest(source, m.Number, page)
+		number, digest := control.PageNumber(m.Number, page), p.claims.digest(source, m.Number, page)
 		if !digest.IsZero() {
 			all = append(all, control.Statement{Subject: control.Subject{Topic: control.TopicPage, ID: number % control.Window}, Number: number, Digest: digest})
 		} else if !s.KeepsEarlyPages() {
@@ -72,44 +94,44 @@ func (n *Node) knownPages(s *group.State) (all []control.Statement) {
 }
 
 // deliverablePages returns the pages that this member should submit now.
-func (n *Node) deliverablePages(r *Replica, s *group.State, e *group.Env, turn int) []control.Statement {
+func (p *pageScheduler) deliverablePages(s *group.State, e *group.Env, turn int) []control.Statement {
 	if s.Status.Phase != directory.Receiving {
-		r.pages = pageCache{}
+		p.cache = pageCache{}
 		return nil
 	}
-	r.pages.rest.advance(n.clock.now, s.NextPage(), int(s.Policy.Settings.PageBytes))
-	maps.DeleteFunc(r.pages.pages, func(_ wire.Digest, w *wantedPage) bool { return w.number < s.NextPage() })
+	p.cache.rest.advance(p.clock.now, s.NextPage(), int(s.Policy.Settings.PageBytes))
+	maps.DeleteFunc(p.cache.pages, func(_ wire.Digest, w *wantedPage) bool { return w.number < s.NextPage() })
 	if s.KeepsEarlyPages() {
-		return n.pagesByTurns(r, s, e)
+		return p.pagesByTurns(s, e)
 	}
-	return n.pagesInOrder(r, s, e, turn)
+	return p.pagesInOrder(s, e, turn)
 }
 
 // pagesInOrder is for a group that discards a page out of order. The primary works ahead;
 // the others step in, one after the other, if the next page is late.
-func (n *Node) pagesInOrder(r *Replica, s *group.State, e *group.Env, turn int) (ready []control.Statement) {
-	known, size := n.knownPages(s), int(s.Policy.Settings.PageBytes)
+func (p *pageScheduler) pagesInOrder(s *group.State, e *group.Env, turn int) (ready []control.Statement) {
+	known, size := p.knownPages(s), int(s.Policy.Settings.PageBytes)
 	if known = known[:min(len(known), pagesAhead)]; len(known) == 0 {
 		return nil
 	}
 	if turn > 0 {
 		transfer := size
-		if r.pages.alone {
+		if p.cache.alone {
 			transfer = 0
 		}
-		if known = known[:1]; !s.Standing(e, &known[0]).Agreed || !n.stepsIn(r, &known[0], turn, transfer, n.pageTime(r, transfer)) {
+		if known = known[:1]; !s.Standing(e, &known[0]).Agreed || !p.speaker.stepsIn(p.env, &known[0], turn, transfer, p.pageTime(transfer)) {
 			return nil
 		}
 	}
 	gap, long := false, false
 	for ahead, st := range known {
-		st.Value = n.page(&r.pages, s, &st, 0)
+		st.Value = p.page(s, &st, 0)
 		// A short page would overtake a long one.
 		gap = gap || st.Value == nil || !s.Standing(e, &st).Agreed || long && len(st.Value) <= flow.MinWindow
-		gap = gap || !n.maySubmit(r, s, ahead, len(st.Value))
-		if long = len(st.Value) > flow.MinWindow; !gap && n.valueDue(r, &st) {
-			ready, r.pages.alone = append(ready, st), turn > 0
-			n.submitted(r, st.Number, len(st.Value))
+		gap = gap || !p.maySubmit(s, ahead, len(st.Value))
+		if long = len(st.Value) > flow.MinWindow; !gap && p.speaker.valueDue(&p.clock, p.Host, &st) {
+			ready, p.cache.alone = append(ready, st), turn > 0
+			p.submitted(st.Number, len(st.Value))
 		}
 	}
 	return ready
@@ -117,34 +139,34 @@ func (n *Node) pagesInOrder(r *Replica, s *group.State, e *group.Env, turn int) 
 
 // page returns a known page, or nil while it is being fetched. The node's own replica of the
 // source is asked first, if it has one, and then the members from a preferred seat on.
-func (n *Node) page(c *pageCache, s *group.State, st *control.Statement, preferred int) []byte {
-	if c.pages == nil {
-		c.pages = map[wire.Digest]*wantedPage{}
+func (p *pageScheduler) page(s *group.State, st *control.Statement, preferred int) []byte {
+	if p.cache.pages == nil {
+		p.cache.pages = map[wire.Digest]*wantedPage{}
 	}
-	w, size := cmp.Or(c.pages[st.Digest], &wantedPage{}), int(s.Policy.Settings.PageBytes)
-	c.pages[st.Digest], w.number = w, max(w.number, st.Number)
-	if w.bytes != nil || !n.clock.reached(w.retry) || w.retry != 0 && n.stillArriving(w.asked, size) {
+	w, size := cmp.Or(p.cache.pages[st.Digest], &wantedPage{}), int(s.Policy.Settings.PageBytes)
+	p.cache.pages[st.Digest], w.number = w, max(w.number, st.Number)
+	if w.bytes != nil || !p.clock.reached(w.retry) || w.retry != 0 && p.stillArriving(w.asked, size) {
 		return w.bytes
 	}
-	source := n.dir.Group(s.Orders.Move.Source)
+	source := p.dir.Group(s.Orders.Move.Source)
 	ask := control.Packet{Group: source.ID, Body: &control.GetPage{Number: st.Number}}
-	if n.send(placement.Node{Key: n.key}, ask); w.bytes != nil {
+	if p.out.send(placement.Node{Key: p.key}, ask); w.bytes != nil {
 		return w.bytes
 	}
 	if w.retry != 0 {
-		c.timedOut(w.seat)
+		p.cache.timedOut(w.seat)
 		preferred = w.seat + 1
 	}
 	// A member that has not announced the page may not have cut it yet, and would not answer.
-	holders := n.claims.holders(source, s.Status.Move, st.Number-control.PageNumber(s.Status.Move, 0), st.Digest)
-	if own := source.Seats.Of(n.key); own >= 0 {
+	holders := p.claims.holders(source, s.Status.Move, st.Number-control.PageNumber(s.Status.Move, 0), st.Digest)
+	if own := source.Seats.Of(p.key); own >= 0 {
 		holders.Remove(own)
 	}
-	if seat, ok := c.choose(holders, preferred, len(source.Seats.Nodes)); ok {
+	if seat, ok := p.cache.choose(holders, preferred, len(source.Seats.Nodes)); ok {
 		// A page that has begun to arrive extends this.
-		w.seat, w.asked, w.retry = seat, n.clock.now, n.clock.now+pbft.Ticks(c.timer.Timeout(uint64(second/4), size/4))
-		n.clock.reached(w.retry)
-		n.send(source.Seats.Members.Nodes[seat], ask)
+		w.seat, w.asked, w.retry = seat, p.clock.now, p.clock.now+pbft.Ticks(p.cache.timer.Timeout(uint64(second/4), size/4))
+		p.clock.reached(w.retry)
+		p.out.send(source.Seats.Members.Nodes[seat], ask)
 	}
 	return nil
 }

@@ -53,8 +53,8 @@ func TestPagesDoNotOverlapOnSlowLinks(t *testing.T) {
 			c.pages = map[wire.Digest]*wantedPage{digest: {retry: never}}
 			c.take(page, took)
 		}
-		var n Node
-		if n.inflow.Observe(0, x.frame); n.mayOverlap(&c, len(page)) != x.want {
+		p := pageScheduler{env: &env{}, cache: c}
+		if p.inflow.Observe(0, x.frame); p.mayOverlap(len(page)) != x.want {
 			t.Errorf("%s: want overlap: %t", name, x.want)
 		}
 	}
@@ -66,10 +66,10 @@ func TestMemberKeepsOnlyThePagesThatItsGroupNeeds(t *testing.T) {
 	s := *replica.Host.Plane().State()
 	s.Status.Move, s.Status.Phase = 1, directory.Receiving
 	imported, next := wire.Digest{1}, wire.Digest{2}
-	replica.pages.pages = map[wire.Digest]*wantedPage{imported: {number: s.NextPage() - 1}, next: {number: s.NextPage()}}
-	r.deliverablePages(replica, &s, replica.Host.Plane().Env(), 0)
-	r.expect(replica.pages.pages[imported] == nil && replica.pages.pages[next] != nil, "I7: the cache holds %v", replica.pages.pages)
+	replica.pages.cache.pages = map[wire.Digest]*wantedPage{imported: {number: s.NextPage() - 1}, next: {number: s.NextPage()}}
+	replica.pages.deliverablePages(&s, replica.Host.Plane().Env(), 0)
+	r.expect(replica.pages.cache.pages[imported] == nil && replica.pages.cache.pages[next] != nil, "I7: the cache holds %v", replica.pages.cache.pages)
 	s.Status.Phase = directory.Aborted
-	r.deliverablePages(replica, &s, replica.Host.Plane().Env(), 0)
-	r.expect(len(replica.pages.pages) == 0, "I7: pages outlive their move")
+	replica.pages.deliverablePages(&s, replica.Host.Plane().Env(), 0)
+	r.expect(len(replica.pages.cache.pages) == 0, "I7: pages outlive their move")
 }

@@ -21,28 +21,28 @@ type pageTurns struct {
 }
 
 // pagesByTurns returns the pages of this member, and of those before it that are late.
-func (n *Node) pagesByTurns(r *Replica, s *group.State, e *group.Env) (ready []control.Statement) {
-	t, taken := &r.pages.turns, 0
+func (p *pageScheduler) pagesByTurns(s *group.State, e *group.Env) (ready []control.Statement) {
+	t, taken := &p.cache.turns, 0
 	if t.next != s.NextPage() {
-		t.next, t.nextAt = s.NextPage(), n.clock.now
+		t.next, t.nextAt = s.NextPage(), p.clock.now
 	}
-	for _, st := range n.knownPages(s) {
+	for _, st := range p.knownPages(s) {
 		standing := s.Standing(e, &st)
 		var authors quorum.Set
-		for seat, key := range r.Config.Members {
+		for seat, key := range p.Config.Members {
 			if slices.Contains(standing.Authors, key) {
 				authors.Add(seat)
 			}
 		}
 		// By the time a page is agreed, the source's correct members have announced it too.
-		if t.absent &^= authors; !standing.Agreed || taken == pagesAhead || !n.hasTurn(r, &st, authors, int(s.Policy.Settings.PageBytes)) {
+		if t.absent &^= authors; !standing.Agreed || taken == pagesAhead || !p.hasTurn(&st, authors, int(s.Policy.Settings.PageBytes)) {
 			continue
 		}
 		taken++
-		st.Value = n.page(&r.pages, s, &st, seatOf(&st, len(n.dir.Group(s.Orders.Move.Source).Seats.Nodes)))
-		if st.Value != nil && (st.Number == t.next || n.mayOverlap(&r.pages, len(st.Value))) && n.maySubmit(r, s, int(st.Number-t.next), len(st.Value)) && n.valueDue(r, &st) {
+		st.Value = p.page(s, &st, seatOf(&st, len(p.dir.Group(s.Orders.Move.Source).Seats.Nodes)))
+		if st.Value != nil && (st.Number == t.next || p.mayOverlap(len(st.Value))) && p.maySubmit(s, int(st.Number-t.next), len(st.Value)) && p.speaker.valueDue(&p.clock, p.Host, &st) {
 			ready = append(ready, st)
-			n.submitted(r, st.Number, len(st.Value))
+			p.submitted(st.Number, len(st.Value))
 		}
 	}
 	return ready
@@ -54,8 +54,8 @@ const slowPage = second / 4
 // mayOverlap reports whether a page may be sent beside others. On a slow link the members
 // would get each of them seconds apart, and one that is behind would blame the primary.
 // Fetches alone are also slow on a fast link that is long, and frames alone on one that is shared.
-func (n *Node) mayOverlap(c *pageCache, size int) bool {
-	return c.fastest*pbft.Ticks(size)>>20 <= slowPage || pbft.Ticks(n.inflow.Skew(uint64(n.clock.now), size)) <= 2*slowPage
+func (p *pageScheduler) mayOverlap(size int) bool {
+	return p.cache.fastest*pbft.Ticks(size)>>20 <= slowPage || pbft.Ticks(p.inflow.Skew(uint64(p.clock.now), size)) <= 2*slowPage
 }
 
 func seatOf(page *control.Statement, seats int) int { return int(page.Number % uint64(seats)) }
@@ -64,22 +64,22 @@ func seatOf(page *control.Statement, seats int) int { return int(page.Number % u
 // seats from the owner's up to its own have had their time. One that has not stated the page is
 // probably down, and gets only the time to do that. One that has may be holding the page back
 // for its clients or the copy rate, so its time begins when the group needs the page.
-func (n *Node) hasTurn(r *Replica, st *control.Statement, authors quorum.Set, size int) bool {
-	t, seats, u := &r.pages.turns, len(r.Config.Members), r.speaker.utterance(st)
-	u.agreedAt = cmp.Or(u.agreedAt, n.clock.now+1)
+func (p *pageScheduler) hasTurn(st *control.Statement, authors quorum.Set, size int) bool {
+	t, seats, u := &p.cache.turns, len(p.Config.Members), p.speaker.utterance(st)
+	u.agreedAt = cmp.Or(u.agreedAt, p.clock.now+1)
 	var before quorum.Set
-	for seat := seatOf(st, seats); r.Config.Members[seat] != n.key; seat = (seat + 1) % seats {
+	for seat := seatOf(st, seats); p.Config.Members[seat] != p.key; seat = (seat + 1) % seats {
 		before.Add(seat)
 	}
-	toState := turnLength + n.CPUDelay() + pbft.Ticks(n.inflow.Skew(uint64(n.clock.now), size))
+	toState := turnLength + p.load.cpuDelay(&p.clock) + pbft.Ticks(p.inflow.Skew(uint64(p.clock.now), size))
 	at := u.agreedAt - 1 + pbft.Ticks((before&^authors&^t.absent).Len())*toState
 	if present := before & authors; present != 0 {
-		at = max(at, t.nextAt) + pbft.Ticks(present.Len())*(turnLength+n.CPUDelay()+n.pageTime(r, size)+pbft.Ticks(flow.Transit(size)))
-		if st.Number != t.next || n.clock.now >= at && n.stillArriving(at, size) {
+		at = max(at, t.nextAt) + pbft.Ticks(present.Len())*(turnLength+p.load.cpuDelay(&p.clock)+p.pageTime(size)+pbft.Ticks(flow.Transit(size)))
+		if st.Number != t.next || p.clock.now >= at && p.stillArriving(at, size) {
 			return false
 		}
 	}
-	if !n.clock.reached(at) {
+	if !p.clock.reached(at) {
 		return false
 	}
 	t.absent |= before &^ authors

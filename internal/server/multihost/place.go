@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
@@ -24,7 +23,7 @@ func (n *Node) placeReplicas() {
 		if g := n.dir.Group(r.Group); g == nil || g.Seats.Members.Epoch <= r.Config.Epoch {
 			r.catchUp = backoff{}
 		} else if r.catchUp.due(&n.clock, second) { // the members that it knows may all be gone
-			n.multicast(g.Seats.Members, r.Group, &control.GetCheckpoint{Epoch: r.Config.Epoch})
+			n.out.multicast(g.Seats.Members, r.Group, &control.GetCheckpoint{Epoch: r.Config.Epoch})
 		}
 	}
 	n.joiners = slices.DeleteFunc(n.joiners, func(j *joiner) bool { return !n.advanceJoiner(j) })
@@ -62,34 +61,7 @@ func (n *Node) abandoned(self *directory.Node, id uint64) bool {
 	if n.dir.Retired(id) {
 		return !n.dir.Recovering()
 	}
-	return n.dir.Group(id) != nil && !slices.Contains(self.Groups, id) && n.directoryConfirmed()
-}
-
-// confirmation shows that the node's directory is no older than it was before a restart.
-// Until then, a seat that the directory does not list may only be newer than the file.
-type confirmation struct {
-	by   []auth.PublicKey // members of group 0 that had no newer version; at most a quorum
-	done bool
-	poll backoff
-}
-
-// noteVersion takes the version that another node has announced.
-func (n *Node) noteVersion(from auth.PublicKey, version uint64) {
-	c, keepers := &n.confirmation, n.dir.Epoch.Config
-	if !c.done && version > 0 && version <= n.dir.Version && slices.Contains(keepers.Members, from) && !slices.Contains(c.by, from) {
-		c.by = append(c.by, from)
-		if c.done = len(c.by) >= keepers.Size().Quorum(); c.done {
-			n.clock.soon()
-		}
-	}
-}
-
-// directoryConfirmed asks group 0 until it can report true.
-func (n *Node) directoryConfirmed() bool {
-	if c := &n.confirmation; !c.done && n.dir.Version > 0 && c.poll.due(&n.clock, 10*second) {
-		n.multicast(n.dir.Epoch.Members, 0, &control.Hello{Version: n.dir.Version, Probe: true})
-	}
-	return n.confirmation.done
+	return n.dir.Group(id) != nil && !slices.Contains(self.Groups, id) && n.follower.directoryConfirmed()
 }
 
 // invited reports whether a group has, or is about to have, a seat that this key may take.

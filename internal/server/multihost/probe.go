@@ -3,6 +3,7 @@ package multihost
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
@@ -17,6 +18,8 @@ const (
 
 // prober is what one member of group 0 has seen of all nodes.
 type prober struct {
+	*env
+
 	nodes   []probed // by ID
 	sweepAt pbft.Ticks
 	resume  int   // where the last sweep ran out of budget
@@ -37,18 +40,25 @@ func (p *prober) heard(node *directory.Node) bool {
 	return node.DownSince != 0
 }
 
+// onHello counts a Hello as a sign of life, unless it comes from a node's earlier key.
+func (p *prober) onHello(from auth.PublicKey) {
+	if node := p.dir.NodeOf(from); node != nil && node.Key == from && p.heard(node) {
+		p.clock.soon()
+	}
+}
+
 // opinions probes the nodes that are due, and returns where this member disagrees with
 // the directory. One group without a spare node could repair nothing, and stays silent.
-func (n *Node) opinions() (all []control.Statement) {
-	p, d := &n.prober, n.dir
+func (p *prober) opinions() (all []control.Statement) {
+	d := p.dir
 	if !slices.ContainsFunc(d.Nodes, func(x *directory.Node) bool {
 		return x.State != directory.Removed && (x.DownSince != 0 || len(x.Groups) > 1 || !slices.Contains(d.Groups[0].Seats.Nodes, x.ID))
 	}) {
-		*p = prober{}
+		*p = prober{env: p.env}
 		return nil
 	}
-	if n.clock.reached(p.sweepAt) {
-		n.sweep()
+	if p.clock.reached(p.sweepAt) {
+		p.sweep()
 	}
 	for _, id := range p.suspect {
 		node, x, opinion := d.Nodes[id], p.nodes[id], directory.Up
@@ -60,7 +70,7 @@ func (n *Node) opinions() (all []control.Statement) {
 		case x.unanswered > 0 || !x.heard:
 			continue
 		}
-		if d.Head.Accepts(node, opinion, &d.Policy.Settings, n.clock.wall) {
+		if d.Head.Accepts(node, opinion, &d.Policy.Settings, p.clock.wall) {
 			all = append(all, control.NewStatement(control.TopicHealth, uint64(id), node.Verdicts+1, []byte{byte(opinion)}))
 		}
 	}
@@ -69,13 +79,13 @@ func (n *Node) opinions() (all []control.Statement) {
 
 // sweep sends the probes that are due. A silent node is probed at the set interval
 // however large the cluster is, so that opinions on it stay fresh.
-func (n *Node) sweep() {
-	p, nodes := &n.prober, n.dir.Nodes
-	fast := pbft.Ticks(n.dir.Policy.Settings.ProbeInterval / tickMillis)
+func (p *prober) sweep() {
+	nodes := p.dir.Nodes
+	fast := pbft.Ticks(p.dir.Policy.Settings.ProbeInterval / tickMillis)
 	slow, pause := max(fast, pbft.Ticks(len(nodes))*second/probesPerSecond), min(fast/sweepsPerProbe, 5*second)
 	budget, start := probeBudget*probesPerSecond*pause/second, p.resume
-	p.nodes, p.suspect, p.sweepAt = append(p.nodes, make([]probed, len(nodes)-len(p.nodes))...), nil, n.clock.now+pause
-	n.clock.reached(p.sweepAt)
+	p.nodes, p.suspect, p.sweepAt = append(p.nodes, make([]probed, len(nodes)-len(p.nodes))...), nil, p.clock.now+pause
+	p.clock.reached(p.sweepAt)
 	for i := range nodes {
 		id := (start + i) % len(nodes)
 		node, x, interval := nodes[id], &p.nodes[id], slow
@@ -85,11 +95,11 @@ func (n *Node) sweep() {
 		if x.unanswered > 0 || node.DownSince != 0 {
 			p.suspect, interval = append(p.suspect, id), fast
 		}
-		if node.Key == n.key {
+		if node.Key == p.key {
 			p.heard(node)
-		} else if budget > 0 && n.clock.now >= x.last+interval {
-			budget, p.resume, x.last, x.unanswered = budget-1, id+1, n.clock.now, x.unanswered+1
-			n.send(node.Node, control.Packet{Body: &control.Hello{Version: n.dir.Version, Probe: true}})
+		} else if budget > 0 && p.clock.now >= x.last+interval {
+			budget, p.resume, x.last, x.unanswered = budget-1, id+1, p.clock.now, x.unanswered+1
+			p.out.send(node.Node, control.Packet{Body: &control.Hello{Version: p.dir.Version, Probe: true}})
 		}
 	}
 }

@@ -33,6 +33,13 @@ type Recoverer interface {
 // maxBuilders bounds the groups that a node rebuilds at a time.
 const maxBuilders = 2
 
+// rebuilder starts, repeats and stops the Recoverer's builders, and attests their results.
+type rebuilder struct {
+	*env
+
+	rebuilds []*rebuild // of the groups that the node is to replace, ascending
+}
+
 // rebuild is the node's work as a new member of one condemned group.
 type rebuild struct {
 	group   uint64
@@ -47,64 +54,64 @@ var errDiskFull = errors.New("its disk is too full for the group's data")
 
 // rebuildGroups does this node's part in the recoveries that the directory lists. It precedes
 // placeReplicas, so that no builder delivers a state after its group has started.
-func (n *Node) rebuildGroups() {
-	worker, self := n.o.Recoverer, n.dir.NodeOf(n.key)
+func (b *rebuilder) rebuildGroups() {
+	worker, self := b.o.Recoverer, b.dir.NodeOf(b.key)
 	if worker == nil || self == nil {
 		return
 	}
 	for _, id := range worker.Groups() {
-		if r := n.dir.Recovery(id); n.dir.Retired(id) || r != nil && !slices.Contains(r.Members, self.ID) && !slices.Contains(r.Survivors, self.ID) {
+		if r := b.dir.Recovery(id); b.dir.Retired(id) || r != nil && !slices.Contains(r.Members, self.ID) && !slices.Contains(r.Survivors, self.ID) {
 			worker.Drop(id)
 		}
 	}
 	var current []*rebuild
-	for _, r := range n.dir.Recoveries {
-		if self.Key == n.key && slices.Contains(r.Members, self.ID) {
-			x, basis := n.rebuild(r.Group), r.Basis(n.dir.Group(r.Group), n.dir.Policy)
+	for _, r := range b.dir.Recoveries {
+		if self.Key == b.key && slices.Contains(r.Members, self.ID) {
+			x, basis := b.rebuild(r.Group), r.Basis(b.dir.Group(r.Group), b.dir.Policy)
 			if x == nil || x.basis != basis {
 				x = &rebuild{group: r.Group, basis: basis, report: control.Rebuild{Attempt: r.Attempt}}
 			}
 			current = append(current, x)
 		}
 	}
-	for _, x := range n.rebuilds {
+	for _, x := range b.rebuilds {
 		if !slices.Contains(current, x) {
 			worker.Stop(x.group)
 		}
 	}
-	n.rebuilds = current
-	for _, x := range n.rebuilds {
-		n.advanceRebuild(x)
+	b.rebuilds = current
+	for _, x := range b.rebuilds {
+		b.advanceRebuild(x)
 	}
 }
 
-func (n *Node) rebuild(group uint64) *rebuild {
-	if at := slices.IndexFunc(n.rebuilds, func(x *rebuild) bool { return x.group == group }); at >= 0 {
-		return n.rebuilds[at]
+func (b *rebuilder) rebuild(group uint64) *rebuild {
+	if at := slices.IndexFunc(b.rebuilds, func(x *rebuild) bool { return x.group == group }); at >= 0 {
+		return b.rebuilds[at]
 	}
 	return nil
 }
 
-func (n *Node) advanceRebuild(x *rebuild) {
+func (b *rebuilder) advanceRebuild(x *rebuild) {
 	switch stage := x.report.Stage; {
 	case stage == control.RebuildAttested:
-		if x.retry.due(&n.clock, 5*second) {
-			n.request(&x.speaker, n.dir.Epoch, &control.Attest{Attestation: *x.result})
+		if x.retry.due(&b.clock, 5*second) {
+			b.out.request(&x.speaker, b.dir.Epoch, &control.Attest{Attestation: *x.result})
 		}
-	case stage == control.RebuildFetching && n.full: // the node's other groups need the space
-		n.o.Recoverer.Drop(x.group)
-		n.Rebuilt(x.group, nil, errDiskFull)
+	case stage == control.RebuildFetching && b.full: // the node's other groups need the space
+		b.o.Recoverer.Drop(x.group)
+		b.finish(x.group, nil, errDiskFull)
 	case stage == control.RebuildFetching:
-	case n.full:
+	case b.full:
 		x.report.Problem = control.Problem(errDiskFull)
-	case n.dir.Group(x.group).Buildable() && n.builders() < maxBuilders && n.clock.reached(x.retry.next):
+	case b.dir.Group(x.group).Buildable() && b.builders() < maxBuilders && b.clock.reached(x.retry.next):
 		x.report.Stage = control.RebuildFetching
-		n.o.Recoverer.Build(n.dir.Snapshot, x.group)
+		b.o.Recoverer.Build(b.dir.Snapshot, x.group)
 	}
 }
 
-func (n *Node) builders() (count int) {
-	for _, x := range n.rebuilds {
+func (b *rebuilder) builders() (count int) {
+	for _, x := range b.rebuilds {
 		if x.report.Stage == control.RebuildFetching {
 			count++
 		}
@@ -115,8 +122,12 @@ func (n *Node) builders() (count int) {
 // Rebuilt reports the end of a Recoverer.Build, inside a round. Without an error, the
 // state must be durable, and be the one with which the driver opens the successor.
 func (n *Node) Rebuilt(group uint64, a *directory.Attestation, err error) {
-	x := n.rebuild(group)
-	if n.clock.soon(); err == nil {
+	n.rebuilder.finish(group, a, err)
+}
+
+func (b *rebuilder) finish(group uint64, a *directory.Attestation, err error) {
+	x := b.rebuild(group)
+	if b.clock.soon(); err == nil {
 		x.report.Stage, x.report.Problem, x.result, x.retry = control.RebuildAttested, "", a, backoff{}
 		x.report.Root = a.Base.Root
 		return
@@ -128,11 +139,11 @@ func (n *Node) Rebuilt(group uint64, a *directory.Attestation, err error) {
 	case errors.Is(err, directory.ErrEmpty):
 		x.report.Stage, pause = control.RebuildEmpty, 600*second
 	}
-	x.retry = backoff{next: n.clock.now + pause, pause: pause}
+	x.retry = backoff{next: b.clock.now + pause, pause: pause}
 }
 
 // SendRecovery sends a packet of the Recoverer, inside a round.
-func (n *Node) SendRecovery(to placement.Node, p control.Packet) { n.send(to, p) }
+func (n *Node) SendRecovery(to placement.Node, p control.Packet) { n.out.send(to, p) }
 
 // onRecoveryPacket gives a condemned group's data only to the nodes that the operators have
 // chosen to replace it, and takes it only from the survivors that they have named.
@@ -155,13 +166,13 @@ func (n *Node) onRecoveryPacket(from auth.PublicKey, p control.Packet) (worth bo
 	return true
 }
 
-func (n *Node) describeRebuild(group uint64) *control.Rebuild {
-	x := n.rebuild(group)
+func (b *rebuilder) describeRebuild(group uint64) *control.Rebuild {
+	x := b.rebuild(group)
 	if x == nil {
 		return &control.Rebuild{}
 	}
 	report := x.report
-	report.Bytes, report.Awaited = n.o.Recoverer.Progress(group)
+	report.Bytes, report.Awaited = b.o.Recoverer.Progress(group)
 	return &report
 }
 

@@ -12,12 +12,17 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// Replica is a node's seat in one group.
-type Replica struct {
+// groupSeat is what the parts of a Replica share.
+type groupSeat struct {
 	Group   uint64
 	Host    *host.Host
 	Config  *pbft.Config // of the host's epoch
 	Members *placement.Configuration
+}
+
+// Replica is a node's seat in one group.
+type Replica struct {
+	groupSeat
 
 	resources Resources
 	front     struct{ host.Outbox } // what the host sends to
@@ -29,24 +34,19 @@ type Replica struct {
 	exported  bool    // its fence and records, since the node started
 	export    backoff // between attempts
 
-	seen    uint64 // Plane.Changes when the control plane last ran
-	leads   bool   // Plane.Leads, likewise
-	served  uint64 // operations of clients, at the end of the last round
-	catchUp backoff
-	report  reporter
-	speaker speaker
-	policy  policyTurn
-	pages   pageCache
-	meter   meter
-	census  census
-	courier courier
-
-	handover   handover
-	outgoing   outgoing
-	incoming   incoming
-	stating    stating
-	contention contention
-	linger     linger
+	seen     uint64 // Plane.Changes when the control plane last ran
+	leads    bool   // Plane.Leads, likewise
+	served   uint64 // operations of clients, at the end of the last round
+	catchUp  backoff
+	report   reporter
+	speaker  speaker
+	policy   policyTurn
+	pages    pageScheduler
+	meter    meter
+	census   census
+	courier  courier
+	handover handover
+	notices  noticeExchange
 }
 
 // outbox sends for one epoch of a group.
@@ -59,7 +59,9 @@ func (o outbox) ToReplica(id int, f *wire.Frame)            { o.driver.Send(o.me
 func (o outbox) ToClient(key auth.PublicKey, f *wire.Frame) { o.driver.Reply(key, f) }
 
 func (n *Node) addReplica(group uint64, h History) *Replica {
-	r := &Replica{Group: group, joined: h.Joined, history: h}
+	r := &Replica{groupSeat: groupSeat{Group: group}, joined: h.Joined, history: h}
+	r.pages = pageScheduler{env: &n.env, groupSeat: &r.groupSeat, speaker: &r.speaker, claims: n.claims, copies: &n.copies}
+	r.notices = noticeExchange{env: &n.env, groupSeat: &r.groupSeat, pace: &n.noticePace}
 	n.replicas = append(n.replicas, r)
 	slices.SortFunc(n.replicas, func(a, b *Replica) int { return cmp.Compare(a.Group, b.Group) })
 	delete(n.unused, group)
@@ -76,7 +78,7 @@ func (n *Node) start(r *Replica, clean bool) (err error) {
 	o.Config, o.First, o.Founding, o.Protocol = first.Config, first.Members, n.o.Founding, Protocol(n.o.Protocol, r.Group)
 	o.Signer, o.Verifier, o.Log, o.Outbox = n.o.Signer, n.o.Verifier, groupLog{n.o.Log, r.Group}, &r.front
 	o.Epoch = func(cfg *pbft.Config, members *placement.Configuration) {
-		r.Config, r.Members, r.speaker, r.stating.speaker = cfg, members, speaker{}, speaker{}
+		r.Config, r.Members, r.speaker, r.notices.stating.speaker = cfg, members, speaker{}, speaker{}
 		r.front.Outbox = r.resources.Enter(cfg, members, outbox{n.o.Driver, members.Nodes})
 	}
 	host.KeepClosings(first.Config, o.Store, chain)
@@ -104,7 +106,7 @@ func Protocol(founded int, group uint64) int {
 }
 
 // source returns what a key is to the group.
-func (r *Replica) source(key auth.PublicKey) host.Source {
+func (r *groupSeat) source(key auth.PublicKey) host.Source {
 	if seat := slices.Index(r.Config.Members, key); seat >= 0 {
 		return host.Source{Replica: seat}
 	}

@@ -76,7 +76,7 @@ func (n *Node) deliverReport(r *Replica, s *group.State) {
 		*x = courier{number: s.Report.Number, since: n.clock.now}
 	}
 	if x.number != 0 && len(x.recorded) < keepers.Config.Size().Weak() && n.dir.Group(r.Group) != nil && x.repeat.due(&n.clock, 2*second) {
-		n.multicast(keepers.Members, r.Group, &control.Report{LoadReport: s.Report})
+		n.out.multicast(keepers.Members, r.Group, &control.Report{LoadReport: s.Report})
 	}
 }
 
@@ -88,6 +88,8 @@ func (x *courier) onRecorded(keepers *pbft.Config, from auth.PublicKey, m *contr
 
 // registrar is what a member of group 0 knows of all groups' reports.
 type registrar struct {
+	*env
+
 	claimed map[uint64]map[auth.PublicKey]control.Statement // by group and member, until recorded
 	batch   map[uint64]control.Statement                    // what f+1 members had claimed when the batch began
 	batchAt int64                                           // wall time of the next batch
@@ -97,13 +99,14 @@ type registrar struct {
 }
 
 // onReport notes a member's claim, or tells it that the report is recorded.
-func (n *Node) onReport(from auth.PublicKey, id uint64, m *control.Report) {
-	keeper, g, x := n.Replica(0), n.dir.Group(id), &n.registrar
+// keeper is this node's replica of group 0, or nil.
+func (x *registrar) onReport(from auth.PublicKey, id uint64, m *control.Report, keeper *Replica) {
+	g := x.dir.Group(id)
 	if keeper == nil || keeper.Host.Plane().State() == nil || g == nil || g.Seats.Of(from) < 0 {
 		return
 	}
 	if number := group.Recorded(keeper.Host.Plane().Env(), id); number >= m.Number {
-		n.send(g.Seats.Members.Nodes[g.Seats.Of(from)], control.Packet{Group: id, Body: &control.Recorded{Number: number}})
+		x.out.send(g.Seats.Members.Nodes[g.Seats.Of(from)], control.Packet{Group: id, Body: &control.Recorded{Number: number}})
 		return
 	}
 	if x.claimed == nil {
@@ -116,7 +119,7 @@ func (n *Node) onReport(from auth.PublicKey, id uint64, m *control.Report) {
 	value := codec.Encode(&m.LoadReport)
 	if x.claimed[id][from].Digest != sha256.Sum256(value) {
 		x.claimed[id][from] = control.NewStatement(control.TopicReport, id, m.Number, value)
-		n.clock.soon()
+		x.clock.soon()
 	}
 }
 
@@ -138,15 +141,15 @@ func (x *registrar) confirmed(g *directory.Group) (best control.Statement) {
 
 // reports returns the reports that group 0 has yet to record. Members take them up in
 // batches, at the same times of their clocks, so that they plan on equal reports in between.
-func (n *Node) reports(e *group.Env) (all []control.Statement) {
-	x, wall := &n.registrar, n.clock.wall
-	pause := min(int64(len(n.dir.Groups))*batchPerGroup, maxBatchPause)
+func (x *registrar) reports(e *group.Env) (all []control.Statement) {
+	wall := x.clock.wall
+	pause := min(int64(len(x.dir.Groups))*batchPerGroup, maxBatchPause)
 	begins := wall >= x.batchAt || wall < x.batchAt-pause
 	if begins {
 		x.batchAt = (wall/pause + 1) * pause
 	}
 	for _, id := range slices.Sorted(maps.Keys(x.claimed)) {
-		g, recorded := n.dir.Group(id), group.Recorded(e, id)
+		g, recorded := x.dir.Group(id), group.Recorded(e, id)
 		maps.DeleteFunc(x.claimed[id], func(_ auth.PublicKey, st control.Statement) bool { return st.Number <= recorded })
 		if g == nil || len(x.claimed[id]) == 0 {
 			delete(x.claimed, id)
@@ -156,7 +159,7 @@ func (n *Node) reports(e *group.Env) (all []control.Statement) {
 		if st := x.confirmed(g); st.Number > x.batch[id].Number && begins {
 			x.batch[id] = st
 		} else if st.Number > x.batch[id].Number {
-			n.clock.reached(n.clock.now + pbft.Ticks((x.batchAt-wall)/tickMillis+1))
+			x.clock.reached(x.clock.now + pbft.Ticks((x.batchAt-wall)/tickMillis+1))
 		}
 		if st := x.batch[id]; st.Number > recorded {
 			all = append(all, st)

@@ -13,7 +13,7 @@ func TestNodeCannotKeepGroupZeroBusyWithItsDisk(t *testing.T) {
 	r := runningRig(t, 0)
 	declare := func(from int, level directory.DiskLevel, bytes int64, want directory.Disk) {
 		t.Helper()
-		r.onDisk(keyOf(from), &control.Disk{Disk: directory.Disk{Level: level, Bytes: bytes}})
+		r.onPacket(keyOf(from), control.Packet{Body: &control.Disk{Disk: directory.Disk{Level: level, Bytes: bytes}}})
 		if got := r.disks.declared[5].disk; got != want || len(r.disks.declared) != 1 {
 			t.Errorf("the declarations are %+v, want only %+v", r.disks.declared, want)
 		}
@@ -58,11 +58,11 @@ func TestNodeOfASingleGroupDeclaresItsDiskForSplits(t *testing.T) {
 	r := foundedRig(t, 0, f)
 	r.restart(r.source.Export())
 	r.o.Room = func() (int64, bool) { return 0, true }
-	r.declareDisk()
+	r.disks.declareDisk(r.storedBytes())
 	r.expect(sentTo[*control.Disk](r, 1) == nil, "the node declares its disk before the planner has had a report")
 
 	r.dir.Balance = &directory.Balance{}
-	r.declareDisk()
+	r.disks.declareDisk(r.storedBytes())
 	sent := sentTo[*control.Disk](r, 1)
 	r.expect(len(sent) == 1 && sent[0].Disk.Level == directory.Full && sent[0].Disk.Bytes > 0, "the node declares %+v, want a full disk and its size", sent)
 }

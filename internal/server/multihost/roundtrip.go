@@ -68,7 +68,7 @@ func (n *Node) fitViewTimeout(r *Replica) {
 		}
 		if times[seat] = x.fastest; x.nonce == 0 && x.samples < roundTripSamples {
 			x.nonce = uint64(n.clock.now) + 1
-			n.send(member, control.Packet{Nonce: x.nonce, Body: &control.Hello{Version: n.dir.Version, Probe: true}})
+			n.out.send(member, control.Packet{Nonce: x.nonce, Body: &control.Hello{Version: n.dir.Version, Probe: true}})
 		}
 	}
 	r.Host.Plane().SetMinViewTimeout(max(minViewTimeout(times, r.Config.Size().Weak()), n.load.bound(&n.clock)))

@@ -29,8 +29,8 @@ type readyLink struct {
 }
 
 // review queues a link to be stated, if it is confirmed.
-func (r *Replica) review(l twophase.Link, now pbft.Ticks) {
-	e, x := r.incoming.find(l), &r.stating
+func (ex *noticeExchange) review(l twophase.Link, now pbft.Ticks) {
+	e, x := ex.incoming.find(l), &ex.stating
 	if e == nil || !e.confirmed {
 		return
 	}
@@ -41,58 +41,58 @@ func (r *Replica) review(l twophase.Link, now pbft.Ticks) {
 }
 
 // standsBy reports whether a member leaves notices to others for now.
-func (n *Node) standsBy(r *Replica) bool {
-	return n.clock.now >= r.stating.eager && r.Host.Plane().Turn() >= r.Config.Size().Weak()
+func (ex *noticeExchange) standsBy() bool {
+	return ex.clock.now >= ex.stating.eager && ex.Host.Plane().Turn() >= ex.Config.Size().Weak()
 }
 
 // carrying reports whether the member's last Notify has yet to execute.
-func (n *Node) carrying(r *Replica) bool {
-	return r.stating.carrier != nil && (r.linger.holds(n.key) || r.Host.Plane().Holds(r.stating.carrier))
+func (ex *noticeExchange) carrying() bool {
+	return ex.stating.carrier != nil && (ex.linger.holds(ex.key) || ex.Host.Plane().Holds(ex.stating.carrier))
 }
 
 // timeCarrier measures how long the member's last Notify takes, from the end of its linger.
-func (n *Node) timeCarrier(r *Replica) {
-	switch x := &r.stating; {
+func (ex *noticeExchange) timeCarrier() {
+	switch x := &ex.stating; {
 	case x.carrier == nil:
-	case r.linger.holds(n.key):
-		x.submitted = n.clock.now
-	case !n.carrying(r):
+	case ex.linger.holds(ex.key):
+		x.submitted = ex.clock.now
+	case !ex.carrying():
 		x.carrier = nil
-		n.noticePace.observe(n.clock.now - x.submitted)
+		ex.pace.observe(ex.clock.now - x.submitted)
 	}
 }
 
 // statingDue returns when a member should submit its next Notify. The execution of the last one needs no timer.
-func (n *Node) statingDue(r *Replica) pbft.Ticks {
-	x := &r.stating
+func (ex *noticeExchange) statingDue() pbft.Ticks {
+	x := &ex.stating
 	at := never
 	switch {
 	case len(x.ready) == 0:
-	case n.standsBy(r):
-		at = x.ready[0].since + n.noticePace.standbyDelay()
+	case ex.standsBy():
+		at = x.ready[0].since + ex.pace.standbyDelay()
 	case x.decisive && len(x.ready) >= fullBatch:
 		at = 0
 	case x.decisive:
-		at = r.contention.allowed(x.rate, n.clock.now)
+		at = ex.contention.allowed(x.rate, ex.clock.now)
 	default:
-		at = x.ready[0].since + n.noticePace.finishDelay()
+		at = x.ready[0].since + ex.pace.finishDelay()
 	}
-	if at = min(at, x.nudge.at()); at != never && n.carrying(r) {
+	if at = min(at, x.nudge.at()); at != never && ex.carrying() {
 		return never
 	}
 	return at
 }
 
 // stateNotices submits the confirmed notices that the group still wants.
-func (n *Node) stateNotices(r *Replica) {
-	x, now, ledgers, seat := &r.stating, n.clock.now, r.ledgers(), n.seat(r)
+func (ex *noticeExchange) stateNotices() {
+	x, now, ledgers, seat := &ex.stating, ex.clock.now, ex.ledgers(), ex.seat()
 	var op control.Notify
-	for standby := n.standsBy(r); len(x.ready) > 0 && len(op.List) < control.MaxNotices; x.ready = x.ready[1:] {
+	for standby := ex.standsBy(); len(x.ready) > 0 && len(op.List) < control.MaxNotices; x.ready = x.ready[1:] {
 		link := x.ready[0].Link
-		if standby && now+minInterval < x.ready[0].since+n.noticePace.standbyDelay() { // one look serves all that are nearly due
+		if standby && now+minInterval < x.ready[0].since+ex.pace.standbyDelay() { // one look serves all that are nearly due
 			break
 		}
-		e, l := r.incoming.find(link), ledgers.of(link.To)
+		e, l := ex.incoming.find(link), ledgers.of(link.To)
 		if e == nil || !e.confirmed {
 			continue
 		}
@@ -101,7 +101,7 @@ func (n *Node) stateNotices(r *Replica) {
 			standing = l.Standing(notice, seat)
 		}
 		if e.queued = false; standing != twophase.Early { // else it is reviewed again when the keyspace prepares its part
-			r.incoming.forget(link)
+			ex.incoming.forget(link)
 		}
 		if standing == twophase.Wanted {
 			if op.List = append(op.List, notice); standby {
@@ -111,8 +111,8 @@ func (n *Node) stateNotices(r *Replica) {
 	}
 	x.decisive = x.decisive && len(x.ready) > 0
 	if len(op.List) > 0 || x.nudge.at() <= now {
-		epoch := r.Host.Plane().Env().Epoch
-		x.carrier, x.submitted, x.nudge = n.request(&x.speaker, &epoch, &op), now, timer{}
-		x.rate.spend(now, n.noticePace.interval())
+		epoch := ex.Host.Plane().Env().Epoch
+		x.carrier, x.submitted, x.nudge = ex.out.request(&x.speaker, &epoch, &op), now, timer{}
+		x.rate.spend(now, ex.pace.interval())
 	}
 }

@@ -85,7 +85,7 @@ func (g *noticeGroup) relaysNotify(f *wire.Frame) bool {
 		return false
 	}
 	request, err := wire.Decode(relay.Request)
-	return err == nil && g.isNotify(request)
+	return err == nil && g.Replica(1).notices.isNotify(request)
 }
 
 func (g *noticeGroup) broadcast(from int, f *wire.Frame) {
@@ -136,19 +136,19 @@ func TestWeakQuorumStatesNoticesAndOthersStepIn(t *testing.T) {
 	prompt := transact()
 	g.expect(prompt < 2*lingerFor && g.stated == [4]int{1, 1, 0, 0}, "without a fault, the lock lasts %d ticks, and the members state %v", prompt, g.stated)
 	for _, r := range g.members {
-		g.expect(r.noticesDue(r.Replica(1)) == never, "I10: node %d still has a timer", r.id)
+		g.expect(r.Replica(1).notices.due() == never, "I10: node %d still has a timer", r.id)
 	}
 
 	mute := g.members[1].Replica(1)
-	mute.stating.rate.next = never - 1
+	mute.notices.stating.rate.next = never - 1
 	took, delay := transact(), g.members[2].noticePace.standbyDelay()
 	g.expect(took >= delay && took <= delay+prompt, "I22: with a silent member, the lock lasts %d ticks", took)
-	mute.stating.rate.next = never - 1
+	mute.notices.stating.rate.next = never - 1
 	took = transact()
 	g.expect(took <= prompt, "the silent member delays the next transaction too, to %d ticks", took)
 
 	g.run(eagerFor)
-	g.expect(g.members[2].standsBy(g.members[2].Replica(1)), "a member that has stepped in never stands by again")
+	g.expect(g.members[2].Replica(1).notices.standsBy(), "a member that has stepped in never stands by again")
 }
 
 func TestNotifyLingersOnlyInABusyGroupWithoutContention(t *testing.T) {
@@ -172,7 +172,7 @@ func TestNotifyLingersOnlyInABusyGroupWithoutContention(t *testing.T) {
 			g.put()
 		}
 		if x.name == "busy" {
-			at := g.noticesDue(g.Replica(1))
+			at := g.Replica(1).notices.due()
 			g.expect(at < g.now+lingerFor, "at tick %d, a member with a lingering request sleeps until %d", g.now, at)
 		}
 		took := g.untilUnlocked()
@@ -202,16 +202,16 @@ func TestNotifyDoesNotLingerBehindItsBatch(t *testing.T) {
 			t.Fatal("no batch names the request")
 		}
 	}
-	backup.linger.requests = [2]pbft.Ticks{g.now, g.now}
+	backup.notices.linger.requests = [2]pbft.Ticks{g.now, g.now}
 	g.members[2].deliver(g.delayed[0].from, g.delayed[0].frame)
 	g.expect(!backup.Host.Plane().Misses(request.Digest()), "a backup holds back a request that its slot waits for")
 }
 
 func TestMemberStandsByForAFullBatchToo(t *testing.T) {
 	for turn, r := range newNoticeGroup(t).members {
-		x := &r.Replica(1).stating
+		x := &r.Replica(1).notices.stating
 		x.ready, x.decisive = slices.Repeat([]readyLink{{since: r.clock.now}}, fullBatch), true
-		due := r.statingDue(r.Replica(1)) <= r.clock.now
+		due := r.Replica(1).notices.statingDue() <= r.clock.now
 		r.expect(due == (turn < 2), "I10: a full batch is due at the member with turn %d: %t", turn, due)
 	}
 }

@@ -29,26 +29,26 @@ func (n *Node) witness(r *Replica, s *group.State) {
 		case !standing.Agreed && n.holdsBack(r, s, &st, turn):
 		// Members that take turns state every page, which shows the others that they are up.
 		case standing.Agreed && (len(st.Value) > shortValue || st.Topic == control.TopicPage && !s.KeepsEarlyPages()):
-			if st.Topic != control.TopicPage && n.stepsIn(r, &st, turn, len(st.Value), 0) && n.valueDue(r, &st) {
+			if st.Topic != control.TopicPage && r.speaker.stepsIn(&n.env, &st, turn, len(st.Value), 0) && r.speaker.valueDue(&n.clock, r.Host, &st) {
 				long = append(long, st)
 			}
-		case !slices.Contains(standing.Authors, n.key) && n.statementDue(r, &own):
+		case !slices.Contains(standing.Authors, n.key) && r.speaker.statementDue(&n.clock, r.Host, &own):
 			short = append(short, own)
 		}
 	}
-	long = append(long, n.deliverablePages(r, s, e, turn)...)
+	long = append(long, r.pages.deliverablePages(s, e, turn)...)
 	for batch := range slices.Chunk(short, control.MaxStatements) {
-		n.submit(&r.speaker, &e.Epoch, batch...)
+		n.out.submit(&r.speaker, &e.Epoch, batch...)
 	}
 	for _, st := range long {
-		n.submit(&r.speaker, &e.Epoch, st)
+		n.out.submit(&r.speaker, &e.Epoch, st)
 	}
 }
 
 // knowledge returns the statements that this member could truthfully make.
 func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []control.Statement) {
 	if g := n.dir.Group(r.Group); r.Group == 0 {
-		all = slices.Concat(n.statuses(), n.opinions(), n.upgradeFacts(), n.diskFacts(), n.reports(e), n.plan(s, e))
+		all = slices.Concat(n.statuses(), n.prober.opinions(), n.upgrader.upgradeFacts(), n.disks.diskFacts(), n.registrar.reports(e), n.plan(s, e))
 	} else if g != nil {
 		if p := n.dir.Policy; p.Number > s.Policy.Number {
 			all = append(all, policyStatement(s.Policy, p))
@@ -69,7 +69,7 @@ func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []contro
 		all = append(all, control.NewStatement(control.TopicAck, 0, control.PageNumber(m.Number, n.claims.pages(n.dir.Group(m.Target), m.Number)), nil))
 	}
 	all = append(all, n.trafficStatement(r, s, e)...)
-	return append(append(all, s.ClockStatement()), n.knownPages(s)...)
+	return append(append(all, s.ClockStatement()), r.pages.knownPages(s)...)
 }
 
 // statuses returns what other groups have reported and the directory lacks.
