@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 const (
@@ -35,7 +36,7 @@ func newBackoff(ctx context.Context, c *Client) *backoff {
 // wait follows a failed attempt, and takes atLeast and a random delay. It reports false if ctx has
 // ended, or if the next attempt might be cut off by the deadline and so have an unknown outcome.
 func (b *backoff) wait(ctx context.Context, atLeast time.Duration) bool {
-	b.limit = min(max(2*b.limit, time.Since(b.began), minBackoff), maxBackoff)
+	b.limit = flow.Backoff(b.limit, max(time.Since(b.began), minBackoff), maxBackoff)
 	return b.retryAfter(ctx, atLeast+b.limit/4+rand.N(b.limit*3/4))
 }
 

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -44,6 +45,15 @@ type proofTurn struct {
 	sample   flow.Sample
 }
 
+// waitingAt gives a read no credit for being new, because advance admits the newest if all are late.
+func (t *proofTurn) waitingAt(now time.Time) flow.Waiting[time.Duration] {
+	w := flow.Waiting[time.Duration]{Left: math.MaxInt64, Waited: math.MaxInt64}
+	if !t.deadline.IsZero() {
+		w.Left = t.deadline.Sub(now)
+	}
+	return w
+}
+
 // enter waits for room, which leave gives back. It waits only while proofs come or, as arriving
 // reports, bytes do. A silent replica or an outage thus does not make reads wait for each other.
 func (w *proofWindow) enter(ctx context.Context, arriving func() bool) (*proofTurn, error) {
@@ -83,8 +93,8 @@ func (w *proofWindow) bypassStall(t *proofTurn) {
 // advance admits reads in order, but first those that can still be answered in time.
 func (w *proofWindow) advance() {
 	for len(w.waiting) > 0 && w.window.Admits(max(w.recent, leastProof)) {
-		needed := time.Now().Add(proofMargin * w.usual)
-		at := slices.IndexFunc(w.waiting, func(t *proofTurn) bool { return t.deadline.IsZero() || t.deadline.After(needed) })
+		now := time.Now()
+		at := flow.NextInTime(w.waiting, proofMargin*w.usual, func(t *proofTurn) flow.Waiting[time.Duration] { return t.waitingAt(now) })
 		if at < 0 {
 			at = len(w.waiting) - 1
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -141,7 +142,7 @@ func (t *Table) deleteHome(ctx context.Context) error {
 const spaceWait = 30 * time.Second
 
 func whileDisksAreFull(ctx context.Context, do func() error) error {
-	for end, pause := time.Now().Add(spaceWait), 25*tick; ; pause = min(2*pause, spaceWait/8) {
+	for end, pause := time.Now().Add(spaceWait), 25*tick; ; pause = flow.Backoff(pause, 25*tick, spaceWait/8) {
 		err := do()
 		if !lacksSpace(err) || errors.Is(err, ErrQuota) || time.Now().After(end) {
 			return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -65,7 +66,7 @@ func (c *Client) Upgrade(ctx context.Context, version int, operator auth.Signer)
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.conn.Router.Timeout)
 	defer cancel()
-	for pause := tick; c.Versions(ctx).Active() < version; pause = min(2*pause, time.Second) {
+	for pause := tick; c.Versions(ctx).Active() < version; pause = flow.Backoff(pause, tick, time.Second) {
 		if !c.conn.Router.Pause(ctx, pause) {
 			return &Error{Outcome: pbft.OutcomeUnknown, Cause: fmt.Sprintf("the upgrade has started, but protocol version %d is not in force yet", version),
 				Next: "`tagma upgrade` names the nodes that it waits for"}

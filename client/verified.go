@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/proof"
@@ -280,7 +281,7 @@ func (r *verifiedRead) byProof(ctx context.Context, op []byte, turn *proofTurn) 
 	if end, _ := ctx.Deadline(); r.pages == 0 {
 		r.awaitUntil = time.Now().Add(min(r.options.AwaitCheckpoint, time.Until(end)*3/4))
 	}
-	for pause, confirmed := tick, false; ; pause = min(2*pause, 25*tick) {
+	for pause, confirmed := tick, false; ; pause = flow.Backoff(pause, tick, 25*tick) {
 		r.c.conn.CheckOwner(ctx, pause > tick)
 		q, err := r.query(op)
 		if err != nil && pause > tick { // by a policy that was just confirmed

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -33,7 +34,7 @@ func KeepRevisions(ctx context.Context, c *client.Client, revisions int64, repor
 		if target := now.Revision - revisions; err != nil || target <= 0 || target == compacted {
 			interval = minCompactInterval
 		} else {
-			interval = min(2*interval, maxCompactInterval)
+			interval = flow.Backoff(interval, minCompactInterval, maxCompactInterval)
 			if err = c.Compact(ctx, target); err == nil || errors.Is(err, kv.CodeCompacted) {
 				compacted, err = target, nil
 			}

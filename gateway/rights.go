@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -128,21 +129,30 @@ const (
 
 // failureLimiter is a token bucket for failed logins with a token, each of which is ordered.
 type failureLimiter struct {
-	mu    sync.Mutex
-	until time.Time // when the bucket is full again
+	mu     sync.Mutex
+	began  time.Time   // the bucket's time 0
+	bucket flow.Bucket // a token is a nanosecond
+}
+
+// now returns the bucket's time. The caller holds mu.
+func (l *failureLimiter) now() uint64 {
+	if l.began.IsZero() {
+		l.began = time.Now()
+	}
+	return uint64(time.Since(l.began))
 }
 
 func (l *failureLimiter) allow() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Until(l.until) < tokenFailureBurst
+	return l.bucket.Refill(l.now(), 1) < int64(tokenFailureBurst)
 }
 
 // fail charges a failure. Concurrent ones can overdraw the bucket, by one more burst.
 func (l *failureLimiter) fail() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.until = time.Now().Add(min(max(time.Until(l.until), 0)+tokenFailureCost, 2*tokenFailureBurst))
+	l.bucket.Overdraw(l.now(), 1, int64(tokenFailureCost), int64(2*tokenFailureBurst))
 }
 
 // maxFailingHosts bounds the IP addresses that hostFailures tells apart.

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/transport"
 )
@@ -34,7 +35,7 @@ func (n *Node) rediscover(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for pause := time.Second; sleep(ctx, pause) && n.isolated(); pause = min(2*pause, time.Minute) {
+		for pause := time.Second; sleep(ctx, pause) && n.isolated(); pause = flow.Backoff(pause, time.Second, time.Minute) {
 			if err := n.refreshDirectory(ctx); err != nil {
 				n.o.Log.Warn("cannot fetch the cluster directory", "error", err)
 			}

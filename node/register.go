@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -72,7 +73,7 @@ func (f *folder) fetchDirectory(ctx context.Context, identity *transport.Identit
 			return
 		case <-ticker.C:
 			if len(paging) > 0 { // a node has answered without news
-				pause = min(2*pause, askRound/4)
+				pause = flow.Backoff(pause, askEvery, askRound/4)
 				ticker.Reset(pause)
 			}
 			for l := range downloads {

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/storage"
@@ -68,7 +69,7 @@ func (n *Node) followAddress(ctx context.Context) {
 		if warned != wanted {
 			n.o.Log.Warn("cannot listen at the node's new address; if it is another host's, move the node there", "address", wanted, "error", err)
 		}
-		warned, retry, pause = wanted, time.After(pause), min(2*pause, time.Minute)
+		warned, retry, pause = wanted, time.After(pause), flow.Backoff(pause, time.Second, time.Minute)
 	}
 }
 

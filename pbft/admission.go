@@ -3,6 +3,7 @@ package pbft
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -40,23 +41,17 @@ const (
 	statusesPerTick = 4 // status requests that are answered
 )
 
-// tokenBucket is a rate limiter in logical time. It admits work of any cost while
-// one token is left and then goes into debt, so no message is too large to pass.
+// tokenBucket is one limit of one peer.
 type tokenBucket struct {
-	burst, rate int
-	spent       int   // 0 when the bucket is full
-	at          Ticks // of the last refill
+	flow.Bucket
+	limit flow.Limit
 }
 
 // take refills the bucket and charges cost, unless the bucket is empty.
 func (b *tokenBucket) take(now Ticks, cost int) Verdict {
-	elapsed := int(min(now-min(b.at, now), 1<<20)) // capped so that the product cannot overflow
-	b.spent -= min(b.spent, elapsed*b.rate)
-	b.at = now
-	if b.spent >= b.burst {
+	if !b.Take(uint64(now), b.limit, int64(cost)) {
 		return VerdictThrottled
 	}
-	b.spent += cost
 	return VerdictAccept
 }
 
@@ -77,12 +72,12 @@ type peerLimits struct {
 }
 
 func newAdmission(members int) admission {
-	scale, verify := max(members/4, 1), tokenBucket{burst: verifyBurst, rate: verifyRate}
+	scale, verify := int64(max(members/4, 1)), tokenBucket{limit: flow.Limit{Burst: verifyBurst, Rate: verifyRate}}
 	return admission{slices.Repeat([]peerLimits{{
-		decode:      tokenBucket{burst: scale * decodeBurst, rate: scale * decodeRate},
+		decode:      tokenBucket{limit: flow.Limit{Burst: scale * decodeBurst, Rate: scale * decodeRate}},
 		viewChanges: verify,
 		newViews:    verify,
-		repair:      tokenBucket{burst: repairBurst, rate: repairRate},
+		repair:      tokenBucket{limit: flow.Limit{Burst: repairBurst, Rate: repairRate}},
 	}}, members)}
 }
 
@@ -107,7 +102,7 @@ func (a *admission) viewChangeChecked(from, signatures int, fetchedFor *Message)
 	if fetchedFor != nil {
 		b = &a.peers[fetchedFor.Author()].newViews
 	}
-	b.spent += signatures / signaturesPerToken
+	b.Charge(int64(signatures / signaturesPerToken))
 }
 
 // newView charges for verifying a new-view. Each author gets one valid new-view a tick.

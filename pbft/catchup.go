@@ -3,6 +3,7 @@ package pbft
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -214,7 +215,7 @@ func (c *catchUp) askAfter(t Ticks) { c.askAt, c.askGap = t+c.p.StatusMin, c.p.S
 func (c *catchUp) askDue(now Ticks) bool {
 	due := c.askAt != 0 && now >= c.askAt
 	if due {
-		c.askGap = min(2*c.askGap, c.p.StatusMax)
+		c.askGap = flow.Backoff(c.askGap, c.p.StatusMin, c.p.StatusMax)
 	}
 	if due || c.askAt == 0 {
 		c.askAt = now + c.askGap

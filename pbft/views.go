@@ -3,6 +3,7 @@ package pbft
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
@@ -92,7 +93,7 @@ func (v *viewChange) resendDue(now Ticks) bool {
 	if v.own == nil || now < v.resendAt {
 		return false
 	}
-	v.resendWait = min(2*v.resendWait, v.p.StatusMax)
+	v.resendWait = flow.Backoff(v.resendWait, v.p.StatusMin, v.p.StatusMax)
 	v.resendAt = now + v.resendWait
 	return true
 }

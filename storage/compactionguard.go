@@ -7,6 +7,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 const (
@@ -108,7 +110,7 @@ func (g *compactionGuard) backOff() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.skipped.Add(1)
-	g.pause = min(max(2*g.pause, minCompactionPause), maxCompactionPause)
+	g.pause = flow.Backoff(g.pause, minCompactionPause, maxCompactionPause)
 	g.retryAt = time.Now().Add(g.pause)
 	if g.abandon != nil {
 		g.abandon()

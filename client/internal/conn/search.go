@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
@@ -54,7 +55,7 @@ func (r *Router) startSearch() {
 	if time.Since(s.ended) > time.Minute {
 		s.pause = 0
 	}
-	s.running, s.pause = true, min(max(2*s.pause, minSearchPause), maxSearchPause)
+	s.running, s.pause = true, flow.Backoff(s.pause, minSearchPause, maxSearchPause)
 	patience := lineageTime + s.pause
 	s.attempts.Go(func() {
 		if !r.searchDirectory() {

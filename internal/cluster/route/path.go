@@ -5,6 +5,7 @@ import (
 	"cmp"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
@@ -18,15 +19,12 @@ const (
 	minTimeout, maxTimeout = 100, 400 // without an answer, before the route is in doubt
 )
 
-// backoff counts the doublings of an interval.
-type backoff uint8
+// backoff is the last of a series of intervals, or 0 before the first.
+type backoff pbft.Ticks
 
 func (b *backoff) next(least, most pbft.Ticks) pbft.Ticks {
-	d := least << *b
-	if d < most {
-		*b++
-	}
-	return min(d, most)
+	*b = flow.Backoff(*b, backoff(least), backoff(most))
+	return pbft.Ticks(*b)
 }
 
 // Path chooses the group for one keyspace. During a move it alternates between the
@@ -172,7 +170,7 @@ func (p *Path) Step(now pbft.Ticks, s Situation) (a Action) {
 	}
 	incomplete := !p.Known() || p.group.Guessed && p.table.HasDirectory
 	if (p.doubted || s.Lost || s.Waiting && incomplete) && now >= p.refreshAt {
-		a.Refresh, a.Turn, a.Explore = p.Request(), p.turn, s.Lost || int(p.refreshes) > min(weak, 4)
+		a.Refresh, a.Turn, a.Explore = p.Request(), p.turn, s.Lost || p.refreshes >= minRefresh<<min(weak, 4)
 		p.doubted, p.turn = false, p.turn+1
 		p.refreshedAt, p.refreshAt = now, now+p.refreshes.next(minRefresh, maxRefresh)
 	}

@@ -1,6 +1,7 @@
 package multihost
 
 import (
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -35,7 +36,7 @@ func (b *backoff) due(c *clock, longest pbft.Ticks) bool {
 	if !c.reached(b.next) {
 		return false
 	}
-	b.pause = min(max(2*b.pause, second/10), longest)
+	b.pause = flow.Backoff(b.pause, second/10, longest)
 	b.next = c.now + b.pause
 	c.reached(b.next)
 	return true

@@ -1,6 +1,7 @@
 package multihost
 
 import (
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -48,11 +49,14 @@ func (t timer) at() pbft.Ticks { return t.tickPlus1 - 1 } // never for the zero 
 func (t *timer) by(tick pbft.Ticks) { t.tickPlus1 = min(t.at(), tick) + 1 }
 
 // batchRate is a token bucket for batches of notices.
-type batchRate struct{ next, full pbft.Ticks } // when it has a token again, and when it has all
+type batchRate struct {
+	bucket flow.Bucket // a token is a tick
+	next   pbft.Ticks  // when it has enough for a batch again
+}
 
 func (b *batchRate) spend(now, interval pbft.Ticks) {
-	b.full = min(max(b.full, now)+interval, now+noticeBurst*interval)
-	b.next = b.full - min(b.full, (noticeBurst-1)*interval)
+	full := now + pbft.Ticks(b.bucket.Overdraw(uint64(now), 1, int64(interval), int64(noticeBurst*interval)))
+	b.next = full - min(full, (noticeBurst-1)*interval)
 }
 
 // contention says whether somebody waits for a transaction of a replica's keyspaces.

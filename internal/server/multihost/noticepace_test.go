@@ -51,7 +51,7 @@ func TestBatchesArePacedUnlessThereIsContention(t *testing.T) {
 func TestSavedUpVoteIsSentWithoutFurtherInput(t *testing.T) {
 	r := newNoticeRig(t, there, here)
 	at := r.now + maxInterval
-	r.Replica(1).notices.outgoing.rate = batchRate{next: at, full: at}
+	r.Replica(1).notices.outgoing.rate = batchRate{next: at}
 	r.prepare()
 	due := r.Replica(1).notices.due()
 	r.expect(r.told(8, false) == nil && due <= at, "the member has sent %v, and sleeps until %d", r.told(8, false), due)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/placement"
@@ -132,7 +133,7 @@ func (b *rebuilder) finish(group uint64, a *directory.Attestation, err error) {
 		x.report.Root = a.Base.Root
 		return
 	}
-	pause := min(max(2*x.retry.pause, second), 60*second)
+	pause := flow.Backoff(x.retry.pause, second, 60*second)
 	switch x.report.Stage, x.report.Problem = control.RebuildWaiting, control.Problem(err); {
 	case errors.Is(err, directory.ErrLossy):
 		x.report.Stage, pause = control.RebuildLossy, 600*second // only new terms are likely to help

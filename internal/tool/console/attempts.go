@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 // An address may fail to log in attemptBurst times at once, and then once per attemptInterval.
@@ -17,12 +19,13 @@ const (
 
 // attempts limits the rate of failed logins by address and by user. Names share a fixed number
 // of token buckets by a secret hash, so that made-up names cost no memory and reset no limit.
-// A bucket is the time at which it will be full again.
+// An attempt costs as many tokens as attemptInterval has nanoseconds.
 type attempts struct {
 	seed maphash.Seed
 
 	mu                sync.Mutex
-	byAddress, byUser [attemptBuckets]time.Time
+	began             time.Time // the buckets' time 0
+	byAddress, byUser [attemptBuckets]flow.Bucket
 	// known has the last successful login that falls into each bucket. The user's limit does
 	// not apply to it, so that guessing elsewhere does not lock the user out.
 	known [attemptBuckets]attempt
@@ -42,33 +45,35 @@ func attemptFrom(remote, user string) attempt {
 	return attempt{user, network}
 }
 
-// begin takes a token from the buckets of an attempt. If one is empty, it returns how long to
+// begin charges the buckets of an attempt. If one is empty, it returns how long to
 // wait. Otherwise the caller calls succeeded after a correct password, which returns the tokens.
 func (a *attempts) begin(x attempt, now time.Time) (succeeded func(), wait time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if a.began.IsZero() {
+		a.began = now
+	}
 	known := &a.known[maphash.Comparable(a.seed, x)%attemptBuckets]
-	buckets := []*time.Time{&a.byAddress[maphash.Comparable(a.seed, x.network)%attemptBuckets]}
+	buckets := []*flow.Bucket{&a.byAddress[maphash.Comparable(a.seed, x.network)%attemptBuckets]}
 	if *known != x {
 		buckets = append(buckets, &a.byUser[maphash.String(a.seed, x.user)%attemptBuckets])
 	}
-	for i, full := range buckets {
-		if burst := time.Duration(attemptBurst * (1 + i)); full.After(now) {
-			wait = max(wait, full.Sub(now)-(burst-1)*attemptInterval)
-		}
+	for i, b := range buckets {
+		burst, spent := time.Duration(attemptBurst*(1+i)), b.Refill(uint64(max(0, now.Sub(a.began))), 1)
+		wait = max(wait, time.Duration(spent)-(burst-1)*attemptInterval)
 	}
 	if wait > 0 {
 		return nil, wait
 	}
-	for _, full := range buckets {
-		*full = now.Add(max(0, full.Sub(now)) + attemptInterval)
+	for _, b := range buckets {
+		b.Charge(int64(attemptInterval))
 	}
 	return func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		*known = x
-		for _, full := range buckets {
-			*full = full.Add(-attemptInterval)
+		for _, b := range buckets {
+			b.Charge(-int64(attemptInterval))
 		}
 	}, 0
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/node/internal/remote"
@@ -125,7 +126,7 @@ func (k *cut) hold(ctx context.Context) error {
 
 // drain renews a group's hold until it has no lock.
 func (k *cut) drain(ctx context.Context, group uint64, renew func() (control.Held, error)) (control.Held, error) {
-	for began, wait := time.Now(), firstLockCheck; ; wait = min(2*wait, partsRenewal) {
+	for began, wait := time.Now(), firstLockCheck; ; wait = flow.Backoff(wait, firstLockCheck, partsRenewal) {
 		r, err := renew()
 		if err != nil || !r.Locked {
 			return r, err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/node/internal/remote"
@@ -47,7 +48,7 @@ func (u *upload) step(ctx context.Context, k *plannedKeyspace, op control.Restor
 	ctx, cancel := context.WithTimeout(ctx, u.cluster.Timeout)
 	defer cancel()
 	op.Keyspace = []byte(k.name)
-	for wait := firstRestorePause; ; wait = min(2*wait, lastRestorePause) {
+	for wait := firstRestorePause; ; wait = flow.Backoff(wait, firstRestorePause, lastRestorePause) {
 		u.mu.Lock()
 		s := u.directory
 		u.mu.Unlock()
@@ -115,7 +116,7 @@ func (u *upload) beginner() func(context.Context, *plannedKeyspace) error {
 }
 
 func (u *upload) load(ctx context.Context, k *plannedKeyspace) error {
-	for wait := firstRestorePause; k.state.Stage == control.Clearing; wait = min(2*wait, lastRestorePause) {
+	for wait := firstRestorePause; k.state.Stage == control.Clearing; wait = flow.Backoff(wait, firstRestorePause, lastRestorePause) {
 		if err := remote.Pause(ctx, wait); err != nil {
 			return err
 		}

@@ -1,8 +1,7 @@
 package session
 
 import (
-	"slices"
-
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 )
 
@@ -11,10 +10,7 @@ import (
 const tightMargin, wideMargin = 2, 16
 
 // backlog chooses which operation to send while the path holds requests back. It returns to
-// its zero value whenever the queue is empty.
-//
-// A burst is sent in order. Under lasting overload the oldest operations are always about to time
-// out, and sending those would spend the path on outcomes that nobody learns.
+// its zero value whenever the queue is empty. A burst is sent in order.
 type backlog struct {
 	held     bool // a request had to wait for earlier ones
 	shedding bool // an operation has then expired unsent
@@ -29,7 +25,7 @@ func (b *backlog) next(queue []operation, now, usual message.Ticks) int {
 		return 0
 	}
 	first := func(margin message.Ticks) int {
-		return slices.IndexFunc(queue, func(o operation) bool { return o.deadline > now+min(margin*usual, now-o.queued) })
+		return flow.NextInTime(queue, margin*usual, func(o operation) flow.Waiting[message.Ticks] { return flow.WaitingAt(now, o.queued, o.deadline) })
 	}
 	if b.shedding {
 		if i := first(wideMargin); i >= 0 {

@@ -133,11 +133,11 @@ func (w *downloads) delivered(token uint64, size int, now message.Ticks) {
 
 // inTime reports whether a read that has waited for the window can still be answered.
 func (w *downloads) inTime(d *reading, now message.Ticks) bool {
-	margin := now - d.queued
-	if w.usual > 0 || !w.long() {
-		margin = min(margin, 3*w.usual)
+	read, need := flow.WaitingAt(now, d.queued, d.deadline), 3*w.usual
+	if w.usual == 0 && w.long() { // no long result has been timed yet
+		need = read.Waited
 	}
-	return d.deadline > now+margin
+	return read.InTime(need)
 }
 
 // settle frees the window of the ordered reads that out has completed since an index.

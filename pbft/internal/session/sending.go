@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 )
 
@@ -168,7 +169,7 @@ func (c *Client) rearm(f *flight) {
 	if f.urged {
 		f.retryAt = max(f.retryAt, c.now+c.replyDelay(f))
 	}
-	f.gap = min(2*f.gap, c.p.RetryMax)
+	f.gap = flow.Backoff(f.gap, c.p.Retry, c.p.RetryMax)
 }
 
 // blindPause is how long a large request waits before it is repeated without a sign of loss.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
@@ -32,7 +33,7 @@ func (d *download) due(now pbft.Ticks) bool {
 	if d.done || now < d.askAt {
 		return false
 	}
-	d.pause = min(max(2*d.pause, second/2), 8*second)
+	d.pause = flow.Backoff(d.pause, second/2, 8*second)
 	d.askAt = now + d.pause
 	return true
 }
