@@ -5,11 +5,14 @@ package main
 import (
 	"encoding/json"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/load"
 )
 
@@ -20,10 +23,10 @@ func TestCommands(t *testing.T) {
 	lease := regexp.MustCompile(`[0-9a-f]{13,16}`)
 	last := ""
 	for _, step := range []struct{ line, stdin, want string }{
-		{line: "lease grant 60", want: "lease ID granted with TTL(60s)\n"},
+		{line: "lease grant 6000", want: "lease ID granted with TTL(6000s)\n"},
 		{line: "put --lease ID a/session alive", want: "OK\n"},
-		{line: "lease timetolive --keys ID", want: "lease ID granted with TTL(60s), remaining(5_s), attached keys([a/session])\n"},
-		{line: "lease keep-alive --once ID", want: "lease ID keepalived with TTL(60)\n"},
+		{line: "lease timetolive --keys ID", want: "lease ID granted with TTL(6000s), remaining(5_s), attached keys([a/session])\n"},
+		{line: "lease keep-alive --once ID", want: "lease ID keepalived with TTL(6000)\n"},
 		{line: "put --ignore-value --ignore-lease --prev-kv a/session", want: "OK\na/session\nalive\n"},
 		{line: "lease list", want: "found 1 leases\nID\n"},
 		{line: "lease revoke ID", want: "lease ID revoked\n"},
@@ -76,7 +79,7 @@ func TestCommands(t *testing.T) {
 		if id := lease.FindString(got); id != "" {
 			last = id
 		}
-		got = regexp.MustCompile(`\(5\ds\)`).ReplaceAllString(got, "(5_s)") // a busy machine takes a second or more
+		got = regexp.MustCompile(`\(5\d{3}s\)`).ReplaceAllString(got, "(5_s)") // a busy machine takes a second or more
 		if got = lease.ReplaceAllString(got, "ID"); got != step.want {
 			t.Errorf("tagma %s\n%swant\n%s", step.line, got, step.want)
 		}
@@ -93,6 +96,7 @@ func TestCommands(t *testing.T) {
 
 // TestWaiting runs commands that end with Ctrl-C: a watch, and two that want one lock.
 func TestWaiting(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startDemo(t)
 	watch := c.cli().Start("watch", "--prefix", "a", "--rev", "2")
@@ -110,13 +114,7 @@ func TestWaiting(t *testing.T) {
 			t.Fatalf("the watch with a command prints %q, not %q", got, want)
 		}
 	}
-	lease := strings.Fields(c.ok("", "lease", "grant", "9"))[1]
-	kept := c.cli().Start("lease", "keep-alive", lease).Stdout
-	for range 3 {
-		if got := kept.Next(); got != "lease "+lease+" keepalived with TTL(9)" {
-			t.Fatalf("keep-alive prints %q", got)
-		}
-	}
+	lease, kept := c.keepAlive(9)
 	c.ok("", "lease", "revoke", lease)
 	for kept.Next() != "lease "+lease+" expired or revoked." {
 	}
@@ -135,4 +133,22 @@ func TestWaiting(t *testing.T) {
 	if next := later.Next(); next == key || !strings.HasPrefix(next, "nightly/") || later.Next() != "me" {
 		t.Errorf("%q was elected after %q", next, key)
 	}
+}
+
+// keepAlive grants a lease, starts `lease keep-alive` and requires three renewals. A loaded machine
+// may need longer than the TTL to start the command, which then gets a longer lease.
+func (c *cluster) keepAlive(seconds int) (lease string, printed *testcluster.Stream) {
+	ttl, expiry := strconv.Itoa(seconds), time.Now().Add(time.Duration(seconds)*time.Second)
+	lease = strings.Fields(c.ok("", "lease", "grant", ttl))[1]
+	printed = c.cli().Env(longTimeout...).Start("lease", "keep-alive", lease).Stdout
+	for i := range 3 {
+		got := printed.Next()
+		if i == 0 && time.Now().After(expiry) {
+			return c.keepAlive(4 * seconds)
+		}
+		if got != "lease "+lease+" keepalived with TTL("+ttl+")" {
+			c.t.Fatalf("keep-alive prints %q", got)
+		}
+	}
+	return lease, printed
 }

@@ -14,7 +14,7 @@ func TestFormats(t *testing.T) {
 	t.Parallel()
 	c := startDemo(t)
 	ids := regexp.MustCompile(`\b[0-9a-f]{15,16}\b|\b\d{16,20}\b`)
-	lease := strings.Fields(c.ok("", "lease", "grant", "600"))[1]
+	lease := strings.Fields(c.ok("", "lease", "grant", "6000"))[1]
 	c.ok("", "put", "--lease", lease, "a/1", "one")
 	c.ok("", "put", "a/1", "two")
 	c.ok("", "del", "a/1")
@@ -39,16 +39,16 @@ func TestFormats(t *testing.T) {
 		{"lease list -w json", "", `{"cluster_id":ID,"revision":5,"leases":[{"id":ID}]}` + "\n"},
 		{"lease list -w fields", "", fields + "\"ID\" : ID\n"},
 		{"lease timetolive 123 -w json", "", `{"cluster_id":ID,"revision":5,"id":291,"ttl":-1,"granted-ttl":0,"keys":null}` + "\n"},
-		{"lease timetolive --keys LEASE -w json", "", `{"cluster_id":ID,"revision":5,"id":ID,"ttl":5__,"granted-ttl":600,"keys":["YS8y"]}` + "\n"},
-		{"lease timetolive --keys LEASE -w fields", "", fields + "\"ID\" : ID\n\"TTL\" : 5__\n\"GrantedTTL\" : 600\n\"Key\" : \"a/2\"\n"},
-		{"lease keep-alive --once LEASE -w json", "", `{"cluster_id":ID,"revision":5,"ID":ID,"TTL":600}` + "\n"},
+		{"lease timetolive --keys LEASE -w json", "", `{"cluster_id":ID,"revision":5,"id":ID,"ttl":5___,"granted-ttl":6000,"keys":["YS8y"]}` + "\n"},
+		{"lease timetolive --keys LEASE -w fields", "", fields + "\"ID\" : ID\n\"TTL\" : 5___\n\"GrantedTTL\" : 6000\n\"Key\" : \"a/2\"\n"},
+		{"lease keep-alive --once LEASE -w json", "", `{"cluster_id":ID,"revision":5,"ID":ID,"TTL":6000}` + "\n"},
 		{"lease grant 60 -w fields", "", fields + "\"ID\" : ID\n\"TTL\" : 60\n"},
 		{"compaction 2 -w fields", "", fields},
 		{"txn -w fields", write, "\"ClusterID\" : ID\n\"Revision\" : 6\n\"Succeeded\" : true\n\"ClusterID\" : 0\n\"Revision\" : 6\n\"ClusterID\" : 0\n\"Revision\" : 6\n" +
 			"\"Key\" : \"a/3\"\n\"CreateRevision\" : 6\n\"ModRevision\" : 6\n\"Version\" : 1\n\"Value\" : \"y\"\n\"Lease\" : 0\n\"More\" : false\n\"Count\" : 1\n"},
 	} {
 		got := ids.ReplaceAllString(c.ok(x.stdin, strings.Fields(strings.ReplaceAll(x.line, "LEASE", lease))...), "ID")
-		got = regexp.MustCompile(`("ttl":|"TTL" : )5\d\d\b`).ReplaceAllString(got, "${1}5__")
+		got = regexp.MustCompile(`("ttl":|"TTL" : )5\d{3}\b`).ReplaceAllString(got, "${1}5___")
 		if got != x.want {
 			t.Errorf("tagma %s\n%swant\n%s", x.line, got, x.want)
 		}
