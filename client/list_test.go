@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
@@ -134,6 +135,7 @@ func (l *forgedList) awaitAll(c *client.Client) {
 }
 
 func TestLiarCannotChangeAList(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	l, writer := newForgedList(t)
 	for name, forge := range forgeries {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -85,6 +86,7 @@ var pressures = map[string]func(*model){
 }
 
 func TestTableDeletionIsInterruptedAtEveryStep(t *testing.T) {
+	testenv.FullTier(t)
 	protected := append(slices.Clip(administrators), kv.Access{Do: kv.AccessEnable})
 	for _, version := range []int{protocol.V3 - 1, protocol.Newest} {
 		for name, press := range pressures {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // awaitCheckpoint waits until all nodes are ready and stand at one stable checkpoint.
@@ -31,6 +32,7 @@ func (c *cluster) awaitCheckpoint() {
 // TestOperateACounter repairs, replaces, backs up, restores and recovers a cluster
 // with a custom machine, and tries the wrong program at each step.
 func TestOperateACounter(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	const wrong = `the state machine "counter"`
 	c := newCluster(t, "counter")

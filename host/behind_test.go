@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -11,6 +12,7 @@ import (
 // TestLogIsCutWhileBehind: while a replica fetches a state the group has work, of which it
 // logs everything. Its log must be cut meanwhile, however long that takes [I7].
 func TestLogIsCutWhileBehind(t *testing.T) {
+	testenv.FullTier(t)
 	s := &squad{t: t, client: seeded(100), wall: 1_000_000_000}
 	s.cfg = &pbft.Config{Cluster: wire.Digest{1}, Group: 1, Params: pbft.Defaults()}
 	s.cfg.Params.Interval, s.cfg.Params.Log, s.cfg.Params.Window = 64, 128, 8 // the rest is as in production
@@ -90,6 +92,7 @@ func (m *seat) shorten(t *testing.T) (cut bool, size int) {
 // TestStateIsKeptDuringASearch: a late replica compares rows for longer than others keep a
 // state that nobody asks for. It gets that state, and need not begin with a newer one.
 func TestStateIsKeptDuringASearch(t *testing.T) {
+	testenv.FullTier(t)
 	l, waits, begun := &loaded{every: 16}, 0, uint64(0)
 	var beside []func()
 	l.turn = func() {

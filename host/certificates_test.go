@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -85,6 +86,7 @@ func (m *member) started() {
 // A view-change may carry L prepared certificates, of three signatures each. Replica 3 sends
 // others those of slots that are long gone, again and again. Little of a second may go there [I9].
 func TestOldCertificatesAreRated(t *testing.T) {
+	testenv.FullTier(t)
 	none := make([]byte, 4)
 	for name, attack := range map[string]func(h *hoarder, i int){
 		"in its own view-changes, the last one false": func(h *hoarder, i int) {

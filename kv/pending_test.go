@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -111,6 +112,7 @@ func (g longKeys) ops(revision int64) []kv.Op {
 
 // Protocol version 1 deletes in one step, so it defines what every observer must see.
 func TestPendingDeletesLookImmediate(t *testing.T) {
+	testenv.FullTier(t)
 	for seed := range uint64(6) {
 		g := longKeys{rand.New(rand.NewPCG(seed, 1))}
 		direct, stepped := &versioned{protocol: 1}, &versioned{protocol: 2 + int(seed/4)}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/shape"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -121,6 +122,7 @@ var adversaries = []adversary{
 // TestAdversary: nobody who chooses keys and deletions makes a tree deep or its
 // nodes wide, or proofs of others' rows long beyond what M3 and M4 allow.
 func TestAdversary(t *testing.T) {
+	testenv.FullTier(t)
 	prefix := func(size int) func(n int) []byte {
 		return func(n int) []byte { return append(make([]byte, size-8), number(uint64(n))...) }
 	}

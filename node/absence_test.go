@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/placement"
@@ -26,6 +27,7 @@ import (
 )
 
 func TestAbsentNodeFindsPeersWithNewKeys(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := newTwoGroups(t)
 	for id := range 5 {
@@ -113,6 +115,7 @@ func TestGroupsShareMemoryAndARemovedNodeStops(t *testing.T) {
 }
 
 func TestRemovedNodeStopsAfterItsGroupIsMerged(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := newTwoGroups(t)
 	c.start(0, 1, 2, 3, 4)

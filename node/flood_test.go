@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
@@ -58,6 +59,7 @@ func (c *cluster) flood(count int, stop <-chan struct{}) {
 
 // A client that floods with valid requests does not stop the others' [I9].
 func TestFlood(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -221,6 +222,7 @@ func TestReplaceNode(t *testing.T) {
 
 // One that was replaced before it ever ran learns it, and does not wait.
 func TestReplacedBeforeItRan(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	operator := newKey(t)
 	c := newCluster(t, 4)
@@ -249,6 +251,7 @@ func TestReplacedBeforeItRan(t *testing.T) {
 // A node comes back without log and rows, and none of the others has the key that it had
 // in the genesis.
 func TestReturnAmongStrangers(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := newCluster(t, 4)
 	c.genesis.Renewal = true
@@ -334,6 +337,7 @@ func knowsUpTo(t *testing.T, dir string, last uint64) {
 // A newcomer with a fresh log knows the members of the newest epoch, whose keys may be newer
 // than its own.
 func TestNewcomerKnowsTheNewest(t *testing.T) {
+	testenv.FullTier(t)
 	old, own, other := newKey(t), newKey(t), newKey(t)
 	epoch := func(n uint64, key ed25519.PrivateKey) *pbft.Closing {
 		c := placement.Configuration{Epoch: n, Nodes: []placement.Node{{Key: auth.NewSigner(own).Public()}, {Key: auth.NewSigner(key).Public()}}}
@@ -348,6 +352,7 @@ func TestNewcomerKnowsTheNewest(t *testing.T) {
 
 // A node renews its key by itself, and comes back with it and with its rows.
 func TestProactiveRecovery(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := newCluster(t, 4)
 	c.genesis.Renewal, c.genesis.Created = true, time.Now().Add(-time.Hour).Format(time.RFC3339)
@@ -384,6 +389,7 @@ func TestProactiveRecovery(t *testing.T) {
 
 // Each node has its own time in a period, and no key gets much older than one.
 func TestRenewalsAreStaggered(t *testing.T) {
+	testenv.FullTier(t)
 	const period = 24 * time.Hour
 	since, at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), map[time.Duration]bool{}
 	for id := range 4 {

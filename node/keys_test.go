@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
@@ -18,6 +19,7 @@ import (
 // One replica speaks of a far epoch all the time. A client that only writes asks the
 // others too, and hears of the true one [I9].
 func TestLiarOfAFarEpoch(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	operator := newKey(t)
 	c := newCluster(t, 4, func(g *client.Genesis) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -14,6 +15,7 @@ import (
 // Unused tree files are deleted by a flush, and a node that rejects writes has no other
 // reason to flush.
 func TestFullDiskReclaimsTreeFiles(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := newCluster(t, 1, func(g *client.Genesis) { g.Params.QuietTicks = 1 })
 	disk := &smallDisk{FS: storage.Disk()}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -69,6 +70,7 @@ func TestViewChangesAreRated(t *testing.T) {
 // A NewView may carry hundreds of signatures: one replica has others check few of them,
 // however many it signs, and also if the last of each is false [I9].
 func TestNewViewsAreRated(t *testing.T) {
+	testenv.FullTier(t)
 	w := newWorld(4)
 	r := w.replica(1, nil)
 	var e Effects

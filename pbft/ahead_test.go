@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -47,6 +48,7 @@ func (l *forward) say(seq Seq, part int, to ...int) {
 // them, so that nobody's timer runs out. Two replicas have prepared them when it falls
 // silent; the third has to fetch every body before anything new executes [I7, I9].
 func TestBodiesSentFarAhead(t *testing.T) {
+	testenv.FullTier(t)
 	g := newGroup(t, nil, 10_000_000)
 	for _, r := range g.all {
 		r.judge = once{r}

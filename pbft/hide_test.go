@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -143,6 +144,7 @@ var hiding = map[string]func(l *lying){
 
 // A slow primary hides it behind nothing else that it orders [I9].
 func TestSlowPrimaryHidesNothing(t *testing.T) {
+	testenv.FullTier(t)
 	for name, lie := range hiding {
 		l := newLying(t)
 		lie(l)
@@ -156,6 +158,7 @@ func TestSlowPrimaryHidesNothing(t *testing.T) {
 // A slow primary is not excused because a client has more requests than there is room for:
 // it is the primary that makes them pile up [I9].
 func TestSlowPrimaryHidesBehindItsQueue(t *testing.T) {
+	testenv.FullTier(t)
 	for _, callers := range []int{40, 100} {
 		l := newLying(t)
 		since, made := map[wire.Digest]int{}, map[uint64]*Request{}
@@ -210,6 +213,7 @@ func TestSlowPrimaryHidesBehindItsQueue(t *testing.T) {
 // A client with more requests than there is room for, some of which it keeps from the
 // primary, and others from the backups, does not have correct primaries changed all the time.
 func TestCrowdedClientDeposesNobody(t *testing.T) {
+	testenv.FullTier(t)
 	for _, split := range []bool{false, true} {
 		g := newTimed(t)
 		g.disk = func(int) int { return 300 }

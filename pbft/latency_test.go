@@ -3,6 +3,8 @@ package pbft
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // proposes reports whether a frame of this kind is part of a proposal.
@@ -61,6 +63,7 @@ func TestWithheldProposalsAreFetched(t *testing.T) {
 // One that suddenly keeps each batch for 50 ms is left also if not all notice at once:
 // when the first has left, the others need its votes, and their slots take as long [I9].
 func TestSuddenlySlowPrimaryIsLeft(t *testing.T) {
+	testenv.FullTier(t)
 	for at := range 5 {
 		g := newTimed(t)
 		g.all[1].monitor.period.samples, g.all[2].monitor.period.samples = 90, 40

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // Runs are short and small: garbage may wait, as in `tagma sim`.
@@ -142,6 +144,7 @@ func TestSeed(t *testing.T) {
 // TestHunt searches SIM_HUNT seeds from SIM_SEED on for a violation and fails with the
 // first one found: package mutants runs it on code with a planted bug.
 func TestHunt(t *testing.T) {
+	testenv.FullTier(t)
 	for i := range env("SIM_HUNT", 8) {
 		if r := Run(uint64(env("SIM_SEED", 1)+i), options()); r.Violation != "" {
 			t.Fatalf("HUNT %d %s", r.Seed, r.Violation)

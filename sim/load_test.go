@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -26,6 +27,7 @@ func (w *World) outcomes(within micros) (count map[pbft.Outcome]int, bytes int) 
 }
 
 func TestOverloadSlowsDownAndNothingElse(t *testing.T) {
+	testenv.FullTier(t)
 	for _, c := range []struct {
 		mbit, value, clients, callers, millis int
 		fits                                  bool // within the timeout of 10 s

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -56,6 +57,7 @@ func TestOutages(t *testing.T) { testOutages(t, 0) }
 func TestOutagesAtProtocol1(t *testing.T) { testOutages(t, 1) }
 
 func testOutages(t *testing.T, version int) {
+	testenv.FullTier(t)
 	points, round, stride := env("SIM_POINTS", 0), env("SIM_ROUND", 1), 1
 	rounds := len(workloads)
 	if points > 0 {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -71,6 +72,7 @@ func (m *faultyAt) Execute(_ machine.Rows, call machine.Call) []byte {
 }
 
 func TestCheckCoversEveryProtocol(t *testing.T) {
+	testenv.FullTier(t)
 	for version := protocol.Oldest; version <= protocol.Newest; version++ {
 		var f failures
 		Check(&f, func() machine.Machine { return &faultyAt{version: version} }, func(*Chooser) []byte { return nil })
@@ -127,6 +129,7 @@ func TestForgedOperationsWouldTakeEffect(t *testing.T) {
 
 // In these runs a confined key registers a watch while a replica installs a state, and so has no policy.
 func TestWatchIsJudgedByTheInstalledPolicy(t *testing.T) {
+	testenv.FullTier(t)
 	for _, seed := range []uint64{1323, 1417} {
 		r := Run(seed, Options{})
 		if must(t, r); !slices.Contains(r.Marks, "installed") {

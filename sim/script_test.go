@@ -6,11 +6,14 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // A run becomes small and still shows what it is kept for; its file makes the
 // same run.
 func TestShrink(t *testing.T) {
+	testenv.FullTier(t)
 	const shows = "left: primary restarted"
 	runs := 0
 	var last Result

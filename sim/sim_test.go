@@ -29,6 +29,7 @@ func TestHappyPath(t *testing.T) {
 
 // Each adversary, alone, as the first primary and as a backup [I1 to I9].
 func TestAdversaries(t *testing.T) {
+	testenv.FullTier(t)
 	shows := map[string]string{"mute": "left: request timed out", "lie": "client accuses", "equivocate": "evidence: equivocation"}
 	for _, kind := range byzantine {
 		t.Run(kind, func(t *testing.T) {
@@ -48,6 +49,7 @@ func TestAdversaries(t *testing.T) {
 // TestLiarsAreOnRecord: without any other fault, whoever signs two stories, or a
 // false root, is recorded with proof [I6].
 func TestLiarsAreOnRecord(t *testing.T) {
+	testenv.FullTier(t)
 	for kind, shows := range map[string]string{"equivocate": "two stories, on record", "lie": "evidence: checkpoint differs from the stable one"} {
 		for seed := uint64(1); seed <= 8; seed++ {
 			r := Run(seed, Options{Byzantine: kind, Primary: seed%2 == 0, Calm: true, Messages: 3000})
@@ -72,6 +74,7 @@ func TestUnknownBehaviour(t *testing.T) {
 
 // Power losses of one and of all: nothing acknowledged is lost [I5] [I6].
 func TestCrashes(t *testing.T) {
+	testenv.FullTier(t)
 	crashes, runs := 0, max(10, int(testenv.Runs(40)))
 	for seed := range runs {
 		r := Crash(uint64(seed) + 1)
@@ -86,6 +89,7 @@ func TestCrashes(t *testing.T) {
 // A disk that lies is noticed at a start, or by what others remember; a sync that
 // fails ends the process, and nothing else [I5] [I6].
 func TestDisks(t *testing.T) {
+	testenv.FullTier(t)
 	runs := 40
 	if testing.Short() {
 		runs = 4
@@ -131,10 +135,11 @@ func TestDeterminismOfMany(t *testing.T) {
 
 // TestSeeds makes the runs of fixed seeds, however long they take here.
 func TestSeeds(t *testing.T) {
+	testenv.FullTier(t)
 	runs := int(testenv.Runs(200))
 	s := campaign(100_001, runs, min(2, runtime.NumCPU()), Options{})
 	s.report(t)
-	if runs < 50 { // too few to reach every mark
+	if testing.Short() {
 		return
 	}
 	for _, mark := range []string{"cut", "fault: all crash", "replayed", "twins", "mutate", "left: request timed out", "left: primary restarted", "outcome: unknown", "unordered read"} {
@@ -147,5 +152,6 @@ func TestSeeds(t *testing.T) {
 // A member that was replaced starts again, and its log repeats all of its epoch: it
 // holds more checkpoints than a member may [I7].
 func TestReplacedMemberStartsAgain(t *testing.T) {
+	testenv.FullTier(t)
 	must(t, Run(2768, Options{Protocol: 1, Messages: 30_000}))
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -46,6 +47,7 @@ func submitEnable(w *World) {
 // TestUpgradeUnderFaults enables version 2 amid crashes, partitions, replaced
 // members and Byzantine replicas.
 func TestUpgradeUnderFaults(t *testing.T) {
+	testenv.FullTier(t)
 	const runs = 40
 	crossed := 0
 	for seed := uint64(1); seed <= runs; seed++ {

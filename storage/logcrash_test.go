@@ -221,6 +221,7 @@ func (c *CrashFS) file(t testing.TB, name string) *crashNode {
 // TestLogBitFlips flips a bit of each byte of a log. Whatever happens, no
 // wrong record is replayed and none that is named durable is lost (L3).
 func TestLogBitFlips(t *testing.T) {
+	testenv.FullTier(t)
 	fsys, want, named := smallLog(t)
 	random := rand.New(rand.NewPCG(1, 1))
 	names, _ := fsys.List(logDir)
@@ -252,6 +253,7 @@ func TestLogBitFlips(t *testing.T) {
 // TestLogTornTail ends the last sync at each of its bytes, with zeros or junk
 // behind.
 func TestLogTornTail(t *testing.T) {
+	testenv.FullTier(t)
 	fsys, want, _ := smallLog(t)
 	l, got := mustOpen(t, options(fsys), false)
 	same(t, got, want)

@@ -212,6 +212,7 @@ func (s *steps) judge(t *testing.T, random *rand.Rand, store Store) {
 // TestRowsCrash: after a power loss the rows are those of the step that
 // Applied names, and it is not before the last flush.
 func TestRowsCrash(t *testing.T) {
+	testenv.FullTier(t)
 	unasked := 0 // times that Pebble had flushed some, not all, by itself: when it does is a matter of time
 	for seed := uint64(0); seed < testenv.Runs(150) || unasked < 20 && seed < 600; seed++ {
 		random := rand.New(rand.NewPCG(seed, 3))

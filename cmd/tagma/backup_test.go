@@ -11,11 +11,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/demo"
 )
 
 // TestBackup: a backup of one node is proven, and a new cluster goes on from it.
 func TestBackup(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startDemo(t)
 	c.ok(lines(2000), "load", "-")

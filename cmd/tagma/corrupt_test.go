@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // flipWALBit corrupts the first record of a stopped node's WAL and returns the file's
@@ -35,6 +36,7 @@ func flipWALBit(t *testing.T, dir string) string {
 // With the WALs of two of four nodes corrupt, neither can rejoin. Their logs and status
 // name the files and the command that helps, and that command keeps the data.
 func TestTwoCorruptWALs(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startDemo(t)
 	c.ok("", "put", "k", "v", "--timeout", "1m")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -96,6 +97,7 @@ func TestVerifyNeedsNoCluster(t *testing.T) {
 // itself and verifies while nothing runs, and a restart of all, in which it
 // behaves, forgets nothing.
 func TestEvidenceOutlivesARestart(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startDemo(t, "--byzantine", "2=equivocate")
 	views := map[string]uint64{} // by item: a busy machine may change the view

@@ -18,6 +18,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -59,6 +60,7 @@ func inEveryFormat(t *testing.T, lines []byte) map[string][]byte {
 // that LOAD_RECORDS names (make load-formats). The generated loads are too short
 // to sample their memory; TestLoadStreams covers that size.
 func TestLoadFormatsWithALiar(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	lines := generatedRecords(300)
 	path, fullSize := os.LookupEnv("LOAD_RECORDS")

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // background runs a node as its own process until the test ends.
@@ -39,6 +40,7 @@ func (c *cluster) becomesWhile(work func(), want string, wantCode int) {
 // TestNodesComeBack: a node whose log is gone comes back by itself; one that is
 // lost altogether is replaced with one command. Nothing is lost [I5] [I11].
 func TestNodesComeBack(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startDemo(t)
 	c.ok(lines(100), "load", "-")
@@ -91,6 +93,7 @@ func TestNodesComeBack(t *testing.T) {
 // TestNodeRenewsItself: a node puts a new key in the place of its own, goes on as
 // a new process, and can do so again.
 func TestNodeRenewsItself(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startDemo(t)
 	c.ok(lines(100), "load", "-")

@@ -11,9 +11,11 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 func TestReplaceKeepsTheQuorum(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startDemo(t)
 	refused := func(why string, flags ...string) {
@@ -37,6 +39,7 @@ func TestReplaceKeepsTheQuorum(t *testing.T) {
 
 // The link dangles at the first rotation, and points to a new program at the next.
 func TestRenewRunsTheInstalledBinary(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startDemo(t)
 	c.kill(2)

@@ -11,11 +11,13 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // TestRecoverQuorum: kill -9 of all four under load, two are lost for good.
 // Everything acknowledged is in the cluster that goes on from the other two.
 func TestRecoverQuorum(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startDemo(t)
 	c.ok(lines(300), "load", "-")

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
@@ -102,6 +103,7 @@ func apart(t *testing.T, a answer) {
 // TestLiarsAreNamed: replicas that misbehave, as first primary or as a backup,
 // change no answer, and status says which it is and what it does.
 func TestLiarsAreNamed(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	for _, x := range []struct{ flag, want string }{
 		{"0=mute", "silent ok ok ok"},
@@ -128,6 +130,7 @@ func TestLiarsAreNamed(t *testing.T) {
 // TestKillAll: kill -9 of all four; what was acknowledged is there, and the
 // next command works.
 func TestKillAll(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startDemo(t)
 	text := lines(300)

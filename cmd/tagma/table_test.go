@@ -23,6 +23,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -317,6 +318,7 @@ func (c tableCluster) checkAccess() {
 // TestTableSurvivesMovesAndALiar moves shards in the middle of a load and of a dump.
 // TABLE_RECORDS sets its size.
 func TestTableSurvivesMovesAndALiar(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startTableCluster(t, "--nodes", "8", "--group-size", "4", "--byzantine", "2=lie")
 	count, err := strconv.Atoi(cmp.Or(os.Getenv("TABLE_RECORDS"), "6000"))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/node"
 )
@@ -29,6 +30,7 @@ func (c *cluster) newAddresses() (addresses map[int]string, args string) {
 }
 
 func TestAllAddressesChangeAtOnce(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 6, func(g *client.Genesis) { twoGroups(g); g.Operators, g.Threshold = make([]string, 2), 2 })
 	set := func(name, args string) {
 		c.tagma("node set" + args + " --propose " + name)
@@ -88,6 +90,7 @@ func TestAllAddressesChangeAtOnce(t *testing.T) {
 }
 
 func TestNodeLearnsItsAddressAfterAnAbsence(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 4, func(g *client.Genesis) { g.Protocol = 2 })
 	x, address := c.client("old"), testport.Address(t)
 	c.check(c.increment(x, "shop"))

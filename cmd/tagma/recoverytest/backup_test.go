@@ -19,11 +19,13 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/node"
 )
 
 func TestBackupUnderLoadDuringRebalancing(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 4, func(g *client.Genesis) { g.Settings = map[string]string{"move-page-bytes": "1KiB"} })
 	x, current := c.client("old"), c.follow("old")
 	var acknowledged [32]atomic.Int64
@@ -102,6 +104,7 @@ func twoGroups(g *client.Genesis) {
 const inFirst, inSecond, alsoInSecond, deleted = "b", "a", "g", "deleted"
 
 func TestVerifyAndRestoreOnOtherNodes(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 6, twoGroups)
 	c.tagma("backup sunday")
 	old := c.client("old")

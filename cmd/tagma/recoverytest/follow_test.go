@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -118,6 +119,7 @@ func TestWatchesSurviveACompleteRecovery(t *testing.T) {
 }
 
 func TestTooFewOperatorsCannotRedirect(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 1, func(g *client.Genesis) { g.Operators = make([]string, 3) })
 	c.check(c.increment(c.client("old"), "shop"))
 	c.tagma("backup monday")
@@ -152,6 +154,7 @@ func TestTooFewOperatorsCannotRedirect(t *testing.T) {
 }
 
 func TestTrialRestoreCapturesNoClient(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 4, func(*client.Genesis) {})
 	c.check(c.increment(c.client("old"), client.DefaultKeyspace))
 	c.tagma("backup monday")
@@ -183,6 +186,7 @@ func TestTrialRestoreCapturesNoClient(t *testing.T) {
 }
 
 func TestClientsFollowSeveralRestoresAndNeverReturn(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 1, func(*client.Genesis) {})
 	x, from := c.client("old"), "old"
 	for i, to := range []string{"second", "third", "fourth"} {
@@ -204,6 +208,7 @@ func TestClientsFollowSeveralRestoresAndNeverReturn(t *testing.T) {
 }
 
 func TestRightsWithdrawnAfterABackupStayWithdrawn(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 1, func(*client.Genesis) {})
 	c.tagma("keygen client billing --name billing")
 	c.tagma("client add billing/public.txt")

@@ -12,10 +12,12 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
 func TestRecoverGroup(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 6, twoGroups)
 	x, current := c.client("old"), c.follow("old")
 	c.stop("old/node-5") // so that both survivors take part in every write

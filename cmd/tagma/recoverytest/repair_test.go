@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -29,6 +30,7 @@ func (c *cluster) next(state string) string {
 // TestRecoverWithOneProposal loses two members of a group while a move to it is listed. The
 // command and a survivor are interrupted.
 func TestRecoverWithOneProposal(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 6, func(g *client.Genesis) {
 		twoGroups(g)
 		g.Operators, g.Threshold, g.Settings["probe-interval"] = make([]string, 2), 2, "1h"
@@ -98,6 +100,7 @@ func TestRecoverAsksBeforeItLosesWrites(t *testing.T) {
 
 // TestRecoverQuorumDuringAMove loses two members of both groups while group 0 sends a keyspace.
 func TestRecoverQuorumDuringAMove(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 6, func(g *client.Genesis) {
 		twoGroups(g)
 		g.Settings["probe-interval"] = "1h"

@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node"
@@ -22,6 +23,7 @@ import (
 // TestRecoveryFollowsTheDirectory upgrades, resizes and governs a cluster, so that its
 // genesis is wrong about everything, and then rebuilds it in each way.
 func TestRecoveryFollowsTheDirectory(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 1, func(g *client.Genesis) { g.Protocol, g.Operators = 1, make([]string, 3) })
 	c.check(c.increment(c.client("old"), "shop"))
 	c.exits(1, "tagma upgrade", "backup early")

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/placement"
 )
 
@@ -95,6 +96,7 @@ func TestClientsFollowMoves(t *testing.T) {
 
 // Clients sleep through 20 moves and changes of members, and wake while group 0 is down.
 func TestSleepersFindTheirDataWithoutGroupZero(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	g := twoGroups()
 	g.Nodes = g.Nodes[:spareNode]
@@ -132,6 +134,7 @@ func TestSleepersFindTheirDataWithoutGroupZero(t *testing.T) {
 }
 
 func TestReadOnlyDirectoryAfterAllKeysRotated(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	for _, protocol := range []int{1, client.NewestProtocol()} {
 		t.Run(fmt.Sprint("protocol ", protocol), func(t *testing.T) {

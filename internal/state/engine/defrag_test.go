@@ -4,12 +4,14 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
 
 // An idle replica frees its tree segments, and a power loss meanwhile leaves the state whole.
 func TestPowerLossWhileDefragmenting(t *testing.T) {
+	testenv.FullTier(t)
 	slots, disk := history(2, 20, 160), newDisk(1)
 	store := must(openPebble(disk))
 	r := must(start(t, slots, Options{Store: store}))

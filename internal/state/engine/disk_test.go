@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -42,6 +43,7 @@ func crashAtEveryStep(t *testing.T, disk *storage.CrashFS, work func(*storage.Pe
 }
 
 func TestPowerLossAtEveryStep(t *testing.T) {
+	testenv.FullTier(t)
 	t.Run("memtable", func(t *testing.T) { losePower(t, 1<<20) })
 	t.Run("ingestion", func(t *testing.T) { losePower(t, 16<<10) }) // of the larger checkpoints
 }
@@ -104,6 +106,7 @@ func treeFiles(fsys storage.FS) (paths []string, size int64) {
 
 // A flipped bit in a tree file never changes an answer, and the scrub always finds it.
 func TestTreeFileBitFlips(t *testing.T) {
+	testenv.FullTier(t)
 	slots, disk, random := history(4, 14, 400), newDisk(1), rand.New(rand.NewPCG(1, 1))
 	store := must(openPebble(disk))
 	r := must(start(t, slots, Options{Store: store, BufferBytes: 1 << 18}))
@@ -146,6 +149,7 @@ func TestTreeFileBitFlips(t *testing.T) {
 
 // Scattered overwrites leave a few live nodes in every segment, which cleaning has to move.
 func TestTreeFilesLevelOff(t *testing.T) {
+	testenv.FullTier(t)
 	disk, random := newDisk(1), rand.New(rand.NewPCG(1, 1))
 	store := must(openPebble(disk))
 	e := must(Open(Options{Store: store, BufferBytes: 1 << 20, Run: func(work, done func()) { work(); done() }}))

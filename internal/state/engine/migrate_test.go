@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/merkle"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
@@ -64,6 +65,7 @@ func writeFirstLayout(t *testing.T, store storage.Store, slots []slot) {
 }
 
 func TestMigrationSurvivesACrashAtEveryStep(t *testing.T) {
+	testenv.FullTier(t)
 	slots, disk := history(5, 16, 500), newDisk(1)
 	migrate := func(store storage.Store) error {
 		var done, total uint64

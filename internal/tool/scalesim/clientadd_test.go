@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -123,6 +124,7 @@ func (w *world) checkClientAdd() {
 
 // TestScaleOfMeasuredJoins adds nodes one at a time to a cluster that is balanced by bytes.
 func TestScaleOfMeasuredJoins(t *testing.T) {
+	testenv.FullTier(t)
 	const perNode, joins = 32, 4
 	eachSizeOf(t, cmp.Or(os.Getenv("SCALE_MEASURED"), "100"), func(t *testing.T, nodes int) {
 		c := filled(t, nodes, keyspaces(1, perNode*nodes, equal))

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // Models of the three partitioning strategies of Dynamo, with four replicas and no zones.
@@ -52,6 +54,7 @@ func compareRings(before, after []token, ends []float64, nodes, joined int) (bal
 }
 
 func TestDynamoStrategies(t *testing.T) {
+	testenv.FullTier(t)
 	eachSize(t, func(t *testing.T, nodes int) {
 		random, joined := rand.New(rand.NewPCG(1, 1)), nodes/25
 		count := tokensPerNode * (nodes + joined)

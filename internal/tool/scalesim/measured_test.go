@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // keyspaces returns data whose positions follow from a seed. Ranks count from 1.
@@ -41,6 +42,7 @@ func filled(t *testing.T, nodes int, data []Keyspace) *Cluster {
 }
 
 func TestUnequalKeyspacesAreBalanced(t *testing.T) {
+	testenv.FullTier(t)
 	const ops = directory.OpsPerSecond
 	for _, x := range []struct {
 		name         string
@@ -83,6 +85,7 @@ func TestUnequalKeyspacesAreBalanced(t *testing.T) {
 }
 
 func TestJoinsCopyLittle(t *testing.T) {
+	testenv.FullTier(t)
 	const count, joins = 3000, 16
 	starts := []int{8, 12, 16}
 	var mean, worst float64

@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -162,6 +163,7 @@ func (w *world) event(name string, maxTraffic float64, change func() error) {
 const together, single = 1.0 * 1.2, 1.75 * 1.2
 
 func TestScale(t *testing.T) {
+	testenv.FullTier(t)
 	const zone = 2.2 // some seats are then relayed, which copies them twice
 	eachSize(t, func(t *testing.T, nodes int) {
 		w := newWorld(t, nodes)

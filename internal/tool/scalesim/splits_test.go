@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // oneTable has a table of one shard on four nodes, which then become more.
@@ -25,6 +26,7 @@ func oneTable(t *testing.T, nodes int, whole, hot directory.Usage, settings ...s
 }
 
 func TestOneShardSpreadsAtScale(t *testing.T) {
+	testenv.FullTier(t)
 	type size struct {
 		nodes        int
 		bytes        int64

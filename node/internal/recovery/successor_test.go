@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
@@ -57,6 +58,7 @@ func largeState(t *testing.T, operator auth.PublicKey, nodes int, clients []dire
 
 // The clients have no names and fill the policy, and the genesis escapes their patterns.
 func TestLargestClusterCanBeRestored(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	clients := make([]directory.Client, directory.MaxPrincipals)
 	for i := range clients {

@@ -65,6 +65,9 @@ func TestCrashAtEveryStep(t *testing.T) {
 	for name, c := range campaigns {
 		for i, step := range c.steps {
 			t.Run(name+"/"+step, func(t *testing.T) {
+				if i > 0 {
+					testenv.FullTier(t)
+				}
 				for round := range 40 {
 					if run(t, name, uint64(i+round*len(c.steps)), nil).Coverage["crash at "+step] > 0 || t.Failed() {
 						return
@@ -77,6 +80,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 }
 
 func TestDirectedScenarios(t *testing.T) {
+	testenv.FullTier(t)
 	for name := range scenarios {
 		if _, random := campaigns[name]; !random {
 			t.Run(name, func(t *testing.T) { run(t, name, 1, nil) })

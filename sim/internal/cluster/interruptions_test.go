@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // trial is one run of an operation on the first keyspace, which group 1 owns.
@@ -248,6 +249,7 @@ var interruptions = []struct {
 // TestInterruptionAtEveryStep requires that each operation finishes or rolls back. It meets
 // every step and every interruption; with CLUSTER_ALL=1 it runs every pair of them.
 func TestInterruptionAtEveryStep(t *testing.T) {
+	testenv.FullTier(t)
 	all, row := os.Getenv("CLUSTER_ALL") != "", 0
 	for _, p := range procedures {
 		for _, step := range p.steps {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -75,6 +76,7 @@ func (w *world) timeMove(reader *client, withheld func(from *node) bool) (m move
 
 // Others take the turns of members that are down, or that vouch for pages and then withhold them.
 func TestFaultyMembersOnlySlowAMoveDown(t *testing.T) {
+	testenv.FullTier(t)
 	for name, c := range map[string]struct {
 		down        []int
 		withholding int
@@ -101,6 +103,7 @@ func TestFaultyMembersOnlySlowAMoveDown(t *testing.T) {
 // leave about half to those that they have, even if these only read. A single member that
 // sent each page to the three others could not move more than a third of its link's rate.
 func TestMoveYieldsToClients(t *testing.T) {
+	testenv.FullTier(t)
 	for name, c := range map[string]struct{ firstNode, keyspace int }{"source": {0, 1}, "target": {4, 2}} {
 		t.Run(name, func(t *testing.T) {
 			for _, clients := range []bool{false, true} {
@@ -129,6 +132,7 @@ func TestMoveYieldsToClients(t *testing.T) {
 // With this seed, proposals queue behind pages on the link of the source's primary for so long
 // that a backup would leave the view if it did not allow for the move.
 func TestPagesOnItsLinkDoNotDeposeThePrimary(t *testing.T) {
+	testenv.FullTier(t)
 	runScriptAt(t, "3", func(w *world) {
 		w.copyingCluster(turnsStored)
 		w.limit(20*turnsMbit, 0)
@@ -141,6 +145,7 @@ func TestPagesOnItsLinkDoNotDeposeThePrimary(t *testing.T) {
 
 // The allowance for a move's pages ends with the move [I9].
 func TestSlowPrimaryIsReplacedAfterAMove(t *testing.T) {
+	testenv.FullTier(t)
 	runScript(t, func(w *world) {
 		w.copyingCluster(16 << 10)
 		k := w.truth.spaces[0]

@@ -3,9 +3,12 @@ package cluster
 import (
 	"fmt"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 func TestLostGroupAtEveryStep(t *testing.T) {
+	testenv.FullTier(t)
 	for seed := range 3 * len(lossSteps) {
 		run(t, "recovery", uint64(seed), nil)
 	}
@@ -13,6 +16,7 @@ func TestLostGroupAtEveryStep(t *testing.T) {
 
 // The seeds lose the source of a move, its target and both, at each of its steps.
 func TestNodesRebuildLostGroups(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	reached := map[string]int{}
 	for seed := range number(t, "CLUSTER_RUNS", fmt.Sprint(3*len(lossSteps))) {
@@ -28,6 +32,7 @@ func TestNodesRebuildLostGroups(t *testing.T) {
 }
 
 func TestClusterIsRebuiltAtEveryStepOfAMove(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	for seed := range number(t, "CLUSTER_RUNS", fmt.Sprint(2*len(lossSteps))) {
 		run(t, "rebuilt-cluster", seed, nil)
@@ -35,6 +40,7 @@ func TestClusterIsRebuiltAtEveryStepOfAMove(t *testing.T) {
 }
 
 func TestNodesRebuildAGroupAtEveryStepOfASplit(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	for seed := range number(t, "CLUSTER_RUNS", fmt.Sprint(len(lostSplitSteps))) {
 		run(t, "rebuilt-split", seed, nil)

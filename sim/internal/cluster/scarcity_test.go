@@ -3,9 +3,12 @@ package cluster
 import (
 	"fmt"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 func TestCopiesFinishWhenBandwidthOrCPUIsScarce(t *testing.T) {
+	testenv.FullTier(t)
 	for name, change := range map[string]bulkChange{"move": copyByMove, "drain": copyByDrain} {
 		for _, scarce := range []struct {
 			mbit        int
@@ -21,6 +24,7 @@ func TestCopiesFinishWhenBandwidthOrCPUIsScarce(t *testing.T) {
 // Other processes take nearly all CPU time on every node, so that a write takes longer than
 // the default view timeout.
 func TestPrimariesStayWhileNodesWaitForTheCPU(t *testing.T) {
+	testenv.FullTier(t)
 	runScript(t, func(w *world) {
 		w.found(apart())
 		k := w.truth.spaces[0]

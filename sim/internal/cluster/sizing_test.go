@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -59,6 +60,7 @@ func (w *world) countBytes() *hostBytes {
 }
 
 func TestSizingFormulasMatchTheTraffic(t *testing.T) {
+	testenv.FullTier(t)
 	const keySize, rounds = 10, 16
 	p := readSizingPage(t)
 	for _, c := range []struct{ n, size, callers int }{{4, 128, 1}, {4, 1024, 10}, {7, 128, 1}, {4, 40_000, 1}} {

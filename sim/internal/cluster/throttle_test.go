@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -120,6 +121,7 @@ func TestHeavyWriterWaitsAloneAndOwesABoundedDebt(t *testing.T) {
 
 // Reads of a key that may write are never held back, but their cached results must be copied.
 func TestMoveThatIsOutrunSealsOrCancels(t *testing.T) {
+	testenv.FullTier(t)
 	for name, x := range map[string]struct {
 		size  int
 		owner uint64

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
@@ -17,6 +18,9 @@ func TestOperatorCommands(t *testing.T) {
 	binary := testcluster.Tagma(t)
 	for name, test := range map[string]func(*cluster){"signatures": testSignatures, "groups": testGroups, "protocol1": testProtocol1} {
 		t.Run(name, func(t *testing.T) {
+			if name == "groups" {
+				testenv.FullTier(t)
+			}
 			t.Parallel()
 			root := t.TempDir()
 			cli := testcluster.NewCLI(t, binary, "TAGMA_DIR=c", "TAGMA_TIMEOUT=1m").In(root).Stdin("password\n")
