@@ -1,0 +1,173 @@
+# The specialised targets, which the Makefile includes and `make campaigns` lists.
+
+##@ Tests and linters
+
+staticcheck: ## staticcheck (downloads it on first use)
+	$(GO) run $(STATICCHECK) ./...
+
+campaign-fuzz: ## like fuzz, after MUTATED mutations of each target's seed corpus
+	FUZZ="$(FUZZ)" MUTATED=$(MUTATED) FUZZTIME=$(FUZZTIME) scripts/fuzz.sh
+
+##@ Compatibility with the releases
+
+golden: ## record the golden files of those checks from the source of the releases
+	scripts/golden.sh
+
+##@ Simulation of one group
+
+crashes: ## 500 simulated runs of power losses on the crashable file system
+	SIM_RUNS=500 SIM_SEED=1 SIM_CRASH=1 $(GO) test -count=1 -timeout 30m -run 'Campaign$$' -v ./sim
+
+crashpoints: ## power loss at POINTS points of simulated runs, from round SEED on
+	SIM_ROUND=$(SEED) SIM_POINTS=$(or $(POINTS),10000) $(GO) test -count=1 -timeout 5h -run 'Outages$$' -v ./sim
+
+divisions: ## every run of a small group that is divided three times
+	SIM_PERIODS=3 $(GO) test -count=1 -timeout 2h -run 'Divisions$$' -v ./sim
+
+##@ Simulation of a cluster
+
+SCENARIO    ?= moves
+CLUSTER_SIM  = CLUSTER_SCENARIO=$(SCENARIO) CLUSTER_SEED=$(SEED) $(GO) test -count=1 -timeout 5h -v ./sim/internal/cluster
+cluster-large: ## one simulated cluster of 1,000 nodes (NODES) with a liar, writes, a new client, a join and a failure
+	CLUSTER_NODES=$(or $(NODES),1000) $(CLUSTER_SIM) -tags scaleout -run TestLargeCluster
+
+cluster-interruptions: ## every interruption at every step of moves, splits, seat changes and keyspace changes
+	CLUSTER_ALL=1 $(CLUSTER_SIM) -run TestInterruptionAtEveryStep
+
+cluster-campaign: ## RUNS seeds of one SCENARIO of that simulation
+	CLUSTER_RUNS=$(RUNS) $(CLUSTER_SIM) -run Campaign
+
+cluster-replay: ## print the events of one SEED of a SCENARIO
+	$(CLUSTER_SIM) -run Replay
+
+scale: ## the planner, directory and dissemination with modelled groups (SCALE: numbers of nodes)
+	GOGC=400 SCALE_MEASURED="100 1000" SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -v -run 'Scale|Dynamo|JoinsCopyLittle|UnequalKeyspaces' ./internal/tool/scalesim
+
+##@ etcd's clients
+
+heavy-etcd: ## large workloads against etcd, Tagma, and Tagma with a liar, timed (HEAVY: size in percent; ONLY: name after TestHeavy)
+	HEAVY=$(or $(HEAVY),100) $(ETCD) '^TestHeavy$(ONLY)'
+
+smoke: ## programs that use etcd against a demo cluster (installs them): CLIENTS
+	gateway/clients/smoke/run.sh $(CLIENTS)
+
+##@ Real processes
+
+scale-out: ## real processes grow to 12 nodes, drain and evict under load; moves under etcd's clients
+	$(GO) test -count=1 -timeout 30m -v -tags scaleout -run 'ScaleOut$(ONLY)' ./internal/test/compat
+	CALL_SECONDS=5 ROUND_TRIPS=10 $(ETCD) MoveUnderEtcdClients
+
+recovery-matrix: ## five and eight real nodes lose each kind of pair under load, and recover through interruptions (ONLY: subtests)
+	$(GO) test -count=1 -timeout 15m -v -tags scaleout -run '(EveryKindOfPair|QuorumDuringASplit)/$(ONLY)' ./cmd/tagma/recoverytest
+
+RECORDS ?= bin/records.jsonl
+bin/records.jsonl:
+	mkdir -p bin && scripts/records.sh >$@
+
+load-formats: $(RECORDS) ## 50,000 real records in four formats into a demo with a liar; prints the client's memory (Linux)
+	mkdir -p bin && head -n 50000 $(RECORDS) >bin/50000.jsonl && test $$(wc -l <bin/50000.jsonl) -eq 50000
+	LOAD_RECORDS=$(abspath bin/50000.jsonl) $(GO) test -count=1 -v -run TestLoadFormatsWithALiar ./cmd/tagma
+
+table-lifecycle: build $(RECORDS) ## 50,000 real records through a table with a liar, a backup, a restore and a deletion; prints disk use
+	head -n 50000 $(RECORDS) >bin/50000.jsonl && test $$(wc -l <bin/50000.jsonl) -eq 50000
+	scripts/table-lifecycle.sh bin/tagma bin/50000.jsonl
+
+ROUNDS ?= 20
+show-records: build $(RECORDS) ## real records through clusters with a liar, a killed primary, or both
+	$(LIVE) show records --file $(RECORDS) --nodes 7 --byzantine 2=lie --kill
+	$(LIVE) show records --file $(RECORDS) --byzantine 2=lie
+	$(LIVE) show records --file $(RECORDS) --kill
+	head -n 3000 $(RECORDS) >bin/few.jsonl
+	for c in 0=mute 2=mute 0=lie 2=lie 0=equivocate 2=equivocate 0=corrupt 2=delay 2=flood; do $(LIVE) show records --file bin/few.jsonl --byzantine $$c || exit 1; done
+
+show-faults: build $(RECORDS) ## ROUNDS times kill -9 of all and of the primary; an idle minute
+	$(LIVE) show crash --rounds $(ROUNDS)
+	$(LIVE) show primary --rounds $(ROUNDS)
+	$(LIVE) show idle --file $(RECORDS)
+
+show-sync: build ## no acknowledgement before the sync (needs strace)
+	$(LIVE) show sync
+
+show-full: build ## a small disk fills up and is freed again (needs root, for a tmpfs)
+	$(LIVE) show full
+
+table-splits: ## a shard splits twice on four nodes in one process, under writers, counters, scans, a lease and a watch; a backup in mid-split is restored
+	$(GO) test -count=1 -v -tags scaleout -run TestShardSplitsUnderLoad ./client
+	$(GO) test -count=1 -v -tags scaleout -run TestBackupInTheMiddleOfASplit ./cmd/tagma/recoverytest
+
+backup-transactions: ## full and incremental backups of five groups under transfers, and the restore of one that has a lock
+	$(GO) test -count=1 -v -tags scaleout -run TestBackupsHoldWholeTransactions ./node/internal/restore
+
+show-table: ## a million records through a table on eight nodes, with moves and a liar (TABLE_RECORDS)
+	TABLE_RECORDS=$(or $(TABLE_RECORDS),1000000) $(GO) test -count=1 -v -run TestTableSurvives ./cmd/tagma
+
+bin/fields.jsonl:
+	mkdir -p bin && scripts/records.sh fields >$@
+
+scale-grow: build bin/fields.jsonl ## a million real records into a table while four nodes grow to 32, with a liar and kills (ARGS)
+	$(LIVE) scale grow $(ARGS)
+
+scale-balance: build ## how evenly up to 64 nodes share one table's CPU time, bytes and load (ARGS)
+	$(LIVE) scale balance $(ARGS)
+
+scale-split: build ## the longest write while a shard splits under 2,000 writes/s (ARGS)
+	$(LIVE) scale split $(ARGS)
+
+scale-nodes: build ## 128 node processes: a join, writes, a new client, and idle memory and CPU time (ARGS)
+	$(LIVE) scale nodes $(ARGS)
+
+bank: build ## transfers on twelve nodes with splits, moves, slow links, kills, a liar and a hostile client; checks totals and histories (ARGS)
+	$(LIVE) bank run $(ARGS)
+
+show-steady: build ## ten minutes of saturating load without a view change
+	$(LIVE) show steady --time 10m
+
+##@ Hosts with limited links (need root)
+
+host-tools: ## install iproute2 and nftables
+	scripts/install-host-tools.sh
+
+check-hosts: host-tools ## the rate limits, loss, cuts and CPU limits of those hosts work on this machine
+	$(GO) test -tags hosts -count=1 -v ./internal/tool/netns
+
+hosts-overload: build host-tools ## link rates, value sizes and up to ten times the load that fits (ARGS)
+	$(LIVE) hosts overload $(ARGS)
+
+hosts-copies: build host-tools ## a move, a backup, a state transfer and a drain on slow links and busy CPUs (ARGS)
+	$(LIVE) hosts copies $(ARGS)
+
+hosts-soak: build host-tools ## twelve hosts with changing bandwidth, loss, cuts, kills, moves and a liar (DURATION, ARGS)
+	$(LIVE) hosts soak --time $(or $(DURATION),30m) $(ARGS)
+
+bench-links: host-tools ## etcd and Tagma on the same limited links, from one and four client hosts (ARGS)
+	$(GO) run -C bench . -workloads links $(ARGS)
+
+##@ Deployment and the console
+
+DEPLOYCHECK := $(GO) test -tags deploy -count=1 -timeout 30m -v ./internal/test/deploycheck -run
+check-monitoring: ## dashboard and alerts against a live cluster (needs prometheus, promtool)
+	$(DEPLOYCHECK) Monitoring
+
+check-chart: ## Helm chart and Compose file (needs helm, kubectl, kube-apiserver, kube-controller-manager, etcd, openssl, docker-compose)
+	$(DEPLOYCHECK) 'Chart|Compose'
+
+check-release: ## packages and go install of the last commit (needs goreleaser, dpkg, systemd, perl)
+	$(DEPLOYCHECK) Release
+
+console-screenshots: ## every view of the console, into bin/screenshots (needs chromium)
+	mkdir -p bin/screenshots
+	SCREENSHOTS="$(CURDIR)/bin/screenshots" $(BROWSERTEST) -tags screenshots -run Screenshots
+
+##@ Benchmarks
+
+bench-table: build ## table puts against keyspace puts, with 256 callers on four nodes
+	$(LIVE) show table --time $(or $(DURATION),30s)
+
+bench-transactions: build ## transfers over two groups against those within a route, and beside a hostile client (ARGS; BEFORE: a binary to compare puts with)
+	$(LIVE) bank bench $(if $(BEFORE),--before $(BEFORE)) $(ARGS)
+
+bench-zones: build ## latency across four zones, and five minutes without a view change (DURATION)
+	$(LIVE) show zones --time $(or $(DURATION),5m)
+
+proof-size: ## size and cost of a verified read of one key among a million
+	$(GO) test -run '^$$' -bench KeyAmongAMillion -benchtime 1000x ./internal/state/proof
