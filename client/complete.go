@@ -7,13 +7,14 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 // ErrIncomplete is within the Error of a write that took effect, but whose long answer could
 // not be read to the end.
-var ErrIncomplete = errors.New("incomplete answer")
+var ErrIncomplete = outcome.ErrIncomplete
 
 // ExecuteAll is Execute without a limit on the size of previous pairs, of the ranges in a
 // transaction, or of a lease's keys. What does not fit one reply is read afterwards, in pages

@@ -32,7 +32,7 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 		c = c.bind(conn.Binding{Keyspace: string(c.conn.Name), KeepAlives: true})
 		c.part = part
 	}
-	return c.result(ctx, &conn.Call{Op: raw})
+	return c.result(ctx, &conn.Call{Op: raw, Transient: leavesNothing(op), Effect: effectOfAnswer})
 }
 
 // encode checks the limits of an operation, and says for whom it is.

@@ -64,7 +64,7 @@ func (b *bulkPut) sendTo(ctx context.Context, c *Client, puts []int) {
 	for _, i := range puts {
 		var raw []byte
 		if raw, b.errs[i] = c.encode(ctx, b.ops[i]); b.errs[i] == nil {
-			calls, sent = append(calls, &conn.Call{Op: raw, Checked: true}), append(sent, i)
+			calls, sent = append(calls, &conn.Call{Op: raw, Checked: true, Effect: effectOfAnswer}), append(sent, i)
 		}
 	}
 	session := c.conn.Router.Bind(conn.Binding{Keyspace: string(c.conn.Name), Shard: true, Bulk: true})

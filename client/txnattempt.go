@@ -219,13 +219,16 @@ func (a *attempt) cancel(ctx context.Context, end time.Time) (kv.CancelReply, er
 	return reply, err
 }
 
-// noteWrites tells verified reads which keyspaces are about to apply a committed branch.
-func (a *attempt) noteWrites(succeeded bool) {
+// noteWrites tells verified reads which keyspaces are about to apply a committed branch, and
+// reports whether there are any.
+func (a *attempt) noteWrites(succeeded bool) (writes bool) {
 	for _, p := range a.parts {
 		if ops, _ := p.branch(succeeded); !kv.ReadOnly(kv.Txn{Then: ops}) {
 			p.c.conn.Fresh.Committed()
+			writes = true
 		}
 	}
+	return writes
 }
 
 // results returns those of each part's branch, after a commit. Where the answer to a part was

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -118,9 +119,11 @@ func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 		return nil, err
 	}
 	var replies []kv.TxnReply
-	succeeded, err := a.run(ctx, end)
+	succeeded, err := a.run(outcome.Unrecorded(ctx), end) // the parts of an aborted attempt leave nothing
 	if err == nil {
-		a.noteWrites(succeeded)
+		if a.noteWrites(succeeded) {
+			outcome.Note(ctx, outcome.Made)
+		}
 		var results [][]kv.Reply
 		results, err = a.results(succeeded)
 		replies = p.assemble(succeeded, results)
@@ -128,6 +131,8 @@ func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 	if Unknown(err) && p.onlyReads() { // a commit is then the same as an abort
 		return nil, tableError(errAborted, "read again, with a longer timeout if the cluster is busy; see `tagma status`",
 			"the transaction only reads, and has no result because keyspace %q did not answer its part", a.failure().keyspace())
+	} else if Unknown(err) && replies == nil {
+		outcome.Note(ctx, outcome.Possible)
 	}
 	return replies, err
 }

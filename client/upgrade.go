@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -75,9 +76,6 @@ func (c *Client) Upgrade(ctx context.Context, version int, operator auth.Signer)
 	return nil
 }
 
-// orderLifetime is how long the order of StartUpgrade is valid. It allows for a clock that is behind.
-const orderLifetime = 10 * time.Minute
-
 // StartUpgrade is Client.Upgrade without the wait for the other nodes.
 func (p ControlPlane) StartUpgrade(ctx context.Context, version int, operator auth.Signer) error {
 	c := p.Client
@@ -93,8 +91,8 @@ func (p ControlPlane) StartUpgrade(ctx context.Context, version int, operator au
 			return err
 		}
 	}
-	order := &directory.Proposal{Cluster: c.Config().Cluster, Previous: versions.lastCommand(),
-		Expires: time.Now().Add(orderLifetime).UnixMilli(), Command: &directory.Upgrade{Upgrade: versions.upgrade(version)}}
+	order := directory.NewProposal(c.Config().Cluster, versions.lastCommand(), &directory.Upgrade{Upgrade: versions.upgrade(version)},
+		time.Now().UnixMilli()+directory.DirectLifetimeMillis)
 	order.Sign(operator)
 	return p.Enable(ctx, order)
 }
@@ -118,6 +116,9 @@ func (p ControlPlane) Enable(ctx context.Context, order *directory.Proposal) err
 	var result control.Result
 	if codec.Decode(raw, &result) != nil || result.Refusal == wire.ErrMalformed.Error() {
 		return errMembersChanged()
+	}
+	if err := directory.Superseded(result.Refusal); err != nil {
+		return &Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "another party has submitted this upgrade or another command first", Next: "see `tagma upgrade`"}
 	}
 	if result.Refusal != "" {
 		return Refuse("", "%s", result.Refusal)
@@ -158,6 +159,7 @@ func (p ControlPlane) collectConsents(ctx context.Context, upgrade protocol.Upgr
 	var refused error
 	for pause := tick; ; pause *= 2 {
 		group, answers := epochMembers(c.Config()), versionsOf(c.conn.Query(ctx, order, c.conn.Router.Timeout))
+		outcome.Note(ctx, answers.effectOfOrder())
 		if len(answers) != len(group.Members) {
 			return nil, errMembersChanged()
 		}
@@ -180,6 +182,18 @@ func (p ControlPlane) collectConsents(ctx context.Context, upgrade protocol.Upgr
 			return nil, refused
 		}
 	}
+}
+
+// effectOfOrder says what showing an order to the members has done. One that consents shuts older
+// builds out of its directory, and a faulty one can collect the consents and submit the order.
+func (v Versions) effectOfOrder() outcome.Effect {
+	switch {
+	case slices.ContainsFunc(v, func(m MemberVersion) bool { return len(m.consent) > 0 }):
+		return outcome.Made
+	case slices.ContainsFunc(v, func(m MemberVersion) bool { return m.refusal == "" || directory.Superseded(m.refusal) != nil }):
+		return outcome.Possible
+	}
+	return outcome.None
 }
 
 // errNoConsent names the first of the seats that gave no consent.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -28,7 +29,7 @@ import (
 // Run carries out the arguments that follow "recover" on a command line, for a cluster that
 // runs m. It prints to the process's standard output and error, and stops at SIGINT or SIGTERM.
 // It returns the exit code: 0 if it is done, 1 if it has failed and nothing was done, 2 for a
-// usage error, and 3 if the outcome is unknown.
+// usage error, and 3 if it has failed after a change, or its outcome is unknown.
 func Run(m machine.Machine, args []string) (exitCode int) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -45,7 +46,8 @@ type program struct {
 }
 
 func (p *program) run(ctx context.Context, m machine.Machine, args []string) int {
-	understood := false
+	understood, record := false, new(outcome.Record)
+	p.out = record.Output(outcome.Direct(p.out))
 	root := &cobra.Command{Use: filepath.Base(p.name), SilenceUsage: true, SilenceErrors: true, PersistentPreRunE: func(*cobra.Command, []string) error {
 		if understood = p.format == "simple" || p.format == "json"; !understood {
 			return fmt.Errorf("unknown output format %q", p.format)
@@ -61,31 +63,11 @@ func (p *program) run(ctx context.Context, m machine.Machine, args []string) int
 	root.AddCommand(recovery)
 	root.SetArgs(append([]string{"recover"}, args...))
 	root.SetOut(p.out)
-	cmd, err := root.ExecuteContextC(ctx)
-	if err == nil {
-		return 0
-	}
-	if !understood && !errors.As(err, new(*advice.UsageError)) {
+	cmd, err := root.ExecuteContextC(outcome.With(ctx, record))
+	if err != nil && !understood && !errors.As(err, new(*advice.UsageError)) {
 		err = advice.Usage(fmt.Sprintf("see `%s --help`", cmd.CommandPath()), "%v", err)
 	}
-	return p.complain(cmd, err)
-}
-
-// complain prints an error and returns its exit code.
-func (p *program) complain(cmd *cobra.Command, err error) int {
-	code, outcome := 1, "not done"
-	if errors.As(err, new(*advice.UsageError)) {
-		code, outcome = 2, "usage"
-	} else if advice.Unknown(err) {
-		code, outcome = 3, "unknown"
-	}
-	cause, next := advice.Split(err)
-	if cause, next = health.OneLine(cause), health.OneLine(next); p.json() {
-		_ = json.NewEncoder(p.err).Encode(map[string]string{"error": cause, "outcome": outcome, "next": next}) // there is nowhere to report a failure
-	} else {
-		p.notice("%s: %s", cmd.CommandPath(), advice.Join(cause, next))
-	}
-	return code
+	return record.Judge(err).Report(p.err, cmd.CommandPath(), p.json(), health.OneLine)
 }
 
 func (p *program) json() bool { return p.format == "json" }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/founding"
@@ -37,7 +38,10 @@ lie next to the genesis. They lead to the current nodes when the first ones are 
   tagma adopt genesis.json acme/node
   tagma adopt genesis.json billing --join`,
 		Args: args(2, 2, "a genesis file and a directory"),
-		RunE: func(_ *cobra.Command, given []string) error { return x.run(given[0], given[1]) },
+		RunE: func(cmd *cobra.Command, given []string) error {
+			outcome.Watch(cmd.Context(), given[1])
+			return x.run(given[0], given[1])
+		},
 	}
 	cmd.Flags().BoolVar(&x.join, "join", false, "accept a genesis that does not list this key, to join a running cluster")
 	cmd.Flags().StringVar(&x.expected, "cluster", "", "refuse a genesis that does not have this cluster `ID` (64 hexadecimal digits)")

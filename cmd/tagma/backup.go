@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/founding"
@@ -58,6 +59,7 @@ of one group. For a custom state machine, call node.WriteBackup from its program
 			} else if _, err := os.Lstat(to); err == nil && !files.IsEmptyVolume(to) {
 				return usage("name a new one", "%s exists", to)
 			}
+			outcome.Watch(cmd.Context(), to)
 			var s *node.Salvaged
 			if len(args) == 2 {
 				s, err = node.WriteBackup(nil, args[0], to)
@@ -127,8 +129,8 @@ type savedGroup struct {
 }
 
 // restoreBackup makes a new cluster that goes on from a backup.
-func (a *app) restoreBackup(r *recovercmd.NewCluster) error {
-	to, err := r.Target()
+func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster) error {
+	to, err := r.Target(ctx)
 	if err != nil {
 		return err
 	}

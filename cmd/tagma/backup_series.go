@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
 )
@@ -20,6 +21,7 @@ func (a *app) backupIncremental(ctx context.Context, b node.BackupOptions, dir s
 	if b.Progress, err = a.beginBackup(ctx); err != nil {
 		return err
 	}
+	watchSeries(ctx, dir)
 	x, err := b.Incremental(ctx, a.adminOptions(""), dir)
 	if err != nil {
 		return err
@@ -33,6 +35,10 @@ func (a *app) backupIncremental(ctx context.Context, b node.BackupOptions, dir s
 	report := newBackupReport(x.Salvaged)
 	report.Backup, report.Written = path, x.Written
 	return a.tell(report, "%s\nwrote %s", describeBackup(path, x.Salvaged), health.Bytes(x.Written))
+}
+
+func watchSeries(ctx context.Context, dir string) {
+	outcome.Watch(ctx, dir, filepath.Join(dir, "parts"))
 }
 
 // listedBackup is a backup in `backup ls -w json`.
@@ -112,6 +118,7 @@ remains lacks a file, or if a file of the newest that remains is corrupt.`,
 			for _, name := range args[1:] {
 				r.Delete = append(r.Delete, filepath.Base(name))
 			}
+			watchSeries(cmd.Context(), args[0])
 			return a.pruneBackups(args[0], r, dryRun)
 		},
 	}

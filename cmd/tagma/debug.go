@@ -14,6 +14,8 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/failpoint"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/demo"
 	"github.com/tagma-db/tagma/internal/tool/doctor"
@@ -65,6 +67,7 @@ addresses, public keys, paths and the names of keyspaces.`,
 }
 
 func (a *app) writeBundle(ctx context.Context, v clusterView, path string, src bundleSources) error {
+	outcome.Watch(ctx, path)
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return advice.Refuse("name a new file in a writable directory", "%v", err)
@@ -76,7 +79,7 @@ func (a *app) writeBundle(ctx context.Context, v clusterView, path string, src b
 		a.bundleNodes(ctx, b, src)
 		err = ctx.Err()
 	}
-	if err = errors.Join(err, b.Close(), file.Close()); err != nil {
+	if err = errors.Join(err, b.Close(), file.Close(), failpoint.Write(path)); err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
 	for _, reason := range b.Skipped {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/frontend"
 	"github.com/tagma-db/tagma/internal/tool/console"
@@ -68,6 +69,9 @@ buttons of its web console.`,
 			}
 			defer o.Console.Close()
 			if d.Genesis() == nil || fresh {
+				if d.Genesis() != nil { // even for a server, the loss of the old cluster is a change
+					outcome.Watch(outcome.With(cmd.Context(), &a.record), filepath.Join(dir, "client", client.GenesisFile), dir)
+				}
 				if err := d.Create(count, &layout.Options); err != nil {
 					return err
 				}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -71,6 +72,7 @@ for tagma evidence verify.`,
 			return err
 		}
 		if out != "" {
+			outcome.Watch(ctx, out)
 			if err := os.WriteFile(out, v.conn.ExportEvidence(x.Roster, x.Item), 0o644); err != nil {
 				return err
 			}

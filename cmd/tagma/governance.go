@@ -11,10 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/governance"
 )
 
-const (
-	operatorTimeout = 30 * time.Second
-	proposalExpiry  = 7 * 24 * time.Hour
-)
+const operatorTimeout = 30 * time.Second
 
 // commandBuilder turns the arguments of an operator command into what operators sign.
 type commandBuilder func(c *governance.Change, args []string) (directory.Command, error)
@@ -48,7 +45,7 @@ func (a *app) changeFlags(cmd *cobra.Command) *governance.Options {
 
 func proposalFlags(cmd *cobra.Command, o *governance.Options) {
 	cmd.Flags().StringVar(&o.Propose, "propose", "", "write an unsigned proposal to this new `file`, and change nothing")
-	cmd.Flags().DurationVar(&o.Expires, "expires", proposalExpiry, "with --propose, how long the proposal stays valid")
+	cmd.Flags().DurationVar(&o.Expires, "expires", admin.ProposalLifetime, "with --propose, how long the proposal stays valid")
 }
 
 func checkProposalFlags(cmd *cobra.Command, o *governance.Options) error {
@@ -66,7 +63,7 @@ func (a *app) changeOptions(cmd *cobra.Command, o governance.Options) governance
 	o.Keys.Dir, o.Timeout = a.dir, a.timeout
 	o.Force, _ = cmd.Flags().GetBool("force") // false where there is no such flag
 	if a.format != "json" {
-		o.Announce = func(text string) error { return printLine(a.out, "%s", text) }
+		o.Announce = func(text string) { _ = printLine(a.out, "%s", text) } // a.record has a failure
 		o.Notice = func(text string) { a.notice("%s", text) }
 	}
 	return o

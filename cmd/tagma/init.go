@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
@@ -66,6 +67,7 @@ func (a *app) initCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			outcome.Watch(cmd.Context(), filepath.Clean(dir))
 			if g.Renewal, g.Protocol = renewal, version; len(parts) > 0 {
 				return a.initFromParts(cmd, filepath.Clean(dir), g, append(parts, moreParts...), &layout)
 			}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/founding"
@@ -42,10 +43,11 @@ public.txt. Hand over only the public part, for tagma init --from or tagma ` + n
 Then install the cluster's genesis with tagma adopt.`,
 		Example: "  tagma keygen " + name + " " + example,
 		Args:    args(1, 1, "a directory"),
-		RunE: func(_ *cobra.Command, given []string) error {
+		RunE: func(cmd *cobra.Command, given []string) error {
 			if role == directory.NodeKey && part.Address == "" {
 				return usage("give the HOST:PORT at which others reach the node", "--address is missing")
 			}
+			outcome.Watch(cmd.Context(), given[0])
 			if err := founding.NewIdentity(given[0], &part); err != nil {
 				return err
 			}

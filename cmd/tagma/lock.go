@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -19,14 +20,18 @@ import (
 // hold gets a name and keeps it while do runs.
 func (a *app) hold(ctx context.Context, ttl int64, name string, value []byte, do func(ctx context.Context, c *client.Client, key []byte, revision int64) error) error {
 	return a.with(func(c *client.Client) error {
+		claim, ctx := outcome.Begin(ctx), outcome.Unrecorded(ctx) // nothing remains once the lease has ended
 		lease, err := c.Grant(ctx, ttl)
 		if err != nil {
+			claim.End(outcome.EffectOf(err))
 			return err
 		}
 		defer func() { // at once, also after Ctrl-C: others wait
 			end, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.timeout)
 			defer cancel()
-			c.Revoke(end, lease.ID)
+			if _, err := c.Revoke(end, lease.ID); err == nil || errors.Is(err, kv.CodeLeaseNotFound) {
+				claim.End(outcome.None)
+			}
 		}()
 		held, lost := context.WithCancelCause(ctx)
 		defer lost(nil)
@@ -64,7 +69,7 @@ func (a *app) stay(ctx context.Context, c *client.Client, key []byte) error {
 // child runs a command of the user's, and waits for its end.
 func (a *app) child(ctx context.Context, args []string, env ...string) error {
 	run := exec.CommandContext(ctx, args[0], args[1:]...)
-	run.Stdin, run.Stdout, run.Stderr = a.in, a.out, a.err
+	run.Stdin, run.Stdout, run.Stderr = a.in, outcome.Direct(a.out), a.err
 	run.Env = append(os.Environ(), env...)
 	err := run.Run()
 	var exit *exec.ExitError

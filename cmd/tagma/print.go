@@ -11,9 +11,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -100,12 +98,7 @@ func jsonPairs(pairs []kv.KV) (out []jsonKV) {
 func (p *printer) answer(reply kv.Reply, revision int64) error {
 	buffered, out := *p, bufio.NewWriter(p.out) // which keeps the first error
 	buffered.out = out
-	err := cmp.Or(buffered.write(reply, revision), out.Flush())
-	if err != nil && kv.Changed(reply) { // exit code 1 would say that it was not done
-		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: client.ErrIncomplete, Next: "do not repeat the operation",
-			Cause: fmt.Sprintf("the operation took effect, but its answer could not be printed (%v)", err)}
-	}
-	return err
+	return cmp.Or(buffered.write(reply, revision), out.Flush())
 }
 
 func (p *printer) write(reply kv.Reply, revision int64) error {

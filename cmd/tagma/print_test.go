@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -59,12 +60,16 @@ func TestPrintToAFullDisk(t *testing.T) {
 			exitFailed:  kv.RangeReply{KVs: []kv.KV{{Key: []byte("k")}}},
 			exitUnknown: kv.TxnReply{Replies: []kv.Reply{kv.PutReply{}}},
 		} {
-			err := (&printer{out: fullOutput{}, format: format}).answer(reply, 1)
+			var text strings.Builder
+			a := &app{err: &text}
+			if kv.Changed(reply) {
+				outcome.Note(outcome.With(t.Context(), &a.record), outcome.Made)
+			}
+			err := (&printer{out: a.record.Output(fullOutput{}), format: format}).answer(reply, 1)
 			if err == nil {
 				t.Fatalf("%s: the loss of a %T is not reported", format, reply)
 			}
-			var text strings.Builder
-			if code := (&app{err: &text}).complain(&cobra.Command{}, err); code != want || strings.Contains(text.String(), "may have") {
+			if code := a.complain(&cobra.Command{}, err); code != want || strings.Contains(text.String(), "may have") {
 				t.Errorf("%s, %T: exit code %d, %s", format, reply, code, &text)
 			}
 		}

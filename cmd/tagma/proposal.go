@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -123,6 +124,7 @@ knows to be outdated. It also works if the cluster does not answer.`,
 			}
 			r, err := a.reviewer(cmd).Sign(cmd.Context(), p, a.keys(operator))
 			if err == nil {
+				outcome.Watch(cmd.Context(), names[0])
 				err = files.ReplaceFile(names[0], admin.ProposalText(p), 0o644)
 			}
 			if err != nil {

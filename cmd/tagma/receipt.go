@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -85,6 +86,7 @@ func (a *app) writeAnchor(ctx context.Context, conn *admin.Conn, path string) er
 	members := s.Groups[0].Seats.Members
 	cluster, digest := conn.Genesis().ID(), members.Digest()
 	anchor := client.TrustAnchor{Cluster: hex.EncodeToString(cluster[:]), DirectoryVersion: s.Version, Epoch: members.Epoch, Members: hex.EncodeToString(digest[:])}
+	outcome.Watch(ctx, path)
 	if err := files.WriteFile(path, anchor.Encode(), 0o644); err != nil {
 		return advice.Wrap(err, "name a new file for the anchor", "%v", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -92,6 +93,9 @@ func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.O
 	r.Revisions.BumpTo = cmp.Or(r.Revisions.BumpTo, machine.BumpTarget(time.Now().UnixMilli()))
 	began := time.Now()
 	defer periodically(func() { a.notice("[%v] rebuilding the state", time.Since(began).Round(time.Second)) })()
+	for _, dir := range slices.Concat(r.Seeds, r.Survivors) {
+		outcome.Watch(ctx, filepath.Join(dir, "seeds"))
+	}
 	text, err := node.RecoverGroup(ctx, nil, o, r)
 	if err != nil {
 		return nil, err

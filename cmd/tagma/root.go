@@ -16,7 +16,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/pbft"
@@ -24,11 +24,11 @@ import (
 
 // Exit codes.
 const (
-	exitDone    = 0
-	exitFailed  = 1 // definitely not done
-	exitUsage   = 2
-	exitUnknown = 3 // the outcome is unknown: it may still take effect
-	exitBad     = 4 // answered, and the answer is bad
+	exitDone    = outcome.ExitDone
+	exitFailed  = outcome.ExitFailed
+	exitUsage   = outcome.ExitUsage
+	exitUnknown = outcome.ExitUnknown
+	exitBad     = outcome.ExitBad
 )
 
 const defaultDir = "./tagma-demo"
@@ -38,6 +38,7 @@ type app struct {
 	in       io.Reader
 	out, err io.Writer
 	line     []string // the arguments of the command line
+	record   outcome.Record
 
 	dir      string
 	keyspace string
@@ -69,7 +70,7 @@ func interrupted(ctx context.Context) error {
 func usage(next, cause string, args ...any) error { return advice.Usage(next, cause, args...) }
 
 // errBad ends a command whose answer, already printed, is bad.
-var errBad = errors.New("the answer is bad")
+var errBad = outcome.ErrBad
 
 // judged ends a command that has printed a check, which gave printErr.
 func judged(passed bool, printErr error) error {
@@ -81,21 +82,15 @@ func judged(passed bool, printErr error) error {
 
 // run carries out one command line and returns the exit code.
 func (a *app) run(ctx context.Context, args []string) int {
-	a.line = args
+	a.line, a.out = args, a.record.Output(a.out)
 	root := a.root()
 	root.SetArgs(args)
 	root.SetIn(a.in)
 	root.SetOut(a.out)
 	root.SetErr(a.err)
 	unknownIsUsage(root)
-	cmd, err := root.ExecuteContextC(ctx)
-	if err == nil {
-		return exitDone
-	}
-	if errors.Is(err, errBad) {
-		return exitBad
-	}
-	if !a.running {
+	cmd, err := root.ExecuteContextC(outcome.With(ctx, &a.record))
+	if err != nil && !a.running {
 		a.format = asked(args)
 		if !errors.As(err, new(*advice.UsageError)) {
 			err = usage(fmt.Sprintf("see `%s --help`", cmd.CommandPath()), "%s", firstLine(err.Error()))
@@ -120,52 +115,26 @@ func firstLine(s string) string {
 	return s
 }
 
-// complain prints an error and returns its exit code.
+// complain prints a command's error, if it has one, and returns its exit code.
 func (a *app) complain(cmd *cobra.Command, err error) int {
-	code, outcome, cause, next := explain(err)
-	open := code == exitUnknown && !errors.Is(err, client.ErrIncomplete) // which says that it took effect
-	if open && !strings.Contains(cause+next, "may still take effect") {
-		cause += "; what was sent may have taken effect or may still take effect"
-	}
-	cause, next = oneLine(cause+configSources(cmd, cause, next)), oneLine(next)
-	if a.format == "json" {
-		e := json.NewEncoder(a.err)
-		e.SetEscapeHTML(false)
-		e.Encode(struct {
-			Error   string `json:"error"`
-			Outcome string `json:"outcome"`
-			Next    string `json:"next"`
-		}{cause, outcome, next})
-		return code
-	}
-	text := advice.Join(cause, next)
-	if open {
-		text = "outcome unknown: " + text
-	}
-	fmt.Fprintf(a.err, "%s: %s\n", cmd.CommandPath(), text)
-	return code
+	v := a.record.Judge(err)
+	v.Cause += configSources(cmd, v.Cause, v.Next)
+	return v.Report(a.err, cmd.CommandPath(), a.format == "json", oneLine)
 }
 
 // oneLine makes untrusted text safe to print on one line of a terminal.
 func oneLine(s string) string { return health.OneLine(s) }
 
-// explain sorts an error: exit code, outcome in words, cause and next step.
-func explain(err error) (code int, outcome, cause, next string) {
-	cause, next = advice.Split(err)
-	switch {
-	case errors.As(err, new(*advice.UsageError)):
-		return exitUsage, "usage", cause, next
-	case advice.Unknown(err):
-		return exitUnknown, "unknown", cause, next
-	case errors.As(err, new(*advice.Error)):
-	case errors.As(err, new(input.LimitError)):
-		next = "check that this is the right file"
-	case errors.Is(err, fs.ErrNotExist):
-		next = "check the path"
-	case errors.Is(err, fs.ErrPermission):
-		next = "check the owner and mode of the file"
+// server marks a command that serves until it is stopped. Its exit code says why it has stopped,
+// and does not depend on what its clients have changed, or on whether its log was printed.
+func (a *app) server(cmd *cobra.Command) *cobra.Command {
+	serve := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, given []string) error {
+		a.out = outcome.Direct(a.out)
+		cmd.SetContext(outcome.Unrecorded(cmd.Context()))
+		return serve(cmd, given)
 	}
-	return exitFailed, "not done", cause, next
+	return cmd
 }
 
 func (a *app) root() *cobra.Command {
@@ -179,10 +148,10 @@ Every flag has an environment variable, such as TAGMA_KEYSPACE for --keyspace.
 
 Exit codes:
   0  success
-  1  the operation failed and did not take effect
+  1  the command failed and changed nothing
   2  usage error
   3  outcome unknown: the operation may still take effect, even after a later read;
-     or it took effect and its answer was lost, if the error says so
+     or it took effect, wholly or in part, and then failed, if the error says so
   4  a check ran and found a problem`,
 		Example: `  tagma demo                     # four replicas on this computer
   tagma put greeting hello       # in another terminal, in the same directory
@@ -217,11 +186,11 @@ Exit codes:
 	}
 	root.PersistentFlags().StringVarP(&a.format, "write-out", "w", "simple", "output `format`: simple, json, table or fields")
 	addSection(root, "Key-value", a.putCmd(), a.getCmd(), a.delCmd(), a.txnCmd(), a.watchCmd(), a.tableCmd(), a.compactionCmd(), a.defragCmd(), a.leaseCmd(), a.lockCmd(), a.electCmd(), a.receiptCmd())
-	addSection(root, "Cluster", a.demoCmd(), a.planCmd(), a.initCmd(), a.startCmd(), a.gatewayCmd(), a.statusCmd(), a.nodeCmd(), a.groupsCmd(), a.keyspaceCmd(), a.moveCmd(), a.upgradeCmd(), a.configCmd(), a.evidenceCmd())
+	addSection(root, "Cluster", a.server(a.demoCmd()), a.planCmd(), a.initCmd(), a.server(a.startCmd()), a.server(a.gatewayCmd()), a.statusCmd(), a.nodeCmd(), a.groupsCmd(), a.keyspaceCmd(), a.moveCmd(), a.upgradeCmd(), a.configCmd(), a.evidenceCmd())
 	addSection(root, "Governance", a.keygenCmd(), a.adoptCmd(), a.proposalCmd(), a.operatorCmd(), a.clientCmd())
 	addSection(root, "Authentication", a.authCmd(), a.userCmd(), a.roleCmd())
 	addSection(root, "Backup and migration", a.loadCmd(), a.dumpCmd(), a.importCmd(), a.snapshotCmd(), a.backupCmd(), a.verifyCmd(), a.restoreCmd(), a.recoverCmd())
-	addSection(root, "Diagnosis", a.consoleCmd(), a.doctorCmd(), a.eventsCmd(), a.debugCmd())
+	addSection(root, "Diagnosis", a.server(a.consoleCmd()), a.doctorCmd(), a.eventsCmd(), a.debugCmd())
 	addSection(root, "Testing", a.benchCmd(), a.checkCmd(), a.simCmd())
 	root.AddCommand(a.versionCmd())
 	a.addTableFlags(root)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -28,6 +29,12 @@ func tagma(t *testing.T, stdin string, args ...string) (code int, stdout, stderr
 	a := &app{in: strings.NewReader(stdin), out: &out, err: &err}
 	code = a.run(t.Context(), args)
 	return code, out.String(), err.String()
+}
+
+// explain is the verdict on a command that has failed before it changed anything.
+func explain(err error) (code int, word, cause, next string) {
+	v := new(outcome.Record).Judge(err)
+	return v.Code, v.Outcome, v.Cause, v.Next
 }
 
 func TestExitCodes(t *testing.T) {

@@ -76,7 +76,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 			}
 			if info, err := os.Stat(args[0]); err == nil && info.IsDir() {
 				r.From, r.Dir = args, a.dir
-				return a.restoreBackup(&r)
+				return a.restoreBackup(cmd.Context(), &r)
 			} else if errors.Is(err, fs.ErrNotExist) {
 				return advice.Wrap(err, "name a snapshot file or the directory of a backup", "%s does not exist", args[0])
 			}

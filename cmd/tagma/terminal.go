@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/term"
+
+	"github.com/tagma-db/tagma/internal/base/outcome"
 )
 
 // isControl reports whether a terminal may obey a character, or reorder text because of it.
@@ -63,6 +65,6 @@ func escapeJSONControls(text string) string {
 }
 
 func isTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
+	f, ok := outcome.Direct(w).(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }

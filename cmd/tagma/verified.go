@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -64,6 +65,7 @@ func (a *app) getVerified(ctx context.Context, c *client.Client, op kv.Range, fl
 	}
 	v, err := c.PagesVerified(ctx, op, o, whole.add)
 	if err == nil && flags.receipt != "" {
+		outcome.Watch(ctx, flags.receipt)
 		err = files.WriteFile(flags.receipt, v.Receipt, 0o600)
 	}
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -60,6 +61,12 @@ type Call struct {
 	// has the one for the next page here.
 	Horizon pbft.Horizon
 
+	// Transient marks an ordered call that leaves nothing behind. Effect, if set, tells from the
+	// result of any other whether it has changed something. Without them, every result is a change.
+	Transient bool
+	Effect    func(result []byte) outcome.Effect
+	request   outcome.Request
+
 	locate   bool // only wait until the route is checked
 	leave    bool // only end the call that waits
 	again    bool // sent anew after its session had expired
@@ -101,28 +108,22 @@ func (s *Keyspace) Do(ctx context.Context, k *Call) Outcome {
 	if !k.Checked && len(k.Op) > pbft.MaxOperation {
 		return Outcome{Err: notDone("split it", fmt.Sprintf("the operation has %d bytes; the limit is %d", len(k.Op), pbft.MaxOperation))}
 	}
-	k.deadline, k.limit = s.Router.deadlines(ctx)
-	k.done = make(chan Outcome, 1)
-	if !s.hand(k) {
-		return Outcome{Err: ErrClosed}
+	if err := s.send(ctx, k); err != nil {
+		return Outcome{Err: err}
 	}
 	select {
 	case out := <-k.done:
-		return out
+		return k.record(ctx, out)
 	case <-ctx.Done():
 	}
 	s.giveUp(ctx, k)
-	return <-k.done
+	return k.record(ctx, <-k.done)
 }
 
 // DoAll is Do for calls that are Checked. The loop gets them at once, so they share requests.
 func (s *Keyspace) DoAll(ctx context.Context, calls []*Call) []Outcome {
-	deadline, limit := s.Router.deadlines(ctx)
-	for _, k := range calls {
-		k.deadline, k.limit, k.done = deadline, limit, make(chan Outcome, 1)
-	}
-	if !s.hand(calls...) {
-		return slices.Repeat([]Outcome{{Err: ErrClosed}}, len(calls))
+	if err := s.send(ctx, calls...); err != nil {
+		return slices.Repeat([]Outcome{{Err: err}}, len(calls))
 	}
 	outcomes, ended := make([]Outcome, len(calls)), ctx.Done()
 	for i, k := range calls {
@@ -132,6 +133,7 @@ func (s *Keyspace) DoAll(ctx context.Context, calls []*Call) []Outcome {
 			s.giveUp(ctx, calls[i:]...)
 			outcomes[i], ended = <-k.done, nil
 		}
+		outcomes[i] = k.record(ctx, outcomes[i])
 	}
 	return outcomes
 }

@@ -3,6 +3,7 @@ package directory
 import (
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -109,7 +110,13 @@ func (e *Event) Code(c *codec.Coder) {
 
 type storedCommand struct{ Command }
 
-func (x *storedCommand) Code(c *codec.Coder) { codec.Union(c, &x.Command, commands) }
+func (x *storedCommand) Code(c *codec.Coder) { codec.Union(c, &x.Command, Commands) }
+
+// MayRecord reports whether the event is that of a proposal, or of another with the same command.
+func (e *Event) MayRecord(p *Proposal) bool {
+	digest := p.Digest()
+	return slices.Equal(e.Command, codec.Encode(&storedCommand{p.Command})) || strings.Contains(e.Text, fmt.Sprintf("%x", digest[:]))
+}
 
 // Describe says what happened. The text may have several lines.
 func (e *Event) Describe() string {

@@ -21,6 +21,15 @@ type Proposal struct {
 	Signatures []Signature
 }
 
+// DirectLifetimeMillis is the lifetime of a proposal that is submitted at once. It allows for an
+// operator's clock that is behind the cluster's.
+const DirectLifetimeMillis = 10 * 60 * 1000
+
+// NewProposal returns an unsigned proposal.
+func NewProposal(cluster, previous wire.Digest, c Command, expires int64) *Proposal {
+	return &Proposal{Cluster: cluster, Previous: previous, Expires: expires, Command: c}
+}
+
 // Signature is one key's signature.
 type Signature struct {
 	Key   auth.PublicKey
@@ -38,7 +47,7 @@ func (p *Proposal) Code(c *codec.Coder) {
 	codec.Hash(&p.Cluster, c)
 	codec.Hash(&p.Previous, c)
 	codec.Numbers(c, &p.Expires)
-	codec.Union(c, &p.Command, commands)
+	codec.Union(c, &p.Command, Commands)
 	codec.List(c, &p.Signatures, MaxPrincipals, (*Signature).Code)
 }
 
@@ -61,15 +70,32 @@ func (p *Proposal) Sign(s auth.Signer) {
 	p.Signatures = append(p.Signatures, Signature{s.Public(), s.Sign(p.Statement())})
 }
 
+// The refusals of a proposal that no longer follows the last command. Their texts are replicated results.
+var (
+	ErrSubmitted = errors.New("the proposal was already submitted, and can be used only once")
+	ErrOutdated  = errors.New("the proposal is outdated: a command was submitted after it was written; propose it again")
+)
+
+// Superseded returns ErrSubmitted or ErrOutdated for its text, and otherwise nil. After either
+// refusal, the proposal may have run in another party's request.
+func Superseded(refusal string) error {
+	for _, err := range []error{ErrSubmitted, ErrOutdated} {
+		if refusal == err.Error() {
+			return err
+		}
+	}
+	return nil
+}
+
 // Check says why a directory with this head would not accept the proposal now.
 func (p *Proposal) Check(cluster wire.Digest, h *Head, now int64, v auth.Verifier) error {
 	switch {
 	case p.Cluster != cluster:
 		return fmt.Errorf("the proposal is for cluster %s, and this is %s", p.Cluster, cluster)
 	case p.Digest() == h.LastCommand:
-		return errors.New("the proposal was already submitted, and can be used only once")
+		return ErrSubmitted
 	case p.Previous != h.LastCommand:
-		return errors.New("the proposal is outdated: a command was submitted after it was written; propose it again")
+		return ErrOutdated
 	case now > p.Expires:
 		return errors.New("the proposal has expired; propose it again")
 	}
@@ -127,7 +153,8 @@ type Command interface {
 	run(*Directory) error
 }
 
-func commands() []Command {
+// Commands returns an empty command of each type.
+func Commands() []Command {
 	return []Command{&AddNodes{}, &ReplaceNode{}, &SetNodeState{}, &SetAddresses{}, &Resize{}, &MoveKeyspace{}, &RunTask{},
 		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{}, &Recover{},
 		&RestoreKeyspaces{},

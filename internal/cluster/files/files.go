@@ -9,6 +9,7 @@ import (
 	"runtime"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/failpoint"
 )
 
 // ReadBounded reads a file, and refuses one of more than limit bytes.
@@ -37,7 +38,7 @@ func ReplaceFile(path string, content []byte, mode fs.FileMode) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	if err = errors.Join(err, f.Close()); err == nil {
+	if err = errors.Join(err, f.Close(), failpoint.Write(path)); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
@@ -54,7 +55,7 @@ func syncDir(path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return errors.Join(dir.Sync(), dir.Close(), failpoint.Write(path))
 }
 
 // WriteFile creates a file atomically and durably. It fails if the file exists.

@@ -11,13 +11,13 @@ import (
 // layers are the rows of ARCHITECTURE.md's package map, the lowest first. An
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
-	{"wire", "internal/base/flow", "internal/base/input", "quorum", "internal/base/monitorhttp", "internal/base/spool", "internal/tool/netns", "internal/tool/launch"},
+	{"wire", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "quorum", "internal/base/monitorhttp", "internal/base/spool", "internal/tool/netns", "internal/tool/launch"},
 	{"machine", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/base/memory"},
 	{"auth", "merkle", "internal/state/split", "internal/state/twophase", "internal/state/keyscan", "internal/state/rowstore"},
 	{"internal/cluster/protocol"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/base/edverify", "internal/state/packed"},
 	{"internal/base/advice", "internal/base/catalog", "internal/cluster/directory", "internal/state/engine"},
-	{"internal/base/txnparts", "internal/cluster/files", "internal/cluster/control", "internal/cluster/planner"},
+	{"internal/base/outcome", "internal/base/txnparts", "internal/cluster/files", "internal/cluster/control", "internal/cluster/planner"},
 	{"internal/cluster/group", "internal/tool/scalesim", "internal/cluster/route", "internal/state/proof"},
 	{"host", "client", "internal/tool/records", "internal/tool/txntext"},
 	{"internal/server/plumbing"},

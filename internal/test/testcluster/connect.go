@@ -57,7 +57,5 @@ func (c *Cluster) Submit(conn *admin.Conn, command directory.Command) {
 	c.t.Helper()
 	s, err := conn.Directory(context.Background())
 	check(c.t, err)
-	p := &directory.Proposal{Cluster: c.Genesis.ID(), Previous: s.Head.LastCommand, Expires: time.Now().Add(time.Hour).UnixMilli(), Command: command}
-	p.Sign(auth.NewSigner(c.Key("operator")))
-	check(c.t, conn.Submit(context.Background(), p))
+	check(c.t, conn.Submit(context.Background(), conn.Approve(s, command, auth.NewSigner(c.Key("operator")))))
 }

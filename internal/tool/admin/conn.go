@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -218,21 +219,26 @@ func (c *Conn) Ask(ctx context.Context, n route.Node, group uint64, m control.Me
 	return c.plane.Ask(ctx, n, group, m)
 }
 
-// Submit has group 0 execute a signed proposal.
-func (c *Conn) Submit(ctx context.Context, p *directory.Proposal) error {
-	if _, upgrade := p.Command.(*directory.Upgrade); upgrade {
-		return c.plane.Enable(ctx, p)
-	}
-	_, err := c.Do(ctx, 0, &control.Submit{Proposal: *p, Quiet: protocol.Has(c.share().Protocol(), protocol.PolicyChanges)})
-	return err
-}
-
 // Do has a group order an operation. A refusal is returned in the result and as a client.Error.
 func (c *Conn) Do(ctx context.Context, group uint64, op control.Op) (control.Result, error) {
 	if c.predatesDirectory(ctx) {
 		return control.Result{}, noDirectory()
 	}
-	return decodeResult(c.Group(group).Do(ctx, control.EncodeOp(group, op)))
+	return decodeResult(c.Order(ctx, group, op))
+}
+
+// Order has a group order an operation, and returns its encoded result. Queries, and the holds
+// of a backup, which expire, do not count as changes of the command.
+func (c *Conn) Order(ctx context.Context, group uint64, op control.Op) ([]byte, error) {
+	switch op := op.(type) {
+	case *control.Version, *control.GetPolicy, *control.Backup, *control.HoldParts:
+		ctx = outcome.Unrecorded(ctx)
+	case *control.Restore:
+		if op.Step == control.RestoreQuery {
+			ctx = outcome.Unrecorded(ctx)
+		}
+	}
+	return c.Group(group).Do(ctx, control.EncodeOp(group, op))
 }
 
 func decodeResult(raw []byte, err error) (r control.Result, _ error) {
@@ -241,10 +247,8 @@ func decodeResult(raw []byte, err error) (r control.Result, _ error) {
 		return r, err
 	case codec.Decode(raw, &r) != nil:
 		return control.Result{}, noDirectory()
-	case r.Refusal != "":
-		return r, client.Refuse("", "%s", r.Refusal)
 	}
-	return r, nil
+	return r, refusal(r.Refusal)
 }
 
 // Progress returns the unverified accounts of a group's members and learners, by node ID.

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -13,6 +14,9 @@ import (
 func Interrupted(ctx context.Context) error {
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		return nil
+	}
+	if outcome.Sent(ctx) {
+		return advice.Wrap(ctx.Err(), "", "interrupted")
 	}
 	return &advice.Error{Outcome: pbft.OutcomeNotDone, Cause: "interrupted; the cluster was not changed", Err: ctx.Err()}
 }

@@ -63,7 +63,7 @@ func (c *Conn) Keyspace(ctx context.Context, group uint64, name []byte) (control
 
 // Restore has a group take a step in restoring a keyspace. A refusal is only in the result.
 func (c *Conn) Restore(ctx context.Context, group uint64, op *control.Restore) (r control.RestoreResult, _ error) {
-	raw, err := c.Group(group).Do(ctx, control.EncodeOp(group, op))
+	raw, err := c.Order(ctx, group, op)
 	if err != nil {
 		return r, err
 	}

@@ -16,7 +16,7 @@ func (c *Conn) notServing(ctx context.Context, s *directory.Snapshot, id uint64)
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	if _, err := c.Group(id).Do(ctx, control.EncodeOp(id, &control.Version{})); err != nil { // any result will do
+	if _, err := c.Order(ctx, id, &control.Version{}); err != nil { // any result will do
 		return fmt.Sprintf("group %d has the recovered state, but no quorum of nodes %v answers", id, s.Group(id).Seats.Nodes)
 	}
 	return ""

@@ -17,6 +17,8 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/failpoint"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -29,6 +31,7 @@ var allKeys = kv.Interval{Key: []byte{0}, End: []byte{0}}
 // Save is WriteSnapshot through the temporary file path.part, so that path is never incomplete.
 func Save(ctx context.Context, c *client.Client, path string) (revision int64, err error) {
 	part := path + ".part"
+	outcome.Watch(ctx, path)
 	f, err := os.OpenFile(part, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return 0, advice.Refuse("if no other save is running, remove it and try again", "%s exists: it is left over from an interrupted save, or another save is writing it", part)
@@ -62,7 +65,7 @@ func WriteSnapshot(ctx context.Context, c *client.Client, path string) (revision
 		return 0, err
 	}
 	if revision, _, err = (Scratch{}).writeSnapshot(ctx, c, db); err == nil {
-		err = f.Sync()
+		err = cmp.Or(f.Sync(), failpoint.Write(path))
 	}
 	return revision, cmp.Or(err, db.Close())
 }

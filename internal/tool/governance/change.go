@@ -1,11 +1,12 @@
 package governance
 
 import (
-	"cmp"
 	"context"
 	"crypto/ed25519"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,16 +15,13 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/quorum"
 )
-
-// directExpiry is the lifetime of a proposal that is submitted at once. It allows for
-// an operator's clock that is behind the cluster's.
-const directExpiry = 10 * time.Minute
 
 const retireKeysAdvice = `the keys of the smaller groups can still forge receipts, and mislead a client that knows only the genesis; once the resize is complete:
   1. give each of those nodes a new key (tagma start --renew, or tagma node replace), and destroy the old keys
@@ -40,8 +38,8 @@ type Options struct {
 	Force   bool          // skip the quorum and reachability checks
 
 	// Announce is told what the cluster has accepted, and Notice of warnings and progress.
-	// Both may be nil.
-	Announce func(text string) error
+	// Both may be nil. A failure to print does not stop the command.
+	Announce func(text string)
 	Notice   func(text string)
 }
 
@@ -101,11 +99,10 @@ func (c *Change) Note(format string, args ...any) {
 	c.notes = append(c.notes, fmt.Sprintf(format, args...))
 }
 
-func (c *Change) announce(text string) error {
-	if c.options.Announce == nil {
-		return nil
+func (c *Change) announce(text string) {
+	if c.options.Announce != nil {
+		c.options.Announce(text)
 	}
-	return c.options.Announce(text)
 }
 
 // Execute writes a proposal for the command, or signs, submits and follows it.
@@ -124,26 +121,21 @@ func (c *Change) Submit(ctx context.Context, p *directory.Proposal) error {
 	if c.legacy != nil {
 		return c.legacy
 	}
-	if err := p.Check(c.conn.Genesis().ID(), c.Before.Head, time.Now().UnixMilli(), auth.Ed25519{}); err != nil {
+	if err := c.conn.Check(c.Before, p); err != nil {
 		return err
 	}
 	return c.submit(ctx, p)
 }
 
 func (c *Change) execute(ctx context.Context, command directory.Command) error {
-	head := c.Before.Head
-	p := &directory.Proposal{Cluster: c.conn.Genesis().ID(), Previous: head.LastCommand, Command: command}
 	if c.Proposes() {
-		p.Expires = time.Now().Add(c.options.Expires).UnixMilli()
-		return c.writeProposal(ctx, p)
+		return c.writeProposal(ctx, c.conn.Propose(c.Before, command, c.options.Expires))
 	}
-	signer, err := c.soleOperator(head)
+	signer, err := c.soleOperator(c.Before.Head)
 	if err != nil {
 		return err
 	}
-	p.Expires = time.Now().Add(directExpiry).UnixMilli()
-	p.Sign(signer)
-	return c.submit(ctx, p)
+	return c.submit(ctx, c.conn.Approve(c.Before, command, signer))
 }
 
 // soleOperator returns the operator's key if its signature alone is enough.
@@ -202,6 +194,7 @@ func (c *Change) prepare(ctx context.Context, command directory.Command) error {
 		c.Note("rebalancing is off: new nodes stay spares until `tagma group resize` or `tagma config set rebalance on`")
 	}
 	c.Report.Command = command.String()
+	outcome.Watch(ctx, c.Report.Dirs...)
 	for _, create := range c.create {
 		if err := create(ctx); err != nil {
 			return err
@@ -211,11 +204,14 @@ func (c *Change) prepare(ctx context.Context, command directory.Command) error {
 }
 
 func (c *Change) writeProposal(ctx context.Context, p *directory.Proposal) error {
+	if _, err := os.Lstat(c.options.Propose); err == nil { // before any directory is created
+		return advice.Refuse("name a new file with --propose", "%s: %w", c.options.Propose, fs.ErrExist)
+	}
 	if err := c.prepare(ctx, p.Command); err != nil {
 		return err
 	}
-	if err := files.WriteFile(c.options.Propose, admin.ProposalText(p), 0o644); err != nil {
-		return notSubmitted(c.Report.Dirs, advice.Refuse("name a new file with --propose", "%v", err))
+	if err := admin.WriteProposal(ctx, c.options.Propose, p); err != nil {
+		return notSubmitted(c.Report.Dirs, err)
 	}
 	if c.Report.Warning != "" {
 		c.Note("%s", c.Report.Warning)
@@ -256,7 +252,7 @@ func notSubmitted(dirs []string, err error) error {
 // finish reports an accepted command. Without --wait it waits, until the timeout,
 // only for commands that copy no data.
 func (c *Change) finish(ctx context.Context, command directory.Command) (err error) {
-	err = c.announce(c.Summary())
+	c.announce(c.Summary())
 	if !c.options.Wait {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, c.options.Timeout)
@@ -265,7 +261,7 @@ func (c *Change) finish(ctx context.Context, command directory.Command) (err err
 	wait := c.options.Wait
 	switch x := command.(type) {
 	case *directory.ReplaceNode:
-		err = cmp.Or(err, c.awaitReplacement(ctx, x))
+		err = c.awaitReplacement(ctx, x)
 		if !wait && c.Before.Node(x.ID).Key == x.With.Key { // the node need not run at its new address yet
 			command, wait = &directory.SetAddresses{Nodes: []directory.NodeAddress{{Node: x.ID, Address: x.With.Address}}}, true
 		}

@@ -13,12 +13,14 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
 )
 
@@ -108,7 +110,16 @@ func (c *Change) replaceDirectly(ctx context.Context, x *directory.ReplaceNode) 
 	}
 	changing, cancel := context.WithTimeout(ctx, c.options.Timeout)
 	defer cancel()
-	if err := c.conn.Group(0).Change(changing, c.Before.Groups[0].Seats.Members.Replace(x.ID, x.With.Node), signer, nil); err != nil {
+	err = c.conn.Group(0).Change(changing, c.Before.Groups[0].Seats.Members.Replace(x.ID, x.With.Node), signer, nil)
+	if err != nil && !client.Unknown(err) && !errors.Is(err, client.ErrDenied) {
+		// The change proves itself, so a replica may have submitted it first. Only the members can tell.
+		outcome.Note(ctx, outcome.Possible)
+		if c.conn.AwaitMember(changing, 0, x.With.Node) == nil {
+			return c.finish(ctx, x)
+		}
+		err = &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: err.Error(), Err: err}
+	}
+	if err != nil {
 		return notSubmitted(c.Report.Dirs, err)
 	}
 	return c.finish(ctx, x)
@@ -130,10 +141,10 @@ func (c *Change) awaitReplacement(ctx context.Context, x *directory.ReplaceNode)
 		}
 	}
 	c.Report.Replacement = &Replacement{c.conn.Group(0).Members().Epoch, x.ID, cmp.Or(c.Report.Dirs...), x.With.Address}
-	if c.Before.Node(x.ID).Key == x.With.Key {
-		return nil
+	if c.Before.Node(x.ID).Key != x.With.Key {
+		c.announce(fmt.Sprintf("epoch %d: node %d at %s is replaced", c.Report.Epoch, x.ID, x.With.Address))
 	}
-	return c.announce(fmt.Sprintf("epoch %d: node %d at %s is replaced", c.Report.Epoch, x.ID, x.With.Address))
+	return nil
 }
 
 // StartAdvice says how to start the node in dir.

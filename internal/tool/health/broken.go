@@ -70,7 +70,7 @@ func (p Presence) Broken(ctx context.Context, conn *admin.Conn, g *directory.Gro
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	_, err := conn.Group(g.ID).Do(ctx, control.EncodeOp(g.ID, &control.Version{}))
+	_, err := conn.Order(ctx, g.ID, &control.Version{})
 	return err != nil
 }
 

@@ -1,8 +1,11 @@
 package recovercmd
 
 import (
+	"context"
 	"encoding/hex"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +16,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
@@ -111,7 +115,7 @@ A cluster with a custom state machine needs this command from its own program; s
 		Example: `  tagma recover quorum --from shop/node-1 --from shop/node-3                       # dry run
   tagma recover quorum --from shop/node-1 --from shop/node-3 --dir shop2 --yes     # create the cluster`,
 		Args: noArguments,
-		RunE: func(*cobra.Command, []string) error { return p.recoverQuorum(&r) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return p.recoverQuorum(cmd.Context(), &r) },
 	}
 	f := cmd.Flags()
 	f.StringArrayVar(&r.From, "from", nil, "`directory` of a surviving node; repeat for each")
@@ -124,7 +128,7 @@ A cluster with a custom state machine needs this command from its own program; s
 	return cmd
 }
 
-func (p *Program) recoverQuorum(r *NewCluster) error {
+func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 	if len(r.From) == 0 {
 		return advice.Usage("give the directory of each surviving node with --from", "--from is missing")
 	}
@@ -134,7 +138,7 @@ func (p *Program) recoverQuorum(r *NewCluster) error {
 	to := node.NewCluster{Dir: r.Dir, DryRun: true}
 	if r.yes || r.Propose != "" || len(r.Parts)+len(r.Proposals) > 0 {
 		var err error
-		if to, err = r.Target(); err != nil {
+		if to, err = r.Target(ctx); err != nil {
 			return err
 		}
 	}
@@ -147,8 +151,8 @@ func (p *Program) recoverQuorum(r *NewCluster) error {
 	return p.tellRecovery(r, s, s.Created)
 }
 
-// Target is the new cluster that the flags describe.
-func (r *NewCluster) Target() (to node.NewCluster, err error) {
+// Target is the new cluster that the flags describe. It enters its files in the command's record.
+func (r *NewCluster) Target(ctx context.Context) (to node.NewCluster, err error) {
 	to = node.NewCluster{Dir: r.Dir, Operator: r.Operator, Rehearsal: r.rehearsal, Propose: r.Propose, Parts: r.Parts, Proposals: r.Proposals}
 	if to.Revisions, err = r.Bump.Revisions(); err != nil {
 		return to, err
@@ -165,7 +169,20 @@ func (r *NewCluster) Target() (to node.NewCluster, err error) {
 		}
 		to.Nodes = g.Nodes
 	}
+	outcome.Watch(ctx, to.Dir, to.Propose)
+	if len(to.Proposals) > 0 {
+		watchIdentities(ctx, to.Dir)
+	}
 	return to, nil
+}
+
+// watchIdentities watches the directories with keys, in which a signed proposal is installed.
+func watchIdentities(ctx context.Context, parent string) {
+	keys, _ := fs.Glob(os.DirFS(parent), "*/"+client.KeyFile) // the pattern is valid
+	for _, key := range append(keys, client.KeyFile) {
+		dir := filepath.Join(parent, filepath.Dir(key))
+		outcome.Watch(ctx, dir, filepath.Join(dir, "seeds"), filepath.Join(dir, "groups"))
+	}
 }
 
 // survivorEntry is a folder in `recover quorum -w json`.

@@ -22,10 +22,7 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
-const (
-	operatorTimeout = 30 * time.Second
-	proposalExpiry  = 7 * 24 * time.Hour
-)
+const operatorTimeout = 30 * time.Second
 
 const repairHelp = `Recover finds the groups that have lost their quorum, names the keyspaces and tables
 that they hold, says what can be lost, and prints a plan and the next command.
@@ -88,7 +85,7 @@ func Command(p *Program) *cobra.Command {
 	f.BoolVar(&r.given.AcceptEmpty, "accept-empty", false, "give up the keyspaces of which there is no copy at all")
 	f.BoolVar(&r.yes, "yes", false, "carry out the plan, and wait until the new groups serve")
 	f.StringVar(&r.options.Propose, "propose", "", "write the plan as an unsigned proposal to this new `file`, and change nothing")
-	f.DurationVar(&r.options.Expires, "expires", proposalExpiry, "with --propose, how long the proposal stays valid")
+	f.DurationVar(&r.options.Expires, "expires", admin.ProposalLifetime, "with --propose, how long the proposal stays valid")
 	r.cmd.AddCommand(p.quorumCmd())
 	return r.cmd
 }
@@ -97,7 +94,8 @@ func (r *repair) run(ctx context.Context) error {
 	f, o := r.cmd.Flags(), &r.options
 	o.Keys.Dir, _ = f.GetString("dir") // ClusterFlags has added both
 	o.Timeout, _ = f.GetDuration("timeout")
-	o.Wait, o.Announce, o.Notice = true, r.say, func(text string) { r.Notice("%s", text) }
+	o.Announce = func(text string) { _ = r.say(text) } // the command's record has a failure
+	o.Wait, o.Notice = true, func(text string) { r.Notice("%s", text) }
 	switch {
 	case o.Expires <= 0:
 		return advice.Usage("use a duration such as 48h", "--expires %v is not positive", o.Expires)

@@ -1,0 +1,47 @@
+package conn
+
+import (
+	"context"
+
+	"github.com/tagma-db/tagma/internal/base/failpoint"
+	"github.com/tagma-db/tagma/internal/base/outcome"
+)
+
+// send hands calls to the loop, and enters those that may write in the record of the command
+// that ctx belongs to. Every ordered request passes it. Unless it fails, Call.record must follow.
+func (s *Keyspace) send(ctx context.Context, calls ...*Call) error {
+	if err := failpoint.Request(ctx, false); err != nil {
+		return notDone("try again", err.Error())
+	}
+	deadline, limit := s.Router.deadlines(ctx)
+	for _, k := range calls {
+		k.deadline, k.limit, k.done = deadline, limit, make(chan Outcome, 1)
+		if k.mayWrite() && !k.Transient {
+			k.request = outcome.Begin(ctx)
+		}
+	}
+	if s.hand(calls...) {
+		return nil
+	}
+	for _, k := range calls {
+		k.request.End(outcome.None)
+	}
+	return ErrClosed
+}
+
+func (k *Call) mayWrite() bool { return !k.Read || k.MayWrite }
+
+// record notes the effect of a call that the loop has ended with out.
+func (k *Call) record(ctx context.Context, out Outcome) Outcome {
+	if err := failpoint.Request(ctx, true); err != nil && k.mayWrite() {
+		out = Outcome{Err: unknown(err.Error())}
+	} else if err != nil {
+		out = Outcome{Err: notDone("try again", err.Error())}
+	}
+	effect := outcome.EffectOf(out.Err)
+	if out.Err == nil && k.Effect != nil && k.request.Matters() {
+		effect = k.Effect(out.Result)
+	}
+	k.request.End(effect)
+	return out
+}

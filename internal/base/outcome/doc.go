@@ -1,0 +1,10 @@
+// Package outcome decides how a command has ended. An error describes only the step that
+// failed, so a [Record] in the command's context notes what all its steps have changed, and
+// [Record.Judge] derives the exit code from both. Exit codes 1 and 2 require an empty record.
+//
+// The client's connection records every request that may write, unless its caller says that the
+// request changes nothing. Local files are compared instead, because scratch files, caches and
+// writes that were rolled back are no changes: a command names its targets with [Watch].
+//
+// Without a Record in the context, as in an application, nothing is recorded.
+package outcome

@@ -1,0 +1,101 @@
+package outcome
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/input"
+)
+
+// Exit codes.
+const (
+	ExitDone    = 0
+	ExitFailed  = 1 // nothing has changed
+	ExitUsage   = 2 // likewise
+	ExitUnknown = 3 // something has changed, or may still change
+	ExitBad     = 4 // a check has printed its answer, which is bad
+)
+
+var (
+	// ErrBad ends a command whose answer, already printed, is bad.
+	ErrBad = errors.New("the answer is bad")
+	// ErrIncomplete is within an error that says that its operation took effect.
+	ErrIncomplete = errors.New("incomplete answer")
+)
+
+// Verdict is how a command has ended. Its JSON form is that of a command's error.
+type Verdict struct {
+	Code    int    `json:"-"`
+	Cause   string `json:"error"`
+	Outcome string `json:"outcome"` // usage, not done or unknown; empty if there is no error to print
+	Next    string `json:"next"`
+
+	open bool // something may still take effect
+}
+
+// Judge returns the verdict on a command that has returned err, which may be nil.
+func (r *Record) Judge(err error) Verdict {
+	lost := r.lostOutput()
+	if err = cmp.Or(err, lost); err == nil {
+		return Verdict{Code: ExitDone}
+	} else if errors.Is(err, ErrBad) {
+		return Verdict{Code: ExitBad}
+	}
+	v := Verdict{Code: ExitUnknown, Outcome: "unknown", open: r.open.Load() > 0}
+	v.Cause, v.Next = explain(err)
+	switch changes := r.changes(); {
+	case advice.Unknown(err):
+		v.open = !errors.Is(err, ErrIncomplete)
+	case changes != nil && errors.Is(err, lost):
+		v.Cause, v.Next = fmt.Sprintf("the operation took effect, but its answer could not be printed (%v)", lost), "do not repeat the operation"
+	case changes != nil:
+		v.Cause += "; the command had already changed " + strings.Join(changes, ", ")
+	case v.open:
+	case errors.As(err, new(*advice.UsageError)):
+		v.Code, v.Outcome = ExitUsage, "usage"
+	default:
+		v.Code, v.Outcome = ExitFailed, "not done"
+	}
+	if v.open && !strings.Contains(v.Cause+v.Next, "may still take effect") {
+		v.Cause += "; what was sent may have taken effect or may still take effect"
+	}
+	return v
+}
+
+// explain is advice.Split that also knows the next step after common errors of files.
+func explain(err error) (cause, next string) {
+	switch cause, next = advice.Split(err); {
+	case errors.As(err, new(*advice.UsageError)), errors.As(err, new(*advice.Error)):
+	case errors.As(err, new(input.LimitError)):
+		next = "check that this is the right file"
+	case errors.Is(err, fs.ErrNotExist):
+		next = "check the path"
+	case errors.Is(err, fs.ErrPermission):
+		next = "check the owner and mode of the file"
+	}
+	return cause, next
+}
+
+// Report prints the verdict's error, if it has one, and returns the exit code. oneLine makes
+// untrusted text safe for a terminal. There is nowhere to report a failure of w.
+func (v Verdict) Report(w io.Writer, command string, asJSON bool, oneLine func(string) string) int {
+	v.Cause, v.Next = oneLine(v.Cause), oneLine(v.Next)
+	switch {
+	case v.Outcome == "":
+	case asJSON:
+		e := json.NewEncoder(w)
+		e.SetEscapeHTML(false)
+		_ = e.Encode(v)
+	case v.open:
+		_, _ = fmt.Fprintf(w, "%s: outcome unknown: %s\n", command, advice.Join(v.Cause, v.Next))
+	default:
+		_, _ = fmt.Fprintf(w, "%s: %s\n", command, advice.Join(v.Cause, v.Next))
+	}
+	return v.Code
+}
