@@ -11,7 +11,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 )
 
@@ -105,7 +104,7 @@ type clientEntry struct {
 }
 
 func (a *app) listClients(ctx context.Context, v clusterView, _ []string) error {
-	pending, err := admin.Remaining(v.conn.WithPolicies(ctx, v.Snapshot), &directory.RevokeClient{})
+	pending, err := governance.Remaining(v.conn.WithPolicies(ctx, v.Snapshot), &directory.RevokeClient{})
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/storage"
@@ -131,7 +132,7 @@ func (c *cluster) requireNotServing(group uint64) {
 	ctx, cancel := context.WithTimeout(c.Context(), patience)
 	defer cancel()
 	var remains string
-	err := conn.Wait(ctx, &directory.Refound{Successor: group}, func(_ *directory.Snapshot, remaining string) { remains = remaining; cancel() })
+	err := governance.Wait(ctx, conn, &directory.Refound{Successor: group}, func(_ *directory.Snapshot, remaining string) { remains = remaining; cancel() })
 	if err == nil || !strings.Contains(remains, "no quorum") {
 		c.Errorf("the wait ends with %v, after %q", err, remains)
 	}

@@ -106,12 +106,3 @@ func confirmedPolicy(claims []uint64, weak int) uint64 {
 	}
 	return slices.Sorted(slices.Values(claims))[len(claims)-weak]
 }
-
-// waitsForPolicy reports whether a command is complete only once all groups have the policy.
-func waitsForPolicy(command directory.Command) bool {
-	switch command.(type) {
-	case *directory.PutClient, *directory.RevokeClient, *directory.Configure, *directory.ChangeOperators, *directory.Upgrade:
-		return true
-	}
-	return false
-}

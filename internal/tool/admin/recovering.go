@@ -18,9 +18,9 @@ import (
 // watchedRebuilds bounds the groups whose new members one poll asks.
 const watchedRebuilds = 8
 
-// recovering says what a recovery waits for, or "" once all successors order operations. It
+// Recovering says what a recovery waits for, or "" once all successors order operations. It
 // fails if a correct new member needs more concessions from the operators.
-func (c *Conn) recovering(ctx context.Context, s *directory.Snapshot, x *directory.Recover) (remaining string, _ error) {
+func (c *Conn) Recovering(ctx context.Context, s *directory.Snapshot, x *directory.Recover) (remaining string, _ error) {
 	var left []*directory.Recovery
 	for _, terms := range x.Groups {
 		if r := s.Recovery(terms.Group); r != nil {
@@ -45,7 +45,7 @@ func (c *Conn) recovering(ctx context.Context, s *directory.Snapshot, x *directo
 		case g.Status.Number == 0:
 			return fmt.Sprintf("the members of group %d still fetch the recovered state", g.ID), nil
 		case successor:
-			if remaining = c.notServing(ctx, s, g.ID); remaining != "" {
+			if remaining = c.NotServing(ctx, s, g.ID); remaining != "" {
 				return remaining, nil
 			}
 		}

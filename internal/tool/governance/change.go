@@ -166,16 +166,11 @@ func (c *Change) prepare(ctx context.Context, command directory.Command) error {
 		}
 	}
 	if !c.options.Force && !c.Proposes() { // a proposal is checked when it is submitted
-		if err := health.CheckQuorum(ctx, c.conn, after, command, c.options.Timeout); err != nil {
+		if err := Check(ctx, health.Preview{Before: c.Before, After: after, Conn: c.conn, Timeout: c.options.Timeout}, command); err != nil {
 			return err
 		}
-		if x, ok := command.(*directory.Recover); ok {
-			if err := health.CheckRecovery(ctx, c.conn, c.Before, x, c.options.Timeout); err != nil {
-				return err
-			}
-		}
 	}
-	if c.Report.FaultTolerance, err = health.ImpactOf(ctx, c.Before, command); err != nil {
+	if c.Report.FaultTolerance, err = impactOf(ctx, c.Before, command); err != nil {
 		return err
 	}
 	if err := admin.Interrupted(ctx); err != nil {
@@ -258,27 +253,16 @@ func (c *Change) finish(ctx context.Context, command directory.Command) (err err
 		ctx, cancel = context.WithTimeout(ctx, c.options.Timeout)
 		defer cancel()
 	}
-	wait := c.options.Wait
-	switch x := command.(type) {
-	case *directory.ReplaceNode:
-		err = c.awaitReplacement(ctx, x)
-		if !wait && c.Before.Node(x.ID).Key == x.With.Key { // the node need not run at its new address yet
-			command, wait = &directory.SetAddresses{Nodes: []directory.NodeAddress{{Node: x.ID, Address: x.With.Address}}}, true
-		}
-	case *directory.SetAddresses:
-		wait = true
-	case *directory.RevokeClient:
-		wait = x.Key != auth.NewSigner(c.key).Public() // a retired key cannot follow the change
-	case *directory.ChangeOperators:
-		wait = !slices.ContainsFunc(x.Remove, func(o directory.Operator) bool { return o.Key == auth.NewSigner(c.key).Public() })
-	case *directory.PutClient, *directory.Configure, *directory.RunTask, *directory.Condemn, *directory.Upgrade, *directory.AbortMove:
-		wait = true
+	if accepted := entryOf(command).accepted; accepted != nil {
+		command, err = accepted(ctx, c, command)
+	} else if !c.options.Wait {
+		command = nil
 	}
 	if err != nil {
 		return err
 	}
 	c.Report.State = Accepted
-	if !wait {
+	if command == nil {
 		return nil
 	}
 	return c.Follow(ctx, command)
@@ -286,7 +270,7 @@ func (c *Change) finish(ctx context.Context, command directory.Command) (err err
 
 // Follow shows the progress of an accepted command until it is complete.
 func (c *Change) Follow(ctx context.Context, command directory.Command) error {
-	if err := c.conn.Wait(ctx, command, c.showProgress(ctx)); err != nil {
+	if err := Wait(ctx, c.conn, command, c.showProgress(ctx)); err != nil {
 		return err
 	}
 	c.Report.State = Complete

@@ -114,7 +114,7 @@ func (c *Change) replaceDirectly(ctx context.Context, x *directory.ReplaceNode) 
 	if err != nil && !client.Unknown(err) && !errors.Is(err, client.ErrDenied) {
 		// The change proves itself, so a replica may have submitted it first. Only the members can tell.
 		outcome.Note(ctx, outcome.Possible)
-		if c.conn.AwaitMember(changing, 0, x.With.Node) == nil {
+		if awaitMember(changing, c.conn, 0, x.With.Node) == nil {
 			return c.finish(ctx, x)
 		}
 		err = &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: err.Error(), Err: err}
@@ -136,7 +136,7 @@ type Replacement struct {
 // awaitReplacement waits until group 0 has shut out the old key, if it had a seat there.
 func (c *Change) awaitReplacement(ctx context.Context, x *directory.ReplaceNode) error {
 	if slices.Contains(c.Before.Groups[0].Seats.Nodes, x.ID) {
-		if err := c.conn.AwaitMember(ctx, 0, x.With.Node); err != nil {
+		if err := awaitMember(ctx, c.conn, 0, x.With.Node); err != nil {
 			return notSubmitted(c.Report.Dirs, err)
 		}
 	}

@@ -46,7 +46,7 @@ func (v Reviewer) Review(ctx context.Context, p *directory.Proposal, dir string)
 		r.FaultTolerance.Warnings = []string{"The effect on fault tolerance is unknown; name a directory of the proposal's cluster with --dir."}
 		return r, nil
 	}
-	_, founds := p.Command.(*directory.Rebuild) // it follows no command, and its cluster is lost
+	founds := entryOf(p.Command).founds // it follows no command, and its cluster is lost
 	s, current := known.Snapshot, false
 	if !v.Offline && !founds {
 		s, current = v.newestDirectory(ctx, dir, s)
@@ -65,7 +65,7 @@ func (v Reviewer) Review(ctx context.Context, p *directory.Proposal, dir string)
 	case current:
 		r.Standing = Current
 	}
-	if r.FaultTolerance, err = health.ImpactOf(ctx, s, p.Command); err != nil {
+	if r.FaultTolerance, err = impactOf(ctx, s, p.Command); err != nil {
 		r.FaultTolerance.Warnings = []string{"The effect on fault tolerance is unknown, because the command would be refused: " + health.OneLine(err.Error())}
 	}
 	if doubt != "" {
@@ -104,7 +104,7 @@ func RebuildImpact(path, operator string, old *client.Genesis) (health.Impact, e
 			return health.Impact{}, err
 		}
 	}
-	return health.ImpactOf(context.Background(), known.Snapshot, p.Command)
+	return impactOf(context.Background(), known.Snapshot, p.Command)
 }
 
 // Sign adds the operator's signature to p, unless it knows that p cannot be submitted.
@@ -118,7 +118,7 @@ func (v Reviewer) Sign(ctx context.Context, p *directory.Proposal, keys admin.Ke
 	if err != nil {
 		return Review{}, advice.Refuse("install the cluster's genesis with `tagma adopt`", "%v", err)
 	}
-	_, founds := p.Command.(*directory.Rebuild) // its backup may be older than the last restore
+	founds := entryOf(p.Command).founds // its backup may be older than the last restore
 	switch use := admin.KeyUse(dir, known, signer.Public()); {
 	case g.ID() != p.Cluster && (!founds || !slices.Contains(files.ReadLineage(g, dir).Clusters(), p.Cluster)):
 		return Review{}, advice.Refuse("sign with an operator of that cluster", "the proposal is for cluster %s, and %s belongs to cluster %s", p.Cluster, dir, g.ID())

@@ -134,7 +134,7 @@ func (u *Upgrade) resume(ctx context.Context, report *UpgradeReport, started *di
 	if u.Enable {
 		return u.await(ctx, report, started)
 	}
-	remaining, err := admin.Remaining(u.conn.WithPolicies(ctx, u.Before), started)
+	remaining, err := Remaining(u.conn.WithPolicies(ctx, u.Before), started)
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +150,7 @@ func (u *Upgrade) await(ctx context.Context, report *UpgradeReport, started *dir
 	ctx, cancel := context.WithTimeout(ctx, u.options.Timeout)
 	defer cancel()
 	if protocol.Has(started.Version, protocol.ProposedUpgrades) {
-		if err := u.conn.Wait(ctx, started, u.showProgress(ctx)); err != nil {
+		if err := Wait(ctx, u.conn, started, u.showProgress(ctx)); err != nil {
 			return nil, err
 		}
 	}

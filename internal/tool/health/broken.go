@@ -102,8 +102,8 @@ func CheckRecovery(ctx context.Context, conn *admin.Conn, before *directory.Snap
 	return admin.Interrupted(ctx)
 }
 
-// compareReplacements compares the groups of a recovery with their successors.
-func (i *Impact) compareReplacements(s *directory.Snapshot, x *directory.Recover) {
+// CompareReplacements compares the groups of a recovery with their successors.
+func (i *Impact) CompareReplacements(s *directory.Snapshot, x *directory.Recover) {
 	var before, after []*directory.Group
 	for _, terms := range x.Groups {
 		before, after = append(before, s.Group(terms.Group)), append(after, &directory.Group{ID: terms.Group, Seats: directory.Seats{Nodes: terms.Members}})

@@ -29,52 +29,32 @@ func (i *Impact) warn(format string, args ...any) {
 	i.Warnings = append(i.Warnings, fmt.Sprintf(format, args...))
 }
 
-// ImpactOf compares a directory with the one that follows from a command. Where the
-// planner chooses the members, it runs the planner to its end on a model. The error
-// says why the directory would refuse the command.
-func ImpactOf(ctx context.Context, before *directory.Snapshot, command directory.Command) (Impact, error) {
-	i := Impact{[]string{}, []string{}}
-	if x, ok := command.(*directory.Rebuild); ok { // it is never ordered
-		i.compareGroups(membersOf(before, before.LiveGroups()...), rebuiltMembers(x))
-		i.compareOperators(before.Head, &directory.Head{Operators: x.Operators, Threshold: x.Threshold})
-		return i, nil
+// Rebuild compares a cluster with the one that a restore or a recovery founds.
+func (i *Impact) Rebuild(before *directory.Snapshot, x *directory.Rebuild) {
+	i.compareGroups(membersOf(before, before.LiveGroups()...), rebuiltMembers(x))
+	i.CompareOperators(before.Head, &directory.Head{Operators: x.Operators, Threshold: x.Threshold})
+}
+
+// HandOver compares a group with the one that takes over keyspaces from it.
+func (i *Impact) HandOver(p Preview, from, to uint64) {
+	i.compareGroups(membersOf(p.Before, p.Before.Group(from)), membersOf(p.After, p.After.Group(to)))
+}
+
+// CompareSettings describes a change of the settings that bear on placement.
+func (i *Impact) CompareSettings(ctx context.Context, before, after *directory.Snapshot) {
+	if was, is := before.Policy.Settings, after.Policy.Settings; is.Rebalance > was.Rebalance || is.Tolerance != was.Tolerance {
+		i.Forecast(ctx, before, after)
+	} else if is.Rebalance < was.Rebalance {
+		i.effect("Replicas are no longer spread over organisations and zones automatically.")
+	} else if is.EvictAfter != was.EvictAfter {
+		i.effect("A node that is down counts as a fault of its groups for %v before its replicas are rebuilt (now %v).", millis(is.EvictAfter), millis(was.EvictAfter))
 	}
-	after, err := before.Preview(command, max(time.Now().UnixMilli(), before.Head.HoldUntil))
-	if err != nil {
-		return i, err
-	}
-	switch x := command.(type) {
-	case *directory.ReplaceNode:
-		i.compareGroups(membersOf(before, before.LiveGroups()...), membersOf(after, after.LiveGroups()...))
-		i.describeReplacement(before, x)
-	case *directory.AddNodes:
-		i.forecast(ctx, before, after)
-		i.checkLabels(before, x.Nodes...)
-	case *directory.SetNodeState, *directory.Resize, *directory.SetCapacity:
-		i.forecast(ctx, before, after)
-	case *directory.Configure:
-		if was, is := before.Policy.Settings, after.Policy.Settings; is.Rebalance > was.Rebalance || is.Tolerance != was.Tolerance {
-			i.forecast(ctx, before, after)
-		} else if is.Rebalance < was.Rebalance {
-			i.effect("Replicas are no longer spread over organisations and zones automatically.")
-		} else if is.EvictAfter != was.EvictAfter {
-			i.effect("A node that is down counts as a fault of its groups for %v before its replicas are rebuilt (now %v).", millis(is.EvictAfter), millis(was.EvictAfter))
-		}
-	case *directory.MoveKeyspace:
-		i.compareGroups(membersOf(before, before.Owner(x.Keyspace)), membersOf(after, after.Group(x.Target)))
-	case *directory.Refound:
-		i.compareGroups(membersOf(before, before.Group(x.Group)), membersOf(after, after.Group(x.Successor)))
-	case *directory.Recover:
-		i.compareReplacements(before, x)
-	case *directory.ChangeOperators:
-		i.compareOperators(before.Head, after.Head)
-	}
-	return i, nil
 }
 
 func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
-func (i *Impact) forecast(ctx context.Context, before, after *directory.Snapshot) {
+// Forecast compares the groups with those that the planner ends with on a model.
+func (i *Impact) Forecast(ctx context.Context, before, after *directory.Snapshot) {
 	ctx, cancel := context.WithTimeout(ctx, forecastTime)
 	defer cancel()
 	model := scalesim.From(after, max(time.Now().UnixMilli(), after.Head.HoldUntil))
@@ -88,7 +68,9 @@ func (i *Impact) forecast(ctx context.Context, before, after *directory.Snapshot
 	}
 }
 
-func (i *Impact) describeReplacement(before *directory.Snapshot, x *directory.ReplaceNode) {
+// ReplaceNode describes the replacement of a node.
+func (i *Impact) ReplaceNode(before, after *directory.Snapshot, x *directory.ReplaceNode) {
+	i.compareGroups(membersOf(before, before.LiveGroups()...), membersOf(after, after.LiveGroups()...))
 	old := before.Node(x.ID)
 	if old.Organisation != x.With.Organisation {
 		i.effect("Node %d passes from organisation %q to %q. The cluster cannot verify that name: check who holds the new key.", x.ID, old.Organisation, x.With.Organisation)
@@ -99,11 +81,11 @@ func (i *Impact) describeReplacement(before *directory.Snapshot, x *directory.Re
 	if len(old.Groups) > 0 && old.Key != x.With.Key {
 		i.effect("Until the new node has caught up, it counts as a faulty replica in each of its groups.")
 	}
-	i.checkLabels(before, x.With)
+	i.CheckLabels(before, x.With)
 }
 
-// checkLabels warns of new nodes that would escape the counts in a cluster that uses labels.
-func (i *Impact) checkLabels(before *directory.Snapshot, added ...directory.Identity) {
+// CheckLabels warns of new nodes that would escape the counts in a cluster that uses labels.
+func (i *Impact) CheckLabels(before *directory.Snapshot, added ...directory.Identity) {
 	for _, kind := range labelKinds {
 		used := slices.ContainsFunc(before.Nodes, func(n *directory.Node) bool { return n.State != directory.Removed && kind.of(n.Identity) != "" })
 		if at := slices.IndexFunc(added, func(n directory.Identity) bool { return kind.of(n) == "" }); used && at >= 0 {
@@ -112,7 +94,8 @@ func (i *Impact) checkLabels(before *directory.Snapshot, added ...directory.Iden
 	}
 }
 
-func (i *Impact) compareOperators(before, after *directory.Head) {
+// CompareOperators describes a change of the operators or their threshold.
+func (i *Impact) CompareOperators(before, after *directory.Head) {
 	spare := func(h *directory.Head) int { return len(h.Operators) - h.Threshold }
 	i.effect("Commands need %d of %d operators (now %d of %d), so %d of the keys may be lost.",
 		after.Threshold, len(after.Operators), before.Threshold, len(before.Operators), spare(after))

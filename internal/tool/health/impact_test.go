@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
 )
@@ -19,51 +18,6 @@ func model(t *testing.T, o scalesim.Options) *scalesim.Cluster {
 	return c
 }
 
-func TestImpact(t *testing.T) {
-	consortium, five := scalesim.Options{Nodes: 4, GroupSize: 4, Organisations: 4}, scalesim.Options{Nodes: 5, GroupSize: 4, Organisations: 4}
-	newcomer := func(organisation, zone, address string) directory.Identity {
-		n := model(t, scalesim.Options{Nodes: 9, GroupSize: 4}).Newcomers(1)[0]
-		n.Organisation, n.Zone, n.Address = organisation, zone, address
-		return n
-	}
-	replace := func(organisation, zone, address string) directory.Command {
-		return &directory.ReplaceNode{ID: 2, With: newcomer(organisation, zone, address)}
-	}
-	ash := newcomer("ash", "", "a:1")
-	for _, c := range []struct {
-		name             string
-		cluster          scalesim.Options
-		command          directory.Command
-		effect, warnings string // patterns
-	}{
-		{"replace within an organisation", consortium, replace("org-2", "", "new:1"), "1 faulty of 4 replicas, as it does now.*No organisation has more.*counts as a faulty", "^$"},
-		{"replace gives a second seat", consortium, replace("org-0", "", "new:1"), `passes from organisation "org-2" to "org-0"`, `^The organisation "org-0" gets 2 of the 4 replicas of group 0, where 1 may be faulty`},
-		{"in another spelling", consortium, replace("ORG-0 ", "", "new:1"), "", `"org-0" gets 2`},
-		{"without a label", consortium, replace("", "", "new:1"), "", "names no organisation"},
-		{"on another node's host", consortium, replace("org-2", "", "node-0.example:1"), "", `host "node-0.example" gets 2`},
-		{"into a used zone", scalesim.Options{Nodes: 4, GroupSize: 4, Zones: 4}, replace("", "zone-1", "new:1"), `from zone "zone-2"`, `zone "zone-1" gets 2`},
-		{"up to a quorum", scalesim.Options{Nodes: 4, GroupSize: 4, Organisations: 2}, replace("org-1", "", "new:1"), "", "gets 3 .* a quorum by itself"},
-		{"a single company", scalesim.Options{Nodes: 4, GroupSize: 4, Organisations: 1}, replace("org-0", "", "new:1"), "still has 4", "^$"},
-		{"drain the only node of an organisation", five, &directory.SetNodeState{Nodes: []int{1}, State: directory.Draining}, "", `"org-0" gets 2`},
-		{"remove a second node", five, &directory.SetNodeState{Nodes: []int{4}, State: directory.Leaving}, "No organisation has more", "^$"},
-		{"grow into one organisation", five, &directory.Resize{Size: 5}, `1 faulty of 5 replicas \(now 1 of 4\)`, `"org-0" gets 2 of the 5`},
-		{"grow", scalesim.Options{Nodes: 7, GroupSize: 4}, &directory.Resize{Size: 7}, `2 faulty of 7 replicas \(now 1 of 4\)`, "^$"},
-		{"shrink", consortium, &directory.Resize{Size: 3}, "", "^A group tolerates 0 faulty of 3 replicas, down from 1 of 4.$"},
-		{"add", consortium, &directory.AddNodes{Nodes: []directory.Identity{newcomer("org-0", "", "new:1")}, Eligible: true}, "No organisation has more", "^$"},
-		{"add without a label", consortium, &directory.AddNodes{Nodes: []directory.Identity{newcomer("", "", "new:1")}}, "", "names no organisation"},
-		{"evict later", consortium, &directory.Configure{Name: "evict-after", Value: "24h"}, `24h0m0s .*\(now 30m0s\)`, "^$"},
-		{"another setting", consortium, &directory.Configure{Name: "view-timeout", Value: "1s"}, "^$", "^$"},
-		{"rebuild", consortium, &directory.Rebuild{Threshold: 1, Nodes: []directory.Identity{ash, ash, {}, {}},
-			Groups: []directory.FoundingGroup{{Nodes: []int{0, 1, 2, 3, 99}}, {}}}, "", `"ash" gets 2 of the 4`},
-	} {
-		i, err := ImpactOf(t.Context(), model(t, c.cluster).Snapshot, c.command)
-		effects, warnings := strings.Join(i.Effects, " "), strings.Join(i.Warnings, " ")
-		if err != nil || !regexp.MustCompile(c.effect).MatchString(effects) || !regexp.MustCompile(c.warnings).MatchString(warnings) {
-			t.Errorf("%s: %v\neffects: %s\nwarnings: %s", c.name, err, effects, warnings)
-		}
-	}
-}
-
 func TestImpactOfMovingAKeyspace(t *testing.T) {
 	c, name := model(t, scalesim.Options{Nodes: 8, GroupSize: 4, Organisations: 8}), []byte("shop")
 	for _, target := range c.LiveGroups() {
@@ -75,8 +29,9 @@ func TestImpactOfMovingAKeyspace(t *testing.T) {
 			}
 			was := labelKinds[0].exposures(membersOf(c.Snapshot, owner))
 			if is := labelKinds[0].exposures(membersOf(c.Snapshot, target)); len(was) == 0 && len(is) > 0 {
-				if i, err := ImpactOf(t.Context(), c.Snapshot, &directory.MoveKeyspace{Keyspace: name, Target: target.ID}); err != nil || len(i.Warnings) != 1 {
-					t.Errorf("%+v, %v", i, err)
+				var i Impact
+				if i.HandOver(Preview{Before: c.Snapshot, After: c.Snapshot}, owner.ID, target.ID); len(i.Warnings) != 1 {
+					t.Errorf("%+v", i)
 				}
 				return
 			}
@@ -96,12 +51,8 @@ func TestImpactOnOperators(t *testing.T) {
 		"^If one operator key":        {head(3, 4), head(3, 3)},
 	} {
 		var i Impact
-		if i.compareOperators(heads[0], heads[1]); !regexp.MustCompile(want).MatchString(strings.Join(i.Warnings, " ")) {
+		if i.CompareOperators(heads[0], heads[1]); !regexp.MustCompile(want).MatchString(strings.Join(i.Warnings, " ")) {
 			t.Errorf("want %s: %+v", want, i)
 		}
-	}
-	s := model(t, scalesim.Options{Nodes: 4, GroupSize: 4}).Snapshot
-	if _, err := ImpactOf(t.Context(), s, &directory.ChangeOperators{Remove: []directory.Operator{{Key: auth.PublicKey{1}}}}); err == nil {
-		t.Error("a command that the directory refuses has an impact")
 	}
 }

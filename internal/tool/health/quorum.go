@@ -17,29 +17,29 @@ const resurveyInterval = 250 * time.Millisecond
 
 const repairFirst = "start or replace the unhealthy nodes first (see `tagma status`), or use --force"
 
-// CheckQuorum surveys the groups that a membership command affects, and refuses the
-// command if one would lack a healthy quorum. Replicas that are only behind get until
-// the timeout to catch up. after is the command's preview.
-func CheckQuorum(ctx context.Context, conn *admin.Conn, after *directory.Snapshot, command directory.Command, timeout time.Duration) error {
-	groups, replaced := after.LiveGroups(), -1
-	var nodes []int
-	switch x := command.(type) {
-	case *directory.ReplaceNode:
-		replaced, nodes = x.ID, []int{x.ID}
-	case *directory.SetNodeState:
-		if nodes = x.Nodes; x.State == directory.Active {
-			return nil
-		}
-	case *directory.Condemn:
-		if answering(ctx, conn, after.Group(x.Group)) >= after.Group(x.Group).Seats.Size().Quorum() {
-			return advice.Refuse("replace its failed nodes with `tagma node replace`, or use --force", "group %d has its quorum and needs no recovery", x.Group)
-		}
-		return admin.Interrupted(ctx)
-	case *directory.Resize:
-	default:
-		return nil
+// Preview is a cluster before and after an operator command.
+type Preview struct {
+	Before, After *directory.Snapshot
+
+	// Only checks of the running cluster need these.
+	Conn    *admin.Conn
+	Timeout time.Duration
+}
+
+// CheckLost refuses to give up a group that has its quorum.
+func (p Preview) CheckLost(ctx context.Context, group uint64) error {
+	if g := p.After.Group(group); answering(ctx, p.Conn, g) >= g.Seats.Size().Quorum() {
+		return advice.Refuse("replace its failed nodes with `tagma node replace`, or use --force", "group %d has its quorum and needs no recovery", group)
 	}
-	groups = slices.DeleteFunc(groups, func(g *directory.Group) bool {
+	return admin.Interrupted(ctx)
+}
+
+// CheckQuorum surveys the groups in which one of the nodes has a seat, or with nil all groups.
+// It fails if one would lack a healthy quorum without the node replaced, which may be -1.
+// Replicas that are only behind get until the timeout to catch up.
+func (p Preview) CheckQuorum(ctx context.Context, nodes []int, replaced int) error {
+	conn, after, timeout := p.Conn, p.After, p.Timeout
+	groups := slices.DeleteFunc(after.LiveGroups(), func(g *directory.Group) bool {
 		return nodes != nil && !slices.ContainsFunc(g.Seats.Nodes, func(id int) bool { return slices.Contains(nodes, id) })
 	})
 	maxLag, deadline := uint64(conn.Genesis().Params.WindowSlots), time.Now().Add(timeout)

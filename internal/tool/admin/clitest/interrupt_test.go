@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -20,11 +21,11 @@ func (c *cluster) checkInterruption(conn *admin.Conn) {
 	cancel()
 	replace := &directory.ReplaceNode{ID: 1, With: s.Nodes[1].Identity}
 	for _, command := range []directory.Command{replace, &directory.Resize{Size: 4}, &directory.Condemn{}} {
-		if err := health.CheckQuorum(ctx, conn, s, command, time.Minute); !errors.Is(err, context.Canceled) {
+		if err := governance.Check(ctx, health.Preview{Conn: conn, Before: s, After: s, Timeout: time.Minute}, command); !errors.Is(err, context.Canceled) {
 			c.t.Errorf("the check of %T after Ctrl-C: %v", command, err)
 		}
 	}
-	err = conn.Wait(ctx, replace, func(_ *directory.Snapshot, remaining string) { c.t.Errorf("progress after Ctrl-C: %s", remaining) })
+	err = governance.Wait(ctx, conn, replace, func(_ *directory.Snapshot, remaining string) { c.t.Errorf("progress after Ctrl-C: %s", remaining) })
 	if err != nil && (!client.Unknown(err) || !strings.Contains(err.Error(), "interrupted")) {
 		c.t.Errorf("the wait after Ctrl-C: %v", err)
 	}

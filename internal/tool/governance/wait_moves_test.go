@@ -1,11 +1,10 @@
-package admin_test
+package governance
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
 )
 
@@ -28,7 +27,7 @@ func TestRemainingOfCancellationsAndQueuedDeletions(t *testing.T) {
 		abort, deletion := &directory.AbortMove{Number: m.Number, Source: source, Target: m.Target, Ranges: m.Ranges}, &directory.RunTask{Kind: directory.DeleteKeyspace, Keyspace: name}
 		for _, command := range []directory.Command{abort, deletion} {
 			run(command)
-			if remaining, err := admin.Remaining(c.Snapshot, command); remaining == "" || err != nil {
+			if remaining, err := Remaining(c.Snapshot, command); remaining == "" || err != nil {
 				t.Errorf("%s is over at once: %v", command, err)
 			}
 		}
@@ -39,10 +38,10 @@ func TestRemainingOfCancellationsAndQueuedDeletions(t *testing.T) {
 		}
 		for c.Answer(c.Groups...) {
 		}
-		if remaining, err := admin.Remaining(c.Snapshot, abort); remaining != "" || (err != nil) != sealed || sealed && !strings.Contains(err.Error(), "is complete") {
+		if remaining, err := Remaining(c.Snapshot, abort); remaining != "" || (err != nil) != sealed || sealed && !strings.Contains(err.Error(), "is complete") {
 			t.Errorf("sealed %t: the cancellation waits for %q, with the error %v", sealed, remaining, err)
 		}
-		if remaining, err := admin.Remaining(c.Snapshot, deletion); remaining != "" || err != nil {
+		if remaining, err := Remaining(c.Snapshot, deletion); remaining != "" || err != nil {
 			t.Errorf("sealed %t: the deletion waits for %q, with the error %v", sealed, remaining, err)
 		}
 	}
