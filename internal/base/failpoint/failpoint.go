@@ -9,7 +9,7 @@ var (
 	OnWrite func(path string) error
 )
 
-// Request is passed before a client sends a request, and again once that is answered.
+// Request is passed before a client sends a request, and again once a write is answered.
 func Request(ctx context.Context, answered bool) error {
 	if OnRequest == nil {
 		return nil
