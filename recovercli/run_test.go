@@ -1,6 +1,7 @@
 package recovercli
 
 import (
+	"io"
 	"strings"
 	"testing"
 
@@ -39,4 +40,15 @@ func TestCommandsUseTheProgramsMachine(t *testing.T) {
 	c.StopAll()
 	expect(nil, 1, "wrong state machine", "quorum --from DIR/node-2 --from DIR/node-3")
 	expect(echo{}, 0, "start each node with this program", "quorum --from DIR/node-2 --from DIR/node-3 --dir DIR-new --yes")
+
+	r, closed := io.Pipe()
+	if err := r.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for flags, want := range map[string]int{"": 1, "--dir DIR-text --yes": 3, "--dir DIR-json --yes -w json": 3} {
+		args := strings.Fields(strings.ReplaceAll("quorum --from DIR/node-2 --from DIR/node-3 "+flags, "DIR", c.Dir))
+		if got := (&program{name: "./echo", out: closed, err: t.Output()}).run(t.Context(), echo{}, args); got != want {
+			t.Errorf("%q without an output: exit code %d, want %d", flags, got, want)
+		}
+	}
 }

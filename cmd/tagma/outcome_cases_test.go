@@ -57,7 +57,7 @@ var faultSuites = []faultSuite{
 	{name: "keys", start: oneNode, setup: "put a 1 $D; put b 2 $D; snapshot save $C/db $D", cases: []faultCase{
 		{line: "del a $K", setup: withKey},
 		{line: "txn $K", stdin: "\nput a 1\n\n\n"},
-		{line: "txn -i $K", stdin: "\nput a 1\nput a 1 --keyspace $N-other\n\n\n", setup: withKey + "put a 0 $K-other"},
+		{line: "txn -i $K", stdin: "\nput a 1\nput a 1 --keyspace $N-other\n\n\n", setup: withKey + "put a 0 $K-other", locks: true},
 		{line: "compaction 3 --physical $K", setup: withHistory},
 		{line: "defrag $K", setup: withKey, invisible: true},
 		{line: "lease revoke $ID $K", setup: "lease grant 3600 $K", id: hexID},
@@ -66,8 +66,8 @@ var faultSuites = []faultSuite{
 		{line: "elect --ttl 3600 $K name me", setup: withKey, holds: true},
 		{line: "restore $C/db $K"},
 		{line: "import etcd --snapshot $C/db $K"},
-		{line: "bench --seconds 0.05 --rate 40 --callers 1 --keys 2 $K", invisible: true},
-		{line: "check perf --seconds 0.02 $K", invisible: true},
+		{line: "bench --seconds 0.05 --rate 40 --callers 1 --keys 2 $K", timed: true},
+		{line: "check perf --seconds 0.02 $K", timed: true},
 	}},
 	{name: "access", start: oneNode, cases: []faultCase{
 		{line: "auth enable $K", setup: withRoot},
@@ -143,6 +143,8 @@ var faultSuites = []faultSuite{
 		{line: "adopt $T/g/genesis.json $T/n", setup: withParts + fromParts},
 		{line: "backup $C/node-0 $T/b"},
 		{line: "backup prune $T/s --keep 1", setup: "copy $C/series $T/s"},
+	}},
+	{name: "survivor", start: twoNodes, offline: true, setup: "put a 1 $D", cases: []faultCase{
 		{line: "recover quorum --from $C/node-0 --dir $T/new --yes"},
 	}},
 	{name: "successors", start: oneNode, offline: true, setup: withBackups, cases: []faultCase{
@@ -163,13 +165,17 @@ func oneNode(t *testing.T) *testcluster.Cluster {
 	return testcluster.Start(t, stillGenesis(1), node.Options{})
 }
 
+func twoNodes(t *testing.T) *testcluster.Cluster {
+	return testcluster.Start(t, stillGenesis(2), node.Options{})
+}
+
 func previousProtocol(t *testing.T) *testcluster.Cluster {
 	g := stillGenesis(1)
 	g.Protocol--
 	return testcluster.Start(t, g, node.Options{})
 }
 
-// lostGroup has two groups of one node each. Group 1 owns almost nothing, and has stopped.
+// lostGroup has two groups of one node each. Group 1 owns almost nothing, and does not run.
 func lostGroup(t *testing.T) *testcluster.Cluster {
 	g := stillGenesis(2)
 	g.Groups = []files.GenesisGroup{{Nodes: []int{0}, Ranges: directory.Ranges{{Lo: 1, Hi: directory.Space}}}, {ID: 1, Nodes: []int{1}, Ranges: directory.Ranges{{Hi: 1}}}}

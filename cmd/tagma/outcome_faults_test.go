@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"runtime/debug"
@@ -81,7 +82,8 @@ func failRequest(ctx context.Context, answered bool) error {
 	case f.step(interruption) != nil:
 		f.interrupt()
 	}
-	return f.step(unsentRequest)
+	// A request that was abandoned on its way could take effect during the next run.
+	return cmp.Or(f.step(unsentRequest), ctx.Err())
 }
 
 // failWrite leaves out the writes within Pebble, whose failures package storage tests.

@@ -89,6 +89,8 @@ type faultCase struct {
 	id        string
 	stdin     string
 	holds     bool // it holds a lease until Ctrl-C, and then leaves only history
+	locks     bool // its locks may take space for a moment after an abort
+	timed     bool // its time may end before its first write
 	invisible bool // no read shows its change, so every write that was answered counts as one
 }
 
@@ -232,15 +234,17 @@ func (x *faultTrial) check(f *stepFault, code int, stderr, format string) (probl
 		return "the error has another outcome"
 	case code == exitUnknown && f.count(lostReply) == 0 && f.kind == fileWrite && x.state() == x.before:
 		return "nothing was sent, and no file has changed"
+	case code == exitUnknown && f.kind == unsentRequest && f.n == 1 && f.count(unsentRequest) == 1 && x.state() == x.before:
+		return "nothing was sent"
 	case code == exitUnknown:
 		return ""
 	}
 	switch after := x.state(); {
 	case code == exitFailed && after != x.before:
 		return fmt.Sprintf("the state has changed from\n%s\nto\n%s", x.before, after)
-	case code == exitFailed && x.invisible && f.count(lostReply) > 0 && f.kind != interruption:
+	case code == exitFailed && x.invisible && f.count(lostReply) > 0:
 		return "a write was executed"
-	case code == exitDone && after == x.before && !x.invisible && !x.holds: // or state misses this command's change
+	case code == exitDone && after == x.before && !x.invisible && !x.holds && !x.timed: // or state misses this command's change
 		return "nothing has changed"
 	}
 	return ""
@@ -287,7 +291,7 @@ func (x *faultTrial) describeKeyspace(k control.KeyspaceUsage) (text string) {
 		}
 		text += fmt.Sprintln(k.Name, result.Code, result.Reply)
 	}
-	if !x.holds {
+	if !x.holds && !x.locks {
 		text += fmt.Sprintln(k.Bytes, "bytes")
 	}
 	return text

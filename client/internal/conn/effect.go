@@ -33,11 +33,10 @@ func (k *Call) mayWrite() bool { return !k.Read || k.MayWrite }
 
 // record notes the effect of a call that the loop has ended with out.
 func (k *Call) record(ctx context.Context, out Outcome) Outcome {
-	if !k.mayWrite() {
-		return out
-	}
-	if err := failpoint.Request(ctx, true); err != nil {
-		out = Outcome{Err: unknown(err.Error())}
+	if k.mayWrite() && out.Err == nil {
+		if err := failpoint.Request(ctx, true); err != nil {
+			out = Outcome{Err: unknown(err.Error())}
+		}
 	}
 	effect := outcome.EffectOf(out.Err)
 	if out.Err == nil && k.Effect != nil && k.request.Matters() {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestCommandsAreRefusedBeforeTheirVersion(t *testing.T) {
-	for _, c := range commands() {
+	for _, c := range Commands() {
 		var since int
 		switch c.(type) {
 		case *AddNodes, *ReplaceNode, *SetNodeState, *Resize, *MoveKeyspace, *RunTask, *PutClient, *RevokeClient,

@@ -68,7 +68,8 @@ func (a *Adoption) checkDir() error {
 	return err
 }
 
-// Install writes the genesis, and the later history if the directory has less of it.
+// Install writes the genesis, and the later history if the directory has less of it. A new
+// node gets its genesis from node.Adopt, which may still refuse the directory.
 func (a *Adoption) Install() error {
 	have, err := ReadDirectory(a.dir, a.Genesis)
 	if err != nil {
@@ -81,7 +82,7 @@ func (a *Adoption) Install() error {
 	if err == nil && a.known.Version > have.Version {
 		err = WriteDirectory(a.dir, a.known.Export())
 	}
-	if err != nil {
+	if err != nil || a.Part.Role == directory.NodeKey && notNode != nil {
 		return err
 	}
 	return ReplaceFile(filepath.Join(a.dir, GenesisFile), a.Genesis.Encode(), 0o644)

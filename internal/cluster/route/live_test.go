@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/placement"
 )
 
@@ -36,7 +37,7 @@ func TestToolsAskGroupsForTheirPolicy(t *testing.T) {
 	o := c.Options
 	o.Addresses = c.only(5)
 	remote := testcluster.Admin(t, o)
-	check(t, remote.Wait(deadline(t), &directory.Configure{}, func(*directory.Snapshot, string) {}))
+	check(t, governance.Wait(deadline(t), remote, &directory.Configure{}, func(*directory.Snapshot, string) {}))
 }
 
 // Direct and coordinated clients write and watch while their keyspace moves.

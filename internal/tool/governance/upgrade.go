@@ -123,10 +123,16 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := plane.StartUpgrade(ctx, target, signer); err != nil {
+	command := &directory.Upgrade{Upgrade: order}
+	if protocol.Has(report.Protocol, protocol.Directory) {
+		err = u.conn.Submit(ctx, u.conn.Approve(u.Before, command, signer))
+	} else {
+		err = plane.StartUpgrade(ctx, target, signer)
+	}
+	if err != nil {
 		return nil, err
 	}
-	return u.await(ctx, report, &directory.Upgrade{Upgrade: order})
+	return u.await(ctx, report, command)
 }
 
 // resume reports on an upgrade that has started, and with --yes waits for it.

@@ -60,7 +60,7 @@ func (c *runningCluster) copyCut(ctx context.Context, s *directory.Snapshot, dir
 func (c *runningCluster) holdParts(ctx context.Context, group uint64, op *control.HoldParts) (r control.Held, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	raw, err := c.Conn.Group(group).Do(ctx, control.EncodeOp(group, op))
+	raw, err := c.Conn.Order(ctx, group, op)
 	switch {
 	case err != nil:
 	case codec.Decode(raw, &r) != nil: // the upgrade has not reached the group, so it has had no part

@@ -107,9 +107,6 @@ type clusterWriter struct {
 // firstState is a State from which a new cluster starts.
 type firstState struct{ *workcopy.State }
 
-// proposalLifetime is how long the proposal of a recovery can collect signatures.
-const proposalLifetime = 7 * 24 * time.Hour
-
 func (w *clusterWriter) create() error {
 	switch to := w.to; {
 	case to.DryRun:
@@ -166,7 +163,7 @@ func (w *clusterWriter) propose(keys string) error {
 	if err != nil {
 		return err
 	}
-	p, err := files.ProposeGenesis(g, time.Now().Add(proposalLifetime).UnixMilli())
+	p, err := files.ProposeGenesis(g, time.Now().Add(admin.ProposalLifetime).UnixMilli())
 	if err != nil {
 		return datadir.InvalidGenesis(err)
 	}

@@ -78,8 +78,7 @@ func RecoverGroup(ctx context.Context, m machine.Machine, o client.Options, r Gr
 	if err := scratch.With(filepath.Join(places[0], datadir.SeedsDir), x.run); err != nil {
 		return nil, err
 	}
-	return admin.ProposalText(&directory.Proposal{Cluster: conn.Genesis().ID(), Previous: s.Head.LastCommand,
-		Expires: time.Now().Add(proposalLifetime).UnixMilli(), Command: x.command}), nil
+	return admin.ProposalText(conn.Propose(s, x.command, admin.ProposalLifetime)), nil
 }
 
 // refounding is the writer of a condemned group's replacement.

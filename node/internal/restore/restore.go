@@ -20,7 +20,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -242,12 +241,10 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot) (i
 	if err != nil {
 		return id, err
 	}
-	const directLifetime, signingTime = 10 * time.Minute, 7 * 24 * time.Hour
-	p := &directory.Proposal{Cluster: conn.Genesis().ID(), Previous: s.Head.LastCommand, Expires: time.Now().Add(directLifetime).UnixMilli(), Command: x.command}
-	switch {
+	var p *directory.Proposal
+	switch cluster := conn.Genesis().ID(); {
 	case x.Propose != "":
-		p.Expires = time.Now().Add(signingTime).UnixMilli()
-		return id, files.WriteFile(x.Propose, admin.ProposalText(p), 0o644)
+		return id, admin.WriteProposal(ctx, x.Propose, conn.Propose(s, x.command, admin.ProposalLifetime))
 	case len(x.Proposals) > 0:
 		if p, err = admin.ReadProposal(x.Proposals...); err != nil {
 			return id, err
@@ -259,12 +256,12 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot) (i
 		return id, advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE", "a restore needs the signatures of %d operators", s.Head.Threshold)
 	case hasData && !x.Replace:
 		return id, advice.Usage("choose another name with --as, or add --yes", "%q has data, which the restore deletes for good before it loads the backup, even if you cancel it", x.command.Target)
-	case x.command.Cluster != p.Cluster && !x.Replace:
-		return id, advice.Usage("compare that with the cluster that you expect, and add --yes", "the backup is of cluster %s, and this is %s", x.command.Cluster, p.Cluster)
+	case x.command.Cluster != cluster && !x.Replace:
+		return id, advice.Usage("compare that with the cluster that you expect, and add --yes", "the backup is of cluster %s, and this is %s", x.command.Cluster, cluster)
 	default:
-		p.Sign(auth.NewSigner(x.cluster.Key))
+		p = conn.Approve(s, x.command, auth.NewSigner(x.cluster.Key))
 	}
-	if err := p.Check(conn.Genesis().ID(), s.Head, time.Now().UnixMilli(), auth.Ed25519{}); err != nil {
+	if err := conn.Check(s, p); err != nil {
 		return id, err
 	}
 	return p.Digest(), conn.Submit(ctx, p)
