@@ -155,8 +155,8 @@ func Inherit(g *Genesis, old *directory.Snapshot, operators []directory.Operator
 			g.Identities[x.Key.String()] = GenesisIdentity{Name: x.Name, Rights: x.Rights.Names(), Keyspaces: textPatterns(x.Keyspaces)}
 		}
 	}
-	if protocol.Has(version, protocol.Directory) && g.Threshold+len(g.Groups)+len(g.Settings)+len(g.Identities) > 0 {
-		g.Protocol = max(g.Protocol, protocol.Directory.Since())
+	if !protocol.Has(g.Protocol, protocol.Directory) && protocol.Has(version, protocol.Directory) && g.Threshold+len(g.Groups)+len(g.Settings)+len(g.Identities) > 0 {
+		g.Protocol = protocol.Directory.Since()
 		return Inherit(g, old, operators, clients, version) // the default settings differ
 	}
 	g.keepUnnamed()
