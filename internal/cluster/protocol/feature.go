@@ -48,6 +48,13 @@ const (
 	Transactions                                       // transactions and snapshots span keyspaces
 )
 
+// The features of version 4, which is not frozen yet.
+const (
+	StagedRestores Feature = V4<<versionShift + iota // a restore keeps the old data until the new is complete
+	SplitLeases                                      // a lease keeps its keys through splits, and parts may name leased keys
+	DestroyedKeys                                    // a key that operators have declared destroyed stays out
+)
+
 // Since returns the first version that has the feature.
 func (f Feature) Since() int { return max(Oldest, int(f>>versionShift)) }
 

@@ -14,7 +14,8 @@ const (
 	Oldest = 1
 	V2     = 2
 	V3     = 3
-	Newest = V3
+	V4     = 4
+	Newest = V4
 )
 
 // Fingerprint1 is the fingerprint of version 1 in hexadecimal, as commit 64d84da
