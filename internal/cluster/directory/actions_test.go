@@ -152,6 +152,25 @@ func TestRecoveryResumesAnUpgradeThatWasUnderWay(t *testing.T) {
 	}
 }
 
+func TestRecoveryDuringASecondUpgradeKeepsTheFirst(t *testing.T) {
+	f := newFixture(t)
+	f.InheritUpgrade(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: protocol.V4}}, protocol.V3, 1<<20)
+	if f.publish(); f.source.Protocol() != protocol.V3 || !f.source.Upgrading() || f.Policy().CopyRate != 1<<20 {
+		t.Errorf("I14: the directory has version %d and a copy rate of %d; upgrading: %t", f.source.Protocol(), f.Policy().CopyRate, f.source.Upgrading())
+	}
+}
+
+func TestSupportOfAnEarlierUpgradeDoesNotCount(t *testing.T) {
+	f := newFixture(t)
+	f.must(f.Run(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: protocol.V3}}))
+	f.SetSupport(f.Node(0))
+	f.Activate()
+	f.must(f.Run(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: protocol.V4}}))
+	if f.Supports(f.Node(0)) {
+		t.Error("a node that supports version 3 counts as supporting version 4")
+	}
+}
+
 func TestReportsCountOnlyForTheirOrders(t *testing.T) {
 	f := newFixture(t)
 	f.plans(&directory.SetMembers{Group: 1, Nodes: []int{1, 2, 3, 5}}, &directory.StartMove{Target: 1, Ranges: firstPositions})

@@ -108,9 +108,11 @@ func (d *Directory) SetSupport(n *Node) {
 
 // Activate puts the version of the last upgrade in force. It raises the policy's number,
 // which a move's target must reach before it serves, so no keyspace sees the version fall [I14].
-func (d *Directory) Activate() {
+func (d *Directory) Activate() { d.activate(d.Upgrade().Version) }
+
+func (d *Directory) activate(version int) {
 	p := d.Policy()
-	p.Number, p.Protocol = p.Number+1, d.Upgrade().Version
+	p.Number, p.Protocol = p.Number+1, version
 	p.Confirm = p.Number
 	d.putPolicy(p)
 }
@@ -123,8 +125,9 @@ func (d *Directory) InheritUpgrade(last *Upgrade, state int, copyRate int64) {
 	if last == nil || last.Version <= d.Protocol() {
 		return
 	}
-	if d.put(upgradeRow, last); state >= last.Version {
-		d.Activate()
+	d.put(upgradeRow, last)
+	if reached := min(state, last.Version); reached > d.Protocol() { // perhaps by an earlier upgrade
+		d.activate(reached)
 		p := d.Policy()
 		p.CopyRate = copyRate
 		d.putPolicy(p)
