@@ -25,7 +25,8 @@ binary supports. Without --yes it changes nothing.
 First replace the binary of every node, one node at a time. Then run upgrade
 --yes to enable the newest version that all nodes support. This needs every
 node that has a seat, and does not interrupt clients. It cannot be undone:
-older binaries refuse the data directories afterwards.
+older binaries refuse the data directories afterwards. They cannot take backups
+either, so replace the binary of scheduled backups first.
 
 If the cluster needs several operators, write a proposal with --propose, and
 sign and submit it like any other. A started upgrade finishes by itself; run

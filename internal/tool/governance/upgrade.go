@@ -21,6 +21,9 @@ type Upgrade struct {
 	To     int  // the version; 0 for the newest that all nodes support
 }
 
+// olderTools names what stops working with an upgrade: a binary cannot read a state of a version that it lacks.
+const olderTools = "older binaries cannot take, verify or restore backups of the new version, so scheduled backups need this binary; older clients and gateways keep working"
+
 // NewUpgrade starts from a view of the directory, so that it can report without a quorum.
 func NewUpgrade(conn *admin.Conn, view *directory.Snapshot, o Options) *Upgrade {
 	return &Upgrade{Change: &Change{Before: view, Report: Report{Format: 1}, options: o, conn: conn}}
@@ -109,6 +112,7 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 	case u.Proposes() && !protocol.Has(report.Protocol, protocol.Directory):
 		return nil, advice.Refuse("one operator upgrades it with `tagma upgrade --yes`", "a cluster of protocol version 1 takes no proposals")
 	case u.Proposes():
+		u.Note(olderTools)
 		return nil, u.execute(ctx, &directory.Upgrade{Upgrade: order})
 	case !u.Enable:
 		if u.Before.Head.Threshold > 1 {
@@ -117,7 +121,7 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 		if u.To != 0 {
 			next += fmt.Sprint(" --to ", u.To)
 		}
-		return report.concluding(fmt.Sprintf("next: enable version %d with `%s`; this cannot be undone", target, next)), nil
+		return report.concluding(fmt.Sprintf("%s\nnext: enable version %d with `%s`; this cannot be undone", olderTools, target, next)), nil
 	}
 	signer, err := u.soleOperator(u.Before.Head)
 	if err != nil {
@@ -160,7 +164,7 @@ func (u *Upgrade) await(ctx context.Context, report *UpgradeReport, started *dir
 			return nil, err
 		}
 	}
-	conclusion := fmt.Sprintf("upgraded from version %d", report.Protocol)
+	conclusion := fmt.Sprintf("upgraded from version %d\n%s", report.Protocol, olderTools)
 	report.Protocol, report.Upgraded, report.Pending, report.WaitsFor = started.Version, true, 0, nil
 	return report.concluding(conclusion), nil
 }

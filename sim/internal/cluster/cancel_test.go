@@ -147,7 +147,7 @@ func TestMoveBetweenVersions(t *testing.T) {
 // and keeps the directory from some nodes.
 func (w *world) withholdNewVersion(late func(*node) bool) {
 	w.net.drop = func(_, to *node, f *wire.Frame) bool {
-		active := w.truth.dir.Protocol() == protocol.V3
+		active := w.truth.dir.Protocol() == protocol.Newest
 		return active && carries(f, &control.DirectoryPage{}) && late(to) || !active && carries(f, &control.Page{})
 	}
 	w.startUpgrade()

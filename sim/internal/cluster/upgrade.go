@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
@@ -15,34 +16,44 @@ import (
 var upgradeSteps = []string{"upgrade started", "data marked", "support recorded", "version activated", "version applied"}
 
 // newestBuild is what every simulated node that is not outdated can be upgraded to.
-var newestBuild = protocol.Upgrade{Version: protocol.Newest, Fingerprint: wire.Digest{protocol.Newest}}
+var newestBuild = upgradeTo(protocol.Newest)
+
+func upgradeTo(version int) protocol.Upgrade {
+	return protocol.Upgrade{Version: version, Fingerprint: wire.Digest{byte(version)}}
+}
 
 // build models the release that a node runs, and its FORMAT file.
 type build struct {
-	outdated bool // it stands for a release that knows only protocol 2
-	marked   bool // older releases refuse its data
+	outdated bool // it stands for a release that lacks the version of the upgrade
+	marked   int  // releases that lack this version refuse its data
 }
 
 // require is multihost.Options.Require.
 func (n *node) require(u protocol.Upgrade) bool {
-	if n.outdated || n.full || u != newestBuild {
+	if n.outdated || n.full || u != upgradeTo(u.Version) {
 		return false
 	}
-	if !n.marked {
-		n.marked = true
+	if n.marked < u.Version {
+		n.marked = u.Version
 		n.w.reach("data marked", n, 0)
 	}
 	return true
 }
 
-// upgrades takes several groups from protocol 2 to the newest while keyspaces move, nodes
-// join and some nodes get the new release late.
+// upgrades takes several groups from protocol 2 or 3 to the newest while keyspaces move, nodes
+// join and some nodes get the new release late. Some clusters have been upgraded before.
 func upgrades(w *world) {
-	s := setup{nodes: 6 + w.random.IntN(3), groups: [][]int{firstFour}, keyspaces: 2, version: protocol.V2, skew: pick[millis](w, 0, 50, 400)}
+	s := setup{nodes: 6 + w.random.IntN(3), groups: [][]int{firstFour}, keyspaces: 2, version: pick(w, protocol.V2, protocol.V2, protocol.V3), skew: pick[millis](w, 0, 50, 400)}
 	for range 1 + w.random.IntN(2) {
 		s.groups = append(s.groups, w.random.Perm(s.nodes)[:4])
 	}
 	w.found(s)
+	if !protocol.Has(s.version, protocol.ProposedUpgrades) && w.oneIn(2) {
+		w.startUpgradeTo(protocol.V3)
+		w.awaitVersion(protocol.V3)
+		w.Coverage["second upgrades"]++
+	}
+	w.Coverage[fmt.Sprint("upgrades from ", w.truth.dir.Protocol())]++
 	if w.oneIn(2) {
 		w.corrupt(w.random.IntN(s.nodes))
 	}
@@ -91,7 +102,7 @@ func (w *world) consented(p *directory.Proposal) *control.Enable {
 	x, seats := &control.Enable{Proposal: *p}, w.truth.dir.Groups[0].Seats
 	g := protocol.Group{Cluster: w.cluster(), Epoch: seats.Members.Epoch}
 	for _, id := range seats.Nodes {
-		w.nodes[id].marked = true
+		w.nodes[id].marked = max(w.nodes[id].marked, x.Upgrade().Version)
 		x.Consents = append(x.Consents, g.Consent(x.Upgrade().Upgrade, w.nodes[id].signer()))
 	}
 	return x
@@ -104,16 +115,20 @@ func (w *world) refusalOf(op control.Op) string {
 	return r.Refusal
 }
 
-func (w *world) startUpgrade() {
-	refusal := w.refusalOf(w.consented(w.propose(&directory.Upgrade{Upgrade: newestBuild})))
+func (w *world) startUpgrade() { w.startUpgradeTo(protocol.Newest) }
+
+func (w *world) startUpgradeTo(version int) {
+	refusal := w.refusalOf(w.consented(w.propose(&directory.Upgrade{Upgrade: upgradeTo(version)})))
 	w.require(refusal == "", "governance: a valid upgrade was refused: %s", refusal)
 }
 
-// awaitUpgrade replaces a liar that holds the upgrade up, as operators would.
-func (w *world) awaitUpgrade() {
+func (w *world) awaitUpgrade() { w.awaitVersion(protocol.Newest) }
+
+// awaitVersion replaces a liar that holds the upgrade up, as operators would.
+func (w *world) awaitVersion(version int) {
 	done := func() bool {
 		return !slices.ContainsFunc(w.truth.dir.LiveGroups(), func(g *directory.Group) bool {
-			return w.truth.ledger(g.ID).state().Policy.Protocol != protocol.Newest
+			return w.truth.ledger(g.ID).state().Policy.Protocol != version
 		})
 	}
 	if !w.runUntil(5*second, done) {
@@ -132,16 +147,17 @@ func (t *truth) checkUpgrade(n *node, old *directory.Snapshot) {
 	if dir.Upgrade == nil {
 		return
 	}
-	if old.Upgrade == nil {
+	started := old.Upgrade == nil || old.Upgrade.Version != dir.Upgrade.Version
+	if started {
 		w.reach("upgrade started", n, 0)
 	}
 	for _, x := range dir.Nodes {
 		was := old.Node(x.ID)
-		if dir.Supports(x) && (old.Upgrade == nil || was == nil || !old.Supports(was)) {
+		if dir.Supports(x) && (started || was == nil || !old.Supports(was)) {
 			w.requireMarked(x.Identity, "is recorded as supporting the upgrade")
 			w.reach("support recorded", n, 0)
 		}
-		if was != nil && old.Upgrade != nil && slices.ContainsFunc(x.Groups, func(id uint64) bool { return !slices.Contains(was.Groups, id) }) {
+		if was != nil && !started && slices.ContainsFunc(x.Groups, func(id uint64) bool { return !slices.Contains(was.Groups, id) }) {
 			w.requireMarked(x.Identity, "got a new seat")
 		}
 	}
@@ -164,5 +180,5 @@ func (t *truth) checkKind(n *node, f *wire.Frame) {
 
 func (w *world) requireMarked(x directory.Identity, what string) {
 	n, _ := w.net.endpoints[x.Key].(*node)
-	w.require(n != nil && (n.marked || n.liar != nil), "upgrade: %s %s, but could still run an older build", x.Address, what)
+	w.require(n != nil && (n.marked >= w.truth.dir.Upgrade.Version || n.liar != nil), "upgrade: %s %s, but could still run an older build", x.Address, what)
 }

@@ -14,8 +14,10 @@ import (
 )
 
 // atProtocol2 founds two groups on nodes 0 to 7, with a keyspace each and a spare node.
-func (w *world) atProtocol2() {
-	w.found(setup{nodes: 9, groups: [][]int{firstFour, {4, 5, 6, 7}}, keyspaces: 2, version: protocol.V2})
+func (w *world) atProtocol2() { w.atProtocol(protocol.V2) }
+
+func (w *world) atProtocol(version int) {
+	w.found(setup{nodes: 9, groups: [][]int{firstFour, {4, 5, 6, 7}}, keyspaces: 2, version: version})
 	w.user(w.truth.spaces[0]).do(increment)
 	w.user(w.truth.spaces[1]).do(increment)
 }
@@ -78,6 +80,29 @@ func TestOperationsOfProtocol3AreMalformedBeforeTheUpgrade(t *testing.T) {
 			w.require(refusal == wire.ErrMalformed.Error() && w.truth.dir.Head.LastCommand == last, "operation %d: the refusal is %q", i, refusal)
 		}
 	})
+}
+
+// The cluster has reached protocol 3 by its genesis or by an upgrade. A build of that version calls
+// an Enable of the next malformed, and what it has declared before does not cover the next.
+func TestUpgradeFromProtocol3WaitsForItsBuilds(t *testing.T) {
+	for _, founded := range []int{protocol.V2, protocol.V3} {
+		runScript(t, func(w *world) {
+			if w.atProtocol(founded); founded == protocol.V2 {
+				w.startUpgradeTo(protocol.V3)
+				w.awaitVersion(protocol.V3)
+			}
+			partial := w.consented(w.upgradeProposal())
+			partial.Consents[3] = partial.Consents[2]
+			w.require(w.refusalOf(partial) == wire.ErrMalformed.Error(), "an Enable that lacks a consent is not malformed")
+			w.nodes[7].outdated = true
+			w.startUpgrade()
+			w.sleep(10 * second)
+			dir := w.truth.dir
+			w.require(dir.Protocol() == protocol.V3 && slices.Equal(dir.UpgradeBlockers(), []int{7}), "the upgrade waits for nodes %v", dir.UpgradeBlockers())
+			w.nodes[7].outdated = false
+			w.awaitUpgrade()
+		})
+	}
 }
 
 func TestUpgradeWaitsForAChangeOfGroup0(t *testing.T) {
