@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/proxy"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -56,16 +57,16 @@ var attacks = []attack{
 	{name: "fetches", gate: 0.80},
 	{name: "view-changes", gate: 0.95},
 	{name: "slow-primary", gate: 0.50, proxies: true, settle: 10 * viewTimeout, begin: func(ctx context.Context, c *cluster) (func(), error) {
-		return c.hinder(c.from(max(0, c.primary(ctx))), fault{delay: viewTimeout * 4 / 5}), nil
+		return c.hinder(c.from(max(0, c.primary(ctx))), proxy.Fault{Delay: viewTimeout * 4 / 5}), nil
 	}},
 	{name: "slow-sync-primary", gate: 0.90, settle: 3 * viewTimeout, tool: slowSyncs(0), begin: slowSyncs(200 * time.Millisecond)},
 	{name: "slow-link", gate: 0.90, proxies: true, begin: func(ctx context.Context, c *cluster) (func(), error) {
 		id := c.backup(ctx)
-		var ways []*way
+		var ways []*proxy.Way
 		for from := range c.links {
 			ways = append(ways, c.ways(from, id)...)
 		}
-		return c.hinder(ways, fault{rate: 64 << 10}), nil
+		return c.hinder(ways, proxy.Fault{Rate: 64 << 10}), nil
 	}},
 	{name: "watches", gate: 0.85, settle: 3 * time.Second},
 	{name: "slow-loris", gate: 0.95},
@@ -82,19 +83,19 @@ func (c *cluster) backup(ctx context.Context) int {
 
 // ways is how one node reaches another: on a connection that it made, or that the other
 // did if that has the lower number.
-func (c *cluster) ways(from, to int) (ways []*way) {
+func (c *cluster) ways(from, to int) (ways []*proxy.Way) {
 	if p := c.links[from][to]; p != nil {
-		ways = append(ways, &p.there)
+		ways = append(ways, &p.There)
 	}
 	if p := c.links[to][from]; p != nil && to < from {
-		ways = append(ways, &p.back)
+		ways = append(ways, &p.Back)
 	}
 	return ways
 }
 
 // from is how a node reaches the others. A cut there also ends what those with a lower
 // number say to it, on the same connections.
-func (c *cluster) from(id int) (ways []*way) {
+func (c *cluster) from(id int) (ways []*proxy.Way) {
 	for to := range c.links {
 		ways = append(ways, c.ways(id, to)...)
 	}
@@ -102,14 +103,14 @@ func (c *cluster) from(id int) (ways []*way) {
 }
 
 // hinder puts a fault on ways and returns how to take it away.
-func (c *cluster) hinder(ways []*way, f fault) func() {
-	set := func(f fault) {
+func (c *cluster) hinder(ways []*proxy.Way, f proxy.Fault) func() {
+	set := func(f proxy.Fault) {
 		for _, w := range ways {
-			w.set(f)
+			w.Set(f)
 		}
 	}
 	set(f)
-	return func() { set(fault{}) }
+	return func() { set(proxy.Fault{}) }
 }
 
 // slowSyncs delays every data sync of the primary, with strace: that alone costs a

@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/tool/proxy"
 )
 
 const (
@@ -17,7 +19,7 @@ const (
 )
 
 // congested is what happens to all links of one node at a time.
-var congested = fault{delay: 20 * time.Millisecond, rate: 10e6 / 8}
+var congested = proxy.Fault{Delay: 20 * time.Millisecond, Rate: 10e6 / 8}
 
 // bankFaults disturbs a cluster. Each of its methods that takes a context runs until that ends.
 type bankFaults struct {
@@ -37,26 +39,26 @@ func (f *bankFaults) slowLinks() (map[int]string, error) {
 	addresses := map[int]string{}
 	f.links = append(f.links, nil) // the clients' row, which closes with the others
 	for id, member := range f.genesis.Nodes {
-		link, err := newProxy(nil, member.Address)
+		link, err := proxy.New(nil, member.Address)
 		if err != nil {
 			return nil, err
 		}
-		f.links[len(f.nodes)], addresses[id] = append(f.links[len(f.nodes)], link), link.address()
+		f.links[len(f.nodes)], addresses[id] = append(f.links[len(f.nodes)], link), link.Address()
 	}
 	for _, link := range slices.Concat(f.links...) {
 		if link != nil {
-			link.latency.Store(int64(minLatency + rand.N(maxLatency-minLatency)))
+			link.Latency.Store(int64(minLatency + rand.N(maxLatency-minLatency)))
 		}
 	}
 	return addresses, nil
 }
 
-func (f *bankFaults) setLinksOf(id int, to fault) {
+func (f *bankFaults) setLinksOf(id int, to proxy.Fault) {
 	for from, row := range f.links {
 		for other, link := range row {
 			if link != nil && (from == id || other == id) {
-				link.there.set(to)
-				link.back.set(to)
+				link.There.Set(to)
+				link.Back.Set(to)
 			}
 		}
 	}
@@ -67,7 +69,7 @@ func (f *bankFaults) congest(ctx context.Context) error {
 		id := rand.IntN(len(f.nodes))
 		f.setLinksOf(id, congested)
 		sleep(ctx, 5*time.Second)
-		f.setLinksOf(id, fault{})
+		f.setLinksOf(id, proxy.Fault{})
 	}
 	return nil
 }

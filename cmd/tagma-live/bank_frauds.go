@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -45,7 +46,7 @@ var frauds = []fraud{
 	}},
 	{"sends conflicting parts", func(ctx context.Context, f *forger, t *forgery) (fraudResult, error) {
 		first, other := f.send(ctx, t, 0), *t
-		other.puts[1].Value = encodeAmount(1_000_000)
+		other.puts[1].Value = model.EncodeAmount(1_000_000)
 		if f.send(ctx, &other, 1) == nil {
 			return fraudResult{}, errors.New("a shard has accepted a part that is not the manifest's")
 		}
@@ -83,14 +84,14 @@ type attempt struct {
 // try commits a fraud on two new keys, whose amounts cancel out, and checks what comes of it.
 func (f *forger) try(ctx context.Context, x fraud, number int) (a attempt, err error) {
 	keys := make([][]byte, 2)
-	f.keysApart(fmt.Sprint(moneyPrefix, "fraud/", number), keys)
+	f.keysApart(fmt.Sprint(model.MoneyPrefix, "fraud/", number), keys)
 	for _, key := range keys { // the client learns of splits
 		if _, _, err := f.table.Get(ctx, key); err != nil {
 			return a, err
 		}
 	}
 	deadline := time.Now().Add(fraudLifetime)
-	a.forgery = f.forge([2]kv.Put{{Key: keys[0], Value: encodeAmount(-7)}, {Key: keys[1], Value: encodeAmount(7)}}, deadline)
+	a.forgery = f.forge([2]kv.Put{{Key: keys[0], Value: model.EncodeAmount(-7)}, {Key: keys[1], Value: model.EncodeAmount(7)}}, deadline)
 	if a.fraudResult, err = x.send(ctx, f, a.forgery); err != nil {
 		return a, err
 	}

@@ -15,7 +15,8 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/tool/launch"
-	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/internal/tool/model"
+	"github.com/tagma-db/tagma/internal/tool/proxy"
 )
 
 const (
@@ -143,11 +144,7 @@ func (x *bankRun) openAccounts(ctx context.Context, c *cluster) error {
 		return err
 	}
 	defer b.Close()
-	puts := make([]kv.Put, x.accounts)
-	for n := range puts {
-		puts[n] = kv.Put{Key: accountKey(n), Value: encodeAmount(openingBalance)}
-	}
-	return cmp.Or(b.table.PutAll(ctx, puts)...)
+	return model.OpenAccounts(ctx, b.table, x.accounts)
 }
 
 // transfer runs all tasks. The tellers stop last, so whatever the others count was under load.
@@ -205,18 +202,18 @@ func (t *bankTrial) takeSnapshots(ctx, during context.Context) error {
 	for sleep(during, snapshotPause) {
 		acknowledged, began := int(t.branches.acknowledged.Load()), time.Now()
 		reading, cancel := context.WithTimeout(ctx, snapshotTime)
-		b, err := t.client.readBooks(reading)
+		b, err := model.ReadBooks(reading, t.client.table)
 		cancel()
 		if err != nil { // a fault may be in the way
 			t.failedSnapshots++
 			t.logf("a snapshot has failed after %.1f s: %v", time.Since(began).Seconds(), err)
 			continue
 		}
-		if err := b.check(t.accounts, acknowledged); err != nil {
+		if err := b.Check(t.accounts, acknowledged); err != nil {
 			return err
 		}
 		t.snapshots++
-		t.logf("a snapshot took %.1f s, and has %d transfers and the right total", time.Since(began).Seconds(), b.changes/2)
+		t.logf("a snapshot took %.1f s, and has %d transfers and the right total", time.Since(began).Seconds(), b.Transfers())
 	}
 	return nil
 }
@@ -224,7 +221,7 @@ func (t *bankTrial) takeSnapshots(ctx, during context.Context) error {
 func (t *bankTrial) checkHistories(ctx, during context.Context) error {
 	for during.Err() == nil {
 		h, across := recordTxns(ctx, during, t.client, int(t.histories.Add(1)))
-		if err := h.checkAgainst(serial, t.faults.dir); err != nil {
+		if err := h.checkAgainst(model.Serial, t.faults.dir); err != nil {
 			return err
 		}
 		t.steps.Add(int64(len(h.ops)))
@@ -251,21 +248,21 @@ func (x *bankRun) audit(ctx context.Context, c *cluster, what string, acknowledg
 		return err
 	}
 	defer conn.Close()
-	b, err := conn.readBooks(ctx)
+	b, err := model.ReadBooks(ctx, conn.table)
 	if err == nil {
-		err = b.check(x.accounts, acknowledged)
+		err = b.Check(x.accounts, acknowledged)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
-	x.logf("%s has %d transfers and the right total", what, b.changes/2)
+	x.logf("%s has %d transfers and the right total", what, b.Transfers())
 	return nil
 }
 
 // restore replaces the cluster by one from its backup, at the same addresses.
 func (t *bankTrial) restore(ctx context.Context, old *cluster) error {
 	old.close()
-	c := &cluster{binary: old.binary, dir: filepath.Join(old.dir, "restored"), links: make([][]*proxy, t.nodes)}
+	c := &cluster{binary: old.binary, dir: filepath.Join(old.dir, "restored"), links: make([][]*proxy.Proxy, t.nodes)}
 	if _, err := c.tagma(ctx, nil, "restore", backupDir(old), "--operator", filepath.Join(old.dir, "operator")); err != nil {
 		return err
 	}
@@ -279,7 +276,7 @@ func (t *bankTrial) restore(ctx context.Context, old *cluster) error {
 	if err := t.audit(ctx, c, "the restored backup", t.backedUp); err != nil {
 		return err
 	}
-	return t.printf("restore total=%d transfers_before_backup=%d", t.accounts*openingBalance, t.backedUp)
+	return t.printf("restore total=%d transfers_before_backup=%d", t.accounts*model.OpeningBalance, t.backedUp)
 }
 
 // locks returns how many of a fraud's locks had no node down after their deadline, the longest that

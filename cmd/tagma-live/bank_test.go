@@ -9,22 +9,22 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/tagma-db/tagma/internal/state/twophase"
-	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/internal/tool/model"
 )
 
 func TestHistoriesOfTransactionsAreJudged(t *testing.T) {
-	at := func(call, ret int64, s txnStep) porcupine.Operation {
+	at := func(call, ret int64, s model.TxnStep) porcupine.Operation {
 		return porcupine.Operation{Input: s, Call: call, Return: ret}
 	}
-	get := func(k int, value string) (s txnStep) {
+	get := func(k int, value string) (s model.TxnStep) {
 		s.Reads[k], s.Found[k], s.Succeeded = true, value, true
 		return s
 	}
-	getBoth := func(a, b string) txnStep {
-		return txnStep{Reads: [txnKeys]bool{true, true}, Found: txnValues{a, b}, Succeeded: true}
+	getBoth := func(a, b string) model.TxnStep {
+		return model.TxnStep{Reads: [model.TxnKeys]bool{true, true}, Found: model.TxnValues{a, b}, Succeeded: true}
 	}
-	putBoth, lost := txnStep{Put: txnValues{"x", "x"}, Succeeded: true}, txnStep{Put: txnValues{"x", "x"}, Unknown: "timeout"}
-	skew := func(read, written int, succeeded bool, found string) (s txnStep) {
+	putBoth, lost := model.TxnStep{Put: model.TxnValues{"x", "x"}, Succeeded: true}, model.TxnStep{Put: model.TxnValues{"x", "x"}, Unknown: "timeout"}
+	skew := func(read, written int, succeeded bool, found string) (s model.TxnStep) {
 		s.Expect[read], s.Reads[read], s.Found[read], s.Put[written], s.Succeeded = "x", true, found, "y", succeeded
 		return s
 	}
@@ -44,32 +44,8 @@ func TestHistoriesOfTransactionsAreJudged(t *testing.T) {
 		{"a conflict", true, []porcupine.Operation{at(0, 1, putBoth), at(2, 3, skew(0, 1, true, "x")), at(2, 3, skew(1, 0, false, "y"))}},
 		{"write skew", false, []porcupine.Operation{at(0, 1, putBoth), at(2, 3, skew(0, 1, true, "x")), at(2, 3, skew(1, 0, true, "x"))}},
 	} {
-		if err := (&history{ops: x.ops}).checkAgainst(serial, t.TempDir()); (err == nil) != x.right {
+		if err := (&history{ops: x.ops}).checkAgainst(model.Serial, t.TempDir()); (err == nil) != x.right {
 			t.Errorf("%s: %v", x.name, err)
-		}
-	}
-}
-
-func TestBooksAreJudged(t *testing.T) {
-	account := func(n int, value string, version int64) kv.KV {
-		return kv.KV{Key: accountKey(n), Value: []byte(value), Version: version}
-	}
-	fraud := kv.KV{Key: []byte(moneyPrefix + "fraud/0"), Value: []byte("7"), Version: 1}
-	for name, pairs := range map[string][]kv.KV{
-		"right":             {account(0, "-20", 2), account(1, "220", 2)},
-		"half a transfer":   {account(0, "-20", 2), account(1, "100", 1)},
-		"a lost transfer":   {account(0, "100", 1), account(1, "100", 1)},
-		"a repeated part":   {account(0, "-20", 3), account(1, "220", 2)},
-		"a missing account": {account(0, "200", 3)},
-		"half a fraud":      {account(0, "-20", 2), account(1, "220", 2), fraud},
-		"no amount":         {account(0, "", 2), account(1, "200", 2)},
-	} {
-		var b books
-		for _, pair := range pairs {
-			b.add(pair)
-		}
-		if err := b.check(2, 1); (err == nil) != (name == "right") {
-			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/netns"
+	"github.com/tagma-db/tagma/internal/tool/proxy"
 )
 
 // violation is something that must never happen. The cluster's folder is kept.
@@ -30,9 +31,9 @@ type cluster struct {
 	binary  string // tagma
 	dir     string
 	genesis *client.Genesis
-	nodes   []*process  // by id
-	links   [][]*proxy  // from, to; nil from a node to itself, and where links are direct
-	admin   *netns.Host // where commands run; nil: this machine
+	nodes   []*process       // by id
+	links   [][]*proxy.Proxy // from, to; nil from a node to itself, and where links are direct
+	admin   *netns.Host      // where commands run; nil: this machine
 }
 
 // newCluster makes a cluster in a new folder; nothing runs yet. Its nodes have a
@@ -69,7 +70,7 @@ func initCluster(ctx context.Context, binary, dir string, addresses, flags []str
 	}
 	for id := range addresses {
 		c.nodes = append(c.nodes, &process{id: id, folder: launch.NodeDir(dir, id)})
-		c.links = append(c.links, make([]*proxy, len(addresses)))
+		c.links = append(c.links, make([]*proxy.Proxy, len(addresses)))
 	}
 	return c, nil
 }
@@ -81,7 +82,7 @@ func (c *cluster) addProxies() (err error) {
 			if to == id {
 				continue
 			}
-			if c.links[id][to], err = newProxy(p.host, member.Address); err != nil {
+			if c.links[id][to], err = proxy.New(p.host, member.Address); err != nil {
 				c.close()
 				return err
 			}
@@ -108,7 +109,7 @@ func (c *cluster) start(ids []int, under ...string) error {
 		args := append(under[:len(under):len(under)], c.binary, "start", c.nodes[id].folder, "--monitor", "127.0.0.1:0")
 		for to, link := range c.links[id] {
 			if link != nil {
-				args = append(args, "--address", fmt.Sprintf("%d=%s", to, link.address()))
+				args = append(args, "--address", fmt.Sprintf("%d=%s", to, link.Address()))
 			}
 		}
 		if err := c.nodes[id].start(append(args, c.nodes[id].flags...)); err != nil {
@@ -137,7 +138,7 @@ func (c *cluster) close() {
 	for _, row := range c.links {
 		for _, link := range row {
 			if link != nil {
-				link.close()
+				link.Close()
 			}
 		}
 	}

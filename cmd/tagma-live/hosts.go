@@ -132,7 +132,7 @@ func (h *hosts) place(s *site) error {
 	for _, row := range s.links {
 		for _, link := range row {
 			if link != nil {
-				link.latency.Store(int64(h.delay))
+				link.Latency.Store(int64(h.delay))
 			}
 		}
 	}
@@ -144,7 +144,7 @@ func (s *site) setRate(host, mbit int) error {
 	if host < len(s.links) {
 		for _, link := range s.links[host] {
 			if link != nil {
-				link.window.Store(int64(bytesPerSecond(mbit) * time.Duration(link.latency.Load()).Seconds()))
+				link.Window.Store(int64(bytesPerSecond(mbit) * time.Duration(link.Latency.Load()).Seconds()))
 			}
 		}
 	}

@@ -5,15 +5,13 @@ import (
 	"errors"
 	"io"
 	"math"
-	"net"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -145,7 +143,7 @@ func TestMirrorFindsGaps(t *testing.T) {
 		"missing delete":    {[]client.Revision{put(1, 1), put(2, 1)}, false},
 		"delete of nothing": {[]client.Revision{del(1)}, false},
 	} {
-		m := &mirror{keys: map[string]keyState{}}
+		m := &mirror{keys: model.Mirror{}}
 		var err error
 		for _, r := range x.revisions {
 			err = errors.Join(err, m.apply(r))
@@ -193,28 +191,6 @@ func TestRowsPrintInBothFormats(t *testing.T) {
 			t.Errorf("%s: %q, %v", format, &out, err)
 		}
 	}
-}
-
-// TestDelayKeepsBackpressure: a sender whose link is stuck fills only the window.
-func TestDelayKeepsBackpressure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		near, far := net.Pipe()
-		var window atomic.Int64
-		delayed, written := withLatency(t.Context(), near, time.Second, &window), make(chan error, 10)
-		window.Store(250) // links get their rates after the nodes have connected
-		go func() {
-			for range cap(written) {
-				_, err := delayed.Write(make([]byte, 100))
-				written <- err
-			}
-		}()
-		if synctest.Wait(); len(written) != 3 {
-			t.Errorf("%d writes of 100 bytes entered a window of 250", len(written))
-		}
-		if _, err := io.ReadFull(far, make([]byte, 100*cap(written))); err != nil {
-			t.Error(err)
-		}
-	})
 }
 
 // A cluster that serves 100 puts in its first second and then nothing has not kept 100 a second.

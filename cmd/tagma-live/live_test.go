@@ -15,6 +15,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/tool/proxy"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -99,14 +100,14 @@ func TestProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	p, err := newProxy(nil, l.Addr().String())
+	p, err := proxy.New(nil, l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer p.close()
+	defer p.Close()
 	join := func() (from, to net.Conn) {
 		t.Helper()
-		from, err := net.Dial("tcp", p.address())
+		from, err := net.Dial("tcp", p.Address())
 		if err == nil {
 			to, err = l.Accept()
 		}
@@ -116,23 +117,23 @@ func TestProxy(t *testing.T) {
 		return from, to
 	}
 	from, to := join()
-	p.there.set(fault{hole: true})
+	p.There.Set(proxy.Fault{Hole: true})
 	from.Write([]byte("held"))
-	p.there.set(fault{rate: 1 << 20, delay: time.Millisecond})
+	p.There.Set(proxy.Fault{Rate: 1 << 20, Delay: time.Millisecond})
 	got := make([]byte, 4)
 	if _, err := io.ReadFull(to, got); err != nil || string(got) != "held" {
 		t.Errorf("%q, %v", got, err)
 	}
-	p.there.set(fault{flip: 1})
+	p.There.Set(proxy.Fault{Flip: 1})
 	from.Write([]byte{0})
 	if _, err := io.ReadFull(to, got[:1]); err != nil || bits.OnesCount8(got[0]) != 1 {
 		t.Errorf("%08b, %v: not one bit is turned", got[0], err)
 	}
-	p.there.set(fault{cut: true})
+	p.There.Set(proxy.Fault{Cut: true})
 	if _, err := to.Read(got); err == nil {
 		t.Error("the connection was not cut")
 	}
-	p.there.set(fault{})
+	p.There.Set(proxy.Fault{})
 	from, to = join()
 	from.Write([]byte("on"))
 	if _, err := io.ReadFull(to, got[:2]); err != nil || string(got[:2]) != "on" {

@@ -176,3 +176,6 @@ func (p *process) read(ctx context.Context, page string, read func(io.Reader) er
 	}
 	return read(r.Body)
 }
+
+// sleep waits; false if ctx ended before.
+func sleep(ctx context.Context, d time.Duration) bool { return launch.Sleep(ctx, d) }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -109,7 +110,7 @@ type tableWatcher struct {
 }
 
 func watchTable(ctx context.Context, t *client.Table) *tableWatcher {
-	w := &tableWatcher{mirror: mirror{keys: map[string]keyState{}}, ended: make(chan struct{})}
+	w := &tableWatcher{mirror: mirror{keys: model.Mirror{}}, ended: make(chan struct{})}
 	ctx, w.stop = context.WithCancel(ctx)
 	go func() {
 		defer close(w.ended)
@@ -125,7 +126,7 @@ func (w *tableWatcher) follow(ctx context.Context, t *client.Table, o client.Tab
 	until := w.events.Load() + resumeEvents
 	for r, err := range t.Watch(ctx, allKeys, o) {
 		if err == nil {
-			err = w.applyEvents(r.Revision)
+			err = w.keys.Apply(r.Revision)
 		}
 		if err != nil || w.events.Add(int64(len(r.Events))) >= until {
 			return r.Cursor, err
@@ -170,8 +171,8 @@ func (m *mirror) holdsOnly(records []byte) error {
 			return err
 		}
 		key := r.Key + string(r.Key64)
-		if got := m.keys[key]; got.version != 1 || got.checksum != crc32.ChecksumIEEE(append(r.Value64, r.Value...)) {
-			return fmt.Errorf("a watch has reported version %d of %q, or another value than its record's", got.version, key)
+		if got := m.keys[key]; got.Version != 1 || got.Checksum != crc32.ChecksumIEEE(append(r.Value64, r.Value...)) {
+			return fmt.Errorf("a watch has reported version %d of %q, or another value than its record's", got.Version, key)
 		}
 		count++
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -38,8 +39,8 @@ func TestTableWatchesAreJudged(t *testing.T) {
 		"right": {b, a}, "repeated": {a, b, a}, "missed": {a}, "put twice": {a, b, put("a", "1", 2)},
 		"changed": {put("a", "2", 1), b}, "invented": {a, b, put("c", "", 1)},
 	} {
-		m := mirror{keys: map[string]keyState{}}
-		err := m.applyEvents(client.Revision{Events: events})
+		m := mirror{keys: model.Mirror{}}
+		err := m.keys.Apply(client.Revision{Events: events})
 		if err == nil {
 			err = m.holdsOnly([]byte(`{"key":"a","value":"1"}` + "\n" + `{"key":"b","value64":"/w=="}` + "\n"))
 		}

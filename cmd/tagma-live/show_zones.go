@@ -58,7 +58,7 @@ func (s *show) inZones(ctx context.Context, dir string, t topology) (figures str
 	for from, row := range c.links {
 		for to, link := range row {
 			if link != nil {
-				link.latency.Store(int64(t.delay(from, to)))
+				link.Latency.Store(int64(t.delay(from, to)))
 			}
 		}
 	}
@@ -85,7 +85,7 @@ func (t topology) measure(ctx context.Context, c *cluster, zone int, d time.Dura
 	o := client.Options{Dir: c.dir, Timeout: time.Minute, Addresses: map[int]string{}}
 	for to, link := range c.links[zone] {
 		if link != nil {
-			o.Addresses[to] = link.address()
+			o.Addresses[to] = link.Address()
 		}
 	}
 	writer, err := client.Open(o)

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/internal/tool/proxy"
 )
 
 const (
@@ -155,11 +157,11 @@ func (s *soak) fault(ctx context.Context, n int) error {
 		sleep(ctx, faultTime) // its monitor would not answer
 		return goOn(pid)
 	case 2:
-		end := s.c.hinder(s.c.from(id), fault{cut: true})
+		end := s.c.hinder(s.c.from(id), proxy.Fault{Cut: true})
 		s.watch(ctx, faultTime)
 		end()
 	case 3:
-		end := s.c.hinder(s.c.from(id), fault{delay: 20 * time.Millisecond, flip: 0.001})
+		end := s.c.hinder(s.c.from(id), proxy.Fault{Delay: 20 * time.Millisecond, Flip: 0.001})
 		s.watch(ctx, faultTime)
 		end()
 	}

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"maps"
 	"sync/atomic"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -18,16 +18,7 @@ var allKeys = kv.Interval{Key: []byte{0}, End: []byte{0}}
 // mirror is a keyspace as a watch of all its keys has described it.
 type mirror struct {
 	revision atomic.Int64 // the last one applied
-	keys     map[string]keyState
-}
-
-type keyState struct {
-	mod, version int64
-	checksum     uint32
-}
-
-func stateOf(pair kv.KV) keyState {
-	return keyState{pair.Mod, pair.Version, crc32.ChecksumIEEE(pair.Value)}
+	keys     model.Mirror
 }
 
 // apply fails if a revision, or an event of one of its keys, is missing or repeated.
@@ -35,24 +26,10 @@ func (m *mirror) apply(r client.Revision) error {
 	if last := m.revision.Load(); r.Number != last+1 {
 		return fmt.Errorf("a watch went from revision %d to %d", last, r.Number)
 	}
-	if err := m.applyEvents(r); err != nil {
+	if err := m.keys.Apply(r); err != nil {
 		return err
 	}
 	m.revision.Store(r.Number)
-	return nil
-}
-
-// applyEvents fails if an event of a key is missing or repeated.
-func (m *mirror) applyEvents(r client.Revision) error {
-	for _, e := range r.Events {
-		before, existed := m.keys[string(e.KV.Key)]
-		if e.Deleted && !existed || !e.Deleted && e.KV.Version != before.version+1 {
-			return fmt.Errorf("a watch's event for %q in revision %d does not follow version %d", e.KV.Key, r.Number, before.version)
-		}
-		if m.keys[string(e.KV.Key)] = stateOf(e.KV); e.Deleted {
-			delete(m.keys, string(e.KV.Key))
-		}
-	}
 	return nil
 }
 
@@ -71,7 +48,7 @@ func startWatcher(ctx context.Context, c *client.Client) (*watcher, error) {
 		return nil, err
 	}
 	w := &watcher{c: c, ended: make(chan struct{})}
-	w.keys = map[string]keyState{}
+	w.keys = model.Mirror{}
 	w.revision.Store(revision)
 	ctx, w.stop = context.WithCancel(ctx)
 	go func() {
@@ -123,10 +100,10 @@ func (w *watcher) finish(ctx context.Context) error {
 	if err := w.endAt(ctx, last); err != nil {
 		return err
 	}
-	stored := map[string]keyState{}
+	stored := model.Mirror{}
 	err = w.c.Pages(ctx, kv.Range{Interval: allKeys, Revision: w.revision.Load()}, func(page kv.RangeReply, _ int64) error {
 		for _, pair := range page.KVs {
-			stored[string(pair.Key)] = stateOf(pair)
+			stored[string(pair.Key)] = model.StateOf(pair)
 		}
 		return nil
 	})

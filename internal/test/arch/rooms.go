@@ -12,7 +12,7 @@ import (
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
 	{"wire", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "quorum", "internal/base/monitorhttp", "internal/base/spool", "internal/tool/netns", "internal/tool/launch"},
-	{"machine", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/base/memory"},
+	{"machine", "internal/tool/proxy", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/base/memory"},
 	{"auth", "merkle", "internal/state/split", "internal/state/twophase", "internal/state/keyscan", "internal/state/rowstore"},
 	{"internal/cluster/protocol"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/base/edverify", "internal/state/packed"},
@@ -20,11 +20,11 @@ var layers = [][]string{
 	{"internal/base/outcome", "internal/base/txnparts", "internal/cluster/files", "internal/cluster/control", "internal/cluster/planner"},
 	{"internal/cluster/group", "internal/tool/scalesim", "internal/cluster/route", "internal/state/proof"},
 	{"host", "client", "internal/tool/records", "internal/tool/txntext"},
-	{"internal/server/plumbing"},
+	{"internal/server/plumbing", "internal/tool/model"},
 	{"internal/server/multihost", "internal/tool/admin", "internal/server/fingerprint", "internal/server/machineid", "internal/tool/etcdmigrate"},
 	{"node", "gateway", "sim", "internal/tool/health"},
 	{"internal/tool/console", "internal/tool/doctor", "internal/tool/load", "internal/server/frontend", "internal/tool/founding"},
-	{"internal/tool/demo", "internal/tool/governance", "internal/tool/campaign"},
+	{"internal/tool/demo", "internal/tool/governance", "internal/tool/campaign", "internal/tool/mix"},
 	{"internal/tool/recovercmd"},
 	{"recovercli"},
 	{"cmd", "examples"},

@@ -134,3 +134,18 @@ func Await(ctx context.Context, try func() error) error {
 		}
 	}
 }
+
+// Sleep waits for d, and reports false if ctx has ended before that.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	if d <= 0 {
+		return ctx.Err() == nil
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

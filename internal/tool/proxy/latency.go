@@ -1,4 +1,4 @@
-package main
+package proxy
 
 import (
 	"bytes"
@@ -6,9 +6,11 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/tool/launch"
 )
 
-// delayedConn delivers what is written after a fixed time. Unlike fault.delay it models
+// delayedConn delivers what is written after a fixed time. Unlike Fault.Delay it models
 // distance: later bytes do not wait for the delay of earlier ones.
 type delayedConn struct {
 	net.Conn
@@ -45,7 +47,7 @@ func withLatency(ctx context.Context, c net.Conn, latency time.Duration, window 
 			case <-ctx.Done():
 				return
 			case w := <-d.queue:
-				sleep(ctx, time.Until(w.due))
+				launch.Sleep(ctx, time.Until(w.due))
 				if _, err := c.Write(w.data); err != nil {
 					return
 				}
