@@ -30,7 +30,7 @@ func main() {
 	context.AfterFunc(ctx, cancel)
 	root := &cobra.Command{Use: "tagma-live", Short: "Test real clusters under faults and attacks",
 		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
-	root.AddCommand(killsCmd(), attacksCmd(), flipsCmd(), soakCmd(), showCmd(), hostsCmd(), scaleCmd(), bankCmd(), attackerCmd(), workerCmd())
+	root.AddCommand(killsCmd(), attacksCmd(), flipsCmd(), soakCmd(), showCmd(), hostsCmd(), scaleCmd(), bankCmd(), mixCmd(), attackerCmd(), workerCmd())
 	err := root.ExecuteContext(ctx)
 	if err == nil {
 		return

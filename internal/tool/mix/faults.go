@@ -1,0 +1,218 @@
+package mix
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/internal/tool/launch"
+	"github.com/tagma-db/tagma/internal/tool/model"
+	"github.com/tagma-db/tagma/internal/tool/proxy"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// taint returns the suspect, which counts as faulty from now on.
+func (t *turn) taint() *node {
+	t.site.tainted.Store(true)
+	return t.site.suspect
+}
+
+// bystander returns a keyspace that no action touches.
+func (t *turn) bystander() string { return fmt.Sprint("bystander", t.random.IntN(8)) }
+
+// hold keeps up a fault of some nodes for a few seconds, and until a healthy group has served a write.
+func (t *turn) hold(ctx context.Context, affected ...*node) error {
+	defer t.begin(t.name)()
+	t.log.Printf("%s: nodes %v", t.name, affected)
+	t.linger(ctx)
+	keyspace := t.bystander()
+	return t.Patience.Require(ctx, model.Bystanders, "a put to a healthy group", func() error {
+		if !t.mustServe(ctx, keyspace, affected) {
+			return nil
+		}
+		_, _, err := t.client.Keyspace(keyspace).Put(ctx, kv.Put{Key: []byte("probe")})
+		return err
+	})
+}
+
+// mustServe reports whether the faults leave a keyspace's group its quorum.
+func (t *turn) mustServe(ctx context.Context, keyspace string, affected []*node) bool {
+	bad := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !n.faulty() && !n.lost.Load() && !slices.Contains(affected, n) })
+	if recovered := t.site.recovered.Load(); recovered || len(bad) <= 1 {
+		return !recovered
+	}
+	home, err := query[struct {
+		Nodes []int
+		Move  *health.Move
+	}](ctx, t, "keyspace", "describe", keyspace, "--timeout", "2s")
+	return err == nil && home.Move == nil && len(slices.DeleteFunc(bad, func(n *node) bool { return !slices.Contains(home.Nodes, n.id) })) <= 1
+}
+
+func (t *turn) kill(ctx context.Context) error {
+	n := pick(t.random, t.site.all()...)
+	return n.restart(func() error { return t.hold(ctx, n) })
+}
+
+func (t *turn) pause(ctx context.Context) error {
+	n := pick(t.random, t.site.all()...)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.process == nil {
+		return os.ErrProcessDone
+	}
+	defer n.disturb()()
+	if err := n.process.Cmd.Process.Signal(signalPause); err != nil {
+		return err
+	}
+	return errors.Join(t.hold(ctx, n), n.process.Cmd.Process.Signal(signalResume))
+}
+
+// disturb records that a running node is out of service until its result is called.
+func (n *node) disturb() (end func()) {
+	n.upSince.Store(0)
+	return func() { n.upSince.Store(int64(model.Now())) }
+}
+
+// cut keeps some nodes from hearing one, which still hears them.
+func (t *turn) cut(ctx context.Context) error {
+	ids := t.random.Perm(len(t.site.network.listen))
+	for _, deaf := range ids[1 : 2+t.random.IntN(len(ids)-1)] {
+		t.site.network.set(ids[0], deaf, proxy.Fault{Hole: true})
+		defer t.site.network.set(ids[0], deaf, proxy.Fault{})
+	}
+	n := t.site.all()[ids[0]]
+	defer n.disturb()()
+	return t.hold(ctx, n)
+}
+
+// firewall hides some nodes from clients and operators, but not from the other nodes.
+func (t *turn) firewall(ctx context.Context) error {
+	var hidden []*node
+	for _, id := range t.random.Perm(len(t.site.network.fronts))[:2+t.random.IntN(2)] {
+		t.site.network.fronts[id].There.Set(proxy.Fault{Cut: true})
+		defer t.site.network.fronts[id].There.Set(proxy.Fault{})
+		hidden = append(hidden, t.site.all()[id])
+	}
+	t.linger(ctx)
+	err := t.hold(ctx, hidden...)
+	t.site.recovering.Lock() // a firewall stays while an operator looks into the outage
+	defer t.site.recovering.Unlock()
+	return err
+}
+
+func (t *turn) lie(ctx context.Context) error {
+	n := t.taint()
+	if err := n.restart(nil, "--byzantine", pick(t.random, "lie", "lie", "equivocate", "corrupt", "mute")); err != nil {
+		return err
+	}
+	return errors.Join(t.hold(ctx, n), n.restart(nil))
+}
+
+// fillDisk leaves all nodes too little space for writes. Reads must go on, except of data whose
+// restore had begun before.
+func (t *turn) fillDisk(ctx context.Context) error {
+	t.site.filled.Store(true)
+	if err := t.disk.fill(); err != nil {
+		return err
+	}
+	defer t.begin(t.name)()
+	t.log.Printf("%s: begins", t.name)
+	err := t.await(ctx, "a refusal", func() bool {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		return errors.Is(t.shop.write(ctx, t.shop.randomKey(), t.unique("v")), client.ErrNoSpace)
+	})
+	readable := slices.DeleteFunc(t.datasets(), func(d *dataset) bool { return err != nil || d.ledger.RolledBack(model.Now()) })
+	t.linger(ctx)
+	for _, d := range readable {
+		err = errors.Join(err, t.Patience.Require(ctx, model.Bystanders, "reading from full disks", func() error {
+			if t.site.recovered.Load() || len(t.site.stopped()) > 0 {
+				return nil
+			}
+			return d.scan(ctx, d)
+		}))
+	}
+	err = errors.Join(err, t.disk.enlarge())
+	for _, n := range t.site.stopped() {
+		err = errors.Join(err, n.restart(nil))
+	}
+	return err
+}
+
+func (s *site) stopped() []*node {
+	return slices.DeleteFunc(s.all(), func(n *node) bool {
+		_, exited := n.exited()
+		return !exited
+	})
+}
+
+// damage changes the suspect's directory while it is stopped.
+func (t *turn) damage(ctx context.Context, change func(dir string) error) error {
+	n := t.taint()
+	if err := n.restart(func() error { return change(n.dir()) }); err != nil {
+		return err
+	}
+	return t.hold(ctx, n)
+}
+
+func (t *turn) wipe(ctx context.Context) error { return t.damage(ctx, eraseData) }
+
+func (t *turn) flipBit(ctx context.Context) error {
+	return t.damage(ctx, func(dir string) error {
+		where, err := flipBitIn(dir, t.random)
+		t.log.Printf("%s: %s", t.name, where)
+		return err
+	})
+}
+
+// revertDisk starts the suspect from a copy of its directory that is a few seconds old.
+func (t *turn) revertDisk(ctx context.Context) error {
+	n, stale := t.taint(), t.path(clustersDir, t.unique("stale"))
+	if err := n.restart(func() error { return copyDir(stale, n.dir()) }); err != nil {
+		return err
+	}
+	launch.Sleep(ctx, 3*time.Second)
+	return t.damage(ctx, func(dir string) error { return cmp.Or(os.RemoveAll(dir), os.Rename(stale, dir)) })
+}
+
+// loseQuorum takes the suspect and one or two other nodes away until the operator has recovered their
+// groups. Either their hosts lose the data, or they vanish; then they may return afterwards.
+func (t *turn) loseQuorum(ctx context.Context) error {
+	defer t.begin(t.name)()
+	lost := append(t.site.others(t.random)[:pick(t.random, 1, 1, 1, 2)], t.site.suspect)
+	fate := pick(t.random, "erased", "gone", "back", "back")
+	for _, n := range lost {
+		if err := n.restart(func() error {
+			n.lost.Store(true)
+			if fate == "erased" {
+				return eraseData(n.dir())
+			}
+			return os.Rename(n.dir(), n.awayDir())
+		}); err != nil {
+			return err
+		}
+	}
+	t.note("audit", t.hold(ctx, lost...))
+	operator := *t
+	operator.name = entryRecover
+	err := t.Patience.Require(ctx, model.WayBack, "the recovery of lost groups", func() error { return operator.recoverGroups(ctx) })
+	if fate != "back" || ctx.Err() != nil {
+		return err
+	}
+	for _, n := range lost {
+		err = errors.Join(err, n.restart(func() error {
+			n.lost.Store(false)
+			return os.Rename(n.awayDir(), n.dir()) // it fails if the node has been replaced
+		}))
+	}
+	return err
+}
+
+// awayDir holds the node's directory while its host is out of the operator's reach.
+func (n *node) awayDir() string { return n.site.run.path(n.site.dir + "-away-" + n.String()) }

@@ -1,0 +1,78 @@
+package mix
+
+import (
+	"errors"
+	"io"
+	"log"
+	"slices"
+	"sync"
+
+	"github.com/tagma-db/tagma/internal/tool/model"
+)
+
+// Report is the result of a run.
+type Report struct {
+	Violations []*model.Violation // the first of each kind, in order
+	Pairs      Matrix
+	Succeeded  map[string]int // steps and turns that ended without an error, by entry
+}
+
+// journal writes a run's list of operations, and collects its report.
+type journal struct {
+	log *log.Logger
+
+	mu     sync.Mutex
+	active map[string]int // by entry
+	report Report
+}
+
+func newJournal(w io.Writer) *journal {
+	return &journal{log: log.New(w, "", log.Lmicroseconds), active: map[string]int{}, report: Report{Pairs: Matrix{}, Succeeded: map[string]int{}}}
+}
+
+// begin marks an entry as under way until its result is called.
+func (j *journal) begin(name string) (end func()) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for other, count := range j.active {
+		if count > 0 && other != name {
+			j.report.Pairs[pair(name, other)] = 1
+		}
+	}
+	j.active[name]++
+	return func() {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.active[name]--
+	}
+}
+
+// note records how an operation has ended. Faults cause errors, so only a violation fails the run.
+func (j *journal) note(name string, err error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	v, violated := errors.AsType[*model.Violation](err)
+	switch {
+	case err == nil:
+		j.report.Succeeded[name]++
+		j.log.Printf("%s: ok", name)
+	case !violated:
+		j.log.Printf("%s: failed: %v", name, err)
+	default:
+		j.log.Printf("%s: VIOLATION of %v", name, v)
+		if !j.report.Has(v.Kind) {
+			j.report.Violations = append(j.report.Violations, v)
+		}
+	}
+}
+
+// Has reports whether the run has had a violation of this kind.
+func (r Report) Has(kind string) bool {
+	return slices.ContainsFunc(r.Violations, func(v *model.Violation) bool { return v.Kind == kind })
+}
+
+func (j *journal) overlapped(a, b string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.report.Pairs[pair(a, b)] = 1
+}

@@ -1,0 +1,191 @@
+package mix
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/tool/launch"
+	"github.com/tagma-db/tagma/internal/tool/model"
+)
+
+const (
+	killed    = -1 // in place of an exit code
+	exitUsage = 2
+)
+
+// result is how a command has ended.
+type result struct {
+	args           []string
+	code           int
+	outcome        model.Outcome // of all attempts together
+	stdout, stderr string
+}
+
+func (r result) text() string { return strings.TrimSpace(r.stdout + r.stderr) }
+
+func (r result) err() error {
+	if r.code == 0 {
+		return nil
+	}
+	return fmt.Errorf("`tagma %s` exits with %d: %s", strings.Join(r.args, " "), r.code, lastLine(r.text()))
+}
+
+// next returns the next step that a failed command has printed.
+func (r result) next() string {
+	var failure struct{ Next string }
+	_ = json.Unmarshal([]byte(lastLine(r.stderr)), &failure) // a killed command prints none
+	return failure.Next
+}
+
+func outcomeOf(code int) model.Outcome {
+	switch code {
+	case 0:
+		return model.Done
+	case 1, exitUsage:
+		return model.NotDone
+	}
+	return model.Unknown
+}
+
+var (
+	printedCommand = regexp.MustCompile("(?:^|`)tagma ([^`#;]+)")
+	unusable       = regexp.MustCompile(`(^| )[A-Z][A-Z:-]+\b|^(start|demo|init|gateway|console)\b`)
+)
+
+// printedStep returns the arguments of the first command in some advice, unless it has a placeholder
+// or would start a server.
+func printedStep(advice string) []string {
+	match := printedCommand.FindStringSubmatch(advice)
+	if match == nil || unusable.MatchString(match[1]) {
+		return nil
+	}
+	return strings.Fields(strings.ReplaceAll(match[1], "'", "")) // no name of a run has a space
+}
+
+// program returns a command of the binary that sees none of the user's TAGMA variables, which could
+// point it to another cluster.
+func (r *run) program(args ...string) *exec.Cmd {
+	cmd := exec.Command(r.Binary, args...)
+	cmd.Dir, cmd.SysProcAttr = r.Dir, childAttributes()
+	cmd.Env = []string{"GOMAXPROCS=1", "TMPDIR=" + r.Dir, "GOTRACEBACK=crash"} // the last keeps /proc/PID/fd readable
+	return cmd
+}
+
+// within runs a command once, and kills it after a time.
+func (t *turn) within(ctx context.Context, limit time.Duration, args ...string) result {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var stdout, stderr strings.Builder
+	cmd := t.program(args...)
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	cmd.Env = append(cmd.Env, "TAGMA_DIR="+t.site.dir, "TAGMA_WRITE_OUT=json", "TAGMA_TIMEOUT="+callTimeout.String())
+	t.log.Printf("%s: $ tagma %s", t.name, strings.Join(args, " "))
+	if err := cmd.Start(); err != nil {
+		return result{args: args, code: 1, outcome: model.NotDone, stderr: err.Error()}
+	}
+	defer context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })() // it may have ended already
+	_ = cmd.Wait()                                                    // the exit code says the same
+	code := cmd.ProcessState.ExitCode()
+	r := result{args, code, outcomeOf(code), stdout.String(), stderr.String()}
+	t.log.Printf("%s: exit %d: %.4000s %s", t.name, code, strings.ReplaceAll(r.stdout, "\n", " "), strings.TrimSpace(r.stderr))
+	if crash := crashLine.FindString(r.stderr); crash != "" {
+		t.note(t.name, model.Outcomes.Violated("the command %v has crashed: %s", args, crash))
+	}
+	return r
+}
+
+// tagma runs a command until it ends, or the operator loses patience.
+func (t *turn) tagma(ctx context.Context, args ...string) result {
+	return t.within(ctx, time.Duration(t.Patience), args...)
+}
+
+// query returns a command's output, unless it warns that this may be out of date.
+func query[T any](ctx context.Context, t *turn, args ...string) (answer T, _ error) {
+	r := t.tagma(ctx, args...)
+	if r.code == 0 && r.stderr != "" {
+		return answer, errors.New(r.stderr)
+	}
+	err := json.Unmarshal([]byte(r.stdout), &answer)
+	return answer, cmp.Or(r.err(), err)
+}
+
+// operate runs a command that changes something, as a naive operator does. That operator repeats it
+// after an unknown outcome, and runs the step that an error names. After killing a command, the
+// operator may also walk away.
+func (t *turn) operate(ctx context.Context, args ...string) (r result) {
+	defer t.begin(t.name)()
+	if t.interruptible && t.random.IntN(3) == 0 {
+		// Commands take from 20 ms to several seconds, so the delay is uniform in its logarithm.
+		r = t.within(ctx, time.Duration(float64(20*time.Millisecond)*math.Pow(100, t.random.Float64())), args...)
+		if r.code == killed {
+			t.overlapped(entryInterrupt, t.name)
+			if t.random.IntN(2) == 0 {
+				return r
+			}
+		}
+	} else {
+		r = t.tagma(ctx, args...)
+	}
+	for range operators { // concurrent commands outdate each other's proposals
+		if r.outcome != model.NotDone || !strings.Contains(r.stderr, "the proposal is outdated") || !launch.Sleep(ctx, rand.N(time.Second)) {
+			break
+		}
+		if out := flagValue(args, "--out"); out != "" && strings.Contains(r.next(), "delete "+out) {
+			_ = os.RemoveAll(t.path(out)) // or the command fails
+		}
+		r = t.tagma(ctx, args...)
+	}
+	if r.outcome == model.Unknown && launch.Sleep(ctx, 200*time.Millisecond) {
+		r = t.tagma(ctx, args...)
+		if r.outcome == model.NotDone { // perhaps because the first attempt has done it
+			r.outcome = model.Unknown
+		}
+	}
+	if step := printedStep(r.next()); step != nil && !strings.HasPrefix(r.next(), "see ") {
+		t.tagma(ctx, step...)
+	}
+	return r
+}
+
+// change runs a command that gives a fact a value, and compares its outcome with what observe then finds.
+func (t *turn) change(ctx context.Context, fact, value string, observe func() (string, error), args ...string) error {
+	if !t.site.facts.Has(fact) {
+		before, err := observe()
+		if err != nil {
+			return err
+		}
+		t.site.facts.Write(fact, before)(model.Done)
+	}
+	end := t.site.facts.Write(fact, value)
+	r := t.operate(ctx, args...)
+	end(r.outcome)
+	called := model.Now()
+	found, err := observe()
+	if err != nil {
+		return err
+	}
+	if t.site.facts.Check(fact, found, model.Since(called)) != nil {
+		return model.Outcomes.Violated("%s is %q after the command %v has exited with %d", fact, found, args, r.code)
+	}
+	return r.err()
+}
+
+// present is the value of a fact that says only whether something exists.
+const present = "present"
+
+func presence(found bool) string {
+	if found {
+		return present
+	}
+	return ""
+}

@@ -1,0 +1,171 @@
+package mix
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/tool/model"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// rebuild is an operator's decision to give up a cluster. It is the cause that cancels all other turns.
+type rebuild struct {
+	*turn
+	build func(context.Context) (dir string, _ error) // runs once all nodes have stopped
+}
+
+func (*rebuild) Error() string { return "the operator gives the cluster up" }
+
+func (t *turn) rebuildWith(build func(context.Context) (string, error)) error {
+	defer t.begin(t.name)()
+	t.site.giveUp(&rebuild{t, build})
+	return nil
+}
+
+// carryOut starts the new cluster, to which the applications must follow by themselves.
+func (b *rebuild) carryOut(ctx context.Context) (*site, error) {
+	defer b.begin(b.name)()
+	b.site.close()
+	dir, err := b.build(ctx)
+	if err = cmp.Or(ctx.Err(), err, removeReserves(b.path(b.site.dir))); err != nil {
+		return nil, err
+	}
+	s, err := b.openSite(dir)
+	if err != nil {
+		return nil, err
+	}
+	t := b.run.turn(s, b.name, 0)
+	if err := t.Patience.Require(ctx, model.WayBack, "a call to the new cluster", func() error {
+		_, _, err := t.client.Put(ctx, kv.Put{Key: []byte("followed")})
+		return err
+	}); err != nil {
+		s.close()
+		return nil, err
+	}
+	t.note("audit", t.auditClients(ctx))
+	return s, nil
+}
+
+// create runs a command that makes a cluster in dir. The operator cannot walk away from this one.
+func (t *turn) create(ctx context.Context, dir string, args ...string) error {
+	r := t.operate(ctx, args...)
+	if r.outcome != model.Unknown {
+		return r.err()
+	} else if exists(t.path(dir)) {
+		return nil
+	}
+	return t.tagma(ctx, args...).err()
+}
+
+// announceLoss records that any write may be lost, until its result is called with an outcome.
+func (t *turn) announceLoss() func(model.Outcome) {
+	t.log.Printf("%s: writes may be lost", t.name)
+	t.torn.Store(true)
+	t.access.agreeToOldUsers()
+	ends := []func(model.Outcome){t.site.facts.Lose()}
+	for _, d := range t.datasets() {
+		ends = append(ends, d.ledger.Lose())
+	}
+	return func(o model.Outcome) {
+		for _, end := range ends {
+			end(o)
+		}
+	}
+}
+
+// flagValue returns the word after a flag.
+func flagValue(args []string, flag string) string {
+	if i := slices.Index(args, flag); i >= 0 && i+1 < len(args) {
+		return args[i+1]
+	}
+	return ""
+}
+
+// recoverGroups runs `tagma recover`, and then the command that it prints.
+func (t *turn) recoverGroups(ctx context.Context) error {
+	t.site.recovering.Lock()
+	defer t.site.recovering.Unlock()
+	began := model.Now()
+	r := t.operate(ctx, "recover")
+	var plan struct {
+		State, Next string
+		Groups      []struct{ Missing []int }
+	}
+	if err := cmp.Or(r.err(), json.Unmarshal([]byte(r.stdout), &plan)); err != nil {
+		return err
+	}
+	step := printedStep(plan.Next)
+	switch {
+	case step == nil || len(plan.Groups) == 0:
+		return nil
+	case plan.State == "root_lost":
+		if lost := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !n.lost.Load() || !slices.Contains(plan.Groups[0].Missing, n.id) }); len(lost) <= 1 {
+			return errors.New("the first printed step is to wait for the missing nodes, which will return")
+		}
+		return t.rebuildWith(func(ctx context.Context) (string, error) { return t.recoverQuorum(ctx, step) })
+	}
+	return t.repair(ctx, step, began)
+}
+
+// repair runs a printed command that rebuilds groups within the cluster.
+func (t *turn) repair(ctx context.Context, step []string, planned model.Moment) error {
+	ids := strings.Split(flagValue(step, "--destroyed"), ",")
+	destroyed := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !slices.Contains(ids, n.String()) })
+	var keys []string
+	for _, n := range destroyed {
+		if !n.faulty() && !t.outdated.Load() { // the suspect's key may be changing, and protocol 3 only evicts
+			keys = append(keys, cmp.Or(keyIn(n.dir()), keyIn(n.awayDir())))
+		}
+	}
+	end := func(model.Outcome) {}
+	if slices.Contains(step, "--accept-loss") || t.site.suspect.faulty() && !t.site.suspect.lost.Load() {
+		end = t.announceLoss() // a faulty survivor can withhold writes
+	}
+	t.site.recovered.Store(true)
+	r := t.operate(ctx, step...)
+	end(r.outcome)
+	if r.code != 0 || !strings.Contains(r.stdout, `"proposal"`) { // without one, the groups have come back meanwhile
+		return r.err()
+	}
+	for _, key := range keys {
+		t.site.destroyed.Revoke(key)
+	}
+	serving := slices.DeleteFunc(destroyed, func(n *node) bool {
+		since := model.Moment(n.upSince.Load())
+		return since == 0 || since > planned || n.faulty()
+	})
+	if len(serving) > 1 { // operators may overrule f nodes
+		return model.Durability.Violated("the printed command %v has given up the nodes %v, which served all the time", step, serving)
+	}
+	return nil
+}
+
+// recoverQuorum runs a printed command that builds a new cluster, first without --yes to learn what may be lost.
+func (t *turn) recoverQuorum(ctx context.Context, step []string) (dir string, _ error) {
+	var report struct{ Complete bool }
+	dryRun := t.tagma(ctx, slices.DeleteFunc(slices.Clone(step), func(word string) bool { return word == "--yes" })...)
+	err := json.Unmarshal([]byte(dryRun.stdout), &report)
+	if !report.Complete || t.site.suspect.faulty() {
+		t.announceLoss()(model.Done)
+	}
+	dir = flagValue(step, "--dir")
+	if err = cmp.Or(t.create(ctx, dir, step...), dryRun.err(), err); err != nil {
+		return "", model.WayBack.Violated("the step that `tagma recover` has printed fails: %v", err)
+	}
+	return dir, nil
+}
+
+func (t *turn) auditNodes(ctx context.Context) error {
+	called := model.Now()
+	nodes, err := t.listNodes(ctx)
+	for _, n := range nodes {
+		if n.State == "active" && !n.Down {
+			err = errors.Join(err, t.site.destroyed.CheckUse(n.Key, called, "a node key that was declared destroyed is active"))
+		}
+	}
+	return err
+}
