@@ -3,14 +3,14 @@
 #
 #   scripts/fixtures.sh RELEASED-BINARY internal/test/compat/testdata [BASE-PORT]
 #
-# The binary of commit 64d84da writes one set, and that of 357cff8 another, for which it
-# needs jq and zstd. Never replace them with a later build's: they stand for data that users already
-# have. The keys in them are test keys. internal/test/compat/contents_test.go and
-# groups_test.go state what they contain.
+# The binaries of 64d84da, 357cff8 and ac287e0 write one set each. The second needs jq and zstd, and
+# the third also curl, Go and the git history. Never replace them with a later build's: they stand
+# for data that users already have. The keys in them are test keys. contents_test.go, groups_test.go
+# and unfinished_test.go in internal/test/compat state what they contain.
 set -euo pipefail
 
 tagma=$(realpath "$1") out=$(realpath "$2") base=${3:-}
-work=$(mktemp -d)
+root=$(realpath "$(dirname "${BASH_SOURCE[0]}")/..") work=$(mktemp -d)
 pids=()
 trap 'kill -9 "${pids[@]}" 2>/dev/null || true; rm -rf "$work"' EXIT
 cd "$work"
@@ -18,9 +18,9 @@ export TAGMA_TIMEOUT=60s
 
 t() { "$tagma" "$@" >/dev/null; }
 
-# start ID DIRECTORY
+# start ID DIRECTORY [FLAG...]
 start() {
-  "$tagma" start "$TAGMA_DIR/$2" 2>>nodes.log &
+  "$tagma" start "$TAGMA_DIR/$2" "${@:3}" 2>>nodes.log &
   pids[$1]=$!
 }
 
@@ -171,7 +171,7 @@ start_move() {
 
 second_release() {
   nodes=8 compress='zstd -19 --long=24' suffix=zst # replicas are alike, but far apart in the archive
-  port=${base:-21500}              # the tests use these ports; see cluster.go
+  port=${base:-21500}              # the tests use these ports; see groups_test.go
   create_groups groups-clean
   finish
   mkdir groups-backup
@@ -191,7 +191,90 @@ second_release() {
   pack groups-killed
 }
 
+# await COMMAND... repeats a command until it succeeds.
+await() {
+  local deadline=$((SECONDS + 180))
+  until "$@"; do
+    ((SECONDS < deadline)) || { echo "fixtures: timed out waiting for: $*" >&2 && exit 1; }
+    sleep 0.1
+  done
+}
+
+# place KEYSPACE NODE moves a keyspace to the first group of a node.
+place() {
+  local group
+  group=$("$tagma" group ls -w json | jq "first(.groups[] | select(.nodes == [$2])).group")
+  [[ $("$tagma" keyspace describe "$1" -w json | jq .group) == "$group" ]] || t keyspace move "$1" "$group" --wait
+}
+
+# write_series takes three backups. Before backup N, the key "only/N" replaces its predecessor.
+write_series() {
+  for i in $(seq 100 399); do echo "{\"key\":\"account$i\",\"value\":\"100\"}"; done | t load --table bank -
+  for i in 1 2 3; do printf "%0200000d" $i | t put "blob$i" --keyspace archive; done # two pages of a restore
+  for i in 1 2 3; do
+    printf '\ndel only/%d\nput only/%d here\nput backups %d --keyspace audit\n\n' $((i - 1)) $i $i | t txn
+    t backup "$TAGMA_DIR/series" --incremental
+  done
+}
+
+# open_transactions restarts the nodes so that each dials itself in place of the other. Clients
+# reach both, but no vote or decision arrives. The first transaction is acknowledged. The second
+# meets its lock and fails, and an attempt whose coordinator was "audit" leaves "refunds" locked.
+open_transactions() {
+  stop TERM
+  start 0 node-0 --address "1=127.0.0.1:$port" --monitor "127.0.0.1:$((port + 2))"
+  start 1 node-1 --address "0=127.0.0.1:$((port + 1))"
+  printf '\nput transfer 30 --keyspace audit\nput account100 70\nput account399 130\n\n' | t txn --table bank
+  if printf '\nput transfer refunded --keyspace audit\nput refund 30 --keyspace refunds\n\n' | t txn --timeout 10s; then
+    echo "fixtures: a transaction has passed a lock" >&2 && exit 1
+  fi
+}
+
+# rebalance VALUE does not wait for node 1, which cannot learn of the setting.
+rebalance() {
+  "$tagma" config set rebalance "$1" >accepted &
+  await test -s accepted
+  kill $!
+  wait $! || true
+  rm accepted
+}
+
+copying() { curl -fsS --noproxy '*' "http://127.0.0.1:$((port + 2))/metrics" | grep '^tagma_split_bytes_total.* [1-9]'; }
+
+# unfinished NAME SIGNAL
+unfinished() {
+  export TAGMA_DIR=$1
+  t init --nodes $nodes --group-size 1 --base-port "$port" --set rebalance=off --set shard-bytes=16KiB
+  start_all
+  t table create bank --shards 1
+  place "$("$tagma" table describe bank -w json | jq -r '.placement[0].name')" 0
+  place refunds 0
+  place audit 1
+  write_series
+  ./halfrestore "$1/operator" "$1"/series/000002-*
+  t config set move-page-bytes 256 # the split copies about one row in each slot
+  open_transactions
+  rebalance on
+  await copying
+  rebalance off # no later split can stand in for this one
+  copying
+  stop "$2"
+  pack "$1"
+  port=$((port + 10))
+}
+
+third_release() {
+  nodes=2 compress='zstd -19 --long=24' suffix=zst port=${base:-21530}
+  mkdir source
+  git -C "$root" archive ac287e0 | tar -x -C source
+  cp -r "$root/internal/test/compat/testdata/halfrestore" source/cmd
+  go build -C source -trimpath -ldflags=-w -o "$work" ./cmd/halfrestore
+  unfinished unfinished-clean TERM
+  unfinished unfinished-killed KILL
+}
+
 case $("$tagma" version -w json) in
+*'"protocol":3'*) third_release ;;
 *'"protocol":2'*) second_release ;;
 *) first_release ;;
 esac

@@ -38,6 +38,14 @@ const (
 	GroupsBackup Fixture = "groups-backup" // the directories backup, operator and operator-1
 )
 
+// Fixtures of Release3. Both are clusters of two nodes with groups of one, stopped while the table
+// "bank" was splitting. An acknowledged and a failed transaction still hold locks, and the restore of
+// the keyspace "copy" has loaded one page. The directory series has three incremental backups.
+const (
+	UnfinishedClean  Fixture = "unfinished-clean"  // stopped with SIGTERM
+	UnfinishedKilled Fixture = "unfinished-killed" // stopped with kill -9
+)
+
 // OpenTransaction is a cluster of protocol version 3 from shortly before Release3. It has two nodes
 // with groups of one, and its table "bank" has split. Both nodes have accepted their parts of a
 // transfer, and no vote has arrived. It also holds the file receipt.json.

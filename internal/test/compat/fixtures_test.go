@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 func TestFixtures(t *testing.T) {
@@ -12,6 +13,9 @@ func TestFixtures(t *testing.T) {
 	tagma := testcluster.Tagma(t)
 	for _, f := range []Fixture{Clean, Killed, Replaced} {
 		t.Run(string(f), func(t *testing.T) {
+			if f != Killed {
+				testenv.FullTier(t)
+			}
 			c := StartFixture(t, f, tagma)
 			checkContents(t, c.Dir)
 			awaitVerdicts(t, tagma, c.Dir, "[{ok} {ok} {ok} {ok}]")
@@ -19,6 +23,7 @@ func TestFixtures(t *testing.T) {
 		})
 	}
 	t.Run("demo with a liar", func(t *testing.T) {
+		testenv.FullTier(t)
 		c := StartFixture(t, Demo, tagma)
 		c.Stop(2)
 		c.Start(2, tagma, "--byzantine", "lie")
@@ -26,6 +31,7 @@ func TestFixtures(t *testing.T) {
 		checkContents(t, c.Dir)
 	})
 	t.Run("backup", func(t *testing.T) {
+		testenv.FullTier(t)
 		dir := Unpack(t, Backup)
 		output(t, dir, tagma, "verify", "backup")
 		args := []string{"restore", "backup", "--operator", "operator", "--dir", "restored"}

@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -24,6 +25,7 @@ func TestGroupFixtures(t *testing.T) {
 	t.Parallel()
 	for _, f := range []Fixture{GroupsClean, GroupsKilled} {
 		t.Run(string(f), func(t *testing.T) {
+			testenv.FullTier(t)
 			c, move := startGroups(t, f)
 			c.run("proposal", "submit", filepath.Join(c.Dir, "proposal"))
 			c.await("the proposed setting", func(s *directory.Snapshot) bool { return s.Policy.Settings.TxnOps == 200 })
@@ -47,19 +49,15 @@ func TestGroupFixtures(t *testing.T) {
 	})
 }
 
-// startGroups runs a fixture's nodes with this build, and returns the move that was under way.
+// attachAtOwnPorts unpacks a cluster, and returns it with the directory that its client has saved.
 //
-// Changing their addresses would take operator commands, which outdate the fixture's proposal.
+// Changing the nodes' addresses would take operator commands, which alter the state under test.
 // So the nodes keep their ports, which lie outside testport's range and the ephemeral one,
 // and concurrent runs of one fixture take turns by binding the first port for UDP.
-func startGroups(t *testing.T, f Fixture) (*operated, directory.Move) {
-	tagma, c := testcluster.Tagma(t), testcluster.Attach(t, Unpack(t, f))
+func attachAtOwnPorts(t *testing.T, f Fixture) (*testcluster.Processes, *directory.Copy) {
+	c := testcluster.Attach(t, Unpack(t, f))
 	_, saved, err := files.ReadKnown(filepath.Join(c.Dir, "client"))
 	check(t, err)
-	move := saved.Owner([]byte("shop")).Orders.Move
-	if move.Number == 0 || move.Stage != directory.Copying {
-		t.Fatalf("the fixture has the move %+v", move)
-	}
 	testcluster.Await(t, func() error {
 		lock, err := net.ListenPacket("udp", saved.Nodes[0].Address)
 		if err == nil {
@@ -67,6 +65,17 @@ func startGroups(t *testing.T, f Fixture) (*operated, directory.Move) {
 		}
 		return err
 	})
+	return c, saved
+}
+
+// startGroups runs a fixture's nodes with this build, and returns the move that was under way.
+func startGroups(t *testing.T, f Fixture) (*operated, directory.Move) {
+	tagma := testcluster.Tagma(t)
+	c, saved := attachAtOwnPorts(t, f)
+	move := saved.Owner([]byte("shop")).Orders.Move
+	if move.Number == 0 || move.Stage != directory.Copying {
+		t.Fatalf("the fixture has the move %+v", move)
+	}
 	c.StartAll(tagma)
 	return operate(t, c), move
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -77,6 +78,7 @@ func (c *operated) resize(size int, step func(seats []int), flags ...string) {
 }
 
 func TestResizeWithALiar(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := upgraded(t, Demo)
 	c.Stop(2)
@@ -95,6 +97,7 @@ func TestResizeWithALiar(t *testing.T) {
 }
 
 func TestResizeWithKills(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := upgraded(t, Killed)
 	load := startCounters(t, c.Dir, 2, 3)

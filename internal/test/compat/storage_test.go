@@ -19,6 +19,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -116,6 +117,7 @@ func offline(t *testing.T, dir string) (host.Options, host.Recovery) {
 }
 
 func TestFixturesMigrateWithACrashAtEveryStep(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	for _, f := range []Fixture{Clean, Killed, Replaced} {
 		dir := filepath.Join(Unpack(t, f), "node-2")

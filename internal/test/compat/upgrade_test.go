@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 const allOK = "[{ok} {ok} {ok} {ok}]"
@@ -85,6 +86,7 @@ func TestRollingUpgrade(t *testing.T) {
 // TestBuildWithOtherRootsIsRefused starts a build that places checkpoint
 // boundaries differently on the directories of each protocol version.
 func TestBuildWithOtherRootsIsRefused(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	source, work := testcluster.Source(t), t.TempDir()
 	original := filepath.Join(source, "host", "internal", "exec", "execute.go")
