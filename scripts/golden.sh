@@ -11,8 +11,8 @@ record() {
   local release=$1 protocol skip=
   shift
   case $release in
-  64d84da) protocol=1 skip=/groups ;;
-  357cff8) protocol=2 ;;
+  64d84da) protocol=1 skip='/(groups|operations)' ;;
+  357cff8) protocol=2 skip=/operations ;;
   ac287e0) protocol=3 ;;
   *) echo "golden: $release is not a release; name 64d84da, 357cff8 or ac287e0" >&2 && exit 2 ;;
   esac
@@ -32,8 +32,9 @@ record() {
       's#"(.*/internal)/cluster/files"#files "\1/clusterdir"#; s#/internal/(base|cluster|server|state|tool)/#/internal/#' {} +
   fi
   ((protocol < 2)) || cp cmd/tagma-live/released2_test.go "$work/cmd/tagma-live"
+  ((protocol < 3)) || cp cmd/tagma-live/released3_test.go "$work/cmd/tagma-live"
   touch "$work/started"
-  RECORD_RELEASE=$release go test -C "$work" -count=1 -vet=off -run '^Test(Golden|Released)' -skip "$skip" "$@"
+  TIER=full RECORD_RELEASE=$release go test -C "$work" -count=1 -vet=off -run '^Test(Golden|Released)' -skip "$skip" "$@"
   (cd "$work" && find internal/test/compat -name '*.txt' -newer started | tar -c -T -) | tar -x
 }
 

@@ -13,13 +13,19 @@ import (
 // newestProof makes a receipt wait for a checkpoint that has the last write.
 const newestProof = "--max-age=1ms"
 
-// observeGroups covers what the second release added, on a new cluster with groups of one.
-func observeGroups(t *testing.T, tagma string) {
+// observeNewCluster starts two nodes with groups of one.
+func observeNewCluster(t *testing.T, tagma string) *observer {
 	o := &observer{t: t, tagma: tagma, dir: t.TempDir()}
 	o.run("", "init --dir cluster --nodes 2 --group-size 1 --organisations ash,birch --zones east,west --set rebalance=off", "--base-port", fmt.Sprint(testport.Range(t, 2)))
 	o.dir += "/cluster"
 	testcluster.Attach(t, o.dir).StartAll(tagma)
 	o.awaitHealth()
+	return o
+}
+
+// observeGroups covers what the second release added.
+func observeGroups(t *testing.T, tagma string) {
+	o := observeNewCluster(t, tagma)
 	o.tableCommands()
 	o.tableRoutes()
 	o.keyspaceCommands()

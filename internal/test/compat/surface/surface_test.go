@@ -13,6 +13,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
@@ -27,12 +28,14 @@ type observer struct {
 func TestMain(m *testing.M) { testcluster.Main(m) }
 
 func TestReleasedSurface(t *testing.T) {
+	testenv.FullTier(t)
 	tagma := testcluster.Tagma(t)
 	t.Run("protocol1", func(t *testing.T) { observeFixture(t, tagma) })
 	t.Run("groups", func(t *testing.T) { observeGroups(t, tagma) })
+	t.Run("operations", func(t *testing.T) { observeOperations(t, tagma) })
 }
 
-// observeFixture covers what both releases have, on a cluster of the first.
+// observeFixture covers what all releases have, on a cluster of the first.
 func observeFixture(t *testing.T, tagma string) {
 	c := compat.StartFixture(t, compat.Demo, tagma)
 	monitor := testport.Address(t)
