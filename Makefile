@@ -62,7 +62,7 @@ compat: ## check data, protocols 1 to 3, Go API, commands, routes and JSON again
 	$(GO) test ./internal/test/compat/...
 	$(GO) test -run '^TestReleased' ./cmd/...
 
-upgrade: ## twelve nodes of the last release move to this build and its protocol, under load (UPGRADE_NODES, SKIP)
+upgrade: ## twelve nodes of each of the last two releases move to this build and its protocol, under load (UPGRADE_NODES, SKIP)
 	UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run 'Upgrade' -skip '^($(SKIP))$$' ./internal/test/compat
 
 model: ## check the model of the commit protocol and its planted bugs (needs spin and a C compiler; ONLY: pattern)

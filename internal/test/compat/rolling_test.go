@@ -21,18 +21,30 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
-// TestRollingUpgradeOfGroups follows docs/operating/upgrade.md on a cluster of Release2
+// TestRollingUpgradeOfGroups follows docs/operating/upgrade.md on a cluster of each release
 // with two operators, while that release's clients keep writing, reading and watching.
 // `make upgrade` runs it.
 func TestRollingUpgradeOfGroups(t *testing.T) {
+	t.Run("357cff8", func(t *testing.T) { rollFrom(t, Release2.Binary(t), 2) })
+	t.Run("ac287e0", func(t *testing.T) { rollFrom(t, Release3.Binary(t), 3) })
+}
+
+// rollFrom upgrades a cluster of a released binary, whose newest protocol is version. If this build
+// has no later one, there is nothing to enable, and so nothing to refuse.
+func rollFrom(t *testing.T, binary string, version int) {
+	enables := version < client.NewestProtocol()
 	nodes, err := strconv.Atoi(cmp.Or(os.Getenv("UPGRADE_NODES"), "12"))
 	check(t, err)
-	c := foundRelease2(t, nodes)
+	c := foundReleased(t, binary, nodes)
 	released := *c
-	released.tagma = Release2.Binary(t)
+	released.tagma = binary
 	released.run("table", "create", "orders", "--shards", strconv.Itoa(nodes))
 	// Only the release touches client-1. The commands share their directory with this build.
 	gateway, commands := startGateway(t, released.tagma, filepath.Join(c.Dir, "client-1"), "orders"), startCommands(t, released.tagma, c.Dir)
+	verifyTransactions := func() {}
+	if version >= 3 {
+		verifyTransactions = startTransactions(t, released.tagma, c.Dir)
+	}
 	verifyWatcher, began := gateway.watch(t), time.Now()
 	progress := func(after string) {
 		t.Helper()
@@ -48,42 +60,56 @@ func TestRollingUpgradeOfGroups(t *testing.T) {
 			c.moveAway(table.Keyspaces()[0])
 			progress("moved a shard while both builds run")
 		}
-		if id == nodes-1 {
-			commandFails(t, fmt.Sprintf("node %d supports only protocol version 2", id), c.tagma, "upgrade", "--dir", c.Dir, "--propose", filepath.Join(t.TempDir(), "early"))
+		if id == nodes-1 && enables {
+			commandFails(t, fmt.Sprintf("node %d supports only protocol version %d", id, version), c.tagma, "upgrade", "--dir", c.Dir, "--propose", filepath.Join(t.TempDir(), "early"))
 		}
 		c.Stop(id)
 		gateway.awaitProgress(t)
 		c.Start(id, c.tagma)
-		c.awaitHealth(2)
+		c.awaitHealth(version)
 	}
 	progress("replaced every binary")
-	for id, stop := range []func(...int){c.Kill, c.Stop} {
-		for _, tagma := range []string{released.tagma, c.tagma} {
-			stop(id)
-			c.Start(id, tagma)
-			c.awaitHealth(2)
-			gateway.awaitProgress(t)
-		}
-	}
+	c.rollBackAndForward(released.tagma, version, gateway)
 	progress("took a killed and a stopped node back to the release, and forward again")
-	commandFails(t, "--propose", c.tagma, "upgrade", "--dir", c.Dir, "--yes")
-	c.upgrade()
-	progress("enabled the newest protocol")
+	if enables {
+		commandFails(t, "--propose", c.tagma, "upgrade", "--dir", c.Dir, "--yes")
+		c.upgrade()
+		progress("enabled the newest protocol")
+	}
 
 	released.moveAway("load")
 	c.moveAway(table.Keyspaces()[1])
 	progress("moved a keyspace and a shard")
 	c.Stop(0)
-	refusedUntouched(t, "protocol version 3", released.tagma, c.NodeDir(0))
+	if enables {
+		refusedUntouched(t, fmt.Sprint("protocol version ", client.NewestProtocol()), released.tagma, c.NodeDir(0))
+	}
 	c.Start(0, c.tagma)
 	progress("restarted a node")
 
 	gateway.stopAndVerify(t)
 	commands.stopAndVerify(t)
 	verifyWatcher()
+	verifyTransactions()
+	checkWithBothTools(t, c, &released)
+}
+
+func (c *operated) rollBackAndForward(released string, version int, load *keyLoad) {
+	for id, stop := range []func(...int){c.Kill, c.Stop} {
+		for _, tagma := range []string{released, c.tagma} {
+			stop(id)
+			c.Start(id, tagma)
+			c.awaitHealth(version)
+			load.awaitProgress(c.t)
+		}
+	}
+}
+
+// checkWithBothTools requires that the commands of both builds accept a receipt and find no fault.
+func checkWithBothTools(t *testing.T, c, released *operated) {
 	receipt := filepath.Join(t.TempDir(), "receipt.json")
 	released.run("get", loadKey(1), "--keyspace", "load", "--verified", "--receipt", receipt)
-	for _, tool := range []*operated{c, &released} {
+	for _, tool := range []*operated{c, released} {
 		output(t, c.Dir, tool.tagma, "receipt", "verify", receipt, "--genesis", "client/genesis.json")
 		tool.awaitHealth(client.NewestProtocol())
 		tool.requireNoEvidence()
@@ -99,8 +125,41 @@ func TestUpgradeOfAFixture(t *testing.T) {
 	checkTableUpgrade(t, c)
 }
 
-func foundRelease2(t *testing.T, nodes int) *operated {
-	tagma := Release2.Binary(t)
+// TestUpgradeOfUnfinishedWork enables the newest protocol before the fixture's restore and series go on.
+func TestUpgradeOfUnfinishedWork(t *testing.T) {
+	c := startUnfinished(t, UnfinishedKilled)
+	awaitVersion := func(version int) {
+		awaitStatus(t, c.tagma, c.Dir, fmt.Sprint("healthy groups at protocol ", version), func(groups []groupStatus[verdict], code int) bool {
+			return code == 0 && !slices.ContainsFunc(groups, func(g groupStatus[verdict]) bool { return g.Protocol != version })
+		})
+	}
+	awaitVersion(3)
+	c.run("upgrade", "--yes")
+	awaitVersion(client.NewestProtocol())
+	checkFinishes(t, c)
+}
+
+// startTransactions writes each key to a table and to the keyspace "journal" in one transaction.
+// verify stops that, and requires every key in both.
+func startTransactions(t *testing.T, tagma, dir string) (verify func()) {
+	l := &keyLoad{cli: testcluster.NewCLI(t, tagma), flags: []string{"--dir", dir, "--table", "entries"}}
+	l.cli.Output("table", "create", "entries", "--dir", dir, "--timeout", "1m")
+	l.start(t, time.Second, func(key string) (string, error) {
+		txn := fmt.Sprintf("\nput %[1]s %[1]s\nput %[1]s %[1]s --keyspace journal\n\n", key)
+		if err := l.cli.Stdin(txn).Run(l.args("txn")...).Err(); err != nil {
+			return "", err
+		}
+		value, err := l.run("get", key, "--print-value-only")
+		return strings.TrimSpace(value), err
+	})
+	return func() {
+		l.stopAndVerify(t)
+		l.flags = []string{"--dir", dir, "--keyspace", "journal"}
+		l.stopAndVerify(t)
+	}
+}
+
+func foundReleased(t *testing.T, tagma string, nodes int) *operated {
 	c := testcluster.NewCLI(t, tagma).Init(filepath.Join(t.TempDir(), "cluster"), nodes, "--group-size", "4", "--operators", "2", "--threshold", "2", "--clients", "2")
 	c.StartAll(tagma)
 	return operate(t, c)
