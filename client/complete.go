@@ -189,25 +189,38 @@ func pairSize(p *kv.KV) int {
 // timeToLive reads the keys first, so that a lease that ends meanwhile is reported as ended.
 func (x *completion) timeToLive(ctx context.Context, id int64) (kv.Result, error) {
 	var keys [][]byte
-	for op, more := (kv.LeaseKeys{ID: id}), true; more; {
-		page, _, err := replyOf[kv.RangeReply](x.c.readPage(ctx, op, true))
-		if errors.Is(err, kv.CodeMalformed) { // protocol version 1
-			err = refusedBy(kv.CodeAnswerTooLarge)
-		} else if err == nil {
-			err = x.count(page.KVs)
-		}
-		if err != nil {
-			return kv.Result{}, err
-		}
-		for _, p := range page.KVs {
-			keys = append(keys, p.Key)
-		}
-		op.From, more = page.Rest, len(page.Rest) > 0
+	if err := x.c.eachLeaseCopy(ctx, id, func(c *Client) error {
+		some, err := x.leaseKeys(ctx, c, id)
+		keys = append(keys, some...)
+		return err
+	}); err != nil {
+		return kv.Result{}, err
 	}
+	slices.SortFunc(keys, bytes.Compare)
 	result, err := x.c.Execute(x.c.Soon(ctx), kv.TimeToLive{ID: id})
 	if lease, ok := result.Reply.(kv.LeaseReply); ok {
 		lease.Keys = keys
 		result.Reply = lease
 	}
 	return result, err
+}
+
+// leaseKeys reads all keys that a lease has in one keyspace.
+func (x *completion) leaseKeys(ctx context.Context, c *Client, id int64) (keys [][]byte, _ error) {
+	for op, more := (kv.LeaseKeys{ID: id}), true; more; {
+		page, _, err := replyOf[kv.RangeReply](c.readPage(ctx, op, true))
+		if errors.Is(err, kv.CodeMalformed) { // protocol version 1
+			err = refusedBy(kv.CodeAnswerTooLarge)
+		} else if err == nil {
+			err = x.count(page.KVs)
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range page.KVs {
+			keys = append(keys, p.Key)
+		}
+		op.From, more = page.Rest, len(page.Rest) > 0
+	}
+	return keys, nil
 }

@@ -8,7 +8,9 @@ import (
 // leavesNothing reports whether an operation that must be ordered is only a query, or a hold
 // that expires within seconds.
 func leavesNothing(op kv.Op) bool {
-	switch op.(type) {
+	switch op := op.(type) {
+	case kv.TableLease:
+		return leavesNothing(op.Op)
 	case kv.TimeToLive, kv.Leases, kv.Pause:
 		return true
 	}

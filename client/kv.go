@@ -13,6 +13,9 @@ import (
 // guarantee. An operation that the store refuses is an *Error around its kv.Code, and so is one that breaks the
 // limits, which is not sent.
 func (c *Client) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
+	if c.part.isRoute() && concernsCopies(op) {
+		return (&leaseCall{route: c, op: op}).run(ctx)
+	}
 	return follow(c, func(c *Client) (kv.Result, error) { return c.send(ctx, op) })
 }
 
@@ -27,7 +30,7 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 		_, barrier := op.(kv.Barrier)
 		return c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || barrier})
 	}
-	if _, ok := op.(kv.KeepAlive); ok {
+	if isKeepAlive(op) {
 		part := c.part
 		c = c.bind(conn.Binding{Keyspace: string(c.conn.Name), KeepAlives: true})
 		c.part = part

@@ -15,10 +15,11 @@ import (
 // lease may have ended: the cluster says so, or has not answered for the time to live.
 func (c *Client) Keep(ctx context.Context, id int64) error {
 	ttl := kv.MinTTL * time.Second
+	lease := renewer{c: c, id: id}
 	for alive := time.Now().Add(c.conn.Router.Timeout); ; {
 		asked := time.Now()
 		asking, cancel := context.WithDeadline(ctx, alive)
-		reply, _, err := execute[kv.LeaseReply](asking, c, kv.KeepAlive{ID: id})
+		reply, err := lease.renew(asking)
 		cancel()
 		switch {
 		case ctx.Err() != nil:

@@ -3,6 +3,7 @@ package client
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
 )
@@ -14,6 +15,8 @@ type shardNode struct {
 	number   int // see Table.Keyspaces
 	tree     *shardTree
 	children atomic.Pointer[[2]*shardNode] // nil until it is known to have split
+
+	refusedTableLease atomic.Pointer[time.Time] // when it last did not know that operation, or nil
 }
 
 // leaf returns the deepest known shard below n that holds a point.

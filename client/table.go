@@ -95,6 +95,7 @@ func comparePlaces(a, b shard.Place) int {
 // Route returns the client of the shard that holds some keys, for example to grant a
 // lease for them. They must have one route. The client follows that route through splits,
 // with its leases, locks and watches. Do not use other routes' keys through it.
+// It renews and revokes a lease in all shards to which splits have taken its keys.
 func (t *Table) Route(keys kv.Interval) (*Client, error) {
 	if !t.layout.inOneRoute(keys) {
 		return nil, t.layout.crossRoute("the range from %.64q to %.64q spans several routes", keys.Key, keys.End)

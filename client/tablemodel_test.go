@@ -31,8 +31,9 @@ type model struct {
 	arrive    func(keyspace string) // if not nil, precedes each such call, with mu held
 	watches   map[string][]*conn.Call
 	keyspaces map[string]*modelRows
-	quota     int // bytes of a keyspace; 0: none
-	capacity  int // bytes of all keyspaces at which the disk is full; 0: never
+	elapsed   int64 // milliseconds of agreed time
+	quota     int   // bytes of a keyspace; 0: none
+	capacity  int   // bytes of all keyspaces at which the disk is full; 0: never
 }
 
 type modelRows struct {
@@ -97,7 +98,7 @@ func (m *model) execute(key auth.PublicKey, keyspace []byte, k *conn.Call) conn.
 		m.arrive(string(keyspace))
 	}
 	store, rows := kv.Machine{}, m.rows(string(keyspace))
-	call := machine.Call{Keyspace: keyspace, Principal: key, Protocol: m.protocol, Op: k.Op, Time: 1}
+	call := machine.Call{Keyspace: keyspace, Principal: key, Protocol: m.protocol, Op: k.Op, Time: 1 + m.elapsed}
 	if k.Read {
 		result, version, _ := store.Read(rows, call)
 		return conn.Outcome{Result: result, Version: version, Read: true}

@@ -47,8 +47,9 @@ func (p *Part) holder(key []byte) *Client {
 // Any other transaction:
 //
 //   - needs protocol version 3, and otherwise fails with [ErrCrossRoute];
-//   - names only single keys, without leases, revisions or nested transactions, and otherwise
-//     fails with ErrCrossRoute and kv.CodeNotFlat, or with kv.CodeLeasedKey;
+//   - names only single keys, without new leases, revisions or nested transactions, and otherwise
+//     fails with ErrCrossRoute and kv.CodeNotFlat. Before protocol version 4, a key that has a lease
+//     can make it fail with kv.CodeLeasedKey;
 //   - spans at most 32 keyspaces or shards, and has the limits of a kv.Txn in each part and in each
 //     keyspace. It reads at most 2 MiB from each keyspace;
 //   - must reach the replicas of all its keyspaces within 7 s, whatever the timeout;

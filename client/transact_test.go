@@ -350,9 +350,12 @@ func (g *twoGroups) storedLimitsApplyToEveryPart() {
 	}
 	good := g.a.Part(putTxn("v"))
 	g.refused(g.c, kv.CodeAnswerTooLarge, "reads more than 2 MiB", good, g.b.Part(reads))
-	g.refused(g.c, kv.CodeLeasedKey, "lease", good, g.b.Part(then(kv.Range{Interval: leased})))
 	g.refused(g.c, kv.CodeKeyNotFound, "no such key", good, g.b.Part(then(kv.Put{Key: txnKey, IgnoreValue: true})))
 	g.expect("", g.a, g.b)
+	_, err = g.c.Transact(g.Context(), good, g.b.Part(then(kv.Range{Interval: leased}))) // a lease is no limit
+	g.must(err)
+	g.execute(g.b, kv.Revoke{ID: lease.ID})
+	g.expect("v", g.a)
 }
 
 // sizeLimitsApplyToEveryPart uses the cluster's settings. TestTransactionBeyondALimitIsNotSent has all limits.

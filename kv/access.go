@@ -169,6 +169,8 @@ func (s *store) allows(u user, op Op) bool {
 		return !slices.ContainsFunc(op.Then, may) && !slices.ContainsFunc(op.Else, may)
 	case Prepare:
 		return s.allows(u, op.Part)
+	case TableLease:
+		return s.lacksCopy(op) || s.allows(u, op.Op)
 	case Barrier:
 		return s.rights.read.cover(op.Keys)
 	case Pause:

@@ -54,7 +54,7 @@ const (
 	CodeTooManyLocks  Code = 39 // 1,024 prepared parts in the keyspace, or 256 of the client key
 	CodeDeadline      Code = 40 // it came after its deadline, or more than 10 s before
 	CodeNotFlat       Code = 41 // see Prepare.Part
-	CodeLeasedKey     Code = 42 // it names a key that has a lease
+	CodeLeasedKey     Code = 42 // before protocol version 4: it names a key that has a lease
 	CodeNotInManifest Code = 43 // the manifest names another client, keyspace or part
 	CodeRepeatedPart  Code = 44 // the keyspace has prepared or cancelled the transaction before
 

@@ -118,7 +118,7 @@ func anyOf(b []byte, is func(Op) bool) bool {
 
 // contains looks at an operation, whoever it is for, and at all that a transaction holds.
 func contains(op Op, is func(Op) bool) bool {
-	op = bare(op)
+	op = withoutTable(bare(op))
 	txn, ok := op.(Txn)
 	if !ok {
 		return is(op)
@@ -196,6 +196,8 @@ func (s *store) dispatch(op Op) (Reply, Code) {
 		return s.keepAlive(op)
 	case TimeToLive:
 		return s.timeToLive(op)
+	case TableLease:
+		return s.tableLease(op)
 	case Leases:
 		return s.leases(op)
 	case Changes:
@@ -420,7 +422,7 @@ func (s *store) checkPut(op Put) Code {
 		return CodeOK
 	}
 	switch l, ok := s.lease(op.Lease); {
-	case !ok:
+	case !ok, s.reaches().excludeShard(op.Lease):
 		return CodeLeaseNotFound
 	case !protocol.Has(s.protocol, protocol.LargeOperations) && l.weight > maxHeld:
 		return CodeLeaseFull

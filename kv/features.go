@@ -17,6 +17,7 @@ var opFeatures = [256]protocol.Feature{
 	opCancel:     protocol.Transactions,
 	opBarrier:    protocol.Transactions,
 	opPause:      protocol.Transactions,
+	opTableLease: protocol.SplitLeases,
 }
 
 // requireFeature makes the operation malformed if the call's version lacks the feature of a code in it.

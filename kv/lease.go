@@ -154,6 +154,7 @@ func (s *store) move(key []byte, from, to int64) {
 		s.rows.Delete(heldKey(from, key))
 	}
 	if l, ok := readLease(s.rows, to); ok && to != 0 {
+		s.reaches().addKey(l, key)
 		old := l
 		l.weight += weigh(len(key))
 		l.write(s.rows, &old)
@@ -267,7 +268,10 @@ func (s *store) leases(op Leases) (Reply, Code) {
 }
 
 // end removes a lease with its keys.
-func (s *store) end(l lease) { s.deleteLeased(l).remove(s.rows) }
+func (s *store) end(l lease) {
+	s.deleteLeased(l).remove(s.rows)
+	s.reaches().remove(l.id)
+}
 
 // endDue ends at most n leases that have come to their end, the longest ended
 // first, either those with keys or those without.
@@ -278,7 +282,7 @@ func (s *store) endDue(held bool, n int) (ended int) {
 		return len(due) < n
 	})
 	for _, id := range due {
-		if l, ok := readLease(s.rows, id); ok && !s.extend(l) {
+		if l, ok := readLease(s.rows, id); ok && !s.extend(l) && !s.postponeExpiry(l) {
 			s.end(l)
 		}
 	}

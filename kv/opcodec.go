@@ -242,6 +242,8 @@ func (d *decoder) opOf(code uint8) Op {
 		return d.shardOp(code)
 	case opPrepare, opCancel, opBarrier, opPause:
 		return d.partOp(code)
+	case opTableLease:
+		return d.tableLease()
 	case opGrant:
 		return Grant{ID: d.I64(), TTL: d.I64()}
 	case opRevoke:

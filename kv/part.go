@@ -18,7 +18,7 @@ const (
 // and changes none. The replicas apply a branch once all keyspaces have accepted their parts.
 type Prepare struct {
 	Manifest []byte // opaque; it names the client, the deadline and all parts
-	// Part holds compares, puts, ranges and deletes of single keys. It has no leases, no nested
+	// Part holds compares, puts, ranges and deletes of single keys. It has no put with a Lease, no nested
 	// transactions, and no ranges at or filtered by a revision.
 	Part Txn
 }
@@ -141,7 +141,7 @@ func (d *decoder) partOp(code uint8) Op {
 }
 
 // isFlat reports whether a transaction can be the part of a larger one: all that it depends on
-// can be locked, and does not expire.
+// can be locked.
 func isFlat(op Txn) bool {
 	for _, c := range op.Compares {
 		if !c.single() {

@@ -45,8 +45,29 @@ func TestShardRefusesAPartWithAForeignKey(t *testing.T) {
 	k.answers(kv.CodeForeignKey, append(inShard(put, compare), put)...)
 }
 
+func tableLeaseOps() []kv.Op {
+	return []kv.Op{kv.TableLease{Op: kv.Grant{ID: 1}, Route: 2}, kv.TableLease{Op: kv.Revoke{ID: 1}, Copy: true},
+		kv.TableLease{Op: kv.KeepAlive{ID: 1}}, kv.TableLease{Op: kv.TimeToLive{ID: 1, Keys: true}}}
+}
+
+func TestTableLeaseNeedsTheRightsOfItsOperation(t *testing.T) {
+	g, ops := newGuarded(t), tableLeaseOps()
+	g.protocol = 4
+	g.must("reader", ops[0])
+	g.must(kv.Root, kv.Put{Key: []byte("d"), Lease: 1})
+	for _, op := range ops[1:] {
+		if code := g.do("reader", op).Code; code != kv.CodeDenied {
+			t.Errorf("a user without rights to the lease's key gets %v for %+v", code, op)
+		}
+	}
+	if !(kv.Machine{}).Grows(ops[0].Encode()) {
+		t.Error("a grant passes the quota")
+	}
+}
+
 func FuzzPartEncodings(f *testing.F) {
-	for _, op := range partOps() {
+	f.Add(kv.Result{Reply: kv.TableLeaseReply{Lease: kv.LeaseReply{Keys: [][]byte{{1}}}, Depth: 64}}.Encode())
+	for _, op := range append(partOps(), tableLeaseOps()...) {
 		f.Add(op.Encode())
 	}
 	for _, reply := range []kv.Reply{kv.PrepareReply{Holds: true, Then: []kv.Reply{kv.PutReply{}}, Else: []kv.Reply{kv.RangeReply{}}}, kv.CancelReply{Aborted: true}, kv.PauseReply{Millis: 1}} {

@@ -30,10 +30,11 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 		return nil, refusalCodes[refusal]
 	}
 	s.left = s.txnRows()
-	if slices.ContainsFunc(part.Keys, func(k twophase.Key) bool { return s.before(k.Name).lease != 0 }) {
-		return nil, CodeLeasedKey // no lock would keep it from expiring
+	var code Code
+	if part.Leases, code = s.leasesToPin(ledger, part.Keys); code != CodeOK {
+		return nil, code
 	}
-	reply, code := PrepareReply{Holds: s.holdAll(op.Part.Compares)}, CodeOK
+	reply := PrepareReply{Holds: s.holdAll(op.Part.Compares)}
 	if reply.Holds {
 		part.Then = encodeWrites(op.Part.Then)
 		reply.Then, code = s.preview(op.Part.Then)
@@ -167,6 +168,9 @@ func (s *store) previewRange(op Range, earlier Op) RangeReply {
 		if put.IgnoreValue {
 			pair.Value = old.Value
 		}
+		if put.IgnoreLease {
+			pair.Lease = old.Lease
+		}
 	}
 	reply := op.Arrange([]KV{pair})
 	s.room -= reply.KVs[0].size()
@@ -177,11 +181,16 @@ var _ twophase.Machine = Machine{}
 
 // CommitPart applies the writes that a Prepare has checked and stored, as one revision. Only
 // replicas call it, once the transaction has committed. No access rule or limit applies any more.
+// They also call it to resume the expiry of a lease that has waited for the decision.
 func (Machine) CommitPart(rows machine.Rows, call machine.Call) {
 	before := readHead(rows)
 	s := newStore(rows, before, call)
 	d := lenientDecoder()
 	op, _ := d.decode(call.Op)
+	if expired, ok := op.(Revoke); ok {
+		s.resumeExpiry(expired.ID)
+		return
+	}
 	writes, ok := op.(Txn)
 	if !ok || s.apply(writes.Then, make([]Reply, len(writes.Then))) != CodeOK {
 		panic("kv: a prepared part cannot be applied")

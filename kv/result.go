@@ -227,6 +227,8 @@ func (d *decoder) reply() Reply {
 		return ShardReply{Header: d.Bytes(shard.MaxHeader)}
 	case opPrepare, opCancel, opPause:
 		return d.partReply(code)
+	case opTableLease:
+		return d.tableLeaseReply()
 	case opGrant:
 		return d.leaseReply()
 	case opLeases:

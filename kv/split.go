@@ -86,6 +86,8 @@ func (x splittable) Assign(row, value []byte) machine.Assignment {
 // Switch lets the leaves continue from the shard's revision [I19]. Pointers are at the next.
 func (x splittable) Switch(tree []machine.Rows, names [][]byte) {
 	last := readHead(tree[0])
+	parent := newStore(tree[0], last, machine.Call{Protocol: machine.ProtocolOf(tree[0])})
+	parent.reaches().completeIn(tree[len(tree)/2:])
 	for node, rows := range tree {
 		s, h := store{rows: rows, head: last}, *x.header
 		if h.Place = x.place(node); 2*node+1 < len(tree) {

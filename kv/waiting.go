@@ -12,6 +12,10 @@ func (s *store) waits(op Op) bool {
 	if ledger == nil || ledger.Idle() {
 		return false
 	}
+	op = withoutTable(op)
+	if id := s.claimedLease(op); id != 0 && !ledger.AdmitLease(id) {
+		return true
+	}
 	claims := appendClaims(nil, op)
 	machine.Pay(s.rows, patience*len(claims))
 	return !ledger.Admit(claims)
@@ -37,7 +41,7 @@ func appendClaims(claims []twophase.Claim, op Op) []twophase.Claim {
 		return append(claims, claim(op.Keys, false))
 	case Drop:
 		return append(claims, claim(allKeys, true))
-	case Revoke: // leased keys are never locked, but it waits for a pause
+	case Revoke: // claimedLease covers its keys, but it also waits for a pause
 		return append(claims, claim(Interval{Key: []byte{1}, End: []byte{1}}, true))
 	case Replay:
 		for i := range op.Events {

@@ -142,7 +142,7 @@ func TestRefusedPartsLeaveNothing(t *testing.T) {
 		want kv.Code
 		part kv.Txn
 	}{
-		{kv.CodeLeasedKey, kv.Txn{Compares: []kv.Compare{kv.Absent([]byte("leased"))}}},
+		{kv.CodeAnswerTooLarge, kv.Txn{Then: []kv.Op{get("leased"), get("a"), get("b")}}},
 		{kv.CodeKeyNotFound, kv.Txn{Then: []kv.Op{kv.Put{Key: []byte("k"), IgnoreValue: true}}}},
 		{kv.CodeKeyNotFound, kv.Txn{Else: []kv.Op{kv.Put{Key: []byte("k"), IgnoreLease: true}}}},
 		{kv.CodeAnswerTooLarge, kv.Txn{Then: []kv.Op{get("a")}, Else: []kv.Op{get("b")}}},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
+	"math/bits"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -97,6 +98,18 @@ func (p Place) Covers(x Point) bool {
 
 // Within reports whether p is q or a descendant of q.
 func (p Place) Within(q Place) bool { return p.Depth >= q.Depth && q.Covers(Point{p.Root, p.Prefix}) }
+
+// Overlaps reports whether two places have a point in common.
+func (p Place) Overlaps(q Place) bool { return p.Within(q) || q.Within(p) }
+
+// Place returns the place that has only this point.
+func (p Point) Place() Place { return Place{p.Root, MaxDepth, p.Bits} }
+
+// Join returns the smallest place that includes two of one root.
+func (p Place) Join(q Place) Place {
+	depth := min(p.Depth, q.Depth, bits.LeadingZeros64(p.Prefix^q.Prefix))
+	return Place{p.Root, depth, p.Prefix >> (MaxDepth - depth) << (MaxDepth - depth)}
+}
 
 // Child returns one half, 0 or 1, of a place whose depth is under MaxDepth.
 func (p Place) Child(bit int) Place {

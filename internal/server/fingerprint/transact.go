@@ -24,3 +24,14 @@ func (r *replica) transact() {
 	r.order(keyspace, first)
 	r.order([]byte(root), second, kv.Pause{Token: 1}.Encode(), kv.InShard{Op: kv.Barrier{Keys: kv.Key([]byte("part"))}}.Encode())
 }
+
+// pinLease leaves a shard with a lease that has a reach, and that a part has pinned.
+func (r *replica) pinLease() {
+	header := shard.Header{Table: shard.Table{Home: "fingerprint/tables/leases/", ID: "aaaaaaaaaaaa", Roots: 1}}
+	root, key := header.RootNames()[0], []byte("leased")
+	part := kv.Txn{Compares: []kv.Compare{kv.Absent(key)}}
+	m := twophase.Manifest{Client: r.Public(), Deadline: r.wall + twophase.Window,
+		Parts: []twophase.Member{{Keyspace: root, Digest: sha256.Sum256(part.Encode())}, {Keyspace: string(keyspace)}}}
+	r.order([]byte(root), kv.InitShard{Header: header.Encode()}.Encode(), kv.TableLease{Op: kv.Grant{ID: 1, TTL: kv.MinTTL}}.Encode(),
+		kv.Put{Key: key, Lease: 1}.Encode(), kv.Prepare{Manifest: m.Encode(), Part: part}.Encode())
+}

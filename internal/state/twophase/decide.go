@@ -94,6 +94,7 @@ func (l *Ledger) finish(r *record, peer int) {
 // release applies the branch that an outcome names, and ends the part's locks.
 func (l *Ledger) release(r *record, o Outcome) {
 	p, size := l.takePart(r.id)
+	l.unpin(p.Leases)
 	writes := p.Else
 	if o == CommittedThen {
 		writes = p.Then

@@ -20,6 +20,7 @@ import (
 //	0xe5 | key                  read lock
 //	0xe6 | client 32            its prepared parts 8
 //	0xe7 | deadline 8 | hash 32 the rest of a storedPart that exceeds maxPartRow
+//	0xe8 | lease 8              pin
 const (
 	rowHead      = 0xe0
 	rowRecord    = 0xe1
@@ -29,6 +30,7 @@ const (
 	rowReadLock  = 0xe5
 	rowClient    = 0xe6
 	rowPartRest  = 0xe7
+	rowPin       = 0xe8
 
 	// maxPartRow lets a row fit the one frame in which a state transfer or a backup fetches it. A
 	// storedPart repeats its keys, so it can be twice as long as the longest operation.
@@ -40,7 +42,7 @@ const (
 
 // Machine is a machine whose keyspaces take part in transactions.
 type Machine interface {
-	// CommitPart applies call.Op, which is Part.Then or Part.Else. It must not fail.
+	// CommitPart applies call.Op, which is Part.Then, Part.Else or what Ledger.Postpone got. It must not fail.
 	CommitPart(rows machine.Rows, call machine.Call)
 	// LeavesOutcome reports whether an operation may call Ledger.Prepare or Ledger.Cancel.
 	LeavesOutcome(op []byte) bool

@@ -55,6 +55,7 @@ func (l *Ledger) Prepare(m *Manifest, p Part, holds bool) {
 	l.storePart(r.id, raw)
 	l.account(m.Client, len(raw), 1)
 	l.lock(p.Keys, r.id.Deadline)
+	l.pin(p.Leases, r.id.Deadline)
 	l.open++
 	l.accepted = true
 	l.write(r)

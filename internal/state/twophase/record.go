@@ -117,8 +117,9 @@ type Key struct {
 
 // Part is what a keyspace has checked of a transaction.
 type Part struct {
-	Keys       []Key  // all different
-	Then, Else []byte // the writes of each branch, for Machine.CommitPart; empty: none
+	Keys       []Key   // all different
+	Then, Else []byte  // the writes of each branch, for Machine.CommitPart; empty: none
+	Leases     []int64 // of the keys, all different; the part pins them
 }
 
 // storedPart is a row of its own, so that statements do not rewrite it.
@@ -139,4 +140,7 @@ func (p *storedPart) Code(c *codec.Coder) {
 	c.Bytes(&p.Then, wire.MaxFrame)
 	c.Bytes(&p.Else, wire.MaxFrame)
 	p.spare.Code(c)
+	if c.Optional(len(p.Leases) > 0) {
+		codec.List(c, &p.Leases, wire.MaxFrame, codec.Number)
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/storage"
 )
 
 // Rows of a twophase.Ledger, which lie in a keyspace's session part.
@@ -123,7 +124,10 @@ func (c *commits) repeat(k *keyspace, x execution) bool {
 		return false
 	}
 	op, _ := kv.DecodeOp(x.Op) // a damaged one is left to the reference
-	if x.commit {
+	if _, resumes := op.(kv.Revoke); x.commit && resumes {
+		kv.Machine{}.CommitPart(k.rows, x.Call)
+		return true
+	} else if x.commit {
 		c.apply(k, x, op.(kv.Txn))
 		return true
 	}
@@ -280,6 +284,34 @@ func (c *commits) lockedIn(k *keyspace) (parts []*part) {
 		}
 	}
 	return parts
+}
+
+// pinnedRows are those of a reference while leases expire.
+type pinnedRows struct {
+	referenceRows
+	pins *twophase.Ledger
+}
+
+// Ledger serves twophase.Of.
+func (r pinnedRows) Ledger(bool) *twophase.Ledger { return r.pins }
+
+// pinsIn returns a ledger that pins the leases of the keys that a keyspace's locked parts compare. c may be nil.
+func (c *commits) pinsIn(k *keyspace) *twophase.Ledger {
+	if c == nil {
+		return nil
+	}
+	l := twophase.Open(twophase.Env{Rows: storage.NewMemRows(), Send: func(twophase.Notice) {}})
+	for _, p := range c.lockedIn(k) {
+		var leases []int64
+		for _, compare := range p.op.Compares {
+			for _, pair := range k.pairs(compare.Interval) {
+				leases = append(leases, pair.Lease)
+			}
+		}
+		m, _ := twophase.DecodeManifest(p.tx.manifest)
+		l.Prepare(m, twophase.Part{Leases: leases}, true)
+	}
+	return l
 }
 
 // follow looks at a part's rows after a slot.

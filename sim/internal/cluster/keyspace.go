@@ -87,7 +87,7 @@ func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 	w.require(k.owner == l, "I12: group %d executed on %s, which it does not serve", l.id, k.name)
 	w.require(x.Protocol >= k.rows.version, "I14: the protocol version of %s fell to %d", k.name, x.Protocol)
 	if k.rows.version, k.rows.history = x.Protocol, x.history; x.Op == nil {
-		kv.Machine{}.Expire(k.rows, x.Time)
+		kv.Machine{}.Expire(pinnedRows{k.rows, w.truth.commits.pinsIn(k)}, x.Time)
 	} else if !w.truth.commits.repeat(k, x) {
 		o := w.truth.ops[string(x.Op)]
 		w.require(o != nil && o.executed == nil && !o.refused, "I3: an operation on %s executed twice, or after it was refused", k.name)

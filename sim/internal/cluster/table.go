@@ -116,7 +116,10 @@ func (t *table) step(then func(kv.Result)) {
 		}, then)
 	case 1:
 		id := int64(0)
-		t.route(key, func(_ *client, unique int64) kv.Op { id = unique; return kv.Grant{ID: id, TTL: kv.MinTTL} }, func(kv.Result) { t.put(key, 0, id, then) })
+		t.route(key, func(_ *client, unique int64) kv.Op {
+			id = unique
+			return kv.TableLease{Op: kv.Grant{ID: id, TTL: kv.MinTTL}, Route: t.header.Locate(key).Bits}
+		}, func(kv.Result) { t.put(key, 0, id, then) })
 	case 2:
 		t.route(key, func(_ *client, unique int64) kv.Op {
 			return kv.DeleteRange{Interval: kv.Interval{Key: key, End: fmt.Append(key, unique)}}
