@@ -113,10 +113,11 @@ type faultCluster struct {
 	conn   *admin.Conn
 	client *client.Client
 	trials int
+	owner  *testing.T // keeps the addresses of added nodes reserved
 }
 
 func (s faultSuite) open(t *testing.T) *faultCluster {
-	c := &faultCluster{Cluster: s.start(t)}
+	c := &faultCluster{Cluster: s.start(t), owner: t}
 	(&faultTrial{faultCase: faultCase{setup: s.setup}, t: t, cluster: c}).prepare()
 	if s.offline {
 		c.StopAll()
@@ -166,7 +167,7 @@ func (x *faultTrial) failEachStep() {
 func (x *faultTrial) words(line string) []string {
 	return strings.Fields(os.Expand(line, func(name string) string {
 		if name == "A" && x.vars[name] == "" {
-			x.vars[name] = testport.Address(x.t)
+			x.vars[name] = testport.Address(x.cluster.owner)
 		}
 		return x.vars[name]
 	}))
