@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -27,7 +28,7 @@ func (c *cluster) refused(conn *admin.Conn, p directory.Proposal, says string) {
 	c.check(err)
 	c.check(os.WriteFile(c.path("refused"), admin.ProposalText(&p), 0o600))
 	c.expect(1, says, "proposal submit refused --force")
-	if err := conn.Submit(c.t.Context(), &p); err == nil || client.Unknown(err) || !strings.Contains(err.Error(), says) {
+	if _, err := conn.Do(c.t.Context(), 0, &control.Submit{Proposal: p}); err == nil || client.Unknown(err) || !strings.Contains(err.Error(), says) {
 		c.t.Fatalf("the cluster answered %v; want %q", err, says)
 	}
 	after, err := conn.Directory(c.t.Context())
