@@ -15,7 +15,12 @@ import (
 type FS = vfs.FS
 
 // Disk is the operating system's file system.
-func Disk() FS { return vfs.Default }
+func Disk() FS { return osFS{vfs.Default} }
+
+// osFS is Pebble's file system, with a Lock of its own on Unix.
+type osFS struct{ vfs.FS }
+
+func (d osFS) Unwrap() vfs.FS { return d.FS }
 
 // lockName is the file in a data folder that its owner holds locked.
 const lockName = "LOCK"

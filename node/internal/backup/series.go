@@ -171,13 +171,14 @@ func Prune(dir string, r series.Retention, dryRun bool) (p series.Pruned, err er
 	if err != nil {
 		return p, err
 	}
+	if dryRun {
+		return s.PreviewPrune(r)
+	}
 	w, err := s.Lock()
 	if err != nil {
 		return p, err
 	}
-	if !dryRun {
-		scratch.RemoveAbandoned(dir)
-	}
-	p, err = w.Prune(r, dryRun)
+	scratch.RemoveAbandoned(dir)
+	p, err = w.Prune(r)
 	return p, errors.Join(err, w.Close())
 }

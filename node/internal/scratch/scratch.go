@@ -91,8 +91,8 @@ func RemoveAbandoned(parent string) {
 	}
 }
 
-// hasOwnLock reports whether it is safe to take a scratch directory's lock. That truncates
-// the file, and in a shared directory another user could make it a link to any other.
+// hasOwnLock reports whether it is safe to take a scratch directory's lock. In a shared
+// directory, another user could make it a link to any other file.
 func hasOwnLock(scratch string) bool {
 	dir, errDir := os.Lstat(scratch)
 	lock, errLock := os.Lstat(filepath.Join(scratch, scratchLock))

@@ -45,40 +45,52 @@ type Pruned struct {
 // Prune deletes backups, and then every part that no remaining backup needs. It deletes
 // nothing unless at least one backup remains, all that remain have their files, and those of
 // the newest match their checksums.
-func (w *Writer) Prune(r Retention, dryRun bool) (Pruned, error) {
-	names, err := w.Names()
+func (w *Writer) Prune(r Retention) (Pruned, error) {
+	p, unused, err := w.planPrune(r)
 	if err != nil {
-		return Pruned{}, err
-	}
-	for _, name := range r.Delete {
-		if !slices.Contains(names, name) {
-			return Pruned{}, advice.Refuse("see `tagma backup ls`", "%s has no backup %q", w.Series, name)
-		}
-	}
-	p := Pruned{Deleted: r.expired(names)}
-	if p.Kept = len(names) - len(p.Deleted); p.Kept == 0 {
-		return Pruned{}, advice.Refuse("take a backup first, or delete the whole directory", "no backup would remain in %s", w.Series)
-	}
-	unused, err := w.unusedParts(slices.DeleteFunc(names, func(name string) bool { return slices.Contains(p.Deleted, name) }))
-	if err != nil {
-		return Pruned{}, err
-	}
-	for _, object := range unused {
-		if size, err := w.store.Size(object); err == nil {
-			p.Freed += size
-		}
-	}
-	if dryRun {
-		return p, nil
+		return p, err
 	}
 	return p, w.locked.Delete(slices.Concat(p.Deleted, unused)...)
 }
 
+// PreviewPrune returns what Writer.Prune would do. It writes nothing, not even a lock.
+func (s Series) PreviewPrune(r Retention) (Pruned, error) {
+	p, _, err := s.planPrune(r)
+	return p, err
+}
+
+// planPrune also returns the objects of the parts that go.
+func (s Series) planPrune(r Retention) (Pruned, []string, error) {
+	names, err := s.Names()
+	if err != nil {
+		return Pruned{}, nil, err
+	}
+	for _, name := range r.Delete {
+		if !slices.Contains(names, name) {
+			return Pruned{}, nil, advice.Refuse("see `tagma backup ls`", "%s has no backup %q", s, name)
+		}
+	}
+	p := Pruned{Deleted: r.expired(names)}
+	if p.Kept = len(names) - len(p.Deleted); p.Kept == 0 {
+		return Pruned{}, nil, advice.Refuse("take a backup first, or delete the whole directory", "no backup would remain in %s", s)
+	}
+	unused, err := s.unusedParts(slices.DeleteFunc(names, func(name string) bool { return slices.Contains(p.Deleted, name) }))
+	if err != nil {
+		return Pruned{}, nil, err
+	}
+	for _, object := range unused {
+		if size, err := s.store.Size(object); err == nil {
+			p.Freed += size
+		}
+	}
+	return p, unused, nil
+}
+
 // unusedParts returns the objects of the parts that none of these backups needs.
-func (w *Writer) unusedParts(kept []string) (objects []string, err error) {
-	used, check := map[string]bool{}, w.Check
+func (s Series) unusedParts(kept []string) (objects []string, err error) {
+	used, check := map[string]bool{}, s.Check
 	for _, name := range slices.Backward(kept) {
-		x, err := w.Index(name)
+		x, err := s.Index(name)
 		if err == nil {
 			for _, p := range x.Parts() {
 				if !used[p.name()] && err == nil {
@@ -89,9 +101,9 @@ func (w *Writer) unusedParts(kept []string) (objects []string, err error) {
 		if err != nil {
 			return nil, advice.Refuse("copy the file back, or name the backups that `tagma verify` reports as damaged, to delete them", "nothing was deleted, because backup %s is damaged: %w", name, err)
 		}
-		check = w.Present
+		check = s.Present
 	}
-	all, err := w.store.List(partsDir)
+	all, err := s.store.List(partsDir)
 	for _, name := range all {
 		if len(name) == 2*sha256.Size && partName.MatchString(name) && !used[name] {
 			objects = append(objects, partsDir+"/"+name)

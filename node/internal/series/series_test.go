@@ -108,7 +108,7 @@ func prune(s Series, r Retention) (Pruned, error) {
 	if err != nil {
 		return Pruned{}, err
 	}
-	p, err := w.Prune(r, false)
+	p, err := w.Prune(r)
 	return p, errors.Join(err, w.Close())
 }
 
