@@ -44,6 +44,9 @@ func (p Plane) Keyspace(name []byte) (machine.Rows, control.KeyspaceUsage) {
 	return p.exec.Keyspace(name)
 }
 
+// Restoring returns the keyspaces of a Remains whose restore is unfinished.
+func (p Plane) Restoring() []string { return p.exec.Restoring() }
+
 // Changes rises when State, the epoch or the stable checkpoint may have changed.
 func (p Plane) Changes() uint64 {
 	return p.state.Changes() + p.state.checkpoints.changes + p.exec.Epoch().Config.Epoch

@@ -45,6 +45,7 @@ func IsBackupSeries(dir string) bool { return backups.IsSeries(dir) }
 //	Damage  error  // names its missing or damaged files
 //
 //	PartialTransactions bool // it was taken with AllowPartialTransactions
+//	UnfinishedRestore   bool // it lacks a keyspace or table that was being restored
 type ListedBackup = backups.Listed
 
 // ListBackups describes the backups of a series, oldest first. It looks at the size of every
@@ -64,6 +65,7 @@ type Retention = stored.Retention
 // Pruned is the result of [PruneBackups]. The fields are:
 //
 //	Deleted []string  // names of backups, oldest first
+//	Spared  []string  // backups that stay only because newer ones lack the target of an unfinished restore
 //	Kept    int
 //	Freed   int64     // bytes
 type Pruned = stored.Pruned

@@ -82,6 +82,8 @@ type Revisions = recovery.Revisions
 //
 //	PartialTransactions bool // an online backup may hold a transaction in only some of its keyspaces
 //
+//	Restoring []string // keyspaces and tables that a backup lacks, because their restore was unfinished
+//
 // Its methods are:
 //
 //	Complete() bool         // the survivors had every acknowledged write, unless one was faulty

@@ -93,6 +93,14 @@ func (a *app) noteUnrecorded(s *node.Salvaged) {
 	}
 }
 
+// noteGaps warns of what a backup lacks.
+func (a *app) noteGaps(s *node.Salvaged) {
+	a.notePartial(s.PartialTransactions)
+	for _, name := range s.Restoring {
+		a.notice("warning: the backup lacks %q, whose restore was unfinished; keep an earlier backup until that restore has finished", name)
+	}
+}
+
 // notePartial warns of a backup that was taken without a hold on transactions.
 func (a *app) notePartial(partial bool) {
 	if partial {
@@ -138,7 +146,7 @@ func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster) error
 	if err != nil {
 		return founding.AsUsage(err)
 	}
-	a.notePartial(s.PartialTransactions)
+	a.noteGaps(s)
 	a.program().NoteBump(s)
 	return a.program().TellSuccessor(r, s)
 }
@@ -196,11 +204,13 @@ type backupReport struct {
 	Backup  string       `json:"backup,omitempty"`        // the path of a new incremental backup
 	Written int64        `json:"written_bytes,omitempty"` // by that backup
 	Partial bool         `json:"partial_transactions,omitempty"`
+
+	Restoring []string `json:"unfinished_restores,omitempty"`
 }
 
 func newBackupReport(s *node.Salvaged) *backupReport {
 	id := s.Genesis.ID()
-	r := &backupReport{Format: 1, Proven: true, Cluster: hex.EncodeToString(id[:]), Slot: uint64(s.State.Seq), Root: hex.EncodeToString(s.State.Root[:]), Time: s.State.Time, Partial: s.PartialTransactions}
+	r := &backupReport{Format: 1, Proven: true, Cluster: hex.EncodeToString(id[:]), Slot: uint64(s.State.Seq), Root: hex.EncodeToString(s.State.Root[:]), Time: s.State.Time, Partial: s.PartialTransactions, Restoring: s.Restoring}
 	for _, g := range s.Groups {
 		r.Groups = append(r.Groups, savedGroup{g.Group, files.NewGenesisBase(g.State)})
 	}
@@ -209,7 +219,7 @@ func newBackupReport(s *node.Salvaged) *backupReport {
 
 // tellBackup says whose state a backup is, which was verified.
 func (a *app) tellBackup(dir string, s *node.Salvaged) error {
-	a.notePartial(s.PartialTransactions)
+	a.noteGaps(s)
 	return a.tell(newBackupReport(s), "%s", describeBackup(dir, s))
 }
 
@@ -219,6 +229,9 @@ func describeBackup(dir string, s *node.Salvaged) string {
 		oldest = min(oldest, g.State.Time)
 	}
 	when := time.UnixMilli(oldest).UTC().Format(time.RFC3339)
+	if len(s.Restoring) > 0 {
+		dir = fmt.Sprintf("except for %q, %s", s.Restoring, dir)
+	}
 	if len(s.Groups) > 1 {
 		return fmt.Sprintf("%s holds every keyspace of cluster %q (%s) in %d groups, as of %s or later; a quorum of each signed it", dir, s.Genesis.Name, s.Genesis.ID(), len(s.Groups), when)
 	}

@@ -30,7 +30,7 @@ func (a *app) backupIncremental(ctx context.Context, b node.BackupOptions, dir s
 		a.notice("warning: an earlier backup is damaged, and the new one does not depend on it: %s", oneLine(damage.Error()))
 	}
 	a.noteUnrecorded(x.Salvaged)
-	a.notePartial(x.PartialTransactions)
+	a.noteGaps(x.Salvaged)
 	path := filepath.Join(dir, x.Name)
 	report := newBackupReport(x.Salvaged)
 	report.Backup, report.Written = path, x.Written
@@ -51,6 +51,8 @@ type listedBackup struct {
 	Written int64  `json:"written_bytes"`
 	Damage  string `json:"damage,omitempty"`
 	Partial bool   `json:"partial_transactions,omitempty"`
+
+	UnfinishedRestore bool `json:"unfinished_restore,omitempty"`
 }
 
 func (a *app) backupListCmd() *cobra.Command {
@@ -79,13 +81,16 @@ func (a *app) listBackups(dir string) error {
 	text.line("NAME\tTIME\tGROUPS\tSIZE\tADDED\tFILES")
 	intact := true
 	for _, b := range backups {
-		x := listedBackup{b.Name, hex.EncodeToString(b.Cluster[:]), b.Time, b.Groups, b.Bytes, b.Written, "", b.PartialTransactions}
+		x := listedBackup{b.Name, hex.EncodeToString(b.Cluster[:]), b.Time, b.Groups, b.Bytes, b.Written, "", b.PartialTransactions, b.UnfinishedRestore}
 		when, state := "-", "present"
 		if b.Time != 0 {
 			when = time.UnixMilli(b.Time).UTC().Format(time.RFC3339)
 		}
 		if x.Partial {
 			state += ", but may have half transactions"
+		}
+		if b.UnfinishedRestore {
+			state += "; lacks the target of an unfinished restore"
 		}
 		if b.Damage != nil {
 			x.Damage, state, intact = b.Damage.Error(), "DAMAGED: "+oneLine(b.Damage.Error()), false
@@ -104,7 +109,8 @@ func (a *app) backupPruneCmd() *cobra.Command {
 		Short: "Delete old backups of a series, and free their space",
 		Long: `Prune deletes the named backups, and with --keep or --keep-daily all that neither flag
 keeps. It then deletes every file that no remaining backup needs, also those that an
-interrupted command has left. Each remaining backup can still be restored.
+interrupted command has left. Each remaining backup can still be restored. While the newest
+lacks the target of an unfinished restore, the last one that has it stays unless it is named.
 
 It deletes nothing while a backup is running in DIR, if no backup would remain, if one that
 remains lacks a file, or if a file of the newest that remains is corrupt.`,
@@ -145,13 +151,17 @@ func (a *app) pruneBackups(dir string, r node.Retention, dryRun bool) error {
 	for _, name := range p.Deleted {
 		fmt.Fprintf(&text, "%s %s\n", deleted, name)
 	}
+	for _, name := range p.Spared {
+		fmt.Fprintf(&text, "keeping %s, because the newer backups lack the target of an unfinished restore\n", name)
+	}
 	return a.tell(&struct {
 		Format  int      `json:"format"`
 		Deleted []string `json:"deleted"`
 		Kept    int      `json:"kept"`
 		Freed   int64    `json:"freed_bytes"`
 		DryRun  bool     `json:"dry_run"`
-	}{1, append([]string{}, p.Deleted...), p.Kept, p.Freed, dryRun}, "%s%s %s; backups left: %d", text.String(), freed, health.Bytes(p.Freed), p.Kept)
+		Spared  []string `json:"spared,omitempty"`
+	}{1, append([]string{}, p.Deleted...), p.Kept, p.Freed, dryRun, p.Spared}, "%s%s %s; backups left: %d", text.String(), freed, health.Bytes(p.Freed), p.Kept)
 }
 
 // checkSeries reads every file of a series. It returns the path of the newest backup, or an

@@ -59,6 +59,7 @@ SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`,
 			}
 		}
 		s := health.SurveyOf(ctx, v.conn, v.Snapshot, groups, a.timeout)
+		s.Restores, _ = health.UnfinishedRestores(ctx, v.conn, v.Snapshot, s.Groups, a.timeout) // the report shows the groups that do not answer
 		return judged(s.Healthy, a.printListing(statusText(v.conn.Genesis(), s, all), s))
 	})
 }
@@ -81,6 +82,9 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	}
 	for _, m := range s.Moves {
 		moves = append(moves, m.String())
+	}
+	for _, r := range s.Restores {
+		text.line("%s; see `tagma doctor`", r)
 	}
 	text.abridged(nodes, "nodes; see `tagma node ls`")
 	text.abridged(moves, "moves; see `tagma group ls`")

@@ -192,3 +192,18 @@ func (x *Executor) loadsPage(q *pbft.Request) (loads bool) {
 func (x *Executor) Keyspace(name []byte) (machine.Rows, control.KeyspaceUsage) {
 	return x.track().scope(name, partMachine), x.Describe(sha256.Sum256(name))
 }
+
+// Restoring returns the keyspaces whose restore is unfinished, by ascending hash. It visits every keyspace.
+func (x *Executor) Restoring() (names []string) {
+	t := x.track()
+	for hash, found := t.nextKeyspace([]byte{spacePartition}); found; {
+		if !isInternal(hash) {
+			if s := t.restoreState(hash); s.Unfinished() {
+				names = append(names, string(t.readUsage(hash).name))
+			}
+		}
+		_, after := t.scopeOf(hash, partMachine).bounds(nil, nil)
+		hash, found = t.nextKeyspace(after)
+	}
+	return names
+}

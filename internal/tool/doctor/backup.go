@@ -20,3 +20,14 @@ func (e *examination) backup() string {
 	}
 	return fmt.Sprintf("the last backup is %v old", age)
 }
+
+func (e *examination) restores() string {
+	for _, r := range e.Status.Restores {
+		e.found(Problem, e.command("events")+"  # names its backup", "%s; unless it is still running, repeat its `tagma restore` command with the same backup", r)
+	}
+	summary := fmt.Sprintf("%d unfinished", len(e.Status.Restores))
+	if !e.AllRestores {
+		summary += " in the groups that answer"
+	}
+	return summary
+}

@@ -34,6 +34,7 @@ type Facts struct {
 
 	RecordsBackups bool      `json:"records_backups"`
 	LastBackup     time.Time `json:"last_backup,omitzero"`
+	AllRestores    bool      `json:"all_restores"` // none is missing from Status
 
 	Locks []GroupLocks `json:"locks"` // nil before protocol 3
 
@@ -77,6 +78,7 @@ func Collect(ctx context.Context, src Source) Facts {
 	f.TimesRead = time.Now()
 	f.Locks = askLocks(ctx, src, f.Vitals, min(src.Timeout, client.DefaultTimeout))
 	f.Traffic = health.MeasureLinks(ctx, src.Conn, countingNodes(s, f), min(src.Timeout, client.DefaultTimeout))
+	f.Status.Restores, f.AllRestores = health.UnfinishedRestores(ctx, src.Conn, s, f.Status.Groups, src.Timeout)
 	listing.Wait()
 	if src.Keyspace != client.DefaultKeyspace && !slices.ContainsFunc(keyspaces, func(k health.Keyspace) bool { return k.Name == src.Keyspace }) {
 		keyspaces = append(keyspaces, health.Keyspace{Name: src.Keyspace})

@@ -51,6 +51,8 @@ type Report struct {
 	Nodes     []Node `json:"nodes"`
 	Moves     []Move `json:"moves"`
 	Planner   string `json:"planner"` // what it is doing, or why it does nothing
+
+	Restores []Restore `json:"unfinished_restores,omitempty"` // from UnfinishedRestores; Survey leaves it empty
 }
 
 // Group is the health of one replica group.

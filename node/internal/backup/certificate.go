@@ -63,6 +63,7 @@ func (c *certificate) stateOf(x *workcopy.Store, from *workcopy.Survivor, ifDama
 	}
 	s := &workcopy.State{Genesis: x.Genesis, Members: c.members, Parts: []workcopy.Part{{GroupState: workcopy.GroupState{State: c.stable.Checkpoint}, Store: x}},
 		Proof: c, Survivors: []*workcopy.Survivor{from}, Newest: from}
+	s.NoteRestores(x.Remains)
 	return s, s.TakeWhole(ifPartial)
 }
 

@@ -93,6 +93,7 @@ func (x *increment) run(ctx context.Context, work string) error {
 	m := s.Proof.(*manifest)
 	index := &series.Index{Cluster: s.Genesis.ID(), Time: s.Oldest(), Machine: s.MachineCheck().Recorded.String(),
 		Manifest: codec.Encode(&m.groups), Partial: m.partial, Chains: make([]series.Chain, len(s.Parts))}
+	index.SetLacking(s.Restoring)
 	if index.Genesis, err = x.series.Put(s.Genesis.Encode()); err != nil {
 		return err
 	}

@@ -98,6 +98,7 @@ func addSaved(s *workcopy.State, p workcopy.Part) error {
 			return err
 		}
 	}
+	s.NoteRestores(x.Remains)
 	s.Partial = s.Partial || hasLocks(x.Remains.Plane())
 	s.Parts, s.Survivors = append(s.Parts, p), append(s.Survivors, &workcopy.Survivor{Dir: x.Origin})
 	if p.Group == 0 {

@@ -119,6 +119,7 @@ type Listed struct {
 	Damage  error // names its missing or damaged files
 
 	PartialTransactions bool // it was taken with AllowPartialTransactions
+	UnfinishedRestore   bool // it lacks a keyspace or table that was being restored
 }
 
 // IsSeries reports whether dir holds a series of incremental backups.
@@ -152,7 +153,7 @@ func List(dir string, checksums bool) (list []Listed, err error) {
 			list = append(list, Listed{Name: name, Damage: err})
 			continue
 		}
-		b := Listed{Name: name, Cluster: index.Cluster, Time: index.Time, Groups: len(index.Chains), Written: index.Written, PartialTransactions: index.Partial}
+		b := Listed{Name: name, Cluster: index.Cluster, Time: index.Time, Groups: len(index.Chains), Written: index.Written, PartialTransactions: index.Partial, UnfinishedRestore: index.Incomplete()}
 		b.Damage = eachPart(index.Parts(), func(p series.Part) error {
 			if _, ok := checked[p]; !ok {
 				checked[p] = check(p)

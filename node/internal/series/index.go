@@ -24,10 +24,10 @@ type Index struct {
 	Written  int64  // bytes of the parts that this backup has added
 	Machine  string // a machineid.ID
 	Genesis  Part
-	Manifest []byte  // an encoded directory.Manifest
-	Chains   []Chain // ascending by group
-	Partial  bool    // it may hold a transaction in only some of its keyspaces
-	spare    codec.Spare
+	Manifest []byte      // an encoded directory.Manifest
+	Chains   []Chain     // ascending by group
+	Partial  bool        // it may hold a transaction in only some of its keyspaces
+	lacking  codec.Spare // see SetLacking; release ac287e0 leaves it empty, and ignores it
 }
 
 // Part is a file, which is named after its digest.
@@ -62,7 +62,7 @@ func (x *Index) Code(c *codec.Coder) {
 	for i := 1; i < len(x.Chains); i++ {
 		c.Require(x.Chains[i-1].Group < x.Chains[i].Group)
 	}
-	x.spare.Code(c)
+	x.lacking.Code(c)
 	if c.Optional(x.Partial) {
 		c.Bools(&x.Partial)
 		c.Require(x.Partial)

@@ -38,6 +38,7 @@ func (r Retention) expired(names []string) (expired []string) {
 // Pruned is the result of a prune.
 type Pruned struct {
 	Deleted []string // names of backups, oldest first
+	Spared  []string // backups that stay only because newer ones lack the target of an unfinished restore, newest first
 	Kept    int
 	Freed   int64 // bytes
 }
@@ -71,10 +72,16 @@ func (s Series) planPrune(r Retention) (Pruned, []string, error) {
 		}
 	}
 	p := Pruned{Deleted: r.expired(names)}
+	for _, name := range s.lastCopies(without(names, r.Delete)) {
+		if slices.Contains(p.Deleted, name) {
+			p.Spared = append(p.Spared, name)
+		}
+	}
+	p.Deleted = without(p.Deleted, p.Spared)
 	if p.Kept = len(names) - len(p.Deleted); p.Kept == 0 {
 		return Pruned{}, nil, advice.Refuse("take a backup first, or delete the whole directory", "no backup would remain in %s", s)
 	}
-	unused, err := s.unusedParts(slices.DeleteFunc(names, func(name string) bool { return slices.Contains(p.Deleted, name) }))
+	unused, err := s.unusedParts(without(names, p.Deleted))
 	if err != nil {
 		return Pruned{}, nil, err
 	}
@@ -84,6 +91,10 @@ func (s Series) planPrune(r Retention) (Pruned, []string, error) {
 		}
 	}
 	return p, unused, nil
+}
+
+func without(names, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(others, name) })
 }
 
 // unusedParts returns the objects of the parts that none of these backups needs.

@@ -55,12 +55,13 @@ func digestOf(export Export) (string, error) {
 // fixture is a series with the state that each of its backups must have.
 type fixture struct {
 	Series
-	FS     vfs.FS
-	t      *testing.T
-	random *rand.Rand
-	state  state
-	want   map[string]string // digests by name
-	time   int64
+	FS      vfs.FS
+	t       *testing.T
+	random  *rand.Rand
+	state   state
+	want    map[string]string // digests by name
+	time    int64
+	lacking []string // in the next backup
 }
 
 func newFixture(t *testing.T, keys int) *fixture {
@@ -89,6 +90,7 @@ func (f *fixture) backUp(s Series) (x *Index, err error) {
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
 	x = &Index{Time: f.time, Chains: make([]Chain, 1)}
+	x.SetLacking(f.lacking)
 	if names := must(f.Names()); len(names) > 0 {
 		x.Chains[0].Layers = must(f.Index(names[len(names)-1])).Chains[0].Layers
 	}
@@ -361,4 +363,30 @@ func FuzzLayer(f *testing.F) {
 			t.Errorf("%v became %v: %v", changes, again, err)
 		}
 	})
+}
+
+func TestPruneKeepsTheLastCopyOfWhatIsBeingRestored(t *testing.T) {
+	for _, c := range []struct {
+		lacking []string // for each backup, a letter for each keyspace
+		want    []uint64
+	}{
+		{[]string{"", "", "a", "a"}, []uint64{2, 4}},
+		{[]string{"", "a", "a", "ab", "ab"}, []uint64{1, 3, 5}},
+		{[]string{"", "a", ""}, []uint64{3}},
+		{[]string{"", "b", strings.Repeat("a", maxMarks) + "b"}, []uint64{1, 2, 3}},
+	} {
+		f := newFixture(t, 5)
+		for _, letters := range c.lacking {
+			f.lacking = strings.Split(letters, "")
+			must(f.backUp(f.Series))
+		}
+		p := must(prune(f.Series, Retention{Keep: 1}))
+		var left []uint64
+		for _, name := range f.requireRestorable(f.Series) {
+			left = append(left, numberOf(name))
+		}
+		if !slices.Equal(left, c.want) || len(p.Spared) != len(left)-1 {
+			t.Errorf("of %.5q, backups %v remain and %v were spared; want %v", c.lacking, left, p.Spared, c.want)
+		}
+	}
 }

@@ -34,6 +34,8 @@ type Salvaged struct {
 
 	// PartialTransactions says that an online backup may hold a transaction in only some of its keyspaces.
 	PartialTransactions bool
+	// Restoring lists the keyspaces and homes of tables that a backup lacks because their restore was unfinished, ascending.
+	Restoring []string
 
 	// Lossy lists the groups other than group 0 that may lack acknowledged writes, ascending.
 	Lossy []uint64
@@ -73,7 +75,7 @@ func Inspect(from Source, work string) (*Salvaged, error) {
 // Result describes the state of a cluster as it is now. A writer may bump it later.
 func (s *State) Result() *Salvaged {
 	r := &Salvaged{Genesis: s.Genesis, Members: s.Members, Survivors: s.Survivors, Newest: s.Newest, State: cmp.Or(s.Merged, s.Parts[0].State),
-		Over: s.Over, PartialTransactions: s.Partial, Lossy: s.Lossy, Unproven: s.Unproven, Threshold: s.Directory.Head.Threshold, protocol: s.Protocol, state: s}
+		Over: s.Over, PartialTransactions: s.Partial, Restoring: s.Restoring, Lossy: s.Lossy, Unproven: s.Unproven, Threshold: s.Directory.Head.Threshold, protocol: s.Protocol, state: s}
 	for _, p := range s.Parts {
 		r.Groups = append(r.Groups, p.GroupState)
 	}

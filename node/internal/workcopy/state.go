@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -24,9 +25,10 @@ type State struct {
 	Members   *placement.Configuration // that the first of parts had last
 	Directory *directory.Snapshot      // in group 0's state; nil without that group
 	Protocol  int
-	Parts     []Part // ascending by group
-	Proof     Proof  // nil unless quorums have certified all parts
-	Complete  bool   // no write that the cluster has acknowledged is missing
+	Parts     []Part   // ascending by group
+	Proof     Proof    // nil unless quorums have certified all parts
+	Restoring []string // see Salvaged
+	Complete  bool     // no write that the cluster has acknowledged is missing
 
 	// Where it came from, which only the result tells. See Salvaged.
 	Survivors []*Survivor
@@ -71,6 +73,18 @@ func (s *State) ReadDirectory(r *host.Remains) error {
 	}
 	s.Protocol = r.Protocol()
 	return nil
+}
+
+// NoteRestores adds the unfinished restores of one group's state.
+func (s *State) NoteRestores(r *host.Remains) {
+	for _, name := range r.Plane().Restoring() {
+		if home, inTable := shard.HomeOf(name); inTable {
+			name = home
+		}
+		if at, found := slices.BinarySearch(s.Restoring, name); !found {
+			s.Restoring = slices.Insert(s.Restoring, at, name)
+		}
+	}
 }
 
 // TakeWhole accepts the only part, whose store is open, as the state of the whole cluster,

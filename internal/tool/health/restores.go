@@ -1,0 +1,69 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+)
+
+// Restore is a keyspace, or the home of a table, whose restore is running or was interrupted.
+type Restore string
+
+func (r Restore) String() string {
+	what := "keyspace"
+	if _, inTable := shard.HomeOf(string(r)); inTable {
+		what = "the table in"
+	}
+	return fmt.Sprintf("the restore of %s %q is unfinished: requests for it time out, and new backups lack it", what, string(r))
+}
+
+// UnfinishedRestores returns, in ascending order, those that conn may see in the surveyed groups.
+// The list is not complete if one of them does not answer.
+func UnfinishedRestores(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, surveyed []Group, timeout time.Duration) (list []Restore, complete bool) {
+	if !protocol.Has(s.Protocol(), protocol.Restores) {
+		return nil, true
+	}
+	var serving []*directory.Group
+	for _, g := range surveyed {
+		if g.Serving() {
+			serving = append(serving, s.Group(g.Group))
+		}
+	}
+	complete = len(serving) == len(surveyed)
+	for _, answer := range EachGroup(serving, func(g *directory.Group) GroupKeyspaces {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		return restoringIn(ctx, conn, g)
+	}) {
+		complete = complete && answer.Err == nil
+		for _, k := range answer.Keyspaces {
+			list = append(list, Restore(k.Name))
+		}
+	}
+	slices.Sort(list)
+	return list, complete
+}
+
+// restoringIn leaves out shards, because the restore of a table begins and ends with its home.
+func restoringIn(ctx context.Context, conn *admin.Conn, g *directory.Group) GroupKeyspaces {
+	all, err := conn.Keyspaces(ctx, g.ID, g.Ranges)
+	found := GroupKeyspaces{Group: g.ID, Err: err}
+	for _, k := range all {
+		if home, inTable := shard.HomeOf(k.Name); !k.Deleting || k.Name == "" || inTable && home != k.Name {
+			continue
+		}
+		if r, err := conn.Restore(ctx, g.ID, &control.Restore{Keyspace: []byte(k.Name)}); err != nil {
+			found.Err = err
+		} else if r.Unfinished() {
+			found.Keyspaces = append(found.Keyspaces, k)
+		}
+	}
+	return found
+}
