@@ -21,6 +21,7 @@ import (
 //	Rehearsal bool                  // no client follows to the new cluster
 //	Nodes     []client.GenesisNode  // address and zone of each new node; nil keeps the old ones
 //	Revisions Revisions             // how far they jump; the same with Propose and with Proposals
+//	Anchor    *client.TrustAnchor   // unless nil, Restore refuses a backup that was not taken after it
 //	AcceptEmpty bool                // let Recover give up the keyspaces of which no survivor has a copy
 //	Propose   string                // proposal file to create; Dir then gets only the new keys
 //	Parts     []string              // public parts of the new nodes, for Propose; no key is generated
@@ -146,7 +147,7 @@ func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
 // m. Restoring executes nothing, so a nil m accepts a backup of any machine; the
 // new nodes still refuse to start with the wrong one.
 func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
-	return recovery.WriteCluster(backups.Open(m, backup), backup, to)
+	return recovery.WriteCluster(backups.OpenAfter(to.Anchor, m, backup), backup, to)
 }
 
 // Recover builds a new cluster from the directories of the surviving nodes after

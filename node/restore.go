@@ -13,6 +13,7 @@ import (
 //	Keyspace  string
 //	Table     string                   // if not empty, this table of Keyspace is restored instead
 //	As        string                   // the new name of the keyspace or the table; empty keeps it
+//	Anchor    *client.TrustAnchor      // unless nil, the backup must have been taken after it
 //	Replace   bool                     // allow a target that has data, or a backup of another cluster
 //	Cancel    bool                     // end an interrupted restore, and leave the target empty
 //	Propose   string                   // write a proposal to this new file, and change nothing

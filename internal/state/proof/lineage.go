@@ -150,6 +150,13 @@ func (b *Basis) relyOn(last *pbft.Config, first uint64) {
 	}
 }
 
+// Admits compares the anchor with a state of group 0 that has this version of the directory, and
+// that the members of a verified epoch have certified.
+func (a *Anchor) Admits(genesis *directory.Copy, signers *directory.Epoch, version uint64) error {
+	t := Trust{Genesis: genesis, Anchor: a}
+	return t.check(&rootCheckpoint{signer: signers.Config, closings: signers.Chain, version: version})
+}
+
 // check compares a checkpoint of group 0 with what the verifier knows. nil stands for the genesis.
 func (t *Trust) check(root *rootCheckpoint) error {
 	if a := t.Anchor; a != nil {

@@ -49,6 +49,9 @@ func Open(m machine.Machine, dir string) workcopy.Source {
 			return nil, err
 		}
 		s, err := p.load(g, check, dir, work)
+		if err == nil {
+			err = checkFiles(dir)
+		}
 		if err == nil && m != nil {
 			err = check.Refusal()
 		}
@@ -82,6 +85,9 @@ func Fill(from workcopy.Source, dir string) (*workcopy.Salvaged, error) {
 		return nil, err
 	}
 	if _, err := readProof(dir, s.Genesis); err != nil { // it may exceed what a restore reads
+		return nil, err
+	}
+	if err := writeChecksums(dir); err != nil {
 		return nil, err
 	}
 	return s.Result(), nil

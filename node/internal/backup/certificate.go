@@ -2,17 +2,19 @@ package backup
 
 import (
 	"cmp"
+	"os"
 	"path/filepath"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -28,13 +30,20 @@ type certificate struct {
 
 	// verify sets these.
 	stable  *pbft.Stable
-	members *placement.Configuration
+	signers *directory.Epoch
 }
 
 func readCertificate(dir string, g *client.Genesis) (c *certificate, err error) {
 	c = &certificate{}
 	if c.chain, err = files.ReadEpochs(dir, g); err != nil {
 		return nil, err
+	}
+	var proven wire.Writer // ReadEpochs ignores what follows the valid closings
+	for _, closing := range c.chain {
+		closing.Encode(&proven)
+	}
+	if info, err := os.Stat(filepath.Join(dir, files.EpochsFile)); err == nil && info.Size() != int64(len(proven.B)) {
+		return nil, advice.Refuse(workcopy.TakeAnotherBackup, "the file %s of %s is damaged", files.EpochsFile, dir)
 	}
 	if c.raw, err = files.ReadBounded(filepath.Join(dir, fileStable), maxStable); err != nil {
 		return nil, err
@@ -50,7 +59,7 @@ func (c *certificate) verify(g *client.Genesis) error {
 	if err != nil {
 		return err
 	}
-	c.members = known.Epoch.Members
+	c.signers = known.Epoch
 	c.stable, err = known.Epoch.Config.Certified(c.raw, auth.Ed25519{})
 	return err
 }
@@ -61,7 +70,7 @@ func (c *certificate) stateOf(x *workcopy.Store, from *workcopy.Survivor, ifDama
 	if err := x.SealCertified(c.stable.Checkpoint, ifDamaged); err != nil {
 		return nil, err
 	}
-	s := &workcopy.State{Genesis: x.Genesis, Members: c.members, Parts: []workcopy.Part{{GroupState: workcopy.GroupState{State: c.stable.Checkpoint}, Store: x}},
+	s := &workcopy.State{Genesis: x.Genesis, Members: c.signers.Members, Signers: c.signers, Parts: []workcopy.Part{{GroupState: workcopy.GroupState{State: c.stable.Checkpoint}, Store: x}},
 		Proof: c, Survivors: []*workcopy.Survivor{from}, Newest: from}
 	s.NoteRestores(x.Remains)
 	return s, s.TakeWhole(ifPartial)

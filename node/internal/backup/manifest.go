@@ -53,11 +53,11 @@ func (m *manifest) load(g *client.Genesis, check *datadir.MachineCheck, dir, wor
 	if err != nil {
 		return nil, err
 	}
-	s := &workcopy.State{Genesis: g, Members: first.Epoch.Members, Directory: first.Snapshot, Proof: m, Partial: m.partial}
+	s := &workcopy.State{Genesis: g, Members: first.Epoch.Members, Signers: first.Epoch, Directory: first.Snapshot, Proof: m, Partial: m.partial}
 	for _, saved := range m.groups { // group 0 comes first, and its directory vouches for the others
 		x := &workcopy.Store{Origin: datadir.GroupDir(dir, saved.Group), Dir: datadir.GroupDir(work, saved.Group), Genesis: g, Group: s.Directory.Group(saved.Group), Check: check}
 		var stable *pbft.Stable
-		if err = directory.ErrUnproven; x.Group != nil {
+		if err = directory.ErrUnproven; x.Group != nil && endsAtSigners(saved) {
 			stable, err = saved.Verify(first.Epoch.Config, x.Group, auth.Ed25519{})
 		}
 		if err != nil {
@@ -70,6 +70,12 @@ func (m *manifest) load(g *client.Genesis, check *datadir.MachineCheck, dir, wor
 	}
 	s.Newest = s.Survivors[0]
 	return s, nil
+}
+
+// endsAtSigners reports whether every closing is needed to reach the certificate's epoch. Verify
+// ignores the others, and with them retired members could pose as their successors.
+func endsAtSigners(x directory.Saved) bool {
+	return x.Closings.First == 0 && uint64(len(x.Closings.List)) == x.Certificate.Epoch
 }
 
 // errMoving reports a state with rows that its group does not serve. After a restore they

@@ -62,6 +62,9 @@ func loadSeries(m machine.Machine, s series.Series, name, work string) (*workcop
 	}
 	check.Dir = path
 	state, err := proof.load(g, check, work, work)
+	if err == nil && (index.Cluster != g.ID() || index.Time != state.Oldest() || len(index.Chains) != len(state.Parts)) {
+		err = errors.New("its index describes another state than the certified one")
+	}
 	if err != nil {
 		return nil, advice.Wrap(err, workcopy.TakeAnotherBackup, "backup %s is invalid: %v", path, err)
 	}

@@ -40,6 +40,9 @@ type NewCluster struct {
 	// Revisions says how far they jump. With Proposals, it must be what it was with Propose.
 	Revisions Revisions
 
+	// Anchor, unless it is nil, makes Restore refuse a backup that was not taken after it.
+	Anchor *client.TrustAnchor
+
 	// AcceptEmpty lets Recover give up the keyspaces of which no survivor has a copy.
 	AcceptEmpty bool
 

@@ -37,6 +37,8 @@ type KeyspaceRestore struct {
 	Table    string // if not empty, this table of Keyspace is restored instead
 	As       string // the new name of the keyspace or the table; empty keeps it
 
+	Anchor *client.TrustAnchor // unless nil, the backup must have been taken after it
+
 	Replace   bool     // allow a target that has data, or a backup of another cluster
 	Cancel    bool     // end an interrupted restore, and leave the target empty
 	Propose   string   // write a proposal to this new file, and change nothing
@@ -190,7 +192,7 @@ func (x *keyspaceRestore) readBackup(ctx context.Context, work string) error {
 	if err := os.Mkdir(work, 0o700); err != nil {
 		return err
 	}
-	s, err := backup.Open(nil, x.Backup)(work)
+	s, err := backup.OpenAfter(x.Anchor, nil, x.Backup)(work)
 	if err != nil {
 		return err
 	}

@@ -25,10 +25,11 @@ type State struct {
 	Members   *placement.Configuration // that the first of parts had last
 	Directory *directory.Snapshot      // in group 0's state; nil without that group
 	Protocol  int
-	Parts     []Part   // ascending by group
-	Proof     Proof    // nil unless quorums have certified all parts
-	Restoring []string // see Salvaged
-	Complete  bool     // no write that the cluster has acknowledged is missing
+	Parts     []Part           // ascending by group
+	Proof     Proof            // nil unless quorums have certified all parts
+	Signers   *directory.Epoch // that have certified group 0; set with Proof
+	Restoring []string         // see Salvaged
+	Complete  bool             // no write that the cluster has acknowledged is missing
 
 	// Where it came from, which only the result tells. See Salvaged.
 	Survivors []*Survivor
