@@ -28,7 +28,7 @@ import (
 //	Proposals []string              // signed copies of that file, whose cluster is installed in Dir
 //
 // If the operators' threshold is above 1, call once with Propose, have them run
-// `tagma proposal sign`, and call again with Proposals. Neither call needs Operator. With
+// `tagma proposal sign`, and call again with Proposals. Neither call needs an operator's key. With
 // Parts, the first call does not create Dir, and clients get no second key. For the second,
 // Dir is the one from the first call or a node's from `tagma keygen`. A dry run without Dir
 // keeps its working copies next to the source.
@@ -78,6 +78,8 @@ type Revisions = recovery.Revisions
 //	Installed []string                  // directories that got that genesis, relative to NewCluster.Dir
 //	KeptKeys  int                       // client keys of the old cluster that Created admits
 //	Bump      machine.Bump              // what was done to the revisions for the new cluster
+//
+//	AccessNotes []string // sentences about the keys that a new cluster leaves out, and those that may return
 //
 //	Unrecorded error // why the cluster has no record of an online backup, which is complete all the same
 //

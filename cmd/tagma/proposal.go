@@ -114,7 +114,8 @@ func (a *app) proposalSignCmd() *cobra.Command {
 		Short: "Add an operator's signature to a proposal",
 		Long: `Sign adds the signature to FILE, and prints what was signed and what it does to fault
 tolerance. Read that first with tagma proposal show. Sign refuses a proposal that it
-knows to be outdated. It also works if the cluster does not answer.`,
+knows to be outdated, or to restore a revoked client key.
+It also works if the cluster does not answer.`,
 		Example: "  tagma proposal sign add-billing.txt --dir acme/operator",
 		Args:    args(1, 1, "a proposal file"),
 		RunE: func(cmd *cobra.Command, names []string) error {

@@ -136,6 +136,29 @@ func (v Reviewer) Sign(ctx context.Context, p *directory.Proposal, keys admin.Ke
 	case r.Standing == Outdated:
 		return Review{}, advice.Refuse("propose it again", "the proposal is outdated: a command was submitted after it was written")
 	}
+	if err := refuseRevoked(p, dir); err != nil {
+		return Review{}, err
+	}
 	p.Sign(signer)
 	return r, nil
+}
+
+// refuseRevoked refuses a new cluster with client keys whose revocation dir has recorded.
+func refuseRevoked(p *directory.Proposal, dir string) error {
+	x, ok := p.Command.(*directory.Rebuild)
+	if !ok {
+		return nil
+	}
+	var names []string
+	records := files.ReadRecords(p.Cluster, dir)
+	for _, c := range x.Clients {
+		if records.Retired(c.Key) {
+			names = append(names, c.Name)
+		}
+	}
+	if names == nil {
+		return nil
+	}
+	return advice.Refuse("propose it again, and give --operator that directory or a copy without its "+files.KeyFile,
+		"the new cluster would admit the clients %q, whose keys %s records as revoked", names, dir)
 }

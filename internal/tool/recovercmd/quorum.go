@@ -57,8 +57,11 @@ func (r *NewCluster) ApprovalFlags(cmd *cobra.Command) {
 	f.StringArrayVar(&r.Proposals, "proposal", nil, "install the cluster of this signed proposal `file` in --dir; repeat for separately signed copies")
 }
 
-// NoteBump says what has become of the revisions in a new cluster.
+// NoteBump says what has become of the keys and the revisions in a new cluster.
 func (p *Program) NoteBump(s *node.Salvaged) {
+	for _, note := range s.AccessNotes {
+		p.Notice("%s", note)
+	}
 	if text := DescribeBump(s.Bump); text != "" {
 		if p.Notice("%s", text); s.Created != nil && !protocol.Has(s.Protocol(), protocol.RevisionGaps) && !s.Bump.Compact {
 			p.Notice("%s", UnreportedGap)

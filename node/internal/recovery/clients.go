@@ -1,52 +1,119 @@
 package recovery
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
-// currentClients returns the clients whose keys stay valid. A backup may be older than a
-// revocation or a change of rights, so it applies those that an operator's directory records.
-func (s firstState) currentClients(clients []directory.Client, operator string) []directory.Client {
-	clients = slices.Clone(clients)
-	if operator == "" {
-		return clients
+// sources returns the directories that may know more of the cluster's history than the state does.
+func (s firstState) sources(operator string) []string {
+	dirs := []string{operator}
+	for _, x := range s.Survivors {
+		dirs = append(dirs, x.Dir)
 	}
-	id := s.Genesis.ID()
-	for _, dir := range []string{operator, files.PredecessorDir(operator, id)} {
-		g, known, err := files.ReadKnown(dir)
-		if err != nil || !slices.Contains(files.ReadLineage(g, operator).Clusters(), id) {
+	return dirs
+}
+
+// records returns what those directories have recorded.
+func (s firstState) records(operator string) files.Records {
+	return files.ReadRecords(s.Genesis.ID(), s.sources(operator)...)
+}
+
+// currentClients divides the state's clients into those whose keys stay valid and the others. A backup
+// may be older than a revocation or a change of rights, so it applies those that are on record.
+func (s firstState) currentClients(clients []directory.Client, records files.Records) (kept, left []directory.Client) {
+	revokedNames, changed := map[string]bool{}, s.laterRights(records)
+	for _, x := range clients {
+		if x.Name != "" && s.Genesis.Recovered != nil && records.Retired(x.Key) {
+			revokedNames[x.Name] = true
+		}
+	}
+	for _, x := range clients {
+		newer, isChanged := changed[x.Key]
+		switch {
+		case records.Retired(x.Key),
+			revokedNames[x.Name] && records[len(records)-1].Policy.Client(x.Key) == nil,                            // a second key that the revoking cluster never had
+			isChanged && !protocol.Has(s.Protocol, protocol.Directory) && !newer.May(nil, directory.FounderRights): // its genesis could not restrict the key
+			left = append(left, x)
+		case isChanged && protocol.Has(s.Protocol, protocol.Directory):
+			kept = append(kept, newer)
+		default:
+			kept = append(kept, x)
+		}
+	}
+	return kept, left
+}
+
+// laterRights returns the clients that were changed after the state, in its cluster or in a later one.
+func (s firstState) laterRights(records files.Records) map[auth.PublicKey]directory.Client {
+	changed := map[auth.PublicKey]directory.Client{}
+	for _, r := range records {
+		before := s.Directory.Policy
+		if r.Genesis.ID() != s.Genesis.ID() {
+			f, err := files.Founding(r.Genesis)
+			if err != nil || !r.Genesis.CreatedAt().After(s.Genesis.CreatedAt()) {
+				continue
+			}
+			before = &f.Policy
+		} else if r.Policy.Number <= before.Number {
 			continue
 		}
-		clients = slices.DeleteFunc(clients, func(x directory.Client) bool { return known.Key(x.Key).Retired })
-		if g.ID() != id || known.Policy.Number <= s.Directory.Policy.Number {
-			continue
-		}
-		for i, x := range clients {
-			if newer := known.Policy.Client(x.Key); newer != nil {
-				clients[i] = *newer
+		for _, x := range r.Policy.Clients {
+			if was := before.Client(x.Key); was == nil || !sameClient(*was, x) {
+				changed[x.Key] = x
 			}
 		}
 	}
-	return clients
+	return changed
+}
+
+// sameClient ignores the keys.
+func sameClient(a, b directory.Client) bool {
+	return a.Name == b.Name && a.Rights == b.Rights && slices.Equal(a.Keyspaces, b.Keyspaces)
+}
+
+// accessNotes says whom a new cluster leaves out, and whose rights may return in it.
+func (s firstState) accessNotes(to NewCluster) (notes []string) {
+	records := s.records(to.Operator)
+	_, left := s.currentClients(s.Directory.Policy.Clients, records)
+	for _, x := range left {
+		notes = append(notes, fmt.Sprintf("left out key %.16s of client %q, whose access was revoked later", x.Key, x.Name))
+	}
+	for _, o := range s.Directory.Head.Operators {
+		if records.Retired(o.Key) {
+			notes = append(notes, fmt.Sprintf("warning: operator %q was removed later, and returns; repeat `tagma operator remove` in the new cluster", o.Name))
+		}
+	}
+	if to.Propose != "" && !s.Complete && !slices.ContainsFunc(records, func(r files.Record) bool { return r.Genesis.ID() == s.Genesis.ID() }) {
+		notes = append(notes, "warning: no record of the cluster's revocations could be read, so clients that were revoked later return; name an operator's directory with --operator")
+	}
+	return notes
 }
 
 // distinctClients returns the clients that get a new directory, from a list that is sorted by
 // name. An earlier restore has given each name a second key, which needs no directory of its own.
 func (s firstState) distinctClients(clients []directory.Client) []directory.Client {
 	return slices.CompactFunc(slices.Clone(clients), func(a, b directory.Client) bool {
-		return s.Genesis.Recovered != nil && a.Name != "" && a.Name == b.Name && a.Rights == b.Rights && slices.Equal(a.Keyspaces, b.Keyspaces)
+		return s.Genesis.Recovered != nil && a.Name != "" && sameClient(a, b)
 	})
 }
 
 // inherit completes a genesis with the clients whose keys are fresh and, if there is room
 // for them in the policy, with those that keep their keys.
 func (s firstState) inherit(g *client.Genesis, operators []directory.Operator, fresh, kept []directory.Client) error {
+	if !protocol.Has(s.Protocol, protocol.Directory) { // a client that was left out must leave no gap in the numbers
+		for i := range fresh {
+			fresh[i].Name = strings.TrimSuffix("client-"+strconv.Itoa(i), "-0")
+		}
+	}
 	if err := files.Inherit(g, s.Directory, operators, fresh, s.Protocol); err != nil || len(kept) == 0 {
 		return err
 	}
@@ -77,9 +144,5 @@ func (s firstState) keptKeys(g *client.Genesis) (count int) {
 
 // lineage returns a new genesis with its predecessors, as far as the operator and the survivors have them.
 func (w *clusterWriter) lineage(g *client.Genesis) files.Lineage {
-	dirs := []string{w.to.Operator}
-	for _, x := range w.state.Survivors {
-		dirs = append(dirs, x.Dir)
-	}
-	return append(files.Lineage{g}, files.ReadLineage(w.state.Genesis, dirs...)...)
+	return append(files.Lineage{g}, files.ReadLineage(w.state.Genesis, w.state.sources(w.to.Operator)...)...)
 }

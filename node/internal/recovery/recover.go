@@ -156,7 +156,7 @@ func (w *clusterWriter) createAlone() error {
 			return datadir.InvalidGenesis(err)
 		}
 		operator := filepath.Join(work, "operator")
-		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, key), files.WritePredecessors(operator, w.lineage(g)))
+		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, key), files.WritePredecessors(operator, w.lineage(g)), s.records(to.Operator).Write(operator))
 	})
 }
 
@@ -219,5 +219,6 @@ func (w *clusterWriter) successor(keys string, operators []directory.Operator) (
 	if w.result.Bump, err = w.state.bump(w.to.Revisions, created); err != nil {
 		return nil, err
 	}
+	w.result.AccessNotes = w.state.accessNotes(w.to)
 	return w.state.successor(w.to, keys, operators, created)
 }

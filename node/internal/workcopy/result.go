@@ -30,6 +30,9 @@ type Salvaged struct {
 	Groups    []GroupState             // ascending from group 0; those that own nothing are left out
 	Bump      machine.Bump             // what Recover or Restore did to the revisions of that state, for the new cluster
 
+	// AccessNotes are sentences about the keys that a new cluster leaves out, and those that may return in it.
+	AccessNotes []string
+
 	Unrecorded error // why the cluster has no record of this online backup, which is complete all the same
 
 	// PartialTransactions says that an online backup may hold a transaction in only some of its keyspaces.
