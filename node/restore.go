@@ -15,6 +15,7 @@ import (
 //	As        string                   // the new name of the keyspace or the table; empty keeps it
 //	Anchor    *client.TrustAnchor      // unless nil, the backup must have been taken after it
 //	Replace   bool                     // allow a target that has data, or a backup of another cluster
+//	KeepAccess bool                    // keep the target's present users, roles and logins
 //	Cancel    bool                     // end an interrupted restore, and leave the target empty
 //	Propose   string                   // write a proposal to this new file, and change nothing
 //	Proposals []string                 // signed copies of that file
@@ -29,6 +30,9 @@ type KeyspaceRestore = restore.KeyspaceRestore
 //	Bytes     int64
 //	Time      int64   // of the backup's oldest group, in milliseconds since 1970
 //	Resumed   bool    // it has continued a restore that was approved before
+//	Unchanged bool    // the target already had the backup's keys and users, so nothing was done
+//	Backup    string  // the one that was read, also within a series
+//	Rights    string  // names the users and rights that the backup has and the target was not known to have
 //
 //	PartialTransactions bool // the backup may hold a transaction in only some of its keyspaces
 //

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -137,11 +138,12 @@ type savedGroup struct {
 }
 
 // restoreBackup makes a new cluster that goes on from a backup.
-func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster) error {
+func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster, anchor *client.TrustAnchor) error {
 	to, err := r.Target(ctx)
 	if err != nil {
 		return err
 	}
+	to.Anchor = anchor
 	s, err := node.Restore(nil, r.From[0], to)
 	if err != nil {
 		return founding.AsUsage(err)
@@ -151,22 +153,33 @@ func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster) error
 	return a.program().TellSuccessor(r, s)
 }
 
+const backupAnchorUsage = "accept only a backup taken after this `file` from tagma receipt anchor"
+
 func (a *app) verifyCmd() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "verify BACKUP-DIR",
 		Short: "Verify a backup against its quorum certificate",
 		Long: `Verify trusts nothing in a backup but the cluster's identity, which it prints: compare
 it with that of tagma status. Exit code 4 means that the backup is corrupt or forged.
+With --anchor, node keys that were retired before the anchor cannot forge it either.
 
 Given a series of incremental backups, it checks the files of all of them, names those that
 are missing or damaged, and verifies the newest. Name BACKUP-DIR/NAME to verify another.`,
 		Example: "  tagma verify backup-monday\n  tagma verify backups",
 		Args:    args(1, 1, "a backup directory"),
-		RunE:    func(_ *cobra.Command, args []string) error { return a.verifyBackup(args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			anchor, err := givenAnchor(cmd)
+			if err != nil {
+				return err
+			}
+			return a.verifyBackup(args[0], anchor)
+		},
 	}
+	cmd.Flags().String("anchor", "", backupAnchorUsage)
+	return cmd
 }
 
-func (a *app) verifyBackup(dir string) (err error) {
+func (a *app) verifyBackup(dir string, anchor *client.TrustAnchor) (err error) {
 	if _, err := os.Stat(dir); err != nil {
 		return err
 	}
@@ -175,7 +188,7 @@ func (a *app) verifyBackup(dir string) (err error) {
 	}
 	var s *node.Salvaged
 	if err == nil {
-		s, err = node.Restore(nil, dir, node.NewCluster{DryRun: true})
+		s, err = node.Restore(nil, dir, node.NewCluster{DryRun: true, Anchor: anchor})
 	}
 	if errors.Is(err, storage.ErrFull) {
 		return err

@@ -16,7 +16,7 @@ func (a *app) doctorCmd() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check the cluster for problems, and print how to fix them",
 		Long: `Doctor checks reachability, replicas, clock skew, agreed time, disk space, WAL sync
-time, links, CPU, versions, key age, backup age, uncompacted history, placement and the locks
+time, links, CPU, versions, key age, backup age, restores, uncompacted history, placement and the locks
 of transactions. It prints a command for each finding, and changes nothing itself. It works
 without a quorum. With an operator's key, which cannot read data, it skips the history check.
 

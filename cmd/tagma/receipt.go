@@ -40,7 +40,7 @@ genesis is in a client directory, the receipt must also agree with the history t
 		Args: args(1, 1, "a receipt file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("anchor") && anchor == "" {
-				return usage("name a file from `tagma receipt anchor`", "--anchor is empty")
+				return errEmptyAnchor
 			}
 			return a.verifyReceipt(args[0], genesis, anchor)
 		},
@@ -105,18 +105,37 @@ func (a *app) receiptOptions(g *client.Genesis, genesis, anchor string) (o clien
 	if o.Epochs, err = files.ReadEpochs(filepath.Dir(genesis), g); err != nil { // its mode is stricter than the genesis's
 		_ = printLine(a.err, "warning: the receipt is not compared with the history beside the genesis: %v", err) // there is nowhere to report a failure
 	}
-	if anchor == "" {
-		return o, nil
-	}
-	text, err := input.ReadText(anchor, 2*client.MaxTrustAnchor)
-	if err != nil {
+	if anchor != "" {
+		o.Anchor, err = readAnchor(anchor)
 		return o, err
-	}
-	if o.Anchor, err = client.DecodeTrustAnchor(text); err != nil {
-		return o, fmt.Errorf("%s: %w", anchor, err)
 	}
 	return o, nil
 }
+
+func readAnchor(path string) (*client.TrustAnchor, error) {
+	text, err := input.ReadText(path, 2*client.MaxTrustAnchor)
+	if err != nil {
+		return nil, err
+	}
+	anchor, err := client.DecodeTrustAnchor(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return anchor, nil
+}
+
+// givenAnchor returns the trust anchor that a command's --anchor names, or nil without that flag.
+func givenAnchor(cmd *cobra.Command) (*client.TrustAnchor, error) {
+	switch flag := cmd.Flags().Lookup("anchor"); {
+	case flag.Value.String() != "":
+		return readAnchor(flag.Value.String())
+	case flag.Changed:
+		return nil, errEmptyAnchor
+	}
+	return nil, nil
+}
+
+var errEmptyAnchor = usage("name a file from `tagma receipt anchor`", "--anchor is empty")
 
 const tableReceiptWarning = "this proves the contents of one keyspace, not that a table routes these keys to it; it is no proof that a key is absent from a table"
 

@@ -22,7 +22,8 @@ into the running cluster in --dir. This needs the approval of the operators, and
 the target has data, which is deleted first. Requests for it time out until the restore
 has ended; then its revision has jumped, and its watchers get an error. If the restore is
 interrupted, run it again to finish it. --cancel leaves the target empty instead, and does
-not bring its earlier data back. To keep that, restore under another name with --as.`
+not bring its earlier data back. To keep that, restore under another name with --as.
+No login is restored. Without --yes, the command names the users and rights that would return.`
 
 // keyspaceRestoreFlags registers the flags that only the restore of a keyspace or table has.
 func keyspaceRestoreFlags(cmd *cobra.Command, r *node.KeyspaceRestore) {
@@ -30,6 +31,7 @@ func keyspaceRestoreFlags(cmd *cobra.Command, r *node.KeyspaceRestore) {
 	f.Var((*tableFlag)(&r.Table), "table", "restore the table of this `name` from a backup into the running cluster")
 	f.StringVar(&r.As, "as", "", "restore the keyspace or table of a backup under this `name`")
 	f.BoolVar(&r.Replace, "yes", false, "replace a keyspace or table that has data, or accept a backup of another cluster")
+	f.BoolVar(&r.KeepAccess, "keep-access", false, "keep the present users, roles and logins of the keyspace or table")
 	f.BoolVar(&r.Cancel, "cancel", false, "end the interrupted restore of a keyspace or table, and leave it empty")
 }
 
@@ -51,6 +53,8 @@ type keyspaceRestoreReport struct {
 	Bytes     int64  `json:"bytes"`
 	Time      int64  `json:"time_ms"`
 	Resumed   bool   `json:"resumed"`
+	Unchanged bool   `json:"unchanged"` // nothing had to be done
+	Backup    string `json:"backup"`
 }
 
 func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.KeyspaceRestore) error {
@@ -84,10 +88,13 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 		return err
 	}
 	a.notePartial(x.PartialTransactions)
+	if x.Rights != "" && !r.Cancel {
+		a.notice("warning: the restore includes %s", x.Rights)
+	}
 	if x.Unrecorded != nil {
 		a.notice("warning: the restore has ended, but `tagma events` may not show that: %s", oneLine(x.Unrecorded.Error()))
 	}
-	report := &keyspaceRestoreReport{1, governance.Complete, x.Command, r.Propose, x.Keyspaces, x.Bytes, x.Time, x.Resumed}
+	report := &keyspaceRestoreReport{1, governance.Complete, x.Command, r.Propose, x.Keyspaces, x.Bytes, x.Time, x.Resumed, x.Unchanged, x.Backup}
 	what := fmt.Sprintf("keyspace %q", cmp.Or(r.As, r.Keyspace))
 	if r.Table != "" {
 		what = fmt.Sprintf("table %q", cmp.Or(r.As, r.Table))
@@ -102,7 +109,11 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 	case r.Table != "":
 		a.listRestoredTable(ctx, in.cmd, cmp.Or(r.As, r.Table))
 	}
-	return a.tell(report, "restored %s as of %s (%s); its watchers must read it again", what, time.UnixMilli(x.Time).UTC().Format(time.RFC3339), health.Bytes(x.Bytes))
+	taken := time.UnixMilli(x.Time).UTC().Format(time.RFC3339)
+	if x.Unchanged {
+		return a.tell(report, "nothing was restored, because %s already has the keys and values of backup %s of %s; to undo an earlier change, name an older backup", what, x.Backup, taken)
+	}
+	return a.tell(report, "restored %s as of %s (%s); its watchers must read it again", what, taken, health.Bytes(x.Bytes))
 }
 
 // listRestoredTable adds a table to its keyspace's index, which only a client's key can write.

@@ -69,14 +69,17 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
   tagma restore backup-monday --keyspace billing --dir shop
   tagma restore backups --table orders --as orders-monday --dir shop`,
 		Args: args(1, 1, "a file or a directory"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if part.Anchor, err = givenAnchor(cmd); err != nil {
+				return err
+			}
 			if in, err := newInvocation(cmd, a.line, args); err == nil && restoresKeyspace(in) {
 				part.Backup, part.Propose, part.Proposals = args[0], r.Propose, r.Proposals
 				return a.restoreKeyspace(cmd.Context(), in, part)
 			}
 			if info, err := os.Stat(args[0]); err == nil && info.IsDir() {
 				r.From, r.Dir = args, a.dir
-				return a.restoreBackup(cmd.Context(), &r)
+				return a.restoreBackup(cmd.Context(), &r, part.Anchor)
 			} else if errors.Is(err, fs.ErrNotExist) {
 				return advice.Wrap(err, "name a snapshot file or the directory of a backup", "%s does not exist", args[0])
 			}
@@ -94,6 +97,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 	cmd.Flags().BoolVar(&flags.finish, "finish", false, finishUsage+"; for a snapshot")
 	cmd.Flags().StringVar(&r.Operator, "operator", "operator", "`directory` with the operator's key, for a backup")
 	cmd.Flags().StringArrayVar(&r.Members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node, for a backup; repeat for each (default: the old addresses)")
+	cmd.Flags().String("anchor", "", backupAnchorUsage)
 	keyspaceRestoreFlags(cmd, &part)
 	r.ApprovalFlags(cmd)
 	return cmd

@@ -4,6 +4,7 @@
 //     [Options.Incremental] adds the same to a series, whose files package series keeps.
 //   - [Write] stores any certified state, such as that of a stopped node from [OfNode].
 //   - [Open] verifies a backup of any format, and yields its state.
+//   - [Present] and [BetweenTransactions] lend a backup's download and its holds to a restore.
 //
 // Only a state that quorums have certified becomes a backup, and Open compares every row with
 // those certificates.

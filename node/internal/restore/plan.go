@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"iter"
 	"os"
 	"slices"
 
+	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -22,11 +24,15 @@ type restorePlan struct {
 	keyspaces []*plannedKeyspace // a table's home is the first
 	spool     *os.File           // has the pages
 	bytes     int64              // of all pages
+
+	// access returns what a keyspace gets in place of its saved rows. With nil it gets those.
+	access func(name string, saved machine.Rows) rowSource
 }
 
 // plannedKeyspace is one keyspace of a restorePlan, under the name that it will have.
 type plannedKeyspace struct {
 	name  string
+	saved machine.Rows // while the backup is open
 	pages []plannedPage
 	state control.RestoreState // in the cluster, as last seen
 }
@@ -53,6 +59,22 @@ func (p *restorePlan) list() (list merkle.List) {
 	return list
 }
 
+// groups returns the owners of the keyspaces, in ascending order.
+func (p *restorePlan) groups(s *directory.Snapshot) []*directory.Group {
+	owns := map[uint64]bool{}
+	for _, k := range p.keyspaces {
+		owns[s.Owner([]byte(k.name)).ID] = true
+	}
+	return slices.DeleteFunc(s.LiveGroups(), func(g *directory.Group) bool { return !owns[g.ID] })
+}
+
+// A rowSource yields rows in ascending order.
+type rowSource = iter.Seq2[[]byte, []byte]
+
+func allRows(rows machine.Rows) rowSource {
+	return func(yield func(key, value []byte) bool) { rows.Scan(nil, nil, yield) }
+}
+
 func (p *restorePlan) read(page plannedPage) ([]byte, error) {
 	raw := make([]byte, page.size)
 	_, err := p.spool.ReadAt(raw, page.offset)
@@ -61,8 +83,12 @@ func (p *restorePlan) read(page plannedPage) ([]byte, error) {
 
 // add plans a keyspace with some rows. edit, unless it is nil, returns the value for each.
 func (p *restorePlan) add(ctx context.Context, name string, rows machine.Rows, edit func(key, value []byte) []byte) error {
-	w := &pageWriter{plan: p, keyspace: &plannedKeyspace{name: name}}
-	rows.Scan(nil, nil, func(key, value []byte) bool {
+	w := &pageWriter{plan: p, keyspace: &plannedKeyspace{name: name, saved: rows}}
+	source := allRows(rows)
+	if p.access != nil {
+		source = p.access(name, rows)
+	}
+	source(func(key, value []byte) bool {
 		if edit != nil {
 			value = edit(key, value)
 		}
@@ -106,7 +132,7 @@ func (w *pageWriter) endPage() {
 	}
 	raw := codec.Encode(&w.page)
 	w.keyspace.pages = append(w.keyspace.pages, plannedPage{w.plan.bytes, len(raw), sha256.Sum256(raw)})
-	_, w.err = w.plan.spool.Write(raw)
+	_, w.err = w.plan.spool.WriteAt(raw, w.plan.bytes)
 	w.plan.bytes, w.page, w.size = w.plan.bytes+int64(len(raw)), w.page[:0], 0
 }
 
@@ -116,17 +142,26 @@ type savedKeyspaces struct {
 	open  []*workcopy.Store
 }
 
-// rows returns those of a keyspace, and reports whether it stores anything.
-func (s *savedKeyspaces) rows(name string) (_ machine.Rows, exists bool, _ error) {
+// plane opens the state of a keyspace's group.
+func (s *savedKeyspaces) plane(name string) (host.Plane, error) {
 	at := slices.IndexFunc(s.state.Parts, func(p workcopy.Part) bool { return p.Ranges.Has(directory.Position([]byte(name))) })
 	x := s.state.Parts[at].Store // a backup covers every position
 	if !slices.Contains(s.open, x) {
 		s.open = append(s.open, x)
 		if err := x.Open(); err != nil {
-			return nil, false, err
+			return host.Plane{}, err
 		}
 	}
-	rows, usage := x.Remains.Plane().Keyspace([]byte(name))
+	return x.Remains.Plane(), nil
+}
+
+// rows returns those of a keyspace, and reports whether it stores anything.
+func (s *savedKeyspaces) rows(name string) (_ machine.Rows, exists bool, _ error) {
+	plane, err := s.plane(name)
+	if err != nil {
+		return nil, false, err
+	}
+	rows, usage := plane.Keyspace([]byte(name))
 	if usage.Deleting {
 		return nil, false, advice.Refuse("use an earlier backup, which `tagma backup ls` lists; to finish or cancel an interrupted restore, name the backup with which it began", "keyspace %q was being deleted or restored when the backup was taken", name)
 	}

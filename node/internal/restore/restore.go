@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -21,9 +20,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/pbft"
@@ -39,10 +36,11 @@ type KeyspaceRestore struct {
 
 	Anchor *client.TrustAnchor // unless nil, the backup must have been taken after it
 
-	Replace   bool     // allow a target that has data, or a backup of another cluster
-	Cancel    bool     // end an interrupted restore, and leave the target empty
-	Propose   string   // write a proposal to this new file, and change nothing
-	Proposals []string // signed copies of that file
+	Replace    bool     // allow a target that has data, or a backup of another cluster
+	KeepAccess bool     // keep the target's present users, roles and logins
+	Cancel     bool     // end an interrupted restore, and leave the target empty
+	Propose    string   // write a proposal to this new file, and change nothing
+	Proposals  []string // signed copies of that file
 
 	Progress func(sent, total int64) // is told of bytes; it may be nil
 }
@@ -53,8 +51,11 @@ type RestoredKeyspace struct {
 	Threshold int    // of operators that must do so
 	Keyspaces int
 	Bytes     int64
-	Time      int64 // of the backup's oldest group, in milliseconds since 1970
-	Resumed   bool  // it has continued a restore that was approved before
+	Time      int64  // of the backup's oldest group, in milliseconds since 1970
+	Resumed   bool   // it has continued a restore that was approved before
+	Unchanged bool   // the target already had the backup's keys and users, so nothing was done
+	Backup    string // the one that was read, also within a series
+	Rights    string // names the users and rights that the backup has and the target was not known to have
 
 	PartialTransactions bool // see Salvaged
 
@@ -92,12 +93,15 @@ func Run(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKey
 	if r.Propose != "" && len(r.Proposals) > 0 || r.Cancel && (r.Propose != "" || len(r.Proposals) > 0) {
 		return nil, advice.Usage("give only one of them", "--propose, --proposal and --cancel exclude each other")
 	}
+	if r.KeepAccess && o.Dir == "" {
+		return nil, advice.Usage("set Options.Dir", "KeepAccess needs the operator's directory, to store the users until the restore has ended")
+	}
 	c, err := remote.Dial(o)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Conn.Close()
-	x := &keyspaceRestore{KeyspaceRestore: r, cluster: c, command: &directory.RestoreKeyspaces{Source: []byte(source), Target: []byte(target), Table: r.Table != ""}}
+	x := &keyspaceRestore{KeyspaceRestore: r, cluster: c, operator: o.Dir, command: &directory.RestoreKeyspaces{Source: []byte(source), Target: []byte(target), Table: r.Table != ""}}
 	if err := x.checkCluster(ctx); err != nil {
 		return nil, err
 	}
@@ -119,6 +123,10 @@ type keyspaceRestore struct {
 	command *directory.RestoreKeyspaces
 	plan    restorePlan
 	result  RestoredKeyspace
+
+	operator string // the directory with the key
+	compared comparison
+	kept     keptAccess // that the plan has; nil if it has the backup's
 }
 
 // checkCluster fails early, before a large backup is read.
@@ -141,9 +149,7 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 	}
 	defer func() { err = errors.Join(err, x.plan.spool.Close()) }()
 	u := &upload{cluster: x.cluster, plan: &x.plan, progress: x.Progress}
-	if err = x.readBackup(ctx, filepath.Join(work, "backup")); err == nil {
-		err = u.query(ctx)
-	}
+	err = x.prepare(ctx, u, filepath.Join(work, "copies"))
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return advice.Refuse("repeat the command to go on", "interrupted; this run has changed nothing (%w)", ctx.Err())
 	} else if err != nil {
@@ -162,57 +168,44 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 		x.record(ctx, u.id)
 		return nil
 	}
-	if u.id, x.result.Resumed = x.approved(s); !x.result.Resumed || x.Propose != "" {
-		if u.id, err = x.approve(ctx, s); err != nil || x.Propose != "" {
-			return err
-		}
-	} else if x.plan.keyspaces[0].state.ID != u.id { // the table may have changed since the proposal was written
-		if _, err := x.inspectTarget(ctx, s); err != nil {
-			return err
-		}
+	u.id, x.result.Resumed = x.approved(s)
+	switch {
+	case x.result.Resumed && x.Propose == "":
+		err = x.saveAccess()
+	case x.Propose == "" && len(x.Proposals) == 0 && x.compared.sameKeys && (x.compared.sameRules || x.KeepAccess):
+		x.result.Unchanged = true
+		return nil
+	default:
+		u.id, err = x.approve(ctx, s, !u.wasEmpty)
+	}
+	if err != nil || x.Propose != "" {
+		return err
 	}
 	if err := u.run(ctx); err != nil {
 		cause, _ := advice.Split(err)
 		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target may refuse requests (" + cause + ")",
-			Next: "repeat the command to finish it; with --cancel the target is left empty, and its earlier data does not return"}
+			Next: "repeat the command with backup " + x.result.Backup + " to finish it; with --cancel the target is left empty, and its earlier data does not return"}
 	}
 	x.record(ctx, u.id)
 	return nil
 }
 
+// saveAccess keeps what a repetition needs once the target is deleted.
+func (x *keyspaceRestore) saveAccess() error {
+	if x.kept == nil {
+		return nil
+	}
+	return x.kept.write(x.operator, x.command.Plan)
+}
+
 // record tells group 0 that the restore has ended.
 func (x *keyspaceRestore) record(ctx context.Context, id wire.Digest) {
+	if x.kept != nil {
+		_ = os.Remove(keptPath(x.operator, x.command.Plan)) // only an unfinished restore would read it
+	}
 	ctx, cancel := context.WithTimeout(ctx, x.cluster.Timeout)
 	defer cancel()
 	_, x.result.Unrecorded = x.cluster.Conn.Do(ctx, 0, &control.RestoreEnded{ID: id, Cancelled: x.Cancel})
-}
-
-// readBackup verifies the backup, and completes the plan and the command.
-func (x *keyspaceRestore) readBackup(ctx context.Context, work string) error {
-	if err := os.Mkdir(work, 0o700); err != nil {
-		return err
-	}
-	s, err := backup.OpenAfter(x.Anchor, nil, x.Backup)(work)
-	if err != nil {
-		return err
-	}
-	saved, running := s.MachineCheck().Owner, x.cluster.Machine(ctx)
-	if running.Kind != "" && !saved.Accepts(running) || x.Table != "" && saved.Kind == machineid.Custom {
-		return advice.Refuse("name a backup of this cluster", "the backup belongs to %s, and the cluster runs %s", saved.Describe(), running.Describe())
-	}
-	keyspaces, c := &savedKeyspaces{state: s}, x.command
-	plan := x.plan.addKeyspace
-	if c.Table {
-		plan = x.plan.addTable
-	}
-	err = plan(ctx, keyspaces.rows, string(c.Source), string(c.Target))
-	if err = cmp.Or(keyspaces.close(), err); err != nil {
-		return err
-	}
-	taken := s.Oldest()
-	c.Plan, c.Cluster, c.Taken, c.Bytes = x.plan.list().Root(), s.Genesis.ID(), time.UnixMilli(taken).UTC().Format(time.RFC3339), x.plan.bytes
-	x.result = RestoredKeyspace{Command: c.String(), Keyspaces: len(x.plan.keyspaces), Bytes: c.Bytes, Time: taken, PartialTransactions: s.Partial}
-	return os.RemoveAll(work)
 }
 
 // approved returns the ID of an approval under which the plan can still be completed.
@@ -237,12 +230,8 @@ func (x *keyspaceRestore) approved(s *directory.Snapshot) (id wire.Digest, ok bo
 }
 
 // approve writes a proposal, or submits one and returns its ID.
-func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot) (id wire.Digest, err error) {
+func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot, hasData bool) (id wire.Digest, err error) {
 	conn := x.cluster.Conn
-	hasData, err := x.inspectTarget(ctx, s)
-	if err != nil {
-		return id, err
-	}
 	var p *directory.Proposal
 	switch cluster := conn.Genesis().ID(); {
 	case x.Propose != "":
@@ -257,7 +246,7 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot) (i
 	case s.Head.Threshold > 1:
 		return id, advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE", "a restore needs the signatures of %d operators", s.Head.Threshold)
 	case hasData && !x.Replace:
-		return id, advice.Usage("choose another name with --as, or add --yes", "%q has data, which the restore deletes for good before it loads the backup, even if you cancel it", x.command.Target)
+		return id, x.askToConfirm()
 	case x.command.Cluster != cluster && !x.Replace:
 		return id, advice.Usage("compare that with the cluster that you expect, and add --yes", "the backup is of cluster %s, and this is %s", x.command.Cluster, cluster)
 	default:
@@ -266,32 +255,21 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot) (i
 	if err := conn.Check(s, p); err != nil {
 		return id, err
 	}
+	if err := x.saveAccess(); err != nil {
+		return id, err
+	}
 	return p.Digest(), conn.Submit(ctx, p)
 }
 
-// inspectTarget reports whether the target stores anything. It refuses a table with shards that
-// the plan would not replace, because nothing would refer to them afterwards.
-func (x *keyspaceRestore) inspectTarget(ctx context.Context, s *directory.Snapshot) (hasData bool, _ error) {
-	conn, target := x.cluster.Conn, x.command.Target
-	if k, err := conn.Keyspace(ctx, s.Owner(target).ID, target); err != nil || !x.command.Table {
-		return k.Bytes > 0, err
-	}
-	for _, g := range s.LiveGroups() {
-		list, err := conn.Keyspaces(ctx, g.ID, g.Ranges)
-		if err != nil {
-			return false, err
-		}
-		for _, k := range list {
-			if !strings.HasPrefix(k.Name, string(target)) {
-				continue
-			}
-			hasData = true
-			_, isShard := shard.HomeOf(k.Name)
-			if isShard && !k.Deleting && !slices.ContainsFunc(x.plan.keyspaces, func(p *plannedKeyspace) bool { return p.name == k.Name }) {
-				return false, advice.Refuse("delete it first with `tagma table delete`, or choose another name with --as",
-					"the table in %q was created again or has split since the backup, which lacks its shard %q", target, k.Name)
-			}
+// askToConfirm says what the restore would destroy, and whom it would let in.
+func (x *keyspaceRestore) askToConfirm() error {
+	next, rights := "choose another name with --as, or add --yes", ""
+	if x.result.Rights != "" {
+		rights = ", and with it " + x.result.Rights
+		if x.compared.sameShards {
+			next += "; --keep-access keeps the present users and roles"
 		}
 	}
-	return hasData, nil
+	return advice.Usage(next, "this restores backup %s of %s%s. %q has data, which the restore deletes for good with all its history before it loads the backup, even if you cancel it",
+		x.result.Backup, x.command.Taken, rights, x.command.Target)
 }

@@ -63,17 +63,30 @@ var headerKey = []byte{shard.RowTag}
 
 // readDescriptor returns the table in a home, whatever its access rules say.
 func readDescriptor(home machine.Rows, name string) (shard.Table, bool) {
-	rows := &overlay{home, map[string][]byte{}}
-	kv.Machine{}.ResetAccess(rows)
-	call := machine.Call{Keyspace: []byte(name), Protocol: rows.Protocol(), Op: kv.Range{Interval: kv.Interval{Key: []byte(catalog.DescriptorKey)}}.Encode()}
-	raw, _, _ := kv.Machine{}.Read(rows, call)
-	result, err := kv.DecodeResult(raw)
-	found, _ := result.Reply.(kv.RangeReply)
+	found, err := ask[kv.RangeReply](unguarded(home), kv.Range{Interval: kv.Key([]byte(catalog.DescriptorKey))})
 	if err != nil || len(found.KVs) != 1 {
 		return shard.Table{}, false
 	}
 	d, ok := catalog.Decode(found.KVs[0].Value)
 	return d.Table(name), ok
+}
+
+// unguarded returns a view of rows in which authentication is disabled.
+func unguarded(rows machine.Rows) machine.Rows {
+	view := &overlay{rows, map[string][]byte{}}
+	kv.Machine{}.ResetAccess(view)
+	return view
+}
+
+// ask runs a read of the key-value machine.
+func ask[R kv.Reply](rows machine.Rows, op kv.Op) (reply R, _ error) {
+	raw, _, _ := kv.Machine{}.Read(rows, machine.Call{Protocol: machine.ProtocolOf(rows), Op: op.Encode()})
+	result, err := kv.DecodeResult(raw)
+	if err == nil && result.Code != kv.CodeOK {
+		err = result.Code
+	}
+	reply, _ = result.Reply.(R)
+	return reply, err
 }
 
 // overlay keeps what is set apart from the rows. Only Get sees it.

@@ -10,6 +10,8 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -25,6 +27,7 @@ type upload struct {
 	cluster  *remote.Cluster
 	plan     *restorePlan
 	id       wire.Digest // of the approval
+	wasEmpty bool        // the target had no data, and so no transactions
 	progress func(sent, total int64)
 
 	mu        sync.Mutex
@@ -94,17 +97,48 @@ func (u *upload) run(ctx context.Context) error {
 	if err := u.refresh(ctx); err != nil {
 		return err
 	}
-	all, begin := u.plan.keyspaces, u.beginner()
-	for _, phase := range []struct {
-		keyspaces []*plannedKeyspace
-		do        func(context.Context, *plannedKeyspace) error
-	}{{all[:1], begin}, {all[1:], begin}, {all, u.load}, {all[1:], u.finish}, {all[:1], u.finish}} {
-		if err := u.each(ctx, phase.keyspaces, phase.do); err != nil {
+	all := u.plan.keyspaces
+	showAt, err := u.hide(ctx)
+	if err != nil {
+		return err
+	}
+	if err := u.phases(ctx, u.load, all); err != nil {
+		return err
+	}
+	if err := remote.Pause(ctx, time.Until(showAt)); err != nil {
+		return err
+	}
+	return u.phases(ctx, u.finish, all[1:], all[:1])
+}
+
+// phases takes a step with each list of keyspaces in turn.
+func (u *upload) phases(ctx context.Context, do func(context.Context, *plannedKeyspace) error, lists ...[]*plannedKeyspace) error {
+	for _, list := range lists {
+		if err := u.each(ctx, list, do); err != nil {
 			return err
 		}
 		u.count(0)
 	}
 	return nil
+}
+
+// hide begins the restore of every keyspace, and returns the time from which they may serve again.
+//
+// A shard drops its prepared parts when it is hidden, so no other shard may accept the rest of
+// such a transaction afterwards [I20]. Either there was no prepared part, or the shards stay
+// hidden until the latest possible deadline has passed.
+func (u *upload) hide(ctx context.Context) (showAt time.Time, err error) {
+	all, groups := u.plan.keyspaces, u.plan.groups(u.directory)
+	begin := func() error { return u.phases(ctx, u.beginner(), all[:1], all[1:]) }
+	if u.wasEmpty || len(all) <= 2 { // at most a home and one shard
+		return showAt, begin()
+	}
+	proven, err := backup.BetweenTransactions(ctx, u.cluster, u.directory, groups, begin)
+	if proven && slices.EqualFunc(groups, u.plan.groups(u.directory), func(a, b *directory.Group) bool { return a.ID == b.ID }) {
+		return showAt, nil
+	}
+	skew := 2 * time.Duration(u.cluster.Conn.Group(0).Config().Params.TimeBound) // between the agreed times of two groups
+	return time.Now().Add((twophase.Window + skew) * time.Millisecond), err
 }
 
 // beginner returns the step that hides and deletes a keyspace.

@@ -1,0 +1,168 @@
+package restore
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+)
+
+// The rows of the key-value machine that decide who has access (kv/rows.go, users.go and token.go).
+// Their layout is frozen, because released clients repeat verified reads on them.
+const (
+	tagHead  = 1
+	tagRules = 8
+	tagLogin = 9
+
+	rulesUser        = 1
+	rulesToken       = 3
+	rulesTokenExpiry = 4
+
+	headRevisions = 3*8 + 4 // bytes, which the count of rule changes and the switch for authentication follow
+	maxHead       = headRevisions + 8 + 1
+	keyBytes      = len(auth.PublicKey{})
+	secretBytes   = keyBytes + 16
+)
+
+var headKey = []byte{tagHead}
+
+// isToken and isLogin check the whole form, because a machine that extends kv has rows of its own.
+func isToken(key []byte) bool {
+	return len(key) > 2 && key[0] == tagRules && (key[1] == rulesToken && len(key) == 2+keyBytes || key[1] == rulesTokenExpiry && len(key) == 2+8+keyBytes)
+}
+
+func isLogin(key, value []byte) bool {
+	return len(key) > 2 && key[0] == tagLogin && len(key) == 2+int(key[1])+keyBytes && len(value) == 0
+}
+
+// withoutLogins is the usual restorePlan.access.
+func withoutLogins(_ string, saved machine.Rows) rowSource {
+	return func(yield func(key, value []byte) bool) {
+		saved.Scan(nil, nil, func(key, value []byte) bool { return isToken(key) || isLogin(key, value) || yield(key, value) })
+	}
+}
+
+// accessRows are the users, roles and logins of one keyspace.
+type accessRows struct {
+	keyspace string
+	head     []byte              // empty if it has none
+	rows     control.RestorePage // ascending
+}
+
+func readAccess(keyspace string, rows machine.Rows) accessRows {
+	head, _ := rows.Get(headKey)
+	a := accessRows{keyspace: keyspace, head: bytes.Clone(head)}
+	rows.Scan([]byte{tagRules}, []byte{tagLogin + 1}, func(key, value []byte) bool {
+		if !isToken(key) {
+			a.rows = append(a.rows, control.RestoreRow{Key: bytes.Clone(key), Value: bytes.Clone(value)})
+		}
+		return true
+	})
+	return a
+}
+
+func (a accessRows) enabled() bool { return len(a.head) == maxHead && a.head[maxHead-1] != 0 }
+
+// sameRules ignores logins.
+func (a accessRows) sameRules(b accessRows) bool {
+	rules := func(a accessRows) control.RestorePage {
+		return slices.DeleteFunc(slices.Clone(a.rows), func(r control.RestoreRow) bool { return r.Key[0] == tagLogin })
+	}
+	return a.enabled() == b.enabled() && slices.EqualFunc(rules(a), rules(b), func(x, y control.RestoreRow) bool {
+		return bytes.Equal(x.Key, y.Key) && bytes.Equal(x.Value, y.Value)
+	})
+}
+
+// onto yields saved rows with this access in place of theirs. Both must be of the same kind of
+// shard, because the end of the head also says that.
+func (a accessRows) onto(saved machine.Rows) rowSource {
+	return func(yield func(key, value []byte) bool) {
+		head, more := a.head, true
+		if own, ok := saved.Get(headKey); ok {
+			head = slices.Concat(own[:headRevisions], a.head[min(len(a.head), headRevisions):])
+		}
+		emit := func(key, value []byte) bool {
+			more = more && yield(key, value)
+			return more
+		}
+		if len(head) > 0 {
+			emit(headKey, head)
+		}
+		saved.Scan([]byte{tagHead + 1}, []byte{tagRules}, emit)
+		for _, r := range a.rows {
+			emit(r.Key, r.Value)
+		}
+		saved.Scan([]byte{tagLogin + 1}, nil, emit)
+	}
+}
+
+// shardKind reports whether rows have a shard's header, and whether that shard has split.
+func shardKind(rows machine.Rows) (isShard, hasSplit bool) {
+	raw, _ := rows.Get(headerKey)
+	h, ok := shard.Decode(raw)
+	return ok, ok && h.IsPointer()
+}
+
+// returningRights describes the access that saved rows give and the present ones do not.
+func returningRights(saved, present machine.Rows) (rights []string) {
+	if _, hasSplit := shardKind(saved); hasSplit { // it serves no key
+		return nil
+	}
+	if readAccess("", present).enabled() && !readAccess("", saved).enabled() {
+		rights = append(rights, "access without authentication")
+	}
+	saved, present = unguarded(saved), unguarded(present)
+	both := func(op kv.Access) (was, is kv.AccessReply) { // what does not exist has an empty reply
+		was, _ = ask[kv.AccessReply](saved, op)
+		is, _ = ask[kv.AccessReply](present, op)
+		return was, is
+	}
+	users, _ := both(kv.Access{Do: kv.UserList})
+	for _, user := range users.Names {
+		if secret := secretOf(present, user); secret == "" {
+			rights = append(rights, fmt.Sprintf("user %q", user))
+		} else if secret != secretOf(saved, user) {
+			rights = append(rights, fmt.Sprintf("the earlier password of user %q", user))
+		}
+		was, is := both(kv.Access{Do: kv.UserGet, User: user})
+		for _, role := range was.Names {
+			if !slices.Contains(is.Names, role) {
+				rights = append(rights, fmt.Sprintf("role %q of user %q", role, user))
+			}
+		}
+	}
+	roles, _ := both(kv.Access{Do: kv.RoleList})
+	for _, role := range roles.Names {
+		was, is := both(kv.Access{Do: kv.RoleGet, Role: role})
+		have := grantsOf(role, is.Permissions)
+		rights = append(rights, slices.DeleteFunc(grantsOf(role, was.Permissions), func(grant string) bool { return slices.Contains(have, grant) })...)
+	}
+	return rights
+}
+
+// secretOf is empty for a user that does not exist.
+func secretOf(rows machine.Rows, user string) string {
+	value, _ := rows.Get(append([]byte{tagRules, rulesUser}, user...))
+	return string(value[:min(len(value), secretBytes)])
+}
+
+func grantsOf(role string, permissions []kv.Permission) (grants []string) {
+	for _, p := range permissions {
+		keys := fmt.Sprintf("%q", p.Key)
+		if len(p.End) > 0 {
+			keys = fmt.Sprintf("[%q, %q)", p.Key, p.End)
+		}
+		if p.Read {
+			grants = append(grants, fmt.Sprintf("read access of role %q to %s", role, keys))
+		}
+		if p.Write {
+			grants = append(grants, fmt.Sprintf("write access of role %q to %s", role, keys))
+		}
+	}
+	return grants
+}

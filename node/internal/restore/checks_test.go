@@ -1,0 +1,85 @@
+package restore
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/storage"
+)
+
+func TestOneMemberCannotVetoForLackOfSpace(t *testing.T) {
+	reports := map[rune]*control.Vitals{
+		'+': {DiskBytes: 1 << 30, DiskFreeBytes: 500 << 20},
+		'-': {DiskBytes: 1 << 30, DiskFreeBytes: 200 << 20},
+		'F': {DiskFull: true},
+		'?': {}, // its file system reports no size
+	}
+	needs := map[int]int64{0: 100 << 20, 1: 100 << 20, 2: 100 << 20, 3: 100 << 20}
+	for members, refused := range map[string]bool{"++++": false, "+++F": false, "????": false, "++--": true, "++F ": true, "FFFF": true} {
+		var vitals []*control.Vitals
+		for _, kind := range members {
+			vitals = append(vitals, reports[kind])
+		}
+		if err := judgeSpace(0, []int{0, 1, 2, 3}, needs, vitals); (err != nil) != refused {
+			t.Errorf("%q: %v", members, err)
+		}
+	}
+}
+
+func TestUsableSpaceIsWhatANodeAccepts(t *testing.T) {
+	for _, total := range []int64{1 << 30, 3 << 30} {
+		const free = 200 << 20
+		disk := vfs.NewMem()
+		disk.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: free, TotalBytes: uint64(total)})
+		room, err := storage.NewRoom(disk, "/")
+		if err == nil {
+			_, err = room.Look()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		want, _ := room.Left()
+		if got := usableBytes(&control.Vitals{DiskFreeBytes: free, DiskBytes: total}); got != want {
+			t.Errorf("%d of %d bytes are usable, want %d", got, total, want)
+		}
+	}
+}
+
+func TestKeysAreComparedToTheLastPage(t *testing.T) {
+	for keys, size := range map[int]int{20_000: 1, 12: 1 << 20} {
+		a, b := storage.NewMemRows(), storage.NewMemRows()
+		put := func(rows machine.Rows, key, size int) {
+			kv.Machine{}.Execute(rows, machine.Call{Protocol: protocol.Newest, Op: kv.Put{Key: fmt.Appendf(nil, "%05d", key), Value: make([]byte, size)}.Encode()})
+		}
+		for key := range keys {
+			put(a, key, size)
+			put(b, key, size)
+		}
+		for _, c := range []struct {
+			key, size int
+			same      bool
+		}{{keys - 1, 0, false}, {keys - 1, size, true}, {keys, size, false}} {
+			if put(b, c.key, c.size); sameKeys(t.Context(), a, b) != c.same {
+				t.Errorf("with %d keys, want %+v", keys, c)
+			}
+		}
+	}
+}
+
+func FuzzKeptAccess(f *testing.F) {
+	f.Add(codec.Encode(&keptAccess{{keyspace: "shop", head: make([]byte, maxHead), rows: control.RestorePage{{Key: []byte{tagRules}}}}}))
+	f.Fuzz(func(t *testing.T, raw []byte) {
+		var all keptAccess
+		if codec.Decode(raw, &all) == nil && !bytes.Equal(codec.Encode(&all), raw) {
+			t.Errorf("%x has a second encoding", raw)
+		}
+	})
+}

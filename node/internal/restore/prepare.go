@@ -1,0 +1,179 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/backup"
+)
+
+// preparation is the part of a restore that changes nothing, during which the backup is open.
+type preparation struct {
+	*keyspaceRestore
+	upload *upload
+	saved  savedKeyspaces
+	kind   machineid.Kind // of the cluster's machine
+}
+
+// prepare verifies the backup, checks the target, and completes the plan and the command.
+func (x *keyspaceRestore) prepare(ctx context.Context, u *upload, work string) (err error) {
+	copied, downloaded := filepath.Join(work, "backup"), filepath.Join(work, "present")
+	if err := cmp.Or(os.MkdirAll(copied, 0o700), os.Mkdir(downloaded, 0o700)); err != nil {
+		return err
+	}
+	s, err := backup.OpenAfter(x.Anchor, nil, x.Backup)(copied)
+	if err != nil {
+		return err
+	}
+	saved, running := s.MachineCheck().Owner, x.cluster.Machine(ctx)
+	if running.Kind != "" && !saved.Accepts(running) || x.Table != "" && saved.Kind == machineid.Custom {
+		return advice.Refuse("name a backup of this cluster", "the backup belongs to %s, and the cluster runs %s", saved.Describe(), running.Describe())
+	}
+	x.result = RestoredKeyspace{Backup: s.Newest.Dir, Time: s.Oldest(), PartialTransactions: s.Partial}
+	x.command.Cluster, x.command.Taken = s.Genesis.ID(), time.UnixMilli(s.Oldest()).UTC().Format(time.RFC3339)
+	p := &preparation{keyspaceRestore: x, upload: u, saved: savedKeyspaces{state: s}, kind: cmp.Or(running.Kind, saved.Kind)}
+	defer func() { err = cmp.Or(p.saved.close(), err, os.RemoveAll(work)) }()
+	if err := p.choosePlan(ctx); err != nil || x.Cancel {
+		return err
+	}
+	if id, ok := x.approved(u.directory); ok && x.plan.keyspaces[0].state.ID == id && x.Propose == "" { // it has begun
+		return nil
+	}
+	return p.checkTarget(ctx, u.directory, downloaded)
+}
+
+// makePlan replaces the plan, and asks for the states of its keyspaces.
+func (p *preparation) makePlan(ctx context.Context, access func(string, machine.Rows) rowSource) error {
+	p.plan = restorePlan{spool: p.plan.spool, access: access}
+	add, c := p.plan.addKeyspace, p.command
+	if c.Table {
+		add = p.plan.addTable
+	}
+	if err := add(ctx, p.saved.rows, string(c.Source), string(c.Target)); err != nil {
+		return err
+	}
+	c.Plan, c.Bytes = p.plan.list().Root(), p.plan.bytes
+	p.result.Command, p.result.Keyspaces, p.result.Bytes = c.String(), len(p.plan.keyspaces), c.Bytes
+	return p.upload.query(ctx)
+}
+
+// choosePlan leaves the logins out, unless an unfinished restore has begun otherwise.
+func (p *preparation) choosePlan(ctx context.Context) (err error) {
+	if p.kind == machineid.Custom {
+		return p.makePlan(ctx, nil)
+	}
+	if err := p.makePlan(ctx, withoutLogins); err != nil {
+		return err
+	}
+	begun := p.plan.keyspaces[0].state
+	if !begun.Unfinished() {
+		return nil
+	}
+	switch p.kept, err = readKept(p.operator, begun.Plan); {
+	case err != nil:
+		return err
+	case p.kept != nil:
+		return p.resumeKept(ctx, begun)
+	case p.KeepAccess && !p.Cancel:
+		return advice.Refuse("use the operator directory with which it began, or leave out --keep-access", "an unfinished restore has deleted the users of %q, and %s has no copy of them", p.command.Target, p.operator)
+	case begun.Plan == p.command.Plan:
+		return nil
+	}
+	if err := p.makePlan(ctx, nil); err != nil { // as release ac287e0 does
+		return err
+	} else if begun.Plan != p.command.Plan {
+		return p.makePlan(ctx, withoutLogins)
+	}
+	p.result.Rights = "the backup's logins, because an earlier release began this restore"
+	return nil
+}
+
+// resumeKept accepts only the same plan, because the kept access may not fit another backup's shards.
+func (p *preparation) resumeKept(ctx context.Context, begun control.RestoreState) error {
+	if err := p.makePlan(ctx, p.kept.rows); err != nil || begun.Plan == p.command.Plan {
+		return err
+	}
+	return advice.Refuse("name that backup, or give up the kept users by deleting "+keptPath(p.operator, begun.Plan),
+		"the unfinished restore of %q began with --keep-access and another backup than %s", p.command.Target, p.result.Backup)
+}
+
+// checkTarget precedes the deletion of the target.
+func (p *preparation) checkTarget(ctx context.Context, s *directory.Snapshot, work string) error {
+	hasData, err := p.inspectTarget(ctx, s)
+	if err == nil && p.Propose == "" {
+		err = p.plan.checkSpace(ctx, p.cluster, s)
+	}
+	p.upload.wasEmpty = !hasData
+	if err != nil || p.kept != nil {
+		return err
+	}
+	readable := p.kind == machineid.KeyValue && s.Policy.MayBackUp(p.cluster.Identity.Key())
+	if readable && hasData && !p.plan.keyspaces[0].state.Unfinished() {
+		err = p.compareWithPresent(ctx, s, work)
+	} else if p.kind == machineid.KeyValue {
+		p.compared, err = p.plan.compare(ctx, nil)
+	}
+	const instead = "leave it out, and repeat the later changes of users afterwards"
+	switch {
+	case err != nil:
+		return err
+	case !p.KeepAccess:
+		p.result.Rights = cmp.Or(p.result.Rights, p.compared.rights())
+		return nil
+	case !readable:
+		return advice.Refuse(instead, "--keep-access must read the present users, which needs the built-in key-value machine and an operator threshold of 1")
+	case !p.compared.sameShards:
+		return advice.Refuse(instead, "--keep-access has nothing to keep: %q is empty, is being deleted, or has other shards than in the backup", p.command.Target)
+	}
+	p.kept = p.compared.access
+	return p.makePlan(ctx, p.kept.rows)
+}
+
+// compareWithPresent downloads the target's groups, because an operator's key cannot read single keyspaces.
+func (p *preparation) compareWithPresent(ctx context.Context, s *directory.Snapshot, work string) error {
+	state, err := backup.Present(ctx, p.cluster, s, p.plan.groups(s), work)
+	if err != nil {
+		return err
+	}
+	present := &savedKeyspaces{state: state}
+	p.compared, err = p.plan.compare(ctx, present)
+	return cmp.Or(present.close(), err)
+}
+
+// inspectTarget reports whether the target stores anything. It refuses a table with shards that
+// the plan would not replace, because nothing would refer to them afterwards.
+func (x *keyspaceRestore) inspectTarget(ctx context.Context, s *directory.Snapshot) (hasData bool, _ error) {
+	conn, target := x.cluster.Conn, x.command.Target
+	if k, err := conn.Keyspace(ctx, s.Owner(target).ID, target); err != nil || !x.command.Table {
+		return k.Bytes > 0, err
+	}
+	for _, g := range s.LiveGroups() {
+		list, err := conn.Keyspaces(ctx, g.ID, g.Ranges)
+		if err != nil {
+			return false, err
+		}
+		for _, k := range list {
+			if !strings.HasPrefix(k.Name, string(target)) {
+				continue
+			}
+			hasData = true
+			_, isShard := shard.HomeOf(k.Name)
+			if isShard && !k.Deleting && !slices.ContainsFunc(x.plan.keyspaces, func(p *plannedKeyspace) bool { return p.name == k.Name }) {
+				return false, advice.Refuse("delete it first with `tagma table delete`, or choose another name with --as",
+					"the table in %q was created again or has split since the backup, which lacks its shard %q", target, k.Name)
+			}
+		}
+	}
+	return hasData, nil
+}

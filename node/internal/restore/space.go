@@ -1,0 +1,79 @@
+package restore
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/node/internal/remote"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+const (
+	// A node rejects writes once less than this share of its disk, or so many bytes, is free (storage.Room).
+	reservedShare = 20
+	reservedBytes = 128 << 20
+
+	loggedBytes  = 256 << 20 // of pages, which the WAL may hold beside the store
+	parallelAsks = 64
+)
+
+// usableBytes returns how much more a node can store before it rejects writes.
+func usableBytes(v *control.Vitals) int64 {
+	if v.DiskFull {
+		return 0
+	}
+	return max(0, v.DiskFreeBytes-max(v.DiskBytes/reservedShare, reservedBytes))
+}
+
+// checkSpace refuses a plan that some group could not load. The old rows count as used, because
+// a store frees their space only later.
+func (p *restorePlan) checkSpace(ctx context.Context, c *remote.Cluster, s *directory.Snapshot) error {
+	needs := map[int]int64{} // by node
+	for _, k := range p.keyspaces {
+		for _, id := range s.Owner([]byte(k.name)).Seats.Nodes {
+			for _, page := range k.pages {
+				needs[id] += int64(page.size)
+			}
+		}
+	}
+	ids, vitals := slices.Sorted(maps.Keys(needs)), make([]*control.Vitals, len(s.Nodes))
+	err := remote.Limited(ctx, parallelAsks, len(ids), func(ctx context.Context, i int) error {
+		ctx, cancel := context.WithTimeout(ctx, min(c.Timeout, client.DefaultTimeout))
+		defer cancel()
+		answer, _ := c.Conn.Ask(ctx, route.Node{ID: ids[i], Node: s.Node(ids[i]).Node}, 0, &control.GetVitals{}) // a failure is a missing answer
+		vitals[ids[i]], _ = answer.(*control.Vitals)
+		return nil
+	})
+	for _, g := range p.groups(s) {
+		if err == nil {
+			err = judgeSpace(g.ID, g.Seats.Nodes, needs, vitals)
+		}
+	}
+	return err
+}
+
+// judgeSpace lets up to f members be short of space or silent, so that a liar has no veto.
+// needs and vitals are by node.
+func judgeSpace(group uint64, members []int, needs map[int]int64, vitals []*control.Vitals) error {
+	var short []int
+	silent, most := 0, int64(0)
+	for _, id := range members {
+		switch v, need := vitals[id], needs[id]+min(needs[id], loggedBytes); {
+		case v == nil:
+			silent++
+		case (v.DiskFull || v.DiskBytes > 0) && usableBytes(v) < need:
+			short, most = append(short, id), max(most, need)
+		}
+	}
+	if len(short) == 0 || len(short)+silent <= quorum.Size(len(members)).F() {
+		return nil
+	}
+	return advice.Refuse("enlarge their disks, or free space with `tagma compaction` and `tagma defrag`; `tagma doctor` shows each disk",
+		"nothing was changed, because nodes %v of group %d lack the disk space to finish the restore, which needs %d MiB above their reserve", short, group, most>>20+1)
+}
