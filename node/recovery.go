@@ -21,13 +21,14 @@ import (
 //	Rehearsal bool                  // no client follows to the new cluster
 //	Nodes     []client.GenesisNode  // address and zone of each new node; nil keeps the old ones
 //	Revisions Revisions             // how far they jump; the same with Propose and with Proposals
+//	Anchor    *client.TrustAnchor   // unless nil, Restore refuses a backup that was not taken after it
 //	AcceptEmpty bool                // let Recover give up the keyspaces of which no survivor has a copy
 //	Propose   string                // proposal file to create; Dir then gets only the new keys
 //	Parts     []string              // public parts of the new nodes, for Propose; no key is generated
 //	Proposals []string              // signed copies of that file, whose cluster is installed in Dir
 //
 // If the operators' threshold is above 1, call once with Propose, have them run
-// `tagma proposal sign`, and call again with Proposals. Neither call needs Operator. With
+// `tagma proposal sign`, and call again with Proposals. Neither call needs an operator's key. With
 // Parts, the first call does not create Dir, and clients get no second key. For the second,
 // Dir is the one from the first call or a node's from `tagma keygen`. A dry run without Dir
 // keeps its working copies next to the source.
@@ -78,9 +79,13 @@ type Revisions = recovery.Revisions
 //	KeptKeys  int                       // client keys of the old cluster that Created admits
 //	Bump      machine.Bump              // what was done to the revisions for the new cluster
 //
+//	AccessNotes []string // sentences about the keys that a new cluster leaves out, and those that may return
+//
 //	Unrecorded error // why the cluster has no record of an online backup, which is complete all the same
 //
 //	PartialTransactions bool // an online backup may hold a transaction in only some of its keyspaces
+//
+//	Restoring []string // keyspaces and tables that a backup lacks, because their restore was unfinished
 //
 // Its methods are:
 //
@@ -144,7 +149,7 @@ func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
 // m. Restoring executes nothing, so a nil m accepts a backup of any machine; the
 // new nodes still refuse to start with the wrong one.
 func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
-	return recovery.WriteCluster(backups.Open(m, backup), backup, to)
+	return recovery.WriteCluster(backups.OpenAfter(to.Anchor, m, backup), backup, to)
 }
 
 // Recover builds a new cluster from the directories of the surviving nodes after

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -93,6 +94,14 @@ func (a *app) noteUnrecorded(s *node.Salvaged) {
 	}
 }
 
+// noteGaps warns of what a backup lacks.
+func (a *app) noteGaps(s *node.Salvaged) {
+	a.notePartial(s.PartialTransactions)
+	for _, name := range s.Restoring {
+		a.notice("warning: the backup lacks %q, whose restore was unfinished; keep an earlier backup until that restore has finished", name)
+	}
+}
+
 // notePartial warns of a backup that was taken without a hold on transactions.
 func (a *app) notePartial(partial bool) {
 	if partial {
@@ -129,36 +138,48 @@ type savedGroup struct {
 }
 
 // restoreBackup makes a new cluster that goes on from a backup.
-func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster) error {
+func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster, anchor *client.TrustAnchor) error {
 	to, err := r.Target(ctx)
 	if err != nil {
 		return err
 	}
+	to.Anchor = anchor
 	s, err := node.Restore(nil, r.From[0], to)
 	if err != nil {
 		return founding.AsUsage(err)
 	}
-	a.notePartial(s.PartialTransactions)
+	a.noteGaps(s)
 	a.program().NoteBump(s)
 	return a.program().TellSuccessor(r, s)
 }
 
+const backupAnchorUsage = "accept only a backup taken after this `file` from tagma receipt anchor"
+
 func (a *app) verifyCmd() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "verify BACKUP-DIR",
 		Short: "Verify a backup against its quorum certificate",
 		Long: `Verify trusts nothing in a backup but the cluster's identity, which it prints: compare
 it with that of tagma status. Exit code 4 means that the backup is corrupt or forged.
+With --anchor, node keys that were retired before the anchor cannot forge it either.
 
 Given a series of incremental backups, it checks the files of all of them, names those that
 are missing or damaged, and verifies the newest. Name BACKUP-DIR/NAME to verify another.`,
 		Example: "  tagma verify backup-monday\n  tagma verify backups",
 		Args:    args(1, 1, "a backup directory"),
-		RunE:    func(_ *cobra.Command, args []string) error { return a.verifyBackup(args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			anchor, err := givenAnchor(cmd)
+			if err != nil {
+				return err
+			}
+			return a.verifyBackup(args[0], anchor)
+		},
 	}
+	cmd.Flags().String("anchor", "", backupAnchorUsage)
+	return cmd
 }
 
-func (a *app) verifyBackup(dir string) (err error) {
+func (a *app) verifyBackup(dir string, anchor *client.TrustAnchor) (err error) {
 	if _, err := os.Stat(dir); err != nil {
 		return err
 	}
@@ -167,7 +188,7 @@ func (a *app) verifyBackup(dir string) (err error) {
 	}
 	var s *node.Salvaged
 	if err == nil {
-		s, err = node.Restore(nil, dir, node.NewCluster{DryRun: true})
+		s, err = node.Restore(nil, dir, node.NewCluster{DryRun: true, Anchor: anchor})
 	}
 	if errors.Is(err, storage.ErrFull) {
 		return err
@@ -196,11 +217,13 @@ type backupReport struct {
 	Backup  string       `json:"backup,omitempty"`        // the path of a new incremental backup
 	Written int64        `json:"written_bytes,omitempty"` // by that backup
 	Partial bool         `json:"partial_transactions,omitempty"`
+
+	Restoring []string `json:"unfinished_restores,omitempty"`
 }
 
 func newBackupReport(s *node.Salvaged) *backupReport {
 	id := s.Genesis.ID()
-	r := &backupReport{Format: 1, Proven: true, Cluster: hex.EncodeToString(id[:]), Slot: uint64(s.State.Seq), Root: hex.EncodeToString(s.State.Root[:]), Time: s.State.Time, Partial: s.PartialTransactions}
+	r := &backupReport{Format: 1, Proven: true, Cluster: hex.EncodeToString(id[:]), Slot: uint64(s.State.Seq), Root: hex.EncodeToString(s.State.Root[:]), Time: s.State.Time, Partial: s.PartialTransactions, Restoring: s.Restoring}
 	for _, g := range s.Groups {
 		r.Groups = append(r.Groups, savedGroup{g.Group, files.NewGenesisBase(g.State)})
 	}
@@ -209,7 +232,7 @@ func newBackupReport(s *node.Salvaged) *backupReport {
 
 // tellBackup says whose state a backup is, which was verified.
 func (a *app) tellBackup(dir string, s *node.Salvaged) error {
-	a.notePartial(s.PartialTransactions)
+	a.noteGaps(s)
 	return a.tell(newBackupReport(s), "%s", describeBackup(dir, s))
 }
 
@@ -219,6 +242,9 @@ func describeBackup(dir string, s *node.Salvaged) string {
 		oldest = min(oldest, g.State.Time)
 	}
 	when := time.UnixMilli(oldest).UTC().Format(time.RFC3339)
+	if len(s.Restoring) > 0 {
+		dir = fmt.Sprintf("except for %q, %s", s.Restoring, dir)
+	}
 	if len(s.Groups) > 1 {
 		return fmt.Sprintf("%s holds every keyspace of cluster %q (%s) in %d groups, as of %s or later; a quorum of each signed it", dir, s.Genesis.Name, s.Genesis.ID(), len(s.Groups), when)
 	}

@@ -62,6 +62,9 @@ func loadSeries(m machine.Machine, s series.Series, name, work string) (*workcop
 	}
 	check.Dir = path
 	state, err := proof.load(g, check, work, work)
+	if err == nil && (index.Cluster != g.ID() || index.Time != state.Oldest() || len(index.Chains) != len(state.Parts)) {
+		err = errors.New("its index describes another state than the certified one")
+	}
 	if err != nil {
 		return nil, advice.Wrap(err, workcopy.TakeAnotherBackup, "backup %s is invalid: %v", path, err)
 	}
@@ -119,6 +122,7 @@ type Listed struct {
 	Damage  error // names its missing or damaged files
 
 	PartialTransactions bool // it was taken with AllowPartialTransactions
+	UnfinishedRestore   bool // it lacks a keyspace or table that was being restored
 }
 
 // IsSeries reports whether dir holds a series of incremental backups.
@@ -152,7 +156,7 @@ func List(dir string, checksums bool) (list []Listed, err error) {
 			list = append(list, Listed{Name: name, Damage: err})
 			continue
 		}
-		b := Listed{Name: name, Cluster: index.Cluster, Time: index.Time, Groups: len(index.Chains), Written: index.Written, PartialTransactions: index.Partial}
+		b := Listed{Name: name, Cluster: index.Cluster, Time: index.Time, Groups: len(index.Chains), Written: index.Written, PartialTransactions: index.Partial, UnfinishedRestore: index.Incomplete()}
 		b.Damage = eachPart(index.Parts(), func(p series.Part) error {
 			if _, ok := checked[p]; !ok {
 				checked[p] = check(p)
@@ -171,13 +175,14 @@ func Prune(dir string, r series.Retention, dryRun bool) (p series.Pruned, err er
 	if err != nil {
 		return p, err
 	}
+	if dryRun {
+		return s.PreviewPrune(r)
+	}
 	w, err := s.Lock()
 	if err != nil {
 		return p, err
 	}
-	if !dryRun {
-		scratch.RemoveAbandoned(dir)
-	}
-	p, err = w.Prune(r, dryRun)
+	scratch.RemoveAbandoned(dir)
+	p, err = w.Prune(r)
 	return p, errors.Join(err, w.Close())
 }

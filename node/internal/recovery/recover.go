@@ -40,6 +40,9 @@ type NewCluster struct {
 	// Revisions says how far they jump. With Proposals, it must be what it was with Propose.
 	Revisions Revisions
 
+	// Anchor, unless it is nil, makes Restore refuse a backup that was not taken after it.
+	Anchor *client.TrustAnchor
+
 	// AcceptEmpty lets Recover give up the keyspaces of which no survivor has a copy.
 	AcceptEmpty bool
 
@@ -153,7 +156,7 @@ func (w *clusterWriter) createAlone() error {
 			return datadir.InvalidGenesis(err)
 		}
 		operator := filepath.Join(work, "operator")
-		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, key), files.WritePredecessors(operator, w.lineage(g)))
+		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, key), files.WritePredecessors(operator, w.lineage(g)), s.records(to.Operator).Write(operator))
 	})
 }
 
@@ -216,5 +219,6 @@ func (w *clusterWriter) successor(keys string, operators []directory.Operator) (
 	if w.result.Bump, err = w.state.bump(w.to.Revisions, created); err != nil {
 		return nil, err
 	}
+	w.result.AccessNotes = w.state.accessNotes(w.to)
 	return w.state.successor(w.to, keys, operators, created)
 }
