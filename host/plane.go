@@ -25,7 +25,10 @@ type Plane struct {
 func (h *Host) Plane() Plane { return Plane{h.state, h.exec, h} }
 
 // Plane gives Tagma's recovery tools access to the state. It is not meant for applications.
-func (r *Remains) Plane() Plane { return Plane{state: r.state, exec: r.exec} }
+func (r *Remains) Plane() Plane {
+	r.exec.BeginRound() // nothing else renews its budget for reads
+	return Plane{state: r.state, exec: r.exec}
+}
 
 // State returns the executed control state, or nil.
 func (p Plane) State() *group.State { return p.exec.Control() }

@@ -23,6 +23,7 @@ import (
 //	Revisions Revisions             // how far they jump; the same with Propose and with Proposals
 //	Anchor    *client.TrustAnchor   // unless nil, Restore refuses a backup that was not taken after it
 //	AcceptEmpty bool                // let Recover give up the keyspaces of which no survivor has a copy
+//	Faulty    []int                 // old nodes that may still run during Recover, at most f of any group
 //	Propose   string                // proposal file to create; Dir then gets only the new keys
 //	Parts     []string              // public parts of the new nodes, for Propose; no key is generated
 //	Proposals []string              // signed copies of that file, whose cluster is installed in Dir
@@ -83,7 +84,10 @@ type Revisions = recovery.Revisions
 //
 //	Unrecorded error // why the cluster has no record of an online backup, which is complete all the same
 //
-//	PartialTransactions bool // an online backup may hold a transaction in only some of its keyspaces
+//	PartialTransactions bool // an online backup or a lossy recovery may hold a transaction in only some of its keyspaces
+//
+// After such a recovery, AtRisk names the keyspaces that may have lost a part, and InDoubt lists the
+// unfinished transactions, each with the fields ID, Deadline, Keyspace, Awaited and Committed.
 //
 //	Restoring []string // keyspaces and tables that a backup lacks, because their restore was unfinished
 //
@@ -156,6 +160,7 @@ func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error)
 // group 0 has lost its quorum for good, as `tagma recover quorum` does. The nodes must be
 // stopped; their directories are not changed. It replays their logs with m, and
 // fails with ErrWrongMachine if m did not write them; see WriteBackup for a nil m.
+// Unless it makes a rehearsal, it dials the old addresses and fails while an old node answers.
 // Check Complete on the result: acknowledged writes may be lost.
 func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, error) {
 	return recovery.Recover(m, survivors, to)

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
+	"github.com/tagma-db/tagma/internal/tool/recovercmd"
 )
 
 const operatorTimeout = 30 * time.Second
@@ -62,6 +63,7 @@ func checkProposalFlags(cmd *cobra.Command, o *governance.Options) error {
 func (a *app) changeOptions(cmd *cobra.Command, o governance.Options) governance.Options {
 	o.Keys.Dir, o.Timeout = a.dir, a.timeout
 	o.Force, _ = cmd.Flags().GetBool("force") // false where there is no such flag
+	o.Faulty, _ = cmd.Flags().GetIntSlice("faulty")
 	if a.format != "json" {
 		o.Announce = func(text string) { _ = printLine(a.out, "%s", text) } // a.record has a failure
 		o.Notice = func(text string) { a.notice("%s", text) }
@@ -97,6 +99,12 @@ func (a *app) tellChange(c *governance.Change) error {
 // forcible adds --force to a command that changes members.
 func forcible(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().Bool("force", false, "skip the quorum and reachability checks")
+	return cmd
+}
+
+// ignoresFaulty adds --faulty to a command that can give a group up.
+func ignoresFaulty(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().IntSlice("faulty", nil, recovercmd.FaultyHelp)
 	return cmd
 }
 

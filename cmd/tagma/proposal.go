@@ -148,7 +148,7 @@ If the operators signed separate copies, name them all.`,
 		Example: "  tagma proposal submit add-billing.txt --dir acme/operator\n  tagma proposal submit drain-*.txt --wait",
 		Args:    args(1, directory.MaxPrincipals, "a proposal file, or several copies of one"),
 	})
-	o := a.changeFlags(cmd)
+	o := a.changeFlags(ignoresFaulty(cmd))
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		p, err := admin.ReadProposal(names...)
 		if err != nil {

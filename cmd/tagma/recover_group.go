@@ -31,7 +31,7 @@ func parseGroupID(text string) (uint64, error) {
 }
 
 func (a *app) recoverCondemnCmd() *cobra.Command {
-	return forcible(a.changeCmd(&cobra.Command{
+	return ignoresFaulty(forcible(a.changeCmd(&cobra.Command{
 		Use:   "condemn GROUP",
 		Short: "Stop a group that has lost its quorum, so that it can be recovered",
 		Long: `Condemn stops one group for good. Its surviving nodes keep running: they leave the
@@ -43,7 +43,7 @@ tagma recover does both steps by itself, unless it takes a backup.`,
 	}, func(_ *governance.Change, given []string) (directory.Command, error) {
 		id, err := parseGroupID(given[0])
 		return &directory.Condemn{Group: id}, err
-	}))
+	})))
 }
 
 func (a *app) recoverGroupCmd() *cobra.Command {
@@ -76,7 +76,7 @@ For a cluster with a custom state machine, call node.RecoverGroup from its progr
 	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "continue even if acknowledged writes may be lost")
 	f.BoolVar(&r.AcceptEmpty, "accept-empty", false, "give up the keyspaces of which there is no copy at all")
 	bump.Register(cmd)
-	return a.changeCmd(cmd, func(c *governance.Change, given []string) (_ directory.Command, err error) {
+	return a.changeCmd(ignoresFaulty(cmd), func(c *governance.Change, given []string) (_ directory.Command, err error) {
 		if r.Group, err = parseGroupID(given[0]); err != nil {
 			return nil, err
 		}

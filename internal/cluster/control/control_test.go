@@ -43,6 +43,7 @@ func sampleMessages() []Message {
 		&GetKeyspaces{From: wire.Digest{1}},
 		&Keyspaces{Page: text},
 		&Locks{List: []Lock{{"a", "b", 1, 2}}},
+		&GetUnfinished{Ranges: directory.Everything()}, &Unfinished{List: []OpenTransaction{{"01", 2, "a", "b", true}}, More: true},
 		&Relay{Request: text},
 		&Lineage{Files: [][]byte{text, text}},
 		&Progress{Status: directory.Status{Number: 1, Phase: directory.Sealed}, Pages: 2, Digests: []wire.Digest{{3}}, Bytes: 4},

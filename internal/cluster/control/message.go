@@ -19,7 +19,8 @@ func messages() []Message {
 		&GetExport{}, &Export{}, &GetState{}, &State{}, &GetRebuild{}, &Rebuild{}, &GetKeyspaces{}, &Keyspaces{},
 		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}, &Support{},
 		&GetLineage{}, &Lineage{},
-		&Report{}, &Recorded{}, &Disk{}, &GetSizes{}, &Sizes{}, &Notices{}, &GetLocks{}, &Locks{}}
+		&Report{}, &Recorded{}, &Disk{}, &GetSizes{}, &Sizes{}, &Notices{}, &GetLocks{}, &Locks{},
+		&GetUnfinished{}, &Unfinished{}}
 }
 
 // Packet is a message with its addressing.

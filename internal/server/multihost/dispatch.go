@@ -193,6 +193,8 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 			return &control.Refusal{Reason: control.NotServed}
 		}
 		return r.Host.Plane().ListLocks(from, func(keyspace []byte) uint64 { return n.dir.Owner(keyspace).ID })
+	case *control.GetUnfinished:
+		return listUnfinished(r, from, m.Ranges)
 	case *control.GetLinks:
 		if n.o.Links != nil {
 			return n.o.Links()

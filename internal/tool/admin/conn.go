@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"sync"
 	"time"
@@ -34,6 +35,10 @@ type Conn struct {
 	plane   plumbing.ControlPlane
 	timeout time.Duration
 
+	// ProbeThrough makes links of its own with these.
+	key       ed25519.PrivateKey
+	addresses map[int]string
+
 	mu       sync.Mutex
 	copy     *directory.Copy
 	policies map[uint64]uint64 // by group: the newest policy that it has confirmed to this Conn
@@ -51,6 +56,10 @@ func Open(o client.Options) (*Conn, error) {
 		c.copy, err = files.ReadDirectory(dir, root.Genesis())
 	} else {
 		c.copy, err = files.FirstDirectory(root.Genesis(), o.Epochs)
+	}
+	c.key, c.addresses = o.Key, o.Addresses
+	if err == nil && (o.Genesis == nil || o.Key == nil) {
+		_, _, c.key, err = files.ReadClient(o.Dir)
 	}
 	if err != nil {
 		root.Close()

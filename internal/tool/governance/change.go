@@ -36,6 +36,7 @@ type Options struct {
 	Expires time.Duration // of that proposal
 	Wait    bool          // until the change is complete, however long that takes
 	Force   bool          // skip the quorum and reachability checks
+	Faulty  []int         // nodes whose signs of life a recovery ignores
 
 	// Announce is told what the cluster has accepted, and Notice of warnings and progress.
 	// Both may be nil. A failure to print does not stop the command.
@@ -75,7 +76,8 @@ type Report struct {
 	Warning  string   `json:"warning,omitempty"`  // why the command may not be what was meant
 	*Replacement
 
-	FaultTolerance health.Impact `json:"fault_tolerance,omitzero"`
+	FaultTolerance health.Impact  `json:"fault_tolerance,omitzero"`
+	InDoubt        *health.Doubts `json:"in_doubt,omitempty"` // after a recovery that may lose writes
 }
 
 // Begin reads the current directory.
@@ -147,6 +149,10 @@ func (c *Change) soleOperator(head *directory.Head) (auth.Signer, error) {
 	return c.options.Keys.OperatorSigner(head)
 }
 
+func (c *Change) preview(after *directory.Snapshot) health.Preview {
+	return health.Preview{Before: c.Before, After: after, Conn: c.conn, Timeout: c.options.Timeout, Faulty: c.options.Faulty}
+}
+
 // prepare refuses a command that the cluster would refuse or that would harm it, and
 // otherwise creates the command's local directories.
 func (c *Change) prepare(ctx context.Context, command directory.Command) error {
@@ -166,7 +172,7 @@ func (c *Change) prepare(ctx context.Context, command directory.Command) error {
 		}
 	}
 	if !c.options.Force && !c.Proposes() { // a proposal is checked when it is submitted
-		if err := Check(ctx, health.Preview{Before: c.Before, After: after, Conn: c.conn, Timeout: c.options.Timeout}, command); err != nil {
+		if err := Check(ctx, c.preview(after), command); err != nil {
 			return err
 		}
 	}
@@ -223,6 +229,10 @@ func (c *Change) Summary() string {
 func (c *Change) submit(ctx context.Context, p *directory.Proposal) error {
 	if err := c.prepare(ctx, p.Command); err != nil {
 		return err
+	}
+	c.Report.InDoubt = c.preview(nil).AskDoubts(ctx, entryOf(p.Command).lossy)
+	if c.Report.InDoubt != nil {
+		c.Note("%s", c.Report.InDoubt)
 	}
 	if err := c.conn.Submit(ctx, p); err != nil {
 		return notSubmitted(c.Report.Dirs, err)

@@ -18,7 +18,8 @@ type entry struct {
 	check func(context.Context, health.Preview) error
 	// impact describes what the command does to fault tolerance.
 	impact func(context.Context, *health.Impact, health.Preview)
-	founds bool // it founds a new cluster, so no directory runs it
+	lossy  []uint64 // the groups in which it may lose acknowledged writes
+	founds bool     // it founds a new cluster, so no directory runs it
 
 	// accepted runs once the cluster has accepted the command, and returns the command to
 	// follow, or nil. Without it, the command is followed only with --wait.
@@ -189,7 +190,10 @@ func condemn(x *directory.Condemn) entry {
 }
 
 func refound(x *directory.Refound) entry {
+	groups := []uint64{x.Group}
 	return entry{
+		check:  func(ctx context.Context, p health.Preview) error { return p.CheckRecovery(ctx, groups, x.Destroyed) },
+		lossy:  groupsIf(x.Lossy, groups),
 		impact: func(_ context.Context, i *health.Impact, p health.Preview) { i.HandOver(p, x.Group, x.Successor) },
 		remaining: groupsThat("still fetch the recovered state", func(_ *directory.Snapshot, g *directory.Group) bool {
 			return g.ID == x.Successor && g.Status.Number == 0
@@ -200,11 +204,21 @@ func refound(x *directory.Refound) entry {
 	}
 }
 
+func groupsIf(condition bool, groups []uint64) []uint64 {
+	if !condition {
+		return nil
+	}
+	return groups
+}
+
 func recoverGroups(x *directory.Recover) entry {
+	var groups []uint64
+	for _, terms := range x.Groups {
+		groups = append(groups, terms.Group)
+	}
 	return entry{
-		check: func(ctx context.Context, p health.Preview) error {
-			return health.CheckRecovery(ctx, p.Conn, p.Before, x, p.Timeout)
-		},
+		check:  func(ctx context.Context, p health.Preview) error { return p.CheckRecovery(ctx, groups, x.Destroyed) },
+		lossy:  groupsIf(x.AcceptLoss, groups),
 		impact: func(_ context.Context, i *health.Impact, p health.Preview) { i.CompareReplacements(p.Before, x) },
 		confirm: func(ctx context.Context, conn *admin.Conn, s *directory.Snapshot) (string, error) {
 			return conn.Recovering(ctx, s, x)
@@ -230,6 +244,7 @@ func impactOf(ctx context.Context, before *directory.Snapshot, command directory
 	}
 	if err == nil && e.impact != nil {
 		e.impact(ctx, &i, p)
+		i.LoseWrites(before, e.lossy)
 	}
 	return i, err
 }

@@ -1,11 +1,11 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -13,59 +13,13 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
-// Presence holds the node keys whose holders have answered.
-type Presence map[auth.PublicKey]bool
-
-// AskPresence asks every node, and every earlier key that still has a seat.
-func AskPresence(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeout time.Duration) Presence {
-	var nodes []route.Node
-	present := Presence{}
-	add := func(n route.Node) {
-		if _, listed := present[n.Key]; !listed {
-			nodes, present[n.Key] = append(nodes, n), false
-		}
-	}
-	for _, n := range s.Nodes {
-		if n.State != directory.Removed {
-			add(route.Node{ID: n.ID, Node: n.Node})
-		}
-	}
-	for _, g := range s.LiveGroups() {
-		for _, seats := range []directory.Seats{g.Seats, g.Orders.Step.Next} {
-			for seat, id := range seats.Nodes {
-				add(route.Node{ID: id, Node: seats.Members.Nodes[seat]})
-			}
-		}
-	}
-	for i, answered := range Each(nodes, func(n route.Node) bool {
-		asking, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		_, err := conn.Ask(asking, n, 0, &control.GetProgress{})
-		return err == nil
-	}) {
-		present[nodes[i].Key] = answered
-	}
-	return present
-}
-
-// Of returns the nodes that answer with the key of their seat.
-func (p Presence) Of(seats directory.Seats) (ids []int) {
-	for seat, id := range seats.Nodes {
-		if p[seats.Members.Nodes[seat].Key] {
-			ids = append(ids, id)
-		}
-	}
-	return ids
-}
-
 // Broken reports whether a group is condemned, or too few of its members answer. If that holds
 // only for its next members, it tries whether the group still orders operations.
 func (p Presence) Broken(ctx context.Context, conn *admin.Conn, g *directory.Group, timeout time.Duration) bool {
-	lacksQuorum := func(s directory.Seats) bool { return len(s.Nodes) > 0 && len(p.Of(s)) < s.Size().Quorum() }
 	switch {
-	case g.Condemned() || lacksQuorum(g.Seats):
+	case g.Condemned() || p.LacksQuorum(g.Seats):
 		return true
-	case !lacksQuorum(g.Orders.Step.Next):
+	case !p.LacksQuorum(g.Orders.Step.Next):
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -74,30 +28,78 @@ func (p Presence) Broken(ctx context.Context, conn *admin.Conn, g *directory.Gro
 	return err != nil
 }
 
-// presenceTimeout is how long a node gets to answer, however patient the command is.
-const presenceTimeout = 5 * time.Second
+// NotDestroyed returns those of the destroyed nodes that are up with a key which the recovery of
+// some groups would give up. A node that has been replaced since it sat in one of them has another.
+func (p Presence) NotDestroyed(s *directory.Snapshot, groups []*directory.Group, destroyed []int) (ids []int) {
+	declared := directory.Concessions{Destroyed: destroyed}
+	for _, id := range destroyed {
+		n, seated, replaced := s.Node(id), false, false
+		for _, g := range groups {
+			seated = seated || slices.Contains(slices.Concat(p.Of(g.Seats), p.Of(g.Orders.Step.Next)), id)
+			replaced = replaced || !declared.Gone(g, n)
+		}
+		if seated || n != nil && p[n.Key] && !replaced {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
 
-// PresenceTimeout returns the timeout for AskPresence and Broken, given that of a command.
-func PresenceTimeout(timeout time.Duration) time.Duration { return min(timeout, presenceTimeout) }
+// CheckWitnesses refuses to trust the silence of nodes unless a correct node has been asked about them.
+func (a Attendance) CheckWitnesses(s *directory.Snapshot) error {
+	if need := s.Group(0).Seats.Size().Weak(); a.witnesses < need {
+		return advice.Refuse("run the command on a host that reaches more nodes", "this host reaches too few members of group 0 to tell which nodes are down: %d, and %d are needed", a.witnesses, need)
+	}
+	return nil
+}
 
-// CheckRecovery refuses a recovery whose premises do not hold any more, as when nodes have
-// returned while its proposal collected signatures.
-func CheckRecovery(ctx context.Context, conn *admin.Conn, before *directory.Snapshot, x *directory.Recover, timeout time.Duration) error {
-	const next = "run `tagma recover` again"
-	present := AskPresence(ctx, conn, before, PresenceTimeout(timeout))
-	if err := admin.Interrupted(ctx); err != nil {
+// OrFaulty ends the advice for a recovery that a running node prevents.
+const OrFaulty = "; if a node lies and cannot be stopped, name it with --faulty"
+
+// CheckRecovery refuses to replace groups if one has its quorum, or if a destroyed node is up. They
+// may have returned while the proposal collected signatures.
+func (p Preview) CheckRecovery(ctx context.Context, ids []uint64, destroyed []int) error {
+	const next = "run `tagma recover` again" + OrFaulty
+	a, err := p.AskAttendance(ctx, destroyed)
+	if err = cmp.Or(err, a.CheckWitnesses(p.Before)); err != nil {
 		return err
 	}
-	for _, terms := range x.Groups {
-		g := before.Group(terms.Group)
-		for _, id := range slices.Concat(present.Of(g.Seats), present.Of(g.Orders.Step.Next)) {
-			if slices.Contains(x.Destroyed, id) {
-				return advice.Refuse(next, "node %d is declared destroyed, but it answers", id)
-			}
+	var groups []*directory.Group
+	for _, id := range ids {
+		groups = append(groups, p.Before.Group(id))
+	}
+	if up := a.NotDestroyed(p.Before, groups, destroyed); len(up) > 0 {
+		return advice.Refuse(next, "node %d is declared destroyed, but it answers%s", up[0], a.CutOff())
+	}
+	for _, g := range groups {
+		if !a.Broken(ctx, p.Conn, g, PresenceTimeout(p.Timeout)) {
+			return advice.Refuse(next, "group %d has its quorum and needs no recovery%s", g.ID, a.CutOff())
 		}
-		if !present.Broken(ctx, conn, g, PresenceTimeout(timeout)) {
-			return advice.Refuse(next, "group %d has its quorum and needs no recovery", g.ID)
+	}
+	return admin.Interrupted(ctx)
+}
+
+// CheckLost refuses to give up a group that has its quorum. A member that says that it has no state
+// does not count.
+func (p Preview) CheckLost(ctx context.Context, group uint64) error {
+	a, err := p.AskAttendance(ctx, nil)
+	if err = cmp.Or(err, a.CheckWitnesses(p.Before)); err != nil {
+		return err
+	}
+	asking, cancel := context.WithTimeout(ctx, PresenceTimeout(p.Timeout))
+	defer cancel()
+	seats, serving := p.Before.Group(group).Seats, 0
+	for _, counts := range Each(a.Of(seats), func(id int) bool {
+		answer, err := p.Conn.Ask(asking, route.Node{ID: id, Node: p.Before.Node(id).Node}, group, &control.GetProgress{})
+		progress, ok := answer.(*control.Progress)
+		return err != nil || ok && progress.Status.Number > 0
+	}) {
+		if counts {
+			serving++
 		}
+	}
+	if serving >= seats.Size().Quorum() {
+		return advice.Refuse("replace its failed nodes with `tagma node replace`"+OrFaulty, "group %d has its quorum and needs no recovery%s", group, a.CutOff())
 	}
 	return admin.Interrupted(ctx)
 }

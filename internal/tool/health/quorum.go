@@ -24,14 +24,7 @@ type Preview struct {
 	// Only checks of the running cluster need these.
 	Conn    *admin.Conn
 	Timeout time.Duration
-}
-
-// CheckLost refuses to give up a group that has its quorum.
-func (p Preview) CheckLost(ctx context.Context, group uint64) error {
-	if g := p.After.Group(group); answering(ctx, p.Conn, g) >= g.Seats.Size().Quorum() {
-		return advice.Refuse("replace its failed nodes with `tagma node replace`, or use --force", "group %d has its quorum and needs no recovery", group)
-	}
-	return admin.Interrupted(ctx)
+	Faulty  []int // nodes whose signs of life a recovery ignores
 }
 
 // CheckQuorum surveys the groups in which one of the nodes has a seat, or with nil all groups.
@@ -82,16 +75,6 @@ func checkSurvey(after *directory.Snapshot, surveyed []Group, replaced int, maxL
 		return nil
 	}
 	return checkRemaining(after, surveyed, maxLag)
-}
-
-// answering counts the members of a group that are running and have a state.
-func answering(ctx context.Context, conn *admin.Conn, g *directory.Group) (count int) {
-	for id, p := range conn.Progress(ctx, g.ID) {
-		if p.Status.Number > 0 && slices.Contains(g.Seats.Nodes, id) {
-			count++
-		}
-	}
-	return count
 }
 
 // counts reports whether a replica helps to form a quorum.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/quorum"
@@ -30,6 +31,8 @@ type groupPlan struct {
 	Loss      string          `json:"loss"`
 	UnderWay  bool            `json:"under_way"` // the cluster is rebuilding it on these terms
 	Holds     health.Holdings `json:"holds"`
+
+	PartialTransactions bool `json:"partial_transactions"` // the loss may leave halves of transactions
 }
 
 // plan is the repair of all broken groups.
@@ -56,14 +59,13 @@ func (p *planner) plan(broken []*directory.Group) (*plan, error) {
 	declared := slices.Clone(p.given.Destroyed)
 	for _, g := range broken {
 		if r := p.directory.Recovery(g.ID); r != nil { // the operators have signed that, and a node that is back is not gone
-			declared = append(declared, slices.DeleteFunc(slices.Clone(r.Destroyed), func(id int) bool { return slices.Contains(p.answering(g), id) })...)
+			declared = append(declared, slices.DeleteFunc(slices.Clone(r.Destroyed), func(id int) bool {
+				return len(p.present.NotDestroyed(p.directory, broken, []int{id})) > 0
+			})...)
 		}
 	}
 	for _, g := range broken {
-		x, err := p.survey(g, declared)
-		if err != nil {
-			return nil, err
-		}
+		x := p.survey(g, declared)
 		if !g.FencedBy(slices.Concat(x.Survivors, declared)) {
 			result.undeclared = append(result.undeclared, without(x.Missing, declared)...)
 			if !g.FencedBy(slices.Concat(x.Survivors, x.Missing)) {
@@ -98,17 +100,19 @@ func (p *planner) leftOut(g *directory.Group) []int {
 }
 
 // survey says who is left of a group, and what that means for its data.
-func (p *planner) survey(g *directory.Group, destroyed []int) (groupPlan, error) {
+func (p *planner) survey(g *directory.Group, destroyed []int) groupPlan {
 	left := p.answering(g)
-	if at := slices.IndexFunc(left, func(id int) bool { return slices.Contains(destroyed, id) }); at >= 0 {
-		return groupPlan{}, advice.Usage("take it out of --destroyed", "node %d answers, so it is not destroyed", left[at])
-	}
 	if r := p.directory.Recovery(g.ID); r != nil { // a survivor keeps its data when it rotates its key
 		left = ascending(append(left, slices.DeleteFunc(without(r.Survivors, destroyed), func(id int) bool { return !p.present[p.directory.Node(id).Key] })...))
 	}
-	x := groupPlan{Group: g.ID, Share: float64(g.Ranges.Size()) / directory.Space, Nodes: g.Seats.Nodes, Missing: without(g.Voters(), left), Survivors: without(left, p.leftOut(g))}
-	x.Loss = lossOf(g, x.Survivors)
-	return x, nil
+	return planOf(p.directory, g, without(g.Voters(), left), without(left, p.leftOut(g)))
+}
+
+// planOf describes a group that has no new members yet.
+func planOf(s *directory.Snapshot, g *directory.Group, missing, survivors []int) groupPlan {
+	x := groupPlan{Group: g.ID, Share: float64(g.Ranges.Size()) / directory.Space, Nodes: g.Seats.Nodes, Missing: missing, Survivors: survivors, Members: []int{}, Loss: lossOf(g, survivors)}
+	x.PartialTransactions = x.Loss != lossNone && len(s.LiveGroups()) > 1 && protocol.Has(s.Protocol(), protocol.Transactions)
+	return x
 }
 
 // lossOf says what a group can lose if the survivors' logs are intact.
@@ -184,6 +188,8 @@ func (p *plan) consent(given directory.Concessions, next string) error {
 func without(ids, others []int) []int {
 	return slices.DeleteFunc(append([]int{}, ids...), func(id int) bool { return slices.Contains(others, id) })
 }
+
+func within(ids, others []int) []int { return without(ids, without(ids, others)) }
 
 func ascending[T cmp.Ordered](list []T) []T {
 	return slices.Compact(slices.Sorted(slices.Values(list)))

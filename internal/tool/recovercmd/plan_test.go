@@ -67,8 +67,12 @@ func TestPlanTakesNothingThatWasNotGiven(t *testing.T) {
 }
 
 func TestPlanRefusesWhatCannotWork(t *testing.T) {
-	if _, err := planFor(cluster(8), []int{6, 7}, destroyed(5, 6, 7)); err == nil || !strings.Contains(err.Error(), "node 5 answers") {
-		t.Errorf("a running node is declared destroyed: %v", err)
+	for _, id := range []int{5, 0} { // of the broken group, and of another
+		s := cluster(8)
+		a := health.Attendance{Presence: health.Presence{s.Node(id).Key: true}}
+		if err := (&repair{given: destroyed(id, 6, 7)}).checkPremises(s, a, s.LiveGroups()[1:]); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("node %d answers", id)) {
+			t.Errorf("a running node is declared destroyed: %v", err)
+		}
 	}
 	if _, err := planFor(cluster(8), []int{6, 7}, destroyed(6, 7), 4, 5); err == nil || !strings.Contains(err.Error(), "could still form a quorum") {
 		t.Errorf("no survivor stops: %v", err)

@@ -18,6 +18,24 @@ var lossText = map[string]string{
 	lossAll:    "ALL ITS DATA: no member survives; `tagma recover group --backup` can bring it back",
 }
 
+// rootLossText is lossText for a new cluster, whose survivors may be on other hosts.
+var rootLossText = map[string]string{
+	lossNone:   "nothing, if the surviving logs are intact",
+	lossRecent: lossText[lossRecent],
+	lossAll:    "ALL ITS DATA, unless a member's directory is left elsewhere; otherwise use `tagma restore` with a backup",
+}
+
+func row(name, text string) string { return fmt.Sprintf("  %-9s %s\n", name, text) }
+
+// rows says what a group has lost, and what it can lose.
+func (g groupPlan) rows(losses map[string]string) string {
+	text := row("missing", nodeList(g.Missing)) + row("holds", describeHoldings(g.Holds)) + row("can lose", losses[g.Loss])
+	if g.PartialTransactions {
+		text += row("", health.HalfTransactions)
+	}
+	return text
+}
+
 // text describes every group of the plan.
 func (p *plan) text() string {
 	var b strings.Builder
@@ -29,10 +47,7 @@ func (p *plan) text() string {
 			state = "is condemned"
 		}
 		fmt.Fprintf(&b, "group %d %s (%s, %.1f%% of the hash space)\n", g.Group, state, nodeList(g.Nodes), 100*g.Share)
-		for _, row := range [][2]string{{"missing", nodeList(g.Missing)}, {"holds", describeHoldings(g.Holds)}, {"can lose", lossText[g.Loss]},
-			{"plan", fmt.Sprintf("rebuild it on %s, with data from %s", nodeList(g.Members), nodeList(g.Survivors))}} {
-			fmt.Fprintf(&b, "  %-9s %s\n", row[0], row[1])
-		}
+		b.WriteString(g.rows(lossText) + row("plan", fmt.Sprintf("rebuild it on %s, with data from %s", nodeList(g.Members), nodeList(g.Survivors))))
 	}
 	return strings.TrimSuffix(b.String(), "\n")
 }

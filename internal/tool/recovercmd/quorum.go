@@ -1,6 +1,7 @@
 package recovercmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
@@ -17,9 +18,11 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
+	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -32,6 +35,7 @@ type NewCluster struct {
 	Members  []string
 	yes      bool
 	empty    bool
+	faulty   []int
 	Bump     BumpFlags
 
 	rehearsal bool
@@ -103,7 +107,8 @@ func (p *Program) quorumCmd() *cobra.Command {
 		Short: "Build a new cluster from the surviving nodes after loss of quorum",
 		Long: `Build a new cluster from the surviving data directories after permanent loss of
 quorum. Without --yes, only report the recoverable state and what may be lost.
-Stop all nodes first and give every surviving directory; none is changed.
+Stop all nodes first and give every surviving directory; none is changed. Without
+--rehearsal, it refuses while a node of the old cluster answers at its address.
 
 The new cluster in --dir keeps all keyspaces, revisions and sessions. It has a new
 identity and new node keys, so it refuses the old nodes. Creating it needs
@@ -126,6 +131,7 @@ A cluster with a custom state machine needs this command from its own program; s
 	f.StringVar(&r.Operator, "operator", "", "`directory` with the operator key (default: operator beside the first --from)")
 	f.StringArrayVar(&r.Members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node; repeat for each (default: the old addresses)")
 	f.BoolVar(&r.empty, "accept-empty", false, "give up the keyspaces of which no survivor has a copy")
+	f.IntSliceVar(&r.faulty, "faulty", nil, FaultyHelp)
 	f.BoolVar(&r.yes, "yes", false, "make the new cluster; the old one must never run again")
 	r.ApprovalFlags(cmd)
 	return cmd
@@ -138,14 +144,14 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 	if r.Operator == "" {
 		r.Operator = filepath.Join(filepath.Dir(filepath.Clean(r.From[0])), "operator")
 	}
-	to := node.NewCluster{Dir: r.Dir, DryRun: true}
+	to := node.NewCluster{Dir: r.Dir, DryRun: true, Rehearsal: r.rehearsal}
 	if r.yes || r.Propose != "" || len(r.Parts)+len(r.Proposals) > 0 {
 		var err error
 		if to, err = r.Target(ctx); err != nil {
 			return err
 		}
 	}
-	to.AcceptEmpty = r.empty
+	to.AcceptEmpty, to.Faulty = r.empty, r.faulty
 	s, err := node.Recover(p.Machine, r.From, to)
 	if err != nil {
 		return founding.AsUsage(err)
@@ -209,6 +215,9 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 		answer := map[string]any{"format": 1, "lost_cluster": hex.EncodeToString(lost[:]), "survivors": list, "slot": uint64(s.State.Seq),
 			"root": hex.EncodeToString(s.State.Root[:]), "time_ms": s.State.Time, "complete": s.Complete(), "made": made != nil, "threshold": s.Threshold,
 			"lossy_groups": append([]uint64{}, s.Lossy...), "unproven_groups": append([]uint64{}, s.Unproven...)}
+		if s.PartialTransactions {
+			answer["partial_transactions"], answer["keyspaces_at_risk"], answer["in_doubt"] = true, append([]string{}, s.AtRisk...), doubtsOf(s)
+		}
 		if r.Propose != "" {
 			answer["proposal"] = r.Propose
 		}
@@ -233,7 +242,7 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 		&text, subject, s.State.Seq, time.UnixMilli(s.State.Time).UTC().Format(time.RFC3339), s.Newest.Dir); err != nil {
 		return err
 	}
-	if err := p.tellLoss(s, s.Intact(), enough); err != nil {
+	if err := cmp.Or(p.tellLoss(s, s.Intact(), enough, r.rehearsal), p.tellDoubts(s)); err != nil {
 		return err
 	}
 	if r.Propose != "" {
@@ -253,7 +262,7 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 }
 
 // tellLoss says loudly which acknowledged writes may be lost.
-func (p *Program) tellLoss(s *node.Salvaged, given, enough int) error {
+func (p *Program) tellLoss(s *node.Salvaged, given, enough int, rehearsal bool) error {
 	if known := s.Known(); known > s.State.Seq {
 		p.Notice("WARNING: these nodes saw slots up to %d but cannot recover those above %d: writes acknowledged there are LOST", known, s.State.Seq)
 	}
@@ -268,10 +277,29 @@ func (p *Program) tellLoss(s *node.Salvaged, given, enough int) error {
 	}
 	if given < enough {
 		p.Notice("WARNING: %d of %d nodes may lack the last writes that the others acknowledged: these are LOST; with %d directories none would be", given, len(s.Members.Nodes), enough)
+	} else if s.Complete() && rehearsal {
+		return p.say("it has every write that was acknowledged before these directories were copied, unless one of the nodes was faulty")
 	} else if s.Complete() {
 		return p.say("every acknowledged write is in it, unless one of the nodes was faulty while it ran")
 	}
 	return nil
+}
+
+func doubtsOf(s *node.Salvaged) *health.Doubts {
+	return &health.Doubts{Transactions: append([]control.OpenTransaction{}, s.InDoubt...), Unlisted: []uint64{}}
+}
+
+// tellDoubts says what a loss does to transactions.
+func (p *Program) tellDoubts(s *node.Salvaged) error {
+	if !s.PartialTransactions {
+		return nil
+	}
+	known := "keyspaces that no survivor knows"
+	if len(s.AtRisk) > 0 {
+		known = describeHoldings(health.Holdings{Keyspaces: s.AtRisk})
+	}
+	p.Notice("WARNING: writes may be lost in %s, so %s", known, health.HalfTransactions)
+	return p.say(doubtsOf(s).String())
 }
 
 func noArguments(cmd *cobra.Command, given []string) error {

@@ -11,10 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/founding"
@@ -27,6 +25,7 @@ const operatorTimeout = 30 * time.Second
 const repairHelp = `Recover finds the groups that have lost their quorum, names the keyspaces and tables
 that they hold, says what can be lost, and prints a plan and the next command.
 Without --yes or --propose it changes nothing. Keep the surviving nodes running.
+A node counts as lost only if it answers neither this host nor the other nodes.
 
 With --yes, one proposal stops all those groups for good. New members fetch the
 survivors' data, rebuild the groups and serve them under new IDs, whatever the state
@@ -35,6 +34,9 @@ If the threshold is above 1, use --propose, tagma proposal sign and tagma propos
 
 Name a node with --destroyed only if its key can never be used again; otherwise two groups
 could serve the same keyspaces. If group 0 is lost, continue with tagma recover quorum.`
+
+// FaultyHelp describes the flag --faulty.
+const FaultyHelp = "comma-separated `IDs` of lying nodes that a recovery counts as down although they answer; at most f of any group"
 
 // repair is one run of `tagma recover`.
 type repair struct {
@@ -56,6 +58,8 @@ type repairReport struct {
 	Groups   []groupPlan        `json:"groups"`
 	Next     string             `json:"next,omitempty"` // a command line
 	Proposal *governance.Report `json:"proposal,omitempty"`
+
+	Unreachable []int `json:"unreachable,omitempty"` // nodes that are up, but answer only through others
 }
 
 // Command returns `recover`, with its subcommand `quorum`.
@@ -81,6 +85,7 @@ func Command(p *Program) *cobra.Command {
 	f.StringVar(&r.options.Keys.Operator, "operator", "", "`directory` with the operator key (default: operator in --dir, or --dir itself)")
 	f.IntSliceVar(&r.given.Destroyed, "destroyed", nil, "comma-separated `IDs` of nodes whose keys are gone for good")
 	f.IntSliceVar(&r.without, "without", nil, "comma-separated `IDs` of running nodes that are to supply no data and get no seat, such as one that stalls the recovery")
+	f.IntSliceVar(&r.options.Faulty, "faulty", nil, FaultyHelp)
 	f.BoolVar(&r.given.AcceptLoss, "accept-loss", false, "continue even if acknowledged writes may be lost")
 	f.BoolVar(&r.given.AcceptEmpty, "accept-empty", false, "give up the keyspaces of which there is no copy at all")
 	f.BoolVar(&r.yes, "yes", false, "carry out the plan, and wait until the new groups serve")
@@ -113,37 +118,21 @@ func (r *repair) run(ctx context.Context) error {
 				return advice.Usage("see `tagma node ls`", "there is no node %d", id)
 			}
 		}
-		present := r.askPresence(ctx, s)
-		switch root := s.Group(0).Seats; {
-		case ctx.Err() != nil:
-			return admin.Interrupted(ctx)
-		case len(present.Of(root)) < root.Size().Quorum():
-			return r.rootLost(ctx, s, present)
+		a, err := health.Preview{Before: s, Conn: conn, Timeout: o.Timeout, Faulty: o.Faulty}.AskAttendance(ctx, r.given.Destroyed)
+		r.report.Unreachable = a.Unreachable
+		switch {
+		case err != nil:
+			return err
+		case a.LacksQuorum(s.Group(0).Seats) && (warning != "" || len(o.Faulty) == 0): // a faulty node may still vote there
+			return r.rootLost(ctx, s, a)
 		case warning != "":
-			return advice.Refuse("see `tagma status`, and try again", "a quorum of group 0 runs, but does not answer")
+			return advice.Refuse("see `tagma status`, and try again", "a quorum of group 0 runs, but does not answer%s", a.CutOff())
 		}
-		return r.repairGroups(ctx, s, present)
+		return r.repairGroups(ctx, s, a)
 	})
 }
 
 func (r *repair) acts() bool { return r.yes || r.options.Propose != "" }
-
-// askPresence also probes group 0, because nodes of the first release answer nothing else.
-func (r *repair) askPresence(ctx context.Context, s *directory.Snapshot) health.Presence {
-	timeout := health.PresenceTimeout(r.options.Timeout)
-	present, root := health.AskPresence(ctx, r.conn, s, timeout), r.conn.Group(0)
-	if seats := s.Group(0).Seats; s.Version == 0 && len(present.Of(seats)) < seats.Size().Quorum() {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		members := root.Config().Members
-		for seat, probe := range root.Probe(ctx) {
-			if probe.Report != nil && seat < len(members) {
-				present[members[seat]] = true
-			}
-		}
-	}
-	return present
-}
 
 // tell ends the command with a state.
 func (r *repair) tell(state, format string, args ...any) error {
@@ -159,18 +148,35 @@ func (r *repair) holdings(ctx context.Context, s *directory.Snapshot, groups []*
 	})
 }
 
-func (r *repair) repairGroups(ctx context.Context, s *directory.Snapshot, present health.Presence) error {
+// checkPremises refuses a command line that the running nodes contradict.
+func (r *repair) checkPremises(s *directory.Snapshot, a health.Attendance, broken []*directory.Group) error {
+	const next = "take it out of --destroyed" + health.OrFaulty
+	switch up := a.NotDestroyed(s, broken, r.given.Destroyed); {
+	case len(up) > 0 && slices.Contains(a.Unreachable, up[0]):
+		return advice.Refuse(next, "node %d is up, so it is not destroyed%s", up[0], a.CutOff())
+	case len(up) > 0:
+		return advice.Usage(next, "node %d answers, so it is not destroyed", up[0])
+	case len(broken) > 0:
+		return a.CheckWitnesses(s)
+	}
+	return nil
+}
+
+func (r *repair) repairGroups(ctx context.Context, s *directory.Snapshot, a health.Attendance) error {
 	broken := slices.DeleteFunc(s.LiveGroups()[1:], func(g *directory.Group) bool {
-		return !present.Broken(ctx, r.conn, g, health.PresenceTimeout(r.options.Timeout))
+		return !a.Broken(ctx, r.conn, g, health.PresenceTimeout(r.options.Timeout))
 	})
+	if err := r.checkPremises(s, a, broken); err != nil {
+		return err
+	}
 	if len(broken) > directory.MaxRecovered {
 		r.Notice("this plan has the first %d of %d broken groups; repeat the command for the others", directory.MaxRecovered, len(broken))
 		broken = broken[:directory.MaxRecovered]
 	}
 	if len(broken) == 0 && (!r.yes || !s.Recovering()) {
-		return r.tell("healthy", "every group has its quorum, and none needs a recovery; `tagma status` shows single nodes that have failed")
+		return r.tell("healthy", "every group has its quorum, and none needs a recovery%s; `tagma status` shows single nodes that have failed", a.CutOff())
 	}
-	p, err := (&planner{directory: s, present: present, given: r.given, without: r.without}).plan(broken)
+	p, err := (&planner{directory: s, present: a.Presence, given: r.given, without: r.without}).plan(broken)
 	if err != nil {
 		return err
 	}
@@ -209,7 +215,14 @@ func (r *repair) sharedFlags() (words []string) {
 			words = append(words, "--"+name, f.Value.String())
 		}
 	}
-	return words
+	return append(words, r.faultyFlag()...)
+}
+
+func (r *repair) faultyFlag() []string {
+	if len(r.options.Faulty) == 0 {
+		return nil
+	}
+	return []string{"--faulty", commas(r.options.Faulty)}
 }
 
 // nextRepair returns the command line that carries out a plan.
@@ -241,6 +254,7 @@ func (r *repair) carryOut(ctx context.Context, p *plan, change *directory.Recove
 	if err := p.consent(r.given, next); err != nil {
 		return err
 	}
+	r.options.Force = true // this run has just made the checks, and each waits for the lost nodes
 	c, err := governance.Begin(ctx, r.conn, r.options)
 	if err != nil {
 		return err
@@ -287,42 +301,4 @@ func (r *repair) byHand(x groupPlan, g *directory.Group, destroyed []int) error 
 		return advice.Refuse(fmt.Sprintf("if the missing nodes are gone for good, run `%s`, and likewise for each other group", r.report.Next), cause)
 	}
 	return r.tell("planned", "%s. If the missing nodes are gone for good, run this, and likewise for each other group:\n  %s", cause, strings.Join(lines, "\n  "))
-}
-
-// rootLost names the command that rebuilds the whole cluster.
-func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, present health.Presence) error {
-	keys, root := r.options.Keys, s.Group(0)
-	home := filepath.Clean(keys.Dir)
-	if files.Exists(home, client.KeyFile) { // that of one identity
-		home = filepath.Dir(home)
-	}
-	words, left := []string{r.Name, "recover", "quorum"}, []int{}
-	for _, n := range s.Nodes {
-		dir := filepath.Join(home, founding.NodeDir(n.ID))
-		if len(n.Groups) > 0 && !slices.Contains(r.given.Destroyed, n.ID) && !slices.Contains(r.without, n.ID) && (present[n.Key] || files.Exists(dir, files.FormatFile)) {
-			words, left = append(words, "--from", dir), append(left, n.ID)
-		}
-	}
-	if len(left) == 0 {
-		words = append(words, "--from", "NODE-DIR")
-	}
-	if home == "." || filepath.Base(home) == ".." {
-		home = filepath.Join(home, "cluster")
-	}
-	words = append(words, "--operator", keys.OperatorDir(), "--dir", home+"-recovered", "--yes")
-	if s.Head.Threshold > 1 {
-		words = append(words[:len(words)-1], "--propose", cmp.Or(r.options.Propose, "recover.txt"))
-	}
-	answering := present.Of(root.Seats)
-	x := groupPlan{Share: float64(root.Ranges.Size()) / directory.Space, Nodes: root.Seats.Nodes, Missing: without(root.Seats.Nodes, answering),
-		Survivors: without(root.Seats.Nodes, without(root.Seats.Nodes, left)), Members: []int{}, Holds: r.holdings(ctx, s, []*directory.Group{root})[0]}
-	x.Loss = lossOf(root, x.Survivors)
-	r.report.Groups, r.report.Next = []groupPlan{x}, commandLine(words...)
-	cause := fmt.Sprintf("group 0, which keeps the directory, has lost its quorum: %d of its %d members answer, and %d are needed", len(answering), len(x.Nodes), root.Seats.Size().Quorum())
-	if r.acts() {
-		return advice.Refuse(fmt.Sprintf("start %s if you can; otherwise stop all nodes, bring their directories here, and run `%s`", nodeList(x.Missing), r.report.Next), "%s", cause)
-	}
-	return r.tell("root_lost", "%s\n  %-9s %s\n  %-9s %s\n  %-9s %s\n"+
-		"Start the missing nodes if you can. Otherwise the whole cluster is rebuilt: stop all nodes, bring every surviving\nnode's directory to this host, and run this; without its last flag it only says what can be lost:\n  %s",
-		cause, "missing", nodeList(x.Missing), "holds", describeHoldings(x.Holds), "can lose", lossText[x.Loss], r.report.Next)
 }

@@ -45,6 +45,8 @@ type NewCluster struct {
 
 	// AcceptEmpty lets Recover give up the keyspaces of which no survivor has a copy.
 	AcceptEmpty bool
+	// Faulty lists old nodes that may still run during Recover, at most f of any group.
+	Faulty []int
 
 	// Propose names a proposal file to create, for `tagma proposal sign`. It is required if
 	// the threshold is above 1. Dir then gets only the new keys, and Operator need not exist.
@@ -78,6 +80,8 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*workcopy.Sa
 		case len(s.Empty) > 0 && !to.AcceptEmpty:
 			return nil, advice.Refuse("give the directories of their members, or give those keyspaces up with --accept-empty and restore them from a backup afterwards",
 				"none of these nodes has a copy of all that groups %v own", s.Empty)
+		case !rehearses(to):
+			return s, requireStopped(s, to.Faulty)
 		}
 		return s, nil
 	}, survivors[0], to)

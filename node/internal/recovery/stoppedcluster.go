@@ -26,8 +26,9 @@ type stoppedCluster struct {
 	nodes   []stoppedMember
 	newest  *directory.Snapshot // of those that the nodes have saved
 
-	parts  map[uint64]workcopy.Part // by group: its merged state, in a closed store
-	states []*group.State           // of those
+	parts    map[uint64]workcopy.Part // by group: its merged state, in a closed store
+	states   []*group.State           // of those
+	exposure exposure
 }
 
 // stoppedMember is one surviving node.
@@ -70,6 +71,7 @@ func (c *stoppedCluster) complete(s *workcopy.State) error {
 		return errNoSurvivors
 	}
 	c.parts, c.states = map[uint64]workcopy.Part{0: root}, []*group.State{root.Store.Remains.Plane().State()}
+	c.exposure.add(known.Group(0), salvage.Recovered{Remains: root.Store.Remains, Complete: s.Complete}, !s.Complete)
 	for _, n := range c.nodes {
 		n.root.store.Release()
 	}
@@ -87,6 +89,7 @@ func (c *stoppedCluster) complete(s *workcopy.State) error {
 	slices.Sort(s.Lossy)
 	s.Lossy = slices.Compact(s.Lossy)
 	s.Complete = s.Complete && len(s.Lossy)+len(s.Empty) == 0
+	c.exposure.report(s)
 	return nil
 }
 
@@ -113,6 +116,7 @@ func (c *stoppedCluster) mergeGroup(s *workcopy.State, g *directory.Group) error
 		c.parts[g.ID], c.states, s.Protocol = p, append(c.states, state), max(s.Protocol, p.Store.Remains.Protocol())
 		s.Unproven = append(s.Unproven, merged.Unproven...)
 	}
+	c.exposure.add(g, own, own.Lossy(g))
 	if own.Lossy(g) {
 		s.Lossy = append(s.Lossy, g.ID)
 	}
@@ -143,6 +147,7 @@ func (c *stoppedCluster) replay(n stoppedMember, g *directory.Group) (_ *replica
 // take adds the part of one share. Its store is the group's own if that fits, and otherwise a new one.
 func (c *stoppedCluster) take(s *workcopy.State, share group.Share) (err error) {
 	if len(share.Missing) > 0 {
+		c.exposure.lossy = c.exposure.lossy.Union(share.Missing)
 		if s.Empty = append(s.Empty, share.Group); share.Group != 0 {
 			s.Lossy = append(s.Lossy, share.Group)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -35,10 +36,14 @@ type Salvaged struct {
 
 	Unrecorded error // why the cluster has no record of this online backup, which is complete all the same
 
-	// PartialTransactions says that an online backup may hold a transaction in only some of its keyspaces.
+	// PartialTransactions says that an online backup or a lossy recovery may hold a transaction in only some of its keyspaces.
 	PartialTransactions bool
 	// Restoring lists the keyspaces and homes of tables that a backup lacks because their restore was unfinished, ascending.
 	Restoring []string
+	// AtRisk names the known keyspaces in which such a recovery may have lost a transaction's part, ascending.
+	AtRisk []string
+	// InDoubt lists the surviving records of unfinished transactions that involve the groups of those.
+	InDoubt []control.OpenTransaction
 
 	// Lossy lists the groups other than group 0 that may lack acknowledged writes, ascending.
 	Lossy []uint64
@@ -79,6 +84,7 @@ func Inspect(from Source, work string) (*Salvaged, error) {
 func (s *State) Result() *Salvaged {
 	r := &Salvaged{Genesis: s.Genesis, Members: s.Members, Survivors: s.Survivors, Newest: s.Newest, State: cmp.Or(s.Merged, s.Parts[0].State),
 		Over: s.Over, PartialTransactions: s.Partial, Restoring: s.Restoring, Lossy: s.Lossy, Unproven: s.Unproven, Threshold: s.Directory.Head.Threshold, protocol: s.Protocol, state: s}
+	r.AtRisk, r.InDoubt = s.AtRisk, s.InDoubt
 	for _, p := range s.Parts {
 		r.Groups = append(r.Groups, p.GroupState)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -37,6 +38,8 @@ type State struct {
 	Over      bool
 	Partial   bool
 	Lossy     []uint64
+	AtRisk    []string
+	InDoubt   []control.OpenTransaction
 	Unproven  []uint64
 	Empty     []uint64        // the groups in which ranges start without their data
 	Merged    pbft.Checkpoint // of group 0 before its part was rebuilt; zero if it was not

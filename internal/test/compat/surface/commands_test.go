@@ -101,6 +101,10 @@ func (o *observer) operatorCommands() {
 func (o *observer) offlineCommands() {
 	o.dir = compat.Unpack(o.t, compat.Clean)
 	o.each("version", "config explain", "config check .", "init --dir new --nodes 4", "backup node-0 saved", "verify saved",
-		"restore saved --dir restored", "recover quorum --from node-0 --from node-1 --operator operator --dir recovered --yes",
-		"sim --runs 1 --nodes 4 --tier model --messages 500")
+		"restore saved --dir restored", "sim --runs 1 --nodes 4 --tier model --messages 500")
+	var flags []string
+	if strings.Contains(o.cli().Run("recover", "quorum", "--help").Stdout, "--rehearsal") {
+		flags = []string{"--rehearsal"} // the fixture's addresses are not this test's to probe
+	}
+	o.run("", "recover quorum --from node-0 --from node-1 --operator operator --dir recovered --yes", flags...)
 }

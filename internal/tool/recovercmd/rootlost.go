@@ -1,0 +1,108 @@
+package recovercmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// rootLost says what a new cluster would lose, and names the command that builds it.
+func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.Attendance) error {
+	root, home := s.Group(0), filepath.Clean(r.options.Keys.Dir)
+	if files.Exists(home, client.KeyFile) { // that of one identity
+		home = filepath.Dir(home)
+	}
+	var left []int
+	for _, n := range s.Nodes {
+		if len(n.Groups) > 0 && !slices.Contains(slices.Concat(r.given.Destroyed, r.without, r.options.Faulty), n.ID) &&
+			(a.Presence[n.Key] || hasLog(filepath.Join(home, founding.NodeDir(n.ID)), r.conn.Genesis().ID(), n.ID)) {
+			left = append(left, n.ID)
+		}
+	}
+	up, quorum := a.Of(root.Seats), root.Seats.Size().Quorum()
+	cause := fmt.Sprintf("group 0, which keeps the directory, has lost its quorum: %d of its %d members answer, and %d are needed%s", len(up), len(root.Seats.Nodes), quorum, a.CutOff())
+	if !slices.Contains(slices.Collect(maps.Values(a.Presence)), true) {
+		cause += "; no node answers at all, so first rule out that they run and this host cannot reach them"
+	}
+	if stopped := within(without(root.Seats.Nodes, up), left); len(up)+len(stopped) >= quorum { // which `recover quorum` refuses
+		start := fmt.Sprintf("a quorum still has its logs, so the group needs no recovery: start %s, or name those that cannot start with --destroyed", nodeList(stopped))
+		switch {
+		case r.acts():
+			return advice.Refuse(start, "%s", cause)
+		case len(up) == 0:
+			r.report.Groups = r.surveyStopped(ctx, s, a.Presence, left)
+			return r.tell("root_lost", "%s\n%s", cause, start)
+		}
+		cause, left = cause+"\n"+start+". Without them:", without(left, stopped)
+	}
+	r.report.Groups = r.surveyStopped(ctx, s, a.Presence, left)
+	x := r.report.Groups[0]
+	r.report.Next = r.nextQuorum(s, home, left)
+	if r.acts() {
+		return advice.Refuse(fmt.Sprintf("start %s if you can; otherwise stop all nodes, bring their directories here, and run `%s`", nodeList(x.Missing), r.report.Next), "%s", cause)
+	}
+	text := cause + "\n" + x.rows(rootLossText)
+	for _, g := range r.report.Groups[1:] {
+		text += fmt.Sprintf("group %d has too few survivors (%s)\n%s", g.Group, nodeList(g.Nodes), g.rows(rootLossText))
+	}
+	return r.tell("root_lost", "%sThis counts the running nodes, and the directories in %s that have a log.\n"+
+		"Start the missing nodes if you can. Otherwise the whole cluster is rebuilt: stop all nodes, bring every surviving\n"+
+		"node's directory to this host, and run this; without its last flag it only reads the logs and says what can be lost:\n  %s", text, home, r.report.Next)
+}
+
+// hasLog reports whether a directory is that of a node, and still has its key and a segment of its WAL.
+func hasLog(dir string, cluster wire.Digest, id int) bool {
+	format, err := files.ReadFormat(dir)
+	segments, _ := fs.Glob(os.DirFS(dir), "log/*.segment") // the pattern is valid
+	return err == nil && format.Cluster == cluster && format.Node == id && files.Exists(dir, files.KeyFile) && len(segments) > 0
+}
+
+// surveyStopped describes group 0 and, unless that is lost entirely, each other group that can lose
+// writes if only these nodes are left.
+func (r *repair) surveyStopped(ctx context.Context, s *directory.Snapshot, present health.Presence, left []int) (plans []groupPlan) {
+	var groups []*directory.Group
+	for _, g := range s.LiveGroups() {
+		x := planOf(s, g, without(g.Seats.Nodes, present.Of(g.Seats)), within(g.Seats.Nodes, left))
+		if g.ID == 0 || x.Loss != lossNone && plans[0].Loss != lossAll {
+			groups, plans = append(groups, g), append(plans, x)
+		}
+	}
+	for i, h := range r.holdings(ctx, s, groups) {
+		plans[i].Holds = h
+	}
+	return plans
+}
+
+// nextQuorum returns the command line that builds a new cluster from the directories in home.
+func (r *repair) nextQuorum(s *directory.Snapshot, home string, left []int) string {
+	words := []string{r.Name, "recover", "quorum"}
+	for _, id := range left {
+		words = append(words, "--from", filepath.Join(home, founding.NodeDir(id)))
+	}
+	if at := slices.IndexFunc(r.report.Groups, func(g groupPlan) bool { return g.Loss == lossAll }); at == 0 {
+		words = append(words, "--from", "NODE-DIR")
+	} else if at > 0 {
+		words = append(words, "--accept-empty")
+	}
+	if home == "." || filepath.Base(home) == ".." {
+		home = filepath.Join(home, "cluster")
+	}
+	words = append(append(words, r.faultyFlag()...), "--operator", r.options.Keys.OperatorDir(), "--dir", home+"-recovered")
+	if s.Head.Threshold > 1 {
+		return commandLine(append(words, "--propose", cmp.Or(r.options.Propose, "recover.txt"))...)
+	}
+	return commandLine(append(words, "--yes")...)
+}
