@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -53,6 +54,12 @@ func (c *Conn) Recovering(ctx context.Context, s *directory.Snapshot, x *directo
 	return "", nil
 }
 
+// Lacking returns what a recovery's new members have stopped for, because its terms do not concede it.
+func (c *Conn) Lacking(ctx context.Context, s *directory.Snapshot, r *directory.Recovery) directory.Concessions {
+	_, err := describeRebuilds(s, r, c.rebuilds(ctx, s, r))
+	return directory.Concessions{AcceptLoss: err != nil, AcceptEmpty: errors.Is(err, directory.ErrEmpty)}
+}
+
 // rebuilds returns the unverified accounts of a group's new members, by seat. Those of members
 // that do not answer, or know other terms, are nil.
 func (c *Conn) rebuilds(ctx context.Context, s *directory.Snapshot, r *directory.Recovery) []*control.Rebuild {
@@ -88,7 +95,7 @@ func describeRebuilds(s *directory.Snapshot, r *directory.Recovery, reports []*c
 	switch {
 	case count[control.RebuildEmpty] >= weak:
 		return "", advice.Refuse(fmt.Sprintf("use a backup with `tagma recover group %d --backup`, or repeat the command with --accept-empty --accept-loss", r.Group),
-			"group %d stays condemned, because %v", r.Group, directory.ErrEmpty)
+			"group %d stays condemned, because %w", r.Group, directory.ErrEmpty)
 	case count[control.RebuildLossy] >= weak:
 		return "", advice.Refuse("start any other member that is left and repeat the command, or repeat it with --accept-loss",
 			"group %d stays condemned, because the logs of nodes %v do not rule out that %v", r.Group, r.Survivors, directory.ErrLossy)

@@ -50,6 +50,7 @@ type planner struct {
 	present   health.Presence
 	given     directory.Concessions
 	without   []int
+	lacking   map[uint64]directory.Concessions // by group: what its new members have found its recovery to need
 
 	seating *salvage.Seating
 }
@@ -110,9 +111,14 @@ func (p *planner) survey(g *directory.Group, destroyed []int) groupPlan {
 
 // planOf describes a group that has no new members yet.
 func planOf(s *directory.Snapshot, g *directory.Group, missing, survivors []int) groupPlan {
-	x := groupPlan{Group: g.ID, Share: float64(g.Ranges.Size()) / directory.Space, Nodes: g.Seats.Nodes, Missing: missing, Survivors: survivors, Members: []int{}, Loss: lossOf(g, survivors)}
-	x.PartialTransactions = x.Loss != lossNone && len(s.LiveGroups()) > 1 && protocol.Has(s.Protocol(), protocol.Transactions)
+	x := groupPlan{Group: g.ID, Share: float64(g.Ranges.Size()) / directory.Space, Nodes: g.Seats.Nodes, Missing: missing, Survivors: survivors, Members: []int{}}
+	x.loses(s, lossOf(g, survivors))
 	return x
+}
+
+func (x *groupPlan) loses(s *directory.Snapshot, loss string) {
+	x.Loss = loss
+	x.PartialTransactions = x.Loss != lossNone && len(s.LiveGroups()) > 1 && protocol.Has(s.Protocol(), protocol.Transactions)
 }
 
 // lossOf says what a group can lose if the survivors' logs are intact.
@@ -152,6 +158,14 @@ func (p *planner) place(g *directory.Group, x *groupPlan, needs *directory.Conce
 	p.seating.Take(x.Members)
 	x.UnderWay = r != nil && slices.Equal(r.Survivors, x.Survivors) && slices.Equal(r.Members, x.Members) &&
 		(r.AcceptLoss || !p.given.AcceptLoss) && (r.AcceptEmpty || !p.given.AcceptEmpty)
+	if lacks := p.lacking[g.ID]; lacks.AcceptLoss && slices.Equal(r.Survivors, x.Survivors) { // the logs have been read, and not just counted
+		x.UnderWay = false
+		if lacks.AcceptEmpty {
+			x.loses(s, lossAll)
+		} else if x.Loss == lossNone {
+			x.loses(s, lossRecent)
+		}
+	}
 	if !x.UnderWay {
 		needs.AcceptLoss, needs.AcceptEmpty = needs.AcceptLoss || x.Loss != lossNone, needs.AcceptEmpty || x.Loss == lossAll
 	}

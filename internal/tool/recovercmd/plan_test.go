@@ -2,6 +2,7 @@ package recovercmd
 
 import (
 	"fmt"
+	"github.com/spf13/cobra"
 	"slices"
 	"strings"
 	"testing"
@@ -122,5 +123,33 @@ func TestWaitingKeepsALiarOut(t *testing.T) {
 func TestCommandLineSurvivesAShell(t *testing.T) {
 	if got := commandLine("tagma", "--dir", "ann's shop", "", "4,5"); got != `tagma --dir 'ann'\''s shop' '' 4,5` {
 		t.Error(got)
+	}
+}
+
+func TestPlanAsksForWhatTheNewMembersLack(t *testing.T) {
+	s, present := cluster(8), health.Presence{}
+	p, err := planFor(s, []int{6, 7}, destroyed(6, 7))
+	if err == nil {
+		s, err = s.Preview(p.command(everyGroup), 1)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range s.Nodes[:6] {
+		present[n.Key] = true
+	}
+	for want, lacks := range map[string]directory.Concessions{
+		"tagma recover --yes":                                              {},
+		"tagma recover --destroyed 6,7 --accept-loss --yes":                {AcceptLoss: true},
+		"tagma recover --destroyed 6,7 --accept-empty --accept-loss --yes": {AcceptLoss: true, AcceptEmpty: true},
+	} {
+		p, err := (&planner{directory: s, present: present, lacking: map[uint64]directory.Concessions{1: lacks}}).plan(s.LiveGroups()[1:])
+		if err != nil {
+			t.Fatal(err)
+		}
+		next := (&repair{Program: &Program{Name: "tagma"}, cmd: &cobra.Command{}}).nextRepair(s, p)
+		if next != want || (p.groups[0].Loss != lossNone) != lacks.AcceptLoss {
+			t.Errorf("the plan loses %s and goes on with %q, want %q", p.groups[0].Loss, next, want)
+		}
 	}
 }

@@ -148,6 +148,16 @@ func (r *repair) holdings(ctx context.Context, s *directory.Snapshot, groups []*
 	})
 }
 
+// lacking asks the new members of the groups that are being rebuilt whether they have stopped at a loss.
+func (r *repair) lacking(ctx context.Context, s *directory.Snapshot, groups []*directory.Group) map[uint64]directory.Concessions {
+	groups = slices.DeleteFunc(slices.Clone(groups), func(g *directory.Group) bool { return s.Recovery(g.ID) == nil })
+	all := map[uint64]directory.Concessions{}
+	for i, lacks := range health.EachGroup(groups, func(g *directory.Group) directory.Concessions { return r.conn.Lacking(ctx, s, s.Recovery(g.ID)) }) {
+		all[groups[i].ID] = lacks
+	}
+	return all
+}
+
 // checkPremises refuses a command line that the running nodes contradict.
 func (r *repair) checkPremises(s *directory.Snapshot, a health.Attendance, broken []*directory.Group) error {
 	const next = "take it out of --destroyed" + health.OrFaulty
@@ -176,7 +186,7 @@ func (r *repair) repairGroups(ctx context.Context, s *directory.Snapshot, a heal
 	if len(broken) == 0 && (!r.yes || !s.Recovering()) {
 		return r.tell("healthy", "every group has its quorum, and none needs a recovery%s; `tagma status` shows single nodes that have failed", a.CutOff())
 	}
-	p, err := (&planner{directory: s, present: a.Presence, given: r.given, without: r.without}).plan(broken)
+	p, err := (&planner{directory: s, present: a.Presence, given: r.given, without: r.without, lacking: r.lacking(ctx, s, broken)}).plan(broken)
 	if err != nil {
 		return err
 	}
