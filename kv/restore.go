@@ -3,6 +3,7 @@ package kv
 import (
 	"encoding/binary"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -20,7 +21,8 @@ var _ machine.Restorer = Machine{}
 // each lease is stored as overdue, and FinishRestore records an outage that extends them all.
 func (Machine) RestoreRow(rows machine.Rows, key, value []byte) {
 	switch {
-	case len(key) == 0, key[0] == tagDue, key[0] == tagChecks, key[0] == tagGaps, key[0] == tagNote:
+	case len(key) == 0, key[0] == tagDue, key[0] == tagChecks, key[0] == tagNote:
+	case key[0] == tagGaps && !protocol.Has(machine.ProtocolOf(rows), protocol.StagedRestores):
 	case key[0] == tagHead:
 		rows.Set(restoredHeadKey, value)
 	case key[0] == tagLease && len(key) == 1+8:
@@ -34,7 +36,8 @@ func (Machine) RestoreRow(rows machine.Rows, key, value []byte) {
 
 // FinishRestore implements machine.Restorer. The revision jumps as in a recovery, and so also
 // passes those of a table's other shards, from which a watch may come. The history is compacted,
-// because a watcher may have seen another one.
+// because a watcher may have seen another one. From protocol version 4 on, it stays if the
+// keyspace never had a key.
 func (Machine) FinishRestore(rows machine.Rows, call machine.Call) {
 	replaced := readHead(rows)
 	rows.Delete(headKey)
@@ -47,6 +50,13 @@ func (Machine) FinishRestore(rows machine.Rows, call machine.Call) {
 	s.revision = max(max(replaced.revision, saved.revision, s.floor)+2, int64(machine.BumpTarget(call.Time)))
 	if s.shard == splitShard { // it deletes its history by itself
 		s.compacted, s.swept = s.revision, position{s.revision, sweptAll}
+	} else if replaced.revision == 1 && protocol.Has(s.protocol, protocol.StagedRestores) {
+		next := s.revision
+		s.revision = saved.revision
+		s.skipTo(next)
+		if orSweepDue(rows, 0) != 0 { // by the backup's clock
+			s.scheduleSweep()
+		}
 	} else {
 		_, _ = s.compact(Compact{Revision: s.revision}) // it cannot be compacted that far already
 	}

@@ -56,6 +56,12 @@ func (c *controlled) wakeTime(due int64) int64 {
 	if s := c.waitingSplit(); s != nil { // locks end in slots with requests, so empty ones would do nothing
 		own, due = earlier(c.state.DueBesideTask(), c.state.WallTime(s.drainBy)), c.firstDueBeside(s)
 	}
+	if c.restoreWaits() {
+		own = c.state.DueBesideTask()
+	}
+	if c.firstAbandoned() != nil {
+		own = earlier(own, c.state.WallTime(c.state.Running(c.x.state.Time)))
+	}
 	if c.leased() {
 		due = c.state.WallTime(due)
 	}
@@ -131,6 +137,10 @@ func (c *controlled) executeCluster(t *tracked, client auth.PublicKey, op []byte
 }
 
 func (c *controlled) runTask(t *tracked) (changed [][]byte) {
+	c.discardAbandoned(t)
+	if order, pending := c.state.Restore(); pending {
+		return c.runRestore(t, order)
+	}
 	if order, number, ok := c.state.Split(); ok {
 		return c.runSplit(t, order, number)
 	}

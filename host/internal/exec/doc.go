@@ -17,7 +17,7 @@
 //     Those of the cluster keyspace may restore another keyspace (restore.go), or decide
 //     transactions (commits.go).
 //  4. An operator's task, such as deleting a keyspace, takes one step (keyspaces.go), or
-//     else a split does (split.go).
+//     else a split (split.go) or a staged restore (restoretask.go) does.
 //  5. The usage rows and the due index are brought up to date.
 //  6. The control state ends its slot. It comes last because a move copies rows here.
 //

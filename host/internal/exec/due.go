@@ -36,9 +36,9 @@ func (x *Executor) Due() int64 {
 	if x.state.Partial {
 		return 0
 	}
-	var due int64
-	if _, timed := x.Machine.(machine.Timed); timed {
-		due = x.nextDue()
+	due := x.nextDue()
+	if _, timed := x.Machine.(machine.Timed); !timed {
+		due = 0
 	}
 	return x.authority().wakeTime(due)
 }
@@ -48,6 +48,7 @@ func (x *Executor) nextDue() int64 {
 	d := &x.state.derived
 	if d.dueAfter != x.state.Seq+1 {
 		d.dueAfter, d.due, d.ledgersDue = x.state.Seq+1, x.firstDue(rowDueAt), x.firstDue(rowLedgerDue)
+		d.uploads = x.hasUploads()
 	}
 	return d.due
 }
@@ -87,7 +88,7 @@ func (x *Executor) expire(t *tracked, next int64) (due [][]byte) {
 		}
 	}
 	for _, keyspace := range due {
-		if !t.spent() && !t.deleting(keyspace) && !(t.yields && t.purges(keyspace)) && !t.commits.paused(keyspace) {
+		if !t.spent() && !t.hidden(keyspace, t.control) && !(t.yields && t.purges(keyspace)) && !t.commits.paused(keyspace) {
 			m.Expire(t.metered(keyspace), x.authority().deadlineTime(keyspace))
 		}
 	}
@@ -105,7 +106,7 @@ func (x *Executor) noteDue(t *tracked, changed [][]byte) {
 			}
 		}
 	}
-	if same {
+	if same && !t.restaged {
 		x.state.derived.dueAfter = x.state.Seq + 1
 	}
 }
@@ -113,9 +114,9 @@ func (x *Executor) noteDue(t *tracked, changed [][]byte) {
 // noteDue reports whether that has changed.
 func noteDue(t *tracked, m machine.Timed, keyspace []byte, clock group.Clock) bool {
 	var at int64
-	if !t.deleting(keyspace) {
+	if u := t.storedUsage(keyspace); !u.deleting && !u.closed(t.control) {
 		at = t.commits.afterPause(keyspace, clock.When(m.Due(t.scope(keyspace, partMachine))))
-	} else if t.has(protocol.Drops) && !t.loading(sha256.Sum256(keyspace)) {
+	} else if u.deleting && t.has(protocol.Drops) && !t.loading(sha256.Sum256(keyspace)) {
 		at = 1 // at once, for continueDeletions
 	}
 	rows, of := t.scope(nil, partMachine), append([]byte{rowDueOf}, keyspace...)

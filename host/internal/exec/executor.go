@@ -46,6 +46,7 @@ type derived struct {
 	dueAfter uint64
 	// ledgersDue is likewise the agreed time at which a ledger's outcomes expire next.
 	ledgersDue int64
+	uploads    bool     // likewise, see hasUploads
 	looked     struct { // by look
 		request *pbft.Request
 		seq     uint64

@@ -30,6 +30,9 @@ func (c *controlled) answerHold(t *tracked, principal auth.PublicKey, raw []byte
 	t.commits.noteParts()
 	r.LastPart, r.Move = c.state.LastPart(), c.state.Status.Move
 	c.findLock(t, &r)
+	if t.has(protocol.StagedRestores) && c.nextEnlisted(t, nil) != nil {
+		r.Locked = true
+	}
 	// The index gets this slot's locks at its end, and hides those of keyspaces that are between two groups.
 	r.Locked = r.Locked || r.LastPart == r.Slot || c.state.Status.Phase != directory.Clean
 	return codec.Encode(&r)
@@ -55,8 +58,10 @@ func (c *controlled) findLock(t *tracked, r *control.Held) {
 	}
 }
 
-// held reports whether a split or a backup waits for a keyspace's locks to end.
-func (s *commits) held(u *usage) bool { return u.draining || s.c.state.RefusesParts(s.t.env) }
+// held reports whether a split, a restore or a backup waits for a keyspace's locks to end.
+func (s *commits) held(u *usage) bool {
+	return u.draining || s.c.state.RefusesParts(s.t.env) || u.refusesParts(s.c.state)
+}
 
 // noteParts tells the control state if the slot has accepted a part so far. From that a backup
 // knows whether its hold has lapsed.

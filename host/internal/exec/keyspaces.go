@@ -206,8 +206,8 @@ func (x *Executor) Describe(hash wire.Digest) control.KeyspaceUsage {
 	return x.track().describeKeyspace(hash)
 }
 
-// Deleting reports whether a keyspace is partly deleted, so that the machine must not see it.
-func (x *Executor) Deleting(keyspace []byte) bool { return x.track().deleting(keyspace) }
+// Deleting reports whether a keyspace is partly deleted or closed by a restore, so that the machine must not see it.
+func (x *Executor) Deleting(keyspace []byte) bool { return x.track().hidden(keyspace, x.Control()) }
 
 // Usage answers a client's control.UsageQuery as far as the state tells, within the budget
 // for unordered reads. It reports false if the client gets no answer.

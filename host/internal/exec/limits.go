@@ -23,6 +23,9 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 	if u == nil {
 		return m.Execute(rows, call), pbft.Done
 	}
+	if u.closed(rows.t.control) && !endsLocks(m, call.Op) {
+		return nil, pbft.Refused
+	}
 	// A step may change the request's own session, so it is left to continueDeletions where that runs.
 	_, timed := m.(machine.Timed)
 	if u.deleting && (timed && rows.t.has(protocol.Drops) || !rows.t.deleteKeyspace(m, u.hash)) {

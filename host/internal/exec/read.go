@@ -2,10 +2,8 @@ package exec
 
 import (
 	"bytes"
-	"crypto/sha256"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -52,9 +50,10 @@ func markAll(items []pbft.ReadItem, kind pbft.ReadKind) {
 func (x *Executor) readAll(d *pbft.DueRead, items []pbft.ReadItem, self int) {
 	t := x.track()
 	reader, ok := x.Machine.(machine.Reader)
-	u := &usage{}
-	if t.has(protocol.Metering) {
-		u = t.readUsage(sha256.Sum256(d.Read.Keyspace))
+	u := t.storedUsage(d.Read.Keyspace)
+	if u.closed(x.Control()) {
+		markAll(items, pbft.ReadRetry)
+		return
 	}
 	if !ok || !x.Listed(d.Client) || u.deleting { // the order says why
 		markAll(items, pbft.ReadRefused)

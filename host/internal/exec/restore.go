@@ -65,36 +65,52 @@ func (t *tracked) cancelRestore(hash wire.Digest) {
 	}
 }
 
-// answerRestore executes a control.Restore, and returns nil for anything else.
+// decodeRestore returns the step in a control.Restore or Stage that a version has, and otherwise nil.
+func decodeRestore(group uint64, raw []byte, version int) (_ *control.Restore, staged bool) {
+	if _, tag := control.PeekOp(raw); tag != control.TagRestore && tag != control.TagStage {
+		return nil, false
+	}
+	op, err := control.DecodeOp(group, raw)
+	if err != nil || !protocol.Has(version, op.Feature()) {
+		return nil, false
+	}
+	if stage, ok := op.(*control.Stage); ok {
+		return &stage.Restore, true
+	}
+	return op.(*control.Restore), false
+}
+
+// answerRestore executes a control.Restore or Stage, and returns nil for anything else.
 func (c *controlled) answerRestore(t *tracked, principal auth.PublicKey, raw []byte) []byte {
-	if _, tag := control.PeekOp(raw); tag != control.TagRestore || !t.has(protocol.Restores) {
+	op, staged := decodeRestore(c.x.epoch.Config.Group, raw, t.version)
+	if op == nil {
 		return nil
 	}
-	decoded, err := control.DecodeOp(c.x.epoch.Config.Group, raw)
-	if err != nil {
-		return nil
-	}
-	op, policy := decoded.(*control.Restore), c.state.Policy
+	policy := c.state.Policy
 	var result control.RestoreResult
 	if !slices.Contains(policy.Operators, principal) && (op.Step != control.RestoreQuery || !policy.Client(principal).May(op.Keyspace, 0)) {
 		result.Refusal = "a restore needs an operator's key"
 	} else if _, result.Served = c.state.Serves(op.Keyspace); result.Served {
-		r := restoreStep{c, t, op, sha256.Sum256(op.Keyspace), principal}
+		r := restoreStep{c, t, op, sha256.Sum256(op.Keyspace), principal, staged}
 		if err := r.run(); err != nil {
 			result.Refusal = err.Error()
 		}
 		result.Policy, result.RestoreState = policy.Number, t.restoreState(r.hash)
+		if staged {
+			result.RestoreState = t.staging(op.Keyspace).RestoreState
+		}
 	}
 	return codec.Encode(&result)
 }
 
-// restoreStep is the execution of one control.Restore.
+// restoreStep is the execution of one control.Restore or Stage.
 type restoreStep struct {
 	c         *controlled
 	t         *tracked
 	op        *control.Restore
 	hash      wire.Digest
 	principal auth.PublicKey
+	staged    bool
 }
 
 func (r restoreStep) run() error {
@@ -106,6 +122,10 @@ func (r restoreStep) run() error {
 	switch step := r.op.Step; {
 	case step == control.RestoreQuery:
 		return nil
+	case r.staged:
+		return r.stage()
+	case r.t.has(protocol.StagedRestores) && r.t.staging(r.op.Keyspace).enlisted:
+		return errors.New("a staged restore is replacing the keyspace")
 	case s.Stage != control.NeverRestored && s.ID == r.op.ID:
 	case step != control.RestoreBegin:
 		return errors.New("another restore of the keyspace has taken the place of this one")
@@ -132,22 +152,40 @@ func (r restoreStep) run() error {
 	return nil
 }
 
+var errNotApproved = errors.New("the operators have not approved this restore, or their approval has expired or was replaced by another")
+
 func (r restoreStep) begin() error {
 	grant := r.c.state.Policy.Restore
 	_, err := merkle.VerifyItem(grant.Plan, merkle.Item{Name: r.op.Keyspace, Digest: r.op.Link}, r.op.Proof)
 	if err != nil || grant.ID != r.op.ID || !grant.Covers(r.op.Keyspace, r.t.present) {
-		return errors.New("the operators have not approved this restore, or their approval has expired or was replaced by another")
+		return errNotApproved
 	}
 	r.t.setRestoreState(r.hash, control.RestoreState{ID: grant.ID, Plan: grant.Plan, Stage: control.Clearing, Link: r.op.Link})
 	return nil
 }
 
-func (r restoreStep) load(m machine.Restorer, s control.RestoreState) error {
-	var page control.RestorePage
+// nextPage returns the step's page, if it is the one that a restore expects.
+func (r restoreStep) nextPage(s control.RestoreState) (page control.RestorePage, _ error) {
 	if control.PageLink(sha256.Sum256(r.op.Page), r.op.Link) != s.Link || codec.Decode(r.op.Page, &page) != nil {
-		return errors.New("this is not the next page of the approved restore")
+		return nil, errors.New("this is not the next page of the approved restore")
 	}
-	rows, own := r.t.metered(r.op.Keyspace), r.t.scopeOf(r.hash, partSessions)
+	return page, nil
+}
+
+func (r restoreStep) load(m machine.Restorer, s control.RestoreState) error {
+	page, err := r.nextPage(s)
+	if err != nil {
+		return err
+	}
+	r.t.restorePage(m, r.op.Keyspace, page)
+	s.Pages, s.Link = s.Pages+1, r.op.Link
+	r.t.setRestoreState(r.hash, s)
+	return nil
+}
+
+// restorePage gives the rows of a page to the machine.
+func (t *tracked) restorePage(m machine.Restorer, keyspace []byte, page control.RestorePage) {
+	rows, own := t.metered(keyspace), t.scope(keyspace, partSessions)
 	for i, row := range page {
 		if i == 0 {
 			if start, ok := own.Get(continuedKey); ok {
@@ -161,29 +199,30 @@ func (r restoreStep) load(m machine.Restorer, s control.RestoreState) error {
 			m.RestoreRow(rows, row.Key, row.Value)
 		}
 	}
-	s.Pages, s.Link = s.Pages+1, r.op.Link
-	r.t.setRestoreState(r.hash, s)
-	return nil
 }
 
 func (r restoreStep) finish(m machine.Restorer, s control.RestoreState) error {
 	if !s.Link.IsZero() {
 		return errors.New("pages of the restore are missing")
 	}
-	rows := r.t.metered(r.op.Keyspace)
-	m.FinishRestore(rows, r.c.orderedCall(r.t, &pbft.Request{Keyspace: r.op.Keyspace, Client: r.principal}))
-	rows.usage.deleting, s.Stage = false, control.Restored
-	r.t.setRestoreState(r.hash, s)
+	r.t.finishRestore(m, r.c.orderedCall(r.t, &pbft.Request{Keyspace: r.op.Keyspace, Client: r.principal}), s)
 	return nil
+}
+
+// finishRestore shows the keyspace of a call, which has all its rows.
+func (t *tracked) finishRestore(m machine.Restorer, call machine.Call, s control.RestoreState) {
+	rows := t.metered(call.Keyspace)
+	m.FinishRestore(rows, call)
+	rows.usage.deleting, s.Stage = false, control.Restored
+	t.setRestoreState(rows.usage.hash, s)
 }
 
 // loadsPage reports whether a request to the cluster keyspace adds restored rows.
 func (x *Executor) loadsPage(q *pbft.Request) (loads bool) {
 	q.Each(func(raw []byte) {
-		if group, tag := control.PeekOp(raw); tag == control.TagRestore && x.Has(protocol.Restores) {
-			op, err := control.DecodeOp(group, raw)
-			loads = loads || err == nil && op.(*control.Restore).Step == control.RestoreLoad
-		}
+		group, _ := control.PeekOp(raw)
+		op, _ := decodeRestore(group, raw, x.Protocol())
+		loads = loads || op != nil && op.Step == control.RestoreLoad
 	})
 	return loads
 }

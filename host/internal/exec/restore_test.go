@@ -25,6 +25,7 @@ type restoring struct {
 	sessions byte
 	begin    control.Restore
 	pages    []control.Restore
+	staged   bool // its steps are those of a staged restore
 }
 
 var restoreID = wire.Digest{7}
@@ -51,7 +52,11 @@ func (l *restoring) step(by auth.Signer, op control.Restore, refusal string) (r 
 	if op.Keyspace == nil {
 		op.Keyspace = []byte("space")
 	}
-	err := codec.Decode(l.run(by, pbft.ClusterKeyspace, control.EncodeOp(1, &op)), &r)
+	var sent control.Op = &op
+	if l.staged {
+		sent = &control.Stage{Restore: op}
+	}
+	err := codec.Decode(l.run(by, pbft.ClusterKeyspace, control.EncodeOp(1, sent)), &r)
 	if err != nil || (r.Refusal == "") != (refusal == "") || !strings.Contains(r.Refusal, refusal) {
 		l.t.Fatalf("step %d is answered with %q, want %q: %v", op.Step, r.Refusal, refusal, err)
 	}

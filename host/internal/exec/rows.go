@@ -56,6 +56,7 @@ type tracked struct {
 	values   int         // bytes first written to those rows
 
 	alsoChanged [][]byte // keyspaces in which a restore has taken a step, or a transaction has committed
+	restaged    bool     // the index of staged restores has changed
 
 	control *group.State // nil outside a slot, or if the group has none
 	env     *group.Env

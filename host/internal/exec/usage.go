@@ -36,6 +36,9 @@ type usage struct {
 	heldBelow int64 // see hold
 	transacts bool  // its twophase.Ledger is not empty
 
+	// From protocol version 4 on: a staged restore has found it ready, and replaces it unless it is cancelled.
+	enlisted bool
+
 	hash       wire.Digest
 	stored     []byte      // the row as it was loaded
 	undo       *undoLog    // set while an operation runs that may be rolled back
@@ -53,11 +56,14 @@ func (u *usage) encode() []byte {
 	w.I64(u.bytes)
 	w.Bool(u.counted)
 	w.Bytes(u.cursor)
-	if u.unborn || u.heldBelow != 0 || u.transacts {
+	if u.unborn || u.heldBelow != 0 || u.transacts || u.enlisted {
 		w.Bool(u.unborn)
 		w.I64(u.heldBelow)
 	}
-	if u.transacts {
+	if u.transacts || u.enlisted {
+		w.Bool(u.transacts)
+	}
+	if u.enlisted {
 		w.Bool(true)
 	}
 	w.Bool(u.deleting) // proofs look for it in the last byte
@@ -75,6 +81,7 @@ func (t *tracked) readUsage(hash wire.Digest) *usage {
 			u.unborn, u.heldBelow = r.Bool(), r.I64()
 		}
 		u.transacts = r.Left() > 1 && r.Bool()
+		u.enlisted = r.Left() > 1 && r.Bool()
 		if u.deleting = r.Bool(); r.Done() != nil {
 			panic("exec: usage row does not decode")
 		}
@@ -161,7 +168,7 @@ func (x *Executor) saveUsage(t *tracked) (defragment []wire.Digest) {
 			t.saveLedger(u)
 		}
 		u.heldBelow = min(u.heldBelow, max(0, 2*u.bytes))
-		if u.discarded && u.bytes == 0 && !u.transacts {
+		if u.discarded && u.bytes == 0 && !u.transacts && !u.enlisted {
 			t.scopeOf(u.hash, partSessions).Delete(usageKey)
 		} else if row := u.encode(); !bytes.Equal(row, u.stored) {
 			t.scopeOf(u.hash, partSessions).Set(usageKey, row)
@@ -184,8 +191,14 @@ func (s *scoped) Defragment() {
 
 // deleting reports whether a keyspace is partly deleted. It does not see this slot's
 // deletions before saveUsage.
-func (t *tracked) deleting(keyspace []byte) bool {
-	return t.has(protocol.Metering) && t.readUsage(sha256.Sum256(keyspace)).deleting
+func (t *tracked) deleting(keyspace []byte) bool { return t.storedUsage(keyspace).deleting }
+
+// storedUsage is readUsage under any protocol version.
+func (t *tracked) storedUsage(keyspace []byte) *usage {
+	if !t.has(protocol.Metering) {
+		return &usage{}
+	}
+	return t.readUsage(sha256.Sum256(keyspace))
 }
 
 // ValueLength is the length of what Get returns. It costs the same, but reads only the trees.

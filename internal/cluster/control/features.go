@@ -16,6 +16,8 @@ func (*Notify) Feature() protocol.Feature        { return protocol.Transactions 
 func (*GetPolicy) Feature() protocol.Feature     { return protocol.PolicyChanges }
 func (*Attest) Feature() protocol.Feature        { return protocol.OnlineRecovery }
 func (*Restore) Feature() protocol.Feature       { return protocol.Restores }
+func (*Stage) Feature() protocol.Feature         { return protocol.StagedRestores }
+func (*SteerRestore) Feature() protocol.Feature  { return protocol.StagedRestores }
 func (*RestoreEnded) Feature() protocol.Feature  { return protocol.Restores }
 
 // Feature implements Op.

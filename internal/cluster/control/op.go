@@ -25,7 +25,7 @@ type Op interface {
 // Ops returns an empty operation of each kind.
 func Ops() []Op {
 	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}, &BackedUp{}, &Restore{}, &RestoreEnded{}, &Enable{},
-		&GetPolicy{}, &ListEvents{}, &Attest{}, &Notify{}, &HoldParts{}}
+		&GetPolicy{}, &ListEvents{}, &Attest{}, &Notify{}, &HoldParts{}, &Stage{}, &SteerRestore{}}
 }
 
 type envelope struct {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -55,6 +56,37 @@ func (x *Restore) Code(c *codec.Coder) {
 	c.Bytes(&x.Proof, maxRestoreProof)
 	c.Bytes(&x.Page, maxRestorePage)
 	c.Require(len(x.Keyspace) > 0 && !slices.Equal(x.Keyspace, pbft.ClusterKeyspace))
+}
+
+// TagStage is the tag of a Stage, whose result is a RestoreResult.
+const TagStage = 28
+
+// Stage is a Restore for a directory.StageRestore. It stores the pages beside the keyspace, which
+// goes on serving. It has no step after RestoreLoad, because group 0 decides the rest.
+type Stage struct{ Restore }
+
+// Tag implements Op.
+func (*Stage) Tag() uint8 { return TagStage }
+
+// Code implements codec.Value.
+func (x *Stage) Code(c *codec.Coder) {
+	x.Restore.Code(c)
+	c.Require(x.Step <= RestoreLoad)
+}
+
+// SteerRestore asks group 0 to act on a staged restore. It needs an operator's key.
+type SteerRestore struct {
+	ID     wire.Digest
+	Action directory.RestoreAction
+}
+
+// Tag implements Op.
+func (*SteerRestore) Tag() uint8 { return 29 }
+
+// Code implements codec.Value.
+func (x *SteerRestore) Code(c *codec.Coder) {
+	codec.Hash(&x.ID, c)
+	codec.Enum(c, &x.Action, directory.CancelRestore+1)
 }
 
 // RestoreEnded tells group 0 how a restore has ended, for the history. It needs an operator's key.

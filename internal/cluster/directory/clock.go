@@ -6,6 +6,11 @@ package directory
 func (d *Directory) SetBack(now int64) {
 	d.now = now
 	d.editHead(func(h *Head) { h.EvictedAt, h.HoldUntil = min(h.EvictedAt, now), min(h.HoldUntil, now+MaxHold) })
+	if r := d.Restore(); r.Undecided() && r.Phase == RestoreClosing {
+		d.enterPhase(r, r.Phase, RestoreCloseLimit)
+	} else if r.Undecided() {
+		d.enterPhase(r, r.Phase, RestoreIdleLimit)
+	}
 	h, restart := d.Head(), func(r *Retry) { r.Since, r.After = min(r.Since, now), min(r.After, now) }
 	for id := range h.NextNode {
 		n := d.Node(id)

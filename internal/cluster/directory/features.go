@@ -22,4 +22,5 @@ func (*SetCapacity) Feature() protocol.Feature      { return protocol.Balancing 
 func (*AbortMove) Feature() protocol.Feature        { return protocol.PacedMoves }
 func (*Recover) Feature() protocol.Feature          { return protocol.OnlineRecovery }
 func (*RestoreKeyspaces) Feature() protocol.Feature { return protocol.Restores }
+func (*StageRestore) Feature() protocol.Feature     { return protocol.StagedRestores }
 func (*Upgrade) Feature() protocol.Feature          { return protocol.ProposedUpgrades }

@@ -18,6 +18,8 @@ func TestCommandsAreRefusedBeforeTheirVersion(t *testing.T) {
 			since = protocol.V2
 		case *SetAddresses, *Recover, *RestoreKeyspaces, *AbortMove, *SetCapacity:
 			since = protocol.V3
+		case *StageRestore:
+			since = protocol.V4
 		default:
 			t.Errorf("add the first version of %T to this test", c)
 		}

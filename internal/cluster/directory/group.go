@@ -198,7 +198,7 @@ func (p Phase) String() string {
 func (p Phase) Copies() bool { return p == Sending || p == Sealed || p == Receiving }
 
 // Task is an operator's change to one keyspace. It never overlaps with a move of that keyspace.
-// It may also stand for a Split.
+// It may also stand for a Split or a RestoreTask.
 type Task struct {
 	Number   uint64
 	Kind     TaskKind

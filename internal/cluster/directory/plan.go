@@ -141,6 +141,8 @@ func (a *StartMove) apply(d *Directory) error {
 		return fmt.Errorf("group %d or %d is busy with another change; try again when `tagma group ls` shows none", a.Source, a.Target)
 	case d.now < d.Head().HoldUntil:
 		return errors.New("a backup is holding off moves; try again when it has finished")
+	case d.Restore().HoldsChanges():
+		return errors.New("a restore is holding off moves; try again when it has finished")
 	case len(a.Ranges) == 0 || len(a.Ranges) > MaxMoveRanges || len(a.Ranges.Without(source.Ranges)) > 0:
 		return fmt.Errorf("a move takes 1 to %d ranges that group %d owns", MaxMoveRanges, a.Source)
 	case len(source.Ranges.Without(a.Ranges)) > MaxRanges || len(target.Ranges.Union(a.Ranges)) > MaxRanges:

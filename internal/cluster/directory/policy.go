@@ -118,7 +118,7 @@ type policyTail struct {
 	// Confirm is the number of the last policy that groups must confirm in their rows. See Policy.Quiet.
 	Confirm uint64
 	shardSettings
-	Spare codec.Spare
+	Spare codec.Spare // from protocol 4 on, see Policy.Staging
 }
 
 func (t *policyTail) Code(c *codec.Coder) {

@@ -13,6 +13,9 @@ func (s *Snapshot) edit(store Memory, now int64) *Directory {
 	if s.Upgrade != nil {
 		d.put(upgradeRow, s.Upgrade)
 	}
+	if s.Restore != nil {
+		d.put(stagedRow, s.Restore)
+	}
 	if s.tasks != nil {
 		d.put(tasksRow, s.tasks)
 	}

@@ -157,6 +157,6 @@ type Command interface {
 func Commands() []Command {
 	return []Command{&AddNodes{}, &ReplaceNode{}, &SetNodeState{}, &SetAddresses{}, &Resize{}, &MoveKeyspace{}, &RunTask{},
 		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{}, &Recover{},
-		&RestoreKeyspaces{},
+		&RestoreKeyspaces{}, &StageRestore{},
 		&Upgrade{}, &AbortMove{}, &SetCapacity{}}
 }

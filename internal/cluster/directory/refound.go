@@ -210,6 +210,7 @@ func (x *Refound) found(d *Directory, old *Group) error {
 	d.changed[GroupRow(old.ID)] = nil
 	d.involve(old.ID, old.Involved(), nil)
 	d.endRecovery(old.ID)
+	d.repeatOutcome(g)
 	return nil
 }
 

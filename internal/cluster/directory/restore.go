@@ -46,16 +46,27 @@ func (x *RestoreKeyspaces) Code(c *codec.Coder) {
 }
 
 func (x *RestoreKeyspaces) String() string {
+	return x.describe(x.Plan) + " What it holds is deleted first, even if the restore is cancelled. This cannot be undone."
+}
+
+func (x *RestoreKeyspaces) describe(digest wire.Digest) string {
 	what := "keyspace %q"
 	if x.Table {
 		what = "the table in the keyspaces that begin with %q"
 	}
-	return fmt.Sprintf("Replace "+what+", with all its keys, history, leases and users, by %q from the backup of cluster %s of %s (%d bytes, digest %x). What it holds is deleted first, even if the restore is cancelled. This cannot be undone.",
-		x.Target, x.Source, x.Cluster, x.Taken, x.Bytes, x.Plan[:])
+	return fmt.Sprintf("Replace "+what+", with all its keys, history, leases and users, by %q from the backup of cluster %s of %s (%d bytes, digest %x).",
+		x.Target, x.Source, x.Cluster, x.Taken, x.Bytes, digest[:])
+}
+
+func (x *RestoreKeyspaces) grant(d *Directory) RestoreGrant {
+	return RestoreGrant{ID: d.Head().LastCommand, Plan: x.Plan, Target: string(x.Target), Table: x.Table, Expires: d.now + grantLifetime}
 }
 
 func (x *RestoreKeyspaces) run(d *Directory) error {
-	grant := RestoreGrant{ID: d.Head().LastCommand, Plan: x.Plan, Target: string(x.Target), Table: x.Table, Expires: d.now + grantLifetime}
+	if err := d.supersedeRestore(); err != nil {
+		return err
+	}
+	grant := x.grant(d)
 	open := append(d.openRestores(), grant)
 	open = open[max(0, len(open)-maxOpenRestores):]
 	d.put(openRestoresRow, &open)
@@ -82,6 +93,14 @@ func (g *RestoreGrant) code(c *codec.Coder) {
 		c.Bools(&g.Table)
 		codec.Numbers(c, &g.Expires)
 	}
+}
+
+// subject names the target in replicated texts.
+func (g *RestoreGrant) subject() string {
+	if g.Table {
+		return fmt.Sprintf("the table in %+q", g.Target)
+	}
+	return fmt.Sprintf("keyspace %+q", g.Target)
 }
 
 // Covers reports whether the restore of a keyspace may begin at a time.
@@ -129,14 +148,11 @@ func (d *Directory) EndRestore(by auth.PublicKey, id wire.Digest, cancelled bool
 	if at < 0 {
 		return nil
 	}
-	what, outcome := "keyspace", "finished"
-	if open[at].Table {
-		what = "the table in"
-	}
+	outcome := "finished"
 	if cancelled {
 		outcome = "was cancelled, and left it empty"
 	}
-	d.Note(EventRecovery, "An operator reported that the restore of %s %+q %s.", what, open[at].Target, outcome)
+	d.Note(EventRecovery, "An operator reported that the restore of %s %s.", open[at].subject(), outcome)
 	d.signLastNote(h.Operators, by)
 	open = slices.Delete(open, at, at+1)
 	d.put(openRestoresRow, &open)

@@ -22,8 +22,9 @@ type Snapshot struct {
 	Balance *Balance // nil until a group has outgrown the floor
 	Loads   Loads    // no part of the directory; nil except for the planner in group 0
 
-	LastBackup *BackupRecord // nil until one is recorded
-	Recoveries []*Recovery   // ascending by group
+	LastBackup *BackupRecord  // nil until one is recorded
+	Restore    *StagedRestore // the last one, or nil
+	Recoveries []*Recovery    // ascending by group
 
 	capacities []*Capacity // by node ID; may be short, and has nil for no row
 
@@ -72,6 +73,8 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			}
 		case lastBackupRow[0]:
 			s.LastBackup = decodeRow[BackupRecord](r.Value)
+		case stagedRow[0]:
+			s.Restore = decodeRow[StagedRestore](r.Value)
 		case recoveryPrefix:
 			s.Recoveries = withRecovery(s.Recoveries, r)
 		case balanceRow[0]:

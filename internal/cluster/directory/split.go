@@ -118,6 +118,9 @@ func (t *Task) Split() (s Split, ok bool) {
 
 // String says what a group does that carries out the task, and why.
 func (t *Task) String() string {
+	if x, ok := t.Restore(); ok {
+		return "working on a restore that is " + x.Phase.String()
+	}
 	s, ok := t.Split()
 	if !ok {
 		return fmt.Sprintf("changing keyspace %q", t.Keyspace)
@@ -205,6 +208,8 @@ func (a *StartSplit) apply(d *Directory) error {
 		return fmt.Errorf("group %d is busy with another change, or was", g.ID)
 	case d.now < d.Head().HoldUntil:
 		return errors.New("a backup is holding off splits")
+	case d.Restore().HoldsChanges():
+		return errors.New("a restore is holding off splits")
 	case slices.ContainsFunc(a.Split, func(x SplitShard) bool {
 		return x.Levels == 0 || x.Delete || x.Reset || !g.Ranges.Has(x.Key.Position())
 	}):

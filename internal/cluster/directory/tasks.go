@@ -44,7 +44,8 @@ func (d *Directory) taskQueue() (q taskQueue) {
 // queueTask accepts a task whatever its group is doing. A move of that very keyspace is
 // cancelled, and so is a split, because it might take hours, or wait for the space that a deletion frees.
 func (d *Directory) queueTask(x RunTask, owner *Group) error {
-	if _, split := (&Task{Kind: x.Kind, Keyspace: x.Keyspace}).Split(); split {
+	task := Task{Kind: x.Kind, Keyspace: x.Keyspace}
+	if _, split := task.Split(); split || d.isRestore(task) {
 		return fmt.Errorf("the name %q is reserved; such a keyspace can only be deleted", x.Keyspace)
 	}
 	q := d.taskQueue()
@@ -63,6 +64,11 @@ func (d *Directory) queueTask(x RunTask, owner *Group) error {
 	return nil
 }
 
+func (d *Directory) isRestore(t Task) bool {
+	_, ok := t.Restore()
+	return ok && protocol.Has(d.Protocol(), protocol.StagedRestores)
+}
+
 // startTask gives a group the oldest queued task that it can carry out now.
 func (d *Directory) startTask(id uint64) {
 	q := d.taskQueue()
@@ -70,6 +76,9 @@ func (d *Directory) startTask(id uint64) {
 		return
 	}
 	g := d.Group(id)
+	if d.Restore().reserves(g) {
+		return
+	}
 	at := slices.IndexFunc(q.tasks, func(x RunTask) bool {
 		position := Position(x.Keyspace)
 		return g.Ranges.Has(position) && (!g.Orders.Move.Undecided() || !g.Orders.Move.Ranges.Has(position))
@@ -84,9 +93,12 @@ func (d *Directory) startTask(id uint64) {
 }
 
 // requeueTask keeps the unfinished task of a condemned group for its successor. The planner
-// orders a split again if it is still needed.
+// orders a split again if it is still needed, and repeatOutcome ends a restore.
 func (d *Directory) requeueTask(g *Group) error {
-	if _, split := g.Splitting(); split {
+	if r := d.Restore(); r.reserves(g) {
+		d.cancelRestore(r, fmt.Sprintf("group %d was condemned", g.ID))
+	}
+	if _, split := g.Splitting(); split || d.isRestore(g.Orders.Task) {
 		return nil
 	}
 	if task := g.Orders.Task; task.Number > g.Status.Task && protocol.Has(d.Protocol(), protocol.TaskQueue) {

@@ -33,6 +33,10 @@ func TestOperationsAreMalformedBeforeTheirVersion(t *testing.T) {
 			requireSince(t, &control.BackedUp{BackupRecord: directory.BackupRecord{Time: 1, Groups: 1}}, protocol.V3)
 		case *control.Restore:
 			requireSince(t, &control.Restore{Keyspace: []byte("k")}, protocol.V3)
+		case *control.Stage:
+			requireSince(t, &control.Stage{Restore: control.Restore{Keyspace: []byte("k")}}, protocol.V4)
+		case *control.SteerRestore:
+			requireSince(t, op, protocol.V4)
 		case *control.ListEvents:
 			requireSince(t, &control.ListEvents{EventQuery: directory.EventQuery{Limit: 1}}, protocol.V3)
 		case *control.Submit:

@@ -37,6 +37,8 @@ func (s *State) Execute(e *Env, principal auth.PublicKey, raw []byte) []byte {
 			err = s.recordBackup(e, d, principal, op)
 		case *control.RestoreEnded:
 			err = d.EndRestore(principal, op.ID, op.Cancelled)
+		case *control.SteerRestore:
+			err = d.SteerRestore(principal, op.ID, op.Action)
 		case *control.Attest:
 			err = d.Attest(principal, &op.Attestation, e.Verifier)
 		case *control.Renew:
@@ -105,6 +107,7 @@ func (s *State) syncDirectory(e *Env, d *directory.Directory) {
 			return
 		}
 		s.Summary.Directory = stamp
+		s.restoreBy = d.RestoreDeadline()
 		s.publish()
 		if policy := d.ChangedPolicy(rows); policy != nil {
 			s.setPolicy(e, policy)

@@ -2,6 +2,7 @@ package group
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
@@ -81,6 +82,7 @@ type State struct {
 	recordings counter
 	lastPart   counter
 	holds      holds
+	restoreBy  int64 // in group 0: directory.Directory.RestoreDeadline
 
 	spans    spans
 	floors   spans // of Call.Time, in ranges that came from a group whose agreed time was ahead
@@ -121,6 +123,7 @@ func Load(e *Env, f *directory.Founding) *State {
 		read(e, rowLastPart, &s.lastPart)
 		read(e, rowHolds, &s.holds)
 		s.findEarlyPages(e)
+		s.restoreBy = s.edit(e).RestoreDeadline()
 		return s
 	}
 	ranges := f.Ranges(cfg.Group)
@@ -141,6 +144,7 @@ func read(e *Env, row byte, v codec.Value) bool {
 func (s *State) found(e *Env) {
 	var stale [][]byte
 	retired, upgrade, copyRate := directory.RetiredKeys(e.Control), s.edit(e).Upgrade(), s.edit(e).CopyRate()
+	restore := s.edit(e).Restore()
 	e.Control.Scan([]byte{rowRetired}, nil, func(key, _ []byte) bool {
 		if s.Group == 0 && directory.InHistory(key) { // it outlives a restore
 			return true
@@ -161,9 +165,13 @@ func (s *State) found(e *Env) {
 		d := s.edit(e)
 		d.Found(s.founding, &e.Epoch, retired)
 		d.InheritUpgrade(upgrade, e.Protocol, copyRate)
+		d.InheritRestore(restore)
 		s.Summary.Directory, _ = d.Commit()
 		if upgrade != nil {
 			s.setPolicy(e, codec.Encode(d.Policy()))
+		}
+		if restore != nil {
+			s.setOrders(e, d.Group(0).Orders)
 		}
 	}
 	s.founding = nil
@@ -182,6 +190,7 @@ func (s *State) Begin(e *Env) {
 		s.report()
 		s.syncDirectory(e, s.edit(e))
 	}
+	s.expireRestore(e)
 }
 
 // Task returns the task that is to be carried out, if any.
@@ -227,6 +236,12 @@ func (s *State) Due() int64 {
 
 // DueBesideTask is Due for a group whose task has nothing to do.
 func (s *State) DueBesideTask() int64 {
+	due := s.changeDue()
+	return min(cmp.Or(due, s.restoreBy), cmp.Or(s.restoreBy, due))
+}
+
+// changeDue is Due for moves, changes of members and surveys.
+func (s *State) changeDue() int64 {
 	switch phase := s.Status.Phase; {
 	case s.closing != 0, phase == directory.Cleaning, phase == directory.Sending && len(s.move.pages) == 0,
 		phase == directory.Sending && s.has(protocol.PacedMoves) && s.mayCut(), s.mayImport(), s.survey.scanning:

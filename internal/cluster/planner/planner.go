@@ -13,7 +13,7 @@ const never = 1<<63 - 1
 // matters only against Head.HoldUntil, Balance.LoadSince and the directory.Retry rows.
 // The directory of s accepts every action.
 func Next(s *directory.Snapshot, now int64) directory.Plan {
-	c := project(s, s.Policy.Settings.Rebalance != 0 && now >= s.Head.HoldUntil)
+	c := project(s, s.Policy.Settings.Rebalance != 0 && now >= s.Head.HoldUntil && !s.Restore.HoldsChanges())
 	if c.measured = s.Balance != nil || s.Loads != nil; c.measured {
 		c.limit-- // for the Balance
 		c.readReports(s.Loads)

@@ -54,7 +54,7 @@ func entryOf(command directory.Command) entry {
 		return entry{accepted: follow, remaining: aborted(x)}
 	case *directory.RunTask:
 		return entry{accepted: follow, remaining: taskDone(x)}
-	case *directory.RestoreKeyspaces:
+	case *directory.RestoreKeyspaces, *directory.StageRestore:
 		return entry{remaining: settled}
 	case *directory.PutClient:
 		return policyChange()

@@ -30,6 +30,7 @@ var campaigns = map[string]struct{ steps, others []string }{
 	"balance":      {balanceSteps, []string{"keyspaces moved", "false *control.Report"}},
 	"splits":       {splitSteps, []string{"shards split", "pointers followed", "changes watched", "forged headers", "slow links", "keyspaces moved", "partitions", "full disks", "false *control.Report"}},
 	"transactions": {transactionSteps, transactionCoverage()},
+	"restores":     {restoreSteps, []string{"restore cancelled", "restores with locks", "keyspaces moved", "snapshots", "partitions", "full disks"}},
 	"churn":        {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
 	"moves": {moveSteps, []string{"hostile page fetches", "older directories", "liar at source sealed", "liar at target open", "liar at directory moved", "partitions", "silent endings",
 		"false *control.Witness", "false *control.Progress", "false *control.Page", "false *control.Hello", "false *control.DirectoryPage", "false *control.Route"}},

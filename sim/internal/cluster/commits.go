@@ -401,7 +401,7 @@ func (c *commits) ledgerRows(tags ...byte) (count int) {
 		for _, k := range c.w.truth.spaces {
 			for _, key := range slices.Sorted(maps.Keys(l.rows[k])) {
 				tag, indexed := key[keyHead], strings.HasPrefix(key, string(dueHash[:]))
-				own := !indexed && key[keyHead-1] != partMachine && tag >= rowLedger
+				own := !indexed && key[keyHead-1] != partMachine && tag >= rowLedger && tag != rowRestored
 				if own && slices.Contains(tags, tag) || len(tags) == 0 && (own || indexed && tag > 1) {
 					count++
 				}

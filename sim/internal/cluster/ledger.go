@@ -71,6 +71,7 @@ func (l *ledger) executed(n *node, seq uint64, record []byte, s *slot) {
 		w.truth.space(x.space).repeat(l, before, x)
 	}
 	w.truth.commits.check(n, l, touched)
+	w.truth.restore.check(n, l, touched, s.calls)
 	w.truth.shards.check(n, l, before, touched, s.calls)
 	for _, k := range w.truth.spaces {
 		if slices.Contains(touched, k) {

@@ -46,6 +46,10 @@ var scenarios = map[string]func(*world){
 	"abandoned-split":    abandonedSplit,
 	"deleted-part":       deletedPart,
 
+	"restores":         withHostileClient(restores),
+	"abandoned-upload": abandonedUpload,
+	"stuck-restore":    stuckRestore,
+
 	"late-report":     lateReport,
 	"uneven-load":     unevenLoad,
 	"false-full-disk": falseFullDisk,

@@ -17,6 +17,7 @@ type truth struct {
 	spaces  []*keyspace
 	shards  *shardTree            // nil unless the scenario has a table
 	commits *commits              // nil unless it has a bank
+	restore *restoration          // nil unless it restores that bank
 	ops     map[string]*operation // by their bytes, which are unique
 
 	dir      *directory.Snapshot // the newest that group 0 has executed
@@ -90,6 +91,7 @@ func (t *truth) publish(n *node, version uint64, rows []directory.Row) {
 		}
 	}
 	t.checkUpgrade(n, old)
+	t.restore.publish(n)
 	if old.Version == 0 {
 		w.reach("directory founded", n, 0)
 	}

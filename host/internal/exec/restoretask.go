@@ -1,0 +1,231 @@
+package exec
+
+import (
+	"crypto/sha256"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+var restoreTaskKey = []byte{group.RowRestore}
+
+// refusesParts reports whether a staged restore keeps new transactions from a keyspace. A
+// recovered group has no task at first, and must assume that the restore was decided.
+func (u *usage) refusesParts(s *group.State) bool {
+	if !u.enlisted {
+		return false
+	}
+	task, _ := s.Restore()
+	return task.Phase != directory.RestoreChecking && task.Phase != directory.RestoreCancelled
+}
+
+// closed reports whether a keyspace must not serve its data, because another shard of its table
+// may already serve restored data [I21].
+func (u *usage) closed(s *group.State) bool {
+	if !u.refusesParts(s) {
+		return false
+	}
+	task, pending := s.Restore()
+	return task.Phase != directory.RestoreClosing || !pending
+}
+
+// hidden reports whether the machine must not see a keyspace. It does not see this slot's
+// changes before saveUsage.
+func (t *tracked) hidden(keyspace []byte, s *group.State) bool {
+	u := t.storedUsage(keyspace)
+	return u.deleting || u.closed(s)
+}
+
+// endsLocks reports whether a closed keyspace answers an operation all the same. It refuses parts
+// and takes cancellations, or the locks of other shards would last until their deadlines.
+func endsLocks(m machine.Machine, op []byte) bool {
+	x, ok := m.(twophase.Machine)
+	return ok && x.LeavesOutcome(op)
+}
+
+// restoreProgress is how far a group is with a directory.RestoreTask.
+type restoreProgress struct {
+	task     uint64
+	complete int    // keyspaces that the check has found with all their pages
+	cursor   []byte // of the check: a row's key; of the closing: the last keyspace without locks
+	waiting  bool   // for something that only a request can bring, so empty slots would not help
+}
+
+func (p *restoreProgress) Code(c *codec.Coder) {
+	codec.Numbers(c, &p.task)
+	codec.Numbers(c, &p.complete)
+	c.Bytes(&p.cursor, maxRowKey)
+	c.Bools(&p.waiting)
+}
+
+func (c *controlled) restoreProgress(e *group.Env) (p restoreProgress) {
+	if raw, ok := e.Control.Get(restoreTaskKey); ok {
+		codec.MustDecode(raw, &p)
+	}
+	if task, _ := c.state.Task(); p.task != task.Number {
+		return restoreProgress{task: task.Number}
+	}
+	return p
+}
+
+// restoreWaits reports whether the group's task is a restore that has nothing to do.
+func (c *controlled) restoreWaits() bool {
+	_, pending := c.state.Restore()
+	return pending && c.restoreProgress(c.x.Env()).waiting
+}
+
+// restoreTask is one slot's work on a directory.RestoreTask.
+type restoreTask struct {
+	directory.RestoreTask
+	restoreProgress
+	c       *controlled
+	t       *tracked
+	changed [][]byte
+}
+
+// runRestore takes one step, and returns the keyspaces whose versions or due times it has changed.
+func (c *controlled) runRestore(t *tracked, order directory.RestoreTask) (changed [][]byte) {
+	r := &restoreTask{RestoreTask: order, restoreProgress: c.restoreProgress(t.env), c: c, t: t}
+	r.waiting = false
+	done := false
+	for budget := t.restoreBudget(); !done && !r.waiting && budget.left(); {
+		switch order.Phase {
+		case directory.RestoreChecking:
+			done = r.check()
+		case directory.RestoreClosing:
+			done = r.drain()
+		default:
+			done = r.conclude()
+		}
+	}
+	if c.state.Worked(done); done {
+		t.env.Control.Delete(restoreTaskKey)
+	} else {
+		t.env.Control.Set(restoreTaskKey, codec.Encode(&r.restoreProgress))
+	}
+	return r.changed
+}
+
+// check enlists the next keyspace of the plan, if it has all its pages. After the last, it looks
+// for the table's other shards.
+func (r *restoreTask) check() (done bool) {
+	grant := r.c.state.Policy.Staging()
+	if grant.ID != r.ID {
+		r.waiting = true
+		return false
+	}
+	if r.complete == r.Keyspaces {
+		return !grant.Table || r.survey(grant)
+	}
+	from, to := uploadsOf(r.ID)
+	r.waiting = true
+	if keyspace := r.c.firstStaged(r.t, from, to); keyspace != nil {
+		if s := r.t.staging(keyspace); s.ID == r.ID && s.Stage == control.Loading && s.Link.IsZero() {
+			r.enlist(s, false)
+			r.complete, r.waiting = r.complete+1, false
+		}
+	}
+	return false
+}
+
+// enlist counts as a transaction's part for backups, so that none spans the switch.
+func (r *restoreTask) enlist(s *staging, surplus bool) {
+	s.update(func() { s.ID, s.Stage, s.enlisted, s.surplus = r.ID, control.Loading, true, surplus })
+	r.c.state.NotePart(r.t.env)
+}
+
+// survey enlists the group's next keyspace if it is a shard of the table that the plan lacks.
+func (r *restoreTask) survey(grant directory.RestoreGrant) (done bool) {
+	if r.cursor == nil {
+		r.cursor = []byte{spacePartition}
+	}
+	r.t.cost += seekCost
+	hash, found := r.t.nextKeyspace(r.cursor)
+	if !found {
+		return true
+	}
+	_, r.cursor = r.t.scopeOf(hash, partMachine).bounds(nil, nil)
+	if isInternal(hash) {
+		return false
+	}
+	if u := r.t.readUsage(hash); grant.Replaces(u.name) && (u.bytes > 0 || u.deleting || u.transacts) && !u.unborn && r.c.x.Serves(u.name) {
+		if s := r.t.staging(u.name); s.ID != r.ID {
+			r.enlist(s, true)
+		}
+	}
+	return false
+}
+
+// drain passes the next keyspace once it has no lock. It can get no new one.
+func (r *restoreTask) drain() (done bool) {
+	keyspace := r.c.nextEnlisted(r.t, r.cursor)
+	if keyspace == nil {
+		return true
+	}
+	if l := r.t.commits.ledger(r.t.usageOf(sha256.Sum256(keyspace)), false); l != nil && l.Locked() {
+		r.waiting = true
+	} else {
+		r.cursor = keyspace
+	}
+	return false
+}
+
+// conclude applies the decision to the first enlisted keyspace, or takes a step in that. One that
+// has begun to switch goes on whatever the task says: a recovery may have lost the decision.
+func (r *restoreTask) conclude() (done bool) {
+	keyspace := r.c.nextEnlisted(r.t, nil)
+	if keyspace == nil {
+		return true
+	}
+	t, s := r.t, r.t.staging(keyspace)
+	r.changed = append(r.changed, keyspace)
+	switch state := t.restoreState(s.hash); {
+	case state.ID == s.ID && state.Unfinished():
+		r.replace(s, state)
+	case r.Phase != directory.RestoreSwitching || s.ID != r.ID:
+		s.release()
+	case s.surplus:
+		t.cancelRestore(s.hash)
+		t.deleteKeyspace(r.c.x.Machine, s.hash)
+		s.release()
+	default:
+		t.setRestoreState(s.hash, control.RestoreState{ID: s.ID, Plan: s.Plan, Stage: control.Clearing})
+		t.metered(keyspace).DeleteKeyspace()
+	}
+	return false
+}
+
+// replace takes the next step of a restore that deletes first, with pages that are already here.
+func (r *restoreTask) replace(s *staging, state control.RestoreState) {
+	t, m := r.t, r.c.x.Machine.(machine.Restorer)
+	if state.Stage == control.Clearing {
+		t.deleteKeyspace(m, s.hash)
+		return
+	}
+	if u := t.usageOf(s.hash); state.Pages == 0 { // a deletion does not count its tombstone
+		u.bytes, u.counted, u.cursor, u.discarded = 0, false, nil, false
+		u.count(t)
+	}
+	if state.Pages == s.Pages {
+		t.finishRestore(m, r.c.orderedCall(t, &pbft.Request{Keyspace: s.name}), state)
+		s.release()
+		r.c.state.Switched()
+		return
+	}
+	var page control.RestorePage
+	raw, ok := s.rows().Get(stagedPageKey(state.Pages))
+	if !ok && t.store.Err() != nil {
+		r.waiting = true // the replica is about to stop
+		return
+	}
+	codec.MustDecode(raw, &page)
+	s.rows().Delete(stagedPageKey(state.Pages))
+	t.restorePage(m, s.name, page)
+	state.Pages++
+	t.setRestoreState(s.hash, state)
+}

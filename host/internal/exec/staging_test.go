@@ -1,0 +1,142 @@
+package exec
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// tell has the group's only member state a fact.
+func (l *restoring) tell(topic control.Topic, number uint64, fact codec.Value) {
+	l.sessions++
+	op := control.EncodeOp(1, &control.Witness{Epoch: 1, Statements: []control.Statement{control.NewStatement(topic, 0, number, codec.Encode(fact))}})
+	l.batch(pbft.NewRequest(l.epoch.Config, directorytest.Signer(1), pbft.Request{Session: sessionAt(l.wall, l.sessions), Number: 1, Keyspace: pbft.ClusterKeyspace}, [][]byte{op}))
+}
+
+func (l *restoring) grantStaging(grant directory.RestoreGrant) {
+	p := *l.Control().Policy
+	p.Number, p.Threshold, p.Protocol = p.Number+1, 1, l.Protocol()
+	p.Restore, p.Spare = directory.RestoreGrant{}, codec.Spare(codec.Encode(&directory.StagedRestore{RestoreGrant: grant}))
+	l.tell(control.TopicPolicy, p.Number, &p)
+}
+
+// phases orders tasks, and reports whether the last has ended in its first slot.
+func (l *restoring) phases(phases ...directory.RestorePhase) (done bool) {
+	for _, phase := range phases {
+		number := l.Control().Orders.Number + 1
+		l.tell(control.TopicOrders, number, &directory.Orders{Number: number, Task: directory.RestoreTask{ID: restoreID, Phase: phase, Keyspaces: 1}.Task(number)})
+	}
+	_, pending := l.Control().Restore()
+	return !pending
+}
+
+func newStaging(t *testing.T) *restoring {
+	l := newRestoring(t)
+	l.grantStaging(l.Control().Policy.Restore)
+	l.step(l.operator, l.begin, "not approved") // that would delete the keyspace
+	l.staged = true
+	return l
+}
+
+func newUploaded(t *testing.T) *restoring {
+	l := newStaging(t)
+	l.step(l.operator, l.begin, "")
+	l.load(l.pages)
+	return l
+}
+
+func (l *restoring) backupMark() (r control.Held) {
+	codec.MustDecode(l.run(l.operator, pbft.ClusterKeyspace, control.EncodeOp(1, &control.HoldParts{})), &r)
+	return r
+}
+
+func TestStagingTakesOnlyAndAllTheApprovedRows(t *testing.T) {
+	l := newStaging(t)
+	l.step(l.client, l.begin, "operator's key")
+	l.step(l.operator, l.pages[0], "not approved")
+	l.step(l.operator, l.begin, "")
+	l.step(l.operator, l.pages[1], "not the next page")
+	l.load(l.pages[:len(l.pages)-1])
+	if l.phases(directory.RestoreChecking) || l.Due() != 0 {
+		t.Fatalf("the check of an incomplete upload has ended, or wants a slot at %d", l.Due())
+	}
+	l.load(l.pages[len(l.pages)-1:])
+	l.require("key", "newer")
+	l.phases(directory.RestoreClosing, directory.RestoreSwitching)
+	l.require("key", "saved")
+
+	l.kv(kv.Put{Key: []byte("key"), Value: []byte("later")})
+	l.step(l.operator, l.begin, "")
+	l.phases(directory.RestoreSwitching) // as a recovered group is told again
+	l.require("key", "later")
+}
+
+func TestStagedSwitchTakesStepsThatNobodyCanStopOrBackUp(t *testing.T) {
+	l := newUploaded(t)
+	for i := range 100 {
+		var txn kv.Txn
+		for j := range 100 {
+			txn.Then = append(txn.Then, kv.Put{Key: fmt.Append(nil, i, j), Value: []byte("newer")})
+		}
+		l.kv(txn)
+	}
+	before := l.backupMark()
+	if l.phases(directory.RestoreChecking, directory.RestoreClosing); before.Locked || !l.backupMark().Locked || !l.Deleting([]byte("space")) {
+		t.Error("backups must go on during the upload, and wait with verified reads once the keyspace is closed")
+	}
+	if l.phases(directory.RestoreSwitching) {
+		t.Fatal("one slot has deleted 20,000 rows")
+	}
+	l.staged = false
+	l.do(control.RestoreCancel, "is replacing")
+	l.grantStaging(directory.RestoreGrant{})
+	l.batch()
+	l.require("key", "saved")
+	l.require("99 99", "")
+	if after := l.backupMark(); after.Locked || after.LastPart == before.LastPart {
+		t.Errorf("a backup cannot tell %+v from %+v", after, before)
+	}
+	rows, usage := l.Keyspace([]byte("space"))
+	rows.Scan(nil, nil, func(key, value []byte) bool {
+		usage.Bytes -= int64(len(key) + len(value))
+		return true
+	})
+	if usage.Bytes != 0 {
+		t.Errorf("the size is wrong by %d bytes", usage.Bytes)
+	}
+}
+
+func TestStagedCancellationKeepsLeasesAndLeavesNoPages(t *testing.T) {
+	l := newUploaded(t)
+	l.kv(kv.Grant{ID: 2, TTL: 5})
+	l.kv(kv.Put{Key: []byte("held"), Value: []byte("newer"), Lease: 2})
+	l.phases(directory.RestoreChecking, directory.RestoreClosing)
+	for range 30 {
+		l.wall += 1000
+		l.require("held", "refused")
+	}
+	if due := l.Due(); due != 0 {
+		t.Errorf("a closed keyspace wants a slot at %d", due)
+	}
+	l.tell(control.TopicOrders, 3, &directory.Orders{Number: 3}) // a recovered group has no task
+	l.require("held", "refused")
+	l.phases(directory.RestoreCancelled)
+	l.grantStaging(directory.RestoreGrant{})
+	l.require("held", "newer")
+	for range 9 {
+		l.wall += 1000
+		l.require("key", "newer")
+	}
+	l.require("held", "")
+	l.track().scopeOf(sha256.Sum256([]byte("space")), partSessions).Scan(restoreKey, nil, func(key, _ []byte) bool {
+		t.Errorf("row %x is left", key)
+		return false
+	})
+}
