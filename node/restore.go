@@ -16,7 +16,7 @@ import (
 //	Anchor    *client.TrustAnchor      // unless nil, the backup must have been taken after it
 //	Replace   bool                     // allow a target that has data, or a backup of another cluster
 //	KeepAccess bool                    // keep the target's present users, roles and logins
-//	Cancel    bool                     // end an interrupted restore, and leave the target empty
+//	Cancel    bool                     // end an interrupted restore; unless it is staged, that leaves the target empty
 //	Propose   string                   // write a proposal to this new file, and change nothing
 //	Proposals []string                 // signed copies of that file
 //	Progress  func(sent, total int64)  // is told of bytes; it may be nil
@@ -34,6 +34,9 @@ type KeyspaceRestore = restore.KeyspaceRestore
 //	Backup    string  // the one that was read, also within a series
 //	Rights    string  // names the users and rights that the backup has and the target was not known to have
 //
+//	Staged      bool           // the target kept its data until all rows had arrived, as from protocol 4 on
+//	Unavailable time.Duration  // for at most which a staged restore then closed it; 0: unknown
+//
 //	PartialTransactions bool // the backup may hold a transaction in only some of its keyspaces
 //
 //	Unrecorded error // why the cluster's history may lack the end of the restore
@@ -44,7 +47,8 @@ type RestoredKeyspace = restore.RestoredKeyspace
 // and the cluster's machine a [machine.Restorer]. If the operators' threshold is above 1, call
 // once with Propose, have them run `tagma proposal sign`, and call again with Proposals.
 //
-// If the error's outcome is unknown (see [client.Unknown]), the target refuses requests until
+// If the error's outcome is unknown (see [client.Unknown]), the restore cancels itself unless all rows
+// have arrived or the call is repeated. Under protocol 3, the target instead refuses requests until
 // the same call is repeated, with or without Cancel. A table that was deleted, or has a new name,
 // is listed by client.Tables only once its name is a key in the keyspace "KEYSPACE/tables".
 func RestoreKeyspace(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKeyspace, error) {

@@ -19,10 +19,10 @@ import (
 
 const keyspaceRestoreHelp = `Given a backup and --keyspace or --table, restore only that, with its users and leases,
 into the running cluster in --dir. This needs the approval of the operators, and --yes if
-the target has data, which is deleted first. Requests for it time out until the restore
-has ended; then its revision has jumped, and its watchers get an error. If the restore is
-interrupted, run it again to finish it. --cancel leaves the target empty instead, and does
-not bring its earlier data back. To keep that, restore under another name with --as.
+the target has data. The target serves until all rows have arrived, and pauses for the
+switch; then its revision has jumped, and its watchers get an error. If the upload is
+interrupted, run the command again within 10 minutes, or the restore cancels itself.
+Before protocol version 4 the target is deleted first, and --cancel leaves it empty.
 No login is restored. Without --yes, the command names the users and rights that would return.`
 
 // keyspaceRestoreFlags registers the flags that only the restore of a keyspace or table has.
@@ -32,7 +32,7 @@ func keyspaceRestoreFlags(cmd *cobra.Command, r *node.KeyspaceRestore) {
 	f.StringVar(&r.As, "as", "", "restore the keyspace or table of a backup under this `name`")
 	f.BoolVar(&r.Replace, "yes", false, "replace a keyspace or table that has data, or accept a backup of another cluster")
 	f.BoolVar(&r.KeepAccess, "keep-access", false, "keep the present users, roles and logins of the keyspace or table")
-	f.BoolVar(&r.Cancel, "cancel", false, "end the interrupted restore of a keyspace or table, and leave it empty")
+	f.BoolVar(&r.Cancel, "cancel", false, "end the interrupted restore of a keyspace or table")
 }
 
 // restoresKeyspace holds for a restore of part of a backup. A keyspace or table in a variable or
@@ -55,6 +55,8 @@ type keyspaceRestoreReport struct {
 	Resumed   bool   `json:"resumed"`
 	Unchanged bool   `json:"unchanged"` // nothing had to be done
 	Backup    string `json:"backup"`
+
+	UnavailableMillis int64 `json:"unavailable_ms,omitempty"`
 }
 
 func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.KeyspaceRestore) error {
@@ -94,7 +96,7 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 	if x.Unrecorded != nil {
 		a.notice("warning: the restore has ended, but `tagma events` may not show that: %s", oneLine(x.Unrecorded.Error()))
 	}
-	report := &keyspaceRestoreReport{1, governance.Complete, x.Command, r.Propose, x.Keyspaces, x.Bytes, x.Time, x.Resumed, x.Unchanged, x.Backup}
+	report := &keyspaceRestoreReport{1, governance.Complete, x.Command, r.Propose, x.Keyspaces, x.Bytes, x.Time, x.Resumed, x.Unchanged, x.Backup, x.Unavailable.Milliseconds()}
 	what := fmt.Sprintf("keyspace %q", cmp.Or(r.As, r.Keyspace))
 	if r.Table != "" {
 		what = fmt.Sprintf("table %q", cmp.Or(r.As, r.Table))
@@ -103,6 +105,9 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 	case r.Propose != "":
 		report.State = governance.Proposed
 		return a.tell(report, "%s\nwrote %s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %[2]s", x.Command, r.Propose, x.Threshold)
+	case r.Cancel && x.Staged:
+		report.State = "cancelled"
+		return a.tell(report, "cancelled the restore of %s, which is unchanged", what)
 	case r.Cancel:
 		report.State = "cancelled"
 		return a.tell(report, "cancelled the restore of %s, which is empty, because a restore deletes its target first; to fill it, repeat the command without --cancel, or restore another backup", what)
@@ -113,7 +118,11 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 	if x.Unchanged {
 		return a.tell(report, "nothing was restored, because %s already has the keys and values of backup %s of %s; to undo an earlier change, name an older backup", what, x.Backup, taken)
 	}
-	return a.tell(report, "restored %s as of %s (%s); its watchers must read it again", what, taken, health.Bytes(x.Bytes))
+	pause := ""
+	if x.Unavailable > 0 {
+		pause = fmt.Sprintf("it was unavailable for at most %v, and ", x.Unavailable)
+	}
+	return a.tell(report, "restored %s as of %s (%s); %sits watchers must read it again", what, taken, health.Bytes(x.Bytes), pause)
 }
 
 // listRestoredTable adds a table to its keyspace's index, which only a client's key can write.

@@ -83,6 +83,9 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	for _, m := range s.Moves {
 		moves = append(moves, m.String())
 	}
+	if s.Staged != nil {
+		text.line("%s", s.Staged)
+	}
 	for _, r := range s.Restores {
 		text.line("%s; see `tagma doctor`", r)
 	}

@@ -5,6 +5,7 @@ package recoverytest
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 
@@ -66,7 +67,6 @@ func TestBackupInTheMiddleOfASplit(t *testing.T) {
 	c.tagma("backup series --incremental")
 
 	first := c.glob("series/000001-*")[0]
-	c.exits(1, "has split since the backup", "restore "+first+" --table orders --yes")
 	c.tagma("restore " + first + " --table orders --as during")
 	c.requireTable(x, "during", false)
 	c.tagma("restore series --table orders --as after")
@@ -74,6 +74,11 @@ func TestBackupInTheMiddleOfASplit(t *testing.T) {
 	c.exits(0, "nothing was restored", "restore series --table orders --yes")
 	_, _, err = table.Put(t.Context(), kv.Put{Key: splitKey(0)})
 	c.check(err)
+	c.tagma("restore series --table orders --yes")
+	c.requireTable(x, "orders", true)
+	c.tagma("restore " + first + " --table orders --yes")
+	c.requireTable(x, "orders", false)
+	testcluster.Until(c, "only the home and one shard", func() bool { return strings.Count(c.exits(0, "", "keyspace ls --all"), "/orders/") == 2 })
 	c.tagma("restore series --table orders --yes")
 	c.requireTable(x, "orders", true)
 	c.check(x.DeleteTable(t.Context(), "orders"))

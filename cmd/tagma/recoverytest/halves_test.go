@@ -18,7 +18,10 @@ import (
 // One shard has prepared its part when the restore begins, and the other gets its own afterwards.
 func TestRestoreOfATableLeavesNoHalfTransaction(t *testing.T) {
 	testenv.FullTier(t) // it waits for the transaction's deadline
-	c := newCluster(t, 1, func(*client.Genesis) {})
+	underBothRestores(t, restoreBetweenTwoParts)
+}
+
+func restoreBetweenTwoParts(t *testing.T, c *cluster) {
 	x := c.client("old")
 	table, err := x.CreateTable(t.Context(), "bank", client.TableOptions{TableLayout: client.TableLayout{Shards: 2}, RootPassword: "secret"})
 	c.check(err)

@@ -31,8 +31,9 @@ func (c *cluster) interruptRestoreAt(bytes int64, r node.KeyspaceRestore) {
 	}
 }
 
+// It is about protocol 3, whose restore deletes its target first.
 func TestRestoreOfKeyspacesAndTables(t *testing.T) {
-	c := newCluster(t, 6, func(g *client.Genesis) { twoGroups(g); g.Operators = make([]string, 2) })
+	c := newCluster(t, 6, func(g *client.Genesis) { twoGroups(g); protocol3(g); g.Operators = make([]string, 2) })
 	x, values := c.client("old"), map[int][]byte{}
 	shop := x.Keyspace(inSecond)
 	c.putRandom(shop, mathrand.Perm(1500), values)

@@ -62,8 +62,9 @@ func (c *cluster) access(x *client.Client, ops ...kv.Access) {
 	}
 }
 
-func TestRestoreOfAKeyspaceWithUsers(t *testing.T) {
-	c := newCluster(t, 1, func(*client.Genesis) {})
+func TestRestoreOfAKeyspaceWithUsers(t *testing.T) { underBothRestores(t, restoreWithUsers) }
+
+func restoreWithUsers(t *testing.T, c *cluster) {
 	x := c.client("old")
 	root, own := x.As(kv.Root), kv.Secret{Key: c.signer("client").Public()}
 	password, err := client.NewSecret(t.Context(), "secret")
@@ -106,7 +107,7 @@ func TestRestoreOfAKeyspaceWithUsers(t *testing.T) {
 }
 
 func TestRestoreLosesNoLastCopy(t *testing.T) {
-	c := newCluster(t, 1, func(*client.Genesis) {})
+	c := newCluster(t, 1, protocol3)
 	c.tagma("put k precious")
 	c.tagma("put k saved")
 	c.tagma("backup series --incremental")

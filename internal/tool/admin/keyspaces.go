@@ -61,8 +61,8 @@ func (c *Conn) Keyspace(ctx context.Context, group uint64, name []byte) (control
 	return page.Keyspaces[0], nil
 }
 
-// Restore has a group take a step in restoring a keyspace. A refusal is only in the result.
-func (c *Conn) Restore(ctx context.Context, group uint64, op *control.Restore) (r control.RestoreResult, _ error) {
+// Restore has a group execute a control.Restore or Stage. A refusal is only in the result.
+func (c *Conn) Restore(ctx context.Context, group uint64, op control.Op) (r control.RestoreResult, _ error) {
 	raw, err := c.Order(ctx, group, op)
 	if err != nil {
 		return r, err

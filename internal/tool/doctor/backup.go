@@ -26,6 +26,12 @@ func (e *examination) restores() string {
 		e.found(Problem, e.command("events")+"  # names its backup", "%s; unless it is still running, repeat its `tagma restore` command with the same backup", r)
 	}
 	summary := fmt.Sprintf("%d unfinished", len(e.Status.Restores))
+	if r := e.Status.Staged; r != nil {
+		if r.Closed {
+			e.found(Problem, e.command("group ls"), "%s", r)
+		}
+		return r.String()
+	}
 	if !e.AllRestores {
 		summary += " in the groups that answer"
 	}

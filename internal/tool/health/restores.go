@@ -24,6 +24,28 @@ func (r Restore) String() string {
 	return fmt.Sprintf("the restore of %s %q is unfinished: requests for it time out, and new backups lack it", what, string(r))
 }
 
+// StagedRestore is a running restore that ends by itself.
+type StagedRestore struct {
+	Target string `json:"target"` // a keyspace, or the home of a table
+	Phase  string `json:"phase"`
+	Closed bool   `json:"closed"` // requests for the target may wait
+}
+
+func stagedRestore(r *directory.StagedRestore) *StagedRestore {
+	if !r.Running() {
+		return nil
+	}
+	return &StagedRestore{r.Target, r.Phase.String(), r.Phase >= directory.RestoreClosing}
+}
+
+func (r *StagedRestore) String() string {
+	effect := "the target is unchanged, and an abandoned upload cancels itself"
+	if r.Closed {
+		effect = "requests for the target wait until its groups are done"
+	}
+	return fmt.Sprintf("the restore of %q is unfinished (%s): %s", r.Target, r.Phase, effect)
+}
+
 // UnfinishedRestores returns, in ascending order, those that conn may see in the surveyed groups.
 // The list is not complete if one of them does not answer.
 func UnfinishedRestores(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, surveyed []Group, timeout time.Duration) (list []Restore, complete bool) {
@@ -44,7 +66,9 @@ func UnfinishedRestores(ctx context.Context, conn *admin.Conn, s *directory.Snap
 	}) {
 		complete = complete && answer.Err == nil
 		for _, k := range answer.Keyspaces {
-			list = append(list, Restore(k.Name))
+			if staged := stagedRestore(s.Restore); staged == nil || !staged.Closed || staged.Target != k.Name {
+				list = append(list, Restore(k.Name))
+			}
 		}
 	}
 	slices.Sort(list)

@@ -28,6 +28,7 @@ func Survey(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeou
 func SurveyOf(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, groups []*directory.Group, timeout time.Duration) Report {
 	id := conn.Genesis().ID()
 	r := Report{Format: 1, Cluster: hex.EncodeToString(id[:]), Directory: s.Version, Settled: planner.Settled(s), Planner: planner.Verdict(s, time.Now().UnixMilli())}
+	r.Staged = stagedRestore(s.Restore)
 	sizes := make(chan Sizes, 1)
 	go func() { sizes <- AskSizes(ctx, conn, s, timeout) }()
 	r.Groups = EachGroup(groups, func(g *directory.Group) Group { return surveyGroup(ctx, conn, s, g, timeout) })

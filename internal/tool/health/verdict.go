@@ -52,7 +52,8 @@ type Report struct {
 	Moves     []Move `json:"moves"`
 	Planner   string `json:"planner"` // what it is doing, or why it does nothing
 
-	Restores []Restore `json:"unfinished_restores,omitempty"` // from UnfinishedRestores; Survey leaves it empty
+	Restores []Restore      `json:"unfinished_restores,omitempty"` // from UnfinishedRestores; Survey leaves it empty
+	Staged   *StagedRestore `json:"staged_restore,omitempty"`
 }
 
 // Group is the health of one replica group.

@@ -133,6 +133,9 @@ func (k *cut) drain(ctx context.Context, group uint64, renew func() (control.Hel
 		}
 		if time.Since(began) > k.patience {
 			lock := "a lock"
+			if k.directory.Restore.Running() {
+				lock = fmt.Sprintf("a lock, or a part in the restore of %q", k.directory.Restore.Target)
+			}
 			if r.Awaited != "" {
 				lock = fmt.Sprintf("a lock in keyspace %q, which waits for keyspace %q in group %d", r.Keyspace, r.Awaited, k.directory.Owner([]byte(r.Awaited)).ID)
 			}

@@ -50,6 +50,9 @@ func (c *comparison) add(ctx context.Context, k *plannedKeyspace, present machin
 	c.sameKeys = c.sameKeys && c.sameShards && (hasSplit || sameKeys(ctx, k.saved, present))
 	c.sameRules = c.sameRules && access.sameRules(readAccess(k.name, k.saved))
 	c.access = append(c.access, access)
+	if hasSplit { // it answers no question about its users, so any may be new
+		present = storage.NewMemRows()
+	}
 	for _, right := range returningRights(k.saved, present) {
 		c.returning[right] = true
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/backup"
@@ -47,7 +48,13 @@ func (x *keyspaceRestore) prepare(ctx context.Context, u *upload, work string) (
 	if err := p.choosePlan(ctx); err != nil || x.Cancel {
 		return err
 	}
-	if id, ok := x.approved(u.directory); ok && x.plan.keyspaces[0].state.ID == id && x.Propose == "" { // it has begun
+	id, approved := x.approved(u.directory)
+	approved = approved && x.Propose == ""
+	x.result.Staged = !approved && protocol.Has(u.directory.Protocol(), protocol.StagedRestores)
+	if x.result.Staged && len(x.plan.keyspaces) > directory.MaxRestoredKeyspaces {
+		return advice.Refuse("restore the whole backup into a new cluster", "the table has more than %d shards", directory.MaxRestoredKeyspaces)
+	}
+	if approved && x.plan.keyspaces[0].state.ID == id || x.continues(x.earlier, directory.RestoreFinished) { // it has begun
 		return nil
 	}
 	return p.checkTarget(ctx, u.directory, downloaded)
@@ -64,7 +71,7 @@ func (p *preparation) makePlan(ctx context.Context, access func(string, machine.
 		return err
 	}
 	c.Plan, c.Bytes = p.plan.list().Root(), p.plan.bytes
-	p.result.Command, p.result.Keyspaces, p.result.Bytes = c.String(), len(p.plan.keyspaces), c.Bytes
+	p.result.Keyspaces, p.result.Bytes = len(p.plan.keyspaces), c.Bytes
 	return p.upload.query(ctx)
 }
 
@@ -111,7 +118,7 @@ func (p *preparation) resumeKept(ctx context.Context, begun control.RestoreState
 // checkTarget precedes the deletion of the target.
 func (p *preparation) checkTarget(ctx context.Context, s *directory.Snapshot, work string) error {
 	hasData, err := p.inspectTarget(ctx, s)
-	if err == nil && p.Propose == "" {
+	if err == nil && p.Propose == "" && !p.continues(s.Restore, directory.RestoreUploading) { // whose pages already take space
 		err = p.plan.checkSpace(ctx, p.cluster, s)
 	}
 	p.upload.wasEmpty = !hasData
@@ -151,8 +158,8 @@ func (p *preparation) compareWithPresent(ctx context.Context, s *directory.Snaps
 	return cmp.Or(present.close(), err)
 }
 
-// inspectTarget reports whether the target stores anything. It refuses a table with shards that
-// the plan would not replace, because nothing would refer to them afterwards.
+// inspectTarget reports whether the target stores anything. Unless the restore is staged, it refuses
+// a table with shards that the plan would not replace, because nothing would refer to them afterwards.
 func (x *keyspaceRestore) inspectTarget(ctx context.Context, s *directory.Snapshot) (hasData bool, _ error) {
 	conn, target := x.cluster.Conn, x.command.Target
 	if k, err := conn.Keyspace(ctx, s.Owner(target).ID, target); err != nil || !x.command.Table {
@@ -169,8 +176,8 @@ func (x *keyspaceRestore) inspectTarget(ctx context.Context, s *directory.Snapsh
 			}
 			hasData = true
 			_, isShard := shard.HomeOf(k.Name)
-			if isShard && !k.Deleting && !slices.ContainsFunc(x.plan.keyspaces, func(p *plannedKeyspace) bool { return p.name == k.Name }) {
-				return false, advice.Refuse("delete it first with `tagma table delete`, or choose another name with --as",
+			if isShard && !x.result.Staged && !k.Deleting && !slices.ContainsFunc(x.plan.keyspaces, func(p *plannedKeyspace) bool { return p.name == k.Name }) {
+				return false, advice.Refuse("run `tagma upgrade`, delete it first with `tagma table delete`, or choose another name with --as",
 					"the table in %q was created again or has split since the backup, which lacks its shard %q", target, k.Name)
 			}
 		}

@@ -38,7 +38,7 @@ type KeyspaceRestore struct {
 
 	Replace    bool     // allow a target that has data, or a backup of another cluster
 	KeepAccess bool     // keep the target's present users, roles and logins
-	Cancel     bool     // end an interrupted restore, and leave the target empty
+	Cancel     bool     // end an interrupted restore; unless it is staged, that leaves the target empty
 	Propose    string   // write a proposal to this new file, and change nothing
 	Proposals  []string // signed copies of that file
 
@@ -56,6 +56,9 @@ type RestoredKeyspace struct {
 	Unchanged bool   // the target already had the backup's keys and users, so nothing was done
 	Backup    string // the one that was read, also within a series
 	Rights    string // names the users and rights that the backup has and the target was not known to have
+
+	Staged      bool          // the target kept its data until all rows had arrived, as from protocol 4 on
+	Unavailable time.Duration // for at most which a staged restore then closed it; 0: unknown
 
 	PartialTransactions bool // see Salvaged
 
@@ -105,6 +108,11 @@ func Run(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKey
 	if err := x.checkCluster(ctx); err != nil {
 		return nil, err
 	}
+	if done, err := x.meetRunning(ctx); err != nil {
+		return nil, err
+	} else if done {
+		return &x.result, nil
+	}
 	started := false
 	run := func(work string) error { started = true; return x.run(ctx, work) }
 	if err = scratch.With(r.Backup, run); !started && (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) {
@@ -124,7 +132,8 @@ type keyspaceRestore struct {
 	plan    restorePlan
 	result  RestoredKeyspace
 
-	operator string // the directory with the key
+	operator string                   // the directory with the key
+	earlier  *directory.StagedRestore // that was running when this run began, or nil
 	compared comparison
 	kept     keptAccess // that the plan has; nil if it has the backup's
 }
@@ -140,6 +149,7 @@ func (x *keyspaceRestore) checkCluster(ctx context.Context) error {
 	case !s.Head.IsOperator(x.cluster.Identity.Key()):
 		return advice.Refuse("name the operator directory with --operator", "a restore needs an operator's key")
 	}
+	x.earlier = s.Restore
 	return nil
 }
 
@@ -159,7 +169,7 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 	if err != nil {
 		return err
 	}
-	x.result.Threshold = s.Head.Threshold
+	x.result.Threshold, x.result.Command = s.Head.Threshold, x.proposed().String()
 	if x.Cancel {
 		u.id = x.plan.keyspaces[0].state.ID
 		if err := u.cancel(ctx, x.command.Plan); err != nil {
@@ -168,8 +178,16 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 		x.record(ctx, u.id)
 		return nil
 	}
-	u.id, x.result.Resumed = x.approved(s)
+	if !x.result.Staged {
+		u.id, x.result.Resumed = x.approved(s)
+	}
 	switch {
+	case x.continues(x.earlier, directory.RestoreFinished):
+		x.result.Resumed = true
+		x.noteSwitch(x.earlier)
+		return nil
+	case x.result.Staged && x.continues(s.Restore, directory.RestoreUploading):
+		u.id, x.result.Resumed = s.Restore.ID, true
 	case x.result.Resumed && x.Propose == "":
 		err = x.saveAccess()
 	case x.Propose == "" && len(x.Proposals) == 0 && x.compared.sameKeys && (x.compared.sameRules || x.KeepAccess):
@@ -181,9 +199,11 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 	if err != nil || x.Propose != "" {
 		return err
 	}
+	if x.result.Staged {
+		return x.runStaged(ctx, u, filepath.Join(work, "recheck"))
+	}
 	if err := u.run(ctx); err != nil {
-		cause, _ := advice.Split(err)
-		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target may refuse requests (" + cause + ")",
+		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target may refuse requests (" + causeOf(err) + ")",
 			Next: "repeat the command with backup " + x.result.Backup + " to finish it; with --cancel the target is left empty, and its earlier data does not return"}
 	}
 	x.record(ctx, u.id)
@@ -192,23 +212,28 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 
 // saveAccess keeps what a repetition needs once the target is deleted.
 func (x *keyspaceRestore) saveAccess() error {
-	if x.kept == nil {
+	if x.kept == nil || x.result.Staged {
 		return nil
 	}
 	return x.kept.write(x.operator, x.command.Plan)
 }
 
-// record tells group 0 that the restore has ended.
-func (x *keyspaceRestore) record(ctx context.Context, id wire.Digest) {
+// forgetAccess undoes saveAccess.
+func (x *keyspaceRestore) forgetAccess() {
 	if x.kept != nil {
 		_ = os.Remove(keptPath(x.operator, x.command.Plan)) // only an unfinished restore would read it
 	}
+}
+
+// record tells group 0 that the restore has ended.
+func (x *keyspaceRestore) record(ctx context.Context, id wire.Digest) {
+	x.forgetAccess()
 	ctx, cancel := context.WithTimeout(ctx, x.cluster.Timeout)
 	defer cancel()
 	_, x.result.Unrecorded = x.cluster.Conn.Do(ctx, 0, &control.RestoreEnded{ID: id, Cancelled: x.Cancel})
 }
 
-// approved returns the ID of an approval under which the plan can still be completed.
+// approved returns the ID of a directory.RestoreKeyspaces under which the plan can still be completed.
 func (x *keyspaceRestore) approved(s *directory.Snapshot) (id wire.Digest, ok bool) {
 	grant := s.Policy.Restore
 	begins := func(k *plannedKeyspace) bool {
@@ -235,12 +260,12 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot, ha
 	var p *directory.Proposal
 	switch cluster := conn.Genesis().ID(); {
 	case x.Propose != "":
-		return id, admin.WriteProposal(ctx, x.Propose, conn.Propose(s, x.command, admin.ProposalLifetime))
+		return id, admin.WriteProposal(ctx, x.Propose, conn.Propose(s, x.proposed(), admin.ProposalLifetime))
 	case len(x.Proposals) > 0:
 		if p, err = admin.ReadProposal(x.Proposals...); err != nil {
 			return id, err
 		}
-		if signed, ok := p.Command.(*directory.RestoreKeyspaces); !ok || signed.Plan != x.command.Plan || !bytes.Equal(signed.Target, x.command.Target) {
+		if !x.isProposed(p.Command) {
 			return id, advice.Refuse("give the same backup and names as with --propose; in a series, name the backup itself", "%s was written for another restore", x.Proposals[0])
 		}
 	case s.Head.Threshold > 1:
@@ -250,7 +275,7 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot, ha
 	case x.command.Cluster != cluster && !x.Replace:
 		return id, advice.Usage("compare that with the cluster that you expect, and add --yes", "the backup is of cluster %s, and this is %s", x.command.Cluster, cluster)
 	default:
-		p = conn.Approve(s, x.command, auth.NewSigner(x.cluster.Key))
+		p = conn.Approve(s, x.proposed(), auth.NewSigner(x.cluster.Key))
 	}
 	if err := conn.Check(s, p); err != nil {
 		return id, err
@@ -259,6 +284,16 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot, ha
 		return id, err
 	}
 	return p.Digest(), conn.Submit(ctx, p)
+}
+
+// isProposed reports whether a signed command has the rows and the target of this run.
+func (x *keyspaceRestore) isProposed(c directory.Command) bool {
+	if own, staged := x.proposed().(*directory.StageRestore); staged {
+		signed, ok := c.(*directory.StageRestore)
+		return ok && signed.Digest() == own.Digest()
+	}
+	signed, ok := c.(*directory.RestoreKeyspaces)
+	return ok && signed.Plan == x.command.Plan && bytes.Equal(signed.Target, x.command.Target)
 }
 
 // askToConfirm says what the restore would destroy, and whom it would let in.
@@ -270,6 +305,10 @@ func (x *keyspaceRestore) askToConfirm() error {
 			next += "; --keep-access keeps the present users and roles"
 		}
 	}
-	return advice.Usage(next, "this restores backup %s of %s%s. %q has data, which the restore deletes for good with all its history before it loads the backup, even if you cancel it",
-		x.result.Backup, x.command.Taken, rights, x.command.Target)
+	when := "before it loads the backup, even if you cancel it"
+	if x.result.Staged {
+		when = "once all rows of the backup have arrived"
+	}
+	return advice.Usage(next, "this restores backup %s of %s%s. %q has data, which the restore deletes for good with all its history %s",
+		x.result.Backup, x.command.Taken, rights, x.command.Target, when)
 }

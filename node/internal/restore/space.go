@@ -23,6 +23,8 @@ const (
 	parallelAsks = 64
 )
 
+const makeRoom = "enlarge the disks, or free space with `tagma compaction` and `tagma defrag`; `tagma doctor` shows each disk"
+
 // usableBytes returns how much more a node can store before it rejects writes.
 func usableBytes(v *control.Vitals) int64 {
 	if v.DiskFull {
@@ -74,6 +76,6 @@ func judgeSpace(group uint64, members []int, needs map[int]int64, vitals []*cont
 	if len(short) == 0 || len(short)+silent <= quorum.Size(len(members)).F() {
 		return nil
 	}
-	return advice.Refuse("enlarge their disks, or free space with `tagma compaction` and `tagma defrag`; `tagma doctor` shows each disk",
+	return advice.Refuse(makeRoom,
 		"nothing was changed, because nodes %v of group %d lack the disk space to finish the restore, which needs %d MiB above their reserve", short, group, most>>20+1)
 }

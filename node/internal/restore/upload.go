@@ -27,6 +27,7 @@ type upload struct {
 	cluster  *remote.Cluster
 	plan     *restorePlan
 	id       wire.Digest // of the approval
+	staged   bool        // its steps are those of a control.Stage
 	wasEmpty bool        // the target had no data, and so no transactions
 	progress func(sent, total int64)
 
@@ -51,12 +52,16 @@ func (u *upload) step(ctx context.Context, k *plannedKeyspace, op control.Restor
 	ctx, cancel := context.WithTimeout(ctx, u.cluster.Timeout)
 	defer cancel()
 	op.Keyspace = []byte(k.name)
+	var sent control.Op = &op
+	if u.staged {
+		sent = &control.Stage{Restore: op}
+	}
 	for wait := firstRestorePause; ; wait = flow.Backoff(wait, firstRestorePause, lastRestorePause) {
 		u.mu.Lock()
 		s := u.directory
 		u.mu.Unlock()
 		group := s.Owner(op.Keyspace).ID
-		r, err := u.cluster.Conn.Restore(ctx, group, &op)
+		r, err := u.cluster.Conn.Restore(ctx, group, sent)
 		switch {
 		case err != nil:
 			return err
@@ -111,6 +116,18 @@ func (u *upload) run(ctx context.Context) error {
 	return u.phases(ctx, u.finish, all[1:], all[:1])
 }
 
+// stage stores all pages beside their keyspaces.
+func (u *upload) stage(ctx context.Context) error {
+	u.staged = true
+	if err := u.refresh(ctx); err != nil {
+		return err
+	}
+	if err := u.phases(ctx, u.beginner(), u.plan.keyspaces); err != nil {
+		return err
+	}
+	return u.phases(ctx, u.load, u.plan.keyspaces)
+}
+
 // phases takes a step with each list of keyspaces in turn.
 func (u *upload) phases(ctx context.Context, do func(context.Context, *plannedKeyspace) error, lists ...[]*plannedKeyspace) error {
 	for _, list := range lists {
@@ -141,7 +158,7 @@ func (u *upload) hide(ctx context.Context) (showAt time.Time, err error) {
 	return time.Now().Add((twophase.Window + skew) * time.Millisecond), err
 }
 
-// beginner returns the step that hides and deletes a keyspace.
+// beginner returns the first step, which hides and deletes a keyspace unless it is staged.
 func (u *upload) beginner() func(context.Context, *plannedKeyspace) error {
 	list := u.plan.list()
 	return func(ctx context.Context, k *plannedKeyspace) error {
