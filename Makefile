@@ -92,10 +92,11 @@ campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages at each
 	bin/tagma sim --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES)
 	for version in 2 1; do bin/tagma sim --protocol $$version --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES) || exit; done
 
-cluster-sim: ## simulated clusters: 1,000 seeds of governance and 2,000 each of moves, splits and transactions, from SEED on
+cluster-sim: ## simulated clusters: 1,000 seeds each of governance and restores, and 2,000 each of moves, splits and transactions, from SEED on
 	$(MAKE) cluster-campaign SCENARIO=governance RUNS=1000
 	$(MAKE) cluster-campaign SCENARIO=moves RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=splits RUNS=2000
+	$(MAKE) cluster-campaign SCENARIO=restores RUNS=1000
 	$(MAKE) cluster-campaign SCENARIO=transactions RUNS=2000
 
 clients: ## etcd's clients at length: random requests, events, leases, histories, a liar, kills
