@@ -22,7 +22,7 @@ into the running cluster in --dir. This needs the approval of the operators, and
 the target has data. The target serves until all rows have arrived, and pauses for the
 switch; then its revision has jumped, and its watchers get an error. If the upload is
 interrupted, run the command again within 10 minutes, or the restore cancels itself.
-Before protocol version 4 the target is deleted first, and --cancel leaves it empty.
+A cluster that awaits tagma upgrade deletes the target first, and --cancel leaves it empty.
 No login is restored. Without --yes, the command names the users and rights that would return.`
 
 // keyspaceRestoreFlags registers the flags that only the restore of a keyspace or table has.
