@@ -21,17 +21,19 @@ type Record struct {
 // may be older than a revocation, so a restore consults them, and hands them on.
 type Records []Record
 
-// ReadRecords returns what some directories record of their clusters and of earlier ones, for the
-// restore of a cluster. It leaves out other rehearsals, and whatever it cannot read.
-func ReadRecords(restored wire.Digest, dirs ...string) (all Records) {
-	for _, place := range recordPlaces(dirs) {
+// ReadRecords returns what an operator's directory records of its cluster and of earlier ones, for the
+// restore of a cluster. Nodes' directories count only for the restored cluster, because a faulty node
+// can make up any other. It leaves out other rehearsals, and whatever it cannot read.
+func ReadRecords(restored wire.Digest, operator string, nodes ...string) (all Records) {
+	trusted := recordPlaces(operator)
+	for i, place := range slices.Concat(trusted, recordPlaces(nodes...)) {
 		g, known, err := ReadKnown(place)
 		if err != nil || known.Version == 0 {
 			continue
 		}
 		id := g.ID()
 		switch at := slices.IndexFunc(all, func(r Record) bool { return r.Genesis.ID() == id }); {
-		case id != restored && g.Recovered != nil && g.Recovered.Rehearsal:
+		case id != restored && (i >= len(trusted) || g.Recovered != nil && g.Recovered.Rehearsal):
 		case at < 0:
 			all = append(all, Record{g, known})
 		case known.Version > all[at].Version:
@@ -42,7 +44,7 @@ func ReadRecords(restored wire.Digest, dirs ...string) (all Records) {
 	return all
 }
 
-func recordPlaces(dirs []string) (places []string) {
+func recordPlaces(dirs ...string) (places []string) {
 	for _, dir := range dirs {
 		if dir == "" {
 			continue

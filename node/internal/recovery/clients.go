@@ -22,9 +22,13 @@ func (s firstState) sources(operator string) []string {
 	return dirs
 }
 
-// records returns what those directories have recorded.
+// records returns what those directories have recorded. A backup has no record, and nothing vouches
+// for one that is found in it.
 func (s firstState) records(operator string) files.Records {
-	return files.ReadRecords(s.Genesis.ID(), s.sources(operator)...)
+	if s.Proof != nil {
+		return files.ReadRecords(s.Genesis.ID(), operator)
+	}
+	return files.ReadRecords(s.Genesis.ID(), operator, s.sources("")...)
 }
 
 // currentClients divides the state's clients into those whose keys stay valid and the others. A backup
