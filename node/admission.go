@@ -71,7 +71,7 @@ func (a *admission) check(key auth.PublicKey) (allowed, listed bool) {
 	}
 	recent := time.Since(time.UnixMilli(node.KeySince)) < retiredKeyGrace
 	switch {
-	case node.Key != key:
+	case node.Key != key || node.Destroyed():
 		return recent || slices.ContainsFunc(node.Groups, func(id uint64) bool { return a.dir.Groups[id].Seats.Of(key) >= 0 }), true
 	case a.dir.Version == 0 && slices.Contains(node.Groups, 0):
 		return false, false // peers.admit decides

@@ -3,6 +3,7 @@
 package recoverytest
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -13,6 +14,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -22,15 +25,16 @@ import (
 )
 
 // hide restarts the cluster so that only its nodes reach some of them, as behind a firewall.
-func (c *cluster) hide(ids ...int) {
+func (c *cluster) hide(ids ...int) (addresses map[int]string) {
 	c.stop("old/node-*")
-	addresses := map[int]string{}
+	addresses = map[int]string{}
 	for _, id := range ids {
 		addresses[id] = testport.Address(c)
 	}
 	for _, dir := range c.glob("old/node-*") {
 		c.nodes.StartDir(dir, node.Options{Addresses: addresses})
 	}
+	return addresses
 }
 
 func TestRecoverAsksTheClusterWhoIsUp(t *testing.T) {
@@ -58,8 +62,11 @@ func TestFaultyNodeCannotVetoARecovery(t *testing.T) {
 	testenv.FullTier(t)
 	c := newCluster(t, 6, twoGroups)
 	c.check(c.increment(c.client("old"), inSecond))
-	c.hide(4)
-	c.stop("old/node-5")
+	addresses := c.hide(4)
+	c.stop("old/node-[45]")
+	liar, err := node.Start(node.Options{Dir: c.path("old/node-4"), Addresses: addresses})
+	c.check(err)
+	defer func() { liar.Stop(); _ = liar.Wait() }() // it halts once it learns that it is declared destroyed
 	c.exits(0, "submit recover.txt --wait --dir old --faulty 4", "recover --faulty 4 --destroyed 4,5 --propose recover.txt")
 	c.tagma("proposal sign recover.txt --dir old/operator")
 	c.exits(1, "node 4 is declared destroyed, but it answers", "proposal submit recover.txt")
@@ -143,4 +150,36 @@ func TestLossyRecoveriesNameTransactionsInDoubt(t *testing.T) {
 	c.check(c.increment(x, inFirst))
 	requireRisk(c.exits(0, "nothing was changed", "recover"))
 	c.exits(0, listed, "recover --destroyed 4,5,6 --accept-loss --yes")
+}
+
+func TestDestroyedNodeReturnsOnlyWithANewKey(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 6, twoGroups)
+	current := c.follow("old")
+	c.check(c.increment(c.client("old"), inSecond))
+	c.stop("old/node-[45]")
+	c.tagma("recover --destroyed 4,5 --yes")
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	for range 2 { // before it knows of the recovery, and afterwards
+		if err := node.Run(ctx, node.Options{Dir: c.path("old/node-4")}); !errors.Is(err, node.ErrReplaced) {
+			t.Fatalf("the destroyed node ends with %v", err)
+		}
+	}
+	if n := current().Node(4); n.State != directory.Evicted || len(n.Groups) > 0 {
+		t.Errorf("the destroyed node is %+v", n)
+	}
+	c.tagma("node replace 4 --out fresh")
+	c.start("fresh")
+	testcluster.Until(c, "the new key to be active", func() bool { return current().Node(4).State == directory.Active })
+}
+
+func TestRecoverWarnsThatVersion3ReadmitsDestroyedKeys(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 6, func(g *client.Genesis) {
+		twoGroups(g)
+		g.Protocol = protocol.V3
+	})
+	c.stop("old/node-[45]")
+	c.exits(0, "nodes [4 5] get seats again", "recover --destroyed 4,5 --propose recover.txt")
 }

@@ -96,6 +96,9 @@ func (x *ReplaceNode) run(d *Directory) error {
 	if err != nil {
 		return err
 	}
+	if n.Destroyed() && x.With.Key == n.Key {
+		return errDestroyed(n.ID)
+	}
 	n.Organisation = x.With.Organisation
 	return d.reidentify(n, x.With.Node, false)
 }
@@ -127,6 +130,9 @@ func (x *SetNodeState) run(d *Directory) error {
 		n, err := d.existingNode(id)
 		if err != nil {
 			return err
+		}
+		if n.Destroyed() && x.State == Active {
+			return errDestroyed(id)
 		}
 		n.State = x.State
 		d.putNode(n)

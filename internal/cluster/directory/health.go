@@ -19,6 +19,8 @@ func (h *Head) Accepts(n *Node, opinion Health, s *Settings, now int64) bool {
 	switch {
 	case n.State == Removed:
 		return false
+	case n.Destroyed(): // it stays down, whoever answers with its key
+		return false
 	case opinion == Evict:
 		replaceable := c.Active > h.GroupSize && (c.Eligible > h.GroupSize || !n.Eligible)
 		room := c.Evicting < max(1, c.Active/100) || now-h.EvictedAt >= s.EvictAfter

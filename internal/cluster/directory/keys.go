@@ -99,13 +99,24 @@ func (d *Directory) reidentify(n *Node, next placement.Node, own bool) error {
 		if err := d.register(next.Key, KeyUse{Role: NodeKey, Node: n.ID}); err != nil {
 			return err
 		}
-		d.retire(n.Key)
-		n.Former = append(n.Former[max(0, len(n.Former)+1-formerKeys):], n.Key)
-		n.KeySince = d.now
+		d.retireNodeKey(n)
 	}
 	n.Node = next
 	d.updateNode(n)
 	return nil
+}
+
+// retireNodeKey makes a node's present key a former one. The caller stores the node.
+func (d *Directory) retireNodeKey(n *Node) {
+	d.retire(n.Key)
+	if !n.Destroyed() {
+		n.Former = append(n.Former[max(0, len(n.Former)+1-formerKeys):], n.Key)
+	}
+	n.KeySince = d.now
+}
+
+func errDestroyed(id int) error {
+	return fmt.Errorf("the key of node %d was declared destroyed; give it a new one with `tagma node replace %[1]d --out DIR`", id)
 }
 
 // Change carries out a placement.Change, which names group 0's next configuration

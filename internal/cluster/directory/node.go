@@ -93,7 +93,7 @@ const (
 	Active   NodeState = iota
 	Draining           // gives up its seats and stays listed
 	Leaving            // gives up its seats and is then Removed
-	Evicted            // was down for too long; Active again once it answers
+	Evicted            // was down for too long; Active again once it answers, unless it is Destroyed
 	Removed
 	nodeStateEnd
 )
@@ -139,6 +139,10 @@ func (n *Node) Code(c *codec.Coder) {
 	codec.List(c, &n.Former, formerKeys, codec.Hash)
 	codec.List(c, &n.Groups, MaxSeats, codec.Number)
 }
+
+// Destroyed reports whether operators have declared the node's key destroyed, and have not given
+// it another. That key is then already among the former ones, which released clients can decode.
+func (n *Node) Destroyed() bool { return n != nil && slices.Contains(n.Former, n.Key) }
 
 // Role is what a key is used for.
 type Role uint8

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // lostTwo is the recovery of the fixture's group 1 after the loss of nodes 3 and 4.
@@ -134,4 +135,28 @@ func TestRefoundEndsARecovery(t *testing.T) {
 	a := f.attestation()
 	f.must(f.Run(&directory.Refound{Group: 1, Successor: 2, Nodes: []int{0, 1, 2, 5}, Base: a.Base, Fences: a.Fences, Destroyed: x.Destroyed}))
 	f.refuses("not being recovered", f.attest(1, a))
+}
+
+func TestDestroyedKeyStaysOut(t *testing.T) {
+	f := newestFixture(t)
+	f.must(f.Run(lostTwo()))
+	f.must(f.Run(lostTwo())) // new terms declare it again
+	f.SetHealth(3, directory.Up)
+	if n := f.Node(3); n.State != directory.Evicted || n.DownSince == 0 || !f.Key(key(3)).Retired || len(n.Former) != 1 {
+		t.Errorf("after it has answered, the destroyed node is %+v, and its key %+v", n, f.Key(key(3)))
+	}
+	f.refuses("declared destroyed", func() error { return f.Run(&directory.SetNodeState{Nodes: []int{3}, State: directory.Active}) })
+	f.refuses("declared destroyed", func() error { return f.Run(&directory.ReplaceNode{ID: 3, With: f.Node(3).Identity}) })
+	rotation := directory.NewRenewal(wire.Digest{}, signer(3), signer(40))
+	f.refuses("not the current key", func() error { return f.Renew(wire.Digest{}, &rotation, auth.Ed25519{}) })
+
+	f.must(f.Run(&directory.ReplaceNode{ID: 3, With: identity(40)}))
+	if f.SetHealth(3, directory.Up); f.Node(3).State != directory.Active || f.Node(3).Destroyed() {
+		t.Errorf("with a new key, the node is %+v", f.Node(3))
+	}
+	for version, want := range map[int]bool{protocol.V3: false, protocol.Newest: true} {
+		if s, x := withCondemnedGroup(t, version); preview(t, s, x).Node(4).Destroyed() != want {
+			t.Errorf("under protocol %d, a Refound retires the key: %t", version, !want)
+		}
+	}
 }

@@ -161,12 +161,16 @@ func (x *Refound) CheckSeats(old *Group, node func(id int) *Node) error {
 }
 
 // evictGone spares the planner the wait for the probes and for evict-after, during which
-// it would give the destroyed nodes more seats. One that answers after all becomes active again.
+// it would give the destroyed nodes more seats. Before protocol.DestroyedKeys, one that answers
+// after all becomes active again.
 func (x *Refound) evictGone(d *Directory, old *Group) {
 	for _, id := range x.Destroyed {
 		if n := d.Node(id); x.Gone(old, n) && n.State != Removed {
 			if n.Verdicts, n.DownSince = n.Verdicts+1, cmp.Or(n.DownSince, d.now); n.State == Active {
 				n.State = Evicted
+			}
+			if protocol.Has(d.Protocol(), protocol.DestroyedKeys) {
+				d.retireNodeKey(n)
 			}
 			d.updateNode(n)
 		}

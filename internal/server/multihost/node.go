@@ -330,9 +330,13 @@ func (n *Node) Err() error {
 }
 
 // Halted returns why the whole node must stop, or ReasonNone. ReasonReplaced means
-// that its key is retired and that no group needs the key any more.
+// that its key is retired and that no group needs the key any more, or that it was declared destroyed.
 func (n *Node) Halted() pbft.Reason {
-	replaced := n.dir.Key(n.key).Retired && !n.takingSeat() && !n.owesExport() || !n.hasDirectory()
+	retired := n.dir.Key(n.key).Retired
+	if retired && n.dir.NodeOf(n.key).Destroyed() {
+		return pbft.ReasonReplaced
+	}
+	replaced := retired && !n.takingSeat() && !n.owesExport() || !n.hasDirectory()
 	for r := range n.Replicas {
 		switch why := r.Host.Halted(); why {
 		case pbft.ReasonReplaced:

@@ -192,9 +192,12 @@ func condemn(x *directory.Condemn) entry {
 func refound(x *directory.Refound) entry {
 	groups := []uint64{x.Group}
 	return entry{
-		check:  func(ctx context.Context, p health.Preview) error { return p.CheckRecovery(ctx, groups, x.Destroyed) },
-		lossy:  groupsIf(x.Lossy, groups),
-		impact: func(_ context.Context, i *health.Impact, p health.Preview) { i.HandOver(p, x.Group, x.Successor) },
+		check: func(ctx context.Context, p health.Preview) error { return p.CheckRecovery(ctx, groups, x.Destroyed) },
+		lossy: groupsIf(x.Lossy, groups),
+		impact: func(_ context.Context, i *health.Impact, p health.Preview) {
+			i.HandOver(p, x.Group, x.Successor)
+			i.Destroy(p.Before, x.Destroyed)
+		},
 		remaining: groupsThat("still fetch the recovered state", func(_ *directory.Snapshot, g *directory.Group) bool {
 			return g.ID == x.Successor && g.Status.Number == 0
 		}),
@@ -217,9 +220,12 @@ func recoverGroups(x *directory.Recover) entry {
 		groups = append(groups, terms.Group)
 	}
 	return entry{
-		check:  func(ctx context.Context, p health.Preview) error { return p.CheckRecovery(ctx, groups, x.Destroyed) },
-		lossy:  groupsIf(x.AcceptLoss, groups),
-		impact: func(_ context.Context, i *health.Impact, p health.Preview) { i.CompareReplacements(p.Before, x) },
+		check: func(ctx context.Context, p health.Preview) error { return p.CheckRecovery(ctx, groups, x.Destroyed) },
+		lossy: groupsIf(x.AcceptLoss, groups),
+		impact: func(_ context.Context, i *health.Impact, p health.Preview) {
+			i.CompareReplacements(p.Before, x)
+			i.Destroy(p.Before, x.Destroyed)
+		},
 		confirm: func(ctx context.Context, conn *admin.Conn, s *directory.Snapshot) (string, error) {
 			return conn.Recovering(ctx, s, x)
 		},

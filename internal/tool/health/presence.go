@@ -39,7 +39,8 @@ func (p Presence) LacksQuorum(s directory.Seats) bool {
 	return len(s.Nodes) > 0 && len(p.Of(s)) < s.Size().Quorum()
 }
 
-// Attendance says which nodes are up. Those that the operator calls faulty count as down.
+// Attendance says which nodes are up. Those that the operator calls faulty, and those whose keys
+// the directory records as destroyed, count as down.
 type Attendance struct {
 	Presence
 	Unreachable []int // that are up, but answer only through other nodes; ascending
@@ -53,7 +54,7 @@ func (p Preview) AskAttendance(ctx context.Context, destroyed []int) (a Attendan
 	if err := admin.CheckFaulty(p.Before, p.Faulty); err != nil {
 		return a, err
 	}
-	nodes := slices.DeleteFunc(admin.NodeKeys(p.Before), func(n route.Node) bool { return slices.Contains(p.Faulty, n.ID) })
+	nodes := slices.DeleteFunc(admin.NodeKeys(p.Before), func(n route.Node) bool { return p.ignores(n.ID) })
 	a.Presence = p.askDirectly(ctx, nodes)
 	a.witnesses = len(a.Of(p.Before.Group(0).Seats))
 	relays, silent := p.chooseRelays(a.Presence, nodes, destroyed)
@@ -71,6 +72,10 @@ func (p Preview) AskAttendance(ctx context.Context, destroyed []int) (a Attendan
 	slices.Sort(a.Unreachable)
 	a.Unreachable = slices.Compact(a.Unreachable)
 	return a, cmp.Or(admin.Interrupted(ctx), err)
+}
+
+func (p Preview) ignores(id int) bool {
+	return slices.Contains(p.Faulty, id) || p.Before.Node(id).Destroyed()
 }
 
 func (p Preview) askDirectly(ctx context.Context, nodes []route.Node) Presence {
@@ -106,7 +111,7 @@ func (p Preview) chooseRelays(present Presence, nodes []route.Node, destroyed []
 	for _, g := range p.Before.LiveGroups() {
 		lost, matters := g.Condemned() || present.LacksQuorum(g.Seats) || present.LacksQuorum(g.Orders.Step.Next), false
 		for _, n := range admin.Voters(g) {
-			if !present[n.Key] && !slices.Contains(p.Faulty, n.ID) && (lost || slices.Contains(destroyed, n.ID)) {
+			if !present[n.Key] && !p.ignores(n.ID) && (lost || slices.Contains(destroyed, n.ID)) {
 				silent[n.Key], matters = true, true
 			}
 		}
