@@ -58,7 +58,7 @@ func DecodeRecord(b []byte) (g Record, err error) {
 			r.Fail()
 		}
 	}
-	if r.Left() > directory.SummarySize {
+	if r.Err() == nil && r.Left() > directory.SummarySize {
 		codec.MustDecode(r.Raw(directory.SummarySize), &g.summary)
 	}
 	g.Partial = r.Bool()

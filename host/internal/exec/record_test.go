@@ -33,3 +33,12 @@ func TestGroupRecordShowsAStartedUpgrade(t *testing.T) {
 		t.Errorf("the record decodes as %+v, %v", got, err)
 	}
 }
+
+func TestLaterRecordWithASummaryIsRefused(t *testing.T) {
+	x := newTable(t, 0, 0)
+	later := x.state.Record
+	later.protocol = protocol.Newest + 1
+	if _, err := DecodeRecord(later.Encode()); !errors.Is(err, protocol.ErrOtherVersion) || later.summary == (Record{}).summary {
+		t.Errorf("a record with the summary %+v gives %v", later.summary, err)
+	}
+}

@@ -134,8 +134,16 @@ func TestUpgradeOfUnfinishedWork(t *testing.T) {
 		})
 	}
 	awaitVersion(3)
+	if advice := c.run("upgrade"); !strings.Contains(advice, "scheduled backups") {
+		t.Errorf("the command does not name the tool to replace first:\n%s", advice)
+	}
 	c.run("upgrade", "--yes")
 	awaitVersion(client.NewestProtocol())
+	// The release's scheduled backup panics, and leaves the series so that this build can continue it.
+	old := testcluster.NewCLI(t, Release3.Binary(t)).Run("backup", filepath.Join(c.Dir, "series"), "--incremental", "--dir", c.Dir, "--timeout", "1m")
+	if old.Code == 0 || !strings.Contains(old.Text(), "does not decode") {
+		t.Errorf("the release's backup does not fail as the manual says: %s", old)
+	}
 	checkFinishes(t, c)
 }
 
