@@ -55,6 +55,7 @@ type keyspaceRestoreReport struct {
 	Resumed   bool   `json:"resumed"`
 	Unchanged bool   `json:"unchanged"` // nothing had to be done
 	Backup    string `json:"backup"`
+	Rights    string `json:"restored_rights,omitempty"`
 }
 
 func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.KeyspaceRestore) error {
@@ -94,7 +95,7 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 	if x.Unrecorded != nil {
 		a.notice("warning: the restore has ended, but `tagma events` may not show that: %s", oneLine(x.Unrecorded.Error()))
 	}
-	report := &keyspaceRestoreReport{1, governance.Complete, x.Command, r.Propose, x.Keyspaces, x.Bytes, x.Time, x.Resumed, x.Unchanged, x.Backup}
+	report := &keyspaceRestoreReport{1, governance.Complete, x.Command, r.Propose, x.Keyspaces, x.Bytes, x.Time, x.Resumed, x.Unchanged, x.Backup, x.Rights}
 	what := fmt.Sprintf("keyspace %q", cmp.Or(r.As, r.Keyspace))
 	if r.Table != "" {
 		what = fmt.Sprintf("table %q", cmp.Or(r.As, r.Table))
