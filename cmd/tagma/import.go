@@ -107,7 +107,9 @@ func (a *app) importLive(ctx context.Context, c *client.Client, from *source, fo
 	im := etcdmigrate.NewImporter(c)
 	defer im.Close()
 	im.Auth.User, im.Auth.Password = etcd.User, etcd.Password
-	if err := a.fill(ctx, c, im, path, flags); err != nil || !follow {
+	if err := a.fill(ctx, c, im, path, flags); follow && a.record.IsLostOutput(err) {
+		return advice.Wrap(err, "repeat the command to follow", "the snapshot was imported, but later changes are not followed: %v", err)
+	} else if err != nil || !follow {
 		return err
 	}
 	im.Progress = func() { fmt.Fprintf(a.err, "\rrevision %d", im.Revision()) }

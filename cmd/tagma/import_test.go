@@ -70,4 +70,7 @@ func TestImportFollows(t *testing.T) {
 	if got := c.ok("", "get", "a", "--keyspace", "other"); got != "a\n1\n" {
 		t.Errorf("get: %q", got)
 	}
+	if code, stderr := withoutOutput(t, "import", "etcd", "--endpoint", file.Gateway, "--follow", "--keyspace", "third", "--dir", c.dir); code != exitUnknown || !strings.Contains(stderr, "are not followed") {
+		t.Errorf("without an output: exit code %d: %s", code, stderr)
+	}
 }

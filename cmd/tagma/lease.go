@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -131,7 +132,10 @@ func (a *app) keep(ctx context.Context, c *client.Client, id int64, once bool) e
 			ttl = time.Duration(reply.TTL) * time.Second
 			alive = asked.Add(ttl)
 			err = a.tell(&jsonLease{a.header(c, revision), id, reply.TTL}, "lease %016x keepalived with TTL(%d)", id, reply.TTL)
-		case ctx.Err() != nil:
+			if err != nil && !once {
+				return advice.Wrap(err, "start the command again before the lease expires", "the lease is no longer renewed: %v", err)
+			}
+		case ctx.Err() != nil && !once:
 			return nil // Ctrl-C is how it ends
 		case errors.Is(err, kv.CodeLeaseNotFound) && !once:
 			if a.format != "simple" {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,6 +80,16 @@ func (a *app) child(ctx context.Context, args []string, env ...string) error {
 	return err
 }
 
+// runLocked runs a command under a lock. Unlike hold, it does not take Ctrl-C for a success.
+func (a *app) runLocked(ctx context.Context, ttl int64, name string, command []string) error {
+	result := advice.Wrap(context.Canceled, "repeat the command", "interrupted before %s was started", command[0])
+	err := a.hold(ctx, ttl, name, nil, func(ctx context.Context, _ *client.Client, key []byte, revision int64) error {
+		result = a.child(ctx, command, fmt.Sprintf("ETCD_LOCK_KEY=%s", key), fmt.Sprintf("ETCD_LOCK_REV=%d", revision))
+		return result
+	})
+	return cmp.Or(err, result)
+}
+
 func (a *app) lockCmd() *cobra.Command {
 	var ttl int64
 	cmd := &cobra.Command{
@@ -94,11 +105,11 @@ crashes. It is compatible with the locks of etcd's clients.`,
 			if len(args) > 1 && args[1] == "--" {
 				args = slices.Delete(args, 1, 2)
 			}
-			return a.hold(cmd.Context(), ttl, args[0], nil, func(ctx context.Context, c *client.Client, key []byte, revision int64) error {
-				if len(args) == 1 {
-					return a.stay(ctx, c, key)
-				}
-				return a.child(ctx, args[1:], fmt.Sprintf("ETCD_LOCK_KEY=%s", key), fmt.Sprintf("ETCD_LOCK_REV=%d", revision))
+			if len(args) > 1 {
+				return a.runLocked(cmd.Context(), ttl, args[0], args[1:])
+			}
+			return a.hold(cmd.Context(), ttl, args[0], nil, func(ctx context.Context, c *client.Client, key []byte, _ int64) error {
+				return a.stay(ctx, c, key)
 			})
 		},
 	}

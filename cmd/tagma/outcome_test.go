@@ -245,6 +245,8 @@ func (x *faultTrial) check(f *stepFault, code int, stderr, format string) (probl
 		return fmt.Sprintf("the state has changed from\n%s\nto\n%s", x.before, after)
 	case code == exitFailed && x.invisible && f.count(lostReply) > 0:
 		return "a write was executed"
+	case code == exitDone && x.invisible && f.count(lostReply) == 0:
+		return "no write was executed"
 	case code == exitDone && after == x.before && !x.invisible && !x.holds && !x.timed: // or state misses this command's change
 		return "nothing has changed"
 	}

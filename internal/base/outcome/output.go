@@ -1,6 +1,9 @@
 package outcome
 
-import "io"
+import (
+	"errors"
+	"io"
+)
 
 // output is a command's standard output.
 type output struct {
@@ -32,6 +35,10 @@ func Direct(w io.Writer) io.Writer {
 	}
 	return w
 }
+
+// IsLostOutput reports whether err is due to a failed write of the output. Judge then takes the
+// command's work for complete, so one that stops early must wrap err with a next step.
+func (r *Record) IsLostOutput(err error) bool { return err != nil && errors.Is(err, r.lostOutput()) }
 
 func (r *Record) lostOutput() error {
 	r.mu.Lock()

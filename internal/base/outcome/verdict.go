@@ -52,7 +52,7 @@ func (r *Record) Judge(err error) Verdict {
 	switch changes := r.changes(); {
 	case advice.Unknown(err):
 		v.open = !errors.Is(err, ErrIncomplete)
-	case changes != nil && errors.Is(err, lost):
+	case changes != nil && r.IsLostOutput(err) && !errors.As(err, new(*advice.Error)):
 		v.Cause, v.Next = fmt.Sprintf("the operation took effect, but its answer could not be printed (%v)", lost), "do not repeat the operation"
 	case changes != nil:
 		v.Cause += "; the command had already changed " + strings.Join(changes, ", ")

@@ -16,7 +16,7 @@ func Interrupted(ctx context.Context) error {
 		return nil
 	}
 	if outcome.Sent(ctx) {
-		return advice.Wrap(ctx.Err(), "", "interrupted")
+		return advice.Wrap(ctx.Err(), checkFirst, "interrupted")
 	}
 	return &advice.Error{Outcome: pbft.OutcomeNotDone, Cause: "interrupted; the cluster was not changed", Err: ctx.Err()}
 }

@@ -90,8 +90,10 @@ func (c *Conn) settle(ctx context.Context, before *directory.Snapshot, p *direct
 	return undecided(err, "another command was submitted meanwhile, and this proposal may have run before it")
 }
 
+const checkFirst = "check with `tagma events` or `tagma status` before you repeat the command"
+
 func undecided(err error, cause string) error {
-	return &advice.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: cause, Next: "check with `tagma events` or `tagma status` before you repeat the command"}
+	return &advice.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: cause, Next: checkFirst}
 }
 
 // refusal returns the error for the refusal in a group's result, which may be empty.
