@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -160,6 +161,7 @@ func TestOnlyTheFaultIsBlamed(t *testing.T) {
 }
 
 func TestNamesSurviveTheShell(t *testing.T) {
+	testenv.FullTier(t) // it needs bash
 	for _, name := range []string{"plain", "two words", "it's $(echo expanded)", "line\n", "\x1b[2J\xff'é"} {
 		got, err := exec.Command("bash", "-c", "printf %s "+shellWord(name)).Output()
 		if err != nil || string(got) != name || !printable.MatchString(shellWord(name)) {
