@@ -25,6 +25,8 @@ import (
 // TestProposalThatAnotherPartySubmitsFirst has another key submit proposals just before the
 // operator's own request is sent, as a faulty primary can.
 func TestProposalThatAnotherPartySubmitsFirst(t *testing.T) {
+	// The history records so long a command only by the digest of its proposal.
+	long := &directory.SetAddresses{Nodes: slices.Repeat([]directory.NodeAddress{{Node: 9, Address: strings.Repeat("a", 200)}}, 50)}
 	for _, version := range []int{protocol.V2, client.NewestProtocol()} {
 		g := stillGenesis(1)
 		g.Protocol = version
@@ -41,7 +43,11 @@ func TestProposalThatAnotherPartySubmitsFirst(t *testing.T) {
 			{&directory.Configure{Name: "nothing", Value: "1"}, true, false, exitFailed, "nothing"},
 			{&directory.Configure{Name: "view-timeout", Value: "3s"}, true, true, exitUnknown, "may have run"},
 			{&directory.Configure{Name: "view-timeout", Value: "4s"}, false, true, exitFailed, "outdated"},
+			{long, true, false, exitFailed, "node 9"},
 		} {
+			if !protocol.Has(version, x.command.Feature()) {
+				continue
+			}
 			s, err := operator.Directory(ctx)
 			if err != nil {
 				t.Fatal(err)

@@ -133,6 +133,7 @@ var faultSuites = []faultSuite{
 	{name: "series", start: oneNode, cases: []faultCase{{line: "backup $T/s --incremental $D"}}},
 	{name: "restores", start: oneNode, setup: withBackups, cases: []faultCase{
 		{line: "restore $C/series --keyspace default --as $N --yes $D", setup: withKey},
+		{line: "restore $C/series --table t --as $N $D"},
 		{line: "restore $C/series --table t --as $N --propose $T/p $D"},
 	}},
 	{name: "stopped", start: oneNode, offline: true, setup: withBackups, cases: []faultCase{
