@@ -142,7 +142,7 @@ func (e *examination) history() string {
 	}
 	var longest int64
 	for _, h := range e.Histories {
-		retained := h.Revision - max(1, h.Compacted)
+		retained := h.retained()
 		if longest = max(longest, retained); h.Error != "" {
 			e.found(Note, e.command("doctor --user root")+"  # if it needs a login", "keyspace %q was not checked: %s", h.Name, h.Error)
 		} else if retained > e.limits.Revisions && !h.Automatic {

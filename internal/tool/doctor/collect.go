@@ -46,9 +46,12 @@ type History struct {
 	health.Keyspace
 	Revision  int64  `json:"revision"`
 	Compacted int64  `json:"compacted"`
+	Skipped   int64  `json:"skipped,omitempty"`   // revisions in between that restores have jumped over
 	Automatic bool   `json:"automatic,omitempty"` // it is a shard that compacts itself
 	Error     string `json:"error,omitempty"`
 }
+
+func (h History) retained() int64 { return h.Revision - max(1, h.Compacted) - h.Skipped }
 
 // Source is the cluster to examine.
 type Source struct {
@@ -88,16 +91,35 @@ func Collect(ctx context.Context, src Source) Facts {
 	}
 	f.AllKeyspaces = complete
 	f.Histories = health.Each(keyspaces, func(k health.Keyspace) History {
-		first := kv.Range{Interval: kv.Interval{Key: []byte{0}}, Revision: 1, CountOnly: true}
-		result, err := src.Client.Keyspace(k.Name).As(src.User).Execute(ctx, first)
+		c := src.Client.Keyspace(k.Name).As(src.User)
+		h, err := readHistory(func(op kv.Op) (kv.Result, error) { return c.Execute(ctx, op) })
 		if errors.Is(err, kv.CodeSplit) { // its history went to its children
 			return History{Keyspace: k}
-		} else if err != nil && !errors.Is(err, kv.CodeCompacted) {
+		} else if err != nil {
 			return History{Keyspace: k, Error: health.OneLine(err.Error())}
 		}
-		return History{Keyspace: k, Revision: result.Revision, Compacted: result.Compacted, Automatic: src.compactsItself(ctx, k.Name)}
+		h.Keyspace, h.Automatic = k, src.compactsItself(ctx, k.Name)
+		return h
 	})
 	return f
+}
+
+// readHistory reads the revisions of one keyspace.
+func readHistory(execute func(kv.Op) (kv.Result, error)) (History, error) {
+	at := func(revision int64) (kv.Result, error) {
+		result, err := execute(kv.Range{Interval: kv.Interval{Key: []byte{0}}, Revision: revision, CountOnly: true})
+		if errors.Is(err, kv.CodeCompacted) {
+			err = nil
+		}
+		return result, err
+	}
+	first, err := at(1)
+	gaps := gapSearch{err: err, gapEnd: func(revision int64) (int64, error) {
+		result, err := at(revision)
+		return result.Compacted, err
+	}}
+	skipped := gaps.skipped(max(1, first.Compacted), first.Revision)
+	return History{Revision: first.Revision, Compacted: first.Compacted, Skipped: skipped}, gaps.err
 }
 
 // compactsItself reports whether a keyspace is known to be a shard of a growing table, in a
