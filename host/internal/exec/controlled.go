@@ -148,6 +148,9 @@ func (c *controlled) runTask(t *tracked) (changed [][]byte) {
 	if !pending {
 		return nil
 	}
+	if order, ok := task.Restore(); ok && t.has(protocol.StagedRestores) {
+		return c.runRestore(t, order) // a recovered cluster may still have the policy of an older genesis
+	}
 	if m, ok := c.x.Machine.(machine.AccessResetter); ok && task.Kind == directory.ResetAccess {
 		m.ResetAccess(t.metered(task.Keyspace))
 	}

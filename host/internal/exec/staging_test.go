@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -139,4 +140,20 @@ func TestStagedCancellationKeepsLeasesAndLeavesNoPages(t *testing.T) {
 		t.Errorf("row %x is left", key)
 		return false
 	})
+}
+
+// A recovered cluster starts with the policy of its genesis, which may be older than an upgrade.
+func TestStagedRestoreEndsUnderThePolicyOfAnOlderGenesis(t *testing.T) {
+	for outcome, want := range map[directory.RestorePhase]string{directory.RestoreSwitching: "saved", directory.RestoreCancelled: "newer"} {
+		l := newUploaded(t)
+		l.phases(directory.RestoreChecking, directory.RestoreClosing)
+		p := *l.Control().Policy
+		p.Number, p.Protocol, p.Spare = p.Number+1, protocol.V3, ""
+		l.tell(control.TopicPolicy, p.Number, &p)
+		l.phases(outcome)
+		l.grantStaging(directory.RestoreGrant{})
+		if got, locked := l.value("key"), l.backupMark().Locked; got != want || locked {
+			t.Errorf("%s: the key is %q, want %q; backups wait: %t", outcome, got, want, locked)
+		}
+	}
 }
