@@ -55,7 +55,7 @@ func (r *run) judged(name string, s step) step {
 		defer r.begin(name)()
 		called := model.Now()
 		err := s(ctx)
-		if r.rolledBack(called) || r.torn.Load() {
+		if r.rolledBack(called) {
 			return err
 		}
 		return cmp.Or(model.CheckRefusal(name, err), err)

@@ -64,10 +64,10 @@ var entries = []entry{
 	{name: "move", list: action, do: (*turn).move},
 	{name: "cancel", list: action, do: (*turn).cancelMove},
 	{name: "add", list: action, do: (*turn).addNode, most: 1},
-	{name: "drain", list: action, do: (*turn).drain, most: 2},
-	{name: "replace", list: action, do: (*turn).replaceSuspect, most: 2},
-	{name: "rotate", list: action, do: (*turn).rotate, most: 2},
-	{name: "resize", list: action, do: (*turn).resize, most: 2},
+	{name: "drain", list: action, do: (*turn).drain, most: 1},
+	{name: "replace", list: action, do: (*turn).replaceSuspect, most: 1},
+	{name: "rotate", list: action, do: (*turn).rotate, most: 1},
+	{name: "resize", list: action, do: (*turn).resize, most: 1},
 	{name: "clients", list: action, do: (*turn).changeClients},
 	{name: entryUsers, list: action, do: (*turn).changeUsers},
 	{name: "compact", list: action, do: (*turn).compact},
@@ -138,13 +138,17 @@ type deck struct {
 }
 
 func newDeck(seed uint64, from []entry) *deck {
-	return &deck{random: source(seed), turns: map[string]int{}, after: slices.DeleteFunc(from, func(e entry) bool { return e.do == nil })}
+	return &deck{random: source(seed), turns: map[string]int{}, round: slices.DeleteFunc(from, func(e entry) bool { return e.do == nil })}
 }
 
 // take returns an entry and the number of its turn, which is 0 if there is none.
-func (d *deck) take() (e entry, turn int) {
+// When time is up, it only completes the first round, so a slow machine leaves no entry out.
+func (d *deck) take(timeUp bool) (e entry, turn int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if timeUp && (len(d.round) == 0 || d.turns[d.round[0].name] > 0) {
+		return e, 0
+	}
 	if len(d.round) == 0 {
 		d.round, d.after = d.after, nil
 	}

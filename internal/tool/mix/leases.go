@@ -94,7 +94,7 @@ func (x *tenant) renew(ctx context.Context, t *client.Table) error {
 	}
 	return t.Update(ctx, func(tx *client.Tx) error { // work that only the holder may do
 		_, _, err := tx.Get(x.keys[0])
-		tx.Put([]byte("work"), []byte(x.prefix))
+		tx.Put(fmt.Append(nil, "work/", x.steps), []byte(x.prefix))
 		return err
 	})
 }

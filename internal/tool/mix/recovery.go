@@ -12,6 +12,8 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
+const acceptLoss = "--accept-loss"
+
 // rebuild is an operator's decision to give up a cluster. It is the cause that cancels all other turns.
 type rebuild struct {
 	*turn
@@ -122,12 +124,15 @@ func (t *turn) repair(ctx context.Context, step []string, planned model.Moment) 
 		}
 	}
 	end := func(model.Outcome) {}
-	if slices.Contains(step, "--accept-loss") || t.site.suspect.faulty() && !t.site.suspect.lost.Load() {
+	if slices.Contains(step, acceptLoss) || t.site.suspect.faulty() && !t.site.suspect.lost.Load() {
 		end = t.announceLoss() // a faulty survivor can withhold writes
 	}
 	t.site.recovered.Store(true)
 	r := t.operate(ctx, step...)
 	end(r.outcome)
+	if strings.Contains(r.next(), acceptLoss) && !slices.Contains(step, acceptLoss) {
+		return t.repair(ctx, append(step, acceptLoss), planned)
+	}
 	if r.code != 0 || !strings.Contains(r.stdout, `"proposal"`) { // without one, the groups have come back meanwhile
 		return r.err()
 	}

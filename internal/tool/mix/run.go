@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	operators   = 3                // that run commands at the same time
+	operators   = 4                // that run commands at the same time
 	callTimeout = 10 * time.Second // of one operation of a client or a command
 )
 
@@ -130,14 +130,16 @@ func (r *run) execute(ctx context.Context) error {
 func (r *run) disturb(ctx context.Context, s *site, d time.Duration, actions, faults *deck) *rebuild {
 	ctx, s.giveUp = context.WithCancelCause(ctx)
 	defer s.giveUp(nil)
-	dealing, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
+	end := time.Now().Add(d)
 	var lanes sync.WaitGroup
 	for _, from := range append(slices.Repeat([]*deck{actions}, operators), faults) {
 		lanes.Go(func() {
-			for launch.Sleep(dealing, rand.N(3*time.Second)) {
-				e, number := from.take()
-				if number == 0 {
+			for launch.Sleep(ctx, rand.N(2*time.Second)) {
+				timeUp := time.Now().After(end)
+				e, number := from.take(timeUp)
+				if number == 0 && timeUp {
+					return
+				} else if number == 0 {
 					continue
 				}
 				t := r.turn(s, e.name, number)
