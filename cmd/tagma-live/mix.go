@@ -63,7 +63,7 @@ func mixCmd() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&c.Binary, "binary", "bin/tagma", "the `file` to test, which may be a release with protocol 3 or later")
 	f.Uint64Var(&c.Seed, "seed", 0, "`number` of the first run (default: a random one)")
-	f.DurationVar(&c.Time, "time", 30*time.Second, "`duration` of each run's commands and faults")
+	f.DurationVar(&c.Time, "time", 30*time.Second, "least `duration` of each run's commands and faults")
 	f.DurationVar(&c.For, "for", 0, "go on with the next seeds for this `duration`, and print which entries overlapped")
 	f.StringSliceVar(&c.Entries, "entries", nil, "comma-separated `names` to run in place of those that the seed draws")
 	f.StringSliceVar(&c.Without, "without", nil, "comma-separated `names` of entries to leave out")

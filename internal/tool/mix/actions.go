@@ -122,9 +122,7 @@ func (t *turn) move(ctx context.Context) error {
 }
 
 func (t *turn) cancelMove(ctx context.Context) error {
-	mover := *t
-	mover.name = "move"
-	refused := mover.startMove(ctx) // then another move may be under way
+	refused := t.as("move").startMove(ctx) // then another move may be under way
 	l, err := query[layout](ctx, t, "group", "ls")
 	if len(l.Moves) == 0 {
 		return cmp.Or(refused, err, errors.New("the move has ended already"))

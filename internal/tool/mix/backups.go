@@ -61,11 +61,10 @@ func (t *turn) backUp(ctx context.Context, dir string, flags ...string) error {
 	return nil
 }
 
+// prune follows a backup, as in a schedule.
 func (t *turn) prune(ctx context.Context) error {
-	if !exists(t.path(t.series())) {
-		return t.turn(t.site, "incremental", 0).incrementalBackup(ctx)
-	}
-	return t.operate(ctx, "backup", "prune", t.series(), "--keep", pick(t.random, "1", "2")).err()
+	return errors.Join(t.as("incremental").incrementalBackup(ctx),
+		t.operate(ctx, "backup", "prune", t.series(), "--keep", pick(t.random, "1", "2")).err())
 }
 
 func (t *turn) restoreKeyspace(ctx context.Context) error {

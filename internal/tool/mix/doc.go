@@ -6,6 +6,6 @@
 // goes deeper into each (swarm testing, Groce et al., 2012). The seed also fixes the order and the
 // choices of commands and faults, but not their timing, so a failure may need several runs to recur.
 //
-// No entry may know of another, or of a particular bug: the point is to draw the combinations that
+// No entry may aim at a particular bug: the point is to draw the combinations that
 // nobody has thought of. All lies and disk damage hit one node, so every group stays within f.
 package mix

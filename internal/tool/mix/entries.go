@@ -142,13 +142,9 @@ func newDeck(seed uint64, from []entry) *deck {
 }
 
 // take returns an entry and the number of its turn, which is 0 if there is none.
-// When time is up, it only completes the first round, so a slow machine leaves no entry out.
-func (d *deck) take(timeUp bool) (e entry, turn int) {
+func (d *deck) take() (e entry, turn int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if timeUp && (len(d.round) == 0 || d.turns[d.round[0].name] > 0) {
-		return e, 0
-	}
 	if len(d.round) == 0 {
 		d.round, d.after = d.after, nil
 	}
@@ -160,6 +156,13 @@ func (d *deck) take(timeUp bool) (e entry, turn int) {
 	d.round = slices.Delete(d.round, i, i+1)
 	d.turns[e.name]++
 	return e, d.turns[e.name]
+}
+
+// dealt reports whether every entry has had a turn.
+func (d *deck) dealt() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.round) == 0 || d.turns[d.round[0].name] > 0
 }
 
 func (d *deck) putBack(e entry) {

@@ -199,9 +199,7 @@ func (t *turn) loseQuorum(ctx context.Context) error {
 		}
 	}
 	t.note("audit", t.hold(ctx, lost...))
-	operator := *t
-	operator.name = entryRecover
-	err := t.Patience.Require(ctx, model.WayBack, "the recovery of lost groups", func() error { return operator.recoverGroups(ctx) })
+	err := t.Patience.Require(ctx, model.WayBack, "the recovery of lost groups", func() error { return t.as(entryRecover).recoverGroups(ctx) })
 	if fate != "back" || ctx.Err() != nil {
 		return err
 	}

@@ -14,7 +14,6 @@ import (
 type Report struct {
 	Violations []*model.Violation // the first of each kind, in order
 	Pairs      Matrix
-	Succeeded  map[string]int // steps and turns that ended without an error, by entry
 }
 
 // journal writes a run's list of operations, and collects its report.
@@ -27,7 +26,7 @@ type journal struct {
 }
 
 func newJournal(w io.Writer) *journal {
-	return &journal{log: log.New(w, "", log.Lmicroseconds), active: map[string]int{}, report: Report{Pairs: Matrix{}, Succeeded: map[string]int{}}}
+	return &journal{log: log.New(w, "", log.Lmicroseconds), active: map[string]int{}, report: Report{Pairs: Matrix{}}}
 }
 
 // begin marks an entry as under way until its result is called.
@@ -54,7 +53,6 @@ func (j *journal) note(name string, err error) {
 	v, violated := errors.AsType[*model.Violation](err)
 	switch {
 	case err == nil:
-		j.report.Succeeded[name]++
 		j.log.Printf("%s: ok", name)
 	case !violated:
 		j.log.Printf("%s: failed: %v", name, err)

@@ -31,7 +31,7 @@ type Options struct {
 	Dir      string // absolute path of an empty directory for the clusters, the logs and operations.log
 	Seed     uint64
 	Entries  []string
-	Time     time.Duration // in which actions and faults begin
+	Time     time.Duration // in which actions and faults begin; it is extended until each has had a turn
 	Patience model.Patience
 }
 
@@ -66,6 +66,13 @@ type turn struct {
 
 func (r *run) turn(s *site, name string, number int) *turn {
 	return &turn{run: r, site: s, name: name, random: source(r.Seed, name, strconv.Itoa(number))}
+}
+
+// as returns the turn under the name of another entry, whose work it needs.
+func (t *turn) as(name string) *turn {
+	other := *t
+	other.name = name
+	return &other
 }
 
 func (r *run) has(entry string) bool { return slices.Contains(r.Entries, entry) }
@@ -134,12 +141,9 @@ func (r *run) disturb(ctx context.Context, s *site, d time.Duration, actions, fa
 	var lanes sync.WaitGroup
 	for _, from := range append(slices.Repeat([]*deck{actions}, operators), faults) {
 		lanes.Go(func() {
-			for launch.Sleep(ctx, rand.N(2*time.Second)) {
-				timeUp := time.Now().After(end)
-				e, number := from.take(timeUp)
-				if number == 0 && timeUp {
-					return
-				} else if number == 0 {
+			for launch.Sleep(ctx, rand.N(2*time.Second)) && (time.Now().Before(end) || !actions.dealt() || !faults.dealt()) {
+				e, number := from.take()
+				if number == 0 {
 					continue
 				}
 				t := r.turn(s, e.name, number)
