@@ -24,8 +24,40 @@ type backup struct {
 
 // shelf holds a run's backups. The first is a full one, which nothing deletes.
 type shelf struct {
-	mu   sync.Mutex
-	list []backup // oldest first
+	mu    sync.Mutex
+	list  []backup       // oldest first
+	begun []begunRestore // likewise
+}
+
+// begunRestore is a command that the operator can repeat if the doctor asks for that.
+type begunRestore struct {
+	args   []string
+	target *dataset
+	taken  model.Span
+}
+
+func (s *shelf) noteRestore(r begunRestore, o model.Outcome) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if o != model.NotDone { // a restored cluster may have a finished one as unfinished
+		s.begun = append(s.begun, r)
+	}
+}
+
+// repeatRestore repeats the last restore of the target that a text names. No other turn runs meanwhile.
+func (t *turn) repeatRestore(ctx context.Context, text string) (err error) {
+	for _, x := range slices.Backward(t.backups.begun) {
+		if !strings.Contains(text, x.target.name) {
+			continue
+		}
+		end := x.target.ledger.Restore(x.taken)
+		r := t.tagma(ctx, append(x.args, "--yes")...)
+		end(r.outcome)
+		if err = r.err(); err == nil {
+			break
+		}
+	}
+	return err
 }
 
 func (s *shelf) add(b backup) {
@@ -90,18 +122,22 @@ func (d *dataset) kind() string {
 
 // restore replaces a dataset. The operator adds --yes when asked to, and so agrees to what the request says.
 func (t *turn) restore(ctx context.Context, d *dataset, b backup) error {
-	if t.outdated.Load() { // protocol 3 neither fences transactions nor ends logins
-		t.torn.CompareAndSwap(false, d.isTable)
-		t.access.logins.Agree(t.access.logins.Revoked()...)
-	}
 	args := []string{"restore", b.path, "--" + d.kind(), d.name}
-	end := d.ledger.Restore(b.taken)
+	end := func(model.Outcome) {}
+	if d.ledger.RolledBack(model.Now()) || t.torn.Load() { // otherwise the target has data, and nothing may change without --yes
+		end = d.ledger.Restore(b.taken)
+	}
+	deleted := t.access.users.Revoked()
 	r := t.tagma(ctx, args...)
+	end(r.outcome)
 	if r.code == exitUsage && strings.Contains(r.next(), "--yes") {
 		agreeIfNamed(&t.access.users, r.text())
+		t.access.users.Agree(slices.DeleteFunc(t.access.users.Revoked(), func(name string) bool { return slices.Contains(deleted, name) })...) // too late for the request
+		end = d.ledger.Restore(b.taken)
 		r = t.operate(ctx, append(args, "--yes")...)
+		end(r.outcome)
 	}
-	end(r.outcome)
+	t.backups.noteRestore(begunRestore{args, d, b.taken}, r.outcome)
 	if r.outcome == model.Unknown {
 		return r.err()
 	}
@@ -115,8 +151,11 @@ func (t *turn) restore(ctx context.Context, d *dataset, b backup) error {
 func (t *turn) restoreCopy(ctx context.Context, d *dataset, b backup) error {
 	c := &dataset{client: t.client, name: t.unique("copy"), isTable: d.isTable, user: d.user}
 	began := model.Now()
-	if err := t.operate(ctx, "restore", b.path, "--"+d.kind(), d.name, "--as", c.name, "--yes").err(); err != nil {
-		return err
+	args := []string{"restore", b.path, "--" + d.kind(), d.name, "--as", c.name}
+	r := t.operate(ctx, append(args, "--yes")...)
+	t.backups.noteRestore(begunRestore{args, c, b.taken}, r.outcome)
+	if r.code != 0 {
+		return r.err()
 	}
 	pairs, err := c.snapshot(ctx)
 	if err == nil && !t.site.facts.RolledBack(began) {

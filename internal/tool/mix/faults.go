@@ -182,15 +182,15 @@ func (t *turn) revertDisk(ctx context.Context) error {
 }
 
 // loseQuorum takes the suspect and one or two other nodes away until the operator has recovered their
-// groups. Either their hosts lose the data, or they vanish; then they may return afterwards.
+// groups. Either their hosts lose the data, or they vanish and return afterwards.
 func (t *turn) loseQuorum(ctx context.Context) error {
 	defer t.begin(t.name)()
 	lost := append(t.site.others(t.random)[:pick(t.random, 1, 1, 1, 2)], t.site.suspect)
-	fate := pick(t.random, "erased", "gone", "back", "back")
+	erased := t.random.IntN(3) == 0
 	for _, n := range lost {
 		if err := n.restart(func() error {
 			n.lost.Store(true)
-			if fate == "erased" {
+			if erased {
 				return eraseData(n.dir())
 			}
 			return os.Rename(n.dir(), n.awayDir())
@@ -200,7 +200,7 @@ func (t *turn) loseQuorum(ctx context.Context) error {
 	}
 	t.note("audit", t.hold(ctx, lost...))
 	err := t.Patience.Require(ctx, model.WayBack, "the recovery of lost groups", func() error { return t.as(entryRecover).recoverGroups(ctx) })
-	if fate != "back" || ctx.Err() != nil {
+	if erased || ctx.Err() != nil {
 		return err
 	}
 	for _, n := range lost {

@@ -83,6 +83,9 @@ func (t *turn) revive(ctx context.Context, n *node) error {
 }
 
 func (t *turn) applyFix(ctx context.Context, f doctor.Finding) error {
+	if strings.Contains(f.Text, "`tagma restore`") {
+		return t.repeatRestore(ctx, f.Text)
+	}
 	step := printedStep(f.Fix)
 	if len(step) == 0 || step[0] == "doctor" || step[0] == "status" {
 		return nil

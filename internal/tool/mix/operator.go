@@ -151,7 +151,8 @@ func (t *turn) operate(ctx context.Context, args ...string) (r result) {
 			r.outcome = model.Unknown
 		}
 	}
-	if step := printedStep(r.next()); step != nil && !strings.HasPrefix(r.next(), "see ") {
+	// A recovery is left to repair, which tells the model what the operator accepts.
+	if step := printedStep(r.next()); step != nil && step[0] != entryRecover && !strings.HasPrefix(r.next(), "see ") {
 		t.tagma(ctx, step...)
 	}
 	return r

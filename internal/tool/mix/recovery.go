@@ -133,7 +133,7 @@ func (t *turn) repair(ctx context.Context, step []string, planned model.Moment) 
 	if strings.Contains(r.next(), acceptLoss) && !slices.Contains(step, acceptLoss) {
 		return t.repair(ctx, append(step, acceptLoss), planned)
 	}
-	if r.code != 0 || !strings.Contains(r.stdout, `"proposal"`) { // without one, the groups have come back meanwhile
+	if r.code != 0 || !strings.Contains(r.stdout, `"state":"complete"`) { // or the groups have come back meanwhile
 		return r.err()
 	}
 	for _, key := range keys {
