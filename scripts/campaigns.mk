@@ -116,6 +116,9 @@ scale-split: build ## the longest write while a shard splits under 2,000 writes/
 scale-nodes: build ## 128 node processes: a join, writes, a new client, and idle memory and CPU time (ARGS)
 	$(LIVE) scale nodes $(ARGS)
 
+mix: build ## an hour of random applications, operator commands and faults together (ARGS)
+	$(LIVE) mix --for 1h $(ARGS)
+
 bank: build ## transfers on twelve nodes with splits, moves, slow links, kills, a liar and a hostile client; checks totals and histories (ARGS)
 	$(LIVE) bank run $(ARGS)
 
