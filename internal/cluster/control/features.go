@@ -54,3 +54,7 @@ var topicFeatures = [topicEnd]protocol.Feature{
 	TopicDisk:         protocol.Balancing,
 	TopicPolicyChange: protocol.PolicyChanges,
 }
+
+// Since returns the first protocol version that has the operation. Released programs can call it
+// through exported types.
+func (x *HoldParts) Since() int { return x.Feature().Since() }

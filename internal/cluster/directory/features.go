@@ -24,3 +24,7 @@ func (*Recover) Feature() protocol.Feature          { return protocol.OnlineReco
 func (*RestoreKeyspaces) Feature() protocol.Feature { return protocol.Restores }
 func (*StageRestore) Feature() protocol.Feature     { return protocol.StagedRestores }
 func (*Upgrade) Feature() protocol.Feature          { return protocol.ProposedUpgrades }
+
+// Since returns the first protocol version that has the command. Released programs can call it
+// through exported types.
+func (u *Upgrade) Since() int { return u.Feature().Since() }
