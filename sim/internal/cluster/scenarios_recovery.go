@@ -44,6 +44,14 @@ func backupCoverage(w *world) {
 // lossSteps are the steps of a move at which its source, its target or both lose their quorum.
 var lossSteps = []string{"source sealed", "target page", "target open", "target receiving", "directory moved", "source cleaning"}
 
+// moveToLossStep starts a move and waits for the seed's step, which may precede the command's reply.
+func (w *world) moveToLossStep(k *keyspace, target uint64) {
+	step := w.aimOf(lossSteps)
+	count := w.Coverage[step]
+	w.move(k, target)
+	w.await(step, func() bool { return w.Coverage[step] > count })
+}
+
 // lostGroup recovers groups during a move. Two of four logs survive, so no write may be lost.
 func lostGroup(w *world) {
 	lost := w.loseDuringMove()
@@ -67,8 +75,7 @@ func (w *world) loseDuringMove() (lost []uint64) {
 	w.user(k).watch()
 	w.user(k).do(increment, longRow, mixed, mixed)
 	w.user(k).run(increment, 20, 30)
-	w.move(k, 2)
-	w.awaitStep(w.aimOf(lossSteps))
+	w.moveToLossStep(k, 2)
 	lost = [][]uint64{{1}, {2}, {2, 1}}[w.seed/uint64(len(lossSteps))%3]
 	for _, id := range lost {
 		for _, seat := range w.random.Perm(4)[:2] {
@@ -122,8 +129,7 @@ func rebuiltCluster(w *world) {
 	k, target := w.truth.spaces[0], pick[uint64](w, 0, 2)
 	w.user(k).do(increment, longRow, mixed, mixed)
 	w.user(k).run(increment, 20, 30)
-	w.move(k, target)
-	w.awaitStep(w.aimOf(lossSteps))
+	w.moveToLossStep(k, target)
 	w.sleep(w.between(0, 10))
 	for id := range w.nodes {
 		w.hold(id)
