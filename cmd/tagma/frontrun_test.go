@@ -89,7 +89,7 @@ func TestPrimaryThatCopiesProposals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer front.Close()
+	defer func() { _ = front.Close() }()
 	back := transport.Dial(transport.DialOptions{Address: behind, Want: identity.Key(), Identity: identity, Inbox: transport.NewInbox(0)})
 	defer back.Close()
 	dir, done := filepath.Join(t.TempDir(), "billing"), make(chan struct{})

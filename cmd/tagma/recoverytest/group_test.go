@@ -43,11 +43,7 @@ func TestRecoverGroup(t *testing.T) {
 	c.tagma("keyspace move " + alsoInSecond + " 0") // stays listed
 
 	c.tagma("recover condemn 1")
-	testcluster.Until(c, "the fences", func() bool { return len(c.glob("old/node-*/groups/1/fence")) == 2 })
-	c.stop("old/node-3")
-	c.check(os.Remove(c.path("old/node-3/groups/1/fence")))
-	c.start("old/node-3")
-	testcluster.Until(c, "the fence after a restart", func() bool { return len(c.glob("old/node-*/groups/1/fence")) == 2 })
+	c.requireFences()
 	c.check(os.CopyFS(c.path("copy"), os.DirFS(c.path("old/node-3/groups/1"))))
 	c.check(c.increment(x, inFirst))
 	c.exits(1, "could still form a quorum", "recover group 1 --from old/node-2 --from copy")
@@ -86,6 +82,15 @@ func TestRecoverGroup(t *testing.T) {
 	testcluster.Until(c, "the new group to report", func() bool { return !current().Owner([]byte(unsaved)).Busy() })
 	c.tagma("keyspace move " + unsaved + " 0 --wait") // to a group that has lost nothing
 	c.requireGap(fresh, unsaved, 2)
+}
+
+// requireFences checks that both survivors of group 1 write a fence, and again if it gets lost.
+func (c *cluster) requireFences() {
+	testcluster.Until(c, "the fences", func() bool { return len(c.glob("old/node-*/groups/1/fence")) == 2 })
+	c.stop("old/node-3")
+	c.check(os.Remove(c.path("old/node-3/groups/1/fence")))
+	c.start("old/node-3")
+	testcluster.Until(c, "the fence after a restart", func() bool { return len(c.glob("old/node-*/groups/1/fence")) == 2 })
 }
 
 // recoverAtSecondTry kills a recovery and repeats it, while the nodes' disks are nearly full.

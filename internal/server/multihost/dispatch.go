@@ -123,17 +123,7 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 	case *control.SignedAnswer:
 		return n.forwarder.onAnswer(from, p, m)
 	case *control.Relay:
-		f, err := wire.Decode(m.Request)
-		if err != nil || pbft.Kind(f.Kind) != pbft.KindRequest {
-			return false
-		}
-		if r != nil {
-			if from != n.key {
-				r.policy.onRelay(&n.clock)
-				r.pages.onRelay(len(m.Request))
-			}
-			r.notices.receiveRelayed(from, f)
-		}
+		return n.onRelay(from, m, r)
 	case *control.Progress:
 		if n.claims.add(n.dir.Group(p.Group), from, m) {
 			n.clock.soon()
@@ -158,6 +148,22 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		if r != nil {
 			r.pages.onPage(m.Bytes)
 		}
+	}
+	return true
+}
+
+// onRelay passes a relayed request to a replica, which may be nil.
+func (n *Node) onRelay(from auth.PublicKey, m *control.Relay, r *Replica) (worth bool) {
+	f, err := wire.Decode(m.Request)
+	if err != nil || pbft.Kind(f.Kind) != pbft.KindRequest {
+		return false
+	}
+	if r != nil {
+		if from != n.key {
+			r.policy.onRelay(&n.clock)
+			r.pages.onRelay(len(m.Request))
+		}
+		r.notices.receiveRelayed(from, f)
 	}
 	return true
 }

@@ -19,7 +19,7 @@ func OpenTransactions(p host.Plane) iter.Seq[control.OpenTransaction] {
 		for l := p.NextOpenLedger(""); l != nil; l = p.NextOpenLedger(l.Keyspace) {
 			for pending := range l.Pending {
 				for _, n := range pending.Notices {
-					if !yield(control.OpenTransaction{ID: n.ID.Hash.String(), Deadline: n.ID.Deadline, Keyspace: n.From, Awaited: n.To, Committed: !pending.Locked}) {
+					if !yield(control.OpenTransaction{ID: n.Hash.String(), Deadline: n.Deadline, Keyspace: n.From, Awaited: n.To, Committed: !pending.Locked}) {
 						return
 					}
 				}
