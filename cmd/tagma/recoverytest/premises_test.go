@@ -95,6 +95,9 @@ func TestRecoverQuorumChecksItsSurvivors(t *testing.T) {
 	}
 	c.exits(0, "before these directories were copied", copies+"--rehearsal")
 	c.stop("old/node-[13]")
+	if plan := c.exits(0, "needs no recovery: start nodes", "recover --timeout 1s"); strings.Contains(plan, "--yes") || strings.Contains(plan, "--accept") {
+		t.Errorf("the plan gives up intact members:\n%s", plan)
+	}
 	c.exits(0, "every acknowledged write is in it", copies+"--faulty 0")
 
 	c.stop("old/node-0")

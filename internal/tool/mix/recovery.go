@@ -102,10 +102,10 @@ func (t *turn) recoverGroups(ctx context.Context) error {
 	}
 	step := printedStep(plan.Next)
 	switch {
-	case step == nil || len(plan.Groups) == 0:
+	case step == nil && plan.State != "root_lost" || len(plan.Groups) == 0:
 		return nil
 	case plan.State == "root_lost":
-		if lost := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !n.lost.Load() || !slices.Contains(plan.Groups[0].Missing, n.id) }); len(lost) <= 1 {
+		if lost := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !n.lost.Load() || !slices.Contains(plan.Groups[0].Missing, n.id) }); step == nil || len(lost) <= 1 {
 			return errors.New("the first printed step is to wait for the missing nodes, which will return")
 		}
 		return t.rebuildWith(func(ctx context.Context) (string, error) { return t.recoverQuorum(ctx, step) })

@@ -39,14 +39,15 @@ func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.A
 	}
 	if stopped := within(without(root.Seats.Nodes, up), left); len(up)+len(stopped) >= quorum { // which `recover quorum` refuses
 		start := fmt.Sprintf("a quorum still has its logs, so the group needs no recovery: start %s, or name those that cannot start with --destroyed", nodeList(stopped))
-		switch {
-		case r.acts():
+		if r.acts() {
 			return advice.Refuse(start, "%s", cause)
-		case len(up) == 0:
-			r.report.Groups = r.surveyStopped(ctx, s, a.Presence, left)
-			return r.tell("root_lost", "%s\n%s", cause, start)
 		}
-		cause, left = cause+"\n"+start+". Without them:", without(left, stopped)
+		r.report.Groups = r.surveyStopped(ctx, s, a.Presence, left)
+		if len(up) > 0 {
+			start += "\nOnce all nodes are stopped, this changes nothing and says what a new cluster without those would lose:\n  " +
+				commandLine(append(r.quorumFrom(home, without(left, stopped)), r.faultyFlag()...)...)
+		}
+		return r.tell("root_lost", "%s\n%s", cause, start)
 	}
 	r.report.Groups = r.surveyStopped(ctx, s, a.Presence, left)
 	x := r.report.Groups[0]
@@ -86,12 +87,18 @@ func (r *repair) surveyStopped(ctx context.Context, s *directory.Snapshot, prese
 	return plans
 }
 
-// nextQuorum returns the command line that builds a new cluster from the directories in home.
-func (r *repair) nextQuorum(s *directory.Snapshot, home string, left []int) string {
+// quorumFrom returns the words of a dry run on the directories of some nodes in home.
+func (r *repair) quorumFrom(home string, nodes []int) []string {
 	words := []string{r.Name, "recover", "quorum"}
-	for _, id := range left {
+	for _, id := range nodes {
 		words = append(words, "--from", filepath.Join(home, founding.NodeDir(id)))
 	}
+	return words
+}
+
+// nextQuorum returns the command line that builds a new cluster from the directories in home.
+func (r *repair) nextQuorum(s *directory.Snapshot, home string, left []int) string {
+	words := r.quorumFrom(home, left)
 	if at := slices.IndexFunc(r.report.Groups, func(g groupPlan) bool { return g.Loss == lossAll }); at == 0 {
 		words = append(words, "--from", "NODE-DIR")
 	} else if at > 0 {
