@@ -8,14 +8,21 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 // MaxHold bounds how long one request of a backup holds off moves, in milliseconds.
 const MaxHold = 60_000
 
+// KeepHold makes Hold change nothing. Before protocol 4 it counts as MaxHold.
+const KeepHold = 1<<32 - 1
+
 // Hold keeps moves from starting for some milliseconds from now; 0 lets them start again.
 func (d *Directory) Hold(millis uint64) {
+	if millis == KeepHold && protocol.Has(d.Protocol(), protocol.StagedRestores) {
+		return
+	}
 	d.editHead(func(h *Head) {
 		if h.HoldUntil = 0; millis > 0 {
 			h.HoldUntil = d.now + int64(min(millis, MaxHold))

@@ -6,9 +6,11 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // Present downloads the certified states of some groups into work, for reading what a restore
@@ -22,7 +24,7 @@ func Present(ctx context.Context, cluster *remote.Cluster, s *directory.Snapshot
 	state := &workcopy.State{Genesis: c.Conn.Genesis(), Parts: make([]workcopy.Part, len(groups))}
 	return state, remote.InParallel(ctx, len(groups), func(ctx context.Context, i int) error {
 		g, dir := groups[i], datadir.GroupDir(work, groups[i].ID)
-		least, err := c.checkpoint(ctx, g.ID, uint64(max(0, s.Head.HoldUntil-time.Now().UnixMilli()))) // a running backup keeps its hold on moves
+		least, err := c.checkpointBesideHold(ctx, s, g.ID)
 		if err != nil {
 			return err
 		}
@@ -36,4 +38,17 @@ func Present(ctx context.Context, cluster *remote.Cluster, s *directory.Snapshot
 			Store: &workcopy.Store{Origin: dir, Dir: dir, Genesis: state.Genesis, Group: g, Check: check}}
 		return nil
 	})
+}
+
+// checkpointBesideHold leaves a running backup its hold on moves. Protocol 3 can only renew a hold
+// or end it, so there it looks for one at the last moment.
+func (c *runningCluster) checkpointBesideHold(ctx context.Context, s *directory.Snapshot, group uint64) (pbft.Seq, error) {
+	if group == 0 && !protocol.Has(s.Protocol(), protocol.StagedRestores) {
+		if latest, err := c.Conn.Directory(ctx); err != nil {
+			return 0, err
+		} else if latest.Head.HoldUntil <= time.Now().UnixMilli() {
+			return c.checkpoint(ctx, group, 0)
+		}
+	}
+	return c.checkpoint(ctx, group, directory.KeepHold)
 }
