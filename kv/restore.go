@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -68,4 +69,30 @@ func (Machine) FinishRestore(rows machine.Rows, call machine.Call) {
 		rows.Set(leaseChecksKey, w.B)
 	}
 	s.commit(saved)
+}
+
+// HashAccess takes one step in hashing the users, roles and logins of a keyspace, and whether it has
+// split. Replicas use it for a restore that keeps them. The first step takes zero values, each
+// other takes the results of the one before, and the last returns an empty next.
+func (Machine) HashAccess(rows machine.Rows, from []byte, sum wire.Digest) (next []byte, _ wire.Digest) {
+	var w wire.Writer
+	w.Raw(sum[:])
+	if len(from) == 0 {
+		h := readHead(rows)
+		w.I64(h.rules)
+		w.Bool(h.enabled)
+		w.Bool(h.shard == splitShard)
+		return []byte{tagRules, rulesUser}, sha256.Sum256(w.B)
+	}
+	end := []byte{tagLogin + 1}
+	if from[0] == tagRules { // tokens follow the roles, and no restore keeps them
+		end, next = []byte{tagRules, rulesRole + 1}, []byte{tagLogin}
+	}
+	rows.Scan(from, end, func(key, value []byte) bool {
+		w.Bytes(key)
+		w.Bytes(value)
+		next = append(append([]byte(nil), key...), 0)
+		return false
+	})
+	return next, sha256.Sum256(w.B)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -32,7 +33,7 @@ func restoreBetweenTwoParts(t *testing.T, c *cluster) {
 		keys[table.ShardOf(key)] = key
 	}
 	part := func(shard int) kv.Txn { return kv.Txn{Then: []kv.Op{kv.Put{Key: keys[shard]}}} }
-	m := twophase.Manifest{Client: c.signer("client").Public(), Deadline: time.Now().UnixMilli() + twophase.Window - 1000}
+	m := twophase.Manifest{Client: c.signer("client").Public()}
 	for shard, name := range table.Keyspaces() {
 		m.Parts = append(m.Parts, twophase.Member{Keyspace: name, Digest: sha256.Sum256(part(shard).Encode())})
 	}
@@ -40,7 +41,12 @@ func restoreBetweenTwoParts(t *testing.T, c *cluster) {
 		_, err := x.Keyspace(m.Parts[shard].Keyspace).As(kv.Root).Execute(t.Context(), kv.Prepare{Manifest: m.Encode(), Part: part(shard)})
 		return err
 	}
-	c.check(prepare(0))
+	testcluster.Until(c, "a part that arrives in time", func() bool { // a client also begins again
+		m.Deadline = time.Now().UnixMilli() + twophase.Window - 1000
+		err = prepare(0)
+		return !errors.Is(err, kv.CodeDeadline)
+	})
+	c.check(err)
 	c.tagma("restore monday --table bank --yes --keep-access")
 	if err := prepare(1); !errors.Is(err, kv.CodeDeadline) {
 		t.Errorf("I20: after the restore, the second part gives %v", err)

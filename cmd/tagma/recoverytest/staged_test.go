@@ -32,11 +32,12 @@ func underBothRestores(t *testing.T, test func(*testing.T, *cluster)) {
 }
 
 // restoreWith calls event once, when the restore's progress first meets a condition. It may interrupt the restore.
+// Only a restore under the original name has --yes.
 func (c *cluster) restoreWith(r node.KeyspaceRestore, when func(sent, total int64) bool, event func(interrupt func())) error {
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
 	once := sync.OnceFunc(func() { event(cancel) })
-	r.Backup, r.Replace, r.Progress = c.path(r.Backup), true, func(sent, total int64) {
+	r.Backup, r.Replace, r.Progress = c.path(r.Backup), r.As == "", func(sent, total int64) {
 		if when(sent, total) {
 			once()
 		}
@@ -70,7 +71,7 @@ func (b *bank) open(mark byte) {
 	}))
 }
 
-func (b *bank) transfer() {
+func (b *bank) transfer() error {
 	from := rand.N(accounts)
 	err := b.table.Update(b.Context(), func(tx *client.Tx) error {
 		pairs, err := tx.GetAll(account(from), account(from+1+rand.N(accounts-1)))
@@ -80,8 +81,21 @@ func (b *bank) transfer() {
 		}
 		return err
 	})
-	if b.transfers.Add(1); err != nil {
-		b.Error(err)
+	if err == nil {
+		b.transfers.Add(1)
+	}
+	return err
+}
+
+// teller returns a step that transfers. A switch may fail the one transaction that it interrupts.
+func (b *bank) teller(mayFail bool) func() {
+	return func() {
+		if err := b.transfer(); err != nil && mayFail {
+			mayFail = false
+			b.Log(err)
+		} else if err != nil {
+			b.Error(err)
+		}
 	}
 }
 
@@ -114,7 +128,7 @@ func (b *bank) beside(want byte, work func()) {
 	var callers sync.WaitGroup
 	halt := func() { stop.Store(true); callers.Wait() }
 	defer halt()
-	for _, step := range []func(){b.transfer, b.transfer, func() { b.audit() }} {
+	for _, step := range []func(){b.teller(want == saved), b.teller(want == saved), func() { b.audit() }} {
 		callers.Go(func() {
 			for !stop.Load() && !b.Failed() {
 				step()
@@ -196,6 +210,21 @@ func TestStagedRestoreAfterAnUpgrade(t *testing.T) {
 	c.tagma(line + " --as copy")
 	c.exits(0, "precious", "get k --rev 2 --keyspace copy")
 	c.exits(1, "compacted", "get k --rev 4 --keyspace copy")
+
+	for name, want := range map[string]string{"written": "no longer empty", "interrupted": "unfinished"} {
+		err := c.restoreWith(node.KeyspaceRestore{Backup: "monday", Keyspace: "default", As: name}, atOnce, func(interrupt func()) {
+			if c.tagma("put k acknowledged --keyspace " + name); name == "interrupted" {
+				interrupt()
+			}
+		})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+		c.exits(2, "has data", line+" --as "+name)
+		c.exits(0, "acknowledged", "get k --keyspace "+name)
+		c.tagma(line + " --yes --as " + name)
+		c.exits(0, "saved", "get k --keyspace "+name)
+	}
 
 	c.tagma("put k newest")
 	c.exits(2, "once all rows of the backup have arrived", line)

@@ -66,7 +66,7 @@ func (t *tracked) cancelRestore(hash wire.Digest) {
 }
 
 // decodeRestore returns the step in a control.Restore or Stage that a version has, and otherwise nil.
-func decodeRestore(group uint64, raw []byte, version int) (_ *control.Restore, staged bool) {
+func decodeRestore(group uint64, raw []byte, version int) (_ *control.Stage, staged bool) {
 	if _, tag := control.PeekOp(raw); tag != control.TagRestore && tag != control.TagStage {
 		return nil, false
 	}
@@ -75,9 +75,9 @@ func decodeRestore(group uint64, raw []byte, version int) (_ *control.Restore, s
 		return nil, false
 	}
 	if stage, ok := op.(*control.Stage); ok {
-		return &stage.Restore, true
+		return stage, true
 	}
-	return op.(*control.Restore), false
+	return &control.Stage{Restore: *op.(*control.Restore)}, false
 }
 
 // answerRestore executes a control.Restore or Stage, and returns nil for anything else.
@@ -107,7 +107,7 @@ func (c *controlled) answerRestore(t *tracked, principal auth.PublicKey, raw []b
 type restoreStep struct {
 	c         *controlled
 	t         *tracked
-	op        *control.Restore
+	op        *control.Stage
 	hash      wire.Digest
 	principal auth.PublicKey
 	staged    bool

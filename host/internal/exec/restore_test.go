@@ -26,6 +26,7 @@ type restoring struct {
 	begin    control.Restore
 	pages    []control.Restore
 	staged   bool // its steps are those of a staged restore
+	access   wire.Digest
 }
 
 var restoreID = wire.Digest{7}
@@ -54,7 +55,7 @@ func (l *restoring) step(by auth.Signer, op control.Restore, refusal string) (r 
 	}
 	var sent control.Op = &op
 	if l.staged {
-		sent = &control.Stage{Restore: op}
+		sent = &control.Stage{Restore: op, Access: l.access}
 	}
 	err := codec.Decode(l.run(by, pbft.ClusterKeyspace, control.EncodeOp(1, sent)), &r)
 	if err != nil || (r.Refusal == "") != (refusal == "") || !strings.Contains(r.Refusal, refusal) {

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 var restoreTaskKey = []byte{group.RowRestore}
@@ -31,7 +32,7 @@ func (u *usage) closed(s *group.State) bool {
 		return false
 	}
 	task, pending := s.Restore()
-	return task.Phase != directory.RestoreClosing || !pending
+	return task.Phase != directory.RestoreClosing || !pending || task.Premise != directory.NoPremise
 }
 
 // hidden reports whether the machine must not see a keyspace. It does not see this slot's
@@ -52,8 +53,11 @@ func endsLocks(m machine.Machine, op []byte) bool {
 type restoreProgress struct {
 	task     uint64
 	complete int    // keyspaces that the check has found with all their pages
-	cursor   []byte // of the check: a row's key; of the closing: the last keyspace without locks
+	cursor   []byte // of the check: a row's key; of the closing: the last keyspace that has passed
 	waiting  bool   // for something that only a request can bring, so empty slots would not help
+
+	accessFrom []byte // see accessHasher
+	accessSum  wire.Digest
 }
 
 func (p *restoreProgress) Code(c *codec.Coder) {
@@ -61,6 +65,8 @@ func (p *restoreProgress) Code(c *codec.Coder) {
 	codec.Numbers(c, &p.complete)
 	c.Bytes(&p.cursor, maxRowKey)
 	c.Bools(&p.waiting)
+	c.Bytes(&p.accessFrom, maxRowKey)
+	codec.Hash(&p.accessSum, c)
 }
 
 func (c *controlled) restoreProgress(e *group.Env) (p restoreProgress) {
@@ -98,7 +104,11 @@ func (c *controlled) runRestore(t *tracked, order directory.RestoreTask) (change
 		case directory.RestoreChecking:
 			done = r.check()
 		case directory.RestoreClosing:
-			done = r.drain()
+			if order.Premise == directory.NoPremise {
+				done = r.drain()
+			} else {
+				done = r.checkPremise()
+			}
 		default:
 			done = r.conclude()
 		}
@@ -171,6 +181,41 @@ func (r *restoreTask) drain() (done bool) {
 		r.waiting = true
 	} else {
 		r.cursor = keyspace
+	}
+	return false
+}
+
+// accessHasher is a machine for which directory.SameAccess can hold. See kv.Machine.HashAccess.
+type accessHasher interface {
+	HashAccess(rows machine.Rows, from []byte, sum wire.Digest) ([]byte, wire.Digest)
+}
+
+// checkPremise takes a step with the next closed keyspace. After an objection it waits for the cancellation.
+func (r *restoreTask) checkPremise() (done bool) {
+	keyspace := r.c.nextEnlisted(r.t, r.cursor)
+	if keyspace == nil {
+		return true
+	}
+	s, holds := r.t.staging(keyspace), false
+	switch m, hashes := r.c.x.Machine.(accessHasher); {
+	case r.Premise == directory.EmptyTarget:
+		k := r.t.describeKeyspace(s.hash)
+		holds = k.Bytes == 0 || k.Deleting
+	case s.surplus: // if it comes from a split, its parent shows that
+		holds = true
+	case hashes && !r.t.deleting(keyspace):
+		next, sum := m.HashAccess(r.t.scope(keyspace, partMachine), r.accessFrom, r.accessSum)
+		if len(next) > 0 {
+			r.accessFrom, r.accessSum = next, sum
+			return false
+		}
+		holds = sum == s.access
+	}
+	if holds {
+		r.cursor, r.accessFrom, r.accessSum = keyspace, nil, wire.Digest{}
+	} else {
+		r.waiting = true
+		r.c.state.Object()
 	}
 	return false
 }

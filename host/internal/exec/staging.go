@@ -32,9 +32,10 @@ const (
 
 // staging is one keyspace's part in a staged restore.
 type staging struct {
-	control.RestoreState      // Loading, or RestoreCancelled once its pages are of no more use
-	enlisted             bool // see usage.enlisted
-	surplus              bool // it is a shard that the backup lacks
+	control.RestoreState             // Loading, or RestoreCancelled once its pages are of no more use
+	enlisted             bool        // see usage.enlisted
+	surplus              bool        // it is a shard that the backup lacks
+	access               wire.Digest // see control.Stage
 
 	t    *tracked
 	name []byte
@@ -44,6 +45,7 @@ type staging struct {
 func (s *staging) Code(c *codec.Coder) {
 	s.RestoreState.Code(c)
 	c.Bools(&s.enlisted, &s.surplus)
+	codec.Hash(&s.access, c)
 }
 
 // staging returns that of a keyspace. Its stage is NeverRestored if there is none.
@@ -124,7 +126,7 @@ func (r restoreStep) stage() error {
 		r.t.alsoChanged = append(r.t.alsoChanged, s.name) // an earlier restore may have left it closed
 		s.update(func() {
 			s.RestoreState = control.RestoreState{ID: grant.ID, Plan: grant.Plan, Stage: control.Loading, Link: r.op.Link}
-			s.enlisted, s.surplus = false, false
+			s.enlisted, s.surplus, s.access = false, false, r.op.Access
 		})
 	case r.op.Step == control.RestoreLoad:
 		if _, err := r.nextPage(s.RestoreState); err != nil {

@@ -157,3 +157,39 @@ func TestStagedRestoreEndsUnderThePolicyOfAnOlderGenesis(t *testing.T) {
 		}
 	}
 }
+
+func TestStagedPremiseSeesTheLastRequestBeforeTheClose(t *testing.T) {
+	for _, c := range []struct {
+		premise directory.RestorePremise
+		last    kv.Op
+		holds   bool
+	}{
+		{directory.EmptyTarget, kv.Put{Key: []byte("late")}, false},
+		{directory.SameAccess, kv.Put{Key: []byte("late")}, true},
+		{directory.SameAccess, kv.Access{Do: kv.RoleDelete, Role: "clerk"}, false},
+	} {
+		l := newStaging(t)
+		l.kv(kv.Access{Do: kv.RoleAdd, Role: "clerk"})
+		rows, _ := l.Keyspace([]byte("space"))
+		for from, more := []byte(nil), true; more; more = len(from) > 0 {
+			from, l.access = kv.Machine{}.HashAccess(rows, from, l.access)
+		}
+		l.step(l.operator, l.begin, "")
+		l.load(l.pages)
+		l.phases(directory.RestoreChecking)
+		l.kv(c.last)
+		l.phases(directory.RestoreClosing)
+		task := directory.RestoreTask{ID: restoreID, Phase: directory.RestoreClosing, Premise: c.premise}.Task(4)
+		l.tell(control.TopicOrders, 4, &directory.Orders{Number: 4, Task: task})
+		l.require("key", "refused")
+		want := task.Objection()
+		if c.holds {
+			want = task.Number
+		}
+		if got := l.Control().Status.Task; got != want {
+			t.Errorf("%+v: the group reports task %d, want %d", c, got, want)
+		}
+		l.phases(directory.RestoreCancelled)
+		l.require("key", "newer")
+	}
+}

@@ -63,7 +63,10 @@ const TagStage = 28
 
 // Stage is a Restore for a directory.StageRestore. It stores the pages beside the keyspace, which
 // goes on serving. It has no step after RestoreLoad, because group 0 decides the rest.
-type Stage struct{ Restore }
+type Stage struct {
+	Restore
+	Access wire.Digest // RestoreBegin: what directory.SameAccess requires of the keyspace
+}
 
 // Tag implements Op.
 func (*Stage) Tag() uint8 { return TagStage }
@@ -71,6 +74,7 @@ func (*Stage) Tag() uint8 { return TagStage }
 // Code implements codec.Value.
 func (x *Stage) Code(c *codec.Coder) {
 	x.Restore.Code(c)
+	codec.Hash(&x.Access, c)
 	c.Require(x.Step <= RestoreLoad)
 }
 

@@ -11,8 +11,9 @@ import (
 // travels as a Split does.
 type RestoreTask struct {
 	ID        wire.Digest
-	Phase     RestorePhase // RestoreChecking, RestoreClosing, RestoreSwitching or RestoreCancelled
-	Keyspaces int          // RestoreChecking: how many of the plan the group owns
+	Phase     RestorePhase   // RestoreChecking, RestoreClosing, RestoreSwitching or RestoreCancelled
+	Keyspaces int            // RestoreChecking: how many of the plan the group owns
+	Premise   RestorePremise // of a second RestoreClosing, which checks it while the target stays closed
 }
 
 const restoreMark = "\x00restore\x00"
@@ -22,6 +23,7 @@ func (x *RestoreTask) Code(c *codec.Coder) {
 	codec.Hash(&x.ID, c)
 	codec.Enum(c, &x.Phase, restorePhaseEnd)
 	codec.Numbers(c, &x.Keyspaces)
+	codec.Enum(c, &x.Premise, restorePremiseEnd)
 }
 
 // Task returns the task with a number that stands for x.

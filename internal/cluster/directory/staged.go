@@ -34,6 +34,7 @@ type StageRestore struct {
 	// Keyspaces are those of the plan. They tell each group how many it must have, so that the
 	// operator who uploads cannot leave one out.
 	Keyspaces shardKeys
+	Premise   RestorePremise
 }
 
 type shardKeys []ShardKey // at most MaxRestoredKeyspaces, in the order of the plan
@@ -47,6 +48,7 @@ func (*StageRestore) Tag() uint8 { return 46 }
 func (x *StageRestore) Code(c *codec.Coder) {
 	x.RestoreKeyspaces.Code(c)
 	x.Keyspaces.Code(c)
+	codec.Enum(c, &x.Premise, restorePremiseEnd)
 }
 
 // Digest covers the rows and the list of their keyspaces.
@@ -55,7 +57,11 @@ func (x *StageRestore) Digest() wire.Digest {
 }
 
 func (x *StageRestore) String() string {
-	return x.describe(x.Digest()) + " What it holds is deleted once all rows have arrived. That cannot be undone."
+	text := x.describe(x.Digest()) + " What it holds is deleted once all rows have arrived. That cannot be undone."
+	if x.Premise != NoPremise {
+		text += " The restore is cancelled if " + x.Premise.breach() + "."
+	}
+	return text
 }
 
 func (x *StageRestore) run(d *Directory) error {
@@ -65,7 +71,7 @@ func (x *StageRestore) run(d *Directory) error {
 	if err := d.supersedeRestore(); err != nil {
 		return err
 	}
-	r := &StagedRestore{RestoreGrant: x.grant(d), Keyspaces: x.Keyspaces}
+	r := &StagedRestore{RestoreGrant: x.grant(d), Keyspaces: x.Keyspaces, Premise: x.Premise}
 	d.put(stagedRow, r)
 	return d.editPolicy(func(p *Policy) error {
 		p.Restore, p.Spare = RestoreGrant{}, codec.Spare(codec.Encode(&StagedRestore{RestoreGrant: r.RestoreGrant}))
@@ -112,9 +118,10 @@ func (p RestorePhase) String() string {
 type StagedRestore struct {
 	RestoreGrant  // Expires is the deadline of the phase
 	Phase         RestorePhase
-	Keyspaces     shardKeys // until the groups are told to check them
-	Closed, Ended int64     // when RestoreClosing and RestoreFinished began, in milliseconds since 1970
-	Reason        string    // of the cancellation
+	Keyspaces     shardKeys      // until the groups are told to check them
+	Premise       RestorePremise // likewise
+	Closed, Ended int64          // when RestoreClosing and RestoreFinished began, in milliseconds since 1970
+	Reason        string         // of the cancellation
 	Spare         codec.Spare
 }
 
@@ -123,6 +130,7 @@ func (r *StagedRestore) Code(c *codec.Coder) {
 	r.code(c)
 	codec.Enum(c, &r.Phase, restorePhaseEnd)
 	r.Keyspaces.Code(c)
+	codec.Enum(c, &r.Premise, restorePremiseEnd)
 	codec.Numbers(c, &r.Closed, &r.Ended)
 	c.Text(&r.Reason)
 	r.Spare.Code(c)
@@ -249,7 +257,11 @@ func (d *Directory) advanceRestore() {
 		d.enterPhase(r, RestoreClosing, RestoreCloseLimit)
 		d.orderPhase(r)
 	case RestoreClosing:
-		d.decideRestore(r, RestoreSwitching)
+		if r.Premise != NoPremise {
+			d.orderPremise(r)
+		} else {
+			d.decideRestore(r, RestoreSwitching)
+		}
 	default:
 		r.Ended = max(d.now, r.Closed)
 		d.enterPhase(r, RestoreFinished, 0)

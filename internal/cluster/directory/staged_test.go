@@ -28,9 +28,13 @@ func twoGroups() *directory.Directory {
 
 // stagedIn takes a restore as far as a phase.
 func stagedIn(t *testing.T, phase directory.RestorePhase) staged {
+	return stagedOn(t, directory.NoPremise, phase)
+}
+
+func stagedOn(t *testing.T, premise directory.RestorePremise, phase directory.RestorePhase) staged {
 	home := []byte("k/tables/t/")
 	d := staged{twoGroups(), t, &directory.StageRestore{RestoreKeyspaces: directory.RestoreKeyspaces{Target: home, Source: home, Table: true},
-		Keyspaces: []directory.ShardKey{directory.KeyOf(home)}}}
+		Keyspaces: []directory.ShardKey{directory.KeyOf(home)}, Premise: premise}}
 	p := directory.NewProposal([32]byte{}, d.Head().LastCommand, d.command, now)
 	p.Sign(signer(20))
 	d.must(d.Submit(p.Cluster, p, now, auth.Ed25519{}))
@@ -105,6 +109,35 @@ func TestStagedRestoreEndsAfterARecovery(t *testing.T) {
 		d.requirePhase(outcome, 0, 2)
 		if d.finishTask(2); d.Restore().Running() || d.Group(2).Busy() {
 			t.Errorf("the restore is %s, and the new group has %+v", d.Restore().Phase, d.Group(2).Orders.Task)
+		}
+	}
+}
+
+func TestStagedRestoreNeedsItsPremiseInEveryGroup(t *testing.T) {
+	for _, outcome := range []directory.RestorePhase{directory.RestoreSwitching, directory.RestoreCancelled} {
+		d := stagedOn(t, directory.EmptyTarget, directory.RestoreClosing)
+		d.finishTask(0)
+		d.finishTask(1)
+		d.finishTask(0)
+		g := d.Group(1)
+		g.Status.Number++ // a report about something else
+		d.Report(1, g.Status)
+		d.requirePhase(directory.RestoreClosing, 0, 1)
+		g.Status.Number, g.Status.Task = g.Status.Number+1, g.Orders.Task.Number
+		if outcome == directory.RestoreCancelled {
+			g.Status.Task = g.Orders.Task.Objection()
+		}
+		d.Report(1, g.Status)
+		d.requirePhase(outcome, 0, 1)
+	}
+}
+
+func TestKeepHoldChangesNoHold(t *testing.T) {
+	d := twoGroups()
+	for millis, want := range map[uint64]int64{0: 0, 1000: now + 1000} {
+		d.Hold(millis)
+		if d.Hold(directory.KeepHold); d.Head().HoldUntil != want {
+			t.Errorf("moves are held until %d, want %d", d.Head().HoldUntil, want)
 		}
 	}
 }

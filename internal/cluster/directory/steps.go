@@ -30,6 +30,7 @@ func (d *Directory) Report(id uint64, s Status) {
 		d.advanceMove(g.Orders.Move)
 	}
 	d.startTask(id)
+	d.takeObjection(g)
 	d.advanceRestore()
 }
 

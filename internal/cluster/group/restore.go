@@ -19,6 +19,14 @@ func (s *State) Restore() (x directory.RestoreTask, pending bool) {
 	return x, ok && pending
 }
 
+// Object reports that the premise of the pending restore task is false.
+func (s *State) Object() {
+	if number := s.Orders.Task.Objection(); s.Status.Task < number {
+		s.Status.Task = number
+		s.report()
+	}
+}
+
 // expireRestore lets group 0 cancel a restore that has passed its deadline.
 func (s *State) expireRestore(e *Env) {
 	if s.restoreBy != 0 && s.now(e) >= s.restoreBy {

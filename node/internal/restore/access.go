@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // The rows of the key-value machine that decide who has access (kv/rows.go, users.go and token.go).
@@ -64,6 +65,14 @@ func readAccess(keyspace string, rows machine.Rows) accessRows {
 		return true
 	})
 	return a
+}
+
+// hashAccess returns what the group computes for directory.SameAccess.
+func hashAccess(rows machine.Rows) (sum wire.Digest) {
+	for from, more := []byte(nil), true; more; more = len(from) > 0 {
+		from, sum = kv.Machine{}.HashAccess(rows, from, sum)
+	}
+	return sum
 }
 
 func (a accessRows) enabled() bool { return len(a.head) == maxHead && a.head[maxHead-1] != 0 }

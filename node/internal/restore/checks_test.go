@@ -74,6 +74,35 @@ func TestKeysAreComparedToTheLastPage(t *testing.T) {
 	}
 }
 
+func TestOnlyKeptAccessNeedsTheDownload(t *testing.T) {
+	saved := storage.NewMemRows()
+	kv.Machine{}.Execute(saved, machine.Call{Protocol: protocol.Newest, Op: kv.Access{Do: kv.UserAdd, User: "ann"}.Encode()})
+	for _, c := range []struct {
+		gib, freeGiB int64
+		keep         bool
+		rights       string
+	}{{4, 100, false, ""}, {5, 100, false, `user "ann"`}, {1, 1, false, `user "ann"`}, {1, 1, true, ""}} {
+		p := preparation{keyspaceRestore: &keyspaceRestore{plan: restorePlan{bytes: 1 << 30, keyspaces: []*plannedKeyspace{{saved: saved}}}}}
+		p.KeepAccess = c.keep
+		err := p.orListAllRights(t.Context(), p.plan.judgeDownload(c.gib<<30, c.freeGiB<<30))
+		if (err != nil) != c.keep || p.compared.rights() != c.rights || p.compared.sameKeys {
+			t.Errorf("%+v: %+v, %v", c, p.compared, err)
+		}
+	}
+}
+
+func TestAccessHashCoversLoginsButNotTokens(t *testing.T) {
+	for key, covered := range map[[3]byte]bool{{tagRules, rulesUser, 'b'}: true, {tagLogin, 1, 'b'}: true, {tagRules, rulesToken}: false} {
+		rows := storage.NewMemRows()
+		rows.Set([]byte{tagRules, rulesUser, 'a'}, nil)
+		rows.Set([]byte{tagLogin, 1, 'a'}, nil)
+		before := hashAccess(rows)
+		if rows.Set(key[:], nil); (hashAccess(rows) != before) != covered {
+			t.Errorf("row %x: want covered = %t", key, covered)
+		}
+	}
+}
+
 func FuzzKeptAccess(f *testing.F) {
 	f.Add(codec.Encode(&keptAccess{{keyspace: "shop", head: make([]byte, maxHead), rows: control.RestorePage{{Key: []byte{tagRules}}}}}))
 	f.Fuzz(func(t *testing.T, raw []byte) {

@@ -11,19 +11,21 @@ import (
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // comparison is how the keyspaces of a plan differ from those that they would replace.
 type comparison struct {
 	sameShards, sameKeys, sameRules bool
-	returning                       map[string]bool // see returningRights
-	access                          keptAccess      // of the present keyspaces
+	returning                       map[string]bool        // see returningRights
+	access                          keptAccess             // of the present keyspaces
+	accessHashes                    map[string]wire.Digest // likewise, by name
 }
 
 // compare needs rows of the key-value machine. If present is nil, everything differs.
 func (p *restorePlan) compare(ctx context.Context, present *savedKeyspaces) (comparison, error) {
 	known := present != nil
-	c := comparison{sameShards: known, sameKeys: known, sameRules: known, returning: map[string]bool{}}
+	c := comparison{sameShards: known, sameKeys: known, sameRules: known, returning: map[string]bool{}, accessHashes: map[string]wire.Digest{}}
 	for _, k := range p.keyspaces {
 		var rows machine.Rows = storage.NewMemRows()
 		if known {
@@ -49,7 +51,7 @@ func (c *comparison) add(ctx context.Context, k *plannedKeyspace, present machin
 	c.sameShards = c.sameShards && wasShard == isShard && hadSplit == hasSplit
 	c.sameKeys = c.sameKeys && c.sameShards && (hasSplit || sameKeys(ctx, k.saved, present))
 	c.sameRules = c.sameRules && access.sameRules(readAccess(k.name, k.saved))
-	c.access = append(c.access, access)
+	c.access, c.accessHashes[k.name] = append(c.access, access), hashAccess(present)
 	if hasSplit { // it answers no question about its users, so any may be new
 		present = storage.NewMemRows()
 	}

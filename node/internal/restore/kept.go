@@ -1,13 +1,9 @@
 package restore
 
 import (
-	"bytes"
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -15,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -63,43 +58,4 @@ func readKept(dir string, plan wire.Digest) (all keptAccess, _ error) {
 
 func (all keptAccess) write(dir string, plan wire.Digest) error {
 	return files.ReplaceFile(keptPath(dir, plan), codec.Encode(&all), 0o600)
-}
-
-var errAccessChanged = errors.New("its users, roles, logins or shards changed during the upload")
-
-// recheckAccess keeps a staged restore from undoing a revocation that was made during its upload.
-func (x *keyspaceRestore) recheckAccess(ctx context.Context, work string) (err error) {
-	if !x.KeepAccess || !x.compared.sameShards {
-		return nil
-	}
-	s, err := x.cluster.Conn.Directory(ctx)
-	if err = cmp.Or(err, os.Mkdir(work, 0o700)); err != nil {
-		return err
-	}
-	state, err := backup.Present(ctx, x.cluster, s, x.plan.groups(s), work)
-	if err != nil {
-		return err
-	}
-	present := &savedKeyspaces{state: state}
-	defer func() { err = cmp.Or(present.close(), err) }()
-	for _, kept := range x.kept {
-		plane, err := present.plane(kept.keyspace)
-		if err != nil {
-			return err
-		}
-		if rows, _ := plane.Keyspace([]byte(kept.keyspace)); !kept.holdsIn(rows) {
-			return errAccessChanged
-		}
-	}
-	return nil
-}
-
-// holdsIn reports whether rows have the same rules, and at least the same logins.
-func (a accessRows) holdsIn(rows machine.Rows) bool {
-	for _, row := range a.rows {
-		if value, ok := rows.Get(row.Key); !ok || !bytes.Equal(value, row.Value) {
-			return false
-		}
-	}
-	return a.sameRules(readAccess(a.keyspace, rows))
 }

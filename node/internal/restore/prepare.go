@@ -122,12 +122,15 @@ func (p *preparation) checkTarget(ctx context.Context, s *directory.Snapshot, wo
 		err = p.plan.checkSpace(ctx, p.cluster, s)
 	}
 	p.upload.wasEmpty = !hasData
+	if !hasData && !p.Replace && p.Propose == "" && len(p.Proposals) == 0 { // nobody has agreed to a deletion
+		p.premise = directory.EmptyTarget
+	}
 	if err != nil || p.kept != nil {
 		return err
 	}
 	readable := p.kind == machineid.KeyValue && s.Policy.MayBackUp(p.cluster.Identity.Key())
 	if readable && hasData && !p.plan.keyspaces[0].state.Unfinished() {
-		err = p.compareWithPresent(ctx, s, work)
+		err = p.orListAllRights(ctx, p.compareWithPresent(ctx, s, work))
 	} else if p.kind == machineid.KeyValue {
 		p.compared, err = p.plan.compare(ctx, nil)
 	}
@@ -143,12 +146,25 @@ func (p *preparation) checkTarget(ctx context.Context, s *directory.Snapshot, wo
 	case !p.compared.sameShards:
 		return advice.Refuse(instead, "--keep-access has nothing to keep: %q is empty, is being deleted, or has other shards than in the backup", p.command.Target)
 	}
-	p.kept = p.compared.access
+	p.kept, p.premise, p.upload.access = p.compared.access, directory.SameAccess, p.compared.accessHashes
 	return p.makePlan(ctx, p.kept.rows)
+}
+
+// orListAllRights replaces a failed comparison, which only --keep-access cannot do without.
+func (p *preparation) orListAllRights(ctx context.Context, err error) error {
+	if err != nil && !p.KeepAccess {
+		p.compared, err = p.plan.compare(ctx, nil)
+	}
+	return err
 }
 
 // compareWithPresent downloads the target's groups, because an operator's key cannot read single keyspaces.
 func (p *preparation) compareWithPresent(ctx context.Context, s *directory.Snapshot, work string) error {
+	if !p.KeepAccess {
+		if err := p.plan.checkDownload(ctx, p.cluster, s, work); err != nil {
+			return err
+		}
+	}
 	state, err := backup.Present(ctx, p.cluster, s, p.plan.groups(s), work)
 	if err != nil {
 		return err

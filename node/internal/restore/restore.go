@@ -135,7 +135,8 @@ type keyspaceRestore struct {
 	operator string                   // the directory with the key
 	earlier  *directory.StagedRestore // that was running when this run began, or nil
 	compared comparison
-	kept     keptAccess // that the plan has; nil if it has the backup's
+	premise  directory.RestorePremise // of a new approval
+	kept     keptAccess               // that the plan has; nil if it has the backup's
 }
 
 // checkCluster fails early, before a large backup is read.
@@ -186,7 +187,7 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 		x.result.Resumed = true
 		x.noteSwitch(x.earlier)
 		return nil
-	case x.result.Staged && x.continues(s.Restore, directory.RestoreUploading):
+	case x.result.Staged && x.continues(s.Restore, directory.RestoreUploading) && x.accepts(s.Restore.Premise, u.wasEmpty):
 		u.id, x.result.Resumed = s.Restore.ID, true
 	case x.result.Resumed && x.Propose == "":
 		err = x.saveAccess()
@@ -200,7 +201,7 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 		return err
 	}
 	if x.result.Staged {
-		return x.runStaged(ctx, u, filepath.Join(work, "recheck"))
+		return x.runStaged(ctx, u)
 	}
 	if err := u.run(ctx); err != nil {
 		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target may refuse requests (" + causeOf(err) + ")",
@@ -290,7 +291,7 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot, ha
 func (x *keyspaceRestore) isProposed(c directory.Command) bool {
 	if own, staged := x.proposed().(*directory.StageRestore); staged {
 		signed, ok := c.(*directory.StageRestore)
-		return ok && signed.Digest() == own.Digest()
+		return ok && signed.Digest() == own.Digest() && signed.Premise == own.Premise
 	}
 	signed, ok := c.(*directory.RestoreKeyspaces)
 	return ok && signed.Plan == x.command.Plan && bytes.Equal(signed.Target, x.command.Target)

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/storage"
 )
 
 const (
@@ -21,6 +23,10 @@ const (
 
 	loggedBytes  = 256 << 20 // of pages, which the WAL may hold beside the store
 	parallelAsks = 64
+
+	// An optional comparison may download so many bytes, or so many times those of the plan.
+	comparedBytes  = 256 << 20
+	comparedFactor = 4
 )
 
 const makeRoom = "enlarge the disks, or free space with `tagma compaction` and `tagma defrag`; `tagma doctor` shows each disk"
@@ -78,4 +84,31 @@ func judgeSpace(group uint64, members []int, needs map[int]int64, vitals []*cont
 	}
 	return advice.Refuse(makeRoom,
 		"nothing was changed, because nodes %v of group %d lack the disk space to finish the restore, which needs %d MiB above their reserve", short, group, most>>20+1)
+}
+
+// checkDownload fails if the plan's groups are too large to download into work only for a comparison.
+func (p *restorePlan) checkDownload(ctx context.Context, c *remote.Cluster, s *directory.Snapshot, work string) error {
+	var bytes int64
+	for _, g := range p.groups(s) {
+		list, err := c.Conn.Keyspaces(ctx, g.ID, g.Ranges)
+		if err != nil {
+			return err
+		}
+		for _, k := range list {
+			bytes += k.Bytes
+		}
+	}
+	disk, err := storage.Disk().GetDiskUsage(work)
+	if err != nil {
+		return err
+	}
+	return p.judgeDownload(bytes, int64(disk.AvailBytes))
+}
+
+// judgeDownload leaves half of the free space for the store's overhead.
+func (p *restorePlan) judgeDownload(bytes, free int64) error {
+	if limit := min(max(comparedBytes, comparedFactor*p.bytes), free/2); bytes > limit {
+		return fmt.Errorf("the target's groups have %d bytes, and a comparison may download %d", bytes, limit)
+	}
+	return nil
 }

@@ -110,30 +110,28 @@ func (x *keyspaceRestore) continues(r *directory.StagedRestore, phase directory.
 	return x.Propose == "" && r != nil && r.Plan == x.command.Plan && r.Phase == phase
 }
 
+// accepts reports whether this run can go on under the premise of an earlier approval.
+func (x *keyspaceRestore) accepts(p directory.RestorePremise, isEmpty bool) bool {
+	return (p == directory.SameAccess) == (x.premise == directory.SameAccess) && (p != directory.EmptyTarget || isEmpty)
+}
+
 // proposed returns the command that the operators are to approve.
 func (x *keyspaceRestore) proposed() directory.Command {
 	if !x.result.Staged {
 		return x.command
 	}
-	c := &directory.StageRestore{RestoreKeyspaces: *x.command}
+	c := &directory.StageRestore{RestoreKeyspaces: *x.command, Premise: x.premise}
 	for _, k := range x.plan.keyspaces {
 		c.Keyspaces = append(c.Keyspaces, directory.KeyOf([]byte(k.name)))
 	}
 	return c
 }
 
-// runStaged uploads the plan, and waits for the switch. work is a directory that it may create.
-func (x *keyspaceRestore) runStaged(ctx context.Context, u *upload, work string) error {
+// runStaged uploads the plan, and waits for the switch.
+func (x *keyspaceRestore) runStaged(ctx context.Context, u *upload) error {
 	r := stagedRestore{x.cluster, u.id}
-	err := r.whileRenewed(ctx, func() error {
-		if err := u.stage(ctx); err != nil {
-			return err
-		}
-		return x.recheckAccess(ctx, work)
-	})
+	err := r.whileRenewed(ctx, func() error { return u.stage(ctx) })
 	switch {
-	case errors.Is(err, errAccessChanged) && r.cancel(ctx) == nil:
-		return notRestored("repeat the command", err.Error())
 	case errors.Is(err, client.ErrNoSpace) && r.cancel(ctx) == nil:
 		return notRestored(makeRoom, "the disks have no space for both copies")
 	case err != nil:

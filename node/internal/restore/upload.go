@@ -26,9 +26,10 @@ const (
 type upload struct {
 	cluster  *remote.Cluster
 	plan     *restorePlan
-	id       wire.Digest // of the approval
-	staged   bool        // its steps are those of a control.Stage
-	wasEmpty bool        // the target had no data, and so no transactions
+	id       wire.Digest            // of the approval
+	staged   bool                   // its steps are those of a control.Stage
+	wasEmpty bool                   // the target had no data, and so no transactions
+	access   map[string]wire.Digest // by keyspace, for directory.SameAccess
 	progress func(sent, total int64)
 
 	mu        sync.Mutex
@@ -54,7 +55,7 @@ func (u *upload) step(ctx context.Context, k *plannedKeyspace, op control.Restor
 	op.Keyspace = []byte(k.name)
 	var sent control.Op = &op
 	if u.staged {
-		sent = &control.Stage{Restore: op}
+		sent = &control.Stage{Restore: op, Access: u.access[k.name]}
 	}
 	for wait := firstRestorePause; ; wait = flow.Backoff(wait, firstRestorePause, lastRestorePause) {
 		u.mu.Lock()
