@@ -100,7 +100,7 @@ get ann
 	lease, err := c.client.Keyspace("audit").Grant(c.t.Context(), 600)
 	c.must(err)
 	c.ok("", "put", "leased", "1", "--keyspace", "audit", "--lease", strconv.FormatInt(lease.ID, 16))
-	c.expect("\nput ann 0\nget leased --keyspace audit\n", "txn --table x", exitFailed, "has a lease; ")
+	c.expect("\nput ann 70\nget leased --keyspace audit\n", "txn --table x", exitDone, "SUCCESS OK leased 1")
 	c.expectHTTP("POST /v1/txn?table=x", `{"then":[{"key":"eve","delete":true},{"key":"joe","delete":true},{"key":"a/1","table":"t"}]}`, nil, 200, `{"deleted":1},{"deleted":1},{"create"`)
 	c.expectHTTP("POST /v1/txn", `{"then":[{"key":"paid","keyspace":"audit"}]}`, nil, 403, "--txn-keyspaces")
 	c.expect("", "gateway --listen 127.0.0.1:0 --txn-keyspaces a,b", exitUsage, "without --serve")

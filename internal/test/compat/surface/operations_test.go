@@ -21,8 +21,9 @@ func observeOperations(t *testing.T, tagma string) {
 		`POST /v1/txn {"then":[{"key":"a","value":"1","keyspace":"unlisted"}]}`)
 
 	o.each("backup series --incremental", "backup series --incremental --allow-partial-transactions", "backup ls series", "verify series",
-		"backup prune series --keep 1 --dry-run", "backup prune series --keep 1",
-		"restore series --keyspace audit --as copy", "restore series --keyspace audit", "restore series --keyspace audit --cancel",
+		"backup prune series --keep 1 --dry-run", "backup prune series --keep 1")
+	o.run("", "put transfer 31 --keyspace audit") // a restore that would change nothing needs no --yes
+	o.each("restore series --keyspace audit --as copy", "restore series --keyspace audit", "restore series --keyspace audit --cancel",
 		"restore series --table bank --as second --propose table.txt", "restore series --table bank --as second",
 		"restore series --dir rehearsed --rehearsal --bump-revision 1000 --mark-compacted")
 	o.awaitHealth()
