@@ -146,6 +146,7 @@ func TestLimitsAreCheckedBeforeSending(t *testing.T) {
 
 // TestUnknownWhenLost: an operation that was sent and not answered is unknown.
 func TestUnknownWhenLost(t *testing.T) {
+	t.Parallel()
 	c := open(t, startNodes(t, 4, map[int]string{0: "mute", 1: "mute", 2: "mute", 3: "mute"}), 500*time.Millisecond)
 	testcluster.AwaitLinks(t, c, 4) // nothing is sent until the handshakes are over
 	if _, _, err := c.Put(context.Background(), kv.Put{Key: []byte("k")}); !client.Unknown(err) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -324,6 +325,7 @@ func TestTransferEnds(t *testing.T) {
 // TestLiarTakesNotTheWholeRate: a liar asks for the largest row again and again, of whoever
 // may serve the late replica.
 func TestLiarTakesNotTheWholeRate(t *testing.T) {
+	testenv.FullTier(t)
 	l := &loaded{every: 64}
 	l.turn = func() {
 		for _, to := range []int{0, 2} {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -118,6 +119,7 @@ func countRows(m *seat) (n int) {
 
 // At 240 kbit/s every long answer is overdue, and takes longer than sources keep an unused state.
 func TestTransferUsesASlowLinkWell(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	const rate = 300
 	for _, rows := range []sizedRows{{3000, 10}, {300, 1000}, {1, 600 << 10}} {

@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
 // The new group has other slots and other members, and the keys are deleted there. The list
 // still has the rows of its revision.
 func TestListContinuesAcrossAMove(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := newTwoGroups(t)
 	c.start(0, 1, 2, 3, 4)

@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -241,6 +242,7 @@ func TestOverrideAdmitsAnEquivalentMachine(t *testing.T) {
 }
 
 func TestEmptyDirectoryOfACustomCluster(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := newCluster(t, 4, func(g *client.Genesis) { g.Renewal = true })
 	c.startMachine(nil, 3) // first, so there is nobody to ask yet

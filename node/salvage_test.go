@@ -15,6 +15,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // damage turns a bit of a file, at an offset.
@@ -150,6 +151,7 @@ func TestSalvageOfADamagedLog(t *testing.T) {
 // TestSalvageWithoutEpochs: the folder of a member with a new key lost the small file that
 // says so. Log and rows tell the same.
 func TestSalvageWithoutEpochs(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := newCluster(t, 4)
 	c.genesis.Renewal = true

@@ -84,6 +84,7 @@ func TestSuddenlySlowPrimaryIsLeft(t *testing.T) {
 // A primary is not left because links, disks or clients are slow, nor because clients
 // keep their requests from it [I9].
 func TestPaceDeposesNobody(t *testing.T) {
+	testenv.FullTier(t)
 	for _, x := range []struct{ callers, link, disk int }{{1, 100, 5}, {1, 800, 5}, {10, 800, 5}, {60, 2, 600}, {60, 2, 1000}, {60, 2, 2000}} {
 		g := newTimed(t)
 		random := rand.New(rand.NewPCG(1, 1))
@@ -158,6 +159,7 @@ func TestUnfairPrimaryIsLeft(t *testing.T) {
 // While the group copies in bulk, proposals may queue on the primary's link for 250 ms, but not for
 // longer, and not after the copy [I9].
 func TestCopyingExcusesBoundedQueueing(t *testing.T) {
+	testenv.FullTier(t)
 	for _, c := range []struct{ ms, viewWhileCopying int }{{150, 0}, {400, 1}} {
 		g := newTimed(t)
 		g.link = func(from, _ int, kind Kind) int {

@@ -59,6 +59,7 @@ func (c tableCluster) expect(stdin, command string, code int, want string) {
 }
 
 func TestTables(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startTableCluster(t)
 	c.checkCommands()

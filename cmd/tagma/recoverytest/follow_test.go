@@ -60,6 +60,7 @@ func (c *cluster) watch(x *client.Client, keyspace string) <-chan error {
 }
 
 func TestApplicationsFollowARestore(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 6, twoGroups)
 	x := c.client("old")
 	readOnly := testcluster.Connect(c, client.Options{Genesis: c.nodes.Genesis, Key: c.nodes.Key("client"), TrustAge: time.Hour})

@@ -75,6 +75,7 @@ func TestFaultyNodeCannotVetoARecovery(t *testing.T) {
 }
 
 func TestRecoverQuorumChecksItsSurvivors(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 4, func(*client.Genesis) {})
 	c.stop("old/node-2") // so that all others take part in the write
 	c.check(c.increment(c.client("old"), "shop"))

@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )
@@ -62,7 +63,10 @@ func (c *cluster) access(x *client.Client, ops ...kv.Access) {
 	}
 }
 
-func TestRestoreOfAKeyspaceWithUsers(t *testing.T) { underBothRestores(t, restoreWithUsers) }
+func TestRestoreOfAKeyspaceWithUsers(t *testing.T) {
+	testenv.FullTier(t)
+	underBothRestores(t, restoreWithUsers)
+}
 
 func restoreWithUsers(t *testing.T, c *cluster) {
 	x := c.client("old")
@@ -107,6 +111,7 @@ func restoreWithUsers(t *testing.T, c *cluster) {
 }
 
 func TestRestoreLosesNoLastCopy(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 1, protocol3)
 	c.tagma("put k precious")
 	c.tagma("put k saved")

@@ -194,6 +194,7 @@ func TestStagedRestoreOfATableBesideTransfers(t *testing.T) {
 }
 
 func TestStagedRestoreAfterAnUpgrade(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 1, func(g *client.Genesis) { protocol3(g); g.Operators = make([]string, 2) })
 	c.tagma("put k precious")
 	c.tagma("put k saved")

@@ -21,12 +21,10 @@ import (
 
 // TestUnfinishedFixtures opens what scripts/fixtures.sh wrote with Release3.
 func TestUnfinishedFixtures(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	for _, f := range []Fixture{UnfinishedClean, UnfinishedKilled} {
 		t.Run(string(f), func(t *testing.T) {
-			if f == UnfinishedClean {
-				testenv.FullTier(t)
-			}
 			t.Run("state", func(t *testing.T) { checkUnfinished(t, f) })
 			t.Run("finishes", func(t *testing.T) { checkFinishes(t, startUnfinished(t, f)) })
 			t.Run("series", func(t *testing.T) { checkSeries(t, f) })

@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
@@ -67,6 +68,7 @@ func delayingProxy(t *testing.T, target string, there, back time.Duration) strin
 // Whatever the other nodes send to node 3 arrives later than the time bound allows. Under
 // protocol 2 it then refuses to vote, and under later ones it only votes late.
 func TestReplicaBehindASlowLinkIsNotToldToFixItsClock(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	for version, reason := range map[int]string{protocol.V2: "no clock skew", protocol.Newest: "operations in time"} {
 		t.Run(fmt.Sprint("protocol ", version), func(t *testing.T) {

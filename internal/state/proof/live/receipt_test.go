@@ -17,9 +17,11 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 func TestReceiptsAcrossMovesAndMembers(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 8, nil)
 	app, name := c.open(), []byte(client.DefaultKeyspace)
 	c.put(app, "k", "before")
