@@ -1,7 +1,6 @@
 package mix
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,7 +29,6 @@ type layout struct {
 	GroupSize int `json:"group_size"`
 	Settled   bool
 	Groups    []health.Placement
-	Moves     []health.Move
 }
 
 // keyspaces is the output of `tagma keyspace ls`.
@@ -59,7 +57,7 @@ func (t *turn) quota(ctx context.Context) error {
 
 // await gives the cluster some time to carry a change out, during which the entry counts as under way.
 func (t *turn) await(ctx context.Context, what string, done func() bool) error {
-	defer t.begin(t.name)()
+	defer t.start()()
 	for end := time.Now().Add(callTimeout); !done(); {
 		if time.Now().After(end) || !launch.Sleep(ctx, 2*time.Second) {
 			return fmt.Errorf("%s is still to come", what)
@@ -100,34 +98,6 @@ func (t *turn) split(ctx context.Context) error {
 	}
 	t.interruptible = false // with the limit left in place, the shards would multiply
 	return errors.Join(err, t.set(ctx, "shard-bytes", noShardLimit))
-}
-
-func (t *turn) startMove(ctx context.Context) error {
-	names, err := pick(t.random, t.datasets()...).shards(ctx)
-	if err != nil {
-		return err
-	}
-	l, err := query[layout](ctx, t, "group", "ls")
-	if err != nil {
-		return err
-	}
-	return t.operate(ctx, "keyspace", "move", pick(t.random, names...), fmt.Sprint(pick(t.random, l.Groups...).Group)).err()
-}
-
-func (t *turn) move(ctx context.Context) error {
-	if err := t.startMove(ctx); err != nil {
-		return err
-	}
-	return t.awaitSettled(ctx)
-}
-
-func (t *turn) cancelMove(ctx context.Context) error {
-	refused := t.as("move").startMove(ctx) // then another move may be under way
-	l, err := query[layout](ctx, t, "group", "ls")
-	if len(l.Moves) == 0 {
-		return cmp.Or(refused, err, errors.New("the move has ended already"))
-	}
-	return t.operate(ctx, "move", "cancel", fmt.Sprint(pick(t.random, l.Moves...).Move)).err()
 }
 
 func (t *turn) listNodes(ctx context.Context) ([]health.Node, error) {
@@ -201,10 +171,11 @@ func (t *turn) drain(ctx context.Context) error {
 func (t *turn) rotate(ctx context.Context) error {
 	n := t.taint()
 	old := keyIn(n.dir())
+	defer t.start()()
 	if err := n.restart(nil, "--renew", "10s"); err != nil {
 		return err
 	}
-	if t.interruptible && t.random.IntN(3) == 0 {
+	if t.interrupts() {
 		t.linger(ctx)
 		t.overlapped(entryInterrupt, t.name)
 		return n.restart(nil)
@@ -225,30 +196,6 @@ func (t *turn) resize(ctx context.Context) error {
 		t.linger(ctx)
 	}
 	return errors.Join(err, t.setGroupSize(ctx, groupSize))
-}
-
-func (t *turn) compact(ctx context.Context) error {
-	if t.random.IntN(2) == 0 {
-		return t.operate(ctx, "table", "compact", t.bank.name, "--keep", "2").err()
-	}
-	began, key := model.Now(), []byte("compacted")
-	_, revision, err := t.shop.keyspace().Put(ctx, kv.Put{Key: key})
-	if err != nil {
-		return err
-	}
-	return t.change(ctx, t.unique("compaction"), present, func() (string, error) {
-		_, _, err := t.shop.keyspace().Range(ctx, kv.Range{Interval: kv.Key(key), Revision: revision - 1})
-		if t.shop.ledger.RolledBack(began) {
-			return "", errors.New("a restore compacts too")
-		} else if errors.Is(err, kv.CodeCompacted) {
-			return present, nil
-		}
-		return "", err
-	}, "compaction", fmt.Sprint(revision), "--keyspace", t.shop.name)
-}
-
-func (t *turn) defrag(ctx context.Context) error {
-	return t.operate(ctx, "defrag", "--keyspace", t.shop.name).err()
 }
 
 func (t *turn) changeTables(ctx context.Context) error {

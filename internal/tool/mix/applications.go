@@ -12,7 +12,6 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -35,7 +34,13 @@ func (r *run) startApplications(ctx context.Context) *applications {
 			next := r.judged(e.name, e.caller(r))
 			a.steps[e.name] = next
 			a.running.Go(func() {
-				for launch.Sleep(calling, rand.N(2*e.period)) {
+				for {
+					select {
+					case <-calling.Done():
+						return
+					case <-r.wake[e.name]:
+					case <-time.After(rand.N(2 * e.period)):
+					}
 					r.note(e.name, next(calling))
 				}
 			})
@@ -86,7 +91,7 @@ func (r *run) transfers() step {
 			_, err := model.Transfer(ctx, t, accounts)
 			if err == nil {
 				r.transferred.Add(1)
-			} else if r.torn.Load() {
+			} else if r.bank.lossy.Load() {
 				return errors.New(err.Error()) // a missing account is no violation then
 			}
 			return err
@@ -163,7 +168,13 @@ func (r *run) verifiedReads() step {
 	}
 }
 
-// scans reads with a read-only key, and tries to write with it.
+// A read-only key works in bursts, which leave CPU time for the rest of the run.
+const (
+	burst    = 300 * time.Millisecond
+	scanners = 4
+)
+
+// scans reads without a pause with a read-only key, abandons some reads, and tries to write.
 func (r *run) scans() step {
 	via := &dataset{client: r.reader, name: r.bank.name, isTable: true}
 	return func(ctx context.Context) error {
@@ -172,7 +183,17 @@ func (r *run) scans() step {
 				return model.Revocation.Violated("a read-only key has written")
 			}
 		}
-		_, err := via.read(ctx, model.MoneyPrefix)
-		return cmp.Or(err, r.bank.scan(ctx, via))
+		bursting, cancel := context.WithTimeout(ctx, burst)
+		defer cancel()
+		var callers sync.WaitGroup
+		defer callers.Wait()
+		for range scanners {
+			callers.Go(func() {
+				for err := error(nil); err == nil; {
+					_, err = via.read(bursting, model.MoneyPrefix)
+				}
+			})
+		}
+		return r.bank.scan(ctx, via)
 	}
 }

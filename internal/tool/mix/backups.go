@@ -5,11 +5,15 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/model"
 )
 
@@ -90,13 +94,39 @@ func (t *turn) backUp(ctx context.Context, dir string, flags ...string) error {
 	}
 	b.path, b.taken, b.output = cmp.Or(printed.Backup, dir), model.Since(called), r.text()
 	t.backups.add(b)
+	if t.random.IntN(4) == 0 {
+		return t.verify(ctx, b)
+	}
 	return nil
 }
 
 // prune follows a backup, as in a schedule.
 func (t *turn) prune(ctx context.Context) error {
-	return errors.Join(t.as("incremental").incrementalBackup(ctx),
-		t.operate(ctx, "backup", "prune", t.series(), "--keep", pick(t.random, "1", "2")).err())
+	failed := t.as("incremental").incrementalBackup(ctx)
+	before := slices.DeleteFunc(t.backups.kept(t.Dir), func(b backup) bool { return filepath.Dir(b.path) != t.series() })
+	keep := 1 + t.random.IntN(2)
+	r := t.operate(ctx, "backup", "prune", t.series(), "--keep", strconv.Itoa(keep))
+	left := slices.DeleteFunc(slices.Clone(before), func(b backup) bool { return !exists(t.path(b.path)) })
+	all, _ := fs.Glob(os.DirFS(t.path(t.series())), "[0-9]*") // the pattern is valid
+	// After an unstaged restore, it may also keep the last backup that has the target.
+	surplus := len(left) > keep && !t.has(entryUpgrade)
+	if r.outcome == model.NotDone && len(left) < len(before) || r.outcome == model.Done && surplus || len(all) < min(keep, len(before)) {
+		return model.Outcomes.Violated("%d of %d backups are left after the command %v has exited with %d", len(left), len(before), r.args, r.code)
+	}
+	if len(left) > 0 && len(left) < len(before) {
+		failed = errors.Join(failed, t.verify(ctx, left[0]))
+	}
+	return errors.Join(failed, r.err())
+}
+
+// verify requires that a backup is intact for as long as it is kept.
+func (t *turn) verify(ctx context.Context, b backup) error {
+	defer t.start()()
+	r := t.tagma(ctx, "verify", b.path)
+	if r.code == exitBad && exists(t.path(b.path)) {
+		return model.WayBack.Violated("a backup does not verify: %v", r.err())
+	}
+	return r.err()
 }
 
 func (t *turn) restoreKeyspace(ctx context.Context) error {
@@ -110,7 +140,36 @@ func (t *turn) restoreAny(ctx context.Context, d *dataset) error {
 	if t.random.IntN(4) == 0 {
 		return t.restoreCopy(ctx, d, b)
 	}
+	if !t.inForce(protocol.StagedRestores) {
+		return t.restore(ctx, d, b)
+	}
+	switch variant := t.random.IntN(4); {
+	case variant == 0 && d != t.vault: // whose restore needs consent for its users
+		return t.cancelRestore(ctx, d, b)
+	case variant <= 1:
+		return t.restore(ctx, d, b, keepAccess)
+	}
 	return t.restore(ctx, d, b)
+}
+
+const keepAccess = "--keep-access"
+
+// cancelRestore kills a restore, and cancels it. If that succeeds, the data must be unchanged.
+func (t *turn) cancelRestore(ctx context.Context, d *dataset, b backup) error {
+	defer t.start()()
+	args := []string{"restore", b.path, "--" + d.kind(), d.name}
+	end := d.ledger.Restore(b.taken)
+	r := t.interrupt(ctx, append(args, "--yes")...)
+	outcome := r.outcome
+	if outcome == model.Unknown {
+		r = t.operate(ctx, append(args, "--cancel")...)
+		if r.code == 0 {
+			outcome = model.NotDone
+		}
+	}
+	end(outcome)
+	t.backups.noteRestore(begunRestore{args, d, b.taken}, outcome)
+	return errors.Join(r.err(), t.audit(ctx, d))
 }
 
 func (d *dataset) kind() string {
@@ -121,18 +180,20 @@ func (d *dataset) kind() string {
 }
 
 // restore replaces a dataset. The operator adds --yes when asked to, and so agrees to what the request says.
-func (t *turn) restore(ctx context.Context, d *dataset, b backup) error {
-	args := []string{"restore", b.path, "--" + d.kind(), d.name}
+func (t *turn) restore(ctx context.Context, d *dataset, b backup, flags ...string) error {
+	args := slices.Clip(append([]string{"restore", b.path, "--" + d.kind(), d.name}, flags...))
 	end := func(model.Outcome) {}
-	if d.ledger.RolledBack(model.Now()) || t.torn.Load() { // otherwise the target has data, and nothing may change without --yes
+	if d.ledger.RolledBack(model.Now()) || d.lossy.Load() { // otherwise the target has data, and nothing may change without --yes
 		end = d.ledger.Restore(b.taken)
 	}
 	deleted := t.access.users.Revoked()
 	r := t.tagma(ctx, args...)
 	end(r.outcome)
 	if r.code == exitUsage && strings.Contains(r.next(), "--yes") {
-		agreeIfNamed(&t.access.users, r.text())
-		t.access.users.Agree(slices.DeleteFunc(t.access.users.Revoked(), func(name string) bool { return slices.Contains(deleted, name) })...) // too late for the request
+		if d == t.vault && !slices.Contains(flags, keepAccess) {
+			agreeIfNamed(&t.access.users, r.text())
+			t.access.users.Agree(slices.DeleteFunc(t.access.users.Revoked(), func(name string) bool { return slices.Contains(deleted, name) })...) // too late for the request
+		}
 		end = d.ledger.Restore(b.taken)
 		r = t.operate(ctx, append(args, "--yes")...)
 		end(r.outcome)
@@ -164,9 +225,16 @@ func (t *turn) restoreCopy(ctx context.Context, d *dataset, b backup) error {
 	return errors.Join(err, t.tagma(ctx, c.kind(), "delete", c.name, "--yes").err())
 }
 
-func (t *turn) restoreCluster(context.Context) error {
+// restoreCluster verifies a backup while the old cluster still runs, and then gives that up.
+func (t *turn) restoreCluster(ctx context.Context) error {
+	b := pick(t.random, t.backups.kept(t.Dir)...)
+	if err := t.verify(ctx, b); err != nil {
+		return err
+	}
 	return t.rebuildWith(func(ctx context.Context) (dir string, _ error) {
-		b := pick(t.random, t.backups.kept(t.Dir)...)
+		if !exists(t.path(b.path)) {
+			b = pick(t.random, t.backups.kept(t.Dir)...)
+		}
 		dir = filepath.Join(clustersDir, t.unique("restored"))
 		if t.random.IntN(3) > 0 || t.restoreByProposal(ctx, b, dir) != nil {
 			dir = filepath.Join(clustersDir, t.unique("restored"))

@@ -9,18 +9,19 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/model"
 )
 
-// Campaign runs consecutive seeds, one at a time.
+// Campaign runs ascending seeds, one at a time.
 type Campaign struct {
-	Options               // of the first run; without Entries each seed draws its own, and each gets a directory in Dir
-	Without []string      // entries that no run has
-	For     time.Duration // in which further seeds begin
-	Matrix  string        // file that accumulates the pairs; may be empty
-	Shrink  bool
-	Keep    bool // the directories of runs that pass, too
-	Out     io.Writer
+	Options                // of the first run; without Entries each seed draws its own, and each gets a directory in Dir
+	Without  []string      // entries that no run has
+	For      time.Duration // in which further seeds begin
+	Matrices []string      // files with the pairs of other campaigns; the first gets those of this one
+	Shrink   bool
+	Keep     bool // the directories of runs that pass, too
+	Out      io.Writer
 }
 
 func (c *Campaign) printf(format string, args ...any) {
@@ -29,27 +30,21 @@ func (c *Campaign) printf(format string, args ...any) {
 
 // Run returns the seeds that have violated the model.
 func (c *Campaign) Run(ctx context.Context) (failed []uint64, _ error) {
-	pairs, err := ReadMatrix(c.Matrix)
+	newest, err := newestProtocol(ctx, c.Binary)
 	if err != nil {
 		return nil, err
-	}
-	if previous, err := previousProtocol(ctx, c.Binary); err != nil {
-		return nil, err
-	} else if previous == 0 {
+	} else if !protocol.Has(newest-1, protocol.Transactions) { // which the applications need
 		c.Without = append(c.Without, entryUpgrade)
 	}
-	for o, began := c.Options, time.Now(); o.Seed == c.Seed || time.Since(began) < c.For; o.Seed++ {
-		if c.Entries == nil {
-			o.Entries = Draw(o.Seed)
-		}
-		o.Entries = slices.DeleteFunc(slices.Clone(o.Entries), func(name string) bool { return slices.Contains(c.Without, name) })
+	o := c.Options
+	if o.Reached, err = ReadMatrix(c.Matrices...); err != nil {
+		return nil, err
+	}
+	for began := time.Now(); o.Seed == c.Seed || time.Since(began) < c.For; o.Seed = c.next(o.Seed, o.Reached) {
+		o.Entries = c.entries(o.Seed)
 		report, err := c.once(ctx, o)
 		if len(report.Violations) > 0 {
 			failed = append(failed, o.Seed)
-		}
-		pairs.Add(report.Pairs)
-		if err == nil && c.Matrix != "" {
-			err = pairs.Save(c.Matrix)
 		}
 		if err != nil {
 			return failed, err
@@ -57,11 +52,47 @@ func (c *Campaign) Run(ctx context.Context) (failed []uint64, _ error) {
 		if c.Shrink && len(report.Violations) > 0 {
 			c.shrink(ctx, o, report.Violations[0])
 		}
+		if o.Reached, err = c.record(o.Reached, report.Pairs); err != nil {
+			return failed, err
+		}
 	}
 	if c.For > 0 {
-		c.printf("%v", pairs)
+		c.printf("%v", o.Reached)
 	}
 	return failed, nil
+}
+
+// record adds a run's pairs, and returns those that all campaigns have reached by now.
+func (c *Campaign) record(reached, pairs Matrix) (Matrix, error) {
+	if len(c.Matrices) == 0 {
+		reached.Add(pairs)
+		return reached, nil
+	}
+	if err := pairs.AddTo(c.Matrices[0]); err != nil {
+		return nil, err
+	}
+	return ReadMatrix(c.Matrices...)
+}
+
+func (c *Campaign) entries(seed uint64) []string {
+	names := slices.Clone(c.Entries)
+	if names == nil {
+		names = Draw(seed)
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(c.Without, name) })
+}
+
+const seedsAhead = 8
+
+// next returns, of the few seeds after this one, the first that draws the most missing pairs.
+func (c *Campaign) next(seed uint64, reached Matrix) (best uint64) {
+	most := -1
+	for ahead := range uint64(seedsAhead) {
+		if missing, _ := reached.Missing(c.entries(seed + 1 + ahead)); len(missing) > most {
+			best, most = seed+1+ahead, len(missing)
+		}
+	}
+	return best
 }
 
 // once makes a run in a new directory, which it keeps if the run fails.

@@ -35,6 +35,7 @@ type dataset struct {
 	user    string // as whom to log in, if it has users
 
 	ledger model.Ledger
+	lossy  atomic.Bool // a loss was announced, which can leave half a transaction
 	opened atomic.Pointer[client.Table]
 }
 
@@ -179,7 +180,7 @@ func (d *dataset) scan(ctx context.Context, via *dataset) error {
 
 // judge checks what a dataset held at one moment of a span, before which so many transfers were acknowledged.
 func (r *run) judge(d *dataset, pairs []kv.KV, read model.Span, transfers int64) error {
-	if err := d.checkLedger(pairs, read); err != nil || d != r.bank || r.torn.Load() {
+	if err := d.checkLedger(pairs, read); err != nil || d != r.bank || d.lossy.Load() {
 		return err
 	}
 	var books model.Books

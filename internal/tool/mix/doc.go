@@ -3,8 +3,8 @@
 // command line, so it can test a released binary too.
 //
 // A seed enables about half of the entries in entries.go, because a run with fewer kinds of operation
-// goes deeper into each (swarm testing, Groce et al., 2012). The seed also fixes the order and the
-// choices of commands and faults, but not their timing, so a failure may need several runs to recur.
+// goes deeper into each (swarm testing, Groce et al., 2012). The seed also fixes the choices
+// of each command and fault, but not their order and timing, so a failure may need several runs to recur.
 //
 // No entry may aim at a particular bug: the point is to draw the combinations that
 // nobody has thought of. All lies and disk damage hit one node, so every group stays within f.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 )
 
@@ -19,6 +18,15 @@ const (
 	fault
 )
 
+// layers are the parts of a cluster that a fault uses. Faults overlap only if they share none.
+type layers int
+
+const (
+	processes layers = 1 << iota
+	links
+	diskSpace
+)
+
 // entry is one kind of operation. A new feature adds its entry to the table below.
 type entry struct {
 	name string
@@ -28,8 +36,10 @@ type entry struct {
 	callers int
 	period  time.Duration // mean pause of each caller
 
-	do   func(*turn, context.Context) error // of an action or a fault
-	most int                                // turns in one run; 0 means no limit
+	do     func(*turn, context.Context) error // of an action or a fault
+	most   int                                // turns in one run, and one more as a companion; 0 means no limit
+	once   bool                               // it cannot have that further turn
+	layers layers                             // of a fault
 }
 
 // The entries that also affect how the cluster is set up, or how commands run.
@@ -58,12 +68,12 @@ var entries = []entry{
 	{name: "watches", caller: (*run).watches, callers: 1, period: time.Second},
 	{name: "verified", caller: (*run).verifiedReads, callers: 1, period: time.Second},
 	{name: entryEtcd, caller: (*run).etcdCalls, callers: 1, period: time.Second},
-	{name: entryReader, caller: (*run).scans, callers: 1, period: 400 * time.Millisecond},
+	{name: entryReader, caller: (*run).scans, callers: 1, period: 3 * time.Second},
 
 	{name: "split", list: action, do: (*turn).split, most: 3},
 	{name: "move", list: action, do: (*turn).move},
 	{name: "cancel", list: action, do: (*turn).cancelMove},
-	{name: "add", list: action, do: (*turn).addNode, most: 1},
+	{name: "add", list: action, do: (*turn).addNode, most: 1, once: true},
 	{name: "drain", list: action, do: (*turn).drain, most: 1},
 	{name: "replace", list: action, do: (*turn).replaceSuspect, most: 1},
 	{name: "rotate", list: action, do: (*turn).rotate, most: 1},
@@ -82,18 +92,18 @@ var entries = []entry{
 	{name: "restore-table", list: action, do: (*turn).restoreTable},
 	{name: "restore-cluster", list: action, do: (*turn).restoreCluster, most: 3},
 	{name: entryRecover, list: action, do: (*turn).recoverGroups},
-	{name: entryUpgrade, list: action, do: (*turn).upgrade},
+	{name: entryUpgrade, list: action, do: (*turn).upgrade, most: 4},
 
-	{name: "kill", list: fault, do: (*turn).kill},
-	{name: "pause", list: fault, do: (*turn).pause},
-	{name: entryCut, list: fault, do: (*turn).cut},
-	{name: entryFirewall, list: fault, do: (*turn).firewall},
-	{name: "liar", list: fault, do: (*turn).lie},
-	{name: FullDisk, list: fault, do: (*turn).fillDisk},
-	{name: "wipe", list: fault, do: (*turn).wipe, most: 2},
-	{name: "stale-disk", list: fault, do: (*turn).revertDisk, most: 2},
-	{name: "flip", list: fault, do: (*turn).flipBit, most: 2},
-	{name: "quorum-loss", list: fault, do: (*turn).loseQuorum, most: 1},
+	{name: "kill", list: fault, layers: processes, do: (*turn).kill},
+	{name: "pause", list: fault, layers: processes, do: (*turn).pause},
+	{name: entryCut, list: fault, layers: links, do: (*turn).cut},
+	{name: entryFirewall, list: fault, layers: processes | links, do: (*turn).firewall},
+	{name: "liar", list: fault, layers: processes, do: (*turn).lie},
+	{name: FullDisk, list: fault, layers: diskSpace, do: (*turn).fillDisk},
+	{name: "wipe", list: fault, layers: processes, do: (*turn).wipe, most: 2},
+	{name: "stale-disk", list: fault, layers: processes, do: (*turn).revertDisk, most: 2},
+	{name: "flip", list: fault, layers: processes, do: (*turn).flipBit, most: 2},
+	{name: "quorum-loss", list: fault, layers: processes | links | diskSpace, do: (*turn).loseQuorum, most: 1, once: true},
 	{name: entryInterrupt, list: fault}, // it acts within the operator's commands
 }
 
@@ -126,51 +136,6 @@ func Draw(seed uint64) (names []string) {
 
 func selected(l list, names []string) []entry {
 	return slices.DeleteFunc(slices.Clone(entries), func(e entry) bool { return e.list != l || !slices.Contains(names, e.name) })
-}
-
-// deck deals the entries of a list in shuffled rounds, so that even a short run gets each. An entry is
-// out of the deck while it runs, and so never overlaps itself.
-type deck struct {
-	mu           sync.Mutex
-	random       *rand.Rand
-	round, after []entry
-	turns        map[string]int
-}
-
-func newDeck(seed uint64, from []entry) *deck {
-	return &deck{random: source(seed), turns: map[string]int{}, round: slices.DeleteFunc(from, func(e entry) bool { return e.do == nil })}
-}
-
-// take returns an entry and the number of its turn, which is 0 if there is none.
-func (d *deck) take() (e entry, turn int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if len(d.round) == 0 {
-		d.round, d.after = d.after, nil
-	}
-	if len(d.round) == 0 {
-		return e, 0
-	}
-	i := d.random.IntN(len(d.round))
-	e = d.round[i]
-	d.round = slices.Delete(d.round, i, i+1)
-	d.turns[e.name]++
-	return e, d.turns[e.name]
-}
-
-// dealt reports whether every entry has had a turn.
-func (d *deck) dealt() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return len(d.round) == 0 || d.turns[d.round[0].name] > 0
-}
-
-func (d *deck) putBack(e entry) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.turns[e.name] != e.most {
-		d.after = append(d.after, e)
-	}
 }
 
 // Shrink drops ever smaller parts of a list of entries for as long as a run of the rest still fails.

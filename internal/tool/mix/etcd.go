@@ -72,7 +72,7 @@ func (r *run) actAsClerk(ctx context.Context, c etcdserverpb.KVClient) error {
 		return err // the outcome stays unknown
 	}
 	end(model.Done)
-	if _, err := c.Put(ctx, &etcdserverpb.PutRequest{Key: []byte("forbidden")}); err == nil && !r.torn.Load() {
+	if _, err := c.Put(ctx, &etcdserverpb.PutRequest{Key: []byte("forbidden")}); err == nil && !r.vault.lossy.Load() {
 		return model.Revocation.Violated("an etcd user has written outside its role")
 	}
 	called := model.Now()

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/internal/tool/proxy"
@@ -26,17 +26,68 @@ func (t *turn) taint() *node {
 // bystander returns a keyspace that no action touches.
 func (t *turn) bystander() string { return fmt.Sprint("bystander", t.random.IntN(8)) }
 
-// hold keeps up a fault of some nodes for a few seconds, and until a healthy group has served a write.
+// victim is the node that the present faults share, so that together they stay within f.
+type victim struct {
+	mu     sync.Mutex
+	node   *node
+	faults int
+}
+
+// claim returns the present victim, or else the first of some nodes. It returns nil if the victim is none of them.
+func (v *victim) claim(nodes []*node) *node {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.faults == 0 {
+		v.node = nodes[0]
+	} else if !slices.Contains(nodes, v.node) {
+		return nil
+	}
+	v.faults++
+	return v.node
+}
+
+func (v *victim) release() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.faults--
+}
+
+// strike applies a fault to one of some nodes, once no other node has one.
+func (t *turn) strike(ctx context.Context, nodes []*node, apply func(*node) error) error {
+	t.random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	t.meet() // first, because a companion may need another victim
+	n := t.site.victim.claim(nodes)
+	for ; n == nil; n = t.site.victim.claim(nodes) {
+		if !launch.Sleep(ctx, 200*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+	defer t.site.victim.release()
+	defer t.start()()
+	return apply(n)
+}
+
+// hold keeps up a fault of some nodes for a few seconds, and until healthy groups have served a put and a transaction.
 func (t *turn) hold(ctx context.Context, affected ...*node) error {
-	defer t.begin(t.name)()
 	t.log.Printf("%s: nodes %v", t.name, affected)
 	t.linger(ctx)
-	keyspace := t.bystander()
-	return t.Patience.Require(ctx, model.Bystanders, "a put to a healthy group", func() error {
-		if !t.mustServe(ctx, keyspace, affected) {
-			return nil
+	keyspaces := slices.Compact([]string{t.bystander(), t.bystander()})
+	return t.Patience.Require(ctx, model.Bystanders, "writing to healthy groups", func() (err error) {
+		var parts []client.Part
+		put := kv.Put{Key: []byte(t.unique("probe"))} // which no earlier transaction has locked
+		for _, name := range keyspaces {
+			if t.site.full.Load() || !t.mustServe(ctx, name, affected) {
+				continue
+			}
+			c := t.client.Keyspace(name)
+			if _, _, err := c.Put(ctx, put); err != nil {
+				return fmt.Errorf("a put to %s: %w", name, err)
+			}
+			parts = append(parts, c.Part(kv.Txn{Then: []kv.Op{put}}))
 		}
-		_, _, err := t.client.Keyspace(keyspace).Put(ctx, kv.Put{Key: []byte("probe")})
+		if len(parts) > 1 {
+			_, err = t.client.Transact(ctx, parts...)
+		}
 		return err
 	})
 }
@@ -47,30 +98,29 @@ func (t *turn) mustServe(ctx context.Context, keyspace string, affected []*node)
 	if recovered := t.site.recovered.Load(); recovered || len(bad) <= 1 {
 		return !recovered
 	}
-	home, err := query[struct {
-		Nodes []int
-		Move  *health.Move
-	}](ctx, t, "keyspace", "describe", keyspace, "--timeout", "2s")
+	home, err := query[home](ctx, t, "keyspace", "describe", keyspace, "--timeout", "2s")
 	return err == nil && home.Move == nil && len(slices.DeleteFunc(bad, func(n *node) bool { return !slices.Contains(home.Nodes, n.id) })) <= 1
 }
 
 func (t *turn) kill(ctx context.Context) error {
-	n := pick(t.random, t.site.all()...)
-	return n.restart(func() error { return t.hold(ctx, n) })
+	return t.strike(ctx, t.site.all(), func(n *node) error {
+		return n.restart(func() error { return t.hold(ctx, n) })
+	})
 }
 
 func (t *turn) pause(ctx context.Context) error {
-	n := pick(t.random, t.site.all()...)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.process == nil {
-		return os.ErrProcessDone
-	}
-	defer n.disturb()()
-	if err := n.process.Cmd.Process.Signal(signalPause); err != nil {
-		return err
-	}
-	return errors.Join(t.hold(ctx, n), n.process.Cmd.Process.Signal(signalResume))
+	return t.strike(ctx, t.site.all(), func(n *node) error {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if n.process == nil {
+			return os.ErrProcessDone
+		}
+		defer n.disturb()()
+		if err := n.process.Cmd.Process.Signal(signalPause); err != nil {
+			return err
+		}
+		return errors.Join(t.hold(ctx, n), n.process.Cmd.Process.Signal(signalResume))
+	})
 }
 
 // disturb records that a running node is out of service until its result is called.
@@ -81,18 +131,20 @@ func (n *node) disturb() (end func()) {
 
 // cut keeps some nodes from hearing one, which still hears them.
 func (t *turn) cut(ctx context.Context) error {
-	ids := t.random.Perm(len(t.site.network.listen))
-	for _, deaf := range ids[1 : 2+t.random.IntN(len(ids)-1)] {
-		t.site.network.set(ids[0], deaf, proxy.Fault{Hole: true})
-		defer t.site.network.set(ids[0], deaf, proxy.Fault{})
-	}
-	n := t.site.all()[ids[0]]
-	defer n.disturb()()
-	return t.hold(ctx, n)
+	linked := len(t.site.network.listen)
+	return t.strike(ctx, t.site.all()[:linked], func(n *node) error {
+		for _, deaf := range t.random.Perm(linked)[:2+t.random.IntN(linked-1)] { // it has no link to itself
+			t.site.network.set(n.id, deaf, proxy.Fault{Hole: true})
+			defer t.site.network.set(n.id, deaf, proxy.Fault{})
+		}
+		defer n.disturb()()
+		return t.hold(ctx, n)
+	})
 }
 
 // firewall hides some nodes from clients and operators, but not from the other nodes.
 func (t *turn) firewall(ctx context.Context) error {
+	defer t.start()()
 	var hidden []*node
 	for _, id := range t.random.Perm(len(t.site.network.fronts))[:2+t.random.IntN(2)] {
 		t.site.network.fronts[id].There.Set(proxy.Fault{Cut: true})
@@ -107,21 +159,24 @@ func (t *turn) firewall(ctx context.Context) error {
 }
 
 func (t *turn) lie(ctx context.Context) error {
-	n := t.taint()
-	if err := n.restart(nil, "--byzantine", pick(t.random, "lie", "lie", "equivocate", "corrupt", "mute")); err != nil {
-		return err
-	}
-	return errors.Join(t.hold(ctx, n), n.restart(nil))
+	return t.strike(ctx, []*node{t.taint()}, func(n *node) error {
+		if err := n.restart(nil, "--byzantine", pick(t.random, "lie", "lie", "equivocate", "corrupt", "mute")); err != nil {
+			return err
+		}
+		return errors.Join(t.hold(ctx, n), n.restart(nil))
+	})
 }
 
 // fillDisk leaves all nodes too little space for writes. Reads must go on, except of data whose
 // restore had begun before.
 func (t *turn) fillDisk(ctx context.Context) error {
+	defer t.start()()
 	t.site.filled.Store(true)
+	t.site.full.Store(true)
+	defer t.site.full.Store(false)
 	if err := t.disk.fill(); err != nil {
 		return err
 	}
-	defer t.begin(t.name)()
 	t.log.Printf("%s: begins", t.name)
 	err := t.await(ctx, "a refusal", func() bool {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -154,11 +209,12 @@ func (s *site) stopped() []*node {
 
 // damage changes the suspect's directory while it is stopped.
 func (t *turn) damage(ctx context.Context, change func(dir string) error) error {
-	n := t.taint()
-	if err := n.restart(func() error { return change(n.dir()) }); err != nil {
-		return err
-	}
-	return t.hold(ctx, n)
+	return t.strike(ctx, []*node{t.taint()}, func(n *node) error {
+		if err := n.restart(func() error { return change(n.dir()) }); err != nil {
+			return err
+		}
+		return t.hold(ctx, n)
+	})
 }
 
 func (t *turn) wipe(ctx context.Context) error { return t.damage(ctx, eraseData) }
@@ -184,7 +240,7 @@ func (t *turn) revertDisk(ctx context.Context) error {
 // loseQuorum takes the suspect and one or two other nodes away until the operator has recovered their
 // groups. Either their hosts lose the data, or they vanish and return afterwards.
 func (t *turn) loseQuorum(ctx context.Context) error {
-	defer t.begin(t.name)()
+	defer t.start()()
 	lost := append(t.site.others(t.random)[:pick(t.random, 1, 1, 1, 2)], t.site.suspect)
 	erased := t.random.IntN(3) == 0
 	for _, n := range lost {
@@ -209,7 +265,8 @@ func (t *turn) loseQuorum(ctx context.Context) error {
 			return os.Rename(n.awayDir(), n.dir()) // it fails if the node has been replaced
 		}))
 	}
-	return err
+	launch.Sleep(ctx, 4*time.Second) // for the nodes to be noticed; the end of the run has another audit
+	return errors.Join(err, t.auditNodes(ctx))
 }
 
 // awayDir holds the node's directory while its host is out of the operator's reach.

@@ -16,7 +16,7 @@ import (
 )
 
 // nodeBound is what a node may hold after a run, whose data takes a few MiB. The memory is the default budget.
-var nodeBound = model.Usage{MemoryMiB: 1024, DiskMiB: 320, OpenFiles: 512}
+var nodeBound = model.Usage{MemoryMiB: 1024, DiskMiB: 320, OpenFiles: 512, Sockets: 48}
 
 // speedChecks are those of `tagma doctor` whose findings depend on the machine.
 var speedChecks = []string{"clock skew", "sync time", "links", "cpu"}
@@ -33,6 +33,7 @@ func (t *turn) finish(ctx context.Context, apps *applications) error {
 	if err := require(model.WayBack, "writing after a clean doctor", t.resume); err != nil {
 		return err
 	}
+	t.note("audit", require(model.Leaks, "the expiry of leases and locks", t.findLeasedKeys))
 	var checks sync.WaitGroup
 	for name, next := range apps.steps {
 		checks.Go(func() { t.note(name, require(model.Bystanders, "the application "+name, next)) })
@@ -137,6 +138,9 @@ func (t *turn) findLeaks(ctx context.Context) error {
 			err = errors.Join(err, fmt.Errorf("keyspace %s is still being deleted or restored", k.Name))
 		}
 	}
+	if r := t.tagma(ctx, "doctor", "--min-free-percent", "0"); !strings.Contains(r.stdout, `"no transaction holds a lock"`) {
+		err = errors.Join(err, errors.New("the doctor does not confirm that all locks of transactions have ended"))
+	}
 	for _, n := range t.site.all() {
 		usage, unknown := n.usage()
 		t.log.Printf("node %v holds %+v", n, usage)
@@ -159,6 +163,11 @@ func (n *node) usage() (u model.Usage, _ error) {
 		return u, nil
 	}
 	files, noFiles := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.process.Pid()))
+	for _, f := range files {
+		if target, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", n.process.Pid(), f.Name())); strings.HasPrefix(target, "socket:") { // or it has been closed
+			u.Sockets++
+		}
+	}
 	pages, noPages := os.ReadFile(fmt.Sprintf("/proc/%d/statm", n.process.Pid()))
 	_, err := fmt.Sscan(string(pages), &mapped, &resident)
 	u.OpenFiles, u.MemoryMiB = int64(len(files)), resident*int64(os.Getpagesize())>>20

@@ -18,15 +18,41 @@ type Report struct {
 
 // journal writes a run's list of operations, and collects its report.
 type journal struct {
-	log *log.Logger
+	log     *log.Logger
+	reached Matrix // by earlier runs
 
 	mu     sync.Mutex
 	active map[string]int // by entry
 	report Report
+	wake   map[string]chan struct{} // by application; constant
 }
 
-func newJournal(w io.Writer) *journal {
-	return &journal{log: log.New(w, "", log.Lmicroseconds), active: map[string]int{}, report: Report{Pairs: Matrix{}}}
+func newJournal(w io.Writer, reached Matrix) *journal {
+	j := &journal{reached: reached, log: log.New(w, "", log.Lmicroseconds), active: map[string]int{}, report: Report{Pairs: Matrix{}}}
+	j.wake = map[string]chan struct{}{}
+	for _, e := range selected(application, Names()) {
+		j.wake[e.name] = make(chan struct{})
+	}
+	return j
+}
+
+// missing reports whether two entries have never overlapped.
+func (j *journal) missing(a, b string) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.reached[pair(a, b)]+j.report.Pairs[pair(a, b)] == 0
+}
+
+// wakeApplications ends the pause of those that have never overlapped with an entry.
+func (j *journal) wakeApplications(name string) {
+	for app, wake := range j.wake {
+		if j.missing(app, name) {
+			select {
+			case wake <- struct{}{}:
+			default:
+			}
+		}
+	}
 }
 
 // begin marks an entry as under way until its result is called.

@@ -15,8 +15,10 @@ import (
 )
 
 const (
-	leaseSeconds = 8
-	leaseSteps   = 12 // after which a lease is revoked
+	leaseSeconds = 6
+	leaseSteps   = 30 // after which a lease is revoked
+	leasedPrefix = "leased/"
+	lockName     = "lock"
 	leasedKeys   = 4
 )
 
@@ -49,7 +51,7 @@ func (r *run) leases() step {
 }
 
 func (x *tenant) grant(ctx context.Context, t *client.Table) error {
-	*x = tenant{run: x.run, granted: model.Now(), prefix: x.unique("leased/")}
+	*x = tenant{run: x.run, granted: model.Now(), prefix: x.unique(leasedPrefix)}
 	first := []byte(x.prefix + "/0")
 	route, err := t.Route(kv.Key(first))
 	if err != nil {
@@ -122,16 +124,28 @@ func (r *run) locks() step {
 		if err != nil {
 			return err
 		}
-		held, err := c.Lock(ctx, "lock", lease.ID, nil, nil)
+		held, err := c.Lock(ctx, lockName, lease.ID, nil, nil)
 		if err != nil {
 			return err
 		}
 		launch.Sleep(ctx, rand.N(time.Second))
-		holder, _, _, unread := c.Holder(ctx, "lock")
+		holder, _, _, unread := c.Holder(ctx, lockName)
 		_, err = c.Revoke(ctx, lease.ID)
 		if err = cmp.Or(unread, err); err == nil && !bytes.Equal(holder.Key, held.Key) && !r.shop.ledger.RolledBack(began) {
 			return model.Durability.Violated("the lock of %q is held by %q", held.Key, holder.Key)
 		}
 		return err
 	}
+}
+
+// findLeasedKeys fails while a key or a lock of the stopped applications has not expired.
+func (r *run) findLeasedKeys(ctx context.Context) error {
+	for d, prefix := range map[*dataset]string{r.bank: leasedPrefix, r.shop: lockName} {
+		if found, err := d.read(ctx, prefix); err != nil {
+			return err
+		} else if len(found) > 0 {
+			return fmt.Errorf("%s still has %q", d.name, found[0].Key)
+		}
+	}
+	return nil
 }

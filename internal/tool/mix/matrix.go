@@ -8,6 +8,8 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -19,8 +21,20 @@ func pair(a, b string) string { return min(a, b) + "+" + max(a, b) }
 
 const maxMatrixBytes = 1 << 20
 
-// ReadMatrix reads a file of [Matrix.Save]. A missing file is an empty matrix.
-func ReadMatrix(path string) (Matrix, error) {
+// ReadMatrix adds up files of [Matrix.AddTo]. A missing file is an empty matrix.
+func ReadMatrix(paths ...string) (Matrix, error) {
+	sum := Matrix{}
+	for _, path := range paths {
+		m, err := readMatrix(path)
+		if err != nil {
+			return nil, err
+		}
+		sum.Add(m)
+	}
+	return sum, nil
+}
+
+func readMatrix(path string) (Matrix, error) {
 	m := Matrix{}
 	file, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -35,9 +49,22 @@ func ReadMatrix(path string) (Matrix, error) {
 	return m, nil
 }
 
-// Save replaces a file by the matrix.
-func (m Matrix) Save(path string) error {
-	text, err := json.MarshalIndent(m, "", " ")
+// AddTo adds the counts to a file, which concurrent campaigns may share.
+func (m Matrix) AddTo(path string) error {
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }() // it was only locked
+	if err := lock(dir); err != nil {
+		return err
+	}
+	sum, err := readMatrix(path)
+	if err != nil {
+		return err
+	}
+	sum.Add(m)
+	text, err := json.MarshalIndent(sum, "", " ")
 	if err != nil {
 		return err
 	}
@@ -54,11 +81,11 @@ func (m Matrix) Add(other Matrix) {
 	}
 }
 
-// Missing returns the pairs of an operator action and any other entry that no run has reached.
-func (m Matrix) Missing() (pairs []string, possible int) {
+// Missing returns, among some entries, the pairs of an operator action and any other entry that no run has reached.
+func (m Matrix) Missing(names []string) (pairs []string, possible int) {
 	for i, a := range entries {
 		for _, b := range entries[:i] {
-			if a.list != action && b.list != action {
+			if a.list != action && b.list != action || !slices.Contains(names, a.name) || !slices.Contains(names, b.name) {
 				continue
 			}
 			possible++
@@ -88,6 +115,6 @@ func (m Matrix) String() string {
 			text = fmt.Appendf(text, "%4s", cell)
 		}
 	}
-	missing, possible := m.Missing()
+	missing, possible := m.Missing(Names())
 	return fmt.Sprintf("%s\n%d of %d pairs have overlapped; never: %s", text, possible-len(missing), possible, cmp.Or(strings.Join(missing, " "), "none"))
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -16,7 +17,7 @@ import (
 func TestSeedsDrawEveryPair(t *testing.T) {
 	m := Matrix{}
 	for seed := range uint64(60) {
-		names, j := Draw(seed), newJournal(io.Discard)
+		names, j := Draw(seed), newJournal(io.Discard, nil)
 		if !slices.Equal(names, Draw(seed)) || len(names) > len(entries)/2+2 {
 			t.Fatalf("seed %d draws %v, and then %v", seed, names, Draw(seed))
 		}
@@ -25,13 +26,13 @@ func TestSeedsDrawEveryPair(t *testing.T) {
 		}
 		m.Add(j.report.Pairs)
 	}
-	if missing, _ := m.Missing(); missing != nil {
+	if missing, _ := m.Missing(Names()); missing != nil {
 		t.Errorf("no seed draws %v", missing)
 	}
 }
 
 func TestMatrixAddsUpOverlaps(t *testing.T) {
-	j, file := newJournal(io.Discard), filepath.Join(t.TempDir(), "pairs")
+	j, file := newJournal(io.Discard, nil), filepath.Join(t.TempDir(), "pairs")
 	j.begin("bank")
 	j.begin("split")()
 	j.begin("move")()
@@ -40,10 +41,44 @@ func TestMatrixAddsUpOverlaps(t *testing.T) {
 		if err != nil || m["bank+split"] != runs || !strings.Contains(m.String(), "move+split") || strings.Contains(m.String(), "bank+move") != (runs == 0) {
 			t.Fatalf("after %d runs: %v\n%v", runs, err, m)
 		}
-		m.Add(j.report.Pairs)
-		if err := m.Save(file); err != nil {
+		if err := j.report.Pairs.AddTo(file); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// Here entries overlap only if they are dealt together, as if all were very short, and every third hand fails.
+func TestDealerReachesEveryPair(t *testing.T) {
+	c, reached, seed := &Campaign{}, Matrix{}, uint64(1)
+	for range 30 {
+		j := newJournal(io.Discard, reached)
+		d := newDealer(seed, c.entries(seed), j.missing)
+		for _, e := range entries {
+			if e.do == nil && slices.Contains(c.entries(seed), e.name) {
+				j.begin(e.name)
+			}
+		}
+		for n := 0; n < 12 || !d.dealt(); n++ {
+			hand, used := d.deal([]list{action, fault}[n%2]), layers(0)
+			for i, x := range hand {
+				if x.layers&used != 0 || x.most > 0 && x.turns > x.most+1 || x.once && x.turns > 1 {
+					t.Fatalf("seed %d deals %+v out of turn", seed, x)
+				}
+				used |= x.layers
+				j.begin(x.name)()
+				for _, other := range hand[:i] {
+					if n%3 != 2 {
+						j.overlapped(x.name, other.name)
+					}
+				}
+				d.putBack(x)
+			}
+		}
+		reached.Add(j.report.Pairs)
+		seed = c.next(seed, reached)
+	}
+	if missing, _ := reached.Missing(Names()); missing != nil {
+		t.Errorf("30 runs miss %v", missing)
 	}
 }
 
@@ -71,7 +106,7 @@ func TestOperatorFindsPrintedSteps(t *testing.T) {
 }
 
 func TestOnlyAnAnnouncedLossExcusesHalfATransfer(t *testing.T) {
-	r := &run{bank: &dataset{}}
+	r := &run{bank: &dataset{name: "bank"}}
 	pairs := make([]kv.KV, accounts)
 	for n := range pairs {
 		pairs[n] = kv.KV{Key: fmt.Append(nil, model.MoneyPrefix, "account/", n), Value: model.EncodeAmount(model.OpeningBalance), Version: 1}
@@ -91,7 +126,15 @@ func TestOnlyAnAnnouncedLossExcusesHalfATransfer(t *testing.T) {
 	if !violates(0) {
 		t.Error("a restore may leave half a transfer")
 	}
-	r.torn.Store(true)
+	r.journal, r.shop = newJournal(io.Discard, nil), &dataset{name: "shop"}
+	lose := func(h health.Holdings) {
+		r.turn(&site{}, entryRecover, 1).announceLoss(func(d *dataset) bool { return d.mayBeIn(brokenGroup{Holds: h}) })(model.Done)
+	}
+	lose(health.Holdings{Known: true, Keyspaces: []string{"shop"}})
+	if !violates(0) {
+		t.Error("the loss of another keyspace may leave half a transfer")
+	}
+	lose(health.Holdings{Known: true, Tables: []string{"default/bank"}})
 	if violates(0) {
 		t.Error("an announced loss may not leave half a transfer")
 	}

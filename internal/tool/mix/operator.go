@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/tool/launch"
@@ -21,6 +22,7 @@ import (
 const (
 	killed    = -1 // in place of an exit code
 	exitUsage = 2
+	exitBad   = 4
 )
 
 // result is how a command has ended.
@@ -90,12 +92,16 @@ func (t *turn) within(ctx context.Context, limit time.Duration, args ...string) 
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	cmd.Env = append(cmd.Env, "TAGMA_DIR="+t.site.dir, "TAGMA_WRITE_OUT=json", "TAGMA_TIMEOUT="+callTimeout.String())
 	t.log.Printf("%s: $ tagma %s", t.name, strings.Join(args, " "))
+	began := time.Now()
 	if err := cmd.Start(); err != nil {
 		return result{args: args, code: 1, outcome: model.NotDone, stderr: err.Error()}
 	}
 	defer context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })() // it may have ended already
 	_ = cmd.Wait()                                                    // the exit code says the same
 	code := cmd.ProcessState.ExitCode()
+	if code != killed {
+		t.durations.set(t.name+args[0], time.Since(began))
+	}
 	r := result{args, code, outcomeOf(code), stdout.String(), stderr.String()}
 	t.log.Printf("%s: exit %d: %.4000s %s", t.name, code, strings.ReplaceAll(r.stdout, "\n", " "), strings.TrimSpace(r.stderr))
 	if crash := crashLine.FindString(r.stderr); crash != "" {
@@ -119,15 +125,49 @@ func query[T any](ctx context.Context, t *turn, args ...string) (answer T, _ err
 	return answer, cmp.Or(r.err(), err)
 }
 
+// durations has the time that each kind of command has last taken.
+type durations struct {
+	mu   sync.Mutex
+	last map[string]time.Duration
+}
+
+func (d *durations) set(kind string, took time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.last == nil {
+		d.last = map[string]time.Duration{}
+	}
+	d.last[kind] = took
+}
+
+// draw returns a time at which such a command is likely to be running.
+func (d *durations) draw(kind string, random *rand.Rand) time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if took, ok := d.last[kind]; ok { // often of a dry run, which ends earlier
+		return time.Duration(2 * random.Float64() * float64(took))
+	}
+	return time.Duration(float64(10*time.Millisecond) * math.Pow(200, random.Float64())) // up to 2 s
+}
+
+// interrupts decides whether the operator kills the next command.
+func (t *turn) interrupts() bool {
+	return t.interruptible && (t.random.IntN(3) == 0 || t.missing(entryInterrupt, t.name))
+}
+
+// interrupt runs a command, and kills it at a random point unless it has ended by then.
+func (t *turn) interrupt(ctx context.Context, args ...string) result {
+	return t.within(ctx, t.durations.draw(t.name+args[0], t.random), args...)
+}
+
 // operate runs a command that changes something, as a naive operator does. That operator repeats it
 // after an unknown outcome, and runs the step that an error names. After killing a command, the
 // operator may also walk away.
 func (t *turn) operate(ctx context.Context, args ...string) (r result) {
-	defer t.begin(t.name)()
-	if t.interruptible && t.random.IntN(3) == 0 {
-		// Commands take from 20 ms to several seconds, so the delay is uniform in its logarithm.
-		r = t.within(ctx, time.Duration(float64(20*time.Millisecond)*math.Pow(100, t.random.Float64())), args...)
-		if r.code == killed {
+	defer t.start()()
+	if t.interrupts() {
+		r = t.interrupt(ctx, args...)
+		if r.code == killed && ctx.Err() == nil {
 			t.overlapped(entryInterrupt, t.name)
 			if t.random.IntN(2) == 0 {
 				return r
@@ -136,7 +176,7 @@ func (t *turn) operate(ctx context.Context, args ...string) (r result) {
 	} else {
 		r = t.tagma(ctx, args...)
 	}
-	for range operators { // concurrent commands outdate each other's proposals
+	for range operators + 1 { // concurrent commands outdate each other's proposals
 		if r.outcome != model.NotDone || !strings.Contains(r.stderr, "the proposal is outdated") || !launch.Sleep(ctx, rand.N(time.Second)) {
 			break
 		}

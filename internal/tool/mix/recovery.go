@@ -5,9 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -23,7 +26,7 @@ type rebuild struct {
 func (*rebuild) Error() string { return "the operator gives the cluster up" }
 
 func (t *turn) rebuildWith(build func(context.Context) (string, error)) error {
-	defer t.begin(t.name)()
+	defer t.start()()
 	t.site.giveUp(&rebuild{t, build})
 	return nil
 }
@@ -63,14 +66,19 @@ func (t *turn) create(ctx context.Context, dir string, args ...string) error {
 	return t.tagma(ctx, args...).err()
 }
 
-// announceLoss records that any write may be lost, until its result is called with an outcome.
-func (t *turn) announceLoss() func(model.Outcome) {
-	t.log.Printf("%s: writes may be lost", t.name)
-	t.torn.Store(true)
-	t.access.agreeToOldUsers()
+// announceLoss records that the writes of some datasets may be lost, until its result is called with an outcome.
+func (t *turn) announceLoss(named func(*dataset) bool) func(model.Outcome) {
 	ends := []func(model.Outcome){t.site.facts.Lose()}
 	for _, d := range t.datasets() {
+		if !named(d) {
+			continue
+		}
+		t.log.Printf("%s: writes to %s may be lost", t.name, d.name)
+		d.lossy.Store(true)
 		ends = append(ends, d.ledger.Lose())
+		if d == t.vault {
+			t.access.agreeToOldUsers()
+		}
 	}
 	return func(o model.Outcome) {
 		for _, end := range ends {
@@ -87,15 +95,43 @@ func flagValue(args []string, flag string) string {
 	return ""
 }
 
+// brokenGroup is a part of the output of `tagma recover`.
+type brokenGroup struct {
+	Group              uint64
+	Missing, Survivors []int
+	Loss               string
+	UnderWay           bool `json:"under_way"`
+	Holds              health.Holdings
+}
+
+// keepsAll reports whether a group's recovery must keep every write. A faulty survivor can withhold some.
+func (t *turn) keepsAll(g brokenGroup) bool {
+	return g.Loss == "none" && (!t.site.suspect.faulty() || !slices.Contains(g.Survivors, t.site.suspect.id))
+}
+
+func (d *dataset) mayBeIn(g brokenGroup) bool {
+	return !g.Holds.Known || g.Holds.Unnamed > 0 || d.namedIn(slices.Concat(g.Holds.Keyspaces, g.Holds.Tables))
+}
+
+// namedIn reports whether a list has the dataset or one of its shards.
+func (d *dataset) namedIn(names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(strings.Split(name, "/"), d.name) })
+}
+
 // recoverGroups runs `tagma recover`, and then the command that it prints.
 func (t *turn) recoverGroups(ctx context.Context) error {
 	t.site.recovering.Lock()
 	defer t.site.recovering.Unlock()
+	return t.followPlan(ctx, t.random.IntN(3) == 0)
+}
+
+// followPlan may replace the first group by hand. Whatever becomes of that, `tagma recover` must do the rest.
+func (t *turn) followPlan(ctx context.Context, byHand bool) error {
 	began := model.Now()
 	r := t.operate(ctx, "recover")
 	var plan struct {
 		State, Next string
-		Groups      []struct{ Missing []int }
+		Groups      []brokenGroup
 	}
 	if err := cmp.Or(r.err(), json.Unmarshal([]byte(r.stdout), &plan)); err != nil {
 		return err
@@ -110,11 +146,36 @@ func (t *turn) recoverGroups(ctx context.Context) error {
 		}
 		return t.rebuildWith(func(ctx context.Context) (string, error) { return t.recoverQuorum(ctx, step) })
 	}
-	return t.repair(ctx, step, began)
+	if g := plan.Groups[0]; byHand && t.keepsAll(g) && !g.UnderWay {
+		t.note(t.name, t.replaceGroup(ctx, g))
+		return t.followPlan(ctx, false)
+	}
+	return t.repair(ctx, step, plan.Groups, began)
+}
+
+// replaceGroup rebuilds a group from the directories of its survivors, if the other members are lost.
+func (t *turn) replaceGroup(ctx context.Context, g brokenGroup) error {
+	args := []string{"recover", "group", fmt.Sprint(g.Group)}
+	for _, n := range t.site.all() {
+		switch {
+		case slices.Contains(g.Survivors, n.id):
+			args = append(args, "--from", launch.NodeDir(t.site.dir, n.id))
+		case !slices.Contains(g.Missing, n.id):
+		case n.lost.Load():
+			args = append(args, "--destroyed", n.String())
+		default:
+			return fmt.Errorf("node %v will return", n)
+		}
+	}
+	t.site.recovered.Store(true)
+	if err := t.operate(ctx, "recover", "condemn", fmt.Sprint(g.Group)).err(); err != nil {
+		return err
+	}
+	return t.operate(ctx, append(args, "--wait")...).err()
 }
 
 // repair runs a printed command that rebuilds groups within the cluster.
-func (t *turn) repair(ctx context.Context, step []string, planned model.Moment) error {
+func (t *turn) repair(ctx context.Context, step []string, groups []brokenGroup, planned model.Moment) error {
 	ids := strings.Split(flagValue(step, "--destroyed"), ",")
 	destroyed := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !slices.Contains(ids, n.String()) })
 	var keys []string
@@ -124,14 +185,17 @@ func (t *turn) repair(ctx context.Context, step []string, planned model.Moment) 
 		}
 	}
 	end := func(model.Outcome) {}
-	if slices.Contains(step, acceptLoss) || t.site.suspect.faulty() && !t.site.suspect.lost.Load() {
-		end = t.announceLoss() // a faulty survivor can withhold writes
+	if lossy := slices.DeleteFunc(slices.Clone(groups), t.keepsAll); len(lossy) > 0 {
+		end = t.announceLoss(func(d *dataset) bool { return slices.ContainsFunc(lossy, d.mayBeIn) })
 	}
 	t.site.recovered.Store(true)
 	r := t.operate(ctx, step...)
 	end(r.outcome)
 	if strings.Contains(r.next(), acceptLoss) && !slices.Contains(step, acceptLoss) {
-		return t.repair(ctx, append(step, acceptLoss), planned)
+		for i := range groups { // the flag covers them all
+			groups[i].Loss = "accepted"
+		}
+		return t.repair(ctx, append(step, acceptLoss), groups, planned)
 	}
 	if r.code != 0 || !strings.Contains(r.stdout, `"state":"complete"`) { // or the groups have come back meanwhile
 		return r.err()
@@ -151,11 +215,16 @@ func (t *turn) repair(ctx context.Context, step []string, planned model.Moment) 
 
 // recoverQuorum runs a printed command that builds a new cluster, first without --yes to learn what may be lost.
 func (t *turn) recoverQuorum(ctx context.Context, step []string) (dir string, _ error) {
-	var report struct{ Complete bool }
+	var report struct {
+		Complete bool
+		AtRisk   []string `json:"keyspaces_at_risk"`
+	}
 	dryRun := t.tagma(ctx, slices.DeleteFunc(slices.Clone(step), func(word string) bool { return word == "--yes" })...)
 	err := json.Unmarshal([]byte(dryRun.stdout), &report)
-	if !report.Complete || t.site.suspect.faulty() {
-		t.announceLoss()(model.Done)
+	withheld := t.site.suspect.faulty() && slices.Contains(step, launch.NodeDir(t.site.dir, t.site.suspect.id))
+	if !report.Complete || withheld {
+		all := withheld || len(report.AtRisk) == 0 || slices.Contains(step, "--accept-empty")
+		t.announceLoss(func(d *dataset) bool { return all || d.namedIn(report.AtRisk) })(model.Done)
 	}
 	dir = flagValue(step, "--dir")
 	if err = cmp.Or(t.create(ctx, dir, step...), dryRun.err(), err); err != nil {

@@ -20,10 +20,7 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/model"
 )
 
-const (
-	operators   = 4                // that run commands at the same time
-	callTimeout = 10 * time.Second // of one operation of a client or a command
-)
+const callTimeout = 10 * time.Second // of one operation of a client or a command
 
 // Options describe one run.
 type Options struct {
@@ -33,6 +30,7 @@ type Options struct {
 	Entries  []string
 	Time     time.Duration // in which actions and faults begin; it is extended until each has had a turn
 	Patience model.Patience
+	Reached  Matrix // by earlier runs; this one prefers the other pairs
 }
 
 // run is what lasts through all clusters of a run.
@@ -50,9 +48,11 @@ type run struct {
 	transferred       atomic.Int64
 	backups           shelf
 	access            access
+	moves             model.Ledger // commands, by their text in the cluster's history
+	durations         durations
 
 	outdated atomic.Bool // the cluster may still run the previous protocol version
-	torn     atomic.Bool // a loss was announced, which can leave half a transaction
+	newest   int         // protocol version of the binary
 }
 
 // turn is one execution of an action or a fault, on one cluster.
@@ -62,6 +62,7 @@ type turn struct {
 	name          string
 	random        *rand.Rand
 	interruptible bool
+	meet          func() // waits for its companions; may be nil
 }
 
 func (r *run) turn(s *site, name string, number int) *turn {
@@ -71,7 +72,7 @@ func (r *run) turn(s *site, name string, number int) *turn {
 // as returns the turn under the name of another entry, whose work it needs.
 func (t *turn) as(name string) *turn {
 	other := *t
-	other.name = name
+	other.name, other.meet = name, nil
 	return &other
 }
 
@@ -90,7 +91,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	r := &run{Options: o, journal: newJournal(file), host: fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(254), rand.IntN(256))}
+	r := &run{Options: o, journal: newJournal(file, o.Reached), host: fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(254), rand.IntN(256))}
 	r.log.Printf("seed %d, entries %s", o.Seed, strings.Join(o.Entries, ","))
 	err = r.execute(ctx)
 	if _, violated := errors.AsType[*model.Violation](err); violated {
@@ -115,10 +116,10 @@ func (r *run) execute(ctx context.Context) error {
 	}
 	apps := r.startApplications(ctx)
 	defer apps.stop()
-	actions, faults := newDeck(r.Seed, selected(action, r.Entries)), newDeck(r.Seed, selected(fault, r.Entries))
+	cards := newDealer(r.Seed, r.Entries, r.missing)
 	for left := r.Time; ; {
 		began := time.Now()
-		rebuild := r.disturb(ctx, s, left, actions, faults)
+		rebuild := r.disturb(ctx, s, left, cards)
 		if rebuild == nil {
 			break
 		}
@@ -132,34 +133,40 @@ func (r *run) execute(ctx context.Context) error {
 	return r.turn(s, "end", 0).finish(ctx, apps)
 }
 
-// disturb deals actions and faults for some time, or until an operator gives the cluster up. Faults
-// run one at a time, so that each knows which groups must still serve.
-func (r *run) disturb(ctx context.Context, s *site, d time.Duration, actions, faults *deck) *rebuild {
+// disturb deals actions and faults for some time, or until an operator gives the cluster up.
+func (r *run) disturb(ctx context.Context, s *site, d time.Duration, from *dealer) *rebuild {
 	ctx, s.giveUp = context.WithCancelCause(ctx)
 	defer s.giveUp(nil)
-	end := time.Now().Add(d)
-	var lanes sync.WaitGroup
-	for _, from := range append(slices.Repeat([]*deck{actions}, operators), faults) {
-		lanes.Go(func() {
-			for launch.Sleep(ctx, rand.N(2*time.Second)) && (time.Now().Before(end) || !actions.dealt() || !faults.dealt()) {
-				e, number := from.take()
-				if number == 0 {
-					continue
-				}
-				t := r.turn(s, e.name, number)
-				t.interruptible = r.has(entryInterrupt)
-				r.note(e.name, e.do(t, ctx))
-				from.putBack(e)
-			}
-		})
+	var turns sync.WaitGroup
+	for end := time.Now().Add(d); launch.Sleep(ctx, rand.N(time.Second/2)) && (time.Now().Before(end) || !from.dealt()); {
+		hand := from.deal([]list{action, fault}[rand.IntN(2)])
+		together := newBarrier(len(hand))
+		for _, c := range hand {
+			t := r.turn(s, c.name, c.turns)
+			t.interruptible, t.meet = r.has(entryInterrupt), sync.OnceFunc(func() { together.arrive(ctx) })
+			turns.Go(func() {
+				r.note(c.name, c.do(t, ctx))
+				from.putBack(c)
+				t.meet() // in case it has failed before its start
+			})
+		}
 	}
-	lanes.Wait()
+	turns.Wait()
 	next, _ := errors.AsType[*rebuild](context.Cause(ctx))
 	return next
 }
 
+// start waits for the turn's companions, and marks its entry as under way until the result is called.
+func (t *turn) start() (end func()) {
+	if t.meet != nil {
+		t.meet()
+	}
+	defer t.wakeApplications(t.name)
+	return t.begin(t.name)
+}
+
 // linger lets a state last for a few seconds, during which the turn's entry counts as under way.
 func (t *turn) linger(ctx context.Context) {
-	defer t.begin(t.name)()
-	launch.Sleep(ctx, time.Duration(1000+t.random.IntN(4000))*time.Millisecond)
+	defer t.start()()
+	launch.Sleep(ctx, time.Duration(1000+t.random.IntN(3000))*time.Millisecond)
 }

@@ -28,21 +28,28 @@ const (
 	appDir       = "app"
 )
 
-// previousProtocol returns the version from which the entry "upgrade" starts with a binary, or 0 if
-// that version lacks what the applications need.
-func previousProtocol(ctx context.Context, binary string) (int, error) {
+// newestProtocol returns the version that a binary gives a new cluster.
+func newestProtocol(ctx context.Context, binary string) (int, error) {
 	var version struct{ Protocol int }
 	out, err := exec.CommandContext(ctx, binary, "version", "-w", "json").Output()
 	if err = cmp.Or(err, json.Unmarshal(out, &version)); err != nil {
 		return 0, fmt.Errorf("%s version: %w; build it with `make build`, or name it with --binary", binary, err)
 	}
-	if previous := version.Protocol - 1; protocol.Has(previous, protocol.Transactions) {
-		return previous, nil
+	return version.Protocol, nil
+}
+
+// inForce reports whether the cluster is certain to have a feature.
+func (r *run) inForce(f protocol.Feature) bool {
+	if r.outdated.Load() {
+		return protocol.Has(r.newest-1, f)
 	}
-	return 0, nil
+	return protocol.Has(r.newest, f)
 }
 
 func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
+	if r.newest, err = newestProtocol(ctx, r.Binary); err != nil {
+		return nil, err
+	}
 	if err := os.Mkdir(r.path(clustersDir), 0o700); err != nil {
 		return nil, err
 	}
@@ -52,13 +59,9 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 		}
 	}
 	flags := []string{"--demo", "--group-size", strconv.Itoa(groupSize), "--set", "view-timeout=2s", "--set", "probe-interval=2s",
-		"--set", "table-history=1m", "--set", "move-page-bytes=16KiB"}
+		"--set", fmt.Sprint("table-history=", tableHistory.Seconds(), "s"), "--set", "move-page-bytes=16KiB"}
 	if r.has(entryUpgrade) {
-		previous, err := previousProtocol(ctx, r.Binary)
-		if err != nil {
-			return nil, err
-		}
-		flags = append(flags, "--protocol", strconv.Itoa(previous))
+		flags = append(flags, "--protocol", strconv.Itoa(r.newest-1))
 		r.outdated.Store(true)
 	}
 	var addresses []string
@@ -104,7 +107,7 @@ func (t *turn) populate(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	for range 8 {
+	for range 4 {
 		if err := t.writeAll(ctx); err != nil {
 			return err
 		}

@@ -38,7 +38,9 @@ type site struct {
 	replacing  sync.Mutex   // likewise for `tagma node replace`
 	recovered  atomic.Bool  // a recovery may have condemned groups
 	tainted    atomic.Bool  // the suspect may be faulty
-	filled     atomic.Bool  // the disk has been full, at which a node may stop
+	full       atomic.Bool  // the disk is full now
+	victim     victim
+	filled     atomic.Bool // the disk has been full, at which a node may stop
 
 	mu     sync.Mutex
 	nodes  []*node  // by ID

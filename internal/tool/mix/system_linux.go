@@ -54,3 +54,6 @@ func (d *disk) unmount() error {
 	kept := d.dir + "-kept"
 	return cmp.Or(copyDir(kept, d.dir), syscall.Unmount(d.dir, syscall.MNT_DETACH), syscall.Rename(kept, d.dir))
 }
+
+// lock waits for an exclusive lock, which lasts until the file is closed.
+func lock(f *os.File) error { return syscall.Flock(int(f.Fd()), syscall.LOCK_EX) }

@@ -24,3 +24,5 @@ func mountDisk(string) (*disk, error) { return nil, errLinux }
 func (*disk) fill() error             { return errLinux }
 func (*disk) enlarge() error          { return errLinux }
 func (*disk) unmount() error          { return errLinux }
+
+func lock(*os.File) error { return nil } // campaigns run only on Linux

@@ -144,8 +144,8 @@ func TestPatienceNeedsBothTimeAndAttempts(t *testing.T) {
 }
 
 func TestUsageAboveAnyBoundIsALeak(t *testing.T) {
-	bound := Usage{1, 1, 1}
-	for _, u := range []Usage{bound, {2, 1, 1}, {1, 2, 1}, {1, 1, 2}} {
+	bound := Usage{1, 1, 1, 1}
+	for _, u := range []Usage{bound, {2, 1, 1, 1}, {1, 2, 1, 1}, {1, 1, 2, 1}, {1, 1, 1, 2}} {
 		if err := u.Within(bound); (err == nil) != (u == bound) {
 			t.Errorf("%+v: %v", u, err)
 		}

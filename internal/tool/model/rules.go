@@ -81,11 +81,11 @@ func (p Patience) Require(ctx context.Context, rule Rule, what string, try func(
 }
 
 // Usage is what one node holds.
-type Usage struct{ MemoryMiB, DiskMiB, OpenFiles int64 }
+type Usage struct{ MemoryMiB, DiskMiB, OpenFiles, Sockets int64 }
 
 // Within returns an error if a figure exceeds its bound.
 func (u Usage) Within(bound Usage) error {
-	if u.MemoryMiB > bound.MemoryMiB || u.DiskMiB > bound.DiskMiB || u.OpenFiles > bound.OpenFiles {
+	if u.MemoryMiB > bound.MemoryMiB || u.DiskMiB > bound.DiskMiB || u.OpenFiles > bound.OpenFiles || u.Sockets > bound.Sockets {
 		return fmt.Errorf("it holds %+v, and the bounds are %+v", u, bound)
 	}
 	return nil
