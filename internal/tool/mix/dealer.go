@@ -33,6 +33,7 @@ type card struct {
 	entry
 	turns   int
 	running bool
+	rested  time.Time // before which it starts only as a companion
 }
 
 func newDealer(seed uint64, names []string, missing func(a, b string) bool) *dealer {
@@ -51,6 +52,11 @@ func (d *dealer) where(holds func(*card) bool) []*card {
 	return slices.DeleteFunc(slices.Clone(d.cards), func(c *card) bool { return !holds(c) })
 }
 
+// early reports whether a late entry must still wait for the first turn of another to end.
+func (d *dealer) early(c *card) bool {
+	return c.late && slices.ContainsFunc(d.cards, func(x *card) bool { return x != c && (x.turns == 0 || x.turns == 1 && x.running) })
+}
+
 // fits reports whether an entry can start, if so many actions may run.
 func (d *dealer) fits(c *card, actions int) bool {
 	running := d.where(func(x *card) bool { return x.running && x.list == c.list })
@@ -64,7 +70,7 @@ func (d *dealer) fits(c *card, actions int) bool {
 func (d *dealer) partners(c *card) []*card {
 	return d.where(func(x *card) bool {
 		free := x.available() || !x.running && !x.once && x.turns == x.most
-		return x != c && free && (x.list == action || c.list == action) && d.tried[pair(c.name, x.name)] < 2 && d.missing(c.name, x.name)
+		return x != c && free && (c.once || !d.early(x)) && (x.list == action || c.list == action) && d.tried[pair(c.name, x.name)] < 2 && d.missing(c.name, x.name)
 	})
 }
 
@@ -74,9 +80,9 @@ func (d *dealer) deal(l list) (hand []*card) {
 	defer d.mu.Unlock()
 	d.random.Shuffle(len(d.cards), func(i, j int) { d.cards[i], d.cards[j] = d.cards[j], d.cards[i] })
 	slices.SortStableFunc(d.cards, func(a, b *card) int { return cmp.Compare(a.turns, b.turns) })
-	waiting := d.where(func(c *card) bool { return c.list == l && c.available() })
+	waiting := d.where(func(c *card) bool { return c.list == l && c.available() && !d.early(c) })
 	ready := d.where(func(c *card) bool {
-		return slices.Contains(waiting, c) && c.turns == waiting[0].turns && d.fits(c, operators)
+		return slices.Contains(waiting, c) && c.turns == waiting[0].turns && d.fits(c, operators) && time.Now().After(c.rested)
 	})
 	if len(ready) == 0 {
 		return nil
@@ -94,10 +100,14 @@ func (d *dealer) deal(l list) (hand []*card) {
 	return hand
 }
 
-func (d *dealer) putBack(c *card) {
+// putBack lets a fault rest for as long as it has taken, or commands would hardly ever succeed.
+func (d *dealer) putBack(c *card, took time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c.running = false
+	if c.list == fault {
+		c.rested = time.Now().Add(took)
+	}
 }
 
 // dealt reports whether every entry has had a turn.

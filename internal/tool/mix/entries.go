@@ -39,6 +39,7 @@ type entry struct {
 	do     func(*turn, context.Context) error // of an action or a fault
 	most   int                                // turns in one run, and one more as a companion; 0 means no limit
 	once   bool                               // it cannot have that further turn
+	late   bool                               // it cuts all other turns short, so it lets each entry go first
 	layers layers                             // of a fault
 }
 
@@ -90,9 +91,9 @@ var entries = []entry{
 	{name: "prune", list: action, do: (*turn).prune},
 	{name: "restore-keyspace", list: action, do: (*turn).restoreKeyspace},
 	{name: "restore-table", list: action, do: (*turn).restoreTable},
-	{name: "restore-cluster", list: action, do: (*turn).restoreCluster, most: 3},
+	{name: "restore-cluster", list: action, do: (*turn).restoreCluster, most: 2, late: true},
 	{name: entryRecover, list: action, do: (*turn).recoverGroups},
-	{name: entryUpgrade, list: action, do: (*turn).upgrade, most: 4},
+	{name: entryUpgrade, list: action, do: (*turn).upgrade, most: 4, once: true},
 
 	{name: "kill", list: fault, layers: processes, do: (*turn).kill},
 	{name: "pause", list: fault, layers: processes, do: (*turn).pause},

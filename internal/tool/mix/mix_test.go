@@ -61,7 +61,7 @@ func TestDealerReachesEveryPair(t *testing.T) {
 		for n := 0; n < 12 || !d.dealt(); n++ {
 			hand, used := d.deal([]list{action, fault}[n%2]), layers(0)
 			for i, x := range hand {
-				if x.layers&used != 0 || x.most > 0 && x.turns > x.most+1 || x.once && x.turns > 1 {
+				if x.layers&used != 0 || x.most > 0 && x.turns > x.most+1 || x.once && x.turns > x.most {
 					t.Fatalf("seed %d deals %+v out of turn", seed, x)
 				}
 				used |= x.layers
@@ -71,7 +71,7 @@ func TestDealerReachesEveryPair(t *testing.T) {
 						j.overlapped(x.name, other.name)
 					}
 				}
-				d.putBack(x)
+				d.putBack(x, -1)
 			}
 		}
 		reached.Add(j.report.Pairs)

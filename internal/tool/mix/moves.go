@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/model"
 )
 
@@ -91,6 +93,9 @@ var startedMove = regexp.MustCompile(`(?s).*Move (\d+) started`)
 // cancelMove starts a move and cancels the newest, which may have ended by then.
 func (t *turn) cancelMove(ctx context.Context) error {
 	_, _, moved, err := t.as("move").startMove(ctx)
+	for try := 1; try < 3 && err == nil && moved.outcome == model.NotDone && launch.Sleep(ctx, time.Duration(try)*time.Second); try++ {
+		_, _, moved, err = t.as("move").startMove(ctx)
+	}
 	if err != nil {
 		return err
 	}

@@ -123,7 +123,7 @@ func (r *run) execute(ctx context.Context) error {
 		if rebuild == nil {
 			break
 		}
-		left -= time.Since(began)
+		left = max(left-time.Since(began), r.Time/4) // the new cluster is disturbed too
 		next, err := rebuild.carryOut(ctx)
 		if err != nil {
 			return err
@@ -145,8 +145,9 @@ func (r *run) disturb(ctx context.Context, s *site, d time.Duration, from *deale
 			t := r.turn(s, c.name, c.turns)
 			t.interruptible, t.meet = r.has(entryInterrupt), sync.OnceFunc(func() { together.arrive(ctx) })
 			turns.Go(func() {
+				began := time.Now()
 				r.note(c.name, c.do(t, ctx))
-				from.putBack(c)
+				from.putBack(c, time.Since(began))
 				t.meet() // in case it has failed before its start
 			})
 		}

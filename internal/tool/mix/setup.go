@@ -112,7 +112,10 @@ func (t *turn) populate(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return t.Patience.Require(ctx, model.WayBack, "the first backup", func() error { return t.fullBackup(ctx) })
+	if err := t.Patience.Require(ctx, model.WayBack, "the first backup", func() error { return t.fullBackup(ctx) }); err != nil {
+		return err
+	}
+	return t.writeAll(ctx) // a restore that would change nothing does nothing
 }
 
 func (r *run) closeClients() {
