@@ -50,10 +50,12 @@ type assignment struct{ donor, builder *task }
 
 type task struct {
 	inbox   chan delivery
+	outbox  outbox
 	stop    context.CancelFunc
 	stopped <-chan struct{}
 	done    chan struct{}
 
+	received uint                     // calls of receive
 	progress atomic.Pointer[progress] // of a builder; nil at first
 }
 
@@ -62,7 +64,7 @@ type progress struct {
 	awaited []int
 }
 
-// delivery is a packet from a survivor, which has an ID, or from a new member.
+// delivery is a packet with its sender or recipient. A survivor that has sent one is named by its ID.
 type delivery struct {
 	survivor int
 	member   placement.Node
@@ -100,7 +102,7 @@ func (a *Agent) assignment(group uint64) *assignment {
 // start stops earlier tasks, which may be nil, and runs another once they have let go of the group's files.
 func (a *Agent) start(group uint64, run func(context.Context, *task), earlier ...*task) *task {
 	ctx, stop := context.WithCancel(context.Background())
-	t := &task{inbox: make(chan delivery, inboxPackets), stop: stop, stopped: ctx.Done(), done: make(chan struct{})}
+	t := &task{inbox: make(chan delivery, inboxPackets), outbox: outbox{inRound: a.o.InRound}, stop: stop, stopped: ctx.Done(), done: make(chan struct{})}
 	var after []<-chan struct{}
 	if gone := a.leaving[group]; gone != nil {
 		after = append(after, gone)
@@ -132,6 +134,15 @@ func (t *task) deliver(d delivery) {
 	}
 }
 
+// receive returns the inbox to wait on. If that is empty, it first sends what the task has collected.
+func (t *task) receive() <-chan delivery {
+	t.received++
+	if len(t.inbox) == 0 || t.received%inboxPackets == 0 { // a peer may keep it filled
+		t.outbox.flush()
+	}
+	return t.inbox
+}
+
 func (t *task) over() bool {
 	select {
 	case <-t.stopped:
@@ -139,10 +150,6 @@ func (t *task) over() bool {
 	default:
 		return false
 	}
-}
-
-func (a *Agent) send(to placement.Node, p control.Packet) {
-	a.o.InRound(func(n *multihost.Node) { n.SendRecovery(to, p) })
 }
 
 // Build implements multihost.Recoverer.

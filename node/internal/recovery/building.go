@@ -68,7 +68,7 @@ func (b *building) run(ctx context.Context, t *task) {
 func (b *building) build(ctx context.Context, t *task, built string) (_ *directory.Attestation, err error) {
 	a := b.agent
 	x := &workcopy.Store{Genesis: a.o.Genesis, Group: b.old, Check: &datadir.MachineCheck{Machine: a.o.Machine}}
-	job := salvage.Job{Directory: b.directory, Group: b.old.ID, Send: a.send, Store: b.openFetched, Boot: uint64(time.Now().Unix())<<6 + b.number%(1<<6),
+	job := salvage.Job{Directory: b.directory, Group: b.old.ID, Send: t.outbox.add, Store: b.openFetched, Boot: uint64(time.Now().Unix())<<6 + b.number%(1<<6),
 		MaxOffer: max(usualLog, uint64(a.o.Memory)/8)}
 	if job.Options, err = x.HostOptions(); err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func fetch(ctx context.Context, t *task, builder *salvage.Builder) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case x := <-t.inbox:
+		case x := <-t.receive():
 			builder.Receive(x.survivor, x.packet)
 		case <-ticker.C:
 		}

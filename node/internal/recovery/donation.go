@@ -69,9 +69,9 @@ func (d *donation) answer(ctx context.Context, t *task, with func(control.Packet
 		select {
 		case <-ctx.Done():
 			return
-		case x := <-t.inbox:
+		case x := <-t.receive():
 			if x.packet.Body = with(x.packet); x.packet.Body != nil {
-				d.agent.send(x.member, x.packet)
+				t.outbox.add(x.member, x.packet)
 			}
 		}
 	}
