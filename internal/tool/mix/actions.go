@@ -137,10 +137,10 @@ func (t *turn) addNode(ctx context.Context) error {
 	return t.awaitSettled(ctx)
 }
 
-func (t *turn) replace(ctx context.Context, n *node) error {
+func (t *turn) replace(ctx context.Context, n *node, flags ...string) error {
 	t.site.replacing.Lock()
 	defer t.site.replacing.Unlock()
-	return t.register(ctx, "node", "replace", n.String())
+	return t.register(ctx, append([]string{"node", "replace", n.String()}, flags...)...)
 }
 
 func (t *turn) replaceSuspect(ctx context.Context) error {

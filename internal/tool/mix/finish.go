@@ -76,16 +76,19 @@ func (t *turn) consultDoctor(ctx context.Context) (problems error) {
 
 // revive starts a node, or replaces it if it is lost or its last words ask for that.
 func (t *turn) revive(ctx context.Context, n *node) error {
-	line, _ := n.exited()
-	if n.lost.Load() || strings.Contains(line, "replace") {
+	if n.gone() {
 		return t.replace(ctx, n)
 	}
+	line, _ := n.exited()
 	return errors.Join(errors.New(line), n.restart(nil))
 }
 
 func (t *turn) applyFix(ctx context.Context, f doctor.Finding) error {
 	if strings.Contains(f.Text, "`tagma restore`") {
 		return t.repeatRestore(ctx, f.Text)
+	}
+	if strings.Contains(f.Fix, "tagma recover") {
+		return t.recoverGroups(ctx)
 	}
 	step := printedStep(f.Fix)
 	if len(step) == 0 || step[0] == "doctor" || step[0] == "status" {

@@ -129,6 +129,9 @@ func (t *turn) recoverGroups(ctx context.Context) error {
 func (t *turn) followPlan(ctx context.Context, byHand bool) error {
 	began := model.Now()
 	r := t.operate(ctx, "recover")
+	if strings.Contains(r.next(), "node replace --force") {
+		return errors.Join(r.err(), t.replaceGone(ctx))
+	}
 	var plan struct {
 		State, Next string
 		Groups      []brokenGroup
@@ -141,7 +144,7 @@ func (t *turn) followPlan(ctx context.Context, byHand bool) error {
 	case step == nil && plan.State != "root_lost" || len(plan.Groups) == 0:
 		return nil
 	case plan.State == "root_lost":
-		if lost := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !n.lost.Load() || !slices.Contains(plan.Groups[0].Missing, n.id) }); step == nil || len(lost) <= 1 {
+		if lost := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !n.gone() || !slices.Contains(plan.Groups[0].Missing, n.id) }); step == nil || len(lost) <= 1 {
 			return errors.New("the first printed step is to wait for the missing nodes, which will return")
 		}
 		return t.rebuildWith(func(ctx context.Context) (string, error) { return t.recoverQuorum(ctx, step) })
@@ -151,6 +154,23 @@ func (t *turn) followPlan(ctx context.Context, byHand bool) error {
 		return t.followPlan(ctx, false)
 	}
 	return t.repair(ctx, step, plan.Groups, began)
+}
+
+// gone reports whether a node is lost, or its last words ask for its replacement.
+func (n *node) gone() bool {
+	line, _ := n.exited()
+	return n.lost.Load() || strings.Contains(line, "replace")
+}
+
+// replaceGone provides the running nodes that a recovery has asked for.
+func (t *turn) replaceGone(ctx context.Context) (err error) {
+	for _, n := range t.site.all() {
+		if n.gone() {
+			t.site.recovered.Store(true)
+			err = errors.Join(err, t.replace(ctx, n, "--force"))
+		}
+	}
+	return err
 }
 
 // replaceGroup rebuilds a group from the directories of its survivors, if the other members are lost.
