@@ -183,7 +183,7 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options) 
 		case err == nil:
 			return f.await(ctx, next, o)
 		case errors.Is(err, ErrReplaced) || f.retired(ctx, wanted.Public(), o):
-			return fmt.Errorf("%s: %w", f.Path, ErrReplaced)
+			return fmt.Errorf("%s: %w", f.Path, f.whyRetired())
 		}
 		if text := err.Error(); text != told {
 			told = text
@@ -228,7 +228,7 @@ func (f *folder) await(ctx context.Context, key ed25519.PrivateKey, o Options) e
 		return err
 	}
 	if !in(chain[len(chain)-1]) { // no key comes back
-		return fmt.Errorf("%s: %w", f.Path, ErrReplaced)
+		return fmt.Errorf("%s: %w", f.Path, f.whyRetired())
 	}
 	return files.WriteEpochs(f.Path, chain)
 }

@@ -44,7 +44,7 @@ func (f *folder) awaitListed(ctx context.Context, key ed25519.PrivateKey, o Opti
 		f.fetchDirectory(ctx, identity, o)
 	}
 	if f.Directory.Key(public).Retired {
-		return fmt.Errorf("%s: %w", f.Path, ErrReplaced)
+		return fmt.Errorf("%s: %w", f.Path, f.whyRetired())
 	}
 	return files.WriteDirectory(f.Path, f.Directory.Export())
 }
@@ -129,7 +129,7 @@ func (f *folder) rotate(ctx context.Context, c *client.Client, next auth.Signer)
 		m := c.Members()
 		seat := slices.Index(m.Keys(), old.Public())
 		if seat < 0 {
-			return fmt.Errorf("%s: %w", f.Path, ErrReplaced)
+			return fmt.Errorf("%s: %w", f.Path, f.whyRetired())
 		}
 		member := m.Nodes[seat]
 		member.Key = next.Public()
@@ -156,4 +156,14 @@ func (f *folder) retired(ctx context.Context, next auth.PublicKey, o Options) bo
 	defer cancel()
 	f.fetchDirectory(ctx, identity, o)
 	return f.Directory.Key(identity.Key()).Retired && f.Directory.NodeOf(next) == nil
+}
+
+// whyRetired returns ErrReplaced, with another next step if no other key has taken this one's place.
+func (f *folder) whyRetired() error {
+	n := f.Directory.NodeOf(auth.NewSigner(f.Key).Public())
+	if !n.Destroyed() || n.State == directory.Removed {
+		return ErrReplaced
+	}
+	return advice.Wrap(ErrReplaced, fmt.Sprintf("unless that is done, give it a new key with `tagma node replace %d`", n.ID),
+		"this node is no longer a member, because a recovery has declared its key destroyed")
 }

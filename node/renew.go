@@ -150,5 +150,5 @@ func (f *folder) replaced(members []auth.PublicKey) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return ErrReplaced
+	return f.whyRetired()
 }

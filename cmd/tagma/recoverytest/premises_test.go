@@ -166,13 +166,14 @@ func TestDestroyedNodeReturnsOnlyWithANewKey(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	for range 2 { // before it knows of the recovery, and afterwards
-		if err := node.Run(ctx, node.Options{Dir: c.path("old/node-4")}); !errors.Is(err, node.ErrReplaced) {
+		if err := node.Run(ctx, node.Options{Dir: c.path("old/node-4")}); !errors.Is(err, node.ErrReplaced) || !strings.Contains(err.Error(), "`tagma node replace 4`") {
 			t.Fatalf("the destroyed node ends with %v", err)
 		}
 	}
 	if n := current().Node(4); n.State != directory.Evicted || len(n.Groups) > 0 {
 		t.Errorf("the destroyed node is %+v", n)
 	}
+	c.exits(4, "tagma node replace 4", "doctor")
 	c.tagma("node replace 4 --out fresh")
 	c.start("fresh")
 	testcluster.Until(c, "the new key to be active", func() bool { return current().Node(4).State == directory.Active })

@@ -18,7 +18,7 @@ func (e *examination) nodesWhere(match func(health.Replica) bool) []health.Repli
 	byNode := map[int]health.Replica{}
 	for _, g := range e.Status.Groups {
 		for _, r := range g.Replicas {
-			if match(r) {
+			if match(r) && !g.Condemned { // whose replicas have stopped on purpose
 				byNode[r.ID] = r
 			}
 		}
@@ -28,7 +28,14 @@ func (e *examination) nodesWhere(match func(health.Replica) bool) []health.Repli
 
 func (e *examination) reachability() string {
 	const start = "tagma start NODE-DIR"
-	for _, r := range e.nodesWhere(health.Replica.Unavailable) {
+	destroyed := map[int]bool{}
+	for _, n := range e.Status.Nodes {
+		if n.Destroyed {
+			destroyed[n.ID] = true
+			e.found(Problem, e.command("node replace %d", n.ID)+"  # or remove it", "node %d at %s cannot start, because its key was declared destroyed", n.ID, n.Address)
+		}
+	}
+	for _, r := range e.nodesWhere(func(r health.Replica) bool { return r.Unavailable() && !destroyed[r.ID] }) {
 		if r.Verdict == health.Lying {
 			e.found(Problem, e.command("node replace %d", r.ID), "node %d at %s, which has lied, does not answer", r.ID, r.Address)
 			continue
@@ -40,7 +47,7 @@ func (e *examination) reachability() string {
 		e.found(Problem, onHost(r.ID, start)+"; if it runs, check its log and the firewall", "node %d at %s is %s: %s%s", r.ID, r.Address, r.Verdict, r.Reason, e.eviction(r.ID))
 	}
 	for _, n := range e.Status.Nodes {
-		if len(n.Groups) == 0 && e.Vitals[n.ID] == nil {
+		if len(n.Groups) == 0 && e.Vitals[n.ID] == nil && !n.Destroyed {
 			e.found(Problem, onHost(n.ID, start)+"; or: "+e.command("node remove %d", n.ID), "node %d at %s, which holds no replica, does not answer", n.ID, n.Address)
 		}
 	}
@@ -63,10 +70,12 @@ func (e *examination) replicas() string {
 	for _, g := range e.Status.Groups {
 		available := slices.DeleteFunc(slices.Clone(g.Replicas), health.Replica.Unavailable)
 		switch {
+		case g.Condemned:
+			e.found(Problem, e.command("recover"), "group %d is condemned, and has not been replaced yet", g.Group)
 		case g.Healthy:
 			healthy++
 		case len(available) < g.Quorum:
-			e.found(Problem, "tagma start NODE-DIR  # for each node that is down; if their data is lost, follow "+e.command("status"),
+			e.found(Problem, "tagma start NODE-DIR  # for each node that is down; if their data is lost, follow "+e.command("recover"),
 				"group %d has no quorum: %d of %d replicas are available and %d are needed", g.Group, len(available), g.N, g.Quorum)
 		case !g.Serving() || !slices.ContainsFunc(available, func(r health.Replica) bool { return r.Verdict == health.OK || r.Verdict == health.Slow }):
 			e.found(Problem, e.command("status --group %d", g.Group), "group %d is reachable but does not answer operations", g.Group)

@@ -150,6 +150,15 @@ func TestOnlyTheFaultIsBlamed(t *testing.T) {
 		"reachability: node 4 .*\n": func(f *Facts, _ []health.Replica) {
 			f.Status.Nodes = append(f.Status.Nodes, health.Node{ID: 4, Organisation: "shop"})
 		},
+		"reachability: node 1 .* destroyed => tagma node replace 1 .*\n": func(f *Facts, r []health.Replica) {
+			f.Status.Nodes[1].Destroyed, r[1].Verdict = true, health.Down
+		},
+		"reachability: node 4 .* destroyed => tagma node replace 4 .*\n": func(f *Facts, _ []health.Replica) {
+			f.Status.Nodes = append(f.Status.Nodes, health.Node{ID: 4, Organisation: "shop", Destroyed: true})
+		},
+		"replicas: group 1 is condemned.* => tagma recover\n": func(f *Facts, _ []health.Replica) {
+			f.Status.Groups = append(f.Status.Groups, health.Group{Group: 1, Condemned: true, Replicas: []health.Replica{{Verdict: health.Silent}}})
+		},
 		`placement: organisation "shop".*\n`: func(f *Facts, _ []health.Replica) { f.Status.Nodes[0].Organisation = "bank" },
 	} {
 		f := healthyFacts()

@@ -48,6 +48,8 @@ func (n Node) Condition(now time.Time) string {
 		state = "drained"
 	}
 	switch {
+	case n.Destroyed:
+		return state + " (destroyed)"
 	case n.Eviction != nil:
 		return fmt.Sprintf("%s (down; %s)", state, n.Eviction.Describe(now))
 	case n.Down:

@@ -65,6 +65,8 @@ type Node struct {
 	Capacity int    `json:"capacity"`
 	Disk     string `json:"disk"` // as the directory records it: roomy, fair, tight or full
 	Size
+
+	Destroyed bool `json:"destroyed,omitempty"` // a recovery has retired its key, so it cannot start
 }
 
 // Nodes lists the nodes that are not removed, by ascending ID.
@@ -72,7 +74,7 @@ func Nodes(s *directory.Snapshot) (nodes []Node) {
 	for _, n := range s.Nodes {
 		x := Node{n.ID, n.Address, n.Zone, n.Key.String(), n.Organisation, n.State.String(), n.DownSince != 0, n.Eligible, append([]uint64{}, n.Groups...), 0,
 			n.State == directory.Draining && len(n.Groups) == 0, evictionOf(s, n),
-			s.Capacity(n.ID).Seats() / directory.SeatsPerUnit, s.Capacity(n.ID).Disk.Level.String(), unknownSize}
+			s.Capacity(n.ID).Seats() / directory.SeatsPerUnit, s.Capacity(n.ID).Disk.Level.String(), unknownSize, n.Destroyed()}
 		for _, id := range n.Groups {
 			x.Share += share(s.Groups[id].Ranges)
 		}

@@ -43,8 +43,10 @@ func SurveyOf(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, grou
 func adviseAll(s *directory.Snapshot, groups []Group) {
 	around := surroundings{severalGroups: len(s.LiveGroups()) > 1, rootLost: slices.ContainsFunc(groups, func(g Group) bool { return g.Group == 0 && !g.Serving() })}
 	for i, g := range groups {
-		around.condemned = s.Group(g.Group).Condemned()
-		groups[i].Advice = advise(g, around)
+		row := s.Group(g.Group)
+		around.destroyed = slices.DeleteFunc(slices.Clone(row.Seats.Nodes), func(id int) bool { return !s.Node(id).Destroyed() })
+		groups[i].Condemned = row.Condemned()
+		groups[i].Advice = advise(groups[i], around)
 	}
 }
 

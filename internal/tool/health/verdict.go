@@ -77,6 +77,8 @@ type Group struct {
 	Changes []string `json:"changes"` // under way
 	Reason  string   `json:"reason"`  // for a change of its members
 	State   string   `json:"state"`
+
+	Condemned bool `json:"condemned,omitempty"` // it never serves again
 }
 
 // Serving reports whether the group executes operations.
@@ -299,8 +301,8 @@ func members(s quorum.Set, node func(seat int) int) (ids []int) {
 // surroundings are the facts outside a group that decide how it can be recovered.
 type surroundings struct {
 	severalGroups bool
-	rootLost      bool // group 0 does not serve, so no operator command works
-	condemned     bool
+	rootLost      bool  // group 0 does not serve, so no operator command works
+	destroyed     []int // members that cannot start, because a recovery has retired their keys
 }
 
 // recovery names the commands that work for a group whose quorum is lost for good.
@@ -325,13 +327,15 @@ func advise(g Group, s surroundings) string {
 	available := g.Available()
 	lost, lying := count[Down]+count[Silent], count[Lying]
 	switch {
-	case s.condemned:
+	case g.Condemned:
 		return "the group is condemned and never serves again; `tagma recover` replaces it, or shows how far that is"
 	case g.Healthy:
 		return ""
 	case available < g.Quorum:
 		return fmt.Sprintf("no quorum: %d of %d replicas are available and %d are needed; start the nodes that are down and read their logs; "+
 			"if their data is lost or corrupt, %s", available, g.N, g.Quorum, s.recovery(g.Group))
+	case len(s.destroyed) > 0:
+		return fmt.Sprintf("the key of node %d was declared destroyed; give it a new one with `tagma node replace %[1]d`", s.destroyed[0])
 	case lost+lying > g.F:
 		return fmt.Sprintf("more than f = %d replicas are unavailable or lying, and %d correct ones are needed; first start any node that is down", g.F, g.Quorum)
 	case lying > 0:

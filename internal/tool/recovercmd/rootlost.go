@@ -27,7 +27,7 @@ func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.A
 	}
 	var left []int
 	for _, n := range s.Nodes {
-		if len(n.Groups) > 0 && !slices.Contains(slices.Concat(r.given.Destroyed, r.without, r.options.Faulty), n.ID) &&
+		if len(n.Groups) > 0 && !n.Destroyed() && !slices.Contains(slices.Concat(r.given.Destroyed, r.without, r.options.Faulty), n.ID) &&
 			(a.Presence[n.Key] || hasLog(filepath.Join(home, founding.NodeDir(n.ID)), r.conn.Genesis().ID(), n.ID)) {
 			left = append(left, n.ID)
 		}
