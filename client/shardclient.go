@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -40,6 +41,8 @@ var (
 )
 
 func isSplit(err error) bool { return errors.Is(err, errSplit) }
+
+func isGone(err error) bool { return errors.Is(err, errShardGone) && !Unknown(err) }
 
 func (p *tablePart) isRoute() bool { return p.table != nil && p.node == nil }
 
@@ -140,7 +143,7 @@ func (c *Client) shardHeader(ctx context.Context) ([]byte, error) {
 // have undone splits or the upgrade, so all that is known of its shards is forgotten.
 func (t *Table) missingShard(ctx context.Context, n *shardNode, refusal error) error {
 	if state, err := deletionOf(t.home.Keyspace(n.keyspace)).state(ctx); err != nil {
-		return refusal
+		return unexplained(refusal, err)
 	} else if state >= shardLocked {
 		return t.lockedShard(ctx, n)
 	}
@@ -148,11 +151,21 @@ func (t *Table) missingShard(ctx context.Context, n *shardNode, refusal error) e
 	case errors.Is(err, ErrNoTable), err == nil && now.layout.ID != t.layout.ID:
 		return t.deleted()
 	case err != nil:
-		return refusal
+		return unexplained(refusal, err)
 	default:
 		t.tree.CompareAndSwap(n.tree, newShardTree(n.tree.table, now.layout.grows()))
 		return errShardGone
 	}
+}
+
+// unexplained is the error for a missing shard whose table could not be read. After a timeout, the
+// refusal would suggest a lasting loss, although a restore may only have undone a split.
+func unexplained(refusal, err error) error {
+	if _, refused := errors.AsType[kv.Code](err); refused {
+		return refusal
+	}
+	cause, _ := advice.Split(err)
+	return tableError(err, "try again; see `tagma status`", "the table's shards have changed, and could not be looked up: %s", cause)
 }
 
 // lockedShard explains a shard that a deletion of the table has locked. The table may since have
@@ -191,10 +204,37 @@ type shardWalk struct {
 	leaf func(c *Client) error
 	// pointer, unless nil, is called for each shard that has split, after its descendants.
 	pointer func(c *Client, below []error) error
+	// discard, unless nil, drops what the calls of leaf have read, so that a walk of the whole table can start again.
+	discard func()
+
+	reached *sync.Map // the keyspaces to leave out; may be nil
 }
 
 // all walks the whole table. It returns one error, or nil, for each call that counts.
-func (w shardWalk) all() []error { return w.from(w.table.tree.Load().roots...) }
+//
+// If a restore or a recovery has undone splits, it walks the table once more. Without discard,
+// it then leaves out the shards that it has reached, so that no write runs twice.
+func (w shardWalk) all() []error {
+	var reached sync.Map // by keyspace: struct{}
+	first := w
+	first.leaf = func(c *Client) error {
+		err := w.leaf(c)
+		if !isGone(err) && (!isSplit(err) || Unknown(err)) {
+			reached.Store(c.part.node.keyspace, struct{}{})
+		}
+		return err
+	}
+	errs := first.from(w.table.tree.Load().roots...)
+	if !slices.ContainsFunc(errs, isGone) {
+		return errs
+	}
+	if w.discard != nil {
+		w.discard()
+		return w.from(w.table.tree.Load().roots...)
+	}
+	w.reached = &reached
+	return append(slices.DeleteFunc(errs, isGone), w.from(w.table.tree.Load().roots...)...)
+}
 
 func (w shardWalk) from(nodes ...*shardNode) []error {
 	if w.limit == 0 {
@@ -214,6 +254,11 @@ func (w *shardWalk) each(nodes []*shardNode, turns chan struct{}) []error {
 }
 
 func (w *shardWalk) visit(n *shardNode, turns chan struct{}) []error {
+	if w.reached != nil {
+		if _, reached := w.reached.Load(n.keyspace); reached {
+			return nil
+		}
+	}
 	inTurn := func(mode shardMode, do func(*Client) error) error {
 		turns <- struct{}{}
 		defer func() { <-turns }()
@@ -234,4 +279,9 @@ func (w *shardWalk) visit(n *shardNode, turns chan struct{}) []error {
 // eachShard calls do for all shards that hold keys.
 func (t *Table) eachShard(do func(c *Client) error) []error {
 	return shardWalk{table: t, leaf: do}.all()
+}
+
+// readShards is eachShard for results that must cover the table exactly once. See shardWalk.discard.
+func (t *Table) readShards(discard func(), read func(c *Client) error) []error {
+	return shardWalk{table: t, leaf: read, discard: discard}.all()
 }

@@ -114,7 +114,7 @@ func (t *Table) readTwice(read func(c *Client) (int64, error)) (shardRevisions, 
 func (t *Table) revisions(read func(c *Client) (int64, error)) (shardRevisions, error) {
 	var mu sync.Mutex
 	revisions := shardRevisions{}
-	return revisions, cmp.Or(t.eachShard(func(c *Client) error {
+	return revisions, cmp.Or(t.readShards(func() { clear(revisions) }, func(c *Client) error {
 		revision, err := read(c)
 		mu.Lock()
 		defer mu.Unlock()

@@ -71,7 +71,7 @@ type TableShard struct {
 func (t *Table) Shards(ctx context.Context) ([]TableShard, error) {
 	var mu sync.Mutex
 	var nodes []*shardNode
-	err := cmp.Or(t.eachShard(func(c *Client) error {
+	err := cmp.Or(t.readShards(func() { nodes = nil }, func(c *Client) error {
 		_, err := c.currentRevision(ctx)
 		mu.Lock()
 		defer mu.Unlock()

@@ -87,7 +87,7 @@ func (t *Table) firstPage(ctx context.Context, op kv.Range) (page kv.RangeReply,
 		reply.KVs, reply.Next = detach(reply.KVs), bytes.Clone(reply.Next)
 		page = mergePages(page, reply, limit)
 		return err
-	}}.all()
+	}, discard: func() { page = kv.RangeReply{} }}.all()
 	return page, cmp.Or(errs...)
 }
 

@@ -140,7 +140,7 @@ func (t *Table) watchStart(ctx context.Context, keys kv.Interval, o TableWatchOp
 		_, err := follow(t.route(keys.Key), add)
 		return start, shards, err
 	}
-	err := cmp.Or(t.eachShard(func(c *Client) error {
+	err := cmp.Or(t.readShards(func() { start, shards = newCursor(t.layout.Shards, 0), nil }, func(c *Client) error {
 		_, err := add(c)
 		return err
 	})...)
