@@ -173,7 +173,7 @@ func TestDestroyedNodeReturnsOnlyWithANewKey(t *testing.T) {
 	if n := current().Node(4); n.State != directory.Evicted || len(n.Groups) > 0 {
 		t.Errorf("the destroyed node is %+v", n)
 	}
-	c.exits(4, "tagma node replace 4", "doctor")
+	c.exits(4, "tagma node replace 4", "doctor --timeout 2s") // it waits that long for the lost nodes
 	c.tagma("node replace 4 --out fresh")
 	c.start("fresh")
 	testcluster.Until(c, "the new key to be active", func() bool { return current().Node(4).State == directory.Active })
