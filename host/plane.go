@@ -50,6 +50,14 @@ func (p Plane) Keyspace(name []byte) (machine.Rows, control.KeyspaceUsage) {
 // Restoring returns the keyspaces of a Remains whose restore is unfinished.
 func (p Plane) Restoring() []string { return p.exec.Restoring() }
 
+// NextMembers returns the digest of the next configuration if the state has ended its epoch, or else zero.
+func (p Plane) NextMembers() (next wire.Digest) {
+	if p.exec.Over() {
+		next = p.state.Next
+	}
+	return next
+}
+
 // Changes rises when State, the epoch or the stable checkpoint may have changed.
 func (p Plane) Changes() uint64 {
 	return p.state.Changes() + p.state.checkpoints.changes + p.exec.Epoch().Config.Epoch

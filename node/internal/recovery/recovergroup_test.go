@@ -7,6 +7,8 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
 
@@ -37,6 +39,15 @@ func TestRecoverGroupSpreadsItsMembers(t *testing.T) {
 			if _, err := r.chooseMembers(); err != nil || !slices.Equal(r.command.Nodes, c.want) {
 				t.Errorf("%s, with nodes %v down: the members are %v, want %v: %v", name, c.down, r.command.Nodes, c.want, err)
 			}
+		}
+	}
+}
+
+func TestSurvivorOfAClosedEpochKnowsNoLostSlot(t *testing.T) {
+	for epoch, want := range []pbft.Seq{28, 29} {
+		r := &replica{report: &workcopy.Survivor{Epoch: uint64(epoch), Known: 29}}
+		if r.compareWith(&placement.Configuration{Epoch: 1}, 28); r.report.Known != want {
+			t.Errorf("a survivor of epoch %d knows slot %d, want %d", epoch, r.report.Known, want)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -134,11 +135,19 @@ func merge(group uint64, replicas []*replica) (*workcopy.State, error) {
 		s.Unproven = []uint64{group}
 	}
 	for _, r := range replicas {
-		r.report.Replaced = !slices.Contains(s.Members.Keys(), r.key)
+		r.compareWith(s.Members, state.Seq)
 		s.Survivors = append(s.Survivors, r.report)
 	}
 	s.Complete = (&workcopy.Salvaged{Members: s.Members, Survivors: s.Survivors, State: state, Over: s.Over}).Complete()
 	return s, nil
+}
+
+// compareWith completes the report, given the members and the slot of the merged state.
+func (r *replica) compareWith(members *placement.Configuration, slot pbft.Seq) {
+	r.report.Replaced = !slices.Contains(members.Keys(), r.key)
+	if r.report.Epoch < members.Epoch { // what its epoch has prepared beyond the closing slot was never executed
+		r.report.Known = min(r.report.Known, slot)
+	}
 }
 
 // mergeAny is merge for a group of which no state may be left. The State is nil then.

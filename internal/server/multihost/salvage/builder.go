@@ -61,6 +61,7 @@ type Builder struct {
 	logs    *Logs
 	fences  []directory.Signature
 	intact  int      // logs of members of the last epoch
+	waiting int      // those of them that have a seat in the ordered next epoch, and have not entered it
 	sources []source // the first is being fetched
 
 	store   Store
@@ -202,6 +203,9 @@ func (b *Builder) readOffers() error {
 	for i, d := range valid {
 		if !b.logs.Malformed(i) && slices.Contains(b.logs.Last().Config.Members, d.offer.Fence.Key) {
 			b.intact++
+			if step := b.old.Orders.Step; step.Pending() && step.Next.Of(d.offer.Fence.Key) >= 0 && !b.logs.Ahead(logs[i]) {
+				b.waiting++
+			}
 		}
 	}
 	for _, p := range b.logs.Points() {
@@ -278,8 +282,7 @@ func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
 		if err != nil {
 			return nil, err
 		}
-		covered := Coverage{Members: b.logs.Last().Config.Size(), Intact: b.intact, Known: b.logs.Known(), Executed: r.Executed(), Outdated: r.Over() || b.logs.Outdated()}
-		own = Recovered{Remains: r, Complete: covered.Complete()}
+		own = Recovered{Remains: r, Complete: b.coverage(r.Executed(), r.Plane().NextMembers()).Complete()}
 	}
 	successor := NewSuccessor(b.old, own)
 	a := successor.Attestation()
@@ -289,6 +292,20 @@ func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
 		a.Base, err = b.fill(into, successor)
 	}
 	return a, err
+}
+
+// coverage judges the state of a slot. If that has ended its epoch, next is the digest of the next
+// members. They have acknowledged nothing if each of their quorums has a survivor that never joined them.
+func (b *Builder) coverage(executed pbft.Seq, next wire.Digest) Coverage {
+	c := Coverage{Members: b.logs.Last().Config.Size(), Intact: b.intact, Known: b.logs.Known(), Executed: executed, Outdated: b.logs.Outdated()}
+	switch step := b.old.Orders.Step; {
+	case next.IsZero():
+	case step.Pending() && step.Next.Members.Digest() == next && EnoughLogs(step.Next.Size(), b.waiting):
+		c.Known = executed
+	default:
+		c.Outdated = true
+	}
+	return c
 }
 
 func (b *Builder) newestState() (_ *host.Remains, err error) {

@@ -35,6 +35,7 @@ func build(t *testing.T, other survivor, destroyed ...int) (b *Builder, fetched 
 	first, survivors := directorytest.NewGroup(wire.Digest{1}, 0).Epoch, []survivor{offering(t, 0), other}
 	g := &directory.Group{Successor: 1, Ranges: directory.Everything(), Origin: directory.Origin{Members: first.Members},
 		Seats: directory.Seats{Members: first.Members, Nodes: []int{0, 1, 2, 3}}}
+	g.Orders.Step.Next = directory.Seats{Members: first.Members.Replace(3, placement.Node{Key: directorytest.Signer(4).Public()}), Nodes: g.Seats.Nodes}
 	terms := &directory.Recovery{Replacement: directory.Replacement{Survivors: []int{0, 1}}, Concessions: directory.Concessions{Destroyed: destroyed}}
 	s := &directory.Snapshot{Groups: []*directory.Group{g}, Recoveries: []*directory.Recovery{terms}}
 	for id, n := range first.Members.Nodes {
@@ -89,5 +90,45 @@ func TestBuilderCountsOnlyIntactLogs(t *testing.T) {
 	}
 	if b, _, err := build(t, offering(t, 1, stableRecord(0)), 2, 3); err != nil || len(b.logs.Points()) != 1 {
 		t.Errorf("a true certificate does not count: %v", err)
+	}
+}
+
+// slotRecord returns a log record that speaks of a slot.
+func slotRecord(epoch uint64, slot pbft.Seq) []byte {
+	const recExecuted = 9
+	var w wire.Writer
+	w.U8(recExecuted)
+	w.U64(0)
+	w.U64(epoch)
+	w.U64(uint64(slot))
+	w.Raw(make([]byte, len(wire.Digest{})))
+	return w.B
+}
+
+func TestSlotsBeyondAClosingAreNoLoss(t *testing.T) {
+	g := directorytest.NewGroup(wire.Digest{1}, 0)
+	first := g.Epoch
+	g.Replace(3, directorytest.Signer(4))
+	closed := g.Epoch.Config.Base.Seq
+	for epoch, want := range []pbft.Seq{closed, closed + 1} {
+		log := Log{Closings: g.Epoch.Chain, Records: [][]byte{slotRecord(uint64(epoch), closed+1)}}
+		if got := Read(first, nil, []Log{log}, auth.Ed25519{}).Known(); got != want {
+			t.Errorf("with a slot of epoch %d, the logs know slot %d, want %d", epoch, got, want)
+		}
+	}
+}
+
+func TestEpochThatCannotHaveBegunIsNoLoss(t *testing.T) {
+	for epoch, want := range []bool{true, false} {
+		b, _, err := build(t, offering(t, 1, slotRecord(uint64(epoch), 29)), 2, 3)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c := b.coverage(28, b.old.Orders.Step.Next.Members.Digest()); c.Complete() != want {
+			t.Errorf("with a survivor in epoch %d, the coverage is %+v", epoch, c)
+		}
+		if b.coverage(29, wire.Digest{1}).Complete() {
+			t.Error("unknown members count as not having begun")
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // Log is what one replica says about its group. None of it is verified.
@@ -115,12 +116,20 @@ func (l *Logs) Outdated() bool { return l.outdated }
 // Malformed reports whether a log has a record that no correct replica writes.
 func (l *Logs) Malformed(log int) bool { return l.malformed[log] }
 
-// Known returns the highest slot that any log speaks of, with or without proof.
+// Ahead reports whether a log has records of an epoch after the Last.
+func (l *Logs) Ahead(log Log) bool {
+	return slices.ContainsFunc(log.Records, func(record []byte) bool {
+		r := wire.NewReader(record)
+		kind, _, epoch := r.U8(), r.U64(), r.U64()
+		return kind != 0 && kind < hostRecords && epoch > l.Last().Config.Epoch
+	})
+}
+
+// Known returns the highest slot that any log speaks of, with or without proof. Only the last
+// epoch counts: what an earlier one has prepared beyond its closing slot was never executed.
 func (l *Logs) Known() (known pbft.Seq) {
-	for _, e := range l.epochs {
-		for _, log := range e.logs {
-			known = max(known, log.Known())
-		}
+	for _, log := range l.epochs[len(l.epochs)-1].logs {
+		known = max(known, log.Known())
 	}
 	return known
 }
