@@ -114,6 +114,33 @@ func TestLeaseKeepsItsKeysThroughSplits(t *testing.T) {
 	}
 }
 
+func TestLeaseFromBeforeTheUpgradeIsSafeAmongMany(t *testing.T) {
+	x := newLeasedTable(t, protocol.V3, guests)
+	route := x.table.route([]byte(homeRoute))
+	run := func(ops ...kv.Op) {
+		for _, op := range ops {
+			_, err := route.Execute(t.Context(), op)
+			x.must(err)
+		}
+	}
+	for id := int64(100); id < 100+1024; id++ { // a split looks only at these, because they end later
+		run(kv.Grant{ID: id, TTL: 1000}, kv.Put{Key: fmt.Append(nil, homeRoute, "many", id), Lease: id})
+	}
+	x.protocol = protocol.Newest
+	x.splitAll(1)
+	x.splitAll(1)
+	x.renewThrough(homeRoute)
+	run(kv.DeleteRange{Interval: kv.Prefix([]byte(homeRoute + "many"))})
+	x.expectKeys(x.keys...)
+
+	before := x.calls
+	if run(kv.Grant{ID: 1, TTL: leaseTTL}, kv.KeepAlive{ID: 1}); x.calls != before+2 {
+		t.Errorf("the grant and the renewal of a new lease took %d requests", x.calls-before)
+	}
+	run(kv.Revoke{ID: leaseID})
+	x.expectKeys()
+}
+
 func TestLeaseExpiresInEveryShard(t *testing.T) {
 	x := newLeasedTable(t, protocol.Newest, guests)
 	x.splitAll(2)

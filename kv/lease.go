@@ -180,6 +180,7 @@ func (s *store) grant(op Grant) (Reply, Code) {
 	ttl := max(op.TTL, MinTTL)
 	l := lease{id: op.ID, ttl: ttl, end: s.now + 1000*ttl}
 	l.write(s.rows, nil)
+	s.reaches().addLease(l.id)
 	return l.reply(s.now), CodeOK
 }
 

@@ -15,9 +15,13 @@ import (
 // Clients renew and revoke the copies within it (docs/internals/protocol/splits.md#leases).
 //
 //	reach  13 id 8 → origin 1, depth 1, prefix 8, routed 1
+//
+// A lease from before an upgrade has no reach. If a shard has too many leases to look at in one slot,
+// its leaves get a default reach under the ID 0. An empty row exempts the leases that they grant later.
 const (
 	tagReach = 13
 
+	defaultReach = 0    // the ID of no lease
 	switchLeases = 1024 // leases in which a switch looks for a missing reach
 )
 
@@ -63,14 +67,17 @@ func (x reaches) of(id int64) (r reach, stored bool) {
 		return r, false
 	}
 	value, stored := x.rows.Get(reachKey(id))
-	if stored {
+	if !stored {
+		value, _ = x.rows.Get(reachKey(defaultReach))
+	}
+	if len(value) > 0 {
 		from := wire.NewReader(value)
 		r.origin, r.Depth, r.Prefix, r.routed = from.U8(), int(from.U8()), from.U64(), from.Bool()
 		if from.Done() != nil {
 			panic("kv: the row of a lease's reach is corrupt")
 		}
 	}
-	return r, stored
+	return r, len(value) > 0
 }
 
 // excludeShard reports whether the shard has a copy of a lease that its holder does not renew.
@@ -125,9 +132,23 @@ func (x reaches) placeOfKeys(l lease) (_ shard.Place, hasKeys bool) {
 }
 
 func (x reaches) remove(id int64) {
-	if _, stored := x.of(id); stored {
+	if x.hasRow(id) {
 		x.rows.Delete(reachKey(id))
 	}
+}
+
+// addLease follows a grant.
+func (x reaches) addLease(id int64) {
+	if x.hasRow(defaultReach) {
+		x.rows.Set(reachKey(id), nil)
+	}
+}
+
+func (x reaches) hasRow(id int64) (ok bool) {
+	if x.rows != nil {
+		_, ok = x.rows.Get(reachKey(id))
+	}
+	return ok
 }
 
 // completeIn gives the leaves of a split the reach of leases that have not been used since an
@@ -141,6 +162,11 @@ func (x reaches) completeIn(leaves []machine.Rows) {
 		ids = append(ids, int64(binary.BigEndian.Uint64(row[10:])))
 		return len(ids) < switchLeases
 	})
+	if whole, stored := x.of(defaultReach); len(ids) == switchLeases && !stored {
+		for _, leaf := range leaves {
+			whole.write(leaf, defaultReach)
+		}
+	}
 	for _, id := range ids {
 		r, stored := x.of(id)
 		if stored {

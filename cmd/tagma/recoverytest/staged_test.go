@@ -203,7 +203,9 @@ func TestStagedRestoreAfterAnUpgrade(t *testing.T) {
 	const line = "restore monday --keyspace default"
 	r := node.KeyspaceRestore{Backup: "monday", Keyspace: "default"}
 	c.interruptRestoreAt(0, r)
-	c.tagma("upgrade --yes")
+	for _, flags := range []string{"", "-w json", "--propose upgrade.txt -w json", "--yes"} {
+		c.exits(0, "a lease loses its keys of other routes", "upgrade "+flags)
+	}
 	c.exits(0, `"resumed":true`, line+" -w json")
 	c.exits(0, "saved", "get k")
 	c.exits(0, "nothing was restored", line)

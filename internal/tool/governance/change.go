@@ -55,7 +55,6 @@ type Change struct {
 	legacy  error              // says that the cluster has no directory yet; Before then follows from the genesis
 	// create makes local directories for new keys, once the command has passed its checks.
 	create []func(context.Context) error
-	notes  []string // next steps for the operator
 }
 
 // The values of Report.State.
@@ -74,6 +73,7 @@ type Report struct {
 	Nodes    []int    `json:"nodes,omitempty"`    // IDs of added nodes
 	Dirs     []string `json:"dirs,omitempty"`     // that were created
 	Warning  string   `json:"warning,omitempty"`  // why the command may not be what was meant
+	Notes    []string `json:"notes,omitempty"`    // warnings and next steps for the operator
 	*Replacement
 
 	FaultTolerance health.Impact  `json:"fault_tolerance,omitzero"`
@@ -98,7 +98,7 @@ func (c *Change) Proposes() bool { return c.options.Propose != "" }
 
 // Note adds a next step for the operator to the summary.
 func (c *Change) Note(format string, args ...any) {
-	c.notes = append(c.notes, fmt.Sprintf(format, args...))
+	c.Report.Notes = append(c.Report.Notes, fmt.Sprintf(format, args...))
 }
 
 func (c *Change) announce(text string) {
@@ -223,7 +223,7 @@ func (c *Change) writeProposal(ctx context.Context, p *directory.Proposal) error
 
 // Summary says what the command does, and what is left for the operator to do.
 func (c *Change) Summary() string {
-	return strings.Join(slices.Concat([]string{c.Report.Command}, c.Report.FaultTolerance.EffectLines(), c.notes), "\n")
+	return strings.Join(slices.Concat([]string{c.Report.Command}, c.Report.FaultTolerance.EffectLines(), c.Report.Notes), "\n")
 }
 
 func (c *Change) submit(ctx context.Context, p *directory.Proposal) error {

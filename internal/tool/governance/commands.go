@@ -87,7 +87,7 @@ func (c *Change) NewClient(dir, name string) (*files.Part, error) {
 	}
 	part := &files.Part{Role: directory.ClientKey, Name: name}
 	text := part.Sign(auth.NewSigner(key))
-	c.Report.Dirs, c.notes = []string{dir}, []string{"the application uses --dir " + dir}
+	c.Report.Dirs, c.Report.Notes = []string{dir}, []string{"the application uses --dir " + dir}
 	c.create = append(c.create, func(context.Context) error {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err

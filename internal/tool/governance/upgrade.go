@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
@@ -24,6 +25,17 @@ type Upgrade struct {
 // olderTools names what stops working with an upgrade: a binary cannot read a state of a version that it lacks.
 const olderTools = "older binaries cannot take, verify or restore backups of the new version, so scheduled backups need this binary; older clients and gateways keep working"
 
+// olderLeases is a fault that no server can repair: a renewal reaches only the group to which it is sent.
+const olderLeases = "warning: when a table splits, a lease loses its keys of other routes unless the cluster runs version 4 and the program that renews it is built with this release"
+
+// upgradeNotes says what to replace for an upgrade.
+func upgradeNotes(from, to int) []string {
+	if protocol.Has(to, protocol.Splits) && !protocol.Has(from, protocol.SplitLeases) {
+		return []string{olderTools, olderLeases}
+	}
+	return []string{olderTools}
+}
+
 // NewUpgrade starts from a view of the directory, so that it can report without a quorum.
 func NewUpgrade(conn *admin.Conn, view *directory.Snapshot, o Options) *Upgrade {
 	return &Upgrade{Change: &Change{Before: view, Report: Report{Format: 1}, options: o, conn: conn}}
@@ -40,7 +52,8 @@ type UpgradeReport struct {
 	Pending  int   `json:"pending"`
 	WaitsFor []int `json:"waits_for,omitempty"` // the nodes that hold it up
 
-	Conclusion string `json:"-"` // for people
+	Notes      []string `json:"notes,omitempty"` // what to replace for the upgrade
+	Conclusion string   `json:"-"`               // for people
 }
 
 // UpgradeNode is what one node's binary supports.
@@ -104,6 +117,7 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 	}
 	plane := plumbing.ControlPlane{Client: u.conn.Group(0)}
 	order, err := plane.CheckUpgrade(byNode, target)
+	report.Notes = upgradeNotes(report.Protocol, target)
 	switch next := "tagma upgrade --yes"; {
 	case err != nil && (u.Enable || u.Proposes()):
 		return nil, err
@@ -112,7 +126,7 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 	case u.Proposes() && !protocol.Has(report.Protocol, protocol.Directory):
 		return nil, advice.Refuse("one operator upgrades it with `tagma upgrade --yes`", "a cluster of protocol version 1 takes no proposals")
 	case u.Proposes():
-		u.Note(olderTools)
+		u.Report.Notes = report.Notes
 		return nil, u.execute(ctx, &directory.Upgrade{Upgrade: order})
 	case !u.Enable:
 		if u.Before.Head.Threshold > 1 {
@@ -121,7 +135,7 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 		if u.To != 0 {
 			next += fmt.Sprint(" --to ", u.To)
 		}
-		return report.concluding(fmt.Sprintf("%s\nnext: enable version %d with `%s`; this cannot be undone", olderTools, target, next)), nil
+		return report.concluding(fmt.Sprintf("%s\nnext: enable version %d with `%s`; this cannot be undone", strings.Join(report.Notes, "\n"), target, next)), nil
 	}
 	signer, err := u.soleOperator(u.Before.Head)
 	if err != nil {
@@ -164,7 +178,8 @@ func (u *Upgrade) await(ctx context.Context, report *UpgradeReport, started *dir
 			return nil, err
 		}
 	}
-	conclusion := fmt.Sprintf("upgraded from version %d\n%s", report.Protocol, olderTools)
+	report.Notes = upgradeNotes(report.Protocol, started.Version)
+	conclusion := fmt.Sprintf("upgraded from version %d\n%s", report.Protocol, strings.Join(report.Notes, "\n"))
 	report.Protocol, report.Upgraded, report.Pending, report.WaitsFor = started.Version, true, 0, nil
 	return report.concluding(conclusion), nil
 }
