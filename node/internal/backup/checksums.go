@@ -6,11 +6,15 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -78,15 +82,47 @@ func checkFiles(dir string) error {
 	} else if id.Kind == "" && files.Exists(dir, machineid.File) {
 		return advice.Refuse(repairBackup, "the file %s of %s is damaged", machineid.File, dir)
 	}
-	want, err := files.ReadBounded(filepath.Join(dir, fileChecksums), maxChecksums)
+	want, err := input.ReadText(filepath.Join(dir, fileChecksums), maxChecksums)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
 	have, err := checksums(dir)
-	if err == nil && have != string(want) {
-		return advice.Refuse("find the file with `sha256sum -c`, or delete "+fileChecksums+" to rely on the certificates, which do prove the rows", "the files of %s differ from its %s", dir, fileChecksums)
+	if err != nil {
+		return err
 	}
-	return err
+	if err := compareChecksums(string(want), have); err != nil {
+		return advice.Refuse("copy that file back, or delete "+fileChecksums+" to rely on the certificates, which do prove the rows", "the files of %s differ from its %s: %w", dir, fileChecksums, err)
+	}
+	return nil
+}
+
+var checksumLine = regexp.MustCompile(`^([[:xdigit:]]{64})\s+\*?(?:\./)?(.+)$`)
+
+// compareChecksums names the first difference between a list and the result of checksums. The list
+// may have passed through an editor or sha256sum, so its order, spacing and comments do not count.
+func compareChecksums(listed, actual string) error {
+	sums := map[string]string{} // by name
+	for line := range strings.Lines(actual) {
+		sum, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")
+		sums[name] = sum
+	}
+	unlisted := maps.Clone(sums)
+	for line := range strings.FieldsFuncSeq(listed, func(r rune) bool { return r == '\n' || r == '\r' }) {
+		line = strings.TrimSpace(line)
+		switch m := checksumLine.FindStringSubmatch(line); {
+		case line == "" || line[0] == '#':
+		case m == nil:
+			return fmt.Errorf("the line %.100q is not a checksum and a name", line)
+		case !strings.EqualFold(m[1], sums[m[2]]):
+			return fmt.Errorf("%.200q is missing or has changed", m[2])
+		default:
+			delete(unlisted, m[2])
+		}
+	}
+	if len(unlisted) > 0 {
+		return fmt.Errorf("%q is not listed", slices.Min(slices.Collect(maps.Keys(unlisted))))
+	}
+	return nil
 }
