@@ -40,6 +40,7 @@ const (
 	fromParts    = "init --dir $T/g --from $T/o/public.txt $T/n/public.txt $T/c/public.txt"
 	withBackups  = "put a 1 $D; table create t --shards 1 $D; backup $C/series --incremental $D; put a 2 $D; backup $C/series --incremental $D"
 	restoreAll   = "restore $C/series --dir $T/new "
+	restoreOne   = "restore $C/series --keyspace default --as $N $D "
 	giveUp       = " --destroyed 1 --accept-loss --accept-empty $D"
 )
 
@@ -135,6 +136,7 @@ var faultSuites = []faultSuite{
 		{line: "restore $C/series --keyspace default --as $N --yes $D", setup: withKey},
 		{line: "restore $C/series --table t --as $N $D"},
 		{line: "restore $C/series --table t --as $N --propose $T/p $D"},
+		{line: restoreOne + "--cancel", setup: withKey + restoreOne + "--propose $T/p; proposal sign $T/p $D; proposal submit $T/p $D"},
 	}},
 	{name: "stopped", start: oneNode, offline: true, setup: withBackups, cases: []faultCase{
 		{line: "init --dir $T/new --nodes 1"},

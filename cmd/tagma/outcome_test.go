@@ -275,6 +275,9 @@ func (x *faultTrial) state() string {
 	format, err := files.ReadFormat(x.cluster.NodeDir(0))
 	x.must(err)
 	fmt.Fprintln(&text, s.Head.LastCommand, s.LastBackup, format.Requires)
+	if r := s.Restore; r != nil && r.Target == x.vars["N"] {
+		fmt.Fprintln(&text, "the restore is", r.Phase)
+	}
 	keyspaces, err := conn.Keyspaces(ctx, 0, s.Group(0).Ranges)
 	x.must(err)
 	for _, k := range keyspaces {
