@@ -134,7 +134,14 @@ func (p Plane) Bump(m machine.Bumper, b machine.Bump, version int) error {
 	return p.state.Err()
 }
 
-// saveSlot saves a slot that Fill or Bump has written.
+// EditKeyspaces is like Bump for another change of the machine's rows. If edit writes nothing,
+// the state keeps its slot and its root.
+func (p Plane) EditKeyspaces(edit func(machine.Rows)) error {
+	p.exec.EditKeyspaces(edit, p.saveSlot)
+	return p.state.Err()
+}
+
+// saveSlot saves a slot that no group has ordered.
 func (p Plane) saveSlot() {
 	p.state.checkpoint(true)
 	p.state.Rows.SaveUpTo(p.state.Seq)

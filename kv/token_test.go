@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -46,6 +47,15 @@ func TestSharedLogin(t *testing.T) {
 	g.client = second
 	g.want(kv.CodeNotLoggedIn, get)
 	g.want(kv.CodeLoginFailed, tokenLogin("two", second))
+}
+
+func TestEndLoginsEndsTokensToo(t *testing.T) {
+	g := newGuarded(t)
+	g.protocol = protocol.Newest
+	g.want(kv.CodeOK, shareLogin("reader", "one"))
+	kv.Machine{}.EndLogins(g.rows)
+	g.want(kv.CodeLoginFailed, tokenLogin("one", g.client))
+	g.want(kv.CodeNotLoggedIn, kv.As{User: "reader", Op: kv.Range{Interval: interval("a", "")}})
 }
 
 func TestDelegation(t *testing.T) {

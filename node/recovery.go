@@ -13,7 +13,8 @@ import (
 // NewCluster describes the cluster that [Recover] or [Restore] creates. It has a new
 // identity and new node keys, so it refuses the old cluster's nodes. Its operators,
 // threshold, settings and clients are those of the recovered state. Clients keep their keys
-// and follow to it, and each also gets a new directory with a second key. The fields are:
+// and follow to it, and each also gets a new directory with a second key. If writes may be lost,
+// all logins end. The fields are:
 //
 //	Dir       string                // to create, laid out as by CreateCluster; working copies are kept next to it
 //	DryRun    bool                  // only check and report the state
@@ -42,6 +43,7 @@ type NewCluster = recovery.NewCluster
 //	Survivors   []string   // directories of its remaining nodes, which may be running, or copies of their groups/ID
 //	Destroyed   []int      // nodes whose keys in the group are gone for good
 //	Backup      string     // optional backup that supplies what the survivors lack
+//	Anchor      *client.TrustAnchor // unless nil, the backup must have been taken after it
 //	Nodes       []int      // the new members; nil chooses the survivors, and spreads the others over organisations and zones
 //	Seeds       []string   // directories that get the state, besides those of survivors that are new members
 //	AcceptLoss  bool       // allow a state that may lack acknowledged writes

@@ -14,6 +14,7 @@ import (
 //	Table     string                   // if not empty, this table of Keyspace is restored instead
 //	As        string                   // the new name of the keyspace or the table; empty keeps it
 //	Anchor    *client.TrustAnchor      // unless nil, the backup must have been taken after it
+//	Reader    string                   // a client's directory; with the backup right, it reads the target for an operator that may not
 //	Replace   bool                     // allow a target that has data, or a backup of another cluster
 //	KeepAccess bool                    // keep the target's present users, roles and logins
 //	Cancel    bool                     // end an interrupted restore; unless it is staged, that leaves the target empty
@@ -30,7 +31,7 @@ type KeyspaceRestore = restore.KeyspaceRestore
 //	Bytes     int64
 //	Time      int64   // of the backup's oldest group, in milliseconds since 1970
 //	Resumed   bool    // it has continued a restore that was approved before
-//	Unchanged bool    // the target already had the backup's keys and users, so nothing was done
+//	Unchanged bool    // the target already had the backup's keys and users, so at most a proposal was written
 //	Backup    string  // the one that was read, also within a series
 //	Rights    string  // names the users and rights that the backup has and the target was not known to have
 //
@@ -39,6 +40,7 @@ type KeyspaceRestore = restore.KeyspaceRestore
 //
 //	PartialTransactions bool // the backup may hold a transaction in only some of its keyspaces
 //
+//	Uncompared error // why the target's data could not be compared with the backup
 //	Unrecorded error // why the cluster's history may lack the end of the restore
 type RestoredKeyspace = restore.RestoredKeyspace
 

@@ -94,18 +94,23 @@ func (a *app) noteUnrecorded(s *node.Salvaged) {
 	}
 }
 
-// noteGaps warns of what a backup lacks.
-func (a *app) noteGaps(s *node.Salvaged) {
-	a.notePartial(s.PartialTransactions)
-	for _, name := range s.Restoring {
-		a.notice("warning: the backup lacks %q, whose restore was unfinished; keep an earlier backup until that restore has finished", name)
+// partialBackup warns of a backup that was taken without a hold on transactions.
+const partialBackup = "warning: the backup was taken without holding transactions back, so it may have a transaction in only some of its keyspaces"
+
+// backupGaps warns of what a backup lacks.
+func backupGaps(s *node.Salvaged) (notes []string) {
+	if s.PartialTransactions {
+		notes = append(notes, partialBackup)
 	}
+	for _, name := range s.Restoring {
+		notes = append(notes, fmt.Sprintf("warning: the backup lacks %q, whose restore was unfinished; keep an earlier backup until that restore has finished", name))
+	}
+	return notes
 }
 
-// notePartial warns of a backup that was taken without a hold on transactions.
-func (a *app) notePartial(partial bool) {
-	if partial {
-		a.notice("warning: the backup was taken without holding transactions back, so it may have a transaction in only some of its keyspaces")
+func (a *app) notices(notes []string) {
+	for _, note := range notes {
+		a.notice("%s", note)
 	}
 }
 
@@ -148,8 +153,14 @@ func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster, ancho
 	if err != nil {
 		return founding.AsUsage(err)
 	}
-	a.noteGaps(s)
-	a.program().NoteBump(s)
+	r.Notes = append(backupGaps(s), recovercmd.Notes(s)...)
+	if a.format == "json" && s.Created != nil {
+		return writeJSON(a.out, struct {
+			initReport
+			Notes []string `json:"notes,omitempty"`
+		}{reportInit(r.Dir, s.Created), r.Notes})
+	}
+	a.notices(r.Notes)
 	return a.program().TellSuccessor(r, s)
 }
 
@@ -232,7 +243,7 @@ func newBackupReport(s *node.Salvaged) *backupReport {
 
 // tellBackup says whose state a backup is, which was verified.
 func (a *app) tellBackup(dir string, s *node.Salvaged) error {
-	a.noteGaps(s)
+	a.notices(backupGaps(s))
 	return a.tell(newBackupReport(s), "%s", describeBackup(dir, s))
 }
 

@@ -30,7 +30,7 @@ func (a *app) backupIncremental(ctx context.Context, b node.BackupOptions, dir s
 		a.notice("warning: an earlier backup is damaged, and the new one does not depend on it: %s", oneLine(damage.Error()))
 	}
 	a.noteUnrecorded(x.Salvaged)
-	a.noteGaps(x.Salvaged)
+	a.notices(backupGaps(x.Salvaged))
 	path := filepath.Join(dir, x.Name)
 	report := newBackupReport(x.Salvaged)
 	report.Backup, report.Written = path, x.Written

@@ -71,6 +71,7 @@ For a cluster with a custom state machine, call node.RecoverGroup from its progr
 	f.StringArrayVar(&r.Survivors, "from", nil, "`directory` of a surviving node, which may be running, or a copy of its groups/GROUP; repeat for each")
 	f.IntSliceVar(&r.Destroyed, "destroyed", nil, "comma-separated `IDs` of members whose keys are gone for good")
 	f.StringVar(&r.Backup, "backup", "", "`directory` of a backup that supplies what the survivors lack")
+	f.String("anchor", "", backupAnchorUsage)
 	f.IntSliceVar(&r.Nodes, "members", nil, "comma-separated node `IDs` of the new group (default: the survivors, then nodes with other organisations and zones)")
 	f.StringArrayVar(&r.Seeds, "seed", nil, "also write the state into this `directory`, usually a new member's; may be repeated")
 	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "continue even if acknowledged writes may be lost")
@@ -81,6 +82,9 @@ For a cluster with a custom state machine, call node.RecoverGroup from its progr
 			return nil, err
 		}
 		if r.Revisions, err = bump.Revisions(); err != nil {
+			return nil, err
+		}
+		if r.Anchor, err = givenAnchor(cmd); err != nil {
 			return nil, err
 		}
 		operator, _ := f.GetString("operator") // changeCmd adds the flag

@@ -45,17 +45,18 @@ func restoresCluster(in invocation) bool { return namesDirectory(in) && !restore
 
 // keyspaceRestoreReport is the JSON output of the restore of a keyspace or table.
 type keyspaceRestoreReport struct {
-	Format    int    `json:"format"`
-	State     string `json:"state"` // proposed, complete or cancelled
-	Command   string `json:"command"`
-	Proposal  string `json:"proposal,omitempty"`
-	Keyspaces int    `json:"keyspaces"`
-	Bytes     int64  `json:"bytes"`
-	Time      int64  `json:"time_ms"`
-	Resumed   bool   `json:"resumed"`
-	Unchanged bool   `json:"unchanged"` // nothing had to be done
-	Backup    string `json:"backup"`
-	Rights    string `json:"restored_rights,omitempty"`
+	Format    int      `json:"format"`
+	State     string   `json:"state"` // proposed, complete or cancelled
+	Command   string   `json:"command"`
+	Proposal  string   `json:"proposal,omitempty"`
+	Keyspaces int      `json:"keyspaces"`
+	Bytes     int64    `json:"bytes"`
+	Time      int64    `json:"time_ms"`
+	Resumed   bool     `json:"resumed"`
+	Unchanged bool     `json:"unchanged"` // nothing had to be done
+	Backup    string   `json:"backup"`
+	Rights    string   `json:"restored_rights,omitempty"`
+	Notes     []string `json:"notes,omitempty"`
 
 	UnavailableMillis int64 `json:"unavailable_ms,omitempty"`
 }
@@ -85,19 +86,14 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 			shown = time.Now()
 		}
 	}
-	o.Dir = keys.OperatorDir()
+	o.Dir, r.Reader = keys.OperatorDir(), keys.Dir
 	x, err := node.RestoreKeyspace(ctx, o, r)
 	if err != nil {
 		return err
 	}
-	a.notePartial(x.PartialTransactions)
-	if x.Rights != "" && !r.Cancel {
-		a.notice("warning: the restore includes %s", x.Rights)
-	}
-	if x.Unrecorded != nil {
-		a.notice("warning: the restore has ended, but `tagma events` may not show that: %s", oneLine(x.Unrecorded.Error()))
-	}
-	report := &keyspaceRestoreReport{1, governance.Complete, x.Command, r.Propose, x.Keyspaces, x.Bytes, x.Time, x.Resumed, x.Unchanged, x.Backup, x.Rights, x.Unavailable.Milliseconds()}
+	notes := restoreNotes(r, x)
+	a.notices(notes)
+	report := &keyspaceRestoreReport{1, governance.Complete, x.Command, r.Propose, x.Keyspaces, x.Bytes, x.Time, x.Resumed, x.Unchanged, x.Backup, x.Rights, notes, x.Unavailable.Milliseconds()}
 	what := fmt.Sprintf("keyspace %q", cmp.Or(r.As, r.Keyspace))
 	if r.Table != "" {
 		what = fmt.Sprintf("table %q", cmp.Or(r.As, r.Table))
@@ -124,6 +120,29 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 		pause = fmt.Sprintf("it was unavailable for at most %v, and ", x.Unavailable)
 	}
 	return a.tell(report, "restored %s as of %s (%s); %sits watchers must read it again", what, taken, health.Bytes(x.Bytes), pause)
+}
+
+// restoreNotes returns the warnings about the restore of a keyspace or table.
+func restoreNotes(r node.KeyspaceRestore, x *node.RestoredKeyspace) (notes []string) {
+	if x.PartialTransactions {
+		notes = append(notes, partialBackup)
+	}
+	if x.Rights != "" && !r.Cancel {
+		notes = append(notes, "warning: the restore includes "+x.Rights)
+	}
+	if x.Uncompared != nil {
+		notes = append(notes, "warning: the target was not compared with the backup, so it may lose its history although no key changes: "+oneLine(x.Uncompared.Error()))
+	}
+	if r.Propose != "" && x.Unchanged {
+		notes = append(notes, "warning: the target already has the keys and values of this backup; to undo an earlier change, name an older one")
+	}
+	if r.Propose != "" && !x.Staged {
+		notes = append(notes, "warning: until the cluster is upgraded, a restore deletes its target before it loads the backup, even if you cancel it")
+	}
+	if x.Unrecorded != nil {
+		notes = append(notes, "warning: the restore has ended, but `tagma events` may not show that: "+oneLine(x.Unrecorded.Error()))
+	}
+	return notes
 }
 
 // listRestoredTable adds a table to its keyspace's index, which only a client's key can write.

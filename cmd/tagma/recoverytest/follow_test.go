@@ -110,6 +110,7 @@ func TestApplicationsFollowARestore(t *testing.T) {
 func TestWatchesSurviveACompleteRecovery(t *testing.T) {
 	c := newCluster(t, 4, func(*client.Genesis) {})
 	x := c.client("old")
+	c.logIn(x)
 	watched := c.watch(x, "shop")
 	c.check(errors.Join(c.increment(x, "shop"), <-watched))
 	c.stop("old/node-*")
@@ -117,6 +118,7 @@ func TestWatchesSurviveACompleteRecovery(t *testing.T) {
 	c.start("new/node-*")
 	c.check(errors.Join(c.increment(c.client("new"), "shop"), <-watched))
 	c.requireCounter(x, "shop", 2, 2)
+	c.requireLogin(x, nil)
 }
 
 func TestTooFewOperatorsCannotRedirect(t *testing.T) {
@@ -137,7 +139,7 @@ func TestTooFewOperatorsCannotRedirect(t *testing.T) {
 		c.requireStays(c.client("old/client-1"), reason)
 		c.stop("by-" + dir + "/node-*")
 	}
-	c.tagma("restore monday --dir new --propose restore.txt")
+	c.exits(0, "threshold returns from 2 to 1", "restore monday --dir new --propose restore.txt --operator old/operator-1")
 	c.tagma("proposal sign restore.txt --dir old/operator-1")
 	c.tagma("proposal sign restore.txt --dir old/operator-2")
 	c.exits(1, "not the proposal of a rehearsal", "restore monday --dir new --proposal restore.txt --rehearsal")

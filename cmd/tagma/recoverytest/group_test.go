@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
@@ -24,6 +25,8 @@ func TestRecoverGroup(t *testing.T) {
 	for _, name := range []string{inFirst, inSecond, alsoInSecond} {
 		c.check(c.increment(x, name))
 	}
+	c.logIn(x)
+	c.tagma("receipt anchor sunday.json")
 	c.tagma("backup monday")
 	c.check(c.increment(x, inSecond))
 	c.exits(1, "group 0 keeps the directory", "recover condemn 0")
@@ -68,8 +71,10 @@ func TestRecoverGroup(t *testing.T) {
 	c.check(c.increment(x, alsoInSecond))
 	c.tagma("keyspace move " + inFirst + " 2 --wait")
 
+	c.requireLogin(x, nil)
 	c.recoverFromBackup()
 	fresh := c.client("old")
+	c.requireLogin(fresh, kv.CodeNotLoggedIn)
 	c.requireCounter(fresh, inFirst, 1, 1)
 	c.requireCounter(fresh, inSecond, 1, 1)
 	c.requireCounter(fresh, alsoInSecond, 2, 2)
@@ -109,7 +114,11 @@ func (c *cluster) recoverFromBackup() {
 	again := "recover group 2 --members 0,1,2,3 --accept-loss" + c.bareFences("old/node-*/groups/2/fence") + " --seed "
 	c.exits(1, "--accept-empty", again+"old/node-1")
 	again += "late --backup monday --bump-to 5000000"
-	c.exits(0, "LOST", again+" --propose refound.txt")
+	c.tagma("receipt anchor tuesday.json")
+	c.exits(1, "before the trust anchor", again+" --anchor tuesday.json")
+	if told := c.exits(0, "LOST", again+" --propose refound.txt --anchor sunday.json"); !strings.Contains(told, "deleted users") {
+		c.Errorf("the operator is not told of returning users:\n%s", told)
+	}
 	c.exits(0, "copy late/seeds into", again)
 	if seeds := c.glob("late/seeds/*"); len(seeds) != 1 {
 		c.Errorf("the same inputs give the states %v", seeds)

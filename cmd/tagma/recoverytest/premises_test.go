@@ -78,6 +78,7 @@ func TestRecoverQuorumChecksItsSurvivors(t *testing.T) {
 	testenv.FullTier(t)
 	c := newCluster(t, 4, func(*client.Genesis) {})
 	c.stop("old/node-2") // so that all others take part in the write
+	c.logIn(c.client("old"))
 	c.check(c.increment(c.client("old"), "shop"))
 	c.stop("old/node-*")
 	c.exits(0, "needs no recovery: start nodes 0,1,2,3", "recover --timeout 1s")
@@ -107,9 +108,27 @@ func TestRecoverQuorumChecksItsSurvivors(t *testing.T) {
 	}
 	plan := c.exits(0, "can lose  THE LAST ACKNOWLEDGED WRITES", "recover --timeout 1s")
 	_, next, _ := strings.Cut(plan, "\n  tagma ")
+	c.exits(0, "all logins end, but users", "recover quorum --from old/node-3 -w json")
 	c.exits(0, "LOST", next)
 	c.start("old-recovered/node-*")
 	c.requireCounter(c.client("old-recovered"), "shop", 1, 1)
+	c.requireLogin(c.client("old"), kv.CodeNotLoggedIn)
+	c.exits(1, "nodes [0 1 2 3] of the old cluster are still running, or nodes with other keys", copies) // as after a rotation
+}
+
+func TestRecoverQuorumInstallsBesideItsOwnNodes(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 2, func(*client.Genesis) {})
+	c.check(c.increment(c.client("old"), "shop"))
+	c.stop("old/node-*")
+	const line = "recover quorum --from old/node-0 "
+	c.tagma(line + "--dir new --propose new.txt")
+	c.tagma("proposal sign new.txt --dir old/operator")
+	for _, dir := range []string{"new/node-0", "new/node-1"} {
+		c.tagma(line + "--proposal new.txt --dir " + dir)
+		c.start(dir)
+	}
+	c.requireCounter(c.client("old"), "shop", 1, 1)
 }
 
 // prepareHalf sends group 0 its part of a transaction with group 1, and returns how a recovery lists it.
@@ -152,7 +171,10 @@ func TestLossyRecoveriesNameTransactionsInDoubt(t *testing.T) {
 
 	c.start("old/node-[0-3]")
 	c.check(c.increment(x, inFirst))
-	requireRisk(c.exits(0, "nothing was changed", "recover"))
+	plan = c.exits(0, "nothing was changed", "recover")
+	if requireRisk(plan); !strings.Contains(plan, "deleted users") {
+		t.Errorf("the plan does not warn of returning users:\n%s", plan)
+	}
 	c.exits(0, listed, "recover --destroyed 4,5,6 --accept-loss --yes")
 }
 
@@ -187,4 +209,5 @@ func TestRecoverWarnsThatVersion3ReadmitsDestroyedKeys(t *testing.T) {
 	})
 	c.stop("old/node-[45]")
 	c.exits(0, "nodes [4 5] get seats again", "recover --destroyed 4,5 --propose recover.txt")
+	c.exits(0, "ended logins may return", "recover --destroyed 4,5 --accept-loss --propose lossy.txt")
 }

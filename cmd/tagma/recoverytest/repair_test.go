@@ -89,6 +89,7 @@ func TestRecoverAsksBeforeItLosesWrites(t *testing.T) {
 		g.Groups[1].Nodes = []int{3, 4, 5, 6}
 	})
 	c.stop("old/node-6") // so that the survivor takes part in the write
+	c.logIn(c.client("old"))
 	before := c.write(c.client("old"), inSecond)
 	c.stop("old/node-[45]")
 	c.exits(1, "may lose acknowledged writes", "recover --destroyed 4,5,6 --yes")
@@ -96,6 +97,7 @@ func TestRecoverAsksBeforeItLosesWrites(t *testing.T) {
 	x := c.client("old")
 	c.requireCounter(x, inSecond, 1, 1)
 	c.requireGap(x, inSecond, before+1)
+	c.requireLogin(x, kv.CodeNotLoggedIn)
 }
 
 // TestRecoverQuorumDuringAMove loses two members of both groups while group 0 sends a keyspace.

@@ -14,12 +14,13 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )
 
-// requireRevocations requires a new cluster without client-1, in which no key of billing writes.
+// requireRevocations requires a new cluster without client-1 and operator-1, in which no key of billing writes.
 func (c *cluster) requireRevocations(dir string) {
 	c.Helper()
 	f, err := files.Founding(c.genesis(dir + "/node-0"))
@@ -30,15 +31,21 @@ func (c *cluster) requireRevocations(dir string) {
 	if len(f.Policy.Clients) != 2*3 || slices.ContainsFunc(f.Policy.Clients, returned) || len(c.glob(dir+"/client-1")) > 0 {
 		c.Errorf("%s has the clients %+v", dir, f.Policy.Clients)
 	}
+	if len(f.Operators) != 1 || f.Operators[0].Name != "operator" {
+		c.Errorf("%s has the operators %+v", dir, f.Operators)
+	}
 }
 
 func TestRevocationsSurviveEveryRestore(t *testing.T) {
-	c := newCluster(t, 1, func(*client.Genesis) {})
+	c := newCluster(t, 1, func(g *client.Genesis) { g.Operators = make([]string, 2) })
+	c.logIn(c.client("old"))
 	c.tagma("keygen client billing --name billing")
 	c.tagma("client add billing/public.txt")
 	c.tagma("backup monday")
 	c.tagma("client add billing/public.txt --read-only")
 	c.tagma("client revoke client-1")
+	c.tagma("restore monday --dir early --propose early.txt --operator old/operator")
+	c.tagma("operator remove operator-1")
 	c.stop("old/node-*")
 	from := "old"
 	for _, to := range []string{"second", "third", "fourth"} {
@@ -49,10 +56,33 @@ func TestRevocationsSurviveEveryRestore(t *testing.T) {
 	c.exits(0, "no record of the cluster's revocations", "restore monday --dir blind --propose blind.txt")
 	c.exits(1, `would admit the clients ["client-1"]`, "proposal sign blind.txt --dir old/operator")
 	c.exits(1, `would admit the clients ["client-1"]`, "proposal sign blind.txt --dir fourth/operator")
-	c.tagma("restore monday --dir signed --propose signed.txt --operator fourth/operator")
+	c.exits(1, `would have the operator "operator-1"`, "proposal sign early.txt --dir fourth/operator")
+	c.exits(0, `left out operator \"operator-1\"`, "restore monday --dir signed --propose signed.txt --operator fourth/operator --bump-revision 0 -w json")
 	c.tagma("proposal sign signed.txt --dir old/operator")
-	c.tagma("restore monday --dir signed --proposal signed.txt")
+	c.exits(0, "all logins end, but users", "restore monday --dir signed --proposal signed.txt -w json")
 	c.requireRevocations("signed")
+	for _, dir := range []string{"fourth", "signed"} {
+		c.start(dir + "/node-*")
+		c.requireLogin(testcluster.Connect(c, client.Options{Genesis: c.genesis(dir + "/node-0"), Key: c.nodes.Key("client"), Timeout: patience}), kv.CodeNotLoggedIn)
+		c.stop(dir + "/node-*")
+	}
+	c.check(os.Rename(c.path("old/operator-1/key.pem"), c.path("fourth/operator/key.pem")))
+	c.exits(1, `operator "operator-1" was removed`, "restore monday --dir fifth --operator fourth/operator")
+}
+
+// Nodes accept a backup only from its own operators.
+func TestBackupOutlivesAllItsOperators(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 1, func(*client.Genesis) {})
+	c.tagma("backup monday")
+	c.tagma("keygen operator heir --name heir")
+	c.tagma("operator add heir/public.txt")
+	c.tagma("adopt old/operator/genesis.json heir")
+	c.tagma("operator remove operator --dir heir")
+	const warning = "returns because too few others can approve"
+	c.exits(0, warning, "restore monday --dir proposed --propose restore.txt --operator heir")
+	c.check(os.Rename(c.path("old/operator/key.pem"), c.path("heir/key.pem")))
+	c.exits(0, warning, "restore monday --dir new --operator heir")
 }
 
 func (c *cluster) access(x *client.Client, ops ...kv.Access) {
@@ -141,7 +171,9 @@ func TestRestoreLosesNoLastCopy(t *testing.T) {
 
 	c.tagma("put k newest")
 	c.fillDisks(c.client("old"), "other")
-	c.exits(1, "lack the disk space", "restore "+first+" --keyspace default --yes")
+	if told := c.exits(1, "lack the disk space", "restore "+first+" --keyspace default --yes"); !strings.Contains(told, "enlarge the disks") {
+		t.Errorf("the refusal does not say how to make room: %s", told)
+	}
 	c.exits(0, "newest", "get k")
 }
 

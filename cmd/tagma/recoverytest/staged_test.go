@@ -202,6 +202,7 @@ func TestStagedRestoreAfterAnUpgrade(t *testing.T) {
 	c.tagma("put k later")
 	const line = "restore monday --keyspace default"
 	r := node.KeyspaceRestore{Backup: "monday", Keyspace: "default"}
+	c.exits(0, "deletes its target before it loads", line+" --propose early.txt -w json")
 	c.interruptRestoreAt(0, r)
 	for _, flags := range []string{"", "-w json", "--propose upgrade.txt -w json", "--yes"} {
 		c.exits(0, "a lease loses its keys of other routes", "upgrade "+flags)
@@ -233,6 +234,9 @@ func TestStagedRestoreAfterAnUpgrade(t *testing.T) {
 	c.exits(2, "once all rows of the backup have arrived", line)
 	c.interruptRestore(r)
 	c.exits(0, `restore of "default" is unfinished`, "status")
+	if told := c.cli.Run("doctor").Text(); !strings.Contains(told, `restore of "default" is unfinished`) {
+		t.Errorf("the doctor does not name the restore:\n%s", told)
+	}
 	c.tagma(line + " --cancel")
 	requireCancelled := func(reason string, event func(func())) {
 		if err := c.restoreWith(r, atOnce, event); err == nil || !strings.Contains(err.Error(), "unchanged, because "+reason) {
@@ -244,9 +248,16 @@ func TestStagedRestoreAfterAnUpgrade(t *testing.T) {
 	requireCancelled("its users", func(func()) { c.tagma("role add clerk") })
 	x := c.client("old")
 	requireCancelled("the disks", func(func()) { c.fillDisks(x, "other") })
+	c.exits(1, "lack the disk space", line+" --yes")
 	c.disk.full.Store(false)
 	testcluster.Until(c, "room", func() bool { return c.increment(x, "other") == nil })
 
+	c.restoreAboveThreshold1(line)
+}
+
+// restoreAboveThreshold1 needs a restore that changes key k to "saved", and has no users.
+func (c *cluster) restoreAboveThreshold1(line string) {
+	c.tagma("client add --out archiver --rights backup")
 	c.tagma("operator threshold 2")
 	c.approveRestore(line, "restore.txt")
 	c.exits(1, "another restore", line+" --as other --proposal restore.txt")
@@ -254,4 +265,17 @@ func TestStagedRestoreAfterAnUpgrade(t *testing.T) {
 	c.exits(0, "saved", "get k")
 	c.exits(1, "compacted", "get k --rev 2")
 	c.exits(1, "only once", line+" --proposal restore.txt")
+
+	c.exits(0, "was not compared", line+" --propose blind.txt -w json")
+	c.exits(1, "a client with the backup right", line+" --keep-access --propose kept.txt")
+	line += " --dir archiver --operator old/operator --keep-access"
+	c.tagma("role add auditor")
+	c.exits(0, "already has the keys", line+" --propose kept.txt")
+	c.tagma("proposal sign kept.txt --dir old/operator")
+	c.tagma("proposal sign kept.txt --dir old/operator-1")
+	c.exits(0, "nothing was restored", line+" --proposal kept.txt")
+	c.tagma("put k wrong")
+	c.tagma(line + " --proposal kept.txt")
+	c.exits(0, "saved", "get k")
+	c.exits(0, "auditor", "role list")
 }

@@ -16,9 +16,36 @@ func (x *Executor) Bump(m machine.Bumper, b machine.Bump, version int, save func
 		g.protocol, g.preparing = version, 0
 	}
 	t := x.track()
+	x.eachOffline(t, save, func(hash wire.Digest) { t.bump(m, hash, b) })
+	x.dropSplit(t)
+	group.BumpFloor(x.env(t), b)
+	x.endOfflineSlot(t, save)
+}
+
+// EditKeyspaces is like Bump for another change of the machine's rows. If edit writes nothing,
+// the state keeps its slot and its root.
+func (x *Executor) EditKeyspaces(edit func(machine.Rows), save func()) {
+	t, before := x.track(), x.state.Seq
+	x.eachOffline(t, save, func(hash wire.Digest) {
+		rows := t.scopeOf(hash, partMachine)
+		if rows.empty() {
+			return
+		} else if t.has(protocol.Metering) {
+			rows.usage = t.usageOf(hash)
+		}
+		edit(rows)
+	})
+	if t.written() > 0 || x.state.Seq != before {
+		x.dropSplit(t)
+		x.endOfflineSlot(t, save)
+	}
+}
+
+// eachOffline visits the users' keyspaces, and ends a slot whenever enough is written.
+func (x *Executor) eachOffline(t *tracked, save func(), visit func(hash wire.Digest)) {
 	for hash, found := t.nextKeyspace([]byte{spacePartition}); found; {
 		if !isInternal(hash) {
-			t.bump(m, hash, b)
+			visit(hash)
 		}
 		if t.written() >= fillBytes {
 			x.endOfflineSlot(t, save)
@@ -26,13 +53,15 @@ func (x *Executor) Bump(m machine.Bumper, b machine.Bump, version int, save func
 		_, after := t.scopeOf(hash, partMachine).bounds(nil, nil)
 		hash, found = t.nextKeyspace(after)
 	}
+}
+
+// dropSplit makes a split begin again, because its copies have missed an offline change.
+func (x *Executor) dropSplit(t *tracked) {
 	if control := x.env(t).Control; t.has(protocol.Splits) {
-		if _, splitting := control.Get(splitKey); splitting { // its copies have missed the bump
+		if _, splitting := control.Get(splitKey); splitting {
 			control.Delete(splitKey)
 		}
 	}
-	group.BumpFloor(x.env(t), b)
-	x.endOfflineSlot(t, save)
 }
 
 func (t *tracked) bump(m machine.Bumper, hash wire.Digest, b machine.Bump) {

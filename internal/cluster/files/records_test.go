@@ -1,7 +1,11 @@
 package files
 
 import (
+	"bytes"
 	"encoding/hex"
+	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -32,10 +36,32 @@ func TestRecordsOfOtherClustersComeOnlyFromTheOperator(t *testing.T) {
 	own, dir := newRecord(t, 0), t.TempDir()
 	must(t, Records{own, newRecord(t, 10)}.Write(dir))
 	id := own.Genesis.ID()
-	if got := ReadRecords(id, dir); len(got) != 2 {
+	if got, err := ReadRecords(id, dir); err != nil || len(got) != 2 {
 		t.Errorf("an operator's directory gives %d records, want both", len(got))
 	}
-	if got := ReadRecords(id, "", dir); len(got) != 1 || got[0].Genesis.ID() != id {
+	if got, err := ReadRecords(id, "", dir); err != nil || len(got) != 1 || got[0].Genesis.ID() != id {
 		t.Errorf("a node's directory gives %d records, want only that of its cluster", len(got))
+	}
+}
+
+func TestDamagedRecordDoesNotCountAsNone(t *testing.T) {
+	own, dir := newRecord(t, 0), t.TempDir()
+	id := own.Genesis.ID()
+	for _, name := range []string{GenesisFile, DirectoryFile} {
+		for kind, damage := range map[string]func([]byte) []byte{
+			"empty":     func([]byte) []byte { return nil },
+			"truncated": func(raw []byte) []byte { return raw[:len(raw)/2] },
+			"edited":    func(raw []byte) []byte { return bytes.Replace(raw, []byte("operator"), []byte("operater"), 1) },
+		} {
+			must(t, Records{own}.Write(dir))
+			path := filepath.Join(PredecessorDir(dir, id), name)
+			raw, err := os.ReadFile(path)
+			must(t, errors.Join(err, os.WriteFile(path, damage(raw), 0o600)))
+			if _, err := ReadRecords(id, dir); err == nil {
+				t.Errorf("an operator's %s file %s is ignored", kind, name)
+			}
+			_, err = ReadRecords(id, "", dir) // a faulty node has no veto
+			must(t, err)
+		}
 	}
 }

@@ -53,6 +53,7 @@ const (
 	StagedRestores Feature = V4<<versionShift + iota // a restore keeps the old data until the new is complete
 	SplitLeases                                      // a lease keeps its keys through splits, and parts may name leased keys
 	DestroyedKeys                                    // a key that operators have declared destroyed stays out
+	EndedLogins                                      // nodes that rebuild a group end its logins if writes may be lost
 )
 
 // Since returns the first version that has the feature.

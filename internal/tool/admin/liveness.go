@@ -61,27 +61,39 @@ func CheckFaulty(s *directory.Snapshot, faulty []int) error {
 	return nil
 }
 
-// Running reports whether a node proves its key at its address before ctx ends. The node need not admit id.
-func Running(ctx context.Context, id *transport.Identity, n placement.Node) bool {
-	inbox, verdict := transport.NewInbox(0), make(chan bool, 1)
+// Occupant is who answers at a node's address.
+type Occupant int
+
+// The occupants of an address.
+const (
+	Nobody   Occupant = iota
+	SameKey           // the node has proven its key
+	OtherKey          // a Tagma node with another key, to which it may have rotated
+)
+
+// Probe finds out who answers at a node's address before ctx ends. The node need not admit id.
+func Probe(ctx context.Context, id *transport.Identity, n placement.Node) Occupant {
+	inbox, verdict := transport.NewInbox(0), make(chan Occupant, 1)
 	defer inbox.Close()
 	var first sync.Once
-	decide := func(running bool) { first.Do(func() { verdict <- running }) }
+	decide := func(o Occupant) { first.Do(func() { verdict <- o }) }
 	defer transport.Dial(transport.DialOptions{Address: n.Address, Want: n.Key, Identity: id, Inbox: inbox,
-		Up: func(*transport.Link) { decide(true) },
+		Up: func(*transport.Link) { decide(SameKey) },
 		Event: func(e transport.Event) {
 			switch e.Kind { // after any other failure the link tries again, because a busy node breaks handshakes off
 			case transport.Unwelcome:
-				decide(true)
-			case transport.Unreachable, transport.RefusedKey, transport.BadALPN:
-				decide(false)
+				decide(SameKey)
+			case transport.RefusedKey:
+				decide(OtherKey)
+			case transport.Unreachable, transport.BadALPN:
+				decide(Nobody)
 			}
 		},
 	}).Close()
 	select {
-	case running := <-verdict:
-		return running
+	case o := <-verdict:
+		return o
 	case <-ctx.Done():
-		return false
+		return Nobody
 	}
 }

@@ -143,22 +143,31 @@ func (v Reviewer) Sign(ctx context.Context, p *directory.Proposal, keys admin.Ke
 	return r, nil
 }
 
-// refuseRevoked refuses a new cluster with client keys whose revocation dir has recorded.
+// refuseRevoked refuses a new cluster with keys whose revocation dir has recorded.
 func refuseRevoked(p *directory.Proposal, dir string) error {
 	x, ok := p.Command.(*directory.Rebuild)
 	if !ok {
 		return nil
 	}
+	records, err := files.ReadRecords(p.Cluster, dir)
+	if err != nil {
+		return err
+	}
+	const next = "propose it again, and give --operator that directory or a copy without its " + files.KeyFile
 	var names []string
-	records := files.ReadRecords(p.Cluster, dir)
 	for _, c := range x.Clients {
 		if records.Retired(c.Key) {
 			names = append(names, c.Name)
 		}
 	}
-	if names == nil {
-		return nil
+	if names != nil {
+		return advice.Refuse(next, "the new cluster would admit the clients %q, whose keys %s records as revoked", names, dir)
 	}
-	return advice.Refuse("propose it again, and give --operator that directory or a copy without its "+files.KeyFile,
-		"the new cluster would admit the clients %q, whose keys %s records as revoked", names, dir)
+	approvers := records.Approvers(x.Operators, x.Threshold)
+	for _, o := range x.Operators {
+		if !slices.Contains(approvers, o) {
+			return advice.Refuse(next, "the new cluster would have the operator %q, whom %s records as removed", o.Name, dir)
+		}
+	}
+	return nil
 }

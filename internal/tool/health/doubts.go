@@ -80,9 +80,20 @@ func (d *Doubts) String() string {
 	return strings.Join(append(lines, "a transaction that had finished has no such record and may be half lost too, so check your application's totals"), "\n")
 }
 
-// LoseWrites warns of what a loss of writes in some groups does to transactions.
+// ReturningUsers says what a loss of writes in a group does to access.
+func ReturningUsers(s *directory.Snapshot) string {
+	if !protocol.Has(s.Protocol(), protocol.EndedLogins) {
+		return "deleted users, earlier passwords and roles, and ended logins may return"
+	}
+	return "all logins end, and deleted users, earlier passwords and roles may return"
+}
+
+// LoseWrites warns of what a loss of writes in some groups does to transactions and to access.
 func (i *Impact) LoseWrites(s *directory.Snapshot, lossy []uint64) {
 	if len(lossy) > 0 && protocol.Has(s.Protocol(), protocol.Transactions) {
 		i.warn("The keyspaces of groups %v may lose writes, so %s.", lossy, HalfTransactions)
+	}
+	if len(lossy) > 0 {
+		i.warn("If groups %v lose writes, %s; repeat such changes afterwards.", lossy, ReturningUsers(s))
 	}
 }

@@ -178,10 +178,9 @@ func (t *turn) auditUsers(ctx context.Context) error {
 	return err
 }
 
-// agreeToOldUsers accepts what the manual says of a lost or restored cluster: users are data like any other.
+// agreeToOldUsers accepts the warning of a lossy recovery or a cluster's restore: users return, but no login does.
 func (a *access) agreeToOldUsers() {
 	a.users.Agree(a.users.Revoked()...)
-	a.logins.Agree(a.logins.Revoked()...)
 }
 
 // agreeIfNamed accepts the return of the rights that a warning names.

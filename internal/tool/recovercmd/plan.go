@@ -32,7 +32,8 @@ type groupPlan struct {
 	UnderWay  bool            `json:"under_way"` // the cluster is rebuilding it on these terms
 	Holds     health.Holdings `json:"holds"`
 
-	PartialTransactions bool `json:"partial_transactions"` // the loss may leave halves of transactions
+	PartialTransactions bool   `json:"partial_transactions"` // the loss may leave halves of transactions
+	Access              string `json:"access,omitempty"`     // what the loss does to users and logins
 }
 
 // plan is the repair of all broken groups.
@@ -118,6 +119,9 @@ func planOf(s *directory.Snapshot, g *directory.Group, missing, survivors []int)
 
 func (x *groupPlan) loses(s *directory.Snapshot, loss string) {
 	x.Loss = loss
+	if loss != lossNone {
+		x.Access = health.ReturningUsers(s)
+	}
 	x.PartialTransactions = x.Loss != lossNone && len(s.LiveGroups()) > 1 && protocol.Has(s.Protocol(), protocol.Transactions)
 }
 

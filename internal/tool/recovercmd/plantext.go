@@ -33,6 +33,9 @@ func (g groupPlan) rows(losses map[string]string) string {
 	if g.PartialTransactions {
 		text += row("", health.HalfTransactions)
 	}
+	if g.Access != "" {
+		text += row("", g.Access)
+	}
 	return text
 }
 

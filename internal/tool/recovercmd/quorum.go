@@ -42,6 +42,8 @@ type NewCluster struct {
 
 	Propose          string
 	Parts, Proposals []string
+
+	Notes []string // about the result, for the JSON output
 }
 
 // ApprovalHelp explains the flags of ApprovalFlags.
@@ -61,16 +63,16 @@ func (r *NewCluster) ApprovalFlags(cmd *cobra.Command) {
 	f.StringArrayVar(&r.Proposals, "proposal", nil, "install the cluster of this signed proposal `file` in --dir; repeat for separately signed copies")
 }
 
-// NoteBump says what has become of the keys and the revisions in a new cluster.
-func (p *Program) NoteBump(s *node.Salvaged) {
-	for _, note := range s.AccessNotes {
-		p.Notice("%s", note)
-	}
+// Notes says what becomes of the keys, the users and the revisions in a new cluster.
+func Notes(s *node.Salvaged) []string {
+	notes := append([]string{}, s.AccessNotes...)
 	if text := DescribeBump(s.Bump); text != "" {
-		if p.Notice("%s", text); s.Created != nil && !protocol.Has(s.Protocol(), protocol.RevisionGaps) && !s.Bump.Compact {
-			p.Notice("%s", UnreportedGap)
+		notes = append(notes, text)
+		if s.Created != nil && !protocol.Has(s.Protocol(), protocol.RevisionGaps) && !s.Bump.Compact {
+			notes = append(notes, UnreportedGap)
 		}
 	}
+	return notes
 }
 
 // TellSuccessor reports the step that was taken towards a new cluster.
@@ -82,7 +84,7 @@ func (p *Program) TellSuccessor(r *NewCluster, s *node.Salvaged) error {
 			return err
 		}
 		lines := append(slices.Concat(impact.EffectLines(), impact.WarningLines()), "wrote "+r.Propose)
-		return p.Tell(governance.Report{Format: 1, State: governance.Proposed, Command: "Found a new cluster.", Proposal: r.Propose, FaultTolerance: impact},
+		return p.Tell(governance.Report{Format: 1, State: governance.Proposed, Command: "Found a new cluster.", Proposal: r.Propose, Notes: r.Notes, FaultTolerance: impact},
 			"%s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %s", strings.Join(lines, "\n"), s.Threshold, r.Propose)
 	case len(r.Proposals) == 0 && len(g.Identities) <= s.KeptKeys: // only the second key of each client needs a name
 		if err := p.TellCluster(r.Dir, g); err != nil {
@@ -156,7 +158,10 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 	if err != nil {
 		return founding.AsUsage(err)
 	}
-	p.NoteBump(s)
+	r.Notes = Notes(s)
+	for _, note := range r.Notes {
+		p.Notice("%s", note)
+	}
 	return p.tellRecovery(r, s, s.Created)
 }
 
@@ -214,7 +219,7 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 	if p.JSON() {
 		answer := map[string]any{"format": 1, "lost_cluster": hex.EncodeToString(lost[:]), "survivors": list, "slot": uint64(s.State.Seq),
 			"root": hex.EncodeToString(s.State.Root[:]), "time_ms": s.State.Time, "complete": s.Complete(), "made": made != nil, "threshold": s.Threshold,
-			"lossy_groups": append([]uint64{}, s.Lossy...), "unproven_groups": append([]uint64{}, s.Unproven...)}
+			"lossy_groups": append([]uint64{}, s.Lossy...), "unproven_groups": append([]uint64{}, s.Unproven...), "notes": r.Notes}
 		if s.PartialTransactions {
 			answer["partial_transactions"], answer["keyspaces_at_risk"], answer["in_doubt"] = true, append([]string{}, s.AtRisk...), doubtsOf(s)
 		}

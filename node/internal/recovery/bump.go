@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/kv"
@@ -36,15 +37,20 @@ func (r Revisions) Bump(lossy bool, now time.Time) machine.Bump {
 	return b
 }
 
-// bumper returns the machine that can bump the stores' rows; a nil m is the key-value
-// machine. If there is none, it fails only when the caller has asked for more than the default.
-func (r Revisions) bumper(m machine.Machine, stores ...*workcopy.Store) (machine.Bumper, error) {
-	if max(r.BumpBy, r.BumpTo) > machine.MaxBump {
-		return nil, advice.Refuse("use a smaller number", "revisions can be bumped by at most %d", uint64(machine.MaxBump))
-	}
+// machineOf returns the machine that can edit the stores' rows. A nil m is the key-value machine,
+// unless the rows are another's.
+func machineOf(m machine.Machine, stores ...*workcopy.Store) machine.Machine {
 	foreign := func(x *workcopy.Store) bool { return x.Check.Owner.Kind != machineid.KeyValue && !x.Check.Empty }
 	if m == nil && !slices.ContainsFunc(stores, foreign) {
-		m = kv.Machine{}
+		return kv.Machine{}
+	}
+	return m
+}
+
+// bumper returns nil if m cannot bump, and then fails only when the caller has asked for more than the default.
+func (r Revisions) bumper(m machine.Machine) (machine.Bumper, error) {
+	if max(r.BumpBy, r.BumpTo) > machine.MaxBump {
+		return nil, advice.Refuse("use a smaller number", "revisions can be bumped by at most %d", uint64(machine.MaxBump))
 	}
 	if bumper, ok := m.(machine.Bumper); ok || r.BumpBy == 0 && !r.MarkCompacted {
 		return bumper, nil
@@ -52,22 +58,32 @@ func (r Revisions) bumper(m machine.Machine, stores ...*workcopy.Store) (machine
 	return nil, advice.Refuse("leave out --bump-revision and --mark-compacted, or recover from the machine's own program", "this state machine has no revisions that could be bumped here")
 }
 
-// bump changes the state to the one that a new cluster created at a time starts from,
-// and returns what it did.
-func (s firstState) bump(r Revisions, created time.Time) (machine.Bump, error) {
+// machine is machineOf for the state.
+func (s firstState) machine() machine.Machine {
 	var named machine.Machine
 	if check := s.MachineCheck(); !check.Implicit {
 		named = check.Machine
 	}
-	m, err := r.bumper(named, s.Parts[0].Store)
+	return machineOf(named, s.Parts[0].Store)
+}
+
+// edit changes the state of every group.
+func (s firstState) edit(change func(host.Plane) error) (err error) {
+	for i, p := range s.Parts {
+		if s.Parts[i].State, err = p.Store.Edit(change); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// bump changes the state to the one that a new cluster created at a time starts from,
+// and returns what it did.
+func (s firstState) bump(r Revisions, created time.Time) (machine.Bump, error) {
+	m, err := r.bumper(s.machine())
 	b := r.Bump(!s.Complete, created)
 	if m == nil || b == (machine.Bump{}) {
 		return machine.Bump{}, err
 	}
-	for i, p := range s.Parts {
-		if s.Parts[i].State, err = p.Store.Bump(m, b, s.Protocol); err != nil {
-			return machine.Bump{}, err
-		}
-	}
-	return b, nil
+	return b, s.edit(func(p host.Plane) error { return p.Bump(m, b, s.Protocol) })
 }

@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,9 +21,9 @@ func (s firstState) sources(operator string) []string {
 	return dirs
 }
 
-// records returns what those directories have recorded. A backup has no record, and nothing vouches
+// readRecords returns what those directories have recorded. A backup has no record, and nothing vouches
 // for one that is found in it.
-func (s firstState) records(operator string) files.Records {
+func (s firstState) readRecords(operator string) (files.Records, error) {
 	if s.Proof != nil {
 		return files.ReadRecords(s.Genesis.ID(), operator)
 	}
@@ -33,8 +32,9 @@ func (s firstState) records(operator string) files.Records {
 
 // currentClients divides the state's clients into those whose keys stay valid and the others. A backup
 // may be older than a revocation or a change of rights, so it applies those that are on record.
-func (s firstState) currentClients(clients []directory.Client, records files.Records) (kept, left []directory.Client) {
-	revokedNames, changed := map[string]bool{}, s.laterRights(records)
+func (s firstState) currentClients(clients []directory.Client) (kept, left []directory.Client) {
+	records := s.records
+	revokedNames, changed := map[string]bool{}, s.laterRights()
 	for _, x := range clients {
 		if x.Name != "" && s.Genesis.Recovered != nil && records.Retired(x.Key) {
 			revokedNames[x.Name] = true
@@ -57,9 +57,9 @@ func (s firstState) currentClients(clients []directory.Client, records files.Rec
 }
 
 // laterRights returns the clients that were changed after the state, in its cluster or in a later one.
-func (s firstState) laterRights(records files.Records) map[auth.PublicKey]directory.Client {
+func (s firstState) laterRights() map[auth.PublicKey]directory.Client {
 	changed := map[auth.PublicKey]directory.Client{}
-	for _, r := range records {
+	for _, r := range s.records {
 		before := s.Directory.Policy
 		if r.Genesis.ID() != s.Genesis.ID() {
 			f, err := files.Founding(r.Genesis)
@@ -82,24 +82,6 @@ func (s firstState) laterRights(records files.Records) map[auth.PublicKey]direct
 // sameClient ignores the keys.
 func sameClient(a, b directory.Client) bool {
 	return a.Name == b.Name && a.Rights == b.Rights && slices.Equal(a.Keyspaces, b.Keyspaces)
-}
-
-// accessNotes says whom a new cluster leaves out, and whose rights may return in it.
-func (s firstState) accessNotes(to NewCluster) (notes []string) {
-	records := s.records(to.Operator)
-	_, left := s.currentClients(s.Directory.Policy.Clients, records)
-	for _, x := range left {
-		notes = append(notes, fmt.Sprintf("left out key %.16s of client %q, whose access was revoked later", x.Key, x.Name))
-	}
-	for _, o := range s.Directory.Head.Operators {
-		if records.Retired(o.Key) {
-			notes = append(notes, fmt.Sprintf("warning: operator %q was removed later, and returns; repeat `tagma operator remove` in the new cluster", o.Name))
-		}
-	}
-	if to.Propose != "" && !s.Complete && !slices.ContainsFunc(records, func(r files.Record) bool { return r.Genesis.ID() == s.Genesis.ID() }) {
-		notes = append(notes, "warning: no record of the cluster's revocations could be read, so clients that were revoked later return; name an operator's directory with --operator")
-	}
-	return notes
 }
 
 // distinctClients returns the clients that get a new directory, from a list that is sorted by

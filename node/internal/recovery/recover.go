@@ -30,7 +30,7 @@ type NewCluster struct {
 	Dir string
 	// DryRun only checks and reports the state.
 	DryRun bool
-	// Operator is the directory with an operator key of the old cluster. Client keys whose
+	// Operator is the directory with an operator key of the old cluster. Keys whose
 	// revocation it has recorded stay out, even if the state is older.
 	Operator string
 	// Rehearsal makes a cluster to which no client follows. Except with Parts, it admits only new client keys.
@@ -81,7 +81,7 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*workcopy.Sa
 			return nil, advice.Refuse("give the directories of their members, or give those keyspaces up with --accept-empty and restore them from a backup afterwards",
 				"none of these nodes has a copy of all that groups %v own", s.Empty)
 		case !rehearses(to):
-			return s, requireStopped(s, to.Faulty)
+			return s, requireStopped(s, to)
 		}
 		return s, nil
 	}, survivors[0], to)
@@ -112,9 +112,18 @@ type clusterWriter struct {
 }
 
 // firstState is a State from which a new cluster starts.
-type firstState struct{ *workcopy.State }
+type firstState struct {
+	*workcopy.State
+	records files.Records // of what has happened to its keys since
+}
 
-func (w *clusterWriter) create() error {
+func (w *clusterWriter) create() (err error) {
+	w.result.AccessNotes = w.state.userNotes()
+	if !w.to.DryRun && len(w.to.Proposals) == 0 {
+		if w.state.records, err = w.state.readRecords(w.to.Operator); err != nil {
+			return err
+		}
+	}
 	switch to := w.to; {
 	case to.DryRun:
 		return nil
@@ -150,8 +159,12 @@ func (w *clusterWriter) createAlone() error {
 	if at < 0 {
 		return advice.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
 	}
+	others := s.records.Remaining(slices.Concat(all[:at], all[at+1:]))
+	if s.records.Retired(signer.Public()) && len(others) > 0 {
+		return advice.Refuse("give --operator the directory of a remaining one", "operator %q was removed later", all[at].Name)
+	}
 	return scratch.CreateDir(to.Dir, func(work string) error {
-		g, err := w.successor(work, slices.Concat(all[at:at+1], all[:at], all[at+1:]))
+		g, err := w.successor(work, slices.Concat(all[at:at+1], others))
 		if err != nil {
 			return err
 		}
@@ -160,13 +173,14 @@ func (w *clusterWriter) createAlone() error {
 			return datadir.InvalidGenesis(err)
 		}
 		operator := filepath.Join(work, "operator")
-		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, key), files.WritePredecessors(operator, w.lineage(g)), s.records(to.Operator).Write(operator))
+		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, key), files.WritePredecessors(operator, w.lineage(g)), s.records.Write(operator))
 	})
 }
 
 // propose writes the proposal file. keys is the directory for the new keys, or "" with Parts.
 func (w *clusterWriter) propose(keys string) error {
-	g, err := w.successor(keys, w.state.Directory.Head.Operators)
+	head := w.state.Directory.Head
+	g, err := w.successor(keys, w.state.records.Approvers(head.Operators, head.Threshold))
 	if err != nil {
 		return err
 	}
@@ -202,6 +216,9 @@ func (w *clusterWriter) createApproved() error {
 	if to.Rehearsal && !g.Recovered.Rehearsal {
 		return advice.Refuse("propose again with --rehearsal", "%s is not the proposal of a rehearsal, so clients would follow it", to.Proposals[0])
 	}
+	if err := s.endLogins(); err != nil {
+		return err
+	}
 	if !s.startsAs(x) { // a proposal that keeps the revisions needs no flag
 		created, _ := time.Parse(time.RFC3339, g.Created) // checked with the genesis
 		if w.result.Bump, err = s.bump(to.Revisions, created); err != nil {
@@ -214,15 +231,18 @@ func (w *clusterWriter) createApproved() error {
 	return w.install(to.Dir, g)
 }
 
-// successor returns the unsigned genesis of the new cluster, and bumps the state for it.
+// successor returns the unsigned genesis of the new cluster, and prepares the state for it.
 func (w *clusterWriter) successor(keys string, operators []directory.Operator) (g *client.Genesis, err error) {
 	created := time.Now().Truncate(time.Second)
 	if old := w.state.Genesis.CreatedAt(); !created.After(old) { // clients follow only to a later genesis
 		created = old.Truncate(time.Second).Add(time.Second)
 	}
+	if err := w.state.endLogins(); err != nil {
+		return nil, err
+	}
 	if w.result.Bump, err = w.state.bump(w.to.Revisions, created); err != nil {
 		return nil, err
 	}
-	w.result.AccessNotes = w.state.accessNotes(w.to)
+	w.result.AccessNotes = append(w.result.AccessNotes, w.state.keyNotes(operators)...)
 	return w.state.successor(w.to, keys, operators, created)
 }

@@ -35,6 +35,8 @@ type GroupRecovery struct {
 	Destroyed []int
 	// Backup is the directory of a backup that supplies what the survivors lack. It may be empty.
 	Backup string
+	// Anchor, unless it is nil, refuses a Backup that was not taken after it.
+	Anchor *client.TrustAnchor
 	// Nodes are the new members. Nil chooses the survivors, and spreads the others over organisations and zones.
 	Nodes []int
 	// Seeds are directories that get the recovered state in their subdirectory seeds. So does
@@ -131,7 +133,7 @@ func (r *refounding) run(work string) error {
 	case err != nil:
 		n := r.group.Seats.Size()
 		return advice.Refuse("name more survivors with --from, or add --accept-loss",
-			"acknowledged writes may be lost: ruling that out takes the complete logs of %d of the group's last %d members", int(n)-n.Quorum()+1, n)
+			"acknowledged writes may be lost, and with them changes of users and roles: ruling that out takes the complete logs of %d of the group's last %d members", int(n)-n.Quorum()+1, n)
 	}
 	if err := r.build(work); err != nil {
 		return err
@@ -181,7 +183,7 @@ func (r *refounding) collect(work string) error {
 	}
 	saved := &workcopy.State{}
 	if r.Backup != "" {
-		if saved, err = backup.Open(r.machine, r.Backup)(work); err != nil {
+		if saved, err = backup.OpenAfter(r.Anchor, r.machine, r.Backup)(work); err != nil {
 			return err
 		} else if saved.Genesis.ID() != r.genesis.ID() || !protocol.Has(saved.Protocol, protocol.Directory) {
 			return advice.Refuse("name a later backup of this cluster", "%s is of another cluster, or from before its upgrade", r.Backup)
@@ -215,7 +217,9 @@ func (r *refounding) build(work string) (err error) {
 		return err
 	}
 	out := x.Output(r.directory, r.sources())
-	if out.Bumper, err = r.Revisions.bumper(r.machine, r.sources()...); err != nil {
+	m := machineOf(r.machine, r.sources()...)
+	out.Logins, _ = m.(salvage.LoginEnder)
+	if out.Bumper, err = r.Revisions.bumper(m); err != nil {
 		return err
 	}
 	out.Bump = r.Revisions.Bump(r.successor.Lossy, time.Now())

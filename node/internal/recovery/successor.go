@@ -58,7 +58,7 @@ func (s firstState) successor(to NewCluster, keys string, operators []directory.
 	g.Recover(old.ID(), s.Parts[0].State)
 	g.Recovered.Rehearsal = to.Rehearsal
 	g.Recovered.Complete = s.Complete && protocol.Has(old.Protocol, protocol.OnlineRecovery) // released clients must be able to read an older genesis
-	kept, _ := s.currentClients(clients, s.records(to.Operator))
+	kept, _ := s.currentClients(clients)
 	if keys == "" {
 		return g, s.inherit(g, operators, kept, nil)
 	}

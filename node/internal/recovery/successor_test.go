@@ -53,7 +53,7 @@ func largeState(t *testing.T, operator auth.PublicKey, nodes int, clients []dire
 	for _, g := range f.Groups {
 		s.Parts = append(s.Parts, workcopy.Part{GroupState: workcopy.GroupState{Group: g.ID, State: state}, Ranges: g.Ranges})
 	}
-	return firstState{s}
+	return firstState{State: s}
 }
 
 // The clients have no names and fill the policy, and the genesis escapes their patterns.

@@ -81,11 +81,11 @@ func TestOnlyKeptAccessNeedsTheDownload(t *testing.T) {
 		gib, freeGiB int64
 		keep         bool
 		rights       string
-	}{{4, 100, false, ""}, {5, 100, false, `user "ann"`}, {1, 1, false, `user "ann"`}, {1, 1, true, ""}} {
+	}{{50, 100, false, ""}, {51, 100, false, `user "ann"`}, {1, 1, false, `user "ann"`}, {1, 1, true, ""}} {
 		p := preparation{keyspaceRestore: &keyspaceRestore{plan: restorePlan{bytes: 1 << 30, keyspaces: []*plannedKeyspace{{saved: saved}}}}}
 		p.KeepAccess = c.keep
-		err := p.orListAllRights(t.Context(), p.plan.judgeDownload(c.gib<<30, c.freeGiB<<30))
-		if (err != nil) != c.keep || p.compared.rights() != c.rights || p.compared.sameKeys {
+		err := p.orListAllRights(t.Context(), judgeDownload(c.gib<<30, c.freeGiB<<30))
+		if (err != nil) != c.keep || p.compared.rights() != c.rights || p.compared.sameKeys || (p.result.Uncompared != nil) != (c.rights != "") {
 			t.Errorf("%+v: %+v, %v", c, p.compared, err)
 		}
 	}

@@ -9,14 +9,17 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/backup"
+	"github.com/tagma-db/tagma/node/internal/remote"
 )
 
 // preparation is the part of a restore that changes nothing, during which the backup is open.
@@ -128,10 +131,10 @@ func (p *preparation) checkTarget(ctx context.Context, s *directory.Snapshot, wo
 	if err != nil || p.kept != nil {
 		return err
 	}
-	readable := p.kind == machineid.KeyValue && s.Policy.MayBackUp(p.cluster.Identity.Key())
+	readable := p.kind == machineid.KeyValue
 	if readable && hasData && !p.plan.keyspaces[0].state.Unfinished() {
 		err = p.orListAllRights(ctx, p.compareWithPresent(ctx, s, work))
-	} else if p.kind == machineid.KeyValue {
+	} else if readable {
 		p.compared, err = p.plan.compare(ctx, nil)
 	}
 	const instead = "leave it out, and repeat the later changes of users afterwards"
@@ -142,7 +145,7 @@ func (p *preparation) checkTarget(ctx context.Context, s *directory.Snapshot, wo
 		p.result.Rights = cmp.Or(p.result.Rights, p.compared.rights())
 		return nil
 	case !readable:
-		return advice.Refuse(instead, "--keep-access must read the present users, which needs the built-in key-value machine and an operator threshold of 1")
+		return advice.Refuse(instead, "--keep-access must read the present users, which needs the built-in key-value machine")
 	case !p.compared.sameShards:
 		return advice.Refuse(instead, "--keep-access has nothing to keep: %q is empty, is being deleted, or has other shards than in the backup", p.command.Target)
 	}
@@ -153,6 +156,7 @@ func (p *preparation) checkTarget(ctx context.Context, s *directory.Snapshot, wo
 // orListAllRights replaces a failed comparison, which only --keep-access cannot do without.
 func (p *preparation) orListAllRights(ctx context.Context, err error) error {
 	if err != nil && !p.KeepAccess {
+		p.result.Uncompared = err
 		p.compared, err = p.plan.compare(ctx, nil)
 	}
 	return err
@@ -160,18 +164,40 @@ func (p *preparation) orListAllRights(ctx context.Context, err error) error {
 
 // compareWithPresent downloads the target's groups, because an operator's key cannot read single keyspaces.
 func (p *preparation) compareWithPresent(ctx context.Context, s *directory.Snapshot, work string) error {
+	reader, err := p.dialReader(s)
+	if err != nil {
+		return err
+	} else if reader != p.cluster {
+		defer reader.Conn.Close()
+	}
 	if !p.KeepAccess {
 		if err := p.plan.checkDownload(ctx, p.cluster, s, work); err != nil {
 			return err
 		}
 	}
-	state, err := backup.Present(ctx, p.cluster, s, p.plan.groups(s), work)
+	state, err := backup.Present(ctx, reader, s, p.plan.groups(s), work)
 	if err != nil {
 		return err
 	}
 	present := &savedKeyspaces{state: state}
 	p.compared, err = p.plan.compare(ctx, present)
 	return cmp.Or(present.close(), err)
+}
+
+// dialReader returns a connection whose key may download groups.
+func (p *preparation) dialReader(s *directory.Snapshot) (*remote.Cluster, error) {
+	if s.Policy.MayBackUp(p.cluster.Identity.Key()) {
+		return p.cluster, nil
+	}
+	if p.Reader != "" {
+		_, g, key, err := files.ReadClient(p.Reader)
+		if err == nil && g.ID() == p.cluster.Conn.Genesis().ID() && s.Policy.MayBackUp(auth.NewSigner(key).Public()) {
+			o := p.options
+			o.Dir, o.Genesis, o.Key = p.Reader, nil, nil
+			return remote.Dial(o)
+		}
+	}
+	return nil, advice.Refuse("give --dir the directory of a client with the backup right, and --operator the operator's", "no single operator may read the target while the threshold is above 1")
 }
 
 // inspectTarget reports whether the target stores anything. Unless the restore is staged, it refuses

@@ -36,6 +36,9 @@ type KeyspaceRestore struct {
 
 	Anchor *client.TrustAnchor // unless nil, the backup must have been taken after it
 
+	// Reader is a client's directory. If its key has the backup right, it reads the target for an operator that may not.
+	Reader string
+
 	Replace    bool     // allow a target that has data, or a backup of another cluster
 	KeepAccess bool     // keep the target's present users, roles and logins
 	Cancel     bool     // end an interrupted restore; unless it is staged, that leaves the target empty
@@ -53,7 +56,7 @@ type RestoredKeyspace struct {
 	Bytes     int64
 	Time      int64  // of the backup's oldest group, in milliseconds since 1970
 	Resumed   bool   // it has continued a restore that was approved before
-	Unchanged bool   // the target already had the backup's keys and users, so nothing was done
+	Unchanged bool   // the target already had the backup's keys and users, so at most a proposal was written
 	Backup    string // the one that was read, also within a series
 	Rights    string // names the users and rights that the backup has and the target was not known to have
 
@@ -62,6 +65,7 @@ type RestoredKeyspace struct {
 
 	PartialTransactions bool // see Salvaged
 
+	Uncompared error // why the target's data could not be compared with the backup
 	Unrecorded error // why the cluster's history may lack the end of the restore
 }
 
@@ -104,7 +108,7 @@ func Run(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKey
 		return nil, err
 	}
 	defer c.Conn.Close()
-	x := &keyspaceRestore{KeyspaceRestore: r, cluster: c, operator: o.Dir, command: &directory.RestoreKeyspaces{Source: []byte(source), Target: []byte(target), Table: r.Table != ""}}
+	x := &keyspaceRestore{KeyspaceRestore: r, cluster: c, options: o, operator: o.Dir, command: &directory.RestoreKeyspaces{Source: []byte(source), Target: []byte(target), Table: r.Table != ""}}
 	if err := x.checkCluster(ctx); err != nil {
 		return nil, err
 	}
@@ -128,6 +132,7 @@ func Run(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKey
 type keyspaceRestore struct {
 	KeyspaceRestore
 	cluster *remote.Cluster
+	options client.Options // of that connection
 	command *directory.RestoreKeyspaces
 	plan    restorePlan
 	result  RestoredKeyspace
@@ -191,9 +196,12 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 		u.id, x.result.Resumed = s.Restore.ID, true
 	case x.result.Resumed && x.Propose == "":
 		err = x.saveAccess()
-	case x.Propose == "" && len(x.Proposals) == 0 && x.compared.sameKeys && (x.compared.sameRules || x.KeepAccess):
+	case x.compared.sameKeys && (x.compared.sameRules || x.KeepAccess):
 		x.result.Unchanged = true
-		return nil
+		if x.Propose == "" {
+			return nil
+		}
+		fallthrough
 	default:
 		u.id, err = x.approve(ctx, s, !u.wasEmpty)
 	}
@@ -267,7 +275,7 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot, ha
 			return id, err
 		}
 		if !x.isProposed(p.Command) {
-			return id, advice.Refuse("give the same backup and names as with --propose; in a series, name the backup itself", "%s was written for another restore", x.Proposals[0])
+			return id, advice.Refuse("give the same backup and names as with --propose; in a series, name the backup itself; with --keep-access, propose again if users or logins have changed", "%s was written for another restore", x.Proposals[0])
 		}
 	case s.Head.Threshold > 1:
 		return id, advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE", "a restore needs the signatures of %d operators", s.Head.Threshold)
@@ -309,6 +317,9 @@ func (x *keyspaceRestore) askToConfirm() error {
 	when := "before it loads the backup, even if you cancel it"
 	if x.result.Staged {
 		when = "once all rows of the backup have arrived"
+	}
+	if x.result.Uncompared != nil {
+		when += ". It may change no key: the two were not compared, because " + causeOf(x.result.Uncompared)
 	}
 	return advice.Usage(next, "this restores backup %s of %s%s. %q has data, which the restore deletes for good with all its history %s",
 		x.result.Backup, x.command.Taken, rights, x.command.Target, when)

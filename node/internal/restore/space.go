@@ -2,7 +2,6 @@ package restore
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -23,10 +22,6 @@ const (
 
 	loggedBytes  = 256 << 20 // of pages, which the WAL may hold beside the store
 	parallelAsks = 64
-
-	// An optional comparison may download so many bytes, or so many times those of the plan.
-	comparedBytes  = 256 << 20
-	comparedFactor = 4
 )
 
 const makeRoom = "enlarge the disks, or free space with `tagma compaction` and `tagma defrag`; `tagma doctor` shows each disk"
@@ -86,7 +81,8 @@ func judgeSpace(group uint64, members []int, needs map[int]int64, vitals []*cont
 		"nothing was changed, because nodes %v of group %d lack the disk space to finish the restore, which needs %d MiB above their reserve", short, group, most>>20+1)
 }
 
-// checkDownload fails if the plan's groups are too large to download into work only for a comparison.
+// checkDownload fails if the plan's groups do not fit into work. Their size alone is no reason
+// to do without the comparison, because the restore has already copied and verified the whole backup.
 func (p *restorePlan) checkDownload(ctx context.Context, c *remote.Cluster, s *directory.Snapshot, work string) error {
 	var bytes int64
 	for _, g := range p.groups(s) {
@@ -102,13 +98,13 @@ func (p *restorePlan) checkDownload(ctx context.Context, c *remote.Cluster, s *d
 	if err != nil {
 		return err
 	}
-	return p.judgeDownload(bytes, int64(disk.AvailBytes))
+	return judgeDownload(bytes, int64(disk.AvailBytes))
 }
 
 // judgeDownload leaves half of the free space for the store's overhead.
-func (p *restorePlan) judgeDownload(bytes, free int64) error {
-	if limit := min(max(comparedBytes, comparedFactor*p.bytes), free/2); bytes > limit {
-		return fmt.Errorf("the target's groups have %d bytes, and a comparison may download %d", bytes, limit)
+func judgeDownload(bytes, free int64) error {
+	if bytes > free/2 {
+		return advice.Refuse("make room beside the backup", "a copy of the target's groups needs %d MiB on this host, and %d MiB are free", 2*bytes>>20, free>>20)
 	}
 	return nil
 }

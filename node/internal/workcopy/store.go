@@ -14,7 +14,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
-	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -205,13 +204,13 @@ func (x *Store) Reach(logs *salvage.Logs, records datadir.Records, fresh bool) (
 	})
 }
 
-// Bump moves the revisions of a closed store, and returns its new state.
-func (x *Store) Bump(m machine.Bumper, b machine.Bump, protocol int) (state pbft.Checkpoint, err error) {
+// Edit changes the state of a closed store, and returns its new checkpoint.
+func (x *Store) Edit(change func(host.Plane) error) (state pbft.Checkpoint, err error) {
 	defer func() { err = errors.Join(err, x.Close()) }()
 	if err := x.Open(); err != nil {
 		return state, err
 	}
-	if err := x.Remains.Plane().Bump(m, b, protocol); err != nil {
+	if err := change(x.Remains.Plane()); err != nil {
 		return state, err
 	}
 	return x.Seal()

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -336,6 +337,9 @@ func (b *Builder) fill(into Store, successor *Successor) (state pbft.Checkpoint,
 	}
 	if m, ok := o.Machine.(machine.Bumper); ok && successor.Lossy {
 		out.Bumper, out.Bump = m, machine.Bump{To: machine.BumpTarget(b.terms.Started)}
+	}
+	if protocol.Has(s.Protocol(), protocol.EndedLogins) {
+		out.Logins, _ = o.Machine.(LoginEnder)
 	}
 	return successor.Write(out)
 }

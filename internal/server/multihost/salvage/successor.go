@@ -43,6 +43,10 @@ func (s *Successor) Attestation() *directory.Attestation {
 	return &directory.Attestation{Ranges: s.Ranges, Empty: s.Missing, Opened: s.Opened, Lossy: s.Lossy}
 }
 
+// LoginEnder is a machine with logins, such as the key-value machine. A state that may lack
+// writes may also lack the end of any login, so all of them end.
+type LoginEnder interface{ EndLogins(machine.Rows) }
+
 // Output says where and how a Successor is written.
 type Output struct {
 	Directory *directory.Snapshot
@@ -50,6 +54,7 @@ type Output struct {
 	Remains   *host.Remains // open on Store, as the new group
 	Sources   []host.Store  // under the states that were taken
 
+	Logins LoginEnder     // nil keeps them even after a loss
 	Bumper machine.Bumper // nil keeps the revisions
 	Bump   machine.Bump
 }
@@ -59,6 +64,9 @@ func (s *Successor) Write(o Output) (state pbft.Checkpoint, err error) {
 	err = o.Remains.Plane().Fill(s.Base, o.Directory.Policy, s.Lossy)
 	for _, source := range o.Sources {
 		err = cmp.Or(err, source.Err()) // a failed read ends a scan silently
+	}
+	if err == nil && s.Lossy && o.Logins != nil {
+		err = o.Remains.Plane().EditKeyspaces(o.Logins.EndLogins)
 	}
 	if err == nil && o.Bumper != nil && o.Bump != (machine.Bump{}) {
 		err = o.Remains.Plane().Bump(o.Bumper, o.Bump, o.Directory.Protocol())
