@@ -78,6 +78,9 @@ func (t *turn) announceLoss(named func(*dataset) bool) func(model.Outcome) {
 		ends = append(ends, d.ledger.Lose())
 		if d == t.vault {
 			t.access.agreeToOldUsers()
+			if t.outdated.Load() || t.site.tainted.Load() { // protocol 3 only warns, and a liar can hide the loss
+				t.access.logins.Agree(t.access.logins.Revoked()...)
+			}
 		}
 	}
 	return func(o model.Outcome) {
