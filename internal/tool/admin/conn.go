@@ -34,6 +34,7 @@ type Conn struct {
 	root    *client.Client // group 0's cluster keyspace
 	plane   plumbing.ControlPlane
 	timeout time.Duration
+	relayed bool // all operations go through coordinators
 
 	// ProbeThrough makes links of its own with these.
 	key       ed25519.PrivateKey
@@ -57,7 +58,7 @@ func Open(o client.Options) (*Conn, error) {
 	} else {
 		c.copy, err = files.FirstDirectory(root.Genesis(), o.Epochs)
 	}
-	c.key, c.addresses = o.Key, o.Addresses
+	c.key, c.addresses, c.relayed = o.Key, o.Addresses, len(o.Coordinators) > 0
 	if err == nil && (o.Genesis == nil || o.Key == nil) {
 		_, _, c.key, err = files.ReadClient(o.Dir)
 	}

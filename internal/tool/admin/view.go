@@ -47,14 +47,20 @@ func (c *Conn) confirm(ctx context.Context) bool {
 	}
 	probing, cancel := context.WithTimeout(ctx, stragglerTime)
 	defer cancel()
-	limit := c.timeout
-	if up := slices.DeleteFunc(c.root.Probe(probing), func(p client.Probe) bool { return !p.Connected && p.Failure != "" }); len(up) < c.root.Config().Size().Quorum() {
-		limit = min(limit, time.Second)
-	}
-	reading, cancel := context.WithTimeout(ctx, limit)
+	up := slices.DeleteFunc(c.root.Probe(probing), func(p client.Probe) bool { return !p.Connected && p.Failure != "" })
+	reading, cancel := context.WithTimeout(ctx, c.confirmTimeout(len(up) >= c.root.Config().Size().Quorum()))
 	defer cancel()
 	_, err := c.Directory(reading)
 	return err == nil
+}
+
+// confirmTimeout is short if group 0 looks lost, so that commands answer quickly in an outage. A
+// host that works through coordinators cannot tell that from its own connections.
+func (c *Conn) confirmTimeout(reachesQuorum bool) time.Duration {
+	if reachesQuorum || c.relayed {
+		return c.timeout
+	}
+	return min(c.timeout, time.Second)
 }
 
 // SaveHistory records in the directory of an identity how the cluster has changed since

@@ -126,7 +126,7 @@ func (r *repair) run(ctx context.Context) error {
 		case a.LacksQuorum(s.Group(0).Seats) && (warning != "" || len(o.Faulty) == 0): // a faulty node may still vote there
 			return r.rootLost(ctx, s, a)
 		case warning != "":
-			return advice.Refuse("see `tagma status`, and try again", "a quorum of group 0 runs, but does not answer%s", a.CutOff())
+			return advice.Refuse("see `tagma status`, and try again; behind a firewall, name a node with --via", "a quorum of group 0 runs, but does not answer%s", a.CutOff())
 		}
 		return r.repairGroups(ctx, s, a)
 	})
