@@ -127,6 +127,31 @@ func TestSucceedKeepsThePredecessors(t *testing.T) {
 	}
 }
 
+func TestOperatorFollowsTheClientBesideIt(t *testing.T) {
+	first := restored(t, testGenesis(4), 1, false, 101)
+	second := restored(t, first, 1, false, 101)
+	for name, c := range map[string]struct {
+		dir       string
+		has, want *Genesis
+	}{
+		"a successor":     {"client", second, second},
+		"a rehearsal":     {"client", restored(t, first, 1, true, 101), first},
+		"another signer":  {"client", restored(t, first, 1, false, 104), first},
+		"a foreign place": {"copy/client", second, first},
+	} {
+		parent := t.TempDir()
+		operator, client := filepath.Join(parent, "operator"), filepath.Join(parent, c.dir)
+		for dir, g := range map[string]*Genesis{operator: first, client: c.has} {
+			must(t, os.MkdirAll(dir, 0o700))
+			must(t, WriteFile(filepath.Join(dir, GenesisFile), g.Encode(), 0o644))
+		}
+		PreferOperator(operator, client)
+		if g, _, err := ReadKnown(operator); err != nil || g.ID() != c.want.ID() {
+			t.Errorf("%s: the operator has the wrong genesis (%v)", name, err)
+		}
+	}
+}
+
 func FuzzLineage(f *testing.F) {
 	first := testGenesis(4)
 	second := restored(f, first, 1, false, 101)

@@ -27,6 +27,9 @@ func PreferOperator(operator, client string) bool {
 		return false
 	}
 	other, known, err := ReadKnown(client)
+	if err == nil && followSibling(operator, client, g, other, own.Policy) {
+		g, own, err = ReadKnown(operator)
+	}
 	if err != nil || other.ID() != g.ID() {
 		return false
 	}
@@ -37,4 +40,14 @@ func PreferOperator(operator, client string) bool {
 	}
 	key, err := ReadKey(filepath.Join(operator, KeyFile))
 	return err == nil && (protocol.Has(g.Protocol, protocol.Directory) || own.Version > 0) && own.Head.IsOperator(auth.NewSigner(key).Public())
+}
+
+// followSibling moves an operator's directory to the successor that the client's directory beside it
+// already belongs to. It would otherwise never connect again, and so would record no revocation.
+func followSibling(operator, client string, from, to *Genesis, policy *directory.Policy) bool {
+	if from.ID() == to.ID() || filepath.Dir(filepath.Clean(operator)) != filepath.Dir(filepath.Clean(client)) {
+		return false
+	}
+	l := ReadLineage(to, client, operator)
+	return l.CheckSuccession(from, ReadLineage(from, operator).Clusters(), policy) == nil && Succeed(operator, from, l) == nil
 }
