@@ -54,6 +54,9 @@ func (t *turn) repeatRestore(ctx context.Context, text string) (err error) {
 		if !strings.Contains(text, x.target.name) {
 			continue
 		}
+		if first := t.backups.list[0]; !exists(t.path(x.args[1])) { // it has been pruned
+			x.args, x.taken = slices.Concat([]string{"restore", first.path}, x.args[2:]), first.taken
+		}
 		end := x.target.ledger.Restore(x.taken)
 		r := t.tagma(ctx, append(x.args, "--yes")...)
 		end(r.outcome)
@@ -143,8 +146,9 @@ func (t *turn) restoreAny(ctx context.Context, d *dataset) error {
 	if !t.inForce(protocol.StagedRestores) {
 		return t.restore(ctx, d, b)
 	}
+	unstaged := t.has(entryUpgrade) && d.ledger.RolledBack(0) // such a restore may be unfinished, and cancelling it leaves no data
 	switch variant := t.random.IntN(4); {
-	case variant == 0 && d != t.vault: // whose restore needs consent for its users
+	case variant == 0 && !unstaged && d != t.vault: // whose restore needs consent for its users
 		return t.cancelRestore(ctx, d, b)
 	case variant <= 1:
 		return t.restore(ctx, d, b, keepAccess)
