@@ -40,6 +40,27 @@ func TestImpactOfMovingAKeyspace(t *testing.T) {
 	t.Fatal("no group is weaker than the owner")
 }
 
+func TestForecastCopesWithWorkUnderWay(t *testing.T) {
+	for name, begin := range map[string]func(*directory.Group){
+		"a split": func(g *directory.Group) { g.Orders.Task = directory.Split{{Key: 1, Levels: 1}}.Task(1) },
+		"a restore": func(g *directory.Group) {
+			g.Orders.Task = directory.RestoreTask{Phase: directory.RestoreCancelled}.Task(1)
+		},
+		"a recovery": func(g *directory.Group) { g.Successor = 99 },
+	} {
+		before := model(t, scalesim.Options{Nodes: 6, GroupSize: 4}).Snapshot
+		begin(before.Group(1))
+		after, err := before.Preview(&directory.Resize{Size: 5}, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var i Impact
+		if i.Forecast(t.Context(), before, after); len(i.Effects) == 0 {
+			t.Errorf("during %s, a resize has no effect: %+v", name, i)
+		}
+	}
+}
+
 func TestImpactOnOperators(t *testing.T) {
 	head := func(threshold, operators int) *directory.Head {
 		return &directory.Head{Threshold: threshold, Operators: make([]directory.Operator, operators)}

@@ -51,7 +51,10 @@ func (c *Cluster) split(g *directory.Group) {
 	}
 	c.keyspaces, c.shards = slices.Clone(c.keyspaces), maps.Clone(c.shards) // a Clone shares them
 	for _, order := range orders {
-		at, _ := c.find(order.Key.Position())
+		at, found := c.find(order.Key.Position())
+		if !found { // the model of a real cluster has its orders, but not its shards
+			continue
+		}
 		whole, x, leaves := c.keyspaces[at], c.shards[order.Key.Position()], int64(1)<<order.Levels
 		c.keyspaces, c.SplitBytes = slices.Delete(c.keyspaces, at, at+1), c.SplitBytes+whole.Bytes*int64(len(g.Seats.Nodes))
 		delete(c.shards, whole.Position)
