@@ -35,6 +35,16 @@ func (Machine) RestoreRow(rows machine.Rows, key, value []byte) {
 	}
 }
 
+// VerbatimRows returns the bounds of rows that RestoreRow stores as they are, and that nothing reads
+// before FinishRestore. Replicas need not rewrite those that a backup shares with its target. There
+// are none if outer only embeds Machine, because it may restore rows in its own way.
+func (Machine) VerbatimRows(outer machine.Machine) (from, to []byte) {
+	if _, same := outer.(Machine); !same {
+		return nil, nil
+	}
+	return []byte{tagVersion}, []byte{tagChange + 1}
+}
+
 // FinishRestore implements machine.Restorer. The revision jumps as in a recovery, and so also
 // passes those of a table's other shards, from which a watch may come. The history is compacted,
 // because a watcher may have seen another one. From protocol version 4 on, it stays if the

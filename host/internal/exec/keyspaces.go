@@ -91,6 +91,22 @@ func listingCursor(from, last, next wire.Digest) wire.Digest {
 	return cursor
 }
 
+// deletionStep collects the rows that one step deletes.
+type deletionStep struct {
+	keys  [][]byte // at most DeleteRows, ascending
+	bytes int
+	more  bool // a row did not fit
+}
+
+// add takes the engine's key of one of some rows, and reports whether it fits.
+func (d *deletionStep) add(rows *scoped, key []byte, length int) bool {
+	d.more = len(d.keys) >= DeleteRows || d.bytes >= deleteBytes
+	if !d.more {
+		d.keys, d.bytes = append(d.keys, bytes.Clone(key[len(rows.prefix):])), d.bytes+len(key)+length
+	}
+	return !d.more
+}
+
 // deleteKeyspace deletes some machine rows of a keyspace and reports whether none is left.
 // Until then the machine does not see the keyspace, and each request for it takes another
 // step. Sessions stay, so that no request executes twice, and so does the machine's tombstone.
@@ -101,7 +117,7 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 		return false
 	}
 	rows := t.scopeOf(hash, partMachine)
-	rows.usage, done = t.usageOf(hash), true
+	rows.usage = t.usageOf(hash)
 	if l := rows.Ledger(false); l != nil {
 		l.Void()
 	}
@@ -109,16 +125,18 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 	if m, ok := m.(machine.Tombstoner); ok && !rows.usage.unborn {
 		kept, tombstone = m.Tombstone(rows)
 	}
-	var keys [][]byte
-	size := 0
-	from, to := rows.bounds(nil, nil)
-	t.store.Scan(from, to, false, func(key []byte, length int, _ func() []byte) bool {
-		if done = len(keys) < DeleteRows && size < deleteBytes; done {
-			keys, size = append(keys, bytes.Clone(key[len(rows.prefix):])), size+len(key)+length
-		}
-		return done
-	})
-	for _, key := range keys {
+	var step deletionStep
+	collect := func(lo, hi []byte) {
+		from, to := rows.bounds(lo, hi)
+		t.store.Scan(from, to, false, func(key []byte, length int, _ func() []byte) bool { return step.add(rows, key, length) })
+	}
+	mergedFrom, mergedTo := t.leftToMerge(m, rows.usage)
+	collect(nil, mergedFrom)
+	if mergedTo != nil {
+		collect(mergedTo, nil)
+	}
+	done = !step.more
+	for _, key := range step.keys {
 		if kept == nil || !bytes.Equal(key, kept) {
 			rows.Delete(key)
 		}
@@ -134,7 +152,7 @@ func (t *tracked) deleteKeyspace(m machine.Machine, hash wire.Digest) (done bool
 		rows.usage.unborn, rows.usage.discarded = false, true
 	}
 	rows.usage.deleting = !done
-	if done && t.has(protocol.Drops) {
+	if done && t.has(protocol.Drops) && mergedTo == nil {
 		rows.Defragment()
 	}
 	if done && t.startLoading(hash) {

@@ -241,22 +241,29 @@ func (r *restoreTask) conclude() (done bool) {
 	default:
 		t.setRestoreState(s.hash, control.RestoreState{ID: s.ID, Plan: s.Plan, Stage: control.Clearing})
 		t.metered(keyspace).DeleteKeyspace()
+		s.merged = nil
+		s.save()
 	}
 	return false
 }
 
-// replace takes the next step of a restore that deletes first, with pages that are already here.
+// replace takes the next step in deleting the old rows, or with the pages. A page that
+// adds nothing is left for discard, so that the store does not compact during the switch.
 func (r *restoreTask) replace(s *staging, state control.RestoreState) {
 	t, m := r.t, r.c.x.Machine.(machine.Restorer)
 	if state.Stage == control.Clearing {
 		t.deleteKeyspace(m, s.hash)
 		return
 	}
-	if u := t.usageOf(s.hash); state.Pages == 0 { // a deletion does not count its tombstone
+	u := t.usageOf(s.hash)
+	if state.Pages == 0 { // a deletion does not count what it leaves
 		u.bytes, u.counted, u.cursor, u.discarded = 0, false, nil, false
-		u.count(t)
 	}
+	u.count(t)
 	if state.Pages == s.Pages {
+		if _, complete := s.merge(r.c.x.Machine, nil, true); !complete || !u.counted {
+			return
+		}
 		t.finishRestore(m, r.c.orderedCall(t, &pbft.Request{Keyspace: s.name}), state)
 		s.release()
 		r.c.state.Switched()
@@ -269,8 +276,14 @@ func (r *restoreTask) replace(s *staging, state control.RestoreState) {
 		return
 	}
 	codec.MustDecode(raw, &page)
-	s.rows().Delete(stagedPageKey(state.Pages))
-	t.restorePage(m, s.name, page)
+	page, complete := s.merge(r.c.x.Machine, page, false)
+	if !complete {
+		return
+	}
+	if len(page) > 0 {
+		s.rows().Delete(stagedPageKey(state.Pages))
+		t.restorePage(m, s.name, page)
+	}
 	state.Pages++
 	t.setRestoreState(s.hash, state)
 }

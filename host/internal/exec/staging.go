@@ -36,6 +36,7 @@ type staging struct {
 	enlisted             bool        // see usage.enlisted
 	surplus              bool        // it is a shard that the backup lacks
 	access               wire.Digest // see control.Stage
+	merged               []byte      // during the switch, the key at which merge goes on
 
 	t    *tracked
 	name []byte
@@ -46,6 +47,7 @@ func (s *staging) Code(c *codec.Coder) {
 	s.RestoreState.Code(c)
 	c.Bools(&s.enlisted, &s.surplus)
 	codec.Hash(&s.access, c)
+	c.Bytes(&s.merged, maxRowKey)
 }
 
 // staging returns that of a keyspace. Its stage is NeverRestored if there is none.
@@ -77,6 +79,8 @@ func (s *staging) entry() []byte {
 	return append(from, s.name...)
 }
 
+func (s *staging) save() { s.rows().Set([]byte{rowStaging}, codec.Encode(s)) }
+
 // update stores what edit changes, in the index and the usage row too.
 func (s *staging) update(edit func()) {
 	index := s.t.scope(nil, partMachine)
@@ -85,7 +89,7 @@ func (s *staging) update(edit func()) {
 	}
 	edit()
 	index.Set(s.entry(), nil)
-	s.rows().Set([]byte{rowStaging}, codec.Encode(s))
+	s.save()
 	s.t.metered(s.name).usage.enlisted = s.enlisted
 	s.t.restaged = true
 }

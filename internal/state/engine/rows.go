@@ -257,3 +257,16 @@ func (e *Engine) Scan(lo, hi []byte, back bool, yield func(key []byte, length in
 		}
 	}
 }
+
+// Compare is an ascending Scan in which yield can ask whether a row has a value. For a saved row,
+// the digest in the tree answers that.
+func (e *Engine) Compare(lo, hi []byte, yield func(key []byte, length int, has func(value []byte) bool) bool) {
+	it := e.iterator() // the one that Scan takes
+	has := func(value []byte) bool {
+		if _, buffered := it.tiers[it.top].(*bufferCursor); buffered {
+			return bytes.Equal(it.scanned(), value)
+		}
+		return it.row().Value == sha256.Sum256(value)
+	}
+	e.Scan(lo, hi, false, func(key []byte, length int, _ func() []byte) bool { return yield(key, length, has) })
+}
