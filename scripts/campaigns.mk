@@ -122,6 +122,9 @@ mix: build ## an hour of random applications, operator commands and faults toget
 bank: build ## transfers on twelve nodes with splits, moves, slow links, kills, a liar and a hostile client; checks totals and histories (ARGS)
 	$(LIVE) bank run $(ARGS)
 
+bank-restore: build bin/fields.jsonl ## 200,000 real records restored over themselves beside transfers, with a liar, kills of the command and full disks (ARGS)
+	$(LIVE) bank restore $(ARGS)
+
 show-steady: build ## ten minutes of saturating load without a view change
 	$(LIVE) show steady --time 10m
 

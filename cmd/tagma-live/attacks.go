@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/proxy"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -43,13 +44,12 @@ const (
 var attacks = []attack{
 	{name: "crashed-backup", gate: 0.95, begin: func(ctx context.Context, c *cluster) (func(), error) {
 		id := c.backup(ctx)
-		c.nodes[id].strike()
-		<-c.nodes[id].gone
+		c.kill(id)
 		return func() { c.start([]int{id}) }, nil
 	}},
 	{name: "stopped-backup", gate: 0.95, begin: func(ctx context.Context, c *cluster) (func(), error) {
-		pid := c.nodes[c.backup(ctx)].pid()
-		return func() { goOn(pid) }, pause(pid)
+		p := c.nodes[c.backup(ctx)].run
+		return func() { inject.Resume(p) }, inject.Pause(p)
 	}},
 	{name: "invalid-signatures", gate: 0.80},
 	{name: "retransmission", gate: 0.80},
@@ -57,7 +57,7 @@ var attacks = []attack{
 	{name: "fetches", gate: 0.80},
 	{name: "view-changes", gate: 0.95},
 	{name: "slow-primary", gate: 0.50, proxies: true, settle: 10 * viewTimeout, begin: func(ctx context.Context, c *cluster) (func(), error) {
-		return c.hinder(c.from(max(0, c.primary(ctx))), proxy.Fault{Delay: viewTimeout * 4 / 5}), nil
+		return inject.Hinder(c.from(max(0, c.primary(ctx))), proxy.Fault{Delay: viewTimeout * 4 / 5}), nil
 	}},
 	{name: "slow-sync-primary", gate: 0.90, settle: 3 * viewTimeout, tool: slowSyncs(0), begin: slowSyncs(200 * time.Millisecond)},
 	{name: "slow-link", gate: 0.90, proxies: true, begin: func(ctx context.Context, c *cluster) (func(), error) {
@@ -66,7 +66,7 @@ var attacks = []attack{
 		for from := range c.links {
 			ways = append(ways, c.ways(from, id)...)
 		}
-		return c.hinder(ways, proxy.Fault{Rate: 64 << 10}), nil
+		return inject.Hinder(ways, proxy.Fault{Rate: 64 << 10}), nil
 	}},
 	{name: "watches", gate: 0.85, settle: 3 * time.Second},
 	{name: "slow-loris", gate: 0.95},
@@ -102,17 +102,6 @@ func (c *cluster) from(id int) (ways []*proxy.Way) {
 	return ways
 }
 
-// hinder puts a fault on ways and returns how to take it away.
-func (c *cluster) hinder(ways []*proxy.Way, f proxy.Fault) func() {
-	set := func(f proxy.Fault) {
-		for _, w := range ways {
-			w.Set(f)
-		}
-	}
-	set(f)
-	return func() { set(proxy.Fault{}) }
-}
-
 // slowSyncs delays every data sync of the primary, with strace: that alone costs a
 // third of the throughput, since it stops the process at each of its system calls.
 func slowSyncs(by time.Duration) begin {
@@ -125,7 +114,7 @@ func slowSyncs(by time.Duration) begin {
 func (p *process) delaySyncs(by time.Duration) (end func(), err error) {
 	cmd := exec.Command("strace", "-f", "-q", "-o", "/dev/null", "-e", "trace=fdatasync",
 		"-e", fmt.Sprintf("inject=fdatasync:delay_exit=%d", by.Microseconds()), "-p", strconv.Itoa(p.pid()))
-	ownGroup(cmd)
+	inject.Own(cmd)
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("%w; install strace", err)
 	}
@@ -214,20 +203,19 @@ func (t *trial) run(ctx context.Context) error {
 }
 
 // measure makes a row of the table, with a cluster of its own.
-func (t *trial) measure(ctx context.Context, a *attack) (err error) {
-	dir, remove, err := scratch()
-	if err != nil {
-		return err
-	}
-	defer func() { err = remove(err) }()
-	if t.c, err = newCluster(ctx, t.binary, dir, 4, a.proxies); err != nil {
-		return err
-	}
-	defer t.c.close()
+func (t *trial) measure(ctx context.Context, a *attack) error {
+	return setup{binary: t.binary, nodes: 4, proxies: a.proxies}.run(ctx, func(c *cluster) error {
+		t.c = c
+		return t.compare(ctx, a)
+	})
+}
+
+// compare alternates the load with and without the attack.
+func (t *trial) compare(ctx context.Context, a *attack) error {
 	if err := t.c.start(t.c.all()); err != nil {
 		return err
 	}
-	stop, err := t.load(ctx, dir)
+	stop, err := t.load(ctx, t.c.dir)
 	if err != nil {
 		return err
 	}
@@ -379,7 +367,7 @@ func newHostile(name, dir string, flags ...string) (*hostile, error) {
 	}
 	cmd := exec.Command(self, append([]string{"attacker", name, dir}, flags...)...)
 	cmd.Stderr = os.Stderr
-	ownGroup(cmd)
+	inject.Own(cmd)
 	return &hostile{cmd}, nil
 }
 

@@ -1,12 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,10 +16,9 @@ const bankTable = "bank"
 
 // bank holds the settings that the commands on transactions across shards share.
 type bank struct {
-	binary        string
-	keep          bool
-	out, progress io.Writer
-	began         time.Time
+	binary string
+	keep   bool
+	reporter
 }
 
 func bankCmd() *cobra.Command {
@@ -39,46 +36,24 @@ A figure that misses its target does not affect the exit code.`,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
-			b.out, b.progress, b.began = cmd.OutOrStdout(), cmd.ErrOrStderr(), time.Now()
+			b.reporter = newReporter(cmd)
 		},
 	}
 	cmd.PersistentFlags().StringVar(&b.binary, "tagma", "bin/tagma", "the `binary` to test")
 	cmd.PersistentFlags().BoolVar(&b.keep, "keep", false, "keep the cluster's directory, with the nodes' logs")
-	cmd.AddCommand(bankRunCmd(b), bankBenchCmd(b))
+	cmd.AddCommand(bankRunCmd(b), bankRestoreCmd(b), bankBenchCmd(b))
 	return cmd
 }
 
-// on runs a test on a new cluster in groups of four, whose nodes have not started. Flags are more of tagma init.
-func (b *bank) on(ctx context.Context, binary string, nodes int, flags []string, test func(*cluster) error) (err error) {
-	dir, remove, err := scratch()
-	if err != nil {
-		return err
-	}
-	if b.keep {
-		b.logf("the cluster is in %s", dir)
-	} else {
-		defer func() { err = remove(err) }()
-	}
-	c, err := newCluster(ctx, binary, dir, nodes, false, append([]string{"--group-size", fmt.Sprint(replicas)}, flags...)...)
-	if err != nil {
-		return err
-	}
-	defer c.close()
-	err = test(c)
-	if _, bad := errors.AsType[*violation](err); err != nil && !bad && ctx.Err() == nil {
-		return c.require(false, "%v", errors.Join(err, c.running()))
-	}
-	return err
-}
-
-func (b *bank) logf(format string, args ...any) {
-	_, _ = fmt.Fprintf(b.progress, "%s (%4.0f s) %s\n", logTime(time.Now()), time.Since(b.began).Seconds(), fmt.Sprintf(format, args...)) // only progress
-}
-
-// printf prints a line of figures.
-func (b *bank) printf(format string, args ...any) error {
-	_, err := fmt.Fprintf(b.out, format+" load_average=%.1f\n", append(args, loadAverage())...)
-	return err
+// on runs a test on a new cluster in groups of four, whose nodes have not started.
+func (b *bank) on(ctx context.Context, s setup, test func(*cluster) error) error {
+	s.binary, s.keep, s.flags = cmp.Or(s.binary, b.binary), b.keep, append(s.flags, "--group-size", fmt.Sprint(replicas))
+	return s.run(ctx, func(c *cluster) error {
+		if b.keep {
+			b.logf("the cluster is in %s", c.dir)
+		}
+		return c.blame(ctx, test(c))
+	})
 }
 
 // bankClient is a connection with the table open.

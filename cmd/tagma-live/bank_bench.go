@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -100,13 +99,13 @@ func (x *bankBench) check() error {
 
 func (x *bankBench) run(ctx context.Context) (err error) {
 	if slices.ContainsFunc(x.phases, func(p string) bool { return p != "puts" }) {
-		err = x.on(ctx, x.binary, x.nodes, nil, func(c *cluster) error { return x.transfers(ctx, c) })
+		err = x.on(ctx, setup{nodes: x.nodes}, func(c *cluster) error { return x.transfers(ctx, c) })
 	}
 	if err != nil || !slices.Contains(x.phases, "puts") {
 		return err
 	}
-	return x.on(ctx, x.binary, replicas, nil, func(this *cluster) error {
-		return x.on(ctx, x.before, replicas, nil, func(before *cluster) error { return x.puts(ctx, this, before) })
+	return x.on(ctx, setup{nodes: replicas}, func(this *cluster) error {
+		return x.on(ctx, setup{binary: x.before, nodes: replicas}, func(before *cluster) error { return x.puts(ctx, this, before) })
 	})
 }
 
@@ -151,7 +150,7 @@ func (x *bankBench) puts(ctx context.Context, this, before *cluster) error {
 		rates = append(rates, func(d time.Duration) (float64, error) {
 			began := time.Now()
 			count, err := closedLoop(ctx, putCallers, func(int) bool { return time.Since(began) < d }, func(n int) error {
-				return writePair(ctx, conn, kv.Put{Key: itemKey(n * 7919 % putKeys), Value: randomValue()}) // in no order
+				return writePair(ctx, conn, kv.Put{Key: itemKey(n * 7919 % putKeys), Value: randomBytes(benchValue)}) // in no order
 			})
 			return float64(count) / time.Since(began).Seconds(), err
 		})
@@ -230,12 +229,6 @@ func (x *bankBench) hostile(ctx context.Context, c *cluster, honest measurement)
 		hostileCallers, m[0], m[1], m[0]/m[1], float64(h.requests.Load())/seconds, float64(h.accepted.Load())/seconds, len(f.table.Keyspaces()), h.first.Load()/h.starts)
 }
 
-func randomValue() []byte {
-	value := make([]byte, benchValue)
-	_, _ = rand.Read(value) // it never fails
-	return value
-}
-
 // accountPair is two keys that only ever change together.
 type accountPair struct {
 	keys    [2][]byte
@@ -258,7 +251,7 @@ func newPairs(ctx context.Context, c bankClient) (across, within accountPairs, _
 	key := func(route int, name string) []byte { return fmt.Appendf(nil, "%06d/%s", route, name) }
 	add := func(to accountPairs, a, b []byte) {
 		to.idle <- &accountPair{[2][]byte{a, b}, 1}
-		puts = append(puts, kv.Put{Key: a, Value: randomValue()}, kv.Put{Key: b, Value: randomValue()})
+		puts = append(puts, kv.Put{Key: a, Value: randomBytes(benchValue)}, kv.Put{Key: b, Value: randomBytes(benchValue)})
 	}
 	for a := 0; len(across.idle) < benchPairs; a += 2 {
 		if b := a + 1; c.groupOf(key(a, "")) != c.groupOf(key(b, "")) {
@@ -279,7 +272,7 @@ func (p accountPairs) transfer(ctx context.Context) error {
 	var op kv.Txn
 	for _, key := range pair.keys {
 		op.Compares = append(op.Compares, kv.Compare{Interval: kv.Key(key), Target: kv.TargetVersion, Number: pair.version})
-		op.Then = append(op.Then, kv.Put{Key: key, Value: randomValue()})
+		op.Then = append(op.Then, kv.Put{Key: key, Value: randomBytes(benchValue)})
 	}
 	reply, _, err := p.table.Txn(ctx, op)
 	if err == nil && !reply.Succeeded {

@@ -1,14 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/proxy"
 )
 
@@ -30,46 +28,21 @@ type bankFaults struct {
 	moves   int
 }
 
-// slowLinks puts a proxy with a latency between any two nodes, and between the clients and each node.
-// The nodes must not have started. It returns the addresses for clients.
+// slowLinks gives a latency to the link between any two nodes, and between the clients and each node.
+// It returns the addresses for clients.
 func (f *bankFaults) slowLinks() (map[int]string, error) {
-	if err := f.addProxies(); err != nil {
-		return nil, err
+	err := f.links.Add(inject.Clients, nil, f.addresses())
+	for link := range f.links.All {
+		link.Latency.Store(int64(minLatency + rand.N(maxLatency-minLatency)))
 	}
-	addresses := map[int]string{}
-	f.links = append(f.links, nil) // the clients' row, which closes with the others
-	for id, member := range f.genesis.Nodes {
-		link, err := proxy.New(nil, member.Address)
-		if err != nil {
-			return nil, err
-		}
-		f.links[len(f.nodes)], addresses[id] = append(f.links[len(f.nodes)], link), link.Address()
-	}
-	for _, link := range slices.Concat(f.links...) {
-		if link != nil {
-			link.Latency.Store(int64(minLatency + rand.N(maxLatency-minLatency)))
-		}
-	}
-	return addresses, nil
-}
-
-func (f *bankFaults) setLinksOf(id int, to proxy.Fault) {
-	for from, row := range f.links {
-		for other, link := range row {
-			if link != nil && (from == id || other == id) {
-				link.There.Set(to)
-				link.Back.Set(to)
-			}
-		}
-	}
+	return f.links.Addresses(inject.Clients), err
 }
 
 func (f *bankFaults) congest(ctx context.Context) error {
 	for ctx.Err() == nil {
-		id := rand.IntN(len(f.nodes))
-		f.setLinksOf(id, congested)
+		end := inject.Hinder(f.links.Around(rand.IntN(len(f.nodes))), congested)
 		sleep(ctx, 5*time.Second)
-		f.setLinksOf(id, proxy.Fault{})
+		end()
 	}
 	return nil
 }
@@ -84,10 +57,7 @@ func (f *bankFaults) killNodes(ctx context.Context, c bankClient) error {
 		members := c.Keyspace(shards[rand.IntN(len(shards))]).NodeIDs()
 		p, began := f.nodes[max(members[rand.IntN(len(members))], 0)], time.Now() // -1 is a member not yet known
 		f.logf("node %d is killed", p.id)
-		p.strike()
-		<-p.gone
-		sleep(ctx, downTime)
-		if err := f.start([]int{p.id}); err != nil {
+		if err := f.restart(ctx, p.id, downTime); err != nil {
 			return err
 		}
 		for _, err := p.state(ctx); err != nil && !p.ended() && sleep(ctx, 100*time.Millisecond); {
@@ -115,19 +85,7 @@ func (f *bankFaults) moveShard(ctx context.Context, c bankClient) error {
 	if err != nil {
 		return err
 	}
-	shard := shards[rand.IntN(len(shards))]
-	from, noHome := query[placement](ctx, f.cluster, "keyspace", "describe", shard.Keyspace)
-	l, err := query[layout](ctx, f.cluster, "group", "ls")
-	others := slices.DeleteFunc(l.Groups, func(g placement) bool {
-		return g.Group == from.Group || f.moves%2 == 0 && !slices.Contains(g.Nodes, bankLiar)
+	return f.move(ctx, shards[rand.IntN(len(shards))].Keyspace, f.logf, func(to placement) bool {
+		return f.moves%2 == 1 || slices.Contains(to.Nodes, bankLiar)
 	})
-	if err = errors.Join(noHome, err); err != nil || len(others) == 0 {
-		return cmp.Or(err, errors.New("the liar has no other group"))
-	}
-	to := others[rand.IntN(len(others))].Group
-	if _, err := f.tagma(ctx, nil, "keyspace", "move", shard.Keyspace, fmt.Sprint(to), "--wait"); err != nil {
-		return err
-	}
-	f.logf("shard %s of %d has moved from group %d to group %d", shard.Place, len(shards), from.Group, to)
-	return nil
 }

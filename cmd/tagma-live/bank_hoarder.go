@@ -54,7 +54,7 @@ func (h *hoarder) during(ctx context.Context, work func() error) error {
 			// Half of the locks wait for a participant, and half for a coordinator.
 			sent, other := n%2, (shard+1+rand.IntN(len(keys)-1))%len(keys)
 			var puts [2]kv.Put
-			puts[sent], puts[1-sent] = kv.Put{Key: key, Value: randomValue()}, kv.Put{Key: keys[other][n]}
+			puts[sent], puts[1-sent] = kv.Put{Key: key, Value: randomBytes(benchValue)}, kv.Put{Key: keys[other][n]}
 			first.Add(1)
 			all.Go(func() { failures <- h.hold(ctx, holding, puts, sent, first.Done) })
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/model"
-	"github.com/tagma-db/tagma/internal/tool/proxy"
 )
 
 const (
@@ -60,7 +59,7 @@ kind of fault and check has occurred during the transfers.`,
 			}
 			// The nodes share this machine's CPUs.
 			flags := []string{"--renewal=false", "--set", "view-timeout=2s"}
-			return x.on(cmd.Context(), x.binary, x.nodes, flags, func(c *cluster) error { return x.run(cmd.Context(), c) })
+			return x.on(cmd.Context(), setup{nodes: x.nodes, flags: flags, proxies: true}, func(c *cluster) error { return x.run(cmd.Context(), c) })
 		},
 	}
 	f := cmd.Flags()
@@ -106,7 +105,7 @@ func (x *bankRun) run(ctx context.Context, c *cluster) error {
 		return err
 	}
 	t.branches.job = tellers{c.dir, addresses, x.callers / tellerProcesses, x.accounts, x.period}
-	c.nodes[bankLiar].flags = []string{"--byzantine", "lie"}
+	c.makeLiar(bankLiar)
 	if err := cmp.Or(c.up(ctx), x.openAccounts(ctx, c)); err != nil {
 		return err
 	}
@@ -122,7 +121,7 @@ func (x *bankRun) run(ctx context.Context, c *cluster) error {
 		return err
 	}
 	x.logf("the transfers have ended; their last failure was: %s", cmp.Or(t.branches.sum.Failure, "none"))
-	unhealthy := (&faults{site: &site{cluster: c}, liar: bankLiar}).awaitHealth(ctx)
+	unhealthy := c.awaitHealth(ctx, bankLiar)
 	if err := x.audit(ctx, c, "the last snapshot", t.branches.sum.Committed); err != nil {
 		return err
 	}
@@ -262,7 +261,7 @@ func (x *bankRun) audit(ctx context.Context, c *cluster, what string, acknowledg
 // restore replaces the cluster by one from its backup, at the same addresses.
 func (t *bankTrial) restore(ctx context.Context, old *cluster) error {
 	old.close()
-	c := &cluster{binary: old.binary, dir: filepath.Join(old.dir, "restored"), links: make([][]*proxy.Proxy, t.nodes)}
+	c := &cluster{binary: old.binary, dir: filepath.Join(old.dir, "restored")}
 	if _, err := c.tagma(ctx, nil, "restore", backupDir(old), "--operator", filepath.Join(old.dir, "operator")); err != nil {
 		return err
 	}

@@ -1,7 +1,10 @@
 package main
 
 import (
+	"cmp"
+	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +13,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/internal/tool/model"
+	"github.com/tagma-db/tagma/kv"
 )
 
 func TestHistoriesOfTransactionsAreJudged(t *testing.T) {
@@ -72,5 +76,41 @@ func TestBankRefusesBadFlags(t *testing.T) {
 		if err := cmd.Execute(); err == nil || !strings.Contains(err.Error(), args[1]) && !strings.Contains(err.Error(), "--before") {
 			t.Errorf("%s: %v", line, err)
 		}
+	}
+}
+
+func TestSnapshotsOfARestoreAreJudged(t *testing.T) {
+	table := func(mark string, edits ...string) map[string]string {
+		keys := map[string]string{}
+		for n := range marks {
+			keys[string(markKey(n))] = mark
+		}
+		for edit := range slices.Chunk(edits, 2) {
+			keys[edit[0]] = edit[1]
+		}
+		return keys
+	}
+	var money model.Books
+	for n := range restoreAccounts {
+		money.Add(kv.KV{Key: fmt.Append(nil, model.MoneyPrefix, "account/", n), Value: model.EncodeAmount(model.OpeningBalance), Version: 1})
+	}
+	old, saved := table(changedMark), table(savedMark, "record", "v")
+	for name, snapshots := range map[string][]map[string]string{
+		"right":                {old, saved, saved},
+		"the old data returns": {saved, old},
+		"one shard is ahead":   {table(changedMark, string(markKey(7)), savedMark)},
+		"a record is missing":  {table(savedMark)},
+		"a later key remains":  {table(savedMark, "record", "v", "later", "")},
+	} {
+		b, err := &restoreBooks{saved: saved, changed: old}, error(nil)
+		for _, found := range snapshots {
+			err = cmp.Or(err, b.judge(found, true, money, 0))
+		}
+		if (err == nil) != (name == "right") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if err := (&restoreBooks{saved: saved, changed: old}).judge(old, true, money, 1); err == nil {
+		t.Error("a transfer was lost without a restore")
 	}
 }

@@ -1,11 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/netns"
-	"github.com/tagma-db/tagma/internal/tool/proxy"
 )
 
 // violation is something that must never happen. The cluster's folder is kept.
@@ -31,26 +31,10 @@ type cluster struct {
 	binary  string // tagma
 	dir     string
 	genesis *client.Genesis
-	nodes   []*process       // by id
-	links   [][]*proxy.Proxy // from, to; nil from a node to itself, and where links are direct
-	admin   *netns.Host      // where commands run; nil: this machine
-}
-
-// newCluster makes a cluster in a new folder; nothing runs yet. Its nodes have a
-// loopback address of their own, lest another process takes a dead one's port.
-// Without proxies its links are direct, which saves time where none is needed.
-// Flags are more of tagma init.
-func newCluster(ctx context.Context, binary, dir string, count int, proxies bool, flags ...string) (*cluster, error) {
-	host := fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(254), rand.IntN(256))
-	addresses := make([]string, count)
-	for id := range addresses {
-		addresses[id] = fmt.Sprintf("%s:%d", host, 7400+id)
-	}
-	c, err := initCluster(ctx, binary, dir, addresses, append([]string{"--clients", "2"}, flags...))
-	if err == nil && proxies {
-		err = c.addProxies()
-	}
-	return c, err
+	nodes   []*process // by id
+	links   inject.Links
+	disk    *inject.Disk // nil unless the setup asks for one
+	admin   *netns.Host  // where commands run; nil: this machine
 }
 
 // initCluster runs tagma init for nodes at these addresses.
@@ -70,48 +54,32 @@ func initCluster(ctx context.Context, binary, dir string, addresses, flags []str
 	}
 	for id := range addresses {
 		c.nodes = append(c.nodes, &process{id: id, folder: launch.NodeDir(dir, id)})
-		c.links = append(c.links, make([]*proxy.Proxy, len(addresses)))
 	}
 	return c, nil
 }
 
 // addProxies puts a proxy on every link, on the host of the node that connects.
 func (c *cluster) addProxies() (err error) {
+	c.links = inject.Links{}
 	for id, p := range c.nodes {
-		for to, member := range c.genesis.Nodes {
-			if to == id {
-				continue
-			}
-			if c.links[id][to], err = proxy.New(p.host, member.Address); err != nil {
-				c.close()
-				return err
-			}
-		}
+		err = cmp.Or(err, c.links.Add(id, p.host, c.addresses()))
 	}
-	return nil
+	return err
 }
 
-// scratch is a new folder for a cluster; remove deletes it, if err is no violation.
-func scratch() (dir string, remove func(err error) error, err error) {
-	parent, err := os.MkdirTemp("", "tagma-live-")
-	return filepath.Join(parent, "cluster"), func(err error) error {
-		var bad *violation
-		if errors.As(err, &bad) {
-			return err
-		}
-		return errors.Join(err, os.RemoveAll(parent))
-	}, err
+// addresses are those of the genesis, by id.
+func (c *cluster) addresses() (list []string) {
+	for _, member := range c.genesis.Nodes {
+		list = append(list, member.Address)
+	}
+	return list
 }
 
 // start runs nodes; under is a command that runs them, such as strace, or nothing.
 func (c *cluster) start(ids []int, under ...string) error {
 	for _, id := range ids {
 		args := append(under[:len(under):len(under)], c.binary, "start", c.nodes[id].folder, "--monitor", "127.0.0.1:0")
-		for to, link := range c.links[id] {
-			if link != nil {
-				args = append(args, "--address", fmt.Sprintf("%d=%s", to, link.Address()))
-			}
-		}
+		args = append(args, inject.AddressFlags(c.links.Addresses(id))...)
 		if err := c.nodes[id].start(append(args, c.nodes[id].flags...)); err != nil {
 			return fmt.Errorf("starting node %d: %w", id, err)
 		}
@@ -129,19 +97,8 @@ func (c *cluster) all() (ids []int) {
 
 // close ends all that runs.
 func (c *cluster) close() {
-	for _, p := range c.nodes {
-		if p.run != nil {
-			p.strike()
-			<-p.gone
-		}
-	}
-	for _, row := range c.links {
-		for _, link := range row {
-			if link != nil {
-				link.Close()
-			}
-		}
-	}
+	c.kill(c.all()...)
+	c.links.Close()
 }
 
 // running is a violation if a node has ended.

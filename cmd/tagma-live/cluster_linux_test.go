@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/tagma-db/tagma/internal/tool/proxy"
 )
 
 // script returns a program that stands for tagma.
@@ -29,7 +27,7 @@ func TestOnlyAMissingBinaryMustBeBuilt(t *testing.T) {
 
 // Node 0 is never ready without node 1.
 func TestStartNamesTheNodeThatEnded(t *testing.T) {
-	c := &cluster{binary: script(t, `case "$*" in *fail) echo the disk is full >&2;; *) exec sleep 600;; esac`), links: make([][]*proxy.Proxy, 2),
+	c := &cluster{binary: script(t, `case "$*" in *fail) echo the disk is full >&2;; *) exec sleep 600;; esac`),
 		nodes: []*process{{id: 0, folder: t.TempDir()}, {id: 1, folder: t.TempDir(), flags: []string{"fail"}}}}
 	defer c.close()
 	if err := c.up(t.Context()); err == nil || err.Error() != "node 1 did not start: the disk is full" {

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -42,13 +43,10 @@ or be unaffected, but it must never return data that contradicts the others. If 
 refuses to start, the bit is restored and the replica must rejoin consensus.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			dir, remove, err := scratch()
-			if err != nil {
-				return err
-			}
-			defer func() { err = remove(err) }()
 			f.out = cmd.OutOrStdout()
-			return f.run(cmd.Context(), dir)
+			return setup{binary: f.binary, nodes: 4}.run(cmd.Context(), func(c *cluster) error {
+				return f.run(cmd.Context(), c)
+			})
 		},
 	}
 	cmd.Flags().StringVar(&f.binary, "tagma", "bin/tagma", "the `binary` to test")
@@ -56,15 +54,12 @@ refuses to start, the bit is restored and the replica must rejoin consensus.`,
 	return cmd
 }
 
-func (f *flips) run(ctx context.Context, dir string) (err error) {
-	if f.c, err = newCluster(ctx, f.binary, dir, 4, false); err != nil {
-		return err
-	}
-	defer f.c.close()
+func (f *flips) run(ctx context.Context, c *cluster) (err error) {
+	f.c = c
 	if err := f.c.start(f.c.all()); err != nil {
 		return err
 	}
-	if f.l, err = startLoad(ctx, dir, "", 0, 5*time.Millisecond); err != nil {
+	if f.l, err = startLoad(ctx, c.dir, "", 0, 5*time.Millisecond); err != nil {
 		return err
 	}
 	defer f.l.close()
@@ -109,12 +104,11 @@ func (f *flips) one(ctx context.Context, n int) (string, error) {
 		stop(p.pid())
 	}
 	<-p.gone
-	path, at, err := place(p.folder, n)
+	bit, err := place(p.folder, n)
 	if err != nil {
 		return "", err
 	}
-	turn := func() error { return turnBit(path, at, byte(1)<<(n%8)) }
-	if err := turn(); err != nil {
+	if err := bit.Flip(); err != nil {
 		return "", err
 	}
 	if err := f.c.start([]int{f.damaged}); err != nil {
@@ -132,7 +126,7 @@ func (f *flips) one(ctx context.Context, n int) (string, error) {
 	var bad *violation
 	if errors.As(err, &bad) && p.ended() {
 		end = refused
-		if err = turn(); errors.Is(err, fs.ErrNotExist) {
+		if err = bit.Flip(); errors.Is(err, fs.ErrNotExist) {
 			err = nil // a file of rows that a start had no need of
 		}
 		if err == nil {
@@ -142,8 +136,8 @@ func (f *flips) one(ctx context.Context, n int) (string, error) {
 			err = f.c.votes(ctx, []int{f.damaged})
 		}
 	}
-	name, _ := filepath.Rel(p.folder, path)
-	fmt.Fprintf(f.out, "%s, byte %d: %s", name, at, end)
+	name, _ := filepath.Rel(p.folder, bit.Path)
+	fmt.Fprintf(f.out, "%s, byte %d: %s", name, bit.Offset, end)
 	if end == refused {
 		fmt.Fprintf(f.out, ": %.240s", lastLine(told))
 	}
@@ -165,50 +159,21 @@ func (f *flips) heal(ctx context.Context) error {
 
 // place is a random byte that is not zero, in a file of the log, of the rows, or in
 // the folder itself, in turn.
-func place(folder string, n int) (path string, at int64, err error) {
+func place(folder string, n int) (inject.Bit, error) {
 	dir := filepath.Join(folder, []string{"log", "rows", "."}[n%3])
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return "", 0, err
+		return inject.Bit{}, err
 	}
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
 		info, err := e.Info()
 		return err != nil || !info.Mode().IsRegular() || info.Size() == 0 || slices.Contains([]string{"log.txt", "pid", "LOCK"}, e.Name())
 	})
-	for range 10_000 { // of preallocated files most is zero
-		path = filepath.Join(dir, entries[rand.IntN(len(entries))].Name())
-		file, err := os.Open(path)
-		if err != nil {
-			return "", 0, err
-		}
-		info, err := file.Stat()
-		b := []byte{0}
-		if err == nil {
-			at = rand.Int64N(info.Size())
-			_, err = file.ReadAt(b, at)
-		}
-		file.Close()
-		if err != nil {
-			return "", 0, err
-		}
-		if b[0] != 0 {
-			return path, at, nil
-		}
+	var paths []string
+	for _, e := range entries {
+		paths = append(paths, filepath.Join(dir, e.Name()))
 	}
-	return "", 0, fmt.Errorf("%s holds nothing but zeros", dir)
-}
-
-func turnBit(path string, at int64, bit byte) error {
-	file, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		return err
-	}
-	b := []byte{0}
-	if _, err = file.ReadAt(b, at); err == nil {
-		b[0] ^= bit
-		_, err = file.WriteAt(b, at)
-	}
-	return errors.Join(err, file.Close())
+	return inject.RandomBit(paths, rand.New(rand.NewPCG(rand.Uint64(), 0)))
 }
 
 // compare has every replica read all rows, and is a violation if the damaged one

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -80,35 +81,23 @@ func (h *hosts) on(ctx context.Context, nodes, clients int, flags []string, test
 		return err
 	}
 	defer func() { err = errors.Join(err, network.Close()) }()
-	dir, remove, err := scratch()
-	if err != nil {
-		return err
-	}
-	defer func() { err = remove(err) }()
 	var addresses []string
 	for _, host := range network.Hosts[:nodes] {
 		addresses = append(addresses, host.Address(7400))
 	}
 	// One key more than hosts: see smallPuts.
-	c, err := initCluster(ctx, h.binary, dir, addresses, append([]string{"--clients", fmt.Sprint(clients + 1)}, flags...))
-	if err != nil {
-		return err
-	}
-	defer c.close()
-	s := &site{c, network, network.Hosts[nodes:]}
-	if err := h.place(s); err != nil {
-		return err
-	}
-	if err := c.up(ctx); err != nil {
-		return err
-	}
-	if err = test(s); ctx.Err() != nil {
-		return ctx.Err()
-	}
-	if _, kept := errors.AsType[*violation](err); err != nil && !kept {
-		return &violation{err.Error(), dir}
-	}
-	return err
+	flags = append([]string{"--clients", fmt.Sprint(clients + 1)}, flags...)
+	return setup{binary: h.binary, addresses: addresses, flags: flags}.run(ctx, func(c *cluster) error {
+		s := &site{c, network, network.Hosts[nodes:]}
+		if err := h.place(s); err != nil {
+			return err
+		}
+		if err := c.up(ctx); err != nil {
+			return err
+		}
+		err := test(s)
+		return cmp.Or(ctx.Err(), c.blame(ctx, err))
+	})
 }
 
 // place gives the nodes their hosts, CPU limits and delays. Commands run on the last client host.
@@ -129,24 +118,16 @@ func (h *hosts) place(s *site) error {
 	if err := s.addProxies(); err != nil {
 		return err
 	}
-	for _, row := range s.links {
-		for _, link := range row {
-			if link != nil {
-				link.Latency.Store(int64(h.delay))
-			}
-		}
+	for link := range s.links.All {
+		link.Latency.Store(int64(h.delay))
 	}
 	return nil
 }
 
 // setRate limits a host's link, and lets its proxies delay as much as that link carries meanwhile.
 func (s *site) setRate(host, mbit int) error {
-	if host < len(s.links) {
-		for _, link := range s.links[host] {
-			if link != nil {
-				link.Window.Store(int64(bytesPerSecond(mbit) * time.Duration(link.Latency.Load()).Seconds()))
-			}
-		}
+	for _, link := range s.links[host] {
+		link.Window.Store(int64(bytesPerSecond(mbit) * time.Duration(link.Latency.Load()).Seconds()))
 	}
 	return s.net.Hosts[host].SetRate(mbit)
 }

@@ -382,8 +382,7 @@ func (c *copying) transfer(ctx context.Context) (func(context.Context) error, er
 		return nil, err
 	}
 	p := c.nodes[home.Nodes[len(home.Nodes)-1]]
-	p.strike()
-	<-p.gone
+	c.kill(p.id)
 	c.bytes = max(c.bytes, minTransfer)
 	if err := c.fill(ctx); err != nil {
 		return nil, err

@@ -11,15 +11,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/internal/tool/netns"
 )
 
 const (
-	soakLoss     = 0.01
-	soakPause    = 7 * time.Second // between two faults
-	healedMbit   = 100
-	recoveryTime = time.Minute
+	soakLoss   = 0.01
+	soakPause  = 7 * time.Second // between two faults
+	healedMbit = 100
 )
 
 var soakRates = []int{10, 20, 50, 100, 1000} // Mbit/s
@@ -55,10 +53,7 @@ the last fault. It logs each fault to standard error.`,
 				n.seed = uint64(rand.Uint32())
 			}
 			return n.on(cmd.Context(), n.nodes, 1, []string{"--group-size", fmt.Sprint(replicas)}, func(s *site) error {
-				began := time.Now()
-				return n.run(cmd.Context(), &faults{site: s, random: rand.New(rand.NewPCG(n.seed, 0)), log: func(what string) {
-					cmd.PrintErrf("%s (%4.0f s) %s\n", logTime(time.Now()), time.Since(began).Seconds(), what)
-				}})
+				return n.run(cmd.Context(), &faults{site: s, reporter: newReporter(cmd), random: rand.New(rand.NewPCG(n.seed, 0))})
 			})
 		},
 	}
@@ -131,7 +126,7 @@ func (n *networkSoak) run(ctx context.Context, f *faults) error {
 		return err
 	}
 	healed := time.Now()
-	unhealthy := f.awaitHealth(ctx)
+	unhealthy := f.awaitHealth(ctx, f.liar)
 	r.Recovery = figure(time.Since(healed).Seconds())
 	load.next()
 	found, err := report[checkedReport](load)
@@ -146,8 +141,8 @@ func (n *networkSoak) run(ctx context.Context, f *faults) error {
 // faults does to a site what the soak describes.
 type faults struct {
 	*site
+	reporter
 	random *rand.Rand
-	log    func(string)
 	liar   int
 }
 
@@ -164,12 +159,9 @@ func (f *faults) startLiar(ctx context.Context) error {
 		return err
 	}
 	f.liar = home.Nodes[f.random.IntN(len(home.Nodes))]
-	p := f.nodes[f.liar]
-	p.strike()
-	<-p.gone
-	p.flags = []string{"--byzantine", "lie"}
-	f.log(fmt.Sprintf("node %d lies", f.liar))
-	return f.start([]int{f.liar})
+	f.makeLiar(f.liar)
+	f.logf("node %d lies", f.liar)
+	return f.restart(ctx, f.liar, 0)
 }
 
 // inflict alternates kills and cuts, and then leaves the network sound.
@@ -181,34 +173,27 @@ func (f *faults) inflict(ctx context.Context, d time.Duration) (kills, cuts int,
 			rates = append(rates, soakRates[f.random.IntN(len(soakRates))])
 			err = errors.Join(err, f.setRate(host, rates[host]))
 		}
-		f.log(fmt.Sprint("rates in Mbit/s: ", rates))
+		f.logf("rates in Mbit/s: %v", rates)
 		sleep(ctx, soakPause)
 		if err = errors.Join(err, ctx.Err(), f.running()); err != nil {
 			break
 		}
 		if id := f.random.IntN(len(f.nodes)); kills == cuts {
-			kills, err = kills+1, f.kill(ctx, id)
+			f.logf("node %d is killed", id)
+			kills, err = kills+1, f.restart(ctx, id, faultTime)
 		} else {
 			cuts, err = cuts+1, f.cut(ctx, id)
 		}
 	}
-	f.log("the faults end")
+	f.logf("the faults end")
 	return kills, cuts, errors.Join(err, f.net.SetLoss(0), f.setRates(healedMbit))
-}
-
-func (f *faults) kill(ctx context.Context, id int) error {
-	f.log(fmt.Sprintf("node %d is killed", id))
-	f.nodes[id].strike()
-	<-f.nodes[id].gone
-	sleep(ctx, faultTime)
-	return f.start([]int{id})
 }
 
 // cut makes some hosts, which may include the clients', drop the packets of a node.
 func (f *faults) cut(ctx context.Context, id int) (err error) {
 	deaf := slices.DeleteFunc(f.random.Perm(len(f.net.Hosts)), func(host int) bool { return host == id })
 	deaf = deaf[:1+f.random.IntN(len(deaf))]
-	f.log(fmt.Sprintf("hosts %v do not hear node %d", deaf, id))
+	f.logf("hosts %v do not hear node %d", deaf, id)
 	for _, host := range deaf {
 		err = errors.Join(err, f.net.Hosts[host].CutFrom(f.nodes[id].host))
 	}
@@ -223,54 +208,11 @@ func (f *faults) cut(ctx context.Context, id int) (err error) {
 func (f *faults) keepMoving(ctx context.Context) (moves int) {
 	for i := 0; sleep(ctx, soakPause); i++ {
 		keyspace := checkedKeyspaces[i%len(checkedKeyspaces)]
-		home, noHome := query[placement](ctx, f.cluster, "keyspace", "describe", keyspace)
-		l, err := query[layout](ctx, f.cluster, "group", "ls")
-		others := slices.DeleteFunc(l.Groups, func(g placement) bool { return g.Group == home.Group })
-		if err = errors.Join(noHome, err); err == nil {
-			to := others[rand.IntN(len(others))]
-			f.log(fmt.Sprintf("%s moves from group %d %v to group %d %v", keyspace, home.Group, home.Nodes, to.Group, to.Nodes))
-			_, err = f.tagma(ctx, nil, "keyspace", "move", keyspace, fmt.Sprint(to.Group), "--wait")
-		}
-		if err == nil {
+		if err := f.move(ctx, keyspace, f.logf, func(placement) bool { return true }); err == nil {
 			moves++
-			f.log(keyspace + " has moved")
 		} else if ctx.Err() == nil { // a fault may be in the way
-			f.log(fmt.Sprintf("moving %s failed: %v", keyspace, err))
+			f.logf("moving %s failed: %v", keyspace, err)
 		}
 	}
 	return moves
-}
-
-// awaitHealth returns what is still wrong after recoveryTime.
-func (f *faults) awaitHealth(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, recoveryTime)
-	defer cancel()
-	wrong := errors.New("tagma status did not finish")
-	for wrong != nil && sleep(ctx, time.Second) {
-		status, err := query[struct{ Groups []health.Group }](ctx, f.cluster, "status")
-		if err == nil {
-			wrong = unhealthy(status.Groups, f.liar)
-		} else if ctx.Err() == nil {
-			wrong = err
-		}
-	}
-	return errors.Join(wrong, f.running())
-}
-
-// unhealthy names the replicas that are not ok, except for the liar's.
-func unhealthy(groups []health.Group, liar int) (err error) {
-	if len(groups) == 0 {
-		return errors.New("tagma status lists no group")
-	}
-	for _, g := range groups {
-		if len(g.Replicas) == 0 {
-			err = errors.Join(err, fmt.Errorf("group %d has no known replica", g.Group))
-		}
-		for _, r := range g.Replicas {
-			if r.ID != liar && r.Verdict != "ok" {
-				err = errors.Join(err, fmt.Errorf("node %d in group %d is %s (%s)", r.ID, g.Group, r.Verdict, r.Reason))
-			}
-		}
-	}
-	return err
 }

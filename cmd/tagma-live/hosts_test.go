@@ -52,7 +52,7 @@ func TestCellsAreJudged(t *testing.T) {
 
 func TestAuditComparesOutcomesWithTheStore(t *testing.T) {
 	var right, wrong audit
-	for told, present := range map[outcome]bool{acknowledged: true, unknown: true, notDone: false} {
+	for told, present := range map[model.Outcome]bool{model.Done: true, model.Unknown: true, model.NotDone: false} {
 		right.note(told, present)
 		wrong.note(told, !present)
 	}
@@ -195,7 +195,7 @@ func TestRowsPrintInBothFormats(t *testing.T) {
 
 // A cluster that serves 100 puts in its first second and then nothing has not kept 100 a second.
 func TestRateCountsTheTimeAfterACollapse(t *testing.T) {
-	w := &putter{puts: &puts{Callers: 1, Count: 1, Time: 10 * time.Second}, outcomes: []outcome{acknowledged}, tally: tally{Done: 100, Seconds: 1}}
+	w := &putter{puts: &puts{Callers: 1, Count: 1, Time: 10 * time.Second}, outcomes: []model.Outcome{model.Done}, tally: tally{Done: 100, Seconds: 1}}
 	if got := w.run(t.Context(), nil); got.rate() != 10 {
 		t.Errorf("%.0f puts a second", got.rate())
 	}

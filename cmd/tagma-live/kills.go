@@ -106,24 +106,19 @@ func (r *killsReport) String() string {
 }
 
 // run does all cycles and the last reckoning.
-func (k *kills) run(ctx context.Context) (err error) {
-	began := time.Now()
-	if k.dir == "" {
-		var remove func(error) error
-		if k.dir, remove, err = scratch(); err != nil {
-			return err
-		}
-		defer func() { err = remove(err) }()
-	}
+func (k *kills) run(ctx context.Context) error {
 	// A crash loses no log: who says so ends, and may not come back as a newcomer.
-	if k.c, err = newCluster(ctx, k.binary, k.dir, k.nodes, true, "--renewal=false"); err != nil {
-		return err
-	}
-	defer k.c.close()
+	s := setup{binary: k.binary, dir: k.dir, nodes: k.nodes, proxies: true, flags: []string{"--renewal=false"}}
+	return s.run(ctx, func(c *cluster) error { return k.runOn(ctx, c) })
+}
+
+func (k *kills) runOn(ctx context.Context, c *cluster) (err error) {
+	began := time.Now()
+	k.c = c
 	if err := k.c.start(k.c.all()); err != nil {
 		return err
 	}
-	if k.l, err = startLoad(ctx, k.dir, "", 0, k.period); err != nil {
+	if k.l, err = startLoad(ctx, c.dir, "", 0, k.period); err != nil {
 		return err
 	}
 	defer k.l.close()
@@ -246,15 +241,7 @@ func (k *kills) when(ctx context.Context, id int, in func(phases) bool) {
 
 // kill ends replicas that run, at once, and counts what each was in the middle of.
 func (k *kills) kill(ids ...int) {
-	var struck []*process
-	for _, id := range ids {
-		if p := k.c.nodes[id]; !p.ended() {
-			p.strike()
-			struck = append(struck, p)
-		}
-	}
-	for _, p := range struck {
-		<-p.gone
+	for _, p := range k.c.kill(ids...) {
 		k.Kills++
 		in := p.within()
 		if in.ViewChange {

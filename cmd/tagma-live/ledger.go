@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -21,17 +22,8 @@ type ledger struct {
 // page is one writer's: the outcome of each of its rows.
 type page struct {
 	mu   sync.Mutex
-	rows []outcome // one is added for each write that begins
+	rows []model.Outcome // one is added for each write that begins
 }
-
-type outcome uint8
-
-const (
-	pending outcome = iota // under way
-	acknowledged
-	unknown
-	notDone
-)
 
 func newLedger(c *client.Client, writers int) *ledger {
 	l := &ledger{c: c}
@@ -58,17 +50,11 @@ func (l *ledger) write(ctx context.Context, writer int, pace *pace) {
 	for pace.wait(ctx) {
 		p.mu.Lock()
 		row := len(p.rows)
-		p.rows = append(p.rows, pending)
+		p.rows = append(p.rows, model.Unknown)
 		p.mu.Unlock()
 		_, _, err := l.c.Put(ctx, kv.Put{Key: ledgerKey(writer, row), Value: ledgerValue(writer, row)})
-		end := acknowledged
-		if client.Unknown(err) {
-			end = unknown
-		} else if err != nil {
-			end = notDone
-		}
 		p.mu.Lock()
-		p.rows[row] = end
+		p.rows[row] = model.OutcomeOf(err)
 		p.mu.Unlock()
 	}
 }
@@ -93,7 +79,7 @@ func (l *ledger) read(ctx context.Context, from []int) (b balance, err error) {
 	defer cancel()
 	for writer, p := range l.pages {
 		p.mu.Lock()
-		told := append([]outcome(nil), p.rows[from[writer]:]...)
+		told := append([]model.Outcome(nil), p.rows[from[writer]:]...)
 		p.mu.Unlock()
 		row := from[writer]
 		end := ledgerKey(writer, row+len(told))
@@ -127,25 +113,25 @@ func (l *ledger) read(ctx context.Context, from []int) (b balance, err error) {
 	return b, nil
 }
 
-func (b *balance) missing(told outcome, writer, row int) {
+// count notes one write, and adds it to wrong if the model forbids what was found.
+func (b *balance) count(told model.Outcome, present bool, wrong *int, writer, row int) {
 	switch told {
-	case acknowledged:
+	case model.Done:
 		b.Acknowledged++
-		b.blame(&b.Lost, "acknowledged and lost", writer, row)
-	case unknown:
+	case model.Unknown:
 		b.Unknown++
+	}
+	if err := model.CheckInsert(told, present); err != nil {
+		b.blame(wrong, err.Error(), writer, row)
 	}
 }
 
-func (b *balance) there(told outcome, pair kv.KV, writer, row int) {
-	switch told {
-	case acknowledged:
-		b.Acknowledged++
-	case unknown:
-		b.Unknown++
-	case notDone:
-		b.blame(&b.Wrong, "done, and the client was told it was not", writer, row)
-	}
+func (b *balance) missing(told model.Outcome, writer, row int) {
+	b.count(told, false, &b.Lost, writer, row)
+}
+
+func (b *balance) there(told model.Outcome, pair kv.KV, writer, row int) {
+	b.count(told, true, &b.Wrong, writer, row)
 	if pair.Version != 1 {
 		b.blame(&b.Duplicates, fmt.Sprintf("one write, done %d times", pair.Version), writer, row)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/internal/tool/proxy"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -67,15 +68,14 @@ func TestLedgerIsJudged(t *testing.T) {
 		judge      func(b *balance)
 	}{
 		{"there", "", func(b *balance) {
-			b.there(acknowledged, right, 1, 2)
-			b.there(unknown, right, 1, 2)
-			b.there(pending, right, 1, 2)
+			b.there(model.Done, right, 1, 2)
+			b.there(model.Unknown, right, 1, 2)
 		}},
-		{"not there", "", func(b *balance) { b.missing(unknown, 1, 2); b.missing(notDone, 1, 2); b.missing(pending, 1, 2) }},
-		{"lost", "lost", func(b *balance) { b.missing(acknowledged, 1, 2) }},
-		{"twice", "2 times", func(b *balance) { b.there(unknown, kv.KV{Value: right.Value, Version: 2}, 1, 2) }},
-		{"wrong", "holds", func(b *balance) { b.there(acknowledged, kv.KV{Value: ledgerValue(1, 3), Version: 1}, 1, 2) }},
-		{"done all the same", "told it was not", func(b *balance) { b.there(notDone, right, 1, 2) }},
+		{"not there", "", func(b *balance) { b.missing(model.Unknown, 1, 2); b.missing(model.NotDone, 1, 2) }},
+		{"lost", "lost", func(b *balance) { b.missing(model.Done, 1, 2) }},
+		{"twice", "2 times", func(b *balance) { b.there(model.Unknown, kv.KV{Value: right.Value, Version: 2}, 1, 2) }},
+		{"wrong", "holds", func(b *balance) { b.there(model.Done, kv.KV{Value: ledgerValue(1, 3), Version: 1}, 1, 2) }},
+		{"done all the same", "told it was not", func(b *balance) { b.there(model.NotDone, right, 1, 2) }},
 	} {
 		b := &balance{}
 		x.judge(b)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/mix"
 )
 
@@ -44,7 +45,7 @@ func mixCmd() *cobra.Command {
 				return err
 			}
 			if os.Getenv(isolatedVariable) == "" && !slices.Contains(c.Without, mix.FullDisk) && (c.Entries == nil || slices.Contains(c.Entries, mix.FullDisk)) {
-				return repeatIsolated(cmd.Context())
+				return repeatIsolated(cmd.Context(), "add --without "+mix.FullDisk)
 			}
 			if !cmd.Flags().Changed("seed") {
 				c.Seed = rand.Uint64N(1e9)
@@ -92,13 +93,13 @@ func checkMix(c *mix.Campaign) (err error) {
 }
 
 // repeatIsolated runs this command line in a mount namespace of its own, and exits as that does.
-func repeatIsolated(ctx context.Context) error {
+func repeatIsolated(ctx context.Context, nextStep string) error {
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", os.Args[1:]...)
 	cmd.Stdout, cmd.Stderr, cmd.Env = os.Stdout, os.Stderr, append(os.Environ(), isolatedVariable+"=1")
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	mix.Isolate(cmd)
+	inject.Isolate(cmd)
 	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("cannot create a user namespace: %w; add --without %s", err, mix.FullDisk)
+		return fmt.Errorf("cannot create a user namespace: %w; %s", err, nextStep)
 	}
 	err := cmd.Wait()
 	if code := cmd.ProcessState.ExitCode(); code > 0 {

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/netns"
 )
@@ -38,7 +39,7 @@ func (p *process) start(args []string) error {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=2") // they share this computer
 	cmd.Env = append(cmd.Env, "GOTRACEBACK=crash") // keeps /proc/PID/fd and /proc/PID/io readable
-	ownGroup(cmd)
+	inject.Own(cmd)
 	run, err := launch.Start(cmd, filepath.Join(p.folder, "log.txt"), p.host.Start)
 	if err != nil {
 		return err

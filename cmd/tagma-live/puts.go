@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -71,13 +72,13 @@ func (a *audit) add(x audit) {
 	a.Lost, a.RefusedStored, a.UnknownAbsent = a.Lost+x.Lost, a.RefusedStored+x.RefusedStored, a.UnknownAbsent+x.UnknownAbsent
 }
 
-func (a *audit) note(told outcome, present bool) {
-	switch {
-	case told == acknowledged && !present:
+func (a *audit) note(told model.Outcome, present bool) {
+	switch wrong := model.CheckInsert(told, present) != nil; {
+	case wrong && !present:
 		a.Lost++
-	case told == notDone && present:
+	case wrong:
 		a.RefusedStored++
-	case told == unknown && !present:
+	case told == model.Unknown && !present:
 		a.UnknownAbsent++
 	}
 }
@@ -91,7 +92,7 @@ type putter struct {
 
 	mu        sync.Mutex
 	tally     tally
-	outcomes  []outcome       // by the number of the call
+	outcomes  []model.Outcome // by the number of the call
 	latencies []time.Duration // one for each call that has ended
 }
 
@@ -183,7 +184,7 @@ func (w *putter) call(ctx context.Context) bool {
 		w.mu.Unlock()
 		return false
 	}
-	w.outcomes = append(w.outcomes, pending)
+	w.outcomes = append(w.outcomes, model.Unknown)
 	w.mu.Unlock()
 	began := time.Now()
 	_, _, err := w.spaces[n%len(w.spaces)].Put(ctx, kv.Put{Key: w.key(n), Value: w.noise[n*w.Value%noiseBytes:][:w.Value]})
@@ -191,15 +192,13 @@ func (w *putter) call(ctx context.Context) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.latencies = append(w.latencies, took)
-	switch {
-	case err == nil:
-		w.outcomes[n] = acknowledged
+	w.outcomes[n] = model.OutcomeOf(err)
+	switch w.outcomes[n] {
+	case model.Done:
 		w.tally.add(tally{Done: 1, Seconds: time.Since(w.began).Seconds()})
-	case client.Unknown(err):
-		w.outcomes[n] = unknown
+	case model.Unknown:
 		w.tally.add(tally{Unknown: 1, Failure: err.Error()})
 	default:
-		w.outcomes[n] = notDone
 		w.tally.add(tally{Refused: 1, Failure: err.Error()})
 	}
 	return true

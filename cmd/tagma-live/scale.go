@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"net"
 	"slices"
@@ -32,7 +31,7 @@ type scale struct {
 	keep             bool
 	founders         int      // nodes of the genesis
 	settings         []string // NAME=VALUE
-	out, progress    io.Writer
+	reporter
 }
 
 func scaleCmd() *cobra.Command {
@@ -49,7 +48,7 @@ A figure that misses its target does not affect the exit code.`,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
-			s.out, s.progress = cmd.OutOrStdout(), cmd.ErrOrStderr()
+			s.reporter = newReporter(cmd)
 		},
 	}
 	f := cmd.PersistentFlags()
@@ -72,63 +71,46 @@ func checkNodes(nodes int) error {
 // elastic is a cluster that grows, with one table.
 type elastic struct {
 	*cluster
+	reporter
 	options *scale
 	client  *client.Client
 	table   *client.Table
 
-	began, logged time.Time
+	logged time.Time
 }
 
 // on runs a test on a new cluster, of which the liar lies unless it is -1. Settings are NAME=VALUE.
-func (s *scale) on(ctx context.Context, liar int, settings []string, test func(*elastic) error) (err error) {
-	dir, remove, err := scratch()
-	if err != nil {
-		return err
-	}
-	if !s.keep {
-		defer func() { err = remove(err) }()
-	}
+func (s *scale) on(ctx context.Context, liar int, settings []string, test func(*elastic) error) error {
 	flags := []string{"--renewal=false", "--group-size", fmt.Sprint(replicas)}
 	for _, setting := range slices.Concat(settings, s.settings) {
 		flags = append(flags, "--set", setting)
 	}
-	e := &elastic{options: s, began: time.Now()}
-	if e.cluster, err = newCluster(ctx, s.binary, dir, s.founders, false, flags...); err != nil {
-		return err
-	}
-	defer e.close()
-	if liar >= 0 {
-		e.nodes[liar].flags = []string{"--byzantine", "lie"}
-	}
+	return setup{binary: s.binary, keep: s.keep, nodes: s.founders, flags: flags}.run(ctx, func(c *cluster) error {
+		if liar >= 0 {
+			c.makeLiar(liar)
+		}
+		return (&elastic{cluster: c, reporter: s.reporter, options: s}).run(ctx, test)
+	})
+}
+
+// run starts the nodes and creates the table for a test.
+func (e *elastic) run(ctx context.Context, test func(*elastic) error) (err error) {
+	e.began = time.Now()
 	if err := e.up(ctx); err != nil {
 		return err
 	}
-	e.logf("the cluster is in %s", dir)
+	e.logf("the cluster is in %s", e.dir)
 	if _, err := e.tagma(ctx, nil, "table", "create", scaleTable, "--timeout", "1m"); err != nil {
 		return err
 	}
-	if e.client, err = client.Open(client.Options{Dir: dir, Timeout: patience}); err != nil {
+	if e.client, err = client.Open(client.Options{Dir: e.dir, Timeout: patience}); err != nil {
 		return err
 	}
 	defer e.client.Close()
 	if e.table, err = e.client.Table(ctx, scaleTable); err != nil {
 		return err
 	}
-	err = test(e)
-	if _, bad := errors.AsType[*violation](err); err != nil && !bad && ctx.Err() == nil {
-		return e.require(false, "%v", errors.Join(err, e.running())) // no call should fail
-	}
-	return err
-}
-
-func (e *elastic) logf(format string, args ...any) {
-	_, _ = fmt.Fprintf(e.options.progress, "%s (%4.0f s) %s\n", logTime(time.Now()), time.Since(e.began).Seconds(), fmt.Sprintf(format, args...)) // only progress
-}
-
-// printf prints a line of figures.
-func (e *elastic) printf(format string, args ...any) error {
-	_, err := fmt.Fprintf(e.options.out, format+" load_average=%.1f\n", append(args, loadAverage())...)
-	return err
+	return e.blame(ctx, test(e))
 }
 
 // growTo adds and starts nodes with one command.
@@ -141,7 +123,7 @@ func (e *elastic) growTo(ctx context.Context, count int) error {
 	args, first := []string{"node", "add", "--force", "--timeout", patience.String()}, len(e.nodes)
 	for id := first; id < count; id++ {
 		args = append(args, "--address", fmt.Sprintf("%s:%d", host, 7400+id))
-		e.nodes, e.links = append(e.nodes, &process{id: id, folder: launch.NodeDir(e.dir, id)}), append(e.links, nil)
+		e.nodes = append(e.nodes, &process{id: id, folder: launch.NodeDir(e.dir, id)})
 	}
 	if _, err := e.tagma(ctx, nil, args...); err != nil {
 		return err
@@ -210,8 +192,8 @@ func (e *elastic) observe(ctx context.Context) (s spread, err error) {
 }
 
 // cpu returns the CPU seconds of each node's present process.
-func (e *elastic) cpu() (seconds []float64) {
-	for _, p := range e.nodes {
+func (c *cluster) cpu() (seconds []float64) {
+	for _, p := range c.nodes {
 		seconds = append(seconds, cpuSeconds(p.run.Pid()))
 	}
 	return seconds

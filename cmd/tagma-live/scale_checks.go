@@ -161,23 +161,33 @@ func (w *tableWatcher) finish(ctx context.Context, records []byte, others int64)
 
 // holdsOnly requires that the mirror has the first version of each record, and no other key.
 func (m *mirror) holdsOnly(records []byte) error {
-	count := 0
+	values, err := decodeRecords(records)
+	if err != nil {
+		return err
+	}
+	for key, value := range values {
+		if got := m.keys[key]; got.Version != 1 || got.Checksum != crc32.ChecksumIEEE([]byte(value)) {
+			return fmt.Errorf("a watch has reported version %d of %q, or another value than its record's", got.Version, key)
+		}
+	}
+	if len(m.keys) != len(values) {
+		return fmt.Errorf("a watch's events add up to %d keys, not %d", len(m.keys), len(values))
+	}
+	return nil
+}
+
+// decodeRecords returns the values of a dump by their keys.
+func decodeRecords(records []byte) (map[string]string, error) {
+	values := map[string]string{}
 	for line := range bytes.Lines(records) {
 		var r struct {
 			Key, Value     string
 			Key64, Value64 []byte
 		}
 		if err := json.Unmarshal(line, &r); err != nil {
-			return err
+			return nil, err
 		}
-		key := r.Key + string(r.Key64)
-		if got := m.keys[key]; got.Version != 1 || got.Checksum != crc32.ChecksumIEEE(append(r.Value64, r.Value...)) {
-			return fmt.Errorf("a watch has reported version %d of %q, or another value than its record's", got.Version, key)
-		}
-		count++
+		values[r.Key+string(r.Key64)] = r.Value + string(r.Value64)
 	}
-	if len(m.keys) != count {
-		return fmt.Errorf("a watch's events add up to %d keys, not %d", len(m.keys), count)
-	}
-	return nil
+	return values, nil
 }

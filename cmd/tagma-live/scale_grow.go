@@ -18,7 +18,6 @@ import (
 const (
 	growLiar     = 2
 	killInterval = 30 * time.Second
-	downTime     = 2 * time.Second
 )
 
 // growth loads records into a table while the cluster grows under faults.
@@ -116,7 +115,7 @@ func (x *growth) run(ctx context.Context, e *elastic, records []byte) error {
 		return err
 	}
 	watched := w.finish(ctx, records, increments+counterKeys)
-	wrong := (&faults{site: &site{cluster: e.cluster}, liar: growLiar}).awaitHealth(ctx)
+	wrong := e.awaitHealth(ctx, growLiar)
 	stored := s.byNode(x.nodes, groupBytes)
 	var violated findings
 	violated.unless(bytes.Equal(dump, records), "the dump differs from the input")
@@ -192,9 +191,6 @@ func (x *growth) kill(ctx context.Context, e *elastic) error {
 		}
 	}
 	e.logf("%.0f MiB are stored; node %d is killed %q", sum(s.byNode(len(e.nodes), groupBytes))/replicas/(1<<20), id, during)
-	e.nodes[id].strike()
-	<-e.nodes[id].gone
 	x.kills++
-	sleep(ctx, downTime)
-	return e.start([]int{id})
+	return e.restart(ctx, id, downTime)
 }

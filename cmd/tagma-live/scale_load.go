@@ -15,11 +15,15 @@ import (
 
 func itemKey(n int) []byte { return fmt.Appendf(nil, "item/%09d", n) }
 
-// putItem writes a value that cannot be compressed.
-func (e *elastic) putItem(ctx context.Context, n, size int) error {
+// randomBytes returns a value that cannot be compressed.
+func randomBytes(size int) []byte {
 	value := make([]byte, size)
 	_, _ = rand.Read(value) // it never fails
-	_, _, err := e.table.Put(ctx, kv.Put{Key: itemKey(n), Value: value})
+	return value
+}
+
+func (e *elastic) putItem(ctx context.Context, n, size int) error {
+	_, _, err := e.table.Put(ctx, kv.Put{Key: itemKey(n), Value: randomBytes(size)})
 	return err
 }
 

@@ -25,6 +25,8 @@ type show struct {
 	time          time.Duration
 	byzantine     map[string]string // behaviour by node id
 	kill          bool
+
+	megabytes, value, changed int // of a restore
 }
 
 // scenario runs on a new cluster and returns its figures, also with a violation.
@@ -44,6 +46,9 @@ func showCmd() *cobra.Command {
 	flags.StringToStringVar(&s.byzantine, "byzantine", nil, "`ID=BEHAVIOUR` of a faulty node")
 	flags.StringVar(&s.profiles, "profiles", "", "`directory` for CPU profiles of the nodes, taken after the measurement")
 	flags.BoolVar(&s.kill, "kill", false, "kill node 0, the first primary, halfway through")
+	flags.IntVar(&s.megabytes, "megabytes", 100, "`number` of megabytes of random values")
+	flags.IntVar(&s.value, "value", 1000, "`bytes` of each value")
+	flags.IntVar(&s.changed, "changed", 1, "`percentage` of the keys that are overwritten after the backup")
 	add := func(name, short string, run func(context.Context) (string, error), uses ...string) {
 		cmd := &cobra.Command{Use: name, Short: short, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 			if s.rounds < 1 || s.time < time.Second {
@@ -65,29 +70,29 @@ func showCmd() *cobra.Command {
 	add("steady", "Saturating load causes no view change", s.on(s.steady), "time")
 	add("table", "Compare puts into a table with puts into a keyspace", s.on(s.table), "time", "profiles")
 	add("zones", "Measure latency across four zones; distance causes no view change", s.zones, "time")
+	add("restore", "Measure for how long a restore makes a keyspace unavailable", s.on(s.restore), "megabytes", "value", "changed", "profiles", "time")
 	add("sync", "No write is acknowledged before it is synced (needs strace)", s.on(showSync))
-	add("full", "A full disk refuses writes and recovers (needs root, for a tmpfs)", s.full)
+	add("full", "A full disk refuses writes and recovers (needs root, for a tmpfs)", s.onDisk(1500<<20, fillDisk))
 	return root
 }
 
 // on binds a scenario to a new cluster in a temporary directory.
 func (s *show) on(run scenario) func(context.Context) (string, error) {
-	return func(ctx context.Context) (string, error) {
-		dir, remove, err := scratch()
-		if err != nil {
-			return "", err
-		}
-		figures, err := s.in(ctx, dir, run)
-		return figures, remove(err)
+	return s.onDisk(0, run)
+}
+
+// onDisk is on with a tmpfs of a size, unless that is 0.
+func (s *show) onDisk(bytes int64, run scenario) func(context.Context) (string, error) {
+	return func(ctx context.Context) (figures string, err error) {
+		err = setup{binary: s.binary, nodes: s.nodes, diskBytes: bytes, flags: []string{"--renewal=false"}}.run(ctx, func(c *cluster) (err error) {
+			figures, err = s.in(ctx, c, run)
+			return err
+		})
+		return figures, err
 	}
 }
 
-func (s *show) in(ctx context.Context, dir string, run scenario) (string, error) {
-	c, err := newCluster(ctx, s.binary, dir, s.nodes, false, "--renewal=false")
-	if err != nil {
-		return "", err
-	}
-	defer c.close()
+func (s *show) in(ctx context.Context, c *cluster, run scenario) (string, error) {
 	for name, behaviour := range s.byzantine {
 		id, err := strconv.Atoi(name)
 		if err != nil || id < 0 || id >= s.nodes {

@@ -1,16 +1,13 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -40,23 +37,9 @@ func showSync(ctx context.Context, c *cluster) (string, error) {
 		c.require(one <= 1.5*plain, "one slow disk raised the median latency by more than half"))
 }
 
-// full runs a cluster on a tmpfs of its own, which is removed even after a violation.
-func (s *show) full(ctx context.Context) (figures string, err error) {
-	disk, err := os.MkdirTemp("", "tagma-live-")
-	if err != nil {
-		return "", err
-	}
-	defer func() { err = errors.Join(err, os.Remove(disk)) }()
-	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=1500m", "tmpfs", disk).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("cannot mount a tmpfs (%w): %s; run this as root", err, bytes.TrimSpace(out))
-	}
-	defer func() { err = errors.Join(err, exec.Command("umount", disk).Run()) }()
-	return s.in(ctx, filepath.Join(disk, "cluster"), fillDisk)
-}
-
 func fillDisk(ctx context.Context, c *cluster) (string, error) {
-	filler, puts := filepath.Join(c.dir, "filler"), 0
-	if err := fill(filler, 200<<20); err != nil {
+	puts := 0
+	if err := c.disk.Fill(200 << 20); err != nil {
 		return "", err
 	}
 	for err := error(nil); !noSpace(err); puts++ { // on a busy machine a put may also end as unknown
@@ -65,7 +48,7 @@ func fillDisk(ctx context.Context, c *cluster) (string, error) {
 		}
 		_, err = c.tagma(ctx, io.LimitReader(rand.Reader, 1_200_000), "put", fmt.Sprint("big", puts), "--timeout", "30s")
 	}
-	if err := fill(filler, 90<<20); err != nil { // compactions may have freed some
+	if err := c.disk.Fill(90 << 20); err != nil { // compactions may have freed some
 		return "", err
 	}
 	sleep(ctx, time.Second) // nodes check the free space periodically
@@ -75,7 +58,7 @@ func fillDisk(ctx context.Context, c *cluster) (string, error) {
 	verdicts, err := c.verdicts(ctx)
 	failed := slices.ContainsFunc(verdicts, func(v string) bool { return v == "down" || v == "silent" || v == "lying" })
 	if err := cmp.Or(err, c.require(noSpace(put) && string(kept) == "ready\nyes\n" && del == nil && !failed,
-		"on a full disk: put: %v; get: %q, %v; del: %v; status: %v", put, kept, get, del, verdicts), os.Remove(filler)); err != nil {
+		"on a full disk: put: %v; get: %q, %v; del: %v; status: %v", put, kept, get, del, verdicts), c.disk.Enlarge()); err != nil {
 		return "", err
 	}
 	for tries := 0; put != nil && tries < 20 && sleep(ctx, 100*time.Millisecond); tries++ {
@@ -90,17 +73,4 @@ func fillDisk(ctx context.Context, c *cluster) (string, error) {
 func noSpace(err error) bool {
 	exit, ok := errors.AsType[*exec.ExitError](err)
 	return ok && exit.ExitCode() == 1 && strings.Contains(err.Error(), "no space")
-}
-
-// fill appends to a file until at most leave bytes of its file system are free.
-func fill(path string, leave int64) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	if err != nil {
-		return err
-	}
-	free, err := freeBytes(path)
-	for block := make([]byte, 1<<20); err == nil && free > leave; free -= int64(len(block)) {
-		_, err = f.Write(block)
-	}
-	return errors.Join(err, f.Close())
 }

@@ -72,7 +72,7 @@ func (s *show) crash(ctx context.Context, c *cluster) (string, error) {
 		defer l.close()
 		loads = append(loads, l)
 		sleep(ctx, 300*time.Millisecond+rand.N(1500*time.Millisecond))
-		(&kills{c: c}).kill(c.all()...)
+		c.kill(c.all()...)
 		l.end()
 		began := time.Now()
 		if err := c.up(ctx); err != nil {

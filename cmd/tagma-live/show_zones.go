@@ -38,35 +38,27 @@ func (s *show) zones(ctx context.Context) (string, error) {
 	var running sync.WaitGroup
 	for i, t := range topologies {
 		running.Go(func() {
-			dir, remove, err := scratch()
-			if errs[i] = err; err == nil {
-				figures[i], err = s.inZones(ctx, dir, t)
-				errs[i] = remove(err)
-			}
+			errs[i] = setup{binary: s.binary, nodes: len(t.millis), proxies: true, flags: []string{"--zones", "a,b,c,d"}}.run(ctx, func(c *cluster) (err error) {
+				figures[i], err = s.inZones(ctx, c, t)
+				return err
+			})
 		})
 	}
 	running.Wait()
 	return strings.Join(figures, ""), errors.Join(errs...)
 }
 
-func (s *show) inZones(ctx context.Context, dir string, t topology) (figures string, _ error) {
-	c, err := newCluster(ctx, s.binary, dir, len(t.millis), true, "--zones", "a,b,c,d")
-	if err != nil {
-		return "", err
-	}
-	defer c.close()
+func (s *show) inZones(ctx context.Context, c *cluster, t topology) (figures string, _ error) {
 	for from, row := range c.links {
 		for to, link := range row {
-			if link != nil {
-				link.Latency.Store(int64(t.delay(from, to)))
-			}
+			link.Latency.Store(int64(t.delay(from, to)))
 		}
 	}
 	if err := c.up(ctx); err != nil {
 		return "", err
 	}
 	// Wait for the first checkpoint, before which there are no proofs.
-	if _, err := c.tagma(ctx, nil, "get", "key", "--verified", "--receipt", filepath.Join(dir, "receipt"), "--timeout", "1m"); err != nil {
+	if _, err := c.tagma(ctx, nil, "get", "key", "--verified", "--receipt", filepath.Join(c.dir, "receipt"), "--timeout", "1m"); err != nil {
 		return "", err
 	}
 	for zone := range t.millis {
@@ -82,12 +74,7 @@ func (s *show) inZones(ctx context.Context, dir string, t topology) (figures str
 
 // measure runs one caller in a zone, and reports its median latencies.
 func (t topology) measure(ctx context.Context, c *cluster, zone int, d time.Duration) (string, error) {
-	o := client.Options{Dir: c.dir, Timeout: time.Minute, Addresses: map[int]string{}}
-	for to, link := range c.links[zone] {
-		if link != nil {
-			o.Addresses[to] = link.Address()
-		}
-	}
+	o := client.Options{Dir: c.dir, Timeout: time.Minute, Addresses: c.links.Addresses(zone)}
 	writer, err := client.Open(o)
 	if err != nil {
 		return "", err

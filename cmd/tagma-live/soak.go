@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/proxy"
 )
 
@@ -57,13 +58,10 @@ Responses are checked as in kills.`,
 			if err := os.MkdirAll(s.to, 0o755); err != nil {
 				return err
 			}
-			dir, remove, err := scratch()
-			if err != nil {
-				return err
-			}
-			defer func() { err = remove(err) }()
 			s.out = cmd.OutOrStdout()
-			return s.run(cmd.Context(), dir)
+			return setup{binary: s.binary, nodes: 4, proxies: true, flags: []string{"--renewal=false"}}.run(cmd.Context(), func(c *cluster) error {
+				return s.run(cmd.Context(), c)
+			})
 		},
 	}
 	f := cmd.Flags()
@@ -74,19 +72,16 @@ Responses are checked as in kills.`,
 	return cmd
 }
 
-func (s *soak) run(ctx context.Context, dir string) (err error) {
-	if s.c, err = newCluster(ctx, s.binary, dir, 4, true, "--renewal=false"); err != nil {
-		return err
-	}
-	defer s.c.close()
+func (s *soak) run(ctx context.Context, c *cluster) (err error) {
+	s.c = c
 	if err := s.c.start(s.c.all()); err != nil {
 		return err
 	}
-	period, err := s.seventyPercent(ctx, dir)
+	period, err := s.seventyPercent(ctx, c.dir)
 	if err != nil {
 		return err
 	}
-	if s.l, err = startLoad(ctx, dir, "", busyCallers, period); err != nil {
+	if s.l, err = startLoad(ctx, c.dir, "", busyCallers, period); err != nil {
 		return err
 	}
 	defer s.l.close()
@@ -142,26 +137,22 @@ func (s *soak) seventyPercent(ctx context.Context, dir string) (time.Duration, e
 // fault does the nth one and ends it.
 func (s *soak) fault(ctx context.Context, n int) error {
 	id := rand.IntN(restless)
-	pid := s.c.nodes[id].pid()
 	switch n % 4 {
 	case 0:
-		p := s.c.nodes[restless]
-		p.strike()
-		<-p.gone
+		s.c.kill(restless)
 		s.watch(ctx, faultTime)
 		return s.c.start([]int{restless})
 	case 1:
-		if err := pause(pid); err != nil {
-			return err
-		}
-		sleep(ctx, faultTime) // its monitor would not answer
-		return goOn(pid)
+		return inject.WhilePaused(s.c.nodes[id].run, func() error {
+			sleep(ctx, faultTime) // its monitor would not answer
+			return nil
+		})
 	case 2:
-		end := s.c.hinder(s.c.from(id), proxy.Fault{Cut: true})
+		end := inject.Hinder(s.c.from(id), proxy.Fault{Cut: true})
 		s.watch(ctx, faultTime)
 		end()
 	case 3:
-		end := s.c.hinder(s.c.from(id), proxy.Fault{Delay: 20 * time.Millisecond, Flip: 0.001})
+		end := inject.Hinder(s.c.from(id), proxy.Fault{Delay: 20 * time.Millisecond, Flip: 0.001})
 		s.watch(ctx, faultTime)
 		end()
 	}

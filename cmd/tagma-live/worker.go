@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/netns"
 )
 
@@ -41,7 +42,7 @@ func startWorker(ctx context.Context, host *netns.Host, j job) (*worker, error) 
 	}
 	w := &worker{cmd: exec.CommandContext(ctx, self, "worker", string(text))}
 	w.cmd.Stderr = os.Stderr
-	ownGroup(w.cmd)
+	inject.Own(w.cmd)
 	if w.in, err = w.cmd.StdinPipe(); err != nil {
 		return nil, err
 	}

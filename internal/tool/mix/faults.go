@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/internal/tool/proxy"
@@ -116,10 +117,7 @@ func (t *turn) pause(ctx context.Context) error {
 			return os.ErrProcessDone
 		}
 		defer n.disturb()()
-		if err := n.process.Cmd.Process.Signal(signalPause); err != nil {
-			return err
-		}
-		return errors.Join(t.hold(ctx, n), n.process.Cmd.Process.Signal(signalResume))
+		return inject.WhilePaused(n.process, func() error { return t.hold(ctx, n) })
 	})
 }
 
@@ -134,8 +132,7 @@ func (t *turn) cut(ctx context.Context) error {
 	linked := len(t.site.network.listen)
 	return t.strike(ctx, t.site.all()[:linked], func(n *node) error {
 		for _, deaf := range t.random.Perm(linked)[:2+t.random.IntN(linked-1)] { // it has no link to itself
-			t.site.network.set(n.id, deaf, proxy.Fault{Hole: true})
-			defer t.site.network.set(n.id, deaf, proxy.Fault{})
+			defer inject.Hinder(t.site.network.links.Ways(n.id, deaf), proxy.Fault{Hole: true})()
 		}
 		defer n.disturb()()
 		return t.hold(ctx, n)
@@ -174,7 +171,7 @@ func (t *turn) fillDisk(ctx context.Context) error {
 	t.site.filled.Store(true)
 	t.site.full.Store(true)
 	defer t.site.full.Store(false)
-	if err := t.disk.fill(); err != nil {
+	if err := t.disk.Fill(inject.FullBytes); err != nil {
 		return err
 	}
 	t.log.Printf("%s: begins", t.name)
@@ -193,7 +190,7 @@ func (t *turn) fillDisk(ctx context.Context) error {
 			return d.scan(ctx, d)
 		}))
 	}
-	err = errors.Join(err, t.disk.enlarge())
+	err = errors.Join(err, t.disk.Enlarge())
 	for _, n := range t.site.stopped() {
 		err = errors.Join(err, n.restart(nil))
 	}

@@ -1,11 +1,9 @@
 package mix
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"math/rand/v2"
@@ -14,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/launch"
 )
 
@@ -68,15 +67,9 @@ func flipBitIn(dir string, random *rand.Rand) (where string, _ error) {
 	maps.DeleteFunc(sizes, func(path string, size int64) bool {
 		return size == 0 || !slices.Contains([]string{".segment", ".sst", ".tree"}, filepath.Ext(path))
 	})
-	if len(sizes) == 0 {
-		return "", errors.New("the node has no data yet")
-	}
-	path := pick(random, slices.Sorted(maps.Keys(sizes))...)
-	content, err := os.ReadFile(path)
+	bit, err := inject.RandomBit(slices.Sorted(maps.Keys(sizes)), random)
 	if err != nil {
 		return "", err
 	}
-	at := random.IntN(max(1, len(bytes.TrimRight(content, "\x00")))) // a segment is mostly unused
-	content[at] ^= 1 << random.IntN(8)
-	return fmt.Sprintf("byte %d of %s", at, path), os.WriteFile(path, content, 0o600)
+	return bit.String(), bit.Flip()
 }

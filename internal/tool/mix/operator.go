@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/model"
 )
@@ -78,7 +79,8 @@ func printedStep(advice string) []string {
 // point it to another cluster.
 func (r *run) program(args ...string) *exec.Cmd {
 	cmd := exec.Command(r.Binary, args...)
-	cmd.Dir, cmd.SysProcAttr = r.Dir, childAttributes()
+	cmd.Dir = r.Dir
+	inject.Own(cmd)
 	cmd.Env = []string{"GOMAXPROCS=1", "TMPDIR=" + r.Dir, "GOTRACEBACK=crash"} // the last keeps /proc/PID/fd readable
 	return cmd
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/model"
 )
@@ -38,8 +39,8 @@ type run struct {
 	Options
 	*journal
 
-	host    string // a loopback address of its own, so that nobody takes the port of a stopped node
-	disk    *disk  // nil without FullDisk
+	host    string       // a loopback address of its own, so that nobody takes the port of a stopped node
+	disk    *inject.Disk // nil without FullDisk
 	numbers atomic.Int64
 
 	client, reader    *client.Client
@@ -99,7 +100,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		err = nil
 	}
 	if r.disk != nil {
-		err = errors.Join(err, r.disk.unmount())
+		err = errors.Join(err, removeReserves(r.Dir), r.disk.Unmount(true))
 	}
 	return r.report, errors.Join(cmp.Or(ctx.Err(), err), file.Close(), removeReserves(r.Dir))
 }

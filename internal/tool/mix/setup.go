@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/kv"
@@ -54,8 +55,8 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 		return nil, err
 	}
 	if r.has(FullDisk) {
-		if r.disk, err = mountDisk(r.path(clustersDir)); err != nil {
-			return nil, err
+		if r.disk, err = inject.Mount(r.path(clustersDir), inject.RoomyBytes); err != nil {
+			return nil, fmt.Errorf("%w; add --without %s", err, FullDisk)
 		}
 	}
 	flags := []string{"--demo", "--group-size", strconv.Itoa(groupSize), "--set", "view-timeout=2s", "--set", "probe-interval=2s",
