@@ -80,7 +80,7 @@ func TestRestoreOfKeyspacesAndTables(t *testing.T) {
 
 	c.interruptRestore(node.KeyspaceRestore{Backup: "series", Keyspace: client.DefaultKeyspace, Table: "orders", As: "copy"})
 	c.exits(0, `cancelled the restore of table "copy", which is empty`, "restore series --table orders --as copy --cancel")
-	c.exits(1, "no unfinished restore", "restore series --table orders --as copy --cancel")
+	c.exits(1, "no unfinished restore of this backup; give the backup and the names of the interrupted command; `tagma events`", "restore series --table orders --as copy --cancel")
 	if _, err := x.Table(t.Context(), "copy"); !errors.Is(err, client.ErrNoTable) {
 		t.Errorf("a cancelled table opens with %v", err)
 	}

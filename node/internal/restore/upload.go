@@ -217,7 +217,10 @@ func cancelled(k *plannedKeyspace) error {
 // also deletes the shards that the restore has not reached, because their table's home is gone.
 func (u *upload) cancel(ctx context.Context, plan wire.Digest) error {
 	all, home := u.plan.keyspaces, u.plan.keyspaces[0].state
-	if !home.Unfinished() || home.Plan != plan {
+	if !home.Unfinished() { // the target is in use, so the advice must not be to delete it
+		return advice.Refuse("give the backup and the names of the interrupted command; `tagma events` shows whether that has begun or finished", "%q has no unfinished restore of this backup", all[0].name)
+	}
+	if home.Plan != plan {
 		return advice.Refuse("give the backup and the names of the interrupted command; `tagma keyspace delete` cancels any restore of a keyspace", "%q has no unfinished restore of this backup", all[0].name)
 	}
 	if slices.ContainsFunc(all, func(k *plannedKeyspace) bool { return k.state.ID == home.ID && k.state.Stage == control.Restored }) {
