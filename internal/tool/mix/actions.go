@@ -48,9 +48,12 @@ func (t *turn) set(ctx context.Context, name, value string) error {
 }
 
 func (t *turn) quota(ctx context.Context) error {
-	err := t.set(ctx, "keyspace-quota", fmt.Sprint(quotaKiB, "KiB"))
+	limit := fmt.Sprint(quotaKiB, "KiB")
+	err := t.set(ctx, "keyspace-quota", limit)
 	if err == nil {
 		t.linger(ctx)
+	} else if !t.mayBe("keyspace-quota", limit) {
+		return err
 	}
 	return errors.Join(err, t.set(ctx, "keyspace-quota", "0"))
 }
@@ -163,6 +166,8 @@ func (t *turn) drain(ctx context.Context) error {
 	err := t.change(ctx, fact, present, draining, "node", "drain", n.String())
 	if err == nil {
 		t.linger(ctx)
+	} else if !t.mayBe(fact, present) {
+		return err
 	}
 	return errors.Join(err, t.change(ctx, fact, "", draining, "node", "drain", n.String(), "--undo"))
 }
@@ -194,6 +199,8 @@ func (t *turn) resize(ctx context.Context) error {
 	err := t.setGroupSize(ctx, groupSize+1)
 	if err == nil {
 		t.linger(ctx)
+	} else if !t.mayBe("the group size", strconv.Itoa(groupSize+1)) {
+		return err
 	}
 	return errors.Join(err, t.setGroupSize(ctx, groupSize))
 }

@@ -91,7 +91,7 @@ func (t *turn) applyFix(ctx context.Context, f doctor.Finding) error {
 		return t.recoverGroups(ctx)
 	}
 	step := printedStep(f.Fix)
-	if len(step) == 0 || step[0] == "doctor" || step[0] == "status" {
+	if len(step) == 0 || onlyLooks(step) {
 		return nil
 	}
 	for _, n := range t.site.all() {

@@ -75,6 +75,11 @@ func printedStep(advice string) []string {
 	return strings.Fields(strings.ReplaceAll(match[1], "'", "")) // no name of a run has a space
 }
 
+// onlyLooks reports whether a step changes nothing. During a fault, such a step can take a minute.
+func onlyLooks(step []string) bool {
+	return step[0] == "status" || step[0] == "doctor" || step[0] == "events"
+}
+
 // program returns a command of the binary that sees none of the user's TAGMA variables, which could
 // point it to another cluster.
 func (r *run) program(args ...string) *exec.Cmd {
@@ -194,7 +199,7 @@ func (t *turn) operate(ctx context.Context, args ...string) (r result) {
 		}
 	}
 	// A recovery is left to repair, which tells the model what the operator accepts.
-	if step := printedStep(r.next()); step != nil && step[0] != entryRecover && !strings.HasPrefix(r.next(), "see ") {
+	if step := printedStep(r.next()); step != nil && step[0] != entryRecover && !onlyLooks(step) && !strings.HasPrefix(r.next(), "see ") {
 		t.tagma(ctx, step...)
 	}
 	return r
@@ -221,6 +226,11 @@ func (t *turn) change(ctx context.Context, fact, value string, observe func() (s
 		return model.Outcomes.Violated("%s is %q after the command %v has exited with %d", fact, found, args, r.code)
 	}
 	return r.err()
+}
+
+// mayBe reports whether a fact can have a value, so that there may be something to undo.
+func (t *turn) mayBe(fact, value string) bool {
+	return t.site.facts.Check(fact, value, model.Since(model.Now())) == nil
 }
 
 // present is the value of a fact that says only whether something exists.

@@ -34,7 +34,7 @@ func (r Rule) String() string { return fmt.Sprintf("rule %d (%s)", int(r), ruleN
 // Violation is an observation that a rule forbids.
 type Violation struct {
 	Rule Rule
-	Kind string // the format of Text, which is the same for all violations of one check
+	Kind string // the same for all violations of one check
 	Text string
 }
 
@@ -52,7 +52,7 @@ var transient = []kv.Code{kv.CodeConflict, kv.CodeDeadline, kv.CodeCompacted, kv
 // A fault may make such a call time out, but gives the store no reason to call it invalid.
 func CheckRefusal(caller string, err error) error {
 	if code, refused := errors.AsType[kv.Code](err); refused && !slices.Contains(transient, code) {
-		return Bystanders.Violated("a valid call of %s was refused: %v", caller, err)
+		return &Violation{Bystanders, code.Error(), fmt.Sprintf("a valid call of %s was refused: %v", caller, err)}
 	}
 	return nil
 }
