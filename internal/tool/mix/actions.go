@@ -239,7 +239,12 @@ func (t *turn) upgrade(ctx context.Context) error {
 	if !t.outdated.Load() {
 		return nil
 	}
-	if err := t.operate(ctx, "upgrade", "--yes").err(); err != nil {
+	r := t.operate(ctx, "upgrade", "--yes")
+	// It is refused while any node is down, so one try would seldom succeed before the faults end.
+	for try := 1; try < 5 && r.outcome == model.NotDone && launch.Sleep(ctx, time.Duration(try)*time.Second); try++ {
+		r = t.operate(ctx, "upgrade", "--yes")
+	}
+	if err := r.err(); err != nil {
 		return err
 	}
 	v, err := query[struct{ Protocol, Supported int }](ctx, t, "upgrade")
