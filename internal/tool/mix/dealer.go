@@ -137,6 +137,6 @@ func (b *barrier) arrive(ctx context.Context) {
 	select {
 	case <-b.open:
 	case <-ctx.Done():
-	case <-time.After(callTimeout):
+	case <-time.After(3 * callTimeout): // some prepare with several commands
 	}
 }
