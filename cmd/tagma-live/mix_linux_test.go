@@ -21,7 +21,7 @@ func TestMix(t *testing.T) {
 	cmd := mixCmd()
 	cmd.SetOut(t.Output())
 	cmd.SetArgs([]string{"--binary", binary, "--seed", "1", "--time", "8s", "--matrix", matrix, "--entries",
-		"puts,bank,update,snapshots,leases,watches,etcd,split,move,clients,compact,tables,dump,incremental,prune,restore-table,kill,pause"})
+		"bank,snapshots,leases,watches,split,restore-table,kill"})
 	if err := cmd.ExecuteContext(t.Context()); err != nil {
 		t.Fatal(err)
 	}

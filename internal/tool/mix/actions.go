@@ -93,11 +93,12 @@ func (t *turn) split(ctx context.Context) error {
 		}
 	}
 	err = t.set(ctx, "shard-bytes", fmt.Sprint(max(4, largest*3/4>>10)|1, "KiB")) // an odd number is printed in this unit
-	if err == nil {
+	for rounds, waiting := 0, err == nil; waiting && rounds < 4; rounds++ { // a restore or a backup holds splits off
 		err = t.await(ctx, "a split", func() bool {
 			now, err := t.bank.shards(ctx)
 			return err == nil && len(now) > len(before)
 		})
+		waiting = err != nil
 	}
 	t.interruptible = false // with the limit left in place, the shards would multiply
 	return errors.Join(err, t.set(ctx, "shard-bytes", noShardLimit))
