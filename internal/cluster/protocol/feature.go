@@ -54,6 +54,7 @@ const (
 	SplitLeases                                      // a lease keeps its keys through splits, and parts may name leased keys
 	DestroyedKeys                                    // a key that operators have declared destroyed stays out
 	EndedLogins                                      // nodes that rebuild a group end its logins if writes may be lost
+	ClosedEpochs                                     // they count no slot beyond the end of an epoch as lost
 )
 
 // Since returns the first version that has the feature.

@@ -297,11 +297,13 @@ func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
 
 // coverage judges the state of a slot. If that has ended its epoch, next is the digest of the next
 // members. They have acknowledged nothing if each of their quorums has a survivor that never joined them.
+// The verdict decides the successor's root, so all builds that run a protocol version must share it.
 func (b *Builder) coverage(executed pbft.Seq, next wire.Digest) Coverage {
-	c := Coverage{Members: b.logs.Last().Config.Size(), Intact: b.intact, Known: b.logs.Known(), Executed: executed, Outdated: b.logs.Outdated()}
+	version := b.job.Directory.Protocol()
+	c := Coverage{Members: b.logs.Last().Config.Size(), Intact: b.intact, Known: b.logs.Known(version), Executed: executed, Outdated: b.logs.Outdated()}
 	switch step := b.old.Orders.Step; {
 	case next.IsZero():
-	case step.Pending() && step.Next.Members.Digest() == next && EnoughLogs(step.Next.Size(), b.waiting):
+	case protocol.Has(version, protocol.ClosedEpochs) && step.Pending() && step.Next.Members.Digest() == next && EnoughLogs(step.Next.Size(), b.waiting):
 		c.Known = executed
 	default:
 		c.Outdated = true

@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -37,7 +38,7 @@ func build(t *testing.T, other survivor, destroyed ...int) (b *Builder, fetched 
 		Seats: directory.Seats{Members: first.Members, Nodes: []int{0, 1, 2, 3}}}
 	g.Orders.Step.Next = directory.Seats{Members: first.Members.Replace(3, placement.Node{Key: directorytest.Signer(4).Public()}), Nodes: g.Seats.Nodes}
 	terms := &directory.Recovery{Replacement: directory.Replacement{Survivors: []int{0, 1}}, Concessions: directory.Concessions{Destroyed: destroyed}}
-	s := &directory.Snapshot{Groups: []*directory.Group{g}, Recoveries: []*directory.Recovery{terms}}
+	s := &directory.Snapshot{Groups: []*directory.Group{g}, Recoveries: []*directory.Recovery{terms}, Policy: new(directory.FirstPolicy(protocol.Newest))}
 	for id, n := range first.Members.Nodes {
 		s.Nodes = append(s.Nodes, &directory.Node{ID: id, Identity: directory.Identity{Node: n}})
 	}
@@ -112,7 +113,11 @@ func TestSlotsBeyondAClosingAreNoLoss(t *testing.T) {
 	closed := g.Epoch.Config.Base.Seq
 	for epoch, want := range []pbft.Seq{closed, closed + 1} {
 		log := Log{Closings: g.Epoch.Chain, Records: [][]byte{slotRecord(uint64(epoch), closed+1)}}
-		if got := Read(first, nil, []Log{log}, auth.Ed25519{}).Known(); got != want {
+		logs := Read(first, nil, []Log{log}, auth.Ed25519{})
+		if got := logs.Known(protocol.V3); got != closed+1 {
+			t.Errorf("under protocol 3 the logs know slot %d, and those of release ac287e0 slot %d", got, closed+1)
+		}
+		if got := logs.Known(protocol.Newest); got != want {
 			t.Errorf("with a slot of epoch %d, the logs know slot %d, want %d", epoch, got, want)
 		}
 	}
@@ -129,6 +134,10 @@ func TestEpochThatCannotHaveBegunIsNoLoss(t *testing.T) {
 		}
 		if b.coverage(29, wire.Digest{1}).Complete() {
 			t.Error("unknown members count as not having begun")
+		}
+		b.job.Directory.Policy.Protocol = protocol.V3
+		if b.coverage(29, b.old.Orders.Step.Next.Members.Digest()).Complete() {
+			t.Error("under protocol 3, the builder attests another state than release ac287e0")
 		}
 	}
 }

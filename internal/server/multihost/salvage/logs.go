@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -125,11 +126,17 @@ func (l *Logs) Ahead(log Log) bool {
 	})
 }
 
-// Known returns the highest slot that any log speaks of, with or without proof. Only the last
-// epoch counts: what an earlier one has prepared beyond its closing slot was never executed.
-func (l *Logs) Known() (known pbft.Seq) {
-	for _, log := range l.epochs[len(l.epochs)-1].logs {
-		known = max(known, log.Known())
+// Known returns the highest slot that any log speaks of, with or without proof. From protocol 4 on, only
+// the last epoch counts: what an earlier one has prepared beyond its closing slot was never executed.
+func (l *Logs) Known(version int) (known pbft.Seq) {
+	epochs := l.epochs
+	if protocol.Has(version, protocol.ClosedEpochs) {
+		epochs = epochs[len(epochs)-1:]
+	}
+	for _, e := range epochs {
+		for _, log := range e.logs {
+			known = max(known, log.Known())
+		}
 	}
 	return known
 }
