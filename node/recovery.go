@@ -24,6 +24,7 @@ import (
 //	Revisions Revisions             // how far they jump; the same with Propose and with Proposals
 //	Anchor    *client.TrustAnchor   // unless nil, Restore refuses a backup that was not taken after it
 //	AcceptEmpty bool                // let Recover give up the keyspaces of which no survivor has a copy
+//	AcceptOperators bool            // without a proposal, let a removed operator or a lower threshold return
 //	Faulty    []int                 // old nodes that may still run during Recover, at most f of any group
 //	Propose   string                // proposal file to create; Dir then gets only the new keys
 //	Parts     []string              // public parts of the new nodes, for Propose; no key is generated

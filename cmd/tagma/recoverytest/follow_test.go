@@ -134,7 +134,7 @@ func TestTooFewOperatorsCannotRedirect(t *testing.T) {
 	c.stop("old/node-*")
 
 	for dir, reason := range map[string]string{"operator": "knows, and has 0", "operator-1": "knows, and has 1"} {
-		c.tagma("restore monday --dir by-" + dir + " --operator old/" + dir)
+		c.tagma("restore monday --dir by-" + dir + " --accept-operators --operator old/" + dir)
 		c.start("by-" + dir + "/node-*")
 		c.requireStays(c.client("old/client-1"), reason)
 		c.stop("by-" + dir + "/node-*")

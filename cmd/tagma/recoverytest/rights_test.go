@@ -82,7 +82,33 @@ func TestBackupOutlivesAllItsOperators(t *testing.T) {
 	const warning = "returns because too few others can approve"
 	c.exits(0, warning, "restore monday --dir proposed --propose restore.txt --operator heir")
 	c.check(os.Rename(c.path("old/operator/key.pem"), c.path("heir/key.pem")))
-	c.exits(0, warning, "restore monday --dir new --operator heir")
+	c.exits(1, warning, "restore monday --dir new --operator heir")
+	c.exits(0, warning, "restore monday --dir new --operator heir --accept-operators")
+	c.exits(0, "was removed, and returns", "proposal show restore.txt --dir heir")
+	c.tagma("proposal sign restore.txt --dir heir")
+	c.tagma("restore monday --dir proposed --proposal restore.txt")
+}
+
+func TestRestoreHeedsTheRecordsOfOtherClusters(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 1, func(g *client.Genesis) { g.Operators = make([]string, 2) })
+	c.tagma("backup monday")
+	c.tagma("restore monday --dir second --operator old/operator")
+	c.tagma("client revoke client-1") // without the key that the second cluster has added
+	c.stop("old/node-*")
+	c.start("second/node-*")
+	c.tagma("backup tuesday --dir second")
+	c.tagma("operator threshold 2 --dir second")
+	c.stop("second/node-*")
+	const lower = "threshold returns from 2 to 1"
+	for _, backup := range []string{"monday", "tuesday"} {
+		c.exits(1, lower, "restore "+backup+" --dir third --operator second/operator")
+	}
+	c.exits(0, lower, "restore monday --dir trial --operator second/operator --rehearsal")
+	c.tagma("restore tuesday --dir third --operator old/operator")
+	if len(c.glob("third/client-1")) > 0 {
+		t.Error("a revoked client returns with its second key")
+	}
 }
 
 func (c *cluster) access(x *client.Client, ops ...kv.Access) {

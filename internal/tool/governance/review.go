@@ -2,9 +2,11 @@ package governance
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -71,7 +73,20 @@ func (v Reviewer) Review(ctx context.Context, p *directory.Proposal, dir string)
 	if doubt != "" {
 		r.FaultTolerance.Warnings = append(r.FaultTolerance.Warnings, doubt)
 	}
+	for _, o := range foundingOperators(p) {
+		if known.Key(o.Key).Retired {
+			r.FaultTolerance.Warnings = append(r.FaultTolerance.Warnings, fmt.Sprintf("Operator %q was removed, and returns in the new cluster.", o.Name))
+		}
+	}
 	return r, admin.Interrupted(ctx)
+}
+
+// foundingOperators returns those of the cluster that p founds, or nil.
+func foundingOperators(p *directory.Proposal) []directory.Operator {
+	if x, ok := p.Command.(*directory.Rebuild); ok {
+		return x.Operators
+	}
+	return nil
 }
 
 // newestDirectory returns the best directory that it can get within the timeout, and
@@ -122,7 +137,7 @@ func (v Reviewer) Sign(ctx context.Context, p *directory.Proposal, keys admin.Ke
 	switch use := admin.KeyUse(dir, known, signer.Public()); {
 	case g.ID() != p.Cluster && (!founds || !slices.Contains(files.ReadLineage(g, dir).Clusters(), p.Cluster)):
 		return Review{}, advice.Refuse("sign with an operator of that cluster", "the proposal is for cluster %s, and %s belongs to cluster %s", p.Cluster, dir, g.ID())
-	case use.Role != directory.OperatorKey || use.Retired:
+	case use.Role != directory.OperatorKey || use.Retired && !reinstates(p, signer.Public()):
 		return Review{}, advice.Refuse("name the operator directory with --operator", "the key in %s is not an operator key of this cluster", dir)
 	case time.Now().UnixMilli() > p.Expires:
 		return Review{}, advice.Refuse("propose it again", "the proposal has expired")
@@ -141,6 +156,12 @@ func (v Reviewer) Sign(ctx context.Context, p *directory.Proposal, keys admin.Ke
 	}
 	p.Sign(signer)
 	return r, nil
+}
+
+// reinstates reports whether p founds a cluster with a removed operator's key. refuseRevoked allows
+// that only if the others are too few, and the backup would then be lost without this signature.
+func reinstates(p *directory.Proposal, key auth.PublicKey) bool {
+	return slices.ContainsFunc(foundingOperators(p), func(o directory.Operator) bool { return o.Key == key })
 }
 
 // refuseRevoked refuses a new cluster with keys whose revocation dir has recorded.

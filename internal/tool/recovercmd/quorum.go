@@ -38,7 +38,7 @@ type NewCluster struct {
 	faulty   []int
 	Bump     BumpFlags
 
-	rehearsal bool
+	rehearsal, acceptOperators bool
 
 	Propose          string
 	Parts, Proposals []string
@@ -58,6 +58,7 @@ func (r *NewCluster) ApprovalFlags(cmd *cobra.Command) {
 	r.Bump.Register(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&r.rehearsal, "rehearsal", false, "make a cluster to which no client of the old one follows, for a test or a copy")
+	f.BoolVar(&r.acceptOperators, "accept-operators", false, "let a removed operator or a lower threshold return")
 	f.StringVar(&r.Propose, "propose", "", "write the new cluster's unsigned proposal to this new `file`")
 	f.StringArrayVar(&r.Parts, "part", nil, "with --propose, the `file` with a new node's public part; repeat for each")
 	f.StringArrayVar(&r.Proposals, "proposal", nil, "install the cluster of this signed proposal `file` in --dir; repeat for separately signed copies")
@@ -167,7 +168,7 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 
 // Target is the new cluster that the flags describe. It enters its files in the command's record.
 func (r *NewCluster) Target(ctx context.Context) (to node.NewCluster, err error) {
-	to = node.NewCluster{Dir: r.Dir, Operator: r.Operator, Rehearsal: r.rehearsal, Propose: r.Propose, Parts: r.Parts, Proposals: r.Proposals}
+	to = node.NewCluster{Dir: r.Dir, Operator: r.Operator, Rehearsal: r.rehearsal, AcceptOperators: r.acceptOperators, Propose: r.Propose, Parts: r.Parts, Proposals: r.Proposals}
 	if to.Revisions, err = r.Bump.Revisions(); err != nil {
 		return to, err
 	}

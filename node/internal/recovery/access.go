@@ -37,20 +37,38 @@ func (s firstState) keyNotes(operators []directory.Operator) (notes []string) {
 	for _, x := range left {
 		notes = append(notes, fmt.Sprintf("left out key %.16s of client %q, whose access was revoked later", x.Key, x.Name))
 	}
-	head := s.Directory.Head
-	for _, o := range head.Operators {
+	for _, o := range s.Directory.Head.Operators {
 		if !slices.Contains(operators, o) {
 			notes = append(notes, fmt.Sprintf("left out operator %q, who was removed later", o.Name))
-		} else if s.records.Retired(o.Key) {
-			notes = append(notes, fmt.Sprintf("warning: operator %q was removed later, and returns because too few others can approve this state; add the present operators to the new cluster, and remove it again", o.Name))
 		}
 	}
-	switch own := slices.IndexFunc(s.records, func(r files.Record) bool { return r.Genesis.ID() == s.Genesis.ID() }); {
-	case s.Complete:
-	case own < 0 && protocol.Has(s.Protocol, protocol.Directory):
+	for _, change := range s.undoneGovernance(operators) {
+		notes = append(notes, "warning: "+change+"; repeat the later changes of operators in the new cluster")
+	}
+	recorded := slices.ContainsFunc(s.records, func(r files.Record) bool { return r.Genesis.ID() == s.Genesis.ID() })
+	if !recorded && !s.Complete && protocol.Has(s.Protocol, protocol.Directory) {
 		notes = append(notes, "warning: no record of the cluster's revocations could be read, so clients and operators that were revoked later return; give --operator the directory that was used last")
-	case own >= 0 && s.records[own].Version > s.Directory.Version && s.records[own].Head.Threshold > head.Threshold:
-		notes = append(notes, fmt.Sprintf("warning: the operator threshold returns from %d to %d; raise it again in the new cluster", s.records[own].Head.Threshold, head.Threshold))
 	}
 	return notes
+}
+
+// undoneGovernance describes the recorded removals and the raised threshold that a new cluster with
+// these operators undoes. Nodes accept a state only under its own threshold.
+func (s firstState) undoneGovernance(operators []directory.Operator) (changes []string) {
+	for _, o := range operators {
+		if s.records.Retired(o.Key) {
+			changes = append(changes, fmt.Sprintf("operator %q was removed later, and returns because too few others can approve this state", o.Name))
+		}
+	}
+	threshold := s.Directory.Head.Threshold
+	highest := threshold
+	for _, r := range s.records {
+		if r.Genesis.CreatedAt().After(s.Genesis.CreatedAt()) || r.Genesis.ID() == s.Genesis.ID() && r.Version > s.Directory.Version {
+			highest = max(highest, r.Head.Threshold)
+		}
+	}
+	if highest > threshold {
+		changes = append(changes, fmt.Sprintf("the operator threshold returns from %d to %d", highest, threshold))
+	}
+	return changes
 }

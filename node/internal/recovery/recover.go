@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
@@ -45,6 +46,9 @@ type NewCluster struct {
 
 	// AcceptEmpty lets Recover give up the keyspaces of which no survivor has a copy.
 	AcceptEmpty bool
+	// AcceptOperators lets one operator bring back a removed operator or a lower threshold.
+	// A proposal warns of that instead.
+	AcceptOperators bool
 	// Faulty lists old nodes that may still run during Recover, at most f of any group.
 	Faulty []int
 
@@ -163,8 +167,13 @@ func (w *clusterWriter) createAlone() error {
 	if s.records.Retired(signer.Public()) && len(others) > 0 {
 		return advice.Refuse("give --operator the directory of a remaining one", "operator %q was removed later", all[at].Name)
 	}
+	operators := slices.Concat(all[at:at+1], others)
+	if undone := s.undoneGovernance(operators); len(undone) > 0 && !to.AcceptOperators && !to.Rehearsal {
+		return advice.Refuse("use a newer state, or add --accept-operators and repeat the later changes of operators afterwards",
+			"nothing was created, because in the new cluster %s", strings.Join(undone, ", and "))
+	}
 	return scratch.CreateDir(to.Dir, func(work string) error {
-		g, err := w.successor(work, slices.Concat(all[at:at+1], others))
+		g, err := w.successor(work, operators)
 		if err != nil {
 			return err
 		}
