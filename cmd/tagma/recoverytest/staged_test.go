@@ -279,3 +279,22 @@ func (c *cluster) restoreAboveThreshold1(line string) {
 	c.exits(0, "saved", "get k")
 	c.exits(0, "auditor", "role list")
 }
+
+func TestOvertakenUploadReportsItsOutcome(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 1, func(*client.Genesis) {})
+	c.tagma("put k saved")
+	c.tagma("backup monday")
+	c.tagma("put k later")
+	overtake := func(flags string) error {
+		return c.restoreWith(node.KeyspaceRestore{Backup: "monday", Keyspace: "default"}, atOnce, func(func()) { c.tagma("restore monday --keyspace default " + flags) })
+	}
+	for flags, reason := range map[string]string{"--cancel": "an operator asked", "--as copy": "another restore"} {
+		if err := overtake(flags); err == nil || client.Unknown(err) || !strings.Contains(err.Error(), "unchanged, because "+reason) {
+			t.Errorf("after %s, the first command gives %v", flags, err)
+		}
+	}
+	c.exits(0, "later", "get k")
+	c.check(overtake("--yes"))
+	c.exits(0, "saved", "get k")
+}

@@ -55,6 +55,13 @@ func (r stagedRestore) whileRenewed(ctx context.Context, work func() error) erro
 	return work()
 }
 
+// pastUpload reports whether the restore is known to take no more pages, because it was cancelled
+// or another run has sent them.
+func (r stagedRestore) pastUpload(ctx context.Context) bool {
+	s, err := r.cluster.Conn.Directory(ctx)
+	return err == nil && s.Restore != nil && (s.Restore.ID != r.id || s.Restore.Phase != directory.RestoreUploading)
+}
+
 // await returns the directory's restore once this one has ended. That may be a later one.
 func (r stagedRestore) await(ctx context.Context, bytes int64) (*directory.StagedRestore, error) {
 	deadline := time.Now().Add(r.cluster.Timeout + directory.RestoreCloseLimit*time.Millisecond + time.Duration(bytes/slowestSwitch)*time.Second)
@@ -134,7 +141,7 @@ func (x *keyspaceRestore) runStaged(ctx context.Context, u *upload) error {
 	switch {
 	case errors.Is(err, client.ErrNoSpace) && r.cancel(ctx) == nil:
 		return notRestored(makeRoom, "the disks have no space for both copies")
-	case err != nil:
+	case err != nil && !r.pastUpload(ctx):
 		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target still serves its present data (" + causeOf(err) + ")",
 			Next: "repeat the command with backup " + x.result.Backup + " to finish it; otherwise it cancels itself"}
 	}
@@ -149,7 +156,7 @@ func (x *keyspaceRestore) runStaged(ctx context.Context, u *upload) error {
 	}
 	switch {
 	case err != nil:
-		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "all rows have arrived, and the cluster finishes or cancels the restore by itself (" + causeOf(err) + ")",
+		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the upload has ended, and the cluster finishes or cancels the restore by itself (" + causeOf(err) + ")",
 			Next: "see `tagma events --kind recovery` for the outcome"}
 	case ended.ID == u.id && ended.Phase == directory.RestoreCancelled:
 		return notRestored("see `tagma doctor`, and repeat the command", ended.Reason)
