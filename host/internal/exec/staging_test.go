@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -191,5 +192,21 @@ func TestStagedPremiseSeesTheLastRequestBeforeTheClose(t *testing.T) {
 		}
 		l.phases(directory.RestoreCancelled)
 		l.require("key", "newer")
+	}
+}
+
+func TestStagedCloseWaitsForPreparedParts(t *testing.T) {
+	l := newUploaded(t)
+	part := puts("key", "half")
+	m := twophase.Manifest{Client: l.client.Public(), Deadline: l.wall + twophase.Window/2,
+		Parts: []twophase.Member{{Keyspace: "other"}, {Keyspace: "space", Digest: sha256.Sum256(part.Encode())}}}
+	l.kv(kv.Prepare{Manifest: m.Encode(), Part: part})
+	if l.phases(directory.RestoreChecking, directory.RestoreClosing) {
+		t.Fatal("I20: the keyspace has closed with a prepared part")
+	}
+	l.run(l.client, []byte("other"), kv.Cancel{Manifest: m.Encode()}.Encode())
+	l.batch()
+	if !l.phases() {
+		t.Error("the keyspace stays open after the transaction has ended")
 	}
 }

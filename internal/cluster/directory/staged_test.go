@@ -16,10 +16,12 @@ type staged struct {
 	command *directory.StageRestore
 }
 
-func twoGroups() *directory.Directory {
+// twoGroups has that many groups with ranges, and any others that it is given.
+func twoGroups(others ...directory.FoundingGroup) *directory.Directory {
 	half := directory.Ranges{{Hi: directory.Space / 2}}
 	f := &directory.Founding{Operators: []directory.Operator{{Key: key(20)}}, Threshold: 1, Policy: directory.FirstPolicy(protocol.Newest),
 		Groups: []directory.FoundingGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: half}, {ID: 1, Nodes: []int{4, 5, 6, 7}, Ranges: directory.Everything().Without(half)}}}
+	f.Groups = append(f.Groups, others...)
 	for id := range 8 {
 		f.Nodes = append(f.Nodes, identity(id))
 	}
@@ -31,9 +33,9 @@ func stagedIn(t *testing.T, phase directory.RestorePhase) staged {
 	return stagedOn(t, directory.NoPremise, phase)
 }
 
-func stagedOn(t *testing.T, premise directory.RestorePremise, phase directory.RestorePhase) staged {
+func stagedOn(t *testing.T, premise directory.RestorePremise, phase directory.RestorePhase, others ...directory.FoundingGroup) staged {
 	home := []byte("k/tables/t/")
-	d := staged{twoGroups(), t, &directory.StageRestore{RestoreKeyspaces: directory.RestoreKeyspaces{Target: home, Source: home, Table: true},
+	d := staged{twoGroups(others...), t, &directory.StageRestore{RestoreKeyspaces: directory.RestoreKeyspaces{Target: home, Source: home, Table: true},
 		Keyspaces: []directory.ShardKey{directory.KeyOf(home)}, Premise: premise}}
 	p := directory.NewProposal([32]byte{}, d.Head().LastCommand, d.command, now)
 	p.Sign(signer(20))
@@ -140,4 +142,18 @@ func TestKeepHoldChangesNoHold(t *testing.T) {
 			t.Errorf("moves are held until %d, want %d", d.Head().HoldUntil, want)
 		}
 	}
+}
+
+// The target of the move would never be told to switch the shards that it gets.
+func TestClosedShardsDoNotMove(t *testing.T) {
+	d := stagedOn(t, directory.NoPremise, directory.RestoreClosing, directory.FoundingGroup{ID: 2, Nodes: []int{2, 3, 4, 5}})
+	d.finishTask(1)
+	d.finishTask(2)
+	move := directory.Plan{&directory.StartMove{Source: 1, Target: 2, Ranges: d.Group(1).Ranges}}
+	if d.Apply(move) == nil {
+		t.Fatal("a closed shard may move")
+	}
+	d.finishTask(0)
+	d.finishTask(1)
+	d.must(d.Apply(move))
 }

@@ -390,3 +390,20 @@ func TestPruneKeepsTheLastCopyOfWhatIsBeingRestored(t *testing.T) {
 		}
 	}
 }
+
+func TestPruneSparesAnIntactCopy(t *testing.T) {
+	f := newFixture(t, 5)
+	must(f.backUp(f.Series))
+	f.put(0)
+	layers := must(f.backUp(f.Series)).Chains[0].Layers
+	f.lacking = []string{"a"}
+	f.put(0)
+	must(f.backUp(f.Series))
+	if err := f.FS.Remove(f.Path(layers[len(layers)-1].object())); err != nil {
+		t.Fatal(err)
+	}
+	names := must(f.Names())
+	if got := f.lastCopies(names); !slices.Equal(got, names[:1]) {
+		t.Errorf("of %v, whose second is damaged, a prune spares %v", names, got)
+	}
+}
