@@ -269,11 +269,6 @@ func (t *turn) restoreByProposal(ctx context.Context, b backup, dir string) erro
 		if r.code != 0 {
 			return r.err()
 		}
-		for line := range strings.Lines(r.text()) {
-			if strings.Contains(line, "revoked") {
-				agreeIfNamed(&t.access.clients, line)
-			}
-		}
 	}
 	if exists(t.path(dir, "operator")) {
 		return nil
