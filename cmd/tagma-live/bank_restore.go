@@ -53,7 +53,7 @@ func (x restoreCase) String() string {
 
 func bankRestoreCmd(b *bank) *cobra.Command {
 	var file string
-	var count int
+	var count, skip int
 	cmd := &cobra.Command{
 		Use:   "restore",
 		Short: "Restore a table over itself beside transfers, with kills of the command, full disks and a liar",
@@ -67,6 +67,9 @@ in all. After each case, the whole table must match the outcome that the cluster
 		Example: "  tagma-live bank restore --records 2000",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if skip < 0 || skip >= len(restoreCases) {
+				return fmt.Errorf("--skip must be from 0 to %d", len(restoreCases)-1)
+			}
 			ctx := cmd.Context()
 			if os.Getenv(isolatedVariable) == "" {
 				return repeatIsolated(ctx, "allow them on this machine")
@@ -82,12 +85,13 @@ in all. After each case, the whole table must match the outcome that the cluster
 			s := setup{nodes: restoreNodes, diskBytes: inject.RoomyBytes, flags: []string{"--renewal=false", "--set", "view-timeout=2s"}}
 			return errors.Join(b.on(ctx, s, func(c *cluster) error {
 				t := &restoreTrial{reporter: b.reporter, restorer: restorer{cluster: c, backup: filepath.Join(work, "backup")}}
-				return t.run(ctx, records)
+				return t.run(ctx, records, restoreCases[skip:])
 			}), os.RemoveAll(work))
 		},
 	}
 	cmd.Flags().StringVar(&file, "file", "bin/fields.jsonl", "`file` of records, as tagma dump writes them")
 	cmd.Flags().IntVar(&count, "records", 200_000, "`number` of records to take from it")
+	cmd.Flags().IntVar(&skip, "skip", 0, "`number` of cases to leave out at the start, to repeat a later one")
 	return cmd
 }
 
@@ -98,7 +102,7 @@ type restoreTrial struct {
 	books restoreBooks
 }
 
-func (t *restoreTrial) run(ctx context.Context, records []byte) (err error) {
+func (t *restoreTrial) run(ctx context.Context, records []byte, cases []restoreCase) (err error) {
 	t.makeLiar(bankLiar)
 	if err := t.up(ctx); err != nil {
 		return err
@@ -114,7 +118,7 @@ func (t *restoreTrial) run(ctx context.Context, records []byte) (err error) {
 	if err := t.backUp(ctx, records); err != nil {
 		return err
 	}
-	for _, x := range restoreCases {
+	for _, x := range cases {
 		for attempt, hit := 0, false; !hit; attempt++ {
 			if attempt == aimAttempts {
 				return fmt.Errorf("%v: the restore was past that step in %d attempts", x, attempt)
@@ -200,7 +204,11 @@ func (t *restoreTrial) disturb(ctx context.Context, x restoreCase) (end restoreE
 	case x.kill && reached < stepChecking:
 		err = t.require(!end.finished, "the restore has finished without its command")
 	case refuses:
-		err = t.require(end.exit == 1 && strings.Contains(said, "space") && !end.finished && !end.uploading, "on full disks the command exits with %d: %s", end.exit, said)
+		want := 1
+		if reached >= stepApproved { // the approval has changed the cluster
+			want = 3
+		}
+		err = t.require(end.exit == want && strings.Contains(said, "space") && !end.finished && !end.uploading, "on full disks the command exits with %d: %s", end.exit, said)
 	default:
 		err = t.require(end.finished && (x.kill || end.exit == 0), "the restore has not succeeded (%s), and the command exits with %d: %s", end.reason, end.exit, said)
 	}
