@@ -38,11 +38,13 @@ func (Machine) RestoreRow(rows machine.Rows, key, value []byte) {
 // VerbatimRows returns the bounds of rows that RestoreRow stores as they are, and that nothing reads
 // before FinishRestore. Replicas need not rewrite those that a backup shares with its target. There
 // are none if outer only embeds Machine, because it may restore rows in its own way.
+// The bounds affect state roots, so all replicas of a group must return the same.
 func (Machine) VerbatimRows(outer machine.Machine) (from, to []byte) {
-	if _, same := outer.(Machine); !same {
-		return nil, nil
+	switch outer.(type) {
+	case Machine, *Machine:
+		return []byte{tagVersion}, []byte{tagChange + 1}
 	}
-	return []byte{tagVersion}, []byte{tagChange + 1}
+	return nil, nil
 }
 
 // FinishRestore implements machine.Restorer. The revision jumps as in a recovery, and so also
