@@ -36,16 +36,9 @@ func (Machine) RestoreRow(rows machine.Rows, key, value []byte) {
 }
 
 // VerbatimRows returns the bounds of rows that RestoreRow stores as they are, and that nothing reads
-// before FinishRestore. Replicas need not rewrite those that a backup shares with its target. There
-// are none if outer only embeds Machine, because it may restore rows in its own way.
+// before FinishRestore. Replicas need not rewrite those that a backup shares with its target.
 // The bounds affect state roots, so all replicas of a group must return the same.
-func (Machine) VerbatimRows(outer machine.Machine) (from, to []byte) {
-	switch outer.(type) {
-	case Machine, *Machine:
-		return []byte{tagVersion}, []byte{tagChange + 1}
-	}
-	return nil, nil
-}
+func (Machine) VerbatimRows() (from, to []byte) { return []byte{tagVersion}, []byte{tagChange + 1} }
 
 // FinishRestore implements machine.Restorer. The revision jumps as in a recovery, and so also
 // passes those of a table's other shards, from which a watch may come. The history is compacted,

@@ -13,10 +13,8 @@ import (
 
 // verbatimRows returns nil bounds if a machine has none. See kv.Machine.VerbatimRows.
 func verbatimRows(m machine.Machine) (from, to []byte) {
-	if v, ok := m.(interface {
-		VerbatimRows(outer machine.Machine) (from, to []byte)
-	}); ok {
-		return v.VerbatimRows(m)
+	if v, ok := m.(interface{ VerbatimRows() (from, to []byte) }); ok {
+		return v.VerbatimRows()
 	}
 	return nil, nil
 }
@@ -33,9 +31,9 @@ func (t *tracked) leftToMerge(m machine.Machine, u *usage) (from, to []byte) {
 }
 
 // merge deletes the verbatim rows that the backup lacks, up to the end of a page or, with last,
-// to theirs. It returns the rows of the page that must be written. If there is more to delete
-// than fits a step, it is not complete and must be repeated.
-func (s *staging) merge(m machine.Machine, page control.RestorePage, last bool) (differing control.RestorePage, complete bool) {
+// to theirs. It returns the keys of the page whose rows are already stored. If there is more
+// to delete than fits a step, it is not complete and must be repeated.
+func (s *staging) merge(m machine.Machine, page control.RestorePage, last bool) (equal [][]byte, complete bool) {
 	lo, hi := verbatimRows(m)
 	if bytes.Compare(s.merged, lo) > 0 {
 		lo = s.merged
@@ -44,7 +42,7 @@ func (s *staging) merge(m machine.Machine, page control.RestorePage, last bool) 
 		hi = slices.Concat(page[n-1].Key, []byte{0})
 	}
 	if len(page) == 0 && !last || bytes.Compare(lo, hi) >= 0 {
-		return page, true
+		return nil, true
 	}
 	rows := s.t.metered(s.name)
 	from, to := rows.bounds(lo, hi)
@@ -53,14 +51,14 @@ func (s *staging) merge(m machine.Machine, page control.RestorePage, last bool) 
 	s.t.store.Compare(from, to, func(stored []byte, length int, has func([]byte) bool) bool {
 		key := stored[len(rows.prefix):]
 		for len(page) > 0 && bytes.Compare(page[0].Key, key) < 0 {
-			differing, page = append(differing, page[0]), page[1:]
+			page = page[1:]
 		}
 		if len(page) == 0 || !bytes.Equal(page[0].Key, key) {
 			return stale.add(rows, stored, length)
 		}
 		// A value of several pages is always written. Its later parts lie below lo.
 		if !page[0].Continued && has(page[0].Value) {
-			page = page[1:]
+			equal = append(equal, page[0].Key)
 		}
 		return true
 	})
@@ -72,5 +70,65 @@ func (s *staging) merge(m machine.Machine, page control.RestorePage, last bool) 
 	}
 	s.merged = hi
 	s.save()
-	return append(differing, page...), true
+	return equal, true
+}
+
+// mergingRestorer gives a machine every row of a page, but spares the writes that change nothing.
+// A machine that embeds another thus sees the whole backup, and has the same roots if it does the same.
+type mergingRestorer struct {
+	machine.Restorer
+	rows     *scoped
+	from, to []byte   // of the verbatim rows
+	equal    [][]byte // the rest of merge's result, ascending
+}
+
+// restoreMerged restores a page after its merge.
+func (s *staging) restoreMerged(m machine.Machine, page control.RestorePage, equal [][]byte) {
+	r := &mergingRestorer{Restorer: m.(machine.Restorer), rows: s.t.metered(s.name), equal: equal}
+	r.from, r.to = verbatimRows(m)
+	s.t.restorePage(r, s.name, page)
+}
+
+// RestoreRow implements machine.Restorer.
+func (r *mergingRestorer) RestoreRow(rows machine.Rows, key, value []byte) {
+	if bytes.Compare(key, r.from) < 0 || bytes.Compare(key, r.to) >= 0 {
+		r.Restorer.RestoreRow(rows, key, value)
+		return
+	}
+	row := &mergedRow{scoped: r.rows, rowKey: key, rowValue: value}
+	if row.equal = len(r.equal) > 0 && bytes.Equal(r.equal[0], key); row.equal {
+		r.equal = r.equal[1:]
+	}
+	r.Restorer.RestoreRow(row, key, value)
+	if !row.written {
+		row.Delete(key)
+	}
+}
+
+// mergedRow is a keyspace's rows while the machine restores one that may still exist.
+type mergedRow struct {
+	*scoped
+	rowKey, rowValue []byte // in the backup
+	equal            bool   // the stored row has that value
+	written          bool
+}
+
+// Set implements machine.Rows.
+func (r *mergedRow) Set(key, value []byte) {
+	if bytes.Equal(key, r.rowKey) {
+		r.written, r.equal = true, r.equal && bytes.Equal(value, r.rowValue)
+		if r.equal {
+			return
+		}
+	}
+	r.scoped.Set(key, value)
+}
+
+// Add implements machine.Rows. The machine cannot know that the row exists.
+func (r *mergedRow) Add(key, value []byte) { r.Set(key, value) }
+
+// Delete implements machine.Rows.
+func (r *mergedRow) Delete(key []byte) {
+	r.equal = r.equal && !bytes.Equal(key, r.rowKey)
+	r.scoped.Delete(key)
 }

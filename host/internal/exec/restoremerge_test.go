@@ -1,7 +1,6 @@
 package exec
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"maps"
 	"math/rand/v2"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 )
 
 func TestStagedMergeWritesOnlyWhatDiffers(t *testing.T) {
@@ -42,9 +42,9 @@ func TestStagedMergeWritesOnlyWhatDiffers(t *testing.T) {
 		s, written := slot.staging(name), 0
 		s.merged = nil
 		for i, page := range append(pages, nil) {
-			differing, _ := s.merge(l.Machine, page, i == len(pages))
-			slot.restorePage(kv.Machine{}, name, differing)
-			written += len(differing)
+			equal, _ := s.merge(l.Machine, page, i == len(pages))
+			s.restoreMerged(l.Machine, page, equal)
+			written += len(page) - len(equal)
 		}
 		clear(old)
 		rows.Scan(lo, hi, func(key, value []byte) bool {
@@ -55,7 +55,42 @@ func TestStagedMergeWritesOnlyWhatDiffers(t *testing.T) {
 			t.Fatalf("%d writes gave %q; want %d and %q", written, old, want, saved)
 		}
 	}
-	if from, to := verbatimRows(struct{ kv.Machine }{}); !bytes.Equal(from, to) {
-		t.Error("a machine that extends the key-value machine does not get all rows")
+}
+
+// editingRestorer extends the key-value machine. It drops and rewrites some rows of a backup.
+type editingRestorer struct{ kv.Machine }
+
+func (m editingRestorer) RestoreRow(rows machine.Rows, key, value []byte) {
+	switch string(value) {
+	case "drop":
+	case "rewrite":
+		rows.Add(key, []byte("rewritten"))
+	case "replace":
+		rows.Delete(key)
+		rows.Set(key, value)
+	default:
+		m.Machine.RestoreRow(rows, key, value)
+	}
+}
+
+// A program may begin to wrap the key-value machine one node at a time, so both must merge alike.
+func TestStagedMergeGivesAWrapperEveryRow(t *testing.T) {
+	slot, name := newUploaded(t).track(), []byte("merged")
+	lo, hi := verbatimRows(kv.Machine{})
+	var page control.RestorePage
+	for i, value := range []string{"keep", "drop", "rewrite", "replace"} {
+		page = append(page, control.RestoreRow{Key: []byte{lo[0], byte(i)}, Value: []byte(value)})
+	}
+	slot.restorePage(kv.Machine{}, name, page)
+	s := slot.staging(name)
+	equal, _ := s.merge(editingRestorer{}, page, false)
+	s.restoreMerged(editingRestorer{}, page, equal)
+	var got []string
+	slot.metered(name).Scan(lo, hi, func(_, value []byte) bool {
+		got = append(got, string(value))
+		return true
+	})
+	if len(equal) != len(page) || !slices.Equal(got, []string{"keep", "rewritten", "replace"}) {
+		t.Errorf("%d rows were merged, and the values are %q", len(equal), got)
 	}
 }

@@ -276,14 +276,14 @@ func (r *restoreTask) replace(s *staging, state control.RestoreState) {
 		return
 	}
 	codec.MustDecode(raw, &page)
-	page, complete := s.merge(r.c.x.Machine, page, false)
+	equal, complete := s.merge(r.c.x.Machine, page, false)
 	if !complete {
 		return
 	}
-	if len(page) > 0 {
+	if len(equal) < len(page) {
 		s.rows().Delete(stagedPageKey(state.Pages))
-		t.restorePage(m, s.name, page)
 	}
+	s.restoreMerged(r.c.x.Machine, page, equal)
 	state.Pages++
 	t.setRestoreState(s.hash, state)
 }

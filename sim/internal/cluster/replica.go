@@ -174,11 +174,6 @@ func (m recorder) Execute(rows machine.Rows, call machine.Call) []byte {
 	return result
 }
 
-// VerbatimRows makes a replica switch as real nodes do, and as the recovery of its log does.
-func (m recorder) VerbatimRows(machine.Machine) (from, to []byte) {
-	return m.Machine.VerbatimRows(m.Machine)
-}
-
 // CommitPart implements twophase.Machine.
 func (m recorder) CommitPart(rows machine.Rows, call machine.Call) {
 	m.Machine.CommitPart(rows, call)
