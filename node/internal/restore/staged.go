@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/node/internal/remote"
@@ -137,7 +138,8 @@ func (x *keyspaceRestore) proposed() directory.Command {
 // runStaged uploads the plan, and waits for the switch.
 func (x *keyspaceRestore) runStaged(ctx context.Context, u *upload) error {
 	r := stagedRestore{x.cluster, u.id}
-	err := r.whileRenewed(ctx, func() error { return u.stage(ctx) })
+	// The renewal counts as a change. A page that is still under way has no effect after a cancellation.
+	err := r.whileRenewed(ctx, func() error { return u.stage(outcome.Unrecorded(ctx)) })
 	switch {
 	case errors.Is(err, client.ErrNoSpace) && r.cancel(ctx) == nil:
 		return notRestored(makeRoom, "the disks have no space for both copies")
