@@ -38,7 +38,7 @@ func (s stuckStore) Put(ctx context.Context, _ *pb.PutRequest) (*pb.PutResponse,
 
 // serveStuck runs a gateway's listener and admission before a stuckStore.
 func serveStuck(t *testing.T, o Options, outcomes chan<- error) (*splitter, string) {
-	s := newSplitter(newConnectionTable(o))
+	s := newSplitter(newConnectionTable(o), nil)
 	a := newAdmission(s.connectionTable)
 	server := grpc.NewServer(grpc.InTapHandle(a.admitStream), grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(64*window))
 	pb.RegisterKVServer(a.guard(server), stuckStore{outcomes: outcomes})

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -68,6 +69,12 @@ type Options struct {
 	// Whoever is admitted to one of them can then reach the others, subject to their own users
 	// and roles. By default a gateway leads only to its own keyspace and that keyspace's tables.
 	TxnKeyspaces []string
+	// HostWhitelist names the hosts, besides loopback, that HTTP requests over TCP without TLS may
+	// address, such as a reverse proxy's name for the gateway. Case and ports are ignored.
+	// "*" admits all, and so gives up the protection against DNS rebinding.
+	HostWhitelist []string
+	// Log receives failed TLS handshakes, at most ten per minute. It may be nil.
+	Log *slog.Logger
 }
 
 // Gateway serves etcd's API.
@@ -122,7 +129,7 @@ func (p *process) newGateway(o Options, keyspace string) (*Gateway, error) {
 	g.header.ClusterId = binary.BigEndian.Uint64(cfg.Cluster[:])
 	g.header.MemberId = memberID(o.Advertise)
 	g.header.RaftTerm = 1
-	g.ports, g.vitals, g.leader = newSplitter(p.table), newVitals(o.Client), newLeaderMonitor(g.members, g.header.MemberId, o.TLS)
+	g.ports, g.vitals, g.leader = newSplitter(p.table, p.handshakes), newVitals(o.Client), newLeaderMonitor(g.members, g.header.MemberId, o.TLS)
 	g.running, g.stop = context.WithCancel(context.Background())
 	g.grpc = grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxRequest), grpc.MaxSendMsgSize(1<<31-1), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeader),

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"net/url"
 	"path"
 	"strings"
 	"time"
@@ -34,7 +33,7 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 	calls := runtime.NewServeMux(runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{Marshaler: &runtime.JSONPb{
 		MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
 		UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
-	}}))
+	}}), runtime.WithForwardResponseOption(unbufferStreams))
 	for _, register := range []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error{
 		gw.RegisterKVHandler, gw.RegisterLeaseHandler, gw.RegisterWatchHandler, gw.RegisterClusterHandler, gw.RegisterMaintenanceHandler, gw.RegisterAuthHandler,
 		lock.RegisterLockHandler, election.RegisterElectionHandler,
@@ -57,7 +56,7 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 	})
 	mux.Handle("GET /metrics", g.process.metrics(g.series))
 	handleHealth(mux, g.health)
-	handler := ownHost(literal(http.MaxBytesHandler(mux, 2*maxRequest)))
+	handler := ownHost(g.o.HostWhitelist, literal(http.MaxBytesHandler(mux, 2*maxRequest)))
 	handler = http.NewCrossOriginProtection().Handler(handler)
 	return &http.Server{Handler: handler, ConnContext: withConnection, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader}, nil
 }
@@ -77,20 +76,6 @@ func (g *Gateway) alarmed(ctx context.Context) error {
 		err = errors.New("ALARM " + alarms[0].Alarm.String())
 	}
 	return err
-}
-
-// ownHost refuses requests for another host than this computer: a browser sends such if
-// a page's name was made to lead here. With TLS the certificate says where a name leads, and
-// browsers cannot reach a Unix socket.
-func ownHost(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		name := (&url.URL{Host: r.Host}).Hostname()
-		if ip := net.ParseIP(name); connectionOf(r.Context()).plainTCP() && name != "localhost" && (ip == nil || !ip.IsLoopback()) {
-			tell(w, http.StatusForbidden, map[string]string{"error": "tagma: this gateway serves only loopback clients; use 127.0.0.1 or localhost as the host"})
-			return
-		}
-		next.ServeHTTP(w, r)
-	})
 }
 
 // literal refuses keys that the way to their handler would change: a client would be sent

@@ -99,6 +99,9 @@ func asTLSClient(own *tls.Config) *tls.Config {
 	if own == nil {
 		return nil
 	}
+	if current, err := configFor(own, &tls.ClientHelloInfo{}); err == nil {
+		own = current
+	}
 	conf := &tls.Config{RootCAs: own.ClientCAs, Certificates: own.Certificates}
 	if own.GetCertificate != nil {
 		conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {

@@ -1,19 +1,23 @@
 package gateway
 
 import (
+	"cmp"
 	"errors"
+	"log/slog"
 	"sync"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/monitorhttp"
 )
 
 // process is what the gateways of a Set share: the limits on their clients, and the links
 // to the cluster. A gateway from New has its own.
 type process struct {
-	client    *client.Client
-	table     *connectionTable
-	admission *admission
-	logins    *fairQueue
+	client     *client.Client
+	table      *connectionTable
+	admission  *admission
+	logins     *fairQueue
+	handshakes *monitorhttp.HandshakeLog
 
 	mu      sync.Mutex
 	serving int           // gateways
@@ -25,7 +29,8 @@ func newProcess(o Options) (*process, error) {
 		return nil, errors.New("gateway: a memory or connection limit is negative; use 0 for the default")
 	}
 	table := newConnectionTable(o)
-	return &process{client: o.Client, table: table, admission: newAdmission(table), logins: newFairQueue(loginsAtOnce, maxWaitingLogins)}, nil
+	return &process{client: o.Client, table: table, admission: newAdmission(table), logins: newFairQueue(loginsAtOnce, maxWaitingLogins),
+		handshakes: &monitorhttp.HandshakeLog{Log: cmp.Or(o.Log, slog.New(slog.DiscardHandler))}}, nil
 }
 
 // enforce keeps the limits until every caller has called stop. One loop does so for

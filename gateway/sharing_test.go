@@ -128,11 +128,12 @@ func TestReadinessOfAnotherGateway(t *testing.T) {
 	server.StartTLS()
 	trusting := &tls.Config{ClientCAs: x509.NewCertPool()}
 	trusting.ClientCAs.AddCert(server.Certificate())
+	reloaded := &tls.Config{ClientCAs: x509.NewCertPool(), GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return trusting, nil }}
 	for _, x := range []struct {
 		code int64
 		own  *tls.Config
 		want bool
-	}{{200, trusting, true}, {503, trusting, false}, {200, &tls.Config{ClientCAs: x509.NewCertPool()}, true}} {
+	}{{200, trusting, true}, {503, trusting, false}, {503, reloaded, false}, {200, &tls.Config{ClientCAs: x509.NewCertPool()}, true}} {
 		if code.Store(x.code); gatewayReady(t.Context(), server.URL, x.own) != x.want {
 			t.Errorf("status %d, trusted %v: want %v", x.code, x.own == trusting, x.want)
 		}

@@ -1,8 +1,10 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -11,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/monitorhttp"
 	"github.com/tagma-db/tagma/transport"
 )
 
@@ -31,6 +34,7 @@ type splitter struct {
 	over       chan struct{}
 	once       sync.Once
 	refusing   chan struct{} // holds a token for each connection that is being told of the limit
+	handshakes *monitorhttp.HandshakeLog
 }
 
 // queue is a net.Listener whose connections somebody else accepts.
@@ -47,8 +51,8 @@ func newQueue(s *splitter) *queue {
 	return q
 }
 
-func newSplitter(t *connectionTable) *splitter {
-	s := &splitter{connectionTable: t, over: make(chan struct{}), refusing: make(chan struct{}, maxRefusing)}
+func newSplitter(t *connectionTable, handshakes *monitorhttp.HandshakeLog) *splitter {
+	s := &splitter{connectionTable: t, handshakes: handshakes, over: make(chan struct{}), refusing: make(chan struct{}, maxRefusing)}
 	s.grpc, s.http = newQueue(s), newQueue(s)
 	return s
 }
@@ -116,20 +120,51 @@ func (l directly) Accept() (net.Conn, error) {
 
 // byProtocol has a client that also speaks HTTP/1 speak that: only gRPC's do not.
 func byProtocol(conf *tls.Config) *tls.Config {
-	rest, grpc := conf.Clone(), conf.Clone()
-	rest.NextProtos, grpc.NextProtos = []string{"http/1.1"}, []string{"h2"}
-	rest.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if slices.Contains(hello.SupportedProtos, "h2") && !slices.Contains(hello.SupportedProtos, "http/1.1") {
-			return grpc, nil
+	outer := conf.Clone()
+	outer.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		current, err := configFor(conf, hello)
+		if err != nil {
+			return nil, err
 		}
-		return nil, nil
+		current = current.Clone()
+		current.NextProtos = []string{"http/1.1"}
+		if slices.Contains(hello.SupportedProtos, "h2") && !slices.Contains(hello.SupportedProtos, "http/1.1") {
+			current.NextProtos = []string{"h2"}
+		}
+		return current, nil
 	}
-	return rest
+	return outer
+}
+
+// configFor returns the configuration that applies to a client now, which may have other CAs than conf.
+func configFor(conf *tls.Config, hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	if conf.GetConfigForClient == nil {
+		return conf, nil
+	}
+	current, err := conf.GetConfigForClient(hello)
+	return cmp.Or(current, conf), err
+}
+
+// handshake completes the TLS handshake if c has one, and logs its failure.
+func (s *splitter) handshake(c net.Conn) error {
+	secure, ok := c.(*tls.Conn)
+	if !ok {
+		return nil
+	}
+	err := secure.Handshake()
+	if err != nil && !errors.Is(err, net.ErrClosed) { // the gateway itself closes connections at its limits
+		s.handshakes.Failed(c.RemoteAddr().String(), err.Error())
+	}
+	return err
 }
 
 func (s *splitter) sort(c *connection) {
 	first := make([]byte, len(preface))
 	c.SetDeadline(time.Now().Add(prefaceTime)) // TLS greets within
+	if s.handshake(c.Conn) != nil {
+		_ = c.Close() // it has failed already
+		return
+	}
 	n, err := io.ReadFull(c, first[:4])
 	if err == nil && string(first[:4]) == preface[:4] {
 		n, err = io.ReadFull(c, first[4:])

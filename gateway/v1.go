@@ -356,6 +356,7 @@ func (x *v1) watchFeed(ctx context.Context, feed *feed, keys kv.Interval, next i
 func (x *v1) beginStream() {
 	x.streaming = true
 	x.w.Header().Set("Content-Type", "text/event-stream")
+	disableProxyBuffering(x.w)
 	x.w.Header().Set("Cache-Control", "no-store")
 }
 

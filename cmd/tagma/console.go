@@ -58,7 +58,9 @@ func (a *app) serveConsole(cmd *cobra.Command, flags consoleFlags) error {
 	}
 	defer flush()
 	o := console.Options{Client: a.routing.apply(client.Options{Dir: a.dir, Keyspace: a.keyspace, Timeout: a.timeout}), User: a.user, Login: flags.login, Log: log}
-	switch o.TLS, err = flags.tls.config(); {
+	certificates, err := flags.tls.open()
+	o.TLS = certificates.Config()
+	switch {
 	case err != nil:
 		return err
 	case o.Login && o.TLS == nil:
@@ -77,6 +79,7 @@ func (a *app) serveConsole(cmd *cobra.Command, flags consoleFlags) error {
 	if err := a.tell(map[string]any{"format": 1, "url": o.URL(l)}, "console: %s\nready", o.URL(l)); err != nil {
 		return err
 	}
+	defer certificates.Watch(log)()
 	<-cmd.Context().Done()
 	return nil
 }

@@ -50,7 +50,7 @@ needs --user with a user who has the root role.`,
 			if err := compaction.resolve(); err != nil {
 				return err
 			}
-			if o.MetricsTLS, err = metricsTLS.config(); err != nil {
+			if o.MetricsTLS, err = metricsTLS.open(); err != nil {
 				return err
 			}
 			o.Keyspace = a.keyspace
@@ -75,7 +75,8 @@ needs --user with a user who has the root role.`,
 	f.StringArrayVar(&o.Advertise, "advertise", nil, "client `URL` of this gateway (default: the listen address); repeat to list the keyspace's other gateways; KEYSPACE=URL with --serve")
 	f.StringVar(&o.Cert, "cert", "", "TLS certificate `file`; reloaded for each connection")
 	f.StringVar(&o.Key, "cert-key", "", "private key `file` of --cert")
-	f.StringVar(&o.CACert, "cacert", "", "CA `file` for verifying client certificates")
+	f.StringVar(&o.CACert, "cacert", "", "CA `file` for verifying client certificates; reloaded for each connection")
+	f.StringSliceVar(&o.Gateway.HostWhitelist, "host-whitelist", nil, "host `names` besides loopback that HTTP requests without TLS may address, as through a proxy; * admits all")
 	f.BoolVar(&o.Gateway.ClientCertAuth, "client-cert-auth", false, "take a client certificate's common name as the user; needs --cacert and a key with the delegate right")
 	f.BoolVar(&o.Gateway.VerifiedReads, "verified-reads", false, "answer serializable reads from the nearest replica, with a proof, even while there is a quorum")
 	f.StringVar(&o.MaxMemory, "max-memory", "", "`size` of the memory held for clients, e.g. 1GiB (default 4GiB, or 8 times GOMEMLIMIT)")
@@ -91,6 +92,7 @@ func (a *app) serveGateway(ctx context.Context, o frontend.Options, compaction a
 	if err != nil {
 		return err
 	}
+	o.Gateway.Log = log
 	return a.with(func(c *client.Client) error {
 		defer flush()
 		s, err := frontend.Open(ctx, c, o)

@@ -88,9 +88,12 @@ func (a *app) startNode(ctx context.Context, s startFlags) error {
 	if o.Addresses, err = parseAddresses(s.addresses); err != nil {
 		return err
 	}
-	if o.MetricsTLS, err = s.metricsTLS.config(); err != nil {
+	metricsTLS, err := s.metricsTLS.open()
+	if err != nil {
 		return err
 	}
+	o.MetricsTLS = metricsTLS.Config()
+	defer metricsTLS.Watch(log)()
 	if err := s.identity.install(o.Dir, log); err != nil || s.identity.installOnly {
 		return err
 	}

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"crypto/tls"
-
 	"github.com/spf13/pflag"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
@@ -23,8 +21,8 @@ func (t *tlsFlags) bind(f *pflag.FlagSet, prefix, listener string) {
 	f.StringVar(&t.caCert, prefix+"cacert", "", "CA `file`; clients of "+listener+" must then present a certificate from it")
 }
 
-// config returns nil if none of the flags is set.
-func (t *tlsFlags) config() (*tls.Config, error) {
+// open returns nil if none of the flags is set.
+func (t *tlsFlags) open() (*files.ServerTLS, error) {
 	if t.cert+t.key+t.caCert == "" {
 		return nil, nil
 	}
@@ -32,7 +30,7 @@ func (t *tlsFlags) config() (*tls.Config, error) {
 	if t.cert == "" || t.key == "" {
 		return nil, usage(next, "TLS needs a certificate and its key")
 	}
-	conf, err := files.ServerTLS(t.cert, t.key, t.caCert)
+	conf, err := files.OpenServerTLS(t.cert, t.key, t.caCert)
 	if err != nil {
 		return nil, advice.Usage(next, "cannot set up TLS: %v", err)
 	}

@@ -22,12 +22,18 @@ func Serve(l net.Listener, handler http.Handler, log *slog.Logger) (stop func())
 
 // ServeTLS is Serve over TLS, unless conf is nil.
 func ServeTLS(l net.Listener, conf *tls.Config, handler http.Handler, log *slog.Logger) (stop func()) {
+	log.Info("monitoring", "address", l.Addr().String())
+	return Start(l, conf, handler, log)
+}
+
+// Start is ServeTLS for a caller that announces the address itself. It logs only failures.
+func Start(l net.Listener, conf *tls.Config, handler http.Handler, log *slog.Logger) (stop func()) {
 	l = netutil.LimitListener(l, maxConnections)
 	if conf != nil {
 		l = tls.NewListener(l, conf)
 	}
 	server := &http.Server{Handler: handler, MaxHeaderBytes: 16 << 10, ReadTimeout: 5 * time.Second, WriteTimeout: time.Minute,
-		ErrorLog: stdlog.New(&errorLog{log: log}, "", 0)}
+		ErrorLog: stdlog.New(&errorLog{HandshakeLog{Log: log}}, "", 0)}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -35,7 +41,6 @@ func ServeTLS(l net.Listener, conf *tls.Config, handler http.Handler, log *slog.
 			log.Error("monitoring stopped", "address", l.Addr().String(), "error", err)
 		}
 	}()
-	log.Info("monitoring", "address", l.Addr().String())
 	return func() {
 		_ = server.Close() // fails only if the listener is closed already
 		<-done

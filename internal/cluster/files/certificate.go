@@ -30,6 +30,10 @@ func ReadAuthority(path string) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, err
 	}
+	return parseAuthority(path, pem)
+}
+
+func parseAuthority(path string, pem []byte) (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
 		return nil, advice.Usage("name a PEM file", "%s holds no certificate", path)

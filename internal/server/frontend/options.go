@@ -2,7 +2,6 @@ package frontend
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"slices"
 	"strings"
@@ -20,14 +19,14 @@ const DefaultListen = "127.0.0.1:2379"
 
 // Options say where a gateway listens, and how it treats its clients.
 type Options struct {
-	Keyspace          string          // the name of the client's keyspace; needed only with Serve
-	Listen, Metrics   string          // comma-separated addresses; Metrics may be empty, and Listen with Serve
-	Serve             []string        // further keyspaces, each as KEYSPACE=ADDRESSES
-	Cert, Key, CACert string          // files
-	MetricsTLS        *tls.Config     // for all of Metrics; nil for none
-	Advertise         []string        // client URLs, this gateway's first; KEYSPACE=URL for those of Serve
-	MaxMemory         string          // a size such as 1GiB; empty for the default
-	Gateway           gateway.Options // Open sets its client, TLS and URLs
+	Keyspace          string           // the name of the client's keyspace; needed only with Serve
+	Listen, Metrics   string           // comma-separated addresses; Metrics may be empty, and Listen with Serve
+	Serve             []string         // further keyspaces, each as KEYSPACE=ADDRESSES
+	Cert, Key, CACert string           // files
+	MetricsTLS        *files.ServerTLS // for all of Metrics; nil for none
+	Advertise         []string         // client URLs, this gateway's first; KEYSPACE=URL for those of Serve
+	MaxMemory         string           // a size such as 1GiB; empty for the default
+	Gateway           gateway.Options  // Open sets its client, TLS and URLs
 }
 
 // checkAccess refuses to serve other hosts that need neither a certificate nor a password. With
@@ -61,6 +60,11 @@ func (o *Options) limits() (g gateway.Options, err error) {
 	}
 	if g.ProgressInterval != 0 && g.ProgressInterval < gateway.MinProgressInterval {
 		return g, advice.Usage("give a duration such as 10m", "--watch-progress-notify-interval must be at least %v", gateway.MinProgressInterval)
+	}
+	for _, host := range g.HostWhitelist {
+		if host = strings.TrimSpace(host); host == "" || host != "*" && strings.ContainsAny(host, "*/ ") {
+			return g, advice.Usage("give whole names without a scheme, separated by commas", "--host-whitelist %q is not a host name", host)
+		}
 	}
 	if o.MaxMemory != "" {
 		if g.MaxMemory, err = memory.Parse(o.MaxMemory); err != nil || g.MaxMemory < 16<<20 {
@@ -118,7 +122,7 @@ func (o *Options) endpoints() (all []endpoint, secure bool, err error) {
 }
 
 // secure reads the certificates, and returns the name by which clients call the gateway.
-func (o *Options) secure() (conf *tls.Config, name string, err error) {
+func (o *Options) secure() (conf *files.ServerTLS, name string, err error) {
 	flag, list := o.addresses()
 	if (o.Cert == "" || o.Key == "") && o.Local() {
 		return nil, "", advice.Usage("give --cert and --cert-key", "%s %s: TLS needs a certificate and its key", flag, list)
@@ -126,10 +130,10 @@ func (o *Options) secure() (conf *tls.Config, name string, err error) {
 		return nil, "", advice.Usage("give --cert and --cert-key, with --cacert to require client certificates, or none of them and listen on 127.0.0.1: one gateway per host",
 			"%s %s: others could use this gateway's key, and it could lie to them", flag, list)
 	}
-	if conf, err = files.ServerTLS(o.Cert, o.Key, o.CACert); err != nil {
+	if conf, err = files.OpenServerTLS(o.Cert, o.Key, o.CACert); err != nil {
 		return nil, "", err
 	}
-	pair, err := conf.GetCertificate(nil)
+	pair, err := conf.Certificate()
 	if err != nil {
 		return nil, "", err
 	}

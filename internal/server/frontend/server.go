@@ -3,7 +3,6 @@ package frontend
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/gateway"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/monitorhttp"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 // Server is a gateway process whose addresses are open.
@@ -24,7 +24,7 @@ type Server struct {
 	gateways gateway.Set // in the order of sites
 	monitors listeners
 
-	metricsTLS *tls.Config
+	clientTLS, metricsTLS *files.ServerTLS // nil without TLS
 }
 
 // Open checks the options and binds their addresses. The caller then calls Run or Start.
@@ -47,9 +47,10 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Server, error) {
 	g.Client = c
 	name := ""
 	if secure {
-		if g.TLS, name, err = o.secure(); err != nil {
+		if s.clientTLS, name, err = o.secure(); err != nil {
 			return nil, err
 		}
+		g.TLS = s.clientTLS.Config()
 	}
 	if err := s.bind(&o, g, name); err != nil {
 		s.gateways.Close()
@@ -120,8 +121,10 @@ func (s *Server) Keyspaces(yield func(name, addresses string) bool) {
 // Run serves clients and metrics until ctx ends, and then gives the calls in flight the
 // time drain to finish.
 func (s *Server) Run(ctx context.Context, log *slog.Logger, drain time.Duration) error {
+	defer s.clientTLS.Watch(log)()
+	defer s.metricsTLS.Watch(log)()
 	for _, monitor := range s.monitors {
-		defer monitorhttp.ServeTLS(monitor, s.metricsTLS, s.gateways.Monitor(), log)()
+		defer monitorhttp.ServeTLS(monitor, s.metricsTLS.Config(), s.gateways.Monitor(), log)()
 	}
 	defer context.AfterFunc(ctx, func() {
 		draining, cancel := context.WithTimeout(context.Background(), drain)

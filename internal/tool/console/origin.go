@@ -30,6 +30,12 @@ func (o *origin) watch(conf *tls.Config) *tls.Config {
 		}
 		return pair, err
 	}
+	if conf.GetConfigForClient != nil {
+		watched.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			current, err := conf.GetConfigForClient(hello)
+			return o.watch(current), err
+		}
+	}
 	return watched
 }
 

@@ -30,7 +30,7 @@ type Options struct {
 	NoData bool           // the key is an operator's or a node's, which cannot read keyspaces
 	TLS    *tls.Config    // with GetCertificate; nil for plain HTTP
 	Login  bool           // browsers must log in as users of Client.Keyspace; it needs TLS and a client key
-	Log    *slog.Logger   // of logins; may be nil
+	Log    *slog.Logger   // of logins and failed TLS handshakes; may be nil
 	// Demo carries out a demo's buttons. If it is nil, the console is read-only.
 	Demo func(ctx context.Context, action Action, node int) error
 }
@@ -74,7 +74,7 @@ func (o Options) URL(l net.Listener) string {
 func Serve(l net.Listener, o Options) (stop func()) {
 	d := &dialer{options: o, idleTime: idleTime}
 	origin := new(origin)
-	stopHTTP := monitorhttp.ServeTLS(l, origin.watch(o.TLS), origin.guard(routes(d, newGate(d))), slog.New(slog.DiscardHandler))
+	stopHTTP := monitorhttp.Start(l, origin.watch(o.TLS), origin.guard(routes(d, newGate(d))), o.log())
 	return func() {
 		stopHTTP()
 		d.close()
