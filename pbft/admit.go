@@ -167,5 +167,5 @@ func (r *Replica) repairSynced(to int, f *wire.Frame) {
 
 // Awaits reports whether a batch is waiting for the body of a request.
 func (r *Replica) Awaits(q *Request) bool {
-	return r.store.Usage().Wants > 0 && r.store.Wants(q.Frame().Digest())
+	return r.store.Usage().Wants > 0 && r.store.Wants(KindRequest, q.Frame().Digest())
 }

@@ -87,7 +87,7 @@ func TestBodiesSentFarAhead(t *testing.T) {
 					l.say(big, 0, 1, 2)
 					l.say(big, 1, 1, 2)
 				}
-				if !g.all[1].store.Wants(l.offers[big][2].Digest()) {
+				if !g.all[1].store.Wants(KindRequest, l.offers[big][2].Digest()) {
 					break // not asked for: it would only be pending
 				}
 				l.say(big, 2, 1, 2)

@@ -17,7 +17,7 @@ func (r *Replica) content(d wire.Digest, source int) *content.Batch {
 func (r *Replica) onBatch(from int, m *Message, b *Batch) {
 	d := m.Frame.Digest()
 	switch {
-	case r.store.Wants(d):
+	case r.store.Wants(KindBatch, d):
 		r.store.AddBatch(m.Frame, b)
 		r.recheck = true
 	case r.store.Find(d) != nil:
@@ -38,9 +38,8 @@ func (r *Replica) invalid(in Invalid) {
 		if view == r.view && !r.active {
 			r.leave(view+1, ReasonBadNewView)
 		}
-		return
 	}
-	if !r.store.Wants(digest) {
+	if !r.store.Wants(KindBatch, digest) && !r.store.Wants(KindRequest, digest) {
 		return
 	}
 	for seq := r.log.low + 1; seq <= r.log.high(); seq++ {
@@ -158,7 +157,7 @@ func (r *Replica) wantAgain() {
 	}
 	for _, ref := range r.views.wantedRefs() {
 		if r.views.find(ref.Digest) == nil {
-			r.store.WantChange(ref.Digest, r.views.wanted.Author(), r.now)
+			r.store.Want(KindViewChange, ref.Digest, r.views.wanted.Author(), r.now)
 		}
 	}
 }

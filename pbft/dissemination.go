@@ -35,7 +35,7 @@ func (r *Replica) onArriving(in Arriving) {
 // short frame arrives whole, so only this shows that it has waited in a queue.
 func (r *Replica) noteLateness(from int, q *Request) {
 	digest, sender := q.Frame().Digest(), q.Client
-	since, asked := r.store.Asked(digest, from)
+	since, asked := r.store.Asked(KindRequest, digest, from)
 	if x := r.offers.byDigest[digest]; !asked && x != nil && x.entry == nil {
 		since, asked = x.since, from < 0 || x.asked == r.cfg.Members[from]
 	}
@@ -50,14 +50,15 @@ func (r *Replica) noteLateness(from int, q *Request) {
 // offerRequest announces a request that has become pending, if it is large or others wait for it.
 // The primary also does so if peers have lately had to fetch this client's requests, and sending
 // them to all itself would load its link. It does send a few, which saves them a round trip.
-func (r *Replica) offerRequest(e *entry) {
+// A request that a batch wanted does not wait for holders.
+func (r *Replica) offerRequest(e *entry, wanted bool) {
 	f := e.request.Frame()
 	late := false
 	if r.isPrimary() && r.offers.enabled && r.pool.late[e.request.Client] {
 		late = r.now < r.offers.pushedBy
 		r.offers.notePush(r.now, int(r.n-1)*len(f.Raw()))
 	}
-	e.waiting = !e.proposed && (late || r.offers.mustWait(r.now, len(f.Raw())) || r.offers.holders(f.Digest()).Has(r.cfg.Primary(r.view)))
+	e.waiting = !wanted && (late || r.offers.mustWait(r.now, len(f.Raw())) || r.offers.holders(f.Digest()).Has(r.cfg.Primary(r.view)))
 	if e.waiting || r.offers.byDigest[f.Digest()] != nil {
 		x := r.offers.hold(e, r.now)
 		r.announce(x)
@@ -192,7 +193,7 @@ func (r *Replica) pull(x *offer) bool {
 	if x.refused || x.tries >= pullTries*int(r.n) {
 		return false
 	}
-	if r.store.Wants(x.digest) { // a slot names it, and fetchDue asks
+	if r.store.Wants(KindRequest, x.digest) { // a slot names it, and fetchDue asks
 		return true
 	}
 	source := x.source(r.self, r.cfg.Primary(r.view), r.n)
@@ -206,11 +207,11 @@ func (r *Replica) pull(x *offer) bool {
 // stillArriving reports whether a fetch should wait, because the content may be on its
 // way: from the replica that was asked at some tick, or from its client. A group that
 // needs this replica does not wait long for a client, which could trickle its bytes.
-func (r *Replica) stillArriving(digest wire.Digest, asked int, at Ticks) bool {
+func (r *Replica) stillArriving(kind Kind, digest wire.Digest, asked int, at Ticks) bool {
 	if asked >= 0 {
 		return r.now < at+r.pacer.usualRoundTrip(r.now) || r.offers.from(r.cfg.Members[asked]).Expects(uint64(r.now), uint64(at), fetchedBytes)
 	}
-	if !r.offers.onItsWay(digest, r.now) {
+	if kind != KindRequest || !r.offers.onItsWay(digest, r.now) {
 		return false
 	}
 	s := r.openSlot()
@@ -262,7 +263,7 @@ func (r *Replica) outpaced() bool {
 // it, and it is not held here.
 func (r *Replica) Misses(digest wire.Digest) bool {
 	x := r.offers.byDigest[digest]
-	return r.store.Wants(digest) || x != nil && x.entry == nil && !x.refused
+	return r.store.Wants(KindRequest, digest) || x != nil && x.entry == nil && !x.refused
 }
 
 // Holds reports whether a request is pending here.

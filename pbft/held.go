@@ -13,6 +13,10 @@ func (r *Replica) Held(tell func(what string, have, most int)) {
 	tell("pending requests", len(r.pool.byKey), r.p.PendingCount+n)
 	tell("pending requests by arrival", len(r.pool.order), 2*(r.p.PendingCount+n)+2)
 	tell("bytes of pending requests", r.pool.quota.total.size, r.p.PendingSize+n*message.RequestCeiling)
+	// No peer has an allowance of its own: a stored request is pending, is named by one of the
+	// batches below, or was discarded. Discarded bytes above Params.ClientSize cause a sweep.
+	tell("bytes of stored requests", store.RequestBytes, r.pool.quota.total.size+r.store.BodyBytes()+r.pool.discarded)
+	tell("view-changes fetched for a new-view", len(r.views.fetched), r.n.Quorum())
 	tell("announced requests not held", slices.Max(r.offers.unheld), maxOffers)
 	tell("reads that wait", len(r.reads.waiting), r.p.PendingCount)
 	tell("early batches", store.Early, 2*int(r.p.Window))

@@ -65,7 +65,7 @@ func (r *Replica) tryAccept() {
 	for _, ref := range v.Changes {
 		c := r.views.find(ref.Digest)
 		if c == nil {
-			r.store.WantChange(ref.Digest, m.Author(), r.now)
+			r.store.Want(KindViewChange, ref.Digest, m.Author(), r.now)
 			continue
 		}
 		if c.author != ref.Author || c.View != v.View {
@@ -98,7 +98,7 @@ func (r *Replica) tryAccept() {
 // dropWanted forgets the wanted NewView and what was fetched for it alone.
 func (r *Replica) dropWanted() {
 	for _, ref := range r.views.wantedRefs() {
-		r.store.DropChange(ref.Digest)
+		r.store.DropWant(KindViewChange, ref.Digest)
 	}
 	r.views.wanted, r.views.fetched = nil, nil
 }

@@ -42,12 +42,22 @@ func (r *Replica) onRequest(from int, q *Request) {
 		r.eff.Refused = append(r.eff.Refused, Refusal{q, Busy})
 		return
 	}
-	e.fit, e.proposed, e.at, e.wall = r.exec.ordered+1, wanted, ^Seq(0), r.wall
+	e.fit, e.proposed, e.at, e.wall = r.exec.ordered+1, wanted && r.isProposed(q), ^Seq(0), r.wall
 	if from >= 0 {
 		e.by.Add(from)
 	}
 	r.store.KeepRequest(q)
-	r.offerRequest(e)
+	r.offerRequest(e, wanted)
+}
+
+// isProposed reports whether a batch of the present view that has yet to execute names a request.
+func (r *Replica) isProposed(q *Request) bool {
+	for s := r.log.firstProposed(r.exec.ordered); s != nil; s = r.log.firstProposed(s.seq) {
+		if b := r.store.Find(message.VoteOf(s.proposal).Digest); b != nil && slices.Contains(b.Requests, q.Frame().Digest()) {
+			return true
+		}
+	}
+	return false
 }
 
 // judgeNow asks the host whether a request could execute in the next batch.

@@ -136,7 +136,11 @@ func (p *requestPool) executed(seq Seq, requests []*Request, judge func(*Request
 			e.fair = p.led[head.Client] <= p.led[q.Client] && (first != nil || judge(head) == Admissible)
 		}
 		p.left[keyOf(q)] = e
-		p.remove(keyOf(q))
+		if e.request.Frame().Digest() != q.Frame().Digest() {
+			p.discard(e) // another request used its number
+		} else {
+			p.remove(keyOf(q))
+		}
 	}
 	p.led[head.Client] = seq
 }

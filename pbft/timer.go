@@ -146,7 +146,7 @@ func (r *Replica) outrun() bool {
 // own vote to itself, would make each take as long as it likes, and nobody to blame.
 func (r *Replica) seekProposals() {
 	for m := range r.votesWithoutProposal {
-		r.store.Want(message.VoteOf(m).Digest, m.Author(), r.now-1)
+		r.store.Want(KindBatch, message.VoteOf(m).Digest, m.Author(), r.now-1)
 	}
 }
 

@@ -39,7 +39,7 @@ func (r *Replica) onViewChange(m *Message, c *ViewChange) {
 	x := &change{ViewChange: c, frame: m.Frame, author: author}
 	if r.wantsChange(m.Frame.Digest()) { // also one of a far view: else it would be wanted for ever
 		r.views.fetched = append(r.views.fetched, x)
-		r.store.DropChange(m.Frame.Digest())
+		r.store.DropWant(KindViewChange, m.Frame.Digest())
 		r.tryAccept()
 	}
 	if c.View > r.view && c.View-r.view > maxViewJump {
@@ -108,7 +108,7 @@ func (r *Replica) isComplete(c *change) bool {
 
 // wantsChange reports whether a NewView waits for this view-change.
 func (r *Replica) wantsChange(d wire.Digest) bool {
-	return r.views.wanted != nil && r.store.WantsChange(d)
+	return r.views.wanted != nil && r.store.Wants(KindViewChange, d)
 }
 
 // choose derives the new view's stable checkpoint and slots from exactly q view-changes.

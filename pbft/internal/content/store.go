@@ -1,6 +1,10 @@
 package content
 
 import (
+	"bytes"
+	"maps"
+	"slices"
+
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -23,9 +27,9 @@ type Store struct {
 	batches  map[wire.Digest]*Batch
 	requests map[wire.Digest]*message.Request
 	size     int // bytes of requests
-	wants    map[wire.Digest]*want
-	asked    []wire.Digest // keys of wants in the order they were made; may hold satisfied ones
-	early    int           // batches that came before their pre-prepare, at most 2 W
+	wants    map[wantKey]*want
+	asked    []wantKey // keys of wants in the order they were made; may hold satisfied ones
+	early    int       // batches that came before their pre-prepare, at most 2 W
 	null     *Batch
 	archive  archive
 	kept     message.Seq // executed slots that the archive keeps at most
@@ -34,7 +38,7 @@ type Store struct {
 // NewStore makes an empty store that archives up to kept executed slots.
 func NewStore(p *message.Params, kept message.Seq) *Store {
 	return &Store{p: p, kept: kept, batches: map[wire.Digest]*Batch{}, requests: map[wire.Digest]*message.Request{},
-		wants: map[wire.Digest]*want{}, null: &Batch{Whole: true, Logged: true}, archive: newArchive()}
+		wants: map[wantKey]*want{}, null: &Batch{Whole: true, Logged: true}, archive: newArchive()}
 }
 
 // Usage counts what a Store holds.
@@ -43,6 +47,25 @@ type Usage struct{ Batches, Early, RequestBytes, Wants, Asked, Archived, Archive
 // Usage returns the present counts.
 func (t *Store) Usage() Usage {
 	return Usage{len(t.batches), t.early, t.size, len(t.wants), len(t.asked), len(t.archive.slots), int(max(t.kept, 2*t.p.Window))}
+}
+
+// BodyBytes returns the bytes of the held requests that batches outside the archive name,
+// counted once for each mention. It visits every such batch.
+func (t *Store) BodyBytes() (size int) {
+	for _, d := range slices.SortedFunc(maps.Keys(t.batches), func(a, b wire.Digest) int { return bytes.Compare(a[:], b[:]) }) {
+		size += t.heldBytes(t.batches[d])
+	}
+	return size
+}
+
+// heldBytes returns the bytes of those requests of a batch that are held.
+func (t *Store) heldBytes(b *Batch) (size int) {
+	for _, d := range b.Requests {
+		if q := t.Request(d); q != nil {
+			size += len(q.Frame().Raw())
+		}
+	}
+	return size
 }
 
 // Find returns a batch whose frame is held, or nil.
@@ -64,7 +87,7 @@ func (t *Store) Request(d wire.Digest) *message.Request {
 // AddBatch keeps a batch, which is then no longer wanted.
 func (t *Store) AddBatch(f *wire.Frame, b *message.Batch) *Batch {
 	d := f.Digest()
-	delete(t.wants, d)
+	t.DropWant(message.KindBatch, d)
 	if have := t.Find(d); have != nil {
 		return have
 	}
@@ -79,7 +102,7 @@ func (t *Store) Named(d wire.Digest) {
 	if b == nil {
 		return
 	}
-	delete(t.wants, d) // it was the proposal that was missing
+	t.DropWant(message.KindBatch, d) // it was the proposal that was missing
 	if b.early {
 		b.early = false
 		t.early--
@@ -119,10 +142,10 @@ func (t *Store) complete(b *Batch) (missing []wire.Digest) {
 // AddRequest keeps a request that is wanted and reports whether it was.
 func (t *Store) AddRequest(q *message.Request) bool {
 	d := q.Frame().Digest()
-	if t.wants[d] == nil {
+	if !t.Wants(message.KindRequest, d) {
 		return false
 	}
-	delete(t.wants, d)
+	t.DropWant(message.KindRequest, d)
 	t.KeepRequest(q)
 	return true
 }
@@ -144,7 +167,7 @@ func (t *Store) Need(d wire.Digest, source int, now, after message.Ticks) *Batch
 	}
 	b := t.Find(d)
 	if b == nil {
-		t.Want(d, source, now)
+		t.Want(message.KindBatch, d, source, now)
 		return nil
 	}
 	t.batches[d] = b // out of the archive: it is needed again
@@ -152,17 +175,11 @@ func (t *Store) Need(d wire.Digest, source int, now, after message.Ticks) *Batch
 		return b
 	}
 	missing := t.complete(b)
-	size := 0
-	for _, d := range b.Requests {
-		if q := t.Request(d); q != nil {
-			size += len(q.Frame().Raw())
-		}
-	}
-	if b.bad = size > t.p.BatchSize && len(b.Requests) > 1; b.bad && !b.Whole {
+	if b.bad = t.heldBytes(b) > t.p.BatchSize && len(b.Requests) > 1; b.bad && !b.Whole {
 		return nil // known by what is here; no more of it is fetched
 	}
 	for _, d := range missing {
-		t.Want(d, source, after)
+		t.Want(message.KindRequest, d, source, after)
 	}
 	if !b.Whole {
 		return nil
@@ -229,7 +246,8 @@ func (t *Store) SetLogged(logged map[wire.Digest]bool) {
 }
 
 // Sweep drops all wants and all content outside the archive, except the batches that
-// references passes to keep, with their requests.
+// references passes to keep, with their requests. An incomplete batch that is too large
+// keeps only enough of them to prove that.
 func (t *Store) Sweep(references func(keep func(wire.Digest))) {
 	old := *t
 	*t = *NewStore(t.p, t.kept)
@@ -241,8 +259,10 @@ func (t *Store) Sweep(references func(keep func(wire.Digest))) {
 		}
 		b.early = false
 		t.Restore(b)
+		size := 0
 		for _, q := range b.Requests {
-			if have := old.requests[q]; have != nil {
+			if have := old.requests[q]; have != nil && size <= t.p.BatchSize {
+				size += len(have.Frame().Raw())
 				t.KeepRequest(have)
 			}
 		}
