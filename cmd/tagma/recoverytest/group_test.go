@@ -22,9 +22,7 @@ func TestRecoverGroup(t *testing.T) {
 	c := newCluster(t, 6, twoGroups)
 	x, current := c.client("old"), c.follow("old")
 	c.stop("old/node-5") // so that both survivors take part in every write
-	for _, name := range []string{inFirst, inSecond, alsoInSecond} {
-		c.check(c.increment(x, name))
-	}
+	c.check(errors.Join(c.increment(x, inFirst), c.increment(x, inSecond), c.increment(x, alsoInSecond)))
 	c.logIn(x)
 	c.tagma("receipt anchor sunday.json")
 	c.tagma("backup monday")
