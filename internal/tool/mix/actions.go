@@ -93,7 +93,7 @@ func (t *turn) split(ctx context.Context) error {
 		}
 	}
 	err = t.set(ctx, "shard-bytes", fmt.Sprint(max(4, largest*3/4>>10)|1, "KiB")) // an odd number is printed in this unit
-	for rounds, waiting := 0, err == nil; waiting && rounds < 4; rounds++ { // a restore or a backup holds splits off
+	for rounds, waiting := 0, err == nil; waiting && rounds < 4; rounds++ {       // a restore or a backup holds splits off
 		err = t.await(ctx, "a split", func() bool {
 			now, err := t.bank.shards(ctx)
 			return err == nil && len(now) > len(before)
