@@ -85,6 +85,8 @@ linters:
 
       # The simulator needs seeded randomness and the linearizability checker.
       - {linters: [depguard], path: ^sim/, text: "import '(math/rand/v2|github.com/anishathalye/porcupine)'"}
+      # Its liar and its measure of memory must cover fields that nobody has told them of.
+      - {linters: [depguard], path: ^sim/internal/(fields|heapwalk|unscripted)/, text: "import 'reflect'"}
       # The lock guards the nodes that a background job hands to the loop; no result depends on it.
       - {linters: [depguard], path: ^internal/state/rowstore/, text: "import '(hash/crc32|sync)'"}
 

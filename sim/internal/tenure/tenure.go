@@ -1,0 +1,91 @@
+package tenure
+
+import (
+	"fmt"
+
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Watch follows the views of one group in one epoch.
+type Watch struct {
+	cfg     *pbft.Config
+	correct func(id int) bool
+
+	view    pbft.View               // the highest that a correct replica has asked for or entered
+	since   pbft.Ticks              // when the first did
+	top     pbft.Seq                // the highest slot that its primary has proposed
+	voters  map[pbft.Seq]quorum.Set // of the slots proposed since the last disturbance, until the view settles
+	settled bool
+}
+
+// New makes a Watch.
+func New(cfg *pbft.Config, correct func(id int) bool) *Watch {
+	return &Watch{cfg: cfg, correct: correct, voters: map[pbft.Seq]quorum.Set{}}
+}
+
+// Settled reports whether leaving the present view would be a violation.
+func (w *Watch) Settled() bool { return w.settled }
+
+// Disturb says that something other than a lie may end the view.
+func (w *Watch) Disturb() {
+	w.settled = false
+	clear(w.voters)
+}
+
+// Sent must be told each frame that a correct replica sends in its own name. timely says
+// that links, disks and clocks have been well for long enough to leave no timer running.
+func (w *Watch) Sent(f *wire.Frame, timely bool) {
+	if !timely {
+		defer w.Disturb()
+	}
+	kind := pbft.Kind(f.Kind)
+	if kind != pbft.KindPrePrepare && (kind != pbft.KindPrepare || len(w.voters) == 0) {
+		return
+	}
+	m, err := pbft.Decode(w.cfg, f)
+	if err != nil {
+		return
+	}
+	v, _ := m.Vote()
+	voters, counts := w.voters[v.Seq]
+	if v.View == w.view && kind == pbft.KindPrePrepare && v.Seq > w.top {
+		w.top, counts = v.Seq, true
+	}
+	if v.View != w.view || !counts || w.settled {
+		return
+	}
+	voters.Add(m.Author())
+	w.voters[v.Seq] = voters
+	for id := range w.cfg.Members {
+		if w.correct(id) && !voters.Has(id) {
+			return
+		}
+	}
+	w.settled = true
+	clear(w.voters)
+}
+
+// Event must be told the events of correct replicas. It describes a violation, or returns "".
+func (w *Watch) Event(now pbft.Ticks, id int, e pbft.Event) (violation string) {
+	if e.Kind != pbft.EventLeft && e.Kind != pbft.EventEntered || e.View <= w.view {
+		return ""
+	}
+	if w.settled && !w.excused(now, e.Reason) {
+		violation = fmt.Sprintf("a correct primary lost view %d on timely links: replica %d left it (%s)", w.view, id, e.Reason)
+	}
+	w.view, w.since, w.top = e.View, now, 0
+	w.Disturb()
+	return violation
+}
+
+// excused reports whether a primary may abdicate for this reason.
+func (w *Watch) excused(now pbft.Ticks, why pbft.Reason) bool {
+	if why == pbft.ReasonAlone {
+		// A primary cannot tell a liar from a correct replica that has left alone, so it
+		// yields to either once its view is this old. The margin is for the drift of clocks.
+		return now-w.since >= 2*w.cfg.Params.ViewMax*99/100
+	}
+	return why == pbft.ReasonStop || why == pbft.ReasonZone
+}

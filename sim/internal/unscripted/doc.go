@@ -1,0 +1,8 @@
+// Package unscripted is a Byzantine replica without a script. It takes a message that a
+// correct replica would send, in its own role or another, changes one field and signs the
+// result with its own key. A digest becomes that of a frame of any kind, whether overheard
+// or forged for the purpose, and the liar supplies that frame to whoever fetches it.
+//
+// The package knows the layout of messages, but nothing of how a replica treats them. Keep it
+// so: a rule aimed at a known fault belongs in a directed test.
+package unscripted

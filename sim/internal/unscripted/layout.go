@@ -1,0 +1,202 @@
+package unscripted
+
+import (
+	"bytes"
+	"encoding/binary"
+	"reflect"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// A layout is a struct whose fields are those of a message's body, in order and at their
+// encoded width. Unlike the protocol's own types, it can also hold an invalid message.
+type (
+	request struct {
+		Keyspace      []byte
+		Client        auth.PublicKey
+		Session       pbft.SessionID
+		Number, Acked uint64
+		Ops           [][]byte
+	}
+	viewChange struct {
+		View     pbft.View
+		Stable   []message
+		Prepared []struct {
+			Proposal message
+			Prepares []message
+		}
+	}
+	newView struct {
+		View      pbft.View
+		Changes   []changeRef
+		Proposals []message
+	}
+	changeRef struct {
+		Author uint16
+		Digest wire.Digest
+	}
+	status struct {
+		View             pbft.View
+		Active           bool
+		Stable, Executed pbft.Seq
+		History          wire.Digest
+		Counter          uint64
+		Flags            uint8
+		Base             pbft.Seq
+		Claims           []wire.Digest
+	}
+	have struct {
+		Ask, Overdue bool
+		Requests     []holding
+	}
+	holding struct {
+		Digest wire.Digest
+		Size   uint32
+		Client auth.PublicKey
+	}
+	read struct {
+		Nonce    uint64
+		Full     uint16
+		Keyspace []byte
+		Ops      [][]byte
+	}
+	epochs struct {
+		First    uint64
+		Closings []struct{ Next, Certificate []byte }
+	}
+	report struct {
+		Nonce            uint64
+		View             pbft.View
+		Active           bool
+		Stable, Executed pbft.Seq
+		State            []byte
+		Held             []struct {
+			ID      wire.Digest
+			Charge  pbft.Charge
+			Culprit uint16
+		}
+		Shown [][]byte
+	}
+)
+
+var layouts = map[pbft.Kind]reflect.Type{
+	pbft.KindRequest:    reflect.TypeFor[request](),
+	pbft.KindBatch:      reflect.TypeFor[pbft.Batch](),
+	pbft.KindPrePrepare: reflect.TypeFor[pbft.Vote](),
+	pbft.KindPrepare:    reflect.TypeFor[pbft.Vote](),
+	pbft.KindCommit:     reflect.TypeFor[pbft.Vote](),
+	pbft.KindReply:      reflect.TypeFor[pbft.Reply](),
+	pbft.KindCheckpoint: reflect.TypeFor[pbft.Checkpoint](),
+	pbft.KindViewChange: reflect.TypeFor[viewChange](),
+	pbft.KindNewView:    reflect.TypeFor[newView](),
+	pbft.KindStatus:     reflect.TypeFor[status](),
+	pbft.KindFetch:      reflect.TypeFor[pbft.Fetch](),
+	pbft.KindProbe:      reflect.TypeFor[pbft.Probe](),
+	pbft.KindReport:     reflect.TypeFor[report](),
+	pbft.KindStateFetch: reflect.TypeFor[pbft.StateFetch](),
+	pbft.KindStateBlob:  reflect.TypeFor[pbft.StateBlob](),
+	pbft.KindRead:       reflect.TypeFor[read](),
+	pbft.KindReadAnswer: reflect.TypeFor[pbft.ReadAnswer](),
+	pbft.KindEpochs:     reflect.TypeFor[epochs](),
+	pbft.KindWatch:      reflect.TypeFor[pbft.Watch](),
+	pbft.KindNews:       reflect.TypeFor[pbft.News](),
+	pbft.KindHave:       reflect.TypeFor[have](),
+}
+
+// message is a frame that has been taken apart.
+type message struct {
+	Body     any // points to a layout
+	header   wire.Header
+	signed   bool
+	original *wire.Frame // nil if the liar has composed the message
+}
+
+// parse takes a frame apart, and reports whether it fits the layout of its kind.
+func parse(f *wire.Frame) (message, bool) {
+	layout := layouts[pbft.Kind(f.Kind)]
+	if layout == nil {
+		return message{}, false
+	}
+	body, r := reflect.New(layout), wire.NewReader(f.Body)
+	decode(&r, body.Elem())
+	return message{body.Interface(), f.Header, f.Signature != nil, f}, r.Done() == nil
+}
+
+// frame puts the message together. One that has not changed keeps its signature.
+func (m *message) frame(s auth.Signer) *wire.Frame {
+	var w wire.Writer
+	encode(&w, reflect.ValueOf(m.Body).Elem(), s)
+	body := w.B[:min(len(w.B), wire.MaxFrame-wire.SignedOverhead)]
+	switch {
+	case m.original != nil && m.header == m.original.Header && bytes.Equal(body, m.original.Body):
+		return m.original
+	case m.signed:
+		return wire.EncodeSigned(m.header, body, s.Sign)
+	}
+	return wire.Encode(m.header, body)
+}
+
+func decode(r *wire.Reader, v reflect.Value) {
+	switch p := v.Addr().Interface().(type) {
+	case *[]byte:
+		*p = r.Bytes(wire.MaxFrame)
+	case *message:
+		fits := false
+		if f, err := wire.Decode(r.Bytes(wire.MaxFrame)); err == nil {
+			*p, fits = parse(f)
+		}
+		if !fits {
+			r.Fail()
+		}
+	default:
+		if v.Kind() == reflect.Slice {
+			n := r.Count(1<<16, 1)
+			v.Set(reflect.MakeSlice(v.Type(), n, n))
+		}
+		if eachPart(v, func(part reflect.Value) { decode(r, part) }) {
+			return
+		}
+		if _, err := binary.Decode(r.Raw(int(v.Type().Size())), binary.BigEndian, p); err != nil {
+			r.Fail()
+		}
+	}
+}
+
+func encode(w *wire.Writer, v reflect.Value, s auth.Signer) {
+	switch p := v.Addr().Interface().(type) {
+	case *[]byte:
+		w.Bytes(*p)
+	case *message:
+		w.Bytes(p.frame(s).Raw())
+	default:
+		if v.Kind() == reflect.Slice {
+			w.U16(uint16(v.Len()))
+		}
+		if eachPart(v, func(part reflect.Value) { encode(w, part, s) }) {
+			return
+		}
+		var err error
+		if w.B, err = binary.Append(w.B, binary.BigEndian, p); err != nil {
+			panic("unscripted: a layout has a field without a fixed width: " + err.Error())
+		}
+	}
+}
+
+// eachPart visits the fields of a struct or the entries of a list, and reports whether v is either.
+func eachPart(v reflect.Value, visit func(reflect.Value)) bool {
+	switch v.Kind() {
+	case reflect.Struct:
+		for i := range v.NumField() {
+			visit(v.Field(i))
+		}
+	case reflect.Slice:
+		for i := range v.Len() {
+			visit(v.Index(i))
+		}
+	default:
+		return false
+	}
+	return true
+}
