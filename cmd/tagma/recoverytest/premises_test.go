@@ -211,3 +211,18 @@ func TestRecoverWarnsThatVersion3ReadmitsDestroyedKeys(t *testing.T) {
 	c.exits(0, "nodes [4 5] get seats again", "recover --destroyed 4,5 --propose recover.txt")
 	c.exits(0, "ended logins may return", "recover --destroyed 4,5 --accept-loss --propose lossy.txt")
 }
+
+// The replacement answers for node 4, but cannot promise that the lost key has stopped.
+func TestRecoverAfterALostMemberWasReplaced(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 6, func(g *client.Genesis) { twoGroups(g); g.Settings["probe-interval"] = "1h" })
+	current := c.follow("old")
+	c.check(c.increment(c.client("old"), inSecond))
+	c.stop("old/node-[45]")
+	c.tagma("node replace 4 --force --out fresh")
+	c.start("fresh")
+	testcluster.Until(c, "the order to seat the new key", func() bool { return current().Group(1).Orders.Step.Pending() })
+	c.exits(1, "not declared destroyed", "recover --yes")
+	c.tagma(c.next("planned"))
+	c.requireCounter(c.client("old"), inSecond, 1, 1)
+}

@@ -200,7 +200,8 @@ func (t *turn) replaceGroup(ctx context.Context, g brokenGroup) error {
 // repair runs a printed command that rebuilds groups within the cluster.
 func (t *turn) repair(ctx context.Context, step []string, groups []brokenGroup, planned model.Moment) error {
 	ids := strings.Split(flagValue(step, "--destroyed"), ",")
-	destroyed := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !slices.Contains(ids, n.String()) })
+	// Of a node that has been replaced, the command declares only the old key.
+	destroyed := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !slices.Contains(ids, n.String()) || n.revived.Load() })
 	var keys []string
 	for _, n := range destroyed {
 		if !n.faulty() && !t.outdated.Load() { // the suspect's key may be changing, and protocol 3 only evicts

@@ -54,6 +54,7 @@ type node struct {
 	address string // as registered
 
 	lost    atomic.Bool  // it cannot start until it is replaced
+	revived atomic.Bool  // it was lost, and runs with a new key
 	upSince atomic.Int64 // the model.Moment since which it runs undisturbed; 0 if it does not
 
 	mu      sync.Mutex // held for as long as somebody keeps the node stopped
@@ -124,7 +125,9 @@ func (s *site) install(registered health.Node) error {
 	s.spares = slices.Delete(s.spares, i, i+1)
 	s.mu.Unlock()
 	return n.restart(func() error {
-		n.lost.Store(false)
+		if n.lost.Swap(false) {
+			n.revived.Store(true)
+		}
 		return cmp.Or(os.RemoveAll(n.dir()), os.Rename(s.run.path(spare), n.dir()))
 	})
 }

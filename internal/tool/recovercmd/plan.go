@@ -68,7 +68,7 @@ func (p *planner) plan(broken []*directory.Group) (*plan, error) {
 	}
 	for _, g := range broken {
 		x := p.survey(g, declared)
-		if !g.FencedBy(slices.Concat(x.Survivors, declared)) {
+		if !p.fenced(g, x.Survivors, declared) {
 			result.undeclared = append(result.undeclared, without(x.Missing, declared)...)
 			if !g.FencedBy(slices.Concat(x.Survivors, x.Missing)) {
 				return nil, advice.Refuse("leave fewer nodes out, or stop them for good and name them with --destroyed", "group %d could still form a quorum with the nodes of --without", g.ID)
@@ -91,6 +91,35 @@ func (p *planner) answering(g *directory.Group) []int {
 	return ascending(slices.Concat(p.present.Of(g.Seats), p.present.Of(g.Orders.Step.Next)))
 }
 
+// fenced reports whether a group's survivors and the destroyed nodes can stop it for good. A member that
+// answers only with its next key may be a replacement, which cannot promise that the old key stops.
+func (p *planner) fenced(g *directory.Group, survivors, destroyed []int) bool {
+	silent := without(g.Seats.Nodes, p.present.Of(g.Seats))
+	return g.FencedBy(slices.Concat(without(survivors, silent), destroyed))
+}
+
+// together returns broken groups that one command can repair. A command names nodes by ID, so it cannot
+// declare a replaced node's old key destroyed for one group while another group has the new key.
+func (p *planner) together(broken []*directory.Group) (groups []*directory.Group) {
+	var running []int
+	destroyed := p.given.Destroyed
+	for _, g := range broken {
+		x := p.survey(g, p.given.Destroyed)
+		if p.fenced(g, x.Survivors, p.given.Destroyed) {
+			x.Missing = nil
+		}
+		up := slices.DeleteFunc(p.answering(g), func(id int) bool { return !p.present[p.directory.Node(id).Key] })
+		if len(within(up, destroyed))+len(within(x.Missing, running)) == 0 {
+			groups = append(groups, g)
+			running, destroyed = ascending(slices.Concat(running, up)), ascending(slices.Concat(destroyed, x.Missing))
+		}
+	}
+	if groups == nil { // the command line is wrong, and the check of its premises says why
+		groups = broken
+	}
+	return groups[:min(len(groups), directory.MaxRecovered)]
+}
+
 // leftOut returns the running nodes that a group's plan does without. A command that names no nodes
 // keeps the choice of a recovery that can still succeed, so waiting does not bring a liar back.
 func (p *planner) leftOut(g *directory.Group) []int {
@@ -103,11 +132,16 @@ func (p *planner) leftOut(g *directory.Group) []int {
 
 // survey says who is left of a group, and what that means for its data.
 func (p *planner) survey(g *directory.Group, destroyed []int) groupPlan {
-	left := p.answering(g)
-	if r := p.directory.Recovery(g.ID); r != nil { // a survivor keeps its data when it rotates its key
+	left, r := p.answering(g), p.directory.Recovery(g.ID)
+	if r != nil { // a survivor keeps its data when it rotates its key
 		left = ascending(append(left, slices.DeleteFunc(without(r.Survivors, destroyed), func(id int) bool { return !p.present[p.directory.Node(id).Key] })...))
 	}
-	return planOf(p.directory, g, without(g.Voters(), left), without(left, p.leftOut(g)))
+	x := planOf(p.directory, g, without(g.Voters(), left), without(left, p.leftOut(g)))
+	// The next members may have nothing. A node that only rotates its key keeps the old one until the group is condemned.
+	if !g.Condemned() || r != nil && r.AcceptLoss {
+		x.loses(p.directory, lossOf(g, within(x.Survivors, p.present.Of(g.Seats))))
+	}
+	return x
 }
 
 // planOf describes a group that has no new members yet.
@@ -161,7 +195,8 @@ func (p *planner) place(g *directory.Group, x *groupPlan, needs *directory.Conce
 	}
 	p.seating.Take(x.Members)
 	x.UnderWay = r != nil && slices.Equal(r.Survivors, x.Survivors) && slices.Equal(r.Members, x.Members) &&
-		(r.AcceptLoss || !p.given.AcceptLoss) && (r.AcceptEmpty || !p.given.AcceptEmpty)
+		(r.AcceptLoss || !p.given.AcceptLoss) && (r.AcceptEmpty || !p.given.AcceptEmpty) &&
+		len(without(within(needs.Destroyed, g.Voters()), r.Destroyed)) == 0
 	if lacks := p.lacking[g.ID]; lacks.AcceptLoss && slices.Equal(r.Survivors, x.Survivors) { // the logs have been read, and not just counted
 		x.UnderWay = false
 		if lacks.AcceptEmpty {

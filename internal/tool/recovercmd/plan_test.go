@@ -2,10 +2,11 @@ package recovercmd
 
 import (
 	"fmt"
-	"github.com/spf13/cobra"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
@@ -150,6 +151,62 @@ func TestPlanAsksForWhatTheNewMembersLack(t *testing.T) {
 		next := (&repair{Program: &Program{Name: "tagma"}, cmd: &cobra.Command{}}).nextRepair(s, p)
 		if next != want || (p.groups[0].Loss != lossNone) != lacks.AcceptLoss {
 			t.Errorf("the plan loses %s and goes on with %q, want %q", p.groups[0].Loss, next, want)
+		}
+	}
+}
+
+// withReplacement has given node 7 a new key, which group 1 has been ordered to seat.
+func withReplacement(s *directory.Snapshot) *directory.Snapshot {
+	g, n := s.Group(1), s.Node(7)
+	n.Key = directorytest.Signer(40).Public()
+	g.Orders.Step.Next = directory.Seats{Members: g.Seats.Members.Replace(3, n.Node), Nodes: g.Seats.Nodes}
+	return s
+}
+
+func TestPlanExpectsNothingOfAReplacement(t *testing.T) {
+	for loss, down := range map[string][]int{lossNone: {6}, lossRecent: {5, 6}, lossAll: {4, 5, 6}} {
+		p, err := planFor(withReplacement(cluster(8)), down, directory.Concessions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		// Its log is still read, because the group may have seated it without telling the directory.
+		if g := p.groups[0]; g.Loss != loss || !slices.Equal(p.undeclared, down) || !slices.Contains(g.Survivors, 7) {
+			t.Errorf("without nodes %v, the plan is %+v, want a loss of %s", down, p, loss)
+		}
+	}
+}
+
+func TestPlanDeclaresMoreNodesToAStalledRecovery(t *testing.T) {
+	s, err := cluster(8).Preview(&directory.Recover{Groups: []directory.Replacement{{Group: 1, Survivors: []int{4, 5, 7}, Members: []int{4, 5, 7, 0}}}}, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s = withReplacement(s)
+	for _, given := range []directory.Concessions{{}, destroyed(6)} {
+		if p, err := planFor(s, []int{6}, given); err != nil || p.groups[0].UnderWay || !slices.Equal(p.needs.Destroyed, []int{6}) {
+			t.Errorf("with %+v, the plan is %+v: %v", given, p, err)
+		}
+	}
+}
+
+// Nodes 6 and 7 are both replaced, and two groups have been ordered to seat different ones first.
+func TestPlanSeparatesGroupsThatNeedOtherKeysDestroyed(t *testing.T) {
+	s, present := withReplacement(cluster(8)), health.Presence{}
+	first, second := s.Group(1), new(*s.Group(1))
+	s.Node(6).Key = directorytest.Signer(41).Public()
+	second.ID, second.Orders.Step.Next.Members = 2, first.Seats.Members.Replace(2, s.Node(6).Node)
+	for _, n := range s.Nodes {
+		present[n.Key] = true
+	}
+	for _, c := range []struct {
+		given []int
+		want  *directory.Group
+	}{{nil, first}, {[]int{6}, first}, {[]int{7}, second}} {
+		planning := &planner{directory: s, present: present, given: destroyed(c.given...)}
+		groups := planning.together([]*directory.Group{first, second})
+		p, err := planning.plan(groups)
+		if err != nil || !slices.Equal(groups, []*directory.Group{c.want}) || len(p.needs.Destroyed) != 1 || present.NotDestroyed(s, groups, p.needs.Destroyed) != nil {
+			t.Errorf("with the destroyed nodes %v, the plan is %+v: %v", c.given, p, err)
 		}
 	}
 }

@@ -60,6 +60,7 @@ type repairReport struct {
 	Proposal *governance.Report `json:"proposal,omitempty"`
 
 	Unreachable []int `json:"unreachable,omitempty"` // nodes that are up, but answer only through others
+	Remaining   int   `json:"remaining,omitempty"`   // broken groups that need another command
 }
 
 // Command returns `recover`, with its subcommand `quorum`.
@@ -173,20 +174,23 @@ func (r *repair) checkPremises(s *directory.Snapshot, a health.Attendance, broke
 }
 
 func (r *repair) repairGroups(ctx context.Context, s *directory.Snapshot, a health.Attendance) error {
-	broken := slices.DeleteFunc(s.LiveGroups()[1:], func(g *directory.Group) bool {
+	all := slices.DeleteFunc(s.LiveGroups()[1:], func(g *directory.Group) bool {
 		return !a.Broken(ctx, r.conn, g, health.PresenceTimeout(r.options.Timeout))
 	})
+	planning := &planner{directory: s, present: a.Presence, given: r.given, without: r.without}
+	broken := planning.together(all)
 	if err := r.checkPremises(s, a, broken); err != nil {
 		return err
 	}
-	if len(broken) > directory.MaxRecovered {
-		r.Notice("this plan has the first %d of %d broken groups; repeat the command for the others", directory.MaxRecovered, len(broken))
-		broken = broken[:directory.MaxRecovered]
+	r.report.Remaining = len(all) - len(broken)
+	if r.report.Remaining > 0 {
+		r.Notice("this plan has %d of %d broken groups; afterwards, run `%s` for the others", len(broken), len(all), r.nextPlan())
 	}
 	if len(broken) == 0 && (!r.yes || !s.Recovering()) {
 		return r.tell("healthy", "every group has its quorum, and none needs a recovery%s; `tagma status` shows single nodes that have failed", a.CutOff())
 	}
-	p, err := (&planner{directory: s, present: a.Presence, given: r.given, without: r.without, lacking: r.lacking(ctx, s, broken)}).plan(broken)
+	planning.lacking = r.lacking(ctx, s, broken)
+	p, err := planning.plan(broken)
 	if err != nil {
 		return err
 	}
@@ -233,6 +237,11 @@ func (r *repair) faultyFlag() []string {
 		return nil
 	}
 	return []string{"--faulty", commas(r.options.Faulty)}
+}
+
+// nextPlan returns the command line that only prints a plan.
+func (r *repair) nextPlan() string {
+	return commandLine(append([]string{r.Name, "recover"}, r.sharedFlags()...)...)
 }
 
 // nextRepair returns the command line that carries out a plan.
@@ -286,6 +295,10 @@ func (r *repair) carryOut(ctx context.Context, p *plan, change *directory.Recove
 		if err := c.Follow(ctx, p.command(func(groupPlan) bool { return true })); err != nil {
 			return err
 		}
+	}
+	if r.report.Remaining > 0 {
+		r.report.Next = r.nextPlan()
+		return r.tell(governance.Complete, "the new groups serve, but %d more are broken; next, run:\n  %s", r.report.Remaining, r.report.Next)
 	}
 	if len(p.needs.Destroyed) == 0 {
 		return r.tell(governance.Complete, "complete: the new groups serve")
