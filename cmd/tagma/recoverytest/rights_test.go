@@ -92,11 +92,14 @@ func TestBackupOutlivesAllItsOperators(t *testing.T) {
 func TestRestoreHeedsTheRecordsOfOtherClusters(t *testing.T) {
 	testenv.FullTier(t)
 	c := newCluster(t, 1, func(g *client.Genesis) { g.Operators = make([]string, 2) })
+	c.tagma("put k saved")
 	c.tagma("backup monday")
 	c.tagma("restore monday --dir second --operator old/operator")
 	c.tagma("client revoke client-1") // without the key that the second cluster has added
 	c.stop("old/node-*")
 	c.start("second/node-*")
+	c.tagma("put k later --dir second")
+	c.exits(2, "The backup is of cluster", "restore monday --keyspace default --dir second")
 	c.tagma("backup tuesday --dir second")
 	c.tagma("operator threshold 2 --dir second")
 	c.stop("second/node-*")

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -280,7 +281,7 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot, ha
 	case s.Head.Threshold > 1:
 		return id, advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE", "a restore needs the signatures of %d operators", s.Head.Threshold)
 	case hasData && !x.Replace:
-		return id, x.askToConfirm()
+		return id, x.askToConfirm(cluster)
 	case x.command.Cluster != cluster && !x.Replace:
 		return id, advice.Usage("compare that with the cluster that you expect, and add --yes", "the backup is of cluster %s, and this is %s", x.command.Cluster, cluster)
 	default:
@@ -305,8 +306,9 @@ func (x *keyspaceRestore) isProposed(c directory.Command) bool {
 	return ok && signed.Plan == x.command.Plan && bytes.Equal(signed.Target, x.command.Target)
 }
 
-// askToConfirm says what the restore would destroy, and whom it would let in.
-func (x *keyspaceRestore) askToConfirm() error {
+// askToConfirm says what the restore would destroy, and whom it would let in. The same --yes
+// admits the backup of another cluster, so it says that too.
+func (x *keyspaceRestore) askToConfirm(cluster wire.Digest) error {
 	next, rights := "choose another name with --as, or add --yes", ""
 	if x.result.Rights != "" {
 		rights = ", and with it " + x.result.Rights
@@ -320,6 +322,9 @@ func (x *keyspaceRestore) askToConfirm() error {
 	}
 	if x.result.Uncompared != nil {
 		when += ". It may change no key: the two were not compared, because " + causeOf(x.result.Uncompared)
+	}
+	if x.command.Cluster != cluster {
+		when += fmt.Sprintf(". The backup is of cluster %s, and this is %s", x.command.Cluster, cluster)
 	}
 	return advice.Usage(next, "this restores backup %s of %s%s. %q has data, which the restore deletes for good with all its history %s",
 		x.result.Backup, x.command.Taken, rights, x.command.Target, when)
