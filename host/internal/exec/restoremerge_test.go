@@ -8,8 +8,10 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestStagedMergeWritesOnlyWhatDiffers(t *testing.T) {
@@ -92,5 +94,43 @@ func TestStagedMergeGivesAWrapperEveryRow(t *testing.T) {
 	})
 	if len(equal) != len(page) || !slices.Equal(got, []string{"keep", "rewritten", "replace"}) {
 		t.Errorf("%d rows were merged, and the values are %q", len(equal), got)
+	}
+}
+
+// The second restore may begin before the first one's staging is discarded.
+func TestStagedSwitchAfterAnotherLeavesNothingNewer(t *testing.T) {
+	l := newUploaded(t)
+	l.phases(directory.RestoreChecking, directory.RestoreClosing, directory.RestoreSwitching)
+	l.kv(kv.Put{Key: []byte("added"), Value: []byte("later")})
+	l.kv(kv.Access{Do: kv.RoleAdd, Role: "later"})
+	grant := l.Control().Policy.Staging()
+	grant.ID[0]++
+	l.begin.ID = grant.ID
+	for i := range l.pages {
+		l.pages[i].ID = grant.ID
+	}
+	begin := pbft.NewRequest(l.epoch.Config, l.operator, pbft.Request{Session: sessionAt(l.wall, 255), Number: 1, Keyspace: pbft.ClusterKeyspace},
+		[][]byte{control.EncodeOp(1, &control.Stage{Restore: control.Restore{Keyspace: []byte("space"), Step: control.RestoreBegin, ID: grant.ID, Link: l.begin.Link, Proof: l.begin.Proof}})})
+	l.grantStaging(grant, begin)
+	l.load(l.pages)
+	l.phases(directory.RestoreChecking, directory.RestoreClosing, directory.RestoreSwitching)
+	l.require("key", "saved")
+	l.require("added", "")
+	if r, _ := l.kv(kv.Access{Do: kv.RoleList}); len(r.Reply.(kv.AccessReply).Names) > 0 {
+		t.Errorf("a later role is left: %+v", r.Reply)
+	}
+}
+
+func TestStagedMergeOfAnEqualRowWritesNothing(t *testing.T) {
+	slot, name := newUploaded(t).track(), []byte("merged")
+	lo, _ := verbatimRows(kv.Machine{})
+	page := control.RestorePage{{Key: lo, Value: make([]byte, 64<<10)}}
+	before := slot.cost
+	slot.restorePage(kv.Machine{}, name, page)
+	write, s := slot.cost-before, slot.staging(name)
+	equal, _ := s.merge(kv.Machine{}, page, false)
+	before = slot.cost
+	if s.restoreMerged(kv.Machine{}, page, equal); slot.cost-before > write/2 {
+		t.Errorf("an equal row costs %d, and writing it %d", slot.cost-before, write)
 	}
 }

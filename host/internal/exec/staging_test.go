@@ -15,25 +15,26 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// tell has the group's only member state a fact.
-func (l *restoring) tell(topic control.Topic, number uint64, fact codec.Value) {
+// tell has the group's only member state a fact. Other requests may follow in the same slot.
+func (l *restoring) tell(topic control.Topic, number uint64, fact codec.Value, then ...*pbft.Request) {
 	l.sessions++
 	op := control.EncodeOp(1, &control.Witness{Epoch: 1, Statements: []control.Statement{control.NewStatement(topic, 0, number, codec.Encode(fact))}})
-	l.batch(pbft.NewRequest(l.epoch.Config, directorytest.Signer(1), pbft.Request{Session: sessionAt(l.wall, l.sessions), Number: 1, Keyspace: pbft.ClusterKeyspace}, [][]byte{op}))
+	first := pbft.NewRequest(l.epoch.Config, directorytest.Signer(1), pbft.Request{Session: sessionAt(l.wall, l.sessions), Number: 1, Keyspace: pbft.ClusterKeyspace}, [][]byte{op})
+	l.batch(append([]*pbft.Request{first}, then...)...)
 }
 
-func (l *restoring) grantStaging(grant directory.RestoreGrant) {
+func (l *restoring) grantStaging(grant directory.RestoreGrant, then ...*pbft.Request) {
 	p := *l.Control().Policy
 	p.Number, p.Threshold, p.Protocol = p.Number+1, 1, l.Protocol()
 	p.Restore, p.Spare = directory.RestoreGrant{}, codec.Spare(codec.Encode(&directory.StagedRestore{RestoreGrant: grant}))
-	l.tell(control.TopicPolicy, p.Number, &p)
+	l.tell(control.TopicPolicy, p.Number, &p, then...)
 }
 
 // phases orders tasks, and reports whether the last has ended in its first slot.
 func (l *restoring) phases(phases ...directory.RestorePhase) (done bool) {
 	for _, phase := range phases {
 		number := l.Control().Orders.Number + 1
-		l.tell(control.TopicOrders, number, &directory.Orders{Number: number, Task: directory.RestoreTask{ID: restoreID, Phase: phase, Keyspaces: 1}.Task(number)})
+		l.tell(control.TopicOrders, number, &directory.Orders{Number: number, Task: directory.RestoreTask{ID: l.begin.ID, Phase: phase, Keyspaces: 1}.Task(number)})
 	}
 	_, pending := l.Control().Restore()
 	return !pending

@@ -30,3 +30,25 @@ func TestWritingDuringAScan(t *testing.T) {
 		}
 	}
 }
+
+// A row is in a write buffer on one replica and saved on another, and both must give the same answer.
+func TestCompareKnowsSavedAndBufferedValues(t *testing.T) {
+	slots := history(1, 10, 200)
+	for saved := range len(slots) {
+		r := must(start(t, slots, Options{Store: storage.NewMemRows()}))
+		for r.advance(saved); r.seq < 10; {
+			r.execute()
+		}
+		rows, seen := slots[10].rows, 0
+		r.Compare(rowStart, rowEnd, func(key []byte, length int, has func([]byte) bool) bool {
+			if !has(rows[string(key)]) || has(bytes.Repeat([]byte{0xff}, max(1, length))) {
+				t.Fatalf("with %d saved slots, row %x compares wrongly", saved, key)
+			}
+			seen++
+			return true
+		})
+		if seen != len(rows) {
+			t.Errorf("with %d saved slots, it saw %d of %d rows", saved, seen, len(rows))
+		}
+	}
+}

@@ -54,7 +54,7 @@ const (
 	entryFirewall  = "firewall"
 	entryInterrupt = "interrupt"
 
-	// FullDisk is the entry that needs a mount namespace; see [Isolate].
+	// FullDisk is the entry that needs a mount namespace; see inject.Isolate.
 	FullDisk = "full-disk"
 )
 

@@ -139,3 +139,14 @@ func TestOnlyAnAnnouncedLossExcusesHalfATransfer(t *testing.T) {
 		t.Error("an announced loss may not leave half a transfer")
 	}
 }
+
+func TestJournalReportsEachKindOfViolationOnce(t *testing.T) {
+	j, timeout := newJournal(io.Discard, nil), errors.New("a call has timed out")
+	for _, err := range []error{nil, timeout, errors.Join(timeout, model.Durability.Violated("%s is lost", "a")),
+		model.Durability.Violated("%s is lost", "b"), model.Revocation.Violated("a key is back")} {
+		j.note("puts", err)
+	}
+	if v := j.report.Violations; len(v) != 2 || v[0].Text != "a is lost" || v[1].Rule != model.Revocation {
+		t.Errorf("the report has %v", v)
+	}
+}

@@ -151,3 +151,14 @@ func TestUsageAboveAnyBoundIsALeak(t *testing.T) {
 		}
 	}
 }
+
+func TestPatienceRetriesNoViolation(t *testing.T) {
+	next := Durability.Violated("a write is missing")
+	err := Patience(time.Minute).Require(t.Context(), WayBack, "the audit", func() (err error) {
+		err, next = next, nil
+		return err
+	})
+	if ruleOf(err) != Durability {
+		t.Errorf("a violation that does not recur gives %v", err)
+	}
+}
