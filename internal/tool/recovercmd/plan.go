@@ -42,6 +42,7 @@ type plan struct {
 	// needs is what the operator has given, and what else the repair takes.
 	needs      directory.Concessions
 	undeclared []int // those of needs.Destroyed that the operator has not named
+	unreplaced []int // those of needs.Destroyed that do not run with a new key
 }
 
 // planner decides from a directory and from the nodes that answer. Equal inputs give an equal
@@ -77,6 +78,7 @@ func (p *planner) plan(broken []*directory.Group) (*plan, error) {
 		result.groups = append(result.groups, x)
 	}
 	result.undeclared, result.needs.Destroyed = ascending(result.undeclared), ascending(append(declared, result.undeclared...))
+	result.unreplaced = without(result.needs.Destroyed, p.running(result.needs.Destroyed))
 	p.seating = salvage.NewSeating(p.directory, result.needs.Destroyed)
 	for i, g := range broken {
 		if err := p.place(g, &result.groups[i], &result.needs); err != nil {
@@ -89,6 +91,11 @@ func (p *planner) plan(broken []*directory.Group) (*plan, error) {
 // answering returns the members that answer with a key that they have in the group.
 func (p *planner) answering(g *directory.Group) []int {
 	return ascending(slices.Concat(p.present.Of(g.Seats), p.present.Of(g.Orders.Step.Next)))
+}
+
+// running returns those of some nodes that answer with their newest key.
+func (p *planner) running(ids []int) []int {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int) bool { return !p.present[p.directory.Node(id).Key] })
 }
 
 // fenced reports whether a group's survivors and the destroyed nodes can stop it for good. A member that
@@ -108,7 +115,7 @@ func (p *planner) together(broken []*directory.Group) (groups []*directory.Group
 		if p.fenced(g, x.Survivors, p.given.Destroyed) {
 			x.Missing = nil
 		}
-		up := slices.DeleteFunc(p.answering(g), func(id int) bool { return !p.present[p.directory.Node(id).Key] })
+		up := p.running(p.answering(g))
 		if len(within(up, destroyed))+len(within(x.Missing, running)) == 0 {
 			groups = append(groups, g)
 			running, destroyed = ascending(slices.Concat(running, up)), ascending(slices.Concat(destroyed, x.Missing))
@@ -134,7 +141,7 @@ func (p *planner) leftOut(g *directory.Group) []int {
 func (p *planner) survey(g *directory.Group, destroyed []int) groupPlan {
 	left, r := p.answering(g), p.directory.Recovery(g.ID)
 	if r != nil { // a survivor keeps its data when it rotates its key
-		left = ascending(append(left, slices.DeleteFunc(without(r.Survivors, destroyed), func(id int) bool { return !p.present[p.directory.Node(id).Key] })...))
+		left = ascending(append(left, p.running(without(r.Survivors, destroyed))...))
 	}
 	x := planOf(p.directory, g, without(g.Voters(), left), without(left, p.leftOut(g)))
 	// The next members may have nothing. A node that only rotates its key keeps the old one until the group is condemned.

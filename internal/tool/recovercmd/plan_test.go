@@ -170,7 +170,7 @@ func TestPlanExpectsNothingOfAReplacement(t *testing.T) {
 			t.Fatal(err)
 		}
 		// Its log is still read, because the group may have seated it without telling the directory.
-		if g := p.groups[0]; g.Loss != loss || !slices.Equal(p.undeclared, down) || !slices.Contains(g.Survivors, 7) {
+		if g := p.groups[0]; g.Loss != loss || !slices.Equal(p.undeclared, down) || !slices.Equal(p.unreplaced, down) || !slices.Contains(g.Survivors, 7) {
 			t.Errorf("without nodes %v, the plan is %+v, want a loss of %s", down, p, loss)
 		}
 	}
@@ -205,7 +205,7 @@ func TestPlanSeparatesGroupsThatNeedOtherKeysDestroyed(t *testing.T) {
 		planning := &planner{directory: s, present: present, given: destroyed(c.given...)}
 		groups := planning.together([]*directory.Group{first, second})
 		p, err := planning.plan(groups)
-		if err != nil || !slices.Equal(groups, []*directory.Group{c.want}) || len(p.needs.Destroyed) != 1 || present.NotDestroyed(s, groups, p.needs.Destroyed) != nil {
+		if err != nil || !slices.Equal(groups, []*directory.Group{c.want}) || len(p.needs.Destroyed) != 1 || len(p.unreplaced) > 0 || present.NotDestroyed(s, groups, p.needs.Destroyed) != nil {
 			t.Errorf("with the destroyed nodes %v, the plan is %+v: %v", c.given, p, err)
 		}
 	}

@@ -298,12 +298,12 @@ func (r *repair) carryOut(ctx context.Context, p *plan, change *directory.Recove
 	}
 	if r.report.Remaining > 0 {
 		r.report.Next = r.nextPlan()
-		return r.tell(governance.Complete, "the new groups serve, but %d more are broken; next, run:\n  %s", r.report.Remaining, r.report.Next)
+		return r.tell(governance.Complete, "the new groups serve, but others are still broken; next, run:\n  %s", r.report.Next)
 	}
-	if len(p.needs.Destroyed) == 0 {
+	if len(p.unreplaced) == 0 {
 		return r.tell(governance.Complete, "complete: the new groups serve")
 	}
-	return r.tell(governance.Complete, "complete: the new groups serve; next, give %s new keys with `tagma node replace`, or use `tagma node remove`", nodeList(p.needs.Destroyed))
+	return r.tell(governance.Complete, "complete: the new groups serve; next, give %s new keys with `tagma node replace`, or use `tagma node remove`", nodeList(p.unreplaced))
 }
 
 // byHand names the commands for a cluster whose protocol version lets no node rebuild a group.
