@@ -21,7 +21,7 @@ const (
 // Limits on what one peer may cost this replica. Each burst is the capacity of a
 // token bucket, and each rate is what the bucket regains in one tick.
 const (
-	// Bytes retransmitted to the peer.
+	// Bytes retransmitted to the peer, and as many of requests that are forwarded to it.
 	repairBurst = 8 << 20
 	repairRate  = 256 << 10
 
@@ -64,7 +64,7 @@ type admission struct {
 }
 
 type peerLimits struct {
-	decode, viewChanges, newViews, repair tokenBucket
+	decode, viewChanges, newViews, repair, forward tokenBucket
 
 	statusAt  Ticks // of its last status request
 	statuses  int   // requests in that tick
@@ -78,6 +78,7 @@ func newAdmission(members int) admission {
 		viewChanges: verify,
 		newViews:    verify,
 		repair:      tokenBucket{limit: flow.Limit{Burst: repairBurst, Rate: repairRate}},
+		forward:     tokenBucket{limit: flow.Limit{Burst: repairBurst, Rate: repairRate}},
 	}}, members)}
 }
 
@@ -131,4 +132,9 @@ func (a *admission) status(now Ticks, from int) Verdict {
 // repair charges for retransmitting a frame.
 func (a *admission) repair(now Ticks, to int, f *wire.Frame) Verdict {
 	return a.peers[to].repair.take(now, len(f.Raw()))
+}
+
+// forward charges for forwarding a request. The primary cannot use up these tokens with fetches.
+func (a *admission) forward(now Ticks, to int, f *wire.Frame) Verdict {
+	return a.peers[to].forward.take(now, len(f.Raw()))
 }

@@ -50,15 +50,15 @@ func (r *Replica) noteLateness(from int, q *Request) {
 // offerRequest announces a request that has become pending, if it is large or others wait for it.
 // The primary also does so if peers have lately had to fetch this client's requests, and sending
 // them to all itself would load its link. It does send a few, which saves them a round trip.
-// A request that a batch wanted does not wait for holders.
-func (r *Replica) offerRequest(e *entry, wanted bool) {
+// An urgent request does not wait for holders: a batch wants it, or a backup is timing it.
+func (r *Replica) offerRequest(e *entry, urgent bool) {
 	f := e.request.Frame()
 	late := false
 	if r.isPrimary() && r.offers.enabled && r.pool.late[e.request.Client] {
 		late = r.now < r.offers.pushedBy
 		r.offers.notePush(r.now, int(r.n-1)*len(f.Raw()))
 	}
-	e.waiting = !wanted && (late || r.offers.mustWait(r.now, len(f.Raw())) || r.offers.holders(f.Digest()).Has(r.cfg.Primary(r.view)))
+	e.waiting = !urgent && (late || r.offers.mustWait(r.now, len(f.Raw())) || r.offers.holders(f.Digest()).Has(r.cfg.Primary(r.view)))
 	if e.waiting || r.offers.byDigest[f.Digest()] != nil {
 		x := r.offers.hold(e, r.now)
 		r.announce(x)
@@ -132,13 +132,13 @@ func (r *Replica) offerOf(from int, claim message.Holding) *offer {
 
 // displaces reports whether a request from a peer takes the place of one with its number
 // that still waits for holders. The backups may be timing it, and never accept the other.
-func (r *Replica) displaces(q *Request, rival *entry) bool {
+func (r *Replica) displaces(from int, q *Request, rival *entry) bool {
 	f := q.Frame()
 	if !rival.waiting || f.Digest() == rival.request.Frame().Digest() {
 		return false
 	}
 	x := r.offers.byDigest[f.Digest()]
-	return x == nil || x.overdue != 0
+	return (x == nil || x.overdue != 0) && r.judgeNow(q) == Admissible && r.pool.admits(q, from, r.isPrimary())
 }
 
 // judgeOffer releases a request for ordering once a quorum holds it. A backup starts its

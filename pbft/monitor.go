@@ -182,7 +182,7 @@ func (m *primaryMonitor) requestPostponed(now Ticks, e, oldest *entry) {
 // isOverdue reports whether a request was T old, and relayed for T/2, at the given time.
 // Under load a request can be old before it becomes the oldest and is relayed.
 func (m *primaryMonitor) isOverdue(e *entry, at Ticks) bool {
-	return e.relayed != 0 && at > max(max(e.arrived, m.start)+m.timeout, e.relayed+m.timeout/2)
+	return e.relayed != 0 && at > max(max(e.arrived, m.start)+m.timeout, max(e.relayed, e.yielded)+m.timeout/2)
 }
 
 // diskStalled abdicates once, and not again until slots have been quick: if they stay

@@ -15,11 +15,11 @@ func (r *Replica) onRequest(from int, q *Request) {
 	wanted := r.store.AddRequest(q)
 	r.recheck = r.recheck || wanted
 	pulled := from >= 0 && r.offers.takePulled(q.Frame(), r.cfg.Members[from], r.now, 2*r.p.ViewTimeout)
-	if e := r.pool.find(q); e != nil && from >= 0 && !wanted && r.displaces(q, e) {
+	if e := r.pool.find(q); e != nil && from >= 0 && !wanted && r.displaces(from, q, e) {
 		r.pool.discard(e)
 	} else if e != nil {
 		if from >= 0 && !pulled {
-			e.by.Add(from)
+			r.onRelayedAgain(from, q, e)
 		}
 		return
 	}
@@ -36,18 +36,18 @@ func (r *Replica) onRequest(from int, q *Request) {
 		r.eff.Refused = append(r.eff.Refused, Refusal{q, Refused})
 		return
 	}
-	e := r.pool.add(q, r.now, from)
-	if e == nil {
+	if !r.pool.admits(q, from, r.isPrimary()) {
 		r.pool.refused(q.Client)
 		r.eff.Refused = append(r.eff.Refused, Refusal{q, Busy})
 		return
 	}
+	e := r.pool.add(q, r.now, from)
 	e.fit, e.proposed, e.at, e.wall = r.exec.ordered+1, wanted && r.isProposed(q), ^Seq(0), r.wall
 	if from >= 0 {
 		e.by.Add(from)
 	}
 	r.store.KeepRequest(q)
-	r.offerRequest(e, wanted)
+	r.offerRequest(e, wanted || from >= 0 && r.isPrimary())
 }
 
 // isProposed reports whether a batch of the present view that has yet to execute names a request.
@@ -167,6 +167,7 @@ func (r *Replica) onPrePrepare(m *Message, v *Vote) {
 	}
 	r.log.accept(m, r.now).wall = r.wall
 	r.store.Named(v.Digest)
+	r.fetchDuringProbation(v.Digest)
 	for _, p := range s.prepares {
 		if p != nil {
 			r.crossCheck(s, p)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/quorum"
 )
 
@@ -37,24 +38,28 @@ type entry struct {
 	postponed bool  // it was ordered, but the requests before it used up the batch's cost limit
 	fair      bool  // that batch began with a client whose turn it was
 	turn      Ticks // when it was last postponed fairly, or first postponed
+	yields    int   // times that other requests of its own client used up its batch out of order
+	yielded   Ticks // the last of those
 
 	// What the primaryMonitor knows of the request in the present view.
 	relayed   Ticks // when it was sent to all; 0: not yet
 	forwarded Ticks // when it was sent to the primary alone; 0: not yet
 	passed    int   // slots that were ordered without it while it was overdue
+	judged    Seq   // like fit, but by a slow clock, and only during probation
 }
 
 // requestPool holds the admissible requests that have not executed, and picks the
 // primary's batches from them so that no client starves. Beyond the quota each peer
 // has one reserved place: a backup must be able to hand the primary the request for
-// which it is about to suspect it.
+// which it is about to suspect it. The primary has more of them; see admits.
 type requestPool struct {
+	n     quorum.Size
 	quota quota
 	byKey map[requestKey]*entry // bounded by the quota
 	order []*entry              // by arrival; up to half may be gone
 	gone  int
-	left  map[requestKey]*entry  // executed in this tick: the host may still postpone them
-	led   map[auth.PublicKey]Seq // last slot that a client's request began; of clients that are pending or led recently
+	left  map[requestKey]departure // executed in this tick: the host may still postpone them
+	led   map[auth.PublicKey]Seq   // last slot that a client's request began; of clients that are pending or led recently
 
 	// Since the last compaction.
 	discarded int                     // bytes of requests that left unexecuted and are still in the content store
@@ -62,8 +67,17 @@ type requestPool struct {
 	busy      map[auth.PublicKey]bool // pending clients that ran into the quota
 }
 
-func newRequestPool(p *Params) requestPool {
-	return requestPool{quota: newQuota(p), byKey: map[requestKey]*entry{}, left: map[requestKey]*entry{},
+// departure is a request of a slot that has just executed.
+type departure struct {
+	entry     *entry // nil: it was not pending here
+	postponed bool
+	// batch is set if it was postponed before, and another request of its client began the slot
+	// out of order. It has the slot's requests that could execute, in order.
+	batch []*Request
+}
+
+func newRequestPool(p *Params, n quorum.Size) requestPool {
+	return requestPool{n: n, quota: newQuota(p), byKey: map[requestKey]*entry{}, left: map[requestKey]departure{},
 		led: map[auth.PublicKey]Seq{}, late: map[auth.PublicKey]bool{}, busy: map[auth.PublicKey]bool{}}
 }
 
@@ -79,13 +93,28 @@ func (p *requestPool) refused(client auth.PublicKey) {
 	}
 }
 
-// add takes a request from a client or from a peer. It returns nil if there is no room.
+// admits reports whether there is room for a request from a client or from a peer.
+//
+// A backup times every request that it forwards, and the client may have used up its quota at the
+// primary with others. So the primary takes another quota of each client from each peer, as far
+// as the bounds of the whole pool allow [I7, I9].
+func (p *requestPool) admits(q *Request, from int, primary bool) bool {
+	if full := p.full(q); !full || from < 0 {
+		return !full
+	}
+	all, own := p.guests(from, q.Client)
+	if all.count == 0 {
+		return true
+	}
+	limits, total, size := p.quota.p, p.quota.total, len(q.Frame().Raw())
+	return primary && own.count < limits.ClientCount && own.size+size <= limits.ClientSize && total.count < limits.PendingCount &&
+		(all.size+size <= message.RequestCeiling || total.size+size <= limits.PendingSize-limits.PendingSize/quotaReserve)
+}
+
+// add takes a request that the pool admits.
 func (p *requestPool) add(q *Request, now Ticks, from int) *entry {
 	e := &entry{request: q, arrived: now}
 	if p.full(q) {
-		if from < 0 || p.hasGuest(from) {
-			return nil
-		}
 		e.guest = from + 1
 	}
 	p.insert(len(p.order), e)
@@ -122,20 +151,31 @@ func (p *requestPool) executed(seq Seq, requests []*Request, judge func(*Request
 		return
 	}
 	head, first := requests[0], p.find(requests[0])
+	var executable []*Request
 	for _, q := range requests {
 		e := p.find(q)
 		if e == nil {
+			if p.left[keyOf(q)].postponed { // in an earlier slot
+				delete(p.left, keyOf(q))
+			}
 			continue
 		}
 		each(q.Client)
+		d := departure{entry: e}
 		if head.Client == q.Client {
 			e.fair = first != nil && first.arrived <= e.arrived
+			if !e.fair && e.postponed {
+				if executable == nil {
+					executable = executableOf(requests, judge)
+				}
+				d.batch = executable
+			}
 		} else {
 			// A head that was not pending counts only if it may execute. Otherwise a
 			// key made up for each batch would always have the next turn.
 			e.fair = p.led[head.Client] <= p.led[q.Client] && (first != nil || judge(head) == Admissible)
 		}
-		p.left[keyOf(q)] = e
+		p.left[keyOf(q)] = d
 		if e.request.Frame().Digest() != q.Frame().Digest() {
 			p.discard(e) // another request used its number
 		} else {
@@ -145,15 +185,38 @@ func (p *requestPool) executed(seq Seq, requests []*Request, judge func(*Request
 	p.led[head.Client] = seq
 }
 
+// executableOf returns the requests of a batch that the host will not skip.
+func executableOf(requests []*Request, judge func(*Request) Admission) []*Request {
+	seen := map[requestKey]bool{}
+	return slices.DeleteFunc(slices.Clone(requests), func(q *Request) bool {
+		repeated := seen[keyOf(q)]
+		seen[keyOf(q)] = true
+		return repeated || judge(q) != Admissible
+	})
+}
+
+// spentByOwnClient reports whether the last request that ran before a postponed one was of the same client.
+func (p *requestPool) spentByOwnClient(q *Request, batch []*Request) bool {
+	first := slices.IndexFunc(batch, func(x *Request) bool { return p.left[keyOf(x)].postponed })
+	return first > 0 && batch[first-1].Client == q.Client
+}
+
 // requeue takes back a request that the host postponed, with its age unchanged. It
 // returns nil if the request was not pending here, or is pending again.
 func (p *requestPool) requeue(q *Request, now Ticks) *entry {
 	old := p.left[keyOf(q)]
-	if old == nil || p.find(q) != nil {
+	old.postponed = true
+	p.left[keyOf(q)] = old
+	if old.entry == nil || p.find(q) != nil {
 		return nil
 	}
-	e := *old
+	e := *old.entry
 	e.gone, e.proposed, e.waiting, e.postponed = false, false, false, true
+	// The client may have given the primary its requests in another order, or others altogether.
+	// The primary holds at most one quota of them from each member.
+	if e.yields < int(p.n)*p.quota.p.ClientCount && p.spentByOwnClient(q, old.batch) {
+		e.fair, e.yields, e.yielded = true, e.yields+1, now
+	}
 	if e.fair || e.turn == 0 {
 		e.turn = now
 	}
@@ -218,9 +281,19 @@ func (p *requestPool) oldest() *entry {
 	return nil
 }
 
-// hasGuest reports whether the place of a replica is taken.
-func (p *requestPool) hasGuest(id int) bool {
-	return slices.ContainsFunc(p.order, func(e *entry) bool { return e.guest == id+1 && !e.gone && !e.proposed })
+// guests counts the unproposed requests in the places of a replica: all, and those of one client.
+func (p *requestPool) guests(id int, client auth.PublicKey) (all, own usage) {
+	for _, e := range p.order {
+		if e.guest != id+1 || e.gone || e.proposed {
+			continue
+		}
+		size := len(e.request.Frame().Raw())
+		all = usage{all.count + 1, all.size + size}
+		if e.request.Client == client {
+			own = usage{own.count + 1, own.size + size}
+		}
+	}
+	return all, own
 }
 
 // pick chooses up to count requests of together size bytes for the next

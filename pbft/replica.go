@@ -69,7 +69,7 @@ func newReplica(o Options) *Replica {
 		panic("pbft: impossible configuration")
 	}
 	r.admission = newAdmission(int(r.n))
-	r.pool = newRequestPool(&r.p)
+	r.pool = newRequestPool(&r.p, r.n)
 	r.offers = newOffers(r.n)
 	r.store = content.NewStore(&r.p, cmp.Or(o.Archive, 16*r.p.Log))
 	if r.log = newSlotLog(r.cfg); o.VoteHistory {

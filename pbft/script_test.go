@@ -18,7 +18,7 @@ import (
 // TestScripts runs the protocol stories in testdata on four replicas, r0 to r3. After
 // an intended change, run it with -rewrite and review the difference. The commands:
 //
-//	init [interval=K] [window=W]   start the group
+//	init [interval=K] [window=W]   start the group; quota=N limits a client's pending requests
 //	request n=(1,2) [to=(..)]      the client sends these requests, one after the other
 //	propose n=1 seq=1 to=(..)      r0 signs a pre-prepare outside the protocol
 //	read n=1 [to=(..)]             the client sends an unordered read
@@ -68,7 +68,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	case "init":
 		p := &s.cfg.Params
 		p.Interval, p.Window = Seq(s.ints("interval", 256)[0]), Seq(s.ints("window", 32)[0])
-		p.Log = 2 * p.Interval
+		p.Log, p.ClientCount = 2*p.Interval, s.ints("quota", p.ClientCount)[0]
 		for id := range s.cfg.Members {
 			s.hosts = append(s.hosts, &scriptHost{script: s, id: id})
 			s.hosts[id].start()

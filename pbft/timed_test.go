@@ -1,6 +1,7 @@
 package pbft
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/pbft/internal/message"
@@ -20,6 +21,9 @@ type timed struct {
 	disk func(id int) int                  // how long a sync takes
 	asks func(to int, number uint64) int   // how long a client's request is on its way; below 0: for ever
 	liar func(in Input)                    // replica 0 in place of a correct one, if set
+
+	host      func(id int, requests []*Request) (postponed []*Request) // executes a batch, if set
+	withholds func(id int, in Input) bool                              // keeps an input from a replica, if set
 
 	syncing []bool
 	wanted  []bool   // another sync
@@ -90,6 +94,9 @@ func (g *timed) step(id int, in Input) {
 		g.liar(in)
 		return
 	}
+	if g.withholds != nil && g.withholds(id, in) {
+		return
+	}
 	r := g.all[id]
 	var e Effects
 	r.Step(in, &e)
@@ -101,8 +108,15 @@ func (g *timed) step(id int, in Input) {
 		g.held[id] = append(g.held[id], held{r.wal.appended, s})
 	}
 	g.release(id)
+	var postponed []*Request
 	for _, o := range e.Execute {
+		if g.host != nil {
+			postponed = append(postponed, g.host(id, o.Requests)...)
+		}
 		for _, q := range o.Requests {
+			if slices.Contains(postponed, q) {
+				continue
+			}
 			if g.seen[q.Number]++; g.seen[q.Number] == 2 {
 				g.done++
 				g.after(2, g.ask)
@@ -114,6 +128,12 @@ func (g *timed) step(id int, in Input) {
 	}
 	g.wanted[id] = g.wanted[id] || e.Sync
 	g.sync(id)
+	for _, q := range postponed {
+		r.Step(Postponed{q}, &e)
+	}
+	if postponed != nil {
+		g.step(id, Flush{})
+	}
 }
 
 // sync makes durable what is in the log now, if that is wanted and no sync is under way.

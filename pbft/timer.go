@@ -120,8 +120,9 @@ func (r *Replica) sampleRequests() {
 		}
 		next++ // what lies behind any other slot waits for the primary too
 	}
+	r.dropInadmissible()
 	for _, q := range r.monitor.sample(r.now, r.pool.order, r.pool.busy, next) {
-		r.handOver(q, r.cfg.Primary(r.view), r.repair)
+		r.forward(q)
 	}
 }
 
@@ -178,19 +179,26 @@ func (r *Replica) relay(e *entry, send func(to int, f *wire.Frame)) {
 func (r *Replica) oldestAdmissible() *entry {
 	for {
 		e := r.pool.oldest()
-		if e == nil {
-			return nil
-		}
-		switch r.judge.Judge(e.request, max(r.exec.agreed, r.wall-r.p.TimeBound)) {
-		case Admissible:
+		if e == nil || r.keepIfAdmissible(e) {
 			return e
-		case Executed:
-			r.pool.discard(e)
-		default: // not now: it must not hold the timer
-			r.pool.discard(e)
-			r.eff.Refused = append(r.eff.Refused, Refusal{e.request, Refused})
 		}
 	}
+}
+
+// keepIfAdmissible discards a request that a correct primary might not order, and reports whether it stays.
+func (r *Replica) keepIfAdmissible(e *entry) bool {
+	switch r.judge.Judge(e.request, max(r.exec.agreed, r.wall-r.p.TimeBound)) {
+	case Admissible:
+		return true
+	case Executed:
+	default: // not now: it must not hold the timer
+		r.eff.Refused = append(r.eff.Refused, Refusal{e.request, Refused})
+	}
+	if r.onProbation() && e.forwarded != 0 {
+		r.monitor.requestExecuted(e.request.Client) // its wait was sampled, so it gets its allowance
+	}
+	r.pool.discard(e)
+	return false
 }
 
 // viewTimer drives a view change on: to the view after next if the new view

@@ -45,6 +45,20 @@ func (h *hostileClient) conflict(c *Chooser) {
 	s, q, first := h.confined[0], h.next(c, hostileKeyspace), h.someNodes(c)
 	h.send(s, h.put(s, q), first)
 	h.send(s, h.put(s, q), func(n *node) bool { return !first(n) })
+	if c.Chance(1, 4) {
+		h.scatter(c)
+	}
+}
+
+// scatter gives each node a request that no other gets, with one number for all or with its own.
+func (h *hostileClient) scatter(c *Chooser) {
+	s, q, rivals := h.confined[0], h.next(c, hostileKeyspace), c.Chance(1, 2)
+	for _, to := range h.w.nodes {
+		h.send(s, h.put(s, q), func(n *node) bool { return n == to })
+		if !rivals {
+			q = h.next(c, hostileKeyspace)
+		}
+	}
 }
 
 // askSome sends a request once, to a part of the group. Its number may be an old one,
