@@ -42,6 +42,9 @@ func (p Plane) Env() *group.Env {
 	return e
 }
 
+// SweepDue returns the part of Host.Due that is for deleting expired sessions.
+func (p Plane) SweepDue() int64 { return p.exec.SweepDue() }
+
 // Keyspace returns the machine's rows of a keyspace in a Remains, for reading, and its size.
 func (p Plane) Keyspace(name []byte) (machine.Rows, control.KeyspaceUsage) {
 	return p.exec.Keyspace(name)

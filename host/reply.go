@@ -23,7 +23,7 @@ func (h *Host) Due() int64 {
 	if h.replica == nil {
 		return 0
 	}
-	return h.exec.Due()
+	return h.exec.NextSlot()
 }
 
 // execute runs one committed batch, and carries out its outcome.

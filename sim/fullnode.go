@@ -92,6 +92,7 @@ func (m *fullNode) schedule() {
 		m.n.wake()
 	case after == 1:
 		m.n.tickSoon()
+	case m.n.awaitsLateSweep(m.n.wall() + int64(after)*int64(tick/millisecond)):
 	default:
 		m.alarm = m.n.ticks() + after
 		m.awaitAlarm()

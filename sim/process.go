@@ -66,11 +66,21 @@ func (h *bareHost) schedule() {
 	n := h.n
 	if h.Wakes() {
 		n.tickSoon()
-	} else if due := h.Due(); due != 0 && (h.alarm == 0 || due < h.alarm) {
+	} else if due := h.Due(); due != 0 && !n.awaitsLateSweep(due) && (h.alarm == 0 || due < h.alarm) {
 		h.alarm = due
 		n.call(max(micros(due-n.wall())*1000, 0)+tick, func() {
 			h.alarm = 0
 			n.round(nil)
 		})
 	}
+}
+
+// awaitsLateSweep reports whether an alarm, in wall time, is no earlier than a sweep of sessions
+// that lies beyond the end of the run. Queueing it would look like a group that is not silent.
+func (n *node) awaitsLateSweep(alarm int64) bool {
+	if n.host == nil {
+		return false
+	}
+	sweep := n.host.Plane().SweepDue()
+	return alarm >= sweep && sweep > n.wall()+n.w.plan.sessions.Expiry/4
 }

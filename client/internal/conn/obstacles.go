@@ -50,7 +50,7 @@ func (o *obstacles) explain(e *Error, size quorum.Size, direct bool) {
 		e.Next = "free disk space, or delete keys and compact; see `tagma status`, which shows whether nodes with room are taking over"
 	case o.explainPlacement(e, size):
 	case refused >= weak && !o.sessionOpen && direct:
-		e.Cause = fmt.Sprintf("%d replicas refuse to open a session, as they do if this computer's clock is ahead of theirs", refused)
+		e.Cause = fmt.Sprintf("%d replicas refuse to open a session, as they do if this computer's clock is ahead of theirs, or its key has used too many new keyspaces within an hour", refused)
 		e.Next = "check the clock, which reads " + time.Now().UTC().Format(time.RFC3339) + "; if it is right, see `tagma doctor`"
 	case full > 0:
 		e.Cause += fmt.Sprintf("; %d have a full disk", full)

@@ -31,7 +31,10 @@ const (
 	mostDue = 64 // keyspaces in which something expires in one slot
 )
 
-// Due is the time of the clocks at which something falls due next, 0 if nothing does.
+// NextSlot returns the earlier of Due and SweepDue.
+func (x *Executor) NextSlot() int64 { return earlier(x.Due(), x.SweepDue()) }
+
+// Due is the time of the clocks at which something other than a session falls due next, 0 if nothing does.
 func (x *Executor) Due() int64 {
 	if x.state.Partial {
 		return 0

@@ -44,6 +44,7 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 	changed = append(changed, x.authority().runTask(t)...)
 	out.Defragment = x.saveUsage(t)
 	x.noteDue(t, changed)
+	x.sweepSessions(t, len(o.Requests) > 0)
 	out.Published = x.authority().endSlot(t, o.MayEnd)
 	g.bytes += t.replaced + t.changed
 	if g.since == 0 {
@@ -84,10 +85,13 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 		return
 	default:
 		if s.fresh && s.status == pbft.Expired {
-			shut(space, q, t.present) // a later batch may have an earlier time
+			x.shut(space, q) // a later batch may have an earlier time
 		}
 		x.reply(q, pbft.Reply{Status: s.status, Seq: pbft.Seq(x.state.Seq)})
 		return
+	}
+	if s.fresh {
+		x.countKeyspace(space, q)
 	}
 	rows := t.metered(q.Keyspace)
 	call := x.authority().orderedCall(t, q)

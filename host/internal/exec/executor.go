@@ -47,6 +47,7 @@ type derived struct {
 	// ledgersDue is likewise the agreed time at which a ledger's outcomes expire next.
 	ledgersDue int64
 	uploads    bool     // likewise, see hasUploads
+	sweep      *sweep   // see storedSweep
 	looked     struct { // by look
 		request *pbft.Request
 		seq     uint64

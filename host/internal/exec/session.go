@@ -23,9 +23,11 @@ type SessionLimits struct {
 
 // Rows of a keyspace's session part:
 //
-//	1 | client 32 | session 16             used, acked, top, cached
+//	1 | client 32 | session 16             used, acked, top, cached, and seen unless it is 0
 //	2 | client 32 | session 16 | number 8  seq, status, request digest, result
 //	3 | client 32                          floor, number of its sessions, gaps of the floor
+//	4                                      in the cluster keyspace: the sweep
+//	5 | client 32                          likewise: its newKeyspaces
 //
 // Departure (docs/internals/protocol/sessions.md): a client that opens more sessions
 // than are recorded, as a command line does, is not refused. A quarter of the
@@ -38,6 +40,9 @@ const (
 	rowResult  = 2
 	rowClient  = 3
 
+	rowSweep        = 4
+	rowNewKeyspaces = 5
+
 	sweepEvery  = 16      // sessions of a client, so that few requests look at all of them
 	sweepBytes  = 8 << 20 // of results that go with old sessions when one begins, or one session's
 	futureBound = 1000    // milliseconds by which a client's clock may be fast
@@ -49,6 +54,7 @@ type session struct {
 	acked  uint64 // numbers up to this are over
 	top    uint64 // highest executed number
 	cached uint64 // bytes of results
+	seen   int64  // when a sweep found used in the future, if no request has followed
 
 	limits  *SessionLimits
 	fresh   bool // no record yet
@@ -119,6 +125,9 @@ func (x *Executor) openSession(rows machine.Rows, q *pbft.Request, present int64
 func decodeSession(value []byte) session {
 	r := wire.NewReader(value)
 	s := session{used: r.I64(), acked: r.U64(), top: r.U64(), cached: r.U64()}
+	if r.Left() > 0 {
+		s.seen = r.I64()
+	}
 	if r.Done() != nil {
 		panic("exec: session record does not decode")
 	}
@@ -129,6 +138,8 @@ func decodeSession(value []byte) session {
 func (x *Executor) judgeFresh(rows machine.Rows, s *session, q *pbft.Request, now int64) {
 	opened, all := q.Session.Opened(), clientOf(rows, q)
 	switch {
+	case !all.floor.covers(opened) && x.tooManyKeyspaces(rows, q, now):
+		s.verdict = verdictLater
 	case opened < now-s.limits.Expiry, all.floor.covers(opened):
 		s.verdict, s.status = verdictError, pbft.Expired
 	case opened > now+s.limits.Expiry, q.Number > q.Acked+s.limits.Window,
@@ -175,9 +186,10 @@ func clientOf(rows machine.Rows, q *pbft.Request) (c clientRecord) {
 }
 
 // shut makes it true for ever that a session without a record is over.
-func shut(rows machine.Rows, q *pbft.Request, present int64) {
+func (x *Executor) shut(rows *scoped, q *pbft.Request) {
 	if c, opened := clientOf(rows, q), q.Session.Opened(); !c.floor.covers(opened) {
-		c.floor.cover(opened, present, protocol.Has(machine.ProtocolOf(rows), protocol.ClockRecovery))
+		x.countKeyspace(rows, q)
+		c.floor.cover(opened, rows.t.present, protocol.Has(machine.ProtocolOf(rows), protocol.ClockRecovery))
 		rows.Set(clientKey(q), c.encode())
 	}
 }
@@ -211,7 +223,7 @@ func (s *session) save(rows machine.Rows, q *pbft.Request, p *pbft.Reply, now, p
 	if s.fresh {
 		makeRoom(rows, q, now, present, s.limits)
 	}
-	s.used = now
+	s.used, s.seen = now, 0
 	for ; s.acked < q.Acked; s.acked++ {
 		number := s.acked + 1
 		if number > s.top {
@@ -244,6 +256,9 @@ func (s *session) encode() []byte {
 	rec.U64(s.acked)
 	rec.U64(s.top)
 	rec.U64(s.cached)
+	if s.seen != 0 {
+		rec.I64(s.seen)
+	}
 	return rec.B
 }
 

@@ -36,7 +36,7 @@ func TestSessionRecordsAreBounded(t *testing.T) {
 	}
 	rows := 0
 	l.state.Rows.Scan([]byte{spacePartition}, []byte{spacePartition + 1}, false, func(key []byte, _ int, _ func() []byte) bool {
-		if len(key) > 34 && key[33] == partSessions && !bytes.Equal(key[34:], usageKey) {
+		if len(key) > 34 && key[33] == partSessions && !bytes.Equal(key[34:], usageKey) && !bytes.HasPrefix(key[1:], internalHashes[1][:]) {
 			rows++
 		}
 		return true

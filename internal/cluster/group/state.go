@@ -325,3 +325,9 @@ func (s *State) Serves(keyspace []byte) (Clock, bool) {
 	}
 	return s.spans.at(directory.Position(keyspace))
 }
+
+// ServesPosition reports whether the group serves the keyspaces at a position.
+func (s *State) ServesPosition(position uint64) bool {
+	_, served := s.spans.at(position)
+	return served
+}

@@ -55,6 +55,7 @@ const (
 	DestroyedKeys                                    // a key that operators have declared destroyed stays out
 	EndedLogins                                      // nodes that rebuild a group end its logins if writes may be lost
 	ClosedEpochs                                     // they count no slot beyond the end of an epoch as lost
+	SessionSweeps                                    // groups delete expired sessions by themselves, and limit those in new keyspaces
 )
 
 // Since returns the first version that has the feature.
