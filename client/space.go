@@ -12,7 +12,7 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// ErrQuota is within the Error of an operation that the keyspace's quota has rejected.
+// ErrQuota is within the Error of an operation that a quota has rejected.
 // It is also an ErrNoSpace.
 var ErrQuota = conn.ErrQuota
 
@@ -34,7 +34,7 @@ type Usage struct {
 	// lower bound while a large keyspace from protocol version 1 is not yet counted.
 	Bytes      int64
 	DiskBytes  int64 // of one replica, compressed, with deleted rows and without unflushed ones
-	QuotaBytes int64 // 0: no quota
+	QuotaBytes int64 // 0: no quota; Bytes while a quota that the keyspace shares with others is reached
 	Executed   int64 // batches that the group has executed
 	View       int64 // the group's view in this epoch
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -115,8 +116,13 @@ func (h *Host) answerQuery(client auth.PublicKey, q *pbft.Read) bool {
 	return true
 }
 
-// spaceReport answers a control.UsageQuery from this replica's state, and anything else with nil.
+// spaceReport answers a control.UsageQuery or QuotaQuery from this replica's state, and anything else with nil.
 func (h *Host) spaceReport(client auth.PublicKey, op []byte) []byte {
+	if keyspace, ok := bytes.CutPrefix(op, []byte(control.QuotaQuery)); ok && h.replica != nil {
+		if q := h.exec.BlockingQuota(client, keyspace); q != nil {
+			return codec.Encode(q)
+		}
+	}
 	keyspace, ok := bytes.CutPrefix(op, []byte(control.UsageQuery))
 	if !ok || h.replica == nil {
 		return nil

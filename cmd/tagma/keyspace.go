@@ -24,7 +24,7 @@ import (
 func (a *app) keyspaceCmd() *cobra.Command {
 	var all bool
 	ls := a.viewCmd(&cobra.Command{
-		Use: "ls", Short: "List the keyspaces that store data", Example: "  tagma keyspace ls",
+		Use: "ls", Short: "List the keyspaces that store data, and their quotas", Example: "  tagma keyspace ls",
 		Long: `Ls lists the keyspaces of all groups. After an upgrade, one may appear under the hash
 of its name until it is next written. If a group does not
 answer, ls lists the others and exits with code 4.
@@ -128,6 +128,36 @@ type keyspaceList struct {
 	Keyspaces   []keyspaceEntry `json:"keyspaces"`
 	Unavailable []uint64        `json:"unavailable_groups"`
 	Tables      []tableEntry    `json:"tables"`
+	Quotas      []quotaEntry    `json:"quotas"`
+}
+
+// quotaEntry is a quota that several keyspaces share.
+type quotaEntry struct {
+	Pattern string `json:"pattern"`
+	Limit   int64  `json:"quota_bytes"`
+	Bytes   int64  `json:"bytes"` // of the listed keyspaces
+	Reached bool   `json:"reached"`
+}
+
+// addQuotas fills in Quotas, and adds their lines to the text.
+func (l *keyspaceList) addQuotas(quotas directory.Quotas, text *listing) {
+	if len(quotas) > 0 {
+		text.line("\nQUOTA\tUSED\tLIMIT")
+	}
+	for _, q := range quotas {
+		x := quotaEntry{Pattern: q.Pattern, Limit: q.Bytes, Reached: q.Reached}
+		for _, k := range l.Keyspaces {
+			if q.Covers([]byte(k.Name)) {
+				x.Bytes += k.Bytes
+			}
+		}
+		limit := health.Bytes(q.Bytes)
+		if q.Reached {
+			limit += ", reached"
+		}
+		l.Quotas = append(l.Quotas, x)
+		text.line("%s\t%s\t%s", displayName(q.Pattern), health.Bytes(x.Bytes), limit)
+	}
 }
 
 // tableEntry is the sum of a table's keyspaces.
@@ -169,7 +199,7 @@ func (l *keyspaceList) fold(all bool) *listing {
 }
 
 func (a *app) listKeyspaces(ctx context.Context, v clusterView, all bool) error {
-	list := keyspaceList{1, []keyspaceEntry{}, []uint64{}, []tableEntry{}}
+	list := keyspaceList{1, []keyspaceEntry{}, []uint64{}, []tableEntry{}, []quotaEntry{}}
 	var incomplete error
 	for _, x := range health.ListKeyspaces(ctx, v.conn, v.Snapshot) {
 		if errors.Is(x.Err, admin.ErrNoDirectory) {
@@ -184,6 +214,7 @@ func (a *app) listKeyspaces(ctx context.Context, v clusterView, all bool) error 
 	}
 	slices.SortStableFunc(list.Keyspaces, func(a, b keyspaceEntry) int { return cmp.Compare(a.Name, b.Name) })
 	text := list.fold(all)
+	list.addQuotas(v.Policy.Quotas, text)
 	return cmp.Or(a.printListing(text, list), incomplete)
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,15 +19,25 @@ func (a *app) configSetCmd() *cobra.Command {
 	for _, s := range defaults.List() {
 		help += fmt.Sprintf("\n  %-18s %s (default %s)", s.Name, s.Help, cmp.Or(s.Value, "none"))
 	}
+	help += `
+
+The name quota:PATTERN limits what the matching keyspaces store together; 0 removes it.
+Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/*.`
 	return a.changeCmd(&cobra.Command{
 		Use: "set NAME VALUE", Short: "Change a parameter of the running cluster", Long: help,
-		Example: "  tagma config set view-timeout 2s\n  tagma config set copy-rate 5MiB\n  tagma config set keyspace-quota 8GiB --propose quota.txt",
+		Example: "  tagma config set view-timeout 2s\n  tagma config set copy-rate 5MiB\n  tagma config set keyspace-quota 8GiB --propose quota.txt\n  tagma config set 'quota:default/tables/orders/*' 100GiB",
 		Args: cobra.MatchAll(args(2, 2, "a name and a value"), func(_ *cobra.Command, given []string) error {
+			if _, ok, err := directory.ParseQuota(given[0], given[1]); ok {
+				return err
+			}
 			return defaults.Set(given[0], given[1])
 		}),
 	}, func(c *governance.Change, given []string) (directory.Command, error) {
 		if directory.LaterSetting(given[0]) && !protocol.Has(c.Before.Protocol(), protocol.Balancing) {
 			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 3, which the cluster does not run yet", given[0])
+		}
+		if strings.HasPrefix(given[0], directory.QuotaSetting) && !protocol.Has(c.Before.Protocol(), protocol.SharedQuotas) {
+			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 4, which the cluster does not run yet", given[0])
 		}
 		return &directory.Configure{Name: given[0], Value: given[1]}, nil
 	})
@@ -38,7 +49,11 @@ func (a *app) configLsCmd() *cobra.Command {
 			var text listing
 			text.line("NAME\tVALUE\tMEANING")
 			values := map[string]string{}
-			for _, s := range v.Policy.List() {
+			settings := v.Policy.List()
+			for _, q := range v.Policy.Quotas {
+				settings = append(settings, q.Setting())
+			}
+			for _, s := range settings {
 				values[s.Name] = s.Value
 				text.line("%s\t%s\t%s", s.Name, cmp.Or(s.Value, "-"), s.Help)
 			}

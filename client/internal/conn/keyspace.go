@@ -36,6 +36,7 @@ type Keyspace struct {
 
 	news  news
 	owner ownerCheck
+	quota reachedQuota
 
 	agreed  atomic.Uint64 // reads that a quorum answered alike
 	ordered atomic.Uint64 // reads for which it took the order
@@ -86,6 +87,8 @@ type Outcome struct {
 	Read    bool // not ordered: the result is of machine.Reader
 	Version uint64
 	Err     error
+
+	overQuota bool
 }
 
 func checkKeyspace(name []byte) error {
@@ -113,7 +116,7 @@ func (s *Keyspace) Do(ctx context.Context, k *Call) Outcome {
 	}
 	select {
 	case out := <-k.done:
-		return k.record(ctx, out)
+		return k.record(ctx, s.nameQuota(ctx, out))
 	case <-ctx.Done():
 	}
 	s.giveUp(ctx, k)
@@ -133,7 +136,7 @@ func (s *Keyspace) DoAll(ctx context.Context, calls []*Call) []Outcome {
 			s.giveUp(ctx, calls[i:]...)
 			outcomes[i], ended = <-k.done, nil
 		}
-		outcomes[i] = k.record(ctx, outcomes[i])
+		outcomes[i] = k.record(ctx, s.nameQuota(ctx, outcomes[i]))
 	}
 	return outcomes
 }

@@ -356,7 +356,7 @@ func (l *loop) complete(d pbft.Completion) {
 		l.held = append(l.held, k)
 		return
 	}
-	k.done <- Outcome{Err: l.failure(k, d)}
+	k.done <- Outcome{Err: l.failure(k, d), overQuota: d.Status == pbft.OverQuota}
 }
 
 func (l *loop) failure(k *Call, d pbft.Completion) *Error {
@@ -378,7 +378,7 @@ func (l *loop) failure(k *Call, d pbft.Completion) *Error {
 		e.Next = "free disk space, or delete keys and compact; see `tagma status`, which shows whether nodes with room are taking over"
 	case d.Status == pbft.OverQuota:
 		e.Err, e.Cause = ErrQuota, "no space: the operation would exceed the keyspace's quota"
-		e.Next = "delete keys and compact, or raise the quota with `tagma config set keyspace-quota`"
+		e.Next = "delete keys and compact, or raise the quota with `tagma config set keyspace-quota`; `tagma keyspace ls` shows any other quotas"
 	case d.Status == pbft.TooLarge:
 		e.Err, e.Cause = ErrTooLarge, fmt.Sprintf("the operation has %d bytes, which is above the cluster's limit", len(k.Op))
 		e.Next = "split it, or raise the limit with `tagma config set max-request-bytes`"

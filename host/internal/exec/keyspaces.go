@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -236,6 +237,17 @@ func (x *Executor) Usage(client auth.PublicKey, keyspace []byte) (control.UsageR
 	t := x.track()
 	k := t.describeKeyspace(sha256.Sum256(keyspace))
 	x.readsLeft -= seekCost + t.cost
-	return control.UsageReport{Bytes: k.Bytes, DiskBytes: x.state.Rows.DiskBytes(k.Hash),
-		QuotaBytes: x.authority().newCall(keyspace, client, t.version).Limits.QuotaBytes, Executed: int64(x.state.Seq)}, true
+	quota := x.authority().newCall(keyspace, client, t.version).Limits.QuotaBytes
+	if x.BlockingQuota(client, keyspace) != nil { // gateways of every release raise their alarm if no room is left
+		quota = max(k.Bytes, 1)
+	}
+	return control.UsageReport{Bytes: k.Bytes, DiskBytes: x.state.Rows.DiskBytes(k.Hash), QuotaBytes: quota, Executed: int64(x.state.Seq)}, true
+}
+
+// BlockingQuota answers a client's control.QuotaQuery, or returns nil.
+func (x *Executor) BlockingQuota(client auth.PublicKey, keyspace []byte) *directory.Quota {
+	if s := x.Control(); s != nil && s.Policy.Client(client).May(keyspace, 0) {
+		return s.Policy.Quotas.Blocking(keyspace)
+	}
+	return nil
 }

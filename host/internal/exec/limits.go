@@ -36,7 +36,9 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 			return nil, pbft.TooLarge
 		}
 	}
-	if limits.QuotaBytes == 0 || u.purging || u.bytes+rows.preparedBytes() < limits.QuotaBytes && int64(len(call.Op)) <= limits.QuotaBytes {
+	if !u.purging && u.blocked {
+		limits.QuotaBytes = 0 // from which loginAllowance counts
+	} else if limits.QuotaBytes == 0 || u.purging || u.bytes+rows.preparedBytes() < limits.QuotaBytes && int64(len(call.Op)) <= limits.QuotaBytes {
 		return m.Execute(rows, call), pbft.Done
 	}
 	if logins, ok := m.(machine.Authenticator); ok && u.bytes-limits.QuotaBytes < loginAllowance && logins.IsLogin(call.Op) {

@@ -47,6 +47,7 @@ type usage struct {
 	purging    bool        // it has split, and its bytes are about to be deleted
 	discarded  bool        // it was unborn, and this slot has deleted its last row
 	ledger     *ledger     // nil until the slot needs it
+	blocked    bool        // a quota that it shares with other keyspaces is reached
 	draining   bool        // a split has copied it, and waits for its locks to end
 }
 
@@ -109,6 +110,7 @@ func (t *tracked) metered(keyspace []byte) *scoped {
 	if t.has(protocol.Metering) && !bytes.Equal(keyspace, pbft.ClusterKeyspace) {
 		rows.usage = t.usageOf(wire.Digest(rows.prefix[1:]))
 		rows.usage.name = keyspace
+		rows.usage.blocked = t.control != nil && t.control.Policy.Quotas.Blocking(keyspace) != nil
 	}
 	return rows
 }

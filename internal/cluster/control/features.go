@@ -53,6 +53,7 @@ var topicFeatures = [topicEnd]protocol.Feature{
 	TopicReport:       protocol.Balancing,
 	TopicDisk:         protocol.Balancing,
 	TopicPolicyChange: protocol.PolicyChanges,
+	TopicQuotas:       protocol.SharedQuotas,
 }
 
 // Since returns the first protocol version that has the operation. Released programs can call it

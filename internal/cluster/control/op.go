@@ -148,6 +148,7 @@ const (
 	TopicDisk     // group 0. ID: a node; Number: its Capacity.Changes+1; Value: a directory.Disk
 
 	TopicPolicyChange // Number: that of a policy; Value: the directory.PolicyChange to it from the group's
+	TopicQuotas       // group 0. Number: that of the next policy; Value: its directory.Quotas.Verdict
 	topicEnd
 )
 

@@ -8,6 +8,8 @@ const (
 	// UsageQuery, followed by a keyspace's name, asks one replica for a UsageReport. It is sent
 	// as a read of the cluster keyspace.
 	UsageQuery = "tagma space 1\x00"
+	// QuotaQuery likewise asks for a directory.Quota that the keyspace has reached. It is refused if there is none.
+	QuotaQuery = "tagma quota 1\x00"
 
 	maxKeyspaceName = 255
 	minKeyspace     = 32 + 4 + 8 + 2 // bytes of an encoded KeyspaceUsage

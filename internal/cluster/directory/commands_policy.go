@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // PutClient adds a client identity, or changes the rights of one.
@@ -120,7 +121,7 @@ func (x *ChangeOperators) run(d *Directory) error {
 	})
 }
 
-// Configure changes one of the Settings.
+// Configure changes one of the Settings, or a Quota.
 type Configure struct{ Name, Value string }
 
 func (*Configure) Tag() uint8            { return 10 }
@@ -129,6 +130,12 @@ func (x *Configure) String() string      { return fmt.Sprintf("Set %q to %q.", x
 
 func (x *Configure) run(d *Directory) error {
 	return d.editPolicy(func(p *Policy) error {
+		if q, ok, err := ParseQuota(x.Name, x.Value); ok && protocol.Has(p.Protocol, protocol.SharedQuotas) {
+			if err == nil {
+				err = p.Quotas.set(q)
+			}
+			return err
+		}
 		before := p.slowdown()
 		err := p.Set(x.Name, x.Value)
 		if err == nil && p.slowdown() < before {

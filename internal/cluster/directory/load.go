@@ -85,6 +85,7 @@ type LoadReport struct {
 	Pieces []Piece // ascending and disjoint, at most MaxPieces; positions between them store nothing
 	Shards []Shard // see AddShard; at most twice MaxSplitShards
 	Spare  codec.Spare
+	Quotas QuotaUse // from protocol 4 on
 }
 
 // Code implements codec.Value.
@@ -100,6 +101,9 @@ func (r *LoadReport) Code(c *codec.Coder) {
 	}
 	codec.List(c, &r.Shards, 2*MaxSplitShards, (*Shard).Code)
 	r.Spare.Code(c)
+	if c.Optional(len(r.Quotas) > 0) {
+		r.Quotas.Code(c)
+	}
 }
 
 // Covers reports whether the report, which may be nil, follows the group's last move and task.

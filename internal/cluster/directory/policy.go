@@ -82,10 +82,12 @@ func (x *Client) Has(rights Rights) bool { return x != nil && x.Rights&rights ==
 
 // May reports whether the client, which may be nil, may read a keyspace and has rights.
 func (x *Client) May(keyspace []byte, rights Rights) bool {
-	return x.Has(rights) && (len(x.Keyspaces) == 0 || slices.ContainsFunc(x.Keyspaces, func(pattern string) bool {
-		prefix, wild := strings.CutSuffix(pattern, "*")
-		return pattern == string(keyspace) || wild && bytes.HasPrefix(keyspace, []byte(prefix))
-	}))
+	return x.Has(rights) && (len(x.Keyspaces) == 0 || slices.ContainsFunc(x.Keyspaces, func(pattern string) bool { return matches(pattern, keyspace) }))
+}
+
+func matches(pattern string, keyspace []byte) bool {
+	prefix, wild := strings.CutSuffix(pattern, "*")
+	return pattern == string(keyspace) || wild && bytes.HasPrefix(keyspace, []byte(prefix))
 }
 
 // check refuses rights that would reach past the client's keyspaces.
@@ -106,6 +108,7 @@ type Policy struct {
 	Threshold int // repeats Head.Threshold
 
 	policyTail
+	Quotas Quotas // from protocol 4 on; like the tail, they have a row of their own
 }
 
 // policyTail is the part of a Policy that clients of protocol 2 must not meet. The
@@ -157,6 +160,9 @@ func (p *Policy) Code(c *codec.Coder) {
 	codec.Numbers(c, &p.Threshold)
 	if c.Optional(p.Protocol != 0) {
 		p.policyTail.Code(c)
+	}
+	if protocol.Has(p.Protocol, protocol.SharedQuotas) && c.Optional(len(p.Quotas) > 0) {
+		p.Quotas.Code(c)
 	}
 }
 

@@ -48,8 +48,9 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 	}
 	s.retries = retries
 	var tail policyTail
+	var quotas Quotas
 	if s.Policy != nil {
-		tail = s.Policy.policyTail
+		tail, quotas = s.Policy.policyTail, s.Policy.Quotas
 	}
 	for _, r := range rows {
 		switch r.Key[0] {
@@ -63,6 +64,8 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			s.Groups = setByID(s.Groups, r.Key, decodeRow[Group](r.Value))
 		case policyTailRow[0]:
 			tail = *decodeRow[policyTail](r.Value)
+		case quotasRow[0]:
+			quotas = decodeQuotas(r.Value)
 		case upgradeRow[0]:
 			s.Upgrade = decodeRow[Upgrade](r.Value)
 		case tasksRow[0]:
@@ -85,8 +88,9 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			s.support = setByID(s.support, r.Key, decodeRow[Support](r.Value))
 		}
 	}
-	if s.Policy != nil && s.Policy.policyTail != tail {
+	if s.Policy != nil && (s.Policy.policyTail != tail || touched[quotasRow[0]]) {
 		s.Policy = s.Policy.withTail(tail)
+		s.Policy.Quotas = quotas
 	}
 	return &s
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 )
 
@@ -84,6 +85,10 @@ func (f *fixture) sampleValues() []codec.Value {
 	}
 	values = append(values, &directory.EventPage{More: true, Expired: 1, Events: []directory.Event{
 		{ID: 2, Time: 3, Kind: directory.EventMove, Text: "a", Command: name, Refusal: "b", Signed: 3, Signers: f.founding.Operators}}})
+	limited, report := directory.FirstPolicy(protocol.V4), &directory.LoadReport{}
+	limited.Quotas = directory.Quotas{{Pattern: "*", Bytes: 9}, {Pattern: "a", Bytes: 1, Reached: true}}
+	report.Quotas.Add(limited.Quotas, name, 5)
+	values = append(values, &limited, report)
 	return append(values, &directory.Manifest{{Ranges: directory.Everything(), Certificate: f.source.Certificate}})
 }
 

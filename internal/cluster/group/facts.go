@@ -62,7 +62,7 @@ func lifetime(t control.Topic) int64 {
 	switch t {
 	case control.TopicReady:
 		return ReadyFor
-	case control.TopicHealth, control.TopicClock:
+	case control.TopicHealth, control.TopicClock, control.TopicQuotas:
 		return opinionFor
 	}
 	return 1 << 62
@@ -132,6 +132,8 @@ func (s *State) open(e *Env, d *directory.Directory, st *control.Statement) bool
 			return s.has(protocol.Balancing) && s.Group == 0 // as for TopicHealth
 		}
 		return s.has(protocol.Balancing) && d.Group(st.ID) != nil && st.Number > Recorded(e, st.ID)
+	case control.TopicQuotas:
+		return keeper && st.ID == 0 && st.Number == s.Policy.Number+1
 	case control.TopicDisk:
 		return s.has(protocol.Balancing) && keeper && s.diskOpen(e, d, st)
 	default:
@@ -236,6 +238,8 @@ func (s *State) apply(e *Env, d *directory.Directory, st *control.Statement) {
 		s.correctClock(e, d)
 	case control.TopicReport:
 		s.recordReport(e, st)
+	case control.TopicQuotas:
+		s.setVerdict(e, d, st)
 	case control.TopicDisk:
 		var disk directory.Disk
 		codec.MustDecode(st.Value, &disk)

@@ -77,3 +77,11 @@ func (s *State) diskOpen(e *Env, d *directory.Directory, st *control.Statement) 
 	row, changed := d.Capacity(n.ID).After(disk, n, &s.Policy.Settings, s.now(e))
 	return changed && st.Number == row.Changes
 }
+
+// setVerdict changes the policy as a quiet command does.
+func (s *State) setVerdict(e *Env, d *directory.Directory, st *control.Statement) {
+	d.SetVerdict(st.Number, st.Value)
+	if s.needsConfirmations(e, &control.Submit{Quiet: true}) {
+		d.RequireConfirmations()
+	}
+}

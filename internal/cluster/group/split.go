@@ -3,6 +3,7 @@ package group
 import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // RowSplit is the row of Env.Control in which package host keeps the progress of a split. A recovered
@@ -45,4 +46,10 @@ func (s *State) Inherit(e *Env, heir, from []byte) {
 }
 
 // Switched makes the slot a checkpoint, so that verified reads find the new shards at once.
-func (s *State) Switched() { s.publish() }
+// A running scan starts again, because it could count both the shard and its children, or neither.
+func (s *State) Switched() {
+	s.publish()
+	if x := &s.survey; x.scanning && s.has(protocol.SharedQuotas) {
+		x.cursor, x.next = wire.Digest{}, directory.LoadReport{Number: x.next.Number, Basis: x.next.Basis}
+	}
+}

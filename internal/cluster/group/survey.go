@@ -24,10 +24,13 @@ type Sizer interface {
 	KeyspaceAfter(wire.Digest) (hash wire.Digest, bytes int64, found bool)
 	// Shard describes a keyspace that can split, without its usage.
 	Shard(wire.Digest) (directory.Shard, bool)
+	// Identify returns a keyspace's name, and reports whether a split keeps its data in other keyspaces too.
+	Identify(wire.Digest) (name []byte, redundant bool)
 }
 
 // ScanSizes takes one bounded step over the served keyspaces, and advances a cursor that starts at zero.
-func (s *State) ScanSizes(e *Env, cursor *wire.Digest, visit func(position uint64, bytes int64)) (done bool) {
+// It adds them to use.
+func (s *State) ScanSizes(e *Env, cursor *wire.Digest, use *directory.QuotaUse, visit func(position uint64, bytes int64)) (done bool) {
 	for range scanKeyspaces {
 		hash, bytes, found := e.Sizes.KeyspaceAfter(*cursor)
 		if !found {
@@ -36,10 +39,24 @@ func (s *State) ScanSizes(e *Env, cursor *wire.Digest, visit func(position uint6
 		*cursor = hash
 		position := uint64(binary.BigEndian.Uint32(hash[:]))
 		if _, served := s.spans.at(position); served && hash != clusterHash && hash != dueHash {
-			visit(position, min(max(bytes, 0), directory.MaxFigure))
+			visit(position, s.chargeQuotas(e, use, hash, min(max(bytes, 0), directory.MaxFigure)))
 		}
 	}
 	return false
+}
+
+// chargeQuotas returns the bytes for which a keyspace counts. Quotas need reports in mid-split too,
+// and those must not count a shard twice.
+func (s *State) chargeQuotas(e *Env, use *directory.QuotaUse, hash wire.Digest, bytes int64) int64 {
+	if len(s.Policy.Quotas) == 0 || bytes == 0 {
+		return bytes
+	}
+	name, redundant := e.Sizes.Identify(hash)
+	if redundant {
+		return 0
+	}
+	use.Add(s.Policy.Quotas, name, bytes)
+	return bytes
 }
 
 // survey is a group's work on its next report. Bytes are replicated, so a scan counts them
@@ -175,7 +192,7 @@ func (s *State) advanceSurvey(e *Env) {
 	}
 	if x.next.Basis != s.Basis() {
 		*x = survey{}
-	} else if s.ScanSizes(e, &x.cursor, visit) {
+	} else if s.ScanSizes(e, &x.cursor, &x.next.Quotas, visit) {
 		x.next.Finish(x.traffic.Total)
 		x.next.Follow(&s.Report)
 		s.Report, *x = x.next, survey{}

@@ -19,6 +19,8 @@ func (noKeyspaces) KeyspaceAfter(wire.Digest) (wire.Digest, int64, bool) {
 
 func (noKeyspaces) Shard(wire.Digest) (directory.Shard, bool) { return directory.Shard{}, false }
 
+func (noKeyspaces) Identify(wire.Digest) ([]byte, bool) { return nil, false }
+
 func (h *harness) stateLoad(load int64, by ...int) {
 	h.e.Sizes = noKeyspaces{}
 	h.say(control.NewStatement(control.TopicTraffic, 0, 1, codec.Encode(&control.Traffic{Total: load})), by...)

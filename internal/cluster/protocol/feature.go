@@ -56,6 +56,7 @@ const (
 	EndedLogins                                      // nodes that rebuild a group end its logins if writes may be lost
 	ClosedEpochs                                     // they count no slot beyond the end of an epoch as lost
 	SessionSweeps                                    // groups delete expired sessions by themselves, and limit those in new keyspaces
+	SharedQuotas                                     // a quota covers the keyspaces of a pattern in all groups
 )
 
 // Since returns the first version that has the feature.

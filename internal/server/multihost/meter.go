@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
@@ -122,9 +123,11 @@ type census struct {
 	bytes  int64  // by the last complete count
 	report uint64 // the group's last when that count began
 	large  bool   // that count has found a shard that should split for its size
+	quotas directory.QuotaUse
 
 	next    pbft.Ticks
 	slot    uint64 // plus 1: at which the last count began
+	woken   uint64 // the last slot that wake has seen
 	running *count
 }
 
@@ -133,6 +136,7 @@ type count struct {
 	bytes, keyspaces int64
 	report           uint64
 	large            bool
+	quotas           directory.QuotaUse
 }
 
 // step counts some keyspaces, if slots have been executed since the last count began.
@@ -144,7 +148,7 @@ func (x *census) step(c *clock, s *group.State, e *group.Env) {
 		x.slot, x.running = e.Seq+1, &count{report: s.Report.Number}
 	}
 	k := x.running
-	done := s.ScanSizes(e, &k.cursor, func(_ uint64, bytes int64) {
+	done := s.ScanSizes(e, &k.cursor, &k.quotas, func(_ uint64, bytes int64) {
 		k.bytes, k.keyspaces = min(k.bytes+bytes, directory.MaxFigure), k.keyspaces+1
 		if bytes > s.Policy.ShardLimit() {
 			shard, ok := e.Sizes.Shard(k.cursor)
@@ -152,10 +156,18 @@ func (x *census) step(c *clock, s *group.State, e *group.Env) {
 		}
 	})
 	if x.next = c.now + countStep; done {
-		x.bytes, x.report, x.large, x.running = k.bytes, k.report, k.large, nil
+		x.bytes, x.report, x.large, x.quotas, x.running = k.bytes, k.report, k.large, k.quotas, nil
 		x.next = c.now + second + pbft.Ticks(k.keyspaces)*second/countedPerSecond
 	}
 	c.reached(x.next) // later slots need not wake the control plane
+}
+
+// wake has a count follow slots without operations too, because an expiry or a compaction may release a quota.
+func (x *census) wake(c *clock, p host.Plane) {
+	if s := p.State(); s != nil && len(s.Policy.Quotas) > 0 && x.woken != p.Executed() {
+		x.woken = p.Executed()
+		c.reached(max(x.next, c.now+1))
+	}
 }
 
 // measure keeps a replica's own figures current.

@@ -38,6 +38,7 @@ type Node struct {
 	founder   founder
 	prober    prober
 	registrar registrar
+	quotas    quotaJudge
 	planning  planning
 
 	// All replicas share these.
@@ -166,6 +167,7 @@ func (n *Node) End() {
 	}
 	for r := range n.Replicas {
 		r.Host.End()
+		r.census.wake(&n.clock, r.Host.Plane())
 		if ordered, reads := r.Host.Operations(); ordered+reads != r.served {
 			r.served = ordered + reads
 			n.copies.ClientServed()

@@ -31,11 +31,12 @@ type courier struct {
 
 // trafficStatement returns this member's load if its group needs a new report.
 func (n *Node) trafficStatement(r *Replica, s *group.State, e *group.Env) []control.Statement {
-	if !r.meter.on || s.Policy.Settings.Rebalance == 0 || !r.meter.ready(s.Policy.Floor().Load) {
+	balances := s.Policy.Settings.Rebalance != 0
+	if !r.meter.on || !balances && len(s.Policy.Quotas) == 0 || !r.meter.ready(s.Policy.Floor().Load) {
 		return nil
 	}
 	stated, called := s.Surveying(e, n.key)
-	if !called && !n.wantsReport(r, s) {
+	if !called && (!balances || !n.wantsReport(r, s)) && !n.wantsQuotaReport(r, s) {
 		return nil
 	}
 	if stated {

@@ -1,6 +1,7 @@
 package mix
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/model"
@@ -20,6 +22,8 @@ import (
 
 const (
 	quotaKiB     = 128 // the shop is larger, and the bank's shards are too small to split at it
+	bankQuota    = "quota:default/tables/bank/*"
+	shopQuota    = "quota:shop*"
 	maxShards    = 6
 	noShardLimit = "8GiB"
 )
@@ -43,19 +47,29 @@ type keyspaces struct {
 func (t *turn) set(ctx context.Context, name, value string) error {
 	return t.change(ctx, name, value, func() (string, error) {
 		c, err := query[struct{ Settings map[string]string }](ctx, t, "config", "ls")
-		return c.Settings[name], err
+		return cmp.Or(c.Settings[name], "0"), err // a quota of 0 is not listed
 	}, "config", "set", name, value)
 }
 
 func (t *turn) quota(ctx context.Context) error {
-	limit := fmt.Sprint(quotaKiB, "KiB")
-	err := t.set(ctx, "keyspace-quota", limit)
+	name, limit := "keyspace-quota", fmt.Sprint(quotaKiB, "KiB")
+	shared := t.inForce(protocol.SharedQuotas) && t.random.IntN(3) > 0
+	if shared {
+		name, limit = pick(t.random, bankQuota, shopQuota), "1KiB"
+	}
+	err := t.set(ctx, name, limit)
+	if err == nil && shared {
+		err = t.await(ctx, "the verdict on the quota", func() bool {
+			l, err := query[struct{ Quotas []struct{ Reached bool } }](ctx, t, "keyspace", "ls")
+			return err == nil && slices.Contains(l.Quotas, struct{ Reached bool }{true})
+		})
+	}
 	if err == nil {
 		t.linger(ctx)
-	} else if !t.mayBe("keyspace-quota", limit) {
+	} else if !t.mayBe(name, limit) {
 		return err
 	}
-	return errors.Join(err, t.set(ctx, "keyspace-quota", "0"))
+	return errors.Join(err, t.set(ctx, name, "0"))
 }
 
 // await gives the cluster some time to carry a change out, during which the entry counts as under way.

@@ -223,7 +223,7 @@ func (c *client) complete(done pbft.Completion) {
 	delete(c.open, done.Token)
 	k.reads = slices.DeleteFunc(k.reads, func(x *operation) bool { return x == o })
 	switch o.done, o.result, o.version = true, done.Result, done.Version; {
-	case done.Status == pbft.NoSpace, done.Status == pbft.OverQuota && w.truth.commits != nil:
+	case done.Status == pbft.NoSpace, done.Status == pbft.OverQuota && (w.truth.commits != nil || len(w.truth.dir.Policy.Quotas) > 0):
 		o.refused = true
 		w.require(o.executed == nil, "I3: an operation on %s was refused after it executed", k.name)
 	case done.Outcome != pbft.OutcomeDone:

@@ -50,6 +50,10 @@ var scenarios = map[string]func(*world){
 	"abandoned-upload": abandonedUpload,
 	"stuck-restore":    stuckRestore,
 
+	"shared-quota":   sharedQuota,
+	"table-quota":    tableQuota,
+	"swept-sessions": sweptSessions,
+
 	"late-report":     lateReport,
 	"uneven-load":     unevenLoad,
 	"false-full-disk": falseFullDisk,
