@@ -32,7 +32,7 @@ type Records []Record
 func ReadRecords(restored wire.Digest, operator string, nodes ...string) (all Records, _ error) {
 	trusted := recordPlaces(operator)
 	for i, place := range slices.Concat(trusted, recordPlaces(nodes...)) {
-		g, known, err := readRecord(place)
+		g, known, err := readRecord(place, trusted)
 		if err != nil && i < len(trusted) {
 			return nil, advice.Refuse("copy its files back, use another operator's directory, or give that record up by deleting "+filepath.Join(place, DirectoryFile),
 				"the record of revoked keys in %s is unreadable, so they could return: %w", place, err)
@@ -54,8 +54,8 @@ func ReadRecords(restored wire.Digest, operator string, nodes ...string) (all Re
 
 // readRecord returns a nil copy if a place has no record. Unlike ReadKnown, it does not take damage
 // for that, and needs no file of epochs. A directory that has followed a restore may still have
-// the intact file of its previous cluster.
-func readRecord(place string) (*Genesis, *directory.Copy, error) {
+// the intact file of an earlier cluster, whose genesis is in one of the other places.
+func readRecord(place string, others []string) (*Genesis, *directory.Copy, error) {
 	g, known, err := ReadKnown(place)
 	if err == nil && known.Version > 0 {
 		return g, known, nil
@@ -68,13 +68,28 @@ func readRecord(place string) (*Genesis, *directory.Copy, error) {
 	if err := cmp.Or(err, unread, codec.Decode(raw, &saved)); err != nil {
 		return nil, nil, err
 	}
-	if known, err = FirstDirectory(g, nil); err != nil {
+	var first error
+	for _, place := range slices.Concat([]string{place}, others) {
+		if g, known, err = verifyRecord(place, &saved); err == nil {
+			return g, known, nil
+		}
+		first = cmp.Or(first, err)
+	}
+	return nil, nil, fmt.Errorf("the file %s is corrupt, or %s has changed: %w", DirectoryFile, GenesisFile, first)
+}
+
+// verifyRecord checks a saved directory against the genesis of a place. The copy is nil if nothing was saved.
+func verifyRecord(place string, saved *directory.Update) (*Genesis, *directory.Copy, error) {
+	g, err := ReadGenesis(filepath.Join(place, GenesisFile))
+	if err != nil {
 		return nil, nil, err
 	}
-	if err := known.Load(&saved); err != nil && g.Recovered == nil {
-		return nil, nil, fmt.Errorf("the file %s is corrupt, or %s has changed: %w", DirectoryFile, GenesisFile, err)
-	} else if known.Version == 0 {
-		return nil, nil, nil
+	known, err := FirstDirectory(g, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := known.Load(saved); err != nil || known.Version == 0 {
+		return nil, nil, err
 	}
 	return g, known, nil
 }

@@ -65,3 +65,17 @@ func TestDamagedRecordDoesNotCountAsNone(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordAfterARestoreMustVerifyUnderSomeGenesis(t *testing.T) {
+	own, dir := newRecord(t, 0), t.TempDir()
+	next := restored(t, own.Genesis, 1, false, 101)
+	must(t, errors.Join(WriteFile(filepath.Join(dir, GenesisFile), own.Genesis.Encode(), 0o644), WriteDirectory(dir, own.Export())))
+	must(t, Succeed(dir, own.Genesis, Lineage{next, own.Genesis}))
+	if got, err := ReadRecords(next.ID(), dir); err != nil || len(got) != 1 || got[0].Genesis.ID() != own.Genesis.ID() {
+		t.Errorf("the file of the previous cluster gives %d records and %v, want that cluster's", len(got), err)
+	}
+	must(t, WriteDirectory(dir, newRecord(t, 10).Export()))
+	if _, err := ReadRecords(next.ID(), dir); err == nil {
+		t.Error("a file that no known cluster has certified counts as no record")
+	}
+}
