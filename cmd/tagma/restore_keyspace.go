@@ -30,7 +30,7 @@ func keyspaceRestoreFlags(cmd *cobra.Command, r *node.KeyspaceRestore) {
 	f := cmd.Flags()
 	f.Var((*tableFlag)(&r.Table), "table", "restore the table of this `name` from a backup into the running cluster")
 	f.StringVar(&r.As, "as", "", "restore the keyspace or table of a backup under this `name`")
-	f.BoolVar(&r.Replace, "yes", false, "replace a keyspace or table that has data, or accept a backup of another cluster")
+	f.BoolVar(&r.Replace, "yes", false, "replace a keyspace or table that has data, or accept returning users or a backup of another cluster")
 	f.BoolVar(&r.KeepAccess, "keep-access", false, "keep the present users, roles and logins of the keyspace or table")
 	f.BoolVar(&r.Cancel, "cancel", false, "end the interrupted restore of a keyspace or table")
 }

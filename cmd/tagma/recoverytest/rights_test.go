@@ -167,6 +167,11 @@ func restoreWithUsers(t *testing.T, c *cluster) {
 	_, err = x.Login(t.Context(), "ann", "secret")
 	c.check(err)
 	requireRead("ann", nil)
+
+	c.tagma("keyspace delete default --yes")
+	c.exits(2, `user "ann"`, "restore monday --keyspace default")
+	c.exits(0, `user "ann"`, "restore monday --keyspace default --as copy")
+	c.exits(0, `user "ann"`, "restore monday --keyspace default --yes")
 }
 
 func TestRestoreLosesNoLastCopy(t *testing.T) {

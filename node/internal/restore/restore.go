@@ -40,7 +40,7 @@ type KeyspaceRestore struct {
 	// Reader is a client's directory. If its key has the backup right, it reads the target for an operator that may not.
 	Reader string
 
-	Replace    bool     // allow a target that has data, or a backup of another cluster
+	Replace    bool     // allow a target that has data, the return of its users, or a backup of another cluster
 	KeepAccess bool     // keep the target's present users, roles and logins
 	Cancel     bool     // end an interrupted restore; unless it is staged, that leaves the target empty
 	Propose    string   // write a proposal to this new file, and change nothing
@@ -283,7 +283,10 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot, ha
 	case hasData && !x.Replace:
 		return id, x.askToConfirm(cluster)
 	case x.command.Cluster != cluster && !x.Replace:
-		return id, advice.Usage("compare that with the cluster that you expect, and add --yes", "the backup is of cluster %s, and this is %s", x.command.Cluster, cluster)
+		return id, advice.Usage("compare that with the cluster that you expect, and add --yes", "the backup is of cluster %s, and this is %s%s", x.command.Cluster, cluster, x.rightsClause("; it includes "))
+	case x.result.Rights != "" && bytes.Equal(x.command.Source, x.command.Target) && !x.Replace: // a copy gives nobody access to the original
+		return id, advice.Usage("add --yes, which also replaces anything written meanwhile, and repeat the later changes of users afterwards",
+			"%q is empty, and backup %s of %s brings back %s, even if revoked since", x.command.Target, x.result.Backup, x.command.Taken, x.result.Rights)
 	default:
 		p = conn.Approve(s, x.proposed(), auth.NewSigner(x.cluster.Key))
 	}
@@ -306,15 +309,20 @@ func (x *keyspaceRestore) isProposed(c directory.Command) bool {
 	return ok && signed.Plan == x.command.Plan && bytes.Equal(signed.Target, x.command.Target)
 }
 
+// rightsClause is empty if no right returns.
+func (x *keyspaceRestore) rightsClause(lead string) string {
+	if x.result.Rights == "" {
+		return ""
+	}
+	return lead + x.result.Rights
+}
+
 // askToConfirm says what the restore would destroy, and whom it would let in. The same --yes
 // admits the backup of another cluster, so it says that too.
 func (x *keyspaceRestore) askToConfirm(cluster wire.Digest) error {
-	next, rights := "choose another name with --as, or add --yes", ""
-	if x.result.Rights != "" {
-		rights = ", and with it " + x.result.Rights
-		if x.compared.sameShards {
-			next += "; --keep-access keeps the present users and roles"
-		}
+	next, rights := "choose another name with --as, or add --yes", x.rightsClause(", and with it ")
+	if rights != "" && x.compared.sameShards {
+		next += "; --keep-access keeps the present users and roles"
 	}
 	when := "before it loads the backup, even if you cancel it"
 	if x.result.Staged {
