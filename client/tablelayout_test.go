@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -78,10 +79,12 @@ func FuzzTableDescriptor(f *testing.F) {
 	f.Add([]byte(`{"format":1,"id":"abcdefghijkl","shards":2,"route_separator":"/","route_depth":1}`), "abcdefghijkl.7.0")
 	f.Add([]byte(`{"format":2,"id":"abcdefghijkl","shards":2,"route_separator":"","route_depth":0}`), "abcdefghijkl.--7.8.-0.3.9")
 	f.Fuzz(func(t *testing.T, raw []byte, text string) {
+		allocs.Decoder(t, allocs.Text, raw, func(b []byte) { decodeDescriptor(b) })
 		d, ok := decodeDescriptor(raw)
 		if !ok {
 			return
 		}
+		allocs.Decoder(t, allocs.Text, text, func(s string) { d.decodeCursor(s) })
 		table := d.table("t/")
 		if route, _ := table.Route([]byte(text)); table.Locate(route) != table.Locate([]byte(text)) {
 			t.Errorf("key %q is not in the shard of its route", text)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -75,6 +76,7 @@ func FuzzTableEvidence(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(make([]byte, 200))
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _ = codec.Decode(b, new(tableEvidence)) })
 		var e tableEvidence
 		if codec.Decode(raw, &e) == nil && string(codec.Encode(&e)) != string(raw) {
 			t.Errorf("%x changes when it is encoded", raw)

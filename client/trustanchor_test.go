@@ -3,6 +3,8 @@ package client
 import (
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 var exampleAnchor = TrustAnchor{Cluster: strings.Repeat("ab", 32), DirectoryVersion: 7, Epoch: 3, Members: strings.Repeat("cd", 32)}
@@ -31,6 +33,7 @@ func TestAnchorOfANewCluster(t *testing.T) {
 func FuzzTrustAnchor(f *testing.F) {
 	f.Add(exampleAnchor.Encode())
 	f.Fuzz(func(t *testing.T, text []byte) {
+		allocs.Decoder(t, allocs.Text, text, func(b []byte) { _, _ = DecodeTrustAnchor(b) })
 		if a, err := DecodeTrustAnchor(text); err == nil {
 			if again, err := DecodeTrustAnchor(a.Encode()); err != nil || *again != *a {
 				t.Errorf("%+v becomes %+v (%v)", a, again, err)

@@ -5,6 +5,8 @@ import (
 	"net"
 	"slices"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 func enterPipe(table *connectionTable, host string) *connection {
@@ -51,6 +53,7 @@ func FuzzStreamMeter(f *testing.F) {
 			}
 			return m.memory.size()
 		}
+		allocs.Check(t, len(input), allocs.Default, func() { reserved(len(input)) })
 		if whole, split := reserved(len(input)), reserved(int(step)+1); whole != split || whole < 0 {
 			t.Errorf("%d bytes reserved at once, %d in parts", whole, split)
 		}

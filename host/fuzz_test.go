@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -51,6 +52,7 @@ func FuzzRecords(f *testing.F) {
 		f.Add(i, x.sample)
 	}
 	f.Fuzz(func(t *testing.T, which int, b []byte) {
+		allocs.Decoder(t, allocs.Default, b, func(b []byte) { _, _ = records[uint(which)%uint(len(records))].again(b) })
 		mutation.Around(t, b, func(b []byte) {
 			x := records[uint(which)%uint(len(records))]
 			if again, err := x.again(b); err == nil && !bytes.Equal(again, b) {

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"reflect"
-	"runtime"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -15,20 +15,6 @@ import (
 // measured is how often a fuzz target measures what it allocates: doing so
 // stops the world.
 const measured = 64
-
-// allocated is the memory that f allocates, the least of several runs, because
-// others may allocate meanwhile.
-func allocated(f func()) uint64 {
-	least := ^uint64(0)
-	for range 3 {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		f()
-		runtime.ReadMemStats(&after)
-		least = min(least, after.TotalAlloc-before.TotalAlloc)
-	}
-	return least
-}
 
 // checkOp checks the laws of DecodeOp on one input.
 func checkOp(t *testing.T, b []byte) {
@@ -80,14 +66,13 @@ func FuzzDecodeOp(f *testing.F) {
 	}
 	runs := 0
 	f.Fuzz(func(t *testing.T, b []byte) {
+		allocs.Decoder(t, allocs.Limit{PerByte: 8, Fixed: 4096}, b, func(b []byte) { _, _ = kv.DecodeOp(b) })
 		mutation.Around(t, b, func(b []byte) {
 			checkOp(t, b)
 			if runs++; runs%measured != 1 {
 				return
 			}
-			if n := allocated(func() { _, _ = kv.DecodeOp(b) }); n > uint64(8*len(b)+4096) {
-				t.Fatalf("%d bytes allocated for %d", n, len(b))
-			}
+			allocs.Check(t, len(b), allocs.Limit{PerByte: 8, Fixed: 4096}, func() { _, _ = kv.DecodeOp(b) })
 		})
 	})
 }
@@ -98,14 +83,13 @@ func FuzzDecodeResult(f *testing.F) {
 	}
 	runs := 0
 	f.Fuzz(func(t *testing.T, b []byte) {
+		allocs.Decoder(t, allocs.Default, b, func(b []byte) { _, _ = kv.DecodeResult(b) })
 		mutation.Around(t, b, func(b []byte) {
 			checkResult(t, b)
 			if runs++; runs%measured != 1 {
 				return
 			}
-			if n := allocated(func() { _, _ = kv.DecodeResult(b) }); n > uint64(4*len(b)+4096) {
-				t.Fatalf("%d bytes allocated for %d", n, len(b))
-			}
+			allocs.Check(t, len(b), allocs.Limit{PerByte: 4, Fixed: 4096}, func() { _, _ = kv.DecodeResult(b) })
 		})
 	})
 }
@@ -122,6 +106,7 @@ func FuzzExecute(f *testing.F) {
 	}
 	base := smallStore(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
+		allocs.Check(t, len(b), allocs.Default, func() { execute(t, &memRows{rows: append([]memRow(nil), base.rows...)}, b) })
 		mutation.Around(t, b, func(b []byte) {
 			store := &memRows{rows: append([]memRow(nil), base.rows...)}
 			for range 2 {
@@ -190,12 +175,8 @@ func TestAllocation(t *testing.T) {
 	}
 	for _, txn := range []kv.Txn{txn, {Then: txn.Then, Else: txn.Else}, {Then: txn.Then}} {
 		b := txn.Encode()
-		if n := allocated(func() { _, _ = kv.DecodeOp(b) }); n > uint64(8*len(b)+4096) {
-			t.Errorf("%d bytes allocated for %d", n, len(b))
-		}
+		allocs.Check(t, len(b), allocs.Limit{PerByte: 8, Fixed: 4096}, func() { _, _ = kv.DecodeOp(b) })
 	}
 	lies := []byte{4, 0xff, 0xff, 0xff, 0xff} // 65535 compares of which nothing follows
-	if n := allocated(func() { _, _ = kv.DecodeOp(lies) }); n > 4096 {
-		t.Errorf("%d bytes allocated because a count says so", n)
-	}
+	allocs.Check(t, len(lies), allocs.Limit{Fixed: 4096}, func() { _, _ = kv.DecodeOp(lies) })
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -74,6 +75,10 @@ func FuzzPartEncodings(f *testing.F) {
 		f.Add(kv.Result{Reply: reply}.Encode())
 	}
 	f.Fuzz(func(t *testing.T, seed []byte) {
+		allocs.Decoder(t, allocs.Default, seed, func(b []byte) {
+			_, _ = kv.DecodeOp(b)
+			_, _ = kv.DecodeResult(b)
+		})
 		mutation.Around(t, seed, func(raw []byte) {
 			if op, err := kv.DecodeOp(raw); err == nil && !bytes.Equal(op.Encode(), raw) {
 				t.Errorf("%x is a second encoding of %+v", raw, op)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -55,6 +56,7 @@ func FuzzLimitsDecodeOp(f *testing.F) {
 		f.Add(op.Encode())
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
+		allocs.Decoder(t, allocs.Default, b, func(b []byte) { _, _ = kv.LimitsAt(2, highestLimits).DecodeOp(b) })
 		op, err := kv.LimitsAt(2, highestLimits).DecodeOp(b)
 		if err != nil {
 			return

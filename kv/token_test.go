@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -95,6 +96,7 @@ func FuzzTokenOps(f *testing.F) {
 	f.Add(shareLogin("root", "one").Encode())
 	f.Add(tokenLogin("one", auth.PublicKey{1}).Encode())
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _, _ = kv.DecodeOp(b) })
 		if op, err := kv.DecodeOp(raw); err == nil && !bytes.Equal(op.Encode(), raw) {
 			t.Errorf("%x has a second encoding", raw)
 		}

@@ -3,26 +3,12 @@ package merkle
 import (
 	"bytes"
 	"errors"
-	"runtime"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/wire"
 )
-
-// allocated is the memory that f allocates, the least of several runs, because
-// others may allocate meanwhile.
-func allocated(f func()) uint64 {
-	least := ^uint64(0)
-	for range 3 {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		f()
-		runtime.ReadMemStats(&after)
-		least = min(least, after.TotalAlloc-before.TotalAlloc)
-	}
-	return least
-}
 
 // measured is how often a fuzz target measures what it allocates: doing so
 // stops the world.
@@ -104,14 +90,13 @@ func FuzzNode(f *testing.F) {
 	}
 	runs := 0
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Limit{PerByte: 2, Fixed: 1024}, raw, func(b []byte) { _, _ = decode(b) })
 		mutation.Around(t, raw, func(raw []byte) {
 			checkNodeBytes(t, raw)
 			if runs++; runs%measured != 1 {
 				return
 			}
-			if n := allocated(func() { _, _ = decode(raw) }); n > uint64(2*len(raw)+1024) {
-				t.Fatalf("%d bytes allocated for %d", n, len(raw))
-			}
+			allocs.Check(t, len(raw), allocs.Limit{PerByte: 2, Fixed: 1024}, func() { _, _ = decode(raw) })
 		})
 	})
 }
@@ -141,6 +126,7 @@ func FuzzProof(f *testing.F) {
 	f.Add([]byte{1}, []byte{2}, []byte{maxLevel + 1, 4, 1, 2})
 	runs := 0
 	f.Fuzz(func(t *testing.T, lo, hi, proof []byte) {
+		allocs.Decoder(t, allocs.Limit{PerByte: 8, Fixed: 4096}, proof, func(b []byte) { _, _, _ = Verify(tree.Root(), lo, hi, b) })
 		mutation.Around(t, proof, func(proof []byte) {
 			v := verifier{r: wire.NewReader(proof), h: newHasher()}
 			root := v.node(min(v.r.U8(), maxLevel), true, true, true)
@@ -161,9 +147,7 @@ func FuzzProof(f *testing.F) {
 			if runs++; runs%measured != 1 {
 				return
 			}
-			if n := allocated(func() { _, _, _ = Verify(root, lo, hi, proof) }); n > uint64(8*len(proof)+4096) {
-				t.Fatalf("%d bytes allocated for %d", n, len(proof))
-			}
+			allocs.Check(t, len(proof), allocs.Limit{PerByte: 8, Fixed: 4096}, func() { _, _, _ = Verify(root, lo, hi, proof) })
 		})
 	})
 }
@@ -248,6 +232,7 @@ func FuzzItem(f *testing.F) {
 		damaged(l.Prove(n/2), func(b []byte) { f.Add(n/2, b) })
 	}
 	f.Fuzz(func(t *testing.T, item int, proof []byte) {
+		allocs.Decoder(t, allocs.Default, proof, func(b []byte) { _, _ = VerifyItem(wire.Digest{}, lists[0][0], b) })
 		mutation.Around(t, proof, func(proof []byte) {
 			for _, l := range lists {
 				it := l[uint(item)%uint(len(l))]

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -77,6 +78,7 @@ func FuzzRecord(f *testing.F) {
 		damaged(record, func(b []byte) { f.Add(b) })
 	}
 	f.Fuzz(func(t *testing.T, record []byte) {
+		allocs.Decoder(t, allocs.Default, record, func(b []byte) { _ = (&Restore{Config: w.cfg}).Record(b) })
 		mutation.Around(t, record, func(record []byte) {
 			s := Restore{Config: w.cfg}
 			if s.Record(record) != nil || len(record) < 17 {

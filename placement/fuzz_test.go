@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -21,6 +22,7 @@ func FuzzChange(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, op []byte) {
+		allocs.Decoder(t, allocs.Default, op, func(b []byte) { _, _ = Open(cluster, b, auth.Ed25519{}) })
 		mutation.Around(t, op, func(op []byte) {
 			c, err := Open(cluster, op, auth.Ed25519{})
 			if err == nil && !bytes.Equal(c.Next.Encode(), wireBody(t, op)[len(c.By)+ownerSize:]) {
@@ -49,6 +51,7 @@ func FuzzConfiguration(f *testing.F) {
 	}
 	old := first(4)
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _, _ = Decode(b) })
 		mutation.Around(t, raw, func(raw []byte) {
 			c, err := Decode(raw)
 			if err != nil {

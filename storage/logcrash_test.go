@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
@@ -294,6 +295,12 @@ func FuzzLog(f *testing.F) {
 	}
 	runs := 0
 	f.Fuzz(func(t *testing.T, manifestBytes, segmentBytes []byte) {
+		allocs.Check(t, len(manifestBytes)+len(segmentBytes), allocs.Limit{PerByte: 40, Fixed: 1 << 20}, func() {
+			damaged := fsys.Crash()
+			damaged.file(t, logDir+"/"+manifestName).set(manifestBytes)
+			damaged.file(t, logDir+"/"+names[0]).set(segmentBytes)
+			_, _ = OpenLog(options(damaged), false, func(uint64, []byte) error { return nil })
+		})
 		mutation.Around(t, slices.Concat(manifestBytes, segmentBytes), func(both []byte) {
 			cut := min(len(manifestBytes), len(both))
 			manifestBytes, segmentBytes := both[:cut], both[cut:]

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 // slowConn passes a KiB a millisecond.
@@ -201,6 +203,7 @@ func FuzzAssembly(f *testing.F) {
 	f.Add(piece(pieceFlag|lastFlag, 3))
 	f.Add(slices.Concat(piece(pieceFlag, pieceBytes), piece(pieceFlag|lastFlag, 1)))
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Limit{PerByte: 3, Fixed: 2 * chunkBytes}, raw, func(b []byte) { _, _ = new(assembly).read(bytes.NewReader(b), make([]byte, headerBytes), always) })
 		var a assembly
 		for r, used := bytes.NewReader(raw), 0; ; {
 			frame, err := a.read(r, make([]byte, headerBytes), always)

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 )
 
@@ -98,6 +99,7 @@ func FuzzReadFrame(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, input []byte) {
+		allocs.Decoder(t, allocs.Limit{PerByte: 2, Fixed: chunkBytes + 16<<10}, input, func(b []byte) { _, _ = readFrame(bytes.NewReader(b), make([]byte, headerBytes), always) })
 		mutation.Around(t, input, func(input []byte) { checkReadFrame(t, input) })
 	})
 }

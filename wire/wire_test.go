@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 )
 
@@ -138,6 +139,7 @@ func FuzzDecode(f *testing.F) {
 	}
 	f.Add(make([]byte, MaxFrame+1))
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Limit{PerByte: 0, Fixed: 1024}, raw, func(b []byte) { _, _ = Decode(b) })
 		mutation.Around(t, raw, func(raw []byte) {
 			g, err := Decode(raw)
 			if err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/txnparts"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/internal/tool/txntext"
 	"github.com/tagma-db/tagma/kv"
@@ -156,6 +157,7 @@ func FuzzParseTxn(f *testing.F) {
 	f.Add([]byte("value(\"a\\x00\") = 'b'\ncreate(\"c\") != \"9\"\n\nget --order DESCEND --sort-by MODIFY 'a b' \"z\"\n\n"))
 	f.Add([]byte("mod(\"k\") > \"0\" --keyspace a --user u\n\nput k v --table t\n\nget k --keyspace a --user u\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
+		allocs.Decoder(t, allocs.Text, text, func(b []byte) { parseTxn(bytes.NewReader(b), false) })
 		mutation.Around(t, text, func(text []byte) {
 			parseTxn(bytes.NewReader(text), false)
 		})

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 // FuzzCacheFiles checks that corrupt files give a client neither routes nor trust.
@@ -25,7 +26,7 @@ func FuzzCacheFiles(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		r.cache.load(dir, r.table)
+		allocs.Check(t, 3*len(raw), allocs.Default, func() { r.cache.load(dir, r.table) })
 		if err := r.loadTrust(time.Hour); len(r.cache.routes) > 0 || r.table.Policy().Number > 1 || !errors.Is(err, ErrTrustExpired) {
 			t.Fatalf("%d routes; trust: %v", len(r.cache.routes), err)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -94,6 +95,7 @@ func TestClaimedCountIsNotAllocated(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	f.Add(Encode(valid()))
 	f.Fuzz(func(t *testing.T, seed []byte) {
+		allocs.Decoder(t, allocs.Default, seed, func(b []byte) { _ = Decode(b, new(sample)) })
 		mutation.Around(t, seed, func(raw []byte) {
 			if s := new(sample); Decode(raw, s) == nil && !bytes.Equal(Encode(s), raw) {
 				t.Errorf("%x decodes to %+v, which encodes differently", raw, s)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 func testSigner(b byte) auth.Signer {
@@ -72,6 +73,7 @@ func FuzzTables(f *testing.F) {
 	v := tablesOf([]auth.PublicKey{a.Public(), smallOrder()})
 	f.Add([]byte("m"), a.Sign([]byte("m")))
 	f.Fuzz(func(t *testing.T, statement, signature []byte) {
+		allocs.Check(t, len(statement)+len(signature), allocs.Default, func() { v.Verify(a.Public(), statement, signature) })
 		for _, key := range []auth.PublicKey{a.Public(), smallOrder()} {
 			if v.Verify(key, statement, signature) != (auth.Ed25519{}).Verify(key, statement, signature) {
 				t.Fatalf("key %v, message %x, signature %x", key, statement, signature)

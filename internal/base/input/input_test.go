@@ -9,6 +9,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 func TestLimit(t *testing.T) {
@@ -53,6 +55,7 @@ func FuzzText(f *testing.F) {
 	f.Add("\x00a\xff\xfd\xd8\x3d\xde\x00")
 	f.Add("a\ufffd😀")
 	f.Fuzz(func(t *testing.T, data string) {
+		allocs.Decoder(t, allocs.Default, []byte("\xfe\xff"+data), func(b []byte) { _, _ = DecodeText(b) })
 		utf16 := unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewEncoder()
 		if text, err := DecodeText([]byte("\xfe\xff" + data)); err == nil {
 			if again, err := utf16.Bytes(text); err != nil || string(again) != data {

@@ -3,6 +3,8 @@ package memory
 import (
 	"testing"
 	"testing/fstest"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 func TestBudgetRespectsTheCgroup(t *testing.T) {
@@ -35,6 +37,7 @@ func FuzzParse(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
+		allocs.Decoder(t, allocs.Default, text, func(s string) { _, _ = Parse(s) })
 		got, err := Parse(text)
 		if want, known := sizes[text]; known && got != want || (err == nil) != (got > 0) {
 			t.Errorf("%q: got %d, %v", text, got, err)

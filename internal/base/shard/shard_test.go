@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"reflect"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 var orders = Table{Home: "default/tables/orders/", ID: "abcdefghijkl", Roots: 3, Separator: "/", RouteDepth: 1}
@@ -83,6 +85,7 @@ func FuzzDecode(f *testing.F) {
 	h := pointer()
 	f.Add(h.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
+		allocs.Decoder(t, allocs.Default, b, func(b []byte) { Decode(b) })
 		if h, ok := Decode(b); ok && !bytes.Equal(h.Encode(), b) {
 			t.Errorf("%x decodes as %+v", b, h)
 		}

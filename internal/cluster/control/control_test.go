@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -113,6 +114,13 @@ func FuzzDecode(f *testing.F) {
 	f.Add(codec.Encode(&Held{LastPart: 1, Locked: true, Keyspace: "a", Awaited: "b"}))
 	f.Add(codec.Encode(&Traffic{Total: 3, Busiest: []KeyspaceLoad{{1, 2}, {3, 1}}}))
 	f.Fuzz(func(t *testing.T, seed []byte) {
+		allocs.Decoder(t, allocs.Default, seed, func(b []byte) {
+			for _, v := range []codec.Value{&Packet{}, &Result{}, &Held{}, &Traffic{}} {
+				_ = codec.Decode(b, v)
+			}
+			group, _ := PeekOp(b)
+			_, _ = DecodeOp(group, b)
+		})
 		mutation.Around(t, seed, func(raw []byte) {
 			for _, v := range []codec.Value{&Packet{}, &Result{}, &Held{}, &Traffic{}} {
 				if codec.Decode(raw, v) == nil && !bytes.Equal(codec.Encode(v), raw) {

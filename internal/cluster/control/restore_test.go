@@ -2,10 +2,12 @@ package control
 
 import (
 	"bytes"
+	"reflect"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 func FuzzBackupAndRestoreEncodings(f *testing.F) {
@@ -22,6 +24,9 @@ func FuzzBackupAndRestoreEncodings(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		for _, v := range []codec.Value{&Restore{}, &RestorePage{}, &RestoreResult{}, &RestoreEnded{}, &BackedUp{}, &directory.RestoreKeyspaces{},
 			&Stage{}, &SteerRestore{}, &directory.StageRestore{}, &directory.StagedRestore{}, &directory.RestoreTask{}} {
+			allocs.Decoder(t, allocs.Default, raw, func(b []byte) {
+				_ = codec.Decode(b, reflect.New(reflect.TypeOf(v).Elem()).Interface().(codec.Value))
+			})
 			if codec.Decode(raw, v) == nil && !bytes.Equal(codec.Encode(v), raw) {
 				t.Errorf("%+v has two encodings", v)
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 )
 
@@ -77,6 +78,7 @@ func FuzzPolicyChange(f *testing.F) {
 	at := slices.IndexFunc(page.Rows, func(r directory.Row) bool { return r.Key == "p+" })
 	f.Add(page.Rows[at].Value)
 	f.Fuzz(func(t *testing.T, seed []byte) {
+		allocs.Decoder(t, allocs.Default, seed, func(b []byte) { _ = codec.Decode(b, new(directory.PolicyChange)) })
 		mutation.Around(t, seed, func(raw []byte) {
 			var change directory.PolicyChange
 			if codec.Decode(raw, &change) != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/placement"
 )
 
@@ -99,6 +100,7 @@ func TestSettingsOfShards(t *testing.T) {
 func FuzzSplitTask(f *testing.F) {
 	f.Add(Split{{Key: 7, Levels: 4, Delete: true}}.Task(1).Keyspace)
 	f.Fuzz(func(t *testing.T, name []byte) {
+		allocs.Decoder(t, allocs.Default, name, func(b []byte) { (&Task{1, ResetAccess, b}).Split() })
 		task := Task{1, ResetAccess, name}
 		if s, ok := task.Split(); task.String() == "" || ok && !bytes.Equal(s.Task(1).Keyspace, name) {
 			t.Errorf("%x decodes as %+v", name, s)

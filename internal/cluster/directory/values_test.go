@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 )
 
@@ -120,6 +121,9 @@ func FuzzDecode(f *testing.F) {
 		f.Add(uint8(kind), codec.Encode(v))
 	}
 	f.Fuzz(func(t *testing.T, kind uint8, seed []byte) {
+		allocs.Decoder(t, allocs.Default, seed, func(b []byte) {
+			_ = codec.Decode(b, reflect.New(reflect.TypeOf(samples[int(kind)%len(samples)]).Elem()).Interface().(codec.Value))
+		})
 		sample := samples[int(kind)%len(samples)]
 		mutation.Around(t, seed, func(raw []byte) {
 			v := reflect.New(reflect.TypeOf(sample).Elem()).Interface().(codec.Value)

@@ -3,7 +3,6 @@ package files
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -48,8 +47,12 @@ func ProposeGenesis(g *Genesis, expires int64) (*directory.Proposal, error) {
 
 // ApprovedGenesis returns the genesis of a proposal from ProposeGenesis, with its signatures.
 func ApprovedGenesis(p *directory.Proposal) (*Genesis, error) {
-	g := new(Genesis)
-	if x, ok := p.Command.(*directory.Rebuild); !ok || json.Unmarshal(x.Genesis, g) != nil || g.Recovered == nil {
+	var text []byte
+	if x, ok := p.Command.(*directory.Rebuild); ok {
+		text = x.Genesis
+	}
+	g, err := unmarshalGenesis(text)
+	if err != nil || g.Recovered == nil {
 		return nil, errors.New("the proposal does not found a cluster")
 	}
 	g.Recovered.Approval = &Approval{p.Expires, map[string]string{}}

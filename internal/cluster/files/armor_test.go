@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 func examplePart() (*Part, string) {
@@ -49,6 +50,7 @@ func FuzzPart(f *testing.F) {
 	f.Add([]byte(text))
 	f.Add(codec.Encode(p))
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Text, raw, func(b []byte) { _, _ = partArmor.Decode(b, new(Part)), codec.Decode(b, new(Part)) })
 		var p, again Part
 		if partArmor.Decode(raw, &p) != nil && codec.Decode(raw, &p) != nil {
 			return

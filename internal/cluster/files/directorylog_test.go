@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
@@ -160,6 +161,7 @@ func FuzzDirectoryLog(f *testing.F) {
 	n.save()
 	f.Add(n.file(DirectoryLogFile))
 	f.Fuzz(func(t *testing.T, seed []byte) {
+		allocs.Decoder(t, allocs.Default, seed, func(b []byte) { decodeDirectoryLog(b) })
 		mutation.Around(t, seed, func(raw []byte) {
 			if u := decodeDirectoryLog(raw); u.Rows != nil {
 				if c := base.Clone(); c.Load(u) == nil && c.Version > base.Version && !reflect.DeepEqual(c.Snapshot, n.current.Snapshot) {

@@ -204,10 +204,8 @@ func DecodeGenesis(raw []byte) (*Genesis, error) {
 	if version.Protocol < protocol.Oldest || version.Protocol > protocol.Newest {
 		return nil, advice.Refuse("use the build that the cluster runs", "protocol version %d is unknown to this build, which supports versions up to %d", version.Protocol, protocol.Newest)
 	}
-	g := &Genesis{}
-	d := json.NewDecoder(bytes.NewReader(raw))
-	d.DisallowUnknownFields()
-	if err := d.Decode(g); err != nil {
+	g, err := unmarshalGenesis(raw)
+	if err != nil {
 		return nil, advice.Refuse(copyGenesis, "not a genesis file: %w", err)
 	}
 	if !sameJSON(g.Encode(), raw) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -151,6 +152,7 @@ func FuzzGenesis(f *testing.F) {
 		f.Add(g.Encode())
 	}
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Text, raw, func(b []byte) { _, _ = DecodeGenesis(b) })
 		mutation.Around(t, raw, func(raw []byte) {
 			g, err := DecodeGenesis(raw)
 			if err != nil {
@@ -258,6 +260,7 @@ func FuzzEpochs(f *testing.F) {
 		f.Add(bytes.Clone(w.B))
 	}
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { decodeEpochs(b) })
 		mutation.Around(t, raw, func(raw []byte) {
 			var again wire.Writer
 			for _, x := range decodeEpochs(raw) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -157,6 +158,7 @@ func FuzzLineage(f *testing.F) {
 	second := restored(f, first, 1, false, 101)
 	f.Add(restored(f, second, 1, false, 101).Encode(), second.Encode())
 	f.Fuzz(func(t *testing.T, newer, older []byte) {
+		allocs.Decoder(t, allocs.Text, newer, func(b []byte) { _, _ = DecodeLineage([][]byte{b}) })
 		l, err := DecodeLineage([][]byte{newer, older})
 		if err == nil && l.CheckSuccession(first, l.Clusters(), &directory.Policy{Operators: []auth.PublicKey{{1}}}) == nil {
 			t.Error("a lineage is followed without the operator's signature")

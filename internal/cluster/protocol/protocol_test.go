@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -68,6 +69,7 @@ func FuzzOpenEnable(f *testing.F) {
 	}
 	f.Add(valid)
 	f.Fuzz(func(t *testing.T, op []byte) {
+		allocs.Decoder(t, allocs.Default, op, func(b []byte) { group.OpenEnable(b, auth.Ed25519{}) })
 		if _, ok := group.OpenEnable(op, auth.Ed25519{}); ok != bytes.Equal(op, valid) {
 			t.Fatalf("accepted: %t", ok)
 		}
@@ -85,6 +87,7 @@ func TestStatusTextsAreSafeToPrint(t *testing.T) {
 func FuzzDecodeStatus(f *testing.F) {
 	f.Add(Status{Active: 1, Fingerprints: []wire.Digest{{1}, {2}}, Build: "v1", Consent: make([]byte, auth.SignatureSize)}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
+		allocs.Decoder(t, allocs.Default, b, func(b []byte) { _, _ = DecodeStatus(b) })
 		s, err := DecodeStatus(b)
 		if err != nil {
 			return

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -194,6 +195,7 @@ func FuzzUnsignedAnswers(f *testing.F) {
 	}
 	generation := table.Generation()
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _ = codec.Decode(b, new(control.Packet)) })
 		var p control.Packet
 		if codec.Decode(raw, &p) != nil {
 			return

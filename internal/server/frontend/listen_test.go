@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 func TestListenAddresses(t *testing.T) {
@@ -60,6 +62,7 @@ func TestOnlyStaleSocketsAreReplaced(t *testing.T) {
 func FuzzParseEndpoints(f *testing.F) {
 	f.Add("127.0.0.1:0,https://[::1]:1/,unix:///a,unixs:b")
 	f.Fuzz(func(t *testing.T, list string) {
+		allocs.Decoder(t, allocs.Text, list, func(s string) { _, _ = parseEndpoints("--listen", s) })
 		if all, err := parseEndpoints("--listen", list); err == nil && (len(all) == 0 || len(all) > 1+strings.Count(list, ",")) {
 			t.Errorf("%q gives %v", list, all)
 		}

@@ -3,6 +3,7 @@ package machineid
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
@@ -98,6 +99,7 @@ func FuzzParse(f *testing.F) {
 	f.Add("custom counter\n")
 	f.Add("key-value")
 	f.Fuzz(func(t *testing.T, text string) {
+		allocs.Decoder(t, allocs.Default, text, func(s string) { Parse(s) })
 		if id := Parse(text); Parse(id.String()) != id || len(id.Name) > 64 {
 			t.Errorf("%q parses as %#v", text, id)
 		}

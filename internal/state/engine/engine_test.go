@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/state/packed"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -230,6 +231,11 @@ func FuzzRecords(f *testing.F) {
 	f.Add((&trees{partitions: forest{{3, packed.Ref{Rows: 1}}}}).encode(true))
 	f.Add(oldJournal(slots, 4, 3))
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Default, raw, func(b []byte) {
+			_, _ = DecodeHead(b)
+			_, _, _ = decodeTrees(b)
+			_, _ = decodeJournal(b)
+		})
 		mutation.Around(t, raw, func(raw []byte) {
 			if h, err := DecodeHead(raw); err == nil && !bytes.Equal(h.Encode(), raw) {
 				t.Fatalf("head %x is not canonical", raw)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -73,6 +74,11 @@ func FuzzLoad(f *testing.F) {
 	f.Fuzz(func(t *testing.T, place uint16, key []byte, kind byte, value []byte, replaced byte) {
 		at := int(place) % len(entries)
 		edited := slices.Replace(slices.Clone(entries), at, min(at+int(replaced%3), len(entries)), Entry{key, EntryKind(kind), value})
+		size := 0
+		for _, x := range edited {
+			size += len(x.Key) + len(x.Value)
+		}
+		allocs.Check(t, size, allocs.Default, func() { _, _ = emptyEngine().Load(10, head.Record, slices.Values(edited)) })
 		e := emptyEngine()
 		root, err := e.Load(10, head.Record, slices.Values(edited))
 		same := slices.EqualFunc(entries, edited, func(a, b Entry) bool { return a.Compare(&b) == 0 && bytes.Equal(a.Value, b.Value) })

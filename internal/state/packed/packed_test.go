@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/merkle"
 	"github.com/tagma-db/tagma/storage"
@@ -159,6 +160,7 @@ func FuzzNodes(f *testing.F) {
 		f.Add(must(e.Nodes.Read(must(Locate(e.Nodes, tree, level, nil)).Address, nil)))
 	}
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { decode(b) })
 		e := newEditor()
 		tree := e.Build(rows)
 		mutation.Around(t, raw, func(raw []byte) {

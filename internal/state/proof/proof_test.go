@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -269,6 +270,7 @@ func FuzzProof(f *testing.F) {
 		f.Add(slices.Concat(raw[:at], []byte{raw[at] ^ byte(min(at, 1))}, raw[at+1:]))
 	}
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _ = codec.Decode(b, new(Proof)) })
 		var p Proof
 		if codec.Decode(raw, &p) != nil {
 			return

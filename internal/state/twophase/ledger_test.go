@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
@@ -384,6 +385,7 @@ func TestManifestsThatCouldNeverEndAreRefused(t *testing.T) {
 func FuzzDecodeManifest(f *testing.F) {
 	f.Add(manifest(1, "a", "b").Encode())
 	f.Fuzz(func(t *testing.T, seed []byte) {
+		allocs.Decoder(t, allocs.Default, seed, func(b []byte) { DecodeManifest(b) })
 		mutation.Around(t, seed, func(raw []byte) {
 			if m, ok := DecodeManifest(raw); ok && !bytes.Equal(m.Encode(), raw) {
 				t.Errorf("%x is a second encoding of %+v", raw, m)

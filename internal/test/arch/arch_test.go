@@ -35,6 +35,7 @@ func TestTree(t *testing.T) {
 		{"main", CheckMain(tree)},
 		{"package comments", CheckPackageComments(tree)},
 		{"comments", CheckComments(tree)},
+		{"fuzz targets", CheckFuzzTargets(tree)},
 		{"citations", CheckCitations(tree)},
 		{"links", CheckLinks(tree)},
 		{"doc paths", CheckDocPaths(tree)},

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -22,6 +23,9 @@ func FuzzProposalFile(f *testing.F) {
 	f.Add(ProposalText(p))
 	f.Add(codec.Encode(p))
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Text, raw, func(b []byte) {
+			_, _ = proposalArmor.Decode(b, new(directory.Proposal)), codec.Decode(b, new(directory.Proposal))
+		})
 		var p directory.Proposal
 		if proposalArmor.Decode(raw, &p) != nil && codec.Decode(raw, &p) != nil {
 			return
@@ -47,6 +51,7 @@ func FuzzEvidenceFile(f *testing.F) {
 	f.Add(item)
 	f.Add(append([]byte(bundleMagic), codec.Encode(&bundle{item: item})...))
 	f.Fuzz(func(t *testing.T, file []byte) {
+		allocs.Decoder(t, allocs.Default, file, func(b []byte) { _, _, _ = OpenEvidence(g, known, b) })
 		if _, r, err := OpenEvidence(g, known, file); err == nil && !slices.Equal(r.Config.Members, []auth.PublicKey{key}) {
 			t.Fatalf("members %v", r.Config.Members)
 		}

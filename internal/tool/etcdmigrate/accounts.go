@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/authpb"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tagma-db/tagma/kv"
@@ -49,7 +50,7 @@ func readNamed[T any, P namedRecord[T]](tx *bbolt.Tx, bucket string) (records []
 	if b := tx.Bucket([]byte(bucket)); b != nil {
 		err = b.ForEach(func(name, value []byte) error {
 			record := P(new(T))
-			if len(value) > maxAccountBytes || proto.Unmarshal(value, record) != nil || !slices.Equal(record.GetName(), name) {
+			if !decodeAccount(value, record) || !slices.Equal(record.GetName(), name) {
 				return fmt.Errorf("the record %.128q in %s is corrupt", name, bucket)
 			}
 			records = append(records, record)
@@ -57,6 +58,19 @@ func readNamed[T any, P namedRecord[T]](tx *bbolt.Tx, bucket string) (records []
 		})
 	}
 	return records, err
+}
+
+// decodeAccount counts the fields first, because an empty one of two bytes takes a hundred in
+// memory. Roles and permissions are distinct, so only a few can be shorter than four bytes.
+func decodeAccount(raw []byte, record proto.Message) bool {
+	for rest, allowed := raw, 512+len(raw)/4; len(rest) > 0; allowed-- {
+		_, _, size := protowire.ConsumeField(rest)
+		if size < 0 || allowed == 0 {
+			return false
+		}
+		rest = rest[size:]
+	}
+	return len(raw) <= maxAccountBytes && proto.Unmarshal(raw, record) == nil
 }
 
 // operations returns what creates the accounts.

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -83,6 +84,8 @@ func FuzzSnapshot(f *testing.F) {
 		f.Add(uint8(page), uint16(22), []byte{0xff})
 	}
 	f.Fuzz(func(t *testing.T, page uint8, offset uint16, patch []byte) {
-		t.Log(readPatched(t, file, (int(page)*os.Getpagesize()+int(offset))%len(file), patch))
+		allocs.Check(t, len(file), allocs.Default, func() {
+			t.Log(readPatched(t, file, (int(page)*os.Getpagesize()+int(offset))%len(file), patch))
+		})
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 )
 
@@ -87,6 +88,7 @@ func FuzzLine(f *testing.F) {
 	f.Add([]byte("k"), []byte("v"))
 	f.Add([]byte{0xff, 0}, []byte("\"\\\u2028<\x7f"))
 	f.Fuzz(func(t *testing.T, key, value []byte) {
+		allocs.Check(t, len(key)+len(value), allocs.Text, func() { _, _ = parseLine(AppendLine(nil, key, value)) })
 		if len(key) == 0 || len(key) > 8192 || len(value) > 1<<20 {
 			return
 		}
@@ -107,6 +109,7 @@ func FuzzParseLine(f *testing.F) {
 	f.Add([]byte(`{"key":"a","value64":"/w=="}`))
 	f.Add([]byte(`{"key":"\ud83d\ude00","value":"\u0000"}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
+		allocs.Decoder(t, allocs.Text, text, func(b []byte) { _, _ = parseLine(b) })
 		mutation.Around(t, text, func(text []byte) {
 			op, err := parseLine(text)
 			if err != nil {

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/text/encoding/unicode/utf32"
 
 	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 )
 
@@ -226,6 +227,12 @@ func FuzzReader(f *testing.F) {
 	}
 	f.Add([]byte(gzipped(f, "\xff\xfe[\x00]\x00")))
 	f.Fuzz(func(t *testing.T, file []byte) {
+		// Compressed input is read as a stream, so the limit applies to one record, and to the tables of bzip2.
+		allocs.Decoder(t, allocs.Limit{PerByte: 128, Fixed: MaxRecord}, file, func(b []byte) {
+			if r, err := Open(bytes.NewReader(b), Options{}); err == nil {
+				_, _ = r.Next()
+			}
+		})
 		mutation.Around(t, file, func(file []byte) {
 			r, err := Open(bytes.NewReader(file), Options{})
 			for line := int64(1); err == nil; {
@@ -250,6 +257,7 @@ func FuzzCSVCell(f *testing.F) {
 	f.Add(" a\r\nb\r\r\n\n\r\",\x00\r")
 	f.Add(strings.Repeat("\r\n", 5000))
 	f.Fuzz(func(t *testing.T, value string) {
+		allocs.Decoder(t, allocs.Limit{PerByte: 128, Fixed: 1 << 20}, "key,value\na,"+value, func(s string) { _, _ = readAll(strings.NewReader(s), Options{}) })
 		value = strings.ToValidUTF8(value, "?")
 		for _, newline := range []string{"\n", "\r\n", "\r"} {
 			file := "key,value" + newline + `a,"` + strings.ReplaceAll(value, `"`, `""`) + `"` + newline

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 var (
@@ -29,6 +31,7 @@ func TestChecksumsAreComparedByFile(t *testing.T) {
 func FuzzChecksums(f *testing.F) {
 	f.Add(twoChecksums)
 	f.Fuzz(func(t *testing.T, listed string) {
+		allocs.Decoder(t, allocs.Default, listed, func(s string) { _ = compareChecksums(s, twoChecksums) })
 		lower := strings.ToLower(listed)
 		if compareChecksums(listed, twoChecksums) == nil && (!strings.Contains(lower, firstSum) || !strings.Contains(lower, secondSum)) {
 			t.Errorf("%q is accepted", listed)

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
@@ -106,6 +107,7 @@ func TestAccessHashCoversLoginsButNotTokens(t *testing.T) {
 func FuzzKeptAccess(f *testing.F) {
 	f.Add(codec.Encode(&keptAccess{{keyspace: "shop", head: make([]byte, maxHead), rows: control.RestorePage{{Key: []byte{tagRules}}}}}))
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _ = codec.Decode(b, new(keptAccess)) })
 		var all keptAccess
 		if codec.Decode(raw, &all) == nil && !bytes.Equal(codec.Encode(&all), raw) {
 			t.Errorf("%x has a second encoding", raw)

@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 func must[T any](value T, err error) T {
@@ -324,6 +325,10 @@ func FuzzIndex(f *testing.F) {
 	raw := (&Index{Machine: "key-value", Manifest: []byte("m"), Chains: []Chain{{Layers: []Layer{{To: []byte("k")}}}}}).encode()
 	f.Add(raw[:len(raw)-sha256.Size])
 	f.Fuzz(func(t *testing.T, body []byte) {
+		allocs.Decoder(t, allocs.Default, body, func(b []byte) {
+			sum := sha256.Sum256(b)
+			_, _ = decodeIndex(slices.Concat(b, sum[:]))
+		})
 		sum := sha256.Sum256(body)
 		raw := slices.Concat(body, sum[:])
 		if x, err := decodeIndex(raw); err == nil && !bytes.Equal(x.encode(), raw) {
@@ -352,6 +357,12 @@ func FuzzLayer(f *testing.F) {
 		deflate := must(flate.NewWriter(file, flate.NoCompression))
 		must(deflate.Write(plain))
 		must(0, deflate.Close())
+		allocs.Check(t, len(plain), allocs.Limit{PerByte: 8, Fixed: 4 * bufferBytes}, func() {
+			r := must(newLayerReader(bytes.NewReader(file.Bytes())))
+			for more := true; more; {
+				more, _ = r.next()
+			}
+		})
 		changes, _ := readLayer(file.Bytes())
 		file.Reset()
 		w := must(newLayerWriter(file))

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"encoding/hex"
 	"os"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -113,16 +113,11 @@ func FuzzEvidence(f *testing.F) {
 	o := NewOpener(w.cfg, auth.Ed25519{})
 	runs := 0
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Limit{PerByte: 16, Fixed: 64 << 10}, raw, func(b []byte) { _, _ = DecodeEvidence(b) })
 		mutation.Around(t, raw, func(raw []byte) {
 			e, err := DecodeEvidence(raw)
 			if runs++; runs%64 == 1 { // measuring stops the world
-				var before, after runtime.MemStats
-				runtime.ReadMemStats(&before)
-				_, _ = DecodeEvidence(raw)
-				runtime.ReadMemStats(&after)
-				if used := after.TotalAlloc - before.TotalAlloc; used > 16*uint64(len(raw))+64<<10 {
-					t.Fatalf("decoding %d bytes allocated %d", len(raw), used)
-				}
+				allocs.Check(t, len(raw), allocs.Limit{PerByte: 16, Fixed: 64 << 10}, func() { _, _ = DecodeEvidence(raw) })
 			}
 			if err != nil {
 				return

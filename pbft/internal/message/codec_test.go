@@ -6,11 +6,11 @@ import (
 	"encoding/hex"
 	"flag"
 	"os"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -278,6 +278,11 @@ func FuzzOpen(f *testing.F) {
 	o := NewOpener(w.cfg, auth.Ed25519{})
 	runs := 0
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Limit{PerByte: 16, Fixed: 64 << 10}, raw, func(b []byte) {
+			if g, err := wire.Decode(b); err == nil {
+				_, _ = Decode(w.cfg, g)
+			}
+		})
 		mutation.Around(t, raw, func(raw []byte) {
 			g, err := wire.Decode(raw)
 			if err != nil {
@@ -285,13 +290,7 @@ func FuzzOpen(f *testing.F) {
 			}
 			m, err := Decode(w.cfg, g)
 			if runs++; runs%64 == 1 { // measuring stops the world
-				var before, after runtime.MemStats
-				runtime.ReadMemStats(&before)
-				_, _ = Decode(w.cfg, g)
-				runtime.ReadMemStats(&after)
-				if used := after.TotalAlloc - before.TotalAlloc; used > 16*uint64(len(raw))+64<<10 {
-					t.Fatalf("decoding %d bytes allocated %d", len(raw), used)
-				}
+				allocs.Check(t, len(raw), allocs.Limit{PerByte: 16, Fixed: 64 << 10}, func() { _, _ = Decode(w.cfg, g) })
 			}
 			if err != nil {
 				return
@@ -313,6 +312,9 @@ func FuzzBody(f *testing.F) {
 		damaged(g.Body, func(b []byte) { f.Add(g.Kind, g.Author, b) })
 	}
 	f.Fuzz(func(t *testing.T, kind uint8, author uint16, body []byte) {
+		allocs.Decoder(t, allocs.Limit{PerByte: 16, Fixed: 64 << 10}, body[:min(len(body), 1<<20)], func(b []byte) {
+			_, _ = Decode(w.cfg, wire.Encode(Header(w.cfg, Kind(kind), int(author)), b))
+		})
 		mutation.Around(t, body, func(body []byte) {
 			if len(body) > 1<<20 {
 				return
@@ -341,6 +343,9 @@ func FuzzSigned(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, kind uint8, author uint16, body []byte) {
+		allocs.Decoder(t, allocs.Limit{PerByte: 16, Fixed: 64 << 10}, body[:min(len(body), 1<<20)], func(b []byte) {
+			_, _ = Decode(w.cfg, wire.EncodeSigned(Header(w.cfg, Kind(kind), int(author)), b, func([]byte) []byte { return make([]byte, 64) }))
+		})
 		signer := w.client
 		if int(author) < len(w.signers) {
 			signer = w.signers[author]
@@ -370,6 +375,7 @@ func FuzzResults(f *testing.F) {
 	f.Add(3, out.B)
 	f.Add(0, []byte(nil))
 	f.Fuzz(func(t *testing.T, count int, result []byte) {
+		allocs.Decoder(t, allocs.Default, result, func(b []byte) { _, _ = DecodeResults(b, count) })
 		mutation.Around(t, result, func(result []byte) {
 			parts, err := DecodeResults(result, count)
 			if err != nil {

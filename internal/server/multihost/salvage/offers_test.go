@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -84,6 +85,7 @@ func FuzzOffer(f *testing.F) {
 	record := append([]byte{3}, make([]byte, 40)...)
 	f.Add(codec.Encode(&Offer{Export: multihost.Export{Records: [][]byte{record, {0}}}, NextFence: make([]directory.Signature, 1), Holds: 2}))
 	f.Fuzz(func(t *testing.T, seed []byte) {
+		allocs.Decoder(t, allocs.Default, seed, func(b []byte) { _ = codec.Decode(b, new(Offer)) })
 		mutation.Around(t, seed, func(raw []byte) {
 			var x Offer
 			if codec.Decode(raw, &x) != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
@@ -120,6 +121,8 @@ func FuzzReceipt(f *testing.F) {
 	check(f, err)
 	f.Add(text, proof)
 	f.Fuzz(func(t *testing.T, text string, proof []byte) {
+		allocs.Decoder(t, allocs.Text, proof, func(b []byte) { _, _ = client.VerifyReceipt(g, []byte(withProof(b)), nil) })
+		allocs.Decoder(t, allocs.Text, []byte(text), func(b []byte) { _, _ = client.VerifyReceipt(g, b, nil) })
 		for _, text := range []string{text, withProof(proof)} {
 			r, err := client.VerifyReceipt(g, []byte(text), nil)
 			if err == nil && (r.Revision != 2 || !r.Time.Equal(want.Time) || len(r.Reply.KVs) != 1 || string(r.Reply.KVs[0].Value) != "hello") {

@@ -1,0 +1,36 @@
+package files
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/allocs"
+)
+
+func TestShortEntriesOfAGenesisAreNotDecoded(t *testing.T) {
+	many := func(entry string) string { return "[" + strings.Repeat(entry+",", 20_000) + entry + "]" }
+	for name, fields := range map[string]string{
+		"nodes":            `"nodes":` + many("{}"),
+		"the wrong type":   `"nodes":` + many("0"),
+		"a repeated field": `"NODES":` + many("{}") + `,"nodes":[]`,
+		"clients":          `"clients":` + many(`""`),
+		"operators":        `"operators":` + many(`""`),
+		"groups":           `"groups":` + many("{}"),
+		"ranges":           `"groups":[{"ranges":` + many("{}") + "}]",
+	} {
+		t.Run(name, func(t *testing.T) {
+			raw := []byte(`{"format":1,"protocol":2,` + fields + "}")
+			allocs.Check(t, len(raw), allocs.Default, func() {
+				if _, err := DecodeGenesis(raw); err == nil || !strings.Contains(err.Error(), "too short") {
+					t.Errorf("the error is %v", err)
+				}
+			})
+			allocs.Check(t, len(raw), allocs.Default, func() {
+				if _, err := ApprovedGenesis(&directory.Proposal{Command: &directory.Rebuild{Genesis: raw}}); err == nil {
+					t.Error("it is accepted in a proposal")
+				}
+			})
+		})
+	}
+}
