@@ -210,3 +210,14 @@ func TestPlanSeparatesGroupsThatNeedOtherKeysDestroyed(t *testing.T) {
 		}
 	}
 }
+
+func TestReplacementIsNoSurvivorOfAStoppedCluster(t *testing.T) {
+	s := withReplacement(cluster(8))
+	g := s.Group(1)
+	if got := unreplaced(s, g, health.Presence{s.Node(7).Key: true}); !slices.Equal(got, []int{4, 5, 6}) {
+		t.Errorf("beside a replacement, nodes %v count", got)
+	}
+	if got := unreplaced(s, g, health.Presence{g.Seats.Members.Nodes[3].Key: true}); !slices.Equal(got, g.Seats.Nodes) {
+		t.Errorf("during a key rotation, nodes %v count", got)
+	}
+}

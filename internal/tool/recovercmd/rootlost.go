@@ -37,7 +37,7 @@ func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.A
 	if !slices.Contains(slices.Collect(maps.Values(a.Presence)), true) {
 		cause += "; no node answers at all, so first rule out that they run and this host cannot reach them"
 	}
-	if stopped := within(without(root.Seats.Nodes, up), left); len(up)+len(stopped) >= quorum { // which `recover quorum` refuses
+	if stopped := within(without(unreplaced(s, root, a.Presence), up), left); len(up)+len(stopped) >= quorum { // which `recover quorum` refuses
 		start := fmt.Sprintf("a quorum still has its logs, so the group needs no recovery: start %s, or name those that cannot start with --destroyed", nodeList(stopped))
 		if r.acts() {
 			return advice.Refuse(start, "%s", cause)
@@ -64,6 +64,17 @@ func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.A
 		"node's directory to this host, and run this; without its last flag it only reads the logs and says what can be lost:\n  %s", text, home, r.report.Next)
 }
 
+// unreplaced returns the members that still have the key of their seat. A node that was given
+// another may have nothing of the group.
+func unreplaced(s *directory.Snapshot, g *directory.Group, present health.Presence) (ids []int) {
+	for seat, id := range g.Seats.Nodes {
+		if key := g.Seats.Members.Nodes[seat].Key; present[key] || s.Node(id).Key == key {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
 // hasLog reports whether a directory is that of a node, and still has its key and a segment of its WAL.
 func hasLog(dir string, cluster wire.Digest, id int) bool {
 	format, err := files.ReadFormat(dir)
@@ -76,7 +87,7 @@ func hasLog(dir string, cluster wire.Digest, id int) bool {
 func (r *repair) surveyStopped(ctx context.Context, s *directory.Snapshot, present health.Presence, left []int) (plans []groupPlan) {
 	var groups []*directory.Group
 	for _, g := range s.LiveGroups() {
-		x := planOf(s, g, without(g.Seats.Nodes, present.Of(g.Seats)), within(g.Seats.Nodes, left))
+		x := planOf(s, g, without(g.Seats.Nodes, present.Of(g.Seats)), within(unreplaced(s, g, present), left))
 		if g.ID == 0 || x.Loss != lossNone && plans[0].Loss != lossAll {
 			groups, plans = append(groups, g), append(plans, x)
 		}
