@@ -1,6 +1,8 @@
 package pbft
 
 import (
+	"slices"
+
 	"github.com/tagma-db/tagma/pbft/internal/content"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
@@ -9,7 +11,34 @@ import (
 // content returns the batch of a digest if it and all bodies are held; else
 // it fetches what is missing, first from source, and returns nil.
 func (r *Replica) content(d wire.Digest, source int) *content.Batch {
-	return r.store.Need(d, source, r.now, r.now)
+	return r.store.Need(d, 0, source, r.now, r.now)
+}
+
+// mayFetch reports whether this backup may hold the requests of a proposal. It does so for at most
+// 2 W slots on the primary's word alone [I7]. A correct primary has only W slots in flight, and what
+// a quorum has prepared or committed is fetched regardless, so the limit cannot stall the group.
+func (r *Replica) mayFetch(s *slot) bool {
+	if s.fetching || s.seq <= r.log.fixed {
+		return true
+	}
+	l := &r.log
+	if len(l.unconfirmed) == int(2*r.p.Window) {
+		l.unconfirmed = slices.DeleteFunc(l.unconfirmed, r.isConfirmed)
+	}
+	if len(l.unconfirmed) < int(2*r.p.Window) {
+		s.fetching, l.unconfirmed = true, append(l.unconfirmed, s.seq)
+	}
+	return s.fetching
+}
+
+// isConfirmed reports whether a quorum has agreed to the proposal of a slot, or a sweep has released its requests.
+func (r *Replica) isConfirmed(seq Seq) bool {
+	if seq <= r.log.low {
+		return true
+	}
+	s, done := r.log.peek(seq), r.store.Executed(seq)
+	proposed := message.VoteOf(s.proposal).Digest
+	return s.certain || s.committed && s.digest == proposed || done != nil && done.Digest == proposed
 }
 
 // onBatch takes in a batch that is wanted, or that the primary sends ahead
@@ -138,10 +167,10 @@ func (r *Replica) runDeferred() {
 // the next input that needs them.
 func (r *Replica) sweep() {
 	r.trimArchive()
-	r.store.Sweep(func(keep func(wire.Digest)) {
+	r.store.Sweep(func(keep content.Keep) {
 		r.log.compact(r.exec.ordered, r.history.keep, keep)
-		r.views.batches(keep)
-		r.catchUp.batches(keep)
+		r.views.batches(min(r.log.low, r.exec.ordered), keep)
+		r.catchUp.batches(r.exec.ordered, keep)
 	})
 	r.pool.compact(r.log.low, r.store.KeepRequest)
 	r.wantAgain()

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/pbft/internal/content"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -152,11 +153,16 @@ func (c *catchUp) claimed(seq Seq) (wire.Digest, int, bool) {
 	return wire.Digest{}, 0, false
 }
 
-// batches calls keep for every batch that a peer claims.
-func (c *catchUp) batches(keep func(wire.Digest)) {
+// batches calls keep for every batch that a peer claims. Only those that are to be replayed retain requests.
+func (c *catchUp) batches(executed Seq, keep content.Keep) {
 	for i := range c.peers {
-		for _, d := range c.peers[i].claims {
-			keep(d)
+		for at, d := range c.peers[i].claims {
+			seq, replay := c.peers[i].base+1+Seq(at), false
+			if seq > executed {
+				agreed, _, _ := c.claimed(seq)
+				replay = agreed == d
+			}
+			keep(d, replay)
 		}
 	}
 }

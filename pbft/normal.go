@@ -12,6 +12,7 @@ import (
 // fetched as the body of a batch.
 func (r *Replica) onRequest(from int, q *Request) {
 	r.noteLateness(from, q)
+	proposed := r.isProposed(q)
 	wanted := r.store.AddRequest(q)
 	r.recheck = r.recheck || wanted
 	pulled := from >= 0 && r.offers.takePulled(q.Frame(), r.cfg.Members[from], r.now, 2*r.p.ViewTimeout)
@@ -42,7 +43,7 @@ func (r *Replica) onRequest(from int, q *Request) {
 		return
 	}
 	e := r.pool.add(q, r.now, from)
-	e.fit, e.proposed, e.at, e.wall = r.exec.ordered+1, wanted && r.isProposed(q), ^Seq(0), r.wall
+	e.fit, e.proposed, e.at, e.wall = r.exec.ordered+1, wanted && proposed, ^Seq(0), r.wall
 	if from >= 0 {
 		e.by.Add(from)
 	}
@@ -50,14 +51,10 @@ func (r *Replica) onRequest(from int, q *Request) {
 	r.offerRequest(e, wanted || from >= 0 && r.isPrimary())
 }
 
-// isProposed reports whether a batch of the present view that has yet to execute names a request.
+// isProposed reports whether a proposal that has yet to execute waits for a request. It is one
+// of the present view, because no want outlasts its view.
 func (r *Replica) isProposed(q *Request) bool {
-	for s := r.log.firstProposed(r.exec.ordered); s != nil; s = r.log.firstProposed(s.seq) {
-		if b := r.store.Find(message.VoteOf(s.proposal).Digest); b != nil && slices.Contains(b.Requests, q.Frame().Digest()) {
-			return true
-		}
-	}
-	return false
+	return r.store.WantedFor(q.Frame().Digest()) > max(r.exec.ordered, r.log.low)
 }
 
 // judgeNow asks the host whether a request could execute in the next batch.
@@ -250,8 +247,11 @@ func (r *Replica) tryVote(s *slot) {
 	if !r.catchUp.behind && s.seq > max(r.log.fixed, r.exec.ordered+2*r.p.Window) && s.seq > r.catchUp.witnessed()+2*r.p.Window {
 		return // no correct primary is so far ahead: deliver and onStatus have it looked at again
 	}
+	if !r.mayFetch(s) {
+		return
+	}
 	v := *message.VoteOf(s.proposal)
-	b := r.store.Need(v.Digest, s.proposal.Author(), r.now, r.now+1) // most bodies are on their way from the client
+	b := r.store.Need(v.Digest, s.seq, s.proposal.Author(), r.now, r.now+1) // most bodies are on their way from the client
 	if r.store.Bad(v.Digest) {
 		r.badBatch(s, r.store.Oversized(v.Digest)...)
 		return
@@ -307,7 +307,8 @@ func (r *Replica) tryPrepare(s *slot) {
 	if len(frames) < need {
 		return
 	}
-	b := r.content(v.Digest, s.proposal.Author())
+	s.fetching = true
+	b := r.store.Need(v.Digest, s.seq, s.proposal.Author(), r.now, r.now)
 	if b == nil {
 		return
 	}

@@ -245,10 +245,9 @@ func (p *requestPool) discardExecuted(judge func(*Request) Admission) {
 
 // compact expires what is known of clients, and calls keep for every pending request.
 func (p *requestPool) compact(low Seq, keep func(*Request)) {
+	p.dropGone() // they would keep their requests alive outside every quota [I7]
 	for _, e := range p.order {
-		if !e.gone {
-			keep(e.request)
-		}
+		keep(e.request)
 	}
 	p.discarded = 0
 	clear(p.late)
@@ -267,8 +266,12 @@ func (p *requestPool) remove(k requestKey) {
 	p.gone++
 	p.quota.add(k.client, -1, -len(e.request.Frame().Raw()))
 	if p.gone > len(p.order)/2 {
-		p.order, p.gone = slices.DeleteFunc(p.order, func(e *entry) bool { return e.gone }), 0
+		p.dropGone()
 	}
+}
+
+func (p *requestPool) dropGone() {
+	p.order, p.gone = slices.DeleteFunc(p.order, func(e *entry) bool { return e.gone }), 0
 }
 
 // oldest returns the pending request that arrived first and may be ordered, or nil.

@@ -1,6 +1,7 @@
 package pbft
 
 import (
+	"github.com/tagma-db/tagma/pbft/internal/content"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -19,6 +20,8 @@ type slotLog struct {
 	closed   Seq // up to this slot the present view has nothing more to do
 	next     Seq // the slot that this replica proposes next, if it is the primary
 	offClock Seq // slot that gets no vote because of its timestamp; 0: none
+
+	unconfirmed []Seq // slots of the present view that Replica.mayFetch has admitted, at most 2 W
 
 	exposed []View // by replica: a conflicting vote of its was relayed in the view before this
 }
@@ -113,7 +116,7 @@ func (l *slotLog) exposeOnce(author int, view View) bool {
 // leaveView ends voting in the present view and adds the window's prepared
 // certificates, of whichever view, to this replica's view-change.
 func (l *slotLog) leaveView(c *ViewChange) {
-	l.fixed, l.top, l.closed = 0, 0, 0
+	l.fixed, l.top, l.closed, l.unconfirmed = 0, 0, 0, nil
 	for seq := l.low + 1; seq <= l.high(); seq++ {
 		if s := l.peek(seq); s != nil {
 			s.forgetView()
@@ -126,7 +129,7 @@ func (l *slotLog) leaveView(c *ViewChange) {
 
 // forgetView ends voting in a view that is left without a view-change.
 func (l *slotLog) forgetView() {
-	l.top, l.closed = 0, 0
+	l.top, l.closed, l.unconfirmed = 0, 0, nil
 	for i := range l.ring {
 		l.ring[i].forgetView()
 	}
@@ -134,7 +137,7 @@ func (l *slotLog) forgetView() {
 
 // compact drops the slots that are both stable and executed, after showing each to dropped,
 // and calls keep for every batch that the others name.
-func (l *slotLog) compact(executed Seq, dropped func(*slot), keep func(wire.Digest)) {
+func (l *slotLog) compact(executed Seq, dropped func(*slot), keep content.Keep) {
 	for i := range l.ring {
 		s := &l.ring[i]
 		if s.seq <= min(l.low, executed) {
@@ -142,15 +145,16 @@ func (l *slotLog) compact(executed Seq, dropped func(*slot), keep func(wire.Dige
 			*s = slot{} // the archive has what others may ask for
 			continue
 		}
-		for _, m := range []*Message{s.proposal, s.future} {
-			if m != nil {
-				keep(message.VoteOf(m).Digest)
-			}
+		if s.proposal != nil {
+			keep(message.VoteOf(s.proposal).Digest, s.seq > l.low && (s.fetching || s.voted || s.seq <= l.fixed))
+		}
+		if s.future != nil {
+			keep(message.VoteOf(s.future).Digest, false)
 		}
 		if s.cert != nil {
-			keep(s.cert.Digest)
+			keep(s.cert.Digest, true)
 		}
-		keep(s.digest)
+		keep(s.digest, true)
 	}
 }
 
@@ -174,6 +178,7 @@ type slot struct {
 	spares    []*Message // by author: beyond a quorum, kept with its signature unchecked
 	commits   []commit   // by author, the newest view
 	cert      *Prepared  // of the highest view, held with its bodies
+	fetching  bool       // the requests of the proposal are fetched and retained
 	voted     bool       // own vote in the present view is out
 	own       *Message   // own vote: pre-prepare or prepare, of view own.View
 	certain   bool       // cert is of the present view and its Commit is on its way
@@ -221,7 +226,9 @@ func (s *slot) prepareBy(author int) *Message {
 	return s.spares[author]
 }
 
-func (s *slot) forgetView() { s.proposal, s.voted, s.own, s.certain = nil, false, nil, false }
+func (s *slot) forgetView() {
+	s.proposal, s.fetching, s.voted, s.own, s.certain = nil, false, false, nil, false
+}
 
 // preparesFor returns the first need prepares that match a vote, or as many as there are.
 func (s *slot) preparesFor(v Vote, need int) (frames []*wire.Frame) {

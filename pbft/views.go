@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/pbft/internal/content"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
@@ -138,10 +139,11 @@ func (v *viewChange) find(d wire.Digest) *change {
 }
 
 // batches calls keep for every batch that a certificate in a held view-change names.
-func (v *viewChange) batches(keep func(wire.Digest)) {
+// Up to settled, only this replica's own retains requests: a peer can collect old certificates.
+func (v *viewChange) batches(settled Seq, keep content.Keep) {
 	for _, c := range slices.Concat([]*change{v.own}, v.latest, v.basis, v.fetched) {
 		for i := 0; c != nil && i < len(c.Prepared); i++ {
-			keep(c.Prepared[i].Digest)
+			keep(c.Prepared[i].Digest, c == v.own || c.Prepared[i].Seq > settled)
 		}
 	}
 }

@@ -174,7 +174,7 @@ func TestRivalOfAnExecutedRequestIsDiscarded(t *testing.T) {
 	c.checkBounds()
 }
 
-// Nobody checks the size of a batch that is proposed too far ahead for a vote [I7].
+// A sweep can come before the size of a batch is checked [I7].
 func TestUncheckedBatchRetainsOnlyItsSize(t *testing.T) {
 	c := newCongested(t)
 	var executed upTo
@@ -187,6 +187,7 @@ func TestUncheckedBatchRetainsOnlyItsSize(t *testing.T) {
 	batch := c.batchNaming(bodies...)
 	c.give(0, batch)
 	c.prePrepare(c.r.log.high(), batch)
+	c.r.log.peek(c.r.log.high()).fetching = true
 	executed = 8
 	c.wait(1)
 	c.r.sweep()

@@ -21,18 +21,33 @@ type want struct {
 	asked   int // the replica that was asked last; -1: none
 	askedAt message.Ticks
 	listed  message.Ticks // in asked, seen at this tick
+	slot    message.Seq   // the highest whose proposal waits for this request; 0: none
 }
 
 // Want notes that a request, batch or view-change is missing.
 func (t *Store) Want(kind message.Kind, d wire.Digest, source int, now message.Ticks) {
-	if k := (wantKey{kind, d}); t.wants[k] == nil {
-		t.wants[k] = &want{source: source, due: now + 1, asked: -1}
-		t.asked = append(t.asked, k)
+	t.want(wantKey{kind, d}, source, now)
+}
+
+func (t *Store) want(k wantKey, source int, now message.Ticks) *want {
+	w := t.wants[k]
+	if w == nil {
+		w = &want{source: source, due: now + 1, asked: -1}
+		t.wants[k], t.asked = w, append(t.asked, k)
 	}
+	return w
 }
 
 // Wants reports whether d is being fetched as a message of this kind.
 func (t *Store) Wants(kind message.Kind, d wire.Digest) bool { return t.wants[wantKey{kind, d}] != nil }
+
+// WantedFor returns the highest slot for whose proposal a request is being fetched, or 0.
+func (t *Store) WantedFor(request wire.Digest) message.Seq {
+	if w := t.wants[wantKey{message.KindRequest, request}]; w != nil {
+		return w.slot
+	}
+	return 0
+}
 
 // Asked returns when a replica was asked for content that is being fetched, if it was the last.
 func (t *Store) Asked(kind message.Kind, d wire.Digest, replica int) (at message.Ticks, ok bool) {

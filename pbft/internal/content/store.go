@@ -161,7 +161,8 @@ func (t *Store) KeepRequest(q *message.Request) {
 
 // Need returns a batch if it and all its requests are held. Otherwise it returns nil and
 // wants what is missing from source: the batch from now on, requests from after on.
-func (t *Store) Need(d wire.Digest, source int, now, after message.Ticks) *Batch {
+// slot is that of the proposal that names the batch, or 0 if something else does.
+func (t *Store) Need(d wire.Digest, slot message.Seq, source int, now, after message.Ticks) *Batch {
 	if d.IsZero() {
 		return t.null
 	}
@@ -179,7 +180,8 @@ func (t *Store) Need(d wire.Digest, source int, now, after message.Ticks) *Batch
 		return nil // known by what is here; no more of it is fetched
 	}
 	for _, d := range missing {
-		t.Want(message.KindRequest, d, source, after)
+		w := t.want(wantKey{message.KindRequest, d}, source, after)
+		w.slot = max(w.slot, slot)
 	}
 	if !b.Whole {
 		return nil
@@ -245,16 +247,25 @@ func (t *Store) SetLogged(logged map[wire.Digest]bool) {
 	}
 }
 
+// Keep retains a batch in a Sweep, with or without its requests. A reference that one
+// faulty replica can make at will must not retain them [I7].
+type Keep func(batch wire.Digest, requests bool)
+
 // Sweep drops all wants and all content outside the archive, except the batches that
-// references passes to keep, with their requests. An incomplete batch that is too large
-// keeps only enough of them to prove that.
-func (t *Store) Sweep(references func(keep func(wire.Digest))) {
+// references passes to keep. An incomplete batch that is too large
+// keeps only enough requests to prove that.
+func (t *Store) Sweep(references func(Keep)) {
 	old := *t
 	*t = *NewStore(t.p, t.kept)
 	t.archive = old.archive
-	references(func(d wire.Digest) {
+	var bare []*Batch
+	references(func(d wire.Digest, requests bool) {
 		b := old.batches[d]
 		if b == nil || t.batches[d] != nil {
+			return
+		}
+		if !requests {
+			bare = append(bare, b)
 			return
 		}
 		b.early = false
@@ -267,4 +278,9 @@ func (t *Store) Sweep(references func(keep func(wire.Digest))) {
 			}
 		}
 	})
+	for _, b := range bare {
+		if t.Find(b.Frame.Digest()) == nil {
+			t.Restore(&Batch{Batch: b.Batch, Frame: b.Frame, Logged: b.Logged})
+		}
+	}
 }

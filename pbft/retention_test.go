@@ -1,0 +1,89 @@
+package pbft
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// The others execute empty batches, while the primary gives this backup a rival for each slot [I7].
+func TestPrimaryAloneFillsFewSlots(t *testing.T) {
+	c := newCongested(t)
+	executed := upTo(1 << 20) // no request becomes pending
+	c.r.judge = &executed
+	limit, empty, withheld := 2*c.r.p.Window, c.batchNaming(), c.request(1000, 1).Frame()
+	for seq := Seq(1); seq <= limit+2; seq++ {
+		q := c.request(uint64(seq), 1).Frame()
+		rival := c.batchNaming(q, withheld)
+		c.prePrepare(seq, rival)
+		c.give(0, rival)
+		c.give(0, q)
+		c.replay(seq, empty)
+	}
+	c.r.sweep()
+	if held := c.r.store.Usage().RequestBytes / len(withheld.Raw()); held != int(limit) || c.r.exec.ordered != limit+2 {
+		t.Errorf("I7: after %d slots the backup holds the requests of %d rivals, want %d", c.r.exec.ordered, held, limit)
+	}
+}
+
+// A backup that has missed the votes of many slots goes on voting [I9].
+func TestReplayedProposalsFreeTheirPlaces(t *testing.T) {
+	c := newCongested(t)
+	empty := c.batchNaming()
+	c.give(0, empty)
+	for seq := Seq(1); seq <= 2*c.r.p.Window+2; seq++ {
+		c.prePrepare(seq, empty)
+		if !c.r.log.peek(seq).voted {
+			t.Fatalf("I9: slot %d got no vote", seq)
+		}
+		c.replay(seq, empty)
+	}
+}
+
+// replay has f+1 peers claim to have executed a batch.
+func (c *congested) replay(seq Seq, batch *wire.Frame) {
+	for _, id := range []int{2, 3} {
+		c.status(id, Status{Active: true, Executed: seq, Base: seq - 1, Claims: []wire.Digest{batch.Digest()}})
+	}
+	c.give(2, batch)
+}
+
+func TestOneReplicaRetainsNoRequests(t *testing.T) {
+	for name, refer := range map[string]func(*congested, *wire.Frame){
+		"a proposal far ahead": func(c *congested, batch *wire.Frame) { c.prePrepare(c.r.log.high(), batch) },
+		"a proposal for a later view": func(c *congested, batch *wire.Frame) {
+			c.give(3, c.signed(KindPrePrepare, 3, message.Encode(Vote{View: farView, Seq: 1, Digest: batch.Digest()})))
+		},
+		"a claim": func(c *congested, batch *wire.Frame) {
+			c.status(3, Status{Executed: 1, Claims: []wire.Digest{batch.Digest()}})
+		},
+	} {
+		c := newCongested(t)
+		var executed upTo
+		c.r.judge = &executed
+		q := c.request(1, 1000).Frame()
+		batch := c.batchNaming(q)
+		c.give(FromClient, q)
+		c.give(0, batch)
+		refer(c, batch)
+		executed = 1
+		c.wait(1)
+		c.r.sweep()
+		if held := c.r.store.Usage(); held.RequestBytes != 0 || held.Batches != 1 {
+			t.Errorf("I7: %s retains %+v, want the batch without its request", name, held)
+		}
+	}
+}
+
+func TestSweepReleasesRequestsThatLeftThePool(t *testing.T) {
+	c := newCongested(t)
+	for number := range uint64(3) {
+		c.give(FromClient, c.request(number+1, 1).Frame())
+	}
+	c.r.pool.discard(c.r.pool.oldest())
+	c.r.sweep()
+	if held := len(c.r.pool.order); held != 2 {
+		t.Errorf("I7: the pool refers to %d requests, of which 2 are pending", held)
+	}
+}
