@@ -170,6 +170,7 @@ func (k *checker) sent(n *node, f *wire.Frame) {
 	}
 	k.last = f
 	k.durable(n, f)
+	k.w.oversight.sent(n, f)
 	k.court.prosecute(f)
 	switch kind := pbft.Kind(f.Kind); kind {
 	case pbft.KindCommit:
@@ -305,6 +306,7 @@ func (k *checker) finish() {
 			w.violate(n, "I9", "has not taken its seat")
 			continue
 		}
+		w.oversight.audit(n)
 		r := n.host.Report()
 		if r.State != "" && !strings.Contains(r.State, "clock") { // said until it votes again
 			w.violate(n, "I9", "at the end it "+r.State)

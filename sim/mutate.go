@@ -13,6 +13,8 @@ import (
 func (w *World) behaviour(n *node, cfg *pbft.Config, next host.Outbox) (host.Outbox, error) {
 	a := adversary{cfg: cfg, self: n.id, signer: w.signers[n.id], next: next}
 	switch n.kind {
+	case kindUnscripted:
+		return n.improviser.seat(cfg, next), nil
 	case "mutate":
 		return &mutator{adversary: a, whim: n.whim}, nil
 	case "replay":

@@ -110,6 +110,12 @@ func (w *World) arrive(e *event) {
 		l.dirty = true
 		return
 	}
+	if to.improviser.intercept(from, e.frame) {
+		return
+	}
+	if !from.correct() {
+		to.suspect += len(e.frame.Raw())
+	}
 	to.inbox = append(to.inbox, arrival{host.Source{Replica: from.id, Client: from.key()}, e.frame})
 	to.wake()
 }
@@ -243,6 +249,7 @@ func (w *World) replay(c *Chooser) {
 // ask sends a client's frame to the nodes of one identity, or to all.
 func (w *World) ask(c *client, to int, f *wire.Frame) {
 	w.check.court.noted(f)
+	w.overhear(f)
 	if w.hostile != nil && pbft.Kind(f.Kind) == pbft.KindRequest {
 		w.hostile.seen.add(f)
 	}

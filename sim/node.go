@@ -39,6 +39,10 @@ type node struct {
 	rounds  int              // ever
 	old     picture          // what its disk held at its last damage
 
+	improviser *improviser // nil unless it is an unscripted liar
+	suspect    int         // bytes from faulty replicas since its memory was last walked
+	excessAt   pbft.Ticks  // when that walk found too much; 0: it did not
+
 	epoch    uint64
 	front    host.Outbox     // where it sends, if it is Byzantine
 	chain    []*pbft.Closing // of a newcomer: what led to its first epoch
@@ -223,6 +227,7 @@ func (n *node) after() {
 		n.die()
 		return
 	}
+	n.w.oversight.afterRound(n)
 	if n.rounds++; n.rounds%32 == 0 && n.correct() && n.host != nil {
 		n.host.Held(n.bounded)
 	}
@@ -407,7 +412,10 @@ func (n *node) Execute(rows machine.Rows, call machine.Call) []byte {
 	return result
 }
 
-func (n *node) event(e pbft.Event) { n.w.check.event(n, e) }
+func (n *node) event(e pbft.Event) {
+	n.w.check.event(n, e)
+	n.w.oversight.event(n, e)
+}
 
 func (n *node) recorded(e *pbft.Evidence, dropped []wire.Digest) {
 	n.book = append(slices.DeleteFunc(n.book, func(x *pbft.Evidence) bool { return slices.Contains(dropped, x.ID()) }), e)
@@ -425,6 +433,7 @@ func (s sender) ToReplica(id int, f *wire.Frame) {
 	if s.n.correct() {
 		s.n.w.check.sent(s.n, f)
 		s.n.w.watch(s.n, f)
+		s.n.w.overhear(f)
 	}
 	s.n.w.transmit(s.n, id, f)
 }

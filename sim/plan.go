@@ -35,6 +35,7 @@ type Options struct {
 	Log        func(line string) `json:"-"`
 	service    *service          // what is replicated, nil: the store
 	load       *load             // nil: the drawn workload
+	scripted   bool              // the seed draws no unscripted liar
 }
 
 // plan is all that a run decides before it begins.
@@ -74,6 +75,7 @@ type plan struct {
 	kindOf             []string // by identity, "" for correct
 	messages           int
 	horizon            micros
+	calm               bool // links, disks and processes never fail
 }
 
 // endless is no horizon at all, for a run that needs its messages: an hour.
@@ -124,6 +126,8 @@ func draw(s *source, o Options) plan {
 	p.clients, p.keys, p.depth = c.Between(2, 6), c.Between(1, 4), c.Between(1, 3)
 	p.drawTimes(s.of("times"))
 	p.messages, p.horizon = c.Between(6000, 16_000), micros(c.Between(10_000, 30_000))*millisecond
+	o = p.drawUnscripted(s.of("unscripted"), o)
+	p.calm = o.Calm && len(o.Periods) == 0 && o.Outage == nil
 	p.drawFaults(s.of("faults"), o)
 	p.drawByzantine(s.of("byzantine"), o)
 	if o.load != nil {
@@ -217,7 +221,7 @@ func (p *plan) drawFaults(c *Chooser, o Options) {
 
 // Kinds are the kinds of Byzantine replicas that Options.Byzantine can name,
 // besides "none".
-func Kinds() []string { return slices.Clone(byzantine) }
+func Kinds() []string { return append(slices.Clone(byzantine), kindUnscripted) }
 
 // kinds of Byzantine replicas that runs draw.
 var byzantine = append(Behaviours(), "twins", "mutate", "replay", "stale", "decay")

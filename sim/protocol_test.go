@@ -131,7 +131,7 @@ func TestForgedOperationsWouldTakeEffect(t *testing.T) {
 func TestWatchIsJudgedByTheInstalledPolicy(t *testing.T) {
 	testenv.FullTier(t)
 	for _, seed := range []uint64{1323, 1417} {
-		r := Run(seed, Options{})
+		r := Run(seed, Options{scripted: true})
 		if must(t, r); !slices.Contains(r.Marks, "installed") {
 			t.Errorf("seed %d no longer installs a state", seed)
 		}

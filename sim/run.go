@@ -129,7 +129,7 @@ func (w *World) still() {
 
 // heal ends all faults: links are whole, every process runs.
 func (w *World) heal() {
-	w.phase, w.healedAt = healed, w.now
+	w.phase, w.healedAt, w.timelyAt = healed, w.now, w.now+aftermath
 	w.logf("heal")
 	w.mark("healed")
 	for _, n := range w.nodes {

@@ -25,7 +25,7 @@ type scarcity struct {
 // all before protocol 3.
 func newScarcity(w *World) *scarcity {
 	s := &scarcity{w: w, c: w.source.of("scarcity")}
-	if w.o.load == nil && (!protocol.Has(w.plan.protocol, protocol.FlowControl) || w.o.service != nil || len(w.o.Periods) > 0 || !s.c.Chance(1, 4)) {
+	if w.o.load == nil && (!protocol.Has(w.plan.protocol, protocol.FlowControl) || w.o.service != nil || len(w.o.Periods) > 0 || w.plan.calm && !w.o.Calm || !s.c.Chance(1, 4)) {
 		return nil
 	}
 	s.cpuNanos, s.diskNanos, s.longest = s.c.Scale(1, 10), s.c.Scale(1, 10), s.c.Scale(3_000, 100_000)

@@ -31,7 +31,7 @@ func TestHappyPath(t *testing.T) {
 func TestAdversaries(t *testing.T) {
 	testenv.FullTier(t)
 	shows := map[string]string{"mute": "left: request timed out", "lie": "client accuses", "equivocate": "evidence: equivocation"}
-	for _, kind := range byzantine {
+	for _, kind := range Kinds() {
 		t.Run(kind, func(t *testing.T) {
 			var marks []string
 			for seed := uint64(1); seed <= 6; seed++ {

@@ -43,6 +43,10 @@ type World struct {
 	trace      digester
 	scratch    []byte
 
+	improvisers []*improviser // of the unscripted liars
+	oversight   oversight
+	timelyAt    micros // from when the faults have no more effect, once they are healed
+
 	delivered int
 	result    Result
 }
@@ -146,7 +150,7 @@ func newWorld(seed uint64, o Options) *World {
 		w.cfg.Members = append(w.cfg.Members, s.Public())
 	}
 	w.operator = signerOf(seed, "operator", p.real)
-	w.check = newChecker(w)
+	w.check, w.oversight = newChecker(w), newOversight(w)
 	for id := range p.n {
 		w.addNode(id)
 	}
@@ -168,6 +172,7 @@ func newWorld(seed uint64, o Options) *World {
 	}
 	w.result.Primary = w.result.Byzantine == w.cfg.Size().F() && p.kindOf[p.offset] != ""
 	w.net, w.scarcity = newNetwork(w), newScarcity(w)
+	w.lowerQuota()
 	for i := range p.clients {
 		w.clients = append(w.clients, newClient(w, i))
 	}
@@ -186,6 +191,10 @@ func (w *World) addNode(id int) {
 	if n.kind != "" {
 		n.whim = newWhim(w, slot)
 	}
+	if n.kind == kindUnscripted {
+		n.improviser = newImproviser(n)
+		w.improvisers = append(w.improvisers, n.improviser)
+	}
 	if w.plan.pebble { // Pebble's goroutines must not draw from the run's choices
 		n.rowFS = storage.NewCrashFS((&source{seed: w.result.Seed}).of("pebble", slot).Choose)
 	} else {
@@ -196,7 +205,7 @@ func (w *World) addNode(id int) {
 
 // allowed reports whether a key is in the genesis.
 func (w *World) allowed(key auth.PublicKey) bool {
-	return w.hostile == nil || key != w.hostile.stranger.Public()
+	return (w.hostile == nil || key != w.hostile.stranger.Public()) && !w.improvises(key)
 }
 
 // syncTime draws how long a sync takes.

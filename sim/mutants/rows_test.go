@@ -74,7 +74,7 @@ func parseRows(name, content string) (all []mutant) {
 			}
 		case verb == "func":
 			scope.function = rest
-		case verb == "by" || verb == "scenario":
+		case verb == "by" || verb == "scenario" || verb == "seeds":
 			m.catcher = parseCatcher(verb, rest)
 		case m.name != "":
 			m.rows = append(m.rows, scope.parse(verb, rest))
@@ -111,6 +111,12 @@ func parseCatcher(verb, rest string) catcher {
 	if verb == "scenario" {
 		return catcher{pkg: "./sim/internal/cluster", tests: "TestCampaign$", env: "GOMAXPROCS=1 CLUSTER_RUNS=1 CLUSTER_SCENARIO=" + rest,
 			seedVariable: "CLUSTER_SEED", seeds: 40, finding: clusterFinding, want: want}
+	}
+	if verb == "seeds" {
+		runs, _ := strconv.Atoi(rest)
+		c := tableCatcher(Mutant{Hunt: Hunt{Runs: runs}})
+		c.want = want
+		return c
 	}
 	pkg, tests, _ := strings.Cut(rest, " ")
 	return catcher{pkg: pkg, tests: cmp.Or(tests, "Test"), finding: clusterFinding, want: want}
