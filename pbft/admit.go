@@ -82,6 +82,7 @@ func (r *Replica) screen(from int, m *Message) Verdict {
 
 func (r *Replica) isFreshVote(from int, m *Message, v *Vote) bool {
 	if !r.log.inWindow(v.Seq) {
+		r.noteOverrun(from, m, v)
 		return r.wantsLateVote(from, m, v)
 	}
 	if m.Kind() != KindCommit && v.View < r.view {
@@ -89,6 +90,15 @@ func (r *Replica) isFreshVote(from int, m *Message, v *Vote) bool {
 	}
 	s := r.log.peek(v.Seq)
 	return s == nil || s.wants(from, m, v)
+}
+
+// noteOverrun makes this backup ask for a proposal that it drops because it lacks a stable
+// checkpoint. A faulty replica can give its checkpoint only to the others, and then stop voting,
+// so that the group waits for this one [I9]. Groups without announcements keep their behaviour.
+func (r *Replica) noteOverrun(from int, m *Message, v *Vote) {
+	if r.pacer.enabled && m.Kind() == KindPrePrepare && from == m.Author() && v.View == r.view && v.Seq > r.log.high() {
+		r.log.overrun = max(r.log.overrun, min(v.Seq, r.log.high()+r.p.Window))
+	}
 }
 
 // screenRequest decides whether a request from its client is worth verifying.

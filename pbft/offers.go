@@ -198,7 +198,7 @@ func (o *offers) holders(digest wire.Digest) quorum.Set {
 // too, but only for the time of an empty message.
 func (o *offers) onItsWay(digest wire.Digest, now Ticks) bool {
 	x := o.byDigest[digest]
-	if x == nil {
+	if x == nil || x.refused { // the last: it has arrived, and nobody sends it again unasked
 		return false
 	}
 	at, since := uint64(now), uint64(x.since)

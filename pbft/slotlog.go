@@ -19,6 +19,7 @@ type slotLog struct {
 	top      Seq // highest slot with a proposal in the present view
 	closed   Seq // up to this slot the present view has nothing more to do
 	next     Seq // the slot that this replica proposes next, if it is the primary
+	overrun  Seq // highest slot that the primary sent while it lay above the high watermark here
 	offClock Seq // slot that gets no vote because of its timestamp; 0: none
 
 	unconfirmed []Seq // slots of the present view that Replica.mayFetch has admitted, at most 2 W
@@ -116,7 +117,7 @@ func (l *slotLog) exposeOnce(author int, view View) bool {
 // leaveView ends voting in the present view and adds the window's prepared
 // certificates, of whichever view, to this replica's view-change.
 func (l *slotLog) leaveView(c *ViewChange) {
-	l.fixed, l.top, l.closed, l.unconfirmed = 0, 0, 0, nil
+	l.fixed, l.top, l.closed, l.overrun, l.unconfirmed = 0, 0, 0, 0, nil
 	for seq := l.low + 1; seq <= l.high(); seq++ {
 		if s := l.peek(seq); s != nil {
 			s.forgetView()
@@ -129,7 +130,7 @@ func (l *slotLog) leaveView(c *ViewChange) {
 
 // forgetView ends voting in a view that is left without a view-change.
 func (l *slotLog) forgetView() {
-	l.top, l.closed, l.unconfirmed = 0, 0, nil
+	l.top, l.closed, l.overrun, l.unconfirmed = 0, 0, 0, nil
 	for i := range l.ring {
 		l.ring[i].forgetView()
 	}

@@ -146,6 +146,9 @@ func (r *Replica) remind(to int) {
 func (r *Replica) resend(to int, s *Status) {
 	repair, roundTrip := r.paced(r.repair), r.pacer.roundTrip(r.now, to)
 	for seq := s.Executed + 1; seq <= s.Executed+r.p.Window; seq++ {
+		if r.pacer.enabled && seq > s.Stable+r.p.Log {
+			return // the peer would drop them, and the pacer would then hold back the next copy
+		}
 		x := r.log.peek(seq)
 		if x == nil || seq > r.log.high() || r.now < x.arrived+roundTrip { // the last: the request has crossed the originals
 			continue

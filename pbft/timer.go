@@ -241,7 +241,7 @@ func (r *Replica) quietTimer() {
 // missing reports whether there is proof that something known elsewhere is
 // not known here.
 func (r *Replica) missing() bool {
-	return r.catchUp.joining || r.openSlot() != nil || r.lag() != lagNone || r.views.wanted != nil ||
+	return r.catchUp.joining || r.openSlot() != nil || r.lag() != lagNone || r.views.wanted != nil || r.log.overrun > r.exec.ordered ||
 		!r.active && r.needed() || r.unsettled() && r.now-r.exec.progress >= r.p.Quiet+r.p.StatusMin
 }
 

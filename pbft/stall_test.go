@@ -1,0 +1,55 @@
+package pbft
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+)
+
+// In these tests a faulty backup has stopped voting, so the group needs every correct one
+// before the request timer expires [I9].
+
+func TestBackupAsksForAProposalAboveItsWindow(t *testing.T) {
+	for from, want := range map[int]int{0: 1, 3: 0} { // only the primary's link vouches for an unchecked frame
+		c := newCongested(t)
+		c.status(2, Status{Active: true})
+		vote := Vote{Seq: c.r.log.high() + 1, Digest: c.batchNaming().Digest()}
+		if c.r.Wants(from, c.msg(t, c.signed(KindPrePrepare, 0, message.Encode(vote))).Message) {
+			t.Fatal("a proposal above the window is admitted")
+		}
+		c.wait(c.r.p.StatusMin + 1)
+		if got := c.sent[KindStatus]; got != want {
+			t.Errorf("I9: %d status requests after a proposal from replica %d, want %d", got, from, want)
+		}
+	}
+}
+
+func TestSlotIsRepeatedOnceThePeerHasRoom(t *testing.T) {
+	c := newCongested(t)
+	p := c.r.p
+	c.give(3, c.signed(KindViewChange, 3, message.Encode(&ViewChange{View: 1, Stable: c.stable(p.Interval)})))
+	c.prePrepare(p.Log+1, c.batchNaming())
+	for want, stable := range []Seq{0, p.Interval} {
+		c.sent[KindPrePrepare] = 0
+		c.status(2, Status{Ask: true, Active: true, Stable: stable, Executed: p.Log})
+		if got := c.sent[KindPrePrepare]; got != want {
+			t.Errorf("I9: a peer with the stable checkpoint %d got the proposal %d times, want %d", stable, got, want)
+		}
+	}
+}
+
+func TestRefusedRequestIsFetchedAtOnce(t *testing.T) {
+	c := newCongested(t)
+	q := c.request(1, 1000)
+	f := q.Frame()
+	c.r.p.ClientSize = 1
+	claim := message.Holding{Digest: f.Digest(), Size: len(f.Raw()), Client: q.Client}
+	c.give(3, c.plain(KindHave, 3, message.Encode(&message.Have{Requests: []message.Holding{claim}})))
+	c.wait(headStart + 8)
+	c.give(3, f) // late, so that the link looks slow, and over the client's quota
+	c.propose(c.wall, q)
+	c.wait(2)
+	if _, asked := c.r.store.Asked(KindRequest, f.Digest(), 0); !asked {
+		t.Error("I9: the backup waits for a request that it has already refused")
+	}
+}
