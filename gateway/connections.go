@@ -6,11 +6,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/fdlimit"
 )
 
 const (
 	defaultMaxConnections = 4096
 	connectionBytes       = 32 << 10 // reserved for the buffers and goroutines of each
+	reservedConnections   = 8        // always have a file descriptor
 
 	connectionTick = 250 * time.Millisecond
 	overloadTicks  = 40 // longer than Timeout, so calls that were sent have ended
@@ -28,23 +31,29 @@ type connectionTable struct {
 	mu     sync.Mutex
 	open   map[*connection]struct{}
 	byHost map[string]int // open connections; no zero entries
+
+	descriptors *fdlimit.Account // of the clients' connections
+	refusing    chan struct{}    // holds a token for each connection that is being told of the limit
 }
 
 // inProcess is the host of the connection that carries JSON calls to the gRPC server.
 const inProcess = "in-process"
 
 func newConnectionTable(o Options) *connectionTable {
-	return &connectionTable{budget: newBudget(o.MaxMemory), limit: cmp.Or(o.MaxConnections, defaultMaxConnections), hostLimit: o.MaxClientConnections,
-		open: map[*connection]struct{}{}, byHost: map[string]int{}}
+	t := &connectionTable{budget: newBudget(o.MaxMemory), limit: cmp.Or(o.MaxConnections, defaultMaxConnections), hostLimit: o.MaxClientConnections,
+		open: map[*connection]struct{}{}, byHost: map[string]int{}, refusing: make(chan struct{}, fdlimit.Process.Portion(maxRefusing))}
+	t.descriptors = fdlimit.Process.Account(t.returnDescriptors)
+	return t
 }
 
 // enter registers a connection from a host. It returns nil if a limit forbids that.
 func (t *connectionTable) enter(raw net.Conn, host string) *connection {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	defer t.countDescriptors()
 	switch {
 	case host == inProcess:
-	case t.hostLimit > 0 && t.byHost[host] >= t.hostLimit, t.clients() >= t.limit && !t.displace(host):
+	case t.hostLimit > 0 && t.byHost[host] >= t.hostLimit, !t.hasRoom() && !t.displace(host):
 		return nil
 	}
 	c := &connection{Conn: raw, rest: raw, table: t, host: host, memory: reservation{parent: t.budget}}
@@ -55,20 +64,39 @@ func (t *connectionTable) enter(raw net.Conn, host string) *connection {
 	return c
 }
 
+// hasRoom reports whether the limits allow one more connection, and then has taken its descriptor.
+func (t *connectionTable) hasRoom() bool {
+	return t.clients() < t.limit && t.descriptors.Use(t.clients()+1)
+}
+
+// countDescriptors reports whether the process can spare the descriptors of the open connections.
+func (t *connectionTable) countDescriptors() bool { return t.descriptors.Use(t.clients()) }
+
+// returnDescriptors closes connections of the hosts with the most, until it can.
+func (t *connectionTable) returnDescriptors() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for !t.countDescriptors() {
+		t.evict(t.victim(0))
+	}
+}
+
 // displace closes one connection for the sake of a host. Candidates are idle
 // connections and those of hosts that have more; the host with the most loses.
-func (t *connectionTable) displace(host string) bool {
-	var victim *connection
+func (t *connectionTable) displace(host string) bool { return t.evict(t.victim(t.byHost[host] + 1)) }
+
+// victim chooses among the idle connections and those of hosts with more than share. It may return nil.
+func (t *connectionTable) victim(share int) (victim *connection) {
 	for c := range t.open { //order-free: finds the maximum
 		idle := t.ticks.Load()-c.lastRead.Load() >= idleTicks
-		if c.host == inProcess || !idle && t.byHost[c.host] <= t.byHost[host]+1 {
+		if c.host == inProcess || !idle && t.byHost[c.host] <= share {
 			continue
 		}
 		if victim == nil || cmp.Or(t.byHost[c.host]-t.byHost[victim.host], cmp.Compare(victim.lastRead.Load(), c.lastRead.Load())) > 0 {
 			victim = c
 		}
 	}
-	return t.evict(victim)
+	return victim
 }
 
 // evictLargest closes the connection that holds the most memory, if there is one.
@@ -103,6 +131,7 @@ func (t *connectionTable) remove(c *connection) {
 		delete(t.byHost, c.host)
 	}
 	c.memory.release()
+	t.countDescriptors()
 }
 
 func (t *connectionTable) clients() int { return len(t.open) - t.byHost[inProcess] }
@@ -124,6 +153,9 @@ func (t *connectionTable) shed(target int64) {
 
 // enforce keeps the connections within the budget until done is closed.
 func (t *connectionTable) enforce(done <-chan struct{}) {
+	defer fdlimit.Process.Hold(cap(t.refusing))()
+	t.descriptors.Reserve(reservedConnections)
+	defer t.descriptors.Reserve(0)
 	ticker := time.NewTicker(connectionTick)
 	defer ticker.Stop()
 	overloaded, lastCycle := 0, uint64(0)

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/base/monitorhttp"
 )
 
@@ -29,6 +30,9 @@ func newProcess(o Options) (*process, error) {
 		return nil, errors.New("gateway: a memory or connection limit is negative; use 0 for the default")
 	}
 	table := newConnectionTable(o)
+	if o.Log != nil && fdlimit.Process.Unreserved() < table.limit {
+		o.Log.Warn("the limit on open files allows fewer connections than configured", "limit", fdlimit.Process.Limit(), "max_connections", table.limit, "next", fdlimit.Advice)
+	}
 	return &process{client: o.Client, table: table, admission: newAdmission(table), logins: newFairQueue(loginsAtOnce, maxWaitingLogins),
 		handshakes: &monitorhttp.HandshakeLog{Log: cmp.Or(o.Log, slog.New(slog.DiscardHandler))}}, nil
 }

@@ -10,6 +10,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+
+	"github.com/tagma-db/tagma/internal/base/fdlimit"
 )
 
 // Listener is one of a gateway's addresses.
@@ -28,6 +30,7 @@ func (g *Gateway) ServeAll(listeners ...Listener) error {
 	go g.quorum.run(ctx, g.o.Client)
 	go g.leader.run(ctx)
 	defer g.process.enforce()()
+	defer fdlimit.Process.Hold(len(listeners))()
 	ended := make(chan error, 2+len(listeners))
 	go func() { ended <- g.grpc.Serve(g.ports.grpc) }()
 	go func() { ended <- g.http.Serve(g.ports.http) }()

@@ -33,7 +33,6 @@ type splitter struct {
 	grpc, http *queue
 	over       chan struct{}
 	once       sync.Once
-	refusing   chan struct{} // holds a token for each connection that is being told of the limit
 	handshakes *monitorhttp.HandshakeLog
 }
 
@@ -52,7 +51,7 @@ func newQueue(s *splitter) *queue {
 }
 
 func newSplitter(t *connectionTable, handshakes *monitorhttp.HandshakeLog) *splitter {
-	s := &splitter{connectionTable: t, handshakes: handshakes, over: make(chan struct{}), refusing: make(chan struct{}, maxRefusing)}
+	s := &splitter{connectionTable: t, handshakes: handshakes, over: make(chan struct{})}
 	s.grpc, s.http = newQueue(s), newQueue(s)
 	return s
 }

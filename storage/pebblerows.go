@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 
+	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -39,6 +40,10 @@ type PebbleOptions struct {
 	MemTableBytes uint64 // written rows held until a flush; 0: DefaultMemTableBytes
 	CacheBytes    int64  // blocks read from disk; 0: DefaultCacheBytes
 	Cache         *Cache // shared with other stores; if set, CacheBytes is ignored
+
+	// ShareDescriptors is for a process that also accepts connections. The store then reserves its
+	// file descriptors, and shares one limit on open sstables with the other stores that do.
+	ShareDescriptors bool
 }
 
 // rowsFormat is Pebble's on-disk version, pinned: a newer Pebble must not
@@ -128,6 +133,9 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	r.needs.stale = make(chan struct{}, 1)
 	r.backpressure.step = 2 * int64(o.MemTableBytes)
 	r.trees = treeFiles{fsys: gate{fsys, r}, dir: dir, cache: o.Cache}
+	if o.ShareDescriptors {
+		r.trees.descriptors = fdlimit.Process.Account(nil)
+	}
 	err := r.create(fsys, dir, o)
 	if err == nil {
 		r.db, err = pebble.Open(dir, r.options(fsys, o))
@@ -207,6 +215,7 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 	// scans, which use the trees here, and short-lived rows such as locks reach it in every flush.
 	options.Experimental.TombstoneDenseCompactionThreshold = 0.5
 	options.EnsureDefaults()
+	limitOpenTables(options, o.ShareDescriptors)
 	return options
 }
 

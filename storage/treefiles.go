@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -31,6 +32,8 @@ type treeFiles struct {
 	fsys  FS
 	dir   string
 	cache *Cache
+
+	descriptors *fdlimit.Account // of the whole store; may be nil
 
 	// syncing is held while files are synced or closed. Locks are taken in this order.
 	syncing sync.Mutex
@@ -107,6 +110,7 @@ func (t *treeFiles) open(table []byte) error {
 		return err
 	}
 	t.generation = generation
+	t.reserveDescriptors()
 	listed := map[string]bool{}
 	for i, f := range files {
 		path := t.path(f.number)
@@ -116,6 +120,7 @@ func (t *treeFiles) open(table []byte) error {
 		f.written.Store(f.size)
 		f.synced, listed[path] = f.size, true
 		t.live.Store(new(files[:i+1]))
+		t.reserveDescriptors()
 		if info, err := f.Stat(); err != nil {
 			return err
 		} else if info.Size() < int64(f.size) {
@@ -174,6 +179,7 @@ func (t *treeFiles) roll() (err error) {
 	}
 	t.tail, t.limit, t.newNames = f, rowstore.SegmentLimit(totalSize(files), t.minSegment), true
 	t.live.Store(new(append(slices.Clip(files), f)))
+	t.reserveDescriptors()
 	return nil
 }
 
@@ -304,6 +310,7 @@ func (t *treeFiles) unlink(durable uint64) (err error) {
 	n := sort.Search(len(t.dropped), func(i int) bool { return t.dropped[i].droppedAt > durable })
 	files := t.dropped[:n]
 	t.dropped = t.dropped[n:]
+	t.reserveDescriptors()
 	t.writing.Unlock()
 	for _, f := range files {
 		err = errors.Join(err, f.Close(), t.fsys.Remove(t.path(f.number)))
@@ -329,6 +336,9 @@ func (t *treeFiles) verify(fsys FS, listed *treeFile) error {
 }
 
 func (t *treeFiles) close() (err error) {
+	if t.descriptors != nil {
+		defer t.descriptors.Reserve(0)
+	}
 	for _, f := range slices.Concat(t.dropped, t.files()) {
 		err = errors.Join(err, f.Close())
 	}

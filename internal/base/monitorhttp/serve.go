@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/net/netutil"
+
+	"github.com/tagma-db/tagma/internal/base/fdlimit"
 )
 
 const maxConnections = 256
@@ -28,7 +30,9 @@ func ServeTLS(l net.Listener, conf *tls.Config, handler http.Handler, log *slog.
 
 // Start is ServeTLS for a caller that announces the address itself. It logs only failures.
 func Start(l net.Listener, conf *tls.Config, handler http.Handler, log *slog.Logger) (stop func()) {
-	l = netutil.LimitListener(l, maxConnections)
+	connections := fdlimit.Process.Portion(maxConnections)
+	release := fdlimit.Process.Hold(1 + connections)
+	l = netutil.LimitListener(l, connections)
 	if conf != nil {
 		l = tls.NewListener(l, conf)
 	}
@@ -44,5 +48,6 @@ func Start(l net.Listener, conf *tls.Config, handler http.Handler, log *slog.Log
 	return func() {
 		_ = server.Close() // fails only if the listener is closed already
 		<-done
+		release()
 	}
 }

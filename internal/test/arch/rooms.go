@@ -11,8 +11,8 @@ import (
 // layers are the rows of ARCHITECTURE.md's package map, the lowest first. An
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
-	{"wire", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "quorum", "internal/base/monitorhttp", "internal/base/spool", "internal/tool/netns", "internal/tool/launch"},
-	{"machine", "internal/tool/proxy", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/base/memory"},
+	{"wire", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "quorum", "internal/base/fdlimit", "internal/base/spool", "internal/tool/netns", "internal/tool/launch"},
+	{"machine", "internal/tool/proxy", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/base/memory", "internal/base/monitorhttp"},
 	{"internal/tool/inject", "auth", "merkle", "internal/state/split", "internal/state/twophase", "internal/state/keyscan", "internal/state/rowstore"},
 	{"internal/cluster/protocol"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/base/edverify", "internal/state/packed"},
