@@ -23,6 +23,9 @@ const (
 
 	// greeting is the byte by which a server says that it allows the key.
 	greeting = 1
+	// refusal takes its place if the server is at capacity. A released dialer takes that for a
+	// failed handshake and tries again, whereas no byte at all would mean a revoked key.
+	refusal = 0xff
 )
 
 // conn is one connection, from TCP to its end. A link has one at a time.

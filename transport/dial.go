@@ -9,6 +9,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/fdlimit"
 )
 
 // The pause between two attempts to connect: doubled from minPause to maxPause,
@@ -112,6 +114,7 @@ func (l *Link) address() string {
 
 func (d *dialer) run() {
 	defer close(d.done)
+	defer fdlimit.Process.Hold(1)()
 	pause := minPause
 	for {
 		began := time.Now()
@@ -167,6 +170,9 @@ func awaitWelcome(c *conn) (Kind, error) {
 			kind, err = Unwelcome, fmt.Errorf("no greeting: %w", err)
 		}
 		return kind, err
+	}
+	if got[0] == refusal {
+		return AtCapacity, errAtCapacity
 	}
 	if got[0] != greeting {
 		return BadHandshake, errors.New("unknown greeting")

@@ -36,6 +36,9 @@ const (
 	// AcceptFailed: the operating system gave no connection to the server,
 	// usually for want of file descriptors; the server goes on trying.
 	AcceptFailed
+	// AtCapacity: a server refused or closed a connection of an allowed key, to keep file
+	// descriptors for other uses. A refused dialer reports it too, and goes on trying.
+	AtCapacity
 )
 
 var kindNames = [...]string{
@@ -50,6 +53,7 @@ var kindNames = [...]string{
 	Stalled:            "stalled",
 	DroppedFrames:      "dropped-frames",
 	AcceptFailed:       "accept-failed",
+	AtCapacity:         "at-capacity",
 }
 
 // String returns the kind's name: lower case, words joined by hyphens, fit for

@@ -27,7 +27,7 @@ const (
 	maxWasteDebt = 2 * greetWait
 )
 
-// crowdPause is between two connections that a server accepts while so many have
+// crowdPause is what a server waits for each connection that it accepts while so many have
 // proven nothing that each costs another its place. The others wait in the system's
 // queue, where they cost nothing: 2500 of them for no longer than a dialer does.
 const crowdPause = 2 * time.Millisecond
@@ -94,9 +94,17 @@ func (g *gates) enterAll(now time.Time) (wait time.Duration, ok bool) {
 // greet is called when a client's hello is here, and nothing has been paid for it.
 func (s *Server) greet(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	conn := hello.Conn.(*socket)
-	conn.heard.Store(true)
 	wait, ok := s.gates.enterOwn(time.Now(), conn.from)
-	waited := wait > 0
+	waited := wait > 0 || !ok
+	// A client that is refused at once comes back at once, so it is held until its network's debt
+	// may have ended. Meanwhile it counts as silent, and is the first to lose its place.
+	for held := time.Duration(0); !ok && held < maxWasteDebt; held += greetWait {
+		if !sleep(conn.gone, greetWait) || conn.raw != nil && conn.raw.peerLeft() {
+			return nil, errCrowd
+		}
+		wait, ok = s.gates.enterOwn(time.Now(), conn.from)
+	}
+	conn.heard.Store(true)
 	if ok = ok && (wait == 0 || sleep(conn.gone, wait)); ok {
 		wait, ok = s.gates.enterAll(time.Now())
 	}

@@ -45,13 +45,13 @@ const (
 type Inbox struct {
 	bound  int
 	ready  chan struct{}
-	arrive func()         // nil: none
-	prefer func(Key) bool // nil: none
+	arrive func() // nil: none
 
 	arrivals arrivals
 
 	mu      sync.Mutex
 	closed  bool
+	prefer  func(Key) bool       // nil: none
 	sources map[Key]*source      // those with a connection or a frame: at most one a key
 	turns   [ranks]fifo[*source] // those with a frame of that rank, each once, in order of their turn
 }
@@ -62,7 +62,7 @@ type source struct {
 	base  Rank
 	turns [ranks]fifo[*feed] // connections with a frame, each once in all, in order of their turn
 	cost  int                // of all its frames, bounded by Inbox.bound
-	feeds int                // connections that feed it
+	feeds map[*feed]struct{} // connections that feed it
 	large int                // frames of more than chunkBytes that are being read, at most mostLarge
 	held  bool
 	due   [ranks]bool // in Inbox.turns
@@ -86,9 +86,53 @@ func NewInbox(bytesPerKey int) *Inbox {
 // anybody.
 func (in *Inbox) OnArrival(f func()) { in.arrive = f }
 
-// Prefer names the keys whose frames are Preferred. It must be called before
-// the inbox is given to anybody.
-func (in *Inbox) Prefer(f func(Key) bool) { in.prefer = f }
+// Prefer names the keys whose frames are Preferred, including those that wait already.
+// Call it again whenever the answers of f change. f must not use the inbox.
+func (in *Inbox) Prefer(f func(Key) bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.prefer = f
+	for key, s := range in.sources {
+		if rank := in.rankOf(key); rank != s.base {
+			in.rerank(s, rank)
+		}
+	}
+}
+
+func (in *Inbox) rankOf(key Key) Rank {
+	if in.prefer != nil && in.prefer(key) {
+		return Preferred
+	}
+	return Ordinary
+}
+
+// rerank moves a key to another rank. One that becomes Preferred is no longer held or wasteful:
+// its votes were worthless only because the receiver did not know it as a member.
+func (in *Inbox) rerank(s *source, base Rank) {
+	s.base = base
+	if base == Preferred {
+		s.held = false
+		for f := range s.feeds {
+			f.waste = 0
+		}
+		s.room.Broadcast()
+	}
+	var waiting []*feed
+	for rank := range ranks {
+		for s.turns[rank].n > 0 {
+			waiting = append(waiting, s.turns[rank].pop())
+		}
+		for range in.turns[rank].n {
+			if other := in.turns[rank].pop(); other != s {
+				in.turns[rank].push(other)
+			}
+		}
+		s.due[rank] = false
+	}
+	for _, f := range waiting {
+		in.enlist(f)
+	}
+}
 
 // Waiting tells whether Take would find a frame of a rank.
 func (in *Inbox) Waiting(rank Rank) bool {
@@ -216,7 +260,7 @@ func (in *Inbox) signal() {
 
 // forget drops a source that nobody needs any more.
 func (in *Inbox) forget(s *source) {
-	if s.feeds == 0 && s.cost == 0 {
+	if len(s.feeds) == 0 && s.cost == 0 {
 		delete(in.sources, s.key)
 	}
 }
@@ -243,14 +287,11 @@ func (f *feed) begin(key Key) {
 	defer in.mu.Unlock()
 	s := in.sources[key]
 	if s == nil {
-		s = &source{key: key, base: Ordinary}
-		if in.prefer != nil && in.prefer(key) {
-			s.base = Preferred
-		}
+		s = &source{key: key, base: in.rankOf(key), feeds: map[*feed]struct{}{}}
 		s.room.L = &in.mu
 		in.sources[key] = s
 	}
-	s.feeds++
+	s.feeds[f] = struct{}{}
 	f.source = s
 }
 
@@ -360,6 +401,6 @@ func (f *feed) hasFed() bool {
 func (f *feed) leave() {
 	f.inbox.mu.Lock()
 	defer f.inbox.mu.Unlock()
-	f.source.feeds--
+	delete(f.source.feeds, f)
 	f.inbox.forget(f.source)
 }

@@ -229,7 +229,7 @@ func TestNewIdentityRefusesBadKeys(t *testing.T) {
 
 func TestKindNames(t *testing.T) {
 	seen := map[string]bool{}
-	for k := RefusedKey; k <= AcceptFailed; k++ {
+	for k := RefusedKey; k <= AtCapacity; k++ {
 		if name := k.String(); seen[name] || strings.HasPrefix(name, "kind-") {
 			t.Errorf("kind %d has the name %q", k, name)
 		} else {

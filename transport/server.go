@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/fdlimit"
 )
 
 const (
@@ -33,6 +35,10 @@ type ServerOptions struct {
 	Opened, Closed, Drained func(*Link)
 
 	Event func(Event)
+
+	// Protected, if set, names the keys whose first four connections come before all others
+	// when file descriptors run short. It must not call the server.
+	Protected func(Key) bool
 }
 
 // Server accepts connections and makes a Link of each that proves an allowed
@@ -40,11 +46,15 @@ type ServerOptions struct {
 // the oldest of the address that has the most, so that who holds many pays for
 // them, and not who comes from elsewhere. Of one key it keeps the 64 newest and closes the oldest, because the
 // oldest are most likely the remains of a process or network that is gone.
+//
+// It leaves the process the file descriptors that its stores and dialed links need. At that limit
+// a new connection replaces one of a key that has more, or is refused as AtCapacity.
 type Server struct {
 	options  ServerOptions
 	listener net.Listener
 	tls      *tls.Config
 	gates    gates
+	flood    flood
 	closing  context.Context
 	cancel   context.CancelFunc
 	running  sync.WaitGroup // the accepting goroutine and one for each connection
@@ -53,12 +63,17 @@ type Server struct {
 	unproven []*conn // oldest first, at most maxUnproven
 	conns    map[*conn]struct{}
 	links    map[Key][]*conn // proven; oldest first, 1 to maxPerKey of each key
+	linked   int             // connections in links
+
+	unprovenFiles, linkFiles *fdlimit.Account
 }
 
 // Serve listens and accepts until Close. The error is net's, wrapped, for
 // instance because the port is in use.
 func Serve(options ServerOptions) (*Server, error) {
-	listener, err := net.Listen("tcp", options.Listen)
+	var config net.ListenConfig
+	config.SetMultipathTCP(false) // no dialer uses it
+	listener, err := config.Listen(context.Background(), "tcp", options.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("transport: %w", err)
 	}
@@ -66,18 +81,25 @@ func Serve(options ServerOptions) (*Server, error) {
 }
 
 func serve(options ServerOptions, listener net.Listener) *Server {
+	return serveWithin(fdlimit.Process, options, listener)
+}
+
+func serveWithin(budget *fdlimit.Budget, options ServerOptions, listener net.Listener) *Server {
 	options.Opened = orElse(options.Opened, ignoreLink)
 	options.Closed = orElse(options.Closed, ignoreLink)
 	options.Drained = orElse(options.Drained, ignoreLink)
 	options.Event = orElse(options.Event, ignoreEvent)
 	s := &Server{
-		options:  options,
-		listener: listener,
-		tls:      options.Identity.serverConfig(),
-		conns:    map[*conn]struct{}{},
-		links:    map[Key][]*conn{},
-		gates:    gates{each: map[netip.Prefix]*gate{}},
+		options: options,
+		tls:     options.Identity.serverConfig(),
+		conns:   map[*conn]struct{}{},
+		links:   map[Key][]*conn{},
+		gates:   gates{each: map[netip.Prefix]*gate{}},
 	}
+	s.listener = screened(listener, &s.flood)
+	s.unprovenFiles, s.linkFiles = budget.Account(s.shed), budget.Account(s.shed)
+	s.unprovenFiles.Reserve(reservedUnproven)
+	s.linkFiles.Reserve(reservedLinks)
 	s.tls.GetConfigForClient = s.greet
 	s.closing, s.cancel = context.WithCancel(context.Background())
 	s.running.Go(s.accept)
@@ -103,55 +125,57 @@ func (s *Server) Close() error {
 	}
 	s.mu.Unlock()
 	s.running.Wait()
+	s.unprovenFiles.Reserve(0)
+	s.linkFiles.Reserve(0)
 	return err
 }
 
 func (s *Server) accept() {
 	for {
 		raw, err := s.listener.Accept()
+		var pause time.Duration
 		switch {
 		case err == nil:
-			if s.admit(raw) && !sleep(s.closing.Done(), crowdPause) {
-				return
-			}
+			pause = s.admit(raw)
 		case s.closing.Err() != nil:
 			return
+		case errors.Is(err, errStalled):
+			s.options.Event(newEvent(TooManyConnections, Key{}, s.flood.from.String(), err.Error()))
+			pause = s.flood.pause(floodBatch)
+		case errors.Is(err, errReset):
+			s.options.Event(newEvent(BadHandshake, Key{}, "", err.Error()))
 		default:
 			// Out of file descriptors, most likely: let some be given back.
 			s.options.Event(newEvent(AcceptFailed, Key{}, s.Addr().String(), err.Error()))
-			if !sleep(s.closing.Done(), minPause) {
-				return
-			}
+			pause = minPause
+		}
+		if pause > 0 && !sleep(s.closing.Done(), pause) {
+			return
 		}
 	}
 }
 
-// admit starts a connection, and ends another if too many are unproven: then it is
-// crowded.
-func (s *Server) admit(raw net.Conn) (crowded bool) {
+// admit starts a connection, and ends another if too many are unproven. It returns how long
+// to wait before the next.
+func (s *Server) admit(raw net.Conn) (pause time.Duration) {
 	c := newConn(raw, tls.Server, s.tls, s.options.Inbox)
 	s.mu.Lock()
-	closing := s.closing.Err() != nil
-	var out *conn
-	if !closing {
-		if s.unproven = append(s.unproven, c); len(s.unproven) > maxUnproven {
-			out = crowding(s.unproven)
-			s.prove(out)
-		}
-		s.conns[c] = struct{}{}
-		s.running.Go(func() { s.attend(c) })
-	}
-	s.mu.Unlock()
-	if closing {
+	if s.closing.Err() != nil {
+		s.mu.Unlock()
 		c.shut()
+		return 0
 	}
-	if out != nil {
-		addr := out.wire.RemoteAddr().String()
-		out.shut()
-		reason := fmt.Sprintf("%d unauthenticated connections; closing the oldest from the busiest address", maxUnproven)
-		s.options.Event(newEvent(TooManyConnections, Key{}, addr, reason))
+	s.unproven, s.conns[c] = append(s.unproven, c), struct{}{}
+	out := s.surplusUnproven()
+	batch := s.batchSize()
+	s.running.Go(func() { s.attend(c) })
+	s.mu.Unlock()
+	if len(out) == 0 {
+		return 0
 	}
-	return out != nil
+	s.evict(out...)
+	s.flood.from = out[0].conn.wire.from
+	return s.flood.pause(batch)
 }
 
 // prove takes a connection from the unproven ones, if it is there. The caller
@@ -159,6 +183,7 @@ func (s *Server) admit(raw net.Conn) (crowded bool) {
 func (s *Server) prove(c *conn) {
 	if i := slices.Index(s.unproven, c); i >= 0 {
 		s.unproven = slices.Delete(s.unproven, i, i+1)
+		s.unprovenFiles.Use(len(s.unproven))
 	}
 }
 
@@ -204,7 +229,6 @@ func (s *Server) attend(c *conn) {
 	key, kind, err := s.authenticate(c)
 	addr := c.wire.RemoteAddr().String()
 	if err == nil {
-		s.proven(c, key, addr)
 		link := &Link{
 			key:     key,
 			addr:    addr,
@@ -218,7 +242,7 @@ func (s *Server) attend(c *conn) {
 	} else if !c.feed.hasEnded() { // else we broke the handshake off ourselves
 		s.options.Event(newEvent(kind, key, addr, err.Error()))
 	}
-	if c.wire.queued && !c.feed.hasFed() {
+	if c.wire.queued && !c.feed.hasFed() && kind != AtCapacity { // a refused client could send nothing
 		s.gates.wasted(time.Now(), c.wire.from)
 	}
 	s.forget(c, key)
@@ -247,30 +271,14 @@ func (s *Server) authenticate(c *conn) (Key, Kind, error) {
 	if !s.options.Allow(key) {
 		return key, RefusedKey, errNotAllowed
 	}
+	if !s.seat(c, key) {
+		_, _ = c.tls.Write([]byte{refusal}) // it is closed in any case
+		return key, AtCapacity, errAtCapacity
+	}
 	if _, err := c.tls.Write([]byte{greeting}); err != nil {
 		return key, handshakeKind(err), err
 	}
 	return key, 0, c.wire.SetDeadline(time.Time{})
-}
-
-// proven counts the connection for its key and closes that key's oldest if
-// there are too many.
-func (s *Server) proven(c *conn, key Key, addr string) {
-	s.mu.Lock()
-	links := append(s.links[key], c)
-	c.queue.share(&links[0].queue)
-	var oldest *conn
-	if len(links) > maxPerKey {
-		oldest = links[0]
-		links = slices.Delete(links, 0, 1)
-	}
-	s.links[key] = links
-	s.mu.Unlock()
-	if oldest != nil {
-		oldest.shut()
-		reason := fmt.Sprintf("more than %d connections with this key; closing the oldest", maxPerKey)
-		s.options.Event(newEvent(TooManyConnections, key, addr, reason))
-	}
 }
 
 // forget is the end of a connection, whether or not it was ever proven.
@@ -279,13 +287,5 @@ func (s *Server) forget(c *conn, key Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
-	links := s.links[key]
-	if i := slices.Index(links, c); i >= 0 {
-		links = slices.Delete(links, i, i+1)
-	}
-	if len(links) == 0 {
-		delete(s.links, key)
-	} else {
-		s.links[key] = links
-	}
+	s.unlink(c, key)
 }

@@ -12,6 +12,8 @@ type raw struct{}
 
 func newRaw(net.Conn) *raw { return nil }
 
+func screened(l net.Listener, _ *flood) net.Listener { return l }
+
 func (*raw) pathStats() (uint64, time.Duration) { return 0, 0 }
 
 func (*raw) peerLeft() bool            { return false }

@@ -47,8 +47,10 @@ func Locate(ctx context.Context, dir string, moved []directory.NodeAddress) (fou
 		// Another key may be one that the node has rotated to, unless the address is another node's.
 		free := !slices.ContainsFunc(known.Nodes, func(n *directory.Node) bool { return n.ID != x.Node && n.Address == x.Address })
 		defer transport.Dial(transport.DialOptions{Address: x.Address, Want: want, Identity: identity, Inbox: inbox,
-			Up:    func(*transport.Link) { decide(true) },
-			Event: func(e transport.Event) { decide(e.Kind == transport.RefusedKey && free) },
+			Up: func(*transport.Link) { decide(true) },
+			Event: func(e transport.Event) {
+				decide(e.Kind == transport.AtCapacity || e.Kind == transport.RefusedKey && free)
+			},
 		}).Close()
 		context.AfterFunc(ctx, func() { decide(false) })
 	}

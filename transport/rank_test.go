@@ -1,0 +1,53 @@
+package transport
+
+import "testing"
+
+func TestRankFollowsPrefer(t *testing.T) {
+	in := NewInbox(0)
+	changing, client := in.feedFor(1), in.feedFor(2)
+	put := func(f *feed, frames string) {
+		for _, b := range []byte(frames) {
+			f.put(Received{Frame: []byte{b}})
+		}
+	}
+	expect := func(when string, rank Rank, want string) {
+		t.Helper()
+		got, waiting := "", in.Waiting(rank)
+		for _, r := range in.Take(rank, nil, 100) {
+			got += string(r.Frame)
+		}
+		if got != want || waiting != (want != "") {
+			t.Fatalf("%s: rank %d has %q (waiting: %t), want %q", when, rank, got, waiting, want)
+		}
+	}
+	member := func(key Key) bool { return key == Key{1} }
+	put(changing, "ab")
+	put(client, "x")
+	in.Prefer(member)
+	put(changing, "c")
+	expect("after joining", Ordinary, "x")
+	expect("after joining", Preferred, "abc")
+
+	put(changing, "d")
+	in.Prefer(nil)
+	put(changing, "e")
+	expect("after leaving", Preferred, "")
+	expect("after leaving", Ordinary, "de")
+
+	waste := func() {
+		for range wasteKept {
+			put(changing, "w")
+			in.Judge(in.Drain(nil, 1)[0], false)
+		}
+	}
+	waste()
+	put(changing, "f")
+	in.Hold(Key{1}, true)
+	in.Prefer(member)
+	expect("after votes that came too early", Preferred, "f")
+
+	waste()
+	in.Prefer(member)
+	put(changing, "g")
+	expect("after junk from a member", Wasteful, "g")
+}
