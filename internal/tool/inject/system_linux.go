@@ -1,10 +1,13 @@
 package inject
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // Own keeps a terminal's Ctrl-C from a child process, and ends it with this one.
@@ -19,6 +22,18 @@ func Isolate(cmd *exec.Cmd) {
 	cmd.SysProcAttr.Cloneflags, cmd.SysProcAttr.Unshareflags = syscall.CLONE_NEWUSER, syscall.CLONE_NEWNS
 	cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}}
 	cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}
+}
+
+// WithFileLimit lowers the limit on open files of a child process while do runs.
+func WithFileLimit(pid int, limit uint64, do func() error) error {
+	var old unix.Rlimit
+	if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, nil, &old); err != nil {
+		return err
+	}
+	if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: limit, Max: old.Max}, nil); err != nil {
+		return err
+	}
+	return errors.Join(do(), unix.Prlimit(pid, unix.RLIMIT_NOFILE, &old, nil))
 }
 
 var signalPause, signalResume os.Signal = syscall.SIGSTOP, syscall.SIGCONT

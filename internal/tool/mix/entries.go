@@ -101,6 +101,7 @@ var entries = []entry{
 	{name: entryFirewall, list: fault, layers: processes | links, do: (*turn).firewall},
 	{name: "liar", list: fault, layers: processes, do: (*turn).lie},
 	{name: FullDisk, list: fault, layers: diskSpace, do: (*turn).fillDisk},
+	{name: "hoard", list: fault, layers: processes, do: (*turn).hoard, most: 2},
 	{name: "wipe", list: fault, layers: processes, do: (*turn).wipe, most: 2},
 	{name: "stale-disk", list: fault, layers: processes, do: (*turn).revertDisk, most: 2},
 	{name: "flip", list: fault, layers: processes, do: (*turn).flipBit, most: 2},

@@ -3,6 +3,7 @@ package mix
 import (
 	"cmp"
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"os"
@@ -16,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/model"
 	"github.com/tagma-db/tagma/internal/tool/proxy"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/transport"
 )
 
 // taint returns the suspect, which counts as faulty from now on.
@@ -119,6 +121,50 @@ func (t *turn) pause(ctx context.Context) error {
 		defer n.disturb()()
 		return inject.WhilePaused(n.process, func() error { return t.hold(ctx, n) })
 	})
+}
+
+// hoard lowers a node's limit on open files, and opens more connections than that: some with the
+// application's key, and the others without a handshake. The node must keep running.
+func (t *turn) hoard(ctx context.Context) error {
+	key, err := client.ReadKey(t.path(appDir, client.KeyFile))
+	if err != nil {
+		return err
+	}
+	return t.strike(ctx, t.site.all(), func(n *node) error {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if n.process == nil || n.process.Exited() {
+			return os.ErrProcessDone
+		}
+		defer n.disturb()()
+		const limit = 256
+		return inject.WithFileLimit(n.process.Pid(), limit, func() error {
+			release, err := hoardLinks(n.address, key)
+			if err != nil {
+				return err
+			}
+			defer release()
+			defer inject.Occupy(n.address, limit, "")()
+			return t.hold(ctx, n)
+		})
+	})
+}
+
+// hoardLinks keeps nearly as many connections to a node as one key may have.
+func hoardLinks(address string, key ed25519.PrivateKey) (release func(), _ error) {
+	identity, err := transport.NewIdentity(key)
+	if err != nil {
+		return nil, err
+	}
+	links, inbox := make([]*transport.Link, 56), transport.NewInbox(0)
+	for i := range links {
+		links[i] = transport.Dial(transport.DialOptions{Address: address, AnyKey: true, Identity: identity, Inbox: inbox})
+	}
+	return func() {
+		for _, l := range links {
+			l.Close()
+		}
+	}, nil
 }
 
 // disturb records that a running node is out of service until its result is called.
