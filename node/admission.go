@@ -59,6 +59,14 @@ func (a *admission) set(dir *directory.Snapshot) {
 	a.nodes.set(dir.Nodes)
 }
 
+// runsCluster reports whether a key is an operator's, or the current key of a node that was not removed.
+func (a *admission) runsCluster(key auth.PublicKey) bool {
+	if node := a.nodes.find(key); node != nil {
+		return node.Key == key && node.State != directory.Removed && !node.Destroyed()
+	}
+	return a.dir != nil && a.dir.Head.IsOperator(key)
+}
+
 // check reports whether a key may connect, and whether the directory decides that.
 func (a *admission) check(key auth.PublicKey) (allowed, listed bool) {
 	if a.dir == nil {

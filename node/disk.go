@@ -182,6 +182,9 @@ func (d *disk) startFlush(stores []*store) {
 	for _, s := range stores {
 		s.defragFlushed = s.rows.Defragmentations()
 	}
+	if err := checkFileLimit(0); err != nil {
+		d.log.Warn("the stores may run out of file descriptors", "error", err)
+	}
 	d.log.Info("flushing the store", "wal_bytes", d.wal.Size())
 	go func() { d.flushed <- flushStores(stores) }()
 }

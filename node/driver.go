@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
@@ -120,9 +119,7 @@ func (n *Node) relink() {
 	dir := n.folder.Directory
 	n.noteAddress(dir.Snapshot)
 	n.peers.update(members, dir.Snapshot)
-	if dir.Version > 0 {
-		n.peers.hello.Store(control.Packet{Body: &control.Hello{Version: dir.Version}}.Frame(dir.Epoch.Config.Cluster))
-	}
+	n.peers.announce(dir)
 	for _, x := range dir.Policy.Clients {
 		keys = append(keys, x.Key)
 	}

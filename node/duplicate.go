@@ -30,8 +30,13 @@ func (f *folder) refuseDuplicate(ctx context.Context) error {
 	inbox := transport.NewInbox(0)
 	defer inbox.Close()
 	link := transport.Dial(transport.DialOptions{Address: f.Address, Want: identity.Key(), Identity: identity, Inbox: inbox,
-		Up:    func(*transport.Link) { decide(ErrDuplicate) },
-		Event: func(transport.Event) { decide(nil) },
+		Up: func(*transport.Link) { decide(ErrDuplicate) },
+		Event: func(e transport.Event) {
+			if e.Kind == transport.AtCapacity { // it has proven the key
+				decide(ErrDuplicate)
+			}
+			decide(nil)
+		},
 	})
 	defer link.Close()
 	if <-ctx.Done(); !errors.Is(context.Cause(ctx), ErrDuplicate) {

@@ -81,7 +81,7 @@ func (m *monitor) zeroCounters() {
 		m.frames.WithLabelValues(kind.String())
 		m.bytes.WithLabelValues(kind.String())
 	}
-	for kind := transport.RefusedKey; kind <= transport.AcceptFailed; kind++ {
+	for kind := transport.RefusedKey; kind <= transport.AtCapacity; kind++ {
 		m.links.WithLabelValues(kind.String())
 	}
 }

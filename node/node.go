@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/edverify"
+	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -93,6 +94,8 @@ type Node struct {
 	agent   *recovery.Agent // nil until the WAL is open
 	tasks   sync.WaitGroup  // see spawn
 
+	releaseFiles func() // ends the reservation of ownFiles
+
 	lineage    *control.Lineage
 	registered chan string // the node's newest address; capacity 1
 
@@ -136,6 +139,9 @@ func Start(o Options) (*Node, error) {
 		o.Idle = func() {}
 	}
 	if err := checkSystem(runtime.GOOS, o.Log); err != nil {
+		return nil, err
+	}
+	if err := checkFileLimit(0); err != nil {
 		return nil, err
 	}
 	f, err := openFolder(o.Dir)
@@ -207,6 +213,7 @@ func newNode(o Options, f *folder) (*Node, error) {
 		return nil, err
 	}
 	n.peers.admit(first.Members)
+	n.peers.announce(f.Directory) // the node listens before it has opened its groups
 	n.saved.version, n.saved.log.Dir = f.Directory.Version, o.Dir
 	n.peers.inbox.OnArrival(n.arrived)
 	n.scheduler = newScheduler(n.peers.inbox)
@@ -216,6 +223,7 @@ func newNode(o Options, f *folder) (*Node, error) {
 
 // open locks the directory, listens and recovers the replica.
 func (n *Node) open() (err error) {
+	n.releaseFiles = fdlimit.Process.Hold(ownFiles)
 	if err := n.disk.acquire(); err != nil {
 		return n.disk.openFailed(err)
 	}
@@ -231,6 +239,9 @@ func (n *Node) open() (err error) {
 		return err
 	}
 	if err := n.monitor.listen(n.o); err != nil {
+		return err
+	}
+	if err := checkFileLimit(len(n.peers.nodes)); err != nil {
 		return err
 	}
 	n.timer, n.alarm, n.over = time.NewTimer(tick), time.Now().Add(tick), false
@@ -302,6 +313,7 @@ func (n *Node) Wait() error {
 
 // close releases whatever open got.
 func (n *Node) close() error {
+	defer n.releaseFiles()
 	n.tasks.Wait()
 	if n.agent != nil {
 		n.agent.Close()

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/fdlimit"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
@@ -47,6 +49,7 @@ type peers struct {
 	accepted map[transport.Key][]*transport.Link // oldest first; the server bounds them
 	known    map[int][]transport.Key             // by seat of group 0: at most formerKeys, oldest first
 	listed   admission                           // by the directory, which overrides known
+	warnings flow.Bucket                         // about the limit on open files
 
 	// The loop lock guards these.
 	sends     transport.Batch
@@ -90,14 +93,13 @@ func newPeers(o Options, f *folder, m *monitor, wake func()) (*peers, error) {
 
 // serve starts accepting connections.
 func (p *peers) serve(o Options, f *folder) (err error) {
-	p.inbox.Prefer(func(key transport.Key) bool { return p.current()[key] != nil })
 	p.server, err = listen(o, f, p.serverOptions())
 	return err
 }
 
 func (p *peers) serverOptions() transport.ServerOptions {
 	return transport.ServerOptions{Identity: p.identity, Inbox: p.inbox,
-		Allow: p.allow, Opened: p.opened, Closed: p.closed, Event: p.event,
+		Allow: p.allow, Protected: p.protected, Opened: p.opened, Closed: p.closed, Event: p.serverEvent,
 		Drained: func(l *transport.Link) { p.linkUp(p.current()[l.Key()]) },
 	}
 }
@@ -145,6 +147,7 @@ func (p *peers) update(list []*peer, dir *directory.Snapshot) {
 		members[x.key] = x
 	}
 	p.members.Store(&members)
+	p.inbox.Prefer(func(key transport.Key) bool { return members[key] != nil })
 	p.traffic.classify(list, dir)
 	for key, x := range p.nodes {
 		if node := dir.Node(x.id); members[key] == nil && (node == nil || node.Key != key || node.State == directory.Removed || dir.Version == 0) {
@@ -318,6 +321,20 @@ func (p *peers) allow(key transport.Key) bool {
 	return false
 }
 
+// protected reports whether a key's connections come before those of clients when descriptors run short.
+func (p *peers) protected(key transport.Key) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.current()[key] != nil || p.listed.runsCluster(key)
+}
+
+// announce sets the directory version that new connections are told.
+func (p *peers) announce(dir *directory.Copy) {
+	if dir.Version > 0 {
+		p.hello.Store(control.Packet{Body: &control.Hello{Version: dir.Version}}.Frame(dir.Epoch.Config.Cluster))
+	}
+}
+
 func (p *peers) opened(l *transport.Link) {
 	p.traffic.began(l)
 	if f := p.hello.Load(); f != nil {
@@ -345,6 +362,20 @@ func (p *peers) closed(l *transport.Link) {
 func (p *peers) event(e transport.Event) {
 	p.monitor.links.WithLabelValues(e.Kind.String()).Inc()
 	p.log.Debug("link", "kind", e.Kind.String(), "address", e.Addr, "reason", e.Reason, "count", e.Count)
+}
+
+// serverEvent also warns, once a minute, that the node turns connections away.
+func (p *peers) serverEvent(e transport.Event) {
+	p.event(e)
+	if e.Kind != transport.AtCapacity {
+		return
+	}
+	p.mu.Lock()
+	due := p.warnings.Take(uint64(time.Now().Unix()), flow.Limit{Burst: 1, Rate: 1}, 60)
+	p.mu.Unlock()
+	if due {
+		p.log.Warn("short of file descriptors; refusing connections", "limit", fdlimit.Process.Limit(), "key", auth.PublicKey(e.Key).String(), "next", fdlimit.Advice)
+	}
 }
 
 func (p *peers) close() (err error) {

@@ -20,6 +20,10 @@ const (
 	takeAtOnce  = 16                    // frames between two readings of the clock; one for clients
 )
 
+// maxWasteDebt caps what wasteful connections owe, so that they wait for at most a second. A frame
+// that took longer has most likely met a stall of the process or its disk.
+const maxWasteDebt = time.Second / wasteShare
+
 // scheduler decides which frames of the inbox a round handles, so that no sender can
 // starve another. It applies three limits:
 //
@@ -81,8 +85,9 @@ func (s *scheduler) serve(to receiver) (count int) {
 		now := time.Now()
 		s.wasteBudget, s.refilledAt = min(s.wasteBudget+now.Sub(s.refilledAt)/wasteShare, clientTime), now
 		if s.wasteBudget > 0 {
-			s.slice(transport.Wasteful, takeAtOnce, s.wasteBudget, to)
-			s.wasteBudget -= time.Since(now)
+			s.slice(transport.Wasteful, 1, s.wasteBudget, to) // a batch of expensive frames would exceed the cap
+			s.refilledAt = time.Now()
+			s.wasteBudget = max(s.wasteBudget-s.refilledAt.Sub(now), -maxWasteDebt)
 		}
 	}
 	return count

@@ -58,7 +58,7 @@ func (d *disk) openStore(group uint64, shares int, replicated bool) (_ *store, e
 			return nil, d.failed(err)
 		}
 	}
-	dir, o := filepath.Join(parent, dirRows), storage.PebbleOptions{Cache: d.cache, MemTableBytes: uint64(d.memTable(shares))}
+	dir, o := filepath.Join(parent, dirRows), storage.PebbleOptions{Cache: d.cache, ShareDescriptors: true, MemTableBytes: uint64(d.memTable(shares))}
 	if s.rows, err = storage.OpenPebble(d.fsys, dir, o); d.discardStore(s, err) {
 		d.log.Warn("the store is corrupt; resyncing from peers", "group", group, "error", err)
 		s.rows, err = storage.OpenPebble(d.fsys, dir, o)
