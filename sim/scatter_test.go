@@ -12,6 +12,7 @@ import (
 func TestScatteredRequestsChangeNoView(t *testing.T) {
 	for seed := range testenv.Runs(32) {
 		w := newWorld(seed+1, Options{Hostile: true, N: 4, Tier: "model", Calm: true, Clients: 1, Messages: 1 << 30, Horizon: 4000})
+		w.plan.lag = min(w.plan.lag, 5000) // slower checkpoints stall a short log at this rate, also if all get each request
 		for at := micros(0); at < 4*second; at += 25 * millisecond {
 			w.call(at, func() { w.hostile.scatter(w.hostile.c) })
 		}
