@@ -15,6 +15,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -27,8 +28,13 @@ import (
 // own from time to time, starts from a clean binary, and compares its whole
 // state with what the others certify.
 
-// renewRetry is the time between two attempts.
-const renewRetry = 5 * time.Second
+// Bounds of the time between two attempts.
+const minRenewRetry, maxRenewRetry = 5 * time.Second, 5 * time.Minute
+
+// renewRetry returns the pause that follows the last one. It stays well below the period.
+func renewRetry(last, period time.Duration) time.Duration {
+	return flow.Backoff(last, minRenewRetry, min(max(period/16, minRenewRetry), maxRenewRetry))
+}
 
 // renewal is when node id of n renews a key of a certain age. Each period has a
 // time for each node, so that no two renew at once; a key gets at most one and
@@ -61,7 +67,9 @@ func (n *Node) renewer(ctx context.Context) {
 		return
 	}
 	n.o.Log.Info("key rotation scheduled", "at", due.Format(time.RFC3339))
-	for wait := time.Until(due); sleep(ctx, wait); wait = renewRetry {
+	var pause time.Duration
+	for wait := time.Until(due); sleep(ctx, wait); wait = pause {
+		pause = renewRetry(pause, n.o.Renew)
 		if err := othersReady(ctx, n.o); ctx.Err() != nil {
 			return
 		} else if err != nil {
