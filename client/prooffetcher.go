@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
@@ -34,6 +35,7 @@ type proofFetcher struct {
 type proofAnswer struct {
 	seat   int
 	size   int
+	took   time.Duration
 	newest uint64
 	page   proof.Page
 	read   proof.Read

@@ -67,14 +67,16 @@ func (r *proofRound) run(ctx context.Context) (proof.Read, bool) {
 			seats, r.pending, asked = seats[1:], append(r.pending, seat), time.Now()
 			wait = hedgeDelay + 2*r.members.Peers[seat].RoundTrip()
 			go func() {
-				a := proofAnswer{seat: seat}
+				a, began := proofAnswer{seat: seat}, time.Now()
 				a.err = fetcher.fetch(ctx, &a)
+				a.took = time.Since(began)
 				answers <- a
 			}()
 		}
 		select {
 		case a := <-answers:
 			r.pending = slices.DeleteFunc(r.pending, func(seat int) bool { return seat == a.seat })
+			r.c.conn.Router.Proved(r.members.Peers[a.seat], a.size, a.took)
 			if a.err == nil {
 				r.received = a.size
 			}

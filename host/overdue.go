@@ -14,6 +14,7 @@ import (
 const (
 	maxOverdue = 8           // fetches of one source
 	minRest    = 5 * askTime // ticks for which a source is not asked after a timeout
+	maxPauses  = 4           // see backOff
 )
 
 // rowBatch is the rows that a fetch and its repetitions ask for. An answer removes only the rows
@@ -33,16 +34,28 @@ func (t *transfer) expire() {
 			return false
 		}
 		s := &t.sources[a.to]
+		rest := s.rest(a)
 		if s.ended(a); a.long() {
 			s.timer.Expired()
+		} else {
+			rest = max(rest, t.backOff(s, minRest))
 		}
-		s.avoid = t.now + s.rest(a)
+		s.avoid = t.now + rest
 		if s.overdue = append(s.overdue, a); len(s.overdue) > maxOverdue || t.basic {
 			t.release(s.overdue[0])
 			s.overdue = slices.Delete(s.overdue, 0, 1)
 		}
 		return true
 	})
+}
+
+// backOff returns how long to leave a source alone after a fetch that brought nothing. The pause
+// doubles up to maxPauses times the least, once for all the fetches that were under way together.
+func (t *transfer) backOff(s *source, least pbft.Ticks) pbft.Ticks {
+	if s.avoid <= t.now && !t.basic {
+		s.pause = flow.Backoff(s.pause, least, maxPauses*least)
+	}
+	return max(s.pause, least)
 }
 
 // rest returns how long a source gets for an overdue answer before it is asked for more. One

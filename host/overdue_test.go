@@ -233,3 +233,47 @@ func TestRestOfASourceIsBounded(t *testing.T) {
 		}
 	}
 }
+
+// One source holds each answer until just before its timeout.
+func TestTransferAvoidsASourceThatTricklesInTime(t *testing.T) {
+	t.Parallel()
+	l := newSlowDownlink(t, sizedRows{4, 200 << 10}, 20<<10)
+	held, asked := map[pbft.Ticks][]letter{}, 0
+	l.drop = func(x letter) bool {
+		if x.frame.Author == 0 {
+			due := l.now + askTime - 5
+			held[due], asked = append(held[due], x), asked+1
+		}
+		return x.frame.Author == 0
+	}
+	l.finish(2000, func(int) {
+		for _, x := range held[l.now] {
+			l.give(x)
+		}
+	})
+	if asked > askEach {
+		t.Errorf("the slow source was asked %d times", asked)
+	}
+}
+
+func TestShortFetchesBackOff(t *testing.T) {
+	for least, fail := range map[pbft.Ticks]func(*transfer){
+		askTime: func(x *transfer) { x.take(&ask{}, &pbft.StateBlob{}) },
+		minRest: func(x *transfer) {
+			x.asks = []*ask{{}, {}}
+			x.expire()
+		},
+	} {
+		x := &transfer{sources: make([]source, 4)}
+		for range 2 {
+			for _, factor := range []pbft.Ticks{1, 2, 4, 4} {
+				fail(x)
+				if pause := x.sources[0].avoid - x.now; pause != factor*least {
+					t.Fatalf("the pause is %d ticks, want %d", pause, factor*least)
+				}
+				x.now = x.sources[0].avoid
+			}
+			x.take(&ask{part: pbft.StateHead}, &pbft.StateBlob{Items: [][]byte{nil}}) // an answer starts it over
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -84,8 +85,9 @@ type transfer struct {
 	rows    *engine.Engine
 	now     pbft.Ticks
 	target  *pbft.Stable
-	sources []source // by replica
-	asks    []*ask   // at most askEach of each source
+	sources []source   // by replica
+	paces   flow.Paces // likewise
+	asks    []*ask     // at most askEach of each source
 	lastID  uint64
 	basic   bool       // see stateSync
 	asked   pbft.Ticks // when a question was last sent
@@ -119,6 +121,7 @@ type source struct {
 	lied   bool       // avoided for good
 	avoid  pbft.Ticks // until then: it was silent, or lacks the state
 	signed bool       // the certificate: asked first
+	pause  pbft.Ticks // after its last short fetch that brought nothing; 0: it has delivered since
 
 	overdue []*ask     // fetches that have timed out, oldest first
 	renewAt pbft.Ticks // when it needs a keep-alive
@@ -194,7 +197,8 @@ func (s *stateSync) begin() {
 	s.fetched.Started++
 	s.state.checkpoints.releaseAll() // nothing is served from here on: rows and trees change
 	s.transfer = &transfer{cfg: s.at.cfg, self: s.at.self, outbox: s.at.outbox, rows: s.state.Rows, now: s.at.now, target: s.wanted, basic: s.basic,
-		sources: make([]source, len(s.at.cfg.Members)), stats: s.fetched, lastID: s.boot<<40 + s.fetched.Started<<20}
+		sources: make([]source, len(s.at.cfg.Members)), paces: make(flow.Paces, len(s.at.cfg.Members)),
+		stats: s.fetched, lastID: s.boot<<40 + s.fetched.Started<<20}
 	for _, f := range s.wanted.Frames() {
 		s.transfer.sources[f.Author].signed = true
 	}
@@ -215,13 +219,23 @@ func (t *transfer) send(to int, f *pbft.StateFetch) {
 }
 
 // pick is the source to ask next, −1 if none may be: the least asked, signers
-// of the certificate first.
+// of the certificate first. A slow source is asked only if there is no other to wait for.
 func (t *transfer) pick() int {
+	var usable, slow quorum.Set
+	for id := range t.sources {
+		if s := &t.sources[id]; id != t.self && !s.lied && s.avoid <= t.now {
+			usable.Add(id)
+		}
+		if !t.basic && t.paces.Slow(id, uint64(t.now), t.cfg.Size().Weak()) {
+			slow.Add(id)
+		}
+	}
+	usable = cmp.Or(usable&^slow, usable)
 	best, cost := -1, 0
 	for i := range t.sources {
 		id := (i + int(t.lastID)) % len(t.sources)
 		s := &t.sources[id]
-		if id == t.self || s.lied || s.avoid > t.now || !s.open() {
+		if !usable.Has(id) || !s.open() {
 			continue
 		}
 		c := 2 * s.asked
@@ -305,6 +319,9 @@ func (s *stateSync) receive(from int, f *wire.Frame, b *pbft.StateBlob, accuse f
 		return
 	}
 	t.stats.Bytes += uint64(len(f.Raw()))
+	if len(b.Items) > 0 {
+		t.paces[from].Delivered(uint64(t.now), len(f.Raw()), uint64(t.now-a.sent))
+	}
 	if source := &t.sources[from]; !source.lied || t.basic {
 		if t.take(a, b); source.lied {
 			accuse(pbft.Junk(from, f))
@@ -319,11 +336,12 @@ func (s *stateSync) receive(from int, f *wire.Frame, b *pbft.StateBlob, accuse f
 func (t *transfer) take(a *ask, b *pbft.StateBlob) {
 	s := &t.sources[a.to]
 	if len(b.Items) == 0 {
-		s.avoid = t.now + askTime
+		s.avoid = t.now + t.backOff(s, askTime)
 		t.lacking.Add(a.to)
 		return
 	}
 	t.lacking.Remove(a.to)
+	s.pause = 0
 	switch a.part {
 	case pbft.StateHead:
 		s.lied = !t.takeHead(b.Items)

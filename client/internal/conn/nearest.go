@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
@@ -22,6 +23,7 @@ type distance struct {
 	roundTrip  atomic.Int64 // 0: unknown
 	nextPing   atomic.Int64
 	avoidUntil atomic.Int64
+	pace       flow.Pace // of its proofs; guarded by Router.routing
 }
 
 // ownerCheck says when verified reads must next check the route. Times count from Router.began.
@@ -86,18 +88,39 @@ func (s *Keyspace) Nearest(ctx context.Context, m *Members) (seats []int) {
 		case <-ctx.Done():
 		}
 	}
-	s.Router.routing.Lock()
-	defer s.Router.routing.Unlock()
+	s.Router.sortSources(m, seats)
+	return seats
+}
+
+// sortSources puts the best source of proofs first.
+func (r *Router) sortSources(m *Members, seats []int) {
+	r.routing.Lock()
+	defer r.routing.Unlock()
+	paces := make(flow.Paces, len(m.Peers))
+	for _, seat := range seats {
+		paces[seat] = m.Peers[seat].distance.pace
+		paces[seat].Guess = 1 + uint64(m.Peers[seat].RoundTrip()/Tick)
+	}
+	witnesses := min(m.Config.Size().Weak(), len(seats)-1)
 	rank := make([]time.Duration, len(m.Peers))
 	for seat, p := range m.Peers {
-		if rank[seat] = cmp.Or(p.RoundTrip(), time.Hour); s.Router.suspects[p.key] {
+		if rank[seat] = cmp.Or(p.RoundTrip(), time.Hour); r.suspects[p.key] {
 			rank[seat] += 4 * time.Hour
-		} else if s.Router.After(0) < p.distance.avoidUntil.Load() {
+		} else if r.After(0) < p.distance.avoidUntil.Load() {
 			rank[seat] += 2 * time.Hour
+		} else if paces.Slow(seat, uint64(r.now()), witnesses) {
+			rank[seat] += time.Minute
 		}
 	}
 	slices.SortStableFunc(seats, func(a, b int) int { return cmp.Compare(rank[a], rank[b]) })
-	return seats
+}
+
+// Proved notes how long a node took for a proof of so many bytes. One that is far slower than
+// others is asked after them, however quickly it answers pings.
+func (r *Router) Proved(p *Peer, size int, took time.Duration) {
+	r.routing.Lock()
+	defer r.routing.Unlock()
+	p.distance.pace.Delivered(uint64(r.now()), size, uint64(took/Tick))
 }
 
 // ping measures a round trip. The estimate rises slowly, so that one delay changes little.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
@@ -14,7 +15,38 @@ const (
 	probeRetry   = 10   // ticks
 	watchTimeout = 1000 // ticks; silence may mean that the coordinator withholds notifications
 	maxQuestions = 256  // well above a session's requests in flight
+
+	// A node that keeps delaying requests within their timeout is replaced too. Each tick that the
+	// oldest has waited beyond promptTicks adds delayCost to its debt, and each tick pays off one.
+	promptTicks = 20
+	delayCost   = 8
+	// The debt that ends a node's turn. It doubles each time, because the group may be the slow one.
+	minDebt, maxDebt = 300 * delayCost, 30_000 * delayCost
 )
+
+// delays measures for how long a coordinator has kept requests waiting.
+type delays struct {
+	debt    flow.Bucket
+	at      pbft.Ticks // of the last observation
+	reached int64      // the limit that last ended a turn; 0: none
+}
+
+// excessive observes the requests in flight, and reports whether to try another node now. A switch
+// repeats them, so it waits while a large one is on its way.
+func (d *delays) excessive(now, tenure pbft.Ticks, waited Ages) bool {
+	late := min(now-d.at, max(min(tenure, waited.InFlight), promptTicks)-promptTicks)
+	d.at = now
+	debt := d.debt.Overdraw(uint64(now), 1, delayCost*int64(late), 2*maxDebt)
+	if debt == 0 && tenure > watchTimeout {
+		d.reached = 0
+	}
+	limit := flow.Backoff(d.reached, minDebt, maxDebt)
+	if debt < limit || waited.InFlight > promptTicks && waited.Request == 0 {
+		return false
+	}
+	d.reached = limit
+	return true
+}
 
 // Coordinator sends one keyspace's frames through a single node, which is not trusted.
 // A node is used only after it has relayed a probe that a quorum of the members answered,
@@ -27,6 +59,7 @@ type Coordinator struct {
 	since    pbft.Ticks     // when its trial began or ended
 	patience pbft.Ticks
 	timeouts backoff
+	delays   delays
 	healthy  bool
 	overdue  bool // a request has waited longer than patience, as of the last Step
 	failed   bool // and then timed out
@@ -75,6 +108,7 @@ func (c *Coordinator) Step(now pbft.Ticks, cfg *pbft.Config, candidates []auth.P
 	}
 	at, tenure := slices.Index(candidates, c.node), now-c.since
 	late := c.failed || tenure >= c.patience && (!c.healthy || waited.Request >= c.patience)
+	late = c.delays.excessive(now, tenure, waited) && len(candidates) > 1 || late
 	c.overdue = min(tenure, waited.InFlight) >= c.patience
 	silence := min(tenure, waited.Watch) // a switch repeats the requests in flight, so they may put it off
 	if at < 0 || late || silence >= watchTimeout && waited.InFlight == 0 || silence >= 2*watchTimeout {
@@ -85,7 +119,7 @@ func (c *Coordinator) Step(now pbft.Ticks, cfg *pbft.Config, candidates []auth.P
 			c.patience = c.timeouts.next(minTimeout, maxTimeout)
 		}
 		c.node, c.since, c.healthy, c.cfg = candidates[at], now, false, nil
-		c.overdue, c.failed = false, false
+		c.overdue, c.failed, c.delays.debt = false, false, flow.Bucket{}
 	}
 	if !c.healthy && c.cfg != cfg {
 		c.cfg, c.reports, c.probeAt, c.nonce = cfg, 0, now, c.nonce+1

@@ -186,6 +186,30 @@ func TestCoordinatorNeedsAQuorumAndMovesOn(t *testing.T) {
 	expect("a large request that has timed out", 1, route.Ages{}, all, 4, true)
 }
 
+// In a minute of requests, a coordinator that holds each for just under its timeout is replaced.
+// If all are that slow, the client tries others less and less often.
+func TestCoordinatorThatDelaysInTimeIsReplaced(t *testing.T) {
+	table, _ := newTable(t)
+	cfg, nodes := table.Group(0).Config, []auth.PublicKey{public(4), public(5)}
+	for took, want := range map[[2]pbft.Ticks]int{{20, 1}: 0, {90, 1}: 1, {90, 90}: 3} {
+		c, switches, age := route.NewCoordinator(signer(clientKey), auth.Ed25519{}, 1), -1, pbft.Ticks(0)
+		for now := range pbft.Ticks(6000) {
+			if probe := c.Step(now, cfg, nodes, route.Ages{InFlight: age}); probe != nil {
+				switches++
+				c.Forward(probe)
+				report := &pbft.Report{Nonce: binary.BigEndian.Uint64(probe.Body)}
+				for seat := range 3 {
+					c.Open(cfg, control.SignAnswer(signer(seat), public(clientKey), probe.Digest(), report.Frame(cfg, seat)))
+				}
+			}
+			age = (age + 1) % took[switches%2]
+		}
+		if switches != want {
+			t.Errorf("coordinators that take %v ticks: %d switches, want %d", took, switches, want)
+		}
+	}
+}
+
 // FuzzUnsignedAnswers checks that no packet changes the routes or opens without signatures.
 func FuzzUnsignedAnswers(f *testing.F) {
 	table, first := newTable(f)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"maps"
+	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -45,6 +46,7 @@ type pageCache struct {
 	pages  map[wire.Digest]*wantedPage // of the window; at most control.Window
 	silent quorum.Set                  // seats of the source that have let a fetch time out
 	timer  flow.Timer                  // of the fetches
+	paces  flow.Paces                  // by seat of the source
 	// fastest is the time of the quickest fetch of a long page, in ticks for each MiB; 0: none yet.
 	fastest pbft.Ticks
 	// alone says that this member has stepped in for the last page, and that no other member has
@@ -58,7 +60,8 @@ type wantedPage struct {
 	number       uint64 // of the last page with this digest
 	bytes        []byte
 	asked, retry pbft.Ticks
-	seat         int // that was asked
+	seat         int  // that was asked
+	repeated     bool // another seat was asked before, and may be the one that answers
 }
 
 func (c *pageCache) take(page []byte, now pbft.Ticks) bool {
@@ -66,6 +69,9 @@ func (c *pageCache) take(page []byte, now pbft.Ticks) bool {
 	if w != nil && w.bytes == nil {
 		if w.bytes = page; w.retry != 0 {
 			c.timer.Answered(uint64(now - w.asked))
+			if !w.repeated && w.seat < len(c.paces) {
+				c.paces[w.seat].Delivered(uint64(now), len(page), uint64(now-w.asked))
+			}
 			if took := max(1, (now-w.asked)<<20/pbft.Ticks(max(1, len(page)))); len(page) > flow.MinWindow {
 				c.fastest = min(took, cmp.Or(c.fastest, took))
 			}
@@ -155,13 +161,14 @@ func (p *pageScheduler) page(s *group.State, st *control.Statement, preferred in
 	}
 	if w.retry != 0 {
 		p.cache.timedOut(w.seat)
-		preferred = w.seat + 1
+		preferred, w.repeated = w.seat+1, true
 	}
 	// A member that has not announced the page may not have cut it yet, and would not answer.
 	holders := p.claims.holders(source, s.Status.Move, st.Number-control.PageNumber(s.Status.Move, 0), st.Digest)
 	if own := source.Seats.Of(p.key); own >= 0 {
 		holders.Remove(own)
 	}
+	holders = p.cache.withoutSlow(holders, len(source.Seats.Nodes), p.clock.now)
 	if seat, ok := p.cache.choose(holders, preferred, len(source.Seats.Nodes)); ok {
 		// A page that has begun to arrive extends this.
 		w.seat, w.asked, w.retry = seat, p.clock.now, p.clock.now+pbft.Ticks(p.cache.timer.Timeout(uint64(second/4), size/4))
@@ -169,6 +176,24 @@ func (p *pageScheduler) page(s *group.State, st *control.Statement, preferred in
 		p.out.send(source.Seats.Members.Nodes[seat], ask)
 	}
 	return nil
+}
+
+// withoutSlow leaves out the holders that are far slower than others, unless only silent ones would remain.
+// A member fetches from one seat, so it tries the others once a page has taken about half a second.
+func (c *pageCache) withoutSlow(holders quorum.Set, seats int, now pbft.Ticks) quorum.Set {
+	if len(c.paces) != seats {
+		c.paces = slices.Repeat(flow.Paces{{Guess: uint64(second / 10)}}, seats)
+	}
+	quick := holders
+	for seat := range seats {
+		if c.paces.Slow(seat, uint64(now), quorum.Size(seats).Weak()) {
+			quick.Remove(seat)
+		}
+	}
+	if quick&^c.silent == 0 {
+		return holders
+	}
+	return quick
 }
 
 // timedOut backs off once for all the fetches that a seat has left unanswered.

@@ -2,8 +2,11 @@ package multihost
 
 import (
 	"crypto/sha256"
+	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
@@ -72,4 +75,47 @@ func TestMemberKeepsOnlyThePagesThatItsGroupNeeds(t *testing.T) {
 	s.Status.Phase = directory.Aborted
 	replica.pages.deliverablePages(&s, replica.Host.Plane().Env(), 0)
 	r.expect(len(replica.pages.cache.pages) == 0, "I7: pages outlive their move")
+}
+
+// A member's own seat of the source takes 2 s for each page. It stays only if the others do too.
+func TestHolderThatTricklesInTimeIsAvoided(t *testing.T) {
+	const slow, pages = 200, 20
+	page := make([]byte, 64<<10)
+	for others, want := range map[pbft.Ticks]int{2: 1, slow: pages - 2} {
+		var c pageCache
+		now, asked := pbft.Ticks(1), 0
+		for range pages {
+			seat, _ := c.choose(c.withoutSlow(0b1111, 4, now), 0, 4)
+			c.pages = map[wire.Digest]*wantedPage{sha256.Sum256(page): {seat: seat, asked: now, retry: never}}
+			if seat == 0 {
+				now, asked = now+slow, asked+1
+			} else {
+				now += others
+			}
+			c.take(page, now)
+		}
+		if asked != want {
+			t.Errorf("if the others take %d ticks, seat 0 is asked %d times, want %d", others, asked, want)
+		}
+	}
+}
+
+// Seat 0 states each of its pages and never submits it. Seat 1 waits for it less and less often.
+func TestMemberThatWithholdsPagesIsSkipped(t *testing.T) {
+	p := pageScheduler{env: &env{}, groupSeat: &groupSeat{}, speaker: &speaker{}, copies: &flow.Copies{}}
+	p.key, p.Config = auth.PublicKey{1}, &pbft.Config{Members: []auth.PublicKey{{0}, {1}, {2}, {3}}}
+	p.dir = &directory.Copy{Snapshot: &directory.Snapshot{Policy: &directory.Policy{}}}
+	var awaited []uint64
+	for page := uint64(4); page < 800; page += 4 {
+		p.cache.turns.next, p.cache.turns.nextAt = page, p.clock.now
+		for !p.hasTurn(&control.Statement{Number: page}, 0b1111, 64<<10) {
+			p.clock.now++
+		}
+		if p.clock.now > p.cache.turns.nextAt {
+			awaited = append(awaited, page)
+		}
+	}
+	if want := []uint64{4, 8, 44, 112, 244, 504, 764}; !slices.Equal(awaited, want) {
+		t.Errorf("it waited for the pages %d, want %d", awaited, want)
+	}
 }

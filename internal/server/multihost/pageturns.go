@@ -18,6 +18,23 @@ type pageTurns struct {
 	next   uint64     // the page that the group needs
 	nextAt pbft.Ticks // since when
 	absent quorum.Set // seats that have not stated a page in time, nor any since
+
+	late    uint64 // the last page that the seat before this one stated, and did not submit in time
+	skipped uint64 // for so many pages after it that seat gets no time
+}
+
+// Bounds of pageTurns.skipped.
+const minSkipped, maxSkipped = 32, 256
+
+// noteLate notes that this member takes over a page that the seat before it has stated. One such page can be an
+// accident. From the second on it takes over at once for a while, which doubles each time.
+func (t *pageTurns) noteLate(page uint64) {
+	if t.late != 0 && page-t.late <= t.skipped+minSkipped {
+		t.skipped = flow.Backoff(t.skipped, minSkipped, maxSkipped)
+	} else {
+		t.skipped = 0
+	}
+	t.late = page
 }
 
 // pagesByTurns returns the pages of this member, and of those before it that are late.
@@ -73,7 +90,12 @@ func (p *pageScheduler) hasTurn(st *control.Statement, authors quorum.Set, size 
 	}
 	toState := turnLength + p.load.cpuDelay(&p.clock) + pbft.Ticks(p.inflow.Skew(uint64(p.clock.now), size))
 	at := u.agreedAt - 1 + pbft.Ticks((before&^authors&^t.absent).Len())*toState
-	if present := before & authors; present != 0 {
+	present := before & authors
+	follows := present != 0 && before.Len() == 1
+	if follows && st.Number > t.late && st.Number <= t.late+t.skipped {
+		return true
+	}
+	if present != 0 {
 		at = max(at, t.nextAt) + pbft.Ticks(present.Len())*(turnLength+p.load.cpuDelay(&p.clock)+p.pageTime(size)+pbft.Ticks(flow.Transit(size)))
 		if st.Number != t.next || p.clock.now >= at && p.stillArriving(at, size) {
 			return false
@@ -81,6 +103,9 @@ func (p *pageScheduler) hasTurn(st *control.Statement, authors quorum.Set, size 
 	}
 	if !p.clock.reached(at) {
 		return false
+	}
+	if follows && st.Number > t.late {
+		t.noteLate(st.Number)
 	}
 	t.absent |= before &^ authors
 	return true

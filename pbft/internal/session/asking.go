@@ -107,7 +107,7 @@ func (c *Client) teller() int {
 	for i := range c.cfg.Members {
 		switch id := (int(c.asked%message.MaxReads) + i) % len(c.cfg.Members); {
 		case c.isQuiet(id) || c.suspect[id]:
-		case c.senders[id].avoid <= c.now:
+		case !c.isAvoided(id):
 			return id
 		case best == message.FullFromAll || c.senders[id].avoid < c.senders[best].avoid:
 			best = id

@@ -103,6 +103,7 @@ type flight struct {
 	odd     int  // sent modulo 2 when without is sent, in turn with request
 	urged   bool // the digest is decided, the result is asked for
 
+	urgedAt message.Ticks
 	dueAt   message.Ticks // if urged: when the result should have begun to arrive
 	source  int           // the replica that owes the result
 	owedAt  message.Ticks // since when
@@ -198,7 +199,8 @@ const tardyTicks = 100
 func (c *Client) next() {
 	c.number++
 	for range c.cfg.Members[1:] {
-		if c.tardy[Designated(c.session, c.number, len(c.cfg.Members))] <= c.now || c.number+1 >= c.acked+64 {
+		id := Designated(c.session, c.number, len(c.cfg.Members))
+		if c.tardy[id] <= c.now && !c.isSlow(id, c.timing.replies) || c.number+1 >= c.acked+64 {
 			return
 		}
 		c.end(c.number)
@@ -312,6 +314,7 @@ func (c *Client) Receive(from int, p *message.Reply, out *ClientEffects) {
 	if p.Full {
 		f.results[from] = p.Result
 		c.noteResult(from, p.Result)
+		c.paceReply(from, f, len(p.Result))
 	}
 	if p.Status == message.NoSpace {
 		c.withdraw(f, out)

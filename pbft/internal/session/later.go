@@ -55,7 +55,7 @@ func (c *Client) chooseFirst(d *reading) (first firstRound) {
 	}
 	first.replicas.Add(d.teller)
 	for i := 1; i < n && first.replicas.Len() < weak; i++ {
-		if id := (d.teller + i) % n; !c.isQuiet(id) && !c.suspect[id] && c.senders[id].avoid <= c.now {
+		if id := (d.teller + i) % n; !c.isQuiet(id) && !c.suspect[id] && !c.isAvoided(id) {
 			first.replicas.Add(id)
 		}
 	}

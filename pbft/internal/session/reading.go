@@ -203,6 +203,10 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 		c.heard[from] = max(c.heard[from], n)
 		c.timeAnswer(from, n, a)
 	}
+	size := 0
+	for i := range a.Items {
+		size += len(a.Items[i].Result)
+	}
 	for _, d := range append([]*reading(nil), c.reads...) {
 		if d.nonce != a.Nonce || d.answers[from] != nil {
 			continue
@@ -218,6 +222,7 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 		}
 		d.answers[from] = x
 		c.noteResult(from, x.Result)
+		c.paceAnswer(from, d, size)
 		if c.decideRead(d, out); d.answerCount() >= c.cfg.Size().Quorum() || d.agreed != (wire.Digest{}) {
 			c.timing.endSilence()
 		}

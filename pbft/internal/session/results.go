@@ -30,6 +30,35 @@ func (c *Client) noteResult(replica int, result []byte) {
 	}
 }
 
+// paceAnswer times an answer that a read needed from this very replica.
+func (c *Client) paceAnswer(from int, d *reading, size int) {
+	if from == d.teller && size > message.ShortResult || d.first.replicas.Has(from) {
+		c.timing.answers[from].Delivered(uint64(c.now), size, uint64(c.now-d.asked))
+	}
+}
+
+// paceReply times a result that only this replica was to send.
+func (c *Client) paceReply(from int, f *flight, size int) {
+	if from != f.source || size <= message.ShortResult {
+		return
+	}
+	var took message.Ticks
+	if f.urged {
+		took = c.now - max(f.urgedAt, f.owedAt)
+	}
+	c.timing.replies[from].Delivered(uint64(c.now), size, uint64(took))
+}
+
+// isSlow reports whether a replica has lately been far slower than others, even if it ended in time.
+func (c *Client) isSlow(replica int, paces flow.Paces) bool {
+	return !c.fixedTimers && paces.Slow(replica, uint64(c.now), c.cfg.Size().Weak())
+}
+
+// isAvoided reports whether reads should depend on other replicas.
+func (c *Client) isAvoided(replica int) bool {
+	return c.senders[replica].avoid > c.now || c.isSlow(replica, c.timing.answers)
+}
+
 // resultArriving reports whether a result that a replica owes since some tick may be on its
 // way. The replica gets half the time to the deadline, so that others can step in. It gets
 // more only if they could do no better.
@@ -76,7 +105,7 @@ func (c *Client) replyDelay(f *flight) message.Ticks {
 
 // urge notes that a request's digest is decided, and only its result is missing.
 func (c *Client) urge(f *flight) {
-	f.urged, f.dueAt = true, c.now+c.replyDelay(f)
+	f.urged, f.urgedAt, f.dueAt = true, c.now, c.now+c.replyDelay(f)
 	if f.retryAt = f.dueAt; c.senders[f.source].silent {
 		f.retryAt = c.now + c.p.Retry/3
 	}

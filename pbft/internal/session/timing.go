@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 )
 
@@ -20,6 +21,8 @@ const (
 // nothing. Sessions may share it if they share a clock and are not used concurrently.
 type Timing struct {
 	replicas []replicaTiming
+	answers  flow.Paces    // of reads that waited for one replica, from the question on
+	replies  flow.Paces    // of the results of requests, from the agreement on their digests on
 	executed message.Ticks // when the newest request that was answered had been sent
 	silentAt message.Ticks // of the first question since the group last answered; 0: there is none
 	repeatAt message.Ticks // until then that silence allows no further retransmission without a sign of loss
@@ -33,7 +36,8 @@ type replicaTiming struct {
 }
 
 func newTiming(cfg *message.Config) *Timing {
-	return &Timing{replicas: make([]replicaTiming, len(cfg.Members))}
+	n := len(cfg.Members)
+	return &Timing{replicas: make([]replicaTiming, n), answers: make(flow.Paces, n), replies: make(flow.Paces, n)}
 }
 
 // stopwatch times one question at a time on the path to one replica.
