@@ -16,7 +16,7 @@ func (h *Host) DiskFull(full bool) (changed bool) {
 		h.step(pbft.DiskStall{})
 	}
 	if changed {
-		h.emptyDrops = 0
+		h.emptyDrops, h.withdrawals = 0, 0
 		h.step(pbft.LinkUp{Peer: pbft.ToAll}) // tells them
 	}
 	return changed
@@ -29,11 +29,19 @@ func (h *Host) Full() bool { return h.full }
 // disks are full. Each leaves a session and a tombstone, about 500 bytes.
 const maxEmptyDrops = 4096
 
+// maxWithdrawals likewise bounds the sessions that are opened in empty keyspaces only to withdraw
+// a refused request. Without its withdrawal, a client cannot know that the request will never execute.
+const maxWithdrawals = 4096
+
 // grows reports whether a request must be turned away while disks are full.
 func (h *Host) grows(q *pbft.Request) bool {
 	growth := h.exec.Growth(q)
 	if growth == exec.EmptyDrop && h.emptyDrops < maxEmptyDrops {
 		h.emptyDrops++
+		return false
+	}
+	if growth == exec.Withdrawal && h.withdrawals < maxWithdrawals {
+		h.withdrawals++
 		return false
 	}
 	return growth != exec.NoGrowth || !h.outcomes.admit(h.exec.Outcomes(q), h.wall)

@@ -113,3 +113,19 @@ func TestFullDiskTakesFewDropsOfEmptyKeyspaces(t *testing.T) {
 		}
 	}
 }
+
+// A client that retries in its session uses up nothing, but new sessions in empty keyspaces are bounded [I7].
+func TestFullDiskTakesWithdrawalsInEmptyKeyspaces(t *testing.T) {
+	l, _ := storeAt(t, protocol.Newest)
+	l.host.DiskFull(true)
+	l.host.withdrawals = maxWithdrawals - 1
+	for _, x := range []struct {
+		session       byte
+		number, acked uint64
+		want          pbft.ReplyStatus
+	}{{1, 1, 0, pbft.Done}, {1, 2, 1, pbft.Done}, {1, 20, 2, pbft.NoSpace}, {2, 1, 0, pbft.NoSpace}} {
+		if status := l.ask(l.request(x.session, x.number, x.acked)).Status; status != x.want {
+			t.Errorf("%+v: status %d", x, status)
+		}
+	}
+}

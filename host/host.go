@@ -103,10 +103,11 @@ type Host struct {
 	halt    pbft.Reason
 	full    bool // the disk is
 
-	emptyDrops int // admitted since full changed; see maxEmptyDrops
-	outcomes   outcomeLimiter
-	wall       int64
-	boot       uint64
+	emptyDrops  int // admitted since full changed; see maxEmptyDrops
+	withdrawals int // likewise; see maxWithdrawals
+	outcomes    outcomeLimiter
+	wall        int64
+	boot        uint64
 
 	state     *localState
 	exec      *exec.Executor

@@ -30,6 +30,7 @@ type backend struct {
 
 var (
 	_ rowstore.Backend = backend{}
+	_ rowstore.Bounded = backend{}
 	_ rowstore.Upkeep  = backend{}
 )
 

@@ -15,24 +15,27 @@ const (
 	// compactionMargin is the free space that a compaction must leave. The node stops at lastBytes,
 	// and may start a segment of its WAL and save a checkpoint before the output is deleted.
 	compactionMargin = 2 * lastBytes
-	spaceCheckBytes  = 1 << 20 // that a table grows between two checks of the free space
+	spaceCheckBytes  = 1 << 20 // that compactions write between two checks of the free space
 
 	minCompactionPause, maxCompactionPause = time.Second, 30 * time.Second
 
-	// stallSublevels is the number of unmerged flushes at which Pebble blocks all writes.
-	stallSublevels = 200
+	// stallSublevels is the number of unmerged flushes at which further ones wait for a merge.
+	stallSublevels  = 200
+	stallCheckEvery = 8 // flushes
 )
 
 // compactionGuard cancels Pebble's compactions in two cases. When the store closes, Pebble would wait
 // for them, which takes many seconds in a large store. And a compaction writes all its output before it
 // frees its input, so it could fill the disk and stop the node. Only an attempt shows whether the output fits.
 type compactionGuard struct {
-	closing chan struct{}
-	close   func()        // closes closing, once
-	skipped atomic.Uint64 // see rowstore.Upkeep.SkippedMerges
+	closing   chan struct{}
+	close     func()        // closes closing, once
+	skipped   atomic.Uint64 // see rowstore.Upkeep.SkippedMerges
+	starved   atomic.Bool   // merges are behind for lack of space
+	flushes   atomic.Uint64
+	unchecked atomic.Int64 // bytes that compactions have written since the last check of the free space
 
 	mu      sync.Mutex
-	db      *pebble.DB    // nil until the store is open
 	pause   time.Duration // after the last cancellation for lack of space
 	retryAt time.Time     // when that pause ends
 	wroteAt time.Time     // when a compaction last asked to write more
@@ -45,10 +48,30 @@ func newCompactionGuard() *compactionGuard {
 	return &compactionGuard{closing: closing, close: sync.OnceFunc(func() { close(closing) }), margin: compactionMargin}
 }
 
-func (g *compactionGuard) opened(db *pebble.DB) {
+// awaitMerges holds a flush back while merges are far behind, in Pebble's place. If they lack space
+// it does not: only deletes can free some, and those need flushes. Reads get slower meanwhile.
+func (r *PebbleRows) awaitMerges() {
+	g := r.guard
+	if g.flushes.Add(1)%stallCheckEvery != 0 {
+		return
+	}
+	for pause := time.Duration(0); r.Err() == nil && !g.closed(); <-time.After(pause) {
+		unmerged := r.db.Metrics().Levels[0].Sublevels
+		if unmerged < stallSublevels/2 && !g.pausing() {
+			g.starved.Store(false)
+		}
+		if unmerged < stallSublevels || g.starved.Load() {
+			return
+		}
+		pause = flow.Backoff(pause, time.Millisecond, 100*time.Millisecond)
+	}
+}
+
+// pausing reports whether a cancelled compaction has yet to be tried again.
+func (g *compactionGuard) pausing() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.db = db
+	return time.Now().Before(g.retryAt)
 }
 
 // setDefragmentation lets compactions leave only the free bytes that a defragmentation expects to
@@ -79,13 +102,10 @@ func (g *compactionGuard) allows(fsys FS, dir string) bool {
 		g.pause = 0
 	}
 	g.wroteAt = time.Now()
-	db, margin := g.db, g.margin
+	margin := g.margin
 	g.mu.Unlock()
 	if disk, err := fsys.GetDiskUsage(dir); err != nil || disk.TotalBytes == 0 || disk.AvailBytes >= margin {
 		return true
-	}
-	if db != nil && db.Metrics().Levels[0].Sublevels >= stallSublevels/2 {
-		return true // a node that stops says why, and one whose writes block would only hang
 	}
 	g.backOff()
 	return false
@@ -110,6 +130,7 @@ func (g *compactionGuard) backOff() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.skipped.Add(1)
+	g.starved.Store(true)
 	g.pause = flow.Backoff(g.pause, minCompactionPause, maxCompactionPause)
 	g.retryAt = time.Now().Add(g.pause)
 	if g.abandon != nil {
@@ -120,18 +141,24 @@ func (g *compactionGuard) backOff() {
 // SkippedMerges implements rowstore.Upkeep.
 func (b backend) SkippedMerges() uint64 { return b.guard.skipped.Load() }
 
+// SpareBytes implements rowstore.Bounded. It leaves half of what the node can still write to others.
+func (b backend) SpareBytes() (bytes int64, known bool) {
+	disk, err := b.PebbleRows.fsys.GetDiskUsage(b.PebbleRows.dir)
+	return int64(max(disk.AvailBytes, lastBytes)-lastBytes) / 2, err == nil && disk.TotalBytes > 0
+}
+
 // compactionFile is a table that a compaction writes.
 type compactionFile struct {
 	vfs.File
 	r         *PebbleRows
-	unchecked int // bytes since the last check of the free space
 	cancelled bool
 }
 
 // Write implements vfs.File.
 func (f *compactionFile) Write(p []byte) (int, error) {
-	if f.unchecked += len(p); f.unchecked >= spaceCheckBytes && !f.cancelled {
-		f.unchecked, f.cancelled = 0, !f.r.guard.allows(f.r.fsys, f.r.dir)
+	if g := f.r.guard; !f.cancelled && g.unchecked.Add(int64(len(p))) >= spaceCheckBytes {
+		g.unchecked.Store(0)
+		f.cancelled = !g.allows(f.r.fsys, f.r.dir)
 	}
 	if f.cancelled || f.r.guard.closed() {
 		return 0, pebble.ErrCancelledCompaction

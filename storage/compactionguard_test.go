@@ -33,9 +33,18 @@ func addFlushes(r *PebbleRows, count int) {
 
 func TestCompactionThatWouldFillTheDiskIsPutOff(t *testing.T) {
 	for name, relieve := range map[string]func(*PebbleRows, *tightDisk){
-		"the store closes":  nil,
-		"space is freed":    func(_ *PebbleRows, d *tightDisk) { d.free.Store(compactionMargin) },
-		"a stall threatens": func(r *PebbleRows, _ *tightDisk) { addFlushes(r, stallSublevels/2) },
+		"the store closes": nil,
+		"space is freed":   func(_ *PebbleRows, d *tightDisk) { d.free.Store(compactionMargin) },
+		"space is freed late": func(r *PebbleRows, d *tightDisk) {
+			began := time.Now()
+			addFlushes(r, stallSublevels)
+			waited := time.Since(began)
+			<-time.After(maxCompactionPause)
+			if left := r.db.Metrics().Levels[0].Sublevels; left <= stallSublevels || waited > 0 {
+				t.Errorf("without space, flushes have waited for %v, and only %d are unmerged", waited, left)
+			}
+			d.free.Store(compactionMargin)
+		},
 		"a defragmentation fits": func(r *PebbleRows, _ *tightDisk) {
 			r.Backend(r, 1).(backend).Compact(rowstore.Span{Prefix: []byte("row"), LiveBytes: 2 << 20})
 		},
@@ -131,6 +140,29 @@ func TestMarginReturnsAfterADefragmentation(t *testing.T) {
 		must(t, r.Backend(r, 1).(backend).compactSpan(t.Context(), rowstore.Span{Prefix: []byte("row")}))
 		if r.guard.allows(disk, r.dir) {
 			t.Error("a later compaction may go below the margin")
+		}
+		must(t, r.Close())
+	})
+}
+
+// slowMerges is a disk on which a compaction takes a minute for each table.
+type slowMerges struct{ FS }
+
+// Create implements vfs.FS.
+func (d slowMerges) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if c == "pebble-compaction" {
+		<-time.After(time.Minute)
+	}
+	return d.FS.Create(name, c)
+}
+
+func TestFlushesWaitForMergesThatAreOnlySlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, err := OpenPebble(slowMerges{vfs.NewMem()}, "rows", PebbleOptions{})
+		must(t, err)
+		addFlushes(r, stallSublevels+3*stallCheckEvery)
+		if left := r.db.Metrics().Levels[0].Sublevels; left > stallSublevels+stallCheckEvery {
+			t.Errorf("%d flushes are unmerged", left)
 		}
 		must(t, r.Close())
 	})

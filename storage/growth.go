@@ -35,6 +35,7 @@ func (r *PebbleRows) buffered(bytes int) {
 
 // startFlush returns a channel that is closed once all batches so far are durable.
 func (r *PebbleRows) startFlush() (done <-chan struct{}, err error) {
+	r.awaitMerges()
 	r.growth.buffered.Store(0)
 	r.measure()
 	return r.db.AsyncFlush()

@@ -143,7 +143,6 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	if err != nil {
 		return nil, fmt.Errorf("storage: store: %w", cmp.Or(r.Err(), unreadable(err)))
 	}
-	r.guard.opened(r.db)
 	o.Cache.grow(1, 0)
 	r.batch = r.db.NewIndexedBatch()
 	if err = r.checkFormat(); err == nil {
@@ -193,8 +192,8 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 		FormatMajorVersion: rowsFormat,
 		MemTableSize:       o.MemTableBytes,
 		// Whoever commits must not wait for seconds until the disk has caught up: votes do.
-		L0StopWritesThreshold:       stallSublevels,
-		L0CompactionThreshold:       32, // a flush spans all keys, and so does what it is merged into
+		L0StopWritesThreshold:       neverStall, // see awaitMerges
+		L0CompactionThreshold:       32,         // a flush spans all keys, and so does what it is merged into
 		MemTableStopWritesThreshold: neverStall,
 		LBaseMaxBytes:               512 << 20, // fewer levels: each rewrites random keys several times
 		Logger:                      rowsLogger{r},

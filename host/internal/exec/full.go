@@ -14,10 +14,14 @@ type Growth uint8
 
 // The values of Growth.
 const (
-	NoGrowth  Growth = iota
-	EmptyDrop        // it drops an empty keyspace, which leaves a session and a tombstone
+	NoGrowth   Growth = iota
+	EmptyDrop         // it drops an empty keyspace, which leaves a session and a tombstone
+	Withdrawal        // it withdraws a refused request in an empty keyspace, which leaves a session
 	Grows
 )
+
+// freeWithdrawals is how many unacknowledged withdrawals an open session may keep without being counted.
+const freeWithdrawals = 8
 
 // Growth says whether a request needs room: for what it writes, for its answer,
 // or for its session where there is nothing to delete.
@@ -42,8 +46,12 @@ func (x *Executor) Growth(q *pbft.Request) Growth {
 		return NoGrowth
 	case x.isDrop(q):
 		return EmptyDrop
+	case q.Count > 0 || x.state.Partial:
+		return Grows
+	case !x.look(q).fresh && q.Number <= q.Acked+freeWithdrawals:
+		return NoGrowth
 	}
-	return Grows
+	return Withdrawal
 }
 
 // Outcomes returns how many outcomes of transactions a request may leave. Growth does not count them.

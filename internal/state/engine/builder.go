@@ -94,6 +94,7 @@ func (b *builder) clean() (unused []uint32) {
 	slices.SortStableFunc(candidates, func(x, y rowstore.Segment) int {
 		return cmp.Compare(live[x.Number]*int64(y.Size), live[y.Number]*int64(x.Size))
 	})
+	spare := b.spareBytes()
 	for _, s := range candidates {
 		if live[s.Number] > int64(s.Size)/4 && garbage <= total/3 {
 			break
@@ -101,6 +102,9 @@ func (b *builder) clean() (unused []uint32) {
 		if moved >= b.maxMoved && b.cleanAfter >= 0 {
 			next = 0 // the next checkpoint continues
 			break
+		}
+		if moved+live[s.Number] > spare {
+			continue // its copy could fill the disk
 		}
 		garbage -= int64(s.Size) - live[s.Number]
 		unused, b.unused[s.Number], moved = append(unused, s.Number), true, moved+live[s.Number]
@@ -113,6 +117,16 @@ func (b *builder) clean() (unused []uint32) {
 	}
 	b.editor.Churn, b.cleanAfter = 0, next
 	return unused
+}
+
+// spareBytes returns how many live bytes a cleaning has the disk space to move.
+func (b *builder) spareBytes() int64 {
+	if disk, ok := b.backend.(rowstore.Bounded); ok {
+		if spare, known := disk.SpareBytes(); known {
+			return spare
+		}
+	}
+	return 1<<63 - 1
 }
 
 // candidates returns the closed segments that clean has not reported yet.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/packed"
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -96,6 +97,11 @@ func TestCleaningABacklogIsPaced(t *testing.T) {
 	for r.treeBytes() < 2*live {
 		checkpoint(20)
 	}
+	r.builder.cleanAfter, r.builder.backend = 0, fullBackend{r.backend}
+	if written := checkpoint(1); written > live/16 {
+		t.Fatalf("a checkpoint wrote %d bytes to a full disk, for %d live ones", written, live)
+	}
+	r.builder.backend = r.backend
 	r.builder.cleanAfter, r.builder.maxMoved = 0, int64(live/16)
 	for range 16 {
 		if written := checkpoint(1); written > live/4 {
@@ -106,3 +112,8 @@ func TestCleaningABacklogIsPaced(t *testing.T) {
 		t.Errorf("%d bytes remain for %d live ones: %v", size, live, err)
 	}
 }
+
+// fullBackend has no space for copies.
+type fullBackend struct{ rowstore.Backend }
+
+func (fullBackend) SpareBytes() (bytes int64, known bool) { return 0, true }

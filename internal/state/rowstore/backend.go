@@ -79,6 +79,12 @@ type Backend interface {
 	NewSortedBatch(size int) SortedBatch
 }
 
+// Bounded is a Backend on a disk that can fill.
+type Bounded interface {
+	// SpareBytes returns how much a job may copy before it frees the originals.
+	SpareBytes() (bytes int64, known bool)
+}
+
 // Released is a Backend as package storage exports it. Its methods are part of the released
 // API and must not change; new ones go into Backend.
 type Released interface {
