@@ -171,11 +171,14 @@ func (x *completion) count(pairs []kv.KV) error {
 	if x.received == nil {
 		return nil
 	}
-	size := 0
+	return x.received(pairsSize(pairs))
+}
+
+func pairsSize(pairs []kv.KV) (size int) {
 	for i := range pairs {
 		size += pairSize(&pairs[i])
 	}
-	return x.received(size)
+	return size
 }
 
 // pairSize is the memory that a pair takes.

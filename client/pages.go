@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -128,7 +129,7 @@ func (read pageReader) pages(ctx context.Context, op kv.Range, at int64, yield f
 		if err := yield(reply, at); err != nil || len(reply.Rest) == 0 {
 			return err
 		}
-		op.Key = reply.Rest
+		op.Key = bytes.Clone(reply.Rest) // or the page would stay in memory
 		if op.Limit > 0 && !counting {
 			if op.Limit -= int64(len(reply.KVs)); op.Limit == 0 {
 				counting, op.Limit, op.KeysOnly = true, 1, true
@@ -148,16 +149,23 @@ func (read pageReader) sorted(ctx context.Context, op kv.Range, revision int64, 
 	all.SortBy, all.Descending, all.Limit, all.KeysOnly = kv.TargetKey, false, 0, op.KeysOnly && op.SortBy != kv.TargetValue
 	var pairs []kv.KV
 	var count int64 // of keys, also of those that filters leave out
+	held := memory.NewHold(ctx)
+	defer held.Release()
 	err := read.pages(ctx, all, revision, func(page kv.RangeReply, _ int64) error {
 		count += page.Count
+		gathered := len(pairs) + len(page.KVs)
 		pairs = best(op, append(pairs, page.KVs...))
-		return nil
+		if len(pairs) < gathered {
+			return held.Set(pairsSize(pairs))
+		}
+		return held.Add(pairsSize(page.KVs))
 	})
 	if err != nil {
 		return err
 	}
 	whole := op.Arrange(pairs)
 	whole.Count = count
+	held.Release() // the caller counts what it keeps
 	return yield(whole, revision)
 }
 

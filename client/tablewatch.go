@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -78,7 +79,11 @@ type shardRevision struct {
 
 // follow sends a shard's changes, and then has its children go on at the first revision that it has not sent.
 func (w *tableWatch) follow(ctx context.Context, n *shardNode, from int64) {
-	err := w.table.home.shardClient(w.table, n, withHeader).followInTurns(ctx, from, w.selection, w.turns, func(list []Revision, upTo int64) error {
+	held, selection := memory.NewHold(ctx), w.selection
+	defer held.Release()
+	selection.Received = held.Add
+	err := w.table.home.shardClient(w.table, n, withHeader).followInTurns(ctx, from, selection, w.turns, func(list []Revision, upTo int64) error {
+		defer held.Release()
 		if len(list) == 0 || list[len(list)-1].Number < upTo {
 			list = append(list, Revision{Number: upTo})
 		}

@@ -43,5 +43,5 @@ func (k *Call) record(ctx context.Context, out Outcome) Outcome {
 		effect = k.Effect(out.Result)
 	}
 	k.request.End(effect)
-	return out
+	return out.own(ctx)
 }

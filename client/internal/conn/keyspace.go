@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/kv"
@@ -89,6 +90,21 @@ type Outcome struct {
 	Err     error
 
 	overQuota bool
+	shared    bool // other calls have the same Result
+}
+
+// own gives the caller its own copy of a shared result, if it has the memory for one.
+func (out Outcome) own(ctx context.Context) Outcome {
+	if !out.shared {
+		return out
+	}
+	held := memory.NewHold(ctx)
+	defer held.Release()
+	if err := held.Set(len(out.Result)); err != nil {
+		return Outcome{Err: err}
+	}
+	out.Result, out.shared = slices.Clone(out.Result), false
+	return out
 }
 
 func checkKeyspace(name []byte) error {

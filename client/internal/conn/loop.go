@@ -66,6 +66,7 @@ func (l *loop) session() *pbft.Client {
 	core := pbft.NewClient(l.m.Config, pbft.ClientDefaults(), l.r.Signer, l.s.Name, id)
 	core.Relay(l.via != nil)
 	core.ShareTiming(&l.m.timing)
+	core.ShareResults()
 	if l.s.bulk {
 		core.Bulk()
 	}
@@ -306,6 +307,7 @@ func (l *loop) apply() {
 	for _, d := range l.eff.Done {
 		l.complete(d)
 	}
+	clear(l.eff.Done) // the reused list would keep the results in memory
 }
 
 // renew opens a session in place of one that is over.
@@ -348,7 +350,7 @@ func (l *loop) complete(d pbft.Completion) {
 			l.s.ordered.Add(1)
 		}
 		k.Horizon = d.Horizon
-		k.done <- Outcome{Result: d.Result, Read: d.Read, Version: d.Version}
+		k.done <- Outcome{Result: d.Result, Read: d.Read, Version: d.Version, shared: d.Shared}
 		return
 	}
 	if d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Expired && !k.again {

@@ -38,6 +38,8 @@ func ClientDefaults() ClientParams {
 // Client is one session of one client in one keyspace: everything that it
 // decides. Like Replica it is pure; package client drives it.
 type Client struct {
+	shareResults bool // see ShareResults
+
 	cfg      *message.Config
 	p        ClientParams
 	sign     auth.Signer
@@ -131,6 +133,7 @@ type Completion struct {
 
 	Horizon Horizon // if Read: for ReadLaterPage
 	Blocked bool    // it timed out after the replicas had held it back, as they do for a lock
+	Shared  bool    // other Completions may have the same Result; see ShareResults
 }
 
 // Accusation says that a replica contradicted f+1 others.

@@ -143,7 +143,7 @@ func (c *Client) endRead(d *reading) {
 	c.downloads.abandon(d)
 	for i, other := range c.reads {
 		if other == d {
-			c.reads = append(c.reads[:i], c.reads[i+1:]...)
+			c.reads = slices.Delete(c.reads, i, i+1)
 			return
 		}
 	}
@@ -235,6 +235,10 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 	}
 }
 
+// ShareResults leaves it to the driver to copy a result that several reads wait for, and marks
+// their Completions as Shared. Copies for all of them at once can take gigabytes.
+func (c *Client) ShareResults() { c.shareResults = true }
+
 // shareResult ends the reads whose agreed result this is, whichever question it answers. A
 // late result is thus not wasted, and one that many callers wait for travels once.
 func (c *Client) shareResult(x *message.ReadItem, out *ClientEffects) {
@@ -242,11 +246,20 @@ func (c *Client) shareResult(x *message.ReadItem, out *ClientEffects) {
 	if !slices.ContainsFunc(c.reads, wants) && !slices.ContainsFunc(c.unread, wants) || message.ResultDigest(x.Result) != x.Digest {
 		return
 	}
+	shared := x.Result
+	if c.shareResults { // the read that asked for it gets the original, and may change it
+		shared = slices.Clone(shared)
+	}
 	take := func(d *reading) bool {
 		if wants(d) {
 			c.downloads.abandon(d)
 			c.downloads.delivered(d.token, len(x.Result), c.now)
-			out.Done = append(out.Done, d.done(slices.Clone(x.Result)))
+			done := d.done(shared)
+			done.Shared = c.shareResults
+			if !done.Shared {
+				done.Result = slices.Clone(shared)
+			}
+			out.Done = append(out.Done, done)
 		}
 		return wants(d)
 	}
