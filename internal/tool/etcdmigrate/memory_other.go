@@ -8,3 +8,5 @@ import (
 )
 
 func memoryFile() (*os.File, error) { return nil, errors.ErrUnsupported }
+
+func dropPages(uintptr, int64) {}

@@ -70,6 +70,12 @@ func (db *database) update(bytes int, change func(*bbolt.Tx) error) error {
 		}
 	}
 	err := db.Update(change)
+	if err == nil { // bbolt rereads the leaves that it extends, which for large values is the whole file
+		err = db.View(func(tx *bbolt.Tx) error {
+			dropPages(db.Info().Data, tx.Size())
+			return nil
+		})
+	}
 	if err != nil && db.temp {
 		return scratchError(err)
 	}
