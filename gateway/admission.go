@@ -4,9 +4,6 @@ import (
 	"container/list"
 	"context"
 	"errors"
-	"io"
-	"net"
-	"net/http"
 	"slices"
 	"sync"
 
@@ -16,6 +13,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
+
+	"github.com/tagma-db/tagma/gateway/internal/footprint"
+	"github.com/tagma-db/tagma/internal/base/memory"
 )
 
 // limit is a reason to refuse a call.
@@ -35,6 +35,16 @@ var limitNames = [limits]struct{ label, text string }{
 }
 
 func (l limit) String() string { return limitNames[l].text }
+
+// Error makes a limit the error of a call that it has refused, and that was not executed.
+func (l limit) Error() string { return l.String() }
+
+// GRPCStatus is what etcd's clients know as a refusal under overload.
+func (limit) GRPCStatus() *status.Status {
+	return status.Convert(rpctypes.ErrGRPCRequestTooManyRequests)
+}
+
+const errNoMemory = memoryLimit
 
 // limitKey is the trailer or header that names the limit. etcd's clients know "too many
 // requests" by its exact text, so the error itself cannot.
@@ -59,20 +69,62 @@ func newAdmission(t *connectionTable) *admission {
 // refuse returns the error for a unary call.
 func (a *admission) refuse(ctx context.Context, l limit) error {
 	a.table.refused[l].Add(1)
+	return l.tell(ctx)
+}
+
+// tell names the limit in a call's trailer, and returns the call's error.
+func (l limit) tell(ctx context.Context) error {
 	_ = grpc.SetTrailer(ctx, metadata.Pairs(limitKey, l.String())) // fails only if the call has ended
+	method, _ := grpc.Method(ctx)
+	return l.errorFor(method)
+}
+
+// errorFor returns the refusal of a method. etcd's clients reopen a stream only after the code Unavailable.
+func (l limit) errorFor(method string) error {
+	if openEnded(method) {
+		return status.Errorf(codes.Unavailable, "%v: %v", rpctypes.ErrTooManyRequests, l)
+	}
 	return rpctypes.ErrGRPCRequestTooManyRequests
 }
 
-// admitStream implements tap.ServerInHandle. etcd's clients reopen a stream only after
-// the code Unavailable.
+type streamIDKey struct{}
+
+// admitStream implements tap.ServerInHandle. It also reserves a call's metadata, of which
+// header compression can send 4 KiB in one byte.
 func (a *admission) admitStream(ctx context.Context, call *tap.Info) (context.Context, error) {
-	if !a.table.budget.overloaded() || a.unary[call.FullMethodName] || !connectionOf(ctx).overLimit() {
+	headers := -memory.Allowance
+	for name, values := range call.Header { //order-free: a sum
+		for _, value := range values {
+			headers += footprint.HeaderField(len(name) + len(value))
+		}
+	}
+	if headers <= 0 && a.unary[call.FullMethodName] {
 		return ctx, nil
 	}
-	if a.table.refused[memoryLimit].Add(1); openEnded(call.FullMethodName) {
-		return ctx, status.Errorf(codes.Unavailable, "%v: %v", rpctypes.ErrTooManyRequests, memoryLimit)
+	c := connectionOf(ctx)
+	if c.overLimit() {
+		a.table.refused[memoryLimit].Add(1)
+		return ctx, memoryLimit.errorFor(call.FullMethodName)
 	}
-	return ctx, rpctypes.ErrGRPCRequestTooManyRequests
+	return context.WithValue(ctx, streamIDKey{}, c.streams.opened(max(headers, 0))), nil
+}
+
+// meterStream is the interceptor that gives a streaming call its reservation.
+func meterStream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	if err := refuseCompression(stream.Context()); err != nil {
+		return err
+	}
+	ctx, call := reserveForCall(stream.Context())
+	defer call.release()
+	metered := &meteredStream{contextStream: contextStream{stream, ctx}, frames: connectionOf(ctx).streams, id: ctx.Value(streamIDKey{}).(uint32), queue: newSendQueue(call)}
+	err := handle(server, metered)
+	if refusal := metered.refusal.Load(); refusal != nil { // handlers take any failure to receive for a cancellation
+		err = *refusal
+	}
+	if errors.Is(err, errNoMemory) {
+		return memoryLimit.tell(ctx)
+	}
+	return err
 }
 
 // guard returns a registrar whose unary methods pass admission. An interceptor would
@@ -91,7 +143,16 @@ func (g guarded) RegisterService(given *grpc.ServiceDesc, implementation any) {
 	for i, m := range given.Methods {
 		g.unary["/"+service.ServiceName+"/"+m.MethodName] = true
 		service.Methods[i].Handler = func(server any, ctx context.Context, decode func(any) error, next grpc.UnaryServerInterceptor) (any, error) {
-			return m.Handler(server, ctx, func(request any) error { return g.upload(ctx, decode, request) }, next)
+			ctx, call := reserveForCall(ctx)
+			response, err := m.Handler(server, ctx, func(request any) error { return g.upload(ctx, decode, request) }, next)
+			if err == nil {
+				return meteredMessage{response, call}, nil // the codec releases it
+			}
+			call.release()
+			if errors.Is(err, errNoMemory) {
+				err = memoryLimit.tell(ctx)
+			}
+			return nil, err
 		}
 	}
 	g.server.RegisterService(&service, implementation)
@@ -101,20 +162,23 @@ func (g guarded) RegisterService(given *grpc.ServiceDesc, implementation any) {
 func (a *admission) upload(ctx context.Context, decode func(any) error, request any) error {
 	c := connectionOf(ctx)
 	if c.overLimit() {
-		return a.refuse(ctx, memoryLimit)
+		return c.refuse()
+	} else if err := refuseCompression(ctx); err != nil {
+		return err
 	}
+	in := newInbound(ctx, request)
 	select {
 	case a.direct <- struct{}{}: // saves a goroutine
 		defer func() { <-a.direct }()
-		return decode(request)
+		return in.receive(decode)
 	default:
 	}
 	result := make(chan error, 2)
 	defer c.uploads.remove(c.uploads.add(result))
-	go func() { result <- decode(request) }() // ends with the call at the latest
+	go func() { result <- in.receive(decode) }() // ends with the call at the latest
 	err := <-result
 	if errors.Is(err, errAborted) {
-		return a.refuse(ctx, memoryLimit)
+		return c.refuse()
 	}
 	return err
 }
@@ -145,48 +209,4 @@ func (u *uploads) abortNewest() {
 	if e := u.results.Back(); e != nil {
 		u.results.Remove(e).(chan error) <- errAborted
 	}
-}
-
-// admitHTTP admits an HTTP request and reserves its body until it is answered.
-func (a *admission) admitHTTP(next http.Handler, refuse http.HandlerFunc) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, call := reserveForCall(r.Context())
-		defer call.release()
-		r = r.WithContext(ctx)
-		r.Body = meteredBody{r.Body, call}
-		switch err := uploadBody(r); {
-		case errors.Is(err, errAborted):
-			call.release()
-			a.table.refused[memoryLimit].Add(1)
-			w.Header().Set(limitKey, memoryLimit.String())
-			refuse(w, r)
-		case err != nil:
-			tell(w, http.StatusBadRequest, map[string]string{"error": "the request's body is incomplete: " + err.Error(), "outcome": "not done", "next": "send it again"})
-		default:
-			next.ServeHTTP(w, r)
-		}
-	})
-}
-
-// uploadBody receives a large body of known length ahead of its handler, unless memory gets short.
-func uploadBody(r *http.Request) error {
-	const part = 32 << 10
-	c := connectionOf(r.Context())
-	if c.overLimit() {
-		return errAborted
-	} else if r.ContentLength <= part || r.ContentLength > 2*maxRequest {
-		return nil
-	}
-	var parts net.Buffers
-	for left := r.ContentLength; left > 0; left -= part {
-		if c.overLimit() {
-			return errAborted
-		}
-		parts = append(parts, make([]byte, min(left, part)))
-		if _, err := io.ReadFull(r.Body, parts[len(parts)-1]); err != nil {
-			return err
-		}
-	}
-	r.Body = io.NopCloser(&parts)
-	return nil
 }

@@ -40,7 +40,8 @@ func (s stuckStore) Put(ctx context.Context, _ *pb.PutRequest) (*pb.PutResponse,
 func serveStuck(t *testing.T, o Options, outcomes chan<- error) (*splitter, string) {
 	s := newSplitter(newConnectionTable(o), nil)
 	a := newAdmission(s.connectionTable)
-	server := grpc.NewServer(grpc.InTapHandle(a.admitStream), grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(64*window))
+	server := grpc.NewServer(grpc.InTapHandle(a.admitStream), grpc.ForceServerCodecV2(newMeteredCodec()), grpc.ReadBufferSize(0),
+		grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(64*window))
 	pb.RegisterKVServer(a.guard(server), stuckStore{outcomes: outcomes})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -118,7 +119,7 @@ func TestHTTPBodyIsRefusedWhenMemoryGetsShort(t *testing.T) {
 			if got, err := io.ReadAll(r.Body); err != nil || !bytes.Equal(got, value) {
 				t.Errorf("%s: the handler gets %d bytes, %v", name, len(got), err)
 			}
-		}), func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }).ServeHTTP(w, r)
+		}), func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusServiceUnavailable) }).ServeHTTP(w, r)
 		if w.Code != x.want || table.budget.used.Load() != connectionBytes {
 			t.Errorf("%s: status %d, and %d bytes stay reserved", name, w.Code, table.budget.used.Load())
 		}

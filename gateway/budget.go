@@ -7,6 +7,8 @@ import (
 	"runtime/metrics"
 	"sync"
 	"sync/atomic"
+
+	"github.com/tagma-db/tagma/internal/base/memory"
 )
 
 const defaultMaxMemory = 4 << 30
@@ -65,6 +67,7 @@ func (b *budget) add(bytes int64) {
 // holds. Releasing it returns everything, and later changes are ignored.
 type reservation struct {
 	parent interface{ add(bytes int64) }
+	conn   *connection // set for a call
 
 	mu       sync.Mutex
 	bytes    int64
@@ -93,17 +96,46 @@ func (r *reservation) release() {
 	r.bytes, r.released = 0, true
 }
 
-type reservationKey struct{}
-
-// reserveForCall gives a call a reservation on its connection, for holds.
-func reserveForCall(ctx context.Context) (context.Context, *reservation) {
-	r := &reservation{parent: &connectionOf(ctx).memory}
-	return context.WithValue(ctx, reservationKey{}, r), r
+// Reserve implements memory.Meter for a call. The error is errNoMemory, or
+// context.Canceled if the call or its connection has ended.
+func (r *reservation) Reserve(bytes int) error {
+	if bytes > 0 {
+		if r.ended() || r.conn.memory.ended() {
+			return context.Canceled
+		}
+		t := r.conn.table
+		t.reserving.Lock()
+		defer t.reserving.Unlock()
+		if !r.conn.fits(int64(bytes)) {
+			return r.conn.refuse()
+		}
+	}
+	r.add(int64(bytes))
+	return nil
 }
 
-// holds changes the bytes reserved for a call. They are released when it ends.
+func (r *reservation) ended() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.released
+}
+
+// reserveForCall gives a call a reservation on its connection, for reserve, holds and memory.Hold.
+func reserveForCall(ctx context.Context) (context.Context, *reservation) {
+	c := payerOf(ctx)
+	r := &reservation{parent: &c.memory, conn: c}
+	return memory.WithMeter(ctx, r), r
+}
+
+// reserve takes bytes until a call ends, or refuses them.
+func reserve(ctx context.Context, bytes int) error {
+	held := memory.NewHold(ctx)
+	return held.Set(bytes)
+}
+
+// holds changes the bytes reserved for a call that cannot be refused any more. They are released when it ends.
 func holds(ctx context.Context, bytes int) {
-	if r, ok := ctx.Value(reservationKey{}).(*reservation); ok {
+	if r, ok := memory.MeterOf(ctx).(*reservation); ok {
 		r.add(int64(bytes))
 	}
 }

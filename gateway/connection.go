@@ -1,10 +1,12 @@
 package gateway
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"io"
 	"net"
+	"net/http"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
+	"github.com/tagma-db/tagma/gateway/internal/footprint"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -23,6 +26,8 @@ type connection struct {
 	host     string
 	memory   reservation
 	streams  *streamMeter // nil for HTTP/1
+	inHeader atomic.Bool  // what HTTP/1 reads next belongs to a header
+	header   reservation  // of the present HTTP/1 request
 	lastRead atomic.Int64 // in ticks of the table
 	uploads  uploads
 	certName string // common name of the verified client certificate
@@ -32,11 +37,45 @@ type connection struct {
 func (c *connection) Read(p []byte) (int, error) {
 	n, err := c.rest.Read(p)
 	if c.streams != nil {
-		if c.streams.received(p[:n]); n > 0 && c.overLimit() {
-			c.pushBack()
-		}
+		c.streams.received(p[:n])
+		return n, err
+	}
+	if c.inHeader.Load() {
+		c.header.add(int64(footprint.HeaderText(p[:n])))
 	}
 	c.lastRead.Store(c.table.ticks.Load())
+	return n, err
+}
+
+// meterHeaders is an http.Server's ConnState. A header counts from its first byte until its request is answered.
+func meterHeaders(conn net.Conn, state http.ConnState) {
+	c := conn.(*connection)
+	waiting := state == http.StateNew || state == http.StateIdle
+	if waiting {
+		c.header.add(-c.header.size())
+	}
+	c.inHeader.Store(waiting)
+}
+
+// useHTTP2 prepares the connection for gRPC. It buffers the reads in gRPC's place, so that
+// the streamMeter sees each frame just when gRPC handles it.
+func (c *connection) useHTTP2() {
+	c.streams, c.rest = newStreamMeter(&c.memory), bufio.NewReaderSize(pacedReader{c, c.rest}, 32<<10)
+}
+
+// pacedReader applies backpressure to an HTTP/2 connection that is over its limit.
+type pacedReader struct {
+	c    *connection
+	from io.Reader
+}
+
+// Read implements io.Reader.
+func (r pacedReader) Read(p []byte) (int, error) {
+	n, err := r.from.Read(p)
+	if n > 0 && r.c.overLimit() {
+		r.c.pushBack()
+	}
+	r.c.lastRead.Store(r.c.table.ticks.Load())
 	return n, err
 }
 
@@ -44,10 +83,6 @@ func (c *connection) Read(p []byte) (int, error) {
 func (c *connection) Write(p []byte) (int, error) {
 	if c.streams != nil {
 		c.streams.sent(p)
-	} else {
-		held := 2 * int64(len(p)) // an HTTP response, and the values it was encoded from
-		c.memory.add(held)
-		defer c.memory.add(-held)
 	}
 	return c.Conn.Write(p)
 }
@@ -67,8 +102,25 @@ func (c *connection) overLimit() bool {
 	return b.overloaded() && (b.critical() || c.overShare())
 }
 
-func (c *connection) overShare() bool {
-	return c.memory.size() > c.table.budget.limit/2/int64(max(c.table.connections(), 1))
+// overShare is false for the connection of the JSON calls, which were admitted on their own connections.
+func (c *connection) overShare() bool { return c.host != inProcess && c.memory.size() > c.share() }
+
+func (c *connection) share() int64 {
+	return c.table.budget.limit / 2 / int64(max(c.table.connections(), 1))
+}
+
+// fits reports whether an admitted call may take more bytes: up to three quarters of the
+// budget, and an eighth more if its connection stays within its share.
+func (c *connection) fits(bytes int64) bool {
+	b := c.table.budget
+	used := b.used.Load() + bytes
+	return used <= b.limit/4*3 || used <= b.limit/8*7 && c.memory.size()+bytes <= c.share()
+}
+
+// refuse counts a refusal for lack of memory, and returns its error.
+func (c *connection) refuse() error {
+	c.table.refused[memoryLimit].Add(1)
+	return errNoMemory
 }
 
 // readPause slows the reading of a connection that outruns the refusal of its calls.

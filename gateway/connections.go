@@ -27,6 +27,9 @@ type connectionTable struct {
 	limit, hostLimit int
 	ticks            atomic.Int64
 	refused          [limits]atomic.Uint64 // calls and connections
+	jsonCallers      sync.Map              // of *connection, by the value of callerKey; one for each JSON call
+	jsonCalls        atomic.Uint64
+	reserving        sync.Mutex // makes checking for room and taking it one step; taken before mu
 
 	mu     sync.Mutex
 	open   map[*connection]struct{}
@@ -57,6 +60,7 @@ func (t *connectionTable) enter(raw net.Conn, host string) *connection {
 		return nil
 	}
 	c := &connection{Conn: raw, rest: raw, table: t, host: host, memory: reservation{parent: t.budget}}
+	c.header.parent = &c.memory
 	c.memory.add(connectionBytes)
 	c.lastRead.Store(t.ticks.Load())
 	t.open[c] = struct{}{}
@@ -106,7 +110,7 @@ func (t *connectionTable) evictLargest() bool {
 	var victim *connection
 	var most int64
 	for c := range t.open { //order-free: finds the maximum
-		if size := c.memory.size(); size > most {
+		if size := c.memory.size(); size > most && c.host != inProcess { // its calls end with their HTTP connections
 			victim, most = c, size
 		}
 	}

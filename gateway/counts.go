@@ -62,11 +62,11 @@ func (p *page) follows() bool {
 
 // part passes on a part, the last one as soon as all pairs are there and the keys are known.
 func (p *page) part(part kv.RangeReply, revision int64) error {
-	if p.revision = revision; p.op.Revision > 0 {
+	if p.revision = revision; p.op.Revision > 0 && p.follows() {
 		p.revision = p.op.Revision
 	}
 	if n := len(part.KVs); n > 0 {
-		p.pairs, p.last = p.pairs+int64(n), part.KVs[n-1].Key
+		p.pairs, p.last = p.pairs+int64(n), append(p.last[:0], part.KVs[n-1].Key...) // a copy, which lets go of the page
 	}
 	if p.follows() && p.pairs == p.op.Limit && len(part.Rest) > 0 {
 		if all, ok := p.counts.find(string(p.op.Key), string(p.op.End), p.revision); ok {
@@ -86,7 +86,7 @@ func (p *page) done(err error) error {
 	if err != nil && !errors.Is(err, errCounted) {
 		return err
 	}
-	if p.follows() && p.pairs == p.op.Limit && p.keys > p.pairs {
+	if p.follows() && p.pairs == p.op.Limit && p.keys > p.pairs && len(p.op.End) <= kv.MaxKey {
 		p.counts.keep(tail{string(p.last) + "\x00", string(p.op.End), p.revision, p.keys - p.pairs})
 	}
 	return nil

@@ -22,7 +22,8 @@
 //
 // Each connection reserves its requests, watchers and unread responses from a byte budget,
 // Options.MaxMemory. Above half of it the gateway refuses the calls of the connections that hold
-// the most, and above all of it closes them.
+// the most, and above all of it closes them. A request is reserved at its decoded size before it
+// is decoded, and a long answer page by page. A call that finds no room for either is refused.
 //
 // [NewSet] serves several keyspaces from one process, each on its own address, within one such budget.
 //

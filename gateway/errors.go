@@ -135,6 +135,13 @@ var nextOver = map[kv.Code]string{
 
 // fail tells an error: what happened, whether anything was done, and what to do next.
 func (x *v1) fail(err error) {
+	if errors.Is(err, errNoMemory) {
+		x.w.Header().Set(limitKey, memoryLimit.String())
+		tell(x.w, http.StatusServiceUnavailable, map[string]string{"error": memoryLimit.String(), "outcome": "not done", "next": "try again"})
+		return
+	} else if errors.Is(err, errExcessive) {
+		err = bad("%s", status.Convert(err).Message())
+	}
 	var own *refusal
 	if errors.As(err, &own) {
 		tell(x.w, own.code, map[string]string{"error": own.text, "outcome": "not done", "next": ""})

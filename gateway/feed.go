@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -195,6 +196,23 @@ func sizeOf(r client.Revision) int {
 	return n
 }
 
+func sizeOfAll(list []client.Revision) (bytes int) {
+	for _, r := range list {
+		bytes += sizeOf(r)
+	}
+	return bytes
+}
+
+// concerns reports whether a revision has changed one of some keys.
+func concerns(r client.Revision, keys kv.Interval) bool {
+	for i := range r.Events {
+		if keys.Contains(r.Events[i].KV.Key) {
+			return true
+		}
+	}
+	return false
+}
+
 // known is the revision up to which everything that happened can be read.
 func (f *feed) known() int64 {
 	f.mu.Lock()
@@ -284,13 +302,9 @@ func (f *feed) read(ctx context.Context, from, to int64, s client.Selection) (li
 	if from >= first {
 		return list, to, nil
 	}
-	size := 0
-	defer func() { holds(ctx, -size) }()
-	s.Received = func(bytes int) error {
-		size += bytes
-		holds(ctx, bytes)
-		return nil
-	}
+	held := memory.NewHold(ctx)
+	defer held.Release()
+	s.Received = held.Add
 	list, next, err := f.c.RevisionsOf(ctx, from, min(to, first-1), s)
 	return list, next - 1, err
 }

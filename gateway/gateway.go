@@ -17,13 +17,13 @@ import (
 	election "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	lock "go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -133,9 +133,9 @@ func (p *process) newGateway(o Options, keyspace string) (*Gateway, error) {
 	g.running, g.stop = context.WithCancel(context.Background())
 	g.grpc = grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxRequest), grpc.MaxSendMsgSize(1<<31-1), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeader),
-		grpc.ConnectionTimeout(5*time.Second), grpc.InTapHandle(g.admission.admitStream),
-		grpc.ForceServerCodecV2(countedCodec{meteredCodec{encoding.GetCodecV2("proto")}, &g.rpcs}),
-		grpc.ChainUnaryInterceptor(meterUnary, g.quorum.guardUnary),
+		grpc.ConnectionTimeout(5*time.Second), grpc.InTapHandle(g.admission.admitStream), grpc.ReadBufferSize(0), // see useHTTP2
+		grpc.ForceServerCodecV2(countedCodec{newMeteredCodec(), &g.rpcs}),
+		grpc.ChainUnaryInterceptor(handleLongRange, g.quorum.guardUnary),
 		grpc.ChainStreamInterceptor(g.rpcs.countStream, meterStream, g.endAtShutdown, g.quorum.guardStream),
 		grpc.NumStreamWorkers(workers), grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(64*window),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second}), // clients ask every 10 s
@@ -165,9 +165,10 @@ func (g *Gateway) allowed(ctx context.Context, role string) (*pb.ResponseHeader,
 }
 
 // receive passes on what a client sends on a stream. The channel is closed when the client
-// has no more to say; an error ends the context.
-func receive[T any](ctx context.Context, cancel context.CancelCauseFunc, recv func() (*T, error)) <-chan *T {
-	requests := make(chan *T)
+// has no more to say; an error ends the context. The handler calls done after each request,
+// whose memory stays reserved until then.
+func receive[T any](ctx context.Context, cancel context.CancelCauseFunc, recv func() (*T, error)) (_ <-chan *T, done func()) {
+	requests, handled := make(chan *T), make(chan struct{}, 1)
 	go func() {
 		defer close(requests)
 		for {
@@ -183,9 +184,14 @@ func receive[T any](ctx context.Context, cancel context.CancelCauseFunc, recv fu
 			case <-ctx.Done():
 				return
 			}
+			select {
+			case <-handled:
+			case <-ctx.Done():
+				return
+			}
 		}
 	}()
-	return requests
+	return requests, func() { handled <- struct{}{} }
 }
 
 // at is the header of an answer.
@@ -228,9 +234,12 @@ func executeAs[R kv.Reply](ctx context.Context, g *Gateway, who login, told func
 			return reply, g.at(revision), told(err)
 		}
 	}
+	var held *memory.Hold // few answers have further pages
 	result, err := who.as(g.o.Client).ExecuteAll(ctx, op, func(bytes int) error {
-		holds(ctx, bytes)
-		return nil
+		if held == nil {
+			held = new(memory.NewHold(ctx))
+		}
+		return held.Add(2 * bytes) // the pairs, and the response
 	})
 	if err != nil {
 		return reply, g.at(result.Revision), told(err)

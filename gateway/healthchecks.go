@@ -2,11 +2,13 @@ package gateway
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
@@ -18,7 +20,7 @@ type healthCheck struct {
 }
 
 // handleHealth adds /health, /livez, /readyz and the checks below the latter two.
-func handleHealth(mux *http.ServeMux, health func(ctx context.Context, serializable, alarms bool) error) {
+func handleHealth(mux *http.ServeMux, own *tls.Config, health func(ctx context.Context, serializable, alarms bool) error) {
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
 		query := r.URL.Query()
 		err := health(r.Context(), query.Get("serializable") == "true", !slices.Contains(query["exclude"], pb.AlarmType_NOSPACE.String()))
@@ -30,9 +32,31 @@ func handleHealth(mux *http.ServeMux, health func(ctx context.Context, serializa
 	})
 	// A gateway stores no data and is never a learner, and a restart would not repair its reads.
 	handleChecks(mux, "/livez", healthCheck{name: "serializable_read"})
-	handleChecks(mux, "/readyz", healthCheck{name: "data_corruption"}, healthCheck{name: "non_learner"},
-		healthCheck{"serializable_read", func(ctx context.Context) error { return health(ctx, true, false) }},
-		healthCheck{"linearizable_read", func(ctx context.Context) error { return health(ctx, false, false) }})
+	ready := []healthCheck{{name: "data_corruption"}, {name: "non_learner"},
+		{"serializable_read", func(ctx context.Context) error { return health(ctx, true, false) }},
+		{"linearizable_read", func(ctx context.Context) error { return health(ctx, false, false) }}}
+	if own != nil {
+		ready = append(ready, healthCheck{"certificate", func(context.Context) error { return checkExpiry(own) }})
+	}
+	handleChecks(mux, "/readyz", ready...)
+}
+
+// checkExpiry fails if the certificate that a client without a server name would get has expired.
+func checkExpiry(own *tls.Config) error {
+	hello := &tls.ClientHelloInfo{}
+	if current, err := configFor(own, hello); err == nil {
+		own = current
+	}
+	var cert *tls.Certificate
+	if len(own.Certificates) > 0 {
+		cert = &own.Certificates[0]
+	} else if own.GetCertificate != nil {
+		cert, _ = own.GetCertificate(hello) // a program's own function may need a server name
+	}
+	if cert != nil && cert.Leaf != nil && time.Now().After(cert.Leaf.NotAfter) {
+		return fmt.Errorf("the TLS certificate expired at %s; renew it", cert.Leaf.NotAfter.Format(time.RFC3339))
+	}
+	return nil
 }
 
 func handleChecks(mux *http.ServeMux, path string, checks ...healthCheck) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"net"
 	"net/http"
 	"path"
 	"strings"
@@ -12,28 +11,21 @@ import (
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"go.etcd.io/etcd/api/v3/etcdserverpb/gw"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/api/v3/version"
 	election "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb/gw"
 	lock "go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb/gw"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/protobuf/encoding/protojson"
 )
 
 // newHTTP serves the same calls as JSON under /v3/, through a connection of this
 // process to itself, what etcd answers to supervisors, and Tagma's own API.
 func (g *Gateway) newHTTP() (*http.Server, error) {
-	conn, err := grpc.NewClient("passthrough:///gateway", grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(1<<31-1)),
-		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return g.ports.dial() }))
+	conn, err := g.dialSelf()
 	if err != nil {
 		return nil, err
 	}
-	calls := runtime.NewServeMux(runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{Marshaler: &runtime.JSONPb{
-		MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
-		UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
-	}}), runtime.WithForwardResponseOption(unbufferStreams))
+	calls := runtime.NewServeMux(runtime.WithMarshalerOption(runtime.MIMEWildcard, etcdJSON), runtime.WithErrorHandler(tellJSONError),
+		runtime.WithDisablePathLengthFallback(), runtime.WithForwardResponseOption(unbufferStreams))
 	for _, register := range []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error{
 		gw.RegisterKVHandler, gw.RegisterLeaseHandler, gw.RegisterWatchHandler, gw.RegisterClusterHandler, gw.RegisterMaintenanceHandler, gw.RegisterAuthHandler,
 		lock.RegisterLockHandler, election.RegisterElectionHandler,
@@ -43,22 +35,19 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 		}
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/v3/", g.admission.admitHTTP(withWebSocket(calls), func(w http.ResponseWriter, r *http.Request) {
-		_, form := runtime.MarshalerForRequest(calls, r)
-		runtime.HTTPError(r.Context(), calls, form, w, r, rpctypes.ErrGRPCRequestTooManyRequests)
+	mux.Handle("/v3/", g.admission.admitHTTP(withWebSocket(calls), func(w http.ResponseWriter, r *http.Request, err error) {
+		tellJSONError(r.Context(), calls, etcdJSON, w, r, err)
 	}))
 	mux.Handle("/v3beta/", fromBeta(mux))
-	mux.Handle("/v1/", g.admission.admitHTTP(g.newV1(), func(w http.ResponseWriter, _ *http.Request) {
-		tell(w, http.StatusServiceUnavailable, map[string]string{"error": memoryLimit.String(), "outcome": "not done", "next": "try again"})
-	}))
+	mux.Handle("/v1/", g.admission.admitHTTP(g.newV1(), func(w http.ResponseWriter, _ *http.Request, err error) { (&v1{w: w}).fail(err) }))
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
 		tell(w, http.StatusOK, map[string]string{"etcdserver": version.Version, "etcdcluster": format, "storage": format})
 	})
 	mux.Handle("GET /metrics", g.process.metrics(g.series))
-	handleHealth(mux, g.health)
+	handleHealth(mux, g.o.TLS, g.health)
 	handler := ownHost(g.o.HostWhitelist, literal(http.MaxBytesHandler(mux, 2*maxRequest)))
 	handler = http.NewCrossOriginProtection().Handler(handler)
-	return &http.Server{Handler: handler, ConnContext: withConnection, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader}, nil
+	return &http.Server{Handler: handler, ConnContext: withConnection, ConnState: meterHeaders, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader}, nil
 }
 
 // fromBeta serves /v3beta/, which clients written for etcd 3.3 use, as /v3/.

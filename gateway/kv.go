@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -36,25 +37,23 @@ const maxRestarts = 4
 func (s *kvServer) gather(ctx context.Context, op kv.Range, serializable bool) (*pb.RangeResponse, error) {
 	var whole pb.RangeResponse
 	long := restartLongRange(ctx)
-	gathered := 0 // bytes, until the client reads them
+	gathered := memory.NewHold(ctx) // until the response is encoded
 	err := s.g.rangePages(ctx, op, serializable, func(h *pb.ResponseHeader, page kv.RangeReply) error {
-		part := 0
-		for _, pair := range page.KVs {
-			part += len(pair.Key) + len(pair.Value)
-		}
-		if part > smallAnswer {
-			holds(ctx, part)
-			gathered += part
-		}
 		whole.Header, whole.Count, whole.More = h, whole.Count+page.Count, page.More
 		if long != nil && len(page.Rest) > 0 {
+			if err := gathered.Add(pairsBytes(page.KVs, encodedPairBytes)); err != nil {
+				return err
+			}
 			return long.add(page.KVs)
+		}
+		if err := gathered.Add(pairsBytes(page.KVs, decodedPairBytes) + pairsBytes(page.KVs, encodedPairBytes)); err != nil {
+			return err
 		}
 		whole.Kvs = append(whole.Kvs, pairsOf(page.KVs)...)
 		return nil
 	})
 	if err != nil {
-		holds(ctx, -gathered)
+		gathered.Release()
 		return nil, err
 	}
 	return &whole, nil
@@ -67,7 +66,12 @@ func (s *kvServer) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingSe
 		return err
 	}
 	var last *pb.RangeResponse
+	held, lastBytes := memory.NewHold(stream.Context()), 0
 	err = s.g.rangePages(stream.Context(), op, r.Serializable, func(h *pb.ResponseHeader, page kv.RangeReply) error {
+		bytes := pairsBytes(page.KVs, decodedPairBytes)
+		if err := held.Set(lastBytes + bytes); err != nil {
+			return err
+		}
 		next := rangeResponse(h, page)
 		if last != nil {
 			next.Count += last.Count
@@ -75,7 +79,7 @@ func (s *kvServer) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingSe
 				return err
 			}
 		}
-		last = next
+		last, lastBytes = next, bytes
 		return nil
 	})
 	if err != nil {

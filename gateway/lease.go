@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -45,6 +46,9 @@ func (s *leaseServer) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest)
 // keepsAtOnce bounds the questions of one stream under way.
 const keepsAtOnce = 256
 
+// keepAliveBytes is the memory of one of them, mostly its goroutine.
+const keepAliveBytes = 8 << 10
+
 // LeaseKeepAlive answers in the order in which leases are found alive. One that has ended
 // has 0 seconds to live, and the stream goes on; any other error ends it.
 func (s *leaseServer) LeaseKeepAlive(stream grpc.BidiStreamingServer[pb.LeaseKeepAliveRequest, pb.LeaseKeepAliveResponse]) error {
@@ -59,7 +63,7 @@ func (s *leaseServer) keepAlive(ctx context.Context, stream grpc.BidiStreamingSe
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	room := make(chan struct{}, keepsAtOnce)
-	requests := receive(ctx, cancel, stream.Recv)
+	requests, done := receive(ctx, cancel, stream.Recv)
 	for {
 		var r *pb.LeaseKeepAliveRequest
 		select {
@@ -69,8 +73,14 @@ func (s *leaseServer) keepAlive(ctx context.Context, stream grpc.BidiStreamingSe
 		if r == nil {
 			break
 		}
+		done()
+		if connectionOf(ctx).overLimit() {
+			running.Wait() // one at a time, because a refusal could let the lease expire
+		}
 		room <- struct{}{}
+		holds(ctx, keepAliveBytes)
 		running.Go(func() {
+			defer holds(ctx, -keepAliveBytes)
 			defer func() { <-room }()
 			reply, header, err := execute[kv.LeaseReply](ctx, s.g, kv.KeepAlive{ID: r.ID})
 			if err != nil && !errors.Is(err, rpctypes.ErrGRPCLeaseNotFound) {
@@ -98,8 +108,13 @@ func (s *leaseServer) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLive
 
 func (s *leaseServer) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
 	var out pb.LeaseLeasesResponse
+	const leaseBytes = 96
+	held := memory.NewHold(ctx)
 	for after := int64(0); ; {
 		reply, header, err := execute[kv.LeasesReply](ctx, s.g, kv.Leases{After: after})
+		if err == nil {
+			err = held.Add(leaseBytes * len(reply.IDs))
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -21,6 +21,9 @@ import (
 // leaseOfLock is how many seconds who names no lease may hold something, as in etcd.
 const leaseOfLock = 60
 
+// reserveName reserves the copies of a name in the keys, intervals and operations of its queue.
+func reserveName(ctx context.Context, name []byte) error { return reserve(ctx, 16*len(name)) }
+
 // lockServer and electionServer are for clients that leave both to the server, as those of
 // Rust, Java and Erlang do. The keys are those that others make by themselves: all exclude
 // one another.
@@ -37,6 +40,9 @@ type electionServer struct {
 // hold waits until a lease holds a name. The header is of a moment at which it does: who
 // reads at its revision sees what those did who held it before.
 func (g *Gateway) hold(ctx context.Context, name []byte, lease int64, value []byte) (*election.LeaderKey, *pb.ResponseHeader, error) {
+	if err := reserveName(ctx, name); err != nil {
+		return nil, nil, err
+	}
 	if lease == 0 {
 		granted, err := (&leaseServer{g: g}).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: leaseOfLock})
 		if err != nil {
@@ -143,6 +149,9 @@ func (s *electionServer) Resign(ctx context.Context, r *election.ResignRequest) 
 }
 
 func (s *electionServer) Leader(ctx context.Context, r *election.LeaderRequest) (*election.LeaderResponse, error) {
+	if err := reserveName(ctx, r.Name); err != nil {
+		return nil, err
+	}
 	c, told := s.g.caller(ctx)
 	pair, now, ok, err := c.Holder(ctx, string(r.Name))
 	if err == nil && !ok {
@@ -153,6 +162,9 @@ func (s *electionServer) Leader(ctx context.Context, r *election.LeaderRequest) 
 
 // Observe tells who leads, and each thing that it proclaims, in order.
 func (s *electionServer) Observe(r *election.LeaderRequest, stream grpc.ServerStreamingServer[election.LeaderResponse]) error {
+	if err := reserveName(stream.Context(), r.Name); err != nil {
+		return err
+	}
 	who, told := s.g.identify(stream.Context())
 	keys := kv.Prefix([]byte(string(r.Name) + "/"))
 	return told(s.g.whileReadable(stream.Context(), who.as(s.g.o.Client), keys, func(ctx context.Context) error {
@@ -175,12 +187,13 @@ func (s *electionServer) observe(ctx context.Context, who login, name string, st
 		if err != nil {
 			return err
 		}
+		key := bytes.Clone(leader.Key) // the pair would keep its value in memory
 		var failed error
 		err = client.Follower(feed.follow).Until(ctx, now+1, func(e *kv.Event) bool { // it is over with who leads
 			if !ok && !e.Deleted && keys.Contains(e.KV.Key) {
-				leader, ok = e.KV, true
+				key, ok = bytes.Clone(e.KV.Key), true
 			}
-			if !ok || !bytes.Equal(e.KV.Key, leader.Key) {
+			if !ok || !bytes.Equal(e.KV.Key, key) {
 				return false
 			}
 			if !e.Deleted {

@@ -20,8 +20,8 @@ type longRange struct {
 
 type longRangeKey struct{}
 
-// handleLongRange runs a unary call, and returns a *longRange if it has encoded pages.
-func handleLongRange(ctx context.Context, request any, handle grpc.UnaryHandler) (response any, err error) {
+// handleLongRange is the outermost unary interceptor. It returns a *longRange if the call has encoded pages.
+func handleLongRange(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (response any, err error) {
 	if r, ok := request.(*pb.RangeRequest); !ok || len(r.RangeEnd) == 0 {
 		return handle(ctx, request)
 	}
@@ -42,17 +42,12 @@ func restartLongRange(ctx context.Context) *longRange {
 	return long
 }
 
-// add encodes a page. It joins small ones, because a small buffer does not count against the
-// memory budget while it waits to be sent.
+// add encodes a page.
 func (l *longRange) add(pairs []kv.KV) error {
 	if len(pairs) == 0 {
 		return nil
 	}
-	var small []byte
-	if last := len(l.pages) - 1; last >= 0 && len(l.pages[last]) <= smallAnswer {
-		l.pages, small = l.pages[:last], l.pages[last]
-	}
-	encoded, err := proto.MarshalOptions{}.MarshalAppend(small, &pb.RangeResponse{Kvs: pairsOf(pairs)})
+	encoded, err := proto.Marshal(&pb.RangeResponse{Kvs: pairsOf(pairs)})
 	l.pages = append(l.pages, encoded)
 	return err
 }

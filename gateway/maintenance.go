@@ -111,6 +111,9 @@ func (s *maintenanceServer) hash(ctx context.Context, revision int64) (sum uint3
 	if _, err = s.g.allowed(ctx, kv.Root); err != nil {
 		return 0, nil, err
 	}
+	if err = reserve(ctx, 2*kv.MaxPayload); err != nil { // a page, and the encoding of its longest pair
+		return 0, nil, err
+	}
 	table := crc32.MakeTable(crc32.Castagnoli)
 	var encoded []byte
 	add := func(page kv.RangeReply, at int64) (err error) {
@@ -143,6 +146,7 @@ func (g *Gateway) scratch(ctx context.Context) etcdmigrate.Scratch {
 }
 
 const (
+	snapshotBytes     = 48 << 20 // of memory while large values are written to the file
 	snapshotPart      = 64 << 10 // bytes of a response
 	snapshotCheckSpan = 1 << 20  // bytes sent after each check of the caller's role
 )
@@ -151,6 +155,9 @@ const (
 func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, stream grpc.ServerStreamingServer[pb.SnapshotResponse]) error {
 	ctx := stream.Context()
 	header, err := s.g.allowed(ctx, kv.Root)
+	if err == nil {
+		err = reserve(ctx, int(min(snapshotBytes, s.g.ports.budget.limit/5)))
+	}
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"net/http"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -41,5 +42,21 @@ func (p *process) metrics(keyspaces ...prometheus.Collector) http.Handler {
 		}, func() float64 { return float64(p.table.refused[l].Load()) }))
 	}
 	r.MustRegister(keyspaces...)
-	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})
+	return p.limitScrapes(promhttp.HandlerFor(r, promhttp.HandlerOpts{}))
+}
+
+// scrapesAtOnce bounds the memory for metrics, which must be served when the budget is used up too.
+const scrapesAtOnce = 8
+
+func (p *process) limitScrapes(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case p.scrapes <- struct{}{}:
+			defer func() { <-p.scrapes }()
+			// A client that does not read must give up its turn. Not every server has deadlines.
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(2 * Timeout))
+			next.ServeHTTP(w, r)
+		case <-r.Context().Done():
+		}
+	})
 }

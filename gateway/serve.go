@@ -70,6 +70,7 @@ func (g *Gateway) Shutdown(ctx context.Context) {
 	defer g.Close()
 	defer context.AfterFunc(ctx, g.Close)()
 	g.stop()
+	g.ports.awaitFirstCalls(ctx)
 	_ = g.http.Shutdown(ctx) // first, because JSON calls pass through the gRPC server; fails only with ctx
 	g.grpc.GracefulStop()
 }

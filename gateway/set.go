@@ -121,7 +121,7 @@ func (s Set) Monitor() http.Handler {
 		keyspaces = append(keyspaces, g.series)
 	}
 	mux.Handle("GET /metrics", s[0].process.metrics(keyspaces...))
-	handleHealth(mux, s.health)
+	handleHealth(mux, s[0].o.TLS, s.health)
 	return mux
 }
 

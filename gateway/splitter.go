@@ -78,6 +78,19 @@ func (s *splitter) serve(ctx context.Context, l net.Listener) error {
 	}
 }
 
+// firstCallTime is how long the connections that were accepted just before a shutdown have to begin a call.
+const firstCallTime = 250 * time.Millisecond
+
+// awaitFirstCalls follows the closing of the listeners. A proxy sends its request as soon as it
+// has connected, and could not tell whether a gateway that dropped it had executed it.
+func (s *splitter) awaitFirstCalls(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-s.over:
+	case <-time.After(firstCallTime):
+	}
+}
+
 // maxRefusing bounds the connections beyond the limit that are kept to be told so.
 const maxRefusing = 64
 
@@ -175,11 +188,12 @@ func (s *splitter) sort(c *connection) {
 	}
 	c.SetDeadline(time.Time{})
 	c.certName = certName(c.Conn)
+	c.rest = io.MultiReader(strings.NewReader(string(first[:n])), c.Conn)
 	q := s.http
 	if string(first[:n]) == preface {
-		q, c.streams = s.grpc, newStreamMeter(&c.memory)
+		q = s.grpc
+		c.useHTTP2()
 	}
-	c.rest = io.MultiReader(strings.NewReader(string(first[:n])), c.Conn)
 	q.give(c)
 }
 
@@ -196,7 +210,7 @@ func (q *queue) give(c net.Conn) {
 func (s *splitter) dial() (net.Conn, error) {
 	here, there := net.Pipe()
 	c := s.enter(there, inProcess)
-	c.streams = newStreamMeter(&c.memory)
+	c.useHTTP2()
 	go s.grpc.give(c)
 	return here, nil
 }

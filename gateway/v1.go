@@ -15,12 +15,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -112,26 +112,6 @@ func (x *v1) known(parameters string) error {
 	return nil
 }
 
-// text is a byte string as JSON has it: "key", or "key64" if it is no text.
-func text(out map[string]any, name string, value []byte) {
-	if utf8.Valid(value) {
-		out[name] = string(value)
-	} else {
-		out[name+"64"] = value
-	}
-}
-
-func v1Pair(p *kv.KV, keysOnly bool) map[string]any {
-	out := map[string]any{"create": p.Create, "mod": p.Mod, "version": p.Version}
-	if text(out, "key", p.Key); !keysOnly {
-		text(out, "value", p.Value)
-	}
-	if p.Lease != 0 {
-		out["lease"] = strconv.FormatInt(p.Lease, 16)
-	}
-	return out
-}
-
 // number reads a parameter, 0 if it is missing.
 func (x *v1) number(name string) (int64, error) {
 	given := x.r.URL.Query().Get(name)
@@ -171,6 +151,9 @@ func (x *v1) get() error {
 		return err
 	}
 	reply, at, err := x.store.Range(x.r.Context(), kv.Range{Interval: kv.Interval{Key: []byte(x.r.PathValue("key"))}, Revision: revision})
+	if err == nil {
+		err = reserve(x.r.Context(), pairsBytes(reply.KVs, 0))
+	}
 	if err != nil {
 		return err
 	}
@@ -290,19 +273,26 @@ func (x *v1) list() error {
 	if op.Limit, err = x.number("limit"); err != nil {
 		return err
 	}
-	reply, revision, err := x.store.Range(x.r.Context(), op)
+	var reply kv.RangeReply
+	var revision int64
+	merged := 0 // replies that are held while others are awaited
+	if _, ok := x.store.(*client.Table); ok {
+		merged = 2
+	}
+	err = x.g.process.reads.run(x.r.Context(), merged, func() (err error) {
+		reply, revision, err = x.store.Range(x.r.Context(), op)
+		return err
+	})
+	if err == nil {
+		err = reserve(x.r.Context(), max(merged, 1)*pairsBytes(reply.KVs, decodedPairBytes))
+	}
 	if err != nil {
 		return err
 	}
-	pairs := make([]map[string]any, len(reply.KVs))
-	for i := range reply.KVs {
-		pairs[i] = v1Pair(&reply.KVs[i], op.KeysOnly)
-	}
-	out := map[string]any{"revision": revision, "count": reply.Count, "pairs": pairs}
-	if reply.More {
-		text(out, "next", reply.Next)
-	}
-	tell(x.w, http.StatusOK, out)
+	x.w.Header().Set("Content-Type", "application/json")
+	out := v1Writer{to: x.w}
+	out.page(reply, revision, op.KeysOnly)
+	_ = out.flush() // fails only if the caller has gone
 	return nil
 }
 
@@ -394,6 +384,14 @@ func (x *v1) follow(ctx context.Context, f *feed, keys kv.Interval, next, now in
 		return flush()
 	}
 	return f.followWithHeartbeat(ctx, next, keys, ticker.C, heartbeat, func(list []client.Revision) error {
+		if !slices.ContainsFunc(list, func(r client.Revision) bool { return concerns(r, keys) }) {
+			return nil
+		}
+		held := memory.NewHold(ctx)
+		defer held.Release()
+		if err := held.Set(sizeOfAll(list)); err != nil {
+			return err
+		}
 		for _, r := range list {
 			if err := x.events(keys, r, strconv.FormatInt(r.Number, 10)); err != nil {
 				return err
@@ -404,27 +402,20 @@ func (x *v1) follow(ctx context.Context, f *feed, keys kv.Interval, next, now in
 }
 
 func (x *v1) events(keys kv.Interval, r client.Revision, id string) error {
-	var out []map[string]any
-	for i := range r.Events {
-		e := &r.Events[i]
-		if !keys.Contains(e.KV.Key) {
-			continue
-		}
-		one := v1Pair(&e.KV, e.Deleted)
-		if e.Deleted {
-			one = map[string]any{"deleted": true, "mod": e.KV.Mod}
-			text(one, "key", e.KV.Key)
-		}
-		out = append(out, one)
-	}
-	if len(out) == 0 {
+	if !concerns(r, keys) {
 		return nil
 	}
-	line, err := json.Marshal(out)
-	if err == nil {
-		_, err = fmt.Fprintf(x.w, "id: %s\ndata: %s\n\n", id, line)
+	out, written := v1Writer{to: x.w}, 0
+	out.printf("id: %s\ndata: [", id)
+	for i := range r.Events {
+		if e := &r.Events[i]; keys.Contains(e.KV.Key) {
+			out.separate(written)
+			out.event(e)
+			written++
+		}
 	}
-	return err
+	out.printf("]\n\n")
+	return out.flush()
 }
 
 // evidence lists what replicas hold against others. An item that is signed convinces
@@ -437,7 +428,11 @@ func (x *v1) evidence() error {
 	for _, e := range x.c.Evidence(x.r.Context(), x.c.Probe(x.r.Context())) {
 		one := map[string]any{"id": e.ID.String(), "replica": e.Culprit, "charge": e.Charge.String(), "seen_by": e.Seen, "proven": e.Proven()}
 		if e.Item != nil {
-			one["item"] = base64.StdEncoding.EncodeToString(e.Item.Encode())
+			item := e.Item.Encode()
+			if err := reserve(x.r.Context(), 4*len(item)); err != nil {
+				return err
+			}
+			one["item"] = base64.StdEncoding.EncodeToString(item)
 		}
 		list = append(list, one)
 	}

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -40,6 +40,10 @@ func checkTransactionsAcross(t *testing.T, direct *client.Client, a, b, c string
 	post(b, `{"then":[{"key":"k"},{"key":"k","table":"t"}]}`, 404, "does not exist")
 	post(b, `{"tokens":{"a":"token"}}`, 400, "not another keyspace")
 	post(b, `{"tokens":{"c":"`+strings.Repeat("t", maxHeader)+`"}}`, 400, "longer than 64 KiB")
+	for _, repeated := range []string{`{"if":[{"key":"x","mod":99}],"if":[]}`, `{"else":null,"ELſE":[]}`,
+		`{"then":[{"key":"a","\u006bey":"b"}]}`, `{"tokens":{"c":"1","c":"2"}}`} {
+		post(b, repeated, 400, "more than once", "not done")
+	}
 	many := `{"key":"k"}`
 	for i := range 32 {
 		many += fmt.Sprintf(`,{"key":"k","table":"t%d"}`, i)
@@ -107,14 +111,14 @@ func TestLongAnswerOfATransactionIsReservedAndStreamed(t *testing.T) {
 	const reads = 8
 	value := strings.Repeat("v", smallAnswer)
 	replies := slices.Repeat([]kv.Reply{kv.RangeReply{KVs: []kv.KV{{Value: []byte(value)}}}}, reads)
-	w, memory := &longestWrite{ResponseRecorder: httptest.NewRecorder()}, &reservation{parent: newBudget(1 << 30)}
-	call := &v1{w: w, r: httptest.NewRequestWithContext(context.WithValue(t.Context(), reservationKey{}, memory), "POST", "/v1/txn", nil)}
+	w, held := &longestWrite{ResponseRecorder: httptest.NewRecorder()}, &reservation{parent: newBudget(1 << 30)}
+	call := &v1{w: w, r: httptest.NewRequestWithContext(memory.WithMeter(t.Context(), held), "POST", "/v1/txn", nil)}
 	if err := call.tellTxn(kv.TxnReply{Replies: append(replies, kv.RangeReply{More: true})}, 7); err != nil {
 		t.Fatal(err)
 	}
 	want := `{"results":[` + strings.Repeat(`{"create":0,"key":"","mod":0,"value":"`+value+`","version":0},`, reads) + `{"cut":true}],"revision":7,"succeeded":false}` + "\n"
-	if w.Body.String() != want || w.bytes > 2*smallAnswer || memory.size() != reads*smallAnswer {
-		t.Errorf("%d bytes are reserved, and %d are written at once: %.200s", memory.size(), w.bytes, w.Body)
+	if w.Body.String() != want || w.bytes > 2*smallAnswer || held.size() != reads*smallAnswer {
+		t.Errorf("%d bytes are reserved, and %d are written at once: %.200s", held.size(), w.bytes, w.Body)
 	}
 	if got := w.Header().Get("Content-Type"); got != "application/json" {
 		t.Errorf("the content type is %q", got)

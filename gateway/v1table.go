@@ -74,7 +74,8 @@ func (x *v1) watchTable(t *client.Table, keys kv.Interval, from int64) error {
 					cancel(err)
 					return
 				}
-				changes <- r // batchRevisions receives until the close
+				holds(ctx, sizeOf(r.Revision)) // until it is sent; the watch has had room for it
+				changes <- r                   // batchRevisions receives until the close
 			}
 		}()
 		go batchRevisions(ctx, changes, batches)
@@ -120,6 +121,9 @@ func (x *v1) streamTable(ctx context.Context, t *client.Table, keys kv.Interval,
 			}
 		case batch := <-batches:
 			cursor, err = batch[len(batch)-1].Cursor, x.sendRevisions(ctx, keys, batch)
+			for _, r := range batch {
+				holds(ctx, -sizeOf(r.Revision))
+			}
 		}
 		if err == nil && x.streaming {
 			err = http.NewResponseController(x.w).Flush()

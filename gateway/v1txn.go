@@ -1,69 +1,33 @@
 package gateway
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
 
 	"github.com/tagma-db/tagma/internal/base/txnparts"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 // v1Op is an operation of a transaction, or one of its conditions.
 type v1Op struct {
-	Key     string  `json:"key"`
-	Key64   []byte  `json:"key64"`
-	Value   *string `json:"value"`
-	Value64 []byte  `json:"value64"`
-	Mod     *int64  `json:"mod"`    // a condition: the revision of the newest put, 0 for none
-	Delete  bool    `json:"delete"` // with a key alone: read it
+	Key     string
+	Key64   []byte
+	Value   *string
+	Value64 []byte
+	Mod     *int64 // a condition: the revision of the newest put, 0 for none
+	Delete  bool   // with a key alone: read it
 
-	Keyspace *string `json:"keyspace"`
-	Table    *string `json:"table"`
+	Keyspace *string
+	Table    *string
 }
 
 // v1Tokens has the caller's token for each other keyspace, by name.
 type v1Tokens map[string]string
 
-// UnmarshalJSON implements json.Unmarshaler. It bounds the text before it builds a map.
-func (t *v1Tokens) UnmarshalJSON(text []byte) error {
-	if len(text) > maxHeader {
-		return errors.New("tokens is longer than 64 KiB")
-	}
-	return json.Unmarshal(text, (*map[string]string)(t))
-}
-
-// v1Ops is a list of a transaction. It is left as soon as it is too long: a few megabytes of
-// {} would take a hundred.
-type v1Ops []v1Op
-
-// UnmarshalJSON implements json.Unmarshaler.
-func (l *v1Ops) UnmarshalJSON(text []byte) error {
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.DisallowUnknownFields()
-	begin, err := d.Token()
-	if *l = nil; err != nil || begin == nil {
-		return err
-	} else if begin != json.Delim('[') {
-		return errors.New("if, then and else are lists")
-	}
-	for d.More() {
-		var one v1Op
-		if len(*l) == kv.TxnOpsCeiling {
-			return kv.CodeTooManyOps
-		} else if err := d.Decode(&one); err != nil {
-			return err
-		} else if err := one.check(); err != nil {
-			return err
-		}
-		*l = append(*l, one)
-	}
-	return nil
-}
+// v1Ops is a list of a transaction, with at most kv.TxnOpsCeiling entries.
+type v1Ops []*v1Op
 
 // check refuses what means two things: one of them would be left out.
 func (o *v1Op) check() error {
@@ -132,7 +96,7 @@ type v1Txn struct {
 func (in *v1Txn) parts(whole txnparts.Store) (txn txnparts.Txn, _ error) {
 	for i := range in.If {
 		c := kv.Compare{Interval: kv.Interval{Key: in.If[i].key()}, Relation: kv.Equal}
-		switch one := &in.If[i]; {
+		switch one := in.If[i]; {
 		case one.Mod != nil:
 			c.Target, c.Number = kv.TargetMod, *one.Mod
 		case one.Value != nil || one.Value64 != nil:
@@ -165,24 +129,45 @@ func (x *v1) txn() error {
 	if err := x.unconditional(); err != nil {
 		return err
 	}
-	var in v1Txn
-	d := json.NewDecoder(http.MaxBytesReader(x.w, x.r.Body, 2*kv.OpCeiling))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&in); err != nil {
-		return bad("the transaction cannot be read: %v", err)
-	} else if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return bad("unexpected data after the transaction; send one JSON object per request")
+	in, err := decodeTxn(http.MaxBytesReader(x.w, x.r.Body, 2*kv.OpCeiling))
+	if err != nil {
+		return err
 	}
 	txn, err := in.parts(x.ownStore())
 	if err != nil {
 		return err
 	}
-	reply, revision, err := x.runParts(&txn, in.Tokens)
+	var reply kv.TxnReply
+	var revision int64
+	err = x.g.process.reads.run(x.r.Context(), longReplies(&txn), func() (err error) {
+		reply, revision, err = x.runParts(&txn, in.Tokens)
+		return err
+	})
 	if err != nil {
 		return err
 	}
 	_ = x.tellTxn(reply, revision) // fails only if the caller has gone
 	return nil
+}
+
+// longReplies bounds the replies that can carry values: one from each keyspace or shard that is read.
+func longReplies(txn *txnparts.Txn) (replies int) {
+	reads := func(branch []kv.Op) (n int) {
+		for _, op := range branch {
+			if _, ok := op.(kv.Range); ok {
+				n++
+			}
+		}
+		return n
+	}
+	for _, p := range txn.Parts {
+		n := max(reads(p.Op.Then), reads(p.Op.Else))
+		if p.Store.Table == "" {
+			n = min(n, 1)
+		}
+		replies += n
+	}
+	return min(replies, twophase.MaxParts)
 }
 
 // tellTxn encodes one result at a time. Across shards they can have 64 MiB, and six times that as JSON.
@@ -193,38 +178,12 @@ func (x *v1) tellTxn(reply kv.TxnReply, revision int64) error {
 		}
 	}
 	x.w.Header().Set("Content-Type", "application/json")
-	text := []byte(`{"results":[`)
+	out := v1Writer{to: x.w}
+	out.printf(`{"results":[`)
 	for i, r := range reply.Replies {
-		result, err := encodeResult(r)
-		if err != nil {
-			return err
-		}
-		if i > 0 {
-			text = append(text, ',')
-		}
-		if text = append(text, result...); len(text) > smallAnswer {
-			if _, err := x.w.Write(text); err != nil {
-				return err
-			}
-			text = text[:0]
-		}
+		out.separate(i)
+		out.result(r)
 	}
-	_, err := fmt.Fprintf(x.w, `%s],"revision":%d,"succeeded":%t}`+"\n", text, revision, reply.Succeeded)
-	return err
-}
-
-// encodeResult returns the JSON for one operation of a transaction.
-func encodeResult(r kv.Reply) ([]byte, error) {
-	switch r := r.(type) {
-	case kv.RangeReply:
-		if len(r.KVs) > 0 {
-			return json.Marshal(v1Pair(&r.KVs[0], false))
-		} else if r.More { // it exists, but did not fit into the answer
-			return []byte(`{"cut":true}`), nil
-		}
-		return []byte("null"), nil
-	case kv.DeleteReply:
-		return fmt.Appendf(nil, `{"deleted":%d}`, r.Deleted), nil
-	}
-	return []byte("{}"), nil
+	out.printf(`],"revision":%d,"succeeded":%t}`+"\n", revision, reply.Succeeded)
+	return out.flush()
 }

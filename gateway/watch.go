@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -68,10 +69,11 @@ func (s *watchServer) Watch(stream grpc.BidiStreamingServer[pb.WatchRequest, pb.
 	w := &watches{g: s.g, who: who, told: told, feed: feed, stream: stream, all: map[int64]*watcher{}}
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	return w.resumable(w.run(ctx, receive(ctx, cancel, stream.Recv)))
+	requests, done := receive(ctx, cancel, stream.Recv)
+	return w.resumable(w.run(ctx, requests, done))
 }
 
-func (w *watches) run(ctx context.Context, requests <-chan *pb.WatchRequest) error {
+func (w *watches) run(ctx context.Context, requests <-chan *pb.WatchRequest, done func()) error {
 	ticker := time.NewTicker(w.g.o.ProgressInterval)
 	defer ticker.Stop()
 	rules := w.g.quorum.rules.unchanged()
@@ -97,6 +99,7 @@ func (w *watches) run(ctx context.Context, requests <-chan *pb.WatchRequest) err
 				continue
 			}
 			err = w.handle(ctx, r)
+			done()
 		case <-ctx.Done():
 			return asStatus(ctx, context.Cause(ctx))
 		}
@@ -286,7 +289,14 @@ func (w *watches) events(ctx context.Context, one *watcher, to int64) error {
 	}
 	var events []*mvccpb.Event
 	size := 0
+	held := memory.NewHold(ctx)
+	defer held.Release()
 	for _, r := range list {
+		if !concerns(r, one.interval) {
+			continue
+		} else if err := held.Add(sizeOf(r)); err != nil {
+			return err
+		}
 		for i := range r.Events {
 			if e := one.event(&r.Events[i]); e != nil {
 				events = append(events, e)

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/gorilla/websocket"
+	"google.golang.org/grpc/status"
+
+	"github.com/tagma-db/tagma/internal/base/memory"
 )
 
 var errNotJSON = errors.New("each message must be one JSON request")
@@ -39,12 +42,11 @@ func withWebSocket(calls http.Handler) http.Handler {
 		} else if cookie, err := r.Cookie("token"); err == nil && r.Header.Get("Authorization") == "" {
 			call.Header.Set("Authorization", cookie.Value)
 		}
-		s := &socket{conn: conn, header: http.Header{}}
+		s := &socket{conn: conn, header: http.Header{}, held: memory.NewHold(ctx)}
 		defer s.close(websocket.CloseNormalClosure, "")
-		many := r.URL.Path == "/v3/watch" || r.URL.Path == "/v3/lease/keepalive"
 		go func() {
 			defer cancel()
-			_ = requests.CloseWithError(s.forwardAll(ctx, requests, many)) // never fails
+			_ = requests.CloseWithError(s.forwardAll(ctx, requests, takesManyRequests(r))) // never fails
 		}()
 		calls.ServeHTTP(s, call)
 		s.Flush()
@@ -55,7 +57,8 @@ func withWebSocket(calls http.Handler) http.Handler {
 type socket struct {
 	conn    *websocket.Conn
 	header  http.Header
-	pending []byte // one response
+	pending []byte      // one response
+	held    memory.Hold // of the largest request so far, because the decoder keeps its buffer
 }
 
 // forwardAll passes on requests until the client leaves. Most calls take only one.
@@ -73,17 +76,21 @@ func (s *socket) forward(ctx context.Context, to io.Writer) error {
 	if err != nil {
 		return err
 	}
-	_, memory := reserveForCall(ctx)
-	defer memory.release()
-	text, err := io.ReadAll(meteredBody{io.NopCloser(message), memory})
+	parts, err := upload(ctx, message, -1, true, &s.held)
+	if errors.Is(err, errNoMemory) {
+		s.close(websocket.CloseTryAgainLater, memoryLimit.String())
+	} else if errors.Is(err, errExcessive) {
+		s.close(websocket.CloseMessageTooBig, status.Convert(err).Message())
+	}
 	if err != nil {
 		return err
 	}
+	text := bytes.Join(append(parts, []byte("\n")), nil)
 	if !json.Valid(text) { // a request that spans messages would escape the size limit
 		s.close(websocket.CloseInvalidFramePayloadData, errNotJSON.Error())
 		return errNotJSON
 	}
-	_, err = to.Write(append(text, '\n'))
+	_, err = to.Write(text)
 	return err
 }
 

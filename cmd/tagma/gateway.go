@@ -57,7 +57,7 @@ needs --user with a user who has the root role.`,
 			if len(o.Serve) > 0 && !cmd.Flags().Changed("listen") && !cmd.Flags().Changed("keyspace") {
 				o.Listen = ""
 			}
-			collectLess()
+			collectLess(o.HeapLimit())
 			return a.serveGateway(cmd.Context(), o, compaction, logs)
 		},
 	}

@@ -195,11 +195,11 @@ func withNext(err error) error {
 // collectLess trades memory for time: a gateway's live heap is small, so the
 // collector may wait for more garbage, but not beyond a limit that keeps a
 // loaded one small too. GOGC and GOMEMLIMIT overrule it.
-func collectLess() {
+func collectLess(limit int64) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(400)
 	}
 	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(512 << 20)
+		debug.SetMemoryLimit(limit)
 	}
 }

@@ -167,8 +167,9 @@ func (s *heavyServer) resumeQuietWatchers(t *testing.T) int64 {
 	return last
 }
 
-func (s *heavyServer) manyWatchers(t *testing.T) (filled int64) {
-	count := heavySize(50, 12_000)
+func (s *heavyServer) manyWatchers(t *testing.T) int64 { return s.watchEach(t, heavySize(50, 12_000)) }
+
+func (s *heavyServer) watchEach(t *testing.T, count int) (filled int64) {
 	var all []clientv3.WatchChan
 	s.measure(t, fmt.Sprintf("create %d watchers on one stream", count), func() {
 		for i := range count {

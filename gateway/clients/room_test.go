@@ -60,7 +60,7 @@ func rawCall(ctx context.Context, t *testing.T, address, method string, body io.
 }
 
 // TestUnreadAnswers: a client asks for all keys and reads no answer, and does so again whenever
-// it is cut off. Others are refused now and then, but stay connected, though they have sent much more.
+// it is cut off. It is refused before memory runs out. Others stay connected, though they have sent much more.
 func TestUnreadAnswers(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "demo")
 	startTagmaIn(t, dir)
@@ -75,9 +75,10 @@ func TestUnreadAnswers(t *testing.T) {
 	defer cancel()
 	alive, err := pb.NewLeaseClient(conn).LeaseKeepAlive(ctx)
 	check(t, err)
-	var cut atomic.Int64
+	var cut, refusals atomic.Int64
 	for range 8 {
 		go func() {
+			pace := time.Tick(time.Second)
 			for ctx.Err() == nil {
 				gone := make(chan struct{})
 				greedy := raw(func() { close(gone) })
@@ -88,6 +89,8 @@ func TestUnreadAnswers(t *testing.T) {
 						break
 					}
 					if refused = answer.Header.Get("Grpc-Status") != ""; refused {
+						refusals.Add(1)
+						<-pace
 						answer.Body.Close()
 					}
 				}
@@ -103,9 +106,10 @@ func TestUnreadAnswers(t *testing.T) {
 		_, err := honest.Put(ctx, &pb.PutRequest{Key: []byte("a")})
 		return err
 	}
-	for refused := false; cut.Load() < 4 || !refused; {
-		refused = put() != nil || refused
-		check(t, ctx.Err())
+	for pace := time.Tick(100 * time.Millisecond); cut.Load() < 4 || refusals.Load() == 0; <-pace {
+		if err := put(); err != nil && !errors.Is(err, rpctypes.ErrGRPCTimeout) && !errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests) {
+			t.Fatalf("another client's put: %v", err)
+		}
 	}
 	for put() != nil {
 		check(t, ctx.Err())

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -168,4 +170,27 @@ func TestCertificateWarnings(t *testing.T) {
 		install(t, server.File, ca)
 		expect(time.Minute, "cannot load the TLS certificate")
 	})
+}
+
+func checkReadiness(t *testing.T, c *client.Client) {
+	expired, renewed := validBetween(t, -2*time.Hour, -time.Hour), testcluster.NewCertificate(t)
+	s := run(t, c, Options{Cert: expired.File, Key: expired.KeyFile})
+	expect := func(path string, code int, want string) {
+		t.Helper()
+		for _, monitor := range []http.Handler{s.gateways.Monitor(), s.gateways[0].Monitor()} {
+			testcluster.Await(t, func() error {
+				w := httptest.NewRecorder()
+				monitor.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+				if w.Code != code || !strings.Contains(w.Body.String(), want) {
+					return fmt.Errorf("%s: %d %s", path, w.Code, w.Body)
+				}
+				return nil
+			})
+		}
+	}
+	expect("/readyz", 503, "[-]certificate failed: the TLS certificate expired at")
+	expect("/livez", 200, "ok")
+	must(t, os.Rename(renewed.File, expired.File))
+	must(t, os.Rename(renewed.KeyFile, expired.KeyFile))
+	expect("/readyz?verbose", 200, "[+]certificate ok")
 }

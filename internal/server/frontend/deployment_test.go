@@ -20,6 +20,7 @@ func TestDeployment(t *testing.T) {
 	t.Run("hosts", func(t *testing.T) { checkHosts(t, cluster.Client) })
 	t.Run("streams", func(t *testing.T) { checkStreams(t, cluster.Client) })
 	t.Run("handshakes", func(t *testing.T) { checkHandshakes(t, cluster.Client) })
+	t.Run("readiness", func(t *testing.T) { checkReadiness(t, cluster.Client) })
 	t.Run("authorities", func(t *testing.T) { checkAuthorities(t, cluster.Client) })
 }
 

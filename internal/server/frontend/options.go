@@ -74,6 +74,19 @@ func (o *Options) limits() (g gateway.Options, err error) {
 	return g, nil
 }
 
+// DefaultHeapLimit is the Go runtime's soft memory limit in a gateway process, in bytes.
+const DefaultHeapLimit = 512 << 20
+
+// HeapLimit lowers DefaultHeapLimit for a small MaxMemory, so that garbage does not outweigh the budget.
+func (o *Options) HeapLimit() int64 {
+	const own = 96 << 20 // for the links to the cluster, the hashing of passwords and the runtime
+	budget, err := memory.Parse(o.MaxMemory)
+	if err != nil { // Open reports an invalid size
+		return DefaultHeapLimit
+	}
+	return min(budget+own, DefaultHeapLimit)
+}
+
 // Local reports whether only this host can connect. It leaves invalid addresses to endpoints.
 func (o *Options) Local() bool {
 	all, _ := parseEndpoints(o.addresses())
