@@ -17,9 +17,9 @@ const clients = "../../../gateway/clients"
 
 var (
 	// longTests mostly wait for timers. They start first, so that none is left to run alone.
-	longTests = []string{"TestManual", "TestLeases", "TestRecipesThroughRestarts", "TestProgressIsTold", "TestConnections", "TestCrowdOfHalfRequests", "TestKeepAliveOnce"}
+	longTests = []string{"TestManual", "TestLeases", "TestBehindNginx", "TestRecipesThroughRestarts", "TestProgressIsTold", "TestConnections", "TestCrowdOfHalfRequests", "TestKeepAliveOnce"}
 	// overloadTests saturate the CPU or take gigabytes of memory, so they run one at a time.
-	overloadTests = []string{"TestGuesses", "TestNeighbours", "TestLongRanges", "TestUnreadAnswers", "TestHalfRequests", "TestHalfRequestsInJSON", "TestLongLists"}
+	overloadTests = []string{"TestResidentMemory", "TestGuesses", "TestNeighbours", "TestLongRanges", "TestUnreadAnswers", "TestHalfRequests", "TestHalfRequestsInJSON", "TestLongLists"}
 )
 
 // TestClients has etcd's clients use a gateway, and compares it with an etcd server. Each
