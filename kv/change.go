@@ -107,7 +107,7 @@ func (s *store) event(at Position, value []byte, prev bool) Event {
 	kind, _, key, far := splitChange(value)
 	e := Event{Deleted: kind == kindTombstone, KV: KV{Key: bytes.Clone(key), Mod: at.Revision}}
 	if !e.Deleted {
-		stored, ok := s.rows.Get(versionKey(stem(key), at.Revision, at.Sub, kind))
+		stored, ok := s.borrow(versionKey(stem(key), at.Revision, at.Sub, kind))
 		if !ok {
 			panic("kv: a version row is missing")
 		}

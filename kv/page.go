@@ -31,11 +31,19 @@ type borrowingRows interface {
 	Borrow(key []byte) (value []byte, ok bool)
 }
 
+// borrow is Get for a value that is needed only until the next call of the rows.
+func (s *store) borrow(key []byte) (value []byte, ok bool) {
+	if rows, ok := s.rows.(borrowingRows); ok {
+		return rows.Borrow(key)
+	}
+	return s.rows.Get(key)
+}
+
 // readPage answers a Range whose revision has been checked.
 func (s *store) readPage(op Range) *page {
 	p := &page{store: s, op: op}
 	s.visitRange(op, func(r row) bool {
-		if !op.CountOnly && !p.tail.More {
+		if !op.CountOnly && !p.tail.More && !s.skips(&p.op, &r) {
 			p.offer(r)
 		}
 		if p.full() {
@@ -84,8 +92,8 @@ func (p *page) offer(r row) {
 func (p *page) farValue(r row) []byte {
 	s := p.store
 	get := s.rows.Get
-	if rows, ok := s.rows.(borrowingRows); ok && p.size() >= cachedPageBytes {
-		get = rows.Borrow
+	if p.size() >= cachedPageBytes {
+		get = s.borrow
 	}
 	return farValue(get(appendChangeKey(s.scratch(changeSize), r.mod, r.sub)))
 }

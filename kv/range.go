@@ -27,14 +27,21 @@ func (s *store) answerRange(op Range) Reply {
 
 // rangeKeys is answerRange in any order, also within a transaction.
 func (s *store) rangeKeys(op Range) RangeReply {
-	p := picker{store: s, op: op}
+	p, short := picker{store: s, op: op}, s.newShortlist(op)
 	s.visitRange(op, func(r row) bool {
 		p.count++
-		if !op.CountOnly {
+		switch {
+		case op.CountOnly, s.skips(&op, &r):
+		case short != nil:
+			short.offer(r)
+		default:
 			p.offer(r)
 		}
 		return !p.full()
 	})
+	if short != nil {
+		short.drain(p.offer)
+	}
 	p.fetch()
 	s.room -= p.size
 	return p.reply()
