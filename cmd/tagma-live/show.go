@@ -27,6 +27,7 @@ type show struct {
 	kill          bool
 
 	megabytes, value, changed int // of a restore
+	keys                      int // that a scan passes
 }
 
 // scenario runs on a new cluster and returns its figures, also with a violation.
@@ -49,6 +50,7 @@ func showCmd() *cobra.Command {
 	flags.IntVar(&s.megabytes, "megabytes", 100, "`number` of megabytes of random values")
 	flags.IntVar(&s.value, "value", 1000, "`bytes` of each value")
 	flags.IntVar(&s.changed, "changed", 1, "`percentage` of the keys that are overwritten after the backup")
+	flags.IntVar(&s.keys, "keys", 200_000, "`number` of keys that each scan passes")
 	add := func(name, short string, run func(context.Context) (string, error), uses ...string) {
 		cmd := &cobra.Command{Use: name, Short: short, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 			if s.rounds < 1 || s.time < time.Second {
@@ -71,6 +73,7 @@ func showCmd() *cobra.Command {
 	add("table", "Compare puts into a table with puts into a keyspace", s.on(s.table), "time", "profiles")
 	add("zones", "Measure latency across four zones; distance causes no view change", s.zones, "time")
 	add("restore", "Measure for how long a restore makes a keyspace unavailable", s.on(s.restore), "megabytes", "value", "changed", "profiles", "time")
+	add("scans", "Measure a light client's latency beside another key's scans", s.on(s.scans), "keys", "time", "profiles")
 	add("sync", "No write is acknowledged before it is synced (needs strace)", s.on(showSync))
 	add("full", "A full disk refuses writes and recovers (needs root, for a tmpfs)", s.onDisk(1500<<20, fillDisk))
 	return root

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -194,6 +195,19 @@ func (r *run) scans() step {
 				}
 			})
 		}
+		callers.Go(func() {
+			for err := error(nil); err == nil; {
+				_, _, err = r.reader.Keyspace(r.shop.name).Txn(bursting, expensiveScan)
+			}
+		})
 		return r.bank.scan(ctx, via)
 	}
 }
+
+// expensiveScan counts, sorts and filters a keyspace so often that even a small one puts the key
+// in debt. Beside writes, the client often has to order it.
+var expensiveScan = kv.Txn{Then: slices.Repeat([]kv.Op{
+	kv.Range{Interval: allKeys, CountOnly: true},
+	kv.Range{Interval: allKeys, SortBy: kv.TargetMod, Descending: true, Limit: 1, KeysOnly: true},
+	kv.Range{Interval: allKeys, MinMod: 1 << 62},
+}, kv.MaxTxnOps/3)}
