@@ -1,6 +1,7 @@
 package host
 
 import (
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -80,6 +81,16 @@ func (p Plane) SetWall(wall int64) {
 func (p Plane) TakeTraffic() (total int64, byPosition map[uint64]int64) {
 	t := p.exec.TakeTraffic()
 	return t.Total, t.ByPosition
+}
+
+// OnWork names the function that is told, in cost units, of the work that a client causes beyond
+// that of plain operations: scans, long results and proofs. It is called inside a round.
+func (p Plane) OnWork(charge func(client auth.PublicKey, units int)) { p.exec.OnWork(charge) }
+
+// SetContention names the function that says whether a client shares the node with others. Its long
+// scans must then be ordered.
+func (p Plane) SetContention(contended func(client auth.PublicKey) bool) {
+	p.exec.SetContention(contended)
 }
 
 // Retired reports whether the replica knows that it is no longer a member.

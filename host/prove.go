@@ -175,6 +175,7 @@ func (p *prover) start(r proofRequest, concurrent bool) {
 		answer.Newest = newest
 	}, func() {
 		p.queue.running, p.queue.debt = false, p.queue.debt+read.Cost()
+		p.exec.Charge(r.Principal, read.Cost()/64)
 		p.send(r.Principal, r.nonce, answer)
 		p.serve()
 	})

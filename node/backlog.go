@@ -1,8 +1,10 @@
 package node
 
 import (
+	"bytes"
 	"slices"
 
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -13,7 +15,7 @@ const (
 	backlogBytes = 1 << 20
 )
 
-// backlogs holds the requests that wait for their client's share. They wait here and not in the
+// backlogs holds the requests and reads that wait for their client's share. They wait here and not in the
 // inbox, because the primary may order one earlier: its slot must then find the body at once.
 type backlogs struct {
 	byClient map[transport.Key]*backlog // none is empty
@@ -24,14 +26,34 @@ type backlog struct {
 	client   transport.Key
 	requests []parked // oldest first
 	size     int      // their bytes
+	held     bool     // the inbox keeps the client's frames until this is empty
 }
 
 type parked struct {
-	received transport.Received
+	received transport.Received // zero if it came through a coordinator
 	frame    *wire.Frame
 }
 
 func (q *backlog) full() bool { return len(q.requests) >= backlogCount || q.size >= backlogBytes }
+
+func (p parked) isRequest() bool { return pbft.Kind(p.frame.Kind) == pbft.KindRequest }
+
+// repeats reports whether both are the same frame from the same connection.
+func (p parked) repeats(other parked) bool {
+	return p.received.From == other.received.From && bytes.Equal(p.frame.Raw(), other.frame.Raw())
+}
+
+// admitted returns the position of the call that may begin, or -1. That is the oldest, except that
+// reads pass the requests that wait for the in-flight quota.
+func (q *backlog) admitted(admits func(transport.Key, *wire.Frame) bool) int {
+	if admits(q.client, q.requests[0].frame) {
+		return 0
+	}
+	if at := slices.IndexFunc(q.requests, func(p parked) bool { return !p.isRequest() }); at > 0 && admits(q.client, q.requests[at].frame) {
+		return at
+	}
+	return -1
+}
 
 // add appends a request to its client's backlog, and reports whether that is full. One that was
 // full already drops the request: the inbox forgets its hold on a client that disconnects, which
@@ -48,11 +70,11 @@ func (b *backlogs) add(client transport.Key, p parked) (full bool) {
 	return q.full()
 }
 
-// next removes the oldest request of the first client in turn that admits it.
+// next removes the admitted call of the first client in turn that has one.
 func (b *backlogs) next(admits func(transport.Key, *wire.Frame) bool) (client transport.Key, p parked, ok bool) {
 	for turn, q := range b.turns {
-		if admits(q.client, q.requests[0].frame) {
-			return q.client, b.remove(turn, 0), true
+		if at := q.admitted(admits); at >= 0 {
+			return q.client, b.remove(turn, at), true
 		}
 	}
 	return client, p, false

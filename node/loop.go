@@ -159,6 +159,7 @@ func (n *Node) round(ended *syncResult) error {
 	if err := d.checkSpace(); err != nil {
 		return d.failed(err)
 	}
+	n.scheduler.beginRound()
 	n.core.Begin(n.now(), time.Now().UnixMilli(), d.full)
 	if late, ok := n.cpu.result(); ok {
 		n.core.Waited(pbft.Ticks(late / tick))
@@ -255,6 +256,16 @@ func (n *Node) deliver(r transport.Received, f *wire.Frame) bool {
 	}
 	n.monitor.etcd.received.Add(float64(len(r.Frame)))
 	return n.core.Receive(auth.PublicKey(key), f)
+}
+
+// forwarded implements multihost.Options.Forwarded.
+func (n *Node) forwarded(client auth.PublicKey, f *wire.Frame) {
+	n.scheduler.forwarded(transport.Key(client), f, n)
+}
+
+// deliverForwarded implements receiver.
+func (n *Node) deliverForwarded(client transport.Key, f *wire.Frame) {
+	n.scheduler.fromClient(client, f, n.core)
 }
 
 // misses implements receiver.

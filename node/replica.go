@@ -72,6 +72,9 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 		r.failure = n.folder.replaced(r.cfg.Members)
 	case err != nil:
 		r.failure = errors.Join(err, o.Store.Err())
+	default:
+		r.host.Plane().OnWork(n.scheduler.charge)
+		r.host.Plane().SetContention(n.scheduler.contended)
 	}
 	return r.host, r.failure
 }

@@ -30,7 +30,7 @@ const maxWasteDebt = time.Second / wasteShare
 //   - Replicas come first, then clients, each for a bounded time slice. Votes and
 //     timers therefore never wait long for clients.
 //   - Connections that mostly send useless frames come last and share 1% of the time.
-//   - A request beyond its client's share waits in a backlog, until shares admits it
+//   - A request or read beyond its client's share waits in a backlog, until shares admits it
 //     or a replica misses it.
 //
 // Frames that are not taken stay in the inbox, which pushes back on their sender.
@@ -46,12 +46,16 @@ type scheduler struct {
 	backlogs backlogs
 	current  requestID           // being delivered
 	answered func(time.Duration) // receives the latency of each request
+
+	chargedAt time.Time // when the round began, or its last work was charged
 }
 
 // receiver is what the scheduler passes frames to.
 type receiver interface {
 	// deliver handles one frame, which is nil if it does not decode, and reports whether it was worth its cost.
 	deliver(transport.Received, *wire.Frame) (useful bool)
+	// deliverForwarded handles a frame that a client has sent through a coordinator.
+	deliverForwarded(transport.Key, *wire.Frame)
 	// misses reports whether a replica would otherwise fetch this request from a peer.
 	misses(*wire.Frame) bool
 }
@@ -118,20 +122,72 @@ func (s *scheduler) slice(rank transport.Rank, batch int, limit time.Duration, t
 	}
 }
 
-// park puts a request into its client's backlog, if it must wait. A wasteful connection gets
+// isCall reports whether a frame from a client counts towards its share.
+func isCall(f *wire.Frame) bool {
+	kind := pbft.Kind(f.Kind)
+	return kind == pbft.KindRequest || kind == pbft.KindRead || control.ReadsState(f)
+}
+
+// admitsAt returns the test of whether a client's share has room for a call.
+func (s *scheduler) admitsAt(now time.Time) func(transport.Key, *wire.Frame) bool {
+	return func(client transport.Key, f *wire.Frame) bool { return s.admits(client, f, now) }
+}
+
+func (s *scheduler) admits(client transport.Key, f *wire.Frame, now time.Time) bool {
+	return s.shares.admitsWork(client, now) && (pbft.Kind(f.Kind) != pbft.KindRequest || s.shares.admits(client, costOf(f), now))
+}
+
+// mustWait reports whether a frame that has just come belongs in its client's backlog. A read passes
+// only requests that could not begin either, or a client's new reads would starve its older calls.
+func (s *scheduler) mustWait(client transport.Key, p parked, to receiver) bool {
+	if !isCall(p.frame) {
+		return false
+	}
+	q, now := s.backlogs.byClient[client], time.Now()
+	behind := q != nil && (p.isRequest() || q.admitted(s.admitsAt(now)) >= 0)
+	return (behind || !s.admits(client, p.frame, now)) && !to.misses(p.frame)
+}
+
+// park puts a call into its client's backlog, if it must wait. A wasteful connection gets
 // no further until that is empty, or its junk would be handled outside its time slice.
 func (s *scheduler) park(p parked, rank transport.Rank, to receiver) bool {
-	if pbft.Kind(p.frame.Kind) != pbft.KindRequest {
-		return false
-	}
 	client := p.received.From.Key()
-	if s.backlogs.byClient[client] == nil && s.shares.admits(client, costOf(p.frame), time.Now()) || to.misses(p.frame) {
+	if !s.mustWait(client, p, to) {
 		return false
 	}
-	if full := s.backlogs.add(client, p); full || rank == transport.Wasteful {
+	if q := s.backlogs.byClient[client]; q != nil && slices.ContainsFunc(q.requests, p.repeats) {
+		s.inbox.Judge(p.received, false)
+	} else if full := s.backlogs.add(client, p); full || rank == transport.Wasteful {
+		s.backlogs.byClient[client].held = true
 		s.inbox.Hold(client, true)
 	}
 	return true
+}
+
+// forwarded delivers or parks a frame that came through a coordinator, whose link also carries votes
+// and cannot be held. It drops what finds no room, or would keep the client's own connections held.
+func (s *scheduler) forwarded(client transport.Key, f *wire.Frame, to receiver) {
+	p, q := parked{frame: f}, s.backlogs.byClient[client]
+	if !s.mustWait(client, p, to) {
+		to.deliverForwarded(client, f)
+	} else if q == nil || !q.held && !slices.ContainsFunc(q.requests, p.repeats) {
+		s.backlogs.add(client, p)
+	}
+}
+
+// beginRound starts the clock for the work of a round.
+func (s *scheduler) beginRound() { s.chargedAt = time.Now() }
+
+// contended reports whether other clients use the node too.
+func (s *scheduler) contended(client auth.PublicKey) bool {
+	return s.shares.hasRival(s.shares.accounts[transport.Key(client)], s.chargedAt)
+}
+
+// charge counts work that a host has just done for a client.
+func (s *scheduler) charge(client auth.PublicKey, units int) {
+	now := time.Now()
+	s.shares.charge(transport.Key(client), units, now.Sub(s.chargedAt), now)
+	s.chargedAt = now
 }
 
 // release delivers the parked requests that replicas have come to miss since they heard
@@ -140,7 +196,11 @@ func (s *scheduler) release(to receiver, heard bool) (count int) {
 	deliver := func(client transport.Key, p parked, ok bool) bool {
 		if ok {
 			count++
-			s.inbox.Judge(p.received, to.deliver(p.received, p.frame))
+			if p.received.From == nil {
+				to.deliverForwarded(client, p.frame)
+			} else {
+				s.inbox.Judge(p.received, to.deliver(p.received, p.frame))
+			}
 			if s.backlogs.byClient[client] == nil {
 				s.inbox.Hold(client, false)
 			}
@@ -153,7 +213,7 @@ func (s *scheduler) release(to receiver, heard bool) (count int) {
 	began := time.Now()
 	for now, more := began, true; more && now.Sub(began) < clientTime; now = time.Now() {
 		s.shares.settle(now)
-		more = deliver(s.backlogs.next(func(client transport.Key, f *wire.Frame) bool { return s.shares.admits(client, costOf(f), now) }))
+		more = deliver(s.backlogs.next(s.admitsAt(now)))
 	}
 	return count
 }
@@ -165,14 +225,17 @@ func (s *scheduler) due() bool {
 	}
 	now := time.Now()
 	s.shares.settle(now)
-	return slices.ContainsFunc(s.backlogs.turns, func(q *backlog) bool { return s.shares.admits(q.client, costOf(q.requests[0].frame), now) })
+	return slices.ContainsFunc(s.backlogs.turns, func(q *backlog) bool { return q.admitted(s.admitsAt(now)) >= 0 })
 }
 
-// fromClient passes a client's frame to a host, and counts it if it is a new request.
+// fromClient passes a client's frame to a host, and counts it if it is a read or a new request.
 func (s *scheduler) fromClient(client transport.Key, f *wire.Frame, to *multihost.Node) (useful bool) {
 	thread, number, ok := pbft.RequestOf(f)
 	id, now := requestID{thread, number}, time.Now()
 	fresh := ok && s.shares.begin(client, id, costOf(f), now)
+	if fresh || !ok && isCall(f) {
+		s.shares.visit(client).call(now)
+	}
 	s.current = id
 	useful = to.Receive(auth.PublicKey(client), f)
 	s.current = requestID{}
@@ -189,6 +252,8 @@ func (s *scheduler) toClient(client transport.Key, f *wire.Frame) {
 		if latency, ok := s.shares.end(client, id, id != s.current, time.Now()); ok { // an immediate reply is cached, or a refusal
 			s.answered(latency)
 		}
+	} else if x := s.shares.accounts[client]; x != nil && pbft.Kind(f.Kind) == pbft.KindReadAnswer {
+		x.answer(time.Now())
 	} else if f.Kind == control.Kind { // a refusal by a node that does not host the group
 		s.shares.end(client, s.current, false, time.Now())
 	}

@@ -24,9 +24,13 @@ func (r *recorder) deliver(_ transport.Received, f *wire.Frame) bool {
 	return true
 }
 
+func (r *recorder) deliverForwarded(_ transport.Key, f *wire.Frame) {
+	r.deliver(transport.Received{}, f)
+}
+
 func (r *recorder) misses(f *wire.Frame) bool {
-	_, number, _ := pbft.RequestOf(f)
-	return number == r.missed
+	_, number, ok := pbft.RequestOf(f)
+	return ok && number == r.missed
 }
 
 // overQuota returns a scheduler to which a client that is over its quota sends requests and then

@@ -42,12 +42,14 @@ const (
 	paceCost = 4 << 20
 )
 
-// shares decides when a client's next request may be ordered, so that clients share the group
-// by cost. It reads no clock. A client that is alone never waits. Beside others, two rules apply:
+// shares decides when a client's next call may begin, so that clients share the group
+// by cost. It reads no clock. A client that is alone never waits. Beside others, these rules apply:
 //
 //   - The in-flight quota gives every client the same window.
 //   - A request above quotaCost can overdraw that window, and leaves a debt. As in start-time
 //     fair queueing, the next such request waits until the others have been served as much.
+//   - Scans and long results leave a debt of time, during which all the client's calls yield to
+//     clients with less debt. After such work, it has only one expensive call under way.
 //
 // A client that waits for each reply leaves the group idle in between, so that waiting for it
 // has a price. The group is kept for it for at most twice the time that its requests take, which is
@@ -55,7 +57,7 @@ const (
 // lost in queues, which is little if the group has capacity to spare.
 type shares struct {
 	accounts map[transport.Key]*account // at most one for each allowed key
-	recent   []*account                 // that sent requests, newest first; at most maxRivals
+	recent   []*account                 // that made calls, newest first; at most maxRivals
 	latency  time.Duration              // the best of recent requests
 	virtual  int64                      // the highest start of an answered request
 
@@ -72,6 +74,8 @@ type shares struct {
 
 // account is what shares knows of one client.
 type account struct {
+	work
+
 	requests map[requestID]request // unanswered; at most maxInFlight
 	inFlight int                   // their cost
 	served   int64                 // the cost of all its requests, on the scale of shares.virtual
@@ -209,6 +213,7 @@ func (s *shares) end(client transport.Key, id requestID, ordered bool, now time.
 		return 0, false
 	}
 	x.at = now
+	x.answer(now)
 	x.inFlight -= r.cost
 	delete(x.requests, id)
 	if !ordered {

@@ -96,14 +96,14 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 	rows := t.metered(q.Keyspace)
 	call := x.authority().orderedCall(t, q)
 	var w wire.Writer
-	left, first, ops := pbft.MaxResult-4*q.Count, true, x.orderedOps
+	left, begun, ops := pbft.MaxResult-4*q.Count, 0, x.orderedOps
 	cost, replaced := t.cost, t.replaced // what stands before it in the batch cuts no request short
 	q.Each(func(op []byte) {
-		if !first && (t.cost-cost > maxCost || t.replaced-replaced > maxReplaced || len(w.B) > maxAnswers) {
+		if begun > 0 && (t.endsRequest(q, begun, t.cost-cost) || t.replaced-replaced > maxReplaced || len(w.B) > maxAnswers) {
 			pbft.EncodeLeftOut(&w)
 			return
 		}
-		first = false
+		begun++
 		call.Op = op
 		var result []byte
 		var status pbft.ReplyStatus
@@ -129,6 +129,7 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 	}
 	result := pbft.Reply{Status: pbft.Done, Seq: pbft.Seq(x.state.Seq), Digest: pbft.ResultDigest(w.B), Full: true, Result: w.B}
 	s.save(space, q, &result, x.state.Time, t.present)
+	x.Charge(q.Client, extraWork(t.cost-cost, begun, len(q.Frame().Raw())))
 	x.reply(q, result)
 }
 

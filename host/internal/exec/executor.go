@@ -72,6 +72,10 @@ type Executor struct {
 	epoch directory.Epoch
 	out   Outcome // its slices are reused
 
+	onWork    func(auth.PublicKey, int) // see OnWork; may be nil
+	contended func(auth.PublicKey) bool // see SetContention; may be nil
+	reserved  map[auth.PublicKey]bool   // the listed clients that have had their readReserve in this round
+
 	readsLeft           int    // what reads may still cost in this round
 	orderedOps, readOps uint64 // see Operations
 	traffic             Traffic

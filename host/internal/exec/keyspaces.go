@@ -236,7 +236,7 @@ func (x *Executor) Usage(client auth.PublicKey, keyspace []byte) (control.UsageR
 	}
 	t := x.track()
 	k := t.describeKeyspace(sha256.Sum256(keyspace))
-	x.readsLeft -= seekCost + t.cost
+	x.chargeQuery(client, seekCost+t.cost)
 	quota := x.authority().newCall(keyspace, client, t.version).Limits.QuotaBytes
 	if x.BlockingQuota(client, keyspace) != nil { // gateways of every release raise their alarm if no room is left
 		quota = max(k.Bytes, 1)

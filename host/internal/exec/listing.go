@@ -45,7 +45,7 @@ func (c *controlled) readListing(client auth.PublicKey, op []byte) pbft.ReadItem
 	}
 	t := c.x.track()
 	result := c.answerListing(t, client, op)
-	c.x.readsLeft -= seekCost + t.cost
+	c.x.chargeQuery(client, seekCost+t.cost)
 	if result == nil {
 		return pbft.ReadItem{Kind: pbft.ReadRefused}
 	}

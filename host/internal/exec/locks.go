@@ -66,7 +66,7 @@ func (x *Executor) ListLocks(asker auth.PublicKey, now int64, owner func(keyspac
 	}
 	visible := func(keyspace string) bool { return operator || client.May([]byte(keyspace), 0) }
 	locks, cost := x.searchLocks(now)
-	x.readsLeft -= cost
+	x.chargeQuery(asker, cost)
 	for _, l := range locks {
 		if len(list) < control.MaxLocks && visible(l.Keyspace) {
 			if l.AwaitedGroup = owner([]byte(l.Awaited)); !visible(l.Awaited) {

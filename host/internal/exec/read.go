@@ -16,7 +16,7 @@ import (
 const MaxReadCost = 1 << 18
 
 // BeginRound renews the budget for unordered reads.
-func (x *Executor) BeginRound() { x.readsLeft = MaxReadCost }
+func (x *Executor) BeginRound() { x.readsLeft, x.reserved = MaxReadCost, nil }
 
 // Read answers a read from the state executed here (docs/internals/protocol/reads.md). It leaves no trace: no row, record or session.
 // self is the replica's seat, which decides which results it sends. Unless the reason is
@@ -66,6 +66,11 @@ func (x *Executor) readAll(d *pbft.DueRead, items []pbft.ReadItem, self int) {
 	}
 	call := x.authority().newCall(d.Read.Keyspace, d.Client, t.version)
 	longest, room, ops := d.Read.Longest(self), pbft.MaxResult, x.readOps
+	if x.contended != nil && x.contended(d.Client) {
+		rows.maxSteps = maxContendedScan
+	}
+	x.reserveReads(d.Client)
+	budget, hashed := x.readsLeft, 0
 	for i, op := range d.Read.Ops {
 		item := &items[i]
 		call.Op = op
@@ -74,6 +79,7 @@ func (x *Executor) readAll(d *pbft.DueRead, items []pbft.ReadItem, self int) {
 			continue
 		}
 		x.readOps++
+		hashed += len(result)
 		item.Digest = pbft.ResultDigest(result)
 		if item.Full = len(result) <= min(longest, room); item.Full {
 			item.Result = result
@@ -83,18 +89,23 @@ func (x *Executor) readAll(d *pbft.DueRead, items []pbft.ReadItem, self int) {
 	if x.readOps > ops {
 		x.traffic.count(rows.scoped, x.readOps-ops, t.cost)
 	}
+	x.Charge(d.Client, extraWork(max(budget-x.readsLeft, hashed/64), len(items), 0))
 }
 
 func (x *Executor) readOne(reader machine.Reader, rows *readOnly, call machine.Call) ([]byte, uint64, pbft.ReadKind) {
+	if rows.tooLong() { // the operations after a long scan are often alike
+		return nil, 0, pbft.ReadRefused
+	}
 	if x.readsLeft < 0 {
 		return nil, 0, pbft.ReadRetry
 	}
+	rows.steps = 0
 	alone := x.readsLeft == MaxReadCost
 	result, version, ok := reader.Read(rows, call)
 	switch {
 	case rows.ledger.Waited():
 		return nil, 0, pbft.ReadRetry
-	case !ok, rows.wrote, len(result) > pbft.MaxResult-4, x.readsLeft < 0 && alone:
+	case !ok, rows.wrote, rows.tooLong(), len(result) > pbft.MaxResult-4, x.readsLeft < 0 && alone:
 		return nil, 0, pbft.ReadRefused
 	case x.readsLeft < 0:
 		return nil, 0, pbft.ReadRetry
@@ -123,6 +134,7 @@ func (x *Executor) GuardProof(q *control.Query) (refusal *control.Proof, cost in
 	case !ok:
 		refusal = &control.Proof{Status: control.ProofRefused, Body: body[:min(len(body), control.MaxProofRefusal)]}
 	}
+	x.Charge(q.Principal, extraWork(MaxReadCost-left, 1, 0))
 	return refusal, 64 * (MaxReadCost - left)
 }
 

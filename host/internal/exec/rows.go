@@ -97,6 +97,8 @@ type scoped struct {
 	buffer []byte
 	budget *int // if not nil, scans also draw on it and end when it is used up
 
+	steps, maxSteps int // with a budget, scans also end beyond maxSteps rows, unless that is 0
+
 	usage *usage // if not nil, it accounts for the writes
 }
 
@@ -118,7 +120,7 @@ func (s *scoped) Borrow(key []byte) ([]byte, bool) {
 	return value, ok
 }
 
-// Peek is Get at no cost, for package directory.
+// Peek is Get at no cost, for packages directory and kv.
 func (s *scoped) Peek(key []byte) ([]byte, bool) { return s.store.Get(s.key(key)) }
 
 // length is the size of a row. It costs what reading the row does.
@@ -233,5 +235,8 @@ func (s *scoped) charge(cost int) bool {
 		return true
 	}
 	*s.budget -= cost
-	return *s.budget >= 0
+	s.steps++
+	return *s.budget >= 0 && !s.tooLong()
 }
+
+func (s *scoped) tooLong() bool { return s.maxSteps > 0 && s.steps > s.maxSteps }

@@ -54,7 +54,8 @@ func TestRewritesOfALargeRoleNarrowASplit(t *testing.T) {
 	}
 	x.order(directory.SplitShard{Levels: 2})
 	x.until("the rows after the role", func() bool { return bytes.Compare(x.progress().copy.Cursor, []byte{9}) > 0 })
-	x.ask(x.next(x.root, 2, slices.Repeat([][]byte{grant([]byte("k")).Encode()}, 32)...))
+	rewrites := slices.Repeat([][]byte{grant([]byte("k")).Encode()}, 8) // more would end the request
+	x.batch(x.next(x.root, 2, rewrites...), x.next(x.root, 2, rewrites...), x.next(x.root, 2, rewrites...), x.next(x.root, 2, rewrites...))
 	if x.finish(); len(x.leaves(x.root)) != 2 || x.keyspaces() != 3 {
 		t.Errorf("the split has made %d leaves, and left %d keyspaces", len(x.leaves(x.root)), x.keyspaces())
 	}

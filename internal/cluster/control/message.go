@@ -51,6 +51,14 @@ func Decode(cluster wire.Digest, f *wire.Frame) (Packet, error) {
 	return p, err
 }
 
+// ReadsState reports, without decoding it, whether a frame asks a replica to read its rows.
+func ReadsState(f *wire.Frame) bool {
+	r := wire.NewReader(f.Body)
+	r.U64() // the nonce
+	tag := r.U8()
+	return f.Kind == Kind && (tag == (*GetProof).Tag(nil) || tag == (*GetKeyspaces).Tag(nil) || tag == (*GetLocks).Tag(nil))
+}
+
 // Hello tells the sender's directory version, as a hint. With Probe it asks for one in return.
 type Hello struct {
 	Version uint64

@@ -57,6 +57,7 @@ const (
 	ClosedEpochs                                     // they count no slot beyond the end of an epoch as lost
 	SessionSweeps                                    // groups delete expired sessions by themselves, and limit those in new keyspaces
 	SharedQuotas                                     // a quota covers the keyspaces of a pattern in all groups
+	ShortRequests                                    // a request ends after a long scan, and its other operations are left out
 )
 
 // Since returns the first version that has the feature.

@@ -164,7 +164,11 @@ func (w *forwarder) serve(p control.Packet, m *control.Forward, f *wire.Frame) {
 	}
 	w.expected.put(threadID(m.Client, f), to)
 	w.expected.put(also, to)
-	n.Receive(m.Client, f)
+	if n.o.Forwarded != nil {
+		n.o.Forwarded(m.Client, f)
+	} else {
+		n.Receive(m.Client, f)
+	}
 }
 
 // noteRoute learns that a client's requests come through a coordinator.

@@ -66,6 +66,9 @@ type Options struct {
 	// left, and again after an error. The group's store is closed, and stays until the group
 	// is replaced. It may be nil.
 	Fenced func(group uint64, fence directory.Signature) error
+	// Forwarded takes a frame that its client has signed for a coordinator. It passes the frame to
+	// Receive, now or in a later round, or drops it. Nil passes it at once.
+	Forwarded func(client auth.PublicKey, f *wire.Frame)
 	// Recoverer may be nil, and then the node rebuilds no group and hands over no data.
 	Recoverer Recoverer
 }
