@@ -36,6 +36,19 @@ func (c *checkpoints) add(author int, m *Message) (earlier *Message) {
 	return nil
 }
 
+// correct puts m in the place of its author's other checkpoint for that slot, if weak replicas
+// agree with m, and reports whether it did. Certificates travel as single votes, so an equivocator
+// could otherwise keep this replica from ever assembling one that the others hold [I9].
+func (c *checkpoints) correct(m *Message, weak int) bool {
+	k := message.CheckpointOf(m)
+	at, earlier := c.search(m.Author(), k.Seq)
+	if *message.CheckpointOf(earlier) == *k || c.covers(k.Seq) || len(c.matching(k)) < weak {
+		return false
+	}
+	c.votes[m.Author()][at] = m
+	return true
+}
+
 // search returns the place of a slot in an author's list, and its checkpoint or nil.
 func (c *checkpoints) search(author int, seq Seq) (int, *Message) {
 	at, ok := slices.BinarySearchFunc(c.votes[author], seq, func(m *Message, seq Seq) int { return cmp.Compare(seq, message.CheckpointOf(m).Seq) })
@@ -142,8 +155,10 @@ func (r *Replica) onCheckpoint(m *Message, k *Checkpoint) {
 		if *message.CheckpointOf(earlier) != *k {
 			r.accuse(message.Equivocation(m.Author(), earlier.Frame, m.Frame))
 		}
-		r.ignore(m, ReasonDuplicate)
-		return
+		if !r.checkpoints.correct(m, r.n.Weak()) {
+			r.ignore(m, ReasonDuplicate)
+			return
+		}
 	}
 	r.catchUp.reached(m.Author(), k.Seq)
 	r.trimArchive() // the last vote may come after the checkpoint is stable

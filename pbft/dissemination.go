@@ -101,6 +101,9 @@ func (r *Replica) onHave(from int, h *message.Have) {
 		}
 		if h.Overdue && r.isPrimary() && !x.overdue.Has(from) {
 			x.overdue.Add(from)
+			if x.refused && x.entry == nil { // the relayed copy may have come first, and passed for a fetched one
+				r.fetchFrom(from, x.digest)
+			}
 			x.refused = false // it may displace a rival now
 		}
 		if x.holders.Add(from); x.entry == nil {
@@ -198,10 +201,14 @@ func (r *Replica) pull(x *offer) bool {
 	}
 	source := x.source(r.self, r.cfg.Primary(r.view), r.n)
 	x.asked = r.cfg.Members[source]
-	r.eager(source, wire.Encode(message.Header(r.cfg, KindFetch, r.self), message.Encode(&Fetch{Digests: []wire.Digest{x.digest}})))
+	r.fetchFrom(source, x.digest)
 	x.tries++
 	x.since, x.next = r.now, r.now+min(2*r.p.StatusMin<<min(x.tries, 5), r.p.StatusMax)
 	return true
+}
+
+func (r *Replica) fetchFrom(peer int, d wire.Digest) {
+	r.eager(peer, wire.Encode(message.Header(r.cfg, KindFetch, r.self), message.Encode(&Fetch{Digests: []wire.Digest{d}})))
 }
 
 // stillArriving reports whether a fetch should wait, because the content may be on its
@@ -243,6 +250,9 @@ func (r *Replica) handOver(q *Request, to int, send func(to int, f *wire.Frame))
 		if !x.holders.Has(id) {
 			send(id, q.Frame())
 		}
+	}
+	if r.active { // the primary may have refused the earlier copies, and must be able to fetch another
+		r.pacer.forget(r.cfg.Primary(r.view), x.digest)
 	}
 }
 

@@ -101,6 +101,9 @@ func (c *pacer) linkUp(peer int) {
 	}
 }
 
+// forget ends the pause before a frame may be sent to a peer again.
+func (c *pacer) forget(peer int, d wire.Digest) { delete(c.paths[peer].repeats, d) }
+
 // due reports whether a frame may be sent to a peer, and assumes that it then is. The first
 // pause after that is half the view timeout or two round trips.
 func (c *pacer) due(now Ticks, to int, f *wire.Frame, timeout Ticks) bool {

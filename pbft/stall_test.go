@@ -53,3 +53,31 @@ func TestRefusedRequestIsFetchedAtOnce(t *testing.T) {
 		t.Error("I9: the backup waits for a request that it has already refused")
 	}
 }
+
+func TestEquivocatorHidesNoStableCertificate(t *testing.T) {
+	c := newCongested(t)
+	k := Checkpoint{Seq: c.r.p.Interval, Time: 1}
+	c.give(3, c.signed(KindCheckpoint, 3, message.Encode(Checkpoint{Seq: k.Seq, Time: 2})))
+	for _, author := range []int{0, 2, 3} {
+		c.give(0, c.signed(KindCheckpoint, author, message.Encode(k)))
+	}
+	if c.r.log.low != k.Seq {
+		t.Error("I9: the backup cannot assemble the certificate that the primary sends")
+	}
+}
+
+// The primary has refused a request for its quota, and a backup's relay overtakes the word that it is overdue.
+func TestOverdueRequestIsFetchedAgain(t *testing.T) {
+	c := newCongested(t)
+	c.r.view, c.r.p.ClientSize = 1, 1
+	q := c.request(1, 1000)
+	have := message.Have{Requests: []message.Holding{{Digest: q.Frame().Digest(), Size: len(q.Frame().Raw()), Client: q.Client}}}
+	c.give(2, c.plain(KindHave, 2, message.Encode(&have)))
+	c.wait(headStart)
+	c.give(2, q.Frame())
+	have.Overdue = true
+	c.give(2, c.plain(KindHave, 2, message.Encode(&have)))
+	if c.sent[KindFetch] != 2 {
+		t.Errorf("I9: the primary sent %d fetches, want one before and one after the request was overdue", c.sent[KindFetch])
+	}
+}
