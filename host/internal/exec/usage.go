@@ -48,6 +48,7 @@ type usage struct {
 	discarded  bool        // it was unborn, and this slot has deleted its last row
 	ledger     *ledger     // nil until the slot needs it
 	blocked    bool        // a quota that it shares with other keyspaces is reached
+	policy     uint64      // the number of the one that blocked follows from
 	draining   bool        // a split has copied it, and waits for its locks to end
 }
 
@@ -110,7 +111,9 @@ func (t *tracked) metered(keyspace []byte) *scoped {
 	if t.has(protocol.Metering) && !bytes.Equal(keyspace, pbft.ClusterKeyspace) {
 		rows.usage = t.usageOf(wire.Digest(rows.prefix[1:]))
 		rows.usage.name = keyspace
-		rows.usage.blocked = t.control != nil && t.control.Policy.Quotas.Blocking(keyspace) != nil
+		if u := rows.usage; t.control != nil && u.policy != t.control.Policy.Number {
+			u.policy, u.blocked = t.control.Policy.Number, t.control.Policy.Quotas.Blocking(keyspace) != nil
+		}
 	}
 	return rows
 }

@@ -98,7 +98,7 @@ func sharedQuota(w *world) {
 // tableQuota: a table reaches its quota after a split. It compacts itself later, which releases
 // the quota without any request.
 func tableQuota(w *world) {
-	w.found(withTable(overlapping(), "table-history", "60s"))
+	w.found(withTable(overlapping(), "table-history", "50s"))
 	t := w.newTable(1, 1, nil)
 	w.configure(directory.QuotaSetting+t.header.Home+"*", "16KiB")
 	t.fill(10, 1000)
@@ -116,12 +116,17 @@ func tableQuota(w *world) {
 		})
 		w.await("a put", t.idle)
 	}
-	for _, valueBytes := range []int{8000, 0, 0} {
-		put(valueBytes, true)
-	}
+	put(8000, true)
 	w.awaitVerdict(true)
 	put(0, false)
-	w.await("the release of the quota", func() bool { return !w.truth.dir.Policy.Quotas[0].Reached })
+	key := []byte("history")
+	t.route(key, func(*client, int64) kv.Op { return kv.DeleteRange{Interval: kv.Key(key)} }, func(kv.Result) {})
+	w.await("the deletion", t.idle)
+	k := t.shardOf(key)
+	t.route(key, func(*client, int64) kv.Op { return kv.DeleteRange{Interval: kv.Prefix([]byte("row"))} }, func(kv.Result) {})
+	full := k.owner.bytesOf(k)
+	w.await("the compaction", func() bool { return k.owner.bytesOf(k) < full-7000 })
+	w.within(5*second, "the release of the quota", func() bool { return !w.truth.dir.Policy.Quotas[0].Reached })
 	put(0, true)
 }
 
