@@ -43,9 +43,6 @@ func (p Plane) Env() *group.Env {
 	return e
 }
 
-// Executed returns the last executed slot.
-func (p Plane) Executed() uint64 { return p.state.Seq }
-
 // SweepDue returns the part of Host.Due that is for deleting expired sessions.
 func (p Plane) SweepDue() int64 { return p.exec.SweepDue() }
 

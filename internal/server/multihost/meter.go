@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
@@ -127,7 +126,6 @@ type census struct {
 
 	next    pbft.Ticks
 	slot    uint64 // plus 1: at which the last count began
-	woken   uint64 // the last slot that wake has seen
 	running *count
 }
 
@@ -160,14 +158,6 @@ func (x *census) step(c *clock, s *group.State, e *group.Env) {
 		x.next = c.now + second + pbft.Ticks(k.keyspaces)*second/countedPerSecond
 	}
 	c.reached(x.next) // later slots need not wake the control plane
-}
-
-// wake has a count follow slots without operations too, because an expiry or a compaction may release a quota.
-func (x *census) wake(c *clock, p host.Plane) {
-	if s := p.State(); s != nil && len(s.Policy.Quotas) > 0 && x.woken != p.Executed() {
-		x.woken = p.Executed()
-		c.reached(max(x.next, c.now+1))
-	}
 }
 
 // measure keeps a replica's own figures current.

@@ -167,7 +167,6 @@ func (n *Node) End() {
 	}
 	for r := range n.Replicas {
 		r.Host.End()
-		r.census.wake(&n.clock, r.Host.Plane())
 		if ordered, reads := r.Host.Operations(); ordered+reads != r.served {
 			r.served = ordered + reads
 			n.copies.ClientServed()
