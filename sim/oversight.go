@@ -66,6 +66,9 @@ func (o *oversight) timely() bool {
 	if w.scarcity != nil || w.renewal != nil || micros(w.plan.lag) > timelyLag {
 		return false
 	}
+	if p := &w.plan; p.clients*p.depth > 2*int(p.params.Window)*p.params.BatchCount {
+		return false // the queue alone makes a primary look slow; the default pool holds only two windows
+	}
 	if w.hostile != nil && !protocol.Has(w.plan.protocol, protocol.FlowControl) {
 		return false // earlier versions do not protect a primary from clients
 	}
