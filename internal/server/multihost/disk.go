@@ -94,11 +94,12 @@ func (d *disks) onDisk(from auth.PublicKey, m *control.Disk, keeper bool) {
 	}
 }
 
-// diskFacts returns the declarations that would change the directory.
+// diskFacts returns the declarations that would change the directory. They expire, because a node
+// withdraws one only by no longer repeating it.
 func (d *disks) diskFacts() (all []control.Statement) {
 	for _, id := range slices.Sorted(maps.Keys(d.declared)) {
-		disk := d.declared[id].disk
-		if row, changes := d.dir.Capacity(id).After(disk, d.dir.Node(id), &d.dir.Policy.Settings, d.clock.wall); changes {
+		disk, expired := d.declared[id].disk, d.clock.now >= d.declared[id].until
+		if row, changes := d.dir.Capacity(id).After(disk, d.dir.Node(id), &d.dir.Policy.Settings, d.clock.wall); changes && !expired {
 			all = append(all, control.NewStatement(control.TopicDisk, uint64(id), row.Changes, codec.Encode(&disk)))
 		} else {
 			delete(d.declared, id)

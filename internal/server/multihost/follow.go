@@ -136,7 +136,7 @@ func (f *follower) removed(key auth.PublicKey) bool {
 // confirmation shows that the node's directory is no older than it was before a restart.
 // Until then, a seat that the directory does not list may only be newer than the file.
 type confirmation struct {
-	by   []auth.PublicKey // members of group 0 that had no newer version; at most a quorum
+	by   voters // members of group 0 that had no newer version; at most a quorum
 	done bool
 	poll backoff
 }
@@ -144,8 +144,8 @@ type confirmation struct {
 // noteVersion takes the version that another node has announced.
 func (f *follower) noteVersion(from auth.PublicKey, version uint64) {
 	c, keepers := &f.confirmation, f.dir.Epoch.Config
-	if !c.done && version > 0 && version <= f.dir.Version && slices.Contains(keepers.Members, from) && !slices.Contains(c.by, from) {
-		c.by = append(c.by, from)
+	if !c.done && version > 0 && version <= f.dir.Version {
+		c.by.add(keepers, from)
 		if c.done = len(c.by) >= keepers.Size().Quorum(); c.done {
 			f.clock.soon()
 		}

@@ -25,7 +25,7 @@ const (
 type courier struct {
 	number   uint64
 	since    pbft.Ticks // when this member saw it
-	recorded []auth.PublicKey
+	recorded voters
 	repeat   backoff
 }
 
@@ -82,8 +82,8 @@ func (n *Node) deliverReport(r *Replica, s *group.State) {
 }
 
 func (x *courier) onRecorded(keepers *pbft.Config, from auth.PublicKey, m *control.Recorded) {
-	if m.Number >= x.number && slices.Contains(keepers.Members, from) && !slices.Contains(x.recorded, from) {
-		x.recorded = append(x.recorded, from)
+	if m.Number >= x.number {
+		x.recorded.add(keepers, from)
 	}
 }
 

@@ -36,6 +36,27 @@ func TestOneKeeperCannotEndTheDeliveryOfAReport(t *testing.T) {
 	}
 }
 
+func TestSuccessiveKeepersCannotEndTheDeliveryOfAReport(t *testing.T) {
+	x := courier{number: 2}
+	for _, liar := range []int{3, spareID} {
+		x.onRecorded(&pbft.Config{Members: []auth.PublicKey{keyOf(0), keyOf(1), keyOf(2), keyOf(liar)}}, keyOf(liar), &control.Recorded{Number: 2})
+	}
+	if len(x.recorded) != 1 {
+		t.Errorf("%d members count as having recorded it, want 1", len(x.recorded))
+	}
+}
+
+func TestDiskIsStatedOnlyWhileItsNodeDeclaresIt(t *testing.T) {
+	r := runningRig(t, 0)
+	for range 2 {
+		r.tell(5, 0, &control.Disk{Disk: directory.Disk{Level: directory.Full}})
+		r.expect(len(r.disks.diskFacts()) == 1, "a fresh declaration is not stated")
+		r.now += declarationHold
+		r.stall()
+		r.expect(len(r.disks.diskFacts()) == 0, "a declaration that the node no longer repeats is still stated")
+	}
+}
+
 // The planner's tolerance stays wide until a report says that the drift has ended.
 func TestGroupReportsAgainAfterADrift(t *testing.T) {
 	r := runningRig(t, 0)
