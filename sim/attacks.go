@@ -168,7 +168,8 @@ func (h *hostileClient) unauthorized(kind, id int, signer auth.Signer) []byte {
 func (h *hostileClient) forgeStatement(c *Chooser) {
 	st := control.NewStatement(control.TopicHealth, uint64(c.Choose(h.w.plan.n)), 1, []byte{byte(directory.Down)})
 	if c.Chance(1, 2) {
-		st = control.NewStatement(control.TopicPlan, 0, h.w.governance.plans+1, codec.Encode(&directory.Plan{}))
+		g := h.w.governance
+		st = control.NewStatement(control.TopicPlan, 0, g.lastPlan(len(g.commands)-1)+1, codec.Encode(&directory.Plan{}))
 	}
 	op, q := control.EncodeOp(0, &control.Witness{Epoch: h.config().Epoch, Statements: []control.Statement{st}}), h.next(c, pbft.ClusterKeyspace)
 	for _, s := range h.confined {

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -58,6 +59,14 @@ func (g *governance) plan(s *directory.Snapshot, now int64) (p directory.Plan, s
 	return p, len(p) == 0 && planner.Settled(s)
 }
 
+// lastPlan bounds Head.Plans after so many commands, each of which may skip a number.
+func (g *governance) lastPlan(commands int) uint64 {
+	if !protocol.Has(g.founding.Policy.Protocol, protocol.FreshVotes) {
+		return g.plans
+	}
+	return g.plans + uint64(commands)
+}
+
 // propose returns an unsigned proposal that follows the operator's last one.
 func (g *governance) propose(c directory.Command) directory.Proposal {
 	return directory.Proposal{Cluster: g.w.cfg.Cluster, Previous: g.commands[len(g.commands)-1],
@@ -78,7 +87,7 @@ func (g *governance) check(n *node, d *directory.Copy) {
 	switch {
 	case !slices.Contains(g.commands, d.Head.LastCommand), d.Policy.Number != g.founding.Policy.Number:
 		g.w.violate(n, "access", "the directory accepted a command that the operator did not sign")
-	case d.Head.Plans > g.plans:
+	case d.Head.Plans > g.lastPlan(slices.Index(g.commands, d.Head.LastCommand)):
 		g.w.violate(n, "access", "the directory accepted a plan that no member computed")
 	case slices.ContainsFunc(d.Nodes, func(x *directory.Node) bool { return x.Verdicts > 0 }):
 		g.w.violate(n, "access", "the directory accepted an opinion that no member holds")

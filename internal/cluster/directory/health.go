@@ -45,6 +45,7 @@ func (d *Directory) SetHealth(id int, opinion Health) {
 	case Up:
 		if n.DownSince = 0; n.State == Evicted {
 			n.State = Active
+			d.voidPlans()
 		}
 	}
 	d.updateNode(n)

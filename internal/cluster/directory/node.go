@@ -27,7 +27,7 @@ type Head struct {
 	NextNode  int
 	NextGroup uint64
 	Moves     uint64 // started so far
-	Plans     uint64 // applied so far
+	Plans     uint64 // applied or voided so far
 	HoldUntil int64  // agreed time before which no move starts, for a backup
 	EvictedAt int64  // agreed time of the last eviction
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -40,6 +41,26 @@ func (d *Directory) Apply(p Plan) (skipped error) {
 		skipped = errors.Join(skipped, a.apply(d))
 	}
 	return skipped
+}
+
+// voidPlans skips the number of the next plan, because its cause may be gone. No vote that was
+// computed from an earlier directory counts then, however late it is cast or ordered.
+func (d *Directory) voidPlans() {
+	if protocol.Has(d.Protocol(), protocol.FreshVotes) {
+		d.editHead(func(h *Head) { h.Plans++ })
+	}
+}
+
+// outdatesPlans reports whether a command can remove the cause of a plan. The others may come in
+// a steady stream without holding up a repair.
+func outdatesPlans(c Command) bool {
+	switch c := c.(type) {
+	case *PutClient, *RevokeClient, *ChangeOperators, *RunTask:
+		return false
+	case *Configure:
+		return c.Name != maxTxnOps && c.Name != maxRequestBytes
+	}
+	return true
 }
 
 func (d *Directory) existingGroup(id uint64) (*Group, error) {

@@ -125,7 +125,11 @@ func (d *Directory) Submit(cluster wire.Digest, p *Proposal, now int64, v auth.V
 	}
 	d.editHead(func(h *Head) { h.LastCommand = p.Digest() })
 	d.verifier = v
-	return d.runSigned(p)
+	err := d.runSigned(p)
+	if err == nil && outdatesPlans(p.Command) {
+		d.voidPlans()
+	}
+	return err
 }
 
 // Run executes a command that is already authorized.

@@ -71,8 +71,8 @@ type numericSetting struct {
 func (s *Settings) numeric() []numericSetting {
 	return []numericSetting{
 		{"view-timeout", "how long a request may wait before the primary is replaced", &s.ViewTimeout, timeUnits, 100, 30_000},
-		{"max-txn-ops", "operations in one transaction", &s.TxnOps, countUnits, 1, 16_384},
-		{"max-request-bytes", "size of one operation", &s.RequestBytes, sizeUnits, 1 << 10, 3200 << 10},
+		{maxTxnOps, "operations in one transaction", &s.TxnOps, countUnits, 1, 16_384},
+		{maxRequestBytes, "size of one operation", &s.RequestBytes, sizeUnits, 1 << 10, 3200 << 10},
 		{"keyspace-quota", "bytes that one keyspace may store; 0 for no quota", &s.QuotaBytes, sizeUnits, 0, 1 << 50},
 		{"rebalance", "whether keyspaces spread over all nodes automatically", &s.Rebalance, nil, 0, 1},
 		{"balance-tolerance", "load above the mean at which rebalancing starts", &s.Tolerance, percentUnits, 1, 1000},
@@ -113,7 +113,11 @@ func (p numericSetting) set(text string) error {
 	return fmt.Errorf("%s must be a whole number from %s to %s, not %q", p.name, p.format(p.min), p.format(p.max), text)
 }
 
-const preferredZone = "preferred-zone"
+const (
+	maxTxnOps       = "max-txn-ops"
+	maxRequestBytes = "max-request-bytes"
+	preferredZone   = "preferred-zone"
+)
 
 // Set changes one setting from its text form, such as "2s" or "64MiB".
 func (s *Settings) Set(name, value string) error { return s.set(name, value) }

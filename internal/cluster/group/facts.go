@@ -58,12 +58,18 @@ func readBallot(e *Env, subject control.Subject) (b ballot) {
 	return b
 }
 
-func lifetime(t control.Topic) int64 {
+// lifetime returns how long a vote counts. Unless what it states stays true, it must expire, or a
+// faulty member could complete it long after its author has changed its mind.
+func (s *State) lifetime(e *Env, t control.Topic) int64 {
 	switch t {
 	case control.TopicReady:
 		return ReadyFor
 	case control.TopicHealth, control.TopicClock, control.TopicQuotas:
 		return opinionFor
+	case control.TopicPlan, control.TopicDisk, control.TopicActivate:
+		if protocol.Has(max(s.Policy.Protocol, s.Preparing(e)), protocol.FreshVotes) {
+			return opinionFor
+		}
 	}
 	return 1 << 62
 }
@@ -154,7 +160,7 @@ func (s *State) Standing(e *Env, st *control.Statement) Standing {
 		return Standing{}
 	}
 	b := readBallot(e, st.Subject)
-	authors := b.matching(st, s.running(e)-lifetime(st.Topic)/2)
+	authors := b.matching(st, s.running(e)-s.lifetime(e, st.Topic)/2)
 	return Standing{true, len(authors) >= e.Epoch.Config.Size().Weak(), authors}
 }
 
@@ -180,7 +186,7 @@ func (s *State) witness(e *Env, d *directory.Directory, author auth.PublicKey, w
 		s.slot.Touched = true
 		if st.Topic == control.TopicAck {
 			s.acknowledge(e, b.highest(e.Epoch.Config.Size().Weak()))
-		} else if s.carried(e, st, b.matching(st, s.running(e)-lifetime(st.Topic))) && sha256.Sum256(st.Value) == st.Digest {
+		} else if s.carried(e, st, b.matching(st, s.running(e)-s.lifetime(e, st.Topic))) && sha256.Sum256(st.Value) == st.Digest {
 			s.apply(e, d, st)
 		}
 	}

@@ -58,6 +58,7 @@ const (
 	SessionSweeps                                    // groups delete expired sessions by themselves, and limit those in new keyspaces
 	SharedQuotas                                     // a quota covers the keyspaces of a pattern in all groups
 	ShortRequests                                    // a request ends after a long scan, and its other operations are left out
+	FreshVotes                                       // votes for plans, disks and activations expire, and a command voids those for a plan
 )
 
 // Since returns the first version that has the feature.

@@ -47,7 +47,8 @@ func (r *replica) govern() {
 	command(&directory.Configure{Name: "keyspace-quota", Value: "1GiB"})
 	command(&directory.RunTask{Kind: directory.ResetAccess, Keyspace: keyspace})
 	state(control.TopicHealth, 2, 1, []byte{byte(directory.Down)})
-	state(control.TopicPlan, 0, 1, codec.Encode(&directory.Plan{&directory.CreateGroup{Nodes: []int{1}}, &directory.SetMembers{Group: 1, Nodes: []int{2}}}))
+	plans := directory.Edit(r.host.Plane().Env().Control, r.wall).Head().Plans
+	state(control.TopicPlan, 0, plans+1, codec.Encode(&directory.Plan{&directory.CreateGroup{Nodes: []int{1}}, &directory.SetMembers{Group: 1, Nodes: []int{2}}}))
 	state(control.TopicStatus, 1, 1, codec.Encode(&directory.Status{Number: 1}))
 	command(&directory.MoveKeyspace{Keyspace: keyspace, Target: 1})
 	state(control.TopicAck, 0, control.PageNumber(1, 1), nil)

@@ -25,7 +25,15 @@ func (t *truth) checkPlan(old *directory.Snapshot) {
 			return !slices.ContainsFunc(p, func(b directory.Action) bool { return a.Tag() == b.Tag() && same(a, b) })
 		})
 	}
-	t.w.require(slices.ContainsFunc(t.plans[t.dir.Head.Plans], explains), "I13: a plan took effect that no planner made")
+	// A command or the return of an evicted node may skip a number, also in the slot of a plan.
+	returned := slices.ContainsFunc(old.Nodes, func(n *directory.Node) bool {
+		return n.State == directory.Evicted && t.dir.Nodes[n.ID].State == directory.Active
+	})
+	explained := len(taken) == 0 && (returned || t.dir.Head.LastCommand != old.Head.LastCommand)
+	for number := old.Head.Plans + 1; number <= t.dir.Head.Plans; number++ {
+		explained = explained || slices.ContainsFunc(t.plans[number], explains)
+	}
+	t.w.require(explained, "I13: a plan took effect that no planner made")
 }
 
 // actionsBetween returns the actions that the difference between two versions shows.
