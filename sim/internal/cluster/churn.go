@@ -12,10 +12,10 @@ func churn(w *world) {
 	w.found(setup{nodes: 6, groups: [][]int{firstFour, w.random.Perm(6)[:4], w.random.Perm(6)[:4]}, keyspaces: 3, skew: pick[millis](w, 0, 400),
 		settings: []string{"probe-interval", pick(w, "200ms", "10s"), "evict-after", "1s", "move-page-bytes", "4KiB", "balance-tolerance", "50"}})
 	sizes, faulty, wipeAt := []int{4, 5}, w.nodes[w.random.IntN(6)], -1
-	switch w.random.IntN(3) {
-	case 0:
+	switch fault := w.random.IntN(3); {
+	case fault == 0 || w.unscripted:
 		w.corrupt(faulty.id)
-	case 1:
+	case fault == 1:
 		wipeAt = w.random.IntN(8)
 	default:
 		sizes = []int{1, 2, 3, 4, 5}

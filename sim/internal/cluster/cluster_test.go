@@ -32,6 +32,8 @@ var campaigns = map[string]struct{ steps, others []string }{
 	"transactions": {transactionSteps, transactionCoverage()},
 	"restores":     {restoreSteps, []string{"restore cancelled", "restores with locks", "keyspaces moved", "snapshots", "partitions", "full disks"}},
 	"churn":        {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
+	"only-lies": {nil, []string{"unscripted consensus messages", "unscripted *control.Witness", "unscripted *control.Notify", "unscripted *control.Notices",
+		"unscripted *control.Progress", "unscripted *control.DirectoryPage", "timely votes beside an unscripted liar"}},
 	"moves": {moveSteps, []string{"hostile page fetches", "older directories", "liar at source sealed", "liar at target open", "liar at directory moved", "partitions", "silent endings",
 		"false *control.Witness", "false *control.Progress", "false *control.Page", "false *control.Hello", "false *control.DirectoryPage", "false *control.Route"}},
 }
@@ -140,7 +142,13 @@ func TestCampaign(t *testing.T) {
 	}
 	required := append([]string{"slots", "operations"}, campaigns[name].others...)
 	if _, random := campaigns[name]; random {
-		required = append(required, "view-change votes", "hostile requests executed")
+		required = append(required, "hostile requests executed")
+		if name != "only-lies" {
+			required = append(required, "view-change votes")
+		}
+		if name != "recovery" { // its groups have no fault to spare
+			required = append(required, "unscripted liars", "timely votes beside an unscripted liar")
+		}
 		for _, a := range attacks {
 			required = append(required, "hostile "+a.name)
 		}

@@ -31,8 +31,10 @@ func (f *faults) separated(a, b *node) bool {
 	return a != nil && b != nil && slices.Contains(f.isolated, a) != slices.Contains(f.isolated, b)
 }
 
-func (f *faults) diskDelay(w *world) millis {
-	if f.active && w.oneIn(200) {
+func (n *node) diskDelay() millis {
+	w := n.w
+	if w.faults.active && w.oneIn(200) {
+		n.trouble()
 		return w.between(10, 200)
 	}
 	return w.between(1, 3)
@@ -104,6 +106,7 @@ func (w *world) recovered(g *directory.Group) {
 
 func (n *node) setFull(full bool) {
 	n.full = full
+	n.trouble()
 	n.post(func() {})
 }
 

@@ -35,6 +35,9 @@ func (w *world) finish() {
 	})
 	caughtUp := w.caughtUp()
 	w.await("correct nodes to catch up", func() bool { return w.truth.settled && caughtUp() })
+	for _, n := range w.running() {
+		w.memory.check(n)
+	}
 	w.hostile.checkRivals()
 	w.truth.shards.checkAtRest()
 	for _, k := range w.truth.spaces {

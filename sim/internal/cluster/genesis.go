@@ -42,6 +42,7 @@ const founderClients = 12
 
 func (w *world) found(s setup) {
 	w.events, w.net = eventQueue{}, newNetwork(w)
+	w.tenures, w.memory = tenures{}, newMemoryAudit()
 	w.version, w.sessions, w.skew = cmp.Or(s.version, protocol.Newest), host.DefaultSessions(), s.skew
 	w.sessions.Expiry = cmp.Or(s.expiry, w.sessions.Expiry)
 	if s.legacy {

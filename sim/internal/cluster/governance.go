@@ -18,7 +18,7 @@ var firstFour = []int{0, 1, 2, 3}
 func governance(w *world) {
 	legacy := w.oneIn(2)
 	w.found(setup{nodes: 4, groups: [][]int{firstFour}, keyspaces: 1, legacy: legacy, skew: pick[millis](w, 0, 50, 400)})
-	if w.oneIn(2) {
+	if w.unscripted || w.oneIn(2) {
 		w.corrupt(w.random.IntN(4))
 	}
 	w.startFaults(governanceSteps)

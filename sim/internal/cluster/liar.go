@@ -31,6 +31,10 @@ const alwaysFull = "always full"
 var liarSteps = []string{"source sealed", "target open", "directory moved"}
 
 func (w *world) corrupt(id int) {
+	if w.unscripted {
+		w.improvise(w.nodes[id])
+		return
+	}
 	w.nodes[id].liar = &liar{w.nodes[id], pick(w, "", "", "", "mute", "lie", "equivocate")}
 }
 

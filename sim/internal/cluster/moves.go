@@ -66,6 +66,7 @@ const jump = 1800 * second
 func shiftClocks(nodes []*node, by millis) {
 	for _, n := range nodes {
 		n.offset += by
+		n.trouble()
 	}
 }
 

@@ -3,6 +3,7 @@ package cluster
 import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -40,22 +41,31 @@ func (t *network) node(key auth.PublicKey) *node {
 func (t *network) send(from, to auth.PublicKey, f *wire.Frame) {
 	w, a, b, target := t.w, t.node(from), t.node(to), t.endpoints[to]
 	if target == nil || t.drop != nil && t.drop(a, b, f) {
+		b.miss(a)
 		return
+	}
+	if !a.lies() {
+		for _, x := range w.improvisers {
+			x.overhear(to, f)
+		}
 	}
 	deliver := func() {
 		w.Trace = (w.Trace ^ uint64(w.now)<<24 ^ uint64(len(f.Body))<<8 ^ uint64(to[0])) * 0x100000001b3
 		if w.faults.separated(a, b) || !target.receive(from, f) {
+			b.miss(a)
 			t.reconnect(a, b)
 		}
 	}
 	if w.faults.active && t.lossRate > 0 {
 		switch w.random.IntN(t.lossRate) {
 		case 0:
+			b.miss(a)
 			t.reconnect(a, b)
 			return
 		case 1:
 			w.after(w.between(1, 2*second), deliver)
 		case 2:
+			b.miss(a)
 			w.after(w.between(1, 300), deliver)
 			return
 		}
@@ -85,5 +95,30 @@ func (t *network) reconnect(a, b *node) {
 
 // carries reports whether a frame is a control message of the same type as m.
 func carries(f *wire.Frame, m control.Message) bool {
-	return f.Kind == control.Kind && len(f.Body) > 8 && f.Body[8] == m.Tag()
+	return f.Kind == control.Kind && tagOf(f) == m.Tag()
+}
+
+// tagOf returns the tag of a control message, or 0 if it is cut short.
+func tagOf(f *wire.Frame) uint8 {
+	if len(f.Body) <= 8 {
+		return 0
+	}
+	return f.Body[8]
+}
+
+// relayed returns the request in a Relay and its operation. Each is nil if the packet has no valid one.
+func (w *world) relayed(p control.Packet) (q *pbft.Request, op control.Op) {
+	relay, ok := p.Body.(*control.Relay)
+	if !ok {
+		return nil, nil
+	}
+	f, err := wire.Decode(relay.Request)
+	if err != nil || pbft.Kind(f.Kind) != pbft.KindRequest {
+		return nil, nil
+	}
+	if m, err := pbft.Decode(w.first.Config, f); err == nil {
+		q, _ = m.Request()
+		q.Each(func(raw []byte) { op, _ = control.DecodeOp(p.Group, raw) })
+	}
+	return q, op
 }

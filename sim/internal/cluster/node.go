@@ -26,6 +26,9 @@ type node struct {
 	offset millis // of its clock
 	liar   *liar  // nil: it is correct
 
+	improviser *improviser // not nil: it is a liar without a script
+	calmFrom   millis      // when the effects of its last fault end
+
 	// On its disk.
 	log     wal
 	stores  map[uint64]*storage.MemRows
@@ -57,6 +60,8 @@ type process struct {
 	inbox     []func()
 	roundAt   millis // 0: none is scheduled
 	busyUntil millis // no round begins earlier
+	rounds    int
+	fromLiars int // bytes received since its memory was checked
 	syncing   bool
 	wantSync  bool
 	dying     bool // the power has failed during this round
@@ -88,6 +93,9 @@ func (n *node) identity() directory.Identity { return identity(n.id, n.key) }
 func (n *node) signer() auth.Signer          { return idealsig.Signer{Key: n.key} }
 func (n *node) wall() int64                  { return startWall + n.w.now + n.offset }
 
+// lies reports whether n is a faulty node. It is nil for a client.
+func (n *node) lies() bool { return n != nil && n.liar != nil }
+
 func (n *node) start() {
 	w := n.w
 	if n.core != nil || n.held || n.gone {
@@ -103,6 +111,9 @@ func (n *node) start() {
 	}
 	if n.saved != nil {
 		w.check(dir.Load(n.saved))
+	}
+	if n.boots > 0 {
+		n.trouble()
 	}
 	n.boots++
 	n.process = process{started: w.now - w.now%tick, dialled: map[auth.PublicKey]bool{}, fences: map[uint64]directory.Signature{}}
@@ -156,6 +167,12 @@ func (n *node) admits(key auth.PublicKey) bool {
 func (n *node) receive(from auth.PublicKey, f *wire.Frame) bool {
 	if !n.admits(from) {
 		return false
+	}
+	if n.improviser.intercept(from, f) {
+		return true
+	}
+	if n.w.net.node(from).lies() {
+		n.fromLiars += len(f.Raw())
 	}
 	n.post(func() {
 		n.core.Receive(from, f)
@@ -211,6 +228,7 @@ func (n *node) round() {
 		n.halt(why)
 		return
 	}
+	n.w.memory.afterRound(n)
 	n.w.scarcity.preempt(n)
 	n.persist()
 	if ticks, needed := n.core.Wake(); needed {
@@ -224,7 +242,7 @@ func (n *node) persist() {
 	if n.wantSync = n.core.NeedsSync() || n.wantSync; n.wantSync && !n.syncing {
 		n.wantSync, n.syncing = false, true
 		position := n.log.end()
-		n.later(w.faults.diskDelay(w), func() {
+		n.later(n.diskDelay(), func() {
 			n.log.durable, n.syncing = max(n.log.durable, position), false
 			n.core.Synced(position)
 			if len(n.log.records) > n.log.carried+n.logLimit {
@@ -233,8 +251,11 @@ func (n *node) persist() {
 		})
 	}
 	for _, r := range n.open {
+		if r.cfg != nil && r.Applied() < uint64(r.cfg.At(0).Base.Seq) {
+			n.trouble() // it votes in a recovered group, but takes no request until it has fetched the state
+		}
 		if n.core.NeedsFlush(r.id) {
-			r.later(w.faults.diskDelay(w), r.flush)
+			r.later(n.diskDelay(), r.flush)
 		}
 	}
 	if dir := n.core.Directory(); dir.Version != n.version {
@@ -295,6 +316,8 @@ func (n *node) Reply(to auth.PublicKey, f *wire.Frame) {
 	switch {
 	case n.dying:
 		return
+	case n.improviser != nil:
+		f = n.improviser.distort(f)
 	case n.liar != nil:
 		f = n.liar.distort(f)
 	case !carries(f, &control.Hello{}):

@@ -74,6 +74,7 @@ func (r *replica) Enter(cfg *pbft.Config, members *placement.Configuration, out 
 		return out
 	}
 	n.w.truth.enter(n, r.id, members)
+	n.improviser.enter(cfg, seat)
 	if n.liar == nil || n.liar.behaviour == "" || n.liar.behaviour == alwaysFull {
 		return out
 	}
@@ -124,6 +125,8 @@ func (r *replica) event(e pbft.Event) {
 		}
 		w.logf("node %d group %d: %s %s, view %d, slot %d", r.n.id, r.id, e.Kind, e.Reason, e.View, e.Seq)
 	}
+	r.n.w.memory.hosts.Event(e)
+	r.n.w.tenures.event(r, e)
 }
 
 func (r *replica) accused(e *pbft.Evidence, _ []wire.Digest) {

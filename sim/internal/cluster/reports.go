@@ -9,7 +9,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -26,23 +25,17 @@ func (t *truth) noteTraffic(f *wire.Frame) {
 	}
 	p, err := control.Decode(f.Cluster, f)
 	t.w.check(err)
-	inner, err := wire.Decode(p.Body.(*control.Relay).Request)
-	t.w.check(err)
-	m, err := pbft.Decode(t.w.first.Config, inner)
-	t.w.check(err)
-	q, _ := m.Request()
-	q.Each(func(raw []byte) {
-		op, _ := control.DecodeOp(p.Group, raw)
-		if x, ok := op.(*control.Witness); ok {
-			for _, st := range x.Statements {
-				if id := (reportID{p.Group, st.Number}); st.Topic == control.TopicTraffic {
-					var traffic control.Traffic
-					codec.MustDecode(st.Value, &traffic)
-					t.stated[id] = append(t.stated[id], traffic.Total)
-				}
+	q, op := t.w.relayed(p)
+	t.w.require(q != nil, "error: a correct node relays a malformed request")
+	if x, ok := op.(*control.Witness); ok {
+		for _, st := range x.Statements {
+			if id := (reportID{p.Group, st.Number}); st.Topic == control.TopicTraffic {
+				var traffic control.Traffic
+				codec.MustDecode(st.Value, &traffic)
+				t.stated[id] = append(t.stated[id], traffic.Total)
 			}
 		}
-	})
+	}
 }
 
 // checkReports checks a group's new report against its rows and its correct members' statements,

@@ -21,6 +21,8 @@ var scenarios = map[string]func(*world){
 
 	"balance": withHostileClient(unevenBytes),
 
+	"only-lies": withHostileClient(onlyLies),
+
 	"splits":        withHostileClient(splits),
 	"busy-split":    busySplit,
 	"lost-split":    lostSplit,

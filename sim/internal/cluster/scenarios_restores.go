@@ -18,7 +18,7 @@ func restores(w *world) {
 	s, aim := threeOverlapping(w), w.aimOf(restoreSteps)
 	s.skew, w.hostile.left = pick[millis](w, 0, 50, 400), hostileSteps/4
 	r := w.newRestoration(s)
-	if w.oneIn(2) {
+	if w.unscripted || w.oneIn(2) {
 		w.corrupt(w.random.IntN(5))
 	}
 	w.startFaults(restoreSteps)

@@ -34,7 +34,7 @@ func splits(w *world) {
 	}
 	w.hostile.left = hostileSteps / 4
 	w.found(s)
-	if w.oneIn(2) {
+	if w.unscripted || w.oneIn(2) {
 		w.corrupt(1 + w.random.IntN(3))
 	}
 	t := w.newTable(uint64(len(s.groups)-1), 1, nil)

@@ -40,7 +40,7 @@ func transactions(w *world) {
 	}
 	w.hostile.left = hostileSteps / 4
 	w.found(s)
-	if w.oneIn(2) {
+	if w.unscripted || w.oneIn(2) {
 		w.corrupt(w.random.IntN(5))
 	}
 	var t *table

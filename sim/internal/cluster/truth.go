@@ -27,6 +27,8 @@ type truth struct {
 	facts    map[fact]bool
 	plans    map[uint64][]directory.Plan // that planners have made, by number
 
+	pageBytes int // the highest setting so far
+
 	stated map[reportID][]int64 // the loads that correct members have stated
 	loads  directory.Loads      // that group 0 has recorded
 
@@ -74,6 +76,7 @@ func (t *truth) publish(n *node, version uint64, rows []directory.Row) {
 	t.dir = old.With(version, rows)
 	t.versions[version], t.settled = t.dir, unfinished(t.dir) == ""
 	t.establish("policy", 0, codec.Encode(t.dir.Policy))
+	t.pageBytes = max(t.pageBytes, int(t.dir.Policy.Settings.PageBytes))
 	t.checkPlan(old)
 	w.hostile.checkHead(t.dir.Head)
 	var owned directory.Ranges

@@ -54,7 +54,7 @@ func upgrades(w *world) {
 		w.Coverage["second upgrades"]++
 	}
 	w.Coverage[fmt.Sprint("upgrades from ", w.truth.dir.Protocol())]++
-	if w.oneIn(2) {
+	if w.unscripted || w.oneIn(2) {
 		w.corrupt(w.random.IntN(s.nodes))
 	}
 	late := w.nodes[4+w.random.IntN(s.nodes-4)]

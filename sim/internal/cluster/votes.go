@@ -46,7 +46,8 @@ func (v votes) check(n *node, f *wire.Frame) {
 	default:
 		return
 	}
-	if cfg := n.replica(f.Group).cfg.At(f.Epoch); cfg == nil || cfg.Epoch != f.Epoch || cfg.Members[f.Author] != n.key {
+	cfg := n.replica(f.Group).cfg.At(f.Epoch)
+	if cfg == nil || cfg.Epoch != f.Epoch || cfg.Members[f.Author] != n.key {
 		return // it passes on the vote of another
 	}
 	if old, voted := v.cast[b]; voted {
@@ -64,5 +65,6 @@ func (v votes) check(n *node, f *wire.Frame) {
 		v.views[b.term] = max(v.views[b.term], b.view)
 	case pbft.KindPrePrepare, pbft.KindPrepare:
 		n.w.require(b.view >= v.views[b.term], "I16: node %d voted in view %d of group %d, which it has left", n.id, b.view, f.Group)
+		n.w.tenures.voted(n.w, cfg, f)
 	}
 }

@@ -53,6 +53,11 @@ type world struct {
 	faults   faults
 	truth    truth
 	rebuilds rebuilds
+	tenures  tenures
+	memory   *memoryAudit
+
+	unscripted  bool // the liars that a random scenario draws are improvisers
+	improvisers []*improviser
 
 	// shared, if not nil, is the directory file of every node. They then share its rows, and save no others.
 	shared *directory.Copy
@@ -67,6 +72,7 @@ type world struct {
 func Run(scenario string, seed uint64, log func(string)) Result {
 	return play(func(w *world) {
 		w.require(scenarios[scenario] != nil, "usage: the scenarios are %v", slices.Sorted(maps.Keys(scenarios)))
+		w.unscripted = seed >= scriptedSeeds && newDice(seed, 0).oneIn(3)
 		scenarios[scenario](w)
 	}, seed, log)
 }

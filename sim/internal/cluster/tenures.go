@@ -1,0 +1,79 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/sim/internal/tenure"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// aftermath is how long a fault can keep timers running after its end.
+const aftermath = second
+
+// tenures checks that no liar deposes a correct primary while its group's links are timely [I9].
+// It goes by the faults that have really hit the members, so it also judges the gaps between them.
+type tenures map[groupEpoch]*tenureWatch
+
+type groupEpoch struct{ group, epoch uint64 }
+
+type tenureWatch struct {
+	*tenure.Watch
+	members []*node // by seat
+	asked   millis  // when timely was last called
+}
+
+// trouble notes a fault of a node's process, links, disk or clock.
+func (n *node) trouble() { n.calmFrom = n.w.now + aftermath }
+
+// miss notes that a frame is lost or late. A client is a nil node, and a liar's frame excuses nothing.
+func (n *node) miss(from *node) {
+	if n != nil && !from.lies() {
+		n.trouble()
+	}
+}
+
+func (t tenures) of(w *world, cfg *pbft.Config) *tenureWatch {
+	id := groupEpoch{cfg.Group, cfg.Epoch}
+	if t[id] == nil {
+		x := &tenureWatch{asked: w.now}
+		for _, key := range cfg.Members {
+			x.members = append(x.members, w.net.node(key))
+		}
+		x.Watch = tenure.New(cfg, func(seat int) bool { return !x.members[seat].lies() })
+		t[id] = x
+	}
+	return t[id]
+}
+
+// timely reports whether no fault has hit a correct member since the last call.
+func (x *tenureWatch) timely(w *world) bool {
+	since := x.asked
+	x.asked = w.now
+	return w.scarcity.mbit == 0 && w.scarcity.cpuWait == 0 && !slices.ContainsFunc(x.members, func(n *node) bool {
+		return n == nil || n.liar == nil && (n.calmFrom > since || n.core == nil || n.full)
+	})
+}
+
+// voted is told of each vote of a correct node.
+func (t tenures) voted(w *world, cfg *pbft.Config, f *wire.Frame) {
+	x := t.of(w, cfg)
+	x.Sent(f, x.timely(w))
+	if x.Settled() && slices.ContainsFunc(x.members, func(n *node) bool { return n.improviser != nil }) {
+		w.Coverage["timely votes beside an unscripted liar"]++
+	}
+}
+
+// event is told of each event of a replica.
+func (t tenures) event(r *replica, e pbft.Event) {
+	if r.n.liar != nil || r.cfg == nil || e.Kind != pbft.EventLeft && e.Kind != pbft.EventEntered || e.Reason == pbft.ReasonReplaced {
+		return
+	}
+	w := r.n.w
+	x := t.of(w, r.cfg)
+	if !x.timely(w) {
+		x.Disturb()
+	}
+	text := x.Event(pbft.Ticks(w.now/tick), slices.Index(x.members, r.n), e)
+	w.require(text == "", "I9: in group %d, %s", r.id, text)
+}
