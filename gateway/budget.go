@@ -67,7 +67,7 @@ func (b *budget) add(bytes int64) {
 // holds. Releasing it returns everything, and later changes are ignored.
 type reservation struct {
 	parent interface{ add(bytes int64) }
-	conn   *connection // set for a call
+	conn   *connection // set if Reserve is used
 
 	mu       sync.Mutex
 	bytes    int64

@@ -40,11 +40,29 @@ func (c *connection) Read(p []byte) (int, error) {
 		c.streams.received(p[:n])
 		return n, err
 	}
-	if c.inHeader.Load() {
-		c.header.add(int64(footprint.HeaderText(p[:n])))
+	if c.inHeader.Load() && !c.admitHeader(p[:n]) {
+		return 0, net.ErrClosed
 	}
 	c.lastRead.Store(c.table.ticks.Load())
 	return n, err
+}
+
+// admitHeader reserves a part of a header before it is parsed. If a long header finds no
+// room, it refuses the request and closes the connection.
+func (c *connection) admitHeader(part []byte) bool {
+	const short = 2 * connectionBytes // admitHTTP decides on these, and health checks always pass
+	bytes := footprint.HeaderText(part)
+	if c.header.size()+int64(bytes) <= short {
+		c.header.add(int64(bytes))
+		return true
+	} else if c.header.Reserve(bytes) == nil {
+		return true
+	}
+	if c.SetWriteDeadline(time.Now().Add(prefaceTime)) == nil {
+		_ = memoryLimit.writeRefusal(c) // the client may have left
+	}
+	_ = c.Close() // likewise
+	return false
 }
 
 // meterHeaders is an http.Server's ConnState. A header counts from its first byte until its request is answered.

@@ -60,7 +60,7 @@ func (t *connectionTable) enter(raw net.Conn, host string) *connection {
 		return nil
 	}
 	c := &connection{Conn: raw, rest: raw, table: t, host: host, memory: reservation{parent: t.budget}}
-	c.header.parent = &c.memory
+	c.header.parent, c.header.conn = &c.memory, c
 	c.memory.add(connectionBytes)
 	c.lastRead.Store(t.ticks.Load())
 	t.open[c] = struct{}{}

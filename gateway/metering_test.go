@@ -184,6 +184,13 @@ func (m metered) headers() {
 	_, _ = io.WriteString(unfinished, "\r\n") // on a slow machine, the header has timed out
 	m.awaitReserved(0, connectionBytes)
 
+	m.g.ports.budget.add(28 << 20)
+	refusal, _ := io.ReadAll(m.sendRaw("GET /version HTTP/1.1\r\n" + strings.Repeat("a:\r\n", 900))) // a reset may follow it
+	m.g.ports.budget.add(-28 << 20)
+	if !strings.Contains(string(refusal), "--max-memory") {
+		m.Errorf("a long header without room: %q", refusal)
+	}
+
 	repeated := metadata.MD{"a-bin": slices.Repeat([]string{strings.Repeat("v", 2000)}, 20)} // sent once
 	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(m.Context(), repeated))
 	defer cancel()

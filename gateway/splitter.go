@@ -111,11 +111,17 @@ func (s *splitter) turnAway(c net.Conn) {
 		if _, err := io.ReadFull(c, first); err != nil || string(first) == preface[:4] {
 			return
 		}
-		body := fmt.Sprintf(`{"error":%q,"outcome":"not done","next":"try again"}`, connectionLimit)
-		if _, err := fmt.Fprintf(c, "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(body), body); err == nil {
+		if connectionLimit.writeRefusal(c) == nil {
 			_, _ = io.CopyN(io.Discard, c, 2*maxRequest) // closing with unread bytes would reset the connection
 		}
 	}()
+}
+
+// writeRefusal answers an HTTP/1 request that no handler will see.
+func (l limit) writeRefusal(to io.Writer) error {
+	body := fmt.Sprintf(`{"error":%q,"outcome":"not done","next":"try again"}`, l)
+	_, err := fmt.Fprintf(to, "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+	return err
 }
 
 // directly accepts connections that cost less.

@@ -275,9 +275,11 @@ const unreadCalls = 96
 func (g *limited) unreadAnswers(t *testing.T, methods []protoreflect.MethodDescriptor) {
 	zeros := strings.Repeat("\x00", shapeBytes) // six times as long in JSON
 	commands(t, g.dir).Output("table", "create", "t")
-	for i := range 6 {
+	for i := range 2 {
 		_, err := g.Put(t.Context(), fmt.Sprint("k/", i), zeros)
 		check(t, err)
+	}
+	for i := range 6 {
 		g.expectOK(t, "PUT", fmt.Sprintf("/v1/keys/%d?table=t", i), zeros[:600<<10])
 	}
 	for _, m := range methods {
