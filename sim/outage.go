@@ -55,6 +55,7 @@ func (w *World) strike() {
 	}
 	w.logf("outage at point %d", o.Point)
 	w.mark("outage")
+	w.oversight.disturb(second)
 	w.outage.loss = o.Loss
 	c := w.source.of("outage")
 	for _, n := range w.nodes {

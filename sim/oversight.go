@@ -24,6 +24,7 @@ type oversight struct {
 	w       *World
 	auditor *holdings.Auditor
 	watches map[uint64]*tenure.Watch // by epoch
+	calmAt  micros                   // when a planned outage has no more effect
 }
 
 func newOversight(w *World) oversight {
@@ -63,7 +64,7 @@ func (o *oversight) measure(n *node) (excess string) {
 // timely reports whether only faulty replicas and clients can delay the group.
 func (o *oversight) timely() bool {
 	w := o.w
-	if w.scarcity != nil || w.renewal != nil || micros(w.plan.lag) > timelyLag {
+	if w.now < o.calmAt || w.scarcity != nil || w.renewal != nil || micros(w.plan.lag) > timelyLag {
 		return false
 	}
 	if p := &w.plan; p.clients*p.depth > 2*int(p.params.Window)*p.params.BatchCount {
@@ -73,6 +74,14 @@ func (o *oversight) timely() bool {
 		return false // earlier versions do not protect a primary from clients
 	}
 	return w.plan.calm || w.phase > chaos && w.now > w.timelyAt
+}
+
+// disturb excuses the view changes of a planned outage, which can also strike a calm or healed run.
+func (o *oversight) disturb(span micros) {
+	o.calmAt = o.w.now + span + aftermath
+	for _, watch := range o.watches {
+		watch.Disturb()
+	}
 }
 
 // watch returns that of a node's epoch, or nil before the node has entered one.
