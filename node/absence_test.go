@@ -163,7 +163,7 @@ func TestNodeTrustAge(t *testing.T) {
 
 func TestRetiredKeysLoseAccess(t *testing.T) {
 	former, last := auth.PublicKey{1}, auth.PublicKey{2}
-	p, node := &peers{known: map[int][]transport.Key{0: {former, last}}}, &directory.Node{Former: []auth.PublicKey{former}}
+	p, node := &peers{inbox: transport.NewInbox(0), known: map[int][]transport.Key{0: {former, last}}}, &directory.Node{Former: []auth.PublicKey{former}}
 	for _, node.State = range []directory.NodeState{directory.Active, directory.Removed} {
 		for age, recent := range map[time.Duration]bool{0: true, retiredKeyGrace + time.Hour: false} {
 			node.Key, node.KeySince = last, time.Now().Add(-age).UnixMilli()

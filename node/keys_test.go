@@ -80,7 +80,7 @@ func TestLiarOfAFarEpoch(t *testing.T) {
 // Who was a member is let in and told what has changed, but with few of its keys: each has
 // connections and queues of its own [I7].
 func TestFewFormerKeys(t *testing.T) {
-	n := &peers{known: map[int][]transport.Key{}}
+	n := &peers{inbox: transport.NewInbox(0), known: map[int][]transport.Key{}}
 	members := make([]auth.PublicKey, 4)
 	for i := range members {
 		members[i][0] = byte(i)

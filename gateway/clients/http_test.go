@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
@@ -97,6 +98,7 @@ func TestListensHere(t *testing.T) {
 // included: of those the first answers.
 func TestJSONAsEtcd(t *testing.T) {
 	sides := []string{"http://" + startEtcdAt(t, t.TempDir(), testport.Address(t)), "http://" + startTagma(t)}
+	awaitStorageVersion(t, sides[0])
 	for _, c := range []struct {
 		path, body string
 		answers    int
@@ -193,4 +195,16 @@ func TestServerSentEvents(t *testing.T) {
 	read(stream, first+second)
 	read(events("2"), ": revision 4\nid: 2\n\n"+second)
 	read(events("1"), ": revision 4\nid: 1\n\n"+first+second) // disconnected before the first event
+}
+
+// awaitStorageVersion waits until a new etcd has raised the version of its storage, which it does in the background.
+func awaitStorageVersion(t *testing.T, base string) {
+	testcluster.Until(t, "etcd's storage has the server's version", func() bool {
+		answer, err := http.Get(base + "/version")
+		check(t, err)
+		defer answer.Body.Close()
+		var versions struct{ EtcdServer, Storage string }
+		check(t, json.NewDecoder(answer.Body).Decode(&versions))
+		return strings.HasPrefix(versions.EtcdServer, strings.TrimSuffix(versions.Storage, "0"))
+	})
 }
