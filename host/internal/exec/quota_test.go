@@ -41,7 +41,7 @@ func TestQuotaCountsAShardOnceInEverySlotOfItsSplit(t *testing.T) {
 	x.order(directory.SplitShard{Levels: 1})
 	x.until("the end", func() bool {
 		var use directory.QuotaUse
-		x.Control().ScanSizes(x.Env(), new(wire.Digest), &use, func(uint64, int64) {})
+		x.Control().ScanUse(x.Env(), new(wire.Digest), &use, func(uint64, int64) {})
 		if got := use.Of(&q); got < size || got > size+size/100 {
 			t.Fatalf("in stage %d, a table of %d bytes counts as %d", x.progress().stage, size, got)
 		}

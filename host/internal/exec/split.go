@@ -385,7 +385,7 @@ func (z sizer) Shard(hash wire.Digest) (directory.Shard, bool) {
 	return directory.Shard{Key: directory.KeyOf(u.name), Parts: max(1, shard.Parts()), Held: u.bytes < u.heldBelow}, true
 }
 
-// Identify implements group.Sizer. The copies are redundant until the switch, and then the shard's own data is.
+// Identify implements group.Namer. The copies are redundant until the switch, and then the shard's own data is.
 func (z sizer) Identify(hash wire.Digest) (name []byte, redundant bool) {
 	u, rows := z.readUsage(hash), z.scopeOf(hash, partMachine)
 	m, splits := z.machine.(machine.Splitter)

@@ -40,6 +40,7 @@ type Env struct {
 	Control  machine.Rows // of the cluster keyspace
 	All      machine.Rows // of all keyspaces; a key begins with the keyspace's SHA-256
 	Sizes    Sizer
+	Names    Namer
 	Epoch    directory.Epoch
 	Seq      uint64
 	Time     int64 // agreed time

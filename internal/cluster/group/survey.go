@@ -24,13 +24,16 @@ type Sizer interface {
 	KeyspaceAfter(wire.Digest) (hash wire.Digest, bytes int64, found bool)
 	// Shard describes a keyspace that can split, without its usage.
 	Shard(wire.Digest) (directory.Shard, bool)
+}
+
+// Namer tells quotas what a keyspace is.
+type Namer interface {
 	// Identify returns a keyspace's name, and reports whether a split keeps its data in other keyspaces too.
 	Identify(wire.Digest) (name []byte, redundant bool)
 }
 
 // ScanSizes takes one bounded step over the served keyspaces, and advances a cursor that starts at zero.
-// It adds them to use.
-func (s *State) ScanSizes(e *Env, cursor *wire.Digest, use *directory.QuotaUse, visit func(position uint64, bytes int64)) (done bool) {
+func (s *State) ScanSizes(e *Env, cursor *wire.Digest, visit func(position uint64, bytes int64)) (done bool) {
 	for range scanKeyspaces {
 		hash, bytes, found := e.Sizes.KeyspaceAfter(*cursor)
 		if !found {
@@ -39,10 +42,15 @@ func (s *State) ScanSizes(e *Env, cursor *wire.Digest, use *directory.QuotaUse, 
 		*cursor = hash
 		position := uint64(binary.BigEndian.Uint32(hash[:]))
 		if _, served := s.spans.at(position); served && hash != clusterHash && hash != dueHash {
-			visit(position, s.chargeQuotas(e, use, hash, min(max(bytes, 0), directory.MaxFigure)))
+			visit(position, min(max(bytes, 0), directory.MaxFigure))
 		}
 	}
 	return false
+}
+
+// ScanUse is ScanSizes for a report: it also adds the keyspaces to use.
+func (s *State) ScanUse(e *Env, cursor *wire.Digest, use *directory.QuotaUse, visit func(position uint64, bytes int64)) (done bool) {
+	return s.ScanSizes(e, cursor, func(position uint64, bytes int64) { visit(position, s.chargeQuotas(e, use, *cursor, bytes)) })
 }
 
 // chargeQuotas returns the bytes for which a keyspace counts. Quotas need reports in mid-split too,
@@ -51,7 +59,7 @@ func (s *State) chargeQuotas(e *Env, use *directory.QuotaUse, hash wire.Digest, 
 	if len(s.Policy.Quotas) == 0 || bytes == 0 {
 		return bytes
 	}
-	name, redundant := e.Sizes.Identify(hash)
+	name, redundant := e.Names.Identify(hash)
 	if redundant {
 		return 0
 	}
@@ -192,7 +200,7 @@ func (s *State) advanceSurvey(e *Env) {
 	}
 	if x.next.Basis != s.Basis() {
 		*x = survey{}
-	} else if s.ScanSizes(e, &x.cursor, &x.next.Quotas, visit) {
+	} else if s.ScanUse(e, &x.cursor, &x.next.Quotas, visit) {
 		x.next.Finish(x.traffic.Total)
 		x.next.Follow(&s.Report)
 		s.Report, *x = x.next, survey{}

@@ -22,7 +22,7 @@ func (noKeyspaces) Shard(wire.Digest) (directory.Shard, bool) { return directory
 func (noKeyspaces) Identify(wire.Digest) ([]byte, bool) { return nil, false }
 
 func (h *harness) stateLoad(load int64, by ...int) {
-	h.e.Sizes = noKeyspaces{}
+	h.e.Sizes, h.e.Names = noKeyspaces{}, noKeyspaces{}
 	h.say(control.NewStatement(control.TopicTraffic, 0, 1, codec.Encode(&control.Traffic{Total: load})), by...)
 }
 

@@ -146,7 +146,7 @@ func (x *census) step(c *clock, s *group.State, e *group.Env) {
 		x.slot, x.running = e.Seq+1, &count{report: s.Report.Number}
 	}
 	k := x.running
-	done := s.ScanSizes(e, &k.cursor, &k.quotas, func(_ uint64, bytes int64) {
+	done := s.ScanUse(e, &k.cursor, &k.quotas, func(_ uint64, bytes int64) {
 		k.bytes, k.keyspaces = min(k.bytes+bytes, directory.MaxFigure), k.keyspaces+1
 		if bytes > s.Policy.ShardLimit() {
 			shard, ok := e.Sizes.Shard(k.cursor)
