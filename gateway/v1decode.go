@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -31,24 +32,29 @@ func decodeTxn(body io.Reader) (in v1Txn, _ error) {
 	return in, nil
 }
 
+// v1OpNames has the JSON names of the fields of v1Op, in their order.
+var v1OpNames = func() (names []string) {
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[v1Op]()) {
+		names = append(names, field.Tag.Get("json"))
+	}
+	return names
+}()
+
 func (l *v1Ops) decode(d *json.Decoder) error {
-	names := []string{"key", "key64", "value", "value64", "mod", "delete", "keyspace", "table"}
-	var o v1Op
-	fields := []any{&o.Key, &o.Key64, &o.Value, &o.Value64, &o.Mod, &o.Delete, &o.Keyspace, &o.Table}
 	return decodeEach(d, '[', "if, then and else are lists", func() error {
 		if len(*l) == kv.TxnOpsCeiling {
 			return kv.CodeTooManyOps
 		}
-		o = v1Op{}
-		if err := decodeFields(d, names, func(field int) error {
-			if err := d.Decode(fields[field]); err != nil {
-				return fmt.Errorf("%s: %.200v", names[field], err)
+		o := new(v1Op)
+		if err := decodeFields(d, v1OpNames, func(field int) error {
+			if err := d.Decode(reflect.ValueOf(o).Elem().Field(field).Addr().Interface()); err != nil {
+				return fmt.Errorf("%s: %.200v", v1OpNames[field], err)
 			}
 			return nil
 		}); err != nil {
 			return err
 		}
-		*l = append(*l, new(o))
+		*l = append(*l, o)
 		return o.check()
 	})
 }

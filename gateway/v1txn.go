@@ -12,15 +12,15 @@ import (
 
 // v1Op is an operation of a transaction, or one of its conditions.
 type v1Op struct {
-	Key     string
-	Key64   []byte
-	Value   *string
-	Value64 []byte
-	Mod     *int64 // a condition: the revision of the newest put, 0 for none
-	Delete  bool   // with a key alone: read it
+	Key     string  `json:"key"`
+	Key64   []byte  `json:"key64"`
+	Value   *string `json:"value"`
+	Value64 []byte  `json:"value64"`
+	Mod     *int64  `json:"mod"`    // a condition: the revision of the newest put, 0 for none
+	Delete  bool    `json:"delete"` // with a key alone: read it
 
-	Keyspace *string
-	Table    *string
+	Keyspace *string `json:"keyspace"`
+	Table    *string `json:"table"`
 }
 
 // v1Tokens has the caller's token for each other keyspace, by name.
