@@ -21,3 +21,13 @@ func TestBurstIsAnnouncedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestBurstOfANewMemberIsHandledAtOnce(t *testing.T) {
+	in, handled := NewInbox(0), 0
+	in.OnArrival(func() { handled += len(in.Drain(nil, 100)) })
+	f := in.feedFor(1)
+	in.Prefer(func(Key) bool { return true })
+	if f.putInBurst(Received{Frame: []byte("vote")}, true); handled != 1 {
+		t.Error("a vote waits for the rest of its burst")
+	}
+}

@@ -307,10 +307,16 @@ func (f *feed) putInBurst(r Received, more bool) bool {
 		f.announce()
 		ok, first = f.append(r, true)
 	}
-	if f.unannounced = f.unannounced || first; f.unannounced && !more {
+	if f.unannounced = f.unannounced || first; f.unannounced && (!more || f.preferred()) { // votes are handled at once
 		f.announce()
 	}
 	return ok
+}
+
+func (f *feed) preferred() bool {
+	f.inbox.mu.Lock()
+	defer f.inbox.mu.Unlock()
+	return f.source.base == Preferred
 }
 
 func (f *feed) announce() {

@@ -26,14 +26,13 @@ func (c *conn) read(link *Link) {
 	r := &reader{conn: c, link: link, in: bufio.NewReaderSize(c.tls, readBuffer)}
 	c.wire.onRead = r.received
 	defer r.release()
-	gather, prefer := r.gather, c.feed.inbox.prefer
+	gather := r.gather
 	for {
 		frame, err := r.next(gather)
 		if errors.Is(err, errFrameLength) {
 			link.report(BadFrame, err.Error())
 		}
-		more := holdsFrame(r.in) && (prefer == nil || !prefer(link.key)) // votes are handled at once
-		if err != nil || !c.feed.putInBurst(Received{From: link, Frame: frame}, more) {
+		if err != nil || !c.feed.putInBurst(Received{From: link, Frame: frame}, holdsFrame(r.in)) {
 			return
 		}
 		if r.bulk.size == 0 {
