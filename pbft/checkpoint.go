@@ -36,16 +36,17 @@ func (c *checkpoints) add(author int, m *Message) (earlier *Message) {
 	return nil
 }
 
-// correct puts m in the place of its author's other checkpoint for that slot, if weak replicas
-// agree with m, and reports whether it did. Certificates travel as single votes, so an equivocator
+// correct files a checkpoint that add has not kept, if weak replicas agree with it, and reports
+// whether it did. It replaces its author's other checkpoint for that slot, or the lowest of a list
+// that is full of higher ones. Certificates travel as single votes, so a faulty author
 // could otherwise keep this replica from ever assembling one that the others hold [I9].
 func (c *checkpoints) correct(m *Message, weak int) bool {
 	k := message.CheckpointOf(m)
 	at, earlier := c.search(m.Author(), k.Seq)
-	if *message.CheckpointOf(earlier) == *k || c.covers(k.Seq) || len(c.matching(k)) < weak {
+	if earlier != nil && *message.CheckpointOf(earlier) == *k || c.covers(k.Seq) || len(c.matching(k)) < weak {
 		return false
 	}
-	c.votes[m.Author()][at] = m
+	c.votes[m.Author()][min(at, c.perAuthor-1)] = m
 	return true
 }
 
@@ -151,14 +152,13 @@ func (r *Replica) onCheckpoint(m *Message, k *Checkpoint) {
 		r.ignore(m, ReasonWindow)
 		return
 	}
-	if earlier := r.checkpoints.add(m.Author(), m); earlier != nil {
-		if *message.CheckpointOf(earlier) != *k {
-			r.accuse(message.Equivocation(m.Author(), earlier.Frame, m.Frame))
-		}
-		if !r.checkpoints.correct(m, r.n.Weak()) {
-			r.ignore(m, ReasonDuplicate)
-			return
-		}
+	earlier := r.checkpoints.add(m.Author(), m)
+	if earlier != nil && *message.CheckpointOf(earlier) != *k {
+		r.accuse(message.Equivocation(m.Author(), earlier.Frame, m.Frame))
+	}
+	if !r.checkpoints.correct(m, r.n.Weak()) && earlier != nil {
+		r.ignore(m, ReasonDuplicate)
+		return
 	}
 	r.catchUp.reached(m.Author(), k.Seq)
 	r.trimArchive() // the last vote may come after the checkpoint is stable

@@ -81,3 +81,44 @@ func TestOverdueRequestIsFetchedAgain(t *testing.T) {
 		t.Errorf("I9: the primary sent %d fetches, want one before and one after the request was overdue", c.sent[KindFetch])
 	}
 }
+
+// The liar's list of checkpoints is full of distant ones, so its real vote would be dropped as too old.
+func TestDistantCheckpointsHideNoStableCertificate(t *testing.T) {
+	c := newCongested(t)
+	for i := range Seq(c.r.checkpoints.perAuthor) {
+		c.give(3, c.signed(KindCheckpoint, 3, message.Encode(Checkpoint{Seq: 1<<40 + i})))
+	}
+	k := Checkpoint{Seq: c.r.p.Interval, Time: 1}
+	for _, author := range []int{0, 2, 3} {
+		c.give(0, c.signed(KindCheckpoint, author, message.Encode(k)))
+	}
+	if c.r.log.low != k.Seq {
+		t.Error("I9: the backup cannot assemble the certificate that the primary sends")
+	}
+	c.checkBounds()
+}
+
+// A liar that keeps reporting a higher view ends ever fewer views, and delays no other peer's return.
+func TestReadmissionBacksOffForEachPeer(t *testing.T) {
+	c := newCongested(t)
+	minute := 2 * c.r.p.ViewMax
+	abdicates := func(peer int, age Ticks) bool {
+		view := c.r.view/4*4 + 5 // the next of this replica
+		c.r.view, c.r.active, c.r.views.entered = view, true, c.now
+		c.now += age
+		c.step(Clock{c.now, c.wall})
+		c.status(peer, Status{View: view + 1})
+		return c.r.view > view
+	}
+	expect := func(peer int, waits ...Ticks) {
+		for _, minutes := range waits {
+			if abdicates(peer, minutes*minute-1) || !abdicates(peer, minutes*minute) {
+				t.Fatalf("I9: replica %d does not wait for exactly %d minutes", peer, minutes)
+			}
+		}
+	}
+	expect(3, 1, 2, 4, 8, 16, 32, 64, 64)
+	expect(2, 1)
+	abdicates(3, 24*60*minute) // a day without trouble
+	expect(3, 2)
+}

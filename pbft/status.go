@@ -66,7 +66,7 @@ func (r *Replica) onStatus(from int, s *Status) {
 		r.transfer()
 	}
 	r.join()
-	r.readmit(s)
+	r.readmit(from, s)
 }
 
 // tryJoined ends the status round after a start: q answers are in, one's own

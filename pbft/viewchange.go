@@ -76,10 +76,13 @@ func (r *Replica) join() {
 }
 
 // readmit gives up one's own view, as its primary, for a replica that says that
-// it is in a higher one: if it left alone, it may vote only in a new one. A view
-// first lasts for twice the longest time-out. So f liars can end one a minute.
-func (r *Replica) readmit(s *Status) {
-	if s.View > r.view && r.isPrimary() && r.canVote() && r.now-r.views.entered >= 2*r.p.ViewMax {
+// it is in a higher one: if it left alone, it may vote only in a new one. A liar can say
+// the same, so each peer's requests back off. Groups without announcements keep their behaviour.
+func (r *Replica) readmit(from int, s *Status) {
+	if s.View > r.view && r.isPrimary() && r.canVote() && r.views.mayReadmit(from, r.now) {
+		if r.pacer.enabled {
+			r.views.readmitted(from, r.now)
+		}
 		r.abdicate(ReasonAlone)
 	}
 }

@@ -21,6 +21,7 @@ type viewChange struct {
 	own    *change   // for the present view; nil in view 0, or if a NewView skipped it
 	latest []*change // by author, the newest
 	seen   []View    // by replica, the highest view that it has announced
+	alone  []Ticks   // by replica, how old a view must be to end for it again; 0: none has
 
 	wanted  *Message  // NewView whose view-changes are being fetched
 	fetched []*change // those that have arrived, at most q
@@ -45,7 +46,7 @@ type change struct {
 }
 
 func newViewChange(p *Params, n quorum.Size, self int) viewChange {
-	return viewChange{p: p, n: n, self: self, latest: make([]*change, n), seen: make([]View, n), resendWait: firstResend * p.StatusMin}
+	return viewChange{p: p, n: n, self: self, latest: make([]*change, n), seen: make([]View, n), alone: make([]Ticks, n), resendWait: firstResend * p.StatusMin}
 }
 
 // begin starts a view change with this replica's own message.
@@ -64,6 +65,27 @@ func (v *viewChange) finish(newView *Message, basis []*change, now Ticks) {
 
 // observe notes that a peer has announced a view.
 func (v *viewChange) observe(peer int, view View) { v.seen[peer] = max(v.seen[peer], view) }
+
+// A view must be this old before its primary gives it up for a single peer, in units of Params.ViewMax.
+const (
+	firstReadmission = 2
+	maxReadmission   = 128
+)
+
+// mayReadmit reports whether the present view is old enough to end for a peer that has left it alone.
+func (v *viewChange) mayReadmit(peer int, now Ticks) bool {
+	return now-v.entered >= max(v.alone[peer], firstReadmission*v.p.ViewMax)
+}
+
+// readmitted doubles a peer's next wait. The back-off starts anew after a view so long that a
+// liar gains nothing by waiting for that.
+func (v *viewChange) readmitted(peer int, now Ticks) {
+	first, most := firstReadmission*v.p.ViewMax, maxReadmission*v.p.ViewMax
+	if now-v.entered >= 8*most {
+		v.alone[peer] = 0
+	}
+	v.alone[peer] = flow.Backoff(max(v.alone[peer], first), first, most)
+}
 
 // peersView is the highest view that f+1 peers, so at least one correct one, have reached.
 func (v *viewChange) peersView() View {

@@ -84,7 +84,7 @@ func (w *Watch) Event(now pbft.Ticks, id int, e pbft.Event) (violation string) {
 func (w *Watch) excused(now pbft.Ticks, why pbft.Reason) bool {
 	if why == pbft.ReasonAlone {
 		// A primary cannot tell a liar from a correct replica that has left alone, so it
-		// yields to either once its view is this old. The margin is for the drift of clocks.
+		// yields to either, at the earliest when its view is this old. The margin is for the drift of clocks.
 		return now-w.since >= 2*w.cfg.Params.ViewMax*99/100
 	}
 	return why == pbft.ReasonStop || why == pbft.ReasonZone
