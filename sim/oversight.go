@@ -67,13 +67,17 @@ func (o *oversight) timely() bool {
 	if w.now < o.calmAt || w.scarcity != nil || w.renewal != nil || micros(w.plan.lag) > timelyLag {
 		return false
 	}
-	if p := &w.plan; p.clients*p.depth > 2*int(p.params.Window)*p.params.BatchCount {
-		return false // the queue alone makes a primary look slow; the default pool holds only two windows
-	}
 	if w.hostile != nil && !protocol.Has(w.plan.protocol, protocol.FlowControl) {
 		return false // earlier versions do not protect a primary from clients
 	}
 	return w.plan.calm || w.phase > chaos && w.now > w.timelyAt
+}
+
+// saturated reports whether the clients' queue alone can make a primary look slow. The default pool
+// holds only two windows. Such a queue excuses the latency monitor, but no timeout.
+func (o *oversight) saturated() bool {
+	p := &o.w.plan
+	return p.clients*p.depth > 2*int(p.params.Window)*p.params.BatchCount
 }
 
 // disturb excuses the view changes of a planned outage, which can also strike a calm or healed run.
@@ -106,7 +110,7 @@ func (o *oversight) sent(n *node, f *wire.Frame) {
 func (o *oversight) event(n *node, e pbft.Event) {
 	o.auditor.Event(e)
 	if watch := o.watch(n); watch != nil && n.correct() {
-		if text := watch.Event(pbft.Ticks(o.w.now/tick), n.id, e); text != "" {
+		if text := watch.Event(pbft.Ticks(o.w.now/tick), n.id, e); text != "" && (e.Reason != pbft.ReasonSlow || !o.saturated()) {
 			o.w.violate(n, "I9", text)
 		}
 	}

@@ -14,8 +14,9 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// outside are the replicated state, the control plane, and what a host's driver gives it.
-var outside = []string{"host.localState", "host.Options", "host.Outbox", "host.Log", "host/internal/exec", "auth.Signer", "auth.Verifier",
+// outside are the replicated state with its caches, the last slot's results, the control plane, and what a host's driver gives it.
+var outside = []string{"host.Store", "host.Options", "host.Outbox", "host.Log", "auth.Signer", "auth.Verifier",
+	"host/internal/exec.Options", "host/internal/exec.Outcome", "host/internal/exec.derived",
 	"internal/state", "internal/cluster/directory", "internal/cluster/group", "machine", "merkle", "storage"}
 
 // Auditor checks the replicas of one run.

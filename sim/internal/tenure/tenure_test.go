@@ -1,0 +1,76 @@
+package tenure
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/sim/internal/idealsig"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// newWatch watches four replicas, of which the last is faulty.
+func newWatch() *Watch {
+	return New(&pbft.Config{Members: []auth.PublicKey{{1}, {2}, {3}, {4}}, Params: pbft.Defaults()}, func(id int) bool { return id != 3 })
+}
+
+// vote has replicas vote for a slot on timely links.
+func vote(w *Watch, view pbft.View, seq pbft.Seq, ids ...int) {
+	for _, id := range ids {
+		w.Sent(voteBy(w.cfg, id, view, seq), true)
+	}
+}
+
+func voteBy(cfg *pbft.Config, id int, view pbft.View, seq pbft.Seq) *wire.Frame {
+	kind, digest := pbft.KindPrepare, wire.Digest{1}
+	if id == cfg.Primary(view) {
+		kind = pbft.KindPrePrepare
+	}
+	var body wire.Writer
+	body.U64(uint64(view))
+	body.U64(uint64(seq))
+	return wire.EncodeSigned(wire.Header{Kind: uint8(kind), Author: uint16(id)}, append(body.B, digest[:]...), idealsig.Signer{Key: cfg.Members[id]}.Sign)
+}
+
+func TestViewSettlesOnAFreshSlotWithEveryCorrectVote(t *testing.T) {
+	w := newWatch()
+	expect := func(settled bool, after string) {
+		t.Helper()
+		if w.Settled() != settled {
+			t.Fatalf("after %s, settled is %t", after, !settled)
+		}
+	}
+	vote(w, 0, 1, 0, 1)
+	vote(w, 0, 2, 0, 2)
+	vote(w, 4, 1, 2)
+	expect(false, "votes for different slots and views")
+	vote(w, 0, 1, 2)
+	expect(true, "every correct vote")
+	w.Sent(voteBy(w.cfg, 0, 0, 3), false)
+	vote(w, 0, 3, 0, 1, 2)
+	expect(false, "the repetition of a slot from a time of faults")
+	if text := w.Event(0, 1, pbft.Event{Kind: pbft.EventLeft, View: 1, Reason: pbft.ReasonTimeout}); text != "" {
+		t.Errorf("leaving an unsettled view is reported: %s", text)
+	}
+	vote(w, 1, 3, 1, 0, 2)
+	expect(true, "the same slot in the next view")
+}
+
+func TestLeavingASettledViewNeedsAnExcuse(t *testing.T) {
+	minute := 2 * pbft.Defaults().ViewMax
+	for _, x := range []struct {
+		why     pbft.Reason
+		age     pbft.Ticks
+		excused bool
+	}{
+		{pbft.ReasonTimeout, minute, false}, {pbft.ReasonSlow, minute, false}, {pbft.ReasonJoin, minute, false}, {pbft.ReasonDisk, minute, false},
+		{pbft.ReasonAlone, minute * 9 / 10, false}, {pbft.ReasonAlone, minute, true}, {pbft.ReasonStop, 0, true}, {pbft.ReasonZone, 0, true},
+	} {
+		w := newWatch()
+		w.Event(minute, 1, pbft.Event{Kind: pbft.EventEntered, View: 1})
+		vote(w, 1, 1, 1, 0, 2)
+		if text := w.Event(minute+x.age, 1, pbft.Event{Kind: pbft.EventLeft, View: 2, Reason: x.why}); (text == "") != x.excused || w.Settled() {
+			t.Errorf("%+v: reported %q; still settled: %t", x, text, w.Settled())
+		}
+	}
+}
