@@ -244,3 +244,30 @@ func TestRequestYieldsToItsOwnClientWithinABound(t *testing.T) {
 		}
 	}
 }
+
+// Enough keys can fill every pool with different requests. Another client is still served [I9].
+func TestFullPoolsStarveNoClient(t *testing.T) {
+	g := newBesieged(t)
+	for _, r := range g.all {
+		r.p.ClientCount, r.p.PendingCount = 8, 64
+	}
+	full := false
+	fill := func(to ...int) {
+		for key := range byte(8) {
+			g.key = hashSigner{2, key}
+			g.fill(8, to...)
+		}
+		full = full || len(g.all[0].pool.byKey) >= g.all[0].p.PendingCount
+	}
+	g.every(1, func() { fill(0) })
+	g.every(20, func() { fill(others...) })
+	for second := range 3 {
+		done := g.run(1, 1)
+		if done < 10 {
+			t.Errorf("I9: %d honest requests in second %d", done, second)
+		}
+	}
+	if !full {
+		t.Error("the primary's pool was never full")
+	}
+}
