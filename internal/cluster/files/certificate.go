@@ -3,6 +3,7 @@ package files
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
@@ -30,13 +31,26 @@ func ReadAuthority(path string) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, err
 	}
-	return parseAuthority(path, pem)
+	pool, _, err := parseAuthority(path, pem)
+	return pool, err
 }
 
-func parseAuthority(path string, pem []byte) (*x509.CertPool, error) {
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(pem) {
-		return nil, advice.Usage("name a PEM file", "%s holds no certificate", path)
+// bundleLines repairs the line ends of PEM files that were joined, which may each have a
+// byte order mark or lack their last newline. Package pem would silently skip their certificates.
+var bundleLines = strings.NewReplacer("\ufeff", "\n", "\r\n", "\n", "\r", "\n", "CERTIFICATE----------BEGIN", "CERTIFICATE-----\n-----BEGIN")
+
+// parseAuthority skips corrupt certificates and counts them. It fails if no other is left.
+func parseAuthority(path string, pem []byte) (pool *x509.CertPool, corrupt int, _ error) {
+	const begin = "\n-----BEGIN CERTIFICATE-----"
+	pool = x509.NewCertPool()
+	blocks := strings.Split("\n"+bundleLines.Replace(string(pem)), begin)[1:]
+	for _, block := range blocks {
+		if !pool.AppendCertsFromPEM([]byte(begin + block)) {
+			corrupt++
+		}
 	}
-	return pool, nil
+	if corrupt == len(blocks) {
+		return nil, corrupt, advice.Usage("name a PEM file", "%s holds no certificate", path)
+	}
+	return pool, corrupt, nil
 }

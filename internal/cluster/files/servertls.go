@@ -19,9 +19,10 @@ const certificateCheckInterval = time.Minute
 type ServerTLS struct {
 	certFile, keyFile, caFile string
 
-	mu     sync.Mutex
-	caText []byte         // the last usable content of caFile, kept because parsing a bundle is slow
-	cas    *x509.CertPool // parsed from caText
+	mu      sync.Mutex
+	caText  []byte         // the last usable content of caFile, kept because parsing a bundle is slow
+	cas     *x509.CertPool // parsed from caText
+	corrupt int            // certificates of caText that are not in cas
 }
 
 // OpenServerTLS checks that the files can be loaded. If caFile is not empty, clients must
@@ -55,9 +56,9 @@ func (s *ServerTLS) authorities() (*x509.CertPool, error) {
 	if err != nil || s.cas != nil && bytes.Equal(text, s.caText) {
 		return s.cas, err
 	}
-	pool, err := parseAuthority(s.caFile, text)
+	pool, corrupt, err := parseAuthority(s.caFile, text)
 	if err == nil {
-		s.caText, s.cas = text, pool
+		s.caText, s.cas, s.corrupt = text, pool, corrupt
 	}
 	return s.cas, err
 }
@@ -113,5 +114,13 @@ func (s *ServerTLS) check(log *slog.Logger) {
 	}
 	if _, err := s.authorities(); err != nil {
 		log.Warn("cannot load the CA file, so its previous authorities still apply; replace the file", "file", s.caFile, "error", err)
+	} else if corrupt := s.corruptAuthorities(); corrupt > 0 {
+		log.Warn("the CA file has corrupt certificates, whose clients are refused; replace them", "file", s.caFile, "corrupt", corrupt)
 	}
+}
+
+func (s *ServerTLS) corruptAuthorities() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.corrupt
 }

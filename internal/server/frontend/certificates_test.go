@@ -194,3 +194,34 @@ func checkReadiness(t *testing.T, c *client.Client) {
 	must(t, os.Rename(renewed.KeyFile, expired.KeyFile))
 	expect("/readyz?verbose", 200, "[+]certificate ok")
 }
+
+func TestJoinedCAFiles(t *testing.T) {
+	server, all := testcluster.NewCertificate(t), []testcluster.Certificate{testcluster.NewCertificate(t), testcluster.NewCertificate(t)}
+	text := func(i int) string {
+		return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: all[i].Pair.Leaf.Raw}))
+	}
+	for name, x := range map[string]struct {
+		file    string
+		trusted int
+		warns   bool
+	}{
+		"byte order marks": {"\ufeff" + text(0) + "\ufeff" + text(1), 2, false},
+		"no last newline":  {strings.TrimSpace(text(0)) + strings.TrimSpace(text(1)), 2, false},
+		"other line ends":  {strings.ReplaceAll(text(0), "\n", "\r\n") + strings.ReplaceAll(text(1), "\n", "\r"), 2, false},
+		"commented out":    {text(0) + "#" + text(1), 1, false},
+		"truncated":        {text(0) + text(1)[:200], 1, true},
+	} {
+		must(t, os.WriteFile(all[0].File, []byte(x.file), 0o600))
+		s, err := files.OpenServerTLS(server.File, server.KeyFile, all[0].File)
+		must(t, err)
+		log, logged := newLog(t)
+		s.Watch(log)()
+		want := x509.NewCertPool()
+		for _, c := range all[:x.trusted] {
+			want.AddCert(c.Pair.Leaf)
+		}
+		if right := s.Config().ClientCAs.Equal(want); !right || strings.Contains(logged(), "corrupt=1") != x.warns {
+			t.Errorf("%s: the right authorities are trusted: %t; the log has %q", name, right, logged())
+		}
+	}
+}
