@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -55,6 +56,8 @@ func TestBehindNginx(t *testing.T) {
 		t.Errorf("a host that is not listed: %v", err)
 	}
 	p.checkEventsPassAtOnce()
+	p.checkLargeValue()
+	p.checkManyStreams()
 	p.checkRollingRestart()
 	p.checkNoWriteIsRepeated()
 }
@@ -91,6 +94,9 @@ func (p *proxied) startNginx() {
 	p.Cleanup(testcluster.Background(p, exec.Command(nginx, "-e", "stderr", "-p", dir, "-c", "nginx.conf")).Kill)
 	p.web = cert.Client(cert.Pair)
 	testcluster.Await(p, func() error { return p.do("GET /readyz", "") })
+	for _, temporary := range []string{"client_body", "proxy"} { // the recipe must work without them
+		check(p, errors.Join(os.Remove(filepath.Join(dir, temporary)), os.WriteFile(filepath.Join(dir, temporary), nil, 0o600)))
+	}
 	secure := &tls.Config{RootCAs: p.web.Transport.(*http.Transport).TLSClientConfig.RootCAs, Certificates: []tls.Certificate{cert.Pair}}
 	p.etcd, err = clientv3.New(clientv3.Config{Endpoints: []string{"https://" + p.address}, TLS: secure, DialTimeout: time.Minute})
 	check(p, err)
@@ -140,6 +146,29 @@ func (p *proxied) checkEventsPassAtOnce() {
 			}
 		}
 		check(p, stream.Close())
+	}
+}
+
+func (p *proxied) checkLargeValue() {
+	value := heavyValue(0, 1<<20)
+	check(p, p.do("PUT /v1/keys/large", value))
+	answer, err := p.call(proxyName, "GET /v1/keys/large", "")
+	check(p, err)
+	got, err := io.ReadAll(answer)
+	if check(p, errors.Join(err, answer.Close())); string(got) != value {
+		p.Errorf("the value has changed, and has %d bytes", len(got))
+	}
+}
+
+func (p *proxied) checkManyStreams() {
+	ctx, cancel := context.WithCancel(p.ctx)
+	defer cancel()
+	for range 150 {
+		stream, err := pb.NewWatchClient(p.etcd.ActiveConnection()).Watch(ctx)
+		check(p, err)
+		check(p, stream.SendMsg(watchOf(&pb.WatchCreateRequest{Key: []byte("quiet")})))
+		_, err = stream.Recv()
+		check(p, err)
 	}
 }
 
