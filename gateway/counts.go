@@ -62,10 +62,10 @@ func (p *page) follows() bool {
 
 // part passes on a part, the last one as soon as all pairs are there and the keys are known.
 func (p *page) part(part kv.RangeReply, revision int64) error {
-	if p.revision = revision; p.op.Revision > 0 && p.follows() {
+	if p.revision = revision; p.op.Revision > 0 {
 		p.revision = p.op.Revision
 	}
-	if n := len(part.KVs); n > 0 {
+	if n := len(part.KVs); n > 0 && p.follows() {
 		p.pairs, p.last = p.pairs+int64(n), append(p.last[:0], part.KVs[n-1].Key...) // a copy, which lets go of the page
 	}
 	if p.follows() && p.pairs == p.op.Limit && len(part.Rest) > 0 {

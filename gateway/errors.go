@@ -135,7 +135,7 @@ var nextOver = map[kv.Code]string{
 
 // fail tells an error: what happened, whether anything was done, and what to do next.
 func (x *v1) fail(err error) {
-	if errors.Is(err, errNoMemory) {
+	if errors.Is(err, errNoMemory) && !client.Unknown(err) {
 		x.w.Header().Set(limitKey, memoryLimit.String())
 		tell(x.w, http.StatusServiceUnavailable, map[string]string{"error": memoryLimit.String(), "outcome": "not done", "next": "try again"})
 		return

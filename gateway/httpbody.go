@@ -116,7 +116,7 @@ func fill(p []byte, from io.Reader) (_ []byte, err error) {
 type streamedBody struct {
 	io.ReadCloser
 	text footprint.JSON
-	held memory.Hold
+	held memory.Hold             // of the largest request so far, because the decoder keeps its buffer
 	end  context.CancelCauseFunc // the handler takes an error for the end of the requests, and would go on
 }
 
@@ -126,7 +126,10 @@ func (b *streamedBody) Read(p []byte) (int, error) {
 	b.text.Scan(p[:n])
 	refusal := errExcessive
 	if !b.text.Excessive() {
-		refusal = b.held.Set(int(b.text.Bytes))
+		refusal = b.held.AtLeast(int(b.text.Bytes))
+	}
+	if b.text.Complete() {
+		b.text = footprint.JSON{}
 	}
 	if refusal != nil {
 		b.end(refusal)

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/kv"
@@ -154,15 +155,17 @@ const (
 // Snapshot sends a file of WriteSnapshot.
 func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, stream grpc.ServerStreamingServer[pb.SnapshotResponse]) error {
 	ctx := stream.Context()
+	writing := memory.NewHold(ctx)
 	header, err := s.g.allowed(ctx, kv.Root)
 	if err == nil {
-		err = reserve(ctx, int(min(snapshotBytes, s.g.ports.budget.limit/5)))
+		err = writing.Set(int(min(snapshotBytes, s.g.ports.budget.limit/5)))
 	}
 	if err != nil {
 		return err
 	}
 	c, told := s.g.caller(ctx)
 	return told(s.g.scratch(ctx).Export(ctx, c, func(file io.Reader, size int64) error {
+		writing.Release() // a download can take minutes, and needs only one part at a time
 		for sent := int64(0); sent < size; {
 			if sent%snapshotCheckSpan == 0 && !s.g.quorum.lost() {
 				if _, err := c.Execute(plumbing.Soon(ctx, c), kv.Access{Do: kv.AccessCheck, Role: kv.Root}); refused(err) {

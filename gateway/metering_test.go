@@ -46,6 +46,7 @@ func TestMetering(t *testing.T) {
 	for name, check := range map[string]func(metered){
 		"elements": metered.elements, "json": metered.json, "waiting": metered.waitingRequest, "gzip": metered.compression,
 		"headers": metered.headers, "answers": metered.answers, "queue": metered.smallResponses,
+		"streams": metered.streamsThatAreRead, "failures": metered.failedCalls, "payer": metered.payer, "snapshot": metered.slowSnapshot, "scrapes": metered.blockedScrapes,
 	} {
 		t.Run(name, func(t *testing.T) { check(serveMetered(t, cluster.Client)) })
 	}
@@ -253,8 +254,8 @@ func TestReadsOfATransactionAreReservedFirst(t *testing.T) {
 			}
 			return q.run(ctx, 2, func() error { return nil })
 		}))
-		if call.size() != 0 || len(q.replies) != 0 {
-			t.Errorf("%d bytes and %d replies stay reserved", call.size(), len(q.replies))
+		if call.size() != 0 || len(q.narrow.tokens)+len(q.wide.tokens) != 0 {
+			t.Errorf("%d bytes and %d replies stay reserved", call.size(), len(q.narrow.tokens)+len(q.wide.tokens))
 		}
 	})
 }

@@ -42,17 +42,25 @@ func (p *process) metrics(keyspaces ...prometheus.Collector) http.Handler {
 		}, func() float64 { return float64(p.table.refused[l].Load()) }))
 	}
 	r.MustRegister(keyspaces...)
-	return p.limitScrapes(promhttp.HandlerFor(r, promhttp.HandlerOpts{}))
+	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})
+}
+
+// monitorMetrics has a limit of its own, so that the gateway's clients cannot block its monitoring.
+func (p *process) monitorMetrics(keyspaces ...prometheus.Collector) http.Handler {
+	return make(scrapeLimit, scrapesAtOnce).guard(p.metrics(keyspaces...))
 }
 
 // scrapesAtOnce bounds the memory for metrics, which must be served when the budget is used up too.
 const scrapesAtOnce = 8
 
-func (p *process) limitScrapes(next http.Handler) http.Handler {
+// scrapeLimit holds a token for each request for metrics that is being answered.
+type scrapeLimit chan struct{}
+
+func (l scrapeLimit) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
-		case p.scrapes <- struct{}{}:
-			defer func() { <-p.scrapes }()
+		case l <- struct{}{}:
+			defer func() { <-l }()
 			// A client that does not read must give up its turn. Not every server has deadlines.
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(2 * Timeout))
 			next.ServeHTTP(w, r)

@@ -6,7 +6,8 @@ import "net/http"
 // no access to keys or values, so it may be served to other hosts.
 func (g *Gateway) Monitor() http.Handler {
 	mux := http.NewServeMux()
-	for _, path := range []string{"/metrics", "/livez", "/livez/{check}", "/readyz", "/readyz/{check}", "/health"} {
+	mux.Handle("GET /metrics", g.process.monitorMetrics(g.series))
+	for _, path := range []string{"/livez", "/livez/{check}", "/readyz", "/readyz/{check}", "/health"} {
 		mux.Handle("GET "+path, g.http.Handler)
 	}
 	return mux

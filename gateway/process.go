@@ -18,7 +18,7 @@ type process struct {
 	table      *connectionTable
 	admission  *admission
 	reads      *readQuota
-	scrapes    chan struct{} // holds a token for each request for metrics that is being answered
+	scrapes    scrapeLimit // of the clients' listeners
 	logins     *fairQueue
 	handshakes *monitorhttp.HandshakeLog
 
@@ -36,7 +36,7 @@ func newProcess(o Options) (*process, error) {
 		o.Log.Warn("the limit on open files allows fewer connections than configured", "limit", fdlimit.Process.Limit(), "max_connections", table.limit, "next", fdlimit.Advice)
 	}
 	return &process{client: o.Client, table: table, admission: newAdmission(table), logins: newFairQueue(loginsAtOnce, maxWaitingLogins),
-		reads: newReadQuota(table.budget), scrapes: make(chan struct{}, scrapesAtOnce),
+		reads: newReadQuota(table.budget), scrapes: make(scrapeLimit, scrapesAtOnce),
 		handshakes: &monitorhttp.HandshakeLog{Log: cmp.Or(o.Log, slog.New(slog.DiscardHandler))}}, nil
 }
 

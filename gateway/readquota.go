@@ -2,62 +2,80 @@ package gateway
 
 import (
 	"context"
+	"math"
 
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 )
 
+// narrowReplies is the most replies of a call that does not wait behind wider ones.
+const narrowReplies = 2
+
 // readQuota reserves the largest possible replies of a call before the call is sent. Most
 // replies turn out to be small, so calls wait for their turn in a quarter of the budget,
-// and a burst of them gets nobody refused.
-type readQuota struct {
-	turn    chan struct{} // capacity 1; calls that each took some of their tokens would block each other
-	replies chan struct{} // holds a token for each reply of kv.MaxPayload bytes
-}
+// and a burst of them gets nobody refused. Calls with few replies have half of it to
+// themselves, because one transaction over many shards can take all that it is offered.
+type readQuota struct{ narrow, wide replyPool }
 
 func newReadQuota(b *budget) *readQuota {
-	return &readQuota{turn: make(chan struct{}, 1), replies: make(chan struct{}, min(max(b.limit/4/kv.MaxPayload, 1), 1<<20))}
+	return &readQuota{newReplyPool(b.limit / 8), newReplyPool(b.limit / 8)}
 }
 
-// run calls read with room for a number of replies, or with the whole quota if that is less.
+// run calls read with room for a number of replies, or with the size of the whole quota if that is less.
 // It refuses the call if there is no room within Timeout.
 func (q *readQuota) run(ctx context.Context, replies int, read func() error) error {
 	if replies == 0 {
 		return read()
 	}
-	replies = min(replies, cap(q.replies))
-	taken := q.take(ctx, replies)
-	defer func() {
-		for range taken {
-			<-q.replies
-		}
-	}()
-	if taken < replies {
+	pool := q.wide
+	if replies <= narrowReplies {
+		pool = q.narrow
+	}
+	wanted := min(replies, cap(pool.tokens))
+	taken := pool.take(ctx, wanted)
+	defer pool.giveBack(taken)
+	if taken < wanted {
 		return connectionOf(ctx).refuse()
 	}
 	held := memory.NewHold(ctx)
 	defer held.Release()
-	if err := held.Set(replies * kv.MaxPayload); err != nil {
+	if err := held.Set(min(replies, cap(q.narrow.tokens)+cap(q.wide.tokens)) * kv.MaxPayload); err != nil {
 		return err
 	}
 	return read()
 }
 
-func (q *readQuota) take(ctx context.Context, tokens int) (taken int) {
+// replyPool is a weighted semaphore at which IP addresses take turns.
+type replyPool struct {
+	turn   *fairQueue    // one at a time, because calls that each took some of their tokens would block each other
+	tokens chan struct{} // holds one for each reply of kv.MaxPayload bytes
+}
+
+func newReplyPool(bytes int64) replyPool {
+	const waiting = math.MaxInt // the connection limit bounds them
+	return replyPool{newFairQueue(1, waiting), make(chan struct{}, min(max(bytes/kv.MaxPayload, 1), 1<<20))}
+}
+
+func (p replyPool) take(ctx context.Context, tokens int) (taken int) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	select {
-	case q.turn <- struct{}{}:
-		defer func() { <-q.turn }()
-	case <-ctx.Done():
+	leave, err := p.turn.enter(ctx, hostOf(ctx), "")
+	if err != nil {
 		return 0
 	}
+	defer leave()
 	for ; taken < tokens; taken++ {
 		select {
-		case q.replies <- struct{}{}:
+		case p.tokens <- struct{}{}:
 		case <-ctx.Done():
 			return taken
 		}
 	}
 	return taken
+}
+
+func (p replyPool) giveBack(tokens int) {
+	for range tokens {
+		<-p.tokens
+	}
 }

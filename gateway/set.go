@@ -120,7 +120,7 @@ func (s Set) Monitor() http.Handler {
 	for _, g := range s {
 		keyspaces = append(keyspaces, g.series)
 	}
-	mux.Handle("GET /metrics", s[0].process.metrics(keyspaces...))
+	mux.Handle("GET /metrics", s[0].process.monitorMetrics(keyspaces...))
 	handleHealth(mux, s[0].o.TLS, s.health)
 	return mux
 }

@@ -50,6 +50,9 @@ func (s *JSON) Scan(p []byte) {
 	}
 }
 
+// Complete reports whether the text has an object or array, and ends outside of all.
+func (s *JSON) Complete() bool { return s.Depth > 0 && s.open == 0 && !s.quoted }
+
 // skipString consumes text within a string, up to and including the next quotation mark.
 func (s *JSON) skipString(p []byte) (consumed int) {
 	if s.escaped {
