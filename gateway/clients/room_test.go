@@ -78,7 +78,6 @@ func TestUnreadAnswers(t *testing.T) {
 	var cut, refusals atomic.Int64
 	for range 8 {
 		go func() {
-			pace := time.Tick(time.Second)
 			for ctx.Err() == nil {
 				gone := make(chan struct{})
 				greedy := raw(func() { close(gone) })
@@ -90,7 +89,6 @@ func TestUnreadAnswers(t *testing.T) {
 					}
 					if refused = answer.Header.Get("Grpc-Status") != ""; refused {
 						refusals.Add(1)
-						<-pace
 						answer.Body.Close()
 					}
 				}
