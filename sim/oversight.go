@@ -83,8 +83,10 @@ func (o *oversight) saturated() bool {
 // disturb excuses the view changes of a planned outage, which can also strike a calm or healed run.
 func (o *oversight) disturb(span micros) {
 	o.calmAt = o.w.now + span + aftermath
-	for _, watch := range o.watches { //order-free: each is reset on its own
-		watch.Disturb()
+	for _, n := range o.w.nodes {
+		if watch := o.watch(n); watch != nil {
+			watch.Disturb()
+		}
 	}
 }
 
