@@ -271,3 +271,32 @@ func TestFullPoolsStarveNoClient(t *testing.T) {
 		t.Error("the primary's pool was never full")
 	}
 }
+
+func TestForwardedBytesAreBounded(t *testing.T) {
+	w := newUnverifiedWorld(4)
+	p := w.cfg.Params
+	p.ClientSize = 3 * len(w.request(1, 1000).Frame().Raw())
+	r := w.replica(0, &p)
+	for number := range uint64(20) {
+		r.Step(Received{2, w.msg(t, w.request(number+1, 1000).Frame())}, &Effects{})
+	}
+	if got := r.pool.quota.total.size; got != 2*p.ClientSize {
+		t.Errorf("I7: %d bytes of one client are pending, want two quotas of %d", got, p.ClientSize)
+	}
+}
+
+// The primary is not charged for a request that the backup's rate limit has kept from it [I9].
+func TestThrottledForwardIsNotTimed(t *testing.T) {
+	c := newCongested(t)
+	q := c.request(1, 1)
+	c.give(FromClient, q.Frame())
+	c.r.monitor.period.probation = true
+	for c.r.admission.forward(c.now, 0, q.Frame()) == VerdictAccept {
+		continue
+	}
+	c.r.sampleRequests()
+	c.wait(1)
+	if at, waits := c.r.pool.find(q).forwarded, c.r.monitor.period.all.waits; at != c.now || waits != 0 {
+		t.Errorf("I9: the request counts as forwarded at tick %d, want %d, and has waited for %d", at, c.now, waits)
+	}
+}

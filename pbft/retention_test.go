@@ -87,3 +87,60 @@ func TestSweepReleasesRequestsThatLeftThePool(t *testing.T) {
 		t.Errorf("I7: the pool refers to %d requests, of which 2 are pending", held)
 	}
 }
+
+// A peer's certificate retains requests only while a new view can still need them [I7, I9].
+func TestSettledCertificateRetainsNoRequests(t *testing.T) {
+	c := newCongested(t)
+	q := c.request(1, 1000).Frame()
+	batch := c.batchNaming(q)
+	certificate := c.prepared(Vote{Seq: 1, Digest: batch.Digest()})
+	c.give(3, c.signed(KindViewChange, 3, message.Encode(&ViewChange{View: 1, Prepared: []Prepared{certificate}})))
+	for _, f := range []*wire.Frame{batch, q} {
+		c.r.isComplete(c.r.views.latest[3]) // it fetches what is missing
+		c.give(3, f)
+	}
+	for settled, want := range []int{len(q.Raw()), 0} {
+		c.r.log.low, c.r.exec.ordered = Seq(settled), Seq(settled)
+		c.r.sweep()
+		if held := c.r.store.Usage().RequestBytes; held != want {
+			t.Errorf("I7: with slot %d settled, the certificate retains %d bytes, want %d", settled, held, want)
+		}
+	}
+}
+
+// On a slow link, checkpoints can come faster than the requests of one batch [I9].
+func TestSweepKeepsWhatAReplayHasFetched(t *testing.T) {
+	c := newCongested(t)
+	first, second := c.request(1, 1).Frame(), c.request(2, 1).Frame()
+	c.replay(1, c.batchNaming(first, second))
+	c.give(2, first)
+	c.r.sweep()
+	c.replay(1, c.batchNaming(first, second)) // the next statuses renew the fetch
+	c.give(2, second)
+	if c.r.exec.ordered != 1 {
+		t.Error("I9: the sweep has dropped a request of the slot that is being replayed")
+	}
+}
+
+// The backup enters a view by its NewView alone, after the old primary has used up every place [I9].
+func TestNewViewFreesThePlacesOfOldProposals(t *testing.T) {
+	c := newCongested(t)
+	limit, empty, rival := 2*c.r.p.Window, c.batchNaming(), c.batchNaming(c.request(1, 1).Frame())
+	for seq := range limit {
+		c.prePrepare(seq+1, rival)
+		c.replay(seq+1, empty)
+	}
+	var refs []ChangeRef
+	for _, id := range []int{0, 2, 3} { // as if fetched, so that the backup does not join them first
+		body := &ViewChange{View: 2}
+		f := c.signed(KindViewChange, id, message.Encode(body))
+		c.r.views.latest[id] = &change{ViewChange: body, frame: f, author: id}
+		refs = append(refs, ChangeRef{Author: id, Digest: f.Digest()})
+	}
+	c.give(2, c.signed(KindNewView, 2, message.EncodeNewView(2, refs, nil)))
+	c.give(2, empty)
+	c.give(2, c.signed(KindPrePrepare, 2, message.Encode(Vote{View: 2, Seq: limit + 1, Digest: empty.Digest()})))
+	if c.r.view != 2 || !c.r.log.peek(limit+1).voted {
+		t.Errorf("I9: the first slot of view %d got no vote", c.r.view)
+	}
+}

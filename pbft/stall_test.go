@@ -122,3 +122,16 @@ func TestReadmissionBacksOffForEachPeer(t *testing.T) {
 	abdicates(3, 24*60*minute) // a day without trouble
 	expect(3, 2)
 }
+
+func TestEquivocatorCannotRetractACheckpoint(t *testing.T) {
+	c := newCongested(t)
+	k := Checkpoint{Seq: c.r.p.Interval, Time: 1}
+	c.give(3, c.signed(KindCheckpoint, 3, message.Encode(k)))
+	c.give(3, c.signed(KindCheckpoint, 3, message.Encode(Checkpoint{Seq: k.Seq, Time: 2})))
+	for _, author := range []int{0, 2} {
+		c.give(author, c.signed(KindCheckpoint, author, message.Encode(k)))
+	}
+	if c.r.log.low != k.Seq {
+		t.Error("I9: a vote that nobody agrees with has displaced one of the certificate")
+	}
+}
