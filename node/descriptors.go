@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// minFileLimit is the lowest limit on open files with which a node starts. It leaves a few stores
-	// room to grow. Many groups, many peers or several nodes in one process need more.
+	// minFileLimit is the lowest limit on open files with which a node starts. It does for any amount
+	// of data. Many groups, many peers or several nodes in one process need more.
 	minFileLimit = 1024
 
 	// ownFiles are the descriptors for the WAL, the directory lock, the scrubber and small files.

@@ -6,8 +6,6 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
-
-	"github.com/tagma-db/tagma/internal/base/fdlimit"
 )
 
 // cacheNeeds is what a store needs of the block cache, however few rows it has. Every read of a
@@ -32,15 +30,10 @@ func (m *needsMeter) tablesChanged() {
 	}
 }
 
-// run keeps the cache and the budget of descriptors informed until the store closes or fails.
+// run keeps the cache informed until the store closes or fails.
 func (m *needsMeter) run(r *PebbleRows, cache *Cache) {
 	defer cache.setNeeds(r, cacheNeeds{})
-	merges := fdlimit.Process.Account(nil)
-	defer merges.Reserve(0)
 	for {
-		if r.trees.descriptors != nil {
-			merges.Reserve(filesPerLevel * r.db.Metrics().ReadAmp())
-		}
 		cache.setNeeds(r, m.measure(r))
 		select {
 		case <-m.stale:

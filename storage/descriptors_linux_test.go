@@ -6,13 +6,12 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 )
 
-// The test runs in a process of its own, because it lowers the limit.
-func TestStoresHaveMoreTablesThanDescriptors(t *testing.T) {
+// underFileLimit repeats the test in a process of its own with a lower limit, and reports whether this is that process.
+func underFileLimit(t *testing.T, limit uint64) bool {
 	t.Parallel()
 	if os.Getenv("LIMIT_FOR_TEST") == "" {
 		binary, err := os.Executable()
@@ -22,10 +21,17 @@ func TestStoresHaveMoreTablesThanDescriptors(t *testing.T) {
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
+		return false
+	}
+	must(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: limit, Max: limit}))
+	return true
+}
+
+func TestStoresHaveMoreTablesThanDescriptors(t *testing.T) {
+	const limit, stores, tables, treeFiles = 128, 8, 12, 2 // too few tables for a merge
+	if !underFileLimit(t, limit) {
 		return
 	}
-	const limit, stores, tables, treeFiles = 128, 8, 12, 2 // too few tables for a merge
-	must(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: limit, Max: limit}))
 	for range stores {
 		before := fdlimit.Process.Unreserved()
 		r, err := OpenPebble(Disk(), t.TempDir(), PebbleOptions{ShareDescriptors: true})
@@ -45,11 +51,40 @@ func TestStoresHaveMoreTablesThanDescriptors(t *testing.T) {
 			_, err := r.trees.Append([]byte("a segment of its own"), false)
 			must(t, err)
 		}
-		want, deadline := storeFiles+treeFiles+filesPerLevel*tables, time.Now().Add(2*time.Minute)
-		for poll := time.Tick(time.Millisecond); before-fdlimit.Process.Unreserved() != want; {
-			if now := <-poll; now.After(deadline) {
-				t.Fatalf("a store reserves %d descriptors, want %d", before-fdlimit.Process.Unreserved(), want)
-			}
+		if reserved := before - fdlimit.Process.Unreserved(); reserved != storeFiles {
+			t.Fatalf("a store reserves %d descriptors, want %d", reserved, storeFiles)
 		}
 	}
+}
+
+// A full disk leaves more flushes unmerged than the process has descriptors, and one merge reads them all.
+func TestStoreOutgrowsItsFileLimit(t *testing.T) {
+	const limit, files = 64, 80
+	if !underFileLimit(t, limit) {
+		return
+	}
+	dir, disk := t.TempDir(), &tightDisk{FS: Disk()}
+	r, err := OpenPebble(disk, dir, PebbleOptions{ShareDescriptors: true})
+	must(t, err)
+	for kib, left := 2<<10, files; left > 0; kib, left = 2, left-1 {
+		batch := r.Backend(r, 1).(backend).NewSortedBatch(2 << 20)
+		setRandom(batch, "row", kib)
+		batch.Commit()
+	}
+	must(t, r.Err())
+	if unmerged := r.db.Metrics().Levels[0].Sublevels; unmerged <= limit {
+		t.Fatalf("only %d flushes are unmerged", unmerged)
+	}
+	must(t, r.Close())
+	r, err = OpenPebble(Disk(), dir, PebbleOptions{ShareDescriptors: true})
+	must(t, err)
+	defer func() { must(t, r.Close()) }()
+	rows := 0
+	r.Scan(nil, nil, func(_, _ []byte) bool { rows++; return true })
+	if r.Err() != nil || rows == 0 {
+		t.Fatalf("a scan finds %d rows: %v", rows, r.Err())
+	}
+	must(t, r.db.Compact(t.Context(), []byte{ownPrefix}, []byte{endPrefix}, false))
+	readNodes(t, r, appendNodes(t, r, files))
+	must(t, r.Err())
 }

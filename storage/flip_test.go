@@ -19,7 +19,7 @@ import (
 func TestManifestBitFlips(t *testing.T) {
 	fsys, step := NewCrashFS(rand.New(rand.NewPCG(1, 7)).IntN), uint64(0)
 	for range 2 { // lives
-		r := &PebbleRows{failed: make(chan struct{}), cache: pebble.NewCache(1 << 20)}
+		r := &PebbleRows{failed: make(chan struct{}), cache: pebble.NewCache(1 << 20), trees: treeFiles{pool: sharedFiles}}
 		options := r.options(fsys, small)
 		options.DisableAutomaticCompactions = true
 		db, err := pebble.Open(rowsDir, options)

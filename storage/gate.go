@@ -114,6 +114,18 @@ func (f bufferedFile) SyncTo(length int64) (full bool, err error) {
 // Close implements vfs.File.
 func (f bufferedFile) Close() error { return errors.Join(f.buffer.Flush(), f.File.Close()) }
 
+// Open implements vfs.FS.
+func (g gate) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+	if !strings.HasSuffix(name, ".sst") {
+		return g.FS.Open(name, o...)
+	}
+	f, err := g.r.trees.pool.openFile(g.FS, name, o...)
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
 // OpenReadWrite implements vfs.FS.
 func (g gate) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
 	return g.file(func() (vfs.File, error) { return g.FS.OpenReadWrite(name, c, o...) })

@@ -42,7 +42,7 @@ type PebbleOptions struct {
 	Cache         *Cache // shared with other stores; if set, CacheBytes is ignored
 
 	// ShareDescriptors is for a process that also accepts connections. The store then reserves its
-	// file descriptors, and shares one limit on open sstables with the other stores that do.
+	// file descriptors, and shares one limit on open files with the other stores that do.
 	ShareDescriptors bool
 }
 
@@ -97,6 +97,8 @@ type PebbleRows struct {
 	failed chan struct{} // closed with the first error
 	once   sync.Once
 	err    error // set before failed is closed
+
+	descriptors *fdlimit.Account // see PebbleOptions.ShareDescriptors
 }
 
 // OpenPebble opens the rows in dir, or makes an empty store there. On the way
@@ -132,15 +134,18 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	r := &PebbleRows{fsys: fsys, dir: dir, failed: make(chan struct{}), cache: o.Cache.blocks, guard: newCompactionGuard()}
 	r.needs.stale = make(chan struct{}, 1)
 	r.backpressure.step = 2 * int64(o.MemTableBytes)
-	r.trees = treeFiles{fsys: gate{fsys, r}, dir: dir, cache: o.Cache}
+	r.trees = treeFiles{fsys: gate{fsys, r}, dir: dir, cache: o.Cache, pool: &filePool{limit: fdlimit.Process.Tables}}
+	r.descriptors = fdlimit.Process.Account(nil)
 	if o.ShareDescriptors {
-		r.trees.descriptors = fdlimit.Process.Account(nil)
+		r.trees.pool = sharedFiles
+		r.descriptors.Reserve(storeFiles)
 	}
 	err := r.create(fsys, dir, o)
 	if err == nil {
 		r.db, err = pebble.Open(dir, r.options(fsys, o))
 	}
 	if err != nil {
+		r.descriptors.Reserve(0)
 		return nil, fmt.Errorf("storage: store: %w", cmp.Or(r.Err(), unreadable(err)))
 	}
 	o.Cache.grow(1, 0)
@@ -214,7 +219,6 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 	// scans, which use the trees here, and short-lived rows such as locks reach it in every flush.
 	options.Experimental.TombstoneDenseCompactionThreshold = 0.5
 	options.EnsureDefaults()
-	limitOpenTables(options, o.ShareDescriptors)
 	return options
 }
 
@@ -401,6 +405,7 @@ func (r *PebbleRows) Snapshot() machine.Snapshot { return &pebbleReader{r: r, at
 
 // Close implements Store.
 func (r *PebbleRows) Close() error {
+	defer r.descriptors.Reserve(0)
 	r.guard.close()
 	r.compaction.stop()
 	r.needs.ended.Wait()

@@ -15,7 +15,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -32,8 +31,9 @@ type treeFiles struct {
 	fsys  FS
 	dir   string
 	cache *Cache
+	pool  *filePool
 
-	descriptors *fdlimit.Account // of the whole store; may be nil
+	syncDue atomic.Bool // the pool needs the descriptors of the files before tail
 
 	// syncing is held while files are synced or closed. Locks are taken in this order.
 	syncing sync.Mutex
@@ -51,11 +51,12 @@ type treeFiles struct {
 }
 
 type treeFile struct {
-	vfs.File
+	*pooledFile
 	number    uint32
 	size, crc uint32        // of all bytes appended
 	written   atomic.Uint32 // bytes handed to the operating system
 	synced    uint32
+	pinned    bool   // in the pool, until all its bytes are synced
 	droppedAt uint64 // generation of the first table without it
 }
 
@@ -110,17 +111,15 @@ func (t *treeFiles) open(table []byte) error {
 		return err
 	}
 	t.generation = generation
-	t.reserveDescriptors()
 	listed := map[string]bool{}
 	for i, f := range files {
 		path := t.path(f.number)
-		if f.File, err = t.fsys.Open(path); err != nil {
+		if f.pooledFile, err = t.pool.openFile(t.fsys, path); err != nil {
 			return unreadable(err)
 		}
 		f.written.Store(f.size)
 		f.synced, listed[path] = f.size, true
 		t.live.Store(new(files[:i+1]))
-		t.reserveDescriptors()
 		if info, err := f.Stat(); err != nil {
 			return err
 		} else if info.Size() < int64(f.size) {
@@ -146,6 +145,11 @@ func (t *treeFiles) Append(raw []byte, cache bool) (rowstore.Address, error) {
 
 // AppendCached implements rowstore.Nodes.
 func (t *treeFiles) AppendCached(raw, cached []byte) (a rowstore.Address, err error) {
+	if t.syncDue.Load() {
+		if err := t.sync(); err != nil {
+			return a, err
+		}
+	}
 	t.writing.Lock()
 	defer t.writing.Unlock()
 	if t.tail == nil || t.tail.size >= t.limit {
@@ -170,16 +174,18 @@ func (t *treeFiles) roll() (err error) {
 	if err := t.write(); err != nil {
 		return err
 	}
-	f, files := &treeFile{number: 1}, t.files()
+	f, files := &treeFile{number: 1, pinned: true}, t.files()
 	if len(files) > 0 {
 		f.number += files[len(files)-1].number
 	}
-	if f.File, err = t.fsys.Create(t.path(f.number), vfs.WriteCategoryUnspecified); err != nil {
+	file, err := t.fsys.Create(t.path(f.number), vfs.WriteCategoryUnspecified)
+	if err != nil {
 		return err
 	}
+	f.pooledFile = t.pool.adopt(file, t.fsys, t.path(f.number))
+	t.syncDue.Store(t.pool.full())
 	t.tail, t.limit, t.newNames = f, rowstore.SegmentLimit(totalSize(files), t.minSegment), true
 	t.live.Store(new(append(slices.Clip(files), f)))
-	t.reserveDescriptors()
 	return nil
 }
 
@@ -280,8 +286,9 @@ func (t *treeFiles) sync() error {
 	t.syncing.Lock()
 	defer t.syncing.Unlock()
 	t.writing.Lock()
-	files, newNames := slices.Concat(t.dropped, t.files()), t.newNames
+	files, tail, newNames := slices.Concat(t.dropped, t.files()), t.tail, t.newNames
 	t.newNames = false
+	t.syncDue.Store(false)
 	t.writing.Unlock()
 	for _, f := range files {
 		if written := f.written.Load(); f.synced < written {
@@ -289,6 +296,10 @@ func (t *treeFiles) sync() error {
 				return err
 			}
 			f.synced = written
+		}
+		if f.pinned && f != tail {
+			f.pinned = false
+			f.unpin()
 		}
 	}
 	if newNames {
@@ -310,7 +321,6 @@ func (t *treeFiles) unlink(durable uint64) (err error) {
 	n := sort.Search(len(t.dropped), func(i int) bool { return t.dropped[i].droppedAt > durable })
 	files := t.dropped[:n]
 	t.dropped = t.dropped[n:]
-	t.reserveDescriptors()
 	t.writing.Unlock()
 	for _, f := range files {
 		err = errors.Join(err, f.Close(), t.fsys.Remove(t.path(f.number)))
@@ -336,9 +346,6 @@ func (t *treeFiles) verify(fsys FS, listed *treeFile) error {
 }
 
 func (t *treeFiles) close() (err error) {
-	if t.descriptors != nil {
-		defer t.descriptors.Reserve(0)
-	}
 	for _, f := range slices.Concat(t.dropped, t.files()) {
 		err = errors.Join(err, f.Close())
 	}

@@ -5,7 +5,7 @@ import "sync"
 const (
 	unlimited    = 1 << 30
 	runtimeFiles = 16       // standard streams, the poller and name lookups
-	maxTables    = 16 << 10 // an open sstable also takes memory
+	maxTables    = 16 << 10 // more would save few reopenings
 )
 
 // Advice is the next step for an error or a warning about the limit.
@@ -32,8 +32,8 @@ func NewBudget(limit func() int) *Budget {
 // Limit returns the number of descriptors that may be open.
 func (b *Budget) Limit() int { return b.limit() }
 
-// Tables returns how many sstables the process may keep open in caches. As many descriptors
-// again are set aside, because a scan keeps evicted tables open.
+// Tables returns how many sstables and tree files the nodes of the process may keep open. As many descriptors
+// again are set aside for the store of a backup or a recovery, and for files in use.
 func (b *Budget) Tables() int { return tables(b.limit()) }
 
 func tables(limit int) int { return max(1, min(limit/8, maxTables)) }
