@@ -31,6 +31,7 @@ func TestQuotaOfATableOutlivesItsCluster(t *testing.T) {
 	c.tagma(set + "500KiB")
 	c.tagma("config set quota:* 1GiB")
 	await(1, "`tagma config set 'quota:default/tables/t/*' SIZE`", "put --table t k v")
+	c.exits(4, "run: tagma config set 'quota:default/tables/t/*' SIZE", "doctor --min-free-percent 100")
 	c.exits(0, "vvv", "get --table t a")
 	c.tagma("put other v")
 	c.exits(0, `"quota:*":"1GiB"`, "config ls -w json")

@@ -36,6 +36,8 @@ type Facts struct {
 	LastBackup     time.Time `json:"last_backup,omitzero"`
 	AllRestores    bool      `json:"all_restores"` // none is missing from Status
 
+	Quotas []Quota `json:"quotas,omitempty"`
+
 	Locks []GroupLocks `json:"locks"` // nil before protocol 3
 
 	Traffic map[int]health.Traffic `json:"traffic"` // by the node that reports it
@@ -69,6 +71,9 @@ func Collect(ctx context.Context, src Source) Facts {
 	f := Facts{Time: time.Now(), Demo: src.Conn.Genesis().Demo, Renewal: s.Head.Renewal, Rebalance: s.Policy.Settings.Rebalance != 0}
 	if f.RecordsBackups = s.RecordsBackups(); s.LastBackup != nil {
 		f.LastBackup = time.UnixMilli(s.LastBackup.Time)
+	}
+	for _, q := range s.Policy.Quotas {
+		f.Quotas = append(f.Quotas, Quota(q))
 	}
 	keyspaces, complete := []health.Keyspace{{Name: src.Keyspace}}, false
 	var listing sync.WaitGroup
