@@ -59,8 +59,8 @@ func TestDropFinishesWithoutRequests(t *testing.T) {
 		end := rowKey("")
 		end[len(end)-1]++
 		l.host.state.Rows.Scan(rowKey(""), end, false, func([]byte, int, func() []byte) bool { rows++; return true })
-		if k := l.host.exec.Describe(hash); k.Bytes != 0 || k.Deleting || rows != 1 || !defragments || l.host.exec.Due() != 0 {
-			t.Fatalf("%d rows remain of %+v; defragmented: %v; due at %d", rows, k, defragments, l.host.exec.Due())
+		if k := l.host.exec.Describe(hash); k.Bytes != 0 || k.Deleting || rows != 1 || !defragments || l.host.exec.Due() != 0 || l.host.Due() < l.host.wall+l.host.exec.Sessions.Expiry/2 {
+			t.Fatalf("%d rows remain of %+v; defragmented: %v; due at %d", rows, k, defragments, l.host.Due())
 		}
 		l.host.DiskFull(false)
 		if reply := l.ask(read); reply.Status != pbft.TooOld || len(reply.Result) > 0 {

@@ -33,6 +33,9 @@ func TestAdmissionFollowsTheDirectory(t *testing.T) {
 			if allowed, _ := a.check(key); allowed != x.allowed[key] {
 				t.Errorf("version %d: key %d is allowed: %t", i+1, key[0], allowed)
 			}
+			if got := a.runsCluster(key); got != (key == x.key && x.state == directory.Active) {
+				t.Errorf("version %d: key %d gets descriptors before clients: %t", i+1, key[0], got)
+			}
 		}
 	}
 }

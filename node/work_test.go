@@ -121,6 +121,12 @@ func TestAllCallsOfADebtorWaitInOrder(t *testing.T) {
 	s.forwarded(heavy, read(3), to)
 	x.paidAt = time.Time{}
 	expect("over the quota only", 0)
+
+	// The client's own connections are held until its backlog is empty, so a coordinator may add nothing.
+	s.backlogs.byClient[heavy].held = true
+	s.forwarded(heavy, request(5), to)
+	s.shares.end(heavy, requestID{}, false, time.Now())
+	expect("while it is held", 4)
 }
 
 // takeDebtors counts the nodes that have charged a key for work since the last call.

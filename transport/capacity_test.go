@@ -107,3 +107,15 @@ func TestRefusedClientIsNotCharged(t *testing.T) {
 		}
 	})
 }
+
+// A crashed host leaves connections behind, which must not keep it out when it returns.
+func TestProtectedKeyReplacesItsOwnConnection(t *testing.T) {
+	withScarceServer(t, 0, func(t *testing.T, s scarceServer) {
+		s.connect(operatorSeed, reservedLinks, reservedLinks)
+		c := newConn(mustDial(t, s.network), tls.Client, newParty(t, operatorSeed).id.clientConfig(s.options.Identity.Key()), nil)
+		if kind, err := awaitWelcome(c); err != nil {
+			t.Errorf("%v: %v", kind, err)
+		}
+		s.connect(operatorSeed, 0, reservedLinks)
+	})
+}

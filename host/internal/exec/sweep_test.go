@@ -134,3 +134,45 @@ func TestNewKeyspacesOfAKeyAreLimited(t *testing.T) {
 	l.client, l.wall = other, l.wall+l.Sessions.Expiry+1
 	l.requireStatus(l.requestIn(-1, sessionAt(l.wall, 1)), pbft.Done)
 }
+
+// Deleting it earlier would raise the key's floor to times at which its other sessions may still open.
+func TestSweepWaitsForASessionOfAFastClock(t *testing.T) {
+	l := newSolo(t, counter{})
+	q := l.requestIn(0, sessionAt(l.wall+l.Sessions.Expiry, 1))
+	l.requireStatus(q, pbft.Done)
+	l.wall = l.NextSlot()
+	l.batch()
+	if p, ok := l.Answer(q); !ok || p.Status != pbft.Done {
+		t.Errorf("the repeated request has the status %v", p.Status)
+	}
+	l.rest(l.Sessions.Expiry)
+	l.wall = q.Session.Opened()
+	l.requireStatus(q, pbft.Expired)
+}
+
+// The clocks go back between two steps of a pass. It goes on, and no request executes again [I3].
+func TestSweepGoesOnAfterTheClocksGoBack(t *testing.T) {
+	l := newSolo(t, counter{})
+	var requests []*pbft.Request
+	for i := range 600 {
+		requests = append(requests, l.requestIn(i/200, sessionAt(l.wall-int64(i), 1)))
+	}
+	l.batch(requests...)
+	began := l.wall
+	l.wall += 100 * l.Sessions.Expiry
+	l.batch()
+	if rows := l.sessionRows(); rows == 0 || rows == 2*len(requests) {
+		t.Fatalf("%d rows remain after the first step", rows)
+	}
+	replay := func() {
+		t.Helper()
+		l.wall = began
+		l.batch(requests...)
+		if ordered, _ := l.Operations(); ordered != uint64(len(requests)) {
+			t.Fatalf("I3: %d requests have executed %d times", len(requests), ordered)
+		}
+	}
+	replay()
+	l.rest(2 * l.Sessions.Expiry)
+	replay()
+}

@@ -2,6 +2,7 @@ package group
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
@@ -83,5 +84,34 @@ func TestReportTellsTheDriftOfItsBytes(t *testing.T) {
 		h.say(control.NewStatement(control.TopicTraffic, 0, h.Report.Number+1, codec.Encode(&control.Traffic{})), 4, 5, 6)
 		got := Load(h.e, h.genesis).Report
 		h.expect(got.Total.Bytes == x.bytes && got.Drift == x.drift, "%+v: the report is %+v", x, got)
+	}
+}
+
+// longScan has keyspaces for three steps of a scan, of which one holds 1,000 bytes.
+type longScan struct {
+	noKeyspaces
+	holder uint16
+}
+
+func (k longScan) KeyspaceAfter(after wire.Digest) (hash wire.Digest, bytes int64, found bool) {
+	hash, number := sha256.Sum256(nameIn(staying)), binary.BigEndian.Uint16(after[30:])+1
+	binary.BigEndian.PutUint16(hash[30:], number)
+	if number == k.holder {
+		bytes = 1000
+	}
+	return hash, bytes, number < 3*scanKeyspaces
+}
+
+func TestReportCountsAShardOnceIfItSplitsDuringTheScan(t *testing.T) {
+	for shard, child := range map[uint16]uint16{1: 2 * scanKeyspaces, 2 * scanKeyspaces: 1} {
+		h := foundedAt(t, 1, protocol.Newest)
+		h.e.Sizes = longScan{holder: shard}
+		h.say(control.NewStatement(control.TopicTraffic, 0, 1, codec.Encode(&control.Traffic{})), 4, 5, 6)
+		h.e.Sizes = longScan{holder: child}
+		h.runSlot(h.Switched)
+		h.State = Load(h.e, h.genesis)
+		h.runSlot(func() {})
+		h.runSlot(func() {})
+		h.expect(h.Report.Total.Bytes == 1000, "keyspace %d has split into %d: the report is %+v", shard, child, h.Report)
 	}
 }
