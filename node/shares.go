@@ -108,6 +108,9 @@ func (s *shares) admits(client transport.Key, cost int, now time.Time) bool {
 	if x == nil || now.Sub(x.at) > quotaExpiry {
 		return true
 	}
+	if s.limitsBurst(x, now) {
+		return false
+	}
 	if x.inFlight >= s.quota() && slices.ContainsFunc(s.recent, func(y *account) bool { return y != x && y.competes(now) }) {
 		return false
 	}

@@ -16,6 +16,10 @@ const (
 	freeWork   = 10 * time.Millisecond // of debt, or of expected work, for which no client waits
 	maxDebt    = time.Second
 	aloneAfter = time.Minute // without a call of another client
+
+	// A client whose calls under way have piled up burstDebt has one request at a time for burstPenalty.
+	burstDebt    = 100 * time.Millisecond
+	burstPenalty = time.Minute
 )
 
 // work is the part of an account for what only execution reveals: the scans and long results of a
@@ -25,6 +29,7 @@ type work struct {
 	paidAt   time.Time     // until then the client is in debt
 	expected time.Duration // of its next call, judging by the recent ones
 	doneAt   time.Time     // by then the calls under way should be answered
+	burstAt  time.Time     // when its work last piled up
 }
 
 // call counts a call at its expected time, and as much again for ordering it. A call that is never
@@ -61,6 +66,12 @@ func (s *shares) admitsWork(client transport.Key, now time.Time) bool {
 	return !owes && !busy
 }
 
+// limitsBurst reports whether a client's next request must wait for the answer to its last one.
+// Cheap calls lower the expected work, so without this rule they could prepare burst after burst.
+func (s *shares) limitsBurst(x *account, now time.Time) bool {
+	return x.inFlight > 0 && now.Sub(x.burstAt) < burstPenalty && s.hasRival(x, now)
+}
+
 // hasRival reports whether another client has called within aloneAfter.
 func (s *shares) hasRival(x *account, now time.Time) bool {
 	return slices.ContainsFunc(s.recent, func(y *account) bool { return y != x && now.Sub(y.calledAt) < aloneAfter })
@@ -86,6 +97,9 @@ func (s *shares) charge(client transport.Key, units int, elapsed time.Duration, 
 		if x.yieldsTo(y, now) { // time that nobody else wanted does not add up
 			earlier, lightRival = max(x.paidAt.Sub(began), 0), lightRival || !debtor
 		}
+	}
+	if earlier-took > burstDebt {
+		x.burstAt = now
 	}
 	debt := earlier + took
 	if lightRival {

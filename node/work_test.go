@@ -86,6 +86,34 @@ func TestExpensiveCallsGoOneAtATime(t *testing.T) {
 	expect(true, "after a stall during little work")
 }
 
+func TestCheapCallsPrepareNoSecondBurst(t *testing.T) {
+	const scan = 60 * time.Millisecond
+	s, now, heavy, light := &newScheduler(nil).shares, time.Unix(1, 0), transport.Key{1}, transport.Key{2}
+	burst := func(after time.Duration, most uint64) (admitted uint64) {
+		now = now.Add(after)
+		x := s.visit(heavy)
+		for range 100 {
+			x.call(now)
+			x.answer(now)
+		}
+		for ; admitted < most && s.admitsWork(heavy, now) && s.admits(heavy, requestCost, now); admitted++ {
+			s.begin(heavy, requestID{number: admitted}, requestCost, now)
+			x.call(now)
+		}
+		for number := range admitted {
+			now = now.Add(scan)
+			s.visit(light).call(now)
+			s.charge(heavy, 200_000, scan, now)
+			s.end(heavy, requestID{number: number}, true, now)
+		}
+		return admitted
+	}
+	got := []uint64{burst(0, 1), burst(scan, 1), burst(maxDebt, 12), burst(maxDebt, 12), burst(maxDebt, 12), burst(burstPenalty-2*maxDebt, 12)}
+	if want := []uint64{1, 1, 12, 1, 1, 12}; !slices.Equal(got, want) {
+		t.Errorf("bursts of %v scans, want %v", got, want)
+	}
+}
+
 func TestAllCallsOfADebtorWaitInOrder(t *testing.T) {
 	s, to, cfg := newScheduler(transport.NewInbox(0)), &recorder{missed: 3}, &pbft.Config{}
 	heavy, light, future := transport.Key{1}, transport.Key{2}, time.Now().Add(time.Hour)
