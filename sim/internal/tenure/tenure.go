@@ -18,6 +18,8 @@ type Watch struct {
 	top     pbft.Seq                // the highest slot that its primary has proposed
 	voters  map[pbft.Seq]quorum.Set // of the slots proposed since the last disturbance, until the view settles
 	settled bool
+
+	unsettledAt pbft.Ticks // of the last event before the view settled
 }
 
 // New makes a Watch.
@@ -69,6 +71,9 @@ func (w *Watch) Sent(f *wire.Frame, timely bool) {
 
 // Event must be told the events of correct replicas. It describes a violation, or returns "".
 func (w *Watch) Event(now pbft.Ticks, id int, e pbft.Event) (violation string) {
+	if !w.settled {
+		w.unsettledAt = now
+	}
 	if e.Kind != pbft.EventLeft && e.Kind != pbft.EventEntered || e.View <= w.view {
 		return ""
 	}
@@ -80,12 +85,16 @@ func (w *Watch) Event(now pbft.Ticks, id int, e pbft.Event) (violation string) {
 	return violation
 }
 
-// excused reports whether a primary may abdicate for this reason.
+// excused reports whether a settled view may end for this reason.
 func (w *Watch) excused(now pbft.Ticks, why pbft.Reason) bool {
 	if why == pbft.ReasonAlone {
 		// A primary cannot tell a liar from a correct replica that has left alone, so it
 		// yields to either, at the earliest when its view is this old. The margin is for the drift of clocks.
 		return now-w.since >= 2*w.cfg.Params.ViewMax*99/100
+	}
+	if why == pbft.ReasonSlow {
+		// A backup measures for at least this long, so an earlier verdict is about the unsettled view.
+		return now-w.unsettledAt < w.cfg.Params.ViewTimeout
 	}
 	return why == pbft.ReasonStop || why == pbft.ReasonZone
 }

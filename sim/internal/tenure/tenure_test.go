@@ -65,6 +65,7 @@ func TestLeavingASettledViewNeedsAnExcuse(t *testing.T) {
 	}{
 		{pbft.ReasonTimeout, minute, false}, {pbft.ReasonSlow, minute, false}, {pbft.ReasonJoin, minute, false}, {pbft.ReasonDisk, minute, false},
 		{pbft.ReasonAlone, minute * 9 / 10, false}, {pbft.ReasonAlone, minute, true}, {pbft.ReasonStop, 0, true}, {pbft.ReasonZone, 0, true},
+		{pbft.ReasonSlow, pbft.Defaults().ViewTimeout - 1, true}, {pbft.ReasonSlow, pbft.Defaults().ViewTimeout, false}, {pbft.ReasonTimeout, 0, false},
 	} {
 		w := newWatch()
 		w.Event(minute, 1, pbft.Event{Kind: pbft.EventEntered, View: 1})
