@@ -135,3 +135,17 @@ func TestEquivocatorCannotRetractACheckpoint(t *testing.T) {
 		t.Error("I9: a vote that nobody agrees with has displaced one of the certificate")
 	}
 }
+
+func TestReplicaThatFetchesStateGetsTheOpenSlots(t *testing.T) {
+	c := newCongested(t)
+	stable := c.r.p.Interval + c.r.p.Window
+	for _, author := range []int{0, 2, 3} {
+		c.give(author, c.signed(KindCheckpoint, author, message.Encode(Checkpoint{Seq: stable, Time: 1})))
+	}
+	c.give(0, c.signed(KindPrePrepare, 0, message.Encode(Vote{Seq: stable + 1, Digest: c.request(1, 1).Frame().Digest()})))
+	c.wait(1)
+	c.status(2, Status{Ask: true, Active: true, Stable: stable})
+	if c.sent[KindPrePrepare] != 1 {
+		t.Errorf("I9: a peer that lacks the stable state gets %v, but not the proposal above it", c.sent)
+	}
+}

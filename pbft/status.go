@@ -123,7 +123,11 @@ func (r *Replica) answer(to int, s *Status) {
 	if len(a.Claims) == 0 && r.exec.ordered > s.Executed {
 		a.Base = r.exec.ordered // no longer kept here
 	}
-	r.resend(to, s)
+	r.resend(to, s, s.Executed)
+	if r.pacer.enabled && s.Stable > s.Executed {
+		// The peer votes above its checkpoint while it fetches that state, and beside a liar its votes are needed [I9].
+		r.resend(to, s, max(s.Stable, r.exec.ordered))
+	}
 	r.eager(to, wire.Encode(message.Header(r.cfg, KindStatus, r.self), message.Encode(a)))
 }
 
@@ -141,11 +145,11 @@ func (r *Replica) remind(to int) {
 }
 
 // resend repeats to a replica of the same view what it may have missed of
-// the slots above what it executed: the proposal, the certificate or one's own
+// the slots above base: the proposal, the certificate or one's own
 // vote, and one's own durable commit.
-func (r *Replica) resend(to int, s *Status) {
+func (r *Replica) resend(to int, s *Status, base Seq) {
 	repair, roundTrip := r.paced(r.repair), r.pacer.roundTrip(r.now, to)
-	for seq := s.Executed + 1; seq <= s.Executed+r.p.Window; seq++ {
+	for seq := base + 1; seq <= base+r.p.Window; seq++ {
 		if r.pacer.enabled && seq > s.Stable+r.p.Log {
 			return // the peer would drop them, and the pacer would then hold back the next copy
 		}
