@@ -123,6 +123,7 @@ type Host struct {
 	watchers  watchers
 	stateSync stateSync
 	defrag    defragmenter
+	deferral  deferral
 
 	shown   map[auth.PublicKey]int // bytes of reports since shownAt, by client
 	shownAt pbft.Ticks
@@ -208,7 +209,7 @@ func newHost(o Options, rec Recovery, disk *onDisk) *Host {
 	h.state.hashed = h.hashed
 	h.stateSync = stateSync{at: &h.endpoint, state: h.state, boot: rec.Boot, preempt: h.enter, basic: o.Founding == nil}
 	h.serving = serving{at: &h.endpoint, state: h.state, sync: &h.stateSync, copies: new(flow.Copies)}
-	h.prover = prover{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec}
+	h.prover = prover{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, deferral: &h.deferral}
 	h.watchers = watchers{at: &h.endpoint, state: h.state, exec: h.exec}
 	return h
 }

@@ -81,6 +81,8 @@ type prover struct {
 	sync  *stateSync
 	exec  *exec.Executor
 	queue proofQueue
+
+	deferral *deferral
 }
 
 func (p *prover) ask(client auth.PublicKey, nonce uint64, q *control.Query, known *directory.Policy) {
@@ -97,6 +99,8 @@ func (p *prover) ask(client auth.PublicKey, nonce uint64, q *control.Query, know
 	}
 	if status != control.Proven {
 		p.send(client, nonce, &control.Proof{Status: status})
+	} else {
+		p.deferral.readUntil = p.at.now + readerTicks
 	}
 	p.serve()
 }
@@ -110,6 +114,9 @@ func (p *prover) send(client auth.PublicKey, nonce uint64, answer *control.Proof
 // serve starts the next verified read. Only a machine.ProofGuard may be called from
 // a job. Any other machine reads the checkpoint here, while no job is using it.
 func (p *prover) serve() {
+	if p.deferral.holdsReads(p.at.now, p.state.checkpoints.stable) {
+		return
+	}
 	_, concurrent := p.exec.Machine.(machine.ProofGuard)
 	for p.queue.waiting > 0 && (concurrent || len(p.state.jobs.pending) == 0) {
 		if c := p.state.checkpoints.at(uint64(p.state.checkpoints.stable)); c != nil && c.root.IsZero() {

@@ -57,6 +57,9 @@ func (h *Host) execute(o *pbft.Ordered) {
 	if len(out.Defragment) > 0 && h.replica != nil && h.stateSync.wanted == nil {
 		h.defrag.start(h.now, h.state, h.exec)
 	}
+	if h.deferral.executed(h.now, o.Seq, out.Deferred) && h.replica != nil {
+		h.replica.SkipCheckpoint()
+	}
 	if out.Boundary || slices.Contains(h.state.checkpoints.signed, o.Seq) {
 		h.sign(out.Boundary)
 	}

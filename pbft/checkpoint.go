@@ -210,6 +210,16 @@ func (r *Replica) Unanimous() bool {
 	return true
 }
 
+// SkipCheckpoint says that the host has left out a periodic checkpoint although slots execute. The view
+// timeout shrinks and clients' penalties end as if that checkpoint had become stable.
+func (r *Replica) SkipCheckpoint() {
+	if r.viewHasLasted() {
+		r.monitor.checkpointStable()
+	}
+	clear(r.pool.late)
+	clear(r.pool.busy)
+}
+
 // adopt makes a stable certificate one's own: the low watermark rises.
 func (r *Replica) adopt(s *Stable) {
 	if !message.IsNewer(s, r.checkpoints.stable) {

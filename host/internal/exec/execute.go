@@ -10,7 +10,7 @@ import (
 
 // intervalTime is the agreed time, in milliseconds, after which the next slot is a boundary:
 // where little is ordered, but all the time, checkpoints would come too rarely to halve a
-// time-out that a view change has doubled.
+// time-out that a view change has doubled. A busy group may defer that boundary.
 const intervalTime = 2000
 
 // Execute runs one committed batch, which must be that of the next slot. The caller
@@ -51,7 +51,8 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 		g.since = g.Time
 	}
 	out.Changed, out.Written = changed, t.written()
-	out.Boundary = out.Published || o.Interval || g.bytes >= uint64(x.epoch.Config.Params.IntervalSize) || g.Time-g.since >= intervalTime || !g.Next.IsZero()
+	out.Boundary = out.Published || g.bytes >= uint64(x.epoch.Config.Params.IntervalSize) || !g.Next.IsZero() || x.periodicBoundary(t, o.Interval, previous)
+	out.Deferred = !out.Boundary && g.Time-g.since >= intervalTime
 	if out.Boundary {
 		g.bytes, g.boundary, g.since = 0, g.Seq, g.Time
 	}

@@ -118,6 +118,7 @@ type Outcome struct {
 	Defragment []wire.Digest   // hashes of keyspaces whose disk space is to be returned, ascending
 	Written    int             // bytes, roughly
 	Boundary   bool            // the state needs a checkpoint that puts the changes into the trees
+	Deferred   bool            // it is time for a boundary, but the group is busy and nobody needs one
 	Published  bool            // the control state asked for it: rights or placement may have changed
 }
 

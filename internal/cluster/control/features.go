@@ -54,6 +54,7 @@ var topicFeatures = [topicEnd]protocol.Feature{
 	TopicDisk:         protocol.Balancing,
 	TopicPolicyChange: protocol.PolicyChanges,
 	TopicQuotas:       protocol.SharedQuotas,
+	TopicCheckpoints:  protocol.LazyBoundaries,
 }
 
 // Since returns the first protocol version that has the operation. Released programs can call it

@@ -149,6 +149,7 @@ const (
 
 	TopicPolicyChange // Number: that of a policy; Value: the directory.PolicyChange to it from the group's
 	TopicQuotas       // group 0. Number: that of the next policy; Value: its directory.Quotas.Verdict
+	TopicCheckpoints  // the author needs the group to defer no checkpoint
 	topicEnd
 )
 

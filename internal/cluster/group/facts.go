@@ -64,6 +64,8 @@ func (s *State) lifetime(e *Env, t control.Topic) int64 {
 	switch t {
 	case control.TopicReady:
 		return ReadyFor
+	case control.TopicCheckpoints:
+		return demandFor
 	case control.TopicHealth, control.TopicClock, control.TopicQuotas:
 		return opinionFor
 	case control.TopicPlan, control.TopicDisk, control.TopicActivate:
@@ -131,6 +133,8 @@ func (s *State) open(e *Env, d *directory.Directory, st *control.Statement) bool
 		return st.ID == 0 && st.Number == s.timeline.corrections+1 && s.setBack(e)
 	case control.TopicSupport, control.TopicActivate:
 		return keeper && upgradeOpen(d, st)
+	case control.TopicCheckpoints:
+		return st.ID == 0 && st.Number == 0
 	case control.TopicTraffic:
 		return s.has(protocol.Balancing) && st.ID == 0 && st.Number == s.Report.Number+1 && !s.survey.scanning
 	case control.TopicReport:

@@ -59,6 +59,7 @@ const (
 	SharedQuotas                                     // a quota covers the keyspaces of a pattern in all groups
 	ShortRequests                                    // a request ends after a long scan, and its other operations are left out
 	FreshVotes                                       // votes for plans, disks and activations expire, and a command voids those for a plan
+	LazyBoundaries                                   // a busy group defers checkpoints unless a member asks for them
 )
 
 // Since returns the first version that has the feature.

@@ -178,7 +178,7 @@ func (n *Node) End() {
 func (n *Node) controlDue() bool {
 	due := n.clock.now >= n.clock.alarm
 	for r := range n.Replicas {
-		due = due || r.seen != r.Host.Plane().Changes() || r.leads != r.Host.Plane().Leads()
+		due = due || r.seen != r.Host.Plane().Changes() || r.leads != r.Host.Plane().Leads() || r.demands != r.Host.Plane().WantsCheckpoints()
 	}
 	return due && !n.stopped
 }
@@ -188,6 +188,7 @@ func (n *Node) runControl() {
 	n.clock.alarm = never
 	for r := range n.Replicas {
 		r.seen, r.leads = r.Host.Plane().Changes(), r.Host.Plane().Leads()
+		r.demands = r.Host.Plane().WantsCheckpoints()
 	}
 	if n.Err() != nil || !n.hasDirectory() {
 		return

@@ -36,6 +36,7 @@ type Replica struct {
 
 	seen     uint64 // Plane.Changes when the control plane last ran
 	leads    bool   // Plane.Leads, likewise
+	demands  bool   // Plane.WantsCheckpoints, likewise
 	served   uint64 // operations of clients, at the end of the last round
 	catchUp  backoff
 	report   reporter

@@ -68,6 +68,9 @@ func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []contro
 	if m := s.Orders.Move; m.Number != 0 && m.Source == r.Group && n.dir.Group(m.Target) != nil {
 		all = append(all, control.NewStatement(control.TopicAck, 0, control.PageNumber(m.Number, n.claims.pages(n.dir.Group(m.Target), m.Number)), nil))
 	}
+	if r.demands {
+		all = append(all, group.CheckpointDemand())
+	}
 	all = append(all, n.trafficStatement(r, s, e)...)
 	return append(append(all, s.ClockStatement()), r.pages.knownPages(s)...)
 }

@@ -25,6 +25,7 @@ type setup struct {
 	version   int      // of the protocol, unless legacy; 0: the newest
 	skew      millis   // between clocks, at most
 	expiry    millis   // of sessions; 0: the default
+	interval  pbft.Seq // slots between checkpoints; 0: 16
 }
 
 // genesis is what all participants know from the start.
@@ -71,7 +72,8 @@ func (w *world) found(s setup) {
 	}
 	w.check(f.Check())
 	params := pbft.Defaults()
-	params.Window, params.Interval, params.Log = 8, 16, 32
+	params.Window, params.Interval = 8, cmp.Or(s.interval, 16)
+	params.Log = 2 * params.Interval
 	w.founding = f
 	w.first = directory.Origin{Members: f.FirstEpoch().Members}.Epoch(&pbft.Config{Cluster: wire.Digest(w.newKey().Key), Params: params}, 0)
 	w.truth = newTruth(w)

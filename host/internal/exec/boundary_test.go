@@ -1,0 +1,81 @@
+package exec
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+func (l *solo) demand(author auth.Signer) *pbft.Request {
+	op := control.EncodeOp(1, &control.Witness{Epoch: 1, Statements: []control.Statement{group.CheckpointDemand()}})
+	return pbft.NewRequest(l.epoch.Config, author, pbft.Request{Keyspace: pbft.ClusterKeyspace, Session: sessionAt(l.wall, 1), Number: 1}, [][]byte{op})
+}
+
+func TestBoundariesFollowWorkAndDemand(t *testing.T) {
+	const busy = 1 << 20
+	member, client := directorytest.Signer(1), directorytest.Signer(2)
+	timer, deferred := []int64{2000, 4000, 6000, 8000, 10_000, 12_000, 14_000, 16_000, 18_000}, []int64{4000, 8000, 12_000, 16_000}
+	for name, c := range map[string]struct {
+		work      uint64 // bytes in each slot
+		gapMillis int64
+		author    auth.Signer
+		demands   int // in the first slots
+		setup     func(*solo)
+		want      []int64
+	}{
+		"busy":                 {work: busy, gapMillis: 500, want: deferred},
+		"little work":          {work: 1 << 10, gapMillis: 500, want: timer},
+		"much work":            {work: 4 * busy, gapMillis: 500, want: []int64{2500, 5000, 7500, 10_000, 12_500, 15_000, 17_500}},
+		"pauses":               {work: busy, gapMillis: 1000, want: timer},
+		"a member asks once":   {work: busy, gapMillis: 500, author: member, demands: 1, want: append(timer[:5:5], 14_000, 18_000)},
+		"a member always asks": {work: busy, gapMillis: 500, author: member, demands: 36, want: timer},
+		"a client asks":        {work: busy, gapMillis: 500, author: client, demands: 36, want: deferred},
+		"no control state":     {work: busy, gapMillis: 500, want: timer, setup: func(l *solo) { l.Founding = nil }},
+		"protocol 3":           {work: busy, gapMillis: 500, want: timer, setup: func(l *solo) { l.Founded, l.Founding.Policy.Protocol = protocol.V3, protocol.V3 }},
+	} {
+		l := newSolo(t, counter{})
+		if c.setup != nil {
+			c.setup(l)
+		}
+		l.batch()
+		var got []int64
+		for slot, start := 0, l.wall; l.wall < start+18_000; slot++ {
+			l.wall += c.gapMillis
+			l.state.bytes += c.work
+			if slot < c.demands {
+				l.batch(l.demand(c.author))
+			} else {
+				l.batch()
+			}
+			if l.out.Boundary {
+				got = append(got, l.wall-start)
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: boundaries at %v ms, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestBoundariesFollowTheSlotCount(t *testing.T) {
+	for work, want := range map[uint64][]pbft.Seq{0: {1, 256, 512}, 1 << 10: {1, 257, 513}} {
+		l := newSolo(t, counter{})
+		var got []pbft.Seq
+		for seq := pbft.Seq(1); seq < 600; seq++ {
+			l.state.bytes += work
+			if l.Execute(&pbft.Ordered{Seq: seq, Time: l.wall, Interval: seq%l.epoch.Config.Params.Interval == 0}).Boundary {
+				got = append(got, seq)
+			}
+			l.EndSlot()
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("with %d bytes in each slot, the boundaries are %v, want %v", work, got, want)
+		}
+	}
+}
