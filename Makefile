@@ -65,7 +65,7 @@ compat: ## check data, protocols 1 to 3, Go API, commands, routes and JSON again
 upgrade: ## twelve nodes of each of the last two releases move to this build and its protocol, under load (UPGRADE_NODES, SKIP)
 	UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run 'Upgrade' -skip '^($(SKIP))$$' ./internal/test/compat
 
-model: ## check the model of the commit protocol and its planted bugs (needs spin and a C compiler; ONLY: pattern)
+model: ## check the models of ordering and of the commit protocol, and their planted bugs (needs spin and a C compiler; ONLY: pattern)
 	scripts/model.sh '$(ONLY)'
 
 check-console: ## the web console of a demo, in a headless browser (needs chromium)

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Checks the model of the commit protocol with Spin: every configuration must pass an exhaustive
-# search, and every planted bug must violate the property that its row names.
+# Checks the models of ordering and of the commit protocol with Spin: every configuration must pass
+# an exhaustive search, and every planted bug must violate the property that its row names.
 # An argument selects the rows that match it as a regular expression, and prints the bugs' steps.
 set -euo pipefail
 
-model=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)/internal/state/twophase/commit.pml
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cc=${CC:-gcc}
 only=${1:-}
 
@@ -16,7 +16,19 @@ for program in spin "$cc"; do
 done
 
 # The violated property, or - for none, and the model's macros.
-rows='
+ordering='
+-           SLOTS=2 VIEWS=3
+-           SLOTS=1 VIEWS=4
+I5          SLOTS=1 VIEWS=2 BUG_ACCEPT_WEAK_QUORUM
+I5          SLOTS=1 VIEWS=4 BUG_ACCEPT_ACROSS_VIEWS
+I5          SLOTS=1 VIEWS=2 BUG_REPLY_BEFORE_SYNC
+I5          SLOTS=1 VIEWS=4 BUG_REPLY_NAMES_LATER_VIEW
+I1          SLOTS=1 VIEWS=3 BUG_LOWEST_CERTIFICATE
+I1          SLOTS=1 VIEWS=2 BUG_NO_ABSTENTION
+I1          SLOTS=2 VIEWS=2 BUG_VOTE_BEYOND_WINDOW
+I6          SLOTS=1 VIEWS=2 BUG_VOTE_BEFORE_NEW_VIEW_SYNC
+'
+commit='
 -           N=3 EVENT
 -           N=3 HONEST
 -           N=2 LIARS EVENT
@@ -37,6 +49,10 @@ I22         N=2 BUG_IDLE_GROUP_ORDERS_NOTHING
 I20         N=3 EVENT BUG_E16_SWITCH_WITH_LOCK
 Knowledge   N=3 HONEST BUG_COORDINATOR_TIMEOUT
 '
+rows=$(
+  sed -n 's|^.|pbft/ordering.pml &|p' <<<"$ordering"
+  sed -n 's|^.|internal/state/twophase/commit.pml &|p' <<<"$commit"
+)
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -47,19 +63,19 @@ fail() {
   exit 1
 }
 
-# check PROPERTY MACRO…
+# check MODEL PROPERTY MACRO…
 check() {
-  local property=$1 optimise=-O1 macros
-  shift
+  local model=$1 property=$2 optimise=-O1 macros
+  shift 2
   macros=("${@/#/-D}")
   if [[ $property != - ]]; then macros+=("-DEXPECT=$property") optimise=-O0; fi
   cd "$(mktemp -d "$work/XXXXXX")"
-  cp "$model" .
-  spin "-P$cc -E -x c" "${macros[@]}" -a commit.pml >log 2>&1 || fail "$*: Spin rejects the model" log
+  cp "$root/$model" model.pml
+  spin "-P$cc -E -x c" "${macros[@]}" -a model.pml >log 2>&1 || fail "$*: Spin rejects the model" log
   "$cc" $optimise -w -DSAFETY -DNOREDUCE -DNOFAIR -DMEMLIM=2048 -o pan pan.c >log 2>&1 || fail "$*: the verifier does not compile" log
   ./pan -n -m1000 -w22 >log 2>&1 || fail "$*: the verifier failed" log
 
-  if [[ -e commit.pml.trail ]]; then
+  if [[ -e model.pml.trail ]]; then
     ./pan -r -S 2>&1 | sed -n '1,/^pan:/p' >steps || true
     grep -qx "violates $property" steps || fail "$*: these steps are a counterexample" steps
     if [[ $only ]]; then cat steps; fi
@@ -73,7 +89,7 @@ check() {
   fi
 }
 
-selected=$(grep . <<<"$rows" | grep -E -- "$only") || fail "no row matches $only" /dev/null
+selected=$(grep -E -- "$only" <<<"$rows") || fail "no row matches $only" /dev/null
 export -f check fail
-export model cc only work
+export root cc only work
 xargs -L 1 -P "$(getconf _NPROCESSORS_ONLN)" bash -euo pipefail -c 'check "$@"' check <<<"$selected"
