@@ -177,7 +177,7 @@ func (b *Bench) Run(ctx context.Context, c Store, pids []int, p Progress) (*Repo
 func (b *Bench) fill(ctx context.Context, c Store) error {
 	l := records.NewLoader(c.Put, records.PutTimeout)
 	for k := range b.Keys {
-		if !l.Begin(ctx, int64(k+1), kv.Put{Key: b.key(k), Value: make([]byte, b.Value)}) {
+		if !l.Begin(ctx, int64(k+1), kv.Put{Key: b.key(k), Value: b.value()}) {
 			break
 		}
 	}
@@ -187,11 +187,19 @@ func (b *Bench) fill(ctx context.Context, c Store) error {
 
 func (b *Bench) key(k int) []byte { return fmt.Appendf(nil, "%s%010d", b.Prefix, k) }
 
+// value returns new random bytes, so that no layer gains by compressing them.
+func (b *Bench) value() []byte {
+	value := make([]byte, 0, b.Value+7)
+	for len(value) < b.Value {
+		value = binary.LittleEndian.AppendUint64(value, rand.Uint64())
+	}
+	return value[:b.Value]
+}
+
 // call is one caller. With a rate it does the operations i, i+callers, … of a
 // schedule that all callers share.
 func (b *Bench) call(ctx context.Context, c Store, i int, began, end time.Time, t *tally) {
 	random := rand.New(rand.NewPCG(uint64(i), 1))
-	value := make([]byte, b.Value)
 	for k := i; ctx.Err() == nil; k += b.Callers {
 		start := time.Now()
 		if b.Rate > 0 {
@@ -208,10 +216,7 @@ func (b *Bench) call(ctx context.Context, c Store, i int, began, end time.Time, 
 		if b.Workload == "get" || b.Workload == "mixed" && random.IntN(2) == 0 {
 			_, _, err = c.Get(ctx, key)
 		} else {
-			if len(value) >= 8 {
-				binary.BigEndian.PutUint64(value, random.Uint64())
-			}
-			_, _, err = c.Put(ctx, kv.Put{Key: key, Value: append([]byte(nil), value...)})
+			_, _, err = c.Put(ctx, kv.Put{Key: key, Value: b.value()})
 		}
 		t.note(time.Since(start), err)
 	}

@@ -1,6 +1,8 @@
 package load
 
 import (
+	"bytes"
+	"compress/gzip"
 	"errors"
 	"os"
 	"sync"
@@ -29,6 +31,22 @@ func TestBenchTallies(t *testing.T) {
 	group.Wait()
 	if x := &tallies[0]; x.times.TotalCount() != 100 || x.failed != 100 || x.unknown != 100 || x.last == nil {
 		t.Errorf("%d done, %d failed, %d unknown, %v", x.times.TotalCount(), x.failed, x.unknown, x.last)
+	}
+}
+
+func TestValuesDoNotCompress(t *testing.T) {
+	const count = 1000
+	for _, size := range []int{0, 1, 13, 128} {
+		var packed bytes.Buffer
+		b, w := Bench{Value: size}, gzip.NewWriter(&packed)
+		for range count {
+			if n, err := w.Write(b.value()); n != size || err != nil {
+				t.Fatalf("a value has %d bytes, want %d (%v)", n, size, err)
+			}
+		}
+		if err := w.Close(); err != nil || packed.Len() < count*size {
+			t.Errorf("%d values of %d bytes compress to %d bytes (%v)", count, size, packed.Len(), err)
+		}
 	}
 }
 
