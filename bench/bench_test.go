@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -25,14 +26,35 @@ func TestWorkloads(t *testing.T) {
 	if err := run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
+	o.workloads, o.only = []string{"sustained", "scale", "restart"}, regexp.MustCompile("^(mixed|scale|restart)/")
+	o.sustain, o.compact, o.nodes, o.profile = 200*time.Millisecond, 100*time.Millisecond, []int{4}, true
+	if err := run(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
 	for file, want := range map[string]string{
-		"hot.md":        "| mixed | 256 | Tagma via gateway |",
-		"hot.svg":       "hashicorp/raft",
-		"growth.md":     "read and check all 3000 keys",
-		"overwrite.svg": "Tagma disk",
+		"hot.md":                "| mixed | 256 | Tagma via gateway |",
+		"hot.svg":               "hashicorp/raft",
+		"growth.md":             "read and check all 3000 keys",
+		"overwrite.svg":         "Tagma disk",
+		"sustained.md":          "| mixed | 256 | Tagma via gateway |",
+		"scale.md":              "| 4 | 256 | Tagma |",
+		"restart.md":            "| Tagma | 4 |",
+		"scale-4-Tagma-3.pprof": "\x1f\x8b", // gzip
 	} {
 		if text, err := os.ReadFile(filepath.Join(dir, file)); err != nil || !strings.Contains(string(text), want) {
 			t.Errorf("%s lacks %q (%v)", file, want, err)
+		}
+	}
+}
+
+func TestPercentiles(t *testing.T) {
+	var s sample
+	for seconds := 1500; seconds > 0; seconds-- {
+		s.latencies = append(s.latencies, time.Duration(seconds)*time.Second)
+	}
+	for p, want := range map[float64]float64{0: 1000, 50: 751_000, 99.9: 1_499_000, 100: 1_500_000} {
+		if got := s.percentileMillis(p); got != want {
+			t.Errorf("p%g is %g ms, want %g", p, got, want)
 		}
 	}
 }

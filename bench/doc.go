@@ -7,6 +7,7 @@
 //	go run -C bench .
 //	go run -C bench . -workloads growth -max-keys 10000000
 //	go run -C bench . -workloads hot -baseline /usr/local/bin/tagma
+//	go run -C bench . -workloads sustained,scale,restart -turns 1
 //
 // The links workload needs root. It gives each server and client a host of its own,
 // with a limited link:

@@ -27,12 +27,7 @@ func hot(ctx context.Context, o options, l *lab) (*report, error) {
 		return nil, err
 	}
 	for _, s := range systems {
-		if err := parallel(maxCallers, func(caller int) (err error) {
-			for i := caller; i < hotKeys && err == nil; i += maxCallers {
-				err = s.store.put(ctx, caller, pairOf(i, 0))
-			}
-			return err
-		}); err != nil {
+		if err := fill(ctx, s); err != nil {
 			return nil, fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
@@ -46,6 +41,16 @@ func hot(ctx context.Context, o options, l *lab) (*report, error) {
 		}
 	}
 	return r, reportIdle(ctx, idleTurns*o.turn, systems, r)
+}
+
+// fill puts every hot key.
+func fill(ctx context.Context, s *system) error {
+	return parallel(maxCallers, func(caller int) (err error) {
+		for i := caller; i < hotKeys && err == nil; i += maxCallers {
+			err = s.store.put(ctx, caller, pairOf(i, 0))
+		}
+		return err
+	})
 }
 
 // idleTurns is how many turns without load pass before memory counts as idle.
@@ -80,7 +85,7 @@ func (l *lab) startClusters(ctx context.Context, o options) ([]*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	tagmas, err := l.startTagmas(ctx, o, 4)
+	tagmas, err := l.startTagmas(ctx, o, groupSize)
 	if err != nil {
 		return nil, err
 	}
@@ -103,9 +108,17 @@ type sample struct {
 
 func (s *sample) rate() float64 { return float64(len(s.latencies)) / s.seconds }
 
-func (s *sample) percentileMillis(p int) float64 {
+// cpuMicros is the servers' CPU time for one operation.
+func (s *sample) cpuMicros() float64 { return 1e6 * s.cpuSeconds / float64(len(s.latencies)) }
+
+func (s *sample) noteMemory(u usage) {
+	s.residentMiB, s.serverMiB = max(s.residentMiB, u.residentMiB), max(s.serverMiB, u.serverMiB)
+}
+
+func (s *sample) percentileMillis(p float64) float64 {
 	slices.Sort(s.latencies)
-	return s.latencies[len(s.latencies)*p/100].Seconds() * 1000
+	n := len(s.latencies)
+	return s.latencies[min(int(float64(n)*p/100), n-1)].Seconds() * 1000
 }
 
 func (m mix) compare(ctx context.Context, o options, systems []*system, r *report) error {
@@ -125,7 +138,7 @@ func (m mix) compare(ctx context.Context, o options, systems []*system, r *repor
 			continue
 		}
 		r.row([]string{m.name, fmt.Sprint(m.callers), systems[i].name}, x.rate(), x.rate()/samples[0].rate(),
-			x.percentileMillis(50), x.percentileMillis(99), 1e6*x.cpuSeconds/float64(len(x.latencies)), x.residentMiB, x.serverMiB)
+			x.percentileMillis(50), x.percentileMillis(99), x.cpuMicros(), x.residentMiB, x.serverMiB)
 		if m.putPercent == 100 {
 			r.point(systems[i].name, float64(m.callers), x.rate())
 		}
@@ -134,7 +147,7 @@ func (m mix) compare(ctx context.Context, o options, systems []*system, r *repor
 }
 
 func (m mix) turn(ctx context.Context, s *system, duration time.Duration, into *sample) error {
-	before, err := s.usage()
+	before, err := s.processUsage()
 	if err != nil {
 		return err
 	}
@@ -152,10 +165,10 @@ func (m mix) turn(ctx context.Context, s *system, duration time.Duration, into *
 		return err
 	}
 	into.seconds += time.Since(start).Seconds()
-	after, err := s.usage()
+	after, err := s.processUsage()
 	into.latencies = append(into.latencies, slices.Concat(latencies...)...)
 	into.cpuSeconds += after.cpuSeconds - before.cpuSeconds
-	into.residentMiB, into.serverMiB = max(into.residentMiB, after.residentMiB), max(into.serverMiB, after.serverMiB)
+	into.noteMemory(after)
 	return err
 }
 

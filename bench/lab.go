@@ -57,15 +57,23 @@ func (l *lab) start(s *system, args ...string) error {
 	if l.network != nil {
 		host = l.network.Hosts[len(s.servers)]
 	}
+	server, err := l.startOn(host, args)
+	if err == nil {
+		s.servers = append(s.servers, server)
+	}
+	return err
+}
+
+// startOn runs a server on a host, or on loopback if that is nil.
+func (l *lab) startOn(host *netns.Host, args []string) (*launch.Process, error) {
 	if err := os.MkdirAll(l.dir, 0o755); err != nil {
-		return err
+		return nil, err
 	}
 	server, err := launch.Start(exec.Command(args[0], args[1:]...), filepath.Join(l.dir, fmt.Sprint(len(l.servers), ".log")), host.Start)
-	if err != nil {
-		return err
+	if err == nil {
+		l.servers = append(l.servers, server)
 	}
-	l.servers, s.servers = append(l.servers, server), append(s.servers, server)
-	return nil
+	return server, err
 }
 
 func (l *lab) printLogs() {
@@ -75,14 +83,20 @@ func (l *lab) printLogs() {
 	}
 }
 
-func (l *lab) close() error {
+// clear ends all clients and servers, and deletes their files.
+func (l *lab) clear() error {
 	for _, closeClient := range l.clients {
 		closeClient()
 	}
 	for _, server := range l.servers {
 		server.Kill()
 	}
-	err := os.RemoveAll(l.dir)
+	l.clients, l.servers, l.ports = nil, nil, 0
+	return os.RemoveAll(l.dir)
+}
+
+func (l *lab) close() error {
+	err := l.clear()
 	if l.network != nil {
 		err = errors.Join(err, l.network.Close())
 	}

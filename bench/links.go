@@ -65,7 +65,7 @@ func (l *lab) startRemotes(ctx context.Context, o options) ([]*remote, error) {
 		etcd.access[i].Members = members
 	}
 	systems := []*remote{etcd}
-	for i, binary := range append([]string{o.tagma}, o.baselines...) {
+	for i, binary := range o.binaries() {
 		direct := &remote{system: l.newTagma(i, binary), copies: serverHosts}
 		if err := l.launchTagma(ctx, direct.system, binary, serverHosts, "--clients", fmt.Sprint(clientHosts)); err != nil {
 			return nil, err

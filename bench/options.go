@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -13,9 +14,13 @@ const minTurn = 5 * time.Second // shorter turns miss checkpoints and flushes
 
 type options struct {
 	workloads []string
-	only      *regexp.Regexp // selects rows of the hot workload
+	only      *regexp.Regexp // selects rows
 	turn      time.Duration
-	turns     int     // of each system in each row of the hot workload
+	turns     int           // of each system in each row
+	sustain   time.Duration // of a turn of the sustained, scale and restart workloads
+	compact   time.Duration // between their compactions
+	nodes     []int         // cluster sizes of the scale workload
+	profile   bool
 	step      int     // keys written between two samples
 	keys      int     // loaded into every system by the growth workload
 	maxKeys   int     // loaded into Tagma
@@ -29,12 +34,19 @@ type options struct {
 	out       string
 }
 
+// binaries returns the measured binary, and then the baselines.
+func (o options) binaries() []string { return append([]string{o.tagma}, o.baselines...) }
+
 func parseOptions(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ExitOnError)
-	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there is also links, which needs root")
-	only := f.String("only", "", "hot, links: run only the rows that match this `pattern`, such as put/256/Tagma, or links/4/ for four client hosts")
+	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there are also sustained, scale, restart, and links, which needs root")
+	only := f.String("only", "", "run only the rows that match this `pattern`, such as put/256/Tagma, scale/16/Tagma, restart/Tagma, or links/4/ for four client hosts")
 	f.DurationVar(&o.turn, "turn", minTurn, "hot, links: duration of one turn")
-	f.IntVar(&o.turns, "turns", 3, "hot, links: turns per row")
+	f.IntVar(&o.turns, "turns", 3, "turns per row, except in growth and overwrite")
+	f.DurationVar(&o.sustain, "sustain", time.Minute, "sustained, scale, restart: duration of one turn")
+	f.DurationVar(&o.compact, "compact", 10*time.Second, "sustained, scale, restart: interval between compactions, and duration of the warm-up")
+	sizes := f.String("nodes", "4,16,32", "scale: comma-separated `list` of cluster sizes")
+	f.BoolVar(&o.profile, "profile", false, "sustained, scale: save each Tagma node's CPU profile of the last turn in -out")
 	f.IntVar(&o.step, "step", 200_000, "growth, overwrite: writes between two samples")
 	f.IntVar(&o.keys, "keys", 1_600_000, "growth: keys to load into every system")
 	f.IntVar(&o.maxKeys, "max-keys", 0, "growth: keep loading Tagma alone up to this many keys")
@@ -55,14 +67,23 @@ func parseOptions(args []string) (o options, err error) {
 	o.workloads = strings.Split(*names, ",")
 	for _, name := range o.workloads {
 		if workloads[name] == nil {
-			return o, fmt.Errorf("unknown workload %q; choose hot, growth, overwrite or links", name)
+			return o, fmt.Errorf("unknown workload %q; choose hot, growth, overwrite, sustained, scale, restart or links", name)
 		}
+	}
+	for size := range strings.SplitSeq(*sizes, ",") {
+		nodes, err := strconv.Atoi(size)
+		if err != nil || nodes < groupSize || nodes > maxNodes {
+			return o, fmt.Errorf("-nodes must list numbers from %d to %d, not %q", groupSize, maxNodes, size)
+		}
+		o.nodes = append(o.nodes, nodes)
 	}
 	switch {
 	case f.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q; see -help", f.Arg(0))
 	case o.turn < minTurn:
 		return o, fmt.Errorf("-turn must be at least %v", minTurn)
+	case o.compact <= 0 || o.sustain < o.compact:
+		return o, errors.New("-compact must be positive, and -sustain at least as long")
 	case min(o.turns, o.step, o.keys, o.rounds) < 1:
 		return o, errors.New("-turns, -step, -keys and -rounds must be positive")
 	case o.mbit < 1 || o.value < 1 || o.value > maxLinkValue || !(o.cpus >= 0):

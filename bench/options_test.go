@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-func TestLinkOptions(t *testing.T) {
+func TestOptions(t *testing.T) {
 	o, err := parseOptions(strings.Fields("-workloads links -mbit 10 -value 1000000 -callers 16"))
 	if err != nil || o.mbit != 10 || o.value != 1_000_000 || o.callers != 16 {
 		t.Errorf("%+v, %v", o, err)
 	}
-	for _, args := range []string{"-mbit 0", "-value 0", "-value 2000000", "-cpus -1", "-callers 0", "-callers 6"} {
+	for _, args := range []string{"-mbit 0", "-value 0", "-value 2000000", "-cpus -1", "-callers 0", "-callers 6", "-nodes 3", "-nodes 4,x", "-compact 0s", "-sustain 1s"} {
 		flag, _, _ := strings.Cut(args, " ")
 		if _, err := parseOptions(strings.Fields(args)); err == nil || !strings.Contains(err.Error(), flag) {
 			t.Errorf("%s: %v", args, err)

@@ -18,7 +18,7 @@ func overwrite(ctx context.Context, o options, l *lab) (*report, error) {
 			}
 			r.point(w.name+" disk", float64(w.written)/1e6, w.last.diskMiB)
 			r.point(w.name+" memory", float64(w.written)/1e6, w.last.residentMiB)
-			if err := w.bulk.compact(ctx); err != nil {
+			if err := w.history.compact(ctx); err != nil {
 				return nil, err
 			}
 		}

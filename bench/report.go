@@ -21,6 +21,7 @@ import (
 type report struct {
 	markdown       strings.Builder
 	xLabel, yLabel string
+	rows           int // with figures
 	series         map[string]plotter.XYs
 }
 
@@ -36,6 +37,7 @@ func (r *report) table(columns ...string) {
 }
 
 func (r *report) row(cells []string, numbers ...float64) {
+	r.rows += min(len(numbers), 1)
 	for _, n := range numbers {
 		switch {
 		case math.IsNaN(n):

@@ -15,6 +15,7 @@ import (
 
 var workloads = map[string]func(context.Context, options, *lab) (*report, error){
 	"hot": hot, "growth": growth, "overwrite": overwrite, "links": links,
+	"sustained": sustained, "scale": scale, "restart": restart,
 }
 
 // run builds the servers and runs each workload on fresh data directories.
@@ -31,9 +32,13 @@ func run(ctx context.Context, o options) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	log.Print("building the servers")
 	etcd, raft := filepath.Join(dir, "etcd"), filepath.Join(dir, "raftkv")
-	err = errors.Join(os.MkdirAll(o.out, 0o755),
-		launch.Run(ctx, "go", "build", "-o", etcd, "go.etcd.io/etcd/server/v3"),
-		launch.Run(ctx, "go", "build", "-o", raft, "./raftkv"))
+	err = os.MkdirAll(o.out, 0o755)
+	if err == nil && slices.ContainsFunc(o.workloads, func(name string) bool { return name != "scale" && name != "restart" }) {
+		err = launch.Run(ctx, "go", "build", "-o", etcd, "go.etcd.io/etcd/server/v3")
+	}
+	if err == nil && slices.Contains(o.workloads, "hot") {
+		err = launch.Run(ctx, "go", "build", "-o", raft, "./raftkv")
+	}
 	if err == nil && o.tagma == "" {
 		o.tagma = "../bin/tagma"
 		err = launch.Run(ctx, "make", "-C", "..", "build")
@@ -46,6 +51,9 @@ func run(ctx context.Context, o options) (err error) {
 		r, err := workloads[name](ctx, o, l)
 		if err != nil {
 			l.printLogs()
+		}
+		if err == nil && r.rows == 0 {
+			err = fmt.Errorf("-only %q matches no row; see -help for their names", o.only)
 		}
 		if err = errors.Join(err, l.close()); err == nil {
 			err = r.write(filepath.Join(o.out, name))

@@ -21,26 +21,33 @@ type store interface {
 	get(ctx context.Context, caller int, key []byte) ([]byte, error)
 }
 
-// bulkStore is the client of a system with transactions and history.
+// bulkStore is the client of a system with transactions.
 type bulkStore interface {
 	putAll(ctx context.Context, pairs []pair) error
 	count(ctx context.Context) (int, error)
+}
+
+// history is the client of a system that keeps old revisions.
+type history interface {
 	compact(ctx context.Context) error
 }
 
 // system is a running cluster and a way to reach it.
 type system struct {
-	name    string
-	dir     string
-	servers []*launch.Process
-	store   store
-	bulk    bulkStore // nil for hashicorp/raft
+	name     string
+	dir      string
+	servers  []*launch.Process
+	store    store
+	bulk     bulkStore // nil for hashicorp/raft and for a table
+	history  history   // nil for hashicorp/raft
+	monitors []monitor // of Tagma's nodes on loopback, by node
 }
 
 // usage is the sum over a system's servers. serverMiB is the resident memory of the median one.
 type usage struct{ cpuSeconds, residentMiB, serverMiB, diskMiB float64 }
 
-func (s *system) usage() (u usage, err error) {
+// processUsage leaves out the disk.
+func (s *system) processUsage() (u usage, err error) {
 	var resident []float64
 	for _, server := range s.servers {
 		process, err := procfs.NewProc(server.Pid())
@@ -57,6 +64,14 @@ func (s *system) usage() (u usage, err error) {
 	}
 	if slices.Sort(resident); len(resident) > 0 {
 		u.serverMiB = resident[len(resident)/2]
+	}
+	return u, nil
+}
+
+func (s *system) usage() (usage, error) {
+	u, err := s.processUsage()
+	if err != nil {
+		return u, err
 	}
 	err = filepath.WalkDir(s.dir, func(path string, _ fs.DirEntry, err error) error {
 		var stat syscall.Stat_t

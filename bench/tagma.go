@@ -10,11 +10,16 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
+const (
+	groupSize  = 4
+	viaGateway = " via gateway"
+)
+
 // startTagmas runs a cluster of the measured binary, and one of each baseline.
 func (l *lab) startTagmas(ctx context.Context, o options, nodes int) (systems []*system, err error) {
-	for i, binary := range append([]string{o.tagma}, o.baselines...) {
-		s := l.newTagma(i, binary)
-		if err := l.startTagma(ctx, s, binary, nodes); err != nil {
+	for i, binary := range o.binaries() {
+		s, err := l.startTagma(ctx, i, binary, nodes)
+		if err != nil {
 			return nil, err
 		}
 		systems = append(systems, s)
@@ -22,20 +27,24 @@ func (l *lab) startTagmas(ctx context.Context, o options, nodes int) (systems []
 	return systems, nil
 }
 
-// newTagma names the i-th binary's system; all but the first are baselines.
-func (l *lab) newTagma(i int, binary string) *system {
-	s := &system{name: "Tagma", dir: l.newDir()}
-	if i > 0 {
-		s.name += " " + filepath.Base(binary)
+// tagmaName names the i-th binary's system; all but the first are baselines.
+func tagmaName(i int, binary string) string {
+	if i == 0 {
+		return "Tagma"
 	}
-	return s
+	return "Tagma " + filepath.Base(binary)
 }
 
-func (l *lab) startTagma(ctx context.Context, s *system, binary string, nodes int) error {
+func (l *lab) newTagma(i int, binary string) *system {
+	return &system{name: tagmaName(i, binary), dir: l.newDir()}
+}
+
+func (l *lab) startTagma(ctx context.Context, i int, binary string, nodes int) (*system, error) {
+	s := l.newTagma(i, binary)
 	if err := l.launchTagma(ctx, s, binary, nodes); err != nil {
-		return err
+		return nil, err
 	}
-	return l.connectTagma(ctx, s, s.dir)
+	return s, l.connectTagma(ctx, s, s.dir)
 }
 
 // launchTagma starts the nodes. Flags are more of tagma init.
@@ -48,27 +57,42 @@ func (l *lab) launchTagma(ctx context.Context, s *system, binary string, nodes i
 		return err
 	}
 	for id := range nodes {
-		if err := l.start(s, binary, "start", launch.NodeDir(s.dir, id)); err != nil {
+		args := []string{binary, "start", launch.NodeDir(s.dir, id)}
+		if l.network == nil {
+			address, err := l.addresses(1)
+			if err != nil {
+				return err
+			}
+			args, s.monitors = append(args, "--monitor", address[0]), append(s.monitors, monitor(address[0]))
+		}
+		if err := l.start(s, args...); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l *lab) connectTagma(ctx context.Context, s *system, clientDir string) error {
+func (l *lab) dialTagma(clientDir string) (*client.Client, error) {
 	c, err := client.Open(client.Options{Dir: clientDir, Timeout: patience})
+	if err == nil {
+		l.clients = append(l.clients, c.Close)
+	}
+	return c, err
+}
+
+func (l *lab) connectTagma(ctx context.Context, s *system, clientDir string) error {
+	c, err := l.dialTagma(clientDir)
 	if err != nil {
 		return err
 	}
-	l.clients = append(l.clients, c.Close)
-	s.store, s.bulk = tagmaStore{c}, tagmaStore{c}
+	s.store, s.bulk, s.history = tagmaKeys{c}, tagmaStore{c}, tagmaStore{c}
 	_, err = s.store.get(ctx, 0, keyOf(0))
 	return err
 }
 
 // startGateway puts a gateway in front of a running Tagma cluster.
 func (l *lab) startGateway(cluster *system) (*system, error) {
-	s := &system{name: cluster.name + " via gateway", dir: cluster.dir, servers: slices.Clone(cluster.servers)}
+	s := &system{name: cluster.name + viaGateway, dir: cluster.dir, servers: slices.Clone(cluster.servers), monitors: cluster.monitors}
 	address, err := l.addresses(1)
 	if err != nil {
 		return nil, err
@@ -79,18 +103,27 @@ func (l *lab) startGateway(cluster *system) (*system, error) {
 	return s, l.connectEtcd(s, address[0])
 }
 
-// tagmaStore is one Go client, which all callers share.
-type tagmaStore struct{ *client.Client }
+// keyspaceOrTable is a *client.Client or a *client.Table.
+type keyspaceOrTable interface {
+	Get(ctx context.Context, key []byte) (kv.KV, bool, error)
+	Put(ctx context.Context, op kv.Put) (kv.PutReply, int64, error)
+}
 
-func (t tagmaStore) put(ctx context.Context, _ int, p pair) error {
+// tagmaKeys is one Go client, which all callers share.
+type tagmaKeys struct{ keyspaceOrTable }
+
+func (t tagmaKeys) put(ctx context.Context, _ int, p pair) error {
 	_, _, err := t.Put(ctx, kv.Put{Key: p.key, Value: p.value})
 	return err
 }
 
-func (t tagmaStore) get(ctx context.Context, _ int, key []byte) ([]byte, error) {
+func (t tagmaKeys) get(ctx context.Context, _ int, key []byte) ([]byte, error) {
 	found, _, err := t.Get(ctx, key)
 	return found.Value, err
 }
+
+// tagmaStore has the transactions and the history of a keyspace.
+type tagmaStore struct{ *client.Client }
 
 func (t tagmaStore) putAll(ctx context.Context, pairs []pair) error {
 	var txn kv.Txn
