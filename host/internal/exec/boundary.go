@@ -5,10 +5,10 @@ import "github.com/tagma-db/tagma/internal/cluster/protocol"
 // Successive checkpoints of a busy group rewrite mostly the same leaves, so such a group defers its
 // periodic boundaries. Everything here follows from the order and from replicated state.
 const (
-	// maxIntervalTime is the agreed time, in milliseconds, after which no boundary is deferred. Memory
-	// grows with it, and so do the writes that verified reads miss when a group loses its quorum.
-	// Clients allow 10 s for those.
-	maxIntervalTime = 4000
+	// maxIntervalTime is the agreed time, in milliseconds, after which no boundary is deferred. Without
+	// deferral, a write can wait as long for an idle checkpoint. A longer time would make verified reads
+	// staler, because a replica that has lost its quorum cannot ask for a checkpoint.
+	maxIntervalTime = intervalTime + pauseTime
 	// pauseTime is the gap between two slots, in milliseconds, in which replicas take an idle
 	// checkpoint by default. Each of those hashes all changes since the boundary again.
 	pauseTime = 1000
@@ -26,6 +26,15 @@ func (x *Executor) Work() uint64 { return x.state.bytes }
 func (x *Executor) MayDefer() bool {
 	size := uint64(x.epoch.Config.Params.IntervalSize)
 	return x.Has(protocol.LazyBoundaries) && x.hasControl() && x.Work() >= size*minWork/workUnits && x.Work() < size*maxWork/workUnits
+}
+
+// boundaryDue returns when a deferred boundary needs a slot, or 0. If requests stop, the idle
+// checkpoint would come too late.
+func (x *Executor) boundaryDue() int64 {
+	if g := x.state; g.Time-g.since >= intervalTime && !g.Partial && x.MayDefer() {
+		return g.since + maxIntervalTime
+	}
+	return 0
 }
 
 // periodicBoundary reports whether the time or the number of slots makes the slot a boundary. multiple

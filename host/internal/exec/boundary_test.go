@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -20,7 +21,7 @@ func (l *solo) demand(author auth.Signer) *pbft.Request {
 func TestBoundariesFollowWorkAndDemand(t *testing.T) {
 	const busy = 1 << 20
 	member, client := directorytest.Signer(1), directorytest.Signer(2)
-	timer, deferred := []int64{2000, 4000, 6000, 8000, 10_000, 12_000, 14_000, 16_000, 18_000}, []int64{4000, 8000, 12_000, 16_000}
+	timer, deferred := []int64{2000, 4000, 6000, 8000, 10_000, 12_000, 14_000, 16_000, 18_000}, []int64{3000, 6000, 9000, 12_000, 15_000, 18_000}
 	for name, c := range map[string]struct {
 		work      uint64 // bytes in each slot
 		gapMillis int64
@@ -33,7 +34,7 @@ func TestBoundariesFollowWorkAndDemand(t *testing.T) {
 		"little work":          {work: 1 << 10, gapMillis: 500, want: timer},
 		"much work":            {work: 4 * busy, gapMillis: 500, want: []int64{2500, 5000, 7500, 10_000, 12_500, 15_000, 17_500}},
 		"pauses":               {work: busy, gapMillis: 1000, want: timer},
-		"a member asks once":   {work: busy, gapMillis: 500, author: member, demands: 1, want: append(timer[:5:5], 14_000, 18_000)},
+		"a member asks once":   {work: busy, gapMillis: 500, author: member, demands: 1, want: append(timer[:5:5], 13_000, 16_000)},
 		"a member always asks": {work: busy, gapMillis: 500, author: member, demands: 36, want: timer},
 		"a client asks":        {work: busy, gapMillis: 500, author: client, demands: 36, want: deferred},
 		"no control state":     {work: busy, gapMillis: 500, want: timer, setup: func(l *solo) { l.Founding = nil }},
@@ -78,4 +79,35 @@ func TestBoundariesFollowTheSlotCount(t *testing.T) {
 			t.Errorf("with %d bytes in each slot, the boundaries are %v, want %v", work, got, want)
 		}
 	}
+}
+
+// Each further subject would be a row that a faulty member could add.
+func TestBoundariesFollowOnlyOneSubject(t *testing.T) {
+	l := newSolo(t, counter{})
+	l.batch()
+	for _, st := range []control.Statement{control.NewStatement(control.TopicCheckpoints, 1, 0, nil), control.NewStatement(control.TopicCheckpoints, 0, 1, nil)} {
+		if l.Control().Standing(l.Env(), &st).Open {
+			t.Errorf("I7: a demand with ID %d and number %d is accepted", st.ID, st.Number)
+		}
+	}
+}
+
+// Moves, splits and restores advance by orders and reports, whose certificates other nodes wait for.
+func TestBoundariesOfTheControlStateAreNeverDeferred(t *testing.T) {
+	x := newTable(t, 8, 8)
+	x.Control().Policy.Put(directory.Client{Key: directorytest.Signer(3).Public(), Rights: directory.Backup})
+	require := func(what string, do func()) {
+		for range 5 {
+			x.wall += 500
+			x.state.bytes += 1 << 20
+			x.batch()
+		}
+		deferred := x.out.Deferred
+		do()
+		if !deferred || !x.out.Boundary {
+			t.Errorf("%s: deferred before: %t; boundary: %t", what, deferred, x.out.Boundary)
+		}
+	}
+	require("a backup", func() { x.batch(x.next(pbft.ClusterKeyspace, 3, control.EncodeOp(1, &control.Backup{}))) })
+	require("new orders", func() { x.order(directory.SplitShard{}) })
 }

@@ -31,8 +31,8 @@ const (
 	mostDue = 64 // keyspaces in which something expires in one slot
 )
 
-// NextSlot returns the earlier of Due and SweepDue.
-func (x *Executor) NextSlot() int64 { return earlier(x.Due(), x.SweepDue()) }
+// NextSlot returns the earliest of Due, SweepDue and the time of a deferred boundary.
+func (x *Executor) NextSlot() int64 { return earlier(earlier(x.Due(), x.SweepDue()), x.boundaryDue()) }
 
 // Due is the time of the clocks at which something other than a session falls due next, 0 if nothing does.
 func (x *Executor) Due() int64 {

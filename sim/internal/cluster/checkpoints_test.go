@@ -16,6 +16,9 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
+// whileDeferred is a time after a checkpoint at which a busy group has deferred the next.
+const whileDeferred = 5 * second / 2
+
 // busyGroup is a group that takes 80 KB of puts a second. It is also a client that reads with proofs from node 3.
 type busyGroup struct {
 	*world
@@ -103,8 +106,8 @@ func TestDeferralKeepsVerifiedReadsFresh(t *testing.T) {
 	runBusy(t, protocol.Newest, func(b *busyGroup) {
 		b.sleep(5 * second)
 		b.requireDeferral(true, "without readers")
-		b.sleep(3 * second)
-		b.requireProof(second/5, 5*second/2)
+		b.sleep(whileDeferred)
+		b.requireProof(second/5, 2*second)
 		for range 20 { // later reads wait for no checkpoint
 			b.sleep(b.between(1, 2*second))
 			b.requireProof(roundTrip, 5*second/2)
@@ -112,9 +115,9 @@ func TestDeferralKeepsVerifiedReadsFresh(t *testing.T) {
 		b.sleep(70 * second)
 		b.requireDeferral(true, "after the last reader")
 
-		b.sleep(3 * second)
+		b.sleep(whileDeferred)
 		b.paused = true
-		b.sleep(3 * second / 2)
+		b.sleep(2 * second)
 		b.requireProof(roundTrip, 2*second)
 		b.require(!b.host(3).Plane().WantsCheckpoints(), "I10: a verified read wakes an idle group")
 	})
@@ -124,9 +127,9 @@ func TestDeferralLetsALoneReplicaAnswer(t *testing.T) {
 	runBusy(t, protocol.Newest, func(b *busyGroup) {
 		b.sleep(5 * second)
 		b.nextCheckpoint()
-		b.sleep(3 * second)
+		b.sleep(whileDeferred)
 		b.hold(0, 1, 2)
-		b.requireProof(2*second+100, 4*second)
+		b.requireProof(2*second+100, 3*second)
 		b.release()
 	})
 }
@@ -176,11 +179,24 @@ func TestDeferralLetsTheViewTimeoutShrink(t *testing.T) {
 		}
 		b.sleep(5 * second)
 		b.nextCheckpoint()
-		b.sleep(3 * second)
+		b.sleep(whileDeferred)
 		first := failOver(0)
 		b.nextCheckpoint() // too soon after the view change to halve the timeout
 		b.sleep(5 * second / 2)
 		again := failOver(1)
 		b.require(again < first+200, "I9: the first view change took %d ms, and the second %d ms", first, again)
+	})
+}
+
+// A replica without a quorum cannot ask for a checkpoint, so the guide's three seconds must hold unasked.
+func TestDeferralCertifiesEveryWriteInThreeSeconds(t *testing.T) {
+	runBusy(t, protocol.Newest, func(b *busyGroup) {
+		b.sleep(5 * second)
+		b.nextCheckpoint()
+		took := b.nextCheckpoint()
+		b.require(took < 3*second+100, "under load, a write has waited %d ms for a checkpoint", took)
+		b.after(whileDeferred+200, func() { b.paused = true })
+		took = b.nextCheckpoint()
+		b.require(took < 3*second+100, "at the end of the load, a write has waited %d ms for a checkpoint", took)
 	})
 }
