@@ -9,6 +9,10 @@ import (
 const (
 	maxShardLinger = 25 * time.Millisecond
 	fullShardBatch = 512 // operations, over all shards
+
+	// These limits apply instead while all shards are overloaded.
+	overloadLingerPerCall = time.Millisecond
+	maxOverloadLinger     = 250 * time.Millisecond
 )
 
 // shardBatcher decides when the shards of tables send their queued writes.
@@ -17,6 +21,9 @@ const (
 // replicas would order a stream of tiny requests, nearly one slot for each. So all shards
 // wait until seven eighths of the recent callers are queued, and then send together.
 // The wait is limited in proportion to the callers, and a single caller never waits.
+//
+// Overloaded replicas spread their answers over a longer time, and smaller requests would add to their load.
+// Writes then wait up to twice as long as they would queue at the least loaded shard, so one slow shard changes nothing.
 type shardBatcher struct {
 	callers int       // the most writes that were pending at once since the last send
 	active  time.Time // when one was last pending
@@ -26,7 +33,7 @@ type shardBatcher struct {
 
 // linger returns how much longer to hold the queued writes; 0 means send now. pending
 // counts those and the writes in flight.
-func (b *shardBatcher) linger(now time.Time, queued, pending int) time.Duration {
+func (b *shardBatcher) linger(now time.Time, queued, pending int, load shardLoad) time.Duration {
 	if now.Sub(b.active) > maxShardLinger {
 		b.callers = 0
 	}
@@ -39,23 +46,54 @@ func (b *shardBatcher) linger(now time.Time, queued, pending int) time.Duration 
 	} else if b.since.IsZero() {
 		b.since = now
 	}
-	left := min(time.Duration(b.callers)*lingerPerCall, maxShardLinger) - now.Sub(b.since)
-	if queued < min(b.callers*7/8, fullShardBatch) && left > 0 {
+	var limit time.Duration
+	if slack := 2 * load.queueing(); slack > maxShardLinger && pending > queued {
+		limit = min(time.Duration(b.callers)*overloadLingerPerCall, slack, maxOverloadLinger)
+	} else if queued < fullShardBatch {
+		limit = min(time.Duration(b.callers)*lingerPerCall, maxShardLinger)
+	}
+	if left := limit - now.Sub(b.since); queued < b.callers*7/8 && left > 0 {
 		return left
 	}
 	b.callers, b.since = pending, time.Time{}
 	return 0
 }
 
+// shardLoad sums up the shards that have pending writes.
+type shardLoad struct {
+	shards       int
+	usual, least time.Duration // the lowest latencies of any
+	full         bool          // one has enough for a request
+}
+
+func (l *shardLoad) add(usual, least time.Duration, full bool) {
+	if l.shards == 0 {
+		l.usual, l.least = usual, least
+	}
+	*l = shardLoad{l.shards + 1, min(l.usual, usual), min(l.least, least), l.full || full}
+}
+
+// queueing returns how much of the quickest shard's latency is due to load and not to distance.
+// It is 0 if a longer wait would not make requests fuller.
+func (l *shardLoad) queueing() time.Duration {
+	if l.shards < 2 || l.full {
+		return 0
+	}
+	return max(l.usual-l.least, 0)
+}
+
 // flushShards ends a round for the loops of shards, and returns how long they still linger.
 func (r *Router) flushShards() time.Duration {
 	queued, pending := 0, 0
+	var load shardLoad
 	for _, l := range r.loops {
-		if l.s.IsShard {
+		if l.s.IsShard && l.core.Pending() > 0 {
 			queued, pending = queued+l.core.Queued(), pending+l.core.Pending()
+			usual, least := l.core.Latency()
+			load.add(time.Duration(usual)*Tick, time.Duration(least)*Tick, l.core.QueueFull())
 		}
 	}
-	if linger := r.shardBatcher.linger(time.Now(), queued, pending); linger > 0 || queued == 0 {
+	if linger := r.shardBatcher.linger(time.Now(), queued, pending, load); linger > 0 || queued == 0 {
 		return linger
 	}
 	r.sendShards()

@@ -56,6 +56,7 @@ type Client struct {
 	backlog backlog
 	recent  []decided       // the last answers, to judge late replies; at most 64
 	usual   message.Ticks   // that an answer has taken of late
+	least   message.Ticks   // that any has taken, plus 1; 0: unknown
 	quick   message.Ticks   // that the quickest recent one has taken; 0: unknown
 	tardy   []message.Ticks // by replica: until then others are to send results
 	senders []sender        // by replica

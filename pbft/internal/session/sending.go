@@ -47,8 +47,10 @@ func (c *Client) mayFly() bool {
 	return n == 0 || n < c.p.InFlight && (len(c.queue) >= spreadOver || c.now > c.flight[n-1].began+1+min(c.usual/4, c.p.Retry) || c.queueFills())
 }
 
-func (c *Client) queueFills() bool {
-	size, enough := 0, c.fillBytes()
+func (c *Client) queueFills() bool { return c.queueHolds(c.fillBytes()) }
+
+func (c *Client) queueHolds(enough int) bool {
+	size := 0
 	return slices.ContainsFunc(c.queue, func(o operation) bool {
 		size += len(o.op)
 		return size >= enough
@@ -143,6 +145,7 @@ func (c *Client) launch(operations []operation, out *ClientEffects) *flight {
 // noteLatency learns from a request that has just been answered.
 func (c *Client) noteLatency(f *flight) {
 	c.usual = max(c.now-f.began, c.usual-c.usual/4)
+	c.least = min(c.now-f.began+1, cmp.Or(c.least, c.now-f.began+1))
 	c.timing.noteExecuted(f)
 	if !f.passing {
 		c.window.Delivered(f.sample, uint64(c.now-f.began))
@@ -150,6 +153,13 @@ func (c *Client) noteLatency(f *flight) {
 		c.quick = min(c.now-f.began, cmp.Or(c.quick+c.quick/4, c.now-f.began)) + 1
 	}
 }
+
+// Latency returns how long requests have lately taken, and the least that any has, rounded up.
+// Both are 0 before the first answer.
+func (c *Client) Latency() (usual, least message.Ticks) { return c.usual, c.least }
+
+// QueueFull reports whether the queued writes would gain nothing by waiting for more.
+func (c *Client) QueueFull() bool { return len(c.queue) >= spreadOver || c.queueHolds(flow.MinWindow) }
 
 // transmit sends a request to all replicas.
 func (c *Client) transmit(f *flight, out *ClientEffects) {
