@@ -73,6 +73,13 @@ func (p Plane) SetWall(wall int64) {
 	p.h.step(pbft.Clock{Now: p.h.now, Wall: wall})
 }
 
+// SetBusy is pbft.Replica.SetBusy, until the end of the epoch.
+func (p Plane) SetBusy(busy bool) {
+	if !p.Retired() {
+		p.h.replica.SetBusy(busy)
+	}
+}
+
 // TakeTraffic returns how many operations the replica has run since the last call, in all and
 // by the position of their keyspace. Expensive ones count as several.
 func (p Plane) TakeTraffic() (total int64, byPosition map[uint64]int64) {

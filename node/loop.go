@@ -118,7 +118,9 @@ func (n *Node) take(do func() error) {
 		n.wake()
 		return
 	}
-	n.core.Took(pbft.Ticks(time.Since(began) / tick))
+	took := time.Since(began)
+	n.load.worked(took)
+	n.core.Took(pbft.Ticks(took / tick))
 	after, needed := n.core.Wake()
 	wakes := needed && after <= 1
 	if needed && after == 0 {
@@ -163,7 +165,9 @@ func (n *Node) round(ended *syncResult) error {
 	n.core.Begin(n.now(), time.Now().UnixMilli(), d.full)
 	if late, ok := n.cpu.result(); ok {
 		n.core.Waited(pbft.Ticks(late / tick))
+		n.load.waited(late)
 	}
+	n.core.SetBusy(n.load.busy(time.Now()))
 	if ended != nil {
 		n.synced(*ended)
 	}

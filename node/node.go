@@ -121,6 +121,7 @@ type Node struct {
 	idle     *time.Timer // calls Options.Idle
 	lastSync time.Duration
 	cpu      cpuProbe
+	load     saturation
 }
 
 // Start opens the folder, recovers and listens. Errors name cause and next step.

@@ -93,6 +93,9 @@ func (r *Replica) onHave(from int, h *message.Have) {
 	if !r.offers.enabled { // an answer could reach a member that calls it malformed
 		return
 	}
+	if h.Overdue && r.isPrimary() {
+		r.proposePromptly()
+	}
 	var answers []*offer
 	for _, claim := range h.Requests {
 		x := r.offerOf(from, claim)

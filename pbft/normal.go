@@ -16,6 +16,9 @@ func (r *Replica) onRequest(from int, q *Request) {
 	wanted := r.store.AddRequest(q)
 	r.recheck = r.recheck || wanted
 	pulled := from >= 0 && r.offers.takePulled(q.Frame(), r.cfg.Members[from], r.now, 2*r.p.ViewTimeout)
+	if from >= 0 && !pulled && !wanted && r.isPrimary() {
+		r.proposePromptly()
+	}
 	if e := r.pool.find(q); e != nil && from >= 0 && !wanted && r.displaces(from, q, e) {
 		r.pool.discard(e)
 	} else if e != nil {
@@ -76,6 +79,9 @@ func (r *Replica) propose() {
 		}
 		if r.abstains(r.log.next) {
 			return // the abdication is on its way
+		}
+		if r.delaysBatch() {
+			return
 		}
 		now := max(r.wall, r.exec.agreed)
 		var stale []*entry

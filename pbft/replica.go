@@ -47,6 +47,7 @@ type Replica struct {
 	views       viewChange
 	catchUp     catchUp
 	pacer       pacer
+	batching    batching
 }
 
 // Options of a new Replica.

@@ -91,3 +91,11 @@ func (n *Node) Waited(ticks pbft.Ticks) {
 // CPUDelay returns how long a write may take only because this node waits for the CPU. It is
 // 0 on a machine that keeps up.
 func (n *Node) CPUDelay() pbft.Ticks { return n.load.cpuDelay(&n.clock) }
+
+// SetBusy says, in each round, whether CPU time limits the node. Its primaries then fill their slots.
+// Each waits only for its own group, so a stalled or distant group delays no other.
+func (n *Node) SetBusy(busy bool) {
+	for r := range n.Replicas {
+		r.Host.Plane().SetBusy(busy)
+	}
+}

@@ -211,7 +211,10 @@ func (n *node) schedule(delay millis) {
 	}
 }
 
-func (n *node) begin() { n.core.Begin(pbft.Ticks((n.w.now-n.started)/tick+1), n.wall(), n.full) }
+func (n *node) begin() {
+	n.core.Begin(pbft.Ticks((n.w.now-n.started)/tick+1), n.wall(), n.full)
+	n.core.SetBusy(n.w.seed >= scriptedSeeds && (n.w.seed+uint64(n.id))%2 == 0)
+}
 
 func (n *node) round() {
 	n.begin()

@@ -1,0 +1,31 @@
+package node
+
+import (
+	"testing"
+	"time"
+)
+
+func TestSaturation(t *testing.T) {
+	for name, c := range map[string]struct {
+		ticks      int
+		wait, work time.Duration // in each
+		want       bool
+	}{
+		"light load":      {100, time.Millisecond, tick / 4, false},
+		"one long wait":   {1, time.Second, 0, false},
+		"waits for a CPU": {20, tick / 2, 0, true},
+		"a busy loop":     {20, 0, tick * 3 / 4, true},
+	} {
+		now := time.Unix(1, 0)
+		s, busy := saturation{began: now}, false
+		for range c.ticks {
+			now = now.Add(tick)
+			s.waited(c.wait)
+			s.worked(c.work)
+			busy = s.busy(now)
+		}
+		if later := s.busy(now.Add(2 * idleTime)); busy != c.want || later {
+			t.Errorf("%s: busy is %t, and %t after a rest", name, busy, later)
+		}
+	}
+}

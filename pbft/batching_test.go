@@ -1,0 +1,73 @@
+package pbft
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+)
+
+func TestWhatEndsTheDelayOfABatch(t *testing.T) {
+	ask := func(c *congested, number uint64, size int) { c.give(FromClient, c.request(number, size).Frame()) }
+	for name, end := range map[string]func(*congested){
+		"spare CPU time":      func(c *congested) { c.r.SetBusy(false); c.step(Flush{}) },
+		"a stalled slot":      func(c *congested) { c.wait(1) },
+		"enough bytes":        func(c *congested) { c.r.offers.enabled = false; ask(c, 5, fullBatchBytes) },
+		"enough requests":     func(c *congested) { c.r.p.BatchCount = 3; ask(c, 5, 1) },
+		"a forwarded request": func(c *congested) { c.give(1, c.request(3, 1).Frame()) },
+		"an overdue request":  func(c *congested) { c.r.onHave(1, &message.Have{Overdue: true}); c.step(Flush{}) },
+	} {
+		c := newCongested(t)
+		c.r = c.replica(0, nil)
+		c.r.EnableAnnouncements()
+		c.r.SetBusy(true)
+		c.wait(1)
+		for number := range uint64(4) {
+			ask(c, number+1, 1)
+		}
+		c.wait(c.r.p.ViewTimeout/4 - 1)
+		if slots := c.r.log.next - 1; slots != 2 {
+			t.Fatalf("a busy primary has proposed %d slots, want one for each of the first two requests", slots)
+		}
+		end(c)
+		if slots := c.r.log.next - 1; slots != 3 {
+			t.Errorf("after %s, it has proposed %d slots, want 3", name, slots)
+		}
+	}
+}
+
+func TestBusyPrimaryFillsItsSlots(t *testing.T) {
+	run := func(busy bool, callers int) (requests, slots int) {
+		g := newTimed(t)
+		g.link = func(int, int, Kind) int { return 30 }
+		g.all[0].SetBusy(busy)
+		return g.run(callers, 2), int(g.all[0].exec.ordered)
+	}
+	if requests, slots := run(true, 16); requests < 1000 || requests < 4*slots {
+		t.Errorf("%d requests took %d slots", requests, slots)
+	}
+	idle, _ := run(false, 1)
+	if busy, _ := run(true, 1); busy != idle {
+		t.Errorf("a lone caller got %d answers from a busy primary, and %d from an idle one", busy, idle)
+	}
+}
+
+// Votes reach the primary late, so its slots take far longer than the backups can see.
+func TestDelayedBatchesDeposeNoPrimary(t *testing.T) {
+	for _, late := range []int{200, 800} {
+		g := newTimed(t)
+		g.asks = func(_ int, number uint64) int { return 200 + int(number*37%200) }
+		g.link = func(_, to int, _ Kind) int {
+			if to == 0 {
+				return late
+			}
+			return 2
+		}
+		g.all[0].SetBusy(true)
+		g.run(4, 20)
+		for id, r := range g.all {
+			if r.view != 0 {
+				t.Errorf("I9: with votes %d ms late, replica %d is in view %d", late/10, id, r.view)
+			}
+		}
+	}
+}
