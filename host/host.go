@@ -89,6 +89,9 @@ type Options struct {
 	// Query answers an unordered read of the cluster keyspace, or returns nil if
 	// it does not know the operation. It may be nil.
 	Query func(op []byte) []byte
+	// Tentative lets the replica answer before a batch commits. Machine must then keep the
+	// promise of machine.Stateless. The replicas of a group may differ in this.
+	Tentative bool
 }
 
 // Host is one replica of one group. It is not safe for concurrent use.
@@ -124,6 +127,7 @@ type Host struct {
 	stateSync stateSync
 	defrag    defragmenter
 	deferral  deferral
+	fast      fastPath
 
 	shown   map[auth.PublicKey]int // bytes of reports since shownAt, by client
 	shownAt pbft.Ticks
@@ -242,6 +246,7 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 // End closes a round: what came in it is proposed.
 func (h *Host) End() {
 	h.step(pbft.Flush{})
+	h.replyTentatively()
 	h.state.Rows.EndReads()
 }
 
@@ -303,6 +308,7 @@ func (h *Host) Synced(position uint64) {
 	h.barrier.release(h.sendAll)
 	h.state.settle(h.barrier.synced)
 	h.step(pbft.Synced{Records: h.barrier.durable})
+	h.replyTentatively()
 	h.park()
 	h.installed(position)
 	h.enter()

@@ -96,7 +96,7 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 		return h.onProbe(from.Client, p)
 	}
 	if q, ok := m.Read(); ok {
-		if !h.answerQuery(from.Client, q) {
+		if h.awaitsCommit() && isUsageQuery(q) || !h.answerQuery(from.Client, q) {
 			h.step(pbft.Reading{Client: from.Client, Read: q})
 		}
 		return true

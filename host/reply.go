@@ -30,6 +30,7 @@ func (h *Host) Due() int64 {
 // execute runs one committed batch, and carries out its outcome.
 func (h *Host) execute(o *pbft.Ordered) {
 	out := h.exec.Execute(o)
+	h.fast.executed(h.now, o)
 	for i := range out.Replies {
 		r := &out.Replies[i]
 		if q := r.Request; len(r.Result) > pbft.ShortResult && pbft.Designated(q.Session, q.Number, len(h.cfg.Members)) != h.self {
@@ -92,6 +93,9 @@ func (h *Host) answered(q *pbft.Request) bool {
 
 // answerRead answers a read that has passed the read barrier.
 func (h *Host) answerRead(d *pbft.DueRead) {
+	if isUsageQuery(d.Read) && h.answerQuery(d.Client, d.Read) {
+		return
+	}
 	a, reason := h.exec.Read(d, h.self)
 	h.refuse(d.Client, d.Read.Nonce, d.Read.Keyspace, reason)
 	if h.state.Rows.Err() != nil {
@@ -117,6 +121,12 @@ func (h *Host) answerQuery(client auth.PublicKey, q *pbft.Read) bool {
 	answer := pbft.ReadAnswer{Nonce: q.Nonce, Items: []pbft.ReadItem{{Digest: pbft.ResultDigest(result), Full: true, Result: result}}}
 	h.outbox.ToClient(client, answer.Frame(h.cfg, h.self))
 	return true
+}
+
+// isUsageQuery reports whether a read asks for a keyspace's size. That includes the writes which the
+// replica has answered, so it waits at the read barrier while one of them is tentative.
+func isUsageQuery(q *pbft.Read) bool {
+	return bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) && len(q.Ops) == 1 && bytes.HasPrefix(q.Ops[0], []byte(control.UsageQuery))
 }
 
 // spaceReport answers a control.UsageQuery or QuotaQuery from this replica's state, and anything else with nil.

@@ -37,6 +37,7 @@ type replicaSnapshot struct {
 
 	splitting                           bool
 	splits, abandonedSplits, splitBytes uint64
+	tentativeReplies                    uint64
 
 	transactions     twophase.Counts
 	oldestLockMillis int64
@@ -66,6 +67,7 @@ func (r *replica) snapshot() replicaSnapshot {
 		_, _, s.splitting = state.Split()
 	}
 	s.splits, s.abandonedSplits, s.splitBytes = h.Splits()
+	s.tentativeReplies = h.Plane().TentativeReplies()
 	s.transactions, s.oldestLockMillis = h.Plane().Transactions(), h.Plane().OldestLock(time.Now().UnixMilli())
 	for seat, x := range r.members {
 		s.accused[x.id] = slices.ContainsFunc(s.report.Held, func(e pbft.EvidenceRef) bool { return e.Culprit == seat })
@@ -128,6 +130,7 @@ func (r replicaSnapshot) collect(s series) {
 	s.flag("tagma_ready", "Whether this replica takes part in its view.", r.report.Active && r.report.State == "")
 	s.gauge("tagma_executed_slot", "Last executed sequence number.", float64(r.report.Executed))
 	s.gauge("tagma_stable_slot", "Sequence number of the last stable checkpoint.", float64(r.report.Stable))
+	s.emit("tagma_tentative_replies_total", "Requests that this replica has answered before they committed.", prometheus.CounterValue, float64(r.tentativeReplies))
 	s.gauge("tagma_lag_slots", "Slots that f+1 peers have executed and this replica has not.", float64(r.lag))
 	s.gauge("tagma_group_replicas", "Members of the group.", float64(r.size))
 	s.gauge("tagma_group_quorum", "Replicas that the group needs to make progress.", float64(r.quorum))

@@ -63,6 +63,7 @@ func (c *cluster) write(a *client.Client, key, value string) {
 	if _, _, err := a.Put(c.t.Context(), kv.Put{Key: []byte(key), Value: []byte(value)}); err != nil {
 		c.t.Fatal(err)
 	}
+	c.read(a, key) // the put may return before any replica has executed it
 }
 
 func (c *cluster) read(a *client.Client, key string) string {

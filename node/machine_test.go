@@ -278,3 +278,16 @@ func TestEmptyDirectoryOfACustomCluster(t *testing.T) {
 		t.Errorf("a node was accused: %+v", r.Held)
 	}
 }
+
+type statelessWrapper struct{ wrapper }
+
+func (statelessWrapper) KeepsAllStateInRows() {}
+
+// A machine that embeds the key-value store may have effects of its own.
+func TestTentativeNeedsADeclaration(t *testing.T) {
+	for m, want := range map[machine.Machine]bool{kv.Machine{}: true, wrapper{}: false, statelessWrapper{}: true} {
+		if isStateless(m) != want {
+			t.Errorf("%T counts as stateless: %t", m, !want)
+		}
+	}
+}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -41,7 +43,18 @@ func (r *replica) Options() host.Options {
 	founder := func(key auth.PublicKey) bool { return n.folder.Founding.Policy.Client(key) != nil }
 	return host.Options{Rules: n.folder.Rules, Allowed: founder, Machine: n.o.Machine, Sessions: host.DefaultSessions(), Query: r.query,
 		Store: r.store.rows, Journal: n.disk.memory.WriteBuffers(r.shares), Migrate: n.o.migrate, Event: r.event, Beside: r.worker.do,
-		InTurn: func(work func()) func() { return r.worker.inTurn(work, max(r.seat, 0), cmp.Or(r.cfg, r.first).Size()) }}
+		Tentative: isStateless(n.o.Machine),
+		InTurn:    func(work func()) func() { return r.worker.inTurn(work, max(r.seat, 0), cmp.Or(r.cfg, r.first).Size()) }}
+}
+
+// isStateless reports whether a machine may execute tentatively. kv.Machine has no marker method,
+// because the machines that embed it would inherit that, whatever else they do.
+func isStateless(m machine.Machine) bool {
+	switch m.(type) {
+	case kv.Machine, *kv.Machine, machine.Stateless:
+		return true
+	}
+	return false
 }
 
 // Start recovers the host from the WAL's records and the store.

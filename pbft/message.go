@@ -111,6 +111,8 @@ const (
 	Reused  = message.Reused  // definite: the number was used for another request
 	Denied  = message.Denied  // definite: this key may not use this keyspace
 	NoSpace = message.NoSpace // not held here: the disk is full, and it would write
+
+	Tentative = message.Tentative // the result if the batch that is prepared in Reply.View commits; see Client.AcceptTentative
 )
 
 // Kinds of a ReadItem.
@@ -217,6 +219,9 @@ func DecodeResults(result []byte, count int) ([][]byte, error) {
 // ThreadOf returns the thread of a frame between a client and a replica, without
 // decoding the rest; that of any other frame means nothing.
 func ThreadOf(f *wire.Frame) (t Thread) { return message.ThreadOf(f) }
+
+// IsTentative reports whether a frame is a Tentative reply, without decoding the rest.
+func IsTentative(f *wire.Frame) bool { return message.IsTentative(f) }
 
 // RequestOf returns the thread and the number of the request that a frame carries or
 // replies to, without decoding the rest. ok is false for other kinds and truncated bodies.

@@ -29,10 +29,13 @@ import (
 //	stall r=1, sync r=1            its disk stops and resumes syncing
 //	crash r=1, restart r=1         it loses its memory and its unsynced records
 //	install r=3                    its host finishes the state transfer
+//	suspect r=(1,2)                they leave their view
+//	client                         a session starts to judge the replies to request 1
+//	lie r=3 view=0                 it gets the tentative reply that [1] has slot 1
 //	state                          print where each replica stands
 //
 // Each command runs until no message is in flight, and prints what the replicas did.
-// show=(..) limits that to some replicas, "quiet" prints nothing, and status messages
+// show=(..) limits that to some replicas, "quiet" to replies, and status messages
 // are printed only with "statuses". [1 2] is the batch of requests 1 and 2.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
@@ -59,6 +62,7 @@ type script struct {
 	drops  []func(parcel) bool
 	names  map[wire.Digest]string // of requests and batches
 	states map[Seq]Installed      // after each executed slot
+	caller *scriptClient
 }
 
 func (s *script) run(t *testing.T, d *datadriven.TestData) string {
@@ -100,6 +104,8 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		s.drops = append(s.drops, func(p parcel) bool {
 			return slices.Contains(from, p.from) && slices.Contains(to, p.to) && (kind == "" || kind == Kind(p.frame.Kind).String())
 		})
+	case "client":
+		s.caller = newScriptClient(s)
 	case "heal":
 		s.drops = nil
 	default:
@@ -146,6 +152,7 @@ func (s *script) settle() {
 			}
 			h.step(Flush{})
 			h.sync()
+			s.caller.poll(h)
 		}
 		if len(mail)+len(s.mail) == 0 {
 			return
@@ -244,6 +251,13 @@ func (h *scriptHost) command(name string) {
 		*h = scriptHost{script: s, id: h.id, starts: h.starts, disk: h.disk}
 	case "restart":
 		h.start()
+	case "suspect":
+		var e Effects
+		h.replica.eff = &e
+		h.replica.leave(h.replica.view+1, ReasonTimeout)
+		h.apply(&e)
+	case "lie":
+		s.caller.receive(h.id, Reply{Status: Tentative, View: View(s.ints("view")[0]), Seq: 1}, "[1]")
 	case "install":
 		h.step(s.states[h.transfer])
 	case "state":
@@ -315,6 +329,7 @@ func (h *scriptHost) apply(e *Effects) {
 	h.wantSync = h.wantSync || e.Sync || len(e.Sends) > 0
 	for _, o := range e.Execute {
 		h.printf("executes seq=%d %s", o.Seq, s.names[o.Digest])
+		s.caller.answer(h.id, &o, Reply{Status: Done})
 		if other, ok := s.states[o.Seq]; ok && other.History != o.History {
 			s.t.Fatalf("I1: r%d executes another batch in slot %d", h.id, o.Seq)
 		}

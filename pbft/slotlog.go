@@ -183,6 +183,7 @@ type slot struct {
 	voted     bool       // own vote in the present view is out
 	own       *Message   // own vote: pre-prepare or prepare, of view own.View
 	certain   bool       // cert is of the present view and its Commit is on its way
+	taken     bool       // TakeTentative has returned it in the present view
 	committed bool
 	digest    wire.Digest // if committed
 }
@@ -229,6 +230,7 @@ func (s *slot) prepareBy(author int) *Message {
 
 func (s *slot) forgetView() {
 	s.proposal, s.fetching, s.voted, s.own, s.certain = nil, false, false, nil, false
+	s.taken = false
 }
 
 // preparesFor returns the first need prepares that match a vote, or as many as there are.

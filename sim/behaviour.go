@@ -117,7 +117,7 @@ func (a *liar) ToReplica(id int, f *wire.Frame) {
 // ToClient implements host.Outbox.
 func (a *liar) ToClient(key auth.PublicKey, f *wire.Frame) {
 	if m, err := pbft.Decode(a.cfg, f); err == nil {
-		if p, ok := m.Reply(); ok && p.Status == pbft.Done {
+		if p, ok := m.Reply(); ok && (p.Status == pbft.Done || p.Status == pbft.Tentative) {
 			lie := *p
 			lie.Digest[0] ^= 0x5a
 			if p.Full && len(p.Result) > 0 {

@@ -30,6 +30,7 @@ type checker struct {
 	writes    [][]written // what keys became, by key, in the order of execution
 	marks     map[string]int
 	court     court
+	early     tentatives
 }
 
 // place is where an operation executed.
@@ -56,7 +57,7 @@ type ballot struct {
 
 func newChecker(w *World) checker {
 	return checker{w: w, tokens: map[string]int{}, places: map[string]place{}, committed: map[spot]wire.Digest{}, roots: map[spot]wire.Digest{}, votes: map[ballot][32]byte{},
-		views: map[pbft.View]bool{}, latest: make([]string, w.plan.keys), writes: make([][]written, w.plan.keys), marks: map[string]int{}, court: newCourt(w)}
+		views: map[pbft.View]bool{}, latest: make([]string, w.plan.keys), writes: make([][]written, w.plan.keys), marks: map[string]int{}, court: newCourt(w), early: newTentatives(w)}
 }
 
 // issue enters an operation into the history.
@@ -84,6 +85,7 @@ func (k *checker) executed(n *node, call machine.Call, nth int, result []byte) {
 	switch {
 	case !ok:
 		k.places[string(call.Op)] = at
+		k.early.executed(n, token, slotResult{at.seq, at.result})
 		k.wrote(&k.history[token], result)
 	case have.seq != at.seq || have.nth != at.nth:
 		k.w.violate(n, "I3", "operation "+strconv.Itoa(token)+" executed at "+strconv.Itoa(int(have.seq))+" and at "+strconv.Itoa(int(at.seq)))
@@ -248,7 +250,8 @@ func (k *checker) completed(token int, done pbft.Completion) {
 		return
 	}
 	at, ok := k.places[string(o.op)]
-	if !ok || at.seq != uint64(done.Seq) || at.result != sha256.Sum256(done.Result) {
+	believed := slotResult{uint64(done.Seq), sha256.Sum256(done.Result)}
+	if ok && believed != (slotResult{at.seq, at.result}) || !ok && !k.early.accept(token, believed) {
 		k.w.violate(nil, "I8", "a client believes what no correct replica answered, operation "+strconv.Itoa(token))
 		return
 	}
@@ -318,6 +321,7 @@ func (k *checker) finish() {
 			w.violate(n, "I9", "can tell of "+strconv.Itoa(int(tells))+" epochs, and is in "+strconv.Itoa(int(n.epoch)))
 		}
 	}
+	k.early.finish()
 	k.court.close()
 	k.linearizable()
 }

@@ -82,6 +82,9 @@ func (c *client) start() {
 	if !protocol.Has(c.w.plan.protocol, protocol.FlowControl) {
 		c.core.DisableBackoff()
 	}
+	if protocol.Has(c.w.plan.protocol, protocol.TentativeReplies) && !c.w.o.scripted && c.id%4 != 2 { // the others are of an earlier release
+		c.core.AcceptTentative()
+	}
 	c.settle(c.core.Clock)
 	for range c.w.plan.depth {
 		c.think()

@@ -18,7 +18,7 @@ var marks = []string{
 	"left: new view timed out", "left: primary abdicated", "left: primary restarted", "left: request timed out",
 	"lie", "mutate", "mute", "newcomer with rows", "outcome: not done", "outcome: unknown", "real rows", "real signatures",
 	"refused to start: corrupt log", "refused to start: no log", "relayed", "replay", "replayed", "scarce bandwidth", "settled view beside a liar", "slow sync",
-	"stale", "sync failed", "twins", "two stories, on record", "unordered read", "unscripted",
+	"stale", "sync failed", "tentative result accepted", "tentative result dropped", "twins", "two stories, on record", "unordered read", "unscripted",
 }
 
 // Missed are the marks that none of the runs reached whose marks were put into

@@ -75,7 +75,7 @@ func (w *World) carry(from, to *node, f *wire.Frame) {
 	}
 	p := &w.plan
 	if w.phase == chaos {
-		if p.drop > 0 && l.c.Chance(p.drop, 10_000) {
+		if p.drop > 0 && l.c.Chance(p.drop, 10_000) || w.strandsCertificate(from, to, f) {
 			w.lose(from, to)
 			return
 		}

@@ -156,7 +156,7 @@ func (n *node) hostOptions() host.Options {
 	p := &n.w.plan
 	return host.Options{Machine: n, Store: store{n.rows, n}, Allowed: n.w.allowed, Event: n.event, Sessions: p.sessions,
 		Rules:  placement.Rules{Operators: []auth.PublicKey{n.w.operator.Public()}},
-		Beside: n.beside, Journal: p.journal, Archive: p.archive, Evidence: n.book, Record: n.recorded}
+		Beside: n.beside, Journal: p.journal, Archive: p.archive, Evidence: n.book, Record: n.recorded, Tentative: n.stateless()}
 }
 
 // keeps checks that a start has the states that must not be lost (D4).
@@ -396,6 +396,10 @@ func (n *node) cut(crash bool) {
 // Execute implements machine.Machine, under the checkers' eyes.
 func (n *node) Execute(rows machine.Rows, call machine.Call) []byte {
 	result := n.machine.Execute(rows, call)
+	if isScratch(rows) {
+		n.w.check.early.compute(n, call, result)
+		return result
+	}
 	if n.at != call.Seq {
 		n.at, n.nth = call.Seq, 0
 	}
@@ -441,6 +445,7 @@ func (s sender) ToReplica(id int, f *wire.Frame) {
 // ToClient implements host.Outbox.
 func (s sender) ToClient(key auth.PublicKey, f *wire.Frame) {
 	if s.n.reach(1); !s.n.dark {
+		s.n.w.check.early.sent(s.n, f)
 		s.n.w.answer(s.n, key, f)
 	}
 }

@@ -67,6 +67,7 @@ func (l *loop) session() *pbft.Client {
 	core.Relay(l.via != nil)
 	core.ShareTiming(&l.m.timing)
 	core.ShareResults()
+	core.AcceptTentative()
 	if l.s.bulk {
 		core.Bulk()
 	}
@@ -273,7 +274,7 @@ func (l *loop) step(core *pbft.Client, now pbft.Ticks, replies []reply) {
 	l.eff.Reset()
 	core.Clock(now, &l.eff)
 	for _, p := range replies {
-		if !p.Status.Definite() {
+		if !p.Status.Definite() && p.Status != pbft.Tentative {
 			l.obstacles.replies[p.from] = p.Status
 		}
 		core.Receive(p.from, p.Reply, &l.eff)

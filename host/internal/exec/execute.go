@@ -20,25 +20,8 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 	if uint64(o.Seq) != g.Seq+1 || g.Partial {
 		panic("exec: slots out of order")
 	}
-	next, previous := x.nextDue(), g.Time
-	g.Seq, g.History = uint64(o.Seq), o.History
-	g.Time, g.Next = max(g.Time, o.Time), wire.Digest{}
-	g.protocol = x.Protocol()
-	t := x.track()
-	t.present, t.history = o.Time, o.History
-	t.yields = len(o.Requests) > 0 && g.Time/splitInterval == previous/splitInterval
-	x.authority().beginSlot(t)
-	t.commits.expire()
-	changed := x.expire(t, next)
-	g.bytes += t.replaced
-	t.cost, t.replaced = 0, 0 // what falls due takes the room of no request
-	for _, q := range o.Requests {
-		g.bytes += uint64(len(q.Frame().Raw()))
-		x.authority().executeRequest(t, q)
-		if !slices.ContainsFunc(changed, func(keyspace []byte) bool { return bytes.Equal(keyspace, q.Keyspace) }) {
-			changed = append(changed, q.Keyspace)
-		}
-	}
+	previous := g.Time
+	t, changed := x.executeRequests(o)
 	t.commits.endSlot()
 	changed = append(changed, t.alsoChanged...)
 	changed = append(changed, x.authority().runTask(t)...)
@@ -57,6 +40,31 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 		g.bytes, g.boundary, g.since = 0, g.Seq, g.Time
 	}
 	return out
+}
+
+// executeRequests is the part of a slot that decides its replies. It returns the keyspaces that may have changed.
+func (x *Executor) executeRequests(o *pbft.Ordered) (t *tracked, changed [][]byte) {
+	g := &x.state.Record
+	next, previous := x.nextDue(), g.Time
+	g.Seq, g.History = uint64(o.Seq), o.History
+	g.Time, g.Next = max(g.Time, o.Time), wire.Digest{}
+	g.protocol = x.Protocol()
+	t = x.track()
+	t.present, t.history = o.Time, o.History
+	t.yields = len(o.Requests) > 0 && g.Time/splitInterval == previous/splitInterval
+	x.authority().beginSlot(t)
+	t.commits.expire()
+	changed = x.expire(t, next)
+	g.bytes += t.replaced
+	t.cost, t.replaced = 0, 0 // what falls due takes the room of no request
+	for _, q := range o.Requests {
+		g.bytes += uint64(len(q.Frame().Raw()))
+		x.authority().executeRequest(t, q)
+		if !slices.ContainsFunc(changed, func(keyspace []byte) bool { return bytes.Equal(keyspace, q.Keyspace) }) {
+			changed = append(changed, q.Keyspace)
+		}
+	}
+	return t, changed
 }
 
 // EndSlot closes the executed slot in the rows, so that a checkpoint or the next slot may

@@ -72,6 +72,8 @@ type Executor struct {
 	epoch directory.Epoch
 	out   Outcome // its slices are reused
 
+	tentative bool // the state is a scratch copy
+
 	onWork    func(auth.PublicKey, int) // see OnWork; may be nil
 	contended func(auth.PublicKey) bool // see SetContention; may be nil
 	reserved  map[auth.PublicKey]bool   // the listed clients that have had their readReserve in this round
@@ -107,7 +109,9 @@ func (x *Executor) Over() bool {
 func (x *Executor) Operations() (ordered, reads uint64) { return x.orderedOps, x.readOps }
 
 // track returns the executed state, with no cost counted yet.
-func (x *Executor) track() *tracked { return &tracked{store: x.state.Rows, version: x.Protocol()} }
+func (x *Executor) track() *tracked {
+	return &tracked{store: x.state.Rows, version: x.Protocol(), tentative: x.tentative}
+}
 
 // Outcome is what the execution of a batch leaves for the caller to do. Replies and
 // Postponed are valid until EndSlot, and the rest until the next Execute.

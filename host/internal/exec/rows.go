@@ -55,6 +55,9 @@ type tracked struct {
 	changed  uint64      // changeBytes and the key's length, for each row written
 	values   int         // bytes first written to those rows
 
+	tentative bool // store is an overlay
+	exceeded  bool // limitTentative has panicked, which the machine may have recovered from
+
 	alsoChanged [][]byte // keyspaces in which a restore has taken a step, or a transaction has committed
 	restaged    bool     // the index of staged restores has changed
 
@@ -103,6 +106,7 @@ type scoped struct {
 }
 
 func (s *scoped) key(key []byte) []byte {
+	s.t.limitTentative()
 	s.buffer = append(append(s.buffer[:0], s.prefix...), key...)
 	return s.buffer
 }
@@ -159,7 +163,10 @@ func passCost(key []byte, length int) int { return 1 + len(key)/64 + length/64 }
 func (s *scoped) Protocol() int { return max(protocol.Oldest, s.t.version) }
 
 // Pay implements machine.Payer.
-func (s *scoped) Pay(rows int) { s.t.cost += rows }
+func (s *scoped) Pay(rows int) {
+	s.t.cost += rows
+	s.t.limitTentative()
+}
 
 func (s *scoped) bounds(lo, hi []byte) (from, to []byte) {
 	from = append(append([]byte(nil), s.prefix...), lo...)
@@ -231,6 +238,7 @@ func (s *scoped) scan(lo, hi []byte, back bool, yield func(key []byte, value fun
 
 // charge pays for a step of a scan and reports whether the scan may continue.
 func (s *scoped) charge(cost int) bool {
+	s.t.limitTentative()
 	if s.t.cost += cost; s.budget == nil {
 		return true
 	}

@@ -50,16 +50,17 @@ const (
 
 // The features of version 4, which is not frozen yet.
 const (
-	StagedRestores Feature = V4<<versionShift + iota // a restore keeps the old data until the new is complete
-	SplitLeases                                      // a lease keeps its keys through splits, and parts may name leased keys
-	DestroyedKeys                                    // a key that operators have declared destroyed stays out
-	EndedLogins                                      // nodes that rebuild a group end its logins if writes may be lost
-	ClosedEpochs                                     // they count no slot beyond the end of an epoch as lost
-	SessionSweeps                                    // groups delete expired sessions by themselves, and limit those in new keyspaces
-	SharedQuotas                                     // a quota covers the keyspaces of a pattern in all groups
-	ShortRequests                                    // a request ends after a long scan, and its other operations are left out
-	FreshVotes                                       // votes for plans, disks and activations expire, and a command voids those for a plan
-	LazyBoundaries                                   // a busy group defers checkpoints unless a member asks for them
+	StagedRestores   Feature = V4<<versionShift + iota // a restore keeps the old data until the new is complete
+	SplitLeases                                        // a lease keeps its keys through splits, and parts may name leased keys
+	DestroyedKeys                                      // a key that operators have declared destroyed stays out
+	EndedLogins                                        // nodes that rebuild a group end its logins if writes may be lost
+	ClosedEpochs                                       // they count no slot beyond the end of an epoch as lost
+	SessionSweeps                                      // groups delete expired sessions by themselves, and limit those in new keyspaces
+	SharedQuotas                                       // a quota covers the keyspaces of a pattern in all groups
+	ShortRequests                                      // a request ends after a long scan, and its other operations are left out
+	FreshVotes                                         // votes for plans, disks and activations expire, and a command voids those for a plan
+	LazyBoundaries                                     // a busy group defers checkpoints unless a member asks for them
+	TentativeReplies                                   // replicas answer ordinary operations before they commit
 )
 
 // Since returns the first version that has the feature.

@@ -186,7 +186,8 @@ func (w *forwarder) noteRoute(m *control.Forward) {
 	}
 }
 
-// Reply implements Driver. It also signs and returns the first answer to a forwarded frame.
+// Reply implements Driver. It also signs and returns the answers to a forwarded frame, up to the
+// first that is not tentative.
 func (w *forwarder) Reply(client auth.PublicKey, f *wire.Frame) {
 	if w.Driver.Reply(client, f); w.expected.young == nil {
 		return
@@ -204,7 +205,9 @@ func (w *forwarder) Reply(client auth.PublicKey, f *wire.Frame) {
 	if !ok || len(f.Raw()) > control.MaxForwarded || !w.within(&w.answers, to.coordinator, f, answerPerNode) {
 		return
 	}
-	w.expected.delete(id)
+	if !pbft.IsTentative(f) { // the client may need the final reply too
+		w.expected.delete(id)
+	}
 	p := control.Packet{Group: to.group, Nonce: to.nonce, Body: control.SignAnswer(n.o.Signer, client, to.question, f)}
 	if to.coordinator == n.key {
 		w.Driver.Reply(client, p.Frame(f.Cluster))

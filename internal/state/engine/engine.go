@@ -59,6 +59,7 @@ type Engine struct {
 	native   bool // the backend is the store's own, and takes batches from jobs
 	observer Observer
 	builder  builder
+	base     *Engine // of an Overlay; else nil
 
 	active     *buffer
 	slot       uint32     // counts EndSlot

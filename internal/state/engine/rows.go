@@ -178,6 +178,9 @@ func (e *Engine) Borrow(key []byte) (value []byte, ok bool) {
 
 // First is machine.Rows.First for replicated rows.
 func (e *Engine) First(prefix []byte, rest int) (key, value []byte, ok bool) {
+	if e.base != nil && !e.active.hasPrefix(prefix) {
+		return e.base.First(prefix, rest) // its caches are warm
+	}
 	cache := e.cache(rest)
 	entry, n := cache.get(prefix), len(prefix)+rest
 	if entry == nil {

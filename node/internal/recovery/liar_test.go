@@ -51,6 +51,8 @@ func TestLiarIsNeverPreferredToACertificate(t *testing.T) {
 	x := testcluster.Connect(t, c.Options)
 	_, _, err := x.Put(t.Context(), kv.Put{Key: []byte("k"), Value: []byte("honest")})
 	check(t, err)
+	_, _, err = x.Get(t.Context(), []byte("k")) // the put may return before any replica has executed it
+	check(t, err)
 	testcluster.Until(t, "a stable checkpoint of the write", func() bool {
 		probes := x.Probe(t.Context())
 		for _, p := range probes {

@@ -218,26 +218,29 @@ type ReplyStatus uint8
 // What a reply says of a request. Only Done and the definite errors are
 // outcomes: Busy, Refused and NoSpace say that nothing is held here.
 const (
-	Done    ReplyStatus = iota // executed; the result follows or is known by its digest
-	Busy                       // not held here: queue full
-	Refused                    // not admissible now: retry
-	Expired                    // definite for a number never sent before: the session has expired or cannot be opened
-	TooOld                     // definite: done earlier, the result is no longer kept
-	Reused                     // definite: the number was used for another request
-	Denied                     // definite: this key may not use this keyspace
-	NoSpace                    // not held here: the disk is full, and it would write
+	Done      ReplyStatus = iota // executed; the result follows or is known by its digest
+	Busy                         // not held here: queue full
+	Refused                      // not admissible now: retry
+	Expired                      // definite for a number never sent before: the session has expired or cannot be opened
+	TooOld                       // definite: done earlier, the result is no longer kept
+	Reused                       // definite: the number was used for another request
+	Denied                       // definite: this key may not use this keyspace
+	NoSpace                      // not held here: the disk is full, and it would write
+	Tentative                    // the result if the batch that is prepared in View commits; q replicas must agree
 	replyEnd
 )
 
 // Definite reports whether the status is an outcome that f+1 replicas can vouch for.
-func (s ReplyStatus) Definite() bool { return s != Busy && s != Refused && s != NoSpace }
+func (s ReplyStatus) Definite() bool {
+	return s != Busy && s != Refused && s != NoSpace && s != Tentative
+}
 
 // Reply answers one request.
 type Reply struct {
 	Session SessionID
 	Number  uint64
 	Seq     Seq  // slot that executed it; 0 if Busy or Refused
-	View    View // a hint
+	View    View // a hint, unless the status is Tentative
 	Status  ReplyStatus
 	Digest  wire.Digest // SHA-256 of the result
 	Full    bool        // the result follows

@@ -114,6 +114,8 @@ type flight struct {
 	passing bool          // it went ahead of larger operations, outside the window
 	lacking quorum.Set    // replicas that have refused it, or may have lost it, since they were sent it
 	blindAt message.Ticks // from then on it is sent to all again
+
+	tentative []*message.Reply // by replica; nil until one arrives
 }
 
 type decided struct {
@@ -290,6 +292,10 @@ func (c *Client) Receive(from int, p *message.Reply, out *ClientEffects) {
 	}
 	defer c.settle(out, len(out.Done))
 	c.senders[from].silent = false
+	if p.Status == message.Tentative {
+		c.receiveTentative(from, p, out)
+		return
+	}
 	if p.Status == message.Done && p.Full && message.ResultDigest(p.Result) != p.Digest {
 		c.accuse(from, out)
 		return
@@ -371,6 +377,7 @@ func (c *Client) decide(f *flight, out *ClientEffects) {
 		c.complete(f, p, result, out)
 		return
 	}
+	c.decideTentative(f, out)
 }
 
 func matches(a, b *message.Reply) bool {
@@ -477,6 +484,7 @@ func (c *Client) Follow(next *message.Config) {
 	}
 	for _, f := range c.flight {
 		f.replies, f.results, f.forgot, f.urged = make([]*message.Reply, n), make([][]byte, n), 0, false
+		f.tentative = nil
 		f.retryAt, f.blindAt, f.gap, f.source = c.now, c.now, c.p.Retry, Designated(c.session, f.request.Number, n)
 	}
 	for _, d := range c.reads {

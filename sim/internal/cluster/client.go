@@ -50,6 +50,7 @@ type operation struct {
 	version  uint64   // that it has reported
 	executed []byte   // its result on the reference
 	possible []string // results of an unordered read
+	early    bool     // it began after a write was accepted that the reference still lacks
 	done     bool
 	refused  bool
 	result   []byte
@@ -64,6 +65,9 @@ func (w *world) newClient(k *keyspace, s auth.Signer) *client {
 	c.core = pbft.NewClient(c.path.Group().Config, pbft.ClientDefaults(), s, k.name, c.session)
 	if !protocol.Has(w.version, protocol.FlowControl) {
 		c.core.DisableBackoff()
+	}
+	if !w.oldTools || len(w.clients)%2 == 0 { // the others are of an earlier release
+		c.core.AcceptTentative()
 	}
 	w.net.endpoints[c.key], w.clients = c, append(w.clients, c)
 	return c
@@ -101,6 +105,7 @@ func (c *client) start(o *operation) *operation {
 	c.open[c.tokens], c.w.truth.ops[string(o.bytes)] = o, o
 	if c.core.Clock(c.ticks(), &c.effects); o.needs == 0 {
 		c.space.reads = append(c.space.reads, o)
+		o.early = c.space.behind
 		c.space.observe(o)
 		c.core.Read(c.tokens, o.bytes, c.w.oneIn(2) || o.exact, noDeadline)
 	} else {
@@ -230,6 +235,7 @@ func (c *client) complete(done pbft.Completion) {
 		w.fail("I3: a request to %q that may still execute ended with status %v", k.name, done.Status)
 	case done.Read:
 		w.require(slices.Contains(o.possible, string(done.Result)), "I8: a read of %s is not linearizable", k.name)
+	case w.truth.ledger(c.core.Config().Group).acceptEarly(c, o, done.Seq):
 	case c != w.admin && !w.truth.commits.answered(c, o):
 		w.require(o.executed != nil && bytes.Equal(o.executed, done.Result), "I8: a client of %s accepted a false result", k.name)
 	}

@@ -34,6 +34,7 @@ var campaigns = map[string]struct{ steps, others []string }{
 	"churn":        {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
 	"only-lies": {nil, []string{"unscripted consensus messages", "unscripted *control.Witness", "unscripted *control.Notify", "unscripted *control.Notices",
 		"unscripted *control.Progress", "unscripted *control.DirectoryPage", "timely votes beside an unscripted liar"}},
+	"lone-certificates": {nil, []string{"tentative results dropped"}},
 	"moves": {moveSteps, []string{"hostile page fetches", "older directories", "liar at source sealed", "liar at target open", "liar at directory moved", "partitions", "silent endings",
 		"false *control.Witness", "false *control.Progress", "false *control.Page", "false *control.Hello", "false *control.DirectoryPage", "false *control.Route"}},
 }
@@ -142,7 +143,7 @@ func TestCampaign(t *testing.T) {
 	}
 	required := append([]string{"slots", "operations"}, campaigns[name].others...)
 	if _, random := campaigns[name]; random {
-		required = append(required, "hostile requests executed")
+		required = append(required, "hostile requests executed", "tentative results accepted")
 		if name != "only-lies" {
 			required = append(required, "view-change votes")
 		}

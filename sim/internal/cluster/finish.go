@@ -30,6 +30,7 @@ func (w *world) finish() {
 	for len(w.clients) > 0 {
 		w.clients[0].close()
 	}
+	w.await("accepted writes to execute", w.truth.acceptedAreExecuted)
 	w.await("leases to expire", func() bool {
 		return !slices.ContainsFunc(w.truth.spaces, func(k *keyspace) bool { return kv.Machine{}.Due(k.rows) != 0 })
 	})

@@ -24,6 +24,8 @@ type keyspace struct {
 	rows  referenceRows
 	reads []*operation // under way
 
+	behind bool // a client has accepted a tentative result of the next slot
+
 	owner  *ledger           // nil from the seal to the open
 	sealed map[string]string // the rows at the seal
 	last   counters
@@ -105,6 +107,9 @@ func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 
 // observe notes the result that an unordered read may return as of now.
 func (k *keyspace) observe(o *operation) {
+	if o.early {
+		return
+	}
 	result, _, _ := kv.Machine{}.Read(k.rows, machine.Call{Keyspace: k.name, Op: o.bytes, Protocol: k.rows.version})
 	o.possible = append(o.possible, string(result))
 }

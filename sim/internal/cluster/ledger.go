@@ -33,6 +33,7 @@ type ledger struct {
 	own    *storage.MemRows                // the cluster keyspace
 	rows   map[*keyspace]map[string]string // with their entries in the due index
 	opened uint64                          // the last move that brought it ranges
+	next   tentatives
 }
 
 func newLedger(w *world, id uint64) *ledger {
@@ -70,6 +71,7 @@ func (l *ledger) executed(n *node, seq uint64, record []byte, s *slot) {
 	for _, x := range s.calls {
 		w.truth.space(x.space).repeat(l, before, x)
 	}
+	l.checkTentatives(s.calls)
 	w.truth.commits.check(n, l, touched)
 	w.truth.restore.check(n, l, touched, s.calls)
 	w.truth.shards.check(n, l, before, touched, s.calls)

@@ -50,7 +50,7 @@ func (r *replica) Options() host.Options {
 	founder := func(key auth.PublicKey) bool {
 		return w.founding.Policy.Client(key) != nil || key == w.founding.Operators[0].Key
 	}
-	return host.Options{Store: r, Machine: recorder{slot: &r.slot}, Sessions: w.sessions, Journal: 256 << 10, Archive: 32,
+	return host.Options{Store: r, Machine: recorder{slot: &r.slot, by: r}, Tentative: true, Sessions: w.sessions, Journal: 256 << 10, Archive: 32,
 		Rules:   placement.Rules{Operators: []auth.PublicKey{w.founding.Operators[0].Key}, Renewal: true},
 		Allowed: founder, Beside: r.background, Event: r.event, Record: r.accused}
 }
@@ -168,11 +168,16 @@ func (r *replica) Reached(seq uint64, record []byte, how engine.Transition) {
 type recorder struct {
 	kv.Machine
 	slot *slot
+	by   *replica
 }
 
 // Execute implements machine.Machine.
 func (m recorder) Execute(rows machine.Rows, call machine.Call) []byte {
 	result := m.Machine.Execute(rows, call)
+	if isScratch(rows) {
+		m.by.n.w.truth.ledger(m.by.id).computeTentatively(execution{Call: call, result: result})
+		return result
+	}
 	m.slot.calls = append(m.slot.calls, execution{call, sha256.Sum256(call.Keyspace), result, machine.HistoryOf(rows), false})
 	return result
 }
@@ -180,6 +185,9 @@ func (m recorder) Execute(rows machine.Rows, call machine.Call) []byte {
 // CommitPart implements twophase.Machine.
 func (m recorder) CommitPart(rows machine.Rows, call machine.Call) {
 	m.Machine.CommitPart(rows, call)
+	if isScratch(rows) {
+		return
+	}
 	call.Op = slices.Clone(call.Op)
 	m.slot.calls = append(m.slot.calls, execution{Call: call, space: sha256.Sum256(call.Keyspace), history: machine.HistoryOf(rows), commit: true})
 }

@@ -21,6 +21,8 @@ var scenarios = map[string]func(*world){
 
 	"balance": withHostileClient(unevenBytes),
 
+	"lone-certificates": withHostileClient(loneCertificates),
+
 	"only-lies": withHostileClient(onlyLies),
 
 	"splits":        withHostileClient(splits),

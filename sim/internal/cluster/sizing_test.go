@@ -42,11 +42,24 @@ func (p sizingPage) writes(n, size, puts, requests, batches int) (requestBytes, 
 type hostBytes struct {
 	sent, received    map[*node]int
 	requests, batches int // as copies
+	secondReplies     int // bytes of the final replies that follow tentative ones, which sent and received leave out
 }
 
 func (w *world) countBytes() *hostBytes {
 	b := &hostBytes{sent: map[*node]int{}, received: map[*node]int{}}
+	type reply struct {
+		from   *node
+		number uint64
+	}
+	tentative := map[reply]bool{}
 	w.net.drop = func(from, to *node, f *wire.Frame) bool {
+		if _, number, _ := pbft.RequestOf(f); pbft.Kind(f.Kind) == pbft.KindReply {
+			if tentative[reply{from, number}] {
+				b.secondReplies += len(f.Raw())
+				return false
+			}
+			tentative[reply{from, number}] = pbft.IsTentative(f)
+		}
 		b.sent[from] += len(f.Raw())
 		b.received[to] += len(f.Raw())
 		if pbft.Kind(f.Kind) == pbft.KindRequest && from == nil {
@@ -85,6 +98,7 @@ func TestSizingFormulasMatchTheTraffic(t *testing.T) {
 			requests, votes, replies := p.writes(c.n, c.size, rounds*c.callers, b.requests/c.n, b.batches/(c.n-1))
 			check("clients send", b.sent[nil], c.n*requests)
 			check("clients receive", b.received[nil], c.n*replies)
+			w.require(b.secondReplies <= b.received[nil], "%+v: tentative replies more than double the replies", c)
 			check("a backup receives", b.received[w.nodes[1]], requests+votes)
 			if c.size < 32<<10 { // announcements, which the page leaves out, are a large part of the little that it sends
 				check("the primary sends", b.sent[w.nodes[0]], votes+replies)

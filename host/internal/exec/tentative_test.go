@@ -1,0 +1,86 @@
+package exec
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+func (l *solo) tentative(requests ...*pbft.Request) []Reply {
+	return l.Tentative(&pbft.Ordered{Seq: pbft.Seq(l.state.Seq + 1), Time: l.wall, Requests: requests})
+}
+
+func TestTentativeLeavesNoTrace(t *testing.T) {
+	l := newSolo(t, counter{})
+	l.done(l.request(1, 1, "a"), "a")
+	dropped, record := l.request(1, 2, "x"), l.state.Record
+	if replies := l.tentative(dropped); len(replies) != 1 {
+		t.Fatalf("%d tentative replies", len(replies))
+	}
+	if _, cached := l.Answer(dropped); cached || l.state.Record != record || l.orderedOps != 1 {
+		t.Error("the tentative execution shows in the state")
+	}
+	batch := []*pbft.Request{l.request(2, 1, "b"), l.request(1, 2, "c")}
+	if early, final := l.tentative(batch...), l.batch(batch...); !reflect.DeepEqual(early, final) {
+		t.Errorf("the tentative replies are %+v, and the final ones %+v", early, final)
+	}
+	l.done(l.request(1, 3, "d"), "abcd")
+}
+
+func TestTentativeOnlyForOrdinaryOperations(t *testing.T) {
+	put := kv.Put{Key: []byte("k")}
+	l := newSolo(t, kv.Machine{})
+	answers := func(op kv.Op) bool { return l.tentative(l.request(2, 1, string(op.Encode()))) != nil }
+	if answers(put) {
+		t.Error("the slot that founds the group got a tentative reply")
+	}
+	l.ask(l.request(1, 1, string(put.Encode())))
+	if !answers(put) {
+		t.Fatal("a put got no tentative reply")
+	}
+	for _, op := range []kv.Op{kv.Sweep{Defragment: true}, kv.Drop{}, kv.Pause{Token: 1}} {
+		if answers(op) {
+			t.Errorf("%T got a tentative reply", op)
+		}
+	}
+	if l.Tentative(&pbft.Ordered{Seq: 2, Time: l.wall, MayEnd: true, Requests: []*pbft.Request{l.request(1, 2)}}) != nil {
+		t.Error("a slot that may end the epoch got a tentative reply")
+	}
+	l.Control().Status.Phase = directory.Sending
+	if answers(put) {
+		t.Error("a put during a move got a tentative reply")
+	}
+}
+
+// spender repeats one kind of work, and hides any panic.
+type spender struct{ steps *int }
+
+func (m spender) Execute(rows machine.Rows, call machine.Call) []byte {
+	defer func() { _ = recover() }()
+	for *m.steps = 0; *m.steps < 2*maxTentativeCost; *m.steps++ {
+		switch string(call.Op) {
+		case "write":
+			rows.Set(call.Op, nil)
+		case "scan":
+			rows.Scan(nil, nil, func(_, _ []byte) bool { return true })
+		case "pay":
+			machine.Pay(rows, 1)
+		}
+	}
+	return nil
+}
+
+func TestTentativeCostIsBounded(t *testing.T) {
+	steps := 0
+	l := newSolo(t, spender{&steps})
+	l.ask(l.request(1, 1, "nothing"))
+	for _, op := range []string{"write", "scan", "pay"} {
+		if replies := l.tentative(l.request(1, 2, op)); replies != nil || steps > maxTentativeCost {
+			t.Errorf("%s: %d replies after %d steps", op, len(replies), steps)
+		}
+	}
+}

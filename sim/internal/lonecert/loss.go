@@ -1,0 +1,21 @@
+package lonecert
+
+import (
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// period is the distance between the slots that are hit, in even views.
+const period = 4
+
+// Loses reports whether a frame is lost, given whether its sender and its receiver are that replica.
+func Loses(f *wire.Frame, fromHolder, toHolder bool) bool {
+	r := wire.NewReader(f.Body)
+	switch view := r.U64(); pbft.Kind(f.Kind) {
+	case pbft.KindPrepare:
+		return !toHolder && view%2 == 0 && r.U64()%period == 0
+	case pbft.KindViewChange:
+		return fromHolder && view%2 == 1
+	}
+	return false
+}
