@@ -115,9 +115,9 @@ func TestDeferralKeepsVerifiedReadsFresh(t *testing.T) {
 		b.sleep(70 * second)
 		b.requireDeferral(true, "after the last reader")
 
-		b.sleep(whileDeferred)
+		b.sleep(3 * second / 2) // no boundary is due yet, so the work stays
 		b.paused = true
-		b.sleep(2 * second)
+		b.sleep(3 * second / 2)
 		b.requireProof(roundTrip, 2*second)
 		b.require(!b.host(3).Plane().WantsCheckpoints(), "I10: a verified read wakes an idle group")
 	})
@@ -135,7 +135,7 @@ func TestDeferralLetsALoneReplicaAnswer(t *testing.T) {
 }
 
 func TestDeferralKeepsBuffersWithinTheirBudget(t *testing.T) {
-	const budget = 400 << 10 // five seconds of values
+	const budget = 320 << 10 // four seconds of values
 	runBusy(t, protocol.Newest, func(b *busyGroup) {
 		b.sleep(5 * second)
 		b.requireDeferral(true, "with enough memory")
