@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -30,4 +31,21 @@ func TestCoordinatorsBytesCountForItsClientsOnly(t *testing.T) {
 		fetched := slices.ContainsFunc(r.sent, func(x sentFrame) bool { return pbft.Kind(x.Kind) == pbft.KindFetch })
 		r.expect(fetched == (coordinator != 8), "through node %d: fetched within 2 s: %t", coordinator, fetched)
 	}
+}
+
+// Without the final reply, a client that gets too few tentative ones would have to retransmit.
+func TestCoordinatorGetsTheFinalReplyToo(t *testing.T) {
+	const coordinator = 8
+	r := runningRig(t, 5)
+	r.o.Forwarded = func(auth.PublicKey, *wire.Frame) {} // the test answers in the host's place
+	cfg := r.Replica(1).Config
+	q := pbft.NewRequest(cfg, rigSigners[clientID], pbft.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}})
+	r.tell(coordinator, 1, control.NewForward(rigSigners[clientID], keyOf(coordinator), q.Frame()))
+	r.sent = nil
+	for _, status := range []pbft.ReplyStatus{pbft.Tentative, pbft.Done, pbft.Done} {
+		reply := pbft.Reply{Number: q.Number, Seq: 1, Status: status}
+		r.o.Driver.Reply(keyOf(clientID), reply.Frame(cfg, 1))
+	}
+	answers := len(sentTo[*control.SignedAnswer](r, coordinator))
+	r.expect(answers == 2, "the coordinator got %d answers, want the tentative and the first final one", answers)
 }

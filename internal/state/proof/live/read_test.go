@@ -161,6 +161,8 @@ func TestAwaitCheckpoint(t *testing.T) {
 	c.put(writer, "k", "first")
 	c.awaitProof(writer, "k", "first")
 	c.put(writer, "k", "second")
+	_, _, err := writer.Get(c.ctx, []byte("k")) // the put may return before any replica has executed it
+	check(t, err)
 	c.behave(func(_ int, p *control.Proof) bool { return p.Newest == 3 || replaceByBusy(p) }) // leaves out laggards
 	testcluster.Until(c.t, "all links are up", func() bool {
 		return !slices.ContainsFunc(reader.Probe(c.ctx), func(p client.Probe) bool { return !p.Connected })
