@@ -70,7 +70,7 @@
 // An operation ends in one of three ways:
 //
 //   - It succeeds: f+1 replicas returned the same result, or a quorum did for an
-//     unordered read.
+//     unordered read or in tentative replies.
 //   - It fails with an [Error], has had no effect and never will. Test for a
 //     refusal by the store with errors.Is and a [kv.Code].
 //   - Its outcome is [Unknown]: it was sent, but no result arrived. It may have

@@ -51,7 +51,7 @@ func (h *Host) replyTentatively() {
 		return
 	}
 	for _, r := range h.exec.Tentative(&s.Ordered) {
-		if r.Status == pbft.Done && r.Request.AcceptsTentative() && len(r.Result) <= pbft.ShortResult && h.state.Rows.Err() == nil {
+		if r.Request.AcceptsTentative() && len(r.Result) <= pbft.ShortResult {
 			r.Status, r.View = pbft.Tentative, s.View
 			h.outbox.ToClient(r.Request.Client, r.Frame(h.cfg, h.self))
 			h.fast.seq, h.fast.view = s.Seq, s.View

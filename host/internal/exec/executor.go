@@ -72,7 +72,7 @@ type Executor struct {
 	epoch directory.Epoch
 	out   Outcome // its slices are reused
 
-	tentative bool // the state is a scratch copy
+	tentative *tentativeRun // nil unless the state is a scratch copy
 
 	onWork    func(auth.PublicKey, int) // see OnWork; may be nil
 	contended func(auth.PublicKey) bool // see SetContention; may be nil

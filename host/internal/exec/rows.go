@@ -55,8 +55,7 @@ type tracked struct {
 	changed  uint64      // changeBytes and the key's length, for each row written
 	values   int         // bytes first written to those rows
 
-	tentative bool // store is an overlay
-	exceeded  bool // limitTentative has panicked, which the machine may have recovered from
+	tentative *tentativeRun // nil unless store is an overlay
 
 	alsoChanged [][]byte // keyspaces in which a restore has taken a step, or a transaction has committed
 	restaged    bool     // the index of staged restores has changed

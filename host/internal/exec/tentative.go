@@ -10,10 +10,12 @@ import (
 // scanned rows, or 256 KiB. No result depends on it.
 const maxTentativeCost = 1 << 12
 
-// tooExpensive is the panic that ends a tentative execution. A machine has no other way to stop early.
-type tooExpensive struct{}
+// tentativeRun is one execution on a scratch copy.
+type tentativeRun struct {
+	exceeded bool // limitTentative has panicked; the machine may have hidden or replaced that panic
+}
 
-// Tentative returns the replies that Execute will give if the batch commits in the next slot, and
+// Tentative returns the Done replies that Execute will give if the batch commits in the next slot, and
 // changes nothing. It returns none for a batch that must wait for its commit.
 //
 // Departure: [PBFT99 §5.1] keeps the tentative state and rolls it back after a view change. Here the
@@ -28,21 +30,21 @@ func (x *Executor) Tentative(o *pbft.Ordered) []Reply {
 	}
 	defer scratch.state.Rows.EndReads()
 	defer func() {
-		if p := recover(); p != nil && p != (tooExpensive{}) {
-			panic(p)
+		if scratch.tentative.exceeded {
+			_ = recover()
 		}
 	}()
 	t, _ := scratch.executeRequests(o)
-	if t.exceeded || slices.ContainsFunc(t.usages, (*usage).awaitsCommit) {
+	if t.tentative.exceeded || x.state.Rows.Err() != nil || slices.ContainsFunc(t.usages, (*usage).awaitsCommit) {
 		return nil
 	}
-	return scratch.out.Replies
+	return slices.DeleteFunc(scratch.out.Replies, func(r Reply) bool { return r.Status != pbft.Done })
 }
 
 // scratch returns an Executor of a copy of the state, or nil if the control state allows none.
 func (x *Executor) scratch() *Executor {
 	control := x.Control()
-	s := &Executor{Options: x.Options, epoch: x.epoch, tentative: true, state: &State{Record: x.state.Record, derived: x.state.derived}}
+	s := &Executor{Options: x.Options, epoch: x.epoch, tentative: &tentativeRun{}, state: &State{Record: x.state.Record, derived: x.state.derived}}
 	if control != nil {
 		copied := control.Scratch()
 		if copied == nil {
@@ -58,13 +60,13 @@ func (x *Executor) scratch() *Executor {
 // of transactions, deletions and defragmentations rely on work that only the commit starts.
 func (u *usage) awaitsCommit() bool { return u.ledger != nil || u.deleting || u.defragment }
 
-// limitTentative ends a tentative execution that has cost too much.
+// limitTentative ends a tentative execution that has cost too much. Only a panic stops a machine early.
 func (t *tracked) limitTentative() {
-	if t.tentative && t.cost > maxTentativeCost {
-		t.exceeded = true
-		panic(tooExpensive{})
+	if t.tentative != nil && t.cost > maxTentativeCost {
+		t.tentative.exceeded = true
+		panic("exec: too expensive for a tentative execution")
 	}
 }
 
 // Tentative reports whether the rows are a scratch copy. The simulators do not count such calls.
-func (s *scoped) Tentative() bool { return s.t.tentative }
+func (s *scoped) Tentative() bool { return s.t.tentative != nil }

@@ -1,13 +1,17 @@
 package exec
 
 import (
+	"errors"
+	"fmt"
 	"reflect"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
 )
 
 func (l *solo) tentative(requests ...*pbft.Request) []Reply {
@@ -50,6 +54,11 @@ func TestTentativeOnlyForOrdinaryOperations(t *testing.T) {
 	if l.Tentative(&pbft.Ordered{Seq: 2, Time: l.wall, MayEnd: true, Requests: []*pbft.Request{l.request(1, 2)}}) != nil {
 		t.Error("a slot that may end the epoch got a tentative reply")
 	}
+	l.Control().Orders.Task.Number++
+	if answers(put) {
+		t.Error("a put during a task got a tentative reply")
+	}
+	l.Control().Status.Task++
 	l.Control().Status.Phase = directory.Sending
 	if answers(put) {
 		t.Error("a put during a move got a tentative reply")
@@ -82,5 +91,80 @@ func TestTentativeCostIsBounded(t *testing.T) {
 		if replies := l.tentative(l.request(1, 2, op)); replies != nil || steps > maxTentativeCost {
 			t.Errorf("%s: %d replies after %d steps", op, len(replies), steps)
 		}
+	}
+}
+
+// annotator adds its operation to any panic, as a wrapper for diagnostics does.
+type annotator struct{}
+
+func (annotator) Execute(rows machine.Rows, call machine.Call) []byte {
+	defer func() {
+		if p := recover(); p != nil {
+			panic(fmt.Sprintf("%s: %v", call.Op, p))
+		}
+	}()
+	if string(call.Op) == "bug" {
+		panic("in the machine")
+	}
+	machine.Pay(rows, 2*maxTentativeCost)
+	return nil
+}
+
+func TestTentativeRecoversOnlyFromItsLimit(t *testing.T) {
+	l := newSolo(t, annotator{})
+	l.ask(l.request(1, 1, "expensive"))
+	if replies := l.tentative(l.request(1, 2, "expensive")); replies != nil {
+		t.Errorf("an expensive operation got %+v", replies)
+	}
+	defer func() {
+		if p := recover(); p != "bug: in the machine" {
+			t.Errorf("the machine's own panic became %v", p)
+		}
+	}()
+	l.tentative(l.request(1, 2, "bug"))
+}
+
+// inPlaceCounter changes the slice that Get returns. machine.Rows forbids that, but committed slots forgive it.
+type inPlaceCounter struct{}
+
+func (inPlaceCounter) Execute(rows machine.Rows, call machine.Call) []byte {
+	value, ok := rows.Get(call.Op)
+	if !ok {
+		value = []byte("0")
+	}
+	value[0]++
+	rows.Set(call.Op, value)
+	return value
+}
+
+func TestTentativeSharesNoCachedRow(t *testing.T) {
+	l := newSolo(t, inPlaceCounter{})
+	l.done(l.request(1, 1, "k"), "1")
+	l.tentative(l.request(1, 2, "k"))
+	l.done(l.request(1, 2, "k"), "2")
+}
+
+type unreadableRows struct {
+	*storage.MemRows
+	err error
+}
+
+func (r *unreadableRows) Err() error { return r.err }
+
+// A client would accuse a correct replica that passed off a refusal or a failed read as a result [I6].
+func TestTentativeGivesOnlySoundResults(t *testing.T) {
+	l, store := newSolo(t, counter{}), &unreadableRows{MemRows: storage.NewMemRows()}
+	var err error
+	if l.state.Rows, err = engine.Open(engine.Options{Store: store}); err != nil {
+		t.Fatal(err)
+	}
+	l.done(l.request(1, 1, "a"), "a")
+	reused, early, next := l.request(1, 1, "x"), l.request(1, 1000, "x"), l.request(1, 2, "b")
+	if replies := l.tentative(reused, early, next); len(replies) != 1 || replies[0].Request != next {
+		t.Errorf("got %d replies, want only that of the executed request", len(replies))
+	}
+	store.err = errors.New("read error")
+	if l.tentative(next) != nil {
+		t.Error("a failed store gave a tentative reply")
 	}
 }

@@ -33,3 +33,25 @@ func TestOverlay(t *testing.T) {
 		r.stop()
 	}
 }
+
+// The ranges that an overlay finds empty must hide no row of its base.
+func TestOverlayKeepsItsGaps(t *testing.T) {
+	const keys = 2 * gapSteps
+	e := must(Open(Options{Store: storage.NewMemRows()}))
+	for i := range keys {
+		e.Write(Delete, testKey(3*i), nil)
+		e.Write(Set, testKey(3*(keys+i)), nil)
+	}
+	count := func(e *Engine) (rows int) {
+		defer e.EndReads()
+		e.Scan(rowStart, rowEnd, false, func([]byte, int, func() []byte) bool { rows++; return true })
+		return rows
+	}
+	before, overlay := count(e), e.Overlay()
+	for i := range keys {
+		overlay.Write(Delete, testKey(3*(keys+i)), nil)
+	}
+	if scratch, after := count(overlay), count(e); before != keys || scratch != 0 || after != keys {
+		t.Errorf("the base has %d rows, the overlay %d, and then the base %d", before, scratch, after)
+	}
+}

@@ -179,7 +179,9 @@ func (e *Engine) Borrow(key []byte) (value []byte, ok bool) {
 // First is machine.Rows.First for replicated rows.
 func (e *Engine) First(prefix []byte, rest int) (key, value []byte, ok bool) {
 	if e.base != nil && !e.active.hasPrefix(prefix) {
-		return e.base.First(prefix, rest) // its caches are warm
+		// The base's caches are warm. The copies keep a machine that edits a row in place out of them.
+		key, value, ok = e.base.First(prefix, rest)
+		return bytes.Clone(key), bytes.Clone(value), ok
 	}
 	cache := e.cache(rest)
 	entry, n := cache.get(prefix), len(prefix)+rest
