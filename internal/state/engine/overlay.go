@@ -2,7 +2,6 @@ package engine
 
 import (
 	"bytes"
-	"math"
 	"slices"
 )
 
@@ -13,7 +12,7 @@ import (
 // on the copy before it uses e again.
 func (e *Engine) Overlay() *Engine {
 	return &Engine{
-		o:       Options{BufferBytes: math.MaxInt},
+		o:       Options{BufferBytes: int(^uint(0) >> 1)}, // it never spills
 		backend: e.backend,
 		base:    e,
 		active:  &buffer{},
