@@ -77,7 +77,7 @@ func (w *Watch) Event(now pbft.Ticks, id int, e pbft.Event) (violation string) {
 	if e.Kind != pbft.EventLeft && e.Kind != pbft.EventEntered || e.View <= w.view {
 		return ""
 	}
-	if w.settled && !w.excused(now, e.Reason) {
+	if w.settled && w.correct(w.cfg.Primary(w.view)) && !w.excused(now, e.Reason) {
 		violation = fmt.Sprintf("a correct primary lost view %d on timely links: replica %d left it (%s)", w.view, id, e.Reason)
 	}
 	w.view, w.since, w.top = e.View, now, 0

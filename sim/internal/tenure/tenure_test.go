@@ -75,3 +75,12 @@ func TestLeavingASettledViewNeedsAnExcuse(t *testing.T) {
 		}
 	}
 }
+
+func TestPrimaryThatStartsToLieMayLoseItsView(t *testing.T) {
+	w := newWatch()
+	vote(w, 0, 1, 0, 1, 2)
+	w.correct = func(id int) bool { return id != 0 }
+	if text := w.Event(0, 1, pbft.Event{Kind: pbft.EventLeft, View: 1, Reason: pbft.ReasonTimeout}); text != "" {
+		t.Errorf("deposing a liar is reported: %s", text)
+	}
+}
