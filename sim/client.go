@@ -82,7 +82,7 @@ func (c *client) start() {
 	if !protocol.Has(c.w.plan.protocol, protocol.FlowControl) {
 		c.core.DisableBackoff()
 	}
-	if protocol.Has(c.w.plan.protocol, protocol.TentativeReplies) && !c.w.o.scripted && c.id%4 != 2 { // the others are of an earlier release
+	if protocol.Has(c.w.plan.protocol, protocol.TentativeReplies) && c.id%4 != 2 { // the others are of an earlier release
 		c.core.AcceptTentative()
 	}
 	c.settle(c.core.Clock)

@@ -35,7 +35,6 @@ type Options struct {
 	Log        func(line string) `json:"-"`
 	service    *service          // what is replicated, nil: the store
 	load       *load             // nil: the drawn workload
-	scripted   bool              // the seed draws no unscripted liar, and nothing about tentative replies
 }
 
 // plan is all that a run decides before it begins.

@@ -105,5 +105,5 @@ func (t *tentatives) finish() {
 func (w *World) strandsCertificate(from, to *node, f *wire.Frame) bool {
 	p := &w.plan
 	holder := p.drop / 3 % p.n
-	return p.drop%3 == 2 && !w.o.scripted && protocol.Has(p.protocol, protocol.TentativeReplies) && lonecert.Loses(f, from.id == holder, to.id == holder)
+	return p.drop%3 == 2 && protocol.Has(p.protocol, protocol.TentativeReplies) && lonecert.Loses(f, from.id == holder, to.id == holder)
 }
