@@ -125,6 +125,9 @@ bank: build ## transfers on twelve nodes with splits, moves, slow links, kills, 
 bank-restore: build bin/fields.jsonl ## 200,000 real records restored over themselves beside transfers, with a liar, kills of the command and full disks (ARGS)
 	$(LIVE) bank restore $(ARGS)
 
+bank-fairness: build ## transactions beside readers, scans, snapshots, a hot key, abandoned locks and lost groups (ARGS)
+	$(LIVE) bank fairness $(ARGS)
+
 show-steady: build ## ten minutes of saturating load without a view change
 	$(LIVE) show steady --time 10m
 

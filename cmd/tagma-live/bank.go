@@ -41,7 +41,7 @@ A figure that misses its target does not affect the exit code.`,
 	}
 	cmd.PersistentFlags().StringVar(&b.binary, "tagma", "bin/tagma", "the `binary` to test")
 	cmd.PersistentFlags().BoolVar(&b.keep, "keep", false, "keep the cluster's directory, with the nodes' logs")
-	cmd.AddCommand(bankRunCmd(b), bankRestoreCmd(b), bankBenchCmd(b))
+	cmd.AddCommand(bankRunCmd(b), bankRestoreCmd(b), bankBenchCmd(b), bankFairnessCmd(b))
 	return cmd
 }
 

@@ -186,11 +186,7 @@ func (x *bankBench) transfers(ctx context.Context, c *cluster) error {
 	}
 	if slices.Contains(x.phases, "throughput") {
 		for _, callers := range x.callers {
-			m, err := x.compare(ctx, c, fmt.Sprint("throughput-", callers), across.rate(ctx, callers), within.rate(ctx, callers))
-			if err != nil {
-				return err
-			}
-			if err := x.printf("throughput callers=%d two_groups_per_s=%.0f one_route_per_s=%.0f ratio=%.2f target_min=0.3", callers, m[0], m[1], m[0]/m[1]); err != nil {
+			if err := x.throughput(ctx, c, across, within, callers); err != nil {
 				return err
 			}
 		}
@@ -204,6 +200,14 @@ func (x *bankBench) transfers(ctx context.Context, c *cluster) error {
 		x.logf("shards have moved, and %d of %d pairs of accounts have come to share a group", shared, benchPairs)
 	}
 	return nil
+}
+
+func (x *bankBench) throughput(ctx context.Context, c *cluster, across, within accountPairs, callers int) error {
+	m, err := x.compare(ctx, c, fmt.Sprint("throughput-", callers), across.rate(ctx, callers), within.rate(ctx, callers))
+	if err != nil {
+		return err
+	}
+	return x.printf("throughput callers=%d two_groups_per_s=%.0f one_route_per_s=%.0f ratio=%.2f target_min=0.3", callers, m[0], m[1], m[0]/m[1])
 }
 
 func (x *bankBench) hostile(ctx context.Context, c *cluster, honest measurement) error {

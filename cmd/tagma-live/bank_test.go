@@ -67,7 +67,7 @@ func TestOnlyLocksWithoutAnOutageAreBounded(t *testing.T) {
 
 func TestBankRefusesBadFlags(t *testing.T) {
 	for _, line := range []string{
-		"run --callers 6", "run --accounts 1", "run --time 1s", "run --nodes 4",
+		"run --callers 6", "run --accounts 1", "run --time 1s", "run --nodes 4", "fairness --only none",
 		"bench --phases puts", "bench --phases none", "bench --rounds 0", "bench --callers 0", "bench --lock-time 1m",
 	} {
 		cmd, args := bankCmd(), strings.Fields(line)
