@@ -34,7 +34,7 @@ type evidence struct {
 	words     []word // the last of each sender
 	confirmed bool   // f+1 of one group agree on kind
 	kind      twophase.Kind
-	queued    bool // it is in stating.ready
+	queued    bool // it is in stating.ready or stating.deferred
 }
 
 type word struct {
@@ -125,7 +125,7 @@ func (ex *noticeExchange) onNotices(from auth.PublicKey, m *control.Notices) {
 		return
 	}
 	if in.age(ex.clock.now) {
-		ex.stating.ready = slices.DeleteFunc(ex.stating.ready, func(x readyLink) bool { return in.old[x.Link] == nil })
+		ex.stating.prune(in)
 	}
 	if m.Urgent {
 		ex.contention.anyway = ex.clock.now + hurryFor

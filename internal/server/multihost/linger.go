@@ -1,25 +1,30 @@
 package multihost
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// lingerFor is how long a member's Notify waits for a client's request.
+// lingerFor is how long a member's Notify waits for those of others, or for a client's request.
 const lingerFor = second / 10
 
-// linger holds the members' Notify requests back from a busy replica, so that they share a slot with
-// the next request of a client. All members get that at about the same time, so no backup blames the
-// primary for the delay.
+// linger holds the members' Notify requests back from a replica until f+1 have stated a notice, so that
+// they share a slot. In a busy group they then wait for the next request of a client. All members get
+// the requests at about the same time, so no backup blames the primary for the delay.
 type linger struct {
-	held     []relayed // in order; at most one of each member
-	until    timer
-	requests [2]pbft.Ticks // when the last but one and the last request of a client came
+	held      []relayed // in order; at most one of each member
+	effective bool      // ordering them would have an effect
+	until     timer
+	requests  [2]pbft.Ticks // when the last but one and the last request of a client came
+	stated    recentStatements
 }
 
 type relayed struct {
@@ -31,27 +36,76 @@ func (l *linger) holds(from auth.PublicKey) bool {
 	return slices.ContainsFunc(l.held, func(x relayed) bool { return x.from == from })
 }
 
+// recentStatements is a cache of the members that have stated each notice. Members batch notices differently,
+// so a notice's other statements may have been ordered already. A miss delays it by at most lingerFor.
+type recentStatements [256]struct {
+	fingerprint uint64
+	seats       quorum.Set
+}
+
+// add notes a member's statements, and returns the most members that have stated one of the notices.
+func (r *recentStatements) add(list []twophase.Notice, seat int) (most int) {
+	for _, evict := range []bool{false, true} { // a long list must not evict what its end would find
+		for _, notice := range list {
+			fingerprint := binary.BigEndian.Uint64(notice.Hash[:]) + uint64(notice.Kind)
+			e := &r[fingerprint%uint64(len(r))]
+			if evict && e.fingerprint != fingerprint {
+				e.fingerprint, e.seats = fingerprint, 0
+			}
+			if e.fingerprint == fingerprint {
+				e.seats.Add(seat)
+				most = max(most, e.seats.Len())
+			}
+		}
+	}
+	return most
+}
+
 // receiveRelayed takes another node's own request, or this one's.
 func (ex *noticeExchange) receiveRelayed(from auth.PublicKey, f *wire.Frame) {
-	l, now := &ex.linger, ex.clock.now
-	busy := l.requests[0] != 0 && now < l.requests[0]+3*lingerFor
-	lingers := busy && now >= ex.contention.anyway && !l.holds(from) && slices.Contains(ex.Config.Members, from) && ex.isNotify(f) &&
-		!ex.Host.Plane().Misses(f.Digest()) // the batch that names it may have come first
-	if l.held = append(l.held, relayed{from, f}); lingers {
-		l.until.by(now + lingerFor)
+	lingers := ex.lingers(from, f)
+	ex.linger.held = append(ex.linger.held, relayed{from, f})
+	if lingers {
+		ex.linger.until.by(ex.clock.now + lingerFor)
 	} else {
 		ex.endLinger()
 	}
 }
 
-func (ex *noticeExchange) isNotify(f *wire.Frame) bool {
-	m, err := pbft.Decode(ex.cluster, f)
-	if err != nil {
+// lingers counts the statements in a relayed request, and reports whether it should wait.
+func (ex *noticeExchange) lingers(from auth.PublicKey, f *wire.Frame) bool {
+	l, now, seat := &ex.linger, ex.clock.now, slices.Index(ex.Config.Members, from)
+	if seat < 0 {
 		return false
 	}
+	op := ex.notifyIn(f)
+	if op == nil {
+		return false
+	}
+	if len(op.List) == 0 || l.stated.add(op.List, seat) >= ex.Config.Size().Weak() { // an empty one advances agreed time
+		l.effective = true
+	}
+	busy := l.requests[0] != 0 && now < l.requests[0]+3*lingerFor
+	return (!l.effective || busy && now >= ex.contention.anyway) && !l.holds(from) &&
+		!ex.Host.Plane().Misses(f.Digest()) // the batch that names it may have come first
+}
+
+// notifyIn returns the Notify with which a request begins, or nil.
+func (ex *noticeExchange) notifyIn(f *wire.Frame) (notify *control.Notify) {
+	m, err := pbft.Decode(ex.cluster, f)
+	if err != nil {
+		return nil
+	}
 	q, _ := m.Request()
-	_, tag := control.PeekRequest(q)
-	return tag == control.TagNotify
+	first := true
+	q.Each(func(raw []byte) {
+		if _, tag := control.PeekOp(raw); first && tag == control.TagNotify {
+			op, _ := control.DecodeOp(ex.Group, raw) // nil if it is malformed
+			notify, _ = op.(*control.Notify)
+		}
+		first = false
+	})
+	return notify
 }
 
 // receiveRequest takes a request that the replica wants.
@@ -63,7 +117,7 @@ func (ex *noticeExchange) receiveRequest(from auth.PublicKey, f *wire.Frame) (wo
 
 func (ex *noticeExchange) endLinger() {
 	held := ex.linger.held
-	ex.linger.held, ex.linger.until = nil, timer{}
+	ex.linger.held, ex.linger.effective, ex.linger.until = nil, false, timer{}
 	for _, x := range held {
 		ex.Host.Receive(host.Source{Replica: pbft.FromClient, Client: x.from}, x.frame)
 	}

@@ -39,7 +39,7 @@ func (ex *noticeExchange) submit() {
 	if ex.active() && ex.statingDue() <= ex.clock.now {
 		ex.stateNotices()
 	}
-	if ex.active() && (ex.linger.until.at() <= ex.clock.now || ex.clock.now < ex.contention.anyway) {
+	if ex.active() && (ex.linger.until.at() <= ex.clock.now || ex.linger.effective && ex.clock.now < ex.contention.anyway) {
 		ex.endLinger()
 	}
 }
@@ -142,7 +142,11 @@ func (ex *noticeExchange) sendNotices() {
 		o.finished, o.finishBy = nil, timer{}
 	}
 	if o.repeater.next.at() <= now {
-		o.repeater.step(ex.Host.Plane(), &ex.clock, *ex.pace, func(notice twophase.Notice) { ex.address(&overdue, notice) })
+		o.repeater.step(ex.Host.Plane(), &ex.clock, *ex.pace, func(notice twophase.Notice) {
+			if !ex.hasFinished(notice) {
+				ex.address(&overdue, notice)
+			}
+		})
 	}
 	ex.post(overdue, true)
 }

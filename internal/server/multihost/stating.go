@@ -1,19 +1,26 @@
 package multihost
 
 import (
+	"slices"
+
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// nudgePause is the least time before a request that only advances agreed time.
-const nudgePause = second / 4
+const (
+	// nudgePause is the least time before a request that only advances agreed time.
+	nudgePause = second / 4
+	// deferFor is how long Finished after a commit, which ends no lock, waits for a Notify that is
+	// submitted anyway. With noticePace.standbyDelay it stays below generationLength.
+	deferFor = 3 * second
+)
 
 // stating decides when a member submits the notices that it has confirmed. Normally only the
 // primary and the next f members do.
 type stating struct {
 	ready    []readyLink // oldest first; each has evidence in incoming
-	decisive bool        // one of them is a vote or a decision
+	deferred []readyLink // likewise; see deferFor
 	rate     batchRate
 	eager    pbft.Ticks // until then it does not stand by
 	nudge    timer      // agreed time has to pass a deadline
@@ -31,13 +38,21 @@ type readyLink struct {
 // review queues a link to be stated, if it is confirmed.
 func (ex *noticeExchange) review(l twophase.Link, now pbft.Ticks) {
 	e, x := ex.incoming.find(l), &ex.stating
-	if e == nil || !e.confirmed {
-		return
-	}
-	if !e.queued {
+	if e != nil && e.confirmed && !e.queued {
 		e.queued, x.ready = true, append(x.ready, readyLink{l, now})
 	}
-	x.decisive = x.decisive || e.kind != twophase.Finished
+}
+
+// prune drops the links whose evidence has aged out.
+func (x *stating) prune(in *incoming) {
+	gone := func(l readyLink) bool { return in.find(l.Link) == nil }
+	x.ready, x.deferred = slices.DeleteFunc(x.ready, gone), slices.DeleteFunc(x.deferred, gone)
+}
+
+// hasFinished reports whether the member is about to state that a notice's recipient has finished.
+func (ex *noticeExchange) hasFinished(notice twophase.Notice) bool {
+	e := ex.incoming.find(notice.Reverse())
+	return e != nil && e.queued && e.kind == twophase.Finished
 }
 
 // standsBy reports whether a member leaves notices to others for now.
@@ -70,49 +85,79 @@ func (ex *noticeExchange) statingDue() pbft.Ticks {
 	case len(x.ready) == 0:
 	case ex.standsBy():
 		at = x.ready[0].since + ex.pace.standbyDelay()
-	case x.decisive && len(x.ready) >= fullBatch:
+	case len(x.ready) >= fullBatch:
 		at = 0
-	case x.decisive:
-		at = ex.contention.allowed(x.rate, ex.clock.now)
 	default:
-		at = x.ready[0].since + ex.pace.finishDelay()
+		at = ex.contention.allowed(x.rate, ex.clock.now)
 	}
-	if at = min(at, x.nudge.at()); at != never && ex.carrying() {
+	if at = min(at, ex.deferredDue(), x.nudge.at()); at != never && ex.carrying() {
 		return never
 	}
 	return at
 }
 
+// deferredDue returns when the oldest deferred notice gets a Notify of its own.
+func (ex *noticeExchange) deferredDue() pbft.Ticks {
+	x := &ex.stating
+	if len(x.deferred) == 0 {
+		return never
+	} else if ex.standsBy() {
+		return x.deferred[0].since + deferFor + ex.pace.standbyDelay()
+	}
+	return x.deferred[0].since + deferFor
+}
+
 // stateNotices submits the confirmed notices that the group still wants.
 func (ex *noticeExchange) stateNotices() {
-	x, now, ledgers, seat := &ex.stating, ex.clock.now, ex.ledgers(), ex.seat()
+	x, now, ledgers := &ex.stating, ex.clock.now, ex.ledgers()
 	var op control.Notify
-	for standby := ex.standsBy(); len(x.ready) > 0 && len(op.List) < control.MaxNotices; x.ready = x.ready[1:] {
-		link := x.ready[0].Link
-		if standby && now+minInterval < x.ready[0].since+ex.pace.standbyDelay() { // one look serves all that are nearly due
+	for ; len(x.ready) > 0 && len(op.List) < control.MaxNotices; x.ready = x.ready[1:] {
+		if ex.standsBy() && now+minInterval < x.ready[0].since+ex.pace.standbyDelay() { // one look serves all that are nearly due
 			break
 		}
-		e, l := ex.incoming.find(link), ledgers.of(link.To)
-		if e == nil || !e.confirmed {
-			continue
-		}
-		notice, standing := twophase.Notice{Link: link, Kind: e.kind}, twophase.Useless
-		if l != nil {
-			standing = l.Standing(notice, seat)
-		}
-		if e.queued = false; standing != twophase.Early { // else it is reviewed again when the keyspace prepares its part
-			ex.incoming.forget(link)
-		}
-		if standing == twophase.Wanted {
-			if op.List = append(op.List, notice); standby {
-				standby, x.eager = false, now+eagerFor
-			}
+		if link := x.ready[0].Link; len(op.List) > 0 || !ex.deferNotice(link, ledgers.of(link.To)) {
+			ex.addNotice(&op, link, ledgers.of(link.To))
 		}
 	}
-	x.decisive = x.decisive && len(x.ready) > 0
+	for ; len(x.deferred) > 0 && len(op.List) < control.MaxNotices && (len(op.List) > 0 || ex.deferredDue() <= now); x.deferred = x.deferred[1:] {
+		ex.addNotice(&op, x.deferred[0].Link, ledgers.of(x.deferred[0].To))
+	}
 	if len(op.List) > 0 || x.nudge.at() <= now {
 		epoch := ex.Host.Plane().Env().Epoch
 		x.carrier, x.submitted, x.nudge = ex.out.request(&x.speaker, &epoch, &op), now, timer{}
 		x.rate.spend(now, ex.pace.interval())
+	}
+}
+
+// deferNotice defers the notice of a link if it is Finished after a commit. The ledger may be nil.
+func (ex *noticeExchange) deferNotice(link twophase.Link, l *twophase.Ledger) (deferred bool) {
+	e := ex.incoming.find(link)
+	if e == nil || e.kind != twophase.Finished || l == nil || !l.Announcing(link.ID) {
+		return false
+	}
+	ex.incoming.young[link] = e // so that it outlasts the wait
+	ex.stating.deferred = append(ex.stating.deferred, readyLink{link, ex.clock.now})
+	return true
+}
+
+// addNotice adds the confirmed notice of a link to a Notify, if the ledger wants it. That may be nil.
+func (ex *noticeExchange) addNotice(op *control.Notify, link twophase.Link, l *twophase.Ledger) {
+	e := ex.incoming.find(link)
+	if e == nil || !e.confirmed {
+		return
+	}
+	notice, standing := twophase.Notice{Link: link, Kind: e.kind}, twophase.Useless
+	if l != nil {
+		standing = l.Standing(notice, ex.seat())
+	}
+	e.queued = false
+	if standing != twophase.Early { // else it is reviewed again when the keyspace prepares its part
+		ex.incoming.forget(link)
+	}
+	if standing == twophase.Wanted {
+		op.List = append(op.List, notice)
+		if ex.standsBy() {
+			ex.stating.eager = ex.clock.now + eagerFor
+		}
 	}
 }

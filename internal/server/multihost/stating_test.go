@@ -17,6 +17,7 @@ type noticeGroup struct {
 	members    []*noticeRig // by turn
 	inboxes    [4][]inbound
 	stated     [4]int                  // Notify requests of each member
+	repeated   int                     // messages that repeat notices
 	delays     func(from, to int) bool // by turn: these Notify requests go to delayed
 	delayed    []inbound
 }
@@ -63,6 +64,10 @@ func (g *noticeGroup) route(from int) {
 	for _, x := range r.sent {
 		to := slices.IndexFunc(g.members, func(m *noticeRig) bool { return m.key == x.to })
 		if to < 0 {
+			p, _ := control.Decode(rigCluster, x.Frame)
+			if m, ok := p.Body.(*control.Notices); ok && m.Repeat {
+				g.repeated++
+			}
 			continue
 		}
 		notifies := g.relaysNotify(x.Frame)
@@ -85,7 +90,7 @@ func (g *noticeGroup) relaysNotify(f *wire.Frame) bool {
 		return false
 	}
 	request, err := wire.Decode(relay.Request)
-	return err == nil && g.Replica(1).notices.isNotify(request)
+	return err == nil && g.Replica(1).notices.notifyIn(request) != nil
 }
 
 func (g *noticeGroup) broadcast(from int, f *wire.Frame) {
@@ -109,10 +114,16 @@ func (g *noticeGroup) begin() {
 }
 
 // commit has two members of the coordinator's group announce the decision.
-func (g *noticeGroup) commit(urgent bool) {
-	notice := twophase.Notice{Link: twophase.Link{ID: g.manifest.ID(), From: there, To: here}, Kind: twophase.CommitThen}
+func (g *noticeGroup) commit(urgent bool) { g.notify(twophase.CommitThen, urgent, 0, 1, 2, 3) }
+
+// notify has two members of the other group send a notice to the members with these turns.
+func (g *noticeGroup) notify(kind twophase.Kind, urgent bool, turns ...int) {
+	notice := twophase.Notice{Link: twophase.Link{ID: g.manifest.ID(), From: there, To: here}, Kind: kind}
 	for _, from := range []int{8, 9} {
-		g.broadcast(from, control.Packet{Group: 1, Body: &control.Notices{Sender: 2, Urgent: urgent, List: []twophase.Notice{notice}}}.Frame(rigCluster))
+		f := control.Packet{Group: 1, Body: &control.Notices{Sender: 2, Urgent: urgent, List: []twophase.Notice{notice}}}.Frame(rigCluster)
+		for _, turn := range turns {
+			g.inboxes[turn] = append(g.inboxes[turn], inbound{from, f})
+		}
 	}
 }
 
@@ -210,7 +221,7 @@ func TestNotifyDoesNotLingerBehindItsBatch(t *testing.T) {
 func TestMemberStandsByForAFullBatchToo(t *testing.T) {
 	for turn, r := range newNoticeGroup(t).members {
 		x := &r.Replica(1).notices.stating
-		x.ready, x.decisive = slices.Repeat([]readyLink{{since: r.clock.now}}, fullBatch), true
+		x.ready = slices.Repeat([]readyLink{{since: r.clock.now}}, fullBatch)
 		due := r.Replica(1).notices.statingDue() <= r.clock.now
 		r.expect(due == (turn < 2), "I10: a full batch is due at the member with turn %d: %t", turn, due)
 	}
