@@ -116,6 +116,7 @@ func (s *store) judge(op Op) (Op, Code) {
 	case name == "":
 		return op, CodeNoUser
 	}
+	s.userName = name
 	u, ok := readUser(s.rows, name)
 	switch {
 	case delegated && !ok && !open:
@@ -167,6 +168,8 @@ func (s *store) allows(u user, op Op) bool {
 		}
 		may := func(o Op) bool { return !s.allows(u, o) }
 		return !slices.ContainsFunc(op.Then, may) && !slices.ContainsFunc(op.Else, may)
+	case Queue:
+		return s.allows(u, op.asTxn())
 	case Prepare:
 		return s.allows(u, op.Part)
 	case TableLease:

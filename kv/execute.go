@@ -176,6 +176,8 @@ func (s *store) dispatch(op Op) (Reply, Code) {
 	switch op := op.(type) {
 	case Prepare:
 		return s.prepare(op)
+	case Queue:
+		return s.queue(op)
 	case Pause:
 		return s.pause(op)
 	case Barrier:

@@ -18,6 +18,9 @@ var opFeatures = [256]protocol.Feature{
 	opBarrier:    protocol.Transactions,
 	opPause:      protocol.Transactions,
 	opTableLease: protocol.SplitLeases,
+
+	opTicketedPrepare: protocol.FairLocks,
+	opQueue:           protocol.FairLocks,
 }
 
 // requireFeature makes the operation malformed if the call's version lacks the feature of a code in it.

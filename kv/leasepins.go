@@ -23,6 +23,7 @@ func (s *store) leasesToPin(ledger *twophase.Ledger, keys []twophase.Key) (ids [
 	ids = slices.Compact(ids)
 	for _, id := range ids {
 		if s.isDue(id) || ledger.Reserved(id) {
+			ledger.UrgePins(id)
 			ledger.Counts.Conflicts++
 			return nil, CodeConflict
 		}

@@ -240,7 +240,7 @@ func (d *decoder) opOf(code uint8) Op {
 		return d.drop()
 	case opInitShard, opGetShard:
 		return d.shardOp(code)
-	case opPrepare, opCancel, opBarrier, opPause:
+	case opPrepare, opCancel, opBarrier, opPause, opTicketedPrepare, opQueue:
 		return d.partOp(code)
 	case opTableLease:
 		return d.tableLease()

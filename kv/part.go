@@ -21,6 +21,12 @@ type Prepare struct {
 	// Part holds compares, puts, ranges and deletes of single keys. It has no put with a Lease, no nested
 	// transactions, and no ranges at or filtered by a revision.
 	Part Txn
+
+	// Ticket is random and the same for all attempts of a transaction; see Queue. Unless it is 0, the
+	// part needs protocol version 4, and may be answered with a RefusalReply.
+	Ticket uint64
+	// MustHold has a part with a Ticket refused if its compares fail, so that it locks nothing.
+	MustHold bool
 }
 
 // PrepareReply answers Prepare with the replies of both branches, because the other parts decide
@@ -74,7 +80,13 @@ func (op Barrier) Encode() []byte { return encoded(op) }
 func (op Pause) Encode() []byte { return encoded(op) }
 
 func (op Prepare) encode(w *wire.Writer) {
-	w.U8(opPrepare)
+	if op.Ticket == 0 {
+		w.U8(opPrepare)
+	} else {
+		w.U8(opTicketedPrepare)
+		w.U64(op.Ticket)
+		w.Bool(op.MustHold)
+	}
 	w.Bytes(op.Manifest)
 	op.Part.encode(w)
 }
@@ -122,7 +134,12 @@ func (r PauseReply) encode(w *wire.Writer) {
 }
 
 func (d *decoder) partOp(code uint8) Op {
+	var op Prepare
 	switch code {
+	case opTicketedPrepare:
+		op.Ticket, op.MustHold = d.ticket(), d.Bool()
+	case opQueue:
+		return Queue{Ticket: d.ticket(), Reads: d.queuedKeys(), Writes: d.queuedKeys()}
 	case opCancel:
 		return Cancel{Manifest: d.Bytes(twophase.MaxManifest)}
 	case opBarrier:
@@ -130,7 +147,7 @@ func (d *decoder) partOp(code uint8) Op {
 	case opPause:
 		return Pause{Token: d.U64(), Resume: d.Bool(), PartsOnly: d.Bool()}
 	}
-	op := Prepare{Manifest: d.Bytes(twophase.MaxManifest)}
+	op.Manifest = d.Bytes(twophase.MaxManifest)
 	if d.U8() != opTxn {
 		d.Fail()
 	}
@@ -169,6 +186,10 @@ func isFlat(op Txn) bool {
 
 func (d *decoder) partReply(code uint8) Reply {
 	switch code {
+	case opTicketedPrepare:
+		return RefusalReply{Stale: d.Bool(), Late: d.Bool(), Silent: string(d.Bytes(twophase.MaxManifest))}
+	case opQueue:
+		return QueueReply{Turn: d.Bool(), Ahead: int(d.U16())}
 	case opCancel:
 		return CancelReply{Aborted: d.Bool(), Committed: d.Bool(), Succeeded: d.Bool(), Time: d.I64()}
 	case opPause:

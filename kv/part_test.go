@@ -68,10 +68,11 @@ func TestTableLeaseNeedsTheRightsOfItsOperation(t *testing.T) {
 
 func FuzzPartEncodings(f *testing.F) {
 	f.Add(kv.Result{Reply: kv.TableLeaseReply{Lease: kv.LeaseReply{Keys: [][]byte{{1}}}, Depth: 64}}.Encode())
-	for _, op := range append(partOps(), tableLeaseOps()...) {
+	for _, op := range append(append(partOps(), queueOps()...), tableLeaseOps()...) {
 		f.Add(op.Encode())
 	}
-	for _, reply := range []kv.Reply{kv.PrepareReply{Holds: true, Then: []kv.Reply{kv.PutReply{}}, Else: []kv.Reply{kv.RangeReply{}}}, kv.CancelReply{Aborted: true}, kv.PauseReply{Millis: 1}} {
+	for _, reply := range []kv.Reply{kv.PrepareReply{Holds: true, Then: []kv.Reply{kv.PutReply{}}, Else: []kv.Reply{kv.RangeReply{}}}, kv.CancelReply{Aborted: true}, kv.PauseReply{Millis: 1},
+		kv.QueueReply{Ahead: 1}, kv.RefusalReply{Silent: "a"}} {
 		f.Add(kv.Result{Reply: reply}.Encode())
 	}
 	f.Fuzz(func(t *testing.T, seed []byte) {

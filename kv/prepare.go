@@ -15,6 +15,8 @@ var refusalCodes = [...]Code{
 	twophase.OutsideWindow: CodeDeadline,
 	twophase.TooMany:       CodeTooManyLocks,
 	twophase.Conflict:      CodeConflict,
+	twophase.Late:          CodeConflict,
+	twophase.Unanswered:    CodeConflict,
 }
 
 // prepare finds whatever could make either branch fail, and then has the part's keys locked.
@@ -25,9 +27,14 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 	if !ok || ledger == nil {
 		return nil, CodeMalformed
 	}
-	part := twophase.Part{Keys: lockedKeys(op.Part), Else: encodeWrites(op.Part.Else)}
-	if refusal := ledger.Refuses(m, s.client, sha256.Sum256(op.Part.Encode()), part.Keys); refusal != twophase.Accepted {
+	part := twophase.Part{Keys: lockedKeys(op.Part), Else: encodeWrites(op.Part.Else), Caller: twophase.Caller{Owner: s.owner(), Ticket: op.Ticket}}
+	switch refusal := ledger.Refuses(m, s.client, sha256.Sum256(op.Part.Encode()), part.Keys); {
+	case op.Ticket != 0 && (refusal == twophase.Late || refusal == twophase.Unanswered):
+		return RefusalReply{Late: refusal == twophase.Late, Silent: ledger.SilentIn(m)}, CodeOK
+	case refusal != twophase.Accepted:
 		return nil, refusalCodes[refusal]
+	case ledger.OutOfTurn(part.Caller, part.Keys):
+		return nil, CodeConflict
 	}
 	s.left = s.txnRows()
 	var code Code
@@ -38,6 +45,8 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 	if reply.Holds {
 		part.Then = encodeWrites(op.Part.Then)
 		reply.Then, code = s.preview(op.Part.Then)
+	} else if op.MustHold && s.left >= 0 {
+		return RefusalReply{Stale: true}, CodeOK
 	}
 	if code == CodeOK {
 		reply.Else, code = s.preview(op.Part.Else)

@@ -225,7 +225,7 @@ func (d *decoder) reply() Reply {
 		return SweepReply{Done: d.Bool()}
 	case opGetShard:
 		return ShardReply{Header: d.Bytes(shard.MaxHeader)}
-	case opPrepare, opCancel, opPause:
+	case opPrepare, opCancel, opPause, opTicketedPrepare, opQueue:
 		return d.partReply(code)
 	case opTableLease:
 		return d.tableLeaseReply()

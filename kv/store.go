@@ -51,6 +51,7 @@ type store struct {
 
 	keyspace []byte
 	client   auth.PublicKey // who asks
+	userName string         // for whom, while the rules are in force
 	rights   *rights        // of the user for whom it asks; nil: all
 
 	protocol int

@@ -9,6 +9,9 @@ import (
 // its result, and the client sends it again. Proofs have no ledger, and so ignore locks.
 func (s *store) waits(op Op) bool {
 	ledger := twophase.Of(s.rows, false)
+	if ledger.Penalizes() {
+		ledger.Want(s.owner(), appendClaims(nil, op))
+	}
 	if ledger == nil || ledger.Idle() {
 		return false
 	}
@@ -18,7 +21,11 @@ func (s *store) waits(op Op) bool {
 	}
 	claims := appendClaims(nil, op)
 	machine.Pay(s.rows, patience*len(claims))
-	return !ledger.Admit(claims)
+	if ledger.Admit(claims) {
+		return false
+	}
+	ledger.UrgeHolders(claims)
+	return true
 }
 
 func claim(keys Interval, write bool) twophase.Claim {

@@ -136,11 +136,19 @@ func (s *commits) witness(author auth.PublicKey, raw []byte) []byte {
 	if err != nil {
 		return nil
 	}
-	for _, n := range op.(*control.Notify).List {
-		if l := s.existing([]byte(n.To)); l != nil && !s.t.spent() {
+	list := op.(*control.Notify).List
+	if !s.t.has(protocol.FairLocks) && slices.ContainsFunc(list, func(n twophase.Notice) bool { return n.Kind != n.Kind.Plain() }) {
+		return nil // the release of that version cannot decode it
+	}
+	var fences []twophase.Notice
+	for _, n := range list {
+		if !s.t.spent() && s.fences(n) {
+			fences = append(fences, n)
+		} else if l := s.existing([]byte(n.To)); l != nil && !s.t.spent() {
 			l.Witness(n, seat)
 		}
 	}
+	s.witnessFences(fences, seat)
 	return nil
 }
 
@@ -164,6 +172,10 @@ func (s *commits) endSlot() {
 }
 
 func (s *commits) deliver(n twophase.Notice) {
+	if s.fences(n) {
+		s.fence(n)
+		return
+	}
 	l := s.existing([]byte(n.To))
 	if l == nil || l.Deliver(n) {
 		return // if the recipient prepares later, it sends a notice of its own, which is answered
@@ -178,6 +190,9 @@ func (t *tracked) saveLedger(u *usage) {
 	u.ledger.Save()
 	was, now, index := u.ledger.indexed, u.ledger.Agenda(), t.scope(nil, partMachine)
 	u.transacts = now != twophase.Agenda{}
+	if !u.transacts && was.Due != 0 && t.has(protocol.FairLocks) && t.unused(u) {
+		u.discarded = true
+	}
 	update := func(key []byte, before, after bool) {
 		if after && !before {
 			index.Set(key, nil)

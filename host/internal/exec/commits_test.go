@@ -227,7 +227,8 @@ func TestSplitWaitsForLocks(t *testing.T) {
 			if x.Splits().Abandoned != 1 || len(x.leaves(x.root)) != 1 {
 				t.Fatalf("a split that waits in vain ends with %+v", x.Splits())
 			}
-			x.lock(x.root, puts("key4", ""))
+			_, others = x.transaction(x.root, left, puts("key4", ""), kv.Txn{}) // right has not answered
+			x.expect(kv.CodeOK, x.root, others[0])
 			continue
 		}
 		x.expect(kv.CodeOK, right, parts[1])

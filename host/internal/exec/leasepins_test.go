@@ -61,9 +61,7 @@ func TestPinnedLeaseExpiresAfterItsLastPart(t *testing.T) {
 		if slots := x.idleFor(6000); slots > 0 {
 			t.Errorf("I10: the group orders %d slots while the expiry waits", slots)
 		}
-		x.requireConflict(reads("c"))
 		x.expect(kv.CodeLeaseNotFound, left, kv.KeepAlive{ID: 1})
-		x.requireWaits(kv.Grant{ID: 1, TTL: 60})
 		detach()
 		x.idleFor(0)
 		x.requireValue(left, "c", "old")
@@ -78,6 +76,20 @@ func TestPinnedLeaseExpiresAfterItsLastPart(t *testing.T) {
 		for key, want := range map[string]string{"a": "", "b": "new", "c": ""} {
 			x.requireValue(left, key, want)
 		}
+	}
+}
+
+func TestPinnedLeaseThatIsDueHoldsOthersOffUntilTheyEndItsPart(t *testing.T) {
+	for _, wait := range []func(*table){
+		func(x *table) { x.requireConflict(reads("c")) },
+		func(x *table) { x.requireWaits(kv.Grant{ID: 1, TTL: 60}) },
+	} {
+		x := withLeasedKeys(t)
+		x.lock(left, puts("b", "new"))
+		x.idleFor(9000)
+		wait(x)
+		x.idleFor(0)
+		x.requireValue(left, "b", "")
 	}
 }
 

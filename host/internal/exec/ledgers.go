@@ -10,7 +10,8 @@ import (
 // ledgerEnv is enough to read a keyspace's ledger as of the last slot that began.
 func (c *controlled) ledgerEnv(t *tracked, keyspace []byte) twophase.Env {
 	time := c.x.state.Time
-	return twophase.Env{Rows: t.scope(keyspace, partSessions), Keyspace: string(keyspace), Time: c.state.CallTime(keyspace, time), Present: time}
+	return twophase.Env{Rows: t.scope(keyspace, partSessions), Keyspace: string(keyspace), Time: c.state.CallTime(keyspace, time), Present: time,
+		Fair: t.has(protocol.FairLocks)}
 }
 
 // Ledger returns the executed ledger of a keyspace, which must only be read. It is nil unless the

@@ -28,6 +28,7 @@ type SessionLimits struct {
 //	3 | client 32                          floor, number of its sessions, gaps of the floor
 //	4                                      in the cluster keyspace: the sweep
 //	5 | client 32                          likewise: its newKeyspaces
+//	6 | seat 1                             likewise: its fenceStatements
 //
 // Departure (docs/internals/protocol/sessions.md): a client that opens more sessions
 // than are recorded, as a command line does, is not refused. A quarter of the
@@ -40,8 +41,9 @@ const (
 	rowResult  = 2
 	rowClient  = 3
 
-	rowSweep        = 4
-	rowNewKeyspaces = 5
+	rowSweep           = 4
+	rowNewKeyspaces    = 5
+	rowFenceStatements = 6
 
 	sweepEvery  = 16      // sessions of a client, so that few requests look at all of them
 	sweepBytes  = 8 << 20 // of results that go with old sessions when one begins, or one session's

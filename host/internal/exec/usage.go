@@ -45,7 +45,7 @@ type usage struct {
 	defragment bool        // this slot asked for a defragmentation
 	copy       *split.Copy // set while a split copies the keyspace
 	purging    bool        // it has split, and its bytes are about to be deleted
-	discarded  bool        // it was unborn, and this slot has deleted its last row
+	discarded  bool        // it was unborn or had only fences, and this slot has deleted its last row
 	ledger     *ledger     // nil until the slot needs it
 	blocked    bool        // a quota that it shares with other keyspaces is reached
 	policy     uint64      // the number of the one that blocked follows from

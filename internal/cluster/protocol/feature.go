@@ -60,6 +60,7 @@ const (
 	ShortRequests                                      // a request ends after a long scan, and its other operations are left out
 	FreshVotes                                         // votes for plans, disks and activations expire, and a command voids those for a plan
 	LazyBoundaries                                     // a busy group defers checkpoints unless a member asks for them
+	FairLocks                                          // waiters queue for locks and end abandoned ones, and an outage stops only those who need the lost group
 	TentativeReplies                                   // replicas answer ordinary operations before they commit
 )
 

@@ -136,7 +136,10 @@ func (ex *noticeExchange) onNotices(from auth.PublicKey, m *control.Notices) {
 		if l == nil || !slices.Contains(ex.servers(notice.From), g.ID) {
 			continue
 		}
-		if m.Repeat {
+		if !l.Fair {
+			notice.Kind = notice.Kind.Plain()
+		}
+		if m.Repeat || notice.Kind.Urgent() {
 			answers = ex.answerNotice(l, notice, answers)
 		}
 		if notice.Kind == twophase.Ask {

@@ -13,7 +13,7 @@ const (
 	repeatStep   = 2048       // notices after which a pass goes on at the next tick
 
 	firstRepeat   = 10   // times noticePace.interval after a transaction began to wait
-	firstOverdue  = 250  // ms after its deadline, when absence begins to mean something
+	firstOverdue  = 250  // ms after its deadline or its urging, when absence begins to mean something
 	longestRepeat = 2000 // ms
 )
 
@@ -51,7 +51,7 @@ func (x *repeater) step(p host.Plane, c *clock, pace noticePace, repeat func(two
 		x.cursor, x.found = l.Keyspace, true
 		for pending := range l.Pending {
 			for _, notice := range pending.Notices {
-				if passed++; x.due(notice, pending.Since, first) {
+				if passed++; x.due(notice, pending, first) {
 					repeat(notice)
 				}
 			}
@@ -61,15 +61,17 @@ func (x *repeater) step(p host.Plane, c *clock, pace noticePace, repeat func(two
 }
 
 // due reports whether one of the times at which a notice is repeated lies between the last two passes.
-func (x *repeater) due(n twophase.Notice, since, first int64) bool {
+func (x *repeater) due(n twophase.Notice, p twophase.Pending, first int64) bool {
 	crosses := func(start, first int64) bool { return repeats(x.earlier-start, first) != repeats(x.began-start, first) }
 	switch {
-	case x.began < since-longestRepeat: // the clocks were set back
+	case x.began < p.Since-longestRepeat: // the clocks were set back
 		return x.earlier/longestRepeat != x.began/longestRepeat
 	case x.began > n.Deadline:
 		return x.earlier <= n.Deadline || crosses(n.Deadline, firstOverdue)
+	case p.Urged != 0:
+		return crosses(p.Urged, firstOverdue)
 	}
-	return n.Kind != twophase.Ask && crosses(since, first)
+	return n.Kind != twophase.Ask && crosses(p.Since, first)
 }
 
 // repeats counts the repetitions up to an age. Their intervals double up to longestRepeat.

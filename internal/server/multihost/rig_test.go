@@ -128,7 +128,7 @@ func (r *rig) reopen(saved *directory.Update) (err error) {
 		r.must(dir.Load(saved))
 	}
 	r.boots++
-	r.Node, err = Open(Options{Driver: rigDriver{r}, Log: rigDriver{r}, Signer: rigSigners[r.id], Verifier: auth.Ed25519{}, Protocol: protocol.Newest,
+	r.Node, err = Open(Options{Driver: rigDriver{r}, Log: rigDriver{r}, Signer: rigSigners[r.id], Verifier: auth.Ed25519{}, Protocol: r.founding.Policy.Protocol,
 		Founding: r.founding, Directory: dir, Plan: func(*directory.Snapshot, int64) (directory.Plan, bool) { return nil, true },
 		Fenced: func(group uint64, _ directory.Signature) error { r.fences = append(r.fences, group); return nil }},
 		Recovery{Member: r.member, Stored: slices.Sorted(maps.Keys(r.stores)),

@@ -1,6 +1,10 @@
 package twophase
 
-import "github.com/tagma-db/tagma/internal/base/codec"
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+)
 
 // Standing is what a notice means to a member of the group that serves its recipient.
 type Standing uint8
@@ -18,6 +22,8 @@ func (l *Ledger) Standing(n Notice, member Seat) Standing {
 		if peer, wanted := r.wants(n); wanted && !r.witnesses(peer, n.Kind, member).Has(member.Index) {
 			return Wanted
 		}
+	} else if l.Fences(n) {
+		return Wanted
 	} else if !l.over(n.ID) {
 		return Early
 	}
@@ -33,12 +39,17 @@ func (l *Ledger) over(id ID) bool { return l.Time > id.Deadline || l.outcome(id)
 func (l *Ledger) Answer(n Notice) (answer Notice, ok bool) {
 	answer.Link = n.Reverse()
 	switch r := l.record(n.ID); {
-	case n.Kind == Finished || n.Kind == Abort: // their senders wait for nothing
+	case n.Kind.Plain() == Finished || n.Kind == Abort || n.Kind == Stalled: // their senders wait for nothing
+	case r != nil && r.stage == collecting:
+		answer.Kind = Stalled
+		ok = l.Fair && n.Kind.ToCoordinator() && (r.urged != 0 || l.Time > n.Deadline) && !slices.Contains(r.awaited(), n.From)
 	case r != nil:
 		answer.Kind = r.says()
-		ok = r.stage == voting && n.Kind == Ask || r.stage == announcing && n.Kind.ToCoordinator()
+		ok = r.stage == voting && n.Kind.Plain() == Ask || r.stage == announcing && n.Kind.ToCoordinator()
 	case n.Kind.ToCoordinator():
 		answer.Kind, ok = l.outcome(n.ID).decision(), l.over(n.ID)
+	case n.Kind == Fence:
+		answer.Kind, ok = Fenced, l.over(n.ID)
 	default:
 		answer.Kind, ok = Finished, l.over(n.ID)
 	}
@@ -48,6 +59,7 @@ func (l *Ledger) Answer(n Notice) (answer Notice, ok bool) {
 // Pending is an open transaction of a keyspace.
 type Pending struct {
 	Since   int64    // the clocks when it began to wait
+	Urged   int64    // the clocks when somebody lost patience with it, or 0
 	Locked  bool     // it holds locks here
 	Notices []Notice // to the keyspaces that it waits for; at least one
 }
@@ -57,11 +69,9 @@ func (l *Ledger) Pending(yield func(Pending) bool) {
 	l.Rows.Scan([]byte{rowRecord}, []byte{rowRecord + 1}, func(key, value []byte) bool {
 		r := record{id: idOf(key)}
 		codec.MustDecode(value, &r)
-		p := Pending{Since: r.since, Locked: r.stage != announcing}
-		for i, peer := range r.peers {
-			if !r.heard.Has(i) {
-				p.Notices = append(p.Notices, Notice{Link{r.id, l.Keyspace, peer}, r.says()})
-			}
+		p := Pending{Since: r.since, Urged: r.urged, Locked: r.stage != announcing}
+		for _, peer := range r.awaited() {
+			p.Notices = append(p.Notices, Notice{Link{r.id, l.Keyspace, peer}, r.says()})
 		}
 		return yield(p)
 	})

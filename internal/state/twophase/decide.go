@@ -19,9 +19,13 @@ func (l *Ledger) Witness(n Notice, by Seat) {
 	}
 }
 
-// Deliver applies a notice of a keyspace that the same group serves, which needs no witnesses.
-// It reports whether the notice has had an effect.
+// Deliver applies a notice of a keyspace that the same group serves, which needs no witnesses, or
+// one that Fences and whose witnesses the group has counted. It reports whether that has had an effect.
 func (l *Ledger) Deliver(n Notice) bool {
+	if l.Fences(n) {
+		l.fence(n)
+		return true
+	}
 	r := l.record(n.ID)
 	if r == nil {
 		return false
@@ -35,14 +39,19 @@ func (l *Ledger) Deliver(n Notice) bool {
 
 func (l *Ledger) deliver(r *record, peer int, kind Kind) {
 	switch {
+	case kind == Stalled:
+		l.excuse(r)
 	case r.stage == voting:
 		l.resolve(r, kind.outcome())
 	case r.stage == announcing:
 		l.finish(r, peer)
-	case kind == Finished: // it has missed the deadline
+	case kind.Plain() == Finished: // it has missed the deadline, or was fenced
 		l.abort(r)
 	default:
-		l.count(r, peer, kind == VoteThen)
+		l.count(r, peer, kind.Plain() == VoteThen)
+		if kind.Urgent() {
+			l.urge(r)
+		}
 	}
 }
 
@@ -94,7 +103,7 @@ func (l *Ledger) finish(r *record, peer int) {
 // release applies the branch that an outcome names, and ends the part's locks.
 func (l *Ledger) release(r *record, o Outcome) {
 	p, size := l.takePart(r.id)
-	l.unpin(p.Leases)
+	l.unpin(p.Leases, r.id)
 	writes := p.Else
 	if o == CommittedThen {
 		writes = p.Then
@@ -102,6 +111,12 @@ func (l *Ledger) release(r *record, o Outcome) {
 	if o != Aborted && len(writes) > 0 && p.generation == l.generation {
 		l.Apply(writes)
 	}
-	l.unlock(p.Keys)
+	l.unlock(p.Keys, r.id)
+	if r.overdue {
+		l.countOverdue(r, -1)
+	} else if o == Aborted && r.urged != 0 {
+		l.openQueue().penalize(r.owner, footprintOf(p.Keys), l.Present)
+	}
 	l.account(p.client, size, -1)
+	r.waitState = waitState{}
 }

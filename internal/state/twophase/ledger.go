@@ -21,6 +21,9 @@ import (
 //	0xe6 | client 32            its prepared parts 8
 //	0xe7 | deadline 8 | hash 32 the rest of a storedPart that exceeds maxPartRow
 //	0xe8 | lease 8              pin
+//	0xe9 | deadline 8 | hash 32 fence, until the deadline: the client 32 if it has cancelled, or nothing
+//	0xea | client 32            the fences that it has left by Cancel 8
+//	0xeb                        queue
 const (
 	rowHead      = 0xe0
 	rowRecord    = 0xe1
@@ -31,6 +34,9 @@ const (
 	rowClient    = 0xe6
 	rowPartRest  = 0xe7
 	rowPin       = 0xe8
+	rowFence     = 0xe9
+	rowCancels   = 0xea
+	rowQueue     = 0xeb
 
 	// maxPartRow lets a row fit the one frame in which a state transfer or a backup fetches it. A
 	// storedPart repeats its keys, so it can be twice as long as the longest operation.
@@ -71,6 +77,7 @@ type Env struct {
 	Time     int64 // machine.Call.Time of the last slot that began; it never goes back [I14]
 	Present  int64 // the time of that batch itself, which goes on after the clocks were set back
 	Held     bool  // a split or a backup waits for the locks to end, so no part is accepted
+	Fair     bool  // the group has protocol.FairLocks
 
 	// Only a ledger that is changed needs these.
 	Counts *Counts
@@ -85,6 +92,8 @@ type Ledger struct {
 	stored   []byte // the head's row as it was loaded
 	waited   bool
 	accepted bool
+	queue    *queue          // nil until openQueue
+	urged    map[holder]bool // since Open; at most one for each part
 }
 
 type head struct {
@@ -96,6 +105,11 @@ type head struct {
 	waiting        reservations
 	pause, drain   pause
 	spare          codec.Spare
+
+	// From protocol 4 on.
+	outage
+	fences            int64 // their rows
+	queued, penalized bool  // the queue has a row, and penalties in it
 }
 
 func (h *head) Code(c *codec.Coder) {
@@ -105,6 +119,11 @@ func (h *head) Code(c *codec.Coder) {
 	h.pause.Code(c)
 	h.drain.Code(c)
 	h.spare.Code(c)
+	if c.Optional(h.reviewed != 0 || h.fences > 0 || h.queued) {
+		h.outage.Code(c)
+		codec.Numbers(c, &h.fences)
+		c.Bools(&h.queued, &h.penalized)
+	}
 }
 
 // Open reads a keyspace's ledger, which may be empty.
@@ -128,6 +147,7 @@ func (l *Ledger) Agenda() Agenda { return Agenda{l.expiry, l.open > 0} }
 
 // Save ends a slot.
 func (l *Ledger) Save() {
+	l.saveQueue()
 	switch raw := codec.Encode(&l.head); {
 	case l.Agenda() != Agenda{}:
 		if !bytes.Equal(raw, l.stored) {
@@ -173,6 +193,10 @@ func (l *Ledger) Expire() {
 	for _, key := range expired {
 		l.Rows.Delete(key)
 	}
+	l.expireFences()
+	if l.queued {
+		l.openQueue() // Save keeps what is left of it
+	}
 	l.keepPauses()
 }
 
@@ -216,6 +240,8 @@ func (l *Ledger) takePart(id ID) (p storedPart, size int) {
 func (l *Ledger) outcome(id ID) Outcome {
 	if raw, ok := l.Rows.Get(id.key(rowOutcome)); ok {
 		return Outcome(raw[0])
+	} else if fenced, _ := l.readFence(id); fenced {
+		return Aborted
 	}
 	return Unknown
 }
@@ -234,8 +260,11 @@ func (l *Ledger) close(r *record, o Outcome) {
 
 func clientKey(client [32]byte) []byte { return append([]byte{rowClient}, client[:]...) }
 
-func (l *Ledger) preparedBy(client [32]byte) int64 {
-	if raw, ok := l.Rows.Get(clientKey(client)); ok {
+func (l *Ledger) preparedBy(client [32]byte) int64 { return l.counter(clientKey(client)) }
+
+// counter reads a row that addTo keeps.
+func (l *Ledger) counter(key []byte) int64 {
+	if raw, ok := l.Rows.Get(key); ok {
 		return int64(binary.BigEndian.Uint64(raw))
 	}
 	return 0
@@ -244,9 +273,13 @@ func (l *Ledger) preparedBy(client [32]byte) int64 {
 // account adds a stored part of some size to the counts, or with sign -1 removes it.
 func (l *Ledger) account(client [32]byte, size int, sign int64) {
 	l.prepared, l.bytes = l.prepared+sign, l.bytes+sign*int64(size)
-	if count := l.preparedBy(client) + sign; count > 0 {
-		l.Rows.Set(clientKey(client), binary.BigEndian.AppendUint64(nil, uint64(count)))
+	l.addTo(clientKey(client), sign)
+}
+
+func (l *Ledger) addTo(key []byte, delta int64) {
+	if count := l.counter(key) + delta; count > 0 {
+		l.Rows.Set(key, binary.BigEndian.AppendUint64(nil, uint64(count)))
 	} else {
-		l.Rows.Delete(clientKey(client))
+		l.Rows.Delete(key)
 	}
 }

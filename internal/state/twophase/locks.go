@@ -15,9 +15,15 @@ type lockCounts struct{ writes, reads int64 }
 type lock struct {
 	holders  int64
 	deadline int64 // the latest among all that have held it
+	parts    holders
 }
 
-func (k *lock) Code(c *codec.Coder) { codec.Numbers(c, &k.holders, &k.deadline) }
+func (k *lock) Code(c *codec.Coder) {
+	codec.Numbers(c, &k.holders, &k.deadline)
+	if c.Optional(len(k.parts) > 0) {
+		k.parts.Code(c)
+	}
+}
 
 // kind returns the row and the count of write locks or of read locks.
 func (l *Ledger) kind(write bool) (row byte, count *int64) {
@@ -40,22 +46,22 @@ func (l *Ledger) readLock(write bool, key []byte) (k lock) {
 	return k
 }
 
-func (l *Ledger) lock(keys []Key, deadline int64) {
+func (l *Ledger) lock(keys []Key, id ID) {
 	for _, key := range keys {
 		row, count := l.kind(key.Write)
 		k := l.readLock(key.Write, key.Name)
 		if k.holders == 0 {
 			*count++
 		}
-		l.Rows.Set(lockKey(row, key.Name), codec.Encode(&lock{k.holders + 1, max(k.deadline, deadline)}))
+		l.Rows.Set(lockKey(row, key.Name), codec.Encode(&lock{k.holders + 1, max(k.deadline, id.Deadline), l.withHolder(k.parts, id)}))
 	}
 }
 
-func (l *Ledger) unlock(keys []Key) {
+func (l *Ledger) unlock(keys []Key, id ID) {
 	for _, key := range keys {
 		row, count := l.kind(key.Write)
 		if k := l.readLock(key.Write, key.Name); k.holders > 1 {
-			l.Rows.Set(lockKey(row, key.Name), codec.Encode(&lock{k.holders - 1, k.deadline}))
+			l.Rows.Set(lockKey(row, key.Name), codec.Encode(&lock{k.holders - 1, k.deadline, k.parts.without(id)}))
 		} else {
 			*count--
 			l.Rows.Delete(lockKey(row, key.Name))

@@ -13,6 +13,8 @@ const (
 	MaxParts          = 32     // keyspaces of one transaction
 	MaxPrepared       = 1024   // parts that hold locks in one keyspace
 	MaxClientPrepared = 256    // of those, by one client key
+	MaxOverdue        = 4096   // further parts in one keyspace, which wait for a lost group
+	MaxClientCancels  = 2048   // of transactions that a keyspace has not seen, by one client key, until their deadlines
 	Window            = 10_000 // before its deadline, in which a transaction can be prepared
 	Retention         = 60_000 // after its deadline, for which its outcome is kept
 

@@ -5,7 +5,7 @@ import "github.com/tagma-db/tagma/internal/base/codec"
 // Kind is what a Notice says.
 type Kind uint8
 
-// The kinds. The first three go from a participant to the coordinator, and the others back.
+// The kinds. The first three go from a participant to the coordinator, and the next four back.
 const (
 	VoteThen Kind = iota // the part is prepared, and its compares hold
 	VoteElse             // the part is prepared, and they do not
@@ -16,11 +16,36 @@ const (
 	Abort
 	Ask // the coordinator lacks the participant's vote; it is no fact, and changes nothing
 
+	// From protocol 4 on.
+	UrgeThen // VoteThen, and somebody waits for the part's locks
+	UrgeElse // likewise, VoteElse
+	Fence    // Ask, and the participant is to refuse its part unless it has it
+	Fenced   // Finished, in answer to Fence
+	Stalled  // the coordinator has counted the participant's vote, and has had to wait for another
+
 	kinds
 )
 
 // ToCoordinator reports whether a participant sends this kind.
-func (k Kind) ToCoordinator() bool { return k <= Finished }
+func (k Kind) ToCoordinator() bool { return k.Plain() <= Finished }
+
+// Urgent reports whether a kind makes a keyspace fence a part that it has not seen.
+func (k Kind) Urgent() bool { return k == UrgeThen || k == UrgeElse || k == Fence }
+
+// Plain returns what a kind means to a group that has yet to enable protocol 4.
+func (k Kind) Plain() Kind {
+	switch k {
+	case UrgeThen:
+		return VoteThen
+	case UrgeElse:
+		return VoteElse
+	case Fenced:
+		return Finished
+	case Fence, Stalled:
+		return Ask
+	}
+	return k
+}
 
 // Link is one direction between two keyspaces of a transaction.
 type Link struct {

@@ -14,11 +14,15 @@ type pin struct {
 	holders  int64
 	deadline int64  // the latest among all that have held it
 	resume   []byte // for Machine.CommitPart when the last holder leaves; may be empty
+	parts    holders
 }
 
 func (p *pin) Code(c *codec.Coder) {
 	codec.Numbers(c, &p.holders, &p.deadline)
 	c.Bytes(&p.resume, wire.MaxFrame)
+	if c.Optional(len(p.parts) > 0) {
+		p.parts.Code(c)
+	}
 }
 
 func pinKey(lease int64) []byte { return binary.BigEndian.AppendUint64([]byte{rowPin}, uint64(lease)) }
@@ -33,17 +37,18 @@ func (l *Ledger) readPin(lease int64) (p pin) {
 	return p
 }
 
-func (l *Ledger) pin(leases []int64, deadline int64) {
+func (l *Ledger) pin(leases []int64, id ID) {
 	for _, lease := range leases {
 		p := l.readPin(lease)
-		p.holders, p.deadline = p.holders+1, max(p.deadline, deadline)
+		p.holders, p.deadline, p.parts = p.holders+1, max(p.deadline, id.Deadline), l.withHolder(p.parts, id)
 		l.Rows.Set(pinKey(lease), codec.Encode(&p))
 	}
 }
 
-func (l *Ledger) unpin(leases []int64) {
+func (l *Ledger) unpin(leases []int64, id ID) {
 	for _, lease := range leases {
 		p := l.readPin(lease)
+		p.parts = p.parts.without(id)
 		if p.holders--; p.holders > 0 {
 			l.Rows.Set(pinKey(lease), codec.Encode(&p))
 			continue
@@ -80,6 +85,7 @@ func (l *Ledger) AdmitLease(lease int64) bool {
 	if l.Time <= p.deadline+Window {
 		l.waiting.add(c, l.Present)
 	}
+	l.UrgePins(lease)
 	l.waited = true
 	return false
 }

@@ -16,6 +16,8 @@ const (
 	OutsideWindow         // its deadline has passed, or is too far ahead
 	TooMany               // see MaxPrepared and MaxClientPrepared
 	Conflict              // it met a lock, a waiting operation, a pause or a hold
+	Late                  // a waiter has had it fenced
+	Unanswered            // see Ledger.SilentIn
 )
 
 // inWindow reports whether a transaction may get a record now. After the deadline it may not,
@@ -28,16 +30,22 @@ func (l *Ledger) inWindow(id ID) bool {
 // Refuses judges a part that a client has signed. It must precede Prepare.
 func (l *Ledger) Refuses(m *Manifest, signer [32]byte, part wire.Digest, keys []Key) Refusal {
 	id, at := m.ID(), m.Index(l.Keyspace)
-	switch {
+	l.review()
+	switch fenced, cancelled := l.readFence(id); {
 	case signer != m.Client || at < 0 || m.Parts[at].Digest != part:
 		return NotInManifest
 	case !l.inWindow(id):
 		return OutsideWindow
+	case fenced && !cancelled:
+		return Late
 	case l.record(id) != nil || l.outcome(id) != Unknown:
 		return Repeated
-	case l.prepared >= MaxPrepared || l.preparedBy(signer) >= MaxClientPrepared:
+	case l.SilentIn(m) != "":
+		return Unanswered
+	case l.prepared-l.overdue >= MaxPrepared || l.preparedBy(signer) >= MaxClientPrepared:
 		return TooMany
 	case l.Held || l.Paused() || l.drain.left(l.Present) > 0 || l.conflicts(keys):
+		l.urgeBlockers(keys)
 		l.Counts.Conflicts++
 		return Conflict
 	}
@@ -51,11 +59,15 @@ func (l *Ledger) Prepare(m *Manifest, p Part, holds bool) {
 	if r.peers[0] == l.Keyspace {
 		r.stage, r.peers = collecting, m.participants()
 	}
+	if l.Fair {
+		r.client, r.owner = m.Client, p.Caller.Owner
+		l.Leave(p.Caller)
+	}
 	raw := codec.Encode(&storedPart{Part: p, client: m.Client, generation: l.generation})
 	l.storePart(r.id, raw)
 	l.account(m.Client, len(raw), 1)
-	l.lock(p.Keys, r.id.Deadline)
-	l.pin(p.Leases, r.id.Deadline)
+	l.lock(p.Keys, r.id)
+	l.pin(p.Leases, r.id)
 	l.open++
 	l.accepted = true
 	l.write(r)
@@ -86,7 +98,14 @@ func (l *Ledger) Cancel(m *Manifest, signer [32]byte) (o Outcome, allowed bool) 
 	case o != Unknown:
 		return o, true
 	case l.inWindow(id): // its own part may still arrive
-		l.keepOutcome(id, Aborted)
+		switch {
+		case !l.Fair:
+			l.keepOutcome(id, Aborted)
+		case l.counter(cancelsKey(signer[:])) >= MaxClientCancels:
+			return Unknown, true
+		default:
+			l.storeFence(id, signer[:])
+		}
 		l.Counts.Aborts++
 		l.tell(id, m.participants(), Abort)
 		return Aborted, true

@@ -28,8 +28,22 @@ type record struct {
 	heard quorum.Set // the peers whose notice has been applied in this stage
 
 	group, epoch uint64  // in which the tallies were made
-	tallies      []tally // at most three for each peer
+	tallies      []tally // at most maxTallies for each peer
 	spare        codec.Spare
+
+	waitState
+}
+
+// maxTallies is the number of kinds that go in one direction.
+const maxTallies = 6
+
+// waitState is the rest of a record from protocol 4 on, while its part holds locks.
+type waitState struct {
+	client  [32]byte // zero if the part was prepared earlier
+	owner   Owner
+	urged   int64 // the clocks at Ledger.urge, or 0
+	excused bool  // see Ledger.excuse
+	overdue bool  // it counts against MaxOverdue
 }
 
 // tally is the members that have stated one notice.
@@ -46,40 +60,59 @@ func (r *record) Code(c *codec.Coder) {
 	codec.List(c, &r.peers, MaxParts-1, codeKeyspace)
 	codec.Numbers(c, &r.heard)
 	codec.Numbers(c, &r.group, &r.epoch)
-	codec.List(c, &r.tallies, 3*MaxParts, func(t *tally, c *codec.Coder) {
+	codec.List(c, &r.tallies, maxTallies*MaxParts, func(t *tally, c *codec.Coder) {
 		codec.Enum(c, &t.peer, MaxParts)
 		codec.Enum(c, &t.kind, kinds)
 		codec.Numbers(c, &t.seats)
 	})
 	r.spare.Code(c)
+	if c.Optional(r.waitState != waitState{}) {
+		codec.Hash(&r.client, c)
+		codec.Numbers(c, &r.owner)
+		codec.Numbers(c, &r.urged)
+		c.Bools(&r.excused, &r.overdue)
+	}
+}
+
+// awaited returns the peers that have not been heard in this stage.
+func (r *record) awaited() (peers []string) {
+	for i, peer := range r.peers {
+		if !r.heard.Has(i) {
+			peers = append(peers, peer)
+		}
+	}
+	return peers
 }
 
 // wants returns the peer that sent a notice, and whether the notice would change the record.
 func (r *record) wants(n Notice) (peer int, wanted bool) {
 	peer = slices.Index(r.peers, n.From)
-	if peer < 0 || r.heard.Has(peer) {
+	switch {
+	case peer < 0:
 		return peer, false
+	case r.stage == voting:
+		return peer, n.Kind == CommitThen || n.Kind == CommitElse || n.Kind == Abort || n.Kind == Stalled && !r.excused
+	case r.stage == collecting:
+		return peer, n.Kind.ToCoordinator() && (!r.heard.Has(peer) || n.Kind.Urgent() && r.urged == 0)
 	}
-	switch r.stage {
-	case voting:
-		return peer, !n.Kind.ToCoordinator() && n.Kind != Ask
-	case collecting:
-		return peer, n.Kind.ToCoordinator()
-	}
-	return peer, n.Kind == Finished
+	return peer, n.Kind == Finished && !r.heard.Has(peer)
 }
 
 // says returns what the keyspace tells the peers that it waits for.
 func (r *record) says() Kind {
+	kind := UrgeElse
 	switch {
 	case r.stage == collecting:
-		return Ask
+		kind = Fence
 	case r.stage == announcing:
 		return committed(r.holds).decision()
 	case r.holds:
-		return VoteThen
+		kind = UrgeThen
 	}
-	return VoteElse
+	if r.urged == 0 {
+		return kind.Plain()
+	}
+	return kind
 }
 
 // Seat is a member of a group in one epoch.
@@ -120,6 +153,7 @@ type Part struct {
 	Keys       []Key   // all different
 	Then, Else []byte  // the writes of each branch, for Machine.CommitPart; empty: none
 	Leases     []int64 // of the keys, all different; the part pins them
+	Caller     Caller  // not stored with the part
 }
 
 // storedPart is a row of its own, so that statements do not rewrite it.

@@ -1,0 +1,201 @@
+package twophase
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+)
+
+// Times are milliseconds.
+const (
+	// PlaceTime is how long a place in the queue lasts after its last request.
+	PlaceTime = 1000
+	// TurnTime is how long a place may be the first for its keys.
+	TurnTime = 3000
+
+	foreignWait = 2000 // after which a place passes those of other owners, whatever they do
+	passTime    = 250  // for which the first place lets writers pass that cannot queue
+
+	maxPlaces, maxOwnerPlaces = 256, 128
+	maxQueuedKeys             = 4096 // of all places, which bounds the row that each request rewrites
+)
+
+// Owner stands for a client key and a user.
+type Owner uint64
+
+// OwnerOf returns the Owner of what a client key does for a user, whose name may be empty.
+func OwnerOf(client [32]byte, user string) Owner { return Owner(shortHash(append(client[:], user...))) }
+
+// Caller identifies all attempts of one transaction.
+type Caller struct {
+	Owner  Owner
+	Ticket uint64 // 0: its client does not know the queue
+}
+
+// place is a Caller that waits for keys. It holds no part and no lock, and only makes the keyspace
+// refuse other parts. No outcome therefore depends on it.
+type place struct {
+	Caller
+	keys                 footprint
+	joined, asked, first int64 // the clocks at its first and last request, and since when nobody is ahead, or 0
+}
+
+// queue decides who gets contended keys next. It is a row of its own, which reads do not load.
+type queue struct {
+	places    []place   // oldest first; at most maxPlaces
+	penalties []penalty // oldest first; at most maxPenalties
+}
+
+func (q *queue) Code(c *codec.Coder) {
+	codec.List(c, &q.places, maxPlaces, func(p *place, c *codec.Coder) {
+		codec.Numbers(c, &p.Owner)
+		codec.Numbers(c, &p.Ticket)
+		codec.Numbers(c, &p.joined, &p.asked, &p.first)
+		p.keys.Code(c)
+	})
+	codec.List(c, &q.penalties, maxPenalties, (*penalty).Code)
+}
+
+func (q *queue) index(c Caller) int {
+	return slices.IndexFunc(q.places, func(p place) bool { return p.Caller == c })
+}
+
+// fits reports whether there is room for a place, in addition to the others.
+func (q *queue) fits(p *place) bool {
+	places, keys, own, ownKeys := 1, len(p.keys), 1, len(p.keys)
+	for _, other := range q.places {
+		if other.Caller == p.Caller {
+			continue
+		}
+		places, keys = places+1, keys+len(other.keys)
+		if other.Owner == p.Owner {
+			own, ownKeys = own+1, ownKeys+len(other.keys)
+		}
+	}
+	return places <= maxPlaces && own <= maxOwnerPlaces && keys <= maxQueuedKeys && ownKeys <= maxQueuedKeys/2
+}
+
+// hasQueue reports whether there may be places or penalties.
+func (l *Ledger) hasQueue() bool { return l.queued || l.queue != nil }
+
+// openQueue returns the queue without what has expired.
+func (l *Ledger) openQueue() *queue {
+	if l.queue != nil {
+		return l.queue
+	}
+	q := new(queue)
+	l.queue = q
+	if raw, ok := l.Rows.Get([]byte{rowQueue}); ok {
+		codec.MustDecode(raw, q)
+	}
+	q.penalties = slices.DeleteFunc(q.penalties, func(p penalty) bool { return l.elapsed(p.began, penaltyTime) })
+	q.places = slices.DeleteFunc(q.places, func(p place) bool {
+		lapsed := l.elapsed(p.asked, PlaceTime) || p.first != 0 && l.elapsed(p.first, TurnTime)
+		if lapsed && p.first != 0 {
+			q.penalize(p.Owner, p.keys, l.Present)
+		}
+		return lapsed
+	})
+	return q
+}
+
+func (l *Ledger) saveQueue() {
+	q := l.queue
+	if q == nil {
+		return
+	}
+	l.queued, l.penalized = len(q.places)+len(q.penalties) > 0, len(q.penalties) > 0
+	if !l.queued {
+		l.Rows.Delete([]byte{rowQueue})
+		return
+	}
+	l.Rows.Set([]byte{rowQueue}, codec.Encode(q))
+	l.expireBy(l.Time + penaltyTime)
+}
+
+// placeOf returns a caller's place with the keys that it wants now, and its index. That is -1 for a new one.
+func (l *Ledger) placeOf(c Caller, keys []Key) (p place, at int) {
+	q := l.openQueue()
+	p, at = place{Caller: c, joined: l.Present}, q.index(c)
+	if at >= 0 {
+		p = q.places[at]
+	}
+	p.keys, p.asked = footprintOf(keys), l.Present
+	return p, at
+}
+
+// ahead returns the places that must be served before one.
+func (l *Ledger) ahead(p *place) (list []place) {
+	for _, other := range l.openQueue().places {
+		if other.Caller == p.Caller {
+			break
+		}
+		passes := other.Owner != p.Owner && l.elapsed(p.joined, foreignWait)
+		if !passes && other.keys.excludes(p.keys) && !l.yields(&other, true) {
+			list = append(list, other)
+		}
+	}
+	return list
+}
+
+// Queue takes or renews a place. It reports whether the keys are free and kept for the caller's
+// next part, and otherwise how many places are ahead.
+func (l *Ledger) Queue(c Caller, keys []Key) (turn bool, ahead int) {
+	p, at := l.placeOf(c, keys)
+	q := l.openQueue()
+	q.want(c.Owner, p.keys, l.Present)
+	l.urgeBlockers(keys)
+	ahead = len(l.ahead(&p))
+	first := ahead == 0 && !l.yields(&p, true)
+	if first && p.first == 0 {
+		p.first = l.Present
+	}
+	switch {
+	case !q.fits(&p) || l.stuck(keys):
+		l.Leave(c)
+	case at < 0:
+		q.places = append(q.places, p)
+	default:
+		q.places[at] = p
+	}
+	turn = first && !l.conflicts(keys)
+	if !turn {
+		l.Counts.Waits++
+	}
+	return turn, ahead
+}
+
+// stuck reports whether one of some keys probably waits for a lost group. A place would then keep
+// others from the rest in vain.
+func (l *Ledger) stuck(keys []Key) bool {
+	return slices.ContainsFunc(keys, func(k Key) bool {
+		list := l.blockers(k)
+		return len(list) > 0 && l.elapsed(list[0].since, Patience+overdueAfter)
+	})
+}
+
+// Leave gives up a caller's place, if it has one.
+func (l *Ledger) Leave(c Caller) {
+	if l.hasQueue() {
+		q := l.openQueue()
+		q.places = slices.DeleteFunc(q.places, func(p place) bool { return p.Caller == c })
+	}
+}
+
+// OutOfTurn reports whether a part must be refused because others come first. It follows Refuses.
+func (l *Ledger) OutOfTurn(c Caller, keys []Key) bool {
+	if !l.hasQueue() {
+		return false
+	}
+	p, at := l.placeOf(c, keys)
+	l.openQueue().contest(c.Owner, p.keys, l.Present)
+	ahead := l.ahead(&p)
+	if c.Ticket == 0 && slices.ContainsFunc(keys, func(k Key) bool { return k.Write }) { // a busy queue would starve it
+		ahead = slices.DeleteFunc(ahead, func(other place) bool { return other.first == 0 || !l.elapsed(other.first, passTime) })
+	}
+	refused := len(ahead) > 0 || l.yields(&p, at >= 0)
+	if refused {
+		l.Counts.Conflicts++
+	}
+	return refused
+}

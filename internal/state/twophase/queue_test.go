@@ -1,0 +1,102 @@
+package twophase
+
+import "testing"
+
+func (k *keyspace) requirePlace(c Caller, wantTurn bool, wantAhead int, keys ...Key) {
+	k.t.Helper()
+	if turn, ahead := k.Queue(c, keys); turn != wantTurn || ahead != wantAhead {
+		k.t.Fatalf("at %d, %v has its turn: %t, and %d ahead; want %t and %d", k.Present-start, c, turn, ahead, wantTurn, wantAhead)
+	}
+	k.at(k.Present)
+}
+
+func (k *keyspace) requirePasses(c Caller, want bool, keys ...Key) {
+	k.t.Helper()
+	if k.OutOfTurn(c, keys) == want {
+		k.t.Fatalf("at %d, the part of %v passes: %t", k.Present-start, c, !want)
+	}
+}
+
+func TestQueueServesInOrder(t *testing.T) {
+	all := newNetwork(t, "a", "b")
+	k, writer, reader, other, released := all["a"], Caller{1, 1}, Caller{1, 2}, Caller{2, 1}, Caller{Owner: 3}
+	k.prepare(Accepted, manifest(1, "a", "b"), true, reads("k"))
+	k.requirePlace(writer, false, 0, writes("k"))
+	k.requirePlace(reader, false, 1, reads("k"))
+	k.requirePlace(other, false, 1, reads("k"))
+	k.requirePasses(reader, false, reads("k"))
+	k.requirePasses(released, false, reads("k"))
+	k.requirePasses(Caller{4, 1}, false, writes("k"))
+	k.requirePasses(Caller{4, 1}, true, writes("free"))
+	k.requirePasses(released, true, writes("k"))
+	k.at(start + passTime)
+	k.requirePasses(released, false, writes("k"))
+
+	k.Cancel(manifest(1, "a", "b"), alice)
+	k.requirePlace(writer, true, 0, writes("k"))
+	k.requirePasses(writer, true, writes("k"))
+	k.Prepare(manifest(2, "a", "b"), Part{Keys: []Key{writes("k")}, Caller: writer}, true)
+	k.requirePlace(other, false, 0, reads("k"))
+	k.Cancel(manifest(2, "a", "b"), alice)
+	k.requirePlace(other, true, 0, reads("k"))
+	k.requirePlace(reader, true, 0, reads("k"))
+	k.Leave(reader)
+	k.requirePlace(writer, false, 1, writes("k"))
+	k.at(k.Present + PlaceTime)
+	k.requirePlace(writer, true, 0, writes("k"))
+	all.requireNoRowsInTheEnd()
+}
+
+func TestQueueCannotBeHeldOrFilled(t *testing.T) {
+	k := newNetwork(t, "a")["a"]
+	for age := int64(0); age <= foreignWait; age += PlaceTime / 2 {
+		k.at(start + age)
+		for ticket := range uint64(2 * maxPlaces) {
+			k.Queue(Caller{1, 1 + ticket}, []Key{reads("k")})
+		}
+		if age < foreignWait {
+			k.requirePlace(Caller{2, 1}, false, maxOwnerPlaces, writes("k"))
+		}
+	}
+	k.requirePlace(Caller{2, 1}, true, 0, writes("k"))
+
+	k = newNetwork(t, "a")["a"]
+	for age := int64(0); age <= TurnTime; age += PlaceTime / 2 {
+		k.at(start + age)
+		k.Queue(Caller{1, 1}, []Key{writes("k")})
+		if turn, _ := k.Queue(Caller{1, 2}, []Key{writes("k")}); turn != (age == TurnTime) {
+			t.Errorf("after %d ms, the second place has its turn: %t", age, turn)
+		}
+	}
+}
+
+func TestQueueKeepsNoKeysForOneThatWaitsForALostGroup(t *testing.T) {
+	k := newNetwork(t, "a")["a"]
+	k.prepare(Accepted, manifest(1, "lost", "a"), true, writes("stuck"))
+	k.at(start + Patience + overdueAfter)
+	k.requirePlace(Caller{1, 1}, false, 0, writes("stuck"), writes("k"))
+	k.requirePasses(Caller{1, 2}, true, writes("k"))
+}
+
+func TestQueuePutsAnAbandonerLastWhileOthersWantItsKeys(t *testing.T) {
+	const fenced = start + Patience
+	abandoner := Caller{1, 1}
+	for _, user := range []Owner{0, 1, 2} { // nobody, the abandoner's own owner, and another
+		all := newNetwork(t, "a", "b")
+		k := all["a"]
+		k.Prepare(manifest(1, "a", "b"), Part{Keys: []Key{reads("k")}, Caller: abandoner}, true)
+		all.at(fenced)
+		k.UrgeHolders(writing("k"))
+		all.at(fenced)
+		for _, age := range []int64{wantedFor, penaltyTime} {
+			if k.at(fenced + age); user != 0 && k.Penalizes() {
+				k.Want(user, writing("k"))
+			}
+			k.requirePasses(abandoner, true, writes("free"))
+			k.requirePasses(abandoner, user == 0 || age == penaltyTime, reads("k"))
+			k.requirePlace(abandoner, user != 2 || age == penaltyTime, 0, reads("k"))
+			k.requirePasses(Caller{2, 1}, age < penaltyTime, writes("k"))
+			k.Leave(abandoner)
+		}
+	}
+}
