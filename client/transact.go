@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
@@ -56,7 +57,7 @@ func (p *Part) holder(key []byte) *Client {
 //   - needs a client key that may write, even if it only reads;
 //   - may report revision 0 for a pair that it has itself written.
 //
-// It is retried with back-off while it meets other transactions, a snapshot or a split. When the
+// It waits its turn behind other transactions, and is retried after a snapshot or a split. When the
 // deadline of ctx or else the client's timeout is near, it fails with [ErrConflict].
 //
 // If a keyspace does not answer in time, Transact aborts the transaction. That can take 1 s beyond
@@ -98,6 +99,8 @@ type transaction struct {
 	// yields makes it fail with kv.CodeConflict instead of retrying, for a caller whose compares
 	// the other transaction has probably made false.
 	yields bool
+	// turns is set by a caller that takes them itself, because they outlast the transaction.
+	turns *turns
 }
 
 // result is run for the single part of a table.
@@ -114,10 +117,21 @@ func (x transaction) run(ctx context.Context) ([]kv.TxnReply, error) {
 	if err := x.check(ctx); err != nil {
 		return nil, err
 	}
+	waits := x.turns == nil
+	if waits {
+		x.turns = newTurns(x.parts[0].client, retry)
+		defer x.turns.end(ctx)
+	}
 	for restarted := false; ; {
 		p, err := newPlan(x)
 		if err != nil {
 			return nil, err
+		}
+		if waits && len(p.shares) > 1 {
+			x.turns.awaitCallers(ctx, p.shares)
+			if !x.turns.awaitKeyspaces(ctx, p.shares) {
+				return nil, gaveUp(refusedBy(kv.CodeConflict), max(retry.attempts, 1))
+			}
 		}
 		replies, err := p.try(ctx, retry.end)
 		switch {
@@ -129,7 +143,7 @@ func (x transaction) run(ctx context.Context) ([]kv.TxnReply, error) {
 			return nil, err
 		}
 		wait := retry.wait
-		if isSplit(err) { // the client has learnt of the children, so there is nothing to wait for
+		if isSplit(err) || x.turns.replaceBackoff() { // after a split the client knows the children, and has nothing to wait for
 			wait = retry.retryAfter
 		}
 		if !wait(ctx, 0) {
@@ -199,6 +213,20 @@ func crossesRoutes(spans, reason error, cause, next string) error {
 type txnState struct {
 	limits     atomic.Pointer[kv.Limits] // nil until protocol version 3 has been seen
 	skewMillis atomic.Int64              // by which the cluster's clock is ahead of this one
+	slow       sync.Map                  // has the names of the keyspaces whose last part came late or got no answer
+	callers    callerQueue
+}
+
+// doubts reports whether a share's part will probably be refused, come late or get no answer.
+func (s *txnState) doubts(part *share) bool {
+	_, slow := s.slow.Load(part.keyspace())
+	return slow || part.c.conn.MayRefuseWrites()
+}
+
+// hasQueues reports whether the cluster is known to take tickets.
+func (s *txnState) hasQueues() bool {
+	limits := s.limits.Load()
+	return limits != nil && protocol.Has(limits.Protocol, protocol.FairLocks)
 }
 
 // limitsOf returns the cluster's limits. It asks c's keyspace unless they are known.

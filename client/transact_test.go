@@ -47,6 +47,8 @@ func TestTransactionsOnTwoGroups(t *testing.T) {
 	for name, test := range map[string]func(*twoGroups){
 		"ThenAndElse":                      (*twoGroups).thenAndElse,
 		"RepliesEqualThoseOfOneKeyspace":   (*twoGroups).repliesEqualThoseOfOneKeyspace,
+		"AbandonedLockEndsForAWaiter":      (*twoGroups).abandonedLockEndsForAWaiter,
+		"HotKeyServesEveryCaller":          (*twoGroups).hotKeyServesEveryCaller,
 		"ConflictIsRetried":                (*twoGroups).conflictIsRetried,
 		"CancelledContextLeavesNoLock":     (*twoGroups).cancelledContextLeavesNoLock,
 		"SkewedClockIsCorrected":           (*twoGroups).skewedClockIsCorrected,
@@ -231,16 +233,20 @@ func (g *twoGroups) repliesEqualThoseOfOneKeyspace() {
 // lock holds txnKey in keyspace a, like a client that has sent only one part.
 func (g *twoGroups) lock() (unlock func()) {
 	op := putTxn("never")
-	m := twophase.Manifest{Client: auth.NewSigner(g.cluster.Options.Key).Public(), Deadline: time.Now().Add(9 * time.Second).UnixMilli(),
+	m := twophase.Manifest{Client: auth.NewSigner(g.cluster.Options.Key).Public(),
 		Parts: []twophase.Member{{Keyspace: g.nameIn(0), Digest: sha256.Sum256(op.Encode())}, {Keyspace: g.nameIn(1)}}}
-	g.execute(g.a, kv.Prepare{Manifest: m.Encode(), Part: op})
+	testcluster.Await(g, func() error { // an earlier lock may have earned a penalty
+		m.Deadline = time.Now().Add(9 * time.Second).UnixMilli()
+		_, err := g.a.Execute(g.Context(), kv.Prepare{Manifest: m.Encode(), Part: op})
+		return err
+	})
 	return func() { g.execute(g.a, kv.Cancel{Manifest: m.Encode()}) }
 }
 
 // A patient caller outlasts a lock, while an impatient one gives up. If the machine is too slow
-// for the impatient one to meet the lock, the next round has a new lock and a longer timeout.
+// for the impatient one to meet the lock, the next round has a new lock. A longer timeout would end it.
 func (g *twoGroups) conflictIsRetried() {
-	parts, timeout := []client.Part{g.a.Part(putTxn("v")), g.b.Part(putTxn("v"))}, 500*time.Millisecond
+	parts, timeout := []client.Part{g.a.Part(putTxn("v")), g.b.Part(putTxn("v"))}, twophase.Patience*time.Millisecond
 	testcluster.Await(g, func() error {
 		unlock, done := g.lock(), make(chan error, 1)
 		go func() { _, err := g.c.Transact(g.Context(), parts...); done <- err }()
@@ -250,7 +256,7 @@ func (g *twoGroups) conflictIsRetried() {
 		unlock()
 		g.must(<-done)
 		g.expect("v", g.a, g.b)
-		if timeout = min(2*timeout, 4*time.Second); !errors.Is(err, client.ErrConflict) || client.Unknown(err) {
+		if !errors.Is(err, client.ErrConflict) || client.Unknown(err) {
 			return fmt.Errorf("beside a lock: %w", err)
 		}
 		return nil

@@ -27,6 +27,12 @@ const (
 // errAborted is within the Error of an attempt that was cancelled because a part had no answer in time.
 var errAborted = errors.New("the transaction was aborted")
 
+// errStale is within the Error of a part that was refused because its compares failed.
+var errStale = fmt.Errorf("its keys have changed: %w", kv.CodeConflict)
+
+// errUnanswered is within the Error of a part that was refused because it names a keyspace that does not answer.
+var errUnanswered = fmt.Errorf("a keyspace does not answer: %w", kv.CodeConflict)
+
 // attempt is one run of two-phase commit, with an ID of its own. See
 // docs/internals/protocol/transactions.md.
 type attempt struct {
@@ -39,7 +45,8 @@ type attempt struct {
 type attemptPart struct {
 	*share
 	raw      []byte
-	doubtful bool // it will probably be refused, or get no answer
+	doubtful bool // see txnState.doubts
+	ticket   uint64
 
 	sent  bool
 	reply kv.PrepareReply
@@ -50,20 +57,21 @@ type attemptPart struct {
 func (p attemptPart) mayHoldLocks() bool { return p.sent && (p.err == nil || Unknown(p.err)) }
 
 // newAttempt encodes all parts, so that none is sent if one exceeds a limit.
-func newAttempt(ctx context.Context, shares []*share) (*attempt, error) {
+func newAttempt(ctx context.Context, x *plan) (*attempt, error) {
+	shares := x.shares
 	a, c := &attempt{parts: make([]attemptPart, len(shares))}, shares[0].c
 	m := twophase.Manifest{Client: c.conn.Router.Signer.Public(), Nonce: [2]uint64{rand.Uint64(), rand.Uint64()},
 		Deadline: time.Now().Add(prepareTime).UnixMilli() + c.txns.skewMillis.Load()}
 	for i, s := range shares {
-		a.parts[i] = attemptPart{share: s, doubtful: s.c.conn.MayRefuseWrites()}
+		a.parts[i] = attemptPart{share: s, doubtful: c.txns.doubts(s), ticket: x.turns.ticket()}
 		m.Parts = append(m.Parts, twophase.Member{Keyspace: s.keyspace(), Digest: sha256.Sum256(s.op.Encode())})
 	}
-	first := a.chooseCoordinator()
+	first := a.chooseCoordinator(x.turns)
 	a.coordinator, m.Parts[0], m.Parts[first] = &a.parts[first], m.Parts[first], m.Parts[0]
 	a.manifest = m.Encode()
 	for i := range a.parts {
 		p := &a.parts[i]
-		p.raw = p.c.envelope(kv.Prepare{Manifest: a.manifest, Part: p.op}).Encode()
+		p.raw = p.c.envelope(kv.Prepare{Manifest: a.manifest, Part: p.op, Ticket: p.ticket, MustHold: x.yields}).Encode()
 		if err := c.txns.check(ctx, p.c, p.raw); err != nil {
 			return nil, err
 		}
@@ -71,8 +79,12 @@ func newAttempt(ctx context.Context, shares []*share) (*attempt, error) {
 	return a, nil
 }
 
-// chooseCoordinator picks at random, to spread the load, a part that will be able to take a Cancel.
-func (a *attempt) chooseCoordinator() int {
+// chooseCoordinator picks a part that will be able to take a Cancel. It prefers a contended one,
+// because the coordinator unlocks first, and otherwise spreads the load.
+func (a *attempt) chooseCoordinator(t *turns) int {
+	if at := slices.IndexFunc(a.parts, func(p attemptPart) bool { return !p.doubtful && t.contended[p.keyspace()] }); at >= 0 {
+		return at
+	}
 	start := rand.IntN(len(a.parts))
 	for i := range a.parts {
 		if at := (start + i) % len(a.parts); !a.parts[at].doubtful {
@@ -127,7 +139,7 @@ func (a *attempt) prepare(ctx context.Context, chosen func(*attemptPart) bool) (
 			p.sent, p.err = true, errNoAnswer
 			pending++
 			go func() {
-				reply, _, err := replyOf[kv.PrepareReply](p.c.result(ctx, &conn.Call{Op: p.raw}))
+				reply, err := p.send(ctx)
 				answers <- answer{p, reply, err}
 			}()
 		}
@@ -144,6 +156,34 @@ func (a *attempt) prepare(ctx context.Context, chosen func(*attemptPart) bool) (
 		}
 	}
 	return impatient == nil
+}
+
+// send has a part prepared, and notes which keyspace should get its part first from now on.
+func (p *attemptPart) send(ctx context.Context) (kv.PrepareReply, error) {
+	slow := &p.c.txns.slow
+	result, err := p.c.result(ctx, &conn.Call{Op: p.raw})
+	switch refusal, refused := result.Reply.(kv.RefusalReply); {
+	case refusal.Silent != "":
+		slow.Store(refusal.Silent, true)
+		err = tableError(errUnanswered, "see `tagma status`", "earlier transactions still wait for keyspace %q, which does not answer", refusal.Silent)
+	case refusal.Stale:
+		err = tableError(errStale, "try again", "a key has changed since it was read")
+	case refused:
+		slow.Store(p.keyspace(), true)
+		err = tableError(kv.CodeConflict, "try again", "it arrived late, while others waited for the transaction's locks")
+	case err == nil || isSplit(err):
+		slow.Delete(p.keyspace())
+	case Unknown(err) && timedOut(ctx):
+		slow.Store(p.keyspace(), true)
+	}
+	reply, _, err := replyOf[kv.PrepareReply](result, err)
+	return reply, err
+}
+
+// timedOut reports whether the deadline of ctx has come, within the precision of the client's timers.
+func timedOut(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ok && time.Until(deadline) < 2*tick
 }
 
 var errNoAnswer = &Error{Outcome: pbft.OutcomeUnknown, Cause: "no answer has arrived", Next: conn.UnknownAdvice}
@@ -173,6 +213,8 @@ func (p *attemptPart) refusal(ctx context.Context, late bool) error {
 	err := p.explain(ctx, p.err)
 	cause, next := advice.Split(err)
 	switch {
+	case errors.Is(err, kv.CodeMalformed) && p.ticket != 0: // the next attempt has none
+		err = errors.Join(errAborted, err)
 	case errors.Is(err, kv.CodeMalformed): // its group has yet to activate the version
 		return needsUpgrade(nil)
 	case Unknown(err):

@@ -28,6 +28,7 @@ type script struct {
 	// kv.Code or another error in place of a reply.
 	answer func(keyspace string, op kv.Op) (kv.Reply, error)
 	sent   []string // the keyspace and type of each of those, with its wrappers
+	queues bool     // answer also gets each Queue, which otherwise has its turn at once
 }
 
 // scripted runs a test in virtual time.
@@ -36,6 +37,7 @@ func scripted(t *testing.T, test func(s *script)) {
 		s := &script{model: newModel(t, protocol.Newest)}
 		s.c = standIn(t, firstKey, s.call)
 		test(s)
+		synctest.Wait() // calls leave their places in the background
 	})
 }
 
@@ -51,6 +53,9 @@ func (s *script) call(keyspace []byte, k *conn.Call) conn.Outcome {
 	}
 	if as, ok := op.(kv.As); ok {
 		op = as.Op
+	}
+	if _, ok := op.(kv.Queue); ok && !s.queues {
+		return conn.Outcome{Result: kv.Result{Revision: 1, Reply: kv.QueueReply{Turn: true}}.Encode()}
 	}
 	s.sent = append(s.sent, entry)
 	reply, err := s.answer(string(keyspace), op)

@@ -114,12 +114,13 @@ func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 	case 1:
 		return p.tryInOne(ctx)
 	}
-	a, err := newAttempt(ctx, p.shares)
+	a, err := newAttempt(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 	var replies []kv.TxnReply
 	succeeded, err := a.run(outcome.Unrecorded(ctx), end) // the parts of an aborted attempt leave nothing
+	p.turns.learn(ctx, a)
 	if err == nil {
 		if a.noteWrites(succeeded) {
 			outcome.Note(ctx, outcome.Made)

@@ -14,7 +14,7 @@ import (
 
 // Update runs a serializable read-modify-write, like etcd's STM. It calls do, and then commits the
 // writes of tx in one transaction, provided that no key which tx has read has changed. Otherwise it
-// calls do again after a back-off, so do must have no other effects. When the deadline of ctx or else
+// calls do again when its turn has come, so do must have no other effects. When the deadline of ctx or else
 // the client's timeout is near, it fails with [ErrConflict]. It never retries after an [Unknown] outcome.
 //
 // The reads of a call that is going to be repeated may be inconsistent with each other. If do returns an
@@ -36,14 +36,17 @@ func (t *Table) Update(ctx context.Context, do func(tx *Tx) error) error {
 type txStore interface {
 	Get(ctx context.Context, key []byte) (kv.KV, bool, error)
 	// tryTxn is Txn, except that it may fail with kv.CodeConflict.
-	tryTxn(ctx context.Context, op kv.Txn) (kv.Result, error)
+	tryTxn(ctx context.Context, op kv.Txn, turns *turns) (kv.Result, error)
+	Part(op kv.Txn) Part
 }
 
-func (c *Client) tryTxn(ctx context.Context, op kv.Txn) (kv.Result, error) { return c.Execute(ctx, op) }
+func (c *Client) tryTxn(ctx context.Context, op kv.Txn, _ *turns) (kv.Result, error) {
+	return c.Execute(ctx, op)
+}
 
-func (t *Table) tryTxn(ctx context.Context, op kv.Txn) (kv.Result, error) {
+func (t *Table) tryTxn(ctx context.Context, op kv.Txn, turns *turns) (kv.Result, error) {
 	if _, spans := t.layout.routeOf(op); spans != nil {
-		return transaction{parts: []Part{t.Part(op)}, spans: spans, yields: true}.result(ctx)
+		return transaction{parts: []Part{t.Part(op)}, spans: spans, yields: true, turns: turns}.result(ctx)
 	}
 	return t.Execute(ctx, op)
 }
@@ -53,6 +56,7 @@ func (t *Table) tryTxn(ctx context.Context, op kv.Txn) (kv.Result, error) {
 type Tx struct {
 	ctx     context.Context
 	store   txStore
+	turns   *turns
 	reads   map[string]kv.KV // the zero KV for a missing key
 	writes  map[string]kv.KV // the zero KV for a delete
 	err     error            // of the first read that failed
@@ -60,15 +64,27 @@ type Tx struct {
 }
 
 func update(ctx context.Context, c *Client, store txStore, do func(tx *Tx) error) error {
-	for retry, refused := newBackoff(ctx, c), 0; ; {
-		tx := &Tx{ctx: ctx, store: store, reads: map[string]kv.KV{}, writes: map[string]kv.KV{}}
+	retry := newBackoff(ctx, c)
+	turns := newTurns(c, retry)
+	defer turns.end(ctx)
+	var shares []*share // of the last call of do, if that wrote
+	for refused := 0; ; {
+		if !turns.awaitKeyspaces(ctx, shares) {
+			return turns.explain(updateGaveUp(retry.attempts+1, refused+1))
+		}
+		tx := &Tx{ctx: ctx, store: store, turns: turns, reads: map[string]kv.KV{}, writes: map[string]kv.KV{}}
 		verdict := do(tx)
 		if tx.err != nil {
 			return cmp.Or(verdict, tx.err)
 		}
-		finish := tx.commit
-		if verdict != nil || len(tx.writes) == 0 {
-			finish = tx.validate
+		finish := tx.validate
+		shares = nil
+		if verdict == nil && len(tx.writes) > 0 {
+			op := tx.asTxn()
+			shares, finish = sharesOf(store.Part(op)), func() (bool, error) { return tx.send(op) }
+			if turns.awaitCallers(ctx, shares) {
+				continue // they have probably changed what it has read
+			}
 		}
 		if held, err := finish(); err != nil {
 			return err
@@ -78,10 +94,26 @@ func update(ctx context.Context, c *Client, store txStore, do func(tx *Tx) error
 		if tx.refused {
 			refused++
 		}
-		if !retry.wait(ctx, 0) {
-			return updateGaveUp(retry.attempts, refused)
+		if len(shares) == 1 && retry.attempts >= promptAttempts {
+			turns.contend(ctx, shares[0])
+		}
+		wait := retry.wait
+		if shares != nil && turns.replaceBackoff() {
+			wait = retry.retryAfter
+		}
+		if !wait(ctx, 0) {
+			return turns.explain(updateGaveUp(retry.attempts, refused))
 		}
 	}
+}
+
+// sharesOf returns what a flat part does in each keyspace, or nil if it is going to be refused.
+func sharesOf(part Part) []*share {
+	p, err := newPlan(transaction{parts: []Part{part}})
+	if err != nil {
+		return nil
+	}
+	return p.shares
 }
 
 // updateGaveUp explains failed attempts. Those that were not refused had read keys that then changed.
@@ -168,9 +200,8 @@ func (tx *Tx) fetch(keys []string) ([]kv.KV, error) {
 	return pairs, nil
 }
 
-// commit writes, and reports whether it did because the reads still held.
-func (tx *Tx) commit() (bool, error) {
-	var op kv.Txn
+// asTxn returns the transaction that writes if the reads still hold.
+func (tx *Tx) asTxn() (op kv.Txn) {
 	for _, key := range slices.Sorted(maps.Keys(tx.reads)) {
 		op.Compares = append(op.Compares, kv.ModIs([]byte(key), tx.reads[key].Mod))
 	}
@@ -181,14 +212,15 @@ func (tx *Tx) commit() (bool, error) {
 			op.Then = append(op.Then, kv.DeleteRange{Interval: kv.Key([]byte(key))})
 		}
 	}
-	return tx.send(op)
+	return op
 }
 
 // send reports whether a transaction has run its Then. After a conflict it has not, and the next
 // attempt's reads wait for the transaction that was in the way.
 func (tx *Tx) send(op kv.Txn) (succeeded bool, _ error) {
-	result, err := tx.store.tryTxn(tx.ctx, op)
-	if tx.refused = errors.Is(err, kv.CodeConflict); tx.refused {
+	result, err := tx.store.tryTxn(tx.ctx, op, tx.turns)
+	if errors.Is(err, kv.CodeConflict) {
+		tx.refused = !errors.Is(err, errStale)
 		return false, nil
 	} else if errors.Is(err, ErrIncomplete) { // only the counts of deleted keys are missing
 		err = nil

@@ -1,0 +1,225 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	// callerStall is how long a call waits for one other call of its connection, which may be stuck.
+	callerStall = 2 * time.Second
+	// renewPeriod is the longest pause between two requests for a place.
+	renewPeriod = twophase.PlaceTime * time.Millisecond / 5
+	// promptAttempts is how many failures a call that queues takes without a back-off, and an
+	// update within one keyspace without queueing.
+	promptAttempts = 3
+)
+
+// turns is one call's standing among those that want the same keys: first among the callers of its
+// connection, and then in the queues of the contended keyspaces. A call holds no lock while it waits,
+// and no result depends on a turn. See docs/internals/protocol/transactions.md.
+type turns struct {
+	state *txnState
+	retry *backoff
+
+	number    uint64  // the ticket; 0 once a group has refused tickets
+	caller    *caller // nil until awaitCallers
+	contended map[string]bool
+	places    map[string]queuePlace // by keyspace, like contended
+	silence   error                 // why a part of the last attempt failed, if with errUnanswered
+}
+
+// queuePlace is one that the call may have in a keyspace.
+type queuePlace struct {
+	c     *Client
+	asked time.Time
+}
+
+func newTurns(c *Client, retry *backoff) *turns {
+	return &turns{state: c.txns, retry: retry, number: rand.Uint64() | 1, contended: map[string]bool{}, places: map[string]queuePlace{}}
+}
+
+// ticket returns kv.Prepare.Ticket.
+func (t *turns) ticket() uint64 {
+	if !t.state.hasQueues() {
+		return 0
+	}
+	return t.number
+}
+
+// replaceBackoff reports whether the wait for a turn is delay enough before the next attempt.
+func (t *turns) replaceBackoff() bool {
+	return t.ticket() != 0 && len(t.contended) > 0 && t.retry.attempts < promptAttempts
+}
+
+// awaitCallers waits, once for each call, for the connection's earlier calls that conflict with
+// it, and reports whether there were any. A call that will probably hang keeps nobody waiting.
+func (t *turns) awaitCallers(ctx context.Context, shares []*share) (waited bool) {
+	if t.caller != nil || len(shares) > 1 && slices.ContainsFunc(shares, t.state.doubts) {
+		return false
+	}
+	caller, ahead, keyspaces := t.state.callers.join(shares)
+	t.caller = caller
+	if len(ahead) == 0 {
+		return false
+	}
+	if len(shares) > 1 { // their locks outlast their calls
+		maps.Copy(t.contended, keyspaces)
+	}
+	defer func() { t.retry.began = time.Now() }()
+	waiting, stop := context.WithDeadline(ctx, t.lastStart())
+	defer stop()
+	for _, other := range ahead {
+		select {
+		case <-other.done:
+		case <-time.After(callerStall):
+			return true
+		case <-waiting.Done():
+			return true
+		}
+	}
+	return true
+}
+
+// lastStart returns when a wait that begins now must end, to leave time for an attempt.
+func (t *turns) lastStart() time.Time {
+	return t.retry.end.Add(-min(time.Until(t.retry.end)/4, releaseTime))
+}
+
+// awaitKeyspaces waits for the call's turn in each contended keyspace, and reports false if its time
+// runs out. All clients go by the order of the names, so none waits for another in a circle.
+func (t *turns) awaitKeyspaces(ctx context.Context, shares []*share) bool {
+	if len(t.contended) == 0 || t.ticket() == 0 {
+		return true
+	}
+	shares = slices.DeleteFunc(slices.Clone(shares), func(s *share) bool { return !t.contended[s.keyspace()] })
+	slices.SortFunc(shares, func(a, b *share) int { return cmp.Compare(a.keyspace(), b.keyspace()) })
+	waiting, stop := context.WithDeadline(ctx, t.lastStart())
+	defer stop()
+	for i, s := range shares {
+		if !t.awaitTurn(waiting, s, shares[:i]) {
+			return false
+		}
+	}
+	t.retry.began = time.Now()
+	return true
+}
+
+// awaitTurn waits in one keyspace, and keeps the turns that the call has in others.
+func (t *turns) awaitTurn(ctx context.Context, s *share, held []*share) bool {
+	var pause time.Duration
+	for began, refused := time.Now(), false; ; refused = true {
+		asked := time.Now()
+		reply, err := t.ask(ctx, s)
+		if err != nil { // the attempt meets the cause too, and explains it
+			return !refused || !timedOut(ctx) && ctx.Err() == nil
+		}
+		took := time.Since(asked)
+		for _, h := range held {
+			if time.Since(t.places[h.keyspace()].asked) > 2*renewPeriod && time.Since(began) < twophase.TurnTime*time.Millisecond {
+				_, _ = t.ask(ctx, h) // a lost turn only costs an attempt
+			}
+		}
+		if reply.Turn {
+			return true
+		}
+		t.leaveAfter(ctx, s.keyspace())
+		delay := pause
+		pause = flow.Backoff(pause, minBackoff, renewPeriod/2)
+		if reply.Ahead > 0 { // each of them takes several such round trips
+			delay, pause = max(time.Duration(reply.Ahead)*took, time.Since(began)/32, minBackoff), 0
+		}
+		if !t.retry.router.Pause(ctx, min(delay, renewPeriod)) || ctx.Err() != nil {
+			return false
+		}
+	}
+}
+
+func (t *turns) ask(ctx context.Context, s *share) (kv.QueueReply, error) {
+	op := kv.Queue{Ticket: t.number}
+	for key, writes := range s.keys() {
+		if writes {
+			op.Writes = append(op.Writes, []byte(key))
+		} else {
+			op.Reads = append(op.Reads, []byte(key))
+		}
+	}
+	t.places[s.keyspace()] = queuePlace{s.c, time.Now()}
+	return s.c.queue(ctx, op)
+}
+
+func (c *Client) queue(ctx context.Context, op kv.Queue) (kv.QueueReply, error) {
+	reply, _, err := replyOf[kv.QueueReply](c.result(outcome.Unrecorded(ctx), &conn.Call{Op: c.envelope(op).Encode()}))
+	return reply, err
+}
+
+// leaveAfter gives up the places in the keyspaces after a name, without waiting.
+func (t *turns) leaveAfter(ctx context.Context, name string) {
+	for keyspace, place := range t.places {
+		if keyspace <= name {
+			continue
+		}
+		delete(t.places, keyspace)
+		op := kv.Queue{Ticket: t.number}
+		go func() {
+			detached, stop := context.WithTimeout(context.WithoutCancel(ctx), releaseTime)
+			defer stop()
+			_, _ = place.c.queue(detached, op) // otherwise the place expires
+		}()
+	}
+}
+
+// contend has the call queue in a share's keyspace from now on.
+func (t *turns) contend(ctx context.Context, s *share) {
+	if len(t.contended) == 0 && !t.state.hasQueues() {
+		_, _ = t.state.readLimits(ctx, s.c) // the cluster may have been upgraded; if not, the call backs off
+	}
+	t.contended[s.keyspace()] = true
+}
+
+// learn follows an attempt.
+func (t *turns) learn(ctx context.Context, a *attempt) {
+	t.silence = nil
+	for _, p := range a.parts {
+		switch {
+		case p.sent && p.err == nil:
+			delete(t.places, p.keyspace())
+		case errors.Is(p.err, errUnanswered):
+			t.silence = p.err
+		case errors.Is(p.err, kv.CodeConflict):
+			t.contend(ctx, p.share)
+		case errors.Is(p.err, kv.CodeMalformed): // its group has yet to enable protocol 4
+			t.leaveAfter(ctx, "")
+			t.number = 0
+		}
+	}
+}
+
+// explain adds to the error of an update which keyspace does not answer, if one was named.
+func (t *turns) explain(err error) error {
+	if t.silence == nil {
+		return err
+	}
+	cause, next := advice.Split(t.silence)
+	return advice.Wrap(err, next, "the update did nothing, because %s", cause)
+}
+
+// end lets the next calls go.
+func (t *turns) end(ctx context.Context) {
+	t.leaveAfter(ctx, "")
+	if t.caller != nil {
+		t.state.callers.leave(t.caller)
+	}
+}
