@@ -82,6 +82,12 @@ func (g *compactionGuard) setDefragmentation(leaves uint64, abandon func()) {
 	g.margin, g.abandon = min(leaves, compactionMargin), abandon
 }
 
+func (g *compactionGuard) defragmenting() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.abandon != nil
+}
+
 func (g *compactionGuard) closed() bool {
 	select {
 	case <-g.closing:

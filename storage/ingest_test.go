@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -212,6 +213,8 @@ func TestOnlyMassDeletionsAreMergedAtOnce(t *testing.T) {
 			batch.Commit()
 			_, err = r.Flush()
 			must(t, err)
+			synctest.Wait()
+			<-time.After(mergeCheckInterval)
 			synctest.Wait()
 			if got := r.db.Metrics().Compact.TombstoneDensityCount; (got > 0) != merged {
 				t.Errorf("3,000 tombstones beside %d KiB of rows cause %d compactions", kib, got)

@@ -218,6 +218,7 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 	// Pebble merges a table at once if this share of it is tombstones. The default of a tenth is for
 	// scans, which use the trees here, and short-lived rows such as locks reach it in every flush.
 	options.Experimental.TombstoneDenseCompactionThreshold = 0.5
+	options.Experimental.CompactionScheduler = newMergePacer(r.needsSpace)
 	options.EnsureDefaults()
 	return options
 }
