@@ -40,6 +40,7 @@ linters:
             - ${config-path}/internal/state/packed/**
             - ${config-path}/internal/state/proof/**
             - ${config-path}/internal/state/split/**
+            - ${config-path}/internal/state/readtxn/**
             - ${config-path}/internal/state/twophase/**
             - ${config-path}/internal/state/rowstore/**
             - ${config-path}/internal/state/shape/**

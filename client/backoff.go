@@ -33,11 +33,12 @@ func newBackoff(ctx context.Context, c *Client) *backoff {
 	return b
 }
 
-// wait follows a failed attempt, and takes atLeast and a random delay. It reports false if ctx has
+// wait follows a failed attempt, and takes a random delay, or atLeast if that is longer: snapshots
+// share a turn only if they arrive together. It reports false if ctx has
 // ended, or if the next attempt might be cut off by the deadline and so have an unknown outcome.
 func (b *backoff) wait(ctx context.Context, atLeast time.Duration) bool {
 	b.limit = flow.Backoff(b.limit, max(time.Since(b.began), minBackoff), maxBackoff)
-	return b.retryAfter(ctx, atLeast+b.limit/4+rand.N(b.limit*3/4))
+	return b.retryAfter(ctx, max(atLeast, b.limit/4+rand.N(b.limit*3/4)))
 }
 
 // retryAfter is wait with a given delay, which does not lengthen the later ones.

@@ -34,23 +34,20 @@ func (r shardRevisions) tree() *shardTree {
 	return nil
 }
 
-const (
-	// unpausedAttempts is how often a client that may not pause tries to find a table unchanged.
-	unpausedAttempts = 5
-	// restFactor is how many times as long as it was paused a shard then refuses pauses.
-	restFactor = 4
-)
+// unpausedAttempts is how often a client that may not pause tries to find a table unchanged.
+const unpausedAttempts = 5
 
 // Snapshot returns the table's state at a moment during the call. It needs protocol version 3, and
 // otherwise fails with errors.ErrUnsupported. The table's user must be allowed to read all keys.
 //
 // If the table changes meanwhile, Snapshot keeps new transactions across shards from it until the
-// running ones have ended, which takes up to 10 s after a client has stopped. It then pauses all writes
+// running ones have ended. It then pauses all writes
 // for a few round trips, and at most 2 s. A read-only client key may do neither, and fails with
 // [ErrDenied] unless it finds the table idle.
 //
-// A shard is paused for at most a fifth of the time, so a snapshot may have to wait up to 8 s for its
-// turn. If the deadline of ctx or else the client's timeout does not allow that, it fails with [ErrConflict].
+// Readers stop a shard's writers for at most a quarter of the time, so a snapshot may have to wait for
+// its turn, which it shares with the others that wait.
+// If the deadline of ctx or else the client's timeout does not allow that, it fails with [ErrConflict].
 func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 	var denied error
 	for retry := newBackoff(ctx, t.home); ; {
@@ -74,7 +71,7 @@ func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 				"table %q keeps changing, and a read-only client key may not pause it for a snapshot", t.name)
 		default:
 			return nil, tableError(ErrConflict, "try again with a longer timeout, such as a minute, or take snapshots less often",
-				"table %q keeps changing, and could not be paused for a snapshot in time: a shard pauses for at most 2 s in any 10 s", t.name)
+				"table %q keeps changing, and could not be paused for a snapshot in time: snapshots may stop its writers for only a part of the time", t.name)
 		}
 	}
 }
@@ -135,9 +132,7 @@ func (c *Client) barrier(ctx context.Context, keys kv.Interval) (int64, error) {
 // the time after which all shards will accept another pause.
 func (t *Table) pausedRevisions(ctx context.Context) (revisions shardRevisions, rest time.Duration, err error) {
 	p := tablePause{token: rand.Uint64(), paused: map[*shardNode]*Client{}}
-	began := time.Now()
 	held, err := p.drain(ctx, t)
-	drained := time.Now()
 	if held {
 		held, err = p.hold(t, func(c *Client) error { return p.add(ctx, c, false) })
 	}
@@ -145,12 +140,11 @@ func (t *Table) pausedRevisions(ctx context.Context) (revisions shardRevisions, 
 		revisions, err = t.stableRevisions(ctx)
 	}
 	p.resume(ctx)
-	p.rest = max(p.rest, time.Since(began), restFactor*min(time.Since(drained), maxPause))
 	if Unknown(err) { // of a pause, which changes no data and ends by itself
 		cause, _ := advice.Split(err)
 		err = tableError(errors.Unwrap(err), "try again, with a longer timeout if the cluster is busy; see `tagma status`", "a shard of table %q could not be paused: %s", t.name, cause)
 	}
-	return revisions, p.rest, err
+	return revisions, p.rest(), err
 }
 
 // Get is [Table.Get] at the snapshot's moment.

@@ -25,13 +25,32 @@ func balanceOf(value []byte) int {
 	return n
 }
 
+func totalOf(page kv.RangeReply) (sum int) {
+	for _, pair := range page.KVs {
+		sum += balanceOf(pair.Value)
+	}
+	return sum
+}
+
+// totalByTxn adds up the balances that one transaction reads.
+func (g *twoGroups) totalByTxn(table *client.Table) (sum int) {
+	var op kv.Txn
+	for i := range bankAccounts {
+		op.Then = append(op.Then, kv.Range{Interval: kv.Key(accountKey(i))})
+	}
+	reply, _, err := table.Txn(g.Context(), op)
+	g.must(err)
+	for _, found := range reply.Replies {
+		sum += totalOf(found.(kv.RangeReply))
+	}
+	return sum
+}
+
 // sumOf adds up the balances that a Pages method yields.
 func sumOf(t *testing.T, pages func(context.Context, kv.Range, func(kv.RangeReply, int64) error) error) (sum int) {
 	t.Helper()
 	err := pages(t.Context(), allAccounts, func(page kv.RangeReply, _ int64) error {
-		for _, pair := range page.KVs {
-			sum += balanceOf(pair.Value)
-		}
+		sum += totalOf(page)
 		return nil
 	})
 	if err != nil {
@@ -86,6 +105,9 @@ func (g *twoGroups) snapshotsKeepTheTotalOfTransfers() {
 		if scanned := sumOf(g.T, snapshot.Pages); scanned != 0 || single != 0 {
 			g.Errorf("a snapshot has the total %d by Pages and %d by Get", scanned, single)
 		}
+		if total := g.totalByTxn(table); total != 0 {
+			g.Errorf("I21: a transaction reads the total %d", total)
+		}
 	}
 	stop()
 	for i := range balances {
@@ -97,14 +119,25 @@ func (g *twoGroups) snapshotsKeepTheTotalOfTransfers() {
 
 func (g *twoGroups) scanSeesAcknowledgedTransaction() {
 	table := g.table(4, false)
-	for round := range 5 {
+	readOnly, err := g.withKey("reports", 0).Keyspace(g.nameIn(0)).Table(g.Context(), "t")
+	g.must(err)
+	totals := []func() int{
+		func() int { return sumOf(g.T, readOnly.Pages) },
+		func() int { return g.totalByTxn(readOnly) },
+		func() int {
+			page, _, err := readOnly.Range(g.Context(), allAccounts)
+			g.must(err)
+			return totalOf(page)
+		},
+	}
+	for round := range 5 * len(totals) {
 		var op kv.Txn
 		for i := range bankAccounts {
 			op.Then = append(op.Then, kv.Put{Key: accountKey(i), Value: fmt.Append(nil, round+1)})
 		}
 		_, _, err := table.Txn(g.Context(), op)
 		g.must(err)
-		if sum := sumOf(g.T, table.Pages); sum != bankAccounts*(round+1) {
+		if sum := totals[round%len(totals)](); sum != bankAccounts*(round+1) {
 			g.Fatalf("a scan after transaction %d has the total %d", round+1, sum)
 		}
 	}

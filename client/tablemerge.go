@@ -67,11 +67,11 @@ func (t *Table) merge(ctx context.Context, op kv.Range, at shardRevisions, yield
 // settledRevision returns a revision that has every acknowledged write to some keys. That of a
 // transaction across keyspaces may still be a lock, which a read at a revision would ignore.
 func (c *Client) settledRevision(ctx context.Context, keys kv.Interval) (int64, error) {
-	revision, err := c.barrier(c.Soon(ctx), keys)
+	result, err := c.scanShard(c.Soon(ctx), kv.Barrier{Keys: keys})
 	if errors.Is(err, kv.CodeMalformed) { // there are no locks before protocol version 3
 		return c.currentRevision(ctx)
 	}
-	return revision, err
+	return result.Revision, err
 }
 
 func (t *Table) mergeScans(ctx context.Context, op kv.Range, scans []*shardScan, yield func(kv.RangeReply) error) error {

@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 )
 
-const maxPause = twophase.MaxPause * time.Millisecond
+// restFactor is how many times as long as it was held up a shard may then refuse a snapshot.
+const restFactor = 3
 
 // tablePause holds back the writes of a table's shards for one attempt at a snapshot.
 type tablePause struct {
@@ -18,7 +18,17 @@ type tablePause struct {
 
 	mu     sync.Mutex
 	paused map[*shardNode]*Client // the shards that are paused or draining, or may be
-	rest   time.Duration          // until the shards that have refused accept a pause; 0: none has
+	began  time.Time              // when the first of them answered
+	turn   time.Time              // when the shards that have refused accept a pause; zero: none has
+}
+
+// rest returns how long it is after resume until all shards accept a pause, or 0 if none has refused or paused.
+func (p *tablePause) rest() time.Duration {
+	rest := max(time.Until(p.turn), 0)
+	if len(p.paused) > 0 {
+		rest = max(rest, restFactor*time.Since(p.began))
+	}
+	return rest
 }
 
 // add pauses a shard, or only keeps new transactions from it. It may be called concurrently.
@@ -27,9 +37,9 @@ func (p *tablePause) add(ctx context.Context, c *Client, partsOnly bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if reply.Paused || Unknown(err) {
-		p.paused[c.part.node] = c
-	} else if err == nil {
-		p.rest = max(p.rest, time.Duration(reply.Millis)*time.Millisecond, time.Millisecond)
+		p.paused[c.part.node], p.began = c, cmp.Or(p.began, time.Now())
+	} else if turn := time.Now().Add(time.Duration(reply.Millis) * time.Millisecond); err == nil && turn.After(p.turn) {
+		p.turn = turn
 	}
 	return err
 }
@@ -37,7 +47,7 @@ func (p *tablePause) add(ctx context.Context, c *Client, partsOnly bool) error {
 // hold takes a step in all shards, and reports whether none has failed or refused.
 func (p *tablePause) hold(t *Table, step func(c *Client) error) (held bool, _ error) {
 	err := cmp.Or(t.eachShard(step)...)
-	return err == nil && p.rest == 0, err
+	return err == nil && p.turn.IsZero(), err
 }
 
 // drain keeps new transactions from all shards, and waits for their locks. That lets waiting splits

@@ -78,7 +78,7 @@ func (t *Table) firstPage(ctx context.Context, op kv.Range) (page kv.RangeReply,
 	}
 	var mu sync.Mutex
 	errs := shardWalk{table: t, limit: int(min(max(shardReads*tablePageKeys/op.Limit, shardReads), 4*shardReads)), leaf: func(c *Client) error {
-		reply, _, err := c.Range(ctx, op)
+		reply, _, err := replyOf[kv.RangeReply](c.scanShard(ctx, op))
 		mu.Lock()
 		defer mu.Unlock()
 		if page.More { // it ends there at the latest

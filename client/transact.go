@@ -54,7 +54,8 @@ func (p *Part) holder(key []byte) *Client {
 //   - spans at most 32 keyspaces or shards, and has the limits of a kv.Txn in each part and in each
 //     keyspace. It reads at most 2 MiB from each keyspace;
 //   - must reach the replicas of all its keyspaces within 7 s, whatever the timeout;
-//   - needs a client key that may write, even if it only reads;
+//   - takes no locks if it only reads, unless its keys keep changing. With a read-only client key it
+//     then keeps trying without locks; such a key needs protocol version 4;
 //   - may report revision 0 for a pair that it has itself written.
 //
 // It waits its turn behind other transactions, and is retried after a snapshot or a split. When the
@@ -96,6 +97,8 @@ type transaction struct {
 	spans error // says which routes a table's transaction spans; may be nil
 	// send runs the only part in a shard that holds all its keys. If it is nil, Client.ExecuteAll does.
 	send func(*Client) (kv.Result, error)
+	// unlocked has a transaction that only reads take no locks.
+	unlocked bool
 	// yields makes it fail with kv.CodeConflict instead of retrying, for a caller whose compares
 	// the other transaction has probably made false.
 	yields bool
@@ -117,6 +120,14 @@ func (x transaction) run(ctx context.Context) ([]kv.TxnReply, error) {
 	if err := x.check(ctx); err != nil {
 		return nil, err
 	}
+	if x.onlyReads() {
+		return x.read(ctx, retry)
+	}
+	return x.repeat(ctx, retry)
+}
+
+// repeat makes attempts until one ends the transaction, or the time runs out.
+func (x transaction) repeat(ctx context.Context, retry *backoff) ([]kv.TxnReply, error) {
 	waits := x.turns == nil
 	if waits {
 		x.turns = newTurns(x.parts[0].client, retry)
@@ -127,7 +138,7 @@ func (x transaction) run(ctx context.Context) ([]kv.TxnReply, error) {
 		if err != nil {
 			return nil, err
 		}
-		if waits && len(p.shares) > 1 {
+		if waits && !x.unlocked && len(p.shares) > 1 {
 			x.turns.awaitCallers(ctx, p.shares)
 			if !x.turns.awaitKeyspaces(ctx, p.shares) {
 				return nil, gaveUp(refusedBy(kv.CodeConflict), max(retry.attempts, 1))

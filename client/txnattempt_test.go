@@ -165,7 +165,7 @@ func TestRefusalIsDefiniteWithoutAnAnswerToCancel(t *testing.T) {
 
 func TestRetriesOutlastAPauseAndEndInTime(t *testing.T) {
 	for _, cause := range []error{kv.CodeConflict, kv.CodeTooManyLocks, errNoAnswer} {
-		for _, lasts := range []time.Duration{maxPause, time.Hour} {
+		for _, lasts := range []time.Duration{twophase.MaxPause * time.Millisecond, time.Hour} {
 			scripted(t, func(s *script) {
 				began := time.Now()
 				s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
@@ -347,6 +347,9 @@ func TestTransactionThatOnlyReadsHasNoUnknownOutcome(t *testing.T) {
 	for _, outcome := range []kv.CancelReply{{}, {Committed: true, Succeeded: true}} {
 		for losses, want := range map[int]error{1: nil, unlimited: errAborted} {
 			scripted(t, func(s *script) {
+				s.arrive = func(keyspace string) { // so that it has to take locks
+					kv.Machine{}.Execute(s.rows(keyspace), machine.Call{Protocol: s.protocol, Op: putsOf("k").Encode()})
+				}
 				s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
 					if _, ok := op.(kv.Cancel); ok {
 						return outcome, nil

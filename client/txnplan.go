@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/outcome"
@@ -114,6 +113,9 @@ func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 	case 1:
 		return p.tryInOne(ctx)
 	}
+	if p.unlocked {
+		return p.tryUnlocked(ctx, end)
+	}
 	a, err := newAttempt(ctx, p)
 	if err != nil {
 		return nil, err
@@ -136,10 +138,6 @@ func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 		outcome.Note(ctx, outcome.Possible)
 	}
 	return replies, err
-}
-
-func (p *plan) onlyReads() bool {
-	return !slices.ContainsFunc(p.shares, func(s *share) bool { return !kv.ReadOnly(s.op) })
 }
 
 // tryInOne sends an ordinary transaction, because one keyspace holds all keys.

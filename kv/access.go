@@ -174,6 +174,10 @@ func (s *store) allows(u user, op Op) bool {
 		return s.allows(u, op.Part)
 	case TableLease:
 		return s.lacksCopy(op) || s.allows(u, op.Op)
+	case ReadPart:
+		return s.allows(u, op.Part)
+	case Scan:
+		return s.allows(u, op.Op)
 	case Barrier:
 		return s.rights.read.cover(op.Keys)
 	case Pause:

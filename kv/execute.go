@@ -98,6 +98,8 @@ func (Machine) Tells(b []byte) bool {
 			return o.PrevKV
 		case DeleteRange:
 			return o.PrevKV
+		case ReadPart:
+			return o.Since == 0
 		case TimeToLive:
 			return o.Keys
 		case Changes, KeyChanges, Leases, LeaseKeys, Prepare:
@@ -119,6 +121,9 @@ func anyOf(b []byte, is func(Op) bool) bool {
 // contains looks at an operation, whoever it is for, and at all that a transaction holds.
 func contains(op Op, is func(Op) bool) bool {
 	op = withoutTable(bare(op))
+	if scan, ok := op.(Scan); ok {
+		op = scan.Op
+	}
 	txn, ok := op.(Txn)
 	if !ok {
 		return is(op)
@@ -132,7 +137,7 @@ func contains(op Op, is func(Op) bool) bool {
 func ReadOnly(op Op) bool {
 	return !contains(op, func(o Op) bool {
 		switch o := o.(type) {
-		case Range, Changes, KeyChanges, LeaseKeys, GetLimits, GetShard, Barrier:
+		case Range, Changes, KeyChanges, LeaseKeys, GetLimits, GetShard, Barrier, ReadPart:
 			return false
 		case Access:
 			return !o.Do.asks()
@@ -180,6 +185,10 @@ func (s *store) dispatch(op Op) (Reply, Code) {
 		return s.queue(op)
 	case Pause:
 		return s.pause(op)
+	case ReadPart:
+		return s.readPart(op)
+	case Scan:
+		return s.runScan(op)
 	case Barrier:
 		return CompactReply{}, CodeOK
 	case Access:

@@ -13,6 +13,8 @@ var opFeatures = [256]protocol.Feature{
 	opInShard:    protocol.Splits,
 	opInitShard:  protocol.Splits,
 	opGetShard:   protocol.Splits,
+	opReadPart:   protocol.LightReads,
+	opScan:       protocol.LightReads,
 	opPrepare:    protocol.Transactions,
 	opCancel:     protocol.Transactions,
 	opBarrier:    protocol.Transactions,

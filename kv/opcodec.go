@@ -244,6 +244,10 @@ func (d *decoder) opOf(code uint8) Op {
 		return d.partOp(code)
 	case opTableLease:
 		return d.tableLease()
+	case opReadPart:
+		return d.readPart()
+	case opScan:
+		return d.scan()
 	case opGrant:
 		return Grant{ID: d.I64(), TTL: d.I64()}
 	case opRevoke:

@@ -51,12 +51,12 @@ type CancelReply struct {
 // Keys. It needs the permission to read them, and is answered with a CompactReply.
 type Barrier struct{ Keys Interval }
 
-// Pause stops the keyspace's writes for up to 2 s, and for at most a fifth of the time, so that
+// Pause stops the keyspace's writes for up to 2 s, and for at most a quarter of the time, so that
 // a snapshot can find all shards of a table unchanged. It needs the permission to read all keys.
 type Pause struct {
 	Token  uint64 // random; a pause ends early once all its tokens have resumed
 	Resume bool
-	// PartsOnly stops only new parts of transactions, for up to 15 s and half of the time, so that the
+	// PartsOnly stops only new parts of transactions, for up to 15 s, so that the
 	// locks can end before the pause proper. Resume ends both.
 	PartsOnly bool
 }
@@ -148,10 +148,16 @@ func (d *decoder) partOp(code uint8) Op {
 		return Pause{Token: d.U64(), Resume: d.Bool(), PartsOnly: d.Bool()}
 	}
 	op.Manifest = d.Bytes(twophase.MaxManifest)
+	op.Part = d.flatTxn()
+	return op
+}
+
+func (d *decoder) flatTxn() Txn {
 	if d.U8() != opTxn {
 		d.Fail()
 	}
-	if op.Part = d.txn().(Txn); !isFlat(op.Part) {
+	op := d.txn().(Txn)
+	if !isFlat(op) {
 		d.refuse(CodeNotFlat)
 	}
 	return op

@@ -75,6 +75,10 @@ func FuzzPartEncodings(f *testing.F) {
 		kv.QueueReply{Ahead: 1}, kv.RefusalReply{Silent: "a"}} {
 		f.Add(kv.Result{Reply: reply}.Encode())
 	}
+	f.Add(kv.Result{Reply: kv.ScanReply{Ticket: 1}}.Encode())
+	for _, op := range lightReads([]byte("k")) {
+		f.Add(op.Encode())
+	}
 	f.Fuzz(func(t *testing.T, seed []byte) {
 		allocs.Decoder(t, allocs.Default, seed, func(b []byte) {
 			_, _ = kv.DecodeOp(b)

@@ -41,23 +41,31 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 	if part.Leases, code = s.leasesToPin(ledger, part.Keys); code != CodeOK {
 		return nil, code
 	}
-	reply := PrepareReply{Holds: s.holdAll(op.Part.Compares)}
+	reply, code := s.previewPart(op.Part)
+	if code != CodeOK {
+		return nil, code
+	}
 	if reply.Holds {
 		part.Then = encodeWrites(op.Part.Then)
-		reply.Then, code = s.preview(op.Part.Then)
-	} else if op.MustHold && s.left >= 0 {
+	} else if op.MustHold {
 		return RefusalReply{Stale: true}, CodeOK
-	}
-	if code == CodeOK {
-		reply.Else, code = s.preview(op.Part.Else)
-	}
-	if s.left < 0 {
-		return nil, CodeTooManyRows
-	} else if code != CodeOK {
-		return nil, code
 	}
 	ledger.Prepare(m, part, reply.Holds)
 	return reply, CodeOK
+}
+
+// previewPart judges the compares of a flat transaction, and previews each branch that may run.
+func (s *store) previewPart(op Txn) (reply PrepareReply, code Code) {
+	if reply.Holds = s.holdAll(op.Compares); reply.Holds {
+		reply.Then, code = s.preview(op.Then)
+	}
+	if code == CodeOK {
+		reply.Else, code = s.preview(op.Else)
+	}
+	if s.left < 0 {
+		code = CodeTooManyRows
+	}
+	return reply, code
 }
 
 // lockedKeys returns each key of a flat transaction once, ascending.

@@ -229,6 +229,8 @@ func (d *decoder) reply() Reply {
 		return d.partReply(code)
 	case opTableLease:
 		return d.tableLeaseReply()
+	case opScan:
+		return ScanReply{Ticket: d.I64()}
 	case opGrant:
 		return d.leaseReply()
 	case opLeases:

@@ -230,6 +230,10 @@ func namesForeignKey(h *shard.Header, op Op, strict bool) bool {
 		return foreign(op.Keys)
 	case Prepare:
 		return namesForeignKey(h, op.Part, strict)
+	case ReadPart:
+		return namesForeignKey(h, op.Part, strict)
+	case Scan:
+		return namesForeignKey(h, op.Op, strict)
 	case Replay:
 		for i := range op.Events {
 			if !h.Holds(op.Events[i].KV.Key) {

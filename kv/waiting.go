@@ -46,6 +46,8 @@ func appendClaims(claims []twophase.Claim, op Op) []twophase.Claim {
 		}
 	case Barrier:
 		return append(claims, claim(op.Keys, false))
+	case ReadPart:
+		return appendClaims(claims, op.Part)
 	case Drop:
 		return append(claims, claim(allKeys, true))
 	case Revoke: // claimedLease covers its keys, but it also waits for a pause

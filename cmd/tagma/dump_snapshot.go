@@ -15,7 +15,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// minSnapshotTimeout allows for a table that refuses to pause for 8 s after another snapshot.
+// minSnapshotTimeout allows for a table that refuses to pause for 9 s after an abandoned snapshot.
 const minSnapshotTimeout = 15 * time.Second
 
 // pagesFunc is Snapshot.Pages.

@@ -58,6 +58,7 @@ const (
 	SessionSweeps                                      // groups delete expired sessions by themselves, and limit those in new keyspaces
 	SharedQuotas                                       // a quota covers the keyspaces of a pattern in all groups
 	ShortRequests                                      // a request ends after a long scan, and its other operations are left out
+	LightReads                                         // scans and reading transactions hold no writer up, and other readers take turns
 	FreshVotes                                         // votes for plans, disks and activations expire, and a command voids those for a plan
 	LazyBoundaries                                     // a busy group defers checkpoints unless a member asks for them
 	FairLocks                                          // waiters queue for locks and end abandoned ones, and an outage stops only those who need the lost group

@@ -39,6 +39,9 @@ func compute(version int) wire.Digest {
 	if protocol.Has(version, protocol.Transactions) {
 		r.transact()
 	}
+	if protocol.Has(version, protocol.LightReads) {
+		r.readLightly()
+	}
 	if protocol.Has(version, protocol.SplitLeases) {
 		r.pinLease()
 	}

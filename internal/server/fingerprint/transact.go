@@ -35,3 +35,10 @@ func (r *replica) pinLease() {
 	r.order([]byte(root), kv.InitShard{Header: header.Encode()}.Encode(), kv.TableLease{Op: kv.Grant{ID: 1, TTL: kv.MinTTL}}.Encode(),
 		kv.Put{Key: key, Lease: 1}.Encode(), kv.Prepare{Manifest: m.Encode(), Part: part}.Encode())
 }
+
+// readLightly reads a key that transact has written, in each way that takes no lock.
+func (r *replica) readLightly() {
+	get := kv.Range{Interval: kv.Key([]byte("part"))}
+	part := kv.Txn{Then: []kv.Op{get}}
+	r.order(keyspace, kv.ReadPart{Part: part}.Encode(), kv.ReadPart{Part: part, Since: 1}.Encode(), kv.Scan{Op: get}.Encode())
+}

@@ -79,6 +79,8 @@ type Env struct {
 	Held     bool  // a split or a backup waits for the locks to end, so no part is accepted
 	Fair     bool  // the group has protocol.FairLocks
 
+	LightReads bool // the group has protocol.LightReads
+
 	// Only a ledger that is changed needs these.
 	Counts *Counts
 	Send   func(Notice)        // gets each notice as it becomes true
@@ -107,6 +109,7 @@ type head struct {
 	spare          codec.Spare
 
 	// From protocol 4 on.
+	readers readers
 	outage
 	fences            int64 // their rows
 	queued, penalized bool  // the queue has a row, and penalties in it
@@ -119,7 +122,8 @@ func (h *head) Code(c *codec.Coder) {
 	h.pause.Code(c)
 	h.drain.Code(c)
 	h.spare.Code(c)
-	if c.Optional(h.reviewed != 0 || h.fences > 0 || h.queued) {
+	if c.Optional(h.reviewed != 0 || h.fences > 0 || h.queued || h.readers.used()) {
+		h.readers.Code(c)
 		h.outage.Code(c)
 		codec.Numbers(c, &h.fences)
 		c.Bools(&h.queued, &h.penalized)

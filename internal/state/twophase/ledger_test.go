@@ -27,7 +27,7 @@ type keyspace struct {
 
 func newKeyspace(t *testing.T, name string) *keyspace {
 	k := &keyspace{t: t}
-	k.Ledger = Open(Env{Rows: storage.NewMemRows(), Keyspace: name, Time: start, Present: start, Counts: &Counts{},
+	k.Ledger = Open(Env{Rows: storage.NewMemRows(), Keyspace: name, Time: start, Present: start, Counts: &Counts{}, LightReads: true,
 		Send: func(n Notice) { k.sent = append(k.sent, n) }, Apply: func(writes []byte) { k.applied = append(k.applied, string(writes)) }})
 	return k
 }
@@ -239,7 +239,13 @@ func TestAborts(t *testing.T) {
 }
 
 func TestLocksAndWaiting(t *testing.T) {
+	testLocksAndWaiting(t, false, reservedFor)
+	testLocksAndWaiting(t, true, readReservedFor)
+}
+
+func testLocksAndWaiting(t *testing.T, lightReads bool, rangeReservedFor int64) {
 	k := newKeyspace(t, "a")
+	k.LightReads = lightReads
 	admit := func(want bool, lo, hi string, write bool) {
 		t.Helper()
 		c := Claim{[]byte(lo), []byte(hi), write}
@@ -263,10 +269,11 @@ func TestLocksAndWaiting(t *testing.T) {
 	k.Cancel(manifest(1, "a", "b"), alice)
 	admit(false, "r", "r\x00", true) // the other reader remains
 
-	k.at(start + reservedFor - 1)
+	k.at(start + rangeReservedFor - 1)
 	k.prepare(Conflict, manifest(3, "a", "b"), true, writes("z"))
 	admit(true, "s", "", false)
 	k.prepare(Accepted, manifest(3, "a", "b"), true, writes("z"))
+	k.at(start + reservedFor - 1)
 	k.prepare(Conflict, manifest(4, "a", "b"), true, reads("r"))
 	k.at(start + reservedFor)
 	k.prepare(Accepted, manifest(4, "a", "b"), true, reads("r"))
@@ -305,6 +312,7 @@ func TestReservationOutlastsTheTimeBetweenAttempts(t *testing.T) {
 
 func TestPausesAreSharedAndBounded(t *testing.T) {
 	k := newKeyspace(t, "a")
+	k.LightReads = false // the shares of protocol 3
 	pause := func(token uint64, wantMillis int64, want bool) {
 		t.Helper()
 		if millis, paused := k.Pause(token); millis != wantMillis || paused != want || k.Paused() != want {
@@ -339,6 +347,7 @@ func TestPausesAreSharedAndBounded(t *testing.T) {
 
 func TestDrainStopsOnlyNewPartsAndIsBounded(t *testing.T) {
 	k := newKeyspace(t, "a")
+	k.LightReads = false // the shares of protocol 3
 	fresh := func() *Manifest {
 		m := manifest(int(k.Time), "a", "b")
 		m.Deadline = k.Time

@@ -2,6 +2,7 @@ package twophase
 
 import (
 	"bytes"
+	"iter"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
@@ -72,7 +73,7 @@ func (l *Ledger) unlock(keys []Key, id ID) {
 // conflicts reports whether a part cannot have its locks. It never waits for them, so there is no deadlock.
 func (l *Ledger) conflicts(keys []Key) bool {
 	return slices.ContainsFunc(keys, func(k Key) bool {
-		return l.readLock(true, k.Name).holders > 0 || k.Write && l.readLock(false, k.Name).holders > 0 || l.waiting.covers(k.Name, l.Present)
+		return l.readLock(true, k.Name).holders > 0 || k.Write && l.readLock(false, k.Name).holders > 0 || l.isReserved(k.Name)
 	})
 }
 
@@ -87,22 +88,32 @@ func (c Claim) single() bool {
 }
 
 // firstLock returns the first lock of one kind within a claim, or zero.
-func (l *Ledger) firstLock(write bool, c Claim) (k lock) {
-	row, count := l.kind(write)
-	if *count == 0 || c.single() {
+func (l *Ledger) firstLock(write bool, c Claim) lock {
+	if c.single() {
 		return l.readLock(write, c.Lo)
 	}
-	hi := []byte{row + 1}
-	if c.Hi != nil {
-		hi = lockKey(row, c.Hi)
+	for k := range l.locksIn(write, c) {
+		return k
 	}
-	if lo := lockKey(row, c.Lo); bytes.Compare(lo, hi) < 0 {
-		l.Rows.Scan(lo, hi, func(_, value []byte) bool {
-			codec.MustDecode(value, &k)
-			return false
-		})
+	return lock{}
+}
+
+// locksIn yields the locks of one kind within a claim. No row may be written meanwhile.
+func (l *Ledger) locksIn(write bool, c Claim) iter.Seq[lock] {
+	return func(yield func(lock) bool) {
+		row, count := l.kind(write)
+		lo, hi := lockKey(row, c.Lo), []byte{row + 1}
+		if c.Hi != nil {
+			hi = lockKey(row, c.Hi)
+		}
+		if *count > 0 && bytes.Compare(lo, hi) < 0 {
+			l.Rows.Scan(lo, hi, func(_, value []byte) bool {
+				var k lock
+				codec.MustDecode(value, &k)
+				return yield(k)
+			})
+		}
 	}
-	return k
 }
 
 // Admit reports whether an ordinary operation may run now. A write waits for any lock in its
@@ -116,7 +127,7 @@ func (l *Ledger) Admit(claims []Claim) bool {
 		}
 		// A lock that is this late waits for a group without a quorum. Keeping others from the range would not help.
 		if k.holders > 0 && l.Time <= k.deadline+Window {
-			l.waiting.add(c, l.Present)
+			l.reserve(c, claims)
 		}
 		if k.holders > 0 || c.Write && l.Paused() {
 			l.waited = true
@@ -124,13 +135,15 @@ func (l *Ledger) Admit(claims []Claim) bool {
 		}
 	}
 	for _, c := range claims {
-		l.waiting.remove(c, l.Present)
+		l.unreserve(c)
 	}
 	return true
 }
 
 // Idle reports whether Admit would let everything pass, and change nothing.
-func (l *Ledger) Idle() bool { return l.prepared == 0 && len(l.waiting) == 0 && !l.Paused() }
+func (l *Ledger) Idle() bool {
+	return l.prepared == 0 && len(l.waiting)+len(l.readers.waiting) == 0 && !l.Paused()
+}
 
 // Waited reports whether Admit has held an operation back since the last call. Its result must
 // then be discarded. l may be nil.

@@ -11,7 +11,11 @@ const (
 	MaxPause = 2000   // its writes and new parts
 	MaxDrain = 15_000 // only new parts: long enough for any lock to end, and for a pause after that
 
-	pauseShare, drainShare = 5, 2 // each lasts for at most one part in so many of the time
+	// shortDrain is the limit from protocol 4 on, unless the last drain took over half of that.
+	// Writers with the default timeout thus outlast a snapshot whose client has stopped.
+	shortDrain = 3000
+
+	pauseShare, drainShare = 5, 2 // in protocol 3, each lasts for at most one part in so many of the time
 	maxHolders             = 16
 )
 
@@ -39,6 +43,12 @@ func (p *pause) rest(now, share int64) int64 {
 	return remaining(now, p.began, p.began+share*(p.until-p.began))
 }
 
+func (p *pause) add(token uint64) {
+	if len(p.holders) < maxHolders && !slices.Contains(p.holders, token) {
+		p.holders = append(p.holders, token)
+	}
+}
+
 func (p *pause) leave(token uint64, now int64) {
 	if p.left(now) == 0 {
 		return
@@ -57,15 +67,57 @@ func (l *Ledger) PausedFor() int64 { return l.pause.left(l.Present) }
 // Pause begins a pause, or joins the one that is running. It returns for how long that
 // lasts or, if it reports false, when to try again.
 func (l *Ledger) Pause(token uint64) (millis int64, paused bool) {
-	return l.join(&l.pause, token, MaxPause, pauseShare)
+	if !l.LightReads {
+		return l.join(&l.pause, token, MaxPause, pauseShare)
+	}
+	admitted, began := l.enterSnapshot() || l.drain.left(l.Present) > 0, l.Present
+	if l.pausedInTurn() { // all pauses of a turn end within MaxPause
+		began = l.pause.began
+	}
+	return l.joinInTurn(&l.pause, token, admitted, pause{began: began, until: began + MaxPause})
 }
 
 // Drain is Pause for new parts alone. The locks then end while ordinary writes go on, which on a
 // busy cluster, or after a client has stopped, takes longer than a pause may last.
 func (l *Ledger) Drain(token uint64) (millis int64, draining bool) {
-	return l.join(&l.drain, token, MaxDrain, drainShare)
+	if !l.LightReads {
+		return l.join(&l.drain, token, MaxDrain, drainShare)
+	}
+	admitted := l.enterSnapshot() || l.drain.left(l.Present) > 0 && !l.pausedInTurn()
+	return l.joinInTurn(&l.drain, token, admitted, pause{began: l.Present, until: l.readers.snapshots.limit})
 }
 
+func (l *Ledger) enterSnapshot() bool {
+	l.readers.settle(l.Present)
+	return l.readers.snapshots.enter(l.Present, shortDrain, MaxDrain)
+}
+
+func (l *Ledger) pausedInTurn() bool {
+	return l.readers.snapshots.opened <= l.pause.began && l.pause.began <= l.Present
+}
+
+// joinInTurn adds a holder to p, which becomes next unless it is running. All snapshots that it
+// refuses are told the same time to try again, and so share the next turn.
+func (l *Ledger) joinInTurn(p *pause, token uint64, admitted bool, next pause) (millis int64, joined bool) {
+	if !admitted || next.until <= l.Present {
+		return max(l.readers.snapshotRest(), 1), false
+	}
+	if p.left(l.Present) == 0 {
+		*p = next
+	}
+	p.add(token)
+	l.holdForSnapshots()
+	l.keepPauses()
+	return p.until - l.Present, true
+}
+
+// holdForSnapshots lets the turn of the snapshots end with the drain and the pause.
+func (l *Ledger) holdForSnapshots() {
+	l.readers.settle(l.Present)
+	l.readers.snapshots.holdUntil(l.Present+max(l.drain.left(l.Present), l.PausedFor()), l.Present)
+}
+
+// join is the rule of protocol 3, in which pauses and drains each have a share of the time.
 func (l *Ledger) join(p *pause, token uint64, length, share int64) (millis int64, joined bool) {
 	if p.left(l.Present) == 0 {
 		if rest := p.rest(l.Present, share); rest > 0 {
@@ -74,15 +126,15 @@ func (l *Ledger) join(p *pause, token uint64, length, share int64) (millis int64
 		*p = pause{began: l.Present, until: l.Present + length}
 		l.keepPauses()
 	}
-	if len(p.holders) < maxHolders && !slices.Contains(p.holders, token) {
-		p.holders = append(p.holders, token)
-	}
+	p.add(token)
 	return p.until - l.Present, true
 }
 
 // keepPauses keeps the ledger from being empty while a pause or a drain bars the next.
 func (l *Ledger) keepPauses() {
-	if max(l.pause.rest(l.Present, pauseShare), l.drain.rest(l.Present, drainShare)) > 0 {
+	present := l.readers.turns
+	present.settle(l.Present)
+	if max(l.pause.rest(l.Present, pauseShare), l.drain.rest(l.Present, drainShare), present.snapshotRest()) > 0 {
 		l.expireBy(l.Time + pauseShare*MaxPause)
 	}
 }
@@ -91,4 +143,7 @@ func (l *Ledger) keepPauses() {
 func (l *Ledger) Resume(token uint64) {
 	l.pause.leave(token, l.Present)
 	l.drain.leave(token, l.Present)
+	if l.LightReads {
+		l.holdForSnapshots()
+	}
 }

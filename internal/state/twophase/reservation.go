@@ -25,11 +25,13 @@ type reservation struct {
 type reservations []reservation
 
 func (list *reservations) Code(c *codec.Coder) {
-	codec.List(c, list, maxReservations, func(r *reservation, c *codec.Coder) {
-		c.Bytes(&r.lo, maxBound)
-		c.Bytes(&r.hi, maxBound)
-		codec.Numbers(c, &r.tried, &r.until)
-	})
+	codec.List(c, list, maxReservations, (*reservation).Code)
+}
+
+func (r *reservation) Code(c *codec.Coder) {
+	c.Bytes(&r.lo, maxBound)
+	c.Bytes(&r.hi, maxBound)
+	codec.Numbers(c, &r.tried, &r.until)
 }
 
 // remaining returns how much is left of a period of the clocks. One that begins far ahead dates from
@@ -43,9 +45,29 @@ func remaining(now, began, until int64) int64 {
 
 func (r *reservation) lasts(now int64) bool { return remaining(now, r.tried, r.until) > 0 }
 
+// isStale reports whether the operation has given up.
+func (r *reservation) isStale(now int64) bool { return remaining(now, r.tried, r.tried+Window) == 0 }
+
+func (r *reservation) isOf(c Claim) bool {
+	if !bytes.HasPrefix(c.Lo, r.lo) { // which spares most calls the copy of a long bound
+		return false
+	}
+	lo, hi := bounds(c)
+	return bytes.Equal(r.lo, lo) && bytes.Equal(r.hi, hi)
+}
+
+func (r *reservation) covers(key []byte, now int64) bool {
+	return r.lasts(now) && bytes.Compare(r.lo, key) <= 0 && (len(r.hi) == 0 || bytes.Compare(key, r.hi) < 0)
+}
+
 func (list reservations) covers(key []byte, now int64) bool {
+	return slices.ContainsFunc(list, func(r reservation) bool { return r.covers(key, now) })
+}
+
+// abandoned reports whether a claim's reservation has run out, and writers have not had their share of the time since.
+func (list reservations) abandoned(c Claim, now int64) bool {
 	return slices.ContainsFunc(list, func(r reservation) bool {
-		return r.lasts(now) && bytes.Compare(r.lo, key) <= 0 && (len(r.hi) == 0 || bytes.Compare(key, r.hi) < 0)
+		return !r.lasts(now) && remaining(now, r.tried, r.tried+readerShare*reservedFor) > 0 && r.isOf(c)
 	})
 }
 
@@ -84,12 +106,11 @@ func (list *reservations) remove(c Claim, now int64) (last reservation, ok bool)
 	if len(*list) == 0 {
 		return last, false
 	}
-	lo, hi := bounds(c)
 	*list = slices.DeleteFunc(*list, func(r reservation) bool {
-		if remaining(now, r.tried, r.tried+Window) == 0 {
+		if r.isStale(now) {
 			return true
 		}
-		if bytes.Equal(r.lo, lo) && bytes.Equal(r.hi, hi) {
+		if r.isOf(c) {
 			last, ok = r, true
 			return true
 		}

@@ -16,7 +16,7 @@ var layers = [][]string{
 	{"internal/tool/inject", "auth", "merkle", "internal/state/split", "internal/state/twophase", "internal/state/keyscan", "internal/state/rowstore"},
 	{"internal/cluster/protocol"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/base/edverify", "internal/state/packed"},
-	{"internal/base/advice", "internal/base/catalog", "internal/cluster/directory", "internal/state/engine"},
+	{"internal/base/advice", "internal/base/catalog", "internal/cluster/directory", "internal/state/engine", "internal/state/readtxn"},
 	{"internal/base/outcome", "internal/base/txnparts", "internal/cluster/files", "internal/cluster/control", "internal/cluster/planner"},
 	{"internal/cluster/group", "internal/tool/scalesim", "internal/cluster/route", "internal/state/proof"},
 	{"host", "client", "internal/tool/records", "internal/tool/txntext"},

@@ -11,7 +11,7 @@ const (
 	// within two rounds.
 	promptResubmits = 2
 	// maxResubmitTicks is the longest pause. A replica keeps new locks out of the operation's
-	// range for only 1 s after each attempt.
+	// range for as little as 300 ms after each attempt.
 	maxResubmitTicks = 25
 )
 

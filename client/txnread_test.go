@@ -1,0 +1,83 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/readtxn"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+)
+
+func TestReadingTransactionLocksOnlyAsALastResort(t *testing.T) {
+	read := kv.Txn{Then: []kv.Op{kv.Range{Interval: kv.Key([]byte("k"))}}}
+	for name, x := range map[string]struct {
+		protocol, failures int
+		denied, locks      bool
+		want               error
+	}{
+		"unchanged":          {protocol: protocol.Newest},
+		"two failures":       {protocol: protocol.Newest, failures: readtxn.Attempts - 1},
+		"three failures":     {protocol: protocol.Newest, failures: readtxn.Attempts, locks: true},
+		"read-only key":      {protocol: protocol.Newest, failures: 10, denied: true, locks: true},
+		"never unchanged":    {protocol: protocol.Newest, failures: unlimited / 2, denied: true, locks: true, want: ErrConflict},
+		"version 3":          {protocol: protocol.V3, locks: true},
+		"read-only key in 3": {protocol: protocol.V3, denied: true, locks: true, want: ErrDenied},
+	} {
+		scripted(t, func(s *script) {
+			s.protocol, s.answer = x.protocol, accept
+			if x.denied {
+				s.answer = func(string, kv.Op) (kv.Reply, error) { return nil, conn.Denied("read-only") }
+			}
+			changes := 0
+			s.arrive = func(keyspace string) {
+				if keyspace == "b" && changes < 2*x.failures {
+					changes++
+					kv.Machine{}.Execute(s.rows(keyspace), machine.Call{Protocol: s.protocol, Op: putsOf("k").Encode()})
+				}
+			}
+			_, err := s.c.Transact(s.t.Context(), s.c.Keyspace("a").Part(read), s.c.Keyspace("b").Part(read))
+			if !errors.Is(err, x.want) || Unknown(err) || (len(s.sent) > 0) != x.locks {
+				t.Errorf("%s: %v after %d parts", name, err, len(s.sent))
+			}
+		})
+	}
+}
+
+func TestReadingTransactionFollowsASplitInEitherRound(t *testing.T) {
+	for round := range 2 {
+		m := newModel(t, protocol.Newest)
+		table := m.create(byFirstPart)
+		keys := m.fill(table, 20, 1)
+		m.splitAll(1)
+		op := kv.Txn{Compares: []kv.Compare{kv.Absent([]byte(keys[0]))}}
+		for _, key := range keys {
+			op.Else = append(op.Else, kv.Range{Interval: kv.Key([]byte(key))})
+		}
+		_, _, err := table.Txn(t.Context(), op)
+		m.must(err)
+		shards, calls := table.Keyspaces(), 0
+		victim := shards[table.ShardOf([]byte(keys[0]))]
+		m.arrive = func(keyspace string) {
+			if keyspace != victim {
+				return
+			}
+			if calls == round {
+				m.splitLocked(keyspace, 1, 8)
+			}
+			calls++
+		}
+		reply, _, err := table.Txn(t.Context(), op)
+		m.must(err)
+		var found []string
+		for _, r := range reply.Replies {
+			found = append(found, keysOf(r.(kv.RangeReply).KVs)...)
+		}
+		if reply.Succeeded || fmt.Sprint(found) != fmt.Sprint(keys) || len(table.Keyspaces()) != len(shards)+1 {
+			t.Errorf("with a split in round %d, it finds %q in %d shards", round, found, len(table.Keyspaces()))
+		}
+	}
+}

@@ -1,0 +1,139 @@
+package twophase
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+)
+
+// Times of a waiting read, in milliseconds.
+const (
+	readReservedFor             = 300 // after its last attempt, at least; clients try again within 250 ms
+	shortReadTurn, longReadTurn = 2000, 4000
+)
+
+// waitingRead is a reservation that keeps parts away only during a turn.
+type waitingRead struct {
+	reservation
+	since int64 // the clocks at its first attempt
+}
+
+// readers is what limits the time for which reads and snapshots hold writers up, from protocol 4 on.
+type readers struct {
+	turns
+	waiting []waitingRead // oldest first, and at most maxReservations
+}
+
+func (r *readers) Code(c *codec.Coder) {
+	r.turns.Code(c)
+	codec.List(c, &r.waiting, maxReservations, func(w *waitingRead, c *codec.Coder) {
+		w.Code(c)
+		codec.Numbers(c, &w.since)
+	})
+}
+
+func (r *readers) used() bool { return r.settled != 0 }
+
+// inTurn reports whether a read has come in time for the last turn. If later ones could join, it would never end.
+func (r *readers) inTurn(w waitingRead) bool { return w.since < r.reads.opened+turnOpenFor }
+
+func (r *readers) covers(key []byte, now int64) bool {
+	return now < r.reads.until && slices.ContainsFunc(r.waiting, func(w waitingRead) bool { return r.inTurn(w) && w.covers(key, now) })
+}
+
+func (r *readers) index(c Claim) int {
+	return slices.IndexFunc(r.waiting, func(w waitingRead) bool { return w.isOf(c) })
+}
+
+// add notes an attempt of a read that has met a lock.
+func (r *readers) add(c Claim, now int64) {
+	r.settle(now)
+	if len(r.waiting) == maxReservations {
+		r.waiting = slices.DeleteFunc(r.waiting, func(w waitingRead) bool { return !w.lasts(now) })
+	}
+	r.forget(now)
+	if at := r.index(c); at >= 0 {
+		w := &r.waiting[at]
+		if !w.lasts(now) {
+			w.since = now
+		}
+		w.tried, w.until = now, now+min(max(2*(now-w.tried), readReservedFor), longReadTurn)
+	} else if len(r.waiting) < maxReservations {
+		lo, hi := bounds(c)
+		r.waiting = append(r.waiting, waitingRead{reservation{bytes.Clone(lo), bytes.Clone(hi), now, now + readReservedFor}, now})
+	}
+	if r.reads.enter(now, shortReadTurn, longReadTurn) || now < r.reads.until {
+		r.hold(now)
+	}
+}
+
+// remove notes that a read has run. If it had to wait for its turn, others may have gathered
+// behind the same reservation, which therefore stays until each of them has tried again.
+func (r *readers) remove(c Claim, now int64) {
+	r.forget(now)
+	at := r.index(c)
+	if at < 0 {
+		return
+	}
+	r.settle(now)
+	running := now < r.reads.until
+	if w := &r.waiting[at]; running && w.since < r.reads.opened {
+		w.until = w.tried + readReservedFor
+	} else {
+		r.waiting = slices.Delete(r.waiting, at, at+1)
+	}
+	if running {
+		r.hold(now)
+	}
+}
+
+func (r *readers) forget(now int64) {
+	r.waiting = slices.DeleteFunc(r.waiting, func(w waitingRead) bool { return w.isStale(now) })
+}
+
+// hold lets the turn of the reads end with the last of its reservations.
+func (r *readers) hold(now int64) {
+	var until int64
+	for _, w := range r.waiting {
+		if r.inTurn(w) {
+			until = max(until, w.until)
+		}
+	}
+	r.reads.holdUntil(min(until, r.reads.limit), now)
+}
+
+// reserve keeps new parts away from a claim that has met a lock, among all claims of its operation.
+//
+// The read of a single key needs no turn, because it delays only that key's next writer, by one
+// attempt, and every update begins with one. That ends for a while once such a read was abandoned.
+func (l *Ledger) reserve(met Claim, all []Claim) {
+	switch now := l.Present; {
+	case !l.LightReads || slices.ContainsFunc(all, func(c Claim) bool { return c.Write }):
+		l.waiting.add(met, now)
+	case l.drain.left(now) > 0 || l.Paused(): // no part is accepted anyway, at a snapshot's expense
+	case met.single() && !l.waiting.abandoned(met, now):
+		l.waiting.remove(met, now) // so that it does not grow
+		l.waiting.add(met, now)
+	default:
+		l.readers.add(met, now)
+		for _, c := range all[:min(len(all), maxReservations)] { // so that one turn serves the operation
+			if !c.single() && (!bytes.Equal(c.Lo, met.Lo) || !bytes.Equal(c.Hi, met.Hi)) {
+				l.readers.add(c, now)
+			}
+		}
+	}
+}
+
+// unreserve follows the admission of a claim.
+func (l *Ledger) unreserve(c Claim) {
+	if !l.LightReads || c.Write || !l.waiting.abandoned(c, l.Present) {
+		l.waiting.remove(c, l.Present)
+	}
+	l.readers.remove(c, l.Present)
+}
+
+// isReserved reports whether an ordinary operation keeps new parts away from a key.
+func (l *Ledger) isReserved(key []byte) bool {
+	return l.waiting.covers(key, l.Present) || l.readers.covers(key, l.Present)
+}
