@@ -1,5 +1,5 @@
 /*
- * A model of one transaction across keyspaces, for the Spin model checker. `make model` checks it,
+ * A model of transactions across keyspaces, for the Spin model checker. `make model` checks it,
  * and docs/internals/protocol/transactions.md says what it leaves out.
  *
  * The inlines with capital initials are the rules, and follow the methods of Ledger with the same
@@ -12,10 +12,17 @@
  *              effect in one step, as they do within one group
  *   EVENT      one keyspace moves, splits, or gets a new epoch
  *   READERS    ordinary reads and a snapshot run beside the transaction
+ *   FENCES     protocol 4: a lock may be urged and an ID fenced at any time
+ *   URGED      each part is urged as it is prepared; that has the same steps in fewer states,
+ *              because an urgent notice may always arrive as the ordinary one
+ *   WAITER     an operation that waits must end any lock while agreed time stands still
+ *   SECOND     a second transaction writes the same keys, with the keyspaces in reverse order; all
+ *              compares hold, and the second is not cancelled and stays within its deadline
+ *   LOCKFREE   the snapshot of READERS is a transaction that reads without locks
  *   BUG_...    plants a bug; EXPECT then names the only property that is checked
  */
 
-mtype = { I20, Knowledge, I21Read, I21Snapshot, I22 };
+mtype = { I20, Knowledge, I21Read, I21Snapshot, I21Order, I22, Waiter };
 
 #ifndef EXPECT
 #define EXPECT 0
@@ -34,8 +41,21 @@ mtype = { I20, Knowledge, I21Read, I21Snapshot, I22 };
 #define CommitElse 4
 #define AbortKind  5
 #define Ask        6
+#define UrgeThen   7
+#define UrgeElse   8
+#define FenceKind  9
+#define Fenced     10
+#define Stalled    11
+#ifdef FENCES
+#define Kinds      12
+#else
 #define Kinds      7
-#define toCoordinator(kind) ((kind) <= Finished)
+#endif
+#define urges(kind)         ((kind) == UrgeThen || (kind) == UrgeElse)
+#define decides(kind)       ((kind) >= CommitThen && (kind) <= AbortKind)
+#define toCoordinator(kind) ((kind) <= Finished || urges(kind) || (kind) == Fenced)
+/* How a group that still runs protocol 3 reads a notice. */
+#define plain(kind) (urges(kind) -> (kind) - UrgeThen : ((kind) == FenceKind || (kind) == Stalled -> Ask : ((kind) == Fenced -> Finished : (kind))))
 
 /* Outcome */
 #define Unknown       0
@@ -67,7 +87,8 @@ mtype = { I20, Knowledge, I21Read, I21Snapshot, I22 };
 
 typedef Ledger {
 	byte stage, heard, outcome, time;
-	bit holds;
+	bit holds, urged;
+	bit fenced;            /* the outcome is a fence, which has no retention */
 	bit term;              /* the group and epoch that serve it; seat `term` is the liar */
 #ifdef LIARS
 	bit tallied;           /* the term of the tallies */
@@ -77,16 +98,40 @@ typedef Ledger {
 	 * By recipient, the kinds that a correct member has ever sent or could have sent. Any of them
 	 * may arrive at any later time, repeatedly or never.
 	 */
-	byte said[N];
+	short said[N];
 	byte applied;          /* the branch that its keys show, or Unknown */
 };
 
-Ledger ks[N];
+/* Each transaction has times of its own, which covers every order of the deadlines. */
+typedef Transaction {
+	Ledger ledgers[N];
+	byte learned;  /* the outcome that the client has been given or has inferred */
+	byte votes[N]; /* what the client has seen of each part: its vote as an outcome, or Aborted for a refusal */
+	bit cancels;
+	bit second;    /* some keyspace has applied it after the other transaction */
+};
+
+/* Each process works for the transaction tx. */
+#ifdef SECOND
+#define Transactions 2
+#define own          txns[tx]
+#define rival(k)     txns[1 - tx].ledgers[N - 1 - (k)]
+#define taken(k)     (rival(k).stage == Voting || rival(k).stage == Collecting)
+#define overtaken(k) (rival(k).applied != Unknown)
+#else
+#define Transactions 1
+#define own          txns[0]
+#define taken(k)     false
+#define overtaken(k) false
+#endif
+#define ks        own.ledgers
+#define known     own.learned
+#define vote      own.votes
+#define cancelled own.cancels
+
+Transaction txns[Transactions];
 byte event, subject, targetTime;
-byte known;   /* the outcome that the client has been given or has inferred */
-byte vote[N]; /* what the client has seen of each part: its vote as an outcome, or Aborted for a refusal */
-bit cancelled;
-bit visible;  /* some read has returned the transaction's writes */
+byte visible; /* the transactions whose writes some read has returned */
 bit settled;  /* see settle */
 
 /* Scratch variables, outside the state. Inlines get these in place of expressions, which Spin would expand twice. */
@@ -101,11 +146,19 @@ hidden byte i, notice, ending, peer, question, reply, admitted, result, round, a
 #define served(k)    (!is(k, Frozen))
 #define hasSaid(k, p, kind) ((ks[k].said[p] & mask(kind)) != 0)
 
-#define says(k) (ks[k].stage == Collecting -> Ask : \
-	(ks[k].stage == Announcing -> decision(committed(ks[k].holds)) : (ks[k].holds -> VoteThen : VoteElse)))
+#define says(k) (ks[k].stage == Collecting -> (ks[k].urged -> FenceKind : Ask) : \
+	(ks[k].stage == Announcing -> decision(committed(ks[k].holds)) : (ks[k].urged -> UrgeThen : VoteThen) + !ks[k].holds))
 
-#define wants(k, p, kind) (awaits(k, p) && (ks[k].stage == Voting -> !toCoordinator(kind) && (kind) != Ask : \
-	(ks[k].stage == Collecting -> toCoordinator(kind) : (kind) == Finished)))
+#define wants(k, p, kind) (ks[k].stage == Collecting && urges(kind) && !ks[k].urged || awaits(k, p) && \
+	(ks[k].stage == Voting -> decides(kind) || (kind) == Stalled : (ks[k].stage == Collecting -> toCoordinator(kind) : (kind) == Finished)))
+
+#if defined(BUG_FENCE_AFTER_DEADLINE)
+#define mayFence(k) (ks[k].stage == NoRecord && ks[k].outcome == Unknown)
+#elif defined(BUG_FENCE_OVER_RECORD)
+#define mayFence(k) (ks[k].outcome == Unknown && ks[k].time == InWindow)
+#else
+#define mayFence(k) (ks[k].stage == NoRecord && ks[k].outcome == Unknown && ks[k].time == InWindow)
+#endif
 
 #ifdef BUG_E28_OWN_CLOCK
 #define over(k) true /* a member's clock may be past the deadline at any agreed time */
@@ -119,12 +172,14 @@ hidden byte i, notice, ending, peer, question, reply, admitted, result, round, a
 #define inWindow(k) (ks[k].time == InWindow)
 #endif
 
-#define refuses(k) (!inWindow(k) || ks[k].stage != NoRecord || ks[k].outcome != Unknown || is(k, Draining) || is(k, Switched))
+#define refuses(k) (!inWindow(k) || ks[k].stage != NoRecord || ks[k].outcome != Unknown || taken(k) || is(k, Draining) || is(k, Switched))
 
-#ifdef BUG_E29_EXPIRE_EARLY
+#if defined(BUG_E29_EXPIRE_EARLY)
 #define expired(k) true
+#elif defined(BUG_FENCE_EXPIRES_EARLY)
+#define expired(k) (ks[k].fenced || ks[k].time == PastRetention)
 #else
-#define expired(k) (ks[k].time == PastRetention)
+#define expired(k) (ks[k].time >= (ks[k].fenced -> PastDeadline : PastRetention))
 #endif
 
 #ifdef BUG_E16_SWITCH_WITH_LOCK
@@ -133,7 +188,7 @@ hidden byte i, notice, ending, peer, question, reply, admitted, result, round, a
 #define drained(k) (!locked(k))
 #endif
 
-inline say(k, p, kind) { ks[k].said[p] = ks[k].said[p] | mask(kind) }
+inline say(k, p, kind) { ks[k].said[p] = ks[k].said[p] | mask(kind) | mask(plain(kind)) }
 
 inline tell(k, kind) {
 	for (i : 0 .. N - 1) {
@@ -160,6 +215,10 @@ inline release(k, o) {
 	if
 	:: o != Aborted && !is(k, Switched) -> /* nobody reads what is written to a pointer */
 		require(I20, ks[k].applied == Unknown);
+		own.second = own.second || overtaken(k);
+#ifdef SECOND
+		require(I21Order, !txns[0].second || !txns[1].second);
+#endif
 		ks[k].applied = o
 	:: else
 	fi
@@ -167,6 +226,7 @@ inline release(k, o) {
 
 inline close(k, o) {
 	ks[k].outcome = o;
+	ks[k].urged = 0;
 	ks[k].stage = NoRecord;
 	ks[k].heard = 0;
 	ks[k].holds = 0;
@@ -177,6 +237,26 @@ inline close(k, o) {
 }
 
 /* The rules. */
+
+inline Urge(k) {
+	printf("%d: Urge\n", k);
+	ks[k].urged = true;
+	notice = says(k);
+	tell(k, notice)
+}
+
+/* Review may urge a part. Apart from that, it and Excuse only choose which parts are refused. */
+inline Review(k) { Urge(k) }
+
+inline Excuse(k) { printf("%d: Excuse\n", k) }
+
+inline Fence(k) {
+	printf("%d: Fence\n", k);
+	ks[k].outcome = Aborted;
+	ks[k].fenced = true;
+	notice = (k == 0 -> AbortKind : Fenced);
+	tell(k, notice)
+}
 
 inline Prepare(k, compares) {
 	printf("%d: Prepare, holds %d\n", k, compares);
@@ -191,6 +271,7 @@ inline Commit(k) {
 	ending = committed(ks[k].holds);
 	release(k, ending);
 	ks[k].stage = Announcing;
+	ks[k].urged = 0;
 	ks[k].heard = 0;
 	notice = says(k);
 	tell(k, notice);
@@ -207,7 +288,7 @@ inline Abort(k) {
 
 inline Count(k, p, kind) {
 	printf("%d: Count the vote of %d\n", k, p);
-	ks[k].holds = ks[k].holds && kind == VoteThen;
+	ks[k].holds = ks[k].holds && plain(kind) == VoteThen;
 	hear(k, p);
 	if
 	:: ks[k].heard == peers(k) -> Commit(k)
@@ -236,10 +317,18 @@ inline Finish(k, p) {
 
 inline deliver(k, p, kind) {
 	if
-	:: ks[k].stage == Voting -> ending = outcomeOf(kind); Resolve(k, ending)
+	:: ks[k].stage == Voting && kind == Stalled -> Excuse(k)
+	:: ks[k].stage == Voting && kind != Stalled -> ending = outcomeOf(kind); Resolve(k, ending)
 	:: ks[k].stage == Announcing -> Finish(k, p)
-	:: ks[k].stage == Collecting && kind == Finished -> Abort(k)
-	:: else -> Count(k, p, kind)
+	:: ks[k].stage == Collecting && plain(kind) == Finished -> Abort(k)
+	:: else ->
+		Count(k, p, kind);
+		if
+#ifndef BUG_COORDINATOR_IGNORES_URGING
+		:: urges(kind) && ks[k].stage == Collecting -> Urge(k)
+#endif
+		:: else
+		fi
 	fi
 }
 
@@ -273,7 +362,11 @@ inline Cancel() {
 	:: else ->
 		if
 		:: ks[0].outcome != Unknown -> result = ks[0].outcome
+#ifdef FENCES /* a client at its bound gets no outcome and changes nothing, like one that does not cancel */
+		:: ks[0].outcome == Unknown && ks[0].time == InWindow -> Fence(0); result = Aborted
+#else
 		:: ks[0].outcome == Unknown && ks[0].time == InWindow -> ks[0].outcome = Aborted; tell(0, AbortKind); result = Aborted
+#endif
 		:: ks[0].outcome == Unknown && ks[0].time == PastDeadline -> result = Aborted
 		:: else -> result = Unknown
 		fi
@@ -284,11 +377,17 @@ inline Cancel() {
 inline Answer(k, p, kind) {
 	reply = Kinds;
 	if
-	:: kind == Finished || kind == AbortKind
+	:: plain(kind) == Finished || kind == AbortKind || kind == Stalled
 	:: else ->
 		if
-		:: ks[k].stage == Voting && kind == Ask || ks[k].stage == Announcing && toCoordinator(kind) -> reply = says(k)
-		:: ks[k].stage == NoRecord && over(k) -> reply = (toCoordinator(kind) -> decision(ks[k].outcome) : Finished)
+		:: ks[k].stage == Voting && plain(kind) == Ask || ks[k].stage == Announcing && toCoordinator(kind) -> reply = says(k)
+		:: ks[k].stage == NoRecord && over(k) -> reply = (toCoordinator(kind) -> decision(ks[k].outcome) : (kind == FenceKind -> Fenced : Finished))
+#ifdef FENCES
+		:: ks[k].stage == Collecting && toCoordinator(kind) && !awaits(k, p) -> reply = Stalled
+#endif
+#ifdef BUG_FENCED_BEFORE_STORED
+		:: mayFence(k) && kind == FenceKind -> reply = Fenced
+#endif
 		:: else
 		fi
 	fi;
@@ -300,7 +399,8 @@ inline Answer(k, p, kind) {
 
 inline Expire(k) {
 	printf("%d: Expire\n", k);
-	ks[k].outcome = Unknown
+	ks[k].outcome = Unknown;
+	ks[k].fenced = 0
 }
 
 /* Admit sets admitted for a read. The child of a split has no locks. */
@@ -308,7 +408,7 @@ inline Admit(k) {
 #ifdef BUG_E30_READ_PAST_LOCK
 	admitted = true
 #else
-	admitted = !locked(k) || is(k, Switched)
+	admitted = !locked(k) && !taken(k) || is(k, Switched)
 #endif
 }
 
@@ -345,21 +445,31 @@ inline learn(o) {
 
 inline takePart(k, compares) {
 	Prepare(k, compares);
+#ifdef URGED
+	Review(k);
+#endif
 #ifdef HONEST
 	vote[k] = committed(compares);
 #endif
 	endSlot(k)
 }
 
-proctype keyspace(byte k) provided (!settled) {
+proctype keyspace(byte tx, k) provided (!settled) {
 end:	do
 	:: d_step { served(k) && mayPrepare(k) && !refuses(k) -> takePart(k, true) }
+#ifndef SECOND
 	:: d_step { served(k) && mayPrepare(k) && !refuses(k) -> takePart(k, false) }
+#endif
+#ifdef FENCES
+	/* A fence needs no notice here, so safety does not rest on how its statements are counted. */
+	:: d_step { served(k) && mayFence(k) -> Fence(k); endSlot(k) }
+	:: d_step { served(k) && locked(k) && !ks[k].urged -> Urge(k); endSlot(k) }
+#endif
 #ifdef HONEST
 	/* Any part can be refused, for example because another transaction holds a lock. */
 	:: d_step { served(k) && mayPrepare(k) -> printf("%d: refuses\n", k); vote[k] = Aborted; learn(Aborted) }
 #endif
-	:: d_step { ks[k].time < PastRetention -> ks[k].time++; printf("%d: time %d\n", k, ks[k].time); endSlot(k) }
+	:: d_step { tx == 0 && ks[k].time < PastRetention -> ks[k].time++; printf("%d: time %d\n", k, ks[k].time); endSlot(k) }
 	:: d_step { served(k) && ks[k].outcome != Unknown && expired(k) -> Expire(k); endSlot(k) }
 #ifdef BUG_E27_PARTICIPANT_TIMEOUT
 	:: d_step { ks[k].stage == Voting && ks[k].time > InWindow -> Resolve(k, Aborted); endSlot(k) }
@@ -370,10 +480,10 @@ end:	do
 	od
 }
 
-proctype client() provided (!settled) {
+proctype client(byte tx) provided (!settled) {
 end:	do
 	:: d_step {
-		served(0) && mayCancel ->
+		tx == 0 && served(0) && mayCancel ->
 		Cancel();
 		if
 		:: result != Unknown -> learn(result)
@@ -398,7 +508,7 @@ end:	do
  * A correct member states a notice that f+1 members have sent, so a correct one has said it. The
  * liar states anything. The fourth seat is left out, because it is like the third.
  */
-proctype statement(byte k, p, kind, by) provided (!settled) {
+proctype statement(byte tx, k, p, kind, by) provided (!settled) {
 end:	do
 	:: d_step {
 #ifdef LIARS
@@ -426,7 +536,7 @@ inline open() {
 }
 
 #ifdef EVENT
-proctype operator(byte k) provided (!settled) {
+proctype operator(byte tx, k) provided (!settled) {
 end:	do
 	:: d_step { event == Nothing -> printf("%d: new epoch\n", k); subject = k; event = Ended; ks[k].term = 1 }
 
@@ -453,13 +563,35 @@ end:	do
 #endif
 
 #ifdef READERS
-/* Once the client or a reader has seen the commit, every later read must. */
-#define mustShow (visible || known > Aborted)
-#define shows(k) (ks[k].applied != Unknown)
+/* These are sets of transactions. Once its client or a reader has seen a commit, every later read must. */
+#define mustShow (visible | (known > Aborted) | (txns[Transactions - 1].learned > Aborted) << (Transactions - 1))
+#define shows(k) ((ks[k].applied != Unknown) | overtaken(k) << 1)
 #define everyone (mask(N) - 1)
 
-byte pass, done, first; /* of the snapshot: its round from 1, the shards read in it, and those that showed the commit */
-bit due;                /* the snapshot began when it had to show the commit */
+/* Each keyspace has one key. The transaction that it applies first creates that, and the other deletes it. */
+#define revision(set) (((set) & 1) + ((set) >> 1))
+#define exists(set)   (revision(set) == 1)
+
+#ifdef BUG_MISSING_KEY_UNCHECKED
+#define lastWrite(k) (exists(shows(k)) -> revision(shows(k)) : 0)
+#else
+#define lastWrite(k) revision(shows(k))
+#endif
+
+#ifdef LOCKFREE
+#define changed(k) (lastWrite(k) > revision(first[k]))
+#else
+#define changed(k) (revision(shows(k)) != revision(first[k]))
+#endif
+
+byte pass, done; /* of the snapshot: its round from 1, and the shards read in it */
+byte first[N];   /* what each has shown in the first round */
+byte due;        /* what the snapshot had to show when it began */
+
+inline endSnapshot() {
+	for (i : 0 .. N - 1) { first[i] = 0 }
+	pass = 0; done = 0; due = 0
+}
 
 inline endPass() {
 	done = 0;
@@ -469,21 +601,21 @@ inline endPass() {
 	pass++;
 	if
 	:: pass > 2 ->
-		printf("snapshot: ends with %d\n", first);
-		require(I21Snapshot, first == everyone || first == 0 && !due);
-		visible = visible || first != 0;
-		pass = 0; first = 0; due = 0
+		printf("snapshot: ends\n");
+		for (i : 0 .. N - 1) { require(I21Snapshot, exists(first[i]) == exists(first[0]) && (due & ~first[i]) == 0) }
+		visible = visible | first[0];
+		endSnapshot()
 	:: else
 	fi
 }
 
-proctype reader(byte k) provided (!settled) {
+proctype reader(byte tx, k) provided (!settled) {
 end:	do
 	:: d_step {
 		served(k) ->
 		Admit(k);
 		if
-		:: admitted -> printf("%d: a read sees %d\n", k, ks[k].applied); require(I21Read, shows(k) || !mustShow); visible = visible || shows(k)
+		:: admitted -> printf("%d: a read sees %d\n", k, shows(k)); require(I21Read, (mustShow & ~shows(k)) == 0); visible = visible | shows(k)
 		:: else
 		fi
 	}
@@ -493,11 +625,11 @@ end:	do
 		Admit(k);
 		if
 		:: !admitted
-		:: admitted && pass == 2 && shows(k) != ((first & mask(k)) != 0) -> pass = 0; done = 0; first = 0; due = 0
+		:: admitted && pass == 2 && changed(k) -> endSnapshot()
 		:: else ->
-			printf("%d: the snapshot sees %d\n", k, ks[k].applied);
+			printf("%d: the snapshot sees %d\n", k, shows(k));
 			done = done | mask(k);
-			first = first | (shows(k) -> mask(k) : 0);
+			first[k] = (pass == 1 -> shows(k) : first[k]);
 			if
 			:: done == everyone -> endPass()
 			:: else
@@ -508,8 +640,8 @@ end:	do
 }
 #endif
 
-/* repeat is one pass of every repeater, with the answers. */
-inline repeat() {
+/* repeat is one pass of every repeater, with the answers. If late, the clocks have passed the deadline. */
+inline repeat(late) {
 	for (from : 0 .. N - 1) {
 		for (at : 0 .. N - 1) { ks[from].said[at] = 0 }
 	}
@@ -522,7 +654,7 @@ inline repeat() {
 				Answer(at, from, notice);
 #ifndef BUG_IDLE_GROUP_ORDERS_NOTHING
 				if
-				:: reply == Kinds && ks[at].time == InWindow -> ks[at].time = PastDeadline
+				:: late && reply == Kinds && ks[at].time == InWindow -> ks[at].time = PastDeadline
 				:: else
 				fi
 #endif
@@ -540,6 +672,12 @@ inline state() {
 			do
 			:: ks[from].said[at] >> what == 0 -> break
 			:: else ->
+#ifdef FENCES
+				if
+				:: hasSaid(from, at, what) && (urges(what) || what == FenceKind) && mayFence(at) -> Fence(at)
+				:: else
+				fi;
+#endif
 				for (seat : 0 .. 2) {
 					if
 					:: seat != ks[at].term && hasSaid(from, at, what) && wants(at, from, what) -> Witness(at, from, what, seat)
@@ -565,14 +703,30 @@ inline settle() {
 	:: event == Frozen -> open()
 	:: else
 	fi;
-	for (round : 1 .. 3) { repeat(); state() }
-	for (at : 0 .. N - 1) { require(I22, ks[at].stage == NoRecord) }
-	for (at : 0 .. N - 1) {
-		require(I20, ks[at].applied == ks[0].applied);
-		require(Knowledge, known == Unknown || ks[at].applied == (known == Aborted -> Unknown : known))
+	for (tx : 0 .. Transactions - 1) {
+		for (round : 1 .. 3) { repeat(true); state() }
+		for (at : 0 .. N - 1) { require(I22, ks[at].stage == NoRecord) }
+		for (at : 0 .. N - 1) {
+			require(I20, ks[at].applied == ks[0].applied);
+			require(Knowledge, known == Unknown || ks[at].applied == (known == Aborted -> Unknown : known))
+		}
 	}
 	skip
 }
+
+#ifdef WAITER
+/* This is like settle, but no deadline passes. Four rounds must end the lock that an operation waits for. */
+proctype waiter(byte tx, k) provided (!settled) {
+end:	d_step {
+		locked(k) && ks[k].urged && event != Frozen ->
+		printf("%d: an operation waits\n", k);
+		settled = true;
+		for (round : 1 .. 4) { repeat(false); state() }
+		require(Waiter, !locked(k));
+		skip
+	}
+}
+#endif
 
 #ifdef LIARS
 #define Seats 3
@@ -581,26 +735,38 @@ inline settle() {
 #endif
 
 init {
-	byte k, n, by;
+	byte tx, k, n, by;
 	atomic {
-		run client();
 		for (k : 0 .. N - 1) {
-			run keyspace(k);
 #ifdef EVENT
-			run operator(k);
+			run operator(0, k);
 #endif
 #ifdef READERS
-			run reader(k);
+			run reader(0, k);
 #endif
+#ifdef WAITER
+			run waiter(0, k);
+#endif
+			skip
 		}
-		for (k : 1 .. N - 1) {
-			for (n : 0 .. Ask - 1) {
-				for (by : 0 .. Seats - 1) {
-					run statement((toCoordinator(n) -> 0 : k), (toCoordinator(n) -> k : 0), n, by)
+		for (tx : 0 .. Transactions - 1) {
+			run client(tx);
+			for (k : 0 .. N - 1) { run keyspace(tx, k) }
+			for (k : 1 .. N - 1) {
+				for (n : 0 .. Kinds - 1) {
+					for (by : 0 .. Seats - 1) {
+						if
+						:: toCoordinator(n) -> run statement(tx, 0, k, n, by)
+						:: decides(n) -> run statement(tx, k, 0, n, by)
+						:: else
+						fi
+					}
 				}
 			}
+			skip; /* a loop cannot end in a d_step */
+			d_step { for (at : 0 .. N - 1) { endSlot(at) }; skip }
 		}
-		d_step { for (at : 0 .. N - 1) { endSlot(at) }; skip }
+		skip
 	}
-	d_step { settle() }
+end:	d_step { !settled -> settle() }
 }
