@@ -75,6 +75,7 @@ func (s *store) sweep(n int) {
 		_, revision, sub, _ := splitVersion(changes[len(changes)-1].version)
 		s.swept = position{revision, sub + 1}
 	}
+	s.vacancies().sweep(s.swept.revision)
 	if pass.revision != 0 && (all || s.swept.revision > pass.revision) {
 		s.rows.Delete(keyPassKey)
 	}

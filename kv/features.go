@@ -26,8 +26,10 @@ var opFeatures = [256]protocol.Feature{
 }
 
 // requireFeature makes the operation malformed if the call's version lacks the feature of a code in it.
-func (d *decoder) requireFeature(code uint8) {
-	d.feature = protocol.Later(d.feature, opFeatures[code])
+func (d *decoder) requireFeature(code uint8) { d.require(opFeatures[code]) }
+
+func (d *decoder) require(f protocol.Feature) {
+	d.feature = protocol.Later(d.feature, f)
 	if d.callProtocol != 0 && !protocol.Has(d.callProtocol, d.feature) {
 		d.Fail()
 	}

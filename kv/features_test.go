@@ -19,6 +19,7 @@ func TestOperationsAreMalformedBeforeTheirVersion(t *testing.T) {
 	for _, named := range goldenOps {
 		added[protocol.Oldest] = append(added[protocol.Oldest], named.op)
 	}
+	added[protocol.V4] = append(added[protocol.V4], kv.Range{Interval: key, NoCount: true}, kv.Txn{Else: []kv.Op{kv.Range{Interval: key, NoCount: true}}})
 	var m kv.Machine
 	var listed [256]bool
 	for since, ops := range added {

@@ -137,6 +137,11 @@ type Range struct {
 	CountOnly                            bool // leave the pairs out
 	Part                                 bool // look at some thousand keys at most, and tell where the rest begins
 	MinMod, MaxMod, MinCreate, MaxCreate int64
+
+	// NoCount says that the reply's Count is not needed. In key order, ascending or descending, the
+	// read then costs only what it returns. CountOnly overrides it. It needs protocol version 4;
+	// package client reads with the count from an older cluster, except within a Txn.
+	NoCount bool
 }
 
 // Relation is how a Compare wants the stored to relate to the given.

@@ -115,12 +115,43 @@ func (op Range) encode(w *wire.Writer) {
 	w.U8(uint8(op.SortBy))
 	w.Bool(op.Descending)
 	w.Bool(op.KeysOnly)
-	w.Bool(op.CountOnly)
+	w.U8(op.counting())
 	w.Bool(op.Part)
 	w.I64(op.MinMod)
 	w.I64(op.MaxMod)
 	w.I64(op.MinCreate)
 	w.I64(op.MaxCreate)
+}
+
+// What a Range returns.
+const (
+	pairsAndCount = iota
+	onlyCount
+	onlyPairs
+)
+
+func (op Range) counting() uint8 {
+	switch {
+	case op.CountOnly:
+		return onlyCount
+	case op.NoCount:
+		return onlyPairs
+	}
+	return pairsAndCount
+}
+
+func (d *decoder) rangeOp() Range {
+	op := Range{Interval: d.interval(), Revision: d.I64(), Limit: d.I64(), SortBy: Target(d.enum(uint8(TargetValue))), Descending: d.Bool(), KeysOnly: d.Bool()}
+	switch d.enum(onlyPairs) {
+	case onlyCount:
+		op.CountOnly = true
+	case onlyPairs:
+		op.NoCount = true
+		d.require(protocol.CheapPages)
+	}
+	op.Part = d.Bool()
+	op.MinMod, op.MaxMod, op.MinCreate, op.MaxCreate = d.I64(), d.I64(), d.I64(), d.I64()
+	return op
 }
 
 func (op Txn) encode(w *wire.Writer) {
@@ -289,11 +320,7 @@ func (d *decoder) simple(code uint8) Op {
 	case opDeleteRange:
 		return DeleteRange{Interval: d.interval(), PrevKV: d.Bool()}
 	case opRange:
-		return Range{
-			Interval: d.interval(), Revision: d.I64(), Limit: d.I64(),
-			SortBy: Target(d.enum(uint8(TargetValue))), Descending: d.Bool(), KeysOnly: d.Bool(), CountOnly: d.Bool(), Part: d.Bool(),
-			MinMod: d.I64(), MaxMod: d.I64(), MinCreate: d.I64(), MaxCreate: d.I64(),
-		}
+		return d.rangeOp()
 	}
 	d.Fail()
 	return nil

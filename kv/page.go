@@ -15,7 +15,7 @@ const (
 	cachedPageBytes = 64 << 10
 )
 
-// page answers a Range by itself in ascending key order, from protocol version 2 on. It
+// page answers a Range by itself in the order of its scan, from protocol version 2 on. It
 // encodes each pair as it comes, so a value is copied once, from the store into the result.
 // Its encoding is that of a RangeReply.
 type page struct {
@@ -45,6 +45,9 @@ func (s *store) readPage(op Range) *page {
 	s.visitRange(op, func(r row) bool {
 		if !op.CountOnly && !p.tail.More && !s.skips(&p.op, &r) {
 			p.offer(r)
+		}
+		if op.NoCount {
+			return !p.tail.More
 		}
 		if p.full() {
 			return false

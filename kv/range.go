@@ -19,11 +19,17 @@ const firstPartBytes = 256 << 10
 
 // answerRange answers a Range whose revision has been checked.
 func (s *store) answerRange(op Range) Reply {
-	if s.whole && protocol.Has(s.protocol, protocol.PagedReads) && op.SortBy == TargetKey && !op.Descending {
+	if s.whole && protocol.Has(s.protocol, protocol.PagedReads) && op.inScanOrder() {
 		return s.readPage(op)
 	}
 	return s.rangeKeys(op)
 }
+
+// backward reports whether the keys are visited in descending order.
+func (op *Range) backward() bool { return op.NoCount && op.SortBy == TargetKey && op.Descending }
+
+// inScanOrder reports whether the keys are visited in the order of the answer.
+func (op *Range) inScanOrder() bool { return op.SortBy == TargetKey && !op.Descending || op.backward() }
 
 // rangeKeys is answerRange in any order, also within a transaction.
 func (s *store) rangeKeys(op Range) RangeReply {
@@ -37,7 +43,8 @@ func (s *store) rangeKeys(op Range) RangeReply {
 		default:
 			p.offer(r)
 		}
-		return !p.full()
+		complete := op.NoCount && op.inScanOrder() && p.bound != nil
+		return !complete && !p.full()
 	})
 	if short != nil {
 		short.drain(p.offer)
@@ -58,7 +65,12 @@ func (s *store) visitRange(op Range, yield func(row) bool) {
 		over = max(s.left-s.limitPart(), 0)
 	}
 	s.left, s.rest = s.left-over, nil
-	s.visit(op.Interval, revision, yield)
+	if op.backward() && !op.single() {
+		lo, hi := op.bounds()
+		s.visitBack(lo, hi, revision, s.pending().affecting(op.Interval, revision), yield)
+	} else {
+		s.visit(op.Interval, revision, yield)
+	}
 	s.left += over
 }
 
@@ -78,10 +90,8 @@ type picker struct {
 // full reports whether a part has all pairs that there is room for: the next begins behind
 // them.
 func (p *picker) full() bool {
-	return p.op.Part && p.bound != nil && p.ascending() && (p.op.Limit <= 0 || int64(len(p.kept)) < p.op.Limit)
+	return p.op.Part && p.bound != nil && p.op.inScanOrder() && (p.op.Limit <= 0 || int64(len(p.kept)) < p.op.Limit)
 }
-
-func (p *picker) ascending() bool { return p.op.SortBy == TargetKey && !p.op.Descending }
 
 // picked is a pair, and where its value stands if that is not looked up yet.
 type picked struct {
@@ -99,7 +109,7 @@ func (p *picked) size() int {
 }
 
 func (p *picker) offer(r row) {
-	if p.ascending() && p.bound != nil {
+	if p.op.inScanOrder() && p.bound != nil {
 		return // so that a long interval costs no copies
 	}
 	create, _, _, _ := meta(r.kind, r.record())
@@ -162,7 +172,10 @@ func outside(revision, min, max int64) bool {
 }
 
 func (p *picker) reply() RangeReply {
-	reply := RangeReply{Count: p.count}
+	var reply RangeReply
+	if !p.op.NoCount {
+		reply.Count = p.count
+	}
 	for _, one := range p.kept {
 		reply.KVs = append(reply.KVs, one.KV)
 	}

@@ -51,6 +51,7 @@ type PutReply struct {
 // ascending, with End = Next and a zero byte if descending. An answer in
 // another order that was cut (More, though KVs are fewer than the limit) has to
 // be read in key order instead. Only within a Txn can a cut leave no pair.
+// With NoCount, Count is meaningless, and a descending Part goes on at Rest as it would at Next.
 type RangeReply struct {
 	KVs   []KV
 	More  bool

@@ -36,10 +36,10 @@ type shortlist struct {
 }
 
 // newShortlist returns nil unless a Range has a small limit, and needs no values to choose its keys.
-// In ascending key order the picker itself reads only the values that it keeps.
+// In the order of the scan, the picker itself reads only the values that it keeps.
 func (s *store) newShortlist(op Range) *shortlist {
 	from, own := s.rows.(replicaRows)
-	byRowKey := op.SortBy == TargetMod || op.SortBy == TargetKey && op.Descending
+	byRowKey := op.SortBy == TargetMod || op.SortBy == TargetKey && !op.inScanOrder()
 	if !own || !byRowKey || op.single() || op.Limit <= 0 || op.Limit > maxShortlist || op.MinCreate != 0 || op.MaxCreate != 0 {
 		return nil
 	}

@@ -61,7 +61,7 @@ func (x splittable) Name(node int, attempt uint64) []byte {
 }
 
 // Assign lets versions, changes and lease attachments follow their key. Every leaf gets the state
-// of leases, sweeps and pending deletes, which holds for any subset of the keys. A lease's weight is
+// of leases, sweeps, vacancies and pending deletes, which holds for any subset of the keys. A lease's weight is
 // then too high, which at worst makes the deletion of its keys a pending one.
 func (x splittable) Assign(row, value []byte) machine.Assignment {
 	var key []byte
@@ -81,6 +81,34 @@ func (x splittable) Assign(row, value []byte) machine.Assignment {
 		return machine.Assignment{To: machine.AllLeaves}
 	}
 	return machine.Assignment{To: machine.OneLeaf, Path: x.header.Locate(key).Bits << x.header.Depth}
+}
+
+// edgeRows bounds the versions that OneRoute passes at each end of a shard.
+const edgeRows = 512
+
+// OneRoute reports whether one route has all of a shard's keys and history, apart from about so many
+// bytes on each side of it. The keys of a route are adjacent, so it need not pass that route.
+func (x splittable) OneRoute(rows machine.Rows, slack int64) bool {
+	first := x.routeBehind(rows, keyscan.Scan, slack)
+	return first != nil && bytes.Equal(first, x.routeBehind(rows, keyscan.ScanBack, slack))
+}
+
+// routeBehind returns the route in which a scan has passed more than slack bytes or edgeRows, or nil.
+func (x splittable) routeBehind(rows machine.Rows, scan func(machine.Rows, []byte, []byte, func([]byte, int) bool), slack int64) (route []byte) {
+	passed := 0
+	scan(rows, []byte{tagVersion}, []byte{tagVersion + 1}, func(key []byte, length int) bool {
+		stem, mod, sub, kind := splitVersion(key)
+		change := len(key) // about as much as a change row without a value
+		if isFar(kind) {
+			change = valueLength(rows, changeKey(mod, sub))
+		}
+		passed, slack = passed+1, slack-int64(len(key)+length+changeSize+change)
+		if slack < 0 || passed > edgeRows {
+			route, _ = x.header.Route(keyOf(stem))
+		}
+		return route == nil
+	})
+	return route
 }
 
 // Switch lets the leaves continue from the shard's revision [I19]. Pointers are at the next.

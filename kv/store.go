@@ -177,6 +177,7 @@ func (s *store) visitStored(i Interval, revision int64, pending pendingDeletes, 
 		lo, hi = at(stem(i.Key), revision), past(stem(i.Key))
 	}
 	var decided []byte // stem of the key whose version at the revision is known
+	var dead streak
 	for lo != nil && bytes.Compare(lo, hi) < 0 {
 		from, idle := lo, 0
 		lo = nil
@@ -204,6 +205,10 @@ func (s *store) visitStored(i Interval, revision int64, pending pendingDeletes, 
 			idle = 0
 			decided = append(decided[:0], stem...)
 			r := row{stem, mod, sub, kind, nil, value, 0}
+			if v, ok := dead.vacancyAt(s, &r, revision); ok {
+				lo = v.hi
+				return false
+			}
 			return (kind == kindTombstone || pending.covering(r) != nil || yield(r)) && !i.single()
 		})
 	}
@@ -276,6 +281,11 @@ func (s *store) writeChange(at position, kv *KV, kind byte, replaced suffix) {
 	s.rows.Add(b[:changeSize:changeSize], b[changeSize:])
 	if kind == kindTombstone && protocol.Has(s.protocol, protocol.LargeOperations) {
 		machine.Pay(s.rows, tombstoneRows)
+	}
+	if kind == kindTombstone {
+		s.vacate(kv.Key, at)
+	} else if replaced == (suffix{}) {
+		s.vacancies().occupy(kv.Key)
 	}
 }
 

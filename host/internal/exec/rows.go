@@ -200,9 +200,18 @@ func (s *scoped) ScanLazy(lo, hi []byte, yield func(key []byte, value func() []b
 
 // ScanKeys implements keyscan.Scanner. It costs as much as Scan.
 func (s *scoped) ScanKeys(lo, hi []byte, yield func(key []byte, length int) bool) {
+	s.scanKeys(lo, hi, false, yield)
+}
+
+// ScanKeysBack implements keyscan.BackScanner. It costs as much as ScanBack.
+func (s *scoped) ScanKeysBack(lo, hi []byte, yield func(key []byte, length int) bool) {
+	s.scanKeys(lo, hi, true, yield)
+}
+
+func (s *scoped) scanKeys(lo, hi []byte, back bool, yield func(key []byte, length int) bool) {
 	from, to := s.bounds(lo, hi)
 	s.charge(seekCost)
-	s.store.Scan(from, to, false, func(key []byte, length int, _ func() []byte) bool {
+	s.store.Scan(from, to, back, func(key []byte, length int, _ func() []byte) bool {
 		key = key[len(s.prefix):]
 		return s.charge(passCost(key, length)) && yield(key, length)
 	})

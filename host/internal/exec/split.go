@@ -365,12 +365,12 @@ func (s *scoped) History() int64 {
 // sizer implements group.Sizer.
 type sizer struct {
 	*tracked
-	machine machine.Machine
+	x *Executor
 }
 
 // Shard implements group.Sizer.
 func (z sizer) Shard(hash wire.Digest) (directory.Shard, bool) {
-	m, splits := z.machine.(machine.Splitter)
+	m, splits := z.x.Machine.(machine.Splitter)
 	if !splits || !z.has(protocol.Splits) {
 		return directory.Shard{}, false
 	}
@@ -382,12 +382,35 @@ func (z sizer) Shard(hash wire.Digest) (directory.Shard, bool) {
 	if !ok {
 		return directory.Shard{}, false
 	}
-	return directory.Shard{Key: directory.KeyOf(u.name), Parts: max(1, shard.Parts()), Held: u.bytes < u.heldBelow}, true
+	return directory.Shard{Key: directory.KeyOf(u.name), Parts: max(1, shard.Parts()), Held: u.bytes < u.heldBelow || z.indivisible(shard, u)}, true
+}
+
+// routedShard is a machine.Shard that can tell whether a split would divide its bytes.
+type routedShard interface {
+	// OneRoute reports whether one route has all of them, apart from about twice slack.
+	OneRoute(rows machine.Rows, slack int64) bool
+}
+
+// indivisible reports whether a shard is large enough to split, but has nearly all its bytes in one route.
+func (z sizer) indivisible(shard machine.Shard, u *usage) bool {
+	routed, ok := shard.(routedShard)
+	if !ok || !z.has(protocol.UsefulSplits) {
+		return false
+	}
+	policy := z.x.Control().Policy
+	if u.bytes <= min(policy.ShardLimit(), policy.SplitFloor().Bytes) {
+		return false
+	}
+	slack := min(u.bytes, policy.ShardLimit()) / 16
+	if quota := policy.Settings.QuotaBytes; quota > 0 && u.bytes >= quota {
+		slack = 0 // a split lets the other routes write again, however small they are
+	}
+	return routed.OneRoute(z.scopeOf(u.hash, partMachine), slack)
 }
 
 // Identify implements group.Namer. The copies are redundant until the switch, and then the shard's own data is.
 func (z sizer) Identify(hash wire.Digest) (name []byte, redundant bool) {
 	u, rows := z.readUsage(hash), z.scopeOf(hash, partMachine)
-	m, splits := z.machine.(machine.Splitter)
+	m, splits := z.x.Machine.(machine.Splitter)
 	return u.name, u.unborn || splits && !u.deleting && len(m.Children(rows)) > 0 && m.Due(rows) != 0
 }

@@ -40,7 +40,7 @@ type Shard struct {
 	Key ShardKey
 	Usage
 	Parts int64 // see machine.Shard
-	Held  bool  // its last split hardly made it smaller, and it has not doubled since
+	Held  bool  // one route has its bytes, or it has not doubled since a split hardly made it smaller
 }
 
 // Code implements codec.Value.

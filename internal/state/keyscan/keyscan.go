@@ -15,3 +15,17 @@ func Scan(rows machine.Rows, lo, hi []byte, yield func(key []byte, length int) b
 	}
 	rows.Scan(lo, hi, func(key, value []byte) bool { return yield(key, len(value)) })
 }
+
+// BackScanner is a Scanner for descending order.
+type BackScanner interface {
+	ScanKeysBack(lo, hi []byte, yield func(key []byte, length int) bool)
+}
+
+// ScanBack is Scan in descending order.
+func ScanBack(rows machine.Rows, lo, hi []byte, yield func(key []byte, length int) bool) {
+	if s, ok := rows.(BackScanner); ok {
+		s.ScanKeysBack(lo, hi, yield)
+		return
+	}
+	rows.ScanBack(lo, hi, func(key, value []byte) bool { return yield(key, len(value)) })
+}

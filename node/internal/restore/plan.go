@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -81,6 +82,11 @@ func (p *restorePlan) read(page plannedPage) ([]byte, error) {
 	return raw, err
 }
 
+// vacancyMarker is the first of the rows with which the key-value machine skips deleted keys
+// (kv/vacancy.go). A restore leaves them out: a target of protocol 3 would not keep them up to date,
+// and they would hide its new keys after an upgrade.
+var vacancyMarker = []byte{61, 0}
+
 // add plans a keyspace with some rows. edit, unless it is nil, returns the value for each.
 func (p *restorePlan) add(ctx context.Context, name string, rows machine.Rows, edit func(key, value []byte) []byte) error {
 	w := &pageWriter{plan: p, keyspace: &plannedKeyspace{name: name, saved: rows}}
@@ -88,7 +94,12 @@ func (p *restorePlan) add(ctx context.Context, name string, rows machine.Rows, e
 	if p.access != nil {
 		source = p.access(name, rows)
 	}
+	marker, hasVacancies := rows.Get(vacancyMarker)
+	hasVacancies = hasVacancies && len(marker) == 0
 	source(func(key, value []byte) bool {
+		if hasVacancies && bytes.HasPrefix(key, vacancyMarker[:1]) {
+			return true
+		}
 		if edit != nil {
 			value = edit(key, value)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
@@ -113,5 +114,26 @@ func TestRenamedTableKeepsTheTreeOfItsShards(t *testing.T) {
 	}
 	if len(reached) != 1+3+7 || len(got) != 1+len(reached) || p.keyspaces[0].name != table.Home {
 		t.Errorf("%d keyspaces are planned, and %v are reachable", len(got), reached)
+	}
+}
+
+func TestRestoreIntoProtocol3HidesNoLaterKey(t *testing.T) {
+	b, p, all := memoryBackup{}, newPlan(t), kv.Prefix([]byte("k"))
+	do := func(keyspace string, version int, op kv.Op) []byte {
+		return kv.Machine{}.Execute(b.keyspace(keyspace), machine.Call{Protocol: version, Op: op.Encode()})
+	}
+	for i := range 100 {
+		do("saved", protocol.Newest, kv.Put{Key: fmt.Append(nil, "k", i)})
+	}
+	do("saved", protocol.Newest, kv.DeleteRange{Interval: all})
+	if err := p.add(t.Context(), "target", b.keyspace("saved"), nil); err != nil {
+		t.Fatal(err)
+	}
+	for key, value := range loaded(t, p)["target"] {
+		b.keyspace("target").Set([]byte(key), value)
+	}
+	do("target", protocol.V3, kv.Put{Key: []byte("k30")})
+	if r, err := kv.DecodeResult(do("target", protocol.Newest, kv.Range{Interval: all})); err != nil || r.Reply.(kv.RangeReply).Count != 1 {
+		t.Errorf("after an upgrade, a range finds %+v, %v", r.Reply, err)
 	}
 }
